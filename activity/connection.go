@@ -116,11 +116,14 @@ func (c *connection) Began(r *network.Request) {
 func (c *connection) countAPI(r *network.Request) {
 	i := slices.IndexFunc(c.apis, func(a apiUse) bool { return a.key == r.Header.Key })
 	if i < 0 {
-		i, c.apis = len(c.apis), append(c.apis, apiUse{key: r.Header.Key})
+		i = len(c.apis)
+		c.apis = append(c.apis, apiUse{key: r.Header.Key})
 	}
 	c.apis[0], c.apis[i] = c.apis[i], c.apis[0]
 	a := &c.apis[0]
-	a.version, a.count, a.last = r.Header.Version, a.count+1, r.Received
+	a.version = r.Header.Version
+	a.count++
+	a.last = r.Received
 }
 
 func (c *connection) useName(list *[]report.NameUse, name string, r *network.Request) {
@@ -155,7 +158,8 @@ func place[T any](list *[]T, limit int, last func(*T) time.Time) (oldest int) {
 // problem counts an occurrence and returns its entry, so that the caller can add details. The
 // caller must hold mu.
 func (c *connection) problem(cause report.Cause, now time.Time) *report.Problem {
-	cause.Topic, cause.Group = clip(cause.Topic), clip(cause.Group)
+	cause.Topic = clip(cause.Topic)
+	cause.Group = clip(cause.Group)
 	cause.TransactionalID = clip(cause.TransactionalID)
 	i := slices.IndexFunc(c.problems, func(p report.Problem) bool { return p.Cause == cause })
 	if i < 0 {
@@ -163,7 +167,8 @@ func (c *connection) problem(cause report.Cause, now time.Time) *report.Problem 
 		c.problems[i] = report.Problem{Cause: cause, First: now}
 	}
 	p := &c.problems[i]
-	p.Count, p.Last = p.Count+1, now
+	p.Count++
+	p.Last = now
 	return p
 }
 
@@ -186,7 +191,8 @@ func (c *connection) Denied(
 	r *network.Request, op kmsg.ACLOperation, of kmsg.ACLResourceType, name string,
 ) {
 	cause := denial(of, name)
-	cause.API, cause.Operation = kmsg.NameForKey(r.Header.Key), security.OperationName(op)
+	cause.API = kmsg.NameForKey(r.Header.Key)
+	cause.Operation = security.OperationName(op)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.problem(cause, r.Received)
@@ -197,7 +203,8 @@ func (c *connection) Closed() {
 		return
 	}
 	gone := c.snapshot(true)
-	gone.Open, gone.Closed = 0, 1
+	gone.Open = 0
+	gone.Closed = 1
 	if gone.OnlyAsked() {
 		gone.MetadataOnly = 1
 	}

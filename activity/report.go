@@ -29,7 +29,8 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 	if err != nil {
 		return report.Clients{}, err
 	}
-	now, topics := time.Now(), maxTopics
+	now := time.Now()
+	topics := maxTopics
 	if filter == "" {
 		topics = listedTopics
 	}
@@ -43,7 +44,8 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 			c.Groups = slices.DeleteFunc(c.Groups, sought)
 			c.Transactions = slices.DeleteFunc(c.Transactions, sought)
 		}
-		if hide(&c, visible); matches(&c) {
+		hide(&c, visible)
+		if matches(&c) {
 			trim(&c, topics)
 			clients = append(clients, c)
 		}
@@ -51,9 +53,11 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 	slices.SortFunc(clients, func(a, b report.Client) int {
 		return cmp.Or(b.LastSeen.Compare(a.LastSeen), cmp.Compare(a.Key, b.Key))
 	})
-	n, bytes := 0, 0
+	n := 0
+	bytes := 0
 	for ; n < len(clients); n++ {
-		if bytes += size(&clients[n]); bytes > maxReportBytes {
+		bytes += size(&clients[n])
+		if bytes > maxReportBytes {
 			break
 		}
 	}

@@ -88,11 +88,14 @@ func denial(of kmsg.ACLResourceType, name string) report.Cause {
 	cause := report.Cause{Kind: report.Denied, Code: kerr.ClusterAuthorizationFailed.Code}
 	switch of {
 	case kmsg.ACLResourceTypeTopic:
-		cause.Topic, cause.Code = name, kerr.TopicAuthorizationFailed.Code
+		cause.Topic = name
+		cause.Code = kerr.TopicAuthorizationFailed.Code
 	case kmsg.ACLResourceTypeGroup:
-		cause.Group, cause.Code = name, kerr.GroupAuthorizationFailed.Code
+		cause.Group = name
+		cause.Code = kerr.GroupAuthorizationFailed.Code
 	case kmsg.ACLResourceTypeTransactionalId:
-		cause.TransactionalID, cause.Code = name, kerr.TransactionalIDAuthorizationFailed.Code
+		cause.TransactionalID = name
+		cause.Code = kerr.TransactionalIDAuthorizationFailed.Code
 	}
 	return cause
 }
@@ -172,7 +175,8 @@ func (o outcome) shareFetch(resp shareResults) {
 		o.of(fetchCode, nil, "", id)
 		o.of(ackCode, nil, "", id)
 		if t := o.c.topic("", id, o.r.Received); t != nil {
-			t.LastFetch, t.Shared = o.r.Received, true
+			t.LastFetch = o.r.Received
+			t.Shared = true
 			t.FetchedBytes += int64(bytes)
 		}
 	}
@@ -184,7 +188,8 @@ func (o outcome) produce(resp *kmsg.ProduceResponse) {
 		for j := range t.Partitions {
 			out := &t.Partitions[j]
 			if p := o.of(out.ErrorCode, out.ErrorMessage, t.Topic, t.TopicID); p != nil {
-				p.Partition, p.Bytes = out.Partition, 0
+				p.Partition = out.Partition
+				p.Bytes = 0
 				if out.ErrorCode == kerr.MessageTooLarge.Code {
 					p.Bytes = batchBytes(o.r.Body.(*kmsg.ProduceRequest), i, j, out.Partition)
 				}

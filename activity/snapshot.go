@@ -74,7 +74,8 @@ func keepLatest[T any](c *report.Client, list *[]T, n int, last func(T) time.Tim
 	}
 	slices.SortStableFunc(order, func(i, j int) int { return last(all[j]).Compare(last(all[i])) })
 	slices.Sort(order[:n])
-	*list, c.Incomplete = make([]T, n), true
+	*list = make([]T, n)
+	c.Incomplete = true
 	for at, i := range order[:n] {
 		(*list)[at] = all[i]
 	}

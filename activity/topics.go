@@ -42,7 +42,9 @@ func (c *connection) topic(name string, id [16]byte, now time.Time) *topicUse {
 	if t == nil {
 		if name != "" && !c.makeRoom(now) {
 			return nil
-		} else if name = c.tracker.topicName(name, id); name == "" {
+		}
+		name = c.tracker.topicName(name, id)
+		if name == "" {
 			return nil
 		}
 		t = c.topics[name]
@@ -50,13 +52,15 @@ func (c *connection) topic(name string, id [16]byte, now time.Time) *topicUse {
 	if t == nil {
 		if !c.makeRoom(now) {
 			return nil
-		} else if c.topics == nil {
+		}
+		if c.topics == nil {
 			c.topics = map[string]*topicUse{}
 		}
 		t = &topicUse{TopicUse: report.TopicUse{Name: name}}
 		c.topics[name] = t
 	}
-	c.recent, c.recentID = t, id
+	c.recent = t
+	c.recentID = id
 	return t
 }
 
@@ -66,7 +70,8 @@ var noID [16]byte
 // staleAfter, so that a client that exceeds the limit costs no more than others.
 func (c *connection) makeRoom(now time.Time) bool {
 	if len(c.topics) == maxTopics && now.Sub(c.swept) >= staleAfter {
-		c.swept, c.recent = now, nil
+		c.swept = now
+		c.recent = nil
 		for name, t := range c.topics {
 			if now.Sub(t.Last()) >= staleAfter {
 				c.slots -= len(t.partitions)
@@ -108,18 +113,21 @@ func (c *connection) noteRequest(r *network.Request) {
 	case *kmsg.ListOffsetsRequest:
 		for _, in := range req.Topics {
 			if t := c.topic(in.Topic, noID, now); t != nil && len(in.Partitions) > 0 {
-				t.Lookup, t.LastLookup = in.Partitions[0].Timestamp, now
+				t.Lookup = in.Partitions[0].Timestamp
+				t.LastLookup = now
 			}
 		}
 	case *kmsg.ShareFetchRequest:
 		for _, in := range req.Topics {
 			if t := c.topic("", in.TopicID, now); t != nil {
-				t.LastFetch, t.Shared = now, true
+				t.LastFetch = now
+				t.Shared = true
 			}
 		}
 	case *kmsg.ApiVersionsRequest:
 		if req.ClientSoftwareName != "" {
-			c.library, c.version = clip(req.ClientSoftwareName), clip(req.ClientSoftwareVersion)
+			c.library = clip(req.ClientSoftwareName)
+			c.version = clip(req.ClientSoftwareVersion)
 		}
 	}
 }
@@ -127,12 +135,15 @@ func (c *connection) noteRequest(r *network.Request) {
 // noteFetched records the results of a consumer's fetch. They include the partitions of its session
 // that the request does not list. The caller must hold mu.
 func (c *connection) noteFetched(r *network.Request, req *kmsg.FetchRequest, all []fetch.Entry) {
-	now, age := r.Received, r.Received.Sub(c.since)
+	now := r.Received
+	age := r.Received.Sub(c.since)
 	problem := func(kind report.ProblemKind, e *fetch.Entry) {
 		cause := report.Cause{Kind: kind, API: "Fetch", Code: e.ErrorCode, Topic: e.Topic}
 		p := c.problem(cause, now)
-		p.Partition, p.Offset = e.Partition, e.Offset
-		p.Bytes, p.Limit = int64(e.Result.Slice.Len), int64(min(e.MaxBytes, req.MaxBytes))
+		p.Partition = e.Partition
+		p.Offset = e.Offset
+		p.Bytes = int64(e.Result.Slice.Len)
+		p.Limit = int64(min(e.MaxBytes, req.MaxBytes))
 	}
 	for i := range all {
 		e := &all[i]
@@ -147,7 +158,9 @@ func (c *connection) noteFetched(r *network.Request, req *kmsg.FetchRequest, all
 			continue
 		}
 		bytes := e.Result.Slice.Len
-		t.LastFetch, t.ReadCommitted, t.Shared = now, req.IsolationLevel == 1, false
+		t.LastFetch = now
+		t.ReadCommitted = req.IsolationLevel == 1
+		t.Shared = false
 		t.FetchedBytes += int64(bytes)
 		if bytes > 0 && bytes > int(min(e.MaxBytes, req.MaxBytes)) {
 			problem(report.Oversized, e)
@@ -155,12 +168,17 @@ func (c *connection) noteFetched(r *network.Request, req *kmsg.FetchRequest, all
 		p := c.position(t, e.Partition)
 		if p == nil {
 			continue
-		} else if p.offset != e.Offset {
+		}
+		if p.offset != e.Offset {
 			p.served = 0
 		}
-		p.offset, p.last, p.maxBytes, p.fetched = e.Offset, age, e.MaxBytes, true
+		p.offset = e.Offset
+		p.last = age
+		p.maxBytes = e.MaxBytes
+		p.fetched = true
 		if bytes > 0 {
-			if p.served++; p.served >= repeatedAfter {
+			p.served++
+			if p.served >= repeatedAfter {
 				problem(report.Repeated, e)
 			}
 		}

@@ -23,7 +23,8 @@ func newTracker() *Tracker {
 	return New(func(name string, id [16]byte) string {
 		if name == "" && id == [16]byte{1} {
 			return "t1"
-		} else if strings.HasPrefix(name, "t") {
+		}
+		if strings.HasPrefix(name, "t") {
 			return name
 		}
 		return ""
@@ -73,7 +74,9 @@ func fetched(topic string, partitions int) *fetch.Response {
 	resp := &fetch.Response{Entries: make([]fetch.Entry, partitions)}
 	for i := range resp.Entries {
 		e := &resp.Entries[i]
-		e.Topic, e.Partition, e.Result.Slice.Len = topic, int32(i), 1
+		e.Topic = topic
+		e.Partition = int32(i)
+		e.Result.Slice.Len = 1
 		e.Replica = allocate(e.Replica)
 	}
 	return resp
@@ -108,7 +111,8 @@ func TestKnownWorkAllocatesNothing(t *testing.T) {
 
 // Clients use more and longer names than fit, of bytes that JSON must escape.
 func TestEverythingIsBounded(t *testing.T) {
-	tracker, long := newTracker(), strings.Repeat("\x01", 30000)
+	tracker := newTracker()
+	long := strings.Repeat("\x01", 30000)
 	for i := range 12 {
 		c := connect(tracker, fmt.Sprint(i/2, long))
 		for j := range 2 * maxTopics {

@@ -126,7 +126,8 @@ func (k *Keeper) onAlarm() {
 func (k *Keeper) wake() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.mu.again = true; k.active.Load() && !k.mu.running {
+	k.mu.again = true
+	if k.active.Load() && !k.mu.running {
 		k.mu.running = true
 		k.passes.Go(func() {
 			for next := time.Duration(0); k.proceed(next); {
@@ -144,7 +145,8 @@ func (k *Keeper) proceed(next time.Duration) bool {
 	if k.mu.timer != nil {
 		k.mu.timer.Stop()
 	}
-	k.mu.running, k.mu.again = k.mu.again && k.active.Load(), false
+	k.mu.running = k.mu.again && k.active.Load()
+	k.mu.again = false
 	if !k.mu.running && k.active.Load() && next > 0 {
 		k.mu.timer = time.AfterFunc(next, k.wake)
 	}
@@ -180,7 +182,8 @@ func (k *Keeper) pass() (next time.Duration) {
 	k.failing = false
 	s := &state{admissions: map[*partition.LogDir]*admission{}, times: writeTimes{}}
 	admissions := make([]*admission, len(volumes))
-	plans, watch := make([]Plan, len(volumes)), false
+	plans := make([]Plan, len(volumes))
+	watch := false
 	for i, v := range volumes {
 		reclaiming := v.Stage() >= Reclaiming
 		k.inspect(v, func(l *Log) bool { return reclaiming || l.Bytes >= v.Grain() }, nil, s.times)
@@ -195,7 +198,8 @@ func (k *Keeper) pass() (next time.Duration) {
 		} else if next == 0 && (v.Used > v.Target() || v.Stage() >= Slowing) {
 			next = idleInterval
 		}
-		admissions[i], watch = a, watch || a.Produce-a.step < a.SlowBelow
+		admissions[i] = a
+		watch = watch || a.Produce-a.step < a.SlowBelow
 	}
 	for i := range plans {
 		s.tight = s.tight || plans[i].After.Stage() >= Slowing
@@ -269,7 +273,8 @@ func (k *Keeper) delete(v *volume, victim Victim, expired bool) bool {
 
 // logStage logs a higher stage immediately, and a lower one after logInterval.
 func (k *Keeper) logStage(v *volume, p *Plan, advice string) {
-	stage, last := p.After.Stage(), k.logged[v.dirs[0]]
+	stage := p.After.Stage()
+	last := k.logged[v.dirs[0]]
 	if stage < last.stage && v.Now.Sub(last.seen) < logInterval {
 		return
 	}

@@ -99,7 +99,8 @@ func (s Space) Stage() Stage {
 
 // without returns the state after a deletion.
 func (s Space) without(bytes int64) Space {
-	s.Used, s.Free = s.Used-bytes, s.Free+bytes
+	s.Used -= bytes
+	s.Free += bytes
 	return s
 }
 

@@ -50,7 +50,8 @@ func (h roomHistory) with(room int64, now time.Time) roomHistory {
 func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, error) {
 	var volumes []*volume
 	var all int64
-	now, devices := time.Now(), map[uint64]*volume{}
+	now := time.Now()
+	devices := map[uint64]*volume{}
 	for _, dir := range k.opts.Replicas().Online() {
 		info, err := k.opts.FS.Stat(dir.Path())
 		if err != nil {
@@ -60,22 +61,27 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 		if v == nil {
 			v = &volume{Disk: Disk{Now: now}}
 			v.MinAge = time.Duration(cfg.Int(minAgeSetting)) * time.Millisecond
-			if v.Total, v.Free, err = k.opts.FS.Usage(dir.Path()); err != nil {
+			v.Total, v.Free, err = k.opts.FS.Usage(dir.Path())
+			if err != nil {
 				return nil, err
 			}
 			if v.Total <= 0 {
 				return nil, fmt.Errorf("the file system of %s does not report its size", dir.Path())
 			}
-			devices[vfs.Device(info)], volumes, all = v, append(volumes, v), all+v.Total
+			devices[vfs.Device(info)] = v
+			volumes = append(volumes, v)
+			all += v.Total
 		}
-		v.dirs, v.appended = append(v.dirs, dir), append(v.appended, dir.Appended())
+		v.dirs = append(v.dirs, dir)
+		v.appended = append(v.appended, dir.Appended())
 		v.Cleaners += cfg.Int("log.cleaner.threads")
 		for p := range dir.All() {
 			l := &Log{
 				Topic: p.Topic(), Partition: p.Index(), Config: p.Space().Config(), Bytes: p.Size(),
 				replica: p,
 			}
-			v.Logs, v.Used = append(v.Logs, l), v.Used+l.Bytes
+			v.Logs = append(v.Logs, l)
+			v.Used += l.Bytes
 		}
 	}
 	for _, v := range volumes {
@@ -83,7 +89,8 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 			v.room = a.room
 		}
 		v.room = v.room.with(v.Room(), now)
-		v.Budget, v.LastingRoom = Share(b, v.Total, all), v.room.lasting
+		v.Budget = Share(b, v.Total, all)
+		v.LastingRoom = v.room.lasting
 	}
 	return volumes, nil
 }
@@ -98,7 +105,8 @@ func (k *Keeper) Limit(maxPercent int64) (capacity, limit int64, err error) {
 		if set {
 			room = min(room, v.Budget)
 		}
-		capacity, limit = capacity+v.Total, limit+max(room, 0)
+		capacity += v.Total
+		limit += max(room, 0)
 	}
 	return capacity, limit, err
 }
@@ -130,8 +138,11 @@ func (k *Keeper) inspect(v *volume, want func(*Log) bool, cached, seen writeTime
 		if err != nil {
 			continue
 		}
-		l.Expired, l.Copied, l.FirstDirty = f.Expired, f.Copied, f.FirstDirty
-		l.LastStable, l.HighWatermark = f.LSO, f.HW
+		l.Expired = f.Expired
+		l.Copied = f.Copied
+		l.FirstDirty = f.FirstDirty
+		l.LastStable = f.LSO
+		l.HighWatermark = f.HW
 		deletable := Kept(l.Topic, l.Config) == ""
 		for _, s := range f.Segments {
 			key := fileKey{l.replica, s.Base, s.Next, s.Size}
@@ -145,7 +156,8 @@ func (k *Keeper) inspect(v *volume, want func(*Log) bool, cached, seen writeTime
 				written = v.Now // if Stat fails, treat it as new
 				name := filepath.Join(f.Dir, log.FileName(s.Base, log.ExtLog))
 				if info, err := k.opts.FS.Stat(name); err == nil {
-					written, ok = info.ModTime(), true
+					written = info.ModTime()
+					ok = true
 				}
 			}
 			if ok {

@@ -89,7 +89,9 @@ type Plan struct {
 // Decide plans for a disk. It does not modify d.
 func Decide(d *Disk) Plan {
 	var p Plan
-	reclaiming, freed, expired := d.Stage() >= Reclaiming, int64(0), int64(0)
+	reclaiming := d.Stage() >= Reclaiming
+	freed := int64(0)
+	expired := int64(0)
 	for _, l := range d.Logs {
 		for i, s := range l.Segments[:l.Expired] {
 			expired += s.Bytes
@@ -106,10 +108,12 @@ func Decide(d *Disk) Plan {
 		if ahead <= 0 {
 			break
 		}
-		if v.Due = excess > 0; v.Due && v.Held == "" {
+		v.Due = excess > 0
+		if v.Due && v.Held == "" {
 			freed += v.Bytes
 		}
-		excess, ahead = excess-v.Bytes, ahead-v.Bytes
+		excess -= v.Bytes
+		ahead -= v.Bytes
 		p.Next = append(p.Next, *v)
 	}
 	p.After = d.without(freed)
@@ -139,7 +143,8 @@ func (d *Disk) victims() []*Victim {
 		}
 		v := Victim{Log: l}
 		for i, s := range l.Segments[l.Expired:] {
-			v.Segment, v.Active = s, l.Expired+i == len(l.Segments)-1
+			v.Segment = s
+			v.Active = l.Expired+i == len(l.Segments)-1
 			v.copied = l.Expired+i < l.Copied
 			if v.Active && s.Bytes == 0 || l.Config.CopyDisabled && !v.copied {
 				break
@@ -158,7 +163,8 @@ func (d *Disk) victims() []*Victim {
 	})
 	for _, v := range all {
 		v.level = sizes[v.Log.Topic]
-		if sizes[v.Log.Topic] -= v.Bytes; v.copied {
+		sizes[v.Log.Topic] -= v.Bytes
+		if v.copied {
 			v.level += d.Used
 		}
 	}
@@ -193,7 +199,8 @@ func (d *Disk) compactions(after Space) (logs []*Log) {
 		}
 		var dirty, need int64
 		for _, s := range l.Segments[l.Expired:] {
-			if need = max(need, s.Bytes); s.Next > l.FirstDirty {
+			need = max(need, s.Bytes)
+			if s.Next > l.FirstDirty {
 				dirty += s.Bytes
 			}
 		}

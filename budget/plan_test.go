@@ -22,13 +22,15 @@ func TestPlan(t *testing.T) {
 	}
 	datadriven.RunTest(t, "testdata/plan", func(t *testing.T, td *datadriven.TestData) string {
 		d := &Disk{Now: time.Unix(1e9, 0), MinAge: time.Minute, Cleaners: 1}
-		d.Total, d.Budget = 20000, 10000
+		d.Total = 20000
+		d.Budget = 10000
 		var others int64
 		td.MaybeScanArgs(t, "others", &others)
 		td.MaybeScanArgs(t, "lasting-room", &d.LastingRoom)
 		for line := range strings.Lines(td.Input) {
 			l := parseLog(broker, strings.Fields(line), d.Now)
-			d.Logs, d.Used = append(d.Logs, l), d.Used+l.Bytes
+			d.Logs = append(d.Logs, l)
+			d.Used += l.Bytes
 		}
 		d.Free = d.Total - d.Used - others
 		return describe(d, Decide(d))
@@ -63,8 +65,12 @@ func TestBudgetThatLimitsBeforeItDeletesHasAFlaw(t *testing.T) {
 }
 
 func parseLog(broker *config.Broker, words []string, now time.Time) *Log {
-	number := func(s string) int64 { n, _ := strconv.ParseInt(s, 10, 64); return n }
-	l, settings := &Log{Topic: words[0], Partition: int32(number(words[1]))}, map[string]string{}
+	number := func(s string) int64 {
+		n, _ := strconv.ParseInt(s, 10, 64)
+		return n
+	}
+	l := &Log{Topic: words[0], Partition: int32(number(words[1]))}
+	settings := map[string]string{}
 	for _, word := range words[2:] {
 		key, value, _ := strings.Cut(word, "=")
 		switch size, age, isSegment := strings.Cut(word, "@"); {
@@ -72,11 +78,14 @@ func parseLog(broker *config.Broker, words []string, now time.Time) *Log {
 			ago, _ := time.ParseDuration(age)
 			base := int64(10 * len(l.Segments))
 			l.Segments = append(l.Segments, Segment{base, base + 10, number(size), now.Add(-ago)})
-			l.Bytes, l.LastStable, l.HighWatermark = l.Bytes+number(size), base+10, base+10
+			l.Bytes += number(size)
+			l.LastStable = base + 10
+			l.HighWatermark = base + 10
 		case key == "lso":
 			l.LastStable = number(value)
 		case key == "hw":
-			l.LastStable, l.HighWatermark = number(value), number(value)
+			l.LastStable = number(value)
+			l.HighWatermark = number(value)
 		case key == "dirty":
 			l.FirstDirty = number(value)
 		case key == "copied":
@@ -87,7 +96,8 @@ func parseLog(broker *config.Broker, words []string, now time.Time) *Log {
 			settings[key] = value
 		}
 	}
-	if l.Config = broker.Topic(settings); Kept(l.Topic, l.Config) == "internal" {
+	l.Config = broker.Topic(settings)
+	if Kept(l.Topic, l.Config) == "internal" {
 		l.Segments = nil
 	}
 	return l
@@ -148,7 +158,8 @@ func TestRoomDecreasesOnlyAfterSettleTime(t *testing.T) {
 		{0, 100, 100}, {1000, 10, 100}, {1030, 100, 100}, {1070, 20, 100}, {1100, 50, 100},
 		{1130, 20, 50}, {1189, 20, 50}, {1190, 20, 20}, {1191, 70, 70},
 	} {
-		if h = h.with(step[1], time.Unix(step[0], 0)); h.lasting != step[2] {
+		h = h.with(step[1], time.Unix(step[0], 0))
+		if h.lasting != step[2] {
 			t.Fatalf("%v: %+v", step, h)
 		}
 	}

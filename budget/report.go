@@ -31,7 +31,8 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
-	shown, seen := cmp.Or(k.shown.Load(), new(writeTimes)), writeTimes{}
+	shown := cmp.Or(k.shown.Load(), new(writeTimes))
+	seen := writeTimes{}
 	defer k.shown.Store(&seen)
 	for _, v := range volumes {
 		d := report.Disk{
@@ -46,7 +47,9 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 			k.inspect(v, func(*Log) bool { return true }, *shown, seen)
 			p = Decide(&v.Disk)
 			d.Stage = p.After.Stage().String()
-			d.BudgetBytes, d.LimitBytes, d.TargetBytes = v.Budget, v.Limit(), v.Target()
+			d.BudgetBytes = v.Budget
+			d.LimitBytes = v.Limit()
+			d.TargetBytes = v.Target()
 			if p.After.Stage() >= Slowing {
 				d.Advice = advise(&v.Disk, &p)
 			} else {
@@ -54,7 +57,8 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 			}
 		}
 		list(&d, v.Logs, p.Next)
-		r.Time, r.Disks = v.Now, append(r.Disks, d)
+		r.Time = v.Now
+		r.Disks = append(r.Disks, d)
 	}
 	return r, nil
 }
@@ -109,6 +113,7 @@ func list(d *report.Disk, logs []*Log, next []Victim) {
 	slices.SortFunc(d.Topics, func(a, b report.DiskTopic) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name))
 	})
-	d.MoreTopics, d.MoreNext = max(0, len(d.Topics)-maxListed), len(next)-len(d.Next)
+	d.MoreTopics = max(0, len(d.Topics)-maxListed)
+	d.MoreNext = len(next) - len(d.Next)
 	d.Topics = d.Topics[:len(d.Topics)-d.MoreTopics]
 }

@@ -56,7 +56,8 @@ func (c *Controller) CreateACLs(
 			Pattern:  r.ResourcePatternType, Principal: r.Principal, Host: r.Host,
 			Operation: r.Operation, Permission: r.PermissionType,
 		}
-		switch invalid[i] = checkACL(a); {
+		invalid[i] = checkACL(a)
+		switch {
 		case invalid[i] != nil:
 		case a.Defined():
 			valid = append(valid, a)
@@ -179,7 +180,8 @@ func selectACLs(
 			return nil, kerr.RequestTimedOut
 		}
 		r := &results[i]
-		if r.ErrorCode, r.ErrorMessage = codeAndMessage(checkACLFilter(f)); r.ErrorCode != 0 {
+		r.ErrorCode, r.ErrorMessage = codeAndMessage(checkACLFilter(f))
+		if r.ErrorCode != 0 {
 			continue
 		}
 		for a := range acls.Select(security.Filter{

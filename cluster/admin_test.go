@@ -15,11 +15,14 @@ func quotaRequest(
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.Version = 1
 	part := kmsg.NewAlterClientQuotasRequestEntryEntity()
-	part.Type, part.Name = kind, name
+	part.Type = kind
+	part.Name = name
 	op := kmsg.NewAlterClientQuotasRequestEntryOp()
-	op.Key, op.Value = key, value
+	op.Key = key
+	op.Value = value
 	e := kmsg.NewAlterClientQuotasRequestEntry()
-	e.Entity, e.Ops = append(e.Entity, part), append(e.Ops, op)
+	e.Entity = append(e.Entity, part)
+	e.Ops = append(e.Ops, op)
 	req.Entries = append(req.Entries, e)
 	return req
 }
@@ -38,16 +41,20 @@ func credentialRequest(user string) *kmsg.AlterUserSCRAMCredentialsRequest {
 
 func featureRequest(level int16, validate bool) *kmsg.UpdateFeaturesRequest {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.Version, req.ValidateOnly = 1, validate
+	req.Version = 1
+	req.ValidateOnly = validate
 	u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	u.Feature, u.MaxVersionLevel, u.UpgradeType = "transaction.version", level, featureSafeDowngrade
+	u.Feature = "transaction.version"
+	u.MaxVersionLevel = level
+	u.UpgradeType = featureSafeDowngrade
 	req.FeatureUpdates = append(req.FeatureUpdates, u)
 	return req
 }
 
 // Quotas, credentials and features survive a restart. Validate-only requests change nothing.
 func TestAdminStateSurvivesRestart(t *testing.T) {
-	dir, ctx := t.TempDir(), t.Context()
+	dir := t.TempDir()
+	ctx := t.Context()
 	c := mustOpen(t, Options{Dir: dir})
 	mustRegister(t, c, 1)
 	q := quotaRequest(QuotaIP, new("localhost"), "connection_creation_rate", 5)
@@ -105,7 +112,8 @@ func TestAdminWithoutControllerFails(t *testing.T) {
 	c := mustOpen(t, Options{Dir: t.TempDir()})
 	mustRegister(t, c, 1)
 	mustClose(t, c)
-	ctx, want := t.Context(), kerr.NotController.Code
+	ctx := t.Context()
+	want := kerr.NotController.Code
 	quota := c.AlterClientQuotas(ctx,
 		quotaRequest(QuotaUser, nil, "producer_byte_rate", 5)).Entries[0]
 	if quota.ErrorCode != want || len(quota.Entity) != 1 {
@@ -123,7 +131,8 @@ func TestAdminWithoutControllerFails(t *testing.T) {
 		t.Errorf("unregister %+v", got)
 	}
 	elect := kmsg.NewPtrElectLeadersRequest()
-	elect.Version, elect.TimeoutMillis = 2, 1000
+	elect.Version = 2
+	elect.TimeoutMillis = 1000
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
 	assign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	assign.TimeoutMillis = 1000
@@ -140,9 +149,12 @@ func TestAdminWithoutControllerFails(t *testing.T) {
 			!assigned.AllowReplicationFactorChange {
 			t.Errorf("assignments %+v", assigned)
 		}
-		elect.TimeoutMillis, assign.TimeoutMillis, want = 0, 0, kerr.RequestTimedOut.Code
+		elect.TimeoutMillis = 0
+		assign.TimeoutMillis = 0
+		want = kerr.RequestTimedOut.Code
 	}
-	elect.TimeoutMillis, elect.ElectionType = 1, 2
+	elect.TimeoutMillis = 1
+	elect.ElectionType = 2
 	got := c.ElectLeaders(ctx, elect).Topics[0].Partitions[0]
 	if got.ErrorCode != kerr.InvalidRequest.Code || *got.ErrorMessage != "Unknown election type 2" {
 		t.Errorf("election type 2: %+v", got)

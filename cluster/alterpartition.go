@@ -45,8 +45,10 @@ func (d *decider) alterPartition(
 			}); !slices.Contains(p.Replicas, req.BrokerID) {
 				result.ErrorCode = kerr.NewLeaderElected.Code // the proposal has completed a move
 			} else {
-				result.LeaderID, result.LeaderEpoch = p.Leader, p.LeaderEpoch
-				result.ISR, result.PartitionEpoch = p.ISR, p.PartitionEpoch
+				result.LeaderID = p.Leader
+				result.LeaderEpoch = p.LeaderEpoch
+				result.ISR = p.ISR
+				result.PartitionEpoch = p.PartitionEpoch
 				result.LeaderRecoveryState = p.recovery()
 			}
 			results.Partitions = append(results.Partitions, result)

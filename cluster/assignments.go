@@ -68,7 +68,8 @@ func (d *decider) alterAssignments(
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	if len(req.Topics) == 0 {
 		// Kafka's broker sends these values without consulting the controller.
-		resp.AllowReplicationFactorChange, resp.ErrorMessage = true, new("")
+		resp.AllowReplicationFactorChange = true
+		resp.ErrorMessage = new("")
 	}
 	e := d.elector()
 	level, tooEarly := d.requireLevel()
@@ -135,7 +136,8 @@ func (im *Image) ListReassignments(
 			resp.Topics = append(resp.Topics,
 				kmsg.ListPartitionReassignmentsResponseTopic{Topic: t.Name})
 		}
-		p, rt := &t.Partitions[index], &resp.Topics[len(resp.Topics)-1]
+		p := &t.Partitions[index]
+		rt := &resp.Topics[len(resp.Topics)-1]
 		rt.Partitions = append(rt.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
 			Partition: index, Replicas: p.Replicas,
 			AddingReplicas: p.Adding, RemovingReplicas: p.Removing,

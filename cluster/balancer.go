@@ -63,7 +63,8 @@ func (m *manager) rest() {
 	m.silentSince = nil
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.awaySince, m.failedSince = nil, nil
+	m.awaySince = nil
+	m.failedSince = nil
 }
 
 // A survey is the input of a plan, with the partitions that its indexes stand for.
@@ -85,28 +86,37 @@ func (s *survey) partition(i int) (*Topic, *Partition) {
 // surveyLocked describes the cluster to the planner. Unless managed is set, only drains remain.
 func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *survey {
 	m.takeLoadsLocked(im)
-	s, now, hold := &survey{im: im}, time.Now(), millis(cfg, balancerHold)
+	s := &survey{im: im}
+	now := time.Now()
+	hold := millis(cfg, balancerHold)
 	maps.DeleteFunc(m.cancelledAt, func(_ partitionID, at time.Time) bool {
 		return now.Sub(at) > hold
 	})
-	bytes, busy, failed := map[int32]int64{}, map[int32]int{}, map[replicaID]time.Time{}
-	after, fallback := millis(cfg, rebuildAfter), cfg.Int(balancerFactor)
+	bytes := map[int32]int64{}
+	busy := map[int32]int{}
+	failed := map[replicaID]time.Time{}
+	after := millis(cfg, rebuildAfter)
+	fallback := cfg.Int(balancerFactor)
 	for t := range im.Topics() {
 		excluded := strings.EqualFold("true",
 			strings.TrimSpace(im.Config(kmsg.ConfigResourceTypeTopic, t.Name)[balancerExclude]))
 		factor := im.minFactor(t.Name, fallback)
 		for i := range t.Partitions {
-			p, id := &t.Partitions[i], partitionID{t.ID, int32(i)}
+			p := &t.Partitions[i]
+			id := partitionID{t.ID, int32(i)}
 			in := balance.Partition{
 				Topic: int32(len(s.topics)), Replicas: p.target(), Leader: p.Leader,
 				Bytes: m.sizes[id].Bytes, Rate: m.sizes[id].Rate, Moving: p.Moving(),
 				Internal: IsInternal(t.Name), Pinned: excluded, ISR: p.ISR, ELR: p.ELR,
 			}
 			for _, r := range p.Replicas {
-				if bytes[r] += in.Bytes; !slices.Contains(p.ISR, r) && im.Offline(p, r) {
+				bytes[r] += in.Bytes
+				if !slices.Contains(p.ISR, r) && im.Offline(p, r) {
 					since := orNow(m.failedSince[replicaID{id, r}], now)
-					if failed[replicaID{id, r}] = since; managed && now.Sub(since) >= after {
-						if in.Failed = append(in.Failed, r); p.Withdrawn(r) {
+					failed[replicaID{id, r}] = since
+					if managed && now.Sub(since) >= after {
+						in.Failed = append(in.Failed, r)
+						if p.Withdrawn(r) {
 							in.Faulty = append(in.Faulty, r)
 						}
 					}
@@ -117,11 +127,13 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 					busy[r] += balance.SlotsFor(in.Bytes)
 				}
 			}
-			if in.Pinned = in.Pinned || len(p.ISR) < len(p.Replicas); managed {
+			in.Pinned = in.Pinned || len(p.ISR) < len(p.Replicas)
+			if managed {
 				in.Factor = factor
 			}
 			_, in.Cancelled = m.cancelledAt[id]
-			s.Partitions, s.ids = append(s.Partitions, in), append(s.ids, id)
+			s.Partitions = append(s.Partitions, in)
+			s.ids = append(s.ids, id)
 		}
 		s.topics = append(s.topics, t)
 	}
@@ -130,7 +142,9 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 	if wait := im.intentions.Reassigned.Add(hold).Sub(now); wait > 0 && s.hold == "" {
 		s.hold = fmt.Sprintf("for %v after an operator's reassignment", wait.Round(time.Second))
 	}
-	s.Level, s.Leveling, s.pause = managed && s.hold == "", m.leveling, min(levelingPause, hold)
+	s.Level = managed && s.hold == ""
+	s.Leveling = m.leveling
+	s.pause = min(levelingPause, hold)
 	return s
 }
 
@@ -155,13 +169,16 @@ func (m *manager) takeLoadsLocked(im *Image) {
 func (m *manager) addNodesLocked(
 	s *survey, cfg *config.Broker, managed bool, bytes map[int32]int64, busy map[int32]int,
 ) {
-	ids, away, now := slices.Collect(maps.Keys(bytes)), map[int32]time.Time{}, time.Now()
+	ids := slices.Collect(maps.Keys(bytes))
+	away := map[int32]time.Time{}
+	now := time.Now()
 	for _, b := range s.im.brokers {
 		ids = union(ids, []int32{b.ID})
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		b, load := s.im.Broker(id), m.loads[id]
+		b := s.im.Broker(id)
+		load := m.loads[id]
 		_, holds := bytes[id]
 		n := balance.Node{
 			ID: id, Away: b == nil || !b.active() || m.c.member.IsSuspect(id), Busy: busy[id],
@@ -172,7 +189,8 @@ func (m *manager) addNodesLocked(
 			n.Rack = b.rack()
 		}
 		if load != nil {
-			n.Capacity, n.Room = load.Capacity, load.Limit-bytes[id]
+			n.Capacity = load.Capacity
+			n.Room = load.Limit - bytes[id]
 		}
 		if n.Away {
 			away[id] = orNow(m.awaySince[id], now)
@@ -195,7 +213,8 @@ func (m *manager) addNodesLocked(
 
 // balance starts the next moves, and returns how long their plan has taken.
 func (m *manager) balance(ctx context.Context, im *Image, cfg *config.Broker) time.Duration {
-	began, managed := time.Now(), cfg.Bool(balancerEnable)
+	began := time.Now()
+	managed := cfg.Bool(balancerEnable)
 	m.mu.Lock()
 	returned := m.followLocked(im)
 	s := m.surveyLocked(im, cfg, managed)
@@ -230,7 +249,8 @@ func (m *manager) followLocked(im *Image) (returned []partitionID) {
 		}
 		switch p := &t.Partitions[id.index]; {
 		case !p.Moving() || !slices.Equal(p.target(), move.to):
-			if delete(m.started, id); slices.Equal(p.Replicas, move.from) &&
+			delete(m.started, id)
+			if slices.Equal(p.Replicas, move.from) &&
 				!slices.Equal(move.from, move.to) {
 				m.cancelledAt[id] = time.Now()
 			}
@@ -251,10 +271,13 @@ func (m *manager) planLocked(s *survey) []balance.Move {
 		}
 	}
 	if !slices.Equal(open, m.open) {
-		m.open, m.pausedUntil = open, time.Time{}
+		m.open = open
+		m.pausedUntil = time.Time{}
 	}
 	now := s.Cluster
-	if now.Now, now.Level = true, s.Level && !time.Now().Before(m.pausedUntil); s.early {
+	now.Now = true
+	now.Level = s.Level && !time.Now().Before(m.pausedUntil)
+	if s.early {
 		return nil
 	}
 	moves, _ := balance.Plan(now)
@@ -263,7 +286,8 @@ func (m *manager) planLocked(s *survey) []balance.Move {
 			return move.Reason == why
 		})
 	}
-	if was := m.leveling; len(moves) > 0 || len(m.started) == 0 {
+	was := m.leveling
+	if len(moves) > 0 || len(m.started) == 0 {
 		m.leveling = has(balance.Fill) || was && len(moves) > 0 && !has(balance.Leaders)
 		if was && !m.leveling && !has(balance.Leaders) {
 			m.pausedUntil = time.Now().Add(s.pause)
@@ -311,7 +335,8 @@ func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
 
 // startMove adds the change for a planned move, and reports whether that is still valid.
 func (e *elector) startMove(s *survey, move balance.Move) bool {
-	d, id := e.d, s.ids[move.Partition]
+	d := e.d
+	id := s.ids[move.Partition]
 	_, planned := s.partition(move.Partition)
 	t := d.im.TopicByID(id.topicID)
 	if t == nil || t.Partitions[id.index].PartitionEpoch != planned.PartitionEpoch ||
@@ -330,7 +355,8 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 	}
 	for _, again := range move.Recopy[:min(len(move.Recopy), 1)] {
 		a := w.assignment
-		w.broker, w.loss = again, lostAll
+		w.broker = again
+		w.loss = lostAll
 		a.directories[slices.Index(a.replicas, again)] = d.directoryFor(d.im.Broker(again))
 		// As an added replica it is paced. But it must not lower the effective minimum, or be
 		// dropped when another move is cancelled.

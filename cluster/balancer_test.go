@@ -33,9 +33,11 @@ func TestRestartOfAFailedReplicaCostsNoDurability(t *testing.T) {
 			"[1 2 4] adding [4] elr [] offline []",
 		},
 	} {
-		d, id := newCluster(t, 4, 0, 0), [16]byte{15: 1}
+		d := newCluster(t, 4, 0, 0)
+		id := [16]byte{15: 1}
 		d.static = testConfig(t, "min.insync.replicas=2", "balancer.enable=true")
-		c.p.Leader, c.p.Directories = 1, make([][16]byte, len(c.p.Replicas))
+		c.p.Leader = 1
+		c.p.Directories = make([][16]byte, len(c.p.Replicas))
 		for _, broker := range c.failed {
 			c.p.Directories[slices.Index(c.p.Replicas, broker)][0] = 'x'
 		}

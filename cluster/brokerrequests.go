@@ -13,8 +13,12 @@ import (
 // Request returns r as a BrokerRegistration request.
 func (r Registration) Request() *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
-	req.Version, req.BrokerID, req.ClusterID = 4, r.BrokerID, r.ClusterID
-	req.IncarnationID, req.Rack, req.LogDirs = r.Incarnation, r.Rack, r.LogDirs
+	req.Version = 4
+	req.BrokerID = r.BrokerID
+	req.ClusterID = r.ClusterID
+	req.IncarnationID = r.Incarnation
+	req.Rack = r.Rack
+	req.LogDirs = r.LogDirs
 	req.PreviousBrokerEpoch = r.PreviousEpoch
 	for _, e := range r.Endpoints {
 		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{

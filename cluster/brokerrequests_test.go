@@ -10,7 +10,8 @@ import (
 
 func TestRegistrationNeedsOwnDirectoriesAndTheFeatures(t *testing.T) {
 	type request = kmsg.BrokerRegistrationRequest
-	own, foreign := [16]byte{1}, [16]byte{2}
+	own := [16]byte{1}
+	foreign := [16]byte{2}
 	im := mustReplay(t, newCluster(t, 1, 0, 0).im,
 		brokerRecord{broker: Broker{ID: 1, LogDirs: [][16]byte{own}}},
 		brokerRecord{broker: Broker{ID: 2, LogDirs: [][16]byte{foreign}}})
@@ -23,8 +24,11 @@ func TestRegistrationNeedsOwnDirectoriesAndTheFeatures(t *testing.T) {
 		"no directory":       {dirs(), kerr.InvalidRegistration},
 		"repeated directory": {dirs(own, own), kerr.InvalidRegistration},
 		"foreign directory":  {dirs(own, foreign), kerr.InvalidRegistration},
-		"before directories": {func(r *request) { r.Version, r.LogDirs = 1, nil }, nil},
-		"missing feature":    {func(r *request) { r.Features = nil }, kerr.InvalidRegistration},
+		"before directories": {func(r *request) {
+			r.Version = 1
+			r.LogDirs = nil
+		}, nil},
+		"missing feature": {func(r *request) { r.Features = nil }, kerr.InvalidRegistration},
 		"older release": {
 			func(r *request) { r.Features[0].MaxSupportedVersion-- }, kerr.UnsupportedVersion,
 		},

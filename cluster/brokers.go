@@ -147,7 +147,8 @@ func (c *Controller) Unregister(
 		}
 		return nil, d.im.checkLastCopies(req.BrokerID)
 	}
-	wasVoter, err := false, c.proposeOrReject(ctx, check)
+	wasVoter := false
+	err := c.proposeOrReject(ctx, check)
 	if err == nil {
 		wasVoter, err = c.voting.forget(ctx, req.BrokerID)
 	}
@@ -155,7 +156,8 @@ func (c *Controller) Unregister(
 		err = c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
 			if _, err := check(d); err != nil {
 				return nil, err
-			} else if wasVoter && d.im.Broker(req.BrokerID) == nil {
+			}
+			if wasVoter && d.im.Broker(req.BrokerID) == nil {
 				return nil, nil // it has never registered
 			}
 			return d.unregister(req.BrokerID)
@@ -172,7 +174,8 @@ func (c *Controller) Unregister(
 // unregister returns the records that remove a broker. It rejects a running broker, which cannot
 // serve clients without its registration. In a cluster, the broker's data counts as lost.
 func (d *decider) unregister(brokerID int32) ([]record, error) {
-	b, lost := d.im.Broker(brokerID), lostNothing
+	b := d.im.Broker(brokerID)
+	lost := lostNothing
 	switch {
 	case b == nil:
 		return nil, reject(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered",
@@ -191,7 +194,8 @@ func (d *decider) unregister(brokerID int32) ([]record, error) {
 func (im *Image) checkLastCopies(brokerID int32) error {
 	if b := im.Broker(brokerID); b == nil || !b.Fenced {
 		return nil
-	} else if names := im.lastCopies(brokerID); len(names) > 0 {
+	}
+	if names := im.lastCopies(brokerID); len(names) > 0 {
 		return reject(kerr.InvalidRequest, "Broker ID %d has the only complete copy of %s. "+
 			"Start it and move its replicas, or give them up with "+
 			`"oncelog cluster replace %[1]d --force".`, brokerID, prose.Abridge(names))
@@ -206,7 +210,8 @@ func (im *Image) CheckLogDirs(brokerID int32, dirs [][16]byte) error {
 	_, kept := im.compareDirectories(&Broker{ID: brokerID, LogDirs: dirs})
 	if kept || im.Broker(brokerID) == nil {
 		return nil
-	} else if names := im.lastCopies(brokerID); len(names) > 0 {
+	}
+	if names := im.lastCopies(brokerID); len(names) > 0 {
 		return fmt.Errorf("node %d has lost the disk with the only complete copy of %s: bring "+
 			`that back, or give up the records with "broker cluster replace %[1]d --force"`,
 			brokerID, prose.Abridge(names))

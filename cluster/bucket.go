@@ -178,9 +178,11 @@ func (d *decider) changeBucket(c *BucketChange) (record, error) {
 	case c.Log != nil:
 		return d.changeRemoteLog(*c.Log, c.LeaderEpoch)
 	case c.Token != "" && c.Replaces == b.Token:
-		b.Token, b.Confirmed = c.Token, c.Confirmed
+		b.Token = c.Token
+		b.Confirmed = c.Confirmed
 	case c.Point == b.Point+1:
-		if b.Point++; !c.Time.IsZero() {
+		b.Point++
+		if !c.Time.IsZero() {
 			b.Registered = c.Time
 		}
 	case !c.Written.IsZero():
@@ -194,7 +196,8 @@ func (d *decider) changeBucket(c *BucketChange) (record, error) {
 }
 
 func (d *decider) changeRemoteLog(l RemoteLog, leaderEpoch int32) (record, error) {
-	t, next := d.im.TopicByID(l.TopicID), d.im.RemoteLog(l.TopicID, l.Partition)
+	t := d.im.TopicByID(l.TopicID)
+	next := d.im.RemoteLog(l.TopicID, l.Partition)
 	switch {
 	case t == nil || l.Partition < 0 || int(l.Partition) >= len(t.Partitions):
 		return nil, kerr.UnknownTopicOrPartition
@@ -203,11 +206,13 @@ func (d *decider) changeRemoteLog(l RemoteLog, leaderEpoch int32) (record, error
 	case l.Manifest != "" && l.Passed < next.Passed:
 		return nil, reject(kerr.InvalidUpdateVersion, "The partition has changed meanwhile.")
 	case l.Manifest != "":
-		next.Manifest, next.Passed = l.Manifest, ownIndex
+		next.Manifest = l.Manifest
+		next.Passed = ownIndex
 	}
 	if d.im.Tiered(t.Name) {
 		if l.End > next.End {
-			next.End, next.LastEpoch = l.End, l.LastEpoch
+			next.End = l.End
+			next.LastEpoch = l.LastEpoch
 		}
 		next.Start = max(next.Start, l.Start)
 		next.End = max(next.End, next.Start)

@@ -40,7 +40,8 @@ func (c memberVoter) command(ctx context.Context, cmd *report.Command) (result a
 	m := c.manager.Load()
 	if m == nil {
 		return nil, kerr.NotController
-	} else if cmd.Op == report.OpDescribe {
+	}
+	if cmd.Op == report.OpDescribe {
 		return m.describe(cmd.Name == report.Preview), nil
 	}
 	var id int32
@@ -56,7 +57,8 @@ func (c memberVoter) command(ctx context.Context, cmd *report.Command) (result a
 		case report.OpRevoke:
 			return d.revoke(cmd.Invitation.ID)
 		case report.OpAdmit:
-			if id, records, err = d.admit(cmd); cmd.DryRun {
+			id, records, err = d.admit(cmd)
+			if cmd.DryRun {
 				records = nil
 			}
 			return records, err
@@ -107,7 +109,10 @@ func (d *decider) nodeIDs() (ids []int32) {
 
 // setNodes gives nodes a state, or ends theirs.
 func (d *decider) setNodes(op string, ids []int32) ([]record, error) {
-	in, known, voters, dynamic := d.im.intentions, d.nodeIDs(), 0, false
+	in := d.im.intentions
+	known := d.nodeIDs()
+	voters := 0
+	dynamic := false
 	for _, n := range d.members() {
 		if n.Voter {
 			voters++
@@ -127,13 +132,15 @@ func (d *decider) setNodes(op string, ids []int32) ([]record, error) {
 		case was.State == report.NodeRemoving, was.leaves() && op == report.NodeCordoned:
 			n = was
 		case member.Voter && n.leaves():
-			n.Voters, dynamic = voters, dynamic || op == report.NodeRemoving
+			n.Voters = voters
+			dynamic = dynamic || op == report.NodeRemoving
 		}
 		in = in.with(n)
 	}
 	if len(ids) == 0 {
 		return nil, nil
-	} else if op == report.NodeDraining || op == report.NodeRemoving {
+	}
+	if op == report.NodeDraining || op == report.NodeRemoving {
 		if err := d.checkLeaving(in, ids[0], op); err != nil {
 			return nil, err
 		}
@@ -161,18 +168,21 @@ func (d *decider) checkLeaving(in intentions, id int32, op string) error {
 	}
 	if brokers == 0 {
 		return refuse("no broker would remain.")
-	} else if op == report.NodeRemoving && !slices.ContainsFunc(d.members(),
+	}
+	if op == report.NodeRemoving && !slices.ContainsFunc(d.members(),
 		func(n quorum.Node) bool {
 			return n.Address != "" && !leaves(n.ID) && !d.im.retired(n)
 		}) {
 		return refuse("no controller would remain. Add a node with that role.")
 	}
-	count, most := 0, 0
+	count := 0
+	most := 0
 	for t := range d.im.Topics() {
 		for i := range t.Partitions {
 			if target := t.Partitions[i].target(); len(target) > brokers &&
 				slices.ContainsFunc(target, leaves) {
-				count, most = count+1, max(most, len(target))
+				count++
+				most = max(most, len(target))
 			}
 		}
 	}
@@ -242,16 +252,19 @@ func (d *decider) respect(changes []record) (records []record) {
 	if !d.managed() || d.im.level < quorum.ManagedLevel {
 		return nil
 	}
-	lowered, fallback := map[string]int{}, d.broker().Int(balancerFactor)
+	lowered := map[string]int{}
+	fallback := d.broker().Int(balancerFactor)
 	var names []string
 	for _, rec := range changes {
 		c := rec.(partitionChangeRecord)
 		t := d.im.TopicByID(c.topicID)
 		p := t.Partitions[c.index]
 		before := len(p.original())
-		if c.apply(&p); len(p.target()) < min(before, d.im.minFactor(t.Name, fallback)) {
+		c.apply(&p)
+		if len(p.target()) < min(before, d.im.minFactor(t.Name, fallback)) {
 			if lowered[t.Name] == 0 {
-				names, lowered[t.Name] = append(names, t.Name), before
+				names = append(names, t.Name)
+				lowered[t.Name] = before
 			}
 			lowered[t.Name] = min(lowered[t.Name], len(p.target()))
 		}

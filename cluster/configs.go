@@ -49,7 +49,8 @@ func (c *Controller) IncrementalAlterConfigs(
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	for _, a := range c.alter(ctx, incrementalAlterations(req), req.ValidateOnly) {
 		r := kmsg.NewIncrementalAlterConfigsResponseResource()
-		r.ResourceType, r.ResourceName = a.kind, a.name
+		r.ResourceType = a.kind
+		r.ResourceName = a.name
 		r.ErrorCode, r.ErrorMessage = codeAndMessage(a.err)
 		resp.Resources = append(resp.Resources, r)
 	}
@@ -142,7 +143,8 @@ func (d *decider) alterConfigs(as []alteration) []record {
 			continue
 		}
 		var changes []record
-		if changes, a.err = d.alterConfig(a); a.err == nil {
+		changes, a.err = d.alterConfig(a)
+		if a.err == nil {
 			records = append(records, changes...)
 		}
 	}
@@ -159,7 +161,8 @@ func (d *decider) alterConfig(a *alteration) ([]record, error) {
 		if id, err := strconv.ParseInt(a.name, 10, 32); err == nil {
 			target.nodeID = int32(id)
 		}
-		d, target.checkConfig = &target, nil
+		d = &target
+		target.checkConfig = nil
 	}
 	check, ok := configChecks[a.kind]
 	if !ok {

@@ -119,7 +119,8 @@ func checkTopicConfigs(
 	old := d.im.Config(kmsg.ConfigResourceTypeTopic, name)
 	if err := d.checkTopicValues(assignedKeys(changed), old, merged); err != nil {
 		return err
-	} else if enablesTier(merged) && IsInternal(name) {
+	}
+	if enablesTier(merged) && IsInternal(name) {
 		return reject(kerr.InvalidConfig, "An internal topic cannot have remote log storage.")
 	}
 	if d.im.Topic(name) == nil {

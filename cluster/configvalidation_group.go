@@ -37,7 +37,8 @@ func minMaxRange(groupType, name string) groupRange {
 }
 
 func (r groupRange) check(b *config.Broker, value int64) error {
-	low, high := int64(math.MinInt64), int64(math.MaxInt64)
+	low := int64(math.MinInt64)
+	high := int64(math.MaxInt64)
 	if r.low != "" {
 		low = b.Int(r.low)
 	}

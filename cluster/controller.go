@@ -198,7 +198,8 @@ func Open(o Options) (*Controller, error) {
 	if o.Config.Clustered() {
 		open = c.openMember
 	}
-	if c.voting, err = open(ctx); err != nil {
+	c.voting, err = open(ctx)
+	if err != nil {
 		cancel()
 		return nil, fmt.Errorf("metadata in %s: %w", o.Dir, err)
 	}
@@ -271,7 +272,8 @@ func (c *Controller) lead(ctx context.Context, term uint64, duties *duties) erro
 			p = newProposal(c.sweepTokens)
 			sweep = nil
 		case <-duties.changed:
-			if duties.changed = c.member.Changed(); !c.member.Leads(term) {
+			duties.changed = c.member.Changed()
+			if !c.member.Leads(term) {
 				return raft.ErrLeadershipLost
 			}
 			p = newProposal(duties.decide)
@@ -319,7 +321,8 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	err := c.machine.Err()
 	for i := 0; i < len(ps) && err == nil; i++ {
 		var records []record
-		if records, results[i] = c.decideOne(ps[i], d); results[i] != nil {
+		records, results[i] = c.decideOne(ps[i], d)
+		if results[i] != nil {
 			continue
 		}
 		all = append(all, records...)
@@ -329,17 +332,20 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	}
 	stepDown := false
 	if checkSpace := c.stores.Room; err == nil && len(all) > 0 && checkSpace != nil {
-		if err = checkSpace(); err != nil {
+		err = checkSpace()
+		if err != nil {
 			c.fullAt = start
 			stepDown = len(c.voting.voters()) > 1 // another voter can take over
 		}
 	}
 	if err == nil && len(all) > 0 {
 		f := c.raft.Apply(encodeEntry(term, all), 0)
-		if err = f.Error(); err != nil {
+		err = f.Error()
+		if err != nil {
 			stepDown = true
 		} else if applyErr, ok := f.Response().(error); ok {
-			err, stepDown = applyErr, true
+			err = applyErr
+			stepDown = true
 		} else {
 			c.voting.committed(term, f.Index())
 		}
@@ -360,7 +366,8 @@ func (c *Controller) decideOne(p *proposal, d decider) (records []record, err er
 		if bug := recover(); bug != nil {
 			c.options.Logger.Error("panic while handling a metadata request",
 				slog.Any("panic", bug), slog.String("stack", string(debug.Stack())))
-			records, err = nil, kerr.UnknownServerError
+			records = nil
+			err = kerr.UnknownServerError
 		}
 	}()
 	return p.decide(&d), nil
@@ -411,7 +418,8 @@ func (c *Controller) proposeOrReject(
 ) error {
 	var rejected error
 	err := c.propose(ctx, func(d *decider) (records []record) {
-		if records, rejected = decide(d); rejected != nil {
+		records, rejected = decide(d)
+		if rejected != nil {
 			return nil
 		}
 		return records

@@ -24,7 +24,9 @@ import (
 
 func mustOpen(t testing.TB, o Options) *Controller {
 	t.Helper()
-	o.NodeID, o.Config, o.Logger = 1, testConfig(t), discard
+	o.NodeID = 1
+	o.Config = testConfig(t)
+	o.Logger = discard
 	c, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +58,9 @@ func createRequest(names ...string) *kmsg.CreateTopicsRequest {
 	req.TimeoutMillis = 1000
 	for _, name := range names {
 		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic, t.NumPartitions, t.ReplicationFactor = name, 1, 1
+		t.Topic = name
+		t.NumPartitions = 1
+		t.ReplicationFactor = 1
 		req.Topics = append(req.Topics, t)
 	}
 	return req
@@ -298,7 +302,8 @@ func TestOneRequestIsOneImage(t *testing.T) {
 	for i := range names {
 		names[i] = fmt.Sprintf("topic-%d.x", i)
 	}
-	before, changed := c.Image(), c.Changed()
+	before := c.Image()
+	changed := c.Changed()
 	start := time.Now()
 	for _, code := range createCodes(c, t.Context(), names...) {
 		if code != 0 {

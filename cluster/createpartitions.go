@@ -62,7 +62,8 @@ func (d *decider) createPartitions(
 			continue
 		}
 		rec, err := d.addPartitions(t)
-		if err = cmp.Or(err, d.checkNotMirror()); err == nil {
+		err = cmp.Or(err, d.checkNotMirror())
+		if err == nil {
 			err = growth.addPartitions(len(rec.(partitionsRecord).partitions))
 		}
 		if err == nil {
@@ -108,7 +109,8 @@ func (d *decider) addPartitions(t *kmsg.CreatePartitionsRequestTopic) (record, e
 			"The topic %s currently has %d partition(s); %d would not be an increase.",
 			t.Topic, first, t.Count)
 	}
-	n, factor := int(t.Count)-first, len(topic.Partitions[0].target())
+	n := int(t.Count) - first
+	factor := len(topic.Partitions[0].target())
 	if t.Assignment == nil {
 		partitions, err := d.placeRoundRobin(topic.ID, first, n, factor)
 		if err != nil {

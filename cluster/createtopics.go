@@ -50,7 +50,8 @@ func (d *decider) createTopics(
 	}
 	var all []record
 	var duplicates, forbidden []kmsg.CreateTopicsResponseTopic // listed last, as in Kafka
-	size, growth := 0, d.newGrowth()
+	size := 0
+	growth := d.newGrowth()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		switch n := counts[t.Topic]; {
@@ -84,7 +85,8 @@ func (d *decider) createTopics(
 				"Unable to perform excessively large batch operation.")
 			return failCreateTopics(req, err), nil
 		}
-		resp.Topics, all = append(resp.Topics, result), append(all, records...)
+		resp.Topics = append(resp.Topics, result)
+		all = append(all, records...)
 	}
 	resp.Topics = slices.Concat(resp.Topics, duplicates, forbidden)
 	if req.ValidateOnly {
@@ -150,7 +152,8 @@ func (d *decider) createTopic(
 		value := overrides.values[key]
 		records = append(records, configRecord{kmsg.ConfigResourceTypeTopic, t.Topic, key, &value})
 	}
-	result.Topic, result.TopicID = t.Topic, id
+	result.Topic = t.Topic
+	result.TopicID = id
 	if version >= 5 {
 		result.NumPartitions = int32(len(partitions))
 		result.ReplicationFactor = int16(len(partitions[0].Replicas))
@@ -205,7 +208,8 @@ func (d *decider) topicDefaults() []kmsg.CreateTopicsResponseTopicConfig {
 	for _, def := range config.TopicDefs() {
 		e, _ := broker.DescribeTopic(def.Name, nil)
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		c.Name, c.Source = def.Name, int8(e.Source)
+		c.Name = def.Name
+		c.Source = int8(e.Source)
 		if !e.Null {
 			c.Value = &e.Value
 		}

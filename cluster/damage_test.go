@@ -108,7 +108,8 @@ func TestBitFlips(t *testing.T) {
 	}
 	for seed := range n {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			rng, dir := rand.New(rand.NewPCG(uint64(seed), 0)), copyDir(t, good)
+			rng := rand.New(rand.NewPCG(uint64(seed), 0))
+			dir := copyDir(t, good)
 			name := filepath.Join(dir, storeFile)
 			if seed%3 == 0 {
 				name = dir + strings.TrimPrefix(snapshots[rng.IntN(4)], good)
@@ -198,7 +199,8 @@ func TestInterruptedFirstStartIsReplaced(t *testing.T) {
 // TestRebuildResumes also checks that broker configs and producer ids survive a rebuild.
 func TestRebuildResumes(t *testing.T) {
 	dir, im := populatedDir(t)
-	old, value := copyDir(t, dir), "5"
+	old := copyDir(t, dir)
+	value := "5"
 	im = mustReplay(t, im,
 		configRecord{kmsg.ConfigResourceTypeBroker, "", "log.retention.ms", &value},
 		producerIDsRecord{-1, -1, 9000})
@@ -239,7 +241,8 @@ func TestOrdinaryStartLogsNothing(t *testing.T) {
 		noError(t, err)
 		mustRegister(t, c, 2)
 		noError(t, c.raft.Snapshot().Error())
-		if mustClose(t, c); log.Len() > 0 {
+		mustClose(t, c)
+		if log.Len() > 0 {
 			t.Error(log.String())
 		}
 	}

@@ -55,7 +55,8 @@ func (d *decider) deleteTopics(
 	req *kmsg.DeleteTopicsRequest,
 ) (*kmsg.DeleteTopicsResponse, []record) {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
-	entries, counts := deleteEntries(req), map[topicRef]int{}
+	entries := deleteEntries(req)
+	counts := map[topicRef]int{}
 	for _, e := range entries {
 		if hasNameOrID(e) {
 			counts[refOf(e)]++
@@ -79,9 +80,11 @@ func (d *decider) deleteTopics(
 		}
 		result := kmsg.DeleteTopicsResponseTopic{Topic: e.Topic, TopicID: e.TopicID}
 		if t != nil {
-			result.Topic, result.TopicID = kmsg.StringPtr(t.Name), t.ID
+			result.Topic = kmsg.StringPtr(t.Name)
+			result.TopicID = t.ID
 		}
-		if err = cmp.Or(err, d.checkNotMirror()); err == nil {
+		err = cmp.Or(err, d.checkNotMirror())
+		if err == nil {
 			err = d.takeMutations(len(t.Partitions))
 		}
 		if err == nil {

@@ -54,7 +54,8 @@ func describeUser(u *ScramUser) kmsg.DescribeUserSCRAMCredentialsResponseResult 
 	result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name, ErrorMessage: new("")}
 	for _, mechanism := range slices.Sorted(maps.Keys(u.Credentials)) {
 		c := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
-		c.Mechanism, c.Iterations = mechanism, u.Credentials[mechanism].Iterations
+		c.Mechanism = mechanism
+		c.Iterations = u.Credentials[mechanism].Iterations
 		result.CredentialInfos = append(result.CredentialInfos, c)
 	}
 	return result

@@ -78,7 +78,8 @@ func (im *Image) compareDirectories(b *Broker) (added, kept bool) {
 		}
 	}
 	for _, dir := range b.LogDirs {
-		added, kept = added || !known[dir], kept || known[dir]
+		added = added || !known[dir]
+		kept = kept || known[dir]
 	}
 	return added, kept
 }
@@ -109,7 +110,8 @@ func (d *decider) assignDirectories(brokerID int32, placements []Placement) []re
 		if t == nil || a.Index < 0 || int(a.Index) >= len(t.Partitions) {
 			continue
 		}
-		p, w := &t.Partitions[a.Index], changeRequest{broker: brokerID, directory: &a.Directory}
+		p := &t.Partitions[a.Index]
+		w := changeRequest{broker: brokerID, directory: &a.Directory}
 		if a.Directory == DiscardedDirectory {
 			others := len(without(p.ISR, brokerID))
 			if others == 0 || others == 1 && p.Directory(brokerID) != LostDirectory {
@@ -121,7 +123,8 @@ func (d *decider) assignDirectories(brokerID int32, placements []Placement) []re
 			if !p.Withdrawn(brokerID) {
 				continue
 			}
-			w.loss, w.directory = lostAll, new(d.directoryFor(b))
+			w.loss = lostAll
+			w.directory = new(d.directoryFor(b))
 		}
 		if slices.Contains(p.Replicas, brokerID) && p.Directory(brokerID) != a.Directory &&
 			!e.changed[partitionID{t.ID, a.Index}] {

@@ -57,9 +57,12 @@ func (im *Image) edit(index int64) *edit {
 
 // commit ends the edit and returns the new image.
 func (e *edit) commit() *Image {
-	e.im.topics, e.im.ids = e.topics.Commit(), e.ids.Commit()
-	e.im.collisions, e.im.configs = e.collisions.Commit(), e.configs.Commit()
-	e.im.quotas, e.im.credentials = e.quotas.Commit(), e.credentials.Commit()
+	e.im.topics = e.topics.Commit()
+	e.im.ids = e.ids.Commit()
+	e.im.collisions = e.collisions.Commit()
+	e.im.configs = e.configs.Commit()
+	e.im.quotas = e.quotas.Commit()
+	e.im.credentials = e.credentials.Commit()
 	e.im.aclsByID = e.aclsByID.Commit()
 	e.im.history = e.im.history.with(e.change)
 	im := e.im

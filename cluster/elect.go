@@ -88,7 +88,8 @@ func (e *elector) config(t *Topic) *config.Topic {
 		if overrides[minInsyncReplicas] == "" && overrides[uncleanLeaderElection] == "" {
 			overrides = nil // the settings of a topic without overrides are cached
 		}
-		e.topic, e.settings = t, e.defaults.Topic(overrides)
+		e.topic = t
+		e.settings = e.defaults.Topic(overrides)
 	}
 	return e.settings
 }
@@ -158,7 +159,8 @@ func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Parti
 		p.setDirectory(w.broker, *w.directory)
 	}
 	if w.isr != nil {
-		p.ISR, p.Recovering = w.isr, w.recovering
+		p.ISR = w.isr
+		p.Recovering = w.recovering
 	}
 	available := func(id int32) bool { return e.available(&p, id) }
 	complete := func(id int32) bool { return id != w.broker || w.loss == lostNothing }
@@ -179,9 +181,13 @@ func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Parti
 	case w.loss == lostAll:
 		e.forget(&p, w.broker)
 	}
-	if p.Leader = cleanLeader(&candidates, w.election, available); p.Leader == noLeader {
-		if p.Leader = incompleteLeader(&p, cfg, w.election, available); p.Leader != noLeader {
-			p.ELR, p.Recovering = nil, true // its log now defines what is committed
+	p.Leader = cleanLeader(&candidates, w.election, available)
+	if p.Leader == noLeader {
+		p.Leader = incompleteLeader(&p, cfg, w.election, available)
+		if p.Leader != noLeader {
+			// The leader's log now defines what is committed.
+			p.ELR = nil
+			p.Recovering = true
 		}
 	}
 	if p.Leader != noLeader && len(p.ISR) == 0 {
@@ -191,7 +197,8 @@ func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Parti
 		p.ELR = nil
 	}
 	outside := func(id int32) bool { return !slices.Contains(p.ISR, id) }
-	p.ELR, p.LastKnownELR = filter(p.ELR, outside), filter(p.LastKnownELR, outside)
+	p.ELR = filter(p.ELR, outside)
+	p.LastKnownELR = filter(p.LastKnownELR, outside)
 	return p
 }
 

@@ -107,7 +107,8 @@ func (m *model) propose(isr []int32) {
 // step performs one random event on a broker. Only the broker named by faulty loses records.
 func (m *model) step(rng *rand.Rand, faulty int32) {
 	m.serial++
-	id, p := 1+rng.Int32N(3), m.partition()
+	id := 1 + rng.Int32N(3)
+	p := m.partition()
 	switch event := rng.IntN(13); {
 	case event < 2 && p.Leader != noLeader:
 		m.logs[p.Leader] = append(m.logs[p.Leader], m.serial)
@@ -137,7 +138,8 @@ func (m *model) step(rng *rand.Rand, faulty int32) {
 		if m.d.im.Broker(id).Fenced {
 			m.apply(m.d.unregister(id))
 		}
-		m.logs[id], m.dirs[id] = nil, [16]byte{byte(m.serial), 1}
+		m.logs[id] = nil
+		m.dirs[id] = [16]byte{byte(m.serial), 1}
 		m.restart(id, -1)
 	default:
 		m.apply(m.d.unfence(id), nil)

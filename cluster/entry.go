@@ -53,10 +53,13 @@ func (r *reader) records() (records []record) {
 		r.Sized(func() {
 			key := r.header()
 			if key != keyPartition {
-				records, run = append(run.appendTo(records), r.payload(key)), partitionsRecord{}
+				records = append(run.appendTo(records), r.payload(key))
+				run = partitionsRecord{}
 				return
 			}
-			index, topicID, p := r.Int32(), r.ID(), r.partition()
+			index := r.Int32()
+			topicID := r.ID()
+			p := r.partition()
 			if topicID != run.topicID || int(index) != int(run.first)+len(run.partitions) {
 				records = run.appendTo(records)
 				run = partitionsRecord{topicID: topicID, first: index}
@@ -84,7 +87,9 @@ func (p partitionsRecord) appendTo(records []record) []record {
 
 // header reads the header of a record and checks that this release reads its version.
 func (r *reader) header() recordKey {
-	frame, key, version := r.Uvarint(), recordKey(r.Uvarint()), r.Uvarint()
+	frame := r.Uvarint()
+	key := recordKey(r.Uvarint())
+	version := r.Uvarint()
 	oldest, newest := key.versions()
 	switch {
 	case frame != frameVersion:

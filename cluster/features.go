@@ -70,7 +70,8 @@ func (c *Controller) UpdateFeatures(
 	}
 	for _, u := range req.FeatureUpdates {
 		r := kmsg.NewUpdateFeaturesResponseResult()
-		r.Feature, r.ErrorMessage = u.Feature, new("NONE") // as in Kafka
+		r.Feature = u.Feature
+		r.ErrorMessage = new("NONE") // as in Kafka
 		resp.Results = append(resp.Results, r)
 	}
 	return resp

@@ -33,7 +33,8 @@ func (d *decider) beginShutdown(id int32) []record {
 
 // changeBroker returns c for the broker b, and the changes of partitions that follow from it.
 func (d *decider) changeBroker(b *Broker, c brokerChangeRecord) []record {
-	c.id, c.epoch = b.ID, b.Epoch
+	c.id = b.ID
+	c.epoch = b.Epoch
 	e := d.electorWith(b.ID, c.apply(*b))
 	e.records = []record{c}
 	return e.adapt(b.ID, lostNothing)
@@ -54,7 +55,8 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 		case added && !b.canUse(dir) && (len(without(p.established(), b.ID)) > 0 || !kept):
 			// The directory has been replaced. A replica that cannot be fetched again waits for
 			// its return, unless the whole node is new.
-			w.loss, w.directory = lostAll, new(d.directoryFor(b))
+			w.loss = lostAll
+			w.directory = new(d.directoryFor(b))
 		case previousEpoch == EpochAfterLoss:
 			w.loss = lostSome
 		case !clean || !old.canUse(dir): // a clean stop does not sync a failed directory

@@ -69,7 +69,8 @@ func TestFullDiskKeepsLeadership(t *testing.T) {
 
 func TestStartAfterFullDisk(t *testing.T) {
 	disk := clustertest.SmallDisk(t, 5)
-	dir, spare := filepath.Join(disk, "raft"), filepath.Join(disk, "spare")
+	dir := filepath.Join(disk, "raft")
+	spare := filepath.Join(disk, "spare")
 	for pages := 0; pages < 10; pages += testenv.Size(4, 1) {
 		noError(t, errors.Join(os.RemoveAll(dir),
 			os.WriteFile(spare, make([]byte, pages*4096), 0o644)))

@@ -41,10 +41,14 @@ func (c *Controller) Heartbeat(
 func (c *Controller) heartbeat(
 	d *decider, b *Broker, req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse,
 ) []record {
-	now, s := time.Now(), c.sessions.of(b)
-	s.lastHeartbeat, s.offset = now, req.CurrentMetadataOffset
-	s.declaration, s.logEnds = declarationOf(req), logEndsOf(req)
-	resp.IsCaughtUp, resp.IsFenced = s.offset >= b.Epoch, b.Fenced
+	now := time.Now()
+	s := c.sessions.of(b)
+	s.lastHeartbeat = now
+	s.offset = req.CurrentMetadataOffset
+	s.declaration = declarationOf(req)
+	s.logEnds = logEndsOf(req)
+	resp.IsCaughtUp = s.offset >= b.Epoch
+	resp.IsFenced = b.Fenced
 	gone := c.staleHeartbeat(b, s, now)
 	usable := slices.DeleteFunc(slices.Clone(b.LogDirs), func(dir [16]byte) bool {
 		return slices.Contains(req.OfflineLogDirs, dir)
@@ -58,7 +62,8 @@ func (c *Controller) heartbeat(
 		return cordons
 	case req.WantShutdown && b.active():
 		c.options.Logger.Info("a broker hands over its partitions", slog.Int("broker", int(b.ID)))
-		s.shutdownIndex, s.shutdownAt = d.index, now
+		s.shutdownIndex = d.index
+		s.shutdownAt = now
 		return d.beginShutdown(b.ID)
 	case req.WantShutdown || b.InControlledShutdown:
 		if !b.Fenced && !c.handedOver(d, s, now) {
@@ -97,7 +102,8 @@ func (c *Controller) staleHeartbeat(b *Broker, s *session, now time.Time) bool {
 // they no longer send clients to it.
 func (c *Controller) handedOver(d *decider, s *session, now time.Time) bool {
 	if s.shutdownAt.IsZero() { // it began under an earlier controller
-		s.shutdownIndex, s.shutdownAt = d.im.Index, now
+		s.shutdownIndex = d.im.Index
+		s.shutdownAt = now
 	}
 	lags := func(b *Broker) bool { return b.active() && c.sessions.of(b).offset < s.shutdownIndex }
 	return now.Sub(s.shutdownAt) >= handOverTimeout || !slices.ContainsFunc(d.im.Brokers(), lags)

@@ -138,7 +138,8 @@ func (h history) with(c *change) history {
 func (h history) since(index int64) (changes []*change) {
 	for _, c := range []*change{h.newer, h.older} {
 		for ; c != nil; c = c.earlier {
-			if changes = append(changes, c); c.from == index {
+			changes = append(changes, c)
+			if c.from == index {
 				return changes
 			}
 		}

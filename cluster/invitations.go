@@ -92,7 +92,8 @@ func (d *decider) checkInvitation(inv *report.Invitation) error {
 // admit reserves an id for a node that joins. Without an invitation, the sender has accepted a
 // standing token. A node that asks again before it has started gets the same id.
 func (d *decider) admit(cmd *report.Command) (id int32, records []record, err error) {
-	in, inv := d.im.intentions, d.im.Invitation(cmd.Invitation.ID)
+	in := d.im.intentions
+	inv := d.im.Invitation(cmd.Invitation.ID)
 	for _, n := range in.Nodes {
 		if n.State == report.NodeJoining && n.Address == cmd.Name &&
 			n.Invitation == cmd.Invitation.ID && (cmd.Node < 0 || cmd.Node == n.ID) &&
@@ -107,7 +108,8 @@ func (d *decider) admit(cmd *report.Command) (id int32, records []record, err er
 		in = in.changeInvitation(inv.ID, func(inv *report.Invitation) { inv.Uses-- })
 	}
 	known := d.nodeIDs()
-	switch id = cmd.Node; {
+	id = cmd.Node
+	switch {
 	case len(known) >= 2*maxInvitations:
 		return 0, nil, reject(kerr.PolicyViolation, "the cluster has %d nodes", len(known))
 	case id < 0:
@@ -120,7 +122,8 @@ func (d *decider) admit(cmd *report.Command) (id int32, records []record, err er
 		return 0, nil, reject(kerr.InvalidRequest, "the cluster has a node %d: leave out node.id, "+
 			"or pass --replace %[1]d if that node is gone for good", id)
 	default:
-		if in, records, err = d.replace(in, id); err != nil {
+		in, records, err = d.replace(in, id)
+		if err != nil {
 			return 0, nil, err
 		}
 	}
@@ -143,7 +146,8 @@ func (d *decider) replace(in intentions, id int32) (_ intentions, records []reco
 	if d.running(id) || b != nil && !b.Fenced {
 		return in, nil, reject(kerr.InvalidRequest, "node %d is running, and cannot be replaced",
 			id)
-	} else if err := d.im.checkLastCopies(id); err != nil {
+	}
+	if err := d.im.checkLastCopies(id); err != nil {
 		return in, nil, err
 	}
 	if b != nil {

@@ -139,10 +139,13 @@ func (d *decider) withElections(configs []record) []record {
 			edit.replayConfig(c)
 		}
 	}
-	before, after := d.elector(), d.elector()
-	after.im, after.records = *edit.commit(), configs
+	before := d.elector()
+	after := d.elector()
+	after.im = *edit.commit()
+	after.records = configs
 	for t := range d.im.Topics() {
-		was, is := before.config(t).MinInsyncReplicas, after.config(t).MinInsyncReplicas
+		was := before.config(t).MinInsyncReplicas
+		is := after.config(t).MinInsyncReplicas
 		if was != is &&
 			t.any(func(p *Partition) bool { return p.Leader != noLeader && len(p.ELR) > 0 }) {
 			after.records = append(after.records, clearELR(t)...)
@@ -167,8 +170,10 @@ func affectsElections(rec record) bool {
 func clearELR(t *Topic) []record {
 	records := []record{clearELRRecord{t.Name}}
 	for i := range t.Partitions {
-		p, cleared := &t.Partitions[i], t.Partitions[i]
-		cleared.ELR, cleared.LastKnownELR = nil, nil
+		p := &t.Partitions[i]
+		cleared := t.Partitions[i]
+		cleared.ELR = nil
+		cleared.LastKnownELR = nil
 		rec, differs := difference(t.ID, int32(i), &cleared, p)
 		if differs && p.Leader == noLeader {
 			records = append(records, rec)

@@ -30,7 +30,8 @@ type legacyReader struct{ *reader }
 
 func (r legacyReader) records() (records []record) {
 	for n := r.Count(3); n > 0 && r.Err == nil; n-- {
-		kind, version := r.Byte(), r.Byte()
+		kind := r.Byte()
+		version := r.Byte()
 		if version > 0 {
 			r.failNewer("record kind and version", [2]byte{kind, version})
 		}
@@ -184,7 +185,8 @@ func (p *Partition) updateLegacyLeader(b *Broker) {
 func legacyRegister(b Broker) legacyRecord {
 	return func(e *edit) error {
 		known := e.im.Broker(b.ID) != nil
-		if e.replayBroker(brokerRecord{broker: b}); !known {
+		e.replayBroker(brokerRecord{broker: b})
+		if !known {
 			return nil
 		}
 		err := e.replayRestart(restartRecord{b.ID})

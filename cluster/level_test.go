@@ -19,7 +19,8 @@ func TestTheLevelIsWrittenOnceAllNodesSupportIt(t *testing.T) {
 	if err != nil || len(records) != 1 {
 		t.Fatalf("got %v, %v; want one record", records, err)
 	}
-	if d.im, err = decodeSnapshot(encodeSnapshot(mustReplay(t, d.im, records...))); err != nil {
+	d.im, err = decodeSnapshot(encodeSnapshot(mustReplay(t, d.im, records...)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	if records, err := d.requireLevel(); err != nil || records != nil {

@@ -27,16 +27,19 @@ type LogEnd struct {
 // records rank by their epoch first. An empty log wins if it ends later than the best of those:
 // retention may have emptied it, and then every offset below its end is committed.
 func longest(ends []LogEnd) int {
-	index, best := -1, LogEnd{-1, -1}
+	index := -1
+	best := LogEnd{-1, -1}
 	for i, e := range ends {
 		if e.Epoch >= 0 && cmp.Or(cmp.Compare(e.Epoch, best.Epoch),
 			cmp.Compare(e.Offset, best.Offset)) > 0 {
-			index, best = i, e
+			index = i
+			best = e
 		}
 	}
 	for i, e := range ends {
 		if e.Epoch < 0 && e.Offset > best.Offset {
-			index, best = i, e
+			index = i
+			best = e
 		}
 	}
 	return index
@@ -83,7 +86,8 @@ func logEndsOf(req *kmsg.BrokerHeartbeatRequest) (ends map[partitionID]logReport
 		ends = map[partitionID]logReport{}
 		for r := (flex.Reader{Src: value}); len(r.Src) > 0 && r.Err == nil; {
 			id := partitionID{r.ID(), r.Int32()}
-			if report := (logReport{r.Int32(), LogEnd{r.Int32(), r.Int64()}}); r.Err == nil {
+			report := logReport{r.Int32(), LogEnd{r.Int32(), r.Int64()}}
+			if r.Err == nil {
 				ends[id] = report
 			}
 		}
@@ -117,8 +121,10 @@ func (d *decider) longestLog(id partitionID, p *Partition) int32 {
 	var ends []LogEnd
 	var awaited, compared bool // an original replica is registered, and one is online
 	for _, replica := range p.Replicas {
-		b, original := d.im.Broker(replica), !slices.Contains(p.Adding, replica)
-		if awaited = awaited || original && b != nil; b == nil || d.im.Offline(p, replica) {
+		b := d.im.Broker(replica)
+		original := !slices.Contains(p.Adding, replica)
+		awaited = awaited || original && b != nil
+		if b == nil || d.im.Offline(p, replica) {
 			continue
 		}
 		s := d.sessions.of(b)
@@ -129,7 +135,8 @@ func (d *decider) longestLog(id partitionID, p *Partition) int32 {
 		case !ok || report.leaderEpoch != p.LeaderEpoch:
 			return noLeader
 		}
-		replicas, ends = append(replicas, replica), append(ends, report.end)
+		replicas = append(replicas, replica)
+		ends = append(ends, report.end)
 		compared = compared || original && report.end.Offset >= 0
 	}
 	if i := longest(ends); i >= 0 && (compared || !awaited) {

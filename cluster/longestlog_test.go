@@ -19,7 +19,8 @@ func TestLongestLogWinsInAnyOrder(t *testing.T) {
 		for range ends {
 			ends = append(ends[1:], ends[0])
 			for range 2 {
-				if slices.Reverse(ends); ends[longest(ends)] != want {
+				slices.Reverse(ends)
+				if ends[longest(ends)] != want {
 					t.Errorf("%v wins among %v, want %v", ends[longest(ends)], ends, want)
 				}
 			}
@@ -44,7 +45,8 @@ func TestAddedReplicaWinsOnlyBesideAnOriginal(t *testing.T) {
 	} {
 		d := decider{im: new(Image), sessions: &sessions{byBroker: map[int32]*session{}}}
 		for id, end := range map[int32]LogEnd{1: tt.original, 2: {3, 10}} {
-			if b := (&Broker{ID: id}); id == 2 || tt.registered {
+			b := &Broker{ID: id}
+			if id == 2 || tt.registered {
 				d.im.brokers = withBroker(d.im.brokers, id, b)
 				d.sessions.of(b).logEnds = map[partitionID]logReport{{}: {end: end}}
 			}

@@ -86,13 +86,15 @@ func millis(cfg *config.Broker, key string) time.Duration {
 
 func (m *manager) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed, im := m.c.Changed(), m.c.Image()
+		changed := m.c.Changed()
+		im := m.c.Image()
 		var due <-chan time.Time
 		gap := minInterval
 		if cfg := m.config(im); cfg.Bool(balancerEnable) || im.intentions.pending() ||
 			slices.ContainsFunc(m.c.member.Nodes(), im.retired) {
 			planning := m.round(ctx, im, cfg)
-			gap, due = max(gap, 4*planning), time.After(max(restInterval, 50*planning))
+			gap = max(gap, 4*planning)
+			due = time.After(max(restInterval, 50*planning))
 		} else {
 			m.rest()
 		}
@@ -136,13 +138,17 @@ func (m *manager) round(ctx context.Context, im *Image, cfg *config.Broker) time
 func (m *manager) controllers(
 	im *Image, nodes []quorum.Node, cfg *config.Broker,
 ) (all []balance.Controller, target int) {
-	q, now := m.c.member, time.Now()
-	silent, staying := map[int32]time.Time{}, 0
+	q := m.c.member
+	now := time.Now()
+	silent := map[int32]time.Time{}
+	staying := 0
 	for _, n := range nodes {
 		if n.Address == "" && !n.Voter || im.retired(n) {
 			continue
 		}
-		p, b, state := q.Peer(n.ID), im.Broker(n.ID), im.intentions.node(n.ID)
+		p := q.Peer(n.ID)
+		b := im.Broker(n.ID)
+		state := im.intentions.node(n.ID)
 		c := balance.Controller{
 			ID: n.ID, Dedicated: p.ControllerOnly, Voter: n.Voter,
 			Leader:  n.ID == m.c.options.NodeID,
@@ -158,13 +164,15 @@ func (m *manager) controllers(
 			silent[n.ID] = orNow(m.silentSince[n.ID], now)
 			c.Silent = now.Sub(silent[n.ID]) >= min(silentVoter, millis(cfg, rebuildAfter))
 		}
-		if all = append(all, c); !c.Removed {
+		all = append(all, c)
+		if !c.Removed {
 			staying++
 		}
 	}
 	m.silentSince = silent
 	for _, n := range im.intentions.Nodes {
-		if target = max(target, n.Voters); n.Controller &&
+		target = max(target, n.Voters)
+		if n.Controller &&
 			!slices.ContainsFunc(all, func(c balance.Controller) bool { return c.ID == n.ID }) {
 			all = append(all, balance.Controller{ID: n.ID})
 		}
@@ -184,7 +192,9 @@ func orNow(since, now time.Time) time.Time {
 
 // changeVoters makes at most one change, and reports whether none is needed.
 func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broker) (settled bool) {
-	q, nodes, managed := m.c.member, m.c.member.Nodes(), cfg.Bool(balancerEnable)
+	q := m.c.member
+	nodes := m.c.member.Nodes()
+	managed := cfg.Bool(balancerEnable)
 	var waits []report.Wait
 	defer func() { m.waits.Store(&waits) }()
 	for _, n := range nodes {
@@ -218,7 +228,8 @@ func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broke
 	}
 	if err == nil {
 		return m.changeVoters(ctx, m.c.Image(), cfg) // two voters must not wait for a round
-	} else if errors.Is(err, quorum.ErrNoVoter) || // it has just got its directory id
+	}
+	if errors.Is(err, quorum.ErrNoVoter) || // it has just got its directory id
 		kerr.IsRetriable(m.c.explainRefusal("changing", voterKey{id: next.ID}, err)) {
 		return false
 	}
@@ -253,17 +264,21 @@ func voteWaits(all []balance.Controller) (waits []report.Wait) {
 
 // finishNodes ends the states of nodes that have joined, and removes those that are empty.
 func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record) {
-	in, log, changed := d.im.intentions, m.c.options.Logger, false
+	in := d.im.intentions
+	log := m.c.options.Logger
+	changed := false
 	for _, n := range d.members() {
 		if d.im.RemovedBeforeStart(n.ID) && !d.im.retiredDirectory(n.Directory()) {
-			in, changed = in.identify(n.ID, d.members()), true
+			in = in.identify(n.ID, d.members())
+			changed = true
 		}
 	}
 	for _, n := range d.im.intentions.Nodes {
 		member, isMember := d.member(n.ID)
 		switch {
 		case n.State == report.NodeJoining && (isMember || d.now.Sub(n.Since) > joinTimeout):
-			in, changed = in.with(nodeState{ID: n.ID}), true
+			in = in.with(nodeState{ID: n.ID})
+			changed = true
 		case n.State == report.NodeRemoving && !member.Voter && !d.im.HoldsReplicas(n.ID) &&
 			(votersSettled || n.Voters == 0):
 			log.Info("removing a node", slog.Int("node", int(n.ID)))
@@ -271,7 +286,8 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 			if !isMember && !n.Since.IsZero() {
 				disk = unknownDisk
 			}
-			in, changed = in.retire(n.ID, disk), true
+			in = in.retire(n.ID, disk)
+			changed = true
 			if b := d.im.Broker(n.ID); b != nil {
 				records = append(records, removeBrokerRecord{b.ID, b.Epoch})
 			}

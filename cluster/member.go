@@ -60,8 +60,10 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 	conf.HeartbeatTimeout = timeout("controller.quorum.fetch.timeout.ms") / 2
 	conf.ElectionTimeout = max(timeout("controller.quorum.election.timeout.ms"),
 		conf.HeartbeatTimeout)
-	conf.LeaderLeaseTimeout, conf.CommitTimeout = conf.HeartbeatTimeout, commitTimeout
-	conf.TrailingLogs, conf.ShutdownOnRemove = memberTrailingLogs, false
+	conf.LeaderLeaseTimeout = conf.HeartbeatTimeout
+	conf.CommitTimeout = commitTimeout
+	conf.TrailingLogs = memberTrailingLogs
+	conf.ShutdownOnRemove = false
 	var suspicion time.Duration
 	if o.Examine != nil {
 		suspicion = SuspicionTimeout(o.Config)
@@ -81,7 +83,8 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 	if err != nil {
 		return nil, errors.Join(err, c.stores.Close())
 	}
-	c.raft, c.balancerMoves = c.member.Raft(), newBalancerMoves()
+	c.raft = c.member.Raft()
+	c.balancerMoves = newBalancerMoves()
 	return memberVoter{c}, nil
 }
 
@@ -107,9 +110,14 @@ func (c memberVoter) nodes() []quorum.Node         { return c.member.Nodes() }
 func (c memberVoter) committed(term, index uint64) { c.member.Announce(term, index) }
 
 func (c memberVoter) prepare(d *decider) {
-	d.clustered, d.sessions, d.suspects = true, &c.sessions, c.member.Suspects()
-	d.outdated, d.brokerVoters = c.member.Outdated(), c.member.BrokerVoters()
-	d.now, d.members, d.below = time.Now(), c.member.Nodes, c.member.Below
+	d.clustered = true
+	d.sessions = &c.sessions
+	d.suspects = c.member.Suspects()
+	d.outdated = c.member.Outdated()
+	d.brokerVoters = c.member.BrokerVoters()
+	d.now = time.Now()
+	d.members = c.member.Nodes
+	d.below = c.member.Below
 	d.running = func(id int32) bool { return c.member.Peer(id).Reachable }
 }
 
@@ -135,11 +143,13 @@ func (c memberVoter) forget(ctx context.Context, id int32) (wasVoter bool, err e
 	if err := c.confirm(ctx); err != nil {
 		return false, err
 	}
-	b, p := c.Image().Broker(id), c.member.Peer(id)
+	b := c.Image().Broker(id)
+	p := c.member.Peer(id)
 	if b != nil && (!b.Fenced || p.Reachable && !p.ControllerOnly) {
 		// Reject it now. If it were fenced before unregister runs, its voter would be left behind.
 		return false, errRunning(id)
-	} else if b != nil && p.Reachable {
+	}
+	if b != nil && p.Reachable {
 		return false, nil // it has given up its broker, and stays in the quorum
 	}
 	wasVoter, err = c.member.Forget(id)

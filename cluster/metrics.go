@@ -111,7 +111,8 @@ func balancerGauge(
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: "oncelog", Subsystem: "balancer", Name: name, Help: help,
 	}, func() float64 {
-		m, im := c.manager.Load(), c.Image()
+		m := c.manager.Load()
+		im := c.Image()
 		if m == nil || !im.Drains() && !m.config(im).Bool(balancerEnable) {
 			return 0
 		}
@@ -149,10 +150,12 @@ func (sc suspectCollector) Collect(ch chan<- prometheus.Metric) {
 	suspects := sc.c.Suspects()
 	for _, n := range sc.c.member.Nodes() {
 		id := n.ID
-		value, evidence := 0.0, ""
+		value := 0.0
+		evidence := ""
 		for _, s := range suspects {
 			if s.Node == id {
-				value, evidence = 1, strings.ToValidUTF8(s.Evidence, "?")
+				value = 1
+				evidence = strings.ToValidUTF8(s.Evidence, "?")
 			}
 		}
 		ch <- prometheus.MustNewConstMetric(suspectDesc, prometheus.GaugeValue, value,

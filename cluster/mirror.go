@@ -135,7 +135,8 @@ func (c *Controller) changeMirror(ctx context.Context, payload []byte) (map[stri
 }
 
 func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]record, error) {
-	old, next := d.im.mirror, c.Next
+	old := d.im.mirror
+	next := c.Next
 	switch {
 	case next.Version != old.Version+1, next.Phase < max(old.Phase, Copying),
 		next.Phase > min(old.Phase+1, Promoted):
@@ -160,7 +161,8 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 	if old.Phase == Copying && next.Phase == Sealing {
 		if len(c.Delete) > 0 || len(refused) > 0 {
 			return nil, reject(kerr.InvalidRequest, "The topics cannot be set up: %v", refused)
-		} else if t := d.im.Topic(MirrorSamples); t == nil ||
+		}
+		if t := d.im.Topic(MirrorSamples); t == nil ||
 			t.Partitions[0].LeaderEpoch != c.Director {
 			return nil, reject(kerr.InvalidRequest, "Another node directs the mirror.")
 		}
@@ -168,7 +170,8 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 		records = append(records, producerIDsRecord{-1, -1, next.FirstProducerID})
 		records = append(records, d.endMirroredEpochs(next.Cuts)...)
 	}
-	if old.Version++; len(records) == 0 && reflect.DeepEqual(old, next) {
+	old.Version++
+	if len(records) == 0 && reflect.DeepEqual(old, next) {
 		return nil, nil
 	}
 	return append(records, next), nil
@@ -192,14 +195,19 @@ func (d *decider) endMirroredEpochs(cuts map[string][]MirrorCut) (records []reco
 
 // mirrorSettings returns the records for the topics and groups of a change.
 func (d *decider) mirrorSettings(c *MirrorChange, refused map[string]string) (records []record) {
-	growth, names, ids := d.newGrowth(), map[string]bool{}, map[[16]byte]bool{}
+	growth := d.newGrowth()
+	names := map[string]bool{}
+	ids := map[[16]byte]bool{}
 	for i := range c.Topics {
 		t := &c.Topics[i]
-		more, err := []record(nil), errors.New("another topic has its name or its id")
+		more := []record(nil)
+		err := errors.New("another topic has its name or its id")
 		if !names[t.Name] && !ids[t.ID] {
 			more, err = d.mirrorTopic(t, growth)
 		}
-		if names[t.Name], ids[t.ID] = true, true; err != nil {
+		names[t.Name] = true
+		ids[t.ID] = true
+		if err != nil {
 			refused[t.Name] = err.Error()
 			if _, message := codeAndMessage(err); message != nil {
 				refused[t.Name] = *message
@@ -246,7 +254,8 @@ func (d *decider) mirrorTopic(t *MirroredTopic, growth *growth) (records []recor
 		if err != nil {
 			return nil, err
 		}
-		records, added = []record{rec}, rec.(partitionsRecord).partitions
+		records = []record{rec}
+		added = rec.(partitionsRecord).partitions
 		if err := growth.addPartitions(len(added)); err != nil {
 			return nil, err
 		}

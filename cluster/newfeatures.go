@@ -37,7 +37,9 @@ func declarationOf(req *kmsg.BrokerHeartbeatRequest) map[string]int16 {
 		}
 		r := flex.Reader{Src: value}
 		for range r.Count(3) {
-			if name, level := r.Text(), r.Int16(); isFeature(name) && r.Err == nil {
+			name := r.Text()
+			level := r.Int16()
+			if isFeature(name) && r.Err == nil {
 				levels[name] = level
 			}
 		}

@@ -14,7 +14,8 @@ func earlierCluster(t *testing.T, brokers ...int32) *decider {
 		records = append(records, brokerRecord{broker: Broker{ID: id}})
 	}
 	d := &decider{im: mustReplay(t, emptyImage(), records...), static: testConfig(t), nodeID: 1}
-	if d.clustered = len(brokers) > 1; d.clustered {
+	d.clustered = len(brokers) > 1
+	if d.clustered {
 		d.sessions = &sessions{byBroker: map[int32]*session{}}
 	}
 	return d

@@ -23,7 +23,8 @@ func ReadImage(dir string) (*Image, error) {
 // For other damage the error is a *DamageError.
 func Verify(dir string) (im *Image, warnings []string, err error) {
 	machine := newFSM()
-	if warnings, err = raftstore.Replay(dir, machine); err != nil {
+	warnings, err = raftstore.Replay(dir, machine)
+	if err != nil {
 		return nil, nil, err
 	}
 	return machine.publisher.image.Load(), warnings, nil

@@ -50,7 +50,8 @@ func TestReadImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if im.ControllerID = 1; describe(im) != want {
+	im.ControllerID = 1
+	if describe(im) != want {
 		t.Errorf("image\n%s\nwant\n%s", describe(im), want)
 	}
 	if after := listFiles(t, dir); after != before {

@@ -33,7 +33,8 @@ func (m *manager) describe(preview bool) report.Management {
 	if o == nil || preview || o.index != im.Index || time.Now().After(o.expires) {
 		began := time.Now()
 		o = &outlook{m.reportLocked(m.surveyLocked(im, cfg, managed || preview)), im.Index, began}
-		if o.expires = began.Add(50 * time.Since(began)); !preview {
+		o.expires = began.Add(50 * time.Since(began))
+		if !preview {
 			m.outlook = o
 		}
 		if !managed && !preview {
@@ -41,7 +42,8 @@ func (m *manager) describe(preview bool) report.Management {
 		}
 	}
 	r := o.Management
-	r.Managed, r.Nodes = managed, m.describeNodesLocked(im)
+	r.Managed = managed
+	r.Nodes = m.describeNodesLocked(im)
 	r.Waits = slices.Concat(r.Waits, *m.waits.Load())
 	for _, inv := range im.intentions.Invitations {
 		inv.Verifier = nil
@@ -61,7 +63,9 @@ func (m *manager) describeNodesLocked(im *Image) (nodes []report.ManagedNode) {
 			Up:      m.c.member.Peer(id).Reachable,
 		}
 		if b := im.Broker(id); b != nil {
-			if n.Broker, n.Up = true, n.Up && b.active(); n.Address == "" && len(b.Endpoints) > 0 {
+			n.Broker = true
+			n.Up = n.Up && b.active()
+			if n.Address == "" && len(b.Endpoints) > 0 {
 				n.Address = net.JoinHostPort(b.Endpoints[0].Host,
 					strconv.Itoa(int(b.Endpoints[0].Port)))
 			}
@@ -69,9 +73,11 @@ func (m *manager) describeNodesLocked(im *Image) (nodes []report.ManagedNode) {
 			n.Up = false
 		}
 		if l := m.loads[id]; l != nil {
-			n.Capacity, n.Pace = l.Capacity, l.Pace
+			n.Capacity = l.Capacity
+			n.Pace = l.Pace
 		}
-		nodes, index[id] = append(nodes, n), i
+		nodes = append(nodes, n)
+		index[id] = i
 	}
 	for t := range im.Topics() {
 		for i := range t.Partitions {
@@ -130,7 +136,8 @@ func (m *manager) reportLocked(s *survey) report.Management {
 		if !p.Moving() {
 			continue
 		}
-		if r.Moving++; m.started[id].reason != "" {
+		r.Moving++
+		if m.started[id].reason != "" {
 			list(i, p.target(), m.started[id].reason, true)
 		}
 		for _, node := range p.Removing {
@@ -160,7 +167,8 @@ func explain(waits []balance.Wait) (all []report.Wait) {
 	counts := map[balance.Wait]int{}
 	for _, w := range waits {
 		key := balance.Wait{Node: w.Node, Cause: w.Cause}
-		if counts[key]++; counts[key] == 1 {
+		counts[key]++
+		if counts[key] == 1 {
 			keys = append(keys, key)
 		}
 	}

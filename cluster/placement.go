@@ -13,7 +13,8 @@ func (d *decider) place(t *kmsg.CreateTopicsRequestTopic, id [16]byte) ([]Partit
 	if len(t.ReplicaAssignment) > 0 {
 		return d.placeManually(t)
 	}
-	n, factor := t.NumPartitions, t.ReplicationFactor
+	n := t.NumPartitions
+	factor := t.ReplicationFactor
 	if factor < -1 || factor == 0 {
 		return nil, reject(kerr.InvalidReplicationFactor,
 			"Replication factor must be larger than 0, or -1 to use the default value.")
@@ -52,7 +53,8 @@ func (d *decider) placeManually(t *kmsg.CreateTopicsRequestTopic) ([]Partition, 
 		if err != nil {
 			return nil, err
 		}
-		byIndex[a.Partition], factor = p, len(a.Replicas)
+		byIndex[a.Partition] = p
+		factor = len(a.Replicas)
 	}
 	partitions := make([]Partition, len(byIndex))
 	for i := range partitions {
@@ -179,7 +181,8 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 			racks.spread(order, factor)
 		}
 		for j := range replicas {
-			if replicas[j] = order[j].ID; managed {
+			replicas[j] = order[j].ID
+			if managed {
 				d.replicasPerBroker[replicas[j]]++
 			}
 		}
@@ -231,7 +234,8 @@ func newRackSpreader(brokers []*Broker) *rackSpreader {
 func (s *rackSpreader) spread(brokers []*Broker, factor int) {
 	used := map[string]int{brokers[0].rack(): 1} // replicas by rack
 	for i := 1; i < factor; i++ {
-		rest, best := brokers[i:], 0
+		rest := brokers[i:]
+		best := 0
 		for j, b := range rest {
 			rival := rest[best]
 			if used[b.rack()] < used[rival.rack()] || b.rack() == rival.rack() &&

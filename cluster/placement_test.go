@@ -12,7 +12,8 @@ func withRacks(t *testing.T, racks string, fenced ...int32) *decider {
 	d := newCluster(t, int32(len(racks)), 0, 0)
 	for i, b := range d.im.Brokers() {
 		next := *b
-		if next.Fenced = slices.Contains(fenced, b.ID); racks[i] != '-' {
+		next.Fenced = slices.Contains(fenced, b.ID)
+		if racks[i] != '-' {
 			next.Rack = new(racks[i : i+1])
 		}
 		d.im = mustReplay(t, d.im, brokerRecord{broker: next})
@@ -44,12 +45,15 @@ func TestReplicasAreSpreadOverRacks(t *testing.T) {
 	const partitions = 120
 	for _, racks := range []string{"abc", "aab", "aaab", "aabbc", "aabbcc", "abbccc", "a--b"} {
 		d := withRacks(t, racks)
-		inRack, all := map[byte][]int32{}, []int32(nil)
+		inRack := map[byte][]int32{}
+		all := []int32(nil)
 		for _, b := range d.im.Brokers() {
-			inRack[racks[b.ID-1]], all = append(inRack[racks[b.ID-1]], b.ID), append(all, b.ID)
+			inRack[racks[b.ID-1]] = append(inRack[racks[b.ID-1]], b.ID)
+			all = append(all, b.ID)
 		}
 		for factor := 1; factor <= len(racks); factor++ {
-			leads, holds := map[int32]int{}, map[int32]int{}
+			leads := map[int32]int{}
+			holds := map[int32]int{}
 			for _, replicas := range replicaLists(t, d, byte(factor), partitions, factor) {
 				used := map[byte]int{}
 				for _, id := range replicas {

@@ -167,7 +167,8 @@ func (d *decider) alterClientQuotas(
 	rows := map[string]int{} // entity -> index in resp.Entries
 	var records []record
 	for i := range req.Entries {
-		entity, ops := quotaEntity(req.Entries[i].Entity), req.Entries[i].Ops
+		entity := quotaEntity(req.Entries[i].Entity)
+		ops := req.Entries[i].Ops
 		key := string(quotaKey(entity))
 		row, seen := rows[key]
 		var err error

@@ -57,7 +57,8 @@ func (im *Image) obstacle(p *Partition) string {
 	for _, id := range except(p.target(), p.ISR) {
 		if b := im.Broker(id); b == nil || !b.active() {
 			return waitsForBroker
-		} else if im.Offline(p, id) {
+		}
+		if im.Offline(p, id) {
 			return waitsForReplica
 		}
 	}
@@ -75,10 +76,13 @@ func (p *Partition) settledOn(replicas []int32) *assignment {
 
 // with returns p with another assignment. Its leader may no longer be a replica.
 func (p Partition) with(a *assignment) *Partition {
-	p.Replicas, p.Adding, p.Removing = a.replicas, a.adding, a.removing
+	p.Replicas = a.replicas
+	p.Adding = a.adding
+	p.Removing = a.removing
 	p.Directories = a.directories
 	assigned := func(id int32) bool { return slices.Contains(a.replicas, id) }
-	p.ISR, p.ELR = filter(p.ISR, assigned), filter(p.ELR, assigned)
+	p.ISR = filter(p.ISR, assigned)
+	p.ELR = filter(p.ELR, assigned)
 	p.LastKnownELR = filter(p.LastKnownELR, assigned)
 	return &p
 }
@@ -91,7 +95,8 @@ func (d *decider) moveTo(p *Partition, target []int32) *assignment {
 		kept = p.Replicas
 	}
 	a := p.settledOn(union(slices.Clone(target), kept))
-	a.adding, a.removing = except(a.replicas, p.original()), except(a.replicas, target)
+	a.adding = except(a.replicas, p.original())
+	a.removing = except(a.replicas, target)
 	for i, id := range a.replicas {
 		if !slices.Contains(p.Replicas, id) {
 			a.directories[i] = d.directoryFor(d.im.Broker(id))

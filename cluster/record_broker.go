@@ -75,17 +75,21 @@ func (r brokerRecord) encode(w *writer) {
 
 func (r *reader) broker() (rec brokerRecord) {
 	b := &rec.broker
-	if b.ID = r.Int32(); r.Bool() {
+	b.ID = r.Int32()
+	if r.Bool() {
 		r.Fail("broker migrates from ZooKeeper")
 	}
-	b.Incarnation, b.Epoch = r.ID(), r.Int64()
+	b.Incarnation = r.ID()
+	b.Epoch = r.Int64()
 	b.Endpoints = flex.ReadList(r.Count(7), r.endpoint)
 	rec.features = flex.ReadList(r.Count(6), func() Feature {
 		f := Feature{r.Text(), r.Int16(), r.Int16()}
 		r.tags(nil)
 		return f
 	})
-	b.Rack, b.Fenced, b.InControlledShutdown = r.Optional(), r.Bool(), r.Bool()
+	b.Rack = r.Optional()
+	b.Fenced = r.Bool()
+	b.InControlledShutdown = r.Bool()
 	r.tags(func(tag uint64) bool {
 		switch tag {
 		case 0:

@@ -240,7 +240,8 @@ func (p *Partition) hasELR() bool { return len(p.ELR)+len(p.LastKnownELR) > 0 }
 
 func (e *edit) replayClearELR(rec clearELRRecord) error {
 	change := func(p *Partition) {
-		p.ELR, p.LastKnownELR = nil, nil
+		p.ELR = nil
+		p.LastKnownELR = nil
 		p.PartitionEpoch++
 	}
 	if rec.topic == "" {

@@ -20,7 +20,9 @@ var rewriteGolden = flag.Bool("rewrite-golden", false, "rewrite the current vers
 
 // sampleRecords returns records of every type, with every field set.
 func sampleRecords() []record {
-	rack, value, rate := "r1", "1000", 12.5
+	rack := "r1"
+	value := "1000"
+	rate := 12.5
 	id := [16]byte{0: 0xaa, 15: 0x01}
 	return append([]record{
 		clusterRecord{"4L6g3nShT-eMCtK--X86sw"},

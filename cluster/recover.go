@@ -50,7 +50,8 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 		NodeID: o.NodeID, Voters: o.Config.Voters(), Machine: machine, Membership: o.Membership,
 		Log: stores.Log, Stable: stores.Stable, Snapshots: stores.Snapshots,
 	})
-	if err = errors.Join(err, machine.Err()); err != nil {
+	err = errors.Join(err, machine.Err())
+	if err != nil {
 		return fmt.Errorf("metadata in %s: %w", o.Dir, err)
 	}
 	im := machine.publisher.image.Load()
@@ -62,14 +63,16 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 	if o.Membership.Address == "" {
 		return errors.New("this node has no controller listener: run this on a controller, or " +
 			"give this node that role first")
-	} else if err := r.askOthers(ctx, s, im, o.Membership.Probe); err != nil {
+	}
+	if err := r.askOthers(ctx, s, im, o.Membership.Probe); err != nil {
 		return err
 	}
 	records := r.plan(im, s.Nodes)
 	if err := confirm(r); err != nil {
 		return err
 	}
-	if im, err = emptyImage().replay(0, records); err != nil {
+	im, err = emptyImage().replay(0, records)
+	if err != nil {
 		return err
 	}
 	return s.Recover(r.Lost, func(index uint64) []byte {
@@ -90,8 +93,10 @@ func (r *Recovery) askOthers(
 	answers := make([]answer, len(s.Nodes))
 	var asking sync.WaitGroup
 	for i, n := range s.Nodes {
-		a, b := &answers[i], im.Broker(n.ID)
-		switch *a = (answer{leader: -1}); {
+		a := &answers[i]
+		b := im.Broker(n.ID)
+		*a = (answer{leader: -1})
+		switch {
 		case n.ID == r.Node:
 		case n.Address != "":
 			asking.Go(func() { a.end, a.leader, a.err = s.Ask(ctx, n) })
@@ -107,7 +112,9 @@ func (r *Recovery) askOthers(
 		}
 	}
 	asking.Wait()
-	voters, best, end := 0, r.Node, s.End
+	voters := 0
+	best := r.Node
+	end := s.End
 	for i, n := range s.Nodes {
 		if n.Voter {
 			voters++
@@ -124,15 +131,18 @@ func (r *Recovery) askOthers(
 		case a.err != nil:
 			r.Awaited = append(r.Awaited, n.ID)
 		default:
-			if r.Survivors = append(r.Survivors, n.ID); a.end.After(end) {
-				best, end = n.ID, a.end
+			r.Survivors = append(r.Survivors, n.ID)
+			if a.end.After(end) {
+				best = n.ID
+				end = a.end
 			}
 		}
 	}
 	if voters-len(r.Lost) > voters/2 {
 		return fmt.Errorf("the cluster needs no recovery, because %d of its %d voters are left: "+
 			"start this node", voters-len(r.Lost), voters)
-	} else if best != r.Node {
+	}
+	if best != r.Node {
 		return fmt.Errorf("node %d has newer metadata, up to entry %d: start this node, stop that "+
 			"one, and run this there", best, end.Index)
 	}
@@ -150,7 +160,8 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 	for _, rec := range im.records() {
 		switch rec := rec.(type) {
 		case brokerRecord:
-			if rec.broker.Fenced = true; !slices.Contains(r.Lost, rec.broker.ID) {
+			rec.broker.Fenced = true
+			if !slices.Contains(r.Lost, rec.broker.ID) {
 				records = append(records, rec)
 			}
 		case topicRecord:
@@ -177,7 +188,8 @@ func (r *Recovery) planPartition(p *Partition, name string) {
 	replicas := except(p.Replicas, r.Lost)
 	switch {
 	case len(replicas) == 0:
-		r.Gone, replicas = append(r.Gone, name), p.Replicas
+		r.Gone = append(r.Gone, name)
+		replicas = p.Replicas
 	case len(except(union(p.ISR, p.ELR), r.Lost)) == 0:
 		r.Behind = append(r.Behind, name)
 	}

@@ -95,7 +95,8 @@ func (e *edit) replayCredential(rec credentialRecord) error {
 		return fmt.Errorf("%w: user %q has no credential for mechanism %d to remove",
 			errCorrupt, rec.user, rec.mechanism)
 	}
-	if delete(next.Credentials, rec.mechanism); len(next.Credentials) == 0 {
+	delete(next.Credentials, rec.mechanism)
+	if len(next.Credentials) == 0 {
 		e.credentials.Delete([]byte(rec.user))
 	} else {
 		e.credentials.Insert([]byte(rec.user), next)
@@ -142,7 +143,8 @@ func parseCredentialRequest(req *kmsg.AlterUserSCRAMCredentialsRequest) []creden
 		u := &req.Upsertions[i]
 		a := credentialAlteration{user: u.Name, mechanism: u.Mechanism, err: checkUpsertion(u)}
 		if a.err == nil {
-			a.credential, a.emptySecret = deriveCredential(u), len(u.SaltedPassword) == 0
+			a.credential = deriveCredential(u)
+			a.emptySecret = len(u.SaltedPassword) == 0
 		}
 		as = append(as, a)
 	}

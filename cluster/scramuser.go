@@ -55,7 +55,8 @@ func ParseScramUser(arg string) (*ScramUser, error) {
 // cutValue splits s after its first value, which may be in double quotes.
 func cutValue(s string) (value, rest string) {
 	if quoted, ok := strings.CutPrefix(s, `"`); ok {
-		if value, rest, ok = strings.Cut(quoted+",", `",`); ok {
+		value, rest, ok = strings.Cut(quoted+",", `",`)
+		if ok {
 			return value, strings.TrimSuffix(rest, ",")
 		}
 	}
@@ -79,7 +80,8 @@ func newCredential(mechanism int8, fields map[string]string) (*ScramCredential, 
 		return nil, err
 	}
 	var err error
-	if u.Salt, err = base64.StdEncoding.DecodeString(fields["salt"]); err != nil {
+	u.Salt, err = base64.StdEncoding.DecodeString(fields["salt"])
+	if err != nil {
 		return nil, errors.New("salt must be in base64")
 	}
 	hash := scramHash(mechanism)

@@ -73,7 +73,8 @@ func (s *script) quotas(td *datadriven.TestData) []record {
 		for _, part := range strings.Split(words[0], ",") {
 			if kind, name, ok := strings.Cut(part, "="); ok {
 				p := kmsg.NewAlterClientQuotasRequestEntryEntity()
-				p.Type, p.Name = kind, nullable(name)
+				p.Type = kind
+				p.Name = nullable(name)
 				e.Entity = append(e.Entity, p)
 			}
 		}
@@ -84,9 +85,12 @@ func (s *script) quotas(td *datadriven.TestData) []record {
 				if err != nil {
 					s.t.Fatal(err)
 				}
-				o.Key, o.Value = key, v
+				o.Key = key
+				o.Value = v
 			} else {
-				o.Key, o.Remove, o.Value = strings.TrimPrefix(w, "!"), true, math.NaN()
+				o.Key = strings.TrimPrefix(w, "!")
+				o.Remove = true
+				o.Value = math.NaN()
 			}
 			e.Ops = append(e.Ops, o)
 		}
@@ -117,7 +121,8 @@ func (s *script) scram(td *datadriven.TestData) []record {
 		words := strings.Fields(rest)
 		if remove {
 			d := kmsg.NewAlterUserSCRAMCredentialsRequestDeletion()
-			d.Name, d.Mechanism = user, int8(atoi(s.t, words[0]))
+			d.Name = user
+			d.Mechanism = int8(atoi(s.t, words[0]))
 			req.Deletions = append(req.Deletions, d)
 			continue
 		}
@@ -125,7 +130,8 @@ func (s *script) scram(td *datadriven.TestData) []record {
 		u.Name = user
 		u.Mechanism = int8(atoi(s.t, words[0]))
 		u.Iterations = int32(atoi(s.t, words[1]))
-		u.Salt, u.SaltedPassword = []byte("salt"), []byte("salted")
+		u.Salt = []byte("salt")
+		u.SaltedPassword = []byte("salted")
 		if len(words) > 2 {
 			u.SaltedPassword = nil
 		}
@@ -199,7 +205,8 @@ func (s *script) elect(td *datadriven.TestData) []record {
 	for line := range strings.Lines(td.Input) {
 		words := strings.Fields(line)
 		t := kmsg.NewElectLeadersRequestTopic()
-		t.Topic, t.Partitions = words[0], ints(s.t, words[1])
+		t.Topic = words[0]
+		t.Partitions = ints(s.t, words[1])
 		req.Topics = append(req.Topics, t)
 	}
 	if td.HasArg("all") {
@@ -219,7 +226,8 @@ func (s *script) elect(td *datadriven.TestData) []record {
 // stand for null, and "none" for an empty list.
 func (s *script) reassign(td *datadriven.TestData) []record {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.Version, req.AllowReplicationFactorChange = 1, !td.HasArg("samefactor")
+	req.Version = 1
+	req.AllowReplicationFactorChange = !td.HasArg("samefactor")
 	for line := range strings.Lines(td.Input) {
 		words := strings.Fields(line)
 		p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
@@ -236,7 +244,8 @@ func (s *script) reassign(td *datadriven.TestData) []record {
 			continue
 		}
 		t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-		t.Topic, t.Partitions = words[0], append(t.Partitions, p)
+		t.Topic = words[0]
+		t.Partitions = append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)
 	}
 	resp, records := s.d.alterAssignments(req)

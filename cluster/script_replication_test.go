@@ -49,7 +49,8 @@ func (s *script) alterPartition(td *datadriven.TestData, id int32) []record {
 	req := kmsg.NewPtrAlterPartitionRequest()
 	version := 3
 	td.MaybeScanArgs(s.t, "v", &version)
-	req.Version, req.BrokerID = int16(version), id
+	req.Version = int16(version)
+	req.BrokerID = id
 	if b := s.im.Broker(id); b != nil {
 		req.BrokerEpoch = b.Epoch
 	}
@@ -69,7 +70,8 @@ func (s *script) alterPartition(td *datadriven.TestData, id int32) []record {
 				continue
 			}
 			e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-			e.BrokerID, e.BrokerEpoch = m[0], int64(m[1])
+			e.BrokerID = m[0]
+			e.BrokerEpoch = int64(m[1])
 			p.NewEpochISR = append(p.NewEpochISR, e)
 		}
 		rt := kmsg.NewAlterPartitionRequestTopic()

@@ -35,7 +35,9 @@ type script struct {
 
 func (s *script) run(t *testing.T, td *datadriven.TestData) string {
 	s.out.Reset()
-	s.d.im, s.d.defaults, s.d.replicasPerDir = s.im, nil, nil
+	s.d.im = s.im
+	s.d.defaults = nil
+	s.d.replicasPerDir = nil
 	var records []record
 	switch td.Cmd {
 	case "node": // replace the static settings, as a restart would
@@ -66,7 +68,8 @@ func (s *script) run(t *testing.T, td *datadriven.TestData) string {
 		return describe(s.im)
 	default:
 		var ok bool
-		if records, ok = s.admin(td); !ok {
+		records, ok = s.admin(td)
+		if !ok {
 			records, ok = s.replication(td)
 		}
 		if !ok {
@@ -162,13 +165,15 @@ func (s *script) create(td *datadriven.TestData) []record {
 		for _, w := range words[2:] {
 			if key, value, ok := strings.Cut(w, "="); ok {
 				c := kmsg.NewCreateTopicsRequestTopicConfig()
-				c.Name, c.Value = key, nullable(value)
+				c.Name = key
+				c.Value = nullable(value)
 				t.Configs = append(t.Configs, c)
 				continue
 			}
 			index, replicas, _ := strings.Cut(w, ":")
 			a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-			a.Partition, a.Replicas = int32(atoi(s.t, index)), ints(s.t, replicas)
+			a.Partition = int32(atoi(s.t, index))
+			a.Replicas = ints(s.t, replicas)
 			t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 		}
 		req.Topics = append(req.Topics, t)
@@ -230,11 +235,13 @@ func (s *script) partitions(td *datadriven.TestData) []record {
 	req.SetVersion(3)
 	timeout := 1000
 	td.MaybeScanArgs(s.t, "timeout", &timeout)
-	req.TimeoutMillis, req.ValidateOnly = int32(timeout), td.HasArg("validate")
+	req.TimeoutMillis = int32(timeout)
+	req.ValidateOnly = td.HasArg("validate")
 	for line := range strings.Lines(td.Input) {
 		words := strings.Fields(line)
 		t := kmsg.NewCreatePartitionsRequestTopic()
-		t.Topic, t.Count = words[0], int32(atoi(s.t, words[1]))
+		t.Topic = words[0]
+		t.Count = int32(atoi(s.t, words[1]))
 		for _, w := range words[2:] {
 			if w == "none" {
 				t.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{}
@@ -276,7 +283,8 @@ func (s *script) alter(td *datadriven.TestData) []record {
 				op.key = w[1:]
 			}
 			if key, value, ok := strings.Cut(op.key, "="); ok {
-				op.key, op.value = key, nullable(strings.ReplaceAll(value, "·", " "))
+				op.key = key
+				op.value = nullable(strings.ReplaceAll(value, "·", " "))
 			}
 			a.ops = append(a.ops, op)
 		}

@@ -71,7 +71,8 @@ type duties struct {
 
 func (c *Controller) newDuties() *duties {
 	du := &duties{c: c, timer: time.NewTimer(0)}
-	du.due, du.changed = du.timer.C, c.member.Changed()
+	du.due = du.timer.C
+	du.changed = c.member.Changed()
 	du.nextBalance = time.Now().Add(c.balanceInterval())
 	du.nextUnclean = time.Now().Add(c.interval("unclean.leader.election.interval.ms", 1))
 	return du
@@ -89,7 +90,8 @@ func (c *Controller) balanceInterval() time.Duration {
 
 // decide does the most urgent duty, and sets the timer for the next.
 func (du *duties) decide(d *decider) []record {
-	c, now := du.c, time.Now()
+	c := du.c
+	now := time.Now()
 	timeout := c.interval("broker.session.timeout.ms", 1)
 	next := min(timeout, du.nextBalance.Sub(now), du.nextUnclean.Sub(now))
 	if wait := c.fullAt.Add(checkInterval).Sub(now); wait > 0 {
@@ -101,9 +103,11 @@ func (du *duties) decide(d *decider) []record {
 		if b.Fenced {
 			continue
 		}
-		left, reason := c.sessions.of(b).lastHeartbeat.Add(timeout).Sub(now), "no heartbeat"
+		left := c.sessions.of(b).lastHeartbeat.Add(timeout).Sub(now)
+		reason := "no heartbeat"
 		if c.seemsGone(b, now) {
-			left, reason = 0, "its process has ended"
+			left = 0
+			reason = "its process has ended"
 		}
 		if left <= 0 {
 			c.options.Logger.Warn("fencing a broker",

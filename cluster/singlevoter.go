@@ -43,8 +43,11 @@ func (c *Controller) openSingle(ctx context.Context) (voting, error) {
 	s := &onlyVoter{c: c, voter: v}
 	if quorum.IsCluster(c.raft.GetConfiguration().Configuration()) {
 		err = errClustered
-	} else if err = s.elect(ctx); err == nil {
-		err = c.checkImage()
+	} else {
+		err = s.elect(ctx)
+		if err == nil {
+			err = c.checkImage()
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, v.close())
@@ -134,7 +137,8 @@ func (s *onlyVoter) run(ctx context.Context) {
 // elect makes this node the active controller and blocks until the image includes every committed
 // entry.
 func (s *onlyVoter) elect(ctx context.Context) (err error) {
-	if s.term, err = s.voter.elect(ctx); err == nil {
+	s.term, err = s.voter.elect(ctx)
+	if err == nil {
 		s.c.publishLeader(s.c.options.NodeID)
 	}
 	return err
@@ -172,8 +176,10 @@ func openVoter(nodeID int32, machine raft.FSM, stores Stores, logger hclog.Logge
 
 	conf := raftConfig(logger)
 	conf.LocalID = v.id
-	conf.HeartbeatTimeout, conf.ElectionTimeout = disabledTimeout, disabledTimeout
-	conf.LeaderLeaseTimeout, conf.CommitTimeout = disabledTimeout, disabledTimeout
+	conf.HeartbeatTimeout = disabledTimeout
+	conf.ElectionTimeout = disabledTimeout
+	conf.LeaderLeaseTimeout = disabledTimeout
+	conf.CommitTimeout = disabledTimeout
 
 	bootstrapped, err := raft.HasExistingState(stores.Log, stores.Stable, stores.Snapshots)
 	if err == nil && !bootstrapped {

@@ -42,13 +42,16 @@ func (d *decider) suspect(id int32) bool {
 
 // avoidSuspects returns the changes of the partitions that have a suspect in their ISR.
 func (du *duties) avoidSuspects(d *decider) []record {
-	log, before := du.c.options.Logger, du.suspects
-	du.suspects, du.imageChanged = nil, nil
+	log := du.c.options.Logger
+	before := du.suspects
+	du.suspects = nil
+	du.imageChanged = nil
 	for _, s := range d.suspects {
 		if b := d.im.Broker(s.Node); b == nil || !b.active() {
 			continue
 		}
-		if du.suspects = append(du.suspects, s.Node); !slices.Contains(before, s.Node) {
+		du.suspects = append(du.suspects, s.Node)
+		if !slices.Contains(before, s.Node) {
 			log.Warn("a broker is suspect, and the others take over its partitions",
 				slog.Int("broker", int(s.Node)), slog.String("evidence", s.Evidence))
 		}
@@ -74,7 +77,8 @@ func (e *elector) avoid(p *Partition, minISR int) (candidates Partition) {
 		return *p
 	}
 	trusted := func(id int32) bool { return !e.d.suspect(id) && e.available(p, id) }
-	isr, elr := filter(p.ISR, trusted), filter(p.ELR, trusted)
+	isr := filter(p.ISR, trusted)
+	elr := filter(p.ELR, trusted)
 	if len(isr) == 0 && len(elr) == 0 {
 		return *p
 	}
@@ -82,6 +86,7 @@ func (e *elector) avoid(p *Partition, minISR int) (candidates Partition) {
 		p.ISR = isr
 	}
 	candidates = *p
-	candidates.ISR, candidates.ELR = isr, elr
+	candidates.ISR = isr
+	candidates.ELR = elr
 	return candidates
 }

@@ -15,7 +15,8 @@ func (c *Controller) MoveLeader(ctx context.Context, topic string, index int32) 
 		if t == nil || index < 0 || int(index) >= len(t.Partitions) {
 			return nil, kerr.UnknownTopicOrPartition
 		}
-		old, e := &t.Partitions[index], d.elector()
+		old := &t.Partitions[index]
+		e := d.elector()
 		next := e.next(old, e.config(t), changeRequest{election: nextLeader})
 		if next.Leader == noLeader {
 			return nil, kerr.LeaderNotAvailable

@@ -49,16 +49,22 @@ func (c TokenClient) Create(
 ) *kmsg.CreateDelegationTokenResponse {
 	resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)
 	kind, name := splitPrincipal(c.Principal)
-	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = kind, name
+	resp.TokenRequesterPrincipalType = kind
+	resp.TokenRequesterPrincipalName = name
 	users := true // whether all principals have userType
 	if owner := req.OwnerPrincipalName; owner != nil && *owner != "" {
 		if req.OwnerPrincipalType != nil {
-			kind, name = *req.OwnerPrincipalType, *owner
+			kind = *req.OwnerPrincipalType
+			name = *owner
 		}
 		users = req.OwnerPrincipalType != nil && kind == userType
 	}
-	resp.PrincipalType, resp.PrincipalName = kind, name
-	resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp, resp.HMAC = -1, -1, -1, []byte{}
+	resp.PrincipalType = kind
+	resp.PrincipalName = name
+	resp.IssueTimestamp = -1
+	resp.ExpiryTimestamp = -1
+	resp.MaxTimestamp = -1
+	resp.HMAC = []byte{}
 	t := DelegationToken{Owner: kind + ":" + name, Requester: c.Principal}
 	for _, r := range req.Renewers {
 		users = users && r.PrincipalType == userType
@@ -74,7 +80,9 @@ func (c TokenClient) Create(
 		err = kerr.InvalidPrincipalType
 	case c.secret() == "":
 		err = kerr.DelegationTokenAuthDisabled
-		resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = 0, 0, 0
+		resp.IssueTimestamp = 0
+		resp.ExpiryTimestamp = 0
+		resp.MaxTimestamp = 0
 	default:
 		lifetime := req.MaxLifetimeMillis
 		err = c.Controller.proposeOrReject(ctx, func(d *decider) ([]record, error) {
@@ -88,9 +96,12 @@ func (c TokenClient) Create(
 			return records, err
 		})
 	}
-	if resp.ErrorCode, _ = codeAndMessage(err); err == nil {
-		resp.TokenID, resp.HMAC = t.ID, security.TokenHMAC(c.secret(), t.ID)
-		resp.IssueTimestamp, resp.MaxTimestamp = t.IssueMillis, t.MaxMillis
+	resp.ErrorCode, _ = codeAndMessage(err)
+	if err == nil {
+		resp.TokenID = t.ID
+		resp.HMAC = security.TokenHMAC(c.secret(), t.ID)
+		resp.IssueTimestamp = t.IssueMillis
+		resp.MaxTimestamp = t.MaxMillis
 		resp.ExpiryTimestamp = t.ExpiryMillis
 	}
 	return resp
@@ -106,19 +117,23 @@ func (c *Controller) logTokenLimit(err error) {
 
 // createToken sets the id and the times of t. Expired tokens make room for it if necessary.
 func (d *decider) createToken(t *DelegationToken, lifetime, now int64) ([]record, error) {
-	t.ID, t.IssueMillis = protocol.UUID(d.newID()).String(), now
+	t.ID = protocol.UUID(d.newID()).String()
+	t.IssueMillis = now
 	t.MaxMillis = addMillis(now, d.tokenPeriod("delegation.token.max.lifetime.ms", lifetime))
 	t.ExpiryMillis = min(t.MaxMillis, addMillis(now, d.renewalPeriod(0)))
 	var live, owned int64
 	for other := range d.im.DelegationTokens() {
 		if !other.expired(now) {
-			if live++; other.Owner == t.Owner {
+			live++
+			if other.Owner == t.Owner {
 				owned++
 			}
 		}
 	}
-	cfg, rec := d.broker(), tokenRecord{*t}
-	limit, perUser := cfg.Int("max.delegation.tokens"), cfg.Int("max.delegation.tokens.per.user")
+	cfg := d.broker()
+	rec := tokenRecord{*t}
+	limit := cfg.Int("max.delegation.tokens")
+	perUser := cfg.Int("max.delegation.tokens.per.user")
 	switch {
 	case len(encodeEntry(0, []record{rec})) > maxTokenBytes:
 		return nil, reject(kerr.PolicyViolation, "its principals exceed %d bytes", maxTokenBytes)
@@ -153,7 +168,8 @@ func addMillis(now, period int64) int64 { return now + min(period, math.MaxInt64
 func (c TokenClient) Renew(
 	ctx context.Context, req *kmsg.RenewDelegationTokenRequest,
 ) *kmsg.RenewDelegationTokenResponse {
-	resp, period := req.ResponseKind().(*kmsg.RenewDelegationTokenResponse), req.RenewTimeMillis
+	resp := req.ResponseKind().(*kmsg.RenewDelegationTokenResponse)
+	period := req.RenewTimeMillis
 	renew := func(d *decider, t *DelegationToken, now int64) ([]record, error) {
 		if t.expired(now) {
 			return nil, kerr.DelegationTokenExpired
@@ -168,7 +184,8 @@ func (c TokenClient) Renew(
 func (c TokenClient) Expire(
 	ctx context.Context, req *kmsg.ExpireDelegationTokenRequest,
 ) *kmsg.ExpireDelegationTokenResponse {
-	resp, period := req.ResponseKind().(*kmsg.ExpireDelegationTokenResponse), req.ExpiryPeriodMillis
+	resp := req.ResponseKind().(*kmsg.ExpireDelegationTokenResponse)
+	period := req.ExpiryPeriodMillis
 	expire := func(_ *decider, t *DelegationToken, now int64) ([]record, error) {
 		return t.expireAfter(c.Principal, period, now)
 	}
@@ -217,7 +234,8 @@ func (c TokenClient) change(
 			t = *current
 			return decide(d, &t, c.Controller.options.Clock.Now().UnixMilli())
 		})
-		if code, _ = codeAndMessage(err); err != nil {
+		code, _ = codeAndMessage(err)
+		if err != nil {
 			return 0, code
 		}
 		return t.ExpiryMillis, 0
@@ -229,7 +247,8 @@ func (c TokenClient) change(
 func (c TokenClient) Describe(
 	req *kmsg.DescribeDelegationTokenRequest,
 ) *kmsg.DescribeDelegationTokenResponse {
-	resp, secret := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse), c.secret()
+	resp := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
+	secret := c.secret()
 	switch {
 	case !c.permitted():
 		resp.ErrorCode = kerr.DelegationTokenRequestNotAllowed.Code

@@ -121,7 +121,8 @@ func (c *Controller) explainRefusal(change string, key voterKey, err error) erro
 func (c *Controller) UnregisterController(
 	ctx context.Context, req *kmsg.UnregisterControllerRequest,
 ) *kmsg.UnregisterControllerResponse {
-	id, nodes := req.ControllerID, c.voting.nodes()
+	id := req.ControllerID
+	nodes := c.voting.nodes()
 	i := slices.IndexFunc(nodes, func(n quorum.Node) bool { return n.ID == id && n.Address != "" })
 	err := c.Confirm(ctx)
 	switch {
@@ -132,7 +133,8 @@ func (c *Controller) UnregisterController(
 		err = reject(kerr.ControllerIDNotRegistered,
 			"Controller ID %d is not currently registered.", id)
 	case !nodes[i].Voter:
-		if _, err = c.member.Forget(id); errors.Is(err, quorum.ErrNotRemovable) {
+		_, err = c.member.Forget(id)
+		if errors.Is(err, quorum.ErrNotRemovable) {
 			err = nil
 		}
 		err = storageError(err)

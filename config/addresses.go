@@ -43,12 +43,14 @@ func (l *loader) deriveListeners() error {
 			}
 		}
 	}
-	if main, err = l.applyRemoved("listeners", main, "host.name", "port"); err != nil {
+	main, err = l.applyRemoved("listeners", main, "host.name", "port")
+	if err != nil {
 		return err
 	}
 	// A default for advertised.listeners describes the default port. A file or a Bitnami variable
 	// that sets listeners relies on Kafka's default instead.
-	if e := l.entries["listeners"]; l.given("listeners") && !l.given("advertised.listeners") {
+	e := l.entries["listeners"]
+	if l.given("listeners") && !l.given("advertised.listeners") {
 		if e.rank == fromFile || l.literal["listeners"] != e.value || len(advertised) != 1 ||
 			advertised[0].Name != main.Name || advertised[0].Port != main.Port {
 			delete(l.entries, "advertised.listeners")
@@ -118,7 +120,8 @@ func (l *loader) applyRemoved(
 		if !ok {
 			continue
 		}
-		if last = e; e.rank == fromEnv {
+		last = e
+		if e.rank == fromEnv {
 			sources = append(sources, e.origin)
 		} else {
 			sources = append(sources, removed+" ("+e.origin+")")

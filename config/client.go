@@ -15,7 +15,8 @@ func ReadClientFile(name string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	values, quoting := map[string]string{}, false
+	values := map[string]string{}
+	quoting := false
 	for key, value := range written {
 		key = strings.TrimFunc(key, invisible)
 		if _, exact := written[strings.ToLower(key)]; !exact {
@@ -23,7 +24,8 @@ func ReadClientFile(name string) (map[string]string, error) {
 		}
 		if trimmed := strings.TrimSpace(value); key == "sasl.jaas.config" && len(trimmed) > 1 &&
 			strings.ContainsAny(trimmed[:1], `"'`) && trimmed[0] == trimmed[len(trimmed)-1] {
-			value, quoting = trimmed[1:len(trimmed)-1], true // it has quotes within
+			value = trimmed[1 : len(trimmed)-1]
+			quoting = true // it has quotes within
 		} else if !freeText.MatchString(key) {
 			var quoted bool
 			value, quoted = unquote(stripComment(value))

@@ -159,7 +159,8 @@ func TestListenerPrefixedKeys(t *testing.T) {
 		{"listener.name.internal.connections.max.idle.ms", "connections.max.idle.ms"},
 		{"listener.name.internal.scram-sha-512.sasl.login.class.nosuch", ""},
 	} {
-		name, want := c[0], c[1]
+		name := c[0]
+		want := c[1]
 		if d, ok := BrokerDef(name); d.Name != want || ok != (want != "") {
 			t.Errorf("%s: %q", name, d.Name)
 		}

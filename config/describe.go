@@ -48,7 +48,9 @@ func (b *Broker) describeExtra(name string) (Entry, bool) {
 	if known {
 		e.Def = *base
 	}
-	e.Def.Name, e.Def.ReadOnly, e.Null = name, true, e.Def.Sensitive
+	e.Def.Name = name
+	e.Def.ReadOnly = true
+	e.Null = e.Def.Sensitive
 	for _, l := range b.extraLayers() {
 		text, ok := l.values[name]
 		if !ok {
@@ -64,7 +66,8 @@ func (b *Broker) describeExtra(name string) (Entry, bool) {
 	if len(e.Synonyms) == 0 {
 		return Entry{}, false
 	}
-	e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
+	e.Value = e.Synonyms[0].Value
+	e.Source = e.Synonyms[0].Source
 	if known {
 		e.Synonyms = append(e.Synonyms, b.Synonyms(base.Name)...)
 	}
@@ -89,7 +92,8 @@ func (b *Broker) Synonyms(name string) []Synonym {
 		}
 		s := Synonym{Name: d.Name, Value: text, Source: source}
 		if d.Sensitive {
-			s.Value, s.Null = "", true
+			s.Value = ""
+			s.Null = true
 		}
 		all = append(all, s)
 	}

@@ -27,7 +27,8 @@ var diskBudgetSyntax = sync.OnceValue(func() *regexp.Regexp {
 // ParseDiskBudget parses a percentage, a size or "". The units K to P are powers of 1000, and Ki to
 // Pi powers of 1024. They may be in any case and may end in B.
 func ParseDiskBudget(text string) (DiskBudget, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return DiskBudget{}, nil
 	}
 	if m := diskBudgetSyntax().FindStringSubmatch(strings.ToUpper(text)); m != nil {

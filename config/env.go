@@ -125,7 +125,8 @@ func envPrecedence(name string) int {
 }
 
 func (l *loader) readVariable(name string) error {
-	key, value := l.settingOf(name), l.env[name]
+	key := l.settingOf(name)
+	value := l.env[name]
 	// Compose turns an unset ${NAME:-} into an empty variable.
 	bare, _ := unquote(value)
 	if empty := strings.TrimSpace(bare) == ""; empty && baseKey(key) == nameCheckKey {
@@ -145,9 +146,11 @@ func (l *loader) readVariable(name string) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		key, value = l.settingOf(base), strings.TrimRight(text, "\r\n")
+		key = l.settingOf(base)
+		value = strings.TrimRight(text, "\r\n")
 	}
-	if e.value = unquoteValue(key, value); baseKey(key) == "sasl.jaas.config" {
+	e.value = unquoteValue(key, value)
+	if baseKey(key) == "sasl.jaas.config" {
 		e.value = continuation.ReplaceAllString(e.value, "$1 ")
 	}
 	if !strings.HasPrefix(name, envPrefix) && !fitsKey(key, e.value) {

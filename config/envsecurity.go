@@ -90,9 +90,11 @@ func (l *loader) readSecretsDir() error {
 		if e.rank <= l.entries[keys[1]].rank {
 			continue
 		}
-		if e.value = filepath.Join(secretsDir, e.value); isSecret(keys[1]) {
+		e.value = filepath.Join(secretsDir, e.value)
+		if isSecret(keys[1]) {
 			var err error
-			if e.value, err = ReadText(e.value); err != nil { // the name may be the password itself
+			e.value, err = ReadText(e.value)
+			if err != nil { // the name may be the password itself
 				return fmt.Errorf("%s: it must name a file in %s that user %d can read, with the "+
 					"value of %s", e.origin, secretsDir, os.Getuid(), keys[1])
 			}
@@ -191,7 +193,8 @@ func (l *loader) bitnamiUsers(namesVar, passwordsVar, defaultName string) ([]Use
 	if err := cmp.Or(err1, err2); err != nil || nameList+passwordList == "" {
 		return nil, err
 	}
-	names, passwords := split(cmp.Or(nameList, defaultName)), split(passwordList)
+	names := split(cmp.Or(nameList, defaultName))
+	passwords := split(passwordList)
 	if len(names) != len(passwords) {
 		return nil, fmt.Errorf("%s needs one password for each name in %s", passwordsVar, namesVar)
 	}
@@ -224,7 +227,8 @@ func (l *loader) readBitnamiSASL(b *Broker, all []Listener) error {
 	scram("sasl.mechanism.inter.broker.protocol", brokers)
 	scram("sasl.mechanism.controller.protocol", controllers)
 	for _, listener := range all {
-		users, prefix := clients, prefixOf(listener.Name)
+		users := clients
+		prefix := prefixOf(listener.Name)
 		switch {
 		case !listener.UsesSASL():
 			continue

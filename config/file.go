@@ -54,7 +54,10 @@ var notPEM = regexp.MustCompile(`[._]|://`)
 // joinPEM appends a PEM block that was pasted without backslashes to the secret setting before it.
 // Its lines would otherwise be quoted in warnings. Under any other setting they are dropped.
 func joinPEM(lines []line) []line {
-	const begin, end = "-----BEGIN", "-----END"
+	const (
+		begin = "-----BEGIN"
+		end   = "-----END"
+	)
 	var joined []line
 	for i := 0; i < len(lines); i++ {
 		first := lines[i]
@@ -65,7 +68,8 @@ func joinPEM(lines []line) []line {
 			if !inside && !strings.HasPrefix(next, begin) || notPEM.MatchString(next) {
 				break
 			}
-			parts, inside = append(parts, next), !strings.Contains(next, end)
+			parts = append(parts, next)
+			inside = !strings.Contains(next, end)
 		}
 		if key, _, _ := splitProperty(first.text); len(parts) > 1 && isSecret(canonicalKey(key)) {
 			first.text = strings.Join(parts, " ")
@@ -101,7 +105,8 @@ func (l *loader) readLine(text string, e entry, exact map[string]bool) error {
 	if !isSecret(key) {
 		value = unquoteValue(key, stripComment(value))
 	}
-	if e.value, err = unescape(value); err != nil {
+	e.value, err = unescape(value)
+	if err != nil {
 		return err
 	}
 	switch {
@@ -230,7 +235,8 @@ func DecodeText(raw []byte) string {
 		}
 		raw = []byte(string(utf16.Decode(units)))
 	}
-	if raw = bytes.TrimPrefix(raw, []byte("\ufeff")); utf8.Valid(raw) {
+	raw = bytes.TrimPrefix(raw, []byte("\ufeff"))
+	if utf8.Valid(raw) {
 		return string(raw)
 	}
 	runes := make([]rune, len(raw))

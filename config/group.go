@@ -53,7 +53,8 @@ func (g *ShareGroup) ResetAgeMs() (millis int64, ok bool) {
 	for i, unit := range []float64{24 * 3600, 3600, 60, 1} {
 		if number, rest, found := strings.Cut(text, "DHMS"[i:i+1]); found {
 			n, _ := strconv.ParseFloat(number, 64) // the syntax has been checked
-			seconds, text = seconds+n*unit, rest
+			seconds += n * unit
+			text = rest
 		}
 	}
 	return int64(min(math.Round(seconds*1000), 1<<62)), true

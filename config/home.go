@@ -18,7 +18,8 @@ func expandHome(path, home string) string {
 	prefix := homePrefix.FindStringSubmatch(path)
 	if prefix == nil {
 		return path
-	} else if _, err := os.Lstat(path); err == nil {
+	}
+	if _, err := os.Lstat(path); err == nil {
 		return path // an earlier release may have created it
 	}
 	owner, err := user.Current()

@@ -139,7 +139,8 @@ func (b *Broker) readListeners() (listeners, error) {
 	controllers := b.controllerNames()
 	for _, l := range all {
 		isController := slices.Contains(controllers, l.Name)
-		if l.Protocol = protocols[l.Name]; l.Protocol == "" {
+		l.Protocol = protocols[l.Name]
+		if l.Protocol == "" {
 			if !isController {
 				return r, b.reject("listeners",
 					"no security protocol is defined for listener "+l.Name,
@@ -156,7 +157,8 @@ func (b *Broker) readListeners() (listeners, error) {
 	if b.ControllerOnly() {
 		_, err = parseListeners("advertised.listeners", b.String("advertised.listeners"))
 		return listeners{controllers: r.controllers}, err
-	} else if len(r.clients) == 0 {
+	}
+	if len(r.clients) == 0 {
 		return r, b.reject("listeners", "no listener for clients",
 			"at least one that is not in controller.listener.names")
 	}

@@ -128,7 +128,8 @@ func (l *loader) readFiles() error {
 func (l *loader) readCommandLine() error {
 	for _, s := range l.options.Set {
 		key, value, ok := strings.Cut(s, "=")
-		if key = strings.TrimSpace(key); !ok || key == "" {
+		key = strings.TrimSpace(key)
+		if !ok || key == "" {
 			if name, _, _ := splitProperty(s); isSecret(canonicalKey(name)) {
 				s = name + " " + hidden
 			}
@@ -148,7 +149,8 @@ func (l *loader) given(key string) bool { return l.entries[key].rank > fromDefau
 
 // resolveSynonyms drops a key if a source of higher rank sets its synonym.
 func (l *loader) resolveSynonyms() {
-	node, broker := l.entries["node.id"], l.entries["broker.id"]
+	node := l.entries["node.id"]
+	broker := l.entries["broker.id"]
 	switch {
 	case node.rank > broker.rank:
 		delete(l.entries, "broker.id")

@@ -94,7 +94,8 @@ func TestVariableNames(t *testing.T) {
 		{"KAFKA_", ""},
 		{"OTHER", ""},
 	} {
-		name, want := c[0], c[1]
+		name := c[0]
+		want := c[1]
 		if got := new(loader).settingOf(name); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}

@@ -16,7 +16,8 @@ func (l *loader) resolveWithOverride() (*Broker, error) {
 		settings, origin, refusal := override(b)
 		if refusal != nil {
 			return nil, refusal
-		} else if settings == nil {
+		}
+		if settings == nil {
 			continue
 		}
 		for key, value := range settings {
@@ -25,8 +26,10 @@ func (l *loader) resolveWithOverride() (*Broker, error) {
 				delete(l.entries, key)
 			}
 		}
-		l.report, l.member = report, l.member || i == 0
-		if b, err = l.resolve(); err == nil {
+		l.report = report
+		l.member = l.member || i == 0
+		b, err = l.resolve()
+		if err == nil {
 			b.overridden = i > 0
 		}
 	}

@@ -47,7 +47,8 @@ func splitProperty(text string) (key, value string, assigned bool) {
 	}
 	end = min(end, len(text))
 	value = strings.TrimLeft(text[end:], blanks)
-	if assigned = value != "" && (value[0] == '=' || value[0] == ':'); assigned {
+	assigned = value != "" && (value[0] == '=' || value[0] == ':')
+	if assigned {
 		value = strings.TrimLeft(value[1:], blanks)
 	}
 	return text[:end], value, assigned
@@ -104,10 +105,12 @@ func unescape(s string) (string, error) {
 				return "", errEscape
 			}
 			r := rune(n)
-			if i += 4; utf16.IsSurrogate(r) && i+6 < len(s) && s[i+1:i+3] == `\u` {
+			i += 4
+			if utf16.IsSurrogate(r) && i+6 < len(s) && s[i+1:i+3] == `\u` {
 				low, _ := strconv.ParseUint(s[i+3:i+7], 16, 16)
 				if pair := utf16.DecodeRune(r, rune(low)); pair > 0xffff {
-					r, i = pair, i+6
+					r = pair
+					i += 6
 				}
 			}
 			out.WriteRune(r)

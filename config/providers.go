@@ -32,13 +32,15 @@ func (l *loader) expandVariables() {
 			if e.err == nil {
 				s, e.err = l.provide(v)
 			}
-			if size += len(s); size > maxFileBytes {
+			size += len(s)
+			if size > maxFileBytes {
 				e.err = fmt.Errorf("its variables hold more than %d MiB", maxFileBytes>>20)
 			}
 			return s
 		})
 		if e.err == nil {
-			e.value, e.origin = expanded, e.origin+", from a config provider"
+			e.value = expanded
+			e.origin += ", from a config provider"
 		}
 		l.entries[key] = e
 	}
@@ -57,7 +59,8 @@ func (l *loader) provide(v string) (string, error) {
 	}
 	path, key, ok := strings.Cut(rest, ":")
 	if !ok {
-		path, key = "", rest
+		path = ""
+		key = rest
 	}
 	prefix := providersKey + "." + alias
 	option := func(name string) string { return strings.TrimSpace(l.entries[prefix+name].value) }

@@ -62,7 +62,8 @@ func (b *Broker) QuorumState() QuorumState { return b.quorum }
 // WithQuorumState returns b's static configuration with m, and without the caps of Standalone.
 func (b *Broker) WithQuorumState(m QuorumState) *Broker {
 	changed := cmp.Or(b.uncapped, b).derive(nil, nil)
-	changed.quorum, changed.initialUsers = m, b.initialUsers
+	changed.quorum = m
+	changed.initialUsers = b.initialUsers
 	return changed
 }
 
@@ -81,7 +82,9 @@ const bootstrapKey = "controller.quorum.bootstrap.servers"
 // SeeksCluster reports whether a node without metadata must form or join a cluster. Kafka's stock
 // file has one bootstrap server, the node itself, and means a single node.
 func (b *Broker) SeeksCluster() bool {
-	bootstrap, voters, initial := b.List(bootstrapKey), b.Voters(), b.quorum.Initial
+	bootstrap := b.List(bootstrapKey)
+	voters := b.Voters()
+	initial := b.quorum.Initial
 	switch {
 	case b.Clustered(), b.ControllerOnly(), len(bootstrap) > 1:
 		return true
@@ -111,8 +114,10 @@ func (b *Broker) AdvertisedController() (l Listener, ok bool) {
 	}
 	bound := b.listeners.controllers[i]
 	advertised, _ := parseListeners("", b.String("advertised.listeners")) // checked by Load
-	if i = slices.IndexFunc(advertised, named); i >= 0 {
-		l.Host, l.Port = advertised[i].Host, advertised[i].Port
+	i = slices.IndexFunc(advertised, named)
+	if i >= 0 {
+		l.Host = advertised[i].Host
+		l.Port = advertised[i].Port
 	}
 	hosts := []string{l.Host, bound.Host}
 	for _, a := range slices.Concat(b.listeners.advertised, b.Listeners()) {
@@ -121,7 +126,8 @@ func (b *Broker) AdvertisedController() (l Listener, ok bool) {
 		}
 	}
 	hosts = slices.DeleteFunc(hosts, func(h string) bool { return net.ParseIP(h).IsUnspecified() })
-	l.Host, l.Port = cmp.Or(hosts...), cmp.Or(l.Port, bound.Port)
+	l.Host = cmp.Or(hosts...)
+	l.Port = cmp.Or(l.Port, bound.Port)
 	return l, true
 }
 

@@ -12,7 +12,8 @@ import (
 
 // resolve validates the entries and builds a Broker from them.
 func (l *loader) resolve() (*Broker, error) {
-	static, extra := map[string]string{}, map[string]string{}
+	static := map[string]string{}
+	extra := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(l.entries)) {
 		e := l.entries[key]
 		d := brokerKeys().find(baseKey(key))
@@ -42,12 +43,14 @@ func (l *loader) resolve() (*Broker, error) {
 		}
 	}
 	b := newBroker(static, extra)
-	b.entries, b.initialUsers = l.entries, l.initialUsers
+	b.entries = l.entries
+	b.initialUsers = l.initialUsers
 	if err := b.validate(&l.report); err != nil {
 		return nil, err
 	}
 	b.listeners.alternate = l.alternate
-	if b.loadQuorumState(); l.member {
+	b.loadQuorumState()
+	if l.member {
 		b.quorum.Member = true
 	}
 	l.warnUnenforced(b)

@@ -44,7 +44,8 @@ func TestLoadScripts(t *testing.T) {
 				} else if v, ok := strings.CutPrefix(line, "> "); ok {
 					o.Set = append(o.Set, v)
 				} else {
-					o.File, text = "f", text+line+"\n"
+					o.File = "f"
+					text = text + line + "\n"
 				}
 			}
 			write("f", text)

@@ -28,7 +28,8 @@ func (b *Broker) AuthorizerEnabled() bool { return b.String("authorizer.class.na
 func (b *Broker) SuperUsers() []string {
 	var users []string
 	for user := range strings.SplitSeq(b.String("super.users"), ";") {
-		if user = strings.TrimSpace(user); user != "" {
+		user = strings.TrimSpace(user)
+		if user != "" {
 			users = append(users, user)
 		}
 	}

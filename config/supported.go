@@ -51,12 +51,14 @@ func (b *Broker) Standalone() (single *Broker, capped []string) {
 	if b.Clustered() || b.ControllerOnly() {
 		return b, nil
 	}
-	static, entries := maps.Clone(b.static), maps.Clone(b.entries)
+	static := maps.Clone(b.static)
+	entries := maps.Clone(b.entries)
 	limit := func(key, value string) {
 		capped = append(capped, key+"="+static[key])
 		e := entries[key]
 		e.origin += ", capped for a single node from " + static[key]
-		static[key], entries[key] = value, e
+		static[key] = value
+		entries[key] = e
 	}
 	for _, key := range replicaCounts {
 		if b.IsSet(key) && b.Int(key) > 1 {
@@ -73,8 +75,11 @@ func (b *Broker) Standalone() (single *Broker, capped []string) {
 		limit(bootstrapKey, "")
 	}
 	single = newBroker(static, b.extra)
-	single.listeners, single.entries, single.initialUsers = b.listeners, entries, b.initialUsers
-	single.overridden, single.uncapped = b.overridden, cmp.Or(b.uncapped, b)
+	single.listeners = b.listeners
+	single.entries = entries
+	single.initialUsers = b.initialUsers
+	single.overridden = b.overridden
+	single.uncapped = cmp.Or(b.uncapped, b)
 	single.quorum = b.quorum
 	for _, t := range b.initialTopics {
 		if t.Replicas > 1 {

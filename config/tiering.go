@@ -96,7 +96,8 @@ func (b *Broker) CheckTopicChange(old, overrides map[string]string) error {
 
 // setTiering completes t for a topic with remote.storage.enable.
 func (t *Topic) setTiering(get func(name string) value) {
-	t.Tiered, t.CopyDisabled = true, get("remote.log.copy.disable").i != 0
+	t.Tiered = true
+	t.CopyDisabled = get("remote.log.copy.disable").i != 0
 	t.CleanupCompact = false // the broker's default may have changed since
 	local := func(name string, total int64) int64 {
 		if n := get(name).i; n >= 0 && !t.CopyDisabled && (n < total || total < 0) {

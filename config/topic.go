@@ -126,7 +126,10 @@ type unit struct {
 	millis int64 // per unit
 }
 
-const minute, hour = 60_000, 3_600_000
+const (
+	minute = 60_000
+	hour   = 3_600_000
+)
 
 // units lists the fallbacks for a setting that is null, in order of precedence.
 var units = map[string][]unit{

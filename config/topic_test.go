@@ -252,7 +252,8 @@ func BenchmarkLoad(b *testing.B) {
 }
 
 func TestDynamicLayersAreResolvedOnlyWhenTheyChange(t *testing.T) {
-	b, layer := load(t, LoadOptions{}), map[string]string{"message.max.bytes": "20"}
+	b := load(t, LoadOptions{})
+	layer := map[string]string{"message.max.bytes": "20"}
 	first := b.WithDynamic(layer, nil)
 	if b.WithDynamic(layer, nil) != first {
 		t.Error("the same layers were resolved again")

@@ -83,7 +83,8 @@ func (l *loader) reportUndefined(key string, e entry) error {
 	if l.report.Hints == nil {
 		l.report.Hints = map[string]string{}
 	}
-	l.report.Unknown, l.report.Hints[key] = append(l.report.Unknown, key), printable(hint)
+	l.report.Unknown = append(l.report.Unknown, key)
+	l.report.Hints[key] = printable(hint)
 	return nil
 }
 
@@ -134,7 +135,8 @@ func (l *loader) warnUnenforced(b *Broker) {
 			unenforced = append(unenforced, name)
 		}
 	}
-	if slices.Sort(unenforced); len(unenforced) > 0 {
+	slices.Sort(unenforced)
+	if len(unenforced) > 0 {
 		l.warnf("%s: nobody is authenticated, since all listeners are PLAINTEXT",
 			strings.Join(unenforced, ", "))
 	}

@@ -31,12 +31,14 @@ func (d *Def) parse(s string) (value, error) {
 			v.i = 1
 		}
 	case Int, Short, Long:
-		if v.i, err = strconv.ParseInt(v.text, 10, d.bits()); err != nil {
+		v.i, err = strconv.ParseInt(v.text, 10, d.bits())
+		if err != nil {
 			return v, invalid(d.Name, s, "Not a number of type "+d.Type.String())
 		}
 		v.text = strconv.FormatInt(v.i, 10)
 	case Double:
-		if v.f, err = parseDouble(v.text); err != nil {
+		v.f, err = parseDouble(v.text)
+		if err != nil {
 			return v, invalid(d.Name, s, "Not a number of type DOUBLE")
 		}
 		v.text = java.FormatFloat(v.f, 64)
@@ -70,7 +72,8 @@ func splitList(s string, keepDuplicates bool) []string {
 	}
 	var list []string
 	for _, e := range strings.Split(s, ",") {
-		if e = strings.TrimSpace(e); keepDuplicates || !slices.Contains(list, e) {
+		e = strings.TrimSpace(e)
+		if keepDuplicates || !slices.Contains(list, e) {
 			list = append(list, e)
 		}
 	}

@@ -57,7 +57,8 @@ func (b *Broker) view(listener string, prefixes ...string) *Broker {
 				}
 				if parsed, err := d.parse(text); err == nil {
 					unset(key)
-					layers[i].values[key], v.written[key] = parsed.text, written
+					layers[i].values[key] = parsed.text
+					v.written[key] = written
 				}
 			}
 		}

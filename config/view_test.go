@@ -8,7 +8,10 @@ import (
 )
 
 func TestViewsPreferTheLongestPrefix(t *testing.T) {
-	const reauth, store = "connections.max.reauth.ms", "ssl.keystore.location"
+	const (
+		reauth = "connections.max.reauth.ms"
+		store  = "ssl.keystore.location"
+	)
 	b := load(t, LoadOptions{Set: []string{
 		"listeners=SSL://:1,SASL_SSL://:2", "ssl.client.auth=required", reauth + "=1",
 		"listener.name.sasl_ssl." + reauth + "=2", "listener.name.sasl_ssl.plain." + reauth + "=3",
@@ -37,7 +40,8 @@ func TestSecretsAreHiddenUnderEveryPrefix(t *testing.T) {
 	for _, d := range brokerKeys().defs {
 		for _, prefix := range []string{"", "listener.name.a.", "listener.name.a.plain.", "typo."} {
 			if d.Type == Password {
-				values[prefix+d.Name], set = "s3cr3t", append(set, prefix+d.Name+"=s3cr3t")
+				values[prefix+d.Name] = "s3cr3t"
+				set = append(set, prefix+d.Name+"=s3cr3t")
 			}
 		}
 	}

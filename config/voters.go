@@ -20,7 +20,8 @@ func (b *Broker) ControllerEndpoint() Listener {
 	l := Listener{Protocol: plaintext}
 	if names := b.controllerNames(); len(names) > 0 {
 		protocols, _ := b.protocols() // checked by Load
-		l.Name, l.Protocol = names[0], cmp.Or(protocols[names[0]], plaintext)
+		l.Name = names[0]
+		l.Protocol = cmp.Or(protocols[names[0]], plaintext)
 	}
 	return l
 }
@@ -43,10 +44,12 @@ const controllerMechanismKey = "sasl.mechanism.controller.protocol"
 // checkMember rejects a clustered node that could not talk to the others.
 func (b *Broker) checkMember() error {
 	const key = "controller.quorum.voters"
-	voters, endpoint := b.Voters(), b.ControllerEndpoint()
+	voters := b.Voters()
+	endpoint := b.ControllerEndpoint()
 	if !b.IsSet("node.id") && len(voters) > 1 {
 		return &Error{Key: "node.id", Reason: "it must be set to this node's id in " + key}
-	} else if !b.IsSet("node.id") {
+	}
+	if !b.IsSet("node.id") {
 		return &Error{Key: "node.id", Reason: "each node of a cluster needs an id of its own"}
 	}
 	if mechanism := b.String(controllerMechanismKey); endpoint.UsesSASL() &&

@@ -26,7 +26,8 @@ func (g *authenticator) withCaller(o Options, next http.Handler) http.Handler {
 		if o.Identify != nil && !g.skips(r) {
 			user, _, _ := r.BasicAuth()
 			if principal := o.Identify(user, r.TLS); principal != "" {
-				c.Principal, c.LoggedIn = principal, true
+				c.Principal = principal
+				c.LoggedIn = true
 			}
 		}
 		if o.As != nil {

@@ -33,7 +33,8 @@ func pageOptions() Options {
 }
 
 func visit(c *Console, peer, url string, header ...string) *httptest.ResponseRecorder {
-	r, w := httptest.NewRequest("GET", url, nil), httptest.NewRecorder()
+	r := httptest.NewRequest("GET", url, nil)
+	w := httptest.NewRecorder()
 	r.RemoteAddr = peer + ":1"
 	r.Header.Set("Accept", "text/html")
 	for i := 0; i < len(header); i += 2 {
@@ -61,7 +62,9 @@ func TestWithoutALoginOnlyLocalRequestsGetPages(t *testing.T) {
 		get := func(path string) *httptest.ResponseRecorder {
 			return visit(c, row[1], "http://"+row[2]+path, row[3:]...)
 		}
-		local, page, front := strings.HasPrefix(row[0], "User:"), get("/ui/"), get("/")
+		local := strings.HasPrefix(row[0], "User:")
+		page := get("/ui/")
+		front := get("/")
 		if !strings.Contains(page.Body.String(), row[0]) || local == (page.Code == 403) ||
 			local == strings.Contains(page.Body.String(), "KAFKA_HTTP_SECURITY_PROTOCOL") ||
 			local == (page.Header().Get("Oncelog-Token") == "") {
@@ -99,7 +102,10 @@ func TestOnlyPagesNeedTheLoginOfAKafkaListener(t *testing.T) {
 	}
 	o.Identify = func(user string, _ *tls.ConnectionState) string { return "User:" + user }
 	c := New(o)
-	const right, wrong = "Basic cm9vdDp4", "Basic cm9vdDp5"
+	const (
+		right = "Basic cm9vdDp4"
+		wrong = "Basic cm9vdDp5"
+	)
 	for _, row := range []struct {
 		c                      *Console
 		peer, path, credential string
@@ -124,7 +130,8 @@ func TestOnlyPagesNeedTheLoginOfAKafkaListener(t *testing.T) {
 
 func TestLoopbackPortRefusesForeignNames(t *testing.T) {
 	o := pageOptions()
-	o.Address, o.Faults = "127.0.0.1:0", http.NotFoundHandler()
+	o.Address = "127.0.0.1:0"
+	o.Faults = http.NotFoundHandler()
 	c := New(o)
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err)

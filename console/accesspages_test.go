@@ -19,7 +19,9 @@ import (
 )
 
 const (
-	usersPath, aclsPath, quotasPath = "/ui/access", "/ui/access/acls", "/ui/access/quotas"
+	usersPath  = "/ui/access"
+	aclsPath   = "/ui/access/acls"
+	quotasPath = "/ui/access/quotas"
 
 	withAuthorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 )
@@ -63,7 +65,8 @@ func TestRulesAreChangedInTheWordsOfTheCommands(t *testing.T) {
 
 func TestAccessPagesNeedTheRightsOfTheCommands(t *testing.T) {
 	c := surveytest.Start(t, withAuthorizer, "super.users=User:root")
-	root, al := as(t, c, "root"), as(t, c, "al")
+	root := as(t, c, "root")
+	al := as(t, c, "al")
 	for _, path := range []string{usersPath, aclsPath, "/ui/access/why?user=a", quotasPath} {
 		if status, body := al.Status(path); status != http.StatusForbidden {
 			t.Error(path, status, body)
@@ -82,7 +85,8 @@ func TestAccessPagesNeedTheRightsOfTheCommands(t *testing.T) {
 
 func TestAdministratorsCannotLockThemselvesOut(t *testing.T) {
 	c := surveytest.Start(t, withAuthorizer, "super.users=User:root")
-	root, al := as(t, c, "root"), as(t, c, "al")
+	root := as(t, c, "root")
+	al := as(t, c, "al")
 	wantPost(t, root, http.StatusOK, aclsPath+"/allow", rule("al", "alter", "cluster:")...)
 	remove, _ := formOf(t, al.Get(aclsPath), aclsPath+"/remove")
 	for action, fields := range map[string][]string{

@@ -101,16 +101,19 @@ func (a *authenticator) decide(r *http.Request) (status int, reason string) {
 	case a.skips(r):
 		return http.StatusOK, ""
 	case lacksCertificate(r):
-		status, reason = http.StatusForbidden, "a client certificate is required"
+		status = http.StatusForbidden
+		reason = "a client certificate is required"
 	case a.authenticate == nil:
-		status, user = http.StatusOK, ""
+		status = http.StatusOK
+		user = ""
 	case !given: // no failure: a browser's first request looks like this
 		return http.StatusUnauthorized, "a user name and password are required"
 	default:
 		status, reason = a.login(r.Context(), source, user, password)
 	}
 	if status == http.StatusOK && a.authorize != nil && !a.authorize(user, r.TLS, sourceOf(r)) {
-		status, reason = http.StatusForbidden, "the permission DESCRIBE on the cluster is required"
+		status = http.StatusForbidden
+		reason = "the permission DESCRIBE on the cluster is required"
 	}
 	if status != http.StatusOK {
 		a.failures.Inc()
@@ -144,7 +147,8 @@ func (a *authenticator) login(ctx context.Context, source, user, password string
 func (a *authenticator) addLogins(source string, n int) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.logins[source] += n; a.logins[source] == 0 {
+	a.logins[source] += n
+	if a.logins[source] == 0 {
 		delete(a.logins, source)
 	}
 	return a.logins[source]

@@ -37,7 +37,8 @@ func expectStatus(
 	t *testing.T, ctx context.Context, c *Console, source, path, password string, want int,
 ) string {
 	t.Helper()
-	r, w := httptest.NewRequestWithContext(ctx, "GET", path, nil), httptest.NewRecorder()
+	r := httptest.NewRequestWithContext(ctx, "GET", path, nil)
+	w := httptest.NewRecorder()
 	r.RemoteAddr = source + ":1"
 	if password != "" {
 		r.SetBasicAuth("alice", password)
@@ -98,7 +99,9 @@ func FuzzBeforeLogin(f *testing.F) {
 func TestFailedLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		c, ctx, start := lockedConsole(&log), t.Context(), time.Now()
+		c := lockedConsole(&log)
+		ctx := t.Context()
+		start := time.Now()
 		hungUp, cancel := context.WithCancel(ctx)
 		cancel()
 		var wg sync.WaitGroup
@@ -110,7 +113,8 @@ func TestFailedLogins(t *testing.T) {
 		expectStatus(t, ctx, c, "a", "/healthz", "", 200)
 		expectStatus(t, ctx, c, "b", "/", "right", 200)
 		others := time.Since(start)
-		if wg.Wait(); others != 0 || time.Since(start) != time.Second {
+		wg.Wait()
+		if others != 0 || time.Since(start) != time.Second {
 			t.Errorf("failures took %v and the others %v", time.Since(start), others)
 		}
 		expectStatus(t, ctx, c, "b", "/", "stuck", 503)
@@ -150,7 +154,8 @@ func TestLoggedSourcesAreBounded(t *testing.T) {
 
 func TestSilentPeersLoseTheirPlace(t *testing.T) {
 	c := lockedConsole(io.Discard)
-	c.server.ConnState, c.server.ReadTimeout = newConnections(1).track, 0
+	c.server.ConnState = newConnections(1).track
+	c.server.ReadTimeout = 0
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +163,8 @@ func TestSilentPeersLoseTheirPlace(t *testing.T) {
 	var conns [2]net.Conn
 	for i := range conns {
 		var err error
-		if conns[i], err = net.Dial("tcp", c.Addr().String()); err != nil {
+		conns[i], err = net.Dial("tcp", c.Addr().String())
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer conns[i].Close()
@@ -175,7 +181,10 @@ func TestSilentPeersLoseTheirPlace(t *testing.T) {
 }
 
 func TestNewcomersEvictTheLargerGroup(t *testing.T) {
-	c, a, b, d := newConnections(2), new(net.TCPConn), new(net.TCPConn), new(net.TCPConn)
+	c := newConnections(2)
+	a := new(net.TCPConn)
+	b := new(net.TCPConn)
+	d := new(net.TCPConn)
 	for i, step := range []struct {
 		conn    net.Conn
 		state   http.ConnState

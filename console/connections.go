@@ -37,7 +37,8 @@ func (c *connections) update(conn net.Conn, state http.ConnState) (evicted net.C
 	defer c.mu.Unlock()
 	same := func(other net.Conn) bool { return other == conn }
 	before := len(c.waiting) + len(c.active)
-	c.waiting, c.active = slices.DeleteFunc(c.waiting, same), slices.DeleteFunc(c.active, same)
+	c.waiting = slices.DeleteFunc(c.waiting, same)
+	c.active = slices.DeleteFunc(c.active, same)
 	switch open := len(c.waiting)+len(c.active) < before; {
 	case state == http.StateNew, state == http.StateIdle && open:
 		c.waiting = append(c.waiting, conn)
@@ -47,9 +48,11 @@ func (c *connections) update(conn net.Conn, state http.ConnState) (evicted net.C
 	switch {
 	case len(c.waiting)+len(c.active) <= c.limit:
 	case len(c.waiting) > len(c.active):
-		evicted, c.waiting = c.waiting[0], c.waiting[1:]
+		evicted = c.waiting[0]
+		c.waiting = c.waiting[1:]
 	default:
-		evicted, c.active = c.active[0], c.active[1:]
+		evicted = c.active[0]
+		c.active = c.active[1:]
 	}
 	return evicted
 }

@@ -41,7 +41,10 @@ func (f *fakeBroker) append(t *testing.T, n int, marker bool) {
 	}
 	spec := protocol.BatchSpec{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
 	if marker {
-		spec.ProducerID, spec.ProducerEpoch, spec.Transactional, spec.Control = 1, 0, true, true
+		spec.ProducerID = 1
+		spec.ProducerEpoch = 0
+		spec.Transactional = true
+		spec.Control = true
 	}
 	b, err := protocol.AppendBatch(nil, spec, records)
 	if err != nil {
@@ -59,7 +62,8 @@ func (f *fakeBroker) request(_ context.Context, req kmsg.Request) (kmsg.Response
 	switch req := req.(type) {
 	case *kmsg.DescribeClusterRequest:
 		resp := kmsg.NewPtrDescribeClusterResponse()
-		resp.ControllerID, resp.Brokers = 1, make([]kmsg.DescribeClusterResponseBroker, 1)
+		resp.ControllerID = 1
+		resp.Brokers = make([]kmsg.DescribeClusterResponseBroker, 1)
 		return resp, nil
 	case *kmsg.MetadataRequest:
 		return &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{

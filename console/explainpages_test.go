@@ -17,7 +17,8 @@ const explainPath = "/ui/explain"
 
 func TestExplainPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
 	const name = "<b>a'"
-	b, p := uitest.New(t, explainpages.Register), survey.TopicPartition{Topic: "orders"}
+	b := uitest.New(t, explainpages.Register)
+	p := survey.TopicPartition{Topic: "orders"}
 	surveytest.NewTopics(t, b.Cluster, 1, p.Topic)
 	surveytest.Commit(t, b.Cluster, name, p, 7)
 	url := ui.URL(explainPath, "group", name)
@@ -28,7 +29,8 @@ func TestExplainPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
 		}
 	}
 	var e explain.Explanation
-	if b.JSON(url, &e); e.Name != name || e.Findings[0].Code != "offset-beyond-end" {
+	b.JSON(url, &e)
+	if e.Name != name || e.Findings[0].Code != "offset-beyond-end" {
 		t.Errorf("%+v", e)
 	}
 	page = b.Get(explainPath + "?subject=topic&name=ordres")

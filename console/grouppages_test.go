@@ -160,7 +160,8 @@ func TestTransactionWithoutATimeoutIsAbortedOnlyAfterAWarning(t *testing.T) {
 	page := b.Get(transactionsPath)
 	wantText(t, page, "Hanging 0", "waits for its owner", survey.AbortWarning+" Abort Cancel")
 	view := b.Get(ui.URL(transactionPath, "name", "flink"))
-	if wantText(t, view, "Timeout none"); strings.Contains(view, "Times out") {
+	wantText(t, view, "Timeout none")
+	if strings.Contains(view, "Times out") {
 		t.Error("the page names a time at which it times out")
 	}
 	action, _ := formOf(t, page, abortPath)

@@ -22,12 +22,16 @@ var indexPage string
 func (c *Console) index(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	state, cluster, brokers, nodes := "ready", "", []string{}, []string{}
+	state := "ready"
+	cluster := ""
+	brokers := []string{}
+	nodes := []string{}
 	if err := c.checkReady(ctx); err != nil {
 		state = "not ready: " + err.Error()
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.Version, req.IncludeFencedBrokers = 2, true
+	req.Version = 2
+	req.IncludeFencedBrokers = true
 	if resp, err := roundTrip[*kmsg.DescribeClusterResponse](ctx, c.request, req); err == nil {
 		cluster = resp.ClusterID
 		for _, b := range resp.Brokers {

@@ -79,7 +79,8 @@ func (c *lagCollector) export(g survey.Group, ch chan<- prometheus.Metric) {
 		gauge(c.members, int64(len(g.Members)), id, g.State)
 	}
 	for _, p := range g.Partitions {
-		switch index := strconv.Itoa(int(p.Partition)); {
+		index := strconv.Itoa(int(p.Partition))
+		switch {
 		case p.Unfinished() >= 0:
 			gauge(c.shareLag, p.Unfinished(), id, p.Topic, index)
 		case g.Type != survey.ShareGroup && p.HasLag():

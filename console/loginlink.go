@@ -85,7 +85,8 @@ func (c *Console) LogLoginLink(log *slog.Logger) {
 func (l *loginLinks) newLink(port string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.links.expire(time.Now()); len(l.links) == maxLinks {
+	l.links.expire(time.Now())
+	if len(l.links) == maxLinks {
 		return ""
 	}
 	return "http://localhost:" + port + loginPath + l.links.add(linkLifetime)
@@ -137,7 +138,8 @@ func portOf(address string) string {
 
 // login serves the paths below loginPath.
 func (c *Console) login(w http.ResponseWriter, r *http.Request) {
-	l, token := c.authenticator.links, r.URL.Path[len(loginPath):]
+	l := c.authenticator.links
+	token := r.URL.Path[len(loginPath):]
 	post := r.Method == http.MethodPost
 	switch {
 	case c.authenticator.mayUsePages(r):

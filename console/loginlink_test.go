@@ -24,7 +24,8 @@ const forwarded = "http://localhost:19644"
 
 func newForwardedPort(o Options) forwardedPort {
 	log := new(testenv.LogBuffer)
-	o.LoginLinks, o.Logger = true, log.Logger(slog.LevelError)
+	o.LoginLinks = true
+	o.Logger = log.Logger(slog.LevelError)
 	return forwardedPort{New(o), log}
 }
 
@@ -33,7 +34,8 @@ func (p forwardedPort) get(url string, header ...string) *httptest.ResponseRecor
 }
 
 func (p forwardedPort) post(url string, header ...string) *httptest.ResponseRecorder {
-	r, w := httptest.NewRequest("POST", url, nil), httptest.NewRecorder()
+	r := httptest.NewRequest("POST", url, nil)
+	w := httptest.NewRecorder()
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
@@ -102,7 +104,8 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 func TestLinksAndSessionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newForwardedPort(pageOptions())
-		cookie, first := p.logIn(p.newLink()), p.newLink()
+		cookie := p.logIn(p.newLink())
+		first := p.newLink()
 		for range 100 {
 			p.newLink()
 		}

@@ -18,7 +18,9 @@ import (
 
 func newSite(o Options, counter *survey.Counter) *ui.Site {
 	s := ui.NewSite()
-	s.NodeID, s.Version, s.Audit = o.NodeID, o.Version, o.Audit
+	s.NodeID = o.NodeID
+	s.Version = o.Version
+	s.Audit = o.Audit
 	clusterpages.Register(s)
 	diskpages.Register(s)
 	doctorpages.Register(s)

@@ -72,7 +72,8 @@ func TestOnlyALoginWithAlterGetsProfiles(t *testing.T) {
 
 func TestOneRecordingRunsAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, admin := profiles.New(), ui.Caller{LoggedIn: true, Cluster: survey.ClusterFunc(
+		h := profiles.New()
+		admin := ui.Caller{LoggedIn: true, Cluster: survey.ClusterFunc(
 			func(context.Context, int32, kmsg.Request) (kmsg.Response, error) {
 				return &kmsg.DescribeClusterResponse{ClusterAuthorizedOperations: -1}, nil
 			})}

@@ -65,7 +65,8 @@ func (w watched) want(green bool, phrases ...string) {
 	w.t.Helper()
 	for _, path := range []string{groupsPath, groupPath + "?name=g"} {
 		page := w.Get(path)
-		if wantText(w.t, page, phrases...); strings.Contains(page, "badge good") != green {
+		wantText(w.t, page, phrases...)
+		if strings.Contains(page, "badge good") != green {
 			w.t.Errorf("want green %t: %s", green, page)
 		}
 	}
@@ -114,7 +115,8 @@ func TestChartsStartWithTheLastHour(t *testing.T) {
 				Nodes     map[int32]report.Traffic
 			}
 		}
-		if w.JSON("/ui/traffic", &got); got.History != nil {
+		w.JSON("/ui/traffic", &got)
+		if got.History != nil {
 			w.t.Error("a poll has the history")
 		}
 		w.JSON("/ui/traffic?history=true", &got)

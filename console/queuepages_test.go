@@ -18,7 +18,10 @@ import (
 	"oncelog/tools"
 )
 
-const workersPath, redrivePath = groupPath + "?name=workers", "/ui/groups/redrive?name=workers"
+const (
+	workersPath = groupPath + "?name=workers"
+	redrivePath = "/ui/groups/redrive?name=workers"
+)
 
 // withDeadLetters lets the share group "workers" reject the n records of orders.
 func withDeadLetters(t *testing.T, c *surveytest.Cluster, n int) {
@@ -62,7 +65,8 @@ func awaitQueue(t *testing.T, b *uitest.Browser, want func(tools.QueuePartition)
 	t.Helper()
 	surveytest.Until(t, func(context.Context) error {
 		var page struct{ Queue tools.Queue }
-		if b.JSON(workersPath, &page); len(page.Queue.Partitions) != 1 ||
+		b.JSON(workersPath, &page)
+		if len(page.Queue.Partitions) != 1 ||
 			!want(page.Queue.Partitions[0]) {
 			return fmt.Errorf("%+v", page.Queue)
 		}
@@ -92,7 +96,8 @@ func TestConcurrentRedrivesPutEachRecordBackOnce(t *testing.T) {
 	wantPost(t, b, http.StatusOK, redrivePath)
 	awaitQueue(t, b, func(p tools.QueuePartition) bool { return p.Dead == 0 })
 	var group survey.Group
-	if b.JSON(workersPath, &group); group.Lag.Records != 3 {
+	b.JSON(workersPath, &group)
+	if group.Lag.Records != 3 {
 		t.Errorf("%+v", group)
 	}
 }
@@ -101,7 +106,8 @@ func TestRedriveRunsWithTheRightsOfItsUser(t *testing.T) {
 	c := surveytest.Start(t,
 		append(quickShareGroups, withAuthorizer, "super.users=User:root;User:ANONYMOUS")...)
 	withDeadLetters(t, c, 2)
-	root, al := as(t, c, "root"), as(t, c, "al")
+	root := as(t, c, "root")
+	al := as(t, c, "al")
 	awaitQueue(t, root, func(p tools.QueuePartition) bool { return p.Dead == 2 })
 	allow := func(actions, resources string) {
 		wantPost(t, root, http.StatusOK, aclsPath+"/allow", rule("al", actions, resources)...)

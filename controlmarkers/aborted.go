@@ -69,7 +69,8 @@ func ParseIndex(src []byte, base int64) (Index, error) {
 		if a.Last < base {
 			return nil, fmt.Errorf("marker at %d in segment %d: %w", a.Last, base, ErrIndex)
 		}
-		if x, err = x.Add(a); err != nil {
+		x, err = x.Add(a)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -12,7 +12,8 @@ import (
 // Callers that arrive during a round need a later one, and one that succeeds serves them all.
 func TestSharedBarrierBeginsAfterItsCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rounds, results := make(chan error), make(chan error, 10)
+		rounds := make(chan error)
+		results := make(chan error, 10)
 		barrier := coordinator.ShareBarrier(func(context.Context) error { return <-rounds })
 		for range 10 {
 			go func() { results <- barrier(t.Context()) }()

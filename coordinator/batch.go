@@ -30,7 +30,8 @@ func (b *Batch) encode(codec protocol.Codec, now time.Time) (protocol.Batch, err
 	}
 	if b.Transactional {
 		spec.Transactional = true
-		spec.ProducerID, spec.ProducerEpoch = b.ProducerID, b.ProducerEpoch
+		spec.ProducerID = b.ProducerID
+		spec.ProducerEpoch = b.ProducerEpoch
 	}
 	records := make([]protocol.Record, len(b.Records))
 	for i, r := range b.Records {
@@ -46,15 +47,18 @@ func (b *Batch) replay(m Machine, last int64, now time.Time) error {
 		Transactional: b.Transactional,
 	}
 	if b.Transactional || b.Control {
-		r.ProducerID, r.ProducerEpoch = b.ProducerID, b.ProducerEpoch
+		r.ProducerID = b.ProducerID
+		r.ProducerEpoch = b.ProducerEpoch
 	}
 	if b.Control {
-		r.IsMarker, r.Marker = true, b.Marker
+		r.IsMarker = true
+		r.Marker = b.Marker
 		return m.Replay(last, r)
 	}
 	first := last - int64(len(b.Records)) + 1
 	for i := range b.Records {
-		r.Key, r.Value = b.Records[i].Key, b.Records[i].Value
+		r.Key = b.Records[i].Key
+		r.Value = b.Records[i].Value
 		if err := m.Replay(first+int64(i), r); err != nil {
 			return err
 		}
@@ -67,14 +71,16 @@ func replayStored(m Machine, b protocol.Batch) error {
 	h := b.Header()
 	r := Record{ProducerID: -1, ProducerEpoch: -1, Transactional: h.Transactional() && !h.Control()}
 	if h.Transactional() || h.Control() {
-		r.ProducerID, r.ProducerEpoch = h.ProducerID, h.ProducerEpoch
+		r.ProducerID = h.ProducerID
+		r.ProducerEpoch = h.ProducerEpoch
 	}
 	records := b.Records(maxRecordBytes)
 	defer records.Close()
 	for records.Next() {
 		rec := records.Record()
 		r.Timestamp = h.Timestamp(rec.TimestampDelta)
-		r.Key, r.Value = rec.Key, rec.Value
+		r.Key = rec.Key
+		r.Value = rec.Value
 		if h.Control() {
 			marker, ok, err := controlmarkers.DecodeRecord(rec.Key, rec.Value)
 			if err != nil {
@@ -83,7 +89,10 @@ func replayStored(m Machine, b protocol.Batch) error {
 			if !ok {
 				continue // not a transaction marker
 			}
-			r.Key, r.Value, r.IsMarker, r.Marker = nil, nil, true, marker
+			r.Key = nil
+			r.Value = nil
+			r.IsMarker = true
+			r.Marker = marker
 		}
 		if err := m.Replay(h.BaseOffset+int64(rec.OffsetDelta), r); err != nil {
 			return fmt.Errorf("offset %d: %w", h.BaseOffset+int64(rec.OffsetDelta), err)

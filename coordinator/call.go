@@ -53,7 +53,9 @@ func (c *call) complete(value any, err error) {
 	if c.done {
 		return
 	}
-	c.value, c.err, c.done = value, err, true
+	c.value = value
+	c.err = err
+	c.done = true
 	if c.ready != nil {
 		close(c.ready)
 	}
@@ -115,5 +117,6 @@ func (l *callList) remove(c *call) {
 	if c.next != nil {
 		c.next.prev = c.prev
 	}
-	c.next, c.prev = nil, nil
+	c.next = nil
+	c.prev = nil
 }

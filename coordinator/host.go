@@ -230,9 +230,11 @@ func (h *Host[M]) changedLocked() {
 // Get returns the shard of a partition. It fails with kerr.CoordinatorLoadInProgress while the
 // partition is loading, and with kerr.NotCoordinator if this node does not lead it.
 func (h *Host[M]) Get(partition int32) (*Shard[M], error) {
-	if o := &h.options; o.Withdrawn != nil && o.Withdrawn(o.Topic, partition) {
+	o := &h.options
+	if o.Withdrawn != nil && o.Withdrawn(o.Topic, partition) {
 		return nil, kerr.NotCoordinator
-	} else if o.Suspended != nil && o.Suspended() {
+	}
+	if o.Suspended != nil && o.Suspended() {
 		return nil, kerr.CoordinatorNotAvailable
 	}
 	h.mu.Lock()
@@ -309,7 +311,8 @@ func (h *Host[M]) Close() {
 	for _, e := range h.hosted {
 		all = append(all, e.shard)
 	}
-	h.hosted, h.retired = make(map[int32]*hosted[M]), nil
+	h.hosted = make(map[int32]*hosted[M])
+	h.retired = nil
 	h.closed = true
 	h.changedLocked()
 	h.mu.Unlock()

@@ -163,7 +163,8 @@ func (s *Shard[M]) run(budget int) {
 
 // setIdleLocked marks the shard idle. The next goroutine to queue a task runs it.
 func (s *Shard[M]) setIdleLocked() {
-	s.queue, s.first = s.queue[:0], 0
+	s.queue = s.queue[:0]
+	s.first = 0
 	if cap(s.queue) > 1024 {
 		s.queue = nil
 	}
@@ -203,7 +204,8 @@ func (s *Shard[M]) tick(now time.Time) {
 		return
 	}
 	if s.apply(s.machine.Tick(now), nil, now) {
-		s.backoff, s.notBefore = 0, time.Time{}
+		s.backoff = 0
+		s.notBefore = time.Time{}
 		return
 	}
 	s.backoff = min(max(2*s.backoff, minTickBackoff), maxTickBackoff)
@@ -314,7 +316,8 @@ func (s *Shard[M]) expire() time.Duration {
 	if s.timeout <= 0 {
 		return 0
 	}
-	next, now := s.timeout, time.Now()
+	next := s.timeout
+	now := time.Now()
 	for i := range s.uncommitted {
 		d := &s.uncommitted[i]
 		if left := d.held.Add(s.timeout).Sub(now); left > 0 {
@@ -347,7 +350,8 @@ func (s *Shard[M]) leadershipLost(moved <-chan struct{}) bool {
 			return false
 		}
 		var high int64
-		if high, moved = s.log.Committed(); high > s.highWatermark {
+		high, moved = s.log.Committed()
+		if high > s.highWatermark {
 			return false // an ordinary advance; watch returns immediately
 		}
 	}
@@ -434,7 +438,8 @@ func (s *Shard[M]) stop() {
 	s.closed = fmt.Errorf("partition %d, epoch %d: %w", s.Partition, s.Epoch, kerr.NotCoordinator)
 	close(s.stopped)
 	clear(s.queue)
-	s.queue, s.first = s.queue[:0], 0
+	s.queue = s.queue[:0]
+	s.first = 0
 	for c := s.outstanding.head; c != nil; c = c.next {
 		c.complete(nil, s.closed)
 	}

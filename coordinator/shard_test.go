@@ -28,7 +28,8 @@ func TestStateIsFold(t *testing.T) {
 		callers.Go(func() {
 			r := rand.New(rand.NewPCG(1, uint64(c)))
 			for i := range 200 {
-				k, v := fmt.Sprint("k", r.IntN(8)), fmt.Sprint(c, ".", i)
+				k := fmt.Sprint("k", r.IntN(8))
+				v := fmt.Sprint(c, ".", i)
 				o := put(k, v)
 				switch r.IntN(4) {
 				case 0:

@@ -30,7 +30,8 @@ func While(
 		}
 	})
 	return ctx, func() {
-		if cancel(); !timer.Stop() {
+		cancel()
+		if !timer.Stop() {
 			<-done
 		}
 	}

@@ -42,7 +42,8 @@ func judgeAddresses(r *Result, f Facts) {
 
 func judgeAttempt(v reporter, a Attempt, container, fromNode bool) {
 	subject := fmt.Sprintf("%s advertises %s", a.Name, a.address())
-	evidence, fix := "", advertiseFix
+	evidence := ""
+	fix := advertiseFix
 	switch {
 	case a.Outcome <= Unconfirmed && a.Mismatch:
 		v.add(Warning, subject+", but its certificate does not name that host.",
@@ -69,7 +70,8 @@ func judgeAttempt(v reporter, a Attempt, container, fromNode bool) {
 	case a.Outcome == Foreign:
 		evidence = ", but what answers there is not this listener: " + a.Error + "."
 	case a.Neighbors:
-		evidence, fix = ", which cannot be reached from here: "+a.Error+".", publishFix
+		evidence = ", which cannot be reached from here: " + a.Error + "."
+		fix = publishFix
 	case isLoopback(a.Host):
 		evidence = ", which leads each client to its own machine: " + a.Error + "."
 	case isLoopback(a.Bound):

@@ -20,10 +20,12 @@ func judgeQuorum(r *Result, f Facts) {
 	if len(f.Quorum.Members) < 2 {
 		return
 	}
-	voters, whole := f.Quorum.Voters(), true
+	voters := f.Quorum.Voters()
+	whole := true
 	for _, m := range f.Quorum.Members {
 		whole = whole && !(m.Voter && m.Silent)
-		switch v := r.on("quorum", m.ID); {
+		v := r.on("quorum", m.ID)
+		switch {
 		case !m.Silent || f.isSilentBroker(m.ID):
 		case m.Voter:
 			v.add(Failure, "The node is a voter, and the controller does not hear from it."+
@@ -103,7 +105,8 @@ func judgeMirror(v reporter, m *report.Mirror) {
 	if m.LostOffsets > 0 {
 		v.add(Warning, survey.MirrorLoss(m), "Raise the source's retention.")
 	}
-	if summary := survey.MirrorSummary(m); problems == nil {
+	summary := survey.MirrorSummary(m)
+	if problems == nil {
 		v.ok(strings.Join(summary[:min(2, len(summary))], " "))
 	}
 }

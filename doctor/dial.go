@@ -64,7 +64,8 @@ func (n Network) tryAll(ctx context.Context, clusterID string, attempts []Attemp
 		wg.Go(func() {
 			a := &attempts[i]
 			var err error
-			if a.Outcome, err = n.try(ctx, clusterID, a); err != nil {
+			a.Outcome, err = n.try(ctx, clusterID, a)
+			if err != nil {
 				a.Error = rootCause(err)
 			}
 		})
@@ -78,7 +79,8 @@ func (n Network) try(ctx context.Context, clusterID string, a *Attempt) (Outcome
 	conn, err := n(ctx, "tcp", a.address())
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return Unresolved, err
-	} else if err != nil {
+	}
+	if err != nil {
 		return Unreachable, err
 	}
 	defer conn.Close()
@@ -104,7 +106,8 @@ func (n Network) try(ctx context.Context, clusterID string, a *Attempt) (Outcome
 	client := protocol.NewClient(conn, clientID)
 	defer client.Close()
 	req := versionsRequest(5)
-	req.ClusterID, req.NodeID = &clusterID, a.Node
+	req.ClusterID = &clusterID
+	req.NodeID = a.Node
 	resp, err := req.RequestWith(ctx, client)
 	switch {
 	case err != nil:
@@ -127,7 +130,8 @@ func names(c *x509.Certificate, host string) bool {
 func rootCause(err error) string {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		return dns.Err
-	} else if errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err) {
+	}
+	if errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err) {
 		return "no answer in " + attemptTimeout.String()
 	}
 	for errors.Unwrap(err) != nil {

@@ -97,7 +97,8 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 			}
 			return node, err
 		})
-	nodes[entry.Node], f.Silent = entry, silent
+	nodes[entry.Node] = entry
+	f.Silent = silent
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		f.Nodes = append(f.Nodes, nodes[id])
 	}
@@ -112,7 +113,8 @@ func (f *Facts) askController(ctx context.Context, c survey.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, survey.NodeTimeout)
 	defer cancel()
 	var err error
-	if f.Quorum, err = survey.DescribeQuorum(ctx, c); err == nil {
+	f.Quorum, err = survey.DescribeQuorum(ctx, c)
+	if err == nil {
 		f.Management, _ = survey.DescribeManagement(ctx, c, "")
 		f.Moves, _ = survey.DescribeMoves(ctx, c, nil)
 	}
@@ -144,7 +146,9 @@ func askFeatures(ctx context.Context, c survey.Cluster) (features []Feature, err
 
 func versionsRequest(version int16) *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, clientID, "1"
+	req.Version = version
+	req.ClientSoftwareName = clientID
+	req.ClientSoftwareVersion = "1"
 	return req
 }
 
@@ -166,7 +170,8 @@ func advertised(brokers []survey.Node, nodes map[int32]Node, entry Node) (all []
 				others = append(others, Attempt{Node: b.ID, HostListener: l})
 			}
 		}
-		given.Host, given.Port = b.Host, b.Port
+		given.Host = b.Host
+		given.Port = b.Port
 		all = append(append(all, Attempt{Node: b.ID, HostListener: given, Ours: true}), others...)
 	}
 	return all

@@ -52,7 +52,8 @@ func gather(t *testing.T, c survey.Cluster, r routes) (f Facts, outcomes []Outco
 }
 
 func TestGatherSeesWhereEachAddressLeads(t *testing.T) {
-	c, other := surveytest.StartThree(t), surveytest.Start(t)
+	c := surveytest.StartThree(t)
+	other := surveytest.Start(t)
 	a := c.Addrs
 	f, got := gather(t, c.OverSockets(t), routes{a[0]: a[0], a[1]: a[1], a[2]: a[2]})
 	if !slices.Equal(got, []Outcome{Confirmed, Confirmed, Confirmed}) || len(f.Nodes) != 3 ||

@@ -155,7 +155,8 @@ func (r Result) Print(w io.Writer) {
 // PrintBrief is like Print, but only names the checks that passed on all nodes, so that they do not
 // push the problems off the screen.
 func (r Result) PrintBrief(w io.Writer) {
-	all, passed := r.Findings, []string{}
+	all := r.Findings
+	passed := []string{}
 	isOK := func(f Finding) bool { return f.Status == OK }
 	r.Findings = slices.DeleteFunc(slices.Clone(all), isOK)
 	for _, check := range checks {
@@ -164,7 +165,8 @@ func (r Result) PrintBrief(w io.Writer) {
 			passed = append(passed, check)
 		}
 	}
-	if r.Print(w); len(passed) > 0 {
+	r.Print(w)
+	if len(passed) > 0 {
 		printWrapped(w, "Passed: ", strings.Join(passed, ", ")+". --all shows the evidence.")
 	}
 }

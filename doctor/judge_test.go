@@ -53,38 +53,83 @@ var faults = []struct {
 }{
 	{"", func(scene) {}},
 	{"failure nodes: refused",
-		func(s scene) { s.Silent, s.n.Links[0].Error = []survey.Silence{{Node: 2}}, "refused" }},
+		func(s scene) {
+			s.Silent = []survey.Silence{{Node: 2}}
+			s.n.Links[0].Error = "refused"
+		}},
 	{"failure address: resolves on the node", func(s scene) { s.a.Outcome = Unresolved }},
 	{"failure address: node's container",
-		func(s scene) { s.a.Outcome, s.n.Container = Unresolved, true }},
+		func(s scene) {
+			s.a.Outcome = Unresolved
+			s.n.Container = true
+		}},
 	{"failure address: does not resolve",
-		func(s scene) { s.a.Outcome, s.a.Resolves = Unresolved, false }},
+		func(s scene) {
+			s.a.Outcome = Unresolved
+			s.a.Resolves = false
+		}},
 	{"failure address: firewall", func(s scene) { s.a.Outcome = Unreachable }},
-	{"warning address: another network", func(s scene) { s.a.Outcome, s.a.Ours = Foreign, false }},
-	{"warning address: another network", func(s scene) { s.a.Outcome, s.FromNode = Foreign, true }},
+	{"warning address: another network", func(s scene) {
+		s.a.Outcome = Foreign
+		s.a.Ours = false
+	}},
+	{"warning address: another network", func(s scene) {
+		s.a.Outcome = Foreign
+		s.FromNode = true
+	}},
 	{"failure address: another node", func(s scene) { s.a.Outcome = OtherNode }},
 	{"failure address: its own machine",
-		func(s scene) { s.a.Outcome, s.a.Host, s.l.Host = Unreachable, "::1", "::1" }},
+		func(s scene) {
+			s.a.Outcome = Unreachable
+			s.a.Host = "::1"
+			s.l.Host = "::1"
+		}},
 	{"failure address: listens only",
-		func(s scene) { s.a.Outcome, s.a.Bound = Unreachable, "127.0.0.1" }},
+		func(s scene) {
+			s.a.Outcome = Unreachable
+			s.a.Bound = "127.0.0.1"
+		}},
 	{"warning address: certificate", func(s scene) { s.a.Mismatch = true }},
 	{"", func(s scene) { s.a.Outcome = Unconfirmed }},
 	{"warning address: sent to itself", func(s scene) { s.l.Host = "localhost" }},
-	{"", func(s scene) { s.l.Host, s.l.Bound = "localhost", "127.0.0.1" }},
-	{"", func(s scene) { s.l.Host, s.l.Neighbors = "localhost", true }},
+	{"", func(s scene) {
+		s.l.Host = "localhost"
+		s.l.Bound = "127.0.0.1"
+	}},
+	{"", func(s scene) {
+		s.l.Host = "localhost"
+		s.l.Neighbors = true
+	}},
 	{"warning address: has bootstrapped", func(s scene) { s.n.Stranded = "172.17.0.1" }},
 	{"failure address: from here",
-		func(s scene) { s.a.Outcome, s.a.Host, s.a.Neighbors = Unreachable, "localhost", true }},
+		func(s scene) {
+			s.a.Outcome = Unreachable
+			s.a.Host = "localhost"
+			s.a.Neighbors = true
+		}},
 	{"warning address: id of its container",
-		func(s scene) { s.n.Container, s.n.Name, s.l.Host = true, "0123456789ab", "0123456789ab" }},
-	{"warning address: does not resolve", func(s scene) { s.Stopped, s.l.Resolves = true, false }},
+		func(s scene) {
+			s.n.Container = true
+			s.n.Name = "0123456789ab"
+			s.l.Host = "0123456789ab"
+		}},
+	{"warning address: does not resolve", func(s scene) {
+		s.Stopped = true
+		s.l.Resolves = false
+	}},
 	{"failure links: refused", func(s scene) { s.n.Links[0].Error = "refused" }},
 	{"warning disk: 5.0 GiB of 100.0 GiB", func(s scene) { s.d.FreeBytes = 5 << 30 }},
 	{"failure disk: 1.0 GiB of", func(s scene) { s.d.FreeBytes = 1 << 30 }},
-	{"", func(s scene) { s.d.FreeBytes, s.d.TotalBytes = 200<<30, 20<<40 }},
+	{"", func(s scene) {
+		s.d.FreeBytes = 200 << 30
+		s.d.TotalBytes = 20 << 40
+	}},
 	{"warning disk: inodes", func(s scene) { s.d.FreeInodes = 50 }},
 	{"failure disk: inodes", func(s scene) { s.d.FreeInodes = 5 }},
-	{"", func(s scene) { s.d.FreeInodes, s.d.Inodes = 0, 0 }},
+	{"", func(s scene) {
+		s.d.FreeInodes = 0
+		s.d.Inodes = 0
+	}},
 	{"warning disk: reboot", func(s scene) { s.d.FileSystem = "tmpfs" }},
 	{"warning disk: container", func(s scene) { s.d.FileSystem = "overlay" }},
 	{"warning disk: locks", func(s scene) { s.d.FileSystem = "nfs" }},
@@ -101,19 +146,28 @@ var faults = []struct {
 	{"failure nodes: suspect: x.", func(s scene) { s.Suspects = map[int32]string{1: "x"} }},
 	{"failure fsync", func(s scene) { s.d.SyncMicros = []int64{2e6} }},
 	{"warning clock: 2s behind", func(s scene) { s.n.Skew = -2 * time.Second }},
-	{"", func(s scene) { s.n.Skew, s.n.SkewError = 2*time.Second, 2*time.Second }},
+	{"", func(s scene) {
+		s.n.Skew = 2 * time.Second
+		s.n.SkewError = 2 * time.Second
+	}},
 	{"failure clock: ahead", func(s scene) { s.n.Skew = time.Hour }},
 	{"warning clock: not synchronized", func(s scene) { s.n.Synchronized = new(false) }},
 	{"warning files: 24000", func(s scene) { s.d.Partitions = 1000 }},
 	{"warning files: 4000 connections", func(s scene) { s.n.Connections = 4000 }},
 	{"failure files", func(s scene) { s.n.OpenFiles = 9900 }},
 	{"warning cpu: 200 of 1000", func(s scene) { s.n.Throttled = 200 }},
-	{"", func(s scene) { s.n.Throttled, s.n.Periods = 5, 5 }},
+	{"", func(s scene) {
+		s.n.Throttled = 5
+		s.n.Periods = 5
+	}},
 	{"failure memory: kill", func(s scene) { s.n.LimitBytes = 105 << 20 }},
 	{"warning memory: page cache", func(s scene) { s.n.LimitBytes = 200 << 20 }},
 	{"warning memory: page cache", func(s scene) { s.n.AvailableBytes = 1 << 20 }},
 	{"warning memory: swap", func(s scene) { s.n.SwappedBytes = 1 << 30 }},
-	{"", func(s scene) { s.n.MemoryBytes, s.n.AvailableBytes = 0, 0 }},
+	{"", func(s scene) {
+		s.n.MemoryBytes = 0
+		s.n.AvailableBytes = 0
+	}},
 	{"warning versions: 0.9 on node 1", func(s scene) { s.n.Version = "0.9" }},
 	{"warning features: --feature share.version=2", func(s scene) { s.Features[0].Level = 0 }},
 	{"warning clients: Fetch v4",
@@ -127,7 +181,8 @@ func TestEachFaultHasItsFinding(t *testing.T) {
 		n := &f.Nodes[0]
 		c.stage(scene{&f, n, &n.Dirs[0], &n.Listeners[0], &f.Attempts[0]})
 		r := Judge(f)
-		first, got := r.Findings[0], ""
+		first := r.Findings[0]
+		got := ""
 		if first.Status != OK {
 			got = fmt.Sprint(first.Status, " ", first.Check)
 		}
@@ -144,14 +199,16 @@ func TestPrintedTextCannotControlTheTerminal(t *testing.T) {
 	f := healthy()
 	f.Nodes[0].Dirs[0].Path = "/a\x1b[2J\n"
 	var out strings.Builder
-	if Judge(f).Print(&out); !strings.Contains(out.String(), `/a\x1b[2J\n`) {
+	Judge(f).Print(&out)
+	if !strings.Contains(out.String(), `/a\x1b[2J\n`) {
 		t.Error(out.String())
 	}
 }
 
 func TestProblemsArePrintedFirst(t *testing.T) {
 	f := healthy()
-	f.Nodes[0].Synchronized, f.Nodes[0].OpenFiles = new(false), 9900
+	f.Nodes[0].Synchronized = new(false)
+	f.Nodes[0].OpenFiles = 9900
 	var full, brief strings.Builder
 	Judge(f).Print(&full)
 	Judge(f).PrintBrief(&brief)

@@ -14,8 +14,10 @@ const (
 	// A disk with this much free space passes the check, whatever its size.
 	ampleBytes = 100 << 30
 
-	slowSync, stuckSync = 50 * time.Millisecond, time.Second
-	someSkew, grossSkew = time.Second, 5 * time.Minute
+	slowSync  = 50 * time.Millisecond
+	stuckSync = time.Second
+	someSkew  = time.Second
+	grossSkew = 5 * time.Minute
 
 	// filesPerPartition is the open file limit needed per busy partition. Older segments add
 	// nothing, because logs close their files to stay within half of the limit.
@@ -51,7 +53,8 @@ func judgeDisk(v reporter, d report.HostDir) {
 	case below(d.FreeInodes, d.Inodes, 10):
 		v.add(Warning, inodes, freeInodes)
 	}
-	switch on := d.Path + " is on " + d.FileSystem; d.FileSystem {
+	on := d.Path + " is on " + d.FileSystem
+	switch d.FileSystem {
 	case "tmpfs", "ramfs":
 		v.add(Warning, on+", which is memory: a reboot loses all data.", moveData)
 	case "overlay":
@@ -182,9 +185,11 @@ func judgeMemory(v reporter, n Node) {
 	if n.MemoryBytes == 0 {
 		return
 	}
-	limit, of := n.MemoryBytes, "the machine's"
+	limit := n.MemoryBytes
+	of := "the machine's"
 	if n.LimitBytes > 0 && n.LimitBytes < limit {
-		limit, of = n.LimitBytes, "a limit of"
+		limit = n.LimitBytes
+		of = "a limit of"
 	}
 	cache := max(min(limit-n.ResidentBytes, n.AvailableBytes), 0)
 	evidence := fmt.Sprintf("It uses %s of %s %s, and %s remain for the page cache.",

@@ -97,7 +97,8 @@ func (f *facts) judge() Explanation {
 
 func (e *Explanation) add(f *facts, c check) {
 	found := c.run(f)
-	if e.Findings = append(e.Findings, found...); len(found) > 0 || c.name == "" {
+	e.Findings = append(e.Findings, found...)
+	if len(found) > 0 || c.name == "" {
 		return
 	}
 	i := slices.IndexFunc(c.needs, func(s source) bool { return !f.has(s) })
@@ -106,8 +107,10 @@ func (e *Explanation) add(f *facts, c check) {
 		return
 	}
 	reason := prose.Visible(f.missing[c.needs[i]])
-	if i = slices.IndexFunc(e.NotChecked, func(g Gap) bool { return g.Reason == reason }); i < 0 {
-		i, e.NotChecked = len(e.NotChecked), append(e.NotChecked, Gap{Reason: reason})
+	i = slices.IndexFunc(e.NotChecked, func(g Gap) bool { return g.Reason == reason })
+	if i < 0 {
+		i = len(e.NotChecked)
+		e.NotChecked = append(e.NotChecked, Gap{Reason: reason})
 	}
 	e.NotChecked[i].Checks = append(e.NotChecked[i].Checks, c.name)
 }
@@ -155,9 +158,12 @@ func (f *facts) state(moving bool) string {
 	}
 	if some, _ := f.group.LagKnown(); !some {
 		return state + ", no offsets"
-	} else if lag == 0 {
+	}
+	if lag == 0 {
 		return state + ", no lag"
-	} else if state += ", " + prose.Count(lag, "record") + " behind"; moving && f.advancing() {
+	}
+	state += ", " + prose.Count(lag, "record") + " behind"
+	if moving && f.advancing() {
 		state += " and advancing"
 	}
 	return state

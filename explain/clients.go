@@ -61,7 +61,8 @@ func (f *facts) implies(p report.Problem) bool {
 
 // resolved reports whether the client has since sent the same request successfully.
 func (t clientProblem) resolved() bool {
-	last, use := lastUse(t.client, t.API), topicUse(t.client, t.Topic)
+	last := lastUse(t.client, t.API)
+	use := topicUse(t.client, t.Topic)
 	switch {
 	case t.Topic == "":
 	case t.API == "Produce":
@@ -79,7 +80,8 @@ func (t clientProblem) resolved() bool {
 func (f *facts) stops(t clientProblem) bool {
 	if t.resolved() || f.isolated(t) {
 		return false
-	} else if t.API == "Produce" && f.subject != Transaction {
+	}
+	if t.API == "Produce" && f.subject != Transaction {
 		return f.lastProduce(t.Topic) >= f.ago(t.Last)
 	}
 	return t.client.Open > 0 || !f.working()
@@ -125,15 +127,25 @@ func denials(f *facts) (found []Finding) {
 func (f *facts) needed(t clientProblem) (kind, name, operation string) {
 	switch {
 	case t.Group != "":
-		kind, name, operation = "group", t.Group, "READ"
+		kind = "group"
+		name = t.Group
+		operation = "READ"
 	case t.TransactionalID != "":
-		kind, name, operation = "transactional-id", t.TransactionalID, "WRITE"
+		kind = "transactional-id"
+		name = t.TransactionalID
+		operation = "WRITE"
 	case len(t.client.Groups) > 0 && f.subject != Transaction || t.API == "ListOffsets":
-		kind, name, operation = "topic", t.Topic, "READ"
+		kind = "topic"
+		name = t.Topic
+		operation = "READ"
 	case len(t.client.Transactions) > 0 || !lastUse(t.client, "InitProducerID", "Produce").IsZero():
-		kind, name, operation = "topic", t.Topic, "WRITE"
+		kind = "topic"
+		name = t.Topic
+		operation = "WRITE"
 	default:
-		kind, name, operation = "topic", t.Topic, "DESCRIBE"
+		kind = "topic"
+		name = t.Topic
+		operation = "DESCRIBE"
 	}
 	if f.is(name) {
 		name = f.name
@@ -280,7 +292,8 @@ func (f *facts) quotaFor(c *report.Client, key string) (best *survey.Quota) {
 		user := strings.TrimPrefix(c.Principal, "User:")
 		r := 3*rank(q, "user", user) + rank(q, "client-id", c.ID)
 		if q.Key == key && r > highest {
-			best, highest = q, r
+			best = q
+			highest = r
 		}
 	}
 	return best

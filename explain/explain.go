@@ -84,7 +84,8 @@ type Gap struct {
 func Explain(
 	ctx context.Context, c survey.Cluster, subject Subject, name string, o Options,
 ) (Explanation, error) {
-	o.Patience, o.Program = cmp.Or(o.Patience, DefaultPatience), cmp.Or(o.Program, "oncelog")
+	o.Patience = cmp.Or(o.Patience, DefaultPatience)
+	o.Program = cmp.Or(o.Program, "oncelog")
 	f, err := gather(ctx, c, subject, name, o)
 	if err != nil {
 		return Explanation{}, err
@@ -131,6 +132,7 @@ func (f *Finding) tidy() {
 	if slices.Contains(f.Commands, "") && strings.HasSuffix(f.Remedy, ":") {
 		f.Remedy = strings.TrimSuffix(f.Remedy, ":") + ". A name is not safe to put in a command."
 	}
-	f.Cause, f.Remedy = prose.Visible(f.Cause), prose.Visible(f.Remedy)
+	f.Cause = prose.Visible(f.Cause)
+	f.Remedy = prose.Visible(f.Remedy)
 	f.Commands = slices.DeleteFunc(f.Commands, func(c string) bool { return c == "" })
 }

@@ -173,7 +173,8 @@ func (f *facts) position(p survey.TopicPartition) (last report.PartitionUse, by 
 				return survey.TopicPartition{Topic: u.Topic, Partition: u.Partition}.Compare(p)
 			})
 		if ok && c.Partitions[i].Last.After(last.Last) {
-			last, by = c.Partitions[i], c
+			last = c.Partitions[i]
+			by = c
 		}
 	}
 	return last, by
@@ -182,11 +183,14 @@ func (f *facts) position(p survey.TopicPartition) (last report.PartitionUse, by 
 // overdue returns how many records wait for the group in p, if one of them has waited longer than
 // Patience while the offset did not move. Otherwise it returns 0.
 func (f *facts) overdue(p *partitionFacts) int64 {
-	waiting, end := p.Lag.Records, p.End
+	waiting := p.Lag.Records
+	end := p.End
 	if _, uncommitted := f.isolation(p.Topic); !uncommitted {
-		waiting, end = p.Lag.ReadCommitted, p.LastStable
+		waiting = p.Lag.ReadCommitted
+		end = p.LastStable
 	}
-	if at, by := f.position(p.TopicPartition); p.Offset < 0 {
+	at, by := f.position(p.TopicPartition)
+	if p.Offset < 0 {
 		waiting = end - p.Start
 		if by != nil && topicUse(by, p.Topic).FetchedBytes == 0 {
 			waiting = end - at.Offset

@@ -47,7 +47,8 @@ func gather(
 	case Topic:
 		err = g.findTopics([]string{name}, nil)
 		f.exists = len(f.topics) > 0 && !f.topics[0].missing
-		if f.others = f.topicNames; err == nil && len(f.topics) == 0 {
+		f.others = f.topicNames
+		if err == nil && len(f.topics) == 0 {
 			err = kerr.TopicAuthorizationFailed
 		}
 	case Transaction:
@@ -58,7 +59,8 @@ func gather(
 	if isDenial(err) {
 		return nil, fmt.Errorf("this user may not describe the %s %s: %w", subject, quoted(name),
 			err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	if !f.exists {
@@ -111,13 +113,15 @@ func address(n survey.Node) string { return net.JoinHostPort(n.Host, strconv.Ito
 
 // findNodes sets unreachable if the first node has answered, and none does where it is advertised.
 func (g gatherer) findNodes() (err error) {
-	if g.nodes, err = survey.Nodes(g.ctx, g.cluster); err != nil {
+	g.nodes, err = survey.Nodes(g.ctx, g.cluster)
+	if err != nil {
 		return err
 	}
 	up := map[int32]survey.Node{}
 	for _, n := range g.nodes {
 		if !n.Fenced {
-			up[n.ID], g.Server = n, cmp.Or(g.Server, address(n))
+			up[n.ID] = n
+			g.Server = cmp.Or(g.Server, address(n))
 		}
 	}
 	answers, silent := survey.Each(g.ctx, up,
@@ -140,7 +144,8 @@ func (g gatherer) findGroup() error {
 	} else if err != nil {
 		return err
 	}
-	if g.exists = err == nil; g.exists {
+	g.exists = err == nil
+	if g.exists {
 		group = survey.AssessGroup(g.ctx, g.cluster, group, nil)
 	}
 	g.group = group
@@ -152,7 +157,8 @@ func (g gatherer) findGroup() error {
 	g.note(fromCoordinator, "DESCRIBE on the cluster", err)
 	g.history.Now = cmp.Or(g.history.Now, g.now)
 
-	read, known := map[string]bool{}, map[survey.TopicPartition]survey.GroupPartition{}
+	read := map[string]bool{}
+	known := map[survey.TopicPartition]survey.GroupPartition{}
 	add := func(topics ...string) {
 		for _, topic := range topics {
 			read[topic] = true
@@ -166,7 +172,8 @@ func (g gatherer) findGroup() error {
 	}
 	all := len(read) == 0 // without a subscription, the offsets tell what the group reads
 	for _, p := range group.Partitions {
-		if known[p.TopicPartition] = p; all || len(p.Members) > 0 {
+		known[p.TopicPartition] = p
+		if all || len(p.Members) > 0 {
 			add(p.Topic)
 		}
 	}
@@ -195,10 +202,12 @@ func (g gatherer) findTransaction() error {
 			}
 		}
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	g.txn, g.exists = txn, true
+	g.txn = txn
+	g.exists = true
 	g.timeout, err = survey.Report[report.Timeout](
 		g.ctx, g.cluster, txn.Coordinator, report.KindTimeout, g.name)
 	g.note(fromCoordinator, "DESCRIBE on the cluster", err)
@@ -259,7 +268,8 @@ func (g gatherer) findTopics(
 func (g gatherer) findTopicNames() {
 	if g.topicNames != nil {
 		return
-	} else if meta, err := survey.Metadata(g.ctx, g.cluster, nil); err == nil {
+	}
+	if meta, err := survey.Metadata(g.ctx, g.cluster, nil); err == nil {
 		for _, t := range meta.Topics {
 			g.topicNames = append(g.topicNames, *t.Topic)
 		}

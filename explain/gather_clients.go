@@ -32,7 +32,8 @@ func (g gatherer) findClients() {
 	for _, p := range byLag {
 		filter := report.ByTopic + p.Topic
 		if len(filters) < 2+maxDetails && !slices.Contains(filters, filter) {
-			filters, g.topic(p.Topic).detailed = append(filters, filter), true
+			filters = append(filters, filter)
+			g.topic(p.Topic).detailed = true
 		}
 	}
 	parts := map[clientAt]report.Client{}

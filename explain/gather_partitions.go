@@ -45,7 +45,8 @@ func (g gatherer) findMoves() {
 	moves := survey.KnownMoves(g.ctx, g.cluster)
 	for i, p := range g.partitions {
 		if m, ok := moves[p.TopicPartition]; ok {
-			g.partitions[i].adding, topics = len(m.Adding), append(topics, p.Topic)
+			g.partitions[i].adding = len(m.Adding)
+			topics = append(topics, p.Topic)
 		}
 	}
 	if topics != nil {
@@ -58,7 +59,10 @@ func (g gatherer) findMoves() {
 // findOffsets sets firstRecent, and the offsets of the partitions that the group's description
 // lacks.
 func (g gatherer) findOffsets() {
-	const earliest, latest = -2, -1
+	const (
+		earliest = -2
+		latest   = -1
+	)
 	threshold := cmp.Or(g.history.Now, g.now).Add(-g.Patience).UnixMilli() + 1
 	err := g.atLeaders(func(
 		ctx context.Context, at kmsg.Requestor, led map[survey.TopicPartition]*partitionFacts,
@@ -70,10 +74,12 @@ func (g gatherer) findOffsets() {
 		return cmp.Or(
 			lookUp(ctx, at, unknown, earliest, func(p *partitionFacts, o int64) { p.Start = o }),
 			lookUp(ctx, at, unknown, latest, func(p *partitionFacts, o int64) {
-				p.End, p.LastStable = o, o
+				p.End = o
+				p.LastStable = o
 			}),
 			lookUp(ctx, at, led, threshold, func(p *partitionFacts, o int64) {
-				if p.firstRecent = o; o < 0 {
+				p.firstRecent = o
+				if o < 0 {
 					p.firstRecent = p.End
 				}
 			}))
@@ -184,13 +190,16 @@ func (g gatherer) findQueues() {
 		ctx context.Context, at kmsg.Requestor, led map[survey.TopicPartition]*partitionFacts,
 	) error {
 		req := &kmsg.ShareAcknowledgeRequest{Version: 1, GroupID: &g.name}
-		topics, index := map[[16]byte]string{}, map[string]int{}
+		topics := map[[16]byte]string{}
+		index := map[string]int{}
 		for _, p := range led {
 			if p.Offset < 0 {
 				continue
-			} else if _, ok := index[p.Topic]; !ok {
+			}
+			if _, ok := index[p.Topic]; !ok {
 				id := g.topic(p.Topic).id
-				topics[id], index[p.Topic] = p.Topic, len(req.Topics)
+				topics[id] = p.Topic
+				index[p.Topic] = len(req.Topics)
 				req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: id})
 			}
 			t := &req.Topics[index[p.Topic]]

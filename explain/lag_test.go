@@ -26,7 +26,10 @@ func TestGrowingLagIsExplained(t *testing.T) {
 		perform(t, []scene{{string(kind), "", func(s *scenario) {
 			c := s.member(kind, "app")
 			c.poll()
-			s.watch(6*time.Minute, func() {}, func() { s.write(1); s.write(1) }, c.work)
+			s.watch(6*time.Minute, func() {}, func() {
+				s.write(1)
+				s.write(1)
+			}, c.work)
 			s.expect(Group, "g", Warning, lagGrows, "in orders grows by about 20 offsets a minute",
 				" min old")
 			e, _ := s.explain(s.admin, Group, "g")
@@ -56,13 +59,18 @@ func TestHealthyConsumerDoesNotFallBehind(t *testing.T) {
 			s.watch(time.Duration(burst)*3*time.Second, never(s), c.work)
 		}
 	}}, {"long transactions", "", func(s *scenario) {
-		c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.admin, "tx")
+		c := s.member(classic, "app")
+		w := surveytest.NewWriter(s, s.admin, "tx")
 		c.isolation = 1
 		s.watch(6*time.Minute, never(s), c.poll, func() { w.Write(orders, 5) })
 	}}, {"aborted transactions", "", func(s *scenario) {
-		c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.admin, "tx")
+		c := s.member(classic, "app")
+		w := surveytest.NewWriter(s, s.admin, "tx")
 		c.isolation = 1
-		s.watch(6*time.Minute, never(s), c.poll, func() { w.Write(orders, 5); s.must(w.Abort()) })
+		s.watch(6*time.Minute, never(s), c.poll, func() {
+			w.Write(orders, 5)
+			s.must(w.Abort())
+		})
 		w.Write(orders, 1)
 		s.must(w.Commit())
 		never(s)()
@@ -73,7 +81,8 @@ func TestHealthyConsumerDoesNotFallBehind(t *testing.T) {
 func TestGrowingLagIsExplainedOnThreeNodes(t *testing.T) {
 	c := surveytest.StartThree(t)
 	surveytest.NewTopics(t, c, 1, orders.Topic)
-	w, groups := surveytest.NewWriter(t, c, ""), []string{"a", "b", "c"}
+	w := surveytest.NewWriter(t, c, "")
+	groups := []string{"a", "b", "c"}
 	w.Age = 5 * time.Minute
 	for i := range int64(16) {
 		w.Write(orders, 10)
@@ -82,7 +91,8 @@ func TestGrowingLagIsExplainedOnThreeNodes(t *testing.T) {
 		}
 		c.Sample(t.Context())
 	}
-	coordinators, client := map[int32]bool{}, c.OverSockets(t)
+	coordinators := map[int32]bool{}
+	client := c.OverSockets(t)
 	for _, group := range groups {
 		node, _ := survey.CoordinatorOf(t.Context(), c, survey.GroupCoordinator, group)
 		coordinators[node] = true

@@ -100,10 +100,15 @@ func (f *facts) describeEvent(e report.GroupEvent) string {
 
 // churn looks for members that go and come back. Members that stop together count once.
 func churn(f *facts) []Finding {
-	const rounds, window, quiet = 3, 30 * time.Minute, 6 * time.Minute
+	const (
+		rounds = 3
+		window = 30 * time.Minute
+		quiet  = 6 * time.Minute
+	)
 	x := Finding{Code: "endless-rebalances", Severity: Warning}
 	x.Cause = "The group rebalances again and again, because its members keep leaving."
-	counts, back := map[report.Change]int{}, true
+	counts := map[report.Change]int{}
+	back := true
 	var worst report.Change
 	for _, e := range f.history.Events {
 		change := changeOf(e)
@@ -113,7 +118,8 @@ func churn(f *facts) []Finding {
 		}
 		x.Evidence = slices.Insert(x.Evidence, 0, f.describeEvent(e))
 		if back || change == report.Rejoined || change == report.Replaced {
-			if counts[change]++; counts[change] >= counts[worst] {
+			counts[change]++
+			if counts[change] >= counts[worst] {
 				worst = change
 			}
 		}

@@ -47,7 +47,8 @@ func (c *consumer) start() {
 		c.sync()
 		return
 	}
-	c.member, c.epoch = c.id, 0
+	c.member = c.id
+	c.epoch = 0
 	c.beat()
 	c.pass(7*time.Second, c.beat)
 }
@@ -68,7 +69,8 @@ func (c *consumer) joinRequest() *kmsg.JoinGroupRequest {
 
 func (c *consumer) join() {
 	resp := c.send(c.joinRequest()).(*kmsg.JoinGroupResponse)
-	c.member, c.epoch = resp.MemberID, resp.Generation
+	c.member = resp.MemberID
+	c.epoch = resp.Generation
 }
 
 // joinLater sends a JoinGroup, and returns the function that waits for its response.
@@ -81,7 +83,8 @@ func (c *consumer) joinLater() func() {
 	synctest.Wait()
 	return func() {
 		resp := (<-done).(*kmsg.JoinGroupResponse)
-		c.member, c.epoch = resp.MemberID, resp.Generation
+		c.member = resp.MemberID
+		c.epoch = resp.Generation
 	}
 }
 
@@ -111,7 +114,8 @@ func (c *consumer) beat() {
 			RebalanceTimeoutMillis: 300_000, SubscribedTopicNames: c.topics,
 			Topics: append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, c.owned...),
 		}).(*kmsg.ConsumerGroupHeartbeatResponse)
-		if c.epoch = resp.MemberEpoch; resp.Assignment != nil && !c.clings {
+		c.epoch = resp.MemberEpoch
+		if resp.Assignment != nil && !c.clings {
 			c.owned = nil
 			for _, t := range resp.Assignment.Topics {
 				c.owned = append(c.owned, kmsg.ConsumerGroupHeartbeatRequestTopic{
@@ -151,7 +155,8 @@ func (c *consumer) beatStreams() {
 	}
 	resp := c.send(req).(*kmsg.StreamsGroupHeartbeatResponse)
 	c.must(survey.CodeError(resp.ErrorCode, resp.ErrorMessage))
-	if c.epoch = resp.MemberEpoch; resp.ActiveTasks != nil {
+	c.epoch = resp.MemberEpoch
+	if resp.ActiveTasks != nil {
 		c.tasks = resp.ActiveTasks
 	}
 }
@@ -198,7 +203,8 @@ func (c *consumer) acquire(n int32) []kmsg.ShareFetchResponseTopicPartitionAcqui
 		}},
 	}).(*kmsg.ShareFetchResponse)
 	c.must(survey.CodeError(resp.ErrorCode, resp.ErrorMessage))
-	if c.session++; len(resp.Topics) == 0 {
+	c.session++
+	if len(resp.Topics) == 0 {
 		return nil
 	}
 	return resp.Topics[0].Partitions[0].AcquiredRecords
@@ -223,7 +229,8 @@ func (c *consumer) accept(records []kmsg.ShareFetchResponseTopicPartitionAcquire
 
 // poll is one round of a consumer that has nothing to read.
 func (c *consumer) poll() {
-	if c.beat(); c.kind == survey.ShareGroup {
+	c.beat()
+	if c.kind == survey.ShareGroup {
 		c.accept(c.acquire(1))
 		return
 	}

@@ -62,7 +62,8 @@ func offsetsOutOfRange(f *facts) []Finding {
 		at, by := f.position(p.TopicPartition)
 		// A consumer that has reset itself commits with its next record.
 		reading := by != nil && by.Open > 0 && at.Offset >= p.Start && at.Offset <= p.End
-		switch name := partitionName(p.TopicPartition); {
+		name := partitionName(p.TopicPartition)
+		switch {
 		case !p.HasLag():
 		case p.Offset < p.Start && (p.Start < p.End || !reading):
 			below.show("The offset of %s is %d, but the log starts at %d.", name, p.Offset, p.Start)
@@ -258,7 +259,8 @@ func (f *facts) lastFetch(p *partitionFacts) time.Time {
 }
 
 func (f *facts) describeWait(p *partitionFacts, waiting int64) string {
-	name, records := partitionName(p.TopicPartition), prose.Count(waiting, "record")
+	name := partitionName(p.TopicPartition)
+	records := prose.Count(waiting, "record")
 	switch {
 	case p.Offset < 0:
 		return text("%s has no committed offset, with %s waiting.", name, records)
@@ -295,7 +297,8 @@ func fallingBehind(f *facts) []Finding {
 	var worst partitionFacts
 	for _, part := range f.partitions {
 		if slices.Contains(p.Topics, part.Topic) {
-			if partitions++; part.Lag.Records > worst.Lag.Records {
+			partitions++
+			if part.Lag.Records > worst.Lag.Records {
 				worst = part
 			}
 		}

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	classic, modern = survey.ClassicGroup, survey.ConsumerGroup
-	withACLs        = "authorizer.class.name=" +
+	classic  = survey.ClassicGroup
+	modern   = survey.ConsumerGroup
+	withACLs = "authorizer.class.name=" +
 		"org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	anonymous = "User:ANONYMOUS"
 )
@@ -52,7 +53,8 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 		}}})
 	}
 	perform(t, []scene{{"after a marker", "", func(s *scenario) {
-		c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
+		c := s.member(classic, "app")
+		w := surveytest.NewWriter(s, s.connect("shop"), "tx")
 		w.Write(orders, 1)
 		s.must(w.Commit())
 		c.work()
@@ -73,7 +75,11 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 		s.write(100)
 		c := s.consumer(classic, "app")
 		c.epoch = -1
-		s.pass(2*time.Minute, func() { c.offset++; c.fetch(); c.commit() })
+		s.pass(2*time.Minute, func() {
+			c.offset++
+			c.fetch()
+			c.commit()
+		})
 		s.healthy(Group, "g", "0 members, 60 records behind and advancing")
 	}}})
 }
@@ -95,7 +101,8 @@ var membershipScenes = []scene{{"no member", "", func(s *scenario) {
 	tool.commit()
 	s.stalled("no-member", "5 records waiting")
 }}, {"not rejoined", "", func(s *scenario) {
-	a, b := s.member(classic, "busy"), s.consumer(classic, "new")
+	a := s.member(classic, "busy")
+	b := s.consumer(classic, "new")
 	joined := b.joinLater()
 	s.pass(6*time.Second, a.beat)
 	s.healthy(Group, "g", "PreparingRebalance")
@@ -114,8 +121,10 @@ var membershipScenes = []scene{{"no member", "", func(s *scenario) {
 	s.healthy(Group, "g", "Stable")
 }}, {"does not revoke", "", func(s *scenario) {
 	surveytest.NewTopics(s, s.admin, 2, "wide")
-	a, b := s.consumer(modern, "greedy"), s.consumer(modern, "new")
-	a.topics, b.topics = []string{"wide"}, []string{"wide"}
+	a := s.consumer(modern, "greedy")
+	b := s.consumer(modern, "new")
+	a.topics = []string{"wide"}
+	b.topics = []string{"wide"}
 	a.start()
 	a.clings = true
 	b.start()
@@ -158,7 +167,8 @@ var membershipScenes = []scene{{"no member", "", func(s *scenario) {
 	s.expect(Group, "g", Warning, "join-refused", "INCONSISTENT_GROUP_PROTOCOL",
 		"assignment.strategy")
 }}, {"more members than partitions", "", func(s *scenario) {
-	a, b := s.member(modern, "a"), s.member(modern, "b")
+	a := s.member(modern, "a")
+	b := s.member(modern, "b")
 	s.pass(30*time.Second, a.beat, b.beat)
 	s.expect(Group, "g", Warning, "more-members-than-partitions", "2 members for 1 partition",
 		`"b"`, "topic grow orders --partitions 2")
@@ -223,7 +233,8 @@ var offsetScenes = []scene{{"started at the end", "", func(s *scenario) {
 	s.healthy(Group, "g", "1 member")
 }}, {"one client id for two groups", "", func(s *scenario) {
 	s.write(10)
-	c, other := s.member(classic, "rdkafka"), s.consumer(classic, "rdkafka")
+	c := s.member(classic, "rdkafka")
+	other := s.consumer(classic, "rdkafka")
 	other.send(&kmsg.HeartbeatRequest{Group: "other"})
 	other.fetch()
 	c.offset = 10
@@ -267,7 +278,11 @@ var offsetScenes = []scene{{"started at the end", "", func(s *scenario) {
 }}, {"never commits", "", func(s *scenario) {
 	s.write(500)
 	c := s.member(modern, "app")
-	s.pass(6*time.Minute, func() { c.offset++; c.beat(); c.fetch() })
+	s.pass(6*time.Minute, func() {
+		c.offset++
+		c.beat()
+		c.fetch()
+	})
 	s.stalled("not-committing", "no committed offset", "has read up to offset 120")
 	c.commit()
 	s.healthy(Group, "g", "advancing")
@@ -355,7 +370,8 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *scenario) {
 	s.expect(Topic, "orders", Standstill, "denied")
 }}, {"one producer of two fails", "", func(s *scenario) {
 	s.set(kmsg.ConfigResourceTypeTopic, "orders", "max.message.bytes", "1000")
-	good, bad := s.connect("good"), s.connect("bad")
+	good := s.connect("good")
+	bad := s.connect("bad")
 	good.produce(1)
 	s.pass(time.Second, func() { bad.produce(2000) })
 	s.expect(Topic, "orders", Warning, "too-large-to-write", `Client "bad"`)

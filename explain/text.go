@@ -34,7 +34,8 @@ func clientName(c *report.Client) string { return who(c.ID, c.Host) }
 
 // span formats a duration in the largest unit of which it has at least two.
 func span(d time.Duration) string {
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d < 2*time.Second:
 		return text("%d ms", d.Milliseconds())
 	case d < 2*time.Minute:

@@ -47,7 +47,8 @@ func unknownName(f *facts) []Finding {
 		for t := range f.problems(report.Failed) {
 			x.show("Client %s asked for it %s.", clientName(t.client), f.often(t))
 		}
-		x.Remedy, x.Commands = "Check the name, or create it:", []string{f.createTopic(f.name)}
+		x.Remedy = "Check the name, or create it:"
+		x.Commands = []string{f.createTopic(f.name)}
 	}
 	if f.suggestion != "" {
 		x.Remedy = text("Did you mean %s?", quoted(f.suggestion))
@@ -110,7 +111,8 @@ func replicas(f *facts) []Finding {
 			"consumers get nothing new.",
 	}
 	for _, p := range f.partitions {
-		name, needed := partitionName(p.TopicPartition), f.topic(p.Topic).minISR
+		name := partitionName(p.TopicPartition)
+		needed := f.topic(p.Topic).minISR
 		switch {
 		case p.leader < 0:
 			offline.show("%s has no leader. Its replicas are on the nodes %v.", name, p.replicas)
@@ -134,8 +136,11 @@ func moves(f *facts) []Finding {
 	}
 	x.show("%s.", f.moves.Summary())
 	for _, w := range f.moves.Waits() {
-		if x.show("%s", w); w.Stalled {
-			x.Code, x.Severity, x.Remedy = "move-stalled", Warning, w.Remedy
+		x.show("%s", w)
+		if w.Stalled {
+			x.Code = "move-stalled"
+			x.Severity = Warning
+			x.Remedy = w.Remedy
 			x.Cause = "A move of replicas is stalled. The old replicas still serve the clients."
 		}
 	}

@@ -149,7 +149,8 @@ func pendingOffsets(f *facts) (found []Finding) {
 	}
 	for _, p := range f.history.Pending {
 		partitions := byProducer[p.ProducerID]
-		if delete(byProducer, p.ProducerID); partitions == nil {
+		delete(byProducer, p.ProducerID)
+		if partitions == nil {
 			continue
 		}
 		x := Finding{Code: "pending-offsets", Severity: Standstill}
@@ -160,7 +161,8 @@ func pendingOffsets(f *facts) (found []Finding) {
 		x.Remedy = "Find the transaction and end it:"
 		x.run(f.command("transactions", nil))
 		if t := f.openTransaction(p.ProducerID); t != nil {
-			owner, x.Commands = quoted(t.ID), nil
+			owner = quoted(t.ID)
+			x.Commands = nil
 			f.describeOpen(&x, t)
 		}
 		x.Cause = text("The group's offsets wait in an open transaction of %s.", owner)
@@ -187,7 +189,8 @@ func timedOut(f *facts) []Finding {
 			"calls this fatal must be restarted.",
 	}
 	x.show("It timed out %s ago. The timeout is %s.", span(age), span(millis(f.txn.TimeoutMillis)))
-	if x.stallIf(f.stillTimedOut()); f.stillTimedOut() {
+	x.stallIf(f.stillTimedOut())
+	if f.stillTimedOut() {
 		x.show("No transaction has begun since.")
 	}
 	return []Finding{x}

@@ -13,7 +13,8 @@ import (
 func TestTransactionStalls(t *testing.T) { perform(t, transactionScenes) }
 
 var transactionScenes = []scene{{"open", "", func(s *scenario) {
-	c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
+	c := s.member(classic, "app")
+	w := surveytest.NewWriter(s, s.connect("shop"), "tx")
 	w.Write(orders, 3)
 	s.pass(30*time.Second, c.poll)
 	s.healthy(Group, "g", "3 records") // it does not wait for commits
@@ -29,7 +30,8 @@ var transactionScenes = []scene{{"open", "", func(s *scenario) {
 	s.healthy(Group, "g", "3 records")
 	s.healthy(Transaction, "tx", "CompleteCommit")
 }}, {"no timeout", "transaction.two.phase.commit.enable=true", func(s *scenario) {
-	c, w := s.member(classic, "app"), surveytest.NewTwoPhaseWriter(s, s.connect("shop"), "tx")
+	c := s.member(classic, "app")
+	w := surveytest.NewTwoPhaseWriter(s, s.connect("shop"), "tx")
 	c.isolation = 1
 	w.Write(orders, 3)
 	s.pass(30*time.Second, c.poll)

@@ -94,7 +94,8 @@ func (in *Injector) move(ctx context.Context, of subject) (node int32, err error
 			return err
 		}
 		to, err := n.locate(ctx, of)
-		if node = to.leader; err != nil || node != from.leader {
+		node = to.leader
+		if err != nil || node != from.leader {
 			return err
 		}
 		return n.runAt(ctx, node, step{Action: reelected, Subject: of})
@@ -116,9 +117,11 @@ type location struct {
 }
 
 func (n *attachedNode) locate(ctx context.Context, of subject) (location, error) {
-	topic, kind := cluster.ConsumerOffsets, groupKind
+	topic := cluster.ConsumerOffsets
+	kind := groupKind
 	if of[groupKind] == "" {
-		topic, kind = cluster.TransactionState, txnKind
+		topic = cluster.TransactionState
+		kind = txnKind
 	}
 	if of[kind] == "" {
 		return location{}, errors.New("the group or transactional id is empty")
@@ -198,7 +201,8 @@ func (n *attachedNode) timeOut(ctx context.Context, of subject) error {
 	if errors.Is(err, kerr.InvalidTxnState) {
 		return fmt.Errorf("%.80q has no open transaction: one opens with its first record or "+
 			"offset, so flush the producer first", of[txnKind])
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	return txncoordinator.AwaitCompletions(ctx, shard, eventTimeout)
@@ -240,7 +244,8 @@ func eachShard[M coordinator.Machine](
 ) error {
 	shards, err := h.Loaded(ctx)
 	for _, s := range shards {
-		if err = s.CatchUp(ctx); err == nil && then != nil {
+		err = s.CatchUp(ctx)
+		if err == nil && then != nil {
 			err = then(s)
 		}
 		if err != nil {

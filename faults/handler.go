@@ -80,7 +80,8 @@ func (in *Injector) match(image *cluster.Image, r *network.Request) (*injection,
 			return nil, refusal
 		}
 		s := &injection{Fault: f, r: r, selector: newSelector(f.Rule.subject(), req, image)}
-		if s.hit, s.rest = s.selector.splitRequest(withAllTopics(req, image)); s.hit != nil {
+		s.hit, s.rest = s.selector.splitRequest(withAllTopics(req, image))
+		if s.hit != nil {
 			f.taken++
 			return s, nil
 		}
@@ -167,7 +168,8 @@ func (s *injection) answer(p network.Pending, refusal kmsg.Response, replace boo
 			release(resp)
 			return refusal
 		}
-		if resp = decoded(resp, s.hit); resp == nil {
+		resp = decoded(resp, s.hit)
+		if resp == nil {
 			return refusal
 		}
 		if metadata, ok := resp.(*kmsg.MetadataResponse); ok && s.rest == nil {
@@ -207,7 +209,8 @@ func decoded(resp kmsg.Response, req kmsg.Request) kmsg.Response {
 	}
 	defer streamed.Release()
 	body, err := network.AppendBody(nil, streamed)
-	if resp = req.ResponseKind(); err != nil || resp.ReadFrom(body) != nil {
+	resp = req.ResponseKind()
+	if err != nil || resp.ReadFrom(body) != nil {
 		return nil
 	}
 	return resp

@@ -121,26 +121,30 @@ func (in *Injector) post(ctx context.Context, body io.Reader) (any, error) {
 
 func (in *Injector) postEvent(ctx context.Context, f fields) (any, error) {
 	result := map[string]any{"event": f["event"]}
-	group, id := f["group"], f["transactionalId"]
+	group := f["group"]
+	id := f["transactionalId"]
 	var err error
 	switch f["event"] {
 	case "move-coordinator":
 		if err := f.only("event", "group", "transactionalId"); err != nil {
 			return nil, err
-		} else if (group == "") == (id == "") {
+		}
+		if (group == "") == (id == "") {
 			return nil, errors.New(`move-coordinator needs either "group" or "transactionalId"`)
 		}
 		result["node"], err = in.move(ctx, subject{groupKind: group, txnKind: id})
 	case "time-out-transaction":
 		if err := f.only("event", "transactionalId"); err != nil {
 			return nil, err
-		} else if id == "" {
+		}
+		if id == "" {
 			return nil, errors.New(`time-out-transaction needs "transactionalId"`)
 		}
 		err = in.TimeOutTransaction(ctx, id)
 	case "advance-time":
 		by, invalid := parseDuration("by", f["by"])
-		if invalid = cmp.Or(f.only("event", "by"), invalid, in.checkJump(by)); invalid != nil {
+		invalid = cmp.Or(f.only("event", "by"), invalid, in.checkJump(by))
+		if invalid != nil {
 			return nil, invalid
 		}
 		err = in.AdvanceTime(ctx, by)

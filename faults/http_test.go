@@ -90,7 +90,8 @@ func TestRouteRefusesWebPages(t *testing.T) {
 }
 
 func TestExhaustedRulesAreEvicted(t *testing.T) {
-	in, rule := New(), Rule{Error: kerr.NotController}
+	in := New()
+	rule := Rule{Error: kerr.NotController}
 	for range maxRules {
 		in.Add(rule)
 	}

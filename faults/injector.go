@@ -113,12 +113,14 @@ var errRemoved = errors.New("the rule has been removed")
 func (f *Fault) Wait(ctx context.Context) error {
 	for err := error(nil); ; {
 		f.in.mu.Lock()
-		hits, changed := f.hits, f.in.changed
+		hits := f.hits
+		changed := f.in.changed
 		f.in.mu.Unlock()
 		want := max(f.Rule.Count, 1)
 		if hits >= want {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("rule %d has %d of %d hits: %w", f.ID, hits, want, err)
 		}
 		select {

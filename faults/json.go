@@ -25,14 +25,16 @@ func readFields(body io.Reader) (fields, error) {
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return nil, statusError{http.StatusRequestEntityTooLarge,
 			fmt.Errorf("the body has more than %d bytes", maxBodyBytes)}
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	var values map[string]json.RawMessage
 	err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &values)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return nil, fmt.Errorf("the body is not JSON in UTF-8 (%v): %s", syntax, example)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, errors.New(example)
 	}
 	f := fields{}
@@ -77,12 +79,14 @@ func parseRule(f fields) (r Rule, err error) {
 		}
 	}
 	if text, ok := f["count"]; ok {
-		if r.Count, err = strconv.Atoi(text); err != nil || r.Count == 0 {
+		r.Count, err = strconv.Atoi(text)
+		if err != nil || r.Count == 0 {
 			return r, errors.New("count must be positive, or -1 for all requests")
 		}
 	}
 	if text, ok := f["delay"]; ok {
-		if r.Delay, err = parseDuration("delay", text); err != nil {
+		r.Delay, err = parseDuration("delay", text)
+		if err != nil {
 			return r, err
 		}
 	}

@@ -124,7 +124,8 @@ const stepTag = 120
 func stepOf(tags *kmsg.Tags) (value []byte, ok bool) {
 	tags.Each(func(tag uint32, b []byte) {
 		if tag == stepTag {
-			value, ok = b, true
+			value = b
+			ok = true
 		}
 	})
 	return value, ok
@@ -164,7 +165,8 @@ func (n *attachedNode) serveStep(r *network.Request) (p network.Pending, ok bool
 		return p, false
 	}
 	return network.Await(func(ctx context.Context) kmsg.Response {
-		resp, failure := req.ResponseKind().(*kmsg.DescribeClusterResponse), []byte{}
+		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+		failure := []byte{}
 		run := func(ctx context.Context, n *attachedNode) error { return n.run(ctx, s) }
 		if err := n.in.withNode(ctx, run); err != nil {
 			failure = []byte(err.Error())

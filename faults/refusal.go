@@ -167,7 +167,8 @@ func identify(out, in reflect.Value) {
 
 // assign sets field to v if they have the same type, apart from being nullable.
 func assign(field, v reflect.Value) bool {
-	switch v = reflect.Indirect(v); {
+	v = reflect.Indirect(v)
+	switch {
 	case !v.IsValid():
 		return false
 	case field.Type() == v.Type():

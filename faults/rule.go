@@ -51,7 +51,8 @@ func (r *Rule) check() (key int16, err error) {
 	case r.API == "":
 		return anyAPI, nil
 	}
-	if key, err = parseAPI(r.API); err != nil {
+	key, err = parseAPI(r.API)
+	if err != nil {
 		return 0, err
 	}
 	r.API = kmsg.NameForKey(key)
@@ -115,7 +116,8 @@ func parseError(text string) (*kerr.Error, error) {
 	}
 	for code := int16(-1); code < 256; code++ {
 		if e := kerr.TypedErrorForCode(code); e != nil && e.Code == code {
-			if names = append(names, e.Message); e.Message == name {
+			names = append(names, e.Message)
+			if e.Message == name {
 				return e, nil
 			}
 		}

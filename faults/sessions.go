@@ -129,12 +129,14 @@ func (c *connection) withShareSession(req kmsg.Request) kmsg.Request {
 			return p.topic == t.TopicID && slices.Contains(t.Partitions, p.index)
 		})
 	}
-	full, listed := *fetch, map[sharePartition]bool{}
+	full := *fetch
+	listed := map[sharePartition]bool{}
 	full.Topics = slices.Clone(fetch.Topics)
 	for _, t := range fetch.Topics {
 		for _, p := range t.Partitions {
 			key := sharePartition{t.TopicID, p.Partition}
-			c.shared, listed[key] = addBounded(c.shared, key, maxSharePartitions), true
+			c.shared = addBounded(c.shared, key, maxSharePartitions)
+			listed[key] = true
 		}
 	}
 	for _, p := range c.shared {
@@ -177,7 +179,8 @@ func (s *injection) remainder(replace bool) kmsg.Request {
 	case *kmsg.MetadataRequest: // the response needs the brokers
 		if len(req.Topics) == 0 {
 			return req
-		} else if s.rest == nil {
+		}
+		if s.rest == nil {
 			return &kmsg.MetadataRequest{Version: req.Version, Topics: req.Topics[:0]}
 		}
 	case *kmsg.ShareAcknowledgeRequest: // the session's epoch must advance
@@ -188,7 +191,9 @@ func (s *injection) remainder(replace bool) kmsg.Request {
 		}
 	case *kmsg.ShareFetchRequest: // the session must also get its partitions, but no records
 		rest := *req
-		rest.MaxRecords, rest.MaxWaitMillis, rest.Topics = 0, 0, slices.Clone(req.Topics)
+		rest.MaxRecords = 0
+		rest.MaxWaitMillis = 0
+		rest.Topics = slices.Clone(req.Topics)
 		for i, t := range rest.Topics {
 			if s.selector.topicName(t.TopicID) == s.selector.want[topicKind] {
 				rest.Topics[i].Partitions = slices.Clone(t.Partitions)

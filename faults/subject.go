@@ -120,8 +120,10 @@ func (s selector) kindOf(v reflect.Value, field string) int {
 func (s selector) within(outer subject, v reflect.Value) subject {
 	var own subject
 	for f, value := range v.Fields() {
-		kind, name := s.kindOf(v, f.Name), ""
-		switch value = reflect.Indirect(value); {
+		kind := s.kindOf(v, f.Name)
+		name := ""
+		value = reflect.Indirect(value)
+		switch {
 		case kind < 0 || own[kind] != "": // a created topic has a name, and an id that is new
 		case value.Kind() == reflect.String:
 			name = value.String()
@@ -129,7 +131,8 @@ func (s selector) within(outer subject, v reflect.Value) subject {
 			name = s.topicName(value.Interface().([16]byte))
 		}
 		if name != "" {
-			own[kind], outer[kind] = name, name
+			own[kind] = name
+			outer[kind] = name
 		}
 	}
 	return outer
@@ -151,13 +154,16 @@ func (s selector) split(outer subject, v reflect.Value) (hit, rest reflect.Value
 	if s.matches(have) {
 		return v, rest
 	}
-	anyHit, anyRest := false, false
-	hit, rest = copyOf(v), copyOf(v)
+	anyHit := false
+	anyRest := false
+	hit = copyOf(v)
+	rest = copyOf(v)
 	for f, list := range v.Fields() {
 		if !isEntries(f) {
 			continue
 		}
-		hits, others := reflect.Zero(f.Type), reflect.MakeSlice(f.Type, 0, 0)
+		hits := reflect.Zero(f.Type)
+		others := reflect.MakeSlice(f.Type, 0, 0)
 		for _, entry := range list.Seq2() {
 			h, o := s.splitEntry(have, s.kindOf(v, f.Name), entry)
 			if h.IsValid() {
@@ -170,7 +176,8 @@ func (s selector) split(outer subject, v reflect.Value) (hit, rest reflect.Value
 		hit.FieldByIndex(f.Index).Set(hits)
 		if hits.Len() > 0 {
 			rest.FieldByIndex(f.Index).Set(others)
-			anyHit, anyRest = true, anyRest || others.Len() > 0
+			anyHit = true
+			anyRest = anyRest || others.Len() > 0
 		}
 	}
 	switch {
@@ -187,7 +194,8 @@ func (s selector) splitEntry(have subject, kind int, v reflect.Value) (hit, rest
 		return s.split(have, v)
 	}
 	if kind >= 0 {
-		if have[kind] = v.String(); s.matches(have) {
+		have[kind] = v.String()
+		if s.matches(have) {
 			return v, rest
 		}
 	}

@@ -43,8 +43,10 @@ func (m *Machine) describe(id string, version int16) *kmsg.DescribeGroupsRespons
 	row.Members = make([]kmsg.DescribeGroupsResponseGroupMember, len(g.order))
 	for i, mem := range g.order {
 		d := &row.Members[i]
-		d.MemberID, d.InstanceID = mem.id, mem.instanceID
-		d.ClientID, d.ClientHost = mem.clientID, mem.clientHost
+		d.MemberID = mem.id
+		d.InstanceID = mem.instanceID
+		d.ClientID = mem.clientID
+		d.ClientHost = mem.clientHost
 		d.MemberAssignment = mem.assignment
 		d.ProtocolMetadata = []byte{}
 		if g.state == stateStable {
@@ -58,11 +60,14 @@ func (m *Machine) describe(id string, version int16) *kmsg.DescribeGroupsRespons
 // sorted by id. An empty filter matches all groups.
 func (m *Machine) ListGroups(to coordinator.Token, states, types []string) coordinator.Output {
 	rows := []kmsg.ListGroupsResponseGroup{}
-	stateMatches, typeMatches := map[string]bool{}, map[string]bool{}
+	stateMatches := map[string]bool{}
+	typeMatches := map[string]bool{}
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		row := kmsg.NewListGroupsResponseGroup()
-		row.Group, row.GroupState, row.GroupType = id, g.stateName(), g.kind.String()
+		row.Group = id
+		row.GroupState = g.stateName()
+		row.GroupType = g.kind.String()
 		row.ProtocolType = g.protocolType
 		if g.modern != nil {
 			row.ProtocolType = row.GroupType
@@ -157,7 +162,9 @@ func (m *Machine) Summarize(to coordinator.Token) coordinator.Output {
 	for st := stateEmpty; st <= stateStable; st++ {
 		s[st.String()] = 0
 	}
-	s["Assigning"], s["Reconciling"], s["NotReady"] = 0, 0, 0
+	s["Assigning"] = 0
+	s["Reconciling"] = 0
+	s["NotReady"] = 0
 	for _, g := range m.groups {
 		s[g.stateName()]++
 	}

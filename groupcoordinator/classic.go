@@ -128,7 +128,8 @@ func sameProtocols(a, b []groupProtocol) bool {
 }
 
 func (g *classic) setState(s state, now time.Time) {
-	g.previous, g.state = g.state, s
+	g.previous = g.state
+	g.state = s
 	g.since = millis(now)
 }
 
@@ -274,7 +275,8 @@ func (g *group) stopTimers() {
 
 // updateSubscription recomputes subscribed from the members' metadata for the selected protocol.
 func (g *classic) updateSubscription() {
-	g.subscribed, g.subscriptionKnown = nil, len(g.members) == 0 && g.protocolType != ""
+	g.subscribed = nil
+	g.subscriptionKnown = len(g.members) == 0 && g.protocolType != ""
 	if len(g.members) == 0 || g.protocolType != consumerProtocol || g.protocol == nil {
 		return
 	}
@@ -290,7 +292,8 @@ func (g *classic) updateSubscription() {
 			}
 		}
 	}
-	g.subscribed, g.subscriptionKnown = all, true
+	g.subscribed = all
+	g.subscriptionKnown = true
 }
 
 // subscribedTo reports whether the group may be consuming a topic. Consumers with an unknown

@@ -251,8 +251,11 @@ func (g *classic) rejoinStatic(
 	g.note(now, report.Replaced, old.id, j.client, "")
 	oldLeader := g.leader
 	mem := *old
-	mem.id, mem.isNew = id, false
-	mem.join, mem.sync, mem.session = coordinator.Token{}, coordinator.Token{}, timer{}
+	mem.id = id
+	mem.isNew = false
+	mem.join = coordinator.Token{}
+	mem.sync = coordinator.Token{}
+	mem.session = timer{}
 	g.replaceMember(old, &mem, kerr.FencedInstanceID, out)
 	g.renewSession(now, &mem)
 	mem.update(j)
@@ -350,7 +353,8 @@ func (g *classic) prepareRebalance(now time.Time, reason string, out *coordinato
 	g.joinTimer.Value = func(now time.Time, out *coordinator.Output) {
 		g.onJoinTimeout(now, out)
 	}
-	g.extendable, g.newMember = first, false
+	g.extendable = first
+	g.newMember = false
 	if first {
 		delay := int64(g.env.settings.InitialRebalanceDelayMillis)
 		g.delayLeft = max(g.rebalanceTimeoutMillis()-delay, 0)

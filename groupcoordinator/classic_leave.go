@@ -52,14 +52,16 @@ func leaveResponse(
 	for i := range leaving {
 		l := &leaving[i]
 		row := kmsg.NewLeaveGroupResponseMember()
-		row.MemberID, row.InstanceID = l.MemberID, l.InstanceID
+		row.MemberID = l.MemberID
+		row.InstanceID = l.InstanceID
 		if err := leave(l); err != nil {
 			row.ErrorCode = err.Code
 		}
 		resp.Members = append(resp.Members, row)
 	}
 	if r.Version < 3 {
-		resp.ErrorCode, resp.Members = resp.Members[0].ErrorCode, nil
+		resp.ErrorCode = resp.Members[0].ErrorCode
+		resp.Members = nil
 	}
 	return resp
 }

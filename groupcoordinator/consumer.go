@@ -130,12 +130,14 @@ func topicsOf(names, regexes counts[string], resolved map[string]resolvedRegex) 
 func (g *consumerGroup) subscriptionRecords(
 	v View, before, after []*consumerDetails, bump bool,
 ) (records []coordinator.KeyValue) {
-	names, regexes := maps.Clone(g.names), maps.Clone(g.regexes)
+	names := maps.Clone(g.names)
+	regexes := maps.Clone(g.regexes)
 	for _, d := range after {
 		countSubscription(names, regexes, d, 1)
 	}
 	for _, d := range before {
-		if countSubscription(names, regexes, d, -1); d.regex != "" && regexes[d.regex] == 0 {
+		countSubscription(names, regexes, d, -1)
+		if d.regex != "" && regexes[d.regex] == 0 {
 			records = append(records, g.tombstone(keyConsumerRegex, d.regex))
 		}
 	}
@@ -222,7 +224,8 @@ func (g *consumerGroup) remove(
 func (g *consumerGroup) checkCommit(from committer) (commitFence, *kerr.Error) {
 	stale := kerr.StaleMemberEpoch
 	if mem := g.members[from.memberID]; mem != nil && mem.details.classic() {
-		stale, from.supportsGroupNotFound = kerr.IllegalGeneration, true // any version will do
+		stale = kerr.IllegalGeneration
+		from.supportsGroupNotFound = true // any version will do
 	}
 	mem, err := g.checkCommitter(from)
 	if err == kerr.StaleMemberEpoch {

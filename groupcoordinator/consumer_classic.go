@@ -66,16 +66,19 @@ func (g *consumerGroup) joinClassic(now time.Time, j *joinRequest) coordinator.O
 	if u.memberID == "" {
 		u.memberID = g.newMemberID()
 	}
-	if err := g.findJoiner(u, j); err == kerr.MemberIDRequired {
+	err := g.findJoiner(u, j)
+	if err == kerr.MemberIDRequired {
 		return j.to.Reply(joinError(u.memberID, err))
-	} else if err != nil {
+	}
+	if err != nil {
 		return j.to.Reply(joinError("", err))
 	}
 	s, ok := parseSubscription(j.protocols[0].metadata)
 	if !ok {
 		return j.to.Reply(joinError("", kerr.InconsistentGroupProtocol))
 	}
-	u.owned, u.names = ownedBy(u.view, &s), slices.Clone(s.Topics)
+	u.owned = ownedBy(u.view, &s)
+	u.names = slices.Clone(s.Topics)
 	u.details = consumerDetails{
 		rackID: s.Rack, clientID: j.client.ID, clientHost: j.client.Host,
 		topics: sortedSet(s.Topics), rebalanceTimeoutMillis: j.RebalanceTimeoutMillis,
@@ -88,8 +91,10 @@ func (g *consumerGroup) joinClassic(now time.Time, j *joinRequest) coordinator.O
 	return g.update(now, u, func(now time.Time) coordinator.Output {
 		g.startRebalanceTimer(now, u.member) // until its SyncGroup
 		resp := kmsg.NewPtrJoinGroupResponse()
-		resp.MemberID, resp.Generation = u.memberID, u.member.epoch
-		resp.ProtocolType, resp.Protocol = new(consumerProtocol), new(j.protocols[0].name)
+		resp.MemberID = u.memberID
+		resp.Generation = u.member.epoch
+		resp.ProtocolType = new(consumerProtocol)
+		resp.Protocol = new(j.protocols[0].name)
 		if converts {
 			if d := g.planDowngrade(now, u.view, nil); d != nil {
 				resp.Protocol = d.protocol
@@ -160,7 +165,8 @@ func (g *consumerGroup) syncClassic(
 	g.env.timers.Stop(&mem.rebalance)
 	g.renewSession(now, v, mem)
 	resp := kmsg.NewPtrSyncGroupResponse()
-	resp.ProtocolType, resp.Protocol = r.ProtocolType, r.Protocol
+	resp.ProtocolType = r.ProtocolType
+	resp.Protocol = r.Protocol
 	resp.MemberAssignment = classicAssignment(v, &mem.details, mem.current.assigned.assignment())
 	return resp
 }

@@ -17,11 +17,14 @@ func (m *Machine) ConsumerGroupDescribe(to coordinator.Token, id string) coordin
 	g, ok := findModern[*consumerGroup](m.groups, id)
 	if !ok {
 		why := m.notFound(id, kindConsumer)
-		row.ErrorCode, row.ErrorMessage = why.code.Code, &why.message
+		row.ErrorCode = why.code.Code
+		row.ErrorMessage = &why.message
 		return to.Reply(row)
 	}
 	v := m.view()
-	row.State, row.Epoch, row.AssignmentEpoch = g.stateName(), g.epoch, g.targetEpoch
+	row.State = g.stateName()
+	row.Epoch = g.epoch
+	row.AssignmentEpoch = g.targetEpoch
 	row.AssignorName = preferredAssignor(g.assignors, v.Config(id).Consumer.Assignors)
 	for _, mem := range g.sortedMembers() {
 		d := &mem.details

@@ -103,7 +103,8 @@ func (m *Machine) ConsumerGroupHeartbeat(
 		return m.upgrade(other, now, u, h)
 	default:
 		var why *refusal
-		if u.records, why = m.claimID(now, h.Group, kindConsumer); why != nil {
+		u.records, why = m.claimID(now, h.Group, kindConsumer)
+		if why != nil {
 			return to.Reply(consumerError(why))
 		}
 		g = newConsumerGroup(&m.groupTable, h.Group)
@@ -130,14 +131,18 @@ func (g *consumerGroup) heartbeat(
 		*d = u.old.details
 	}
 	u.instanceID = h.InstanceID
-	d.clientID, d.clientHost = h.Client.ID, h.Client.Host
-	d.rackID, d.assignor = cmp.Or(h.RackID, d.rackID), cmp.Or(h.ServerAssignor, d.assignor)
-	d.protocols, d.sessionTimeoutMillis = nil, 0
+	d.clientID = h.Client.ID
+	d.clientHost = h.Client.Host
+	d.rackID = cmp.Or(h.RackID, d.rackID)
+	d.assignor = cmp.Or(h.ServerAssignor, d.assignor)
+	d.protocols = nil
+	d.sessionTimeoutMillis = 0
 	if h.RebalanceTimeoutMillis != -1 {
 		d.rebalanceTimeoutMillis = h.RebalanceTimeoutMillis
 	}
 	if h.SubscribedTopicNames != nil {
-		u.names, d.topics = h.SubscribedTopicNames, sortedSet(slices.Clone(h.SubscribedTopicNames))
+		u.names = h.SubscribedTopicNames
+		d.topics = sortedSet(slices.Clone(h.SubscribedTopicNames))
 	}
 	if h.SubscribedTopicRegex != nil {
 		d.regex = *h.SubscribedTopicRegex
@@ -146,7 +151,8 @@ func (g *consumerGroup) heartbeat(
 	full := h.RebalanceTimeoutMillis != -1 && h.Topics != nil &&
 		(h.SubscribedTopicNames != nil || h.SubscribedTopicRegex != nil)
 	return g.update(now, u, func(now time.Time) coordinator.Output {
-		g, mem := u.group, u.member
+		g := u.group
+		mem := u.member
 		if mem.state != consumerUnrevoked {
 			g.env.timers.Stop(&mem.rebalance)
 		} else if u.progressed || !mem.rebalance.Running() {
@@ -170,7 +176,8 @@ func (g *consumerGroup) findSender(
 	u *consumerUpdate, h ConsumerHeartbeat, maxSize int32,
 ) (why *refusal) {
 	if h.MemberEpoch != joinEpoch {
-		if u.old, why = g.identify(h.MemberID, h.InstanceID); why != nil {
+		u.old, why = g.identify(h.MemberID, h.InstanceID)
+		if why != nil {
 			return why
 		}
 		if u.old.state < consumerStable || u.old.state > consumerUnreleased {
@@ -188,17 +195,20 @@ func (g *consumerGroup) findSender(
 	if h.InstanceID != nil && g.members[u.memberID] == nil {
 		// A classic member does not announce that it will return.
 		if old := g.instances[*h.InstanceID]; old != nil && old.details.classic() {
-			u.old, u.replaces = old, true
+			u.old = old
+			u.replaces = true
 			return nil
 		}
 	}
 	known, replaced, why := g.admit(u.memberID, h.InstanceID, maxSize)
-	u.old, u.replaces = cmp.Or(known, replaced), replaced != nil
+	u.old = cmp.Or(known, replaced)
+	u.replaces = replaced != nil
 	return why
 }
 
 func heartbeatAssignment(h holdings) *kmsg.ConsumerGroupHeartbeatResponseAssignment {
-	a, all := h.assignment(), new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
+	a := h.assignment()
+	all := new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
 	for _, id := range sortedTopicIDs(a) {
 		all.Topics = append(all.Topics,
 			kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: id, Partitions: a[id]})
@@ -262,7 +272,8 @@ func (g *consumerGroup) update(
 		if !changed {
 			return respond(now)
 		}
-		u.progressed, u.reassigned = true, !next.current.assigned.equal(u.member.current.assigned)
+		u.progressed = true
+		u.reassigned = !next.current.assigned.equal(u.member.current.assigned)
 		records := []coordinator.KeyValue{g.progressRecord(u.memberID, next)}
 		return writeThen(now, u.to, records, respond)
 	}
@@ -281,18 +292,21 @@ func (g *consumerGroup) update(
 // addMemberRecords adds the records of the member's details to u, and reports whether its
 // subscription changes.
 func (g *consumerGroup) addMemberRecords(u *consumerUpdate) (resubscribed bool) {
-	before, after := new(consumerDetails), &u.details
+	before := new(consumerDetails)
+	after := &u.details
 	if u.replaces {
 		u.records = append(u.records, g.replacementRecords(u.old, u.memberID)...)
 	}
 	if u.old != nil {
-		before, u.instanceID = &u.old.details, cmp.Or(u.instanceID, u.old.instanceID)
+		before = &u.old.details
+		u.instanceID = cmp.Or(u.instanceID, u.old.instanceID)
 		if before.equal(after) && equalPointees(u.instanceID, u.old.instanceID) && !u.bump {
 			return false
 		}
 	}
 	u.records = append(u.records, g.memberRecord(u.memberID, u.instanceID, *after))
-	renamed, rematched := !slices.Equal(before.topics, after.topics), before.regex != after.regex
+	renamed := !slices.Equal(before.topics, after.topics)
+	rematched := before.regex != after.regex
 	_, resolved := g.resolved[after.regex]
 	// A new expression raises the epoch when its topics are known.
 	bump := u.bump || renamed || g.changesAssignor(u.view, before.assignor, after.assignor) ||
@@ -309,7 +323,8 @@ func (g *consumerGroup) changesAssignor(v View, before, after *string) bool {
 	if equalPointees(before, after) {
 		return false
 	}
-	votes, configured := maps.Clone(g.assignors), v.Config(g.id).Consumer.Assignors
+	votes := maps.Clone(g.assignors)
+	configured := v.Config(g.id).Consumer.Assignors
 	votes.add(stringOrEmpty(before), -1)
 	votes.add(stringOrEmpty(after), 1)
 	return preferredAssignor(votes, configured) != preferredAssignor(g.assignors, configured)

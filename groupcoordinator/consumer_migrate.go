@@ -128,10 +128,12 @@ type downgrade struct {
 // planDowngrade returns the conversion of the group without the leaving members. It returns nil
 // unless all others are classic members and the conversion is allowed.
 func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumerMember) *downgrade {
-	staying, classicStaying := len(g.members)-len(leaving), g.classicMembers
+	staying := len(g.members) - len(leaving)
+	classicStaying := g.classicMembers
 	gone := map[*consumerMember]bool{}
 	for _, mem := range leaving {
-		if gone[mem] = true; mem.details.classic() {
+		gone[mem] = true
+		if mem.details.classic() {
 			classicStaying--
 		}
 	}
@@ -141,7 +143,8 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 	}
 	d := &downgrade{from: g, rebalance: len(leaving) > 0 || g.stateName() != "Stable"}
 	for _, mem := range g.sortedMembers() {
-		if details := &mem.details; !gone[mem] {
+		details := &mem.details
+		if !gone[mem] {
 			d.order = append(d.order, &member{
 				id: mem.id, instanceID: mem.instanceID,
 				clientID: details.clientID, clientHost: details.clientHost,
@@ -152,8 +155,11 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 			})
 		}
 	}
-	d.protocolType, d.generation, d.since = consumerProtocol, g.epoch, millis(now)
-	d.protocol, d.leader = new(d.selectProtocol()), d.order[0].id
+	d.protocolType = consumerProtocol
+	d.generation = g.epoch
+	d.since = millis(now)
+	d.protocol = new(d.selectProtocol())
+	d.leader = d.order[0].id
 	stored := d.toStored(currentAssignment)
 	if d.rebalance {
 		// A load makes the group stable, which would leave partitions without an owner. So the
@@ -175,7 +181,8 @@ func (d *downgrade) run(
 	now time.Time, to coordinator.Token, next coordinator.Step,
 ) coordinator.Output {
 	return writeThen(now, to, d.records, func(now time.Time) coordinator.Output {
-		g, out := d.from.groups[d.from.id], coordinator.Output{Next: []coordinator.Step{next}}
+		g := d.from.groups[d.from.id]
+		out := coordinator.Output{Next: []coordinator.Step{next}}
 		g.recover(now, &out)
 		for i, mem := range d.order {
 			g.order[i].protocols = mem.protocols // the record has only the selected one

@@ -31,7 +31,8 @@ func (g *consumerGroup) replay(keyType int16, name string, r *flex.Reader) {
 		delete(g.lookups, name)
 		g.checked = -1
 	case keyType == keyConsumerRegex:
-		g.resolved[name], g.checked = readResolvedRegex(r), -1
+		g.resolved[name] = readResolvedRegex(r)
+		g.checked = -1
 	case keyType == g.types.member:
 		g.checked = -1
 	case keyType == g.types.current && r != nil:
@@ -76,11 +77,14 @@ func (g *consumerGroup) epochRecord(epoch int32, hash int64) coordinator.KeyValu
 func (*consumerGroup) readEpoch(r *flex.Reader) int64 { return readInt64Tag(r) }
 
 func (*consumerGroup) readDetails(r *flex.Reader) (instanceID *string, d consumerDetails) {
-	instanceID, d.rackID = r.Optional(), r.Optional()
-	d.clientID, d.clientHost = r.Text(), r.Text()
+	instanceID = r.Optional()
+	d.rackID = r.Optional()
+	d.clientID = r.Text()
+	d.clientHost = r.Text()
 	d.topics = sortedSet(flex.ReadList(r.Count(1), r.Text))
 	d.regex = stringOrEmpty(r.Optional())
-	d.rebalanceTimeoutMillis, d.assignor = r.Int32(), r.Optional()
+	d.rebalanceTimeoutMillis = r.Int32()
+	d.assignor = r.Optional()
 	r.Tags(func(tag uint64) bool {
 		if tag != 0 || r.Null() {
 			return false
@@ -110,7 +114,8 @@ func (*consumerGroup) writeDetails(w *flex.Writer, instanceID *string, d consume
 	w.Tags()
 	// Kafka reads an absent tag as a classic member, so null is explicit.
 	w.Tag(0, true, func() {
-		if w.Bool(d.classic()); !d.classic() {
+		w.Bool(d.classic())
+		if !d.classic() {
 			return
 		}
 		w.Int32(d.sessionTimeoutMillis)
@@ -141,7 +146,8 @@ func (*consumerGroup) writeCurrent(w *flex.Writer, c consumerCurrent) {
 
 func readHoldings(r *flex.Reader) (h holdings) {
 	for range r.Count(18) {
-		id, partitions := r.ID(), r.Int32s()
+		id := r.ID()
+		partitions := r.Int32s()
 		var epochs []int32
 		r.Tags(func(tag uint64) bool {
 			if tag == 0 && !r.Null() {

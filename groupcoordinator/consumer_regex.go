@@ -48,7 +48,8 @@ func (g *consumerGroup) lookUpRegex(
 				g.lookups[regex] != lookup {
 				return coordinator.Output{} // the expression is no longer used
 			}
-			lookup.running, lookup.ended = false, g.env.timers.clock.Millis(now)
+			lookup.running = false
+			lookup.ended = g.env.timers.clock.Millis(now)
 			if err != nil {
 				g.warnUnresolved(regex, err)
 				return coordinator.Output{}

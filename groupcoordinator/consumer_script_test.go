@@ -61,9 +61,13 @@ func parsePartitions(s string) (topics []kmsg.ConsumerMemberAssignmentTopic) {
 // consumerHeartbeat joins unless it has an epoch. A join owns nothing and has a rebalance timeout.
 func (h *harness) consumerHeartbeat(a args) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	r.Version, r.Group, r.MemberID = int16(a.number("v", 1)), a.text("g", "g"), a["member"]
-	r.MemberEpoch, r.InstanceID = int32(a.number("epoch", 0)), a.pointer("instance")
-	r.SubscribedTopicRegex, r.ServerAssignor = a.pointer("regex"), a.pointer("assignor")
+	r.Version = int16(a.number("v", 1))
+	r.Group = a.text("g", "g")
+	r.MemberID = a["member"]
+	r.MemberEpoch = int32(a.number("epoch", 0))
+	r.InstanceID = a.pointer("instance")
+	r.SubscribedTopicRegex = a.pointer("regex")
+	r.ServerAssignor = a.pointer("assignor")
 	if a.pointer("topics") != nil {
 		r.SubscribedTopicNames = append([]string{}, a.list("topics")...)
 	}
@@ -149,7 +153,8 @@ func replayAlone(keyType int16, group, name string, value []byte) *consumerGroup
 }
 
 func describeConsumerRecord(keyType int16, name string, value []byte) string {
-	switch g := replayAlone(keyType, "", name, value); keyType {
+	g := replayAlone(keyType, "", name, value)
+	switch keyType {
 	case 3:
 		return fmt.Sprintf("group epoch %d hash %04x", g.epoch, uint16(g.hash))
 	case 5:
@@ -166,7 +171,8 @@ func describeConsumerRecord(keyType int16, name string, value []byte) string {
 }
 
 func describeConsumerGroup(group modernGroup) string {
-	g, b := group.(*consumerGroup), new(strings.Builder)
+	g := group.(*consumerGroup)
+	b := new(strings.Builder)
 	fmt.Fprintf(b, "  %s epoch %d hash %04x target %d at %d topics %v\n", g.stateName(), g.epoch,
 		uint16(g.hash), g.targetEpoch, max(g.targetTime-millis(startTime), -1), g.topics())
 	for _, mem := range g.sortedMembers() {
@@ -205,10 +211,12 @@ func describeConsumerReply(reply any) string {
 // consumerRoundTrip decodes a consumer group's record and encodes it again.
 func consumerRoundTrip(keyType int16, key, value []byte) (againKey, againValue []byte) {
 	r := flex.Reader{Src: key[2:]}
-	id, name := r.KeyString(), r.KeyString()
+	id := r.KeyString()
+	name := r.KeyString()
 	g := replayAlone(keyType, id, name, value[2:])
 	again := g.epochRecord(g.epoch, g.hash)
-	switch mem := g.members[name]; keyType {
+	mem := g.members[name]
+	switch keyType {
 	case 5:
 		again = g.memberRecord(name, mem.instanceID, mem.details)
 	case 6:

@@ -64,7 +64,8 @@ func (g *consumerGroup) assignorInput(
 	}
 	var topics []assignor.TopicID
 	for i, mem := range members {
-		if d := &mem.details; i == 0 || !in.Homogeneous {
+		d := &mem.details
+		if i == 0 || !in.Homogeneous {
 			topics = nil
 			for _, name := range sortedSet(slices.Concat(d.topics, g.resolved[d.regex].topics)) {
 				if id, ok := ids[name]; ok {

@@ -33,7 +33,8 @@ func newDirect(tb testing.TB, topics args) *direct {
 // run returns the value of the last reply, or nil.
 func (d *direct) run(out coordinator.Output) (reply any) {
 	if len(out.Batch.Records) > 0 {
-		if d.failAfter--; d.failAfter == 0 {
+		d.failAfter--
+		if d.failAfter == 0 {
 			return nil
 		}
 	}
@@ -43,7 +44,8 @@ func (d *direct) run(out coordinator.Output) (reply any) {
 		if err := d.m.Replay(d.end, r); err != nil {
 			d.tb.Fatal(err)
 		}
-		if d.end++; d.keepLog {
+		d.end++
+		if d.keepLog {
 			d.log = append(d.log, logEntry{d.end, r})
 		}
 	}
@@ -68,9 +70,14 @@ type modelConsumer struct {
 // beat sends a heartbeat, and applies the response unless it is lost.
 func (c *modelConsumer) beat(d *direct, lost bool) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	r.Version, r.Group, r.MemberID, r.MemberEpoch = 1, "g", c.id, c.epoch
-	if r.Topics = (ownedPartitions{}); c.epoch == joinEpoch || c.resend {
-		r.RebalanceTimeoutMillis, r.SubscribedTopicNames = 60000, c.topics
+	r.Version = 1
+	r.Group = "g"
+	r.MemberID = c.id
+	r.MemberEpoch = c.epoch
+	r.Topics = ownedPartitions{}
+	if c.epoch == joinEpoch || c.resend {
+		r.RebalanceTimeoutMillis = 60000
+		r.SubscribedTopicNames = c.topics
 	}
 	for id, partitions := range c.owned {
 		r.Topics = append(r.Topics,
@@ -79,12 +86,15 @@ func (c *modelConsumer) beat(d *direct, lost bool) {
 	h := ConsumerHeartbeat{ConsumerGroupHeartbeatRequest: r}
 	reply := d.run(d.m.ConsumerGroupHeartbeat(d.now, coordinator.Token{}, h))
 	resp, _ := reply.(*kmsg.ConsumerGroupHeartbeatResponse)
-	switch c.resend = lost || resp == nil; {
+	c.resend = lost || resp == nil
+	switch {
 	case c.resend:
 	case resp.ErrorCode != 0 || resp.MemberEpoch < 0:
-		c.epoch, c.owned = joinEpoch, nil
+		c.epoch = joinEpoch
+		c.owned = nil
 	default:
-		if c.epoch = resp.MemberEpoch; resp.Assignment != nil {
+		c.epoch = resp.MemberEpoch
+		if resp.Assignment != nil {
 			c.owned = assignor.Assignment{}
 			for _, t := range resp.Assignment.Topics {
 				c.owned[t.TopicID] = t.Partitions
@@ -163,9 +173,11 @@ func TestNoPartitionEverHasTwoOwners(t *testing.T) {
 			c := clients[random.IntN(len(clients))]
 			switch random.IntN(30) {
 			case 0, 1:
-				c.epoch, c.owned = leaveEpoch, nil
+				c.epoch = leaveEpoch
+				c.owned = nil
 			case 2, 3, 4:
-				c.topics, c.resend = subscriptions[random.IntN(3)], true
+				c.topics = subscriptions[random.IntN(3)]
+				c.resend = true
 			case 5, 6, 7:
 				d.failAfter = 1 + random.IntN(3)
 			case 8:
@@ -179,7 +191,8 @@ func TestNoPartitionEverHasTwoOwners(t *testing.T) {
 		}
 		d.failAfter = 0
 		for _, c := range clients {
-			c.topics, c.resend = subscriptions[2], true
+			c.topics = subscriptions[2]
+			c.resend = true
 			c.beat(d, false)
 		}
 		d.settle(clients)
@@ -204,7 +217,8 @@ func TestLargeTargetIsWrittenInBatches(t *testing.T) {
 	for _, c := range clients {
 		c.beat(d, false)
 	}
-	d.now, d.failAfter = d.now.Add(time.Second), 2
+	d.now = d.now.Add(time.Second)
+	d.failAfter = 2
 	clients[0].beat(d, false)
 	if state := d.m.groups["g"].stateName(); state != "Assigning" {
 		t.Errorf("the group is %s with a part of its target", state)
@@ -221,7 +235,8 @@ func TestLargeTargetIsWrittenInBatches(t *testing.T) {
 
 func TestHeartbeatCostsTheSameInAnyGroup(t *testing.T) {
 	allocations := func(members int) float64 {
-		d, clients := newDirect(t, args{"t": "1000"}), modelConsumers(members, "%d")
+		d := newDirect(t, args{"t": "1000"})
+		clients := modelConsumers(members, "%d")
 		d.settle(clients)
 		return testing.AllocsPerRun(100, func() { clients[0].beat(d, false) })
 	}

@@ -55,8 +55,11 @@ func newHarness(tb testing.TB) *harness {
 
 func (h *harness) machine() *Machine {
 	return New(7, 0, Options{
-		Settings:  h.settings,
-		NewUUID:   func() string { h.uuids++; return fmt.Sprintf("u%d", h.uuids) },
+		Settings: h.settings,
+		NewUUID: func() string {
+			h.uuids++
+			return fmt.Sprintf("u%d", h.uuids)
+		},
 		View:      func() View { return h.view },
 		Persister: &h.persister,
 		Logger:    slog.New(slog.NewTextHandler(io.Discard, nil)),
@@ -118,14 +121,17 @@ func (h *harness) append(b *coordinator.Batch) {
 		Timestamp: millis(h.now), ProducerID: -1, ProducerEpoch: -1, Transactional: b.Transactional,
 	}
 	if b.Transactional || b.Control {
-		r.ProducerID, r.ProducerEpoch = b.ProducerID, b.ProducerEpoch
+		r.ProducerID = b.ProducerID
+		r.ProducerEpoch = b.ProducerEpoch
 	}
 	if b.Control {
-		r.IsMarker, r.Marker = true, b.Marker
+		r.IsMarker = true
+		r.Marker = b.Marker
 		h.replay(r)
 	}
 	for _, kv := range b.Records {
-		r.Key, r.Value = kv.Key, kv.Value
+		r.Key = kv.Key
+		r.Value = kv.Value
 		h.replay(r)
 	}
 }
@@ -134,7 +140,8 @@ func (h *harness) replay(r coordinator.Record) {
 	h.printf("%d: %s\n", h.end, describeRecord(r))
 	// Replay must not retain the bytes, so pass a copy and overwrite it afterwards.
 	borrowed := r
-	borrowed.Key, borrowed.Value = slices.Clone(r.Key), slices.Clone(r.Value)
+	borrowed.Key = slices.Clone(r.Key)
+	borrowed.Value = slices.Clone(r.Value)
 	if err := h.m.Replay(h.end, borrowed); err != nil {
 		h.tb.Fatalf("machine rejected its own record: %v", err)
 	}

@@ -73,7 +73,8 @@ func randomCommand(r *rand.Rand, a args) string {
 	switch r.IntN(16) {
 	case 0, 1, 2, 3:
 		a["protocols"] = []string{"range:t", "range:t,rr:u", "rr:t+u", "range:!x"}[r.IntN(4)]
-		a["session"], a["rebalance"] = "10000", []string{"2000", "20000"}[r.IntN(2)]
+		a["session"] = "10000"
+		a["rebalance"] = []string{"2000", "20000"}[r.IntN(2)]
 		a["v"] = fmt.Sprint(r.IntN(10))
 		if r.IntN(3) == 0 {
 			a["member"] = ""
@@ -129,7 +130,8 @@ func TestLargeDeletionIsSplitIntoBatches(t *testing.T) {
 	}
 	to := h.token("delete")
 	out := h.m.DeleteGroup(to, group)
-	batches, records := 0, 0
+	batches := 0
+	records := 0
 	for {
 		batches++
 		records += len(out.Batch.Records)
@@ -196,7 +198,9 @@ func stableGroup(tb testing.TB) (*harness, *kmsg.HeartbeatRequest, *kmsg.OffsetC
 	h.advance(0)
 	h.command("sync", args{"member": "c-u1"})
 	beat := kmsg.NewPtrHeartbeatRequest()
-	beat.Group, beat.MemberID, beat.Generation = "g", "c-u1", 1
+	beat.Group = "g"
+	beat.MemberID = "c-u1"
+	beat.Generation = 1
 	return h, beat, parseCommit("g", args{"member": "c-u1", "gen": "1", "o": "t/0:1,t/1:2,u/0:3"})
 }
 
@@ -248,10 +252,12 @@ func TestAbsentStaticMemberWithoutRebalanceTimeout(t *testing.T) {
 	h.advance(3 * time.Second)
 	h.command("leave", args{"member": "c-u2"})
 	g := h.m.groups["g"]
-	if h.advance(9 * time.Second); g.state != statePreparingRebalance {
+	h.advance(9 * time.Second)
+	if g.state != statePreparingRebalance {
 		t.Fatalf("state before the session timeout is %v", g.state)
 	}
-	if h.advance(2 * time.Second); g.state != stateEmpty {
+	h.advance(2 * time.Second)
+	if g.state != stateEmpty {
 		t.Errorf("state after the session timeout is %v", g.state)
 	}
 }

@@ -117,7 +117,8 @@ func (g *memberSet[D, C, T]) replay(keyType int16, memberID string, r *flex.Read
 	switch keyType {
 	case g.types.epoch:
 		g.epoch = r.Int32()
-		g.hash, g.checked = g.hooks.readEpoch(r), -1
+		g.hash = g.hooks.readEpoch(r)
+		g.checked = -1
 	case g.types.member:
 		g.replayMember(memberID, r)
 	case g.types.current:
@@ -129,7 +130,8 @@ func (g *memberSet[D, C, T]) replay(keyType int16, memberID string, r *flex.Read
 		}
 		g.targets[memberID] = g.hooks.readTarget(r)
 	case g.types.targetEpoch:
-		g.targetEpoch, g.targetTime = initialEpoch, 0
+		g.targetEpoch = initialEpoch
+		g.targetTime = 0
 		if r != nil {
 			g.targetEpoch = r.Int32()
 			g.targetTime = readInt64Tag(r)
@@ -154,7 +156,9 @@ func (g *memberSet[D, C, T]) replayMember(id string, r *flex.Reader) {
 func (g *memberSet[D, C, T]) replayProgress(id string, r *flex.Reader) {
 	p := g.noProgress()
 	if r != nil {
-		p.epoch, p.previousEpoch, p.state = r.Int32(), r.Int32(), int8(r.Byte())
+		p.epoch = r.Int32()
+		p.previousEpoch = r.Int32()
+		p.state = int8(r.Byte())
 		p.current = g.hooks.readCurrent(r)
 	} else if g.members[id] == nil {
 		return
@@ -173,7 +177,8 @@ func (g *memberSet[D, C, T]) noProgress() progress[C] {
 func (g *memberSet[D, C, T]) unindexed(id string) *modernMember[D, C] {
 	mem := g.members[id]
 	if mem == nil {
-		g.arrivals, g.peak = g.arrivals+1, max(g.peak, len(g.members))
+		g.arrivals++
+		g.peak = max(g.peak, len(g.members))
 		mem = &modernMember[D, C]{id: id, progress: g.noProgress(), arrival: g.arrivals}
 		evict := func(why report.Change) coordinator.Step {
 			return func(now time.Time) coordinator.Output {

@@ -155,7 +155,8 @@ func (g *memberSet[D, C, T]) checkFetch(memberID string, epoch int32) *kerr.Erro
 type counts[K comparable] map[K]int
 
 func (c counts[K]) add(key K, delta int) {
-	if c[key] += delta; c[key] == 0 {
+	c[key] += delta
+	if c[key] == 0 {
 		delete(c, key)
 	}
 }

@@ -82,7 +82,8 @@ var modernKeys = map[int16]modernKey{
 // absent has no effect.
 func (t *groupTable) replayModern(typ int16, k modernKey, r coordinator.Record) error {
 	key := flex.Reader{Src: r.Key[2:]}
-	id, name := key.KeyString(), ""
+	id := key.KeyString()
+	name := ""
 	if k.named {
 		name = key.KeyString()
 	}
@@ -109,7 +110,8 @@ func (t *groupTable) replayModern(typ int16, k modernKey, r coordinator.Record) 
 		g = t.addGroup(id)
 	}
 	t.setKind(g, k.kind)
-	if g.modern.replay(typ, name, value); value.Err != nil {
+	g.modern.replay(typ, name, value)
+	if value.Err != nil {
 		return fmt.Errorf("value of type %d: %w: %w", typ, value.Err, errRecord)
 	}
 	return nil
@@ -121,7 +123,9 @@ func (t *groupTable) setKind(g *group, k kind) {
 		return
 	}
 	g.stopTimers()
-	g.kind, g.modern, g.classic = k, nil, classic{groupBase: &g.groupBase, since: noTimestamp}
+	g.kind = k
+	g.modern = nil
+	g.classic = classic{groupBase: &g.groupBase, since: noTimestamp}
 	switch k {
 	case kindConsumer:
 		g.modern = newConsumerGroup(t, g.id)
@@ -225,7 +229,8 @@ func writeThen(
 func writeAllThen(
 	now time.Time, to coordinator.Token, records []coordinator.KeyValue, next coordinator.Step,
 ) coordinator.Output {
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for n < len(records) && (n == 0 || size+recordSize(records[n]) <= maxBatchBytes) {
 		size += recordSize(records[n])
 		n++

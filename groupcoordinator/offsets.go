@@ -142,7 +142,8 @@ func (m *Machine) OffsetFetch(
 	resp.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(r.Topics))
 	for i := range r.Topics {
 		t := &resp.Topics[i]
-		t.Topic, t.TopicID = r.Topics[i].Topic, r.Topics[i].TopicID
+		t.Topic = r.Topics[i].Topic
+		t.TopicID = r.Topics[i].TopicID
 		t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition,
 			len(r.Topics[i].Partitions))
 		for j, p := range r.Topics[i].Partitions {
@@ -176,7 +177,8 @@ func (g *group) fetch(
 ) kmsg.OffsetFetchResponseGroupTopicPartition {
 	row := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	row.Partition = tp.partition
-	row.Offset, row.LeaderEpoch = -1, -1
+	row.Offset = -1
+	row.LeaderEpoch = -1
 	row.Metadata = kmsg.StringPtr("")
 	if g == nil {
 		return row
@@ -186,7 +188,8 @@ func (g *group) fetch(
 		return row
 	}
 	if c, ok := g.committed(tp); ok {
-		row.Offset, row.LeaderEpoch = c.offset, c.leaderEpoch
+		row.Offset = c.offset
+		row.LeaderEpoch = c.leaderEpoch
 		if c.metadata != "" {
 			row.Metadata = kmsg.StringPtr(c.metadata)
 		}

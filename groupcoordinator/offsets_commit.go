@@ -41,8 +41,10 @@ func (m *Machine) OffsetCommit(
 		rows := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			c.offset, c.leaderEpoch = p.Offset, p.LeaderEpoch
-			c.metadata, c.topicID = stringOrEmpty(p.Metadata), t.TopicID
+			c.offset = p.Offset
+			c.leaderEpoch = p.LeaderEpoch
+			c.metadata = stringOrEmpty(p.Metadata)
+			c.topicID = t.TopicID
 			rows[j].Partition = p.Partition
 			rows[j].ErrorCode = batch.add(t.Topic, p.Partition, &c)
 		}
@@ -64,7 +66,9 @@ func (m *Machine) TxnOffsetCommit(
 ) coordinator.Output {
 	from := committer{generation: -1, transactional: true, supportsGroupNotFound: r.Version >= 6}
 	if r.Version >= 3 {
-		from.memberID, from.instanceID, from.generation = r.MemberID, r.InstanceID, r.Generation
+		from.memberID = r.MemberID
+		from.instanceID = r.InstanceID
+		from.generation = r.Generation
 	}
 	fence, err := m.checkCommit(now, r.Group, from)
 	for i := 0; fence != nil && i < len(r.Topics); i++ {
@@ -86,8 +90,10 @@ func (m *Machine) TxnOffsetCommit(
 		rows := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(t.Partitions))
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			c.offset, c.leaderEpoch = p.Offset, p.LeaderEpoch
-			c.metadata, c.topicID = stringOrEmpty(p.Metadata), t.TopicID
+			c.offset = p.Offset
+			c.leaderEpoch = p.LeaderEpoch
+			c.metadata = stringOrEmpty(p.Metadata)
+			c.topicID = t.TopicID
 			rows[j].Partition = p.Partition
 			rows[j].ErrorCode = batch.add(t.Topic, p.Partition, &c)
 		}
@@ -100,7 +106,8 @@ func (m *Machine) TxnOffsetCommit(
 	out.Batch.Records = batch.records
 	if len(batch.records) > 0 {
 		out.Batch.Transactional = true
-		out.Batch.ProducerID, out.Batch.ProducerEpoch = r.ProducerID, r.ProducerEpoch
+		out.Batch.ProducerID = r.ProducerID
+		out.Batch.ProducerEpoch = r.ProducerEpoch
 		out.Batch.Guard = guard
 	}
 	return out
@@ -190,7 +197,8 @@ type commitBatch struct {
 
 // preallocate makes room for all offsets of r.
 func (b *commitBatch) preallocate(r *kmsg.OffsetCommitRequest) {
-	size, count := 0, 0
+	size := 0
+	count := 0
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		for j := range t.Partitions {
@@ -198,7 +206,8 @@ func (b *commitBatch) preallocate(r *kmsg.OffsetCommitRequest) {
 		}
 		count += len(t.Partitions)
 	}
-	b.buffer, b.records = make([]byte, 0, size), make([]coordinator.KeyValue, 0, count)
+	b.buffer = make([]byte, 0, size)
+	b.records = make([]coordinator.KeyValue, 0, count)
 }
 
 // add adds the record of c unless it is rejected. It returns the partition's error code.

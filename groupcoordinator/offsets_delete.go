@@ -122,7 +122,8 @@ func (m *Machine) ForgetTopic(
 func appendInBatches(
 	records []coordinator.KeyValue, to coordinator.Token, result any,
 ) coordinator.Output {
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for n < len(records) && size < maxBatchBytes {
 		size += recordSize(records[n])
 		n++

@@ -23,7 +23,8 @@ func (s *sweeper) arm(now time.Time) {
 
 // sweep deletes expired offsets, and empty groups without offsets.
 func (s *sweeper) sweep(now time.Time, out *coordinator.Output) {
-	room, offsets := maxBatchBytes, 0
+	room := maxBatchBytes
+	offsets := 0
 	for _, id := range sortedKeys(s.groups) {
 		g := s.groups[id]
 		before := len(out.Batch.Records)

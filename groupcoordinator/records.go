@@ -123,7 +123,8 @@ func appendCommit(
 		TopicID:         c.topicID,
 	}
 	if c.expireTime != noTimestamp {
-		v.Version, v.ExpireTimestamp = offsetCommitVersionRetention, c.expireTime
+		v.Version = offsetCommitVersionRetention
+		v.ExpireTimestamp = c.expireTime
 	}
 	dst = v.AppendTo(dst)
 	return dst, coordinator.KeyValue{

@@ -33,7 +33,8 @@ func TestGoldenBytes(t *testing.T) {
 	_, kept := appendCommit(nil, "g", "t", 5, &commit{
 		offset: 7, leaderEpoch: 2, metadata: "m", commitTime: 9, expireTime: 10, topicID: id,
 	})
-	instance, protocolName := "i", "range"
+	instance := "i"
+	protocolName := "range"
 	stable := (&storedGroup{
 		protocolType: "consumer", generation: 3, protocol: &protocolName,
 		leader: &instance, since: 17,
@@ -88,7 +89,8 @@ func TestReadsAllVersions(t *testing.T) {
 		case version == 3:
 			want.leaderEpoch = 2
 		case version == 4:
-			want.leaderEpoch, want.topicID = 2, v.TopicID
+			want.leaderEpoch = 2
+			want.topicID = v.TopicID
 		}
 		if err != nil || c != want {
 			t.Errorf("commit v%d: %+v, %v", version, c, err)
@@ -110,7 +112,9 @@ func TestReadsAllVersions(t *testing.T) {
 		if err != nil {
 			t.Fatalf("group v%d: %v", version, err)
 		}
-		since, rebalance, instance := int64(noTimestamp), int32(7), ""
+		since := int64(noTimestamp)
+		rebalance := int32(7)
+		instance := ""
 		if version >= 1 {
 			rebalance = 6
 		}
@@ -160,7 +164,8 @@ func loadSegment(t *testing.T, h *harness, path string) {
 	}
 	for len(src) > 0 {
 		var b protocol.Batch
-		if b, src, err = protocol.SplitBatch(src); err != nil {
+		b, src, err = protocol.SplitBatch(src)
+		if err != nil {
 			t.Fatal(err)
 		}
 		head := b.Header()

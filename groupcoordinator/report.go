@@ -71,7 +71,8 @@ func SubmitReport(s *Shard, id string) coordinator.Call[*report.Group] {
 }
 
 func (m *Machine) reportGroup(now time.Time, id string) *report.Group {
-	r, hash := &report.Group{Now: now}, xxh3.HashString128(id)
+	r := &report.Group{Now: now}
+	hash := xxh3.HashString128(id)
 	for _, e := range m.sweeper.expired {
 		if e.group == hash {
 			r.Expired = append(r.Expired, e.ExpiredOffset)
@@ -81,7 +82,9 @@ func (m *Machine) reportGroup(now time.Time, id string) *report.Group {
 	if g == nil {
 		return r
 	}
-	r.Type, r.State, r.Events = g.kind.String(), g.stateName(), slices.Clone(g.events)
+	r.Type = g.kind.String()
+	r.State = g.stateName()
+	r.Events = slices.Clone(g.events)
 	if g.modern != nil {
 		g.modern.report(r)
 	} else {
@@ -138,10 +141,12 @@ func (g *classic) report(r *report.Group) {
 		}
 		switch {
 		case g.state == statePreparingRebalance && !mem.joinParked():
-			row.Owes, row.Since = report.DutyJoin, time.UnixMilli(g.since)
+			row.Owes = report.DutyJoin
+			row.Since = time.UnixMilli(g.since)
 			_, row.Until = span(r.Now, &g.joinTimer, 0)
 		case g.state == stateCompletingRebalance && mem.id == g.leader:
-			row.Owes, row.Since = report.DutySync, time.UnixMilli(g.since)
+			row.Owes = report.DutySync
+			row.Since = time.UnixMilli(g.since)
 			_, row.Until = span(r.Now, &g.syncTimer, 0)
 		}
 		r.Members = append(r.Members, row)
@@ -154,12 +159,15 @@ type timeouts struct{ session, rebalance int32 }
 func (g *memberSet[D, C, T]) report(r *report.Group) {
 	for _, mem := range g.sortedMembers() {
 		row, limits := g.hooks.profile(mem)
-		row.ID, row.InstanceID = mem.id, stringOrEmpty(mem.instanceID)
+		row.ID = mem.id
+		row.InstanceID = stringOrEmpty(mem.instanceID)
 		row.Host = strings.TrimPrefix(row.Host, "/")
 		row.Heard, row.SessionEnds = span(r.Now, &mem.session, int64(limits.session))
 		switch {
 		case mem.epoch == staticLeaveEpoch:
-			row.Owes, row.Since, row.Until = report.DutyReturn, row.Heard, row.SessionEnds
+			row.Owes = report.DutyReturn
+			row.Since = row.Heard
+			row.Until = row.SessionEnds
 		case mem.rebalance.Running():
 			row.Owes = cmp.Or(row.Owes, report.DutyRevoke)
 			row.Since, row.Until = span(r.Now, &mem.rebalance, int64(limits.rebalance))
@@ -207,7 +215,8 @@ func (g *streamsGroup) report(r *report.Group) {
 		sources = append(sources, t.Subtopologies[i].SourceTopics...)
 	}
 	r.Members[0].Topics = sortedSet(sources)
-	if g.replan(g.env.view(), t); g.plan.Problem != nil {
+	g.replan(g.env.view(), t)
+	if g.plan.Problem != nil {
 		r.Problem = g.plan.Problem.StatusDetail
 	} else if g.shutdownBy != "" {
 		r.Problem = "Member " + g.shutdownBy + " has asked the whole application to shut down."

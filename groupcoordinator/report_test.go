@@ -40,7 +40,8 @@ func init() {
 }
 
 func TestHistoryIsBounded(t *testing.T) {
-	g, long := new(group), strings.Repeat("x", maxStringBytes)
+	g := new(group)
+	long := strings.Repeat("x", maxStringBytes)
 	for i := range 100 {
 		g.note(startTime.Add(time.Duration(i)), report.Left, long, Client{ID: long}, long)
 	}

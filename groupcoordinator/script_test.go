@@ -107,7 +107,9 @@ func (h *harness) command(name string, a args) {
 		do(h.m.SyncGroup(h.now, to, parseSync(group, a)))
 	case "heartbeat":
 		r := kmsg.NewPtrHeartbeatRequest()
-		r.Group, r.MemberID, r.InstanceID = group, a["member"], a.pointer("instance")
+		r.Group = group
+		r.MemberID = a["member"]
+		r.InstanceID = a.pointer("instance")
 		r.Generation = int32(a.number("gen", 1))
 		do(h.m.Heartbeat(h.now, to, r))
 	case "leave":
@@ -174,7 +176,9 @@ func subscription(topics string) []byte {
 func parseJoin(group string, a args) *kmsg.JoinGroupRequest {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Version = int16(a.number("v", 9))
-	r.Group, r.MemberID, r.InstanceID = group, a["member"], a.pointer("instance")
+	r.Group = group
+	r.MemberID = a["member"]
+	r.InstanceID = a.pointer("instance")
 	r.SessionTimeoutMillis = int32(a.number("session", 10000))
 	r.RebalanceTimeoutMillis = int32(a.number("rebalance", 60000))
 	r.ProtocolType = a.text("type", consumerProtocol)
@@ -191,9 +195,12 @@ func parseJoin(group string, a args) *kmsg.JoinGroupRequest {
 func parseSync(group string, a args) *kmsg.SyncGroupRequest {
 	r := kmsg.NewPtrSyncGroupRequest()
 	r.Version = 5
-	r.Group, r.MemberID, r.InstanceID = group, a["member"], a.pointer("instance")
+	r.Group = group
+	r.MemberID = a["member"]
+	r.InstanceID = a.pointer("instance")
 	r.Generation = int32(a.number("gen", 1))
-	r.ProtocolType, r.Protocol = a.pointer("type"), a.pointer("protocol")
+	r.ProtocolType = a.pointer("type")
+	r.Protocol = a.pointer("protocol")
 	for _, pair := range a.list("assign") {
 		id, what, _ := strings.Cut(pair, ":")
 		r.GroupAssignment = append(r.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{
@@ -206,7 +213,8 @@ func parseSync(group string, a args) *kmsg.SyncGroupRequest {
 func parseLeave(group string, a args) *kmsg.LeaveGroupRequest {
 	r := kmsg.NewPtrLeaveGroupRequest()
 	r.Version = int16(a.number("v", 5))
-	r.Group, r.MemberID = group, a["member"]
+	r.Group = group
+	r.MemberID = a["member"]
 	if r.Version < 3 {
 		return r
 	}
@@ -260,12 +268,15 @@ func fakeTopicID(topic string) (id [16]byte) {
 func parseCommit(group string, a args) *kmsg.OffsetCommitRequest {
 	r := kmsg.NewPtrOffsetCommitRequest()
 	r.Version = int16(a.number("v", 10))
-	r.Group, r.MemberID, r.InstanceID = group, a["member"], a.pointer("instance")
+	r.Group = group
+	r.MemberID = a["member"]
+	r.InstanceID = a.pointer("instance")
 	r.Generation = int32(a.number("gen", -1))
 	r.RetentionTimeMillis = a.number("retention", -1)
 	for _, o := range a.offsets() {
 		t := kmsg.NewOffsetCommitRequestTopic()
-		t.Topic, t.TopicID = o.topic, fakeTopicID(o.topic)
+		t.Topic = o.topic
+		t.TopicID = fakeTopicID(o.topic)
 		t.Partitions = []kmsg.OffsetCommitRequestTopicPartition{
 			{Partition: o.partition, Offset: o.offset, LeaderEpoch: 5, Metadata: o.metadata},
 		}
@@ -277,12 +288,16 @@ func parseCommit(group string, a args) *kmsg.OffsetCommitRequest {
 func parseTxnCommit(group string, a args) *kmsg.TxnOffsetCommitRequest {
 	r := kmsg.NewPtrTxnOffsetCommitRequest()
 	r.Version = int16(a.number("v", 6))
-	r.Group, r.MemberID, r.InstanceID = group, a["member"], a.pointer("instance")
+	r.Group = group
+	r.MemberID = a["member"]
+	r.InstanceID = a.pointer("instance")
 	r.Generation = int32(a.number("gen", -1))
-	r.ProducerID, r.ProducerEpoch = a.number("pid", 1), int16(a.number("epoch", 0))
+	r.ProducerID = a.number("pid", 1)
+	r.ProducerEpoch = int16(a.number("epoch", 0))
 	for _, o := range a.offsets() {
 		t := kmsg.NewTxnOffsetCommitRequestTopic()
-		t.Topic, t.TopicID = o.topic, fakeTopicID(o.topic)
+		t.Topic = o.topic
+		t.TopicID = fakeTopicID(o.topic)
 		t.Partitions = []kmsg.TxnOffsetCommitRequestTopicPartition{
 			{Partition: o.partition, Offset: o.offset, LeaderEpoch: 5, Metadata: o.metadata},
 		}
@@ -293,7 +308,9 @@ func parseTxnCommit(group string, a args) *kmsg.TxnOffsetCommitRequest {
 
 func parseFetch(group string, a args) *kmsg.OffsetFetchRequestGroup {
 	r := kmsg.NewOffsetFetchRequestGroup()
-	r.Group, r.MemberID, r.MemberEpoch = group, a.pointer("member"), int32(a.number("gen", -1))
+	r.Group = group
+	r.MemberID = a.pointer("member")
+	r.MemberEpoch = int32(a.number("gen", -1))
 	for _, o := range a.offsets() {
 		r.Topics = append(r.Topics, kmsg.OffsetFetchRequestGroupTopic{
 			Topic: o.topic, Partitions: []int32{o.partition},

@@ -61,7 +61,9 @@ func newShareGroup(t *groupTable, id string) *shareGroup {
 func (g *shareGroup) replay(keyType int16, name string, r *flex.Reader) {
 	switch keyType {
 	case keyShareTopics:
-		g.topics, g.complete, g.covered = readShareTopics(r), -1, false
+		g.topics = readShareTopics(r)
+		g.complete = -1
+		g.covered = false
 	case shareTypes.member:
 		g.complete = -1
 	}
@@ -166,11 +168,14 @@ func (m *Machine) shareGroupDescribe(to coordinator.Token, id string) coordinato
 	g, ok := findModern[*shareGroup](m.groups, id)
 	if !ok {
 		why := m.notFound(id, kindShare)
-		row.ErrorCode, row.ErrorMessage = why.code.Code, &why.message
+		row.ErrorCode = why.code.Code
+		row.ErrorMessage = &why.message
 		return to.Reply(row)
 	}
-	row.GroupState, row.Assignor = g.stateName(), "simple"
-	row.GroupEpoch, row.AssignmentEpoch = g.epoch, g.targetEpoch
+	row.GroupState = g.stateName()
+	row.Assignor = "simple"
+	row.GroupEpoch = g.epoch
+	row.AssignmentEpoch = g.targetEpoch
 	v := m.view()
 	for _, mem := range g.sortedMembers() {
 		d := kmsg.ShareGroupDescribeResponseGroupMember{

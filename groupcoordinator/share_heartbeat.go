@@ -183,7 +183,8 @@ func (g *shareGroup) assign(now time.Time, b *shareHeartbeat) []coordinator.KeyV
 	for name, n := range g.subscribers {
 		in.Homogeneous = in.Homogeneous && n == len(g.members)
 		if t, ok := b.view.Topic(name); ok {
-			ids[name], in.Topics[t.ID] = t.ID, assignor.Topic(t)
+			ids[name] = t.ID
+			in.Topics[t.ID] = assignor.Topic(t)
 			partitions := g.topics.initialized[t.ID].partitions
 			if n, _ := slices.BinarySearch(partitions, t.Partitions); n > 0 {
 				in.Assignable[t.ID] = partitions[:n]
@@ -193,7 +194,8 @@ func (g *shareGroup) assign(now time.Time, b *shareHeartbeat) []coordinator.KeyV
 	members := g.sortedMembers()
 	in.Members = make([]assignor.Member, len(members))
 	for i, mem := range members {
-		in.Members[i].ID, in.Members[i].Assignment = mem.id, g.targets[mem.id]
+		in.Members[i].ID = mem.id
+		in.Members[i].Assignment = g.targets[mem.id]
 		if i > 0 && in.Homogeneous {
 			continue
 		}

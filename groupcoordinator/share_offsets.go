@@ -63,14 +63,16 @@ func (m *Machine) alterShareGroupOffsets(
 	resp := &kmsg.AlterShareGroupOffsetsResponse{}
 	g, why := m.emptyShareGroup(r.GroupID)
 	if m.groups[r.GroupID] == nil {
-		if _, why = m.claimID(now, r.GroupID, kindShare); why == nil {
+		_, why = m.claimID(now, r.GroupID, kindShare)
+		if why == nil {
 			first := newShareGroup(&m.groupTable, r.GroupID).epochRecord(initialEpoch, 0)
 			return writeThen(now, to, []coordinator.KeyValue{first}, again)
 		}
 	}
 	switch {
 	case why != nil:
-		resp.ErrorCode, resp.ErrorMessage = why.code.Code, &why.message
+		resp.ErrorCode = why.code.Code
+		resp.ErrorMessage = &why.message
 		return to.Reply(resp)
 	case g.busy:
 		return g.await(to, again)
@@ -125,21 +127,27 @@ func (m *Machine) deleteShareGroupOffsets(
 	g, why := m.emptyShareGroup(r.GroupID)
 	switch {
 	case why != nil:
-		resp.ErrorCode, resp.ErrorMessage = why.code.Code, &why.message
+		resp.ErrorCode = why.code.Code
+		resp.ErrorMessage = &why.message
 		return to.Reply(resp)
 	case g.busy:
 		return g.await(to, func(now time.Time) coordinator.Output {
 			return m.deleteShareGroupOffsets(now, to, r)
 		})
 	}
-	c, v := &stateChange{to: to, timeout: shareAdminTimeout}, m.view()
+	c := &stateChange{to: to, timeout: shareAdminTimeout}
+	v := m.view()
 	for _, rt := range r.Topics {
 		row := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: rt.Topic}
 		t, exists := v.Topic(rt.Topic)
 		if _, listed := g.topics.name(t.ID); exists && listed {
-			row.TopicID, c.drop = t.ID, append(c.drop, t.ID)
-		} else if row.ErrorCode, row.ErrorMessage = outcome(kerr.UnknownTopicOrPartition); exists {
-			row.ErrorMessage = new("There is no offset information to delete.")
+			row.TopicID = t.ID
+			c.drop = append(c.drop, t.ID)
+		} else {
+			row.ErrorCode, row.ErrorMessage = outcome(kerr.UnknownTopicOrPartition)
+			if exists {
+				row.ErrorMessage = new("There is no offset information to delete.")
+			}
 		}
 		resp.Topics = append(resp.Topics, row)
 	}

@@ -54,7 +54,8 @@ func (g *shareGroup) initializeMissing(
 	}
 	for _, name := range g.subscribed() {
 		t, _ := v.Topic(name)
-		start, known := int64(-1), len(g.topics.initialized[t.ID].partitions)
+		start := int64(-1)
+		known := len(g.topics.initialized[t.ID].partitions)
 		if known > 0 {
 			start = 0
 		}
@@ -100,7 +101,8 @@ func (g *shareGroup) changeState(now time.Time, c *stateChange) coordinator.Outp
 	// Even an unchanged record is written, because its commit proves that this is the coordinator.
 	records = append(records, g.topicsRecord(t))
 	return writeThen(now, c.to, records, func(time.Time) coordinator.Output {
-		if g.busy = true; len(c.starts) > 0 {
+		g.busy = true
+		if len(c.starts) > 0 {
 			g.stateEpoch = g.epoch
 		}
 		var deleted []Topic
@@ -108,7 +110,9 @@ func (g *shareGroup) changeState(now time.Time, c *stateChange) coordinator.Outp
 			topic, _ := g.env.view().TopicByID(id)
 			deleted = append(deleted, Topic{ID: id, Partitions: topic.Partitions})
 		}
-		persister, group, epoch := g.env.persister, g.id, g.epoch
+		persister := g.env.persister
+		group := g.id
+		epoch := g.epoch
 		run := func(ctx context.Context) func(*Machine, time.Time) coordinator.Output {
 			ctx, cancel := context.WithTimeout(ctx, c.timeout)
 			defer cancel()
@@ -196,7 +200,8 @@ func (g *shareGroup) endChange(c *stateChange) coordinator.Output {
 		return writeThen(now, c.to, g.topicsChange(t), c.then)
 	}
 	out := coordinator.Output{Next: append([]coordinator.Step{record}, g.waiting...)}
-	g.busy, g.waiting = false, nil
+	g.busy = false
+	g.waiting = nil
 	return out
 }
 

@@ -42,7 +42,8 @@ func (p *fakePersister) call(k sharecoordinator.Key, op, args string) (err error
 	defer p.mu.Unlock()
 	name := fmt.Sprintf("%c/%d", k.TopicID[15], k.Partition)
 	if slices.Contains(p.failing, name) {
-		args, err = args+" fails", kerr.CoordinatorNotAvailable
+		args += " fails"
+		err = kerr.CoordinatorNotAvailable
 	}
 	p.calls = append(p.calls, "persister: "+op+" "+name+args+"\n")
 	return err
@@ -96,7 +97,8 @@ func init() {
 	// persist is like effects, but shows the persister's calls. Those in fail=t/0,... fail.
 	commands["persist"] = func(h *harness, a args) {
 		effects := h.effects
-		h.effects, h.persister.failing = nil, a.list("fail")
+		h.effects = nil
+		h.persister.failing = a.list("fail")
 		for _, e := range effects {
 			op := e.(task)(context.Background())
 			h.printf("%s", strings.Join(slices.Sorted(slices.Values(h.persister.calls)), ""))
@@ -135,7 +137,8 @@ func (d shareDetails) String() string {
 func formatShareRecord(keyType int16, name string, value []byte) string {
 	g := newShareGroup(&New(0, 0, Options{}).groupTable, "")
 	g.replay(keyType, name, &flex.Reader{Src: value})
-	switch mem := g.members[name]; keyType {
+	mem := g.members[name]
+	switch keyType {
 	case shareTypes.member:
 		return mem.details.String()
 	case shareTypes.epoch:
@@ -232,7 +235,8 @@ func kafkaShareRecords(tb testing.TB) (records []coordinator.Record) {
 
 // Each value is replayed, and then encoded again from the group's state.
 func TestShareRecordsMatchKafka(t *testing.T) {
-	m, types := newHarness(t).m, map[int16]bool{}
+	m := newHarness(t).m
+	types := map[int16]bool{}
 	for i, r := range kafkaShareRecords(t) {
 		if err := m.Replay(int64(i), r); err != nil {
 			t.Fatal(err)
@@ -241,10 +245,13 @@ func TestShareRecordsMatchKafka(t *testing.T) {
 			continue
 		}
 		key := flex.Reader{Src: r.Key}
-		keyType, id, member := key.Int16(), key.KeyString(), key.KeyString()
+		keyType := key.Int16()
+		id := key.KeyString()
+		member := key.KeyString()
 		g, _ := findModern[*shareGroup](m.groups, id)
 		kv := g.topicsRecord(g.topics)
-		switch types[keyType] = true; keyType {
+		types[keyType] = true
+		switch keyType {
 		case shareTypes.member:
 			kv = g.memberRecord(member, nil, g.members[member].details)
 		case shareTypes.epoch:
@@ -267,9 +274,11 @@ func TestShareRecordsMatchKafka(t *testing.T) {
 
 // Compaction keeps the last record of each key, up to any point of the log.
 func TestCompactedShareLogHasTheSameState(t *testing.T) {
-	h, all := newHarness(t), kafkaShareRecords(t)
+	h := newHarness(t)
+	all := kafkaShareRecords(t)
 	for end := range len(all) + 1 {
-		whole, compacted := h.machine(), h.machine()
+		whole := h.machine()
+		compacted := h.machine()
 		for i, r := range all[:end] {
 			_ = whole.Replay(int64(i), r)
 			sameKey := func(later coordinator.Record) bool { return bytes.Equal(later.Key, r.Key) }

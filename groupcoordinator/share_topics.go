@@ -92,7 +92,8 @@ func readShareTopics(r *flex.Reader) shareTopics {
 	}
 	for i, set := range t.sets() {
 		for range r.Count(18) {
-			id, topic := r.ID(), namedPartitions{name: r.Text()}
+			id := r.ID()
+			topic := namedPartitions{name: r.Text()}
 			if i < 2 {
 				topic.partitions = sortedSet(r.Int32s())
 			}

@@ -103,7 +103,8 @@ func (g *streamsGroup) replay(keyType int16, memberID string, r *flex.Reader) {
 		g.memberSet.replay(keyType, memberID, r)
 	}
 	if keyType == streamsTypes.member && r == nil {
-		if delete(g.notes, memberID); g.empty() {
+		delete(g.notes, memberID)
+		if g.empty() {
 			g.shutdownBy = ""
 			g.count(0)
 		}

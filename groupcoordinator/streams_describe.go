@@ -29,7 +29,10 @@ func (m *Machine) describeStreams(to coordinator.Token, id string) coordinator.O
 		return to.Fail(m.notFound(id, kindStreams))
 	}
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
-	d.Group, d.State, d.Epoch, d.AssignmentEpoch = id, g.stateName(), g.epoch, g.targetEpoch
+	d.Group = id
+	d.State = g.stateName()
+	d.Epoch = g.epoch
+	d.AssignmentEpoch = g.targetEpoch
 	d.AssignorName = new("sticky")
 	if t := g.topology; t != nil {
 		plan := new(streamstopology.Plan)
@@ -48,7 +51,8 @@ func (m *Machine) describeStreams(to coordinator.Token, id string) coordinator.O
 func (g *streamsGroup) describeMember(
 	mem *streamsMember,
 ) kmsg.StreamsGroupDescribeResponseGroupMember {
-	details, notes := &mem.details, g.notesOf(mem)
+	details := &mem.details
+	notes := g.notesOf(mem)
 	d := kmsg.StreamsGroupDescribeResponseGroupMember{
 		MemberID: mem.id, MemberEpoch: mem.epoch, InstanceID: mem.instanceID,
 		RackID: details.rackID, ClientID: details.client.ID, ClientHost: details.client.Host,

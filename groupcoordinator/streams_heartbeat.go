@@ -119,13 +119,15 @@ func (m *Machine) heartbeatStreams(
 	h.owned = ownedTasks{r.ActiveTasks, r.StandbyTasks, r.WarmupTasks}
 	var records []coordinator.KeyValue
 	var why *refusal
-	switch h.g, _ = findModern[*streamsGroup](m.groups, r.Group); {
+	h.g, _ = findModern[*streamsGroup](m.groups, r.Group)
+	switch {
 	case h.g != nil && r.MemberEpoch < 0:
 		return h.leave(now)
 	case h.g != nil:
 	case r.MemberEpoch == joinEpoch:
 		records, why = m.claimID(now, r.Group, kindStreams)
-		h.g, h.created = newStreamsGroup(&m.groupTable, r.Group), true
+		h.g = newStreamsGroup(&m.groupTable, r.Group)
+		h.created = true
 	case r.MemberEpoch > 0 && m.groups[r.Group] == nil:
 		why = refuse(kerr.GroupIDNotFound, "Streams group %s not found.", r.Group)
 	default:
@@ -156,7 +158,8 @@ func (h *streamsHeartbeat) leave(now time.Time) coordinator.Output {
 	}
 	// The tasks stay reserved until the session ends. A successor may commit for them at any epoch.
 	away := mem.progress
-	away.epoch, away.current = staticLeaveEpoch, streamsTasks{assigned: taskSet{}}
+	away.epoch = staticLeaveEpoch
+	away.current = streamsTasks{assigned: taskSet{}}
 	for task, held := range mem.current.assigned {
 		away.current.assigned[task] = taskClaim{role: held.role}
 	}
@@ -207,7 +210,8 @@ func (h *streamsHeartbeat) register(
 	if old == nil {
 		old = new(streamsMember)
 	}
-	instanceID, details := cmp.Or(h.InstanceID, old.instanceID), h.updated(old.details)
+	instanceID := cmp.Or(h.InstanceID, old.instanceID)
+	details := h.updated(old.details)
 	h.moved = !sameEndpoint(details.endpoint, old.details.endpoint)
 	placed := details.samePlacement(&old.details)
 	if bump || h.moved || !placed || !equalPointees(instanceID, old.instanceID) ||
@@ -220,7 +224,8 @@ func (h *streamsHeartbeat) register(
 		records = append(records, g.topologyRecord(h.Topology))
 	}
 	basis := g.basis
-	basis.validated, basis.configs = -1, assignorConfigs(h.config)
+	basis.validated = -1
+	basis.configs = assignorConfigs(h.config)
 	if g.plan.Problem == nil {
 		basis.validated = g.plan.of.Epoch
 	}
@@ -244,7 +249,8 @@ func (h *streamsHeartbeat) checkTopology() *refusal {
 		return refuse(code, "%v", t.Err)
 	}
 	h.g.replan(h.view, t)
-	if h.g.admitPlan(); h.g.plan.Problem != nil {
+	h.g.admitPlan()
+	if h.g.plan.Problem != nil {
 		return nil
 	}
 	for _, list := range h.owned {
@@ -268,7 +274,8 @@ func (h *streamsHeartbeat) checkTopology() *refusal {
 
 // updated returns d with the fields that the heartbeat sets. The result aliases the request.
 func (h *streamsHeartbeat) updated(d streamsDetails) streamsDetails {
-	d.client, d.rackID = h.client, cmp.Or(h.RackID, d.rackID)
+	d.client = h.client
+	d.rackID = cmp.Or(h.RackID, d.rackID)
 	if h.RebalanceTimeoutMillis != -1 {
 		d.rebalanceTimeoutMillis = h.RebalanceTimeoutMillis
 	}
@@ -276,7 +283,8 @@ func (h *streamsHeartbeat) updated(d streamsDetails) streamsDetails {
 		d.processID = *h.ProcessID
 	}
 	if h.MemberEpoch == joinEpoch {
-		d.topologyEpoch, d.endpoint = h.Topology.Epoch, nil
+		d.topologyEpoch = h.Topology.Epoch
+		d.endpoint = nil
 	}
 	if e := h.UserEndpoint; e != nil {
 		d.endpoint = &kmsg.Endpoint{Host: e.Host, Port: e.Port}
@@ -313,7 +321,8 @@ func assignorConfigs(c *config.StreamsGroup) map[string]string {
 // assign updates the member's soft state, and writes a new target if one is due.
 func (h *streamsHeartbeat) assign(now time.Time) coordinator.Output {
 	g, _ := findModern[*streamsGroup](h.g.groups, h.Group)
-	h.g, h.mem = g, g.members[h.MemberID]
+	h.g = g
+	h.mem = g.members[h.MemberID]
 	if h.MemberEpoch == joinEpoch {
 		g.note(now, report.Joined, h.mem)
 	}

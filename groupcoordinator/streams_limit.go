@@ -15,14 +15,16 @@ func CountTasks(m *Machine) int64 { return m.tasks.Load() }
 func (g *streamsGroup) admitPlan() {
 	p := &g.plan
 	if p.refused != nil {
-		p.Plan, p.refused = p.refused, nil
+		p.Plan = p.refused
+		p.refused = nil
 	}
 	running := !g.empty() && g.hash == p.hash && g.basis.validated == p.of.Epoch
 	admit := g.env.admitTasks
 	if p.Total <= g.counted || running || admit == nil || admit(p.Total-g.counted) {
 		return
 	}
-	p.refused, p.Plan = p.Plan, &streamstopology.Plan{Problem: &streamstopology.Status{
+	p.refused = p.Plan
+	p.Plan = &streamstopology.Plan{Problem: &streamstopology.Status{
 		StatusCode: streamstopology.IncorrectlyPartitionedTopics,
 		StatusDetail: fmt.Sprintf(
 			"The topology has %d tasks, and the broker has reached max.streams.tasks.", p.Total),

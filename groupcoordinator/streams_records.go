@@ -41,7 +41,8 @@ func (g *streamsGroup) epochRecord(epoch int32, hash int64, b streamsBasis) coor
 }
 
 func (g *streamsGroup) readEpoch(r *flex.Reader) (hash int64) {
-	hash, g.basis = r.Int64(), streamsBasis{validated: -1, described: -1, undescribed: -1}
+	hash = r.Int64()
+	g.basis = streamsBasis{validated: -1, described: -1, undescribed: -1}
 	r.Tags(func(tag uint64) bool {
 		switch tag {
 		case 0:
@@ -99,9 +100,12 @@ func (*streamsGroup) writeDetails(w *flex.Writer, instanceID *string, d streamsD
 }
 
 func (*streamsGroup) readDetails(r *flex.Reader) (instanceID *string, d streamsDetails) {
-	instanceID, d.rackID = r.Optional(), r.Optional()
+	instanceID = r.Optional()
+	d.rackID = r.Optional()
 	d.client = Client{ID: r.Text(), Host: r.Text()}
-	d.rebalanceTimeoutMillis, d.topologyEpoch, d.processID = r.Int32(), r.Int32(), r.Text()
+	d.rebalanceTimeoutMillis = r.Int32()
+	d.topologyEpoch = r.Int32()
+	d.processID = r.Text()
 	if int8(r.Byte()) >= 0 {
 		d.endpoint = &kmsg.Endpoint{Host: r.Text(), Port: uint16(r.Int16())}
 		r.Tags(nil)
@@ -155,7 +159,8 @@ func readTasks(r *flex.Reader) taskSet {
 	set := taskSet{}
 	for _, role := range taskRoles {
 		for range r.Count(3) {
-			id, partitions := r.Text(), r.Int32s()
+			id := r.Text()
+			partitions := r.Int32s()
 			var epochs []int32
 			r.Tags(func(tag uint64) bool {
 				if tag == 0 && !r.Null() {

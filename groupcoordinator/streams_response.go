@@ -20,13 +20,16 @@ type (
 
 func (h *streamsHeartbeat) response(epoch int32) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-	resp.Version, resp.Status = h.Version, []streamstopology.Status{}
-	resp.MemberID, resp.MemberEpoch = h.MemberID, epoch
+	resp.Version = h.Version
+	resp.Status = []streamstopology.Status{}
+	resp.MemberID = h.MemberID
+	resp.MemberEpoch = epoch
 	return resp
 }
 
 func (h *streamsHeartbeat) reply() coordinator.Output {
-	g, mem := h.g, h.mem
+	g := h.g
+	mem := h.mem
 	resp := h.response(mem.epoch)
 	resp.HeartbeatIntervalMillis = h.config.HeartbeatIntervalMs
 	resp.TaskOffsetIntervalMillis = h.config.TaskOffsetIntervalMs

@@ -14,7 +14,8 @@ import (
 
 func init() {
 	commands["streams"] = func(h *harness, a args) {
-		to, r := h.token(a.text("member", "a")), parseStreamsHeartbeat(a)
+		to := h.token(a.text("member", "a"))
+		r := parseStreamsHeartbeat(a)
 		if err := CheckStreamsHeartbeat(r); err != nil {
 			h.tb.Fatal(err)
 		}
@@ -60,9 +61,13 @@ var testTopologies = map[string][]streamstopology.Subtopology{
 // one digit for each partition.
 func parseStreamsHeartbeat(a args) *kmsg.StreamsGroupHeartbeatRequest {
 	r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	r.Version, r.Group, r.MemberID = 1, a.text("g", "g"), a.text("member", "a")
-	r.MemberEpoch, r.InstanceID = int32(a.number("epoch", 0)), a.pointer("instance")
-	r.RackID, r.ProcessID = a.pointer("rack"), a.pointer("process")
+	r.Version = 1
+	r.Group = a.text("g", "g")
+	r.MemberID = a.text("member", "a")
+	r.MemberEpoch = int32(a.number("epoch", 0))
+	r.InstanceID = a.pointer("instance")
+	r.RackID = a.pointer("rack")
+	r.ProcessID = a.pointer("process")
 	r.EndpointInformationEpoch = int32(a.number("endpoints", 0))
 	_, r.ShutdownApplication = a["shutdown"]
 	if r.MemberEpoch == joinEpoch {
@@ -86,7 +91,9 @@ func parseStreamsHeartbeat(a args) *kmsg.StreamsGroupHeartbeatRequest {
 		return list
 	}
 	if r.MemberEpoch == joinEpoch || a.pointer("active") != nil {
-		r.ActiveTasks, r.StandbyTasks, r.WarmupTasks = tasks("active"), tasks("standby"), tasks("")
+		r.ActiveTasks = tasks("active")
+		r.StandbyTasks = tasks("standby")
+		r.WarmupTasks = tasks("")
 	}
 	for _, t := range tasks("offsets") {
 		for _, p := range t.Partitions {
@@ -166,7 +173,8 @@ func decodeStreamsRecord(keyType int16, group, member string, value []byte) *str
 }
 
 func formatStreamsRecord(keyType int16, member string, value []byte) string {
-	switch g := decodeStreamsRecord(keyType, "", member, value); keyType {
+	g := decodeStreamsRecord(keyType, "", member, value)
+	switch keyType {
 	case streamsTypes.epoch:
 		return fmt.Sprintf("epoch %d hash %02x validated %d %v",
 			g.epoch, uint8(g.hash), g.basis.validated, g.basis.configs)
@@ -231,7 +239,8 @@ func formatStreamsReply(reply any) (s string) {
 			}
 		}
 		for _, m := range r.Members {
-			has, target := m.Assignment, m.TargetAssignment
+			has := m.Assignment
+			target := m.TargetAssignment
 			s += fmt.Sprintf("\n  %s epoch %d %s target %s, %d offsets", m.MemberID, m.MemberEpoch,
 				formatTasks(has.ActiveTasks, has.StandbyTasks),
 				formatTasks(target.ActiveTasks, target.StandbyTasks), len(m.TaskOffsets))

@@ -169,7 +169,9 @@ func (g *streamsGroup) reconcile(
 		current: streamsTasks{assigned: kept},
 	}
 	if owned.withholds(streamsTasks{kept, revoked}) {
-		next.epoch, next.state, next.current.revoking = revokeEpoch, streamsUnrevoked, revoked
+		next.epoch = revokeEpoch
+		next.state = streamsUnrevoked
+		next.current.revoking = revoked
 		return next, true
 	}
 	for task, h := range target {
@@ -190,7 +192,8 @@ func (g *streamsGroup) reconcile(
 // split divides the tasks of mem into those that it keeps and those that it must revoke. A change
 // of role does not interrupt the copying of state.
 func (g *streamsGroup) split(mem *streamsMember, target taskSet) (kept, revoked taskSet) {
-	kept, revoked = taskSet{}, taskSet{}
+	kept = taskSet{}
+	revoked = taskSet{}
 	for task, h := range mem.current.assigned {
 		h.since = min(h.since, max(mem.epoch, 0)) // see unknownSince
 		switch want := target[task].role; {
@@ -199,7 +202,8 @@ func (g *streamsGroup) split(mem *streamsMember, target taskSet) (kept, revoked 
 		case want == 0, !g.free(mem, task, want), h.role == activeRole && want == warmupRole:
 			revoked[task] = h
 		case h.role == activeRole:
-			kept[task], revoked[task] = taskClaim{role: want}, h
+			kept[task] = taskClaim{role: want}
+			revoked[task] = h
 		default:
 			kept[task] = taskClaim{role: want}
 		}

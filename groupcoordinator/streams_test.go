@@ -32,12 +32,15 @@ func TestStreamsRecordsHaveKafkasBytes(t *testing.T) {
 	seen := map[int16]bool{}
 	for _, l := range kafkaStreamsLog(t).log {
 		key := flex.Reader{Src: l.record.Key}
-		keyType, id, member := key.Int16(), key.KeyString(), key.KeyString()
+		keyType := key.Int16()
+		id := key.KeyString()
+		member := key.KeyString()
 		if modernKeys[keyType].kind != kindStreams || l.record.Value == nil {
 			continue
 		}
 		var again coordinator.KeyValue
-		switch g := decodeStreamsRecord(keyType, id, member, l.record.Value[2:]); keyType {
+		g := decodeStreamsRecord(keyType, id, member, l.record.Value[2:])
+		switch keyType {
 		case streamsTypes.epoch:
 			again = g.epochRecord(g.epoch, g.hash, g.basis)
 		case streamsTypes.member:
@@ -128,7 +131,8 @@ func (c *streamsClient) beat(h *harness, lost bool) {
 		"member": c.id, "process": c.process, "epoch": strconv.Itoa(int(c.epoch)),
 		"topology": "count", "rebalance": "60000",
 	})
-	r.ActiveTasks, r.StandbyTasks = c.runs.list(activeRole), c.runs.list(standbyRole)
+	r.ActiveTasks = c.runs.list(activeRole)
+	r.StandbyTasks = c.runs.list(standbyRole)
 	r.WarmupTasks = []kmsg.TaskIDs{}
 	out := h.m.heartbeatStreams(h.now, coordinator.Token{}, Client{}, r)
 	for ; ; out = out.Next[0](h.now) {
@@ -137,7 +141,8 @@ func (c *streamsClient) beat(h *harness, lost bool) {
 			if err := h.m.Replay(h.end, record); err != nil {
 				h.tb.Fatal(err)
 			}
-			h.log, h.end = append(h.log, logEntry{h.end, record}), h.end+1
+			h.log = append(h.log, logEntry{h.end, record})
+			h.end++
 		}
 		if len(out.Next) == 0 {
 			break
@@ -151,7 +156,8 @@ func (c *streamsClient) beat(h *harness, lost bool) {
 	case result.Response.ActiveTasks == nil:
 		c.epoch = result.Response.MemberEpoch
 	default:
-		c.epoch, c.runs = result.Response.MemberEpoch, taskSet{}
+		c.epoch = result.Response.MemberEpoch
+		c.runs = taskSet{}
 		for i, list := range [][]kmsg.TaskIDs{
 			result.Response.ActiveTasks, result.Response.StandbyTasks,
 		} {
@@ -186,14 +192,17 @@ func settle(h *harness, clients []*streamsClient) {
 // No task may be active in two members, or present twice in a process.
 func TestNoTaskRunsTwice(t *testing.T) {
 	for seed := range testenv.Size[uint64](8, 30) {
-		rng, h := rand.New(rand.NewPCG(seed, 0)), newHarness(t)
+		rng := rand.New(rand.NewPCG(seed, 0))
+		h := newHarness(t)
 		h.command("topics", args{"t": "4", "r": "4", "c": "4"})
 		var clients []*streamsClient
 		for i := range 6 {
 			clients = append(clients, &streamsClient{id: fmt.Sprint(i), process: fmt.Sprint(i % 3)})
 		}
 		for step := range 200 {
-			switch c, n := clients[rng.IntN(len(clients))], rng.IntN(100); {
+			c := clients[rng.IntN(len(clients))]
+			n := rng.IntN(100)
+			switch {
 			case step == 0 || n < 3:
 				h.command("group-config", args{
 					"streams.initial.rebalance.delay.ms": "0",
@@ -241,7 +250,11 @@ func BenchmarkStreamsRebalanceOf1000(b *testing.B) {
 
 // TestWarmupTasksChangeRoles covers targets that only other assignors produce.
 func TestWarmupTasksChangeRoles(t *testing.T) {
-	const active, standby, warmup = activeRole, standbyRole, warmupRole
+	const (
+		active  = activeRole
+		standby = standbyRole
+		warmup  = warmupRole
+	)
 	set := func(roles ...taskRole) taskSet {
 		s := taskSet{}
 		for p, role := range roles {
@@ -251,8 +264,8 @@ func TestWarmupTasksChangeRoles(t *testing.T) {
 	}
 	g := newStreamsGroup(&New(0, 0, Options{}).groupTable, "g")
 	mem := &streamsMember{id: "a", progress: progress[streamsTasks]{state: streamsStable}}
-	mem.current.assigned, g.targets["a"] = set(standby, warmup, warmup, active),
-		set(warmup, standby, active, warmup)
+	mem.current.assigned = set(standby, warmup, warmup, active)
+	g.targets["a"] = set(warmup, standby, active, warmup)
 	var steps []string
 	for _, owned := range []ownedTasks{{}, {{}, {}, {}}} {
 		g.index(mem, 1)

@@ -56,7 +56,8 @@ func (j *journal) commit(highWatermark int64) {
 
 func (j *journal) drop(n int) {
 	j.floor = j.entries[n-1].lastOffset + 1
-	if j.entries = slices.Delete(j.entries, 0, n); len(j.entries) == 0 && n > 64 {
+	j.entries = slices.Delete(j.entries, 0, n)
+	if len(j.entries) == 0 && n > 64 {
 		j.entries = nil // a burst must not pin its memory
 	}
 }
@@ -71,7 +72,8 @@ func (t *Table) Rollback(offset int64) bool {
 	for n := len(j.entries); n > 0 && j.entries[n-1].lastOffset >= offset; n-- {
 		e := j.entries[n-1]
 		j.entries = j.entries[:n-1]
-		if *t.producer(e.producerID) = e.before; e.before == *newProducer() {
+		*t.producer(e.producerID) = e.before
+		if e.before == *newProducer() {
 			delete(t.producers, e.producerID)
 		}
 	}

@@ -12,7 +12,10 @@ import (
 // After a rollback to any offset above the high watermark, a table equals one that never saw the
 // removed batches. A rollback beyond the journal is refused.
 func TestRollbackEqualsReplay(t *testing.T) {
-	const transactional, control = 1 << 4, 1 << 5
+	const (
+		transactional = 1 << 4
+		control       = 1 << 5
+	)
 	apply := func(table *Table, h protocol.BatchHeader) {
 		if h.Control() {
 			table.ApplyMarker(&h, controlmarkers.Marker{CoordinatorEpoch: h.BaseSequence}, 1)
@@ -24,7 +27,8 @@ func TestRollbackEqualsReplay(t *testing.T) {
 		snapshot := table.AppendSnapshot(nil)
 		return table.AppendWindows(snapshot, snapshot)
 	}
-	rng, table := rand.New(rand.NewPCG(1, 2)), New()
+	rng := rand.New(rand.NewPCG(1, 2))
+	table := New()
 	table.StartJournal(0)
 	var log []protocol.BatchHeader // one offset each
 	grow := func(n int) {

@@ -56,7 +56,8 @@ func (p *producer) lastSequence() int32 {
 func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch = epoch
-		p.count, p.head = 0, 0
+		p.count = 0
+		p.head = 0
 	}
 }
 

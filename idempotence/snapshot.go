@@ -55,14 +55,17 @@ func (p *producer) entry(id int64) Entry {
 		TxnFirstOffset: p.txnFirst,
 	}
 	if b := p.newest(); b != nil {
-		e.LastSequence, e.LastOffset, e.OffsetDelta = b.lastSequence, b.lastOffset, b.offsetDelta
+		e.LastSequence = b.lastSequence
+		e.LastOffset = b.lastOffset
+		e.OffsetDelta = b.offsetDelta
 	}
 	return e
 }
 
 // AppendSnapshot appends the contents of a snapshot file to dst. Producers are sorted by id.
 func (t *Table) AppendSnapshot(dst []byte) []byte {
-	at, be := len(dst), binary.BigEndian
+	at := len(dst)
+	be := binary.BigEndian
 	dst = be.AppendUint16(dst, snapshotVersion)
 	dst = be.AppendUint32(dst, 0)
 	dst = be.AppendUint32(dst, uint32(len(t.producers)))
@@ -116,7 +119,8 @@ func ParseSnapshot(src []byte) ([]Entry, error) {
 // AppendWindows appends the contents of a window file to dst. snapshot is the contents of the
 // matching snapshot file.
 func (t *Table) AppendWindows(dst, snapshot []byte) []byte {
-	at, be := len(dst), binary.BigEndian
+	at := len(dst)
+	be := binary.BigEndian
 	dst = be.AppendUint16(dst, windowVersion)
 	dst = be.AppendUint32(dst, 0)
 	dst = append(dst, snapshot[2:6]...)
@@ -184,7 +188,9 @@ func (t *Table) Restore(entries []Entry, windows []Window, nowMillis int64) {
 	t.Reset()
 	for _, e := range entries {
 		p := newProducer()
-		p.epoch, p.coordinatorEpoch, p.lastTimestamp = e.Epoch, e.CoordinatorEpoch, e.Timestamp
+		p.epoch = e.Epoch
+		p.coordinatorEpoch = e.CoordinatorEpoch
+		p.lastTimestamp = e.Timestamp
 		p.appended = nowMillis
 		if e.LastOffset >= 0 {
 			p.add(batch{e.LastSequence, e.OffsetDelta, e.LastOffset, e.Timestamp})
@@ -198,7 +204,8 @@ func (t *Table) Restore(entries []Entry, windows []Window, nowMillis int64) {
 			continue
 		}
 		p.appended = min(w.Appended, nowMillis)
-		p.count, p.head = 0, 0
+		p.count = 0
+		p.head = 0
 		for _, b := range w.batches {
 			p.add(b)
 		}
@@ -223,7 +230,8 @@ func checkHeader(file []byte, header int, version uint16) error {
 	if v := binary.BigEndian.Uint16(file); v != version {
 		return fmt.Errorf("version %d: %w", v, ErrSnapshot)
 	}
-	got, want := crc32.Checksum(file[6:], castagnoli), binary.BigEndian.Uint32(file[2:])
+	got := crc32.Checksum(file[6:], castagnoli)
+	want := binary.BigEndian.Uint32(file[2:])
 	if got != want {
 		return fmt.Errorf("CRC %08x, stored %08x: %w", got, want, ErrSnapshot)
 	}

@@ -283,7 +283,9 @@ func (t *Table) Verify(
 	}
 	switch {
 	case epoch > v.epoch:
-		v.epoch, v.lowestSequence, v.tv2 = epoch, firstSequence, tv2
+		v.epoch = epoch
+		v.lowestSequence = firstSequence
+		v.tv2 = tv2
 	case epoch == v.epoch:
 		v.lowestSequence = min(v.lowestSequence, firstSequence)
 	}
@@ -299,7 +301,8 @@ func (t *Table) Apply(h *protocol.BatchHeader, nowMillis int64) {
 		lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta,
 		lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp,
 	})
-	p.lastTimestamp, p.appended = h.MaxTimestamp, nowMillis
+	p.lastTimestamp = h.MaxTimestamp
+	p.appended = nowMillis
 	if !h.Transactional() {
 		return
 	}
@@ -319,7 +322,8 @@ func (t *Table) ApplyMarker(
 	t.journal.record(h, p)
 	p.setEpoch(h.ProducerEpoch)
 	p.coordinatorEpoch = m.CoordinatorEpoch
-	p.lastTimestamp, p.appended = h.MaxTimestamp, nowMillis
+	p.lastTimestamp = h.MaxTimestamp
+	p.appended = nowMillis
 	// Under transaction version 2 a marker has the epoch of the next transaction, whose first
 	// append may already be waiting for its coordinator (KAFKA-19690).
 	// A marker of an earlier epoch may be a late retry. It voids the guard only up to that epoch.
@@ -334,7 +338,9 @@ func (t *Table) ApplyMarker(
 		return Ended{}, false
 	}
 	e := Ended{Commit: m.Commit}
-	e.ProducerID, e.First, e.Last = h.ProducerID, p.txnFirst, h.LastOffset()
+	e.ProducerID = h.ProducerID
+	e.First = p.txnFirst
+	e.Last = h.LastOffset()
 	p.txnFirst = none
 	i, ok := slices.BinarySearchFunc(t.ongoing, e.First, func(o openTxn, first int64) int {
 		return cmp.Compare(o.first, first)

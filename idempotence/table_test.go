@@ -92,7 +92,8 @@ func (s *script) run(d *datadriven.TestData) string {
 		s.guards[arg(d, "as", "g")] = g
 		return fmt.Sprintf("needed: %v\n", needed)
 	case "hw":
-		s.hw, s.hwBehind = arg(d, "at", s.end), true
+		s.hw = arg(d, "at", s.end)
+		s.hwBehind = true
 		return fmt.Sprintf("unstable: %d\n", s.table.FirstUnstable(s.hw))
 	case "restart":
 		snapshot := s.table.AppendSnapshot(nil)
@@ -253,7 +254,8 @@ func applyRandom(r *rand.Rand, t *Table, end *int64) {
 		}
 	}
 	if r.IntN(10) == 0 {
-		h.ProducerEpoch, h.BaseSequence = h.ProducerEpoch+1, 0
+		h.ProducerEpoch++
+		h.BaseSequence = 0
 	}
 	if r.IntN(4) == 0 {
 		h.LastOffsetDelta = 0
@@ -273,7 +275,8 @@ func applyRandom(r *rand.Rand, t *Table, end *int64) {
 func TestSnapshotRoundTrip(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		table, end := New(), int64(0)
+		table := New()
+		end := int64(0)
 		for range r.IntN(200) {
 			applyRandom(r, table, &end)
 		}
@@ -309,7 +312,9 @@ func TestFirstUnstableAgainstScan(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	type span struct{ first, last int64 }
 	for range 50 {
-		table, end, hw := New(), int64(0), int64(0)
+		table := New()
+		end := int64(0)
+		hw := int64(0)
 		var ended []span
 		for range 100 {
 			before := map[int64]int64{}
@@ -404,7 +409,8 @@ func BenchmarkTransactions(b *testing.B) {
 		table.Apply(&data, 1)
 		table.ApplyMarker(&end, controlmarkers.Marker{Commit: true}, 1)
 		table.FirstUnstable(end.BaseOffset + 1)
-		data.BaseOffset, end.BaseOffset = data.BaseOffset+2, end.BaseOffset+2
+		data.BaseOffset += 2
+		end.BaseOffset += 2
 	}
 }
 

@@ -126,7 +126,8 @@ func (w *workload) step() {
 		time.Sleep(6 * time.Second)
 	case n < 80:
 		if producer.epoch == 0 || n%3 == 0 {
-			producer.epoch, producer.sequence = producer.epoch+1, 0
+			producer.epoch++
+			producer.sequence = 0
 		}
 		_, err = p.WriteMarker(partition.MarkerRequest{
 			ProducerID: id, Epoch: producer.epoch, Commit: n%2 == 0, ExpectEpoch: -1,
@@ -170,12 +171,14 @@ func TestKillLeavesNoDamage(t *testing.T) {
 		disk := vfs.NewMem()
 		var mu sync.Mutex
 		kills := map[*vfs.Mem]vfs.Op{}
-		changes, stride := 0, testenv.Size(17, 1)
+		changes := 0
+		stride := testenv.Size(17, 1)
 		w := newWorkload(t, vfs.Inject(disk, func(op vfs.Op) error {
 			if op.Kind.Changes() && op.Kind != vfs.OpSync && op.Kind != vfs.OpSyncDir {
 				mu.Lock()
 				defer mu.Unlock()
-				if changes++; changes%stride == 0 {
+				changes++
+				if changes%stride == 0 {
 					kills[disk.CrashClone(nil)] = op
 				}
 			}
@@ -184,7 +187,8 @@ func TestKillLeavesNoDamage(t *testing.T) {
 		take := func() (taken map[*vfs.Mem]vfs.Op) {
 			mu.Lock()
 			defer mu.Unlock()
-			taken, kills = kills, map[*vfs.Mem]vfs.Op{}
+			taken = kills
+			kills = map[*vfs.Mem]vfs.Op{}
 			return taken
 		}
 		take() // the directory was not formatted yet
@@ -195,13 +199,15 @@ func TestKillLeavesNoDamage(t *testing.T) {
 				if found := damageIn(killed, CheckOptions{}); found != "" {
 					t.Fatalf("killed before %v:\n%s", op, found)
 				}
-				if n++; n%8 != 0 && !strings.HasSuffix(op.Name, ".snapshot") {
+				n++
+				if n%8 != 0 && !strings.HasSuffix(op.Name, ".snapshot") {
 					continue // starts are slow
 				}
 				var logs bytes.Buffer
 				o := w.options
 				warnings := slog.NewTextHandler(&logs, &slog.HandlerOptions{Level: slog.LevelWarn})
-				o.FS, o.Logger = killed, slog.New(warnings)
+				o.FS = killed
+				o.Logger = slog.New(warnings)
 				set, err := partition.OpenLogDir(o, time.Now())
 				w.must(err)
 				w.must(set.Close())
@@ -218,20 +224,26 @@ func TestLiveCheckFindsNoDamage(t *testing.T) {
 	eachSeed(t, func(t *testing.T, random *rand.Rand) {
 		disk := vfs.NewMem()
 		w := newWorkload(t, disk, random)
-		turn, result := make(chan struct{}), make(chan string)
-		paced := vfs.Inject(disk, func(vfs.Op) error { <-turn; return nil })
+		turn := make(chan struct{})
+		result := make(chan string)
+		paced := vfs.Inject(disk, func(vfs.Op) error {
+			<-turn
+			return nil
+		})
 		for i := 0; i < 30 && !t.Failed(); i++ {
 			go func() { result <- damageIn(paced, CheckOptions{Live: true}) }()
 			for checking := true; checking; {
 				select {
 				case turn <- struct{}{}:
-					if synctest.Wait(); random.IntN(150) == 0 {
+					synctest.Wait()
+					if random.IntN(150) == 0 {
 						for range random.IntN(40) {
 							w.step()
 						}
 					}
 				case found := <-result:
-					if checking = false; found != "" {
+					checking = false
+					if found != "" {
 						t.Error(found)
 					}
 				}
@@ -245,7 +257,8 @@ func TestLiveCheckFindsNoDamage(t *testing.T) {
 func TestCheckDistinguishesDamageFromLag(t *testing.T) {
 	disk := vfs.NewMem()
 	o := workOptions(t)
-	o.FS, o.Config = disk, nodeConfig(t, "transaction.partition.verification.enable=false")
+	o.FS = disk
+	o.Config = nodeConfig(t, "transaction.partition.verification.enable=false")
 	w := &workload{t: t, options: o}
 	w.open()
 	p, err := w.dir.Create("t", [16]byte{1}, 0, o.TopicConfig("delete"), time.Now())
@@ -283,17 +296,22 @@ func TestCheckDistinguishesDamageFromLag(t *testing.T) {
 		{log.FileName(2, log.ExtSnapshot), replaceWith(""), "ignores it"},
 		{log.FileName(4, log.ExtSnapshot), wrongSequence, "last sequence"},
 		{log.FileName(4, log.ExtLog), func(b []byte) []byte { return append(b, b[:99]...) }, ""},
-		{log.FileName(4, log.ExtLog), func(b []byte) []byte { b[99]++; return b }, "CRC"},
+		{log.FileName(4, log.ExtLog), func(b []byte) []byte {
+			b[99]++
+			return b
+		}, "CRC"},
 		{log.FileName(2, log.ExtLog), cutBy(5), "before the end of the segment"},
 		{log.FileName(2, log.ExtLog), nil, "offsets from 2 to 3 are missing"},
 		{log.FileName(0, log.ExtLog), nil, "its .log is missing"},
 		{log.FileName(2, log.ExtIndex), nil, "missing"},
 		{"../" + logdir.RecoveryPointFile, replaceWith("0\n1\nt 0 9\n"), "durable up to 9"},
 	} {
-		changed, name := disk.CrashClone(nil), "/data/t-0/"+tt.file
+		changed := disk.CrashClone(nil)
+		name := "/data/t-0/" + tt.file
 		data, err := vfs.ReadFile(changed, name, 1<<20)
 		w.must(err)
-		if w.must(changed.Remove(name)); tt.change != nil {
+		w.must(changed.Remove(name))
+		if tt.change != nil {
 			w.must(putFile(changed, name, tt.change(data)))
 		}
 		for _, live := range []bool{false, true} {

@@ -18,7 +18,10 @@ const (
 )
 
 func flip(i int) func([]byte) []byte {
-	return func(b []byte) []byte { b[i] ^= 1; return b }
+	return func(b []byte) []byte {
+		b[i] ^= 1
+		return b
+	}
 }
 
 func cutBy(n int) func([]byte) []byte {
@@ -45,7 +48,10 @@ var damageCases = map[string]struct {
 		Error, "txn-0" + seg0 + ".log: batch at 0 (offset 0): corrupt batch: CRC",
 	},
 	"impossible length": {
-		"txn", "txn-0" + seg0 + ".log", func(b []byte) []byte { b[8] = 0x80; return b },
+		"txn", "txn-0" + seg0 + ".log", func(b []byte) []byte {
+			b[8] = 0x80
+			return b
+		},
 		Error, "whole batches with",
 	},
 	"torn in the middle of the log": {
@@ -108,7 +114,10 @@ var damageCases = map[string]struct {
 		Warning, "1 entries point beyond the end",
 	},
 	"index of zeros": {
-		"plain", "segments-0" + seg0 + ".index", func(b []byte) []byte { clear(b); return b },
+		"plain", "segments-0" + seg0 + ".index", func(b []byte) []byte {
+			clear(b)
+			return b
+		},
 		Warning, "bytes after its entries",
 	},
 	"time index timestamp": {
@@ -204,7 +213,10 @@ var damageCases = map[string]struct {
 		Warning, "lies beyond the end of the log",
 	},
 	"zeros in the middle": {
-		"txn", "txn-0" + lastSeg + ".log", func(b []byte) []byte { clear(b[80:110]); return b },
+		"txn", "txn-0" + lastSeg + ".log", func(b []byte) []byte {
+			clear(b[80:110])
+			return b
+		},
 		Error, "followed by",
 	},
 	"zeros at the end": {
@@ -277,7 +289,8 @@ func wantFinding(t *testing.T, r CheckReport, severity Severity, text string) {
 // golden directory and checks the copy. The test fails if the check writes anything.
 func checkDamaged(t *testing.T, set, file string, change func([]byte) []byte) CheckReport {
 	t.Helper()
-	disk, name := vfs.NewMem(), "/data/"+file
+	disk := vfs.NewMem()
+	name := "/data/" + file
 	loadGolden(t, set, disk, "/data")
 	var err error
 	if change == nil {

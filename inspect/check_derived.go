@@ -77,7 +77,8 @@ func (p *partitionCheck) readSnapshot(
 	}
 	if _, present := p.files[offset][logdir.ExtWindow]; present {
 		name := log.FileName(offset, logdir.ExtWindow)
-		if windows, err = idempotence.ParseWindows(p.readFile(name), data); err != nil {
+		windows, err = idempotence.ParseWindows(p.readFile(name), data)
+		if err != nil {
 			p.reportf(Warning, name, "%v: the next start ignores it", err)
 		}
 	}
@@ -181,7 +182,8 @@ func (s *segmentCheck) compareTxnIndex() {
 	if _, ok := s.files[s.base][log.ExtTxnIndex]; ok {
 		var err error
 		data := s.readFile(name)
-		if entries, err = controlmarkers.ParseIndex(data, s.base); err != nil {
+		entries, err = controlmarkers.ParseIndex(data, s.base)
+		if err != nil {
 			severity := s.unlessInterrupted(Warning, s.unfinished() && len(data)%pageSize == 0)
 			s.reportf(severity, name, "%v: it is rebuilt on demand", err)
 			return

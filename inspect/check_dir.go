@@ -25,7 +25,8 @@ func (c *checker) checkProperties() {
 	case err != nil:
 		c.reportf(Error, logdir.PropertiesFile, "%v", err)
 	default:
-		c.nodeID, c.directoryID = p.NodeID, p.DirectoryID
+		c.nodeID = p.NodeID
+		c.directoryID = p.DirectoryID
 	}
 }
 
@@ -76,9 +77,11 @@ func (c *checker) isMetadata(name string) bool {
 
 // readMetadata verifies and loads the cluster metadata.
 func (c *checker) readMetadata(entries []fs.DirEntry) {
-	dir, name := c.o.MetadataDir, c.o.MetadataDir
+	dir := c.o.MetadataDir
+	name := c.o.MetadataDir
 	if dir == "" {
-		dir, name = filepath.Join(c.dir, defaultMetadataDir), defaultMetadataDir
+		dir = filepath.Join(c.dir, defaultMetadataDir)
+		name = defaultMetadataDir
 		matches := func(e fs.DirEntry) bool { return e.Name() == defaultMetadataDir }
 		if !slices.ContainsFunc(entries, matches) {
 			c.reportf(Note, defaultMetadataDir,

@@ -91,7 +91,9 @@ func (d *pinnedDir) pin() error {
 	if err != nil {
 		return err
 	}
-	d.entries, d.infos, d.files = nil, map[string]fs.FileInfo{}, map[string]vfs.File{}
+	d.entries = nil
+	d.infos = map[string]fs.FileInfo{}
+	d.files = map[string]vfs.File{}
 	budget := vfs.OpenFilesMax() / (runtime.GOMAXPROCS(0) + 1)
 	last := int64(-1)
 	for _, e := range list {
@@ -99,7 +101,8 @@ func (d *pinnedDir) pin() error {
 			last = base
 		}
 		if info, err := d.open(e, budget); err == nil {
-			d.entries, d.infos[e.Name()] = append(d.entries, fs.FileInfoToDirEntry(info)), info
+			d.entries = append(d.entries, fs.FileInfoToDirEntry(info))
+			d.infos[e.Name()] = info
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

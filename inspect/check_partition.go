@@ -59,9 +59,11 @@ func newPartitionCheck(c *checker, part partitionDir) *partitionCheck {
 		checker: c, fsys: c.fsys, part: part, dir: filepath.Join(c.dir, part.name),
 		reported: map[Finding]int{},
 	}
-	p.files, p.compared = map[int64]map[string]int64{}, map[int64]bool{}
+	p.files = map[int64]map[string]int64{}
+	p.compared = map[int64]bool{}
 	p.producers.table = idempotence.New()
-	p.lastEpoch, p.maxProducerID = -1, -1
+	p.lastEpoch = -1
+	p.maxProducerID = -1
 	p.leftovers = leftovers{swaps: map[string]int64{}, renamed: map[string]string{}}
 	p.offsets = map[string]int64{}
 	for _, file := range checkpointFiles {
@@ -176,7 +178,8 @@ func (p *partitionCheck) reportSalvaged(name string, offset, size int64) {
 	if err == nil {
 		defer f.Close()
 		var batches, records int64
-		if batches, records, err = log.SearchBatches(f, 0, size, offset, offset); err == nil {
+		batches, records, err = log.SearchBatches(f, 0, size, offset, offset)
+		if err == nil {
 			p.reportf(Note, name,
 				"kept by a recovery: %d records in %d whole batches after the damage",
 				records, batches)

@@ -227,7 +227,8 @@ func (s *segmentCheck) checkRecords(b protocol.Batch, h *protocol.BatchHeader) e
 				s.maxProducerID = max(s.maxProducerID, n)
 			}
 		}
-		switch offset := h.BaseOffset + int64(r.OffsetDelta); {
+		offset := h.BaseOffset + int64(r.OffsetDelta)
+		switch {
 		case errors.Is(err, errUnknownType):
 			s.reportf(Note, s.name, "record at offset %d: %v", offset, err)
 		case err != nil:

@@ -149,7 +149,8 @@ func TestCheckComparesMidSegmentSnapshots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err = Check(killed, "/data", CheckOptions{}); err != nil || r.Worst() != Error {
+	r, err = Check(killed, "/data", CheckOptions{})
+	if err != nil || r.Worst() != Error {
 		t.Errorf("%v: %+v", err, r)
 	}
 }

@@ -36,12 +36,14 @@ func decodeCoordinatorRecord(family string, key, value []byte) (coordinatorRecor
 		return r, kafkaError("Could not read version from key's buffer.")
 	}
 	r.apiKey = int16(binary.BigEndian.Uint16(key))
-	k, v := messageOf(family+"-key", r.apiKey), messageOf(family+"-value", r.apiKey)
+	k := messageOf(family+"-key", r.apiKey)
+	v := messageOf(family+"-value", r.apiKey)
 	if k == nil || v == nil {
 		return r, fmt.Errorf("%w %d", errUnknownType, r.apiKey)
 	}
 	var err error
-	if r.key, err = k.decode(key[2:], 0); err != nil {
+	r.key, err = k.decode(key[2:], 0)
+	if err != nil {
 		return r, unreadableRecord(err, "key", r.apiKey)
 	}
 	if value == nil {
@@ -50,11 +52,13 @@ func decodeCoordinatorRecord(family string, key, value []byte) (coordinatorRecor
 	if len(value) < 2 {
 		return r, kafkaError("Could not read version from value's buffer.")
 	}
-	if r.version = int16(binary.BigEndian.Uint16(value)); r.version < v.min || r.version > v.max {
+	r.version = int16(binary.BigEndian.Uint16(value))
+	if r.version < v.min || r.version > v.max {
 		return r, kafkaError(fmt.Sprintf("Found an unknown record version %d for %d type",
 			r.version, r.apiKey))
 	}
-	if r.value, err = v.decode(value[2:], r.version); err != nil {
+	r.value, err = v.decode(value[2:], r.version)
+	if err != nil {
 		return r, unreadableRecord(err, "value", r.version)
 	}
 	return r, nil
@@ -148,7 +152,8 @@ func expandClientBytes(o object, field, name string) {
 	if len(data) < 2 {
 		return
 	}
-	m, version := messageNamed(name), int16(binary.BigEndian.Uint16(data))
+	m := messageNamed(name)
+	version := int16(binary.BigEndian.Uint16(data))
 	if version < m.min || version > m.max {
 		return
 	}
@@ -172,7 +177,9 @@ func metadataText(r *protocol.Record, offset int64) string {
 // message.
 func decodeMetadataRecord(value []byte) (*message, int16, object, error) {
 	r := wireReader{src: value}
-	frame, kind, version := r.uvarint(), r.uvarint(), r.uvarint()
+	frame := r.uvarint()
+	kind := r.uvarint()
+	version := r.uvarint()
 	if r.err != nil {
 		return nil, 0, nil, r.err
 	}

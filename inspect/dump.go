@@ -65,7 +65,8 @@ func Dump(fsys vfs.FS, files []string, o DumpOptions, stdout, stderr io.Writer) 
 	d := dumper{fsys: fsys, o: o, out: bufio.NewWriterSize(stdout, 64<<10), err: stderr}
 	var err error
 	for _, name := range files {
-		if err = d.file(javaPath(name)); err != nil {
+		err = d.file(javaPath(name))
+		if err != nil {
 			err = fmt.Errorf("%s: %w", name, err)
 			break
 		}

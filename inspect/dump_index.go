@@ -128,7 +128,8 @@ func (d *dumper) timeIndex(name string) error {
 		return err
 	}
 	defer f.Close()
-	entries, index := parseTimeIndex(data, base), parseOffsetIndex(offsets, base)
+	entries := parseTimeIndex(data, base)
+	index := parseOffsetIndex(offsets, base)
 	if d.o.SanityOnly {
 		n := len(entries)
 		below := n > 0 &&

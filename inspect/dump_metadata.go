@@ -18,7 +18,8 @@ const storeFile = "metadata.db"
 func (d *dumper) metadata(dir string) error {
 	im, err := cluster.ReadImage(dir)
 	if err != nil {
-		if im, _, _ = cluster.Salvage(dir); im == nil || im.Index == 0 {
+		im, _, _ = cluster.Salvage(dir)
+		if im == nil || im.Index == 0 {
 			return err
 		}
 	}
@@ -53,7 +54,8 @@ func (d *dumper) metadata(dir string) error {
 func formatEntity(entity []cluster.QuotaPart) string {
 	parts := make([]string, len(entity))
 	for i, p := range entity {
-		if parts[i] = p.Type + "=<default>"; p.Name != nil {
+		parts[i] = p.Type + "=<default>"
+		if p.Name != nil {
 			parts[i] = fmt.Sprintf("%s=%q", p.Type, *p.Name)
 		}
 	}

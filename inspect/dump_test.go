@@ -88,7 +88,8 @@ func sortGapReports(dump string) string {
 }
 
 func firstDifference(got, want string) string {
-	g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
+	g := strings.Split(got, "\n")
+	w := strings.Split(want, "\n")
 	for i := range min(len(g), len(w)) {
 		if g[i] != w[i] {
 			return "line " + g[i] + "\nwant " + w[i]
@@ -140,18 +141,27 @@ var dumpDamageCases = map[string]struct {
 	},
 	"flipped bit": {
 		partition: "plain/codecs-1", file: base0 + ".log",
-		change: func(b []byte) []byte { b[75] ^= 1; return b },
-		out:    " isvalid: false\n",
+		change: func(b []byte) []byte {
+			b[75] ^= 1
+			return b
+		},
+		out: " isvalid: false\n",
 	},
 	"impossible length": {
 		partition: "plain/codecs-1", file: base0 + ".log",
-		change: func(b []byte) []byte { copy(b[8:], "\x00\x00\x00\x05"); return b },
-		out:    "Log starting offset: 0\n",
-		fails:  true,
+		change: func(b []byte) []byte {
+			copy(b[8:], "\x00\x00\x00\x05")
+			return b
+		},
+		out:   "Log starting offset: 0\n",
+		fails: true,
 	},
 	"index entry with another offset": {
 		partition: "plain/segments-0", file: base0 + ".index",
-		change:  func(b []byte) []byte { b[3]++; return b },
+		change: func(b []byte) []byte {
+			b[3]++
+			return b
+		},
 		options: DumpOptions{VerifyOnly: true},
 		out:     "Dumping " + base0 + ".index\n",
 		err:     "Mismatches in :<dir>/" + base0 + ".index\n  Index offset: ",
@@ -164,26 +174,38 @@ var dumpDamageCases = map[string]struct {
 	},
 	"index position beyond the end": {
 		partition: "plain/segments-0", file: base0 + ".index",
-		change: func(b []byte) []byte { b[4] = 0x7f; return b },
-		fails:  true,
+		change: func(b []byte) []byte {
+			b[4] = 0x7f
+			return b
+		},
+		fails: true,
 	},
 	"time index entry with another timestamp": {
 		partition: "plain/segments-0", file: base0 + ".timeindex",
-		change:  func(b []byte) []byte { b[7]++; return b },
+		change: func(b []byte) []byte {
+			b[7]++
+			return b
+		},
 		options: DumpOptions{VerifyOnly: true},
 		err:     "Found timestamp mismatch in :<dir>/" + base0 + ".timeindex\n  Index timestamp: ",
 	},
 	"time index entry without its batch": {
 		partition: "plain/segments-0", file: base0 + ".timeindex",
-		change:  func(b []byte) []byte { b[11]--; return b },
+		change: func(b []byte) []byte {
+			b[11]--
+			return b
+		},
 		options: DumpOptions{VerifyOnly: true},
 		err: "The following indexed offsets are not found in :<dir>/" + base0 +
 			".timeindex\nIndexed offset: ",
 	},
 	"snapshot": {
 		partition: "txn/txn-1", file: "00000000000000000003.snapshot",
-		change: func(b []byte) []byte { b[12]++; return b },
-		out:    "Dumping 00000000000000000003.snapshot\n",
+		change: func(b []byte) []byte {
+			b[12]++
+			return b
+		},
+		out: "Dumping 00000000000000000003.snapshot\n",
 		err: "Snapshot is corrupt (CRC is no longer valid). Stored crc: 1268391487. Computed " +
 			"crc: 734738944\n",
 	},

@@ -163,7 +163,8 @@ func Import(ctx context.Context, fsys vfs.FS, o ImportOptions) (Imported, error)
 
 // advance reports n more bytes as processed.
 func (m *importer) advance(n int64) {
-	if m.done += n; m.o.Progress != nil && n > 0 {
+	m.done += n
+	if m.o.Progress != nil && n > 0 {
 		m.o.Progress(m.done, m.total)
 	}
 }
@@ -339,7 +340,8 @@ func (m *importer) register(
 		ClusterID: m.journal.ClusterID, NextProducerID: m.journal.NextProducerID,
 		GroupConfigs: m.journal.GroupConfigs,
 	}
-	if a.Access, err = cluster.DecodeAccess(m.journal.Access); err != nil {
+	a.Access, err = cluster.DecodeAccess(m.journal.Access)
+	if err != nil {
 		return errors.Join(err, c.Close())
 	}
 	for _, t := range m.journal.Topics {

@@ -21,7 +21,8 @@ func (m *importer) planAccess(image *cluster.Image, sources []*source) error {
 		if s.kafka == nil {
 			continue
 		}
-		if k := s.kafka.access; m.wantsAccess(image, s) {
+		k := s.kafka.access
+		if m.wantsAccess(image, s) {
 			maps.Copy(all.users, k.users)
 			maps.Copy(all.acls, k.acls)
 			maps.Copy(all.tokens, k.tokens)

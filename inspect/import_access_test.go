@@ -62,7 +62,8 @@ func TestImportTakesOverAccess(t *testing.T) {
 	if _, err := m.run(); err == nil {
 		t.Fatal("no crash")
 	}
-	m.fsys, m.o.Sources = m.mem, nil
+	m.fsys = m.mem
+	m.o.Sources = nil
 	m.mustRun()
 	m.checkAccess(dumpedAccess)
 	if out := strings.Join(m.output, "\n"); !strings.Contains(out, "ACLs are not enforced") {
@@ -83,7 +84,8 @@ func TestImportOfAccessIsNotRepeated(t *testing.T) {
 	if out := strings.Join(m.output, "\n"); strings.Count(out, "--access imports them") != 2 {
 		t.Error(out)
 	}
-	m.o.Sources, m.o.Access = m.o.Sources[:1], new(true)
+	m.o.Sources = m.o.Sources[:1]
+	m.o.Access = new(true)
 	m.mustRun()
 	m.checkAccess(dumpedAccess)
 }
@@ -101,7 +103,8 @@ func TestImportKeepsExistingPasswords(t *testing.T) {
 	m.mustRun()
 	m.checkAccess(dumpedAccess)
 	im, err := cluster.ReadImage(m.o.MetadataDir)
-	if must(t, err); !reflect.DeepEqual(im.ScramUser("alice"), alice) {
+	must(t, err)
+	if !reflect.DeepEqual(im.ScramUser("alice"), alice) {
 		t.Error("the password was replaced")
 	}
 }

@@ -20,7 +20,8 @@ func TestImportErrors(t *testing.T) {
 			m := newImportFixture(t, "epochs")
 			m.o.Copy = copying
 			before := memTree(t, m.mem, "/kafka")
-			ops, failed := 0, false
+			ops := 0
+			failed := false
 			m.fsys = vfs.Inject(m.mem, func(o vfs.Op) error {
 				ops++
 				if ops-1 == op {
@@ -65,7 +66,8 @@ func TestImportCrashes(t *testing.T) {
 			var crashed *vfs.Mem
 			m.fsys = vfs.Inject(m.mem, func(o vfs.Op) error {
 				if o.Kind.Changes() {
-					if ops++; ops-1 == op {
+					ops++
+					if ops-1 == op {
 						crashed = m.mem.CrashClone(rng)
 					}
 				}
@@ -81,7 +83,8 @@ func TestImportCrashes(t *testing.T) {
 				}
 				break
 			}
-			m.mem, m.fsys = crashed, crashed
+			m.mem = crashed
+			m.fsys = crashed
 			journal, _ := exists(crashed, "/data/"+JournalFile)
 			if journal {
 				m.o.Sources = nil

@@ -44,7 +44,8 @@ func TestImportTakesOverGroupSettings(t *testing.T) {
 // Share state is pruned by its coordinator. Compaction or retention would lose acknowledgements.
 func TestImportConfiguresShareState(t *testing.T) {
 	m := newImportFixture(t, "coordinators")
-	m.o.Partial, m.o.TopicConfigs = true, map[string]string{"retention.ms": "1000"}
+	m.o.Partial = true
+	m.o.TopicConfigs = map[string]string{"retention.ms": "1000"}
 	m.o.Config = nodeConfig(t, "share.coordinator.state.topic.num.partitions=44")
 	if _, err := m.run(); !errors.Is(err, ErrImport) ||
 		!strings.Contains(err.Error(), "share.coordinator.state.topic.num.partitions is 44") {

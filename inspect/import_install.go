@@ -92,7 +92,8 @@ func (m *importer) copyFile(from, to string) error {
 	}
 	for err == nil {
 		var n int64
-		if n, err = io.CopyN(out, src, copyStep); filepath.Ext(from) == log.ExtLog {
+		n, err = io.CopyN(out, src, copyStep)
+		if filepath.Ext(from) == log.ExtLog {
 			m.advance(n)
 		}
 	}

@@ -51,7 +51,8 @@ func (m *importer) plan() error {
 		m.total *= 2
 	}
 	byTopic := map[string][]candidate{}
-	m.journal.Copy, m.journal.Clean = m.o.Copy, true
+	m.journal.Copy = m.o.Copy
+	m.journal.Clean = true
 	if image != nil {
 		m.journal.ClusterID = image.ClusterID
 	}
@@ -177,7 +178,8 @@ func (m *importer) openSource(s *source) (release func(), err error) {
 	s.checker = &checker{fsys: m.fsys, dir: s.dir, nodeID: -1}
 	before := m.done
 	s.checker.o.Progress = func(done, _ int64) { m.advance(before + done - m.done) }
-	if release, err = s.checker.lock(); err != nil {
+	release, err = s.checker.lock()
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrImport, err)
 	}
 	s.checker.checkCleanShutdown()

@@ -375,7 +375,8 @@ func TestImportRejects(t *testing.T) {
 		}, "a broker is running on it"},
 		"another node": {nil, func(m *importFixture) {
 			loadGolden(m.t, "epochs", m.mem, "/data")
-			m.o.Sources, m.o.Config = []string{"/data"}, nodeConfig(m.t, "node.id=7")
+			m.o.Sources = []string{"/data"}
+			m.o.Config = nodeConfig(m.t, "node.id=7")
 		}, "belongs to node 1, but node.id is 7"},
 		"two clusters": {nil, func(m *importFixture) {
 			loadGolden(m.t, "epochs", m.mem, "/data")
@@ -403,7 +404,8 @@ func TestImportRejects(t *testing.T) {
 func TestPartialImport(t *testing.T) {
 	m := newImportFixture(t)
 	loadGolden(t, "epochs", m.mem, "/kafka")
-	m.o.Sources, m.o.Partial = []string{"/kafka/epochs-1"}, true
+	m.o.Sources = []string{"/kafka/epochs-1"}
+	m.o.Partial = true
 	if done := m.mustRun(); done.Partitions != 1 {
 		t.Errorf("%+v", done)
 	}
@@ -434,7 +436,8 @@ func TestImportReportsProgress(t *testing.T) {
 			}
 			last = done
 		}
-		if m.mustRun(); last != want {
+		m.mustRun()
+		if last != want {
 			t.Errorf("copy %v: ended at %d of %d", copies, last, want)
 		}
 	}

@@ -105,10 +105,12 @@ func (m *importer) partitionCount(
 		}
 		count = n
 	}
-	if missing := count - len(candidates); missing > 0 && !m.o.Partial {
+	missing := count - len(candidates)
+	if missing > 0 && !m.o.Partial {
 		return 0, rejectf("%d of the %d partitions of %s are not among the directories "+
 			"(--partial creates them empty)", missing, count, name)
-	} else if missing > 0 {
+	}
+	if missing > 0 {
 		m.printf("topic %s: %d of %d partitions are missing and will be empty",
 			name, missing, count)
 	}
@@ -151,7 +153,8 @@ func (m *importer) internalConfigs(name string, configs map[string]string) {
 		defaults["compression.type"] = "uncompressed"
 		defaults["segment.bytes"] = setting("transaction.state.log.segment.bytes")
 	case cluster.ShareGroupState:
-		defaults["cleanup.policy"], defaults["retention.ms"] = "delete", "-1"
+		defaults["cleanup.policy"] = "delete"
+		defaults["retention.ms"] = "-1"
 		defaults["compression.type"] = "producer"
 		defaults["segment.bytes"] = setting("share.coordinator.state.topic.segment.bytes")
 	}

@@ -32,7 +32,9 @@ func javaText(b []byte) string {
 // invalidPrefixLen returns the length, at least 1, of the maximal invalid subsequence at the start
 // of b.
 func invalidPrefixLen(b []byte) int {
-	low, high, length := byte(0x80), byte(0xbf), 0
+	low := byte(0x80)
+	high := byte(0xbf)
+	length := 0
 	switch c := b[0]; {
 	case c >= 0xc2 && c <= 0xdf:
 		length = 2
@@ -57,7 +59,8 @@ func invalidPrefixLen(b []byte) int {
 	}
 	n := 1
 	for n < length && n < len(b) && b[n] >= low && b[n] <= high {
-		low, high = 0x80, 0xbf
+		low = 0x80
+		high = 0xbf
 		n++
 	}
 	return n

@@ -45,14 +45,17 @@ func readKafkaMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	snapshot, end, logs := "", int64(0), []string(nil)
+	snapshot := ""
+	end := int64(0)
+	logs := []string(nil)
 	for _, e := range entries {
 		name := e.Name()
 		switch {
 		case strings.HasSuffix(name, ".checkpoint") && name != "bootstrap.checkpoint":
 			offset, _, err := parseCheckpointName(name)
 			if err == nil && (snapshot == "" || offset >= end) {
-				snapshot, end = name, offset
+				snapshot = name
+				end = offset
 			}
 		case strings.HasSuffix(name, log.ExtLog):
 			logs = append(logs, name)
@@ -134,14 +137,17 @@ func (t *kafkaTxn) batch(b protocol.Batch, from int64) error {
 func (t *kafkaTxn) record(name string, o object) {
 	switch name {
 	case "BeginTransactionRecord":
-		t.open, t.pending = true, nil
+		t.open = true
+		t.pending = nil
 	case "AbortTransactionRecord":
-		t.open, t.pending = false, nil
+		t.open = false
+		t.pending = nil
 	case "EndTransactionRecord":
 		for _, replay := range t.pending {
 			replay()
 		}
-		t.open, t.pending = false, nil
+		t.open = false
+		t.pending = nil
 	default:
 		if t.open {
 			t.pending = append(t.pending, func() { t.metadata.replay(name, o) })
@@ -190,7 +196,8 @@ func (k *kafkaMetadata) replayConfig(o object) {
 		}
 		return
 	}
-	name, key := o.text("resourceName"), o.text("name")
+	name := o.text("resourceName")
+	key := o.text("name")
 	value, set := o.get("value").(string)
 	if !set {
 		delete(configs[name], key)

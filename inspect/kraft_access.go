@@ -63,7 +63,8 @@ func (k kafkaAccess) replay(name string, o object) {
 		}
 	case "RemoveUserScramCredentialRecord":
 		left := k.credentials(o.text("name"))
-		if delete(left, int8(o.int("mechanism"))); len(left) == 0 {
+		delete(left, int8(o.int("mechanism")))
+		if len(left) == 0 {
 			delete(k.users, o.text("name"))
 		}
 	case "ClientQuotaRecord":
@@ -97,10 +98,14 @@ func (k kafkaAccess) replayQuota(o object) {
 	if k.quotas[key] == nil {
 		k.quotas[key] = &cluster.ClientQuota{Entity: entity, Limits: map[string]float64{}}
 	}
-	if limits := k.quotas[key].Limits; !o.get("remove").(bool) {
+	limits := k.quotas[key].Limits
+	if !o.get("remove").(bool) {
 		limits[o.text("key")] = o.get("value").(float64)
-	} else if delete(limits, o.text("key")); len(limits) == 0 {
-		delete(k.quotas, key)
+	} else {
+		delete(limits, o.text("key"))
+		if len(limits) == 0 {
+			delete(k.quotas, key)
+		}
 	}
 }
 

@@ -12,7 +12,11 @@ import (
 // Each record of the transaction is in its own segment.
 func TestMetadataTransactionSpansSegments(t *testing.T) {
 	// A record is the frame version, type and version, the fields, and the number of tags.
-	const begin, end, abort = "\x01\x17\x00\x00", "\x01\x18\x00\x00", "\x01\x19\x00\x00"
+	const (
+		begin = "\x01\x17\x00\x00"
+		end   = "\x01\x18\x00\x00"
+		abort = "\x01\x19\x00\x00"
+	)
 	topic := "\x01\x02\x00" + "\x02t" + strings.Repeat("i", 16) + "\x00"
 	for last, want := range map[string]int{end: 1, abort: 0} {
 		disk := vfs.NewMem()

@@ -74,7 +74,8 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 					"%s belongs to node %d, but node.id is %d: pass the broker's settings",
 					dir, p.NodeID, nodeID)
 			}
-			r.adoption.ClusterID, c.directoryID = p.ClusterID, p.DirectoryID
+			r.adoption.ClusterID = p.ClusterID
+			c.directoryID = p.DirectoryID
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -149,7 +150,8 @@ func (r *repairer) plan(nodeID int32) error {
 	if len(im.Brokers()) > 1 { // the caller has passed the directory without the node's settings
 		return clusteredError(nodeID)
 	}
-	r.salvaged, r.topics = im, map[string]*cluster.AdoptedTopic{}
+	r.salvaged = im
+	r.topics = map[string]*cluster.AdoptedTopic{}
 	for t := range im.Topics() {
 		topic := r.newTopic(t.Name, t.ID)
 		for _, p := range t.Partitions {
@@ -234,7 +236,8 @@ func (r *repairer) addPartition(c *checker, p partitionDir, identified map[strin
 			clear(t.Configs) // the topic was deleted and created again
 			t.Partitions = nil
 		}
-		t.ID, identified[p.topic] = id, dir
+		t.ID = id
+		identified[p.topic] = dir
 	} else if errors.Is(err, fs.ErrPermission) {
 		return err
 	}
@@ -246,7 +249,8 @@ func (r *repairer) addPartition(c *checker, p partitionDir, identified map[strin
 	a := candidate{part: p, check: newPartitionCheck(c, p)}
 	a.check.run()
 	known := &t.Partitions[p.index]
-	known.LeaderEpoch, known.Directory = max(known.LeaderEpoch, a.nextEpoch(nil)), c.directoryID
+	known.LeaderEpoch = max(known.LeaderEpoch, a.nextEpoch(nil))
+	known.Directory = c.directoryID
 	r.adoption.NextProducerID = max(r.adoption.NextProducerID, a.check.maxProducerID+1)
 	return nil
 }
@@ -269,7 +273,8 @@ func (r *repairer) applySafeDefaults(t *cluster.AdoptedTopic) {
 				key, r.o.Config.Int(key))
 		}
 	} else {
-		t.Configs["retention.ms"], t.Configs["retention.bytes"] = "-1", "-1"
+		t.Configs["retention.ms"] = "-1"
+		t.Configs["retention.bytes"] = "-1"
 		// The broker's default may be compaction.
 		t.Configs["cleanup.policy"] = cmp.Or(t.Configs["cleanup.policy"], "delete")
 		note = "; now retention.ms=-1 retention.bytes=-1 cleanup.policy=" +

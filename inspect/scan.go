@@ -88,7 +88,8 @@ func (s *scanner) bytes(n int) ([]byte, error) {
 	}
 	want := int(min(int64(len(s.buf)), s.size-s.pos))
 	got, err := s.f.ReadAt(s.buf[:want], s.pos)
-	s.bufPos, s.bufLen = s.pos, got
+	s.bufPos = s.pos
+	s.bufLen = got
 	if got >= n {
 		return s.buf[:n:n], nil
 	}

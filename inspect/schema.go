@@ -59,7 +59,8 @@ var messages = sync.OnceValue(func() []message {
 		}
 		m := message{kind: words[0], name: words[2], apiKey: mustVersion(words[1]), flexible: never}
 		from, to, _ := strings.Cut(words[3], "-")
-		m.min, m.max = mustVersion(from), mustVersion(to)
+		m.min = mustVersion(from)
+		m.max = mustVersion(to)
 		if words[4] != "-" {
 			m.flexible = mustVersion(words[4])
 		}
@@ -103,7 +104,8 @@ func parseFields(words []string) (fields []field, rest []string) {
 		word, opens := strings.CutSuffix(words[0], "{")
 		word, defaultText, _ := strings.Cut(word, "=")
 		f := parseField(word)
-		if words = words[1:]; opens {
+		words = words[1:]
+		if opens {
 			f.fields, words = parseFields(words)
 			words = words[1:]
 		}

@@ -95,7 +95,8 @@ func (r *wireReader) object(fields []field) object {
 // tags reads the tagged fields at the end of a struct and skips unknown ones.
 func (r *wireReader) tags(fields []field, o object) {
 	for range r.uvarint() {
-		tag, size := r.uvarint(), r.uvarint()
+		tag := r.uvarint()
+		size := r.uvarint()
 		if r.err != nil {
 			return
 		}

@@ -51,7 +51,8 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 		if hdr.LastOffset()-s.base > math.MaxInt32 {
 			base = hdr.BaseOffset
 		}
-		if s, err = l.roll(s, base, now); err != nil {
+		s, err = l.roll(s, base, now)
+		if err != nil {
 			return done, 0, err
 		}
 		done.Rolled = true
@@ -61,7 +62,8 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 			hdr.BaseOffset, s.base))
 	}
 	e := s.extent()
-	done.Segment, done.Position = s.base, e.size
+	done.Segment = s.base
+	done.Position = e.size
 	n, entries := s.measureRun(&l.settings, run, hdr, now)
 	if err := s.reserveEntries(entries); err != nil {
 		return done, 0, err
@@ -77,7 +79,8 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 		e.size += int64(hdr.Size)
 	}
 	e.next = hdr.LastOffset() + 1
-	e.tail, e.tailSize = hdr.BaseOffset, int64(hdr.Size)
+	e.tail = hdr.BaseOffset
+	e.tailSize = int64(hdr.Size)
 	s.publish(e)
 	l.end.Store(e.next)
 	return done, n, nil
@@ -88,14 +91,18 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 func (s *segment) measureRun(
 	cfg *Settings, run []byte, hdr protocol.BatchHeader, now time.Time,
 ) (n, entries int) {
-	f, sinceEntry := s.fillLevel(), s.sinceEntry
+	f := s.fillLevel()
+	sinceEntry := s.sinceEntry
 	if f.size == 0 {
 		f.firstTime = hdr.MaxTimestamp
 	}
 	for {
 		if sinceEntry > int64(cfg.IndexIntervalBytes) {
 			// The time index may get no entry. Counting one only ends the run early.
-			entries, f.offsets, f.times, sinceEntry = entries+1, f.offsets+1, f.times+1, 0
+			entries++
+			f.offsets++
+			f.times++
+			sinceEntry = 0
 		}
 		n += int(hdr.Size)
 		f.size += int64(hdr.Size)
@@ -103,7 +110,8 @@ func (s *segment) measureRun(
 		if n == len(run) || entries == maxTailEntries {
 			return n, entries
 		}
-		if hdr = protocol.Batch(run[n:]).Header(); s.shouldRoll(cfg, f, &hdr, now) {
+		hdr = protocol.Batch(run[n:]).Header()
+		if s.shouldRoll(cfg, f, &hdr, now) {
 			return n, entries
 		}
 	}
@@ -205,7 +213,8 @@ func (l *Log) roll(old *segment, base int64, now time.Time) (*segment, error) {
 	// A follower may append after an offset gap. The old segment extends to the new base, so its
 	// cached last batch must not be returned for offsets in the gap.
 	e := old.extent()
-	e.next, e.tailSize = base, 0
+	e.next = base
+	e.tailSize = 0
 	old.publish(e)
 	l.updateSegments(func(segs []*segment) []*segment { return append(slices.Clip(segs), s) })
 	return s, nil

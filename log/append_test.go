@@ -116,7 +116,8 @@ func TestRollByRelativeOffset(t *testing.T) {
 	if _, _, err := l.Roll(clock); err != nil {
 		t.Fatal(err)
 	}
-	if a = mustAppend(t, l, makeBatch(t, 3*math.MaxInt32, 1, 1000, 100)); !a.Rolled {
+	a = mustAppend(t, l, makeBatch(t, 3*math.MaxInt32, 1, 1000, 100))
+	if !a.Rolled {
 		t.Errorf("%+v", a)
 	}
 	if got := collect(t, l, 0); len(got) != 4 {
@@ -166,7 +167,8 @@ func TestFailedAppendAfterGapLeavesRoomForTheGap(t *testing.T) {
 	for gap, want := range map[int64]error{2: nil, 2 * math.MaxInt32: ErrFailed} {
 		m := newMem(t)
 		l, _ := mustOpen(t, m, Settings{SegmentBytes: 300}, Recovery{})
-		first, filler := makeBatch(t, 0, 1, 1000, 200), makeBatch(t, 1, 1, 1000, 200)
+		first := makeBatch(t, 0, 1, 1000, 200)
+		filler := makeBatch(t, 1, 1, 1000, 200)
 		mustAppend(t, l, first)
 		m.SetCapacity(int64(len(first)) + 50)
 		if a, err := l.Append(makeBatch(t, 1+gap, 1, 1000, 200), clock); err == nil || !a.Rolled {

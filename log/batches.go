@@ -42,13 +42,15 @@ func (l *segmentList) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 func Gap(l *Log, offset int64) (from, to int64, err error) {
 	nextBase := func(offset int64) int64 {
 		for b, failed := range l.Batches(offset) {
-			if err = cmp.Or(err, failed); failed == nil {
+			err = cmp.Or(err, failed)
+			if failed == nil {
 				return b.Header().BaseOffset
 			}
 		}
 		return l.End()
 	}
-	if to = nextBase(offset); to <= offset || err != nil {
+	to = nextBase(offset)
+	if to <= offset || err != nil {
 		return offset, offset, err
 	}
 	start := min(l.Start(), offset)
@@ -73,7 +75,8 @@ type batchReader struct {
 func (r *batchReader) close() {
 	if r.handle != nil {
 		r.handle.release()
-		r.handle, r.segment = nil, nil
+		r.handle = nil
+		r.segment = nil
 	}
 }
 
@@ -147,7 +150,12 @@ func (r *batchReader) open() error {
 	if !ok {
 		pos = e.size
 	}
-	r.segment, r.handle, r.extent, r.pos, r.bufPos, r.bufLen = s, h, e, pos, 0, 0
+	r.segment = s
+	r.handle = h
+	r.extent = e
+	r.pos = pos
+	r.bufPos = 0
+	r.bufLen = 0
 	return nil
 }
 
@@ -181,7 +189,8 @@ func (r *batchReader) bytes(n int) ([]byte, error) {
 	}
 	want := int(min(int64(len(r.buf)), r.extent.size-r.pos))
 	got, err := r.handle.ReadAt(r.buf[:want], r.pos)
-	r.bufPos, r.bufLen = r.pos, got
+	r.bufPos = r.pos
+	r.bufLen = got
 	if r.segment.removed.Load() {
 		r.bufLen = 0 // the file may have been truncated and overwritten
 		return nil, errStale

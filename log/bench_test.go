@@ -68,7 +68,9 @@ func BenchmarkRead(b *testing.B) {
 		}()},
 	} {
 		b.Run(name, func(b *testing.B) {
-			buf, next, total := make([]byte, tt.bytes), int64(0), int64(0)
+			buf := make([]byte, tt.bytes)
+			next := int64(0)
+			total := int64(0)
 			b.ReportAllocs()
 			for b.Loop() {
 				s, err := l.Read(tt.from(next), tt.bytes, true, l.End())
@@ -78,7 +80,8 @@ func BenchmarkRead(b *testing.B) {
 				if _, err := s.ReadAt(buf[:s.Len], 0); err != nil {
 					b.Fatal(err)
 				}
-				next, total = next+int64(s.Len/1000), total+int64(s.Len)
+				next += int64(s.Len / 1000)
+				total += int64(s.Len)
 				s.Release()
 			}
 			b.SetBytes(total / int64(b.N))
@@ -136,7 +139,8 @@ func BenchmarkRecover(b *testing.B) {
 			for l.Size() < 256<<20 {
 				mustAppend(b, l, makeBatch(b, l.End(), 10, 1000+l.End(), size))
 			}
-			bytes, end := l.Size(), l.End()
+			bytes := l.Size()
+			end := l.End()
 			l.Abandon()
 			b.SetBytes(bytes)
 			b.ReportAllocs()
@@ -176,7 +180,8 @@ func BenchmarkRewrite(b *testing.B) {
 				_, err := l.Rewrite(RewriteOptions{
 					From: 0, To: l.End(), IndexIntervalBytes: 4096, BufferBytes: 256 << 10,
 					Keep: func(batch protocol.Batch) (protocol.Batch, error) {
-						if n++; n%100 < live || live == 100 && n > 1 {
+						n++
+						if n%100 < live || live == 100 && n > 1 {
 							return batch, nil
 						}
 						return nil, nil

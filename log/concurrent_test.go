@@ -27,9 +27,11 @@ func TestReadsAreConsistentDuringWrites(t *testing.T) {
 	var committed atomic.Int64 // offsets below this are never truncated
 	var bg background
 	for i := range 4 {
-		rng, next := seeded(i), int64(0)
+		rng := seeded(i)
+		next := int64(0)
 		bg.repeat(t, func() (err error) {
-			switch bound := committed.Load(); rng.IntN(6) {
+			bound := committed.Load()
+			switch rng.IntN(6) {
 			case 0:
 				_, err = l.Distance(next, bound)
 			case 1:
@@ -40,7 +42,8 @@ func TestReadsAreConsistentDuringWrites(t *testing.T) {
 				next, err = readOnce(l, next, rng.IntN(3000), bound)
 			}
 			if errors.Is(err, ErrOutOfRange) && l.Start() > next {
-				next, err = l.Start(), nil
+				next = l.Start()
+				err = nil
 			}
 			return err
 		})

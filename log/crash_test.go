@@ -108,11 +108,15 @@ func (h *history) reset() error {
 	if h.rng.IntN(2) == 0 {
 		offset = l.Start() + h.rng.Int64N(l.End()-l.Start()+1)
 	}
-	h.resetting, h.trimmed = true, math.MaxInt64 // a crash leaves an arbitrary prefix
+	h.resetting = true
+	h.trimmed = math.MaxInt64 // a crash leaves an arbitrary prefix
 	_, err := l.ResetTo(offset, clock)
 	if err == nil {
-		h.batches, h.point, h.resetting = nil, l.RecoveryPoint(), false
-		h.start, h.trimmed = offset, offset
+		h.batches = nil
+		h.point = l.RecoveryPoint()
+		h.resetting = false
+		h.start = offset
+		h.trimmed = offset
 	}
 	return err
 }
@@ -162,7 +166,8 @@ func (h *history) truncate() error {
 	_, err := l.TruncateTo(offset, clock)
 	if err == nil {
 		h.batches = kept
-		h.point, h.start = min(h.point, l.RecoveryPoint()), min(h.start, l.Start())
+		h.point = min(h.point, l.RecoveryPoint())
+		h.start = min(h.start, l.Start())
 		if want := endOffset(kept, l.End()); l.End() != want {
 			h.t.Fatalf("end %d after truncation to %d, want %d", l.End(), offset, want)
 		}
@@ -256,8 +261,11 @@ func (h *history) check(m *vfs.Mem, durable int64, what string) {
 func checkIndexes(t testing.TB, m *vfs.Mem, l *Log, what string) {
 	t.Helper()
 	for _, s := range l.Segments() {
-		positions, times := map[int64]int64{}, map[int64]int64{} // by last offset
-		largest, pos := int64(noTime), int64(0)
+		// Both are keyed by last offset.
+		positions := map[int64]int64{}
+		times := map[int64]int64{}
+		largest := int64(noTime)
+		pos := int64(0)
 		data := get(t, m, "/p/"+FileName(s.Base, ExtLog))
 		for int64(len(data)) > 0 {
 			b, rest, err := protocol.SplitBatch(data)
@@ -267,9 +275,11 @@ func checkIndexes(t testing.TB, m *vfs.Mem, l *Log, what string) {
 			hdr := b.Header()
 			positions[hdr.LastOffset()] = pos
 			if hdr.MaxTimestamp > largest {
-				largest, times[hdr.LastOffset()] = hdr.MaxTimestamp, hdr.MaxTimestamp
+				largest = hdr.MaxTimestamp
+				times[hdr.LastOffset()] = hdr.MaxTimestamp
 			}
-			pos, data = pos+int64(len(b)), rest
+			pos += int64(len(b))
+			data = rest
 		}
 		for _, x := range *l.segments.Load() {
 			if x.base != s.Base {

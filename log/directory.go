@@ -74,7 +74,8 @@ func (d *directory) createSegment(s *segment) error {
 	if err != nil {
 		return err
 	}
-	s.loaded, s.lastTime = true, noTime
+	s.loaded = true
+	s.lastTime = noTime
 	d.markSegmentsDirty()
 	d.files.add(&s.data, f).release()
 	return nil
@@ -128,7 +129,8 @@ func createEmpty(fsys vfs.FS, name string) (vfs.File, error) {
 	if !errors.Is(err, fs.ErrExist) {
 		return f, err
 	}
-	if f, err = fsys.OpenFile(name, os.O_RDWR, 0); err != nil {
+	f, err = fsys.OpenFile(name, os.O_RDWR, 0)
+	if err != nil {
 		return nil, err
 	}
 	st, err := f.Stat()

@@ -101,7 +101,8 @@ func (c *FileCache) victimLocked() *handle {
 		h := c.mu.open[c.mu.hand]
 		if h.refs.Load() == 1 && !h.used.Swap(false) {
 			c.unlistLocked(h)
-			h.slot, c.mu.kept[h] = -1, struct{}{}
+			h.slot = -1
+			c.mu.kept[h] = struct{}{}
 			return h
 		}
 		c.mu.hand++

@@ -97,7 +97,8 @@ func TestRecoveryWritesKafkasBytes(t *testing.T) {
 	// Segments below the recovery point are not scanned.
 	m = newMem(t)
 	copyToMem(t, m, goldenFile("killed/killed-0"))
-	if _, report = mustOpen(t, m, settings, Recovery{RecoveryPoint: 9}); len(report.Scanned) != 2 {
+	_, report = mustOpen(t, m, settings, Recovery{RecoveryPoint: 9})
+	if len(report.Scanned) != 2 {
 		t.Errorf("scanned %v", report.Scanned)
 	}
 	checkFiles(t, m, goldenFile("killed-recovered/killed-0"))

@@ -253,18 +253,21 @@ func (x *index) floorInFile(n int, f field, target int64) (e entry, i int, err e
 	if err := x.read(h, part, 0); err != nil {
 		return entry{}, -1, err
 	}
-	if i, e = x.search(part, f, target); i+1 < len(part)/x.width || i+1 == n {
+	i, e = x.search(part, f, target)
+	if i+1 < len(part)/x.width || i+1 == n {
 		return e, i, nil
 	}
 	var last entry
 	if err := x.read(h, block[:x.width], n-1); err != nil {
 		return entry{}, -1, err
 	}
-	if last = x.decode(block[:]); last.key(f) <= target {
+	last = x.decode(block[:])
+	if last.key(f) <= target {
 		return last, n - 1, nil
 	}
 	// Invariant: the result is in [i, hi), and e is entry i.
-	hi, hiKey := n-1, last.key(f)
+	hi := n - 1
+	hiKey := last.key(f)
 	for step := 0; hi-i > 1; step++ {
 		at := i + (hi-i)/2
 		if step < maxInterpolations {
@@ -278,9 +281,11 @@ func (x *index) floorInFile(n int, f field, target int64) (e entry, i int, err e
 		}
 		switch k, found := x.search(part, f, target); k {
 		case -1:
-			hi, hiKey = from, x.decode(part).key(f)
+			hi = from
+			hiKey = x.decode(part).key(f)
 		case count - 1:
-			i, e = from+k, found
+			i = from + k
+			e = found
 		default:
 			return found, from + k, nil
 		}
@@ -290,7 +295,8 @@ func (x *index) floorInFile(n int, f field, target int64) (e entry, i int, err e
 
 // search is floor for encoded entries in memory.
 func (x *index) search(entries []byte, f field, target int64) (i int, e entry) {
-	lo, hi := 0, len(entries)/x.width
+	lo := 0
+	hi := len(entries) / x.width
 	for lo < hi {
 		mid := (lo + hi) / 2
 		if x.decode(entries[mid*x.width:]).key(f) <= target {
@@ -324,7 +330,8 @@ func (x *index) entriesBelow(fsys vfs.FS, offset int64) (n int, last entry, err 
 		if !ascends || e.offset >= offset {
 			return n, last, nil
 		}
-		n, last = n+1, e
+		n++
+		last = e
 	}
 	return n, last, nil
 }

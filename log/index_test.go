@@ -74,7 +74,8 @@ func TestIndexFloor(t *testing.T) {
 				entries[i] = entry{offset: k, position: k, time: k}
 			}
 			x, reads := indexFile(t, width, entries)
-			by, worst := byOffset, 0
+			by := byOffset
+			worst := 0
 			if width == timeEntryLen {
 				by = byTime
 			}

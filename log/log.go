@@ -37,7 +37,9 @@ func newLog(fsys vfs.FS, dir string, o Options) *Log {
 		d.files = NewFileCache(fsys, defaultCacheSize)
 	}
 	l := &Log{dir: d, settings: o.Settings.withDefaults(), allowsGaps: o.AllowsGaps}
-	l.segmentList.dir, l.syncer.dir, l.syncer.list = d, d, &l.segmentList
+	l.segmentList.dir = d
+	l.syncer.dir = d
+	l.syncer.list = &l.segmentList
 	return l
 }
 
@@ -57,7 +59,8 @@ func (l *Log) initEmpty(offset int64, now time.Time) {
 	l.end.Store(offset)
 	l.setSyncPoints(offset)
 	s := l.newSegment(offset, now.UnixMilli())
-	s.loaded, s.lastTime = true, noTime
+	s.loaded = true
+	s.lastTime = noTime
 	l.setSegments([]*segment{s})
 }
 

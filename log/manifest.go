@@ -35,7 +35,8 @@ func (o *opener) checkManifest() error {
 	}
 	for i, s := range segments {
 		size, err := o.logSize(s.Base)
-		switch path := o.dir.path(s.Base, ExtLog); {
+		path := o.dir.path(s.Base, ExtLog)
+		switch {
 		case err != nil:
 			return err
 		case size < 0 && s.Size > 0:

@@ -160,10 +160,22 @@ func TestLongerAfterCleanShutdown(t *testing.T) {
 // Reads bypass and flag wrong index entries, and RepairIndexes restores the index.
 func TestRepairIndexes(t *testing.T) {
 	for what, change := range map[string]func([]byte) []byte{
-		"zeros":            func(b []byte) []byte { clear(b); return b },
-		"another offset":   func(b []byte) []byte { b[3]++; return b },
-		"another position": func(b []byte) []byte { b[6] ^= 1; return b },
-		"beyond the end":   func(b []byte) []byte { b[4] = 0x70; return b },
+		"zeros": func(b []byte) []byte {
+			clear(b)
+			return b
+		},
+		"another offset": func(b []byte) []byte {
+			b[3]++
+			return b
+		},
+		"another position": func(b []byte) []byte {
+			b[6] ^= 1
+			return b
+		},
+		"beyond the end": func(b []byte) []byte {
+			b[4] = 0x70
+			return b
+		},
 	} {
 		for _, base := range []int64{0, 24} {
 			t.Run(fmt.Sprint(what, base), func(t *testing.T) {
@@ -200,7 +212,10 @@ func TestRepairIndexes(t *testing.T) {
 // RepairIndexes returns ErrCorrupt if the .log itself is damaged.
 func TestRepairIndexesFindsDamage(t *testing.T) {
 	d, manifest := logWithManifest(t)
-	d.change(0, func(b []byte) []byte { b[len(b)/4+100] ^= 1; return b })
+	d.change(0, func(b []byte) []byte {
+		b[len(b)/4+100] ^= 1
+		return b
+	})
 	put(t, d.fs, "/p/"+FileName(0, ExtIndex), make([]byte, manifest[0].OffsetIndexSize))
 	l, _ := mustOpen(t, d.fs, fixtureSettings, Recovery{Clean: true, Segments: manifest})
 	s, err := l.Read(9, 1, true, 36)

@@ -135,7 +135,8 @@ func (o *opener) list() error {
 	if err := o.finishSwaps(entries); err != nil {
 		return err
 	}
-	if entries, err = o.dir.fs.ReadDir(o.dir.name); err != nil {
+	entries, err = o.dir.fs.ReadDir(o.dir.name)
+	if err != nil {
 		return err
 	}
 	o.classify(entries)
@@ -145,7 +146,10 @@ func (o *opener) list() error {
 // classify groups the directory entries by role and removes .deleted files. The next Open retries a
 // removal that fails.
 func (o *opener) classify(entries []fs.DirEntry) {
-	o.found, o.swaps, o.cleaned, o.report.Others = map[int64]*segmentFiles{}, nil, -1, nil
+	o.found = map[int64]*segmentFiles{}
+	o.swaps = nil
+	o.cleaned = -1
+	o.report.Others = nil
 	for _, e := range entries {
 		name := e.Name()
 		base, ext, ok := ParseFileName(name)

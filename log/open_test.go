@@ -413,7 +413,8 @@ func BenchmarkOpenClean(b *testing.B) {
 
 func BenchmarkCreate(b *testing.B) {
 	files := NewFileCache(vfs.OS, 100)
-	root, n := b.TempDir(), 0
+	root := b.TempDir()
+	n := 0
 	b.ReportAllocs()
 	for b.Loop() {
 		dir := filepath.Join(root, fmt.Sprint(n))

@@ -106,15 +106,19 @@ func (s *Slice) TrimPartialBatch() {
 	rest := *s
 	if e, _, err := s.segment.offsets.floor(byPosition, s.Pos+int64(s.Len)-1); err == nil &&
 		e.position > s.Pos && e.position < s.Pos+int64(s.Len) {
-		rest.Pos, rest.Len = e.position, s.Len-int(e.position-s.Pos)
+		rest.Pos = e.position
+		rest.Len = s.Len - int(e.position-s.Pos)
 	}
-	end, next := rest.Pos, int64(0)
+	end := rest.Pos
+	next := int64(0)
 	err := rest.Headers(func(h protocol.BatchHeader, _ int) bool {
-		end, next = end+int64(h.Size), h.LastOffset()+1
+		end += int64(h.Size)
+		next = h.LastOffset() + 1
 		return true
 	})
 	if err == nil && end > s.Pos {
-		s.Len, s.Next = int(end-s.Pos), next
+		s.Len = int(end - s.Pos)
+		s.Next = next
 	}
 }
 
@@ -251,7 +255,9 @@ func (s *segment) read(
 		h.release()
 		return Slice{}, true, nil
 	}
-	if slice.Pos, slice.Len = pos, int(n); n == end-pos {
+	slice.Pos = pos
+	slice.Len = int(n)
+	if n == end-pos {
 		slice.Next = min(upTo, e.next)
 	}
 	return slice, true, nil
@@ -280,10 +286,12 @@ func (l *segmentList) distance(from, to int64) (int64, error) {
 	for first := i; i < len(segs) && segs[i].base < to; i++ {
 		s := segs[i]
 		e := s.extent()
-		begin, end := int64(0), e.size
+		begin := int64(0)
+		end := e.size
 		if i == first || to < e.next {
 			var err error
-			if begin, end, err = s.positions(from, to, e); err != nil {
+			begin, end, err = s.positions(from, to, e)
+			if err != nil {
 				return 0, s.readError(err)
 			}
 		}
@@ -312,11 +320,15 @@ func (s *segment) positions(from, to int64, e extent) (begin, end int64, err err
 		if err != nil {
 			return 0, 0, err
 		}
-		if begin = e.size; ok {
+		begin = e.size
+		if ok {
 			begin = pos
 		}
-	} else if begin, err = s.position(h, from, e); err != nil {
-		return 0, 0, err
+	} else {
+		begin, err = s.position(h, from, e)
+		if err != nil {
+			return 0, 0, err
+		}
 	}
 	end, err = s.position(h, to, e)
 	if err == nil && s.removed.Load() {

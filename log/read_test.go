@@ -63,7 +63,8 @@ func modelRead(model []modelBatch, from int64, maxBytes int, minOne bool, upTo i
 	}
 	limit := maxBytes
 	if size := len(model[first].Batch); size > maxBytes {
-		if limit = 0; minOne {
+		limit = 0
+		if minOne {
 			limit = size
 		}
 	}
@@ -84,7 +85,8 @@ func TestReadAgainstModel(t *testing.T) {
 				i := rng.IntN(len(model))
 				upTo = model[i].Header().BaseOffset // upper bounds are batch boundaries
 			}
-			maxBytes, minOne := rng.IntN(2500), rng.IntN(2) == 0
+			maxBytes := rng.IntN(2500)
+			minOne := rng.IntN(2) == 0
 			s, err := l.Read(from, maxBytes, minOne, upTo)
 			if err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
@@ -121,7 +123,8 @@ func lastOffset(data []byte) int64 {
 		if err != nil {
 			return last
 		}
-		last, data = b.Header().LastOffset(), rest
+		last = b.Header().LastOffset()
+		data = rest
 	}
 }
 
@@ -184,7 +187,8 @@ func TestTimestampsAgainstModel(t *testing.T) {
 			found := false
 			for _, r := range records {
 				if r.Timestamp >= ts {
-					want, found = r, true
+					want = r
+					found = true
 					break
 				}
 			}

@@ -49,7 +49,8 @@ func (o *opener) recover(segs []*segment) error {
 		case i == last && i >= scanFrom && s.offsets.entries() == 0:
 			// The segment is too small for an index entry. As for any active segment, the next roll
 			// or Close creates its index files.
-			s.offsets.rebuilding, s.times.rebuilding = false, false
+			s.offsets.rebuilding = false
+			s.times.rebuilding = false
 		default:
 			if err := o.writeIndexes(s, i < scanFrom || o.partlyTrusted(s)); err != nil {
 				return err
@@ -150,7 +151,8 @@ func (o *opener) recoverEmpty(s *segment, e extent, scan bool) error {
 			return err
 		}
 	}
-	s.loaded, s.lastTime = true, noTime
+	s.loaded = true
+	s.lastTime = noTime
 	if s.offsets.needsTrim || s.times.needsTrim || s.offsets.entries()+s.times.entries() > 0 {
 		s.startReindex()
 	}
@@ -159,7 +161,8 @@ func (o *opener) recoverEmpty(s *segment, e extent, scan bool) error {
 
 // recoverUntrusted scans s from the recovery point and replays its batches.
 func (o *opener) recoverUntrusted(s *segment, f *handle) (found extent, cause, err error) {
-	if found, err = o.trustedPrefix(s, f, s.emptyExtent()); err == nil {
+	found, err = o.trustedPrefix(s, f, s.emptyExtent())
+	if err == nil {
 		err = o.beginReplay(s, found)
 	}
 	if err != nil {
@@ -182,7 +185,8 @@ func (o *opener) recoverTrusted(
 		return s.extent(), nil, nil
 	}
 	if indexed {
-		if found, err = s.readEnd(f); !isBadData(err) {
+		found, err = s.readEnd(f)
+		if !isBadData(err) {
 			return found, nil, err
 		}
 	}

@@ -20,7 +20,8 @@ func (o *opener) trustedPrefix(s *segment, f vfs.File, empty extent) (extent, er
 	var last, newest entry
 	var err error
 	if indexed {
-		if offsets, last, err = s.offsets.entriesBelow(o.dir.fs, point); err == nil {
+		offsets, last, err = s.offsets.entriesBelow(o.dir.fs, point)
+		if err == nil {
 			times, newest, err = s.times.entriesBelow(o.dir.fs, point)
 		}
 	}
@@ -30,7 +31,8 @@ func (o *opener) trustedPrefix(s *segment, f vfs.File, empty extent) (extent, er
 	}
 	from := empty
 	if times > 0 {
-		from.maxTime, from.maxTimeOffset = newest.time, newest.offset
+		from.maxTime = newest.time
+		from.maxTimeOffset = newest.offset
 	}
 	found, firstTime, err := s.walkTo(f, point, last, from)
 	switch {
@@ -41,7 +43,8 @@ func (o *opener) trustedPrefix(s *segment, f vfs.File, empty extent) (extent, er
 	}
 	s.offsets.reset(offsets)
 	s.times.reset(times)
-	s.firstTime, s.sinceEntry = firstTime, found.size-last.position
+	s.firstTime = firstTime
+	s.sinceEntry = found.size - last.position
 	if times > 0 {
 		s.lastTime = newest.time
 	}
@@ -62,7 +65,8 @@ func (s *segment) walkTo(
 	if err != nil {
 		return e, 0, err
 	}
-	w.pos, w.bufLen = at.position, 0
+	w.pos = at.position
+	w.bufLen = 0
 	for n := 0; ; n++ {
 		hdr, pos, err := w.next()
 		switch {
@@ -76,9 +80,11 @@ func (s *segment) walkTo(
 			return e, first.MaxTimestamp, nil
 		}
 		if hdr.MaxTimestamp > e.maxTime {
-			e.maxTime, e.maxTimeOffset = hdr.MaxTimestamp, hdr.LastOffset()
+			e.maxTime = hdr.MaxTimestamp
+			e.maxTimeOffset = hdr.LastOffset()
 		}
-		e.size, e.next = pos+int64(hdr.Size), hdr.LastOffset()+1
+		e.size = pos + int64(hdr.Size)
+		e.next = hdr.LastOffset() + 1
 	}
 }
 

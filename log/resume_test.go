@@ -24,7 +24,8 @@ type replayRecorder struct {
 }
 
 func (r *replayRecorder) Begin(l *Log, others []string, from int64) error {
-	r.from, r.others = from, others
+	r.from = from
+	r.others = others
 	before := r.read
 	defer func() { r.readInBegin = r.read - before }()
 	for b, err := range l.Batches(l.First()) {
@@ -127,12 +128,14 @@ func TestRecoveryResumesAtRecoveryPoint(t *testing.T) {
 	if err := advance(l); err != nil {
 		t.Fatal(err)
 	}
-	point, size := l.RecoveryPoint(), l.Size()
+	point := l.RecoveryPoint()
+	size := l.Size()
 	if point != l.End()-1 {
 		t.Fatalf("recovery point %d of %d", point, l.End())
 	}
 	add(2 << 20)
-	total, end := l.Size(), l.End()
+	total := l.Size()
+	end := l.End()
 	l.Abandon()
 	const slack = 3*copyLen + 4096 // for locating and rereading the batch at the recovery point
 	indexes := map[int64]string{}
@@ -204,7 +207,8 @@ func TestRecoveryFallsBackToFullScan(t *testing.T) {
 			if err := advance(l); err != nil {
 				t.Fatal(err)
 			}
-			point, want := l.RecoveryPoint(), collect(t, l, 0)
+			point := l.RecoveryPoint()
+			want := collect(t, l, 0)
 			l.Abandon()
 			damage(m)
 			l, _ = mustOpen(t, m, settings, Recovery{RecoveryPoint: point})

@@ -109,7 +109,8 @@ func (r *rewriter) prepare() error {
 	}
 	r.out = newSegment(r.list.dir, r.From, last.created)
 	r.out.startReindex()
-	r.extent.maxTime, r.extent.maxTimeOffset = noTime, r.From
+	r.extent.maxTime = noTime
+	r.extent.maxTimeOffset = r.From
 	for _, f := range r.out.files() {
 		f.stage.Store(stageCleaned)
 	}
@@ -276,7 +277,8 @@ func (r *rewriter) finish() error {
 	differs := false
 	if r.Finish != nil {
 		var err error
-		if r.txnIndex, differs, err = r.Finish(); err != nil {
+		r.txnIndex, differs, err = r.Finish()
+		if err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,8 @@ func (c *compaction) rewrite() error {
 	if c.rng.IntN(2) == 0 {
 		output.index = fmt.Sprintf("index %d", c.rng.Uint32())
 	}
-	c.output, c.to = &output, c.segments[i+n].base
+	c.output = &output
+	c.to = c.segments[i+n].base
 	done, err := c.log.Rewrite(RewriteOptions{
 		From: output.base, To: c.to, Keep: keepOnly(output.batches), IndexIntervalBytes: 150,
 		BufferBytes: 200,
@@ -135,7 +136,8 @@ func (c *compaction) check(m *vfs.Mem, durable int64, what string) {
 		}
 		next = h.LastOffset() + 1
 	}
-	found, names := map[int64]version{}, list(c.t, m)
+	found := map[int64]version{}
+	names := list(c.t, m)
 	for _, s := range l.Segments() {
 		v := version{base: s.Base, batches: within(all, s.Base, s.Next)}
 		if name := FileName(s.Base, ExtTxnIndex); slices.Contains(names, name) {
@@ -210,7 +212,8 @@ func TestRewriteCrashAtEveryOperation(t *testing.T) {
 				return nil
 			}
 			for range 3 {
-				if crashes++; crashes%faultStride != 0 {
+				crashes++
+				if crashes%faultStride != 0 {
 					continue
 				}
 				c.check(m.CrashClone(seeded(seed*100_000+crashes)), c.point,
@@ -245,7 +248,8 @@ func TestRewriteKill(t *testing.T) {
 			if !op.Kind.Changes() || c.log == nil {
 				return nil
 			}
-			if n++; n%faultStride != 0 {
+			n++
+			if n%faultStride != 0 {
 				return nil
 			}
 			what := fmt.Sprintf("seed %d, kill %d before %v %s", seed, n, op.Kind, op.Name)

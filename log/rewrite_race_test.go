@@ -110,7 +110,8 @@ type raceReader struct {
 }
 
 func (r *raceReader) step() (err error) {
-	switch bound := r.committed.Load(); r.rng.IntN(4) {
+	bound := r.committed.Load()
+	switch r.rng.IntN(4) {
 	case 0:
 		_, _, err = r.log.OffsetAt(1000 + r.next)
 	case 1:
@@ -119,7 +120,8 @@ func (r *raceReader) step() (err error) {
 		r.next, err = readCompacted(r.t, r.log, r.next, r.rng.IntN(2000), bound, r.keeps)
 	}
 	if errors.Is(err, ErrOutOfRange) {
-		r.next, err = r.log.Start(), nil
+		r.next = r.log.Start()
+		err = nil
 	}
 	return err
 }
@@ -178,7 +180,8 @@ func readCompacted(
 				t.Errorf("%d is missing before %+v", o, h)
 			}
 		}
-		next, data = h.LastOffset()+1, rest
+		next = h.LastOffset() + 1
+		data = rest
 	}
 	return next, nil
 }

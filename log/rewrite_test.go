@@ -56,7 +56,8 @@ func TestRewriteMatchesAppend(t *testing.T) {
 		segs := l.Segments()
 		i := rng.IntN(len(segs) - 1)
 		n := 1 + rng.IntN(min(3, len(segs)-1-i))
-		from, to := segs[i].Base, segs[i+n].Base
+		from := segs[i].Base
+		to := segs[i+n].Base
 		var kept []protocol.Batch
 		for _, b := range within(batches, from, to) {
 			if rng.IntN(3) > 0 {
@@ -103,7 +104,8 @@ func TestRewriteMatchesAppend(t *testing.T) {
 		}
 		scanned, report := mustOpen(t, m.CrashClone(nil), rewriteSettings,
 			Recovery{AllowGaps: true})
-		if checkBatches(t, collect(t, scanned, 0), batches); report.Cut != nil {
+		checkBatches(t, collect(t, scanned, 0), batches)
+		if report.Cut != nil {
 			t.Fatalf("%+v", report)
 		}
 	}
@@ -233,7 +235,8 @@ func TestRewriteRejectsDamage(t *testing.T) {
 		"finish": {Keep: none, Finish: func() ([]byte, bool, error) { return nil, false, boom }},
 		"pace":   {Keep: none, Pace: func(int) error { return boom }},
 	} {
-		w.From, w.To = segs[2].Base, segs[4].Base
+		w.From = segs[2].Base
+		w.To = segs[4].Base
 		if _, err := l.Rewrite(w); !errors.Is(err, boom) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -288,7 +291,8 @@ func TestRewriteAbortsOnConflict(t *testing.T) {
 		l, _ := mustOpen(t, m, rewriteSettings, Recovery{})
 		batches := fill(t, l, seeded(1), 20, 300)
 		segs := l.Segments()
-		before, truncations := l.dir.files.Open(), l.Truncations()
+		before := l.dir.files.Open()
+		truncations := l.Truncations()
 		_, err := l.Rewrite(RewriteOptions{From: 0, To: segs[2].Base,
 			Pace: func(n int) error {
 				if n == 0 && l.Truncations() != truncations && tt.want == errTruncated {

@@ -18,8 +18,10 @@ func TestRunsEqualSingleAppends(t *testing.T) {
 		{SegmentMs: 500, IndexIntervalBytes: 300},
 		{IndexIntervalBytes: 0},
 	} {
-		rng, writes := seeded(1), 0
-		singleDisk, runDisk := newMem(t), newMem(t)
+		rng := seeded(1)
+		writes := 0
+		singleDisk := newMem(t)
+		runDisk := newMem(t)
 		single, _ := mustOpen(t, singleDisk, s, Recovery{})
 		runs, _ := mustOpen(t, runDisk, s, Recovery{})
 		const batches = 3000
@@ -31,7 +33,8 @@ func TestRunsEqualSingleAppends(t *testing.T) {
 			}
 			b := makeBatch(t, base, 1+rng.IntN(3), clock.UnixMilli()+int64(10*i-rng.IntN(50)), 150)
 			mustAppend(t, single, b)
-			if run = append(run, b...); rng.IntN(700) > 0 && i+1 < batches {
+			run = append(run, b...)
+			if rng.IntN(700) > 0 && i+1 < batches {
 				continue
 			}
 			for ; len(run) > 0; writes++ {

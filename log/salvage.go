@@ -83,7 +83,8 @@ func cutName(path string, i int) string {
 
 // copyTo atomically and durably creates a file with the contents of f[from:to].
 func (d *directory) copyTo(name string, f io.ReaderAt, from, to int64) error {
-	fsys, tmp := d.fs, name+".tmp"
+	fsys := d.fs
+	tmp := name + ".tmp"
 	out, err := fsys.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
@@ -92,14 +93,16 @@ func (d *directory) copyTo(name string, f io.ReaderAt, from, to int64) error {
 	defer copyPool.Put(buf)
 	for at := from; at < to && err == nil; at += copyLen {
 		part := buf[:min(copyLen, to-at)]
-		if _, err = io.ReadFull(io.NewSectionReader(f, at, to-at), part); err == nil {
+		_, err = io.ReadFull(io.NewSectionReader(f, at, to-at), part)
+		if err == nil {
 			_, err = out.WriteAt(part, at-from)
 		}
 	}
 	if err == nil {
 		err = out.Sync()
 	}
-	if closeErr := out.Close(); err == nil {
+	closeErr := out.Close()
+	if err == nil {
 		err = closeErr
 	}
 	if err != nil {
@@ -161,9 +164,11 @@ func (d *directory) salvageSegment(s *segment, cut *Cut) (Removed, error) {
 func (d *directory) unusedCutName(path string) (string, error) {
 	for i := range maxSalvageFiles {
 		name := cutName(path, i)
-		if _, err := d.fs.Stat(name); isNotExist(err) {
+		_, err := d.fs.Stat(name)
+		if isNotExist(err) {
 			return name, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return "", err
 		}
 	}
@@ -179,7 +184,8 @@ func SearchBatches(f io.ReaderAt, from, to, next, base int64) (batches, records 
 	defer copyPool.Put(buf)
 	w := walker{f: f, pos: from, end: to, buf: buf[:]}
 	for {
-		if w.pos, err = nextCandidate(f, w.pos, to, next, base); err != nil || w.pos < 0 {
+		w.pos, err = nextCandidate(f, w.pos, to, next, base)
+		if err != nil || w.pos < 0 {
 			return batches, records, err
 		}
 		pos := w.pos

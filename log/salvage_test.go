@@ -62,9 +62,6 @@ func (d *closedLog) cutFiles() map[string]int {
 // Recovery truncates the log at the first damage and saves later valid batches in .cut files.
 func TestRecoverySalvagesValidBatches(t *testing.T) {
 	n := len(makeBatch(t, 0, 3, clock.UnixMilli(), 240))
-	flip := func(i int) func([]byte) []byte {
-		return func(b []byte) []byte { b[i] ^= 0x40; return b }
-	}
 	for name, tt := range map[string]struct {
 		base    int64
 		change  func([]byte) []byte
@@ -72,15 +69,17 @@ func TestRecoverySalvagesValidBatches(t *testing.T) {
 		kept    map[string]int // size by name
 		batches int64
 	}{
-		"flipped payload": {0, flip(n + 100), 3, map[string]int{
+		"flipped payload": {0, flipBitOf(n + 100), 3, map[string]int{
 			FileName(3, ".log.cut"): 3 * n, FileName(12, ".log.cut"): 4 * n,
 			FileName(24, ".log.cut"): 4 * n,
 		}, 10},
-		"flipped length": {12, flip(2*n + 10), 18, map[string]int{
+		"flipped length": {12, flipBitOf(2*n + 10), 18, map[string]int{
 			FileName(18, ".log.cut"): 2 * n, FileName(24, ".log.cut"): 4 * n,
 		}, 5},
-		"flipped offset":     {24, flip(0), 24, map[string]int{FileName(24, ".log.cut"): 4 * n}, 3},
-		"flipped last batch": {24, flip(4*n - 1), 33, nil, 0},
+		"flipped offset": {24, flipBitOf(0), 24, map[string]int{
+			FileName(24, ".log.cut"): 4 * n,
+		}, 3},
+		"flipped last batch": {24, flipBitOf(4*n - 1), 33, nil, 0},
 		"torn tail":          {24, func(b []byte) []byte { return b[:4*n-10] }, 33, nil, 0},
 		"zeroed tail": {24, func(b []byte) []byte {
 			clear(b[3*n+30:])
@@ -92,7 +91,10 @@ func TestRecoverySalvagesValidBatches(t *testing.T) {
 		"trailing garbage": {24, func(b []byte) []byte {
 			return append(b, bytes.Repeat([]byte{2, 0, 0, 0, 60}, 900)...)
 		}, 36, nil, 0},
-		"zeroed batch": {24, func(b []byte) []byte { clear(b[n : 2*n+20]); return b }, 27,
+		"zeroed batch": {24, func(b []byte) []byte {
+			clear(b[n : 2*n+20])
+			return b
+		}, 27,
 			map[string]int{FileName(27, ".log.cut"): 3 * n}, 1},
 		"duplicate batch": {24, func(b []byte) []byte {
 			return append(b, b[n:2*n]...)
@@ -137,11 +139,22 @@ func TestRecoverySalvagesValidBatches(t *testing.T) {
 	}
 }
 
+// flipBitOf returns a change that damages byte i of a file.
+func flipBitOf(i int) func([]byte) []byte {
+	return func(b []byte) []byte {
+		b[i] ^= 0x40
+		return b
+	}
+}
+
 // Repeated damage at the same offset produces a new .cut file each time.
 func TestSalvageNeverOverwrites(t *testing.T) {
 	d := newClosedLog(t)
 	for i := range 3 {
-		d.change(24, func(b []byte) []byte { b[100] ^= 1; return b })
+		d.change(24, func(b []byte) []byte {
+			b[100] ^= 1
+			return b
+		})
 		l, _ := mustOpen(t, d.fs, fixtureSettings, Recovery{})
 		for k := range 4 {
 			mustAppend(t, l, makeBatch(t, l.End(), 3, clock.UnixMilli()+int64(100*i+k), 240))
@@ -163,7 +176,10 @@ func TestSalvageNeverOverwrites(t *testing.T) {
 // valid batch is in the log or in a .cut file.
 func TestCrashDuringSalvage(t *testing.T) {
 	d := newClosedLog(t)
-	d.change(0, func(b []byte) []byte { b[len(b)/4+100] ^= 1; return b })
+	d.change(0, func(b []byte) []byte {
+		b[len(b)/4+100] ^= 1
+		return b
+	})
 	for _, name := range list(t, d.fs) {
 		f, err := d.fs.OpenFile("/p/"+name, os.O_RDWR, 0)
 		if err != nil {
@@ -194,7 +210,8 @@ func crashDuringOpen(t *testing.T, m *vfs.Mem, n, seed int) (crashed *vfs.Mem, d
 	ops := 0
 	injected := vfs.Inject(m, func(vfs.Op) error {
 		if ops == n {
-			crashed, done = m.CrashClone(seeded(seed)), false
+			crashed = m.CrashClone(seeded(seed))
+			done = false
 		}
 		ops++
 		return nil

@@ -135,7 +135,8 @@ func (s *segment) find(
 		hdr, pos, ok, err = s.findFrom(h, from, offset, e)
 	}
 	if err != nil && isBadData(err) && !s.removed.Load() {
-		if hdr, pos, ok, err = s.findFrom(h, entry{}, offset, e); err == nil && !s.removed.Load() {
+		hdr, pos, ok, err = s.findFrom(h, entry{}, offset, e)
+		if err == nil && !s.removed.Load() {
 			s.markBadIndex()
 		}
 	}
@@ -263,16 +264,20 @@ func (s *segment) loadMaxTime() (extent, error) {
 		return e, err
 	// A power loss can leave a zeroed entry.
 	case err != nil, ok && (last.time <= 0 || last.offset >= e.next):
-		if found, err = s.scanMaxTime(found, entry{}, e); err != nil {
+		found, err = s.scanMaxTime(found, entry{}, e)
+		if err != nil {
 			return e, err
 		}
 	case ok:
-		found.maxTime, found.maxTimeOffset = last.time, last.offset
+		found.maxTime = last.time
+		found.maxTimeOffset = last.offset
 	}
 	s.dir.maxTimeMu.Lock()
 	defer s.dir.maxTimeMu.Unlock()
-	if e = s.extent(); e.maxTime == unknownTime {
-		e.maxTime, e.maxTimeOffset = found.maxTime, found.maxTimeOffset
+	e = s.extent()
+	if e.maxTime == unknownTime {
+		e.maxTime = found.maxTime
+		e.maxTimeOffset = found.maxTimeOffset
 		s.publish(e)
 	}
 	return e, nil
@@ -297,7 +302,8 @@ func (s *segment) scanMaxTime(found extent, from entry, e extent) (extent, error
 			return found, fmt.Errorf("%s: %w", s.data.path(), err)
 		}
 		if hdr.MaxTimestamp > found.maxTime {
-			found.maxTime, found.maxTimeOffset = hdr.MaxTimestamp, hdr.LastOffset()
+			found.maxTime = hdr.MaxTimestamp
+			found.maxTimeOffset = hdr.LastOffset()
 		}
 	}
 }
@@ -307,7 +313,8 @@ func (s *segment) scanMaxTime(found extent, from entry, e extent) (extent, error
 func (s *segment) indexBatch(e *extent, hdr *protocol.BatchHeader, pos int64, interval int64) {
 	last := hdr.LastOffset()
 	if hdr.MaxTimestamp > e.maxTime {
-		e.maxTime, e.maxTimeOffset = hdr.MaxTimestamp, last
+		e.maxTime = hdr.MaxTimestamp
+		e.maxTimeOffset = last
 	}
 	if s.sinceEntry > interval {
 		s.offsets.add(entry{offset: last, position: pos})
@@ -346,7 +353,8 @@ func (s *segment) reserveEntries(n int) error {
 // sealIndexes adds a final time index entry for the greatest timestamp and flushes both indexes. It
 // creates no files for an empty segment.
 func (s *segment) sealIndexes() error {
-	x, y := &s.offsets, &s.times
+	x := &s.offsets
+	y := &s.times
 	if s.size.Load() == 0 && !x.exists && !x.needsTrim && !y.exists && !y.needsTrim {
 		return nil
 	}
@@ -374,7 +382,9 @@ func (s *segment) startReindex() {
 		x.rebuilding = true
 		x.reset(0)
 	}
-	s.lastTime, s.sinceEntry, s.loaded = noTime, 0, true
+	s.lastTime = noTime
+	s.sinceEntry = 0
+	s.loaded = true
 }
 
 // retire renames the segment's files to .deleted. The segment must no longer be in the list.

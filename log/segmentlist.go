@@ -128,7 +128,8 @@ func (l *segmentList) TakeTruncated() (offset int64, ok bool) {
 	l.replaceMu.Lock()
 	defer l.replaceMu.Unlock()
 	least := l.truncated
-	if l.truncated = nil; least == nil {
+	l.truncated = nil
+	if least == nil {
 		return 0, false
 	}
 	return *least, true

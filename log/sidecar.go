@@ -72,7 +72,8 @@ func (y *syncer) syncSidecars() error {
 	for _, x := range y.sidecars.take() {
 		y.dir.dirty.Store(true)
 		if err == nil {
-			if err = x.syncIfOpen(); err != nil {
+			err = x.syncIfOpen()
+			if err != nil {
 				err = y.dir.fail("fsync of "+x.path(), err)
 			}
 		}

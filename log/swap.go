@@ -60,11 +60,14 @@ func (r *rewriter) files() []*file {
 func (r *rewriter) writeIndexes() error {
 	out := r.out
 	out.publish(r.extent)
-	out.offsets.needsTrim, out.times.needsTrim = true, true // stale files may exist
+	// Stale files may exist.
+	out.offsets.needsTrim = true
+	out.times.needsTrim = true
 	if err := out.sealIndexes(); err != nil {
 		return err
 	}
-	out.sinceEntry, out.synced = 0, true
+	out.sinceEntry = 0
+	out.synced = true
 	if len(r.txnIndex) > 0 {
 		r.txnFile = &file{segment: out, ext: ExtTxnIndex}
 		r.txnFile.stage.Store(stageCleaned)

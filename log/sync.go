@@ -115,7 +115,8 @@ func (y *syncer) WriteOut() error {
 		return err
 	}
 	s := y.list.active()
-	end, h := s.size.Load()-writeOutTail, s.data.current.Load()
+	end := s.size.Load() - writeOutTail
+	h := s.data.current.Load()
 	if end <= s.written || h == nil || !h.tryAcquire() { // a file is synced before it is closed
 		return nil
 	}

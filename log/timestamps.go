@@ -38,7 +38,8 @@ func (l *segmentList) LargestKnownTimestamp() (timestamp, base int64) {
 	timestamp = noTime
 	for _, s := range *l.segments.Load() {
 		if t := s.maxTime.Load(); t > timestamp {
-			timestamp, base = t, s.base
+			timestamp = t
+			base = s.base
 		}
 	}
 	return timestamp, base
@@ -88,7 +89,8 @@ func (l *segmentList) maxTimestamp() (TimestampOffset, bool, error) {
 			return TimestampOffset{}, false, s.readError(err)
 		}
 		if e.size > 0 && (best == nil || e.maxTime > bestExtent.maxTime) {
-			best, bestExtent = s, e
+			best = s
+			bestExtent = e
 		}
 	}
 	if best == nil {
@@ -186,7 +188,8 @@ func SearchBatch(
 ) (found TimestampOffset, ok bool, err error) {
 	hdr := b.Header()
 	err = b.Walk(math.MaxInt32, func(r protocol.RecordInfo) error {
-		offset, timestamp := hdr.BaseOffset+int64(r.OffsetDelta), hdr.Timestamp(r.TimestampDelta)
+		offset := hdr.BaseOffset + int64(r.OffsetDelta)
+		timestamp := hdr.Timestamp(r.TimestampDelta)
 		if timestamp < ts || offset < minOffset {
 			return nil
 		}

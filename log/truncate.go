@@ -63,7 +63,8 @@ func (l *Log) truncateActive(old *segment, offset int64, now time.Time) error {
 	}
 	e.tailSize = 0
 	if ok {
-		e.size, e.next = pos, min(offset, hdr.BaseOffset)
+		e.size = pos
+		e.next = min(offset, hdr.BaseOffset)
 	} else {
 		e.next = offset
 	}
@@ -80,12 +81,15 @@ func (l *Log) truncateActive(old *segment, offset int64, now time.Time) error {
 		}
 	}
 	s := l.newSegment(old.base, old.created)
-	s.firstTime, s.indexed = old.firstTime, min(old.indexed, e.next)
+	s.firstTime = old.firstTime
+	s.indexed = min(old.indexed, e.next)
 	if e.size == 0 {
-		s.created, s.firstTime = now.UnixMilli(), unknownTime
+		s.created = now.UnixMilli()
+		s.firstTime = unknownTime
 	}
 	for k, x := range []*index{&s.offsets, &s.times} {
-		x.exists, x.needsTrim = true, true
+		x.exists = true
+		x.needsTrim = true
 		x.reset(entries[k])
 	}
 	if err := s.initTruncated(e); err != nil {
@@ -118,20 +122,26 @@ func (s *segment) initTruncated(e extent) error {
 	found := extent{maxTime: noTime, maxTimeOffset: s.base}
 	s.lastTime = noTime
 	from := entry{}
-	if last, ok, err := s.times.last(); err != nil {
+	last, ok, err := s.times.last()
+	if err != nil {
 		return err
-	} else if ok {
-		found.maxTime, found.maxTimeOffset, s.lastTime = last.time, last.offset, last.time
-		if from, _, err = s.offsets.floor(byOffset, last.offset); err != nil {
+	}
+	if ok {
+		found.maxTime = last.time
+		found.maxTimeOffset = last.offset
+		s.lastTime = last.time
+		from, _, err = s.offsets.floor(byOffset, last.offset)
+		if err != nil {
 			return err
 		}
 	}
 	// Batches after the last time index entry may have greater timestamps.
-	found, err := s.scanMaxTime(found, from, e)
+	found, err = s.scanMaxTime(found, from, e)
 	if err != nil {
 		return err
 	}
-	e.maxTime, e.maxTimeOffset = found.maxTime, found.maxTimeOffset
+	e.maxTime = found.maxTime
+	e.maxTimeOffset = found.maxTimeOffset
 	s.publish(e)
 	s.loaded = true
 	return nil
@@ -181,7 +191,8 @@ func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 func (l *Log) keepOnlyActive(segs []*segment) (removed []Removed, err error) {
 	last := len(segs) - 1
 	l.setSegments(segs[last:])
-	if err = l.syncSidecars(); err == nil { // as in RemoveBefore
+	err = l.syncSidecars()
+	if err == nil { // as in RemoveBefore
 		err = l.dir.sync()
 	}
 	for i := 0; i < last && err == nil; i++ {

@@ -101,14 +101,16 @@ func TestTruncateBelowFirstSegmentResets(t *testing.T) {
 }
 
 func TestKillDuringAResetKeepsTheEnd(t *testing.T) {
-	m, settings := newMem(t), Settings{SegmentBytes: 400}
+	m := newMem(t)
+	settings := Settings{SegmentBytes: 400}
 	var kills []*vfs.Mem
 	l, _ := mustOpen(t, vfs.Inject(m, func(vfs.Op) error {
 		kills = append(kills, m.Clone())
 		return nil
 	}), settings, Recovery{})
 	fill(t, l, seeded(1), 10, 200)
-	end, before := l.End(), len(kills)
+	end := l.End()
+	before := len(kills)
 	for range 2 { // the second time, the log is empty
 		if _, err := l.ResetTo(end, clock); err != nil || l.Start() != end || l.Size() > 0 {
 			t.Fatalf("%d bytes from %d on, %v", l.Size(), l.Start(), err)
@@ -134,7 +136,8 @@ func TestResetToTheEndSyncsTheSidecars(t *testing.T) {
 	_, reset := l.ResetTo(l.End(), clock)
 	for seed := range 20 {
 		data, err := vfs.ReadFile(m.CrashClone(seeded(seed)), l.dir.path(base, ExtSnapshot), 10)
-		if err = errors.Join(written, reset, err); err != nil || string(data) != "x" {
+		err = errors.Join(written, reset, err)
+		if err != nil || string(data) != "x" {
 			t.Fatalf("seed %d: %q, %v", seed, data, err)
 		}
 	}

@@ -65,7 +65,8 @@ func (w *walker) bytes(n int) ([]byte, error) {
 	want := int(min(int64(len(w.buf)), w.end-w.pos))
 	got, err := w.f.ReadAt(w.buf[kept:want], w.pos+int64(kept))
 	got += kept
-	w.bufPos, w.bufLen = w.pos, got
+	w.bufPos = w.pos
+	w.bufLen = got
 	if got >= n {
 		return w.buf[:n], nil
 	}

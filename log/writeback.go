@@ -115,10 +115,12 @@ func (c *FileCache) acquireKept(limit int) *handle {
 func (c *FileCache) syncAndClose(h *handle) bool {
 	if h.mustSync() {
 		// The output of a rewrite is not part of the log yet; its own sync returns the error.
-		x, d := h.file, h.file.segment.dir
+		x := h.file
+		d := h.file.segment.dir
 		err := h.Sync()
 		if err != nil && x.stage.Load() == stageFinal && !x.segment.removed.Load() {
-			if err = d.fail("fsync of "+x.path(), err); d.onFailure != nil {
+			err = d.fail("fsync of "+x.path(), err)
+			if d.onFailure != nil {
 				d.onFailure(err)
 			}
 		}

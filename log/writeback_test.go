@@ -27,7 +27,10 @@ func newLogs(t *testing.T, fsys vfs.FS, files *FileCache, n int) (logs []*Log) {
 // TestAppendsWaitOnlyAtTheDescriptorLimit blocks every fsync while more and more logs are written.
 func TestAppendsWaitOnlyAtTheDescriptorLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const cached, kept = 8, 100
+		const (
+			cached = 8
+			kept   = 100
+		)
 		disk := make(chan struct{})
 		fsys := vfs.Inject(newMem(t), func(op vfs.Op) error {
 			if op.Kind == vfs.OpSync {
@@ -38,7 +41,8 @@ func TestAppendsWaitOnlyAtTheDescriptorLimit(t *testing.T) {
 		files := NewFileCache(fsys, cached)
 		files.KeepUnsynced(kept)
 		defer files.Close()
-		logs, batch := newLogs(t, fsys, files, 1000), makeBatch(t, 0, 1, 1000, 100)
+		logs := newLogs(t, fsys, files, 1000)
+		batch := makeBatch(t, 0, 1, 1000, 100)
 		var appended atomic.Int32
 		go func() {
 			for _, l := range logs {

@@ -63,7 +63,8 @@ func ReadIntegrity(fsys vfs.FS, dir string, clean bool, cleanEpoch int64) Integr
 	if clean {
 		m.BrokerEpoch = cleanEpoch
 	} else if m.BootID == "" || m.BootID != vfs.BootID(fsys) {
-		m.BrokerEpoch, m.Pending = -1, ""
+		m.BrokerEpoch = -1
+		m.Pending = ""
 	}
 	i := Integrity{Epoch: m.BrokerEpoch, Lost: m.Lost}
 	if i.Lost || i.Epoch <= 0 {

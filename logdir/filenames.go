@@ -65,7 +65,8 @@ func ParseDirName(name string) (topic string, index int32, suffix string, ok boo
 	for _, s := range []string{DeleteSuffix, FutureSuffix, StraySuffix} {
 		if strings.HasSuffix(name, s) {
 			if dot := strings.LastIndexByte(name, '.'); dot > 0 {
-				name, suffix = name[:dot], s
+				name = name[:dot]
+				suffix = s
 			}
 			break
 		}

@@ -107,7 +107,8 @@ func TestShutdownMarkerIsTakenOnce(t *testing.T) {
 }
 
 func TestRestoreTopicIDKeepsUnreadableFile(t *testing.T) {
-	disk, id := formatted(t), protocol.UUID{1}
+	disk := formatted(t)
+	id := protocol.UUID{1}
 	overwrite(t, disk, "/d/"+MetadataFile, []byte("garbage"))
 	must(t, RestoreTopicID(disk, "/d", id))
 	if got, err := ReadTopicID(disk, "/d"); err != nil || got != id {

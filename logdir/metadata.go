@@ -23,7 +23,8 @@ func parseMetadata(data []byte) (topicID protocol.UUID, err error) {
 	var version, id bool
 	for line := range strings.Lines(string(data)) {
 		name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
-		switch value = strings.TrimSpace(value); name {
+		value = strings.TrimSpace(value)
+		switch name {
 		case "version":
 			version = value != "" && strings.Trim(value, "0123456789") == ""
 		case "topic_id":
@@ -55,7 +56,8 @@ func WriteTopicID(fsys vfs.FS, dir string, topicID protocol.UUID) error {
 		return err
 	}
 	_, err = f.WriteAt(formatMetadata(topicID), 0)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err
 	}
 	return fsys.Rename(name+tmpSuffix, name)
@@ -69,7 +71,8 @@ func SyncTopicID(fsys vfs.FS, dir string, topicID protocol.UUID) error {
 		return err
 	}
 	data := formatMetadata(topicID)
-	if _, err = f.WriteAt(data, 0); err == nil {
+	_, err = f.WriteAt(data, 0)
+	if err == nil {
 		err = f.Truncate(int64(len(data)))
 	}
 	if err == nil {

@@ -114,14 +114,16 @@ func javaProperties(data []byte) map[string]string {
 			continue
 		}
 		var field strings.Builder
-		name, inValue := "", false
+		name := ""
+		inValue := false
 		for i := 0; i < len(line); i++ {
 			switch c := line[i]; {
 			case c == '\\' && i+1 < len(line):
 				i++
 				field.WriteByte(line[i])
 			case !inValue && (c == '=' || c == ':'):
-				name, inValue = field.String(), true
+				name = field.String()
+				inValue = true
 				field.Reset()
 			default:
 				field.WriteByte(c)

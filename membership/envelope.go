@@ -34,7 +34,8 @@ type Client struct {
 func (l *Link) Forward(
 	ctx context.Context, from Client, req kmsg.Request,
 ) (resp kmsg.Response, err error) {
-	envelope, index := seal(from, req), int64(0)
+	envelope := seal(from, req)
+	index := int64(0)
 	err = l.atLeader(ctx, func(ctx context.Context, leader int32) error {
 		if leader == l.NodeID {
 			return nil
@@ -67,7 +68,8 @@ func (l *Link) Barrier(ctx context.Context) error {
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
 		Topic: metadataTopic, Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
 	}}
-	envelope, index := seal(Client{}, req), int64(0)
+	envelope := seal(Client{}, req)
+	index := int64(0)
 	err := l.atLeader(ctx, func(ctx context.Context, leader int32) error {
 		if leader == l.NodeID {
 			return l.Controller.Confirm(ctx)
@@ -114,17 +116,20 @@ func seal(from Client, req kmsg.Request) *kmsg.EnvelopeRequest {
 func Open(
 	envelope *kmsg.EnvelopeRequest,
 ) (from Client, h protocol.RequestHeader, body []byte, err error) {
-	if h, body, err = protocol.ParseRequestHeader(envelope.RequestData); err != nil {
+	h, body, err = protocol.ParseRequestHeader(envelope.RequestData)
+	if err != nil {
 		return from, h, nil, kerr.InvalidRequest
 	}
-	from.ID, from.Mechanism = h.ClientID, string(tag(&envelope.UnknownTags, mechanismTag))
+	from.ID = h.ClientID
+	from.Mechanism = string(tag(&envelope.UnknownTags, mechanismTag))
 	from.IP, _ = netip.AddrFromSlice(envelope.ClientHostAddress)
 	if envelope.RequestPrincipal != nil {
 		var p kmsg.DefaultPrincipalData
 		if p.ReadFrom(envelope.RequestPrincipal) != nil {
 			return from, h, nil, kerr.PrincipalDeserializationFailure
 		}
-		from.Principal, from.DelegationToken = p.Type+":"+p.Name, p.TokenAuthenticated
+		from.Principal = p.Type + ":" + p.Name
+		from.DelegationToken = p.TokenAuthenticated
 	}
 	return from, h, body, nil
 }

@@ -92,7 +92,8 @@ func Register(ctx context.Context, o LifecycleOptions) (*Lifecycle, error) {
 }
 
 func (lc *Lifecycle) register(ctx context.Context) error {
-	l, r := lc.opts.Link, &lc.opts.Registration
+	l := lc.opts.Link
+	r := &lc.opts.Registration
 	r.LogDirs = lc.opts.LogDirs()
 	resp, err := call(ctx, l, r.Request(), l.Controller.RegisterBroker,
 		func(resp *kmsg.BrokerRegistrationResponse) int16 {
@@ -188,7 +189,8 @@ func (lc *Lifecycle) run(ctx context.Context) {
 			close(lc.released)
 			return
 		case req.WantShutdown:
-			pause, changed = pollInterval, nil
+			pause = pollInterval
+			changed = nil
 		case err != nil || resp.IsFenced != req.WantFence:
 			pause = min(pause, pollInterval)
 		}
@@ -199,7 +201,8 @@ func (lc *Lifecycle) run(ctx context.Context) {
 // pause waits for the next heartbeat. That is due at once if an image shows that this broker is
 // fenced, or that another one waits to hear that it may stop.
 func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan struct{}) {
-	l, due := lc.opts.Link, time.After(d)
+	l := lc.opts.Link
+	due := time.After(d)
 	urgent := func(b *cluster.Broker) bool {
 		return b.ID == l.NodeID && b.Fenced || b.InControlledShutdown && !b.Fenced
 	}
@@ -220,7 +223,9 @@ func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan 
 
 func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
-	req.Version, req.BrokerID, req.BrokerEpoch = 1, lc.opts.Link.NodeID, lc.opts.Epoch.Load()
+	req.Version = 1
+	req.BrokerID = lc.opts.Link.NodeID
+	req.BrokerEpoch = lc.opts.Epoch.Load()
 	req.CurrentMetadataOffset = applied
 	cluster.DeclareFeatures(req)
 	if lc.opts.LogEnd != nil {
@@ -240,7 +245,8 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 			req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 		}
 	}
-	req.WantFence, req.WantShutdown = !lc.serving.Load(), lc.stopping.Load()
+	req.WantFence = !lc.serving.Load()
+	req.WantShutdown = lc.stopping.Load()
 	return req
 }
 

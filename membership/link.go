@@ -40,7 +40,8 @@ func (l *Link) atLeader(ctx context.Context, try func(context.Context, int32) er
 			l.await(term, func(im *cluster.Image) bool { return im.ControllerID != leader })
 		}()
 		if leader >= 0 {
-			if err = try(term, leader); err == nil {
+			err = try(term, leader)
+			if err == nil {
 				cancel()
 				return nil
 			}
@@ -108,7 +109,8 @@ func call[Req kmsg.Request, Resp kmsg.Response](
 	local func(context.Context, Req) Resp, code func(Resp) int16,
 ) (resp Resp, err error) {
 	err = l.atLeader(ctx, func(ctx context.Context, leader int32) (err error) {
-		if resp, err = send(ctx, l, leader, req, local); err != nil {
+		resp, err = send(ctx, l, leader, req, local)
+		if err != nil {
 			return err
 		}
 		return unavailable(code(resp))

@@ -35,10 +35,12 @@ func OpenRelayed(
 	from, h, body, err := Open(&plain)
 	if err != nil {
 		return from, h, nil, err
-	} else if from.Principal == "" {
+	}
+	if from.Principal == "" {
 		return from, h, nil, kerr.PrincipalDeserializationFailure
 	}
-	if req, err = protocol.ParseRequest(h, body); err != nil {
+	req, err = protocol.ParseRequest(h, body)
+	if err != nil {
 		return from, h, nil, kerr.InvalidRequest
 	}
 	return from, h, req, nil

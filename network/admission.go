@@ -42,7 +42,8 @@ func (s *admissionSlot) acquire(ctx context.Context, size int) error {
 	timeout := admissionBase + time.Duration(size>>20)*admissionPerMiB
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held, s.deadline = int64(size), time.Now().Add(timeout)
+	s.held = int64(size)
+	s.deadline = time.Now().Add(timeout)
 	if s.timer == nil {
 		s.timer = time.AfterFunc(timeout, s.expire)
 	} else {

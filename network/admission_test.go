@@ -11,7 +11,8 @@ func TestAdmissionSlotOfASlowRequestExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pool := newMemoryPool(maxAdmittedBytes)
 		slow := &admissionSlot{pool: pool}
-		quick, third := &admissionSlot{pool: pool}, &admissionSlot{pool: pool}
+		quick := &admissionSlot{pool: pool}
+		third := &admissionSlot{pool: pool}
 		enter := func(p *admissionSlot, size int) <-chan time.Time {
 			entered := make(chan time.Time, 1)
 			go func() {
@@ -25,7 +26,8 @@ func TestAdmissionSlotOfASlowRequestExpires(t *testing.T) {
 		}
 		<-enter(slow, maxAdmittedBytes)
 		<-enter(third, minLargeRequest-1) // not large
-		began, entered := time.Now(), enter(quick, minLargeRequest)
+		began := time.Now()
+		entered := enter(quick, minLargeRequest)
 		if len(entered) > 0 {
 			t.Error("admitted beyond the limit")
 		}

@@ -83,8 +83,10 @@ func newConn(s *shared, l *Listener, socket net.Conn) *conn {
 	c.session = Session{Listener: l, LocalAddr: socket.LocalAddr(), RemoteAddr: socket.RemoteAddr()}
 	c.ip, _ = SplitAddr(socket.RemoteAddr())
 	c.session.IP, _ = netip.ParseAddr(c.ip)
-	c.session.Principal, c.current = anonymous, &c.session
-	if c.watcher = (noWatcher{}); s.watch != nil {
+	c.session.Principal = anonymous
+	c.current = &c.session
+	c.watcher = noWatcher{}
+	if s.watch != nil {
 		c.watcher = s.watch(&c.session)
 	}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
@@ -177,7 +179,8 @@ func (c *conn) readLoop() (err error) {
 		fr, err := c.nextFrame()
 		if errors.Is(err, os.ErrDeadlineExceeded) && c.isDraining() {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		if err := c.serve(fr); err != nil {
@@ -214,14 +217,16 @@ func (c *conn) serve(fr frame) error {
 	}
 	c.unanswered.Add(1)
 	if route.Response != nil {
-		r.Header.Version, x.pending = route.Response.GetVersion(), Respond(route.Response)
+		r.Header.Version = route.Response.GetVersion()
+		x.pending = Respond(route.Response)
 	} else {
 		c.handle(&x)
 	}
 	if x.pending.duplex != nil {
 		return c.serveDuplex(x)
 	}
-	if err = c.respond(&x); err == nil && x.pending.disconnect {
+	err = c.respond(&x)
+	if err == nil && x.pending.disconnect {
 		return errStopReading
 	}
 	return err
@@ -254,7 +259,8 @@ func (c *conn) decode(x *exchange, route Route, body []byte) (err error) {
 		}
 	}
 	h := x.request.Header
-	if x.request.Body, err = protocol.ParseRequest(h, body); err != nil {
+	x.request.Body, err = protocol.ParseRequest(h, body)
+	if err != nil {
 		return protocolErrorf("unreadable %s v%d: %v", kmsg.NameForKey(h.Key), h.Version, err)
 	}
 	return nil
@@ -289,7 +295,8 @@ func (c *conn) respond(x *exchange) error {
 		return err
 	}
 	if c.queue == nil {
-		c.queue, c.writerDone = make(chan exchange, maxPipelined), make(chan struct{})
+		c.queue = make(chan exchange, maxPipelined)
+		c.writerDone = make(chan struct{})
 		go c.writeLoop()
 	}
 	if x.pending.freeFrame {
@@ -329,7 +336,8 @@ func (c *conn) writeLoop() {
 
 // complete waits for the response of x and encodes it. It flushes unless more are queued.
 func (c *conn) complete(x *exchange) error {
-	err, waits := c.ctx.Err(), x.pending.wait != nil
+	err := c.ctx.Err()
+	waits := x.pending.wait != nil
 	if err == nil && waits {
 		err = c.out.flush()
 	}

@@ -33,7 +33,8 @@ func TestReadyResponsesShareAWrite(t *testing.T) {
 
 func TestBlockingHandlerDoesNotDelayEarlierResponses(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
-		byRoute, byCall := h.dial(), h.dial()
+		byRoute := h.dial()
+		byCall := h.dial()
 		first := byRoute.frame(plainVersion, "ready", 0)
 		byRoute.sendBytes(append(first, byRoute.frame(blockingVersion, "block", 0)...))
 		byCall.send("ready", "announce and block")
@@ -48,7 +49,8 @@ func TestBlockingHandlerDoesNotDelayEarlierResponses(t *testing.T) {
 func TestFullPipelineBlocksOnlyItsReader(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		const n = 4 * maxPipelined
-		p, other := h.dial(), h.dial()
+		p := h.dial()
+		other := h.dial()
 		p.send(slices.Repeat([]string{"wait"}, n)...)
 		h.wantHandled(maxPipelined + 2) // the writer and the reader each hold one more
 		other.send("ready")

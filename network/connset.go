@@ -162,7 +162,8 @@ func (cs *connSet) remove(c *conn) {
 		cs.uncounted--
 	}
 	cs.perListener[c.session.Listener.Name]--
-	if cs.perIP[c.ip]--; cs.perIP[c.ip] <= 0 {
+	cs.perIP[c.ip]--
+	if cs.perIP[c.ip] <= 0 {
 		delete(cs.perIP, c.ip)
 	}
 	if len(cs.open) == 0 {
@@ -242,7 +243,8 @@ func (cs *connSet) closeStalled() {
 		if c.stalled() {
 			victims = append(victims, c)
 		} else if since > 0 && since < oldest && !c.frames.waiting.Load() {
-			slowest, oldest = c, since
+			slowest = c
+			oldest = since
 		}
 	}
 	if len(victims) == 0 && slowest != nil {

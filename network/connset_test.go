@@ -10,7 +10,9 @@ import (
 func TestMaxConnectionsMakesClientsWait(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 1, MaxPerIP: 10})
-		first, second, third := h.dial(), h.dial(), h.dial()
+		first := h.dial()
+		second := h.dial()
+		third := h.dial()
 		second.send("ready")
 		third.send("ready")
 		second.wantSilence()
@@ -43,7 +45,10 @@ func TestMaxPerIPDisconnectsClients(t *testing.T) {
 func TestIdleTimeoutSparesWaitingAndSlowPeers(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 10, MaxPerIP: 10, MaxIdle: time.Minute})
-		silent, notReading, waiting, slow := h.dial(), h.dial(), h.dial(), h.dial()
+		silent := h.dial()
+		notReading := h.dial()
+		waiting := h.dial()
+		slow := h.dial()
 		notReading.send("ready", "wait")
 		waiting.send("wait")
 		for piece := range slices.Chunk(slow.frame(plainVersion, "ready", 0), 3) {
@@ -119,7 +124,9 @@ func TestMemoryPressureClosesOnlyStalledConnections(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, int64(c.size)+500, func(t *testing.T, h *harness) {
-				waiting, stalled, blocked := h.dial(), h.dial(), h.dial()
+				waiting := h.dial()
+				stalled := h.dial()
+				blocked := h.dial()
 				waiting.send("wait")
 				c.stall(stalled, c.size)
 				start := time.Now()

@@ -42,7 +42,8 @@ func Upgrade(d *Duplex) Pending { return Pending{duplex: d} }
 
 // serveDuplex runs the Duplex of x until the connection fails or the service drains.
 func (c *conn) serveDuplex(x exchange) error {
-	d, header := x.pending.duplex, x.request.Header
+	d := x.pending.duplex
+	header := x.request.Header
 	c.watcher.Completed(x.request)
 	c.release(&x)
 	c.frames.admission.release()

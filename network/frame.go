@@ -131,7 +131,8 @@ func (f *frameReader) buffered() bool {
 // fill reads until n unconsumed bytes are buffered.
 func (f *frameReader) fill(n int) error {
 	if f.start == f.end {
-		f.start, f.end = 0, 0
+		f.start = 0
+		f.end = 0
 	} else if len(f.in)-f.start < n {
 		f.end = copy(f.in, f.in[f.start:f.end])
 		f.start = 0
@@ -175,7 +176,8 @@ func (f *frameReader) readBody(ctx context.Context, size int) (fr frame, err err
 	for len(fr.buffer.b) < size {
 		if len(fr.buffer.b) == step {
 			step = min(size, 4*step)
-			if overdraft, err = f.grow(ctx, &fr, step, overdraft); err != nil {
+			overdraft, err = f.grow(ctx, &fr, step, overdraft)
+			if err != nil {
 				break
 			}
 		}
@@ -205,7 +207,8 @@ func (f *frameReader) grow(ctx context.Context, fr *frame, size int, overdraft b
 		f.memory.overdraw(more)
 	} else {
 		var err error
-		if overdraft, err = f.acquire(ctx, more, true); err != nil {
+		overdraft, err = f.acquire(ctx, more, true)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -231,7 +234,8 @@ func (f *frameReader) chargeDecoding(ctx context.Context, fr *frame) (err error)
 	if more < minDecodeCharge {
 		return nil
 	}
-	if fr.overdraftHolder, err = f.acquire(ctx, more, true); err != nil {
+	fr.overdraftHolder, err = f.acquire(ctx, more, true)
+	if err != nil {
 		return err
 	}
 	fr.held += more

@@ -97,7 +97,8 @@ func TestRequestLikeTheLastOneIsReadInPlace(t *testing.T) {
 	for _, n := range []int{200_000, 300_000} {
 		in = append(binary.BigEndian.AppendUint32(in, uint32(n)), make([]byte, n)...)
 	}
-	r, reads := readerOf(in, len(in), newMemoryPool(1<<20)), 0
+	r := readerOf(in, len(in), newMemoryPool(1<<20))
+	reads := 0
 	r.onRead = func(int) { reads++ }
 	for range 2 {
 		reads = 0

@@ -124,7 +124,10 @@ func (h *harness) Handle(r *Request) Pending {
 	case "wait":
 		return Await(wait)
 	case "poll":
-		return LongPoll(func(context.Context) kmsg.Response { <-r.Draining(); return resp })
+		return LongPoll(func(context.Context) kmsg.Response {
+			<-r.Draining()
+			return resp
+		})
 	case "announce and block":
 		r.WillBlock()
 		fallthrough
@@ -252,8 +255,14 @@ func (p *peer) want(ids ...int32) (body []byte) {
 	return body
 }
 
-func (p *peer) wantSilence() { p.t.Helper(); p.wantReadError(os.ErrDeadlineExceeded) }
-func (p *peer) wantClosed()  { p.t.Helper(); p.wantReadError(io.EOF) }
+func (p *peer) wantSilence() {
+	p.t.Helper()
+	p.wantReadError(os.ErrDeadlineExceeded)
+}
+func (p *peer) wantClosed() {
+	p.t.Helper()
+	p.wantReadError(io.EOF)
+}
 
 func (p *peer) wantReadError(want error) {
 	p.t.Helper()

@@ -26,7 +26,8 @@ func (c *conn) authenticate() error {
 	defer c.preAuth.finish()
 	ctx := c.preAuth.ctx
 	disarm := context.AfterFunc(ctx, c.close)
-	c.session.Principal, c.frames.conn = "", c.preAuth
+	c.session.Principal = ""
+	c.frames.conn = c.preAuth
 
 	head, err := c.peek()
 	open := l.KeepOpen && err == nil && head[0] != tlsHandshake
@@ -56,7 +57,8 @@ func (c *conn) authenticate() error {
 		}
 		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
 		c.watcher.LoggedIn(&c.session)
-		if c.preAuth = nil; c.tls == nil {
+		c.preAuth = nil
+		if c.tls == nil {
 			c.frames.conn = c.socket
 		}
 		return nil
@@ -107,7 +109,10 @@ func (c *conn) handshakeTLS() error {
 	if err != nil {
 		return c.refuse(nil, nil, err)
 	}
-	c.tls, c.frames.conn, c.out.socket, c.out.raw = secured, secured, secured, nil
+	c.tls = secured
+	c.frames.conn = secured
+	c.out.socket = secured
+	c.out.raw = nil
 	return nil
 }
 
@@ -120,7 +125,8 @@ func (c *conn) noteLoginFailure(err error) {
 		return
 	}
 	c.failed = true
-	listener, reason := c.session.Listener.Name, err.Error()
+	listener := c.session.Listener.Name
+	reason := err.Error()
 	c.metrics.logins.WithLabelValues(listener, "failure").Inc()
 	c.watcher.LoginFailed(reason)
 	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.source(), listener),

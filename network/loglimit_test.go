@@ -10,7 +10,10 @@ import (
 
 func TestRepeatedMessagesWarnOncePerWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const logWindow, logWindowKeys = 10 * time.Minute, 100
+		const (
+			logWindow     = 10 * time.Minute
+			logWindowKeys = 100
+		)
 		var l LogLimiter
 		for _, keys := range []int{1, 3, 5 * logWindowKeys} {
 			warnings := 0

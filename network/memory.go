@@ -157,7 +157,8 @@ func (m *memoryPool) grantLocked() {
 	}
 	for i, w := range m.waiters {
 		if w.partial {
-			m.overdrawn, w.overdraftHolder = true, true
+			m.overdrawn = true
+			w.overdraftHolder = true
 			m.used += w.n
 			m.waiters = slices.Delete(m.waiters, i, i+1)
 			close(w.granted)

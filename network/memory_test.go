@@ -32,7 +32,8 @@ func TestMemoryIsGrantedInArrivalOrder(t *testing.T) {
 		}
 		want(acquire(t.Context(), 80, false), nil)
 		ctx, cancel := context.WithCancel(t.Context())
-		first, second := acquire(ctx, 50, false), acquire(t.Context(), 20, false)
+		first := acquire(ctx, 50, false)
+		second := acquire(t.Context(), 20, false)
 		if len(second) > 0 {
 			t.Error("the second waiter overtook the first")
 		}
@@ -40,7 +41,8 @@ func TestMemoryIsGrantedInArrivalOrder(t *testing.T) {
 		want(first, errStopping)
 		want(second, nil)
 
-		third, fourth := acquire(t.Context(), 70, true), acquire(t.Context(), 70, true)
+		third := acquire(t.Context(), 70, true)
+		fourth := acquire(t.Context(), 70, true)
 		want(third, nil)
 		if len(fourth) > 0 {
 			t.Error("two overdraft holders")

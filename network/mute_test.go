@@ -9,7 +9,8 @@ import (
 func TestMuteDelaysOnlyLaterRequests(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 9, MaxPerIP: 9, MaxIdle: time.Second})
-		p, began := h.dial(), time.Now()
+		p := h.dial()
+		began := time.Now()
 		p.send("mute", "mute later")
 		p.want(1)
 		h.dial().wantServed()

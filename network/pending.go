@@ -67,7 +67,8 @@ func (s *pendingSet) add(c *conn) *pendingConn {
 
 func (s *pendingSet) enterLocked(l *loginGroup, p *pendingConn, full error) {
 	l.bySource[p.source] = append(l.bySource[p.source], p)
-	if l.count++; l.count > l.limit {
+	l.count++
+	if l.count > l.limit {
 		victim, _ := l.victim(func(*conn) bool { return true })
 		s.endLocked(victim, full)
 	}
@@ -114,11 +115,13 @@ func (l *loginGroup) victim(eligible func(*conn) bool) (victim *pendingConn, mos
 		n := 0
 		for _, p := range slices.Backward(list) {
 			if eligible(p.owner) {
-				oldest, n = p, n+1
+				oldest = p
+				n++
 			}
 		}
 		if n > most || n > 0 && n == most && oldest.began.Before(victim.began) {
-			victim, most = oldest, n
+			victim = oldest
+			most = n
 		}
 	}
 	return victim, most
@@ -128,7 +131,8 @@ func (l *loginGroup) remove(p *pendingConn) {
 	list := l.bySource[p.source]
 	if i := slices.Index(list, p); i >= 0 {
 		l.count--
-		if l.bySource[p.source] = slices.Delete(list, i, i+1); len(list) == 1 {
+		l.bySource[p.source] = slices.Delete(list, i, i+1)
+		if len(list) == 1 {
 			delete(l.bySource, p.source)
 		}
 	}
@@ -173,7 +177,8 @@ func (p *pendingConn) transfer(f func([]byte) (int, error), b []byte) (int, erro
 		return n, err
 	}
 	if p.take(p.sourceTokens) {
-		if p.computing = p.take(p.owner.pending.computing); p.computing {
+		p.computing = p.take(p.owner.pending.computing)
+		if p.computing {
 			return n, nil
 		}
 		<-p.sourceTokens

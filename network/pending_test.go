@@ -16,12 +16,14 @@ const (
 	failureDelay = 2 * time.Second
 	maxPending   = maxLargeLogins + 8
 
-	goodIP, floodIP = "192.0.2.7", "198.51.100.1"
+	goodIP  = "192.0.2.7"
+	floodIP = "198.51.100.1"
 )
 
 // listen serves another listener.
 func (h *harness) listen(l *Listener) memListener {
-	socket, others := newMemListener(), h.listeners
+	socket := newMemListener()
+	others := h.listeners
 	l.Sockets = append(l.Sockets, socket)
 	h.Serve([]*Listener{l})
 	h.listeners = append(others, l)
@@ -55,7 +57,11 @@ func (p *peer) logIn(size int) *peer {
 	return p
 }
 
-func (p *peer) wantServed() { p.t.Helper(); p.send(""); p.want(p.last) }
+func (p *peer) wantServed() {
+	p.t.Helper()
+	p.send("")
+	p.want(p.last)
+}
 
 func wantElapsed(t *testing.T, since time.Time, want time.Duration) {
 	t.Helper()
@@ -67,7 +73,9 @@ func wantElapsed(t *testing.T, since time.Time, want time.Duration) {
 func TestLoginHasADeadline(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		l := h.listenSASL()
-		in, late, slow := h.dialTo(l, goodIP).logIn(1), h.dialTo(l, floodIP), h.dialTo(l, floodIP)
+		in := h.dialTo(l, goodIP).logIn(1)
+		late := h.dialTo(l, floodIP)
+		slow := h.dialTo(l, floodIP)
 		slow.sendBytes([]byte{0, 0, 1, 0})
 		time.Sleep(loginTimeout - failureDelay/2)
 		slow.sendBytes([]byte{0})
@@ -96,8 +104,10 @@ func TestFloodEvictsOnlyItself(t *testing.T) {
 				MaxConnections: c.all, MaxPerIP: 99,
 				PerListener: map[string]int{"SASL": c.listener},
 			})
-			l, began := h.listenSASL(), time.Now()
-			in, early := h.dialTo(l, goodIP).logIn(1), h.dialTo(l, goodIP)
+			l := h.listenSASL()
+			began := time.Now()
+			in := h.dialTo(l, goodIP).logIn(1)
+			early := h.dialTo(l, goodIP)
 			for i := range 2 * maxPending {
 				h.dialTo(l, fmt.Sprintf("2001:db8::%x", i)).sendBytes(c.sends)
 			}
@@ -116,8 +126,10 @@ func TestFloodEvictsOnlyItself(t *testing.T) {
 func TestSingleLoginKeepsItsPlaceBriefly(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 1, MaxPerIP: 9})
-		l, began := h.listenSASL(), time.Now()
-		silent, in := h.dialTo(l, floodIP), h.dialTo(l, goodIP).logIn(1)
+		l := h.listenSASL()
+		began := time.Now()
+		silent := h.dialTo(l, floodIP)
+		in := h.dialTo(l, goodIP).logIn(1)
 		wantElapsed(t, began, loginGrace)
 		silent.wantClosed()
 		h.dialTo(l, floodIP)
@@ -129,7 +141,8 @@ func TestSingleLoginKeepsItsPlaceBriefly(t *testing.T) {
 func TestProtectedListenerEvictsOnlyAfterLogin(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 1, MaxPerIP: 9, Protected: "SASL"})
-		l, client := h.listenSASL(), h.dial()
+		l := h.listenSASL()
+		client := h.dial()
 		h.dialTo(l, floodIP).logIn(0).wantClosed()
 		client.wantServed()
 		first := h.dialTo(l, goodIP).logIn(1)
@@ -163,7 +176,8 @@ func TestDrainEndsLogins(t *testing.T) {
 		p := h.dialTo(h.listenSASL(), goodIP)
 		h.Drain(t.Context())
 		p.wantClosed()
-		if synctest.Wait(); len(h.logs) > 0 || len(h.pending.all.bySource) > 0 {
+		synctest.Wait()
+		if len(h.logs) > 0 || len(h.pending.all.bySource) > 0 {
 			t.Errorf("%d lines logged, pending: %v", len(h.logs), h.pending.all)
 		}
 	})

@@ -56,7 +56,8 @@ func (c *conn) noteAwaited(r *Request) {
 	case *kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest: // they wait for other members
 		limit = time.Since(r.Received)
 	}
-	if t := &r.timing; limit > 0 {
+	t := &r.timing
+	if limit > 0 {
 		waited := min(time.Since(r.Received)-t.dequeued, limit)
 		t.intended += waited
 		c.intendedUntil = r.Received.Add(t.dequeued + waited)

@@ -65,8 +65,10 @@ type Request struct {
 // Forwarded returns the request that r carries for a client of another node (KIP-590). It has no
 // connection. A client without a principal is that node itself, which makes the request trusted.
 func (r *Request) Forwarded(h protocol.RequestHeader, body kmsg.Request, client Session) *Request {
-	client.Listener, client.inProcess = r.Session.Listener, client.Principal == ""
-	client.LocalAddr, client.RemoteAddr = r.Session.LocalAddr, r.Session.RemoteAddr
+	client.Listener = r.Session.Listener
+	client.inProcess = client.Principal == ""
+	client.LocalAddr = r.Session.LocalAddr
+	client.RemoteAddr = r.Session.RemoteAddr
 	client.forwarded = true
 	return &Request{
 		Header: h, Body: body, Session: &client,
@@ -81,7 +83,8 @@ func (s *Session) IsForwarded() bool { return s.forwarded }
 func (r *Request) Context() context.Context {
 	if r.conn != nil {
 		return r.conn.ctx
-	} else if r.Session.caller != nil {
+	}
+	if r.Session.caller != nil {
 		return r.Session.caller
 	}
 	return r.shared.ctx

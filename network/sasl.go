@@ -35,9 +35,11 @@ func (c *conn) firstLogin() error {
 		if err != nil {
 			return err
 		}
-		if key := x.request.Header.Key; key == kmsg.SASLHandshake.Int16() {
+		key := x.request.Header.Key
+		if key == kmsg.SASLHandshake.Int16() {
 			return c.logIn(x.request)
-		} else if key != kmsg.ApiVersions.Int16() || versionRequests >= maxVersionRequests {
+		}
+		if key != kmsg.ApiVersions.Int16() || versionRequests >= maxVersionRequests {
 			return fmt.Errorf("%s request without a login, and this listener requires SASL; "+
 				"check security.protocol", kmsg.NameForKey(key))
 		}
@@ -82,7 +84,8 @@ func (c *conn) checkExpiry() error {
 
 // logIn answers the SaslHandshake r and runs the login that follows.
 func (c *conn) logIn(r *Request) error {
-	sasl, again := c.session.Listener.SASL, c.session.Mechanism != ""
+	sasl := c.session.Listener.SASL
+	again := c.session.Mechanism != ""
 	mechanism := r.Body.(*kmsg.SASLHandshakeRequest).Mechanism
 	r.Body = nil // its tagged fields can take many times their size
 	resp := &kmsg.SASLHandshakeResponse{SupportedMechanisms: sasl.Mechanisms}
@@ -116,7 +119,8 @@ func (c *conn) logIn(r *Request) error {
 		id, err := exchangeMessage(step)
 		if err != nil {
 			return err
-		} else if id != nil {
+		}
+		if id != nil {
 			c.startSession(id, again)
 			return nil
 		}
@@ -145,7 +149,8 @@ func (c *conn) startSession(id *Identity, again bool) {
 	} else {
 		c.current.Principal = id.Principal
 	}
-	c.current.DelegationToken, c.sasl.expires = id.DelegationToken, 0
+	c.current.DelegationToken = id.DelegationToken
+	c.sasl.expires = 0
 	if id.Lifetime > 0 {
 		c.sasl.expires = c.clock.now() + id.Lifetime
 	}
@@ -190,10 +195,12 @@ func (c *conn) exchangeFramed(step LoginStep) (*Identity, error) {
 	}
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
 	if failure != nil {
-		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, &failure.Message
+		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
+		resp.ErrorMessage = &failure.Message
 		return nil, c.refuse(r, resp, failure.Cause)
 	}
-	resp.ErrorMessage, resp.SASLAuthBytes = new(""), reply
+	resp.ErrorMessage = new("")
+	resp.SASLAuthBytes = reply
 	if id != nil {
 		resp.SessionLifetimeMillis = id.Lifetime.Milliseconds()
 	}
@@ -224,9 +231,11 @@ func (c *conn) readLoginRequest(expected ...kmsg.Key) (*exchange, error) {
 	switch r := x.request; {
 	case err != nil:
 	case route.Response != nil:
-		r.Header.Version, x.pending = route.Response.GetVersion(), Respond(route.Response)
+		r.Header.Version = route.Response.GetVersion()
+		x.pending = Respond(route.Response)
 	case len(body) <= readBufferSize || slices.Contains(expected, kmsg.Key(r.Header.Key)):
-		if r.Body, err = protocol.ParseRequest(r.Header, body); err != nil {
+		r.Body, err = protocol.ParseRequest(r.Header, body)
+		if err != nil {
 			err = protocolErrorf("unreadable %s request", kmsg.NameForKey(r.Header.Key))
 		}
 	}

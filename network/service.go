@@ -106,7 +106,8 @@ func New(o Options) *Service {
 		draining:        make(chan struct{}),
 	}}
 	s.conns = newConnSet()
-	s.rate, s.held = o.ConnectionRate, make(chan struct{}, maxHeld)
+	s.rate = o.ConnectionRate
+	s.held = make(chan struct{}, maxHeld)
 	s.memory.reclaim = s.conns.closeStalled
 	s.metrics = newMetrics(o.Registerer, s.conns, s.pending, s.memory)
 	return s
@@ -204,7 +205,9 @@ func (s *Service) CallAs(
 func (s *Service) call(
 	ctx context.Context, session *Session, clientID string, req kmsg.Request,
 ) (resp kmsg.Response, err error) {
-	key, version, name := req.Key(), req.GetVersion(), kmsg.NameForKey(req.Key())
+	key := req.Key()
+	version := req.GetVersion()
+	name := kmsg.NameForKey(req.Key())
 	r := &Request{
 		Header: protocol.RequestHeader{
 			Key: key, Version: version, ClientID: clientID, HasClientID: true,
@@ -220,7 +223,8 @@ func (s *Service) call(
 	defer func() {
 		if value := recover(); value != nil {
 			s.logPanic(r, value)
-			resp, err = nil, fmt.Errorf("%s: panic: %v", name, value)
+			resp = nil
+			err = fmt.Errorf("%s: panic: %v", name, value)
 		}
 	}()
 	p := s.handler.Handle(r)

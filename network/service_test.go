@@ -11,7 +11,10 @@ import (
 
 func TestDrainCompletesAcceptedRequests(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
-		idle, midRequest, polling, waiting := h.dial(), h.dial(), h.dial(), h.dial()
+		idle := h.dial()
+		midRequest := h.dial()
+		polling := h.dial()
+		waiting := h.dial()
 		midRequest.sendBytes(midRequest.frame(plainVersion, "ready", 100)[:50])
 		polling.send("poll")
 		waiting.send("wait", "ready")

@@ -16,7 +16,8 @@ func (c *conn) serveStream() bool {
 	if c.flushIfOwner() != nil || f.fill(sizeLen) != nil {
 		return false
 	}
-	serve, l := c.stream, c.session.Listener
+	serve := c.stream
+	l := c.session.Listener
 	if magic := string(f.in[f.start : f.start+sizeLen]); magic == protocol.EnrollMagic &&
 		l.Enrolls {
 		serve = c.enroll

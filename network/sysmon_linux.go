@@ -54,7 +54,8 @@ func (k *sysmonKeeper) noteBlocked() {
 func (k *sysmonKeeper) run() {
 	defer k.running.Store(false)
 	sample := func(nap func()) (busy, quiet bool) {
-		before, used := k.requests.count.Load(), cpuTime()
+		before := k.requests.count.Load()
+		used := cpuTime()
 		nap()
 		return cpuTime()-used > keeperMaxCPU ||
 			k.blocked.Swap(false), k.requests.count.Load() == before
@@ -78,7 +79,8 @@ func (k *sysmonKeeper) pause(d time.Duration) {
 
 // hold holds a processor for one sleep, or only sleeps while a call waits for the disk.
 func (k *sysmonKeeper) hold() {
-	if start := time.Now(); !sysmon.Hold(keeperSleep) {
+	start := time.Now()
+	if !sysmon.Hold(keeperSleep) {
 		k.pause(keeperSleep - time.Since(start))
 	}
 }

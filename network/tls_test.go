@@ -70,7 +70,8 @@ func TestLeavingDuringAHandshakeIsNoFailure(t *testing.T) {
 func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.pending.computing = make(chan struct{}, 1)
-		config, hellos := selfSigned(t), make(chan string, 9)
+		config := selfSigned(t)
+		hellos := make(chan string, 9)
 		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			ip, _ := SplitAddr(hello.Conn.RemoteAddr())
 			hellos <- ip
@@ -78,14 +79,16 @@ func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 			return nil, nil
 		}
 		defer close(h.gate)
-		l, began := h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}}), time.Now()
+		l := h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}})
+		began := time.Now()
 		h.dialTo(l, floodIP).sendBytes([]byte{0x16, 3}) // a silent peer holds no turn
 		for _, ip := range append(slices.Repeat([]string{floodIP}, 8), goodIP) {
 			go tls.Client(h.dialTo(l, ip), config).Handshake()
 			synctest.Wait()
 		}
 		for before := 0; <-hellos != goodIP; before++ { // a hello may take several turns
-			if synctest.Wait(); len(hellos) > 0 || before == 4 {
+			synctest.Wait()
+			if len(hellos) > 0 || before == 4 {
 				t.Fatalf("%d handshakes at once, after %d of one source", 1+len(hellos), before)
 			}
 			h.gate <- struct{}{}
@@ -102,7 +105,8 @@ func TestLimitsOfALoginEndWithIt(t *testing.T) {
 		secured.Handshake()
 		time.Sleep(2 * loginTimeout)
 		secured.Write(p.frame(plainVersion, "", 2*smallLoginBytes))
-		if h.wantHandled(1); h.pending.count()+h.pending.large.count != 0 {
+		h.wantHandled(1)
+		if h.pending.count()+h.pending.large.count != 0 {
 			t.Error("the connection still counts as a login")
 		}
 	})
@@ -123,14 +127,16 @@ func TestRecordsShareWrites(t *testing.T) {
 		1: 1, maxRecordBytes + 1: 1, maxBatchBytes: 1, maxBatchBytes + 1: 2, 8 * maxBatchBytes: 8,
 	} {
 		near, far := net.Pipe()
-		config, socket := selfSigned(t), &countedConn{Conn: near}
+		config := selfSigned(t)
+		socket := &countedConn{Conn: near}
 		received := make(chan []byte)
 		go func() {
 			data, _ := io.ReadAll(io.LimitReader(tls.Client(far, config), int64(size)))
 			far.Close()
 			received <- data
 		}()
-		c, sent := newBatchingConn(socket, config), make([]byte, size)
+		c := newBatchingConn(socket, config)
+		sent := make([]byte, size)
 		rand.Read(sent)
 		c.Handshake()
 		socket.writes = 0

@@ -24,7 +24,9 @@ type yieldPolicy struct {
 // shouldYield counts a write in seq, which all connections share, and reports whether to yield.
 func (p *yieldPolicy) shouldYield(seq *atomic.Int64, now time.Duration) bool {
 	n := seq.Add(1)
-	others, span := n-p.lastSeq-1, now-p.lastTime
-	p.lastSeq, p.lastTime = n, now
+	others := n - p.lastSeq - 1
+	span := now - p.lastTime
+	p.lastSeq = n
+	p.lastTime = now
 	return others >= yieldMinOthers && span < time.Duration(others)*yieldMaxInterval
 }

@@ -122,14 +122,17 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	a.LeaderEpoch = o.LeaderEpoch
 	end := p.log.End()
 	op.batch.SetBase(end, o.LeaderEpoch)
-	op.header.BaseOffset, op.header.LeaderEpoch = end, o.LeaderEpoch
+	op.header.BaseOffset = end
+	op.header.LeaderEpoch = o.LeaderEpoch
 	verdict, err := p.producers.check(op)
 	if err != nil {
 		return producerError(err)
 	}
 	if verdict.Duplicate {
-		a.BaseOffset, a.LastOffset = verdict.First, verdict.Last
-		a.LogAppendTime, a.Duplicate = verdict.Timestamp, true
+		a.BaseOffset = verdict.First
+		a.LastOffset = verdict.Last
+		a.LogAppendTime = verdict.Timestamp
+		a.Duplicate = true
 		if syncsEveryAppend(p.cfg.Load()) {
 			a.Flush = verdict.Last + 1
 		}
@@ -138,7 +141,8 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	if err := p.writeLocked(op); err != nil {
 		return err
 	}
-	a.BaseOffset, a.LastOffset = end, op.header.LastOffset()
+	a.BaseOffset = end
+	a.LastOffset = op.header.LastOffset()
 	if op.header.LogAppendTime() {
 		a.LogAppendTime = op.header.MaxTimestamp
 	}
@@ -175,7 +179,8 @@ func (p *Partition) afterAppendLocked(at log.Appended, n int, err error) error {
 	if err != nil {
 		return p.storageErrorLocked(err)
 	}
-	p.noSpaceLogged, p.mu.active = false, true
+	p.noSpaceLogged = false
+	p.mu.active = true
 	p.mu.replayBytes += int64(n)
 	p.env.flusher.add(int64(n))
 	p.behind.addLocked(p, n)

@@ -35,7 +35,8 @@ type invalidBatch struct {
 }
 
 func invalidBatches(t *testing.T) []invalidBatch {
-	now, hour := start.UnixMilli(), time.Hour.Milliseconds()
+	now := start.UnixMilli()
+	hour := time.Hour.Milliseconds()
 	withCount := func(s spec, n uint32) protocol.Batch {
 		return mutate(s.build(t), func(b protocol.Batch) { binary.BigEndian.PutUint32(b[57:], n) })
 	}
@@ -156,7 +157,8 @@ func TestLeadership(t *testing.T) {
 	}
 	try := func(acks int16, expect int32) error {
 		r := spec{}.request(t)
-		r.Acks, r.ExpectEpoch = acks, expect
+		r.Acks = acks
+		r.ExpectEpoch = expect
 		_, err := p.Append(r)
 		return err
 	}
@@ -191,7 +193,8 @@ func TestMarkers(t *testing.T) {
 	n := open(t, vfs.NewMem(), topicConfig(t, "max.message.bytes", "75"))
 	p := n.lead()
 	mark := func(r MarkerRequest) error {
-		r.ExpectEpoch, r.Now = -1, start
+		r.ExpectEpoch = -1
+		r.Now = start
 		_, err := p.WriteMarker(r)
 		return err
 	}

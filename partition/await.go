@@ -126,7 +126,8 @@ func (v *view) addWaiter(w *Wait) (waiter *offsetWaiter, err error) {
 		return nil, err
 	}
 	if n := len(v.spare); n > 0 {
-		waiter, v.spare = v.spare[n-1], v.spare[:n-1]
+		waiter = v.spare[n-1]
+		v.spare = v.spare[:n-1]
 	} else {
 		waiter = &offsetWaiter{done: make(chan error, 1)}
 	}

@@ -61,7 +61,8 @@ func BenchmarkTransaction(b *testing.B) {
 			b.Fatal(err)
 		}
 		r := resetBatch(batch, sent)
-		r.Guard, r.Origin = g, OriginCoordinator // its sequence isn't checked
+		r.Guard = g
+		r.Origin = OriginCoordinator // its sequence isn't checked
 		if _, err := p.Append(r); err != nil {
 			b.Fatal(err)
 		}

@@ -28,7 +28,8 @@ func (d *LogDirs) CatchUp(ctx context.Context) error {
 func (p *Partition) rollIfOld(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	segments, cfg := p.log.Segments(), p.cfg.Load()
+	segments := p.log.Segments()
+	cfg := p.cfg.Load()
 	first, err := p.log.FirstTimestamp(segments[len(segments)-1].Base)
 	if err == nil && first >= 0 &&
 		now.UnixMilli()-first > min(cfg.SegmentMs, cfg.MaxCompactionLagMs) {

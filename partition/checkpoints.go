@@ -72,7 +72,8 @@ func (s *LogDir) checkpointRecoveryPoints() error {
 }
 
 func (s *LogDir) writeRecoveryPoints() error {
-	recovery, start := map[logdir.Key]int64{}, map[logdir.Key]int64{}
+	recovery := map[logdir.Key]int64{}
+	start := map[logdir.Key]int64{}
 	aborts := checkpoint.Aborts{}
 	for p := range s.All() {
 		k := p.key
@@ -178,7 +179,8 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 // must leave the ISR, even after a clean shutdown or a kill without a reboot. deleted lists the
 // -delete directories, whose partitions a checkpoint may still list.
 func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
-	removed, outdated := map[logdir.Key]bool{}, false
+	removed := map[logdir.Key]bool{}
+	outdated := false
 	for _, name := range deleted {
 		topic, index, _, _ := logdir.ParseDirName(name)
 		if !strings.HasSuffix(name, supersededSuffix) {

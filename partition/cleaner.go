@@ -54,7 +54,8 @@ func newCleaner(e *env, cfg func() *config.Broker, checkpoint func() error) *cle
 	}
 	c := &cleaner{env: e, config: cfg, checkpoint: checkpoint, wake: make(chan struct{}, 1)}
 	c.ctx, c.stop = context.WithCancel(context.Background())
-	c.mu.ready, c.mu.running = map[*Partition]dirtyRange{}, map[*Partition]bool{}
+	c.mu.ready = map[*Partition]dirtyRange{}
+	c.mu.running = map[*Partition]bool{}
 	c.mu.ended = make(chan struct{})
 	c.mu.backingOff = true
 	c.startBackoffTimer()
@@ -217,7 +218,8 @@ func (c *cleaner) takeDirtiest() (dirtiest *Partition, dirty dirtyRange, ok bool
 			continue
 		}
 		if dirtiest == nil || d.ratio() > dirty.ratio() {
-			dirtiest, dirty = p, d
+			dirtiest = p
+			dirty = d
 		}
 	}
 	if dirtiest == nil {
@@ -300,7 +302,8 @@ func (c *cleaner) exclude(p *Partition) {
 	p.cleaning.excluded.Add(1)
 	for c != nil {
 		c.mu.Lock()
-		running, ended := c.mu.running[p], c.mu.ended
+		running := c.mu.running[p]
+		ended := c.mu.ended
 		c.mu.Unlock()
 		if !running {
 			return

@@ -19,7 +19,10 @@ func BenchmarkCleaning(b *testing.B) {
 		live  int // percent
 	}{{protocol.CodecNone, 1}, {protocol.CodecNone, 50}, {protocol.CodecNone, 100}} {
 		b.Run(fmt.Sprintf("%s/live=%d%%", bb.codec, bb.live), func(b *testing.B) {
-			const records, perBatch = 300_000, 50
+			const (
+				records  = 300_000
+				perBatch = 50
+			)
 			b.ReportAllocs()
 			bytes := int64(0)
 			for b.Loop() {
@@ -32,7 +35,8 @@ func BenchmarkCleaning(b *testing.B) {
 				}
 				n.SetBrokerConfig(brokerConfig(b, "log.cleaner.threads=0"))
 				p := n.lead()
-				keys, rng := records*bb.live/100, rand.New(rand.NewPCG(1, 1))
+				keys := records * bb.live / 100
+				rng := rand.New(rand.NewPCG(1, 1))
 				for i := 0; i < records; i += perBatch {
 					s := spec{codec: bb.codec, value: randomValue(rng)}
 					for k := range perBatch {

@@ -61,7 +61,9 @@ func (m *cleanerModel) checkReopened(disk *vfs.Mem, what string) {
 		m.t.Fatalf("%s: the partition is gone: %s", what, n.logs)
 	}
 	again := *m
-	again.n, again.disk, again.p = n, disk, n.lead()
+	again.n = n
+	again.disk = disk
+	again.p = n.lead()
 	if err := again.p.Err(); err != nil {
 		m.t.Fatalf("%s: %v", what, err)
 	}
@@ -74,7 +76,8 @@ func (m *cleanerModel) checkReopened(disk *vfs.Mem, what string) {
 
 // Durable records and producer state survive a power failure before each operation of a compaction.
 func TestCleaningCrashAtEveryOperation(t *testing.T) {
-	seeds, stride := searchSize[uint64](1, 1, 4), testenv.Size(23, 1)
+	seeds := searchSize[uint64](1, 1, 4)
+	stride := testenv.Size(23, 1)
 	crashes := 0
 	for seed := range seeds {
 		disk := vfs.NewMem()
@@ -84,7 +87,8 @@ func TestCleaningCrashAtEveryOperation(t *testing.T) {
 			if !cleaning.Load() || !op.Kind.Changes() {
 				return nil
 			}
-			if crashes++; crashes%stride != 0 {
+			crashes++
+			if crashes%stride != 0 {
 				return nil
 			}
 			cleaning.Store(false) // do not count the operations of the check
@@ -115,12 +119,14 @@ func TestCleaningCrashAtEveryOperation(t *testing.T) {
 // that error, and a restart finds all records.
 func TestCleaningEveryFaultOnce(t *testing.T) {
 	faults := []error{syscall.EIO, syscall.ENOSPC}
-	offline, total := 0, 0
+	offline := 0
+	total := 0
 	stride := testenv.Size(11, 1) // odd, so that the faults alternate
 	for at, more := 1, true; more; at += stride {
 		disk := vfs.NewMem()
 		var mu sync.Mutex // a background sync also calls the injector
-		cleaning, count := false, 0
+		cleaning := false
+		count := 0
 		var failed vfs.Op
 		fsys := vfs.Inject(disk, func(op vfs.Op) error {
 			mu.Lock()
@@ -128,7 +134,8 @@ func TestCleaningEveryFaultOnce(t *testing.T) {
 			if !cleaning {
 				return nil
 			}
-			if count++; count == at {
+			count++
+			if count == at {
 				failed = op
 				return faults[at%len(faults)]
 			}
@@ -151,15 +158,19 @@ func TestCleaningEveryFaultOnce(t *testing.T) {
 		turn(true)
 		c.clean(context.Background(), m.p, d, m.now)
 		turn(false)
-		if more = count >= at; more {
+		more = count >= at
+		if more {
 			total++
 		}
 		what := fmt.Sprintf("fault %d (%v %s)", at, failed.Kind, failed.Name)
 		if m.p.Err() == nil {
 			m.check(what)
 			m.produce(0)
-		} else if offline++; !errors.Is(m.p.Err(), faults[at%len(faults)]) {
-			t.Fatalf("%s: %v", what, m.p.Err())
+		} else {
+			offline++
+			if !errors.Is(m.p.Err(), faults[at%len(faults)]) {
+				t.Fatalf("%s: %v", what, m.p.Err())
+			}
 		}
 		m.n.Abandon()
 		m.checkReopened(disk.CrashClone(nil), what)
@@ -177,7 +188,8 @@ func TestCleaningWithConcurrentReaders(t *testing.T) {
 		compactedTopic(t, 2000, "min.cleanable.dirty.ratio", "0", "delete.retention.ms", "0"))
 	n.SetBrokerConfig(brokerConfig(t, "log.cleaner.threads=0")) // the test cleans
 	p := n.lead()
-	done, failed := make(chan struct{}), make(chan struct{})
+	done := make(chan struct{})
+	failed := make(chan struct{})
 	var running sync.WaitGroup
 	var once sync.Once
 	repeat := func(do func() error) {
@@ -257,7 +269,8 @@ func TestCleaningFlushesTxnIndexUnderLock(t *testing.T) {
 	written := false
 	disk.set(func(op vfs.Op) error {
 		if op.Kind == vfs.OpWrite && strings.HasSuffix(op.Name, log.ExtTxnIndex) {
-			if written = true; p.mu.TryLock() {
+			written = true
+			if p.mu.TryLock() {
 				p.mu.Unlock()
 				t.Error("the index is written without the partition's lock")
 			}
@@ -280,7 +293,8 @@ func writeMixedLoad(t *testing.T, p *Partition, live *liveOffsets, pause func())
 		}
 		mustProduce(t, p, spec{keys: []string{"counter"}, value: fmt.Sprint(i)})
 		live.add(mustProduce(t, p, spec{keys: []string{fmt.Sprint("stays ", i)}}).LastOffset)
-		pid, commit := int64(1+i%3), i%2 == 0
+		pid := int64(1 + i%3)
+		commit := i%2 == 0
 		value := map[bool]string{true: "committed", false: "aborted"}[commit]
 		_, err := produce(t, p, spec{
 			pid: pid, epoch: epochs[pid], txn: true,
@@ -319,12 +333,14 @@ func (k *liveOffsets) check(t *testing.T, p *Partition, i Isolation) error {
 	want := slices.Clone(k.offsets)
 	k.Unlock()
 	list, position := consume(t, p, i)
-	found, last := map[int64]bool{}, int64(-1)
+	found := map[int64]bool{}
+	last := int64(-1)
 	for _, s := range list {
 		if s.offset <= last || i == ReadCommitted && s.value == "aborted" {
 			return fmt.Errorf("isolation %d: %+v after %d", i, s, last)
 		}
-		last, found[s.offset] = s.offset, true
+		last = s.offset
+		found[s.offset] = true
 	}
 	for _, offset := range want {
 		if offset < position && !found[offset] {

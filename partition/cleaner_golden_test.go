@@ -302,7 +302,8 @@ func compareBatch(t *testing.T, b protocol.Batch, want goldenBatch) {
 	r := b.Records(1 << 20)
 	defer r.Close()
 	for i := 0; r.Next(); i++ {
-		rec, w := r.Record(), want.Records[i]
+		rec := r.Record()
+		w := want.Records[i]
 		if h.BaseOffset+int64(rec.OffsetDelta) != w.Offset ||
 			h.Timestamp(rec.TimestampDelta) != w.Timestamp || !bytes.Equal(rec.Key, w.Key) ||
 			!bytes.Equal(rec.Value, w.Value) {

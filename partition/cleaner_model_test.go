@@ -86,7 +86,9 @@ func (m *cleanerModel) produce(pid int64) {
 		ProducerEpoch: -1, BaseSequence: -1, Transactional: s.txn,
 	}
 	if pid > 0 {
-		base.ProducerID, base.ProducerEpoch, base.BaseSequence = pid, s.epoch, s.seq
+		base.ProducerID = pid
+		base.ProducerEpoch = s.epoch
+		base.BaseSequence = s.seq
 	}
 	var records []protocol.Record
 	var list []producedRecord
@@ -99,9 +101,12 @@ func (m *cleanerModel) produce(pid int64) {
 			TimestampDelta: m.rng.Int64N(10), Key: []byte(w.key), Value: []byte(w.value),
 		}
 		if m.rng.IntN(6) == 0 {
-			w.tombstone, w.value, r.Value = true, "", nil
+			w.tombstone = true
+			w.value = ""
+			r.Value = nil
 		}
-		records, list = append(records, r), append(list, w)
+		records = append(records, r)
+		list = append(list, w)
 	}
 	b, err := protocol.AppendBatch(nil, base, records)
 	if err != nil {
@@ -109,7 +114,8 @@ func (m *cleanerModel) produce(pid int64) {
 	}
 	r := AppendRequest{Batch: b, Acks: -1, ExpectEpoch: -1, Now: m.now}
 	if s.txn {
-		if r.Guard, _, err = m.p.Verify(pid, s.epoch, s.seq, true, m.now); err != nil {
+		r.Guard, _, err = m.p.Verify(pid, s.epoch, s.seq, true, m.now)
+		if err != nil {
 			m.t.Fatal(err)
 		}
 	}
@@ -145,7 +151,8 @@ func (m *cleanerModel) endTxn(pid int64) {
 	}
 	for _, offset := range m.txn[pid] {
 		w := m.records[offset]
-		w.open, w.aborted = false, !commit
+		w.open = false
+		w.aborted = !commit
 		m.records[offset] = w
 	}
 	delete(m.txn, pid)
@@ -269,7 +276,8 @@ func (m *cleanerModel) check(what string) {
 		if position != bound && (bound == o.HW || m.p.Readable(position, i) > 0) {
 			m.t.Fatalf("%s: isolation %d reached offset %d of %d", what, i, position, bound)
 		}
-		got, next := map[string]consumedRecord{}, int64(0)
+		got := map[string]consumedRecord{}
+		next := int64(0)
 		for _, s := range list {
 			w, ok := m.records[s.offset]
 			if !ok || w.key != s.key || w.value != s.value || w.tombstone != s.null ||
@@ -279,7 +287,8 @@ func (m *cleanerModel) check(what string) {
 			if i == ReadCommitted && (w.aborted || w.open) {
 				m.t.Fatalf("%s: %+v was not committed: %+v", what, s, w)
 			}
-			if next = s.offset + 1; !w.aborted && !w.open {
+			next = s.offset + 1
+			if !w.aborted && !w.open {
 				got[s.key] = s
 			}
 		}
@@ -298,9 +307,11 @@ func (m *cleanerModel) checkLast(what string, got map[string]consumedRecord, bou
 	}
 	for key, offset := range want {
 		w := m.records[offset]
-		if s, ok := got[key]; ok && s.offset == offset {
+		s, ok := got[key]
+		if ok && s.offset == offset {
 			continue
-		} else if !w.tombstone || ok {
+		}
+		if !w.tombstone || ok {
 			m.t.Fatalf("%s: %s is %+v (%v), want %+v at %d", what, key, s, ok, w, offset)
 		}
 		if at, ok := m.cleaned[offset]; !ok || m.now.Sub(at) < modelRetention*time.Millisecond {

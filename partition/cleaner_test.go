@@ -328,7 +328,8 @@ func TestUncleanable(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range families {
-			if m := f.Metric[0]; strings.HasPrefix(f.GetName(), "oncelog_cleaner_") {
+			m := f.Metric[0]
+			if strings.HasPrefix(f.GetName(), "oncelog_cleaner_") {
 				name := strings.TrimPrefix(f.GetName(), "oncelog_cleaner_")
 				metrics[name] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
 			}

@@ -60,8 +60,11 @@ func (s *cleanerStats) recordCompaction(c *compaction, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.runs++
-	s.read, s.written = s.read+c.read, s.written+c.written
-	s.utilization, s.took, s.recopy = 100*c.keys.Utilization(), took, 0
+	s.read += c.read
+	s.written += c.written
+	s.utilization = 100 * c.keys.Utilization()
+	s.took = took
+	s.recopy = 0
 	if c.read > 0 {
 		s.recopy = 100 * float64(c.written) / float64(c.read)
 	}
@@ -82,7 +85,8 @@ func (c *cleaner) collect(to chan<- prometheus.Metric, all iter.Seq[*Partition],
 			uncleanableBytes += float64(d.bytes)
 			continue
 		}
-		dirtiest, delay = max(dirtiest, d.ratio()), max(delay, d.overdue)
+		dirtiest = max(dirtiest, d.ratio())
+		delay = max(delay, d.overdue)
 	}
 	s := &c.stats
 	s.mu.Lock()

@@ -41,7 +41,8 @@ func (c *cleanerState) checkpoint() (firstDirty int64, compacted bool) {
 func (c *cleanerState) setCheckpoint(firstDirty int64, compacted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.firstDirty, c.mu.compacted = firstDirty, compacted
+	c.mu.firstDirty = firstDirty
+	c.mu.compacted = compacted
 }
 
 // markCompacted adds a log to the cleaner checkpoint before it gets its first offset gap. Recovery
@@ -62,14 +63,17 @@ func (c *cleanerState) markCompacted(firstDirty int64, checkpoint func() error) 
 func (c *cleanerState) markCleaned(end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.firstDirty, c.mu.compacted, c.mu.noSpaceLogged = end, true, false
+	c.mu.firstDirty = end
+	c.mu.compacted = true
+	c.mu.noSpaceLogged = false
 }
 
 // markNoSpace records a full disk and reports whether that is new since the last success.
 func (c *cleanerState) markNoSpace() (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	first, c.mu.noSpaceLogged = !c.mu.noSpaceLogged, true
+	first = !c.mu.noSpaceLogged
+	c.mu.noSpaceLogged = true
 	return first
 }
 
@@ -98,7 +102,8 @@ func (c *cleanerState) firstDirty(f *storage, cfg *config.Topic) int64 {
 	offset, truncated := f.log.TakeTruncated()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	start, end := f.log.Start(), f.log.End()
+	start := f.log.Start()
+	end := f.log.End()
 	if truncated {
 		c.mu.firstDirty = min(c.mu.firstDirty, offset)
 	}

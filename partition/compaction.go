@@ -118,12 +118,14 @@ func (c *compaction) captureProducers() error {
 		return err
 	}
 	n, _ := c.producers.table.Len()
-	c.last, c.recent = make(map[int64]lastRecord, n), map[int64]*[5]int64{}
+	c.last = make(map[int64]lastRecord, n)
+	c.recent = map[int64]*[5]int64{}
 	c.highWatermark = c.p.view.highWatermark()
 	for e := range c.producers.table.Entries() {
 		from := c.producers.table.WindowStart(e.ProducerID)
 		if from >= c.highWatermark {
-			from, c.recent[e.ProducerID] = 0, new([5]int64)
+			from = 0
+			c.recent[e.ProducerID] = new([5]int64)
 		}
 		c.last[e.ProducerID] = lastRecord{e.LastOffset, from, e.Epoch}
 	}
@@ -236,21 +238,25 @@ func groupSegments(
 			list[n-1] = append(list[n-1], s)
 			continue
 		}
-		list, sum = append(list, []log.Segment{s}), s
+		list = append(list, []log.Segment{s})
+		sum = s
 	}
 	return list
 }
 
 // rewrite compacts a group of segments into one.
 func (c *compaction) rewrite(group []log.Segment) error {
-	from, to := group[0].Base, group[len(group)-1].Next
+	from := group[0].Base
+	to := group[len(group)-1].Next
 	aborted, err := c.producers.txns.collect(nil, from, to)
 	if err != nil {
 		return err
 	}
 	c.txns.Expect(aborted)
-	c.txns.Index, c.removedMarkers = nil, map[int64]int64{}
-	c.expiry, c.removedBelow = c.now, 0
+	c.txns.Index = nil
+	c.removedMarkers = map[int64]int64{}
+	c.expiry = c.now
+	c.removedBelow = 0
 	if c.p.view.catchingUpBelow(c.to, time.Now()) {
 		c.expiry -= maxRemovalDelay.Milliseconds()
 	}
@@ -270,7 +276,8 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	case err != nil:
 		return err
 	}
-	c.read, c.written = c.read+done.Read, c.written+done.Written
+	c.read += done.Read
+	c.written += done.Written
 	if !done.Changed {
 		return nil
 	}
@@ -303,10 +310,12 @@ func (c *compaction) finish(from, to int64) (index []byte, differs bool, err err
 // filterBatch returns the part of a batch to keep, or nil.
 func (c *compaction) filterBatch(b protocol.Batch) (protocol.Batch, error) {
 	h := b.Header()
-	obsolete, drop := false, false
+	obsolete := false
+	drop := false
 	if h.Control() {
 		var err error
-		if obsolete, err = c.txns.ObserveControl(b, &h); err != nil {
+		obsolete, err = c.txns.ObserveControl(b, &h)
+		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errUndecodable, err)
 		}
 		drop = obsolete && h.HasDeleteHorizon() && h.BaseTimestamp <= c.expiry
@@ -360,7 +369,8 @@ func (c *compaction) filterRecords(
 	b protocol.Batch, h *protocol.BatchHeader, keepHeader bool,
 ) (protocol.Batch, error) {
 	c.kept = c.kept[:0]
-	kept, tombstones := 0, false
+	kept := 0
+	tombstones := false
 	expired := h.HasDeleteHorizon() && h.BaseTimestamp <= c.expiry
 	decide := func(r protocol.RecordInfo, id *protocol.KeyID) error {
 		if r.Index%64 == 0 {

@@ -152,7 +152,10 @@ func TestDeleteEndsCleaning(t *testing.T) {
 // If the keys of one segment overflow the offset map, each compaction continues where the previous
 // one stopped, and nothing is lost.
 func TestSmallMapCleansInParts(t *testing.T) {
-	const keys, perBatch = 2*offsetmap.MinKeys + offsetmap.MinKeys/2, 50
+	const (
+		keys     = 2*offsetmap.MinKeys + offsetmap.MinKeys/2
+		perBatch = 50
+	)
 	n := open(t, vfs.NewMem(),
 		topicConfig(t, "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "0"))
 	n.SetBrokerConfig(brokerConfig(t, "log.cleaner.threads=0", "log.cleaner.dedupe.buffer.size=1"))
@@ -170,7 +173,8 @@ func TestSmallMapCleansInParts(t *testing.T) {
 	if err != nil || len(p.log.Segments()) != 2 {
 		t.Fatal(p.log.Segments(), err)
 	}
-	rounds, before := 0, int64(0)
+	rounds := 0
+	before := int64(0)
 	for n.clean(p, start.Add(time.Second)) {
 		rounds++
 		list, position := consume(t, p, ReadCommitted)

@@ -47,7 +47,8 @@ func (t Tier) Pin() (pin Pin, err error) {
 func (t Tier) Unpin() {
 	p := t.p
 	p.mu.Lock()
-	pinned, due := p.pin.stable.Swap(0) > 0, p.pin.retentionDue
+	pinned := p.pin.stable.Swap(0) > 0
+	due := p.pin.retentionDue
 	p.pin.retentionDue = false
 	if pinned && p.Err() == nil && p.cfg.Load().CleanupCompact {
 		p.env.cleaner.enqueue(p)
@@ -76,10 +77,12 @@ func (t Tier) Extents(from, to int64, limit int, continues bool) (all []Extent, 
 	version := p.horizon.Version()
 	for at := from; at < to && len(all) < limit && err == nil; {
 		var s log.Slice
-		if s, err = log.ReadSegment(p.log, at, to); err != nil || s.Len == 0 {
+		s, err = log.ReadSegment(p.log, at, to)
+		if err != nil || s.Len == 0 {
 			break
 		}
-		all, at = append(all, Extent{s, at}), s.Next
+		all = append(all, Extent{s, at})
+		at = s.Next
 	}
 	// The rules are those for a follower; see removals.go.
 	switch removals := p.horizon.Since(version); {
@@ -103,7 +106,9 @@ func (t Tier) Extents(from, to int64, limit int, continues bool) (all []Extent, 
 func (t Tier) Sync(offset int64) error {
 	if t.p.log.Durable() >= offset {
 		return nil
-	} else if err := t.p.Sync(); t.p.log.Durable() < offset {
+	}
+	err := t.p.Sync()
+	if t.p.log.Durable() < offset {
 		return errors.Join(err, kerr.KafkaStorageError)
 	}
 	return nil
@@ -125,7 +130,8 @@ func (t Tier) Aborted(from, to int64) ([]controlmarkers.Aborted, error) {
 	list, err := t.p.collectAborted(nil, from, to)
 	if t.p.log.First() > from { // the index has gone with its segment
 		return nil, log.ErrOutOfRange
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, t.p.fail(err)
 	}
 	return list, nil

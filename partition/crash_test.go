@@ -33,9 +33,11 @@ func (sc *scenario) verify(disk *vfs.Mem, promised guarantees, powerLost bool) e
 	for id, v := range promised {
 		p := n.GetByID(id, 0)
 		// A checkpoint that can't be read counts as empty, as in Kafka.
-		want, logStart := v.acked, int64(0)
+		want := v.acked
+		logStart := int64(0)
 		if powerLost {
-			want, logStart = v.synced, v.start
+			want = v.synced
+			logStart = v.start
 		}
 		switch {
 		case v.deleted && p == nil:
@@ -164,7 +166,8 @@ func (sc *scenario) checkUsable(n *node, disk *vfs.Mem) error {
 
 // The guarantees hold after a power failure before each operation of a scenario.
 func TestPowerFailureAtEachOperation(t *testing.T) {
-	seeds, stride := searchSize[uint64](1, 1, 4), testenv.Size(7, 1)
+	seeds := searchSize[uint64](1, 1, 4)
+	stride := testenv.Size(7, 1)
 	type crash struct {
 		op, step string
 		disk     *vfs.Mem
@@ -219,7 +222,8 @@ func (sc *scenario) crashDuringRecovery(
 		if op.Kind.Changes() {
 			mu.Lock()
 			defer mu.Unlock()
-			again, ops = append(again, disk.CrashClone(rng)), append(ops, op)
+			again = append(again, disk.CrashClone(rng))
+			ops = append(ops, op)
 		}
 		return nil
 	}), "/data", sc.cfg)
@@ -252,8 +256,10 @@ func TestEachErrorOnce(t *testing.T) {
 				if op.Kind == vfs.OpClose || op.Kind == vfs.OpUsage {
 					return nil
 				}
-				if count++; count == target {
-					failed, step = op, sc.currentStep()
+				count++
+				if count == target {
+					failed = op
+					step = sc.currentStep()
 					return boom
 				}
 				return nil
@@ -305,7 +311,8 @@ func TestErrorAffectsOnlyItsPartition(t *testing.T) {
 		vfs.OpCreate, vfs.OpOpen, vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpRename,
 		vfs.OpTruncate, vfs.OpRead,
 	} {
-		bad, good := n.leadAs("bad-"+kind.String(), cfg), n.leadAs("good-"+kind.String(), cfg)
+		bad := n.leadAs("bad-"+kind.String(), cfg)
+		good := n.leadAs("good-"+kind.String(), cfg)
 		for _, p := range []*Partition{bad, good} {
 			mustProduce(t, p, spec{})
 		}

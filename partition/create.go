@@ -117,7 +117,8 @@ func (d *dirState) create(f *storage) error {
 	if err := f.log.CreateFirstSegment(); err != nil {
 		return err
 	}
-	d.created, d.change = true, f.env.dirSync.changed()
+	d.created = true
+	d.change = f.env.dirSync.changed()
 	return nil
 }
 

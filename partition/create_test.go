@@ -46,7 +46,8 @@ func TestCreationOnAFullDisk(t *testing.T) {
 }
 
 func TestLookupDoesNotWaitForFileCreation(t *testing.T) {
-	started, resume := make(chan struct{}), make(chan struct{})
+	started := make(chan struct{})
+	resume := make(chan struct{})
 	n := open(t, vfs.Inject(vfs.NewMem(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpMkdir && strings.HasSuffix(op.Name, "/t-0") {
 			started <- struct{}{}
@@ -157,7 +158,8 @@ func TestFirstAppendsShareTheFsyncOfTheLogDirectory(t *testing.T) {
 
 // A change made during an fsync waits for the next one. A failed fsync is never retried.
 func TestDirSync(t *testing.T) {
-	started, resume := make(chan struct{}), make(chan error)
+	started := make(chan struct{})
+	resume := make(chan error)
 	count := 0
 	d := dirSync{dir: "/d", fsys: vfs.Inject(vfs.NewMem(), func(op vfs.Op) error {
 		if op.Kind != vfs.OpSyncDir {

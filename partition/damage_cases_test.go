@@ -81,7 +81,10 @@ var damageCases = []struct {
 		}},
 	{"an index of zeros", true, intact, "rebuilt index",
 		func(d *damagedDir) {
-			d.change(d.file(1, ".index"), func(b []byte) []byte { clear(b); return b })
+			d.change(d.file(1, ".index"), func(b []byte) []byte {
+				clear(b)
+				return b
+			})
 		}},
 	{"a wrong position in an index", true, intact, "rebuilt index",
 		func(d *damagedDir) { d.change(d.file(1, ".index"), flipAt(7)) }},
@@ -98,7 +101,10 @@ var damageCases = []struct {
 		func(d *damagedDir) { d.change(d.all(".txnindex")[0], cutBy(5)) }},
 	{"a transaction index of zeros", true, intact, "rebuilding transaction index",
 		func(d *damagedDir) {
-			d.change(d.all(".txnindex")[1], func(b []byte) []byte { clear(b); return b })
+			d.change(d.all(".txnindex")[1], func(b []byte) []byte {
+				clear(b)
+				return b
+			})
 		}},
 	{"a transaction index of garbage", true, intact, "rebuilding transaction index",
 		func(d *damagedDir) {

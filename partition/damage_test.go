@@ -127,13 +127,19 @@ func (d *damagedDir) all(ext string) (list []string) {
 }
 
 func flipAt(i int) func([]byte) []byte {
-	return func(b []byte) []byte { b[i] ^= 0x40; return b }
+	return func(b []byte) []byte {
+		b[i] ^= 0x40
+		return b
+	}
 }
 
 func cutBy(n int) func([]byte) []byte { return func(b []byte) []byte { return b[:len(b)-n] } }
 
 // flipRecordBit corrupts the records of a segment's first batch.
-func flipRecordBit(b []byte) []byte { b[90] ^= 0x40; return b }
+func flipRecordBit(b []byte) []byte {
+	b[90] ^= 0x40
+	return b
+}
 
 // The outcomes of damage.
 const (
@@ -185,7 +191,8 @@ func TestTransactionIndexesBelowRecoveryPoint(t *testing.T) {
 			d.change(name, cutBy(controlmarkers.EntrySize))
 		},
 	}
-	kill, stop := func(n *node) { n.Abandon() }, (*node).close
+	kill := func(n *node) { n.Abandon() }
+	stop := (*node).close
 	endings := map[string][2]func(*node){ // before and after the damage
 		"killed": {kill}, "killed, then stopped": {kill, stop},
 		"stopped, then killed": {stop, kill}, "stopped twice": {stop, stop},
@@ -262,7 +269,8 @@ func (d *damagedDir) checkServed(p *Partition, want int) {
 			len(batches), len(d.batches), aborted, d.aborted)
 	}
 	for i, b := range batches {
-		h, g := b.Header(), d.batches[i].Header()
+		h := b.Header()
+		g := d.batches[i].Header()
 		if h.BaseOffset != g.BaseOffset || h.LeaderEpoch != g.LeaderEpoch || h.CRC != g.CRC {
 			d.t.Fatalf("batch %d is %+v, was %+v", i, h, g)
 		}

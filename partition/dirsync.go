@@ -32,7 +32,8 @@ func (d *dirSync) sync(change int64) error {
 		return d.mu.err
 	}
 	upTo := d.changes.Load()
-	if d.mu.err = d.fsys.SyncDir(d.dir); d.mu.err == nil {
+	d.mu.err = d.fsys.SyncDir(d.dir)
+	if d.mu.err == nil {
 		d.mu.synced = upTo
 	}
 	return d.mu.err

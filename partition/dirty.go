@@ -44,7 +44,8 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 	}
 	truncations := p.log.Truncations()
 	defer func() {
-		if d.truncations = truncations; p.log.Truncations() != truncations {
+		d.truncations = truncations
+		if p.log.Truncations() != truncations {
 			err = errStopped
 		}
 	}()
@@ -69,7 +70,8 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 	recheck = sooner(recheck, soon)
 	d = measureDirty(segments, from, to)
 	upperBound := d
-	upperBound.overdue, upperBound.urgent = overdue, p.cleaning.urgent.Swap(false)
+	upperBound.overdue = overdue
+	upperBound.urgent = p.cleaning.urgent.Swap(false)
 	if !upperBound.needsCompaction(cfg) {
 		// Open transactions can only shrink the range, so avoid loading the producer state.
 		return d, recheck, nil
@@ -80,7 +82,8 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 		to = min(to, p.mirror.keepFrom.Load())
 	}
 	d = measureDirty(segments, from, min(to, stable))
-	d.overdue, d.urgent = overdue, upperBound.urgent
+	d.overdue = overdue
+	d.urgent = upperBound.urgent
 	p.enqueueWhenStable(segments, stable)
 	return d, recheck, p.Err()
 }

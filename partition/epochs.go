@@ -117,7 +117,8 @@ func (p *Partition) divergingInGap(r *ReadRequest, o Offsets) (*EpochEnd, error)
 	from, to, err := log.Gap(p.log, r.Offset-1)
 	if err != nil {
 		return nil, p.readError(err)
-	} else if from == to || e.at(to) <= r.LastFetchedEpoch {
+	}
+	if from == to || e.at(to) <= r.LastFetchedEpoch {
 		return nil, nil
 	}
 	return &EpochEnd{r.LastFetchedEpoch, from}, nil
@@ -199,9 +200,11 @@ func epochsBelow(l *log.Log, end int64) (e epochs, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if h := b.Header(); h.BaseOffset >= end {
+		h := b.Header()
+		if h.BaseOffset >= end {
 			break
-		} else if h.LeaderEpoch > e.latest() {
+		}
+		if h.LeaderEpoch > e.latest() {
 			e = e.assign(h.LeaderEpoch, h.BaseOffset)
 		}
 	}

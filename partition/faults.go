@@ -154,7 +154,8 @@ func (p *Partition) checkBatchLater(offset int64) {
 func (d *LogDirs) Discard(p *Partition, keep bool) error {
 	d.placementMu.RLock()
 	defer d.placementMu.RUnlock()
-	s, suffix := d.logDirOf(p), logdir.DeleteSuffix
+	s := d.logDirOf(p)
+	suffix := logdir.DeleteSuffix
 	if keep || p.damaged {
 		suffix = logdir.StraySuffix
 	}

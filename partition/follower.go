@@ -84,8 +84,10 @@ func (f *Follower) Position() (Position, error) {
 	err := f.checkEpochLocked()
 	at := Position{LastEpoch: -1}
 	if err == nil {
-		at.Start, at.End = p.log.Start(), p.log.End()
-		at.LastEpoch, f.end = p.epochs.get().at(at.End-1), at.End
+		at.Start = p.log.Start()
+		at.End = p.log.End()
+		at.LastEpoch = p.epochs.get().at(at.End - 1)
+		f.end = at.End
 	}
 	p.mu.Unlock()
 	if err == nil && p.openedEmpty.Load() {
@@ -106,7 +108,8 @@ func (f *Follower) Position() (Position, error) {
 // sync makes the log durable up to the follower's position.
 func (f *Follower) sync() error {
 	// On a full disk, Sync fails although the records are durable.
-	if err := f.p.Sync(); f.p.log.Durable() < f.end {
+	err := f.p.Sync()
+	if f.p.log.Durable() < f.end {
 		return errors.Join(err, kerr.KafkaStorageError)
 	}
 	return nil
@@ -123,10 +126,12 @@ type fetchedRun struct {
 // one of a later epoch, which a deposed leader may send while it overwrites its log. If the first
 // batch is unusable, the error says why.
 func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
-	n, next := 0, f.end
+	n := 0
+	next := f.end
 	for n < len(records) && err == nil {
 		var size int
-		if size, err = protocol.BatchSize(records[n:]); err != nil {
+		size, err = protocol.BatchSize(records[n:])
+		if err != nil {
 			break
 		}
 		if size > len(records)-n {
@@ -135,7 +140,8 @@ func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
 		}
 		b := protocol.Batch(records[n : n+size])
 		h := b.Header()
-		switch err = b.CheckCRC(); {
+		err = b.CheckCRC()
+		switch {
 		case err != nil:
 		case h.LeaderEpoch > f.epoch:
 			err = fmt.Errorf("batch of epoch %d at epoch %d", h.LeaderEpoch, f.epoch)
@@ -149,10 +155,12 @@ func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
 			if h.BaseOffset > next {
 				run.gapEnd = h.BaseOffset
 			}
-			n, next = n+size, h.LastOffset()+1
+			n += size
+			next = h.LastOffset() + 1
 		}
 	}
-	if run.batches = records[:n]; n == 0 && err != nil {
+	run.batches = records[:n]
+	if n == 0 && err != nil {
 		return run, fmt.Errorf("fetched at %d: %w: %w", next, kerr.CorruptMessage, err)
 	}
 	return run, nil
@@ -166,7 +174,8 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	p := f.p
 	defer p.failOnPanic(&err)
 	defer func() { // without the lock
-		if f.leaderHW = r.HW; err == nil {
+		f.leaderHW = r.HW
+		if err == nil {
 			err = f.syncHistory() // here it delays only the replicas that catch up
 		}
 	}()
@@ -182,7 +191,8 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	if err == nil && len(run.batches) > 0 {
 		p.env.flusher.admit()
 		var missed bool
-		if missed, err = f.missedRemovals(r.Removals); missed {
+		missed, err = f.missedRemovals(r.Removals)
+		if missed {
 			p.logger().Info("copying the log again because the leader has compacted past its end",
 				"end", f.end, "horizon", r.Removals.Horizon)
 			from := f.recopyFrom(r.LogStart)
@@ -268,7 +278,8 @@ func (f *Follower) writeLocked(run fetchedRun, horizon int64, now time.Time) err
 func (f *Follower) applyLocked(batches []byte, segment int64, now time.Time) error {
 	op := appendOp{req: AppendRequest{Now: now}}
 	for ; len(batches) > 0; batches = batches[op.header.Size:] {
-		op.header, op.isMarker = protocol.Batch(batches).Header(), false
+		op.header = protocol.Batch(batches).Header()
+		op.isMarker = false
 		f.p.epochs.begin(op.header.LeaderEpoch, op.header.BaseOffset)
 		if op.header.Control() {
 			op.marker, op.isMarker, _ = controlmarkers.Decode(batches[:op.header.Size])

@@ -87,7 +87,8 @@ func (r *replicaOnDisk) catchUp(t testing.TB, leader *Partition) {
 			t.Fatalf("stuck at %+v, the leader has %+v", r.Offsets(), leader.Offsets())
 		}
 	}
-	got, want := r.Offsets(), leader.Offsets()
+	got := r.Offsets()
+	want := leader.Offsets()
 	from := max(got.Start, want.Start)
 	if got.HW < want.HW || got.Start < want.Start ||
 		!bytes.Equal(logBytes(t, r.Partition, from), logBytes(t, leader, from)) {
@@ -108,7 +109,8 @@ func logBytes(t testing.TB, p *Partition, from int64) (all []byte) {
 // may have lost its beginning, and only what a partial replay shows is compared.
 func (r *replicaOnDisk) checkDerived(t testing.TB, whole bool, what string) {
 	t.Helper()
-	o, table := r.Offsets(), idempotence.New()
+	o := r.Offsets()
+	table := idempotence.New()
 	var aborted controlmarkers.Index
 	abortMarkers := map[int64]int64{}
 	fail := func(format string, args ...any) {
@@ -183,21 +185,26 @@ func leadWithISR(t testing.TB, p *Partition, epoch int32, isr ...int32) {
 func TestFollowersMatchLeaderAndReplay(t *testing.T) {
 	for seed := range searchSize[uint64](12, 12, 150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			rng, trims := rand.New(rand.NewPCG(seed, 11)), seed%3 == 0
+			rng := rand.New(rand.NewPCG(seed, 11))
+			trims := seed%3 == 0
 			cfg := smallSegments(t, "internal.segment.bytes", fmt.Sprint(700<<(seed%4)))
 			var all [3]*replicaOnDisk
 			for i := range all {
 				all[i] = openReplica(t, vfs.NewMem(), cfg)
 			}
-			leader, epoch := 0, int32(0)
+			leader := 0
+			epoch := int32(0)
 			elect := func(i int) {
-				leader, epoch = i, epoch+1
+				leader = i
+				epoch++
 				leadWithISR(t, all[i].Partition, epoch, []int32{1, 2}[:1+rng.IntN(2)]...)
 			}
 			elect(0)
 			for step := range 150 {
-				i, op := rng.IntN(len(all)), rng.IntN(20)
-				r, l := all[i], all[leader].Partition
+				i := rng.IntN(len(all))
+				op := rng.IntN(20)
+				r := all[i]
+				l := all[leader].Partition
 				switch {
 				case op < 3:
 					elect(i)
@@ -235,9 +242,11 @@ func TestFollowersMatchLeaderAndReplay(t *testing.T) {
 // power once more, which a stale recovery point, snapshot or epoch would prevent.
 func TestPowerFailureAtEachOperationOfACut(t *testing.T) {
 	for seed := range searchSize[uint64](4, 4, 24) {
-		rng, restart := rand.New(rand.NewPCG(seed, 12)), seed%4 == 3
+		rng := rand.New(rand.NewPCG(seed, 12))
+		restart := seed%4 == 3
 		cfg := smallSegments(t, "internal.segment.bytes", fmt.Sprint(900<<(seed%2*2)))
-		leader, r := openReplica(t, vfs.NewMem(), cfg), openReplica(t, vfs.NewMem(), cfg)
+		leader := openReplica(t, vfs.NewMem(), cfg)
+		r := openReplica(t, vfs.NewMem(), cfg)
 		leadWithISR(t, r.Partition, 1, 1)
 		appendRandom(t, r.Partition, rng, 15)
 		leader.catchUp(t, r.Partition)
@@ -262,7 +271,8 @@ func TestPowerFailureAtEachOperationOfACut(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if op.Kind.Changes() {
-				disks, ops = append(disks, r.disk.CrashClone(cloneRNG)), append(ops, op)
+				disks = append(disks, r.disk.CrashClone(cloneRNG))
+				ops = append(ops, op)
 			}
 			return nil
 		})

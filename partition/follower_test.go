@@ -60,7 +60,8 @@ func TestFollowerStopsAtTheFirstDefect(t *testing.T) {
 		"zeros":       make([]byte, 99),
 	} {
 		r := openReplica(t, vfs.NewMem(), topicConfig(t))
-		f, intact := follow(t, r.Partition, 1), batchesAt(t, 1, 0, 2)
+		f := follow(t, r.Partition, 1)
+		intact := batchesAt(t, 1, 0, 2)
 		mustCopy(t, f, slices.Concat(intact, defect), 99)
 		_, err := f.Append(Fetched{Records: defect, HW: 99}, start)
 		if o := r.Offsets(); !isCode(err, kerr.CorruptMessage) || o.End != 4 || o.HW != 4 ||
@@ -176,7 +177,8 @@ func TestFollowerKeepsGapsAcrossACrash(t *testing.T) {
 		run = append(run, batchesAt(t, 1, 5*i+i/20<<32)...)
 	}
 	mustCopy(t, follow(t, r.Partition, 1), run, 0)
-	if r = r.crash(t, nil); !bytes.Equal(logBytes(t, r.Partition, 0), run) {
+	r = r.crash(t, nil)
+	if !bytes.Equal(logBytes(t, r.Partition, 0), run) {
 		t.Errorf("%+v\n%s", r.Offsets(), r.node.logs)
 	}
 }
@@ -185,7 +187,8 @@ func TestFollowerKeepsGapsAcrossACrash(t *testing.T) {
 func TestFirstOffsetOfANewReplicaSurvivesACrash(t *testing.T) {
 	r := openReplica(t, vfs.NewMem(), smallSegments(t))
 	must(t, follow(t, r.Partition, 1).Restart(102, start))
-	if r = r.crash(t, nil); r.Offsets().End != 102 {
+	r = r.crash(t, nil)
+	if r.Offsets().End != 102 {
 		t.Errorf("%+v\n%s", r.Offsets(), r.node.logs)
 	}
 }
@@ -215,7 +218,8 @@ func TestCutOnAFullDisk(t *testing.T) {
 	appendRandom(t, r.Partition, rand.New(rand.NewPCG(1, 1)), 40)
 	must(t, r.sync(true))
 	must(t, r.node.checkpointAll())
-	f, before := follow(t, r.Partition, 2), logBytes(t, r.Partition, 0)
+	f := follow(t, r.Partition, 2)
+	before := logBytes(t, r.Partition, 0)
 	r.faults.set(func(op vfs.Op) error {
 		if op.Kind == vfs.OpWrite {
 			return syscall.ENOSPC
@@ -231,7 +235,8 @@ func TestCutOnAFullDisk(t *testing.T) {
 	r.faults.set(nil)
 	must(t, f.Truncate(30, start))
 	points, err := logdir.ReadOffsets(r.disk, "/data/"+logdir.RecoveryPointFile)
-	if must(t, err); points[r.key] >= r.Offsets().End {
+	must(t, err)
+	if points[r.key] >= r.Offsets().End {
 		t.Errorf("recovery points %v at %+v", points, r.Offsets())
 	}
 	r.checkDerived(t, true, "cut")
@@ -240,7 +245,8 @@ func TestCutOnAFullDisk(t *testing.T) {
 // A cut may shorten the transaction index that a consumer of the follower is searching.
 func TestReadDuringACut(t *testing.T) {
 	cfg := smallSegments(t)
-	leader, r := openReplica(t, vfs.NewMem(), cfg), openReplica(t, vfs.NewMem(), cfg)
+	leader := openReplica(t, vfs.NewMem(), cfg)
+	r := openReplica(t, vfs.NewMem(), cfg)
 	for i := range int32(12) {
 		leadWithISR(t, leader.Partition, 1, []int32{1, 2}[:1+min(i, 1)]...) // commits the first
 		mustAppend(t, leader.Partition, spec{pid: 2, txn: true, seq: i})
@@ -282,7 +288,8 @@ func createIn(t *testing.T, d *LogDirs, dir int) *Partition {
 
 // A follower that overwrites records while it moves to another directory arrives with the new ones.
 func TestMoveOfATruncatingFollower(t *testing.T) {
-	copied, overwritten := make(chan struct{}), make(chan struct{})
+	copied := make(chan struct{})
+	overwritten := make(chan struct{})
 	var once atomic.Bool
 	d := openTwoDirs(t, vfs.Inject(vfs.NewMem(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpSync && strings.Contains(op.Name, logdir.FutureSuffix) &&
@@ -329,7 +336,8 @@ func TestPreviousEpochAfterALoss(t *testing.T) {
 			return writeFile(m, segment, batchesAt(t, 1, 0))
 		}},
 	} {
-		disk, want := vfs.NewMem(), int64(7)
+		disk := vfs.NewMem()
+		want := int64(7)
 		d := openTwoDirs(t, disk, 7)
 		if name == "successor" { // of a replica whose -delete directory is still there
 			mustCopy(t, follow(t, createIn(t, d, 1), 1), batchesAt(t, 1, 0), 2)
@@ -342,7 +350,8 @@ func TestPreviousEpochAfterALoss(t *testing.T) {
 			want = -1
 		}
 		for _, epoch := range []int64{0, -1, 9} {
-			if d = openTwoDirs(t, disk, epoch); d.PreviousEpoch() != want {
+			d = openTwoDirs(t, disk, epoch)
+			if d.PreviousEpoch() != want {
 				t.Errorf("%s: previous epoch %d", name, d.PreviousEpoch())
 			}
 			if epoch == 9 {
@@ -354,7 +363,8 @@ func TestPreviousEpochAfterALoss(t *testing.T) {
 			}
 			must(t, d.Close())
 		}
-		if d = openTwoDirs(t, disk, 0); d.PreviousEpoch() != 9 {
+		d = openTwoDirs(t, disk, 0)
+		if d.PreviousEpoch() != 9 {
 			t.Errorf("%s: previous epoch %d after a registration", name, d.PreviousEpoch())
 		}
 		must(t, d.Close())

@@ -96,7 +96,8 @@ func TestRetentionRemovesClosedSegmentsIfItCannotRoll(t *testing.T) {
 	mustProduce(t, p, spec{pid: 3, seq: 1})
 	faults.set(noSpaceFor(""))
 	for _, first := range []int64{1, 2} {
-		if must(t, p.applyRetention(start.Add(time.Minute))); p.log.First() != first {
+		must(t, p.applyRetention(start.Add(time.Minute)))
+		if p.log.First() != first {
 			t.Fatalf("the first segment is at %d, want %d", p.log.First(), first)
 		}
 		faults.set(nil)

@@ -152,7 +152,9 @@ func (s spec) build(t testing.TB) protocol.Batch {
 		Transactional: s.txn, LogAppendTime: s.append,
 	}
 	if s.pid != 0 {
-		b.ProducerID, b.ProducerEpoch, b.BaseSequence = s.pid, s.epoch, s.seq
+		b.ProducerID = s.pid
+		b.ProducerEpoch = s.epoch
+		b.BaseSequence = s.seq
 	}
 	var records []protocol.Record
 	for i := range s.n {
@@ -161,7 +163,8 @@ func (s spec) build(t testing.TB) protocol.Batch {
 			r.TimestampDelta = s.times[i] - b.BaseTimestamp
 		}
 		if i < len(s.keys) {
-			if r.Key = []byte(s.keys[i]); s.keys[i] == "" {
+			r.Key = []byte(s.keys[i])
+			if s.keys[i] == "" {
 				r.Key = nil
 			}
 		}
@@ -235,7 +238,8 @@ func read(t testing.TB, p *Partition, r ReadRequest) ([]protocol.Batch, ReadResu
 		if err != nil {
 			break
 		}
-		batches, rest = append(batches, b), next
+		batches = append(batches, b)
+		rest = next
 	}
 	return batches, res, nil
 }

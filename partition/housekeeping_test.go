@@ -35,9 +35,11 @@ func TestRetention(t *testing.T) {
 			n := open(t, disk, topicConfig(t, settings...))
 			p := n.lead()
 			for i := range 10 {
-				ts, value := start.UnixMilli(), "1234567"
+				ts := start.UnixMilli()
+				value := "1234567"
 				if i < tt.old {
-					ts, value = ts-5000, "123456" // offsets the longer timestamp delta
+					ts -= 5000
+					value = "123456" // offsets the longer timestamp delta
 				}
 				a := mustProduce(t, p, spec{
 					pid: 3, seq: int32(i), times: []int64{ts}, value: value,
@@ -54,7 +56,8 @@ func TestRetention(t *testing.T) {
 				t.Errorf("epoch at the start: %d", got)
 			}
 			for _, name := range listDir(t, disk, p.dir) {
-				offset, ext := int64(0), filepath.Ext(name)
+				offset := int64(0)
+				ext := filepath.Ext(name)
 				if ext == log.ExtSnapshot || ext == logdir.ExtWindow {
 					if _, err := fmt.Sscanf(name, "%d", &offset); err != nil || offset < tt.start {
 						t.Errorf("%s is left: %v", name, err)

@@ -31,7 +31,8 @@ func OpenForImport(
 			break
 		}
 		var lock *logdir.Lock
-		if lock, err = logdir.Acquire(fsys, dir, nodeID); err == nil {
+		lock, err = logdir.Acquire(fsys, dir, nodeID)
+		if err == nil {
 			sessions[dir] = &ImportSession{lock, fsys, dir}
 		}
 	}

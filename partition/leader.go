@@ -76,7 +76,8 @@ type Member struct {
 // Assign makes this node the leader. An older leader epoch is rejected. Within a leader epoch, an
 // assignment is ignored unless its partition epoch is newer, because Adopt may be ahead of it.
 func (l Leader) Assign(a Assignment, now time.Time) (err error) {
-	p, v := l.p, &l.p.view
+	p := l.p
+	v := &l.p.view
 	defer p.failOnPanic(&err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,7 +103,8 @@ func (l Leader) Assign(a Assignment, now time.Time) (err error) {
 
 // update calls change under the view's lock, and then advances the high watermark if it can.
 func (l Leader) update(change func(*view, *replicaSet)) {
-	p, v := l.p, &l.p.view
+	p := l.p
+	v := &l.p.view
 	v.Lock()
 	if v.leading {
 		change(v, &v.replicas)
@@ -125,7 +127,8 @@ func (l Leader) update(change func(*view, *replicaSet)) {
 func (l Leader) Fetched(r Progress) (standing Standing, err error) {
 	err = kerr.NotLeaderForPartition
 	l.update(func(v *view, s *replicaSet) {
-		f, o := s.follower(r.Replica), &v.offsets
+		f := s.follower(r.Replica)
+		o := &v.offsets
 		if f == nil || r.LeaderEpoch != o.LeaderEpoch ||
 			r.BrokerEpoch >= 0 && r.BrokerEpoch < f.brokerEpoch {
 			return
@@ -172,11 +175,13 @@ func (l Leader) Admit(replica int32, now time.Time) (proposal *Proposal, held bo
 		switch f := s.follower(replica); {
 		case f == nil || f.inISR || f.end < 0 || s.proposal != nil:
 		case v.mayJoinLocked(f):
-			f.joining, f.caughtUp = false, now
+			f.joining = false
+			f.caughtUp = now
 			proposal = s.propose(v.offsets.LeaderEpoch,
 				func(o *remoteReplica) bool { return o.inISR || o == f })
 		case !f.joining:
-			f.joining, held = true, true
+			f.joining = true
+			held = true
 		}
 	})
 	return proposal, held

@@ -239,7 +239,8 @@ func TestNewEpochOfTheSameLeaderKeepsWaitsAndForgetsProgress(t *testing.T) {
 func TestWaitIsBoundToTheTermOfItsAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLeaderRig(t, []int32{1, 2})
-		committed, lost := r.produce(1), r.produce(1)
+		committed := r.produce(1)
+		lost := r.produce(1)
 		r.fetch(2, 1)
 		blocked := make(chan error)
 		go func() { blocked <- r.Await(t.Context(), lost) }()
@@ -280,7 +281,8 @@ func TestConsumersAreNotWokenByUncommittedRecords(t *testing.T) {
 	if len(w) != 0 {
 		t.Error("woken by an append")
 	}
-	if r.fetch(2, 1); len(w) != 1 {
+	r.fetch(2, 1)
+	if len(w) != 1 {
 		t.Error("not woken by the high watermark")
 	}
 }
@@ -293,11 +295,13 @@ func TestReadResultNoticesATruncation(t *testing.T) {
 	})
 	must(t, err)
 	defer res.Slice.Release()
-	if r.produce(1); res.Truncated() {
+	r.produce(1)
+	if res.Truncated() {
 		t.Error("truncated by an append")
 	}
 	_, err = r.p.log.TruncateTo(0, r.now)
-	if must(t, err); !res.Truncated() {
+	must(t, err)
+	if !res.Truncated() {
 		t.Error("the truncation went unnoticed")
 	}
 }

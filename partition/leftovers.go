@@ -28,7 +28,9 @@ type leftovers struct {
 // the old name.
 func (s *LogDir) removeLater(dir string, delayMs int64) {
 	topic, index, _, _ := logdir.ParseDirName(filepath.Base(dir))
-	key, change, l := logdir.Key{Topic: topic, Index: index}, s.env.dirSync.changed(), &s.leftovers
+	key := logdir.Key{Topic: topic, Index: index}
+	change := s.env.dirSync.changed()
+	l := &s.leftovers
 	l.Lock()
 	defer l.Unlock()
 	if l.byKey == nil {

@@ -174,12 +174,15 @@ func (s *LogDir) unregister(p *Partition) {
 	delete(s.mu.names, p.key)
 	delete(s.mu.ids, idKey{p.id, p.key.Index})
 	siblings := s.mu.topics[p.key.Topic]
-	i, last := slices.Index(siblings, p), len(siblings)-1
+	i := slices.Index(siblings, p)
+	last := len(siblings) - 1
 	if i < 0 {
 		return
 	}
-	siblings[i], siblings[last] = siblings[last], nil
-	if s.mu.topics[p.key.Topic] = siblings[:last]; last == 0 {
+	siblings[i] = siblings[last]
+	siblings[last] = nil
+	s.mu.topics[p.key.Topic] = siblings[:last]
+	if last == 0 {
 		delete(s.mu.topics, p.key.Topic)
 	}
 }

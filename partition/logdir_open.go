@@ -222,7 +222,8 @@ func (s *LogDir) loadPartition(
 		}, s.manifestOf(e.Key), initial.highWatermark[e.Key], initial.aborts[e.Key], e.task, now)
 	}
 	if err != nil {
-		p.retryLoad, p.damaged = isNoSpace(err), p.damaged || errors.Is(err, log.ErrCorrupt)
+		p.retryLoad = isNoSpace(err)
+		p.damaged = p.damaged || errors.Is(err, log.ErrCorrupt)
 		_ = p.fail(fmt.Errorf("load: %w", err))
 	}
 	if p.damaged {

@@ -120,7 +120,8 @@ func TestDeleteAndStray(t *testing.T) {
 	}
 	_, err = p.Append(spec{}.request(t))
 	wantCode(t, err, kerr.UnknownTopicOrPartition)
-	if got := make([]byte, res.Slice.Len); true {
+	got := make([]byte, res.Slice.Len)
+	if true {
 		if _, err := res.Slice.ReadAt(got, 0); err != nil {
 			t.Error("a pinned slice became unreadable", err)
 		}
@@ -141,7 +142,8 @@ func TestDeleteAndStray(t *testing.T) {
 	q.createFiles()
 	must(t, n.Stray("t", 0))
 	n.close()
-	deleted, strays := 0, 0
+	deleted := 0
+	strays := 0
 	for _, name := range listDir(t, disk, "/data") {
 		switch _, _, suffix, _ := logdir.ParseDirName(name); suffix {
 		case logdir.DeleteSuffix:
@@ -187,7 +189,8 @@ func TestDirectoryWithoutMetadata(t *testing.T) {
 		t.Fatal(p.Err(), err)
 	}
 	n.close()
-	if n = open(t, disk, n.topic); n.GetByID(protocol.UUID{1}, 0) == nil {
+	n = open(t, disk, n.topic)
+	if n.GetByID(protocol.UUID{1}, 0) == nil {
 		t.Error("the id was not persisted")
 	}
 	n.close()

@@ -116,7 +116,8 @@ func OpenLogDirs(o Options, paths []string, now time.Time) (*LogDirs, error) {
 }
 
 func (d *LogDirs) openOne(dir *directory, o Options, first bool, now time.Time) {
-	o.Dir, o.dirs = dir.path, len(d.dirs)
+	o.Dir = dir.path
+	o.dirs = len(d.dirs)
 	if !first {
 		o.RaftDir = ""
 	}

@@ -138,7 +138,8 @@ func TestDirectoryFailsAtStart(t *testing.T) {
 	_, err := d.Create(ids[1], "t", protocol.UUID{1}, 1, topicConfig(t), start)
 	wantCode(t, err, kerr.KafkaStorageError)
 	must(t, d.Close())
-	if d = mustOpenDirs(t, disk, "/a", "/b"); d.Get("t", 1).Offsets().End != 1 {
+	d = mustOpenDirs(t, disk, "/a", "/b")
+	if d.Get("t", 1).Offsets().End != 1 {
 		t.Error("the directory lost its records")
 	}
 	d.opened[0].Abandon()
@@ -175,7 +176,8 @@ func TestDirectoryFailsAtRunTime(t *testing.T) {
 	_, err := produce(t, ps[1], spec{})
 	wantCode(t, err, kerr.KafkaStorageError)
 	d.probes.Wait()
-	if mustProduce(t, ps[2], spec{}); !slices.Equal(d.IDs(), ids) {
+	mustProduce(t, ps[2], spec{})
+	if !slices.Equal(d.IDs(), ids) {
 		t.Error("one partition's error took the directory offline")
 	}
 	mode.Store(2)

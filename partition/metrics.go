@@ -82,7 +82,8 @@ type gauge struct {
 func (g *gauge) Desc() *prometheus.Desc { return g.desc }
 
 func (g *gauge) Write(to *dto.Metric) error {
-	to.Label, to.Gauge = g.labels, &g.value
+	to.Label = g.labels
+	to.Gauge = &g.value
 	return nil
 }
 

@@ -116,7 +116,8 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 	p := m.p
 	if _, err := p.view.checkLeader(epoch); err == nil {
 		return nil
-	} else if err := p.Follow(epoch); err != nil {
+	}
+	if err := p.Follow(epoch); err != nil {
 		return err
 	}
 	f := NewFollower(p, epoch)
@@ -125,9 +126,11 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 		return err
 	}
 	if end > p.log.Start() { // no follower could reach an end that is not that of a batch
-		if from, to, err := log.Gap(p.log, end-1); err != nil {
+		from, to, err := log.Gap(p.log, end-1)
+		if err != nil {
 			return p.readError(err)
-		} else if from < to {
+		}
+		if from < to {
 			end = from
 		}
 	}

@@ -38,7 +38,10 @@ func newModel(t *testing.T, seed uint64, n *node) *model {
 }
 
 // attach continues the model on a reopened node.
-func (m *model) attach(n *node) { m.n, m.p = n, n.lead() }
+func (m *model) attach(n *node) {
+	m.n = n
+	m.p = n.lead()
+}
 
 // step appends a random batch or marker.
 func (m *model) step() {
@@ -77,7 +80,8 @@ func (m *model) remember(offset int64) {
 // fold replays the model's batches into producer state and aborted transactions.
 func (m *model) fold() (*idempotence.Table, controlmarkers.Index) {
 	m.t.Helper()
-	table, index := idempotence.New(), controlmarkers.Index{}
+	table := idempotence.New()
+	index := controlmarkers.Index{}
 	for _, b := range m.batches {
 		h := b.Header()
 		err := replayBatch(table, b, &h, start.UnixMilli(), func(e idempotence.Ended) (err error) {
@@ -103,7 +107,8 @@ func (m *model) end() int64 {
 // check compares a partition with the model.
 func (m *model) check(p *Partition) {
 	m.t.Helper()
-	end, i := p.Offsets().End, 0
+	end := p.Offsets().End
+	i := 0
 	for b, err := range p.Batches(p.Offsets().Start) {
 		if err != nil {
 			m.t.Fatal(err)
@@ -244,7 +249,8 @@ func (m *model) checkTrimmed() {
 	}
 	want := o.HW
 	if first >= 0 {
-		if want = max(first, base); first >= o.Start {
+		want = max(first, base)
+		if first >= o.Start {
 			want = first
 		}
 	}
@@ -275,7 +281,8 @@ func TestPowerFailure(t *testing.T) {
 				if !op.Kind.Changes() || crashed != nil {
 					return nil
 				}
-				if countdown--; countdown == 0 {
+				countdown--
+				if countdown == 0 {
 					if p := p.Load(); p != nil {
 						synced = p.log.Durable()
 					}

@@ -183,7 +183,8 @@ func (m *move) swap(from *LogDir, now time.Time) (*Partition, error) {
 		return m.reopen(from, highWatermark, now), err
 	}
 	old := filepath.Join(from.dir, p.suffixedName(logdir.DeleteSuffix))
-	if err = from.env.fsys.Rename(p.dir, old); err == nil {
+	err = from.env.fsys.Rename(p.dir, old)
+	if err == nil {
 		err = from.env.dirSync.sync(from.env.dirSync.changed())
 	}
 	if err != nil {
@@ -198,7 +199,8 @@ func (m *move) swap(from *LogDir, now time.Time) (*Partition, error) {
 
 // install renames the copy and opens it as a replica of the target log directory.
 func (m *move) install(highWatermark int64, now time.Time) (*Partition, error) {
-	fsys, name := m.to.env.fsys, filepath.Join(m.to.dir, m.p.key.String())
+	fsys := m.to.env.fsys
+	name := filepath.Join(m.to.dir, m.p.key.String())
 	if err := m.to.makeWay(m.p.key); err != nil {
 		return nil, err
 	}
@@ -261,7 +263,8 @@ func (m *move) successor(s *LogDir) *Partition {
 
 // open opens the closed replica, or its copy, in s.
 func (m *move) open(s *LogDir, highWatermark int64, now time.Time) *Partition {
-	old, p := m.p, m.successor(s)
+	old := m.p
+	p := m.successor(s)
 	r := log.Recovery{
 		Clean: m.clean, RecoveryPoint: old.log.RecoveryPoint(), LogStart: old.log.Start(),
 		AllowGaps: true,
@@ -360,7 +363,10 @@ func (m *move) copyFile(ctx context.Context, name string, appendOnly bool) (int6
 	return st.Size() - from, nil
 }
 
-var moveBuffers = sync.Pool{New: func() any { b := make([]byte, moveChunkBytes); return &b }}
+var moveBuffers = sync.Pool{New: func() any {
+	b := make([]byte, moveChunkBytes)
+	return &b
+}}
 
 // copyRange copies the bytes [from, to) of a file and syncs the copy.
 func (m *move) copyRange(ctx context.Context, name string, from, to int64) (err error) {

@@ -72,7 +72,8 @@ func TestMove(t *testing.T) {
 	if _, err := p.DeleteRecords(5); err != nil {
 		t.Fatal(err)
 	}
-	want, epoch := content(t, p), p.Offsets().LeaderEpoch
+	want := content(t, p)
+	epoch := p.Offsets().LeaderEpoch
 	for round, to := range []int{1, 0, 1} {
 		moved, err := d.Move(t.Context(), p, d.IDs()[to], start)
 		if err != nil {
@@ -238,7 +239,8 @@ func TestAbortedMove(t *testing.T) {
 func TestMoveAndStorageErrors(t *testing.T) {
 	boom := errors.New("boom")
 	for target := 1; ; target += testenv.Size(5, 1) {
-		count, on := 0, false
+		count := 0
+		on := false
 		var mu sync.Mutex
 		var failed vfs.Op
 		fsys := vfs.Inject(vfs.NewMem(), func(op vfs.Op) error {
@@ -247,7 +249,8 @@ func TestMoveAndStorageErrors(t *testing.T) {
 			if !on || op.Kind == vfs.OpClose {
 				return nil
 			}
-			if count++; count == target {
+			count++
+			if count == target {
 				failed = op
 				return boom
 			}
@@ -256,7 +259,8 @@ func TestMoveAndStorageErrors(t *testing.T) {
 		d := mustOpenDirs(t, fsys, "/a", "/b")
 		p := d.leadIn(t, 0, "t", 0)
 		fill(t, p)
-		want, epoch := content(t, p), p.Offsets().LeaderEpoch
+		want := content(t, p)
+		epoch := p.Offsets().LeaderEpoch
 		mu.Lock()
 		on = true
 		mu.Unlock()
@@ -303,7 +307,8 @@ func TestMoveAndCrashes(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if on && op.Kind.Changes() {
-				crashes, ops = append(crashes, disk.CrashClone(rng)), append(ops, op)
+				crashes = append(crashes, disk.CrashClone(rng))
+				ops = append(ops, op)
 			}
 			return nil
 		})
@@ -315,7 +320,8 @@ func TestMoveAndCrashes(t *testing.T) {
 		}
 		must(t, errors.Join(p.Sync(), d.opened[0].checkpointRecoveryPoints(),
 			d.opened[0].checkpointHighWatermarks()))
-		want, epoch := content(t, p), p.Offsets().LeaderEpoch
+		want := content(t, p)
+		epoch := p.Offsets().LeaderEpoch
 		mu.Lock()
 		on = true
 		mu.Unlock()

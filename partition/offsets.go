@@ -40,24 +40,29 @@ func (p *Partition) offsetFor(
 		notAvailable = fmt.Errorf("high watermark %d, epoch began at %d: %w",
 			o.HW, epochStart, kerr.OffsetNotAvailable)
 	}
-	switch tier := p.listedTier(i); {
+	tier := p.listedTier(i)
+	switch {
 	case timestamp == LatestTimestamp:
 		if notAvailable != nil {
 			return f, notAvailable
 		}
-		f.Offset, f.LeaderEpoch = o.bound(i), o.LeaderEpoch
+		f.Offset = o.bound(i)
+		f.LeaderEpoch = o.LeaderEpoch
 	case timestamp == EarliestTimestamp && i != ReadLogEnd:
 		f.Offset = tier.logStart(o.Start)
 		f.LeaderEpoch = p.servedEpochs(tier, o.Start).at(f.Offset)
 	case timestamp == EarliestTimestamp, timestamp == EarliestLocalTimestamp:
-		f.Offset, f.LeaderEpoch = o.Start, p.epochs.get().at(o.Start)
+		f.Offset = o.Start
+		f.LeaderEpoch = p.epochs.get().at(o.Start)
 	case timestamp == LatestTieredTimestamp:
 		if !tier.empty() {
-			f.Offset, f.LeaderEpoch = tier.End-1, tier.LastEpoch
+			f.Offset = tier.End - 1
+			f.LeaderEpoch = tier.LastEpoch
 		}
 	case timestamp == EarliestPendingUploadTimestamp:
 		if !tier.empty() && o.Start < o.End {
-			f.Offset, f.LeaderEpoch = tier.End, p.epochs.get().at(tier.End)
+			f.Offset = tier.End
+			f.LeaderEpoch = p.epochs.get().at(tier.End)
 		}
 	case timestamp == MaxTimestamp, timestamp >= 0:
 		hit, err := p.searchTiers(timestamp, i, o.LeaderEpoch, search)

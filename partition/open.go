@@ -46,7 +46,8 @@ func (p *Partition) open(
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rec := newRecovery(&p.producers, r.RecoveryPoint)
-	r.Replay, rec.task = rec, task
+	r.Replay = rec
+	rec.task = task
 	l, report, err := log.Open(p.env.fsys, p.dir, p.logOptions(), r, now)
 	if err != nil {
 		return err
@@ -65,7 +66,8 @@ func (p *Partition) open(
 	p.producers.txns.mu.durable = aborts
 	if !r.Clean {
 		from := max(l.Start(), min(l.RecoveryPoint(), l.End()))
-		if p.mu.replayBytes, err = l.Distance(from, l.End()); err != nil {
+		p.mu.replayBytes, err = l.Distance(from, l.End())
+		if err != nil {
 			return err
 		}
 	}
@@ -77,7 +79,8 @@ func (p *Partition) open(
 	}
 	if base, ok := recoveredFrom(report); ok && rec.base < 0 {
 		// The log needed recovery despite a clean shutdown. Make finish replay it.
-		rec.base, rec.from = base, math.MaxInt64
+		rec.base = base
+		rec.from = math.MaxInt64
 	}
 	if rec.base < 0 {
 		return nil
@@ -94,7 +97,8 @@ func (p *Partition) open(
 func (p *Partition) openDerivedState(r log.Report, rec *recovery) error {
 	resumed := rec.from
 	if rec.base < 0 { // no recovery has listed the snapshots
-		p.producers.snapshots.offsets, resumed = offsetsOf(r.Others, log.ExtSnapshot), -1
+		p.producers.snapshots.offsets = offsetsOf(r.Others, log.ExtSnapshot)
+		resumed = -1
 	}
 	p.mu.dir = dirState{change: p.env.dirSync.changed(), created: true, durable: p.log.End() > 0}
 	cleaned, _ := p.cleaning.checkpoint()
@@ -146,7 +150,8 @@ func recoveredFrom(r log.Report) (base int64, ok bool) {
 	for _, scanned := range r.Scanned {
 		rebuilt := func(x log.Rebuilt) bool { return x.Base == scanned }
 		if !slices.ContainsFunc(r.Rebuilt, rebuilt) && (!ok || scanned < base) {
-			base, ok = scanned, true
+			base = scanned
+			ok = true
 		}
 	}
 	return base, ok
@@ -170,7 +175,8 @@ func (p *Partition) close() (clean bool, err error) {
 	}
 	end := p.log.End()
 	p.mu.Unlock()
-	if err = p.epochs.save(end); err == nil {
+	err = p.epochs.save(end)
+	if err == nil {
 		err = p.log.Close() // syncs the log
 	} else {
 		p.log.Abandon() // the recovery point must not pass the unsaved epochs

@@ -50,11 +50,18 @@ type Partition struct {
 func (s *LogDir) newPartition(k logdir.Key, id protocol.UUID, cfg *config.Topic) *Partition {
 	p := new(Partition)
 	f := &p.storage
-	f.env, f.key, f.id, f.dir = s.env, k, id, filepath.Join(s.dir, k.String())
+	f.env = s.env
+	f.key = k
+	f.id = id
+	f.dir = filepath.Join(s.dir, k.String())
 	f.cfg.Store(cfg)
-	p.health.storage, p.health.view = f, &p.view
-	p.producers.storage, p.producers.snapshots.storage, p.epochs.storage = f, f, f
-	p.syncs.storage, p.syncs.sync = f, p.sync
+	p.health.storage = f
+	p.health.view = &p.view
+	p.producers.storage = f
+	p.producers.snapshots.storage = f
+	p.epochs.storage = f
+	p.syncs.storage = f
+	p.syncs.sync = p.sync
 	p.epochs.set(nil)
 	p.horizon.Init(s.env.fsys, p.dir)
 	p.view.offsets.LeaderEpoch = -1
@@ -105,9 +112,11 @@ func (p *Partition) publishLocked() { p.publishAppendLocked(false) }
 func (p *Partition) publishAppendLocked(lazy bool) {
 	p.view.Lock()
 	defer p.view.Unlock()
-	o, cfg := &p.view.offsets, p.cfg.Load()
+	o := &p.view.offsets
+	cfg := p.cfg.Load()
 	before := *o
-	o.Start, o.End = p.log.Start(), p.log.End()
+	o.Start = p.log.Start()
+	o.End = p.log.End()
 	o.HW = min(max(o.HW, o.Start, p.mu.following.highWatermark), o.End)
 	if p.view.leading {
 		replicated := p.view.replicas.replicated(cfg.MinInsyncReplicas)

@@ -54,7 +54,8 @@ func (s *producerState) install(table *idempotence.Table, highWatermark int64) e
 		}
 	}
 	table.StartJournal(s.log.End())
-	s.table, s.txnEnd = table, s.log.End()
+	s.table = table
+	s.txnEnd = s.log.End()
 	s.loaded.Store(true)
 	return nil
 }

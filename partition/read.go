@@ -19,11 +19,13 @@ func (p *Partition) Read(r ReadRequest) (res ReadResult, err error) {
 		return res, err
 	}
 	for {
-		truncations, version := p.log.Truncations(), p.horizon.Version()
+		truncations := p.log.Truncations()
+		version := p.horizon.Version()
 		res, err = p.read(&r)
 		if p.log.Truncations() == truncations {
 			if res.Slice.Len > 0 && !res.Tiered {
-				res.p, res.truncations = p, truncations
+				res.p = p
+				res.truncations = truncations
 				if r.Isolation == ReadLogEnd {
 					res.Removals = p.removalsSince(version)
 				}
@@ -42,7 +44,8 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		return res, err
 	}
 	res = ReadResult{HW: o.HW, LSO: o.LSO, LogStart: o.Start, LeaderEpoch: o.LeaderEpoch}
-	tier, localStart := p.servedTier(), o.Start
+	tier := p.servedTier()
+	localStart := o.Start
 	if r.Isolation != ReadLogEnd {
 		o.Start = tier.logStart(localStart)
 		res.LogStart = o.Start
@@ -73,7 +76,8 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		if err == nil {
 			local.Slice.Release()
 		}
-		if tier = p.servedTier(); r.Offset >= tier.logStart(p.log.Start()) {
+		tier = p.servedTier()
+		if r.Offset >= tier.logStart(p.log.Start()) {
 			return p.readTier(r, tier, res)
 		}
 		return res, fmt.Errorf("offset %d is deleted: %w", r.Offset, kerr.OffsetOutOfRange)
@@ -91,7 +95,8 @@ func (p *Partition) readLocal(
 		return res, nil
 	}
 	for {
-		if res.Slice, err = p.log.Read(r.Offset, r.MaxBytes, r.MinOne, bound); err != nil {
+		res.Slice, err = p.log.Read(r.Offset, r.MaxBytes, r.MinOne, bound)
+		if err != nil {
 			return res, p.readError(err)
 		}
 		if p.log.NeedsIndexRepair() {
@@ -100,7 +105,8 @@ func (p *Partition) readLocal(
 		if r.Isolation != ReadCommitted || res.Slice.Len == 0 {
 			return res, nil
 		}
-		if res.Aborted, err = p.abortedTxns(r.Offset, res); err != nil {
+		res.Aborted, err = p.abortedTxns(r.Offset, res)
+		if err != nil {
 			res.Slice.Release()
 			return ReadResult{}, err
 		}
@@ -109,7 +115,8 @@ func (p *Partition) readLocal(
 		}
 		// Compaction replaced the segment and may have dropped index entries that the slice needs.
 		res.Slice.Release()
-		res.Slice, res.Aborted = log.Slice{}, []AbortedTxn{}
+		res.Slice = log.Slice{}
+		res.Aborted = []AbortedTxn{}
 	}
 }
 

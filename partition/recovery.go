@@ -91,7 +91,8 @@ func (r *recovery) snapshotEmpty(offset int64) bool {
 }
 
 func (r *recovery) restoreProducers(base, from int64) error {
-	r.base, r.from = base, from
+	r.base = base
+	r.from = from
 	// The batch at the recovery point is scanned although it is durable. A snapshot directly after
 	// it is valid if the scan confirms the batch.
 	newest := from

@@ -69,7 +69,8 @@ func TestProducersLoadAfterRecoveryOfAnEmptyLog(t *testing.T) {
 	n.Abandon()
 	overwrite(t, n.fsys, p.path(0, ".log"), []byte("torn"))
 	p = open(t, n.fsys, n.topic).Get("t", 0)
-	if p.Offsets(); !p.producers.loaded.Load() {
+	p.Offsets()
+	if !p.producers.loaded.Load() {
 		t.Fatal("the producer state is not loaded")
 	}
 }

@@ -139,7 +139,8 @@ func (p *Partition) writeOut() {
 	if p.Err() != nil {
 		return
 	}
-	if err = p.log.WriteOut(); err != nil {
+	err = p.log.WriteOut()
+	if err != nil {
 		_ = p.fail(err) // fail logs the error
 	}
 }
@@ -150,7 +151,8 @@ func (p *Partition) prepareAdvanceLocked(end int64) (written bool, err error) {
 	if err := p.loadProducersLocked(); err != nil {
 		return false, err
 	}
-	if written, err = p.log.WriteIndexes(); err != nil {
+	written, err = p.log.WriteIndexes()
+	if err != nil {
 		return written, err
 	}
 	p.mu.replayBytes = 0

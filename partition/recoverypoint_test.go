@@ -35,7 +35,10 @@ func (r *readCounter) inject(op vfs.Op) error {
 // After a kill, recovery reads at most log.recovery.max.bytes across all partitions, reads them
 // once, and restores producers and transactions.
 func TestRecoveryIsBounded(t *testing.T) {
-	const limit, partitions = 256 << 10, 4
+	const (
+		limit      = 256 << 10
+		partitions = 4
+	)
 	disk := vfs.NewMem()
 	cfg := topicConfig(t, "index.interval.bytes", "1000", "internal.segment.bytes", "1500000")
 	n := open(t, disk, cfg)
@@ -76,7 +79,8 @@ func TestRecoveryIsBounded(t *testing.T) {
 				t.Errorf("%s: %+v, %v, producers\n%s\nwere\n%s",
 					p.key.Topic, q.Offsets(), q.Err(), inspect(q, dump), inspect(p, dump))
 			}
-			got, want := abortedFrom(t, q, 0), abortedFrom(t, p, 0)
+			got := abortedFrom(t, q, 0)
+			want := abortedFrom(t, p, 0)
 			if !slices.Equal(got, want) || len(want) < 2 {
 				t.Errorf("%s: aborted %v, want %v", p.key.Topic, got, want)
 			}
@@ -197,7 +201,8 @@ func TestRecoveryStartsFromMidSegmentSnapshot(t *testing.T) {
 				overwrite(t, disk, name, readFile(t, disk, name)[:50])
 			case "cut": // truncate below the recovery point
 				name := fmt.Sprintf("/data/t-0/%020d.log", 0)
-				data, bytes := readFile(t, disk, name), 0
+				data := readFile(t, disk, name)
+				bytes := 0
 				for i, b := range m.batches {
 					if b.Header().LastOffset()+1 >= at {
 						m.batches = m.batches[:i]

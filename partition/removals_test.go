@@ -20,7 +20,9 @@ import (
 func compactedReplicas(t *testing.T) (a, b, c *replicaOnDisk) {
 	cfg := compactedTopic(t, 300, "delete.retention.ms", "0", "min.cleanable.dirty.ratio", "1")
 	open := func() *replicaOnDisk { return openReplica(t, vfs.NewMem(), cfg) }
-	a, b, c = open(), open(), open()
+	a = open()
+	b = open()
+	c = open()
 	leadWithISR(t, a.Partition, 1, 1)
 	return a, b, c
 }
@@ -165,7 +167,8 @@ func TestGapFromAnEarlierReleaseRestartsTheLog(t *testing.T) {
 	mustCopy(t, follow(t, r.Partition, 1), batchesAt(t, 1, 0), 2)
 	f := follow(t, r.Partition, 2)
 	for _, step := range [][2]int64{{6, 0}, {6, 8}, {12, 14}} {
-		if mustCopy(t, f, batchesAt(t, 1, step[0]), 99); r.Offsets().End != step[1] {
+		mustCopy(t, f, batchesAt(t, 1, step[0]), 99)
+		if r.Offsets().End != step[1] {
 			t.Fatalf("after offset %d: %+v", step[0], r.Offsets())
 		}
 	}
@@ -264,7 +267,8 @@ func TestMoveKeepsTheHorizon(t *testing.T) {
 	}, start)
 	must(t, err)
 	moved, err := d.Move(context.Background(), p, d.IDs()[1], start)
-	if must(t, err); moved.removalsSince(0).Horizon != 3 {
+	must(t, err)
+	if moved.removalsSince(0).Horizon != 3 {
 		t.Errorf("%+v", moved.removalsSince(0))
 	}
 }
@@ -304,7 +308,8 @@ func TestGapBeforeTheLeadersOwnEpochCutsNoFollower(t *testing.T) {
 		must(t, follow(t, leader.Partition, 2).Truncate(4, start))
 		leadWithISR(t, leader.Partition, 3, 1)
 		leader.put(t, "new")
-		if replica.fetchFrom(t, leader.Partition, 500); replica.log.End() < 4 {
+		replica.fetchFrom(t, leader.Partition, 500)
+		if replica.log.End() < 4 {
 			t.Errorf("the follower was cut to %d", replica.log.End())
 		}
 	})

@@ -76,7 +76,9 @@ func (s *replicaSet) assign(a *Assignment, now time.Time) {
 		}
 	}
 	s.notify(true)
-	s.assigned, s.adding, s.followers = len(a.Replicas)-a.Adding, a.Adding, followers
+	s.assigned = len(a.Replicas) - a.Adding
+	s.adding = a.Adding
+	s.followers = followers
 }
 
 // completesMove reports whether isr ends a reassignment that only adds replicas. Any other one ends
@@ -87,11 +89,14 @@ func (s *replicaSet) completesMove(isr []int32) bool {
 
 // commit adopts the controller's ISR. No proposal for an earlier partition epoch can succeed.
 func (s *replicaSet) commit(partitionEpoch int32, isr []int32) {
-	s.partitionEpoch, s.proposal = partitionEpoch, nil
-	s.isr, s.selfInISR = len(isr), slices.Contains(isr, s.self)
+	s.partitionEpoch = partitionEpoch
+	s.proposal = nil
+	s.isr = len(isr)
+	s.selfInISR = slices.Contains(isr, s.self)
 	for i := range s.followers {
 		f := &s.followers[i]
-		f.inISR, f.joining = slices.Contains(isr, f.id), false
+		f.inISR = slices.Contains(isr, f.id)
+		f.joining = false
 		f.proposed = !f.inISR && s.unsettled()
 	}
 	s.notify(false)
@@ -169,9 +174,14 @@ func (f *remoteReplica) record(r *Progress, leaderEnd int64) (keepsPace bool) {
 	case hasPrevious && f.fetched.After(f.caughtUp):
 		f.caughtUp = f.fetched
 	}
-	f.start, f.end, f.brokerEpoch, f.streams = r.LogStart, r.Offset, r.BrokerEpoch, r.Streams
-	if f.atEnd = r.Offset >= leaderEnd; hasPrevious || f.leaderEnd > leaderEnd {
-		f.fetched, f.leaderEnd = r.Now, leaderEnd
+	f.start = r.LogStart
+	f.end = r.Offset
+	f.brokerEpoch = r.BrokerEpoch
+	f.streams = r.Streams
+	f.atEnd = r.Offset >= leaderEnd
+	if hasPrevious || f.leaderEnd > leaderEnd {
+		f.fetched = r.Now
+		f.leaderEnd = leaderEnd
 	}
 	return keepsPace
 }
@@ -182,7 +192,8 @@ func (f *remoteReplica) lags(leaderEnd int64, now time.Time, maxLag time.Duratio
 		return false
 	}
 	if f.atEnd {
-		f.atEnd, f.caughtUp = false, now
+		f.atEnd = false
+		f.caughtUp = now
 	}
 	return now.Sub(f.caughtUp) >= maxLag
 }

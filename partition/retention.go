@@ -21,12 +21,14 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pin.retentionDue = p.pin.stable.Load() > 0; p.pin.retentionDue {
+	p.pin.retentionDue = p.pin.stable.Load() > 0
+	if p.pin.retentionDue {
 		return nil
 	}
 	defer p.mu.future.check(&p.storage, p.cfg.Load(), now)
 	defer p.requestMissingSnapshotLocked()
-	tier, highWatermark := p.tierRange(), p.view.highWatermark()
+	tier := p.tierRange()
+	highWatermark := p.view.highWatermark()
 	if err := p.trimLocked(min(tier.Start, highWatermark)); err != nil {
 		return err
 	}
@@ -37,7 +39,8 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	if n == len(segments) { // in a tiered topic, this lets the segment be copied
 		if err := p.rollLocked(now); err != nil {
-			if err = p.storageErrorLocked(err); p.Err() != nil {
+			err = p.storageErrorLocked(err)
+			if p.Err() != nil {
 				return err
 			}
 			n-- // the disk is full, and the closed segments make room
@@ -84,7 +87,8 @@ func (p *Partition) requestMissingSnapshotLocked() {
 	if !p.producers.loaded.Load() {
 		return
 	}
-	saved, first := p.producers.snapshots.offsets, p.log.First()
+	saved := p.producers.snapshots.offsets
+	first := p.log.First()
 	if n, _ := p.producers.table.Len(); n > 0 && first > 0 &&
 		(len(saved) == 0 || saved[len(saved)-1] < first) {
 		p.syncs.advanceNext.Store(true)
@@ -129,14 +133,17 @@ func countExpired(
 	for removable(n) && n+1 < len(segments) && segments[n+1].Base <= start {
 		n++
 	}
-	maxBytes, maxAge := cfg.RetentionBytes, cfg.RetentionMs
+	maxBytes := cfg.RetentionBytes
+	maxAge := cfg.RetentionMs
 	if cfg.Tiered {
-		maxBytes, maxAge = cfg.LocalRetentionBytes, cfg.LocalRetentionMs
+		maxBytes = cfg.LocalRetentionBytes
+		maxAge = cfg.LocalRetentionMs
 	}
 	if !cfg.CleanupDelete && (!cfg.Tiered || cfg.CopyDisabled) {
 		return n, nil
 	}
-	if excess := totalSize(segments[n:]) - maxBytes; maxBytes >= 0 {
+	excess := totalSize(segments[n:]) - maxBytes
+	if maxBytes >= 0 {
 		for removable(n) && excess-segments[n].Size >= 0 {
 			excess -= segments[n].Size
 			n++
@@ -189,7 +196,8 @@ func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 	tier := p.tierRange()
 	if p.cfg.Load().Tiered && offset > tier.Start {
 		return offset, ErrTiered
-	} else if err := p.trimLocked(offset); err != nil {
+	}
+	if err := p.trimLocked(offset); err != nil {
 		return -1, err
 	}
 	return tier.logStart(p.log.Start()), nil
@@ -199,7 +207,8 @@ func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 func (p *Partition) trimLocked(offset int64) error {
 	if offset <= p.log.Start() {
 		return nil
-	} else if err := p.log.TrimTo(offset); err != nil {
+	}
+	if err := p.log.TrimTo(offset); err != nil {
 		return p.storageErrorLocked(err)
 	}
 	return p.afterTrimLocked()

@@ -46,7 +46,8 @@ func TestProducersOutliveRetentionAndPowerLoss(t *testing.T) {
 }
 
 func TestProducersOutliveRetentionOnAFullDisk(t *testing.T) {
-	disk, cfg := vfs.NewMem(), smallSegments(t, "retention.ms", "1000")
+	disk := vfs.NewMem()
+	cfg := smallSegments(t, "retention.ms", "1000")
 	var faults faultSwitch
 	p := open(t, vfs.Inject(disk, faults.inject), cfg).lead()
 	faults.set(noSpaceFor(".snapshot"))
@@ -86,8 +87,10 @@ func TestTieredSegmentsWaitForTheirProducersSnapshot(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk, cfg := vfs.NewMem(), smallSegments(t)
-			cfg.Tiered, cfg.LocalRetentionMs = true, 1000
+			disk := vfs.NewMem()
+			cfg := smallSegments(t)
+			cfg.Tiered = true
+			cfg.LocalRetentionMs = 1000
 			var faults faultSwitch
 			p := open(t, vfs.Inject(disk, faults.inject), cfg).lead()
 			p.env.tier = fixedTier{TierRange: TierRange{End: 2}}
@@ -99,7 +102,8 @@ func TestTieredSegmentsWaitForTheirProducersSnapshot(t *testing.T) {
 			mustProduce(t, p, spec{pid: 4})
 			must(t, p.Sync())
 			for _, first := range []int64{1, 2} {
-				if must(t, remove(p)); p.log.First() != first {
+				must(t, remove(p))
+				if p.log.First() != first {
 					t.Fatalf("the first segment is at %d, want %d", p.log.First(), first)
 				}
 				for seed := range uint64(20) {
@@ -115,8 +119,10 @@ func TestTieredSegmentsWaitForTheirProducersSnapshot(t *testing.T) {
 }
 
 func TestCrashWhileSegmentsWithoutSnapshotsAreRemoved(t *testing.T) {
-	disk, cfg := vfs.NewMem(), smallSegments(t)
-	cfg.Tiered, cfg.LocalRetentionMs = true, 1000
+	disk := vfs.NewMem()
+	cfg := smallSegments(t)
+	cfg.Tiered = true
+	cfg.LocalRetentionMs = 1000
 	var faults faultSwitch
 	p := open(t, vfs.Inject(disk, faults.inject), cfg).lead()
 	p.env.tier = fixedTier{TierRange: TierRange{End: 3}}
@@ -133,7 +139,8 @@ func TestCrashWhileSegmentsWithoutSnapshotsAreRemoved(t *testing.T) {
 		}
 		return nil
 	})
-	if must(t, p.applyRetention(start.Add(time.Minute))); p.log.First() != 3 {
+	must(t, p.applyRetention(start.Add(time.Minute)))
+	if p.log.First() != 3 {
 		t.Fatalf("the first segment is at %d, want 3", p.log.First())
 	}
 	faults.set(nil)
@@ -151,7 +158,8 @@ func TestRewrittenSnapshotDoesNotAgeItsProducers(t *testing.T) {
 	must(t, p.Space().Roll(0, start))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, now := &p.producers.snapshots, time.Now()
+	s := &p.producers.snapshots
+	now := time.Now()
 	p.env.openedAt = now.Add(-7 * 24 * time.Hour)
 	must(t, s.remove(1))
 	must(t, s.rebuild(1))

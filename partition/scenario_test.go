@@ -219,7 +219,8 @@ func (sc *scenario) run() {
 	if !sc.open() {
 		return
 	}
-	a, b := sc.create("a", 1), sc.create("b", 2)
+	a := sc.create("a", 1)
+	b := sc.create("b", 2)
 	for i := range 6 {
 		sc.append(a, spec{pid: 1, n: 1 + i%2})
 		sc.append(b, spec{pid: 2, txn: true})
@@ -262,7 +263,11 @@ func (sc *scenario) run() {
 		sc.append(c, spec{pid: 4})
 		sc.append(a, spec{pid: 1})
 	}
-	sc.ifOnline(a, "idle", func(p *Partition) error { p.quiesce(); p.quiesce(); return p.Err() })
+	sc.ifOnline(a, "idle", func(p *Partition) error {
+		p.quiesce()
+		p.quiesce()
+		return p.Err()
+	})
 	sc.close()
 	if !sc.open() {
 		return

@@ -220,8 +220,10 @@ func (s *snapshotStore) removeFrom(offset int64) error {
 // that have no snapshot. It keeps the snapshots at segment bases, the newest one in the active
 // segment, and the one at resumed, from which recovery started (-1 for none).
 func (s *snapshotStore) removeOrphans(names []string, resumed int64) error {
-	segments, end := s.log.Segments(), s.log.End()
-	active, newest := floorBase(s.log, end), int64(-1)
+	segments := s.log.Segments()
+	end := s.log.End()
+	active := floorBase(s.log, end)
+	newest := int64(-1)
 	for _, offset := range s.offsets {
 		if offset <= end {
 			newest = max(newest, offset)

@@ -131,7 +131,8 @@ func (s Space) Delete(
 		if err != nil || len(f.Segments) < 2 || f.Segments[0].Base != base ||
 			f.Segments[0].Next != next {
 			return err
-		} else if cfg := s.Config(); f.Expired+f.Copied == 0 &&
+		}
+		if cfg := s.Config(); f.Expired+f.Copied == 0 &&
 			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
 			return nil
 		}

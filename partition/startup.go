@@ -80,7 +80,8 @@ func (t *loadTask) advance(work int64) {
 	l := t.loading
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.done += work; l.progress != nil && work > 0 {
+	l.done += work
+	if l.progress != nil && work > 0 {
 		l.progress(l.done, l.total)
 	}
 }
@@ -91,7 +92,8 @@ func (t *loadTask) scan(bytes int64) {
 		return
 	}
 	t.scanned += bytes
-	if t.unreported += bytes; t.unreported >= progressStep {
+	t.unreported += bytes
+	if t.unreported >= progressStep {
 		t.advance(t.unreported)
 		t.unreported = 0
 	}

@@ -29,7 +29,8 @@ func TestStartupSummaryCoversAllDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := d.Startup()
-		if got.Took = 0; got != want {
+		got.Took = 0
+		if got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		return d

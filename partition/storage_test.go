@@ -30,7 +30,8 @@ func TestStorageErrors(t *testing.T) {
 			if op.Kind == vfs.OpClose {
 				return nil
 			}
-			if count++; count == target {
+			count++
+			if count == target {
 				failed = op
 				return boom
 			}

@@ -59,7 +59,8 @@ func (s *syncScheduler) request() {
 // run performs one sync, and queues another if that was requested in the meantime.
 func (s *syncScheduler) run() {
 	s.state.Store(syncRunning)
-	began, advance := time.Now(), s.advanceNext.Swap(false)
+	began := time.Now()
+	advance := s.advanceNext.Swap(false)
 	_ = s.sync(advance)
 	if s.env.observeFlush != nil && !advance && syncsEveryAppend(s.cfg.Load()) {
 		s.env.observeFlush(time.Since(began))
@@ -138,7 +139,9 @@ func (p *Partition) sync(advance bool) (err error) {
 		return err
 	}
 	p.mu.Lock()
-	end, replayBytes, err := p.log.End(), p.mu.replayBytes, p.producers.txns.flush()
+	end := p.log.End()
+	replayBytes := p.mu.replayBytes
+	err = p.producers.txns.flush()
 	written := false
 	if err == nil && advance {
 		written, err = p.prepareAdvanceLocked(end)

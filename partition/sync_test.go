@@ -142,7 +142,8 @@ func TestFailedSharedSync(t *testing.T) {
 	g := newSyncGate()
 	n := open(t, vfs.Inject(vfs.NewMem(), g.inject), topicConfig(t))
 	cfg := topicConfig(t, "flush.messages", "1")
-	p, q := n.leadAs("p", cfg), n.leadAs("qq", cfg)
+	p := n.leadAs("p", cfg)
+	q := n.leadAs("qq", cfg)
 	mustAppend(t, p, spec{})
 	<-g.started
 	mustAppend(t, p, spec{})
@@ -184,7 +185,8 @@ func TestDuplicateWaitsForSync(t *testing.T) {
 // A change of flush.messages applies immediately and never lowers the high watermark.
 func TestFlushMessagesChangesAtRunTime(t *testing.T) {
 	g := newSyncGate()
-	each, never := topicConfig(t, "flush.messages", "1"), topicConfig(t)
+	each := topicConfig(t, "flush.messages", "1")
+	never := topicConfig(t)
 	n := open(t, vfs.Inject(vfs.NewMem(), g.inject), each)
 	p := n.lead()
 	mustAppend(t, p, spec{})
@@ -264,7 +266,10 @@ func TestAcknowledgedSurvives(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		disk := vfs.NewMem()
 		cfg := smallSegments(t, "flush.messages", "1")
-		const partitions, writers = 3, 6
+		const (
+			partitions = 3
+			writers    = 6
+		)
 		var mu sync.Mutex // makes the crash and the copy of acked atomic
 		acked := map[string]int64{}
 		var crashed *vfs.Mem
@@ -273,7 +278,8 @@ func TestAcknowledgedSurvives(t *testing.T) {
 		fsys := vfs.Inject(disk, func(op vfs.Op) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if countdown--; countdown == 0 {
+			countdown--
+			if countdown == 0 {
 				acked0 = map[string]int64{}
 				for k, v := range acked {
 					acked0[k] = v
@@ -309,7 +315,8 @@ func TestAcknowledgedSurvives(t *testing.T) {
 		running.Wait()
 		mu.Lock()
 		if crashed == nil {
-			acked0, crashed = acked, disk.CrashClone(rng)
+			acked0 = acked
+			crashed = disk.CrashClone(rng)
 		}
 		mu.Unlock()
 		again := open(t, crashed, cfg)

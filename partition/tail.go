@@ -28,7 +28,8 @@ var ErrNeedsTail = fmt.Errorf("the log must restart with the leader's producers:
 func (p *Partition) tailStart(t TierRange, localStart int64) int64 {
 	if t.empty() {
 		return 0
-	} else if start := max(localStart, floorBase(p.log, t.End)); start > t.Start {
+	}
+	if start := max(localStart, floorBase(p.log, t.End)); start > t.Start {
 		return start
 	}
 	return 0
@@ -38,9 +39,11 @@ func (p *Partition) tailStart(t TierRange, localStart int64) int64 {
 func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	p := t.p
 	defer p.failOnPanic(&err)
-	table, now := idempotence.New(), p.env.clock.Now().UnixMilli()
+	table := idempotence.New()
+	now := p.env.clock.Now().UnixMilli()
 	p.mu.Lock()
-	start, truncations := p.tailStart(p.tierRange(), p.log.Start()), p.log.Truncations()
+	start = p.tailStart(p.tierRange(), p.log.Start())
+	truncations := p.log.Truncations()
 	from := start
 	if start > 0 {
 		from, err = p.producers.snapshots.loadNewest(table, start, now)
@@ -75,10 +78,12 @@ func (f *Follower) recopyFrom(offset int64) int64 {
 // what precedes it. A crash may have taken the producers of those records, and the tail brings them
 // back. It runs at the first Position, unless MarkComplete was called.
 func (f *Follower) restartIfBare(at Position) (err error) {
-	p, bare := f.p, false
+	p := f.p
+	bare := false
 	if !f.leads && at.Start == at.End && at.End <= p.tierRange().End {
 		p.mu.Lock()
-		if err = p.loadProducersLocked(); err == nil {
+		err = p.loadProducersLocked()
+		if err == nil {
 			producers, _ := p.producers.table.Len()
 			bare = producers == 0
 		}

@@ -106,7 +106,9 @@ func (p *Partition) readTier(r *ReadRequest, t TierRange, res ReadResult) (ReadR
 		return res, fmt.Errorf("offset %d is in neither tier: %w", r.Offset, kerr.KafkaStorageError)
 	}
 	got, err := p.env.tier.Read(p, res.LeaderEpoch, *r)
-	res.Slice, res.Pending, res.Tiered = got.Slice, got.Pending, true
+	res.Slice = got.Slice
+	res.Pending = got.Pending
+	res.Tiered = true
 	if r.Isolation == ReadCommitted {
 		res.Aborted = append([]AbortedTxn{}, got.Aborted...)
 	}
@@ -147,14 +149,17 @@ func (p *Partition) searchTiers(
 		return hit, p.readError(err)
 	}
 	local := p.log.Start() // afterwards, so that no record leaves the local log unseen
-	if start := p.listedTier(i).logStart(local); i == ReadLogEnd || start == local {
+	start := p.listedTier(i).logStart(local)
+	if i == ReadLogEnd || start == local {
 		return hit, nil
-	} else if start > local {
+	}
+	if start > local {
 		if hit.Offset >= 0 && hit.Offset < start { // the local log is about to be trimmed
 			return hit, kerr.OffsetNotAvailable
 		}
 		return hit, nil
-	} else if search == nil {
+	}
+	if search == nil {
 		return hit, ErrTiered
 	}
 	older, err := search(epoch, local)
@@ -170,7 +175,8 @@ func (p *Partition) searchTiers(
 func (t Tier) Batches(ctx context.Context, from int64) iter.Seq2[protocol.Batch, error] {
 	p := t.p
 	return func(yield func(protocol.Batch, error) bool) {
-		if from = max(from, p.LogStart()); !p.cfg.Load().Tiered {
+		from = max(from, p.LogStart())
+		if !p.cfg.Load().Tiered {
 			p.Batches(from)(yield)
 			return
 		}
@@ -198,7 +204,8 @@ func (t Tier) await(ctx context.Context, offset int64) (protocol.Batch, error) {
 		})
 		if err != nil {
 			return nil, err
-		} else if !res.Pending {
+		}
+		if !res.Pending {
 			defer res.Slice.Release()
 			run := make([]byte, res.Slice.Len)
 			if n, err := res.Slice.ReadAt(run, 0); n == 0 || n < len(run) {
@@ -229,7 +236,8 @@ func (t Tier) Align(tier TierRange, epoch int32, now time.Time) error {
 	last := p.epochs.get().at(tier.End - 1)
 	if tier.End <= o.End && (tier.empty() || compacted || last < 0 || last == tier.LastEpoch) {
 		return nil
-	} else if err := p.Follow(epoch); err != nil {
+	}
+	if err := p.Follow(epoch); err != nil {
 		return err
 	}
 	f := NewFollower(p, epoch)

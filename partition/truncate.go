@@ -51,7 +51,8 @@ func (f *Follower) DropUnmatched(leaderStart int64, now time.Time) error {
 	f.p.mu.Unlock()
 	if !unmatched {
 		return nil
-	} else if f.p.cfg.Load().Tiered {
+	}
+	if f.p.cfg.Load().Tiered {
 		return ErrNeedsTail
 	}
 	return f.Restart(leaderStart, now)
@@ -107,7 +108,8 @@ func (f *Follower) cut(committed bool, remove func() error) (err error) {
 		return err
 	}
 	// Pending writes come first, so that a full disk fails the call before anything has changed.
-	if err = errors.Join(p.producers.txns.flush(), p.log.Quiesce()); err == nil {
+	err = errors.Join(p.producers.txns.flush(), p.log.Quiesce())
+	if err == nil {
 		err = remove()
 	}
 	if err != nil {
@@ -123,7 +125,8 @@ func (f *Follower) cut(committed bool, remove func() error) (err error) {
 
 func (f *Follower) truncateLocked(offset int64, now time.Time) error {
 	p := f.p
-	level, highWatermark := slog.LevelDebug, p.view.highWatermark()
+	level := slog.LevelDebug
+	highWatermark := p.view.highWatermark()
 	if offset < highWatermark {
 		level = slog.LevelWarn // after an unclean election
 	}
@@ -187,7 +190,8 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		err = errors.Join(f.dropSegmentsLocked(removed), p.producers.snapshots.removeFrom(0))
 	}
 	p.producers.table.Reset()
-	p.producers.unstableFloor, p.mu.replayBytes = offset, 0
+	p.producers.unstableFloor = offset
+	p.mu.replayBytes = 0
 	if err == nil && offset < start {
 		p.publishLocked()
 		err = p.env.dir.checkpointAll() // the old log start offset would hide new records
@@ -203,7 +207,8 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 // lowerCheckpointsLocked durably lowers the checkpointed offsets that cover records at or above
 // offset. Usually none does, and nothing is written.
 func (f *Follower) lowerCheckpointsLocked(offset int64) error {
-	p, state := f.p, &f.p.mu.following
+	p := f.p
+	state := &f.p.mu.following
 	state.highWatermark = min(state.highWatermark, offset)
 	p.view.Lock()
 	o := &p.view.offsets

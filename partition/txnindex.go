@@ -85,7 +85,8 @@ func (x *txnIndex) tailLocked(base int64) (*txnSegment, error) {
 	if n == 0 || x.mu.segments[n-1].base < base {
 		if n > 0 { // evict the previous tail, unless it has unwritten entries
 			if old := &x.mu.segments[n-1]; old.written == len(old.entries) {
-				old.entries, old.loaded = nil, false
+				old.entries = nil
+				old.loaded = false
 			}
 		}
 		x.mu.segments = append(x.mu.segments, txnSegment{base: base, loaded: true})
@@ -103,7 +104,9 @@ func (x *txnIndex) tailLocked(base int64) (*txnSegment, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.entries, s.written, s.loaded = entries, len(entries), true
+	s.entries = entries
+	s.written = len(entries)
+	s.loaded = true
 	return s, nil
 }
 
@@ -134,7 +137,8 @@ func (x *txnIndex) flush() error {
 		}
 		x.mu.Lock()
 		if i, ok := x.findLocked(s.base); ok {
-			x.mu.segments[i].written, x.mu.segments[i].damaged = len(s.entries), false
+			x.mu.segments[i].written = len(s.entries)
+			x.mu.segments[i].damaged = false
 		}
 		x.mu.Unlock()
 	}
@@ -215,7 +219,8 @@ func (x *txnIndex) collect(
 			dst, done = s.entries.Collect(dst, from, to)
 		} else {
 			var err error
-			if dst, done, err = x.collectFile(dst, s.base, from, to); err != nil {
+			dst, done, err = x.collectFile(dst, s.base, from, to)
+			if err != nil {
 				return dst, err
 			}
 		}
@@ -251,7 +256,9 @@ func (x *txnIndex) collectFile(
 		}
 		return controlmarkers.ParseAborted(buf[:])
 	}
-	low, high := 0, n // binary search for the first marker at or above from
+	// A binary search finds the first marker at or above from.
+	low := 0
+	high := n
 	for low < high {
 		mid := low + (high-low)/2
 		a, err := at(mid)
@@ -307,7 +314,8 @@ func (x *txnIndex) entriesIn(from, to int64) (all controlmarkers.Index, err erro
 		}
 		entries := s.entries
 		if !s.loaded {
-			if entries, err = x.load(s.base); err != nil {
+			entries, err = x.load(s.base)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -337,10 +345,12 @@ func (x *txnIndex) countsBelow(offset int64) map[int64]int {
 	if len(x.mu.segments) == 0 && len(x.mu.durable) == 0 {
 		return nil
 	}
-	last, counts := floorBase(x.log, offset), map[int64]int{}
+	last := floorBase(x.log, offset)
+	counts := map[int64]int{}
 	maps.Copy(counts, x.mu.durable)
 	for i := range x.mu.segments {
-		s, n := &x.mu.segments[i], 0
+		s := &x.mu.segments[i]
+		n := 0
 		if s.base > last {
 			break
 		}

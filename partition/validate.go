@@ -45,7 +45,8 @@ func (v *batchValidator) validate(b protocol.Batch, scratch *[]byte) (protocol.B
 	if err := b.Check(int(v.cfg.MaxMessageBytes)); err != nil {
 		return b, batchError(err)
 	}
-	v.header, v.maxTimestamp = b.Header(), -1
+	v.header = b.Header()
+	v.maxTimestamp = -1
 	if err := v.checkHeader(); err != nil {
 		return b, err
 	}
@@ -144,9 +145,11 @@ func (v *batchValidator) explain(format string, args ...any) {
 // explainTimestampType quotes the last rejected record in Kafka's format. For a compressed batch
 // that needs no recompression, Kafka prints a PartialDefaultRecord, in which null has size -1.
 func (v *batchValidator) explainTimestampType(r protocol.RecordInfo) {
-	name, nullSize := "DefaultRecord", int32(0)
+	name := "DefaultRecord"
+	nullSize := int32(0)
 	if codec, _ := v.codec(); codec == v.header.Codec() && codec != protocol.CodecNone {
-		name, nullSize = "PartialDefaultRecord", -1
+		name = "PartialDefaultRecord"
+		nullSize = -1
 	}
 	v.explain("Invalid timestamp type in message "+
 		"%s(offset=%d, timestamp=%d, key=%d bytes, value=%d bytes)."+
@@ -184,7 +187,8 @@ func (v *batchValidator) convert(b protocol.Batch, scratch *[]byte) (protocol.Ba
 		if err != nil {
 			return b, batchError(err)
 		}
-		*scratch, b = rebuilt, rebuilt
+		*scratch = rebuilt
+		b = rebuilt
 	case v.wrongDeltas && codec != protocol.CodecNone:
 		// Kafka tries to rebuild such a batch and fails. It stores an uncompressed one unchanged.
 		return b, fmt.Errorf("offset deltas are not consecutive: %w", kerr.InvalidRecord)

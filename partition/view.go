@@ -44,11 +44,13 @@ func (v *view) highWatermark() int64 {
 // announceLocked records the durable offset, and wakes the followers, watchers and waiters that are
 // affected by the change from before.
 func (v *view) announceLocked(before Offsets, durable int64, lazy bool) {
-	o, synced := &v.offsets, durable != v.durable
+	o := &v.offsets
+	synced := durable != v.durable
 	v.durable = durable
 	if *o != before {
 		v.replicas.notify(o.End != before.End && !lazy)
-		if before.End = o.End; *o == before {
+		before.End = o.End
+		if *o == before {
 			v.wakeLogEndLocked()
 		} else {
 			v.wakeLocked(o.HW != before.HW)
@@ -94,7 +96,8 @@ func (v *view) lead(a *Assignment, self int32, end int64, now time.Time) {
 	case a.PartitionEpoch >= 0 && a.PartitionEpoch <= v.replicas.partitionEpoch:
 		return
 	}
-	v.leading, v.offsets.LeaderEpoch = true, a.LeaderEpoch
+	v.leading = true
+	v.offsets.LeaderEpoch = a.LeaderEpoch
 	v.replicas.assign(a, now)
 	v.replicas.commit(a.PartitionEpoch, a.ISR)
 	v.wakeLocked(false)
@@ -186,7 +189,8 @@ func (v *view) checkRead(
 ) (o Offsets, epochStart int64, err error) {
 	v.Lock()
 	defer v.Unlock()
-	o, epochStart = v.offsets, v.epochStart
+	o = v.offsets
+	epochStart = v.epochStart
 	switch {
 	case v.err != nil:
 		err = v.err
@@ -220,7 +224,8 @@ func (p *Partition) Unwatch(w Waiter) {
 	i := slices.IndexFunc(p.view.watchers, func(o watcher) bool { return o.waiter == w })
 	if i >= 0 {
 		last := len(p.view.watchers) - 1
-		p.view.watchers[i], p.view.watchers[last] = p.view.watchers[last], watcher{}
+		p.view.watchers[i] = p.view.watchers[last]
+		p.view.watchers[last] = watcher{}
 		p.view.watchers = p.view.watchers[:last]
 	}
 }

@@ -23,13 +23,15 @@ type writeBehind struct {
 
 // addLocked counts bytes that were appended to p. It does not block.
 func (w *writeBehind) addLocked(p *Partition, bytes int) {
-	pool, successor := &p.env.writeAllPool, p.successor.Load()
+	pool := &p.env.writeAllPool
+	successor := p.successor.Load()
 	if successor {
 		pool = &p.env.writeBehindPool
 	} else if !p.env.writeAllBehind.Load() || syncsEveryAppend(p.cfg.Load()) {
 		return
 	}
-	if w.bytes += bytes; w.bytes < writeBehindBytes || w.queued.Swap(true) {
+	w.bytes += bytes
+	if w.bytes < writeBehindBytes || w.queued.Swap(true) {
 		return
 	}
 	w.bytes = 0

@@ -35,7 +35,8 @@ func TestWhichLogsAreWrittenBackWhileTheyGrow(t *testing.T) {
 			written.Store(true)
 			return c.err
 		})
-		f, env := follow(t, r.Partition, 1), r.Partition.env
+		f := follow(t, r.Partition, 1)
+		env := r.Partition.env
 		r.SetSuccessor(c.successor)
 		env.writeAllBehind.Store(c.all)
 		env.flusher.rounds.Wait() // opening the directory starts one

@@ -26,7 +26,8 @@ const acceptTimeout = time.Second
 func (d *Dialer) CheckAccepted(ctx context.Context, im *cluster.Image) error {
 	ctx, cancel := context.WithTimeout(ctx, acceptTimeout)
 	defer cancel()
-	brokers, own := im.Brokers(), d.Config().NodeID()
+	brokers := im.Brokers()
+	own := d.Config().NodeID()
 	errs := make([]error, len(brokers))
 	var attempts sync.WaitGroup // none is cut short, which its node would log as a failed login
 	for i, b := range brokers {

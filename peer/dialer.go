@@ -43,8 +43,10 @@ var errWrongNode = errors.New("another node or cluster answers there")
 func (d *Dialer) ConnectNode(
 	ctx context.Context, id int32, e cluster.Endpoint,
 ) (conn net.Conn, lifetime time.Duration, err error) {
-	if conn, lifetime, err = d.Connect(ctx, e); err == nil {
-		if err = d.Greet(ctx, conn, id); err == nil {
+	conn, lifetime, err = d.Connect(ctx, e)
+	if err == nil {
+		err = d.Greet(ctx, conn, id)
+		if err == nil {
 			return conn, lifetime, nil
 		}
 		conn.Close()
@@ -62,9 +64,12 @@ func (d *Dialer) ConnectNode(
 // connection. It closes conn if ctx ends first.
 func (d *Dialer) Greet(ctx context.Context, conn net.Conn, id int32) error {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 5, "oncelog", "1"
+	req.Version = 5
+	req.ClientSoftwareName = "oncelog"
+	req.ClientSoftwareVersion = "1"
 	if own := d.ClusterID(); own != "" {
-		req.ClusterID, req.NodeID = &own, id
+		req.ClusterID = &own
+		req.NodeID = id
 	}
 	disarm := context.AfterFunc(ctx, func() { conn.Close() })
 	resp, err := req.RequestWith(ctx, protocol.Lockstep(conn, d.ClientID))

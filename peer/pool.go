@@ -135,7 +135,9 @@ func (p *Pool) takeIdle(t *target) (c connection, ok bool) {
 		return c, false
 	}
 	last := len(t.idle) - 1
-	c, t.idle[last], t.idle = t.idle[last], connection{}, t.idle[:last]
+	c = t.idle[last]
+	t.idle[last] = connection{}
+	t.idle = t.idle[:last]
 	return c, true
 }
 

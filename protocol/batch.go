@@ -183,7 +183,8 @@ func SplitBatch(src []byte) (b Batch, rest []byte, err error) {
 
 // CheckCRC verifies the batch's checksum. A mismatch is an ErrCorrupt.
 func (b Batch) CheckCRC() error {
-	want, got := binary.BigEndian.Uint32(b[crcOffset:]), crc32.Checksum(b[crcStart:], castagnoli)
+	want := binary.BigEndian.Uint32(b[crcOffset:])
+	got := crc32.Checksum(b[crcStart:], castagnoli)
 	if want != got {
 		return fmt.Errorf("%w: CRC is %#08x, computed %#08x", ErrCorrupt, want, got)
 	}

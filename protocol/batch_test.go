@@ -49,7 +49,8 @@ func kafkaBatches(t testing.TB) ([]Batch, []kafkaBatch) {
 	var batches []Batch
 	for len(rest) > 0 {
 		var b Batch
-		if b, rest, err = SplitBatch(rest); err != nil {
+		b, rest, err = SplitBatch(rest)
+		if err != nil {
 			t.Fatal(err)
 		}
 		batches = append(batches, b)
@@ -63,7 +64,8 @@ func kafkaBatches(t testing.TB) ([]Batch, []kafkaBatch) {
 func TestBatchDecodingMatchesKafka(t *testing.T) {
 	batches, want := kafkaBatches(t)
 	for i, b := range batches {
-		h, w := b.Header(), want[i]
+		h := b.Header()
+		w := want[i]
 		if h.BaseOffset != w.BaseOffset || h.LastOffset() != w.LastOffset ||
 			h.LeaderEpoch != w.LeaderEpoch || h.Size != w.Size ||
 			h.CRC != w.CRC || h.Codec().String() != w.Codec || h.MaxTimestamp != w.MaxTimestamp ||
@@ -79,7 +81,8 @@ func TestBatchDecodingMatchesKafka(t *testing.T) {
 		r := b.Records(math.MaxInt32)
 		n := 0
 		for ; r.Next(); n++ {
-			rec, wr := r.Record(), w.Records[n]
+			rec := r.Record()
+			wr := w.Records[n]
 			if h.BaseOffset+int64(rec.OffsetDelta) != wr.Offset ||
 				h.Timestamp(rec.TimestampDelta) != wr.Timestamp ||
 				!equalNullable(rec.Key, wr.Key) || !equalNullable(rec.Value, wr.Value) ||
@@ -140,7 +143,8 @@ func copyRecords(t testing.TB, b Batch) []Record {
 	defer r.Close()
 	for r.Next() {
 		rec := r.Record()
-		rec.Key, rec.Value = bytes.Clone(rec.Key), bytes.Clone(rec.Value)
+		rec.Key = bytes.Clone(rec.Key)
+		rec.Value = bytes.Clone(rec.Value)
 		headers := make([]Header, 0, len(rec.Headers))
 		for _, h := range rec.Headers {
 			headers = append(headers, Header{h.Key, bytes.Clone(h.Value)})

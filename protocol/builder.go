@@ -194,7 +194,8 @@ func (c *cursor) renumber(w io.Writer, n int, limit int64) error {
 		if rest < 0 {
 			return fmt.Errorf("record %d: %w: length %d", i, ErrInvalid, info.Length)
 		}
-		if prefix, err = appendPrefix(prefix[:0], rest, info.TimestampDelta, int32(i)); err != nil {
+		prefix, err = appendPrefix(prefix[:0], rest, info.TimestampDelta, int32(i))
+		if err != nil {
 			return fmt.Errorf("record %d: %w", i, err)
 		}
 		if _, err := w.Write(prefix); err != nil {

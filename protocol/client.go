@@ -198,7 +198,8 @@ func (c *Client) Err() error {
 // readLoop delivers responses until the connection ends.
 func (c *Client) readLoop() {
 	defer close(c.done)
-	frames, in := FrameReader{Max: math.MaxInt32}, bufio.NewReaderSize(c.conn, 1<<10)
+	frames := FrameReader{Max: math.MaxInt32}
+	in := bufio.NewReaderSize(c.conn, 1<<10)
 	for {
 		frame, err := frames.Read(in, nil)
 		if err == nil && len(frame) < 4 {

@@ -30,7 +30,10 @@ func TestRequestCanceledAfterItsResponseReturns(t *testing.T) {
 			_, _ = far.Read(make([]byte, 1024))
 			_, _ = far.Write(AppendResponse(nil, 0, req.ResponseKind()))
 		}()
-		c := NewClient(slowWriter{near, func() { synctest.Wait(); cancel() }}, "test")
+		c := NewClient(slowWriter{near, func() {
+			synctest.Wait()
+			cancel()
+		}}, "test")
 		defer c.Close()
 		if _, err := c.Request(ctx, req); !errors.Is(err, context.Canceled) {
 			t.Fatalf("got %v, want context.Canceled", err)

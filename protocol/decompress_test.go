@@ -12,7 +12,8 @@ func TestDecompress(t *testing.T) {
 		src := content
 		if c != CodecNone {
 			var err error
-			if src, err = Compress(nil, content, c, 0); err != nil {
+			src, err = Compress(nil, content, c, 0)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -40,7 +40,8 @@ func (b Batch) Filter(dst []byte, o FilterOptions) (Batch, error) {
 		out.dst = out.dst[:start+BatchHeaderLen]
 		h = b.Header()
 		h.Attributes &= attrAppendTime | attrTxn | attrControl
-		h.BaseTimestamp, h.NumRecords = -1, 0
+		h.BaseTimestamp = -1
+		h.NumRecords = 0
 	}
 	return finish(out.dst[start:len(out.dst):len(out.dst)], h)
 }
@@ -53,7 +54,8 @@ func (c *cursor) filter(w io.Writer, h *BatchHeader, n int, o FilterOptions) err
 	rebase := !original.HasDeleteHorizon()
 	if o.Horizon != 0 {
 		h.Attributes |= attrHorizon
-		h.BaseTimestamp, rebase = o.Horizon, false
+		h.BaseTimestamp = o.Horizon
+		rebase = false
 	}
 	if !original.LogAppendTime() {
 		h.MaxTimestamp = -1
@@ -77,7 +79,8 @@ func (c *cursor) filter(w io.Writer, h *BatchHeader, n int, o FilterOptions) err
 		}
 		timestamp := original.Timestamp(info.TimestampDelta)
 		if rebase {
-			h.BaseTimestamp, rebase = timestamp, false
+			h.BaseTimestamp = timestamp
+			rebase = false
 		}
 		h.MaxTimestamp = max(h.MaxTimestamp, timestamp)
 		h.NumRecords++

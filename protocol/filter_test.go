@@ -19,7 +19,8 @@ func TestFilterMatchesKafka(t *testing.T) {
 	const horizon = 1796152984439
 	data := BatchSpec{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
 	with := func(s BatchSpec, base, ts int64) BatchSpec {
-		s.BaseOffset, s.BaseTimestamp = base, ts
+		s.BaseOffset = base
+		s.BaseTimestamp = ts
 		return s
 	}
 	filler := strings.Repeat("z", 60)
@@ -99,7 +100,8 @@ func TestFilterKeepsHorizonAfterRemovingTombstone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err = b.Filter(nil, FilterOptions{Keep: func(i int) bool { return i == 1 }}); err != nil {
+	b, err = b.Filter(nil, FilterOptions{Keep: func(i int) bool { return i == 1 }})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if h := b.Header(); h.CRC != 363741625 || h.Size != 72 || h.BaseTimestamp != later {
@@ -163,8 +165,10 @@ func checkFiltered(t *testing.T, i int, b, got Batch, o FilterOptions) {
 	if err := got.CheckCRC(); err != nil {
 		t.Fatal(i, err)
 	}
-	want, h := b.Header(), got.Header()
-	all, rest := decode(t, b), decode(t, got)
+	want := b.Header()
+	h := got.Header()
+	all := decode(t, b)
+	rest := decode(t, got)
 	var kept []string
 	want.MaxTimestamp = -1
 	for k, r := range all {
@@ -181,11 +185,14 @@ func checkFiltered(t *testing.T, i int, b, got Batch, o FilterOptions) {
 		t.Fatalf("%d: %v, want %v", i, found, kept)
 	}
 	want.NumRecords = int32(len(kept))
-	want.Size, want.CRC, want.BaseTimestamp = h.Size, h.CRC, h.BaseTimestamp
+	want.Size = h.Size
+	want.CRC = h.CRC
+	want.BaseTimestamp = h.BaseTimestamp
 	switch {
 	case len(kept) == 0:
 		want.Attributes &^= attrCodecMask
-		want.BaseTimestamp, want.MaxTimestamp = -1, b.Header().MaxTimestamp
+		want.BaseTimestamp = -1
+		want.MaxTimestamp = b.Header().MaxTimestamp
 		if len(got) != BatchHeaderLen {
 			t.Fatal(i, "the empty batch has size", len(got))
 		}

@@ -44,13 +44,15 @@ func (f *FrameReader) Read(r io.Reader, buf []byte) ([]byte, error) {
 	}
 	for n := 0; n < size; {
 		if n == cap(buf) || n == 0 {
-			if buf, err = f.grow(buf[:n], min(size, max(2*n, initialFrameBuffer))); err != nil {
+			buf, err = f.grow(buf[:n], min(size, max(2*n, initialFrameBuffer)))
+			if err != nil {
 				return buf, err
 			}
 		}
 		end := min(size, cap(buf))
 		got, err := io.ReadFull(r, buf[n:end])
-		if n += got; err != nil {
+		n += got
+		if err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}

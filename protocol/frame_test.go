@@ -26,7 +26,8 @@ func TestFramesRoundTrip(t *testing.T) {
 		var buf []byte
 		for _, n := range sizes {
 			var err error
-			if buf, err = f.Read(r, buf); err != nil || len(buf) != n || buf[n-1] != byte(n) {
+			buf, err = f.Read(r, buf)
+			if err != nil || len(buf) != n || buf[n-1] != byte(n) {
 				t.Fatalf("%d: %d bytes, %v", n, len(buf), err)
 			}
 		}
@@ -73,7 +74,8 @@ func TestFrameBufferGrowsWithReceivedBytes(t *testing.T) {
 	var needs []int
 	errNoMemory := errors.New("no memory")
 	f := FrameReader{Max: 100 << 20, Grow: func(old []byte, need int) ([]byte, error) {
-		if needs = append(needs, need); need > 64<<10 {
+		needs = append(needs, need)
+		if need > 64<<10 {
 			return old, errNoMemory
 		}
 		return append(make([]byte, 0, need), old...), nil

@@ -66,7 +66,8 @@ func FuzzRecordFastPath(f *testing.F) {
 	f.Add([]byte{12, 0, 0, 0, 1, 1, 0}, int64(100))
 	f.Add([]byte{16, 0, 0, 0, 2, 'k', 2, 'v', 0}, int64(7))
 	f.Fuzz(func(t *testing.T, src []byte, limit int64) {
-		a, b := cursor{buf: src, end: len(src)}, cursor{buf: src, end: len(src)}
+		a := cursor{buf: src, end: len(src)}
+		b := cursor{buf: src, end: len(src)}
 		for {
 			var fast, slow RecordInfo
 			taken := a.trySkipRecord(&fast, limit)

@@ -34,7 +34,9 @@ type gzipDecoder struct {
 }
 
 func (d *gzipDecoder) reset(src []byte, from origin) error {
-	d.from, d.pastFirst, d.err = from, false, nil
+	d.from = from
+	d.pastFirst = false
+	d.err = nil
 	return d.open(src)
 }
 
@@ -44,7 +46,9 @@ func (d *gzipDecoder) open(src []byte) error {
 	if !ok {
 		return errFrameHeader
 	}
-	d.body, d.crc, d.size = body, 0, 0
+	d.body = body
+	d.crc = 0
+	d.size = 0
 	d.src.Reset(body)
 	if d.r == nil {
 		d.r = flate.NewReader(&d.src)
@@ -57,7 +61,8 @@ func skipGzipHeader(src []byte) (body []byte, ok bool) {
 	if len(src) < gzipHeaderLen || !bytes.HasPrefix(src, []byte(gzipMagic)) {
 		return nil, false
 	}
-	flags, body := src[3], src[gzipHeaderLen:]
+	flags := src[3]
+	body = src[gzipHeaderLen:]
 	if flags&gzipExtra != 0 {
 		if len(body) < 2 || len(body)-2 < int(binary.LittleEndian.Uint16(body)) {
 			return nil, false
@@ -66,7 +71,8 @@ func skipGzipHeader(src []byte) (body []byte, ok bool) {
 	}
 	for _, text := range [...]byte{gzipName, gzipComment} {
 		if flags&text != 0 {
-			if _, body, ok = bytes.Cut(body, []byte{0}); !ok {
+			_, body, ok = bytes.Cut(body, []byte{0})
+			if !ok {
 				return nil, false
 			}
 		}

@@ -36,7 +36,10 @@ func javaHash(s string) int32 {
 func KeyPartition(key []byte, n int32) int32 { return int32(murmur2(key)&math.MaxInt32) % n }
 
 func murmur2(key []byte) uint32 {
-	const seed, m = 0x9747b28c, 0x5bd1e995
+	const (
+		seed = 0x9747b28c
+		m    = 0x5bd1e995
+	)
 	h := seed ^ uint32(len(key))
 	for ; len(key) >= 4; key = key[4:] {
 		k := binary.LittleEndian.Uint32(key) * m

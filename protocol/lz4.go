@@ -125,7 +125,8 @@ func (d *lz4Decoder) header() error {
 	case d.from == fromClient:
 		return errLZ4Kind
 	case magic == lz4LegacyMagic:
-		d.flags, d.blockMax = 0, lz4LegacyBlock
+		d.flags = 0
+		d.blockMax = lz4LegacyBlock
 		d.markEnd() // the frame has no end mark, so it ends at the first error
 		return nil
 	}
@@ -145,7 +146,8 @@ func (d *lz4Decoder) descriptor() error {
 	if err != nil {
 		return err
 	}
-	flags, size := b[0], b[1]
+	flags := b[0]
+	size := b[1]
 	switch {
 	case flags>>6 != 1, flags&lz4Reserved != 0, size&^0x30 != 0x40:
 		return errFrameHeader
@@ -156,14 +158,16 @@ func (d *lz4Decoder) descriptor() error {
 	case flags&lz4Independent == 0 && d.from == fromClient:
 		return errLZ4Linked
 	}
-	d.flags, d.blockMax = flags, 1<<(8+2*(size>>4))
+	d.flags = flags
+	d.blockMax = 1 << (8 + 2*(size>>4))
 	return nil
 }
 
 // block returns the content of the next block, which may be empty. It may use p as its buffer.
 func (d *lz4Decoder) block(p []byte) ([]byte, error) {
 	word, err := d.uint32()
-	length, legacy := word&^lz4Uncompressed, d.blockMax == lz4LegacyBlock
+	length := word &^ lz4Uncompressed
+	legacy := d.blockMax == lz4LegacyBlock
 	switch {
 	case err != nil, legacy && (word == lz4LegacyMagic || length == 0):
 		return nil, err
@@ -184,7 +188,8 @@ func (d *lz4Decoder) block(p []byte) ([]byte, error) {
 		}
 	}
 	if word&lz4Uncompressed == 0 {
-		if block, err = d.decompress(p, block); err != nil {
+		block, err = d.decompress(p, block)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -279,7 +284,8 @@ func commonSuffix(a, b []byte, limit int) (n int) {
 // lz4EndValid reports whether block keeps the margins that liblz4 requires at the end of its input
 // and of an output buffer of blockMax bytes.
 func lz4EndValid(block []byte, blockMax int) bool {
-	in, out := 0, 0
+	in := 0
+	out := 0
 	length := func(nibble byte) int {
 		n := int(nibble)
 		for more := n == 15; more && in < len(block); in++ {
@@ -292,7 +298,8 @@ func lz4EndValid(block []byte, blockMax int) bool {
 		token := block[in]
 		in++
 		literals := length(token >> 4)
-		in, out = in+literals, out+literals
+		in += literals
+		out += literals
 		// Another sequence needs 3 bytes for the match offset and the next token.
 		if len(block)-in < 3+lz4LastLiterals || out > blockMax-lz4MatchLimit {
 			return in == len(block)

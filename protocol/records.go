@@ -40,7 +40,8 @@ func (b Batch) Records(limit int64) *RecordReader {
 		r.err = fmt.Errorf("%w: %d records", ErrInvalid, r.remaining)
 		return r
 	}
-	if r.c, r.err = b.cursor(fromLog); r.err == nil && r.c.src == nil {
+	r.c, r.err = b.cursor(fromLog)
+	if r.err == nil && r.c.src == nil {
 		r.limit = math.MaxInt64
 	}
 	return r
@@ -97,16 +98,20 @@ func (rec *Record) parse(body []byte) error {
 	if err != nil {
 		return err
 	}
-	if rec.TimestampDelta, err = c.varlong(); err != nil {
+	rec.TimestampDelta, err = c.varlong()
+	if err != nil {
 		return err
 	}
-	if rec.OffsetDelta, err = c.varint(); err != nil {
+	rec.OffsetDelta, err = c.varint()
+	if err != nil {
 		return err
 	}
-	if rec.Key, err = c.bytes(); err != nil {
+	rec.Key, err = c.bytes()
+	if err != nil {
 		return err
 	}
-	if rec.Value, err = c.bytes(); err != nil {
+	rec.Value, err = c.bytes()
+	if err != nil {
 		return err
 	}
 	n, err := c.varint()

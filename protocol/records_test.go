@@ -118,7 +118,9 @@ func TestRebuildKeepsRecordsAndHeader(t *testing.T) {
 			}
 			want := b.Header()
 			want.Attributes = want.Attributes&^attrCodecMask | int16(to)
-			want.Size, want.LastOffsetDelta, want.CRC = got.Header().Size, 499, got.Header().CRC
+			want.Size = got.Header().Size
+			want.LastOffsetDelta = 499
+			want.CRC = got.Header().CRC
 			if got.Header() != want {
 				t.Errorf("%v to %v: %+v, want %+v", from, to, got.Header(), want)
 			}

@@ -48,7 +48,8 @@ func ParseRequestHeader(frame []byte) (h RequestHeader, body []byte, err error) 
 		if err := w.skip(n); err != nil {
 			return h, nil, err
 		}
-		h.ClientID, h.HasClientID = string(id[:n]), true
+		h.ClientID = string(id[:n])
+		h.HasClientID = true
 	}
 	if h.Version >= s.flexible {
 		if err := w.tags(nil); err != nil {

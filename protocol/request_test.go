@@ -142,9 +142,11 @@ func growEachSlice(v reflect.Value, n int, f func()) {
 // The worst case for decoding is an array of many minimal elements.
 func TestDecodingMemoryIsProportionalToRequestSize(t *testing.T) {
 	schemas() // initialize before measuring
-	elements, overhead := 100_000, 1
+	elements := 100_000
+	overhead := 1
 	if testenv.Race { // append allocates twice under the race detector
-		elements, overhead = 10_000, 2
+		elements = 10_000
+		overhead = 2
 	}
 	sampleRequests(func(key, version int16) {
 		req := kmsg.RequestForKey(key)

@@ -55,7 +55,8 @@ var schemas = sync.OnceValue(func() []*schema {
 	var all []*schema
 	for line := range strings.Lines(strings.TrimSpace(requestSchemas)) {
 		words := strings.Fields(line)
-		key, flexible := mustAtoi(words[0]), mustAtoi(words[2])
+		key := mustAtoi(words[0])
+		flexible := mustAtoi(words[2])
 		for len(all) <= key {
 			all = append(all, nil)
 		}
@@ -85,19 +86,23 @@ func parseFields(words []string) (fields []field, rest []string) {
 		words = words[1:]
 		if strings.HasPrefix(word, "#") {
 			tag, w, _ := strings.Cut(word[1:], ":")
-			f.tag, word = int32(mustAtoi(tag)), w
+			f.tag = int32(mustAtoi(tag))
+			word = w
 		}
-		switch f.kind = word[0]; f.kind {
+		f.kind = word[0]
+		switch f.kind {
 		case '[', '(', '{', '?':
 			if size := strings.Trim(word, "[({?"); size != "" {
 				f.size = mustAtoi(size)
 			}
 			f.fields, words = parseFields(words)
-			word, words = words[0], words[1:]
+			word = words[0]
+			words = words[1:]
 		case 's', 'b':
 		default:
 			size, _, _ := strings.Cut(word, "@")
-			f.kind, f.size = 'n', mustAtoi(size)
+			f.kind = 'n'
+			f.size = mustAtoi(size)
 		}
 		word, versions, ok := strings.Cut(word, "@")
 		if _, null, ok := strings.Cut(word[1:], "?"); ok {
@@ -212,7 +217,8 @@ func (w *walker) array(f *field) error {
 	if err := w.charge(n * f.size); err != nil {
 		return err
 	}
-	if w.elements += n; w.elements > maxElements {
+	w.elements += n
+	if w.elements > maxElements {
 		return fmt.Errorf("%w: arrays have more than %d elements", ErrMalformed, maxElements)
 	}
 	if f.kind == '(' && f.fields[0].kind == 'n' {
@@ -315,7 +321,8 @@ func (w *walker) skip(n int) error {
 }
 
 func (w *walker) charge(n int) error {
-	if w.cost += n; w.cost > w.budget {
+	w.cost += n
+	if w.cost > w.budget {
 		return fmt.Errorf("%w: decoding needs more than %d bytes", ErrMalformed, w.budget)
 	}
 	return nil

@@ -35,7 +35,10 @@ func (d *snappyDecoder) reset(src []byte, from origin) error {
 	if d.framed {
 		src = src[xerialHeaderLen:]
 	}
-	d.src, d.from, d.block, d.pos = src, from, d.block[:0], 0
+	d.src = src
+	d.from = from
+	d.block = d.block[:0]
+	d.pos = 0
 	return nil
 }
 
@@ -119,7 +122,9 @@ type snappyEncoder struct {
 }
 
 func (e *snappyEncoder) Reset(dst io.Writer) {
-	e.dst, e.started, e.pending = dst, false, e.pending[:0]
+	e.dst = dst
+	e.started = false
+	e.pending = e.pending[:0]
 }
 
 func (e *snappyEncoder) Write(p []byte) (int, error) {

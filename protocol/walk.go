@@ -97,7 +97,8 @@ func (c *cursor) checkEnd() error {
 
 // readPrefix reads the fields that precede a record's key, and returns where the record ends.
 func (c *cursor) readPrefix(info *RecordInfo, limit int64) (end int64, err error) {
-	if info.Length, err = c.varint(); err != nil {
+	info.Length, err = c.varint()
+	if err != nil {
 		return 0, err
 	}
 	if info.Length < 0 || int64(info.Length) > limit {
@@ -107,7 +108,8 @@ func (c *cursor) readPrefix(info *RecordInfo, limit int64) (end int64, err error
 	if err := c.skip(1); err != nil { // attributes, unused
 		return 0, err
 	}
-	if info.TimestampDelta, err = c.varlong(); err != nil {
+	info.TimestampDelta, err = c.varlong()
+	if err != nil {
 		return 0, err
 	}
 	info.OffsetDelta, err = c.varint()
@@ -149,9 +151,13 @@ func (c *cursor) trySkipRecord(info *RecordInfo, limit int64) bool {
 	if len(b) != 1 || b[0] != 0 { // number of headers
 		return false
 	}
-	info.Length, info.TimestampDelta, info.OffsetDelta = length, int64(timestamp), offset
-	info.KeySize, info.ValueSize = key, value
-	info.NullKey, info.NullValue = key < 0, value < 0
+	info.Length = length
+	info.TimestampDelta = int64(timestamp)
+	info.OffsetDelta = offset
+	info.KeySize = key
+	info.ValueSize = value
+	info.NullKey = key < 0
+	info.NullValue = value < 0
 	c.pos += total
 	return true
 }
@@ -160,11 +166,14 @@ func (c *cursor) trySkipRecord(info *RecordInfo, limit int64) bool {
 func shortVarint(b []byte) (v int32, n int) {
 	switch {
 	case len(b) > 0 && b[0] < 0x80:
-		v, n = int32(b[0]), 1
+		v = int32(b[0])
+		n = 1
 	case len(b) > 1 && b[1] < 0x80:
-		v, n = int32(b[0]&0x7f)|int32(b[1])<<7, 2
+		v = int32(b[0]&0x7f) | int32(b[1])<<7
+		n = 2
 	case len(b) > 2 && b[2] < 0x80:
-		v, n = int32(b[0]&0x7f)|int32(b[1]&0x7f)<<7|int32(b[2])<<14, 3
+		v = int32(b[0]&0x7f) | int32(b[1]&0x7f)<<7 | int32(b[2])<<14
+		n = 3
 	}
 	return v>>1 ^ -(v & 1), n
 }
@@ -179,11 +188,14 @@ func (c *cursor) skipRecord(info *RecordInfo, limit int64, id *KeyID) error {
 	if err != nil {
 		return err
 	}
-	info.KeySize, info.NullKey = n, n < 0
-	if n, err = c.skipBytes(end); err != nil {
+	info.KeySize = n
+	info.NullKey = n < 0
+	n, err = c.skipBytes(end)
+	if err != nil {
 		return err
 	}
-	info.ValueSize, info.NullValue = n, n < 0
+	info.ValueSize = n
+	info.NullValue = n < 0
 	headers, err := c.varint()
 	if err != nil {
 		return err

@@ -8,12 +8,23 @@ import (
 // xxh32 returns the 32-bit xxHash of b with seed 0, the checksum of lz4 frames. The lz4 library
 // does not export its own.
 func xxh32(b []byte) uint32 {
-	const p1, p2, p3, p4, p5 = 2654435761, 2246822519, 3266489917, 668265263, 374761393
+	const (
+		p1 = 2654435761
+		p2 = 2246822519
+		p3 = 3266489917
+		p4 = 668265263
+		p5 = 374761393
+	)
 	h := uint32(len(b))
 	if len(b) < 16 {
 		h += p5
 	} else {
-		var v1, v2, v3, v4 uint32 = p1 + p2 - 1<<32, p2, 0, 1<<32 - p1
+		var (
+			v1 uint32 = p1 + p2 - 1<<32
+			v2 uint32 = p2
+			v3 uint32
+			v4 uint32 = 1<<32 - p1
+		)
 		for ; len(b) >= 16; b = b[16:] {
 			v1 = bits.RotateLeft32(v1+binary.LittleEndian.Uint32(b)*p2, 13) * p1
 			v2 = bits.RotateLeft32(v2+binary.LittleEndian.Uint32(b[4:])*p2, 13) * p1

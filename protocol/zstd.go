@@ -107,20 +107,24 @@ func scanZstdFrame(src []byte, from origin) (f zstdFrame, err error) {
 		return f, err
 	}
 	// content is an upper bound on the decoded size.
-	end, content := uint64(h.HeaderSize)+uint64(h.SkippableSize), uint64(0)
+	end := uint64(h.HeaderSize) + uint64(h.SkippableSize)
+	content := uint64(0)
 	for last := h.Skippable; !last; {
 		if end+3 > uint64(len(src)) {
 			return f, io.ErrUnexpectedEOF
 		}
 		header := uint64(src[end]) | uint64(src[end+1])<<8 | uint64(src[end+2])<<16
-		in, out := header>>3, header>>3
+		in := header >> 3
+		out := header >> 3
 		switch header >> 1 & 3 {
 		case 1: // one repeated byte
 			in = 1
 		case 2: // compressed
 			out = zstdBlockMax
 		}
-		last, end, content = header&1 != 0, end+3+in, content+out
+		last = header&1 != 0
+		end = end + 3 + in
+		content += out
 	}
 	if h.HasCheckSum {
 		end += 4
@@ -129,7 +133,8 @@ func scanZstdFrame(src []byte, from origin) (f zstdFrame, err error) {
 	if h.SingleSegment {
 		f.window = h.FrameContentSize
 	} else if log := bits.Len64(max(content, zstdBlockMax) - 1); 1<<log < f.window {
-		f.window, f.descriptor = 1<<log, byte(log-10)<<3
+		f.window = 1 << log
+		f.descriptor = byte(log-10) << 3
 	}
 	switch {
 	case end > uint64(len(src)):
@@ -155,14 +160,16 @@ type zstdDecoder struct {
 }
 
 func (d *zstdDecoder) reset(src []byte, from origin) error {
-	d.src, d.from = src, from
+	d.src = src
+	d.from = from
 	return d.next()
 }
 
 // next starts the next frame.
 func (d *zstdDecoder) next() (err error) {
 	d.release()
-	if d.frame, err = scanZstdFrame(d.src, d.from); err != nil {
+	d.frame, err = scanZstdFrame(d.src, d.from)
+	if err != nil {
 		return err
 	}
 	d.src = d.src[len(d.frame.data):]
@@ -172,10 +179,12 @@ func (d *zstdDecoder) next() (err error) {
 
 func (d *zstdDecoder) Read(p []byte) (n int, err error) {
 	for n == 0 && d.err == nil && len(p) > 0 {
-		if n, d.err = d.r.Read(p); d.err != io.EOF || len(d.src) == 0 {
+		n, d.err = d.r.Read(p)
+		if d.err != io.EOF || len(d.src) == 0 {
 			continue
 		}
-		if d.err = d.next(); d.err == io.ErrUnexpectedEOF && d.from == fromLog {
+		d.err = d.next()
+		if d.err == io.ErrUnexpectedEOF && d.from == fromLog {
 			d.err = io.EOF // Kafka ignores some truncated frames after the last record
 		}
 	}

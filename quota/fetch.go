@@ -22,7 +22,8 @@ func (m *Manager) Fetch(r *network.Request) *Fetch {
 		return nil
 	}
 	sender := senderOf(r)
-	bytes, busy := rules.byKind[fetchBytes].find(sender), rules.byKind[requestTime].find(sender)
+	bytes := rules.byKind[fetchBytes].find(sender)
+	busy := rules.byKind[requestTime].find(sender)
 	if !bytes.limited && !busy.limited {
 		return nil
 	}
@@ -74,7 +75,8 @@ func chargeResponse(
 		throttle = r.tryCharge(w, now, size, limit)
 		return throttle, throttle == 0
 	}
-	if throttle = r.charge(w, now, 0, limit/2); throttle > 0 {
+	throttle = r.charge(w, now, 0, limit/2)
+	if throttle > 0 {
 		return min(throttle, w.sample()), false
 	}
 	r.add(w, now, size)

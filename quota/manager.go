@@ -40,7 +40,8 @@ type Manager struct {
 
 // New returns a manager. It does not call o.Image.
 func New(o Options) *Manager {
-	m, cfg := &Manager{opts: o}, o.Config()
+	m := &Manager{opts: o}
+	cfg := o.Config()
 	for k := range numKinds {
 		prefix := "quota.window."
 		if k == mutations {
@@ -66,7 +67,8 @@ func (m *Manager) current() *rules {
 		return r
 	}
 	m.indexing.Lock()
-	if im = m.opts.Image(); m.rules.Load().version != im.QuotaVersion() {
+	im = m.opts.Image()
+	if m.rules.Load().version != im.QuotaVersion() {
 		m.rules.Store(newRules(im.QuotaVersion(), im.ClientQuotas()))
 	}
 	m.indexing.Unlock()
@@ -121,7 +123,8 @@ func (m *Manager) Handle(
 	pending := handler(r)
 
 	var throttle time.Duration
-	cause, now := requestTime, time.Now()
+	cause := requestTime
+	now := time.Now()
 	if produce == nil || produce.Acks != 0 { // as in Kafka
 		percent := 100 * busyTime(r, now).Seconds()
 		a := rules.byKind[requestTime].find(sender)
@@ -130,7 +133,8 @@ func (m *Manager) Handle(
 	if produce != nil {
 		a := rules.byKind[produceBytes].find(sender)
 		if d := m.counters[produceBytes].charge(a, now, float64(r.Size)); d > throttle {
-			cause, throttle = produceBytes, d
+			cause = produceBytes
+			throttle = d
 		}
 	}
 	if throttle == 0 {

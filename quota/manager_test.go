@@ -50,13 +50,17 @@ func TestLevels(t *testing.T) {
 // A consumer that always has more to read never exceeds its quota. As in Kafka, it gets less if few
 // of its responses fit into a window.
 func TestMeanFetchRate(t *testing.T) {
-	const limit, seconds = 1000, 3600
+	const (
+		limit   = 1000
+		seconds = 3600
+	)
 	w := window{11, 1000}
 	for size, share := range map[float64]float64{
 		100: 0.99, 500: 0.95, 1000: 0.9, 6000: 0.49, 10100: 0.9, 15000: 0.99, 90000: 0.99,
 	} {
 		var r rate
-		now, sent := instant(0), 0.0
+		now := instant(0)
+		sent := 0.0
 		for now < seconds*1000 {
 			throttle, send := chargeResponse(&r, w, now, size, limit)
 			if send {
@@ -136,7 +140,8 @@ func TestConcurrentChargesSurviveChanges(t *testing.T) {
 }
 
 func BenchmarkHandle(b *testing.B) {
-	f, r := newFixture(b), requestOf("a", &kmsg.ProduceRequest{Acks: 1})
+	f := newFixture(b)
+	r := requestOf("a", &kmsg.ProduceRequest{Acks: 1})
 	run := func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {

@@ -127,14 +127,18 @@ func newRules(version cluster.QuotaVersion, quotas iter.Seq[*cluster.ClientQuota
 	for q := range quotas {
 		e := entity{level: level{ignored, ignored}}
 		for _, part := range q.Entity {
-			how, name := byDefault, ""
+			how := byDefault
+			name := ""
 			if part.Name != nil {
-				how, name = byName, *part.Name
+				how = byName
+				name = *part.Name
 			}
 			if part.Type == cluster.QuotaClientID {
-				e.level.clientID, e.names.clientID = how, name
+				e.level.clientID = how
+				e.names.clientID = name
 			} else {
-				e.level.user, e.names.user = how, name
+				e.level.user = how
+				e.names.user = name
 			}
 		}
 		for k, name := range kindNames {

@@ -43,7 +43,8 @@ func newFixture(t testing.TB) *fixture {
 
 func (f *fixture) configure(settings ...string) {
 	var err error
-	if f.cfg, _, err = config.Load(config.LoadOptions{Set: settings}); err != nil {
+	f.cfg, _, err = config.Load(config.LoadOptions{Set: settings})
+	if err != nil {
 		f.t.Fatal(err)
 	}
 }

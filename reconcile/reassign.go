@@ -29,7 +29,8 @@ func (r *Reconciler) release(t *cluster.Topic, index int32) {
 	if slices.Contains(p.Replicas, r.nodeID) {
 		return
 	}
-	log, keep := r.log.With("topic", t.Name, "partition", index), len(p.ISR)+len(p.ELR) == 0
+	log := r.log.With("topic", t.Name, "partition", index)
+	keep := len(p.ISR)+len(p.ELR) == 0
 	switch err := r.replicas.Release(t.Name, index, keep); {
 	case err != nil:
 		r.failed[t.Name] = true

@@ -125,13 +125,16 @@ func (r *Reconciler) run(ctx context.Context) {
 			continue
 		}
 		var tick <-chan time.Time
-		if r.repairAll(time.Now()); len(r.repairs) > 0 {
+		r.repairAll(time.Now())
+		if len(r.repairs) > 0 {
 			tick = time.After(repairInterval)
 		}
 		if len(r.failed) == 0 {
-			retry, backoff = nil, minBackoff
+			retry = nil
+			backoff = minBackoff
 		} else if retry == nil {
-			retry, backoff = time.After(backoff), min(2*backoff, maxBackoff)
+			retry = time.After(backoff)
+			backoff = min(2*backoff, maxBackoff)
 		}
 		select {
 		case <-changed:
@@ -255,7 +258,8 @@ func allConfigs(im *cluster.Image) []cluster.Resource {
 
 // applyConfigs applies the configs of resources that may have changed.
 func (r *Reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Resource) {
-	broker, topics := false, []string(nil)
+	broker := false
+	topics := []string(nil)
 	for _, c := range changed {
 		switch c.Kind {
 		case kmsg.ConfigResourceTypeBroker:

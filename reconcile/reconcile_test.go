@@ -50,14 +50,16 @@ func newReconcileHarness(t *testing.T, fsys vfs.FS, raftDir string) *reconcileHa
 		t.Fatal(err)
 	}
 	c.config = cfg
-	if c.replicas, err = partition.OpenLogDirs(partition.Options{FS: fsys, NodeID: 1, Config: cfg,
+	c.replicas, err = partition.OpenLogDirs(partition.Options{FS: fsys, NodeID: 1, Config: cfg,
 		Logger: logger, ReplicaFailed: func(string, int32) { c.reports.Add(1) },
-	}, []string{"/data"}, time.Now()); err != nil {
+	}, []string{"/data"}, time.Now())
+	if err != nil {
 		t.Fatal(err)
 	}
-	if c.ctrl, err = cluster.Open(cluster.Options{
+	c.ctrl, err = cluster.Open(cluster.Options{
 		NodeID: 1, Dir: raftDir, Config: cfg, Logger: discard,
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	r := cluster.Registration{BrokerID: 1, ClusterID: "c"}
@@ -133,7 +135,9 @@ func (c *reconcileHarness) create(names ...string) {
 	req.TimeoutMillis = 1000
 	for _, name := range names {
 		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic, t.NumPartitions, t.ReplicationFactor = name, 2, 1
+		t.Topic = name
+		t.NumPartitions = 2
+		t.ReplicationFactor = 1
 		req.Topics = append(req.Topics, t)
 	}
 	for _, t := range c.ctrl.CreateTopics(c.t.Context(), req).Topics {
@@ -147,7 +151,8 @@ func (c *reconcileHarness) delete(names ...string) {
 	c.t.Helper()
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.SetVersion(5)
-	req.TimeoutMillis, req.TopicNames = 1000, names
+	req.TimeoutMillis = 1000
+	req.TopicNames = names
 	for _, t := range c.ctrl.DeleteTopics(c.t.Context(), req).Topics {
 		if t.ErrorCode != 0 {
 			c.t.Fatal(*t.Topic, t.ErrorCode)
@@ -159,9 +164,11 @@ func (c *reconcileHarness) set(kind kmsg.ConfigResourceType, name, key, value st
 	c.t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
+	r.ResourceType = kind
+	r.ResourceName = name
 	k := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	k.Name, k.Value = key, &value
+	k.Name = key
+	k.Value = &value
 	r.Configs = append(r.Configs, k)
 	req.Resources = append(req.Resources, r)
 	for _, r := range c.ctrl.IncrementalAlterConfigs(c.t.Context(), req).Resources {
@@ -173,7 +180,8 @@ func (c *reconcileHarness) set(kind kmsg.ConfigResourceType, name, key, value st
 
 // Replicas, coordinators and configs follow the metadata across restarts.
 func TestReconcile(t *testing.T) {
-	fsys, dir := vfs.NewMem(), t.TempDir()
+	fsys := vfs.NewMem()
+	dir := t.TempDir()
 	c := newReconcileHarness(t, fsys, dir)
 	c.expect("config map[min.insync.replicas:1] map[]")
 	c.create("a", "__consumer_offsets")
@@ -332,7 +340,8 @@ b-1 at 0`)
 
 func TestOfflineReplicaIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys, dir := vfs.NewMem(), t.TempDir()
+		fsys := vfs.NewMem()
+		dir := t.TempDir()
 		c := newReconcileHarness(t, fsys, dir)
 		c.create("a")
 		c.state()
@@ -354,7 +363,8 @@ func TestOfflineReplicaIsLoggedOnce(t *testing.T) {
 
 func TestReplicaLoadsOnceTheDiskHasSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem, dir := vfs.NewMem(), t.TempDir()
+		mem := vfs.NewMem()
+		dir := t.TempDir()
 		c := newReconcileHarness(t, mem, dir)
 		c.create("a")
 		c.state()

@@ -78,7 +78,8 @@ func (r *Reconciler) fault(replica *partition.Partition, p *cluster.Partition) p
 
 // watch starts the repair of a replica if it needs one.
 func (r *Reconciler) watch(t *cluster.Topic, index int32) {
-	p, id := &t.Partitions[index], replicaID{t.ID, index}
+	p := &t.Partitions[index]
+	id := replicaID{t.ID, index}
 	if len(p.Replicas) == 1 || r.repairs[id] != nil {
 		return
 	}
@@ -116,10 +117,13 @@ func (r *Reconciler) repairAll(now time.Time) {
 
 // repair returns the directory that the metadata should have for a replica.
 func (r *Reconciler) repair(t *cluster.Topic, index int32, state *repair, now time.Time) [16]byte {
-	p, replica := &t.Partitions[index], r.replicas.Get(t.Name, index)
-	dir, fault := p.Directory(r.nodeID), r.fault(replica, p)
+	p := &t.Partitions[index]
+	replica := r.replicas.Get(t.Name, index)
+	dir := p.Directory(r.nodeID)
+	fault := r.fault(replica, p)
 	if !r.withdrawn(p) {
-		if state.due = (time.Time{}); fault == partition.NoFault {
+		state.due = time.Time{}
+		if fault == partition.NoFault {
 			if r.online(replica) {
 				return r.replicas.DirectoryOf(replica)
 			}
@@ -133,7 +137,8 @@ func (r *Reconciler) repair(t *cluster.Topic, index int32, state *repair, now ti
 		}
 		return cluster.LostDirectory
 	}
-	if state.seen = now; state.due.IsZero() {
+	state.seen = now
+	if state.due.IsZero() {
 		state.delay = min(max(minRepairDelay, 2*state.delay), maxBackoff)
 		state.due = now.Add(state.delay)
 	}
@@ -159,7 +164,8 @@ func (r *Reconciler) replace(
 ) (dir [16]byte) {
 	var err error
 	if old != nil {
-		if dir = r.replicas.DirectoryOf(old); !r.online(old) {
+		dir = r.replicas.DirectoryOf(old)
+		if !r.online(old) {
 			return cluster.DiscardedDirectory // the whole directory is offline until the next start
 		}
 		keep := len(t.Partitions[index].ISR) < keptCopies && !state.kept && old.Size() > 0

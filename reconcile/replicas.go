@@ -70,7 +70,8 @@ func (r *Reconciler) applyReplicas(im *cluster.Image, work []replicaWork) {
 // applyReplica creates a replica if necessary and sets its leadership. It returns nil if the
 // replica is missing and its directory cannot be used.
 func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition.Partition, error) {
-	t, index := w.topic, w.index
+	t := w.topic
+	index := w.index
 	p := &t.Partitions[index]
 	replica := r.replicas.Get(t.Name, index)
 	if r.elsewhere(replica, p) && !r.online(replica) && r.dispensable(p) {
@@ -89,8 +90,9 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 			return nil, nil
 		}
 		var err error
-		if replica, err = r.replicas.Create(p.Directory(r.nodeID), t.Name, t.ID, index, w.config,
-			time.Now()); err != nil {
+		replica, err = r.replicas.Create(p.Directory(r.nodeID), t.Name, t.ID, index, w.config,
+			time.Now())
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -99,7 +101,8 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 	}
 	if err := r.applyMirror(im.Mirror(), t, index, replica.Mirror()); err != nil {
 		return replica, err
-	} else if p.Leader != r.nodeID {
+	}
+	if p.Leader != r.nodeID {
 		return replica, r.roles.resign(replica, p)
 	}
 	l := im.RemoteLog(t.ID, index)
@@ -116,7 +119,8 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 func (r *Reconciler) applyMirror(
 	m cluster.Mirror, t *cluster.Topic, index int32, replica partition.Mirror,
 ) error {
-	p, cuts := &t.Partitions[index], m.Cuts[t.Name]
+	p := &t.Partitions[index]
+	cuts := m.Cuts[t.Name]
 	switch inSync := slices.Contains(p.ISR, r.nodeID); {
 	case t.Name == cluster.MirrorSamples:
 	case m.Phase == cluster.Copying:

@@ -59,14 +59,20 @@ func (l *fakeLeader) locked(do func()) {
 
 // take returns and forgets the recorded fetches and the number of connection attempts.
 func (l *fakeLeader) take() (requests []seenFetch, dials int) {
-	l.locked(func() { requests, dials, l.requests, l.dials = l.requests, l.dials, nil, 0 })
+	l.locked(func() {
+		requests = l.requests
+		dials = l.dials
+		l.requests = nil
+		l.dials = 0
+	})
 	return requests, dials
 }
 
 func (l *fakeLeader) connect(context.Context, int32) (net.Conn, time.Duration, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dials++; l.refuse {
+	l.dials++
+	if l.refuse {
 		return nil, 0, syscall.ECONNREFUSED
 	}
 	client, server := net.Pipe()
@@ -91,7 +97,8 @@ func (l *fakeLeader) serve(conn net.Conn) {
 		var resp kmsg.Response
 		switch req := req.(type) {
 		case *kmsg.FetchRequest:
-			if resp = l.fetch(req, h.ClientID); resp == nil {
+			resp = l.fetch(req, h.ClientID)
+			if resp == nil {
 				continue
 			}
 		case *kmsg.ListOffsetsRequest:
@@ -108,14 +115,17 @@ func (l *fakeLeader) begin(
 	req *kmsg.FetchRequest, resp *kmsg.FetchResponse,
 ) map[partitionKey]*fakeEntry {
 	s := l.sessions[req.SessionID]
-	switch resp.SessionID = req.SessionID; {
+	resp.SessionID = req.SessionID
+	switch {
 	case req.SessionEpoch == 0:
 		delete(l.sessions, req.SessionID)
 		l.lastID++
 		s = &fakeSession{partitions: map[partitionKey]*fakeEntry{}}
-		l.sessions[l.lastID], resp.SessionID = s, l.lastID
+		l.sessions[l.lastID] = s
+		resp.SessionID = l.lastID
 	case s == nil:
-		resp.ErrorCode, resp.SessionID = kerr.FetchSessionIDNotFound.Code, 0
+		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
+		resp.SessionID = 0
 		return nil
 	case s.epoch != req.SessionEpoch:
 		l.t.Errorf("session epoch %d, want %d", req.SessionEpoch, s.epoch)
@@ -178,7 +188,8 @@ func (l *fakeLeader) read(entries map[partitionKey]*fakeEntry, resp *kmsg.FetchR
 	resp.Topics = nil
 	for key, e := range entries {
 		r := kmsg.NewFetchResponseTopicPartition()
-		r.Partition, r.ErrorCode = key.index, kerr.UnknownTopicID.Code
+		r.Partition = key.index
+		r.ErrorCode = kerr.UnknownTopicID.Code
 		if p := l.dir.GetByID(key.topic, key.index); p != nil {
 			res, err := p.Read(partition.ReadRequest{
 				Offset: e.FetchOffset, MaxBytes: int(e.PartitionMaxBytes), MinOne: true,
@@ -188,15 +199,20 @@ func (l *fakeLeader) read(entries map[partitionKey]*fakeEntry, resp *kmsg.FetchR
 			var records bytes.Buffer
 			_, _ = res.Slice.WriteTo(&records)
 			res.Slice.Release()
-			r.ErrorCode, r.RecordBatches = codeOfError(err), records.Bytes()
-			r.HighWatermark, r.LogStartOffset = res.HW, res.LogStart
+			r.ErrorCode = codeOfError(err)
+			r.RecordBatches = records.Bytes()
+			r.HighWatermark = res.HW
+			r.LogStartOffset = res.LogStart
 			if d := res.Diverging; d != nil {
-				r.DivergingEpoch.Epoch, r.DivergingEpoch.EndOffset = d.Epoch, d.EndOffset
+				r.DivergingEpoch.Epoch = d.Epoch
+				r.DivergingEpoch.EndOffset = d.EndOffset
 			} else if err == nil && records.Len() == 0 && res.HW == e.highWatermark &&
 				res.LogStart == e.logStart {
 				continue
 			}
-			ready, e.highWatermark, e.logStart = true, res.HW, res.LogStart
+			ready = true
+			e.highWatermark = res.HW
+			e.logStart = res.LogStart
 			if err != nil {
 				e.highWatermark = -1
 			}

@@ -48,9 +48,11 @@ func newFetcher(owner *Followers, key fetcherKey) *fetcher {
 		session: session{slots: map[partitionKey]*slot{}},
 		req:     kmsg.NewFetchRequest(),
 	}
-	f.link.options, f.link.leader = &owner.options, key.leader
+	f.link.options = &owner.options
+	f.link.leader = key.leader
 	f.link.clientID = fmt.Sprintf("broker-%d-fetcher-%d", owner.options.NodeID, key.kind)
-	f.req.Version, f.req.ReplicaState.ID = fetchVersion, owner.options.NodeID
+	f.req.Version = fetchVersion
+	f.req.ReplicaState.ID = owner.options.NodeID
 	return f
 }
 
@@ -112,7 +114,8 @@ func (f *fetcher) takeAssignments() bool {
 			continue
 		}
 		f.session.add(a)
-		f.assignedAt, f.backoff.since = time.Now(), time.Time{}
+		f.assignedAt = time.Now()
+		f.backoff.since = time.Time{}
 	}
 	f.inbox = nil
 	f.link.resume()
@@ -125,9 +128,12 @@ func (f *fetcher) takeAssignments() bool {
 
 // fetch sends one request and applies its response. An error concerns all partitions.
 func (f *fetcher) fetch() error {
-	s, req, o := &f.session, &f.req, &f.owner.options
+	s := &f.session
+	req := &f.req
+	o := &f.owner.options
 	if epoch := o.BrokerEpoch(); epoch != req.ReplicaState.Epoch || s.streams && !f.link.usable() {
-		if req.ReplicaState.Epoch = epoch; s.streams {
+		req.ReplicaState.Epoch = epoch
+		if s.streams {
 			f.link.close()
 		}
 		s.reset()
@@ -153,7 +159,8 @@ func (f *fetcher) fetch() error {
 		wait = f.pollDuration()
 	}
 	req.MinBytes = int32(max(cfg.Int("replica.fetch.min.bytes"), 1)) // 0 makes MaxBytes strict
-	if f.askForStream(); f.kind == throttledFetcher {
+	f.askForStream()
+	if f.kind == throttledFetcher {
 		return f.exchangeThrottled(wait)
 	}
 	_, err := f.exchange(wait)
@@ -166,7 +173,9 @@ func (f *fetcher) exchangeThrottled(wait time.Duration) error {
 	throttle := f.owner.throttle
 	g := throttle.Grant(f.leader)
 	if g.Strict {
-		f.req.MinBytes, f.req.MaxBytes, wait = 0, int32(g.Bytes), 0
+		f.req.MinBytes = 0
+		f.req.MaxBytes = int32(g.Bytes)
+		wait = 0
 	} else {
 		f.req.MaxBytes = min(f.req.MaxBytes, int32(g.Bytes))
 	}
@@ -338,7 +347,8 @@ func (u *update) apply(now time.Time) {
 	}
 	var refused error
 	if u.admit != nil && len(got.Records) > 0 {
-		if refused = u.admit(u.slot.assignment.p, len(got.Records)); refused != nil {
+		refused = u.admit(u.slot.assignment.p, len(got.Records))
+		if refused != nil {
 			got.Records = nil // the offsets still apply, and may let the replica shrink
 		}
 	}
@@ -367,7 +377,8 @@ func (f *fetcher) finish(u *update, now time.Time, outOfRange []*slot) []*slot {
 	x := u.slot
 	if u.err == partition.ErrNeedsTail {
 		return f.addOutOfRange(outOfRange, x)
-	} else if u.err != nil {
+	}
+	if u.err != nil {
 		f.suspend(x, u.err, now)
 		return outOfRange
 	}

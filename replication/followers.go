@@ -76,7 +76,8 @@ func NewFollowers(o FollowerOptions) *Followers {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	f := &Followers{options: o, throttle: newFollowerThrottle(o.Config())}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.mu.assigned, f.mu.fetchers = map[partitionKey]*assignment{}, map[fetcherKey]*fetcher{}
+	f.mu.assigned = map[partitionKey]*assignment{}
+	f.mu.fetchers = map[fetcherKey]*fetcher{}
 	f.metrics.register(f)
 	return f
 }

@@ -109,7 +109,8 @@ func (c *pair) wantEqualAfter(d time.Duration, index int32) {
 	time.Sleep(d)
 	synctest.Wait()
 	var logs [2][]byte
-	leader, replica := c.leader.dir.Get("t", index), c.dir.Get("t", index)
+	leader := c.leader.dir.Get("t", index)
+	replica := c.dir.Get("t", index)
 	for i, p := range []*partition.Partition{leader, replica} {
 		for b, err := range p.Batches(p.Offsets().Start) {
 			c.check(err)
@@ -255,7 +256,8 @@ func TestDeletingAllRecordsDoesNotRestartAFollower(t *testing.T) {
 		b, err := protocol.AppendBatch(nil, protocol.BatchSpec{ProducerID: 7},
 			[]protocol.Record{{}})
 		c.check(err)
-		leader, follower := c.lead(0, 1), c.follow(0, 1)
+		leader := c.lead(0, 1)
+		follower := c.follow(0, 1)
 		_, err = leader.Append(partition.AppendRequest{Batch: b, ExpectEpoch: -1, Now: time.Now()})
 		c.check(err)
 		c.wantEqualAfter(shortPoll, 0)
@@ -355,7 +357,8 @@ func TestFetcherOutlivesLeaderFaults(t *testing.T) {
 	withPair(t, func(t *testing.T, c *pair) {
 		l := c.leader
 		p := c.lead(0, 0)
-		l.refuse, l.lifetime = true, time.Minute
+		l.refuse = true
+		l.lifetime = time.Minute
 		c.follow(0, 0)
 		time.Sleep(time.Minute)
 		if _, dials := l.take(); dials > 100 {
@@ -445,7 +448,8 @@ func TestFetchAcknowledgesOnlyDurableRecords(t *testing.T) {
 // After a change of its role, a replica gets nothing from the long poll that was in flight.
 func TestStoppedReplicaIsLeftAlone(t *testing.T) {
 	withPair(t, func(t *testing.T, c *pair) {
-		old, p := c.lead(0, 0), c.follow(0, 0)
+		old := c.lead(0, 0)
+		p := c.follow(0, 0)
 		time.Sleep(time.Second)
 		c.check(p.Lead(1, []int32{1}, []int32{1}))
 		c.Stop(p)
@@ -462,7 +466,8 @@ func TestStoppedReplicaIsLeftAlone(t *testing.T) {
 // A move between directories replaces a Partition, and nobody stops the old one first.
 func TestReplacedPartitionEndsItsAssignment(t *testing.T) {
 	withPair(t, func(t *testing.T, c *pair) {
-		leader, old := c.lead(0, 0), c.follow(0, 0)
+		leader := c.lead(0, 0)
+		old := c.follow(0, 0)
 		c.wantEqualAfter(0, 0)
 		c.check(c.dir.Delete("t", 0))
 		c.follow(0, 0)

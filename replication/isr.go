@@ -115,12 +115,15 @@ func (l *Leaders) alter(ctx context.Context, changes []isrChange) (ok bool) {
 
 func (l *Leaders) alterRequest(changes []isrChange) *kmsg.AlterPartitionRequest {
 	req := kmsg.NewPtrAlterPartitionRequest()
-	req.Version, req.BrokerID, req.BrokerEpoch = 3, l.o.NodeID, l.o.BrokerEpoch()
+	req.Version = 3
+	req.BrokerID = l.o.NodeID
+	req.BrokerEpoch = l.o.BrokerEpoch()
 	topics := make(map[[16]byte]int)
 	for _, c := range changes {
 		at, ok := topics[c.p.TopicID()]
 		if !ok {
-			at, topics[c.p.TopicID()] = len(req.Topics), len(req.Topics)
+			at = len(req.Topics)
+			topics[c.p.TopicID()] = len(req.Topics)
 			req.Topics = append(req.Topics, kmsg.AlterPartitionRequestTopic{TopicID: c.p.TopicID()})
 		}
 		// The zero LeaderRecoveryState means recovered.
@@ -133,7 +136,8 @@ func (l *Leaders) alterRequest(changes []isrChange) *kmsg.AlterPartitionRequest 
 				m.BrokerEpoch = req.BrokerEpoch
 			}
 			member := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-			member.BrokerID, member.BrokerEpoch = m.ID, m.BrokerEpoch
+			member.BrokerID = m.ID
+			member.BrokerEpoch = m.BrokerEpoch
 			p.NewEpochISR = append(p.NewEpochISR, member)
 		}
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
@@ -144,7 +148,8 @@ func (l *Leaders) alterRequest(changes []isrChange) *kmsg.AlterPartitionRequest 
 // applyResult applies the result of a change, which is nil if unknown. It reports whether the
 // change succeeded.
 func (l *Leaders) applyResult(c isrChange, result *kmsg.AlterPartitionResponseTopicPartition) bool {
-	leader, code := c.p.Leader(), kerr.UnknownServerError.Code
+	leader := c.p.Leader()
+	code := kerr.UnknownServerError.Code
 	if result != nil {
 		code = result.ErrorCode
 	}

@@ -168,7 +168,8 @@ func (l *Leaders) AwaitLowWatermark(
 	defer p.Unwatch(w)
 	for {
 		changed := imageChanged()
-		if low, err = l.lowWatermark(p); err != nil || low >= offset {
+		low, err = l.lowWatermark(p)
+		if err != nil || low >= offset {
 			return low, err
 		}
 		select {
@@ -182,7 +183,8 @@ func (l *Leaders) AwaitLowWatermark(
 
 func (l *Leaders) lowWatermark(p *partition.Partition) (int64, error) {
 	r, err := p.Leader().Replication(nil)
-	low, im := p.Offsets().Start, l.o.Image()
+	low := p.Offsets().Start
+	im := l.o.Image()
 	for _, f := range r.Followers {
 		if b := im.Broker(f.ID); b != nil && !b.Fenced && (f.InISR || !l.o.Suspect(f.ID)) {
 			low = min(low, f.Start)

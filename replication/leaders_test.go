@@ -362,7 +362,8 @@ func TestLowWatermarkWaitsForLiveReplicas(t *testing.T) {
 			done <- err
 		}()
 		r.catchUp(0, 2)
-		if synctest.Wait(); len(done) > 0 {
+		synctest.Wait()
+		if len(done) > 0 {
 			r.t.Fatal("it did not wait for a live replica outside the ISR")
 		}
 		r.catchUp(0, 3)

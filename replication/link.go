@@ -102,7 +102,8 @@ func (l *link) connect(ctx context.Context) error {
 		}
 		return err
 	}
-	l.conn, l.expires = conn, time.Time{}
+	l.conn = conn
+	l.expires = time.Time{}
 	if lifetime > 0 {
 		l.expires = time.Now().Add(lifetime - lifetime/4)
 	}
@@ -196,7 +197,8 @@ func (l *link) receive(resp kmsg.Response) (id int32, err error) {
 	cfg := l.options.Config()
 	limit := cfg.Int("replica.fetch.response.max.bytes") + 2*cfg.Int("socket.request.max.bytes")
 	frames := protocol.FrameReader{Max: int32(min(limit, math.MaxInt32)), Grow: grow}
-	if l.frame, err = frames.Read(l.in, l.frame); err == nil {
+	l.frame, err = frames.Read(l.in, l.frame)
+	if err == nil {
 		err = protocol.ParseResponse(l.frame, resp)
 	}
 	if err != nil {
@@ -214,7 +216,9 @@ func grow(old []byte, need int) ([]byte, error) {
 func (l *link) park(conn net.Conn, pollEnd time.Time, grace time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.parked, l.mu.pollEnd, l.mu.grace = conn, pollEnd, grace
+	l.mu.parked = conn
+	l.mu.pollEnd = pollEnd
+	l.mu.grace = grace
 	if l.mu.interrupted {
 		l.shortenLocked()
 	}

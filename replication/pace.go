@@ -16,7 +16,8 @@ const (
 	minRequests = 20
 	// The weights that a step leaves to those before it. The baseline spans about 100 s, because
 	// the p99 of a few seconds depends on whether they had a stall.
-	recentMemory, baselineMemory = 0.95, 0.995
+	recentMemory   = 0.95
+	baselineMemory = 0.995
 	// creditSteps is for how many steps unused slow requests are saved up for a stall.
 	creditSteps = 40
 	// forgetSteps is the pause after which the next move begins slowly again.
@@ -84,15 +85,19 @@ func (p *pace) step(s *paceStep) float64 {
 	if !s.moving || p.baseline.from(0) < minRequests {
 		p.baseline.add(&s.latencies)
 	}
-	if p.idle++; s.moving {
+	p.idle++
+	if s.moving {
 		p.idle = 0
 	}
 	if p.idle > forgetSteps || p.rate == 0 {
-		p.rate, p.debt, p.cautious = minPace, 0, false
+		p.rate = minPace
+		p.debt = 0
+		p.cautious = false
 	}
 	if p.recent < minRequests {
 		return unlimited
-	} else if !s.moving || p.baseline.from(0) < minRequests {
+	}
+	if !s.moving || p.baseline.from(0) < minRequests {
 		return p.rate
 	}
 	limit := time.Duration(latencyFactor * float64(p.baseline.p99()))
@@ -100,7 +105,8 @@ func (p *pace) step(s *paceStep) float64 {
 	// The copies get half of the room, because a node does not see how long a request has waited
 	// before it is read.
 	usualShare := p.baseline.from(firstSlow) / p.baseline.from(0)
-	all, slow := s.latencies.from(0), s.latencies.from(firstSlow)
+	all := s.latencies.from(0)
+	slow := s.latencies.from(firstSlow)
 	allowed := (usualShare + slowShare) / 2 * all
 	maxDebt := 2 + 10*allowed
 	p.debt = min(max(p.debt+slow-allowed, -creditSteps*allowed), maxDebt)
@@ -111,9 +117,11 @@ func (p *pace) step(s *paceStep) float64 {
 	case inDebt && p.rate <= floor:
 		p.baseline.add(&s.latencies) // the copies are not the cause
 	case inDebt && slowAgain:
-		p.rate, p.cautious = min(p.rate, s.copied)/2, true
+		p.rate = min(p.rate, s.copied) / 2
+		p.cautious = true
 	case slowAgain, p.debt == maxDebt && !p.slow:
-		p.rate, p.cautious = 0.8*p.rate, true
+		p.rate = 0.8 * p.rate
+		p.cautious = true
 	case inDebt, p.slow:
 	case s.copied < p.rate/2: // something else limits the copies
 	case p.cautious:

@@ -27,7 +27,9 @@ func (n *pacedNode) run(steps int, moving bool) (time.Duration, float64) {
 	for range steps {
 		s := paceStep{moving: moving}
 		if moving {
-			if s.copied, s.inflow = n.capacity, n.inflow; n.limit != unlimited {
+			s.copied = n.capacity
+			s.inflow = n.inflow
+			if n.limit != unlimited {
 				s.copied = min(n.limit, n.capacity)
 			}
 		}
@@ -41,7 +43,8 @@ func (n *pacedNode) run(steps int, moving bool) (time.Duration, float64) {
 			s.latencies[bucketOf(d)]++
 			all = append(all, d)
 		}
-		n.limit, sum = n.step(&s), sum+s.copied
+		n.limit = n.step(&s)
+		sum += s.copied
 	}
 	all = append(all, 0)
 	slices.Sort(all)
@@ -126,7 +129,8 @@ func TestPaceDoesNotRestInDebt(t *testing.T) {
 	}
 	run(120, false, 10)
 	run(5, true, 10)
-	if run(1000, true, 70); p.rate < 100*minPace {
+	run(1000, true, 70)
+	if p.rate < 100*minPace {
 		t.Errorf("the rate is %g", p.rate)
 	}
 }

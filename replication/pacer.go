@@ -82,10 +82,13 @@ func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *F
 	}
 	spent := max(leaders.throttle.spent.Swap(0), followers.throttle.spent.Swap(0))
 	s.copied = float64(spent) / seconds
-	if p.stepped = now; p.Enabled() {
+	p.stepped = now
+	if p.Enabled() {
 		p.findCopies(p.image())
 	} else {
-		p.copies, p.index, p.moves = nil, 0, false
+		p.copies = nil
+		p.index = 0
+		p.moves = false
 	}
 	if p.moves {
 		p.moved = now
@@ -96,7 +99,8 @@ func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *F
 	for i := range p.copies {
 		c := &p.copies[i]
 		if replica := replicas.GetByID(c.topic, c.index); replica != nil {
-			end, bytes := replica.Offsets().End+followers.lagOf(replica), replica.BytesPerOffset()
+			end := replica.Offsets().End + followers.lagOf(replica)
+			bytes := replica.BytesPerOffset()
 			if c.end >= 0 {
 				s.inflow += float64(max(end-c.end, 0)) * bytes * float64(c.streams) / seconds
 			}
@@ -112,7 +116,8 @@ func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *F
 	}
 	leaders.throttle.setPace(rate)
 	followers.throttle.setPace(rate)
-	if p.limit.Store(0); rate != unlimited && s.copied > rate/2 {
+	p.limit.Store(0)
+	if rate != unlimited && s.copied > rate/2 {
 		p.limit.Store(int64(rate))
 	}
 }
@@ -125,10 +130,13 @@ func (p *Pacer) findCopies(im *cluster.Image) {
 	for _, c := range p.copies {
 		ends[c.partitionKey] = c.end + 1
 	}
-	p.copies, p.index, p.moves = nil, im.Index, false
+	p.copies = nil
+	p.index = im.Index
+	p.moves = false
 	for t := range im.Topics() {
 		for i := range t.Partitions {
-			state, key := &t.Partitions[i], partitionKey{t.ID, int32(i)}
+			state := &t.Partitions[i]
+			key := partitionKey{t.ID, int32(i)}
 			c := copyState{key, 0, ends[key] - 1}
 			for _, id := range state.Adding {
 				p.moves = true

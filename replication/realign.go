@@ -23,8 +23,10 @@ func (f *fetcher) realign(slots []*slot) error {
 		return err
 	}
 	for _, x := range slots {
-		name, now := nameOf(x), time.Now()
-		end, start := ends[name], starts[name]
+		name := nameOf(x)
+		now := time.Now()
+		end := ends[name]
+		start := starts[name]
 		switch {
 		case end == nil || start == nil:
 			err = kerr.UnknownTopicOrPartition

@@ -77,7 +77,8 @@ type session struct {
 
 func (s *session) markDirty(x *slot) {
 	if !x.dirty {
-		x.dirty, s.dirty = true, append(s.dirty, x)
+		x.dirty = true
+		s.dirty = append(s.dirty, x)
 	}
 }
 
@@ -92,8 +93,11 @@ func (s *session) add(a *assignment) {
 	if x.assignment == nil {
 		s.assigned++
 	}
-	x.assignment, x.follower = a, partition.NewFollower(a.p, a.epoch)
-	x.fresh, x.retryAt, x.backoff = true, time.Time{}, backoff{}
+	x.assignment = a
+	x.follower = partition.NewFollower(a.p, a.epoch)
+	x.fresh = true
+	x.retryAt = time.Time{}
+	x.backoff = backoff{}
 	s.markDirty(x)
 }
 
@@ -101,7 +105,9 @@ func (s *session) add(a *assignment) {
 func (s *session) remove(a *assignment) {
 	if x := s.slots[keyOf(a.p)]; x != nil && x.assignment == a {
 		s.assigned--
-		x.assignment, x.follower, x.retryAt = nil, nil, time.Time{}
+		x.assignment = nil
+		x.follower = nil
+		x.retryAt = time.Time{}
 		s.markDirty(x)
 	}
 }
@@ -112,7 +118,8 @@ func (s *session) suspend(x *slot, retryAt time.Time) {
 	if len(s.waiting) == 0 || retryAt.Before(s.nextRetry) {
 		s.nextRetry = retryAt
 	}
-	x.retryAt, s.waiting = retryAt, append(s.waiting, x)
+	x.retryAt = retryAt
+	s.waiting = append(s.waiting, x)
 	s.markDirty(x)
 }
 
@@ -130,7 +137,8 @@ func (s *session) resume(now time.Time) {
 			return false
 		}
 		if !x.retryAt.IsZero() {
-			x.retryAt, x.fresh = time.Time{}, true
+			x.retryAt = time.Time{}
+			x.fresh = true
 			s.markDirty(x)
 		}
 		return true
@@ -139,9 +147,12 @@ func (s *session) resume(now time.Time) {
 
 // reset makes the next request a full one. It keeps the ID, so that the leader drops that session.
 func (s *session) reset() {
-	s.epoch, s.listed, s.streams = 0, 0, false
+	s.epoch = 0
+	s.listed = 0
+	s.streams = false
 	for _, x := range s.slots {
-		x.listed, x.subscribing = false, false
+		x.listed = false
+		x.subscribing = false
 		s.markDirty(x)
 	}
 }
@@ -149,10 +160,12 @@ func (s *session) reset() {
 // advance records the session ID of a successful response. It is 0 if the leader keeps no session.
 func (s *session) advance(id int32) {
 	if id == protocol.StreamSession {
-		s.id, s.streams = 0, true
+		s.id = 0
+		s.streams = true
 		return
 	}
-	if s.id = id; id == 0 {
+	s.id = id
+	if id == 0 {
 		s.reset()
 		return
 	}
@@ -164,15 +177,19 @@ func (s *session) advance(id int32) {
 func (s *session) list(
 	req *kmsg.FetchRequest, id, maxBytes int32, position func(*slot) (partition.Position, bool),
 ) (fresh bool) {
-	req.SessionID, req.SessionEpoch = s.id, s.epoch
-	req.Topics, req.ForgottenTopics = req.Topics[:0], req.ForgottenTopics[:0]
+	req.SessionID = s.id
+	req.SessionEpoch = s.epoch
+	req.Topics = req.Topics[:0]
+	req.ForgottenTopics = req.ForgottenTopics[:0]
 	for _, x := range s.dirty {
-		at, ok := partition.Position{}, x.assignment != nil && x.retryAt.IsZero()
+		at := partition.Position{}
+		ok := x.assignment != nil && x.retryAt.IsZero()
 		if ok {
 			at, ok = position(x)
 		}
 		// Append would take a hole for compaction, so a stream must continue at the log end.
-		x.dirty, x.fresh = false, x.fresh || ok && s.streams && at.End != x.next
+		x.dirty = false
+		x.fresh = x.fresh || ok && s.streams && at.End != x.next
 		switch {
 		case !ok:
 			s.forget(req, x)
@@ -182,12 +199,16 @@ func (s *session) list(
 				appendPartition(req, x, protocol.StreamAck)
 			}
 		case x.fresh || !x.listed || at != x.sent:
-			x.subscribing, x.subscribedBy, x.next = s.streams, id, at.End
+			x.subscribing = s.streams
+			x.subscribedBy = id
+			x.next = at.End
 			if !x.listed {
 				s.listed++
 			}
 			fresh = fresh || x.fresh
-			x.sent, x.listed, x.fresh = at, true, false
+			x.sent = at
+			x.listed = true
+			x.fresh = false
 			appendPartition(req, x, maxBytes)
 		}
 	}
@@ -218,12 +239,16 @@ func appendPartition(req *kmsg.FetchRequest, x *slot, maxBytes int32) {
 	n := len(req.Topics)
 	if n == 0 || req.Topics[n-1].TopicID != x.key.topic {
 		req.Topics = slices.Grow(req.Topics, 1)[:n+1] // reuses the entry's list of partitions
-		req.Topics[n].TopicID, req.Topics[n].Partitions = x.key.topic, req.Topics[n].Partitions[:0]
+		req.Topics[n].TopicID = x.key.topic
+		req.Topics[n].Partitions = req.Topics[n].Partitions[:0]
 		n++
 	}
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch = x.key.index, x.assignment.epoch
-	p.FetchOffset, p.LastFetchedEpoch, p.LogStartOffset = x.sent.End, x.sent.LastEpoch, x.sent.Start
+	p.Partition = x.key.index
+	p.CurrentLeaderEpoch = x.assignment.epoch
+	p.FetchOffset = x.sent.End
+	p.LastFetchedEpoch = x.sent.LastEpoch
+	p.LogStartOffset = x.sent.Start
 	p.PartitionMaxBytes = maxBytes
 	req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, p)
 }

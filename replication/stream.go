@@ -25,7 +25,8 @@ type stream struct {
 // askForStream makes the request open a stream if the leader can. A minimum size asks for batches
 // that only a long poll can collect.
 func (f *fetcher) askForStream() {
-	if f.req.UnknownTags = (kmsg.Tags{}); f.kind == tailFetcher && f.session.epoch == 0 &&
+	f.req.UnknownTags = kmsg.Tags{}
+	if f.kind == tailFetcher && f.session.epoch == 0 &&
 		f.req.MinBytes == 1 {
 		protocol.PutStream(&f.req)
 	}
@@ -33,18 +34,23 @@ func (f *fetcher) askForStream() {
 
 // continueStream tells the leader what has changed, and applies the responses that arrive next.
 func (f *fetcher) continueStream() error {
-	s, req, now := &f.session, &f.req, time.Now()
+	s := &f.session
+	req := &f.req
+	now := time.Now()
 	interval := max(f.pollInterval(f.stream.sent), shortPoll)
-	req.UnknownTags, req.MaxWaitMillis = kmsg.Tags{}, 0
+	req.UnknownTags = kmsg.Tags{}
+	req.MaxWaitMillis = 0
 	if now.Sub(f.stream.sent) >= interval {
-		if req.MaxWaitMillis = 1; f.stream.asked.IsZero() {
+		req.MaxWaitMillis = 1
+		if f.stream.asked.IsZero() {
 			f.stream.asked = now
 		}
 	}
 	if len(req.Topics)+len(req.ForgottenTopics) > 0 || req.MaxWaitMillis > 0 ||
 		f.stream.consumed > 0 {
 		req.MinBytes = int32(min(f.stream.consumed, math.MaxInt32))
-		f.stream.consumed, f.stream.sent = 0, now
+		f.stream.consumed = 0
+		f.stream.sent = now
 		if err := f.link.check(f.link.send(req, now.Add(f.link.timeout()))); err != nil {
 			return err
 		}
@@ -65,9 +71,11 @@ func (f *fetcher) continueStream() error {
 	f.stream.asked = time.Time{}
 	for range maxUnacknowledged {
 		id, err := f.link.receive(&f.resp)
-		if err = f.link.check(err); err != nil {
+		err = f.link.check(err)
+		if err != nil {
 			return err
-		} else if f.resp.SessionID != protocol.StreamSession {
+		}
+		if f.resp.SessionID != protocol.StreamSession {
 			return f.link.check(kerr.FetchSessionIDNotFound)
 		}
 		f.stream.consumed += recordBytes(&f.resp)

@@ -134,10 +134,12 @@ func (t *Throttle) adoptLocked() {
 		clear(t.buckets)
 	}
 	for _, b := range t.buckets {
-		b.tokens, b.kept = b.tokens*scale(t.rate, rate), b.kept*scale(t.rate, rate)
+		b.tokens = b.tokens * scale(t.rate, rate)
+		b.kept = b.kept * scale(t.rate, rate)
 	}
 	close(t.changed)
-	t.rate, t.changed = rate, make(chan struct{})
+	t.rate = rate
+	t.changed = make(chan struct{})
 }
 
 // scale returns the factor that converts tokens of an earlier rate.
@@ -168,7 +170,8 @@ func (t *Throttle) Grant(peer int32) Grant {
 	if tokens < missing {
 		tokens, missing = 0, missing-tokens
 	}
-	g.Bytes, g.Strict = int64(min(tokens, math.MaxInt32)), tokens < largeBatch
+	g.Bytes = int64(min(tokens, math.MaxInt32))
+	g.Strict = tokens < largeBatch
 	seconds := min(missing*float64(max(t.fillingLocked(), 1))/t.rate, maxGrantWait.Seconds())
 	g.Wait = max(time.Duration(math.Ceil(seconds*1e6))*time.Microsecond, minGrantWait)
 	return g
@@ -198,7 +201,9 @@ func (t *Throttle) useLocked(peer int32, tokens float64) float64 {
 		t.buckets[peer] = b
 	}
 	b.tokens -= tokens
-	b.kept, b.used, b.idle = b.tokens, now, false
+	b.kept = b.tokens
+	b.used = now
+	b.idle = false
 	return b.tokens
 }
 
@@ -229,18 +234,21 @@ func (t *Throttle) fillLocked(now time.Time) {
 			delete(t.buckets, peer)
 		case unused > idleAfter:
 			tokens += b.tokens - b.kept
-			b.tokens, b.idle = b.kept, true
+			b.tokens = b.kept
+			b.idle = true
 		}
 	}
 	for n := t.fillingLocked(); n > 0; n = t.fillingLocked() {
-		share, overflow := tokens/float64(n), 0.0
+		share := tokens / float64(n)
+		overflow := 0.0
 		for _, b := range t.buckets {
 			if t.fills(b) {
 				overflow += max(0, b.tokens+share-t.capacity())
 				b.tokens = min(b.tokens+share, t.capacity())
 			}
 		}
-		if tokens = overflow; tokens == 0 {
+		tokens = overflow
+		if tokens == 0 {
 			t.waited.Add(elapsed)
 			return
 		}

@@ -32,7 +32,8 @@ func copyBatches(throttle *Throttle, peer int32, n, size int64) (waits int) {
 		if !g.Strict {
 			batches = max(batches, 1)
 		}
-		if n -= batches; batches > 0 {
+		n -= batches
+		if batches > 0 {
 			throttle.Spend(peer, g, batches*size)
 			continue
 		}
@@ -56,13 +57,16 @@ func wantElapsed(t *testing.T, what string, since time.Time, seconds float64) {
 func TestThrottleSharesItsRateEqually(t *testing.T) {
 	for _, rate := range []int64{20_000, 1_000_000, 100_000_000} {
 		synctest.Test(t, func(t *testing.T) {
-			throttle, began := newLeaderThrottle(withRate(t, rate)), time.Now()
+			throttle := newLeaderThrottle(withRate(t, rate))
+			began := time.Now()
 			var peers sync.WaitGroup
 			for peer, size := range []int64{100, 20_000, 1_000_000} {
 				peers.Go(func() {
-					bytes, seconds := 50*rate, 150.0
+					bytes := 50 * rate
+					seconds := 150.0
 					if peer == 0 {
-						bytes, seconds = 100*rate, 200
+						bytes = 100 * rate
+						seconds = 200
 					}
 					waits := copyBatches(throttle, int32(peer), bytes/size, size)
 					wantElapsed(t, fmt.Sprint("peer ", peer, " at ", rate), began, seconds)
@@ -78,7 +82,8 @@ func TestThrottleSharesItsRateEqually(t *testing.T) {
 
 func TestThrottleGivesAwayWhatAPeerCannotUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		throttle, began := newLeaderThrottle(withRate(t, 10_000_000)), time.Now()
+		throttle := newLeaderThrottle(withRate(t, 10_000_000))
+		began := time.Now()
 		var slow sync.WaitGroup
 		slow.Go(func() {
 			for range 500 { // a tenth of the rate
@@ -106,7 +111,8 @@ func TestThrottleSavesNothingWhileIdle(t *testing.T) {
 
 func TestThrottleCollectsTheDebtOfAHugeBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		throttle, began := newLeaderThrottle(withRate(t, 100_000)), time.Now()
+		throttle := newLeaderThrottle(withRate(t, 100_000))
+		began := time.Now()
 		copyBatches(throttle, 1, 3, 10_000_000)
 		copyBatches(throttle, 1, 1, 1)
 		wantElapsed(t, "three batches", began, 300)

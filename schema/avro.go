@@ -55,7 +55,8 @@ func (p *avroParser) parse(node any, namespace string) (*avroType, error) {
 			branch, err := p.parse(item, namespace)
 			if err != nil {
 				return nil, err
-			} else if branch.kind == "union" {
+			}
+			if branch.kind == "union" {
 				return nil, errors.New("a union contains a union")
 			}
 			t.branches = append(t.branches, branch)
@@ -133,7 +134,8 @@ func (p *avroParser) define(t *avroType, node object, namespace string) error {
 	if v, given := node.lookup("namespace"); given && v != nil {
 		namespace, _ = v.(string)
 	}
-	if t.name = fullName(get[string](node, "name"), namespace); shortName(t.name) == "" {
+	t.name = fullName(get[string](node, "name"), namespace)
+	if shortName(t.name) == "" {
 		return fmt.Errorf("a type %s has no name", t.kind)
 	}
 	if p.named[t.name] == nil {
@@ -141,7 +143,8 @@ func (p *avroParser) define(t *avroType, node object, namespace string) error {
 	}
 	switch t.kind {
 	case "fixed":
-		if t.size = attribute(node, "size", -1); t.size < 0 {
+		t.size = attribute(node, "size", -1)
+		if t.size < 0 {
 			return fmt.Errorf("the type %s has no valid size", t.name)
 		}
 	case "enum":
@@ -163,7 +166,8 @@ func (p *avroParser) defineFields(t *avroType, fields []any) (err error) {
 	if fields == nil {
 		return fmt.Errorf("the record %s has no list of fields", t.name)
 	}
-	namespace, seen := t.name[:max(strings.LastIndex(t.name, "."), 0)], map[string]bool{"": true}
+	namespace := t.name[:max(strings.LastIndex(t.name, "."), 0)]
+	seen := map[string]bool{"": true}
 	for i, v := range fields {
 		node, _ := v.(object)
 		f := avroField{name: get[string](node, "name")}
@@ -171,7 +175,8 @@ func (p *avroParser) defineFields(t *avroType, fields []any) (err error) {
 			return fmt.Errorf("field %d of the record %s has no name of its own", i+1, t.name)
 		}
 		seen[f.name] = true
-		if f.typ, err = p.member(node, "type", namespace); err != nil {
+		f.typ, err = p.member(node, "type", namespace)
+		if err != nil {
 			return within(f.name, err)
 		}
 		f.fallback, f.hasDefault = node.lookup("default")

@@ -39,7 +39,8 @@ func (d *avroDecoder) take(n int64) (taken []byte) {
 		d.fail(errShort)
 		return nil
 	}
-	taken, d.data = d.data[:n], d.data[n:]
+	taken = d.data[:n]
+	d.data = d.data[n:]
 	return taken
 }
 
@@ -55,7 +56,8 @@ func (d *avroDecoder) long() int64 {
 
 // index reads a position in a list of n things.
 func (d *avroDecoder) index(n int, thing string) (i int64, ok bool) {
-	if i = d.long(); i < 0 || i >= int64(n) {
+	i = d.long()
+	if i < 0 || i >= int64(n) {
 		d.fail(fmt.Errorf("there is no %s with the index %d", thing, i))
 	}
 	return i, d.err == nil
@@ -70,7 +72,8 @@ func (d *avroDecoder) value(t *avroType, depth int) any {
 	}
 	switch t.kind {
 	case "record":
-		if d.fail(d.budget.spend(nodeCost * (1 + len(t.fields)))); d.err != nil {
+		d.fail(d.budget.spend(nodeCost * (1 + len(t.fields))))
+		if d.err != nil {
 			return nil
 		}
 		members := make(object, len(t.fields))
@@ -132,7 +135,8 @@ func (d *avroDecoder) union(t *avroType, depth int) any {
 func (d *avroDecoder) scalar(t *avroType) any {
 	switch t.kind {
 	case "boolean":
-		if b := d.take(1); d.err == nil {
+		b := d.take(1)
+		if d.err == nil {
 			return b[0] != 0
 		}
 	case "int", "long":
@@ -142,11 +146,13 @@ func (d *avroDecoder) scalar(t *avroType) any {
 		}
 		return t.showInteger(n)
 	case "float":
-		if b := d.take(4); d.err == nil {
+		b := d.take(4)
+		if d.err == nil {
 			return floatTree(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32)
 		}
 	case "double":
-		if b := d.take(8); d.err == nil {
+		b := d.take(8)
+		if d.err == nil {
 			return floatTree(math.Float64frombits(binary.LittleEndian.Uint64(b)), 64)
 		}
 	case "string":
@@ -154,7 +160,8 @@ func (d *avroDecoder) scalar(t *avroType) any {
 	case "bytes":
 		return t.showBytes(d.take(d.long()))
 	case "fixed":
-		if b := d.take(int64(t.size)); d.err == nil {
+		b := d.take(int64(t.size))
+		if d.err == nil {
 			return t.showBytes(b)
 		}
 	case "enum":

@@ -21,7 +21,8 @@ type avroEncoder struct {
 func (e *avroEncoder) value(dst []byte, t *avroType, v any, depth int) (_ []byte, err error) {
 	if err := e.budget.spend(nodeCost / 4); err != nil {
 		return nil, err
-	} else if depth > maxAvroDepth {
+	}
+	if depth > maxAvroDepth {
 		return nil, errTooDeep
 	}
 	members, isObject := v.(object)
@@ -40,7 +41,8 @@ func (e *avroEncoder) value(dst []byte, t *avroType, v any, depth int) (_ []byte
 	case t.kind == "map" && isObject:
 		dst = appendCount(dst, len(members))
 		for _, m := range members {
-			if dst, err = e.value(appendSized(dst, m.name), t.items, m.value, depth+1); err != nil {
+			dst, err = e.value(appendSized(dst, m.name), t.items, m.value, depth+1)
+			if err != nil {
 				return nil, within(m.name, err)
 			}
 		}
@@ -77,7 +79,8 @@ func (e *avroEncoder) record(dst []byte, t *avroType, v object, depth int) (_ []
 			i := slices.IndexFunc(t.fields, func(f avroField) bool { return same(m, f) })
 			if i < 0 {
 				return nil, fmt.Errorf("the schema has no field %.100q", m.name)
-			} else if values[i].name != "" {
+			}
+			if values[i].name != "" {
 				return nil, fmt.Errorf("the field %.100q is given twice", m.name)
 			}
 			values[i] = m
@@ -132,7 +135,8 @@ func (e *avroEncoder) union(dst []byte, t *avroType, v any, depth int) ([]byte, 
 	if i := t.namedBranch(v); i >= 0 && !e.inDefault {
 		inner := v.(object)[0].value
 		out, err := e.value(binary.AppendVarint(dst, int64(i)), t.branches[i], inner, depth)
-		if reason = err; err == nil {
+		reason = err
+		if err == nil {
 			return out, nil
 		}
 	}

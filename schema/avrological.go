@@ -28,10 +28,12 @@ var timeUnits = map[string]time.Duration{
 }
 
 func (t *avroType) setLogical(node object) {
-	valid, name := false, get[string](node, "logicalType")
+	valid := false
+	name := get[string](node, "logicalType")
 	switch name {
 	case "decimal":
-		t.precision, t.scale = attribute(node, "precision", -1), attribute(node, "scale", 0)
+		t.precision = attribute(node, "precision", -1)
+		t.scale = attribute(node, "scale", 0)
 		fits := t.kind == "fixed" && t.size <= maxDigits/3 &&
 			t.precision <= int(float64(8*t.size-1)*math.Log10(2))
 		valid = (t.kind == "bytes" || fits) && t.precision > 0 && t.scale >= 0 &&
@@ -81,7 +83,8 @@ func (t *avroType) showInteger(n int64) any {
 		perSecond := int64(time.Second / unit)
 		at = time.Unix(n/perSecond, n%perSecond*int64(unit))
 	}
-	if at = at.UTC(); at.Year() < 0 || at.Year() > 9999 {
+	at = at.UTC()
+	if at.Year() < 0 || at.Year() > 9999 {
 		return intTree(n)
 	}
 	return at.Format(time.RFC3339Nano)
@@ -121,13 +124,15 @@ func (t *avroType) showBytes(data []byte) any {
 		return showDuration(data)
 	case len(data) > maxDigits/3:
 	case t.logical == "decimal":
-		if digits := decimalText(data, t.scale); t.scale > 0 {
+		digits := decimalText(data, t.scale)
+		if t.scale > 0 {
 			return number(strings.TrimSuffix(strings.TrimRight(digits, "0"), "."))
 		}
 		return number(decimalText(data, 0))
 	case t.logical == "big-decimal":
 		d := avroDecoder{data: data}
-		unscaled, scale := d.take(d.long()), d.long()
+		unscaled := d.take(d.long())
+		scale := d.long()
 		if d.err == nil && len(d.data) == 0 && scale >= -maxDigits/2 && scale <= maxDigits/2 {
 			return number(decimalText(unscaled, int(scale)))
 		}
@@ -170,9 +175,11 @@ func fromLatin1(text string) (data []byte, ok bool) {
 
 // decimalText formats a two's complement number, keeping its scale.
 func decimalText(data []byte, scale int) string {
-	n, sign := new(big.Int).SetBytes(data), ""
+	n := new(big.Int).SetBytes(data)
+	sign := ""
 	if len(data) > 0 && data[0] >= 0x80 {
-		n, sign = n.Sub(new(big.Int).Lsh(big.NewInt(1), uint(8*len(data))), n), "-"
+		n = n.Sub(new(big.Int).Lsh(big.NewInt(1), uint(8*len(data))), n)
+		sign = "-"
 	}
 	switch {
 	case scale == 0:
@@ -217,7 +224,8 @@ func parseWhole(text string) (_ *big.Int, ok bool) {
 func parseInteger(text string) (_ int64, ok bool) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, true
-	} else if n, ok := parseWhole(text); ok {
+	}
+	if n, ok := parseWhole(text); ok {
 		return n.Int64(), n.IsInt64()
 	}
 	return 0, false
@@ -243,7 +251,8 @@ func (t *avroType) readDecimal(text string) (_ []byte, ok bool) {
 
 // showDuration formats months, days and milliseconds as in ISO 8601.
 func showDuration(data []byte) string {
-	months, days := binary.LittleEndian.Uint32(data), binary.LittleEndian.Uint32(data[4:])
+	months := binary.LittleEndian.Uint32(data)
+	days := binary.LittleEndian.Uint32(data[4:])
 	millis := binary.LittleEndian.Uint32(data[8:])
 	part := func(n uint32, unit string) string {
 		if n == 0 {

@@ -19,7 +19,8 @@ type budget int
 func budgetFor(size int) budget { return budget(min(256<<10+256*size, maxBudget)) }
 
 func (b *budget) spend(n int) error {
-	if *b -= budget(n); *b < 0 {
+	*b -= budget(n)
+	if *b < 0 {
 		return errExpands
 	}
 	return nil

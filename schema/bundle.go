@@ -41,7 +41,8 @@ type bundle struct {
 }
 
 func newBundle(documents ...document) *bundle {
-	b, hash := &bundle{documents: documents}, sha256.New()
+	b := &bundle{documents: documents}
+	hash := sha256.New()
 	for _, d := range documents {
 		hash.Write(d.Digest[:])
 	}

@@ -80,7 +80,8 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 		if err != nil {
 			s = parts[i].fallback(err)
 		}
-		s.Size, s.Null = len(parts[i].Data), parts[i].Data == nil
+		s.Size = len(parts[i].Data)
+		s.Null = parts[i].Data == nil
 		shown[i] = s
 	}
 	var bundles []*bundle
@@ -89,12 +90,14 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	for i, part := range parts {
 		s, p, err := part.show(ctx)
 		if p != nil {
-			p.part, p.job.Limit = i, part.Limit
+			p.part = i
+			p.job.Limit = part.Limit
 		}
 		if p != nil && p.bundle == schemaless {
 			start := time.Now()
 			if invalid := checkFields(p.job.Data); invalid != nil {
-				p, err = nil, fmt.Errorf("%w: %w", errNotProtobuf, invalid)
+				p = nil
+				err = fmt.Errorf("%w: %w", errNotProtobuf, invalid)
 			} else if len(part.Data) <= maxLocalBytes && local < maxLocalTime {
 				s, err = p.result(schemaless.local().run(p.job), nil)
 				p = nil
@@ -104,7 +107,8 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 		if p == nil {
 			finish(i, s, err)
 			continue
-		} else if plans[p.bundle] == nil {
+		}
+		if plans[p.bundle] == nil {
 			bundles = append(bundles, p.bundle)
 		}
 		plans[p.bundle] = append(plans[p.bundle], p)
@@ -168,7 +172,8 @@ func (p *plan) result(o outcome, err error) (Shown, error) {
 
 // show returns the text, or else the plan for it.
 func (p Part) show(ctx context.Context) (s Shown, _ *plan, err error) {
-	c, data := p.Codec, p.Data
+	c := p.Codec
+	data := p.Data
 	switch {
 	case data == nil:
 	case c.file != nil:
@@ -220,7 +225,8 @@ func (p Part) registered(ctx context.Context) (Shown, *plan, error) {
 		if !ok {
 			return Shown{}, nil, errUnframed
 		}
-		id, j = schemaID{number: int64(number)}, job{Data: payload, Framing: inPayload}
+		id = schemaID{number: int64(number)}
+		j = job{Data: payload, Framing: inPayload}
 	}
 	if p.Codec.registry == nil || p.Role == "header" {
 		return Shown{}, nil, fmt.Errorf("the data seems to have schema %s: %w", id, errNoRegistry)
@@ -228,7 +234,8 @@ func (p Part) registered(ctx context.Context) (Shown, *plan, error) {
 	b, err := p.Codec.lookup(ctx, id)
 	if err != nil {
 		return Shown{}, nil, err
-	} else if b.documents[0].Kind != jsonKind {
+	}
+	if b.documents[0].Kind != jsonKind {
 		return Shown{}, &plan{name: id.String(), bundle: b, job: j}, nil
 	}
 	s, err := showJSON(j.Data, p.Limit)
@@ -239,7 +246,8 @@ func (p Part) registered(ctx context.Context) (Shown, *plan, error) {
 func (c *Codec) lookup(ctx context.Context, id schemaID) (*bundle, error) {
 	start := time.Now()
 	b, err := c.registry.byID(ctx, id, registryTimeout-c.waited)
-	if c.waited += time.Since(start); err != nil {
+	c.waited += time.Since(start)
+	if err != nil {
 		return nil, fmt.Errorf("schema %s: %w", id, err)
 	}
 	return b, nil

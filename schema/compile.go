@@ -53,7 +53,8 @@ func parse(d document) *parsed {
 		p.avro, p.err = parseJSON(stripped)
 	default:
 		var file *descriptorpb.FileDescriptorProto
-		if file, p.err = parseProto(d.Name, text); p.err == nil {
+		file, p.err = parseProto(d.Name, text)
+		if p.err == nil {
 			p.protos = append(p.protos, file)
 		}
 	}
@@ -63,7 +64,8 @@ func parse(d document) *parsed {
 // stripComments removes the comments that Java's Avro parser accepts, and keeps the line numbers.
 func stripComments(text string) string {
 	var out strings.Builder
-	for i, quoted := 0, false; i < len(text); i++ {
+	quoted := false
+	for i := 0; i < len(text); i++ {
 		end := ""
 		switch rest := text[i:]; {
 		case quoted && rest[0] == '\\' && len(rest) > 1:
@@ -108,12 +110,14 @@ func compile(documents []document, cache map[digest]*parsed) *compiled {
 		}
 		all = append(all, cache[d.Digest])
 		if err == nil && all[i].err != nil {
-			if err = all[i].err; i > 0 && all[i].isAvro {
+			err = all[i].err
+			if i > 0 && all[i].isAvro {
 				err = fmt.Errorf("%s: %w", d.Name, err)
 			}
 		}
 	}
-	switch c.Avro = all[0].isAvro; {
+	c.Avro = all[0].isAvro
+	switch {
 	case err != nil:
 	case c.Avro:
 		err = c.linkAvro(all)
@@ -126,7 +130,8 @@ func compile(documents []document, cache map[digest]*parsed) *compiled {
 		room -= len(name) + len(documents[0].Name)
 	}
 	if room < 0 {
-		c.summary, err = summary{}, errors.New("the names of the schema's types are too long")
+		c.summary = summary{}
+		err = errors.New("the names of the schema's types are too long")
 	}
 	c.Needs = slices.Clone(slices.DeleteFunc(c.Needs, func(name string) bool {
 		room -= len(name) + nodeCost
@@ -145,7 +150,8 @@ func (c *compiled) linkAvro(all []*parsed) (err error) {
 			_, err = p.parse(other.avro, "")
 		}
 	}
-	if c.Needs = p.resolve(); err == nil && len(c.Needs) > 0 {
+	c.Needs = p.resolve()
+	if err == nil && len(c.Needs) > 0 {
 		err = fmt.Errorf("the type %.200q is not defined; add its schema first", c.Needs[0])
 	}
 	return err
@@ -183,7 +189,8 @@ func (c *compiled) linkProtos(all []*parsed) (failed error) {
 			find(path) // a failed link does not visit them all
 		}
 		linked, err := linkProto(file, find)
-		if failed = cmp.Or(failed, err); err == nil {
+		failed = cmp.Or(failed, err)
+		if err == nil {
 			c.protos = append(c.protos, linked)
 			for _, m := range linked.messages {
 				c.Messages = append(c.Messages, string(m.FullName()))

@@ -14,12 +14,14 @@ func (c *compiled) run(j job) (o outcome) {
 	defer catch(&err)
 	if c.Problem != "" && j.Message == "" { // a part of a descriptor set may work
 		return o
-	} else if j.Encode {
+	}
+	if j.Encode {
 		o.Data, err = c.encode(j)
 		return o
 	}
 	var tree any
-	switch o.Format = Protobuf; {
+	o.Format = Protobuf
+	switch {
 	case c.avro != nil:
 		o.Format = Avro
 		tree, err = c.decodeAvro(j)
@@ -71,7 +73,8 @@ func (c *compiled) named(name string) (*protoFile, []protoreflect.MessageDescrip
 
 // selected returns the types that the frame or header of a job may mean, and the message.
 func (c *compiled) selected(j job) (_ []protoreflect.MessageDescriptor, data []byte, err error) {
-	f, indexes := c.protos[0], j.Data
+	f := c.protos[0]
+	indexes := j.Data
 	if name, rest, ok := splitTypeName(j.Data); ok && len(j.Indexes) == 0 {
 		if types := f.byShortName(name); types != nil {
 			return types, rest, nil
@@ -83,7 +86,8 @@ func (c *compiled) selected(j job) (_ []protoreflect.MessageDescriptor, data []b
 	path, data, err := splitIndexes(indexes)
 	if err != nil {
 		return nil, nil, err
-	} else if j.Framing == inHeader {
+	}
+	if j.Framing == inHeader {
 		data = j.Data
 	}
 	types, err := f.byIndexes(path)

@@ -63,23 +63,27 @@ func ServeDecoder(in io.Reader, out io.Writer) error {
 	os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux kills it before the broker
 	debug.SetGCPercent(400)                                     // the memory limit bounds the heap
 	answers := &lockedWriter{w: bufio.NewWriterSize(out, 64<<10)}
-	requests, replies := codec.NewDecoder(bufio.NewReader(in), wire), newSender(answers)
+	requests := codec.NewDecoder(bufio.NewReader(in), wire)
+	replies := newSender(answers)
 	d := decoder{bundles: map[digest]*compiled{}, documents: map[digest]*parsed{}}
 	for {
 		var req request
-		if err := requests.Decode(&req); errors.Is(err, io.EOF) {
+		err := requests.Decode(&req)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		stop := watch(req, answers)
 		c, r := d.load(req)
-		err := replies.send(r)
+		err = replies.send(r)
 		for i := 0; i < len(req.Jobs) && err == nil; i++ {
 			err = replies.send(c.run(req.Jobs[i]))
 		}
 		stop()
-		if err = cmp.Or(err, answers.flush()); err != nil {
+		err = cmp.Or(err, answers.flush())
+		if err != nil {
 			return err
 		}
 	}
@@ -110,20 +114,23 @@ type decoder struct {
 }
 
 func (d decoder) load(req request) (c *compiled, r reply) {
-	if c = d.bundles[req.Bundle]; c != nil && req.Documents == nil {
+	c = d.bundles[req.Bundle]
+	if c != nil && req.Documents == nil {
 		return c, reply{Summary: summary{Problem: c.Problem}}
 	}
 	full := func() bool { return readBytes("/gc/heap/live:bytes") > req.MemoryLimit/4 }
 	if full() {
 		runtime.GC() // the last one may have run in the middle of a request
-		if r.Evicted = full(); r.Evicted {
+		r.Evicted = full()
+		if r.Evicted {
 			clear(d.bundles)
 			clear(d.documents)
 			runtime.GC()
 		}
 	}
 	c = compile(req.Documents, d.documents)
-	d.bundles[req.Bundle], r.Summary = c, c.summary
+	d.bundles[req.Bundle] = c
+	r.Summary = c.summary
 	return c, r
 }
 
@@ -133,7 +140,8 @@ func (d decoder) load(req request) (c *compiled, r reply) {
 func watch(req request, answers *lockedWriter) (stop func()) {
 	debug.SetMemoryLimit(int64(req.MemoryLimit) * 3 / 4) // so that garbage is not what exceeds it
 	const interval = 5 * time.Millisecond
-	done, start := make(chan struct{}), time.Now()
+	done := make(chan struct{})
+	start := time.Now()
 	go func() {
 		ticker := time.NewTicker(interval)
 		defer ticker.Stop()

@@ -81,9 +81,11 @@ func (d *directory) refresh() *dirScan {
 	defer d.mu.Unlock()
 	names, stamp, err := listSchemas(os.DirFS(d.path))
 	stamp += fmt.Sprint(err)
-	if old := d.current; old != nil && old.stamp == stamp && !old.expired() {
+	old := d.current
+	if old != nil && old.stamp == stamp && !old.expired() {
 		return old
-	} else if old != nil {
+	}
+	if old != nil {
 		old.cancel()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -130,7 +132,8 @@ func (d *directory) read(ctx context.Context, r *dirScan, names []string) {
 			s.document = newDocument(s.Name, "", data)
 			s = load(*s, nil)
 		}
-		if all = append(all, s); len(s.standalone.Needs) == 0 {
+		all = append(all, s)
+		if len(s.standalone.Needs) == 0 {
 			publish(i, s)
 		}
 	}
@@ -164,9 +167,11 @@ func readSchema(dir fs.FS, name string) ([]byte, error) {
 
 func listSchemas(dir fs.FS) (names []string, stamp string, err error) {
 	var stamps strings.Builder
-	entries, total := 0, int64(0)
+	entries := 0
+	total := int64(0)
 	err = fs.WalkDir(dir, ".", func(name string, entry fs.DirEntry, err error) error {
-		switch entries++; {
+		entries++
+		switch {
 		case err != nil && name == ".":
 			return err
 		case entries > maxDirEntries || total > maxDirectoryBytes:
@@ -178,7 +183,8 @@ func listSchemas(dir fs.FS) (names []string, stamp string, err error) {
 			}
 		case slices.Contains(extensions, strings.ToLower(path.Ext(name))):
 			if info, err := fs.Stat(dir, name); err == nil && info.Mode().IsRegular() {
-				names, total = append(names, name), total+min(info.Size(), MaxFileBytes)
+				names = append(names, name)
+				total += min(info.Size(), MaxFileBytes)
 				fmt.Fprintln(&stamps, name, info.Size(), info.ModTime().UnixNano(), info.Mode())
 			}
 		}

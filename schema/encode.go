@@ -72,7 +72,8 @@ func (c *Codec) encodeRegistered(
 		if err != nil {
 			return nil, err
 		}
-		j.Framing, j.Indexes = inHeader, indexes
+		j.Framing = inHeader
+		j.Indexes = indexes
 		return c.encodeWith(ctx, b, j)
 	}
 	id, b, err := c.registry.latest(ctx, subject)
@@ -89,7 +90,9 @@ func (c *Codec) encodeWith(ctx context.Context, b *bundle, j job) (data []byte, 
 		return j.Data, checkJSON(j.Data)
 	}
 	c.pool.run(ctx, c.pool.deadline(), b, []job{j}, func(_ int, o outcome, failed error) {
-		if data, err = o.Data, failed; o.Problem != "" {
+		data = o.Data
+		err = failed
+		if o.Problem != "" {
 			err = errors.New(o.Problem)
 		}
 	})

@@ -31,13 +31,15 @@ type source struct {
 func (p *pool) load(ctx context.Context, deadline time.Time, s source, needed []document) *source {
 	s.bundle = newBundle(slices.Concat([]document{s.document}, needed)...)
 	sum, err := p.summarize(ctx, deadline, s.bundle)
-	if s.retry = err != nil; s.retry {
+	s.retry = err != nil
+	if s.retry {
 		sum.Problem = problem(err)
 	}
 	if len(needed) == 0 {
 		s.standalone = sum
 	}
-	s.Problem, s.Types = sum.Problem, nil
+	s.Problem = sum.Problem
+	s.Types = nil
 	if sum.Avro && sum.Problem == "" {
 		s.Types = []string{s.Name}
 	}
@@ -84,7 +86,8 @@ func newCatalog(sources []*source) catalog {
 
 // needed returns the documents that s uses, directly or not, in the catalog's order.
 func (c catalog) needed(s *source) (documents []document) {
-	used, seen := map[int]bool{}, map[string]bool{}
+	used := map[int]bool{}
+	seen := map[string]bool{}
 	for _, name := range s.standalone.Provides {
 		seen[name] = true
 	}
@@ -96,7 +99,8 @@ func (c catalog) needed(s *source) (documents []document) {
 			}
 			seen[name] = true
 			if i, ok := c.find(s, name); ok && !used[i] {
-				used[i], queue = true, append(queue, c.sources[i])
+				used[i] = true
+				queue = append(queue, c.sources[i])
 			}
 		}
 	}
@@ -107,11 +111,13 @@ func (c catalog) needed(s *source) (documents []document) {
 }
 
 func (c catalog) find(user *source, name string) (i int, ok bool) {
-	if i, ok = c.exact[provided{user.standalone.Avro, name}]; ok || user.standalone.Avro {
+	i, ok = c.exact[provided{user.standalone.Avro, name}]
+	if ok || user.standalone.Avro {
 		return i, ok
 	}
 	for _, file := range c.byBase[path.Base(name)] {
-		if i = c.exact[provided{false, file}]; c.sources[i] != user && mayImport(name, file) {
+		i = c.exact[provided{false, file}]
+		if c.sources[i] != user && mayImport(name, file) {
 			return i, true
 		}
 	}

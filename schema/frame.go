@@ -40,7 +40,8 @@ func splitIndexes(payload []byte) (path []int64, rest []byte, err error) {
 		if n <= 0 || index < 0 {
 			return nil, nil, errIndexes
 		}
-		path, payload = append(path, index), payload[n:]
+		path = append(path, index)
+		payload = payload[n:]
 	}
 	if path == nil {
 		path = []int64{0}
@@ -54,7 +55,8 @@ func unframe(data []byte) []byte {
 	if _, payload, ok := splitFrame(data); ok {
 		if _, rest, err := splitIndexes(payload); err == nil {
 			return rest
-		} else if _, rest, ok := splitTypeName(payload); ok {
+		}
+		if _, rest, ok := splitTypeName(payload); ok {
 			return rest
 		}
 	}
@@ -77,7 +79,8 @@ func splitTypeName(payload []byte) (name string, rest []byte, ok bool) {
 	if number != 1 || kind != protowire.BytesType || len(more) > 0 {
 		return "", nil, false
 	}
-	if rest = payload[n:]; len(rest) > 0 && rest[0] < 1<<3 { // no field has the number 0
+	rest = payload[n:]
+	if len(rest) > 0 && rest[0] < 1<<3 { // no field has the number 0
 		_, rest, err := splitIndexes(rest)
 		return string(value), rest, err == nil
 	}

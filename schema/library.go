@@ -48,7 +48,8 @@ type Library struct {
 func NewLibrary(o Options) (l *Library, err error) {
 	l = new(Library)
 	if o.DecoderArg != "" {
-		if l.pool = newPool(o.DecoderArg); o.Metrics != nil {
+		l.pool = newPool(o.DecoderArg)
+		if o.Metrics != nil {
 			o.Metrics.MustRegister(l.pool.ended)
 		}
 	}
@@ -95,11 +96,13 @@ func (l *Library) Codec(owner, choice string) (*Codec, error) {
 	for _, s := range l.visible(owner) {
 		message, ok := strings.CutPrefix(choice, s.Name+"#")
 		if slices.Contains(s.Types, choice) {
-			if c.file = s.bundle; ok {
+			c.file = s.bundle
+			if ok {
 				c.message = message
 			}
 			return c, nil
-		} else if s.Problem != "" && (ok || choice == s.Name) {
+		}
+		if s.Problem != "" && (ok || choice == s.Name) {
 			err = fmt.Errorf("schema %s: %s", s.Name, s.Problem)
 		}
 	}
@@ -117,7 +120,8 @@ func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 		return File{}, fmt.Errorf("a schema needs a name of up to %d characters, without #",
 			maxNameBytes)
 	}
-	ctx, deadline := context.Background(), l.pool.deadline()
+	ctx := context.Background()
+	deadline := l.pool.deadline()
 	s := l.pool.load(ctx, deadline, source{
 		File: File{Name: name, Uploaded: true}, owner: owner,
 		document: newDocument(name, "", slices.Clone(data)),
@@ -142,7 +146,8 @@ func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 	l.uploads = slices.Insert(slices.DeleteFunc(l.uploads, s.replaces), 0, s)
 	total := 0
 	for i, upload := range l.uploads {
-		if total += len(upload.document.Data); total > maxUploadBytes || i == maxUploads {
+		total += len(upload.document.Data)
+		if total > maxUploadBytes || i == maxUploads {
 			l.uploads = slices.Delete(l.uploads, i, len(l.uploads))
 			break
 		}
@@ -169,7 +174,8 @@ func (l *Library) visible(owner string) (visible []*source) {
 			visible = append(visible, s)
 		}
 	}
-	if l.mu.Unlock(); l.dir != nil {
+	l.mu.Unlock()
+	if l.dir != nil {
 		visible = append(visible, l.dir.sources()...)
 	}
 	return visible

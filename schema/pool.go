@@ -22,7 +22,8 @@ import (
 const (
 	maxDecoders = 2
 	// The memory of a decoder is an eighth of the container's, within these bounds.
-	minMemory, maxMemory = 64 << 20, 256 << 20
+	minMemory = 64 << 20
+	maxMemory = 256 << 20
 
 	stepLimit   = 1500 * time.Millisecond // for one schema, key or value
 	pageLimit   = 1800 * time.Millisecond // for all that one caller waits for
@@ -87,7 +88,8 @@ func (p *pool) run(
 		if p != nil {
 			s, outcomes, err = p.attempt(ctx, deadline, b, jobs[next:])
 		} else {
-			s, outcomes = b.local().summary, []outcome{b.local().run(jobs[next])}
+			s = b.local().summary
+			outcomes = []outcome{b.local().run(jobs[next])}
 		}
 		for _, o := range outcomes {
 			if s.Problem != "" && jobs[next].Message == "" {
@@ -150,9 +152,11 @@ func (p *pool) attempt(
 // send passes the jobs to an idle decoder, or else to a new one.
 func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error) {
 	for {
-		c, err := p.take(nil), error(nil)
+		c := p.take(nil)
+		err := error(nil)
 		if c == nil {
-			if c, err = start(p.arg); err != nil {
+			c, err = start(p.arg)
+			if err != nil {
 				return nil, fmt.Errorf("cannot start the decoder process: %w", err)
 			}
 		}
@@ -189,7 +193,8 @@ func (p *pool) receive(c *process, deadline time.Time, result any) error {
 	case wait < p.step:
 		return errBusy
 	default:
-		limit.reason, limit.text = "time", fmt.Sprintf("decoding takes more than %v", p.step)
+		limit.reason = "time"
+		limit.text = fmt.Sprintf("decoding takes more than %v", p.step)
 	}
 	p.ended.WithLabelValues(limit.reason).Inc()
 	return limit
@@ -224,7 +229,8 @@ func (p *pool) release(c *process) {
 			}
 		})
 	}
-	if p.mu.Unlock(); closed {
+	p.mu.Unlock()
+	if closed {
 		c.end()
 	}
 }
@@ -253,7 +259,8 @@ func start(arg string) (_ *process, err error) {
 	// On Linux this is the running version, even after an upgrade has replaced the file.
 	self := "/proc/self/exe"
 	if _, err := os.Stat(self); err != nil {
-		if self, err = os.Executable(); err != nil {
+		self, err = os.Executable()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -267,8 +274,12 @@ func start(arg string) (_ *process, err error) {
 	out, stdout, outErr := os.Pipe()
 	defer stdin.Close()
 	defer stdout.Close()
-	c.cmd.Stdin, c.cmd.Stdout, c.in, c.out = stdin, stdout, in, out
-	if err = errors.Join(inErr, outErr); err == nil {
+	c.cmd.Stdin = stdin
+	c.cmd.Stdout = stdout
+	c.in = in
+	c.out = out
+	err = errors.Join(inErr, outErr)
+	if err == nil {
 		err = c.cmd.Start()
 	}
 	if err != nil {
@@ -276,7 +287,8 @@ func start(arg string) (_ *process, err error) {
 		out.Close()
 		return nil, err
 	}
-	c.requests, c.replies = newSender(in), codec.NewDecoder(bufio.NewReader(out), wire)
+	c.requests = newSender(in)
+	c.replies = codec.NewDecoder(bufio.NewReader(out), wire)
 	return c, nil
 }
 

@@ -38,7 +38,8 @@ func isolated(t testing.TB, o Options) *Library {
 		o.DecoderArg = "decoder"
 	}
 	l := must(NewLibrary(o))
-	l.pool.step, l.pool.page = time.Minute, 2*time.Minute
+	l.pool.step = time.Minute
+	l.pool.page = 2 * time.Minute
 	l.pool.memory = func() uint64 { return minMemory }
 	t.Cleanup(l.Close)
 	return l
@@ -56,7 +57,8 @@ func greedyFile() *descriptorpb.FileDescriptorProto {
 }
 
 func TestSchemaPastTheMemoryLimitHarmsNoOther(t *testing.T) {
-	dir, file := t.TempDir(), greedyFile()
+	dir := t.TempDir()
+	file := greedyFile()
 	set := must(proto.Marshal(&descriptorpb.FileDescriptorSet{
 		File: []*descriptorpb.FileDescriptorProto{file},
 	}))
@@ -126,7 +128,8 @@ func TestDecodersAreReusedAndReplaced(t *testing.T) {
 	}
 	use()
 	first := l.pool.idle[0]
-	if use(); len(l.pool.idle) != 1 || l.pool.idle[0] != first {
+	use()
+	if len(l.pool.idle) != 1 || l.pool.idle[0] != first {
 		t.Errorf("%d decoders", len(l.pool.idle))
 	}
 	first.cmd.Process.Kill()
@@ -135,7 +138,8 @@ func TestDecodersAreReusedAndReplaced(t *testing.T) {
 	for range 8 {
 		users.Go(use)
 	}
-	if users.Wait(); len(l.pool.idle) > maxDecoders {
+	users.Wait()
+	if len(l.pool.idle) > maxDecoders {
 		t.Errorf("%d decoders", len(l.pool.idle))
 	}
 }

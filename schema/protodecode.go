@@ -40,7 +40,8 @@ func (d *protoDecoder) split(
 		number, kind, value, rest := nextField(data)
 		if number == 0 {
 			return nil, nil, fmt.Errorf("invalid field at byte %d of %s", size-len(data), t.Name())
-		} else if err := d.budget.spend(nodeCost); err != nil {
+		}
+		if err := d.budget.spend(nodeCost); err != nil {
 			return nil, nil, err
 		}
 		f := t.Fields().ByNumber(number)
@@ -90,7 +91,8 @@ func (d *protoDecoder) message(
 	fields := t.Fields()
 	if depth > maxDepth {
 		return nil, errTooDeep
-	} else if err := d.budget.spend(nodeCost * (2 + fields.Len())); err != nil {
+	}
+	if err := d.budget.spend(nodeCost * (2 + fields.Len())); err != nil {
 		return nil, err
 	}
 	found, unknown, err := d.split(t, data)
@@ -111,7 +113,8 @@ func (d *protoDecoder) message(
 		}
 		var own []occurrence
 		// A scalar without presence is not on the wire if it is zero, but it has that value.
-		if own, found = cut(found, f); len(own) > 0 ||
+		own, found = cut(found, f)
+		if len(own) > 0 ||
 			!f.HasPresence() && f.Cardinality() != protoreflect.Repeated && name != "Any" {
 			value, err := d.field(f, own, depth)
 			if err != nil {
@@ -175,7 +178,8 @@ func (d *protoDecoder) packed(
 ) (any, error) {
 	urls, values := cut(found, t.Fields().Get(0))
 	url := string(last(urls))
-	head, data := object{{"@type", url}}, last(values)
+	head := object{{"@type", url}}
+	data := last(values)
 	inner, missing := d.types.FindMessageByURL(url)
 	if missing != nil {
 		members, err := d.numbered(data, depth+1)
@@ -223,7 +227,8 @@ func (d *protoDecoder) entries(
 		key, keyErr := d.field(t.Fields().Get(0), keys, depth)
 		entries[i].name = fmt.Sprint(key)
 		entries[i].value, err = d.field(t.Fields().Get(1), values, depth)
-		if err = cmp.Or(keyErr, err); err != nil {
+		err = cmp.Or(keyErr, err)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -233,7 +238,8 @@ func (d *protoDecoder) entries(
 func (d *protoDecoder) list(
 	f protoreflect.FieldDescriptor, own []occurrence, depth int,
 ) (any, error) {
-	items, kind := make([]any, 0, len(own)), wireType(f)
+	items := make([]any, 0, len(own))
+	kind := wireType(f)
 	for _, o := range own {
 		if o.kind == kind {
 			item, err := d.value(f, o.value, depth)
@@ -247,10 +253,12 @@ func (d *protoDecoder) list(
 			n := protowire.ConsumeFieldValue(f.Number(), kind, data)
 			if n < 0 {
 				return nil, protowire.ParseError(n)
-			} else if err := d.budget.spend(nodeCost); err != nil {
+			}
+			if err := d.budget.spend(nodeCost); err != nil {
 				return nil, err
 			}
-			items, data = append(items, scalar(f, wireBits(kind, data))), data[n:]
+			items = append(items, scalar(f, wireBits(kind, data)))
+			data = data[n:]
 		}
 	}
 	return items, nil

@@ -41,9 +41,11 @@ func (e protoEncoder) message(t protoreflect.MessageDescriptor, v any, depth int
 			return proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		}
 	case "Value":
-		members, isObject = object{{valueKind(v), v}}, true
+		members = object{{valueKind(v), v}}
+		isObject = true
 	default:
-		members, isObject = object{{t.Fields().Get(0).TextName(), v}}, true
+		members = object{{t.Fields().Get(0).TextName(), v}}
+		isObject = true
 	}
 	if !isObject {
 		return nil, mismatch{v, string(t.FullName())}
@@ -91,9 +93,11 @@ func (e protoEncoder) fields(
 		if isUnknown(m) {
 			unknown = append(unknown, m)
 			continue
-		} else if f == nil {
+		}
+		if f == nil {
 			return nil, fmt.Errorf("the message %s has no field %.100q", t.FullName(), m.name)
-		} else if m.value == nil && !takesNull(f) {
+		}
+		if m.value == nil && !takesNull(f) {
 			continue
 		}
 		place := f.FullName()
@@ -104,7 +108,8 @@ func (e protoEncoder) fields(
 			return nil, fmt.Errorf("%s is given twice", place)
 		}
 		taken[place] = true
-		if written[f.Number()], err = e.field(f, m.value, depth); err != nil {
+		written[f.Number()], err = e.field(f, m.value, depth)
+		if err != nil {
 			return nil, within(m.name, err)
 		}
 	}
@@ -115,12 +120,14 @@ func (e protoEncoder) fields(
 		}
 	}
 	rest, err := encodeUnknown(unknown)
-	if err = cmp.Or(err, checkFields(rest)); err != nil {
+	err = cmp.Or(err, checkFields(rest))
+	if err != nil {
 		return nil, err
 	}
 	for len(rest) > 0 {
 		n, _, _, after := nextField(rest)
-		written[n], rest = append(written[n], rest[:len(rest)-len(after)]...), after
+		written[n] = append(written[n], rest[:len(rest)-len(after)]...)
+		rest = after
 	}
 	for _, n := range slices.Sorted(maps.Keys(written)) {
 		data = append(data, written[n]...)
@@ -144,7 +151,8 @@ func (e protoEncoder) packed(members object, depth int) ([]byte, error) {
 	t, err := e.types.FindMessageByURL(url)
 	switch {
 	case err != nil:
-		if value, err = encodeUnknown(withoutType(members)); err != nil {
+		value, err = encodeUnknown(withoutType(members))
+		if err != nil {
 			err = fmt.Errorf("the schema lacks the @type %.100q: %w", url, err)
 		}
 	case wellKnown(t.Descriptor()) != "":
@@ -168,7 +176,8 @@ func withoutType(members object) object {
 }
 
 func appendField(dst []byte, n protowire.Number, kind protowire.Type, value []byte) []byte {
-	switch dst = protowire.AppendTag(dst, n, kind); kind {
+	dst = protowire.AppendTag(dst, n, kind)
+	switch kind {
 	case protowire.BytesType:
 		return protowire.AppendBytes(dst, value)
 	case protowire.StartGroupType:

@@ -62,7 +62,8 @@ func interpretOptions(m protoreflect.Message) {
 		switch {
 		case field.Message() == nil:
 		case field.Name() == "uninterpreted_option":
-			list, kept := v.List(), 0
+			list := v.List()
+			kept := 0
 			for i := range list.Len() {
 				option := list.Get(i).Message().Interface().(*descriptorpb.UninterpretedOption)
 				if option.Name[0].GetNamePart() != "map_entry" {
@@ -145,15 +146,20 @@ func linkProto(
 func (l *linker) link(
 	source *descriptorpb.FileDescriptorProto,
 ) (protoreflect.FileDescriptor, error) {
-	if file, seen := l.linked[source]; file != nil {
-		return file, nil
-	} else if seen {
+	known, seen := l.linked[source]
+	if known != nil {
+		return known, nil
+	}
+	if seen {
 		return nil, fmt.Errorf("%s imports itself", source.GetName())
 	}
 	l.linked[source] = nil
 	file := proto.CloneOf(source)
-	file.Dependency, file.PublicDependency, file.WeakDependency = nil, nil, nil
-	file.Service, file.SourceCodeInfo = nil, nil
+	file.Dependency = nil
+	file.PublicDependency = nil
+	file.WeakDependency = nil
+	file.Service = nil
+	file.SourceCodeInfo = nil
 	file.Extension = slices.DeleteFunc(file.Extension, isOption)
 	for i, path := range source.Dependency {
 		imported, err := l.load(path)

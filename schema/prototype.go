@@ -74,10 +74,12 @@ func (f *protoFile) byIndexes(path []int64) (found []protoreflect.MessageDescrip
 		list := f.file.Messages()
 		for _, index := range path {
 			all := declared(list, withEntries)
-			if m = nil; index >= int64(len(all)) {
+			m = nil
+			if index >= int64(len(all)) {
 				break
 			}
-			m, list = all[index], all[index].Messages()
+			m = all[index]
+			list = all[index].Messages()
 		}
 		if m != nil && !m.IsMapEntry() && !slices.Contains(found, m) {
 			found = append(found, m)
@@ -138,8 +140,11 @@ func (f *protoFile) decode(
 		v, failed := d.message(candidate, data, 0)
 		if failed == nil && d.unknown == 0 {
 			return candidate, v, nil
-		} else if i == 0 {
-			t, tree, err = candidate, v, failed
+		}
+		if i == 0 {
+			t = candidate
+			tree = v
+			err = failed
 		}
 	}
 	return t, tree, err

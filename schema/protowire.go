@@ -20,7 +20,8 @@ func nextField(data []byte) (_ protowire.Number, _ protowire.Type, value, rest [
 	if n < 0 {
 		return 0, 0, nil, nil
 	}
-	switch value = data[tag : tag+n]; kind {
+	value = data[tag : tag+n]
+	switch kind {
 	case protowire.BytesType:
 		value, _ = protowire.ConsumeBytes(value)
 	case protowire.StartGroupType:
@@ -73,13 +74,15 @@ func (d *protoDecoder) numbered(data []byte, depth int) (members object, err err
 			return nil, err
 		}
 		var value any
-		switch data = rest; kind {
+		data = rest
+		switch kind {
 		case protowire.VarintType:
 			value = intTree(int64(wireBits(kind, raw)))
 		case protowire.Fixed32Type, protowire.Fixed64Type:
 			value = fmt.Sprintf("0x%0*x", 2*len(raw), wireBits(kind, raw))
 		default:
-			if value, err = d.untyped(raw, depth+1); err != nil {
+			value, err = d.untyped(raw, depth+1)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -87,7 +87,8 @@ func (r *registry) byID(ctx context.Context, id schemaID, wait time.Duration) (*
 	defer cancel()
 	c = cached{}
 	c.schema, c.bytes, c.err = r.load(limited, id.path())
-	if c.at = time.Now(); ctx.Err() == nil {
+	c.at = time.Now()
+	if ctx.Err() == nil {
 		r.remember(id, c)
 	}
 	return c.schema, c.err
@@ -122,7 +123,8 @@ func (r *registry) latest(ctx context.Context, subject string) (int32, *bundle, 
 
 func versionPath(subject string, version any) string {
 	// The dots are escaped so that no subject is a relative path.
-	if subject = url.PathEscape(subject); strings.Trim(subject, ".") == "" {
+	subject = url.PathEscape(subject)
+	if strings.Trim(subject, ".") == "" {
 		subject = strings.ReplaceAll(subject, ".", "%2E")
 	}
 	return fmt.Sprintf("/subjects/%s/versions/%v", subject, version)
@@ -131,7 +133,8 @@ func versionPath(subject string, version any) string {
 // load fetches a schema with its references, and returns the size of their text.
 func (r *registry) load(ctx context.Context, path string) (*bundle, int, error) {
 	var documents []document // the schema first
-	seen, size := map[string]bool{}, 0
+	seen := map[string]bool{}
+	size := 0
 	var visit func(path, name string) error
 	visit = func(path, name string) error {
 		if seen[path+" "+name] {
@@ -146,7 +149,8 @@ func (r *registry) load(ctx context.Context, path string) (*bundle, int, error) 
 		if size > maxCachedBytes || len(seen) > maxReferences+1 {
 			return errors.New("the schema has too many references")
 		}
-		switch entry.SchemaType = cmp.Or(entry.SchemaType, avroKind); entry.SchemaType {
+		entry.SchemaType = cmp.Or(entry.SchemaType, avroKind)
+		switch entry.SchemaType {
 		case jsonKind:
 			entry.References = nil
 		case avroKind, protoKind:

@@ -100,7 +100,8 @@ func TestSilentRegistryDelaysARequestOnce(t *testing.T) {
 				return nil, net.ErrClosed
 			},
 		}
-		c, start := must(l.Codec("", Registry)), time.Now()
+		c := must(l.Codec("", Registry))
+		start := time.Now()
 		for id := range int32(50) {
 			s := c.Show(t.Context(), appendFrame(nil, id), 100)
 			if s.Problem != fmt.Sprintf("schema id %d: %v", id, errSlow) {
@@ -120,7 +121,8 @@ func TestRegistryCacheIsBounded(t *testing.T) {
 	}
 	count := len(r.cache)
 	r.remember(schemaID{number: -1}, cached{bytes: maxCachedBytes})
-	if r.remember(schemaID{number: -2}, cached{bytes: 1}); count != maxCached || len(r.cache) != 1 {
+	r.remember(schemaID{number: -2}, cached{bytes: 1})
+	if count != maxCached || len(r.cache) != 1 {
 		t.Errorf("%d schemas, then %d", count, len(r.cache))
 	}
 }

@@ -120,7 +120,8 @@ func (r *random) avroScalar(name string) avroCase {
 
 func (r *random) avro(depth int) avroCase {
 	r.types++
-	name, shape := fmt.Sprint(pick(r, "N", "a.N"), r.types), r.IntN(7)
+	name := fmt.Sprint(pick(r, "N", "a.N"), r.types)
+	shape := r.IntN(7)
 	if depth == 0 || shape > 4 {
 		return r.avroScalar(name)
 	}
@@ -134,7 +135,8 @@ func (r *random) avro(depth int) avroCase {
 			texts = append(texts, fmt.Sprintf(`{"name":%q,"type":%s}`,
 				[]string{pick(r, "a", "string", "N2"), "b", "c", "d"}[i], part.schema))
 		} else if shape < 3 || part.kind != "union" && !slices.ContainsFunc(parts, sameKind) {
-			parts, texts = append(parts, part), append(texts, part.schema)
+			parts = append(parts, part)
+			texts = append(texts, part.schema)
 		}
 	}
 	blocks := func(key func([]byte) []byte) func([]byte) []byte {
@@ -146,7 +148,8 @@ func (r *random) avro(depth int) avroCase {
 			return append(dst, 0)
 		}
 	}
-	switch list := strings.Join(texts, ","); {
+	list := strings.Join(texts, ",")
+	switch {
 	case parts == nil:
 		return r.avroScalar(name)
 	case shape == 0:
@@ -195,7 +198,8 @@ func TestShownAvroProducesTheSameBytes(t *testing.T) {
 	for seed := range testenv.Size[uint64](200, 1000) {
 		r := &random{Rand: rand.New(rand.NewPCG(seed, 0))}
 		sample := r.avro(3)
-		c, reference := upload(t, new(Library), sample.schema), must(avro.Parse(sample.schema))
+		c := upload(t, new(Library), sample.schema)
+		reference := must(avro.Parse(sample.schema))
 		for range 10 {
 			data := sample.write([]byte{})
 			// The other library cannot represent every time of day.
@@ -220,7 +224,8 @@ func (r *random) protoValue(f protoreflect.FieldDescriptor, depth int) (_ []byte
 	case protoreflect.BytesKind:
 		return r.bytes(int(n & 3)), n&3 != 0
 	case protoreflect.BoolKind, protoreflect.EnumKind:
-		if n &= 1; isNullEnum(f) {
+		n &= 1
+		if isNullEnum(f) {
 			n = 0
 		}
 	case protoreflect.Int32Kind:
@@ -231,7 +236,8 @@ func (r *random) protoValue(f protoreflect.FieldDescriptor, depth int) (_ []byte
 	case protoreflect.FloatKind:
 		n = int64(math.Float32bits(float32(r.double())))
 	case protoreflect.DoubleKind:
-		if n = int64(math.Float64bits(r.double())); f.Name() == "number_value" {
+		n = int64(math.Float64bits(r.double()))
+		if f.Name() == "number_value" {
 			n = int64(math.Float64bits(r.NormFloat64())) // JSON has no others
 		}
 	}
@@ -254,12 +260,14 @@ func (r *random) protoMessage(t protoreflect.MessageDescriptor, depth int) (data
 		chosen = 1
 	}
 	for n := protowire.Number(1); n < 50; n++ {
-		f, count := t.Fields().ByNumber(n), r.IntN(2)
+		f := t.Fields().ByNumber(n)
+		count := r.IntN(2)
 		switch {
 		case f == nil:
 			continue
 		case f.ContainingOneof() != nil && !f.ContainingOneof().IsSynthetic():
-			if count = 0; n%10 == chosen {
+			count = 0
+			if n%10 == chosen {
 				count = 1
 			}
 		case f.Message() != nil && depth < 0:
@@ -297,12 +305,15 @@ func TestShownProtobufProducesTheSameBytes(t *testing.T) {
 		sfixed64 bool string float double bytes E Test google.protobuf.Timestamp google.protobuf.Any
 		google.protobuf.Duration google.protobuf.Struct google.protobuf.Value google.protobuf.ListValue
 		google.protobuf.Int64Value google.protobuf.StringValue google.protobuf.FieldMask`)
-	agreed, seeds := uint64(0), testenv.Size[uint64](40, 200)
+	agreed := uint64(0)
+	seeds := testenv.Size[uint64](40, 200)
 	for seed := range seeds {
 		r := &random{Rand: rand.New(rand.NewPCG(seed, 0))}
-		syntax, label := "proto3", ""
+		syntax := "proto3"
+		label := ""
 		if seed%3 == 0 {
-			syntax, label = "proto2", "optional"
+			syntax = "proto2"
+			label = "optional"
 		}
 		schema := fmt.Sprintf(`syntax = %q; enum E { A = 0; }`, syntax)
 		for _, name := range strings.Fields("any duration timestamp struct wrappers field_mask") {

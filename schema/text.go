@@ -54,13 +54,16 @@ func (s Shown) Indented() string {
 	}
 	// encoding/json cannot indent text that is cut, and its indentation has no limit.
 	var out strings.Builder
-	depth, quoted, opened := 0, false, false
+	depth := 0
+	quoted := false
+	opened := false
 	newline := func() { out.WriteString("\n" + strings.Repeat("  ", min(depth, maxIndent))) }
 	for i := 0; i < len(s.Text); i++ {
 		c := s.Text[i]
 		if quoted {
 			out.WriteByte(c)
-			if quoted = c != '"'; c == '\\' && i+1 < len(s.Text) {
+			quoted = c != '"'
+			if c == '\\' && i+1 < len(s.Text) {
 				i++
 				out.WriteByte(s.Text[i])
 			}
@@ -77,7 +80,8 @@ func (s Shown) Indented() string {
 			newline()
 		}
 		out.WriteByte(c)
-		quoted, opened = c == '"', c == '{' || c == '['
+		quoted = c == '"'
+		opened = c == '{' || c == '['
 		switch {
 		case opened:
 			depth++

@@ -64,7 +64,8 @@ func floatTree(f float64, bits int) any {
 func floatBits(v any, bits int) (_ uint64, ok bool) {
 	text, ok := v.(number)
 	if v == "NaN" || v == "Infinity" || v == "-Infinity" {
-		text, ok = number(v.(string)), true
+		text = number(v.(string))
+		ok = true
 	}
 	f, err := strconv.ParseFloat(string(text), bits)
 	if math.IsNaN(f) {
@@ -113,7 +114,8 @@ func (s *validJSON) peek() byte {
 }
 
 func (s *validJSON) take(n int) (text string) {
-	text, *s = string((*s)[:n]), (*s)[n:]
+	text = string((*s)[:n])
+	*s = (*s)[n:]
 	return text
 }
 

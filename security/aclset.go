@@ -79,7 +79,8 @@ func (s *ACLSet) rules(a ACL) []rule {
 
 // withRules returns a set in which the pattern and principal of a have the given rules.
 func (s *ACLSet) withRules(a ACL, rules []rule, size int) *ACLSet {
-	p, value := new(s.patterns(a.Resource)), &rules
+	p := new(s.patterns(a.Resource))
+	value := &rules
 	if len(rules) == 0 {
 		value = nil
 	}

@@ -63,7 +63,8 @@ func (a *Authorizer) AuthorizeAny(
 	}
 	grants := func(principals *trie[[]rule], literal bool) bool {
 		m := match{principal: who.Principal, addr: who.Addr, op: op}
-		if m.addPattern(principals); m.allow == nil {
+		m.addPattern(principals)
+		if m.allow == nil {
 			return false
 		}
 		m.addResource(acls, m.allow.Resource, literal)
@@ -85,7 +86,8 @@ type match struct {
 
 // addResource adds the wildcard, all prefixes of r's name and, if literal is set, the name itself.
 func (m *match) addResource(acls *ACLSet, r Resource, literal bool) {
-	name, root := r.Name, &acls.byType[r.Type]
+	name := r.Name
+	root := &acls.byType[r.Type]
 	if p := root.get(Wildcard); p != nil {
 		m.addPattern(&p.literal)
 	}

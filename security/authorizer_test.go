@@ -11,10 +11,13 @@ import (
 )
 
 const (
-	topic, group      = kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup
-	literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
-	allow, deny       = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
-	read              = kmsg.ACLOperationRead
+	topic    = kmsg.ACLResourceTypeTopic
+	group    = kmsg.ACLResourceTypeGroup
+	literal  = kmsg.ACLResourcePatternTypeLiteral
+	prefixed = kmsg.ACLResourcePatternTypePrefixed
+	allow    = kmsg.ACLPermissionTypeAllow
+	deny     = kmsg.ACLPermissionTypeDeny
+	read     = kmsg.ACLOperationRead
 )
 
 var (
@@ -64,9 +67,11 @@ func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))]
 // Each step adds or removes a random ACL, and then checks that the previous set is intact.
 func TestDecisionsMatchTheModel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	set, list := new(ACLSet), []ACL(nil)
+	set := new(ACLSet)
+	list := []ACL(nil)
 	for range 2000 {
-		previous, previousList := set, slices.Clone(list)
+		previous := set
+		previousList := slices.Clone(list)
 		acl := ACL{
 			Resource{pick(rng, topic, topic, group), pick(rng, names...)},
 			pick(rng, literal, prefixed), pick(rng, "User:a", "User:ab", "User:root", AnyUser),
@@ -75,8 +80,11 @@ func TestDecisionsMatchTheModel(t *testing.T) {
 		if i := rng.IntN(40); i < len(list) {
 			set = set.Without(list[i]).Without(list[i])
 			list = slices.Delete(list, i, i+1)
-		} else if set = set.With(acl).With(acl); !slices.Contains(list, acl) {
-			list = append(list, acl)
+		} else {
+			set = set.With(acl).With(acl)
+			if !slices.Contains(list, acl) {
+				list = append(list, acl)
+			}
 		}
 		checkSet(t, rng, previous, previousList)
 	}
@@ -98,7 +106,8 @@ func checkSet(t *testing.T, rng *rand.Rand, set *ACLSet, list []ACL) {
 	principal := pick(rng, "User:a", "User:ab", "User:b", "User:root")
 	op := kmsg.ACLOperation(3 + rng.IntN(9))
 	for addr := range matchingHosts {
-		who, wantAny := Subject{principal, netip.MustParseAddr(addr)}, false
+		who := Subject{principal, netip.MustParseAddr(addr)}
+		wantAny := false
 		for _, name := range append(names, "") {
 			for _, r := range []Resource{{topic, name}, {topic, name + "z"}} {
 				want := modelAllows(a, list, who, op, r)
@@ -117,7 +126,8 @@ func checkSet(t *testing.T, rng *rand.Rand, set *ACLSet, list []ACL) {
 func TestDecisionNamesItsReason(t *testing.T) {
 	everyone := ACL{Resource{topic, "orders"}, literal, AnyUser, Wildcard, read, allow}
 	notBob := ACL{Resource{topic, "o"}, prefixed, "User:bob", Wildcard, read, deny}
-	set, a := new(ACLSet).With(everyone).With(notBob), Authorizer{SuperUsers: []string{"User:root"}}
+	set := new(ACLSet).With(everyone).With(notBob)
+	a := Authorizer{SuperUsers: []string{"User:root"}}
 	for _, c := range []struct {
 		user, topic string
 		reason      Reason
@@ -154,7 +164,8 @@ func BenchmarkAuthorize(b *testing.B) {
 		{"one-topic", 1, 10000, 10000, literal},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			set, a := new(ACLSet), Authorizer{SuperUsers: []string{"User:admin"}}
+			set := new(ACLSet)
+			a := Authorizer{SuperUsers: []string{"User:admin"}}
 			acls := make([]ACL, 10000)
 			for i := range acls {
 				r := Resource{topic, fmt.Sprintf("shop.orders-%04d.events", i%c.topics)}

@@ -23,7 +23,8 @@ func (t *trie[V]) search(edge byte) (i int, found bool) {
 	for _, word := range t.edges[:edge/64] {
 		i += bits.OnesCount64(word)
 	}
-	word, bit := t.edges[edge/64], uint64(1)<<(edge%64)
+	word := t.edges[edge/64]
+	bit := uint64(1) << (edge % 64)
 	return i + bits.OnesCount64(word&(bit-1)), word&bit != 0
 }
 
@@ -76,7 +77,8 @@ func (t *trie[V]) set(key string, value *V) trie[V] {
 // setChild replaces, adds or removes a child of a node that is not shared yet.
 func (t *trie[V]) setChild(edge byte, child trie[V]) {
 	i, found := t.search(edge)
-	before, after := t.children[:i], t.children[i:]
+	before := t.children[:i]
+	after := t.children[i:]
 	if found {
 		after = after[1:]
 	}

@@ -58,8 +58,10 @@ func requestFrom(s *Server, principal string, req kmsg.Request) *network.Request
 
 // startGuarded is like startLogged, but keeps everything in memory.
 func startGuarded(t testing.TB, settings ...string) (*Server, *testenv.LogBuffer) {
-	o, lines := memoryStorage(t, settings...), new(testenv.LogBuffer)
-	o.Logger, o.Listen = slog.New(slog.NewTextHandler(lines, nil)), listenInMemory
+	o := memoryStorage(t, settings...)
+	lines := new(testenv.LogBuffer)
+	o.Logger = slog.New(slog.NewTextHandler(lines, nil))
+	o.Listen = listenInMemory
 	return startServerWith(t, o), lines
 }
 
@@ -96,7 +98,8 @@ func TestAllowedProduceAndFetchAllocateNothingInTheGuard(t *testing.T) {
 	grant(t, s, "User:a", kmsg.ACLOperationAll, "t")
 	records := batchOf(t, protocol.BatchSpec{ProducerID: 1, Transactional: true}, 1, 1)
 	byID := produceRequest(13, "", 0, 1, records)
-	byID.Topics[0].TopicID, byID.TransactionID = id, new("x")
+	byID.Topics[0].TopicID = id
+	byID.TransactionID = new("x")
 	allowed := false
 	next := func(r *network.Request) network.Pending {
 		switch req := r.Body.(type) {
@@ -174,7 +177,8 @@ func TestDeniedMetadataDoesNotRevealWhichTopicsExist(t *testing.T) {
 	if after := do(c, req).AppendTo(nil); !bytes.Equal(before, after) {
 		t.Errorf("before %x, after %x", before, after)
 	}
-	if s.creator.Wait(); s.node.Image().Topic("a") != nil {
+	s.creator.Wait()
+	if s.node.Image().Topic("a") != nil {
 		t.Error("a hidden topic was created automatically")
 	}
 }
@@ -189,7 +193,9 @@ func TestOnlyReadersGetAFetchSession(t *testing.T) {
 		for _, version := range []int16{12, 13} {
 			for _, replica := range []int32{consumerID, 2} {
 				req := fetchRequest(version, name, 0, 0)
-				req.Topics[0].TopicID, req.ReplicaID, req.SessionEpoch = id, replica, 0
+				req.Topics[0].TopicID = id
+				req.ReplicaID = replica
+				req.SessionEpoch = 0
 				want := name == "mine" && replica == consumerID
 				if got := do(c, req).SessionID; (got != 0) != want {
 					t.Errorf("%s, v%d, replica %d: session %d", name, version, replica, got)
@@ -213,10 +219,12 @@ func TestOnlyBrokersSeeBeyondTheHighWatermark(t *testing.T) {
 		do(c, produceRequest(9, "t", 0, 1, batch(t, 1, 1)))
 		for _, version := range []int16{12, 15} {
 			req := fetchRequest(version, "t", 0, 0)
-			if req.ReplicaID = movingReplicaID; version >= 15 {
+			req.ReplicaID = movingReplicaID
+			if version >= 15 {
 				req.ReplicaState.ID = movingReplicaID
 			}
-			req.Topics[0].TopicID, req.MaxWaitMillis = id, 0
+			req.Topics[0].TopicID = id
+			req.MaxWaitMillis = 0
 			p := do(c, req).Topics[0].Partitions[0]
 			if p.ErrorCode != 0 || (len(p.RecordBatches) > 0) != visible {
 				t.Errorf("%s: Fetch v%d: %+v", superUsers, version, p)
@@ -241,7 +249,8 @@ func TestACLHostIsTheAddressOfTheConnection(t *testing.T) {
 	c := dial(t, s)
 	for i, host := range []string{"192.0.2.0/24", "127.0.0.0/8"} {
 		deny := topicACL(security.Anonymous, kmsg.ACLOperationRead, "t")
-		deny.Host, deny.PermissionType = host, kmsg.ACLPermissionTypeDeny
+		deny.Host = host
+		deny.PermissionType = kmsg.ACLPermissionTypeDeny
 		s.Request(t.Context(),
 			&kmsg.CreateACLsRequest{Version: 3, Creations: []kmsg.CreateACLsRequestCreation{deny}})
 		do(c, fetchRequest(12, "t", 0, 0))
@@ -310,7 +319,8 @@ func BenchmarkManyACLs(b *testing.B) {
 		}
 	}
 	grant(b, s, security.Anonymous, kmsg.ACLOperationAll, names[9997:]...)
-	c, all := dial(b, s), &kmsg.MetadataRequest{Version: 13}
+	c := dial(b, s)
+	all := &kmsg.MetadataRequest{Version: 13}
 	if n := len(do(c, all).Topics); n != 3 || s.node.Image().NumTopics() != len(names) {
 		b.Fatalf("%d of %d topics are visible", n, s.node.Image().NumTopics())
 	}

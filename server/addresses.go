@@ -18,7 +18,8 @@ import (
 // membership describes this node to the quorum. The listeners must be open.
 func (m *member) membership() quorum.Membership {
 	cfg := m.opts.Config
-	state, bootstrap := cfg.QuorumState(), cfg.List("controller.quorum.bootstrap.servers")
+	state := cfg.QuorumState()
+	bootstrap := cfg.List("controller.quorum.bootstrap.servers")
 	ms := quorum.Membership{
 		ControllerOnly: cfg.ControllerOnly(), Bootstrap: slices.Clone(bootstrap),
 		AutoJoin: cfg.Bool("controller.quorum.auto.join.enable"), Grown: state.Member,
@@ -32,11 +33,13 @@ func (m *member) membership() quorum.Membership {
 		},
 	}
 	if l, ok := cfg.AdvertisedController(); ok {
-		l.Host, l.Port = cmp.Or(l.Host, hostname()), cmp.Or(l.Port, m.boundPort(l.Name))
+		l.Host = cmp.Or(l.Host, hostname())
+		l.Port = cmp.Or(l.Port, m.boundPort(l.Name))
 		ms.Address = l.Address()
 	}
 	for _, e := range m.frontend.endpoints() {
-		if m.setDefaultAddress(&e); e.Name == cfg.InterBrokerListener() {
+		m.setDefaultAddress(&e)
+		if e.Name == cfg.InterBrokerListener() {
 			ms.BrokerAddress = net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))
 		}
 	}

@@ -17,14 +17,17 @@ func (c *client) alter(kind kmsg.ConfigResourceType, name string, configs ...str
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version = 1
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
+	r.ResourceType = kind
+	r.ResourceName = name
 	for _, s := range configs {
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		if key, ok := strings.CutPrefix(s, "!"); ok {
-			c.Name, c.Op = key, kmsg.IncrementalAlterConfigOpDelete
+			c.Name = key
+			c.Op = kmsg.IncrementalAlterConfigOpDelete
 		} else {
 			key, value, _ := strings.Cut(s, "=")
-			c.Name, c.Value = key, &value
+			c.Name = key
+			c.Value = &value
 		}
 		r.Configs = append(r.Configs, c)
 	}
@@ -40,7 +43,8 @@ func TestChangeOfTopicsWithoutATimeoutWaitsForTheController(t *testing.T) {
 		c.stop(2)
 		c.stop(3)
 		time.Sleep(3 * time.Second)
-		client, answer := c.client(1), make(chan int16)
+		client := c.client(1)
+		answer := make(chan int16)
 		go func() {
 			answer <- do(client, &kmsg.CreateTopicsRequest{
 				Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t"}, {Topic: "t"}},
@@ -57,7 +61,8 @@ func TestElectionsAndReassignments(t *testing.T) {
 	c.createTopic("t", 2)
 	for version := range int16(3) {
 		req := kmsg.NewPtrElectLeadersRequest()
-		req.Version, req.TimeoutMillis = version, 1000
+		req.Version = version
+		req.TimeoutMillis = 1000
 		req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{1, 9}}}
 		p := do(c, req).Topics[0].Partitions
 		got := fmt.Sprintf("%v %s; %v %s",
@@ -80,7 +85,9 @@ func TestElectionsAndReassignments(t *testing.T) {
 	}
 	for version := range int16(2) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-		req.Version, req.TimeoutMillis, req.AllowReplicationFactorChange = version, 1000, false
+		req.Version = version
+		req.TimeoutMillis = 1000
+		req.AllowReplicationFactorChange = false
 		req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
 			Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{
 				{Partition: 0, Replicas: []int32{1}}, {Partition: 1},
@@ -119,7 +126,8 @@ func TestUpdateFeatures(t *testing.T) {
 		version int16, validate bool, level int16, kind int8,
 	) *kmsg.UpdateFeaturesResponse {
 		req := kmsg.NewPtrUpdateFeaturesRequest()
-		req.Version, req.ValidateOnly = version, validate
+		req.Version = version
+		req.ValidateOnly = validate
 		req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{
 			{
 				Feature: "transaction.version", MaxVersionLevel: level, UpgradeType: kind,
@@ -156,14 +164,17 @@ func TestUpdateFeatures(t *testing.T) {
 			t.Errorf("v%d: %+v", version, got)
 		}
 	}
-	if update(2, true, 1, 2); finalized() != 2 {
+	update(2, true, 1, 2)
+	if finalized() != 2 {
 		t.Errorf("ValidateOnly changed the level to %d", finalized())
 	}
-	if update(2, false, 1, 2); finalized() != 1 || txnSettings(s.node).TransactionVersion != 1 {
+	update(2, false, 1, 2)
+	if finalized() != 1 || txnSettings(s.node).TransactionVersion != 1 {
 		t.Errorf("finalized %d, coordinators at %d",
 			finalized(), txnSettings(s.node).TransactionVersion)
 	}
-	if update(0, false, 2, 1); finalized() != 2 {
+	update(0, false, 2, 1)
+	if finalized() != 2 {
 		t.Errorf("finalized %d", finalized())
 	}
 }
@@ -234,7 +245,8 @@ func TestListConfigResources(t *testing.T) {
 		{1, []int8{16, 1}, "UNSUPPORTED_VERSION"},
 	} {
 		req := kmsg.NewPtrListConfigResourcesRequest()
-		req.Version, req.ResourceTypes = row.version, row.types
+		req.Version = row.version
+		req.ResourceTypes = row.types
 		resp := do(c, req)
 		got := codeNames(resp.ErrorCode)
 		for _, r := range resp.ConfigResources {

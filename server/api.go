@@ -129,7 +129,8 @@ func (t apiTable) forwarded(
 	a := t.lookup(h.Key)
 	if a == nil || !a.has(forwarded) {
 		return nil, kerr.InvalidRequest
-	} else if !a.supports(h.Version) {
+	}
+	if !a.supports(h.Version) {
 		return nil, kerr.UnsupportedVersion
 	}
 	return a.handle, nil

@@ -32,7 +32,9 @@ func TestRowsAreAtTheKeyOfTheirRequest(t *testing.T) {
 
 func apiVersions(version int16) *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, "test", "1.0"
+	req.Version = version
+	req.ClientSoftwareName = "test"
+	req.ClientSoftwareVersion = "1.0"
 	return req
 }
 
@@ -64,7 +66,8 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 		}
 		want := map[string]int16{"metadata.version": 33}
 		if version >= 4 { // earlier clients cannot read a range that starts at 0
-			want[cluster.ELRVersion], want[cluster.KRaftVersion] = 1, 1
+			want[cluster.ELRVersion] = 1
+			want[cluster.KRaftVersion] = 1
 			for _, f := range cluster.Features() {
 				want[f.Name] = f.Max
 			}
@@ -135,14 +138,16 @@ func TestApiVersionsValidatesClient(t *testing.T) {
 		{"a", "1.", invalid}, {"é", "1", invalid},
 	} {
 		req := apiVersions(3)
-		req.ClientSoftwareName, req.ClientSoftwareVersion = row.name, row.version
+		req.ClientSoftwareName = row.name
+		req.ClientSoftwareVersion = row.version
 		resp := do(c, req)
 		if resp.ErrorCode != row.want || row.want != 0 && len(resp.ApiKeys) > 0 {
 			t.Errorf("%q %q: error %d, %d keys",
 				row.name, row.version, resp.ErrorCode, len(resp.ApiKeys))
 		}
 	}
-	own, other := s.node.Image().ClusterID, "other"
+	own := s.node.Image().ClusterID
+	other := "other"
 	for _, row := range []struct {
 		cluster *string
 		node    int32
@@ -153,7 +158,8 @@ func TestApiVersionsValidatesClient(t *testing.T) {
 		{&own, -1, kerr.InvalidRequest}, {nil, 1, kerr.InvalidRequest},
 	} {
 		req := apiVersions(5)
-		req.ClusterID, req.NodeID = row.cluster, row.node
+		req.ClusterID = row.cluster
+		req.NodeID = row.node
 		want := int16(0)
 		if row.want != nil {
 			want = row.want.Code
@@ -169,7 +175,8 @@ func TestApiVersionsValidatesClient(t *testing.T) {
 func TestEndpointDefaultsToLocalAddress(t *testing.T) {
 	metadata := func(c *client) kmsg.MetadataResponseBroker {
 		req := kmsg.NewPtrMetadataRequest()
-		req.Version, req.Topics = 12, []kmsg.MetadataRequestTopic{}
+		req.Version = 12
+		req.Topics = []kmsg.MetadataRequestTopic{}
 		return do(c, req).Brokers[0]
 	}
 	s := startServer(t, "listeners=PLAINTEXT://0.0.0.0:0")

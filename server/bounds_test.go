@@ -30,7 +30,8 @@ func TestIDsAreBounded(t *testing.T) {
 			"offsets.retention.minutes=1", "transactional.id.expiration.ms=60000",
 			"producer.id.expiration.ms=60000", "connections.max.idle.ms=-1")
 		lines := new(testenv.LogBuffer)
-		o.Listen, o.Logger = listenInMemory, slog.New(slog.NewTextHandler(lines, nil))
+		o.Listen = listenInMemory
+		o.Logger = slog.New(slog.NewTextHandler(lines, nil))
 		c := dial(t, startServerWith(t, o))
 		c.findCoordinator()
 		c.createTopic("t", 1)

@@ -94,12 +94,16 @@ func copyTree(to, from string) error {
 	entries, err := os.ReadDir(from)
 	for i := 0; i < len(entries) && err == nil; i++ {
 		name := entries[i].Name()
-		target, source := filepath.Join(to, name), filepath.Join(from, name)
+		target := filepath.Join(to, name)
+		source := filepath.Join(from, name)
 		var data []byte
 		if info, _ := os.Stat(source); info != nil && info.IsDir() {
 			err = cmp.Or(os.Mkdir(target, 0o700), copyTree(target, source))
-		} else if data, err = os.ReadFile(source); err == nil {
-			err = os.WriteFile(target, data, 0o600)
+		} else {
+			data, err = os.ReadFile(source)
+			if err == nil {
+				err = os.WriteFile(target, data, 0o600)
+			}
 		}
 	}
 	return err
@@ -114,7 +118,8 @@ func rehearseTopics(
 	for _, t := range cfg.InitialTopics() {
 		if err := protocol.CheckTopicName(t.Name); err != nil {
 			return fmt.Errorf("create.topics: %w", err)
-		} else if c.Image().Topic(t.Name) == nil && !cfg.Clustered() {
+		}
+		if c.Image().Topic(t.Name) == nil && !cfg.Clustered() {
 			req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
 				Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas,
 			})
@@ -140,7 +145,8 @@ func rehearseTopics(
 // outlineOf returns log directories in memory that have the identity and the foreign directories of
 // the real ones, and no partitions.
 func outlineOf(dirs []string) (vfs.FS, error) {
-	mem, usable := vfs.NewMem(), false
+	mem := vfs.NewMem()
+	usable := false
 	var failed error
 	for _, dir := range dirs {
 		entries, err := os.ReadDir(dir)
@@ -156,7 +162,8 @@ func outlineOf(dirs []string) (vfs.FS, error) {
 				mem.MkdirAll(name, 0o755)
 			} else if e.Name() == logdir.PropertiesFile {
 				data, err := vfs.ReadFile(vfs.OS, name, 1<<20)
-				if err = cmp.Or(err, vfs.WriteFileAtomic(mem, name, data)); err != nil {
+				err = cmp.Or(err, vfs.WriteFileAtomic(mem, name, data))
+				if err != nil {
 					return nil, err
 				}
 			}

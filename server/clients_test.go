@@ -51,18 +51,21 @@ func wantProblems(t *testing.T, u User, filter string, want ...string) report.Cl
 func TestClientsReportListsProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t)
-		c, u := dial(t, s), s.As("", netip.Addr{})
+		c := dial(t, s)
+		u := s.As("", netip.Addr{})
 		ask := func(req kmsg.Request) { c.receive(req, c.send(req)) }
 		ask(&kmsg.ApiVersionsRequest{
 			Version: 3, ClientSoftwareName: "lib", ClientSoftwareVersion: "1.2",
 		})
 		c.createTopic("t", 1, "max.message.bytes=1000")
-		small, large := batch(t, 1, 500), batch(t, 1, 2000)
+		small := batch(t, 1, 500)
+		large := batch(t, 1, 2000)
 		c.produce("t", 0, small)
 		ask(produceRequest(9, "t", 0, -1, large))
 		ask(fetchRequest(12, "t", 7, 0))
 		again := fetchRequest(12, "t", 0, 0)
-		again.IsolationLevel, again.Topics[0].Partitions[0].PartitionMaxBytes = 1, 100
+		again.IsolationLevel = 1
+		again.Topics[0].Partitions[0].PartitionMaxBytes = 100
 		for range 10 {
 			ask(again)
 		}
@@ -89,7 +92,8 @@ func TestClientsReportMarksMetadataOnlyClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t, "advertised.listeners=PLAINTEXT://far.example:9")
 		for range 3 {
-			c, req := dial(t, s), &kmsg.MetadataRequest{Version: 9}
+			c := dial(t, s)
+			req := &kmsg.MetadataRequest{Version: 9}
 			c.receive(req, c.send(req))
 			c.conn.Close()
 		}

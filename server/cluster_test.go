@@ -73,12 +73,14 @@ func (l slowLog) StoreLogs(entries []*raft.Log) error {
 func TestClusterFormsWithoutWaitingForTimeouts(t *testing.T) {
 	for _, delay := range []time.Duration{0, 5 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			c, began := newCluster(t, 3), time.Now()
+			c := newCluster(t, 3)
+			began := time.Now()
 			for _, n := range c.nodes {
 				n.stores.Log = slowLog{n.stores.Log, delay}
 			}
 			c.start(1, 2, 3)
-			took, term := time.Since(began), c.nodes[1].controller.Quorum().LeaderEpoch
+			took := time.Since(began)
+			term := c.nodes[1].controller.Quorum().LeaderEpoch
 			if took > 500*time.Millisecond || term != 2 {
 				t.Errorf("with appends of %v, forming took %v and %d elections",
 					delay, took, term-1)
@@ -91,7 +93,9 @@ func TestClusterFormsAlthoughItsFirstVoterIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.nodes[1].stores.Log = slowLog{c.nodes[1].stores.Log, time.Second}
-		first, second, third := c.launch(1), c.launch(2), c.launch(3)
+		first := c.launch(1)
+		second := c.launch(2)
+		third := c.launch(3)
 		if err := errors.Join(<-first, <-second, <-third); err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +121,8 @@ func TestFirstStartNeedsAllVotersAndLaterOnesAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.nodes[3].settings = []string{"cluster.id=7Hq2vXkTQ1eYb0sLr3mWdg"}
-		first, second := c.launch(1), c.launch(2)
+		first := c.launch(1)
+		second := c.launch(2)
 		time.Sleep(20 * time.Second)
 		if len(first)+len(second) > 0 {
 			t.Fatal("a node has started without the third")
@@ -330,7 +335,8 @@ func TestMetadataKeepsItsKindOfNode(t *testing.T) {
 func TestAnyBrokerForwardsAdminRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
-		id, other := others(c.controller())[0], others(c.controller())[1]
+		id := others(c.controller())[0]
+		other := others(c.controller())[1]
 		at := c.client(id)
 		at.createTopic("t", 1)
 		if c.nodes[id].node.Image().Topic("t") == nil {
@@ -404,7 +410,8 @@ func TestSeededUsersStartTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(1, 2, 3)
-		if c.stop(1); c.image().ScramUser("alice") == nil || seed(1) == nil {
+		c.stop(1)
+		if c.image().ScramUser("alice") == nil || seed(1) == nil {
 			t.Error("users must be seeded before the first start, and only then")
 		}
 	})
@@ -415,7 +422,8 @@ func TestVoterThatIsUnknownToAPeerCanBeElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
 		leader := c.controller()
-		stale, added := others(leader)[0], others(leader)[1]
+		stale := others(leader)[0]
+		added := others(leader)[1]
 		c.kill(added)
 		c.await("fencing", func() bool { return c.image().Broker(added).Fenced })
 		do(c.client(leader), &kmsg.UnregisterBrokerRequest{BrokerID: added})
@@ -451,7 +459,8 @@ func TestWaitingProduceHoldsNoRequestMemory(t *testing.T) {
 		c.client(1).send(produceRequest(9, "t", 0, -1, batch(t, 1, 500_000)))
 		synctest.Wait()
 		leader := c.nodes[1]
-		held, o := leader.network.Stats().RequestBytes, leader.replicas.Get("t", 0).Offsets()
+		held := leader.network.Stats().RequestBytes
+		o := leader.replicas.Get("t", 0).Offsets()
 		if o.End != 1 || o.HW != 0 || held > 100_000 {
 			t.Errorf("%d bytes are held at %+v", held, o)
 		}

@@ -28,7 +28,8 @@ func (l *fullLog) StoreLogs(logs []*raft.Log) error {
 func TestBrokerEpochIsRecordedBeforeTheImageHasIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
-		n, old := c.nodes[3], c.image().Broker(3).Epoch
+		n := c.nodes[3]
+		old := c.image().Broker(3).Epoch
 		c.kill(3)
 		log := &fullLog{LogStore: n.stores.Log}
 		log.full.Store(true)
@@ -36,7 +37,8 @@ func TestBrokerEpochIsRecordedBeforeTheImageHasIt(t *testing.T) {
 		started := c.launch(3)
 		c.await("the registration", func() bool { return c.image().Broker(3).Epoch != old })
 		synctest.Wait()
-		got, want := logdir.ReadBootMarker(n.fs, "/data"), c.image().Broker(3).Epoch
+		got := logdir.ReadBootMarker(n.fs, "/data")
+		want := c.image().Broker(3).Epoch
 		if got != want {
 			t.Errorf("the boot marker has epoch %d, want %d", got, want)
 		}

@@ -52,7 +52,8 @@ func TestDefaultReplicasOfATopic(t *testing.T) {
 						}},
 					})
 				}
-				tt.topic.Topic, tt.topic.NumPartitions = "t", -1
+				tt.topic.Topic = "t"
+				tt.topic.NumPartitions = -1
 				created := do(c.client(1), &kmsg.CreateTopicsRequest{
 					Version: 7, TimeoutMillis: 10000, Topics: []topic{tt.topic},
 				}).Topics[0]

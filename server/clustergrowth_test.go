@@ -148,7 +148,8 @@ func TestRemovalKeepsARunningMajority(t *testing.T) {
 		settle()
 		equal(t, "a broker", c.addVoter(4, 4), "REQUEST_TIMED_OUT")
 		leader := c.controller()
-		dead, live := others(leader)[0], others(leader)[1]
+		dead := others(leader)[0]
+		live := others(leader)[1]
 		c.kill(dead)
 		for _, id := range []int32{leader, live} {
 			if got := c.removeVoter(4, id); !strings.HasPrefix(got, "INVALID_REQUEST") ||
@@ -298,7 +299,8 @@ func TestEmptiedBootstrapServersFoundNoSecondCluster(t *testing.T) {
 				"controller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.2:9093")
 		}
 		time.Sleep(10 * time.Second) // node 3 dials at its slowest
-		first, second := c.launch(1), c.launch(2)
+		first := c.launch(1)
+		second := c.launch(2)
 		if err := cmp.Or(<-first, <-second); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the start has ended with %v", err)
 		}
@@ -334,7 +336,8 @@ func TestBackupFromBeforeTheGrowthStops(t *testing.T) {
 // A member would be advised to empty its directories, and could not be repaired.
 func TestSingleNodeWithoutItsMetadataStaysSingle(t *testing.T) {
 	c := newCluster(t, 1, dynamicQuorum...)
-	cfg, disk := c.config(1), c.nodes[1].fs
+	cfg := c.config(1)
+	disk := c.nodes[1].fs
 	if !resolve(disk, cfg).Clustered() {
 		t.Error("a new node runs alone")
 	}

@@ -133,7 +133,8 @@ func (c *testCluster) config(id int32) *config.Broker {
 
 // launch begins to start a node, and returns the result of a start that may take a minute.
 func (c *testCluster) launch(id int32) <-chan error {
-	n, result := c.nodes[id], make(chan error, 1)
+	n := c.nodes[id]
+	result := make(chan error, 1)
 	var disk vfs.FS = n.fs
 	if n.inject != nil {
 		disk = vfs.Inject(disk, n.inject)
@@ -187,7 +188,8 @@ func (c *testCluster) kill(id int32) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	n.Stop(ended)
-	n.Server, n.fs = nil, disk
+	n.Server = nil
+	n.fs = disk
 	c.heal(id)
 }
 
@@ -298,7 +300,9 @@ func (c *testCluster) await(what string, done func() bool) time.Duration {
 func (c *testCluster) createTopic(name string, replicas [][]int32, configs ...string) [16]byte {
 	c.t.Helper()
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
+	topic.Topic = name
+	topic.NumPartitions = -1
+	topic.ReplicationFactor = -1
 	for i, ids := range replicas {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
 			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
@@ -348,11 +352,13 @@ func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.route != nil && from != 0 {
-		if address = c.route(from, address); address == "" {
+		address = c.route(from, address)
+		if address == "" {
 			return nil, nil
 		}
 	}
-	l, to := c.listeners[address], int32(netip.MustParseAddrPort(address).Addr().As4()[3])
+	l := c.listeners[address]
+	to := int32(netip.MustParseAddrPort(address).Addr().As4()[3])
 	if l == nil || l.Closed() {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -366,7 +372,8 @@ func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
 	if err := l.Offer(far); err != nil {
 		return nil, err
 	}
-	c.conns[far], c.dialed[far] = [2]int32{from, to}, address
+	c.conns[far] = [2]int32{from, to}
+	c.dialed[far] = address
 	return &watchSniffer{near, c, to}, nil
 }
 

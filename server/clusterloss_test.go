@@ -77,7 +77,8 @@ func TestKillDuringARegistrationIsNoLoss(t *testing.T) {
 		c.createTopic("t", [][]int32{{1, 2}}, "min.insync.replicas=2")
 		c.stop(2)
 		c.stall(2) // it stays in the ELR
-		n, old := c.nodes[2], c.image().Broker(2).Epoch
+		n := c.nodes[2]
+		old := c.image().Broker(2).Epoch
 		var unanswered *vfs.Mem
 		n.inject = func(op vfs.Op) error {
 			if op.Kind == vfs.OpWrite && strings.HasSuffix(op.Name, logdir.BootFile) {
@@ -90,7 +91,8 @@ func TestKillDuringARegistrationIsNoLoss(t *testing.T) {
 		if got := logdir.ReadBootMarker(unanswered, "/data"); got != old {
 			t.Fatalf("the boot marker has epoch %d, want %d", got, old)
 		}
-		n.fs, n.inject = unanswered, nil
+		n.fs = unanswered
+		n.inject = nil
 		c.stall(2)
 		c.start(2)
 		if p := c.partition("t", 0); fmt.Sprint(p.ISR, p.ELR) != "[1] [2]" {

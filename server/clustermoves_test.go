@@ -60,7 +60,8 @@ func TestTransactionsMoveWithTheirPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startTxnCluster(t, 2)
 		c.moveAll(1)
-		p, old := c.init(), txnClient{c.client(1)}
+		p := c.init()
+		old := txnClient{c.client(1)}
 		c.commit(&p, 5, true)
 		equal(t, "aborted write", old.write(12, routedID, p, 0, 0), "t-0 0@2")
 		_, p = old.end(5, routedID, p, false)
@@ -86,7 +87,8 @@ func TestTransactionsMoveWithTheirPartitions(t *testing.T) {
 		equal(t, "state", moved.describe(routedID), state)
 		equal(t, "retried write", moved.write(12, routedID, p, 0, 0), "t-0 0@4")
 		req := kmsg.NewPtrFetchRequest()
-		req.Version, req.IsolationLevel = 11, 1
+		req.Version = 11
+		req.IsolationLevel = 1
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: "t"}}
 		req.Topics[0].Partitions = []kmsg.FetchRequestTopicPartition{
 			{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20},
@@ -167,7 +169,8 @@ func TestAllLogsAreWrittenBackAroundPacedMoves(t *testing.T) {
 		check := func(when string, after time.Duration, want bool) {
 			time.Sleep(after)
 			c.client(3).produce("other", 0, batch(t, 1, 3<<20))
-			if synctest.Wait(); written.Swap(false) != want {
+			synctest.Wait()
+			if written.Swap(false) != want {
 				t.Errorf("%s: written back: %t", when, !want)
 			}
 		}
@@ -218,7 +221,8 @@ func TestFailedDeletionOfAMovedReplicaIsRetried(t *testing.T) {
 			if back {
 				wantError(t, "move", c.reassign("t", 1, 2, 3), nil)
 			}
-			if c.restore(3); back {
+			c.restore(3)
+			if back {
 				c.awaitRepair(3)
 			} else {
 				c.await("the deletion", func() bool { return len(c.copies(3)) == 0 })

@@ -116,14 +116,16 @@ func TestKilledObserverIsFencedAtOnce(t *testing.T) {
 				heir := c.nodes[others(controller)[0]].node
 				c.createTopic("t", [][]int32{{4, heir.NodeID}})
 				settle()
-				began, elected := time.Now(), make(chan time.Time, 1)
+				began := time.Now()
+				elected := make(chan time.Time, 1)
 				go func() { // kill takes time itself
 					testenv.Poll(time.Minute, func() bool {
 						return heir.Image().Topic("t").Partitions[0].Leader == heir.NodeID
 					})
 					elected <- time.Now()
 				}()
-				if c.kill(4); withController {
+				c.kill(4)
+				if withController {
 					c.kill(controller)
 				}
 				if took := (<-elected).Sub(began); took > 300*time.Millisecond {
@@ -204,12 +206,14 @@ func TestEmptiedObserverDoesNotReplaceALastCopy(t *testing.T) {
 		wantError(t, "write", c.write("copied", 0), nil)
 		c.stop(4)
 		n := c.nodes[4]
-		disk, stores := n.fs, n.stores
+		disk := n.fs
+		stores := n.stores
 		c.wipe(4)
 		for range 2 {
 			expectRefusal(t, c.launch(4), "the only complete copy of lone-0: bring that back")
 		}
-		n.fs, n.stores = disk, stores
+		n.fs = disk
+		n.stores = stores
 		c.start(4)
 		equal(t, "records", fmt.Sprint(n.replicas.Get("lone", 0).Offsets().End), "1")
 
@@ -242,7 +246,8 @@ func TestSecondObserverWithOneIDIsRefused(t *testing.T) {
 // The full size is the supported one. Real processes would need more processors than a test has.
 func TestManyObserversFollowANewController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, size := newCluster(t, 3, dynamicQuorum...), testenv.Size[int32](10, 100)
+		c := newCluster(t, 3, dynamicQuorum...)
+		size := testenv.Size[int32](10, 100)
 		for id := int32(4); id <= size; id++ {
 			c.add(id, "broker")
 		}

@@ -43,7 +43,8 @@ func startLaggingCluster(t *testing.T, n int32) *laggingCluster {
 	var ids []int32
 	for id := int32(1); id <= n; id++ {
 		c.logs[id] = &heldLog{LogStore: c.nodes[id].stores.Log}
-		c.nodes[id].stores.Log, ids = c.logs[id], append(ids, id)
+		c.nodes[id].stores.Log = c.logs[id]
+		ids = append(ids, id)
 	}
 	c.start(ids...)
 	c.client(1).findCoordinator()
@@ -149,7 +150,10 @@ func (c *laggingCluster) expectCommitted() {
 // lags. That node coordinates or not, and has each role in the old topic.
 func TestTransactionSpansRecreatedTopic(t *testing.T) {
 	for run := range 16 {
-		implicit, coordinates, leads, alone := run&1 != 0, run&2 != 0, run&4 != 0, run&8 != 0
+		implicit := run&1 != 0
+		coordinates := run&2 != 0
+		leads := run&4 != 0
+		alone := run&8 != 0
 		name := fmt.Sprintf("v2=%t,coordinates=%t,leads=%t,alone=%t",
 			implicit, coordinates, leads, alone)
 		t.Run(name, func(t *testing.T) {
@@ -159,7 +163,8 @@ func TestTransactionSpansRecreatedTopic(t *testing.T) {
 				if coordinates {
 					lagging = c.coordinator
 				}
-				a, b := others(lagging)[0], others(lagging)[1]
+				a := others(lagging)[0]
+				b := others(lagging)[1]
 				old := []int32{a, b, lagging}
 				if leads {
 					old = []int32{lagging, a, b}
@@ -188,7 +193,8 @@ func TestTransactionSpansRecreatedTopic(t *testing.T) {
 func TestDeletedTopicTakesNoMarkerOfItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startLaggingCluster(t, 5)
-		stale, next := c.rest[0], c.rest[1]
+		stale := c.rest[0]
+		next := c.rest[1]
 		c.bootstrap = c.nodes[next].Server
 		c.createTopic("t", [][]int32{{stale}})
 		p := c.init()

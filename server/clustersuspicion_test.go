@@ -116,7 +116,8 @@ func TestVoterWithTheLongerLogFollowsAFailedCandidate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
 		leader := c.controller()
-		behind, ahead := others(leader)[0], others(leader)[1]
+		behind := others(leader)[0]
+		ahead := others(leader)[1]
 		// One voter misses an entry, and the other does not notice that the leader has died.
 		cut := dropping(leader, "127.0.0.%d:9093", behind)
 		c.reroute(cut)
@@ -197,7 +198,8 @@ func TestSuspectWithAnOldImageSendsClientsElsewhere(t *testing.T) {
 func TestSuspectKeepsAPartitionThatNobodyCanTake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
-		faulty, fenced := others(c.controller())[0], others(c.controller())[1]
+		faulty := others(c.controller())[0]
+		fenced := others(c.controller())[1]
 		c.createTopic("t", [][]int32{{faulty, fenced}}, "min.insync.replicas=2")
 		for _, st := range c.nodes[fenced].started {
 			if st.name == "registration" {

@@ -155,9 +155,11 @@ func TestThrottleHolds(t *testing.T) {
 
 func TestPeersAndPartitionsShareAThrottle(t *testing.T) {
 	forThrottleSides(t, func(t *testing.T, c *testCluster, sides []string) {
-		leaders, followers := []int32{1, 1}, []int32{2, 3}
+		leaders := []int32{1, 1}
+		followers := []int32{2, 3}
 		if sides[0] == "follower" {
-			leaders, followers = []int32{1, 1, 2, 2}, []int32{3}
+			leaders = []int32{1, 1, 2, 2}
+			followers = []int32{3}
 		}
 		topic := c.filledTopic("t", leaders, 100, 5000)
 		topic.throttle(100_000, "*", sides...)
@@ -169,9 +171,11 @@ func TestPeersAndPartitionsShareAThrottle(t *testing.T) {
 				wantWithin(t, what, topic.size(id, int32(i)), 250e3, 5)
 			}
 		}
-		limited, key := c.nodes[1], "replication_leader_throttled_"
+		limited := c.nodes[1]
+		key := "replication_leader_throttled_"
 		if sides[0] == "follower" {
-			limited, key = c.nodes[3], "replication_follower_throttled_"
+			limited = c.nodes[3]
+			key = "replication_follower_throttled_"
 			wantWithin(t, "replicas", limited.metric(key+"replicas"), 4, 0)
 		}
 		wantWithin(t, "bytes", limited.metric(key+"bytes_total"), 1e6, 2)
@@ -196,9 +200,11 @@ func TestChangedThrottleAppliesAtOnce(t *testing.T) {
 				time.Sleep(4 * time.Second)
 				wantWithin(t, "copied", topic.size(2, 0)-before, float64(4*rate), 5)
 			}
-			name, key := "", ".replication.throttled.rate"
+			name := ""
+			key := ".replication.throttled.rate"
 			if kind == kmsg.ConfigResourceTypeTopic {
-				name, key = topic.name, ".replication.throttled.replicas"
+				name = topic.name
+				key = ".replication.throttled.replicas"
 			}
 			for _, side := range sides {
 				equal(t, "the removal", c.client(1).alter(kind, name, "!"+side+key), "0 null")
@@ -229,7 +235,8 @@ func TestThrottleDelaysNothingElse(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second) // the polls of a fetcher with a new partition are short
-		producer, requests := c.client(1), c.nodes[1].requests()
+		producer := c.client(1)
+		requests := c.nodes[1].requests()
 		for range 200 {
 			time.Sleep(5 * time.Millisecond)
 			began := time.Now()
@@ -257,7 +264,8 @@ func TestThrottledReplicaJoinsWithoutDelayingWrites(t *testing.T) {
 		topic.throttle(130_000, "*", sides...)
 		topic.addReplicas(2)
 		c.latency.Store(int64(2 * time.Millisecond))
-		producer, began := c.client(1), time.Now()
+		producer := c.client(1)
+		began := time.Now()
 		for !topic.copied() {
 			sent := time.Now()
 			producer.produce("t", 0, batch(t, 1, 100)) // about 90,000 bytes a second

@@ -32,10 +32,12 @@ func retry[R kmsg.Response](
 	var err error
 	for began := time.Now(); time.Since(began) < 30*time.Second; time.Sleep(20 * time.Millisecond) {
 		var resp kmsg.Response
-		if resp, err = c.attempt(topic, index, req); err != nil {
+		resp, err = c.attempt(topic, index, req)
+		if err != nil {
 			continue
 		}
-		if err = kerr.ErrorForCode(code(resp.(R))); err == nil {
+		err = kerr.ErrorForCode(code(resp.(R)))
+		if err == nil {
 			return resp.(R)
 		}
 		if !kerr.IsRetriable(err) && err != kerr.ConcurrentTransactions {
@@ -67,7 +69,9 @@ const routedID = "x"
 
 func (c routingClient) init() txncoordinator.Producer {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, new(routedID), 120_000
+	req.Version = 5
+	req.TransactionalID = new(routedID)
+	req.TransactionTimeoutMillis = 120_000
 	resp := retry(c, transactionsTopic, 0, req,
 		func(r *kmsg.InitProducerIDResponse) int16 { return r.ErrorCode })
 	return txncoordinator.Producer{ID: resp.ProducerID, Epoch: resp.ProducerEpoch}
@@ -76,9 +80,15 @@ func (c routingClient) init() txncoordinator.Producer {
 // commit runs the n'th transaction of p. It writes one record to each partition of t, and the
 // offset n for t-0. implicit selects transaction version 2.
 func (c routingClient) commit(p *txncoordinator.Producer, n int32, implicit bool) {
-	produce, offsets, end, sequence := int16(12), int16(5), int16(5), int32(0)
+	produce := int16(12)
+	offsets := int16(5)
+	end := int16(5)
+	sequence := int32(0)
 	if !implicit {
-		produce, offsets, end, sequence = 11, 4, 4, n
+		produce = 11
+		offsets = 4
+		end = 4
+		sequence = n
 		retry(c, transactionsTopic, 0, &kmsg.AddPartitionsToTxnRequest{
 			Version: 3, TransactionalID: routedID, ProducerID: p.ID, ProducerEpoch: p.Epoch,
 			Topics: []kmsg.AddPartitionsToTxnRequestTopic{
@@ -155,7 +165,9 @@ func startTxnCluster(t *testing.T, bootstrap int32) routingClient {
 func TestTransactionSurvivesLossOfAnyNodeAtAnyStep(t *testing.T) {
 	stride := testenv.Size(36, 1)
 	for run := range 12 {
-		victim, isolate, implicit := int32(1+run%3), run/3%2 == 0, run/6 == 0
+		victim := int32(1 + run%3)
+		isolate := run/3%2 == 0
+		implicit := run/6 == 0
 		for step, during := 3*run%stride, true; during && !t.Failed(); step += stride {
 			name := fmt.Sprintf("node=%d,isolate=%t,v2=%t,step=%d", victim, isolate, implicit, step)
 			during = false
@@ -172,7 +184,8 @@ func TestTransactionSurvivesLossOfAnyNodeAtAnyStep(t *testing.T) {
 func loseNodeAtStep(t *testing.T, victim int32, step int, isolate, implicit bool) (during bool) {
 	c := startTxnCluster(t, others(victim)[0])
 	c.latency.Store(int64(time.Millisecond))
-	lost, began := make(chan struct{}), time.Now()
+	lost := make(chan struct{})
+	began := time.Now()
 	at := time.Duration(step)*time.Millisecond + time.Millisecond/2
 	time.AfterFunc(at, func() {
 		defer close(lost)
@@ -192,7 +205,8 @@ func loseNodeAtStep(t *testing.T, victim int32, step int, isolate, implicit bool
 		}
 	}
 	<-lost
-	if c.heal(victim); !isolate {
+	c.heal(victim)
+	if !isolate {
 		c.start(victim)
 	}
 	c.awaitFullISR("t")
@@ -236,7 +250,8 @@ func TestDeposedCoordinatorReturnsNoStaleState(t *testing.T) {
 func TestLateMarkerDoesNotEndNextTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startTxnCluster(t, 1)
-		p, leader := c.init(), txnClient{c.client(1)}
+		p := c.init()
+		leader := txnClient{c.client(1)}
 		coordinator := txnClient{c.client(c.partition(transactionsTopic, 0).Leader)}
 		mark := func(generation int64) int16 {
 			req := &kmsg.WriteTxnMarkersRequest{Version: 2}

@@ -12,7 +12,8 @@ type codeName int16
 func (c codeName) String() string {
 	if c == 0 {
 		return "0"
-	} else if e := kerr.TypedErrorForCode(int16(c)); e.Code == int16(c) {
+	}
+	if e := kerr.TypedErrorForCode(int16(c)); e.Code == int16(c) {
 		return e.Message
 	}
 	return "UNDEFINED"

@@ -79,7 +79,8 @@ func TestDifferencesPage(t *testing.T) {
 func compatibility() string {
 	var rows string
 	for _, k := range kafkaAPIs {
-		name, row := kmsg.NameForKey(k[0]), table.lookup(k[0])
+		name := kmsg.NameForKey(k[0])
+		row := table.lookup(k[0])
 		versions := span(row.min, row.max)
 		if kafka := span(k[1], k[2]); kafka != versions {
 			versions += " (Kafka: " + kafka + ")"

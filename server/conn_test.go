@@ -88,7 +88,8 @@ func (c *client) expectClosedOrReset() {
 
 func heartbeat(group string) *kmsg.HeartbeatRequest {
 	req := kmsg.NewPtrHeartbeatRequest()
-	req.Version, req.Group = 4, group
+	req.Version = 4
+	req.Group = group
 	return req
 }
 
@@ -163,7 +164,8 @@ func TestErrorResponseCoversEveryResource(t *testing.T) {
 // max.connections delays further clients, and max.connections.per.ip rejects them.
 func TestConnectionLimits(t *testing.T) {
 	s := startServer(t, "max.connections=2")
-	first, second := dial(t, s), dial(t, s)
+	first := dial(t, s)
+	second := dial(t, s)
 	do(first, kmsg.NewPtrApiVersionsRequest())
 	do(second, kmsg.NewPtrApiVersionsRequest())
 	third := dial(t, s)
@@ -216,7 +218,8 @@ func TestLongPollHoldsNoRequestMemory(t *testing.T) {
 	c := dial(t, s)
 	c.createTopic("t", 1)
 	req := fetchRequest(12, "t", 0, 0)
-	req.MaxWaitMillis, req.MinBytes = 60_000, 1
+	req.MaxWaitMillis = 60_000
+	req.MinBytes = 1
 	c.write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
 	waitFor(t, "the fetch to wait", func() bool {
 		stats := s.network.Stats()

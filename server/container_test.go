@@ -31,7 +31,8 @@ func startBridged(t *testing.T) bridged {
 	o := memoryStorage(t, "advertised.listeners=PLAINTEXT://localhost:19092",
 		"advertised.neighbors.enable=true", "create.topics=t:1:1")
 	log := new(testenv.LogBuffer)
-	o.Listen, o.Logger = listenInMemory, log.Logger(slog.LevelWarn)
+	o.Listen = listenInMemory
+	o.Logger = log.Logger(slog.LevelWarn)
 	s := startServerWith(t, o)
 	s.node.Neighbors["PLAINTEXT"].Root = fstest.MapFS{"proc/net/route": {Data: []byte(
 		"eth0 00000000 010011AC 3 0 0 0 00000000\neth0 000011AC 00000000 1 0 0 0 0000FFFF\n")}}
@@ -105,7 +106,10 @@ func TestStrandedClientsCauseOneWarning(t *testing.T) {
 		}
 	}
 	idle := func(library string, req kmsg.Request) func(bridged) func() {
-		return func(b bridged) func() { b.dial(gatewayIP, library).ask(req); return func() {} }
+		return func(b bridged) func() {
+			b.dial(gatewayIP, library).ask(req)
+			return func() {}
+		}
 	}
 	check := func(library string) func(bridged) func() {
 		return func(b bridged) func() {
@@ -150,7 +154,8 @@ func TestStrandedClientsCauseOneWarning(t *testing.T) {
 					act()
 					time.Sleep(time.Second)
 				}
-				got, stranded := b.log.Count("KAFKA_ADVERTISED_LISTENERS"), b.monitor.Stranded()
+				got := b.log.Count("KAFKA_ADVERTISED_LISTENERS")
+				stranded := b.monitor.Stranded()
 				if got != c.warnings || (stranded == gatewayIP) != (got == 1) {
 					t.Errorf("stranded %q, log:\n%s", stranded, b.log)
 				}

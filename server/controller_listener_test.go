@@ -33,7 +33,8 @@ func TestControllerListener(t *testing.T) {
 		t.Errorf("serves %s, want %s", got, want)
 	}
 	cluster := kmsg.NewPtrDescribeClusterRequest()
-	cluster.Version, cluster.EndpointType = 1, endpointControllers
+	cluster.Version = 1
+	cluster.EndpointType = endpointControllers
 	resp := do(c, cluster)
 	if resp.EndpointType != endpointControllers || resp.ControllerID != 1 ||
 		len(resp.Brokers) != 1 ||

@@ -49,11 +49,13 @@ func (s *Server) controllerSteps(m *member) []step {
 func (s *Server) followConfig(ctx context.Context) {
 	var clusterDefault, own map[string]string
 	for {
-		changed, im := s.controller.Changed(), s.node.Image()
+		changed := s.controller.Changed()
+		im := s.node.Image()
 		a := im.Config(kmsg.ConfigResourceTypeBroker, "")
 		b := im.Config(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(s.node.NodeID)))
 		if !maps.Equal(a, clusterDefault) || !maps.Equal(b, own) {
-			clusterDefault, own = a, b
+			clusterDefault = a
+			own = b
 			s.setConfig(a, b)
 		}
 		select {

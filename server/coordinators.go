@@ -86,7 +86,9 @@ func (c *coordinators) codec(key string) protocol.Codec {
 }
 
 func (c *coordinators) openGroups(r *role) {
-	n, log, reg := c.node, c.loggers.Logger(loglevel.Groups), c.opts.Registry
+	n := c.node
+	log := c.loggers.Logger(loglevel.Groups)
+	reg := c.opts.Registry
 	cfg := n.Config()
 	retention := cfg.Int("offsets.retention.minutes") * time.Minute.Milliseconds()
 	options := groupcoordinator.Options{
@@ -130,11 +132,14 @@ func (c *coordinators) openGroups(r *role) {
 		Name: "oncelog_streams_tasks",
 		Help: "Tasks of the streams groups that this node coordinates.",
 	}, func() float64 { return float64(tasks()) }))
-	c.Groups, c.groupEffects = host, effects
+	c.Groups = host
+	c.groupEffects = effects
 }
 
 func (c *coordinators) openTransactions(r *role, replicas *partition.LogDirs) {
-	n, log, reg := c.node, c.loggers.Logger(loglevel.Transactions), c.opts.Registry
+	n := c.node
+	log := c.loggers.Logger(loglevel.Transactions)
+	reg := c.opts.Registry
 	c.producerIDs = txnapi.NewProducerIDs(r.allocateProducerIDs, log)
 	c.producerIDs.First = func() int64 { return n.Image().FirstProducerID() }
 	c.markers = txnapi.MarkerWriter{Node: n, Replicas: replicas, Coordinators: &c.Coordinators}

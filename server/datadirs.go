@@ -43,10 +43,12 @@ type dataDirs struct {
 // Kafka wrote them or the metadata was lost.
 func (d dataDirs) check(context.Context) error {
 	first := d.cfg.LogDirs()[0]
-	if _, err := d.fs.Stat(filepath.Join(first, importJournal)); err == nil {
+	_, err := d.fs.Stat(filepath.Join(first, importJournal))
+	if err == nil {
 		return fmt.Errorf("an import into %s was interrupted: run \"broker import\" to finish it",
 			first)
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if _, err := d.fs.Stat(filepath.Join(first, bucket.JournalFile)); err == nil {
@@ -99,7 +101,8 @@ func storedClusterID(fsys vfs.FS, cfg *config.Broker) (string, error) {
 		p, err := logdir.ReadProperties(fsys, dir)
 		if err == nil && p.NodeID != nodeID {
 			return "", fmt.Errorf("%s belongs to node %d, but node.id is %d", dir, p.NodeID, nodeID)
-		} else if err == nil { // opening the directory reports an error
+		}
+		if err == nil { // opening the directory reports an error
 			return p.ClusterID, nil
 		}
 	}

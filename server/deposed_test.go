@@ -15,7 +15,9 @@ import (
 // The barrier creates the topic, as if the image had been lagging.
 func TestCoordinatorCatchesUpOnUnknownTopic(t *testing.T) {
 	s, c := prepareTxns(t, startInMemory(t))
-	p, other, missing := c.mustInit("a"), dial(t, s), make(chan string, 1)
+	p := c.mustInit("a")
+	other := dial(t, s)
+	missing := make(chan string, 1)
 	s.node.Barrier = func(context.Context) error {
 		other.createTopic(<-missing, 1)
 		return nil

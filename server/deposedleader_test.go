@@ -67,8 +67,10 @@ func TestOnlyAConfirmedLeaderRejectsASequence(t *testing.T) {
 func TestVerificationEndsWithItsLeaderEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startTxnCluster(t, 1)
-		p, rest := c.init(), others(c.partition(transactionsTopic, 0).Leader)
-		id, slow := rest[0], rest[1]
+		p := c.init()
+		rest := others(c.partition(transactionsTopic, 0).Leader)
+		id := rest[0]
+		slow := rest[1]
 		c.stall(slow)
 		time.AfterFunc(100*time.Millisecond, func() {
 			replica := c.nodes[id].replicas.Get("t", id-1)
@@ -125,7 +127,8 @@ func TestOnlyAConfirmedLeaderMovesAConsumer(t *testing.T) {
 			t.Fatalf("error %d", code)
 		}
 		want := func(codes ...int16) string { return fmt.Sprint(codes) }
-		outside, retry := kerr.OffsetOutOfRange.Code, kerr.NotLeaderForPartition.Code
+		outside := kerr.OffsetOutOfRange.Code
+		retry := kerr.NotLeaderForPartition.Code
 		equal(t, "leader", answers(id), want(outside, 0, 0, 0, 0, 0, 0, outside))
 		equal(t, "follower", answers(others(id)[0]), want(slices.Repeat([]int16{retry}, 8)...))
 		c.isolate(id)
@@ -192,7 +195,8 @@ func TestRaisedMinimumBindsALeaderWithAnOldImage(t *testing.T) {
 		c.stall(2)
 		c.client(1).timedProduce(1)
 		time.Sleep(time.Minute)
-		committed, has := c.replica(1).Offsets().HW, c.replica(2).Offsets().End
+		committed := c.replica(1).Offsets().HW
+		has := c.replica(2).Offsets().End
 		if committed > has {
 			t.Errorf("committed up to %d, node 2 has %d: %+v", committed, has, c.partition("t", 0))
 		}

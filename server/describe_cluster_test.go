@@ -52,7 +52,9 @@ func TestDescribeCluster(t *testing.T) {
 		3: "UNSUPPORTED_ENDPOINT_TYPE Unsupported endpoint type 3",
 	} {
 		req := kmsg.NewPtrDescribeClusterRequest()
-		req.Version, req.EndpointType, req.IncludeClusterAuthorizedOperations = 1, endpoint, true
+		req.Version = 1
+		req.EndpointType = endpoint
+		req.IncludeClusterAuthorizedOperations = true
 		resp := do(c, req)
 		if got := fmt.Sprint(codeName(resp.ErrorCode), " ", *resp.ErrorMessage); got != want {
 			t.Errorf("endpoint type %d: got %s, want %s", endpoint, got, want)
@@ -153,7 +155,8 @@ func TestDescribeLogDirs(t *testing.T) {
 	createABC(c)
 	request := func(version int16, topics []kmsg.DescribeLogDirsRequestTopic) string {
 		req := kmsg.NewPtrDescribeLogDirsRequest()
-		req.Version, req.Topics = version, topics
+		req.Version = version
+		req.Topics = topics
 		resp := do(c, req)
 		if resp.ErrorCode != 0 || len(resp.Dirs) != 1 || resp.Dirs[0].ErrorCode != 0 ||
 			!filepath.IsAbs(resp.Dirs[0].Dir) || resp.Dirs[0].IsCordoned {

@@ -124,7 +124,8 @@ func TestDescribeConfigsSources(t *testing.T) {
 		resource(loggerResource, "1", "root"))
 	for i := range got[0].Configs {
 		if cfg := &got[0].Configs[i]; cfg.Name == "log.dirs" { // a temporary directory
-			cfg.Value, cfg.ConfigSynonyms[0].Value = nil, nil
+			cfg.Value = nil
+			cfg.ConfigSynonyms[0].Value = nil
 		}
 	}
 	wantConfigs(t, got[0],

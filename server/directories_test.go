@@ -58,7 +58,8 @@ func (c *client) logDirs() string {
 func (c *client) leaders(topic string) string {
 	c.t.Helper()
 	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.Topics = 9, []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	req.Version = 9
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	var all []string
 	for _, p := range do(c, req).Topics[0].Partitions {
 		one := fmt.Sprintf("%d=%d/%d isr %v offline %v",
@@ -98,7 +99,10 @@ func (c *client) moveTo(dir, topic string, partitions ...int32) (codes []int16) 
 func eventually(t *testing.T, want string, get func() string) {
 	t.Helper()
 	var got string
-	if !testenv.Poll(waitTimeout, func() bool { got = get(); return got == want }) {
+	if !testenv.Poll(waitTimeout, func() bool {
+		got = get()
+		return got == want
+	}) {
 		t.Fatalf("got %s\nwant %s", got, want)
 	}
 }
@@ -115,8 +119,10 @@ func TestSeveralLogDirs(t *testing.T) {
 	for i := range int32(4) {
 		c.produce("t", i, batch(t, 3, 100))
 	}
-	a, b := filepath.Join(base, "a"), filepath.Join(base, "b")
-	noDir, unknown := kerr.LogDirNotFound.Code, kerr.UnknownTopicOrPartition.Code
+	a := filepath.Join(base, "a")
+	b := filepath.Join(base, "b")
+	noDir := kerr.LogDirNotFound.Code
+	unknown := kerr.UnknownTopicOrPartition.Code
 	for _, row := range []struct {
 		dir, topic string
 		partition  int32
@@ -164,7 +170,8 @@ func TestSeveralLogDirs(t *testing.T) {
 func TestCordonedLogDir(t *testing.T) {
 	base := t.TempDir()
 	s, _ := startStoppable(t, twoDirs(t, base))
-	c, a := dial(t, s), filepath.Join(base, "a")
+	c := dial(t, s)
+	a := filepath.Join(base, "a")
 	equal(t, "cordon", c.alter(brokerResource, "1", "cordoned.log.dirs="+a), "0 null")
 	c.createTopic("t", 2)
 	equal(t, "flags", fmt.Sprint(c.cordons()), "[true false]")
@@ -198,7 +205,9 @@ func TestCoordinatorsMove(t *testing.T) {
 	}
 	eventually(t, "true", func() string {
 		req := kmsg.NewPtrInitProducerIDRequest()
-		req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 4, new("tx"), 60000
+		req.Version = 4
+		req.TransactionalID = new("tx")
+		req.TransactionTimeoutMillis = 60000
 		resp := do(c, req)
 		return fmt.Sprint(resp.ErrorCode == 0 && resp.ProducerID == id &&
 			resp.ProducerEpoch > epoch)
@@ -214,7 +223,8 @@ func TestLogDirMissingAtStartup(t *testing.T) {
 	c.produce("t", 0, batch(t, 1, 10))
 	c.produce("t", 1, batch(t, 1, 10))
 	stop()
-	a, b := filepath.Join(base, "a"), filepath.Join(base, "b")
+	a := filepath.Join(base, "a")
+	b := filepath.Join(base, "b")
 	if err := os.Rename(b, b+".kept"); err != nil {
 		t.Fatal(err)
 	}

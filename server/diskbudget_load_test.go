@@ -71,21 +71,24 @@ func (a *diskAuditor) observe(op vfs.Op) error {
 }
 
 func (a *diskAuditor) checkRemoval(name, dir string) error {
-	sizes, used := map[string]int64{}, int64(0)
+	sizes := map[string]int64{}
+	used := int64(0)
 	dirs, _ := a.disk.ReadDir("/data")
 	for _, d := range dirs {
 		files, _ := a.disk.ReadDir("/data/" + d.Name())
 		for _, f := range files {
 			if info, err := f.Info(); err == nil && path.Ext(f.Name()) == ".log" {
 				topic, _, _ := strings.Cut(d.Name(), "-")
-				sizes[topic], used = sizes[topic]+info.Size(), used+info.Size()
+				sizes[topic] += info.Size()
+				used += info.Size()
 			}
 		}
 	}
 	info, _ := a.disk.Stat(name)
 	s, shown := a.shown[name]
 	start := a.starts[dir]
-	a.starts[dir], a.deleted = s.LastOffset+1, a.deleted+info.Size()
+	a.starts[dir] = s.LastOffset + 1
+	a.deleted += info.Size()
 	// A compaction may end between a plan and its deletions.
 	used += a.size / 50
 	switch {
@@ -144,9 +147,12 @@ func (l *loadedLog) tryProduce(c *client, spec protocol.BatchSpec, size int64) i
 // verify reads the log from start, and expects every record that was acknowledged since.
 func (l *loadedLog) verify(c *client, start int64) {
 	found := map[int64]uint64{}
-	for at, end := start, start+1; at < end; {
+	at := start
+	end := start + 1
+	for at < end {
 		got := do(c, fetchRequest(11, l.topic, at, l.index)).Topics[0].Partitions[0]
-		if end = got.HighWatermark; got.ErrorCode != 0 || got.LogStartOffset != start {
+		end = got.HighWatermark
+		if got.ErrorCode != 0 || got.LogStartOffset != start {
 			c.t.Fatalf("%s: error %d, start %d, want %d",
 				l.dir(), got.ErrorCode, got.LogStartOffset, start)
 		}
@@ -161,7 +167,8 @@ func (l *loadedLog) verify(c *client, start int64) {
 				r.ReadFrom(decoded.Records) == nil {
 				found[h.BaseOffset] = binary.BigEndian.Uint64(r.Value)
 			}
-			at, rest = b.Header().BaseOffset+1, more
+			at = b.Header().BaseOffset + 1
+			rest = more
 		}
 	}
 	for offset, n := range l.offsets {
@@ -198,7 +205,8 @@ func TestBudgetUnderAnHourOfLoad(t *testing.T) {
 }
 
 func testBudgetUnderAnHourOfLoad(t *testing.T) {
-	size, ticks := testenv.Size[int64](16<<20, 1<<30), testenv.Size[int64](360, 1800)
+	size := testenv.Size[int64](16<<20, 1<<30)
+	ticks := testenv.Size[int64](360, 1800)
 	a := &diskAuditor{
 		t: t, disk: vfs.NewMem(), size: size, leastFree: size, open: -1,
 		shown: map[string]report.DiskSegment{}, starts: map[string]int64{},
@@ -226,15 +234,10 @@ func testBudgetUnderAnHourOfLoad(t *testing.T) {
 	ticker := time.NewTicker(time.Hour / time.Duration(ticks))
 	defer ticker.Stop()
 	for began := time.Now(); time.Since(began) < time.Hour; <-ticker.C {
-		next := c.disk("").Next
-		a.update(func() {
-			for _, s := range next {
-				name := fmt.Sprintf("/data/%s-%d/%020d.log", s.Topic, s.Partition, s.FirstOffset)
-				a.shown[name] = s
-			}
-		})
+		a.noteShown(c.disk("").Next)
 		for _, l := range logs {
-			spec, bytes := plain, 4*size/ticks*l.permille/1000
+			spec := plain
+			bytes := 4 * size / ticks * l.permille / 1000
 			if l.topic == "txn" {
 				spec = protocol.BatchSpec{
 					ProducerID: p.id, ProducerEpoch: p.epoch, BaseSequence: sequence,
@@ -245,8 +248,10 @@ func testBudgetUnderAnHourOfLoad(t *testing.T) {
 			if offset < 0 {
 				continue
 			}
-			if written += bytes; l.topic == "txn" {
-				if sequence++; sequence == 1 {
+			written += bytes
+			if l.topic == "txn" {
+				sequence++
+				if sequence == 1 {
 					a.update(func() { a.open = offset })
 				}
 			}
@@ -273,4 +278,14 @@ func testBudgetUnderAnHourOfLoad(t *testing.T) {
 		budgetMetric(s, "deleted_segments_total") != float64(lines) {
 		t.Errorf("%d bytes deleted and %d segments logged, but other counts", a.deleted, lines)
 	}
+}
+
+// noteShown records the segments that the broker has announced for deletion.
+func (a *diskAuditor) noteShown(next []report.DiskSegment) {
+	a.update(func() {
+		for _, s := range next {
+			name := fmt.Sprintf("/data/%s-%d/%020d.log", s.Topic, s.Partition, s.FirstOffset)
+			a.shown[name] = s
+		}
+	})
 }

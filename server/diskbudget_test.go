@@ -119,11 +119,13 @@ func TestBudgetDoesNothingUnlessSetAndBusy(t *testing.T) {
 			t.Fatalf("the log starts at %d after %+v", start, shown)
 		}
 		measured.Store(0)
-		if time.Sleep(time.Hour); measured.Load() != 0 {
+		time.Sleep(time.Hour)
+		if measured.Load() != 0 {
 			t.Error("an idle node measures its disk")
 		}
 		c.alter(kmsg.ConfigResourceTypeBroker, "", "!log.disk.budget")
-		if c.fill("t", 24<<20); measured.Load() != 0 || log.Size() < 24<<20 {
+		c.fill("t", 24<<20)
+		if measured.Load() != 0 || log.Size() < 24<<20 {
 			t.Error("the budget runs after it was removed")
 		}
 	})
@@ -138,7 +140,8 @@ func TestBudgetSlowsThenRefusesAndRecovers(t *testing.T) {
 		p.id, p.epoch = c.initProducer(p.tid)
 		spec := protocol.BatchSpec{ProducerID: p.id, ProducerEpoch: p.epoch, Transactional: true}
 		do(c, txnProduce(12, p.tid, "t", 0, batchOf(t, spec, 1, 1)))
-		began, throttled := time.Now(), int32(0)
+		began := time.Now()
+		throttled := int32(0)
 		code, message, millis := c.tryProduce("t")
 		for ; code == 0; code, message, millis = c.tryProduce("t") {
 			throttled += millis
@@ -295,7 +298,8 @@ func TestBudgetIsDividedAmongDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := memoryStorage(t, "log.dirs=/a,/b,/c", "log.disk.budget=16MiB",
 			"log.disk.budget.min.age.ms=0")
-		o.FS, o.Listen = twoDisks{o.FS}, listenInMemory
+		o.FS = twoDisks{o.FS}
+		o.Listen = listenInMemory
 		s := startServerWith(t, o)
 		create := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 10000}
 		create.Topics = []kmsg.CreateTopicsRequestTopic{
@@ -329,7 +333,8 @@ func TestFollowerDeletesFromItsCopyAndMayLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, follower := startUnevenCluster(t)
 		c.client(1).fill("t", 20<<20)
-		got, leader := follower.Offsets(), c.nodes[1].replicas.Get("t", 0).Offsets()
+		got := follower.Offsets()
+		leader := c.nodes[1].replicas.Get("t", 0).Offsets()
 		if len(c.partition("t", 0).ISR) != 3 || got.End != leader.End || leader.Start != 0 ||
 			follower.Size() > budgetDisk/4 {
 			t.Fatalf("follower %+v with %d bytes, leader %+v", got, follower.Size(), leader)
@@ -352,7 +357,8 @@ func TestFollowerDeletesFromItsCopyAndMayLead(t *testing.T) {
 func TestFollowerPausesBeforeItsDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, follower := startUnevenCluster(t, "disk.budget.exempt=true")
-		leader, small := c.client(1), c.nodes[3]
+		leader := c.client(1)
+		small := c.nodes[3]
 		leader.findCoordinator()
 		leader.fill("t", 14<<20)
 		if len(c.partition("t", 0).ISR) != 3 {

@@ -64,7 +64,8 @@ func (*dispatcher) InternalError(r *network.Request) kmsg.Response {
 }
 
 func (d *dispatcher) Completed(r *network.Request) {
-	h, took := &r.Header, time.Since(r.Received)
+	h := &r.Header
+	took := time.Since(r.Received)
 	d.latency[h.Key].Observe(took.Seconds())
 	if d.produced != nil && h.Key == kmsg.Produce.Int16() {
 		d.produced(took)

@@ -167,7 +167,10 @@ func TestDynamicSettingsSurviveRestart(t *testing.T) {
 
 // TLS settings are checked before the response and are in effect after it. SASL settings are fixed.
 func TestDynamicSecurity(t *testing.T) {
-	const own, dir = "listener.name.sasl_ssl.", "../security/tlsconfig/testdata/"
+	const (
+		own = "listener.name.sasl_ssl."
+		dir = "../security/tlsconfig/testdata/"
+	)
 	const location = own + "ssl.keystore.location"
 	s := startServer(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0",
 		"sasl.enabled.mechanisms=SCRAM-SHA-256", "ssl.keystore.password=store-secret",

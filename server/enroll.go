@@ -83,7 +83,8 @@ func (e *enroller) lookup(id string) (v enroll.Verifier, kind int, err error) {
 	}
 	if inv := im.Invitation(id); inv != nil {
 		return inv.Verifier, invited, nil
-	} else if !e.ready.Load() {
+	}
+	if !e.ready.Load() {
 		return nil, 0, enroll.ErrStarting
 	}
 	return nil, 0, enroll.ErrUnknown
@@ -96,7 +97,8 @@ func (e *enroller) handle(
 	defer cancel()
 	_, kind, err := e.lookup(id)
 	joins := req.Op == enroll.OpLayout || req.Op == enroll.OpJoin
-	resp.Node, resp.ClusterID = e.node.NodeID, e.node.Image().ClusterID
+	resp.Node = e.node.NodeID
+	resp.ClusterID = e.node.Image().ClusterID
 	switch {
 	case err != nil:
 	case kind == invited && !joins, kind == anyone && joins:
@@ -116,7 +118,8 @@ func (e *enroller) handle(
 			"invitation", id, "broker", resp.Node, "outcome", outcome)
 	case req.Op == enroll.OpNodes:
 		var m report.Management
-		if err = e.send(ctx, report.Command{Op: report.OpDescribe}, &m); err == nil {
+		err = e.send(ctx, report.Command{Op: report.OpDescribe}, &m)
+		if err == nil {
 			resp.Payload, err = json.Marshal(m.Nodes)
 		}
 	case req.Op == enroll.OpSecure:
@@ -132,7 +135,8 @@ func (e *enroller) send(ctx context.Context, cmd report.Command, result any) err
 	err := e.controller.Send(ctx, cmd, result)
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the cluster has no controller, which takes a majority of its voters")
-	} else if message := handler.ErrorMessage(err); err != nil && message != nil {
+	}
+	if message := handler.ErrorMessage(err); err != nil && message != nil {
 		return errors.New(*message)
 	}
 	return err
@@ -142,9 +146,13 @@ func (e *enroller) send(ctx context.Context, cmd report.Command, result any) err
 func (e *enroller) admit(
 	ctx context.Context, invitation string, req *enroll.Request, resp *enroll.Response,
 ) (err error) {
-	const maxAddresses, maxText = 8, 300
+	const (
+		maxAddresses = 8
+		maxText      = 300
+	)
 	tooLong := func(s string) bool { return len(s) > maxText }
-	if resp.Node = -1; len(req.Addresses) == 0 || len(req.Addresses) > maxAddresses ||
+	resp.Node = -1
+	if len(req.Addresses) == 0 || len(req.Addresses) > maxAddresses ||
 		req.Nonce == "" || tooLong(req.Nonce) || slices.ContainsFunc(req.Addresses, tooLong) {
 		return errors.New("the request is malformed")
 	}
@@ -161,7 +169,8 @@ func (e *enroller) admit(
 				"firewall, or pass the right name with --host", e.node.NodeID, address, err)
 		}
 	}
-	if resp.Payload, err = e.hooks.Grant(); err != nil {
+	resp.Payload, err = e.hooks.Grant()
+	if err != nil {
 		return err
 	}
 	for _, n := range e.controller.Quorum().Nodes {

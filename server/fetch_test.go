@@ -126,7 +126,8 @@ func TestFetchReturnsLogBytes(t *testing.T) {
 
 func TestLongPollIsWokenByTheAppend(t *testing.T) {
 	s := startServer(t)
-	c, producer := dial(t, s), dial(t, s)
+	c := dial(t, s)
+	producer := dial(t, s)
 	c.createTopic("t", 3)
 	poll := fetchRequest(12, "t", 0, 0, 1, 2)
 	poll.MaxWaitMillis = 60_000
@@ -196,14 +197,17 @@ func testLongPollConditions(t *testing.T) {
 // A poll on a topic that is deleted ends with an error.
 func TestLongPollEndsWhenTheTopicIsDeleted(t *testing.T) {
 	s := startServer(t)
-	c, admin := dial(t, s), dial(t, s)
+	c := dial(t, s)
+	admin := dial(t, s)
 	admin.createTopic("t", 1)
 	poll := fetchRequest(12, "t", 0, 0)
 	poll.MaxWaitMillis = 60_000
 	id := c.send(poll)
 	waitFor(t, "the poll to park", func() bool { return s.network.Stats().Requests == 1 })
 	del := kmsg.NewPtrDeleteTopicsRequest()
-	del.Version, del.TopicNames, del.TimeoutMillis = 5, []string{"t"}, 5000
+	del.Version = 5
+	del.TopicNames = []string{"t"}
+	del.TimeoutMillis = 5000
 	do(admin, del)
 	got := formatFetch(c.receive(poll, id).(*kmsg.FetchResponse))
 	if got != "t-0 UNKNOWN_TOPIC_OR_PARTITION:0" && got != "t-0 NOT_LEADER_FOR_PARTITION:0" {
@@ -214,7 +218,8 @@ func TestLongPollEndsWhenTheTopicIsDeleted(t *testing.T) {
 // sessionStep sends req as part of a session.
 func sessionStep(c *client, id, epoch int32, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	c.t.Helper()
-	req.SessionID, req.SessionEpoch = id, epoch
+	req.SessionID = id
+	req.SessionEpoch = epoch
 	return do(c, req)
 }
 
@@ -227,7 +232,8 @@ func TestFetchSession(t *testing.T) {
 	c.produce("t", 0, batch(t, 1, 10))
 	first := sessionStep(c, 0, 0, fetchRequest(12, "t", 0, 0, 1))
 	id := first.SessionID
-	got, want := formatFetch(first), fmt.Sprintf("t-0 0:%d, t-1 0:0", n)
+	got := formatFetch(first)
+	want := fmt.Sprintf("t-0 0:%d, t-1 0:0", n)
 	if got != want || id == 0 {
 		t.Fatalf("got %s with session %d, want %s", got, id, want)
 	}

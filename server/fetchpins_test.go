@@ -40,14 +40,16 @@ func TestAbandonedFetchPinsNoSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := memoryStorage(t)
 		files := &countingFS{FS: o.FS}
-		o.FS, o.Listen = files, listenInMemory
+		o.FS = files
+		o.Listen = listenInMemory
 		s, stop := startStoppable(t, o)
 		c := dial(t, s)
 		c.createTopic("t", 2)
 		c.produce("t", 0, batch(t, 1, 10))
 
 		poll := fetchRequest(12, "t", 1, 0)
-		poll.MinBytes, poll.MaxWaitMillis = 1, 60_000
+		poll.MinBytes = 1
+		poll.MaxWaitMillis = 60_000
 		c.send(poll)
 		req := fetchRequest(12, "t", 0, 0, 1)
 		req.Topics[0].Partitions[1].FetchOffset = 99

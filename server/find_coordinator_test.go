@@ -18,7 +18,9 @@ func TestFirstFindCoordinator(t *testing.T) {
 	s := startServer(t)
 	c := txnClient{dial(t, s)}
 	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.Version, req.CoordinatorType, req.CoordinatorKeys = 4, 1, []string{"a", "", "é😀", "a"}
+	req.Version = 4
+	req.CoordinatorType = 1
+	req.CoordinatorKeys = []string{"a", "", "é😀", "a"}
 	resp := do(c.client, req)
 	host, port := network.SplitAddr(s.Addrs()["PLAINTEXT"])
 	for i, row := range resp.Coordinators {

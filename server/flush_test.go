@@ -44,7 +44,8 @@ func TestAcksWaitForTheDisk(t *testing.T) {
 		Config: testConfig(t, t.TempDir()), FS: vfs.Inject(vfs.OS, disk.inject),
 	})
 	defer disk.disabled.Store(true)
-	clients, other := []*client{dial(t, s), dial(t, s), dial(t, s)}, dial(t, s)
+	clients := []*client{dial(t, s), dial(t, s), dial(t, s)}
+	other := dial(t, s)
 	other.createTopic("safe", 1, "flush.messages=1")
 	other.createTopic("fast", 1)
 	reqs := []*kmsg.ProduceRequest{
@@ -174,13 +175,16 @@ func TestCoordinatorsWaitForTheDisk(t *testing.T) {
 	defer disk.disabled.Store(true)
 	c := dial(t, s)
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.Version, find.CoordinatorType, find.CoordinatorKeys = 4, 1, []string{"id"}
+	find.Version = 4
+	find.CoordinatorType = 1
+	find.CoordinatorKeys = []string{"id"}
 	waitFor(t, "the coordinator", func() bool {
 		do(c, find) // creates the topic
 		return s.coordinators.Loaded(transactionsTopic, protocol.CoordinatorPartition("id", 2))
 	})
 	init := kmsg.NewPtrInitProducerIDRequest()
-	init.Version, init.TransactionTimeoutMillis = 4, 60000
+	init.Version = 4
+	init.TransactionTimeoutMillis = 60000
 	init.TransactionalID = kmsg.StringPtr("id")
 	sent := c.send(init)
 	<-disk.started

@@ -66,9 +66,12 @@ func (f *scriptedFollower) request(
 	wait time.Duration, offset int64, partitions ...int32,
 ) *kmsg.FetchRequest {
 	req := fetchRequest(17, "t", offset, partitions...)
-	req.ReplicaState.ID, req.ReplicaState.Epoch = 2, f.s.node.Image().Broker(2).Epoch
-	req.MinBytes, req.MaxWaitMillis = 1, int32(wait.Milliseconds())
-	req.SessionID, req.SessionEpoch = f.session, f.epoch
+	req.ReplicaState.ID = 2
+	req.ReplicaState.Epoch = f.s.node.Image().Broker(2).Epoch
+	req.MinBytes = 1
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.SessionID = f.session
+	req.SessionEpoch = f.epoch
 	for i := range partitions {
 		req.Topics[0].TopicID = f.topic.ID
 		req.Topics[0].Partitions[i].CurrentLeaderEpoch = f.topic.Partitions[0].LeaderEpoch
@@ -132,7 +135,8 @@ func TestFollowerLearnsOfRecordsAtOnceAndOfCommitsSoon(t *testing.T) {
 
 func TestLaterFetchOfAFollowerEndsItsLongPoll(t *testing.T) {
 	withScriptedFollower(t, func(t *testing.T, f *scriptedFollower, producer *client) {
-		first, second := f.poll(0), f.poll(0)
+		first := f.poll(0)
+		second := f.poll(0)
 		equal(t, "the first", first(), "0s")
 		producer.produceToLeader(2)
 		equal(t, "the second", second(), "2: error=0 hw=0 records=true, 0s")
@@ -142,8 +146,11 @@ func TestLaterFetchOfAFollowerEndsItsLongPoll(t *testing.T) {
 func TestLongPollsEndWhenLeadershipMoves(t *testing.T) {
 	withScriptedFollower(t, func(t *testing.T, f *scriptedFollower, consumer *client) {
 		req := fetchRequest(12, "t", 0, 1)
-		req.MinBytes, req.MaxWaitMillis = 1, 1000
-		id, response, began := consumer.send(req), f.poll(0), time.Now()
+		req.MinBytes = 1
+		req.MaxWaitMillis = 1000
+		id := consumer.send(req)
+		response := f.poll(0)
+		began := time.Now()
 		if err := f.s.replicas.Get("t", 1).Follow(5); err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +171,8 @@ func TestOnlyAValidFetchAcknowledges(t *testing.T) {
 			"offset": func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].FetchOffset++ },
 			"divergence": func(r *kmsg.FetchRequest) {
 				p := &r.Topics[0].Partitions[0]
-				p.FetchOffset, p.LastFetchedEpoch = 2, p.CurrentLeaderEpoch
+				p.FetchOffset = 2
+				p.LastFetchedEpoch = p.CurrentLeaderEpoch
 			},
 		} {
 			req := f.request(0, 1, 0)
@@ -196,7 +204,8 @@ func BenchmarkReplicatedProduce(b *testing.B) {
 	for _, partitions := range []int32{1, 3000} {
 		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {
 			s := startInMemory(b)
-			f, producer := followScripted(b, s, partitions), dial(b, s)
+			f := followScripted(b, s, partitions)
+			producer := dial(b, s)
 			req := produceRequest(9, "t", 0, -1, batch(b, 1, 100))
 			f.send(f.request(time.Minute, 0))
 			b.ReportAllocs()

@@ -41,7 +41,8 @@ type frontend struct {
 
 // init creates the request path. The API table must be complete.
 func (f *frontend) init(r *role) (err error) {
-	o, n := &f.opts, f.node
+	o := &f.opts
+	n := f.node
 	n.Guard = f.apis.guard(*o, n, f.loggers)
 	n.Quotas = quota.New(quota.Options{
 		Image: n.Image, Config: n.Config, IsBroker: n.IsBroker, Registerer: o.Registry,
@@ -56,7 +57,8 @@ func (f *frontend) init(r *role) (err error) {
 	f.tracker = activity.New(func(name string, id [16]byte) string {
 		if name == "" {
 			return n.TopicName(id)
-		} else if t := n.Image().Topic(name); t != nil {
+		}
+		if t := n.Image().Topic(name); t != nil {
 			return t.Name
 		}
 		return ""

@@ -86,9 +86,12 @@ func TestFullDiskEndToEnd(t *testing.T) {
 			}
 			create := func(name string) error {
 				req := kmsg.NewPtrCreateTopicsRequest()
-				req.Version, req.TimeoutMillis = 7, 10000
+				req.Version = 7
+				req.TimeoutMillis = 10000
 				rt := kmsg.NewCreateTopicsRequestTopic()
-				rt.Topic, rt.NumPartitions, rt.ReplicationFactor = name, 1, 1
+				rt.Topic = name
+				rt.NumPartitions = 1
+				rt.ReplicationFactor = 1
 				req.Topics = append(req.Topics, rt)
 				return kerr.ErrorForCode(do(c, req).Topics[0].ErrorCode)
 			}
@@ -139,16 +142,22 @@ func TestCoordinatorsOnAFullDisk(t *testing.T) {
 	}
 	commit := func(metadata string) error {
 		req := kmsg.NewPtrOffsetCommitRequest()
-		req.Version, req.Group = 8, "g"
-		rt, rp := kmsg.NewOffsetCommitRequestTopic(), kmsg.NewOffsetCommitRequestTopicPartition()
-		rp.Offset, rp.Metadata = 1, &metadata
-		rt.Topic, rt.Partitions = "t", append(rt.Partitions, rp)
+		req.Version = 8
+		req.Group = "g"
+		rt := kmsg.NewOffsetCommitRequestTopic()
+		rp := kmsg.NewOffsetCommitRequestTopicPartition()
+		rp.Offset = 1
+		rp.Metadata = &metadata
+		rt.Topic = "t"
+		rt.Partitions = append(rt.Partitions, rp)
 		req.Topics = append(req.Topics, rt)
 		return kerr.ErrorForCode(do(c, req).Topics[0].Partitions[0].ErrorCode)
 	}
 	find := func(kind int8) {
 		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.Version, req.CoordinatorType, req.CoordinatorKeys = 4, kind, []string{"id"}
+		req.Version = 4
+		req.CoordinatorType = kind
+		req.CoordinatorKeys = []string{"id"}
 		waitFor(t, "the coordinator", func() bool {
 			return do(c, req).Coordinators[0].ErrorCode == 0
 		})
@@ -195,7 +204,8 @@ func fetchedEnd(c *client, topic string) (end int64) {
 			if err != nil {
 				break // truncated by a byte limit
 			}
-			end, rest = b.Header().LastOffset()+1, more
+			end = b.Header().LastOffset() + 1
+			rest = more
 		}
 	}
 }

@@ -18,7 +18,9 @@ func (c *client) findCoordinator() {
 	for kind := range int8(2) {
 		for _, key := range []string{"x", "a"} { // hash to partitions 0 and 1
 			req := kmsg.NewPtrFindCoordinatorRequest()
-			req.Version, req.CoordinatorType, req.CoordinatorKey = 3, kind, key
+			req.Version = 3
+			req.CoordinatorType = kind
+			req.CoordinatorKey = key
 			waitFor(c.t, "a coordinator", func() bool { return do(c, req).ErrorCode == 0 })
 		}
 	}
@@ -35,8 +37,12 @@ func startGroups(t *testing.T, settings ...string) (s *Server, c *client, id [16
 
 func joinRequest(version int16, group, member string) *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.MemberID = version, group, member
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis, req.ProtocolType = 6000, 6000, "consumer"
+	req.Version = version
+	req.Group = group
+	req.MemberID = member
+	req.SessionTimeoutMillis = 6000
+	req.RebalanceTimeoutMillis = 6000
+	req.ProtocolType = "consumer"
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.Topics = []string{"t"}
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: meta.AppendTo(nil)}}
@@ -45,8 +51,12 @@ func joinRequest(version int16, group, member string) *kmsg.JoinGroupRequest {
 
 func syncRequest(group, member string, generation int32, assignment string) *kmsg.SyncGroupRequest {
 	req := kmsg.NewPtrSyncGroupRequest()
-	req.Version, req.Group, req.MemberID, req.Generation = 5, group, member, generation
-	req.ProtocolType, req.Protocol = kmsg.StringPtr("consumer"), kmsg.StringPtr("range")
+	req.Version = 5
+	req.Group = group
+	req.MemberID = member
+	req.Generation = generation
+	req.ProtocolType = kmsg.StringPtr("consumer")
+	req.Protocol = kmsg.StringPtr("range")
 	if assignment != "" {
 		req.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{
 			{MemberID: member, MemberAssignment: []byte(assignment)},
@@ -60,7 +70,10 @@ func offsetCommit(
 	version int16, group, member string, generation int32, offset int64, targets ...any,
 ) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group, req.MemberID, req.Generation = version, group, member, generation
+	req.Version = version
+	req.Group = group
+	req.MemberID = member
+	req.Generation = generation
 	for i := 0; i < len(targets); i += 2 {
 		topic := kmsg.NewOffsetCommitRequestTopic()
 		switch named := targets[i].(type) {
@@ -70,7 +83,8 @@ func offsetCommit(
 			topic.TopicID = named
 		}
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset = int32(targets[i+1].(int)), offset
+		p.Partition = int32(targets[i+1].(int))
+		p.Offset = offset
 		topic.Partitions = append(topic.Partitions, p)
 		req.Topics = append(req.Topics, topic)
 	}
@@ -90,7 +104,9 @@ func formatCommit(resp *kmsg.OffsetCommitResponse) string {
 
 func offsetFetchRequest(version int16, group string, topics ...any) *kmsg.OffsetFetchRequest {
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Version, req.Group, req.RequireStable = version, group, true
+	req.Version = version
+	req.Group = group
+	req.RequireStable = true
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = group
 	for _, named := range topics {
@@ -155,7 +171,10 @@ func TestGroupLifecycle(t *testing.T) {
 		t.Fatalf("sync: %+v", r)
 	}
 	hb := kmsg.NewPtrHeartbeatRequest()
-	hb.Version, hb.Group, hb.MemberID, hb.Generation = 4, "g", member, 1
+	hb.Version = 4
+	hb.Group = "g"
+	hb.MemberID = member
+	hb.Generation = 1
 	if r := do(c, hb); r.ErrorCode != 0 {
 		t.Errorf("heartbeat: %d", r.ErrorCode)
 	}
@@ -163,7 +182,8 @@ func TestGroupLifecycle(t *testing.T) {
 		Version: 6, Groups: []string{"g", "h"}, IncludeAuthorizedOperations: true,
 	}
 	d := do(c, describe)
-	g, h := d.Groups[0], d.Groups[1]
+	g := d.Groups[0]
+	h := d.Groups[1]
 	if g.State != "Stable" || g.AuthorizedOperations != 3400 ||
 		g.Members[0].ClientHost != "/127.0.0.1" || string(g.Members[0].MemberAssignment) != "mine" {
 		t.Errorf("described: %+v", g)
@@ -203,7 +223,10 @@ func TestJoinWaitsForTheOthers(t *testing.T) {
 	second := joinRequest(3, "g", "")
 	id := b.send(second)
 	hb := kmsg.NewPtrHeartbeatRequest()
-	hb.Version, hb.Group, hb.MemberID, hb.Generation = 4, "g", one.MemberID, 1
+	hb.Version = 4
+	hb.Group = "g"
+	hb.MemberID = one.MemberID
+	hb.Generation = 1
 	waitFor(t, "the rebalance",
 		func() bool { return do(a, hb).ErrorCode == kerr.RebalanceInProgress.Code })
 	again := do(a, joinRequest(3, "g", one.MemberID))
@@ -268,7 +291,8 @@ func TestOffsetsOfADeletedTopic(t *testing.T) {
 	_, c, _ := startGroups(t)
 	do(c, offsetCommit(9, "g", "", -1, 7, "t", 0))
 	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.Version, req.TimeoutMillis = 6, 10000
+	req.Version = 6
+	req.TimeoutMillis = 10000
 	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("t")}}
 	do(c, req)
 	waitFor(t, "the offsets to be deleted", func() bool {
@@ -284,7 +308,8 @@ func txnOffsetCommit(version int16, p producer, offset int64) *kmsg.TxnOffsetCom
 	req.ProducerID = p.id
 	req.ProducerEpoch = p.epoch
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
-	topic.Topic, topic.TopicID = "t", p.topic
+	topic.Topic = "t"
+	topic.TopicID = p.topic
 	topic.Partitions = []kmsg.TxnOffsetCommitRequestTopicPartition{
 		{Partition: 0, Offset: offset, LeaderEpoch: -1},
 	}
@@ -312,7 +337,8 @@ func (p *producer) end(c *client, commit bool) {
 	if resp.ErrorCode != 0 {
 		c.t.Fatalf("end of a transaction: %d", resp.ErrorCode)
 	}
-	p.id, p.epoch = resp.ProducerID, resp.ProducerEpoch
+	p.id = resp.ProducerID
+	p.epoch = resp.ProducerEpoch
 }
 
 // Each version verifies or adds the partition, and offsets become visible only on commit.

@@ -37,7 +37,8 @@ func (f *frontend) openListener(ctx context.Context, c config.Listener) (*networ
 			f.node.Log.Warn(
 				"the advertised port is not available, the default one is used: set listeners",
 				"error", err)
-			socket, err = second, nil
+			socket = second
+			err = nil
 		}
 	}
 	if err != nil {
@@ -48,7 +49,8 @@ func (f *frontend) openListener(ctx context.Context, c config.Listener) (*networ
 		l.Controller = l.Controller || strings.EqualFold(name, c.Name)
 	}
 	_, hasController := f.opts.Config.AdvertisedController()
-	l.KeepOpen, l.Enrolls = f.opts.KeepOpen, f.enrolls && (l.Controller || !hasController)
+	l.KeepOpen = f.opts.KeepOpen
+	l.Enrolls = f.enrolls && (l.Controller || !hasController)
 	f.node.Log.Debug("listening", slog.String("listener", c.Name),
 		slog.String("address", socket.Addr().String()))
 	return l, nil
@@ -77,7 +79,8 @@ func (f *frontend) endpoints() []cluster.Endpoint {
 		if f.opts.Config.IsSet("advertised.listeners") {
 			for _, a := range f.opts.Config.AdvertisedListeners() {
 				if a.Name == l.Name {
-					e.Host, e.Port = a.Host, a.Port
+					e.Host = a.Host
+					e.Port = a.Port
 				}
 			}
 			if e.Port == 0 && e.Host != "" {

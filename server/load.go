@@ -47,9 +47,11 @@ func (m *meter) start(replicas *partition.LogDirs) {
 	m.running.Go(func() {
 		for ctx.Err() == nil {
 			heartbeat := m.Duration("broker.heartbeat.interval.ms")
-			tick, interval := 4*replication.PaceInterval, idleLoadInterval
+			tick := 4 * replication.PaceInterval
+			interval := idleLoadInterval
 			if m.pacer.Enabled() {
-				tick, interval = replication.PaceInterval, heartbeat
+				tick = replication.PaceInterval
+				interval = heartbeat
 			}
 			m.pacer.Step(replicas, m.leaders, m.followers)
 			interval = max(interval, time.Duration(len(m.traffic))*timePerPartition)
@@ -75,13 +77,16 @@ func (m *meter) stop() {
 }
 
 func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
-	l, im, now := &cluster.Load{Pace: m.pacer.Limit()}, m.Image(), time.Now()
+	l := &cluster.Load{Pace: m.pacer.Limit()}
+	im := m.Image()
+	now := time.Now()
 	var err error
 	l.Capacity, l.Limit, err = m.budget.Limit(m.Config().Int("balancer.max.disk.percent"))
 	if err != nil {
 		l.Limit = math.MaxInt64 >> 1 // only leveling needs to know
 	}
-	seconds, led := now.Sub(m.measured).Seconds(), map[*partition.Partition]traffic{}
+	seconds := now.Sub(m.measured).Seconds()
+	led := map[*partition.Partition]traffic{}
 	for p := range replicas.All() {
 		t := im.TopicByID(p.TopicID())
 		if t == nil || int(p.Index()) >= len(t.Partitions) ||
@@ -95,10 +100,12 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 				next.rate = last.rate + (next.rate-last.rate)*min(seconds/rateMemory.Seconds(), 1)
 			}
 		}
-		led[p], l.Partitions = next, append(l.Partitions, cluster.PartitionLoad{
+		led[p] = next
+		l.Partitions = append(l.Partitions, cluster.PartitionLoad{
 			TopicID: t.ID, Index: p.Index(), Bytes: p.Size(), Rate: int64(max(next.rate, 0)),
 		})
 	}
-	m.measured, m.traffic = now, led
+	m.measured = now
+	m.traffic = led
 	return l
 }

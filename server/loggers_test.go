@@ -16,7 +16,9 @@ func (c *client) levels(names ...string) string {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Version = 4
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = loggerResource, "1", names
+	r.ResourceType = loggerResource
+	r.ResourceName = "1"
+	r.ConfigNames = names
 	req.Resources = append(req.Resources, r)
 	var got []string
 	for _, row := range do(c, req).Resources[0].Configs {
@@ -29,7 +31,10 @@ func (c *client) levels(names ...string) string {
 func TestLogLevels(t *testing.T) {
 	s, out := startLogged(t)
 	c := dial(t, s)
-	const apis, server = "kafka.server.KafkaApis", "kafka.server.BrokerServer"
+	const (
+		apis   = "kafka.server.KafkaApis"
+		server = "kafka.server.BrokerServer"
+	)
 	for _, row := range []struct{ alter, want, levels string }{
 		{apis + "=DEBUG", "0 null", "DEBUG"},
 		{apis + "=trace",
@@ -101,7 +106,8 @@ func TestLogLevelsAmongOtherResources(t *testing.T) {
 		op kmsg.IncrementalAlterConfigOp,
 	) {
 		r := kmsg.NewIncrementalAlterConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kind, name
+		r.ResourceType = kind
+		r.ResourceName = name
 		r.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{
 			{Name: key, Value: value, Op: op},
 		}
@@ -146,7 +152,8 @@ func TestLogLevelsAmongOtherResources(t *testing.T) {
 	if got := request(); got[0] != "8 1 INVALID_REQUEST Null value not supported for : root" {
 		t.Errorf("%q", got)
 	}
-	req.Resources, req.ValidateOnly = nil, true
+	req.Resources = nil
+	req.ValidateOnly = true
 	add(loggerResource, "1", "root", new("INFO"), 0)
 	if got := request(); got[0] != "8 1 0 null" || c.levels("root") != "root=DEBUG" {
 		t.Errorf("validating only: %q, then %s", got, c.levels("root"))

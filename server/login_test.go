@@ -164,13 +164,16 @@ func (c *client) play(script string) {
 		case err == nil:
 			time.Sleep(pause)
 		case word[0] == '@':
-			got, want = time.Since(began).String(), word[1:]
+			got = time.Since(began).String()
+			want = word[1:]
 		case word == ".":
 			c.conn.SetReadDeadline(time.Now().Add(time.Minute))
 			rest, err := io.ReadAll(c.conn)
-			got, want = fmt.Sprint(rest, err), "[] <nil>"
+			got = fmt.Sprint(rest, err)
+			want = "[] <nil>"
 		default:
-			if c.write(loginInput(word)); answered {
+			c.write(loginInput(word))
+			if answered {
 				got = c.loginOutcome(loginRequests[word])
 			}
 		}
@@ -185,7 +188,8 @@ func (c *client) loginOutcome(req kmsg.Request) string {
 		size := []byte("none")
 		io.ReadFull(c.conn, size)
 		return strings.Trim(string(size), "\x00")
-	} else if req.GetVersion() == 99 {
+	}
+	if req.GetVersion() == 99 {
 		req = &kmsg.ApiVersionsRequest{}
 	}
 	resp := c.receive(req, 0)
@@ -248,7 +252,8 @@ func TestListenersHaveTheirOwnSettings(t *testing.T) {
 		} {
 			for _, script := range scripts {
 				conn, _ := s.node.Listeners[i].Sockets[0].(*testenv.Listener).Dial()
-				if c := (&client{t: t, conn: conn}); i%2 == 0 {
+				c := &client{t: t, conn: conn}
+				if i%2 == 0 {
 					c.play(script)
 				} else {
 					c.overTLS().play(script)
@@ -295,7 +300,8 @@ func idleFetch(millis int32) kmsg.Request {
 func TestResponsesInFlightSurviveTheSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t, withLogin(t, "SASL_SSL", shortSessions, "create.topics=t:1:1")...)
-		c, fetch := dial(t, s).overTLS(), idleFetch(30_000)
+		c := dial(t, s).overTLS()
+		fetch := idleFetch(30_000)
 		c.play("plain=0 alice0=0")
 		id := c.send(fetch)
 		c.play("3s plain")
@@ -313,7 +319,8 @@ func TestResponsesInFlightSurviveTheSession(t *testing.T) {
 func peersOf(
 	t *testing.T, s *Server, host string, cfg *config.Broker,
 ) (func(kmsg.Request) error, *int) {
-	l, dials := s.node.Listeners[0], new(int)
+	l := s.node.Listeners[0]
+	dials := new(int)
 	e := cluster.Endpoint{Name: l.Name, Protocol: l.Protocol, Host: host}
 	pool := peer.NewPool(&peer.Dialer{
 		Dial: func(context.Context, string, string) (net.Conn, error) {
@@ -344,7 +351,8 @@ func TestPeersLogIn(t *testing.T) {
 			})
 			time.Sleep(5 * time.Second)
 		}
-		if requests.Wait(); *dials != 2 {
+		requests.Wait()
+		if *dials != 2 {
 			t.Errorf("%d connections, want 2", *dials)
 		}
 		send, _ = peersOf(t, s, "other", s.node.Config())

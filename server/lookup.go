@@ -18,7 +18,10 @@ func dialNode(ctx context.Context, network, address string) (net.Conn, error) {
 	return dialUntilResolved(ctx, func(ctx context.Context, resolved func()) (net.Conn, error) {
 		d := net.Dialer{
 			Resolver: new(net.Resolver), // a shared one would join the lookup that hangs
-			Control:  func(_, _ string, _ syscall.RawConn) error { resolved(); return nil },
+			Control: func(_, _ string, _ syscall.RawConn) error {
+				resolved()
+				return nil
+			},
 		}
 		return d.DialContext(ctx, network, address)
 	})

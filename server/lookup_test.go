@@ -25,7 +25,8 @@ func TestHangingLookupIsRepeated(t *testing.T) {
 			began := time.Now()
 			attempt := func(ctx context.Context, resolved func()) (net.Conn, error) {
 				lookup := tt.lookup
-				if attempts.Add(1); time.Since(began) < tt.appears {
+				attempts.Add(1)
+				if time.Since(began) < tt.appears {
 					lookup = time.Hour
 				}
 				select {

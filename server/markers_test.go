@@ -111,7 +111,8 @@ func TestWriteTxnMarkersCodes(t *testing.T) {
 	request := func(version int16, markers ...kmsg.WriteTxnMarkersRequestMarker) string {
 		t.Helper()
 		req := kmsg.NewPtrWriteTxnMarkersRequest()
-		req.Version, req.Markers = version, markers
+		req.Version = version
+		req.Markers = markers
 		var rows []string
 		for _, m := range do(c.client, req).Markers {
 			for _, topic := range m.Topics {

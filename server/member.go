@@ -37,7 +37,8 @@ const shareLease = 100 * time.Millisecond
 // learns its cluster ID from the quorum. The broker is unfenced only when its replicas have their
 // roles, and it hands them over before it stops serving.
 func (s *Server) memberRole() role {
-	n, link := s.node, s.controller.Link
+	n := s.node
+	link := s.controller.Link
 	m := &member{
 		env: s.env, Node: n, frontend: &s.frontend, budget: s.budget, link: link,
 		watchdog: watchdog.New(n, s.opts.FS, n.Peers.Dialer),
@@ -137,7 +138,8 @@ func (m *member) quorum() *quorum.Member { return m.Metadata.Load().Member() }
 func (m *member) replicaOptions(o *partition.Options) error {
 	stored, err := storedClusterID(o.FS, o.Config)
 	o.ClusterID = cmp.Or(stored, m.Image().ClusterID)
-	o.FS, o.ObserveFlush = m.watchdog.FS, m.watchdog.Flushes.Observe
+	o.FS = m.watchdog.FS
+	o.ObserveFlush = m.watchdog.Flushes.Observe
 	o.ReplicaFailed = func(topic string, index int32) {
 		if m.lifecycle.Load() != nil { // otherwise the reconciler's first round will see it
 			m.reconciler.Revisit(topic, index)
@@ -174,10 +176,12 @@ func (m *member) join(ctx context.Context) error {
 
 // pending returns why the node does not serve clients yet, or nil.
 func (m *member) pending() error {
-	q, ready := m.quorum(), m.frontend.ready.Load()
+	q := m.quorum()
+	ready := m.frontend.ready.Load()
 	if err := m.refusal.Load(); ready && err != nil {
 		return *err
-	} else if ready && (q.Leader() >= 0 || !m.Config().ControllerOnly()) {
+	}
+	if ready && (q.Leader() >= 0 || !m.Config().ControllerOnly()) {
 		return nil
 	}
 	if len(q.Voters()) == 0 {
@@ -201,12 +205,14 @@ func (m *member) register(
 	if q := m.quorum(); q.Dynamic() || !slices.Contains(q.Voters(), m.NodeID) {
 		if err := m.link.Barrier(ctx); err != nil {
 			return err
-		} else if err := m.Image().CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
+		}
+		if err := m.Image().CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
 			return err
 		}
 	}
 	found := replicas.Integrity()
-	m.reconciler, r.PreviousEpoch = reconciler, found.Epoch
+	m.reconciler = reconciler
+	r.PreviousEpoch = found.Epoch
 	if found.Lost {
 		r.PreviousEpoch = cluster.EpochAfterLoss
 	}
@@ -313,11 +319,14 @@ func (m *member) awaitAcceptance(ctx context.Context) error {
 func (m *member) awaitBrokers(ctx context.Context) error {
 	for logged := false; ; logged = true {
 		changed := m.link.Controller.Changed()
-		im, cfg, needed := m.Image(), m.Config(), 0
+		im := m.Image()
+		cfg := m.Config()
+		needed := 0
 		for _, t := range cfg.InitialTopics() {
 			if im.Topic(t.Name) != nil || im.Mirroring() {
 				continue
-			} else if t.Replicas < 0 {
+			}
+			if t.Replicas < 0 {
 				needed = max(needed, int(cfg.Int("default.replication.factor")))
 			}
 			needed = max(needed, int(t.Replicas))

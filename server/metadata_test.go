@@ -19,7 +19,9 @@ func createTopicsRequest(version int16, names ...string) *kmsg.CreateTopicsReque
 	req.TimeoutMillis = 10000
 	for _, name := range names {
 		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic, t.NumPartitions, t.ReplicationFactor = name, 1, 1
+		t.Topic = name
+		t.NumPartitions = 1
+		t.ReplicationFactor = 1
 		req.Topics = append(req.Topics, t)
 	}
 	return req
@@ -124,7 +126,8 @@ func TestMetadataByID(t *testing.T) {
 	s := startServer(t)
 	c := dial(t, s)
 	c.create("a", "b")
-	id, unknown := s.node.Image().Topic("a").ID, [16]byte{9}
+	id := s.node.Image().Topic("a").ID
+	unknown := [16]byte{9}
 	for v := int16(12); v <= 13; v++ {
 		got := formatMetadata(do(c, metadataRequest(v, true, "b", id, unknown, id, unknown)))
 		if got != `null:UNKNOWN_TOPIC_ID "a"*1` {
@@ -159,7 +162,8 @@ func TestMetadataOperations(t *testing.T) {
 		t.Errorf("not requested: %d, %d",
 			resp.AuthorizedOperations, resp.Topics[0].AuthorizedOperations)
 	}
-	req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = true, true
+	req.IncludeClusterAuthorizedOperations = true
+	req.IncludeTopicAuthorizedOperations = true
 	resp = do(c, req)
 	if resp.AuthorizedOperations != 8096 || resp.Topics[0].AuthorizedOperations != 3576 ||
 		resp.Topics[1].AuthorizedOperations != 3576 {
@@ -179,7 +183,8 @@ func checkWritable(s *Server, topic string) error {
 		if p == nil {
 			return fmt.Errorf("replica %s-%d does not exist", topic, i)
 		}
-		got, want := p.Offsets().LeaderEpoch, t.Partitions[i].LeaderEpoch
+		got := p.Offsets().LeaderEpoch
+		want := t.Partitions[i].LeaderEpoch
 		if p.Err() != nil || got != want {
 			return fmt.Errorf("replica %s-%d is at epoch %d, want %d: %v",
 				topic, i, got, want, p.Err())
@@ -202,7 +207,8 @@ func TestTopicChangesWaitForReplicas(t *testing.T) {
 	more := kmsg.NewPtrCreatePartitionsRequest()
 	more.TimeoutMillis = 10000
 	grow := kmsg.NewCreatePartitionsRequestTopic()
-	grow.Topic, grow.Count = "t0", 5
+	grow.Topic = "t0"
+	grow.Count = 5
 	more.Topics = append(more.Topics, grow)
 	if resp := do(c, more); resp.Topics[0].ErrorCode != 0 {
 		t.Fatal(resp.Topics[0].ErrorCode)
@@ -213,7 +219,8 @@ func TestTopicChangesWaitForReplicas(t *testing.T) {
 	}
 	del := kmsg.NewPtrDeleteTopicsRequest()
 	del.SetVersion(5)
-	del.TimeoutMillis, del.TopicNames = 10000, []string{"t0"}
+	del.TimeoutMillis = 10000
+	del.TopicNames = []string{"t0"}
 	if resp := do(c, del); resp.Topics[0].ErrorCode != 0 {
 		t.Fatal(resp.Topics[0].ErrorCode)
 	}
@@ -268,7 +275,8 @@ func TestDeletionDisabled(t *testing.T) {
 	for v := int16(1); v <= 6; v++ {
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.SetVersion(v)
-		req.TimeoutMillis, req.TopicNames = 1000, []string{"a"}
+		req.TimeoutMillis = 1000
+		req.TopicNames = []string{"a"}
 		e := kmsg.NewDeleteTopicsRequestTopic()
 		e.Topic = kmsg.StringPtr("a")
 		req.Topics = append(req.Topics, e)
@@ -289,7 +297,8 @@ func TestConfigsTakeEffectAtOnce(t *testing.T) {
 	c.create("a", "b")
 	alterConfig(c, topicResource, "a", "max.message.bytes", "1000")
 	alterConfig(c, brokerResource, "", "message.max.bytes", "2000")
-	a, b := s.node.TopicConfig("a").MaxMessageBytes, s.node.TopicConfig("b").MaxMessageBytes
+	a := s.node.TopicConfig("a").MaxMessageBytes
+	b := s.node.TopicConfig("b").MaxMessageBytes
 	if a != 1000 || b != 2000 {
 		t.Errorf("max.message.bytes %d and %d", a, b)
 	}
@@ -299,7 +308,8 @@ func TestConfigsTakeEffectAtOnce(t *testing.T) {
 	}
 	req := kmsg.NewPtrAlterConfigsRequest()
 	r := kmsg.NewAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = topicResource, "a"
+	r.ResourceType = topicResource
+	r.ResourceName = "a"
 	req.Resources = append(req.Resources, r)
 	if resp := do(c, req); resp.Resources[0].ErrorCode != 0 {
 		t.Fatal(*resp.Resources[0].ErrorMessage)

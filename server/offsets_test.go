@@ -17,7 +17,8 @@ func (c *client) listOffsets(version int16, topic string, timestamps ...int64) s
 	var found []string
 	for _, ts := range timestamps {
 		req := kmsg.NewPtrListOffsetsRequest()
-		req.Version, req.ReplicaID = version, -1
+		req.Version = version
+		req.ReplicaID = -1
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Timestamp = ts
 		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{
@@ -64,12 +65,14 @@ func TestListOffsetsRejectsDuplicates(t *testing.T) {
 	c := dial(t, s)
 	c.createTopic("t", 2)
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = 7, -1
+	req.Version = 7
+	req.ReplicaID = -1
 	topic := kmsg.NewListOffsetsRequestTopic()
 	topic.Topic = "t"
 	for _, index := range []int32{0, 1, 0, 0} {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = index, -1
+		p.Partition = index
+		p.Timestamp = -1
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	req.Topics = append(req.Topics, topic)
@@ -98,7 +101,9 @@ func TestDeleteRecordsRaisesTheStart(t *testing.T) {
 	c.produce("t", 0, batch(t, 10, 10))
 	request := func(rows ...kmsg.DeleteRecordsRequestTopic) string {
 		req := kmsg.NewPtrDeleteRecordsRequest()
-		req.Version, req.TimeoutMillis, req.Topics = 2, 5000, rows
+		req.Version = 2
+		req.TimeoutMillis = 5000
+		req.Topics = rows
 		var got []string
 		for _, topic := range do(c, req).Topics {
 			for _, p := range topic.Partitions {
@@ -110,7 +115,8 @@ func TestDeleteRecordsRaisesTheStart(t *testing.T) {
 	}
 	row := func(topic string, index int32, offset int64) kmsg.DeleteRecordsRequestTopic {
 		p := kmsg.NewDeleteRecordsRequestTopicPartition()
-		p.Partition, p.Offset = index, offset
+		p.Partition = index
+		p.Offset = offset
 		return kmsg.DeleteRecordsRequestTopic{
 			Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{p},
 		}
@@ -147,12 +153,15 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	c.createTopic("t", 1)
 	c.produce("t", 0, batch(t, 5, 10))
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.Version, req.ReplicaID = 4, -1
+	req.Version = 4
+	req.ReplicaID = -1
 	topic := kmsg.NewOffsetForLeaderEpochRequestTopic()
 	topic.Topic = "t"
 	for _, row := range [][3]int32{{0, -1, 0}, {0, -1, 7}, {0, -1, -1}, {0, 9, 0}, {3, -1, 0}} {
 		p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = row[0], row[1], row[2]
+		p.Partition = row[0]
+		p.CurrentLeaderEpoch = row[1]
+		p.LeaderEpoch = row[2]
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	req.Topics = append(req.Topics, topic)

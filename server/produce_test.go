@@ -151,7 +151,9 @@ func TestProduceByTopicID(t *testing.T) {
 func (c *client) initProducer(transactionalID string) (id int64, epoch int16) {
 	c.t.Helper()
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.Version, find.CoordinatorType, find.CoordinatorKeys = 4, 1, []string{transactionalID}
+	find.Version = 4
+	find.CoordinatorType = 1
+	find.CoordinatorKeys = []string{transactionalID}
 	if code := do(c, find).Coordinators[0].ErrorCode; code != 0 {
 		c.t.Fatalf("find coordinator: error %d", code)
 	}
@@ -220,7 +222,10 @@ func TestTransactionalProduceBelongsToItsTransaction(t *testing.T) {
 			p.LastStableOffset, p.HighWatermark, len(p.RecordBatches))
 	}
 	end := kmsg.NewPtrEndTxnRequest()
-	end.Version, end.TransactionalID, end.ProducerID, end.ProducerEpoch = 4, "tid", pid, epoch
+	end.Version = 4
+	end.TransactionalID = "tid"
+	end.ProducerID = pid
+	end.ProducerEpoch = epoch
 	if code := do(c, end).ErrorCode; code != 0 {
 		t.Fatalf("end: error %d", code)
 	}

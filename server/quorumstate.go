@@ -65,7 +65,8 @@ func initialControllers(cfg *config.Broker) []config.InitialController {
 // FormattedDirs returns the directories that have a meta.properties on a formatted node. That of
 // the metadata names the node as a voter.
 func FormattedDirs(cfg *config.Broker) []string {
-	dirs, home := cfg.LogDirs(), cfg.MetadataHome()
+	dirs := cfg.LogDirs()
+	home := cfg.MetadataHome()
 	switch {
 	case cfg.ControllerOnly():
 		return []string{home}
@@ -89,9 +90,11 @@ func Format(cfg *config.Broker) (formatted string, err error) {
 		if err == nil && slices.Contains(taken, id) {
 			err = errors.New(`each needs its own, from "broker kafka-storage random-uuid"`)
 		}
-		if taken = append(taken, id); err != nil {
+		taken = append(taken, id)
+		if err != nil {
 			return "", fmt.Errorf("directory id of controller %d: %w", c.ID, err)
-		} else if c.ID == own.NodeID {
+		}
+		if c.ID == own.NodeID {
 			own.DirectoryID = id
 		}
 	}

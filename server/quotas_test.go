@@ -48,7 +48,8 @@ func (c *client) setQuota(version int16, entity, key string, value float64) stri
 func (c *client) describeQuotas(version int16, strict bool, filter string) string {
 	c.t.Helper()
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
-	req.Version, req.Strict = version, strict
+	req.Version = version
+	req.Strict = strict
 	if filter != "" {
 		types, names := quotaParts(filter)
 		for i := range types {
@@ -59,7 +60,8 @@ func (c *client) describeQuotas(version int16, strict bool, filter string) strin
 			case names[i] == nil:
 				component.MatchType = 1
 			case *names[i] == "*":
-				component.MatchType, component.Match = 2, nil
+				component.MatchType = 2
+				component.Match = nil
 			case strings.HasPrefix(*names[i], "?"): // "?N" is match type N without a name
 				fmt.Sscan((*names[i])[1:], (*int8)(&component.MatchType))
 				component.Match = nil

@@ -172,10 +172,12 @@ func TestReplicaThatFailedAtItsCreationIsCopied(t *testing.T) {
 			if restart {
 				c.stop(2)
 			}
-			if c.restore(2); restart {
+			c.restore(2)
+			if restart {
 				c.start(2)
 			}
-			if c.awaitFullISR("t"); len(c.offsetsOn(2)) != 3 {
+			c.awaitFullISR("t")
+			if len(c.offsetsOn(2)) != 3 {
 				t.Errorf("node 2 has %v", c.offsetsOn(2))
 			}
 		})
@@ -225,7 +227,8 @@ func TestLeaderThatCannotReadYields(t *testing.T) {
 			t.Fatalf("%+v", p)
 		}
 		c.restore(1)
-		if c.awaitRepair(1); c.replica(1) == old {
+		c.awaitRepair(1)
+		if c.replica(1) == old {
 			t.Error("the replica was not copied again")
 		}
 	})
@@ -273,7 +276,8 @@ func TestIntactReplicaIsDiscardedOnlyIfTwoOthersAreInSync(t *testing.T) {
 		if !discard(1) || len(c.partition("t", 0).ISR) != 3 || len(c.offsetsOn(1)) != 3 {
 			t.Errorf("the leader was not copied again: %+v", c.partition("t", 0))
 		}
-		if c.stop(1); discard(2) || len(c.partition("t", 0).ISR) != 2 {
+		c.stop(1)
+		if discard(2) || len(c.partition("t", 0).ISR) != 2 {
 			t.Errorf("one of two copies was discarded: %+v", c.partition("t", 0))
 		}
 	})
@@ -284,13 +288,15 @@ func TestIntactReplicaIsDiscardedOnlyIfTwoOthersAreInSync(t *testing.T) {
 func TestLateFetchOfADiscardedReplicaIsFenced(t *testing.T) {
 	withFaultyCluster(t, func(t *testing.T, c *faultyCluster) {
 		c.fill(1, 2, 3)
-		old, before := c.replica(2), c.partition("t", 0)
+		old := c.replica(2)
+		before := c.partition("t", 0)
 		late := partition.Progress{
 			Replica: 2, BrokerEpoch: -1, LeaderEpoch: before.LeaderEpoch, Offset: old.Offsets().End,
 		}
 		err := c.nodes[c.controller()].controller.AssignDirectories(t.Context(), 2,
 			[]cluster.Placement{{TopicID: old.TopicID(), Directory: cluster.DiscardedDirectory}})
-		if time.Sleep(time.Minute); err != nil || c.replica(2) == old {
+		time.Sleep(time.Minute)
+		if err != nil || c.replica(2) == old {
 			t.Fatalf("the replica was not replaced: %v", err)
 		}
 		if _, err := c.replica(before.Leader).Leader().Fetched(late); err == nil {
@@ -308,7 +314,8 @@ func TestStopDoesNotWaitForAReportOfAFaultyReplica(t *testing.T) {
 		leader.timedProduce(1)
 		synctest.Wait()
 		began := time.Now()
-		if c.stop(1); time.Since(began) > 20*time.Second {
+		c.stop(1)
+		if time.Since(began) > 20*time.Second {
 			t.Errorf("the stop took %v", time.Since(began))
 		}
 	})

@@ -18,7 +18,8 @@ import (
 func TestUserHasOnlyItsOwnRightsOnEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, append(securedCluster(t), "create.topics=t:3:1")...)
-		allowedIP, otherIP := netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("192.0.2.8")
+		allowedIP := netip.MustParseAddr("192.0.2.7")
+		otherIP := netip.MustParseAddr("192.0.2.8")
 		grant := &kmsg.CreateACLsRequest{Version: 3}
 		for kind, name := range map[kmsg.ACLResourceType]string{
 			kmsg.ACLResourceTypeTopic: "t", kmsg.ACLResourceTypeCluster: "kafka-cluster",

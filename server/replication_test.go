@@ -37,7 +37,8 @@ func (c *testCluster) replica(id int32) *partition.Partition {
 
 // timedProduce appends a record, and returns the error code and how long the response took.
 func (c *client) timedProduce(acks int16) (int16, time.Duration) {
-	req, began := produceRequest(9, "t", 0, acks, batch(c.t, 1, 10)), time.Now()
+	req := produceRequest(9, "t", 0, acks, batch(c.t, 1, 10))
+	began := time.Now()
 	req.TimeoutMillis = 60_000
 	return do(c, req).Topics[0].Partitions[0].ErrorCode, time.Since(began)
 }
@@ -54,7 +55,8 @@ func TestAcknowledgedRecordsAreOnEveryReplica(t *testing.T) {
 	withReplicatedTopic(t, func(t *testing.T, c *testCluster, leader *client) {
 		for end := int64(1); end <= 3; end++ {
 			leader.produceAtOnce(-1, 0)
-			a, b := c.replica(2).Offsets(), c.replica(3).Offsets()
+			a := c.replica(2).Offsets()
+			b := c.replica(3).Offsets()
 			if a.End != end || b.End != end {
 				t.Fatalf("acknowledged with followers at %+v and %+v", a, b)
 			}
@@ -130,7 +132,8 @@ func TestFollowerNamesTheLeader(t *testing.T) {
 		synctest.Wait()
 		follower := c.client(3)
 		produced := do(follower, produceRequest(10, "t", 0, -1, batch(t, 1, 10)))
-		p, b := produced.Topics[0].Partitions[0], produced.Brokers[0]
+		p := produced.Topics[0].Partitions[0]
+		b := produced.Brokers[0]
 		equal(t, "Produce", fmt.Sprintln(codeName(p.ErrorCode), p.CurrentLeader.LeaderID,
 			p.CurrentLeader.LeaderEpoch, b.NodeID, b.Host, b.Port),
 			"NOT_LEADER_FOR_PARTITION 2 1 2 127.0.0.2 9092\n")
@@ -138,7 +141,8 @@ func TestFollowerNamesTheLeader(t *testing.T) {
 		req.Topics[0].TopicID = c.image().Topic("t").ID
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
 		fetched := do(follower, req)
-		f, n := fetched.Topics[0].Partitions[0], fetched.Brokers[0]
+		f := fetched.Topics[0].Partitions[0]
+		n := fetched.Brokers[0]
 		equal(t, "Fetch", fmt.Sprintln(codeName(f.ErrorCode), f.CurrentLeader.LeaderID,
 			f.CurrentLeader.LeaderEpoch, n.NodeID, n.Host, n.Port),
 			"FENCED_LEADER_EPOCH 2 1 2 127.0.0.2 9092\n")
@@ -148,7 +152,9 @@ func TestFollowerNamesTheLeader(t *testing.T) {
 func TestConsumerReadsFromTheFollowerInItsRack(t *testing.T) {
 	withReplicatedTopic(t, func(t *testing.T, c *testCluster, leader *client) {
 		req := fetchRequest(11, "t", 0, 0)
-		req.Rack, req.MinBytes, req.MaxWaitMillis = "r3", 1, 10_000
+		req.Rack = "r3"
+		req.MinBytes = 1
+		req.MaxWaitMillis = 10_000
 		began := time.Now()
 		if id := do(leader, req).Topics[0].Partitions[0].PreferredReadReplica; id != 3 {
 			t.Fatalf("referred to %d", id)
@@ -179,15 +185,18 @@ func TestConsumerReadsFromTheFollowerInItsRack(t *testing.T) {
 
 func TestRepeatedFetchOfAnErrorIsSlowedDown(t *testing.T) {
 	withReplicatedTopic(t, func(t *testing.T, _ *testCluster, leader *client) {
-		req, session := fetchRequest(12, "t", 0, 0), int32(0)
+		req := fetchRequest(12, "t", 0, 0)
+		session := int32(0)
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 99
-		req.MinBytes, req.MaxWaitMillis = 1, 500
+		req.MinBytes = 1
+		req.MaxWaitMillis = 500
 		for epoch, want := range []string{"0s", "20ms"} {
 			began := time.Now()
 			resp := sessionStep(leader, session, int32(epoch), req)
 			equal(t, "response", formatFetch(resp), "t-0 UNKNOWN_LEADER_EPOCH:0")
 			equal(t, "delay", time.Since(began).Truncate(10*time.Millisecond).String(), want)
-			session, req.Topics = resp.SessionID, nil
+			session = resp.SessionID
+			req.Topics = nil
 		}
 	})
 }

@@ -75,7 +75,10 @@ func startWithLargeResources(t *testing.T) *client {
 	do(c, commit)
 	pid, epoch := c.initProducer("txn")
 	add := kmsg.NewPtrAddPartitionsToTxnRequest()
-	add.Version, add.TransactionalID, add.ProducerID, add.ProducerEpoch = 3, "txn", pid, epoch
+	add.Version = 3
+	add.TransactionalID = "txn"
+	add.ProducerID = pid
+	add.ProducerEpoch = epoch
 	add.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "wide"}}
 	for i := range int32(200) {
 		add.Topics[0].Partitions = append(add.Topics[0].Partitions, i)
@@ -105,7 +108,8 @@ var repeatingRequests = map[string]func(request roundTripper) []int16{
 	},
 	"DescribeGroups": func(request roundTripper) (codes []int16) {
 		req := kmsg.NewPtrDescribeGroupsRequest()
-		req.Version, req.Groups = 5, append(slices.Repeat([]string{"g"}, 200), "offsets")
+		req.Version = 5
+		req.Groups = append(slices.Repeat([]string{"g"}, 200), "offsets")
 		for _, g := range request(req).(*kmsg.DescribeGroupsResponse).Groups {
 			codes = append(codes, g.ErrorCode)
 		}
@@ -147,7 +151,8 @@ var repeatingRequests = map[string]func(request roundTripper) []int16{
 				{Topic: "t", Partitions: make([]int32, 2_000)},
 			},
 		}
-		req.Version, req.Groups = 8, slices.Repeat([]kmsg.OffsetFetchRequestGroup{g}, 20)
+		req.Version = 8
+		req.Groups = slices.Repeat([]kmsg.OffsetFetchRequestGroup{g}, 20)
 		for _, g := range request(req).(*kmsg.OffsetFetchResponse).Groups {
 			codes = append(codes, g.ErrorCode)
 		}

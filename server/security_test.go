@@ -84,7 +84,8 @@ func TestSASLAndTokensOnPlaintext(t *testing.T) {
 	c := dial(t, startServer(t))
 	for version := range int16(2) {
 		req := kmsg.NewPtrSASLHandshakeRequest()
-		req.Version, req.Mechanism = version, "PLAIN"
+		req.Version = version
+		req.Mechanism = "PLAIN"
 		if got := do(c, req); got.ErrorCode != kerr.IllegalSaslState.Code ||
 			len(got.SupportedMechanisms) > 0 {
 			t.Errorf("handshake v%d: %+v", version, got)
@@ -92,7 +93,8 @@ func TestSASLAndTokensOnPlaintext(t *testing.T) {
 	}
 	for version := range int16(3) {
 		req := kmsg.NewPtrSASLAuthenticateRequest()
-		req.Version, req.SASLAuthBytes = version, []byte("\x00u\x00p")
+		req.Version = version
+		req.SASLAuthBytes = []byte("\x00u\x00p")
 		got := do(c, req)
 		if got.ErrorCode != kerr.IllegalSaslState.Code ||
 			orNull(got.ErrorMessage) !=

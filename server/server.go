@@ -144,13 +144,16 @@ func New(o Options) (*Server, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
-	if o.Config = resolve(o.FS, o.Config); o.Config.ControllerOnly() && !o.Config.Clustered() {
+	o.Config = resolve(o.FS, o.Config)
+	if o.Config.ControllerOnly() && !o.Config.Clustered() {
 		return nil, fmt.Errorf("%s holds the data of a single node, which needs its broker: "+
 			"set process.roles=broker,controller, or restore %s if a cluster's node has lost it",
 			o.Config.MetadataHome(), o.Config.QuorumFile())
 	}
 	e := newEnv(o)
-	n, cfg, reg := e.node, o.Config, e.opts.Registry
+	n := e.node
+	cfg := o.Config
+	reg := e.opts.Registry
 	s := &Server{env: e, frontend: frontend{env: e}, coordinators: coordinators{env: e}}
 	s.storage.init(e)
 	s.controller = &adminapi.ControllerClient{

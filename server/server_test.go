@@ -208,13 +208,17 @@ func (c *client) expectClosed() {
 func (c *client) createTopic(name string, partitions int32, configs ...string) [16]byte {
 	c.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 7, 10000
+	req.Version = 7
+	req.TimeoutMillis = 10000
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, 1
+	topic.Topic = name
+	topic.NumPartitions = partitions
+	topic.ReplicationFactor = 1
 	for _, kv := range configs {
 		key, value, _ := strings.Cut(kv, "=")
 		cfg := kmsg.NewCreateTopicsRequestTopicConfig()
-		cfg.Name, cfg.Value = key, &value
+		cfg.Name = key
+		cfg.Value = &value
 		topic.Configs = append(topic.Configs, cfg)
 	}
 	req.Topics = append(req.Topics, topic)
@@ -256,11 +260,15 @@ func produceRequest(
 	version int16, topic string, partition int32, acks int16, records []byte,
 ) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = version, acks, 10000
+	req.Version = version
+	req.Acks = acks
+	req.TimeoutMillis = 10000
 	rp := kmsg.NewProduceRequestTopicPartition()
-	rp.Partition, rp.Records = partition, records
+	rp.Partition = partition
+	rp.Records = records
 	rt := kmsg.NewProduceRequestTopic()
-	rt.Topic, rt.Partitions = topic, append(rt.Partitions, rp)
+	rt.Topic = topic
+	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	return req
 }
@@ -281,12 +289,17 @@ func fetchRequest(
 	version int16, topic string, offset int64, partitions ...int32,
 ) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = version, 0, 1, 50<<20
+	req.Version = version
+	req.MaxWaitMillis = 0
+	req.MinBytes = 1
+	req.MaxBytes = 50 << 20
 	rt := kmsg.NewFetchRequestTopic()
 	rt.Topic = topic
 	for _, p := range partitions {
 		rp := kmsg.NewFetchRequestTopicPartition()
-		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p, offset, 1<<20
+		rp.Partition = p
+		rp.FetchOffset = offset
+		rp.PartitionMaxBytes = 1 << 20
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	if len(partitions) > 0 {

@@ -231,7 +231,8 @@ func formatBatchRange(records []byte) (out string) {
 		if first < 0 {
 			first = b.Header().BaseOffset
 		}
-		out, records = fmt.Sprintf(" [%d-%d]", first, b.Header().LastOffset()), rest
+		out = fmt.Sprintf(" [%d-%d]", first, b.Header().LastOffset())
+		records = rest
 	}
 	return out
 }

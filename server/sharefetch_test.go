@@ -61,7 +61,8 @@ func TestShareFetchRejectsMalformedRequests(t *testing.T) {
 func TestShareSessionsAreLimitedAndEndWithTheirConnection(t *testing.T) {
 	queueTest(t, nil, func(q *queue) {
 		q.fill(4)
-		a, b := q.member("a"), q.member("b")
+		a := q.member("a")
+		b := q.member("b")
 		q.is(a.fetch(), "p0 0-3x1 [0-3]")
 		q.is(b.fetch(), "p0")
 		q.after(5*time.Second, q.member("c").poll(), "error SHARE_SESSION_LIMIT_REACHED")
@@ -76,7 +77,8 @@ func TestShareSessionsAreLimitedAndEndWithTheirConnection(t *testing.T) {
 func TestShareFetchListsWhatChanged(t *testing.T) {
 	queueTest(t, nil, func(q *queue) {
 		q.fill(2)
-		m, stateless := q.member("m"), q.createTopic("u", 3)
+		m := q.member("m")
+		stateless := q.createTopic("u", 3)
 		q.is(m.fetch(withRecords(0)), "")
 		q.is(m.at(0).fetch(withPartition(q.id, 1), withPartition(q.id, 7),
 			withPartition([16]byte{9}, 8)), "p0 0-1x1 [0-1], p1, p7 errors "+
@@ -101,7 +103,10 @@ func TestShareFetchKeepsItsLimits(t *testing.T) {
 	queueTest(t, []string{"share.partition.max.record.locks=100"}, func(q *queue) {
 		q.fill(4, 4, 4, 4, 4, 90, 4)
 		m := q.member("m")
-		small := func(r *kmsg.ShareFetchRequest) { r.Version, r.BatchSize = 1, 3 }
+		small := func(r *kmsg.ShareFetchRequest) {
+			r.Version = 1
+			r.BatchSize = 3
+		}
 		q.is(m.fetch(withRecords(5), small), "p0 0-3x1 4-7x1 [0-7]")
 		exact := func(r *kmsg.ShareFetchRequest) { r.ShareAcquireMode = 1 }
 		q.is(m.fetch(withRecords(3), exact), "p0 8-10x1 [8-11]")
@@ -129,7 +134,8 @@ func TestSharePartitionsTakeTurns(t *testing.T) {
 
 func TestShareFetchWaitsForRecords(t *testing.T) {
 	queueTest(t, []string{"share.record.lock.duration.ms=15000"}, func(q *queue) {
-		a, b := q.member("a"), q.member("b")
+		a := q.member("a")
+		b := q.member("b")
 		q.after(500*time.Millisecond, a.poll(withWait(500)), "p0")
 		waiting := a.poll()
 		q.fill(2)
@@ -168,7 +174,11 @@ func TestShareFetchRenewsWithoutFetching(t *testing.T) {
 		m := q.member("m")
 		q.is(m.fetch(withRecords(1)), "p0 0-1x1 [0-1]")
 		renew := func(r *kmsg.ShareFetchRequest) {
-			r.IsRenewAck, r.MaxWaitMillis, r.MinBytes, r.MaxBytes, r.MaxRecords = true, 0, 0, 0, 0
+			r.IsRenewAck = true
+			r.MaxWaitMillis = 0
+			r.MinBytes = 0
+			r.MaxBytes = 0
+			r.MaxRecords = 0
 		}
 		q.is(m.fetch(withAcks("0-1:41"), renew), "p0")
 		q.configure("share.renew.acknowledge.enable=false")
@@ -362,7 +372,8 @@ func TestDeposedLeaderDeliversNothing(t *testing.T) {
 		q := &queue{client: c.client(1), server: c.nodes[1].Server, id: id}
 		q.initialize(0, 1, 0)
 		q.fill(2, 2, 2)
-		a, b := &shareMember{c.client(1), id, "a", 0}, &shareMember{c.client(2), id, "b", 0}
+		a := &shareMember{c.client(1), id, "a", 0}
+		b := &shareMember{c.client(2), id, "b", 0}
 		q.is(a.fetch(withRecords(2)), "p0 0-1x1 [0-1]")
 		time.Sleep(shareLease)
 		q.is(a.fetch(withRecords(2), withWait(0)), "p0 2-3x1 [2-3]") // waits for its lease
@@ -381,7 +392,8 @@ func TestShareFetchCountsAgainstTheFetchQuota(t *testing.T) {
 	queueTest(t, nil, func(q *queue) {
 		q.produce("t", 0, batch(q.t, 1, 20000))
 		q.setQuota(1, "client-id=test", "consumer_byte_rate", 1000)
-		m, began := q.member("m"), time.Now()
+		m := q.member("m")
+		began := time.Now()
 		q.after(0, m.poll(), "p0 0-0x1 [0-0]")
 		q.is(m.ack("0-0:1"), "0")
 		if muted := time.Since(began); muted < 5*time.Second {

@@ -18,7 +18,8 @@ import (
 
 func (c *coordinators) openShareState(replicas *partition.LogDirs, creator *adminapi.TopicCreator) {
 	const topic = cluster.ShareGroupState
-	n, log := c.node, c.loggers.Logger(loglevel.Groups)
+	n := c.node
+	log := c.loggers.Logger(loglevel.Groups)
 	partitions := func(id [16]byte) int32 {
 		if t := n.Image().TopicByID(id); t != nil {
 			return int32(len(t.Partitions))

@@ -102,7 +102,8 @@ func TestPersisterOnEveryNode(t *testing.T) {
 		c := startCluster(t, fewShareShards...)
 		k := sharecoordinator.Key{Group: "a:b", TopicID: c.createTopic("t", allReplicas)}
 		for id := int32(1); id <= 3; id++ {
-			p, ctx := c.nodes[id].coordinators.persister, t.Context()
+			p := c.nodes[id].coordinators.persister
+			ctx := t.Context()
 			_, err := p.Read(ctx, k, 0)
 			wantError(t, "first read", err, kerr.InvalidRequest)
 			wantError(t, "initialize", p.Initialize(ctx, k, 3, 7), nil)
@@ -169,7 +170,8 @@ func TestShareGroupSurvivesEveryNode(t *testing.T) {
 			if resp.ErrorCode != 0 {
 				t.Fatalf("heartbeat: %+v", resp)
 			}
-			if epoch = resp.MemberEpoch; resp.Assignment != nil {
+			epoch = resp.MemberEpoch
+			if resp.Assignment != nil {
 				assigned = fmt.Sprint(resp.Assignment.TopicPartitions[0].Partitions)
 			}
 			return assigned == "[0 1 2]"
@@ -181,7 +183,8 @@ func TestShareGroupSurvivesEveryNode(t *testing.T) {
 			s := sharecoordinator.State{StateEpoch: epoch, StartOffset: int64(p), CompleteCount: 1}
 			wantError(t, "write", c.nodes[1].coordinators.persister.Write(t.Context(), k, s), nil)
 		}
-		for node, stable := int32(1), epoch; node <= 3; node++ {
+		stable := epoch
+		for node := int32(1); node <= 3; node++ {
 			c.await("replicas in sync", func() bool {
 				for topic := range c.image().Topics() {
 					for _, p := range topic.Partitions {
@@ -197,7 +200,8 @@ func TestShareGroupSurvivesEveryNode(t *testing.T) {
 			c.await("the offsets", func() bool {
 				return c.client(c.shareGroupNode()).shareOffsets() == "t/0=0+4 t/1=1+3 t/2=2+2"
 			})
-			if beat(); epoch != stable {
+			beat()
+			if epoch != stable {
 				t.Errorf("without node %d the epoch is %d, was %d", node, epoch, stable)
 			}
 			c.start(node)

@@ -21,10 +21,13 @@ import (
 // singleRole returns the role of a node that is the only voter and the only broker. Its controller
 // is always the active one, so its image never lags and its requests are plain calls.
 func (s *Server) singleRole() role {
-	n, c := s.node, s.controller
+	n := s.node
+	c := s.controller
 	n.Barrier = func(context.Context) error { return nil }
 	n.Suspect = func(int32) bool { return false }
-	n.Leaders, n.AwaitAcks, n.Voters = noFollowers{}, network.Await, adminapi.OnlyVoter
+	n.Leaders = noFollowers{}
+	n.AwaitAcks = network.Await
+	n.Voters = adminapi.OnlyVoter
 	return role{
 		steps: []step{
 			{"listeners", s.openListeners, s.closeListeners},
@@ -90,7 +93,8 @@ func (s *Server) recordCordons(dirs [][16]byte) {
 // acceptJoiner answers a node that dials the controller listener. The first one that may join
 // makes this node restart as a member.
 func (s *Server) acceptJoiner(ctx context.Context, from *network.Session, conn net.Conn) {
-	n, im := s.node, s.node.Image()
+	n := s.node
+	im := s.node.Image()
 	single := quorum.Single{
 		NodeID: n.NodeID, ClusterID: im.ClusterID, Voters: s.opts.Config.Voters(),
 		Dynamic: im.Features()[cluster.KRaftVersion] > 0,

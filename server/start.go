@@ -98,7 +98,9 @@ func (s *Server) openMetadata(context.Context) error {
 		},
 	})
 	s.node.Metadata.Store(c)
-	s.controller.Controller, s.controller.Link.Controller, s.handlers.voter.Controller = c, c, c
+	s.controller.Controller = c
+	s.controller.Link.Controller = c
+	s.handlers.voter.Controller = c
 	return err
 }
 

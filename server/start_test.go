@@ -128,7 +128,8 @@ func TestFailedStartStopsTheReconciler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s *Server
 		o := memoryStorage(t)
-		o.Logger, o.Listen = testLog(t), listenInMemory
+		o.Logger = testLog(t)
+		o.Listen = listenInMemory
 		o.RaftStores = func(dir string, log *slog.Logger) (cluster.Stores, error) {
 			stores, err := memraft.New()(dir, log)
 			stores.Log = failingLog{stores.Log, func() bool { return s.brokerEpoch.Load() >= 0 }}

@@ -21,8 +21,10 @@ type storage struct {
 }
 
 func (s *storage) init(e *env) {
-	o, n := &e.opts, e.node
-	s.env, s.dirs = e, dataDirs{o.Config, o.FS, o.RaftStores != nil}
+	o := &e.opts
+	n := e.node
+	s.env = e
+	s.dirs = dataDirs{o.Config, o.FS, o.RaftStores != nil}
 	s.budget = budget.New(budget.Options{
 		NodeID: n.NodeID, FS: o.FS, Config: n.Config, TopicConfig: n.TopicConfig,
 		Replicas: func() *partition.LogDirs { return s.replicas },

@@ -34,13 +34,17 @@ func (f *scriptedFollower) openStream(t *testing.T, window int32) *scriptedStrea
 
 func (s *scriptedStream) message(offset int64, partitions ...int32) *kmsg.FetchRequest {
 	req := s.request(0, offset, partitions...)
-	req.SessionID, req.SessionEpoch, req.MinBytes, req.MaxBytes = 0, 0, 0, s.window
+	req.SessionID = 0
+	req.SessionEpoch = 0
+	req.MinBytes = 0
+	req.MaxBytes = s.window
 	return req
 }
 
 func (s *scriptedStream) acknowledge(partition int32, offset int64, consumed int32) {
 	req := s.message(offset, partition)
-	req.MinBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = consumed, protocol.StreamAck
+	req.MinBytes = consumed
+	req.Topics[0].Partitions[0].PartitionMaxBytes = protocol.StreamAck
 	s.send(req)
 	synctest.Wait()
 }
@@ -48,11 +52,13 @@ func (s *scriptedStream) acknowledge(partition int32, offset int64, consumed int
 // next describes the next response, or returns "nothing" if none comes within a second.
 func (s *scriptedStream) next() string {
 	s.conn.SetReadDeadline(time.Now().Add(time.Second))
-	frames, resp := protocol.FrameReader{Max: 1 << 20}, kmsg.FetchResponse{Version: 17}
+	frames := protocol.FrameReader{Max: 1 << 20}
+	resp := kmsg.FetchResponse{Version: 17}
 	frame, err := frames.Read(s.conn, nil)
 	if err == io.EOF {
 		return "closed"
-	} else if err != nil {
+	}
+	if err != nil {
 		return "nothing"
 	}
 	if err := protocol.ParseResponse(frame, &resp); err != nil ||
@@ -98,7 +104,8 @@ func TestStreamSendsWithoutWaitingForAcknowledgements(t *testing.T) {
 // A window of one byte admits one batch. The partitions take turns.
 func TestStreamKeepsItsWindow(t *testing.T) {
 	withScriptedFollower(t, func(t *testing.T, f *scriptedFollower, producer *client) {
-		s, size := f.openStream(t, 1), int32(len(batch(t, 1, 10)))
+		s := f.openStream(t, 1)
+		size := int32(len(batch(t, 1, 10)))
 		producer.produceToLeader(0)
 		equal(t, "the first batch", s.next(), "0: 0 hw=0 next=1")
 		for range 2 {

@@ -16,7 +16,8 @@ import (
 // streamsJoin returns the first heartbeat of an application that reads t and has the given stores.
 func streamsJoin(member string, changelogs ...kmsg.TopicInfo) *kmsg.StreamsGroupHeartbeatRequest {
 	req := streamsHeartbeat(member, 0)
-	req.RebalanceTimeoutMillis, req.ProcessID = 60_000, &member
+	req.RebalanceTimeoutMillis = 60_000
+	req.ProcessID = &member
 	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
 			{SubtopologyID: "0", SourceTopics: []string{"t"}, StateChangelogTopics: changelogs},
@@ -30,9 +31,14 @@ func streamsHeartbeat(
 	member string, epoch int32, active ...int32,
 ) *kmsg.StreamsGroupHeartbeatRequest {
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, routedID, member, epoch
+	req.Version = 1
+	req.Group = routedID
+	req.MemberID = member
+	req.MemberEpoch = epoch
 	none := []kmsg.TaskIDs{}
-	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = none, none, none
+	req.ActiveTasks = none
+	req.StandbyTasks = none
+	req.WarmupTasks = none
 	if active != nil {
 		req.ActiveTasks = []kmsg.TaskIDs{{SubtopologyID: "0", Partitions: active}}
 	}
@@ -60,7 +66,8 @@ func startStreamsCluster(t *testing.T) (c routingClient, coordinator int32) {
 	c.testCluster = startCluster(t, streamsAtOnce...)
 	c.createTopic("t", allReplicas)
 	active := c.controller()
-	coordinator, bootstrap := active%3+1, (active+1)%3+1
+	coordinator = active%3 + 1
+	bootstrap := (active+1)%3 + 1
 	c.createTopic(offsetsTopic, [][]int32{{coordinator, bootstrap, active}},
 		"cleanup.policy=compact")
 	c.bootstrap = c.nodes[bootstrap].Server

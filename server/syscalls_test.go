@@ -94,12 +94,16 @@ func TestRequestsTakeFewSystemCalls(t *testing.T) {
 	c.createTopic("t", 1)
 	c.findCoordinator()
 	commit := kmsg.NewPtrOffsetCommitRequest()
-	commit.Version, commit.Group, commit.Generation = 8, "g", -1
+	commit.Version = 8
+	commit.Group = "g"
+	commit.Generation = -1
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{
 		{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}},
 	}
 	hb := kmsg.NewPtrHeartbeatRequest()
-	hb.Version, hb.Group, hb.MemberID = 4, "g", "m"
+	hb.Version = 4
+	hb.Group = "g"
+	hb.MemberID = "m"
 	produce := produceRequest(9, "t", 0, -1, batch(t, 1, 100))
 	const last = 17 // the last offset produced below; earlier ones need a search
 	poll := fetchRequest(12, "t", last, 0)

@@ -91,7 +91,8 @@ func TestTelemetryWithoutSubscriptions(t *testing.T) {
 	equal(t, "invalid pushes", codeNames(got...), "UNSUPPORTED_COMPRESSION_TYPE "+
 		"UNSUPPORTED_COMPRESSION_TYPE TELEMETRY_TOO_LARGE 0 INVALID_RECORD 0 "+
 		"UNKNOWN_SUBSCRIPTION_ID UNKNOWN_SUBSCRIPTION_ID")
-	invalid, unknown := kerr.InvalidRequest.Code, kerr.UnknownSubscriptionID.Code
+	invalid := kerr.InvalidRequest.Code
+	unknown := kerr.UnknownSubscriptionID.Code
 	for last, want := range map[byte]int16{0: invalid, 1: invalid, 99: invalid, 100: unknown} {
 		req := kmsg.NewPtrPushTelemetryRequest()
 		req.ClientInstanceID[15] = last

@@ -51,7 +51,8 @@ func TestProducerGetsItsQuota(t *testing.T) {
 	withQuota(t, "producer_byte_rate", 10000, func(t *testing.T, c, _ *client) {
 		req := produceRequest(7, "t", 0, 1, batch(t, 1, 4884)) // 5000 bytes
 		meanOver := func(d time.Duration) float64 {
-			start, sent := time.Now(), 0.0
+			start := time.Now()
+			sent := 0.0
 			for ; time.Since(start) < d; sent += 5000 {
 				do(c, req)
 				time.Sleep(50 * time.Millisecond)
@@ -98,13 +99,15 @@ func TestMutationQuota(t *testing.T) {
 	withQuota(t, "controller_mutation_rate", 0.25, func(t *testing.T, c, other *client) {
 		create := func(version int16, names ...string) string {
 			req := kmsg.NewPtrCreateTopicsRequest()
-			req.Version, req.ValidateOnly = version, true
+			req.Version = version
+			req.ValidateOnly = true
 			for _, name := range names {
 				req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
 					Topic: name, NumPartitions: 3, ReplicationFactor: 1,
 				})
 			}
-			resp, codes := do(c, req), []codeName(nil)
+			resp := do(c, req)
+			codes := []codeName(nil)
 			for _, topic := range resp.Topics {
 				codes = append(codes, codeName(topic.ErrorCode))
 			}

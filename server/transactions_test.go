@@ -37,8 +37,11 @@ func (c txnClient) init(
 ) (txncoordinator.Producer, int16) {
 	c.t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = version, &id, 60000
-	req.ProducerID, req.ProducerEpoch = expected.ID, expected.Epoch
+	req.Version = version
+	req.TransactionalID = &id
+	req.TransactionTimeoutMillis = 60000
+	req.ProducerID = expected.ID
+	req.ProducerEpoch = expected.Epoch
 	resp := do(c.client, req)
 	return txncoordinator.Producer{ID: resp.ProducerID, Epoch: resp.ProducerEpoch}, resp.ErrorCode
 }
@@ -79,7 +82,10 @@ func (c txnClient) add(
 ) string {
 	c.t.Helper()
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
-	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch = version, id, p.ID, p.Epoch
+	req.Version = version
+	req.TransactionalID = id
+	req.ProducerID = p.ID
+	req.ProducerEpoch = p.Epoch
 	many := kmsg.AddPartitionsToTxnRequestTransaction{
 		TransactionalID: id, ProducerID: p.ID, ProducerEpoch: p.Epoch,
 	}
@@ -198,8 +204,14 @@ func TestFencedCodes(t *testing.T) {
 	old := c.mustInit("a")
 	c.mustInit("a")
 	c.mustInit("a")
-	initID := func(v int16) int16 { _, code := c.init(v, "a", old); return code }
-	endTxn := func(v int16) int16 { code, _ := c.end(v, "a", old, true); return code }
+	initID := func(v int16) int16 {
+		_, code := c.init(v, "a", old)
+		return code
+	}
+	endTxn := func(v int16) int16 {
+		code, _ := c.end(v, "a", old, true)
+		return code
+	}
 	for _, row := range []struct {
 		name    string
 		version int16
@@ -274,8 +286,10 @@ func TestBackToBackTransactions(t *testing.T) {
 	_, c := startTxns(t)
 	p := c.mustInit("a")
 	for i := range 300 {
-		write, end := c.txnProduce(12, "a", p, int32(i%3), 0), endRequest(5, "a", p, i%4 != 0)
-		first, second := c.send(write), c.send(end)
+		write := c.txnProduce(12, "a", p, int32(i%3), 0)
+		end := endRequest(5, "a", p, i%4 != 0)
+		first := c.send(write)
+		second := c.send(end)
 		resp := c.receive(write, first).(*kmsg.ProduceResponse)
 		if resp.Topics[0].Partitions[0].ErrorCode != 0 {
 			t.Fatalf("%d: %s", i, formatProduce(resp))
@@ -295,7 +309,9 @@ func testTransactionTimesOut(t *testing.T) {
 	s := startInMemory(t, "transaction.abort.timed.out.transaction.cleanup.interval.ms=20")
 	_, c := prepareTxns(t, s)
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, kmsg.StringPtr("a"), 50
+	req.Version = 5
+	req.TransactionalID = kmsg.StringPtr("a")
+	req.TransactionTimeoutMillis = 50
 	resp := do(c.client, req)
 	p := txncoordinator.Producer{ID: resp.ProducerID, Epoch: resp.ProducerEpoch}
 	if got := c.write(12, "a", p, 0, 0); got != "t-0 0@0" {
@@ -386,7 +402,8 @@ func TestTransactionSurvivesRestart(t *testing.T) {
 	var open, decided txncoordinator.Producer
 	run(func(s *Server, c txnClient) {
 		c.createTopic("t", 2)
-		open, decided = c.mustInit("open"), c.mustInit("decided")
+		open = c.mustInit("open")
+		decided = c.mustInit("decided")
 		c.write(12, "open", open, 0, 0)
 		c.write(12, "decided", decided, 1, 0)
 		s.replicas.Get("t", 1).Resign(s.node.Image().Topic("t").Partitions[1].LeaderEpoch + 1)
@@ -418,11 +435,13 @@ func TestListTransactionsAcceptsUnterminatedQuote(t *testing.T) {
 	_, c, _ := startGroups(t)
 	for _, id := range []string{"a.b", "axb"} {
 		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID, req.TransactionTimeoutMillis = &id, 1000
+		req.TransactionalID = &id
+		req.TransactionTimeoutMillis = 1000
 		waitFor(t, "a producer id", func() bool { return do(c, req).ErrorCode == 0 })
 	}
 	req := kmsg.NewPtrListTransactionsRequest()
-	req.Version, req.TransactionalIDPattern = 2, new(`\Qa.b`)
+	req.Version = 2
+	req.TransactionalIDPattern = new(`\Qa.b`)
 	rows := do(c, req).TransactionStates
 	if len(rows) != 1 || rows[0].TransactionalID != "a.b" {
 		t.Errorf("got %+v", rows)

@@ -18,17 +18,27 @@ const withTwoPhase = "transaction.two.phase.commit.enable=true"
 
 func (c txnClient) initWithTimeout(id string, millis int32) (txncoordinator.Producer, string) {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, &id, millis
+	req.Version = 5
+	req.TransactionalID = &id
+	req.TransactionTimeoutMillis = millis
 	resp := do(c.client, req)
 	return txncoordinator.Producer{ID: resp.ProducerID, Epoch: resp.ProducerEpoch},
 		fmt.Sprint(codeName(resp.ErrorCode))
 }
 
 func TestOnlyTheSettingAndTheRightLiftTheTimeout(t *testing.T) {
-	const none, invalid = protocol.NoTransactionTimeout, "INVALID_TRANSACTION_TIMEOUT"
-	const denied, raised = "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
-		" transaction.max.timeout.ms=2147483647"
-	const write, twoPhase = kmsg.ACLOperationWrite, security.TwoPhaseCommit
+	const (
+		none    = protocol.NoTransactionTimeout
+		invalid = "INVALID_TRANSACTION_TIMEOUT"
+	)
+	const (
+		denied = "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
+		raised = " transaction.max.timeout.ms=2147483647"
+	)
+	const (
+		write    = kmsg.ACLOperationWrite
+		twoPhase = security.TwoPhaseCommit
+	)
 	ok := fmt.Sprint(codeName(0))
 	type rights = []kmsg.ACLOperation
 	for _, c := range []struct {

@@ -24,7 +24,8 @@ import (
 
 // wireAdminHandlers wires the handlers that a controller listener serves before the logs are open.
 func (s *Server) wireAdminHandlers() {
-	n, h := s.node, &s.handlers
+	n := s.node
+	h := &s.handlers
 	h.admin = adminapi.Handler{Node: n, Controller: s.controller, Loggers: s.loggers}
 	h.versions = adminapi.Versions{Node: n, Advertised: s.apis.advertised}
 	relay := &adminapi.Relay{Node: n, Network: s.network, Serves: s.apis.serves, Ready: &s.ready}
@@ -54,12 +55,15 @@ func (s *Server) openCoordinators() {
 		Send: s.controller.Send, AdmitCopy: s.budget.AdmitCopy,
 		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
 	})
-	s.handlers.admin.Promote, s.handlers.admin.Backup = s.mirror.Promote, s.tiers.Request
+	s.handlers.admin.Promote = s.mirror.Promote
+	s.handlers.admin.Backup = s.tiers.Request
 	s.wireHandlers()
 }
 
 func (s *Server) wireHandlers() {
-	n, h, c := s.node, &s.handlers, &s.coordinators
+	n := s.node
+	h := &s.handlers
+	c := &s.coordinators
 	verifier := &txnapi.Verifier{Node: n, Host: c.Transactions}
 	h.data = dataapi.Handler{
 		Node: n, Replicas: s.replicas, Sessions: s.sessions, Verifier: verifier,
@@ -119,7 +123,8 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 
 // attachFaults passes the injector the parts that its events act on.
 func (s *Server) attachFaults() {
-	n, c := s.node, &s.coordinators
+	n := s.node
+	c := &s.coordinators
 	n.Log.Warn("test.faults.enable is set: whoever can use /faults on the HTTP port can fail " +
 		"requests and expire data; use this broker only for tests")
 	s.opts.Faults.Attach(faults.Node{

@@ -68,13 +68,16 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 	if e == nil {
 		// Pruning may leave updates without their snapshot. A later snapshot replaces them.
 		e = &entry{offset: offset}
-		e.snapshotEpoch, e.StartOffset = v.snapshotEpoch, -1
+		e.snapshotEpoch = v.snapshotEpoch
+		e.StartOffset = -1
 		m.entries[key] = e
 	}
 	e.fence = max(e.fence, v.LeaderEpoch)
 	if kind == snapshotType {
 		v.Batches = Merge(nil, v.Batches, v.StartOffset)
-		e.value, e.offset, e.updates = v, offset, 0
+		e.value = v
+		e.offset = offset
+		e.updates = 0
 		return nil
 	}
 	if v.LeaderEpoch != -1 {

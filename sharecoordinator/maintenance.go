@@ -21,7 +21,8 @@ func (m *Machine) Recover(now time.Time) coordinator.Output {
 // schedule starts the timers that are not running.
 func (m *Machine) schedule(now time.Time) {
 	if m.coldAt.IsZero() {
-		m.coldAt, m.coldBelow = now.Add(m.options.ColdInterval), m.end
+		m.coldAt = now.Add(m.options.ColdInterval)
+		m.coldBelow = m.end
 	}
 	if m.pruneAt.IsZero() {
 		m.pruneAt = now.Add(m.options.PruneInterval)

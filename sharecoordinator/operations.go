@@ -114,7 +114,8 @@ func (e *entry) overflows(s State) bool {
 
 func (m *Machine) initialize(now time.Time, r *Request, old *entry) coordinator.Output {
 	v := value{created: now.UnixMilli(), written: now.UnixMilli()}
-	v.StateEpoch, v.StartOffset = r.StateEpoch, r.StartOffset
+	v.StateEpoch = r.StateEpoch
+	v.StartOffset = r.StartOffset
 	if r.StartOffset == -1 {
 		v.CompleteCount = -1
 	}
@@ -130,7 +131,8 @@ func (e *entry) changeFor(s State) State {
 	s.LeaderEpoch = e.LeaderEpoch
 	switch {
 	case s.StartOffset < e.StartOffset:
-		s.StartOffset, s.CompleteCount = e.StartOffset, e.CompleteCount
+		s.StartOffset = e.StartOffset
+		s.CompleteCount = e.CompleteCount
 	case s.StartOffset == e.StartOffset:
 		s.CompleteCount = max(s.CompleteCount, e.CompleteCount)
 	}
@@ -145,7 +147,8 @@ func (m *Machine) update(now time.Time, key Key, e *entry, change State) coordin
 	}
 	v.snapshotEpoch++
 	v.StateEpoch = e.StateEpoch
-	v.created, v.written = now.UnixMilli(), now.UnixMilli()
+	v.created = now.UnixMilli()
+	v.written = now.UnixMilli()
 	v.Batches = Merge(slices.Clone(e.Batches), change.Batches, change.StartOffset)
 	return m.appending(now, encode(snapshotType, key, &v))
 }

@@ -115,7 +115,8 @@ func (p *Persister) attempt(ctx context.Context, r *Request) (State, error) {
 		if err := o.CreateTopic(ctx); err != nil {
 			return State{}, unavailable(err)
 		}
-		if partitions = o.StatePartitions(); partitions == 0 {
+		partitions = o.StatePartitions()
+		if partitions == 0 {
 			return State{}, kerr.CoordinatorNotAvailable
 		}
 	}

@@ -65,7 +65,8 @@ func encode(kind int16, k Key, v *value) coordinator.KeyValue {
 // decodeKey returns the type of a record and, if the type is known, its share partition.
 func decodeKey(b []byte) (kind int16, k Key, err error) {
 	r := flex.Reader{Src: b}
-	if kind = r.Int16(); kind == snapshotType || kind == updateType {
+	kind = r.Int16()
+	if kind == snapshotType || kind == updateType {
 		k = Key{r.KeyString(), r.ID(), r.Int32()}
 	}
 	if r.Err != nil {
@@ -83,9 +84,12 @@ func decodeValue(kind int16, b []byte) (v value, err error) {
 	if kind == snapshotType {
 		v.StateEpoch = r.Int32()
 	}
-	v.LeaderEpoch, v.StartOffset, v.CompleteCount = r.Int32(), r.Int64(), -1
+	v.LeaderEpoch = r.Int32()
+	v.StartOffset = r.Int64()
+	v.CompleteCount = -1
 	if kind == snapshotType {
-		v.created, v.written = r.Int64(), r.Int64()
+		v.created = r.Int64()
+		v.written = r.Int64()
 	}
 	v.Batches = flex.ReadList(r.Count(batchBytes), func() StateBatch {
 		b := StateBatch{r.Int64(), r.Int64(), int8(r.Byte()), r.Int16()}

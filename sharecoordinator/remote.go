@@ -57,8 +57,10 @@ func (r *Request) wire() kmsg.Request {
 func (r *Request) wireWrite() kmsg.Request {
 	batches := make([]kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch, len(r.Batches))
 	for i, b := range r.Batches {
-		batches[i].FirstOffset, batches[i].LastOffset = b.First, b.Last
-		batches[i].DeliveryState, batches[i].DeliveryCount = b.State, b.Count
+		batches[i].FirstOffset = b.First
+		batches[i].LastOffset = b.Last
+		batches[i].DeliveryState = b.State
+		batches[i].DeliveryCount = b.Count
 	}
 	return &kmsg.WriteShareGroupStateRequest{
 		Version: 1, GroupID: r.Group,

@@ -100,7 +100,8 @@ func formatState(s State) string {
 func formatRecord(r coordinator.Record) string {
 	kind, k, _ := decodeKey(r.Key)
 	name := fmt.Sprintf("%s %c/%d", k.Group, k.TopicID[0], k.Partition)
-	switch v, _ := decodeValue(kind, r.Value); {
+	v, _ := decodeValue(kind, r.Value)
+	switch {
 	case r.Value == nil:
 		return name + " tombstone"
 	case kind == updateType:
@@ -142,7 +143,8 @@ func (h *harness) command(words []string) {
 			h.now = due
 			h.apply(h.m.Tick(due))
 		}
-		if h.now = until; h.m.Deadline().IsZero() {
+		h.now = until
+		if h.m.Deadline().IsZero() {
 			h.out.WriteString("idle\n")
 		}
 	case words[0] == "restart":

@@ -54,7 +54,8 @@ func Merge(list, changes []StateBatch, start int64) []StateBatch {
 		list[0].First = max(list[0].First, start)
 	}
 	for _, b := range changes {
-		b.First, b.Last = max(b.First, start), min(b.Last, math.MaxInt64-1)
+		b.First = max(b.First, start)
+		b.Last = min(b.Last, math.MaxInt64-1)
 		if b.First <= b.Last {
 			list = overlay(list, b)
 		}
@@ -72,7 +73,8 @@ func overlay(list []StateBatch, b StateBatch) []StateBatch {
 	var room [8]StateBatch
 	pieces := room[:0]
 	from := firstEnding(list, b.First-1)
-	to, next := from, b.First // next is the first offset of b that is in no piece yet
+	to := from
+	next := b.First // next is the first offset of b that is in no piece yet
 	for ; to < len(list) && list[to].First <= b.Last+1; to++ {
 		old := list[to]
 		winner := b

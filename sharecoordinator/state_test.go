@@ -29,7 +29,8 @@ func TestMergeEqualsTheModel(t *testing.T) {
 			changes := make([]StateBatch, rng.IntN(4))
 			for i := range changes {
 				b := StateBatch{First: rng.Int64N(40), State: int8(rng.IntN(3))}
-				b.Last, b.Count = b.First+rng.Int64N(9)-1, int16(rng.IntN(3))
+				b.Last = b.First + rng.Int64N(9) - 1
+				b.Count = int16(rng.IntN(3))
 				for o := b.First; o <= b.Last; o++ {
 					model[o] = max(model[o], 1+8*int(b.Count)+int(b.State))
 				}
@@ -45,7 +46,8 @@ func TestMergeEqualsTheModel(t *testing.T) {
 					want = append(want, StateBatch{o, o, int8(v % 8), int16(v / 8)})
 				}
 			}
-			if list = Merge(list, changes, start); !slices.Equal(list, want) {
+			list = Merge(list, changes, start)
+			if !slices.Equal(list, want) {
 				t.Fatalf("after %v from %d:\n got %v\nwant %v", changes, start, list, want)
 			}
 		}
@@ -66,7 +68,8 @@ func TestBatchesAreBounded(t *testing.T) {
 	h.command([]string{"initialize"})
 	write := func(start int64, batches ...StateBatch) error {
 		r := parseRequest(OpWrite, nil)
-		r.StartOffset, r.Batches = start, batches
+		r.StartOffset = start
+		r.Batches = batches
 		out := h.m.Do(h.now, coordinator.NewToken(), r)
 		for _, kv := range out.Batch.Records {
 			if len(kv.Value) > 1<<20-math.MaxInt16 {
@@ -101,7 +104,8 @@ func kafkaRecords(tb testing.TB) (records []coordinator.Record) {
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
 		var r coordinator.Record
-		if r.Key, _ = hex.DecodeString(fields[0]); fields[1] != "-" {
+		r.Key, _ = hex.DecodeString(fields[0])
+		if fields[1] != "-" {
 			r.Value, _ = hex.DecodeString(fields[1])
 		}
 		records = append(records, r)
@@ -163,14 +167,16 @@ func FuzzReplay(f *testing.F) {
 // Each write accepts 500 records, as one acknowledgement of a consumer does.
 func BenchmarkWrite(b *testing.B) {
 	m := New(Options{UpdatesPerSnapshot: 500, Partitions: func([16]byte) int32 { return 1 }})
-	r, now := parseRequest(OpInitialize, nil), newHarness(nil).now
+	r := parseRequest(OpInitialize, nil)
+	now := newHarness(nil).now
 	r.Batches = make([]StateBatch, 1)
 	for b.Loop() {
 		kv := m.Do(now, coordinator.Token{}, r).Batch.Records[0]
 		if err := m.Replay(m.end, coordinator.Record{Key: kv.Key, Value: kv.Value}); err != nil {
 			b.Fatal(err)
 		}
-		r.Op, r.StartOffset = OpWrite, r.StartOffset+500
+		r.Op = OpWrite
+		r.StartOffset += 500
 		r.Batches[0] = StateBatch{r.StartOffset, r.StartOffset + 499, 2, 1}
 	}
 }

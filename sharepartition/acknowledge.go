@@ -116,7 +116,8 @@ func (m *machine) acknowledge(
 		case ackRelease:
 			s.next = l.released(s.count)
 		case ackReject:
-			s.next, s.rejected = l.undeliverable(), l.DeadLetters
+			s.next = l.undeliverable()
+			s.rejected = l.DeadLetters
 		}
 		s.write = m.writes + 1
 		m.note(s, s.next)

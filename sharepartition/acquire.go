@@ -45,17 +45,20 @@ func (m *machine) next(l *Limits) (offset int64, ok bool) {
 
 // horizon returns the last offset that acquire could use if the log resumes at from.
 func (m *machine) horizon(from int64, d Demand, l *Limits) int64 {
-	left, last := d.MaxRecords, from
+	left := d.MaxRecords
+	last := from
 	for i := m.find(from); i < len(m.spans) && left > 0; i++ {
 		if s := &m.spans[i]; s.state == available {
 			first := max(s.first, from)
-			if last = s.last; d.Exact || s.count == 0 {
+			last = s.last
+			if d.Exact || s.count == 0 {
 				last = min(last, first+left-1)
 			}
 			left -= last - first + 1
 		}
 	}
-	if left = min(left, l.MaxLocks-(m.end-m.start)); left > 0 {
+	left = min(left, l.MaxLocks-(m.end-m.start))
+	if left > 0 {
 		return max(m.end, from) + left - 1
 	}
 	return last
@@ -71,13 +74,17 @@ func (m *machine) acquire(
 	runs, left := m.chooseAvailable(d, batches, l)
 	var got []Acquired
 	m.update(runs, func(s *span, _ int8) {
-		s.state, s.owner, s.deadline = lock.state, lock.owner, lock.deadline
+		s.state = lock.state
+		s.owner = lock.owner
+		s.deadline = lock.deadline
 		s.count++
 		got = append(got, Acquired{s.first, s.last, s.count})
 	})
-	if left = min(left, l.MaxLocks-(m.end-m.start)); left > 0 {
+	left = min(left, l.MaxLocks-(m.end-m.start))
+	if left > 0 {
 		from := len(m.spans)
-		lock.count, d.MaxRecords = 1, left
+		lock.count = 1
+		d.MaxRecords = left
 		m.acquireNew(lock, d, batches)
 		for _, s := range m.spans[from:] {
 			if s.state == acquired {
@@ -115,7 +122,8 @@ func (m *machine) skip(batches []logBatch) {
 func (m *machine) chooseAvailable(
 	d Demand, batches []logBatch, l *Limits,
 ) (runs []run, left int64) {
-	logLast, careful := batches[len(batches)-1].last, max(2, (l.DeliveryLimit+1)/2)
+	logLast := batches[len(batches)-1].last
+	careful := max(2, (l.DeliveryLimit+1)/2)
 	left = d.MaxRecords
 	for i := 0; i < len(m.spans) && left > 0 && m.spans[i].first <= logLast; i++ {
 		s := &m.spans[i]
@@ -129,7 +137,8 @@ func (m *machine) chooseAvailable(
 			last = min(last, max(s.first, batchAt(batches, s.first+left-1).last))
 		}
 		if s.count < careful {
-			runs, left = append(runs, run{first: s.first, last: last}), left-(last-s.first+1)
+			runs = append(runs, run{first: s.first, last: last})
+			left = left - (last - s.first + 1)
 			if last < s.last {
 				return runs, 0
 			}
@@ -162,7 +171,8 @@ func (m *machine) acquireNew(lock condition, d Demand, batches []logBatch) {
 		if b.aborted || !d.Exact && last-m.end+1 >= d.BatchSize {
 			m.extend(last, lock)
 		}
-		if last = b.last; b.aborted {
+		last = b.last
+		if b.aborted {
 			m.extend(last, condition{state: archived})
 		}
 	}

@@ -82,7 +82,8 @@ type deadLetterWriter struct {
 
 // send writes a dead-letter record for each record of dead that is still in the log.
 func (w *deadLetterWriter) send(dead []Dead) error {
-	topic, queue := w.settings.DeadLetterTopic, w.p.host.options.DeadLetters
+	topic := w.settings.DeadLetterTopic
+	queue := w.p.host.options.DeadLetters
 	if !w.settings.DeadLetters {
 		return errors.New("the group no longer has a dead-letter queue")
 	}
@@ -115,7 +116,8 @@ func (w *deadLetterWriter) send(dead []Dead) error {
 
 // collect calls add for the dead records of one batch.
 func (w *deadLetterWriter) collect(b protocol.Batch, dead []Dead) error {
-	base, records := b.Header().BaseOffset, b.Records(maxDeadRecord)
+	base := b.Header().BaseOffset
+	records := b.Records(maxDeadRecord)
 	defer records.Close()
 	for records.Next() {
 		r := records.Record()
@@ -142,7 +144,8 @@ func (w *deadLetterWriter) add(r *protocol.Record, offset int64, d Dead) error {
 	if d.Rejected {
 		message = "Offset rejected by client."
 	}
-	record, size := protocol.Record{}, recordOverhead
+	record := protocol.Record{}
+	size := recordOverhead
 	for _, h := range [][2]string{
 		{"__dlq.errors.topic", w.p.replica.Topic()},
 		{"__dlq.errors.partition", strconv.Itoa(int(w.p.key.Partition))},
@@ -156,14 +159,17 @@ func (w *deadLetterWriter) add(r *protocol.Record, offset int64, d Dead) error {
 	}
 	copied := size + len(r.Key) + len(r.Value)
 	if w.settings.CopyDeadRecords && protocol.BatchHeaderLen+copied <= w.maxBytes {
-		record.Key, record.Value, size = bytes.Clone(r.Key), bytes.Clone(r.Value), copied
+		record.Key = bytes.Clone(r.Key)
+		record.Value = bytes.Clone(r.Value)
+		size = copied
 	}
 	if protocol.BatchHeaderLen+w.size+size > min(w.maxBytes, maxDeadBatch) {
 		if err := w.flush(); err != nil {
 			return err
 		}
 	}
-	w.pending, w.size = append(w.pending, record), w.size+size
+	w.pending = append(w.pending, record)
+	w.size += size
 	return nil
 }
 
@@ -184,7 +190,9 @@ func (w *deadLetterWriter) flush() error {
 	})
 	if err == nil {
 		host.metrics.deadLetters.Add(float64(len(w.pending)))
-		w.sent, w.pending, w.size = w.sent+int64(len(w.pending)), w.pending[:0], 0
+		w.sent += int64(len(w.pending))
+		w.pending = w.pending[:0]
+		w.size = 0
 	}
 	return err
 }

@@ -51,7 +51,11 @@ func (s *span) len() int64 { return s.last - s.first + 1 }
 
 // unlock ends the acquisition of s.
 func (s *span) unlock(to state) {
-	s.state, s.owner, s.deadline, s.write, s.next = to, "", time.Time{}, 0, 0
+	s.state = to
+	s.owner = ""
+	s.deadline = time.Time{}
+	s.write = 0
+	s.next = 0
 }
 
 // Limits are the group configs that record states depend on.
@@ -114,8 +118,10 @@ func newMachine(start int64, stored []sharecoordinator.StateBatch, l *Limits) *m
 // extend moves the end past last, and puts the added offsets in condition c as one batch.
 func (m *machine) extend(last int64, c condition) {
 	if last >= m.end {
-		c.batch, c.size = m.end, last-m.end+1
-		m.spans, m.end = append(m.spans, span{m.end, last, c}), last+1
+		c.batch = m.end
+		c.size = last - m.end + 1
+		m.spans = append(m.spans, span{m.end, last, c})
+		m.end = last + 1
 	}
 }
 
@@ -139,7 +145,8 @@ func (m *machine) update(runs []run, change func(s *span, kind int8)) {
 	if len(runs) == 0 {
 		return
 	}
-	from, out := m.find(runs[0].first), m.scratch[:0]
+	from := m.find(runs[0].first)
+	out := m.scratch[:0]
 	to := from
 	for ; to < len(m.spans) && len(runs) > 0; to++ {
 		rest := m.spans[to]
@@ -151,7 +158,8 @@ func (m *machine) update(runs []run, change func(s *span, kind int8)) {
 			}
 			out = append(out, span{rest.first, min(rest.last, r.last), rest.condition})
 			change(&out[len(out)-1], r.kind)
-			if rest.first = min(rest.last, r.last) + 1; r.last <= rest.last {
+			rest.first = min(rest.last, r.last) + 1
+			if r.last <= rest.last {
 				runs = runs[1:]
 			}
 		}
@@ -159,7 +167,8 @@ func (m *machine) update(runs []run, change func(s *span, kind int8)) {
 			out = append(out, rest)
 		}
 	}
-	m.spans, m.scratch = slices.Replace(m.spans, from, to, out...), out
+	m.spans = slices.Replace(m.spans, from, to, out...)
+	m.scratch = out
 }
 
 // settle advances the start past the records that are done, and joins equal neighbors.
@@ -207,8 +216,10 @@ func (m *machine) beginWrite() (w sharecoordinator.State) {
 			complete += s.len()
 		}
 	}
-	w.StartOffset, w.CompleteCount = m.start, int32(min(complete, math.MaxInt32))
-	w.Batches, m.changes = m.changes, nil
+	w.StartOffset = m.start
+	w.CompleteCount = int32(min(complete, math.MaxInt32))
+	w.Batches = m.changes
+	m.changes = nil
 	return w
 }
 
@@ -221,7 +232,9 @@ func (m *machine) endWrite(err error) {
 		case err == nil:
 			s.unlock(s.next)
 		default:
-			s.write, s.next, s.rejected = 0, 0, false
+			s.write = 0
+			s.next = 0
+			s.rejected = false
 		}
 	}
 	m.settle()
@@ -286,7 +299,8 @@ func (m *machine) archive(list []Dead) {
 		runs[i] = run{first: d.First, last: d.Last}
 	}
 	m.update(runs, func(s *span, _ int8) {
-		s.state, s.rejected = archived, false
+		s.state = archived
+		s.rejected = false
 		m.note(s, archived)
 	})
 	m.settle()

@@ -45,7 +45,8 @@ func TestRandomHistories(t *testing.T) {
 				exists: map[int64]bool{}, held: map[int64]hold{},
 				finished: map[int64]bool{}, excused: map[int64]bool{},
 			}
-			w.limits.DeliveryLimit, w.limits.MaxLocks = int16(2+w.rng.IntN(6)), 5+w.rng.Int64N(40)
+			w.limits.DeliveryLimit = int16(2 + w.rng.IntN(6))
+			w.limits.MaxLocks = 5 + w.rng.Int64N(40)
 			w.limits.DeadLetters = seed%2 == 0
 			w.fillLog()
 			for range 300 {
@@ -156,7 +157,8 @@ func (w *world) answer(member string) {
 			delete(w.held, o)
 		}
 		if kind != ackRenew && kind != ackRelease {
-			w.excused[o], w.queued = true, append(w.queued, o)
+			w.excused[o] = true
+			w.queued = append(w.queued, o)
 		}
 	}
 }
@@ -165,7 +167,9 @@ func (w *world) answer(member string) {
 func (w *world) advanceWrite(succeeds bool) {
 	if w.writing == nil {
 		if len(w.changes) > 0 {
-			w.writing, w.finishing, w.queued = new(w.beginWrite()), w.queued, nil
+			w.writing = new(w.beginWrite())
+			w.finishing = w.queued
+			w.queued = nil
 		}
 		return
 	}
@@ -178,14 +182,16 @@ func (w *world) advanceWrite(succeeds bool) {
 	for _, o := range w.finishing {
 		w.finished[o] = w.finished[o] || succeeds
 	}
-	w.writing, w.finishing = nil, nil
+	w.writing = nil
+	w.finishing = nil
 }
 
 func (w *world) reload() {
 	if w.writing != nil {
 		w.advanceWrite(false)
 	}
-	w.machine, w.queued = newMachine(w.stored.StartOffset, w.stored.Batches, &w.limits), nil
+	w.machine = newMachine(w.stored.StartOffset, w.stored.Batches, &w.limits)
+	w.queued = nil
 	clear(w.held)
 }
 
@@ -229,7 +235,8 @@ func (w *world) drain() {
 		w.advanceWrite(true)
 		w.advanceWrite(true)
 	}
-	if w.check(); w.start != w.log[len(w.log)-1].last+1 {
+	w.check()
+	if w.start != w.log[len(w.log)-1].last+1 {
 		w.t.Fatalf("stuck at\n%s", w.describe())
 	}
 }

@@ -240,7 +240,8 @@ func (p *Partition) armLocked(deadline time.Time) {
 	if p.err != nil || deadline.IsZero() || !p.wakeAt.IsZero() && !deadline.Before(p.wakeAt) {
 		return
 	}
-	if p.wakeAt = deadline; p.timer == nil {
+	p.wakeAt = deadline
+	if p.timer == nil {
 		p.timer = time.AfterFunc(p.host.options.Clock.Until(deadline), p.expire)
 	} else {
 		p.timer.Reset(p.host.options.Clock.Until(deadline))
@@ -307,8 +308,10 @@ func (p *Partition) writeLoop() {
 	p.mu.Lock()
 	defer p.unlock()
 	for p.dirtyLocked() {
-		s, began := p.machine.beginWrite(), time.Now()
-		s.StateEpoch, s.LeaderEpoch = p.stateEpoch, p.epoch
+		s := p.machine.beginWrite()
+		began := time.Now()
+		s.StateEpoch = p.stateEpoch
+		s.LeaderEpoch = p.epoch
 		w := p.next
 		p.next = nil
 		p.mu.Unlock()

@@ -97,21 +97,24 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 		}
 		return Records{}, codeOf(err) == kerr.OffsetOutOfRange, err // the log start has just moved
 	}
-	m, limits := p.machine, &f.Settings.Limits
+	m := p.machine
+	limits := &f.Settings.Limits
 	batches, err := p.scanLocked(&r.ReadResult, from, f)
 	if err != nil || len(batches) == 0 {
 		r.Slice.Release()
 		return Records{}, false, err
 	}
 	now := p.now()
-	if r.Acquired = m.acquire(f.Session.member, f.Demand, batches, limits, now); r.Acquired == nil {
+	r.Acquired = m.acquire(f.Session.member, f.Demand, batches, limits, now)
+	if r.Acquired == nil {
 		r.Slice.Release()
 		next, _ := m.next(limits)
 		return Records{}, next > from, nil
 	}
 	first := batchAt(batches, r.Acquired[0].First)
 	last := batchAt(batches, r.Acquired[len(r.Acquired)-1].Last)
-	r.Slice.Pos, r.Slice.Len = r.Slice.Pos+int64(first.pos), last.end-first.pos
+	r.Slice.Pos += int64(first.pos)
+	r.Slice.Len = last.end - first.pos
 	p.armLocked(now.Add(limits.LockDuration))
 	p.host.metrics.delivered(r.Acquired)
 	return r, false, nil
@@ -120,7 +123,8 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 // scanLocked returns the batches of a read at from that a fetch can use. It reads only headers.
 func (p *Partition) scanLocked(r *partition.ReadResult, from int64, f *Fetch) ([]logBatch, error) {
 	aborts := newAborts(r.Aborted)
-	batches, horizon := p.batches[:0], int64(0)
+	batches := p.batches[:0]
+	horizon := int64(0)
 	err := r.Slice.Headers(func(h protocol.BatchHeader, pos int) bool {
 		if len(batches) == 0 {
 			horizon = p.machine.horizon(max(from, h.BaseOffset), f.Demand, &f.Settings.Limits)

@@ -43,7 +43,8 @@ func (b *bench) fetch(member string, d Demand, maxBatches int) []Acquired {
 		if !ok || i < 0 {
 			return nil
 		}
-		horizon, n := b.horizon(max(from, b.log[i].first), d, &b.limits), 1
+		horizon := b.horizon(max(from, b.log[i].first), d, &b.limits)
+		n := 1
 		for n < maxBatches && i+n < len(b.log) && b.log[i+n-1].last < horizon {
 			n++
 		}
@@ -99,8 +100,10 @@ func (b *bench) run(t *testing.T, d *datadriven.TestData) (out string) {
 	switch d.Cmd {
 	case "reset":
 		*b = *newBench()
-		b.limits.DeliveryLimit, b.limits.MaxLocks = int16(arg("limit", 5)), arg("locks", 2000)
-		b.limits.DeadLetters, b.limits.Renewable = d.HasArg("queue"), !d.HasArg("norenew")
+		b.limits.DeliveryLimit = int16(arg("limit", 5))
+		b.limits.MaxLocks = arg("locks", 2000)
+		b.limits.DeadLetters = d.HasArg("queue")
+		b.limits.Renewable = !d.HasArg("norenew")
 		var stored []sharecoordinator.StateBatch
 		for f := range slices.Chunk(strings.Fields(d.Input), 3) {
 			first, last := offsets(f[0])

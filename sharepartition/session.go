@@ -103,7 +103,8 @@ func (h *Host) begin(v Visit) (*Session, []*Slot, error) {
 	case v.Epoch == OpeningEpoch && h.closed:
 		return nil, nil, kerr.ShareSessionLimitReached
 	case v.Epoch == OpeningEpoch:
-		s, v.Forget = &Session{host: h, member: v.Member, slots: map[TopicPartition]*Slot{}}, nil
+		s = &Session{host: h, member: v.Member, slots: map[TopicPartition]*Slot{}}
+		v.Forget = nil
 	case s == nil:
 		return nil, nil, kerr.ShareSessionNotFound
 	case v.Epoch == ClosingEpoch:
@@ -113,7 +114,8 @@ func (h *Host) begin(v Visit) (*Session, []*Slot, error) {
 	}
 	if err := s.updateLocked(v.Add, v.Forget); err != nil {
 		return nil, nil, err
-	} else if old == nil && h.sessions >= h.options.MaxSessions { // only a valid request evicts
+	}
+	if old == nil && h.sessions >= h.options.MaxSessions { // only a valid request evicts
 		return nil, nil, kerr.ShareSessionLimitReached
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1
@@ -124,7 +126,8 @@ func (h *Host) begin(v Visit) (*Session, []*Slot, error) {
 }
 
 func (h *Host) insertLocked(s, old *Session, v Visit) {
-	if s.group = h.groups[v.Group]; s.group == nil {
+	s.group = h.groups[v.Group]
+	if s.group == nil {
 		s.group = &group{v.Group, map[string]*Session{}, map[TopicPartition]*Partition{}}
 		h.groups[v.Group] = s.group
 	}
@@ -132,7 +135,8 @@ func (h *Host) insertLocked(s, old *Session, v Visit) {
 		old.removeLocked()
 	}
 	s.group.sessions[s.member] = s
-	s.owner, h.owned[v.Principal] = v.Principal, append(h.owned[v.Principal], s)
+	s.owner = v.Principal
+	h.owned[v.Principal] = append(h.owned[v.Principal], s)
 	h.sessions++
 	s.detach = context.AfterFunc(v.Connection, s.End)
 }
@@ -177,7 +181,8 @@ func (s *Session) updateLocked(add, forget []TopicPartition) error {
 // End ends the session and releases its member's records. The last session of a group also drops
 // the group's share partitions, so that changed offsets take effect at the next fetch.
 func (s *Session) End() {
-	h, g := s.host, s.group
+	h := s.host
+	g := s.group
 	h.mu.Lock()
 	if s.ended.Load() {
 		h.mu.Unlock()
@@ -185,7 +190,8 @@ func (s *Session) End() {
 	}
 	s.removeLocked()
 	h.pruneLocked(g)
-	partitions, last := slices.Collect(maps.Values(g.partitions)), len(g.sessions) == 0
+	partitions := slices.Collect(maps.Values(g.partitions))
+	last := len(g.sessions) == 0
 	for _, p := range partitions {
 		if last {
 			p.retiring.Store(true) // before another session can find it
@@ -207,7 +213,8 @@ func (s *Session) Partition(replica *partition.Partition) (*Partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, tp := s.host, topicPartitionOf(replica)
+	h := s.host
+	tp := topicPartitionOf(replica)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	previous := s.group.partitions[tp]

@@ -66,7 +66,8 @@ func (c Client) print(w io.Writer, ago func(time.Time) string) {
 	if hint := c.Stranded(); hint != "" {
 		fmt.Fprintln(w, hint)
 	}
-	table, last := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), ""
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	last := ""
 	defer table.Flush()
 	row := func(header string, cells ...any) {
 		if header != last {

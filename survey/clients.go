@@ -26,7 +26,8 @@ type Clients struct {
 func ListClients(ctx context.Context, c Cluster, filter string) (Clients, error) {
 	reports, silent, err := Reports[report.Clients](ctx, c, report.KindClients, filter)
 	list := Clients{Clients: []Client{}, Silent: silent}
-	parts, nodes := map[string][]report.Client{}, map[string][]int32{}
+	parts := map[string][]report.Client{}
+	nodes := map[string][]int32{}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		list.Omitted = max(list.Omitted, reports[node].Omitted)
 		for _, part := range reports[node].Clients {

@@ -87,7 +87,8 @@ func (c Client) Stranded() string {
 // DescribeProblem returns a sentence about a client's problem, without its count and times.
 func DescribeProblem(p report.Problem) string {
 	var text string
-	switch at := fmt.Sprintf("%s-%d", p.Topic, p.Partition); p.Kind {
+	at := fmt.Sprintf("%s-%d", p.Topic, p.Partition)
+	switch p.Kind {
 	case report.Denied:
 		text = fmt.Sprintf("%s was denied: no %s on %s",
 			p.API, p.Operation, cmp.Or(subjectOf(p.Cause), "the cluster"))
@@ -111,7 +112,8 @@ func DescribeProblem(p report.Problem) string {
 }
 
 func describeFailure(p report.Problem) string {
-	text, code := p.API, kerr.TypedErrorForCode(p.Code)
+	text := p.API
+	code := kerr.TypedErrorForCode(p.Code)
 	if code == nil {
 		return fmt.Sprint(text, ": ", p.Kind) // of a later release
 	}

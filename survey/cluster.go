@@ -96,7 +96,8 @@ type Node struct {
 // Nodes returns the brokers, including the fenced ones, sorted by ID.
 func Nodes(ctx context.Context, c Cluster) ([]Node, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.Version, req.IncludeFencedBrokers = 2, true
+	req.Version = 2
+	req.IncludeFencedBrokers = true
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil {
 		return nil, err
@@ -191,7 +192,8 @@ func Report[T any](
 	resp, err := report.Query{Kind: kind, Name: name}.Request().RequestWith(ctx, At(c, node))
 	if err != nil {
 		return answer, err
-	} else if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+	}
+	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return answer, err
 	}
 	err = report.Read(resp, &answer)

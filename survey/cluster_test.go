@@ -17,7 +17,8 @@ import (
 
 // Each node is asked for the partitions that were routed to it, and only a leader answers.
 func TestRoutesReachLeadersAndCoordinators(t *testing.T) {
-	nodes, ctx := surveytest.StartThree(t), t.Context()
+	nodes := surveytest.StartThree(t)
+	ctx := t.Context()
 	create := kmsg.CreateTopicsRequest{
 		Version: 7, TimeoutMillis: 30000,
 		Topics: []kmsg.CreateTopicsRequestTopic{

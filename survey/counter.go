@@ -103,7 +103,8 @@ func (n *Counter) count(ctx context.Context, c Cluster, x offsetRanges, queries 
 		n = n.Thorough()
 	}
 	now := time.Now()
-	logs, work := map[TopicPartition]*partitionCount{}, map[int32][]*partitionCount{}
+	logs := map[TopicPartition]*partitionCount{}
+	work := map[int32][]*partitionCount{}
 	for _, q := range queries {
 		if q.from >= q.to {
 			continue
@@ -112,7 +113,8 @@ func (n *Counter) count(ctx context.Context, c Cluster, x offsetRanges, queries 
 		if l == nil {
 			l = &partitionCount{TopicPartition: q.TopicPartition}
 			l.offsetRange = x.of(q.TopicPartition)
-			logs[q.TopicPartition], work[l.leader] = l, append(work[l.leader], l)
+			logs[q.TopicPartition] = l
+			work[l.leader] = append(work[l.leader], l)
 		}
 		l.queries = append(l.queries, q)
 	}
@@ -144,7 +146,9 @@ func (cache *countCache) load(logs map[TopicPartition]*partitionCount, now time.
 	defer cache.mu.Unlock()
 	for p, l := range logs {
 		cached := cache.logs[logID{p, l.topicID}]
-		if l.spans, l.verified = slices.Clone(cached.spans), cached.verified; len(l.spans) == 0 {
+		l.spans = slices.Clone(cached.spans)
+		l.verified = cached.verified
+		if len(l.spans) == 0 {
 			l.verified = now
 		}
 	}
@@ -175,7 +179,8 @@ func forgetCompacted(
 	for _, l := range logs {
 		bytes, _ := l.size()
 		if now.Sub(l.verified) > recountAfter+time.Duration(bytes/recountBytes)*time.Second {
-			l.verified, old[l.Topic] = now, append(old[l.Topic], l)
+			l.verified = now
+			old[l.Topic] = append(old[l.Topic], l)
 		}
 	}
 	if len(old) == 0 {
@@ -240,12 +245,15 @@ type countRead struct {
 func planReads(queue []*partitionCount, stable bool) (left []*partitionCount, reads []countRead) {
 	left = queue[:0]
 	for _, l := range queue {
-		low, high := l.stable, int64(math.MaxInt64)
+		low := l.stable
+		high := int64(math.MaxInt64)
 		if stable {
-			low, high = 0, l.stable
+			low = 0
+			high = l.stable
 		}
 		if from, to := l.nextRead(low, high); from < to && !l.failed {
-			left, reads = append(left, l), append(reads, countRead{l, from, to})
+			left = append(left, l)
+			reads = append(reads, countRead{l, from, to})
 		}
 	}
 	slices.SortFunc(reads, func(a, b countRead) int {
@@ -269,12 +277,17 @@ func fetchAndCount(
 	ctx context.Context, leader kmsg.Requestor, reads []countRead, isolation int8, now time.Time,
 ) (bytes int, err error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.SessionEpoch = 11, -1, -1
-	req.MaxBytes, req.IsolationLevel = countFetchBytes, isolation
+	req.Version = 11
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.MaxBytes = countFetchBytes
+	req.IsolationLevel = isolation
 	pending := make(map[TopicPartition]countRead, len(reads))
 	for _, r := range reads {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.Partition, r.from, r.maxBytes()
+		p.Partition = r.Partition
+		p.FetchOffset = r.from
+		p.PartitionMaxBytes = r.maxBytes()
 		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
 			Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p},
 		})

@@ -74,7 +74,8 @@ func (t *countIndex) spanAt(offset int64) int {
 // nextRead returns the range within [low, high) to count next, which is empty if none is left. It
 // works backwards from cut to cut, so that a large lag does not starve the small ones.
 func (t *countIndex) nextRead(low, high int64) (from, to int64) {
-	from, to = max(low, t.cuts[0]), min(high, t.cuts[len(t.cuts)-1])
+	from = max(low, t.cuts[0])
+	to = min(high, t.cuts[len(t.cuts)-1])
 	i := t.spanAt(to) - 1
 	for ; i >= 0 && t.spans[i].to >= to; i-- {
 		to = t.spans[i].from
@@ -99,7 +100,9 @@ func (t *countIndex) add(
 ) bool {
 	var added []span
 	aborted := newAbortFilter(fetched.AbortedTransactions)
-	for at, rest := from, fetched.RecordBatches; at < to; {
+	at := from
+	rest := fetched.RecordBatches
+	for at < to {
 		b, next, err := protocol.SplitBatch(rest)
 		if err != nil {
 			break // the end of the data, or a truncated batch
@@ -114,7 +117,8 @@ func (t *countIndex) add(
 			if isAborted {
 				s.aborted = s.records
 			}
-			added, at = t.appendMerged(added, s, spanBytes), s.to
+			added = t.appendMerged(added, s, spanBytes)
+			at = s.to
 		}
 	}
 	t.spans = slices.Insert(t.spans, t.spanAt(from), added...)
@@ -152,15 +156,19 @@ func (t *countIndex) appendMerged(spans []span, s span, limit int64) []span {
 		!last.used.Equal(s.used) {
 		return append(spans, s)
 	}
-	last.to, last.bytes, last.undecided = s.to, last.bytes+s.bytes, last.undecided || s.undecided
-	last.records, last.aborted = last.records+s.records, last.aborted+s.aborted
+	last.to = s.to
+	last.bytes += s.bytes
+	last.undecided = last.undecided || s.undecided
+	last.records += s.records
+	last.aborted += s.aborted
 	return spans
 }
 
 // merge joins small neighbors, which bounds the number of spans.
 func (t *countIndex) merge() {
 	bytes, _ := t.size()
-	limit, merged := max(spanBytes, bytes/maxSpans), t.spans[:0]
+	limit := max(spanBytes, bytes/maxSpans)
+	merged := t.spans[:0]
 	for _, s := range t.spans {
 		merged = t.appendMerged(merged, s, limit)
 	}
@@ -170,7 +178,8 @@ func (t *countIndex) merge() {
 // size returns how much of the log the spans cover.
 func (t *countIndex) size() (bytes, offsets int64) {
 	for i := range t.spans {
-		bytes, offsets = bytes+t.spans[i].bytes, offsets+t.spans[i].to-t.spans[i].from
+		bytes += t.spans[i].bytes
+		offsets = offsets + t.spans[i].to - t.spans[i].from
 	}
 	return bytes, offsets
 }
@@ -187,7 +196,8 @@ func (t *countIndex) counts(stable int64) func(from, to int64) Count {
 		}
 	}
 	between := func(from, to int64) (unread, records, aborted int64) {
-		a, b := sums[t.spanAt(from)], sums[t.spanAt(to)]
+		a := sums[t.spanAt(from)]
+		b := sums[t.spanAt(to)]
 		return to - from - (b.offsets - a.offsets), b.records - a.records, b.aborted - a.aborted
 	}
 	return func(from, to int64) Count {
@@ -214,7 +224,8 @@ func newAbortFilter(list []kmsg.FetchResponseTopicPartitionAbortedTransaction) a
 
 func (f *abortFilter) covers(h *protocol.BatchHeader) bool {
 	for len(f.ahead) > 0 && f.ahead[0].FirstOffset <= h.LastOffset() {
-		f.aborting[f.ahead[0].ProducerID], f.ahead = true, f.ahead[1:]
+		f.aborting[f.ahead[0].ProducerID] = true
+		f.ahead = f.ahead[1:]
 	}
 	if h.Control() {
 		delete(f.aborting, h.ProducerID)

@@ -43,7 +43,8 @@ func (l *modelLog) Request(_ context.Context, _ int32, req kmsg.Request) (kmsg.R
 		spec := protocol.BatchSpec{ProducerID: -1, KeepDeltas: true}
 		b, _ := protocol.AppendBatch(nil, spec, records)
 		b.SetBase(base, 0)
-		if data = append(data, b...); len(data) > int(p.PartitionMaxBytes) {
+		data = append(data, b...)
+		if len(data) > int(p.PartitionMaxBytes) {
 			data = data[:p.PartitionMaxBytes]
 			break
 		}
@@ -56,7 +57,8 @@ func (l *modelLog) Request(_ context.Context, _ int32, req kmsg.Request) (kmsg.R
 
 // lags returns the counts from each offset to the end.
 func (l *modelLog) lags(n *Counter, offsets ...int64) []Count {
-	end, counts := int64(len(l.present)), make([]Count, len(offsets))
+	end := int64(len(l.present))
+	counts := make([]Count, len(offsets))
 	var queries []countQuery
 	for i, offset := range offsets {
 		queries = append(queries, countQuery{from: offset, to: end, answer: &counts[i]})
@@ -87,7 +89,9 @@ func (l *modelLog) grow(r *rand.Rand, batches int) {
 
 func TestCachedCountsMatchACompactedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l, n := rand.New(rand.NewPCG(1, 2)), new(modelLog), NewCounter()
+		r := rand.New(rand.NewPCG(1, 2))
+		l := new(modelLog)
+		n := NewCounter()
 		for range 30 {
 			l.grow(r, 1+r.IntN(100))
 			offsets := make([]int64, 1+r.IntN(5))
@@ -104,7 +108,8 @@ func TestCachedCountsMatchACompactedLog(t *testing.T) {
 }
 
 func TestSmallLagIsCountedFirstAndLargeLagConverges(t *testing.T) {
-	l, n := new(modelLog), &Counter{new(countCache), 1, time.Hour} // one fetch for each query
+	l := new(modelLog)
+	n := &Counter{new(countCache), 1, time.Hour} // one fetch for each query
 	l.grow(rand.New(rand.NewPCG(1, 2)), 4000)
 	near := int64(len(l.present) - 500)
 	got := l.lags(n, 0, near)
@@ -121,11 +126,13 @@ func TestSmallLagIsCountedFirstAndLargeLagConverges(t *testing.T) {
 
 func TestOnlyCompactedTopicsAreCountedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, n := &modelLog{present: slices.Repeat([]bool{true}, 100), policy: "delete"}, NewCounter()
+		l := &modelLog{present: slices.Repeat([]bool{true}, 100), policy: "delete"}
+		n := NewCounter()
 		l.lags(n, 0)
 		l.fetched = 0
 		time.Sleep(time.Hour)
-		if l.lags(n, 0); l.fetched > 0 {
+		l.lags(n, 0)
+		if l.fetched > 0 {
 			t.Errorf("%d bytes were read again", l.fetched)
 		}
 		l.policy = "compact,delete"

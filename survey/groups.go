@@ -95,7 +95,8 @@ func (g Group) Topics() (topics []string) {
 func (g Group) LagKnown() (some, all bool) {
 	all = g.Error == ""
 	for _, p := range g.Partitions {
-		some, all = some || p.HasLag(), all && p.Error == ""
+		some = some || p.HasLag()
+		all = all && p.Error == ""
 	}
 	return some, all
 }
@@ -105,7 +106,8 @@ func (g Group) Unanswered() error { return g.unanswered }
 
 func (g *Group) fail(err error) {
 	if g.err == nil && err != nil {
-		g.err, g.Error = err, err.Error()
+		g.err = err
+		g.Error = err.Error()
 	}
 }
 
@@ -129,7 +131,9 @@ func GroupsAt(ctx context.Context, c Cluster, node int32) ([]Group, error) {
 	groups := make([]Group, len(resp.Groups))
 	for i, row := range resp.Groups {
 		g := &groups[i]
-		g.ID, g.State, g.Coordinator = row.Group, row.GroupState, node
+		g.ID = row.Group
+		g.State = row.GroupState
+		g.Coordinator = node
 		g.Type = cmp.Or(GroupType(strings.ToLower(row.GroupType)), ClassicGroup)
 		if g.Type == ClassicGroup {
 			g.ProtocolType = row.ProtocolType

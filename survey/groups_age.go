@@ -33,10 +33,12 @@ func addAges(ctx context.Context, c Cluster, groups []Group, counter *Counter) {
 			p := &g.Partitions[i]
 			probe := &ageProbe{p, max(p.Offset, p.Start), p.LastStable, 0, probeBytes}
 			if p.Lag.ReadCommitted == 0 {
-				probe.at, probe.end = max(probe.at, p.LastStable), p.End
+				probe.at = max(probe.at, p.LastStable)
+				probe.end = p.End
 			}
 			if p.Lag.Records > 0 && probe.at < probe.end {
-				probes, partitions = append(probes, probe), append(partitions, p.TopicPartition)
+				probes = append(probes, probe)
+				partitions = append(partitions, p.TopicPartition)
 			} else if p.HasLag() {
 				p.AgeMillis = new(int64)
 			}
@@ -75,7 +77,10 @@ func (p *ageProbe) committed() bool { return p.end == p.LastStable }
 // of the batches.
 func fetchAges(ctx context.Context, leader kmsg.Requestor, queue []*ageProbe) (int, error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.SessionEpoch, req.MaxBytes = 11, -1, -1, countFetchBytes
+	req.Version = 11
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.MaxBytes = countFetchBytes
 	if queue[0].committed() {
 		req.IsolationLevel = 1
 	}
@@ -84,7 +89,9 @@ func fetchAges(ctx context.Context, leader kmsg.Requestor, queue []*ageProbe) (i
 		if sent[probe.TopicPartition] == nil && probe.committed() == queue[0].committed() &&
 			len(sent) < countFetchBytes/probeBytes {
 			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.PartitionMaxBytes = probe.Partition, probe.at, probe.bytes
+			p.Partition = probe.Partition
+			p.FetchOffset = probe.at
+			p.PartitionMaxBytes = probe.bytes
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
 				Topic: probe.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p},
 			})
@@ -95,7 +102,9 @@ func fetchAges(ctx context.Context, leader kmsg.Requestor, queue []*ageProbe) (i
 	if err != nil {
 		return 0, err
 	}
-	bytes, first, from := 0, queue[0], queue[0].at
+	bytes := 0
+	first := queue[0]
+	from := queue[0].at
 	for _, t := range resp.Topics {
 		for _, row := range t.Partitions {
 			if probe := sent[TopicPartition{t.Topic, row.Partition}]; probe != nil {
@@ -111,7 +120,8 @@ func fetchAges(ctx context.Context, leader kmsg.Requestor, queue []*ageProbe) (i
 }
 
 func (p *ageProbe) read(row kmsg.FetchResponseTopicPartition) {
-	if p.bytes = min(8*p.bytes, countPartitionBytes); row.ErrorCode != 0 {
+	p.bytes = min(8*p.bytes, countPartitionBytes)
+	if row.ErrorCode != 0 {
 		p.at = p.end
 	}
 	aborted := newAbortFilter(row.AbortedTransactions)
@@ -121,9 +131,11 @@ func (p *ageProbe) read(row kmsg.FetchResponseTopicPartition) {
 			return
 		}
 		h := b.Header()
-		rest, p.at = next, max(p.at, h.LastOffset()+1)
+		rest = next
+		p.at = max(p.at, h.LastOffset()+1)
 		if !aborted.covers(&h) && !h.Control() && h.NumRecords > 0 {
-			if p.at = p.end; h.MaxTimestamp >= 0 {
+			p.at = p.end
+			if h.MaxTimestamp >= 0 {
 				p.AgeMillis = new(max(0, time.Now().UnixMilli()-h.MaxTimestamp))
 			}
 		}

@@ -65,9 +65,13 @@ func fetchShareOffsets(ctx context.Context, at kmsg.Requestor, groups map[string
 		for _, t := range row.Topics {
 			for _, p := range t.Partitions {
 				added := g.addPartition(TopicPartition{t.Topic, p.Partition}, p.StartOffset, p.Lag)
-				added.LeaderEpoch, added.TopicID = p.LeaderEpoch, t.TopicID
-				if added.err = CodeError(p.ErrorCode, p.ErrorMessage); added.err != nil {
-					added.Offset, added.unfinished, added.Error = -1, -1, added.err.Error()
+				added.LeaderEpoch = p.LeaderEpoch
+				added.TopicID = t.TopicID
+				added.err = CodeError(p.ErrorCode, p.ErrorMessage)
+				if added.err != nil {
+					added.Offset = -1
+					added.unfinished = -1
+					added.Error = added.err.Error()
 				}
 			}
 		}
@@ -118,7 +122,8 @@ func addRanges(
 		})
 		for j := range g.Partitions {
 			e := x.of(g.Partitions[j].TopicPartition)
-			if g.Partitions[j].setRange(e); errors.Is(e.err, errSilentLeader) {
+			g.Partitions[j].setRange(e)
+			if errors.Is(e.err, errSilentLeader) {
 				g.unanswered = cmp.Or(g.unanswered, e.err)
 			}
 		}
@@ -152,7 +157,9 @@ func (p *GroupPartition) setRange(e *offsetRange) {
 		p.Error = e.err.Error()
 		return
 	}
-	p.Start, p.LastStable, p.End = e.start, e.stable, e.end
+	p.Start = e.start
+	p.LastStable = e.stable
+	p.End = e.end
 	if from := max(p.Offset, p.Start); p.HasLag() && from < p.End {
 		p.Lag = Count{p.End - from, max(0, p.LastStable-from), true}
 	}

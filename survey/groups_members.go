@@ -31,12 +31,17 @@ func describeMembers(
 		g := groups[id]
 		if g == nil {
 			return
-		} else if code != 0 {
+		}
+		if code != 0 {
 			g.fail(CodeError(code, message))
 			return
 		}
-		g.State, g.ProtocolType, g.Assignor, g.Epoch = d.State, d.ProtocolType, d.Assignor, d.Epoch
-		g.TargetEpoch, g.Members = d.TargetEpoch, sortMembers(d.Members)
+		g.State = d.State
+		g.ProtocolType = d.ProtocolType
+		g.Assignor = d.Assignor
+		g.Epoch = d.Epoch
+		g.TargetEpoch = d.TargetEpoch
+		g.Members = sortMembers(d.Members)
 	}
 	switch resp := resp.(type) {
 	case *kmsg.DescribeGroupsResponse:
@@ -73,7 +78,8 @@ func sortMembers(members []Member) []Member {
 		m := &members[i]
 		m.Host = strings.TrimPrefix(m.Host, "/")
 		m.Topics = slices.Compact(slices.Sorted(slices.Values(m.Topics)))
-		m.Assigned, m.Target = sortedSet(m.Assigned), sortedSet(m.Target)
+		m.Assigned = sortedSet(m.Assigned)
+		m.Target = sortedSet(m.Target)
 	}
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return append([]Member{}, members...)
@@ -176,7 +182,8 @@ func streamsGroup(row kmsg.StreamsGroupDescribeResponseGroup) Group {
 			for _, t := range s.RepartitionSourceTopics {
 				topics = append(topics, t.Topic)
 			}
-			sources[s.SubtopologyID], all = topics, append(all, topics...)
+			sources[s.SubtopologyID] = topics
+			all = append(all, topics...)
 		}
 	}
 	partitions := func(a kmsg.StreamsAssignment) (list []TopicPartition) {

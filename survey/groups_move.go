@@ -144,7 +144,8 @@ func groupWithOffsets(ctx context.Context, c Cluster, id string) (Group, groupOf
 	g, err := GroupOffsets(ctx, c, id)
 	offsets := groupOffsets{}
 	for _, p := range g.Partitions {
-		if offsets[p.TopicPartition] = p.Offset; p.Error != "" {
+		offsets[p.TopicPartition] = p.Offset
+		if p.Error != "" {
 			return g, nil, fmt.Errorf("%s: %s", p.TopicPartition, p.Error)
 		}
 	}
@@ -179,7 +180,8 @@ func (q MoveQuery) scope(
 	case q.Partition >= 0:
 		partitions = []TopicPartition{{q.Topic, q.Partition}}
 	default:
-		if x, err = rangesOf(ctx, c, nil, q.Topic); err == nil && len(x.known) == 0 {
+		x, err = rangesOf(ctx, c, nil, q.Topic)
+		if err == nil && len(x.known) == 0 {
 			err = fmt.Errorf("topic %.300q: %w", q.Topic, x.of(TopicPartition{q.Topic, 0}).err)
 		}
 		for p := range x.known {
@@ -195,7 +197,8 @@ type timeOffsets map[*offsetRange]int64
 
 // lookUp returns, for a time, the offset of each partition's first record from then on, or -1.
 func (d Destination) lookUp(ctx context.Context, c Cluster, x offsetRanges) (timeOffsets, error) {
-	work, all := map[int32][]TopicPartition{}, timeOffsets{}
+	work := map[int32][]TopicPartition{}
+	all := timeOffsets{}
 	for p, e := range x.known {
 		if d.kind == toTime && e.err == nil {
 			work[e.leader] = append(work[e.leader], p)
@@ -230,7 +233,8 @@ func (d Destination) resolve(from int64, e *offsetRange, atTime int64) (to int64
 	case byShift:
 		to = from + min(d.value, math.MaxInt64-from)
 	case toTime:
-		if to = min(atTime, e.end); to < 0 {
+		to = min(atTime, e.end)
+		if to < 0 {
 			return e.end, "no record is at or after that time, so it moves to the end"
 		}
 	}
@@ -257,7 +261,8 @@ func (plan *MovePlan) count(ctx context.Context, c Cluster, x offsetRanges, coun
 	}
 	counter.count(ctx, c, x, queries)
 	for _, m := range plan.Moves {
-		plan.Skipped, plan.Again = plan.Skipped.Plus(m.Skipped), plan.Again.Plus(m.Again)
+		plan.Skipped = plan.Skipped.Plus(m.Skipped)
+		plan.Again = plan.Again.Plus(m.Again)
 	}
 }
 
@@ -268,12 +273,15 @@ var ErrPlanOutdated = errors.New("nothing was moved; preview the move again")
 // changes nothing if the group has members, an offset is no longer From, or a log lacks To.
 func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error {
 	g, offsets, err := groupWithOffsets(ctx, c, group)
-	if err = cmp.Or(err, g.CheckEmpty("move its offsets")); err != nil {
+	err = cmp.Or(err, g.CheckEmpty("move its offsets"))
+	if err != nil {
 		return err
 	}
-	to, partitions := groupOffsets{}, []TopicPartition{}
+	to := groupOffsets{}
+	partitions := []TopicPartition{}
 	for _, m := range moves {
-		to[m.TopicPartition], partitions = m.To, append(partitions, m.TopicPartition)
+		to[m.TopicPartition] = m.To
+		partitions = append(partitions, m.TopicPartition)
 	}
 	x, err := rangesOf(ctx, c, partitions)
 	if err != nil {
@@ -311,7 +319,8 @@ type partitionErrors []error
 
 func (list *partitionErrors) add(topic string, index int32, code int16, message *string) {
 	if code == kerr.UnknownMemberID.Code { // a member has joined since the check
-		code, message = kerr.NonEmptyGroup.Code, new("the group has members")
+		code = kerr.NonEmptyGroup.Code
+		message = new("the group has members")
 	}
 	if code != 0 {
 		*list = append(*list, fmt.Errorf("%s-%d: %w", topic, index, CodeError(code, message)))
@@ -361,7 +370,8 @@ func alterShareOffsets(
 		row := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
 		for _, index := range indexes {
 			p := kmsg.NewAlterShareGroupOffsetsRequestTopicPartition()
-			p.Partition, p.StartOffset = index, to[TopicPartition{topic, index}]
+			p.Partition = index
+			p.StartOffset = to[TopicPartition{topic, index}]
 			row.Partitions = append(row.Partitions, p)
 		}
 		req.Topics = append(req.Topics, row)
@@ -381,7 +391,8 @@ func alterShareOffsets(
 // DeleteGroup deletes a group without members, and its offsets.
 func DeleteGroup(ctx context.Context, c Cluster, id string) error {
 	g, err := findGroup(ctx, c, id)
-	if err = cmp.Or(err, g.CheckEmpty("delete it")); err != nil {
+	err = cmp.Or(err, g.CheckEmpty("delete it"))
+	if err != nil {
 		return err
 	}
 	req := &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{id}}
@@ -414,7 +425,8 @@ func DeleteOffsets(ctx context.Context, c Cluster, id, topic string) error {
 	})
 	if err := g.CheckEmpty("delete the offsets"); err != nil {
 		return err
-	} else if g.Type == ShareGroup {
+	}
+	if g.Type == ShareGroup {
 		return deleteShareOffsets(ctx, At(c, g.Coordinator), id, topic)
 	}
 	req := &kmsg.OffsetDeleteRequest{Group: id, Topics: []kmsg.OffsetDeleteRequestTopic{row}}

@@ -68,7 +68,8 @@ func (g Group) byTopic() iter.Seq2[string, []GroupPartition] {
 // the caller's rights or the broker do not reveal stays unknown.
 func AssessGroups(ctx context.Context, c Cluster, groups []Group, counter *Counter) {
 	addAges(ctx, c, groups, cmp.Or(counter, counter.Thorough()))
-	blocked, series := blockingTransactions(ctx, c, groups, counter), lagSeriesOf(ctx, c, groups)
+	blocked := blockingTransactions(ctx, c, groups, counter)
+	series := lagSeriesOf(ctx, c, groups)
 	for i := range groups {
 		g := &groups[i]
 		g.Progress = &Progress{AgeMillis: oldest(g.Partitions)}
@@ -92,10 +93,13 @@ func AssessGroup(ctx context.Context, c Cluster, g Group, counter *Counter) Grou
 
 func (p *Progress) add(s report.LagSeries, topic string, trend report.Trend) {
 	if slices.Index(trends, trend) > slices.Index(trends, p.Trend) {
-		p.Trend, p.Topics, p.PerMinute = trend, nil, 0
+		p.Trend = trend
+		p.Topics = nil
+		p.PerMinute = 0
 	}
 	if trend == p.Trend && trend != "" {
-		if p.Topics = append(p.Topics, topic); trend == s.Trend {
+		p.Topics = append(p.Topics, topic)
+		if trend == s.Trend {
 			p.PerMinute += s.PerMinute
 		}
 	}
@@ -113,7 +117,8 @@ func (p *Progress) add(s report.LagSeries, topic string, trend report.Trend) {
 
 // oldest returns the highest age among partitions. It is -1 if records wait and none has an age.
 func oldest(partitions []GroupPartition) int64 {
-	age, unknown := int64(-1), false
+	age := int64(-1)
+	unknown := false
 	for _, p := range partitions {
 		if p.AgeMillis != nil {
 			age = max(age, *p.AgeMillis)
@@ -149,7 +154,8 @@ func confirm(s report.LagSeries, partitions []GroupPartition, hasMembers bool) r
 func lagSeriesOf(ctx context.Context, c Cluster, groups []Group) map[seriesKey]report.LagSeries {
 	names := map[int32]string{}
 	for _, g := range groups {
-		if names[g.Coordinator] = ""; len(groups) == 1 {
+		names[g.Coordinator] = ""
+		if len(groups) == 1 {
 			names[g.Coordinator] = g.ID
 		}
 	}
@@ -173,7 +179,8 @@ func lagSeriesOf(ctx context.Context, c Cluster, groups []Group) map[seriesKey]r
 func (p GroupPartition) atOpenTransaction() bool {
 	if p.Error != "" || p.LastStable >= p.End {
 		return false
-	} else if p.Offset < 0 {
+	}
+	if p.Offset < 0 {
 		return len(p.Members) > 0 && p.Start == p.LastStable
 	}
 	return p.Offset <= p.LastStable && p.Lag.ReadCommitted == 0 && p.Lag.Records > 0
@@ -196,7 +203,8 @@ func blockingTransactions(
 	if len(waiting) > 0 {
 		all, _ = ListTransactions(ctx, c, counter, sortedSet(waiting)...)
 	}
-	open, holders := transactionsByProducer(all.Open), map[TopicPartition]Holder{}
+	open := transactionsByProducer(all.Open)
+	holders := map[TopicPartition]Holder{}
 	for _, b := range all.Blocked {
 		if len(b.Holders) > 0 {
 			holders[b.TopicPartition] = b.Holders[0]

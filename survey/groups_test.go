@@ -18,7 +18,8 @@ import (
 //
 //	0-2 committed, 3 marker, 4-5 aborted, 6 marker, 7-8 plain, 9 open, 10-12 plain
 func mixedLog(t *testing.T, c survey.Cluster, p survey.TopicPartition) *surveytest.Writer {
-	w, plain := surveytest.NewWriter(t, c, "w"), surveytest.NewWriter(t, c, "")
+	w := surveytest.NewWriter(t, c, "w")
+	plain := surveytest.NewWriter(t, c, "")
 	w.Write(p, 3)
 	succeed(t, w.Commit())
 	w.Write(p, 2)
@@ -30,7 +31,8 @@ func mixedLog(t *testing.T, c survey.Cluster, p survey.TopicPartition) *surveyte
 }
 
 func TestLagCountsWhatEachIsolationLevelGets(t *testing.T) {
-	c, counter := surveytest.Start(t), survey.NewCounter().Thorough()
+	c := surveytest.Start(t)
+	counter := survey.NewCounter().Thorough()
 	surveytest.NewTopics(t, c, 1, "orders")
 	w := mixedLog(t, c, orders(0))
 	for offset := range int64(15) {
@@ -60,7 +62,8 @@ func TestLagCountsWhatEachIsolationLevelGets(t *testing.T) {
 
 // join adds a member that subscribes to orders to a group of each type, which is named like it.
 func join(t *testing.T, c survey.Cluster, kind survey.GroupType) {
-	id, topics := string(kind), []string{"orders"}
+	id := string(kind)
+	topics := []string{"orders"}
 	var member string
 	var epoch int32
 	surveytest.Until(t, func(ctx context.Context) error {
@@ -69,25 +72,36 @@ func join(t *testing.T, c survey.Cluster, kind survey.GroupType) {
 		switch kind {
 		case survey.ConsumerGroup:
 			req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-			req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, id, "m", epoch
-			req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 60_000, topics
+			req.Version = 1
+			req.Group = id
+			req.MemberID = "m"
+			req.MemberEpoch = epoch
+			req.RebalanceTimeoutMillis = 60_000
+			req.SubscribedTopicNames = topics
 			req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 			resp, err := req.RequestWith(ctx, at)
 			succeed(t, err)
 			epoch = resp.MemberEpoch
 		case survey.ShareGroup:
 			req := kmsg.NewPtrShareGroupHeartbeatRequest()
-			req.Version, req.GroupID, req.MemberID, req.MemberEpoch = 1, id, "m", epoch
+			req.Version = 1
+			req.GroupID = id
+			req.MemberID = "m"
+			req.MemberEpoch = epoch
 			req.SubscribedTopicNames = topics
 			resp, err := req.RequestWith(ctx, at)
 			succeed(t, err)
 			epoch = resp.MemberEpoch
 		case survey.StreamsGroup:
 			req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-			req.Group, req.MemberID, req.MemberEpoch = id, "m", epoch
-			req.RebalanceTimeoutMillis, req.ProcessID = 60_000, new("p")
+			req.Group = id
+			req.MemberID = "m"
+			req.MemberEpoch = epoch
+			req.RebalanceTimeoutMillis = 60_000
+			req.ProcessID = new("p")
 			req.ActiveTasks = []kmsg.TaskIDs{}
-			req.StandbyTasks, req.WarmupTasks = req.ActiveTasks, req.ActiveTasks
+			req.StandbyTasks = req.ActiveTasks
+			req.WarmupTasks = req.ActiveTasks
 			if epoch == 0 {
 				req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 					Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
@@ -136,7 +150,8 @@ func TestEveryTypeOfGroupShowsItsMembersAndRefusesChanges(t *testing.T) {
 	nodes := surveytest.StartThree(t, "share.coordinator.state.topic.num.partitions=1",
 		"group.streams.initial.rebalance.delay.ms=0", "group.share.assignment.interval.ms=0",
 		"group.streams.assignment.interval.ms=0")
-	c, ctx := nodes.OverSockets(t), t.Context()
+	c := nodes.OverSockets(t)
+	ctx := t.Context()
 	surveytest.NewTopics(t, nodes, 2, "orders")
 	for _, kind := range []survey.GroupType{
 		survey.ClassicGroup, survey.ConsumerGroup, survey.ShareGroup, survey.StreamsGroup,
@@ -177,7 +192,8 @@ func planMove(t *testing.T, c survey.Cluster, group, to, topic string) survey.Mo
 }
 
 func TestMoveAppliesItsPreviewOrNothing(t *testing.T) {
-	c, ctx := surveytest.Start(t), t.Context()
+	c := surveytest.Start(t)
+	ctx := t.Context()
 	surveytest.NewTopics(t, c, 2, "orders")
 	mixedLog(t, c, orders(0))
 	surveytest.Commit(t, c, "g", orders(0), 5)
@@ -215,7 +231,8 @@ func TestMoveAppliesItsPreviewOrNothing(t *testing.T) {
 }
 
 func TestShareGroupIsMovedAndDeleted(t *testing.T) {
-	c, ctx := surveytest.Start(t, "share.coordinator.state.topic.num.partitions=1"), t.Context()
+	c := surveytest.Start(t, "share.coordinator.state.topic.num.partitions=1")
+	ctx := t.Context()
 	surveytest.NewTopics(t, c, 1, "orders")
 	mixedLog(t, c, orders(0))
 	surveytest.Until(t, func(ctx context.Context) error {

@@ -66,7 +66,8 @@ func (h *History) Sample(ctx context.Context, c Cluster) {
 		h.traffic = push(h.traffic, t, hour+1)
 		h.mu.Unlock()
 	}
-	if h.samples++; len(h.series) > 0 && h.isQuiet(ctx, c) {
+	h.samples++
+	if len(h.series) > 0 && h.isQuiet(ctx, c) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		for _, s := range h.series {
@@ -94,8 +95,10 @@ func (h *History) isQuiet(ctx context.Context, c Cluster) bool {
 	for _, t := range nodes {
 		moved += t.RecordsIn + t.BytesOut
 	}
-	if h.quiet++; err != nil || moved != h.moved {
-		h.moved, h.quiet = moved, 0
+	h.quiet++
+	if err != nil || moved != h.moved {
+		h.moved = moved
+		h.quiet = 0
 	}
 	return h.quiet > settleAfter && h.quiet%quietPeriod != 0
 }
@@ -107,21 +110,25 @@ func (h *History) sampleLag(ctx context.Context, c Cluster) {
 	slices.SortFunc(groups, func(a, b Group) int {
 		return cmp.Or(rank[a.State]-rank[b.State], cmp.Compare(a.ID, b.ID))
 	})
-	measured, failed, room := map[seriesKey][]GroupPartition{}, map[string]bool{}, maxPartitions
+	measured := map[seriesKey][]GroupPartition{}
+	failed := map[string]bool{}
+	room := maxPartitions
 	for some := range slices.Chunk(groups[:min(len(groups), maxSeries)], groupsPerRequest) {
 		if len(measured) == maxSeries || room <= 0 {
 			break
 		}
 		unmeasured := EstimateLag(ctx, c, some)
 		for _, g := range some {
-			if failed[g.ID] = unmeasured != nil || g.err != nil; failed[g.ID] {
+			failed[g.ID] = unmeasured != nil || g.err != nil
+			if failed[g.ID] {
 				continue
 			}
 			for topic, partitions := range g.byTopic() {
 				key := seriesKey{g.ID, topic}
 				size := key.size(int(partitions[len(partitions)-1].Partition) + 1)
 				if len(measured) < maxSeries && size <= room {
-					measured[key], room = partitions, room-size
+					measured[key] = partitions
+					room -= size
 				}
 			}
 		}
@@ -138,7 +145,8 @@ func (h *History) sampleLag(ctx context.Context, c Cluster) {
 		if h.series[key] == nil && (err != nil || failed[key.group]) &&
 			len(h.series) < maxSeries && key.size(len(s.stable)) <= room {
 			s.repeat(-1)
-			h.series[key], room = s, room-key.size(len(s.stable))
+			h.series[key] = s
+			room -= key.size(len(s.stable))
 		}
 	}
 }
@@ -164,7 +172,8 @@ func (h *History) reportLag(group string, mayDescribe func(kmsg.ACLResourceType,
 			continue
 		}
 		r := s.judge()
-		r.Group, r.Topic = []byte(key.group), key.topic
+		r.Group = []byte(key.group)
+		r.Topic = key.topic
 		for i := 0; group != "" && i < len(s.totals); i++ {
 			r.Samples = append(r.Samples, int64(s.totals[i]))
 		}

@@ -74,7 +74,8 @@ func TestLagInTimeSkipsMarkersAndAnOldTransactionBlocks(t *testing.T) {
 
 func TestHistoryHidesWhatRightsHide(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *surveytest.Cluster) {
-		w, secret := surveytest.NewWriter(t, c, ""), survey.TopicPartition{Topic: "secret"}
+		w := surveytest.NewWriter(t, c, "")
+		secret := survey.TopicPartition{Topic: "secret"}
 		surveytest.Commit(t, c, "g", jobs, 0)
 		surveytest.Commit(t, c, "g", secret, 0)
 		surveytest.Commit(t, c, "hidden", jobs, 0)
@@ -103,13 +104,15 @@ func TestHistoryHidesWhatRightsHide(t *testing.T) {
 				t.Errorf("%q: %+v, %v", name, list, err)
 			}
 		}
-		all, own := progressOf(t, c, "g"), progressOf(t, al, "g")
+		all := progressOf(t, c, "g")
+		own := progressOf(t, al, "g")
 		if all.Trend != report.FallingBehind || slices.Max(all.History) != 200 ||
 			own.Trend != report.Steady || slices.Max(own.History) != 0 {
 			t.Errorf("%+v, and with few rights %+v", all, own)
 		}
 		surveytest.NewWriter(t, c, "tx").Write(jobs, 1)
-		if time.Sleep(time.Minute); progressOf(t, al, "g").Trend != survey.Blocked {
+		time.Sleep(time.Minute)
+		if progressOf(t, al, "g").Trend != survey.Blocked {
 			t.Error("DESCRIBE is not enough to see that a transaction blocks")
 		}
 	}, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -117,7 +120,8 @@ func TestHistoryHidesWhatRightsHide(t *testing.T) {
 
 func TestHealthySuspectHidesNoTroubledGroup(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *surveytest.Cluster) {
-		done, w := survey.TopicPartition{Topic: "secret"}, surveytest.NewWriter(t, c, "tx")
+		done := survey.TopicPartition{Topic: "secret"}
+		w := surveytest.NewWriter(t, c, "tx")
 		w.Write(done, 1)
 		w.Commit()
 		surveytest.Commit(t, c, "before-a-marker", done, 1)
@@ -178,7 +182,8 @@ func TestHistoryKeepsAnHourAndRestsWithoutTraffic(t *testing.T) {
 		if err := survey.DeleteGroup(t.Context(), c, "g"); err != nil {
 			t.Fatal(err)
 		}
-		if time.Sleep(report.HistoryInterval); len(seriesIn(&h, "")) != 0 {
+		time.Sleep(report.HistoryInterval)
+		if len(seriesIn(&h, "")) != 0 {
 			t.Error("the history outlives its group")
 		}
 	})
@@ -210,7 +215,8 @@ func TestHistoryIsBounded(t *testing.T) {
 		c := surveytest.Start(t)
 		withGroups(t, c, 2100, 1, partitions)
 		var h survey.History
-		if h.Sample(t.Context(), c); len(seriesIn(&h, "")) != want {
+		h.Sample(t.Context(), c)
+		if len(seriesIn(&h, "")) != want {
 			t.Errorf("%d series of %d partitions", len(seriesIn(&h, "")), partitions)
 		}
 	}
@@ -222,7 +228,8 @@ func BenchmarkHistory(b *testing.B) {
 		b.Run(fmt.Sprint(groups, " groups"), func(b *testing.B) {
 			c := surveytest.Start(b)
 			withGroups(b, c, groups, min(groups, 1000), 6)
-			w, p := surveytest.NewWriter(b, c, ""), survey.TopicPartition{Topic: "topic-0"}
+			w := surveytest.NewWriter(b, c, "")
+			p := survey.TopicPartition{Topic: "topic-0"}
 			var h survey.History
 			for b.Loop() {
 				w.Write(p, 1)

@@ -31,7 +31,8 @@ type lagSample struct {
 func (p GroupPartition) readable() int64 {
 	if !p.HasLag() {
 		return 0
-	} else if p.unfinished >= 0 {
+	}
+	if p.unfinished >= 0 {
 		return max(0, min(p.LastStable-p.Offset, p.unfinished))
 	}
 	return max(0, p.LastStable-p.Offset)
@@ -57,9 +58,11 @@ func (s *lagSeries) add(partitions []GroupPartition, n int) {
 			sample.overdue += overdue
 			s.behind = append(s.behind, report.Position{Partition: p.Partition, Offset: p.Offset})
 		}
-		total, *old = total+float32(p.Lag.Records), p.LastStable
+		total += float32(p.Lag.Records)
+		*old = p.LastStable
 	}
-	s.totals, s.recent = push(s.totals, total, hour), push(s.recent, sample, trendSpan)
+	s.totals = push(s.totals, total, hour)
+	s.recent = push(s.recent, sample, trendSpan)
 }
 
 // repeat appends a total, and the last sample again.
@@ -68,12 +71,14 @@ func (s *lagSeries) repeat(total float32) {
 	if len(s.recent) > 0 {
 		last = s.recent[len(s.recent)-1]
 	}
-	s.totals, s.recent = push(s.totals, total, hour), push(s.recent, last, trendSpan)
+	s.totals = push(s.totals, total, hour)
+	s.recent = push(s.recent, last, trendSpan)
 }
 
 // judge returns the part of the series' report that describes its trend.
 func (s *lagSeries) judge() (r report.LagSeries) {
-	if r.Trend, r.PerMinute = trendOf(s.recent); r.Trend == report.Stalled {
+	r.Trend, r.PerMinute = trendOf(s.recent)
+	if r.Trend == report.Stalled {
 		r.Stuck = slices.Clone(s.behind)
 	}
 	return r
@@ -151,8 +156,10 @@ type period struct {
 func periodOf(samples []lagSample) period {
 	p := period{low: math.MaxInt64, lowLag: math.MaxInt64}
 	for i, s := range samples {
-		p.low, p.high = min(p.low, s.overdue), max(p.high, s.overdue)
-		p.lowLag, p.dips = min(p.lowLag, s.lag), p.dips || i > 0 && s.lag < samples[i-1].lag
+		p.low = min(p.low, s.overdue)
+		p.high = max(p.high, s.overdue)
+		p.lowLag = min(p.lowLag, s.lag)
+		p.dips = p.dips || i > 0 && s.lag < samples[i-1].lag
 	}
 	return p
 }

@@ -32,7 +32,8 @@ func (l load) run(phase int) (trends []report.Trend) {
 	p := GroupPartition{unfinished: -1}
 	for t := range 3600 {
 		p.LastStable += int64(l.produce(t))
-		if position = min(p.LastStable, position+int64(l.consume(t))); t%l.commitEvery == 0 {
+		position = min(p.LastStable, position+int64(l.consume(t)))
+		if t%l.commitEvery == 0 {
 			p.Offset = position
 		}
 		if t%15 == phase {
@@ -47,12 +48,14 @@ func (l load) run(phase int) (trends []report.Trend) {
 // The lag of a busy partition changes all the time, which must not hide a stuck one.
 func TestOneStuckPartitionStallsAGroup(t *testing.T) {
 	var s lagSeries
-	old, fresh := int64(3_600_000), int64(20)
+	old := int64(3_600_000)
+	fresh := int64(20)
 	partitions := []GroupPartition{
 		{Offset: 7, LastStable: 9, Lag: Count{ReadCommitted: 2}, AgeMillis: &old, unfinished: -1},
 		{Lag: Count{ReadCommitted: 1}, AgeMillis: &fresh, unfinished: -1},
 	}
-	stuck, busy := &partitions[0], &partitions[1]
+	stuck := &partitions[0]
+	busy := &partitions[1]
 	busy.Partition = 1
 	for n := range 7 * minute {
 		busy.LastStable += 100
@@ -67,7 +70,9 @@ func TestOneStuckPartitionStallsAGroup(t *testing.T) {
 	want("records wait", report.Stalled)
 	stuck.Offset++
 	want("the group has just advanced", report.Steady)
-	stuck.Offset, stuck.Lag, busy.AgeMillis = 7, Count{}, &old
+	stuck.Offset = 7
+	stuck.Lag = Count{}
+	busy.AgeMillis = &old
 	want("only markers wait, beside old timestamps", report.Steady)
 }
 
@@ -75,7 +80,10 @@ func TestTrends(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	noisy := func(int) int { return random.IntN(201) }
 	rising := func(t int) int { return t }
-	const behind, never = report.FallingBehind, report.Trend("never")
+	const (
+		behind = report.FallingBehind
+		never  = report.Trend("never")
+	)
 	for name, c := range map[string]struct {
 		load
 		from, to int // the minutes in which the trend must be want

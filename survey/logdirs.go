@@ -41,14 +41,16 @@ func DescribeLogDirs(
 	if err != nil {
 		return LogDirs{}, err
 	}
-	d, open := LogDirs{FreeBytes: -1, Replicas: map[TopicPartition]StoredReplica{}}, false
+	d := LogDirs{FreeBytes: -1, Replicas: map[TopicPartition]StoredReplica{}}
+	open := false
 	for _, dir := range resp.Dirs {
 		switch {
 		case dir.ErrorCode != 0:
 		case dir.IsCordoned:
 			d.Cordoned = true
 		default:
-			if open = true; dir.TotalBytes > 0 {
+			open = true
+			if dir.TotalBytes > 0 {
 				d.FreeBytes = max(d.FreeBytes, 0) + dir.UsableBytes
 			}
 		}
@@ -59,7 +61,8 @@ func DescribeLogDirs(
 				if row.IsFuture {
 					r.FutureDir = dir.Dir
 				} else {
-					r.Dir, r.Bytes = dir.Dir, row.Size
+					r.Dir = dir.Dir
+					r.Bytes = row.Size
 				}
 				d.Replicas[p] = r
 			}

@@ -56,7 +56,8 @@ func SetManaged(ctx context.Context, c Cluster, on bool) error {
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil {
 		return err
-	} else if len(resp.Resources) != 1 {
+	}
+	if len(resp.Resources) != 1 {
 		return errors.New("the broker's response is incomplete")
 	}
 	return CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)

@@ -53,14 +53,16 @@ func ListMoves(ctx context.Context, c Cluster) (map[TopicPartition]Reassignment,
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil {
 		return nil, err
-	} else if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+	}
+	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return nil, err
 	}
 	moves := map[TopicPartition]Reassignment{}
 	for _, t := range resp.Topics {
 		for _, row := range t.Partitions {
 			p := TopicPartition{t.Topic, row.Partition}
-			adding, removing := without(row.AddingReplicas, nil), without(row.RemovingReplicas, nil)
+			adding := without(row.AddingReplicas, nil)
+			removing := without(row.RemovingReplicas, nil)
 			moves[p] = Reassignment{p, row.Replicas, adding, removing}
 		}
 	}
@@ -107,7 +109,8 @@ func Reassign(
 		resp, err := req.RequestWith(ctx, At(c, AnyNode))
 		if err != nil {
 			return refused, err
-		} else if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		}
+		if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 			return refused, err
 		}
 		for _, t := range resp.Topics {

@@ -56,7 +56,8 @@ func (l *layout) place(all []placement) [][]int32 {
 	for first, end := 0, 0; first < len(all); first = end {
 		var changing []int
 		for _, h := range l.hosts {
-			h.inTopic, h.ledInTopic = 0, 0
+			h.inTopic = 0
+			h.ledInTopic = 0
 		}
 		for ; end < len(all) && all[end].Topic == all[first].Topic; end++ {
 			l.count(all[end], all[end].replicas, -1)
@@ -86,7 +87,8 @@ func (l *layout) place(all []placement) [][]int32 {
 func (l *layout) count(p placement, replicas []int32, sign int) {
 	for i, id := range replicas {
 		if h := l.byID[id]; h != nil {
-			if h.bytes += int64(sign) * (p.bytes + replicaBytes); i == 0 {
+			h.bytes += int64(sign) * (p.bytes + replicaBytes)
+			if i == 0 {
 				h.led += sign
 			}
 		}
@@ -98,7 +100,8 @@ func (l *layout) countInTopic(p placement, replicas []int32, sign int) {
 	l.count(p, replicas, sign)
 	for i, id := range replicas {
 		if h := l.byID[id]; h != nil {
-			if h.inTopic += sign; i == 0 {
+			h.inTopic += sign
+			if i == 0 {
 				h.ledInTopic += sign
 			}
 		}
@@ -126,7 +129,8 @@ func (l *layout) choose(p placement) []int32 {
 	var chosen []int32
 	racks := map[string]int{}
 	compare := func(a, b *host) int {
-		first, second := rank(a)-rank(b), cmp.Or(racks[a.rack]-racks[b.rack], a.inTopic-b.inTopic)
+		first := rank(a) - rank(b)
+		second := cmp.Or(racks[a.rack]-racks[b.rack], a.inTopic-b.inTopic)
 		if l.rebalance {
 			first, second = second, first
 		}

@@ -58,7 +58,8 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 	if err != nil {
 		return nil, err
 	}
-	all, led := o.placements(topics, moves), map[int32][]TopicPartition{}
+	all := o.placements(topics, moves)
+	led := map[int32][]TopicPartition{}
 	for _, n := range nodes {
 		if !n.Fenced {
 			led[n.ID] = nil
@@ -117,7 +118,9 @@ func (o PlanOptions) plan(
 	for _, n := range nodes {
 		if o.Nodes == nil || slices.Contains(o.Nodes, n.ID) {
 			h := &host{id: n.ID, rack: n.Rack, fenced: n.Fenced, cordoned: dirs[n.ID].Cordoned}
-			if l.hosts, l.byID[n.ID] = append(l.hosts, h), h; o.IgnoreRacks {
+			l.hosts = append(l.hosts, h)
+			l.byID[n.ID] = h
+			if o.IgnoreRacks {
 				h.rack = ""
 			}
 		}
@@ -127,10 +130,12 @@ func (o PlanOptions) plan(
 			return nil, fmt.Errorf("the cluster has no broker %d", id)
 		}
 	}
-	plan, input := &ReplicaPlan{Changes: []ReplicaChange{}}, slices.Clone(all)
+	plan := &ReplicaPlan{Changes: []ReplicaChange{}}
+	input := slices.Clone(all)
 	for i := range input {
 		if p := &input[i]; p.leader < 0 && l.mustChange(*p) {
-			plan.Skipped, p.factor = append(plan.Skipped, p.TopicPartition), 0
+			plan.Skipped = append(plan.Skipped, p.TopicPartition)
+			p.factor = 0
 		}
 		if err := l.check(input[i]); err != nil {
 			return nil, err
@@ -147,9 +152,11 @@ func (o PlanOptions) plan(
 			change.From = m.From()
 		}
 		for _, id := range without(without(to, change.From), p.isr) {
-			change.Bytes, growth[id] = change.Bytes+p.bytes, growth[id]+p.bytes
+			change.Bytes += p.bytes
+			growth[id] += p.bytes
 		}
-		plan.Changes, plan.Bytes = append(plan.Changes, change), plan.Bytes+change.Bytes
+		plan.Changes = append(plan.Changes, change)
+		plan.Bytes += change.Bytes
 	}
 	for _, n := range nodes {
 		if free := dirs[n.ID].FreeBytes; free >= 0 && growth[n.ID] > free {
@@ -198,7 +205,10 @@ func (e TooFewNodesError) Error() string {
 func (o PlanOptions) notes(
 	ctx context.Context, c Cluster, plan *ReplicaPlan, up []int32,
 ) (notes []string) {
-	const minISR, defaultFactor = "min.insync.replicas", "default.replication.factor"
+	const (
+		minISR        = "min.insync.replicas"
+		defaultFactor = "default.replication.factor"
+	)
 	before := map[string]int{}
 	for _, change := range plan.Changes {
 		before[change.Topic] = len(change.From)

@@ -157,7 +157,8 @@ func DescribeMoves(ctx context.Context, c Cluster, topics []string) (Moves, erro
 		if err != nil || ctx.Err() != nil {
 			break
 		}
-		if moves = next; !w.samples[i+1].anyIdle(w.samples[0]) {
+		moves = next
+		if !w.samples[i+1].anyIdle(w.samples[0]) {
 			break
 		}
 	}
@@ -166,7 +167,8 @@ func DescribeMoves(ctx context.Context, c Cluster, topics []string) (Moves, erro
 
 func sampleMoves(ctx context.Context, c Cluster, only []string) (s *moveSample, err error) {
 	s = &moveSample{rows: map[TopicPartition]kmsg.MetadataResponseTopicPartition{}}
-	if s.moves, err = ListMoves(ctx, c); err != nil {
+	s.moves, err = ListMoves(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	var topics []string
@@ -181,7 +183,8 @@ func sampleMoves(ctx context.Context, c Cluster, only []string) (s *moveSample, 
 			work[id] = append(work[id], p)
 		}
 	}
-	if s.time = time.Now(); topics == nil {
+	s.time = time.Now()
+	if topics == nil {
 		return s, nil
 	}
 	topics = slices.Compact(topics)
@@ -253,17 +256,22 @@ func (f flow) idle() bool { return f.known && f.copied == 0 && f.missing > 0 }
 
 // flows compares s with an earlier sample.
 func (s *moveSample) flows(old *moveSample) (in, out map[int32]flow) {
-	in, out = map[int32]flow{}, map[int32]flow{}
+	in = map[int32]flow{}
+	out = map[int32]flow{}
 	for p, m := range s.moves {
 		leader := s.leader(p)
 		for _, id := range s.awaited(m) {
-			to, from := in[id], out[leader]
+			to := in[id]
+			from := out[leader]
 			to.missing += max(s.size(leader, p)-s.size(id, p), 0)
 			if before := old.size(leader, p); before > 0 && old.nodes[id] != nil {
 				written := max(s.size(leader, p)-before, 0)
-				to.written, from.written, to.known = to.written+written, from.written+written, true
+				to.written += written
+				from.written += written
+				to.known = true
 			}
-			in[id], out[leader] = to, from
+			in[id] = to
+			out[leader] = from
 		}
 	}
 	for p, m := range old.moves {
@@ -272,7 +280,8 @@ func (s *moveSample) flows(old *moveSample) (in, out map[int32]flow) {
 			if _, moving := s.moves[p]; !moving {
 				size = old.size(old.leader(p), p)
 			}
-			if to := in[id]; old.nodes[id] != nil {
+			to := in[id]
+			if old.nodes[id] != nil {
 				to.copied += max(size-old.size(id, p), 0)
 				in[id] = to
 			}
@@ -311,9 +320,11 @@ func (s *moveSample) progress(old *moveSample) Moves {
 	j.in, j.out = s.flows(old)
 	all := Moves{Partitions: []MoveProgress{}, SecondsLeft: -1}
 	for _, p := range sortedPartitions(s.moves) {
-		m, size := MoveProgress{Reassignment: s.moves[p]}, s.size(s.leader(p), p)
+		m := MoveProgress{Reassignment: s.moves[p]}
+		size := s.size(s.leader(p), p)
 		for _, id := range m.Adding {
-			if m.Bytes += size; slices.Contains(s.rows[p].ISR, id) {
+			m.Bytes += size
+			if slices.Contains(s.rows[p].ISR, id) {
 				m.Copied += size
 			} else {
 				m.Copied += min(s.size(id, p), size)
@@ -321,15 +332,18 @@ func (s *moveSample) progress(old *moveSample) Moves {
 		}
 		for _, id := range s.awaited(m.Reassignment) {
 			if waits, reason := j.why(p, id); waits != "" && !m.Stalled() {
-				m.Waits, m.Reason = waits, reason
+				m.Waits = waits
+				m.Reason = reason
 			}
 		}
-		all.Bytes, all.Copied = all.Bytes+m.Bytes, all.Copied+m.Copied
+		all.Bytes += m.Bytes
+		all.Copied += m.Copied
 		all.Partitions = append(all.Partitions, m)
 	}
 	var copied, written int64
 	for _, f := range j.in {
-		copied, written = copied+f.copied, written+f.written
+		copied += f.copied
+		written += f.written
 	}
 	all.BytesPerSecond = j.perSecond(copied)
 	throttled := func(m MoveProgress) bool { return m.Waits == waitThrottled }
@@ -346,7 +360,8 @@ func (s *moveSample) progress(old *moveSample) Moves {
 // why returns what holds back the copy of p to a node.
 func (j moveJudge) why(p TopicPartition, id int32) (waits, reason string) {
 	leader := j.leader(p)
-	from, to := j.nodes[leader], j.nodes[id]
+	from := j.nodes[leader]
+	to := j.nodes[id]
 	switch {
 	case leader < 0:
 		return waitLeaderDown, "there is no leader to copy from"

@@ -42,13 +42,16 @@ func applied(
 	for _, c := range plan.Changes {
 		p := &all[slices.IndexFunc(all,
 			func(p placement) bool { return p.TopicPartition == c.TopicPartition })]
-		p.replicas, p.isr, p.leader = c.To, c.To, c.To[0]
+		p.replicas = c.To
+		p.isr = c.To
+		p.leader = c.To[0]
 	}
 	return plan, all
 }
 
 func loads(all []placement) string {
-	replicas, leaders := map[int32]int{}, map[int32]int{}
+	replicas := map[int32]int{}
+	leaders := map[int32]int{}
 	for _, p := range all {
 		leaders[p.replicas[0]]++
 		for _, id := range p.replicas {
@@ -105,8 +108,10 @@ func TestPlansAreEvenAndCopyLittle(t *testing.T) {
 func TestPlansKeepTheirRules(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		nodes, dirs := racked("aabbc c"), map[int32]LogDirs{}
-		fenced, cordoned := rng.Int32N(7)+1, rng.Int32N(7)+1
+		nodes := racked("aabbc c")
+		dirs := map[int32]LogDirs{}
+		fenced := rng.Int32N(7) + 1
+		cordoned := rng.Int32N(7) + 1
 		for i, n := range nodes {
 			nodes[i].Fenced = n.ID == fenced
 			dirs[n.ID] = LogDirs{FreeBytes: -1, Cordoned: n.ID == cordoned}
@@ -201,7 +206,8 @@ func TestAMoveSaysWhyItWaits(t *testing.T) {
 		s := sampleOf(2, 1100, 500)
 		harm(s)
 		moves := s.progress(sampleOf(0, 1000, 100))
-		waits, stalled := moves.Waits(), want != "" && !strings.HasPrefix(want, "Throttled")
+		waits := moves.Waits()
+		stalled := want != "" && !strings.HasPrefix(want, "Throttled")
 		if got := fmt.Sprint(waits); !strings.HasPrefix(got, "["+want) ||
 			(want == "") != (waits == nil) || stalled != (moves.SecondsLeft < 0) ||
 			waits != nil && (waits[0].Stalled != stalled || waits[0].Remedy == "") {

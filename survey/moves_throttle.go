@@ -52,7 +52,8 @@ func readSettings(
 			for _, e := range r.Configs {
 				if textOf(e.Value) == "" || keep != nil && !keep(e.Source) {
 					continue
-				} else if found[r.ResourceName] == nil {
+				}
+				if found[r.ResourceName] == nil {
 					found[r.ResourceName] = map[string]string{}
 				}
 				found[r.ResourceName][e.Name] = *e.Value
@@ -88,8 +89,10 @@ func writeSettings(
 			r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 			for key, value := range values[name] {
 				change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key}
-				if change.Value = &value; value == "" {
-					change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+				change.Value = &value
+				if value == "" {
+					change.Op = kmsg.IncrementalAlterConfigOpDelete
+					change.Value = nil
 				}
 				r.Configs = append(r.Configs, change)
 			}
@@ -134,7 +137,8 @@ func writeRates(
 func ThrottleMoves(
 	ctx context.Context, c Cluster, moves map[TopicPartition]Reassignment, bytesPerSecond int64,
 ) ([]Silence, error) {
-	senders, receivers := map[string][]string{}, map[string][]string{}
+	senders := map[string][]string{}
+	receivers := map[string][]string{}
 	var nodes []int32
 	for _, p := range sortedPartitions(moves) {
 		for _, id := range moves[p].Replicas {
@@ -209,7 +213,9 @@ func FindThrottles(
 	if err != nil {
 		return t, err
 	}
-	busyTopics, busyNodes, permanent := map[string]bool{}, map[int32]bool{}, false
+	busyTopics := map[string]bool{}
+	busyNodes := map[int32]bool{}
+	permanent := false
 	for p, m := range moves {
 		busyTopics[p.Topic] = true
 		for _, id := range m.Replicas {

@@ -40,9 +40,11 @@ func rangesOf(
 	ctx context.Context, c Cluster, partitions []TopicPartition, topics ...string,
 ) (offsetRanges, error) {
 	x := offsetRanges{make(map[TopicPartition]*offsetRange, len(partitions)), map[string]error{}}
-	wanted, names := make(map[TopicPartition]bool, len(partitions)), slices.Clone(topics)
+	wanted := make(map[TopicPartition]bool, len(partitions))
+	names := slices.Clone(topics)
 	for _, p := range partitions {
-		wanted[p], names = true, append(names, p.Topic)
+		wanted[p] = true
+		names = append(names, p.Topic)
 	}
 	for _, topic := range topics {
 		wanted[TopicPartition{topic, -1}] = true
@@ -88,7 +90,10 @@ func rangesOf(
 func (x offsetRanges) measure(
 	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
 ) error {
-	const earliest, latest = -2, -1
+	const (
+		earliest = -2
+		latest   = -1
+	)
 	for _, q := range []struct {
 		timestamp int64
 		isolation int8
@@ -133,7 +138,9 @@ func ListOffsets(
 	timestamp int64, isolation int8,
 ) (offsets map[TopicPartition]int64, failed map[TopicPartition]error, err error) {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID, req.IsolationLevel = 6, -1, isolation
+	req.Version = 6
+	req.ReplicaID = -1
+	req.IsolationLevel = isolation
 	req.TimeoutMillis = changeTimeoutMillis
 	for topic, indexes := range topicRuns(sortedSet(slices.Clone(led))) {
 		row := kmsg.ListOffsetsRequestTopic{Topic: topic}
@@ -148,7 +155,8 @@ func ListOffsets(
 	if err != nil {
 		return nil, nil, err
 	}
-	offsets, failed = make(map[TopicPartition]int64, len(led)), map[TopicPartition]error{}
+	offsets = make(map[TopicPartition]int64, len(led))
+	failed = map[TopicPartition]error{}
 	for _, p := range led {
 		failed[p] = errIncomplete
 	}
@@ -157,8 +165,11 @@ func ListOffsets(
 			p := TopicPartition{t.Topic, row.Partition}
 			if row.ErrorCode != 0 {
 				failed[p] = CodeError(row.ErrorCode, nil)
-			} else if delete(failed, p); row.Offset >= 0 {
-				offsets[p] = row.Offset
+			} else {
+				delete(failed, p)
+				if row.Offset >= 0 {
+					offsets[p] = row.Offset
+				}
 			}
 		}
 	}

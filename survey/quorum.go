@@ -18,7 +18,8 @@ const (
 	electionBackoff = 100 * time.Millisecond
 	// A node is silent if the active controller has not heard from it for this long. The time for
 	// voters is Kafka's fetch timeout.
-	voterSilence, observerSilence = 2 * time.Second, 10 * time.Second
+	voterSilence    = 2 * time.Second
+	observerSilence = 10 * time.Second
 )
 
 // A Quorum is the set of nodes that hold the metadata log, as the active controller sees it.
@@ -77,7 +78,9 @@ func DescribeQuorum(ctx context.Context, c Cluster) (Quorum, error) {
 		q, err := quorumOf(resp)
 		if !kerr.IsRetriable(err) {
 			return q, err
-		} else if pause(ctx, electionBackoff); ctx.Err() != nil {
+		}
+		pause(ctx, electionBackoff)
+		if ctx.Err() != nil {
 			return q, err
 		}
 	}
@@ -101,7 +104,8 @@ func quorumOf(resp *kmsg.DescribeQuorumResponse) (q Quorum, _ error) {
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {
 		m := QuorumMember{ID: r.ReplicaID, Directory: r.ReplicaDirectoryID, Lag: -1}
 		limit := observerSilence
-		if m.Voter = i < len(p.CurrentVoters); m.Voter {
+		m.Voter = i < len(p.CurrentVoters)
+		if m.Voter {
 			limit = voterSilence
 		}
 		m.Silent = leader.LastFetchTimestamp-r.LastFetchTimestamp > limit.Milliseconds()
@@ -143,7 +147,8 @@ func AddVoter(ctx context.Context, c Cluster, id int32) (Quorum, error) {
 	return changeVoter(ctx, c, QuorumMember{ID: id, Voter: true}, func(q Quorum) error {
 		if err := q.CheckAddVoter(id); err != nil {
 			return err
-		} else if q.Member(id).Directory == [16]byte{} { // it has only just started
+		}
+		if q.Member(id).Directory == [16]byte{} { // it has only just started
 			return fmt.Errorf("node %d has no directory id yet: %w", id, kerr.RequestTimedOut)
 		}
 		return RequestAddVoter(ctx, At(c, AnyNode), *q.Member(id))
@@ -179,8 +184,11 @@ func changeVoter(
 		case !q.Dynamic(): // the upgrade is not applied yet
 			refusal = errors.New("the quorum is still static")
 		default:
-			if err := attempt(q); ctx.Err() == nil {
-				refusal, tried, final = err, q, err != nil && !kerr.IsRetriable(err)
+			err := attempt(q)
+			if ctx.Err() == nil {
+				refusal = err
+				tried = q
+				final = err != nil && !kerr.IsRetriable(err)
 			}
 		}
 	}

@@ -56,7 +56,9 @@ func (f *fakeQuorum) Request(_ context.Context, _ int32, req kmsg.Request) (kmsg
 
 func TestAddVoterRetriesOnlyWhatMayPass(t *testing.T) {
 	type codes = []*kerr.Error
-	lagging, deposed, raced := kerr.RequestTimedOut, kerr.NotLeaderForPartition, kerr.DuplicateVoter
+	lagging := kerr.RequestTimedOut
+	deposed := kerr.NotLeaderForPartition
+	raced := kerr.DuplicateVoter
 	for _, c := range []struct {
 		id   int32
 		fake fakeQuorum
@@ -96,7 +98,8 @@ func (u *upgradedQuorum) Request(
 	_ context.Context, _ int32, req kmsg.Request,
 ) (kmsg.Response, error) {
 	if remove, ok := req.(*kmsg.RemoveRaftVoterRequest); ok {
-		if u.requests++; u.requests > 1 && remove.VoterDirectoryID == [16]byte{u.ids[2]} {
+		u.requests++
+		if u.requests > 1 && remove.VoterDirectoryID == [16]byte{u.ids[2]} {
 			return &kmsg.RemoveRaftVoterResponse{}, nil
 		}
 		u.change(u)
@@ -149,7 +152,8 @@ func TestAQuorumIsDynamicDespiteADeadStaticVoter(t *testing.T) {
 	if q.Dynamic() {
 		t.Error("an observer's directory ID has made the quorum dynamic")
 	}
-	if q.Members[0].Directory[0] = 1; !q.Dynamic() {
+	q.Members[0].Directory[0] = 1
+	if !q.Dynamic() {
 		t.Error("a voter without a directory ID keeps the quorum static")
 	}
 }

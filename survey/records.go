@@ -120,7 +120,8 @@ func (s *recordScan) page(ctx context.Context) (RecordPage, error) {
 		s.merge(ctx, cursors, &page)
 	}
 	s.settle(ctx, page.Records)
-	page.Next, page.Hidden = s.pageCursor(q.Backward), s.hidden
+	page.Next = s.pageCursor(q.Backward)
+	page.Hidden = s.hidden
 	for _, l := range s.cursors {
 		if l.err != nil {
 			page.addProblem(l.Partition, l.err)
@@ -151,8 +152,11 @@ func ReadRecord(ctx context.Context, c Cluster, p TopicPartition, offset int64) 
 func readRecord(
 	ctx context.Context, c Cluster, q RecordQuery, p TopicPartition, offset int64,
 ) (Record, error) {
-	q.Topic, q.Partition, q.From = p.Topic, max(p.Partition, 0), Destination{toOffset, offset}
-	q.Markers, q.Limit = true, 1
+	q.Topic = p.Topic
+	q.Partition = max(p.Partition, 0)
+	q.From = Destination{toOffset, offset}
+	q.Markers = true
+	q.Limit = 1
 	page, err := ReadRecords(ctx, c, q)
 	switch {
 	case err != nil:
@@ -183,7 +187,8 @@ type recordScan struct {
 func newRecordScan(c Cluster, q RecordQuery) *recordScan {
 	s := &recordScan{cluster: c, query: q, budget: q.ScanBytes}
 	if q.ScanBytes == 0 {
-		s.budget, s.deadline = defaultScanBytes, time.Now().Add(scanTime)
+		s.budget = defaultScanBytes
+		s.deadline = time.Now().Add(scanTime)
 	}
 	return s
 }
@@ -204,11 +209,14 @@ func (s *recordScan) open(ctx context.Context) error {
 	partitions := []TopicPartition{{q.Topic, q.Partition}}
 	if q.Partition != AllPartitions {
 		err = topic.checkPartition(q.Partition)
-	} else if partitions = nil; topic.Partitions > MaxMergedPartitions && !q.unabridged {
-		err = refuse(kerr.InvalidRequest, "choose one of the %d partitions", topic.Partitions)
 	} else {
-		for i := range int32(topic.Partitions) {
-			partitions = append(partitions, TopicPartition{q.Topic, i})
+		partitions = nil
+		if topic.Partitions > MaxMergedPartitions && !q.unabridged {
+			err = refuse(kerr.InvalidRequest, "choose one of the %d partitions", topic.Partitions)
+		} else {
+			for i := range int32(topic.Partitions) {
+				partitions = append(partitions, TopicPartition{q.Topic, i})
+			}
 		}
 	}
 	if err != nil {
@@ -231,7 +239,8 @@ func (s *recordScan) open(ctx context.Context) error {
 		case q.Cursor == "" && e.err != nil, q.Cursor != "" && i >= len(cursor):
 			at = 0 // nothing is older
 		case q.Cursor != "":
-			if at, err = strconv.ParseInt(cursor[i], 10, 64); err != nil {
+			at, err = strconv.ParseInt(cursor[i], 10, 64)
+			if err != nil {
 				return errCursor
 			}
 		}
@@ -265,7 +274,8 @@ func (t Topic) checkPartition(p int32) error {
 
 // pageCursor encodes the positions of the cursors, or returns "" if nothing lies in that direction.
 func (s *recordScan) pageCursor(backward bool) string {
-	offsets, more := make([]string, len(s.cursors)), false
+	offsets := make([]string, len(s.cursors))
+	more := false
 	for i, l := range s.cursors {
 		at := l.position(s.query.Backward)
 		offsets[i] = strconv.FormatInt(at, 10)
@@ -298,7 +308,8 @@ func (s *recordScan) merge(ctx context.Context, cursors []*partitionCursor, page
 			s.fetch(ctx, empty, s.absorb)
 			continue
 		}
-		if page.Exhausted = page.Exhausted || len(empty) > 0; best == nil {
+		page.Exhausted = page.Exhausted || len(empty) > 0
+		if best == nil {
 			return
 		}
 		page.Records = append(page.Records, best.queue[0])

@@ -70,7 +70,8 @@ func PlanExport(ctx context.Context, c Cluster, q ExportQuery) (*Export, error) 
 			x.HeldBack += max(until-max(e.stable, l.origin), 0)
 			until = min(until, e.stable)
 		}
-		if l.maxBytes = cursorBytes; l.origin < until {
+		l.maxBytes = cursorBytes
+		if l.origin < until {
 			x.Ranges = append(x.Ranges, ExportRange{l.Partition, l.origin, until, l})
 			x.Offsets += until - l.origin
 		}
@@ -82,7 +83,8 @@ func PlanExport(ctx context.Context, c Cluster, q ExportQuery) (*Export, error) 
 // leader that moves. It returns nil only if write has received every record of the range.
 func (x *Export) Run(ctx context.Context, write func([]Record) error) error {
 	for _, r := range x.Ranges {
-		l, alive := r.cursor, time.Now()
+		l := r.cursor
+		alive := time.Now()
 		for l.frontier < r.Until {
 			var err error
 			x.scan.fetch(ctx, []*partitionCursor{l}, func(l *partitionCursor, f fetched) {
@@ -93,7 +95,8 @@ func (x *Export) Run(ctx context.Context, write func([]Record) error) error {
 			if l.err == nil || errors.Is(l.err, errThrottled) {
 				alive = time.Now()
 			}
-			if err = cmp.Or(context.Cause(ctx), err); err == nil && l.err != nil {
+			err = cmp.Or(context.Cause(ctx), err)
+			if err == nil && l.err != nil {
 				err = x.reroute(ctx, l, alive.Add(exportTimeout))
 			}
 			if err != nil {

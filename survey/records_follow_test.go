@@ -16,8 +16,10 @@ import (
 	"oncelog/survey/surveytest"
 )
 
-var partition0, partition1 = survey.TopicPartition{Topic: "t"},
-	survey.TopicPartition{Topic: "t", Partition: 1}
+var (
+	partition0 = survey.TopicPartition{Topic: "t"}
+	partition1 = survey.TopicPartition{Topic: "t", Partition: 1}
+)
 
 // withFetch lets change edit each partition of each response to a fetch.
 func withFetch(c survey.Cluster, change func(*kmsg.FetchResponseTopicPartition)) survey.Cluster {
@@ -35,7 +37,9 @@ func withFetch(c survey.Cluster, change func(*kmsg.FetchResponseTopicPartition))
 
 // behind is the response of a new leader, whose high watermark is still low.
 func behind(row *kmsg.FetchResponseTopicPartition) {
-	row.RecordBatches, row.HighWatermark, row.LastStableOffset = nil, 0, 0
+	row.RecordBatches = nil
+	row.HighWatermark = 0
+	row.LastStableOffset = 0
 }
 
 func TestMatchSeesEveryRecordInFewCalls(t *testing.T) {
@@ -57,7 +61,9 @@ func TestMatchSeesEveryRecordInFewCalls(t *testing.T) {
 	}
 	for _, limits := range [][2]int{{200, 0}, {7, 0}, {200, 1}} {
 		for _, from := range []string{"earliest", "latest"} {
-			q.Limit, q.ScanBytes, calls = limits[0], limits[1], 0
+			q.Limit = limits[0]
+			q.ScanBytes = limits[1]
+			calls = 0
 			records, pages := readAll(t, c, q, from)
 			if got := slices.Sorted(slices.Values(places(records))); !slices.Equal(got, want) ||
 				pages == 1 && calls > 30 {
@@ -68,15 +74,18 @@ func TestMatchSeesEveryRecordInFewCalls(t *testing.T) {
 }
 
 func TestTailReturnsOrCountsEveryRecordOnce(t *testing.T) {
-	c, ctx := surveytest.Start(t), t.Context()
+	c := surveytest.Start(t)
+	ctx := t.Context()
 	surveytest.NewTopics(t, c, 1, "t")
-	w, since := surveytest.NewWriter(t, c, ""), ""
+	w := surveytest.NewWriter(t, c, "")
+	since := ""
 	poll := func(c survey.Cluster, want string) survey.RecordTail {
 		t.Helper()
 		tail, err := survey.TailRecords(ctx, c,
 			survey.RecordQuery{Topic: "t", Partition: survey.AllPartitions, Limit: 3}, since)
 		got := fmt.Sprint(places(tail.Records), tail.Remaining, len(tail.Problems), tail.Recreated)
-		if since = tail.Position; err != nil || got != want {
+		since = tail.Position
+		if err != nil || got != want {
 			t.Fatalf("got %s, %v; want %s", got, err, want)
 		}
 		return tail
@@ -108,7 +117,8 @@ func TestTailReturnsOrCountsEveryRecordOnce(t *testing.T) {
 func TestRecheckFollowsTransactionsToTheirEnd(t *testing.T) {
 	c := surveytest.Start(t)
 	surveytest.NewTopics(t, c, 1, "t")
-	a, b := surveytest.NewWriter(t, c, "a"), surveytest.NewWriter(t, c, "b")
+	a := surveytest.NewWriter(t, c, "a")
+	b := surveytest.NewWriter(t, c, "b")
 	a.ValueBytes = 100 << 10 // so that one read is not enough
 	a.Write(partition0, 1)
 	b.Write(partition0, 1)
@@ -138,10 +148,12 @@ func export(t *testing.T, c survey.Cluster, q survey.ExportQuery, from, until st
 	plan *survey.Export, records []string, err error,
 ) {
 	t.Helper()
-	q.Topic, q.Partition = "t", survey.AllPartitions
+	q.Topic = "t"
+	q.Partition = survey.AllPartitions
 	q.From, _ = survey.ParseDestination(from)
 	q.Until, _ = survey.ParseDestination(until)
-	if plan, err = survey.PlanExport(t.Context(), c, q); err != nil {
+	plan, err = survey.PlanExport(t.Context(), c, q)
+	if err != nil {
 		t.Fatal(err)
 	}
 	err = plan.Run(t.Context(), func(some []survey.Record) error {
@@ -156,7 +168,8 @@ func export(t *testing.T, c survey.Cluster, q survey.ExportQuery, from, until st
 func TestExportHasWhatAConsumerGets(t *testing.T) {
 	c := surveytest.Start(t)
 	surveytest.NewTopics(t, c, 2, "t")
-	a, b := surveytest.NewWriter(t, c, "a"), surveytest.NewWriter(t, c, "b")
+	a := surveytest.NewWriter(t, c, "a")
+	b := surveytest.NewWriter(t, c, "b")
 	a.ValueBytes = 300 << 10 // so that one read is not enough
 	a.Write(partition0, 2)
 	err := a.Commit()
@@ -164,7 +177,8 @@ func TestExportHasWhatAConsumerGets(t *testing.T) {
 	err = errors.Join(err, a.Abort())
 	a.Write(partition0, 1)
 	b.Write(partition0, 1)
-	if err = errors.Join(err, b.Commit()); err != nil {
+	err = errors.Join(err, b.Commit())
+	if err != nil {
 		t.Fatal(err)
 	}
 	surveytest.NewWriter(t, c, "").Write(partition1, 3)
@@ -227,7 +241,8 @@ func TestExportIsCompleteOrFails(t *testing.T) {
 			})
 		synctest.Test(t, func(t *testing.T) {
 			_, records, err := export(t, withFetch(replay, func(r *row) {
-				if test.times--; test.times >= 0 {
+				test.times--
+				if test.times >= 0 {
 					test.fault(r)
 				}
 			}), survey.ExportQuery{}, "earliest", "latest")

@@ -53,7 +53,8 @@ func Produce(ctx context.Context, c Cluster, topic string, r Record) (Record, er
 		return r, cmp.Or(err, errIncomplete)
 	}
 	row := resp.Topics[0].Partitions[0]
-	if r.Offset = row.BaseOffset; len(row.ErrorRecords) > 0 {
+	r.Offset = row.BaseOffset
+	if len(row.ErrorRecords) > 0 {
 		row.ErrorMessage = cmp.Or(row.ErrorRecords[0].ErrorMessage, row.ErrorMessage)
 	}
 	return r, CodeError(row.ErrorCode, row.ErrorMessage)

@@ -77,11 +77,14 @@ func (l *partitionCursor) floor() int64 {
 func (l *partitionCursor) plan(backward bool) {
 	switch {
 	case backward:
-		l.from, l.to = max(l.frontier-l.window, l.floor()), l.frontier
+		l.from = max(l.frontier-l.window, l.floor())
+		l.to = l.frontier
 	case l.frontier < l.stable:
-		l.from, l.to = l.frontier, l.stable
+		l.from = l.frontier
+		l.to = l.stable
 	default:
-		l.from, l.to = l.frontier, l.end
+		l.from = l.frontier
+		l.to = l.end
 	}
 }
 
@@ -107,7 +110,8 @@ func (s *recordScan) fetch(
 	}
 	answers, silent := Each(ctx, work,
 		func(ctx context.Context, node int32, led []*partitionCursor) (fetchResults, error) {
-			got, byIsolation := fetchResults{}, map[bool][]*partitionCursor{}
+			got := fetchResults{}
+			byIsolation := map[bool][]*partitionCursor{}
 			for _, l := range led {
 				byIsolation[l.from < l.stable] = append(byIsolation[l.from < l.stable], l)
 			}
@@ -125,7 +129,8 @@ func (s *recordScan) fetch(
 	}
 	for _, l := range cursors {
 		f, ok := answers[l.leader][l]
-		if l.err = cmp.Or(l.err, f.err); ok && l.err == nil && !s.spent() {
+		l.err = cmp.Or(l.err, f.err)
+		if ok && l.err == nil && !s.spent() {
 			s.budget -= f.bytes + recordOverhead
 			use(l, f)
 		}
@@ -137,13 +142,19 @@ func fetchCursors(
 	got fetchResults,
 ) error {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MaxBytes, req.SessionEpoch = 11, -1, fetchBytes, -1
-	if req.Topics = []kmsg.FetchRequestTopic{{Topic: cursors[0].Topic}}; stable {
+	req.Version = 11
+	req.ReplicaID = -1
+	req.MaxBytes = fetchBytes
+	req.SessionEpoch = -1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: cursors[0].Topic}}
+	if stable {
 		req.IsolationLevel = 1
 	}
 	for _, l := range cursors {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = l.Partition, l.from, int32(l.maxBytes)
+		p.Partition = l.Partition
+		p.FetchOffset = l.from
+		p.PartitionMaxBytes = int32(l.maxBytes)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
 	resp, err := req.RequestWith(ctx, leader)
@@ -185,7 +196,8 @@ func (l *partitionCursor) split(row kmsg.FetchResponseTopicPartition, first bool
 		b, after, err := protocol.SplitBatch(rest)
 		switch {
 		case err == nil && b.Header().BaseOffset < l.to:
-			f.batches, rest = append(f.batches, b), after
+			f.batches = append(f.batches, b)
+			rest = after
 			f.reached = max(f.reached, b.Header().LastOffset()+1)
 		case err == nil, first && f.bytes == 0: // compaction has left a gap
 			f.reached = l.to
@@ -207,7 +219,8 @@ func (s *recordScan) absorb(l *partitionCursor, f fetched) {
 	if f.reached == l.from {
 		return
 	}
-	low, high := l.from, min(f.reached, l.to)
+	low := l.from
+	high := min(f.reached, l.to)
 	if backward {
 		if high < l.to { // the window is too wide for one read
 			l.window = max(min((high-low)*3/4, (l.to-low)/2), 1)
@@ -216,9 +229,11 @@ func (s *recordScan) absorb(l *partitionCursor, f fetched) {
 		if len(f.batches) > 0 { // so that a large batch is not read again for each window
 			low = max(min(low, f.batches[0].Header().BaseOffset), l.floor())
 		}
-		size, count := 0, 0
+		size := 0
+		count := 0
 		for _, b := range f.batches {
-			size, count = size+len(b), count+int(b.Header().NumRecords)
+			size += len(b)
+			count += int(b.Header().NumRecords)
 		}
 		// A window is read to its end even if the budget is spent, and matching is slow.
 		if size < l.maxBytes/2 && (s.query.Match == nil || count < 8*chunkRecords) {
@@ -227,19 +242,24 @@ func (s *recordScan) absorb(l *partitionCursor, f fetched) {
 	}
 	queued := 0
 	for r := range s.matching(s.unpack(l, f, low, &high)) {
-		l.queue, queued = append(l.queue, r), queued+r.size()
+		l.queue = append(l.queue, r)
+		queued += r.size()
 		// A full queue gives up the records that are farthest from the frontier.
 		for backward && len(l.queue) > 1 && (len(l.queue) > s.query.Limit || queued > cursorBytes) {
-			low, queued = l.queue[0].Offset+1, queued-l.queue[0].size()
+			low = l.queue[0].Offset + 1
+			queued -= l.queue[0].size()
 			l.queue[0] = Record{}
 			l.queue = l.queue[1:]
 		}
 		if !backward && (len(l.queue) >= s.query.Limit || queued > cursorBytes) {
-			l.frontier, s.advanced = r.Offset+1, true
+			l.frontier = r.Offset + 1
+			s.advanced = true
 			return
 		}
 	}
-	if l.frontier, s.advanced = high, true; backward {
+	l.frontier = high
+	s.advanced = true
+	if backward {
 		l.frontier = low
 		slices.Reverse(l.queue)
 	}
@@ -259,7 +279,9 @@ func (s *recordScan) unpack(
 				continue
 			}
 			for r := range s.records(b, low, *high) {
-				r.Partition, r.Transaction, r.Unstable = l.Partition, state, r.Offset >= l.stable
+				r.Partition = l.Partition
+				r.Transaction = state
+				r.Unstable = r.Offset >= l.stable
 				if !yield(r) {
 					return
 				}
@@ -294,12 +316,14 @@ func chunks(all iter.Seq[Record]) iter.Seq[[]Record] {
 		var some []Record
 		size := 0
 		for r := range all {
-			some, size = append(some, r), size+r.size()
+			some = append(some, r)
+			size += r.size()
 			if len(some) == chunkRecords || size >= cursorBytes {
 				if !yield(some) {
 					return
 				}
-				some, size = some[:0], 0
+				some = some[:0]
+				size = 0
 			}
 		}
 		if len(some) > 0 {
@@ -331,7 +355,8 @@ func batchState(b protocol.Batch, aborted, stable bool) string {
 // records yields copies of the wanted records of a batch in [low, high), and charges the budget.
 func (s *recordScan) records(b protocol.Batch, low, high int64) iter.Seq[Record] {
 	return func(yield func(Record) bool) {
-		h, reader := b.Header(), b.Records(maxRecordBytes)
+		h := b.Header()
+		reader := b.Records(maxRecordBytes)
 		defer reader.Close()
 		base := Record{
 			AppendTime: h.LogAppendTime(), Compression: h.Codec().String(),
@@ -339,20 +364,24 @@ func (s *recordScan) records(b protocol.Batch, low, high int64) iter.Seq[Record]
 		}
 		next := h.BaseOffset
 		for next < high && reader.Next() {
-			raw, r := reader.Record(), base
+			raw := reader.Record()
+			r := base
 			r.Offset = h.BaseOffset + int64(raw.OffsetDelta)
-			if next = r.Offset + 1; h.Codec() != protocol.CodecNone {
+			next = r.Offset + 1
+			if h.Codec() != protocol.CodecNone {
 				s.budget -= int(raw.Length)
 			}
 			if key := s.query.Key; r.Offset < low || r.Offset >= high ||
 				key != nil && (raw.Key == nil || !bytes.Equal(raw.Key, key)) {
 				continue
-			} else if hide := s.query.Hide; hide != nil && h.Transactional() && hide(raw.Key) {
+			}
+			if hide := s.query.Hide; hide != nil && h.Transactional() && hide(raw.Key) {
 				s.hidden = true
 				continue
 			}
 			r.Time = recordTime(h.Timestamp(raw.TimestampDelta))
-			r.Key, r.Value = bytes.Clone(raw.Key), bytes.Clone(raw.Value)
+			r.Key = bytes.Clone(raw.Key)
+			r.Value = bytes.Clone(raw.Value)
 			if !s.query.unabridged {
 				r.MoreHeaders = max(len(raw.Headers)-maxHeaders, 0)
 			}
@@ -368,7 +397,9 @@ func (s *recordScan) records(b protocol.Batch, low, high int64) iter.Seq[Record]
 			next = max(next, low) // a page has shown the error already, but a copy must fail
 		}
 		if err := reader.Err(); err != nil && next >= low && next < min(high, h.LastOffset()+1) {
-			base.Offset, base.Time, base.Error = next, recordTime(h.MaxTimestamp), err.Error()
+			base.Offset = next
+			base.Time = recordTime(h.MaxTimestamp)
+			base.Error = err.Error()
 			yield(base)
 		}
 	}

@@ -19,10 +19,12 @@ func RecheckRecords(ctx context.Context, c Cluster, topic string, records []Reco
 	var partitions []TopicPartition
 	for i := range records {
 		p := TopicPartition{topic, records[i].Partition}
-		byPartition[p], partitions = append(byPartition[p], &records[i]), append(partitions, p)
+		byPartition[p] = append(byPartition[p], &records[i])
+		partitions = append(partitions, p)
 	}
 	x, err := rangesOf(ctx, c, partitions)
-	if err = cmp.Or(err, x.topics[topic]); err != nil {
+	err = cmp.Or(err, x.topics[topic])
+	if err != nil {
 		return err
 	}
 	s := newRecordScan(c, RecordQuery{Topic: topic})
@@ -39,7 +41,8 @@ func RecheckRecords(ctx context.Context, c Cluster, topic string, records []Reco
 			case decided:
 				r.Unstable = r.Offset >= l.stable
 			case r.Offset < l.start: // deleted
-				r.Transaction, r.Unstable = Ended, false
+				r.Transaction = Ended
+				r.Unstable = false
 			case r.Offset < l.stable:
 				undecided[l] = append(undecided[l], r)
 			}
@@ -56,17 +59,20 @@ func (s *recordScan) readOutcomes(ctx context.Context, records map[*partitionCur
 		var cursors []*partitionCursor
 		for l, own := range records {
 			if len(own) > 0 && l.err == nil {
-				l.frontier, cursors = own[0].Offset, append(cursors, l)
+				l.frontier = own[0].Offset
+				cursors = append(cursors, l)
 			}
 		}
 		if len(cursors) == 0 {
 			return
 		}
 		s.fetch(ctx, cursors, func(l *partitionCursor, f fetched) {
-			own, aborts := records[l], newAbortFilter(f.aborted)
+			own := records[l]
+			aborts := newAbortFilter(f.aborted)
 			decide := func(end int64, state string) {
 				for ; len(own) > 0 && own[0].Offset < end; own = own[1:] {
-					own[0].Transaction, own[0].Unstable = state, false
+					own[0].Transaction = state
+					own[0].Unstable = false
 				}
 			}
 			for _, b := range f.batches {
@@ -75,7 +81,8 @@ func (s *recordScan) readOutcomes(ctx context.Context, records map[*partitionCur
 				decide(h.LastOffset()+1, batchState(b, aborts.covers(&h), true))
 			}
 			decide(f.reached, Ended)
-			records[l], s.advanced = own, true
+			records[l] = own
+			s.advanced = true
 		})
 	}
 }

@@ -21,7 +21,9 @@ type RecordTail struct {
 func TailRecords(
 	ctx context.Context, c Cluster, q RecordQuery, since string,
 ) (tail RecordTail, err error) {
-	q.From, q.Cursor, q.Backward = Destination{kind: toLatest}, "", true
+	q.From = Destination{kind: toLatest}
+	q.Cursor = ""
+	q.Backward = true
 	s := newRecordScan(c, q)
 	if err := s.open(ctx); err != nil {
 		return tail, err
@@ -30,7 +32,8 @@ func TailRecords(
 	position := strings.Split(since, ".")
 	topicID := s.topicID()
 	if id := hex.EncodeToString(topicID[:]); position[0] != id {
-		position, tail.Recreated = []string{id}, since != ""
+		position = []string{id}
+		tail.Recreated = since != ""
 	}
 	for i, l := range s.cursors {
 		if i+1 == len(position) {

@@ -39,15 +39,20 @@ func readAll(t *testing.T, c survey.Cluster, q survey.RecordQuery, from string) 
 	records []survey.Record, pages int,
 ) {
 	t.Helper()
-	q.Topic, q.Backward, q.ScanBytes = "t", from == "latest", cmp.Or(q.ScanBytes, 1<<30)
+	q.Topic = "t"
+	q.Backward = from == "latest"
+	q.ScanBytes = cmp.Or(q.ScanBytes, 1<<30)
 	q.From, _ = survey.ParseDestination(from)
 	for {
 		page, err := survey.ReadRecords(t.Context(), c, q)
-		if pages++; err != nil || page.Problems != nil || len(page.Records) > q.Limit ||
+		pages++
+		if err != nil || page.Problems != nil || len(page.Records) > q.Limit ||
 			page.Next != "" && page.Next == q.Cursor {
 			t.Fatalf("%+v: %v, %v, next %q", q, err, page.Problems, page.Next)
 		}
-		if records, q.Cursor = append(records, page.Records...), page.Next; q.Cursor == "" {
+		records = append(records, page.Records...)
+		q.Cursor = page.Next
+		if q.Cursor == "" {
 			return records, pages
 		}
 	}
@@ -63,11 +68,13 @@ func places(records []survey.Record) (all []string) {
 // Batches of all codecs and very different sizes are spread over three leaders. Paging in both
 // directions must return each record once, and in order unless the budget is small.
 func TestPagesHaveEveryRecordOnce(t *testing.T) {
-	c, ctx := surveytest.StartThree(t), t.Context()
+	c := surveytest.StartThree(t)
+	ctx := t.Context()
 	if err := survey.CreateTopic(ctx, c, "t", 6, 1, nil); err != nil {
 		t.Fatal(err)
 	}
-	random, start := rand.New(rand.NewPCG(1, 2)), time.Now().Truncate(time.Second)
+	random := rand.New(rand.NewPCG(1, 2))
+	start := time.Now().Truncate(time.Second)
 	var want, keyed []string
 	for _, codec := range []kgo.CompressionCodec{
 		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(),
@@ -89,7 +96,8 @@ func TestPagesHaveEveryRecordOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range records {
-			if want = append(want, fmt.Sprint(r.Partition, ":", r.Offset)); r.Key[0] == '1' {
+			want = append(want, fmt.Sprint(r.Partition, ":", r.Offset))
+			if r.Key[0] == '1' {
 				keyed = append(keyed, want[len(want)-1])
 			}
 		}
@@ -107,7 +115,8 @@ func TestPagesHaveEveryRecordOnce(t *testing.T) {
 			t.Errorf("from %s:\n got %v\nwant %v", from, got, want)
 		}
 	}
-	all.Key, all.Limit = []byte("1"), 100
+	all.Key = []byte("1")
+	all.Limit = 100
 	for _, all.ScanBytes = range []int{0, 1} {
 		for _, from := range []string{"earliest", "latest"} {
 			records, pages := readAll(t, c.OverSockets(t), all, from)
@@ -130,12 +139,14 @@ func TestPagesHaveEveryRecordOnce(t *testing.T) {
 }
 
 func TestRecordsShowTheirTransactions(t *testing.T) {
-	c, ctx := surveytest.Start(t), t.Context()
+	c := surveytest.Start(t)
+	ctx := t.Context()
 	if err := survey.CreateTopic(ctx, c, "t", 1, 1, nil); err != nil {
 		t.Fatal(err)
 	}
 	check := func(err error) {
-		if t.Helper(); err != nil {
+		t.Helper()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -190,7 +201,8 @@ func TestRecordsShowTheirTransactions(t *testing.T) {
 
 // The log is faked as compaction leaves it, with offsets that are far apart, and a damaged batch.
 func TestGapsAreCrossedInFewReads(t *testing.T) {
-	c, reads := surveytest.Start(t), 0
+	c := surveytest.Start(t)
+	reads := 0
 	if err := survey.CreateTopic(t.Context(), c, "t", 1, 1, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +225,9 @@ func TestGapsAreCrossedInFewReads(t *testing.T) {
 			case *kmsg.FetchRequest:
 				reads++
 				row := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-				row.ErrorCode, row.HighWatermark, row.LastStableOffset = 0, 2e9, 2e9
+				row.ErrorCode = 0
+				row.HighWatermark = 2e9
+				row.LastStableOffset = 2e9
 				for _, b := range log {
 					if b.Header().LastOffset() >= req.Topics[0].Partitions[0].FetchOffset {
 						row.RecordBatches = append(row.RecordBatches, b...)
@@ -236,7 +250,8 @@ func TestGapsAreCrossedInFewReads(t *testing.T) {
 }
 
 func TestProduceKeepsNullAndEmptyApart(t *testing.T) {
-	c, ctx := surveytest.Start(t), t.Context()
+	c := surveytest.Start(t)
+	ctx := t.Context()
 	if err := survey.CreateTopic(ctx, c, "t", 7, 1, nil); err != nil {
 		t.Fatal(err)
 	}

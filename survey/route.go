@@ -35,7 +35,8 @@ func newRoutes[K comparable]() Routes[K] { return Routes[K]{map[int32][]K{}, map
 // Metadata describes topics, or all topics if names is nil. It never creates one.
 func Metadata(ctx context.Context, c Cluster, names []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.AllowAutoTopicCreation = 12, false
+	req.Version = 12
+	req.AllowAutoTopicCreation = false
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
 		for i := range names {
@@ -70,7 +71,8 @@ func ByLeader(
 	if err != nil {
 		return routes, err
 	}
-	leaders, codes := make(map[TopicPartition]int32, len(partitions)), map[string]int16{}
+	leaders := make(map[TopicPartition]int32, len(partitions))
+	codes := map[string]int16{}
 	for _, t := range resp.Topics {
 		codes[*t.Topic] = t.ErrorCode
 		for _, p := range t.Partitions {
@@ -110,7 +112,9 @@ func ByCoordinator(
 	}
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
 	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.Version, req.CoordinatorType, req.CoordinatorKeys = 4, int8(of), slices.Clone(keys)
+	req.Version = 4
+	req.CoordinatorType = int8(of)
+	req.CoordinatorKeys = slices.Clone(keys)
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil {
 		return routes, err

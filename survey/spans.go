@@ -43,9 +43,12 @@ func Spans(ctx context.Context, c Cluster, q SpanQuery) (spans []Span, err error
 	for _, topic := range q.Topics {
 		if e := x.of(TopicPartition{topic, max(q.Partition, 0)}); e.err == nil {
 			continue
-		} else if t, err := FindTopic(ctx, c, topic); err != nil {
+		}
+		t, err := FindTopic(ctx, c, topic)
+		if err != nil {
 			return nil, err
-		} else if err := t.checkPartition(max(q.Partition, 0)); err != nil {
+		}
+		if err := t.checkPartition(max(q.Partition, 0)); err != nil {
 			return nil, err
 		}
 	}
@@ -72,13 +75,15 @@ func Spans(ctx context.Context, c Cluster, q SpanQuery) (spans []Span, err error
 		e := x.of(p)
 		if errors.Is(e.err, kerr.UnknownTopicOrPartition) { // callers take that for a deletion
 			return nil, refuse(kerr.LeaderNotAvailable, "%s: its leader does not have it yet", p)
-		} else if e.err != nil {
+		}
+		if e.err != nil {
 			return nil, fmt.Errorf("%s: %w", p, e.err)
 		}
 		s := Span{TopicPartition: p, TopicID: e.topicID, Start: e.start, LastStable: e.stable}
 		s.From, _ = q.From.resolve(e.end, e, fromTime[e])
 		s.Until, _ = until.resolve(e.end, e, untilTime[e])
-		if s.End = e.end; q.From.kind == toLatest {
+		s.End = e.end
+		if q.From.kind == toLatest {
 			s.From = e.stable
 		}
 		spans = append(spans, s)

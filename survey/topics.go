@@ -58,11 +58,15 @@ func topicOf(t kmsg.MetadataResponseTopic) Topic {
 }
 
 func (t *Topic) count() {
-	t.Replicas, t.Offline, t.UnderReplicated, t.Moving = 0, 0, 0, 0
+	t.Replicas = 0
+	t.Offline = 0
+	t.UnderReplicated = 0
+	t.Moving = 0
 	for _, p := range t.rows {
 		m, moving := t.moves[TopicPartition{t.Name, p.Partition}]
 		factor := len(without(p.Replicas, m.Adding))
-		if t.Replicas = max(t.Replicas, factor); moving {
+		t.Replicas = max(t.Replicas, factor)
+		if moving {
 			t.Moving++
 		}
 		if p.Leader < 0 {
@@ -132,7 +136,8 @@ func measureTopics(
 	ctx context.Context, c Cluster, topics []Topic,
 ) (offsetRanges, [][]PartitionState, []Silence) {
 	noteMoves(ctx, c, topics)
-	x, work := offsetRanges{known: map[TopicPartition]*offsetRange{}}, map[int32][]TopicPartition{}
+	x := offsetRanges{known: map[TopicPartition]*offsetRange{}}
+	work := map[int32][]TopicPartition{}
 	for _, t := range topics {
 		for _, row := range t.rows {
 			p := TopicPartition{t.Name, row.Partition}
@@ -156,7 +161,8 @@ func measureTopics(
 	states := make([][]PartitionState, len(topics))
 	for i := range topics {
 		t := &topics[i]
-		t.Records, t.Bytes = 0, 0
+		t.Records = 0
+		t.Bytes = 0
 		for _, row := range t.rows {
 			p := TopicPartition{t.Name, row.Partition}
 			s := partitionState(row, x.known[p], sizes[row.Leader], p)
@@ -198,7 +204,9 @@ func partitionState(
 	case e.err != nil:
 		s.Error = e.err.Error()
 	default:
-		s.Start, s.LastStable, s.End = e.start, e.stable, e.end
+		s.Start = e.start
+		s.LastStable = e.stable
+		s.End = e.end
 	}
 	return s
 }
@@ -265,7 +273,8 @@ func TopicSettings(ctx context.Context, c Cluster, topic string) ([]Setting, err
 		s := Setting{Name: e.Name, Value: textOf(e.Value), Doc: textOf(e.Documentation)}
 		switch e.Source {
 		case kmsg.ConfigSourceDynamicTopicConfig:
-			if s.Source = SetOnTopic; len(e.ConfigSynonyms) > 1 {
+			s.Source = SetOnTopic
+			if len(e.ConfigSynonyms) > 1 {
 				s.Inherited = e.ConfigSynonyms[1].Name + "=" + textOf(e.ConfigSynonyms[1].Value)
 			}
 			own = append(own, s)
@@ -337,7 +346,8 @@ func SetTopicSettings(
 		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: values[name]}
 		if err := checkStrings(topic, name, textOf(change.Value)); err != nil {
 			return err
-		} else if change.Value == nil {
+		}
+		if change.Value == nil {
 			change.Op = kmsg.IncrementalAlterConfigOpDelete
 		}
 		changes = append(changes, change)

@@ -33,7 +33,8 @@ type PartitionDetail struct {
 // DescribeTopic returns a topic with its partitions, settings, open transactions and readers. Only
 // a missing topic is an error.
 func DescribeTopic(ctx context.Context, c Cluster, name string) (d TopicDetail, err error) {
-	if d.Topic, err = FindTopic(ctx, c, name); err != nil {
+	d.Topic, err = FindTopic(ctx, c, name)
+	if err != nil {
 		return d, err
 	}
 	note := func(part string, silent []Silence, err error) {
@@ -71,15 +72,18 @@ func DescribeTopic(ctx context.Context, c Cluster, name string) (d TopicDetail, 
 func (d *TopicDetail) measure(ctx context.Context, c Cluster) (unstable []TopicPartition, _ error) {
 	topics := []Topic{d.Topic}
 	x, states, _ := measureTopics(ctx, c, topics)
-	d.Topic, d.Partitions = topics[0], make([]PartitionDetail, len(states[0]))
+	d.Topic = topics[0]
+	d.Partitions = make([]PartitionDetail, len(states[0]))
 	var queries []countQuery
 	var err error
 	for i, s := range states[0] {
 		p := TopicPartition{d.Topic.Name, s.Partition}
-		if d.Partitions[i].PartitionState = s; s.Error != "" {
+		d.Partitions[i].PartitionState = s
+		if s.Error != "" {
 			err = cmp.Or(err, fmt.Errorf("%s: %s", p, s.Error))
 			continue
-		} else if s.LastStable < s.End {
+		}
+		if s.LastStable < s.End {
 			unstable = append(unstable, p)
 		}
 		queries = append(queries, countQuery{p, s.Start, s.End, &d.Partitions[i].Count})

@@ -55,15 +55,20 @@ func PlanTrim(ctx context.Context, c Cluster, q TrimQuery) (TrimPlan, error) {
 	plan.Trims = make([]Trim, len(partitions))
 	var queries []countQuery
 	for i, p := range partitions {
-		e, t := x.of(p), &plan.Trims[i]
+		e := x.of(p)
+		t := &plan.Trims[i]
 		if e.err != nil {
 			return plan, fmt.Errorf("%s: %w", p, e.err)
-		} else if q.Before.kind == toOffset && q.Before.value > e.end {
+		}
+		if q.Before.kind == toOffset && q.Before.value > e.end {
 			return plan, refuse(kerr.OffsetOutOfRange, "%s ends at offset %d", p, e.end)
 		}
-		t.Partition, t.From = p.Partition, e.start
-		if t.To, _ = q.Before.resolve(e.start, e, atTime[e]); t.To > e.stable {
-			t.To, t.Note = e.stable, "an open transaction keeps the rest"
+		t.Partition = p.Partition
+		t.From = e.start
+		t.To, _ = q.Before.resolve(e.start, e, atTime[e])
+		if t.To > e.stable {
+			t.To = e.stable
+			t.Note = "an open transaction keeps the rest"
 		}
 		queries = append(queries, countQuery{p, t.From, t.To, &t.Deleted})
 	}

@@ -59,7 +59,8 @@ func addOwners(ctx context.Context, c Cluster, list []Transaction) {
 	filter := ""
 	if len(list) == 0 {
 		return
-	} else if len(list) == 1 {
+	}
+	if len(list) == 1 {
 		filter = report.ByTransaction + list[0].ID
 	}
 	clients, _ := ListClients(ctx, c, filter) // without the right, the owners stay unknown
@@ -215,7 +216,8 @@ func (all *Transactions) countWaiting(
 			continue
 		}
 		if t := byID[b.Holders[0].TransactionalID]; t != nil {
-			t.Blocks, t.Waiting = t.Blocks+1, t.Waiting.Plus(b.Waiting)
+			t.Blocks++
+			t.Waiting = t.Waiting.Plus(b.Waiting)
 		}
 	}
 }
@@ -230,7 +232,8 @@ func findTransactions(
 			resp, err := req.RequestWith(ctx, At(c, node))
 			if err != nil {
 				return nil, err
-			} else if resp.ErrorCode != 0 || len(resp.TransactionStates) == 0 {
+			}
+			if resp.ErrorCode != 0 || len(resp.TransactionStates) == 0 {
 				return nil, CodeError(resp.ErrorCode, nil)
 			}
 			var ids []string
@@ -255,7 +258,8 @@ func describeTransactions(
 	for _, row := range resp.TransactionStates {
 		if row.ErrorCode == kerr.TransactionalIDNotFound.Code {
 			continue
-		} else if row.ErrorCode != 0 {
+		}
+		if row.ErrorCode != 0 {
 			return nil, CodeError(row.ErrorCode, nil)
 		}
 		t := Transaction{
@@ -312,7 +316,8 @@ func InspectTransaction(
 	d := TransactionDetail{t, []BlockedPartition{}}
 	if err != nil {
 		return d, err
-	} else if len(t.Partitions) == 0 {
+	}
+	if len(t.Partitions) == 0 {
 		list := []Transaction{t}
 		addOwners(ctx, c, list)
 		d.Transaction = list[0]

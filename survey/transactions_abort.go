@@ -70,12 +70,14 @@ func AbortHanging(
 	x, err := rangesOf(ctx, c, []TopicPartition{p})
 	if err != nil {
 		return Holder{}, err
-	} else if err := x.of(p).err; err != nil {
+	}
+	if err := x.of(p).err; err != nil {
 		return Holder{}, err
 	}
 	var holders []Holder
 	for _, b := range judge(ctx, c, blockedPartitions(ctx, c, x), nil) {
-		if holders = b.Holders; b.Error != "" {
+		holders = b.Holders
+		if b.Error != "" {
 			return Holder{}, errors.New(b.Error)
 		}
 	}

@@ -80,7 +80,9 @@ func readHolders(ctx context.Context, c Cluster, blocked []BlockedPartition) {
 		if work[b.Leader] == nil {
 			work[b.Leader] = map[TopicPartition]*BlockedPartition{}
 		}
-		b.Holders, b.Error, work[b.Leader][b.TopicPartition] = []Holder{}, errIncomplete.Error(), b
+		b.Holders = []Holder{}
+		b.Error = errIncomplete.Error()
+		work[b.Leader][b.TopicPartition] = b
 	}
 	_, silent := Each(ctx, work, func(
 		ctx context.Context, node int32, led map[TopicPartition]*BlockedPartition,
@@ -111,7 +113,8 @@ func readHolders(ctx context.Context, c Cluster, blocked []BlockedPartition) {
 }
 
 func (b *BlockedPartition) setHolders(row kmsg.DescribeProducersResponseTopicPartition) {
-	if b.Error = ""; row.ErrorCode != 0 {
+	b.Error = ""
+	if row.ErrorCode != 0 {
 		b.Error = CodeError(row.ErrorCode, row.ErrorMessage).Error()
 	}
 	for _, p := range row.ActiveProducers {
@@ -149,9 +152,11 @@ func judge(
 		doubt := b.Error == "" && (len(b.Holders) == 0 || b.Holders[0].FirstOffset > b.LastStable)
 		for i, h := range b.Holders {
 			if t := byProducer[h.ProducerID]; t.includes(b.TopicPartition) {
-				b.Holders[i].TransactionalID, b.Holders[i].Verdict = t.ID, Live
+				b.Holders[i].TransactionalID = t.ID
+				b.Holders[i].Verdict = Live
 			} else {
-				doubt, suspects = true, append(suspects, h.ProducerID)
+				doubt = true
+				suspects = append(suspects, h.ProducerID)
 			}
 		}
 		if doubt {
@@ -198,7 +203,8 @@ func readCoordinators(ctx context.Context, c Cluster, producers []int64) coordin
 			w.doubt = cmp.Or(w.doubt, fmt.Errorf("node %d: %s", s.Node, s.Reason))
 		}
 	}
-	shards, count := map[int32]bool{}, 0
+	shards := map[int32]bool{}
+	count := 0
 	for _, r := range reports {
 		count = max(count, r.ShardCount)
 		for _, shard := range r.Shards {
@@ -216,18 +222,21 @@ func readCoordinators(ctx context.Context, c Cluster, producers []int64) coordin
 
 func (w coordinatorView) decide(h *Holder, p TopicPartition) {
 	t, visible := w.visible[h.ProducerID]
-	h.TransactionalID, h.Verdict = t.ID, Hanging
+	h.TransactionalID = t.ID
+	h.Verdict = Hanging
 	switch {
 	case t.includes(p):
 		h.Verdict = Live
 	case w.doubt != nil:
-		h.Verdict, h.Reason = Unknown, "not all coordinators respond: "+w.doubt.Error()
+		h.Verdict = Unknown
+		h.Reason = "not all coordinators respond: " + w.doubt.Error()
 	case visible && t.IsOpen():
 		h.Reason = "the open transaction of its producer does not include this partition"
 	case visible:
 		h.Reason = "its coordinator has no open transaction for the producer"
 	case w.active[h.ProducerID]:
-		h.Verdict, h.Reason = Unknown, "you may not describe its transactional id"
+		h.Verdict = Unknown
+		h.Reason = "you may not describe its transactional id"
 	default:
 		h.Reason = "no coordinator has an open transaction for the producer"
 	}
@@ -247,7 +256,8 @@ func stillBlocked(ctx context.Context, c Cluster, before []BlockedPartition) []B
 	for i, b := range before {
 		switch e := x.of(b.TopicPartition); {
 		case e.err != nil || e.leader != b.Leader:
-			b.Holders, b.Error = []Holder{}, "its leader has changed or does not respond"
+			b.Holders = []Holder{}
+			b.Error = "its leader has changed or does not respond"
 		case e.stable != b.LastStable:
 			continue
 		default:

@@ -78,10 +78,12 @@ func amended(c survey.Cluster, f func(kmsg.Request, kmsg.Response)) survey.Clust
 
 func TestLiveAndHangingTransactionsAreFoundAndAborted(t *testing.T) {
 	nodes := surveytest.StartThree(t, unverified)
-	c, ctx := nodes.OverSockets(t), t.Context()
+	c := nodes.OverSockets(t)
+	ctx := t.Context()
 	surveytest.NewTopics(t, nodes, 3, "orders")
 	wantTransactions(t, c)
-	a, b := surveytest.NewWriter(t, c, "a"), surveytest.NewWriter(t, nodes, "b")
+	a := surveytest.NewWriter(t, c, "a")
+	b := surveytest.NewWriter(t, nodes, "b")
 	a.Write(orders(0), 4)
 	a.Write(orders(1), 1)
 	b.Write(orders(0), 2)
@@ -144,7 +146,8 @@ func TestAbortSparesALaterTransaction(t *testing.T) {
 func TestTransactionThatEndsDuringTheSurveyDoesNotHang(t *testing.T) {
 	c := surveytest.Start(t)
 	surveytest.NewTopics(t, c, 1, "orders")
-	first, second := surveytest.NewWriter(t, c, "a"), surveytest.NewWriter(t, c, "b")
+	first := surveytest.NewWriter(t, c, "a")
+	second := surveytest.NewWriter(t, c, "b")
 	first.Write(orders(0), 1)
 	second.Write(orders(0), 1)
 	ending := func(w *surveytest.Writer) survey.Cluster {
@@ -167,7 +170,8 @@ func TestUnlistedTransactionDoesNotHang(t *testing.T) {
 		"moving": func(r *kmsg.DescribeClusterResponse) {
 			var answer report.Transactions
 			report.Read(r, &answer)
-			answer.Shards, answer.Producers = answer.Shards[1:], nil
+			answer.Shards = answer.Shards[1:]
+			answer.Producers = nil
 			report.Put(r, answer)
 		},
 	} {

@@ -96,7 +96,8 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 				}
 				v.Faults = append(v.Faults, fault)
 			}
-			if done += progressSteps; ctx.Err() != nil {
+			done += progressSteps
+			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			progress(0)
@@ -109,7 +110,8 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 
 func topicsToVerify(ctx context.Context, c Cluster, names []string) (topics []Topic, err error) {
 	if len(names) == 0 {
-		if topics, err = ListTopics(ctx, c); err == nil && len(topics) == 0 {
+		topics, err = ListTopics(ctx, c)
+		if err == nil && len(topics) == 0 {
 			err = errors.New("the cluster has no topic that the user may describe")
 		}
 		return topics, err
@@ -137,12 +139,14 @@ func (c *comparison) verify(ctx context.Context, t Topic) PartitionFault {
 		case err == nil && (c.Count == 0 || c.Differences[0].Offset == first):
 			return c.PartitionFault
 		case err == nil && attempts == verifyAttempts:
-			c.Odd, c.Error = -1, "each pass found other differences"
+			c.Odd = -1
+			c.Error = "each pass found other differences"
 			return c.PartitionFault
 		case err == nil:
 			first = c.Differences[0].Offset
 		case attempts == verifyAttempts || !transient:
-			c.Odd, c.Error = -1, err.Error()
+			c.Odd = -1
+			c.Error = err.Error()
 			return c.PartitionFault
 		default:
 			pause(ctx, verifyBackoff)
@@ -167,7 +171,8 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 		if row.Partition != c.Partition {
 			continue
 		}
-		c.nodes, c.leader = slices.Sorted(slices.Values(row.ISR)), row.Leader
+		c.nodes = slices.Sorted(slices.Values(row.ISR))
+		c.leader = row.Leader
 		for _, id := range t.comparable(row) {
 			if !slices.Contains(row.ISR, id) {
 				c.Error = fmt.Sprintf("node %d is not in sync", id)
@@ -176,7 +181,8 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 	}
 	if c.leader < 0 {
 		return kerr.LeaderNotAvailable
-	} else if len(c.nodes) < 2 {
+	}
+	if len(c.nodes) < 2 {
 		c.Error = "fewer than two replicas are in sync"
 		return nil
 	}
@@ -194,7 +200,8 @@ func (f *PartitionFault) repair(ctx context.Context, c Cluster) {
 	defer cancel()
 	refused, err := MoveToLogDirs(ctx, At(c, f.Odd),
 		map[TopicPartition]string{f.TopicPartition: report.CopyAgain})
-	switch err = cmp.Or(err, refused[f.TopicPartition]); {
+	err = cmp.Or(err, refused[f.TopicPartition])
+	switch {
 	case err == nil:
 		f.Repairing = true
 	case errors.Is(err, kerr.LogDirNotFound):

@@ -61,7 +61,8 @@ func (c *comparison) compare(ctx context.Context, compacted bool) error {
 			return nil
 		})
 		if err != nil { // retention may have overtaken the reader
-			if to = c.highestStart(ctx); to <= from {
+			to = c.highestStart(ctx)
+			if to <= from {
 				return err
 			}
 		}
@@ -91,10 +92,13 @@ func (c *comparison) compareBounds(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		top.committed, top.stable = max(top.committed, b.committed), max(top.stable, b.stable)
+		top.committed = max(top.committed, b.committed)
+		top.stable = max(top.stable, b.stable)
 	}
-	c.from, c.to = 0, top.stable
-	d, deadline := mismatch{}, time.Now().Add(watermarkTimeout)
+	c.from = 0
+	c.to = top.stable
+	d := mismatch{}
+	deadline := time.Now().Add(watermarkTimeout)
 	for _, node := range c.nodes {
 		b, err := c.bounds(ctx, node)
 		for ; err == nil && b.committed < top.committed; pause(ctx, 10*time.Millisecond) {
@@ -106,10 +110,12 @@ func (c *comparison) compareBounds(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.from, c.to = max(c.from, b.start), min(c.to, b.stable)
+		c.from = max(c.from, b.start)
+		c.to = min(c.to, b.stable)
 		d.served = append(d.served, served{offset: min(b.stable, top.stable)})
 	}
-	if d.offset = c.to; c.to < top.stable {
+	d.offset = c.to
+	if c.to < top.stable {
 		c.note("last-stable-offset", d, func(s served) string { return fmt.Sprint(s.offset) })
 	}
 	return nil
@@ -125,7 +131,8 @@ func (c *comparison) compareKeys(ctx context.Context, bits int, suffix uint64) e
 		case s.state == deleted:
 			delete(v, id)
 		default:
-			if v[id] = s; len(v) > maxEntries {
+			v[id] = s
+			if len(v) > maxEntries {
 				return errTooManyKeys
 			}
 		}
@@ -158,11 +165,13 @@ func (c *comparison) dropSuperseded(
 		open[d.id] = true
 	}
 	for _, node := range c.nodes {
-		for from, round := c.to, 0; round < tailRounds; round++ {
+		from := c.to
+		for round := 0; round < tailRounds; round++ {
 			b, err := c.bounds(ctx, node)
 			if err == nil && b.stable <= from {
 				break
-			} else if err == nil {
+			}
+			if err == nil {
 				err = c.reader.scan(ctx, node, c.TopicPartition, from, b.stable,
 					func(key []byte, s served) error {
 						if s.state != aborted {
@@ -171,7 +180,8 @@ func (c *comparison) dropSuperseded(
 						return nil
 					})
 			}
-			if from = b.stable; err != nil {
+			from = b.stable
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -203,7 +213,8 @@ func (c *comparison) mismatches(
 		reported := from
 		err := c.reader.scan(ctx, node, c.TopicPartition, from, to, func(k []byte, s served) error {
 			if s.offset-reported >= progressSteps {
-				c.read, reported = c.read+s.offset-reported, s.offset
+				c.read = c.read + s.offset - reported
+				reported = s.offset
 				c.progress(min(c.read*progressSteps/int64(len(views))/(c.to-c.from), progressSteps))
 			}
 			return add(views[i], k, s)
@@ -220,7 +231,8 @@ func (c *comparison) mismatches(
 			}
 			d := mismatch{id: id}
 			for _, other := range views {
-				d.offset, d.served = max(d.offset, other[id].offset), append(d.served, other[id])
+				d.offset = max(d.offset, other[id].offset)
+				d.served = append(d.served, other[id])
 			}
 			found[id] = d
 		}
@@ -240,7 +252,8 @@ func (c *comparison) note(kind string, d mismatch, describe func(served) string)
 			odd = c.nodes[i]
 		}
 	}
-	if c.Count++; c.Count == 1 {
+	c.Count++
+	if c.Count == 1 {
 		c.Odd = odd
 	} else if c.Odd != odd {
 		c.Odd = -1

@@ -101,7 +101,8 @@ func (r *replicaReader) highWatermark(
 	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	row := kmsg.NewListOffsetsRequestTopicPartition()
-	row.Partition, row.Timestamp = p.Partition, -1
+	row.Partition = p.Partition
+	row.Timestamp = -1
 	req := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1}
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.Topic}}
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, row)
@@ -134,9 +135,14 @@ func (r *replicaReader) fetch(
 	ctx context.Context, node int32, p TopicPartition, offset int64, maxBytes int32,
 ) (got kmsg.FetchResponseTopicPartition, err error) {
 	row := kmsg.NewFetchRequestTopicPartition()
-	row.Partition, row.FetchOffset, row.PartitionMaxBytes = p.Partition, offset, maxBytes
+	row.Partition = p.Partition
+	row.FetchOffset = offset
+	row.PartitionMaxBytes = maxBytes
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.SessionEpoch, req.IsolationLevel = 11, -1, -1, 1
+	req.Version = 11
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.IsolationLevel = 1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic}}
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, row)
 	for {
@@ -144,7 +150,8 @@ func (r *replicaReader) fetch(
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, 2*NodeTimeout)
 		resp, err := req.RequestWith(limited, At(r.cluster, node))
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			err = CodeError(resp.ErrorCode, nil)
 		}
 		if err != nil {
@@ -154,11 +161,13 @@ func (r *replicaReader) fetch(
 		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
 			got = resp.Topics[0].Partitions[0]
 			n := int64(len(got.RecordBatches))
-			if r.bytes += n; r.rate > 0 && resp.ThrottleMillis == 0 {
+			r.bytes += n
+			if r.rate > 0 && resp.ThrottleMillis == 0 {
 				r.next = began.Add(time.Duration(n) * time.Second / time.Duration(r.rate))
 			}
 			return got, atNode(node, CodeError(got.ErrorCode, nil))
-		} else if resp.ThrottleMillis == 0 { // else a quota has emptied the response
+		}
+		if resp.ThrottleMillis == 0 { // else a quota has emptied the response
 			return got, atNode(node, errIncomplete)
 		}
 	}
@@ -175,10 +184,12 @@ func (r *replicaReader) scan(
 		if err != nil || len(got.RecordBatches) == 0 { // compaction has left a gap
 			return err
 		}
-		aborts, began := newAbortFilter(got.AbortedTransactions), from
+		aborts := newAbortFilter(got.AbortedTransactions)
+		began := from
 		for rest := got.RecordBatches; from < to; {
 			var b protocol.Batch
-			if b, rest, err = protocol.SplitBatch(rest); err != nil {
+			b, rest, err = protocol.SplitBatch(rest)
+			if err != nil {
 				break
 			}
 			h := b.Header()
@@ -203,7 +214,8 @@ func scanBatch(
 	h := b.Header()
 	if b.CheckCRC() != nil {
 		return visit(nil, served{state: damaged, offset: max(from, h.BaseOffset)})
-	} else if h.Control() {
+	}
+	if h.Control() {
 		return nil
 	}
 	records := b.Records(verifyRecordBytes)
@@ -215,7 +227,8 @@ func scanBatch(
 			continue
 		}
 		if !isAborted {
-			s.state, s.digest = present, digestOf(&r, h.Timestamp(r.TimestampDelta))
+			s.state = present
+			s.digest = digestOf(&r, h.Timestamp(r.TimestampDelta))
 			if r.Value == nil {
 				s.state = deleted
 			}

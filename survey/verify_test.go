@@ -70,17 +70,20 @@ func (s *scriptedReplicas) fetch(
 		got.ErrorCode = kerr.NotLeaderForPartition.Code
 		return got
 	}
-	open, n := false, 0
+	open := false
+	n := 0
 	for i, word := range strings.Fields(s.logs[node-1]) {
 		offset := int64(i)
 		if word[0] == '+' && s.scans == 0 {
 			break
 		}
 		got.HighWatermark++
-		if open = open || word[0] == '?'; open {
+		open = open || word[0] == '?'
+		if open {
 			continue
 		}
-		if got.LastStableOffset++; word == "-" || offset < r.FetchOffset || n == 2 {
+		got.LastStableOffset++
+		if word == "-" || offset < r.FetchOffset || n == 2 {
 			continue
 		}
 		spec := protocol.BatchSpec{ProducerID: offset, Transactional: word[0] == '!'}
@@ -93,10 +96,12 @@ func (s *scriptedReplicas) fetch(
 		key, value, _ := strings.Cut(strings.TrimLeft(word, "!#+"), "=")
 		record := protocol.Record{Key: []byte(key), Value: append([]byte(nil), value...)}
 		b, _ := protocol.AppendBatch(nil, spec, []protocol.Record{record})
-		if protocol.Batch(b).SetBase(offset, 0); word[0] == '#' {
+		protocol.Batch(b).SetBase(offset, 0)
+		if word[0] == '#' {
 			b[len(b)-2]++
 		}
-		got.RecordBatches, n = append(got.RecordBatches, b...), n+1
+		got.RecordBatches = append(got.RecordBatches, b...)
+		n++
 	}
 	return got
 }
@@ -154,7 +159,9 @@ func TestVerifyContinuesWhenRetentionOvertakesIt(t *testing.T) {
 
 func TestVerifyKeepsItsRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log, began, last := strings.Repeat("k=v ", 100), time.Now(), 0.0
+		log := strings.Repeat("k=v ", 100)
+		began := time.Now()
+		last := 0.0
 		v, err := Verify(t.Context(), &scriptedReplicas{logs: [3]string{log, log, log}},
 			VerifyOptions{
 				BytesPerSecond: 1000,

@@ -116,7 +116,8 @@ func (r *Receiver) recordLocked(c *client, p otlpPoint) {
 	key := name + "\x00" + strings.Join(names, "\x00") + "\x00" + strings.Join(values, "\x00")
 	s := c.series[key]
 	if s == nil {
-		if s = r.newSeriesLocked(c, name, p.counter, names, values); s == nil {
+		s = r.newSeriesLocked(c, name, p.counter, names, values)
+		if s == nil {
 			r.metrics.dropped.Inc()
 			return
 		}
@@ -192,7 +193,8 @@ func seriesLabels(c *client, attributes []otlpAttribute) (names, values []string
 		if len(a.key) > maxTextLen || len(a.value) > maxTextLen {
 			return nil, nil, false
 		}
-		names, values = append(names, a.key), append(values, prose.Label(a.value))
+		names = append(names, a.key)
+		values = append(values, prose.Label(a.value))
 	}
 	return names, values, true
 }

@@ -148,8 +148,10 @@ func readOTLPNumber(b []byte, p otlpPoint, each func(otlpPoint)) error {
 }
 
 func readOTLPHistogram(b []byte, p otlpPoint, each func(otlpPoint)) error {
-	count, sum := p, p
-	count.name, sum.name = p.name+"_count", p.name+"_sum"
+	count := p
+	sum := p
+	count.name = p.name + "_count"
+	sum.name = p.name + "_sum"
 	count.counter = true
 	err := otlpFields(b, func(f otlpField) error {
 		switch f.number {
@@ -163,7 +165,8 @@ func readOTLPHistogram(b []byte, p otlpPoint, each func(otlpPoint)) error {
 		return nil
 	})
 	if err == nil {
-		count.attributes, sum.attributes = p.attributes, p.attributes
+		count.attributes = p.attributes
+		sum.attributes = p.attributes
 		each(count)
 		each(sum)
 	}

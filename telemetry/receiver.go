@@ -126,11 +126,13 @@ func readSubscription(name string, values map[string]string) subscription {
 		s.interval = time.Duration(millis) * time.Millisecond
 	}
 	for _, metric := range strings.Split(values["metrics"], ",") {
-		if metric = strings.TrimSpace(metric); metric != "" {
+		metric = strings.TrimSpace(metric)
+		if metric != "" {
 			s.metrics = append(s.metrics, metric)
 		}
 	}
-	if s.match, err = config.ParseClientMatch(values["match"]); err != nil {
+	s.match, err = config.ParseClientMatch(values["match"])
+	if err != nil {
 		// A stored pattern that does not compile here must not select every client.
 		return subscription{name: name, interval: maxInterval}
 	}
@@ -162,7 +164,8 @@ func (r *Receiver) clientLocked(
 
 // subscribeLocked merges the subscriptions that match c.
 func (r *Receiver) subscribeLocked(c *client) {
-	c.version, c.interval = r.version, maxInterval
+	c.version = r.version
+	c.interval = maxInterval
 	for _, s := range r.subscriptions {
 		if s.match.Selects(c.properties) {
 			c.prefixes = append(c.prefixes, s.metrics...)
@@ -204,7 +207,8 @@ func (r *Receiver) removeLocked(c *client) {
 	delete(r.clients, c.id)
 	r.series -= len(c.series)
 	for _, s := range c.series {
-		if s.family.series--; s.family.series == 0 {
+		s.family.series--
+		if s.family.series == 0 {
 			delete(r.families, s.family.name)
 		}
 	}
@@ -255,7 +259,8 @@ func (r *Receiver) Push(
 	c := r.clientLocked(protocol.UUID(req.ClientInstanceID), properties, now)
 	c.err = r.checkPushLocked(c, req, now)
 	c.terminating = req.Terminating
-	prefixes, rejected := c.prefixes, c.err
+	prefixes := c.prefixes
+	rejected := c.err
 	r.mu.Unlock()
 	if rejected != nil {
 		return rejected

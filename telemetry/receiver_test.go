@@ -51,7 +51,8 @@ func newMetadata(t *testing.T, configs ...string) metadata {
 func (m metadata) set(configs ...string) {
 	m.t.Helper()
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeClientMetrics, "all"
+	r.ResourceType = kmsg.ConfigResourceTypeClientMetrics
+	r.ResourceName = "all"
 	for _, kv := range configs {
 		key, value, _ := strings.Cut(kv, "=")
 		c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &value}
@@ -80,7 +81,8 @@ func subscribeAndPush(r *Receiver, m metadata, last byte, now time.Time, data []
 	if err != nil {
 		return err
 	}
-	req.SubscriptionID, req.Metrics = c.SubscriptionID, data
+	req.SubscriptionID = c.SubscriptionID
+	req.Metrics = data
 	return r.Push(m.Image(), req, properties, now)
 }
 
@@ -138,7 +140,8 @@ func TestSubscriptionID(t *testing.T) {
 func TestPushedMetricsAreExported(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	m := newMetadata(t, "metrics=org.apache.kafka.,own.", "interval.ms=100")
-	r, now := New(1<<20, registry), time.Unix(1, 0)
+	r := New(1<<20, registry)
+	now := time.Unix(1, 0)
 	for codec := range int8(5) {
 		id := protocol.UUID{0: 0x77, 15: byte(codec) + 1}
 		sub, err := r.Subscribe(m.Image(), id, properties, now)
@@ -270,7 +273,8 @@ func TestPushesAreSpacedByTheInterval(t *testing.T) {
 	push := func(after time.Duration) error {
 		now = now.Add(after)
 		req := kmsg.NewPtrPushTelemetryRequest()
-		req.ClientInstanceID, req.SubscriptionID = id, r.clients[id].subscriptionID
+		req.ClientInstanceID = id
+		req.SubscriptionID = r.clients[id].subscriptionID
 		return r.Push(m.Image(), req, properties, now)
 	}
 	throttled := error(kerr.ThrottlingQuotaExceeded)

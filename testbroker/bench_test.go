@@ -18,7 +18,8 @@ func BenchmarkNew(b *testing.B) {
 			t := &recorder{TB: b}
 			began := time.Now()
 			lap := func(total *time.Duration) {
-				*total, began = *total+time.Since(began), time.Now()
+				*total += time.Since(began)
+				began = time.Now()
 			}
 			broker := testbroker.New(t, mode, testbroker.Topic("t", 1))
 			lap(&ready)

@@ -95,10 +95,13 @@ func New(t testing.TB, opts ...Option) *Broker {
 	b := &Broker{t: t, faults: faults.New(), log: new(logBuffer)}
 	dir := "/data"
 	if o.onDisk {
-		b.dir, b.files, b.stores = t.TempDir(), vfs.OS, cluster.UnsyncedStores
+		b.dir = t.TempDir()
+		b.files = vfs.OS
+		b.stores = cluster.UnsyncedStores
 		dir = b.dir
 	} else {
-		b.files, b.stores = vfs.NewMem(), memraft.New()
+		b.files = vfs.NewMem()
+		b.stores = memraft.New()
 	}
 	var err error
 	b.port, err = openPort()
@@ -146,7 +149,8 @@ func (b *Broker) start() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	if err = s.Start(ctx); err == nil {
+	err = s.Start(ctx)
+	if err == nil {
 		b.server = s
 	}
 	return err
@@ -155,7 +159,8 @@ func (b *Broker) start() error {
 // stop stops the server. Requests in flight may finish until grace has passed.
 func (b *Broker) stop(grace time.Duration) error {
 	s := b.server
-	if b.server = nil; s == nil {
+	b.server = nil
+	if s == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
@@ -195,9 +200,11 @@ func (b *Broker) createTopics(topics []topic) error {
 		return err
 	}
 	for _, t := range resp.(*kmsg.CreateTopicsResponse).Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && t.ErrorMessage != nil {
+		err := kerr.ErrorForCode(t.ErrorCode)
+		if err != nil && t.ErrorMessage != nil {
 			return fmt.Errorf("topic %q: %s", t.Topic, *t.ErrorMessage)
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("topic %q: %w", t.Topic, err)
 		}
 	}

@@ -84,7 +84,8 @@ func (d *disk) relink(from, to string, err error) error {
 	moved := map[string]*atomic.Int64{}
 	for name, synced := range d.synced {
 		if rest, ok := strings.CutPrefix(name, from); ok && (rest == "" || rest[0] == '/') {
-			if delete(d.synced, name); to != "" {
+			delete(d.synced, name)
+			if to != "" {
 				moved[to+rest] = synced
 			}
 		}
@@ -119,7 +120,8 @@ type file struct {
 
 func (f file) Sync() error {
 	info, err := f.Stat()
-	if err = errors.Join(err, f.disk.err()); err == nil {
+	err = errors.Join(err, f.disk.err())
+	if err == nil {
 		f.synced.Store(info.Size())
 	}
 	return err

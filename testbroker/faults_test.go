@@ -118,7 +118,8 @@ func stall(
 		ProtocolType: new("test"), Protocol: new("p"),
 	}).RequestWith(t.Context(), c.Broker(1))
 	must(t, err)
-	second, joined := join(t, b, "waiting"), make(chan *kmsg.JoinGroupResponse, 1)
+	second := join(t, b, "waiting")
+	joined := make(chan *kmsg.JoinGroupResponse, 1)
 	go func() { joined <- second() }()
 	for len(describeGroup(t, c).Members) < 2 {
 	}

@@ -22,7 +22,8 @@ func (s *holdingPartitioner) ForTopic(string) kgo.TopicPartitioner { return s }
 func (*holdingPartitioner) RequiresConsistency(*kgo.Record) bool   { return true }
 
 func (s *holdingPartitioner) Partition(*kgo.Record, int) int {
-	if s.calls++; s.calls == 1 {
+	s.calls++
+	if s.calls == 1 {
 		return 0
 	}
 	<-s.release
@@ -36,7 +37,8 @@ func TestFirstCommitOfFranzGoNeedsTheMetadataUpdate(t *testing.T) {
 	for id, want := range map[string]string{
 		"plain": "CompleteAbort", "workaround": "CompleteCommit",
 	} {
-		hold, gate := &holdingPartitioner{release: make(chan struct{})}, new(metadataGate)
+		hold := &holdingPartitioner{release: make(chan struct{})}
+		gate := new(metadataGate)
 		c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID(id),
 			kgo.RecordPartitioner(hold), kgo.ProducerLinger(0), kgo.WithHooks(gate))
 		must(t, err)

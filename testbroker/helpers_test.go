@@ -119,7 +119,8 @@ func (r *recorder) cleanUp() {
 
 // outputOf runs f as a test of its own.
 func outputOf(t *testing.T, f func(testing.TB)) string {
-	r, done := &recorder{TB: t}, make(chan struct{})
+	r := &recorder{TB: t}
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		f(r)

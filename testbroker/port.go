@@ -39,7 +39,8 @@ func (p *port) listen(context.Context, string, string) (net.Listener, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.current, p.conns = l, nil
+	p.current = l
+	p.conns = nil
 	return listener{l, p}, nil
 }
 
@@ -78,7 +79,8 @@ func (p *port) cut() {
 	for _, conn := range p.conns {
 		conn.Close()
 	}
-	p.current, p.conns = nil, nil
+	p.current = nil
+	p.conns = nil
 }
 
 func (p *port) close() {

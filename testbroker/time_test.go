@@ -44,7 +44,8 @@ func TestJumpExpiresOffsetsIDsAndRecords(t *testing.T) {
 	p := connect(t, b, kgo.TransactionalID("x"))
 	begin(t, p, "a")
 	must(t, p.EndTransaction(t.Context(), kgo.TryCommit))
-	admin, offsets := kadm.NewClient(p), kadm.Offsets{}
+	admin := kadm.NewClient(p)
+	offsets := kadm.Offsets{}
 	offsets.AddOffset("t", 0, 1, -1)
 	must(t, admin.CommitAllOffsets(t.Context(), "g", offsets))
 	type left struct{ producers, ids, offsets, start int }

@@ -193,10 +193,12 @@ func (o *options) resourcePatterns() (patterns []security.ACL, err error) {
 		a := security.ACL{Pattern: pattern, Permission: kmsg.ACLPermissionTypeAny}
 		names := o.values(kind.option)
 		if kind.option == "cluster" && len(o.among("cluster idempotent")) > 0 {
-			names, a.Pattern = []string{security.ClusterName}, kmsg.ACLResourcePatternTypeLiteral
+			names = []string{security.ClusterName}
+			a.Pattern = kmsg.ACLResourcePatternTypeLiteral
 		}
 		for _, name := range names {
-			a.Resource.Type, a.Resource.Name = kmsg.ACLResourceType(i), strings.TrimSpace(name)
+			a.Resource.Type = kmsg.ACLResourceType(i)
+			a.Resource.Name = strings.TrimSpace(name)
 			patterns = append(patterns, a)
 		}
 	}
@@ -209,7 +211,8 @@ func (o *options) resourcePatterns() (patterns []security.ACL, err error) {
 
 // operationsOn returns the operations that the command line names for a type of resource.
 func (o *options) operationsOn(t kmsg.ACLResourceType) (ops []kmsg.ACLOperation, err error) {
-	kind, names := resourceKinds[t], o.values("operation")
+	kind := resourceKinds[t]
+	names := o.values("operation")
 	for option, implied := range map[string]string{
 		"producer": kind.producer, "consumer": kind.consumer,
 	} {
@@ -223,7 +226,8 @@ func (o *options) operationsOn(t kmsg.ACLResourceType) (ops []kmsg.ACLOperation,
 	if len(o.among("producer consumer operation")) == 0 {
 		names = []string{"ALL"}
 	}
-	valid, bare := strings.Fields(kind.operations), strings.NewReplacer("_", "", " ", "").Replace
+	valid := strings.Fields(kind.operations)
+	bare := strings.NewReplacer("_", "", " ", "").Replace
 	for _, name := range names {
 		i := slices.Index(mapSlice(valid, bare), bare(strings.ToUpper(name)))
 		if i < 0 {

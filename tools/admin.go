@@ -135,7 +135,9 @@ func (a Admin) DeleteACLs(ctx context.Context, acls []security.ACL) error {
 			PermissionType: e.Permission,
 		}
 		if e.Permission != kmsg.ACLPermissionTypeAny {
-			f.Principal, f.Host, f.Operation = &e.Principal, &e.Host, e.Operation
+			f.Principal = &e.Principal
+			f.Host = &e.Host
+			f.Operation = e.Operation
 		}
 		req.Filters = append(req.Filters, f)
 	}

@@ -73,7 +73,8 @@ func listOfType(ctx context.Context, c *command, kind string, validStates ...str
 	}
 	var rows [][]any
 	for _, g := range groups {
-		if rows = append(rows, []any{g.ID, g.State}); !c.has("state") {
+		rows = append(rows, []any{g.ID, g.State})
+		if !c.has("state") {
 			c.printf("%s\n", g.ID)
 		}
 	}
@@ -144,7 +145,8 @@ func runOfType(ctx context.Context, c *command, kind string, actions map[string]
 	if err != nil {
 		return err
 	}
-	if err = actions[action].run(ctx, c); err == nil || isUsage(err) || ctx.Err() != nil {
+	err = actions[action].run(ctx, c)
+	if err == nil || isUsage(err) || ctx.Err() != nil {
 		return err
 	}
 	cause := withException(err)

@@ -53,7 +53,8 @@ type bench struct {
 // Bench measures a cluster with loads on a new topic, which it then deletes.
 func (a Admin) Bench(ctx context.Context, o BenchOptions) (err error) {
 	b := &bench{BenchOptions: o, admin: a, settings: a.client.fork()}
-	b.settings.retryTimeout, b.value = deliveryTimeout, make([]byte, o.RecordBytes)
+	b.settings.retryTimeout = deliveryTimeout
+	b.value = make([]byte, o.RecordBytes)
 	b.Topic = cmp.Or(o.Topic, "oncelog-bench-"+strings.ToLower(rand.Text()[:10]))
 	b.TransactionalID = cmp.Or(o.TransactionalID, a.client.randomName("bench"))
 	rand.Read(b.value) // so that a topic's compression gains nothing
@@ -93,7 +94,10 @@ func (a Admin) Bench(ctx context.Context, o BenchOptions) (err error) {
 // fitDisks lowers MaxBytes, so that the loads neither fill a disk nor make its budget delete the
 // records of other topics. Apache Kafka has no report of its disks.
 func (b *bench) fitDisks(ctx context.Context) error {
-	const writingLoads, margin = 4, 2
+	const (
+		writingLoads = 4
+		margin       = 2
+	)
 	disks, _ := survey.DescribeDisks(ctx, b.admin.cluster, "")
 	limit := b.MaxBytes
 	for _, node := range disks.Nodes {
@@ -109,7 +113,9 @@ func (b *bench) fitDisks(ctx context.Context) error {
 	}
 	if limit == b.MaxBytes {
 		return nil
-	} else if b.MaxBytes = limit; limit < 10*b.recordCost() {
+	}
+	b.MaxBytes = limit
+	if limit < 10*b.recordCost() {
 		return failf("a disk or its budget has no room for the loads; see the command disk")
 	}
 	b.Notef("Each load writes at most %s, because a disk has little room.", prose.Bytes(limit))
@@ -133,7 +139,8 @@ func (b *bench) open(ctx context.Context, transactional bool) (*recordClient, er
 	k, err := b.settings.openRecords(opts...)
 	if err != nil {
 		return nil, err
-	} else if transactional {
+	}
+	if transactional {
 		err = k.beginTransaction(ctx)
 	}
 	if err == nil {
@@ -158,7 +165,8 @@ func (b *bench) result(count int64, took time.Duration, latencies []time.Duratio
 	l := BenchLoad{Count: count, Seconds: took.Seconds()}
 	l.PerSecond = float64(count) / l.Seconds
 	l.MBPerSec = l.PerSecond * float64(b.RecordBytes) / 1e6
-	if slices.Sort(latencies); len(latencies) > 0 {
+	slices.Sort(latencies)
+	if len(latencies) > 0 {
 		l.P50Millis = latencies[len(latencies)/2].Seconds() * 1000
 		l.P99Millis = latencies[len(latencies)*99/100].Seconds() * 1000
 	}
@@ -178,7 +186,8 @@ func (b *bench) produce(ctx context.Context) (result BenchLoad, err error) {
 	}
 	defer k.close()
 	err = k.within(ctx, b.Duration+deliveryTimeout, func(ctx context.Context) error {
-		start, promise := time.Now(), kgo.AbortingFirstErrPromise(k.Client)
+		start := time.Now()
+		promise := kgo.AbortingFirstErrPromise(k.Client)
 		for ; b.more(start, b.written) && ctx.Err() == nil; b.written++ {
 			k.Produce(ctx, &kgo.Record{Partition: -1, Value: b.value}, promise.Promise())
 		}
@@ -190,13 +199,16 @@ func (b *bench) produce(ctx context.Context) (result BenchLoad, err error) {
 }
 
 func (b *bench) read(ctx context.Context, o ConsumeOptions) error {
-	o.Topics, o.Partition, o.Notef = []string{b.Topic}, survey.AllPartitions, b.Notef
+	o.Topics = []string{b.Topic}
+	o.Partition = survey.AllPartitions
+	o.Notef = b.Notef
 	return b.admin.Consume(ctx, o)
 }
 
 // consume reads what produce has written.
 func (b *bench) consume(ctx context.Context) (BenchLoad, error) {
-	start, count := time.Now(), -int64(b.Partitions) // open's records do not count
+	start := time.Now()
+	count := -int64(b.Partitions) // open's records do not count
 	err := b.read(ctx, ConsumeOptions{Emit: func(records []recordline.Record) (int, error) {
 		count += int64(len(records))
 		return len(records), nil
@@ -219,9 +231,11 @@ func (b *bench) serially(
 	step := func(ctx context.Context, r *kgo.Record) error {
 		if !transactional {
 			return k.ProduceSync(ctx, r).FirstErr()
-		} else if err := k.begin(ctx); err != nil {
+		}
+		if err := k.begin(ctx); err != nil {
 			return err
-		} else if err := k.ProduceSync(ctx, r).FirstErr(); err != nil {
+		}
+		if err := k.ProduceSync(ctx, r).FirstErr(); err != nil {
 			return err
 		}
 		return k.endTransaction(ctx, kgo.TryCommit)
@@ -230,10 +244,12 @@ func (b *bench) serially(
 		var latencies []time.Duration
 		start := time.Now()
 		for b.more(start, int64(len(latencies))) {
-			began, r := time.Now(), &kgo.Record{Value: b.value}
+			began := time.Now()
+			r := &kgo.Record{Value: b.value}
 			if err := step(ctx, r); err != nil {
 				return err
-			} else if err := after(ctx, r); err != nil {
+			}
+			if err := after(ctx, r); err != nil {
 				return err
 			}
 			latencies = append(latencies, time.Since(began))

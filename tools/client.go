@@ -238,7 +238,8 @@ func (e endpoint) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 func (c *client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
 	err = c.retry(ctx, func() (err error) {
 		for range c.bootstrap {
-			if resp, err = c.at(c.bootstrap[0]).Request(ctx, req); !isTransient(err) {
+			resp, err = c.at(c.bootstrap[0]).Request(ctx, req)
+			if !isTransient(err) {
 				break
 			}
 			c.bootstrap = append(c.bootstrap[1:], c.bootstrap[0])
@@ -268,7 +269,8 @@ func isTransient(err error) bool {
 // retry repeats op while it fails with a transient error, for up to c.retryTimeout. Its own error
 // is not transient, so nested calls do not multiply the wait.
 func (c *client) retry(ctx context.Context, op func() error) error {
-	start, onSlow := time.Now(), c.onSlow
+	start := time.Now()
+	onSlow := c.onSlow
 	for {
 		err := op()
 		switch elapsed := time.Since(start); {

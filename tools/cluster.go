@@ -27,7 +27,8 @@ Options:
 `
 
 func runCluster(ctx context.Context, c *command) error {
-	action, allowed := strings.Join(c.args, ""), ""
+	action := strings.Join(c.args, "")
+	allowed := ""
 	switch action {
 	case "cluster-id":
 	case "list-endpoints":
@@ -82,7 +83,8 @@ func unregisterController(ctx context.Context, c *command) error {
 		return err
 	}
 	id := int32(c.number("id", 0))
-	if err = c.unregisterController(ctx, id); err == nil {
+	err = c.unregisterController(ctx, id)
+	if err == nil {
 		c.printf("Controller %d is no longer registered.\n", id)
 	}
 	return err

@@ -133,7 +133,8 @@ func parseEntities(c *command) (entities []entity, err error) {
 		case len(unnamed) == 0:
 			return nil, usagef("More entity names specified than entity types")
 		default:
-			unnamed[0].name, unnamed[0].all = g.value, false
+			unnamed[0].name = g.value
+			unnamed[0].all = false
 			unnamed = unnamed[1:]
 		}
 	}
@@ -201,7 +202,8 @@ func runConfigs(ctx context.Context, c *command) error {
 		return describeResources(ctx, c, e)
 	}
 	changes, err := parseChanges(c)
-	switch err = cmp.Or(err, c.connect(changeTimeout)); {
+	err = cmp.Or(err, c.connect(changeTimeout))
+	switch {
 	case err != nil:
 	case e.quota == "":
 		err = alterResource(ctx, c, e, changes)

@@ -55,9 +55,11 @@ func describeQuotas(ctx context.Context, c *command, entities []entity) error {
 func formatQuota(entry kmsg.DescribeClientQuotasResponseEntry) string {
 	var names, pairs []string
 	for _, e := range entry.Entity {
-		kind, at := e.Type, len(names)
+		kind := e.Type
+		at := len(names)
 		if kind == "user" {
-			kind, at = "user-principal", 0
+			kind = "user-principal"
+			at = 0
 		}
 		name := "the default " + kind
 		if e.Name != nil {
@@ -96,8 +98,12 @@ func alterQuotas(
 			if len(existing) == 0 || !slices.ContainsFunc(existing[0].Values, isKey) {
 				return failf("Invalid config(s): %s", key)
 			}
-		} else if op.Value, err = strconv.ParseFloat(*changes[key], 64); err != nil {
-			return usagef("Cannot parse quota configuration value for %s: expected a number", key)
+		} else {
+			op.Value, err = strconv.ParseFloat(*changes[key], 64)
+			if err != nil {
+				return usagef(
+					"Cannot parse quota configuration value for %s: expected a number", key)
+			}
 		}
 		entry.Ops = append(entry.Ops, op)
 	}

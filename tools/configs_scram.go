@@ -33,9 +33,11 @@ func describeCredentials(ctx context.Context, c *command, user entity) error {
 		return err
 	}
 	for _, r := range resp.Results {
-		if err := codeError(r.ErrorCode, r.ErrorMessage); errors.Is(err, kerr.ResourceNotFound) {
+		err := codeError(r.ErrorCode, r.ErrorMessage)
+		if errors.Is(err, kerr.ResourceNotFound) {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		var credentials []string
@@ -113,7 +115,9 @@ func newCredential(
 	if mechanism == 2 {
 		hash = sha512.New
 	}
-	u.Name, u.Mechanism, u.Iterations = user, mechanism, int32(iterations)
+	u.Name = user
+	u.Mechanism = mechanism
+	u.Iterations = int32(iterations)
 	u.Salt = []byte(rand.Text())
 	u.SaltedPassword, err = pbkdf2.Key(hash, parts[2], u.Salt, iterations, hash().Size())
 	return u, err

@@ -103,7 +103,8 @@ func (a Admin) consume(ctx context.Context, o ConsumeOptions) error {
 	}
 	var spans []survey.Span
 	err := a.client.retry(ctx, func() (err error) {
-		if spans, err = survey.Spans(ctx, r.cluster, o.SpanQuery); err == nil && o.Last > 0 {
+		spans, err = survey.Spans(ctx, r.cluster, o.SpanQuery)
+		if err == nil && o.Last > 0 {
 			err = r.findLast(ctx, spans)
 		}
 		return err
@@ -167,7 +168,8 @@ func (r *topicReader) stream(ctx context.Context, settings *client) (err error) 
 		kgo.FetchMaxBytes(2<<20), kgo.FetchMaxPartitionBytes(2<<20), kgo.FetchMaxWait(wait),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.WithDecompressor(&r.decompressor))
 	r.mu.Lock()
-	if r.records, err = settings.openRecords(opts...); err != nil {
+	r.records, err = settings.openRecords(opts...)
+	if err != nil {
 		r.mu.Unlock()
 		return err
 	}
@@ -256,7 +258,8 @@ func (r *topicReader) use(c *cursor, p kgo.FetchPartition) error {
 	for _, rec := range p.Records {
 		if rec.Attrs.IsControl() || rec.Offset >= next {
 			continue
-		} else if len(r.batch) == emitRecords {
+		}
+		if len(r.batch) == emitRecords {
 			if err := r.emit(c, rec.Offset); err != nil {
 				return err
 			}
@@ -328,7 +331,9 @@ func (r *topicReader) measure(ctx context.Context) error {
 			}
 		default:
 			stalled[c] = c.owned && c.LastStable < c.End && c.LastStable == s.LastStable
-			c.Start, c.LastStable, c.End = s.Start, s.LastStable, s.End
+			c.Start = s.Start
+			c.LastStable = s.LastStable
+			c.End = s.End
 		}
 	}
 	if r.Follow && !r.Uncommitted {

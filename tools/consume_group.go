@@ -49,10 +49,13 @@ func (r *topicReader) own(
 ) (map[string]map[int32]kgo.Offset, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	measured, owned, resumed := r.measure(ctx) == nil, 0, false
+	measured := r.measure(ctx) == nil
+	owned := 0
+	resumed := false
 	for topic, byIndex := range offsets {
 		for index, at := range byIndex {
-			p, committed := partitionOf(topic, index), at.EpochOffset().Offset
+			p := partitionOf(topic, index)
+			committed := at.EpochOffset().Offset
 			c := r.cursors[p]
 			if c == nil {
 				c = r.add(survey.Span{TopicPartition: p}) // newer than the reader
@@ -61,10 +64,14 @@ func (r *topicReader) own(
 					p, committed, c.From)
 				committed = -1
 			}
-			if resumed = resumed || committed >= 0; committed < 0 {
+			resumed = resumed || committed >= 0
+			if committed < 0 {
 				committed = c.From
 			}
-			c.owned, c.next, c.committed, c.caughtUp = true, committed, -1, committed >= c.stop
+			c.owned = true
+			c.next = committed
+			c.committed = -1
+			c.caughtUp = committed >= c.stop
 			byIndex[index] = kgo.NewOffset().At(committed)
 			r.records.ResumeFetchPartitions(map[string][]int32{topic: {index}})
 			owned++
@@ -74,7 +81,8 @@ func (r *topicReader) own(
 		r.notedResume = true
 		r.Notef("The group continues at its offsets. To change them, use: groups move")
 	}
-	if r.joined = true; owned < len(r.cursors) {
+	r.joined = true
+	if owned < len(r.cursors) {
 		r.Notef("Reading %d of %s; other members of the group read the rest.",
 			owned, prose.Count(len(r.cursors), "partition"))
 	}
@@ -83,7 +91,8 @@ func (r *topicReader) own(
 
 // noteSlowJoin explains a wait that outlasts a broker's default group.initial.rebalance.delay.ms.
 func (r *topicReader) noteSlowJoin() {
-	if r.unjoined++; r.joined {
+	r.unjoined++
+	if r.joined {
 		r.unjoined = 0
 	} else if r.unjoined == 5 {
 		r.Notef("Still waiting to join the group. A member that was killed keeps its partitions " +
@@ -97,7 +106,8 @@ func (r *topicReader) commit() (err error) {
 	for _, c := range r.cursors {
 		if r.Group == "" || !c.owned || c.committed == c.next {
 			continue
-		} else if offsets[c.Topic] == nil {
+		}
+		if offsets[c.Topic] == nil {
 			offsets[c.Topic] = map[int32]kgo.EpochOffset{}
 		}
 		offsets[c.Topic][c.Partition] = kgo.EpochOffset{Epoch: -1, Offset: c.next}

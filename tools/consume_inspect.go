@@ -34,16 +34,19 @@ func (r *topicReader) inspect(ctx context.Context) error {
 				if err != nil {
 					failed = err
 					break
-				} else if err := r.emit(c, next); err != nil {
+				}
+				if err := r.emit(c, next); err != nil {
 					return err
 				}
 			}
 		}
 		if failed == nil && !r.Follow {
 			return nil
-		} else if err := pause(ctx, checkInterval/2); err != nil {
+		}
+		if err := pause(ctx, checkInterval/2); err != nil {
 			return err
-		} else if err := r.measure(ctx); err != nil {
+		}
+		if err := r.measure(ctx); err != nil {
 			failed = err
 		}
 		if err := r.tolerate(failed); err != nil {
@@ -71,16 +74,20 @@ func (r *topicReader) readPage(ctx context.Context, c *cursor, stop int64) (next
 	})
 	if err != nil {
 		return 0, err
-	} else if next = stop; page.Next != "" {
+	}
+	next = stop
+	if page.Next != "" {
 		next, err = strconv.ParseInt(page.Next, 10, 64)
 	}
 	r.batch = r.batch[:0]
 	for _, rec := range page.Records {
 		if rec.Offset < stop && rec.Unstable && !r.Uncommitted { // it was stable before
 			return 0, fmt.Errorf("%s: %w", c.TopicPartition, kerr.OffsetNotAvailable)
-		} else if rec.Offset >= stop || !r.shows(rec) {
+		}
+		if rec.Offset >= stop || !r.shows(rec) {
 			continue
-		} else if rec.MoreHeaders > 0 {
+		}
+		if rec.MoreHeaders > 0 {
 			rec.Error = "it has too many headers"
 		}
 		if rec.Error != "" && r.records == nil { // otherwise franz-go reads it
@@ -97,7 +104,8 @@ func (r *topicReader) readPage(ctx context.Context, c *cursor, stop int64) (next
 }
 
 func (r *topicReader) query(ctx context.Context, q survey.RecordQuery) (survey.RecordPage, error) {
-	if q.ScanBytes = pageBytes; q.Limit == 0 {
+	q.ScanBytes = pageBytes
+	if q.Limit == 0 {
 		q.Limit = pageRecords
 	}
 	page, err := survey.ReadRecords(ctx, r.cluster, q)
@@ -113,13 +121,16 @@ func (r *topicReader) findLast(ctx context.Context, spans []survey.Span) error {
 	byPartition := map[partition]*survey.Span{}
 	for i := range spans {
 		s := &spans[i]
-		if byPartition[s.TopicPartition], s.From = s, s.Until; !r.Uncommitted {
+		byPartition[s.TopicPartition] = s
+		s.From = s.Until
+		if !r.Uncommitted {
 			s.From = min(s.Until, s.LastStable)
 		}
 	}
 	for _, topic := range r.Topics {
 		q := survey.RecordQuery{Topic: topic, Partition: r.Partition, Backward: true}
-		if q.From, _ = survey.ParseDestination("latest"); r.Until != nil {
+		q.From, _ = survey.ParseDestination("latest")
+		if r.Until != nil {
 			q.From = *r.Until
 		}
 		for missing := r.Last; missing > 0; {
@@ -131,10 +142,12 @@ func (r *topicReader) findLast(ctx context.Context, spans []survey.Span) error {
 			for _, rec := range page.Records {
 				s := byPartition[partitionOf(topic, rec.Partition)]
 				if missing > 0 && s != nil && rec.Offset < s.From && r.shows(rec) {
-					s.From, missing = rec.Offset, missing-1
+					s.From = rec.Offset
+					missing--
 				}
 			}
-			if q.Cursor = page.Next; page.Next == "" {
+			q.Cursor = page.Next
+			if page.Next == "" {
 				break
 			}
 		}
@@ -147,7 +160,8 @@ func (r *topicReader) noteHeldBack(ctx context.Context, blocked func(*cursor) (a
 	var held []partition
 	for p, c := range r.cursors {
 		if at, ok := blocked(c); ok && at != c.heldAt {
-			held, c.heldAt = append(held, p), at
+			held = append(held, p)
+			c.heldAt = at
 		}
 	}
 	if len(held) == 0 {

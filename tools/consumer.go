@@ -106,7 +106,8 @@ func newConsumer(c *printer) (*consumer, error) {
 	}
 	if c.has("include") {
 		var err error
-		if r.pattern, err = config.CompilePattern(c.value("include")); err != nil {
+		r.pattern, err = config.CompilePattern(c.value("include"))
+		if err != nil {
 			p.failf("--include: %v", err)
 		}
 	}
@@ -116,7 +117,8 @@ func newConsumer(c *printer) (*consumer, error) {
 		kgo.FetchIsolationLevel(isolationLevel(r.isolation)), kgo.MetadataMaxAge(r.metadataAge),
 		kgo.ConsumeResetOffset(offsetFor(r.reset)), kgo.WithDecompressor(&r.decompressor),
 		kgo.KeepControlRecords()) // to commit past them
-	if r.group = c.groupID(p, ""); r.group != "" && c.has("partition") {
+	r.group = c.groupID(p, "")
+	if r.group != "" && c.has("partition") {
 		p.failf("Options group and partition cannot be specified together.")
 	} else if r.group != "" {
 		r.opts = append(r.opts, r.groupOptions(p)...)
@@ -172,10 +174,12 @@ func (r *consumer) consume(ctx context.Context) error {
 	topics, err := r.awaitTopics(ctx)
 	if err != nil {
 		return err
-	} else if r.reset == "none" && r.group == "" && r.start == nil {
+	}
+	if r.reset == "none" && r.group == "" && r.start == nil {
 		return errNoOffset(partitionsOf(topics...)...)
 	}
-	if r.records, err = r.openRecords(r.opts...); err != nil {
+	r.records, err = r.openRecords(r.opts...)
+	if err != nil {
 		return err
 	}
 	r.subscribe(topics)
@@ -197,7 +201,8 @@ func (r *consumer) poll(ctx context.Context) (err error) {
 	fetches := r.records.PollFetches(ctx)
 	defer r.records.AllowRebalance()
 	r.decompressor.used.Store(0)
-	records, done := fetches.Records(), 0
+	records := fetches.Records()
+	done := 0
 	if slices.ContainsFunc(records, func(rec *kgo.Record) bool { return !rec.Attrs.IsControl() }) {
 		r.idle.Stop()
 		defer r.idle.Reset(r.idleTimeout)
@@ -207,7 +212,8 @@ func (r *consumer) poll(ctx context.Context) (err error) {
 		if rec.Attrs.IsControl() {
 			continue
 		}
-		if err = r.print(rec); err != nil {
+		err = r.print(rec)
+		if err != nil {
 			err = fmt.Errorf("%s-%d at offset %d: %v", rec.Topic, rec.Partition, rec.Offset, err)
 			if !r.has("skip-message-on-error") {
 				break
@@ -255,11 +261,14 @@ func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopi
 		meta, err := r.metadata(ctx, r.topicsRequest())
 		if err != nil {
 			return nil, err
-		} else if err := checkTopics(meta.Topics); err != nil && r.pattern == nil {
+		}
+		if err := checkTopics(meta.Topics); err != nil && r.pattern == nil {
 			return nil, err
-		} else if topics := r.selectTopics(meta.Topics); len(topics) > 0 {
+		}
+		if topics := r.selectTopics(meta.Topics); len(topics) > 0 {
 			return topics, nil
-		} else if first {
+		}
+		if first {
 			r.notef("Waiting for the topic or partition to be created.")
 		}
 		r.retryTimeout = forever // the address works, so wait out broker restarts
@@ -284,12 +293,15 @@ func (r *consumer) subscribe(topics []kmsg.MetadataResponseTopic) {
 	for _, t := range topics {
 		name := *t.Topic
 		delete(deleted, name)
-		if id, known := r.topicIDs[name]; known && id == t.TopicID {
+		id, known := r.topicIDs[name]
+		if known && id == t.TopicID {
 			continue
-		} else if known {
+		}
+		if known {
 			r.records.PurgeTopicsFromConsuming(name)
 		}
-		if r.topicIDs[name] = t.TopicID; !r.has("partition") {
+		r.topicIDs[name] = t.TopicID
+		if !r.has("partition") {
 			r.records.AddConsumeTopics(name)
 			continue
 		}

@@ -70,7 +70,8 @@ func newFormatter(p *properties) *formatter {
 }
 
 func (d deserializer) append(dst, data []byte) ([]byte, error) {
-	switch be := binary.BigEndian; {
+	be := binary.BigEndian
+	switch {
 	case d == "String" || d == "ByteArray" || d == "UUID":
 		return append(dst, data...), nil
 	case d == "Short" && len(data) == 2:

@@ -33,7 +33,8 @@ func (r *consumer) groupOptions(p *properties) []kgo.Opt {
 		kgo.RebalanceTimeout(max(p.duration("max.poll.interval.ms", 5*time.Minute), shortest)),
 		kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(r.resetOffsets),
 	}
-	if r.classic = kind == "classic"; r.classic {
+	r.classic = kind == "classic"
+	if r.classic {
 		p.choice("partition.assignment.strategy", "org.apache.kafka.clients.consumer.RangeAssignor")
 		session := max(p.duration("session.timeout.ms", 45*time.Second), shortest)
 		beat := clamp(p.duration("heartbeat.interval.ms", 3*time.Second), time.Millisecond, session)
@@ -69,8 +70,10 @@ func (r *consumer) resetOffsets(
 	var missing []partition
 	for topic, byIndex := range offsets {
 		for i, at := range byIndex {
-			p, offset := partitionOf(topic, i), at.EpochOffset().Offset
-			if committed[p] = offset; offset < 0 {
+			p := partitionOf(topic, i)
+			offset := at.EpochOffset().Offset
+			committed[p] = offset
+			if offset < 0 {
 				missing = append(missing, p)
 			} else {
 				// Only a relative offset makes franz-go forget the committed leader epoch. It would
@@ -81,7 +84,8 @@ func (r *consumer) resetOffsets(
 	}
 	if missing != nil && r.reset == "none" {
 		return nil, errNoOffset(missing...)
-	} else if r.reset == "none" || !r.autoCommit || len(committed) == 0 {
+	}
+	if r.reset == "none" || !r.autoCommit || len(committed) == 0 {
 		return offsets, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -91,7 +95,8 @@ func (r *consumer) resetOffsets(
 			timestamp, isolation)
 		return found // after a failure, franz-go finds the offset itself
 	}
-	starts, ends := list(earliest, readUncommitted), list(latest, readUncommitted)
+	starts := list(earliest, readUncommitted)
+	ends := list(latest, readUncommitted)
 	targets := starts
 	if r.reset == "latest" {
 		targets = list(latest, r.isolation)
@@ -100,7 +105,8 @@ func (r *consumer) resetOffsets(
 	for p, offset := range targets {
 		if end, known := ends[p]; committed[p] >= starts[p] && (committed[p] <= end || !known) {
 			continue
-		} else if commits[p.Topic] == nil {
+		}
+		if commits[p.Topic] == nil {
 			commits[p.Topic] = map[int32]kgo.EpochOffset{}
 		}
 		commits[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
@@ -119,7 +125,8 @@ func errNoOffset(partitions ...partition) error {
 func (r *consumer) afterCommit(
 	_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error,
 ) {
-	if err = commitError(resp, err); isBrokerError(err) {
+	err = commitError(resp, err)
+	if isBrokerError(err) {
 		r.warnUncommitted(err)
 	}
 }

@@ -28,7 +28,8 @@ func (g *group) do(ctx context.Context, op func(coordinator endpoint) error) err
 			err = op(g.client.at(g.address))
 		}
 		if isTransient(err) {
-			g.address, g.client.brokers = "", map[int32]string{} // nil means never reached
+			g.address = ""
+			g.client.brokers = map[int32]string{} // nil means never reached
 		}
 		return plainError(err)
 	})
@@ -42,7 +43,9 @@ func (g *group) find(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		return err
-	} else if g.address = c.brokers[g.node]; g.address == "" {
+	}
+	g.address = c.brokers[g.node]
+	if g.address == "" {
 		return kerr.CoordinatorNotAvailable
 	}
 	return nil

@@ -90,7 +90,8 @@ func (c *client) settings(
 	if isAny(err, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed) {
 		return nil, fmt.Errorf("this user lacks the right describe-configs on %s",
 			prose.Visible(name))
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, fmt.Errorf("reading the configs of %s: %w", prose.Visible(name), err)
 	}
 	values := map[string]string{}
@@ -117,18 +118,21 @@ func (d *deadLetters) load(ctx context.Context, isolation int8) error {
 	if err != nil {
 		return fmt.Errorf("dead-letter topic %s: %w", d.topic, err)
 	}
-	byKey, id := map[string]*dlqPartition{}, protocol.UUID(meta.Topics[0].TopicID)
+	byKey := map[string]*dlqPartition{}
+	id := protocol.UUID(meta.Topics[0].TopicID)
 	d.partitions = nil
 	for _, p := range partitionsOf(meta.Topics...) {
 		part := &dlqPartition{partition: p, key: fmt.Sprintf("%s:%v:%d", d.group, id, p.Partition)}
-		d.partitions, byKey[part.key] = append(d.partitions, part), part
+		d.partitions = append(d.partitions, part)
+		byKey[part.key] = part
 	}
 	err = d.client.scanAll(ctx, d.progressPartition(), isolation, func(r *kgo.Record) error {
 		part := byKey[string(r.Key)]
 		if part == nil {
 			return nil
 		}
-		if part.progress = (progress{}); json.Unmarshal(r.Value, &part.progress) != nil {
+		part.progress = progress{}
+		if json.Unmarshal(r.Value, &part.progress) != nil {
 			return fmt.Errorf("offset %d of %s is not a progress record",
 				r.Offset, d.progressPartition())
 		}
@@ -143,13 +147,15 @@ func (d *deadLetters) load(ctx context.Context, isolation int8) error {
 // readPending finds the pending records. A leader that takes over may write a dead-letter record
 // again, so only the first for each original counts, and none if one of them has been put back.
 func (d *deadLetters) readPending(ctx context.Context) error {
-	seen, done := map[origin]bool{}, map[origin]bool{}
+	seen := map[origin]bool{}
+	done := map[origin]bool{}
 	for _, part := range d.partitions {
 		err := d.client.scanAll(ctx, part.partition, readCommitted, func(r *kgo.Record) error {
 			if l, ok := d.parse(r); ok && l.at < part.progress.Next {
 				done[l.origin] = true
 			} else if ok && !seen[l.origin] {
-				seen[l.origin], part.pending = true, append(part.pending, l)
+				seen[l.origin] = true
+				part.pending = append(part.pending, l)
 			}
 			if d.client.pipes != nil && len(seen)+len(done) > maxSharedLetters {
 				return tooMuch("there are too many dead-letter records")
@@ -183,7 +189,8 @@ func (c *client) logEnd(ctx context.Context, p partition, isolation int8) (end i
 	err = c.atLeader(ctx, p, func(endpoint) error {
 		ends, err := c.listOffsets(ctx, []partition{p}, latest, isolation)
 		var ok bool
-		if end, ok = ends[p]; err == nil && !ok {
+		end, ok = ends[p]
+		if err == nil && !ok {
 			return kerr.LeaderNotAvailable
 		}
 		return err

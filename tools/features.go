@@ -49,7 +49,8 @@ func runFeatures(ctx context.Context, c *command) error {
 
 func describeFeatures(ctx context.Context, c *command) error {
 	req := kmsg.NewApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = softwareName, KafkaVersion
+	req.ClientSoftwareName = softwareName
+	req.ClientSoftwareVersion = KafkaVersion
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
 		return err
@@ -75,7 +76,8 @@ func describeFeatures(ctx context.Context, c *command) error {
 }
 
 func levelText(feature string, level int16) string {
-	releases, i := strings.Fields(metadataReleases), int(level)-firstMetadataLevel
+	releases := strings.Fields(metadataReleases)
+	i := int(level) - firstMetadataLevel
 	switch {
 	case feature != "metadata.version":
 		return fmt.Sprint(level)
@@ -91,7 +93,8 @@ func featureLevels(c *command, action string) (map[string]int16, error) {
 	for _, feature := range c.values("feature") {
 		name, text, ok := strings.Cut(feature, "=")
 		if action == "disable" {
-			name, text = feature, "0"
+			name = feature
+			text = "0"
 		} else if !ok {
 			return nil, failf("Can't parse feature=level string %s: equals sign not found.",
 				feature)
@@ -114,10 +117,16 @@ func featureLevels(c *command, action string) (map[string]int16, error) {
 }
 
 func updateFeatures(ctx context.Context, c *command, action string) error {
-	const upgrade, safeDowngrade, unsafeDowngrade = 1, 2, 3
-	kind, allowed := int8(safeDowngrade), "feature dry-run unsafe"
+	const (
+		upgrade         = 1
+		safeDowngrade   = 2
+		unsafeDowngrade = 3
+	)
+	kind := int8(safeDowngrade)
+	allowed := "feature dry-run unsafe"
 	if action == "upgrade" {
-		kind, allowed = upgrade, "feature dry-run"
+		kind = upgrade
+		allowed = "feature dry-run"
 	} else if c.has("unsafe") {
 		kind = unsafeDowngrade
 	}
@@ -136,13 +145,16 @@ func updateFeatures(ctx context.Context, c *command, action string) error {
 	if err != nil {
 		return err
 	}
-	refusals, failures := map[string]error{}, 0
+	refusals := map[string]error{}
+	failures := 0
 	for _, r := range resp.Results { // before version 2
 		refusals[r.Feature] = codeError(r.ErrorCode, r.ErrorMessage)
 	}
-	was, could := "was", "Could"
+	was := "was"
+	could := "Could"
 	if req.ValidateOnly {
-		was, could = "can be", "Can"
+		was = "can be"
+		could = "Can"
 	}
 	for _, name := range sortedKeys(levels) {
 		to := fmt.Sprint(" to ", levels[name])

@@ -70,7 +70,8 @@ func runGetOffsets(ctx context.Context, c *command) error {
 	var ranges []partitionRange
 	list := cmp.Or(c.value("topic-partitions"), c.value("partitions"))
 	for item := range strings.SplitSeq(list, ",") {
-		topics, indexes := c.value("topic"), item
+		topics := c.value("topic")
+		indexes := item
 		if c.has("topic-partitions") {
 			topics, indexes, _ = strings.Cut(item, ":")
 		}

@@ -56,7 +56,8 @@ func describeGroup(ctx context.Context, c *command, g *group) error {
 	case d.State != "Stable":
 		c.notef("\nWarning: Consumer group '%s' is rebalancing.", g.id)
 	}
-	switch verbose := c.has("verbose"); {
+	verbose := c.has("verbose")
+	switch {
 	case c.has("state"):
 		c.printf("\n")
 		c.printTable(" ", []column{
@@ -86,9 +87,12 @@ func epochOf(d survey.Group, epoch int32) any {
 
 func printMembers(c *command, d survey.Group) {
 	var rows [][]any
-	static, verbose, protocols := false, c.has("verbose"), map[survey.GroupType]bool{}
+	static := false
+	verbose := c.has("verbose")
+	protocols := map[survey.GroupType]bool{}
 	for _, m := range d.Members {
-		static, protocols[m.Protocol] = static || m.InstanceID != "", true
+		static = static || m.InstanceID != ""
+		protocols[m.Protocol] = true
 		if d.Type == survey.ClassicGroup {
 			m.Target = nil
 		}

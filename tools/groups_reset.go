@@ -70,12 +70,17 @@ func resetGroups(
 	ctx context.Context, c *command, kind string,
 	reset func(g *group, timestamp int64) (resetPlan, error),
 ) error {
-	all, named, columns := "all-topics", "topic", []column{
+	all := "all-topics"
+	named := "topic"
+	columns := []column{
 		{"GROUP", 15}, {"TOPIC", 15}, {"PARTITION", 10}, {"NEW-OFFSET", 0},
 	}
 	if kind == "streams" {
-		all, named = "all-input-topics", "input-topic"
-		columns[0].width, columns[1].width, columns[3].width = 30, 30, 15
+		all = "all-input-topics"
+		named = "input-topic"
+		columns[0].width = 30
+		columns[1].width = 30
+		columns[3].width = 15
 	}
 	if kind != "consumer" && len(c.among("dry-run execute")) == 0 {
 		return usagef("Option [reset-offsets] takes the option: [execute] or [dry-run]")
@@ -168,7 +173,8 @@ func planReset(
 	}
 	offsets := map[int64]map[partition]int64{earliest: nil, latest: nil, timestamp: nil}
 	for t := range offsets {
-		if offsets[t], err = c.listOffsets(ctx, partitions, t, readUncommitted); err != nil {
+		offsets[t], err = c.listOffsets(ctx, partitions, t, readUncommitted)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -221,7 +227,8 @@ func resetScope(
 	ctx context.Context, c *command, id string, stored func() (resetPlan, error),
 ) (current resetPlan, partitions []partition, err error) {
 	if c.has("from-file") {
-		if current, err = readResetFile(c.value("from-file"), id); err != nil {
+		current, err = readResetFile(c.value("from-file"), id)
+		if err != nil {
 			return nil, nil, usagef("--from-file: %v", err)
 		}
 		if len(current) == 0 {

@@ -46,7 +46,8 @@ type pipes struct {
 func (c *client) connectTo(ctx context.Context, address string) (net.Conn, error) {
 	if c.dialer != nil {
 		return c.dialer(ctx, "tcp", address)
-	} else if c.pipes == nil {
+	}
+	if c.pipes == nil {
 		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
 	}
 	node, err := c.pipes.nodeAt(ctx, address)
@@ -125,14 +126,16 @@ func limitFetch(data *kmsg.FetchResponseTopicPartition) error {
 		}
 		err = b.Walk(maxSharedFetchBytes, func(r protocol.RecordInfo) error {
 			const perRecord = 200 // the size of a kgo.Record
-			if room -= int64(r.Length) + perRecord; room < 0 {
+			room -= int64(r.Length) + perRecord
+			if room < 0 {
 				return protocol.ErrDecompressedSize
 			}
 			return nil
 		})
 		if err != nil && len(rest) == len(data.RecordBatches) {
 			return tooMuch("a batch is damaged or too large")
-		} else if err != nil {
+		}
+		if err != nil {
 			data.RecordBatches = data.RecordBatches[:len(data.RecordBatches)-len(rest)]
 			return nil
 		}

@@ -22,7 +22,8 @@ func TestFetchInsideABrokerIsLimitedAfterDecompression(t *testing.T) {
 	if err := limitFetch(&data); err != nil || len(data.RecordBatches) != len(large) {
 		t.Errorf("%d bytes are left of twice %d: %v", len(data.RecordBatches), len(large), err)
 	}
-	if data.RecordBatches = batch(maxSharedFetchBytes); limitFetch(&data) == nil {
+	data.RecordBatches = batch(maxSharedFetchBytes)
+	if limitFetch(&data) == nil {
 		t.Error("a batch beyond the limit is accepted")
 	}
 }

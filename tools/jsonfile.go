@@ -26,9 +26,11 @@ func readJSON(name string, into any) error {
 	raw, err := io.ReadAll(io.LimitReader(f, maxJSONBytes+1))
 	if err != nil {
 		return err
-	} else if len(raw) > maxJSONBytes {
+	}
+	if len(raw) > maxJSONBytes {
 		return fmt.Errorf("%s is larger than %d MiB", name, maxJSONBytes>>20)
-	} else if err := decodeJSON(config.DecodeText(raw), into); err != nil {
+	}
+	if err := decodeJSON(config.DecodeText(raw), into); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
@@ -37,14 +39,16 @@ func readJSON(name string, into any) error {
 func decodeJSON(text string, into any) error {
 	if strings.TrimSpace(text) == "" {
 		return errors.New("the file is empty")
-	} else if strings.HasPrefix(text, "Current partition replica assignment") {
+	}
+	if strings.HasPrefix(text, "Current partition replica assignment") {
 		return errors.New("it has the tool's whole output: keep only one line of JSON")
 	}
 	err := json.Unmarshal([]byte(text), into)
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
 		at := max(int(e.Offset)-1, 0)
 		return fmt.Errorf("%s: %s", placeIn(text, at), syntaxProblem(text, at, e))
-	} else if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+	}
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		want := map[reflect.Kind]string{
 			reflect.Int32: "a whole number without quotes", reflect.String: "a string in quotes",
 			reflect.Slice: "a list in [ ]", reflect.Struct: "an object in { }",

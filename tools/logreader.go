@@ -72,7 +72,9 @@ func (r *logReader) load(ctx context.Context, offset int64) error {
 		return nil
 	}
 	err := r.client.atLeader(ctx, r.partition, func(leader endpoint) error {
-		r.from, r.to, r.records = offset, offset, nil
+		r.from = offset
+		r.to = offset
+		r.records = nil
 		return r.fetch(ctx, leader)
 	})
 	if err != nil {
@@ -83,10 +85,13 @@ func (r *logReader) load(ctx context.Context, offset int64) error {
 }
 
 func (r *logReader) fetch(ctx context.Context, leader endpoint) error {
-	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset = r.partition.Partition, r.from
-	req.IsolationLevel, req.MaxBytes, part.PartitionMaxBytes =
-		r.isolation, readerFetchBytes, readerFetchBytes
+	req := kmsg.NewPtrFetchRequest()
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition = r.partition.Partition
+	part.FetchOffset = r.from
+	req.IsolationLevel = r.isolation
+	req.MaxBytes = readerFetchBytes
+	part.PartitionMaxBytes = readerFetchBytes
 	req.Topics = []kmsg.FetchRequestTopic{
 		{Topic: r.partition.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}},
 	}
@@ -111,14 +116,18 @@ func (r *logReader) fetch(ctx context.Context, leader endpoint) error {
 	decoded, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
 		Offset: r.from, IsolationLevel: isolationLevel(r.isolation),
 	}, &data, kgo.DefaultDecompressor(), nil)
-	if r.records, r.to = decoded.Records, next; decoded.Err != nil || r.to > r.from {
+	r.records = decoded.Records
+	r.to = next
+	if decoded.Err != nil || r.to > r.from {
 		return decoded.Err
 	}
 	// An open transaction, or a new leader's high watermark, may hide an offset for a while.
 	if r.from >= data.LastStableOffset {
-		if end, err := r.client.logEnd(ctx, r.partition, readUncommitted); err != nil {
+		end, err := r.client.logEnd(ctx, r.partition, readUncommitted)
+		if err != nil {
 			return err
-		} else if r.from < end {
+		}
+		if r.from < end {
 			return failure{"a transaction is open", kerr.OffsetNotAvailable}
 		}
 	}
@@ -134,11 +143,14 @@ func (c *client) atLeader(ctx context.Context, p partition, op func(leader endpo
 			if err != nil {
 				return err
 			}
-			if t := meta.Topics[0]; t.ErrorCode != 0 {
+			t := meta.Topics[0]
+			if t.ErrorCode != 0 {
 				return codeError(t.ErrorCode, nil)
-			} else if int(p.Partition) >= len(t.Partitions) {
+			}
+			if int(p.Partition) >= len(t.Partitions) {
 				return codeError(kerr.UnknownTopicOrPartition.Code, nil)
-			} else if c.leader(p) == "" {
+			}
+			if c.leader(p) == "" {
 				return kerr.LeaderNotAvailable
 			}
 		}

@@ -142,7 +142,8 @@ func (c *client) listOffsets(
 					err = reason
 				}
 			}
-			if maps.Copy(offsets, found); err != nil {
+			maps.Copy(offsets, found)
+			if err != nil {
 				return plainError(err)
 			}
 		}

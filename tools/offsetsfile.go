@@ -29,7 +29,8 @@ func readResetFile(name, group string) (resetPlan, error) {
 		positions, err := parseOffsets(text, separator, group)
 		if err == nil {
 			return positions, nil
-		} else if likeliest == nil || err.cells > likeliest.cells {
+		}
+		if likeliest == nil || err.cells > likeliest.cells {
 			likeliest = err
 		}
 	}
@@ -43,16 +44,20 @@ type lineError struct {
 
 func parseOffsets(text string, separator rune, group string) (resetPlan, *lineError) {
 	r := csv.NewReader(strings.NewReader(text))
-	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
+	r.Comma = separator
+	r.FieldsPerRecord = -1
+	r.TrimLeadingSpace = separator != '\t'
 	t := offsetTable{group: group, positions: resetPlan{}}
 	var title error // of an invalid first line; dropped if a header follows
 	for cells := 0; ; {
 		row, err := r.Read()
 		if errors.Is(err, io.EOF) && title == nil {
 			return t.positions, nil
-		} else if err != nil && title != nil {
+		}
+		if err != nil && title != nil {
 			return nil, &lineError{title, cells}
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, &lineError{err, cells}
 		}
 		for len(row) > 0 && strings.TrimSpace(row[len(row)-1]) == "" {
@@ -61,15 +66,18 @@ func parseOffsets(text string, separator rune, group string) (resetPlan, *lineEr
 		cells = max(cells, len(row))
 		if len(row) == 0 || strings.HasPrefix(row[0], "sep=") && len(row) == 1 {
 			continue
-		} else if t.readHeader(row) {
+		}
+		if t.readHeader(row) {
 			title = nil
 			continue
 		}
-		if err = t.readRow(row); err == nil && title == nil ||
+		err = t.readRow(row)
+		if err == nil && title == nil ||
 			err != nil && strings.HasPrefix(row[0], "#") {
 			continue
 		}
-		if line, _ := r.FieldPos(0); title == nil {
+		line, _ := r.FieldPos(0)
+		if title == nil {
 			title = fmt.Errorf("line %d: '%s' %w", line, strings.Join(row, string(separator)), err)
 		}
 		// A row with a numeric column is data, not a title.
@@ -139,11 +147,13 @@ func (t *offsetTable) readRow(row []string) error {
 	}
 	if slices.Contains(header, "group") && cell("group") == "" && t.group != "" {
 		return errors.New("has an empty cell for the group")
-	} else if t.header == nil && len(row) == 4 && strings.HasPrefix(cell("offset"), "0") &&
+	}
+	if t.header == nil && len(row) == 4 && strings.HasPrefix(cell("offset"), "0") &&
 		len(cell("offset")) == 3 {
 		return errors.New("seems to have a comma within its offset")
 	}
-	t.rows, t.width = t.rows+1, len(row)
+	t.rows++
+	t.width = len(row)
 	if id := cell("group"); slices.Contains(header, "group") && id != t.group &&
 		strings.TrimSpace(id) != t.group {
 		return nil

@@ -55,7 +55,8 @@ func parseOptions(help string, args []string) (options, error) {
 		case len(args) == 0:
 			return o, usagef("Option %s requires an argument", typed)
 		default:
-			value, args = args[0], args[1:]
+			value = args[0]
+			args = args[1:]
 		}
 		if kind != "" && !strings.HasSuffix(kind, "...") && o.has(name) {
 			return o, usagef("Found multiple arguments for option %s, but you asked for only one",

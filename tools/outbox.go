@@ -82,7 +82,8 @@ func (b *badRow) Error() string { return b.problem.Error() }
 func (a Admin) Outbox(ctx context.Context, o OutboxOptions) error {
 	r := &relay{OutboxOptions: o, client: a.client.fork()}
 	defer r.client.close()
-	r.client.dialer, r.client.retryTimeout = o.Dial, transactionTimeout
+	r.client.dialer = o.Dial
+	r.client.retryTimeout = transactionTimeout
 	r.client.timeout = min(r.client.timeout, transactionTimeout/2)
 	r.client.backoff = min(r.client.backoff, 20*time.Millisecond) // for the last round's markers
 	r.client.onSlow = func(err error) { r.Notef("Still trying: %v", err) }
@@ -90,7 +91,8 @@ func (a Admin) Outbox(ctx context.Context, o OutboxOptions) error {
 		err := r.session(ctx)
 		if !r.started && (errors.As(err, new(outbox.SetupError)) || isDenial(err)) {
 			return err
-		} else if ctx.Err() == nil {
+		}
+		if ctx.Err() == nil {
 			r.Counters.Failures.Add(1)
 			r.say("Trying again after an error: %v", err)
 		}
@@ -112,7 +114,8 @@ func isDenial(err error) bool {
 // say prints a note, but repeats it only once a minute.
 func (r *relay) say(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); text != r.said || time.Since(r.saidAt) > time.Minute {
-		r.said, r.saidAt = text, time.Now()
+		r.said = text
+		r.saidAt = time.Now()
 		r.Notef("%s", text)
 	}
 }
@@ -120,7 +123,8 @@ func (r *relay) say(format string, args ...any) {
 // session relays until an error. It releases the lock then, because the other relay may be able to
 // reach what this one cannot.
 func (r *relay) session(ctx context.Context) (err error) {
-	if r.table, err = r.Open(ctx); err != nil {
+	r.table, err = r.Open(ctx)
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -129,7 +133,8 @@ func (r *relay) session(ctx context.Context) (err error) {
 		r.Counters.Active.Store(false)
 		r.Counters.Blocked.Store(false)
 	}()
-	r.id, r.limit = cmp.Or(r.TransactionalID, "outbox-"+r.table.ID()), firstRoundRows
+	r.id = cmp.Or(r.TransactionalID, "outbox-"+r.table.ID())
+	r.limit = firstRoundRows
 	if err := r.client.ensureReceiptsTopic(ctx, r.ReceiptsTopic); err != nil {
 		return err
 	}
@@ -149,14 +154,19 @@ func (r *relay) session(ctx context.Context) (err error) {
 		if blocked {
 			r.say("Row %d holds up the rows after it (%v). %s", bad.id, bad,
 				r.Names.Fix(bad.id, bad.column, bad.value))
-			if wait, err, r.limit = badRowPause, nil, 1; r.producer != nil {
+			wait = badRowPause
+			err = nil
+			r.limit = 1
+			if r.producer != nil {
 				r.producer.forget()
 			}
 		} else if err == nil && r.Counters.Blocked.Load() {
 			r.say("Rows are relayed again.")
 		}
-		if r.Counters.Blocked.Store(blocked); err == nil {
-			r.backoff, err = 0, pause(ctx, wait)
+		r.Counters.Blocked.Store(blocked)
+		if err == nil {
+			r.backoff = 0
+			err = pause(ctx, wait)
 		}
 	}
 	return err
@@ -166,7 +176,10 @@ func (r *relay) lock(ctx context.Context) error {
 	for first := true; ; first = false {
 		if locked, err := r.table.TryLock(ctx); locked || err != nil {
 			return err
-		} else if r.started, r.inDoubt = true, false; first {
+		}
+		r.started = true
+		r.inDoubt = false
+		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
 		}
 		if err := pause(ctx, standbyPause); err != nil {
@@ -177,10 +190,12 @@ func (r *relay) lock(ctx context.Context) error {
 
 // recover fences all other relays, and finishes the last round that any has committed.
 func (r *relay) recover(ctx context.Context) (err error) {
-	if r.producer, err = r.client.openOutbox(ctx, r.id, r.ReceiptsTopic); err != nil {
+	r.producer, err = r.client.openOutbox(ctx, r.id, r.ReceiptsTopic)
+	if err != nil {
 		return err
 	}
-	if r.last, err = r.producer.lastReceipt(ctx); err != nil {
+	r.last, err = r.producer.lastReceipt(ctx)
+	if err != nil {
 		return err
 	}
 	return r.deleteRows(ctx)
@@ -217,18 +232,22 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 		return 0, err
 	}
 	err = r.producer.commitRows(ctx, records, receipt)
-	if r.inDoubt = !isRejection(err); isRejection(err) {
+	r.inDoubt = !isRejection(err)
+	if isRejection(err) {
 		// A broker rejects whole batches, so the rounds shrink until the row at fault is alone.
-		if r.closeProducer(); len(records) > 1 {
+		r.closeProducer()
+		if len(records) > 1 {
 			r.limit = len(records) / 2
 			return 0, nil
 		}
 		return 0, rejectedRow(rows[0], err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return 0, err
 	}
 	r.Counters.Rows.Add(int64(len(records)))
-	if r.last = receipt; r.producer.mayEndAgain() {
+	r.last = receipt
+	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}
 	if !cut && len(rows) < r.limit {

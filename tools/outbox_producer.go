@@ -46,13 +46,15 @@ func (c *client) ensureReceiptsTopic(ctx context.Context, name string) error {
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return outbox.SetupError(fmt.Sprintf("this user needs the rights create, read, write and "+
 			"describe-configs on the topic %s", name))
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("topic %s: %w", name, plainError(err))
 	}
 	settings, err := survey.TopicSettings(ctx, c.nodes(), name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil // someone else has created the topic
-	} else if slices.ContainsFunc(settings, func(s survey.Setting) bool {
+	}
+	if slices.ContainsFunc(settings, func(s survey.Setting) bool {
 		return s.Name == "cleanup.policy" && s.Value != "compact"
 	}) {
 		return outbox.SetupError(fmt.Sprintf("topic %s would delete old receipts. Fix: %s", name,
@@ -78,7 +80,8 @@ func (c *client) openOutbox(ctx context.Context, id, receipts string) (*outboxPr
 	if errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 		return nil, failure{fmt.Sprintf("this user needs the right write on the transactional id "+
 			"%q; or choose another with --transactional-id", id), err}
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, fmt.Errorf("transactional id %s: %w", id, err)
 	}
 	p.transactor = *t
@@ -97,7 +100,8 @@ func (p *outboxProducer) commitRows(
 // others fail too.
 func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Record) error {
 	p.open = true
-	results, written := make(chan error, len(records)), make([]atomic.Bool, len(records))
+	results := make(chan error, len(records))
+	written := make([]atomic.Bool, len(records))
 	err := p.within(ctx, p.settings.retryTimeout, func(ctx context.Context) (first error) {
 		if err := p.begin(ctx); err != nil {
 			return err
@@ -113,7 +117,8 @@ func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Recor
 		}
 		for range records { // Flush does not wait for records that Produce has rejected
 			err := <-results
-			if first = cmp.Or(first, err); isRejection(err) {
+			first = cmp.Or(first, err)
+			if isRejection(err) {
 				return err
 			}
 		}
@@ -175,7 +180,8 @@ func (p *outboxProducer) findReceipt(ctx context.Context, from, to int64) (last 
 		err = k.within(ctx, 2*transactionTimeout, func(ctx context.Context) error {
 			fetches := k.PollFetches(ctx)
 			for r := range fetches.RecordsAll() {
-				if read = r.Offset; !r.Attrs.IsControl() && string(r.Key) == p.id {
+				read = r.Offset
+				if !r.Attrs.IsControl() && string(r.Key) == p.id {
 					last = r.Value
 				}
 			}

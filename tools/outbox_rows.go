@@ -38,21 +38,26 @@ func (p *outboxProducer) record(ctx context.Context, row outbox.Row) (*kgo.Recor
 	r.Timestamp = time.Now() // retention would count the time that the row has waited
 	if row.Partition != nil {
 		n, err := strconv.ParseUint(string(row.Partition), 10, 31)
-		if r.Partition = int32(n); err != nil || r.Partition >= rules.partitions {
+		r.Partition = int32(n)
+		if err != nil || r.Partition >= rules.partitions {
 			return bad(outbox.Partition, "NULL", fmt.Errorf(
 				"topic %q has no partition %q, only 0 to %d", topic, row.Partition,
 				rules.partitions-1))
 		}
 	}
-	if r.Headers, err = headersOf(row); err != nil {
+	r.Headers, err = headersOf(row)
+	if err != nil {
 		return bad(outbox.Headers, "NULL", err)
 	}
 	if recordSize(r) > maxLineBytes {
 		return bad(outbox.Value, "'VALUE'", fmt.Errorf("it exceeds the relay's limit of %s",
 			prose.Bytes(maxLineBytes)))
-	} else if err := rules.check(r); err != nil && r.Key == nil && rules.needsKey {
+	}
+	err = rules.check(r)
+	if err != nil && r.Key == nil && rules.needsKey {
 		return bad(outbox.Key, "'KEY'", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return bad(outbox.Value, "'VALUE'", err)
 	}
 	return r, nil
@@ -70,7 +75,8 @@ func headersOf(row outbox.Row) (headers []kgo.RecordHeader, err error) {
 		headers = []kgo.RecordHeader{{Key: idHeader, Value: strconv.AppendInt(nil, row.ID, 10)}}
 	}
 	for _, name := range sortedKeys(fields) {
-		h, text := kgo.RecordHeader{Key: name, Value: fields[name]}, ""
+		h := kgo.RecordHeader{Key: name, Value: fields[name]}
+		text := ""
 		if string(h.Value) == "null" {
 			h.Value = nil
 		} else if json.Unmarshal(h.Value, &text) == nil {

@@ -106,7 +106,8 @@ func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w := &topicWriter{ProduceOptions: o, cancel: cancel}
-	w.cluster, w.promise = a.cluster, w.settle
+	w.cluster = a.cluster
+	w.promise = w.settle
 	if err := w.open(ctx, a.client); err != nil {
 		return Produced{}, err
 	}
@@ -119,7 +120,8 @@ func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (
 	err := lines.read(ctx, input, func(r *recordline.Record) error {
 		return w.send(ctx, r, lines.number)
 	})
-	if err = cmp.Or(context.Cause(ctx), err); err == nil {
+	err = cmp.Or(context.Cause(ctx), err)
+	if err == nil {
 		_ = w.records.Flush(ctx)
 		err = context.Cause(ctx)
 	}
@@ -171,10 +173,12 @@ func (w *topicWriter) open(ctx context.Context, settings *client) (err error) {
 	settings = settings.fork()
 	settings.retryTimeout = max(settings.retryTimeout, deliveryTimeout)
 	settings.onSlow = func(err error) { w.Notef("Still trying: %v", err) }
-	if w.records, err = settings.openRecords(opts...); err != nil || !w.Transaction {
+	w.records, err = settings.openRecords(opts...)
+	if err != nil || !w.Transaction {
 		return err
 	}
-	if err = w.records.beginTransaction(ctx); err != nil {
+	err = w.records.beginTransaction(ctx)
+	if err != nil {
 		w.records.close()
 	}
 	return err
@@ -193,7 +197,8 @@ func (c *client) randomName(command string) string {
 // beginTransaction fences the earlier producers of the client's transactional id.
 func (k *recordClient) beginTransaction(ctx context.Context) error {
 	err := k.within(ctx, k.settings.retryTimeout, k.begin)
-	switch id := k.OptValues(kgo.TransactionalID)[0]; {
+	id := k.OptValues(kgo.TransactionalID)[0]
+	switch {
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
 		return fmt.Errorf("you may not use the transactional id %q; "+
 			"choose another with --transactional-id", id)
@@ -208,24 +213,33 @@ var errRejected = errors.New("a record has failed")
 // send copies r and hands it to franz-go.
 func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) error {
 	rules, err := w.rules(ctx, r.Topic)
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	err = cmp.Or(err, ctx.Err())
+	if err != nil {
 		return err
 	}
 	if len(w.slab) == 0 {
 		w.slab = make([]sentRecord, 128)
 		w.pending.Add(len(w.slab))
 	}
-	sent, rec := &w.slab[0], &w.slab[0].record
-	sent.Context, sent.line, sent.rules = context.Background(), line, rules
-	rec.Context, rec.Topic, rec.Partition, rec.Timestamp = sent, rules.name, r.Partition, r.Time
-	rec.Key, rec.Value = w.clone(r.Key), w.clone(r.Value)
+	sent := &w.slab[0]
+	rec := &w.slab[0].record
+	sent.Context = context.Background()
+	sent.line = line
+	sent.rules = rules
+	rec.Context = sent
+	rec.Topic = rules.name
+	rec.Partition = r.Partition
+	rec.Timestamp = r.Time
+	rec.Key = w.clone(r.Key)
+	rec.Value = w.clone(r.Value)
 	for _, h := range r.Headers {
 		rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: h.Key, Value: w.clone(h.Value)})
 	}
 	if err := rules.check(rec); err != nil {
 		return err
 	}
-	if w.sent++; w.Transaction && w.expiry == nil {
+	w.sent++
+	if w.Transaction && w.expiry == nil {
 		w.expiry = time.AfterFunc(w.Timeout, func() {
 			w.cancel(fmt.Errorf("the transaction took longer than %v; %w", w.Timeout,
 				cmp.Or(w.records.connectError(), errors.New("raise --timeout"))))
@@ -239,12 +253,15 @@ func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) 
 // settle is the promise of every record.
 func (w *topicWriter) settle(rec *kgo.Record, err error) {
 	defer w.pending.Done()
-	if sent := rec.Context.(*sentRecord); err == nil {
-		w.last, w.highest = rec, max(w.highest, sent.line)
+	sent := rec.Context.(*sentRecord)
+	if err == nil {
+		w.last = rec
+		w.highest = max(w.highest, sent.line)
 		w.acked.Add(1)
 		sent.rules.written++
 	} else if w.failed == nil || sent.line < w.failed.line {
-		w.failed, w.failure = sent, err
+		w.failed = sent
+		w.failure = err
 		w.cancel(errRejected)
 	}
 }
@@ -253,11 +270,13 @@ func (w *topicWriter) settle(rec *kgo.Record, err error) {
 func (w *topicWriter) clone(data []byte) []byte {
 	if data == nil {
 		return nil
-	} else if len(w.arena) <= len(data) {
+	}
+	if len(w.arena) <= len(data) {
 		w.arena = make([]byte, max(256<<10, len(data)+1))
 	}
 	n := copy(w.arena, data)
-	data, w.arena = w.arena[:n:n], w.arena[n:]
+	data = w.arena[:n:n]
+	w.arena = w.arena[n:]
 	return data
 }
 
@@ -271,7 +290,9 @@ func (w *topicWriter) await(timeout time.Duration, op func(context.Context) erro
 // rejection explains why a batch has failed.
 func (w *topicWriter) rejection() error {
 	err := cmp.Or(context.Cause(w.records.ctx), plainError(w.failure))
-	line, topic, later := w.failed.line, w.failed.rules, ""
+	line := w.failed.line
+	topic := w.failed.rules
+	later := ""
 	switch {
 	case !isBrokerError(err) && !w.Transaction:
 		return fmt.Errorf("line %d and later ones may or may not be written: %w", line, err)
@@ -292,7 +313,8 @@ func (w *topicWriter) end(err error) error {
 	if w.expiry != nil {
 		w.expiry.Stop()
 	}
-	k, timeout := w.records, w.records.settings.retryTimeout
+	k := w.records
+	timeout := w.records.settings.retryTimeout
 	if err != nil {
 		timeout = closeTimeout // otherwise the broker aborts it after w.Timeout
 	}
@@ -306,7 +328,8 @@ func (w *topicWriter) end(err error) error {
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was committed: %w", err)
-	} else if failed != nil {
+	}
+	if failed != nil {
 		return fmt.Errorf("the commit was not confirmed, so either all records are committed or "+
 			"none; look at the transactional id %q before you try again: %w",
 			w.TransactionalID, failed)
@@ -322,7 +345,8 @@ func (w *topicWriter) result(emptyLines int) Produced {
 		}
 	}
 	if w.last != nil {
-		p.LastPartition, p.LastOffset = w.last.Partition, w.last.Offset
+		p.LastPartition = w.last.Partition
+		p.LastOffset = w.last.Offset
 	}
 	return p
 }

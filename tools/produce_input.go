@@ -36,12 +36,14 @@ func (l *lineReader) read(
 	ctx context.Context, input io.Reader, send func(*recordline.Record) error,
 ) error {
 	ends := anyLineEnd
-	if l.Records = l.Records || l.Topic == ""; l.Whole {
+	l.Records = l.Records || l.Topic == ""
+	if l.Whole {
 		ends = noLineEnd
 	} else if l.Raw {
 		ends = onlyLF
 	} else {
-		l.text.raw, input = input, &l.text
+		l.text.raw = input
+		input = &l.text
 	}
 	if l.Ready != nil {
 		l.Ready()
@@ -57,7 +59,8 @@ func (l *lineReader) read(
 		}
 		return err
 	}, func() error {
-		if l.now = (time.Time{}); l.Progress != nil {
+		l.now = time.Time{}
+		if l.Progress != nil {
 			l.Progress()
 		}
 		return nil
@@ -71,7 +74,8 @@ func (l *lineReader) read(
 // parse sets l.record. It reports whether the line has one.
 func (l *lineReader) parse(line []byte) (ok bool, err error) {
 	if !l.Raw && !l.Whole {
-		if line, err = l.clean(line); len(line) == 0 || err != nil {
+		line, err = l.clean(line)
+		if len(line) == 0 || err != nil {
 			return false, err
 		}
 	}
@@ -80,7 +84,8 @@ func (l *lineReader) parse(line []byte) (ok bool, err error) {
 	if l.Records {
 		err = l.parseRecord(line)
 	} else if l.KeySeparator != "" {
-		if r.Key, r.Value, ok = bytes.Cut(line, []byte(l.KeySeparator)); !ok {
+		r.Key, r.Value, ok = bytes.Cut(line, []byte(l.KeySeparator))
+		if !ok {
 			err = fmt.Errorf("the key separator %q is missing", l.KeySeparator)
 		}
 	}
@@ -96,13 +101,15 @@ func (l *lineReader) parse(line []byte) (ok bool, err error) {
 	if l.Key != nil {
 		r.Key = l.Key
 	}
-	r.Topic, r.Headers = cmp.Or(l.Topic, r.Topic), append(r.Headers, l.Headers...)
+	r.Topic = cmp.Or(l.Topic, r.Topic)
+	r.Headers = append(r.Headers, l.Headers...)
 	return true, err
 }
 
 func (l *lineReader) parseRecord(line []byte) (err error) {
 	r := &l.record
-	switch *r, err = recordline.Parse(line); {
+	*r, err = recordline.Parse(line)
+	switch {
 	case errors.Is(err, recordline.ErrNotRecord) && l.Topic == "":
 		return fmt.Errorf("%w; to send lines as values, name a topic", err)
 	case errors.Is(err, recordline.ErrNotRecord):
@@ -141,7 +148,8 @@ func (l *lineReader) clean(line []byte) ([]byte, error) {
 		return line, nil
 	}
 	l.documents = (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(trimmed)
-	if l.started = true; l.text.decoded != "" {
+	l.started = true
+	if l.text.decoded != "" {
 		l.Notef("The input is %s by its byte order mark, and is sent as UTF-8.", l.text.decoded)
 	}
 	if l.Records || l.KeySeparator != "" {

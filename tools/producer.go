@@ -126,7 +126,8 @@ func runProducer(ctx context.Context, c *command) error {
 	if err == errLongLine {
 		return failf("A line is longer than %d bytes; raise the property max.request.size.",
 			w.maxLineBytes)
-	} else if err == nil && w.rejected > 0 {
+	}
+	if err == nil && w.rejected > 0 {
 		return failf("The broker rejected %d of %d records.", w.rejected, parser.line)
 	}
 	return err
@@ -140,9 +141,11 @@ func (w *producer) open(ctx context.Context) error {
 		meta, err := w.metadata(ctx, req)
 		if err != nil {
 			return err
-		} else if err := checkTopics(meta.Topics); err != nil {
+		}
+		if err := checkTopics(meta.Topics); err != nil {
 			return err
-		} else if len(meta.Topics[0].Partitions) == 0 {
+		}
+		if len(meta.Topics[0].Partitions) == 0 {
 			return failure{
 				"Topic " + w.topic + " not present in metadata.", kerr.LeaderNotAvailable,
 			}
@@ -162,14 +165,17 @@ func (w *producer) disconnect() {
 // write sends the records in requests of batch.size bytes. That is not franz-go's batch limit,
 // which would reject a larger record.
 func (w *producer) write(ctx context.Context, records []kgo.Record) error {
-	oneByOne, first, size := w.has("sync"), 0, 0
+	oneByOne := w.has("sync")
+	first := 0
+	size := 0
 	for i := range records {
 		size += recordSize(&records[i])
 		if size >= w.batchBytes || oneByOne || i == len(records)-1 {
 			if err := w.send(ctx, records[first:i+1]); err != nil {
 				return err
 			}
-			first, size = i+1, 0
+			first = i + 1
+			size = 0
 		}
 	}
 	return nil
@@ -193,7 +199,8 @@ func (w *producer) send(ctx context.Context, records []kgo.Record) error {
 		w.has("sync"):
 		return err
 	case len(failed) == 1:
-		if w.rejected++; errors.Is(err, kerr.InvalidRecord) && failed[0].Key == nil {
+		w.rejected++
+		if errors.Is(err, kerr.InvalidRecord) && failed[0].Key == nil {
 			// franz-go drops the broker's message.
 			err = failure{err.Error() + " A compacted topic accepts only records with a key.", err}
 		}

@@ -36,7 +36,8 @@ func newLineParser(p *properties) *lineParser {
 		l.null = []byte(p.text("null.marker", ""))
 	}
 	var err error
-	if l.headersSeparator, err = regexp.Compile(p.text("headers.separator", ",")); err != nil {
+	l.headersSeparator, err = regexp.Compile(p.text("headers.separator", ","))
+	if err != nil {
 		p.failf("headers.separator: %v", err)
 	}
 	return l
@@ -106,7 +107,8 @@ func readLines(
 	for {
 		buf = slices.Grow(buf, 256<<10)
 		n, readErr := readContext(ctx, r, buf[len(buf):cap(buf)])
-		rest, ends := buf[:len(buf)+n], lineEnds
+		rest := buf[:len(buf)+n]
+		ends := lineEnds
 		if ends == anyLineEnd && bytes.IndexByte(rest[len(buf):], '\r') < 0 {
 			ends = onlyLF // much faster
 		}
@@ -117,12 +119,18 @@ func readLines(
 		}
 		for len(rest) > 0 {
 			if afterCR {
-				rest, afterCR = bytes.TrimPrefix(rest, []byte("\n")), false
+				rest = bytes.TrimPrefix(rest, []byte("\n"))
+				afterCR = false
 				continue
 			}
-			text, after, whole := rest, []byte(nil), false
+			text := rest
+			after := []byte(nil)
+			whole := false
 			if i := bytes.IndexAny(rest, ends); i >= 0 {
-				text, after, whole, afterCR = rest[:i], rest[i+1:], true, rest[i] == '\r'
+				text = rest[:i]
+				after = rest[i+1:]
+				whole = true
+				afterCR = rest[i] == '\r'
 			}
 			if len(text) > limit {
 				return cmp.Or(idle(), errLongLine)

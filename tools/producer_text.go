@@ -39,12 +39,14 @@ func (t *textInput) Read(p []byte) (int, error) {
 		first, err := buffered.Peek(1)
 		if err != nil {
 			return 0, err
-		} else if first[0] == 0 || first[0] >= 0xfe {
+		}
+		if first[0] == 0 || first[0] >= 0xfe {
 			first, _ = buffered.Peek(4)
 		}
 		for _, e := range wideEncodings {
 			if t.decoded == "" && strings.HasPrefix(string(first), e.mark) {
-				t.text, t.decoded = e.encoding.NewDecoder().Reader(buffered), e.name
+				t.text = e.encoding.NewDecoder().Reader(buffered)
+				t.decoded = e.name
 			}
 		}
 	}
@@ -54,7 +56,10 @@ func (t *textInput) Read(p []byte) (int, error) {
 // clean removes a byte order mark, which any line can have after files were joined. It warns once
 // about a line that may not be what the user means.
 func (t *textInput) clean(c *command, line []byte) []byte {
-	warn := func(text string) { t.noted = true; c.notef("%s", text) }
+	warn := func(text string) {
+		t.noted = true
+		c.notef("%s", text)
+	}
 	switch {
 	case t.noted:
 	case t.decoded != "":

@@ -63,7 +63,8 @@ func (a Admin) Queue(ctx context.Context, name string) (*Queue, error) {
 	}
 	q.Partitions = mapSlice(sortedPartitions(rows), func(p partition) QueuePartition {
 		row := rows[p]
-		if row.Dead = dead[p]; dead == nil {
+		row.Dead = dead[p]
+		if dead == nil {
 			row.Dead = -1
 		}
 		return row
@@ -138,14 +139,16 @@ func (q *Queue) countDead(ctx context.Context, c *client) (map[partition]int64, 
 		defer cancel()
 	}
 	d, err := c.deadLetters(ctx, q.Group)
-	if q.DeadLetterTopic = d.topic; err != nil || d.topic == "" {
+	q.DeadLetterTopic = d.topic
+	if err != nil || d.topic == "" {
 		return nil, err
 	}
 	// The broker may create the topic with the first dead-letter record.
 	err = d.load(ctx, readCommitted)
 	if c.pipes != nil && errors.Is(err, context.DeadlineExceeded) {
 		return nil, tooMuch("reading them takes too long")
-	} else if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	}
+	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
 	}
 	counts := map[partition]int64{}

@@ -65,7 +65,8 @@ func describeQuorum(
 		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
 			return cmp.Or(codeError(resp.ErrorCode, resp.ErrorMessage), errIncomplete)
 		}
-		q, nodes = resp.Topics[0].Partitions[0], resp.Nodes
+		q = resp.Topics[0].Partitions[0]
+		nodes = resp.Nodes
 		if q.ErrorCode == 0 && leaderIndex(q) < 0 {
 			return failure{"The quorum has no leader.", kerr.LeaderNotAvailable}
 		}

@@ -22,7 +22,8 @@ type controllerListener = kmsg.DescribeQuorumResponseNodeListener
 func addController(ctx context.Context, c *command) error {
 	if err := c.allowOnly("add-controller", "dry-run"); err != nil {
 		return err
-	} else if !c.has("command-config") {
+	}
+	if !c.has("command-config") {
 		return failf("You must supply the configuration file of the controller you are adding " +
 			"when using add-controller.")
 	}
@@ -77,7 +78,9 @@ func controllerOf(settings map[string]string) (m survey.QuorumMember, err error)
 	meta, err := config.ReadClientFile(filepath.Join(dir, "meta.properties"))
 	if err != nil {
 		return m, failf("Unable to read meta.properties from %s: %v", dir, err)
-	} else if m.Directory, err = protocol.ParseUUID(meta["directory.id"]); err != nil {
+	}
+	m.Directory, err = protocol.ParseUUID(meta["directory.id"])
+	if err != nil {
 		return m, failf("No directory id found in %s", dir)
 	}
 	m.ID = int32(id)
@@ -136,9 +139,11 @@ func removeController(ctx context.Context, c *command) error {
 			"`kafka-cluster.sh unregister-controller --id %[2]d`.",
 			step, id, strings.TrimSuffix(plainError(err).Error(), "."))
 	}
-	removed, unregistered := "Removed", "Unregistered"
+	removed := "Removed"
+	unregistered := "Unregistered"
 	if c.has("dry-run") {
-		removed, unregistered = "DRY RUN of removing", "DRY RUN of unregistering"
+		removed = "DRY RUN of removing"
+		unregistered = "DRY RUN of unregistering"
 	} else if err := survey.RequestRemoveVoter(ctx, c,
 		survey.QuorumMember{ID: id, Directory: directory}); err != nil {
 		return unfinished("remove KRaft voter", err)
@@ -146,7 +151,8 @@ func removeController(ctx context.Context, c *command) error {
 	c.printf("%s KRaft controller %d with directory id %s\n", removed, id, directory)
 	if !c.has("unregister") {
 		return nil
-	} else if !c.has("dry-run") {
+	}
+	if !c.has("dry-run") {
 		if err := c.unregisterController(ctx, id); err != nil {
 			return unfinished("unregister controller", err)
 		}

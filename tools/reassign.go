@@ -65,23 +65,35 @@ func runReassign(ctx context.Context, c *command) (err error) {
 	}
 	const file = "reassignment-json-file"
 	r := &reassigner{command: c}
-	run, wait, required, allowed := r.list, queryTimeout, "", ""
+	run := r.list
+	wait := queryTimeout
+	required := ""
+	allowed := ""
 	switch actions[0] {
 	case "generate":
-		run, required = r.generate, "topics-to-move-json-file broker-list"
+		run = r.generate
+		required = "topics-to-move-json-file broker-list"
 		allowed = "disable-rack-aware"
 	case "execute":
-		run, wait, required = r.execute, changeTimeout, file
+		run = r.execute
+		wait = changeTimeout
+		required = file
 		allowed = "additional throttle replica-alter-log-dirs-throttle timeout " +
 			"disallow-replication-factor-change"
 	case "verify":
-		run, required, allowed = r.verify, file, "preserve-throttles"
+		run = r.verify
+		required = file
+		allowed = "preserve-throttles"
 	case "cancel":
-		run, wait, required, allowed = r.cancel, changeTimeout, file, "preserve-throttles timeout"
+		run = r.cancel
+		wait = changeTimeout
+		required = file
+		allowed = "preserve-throttles timeout"
 	}
 	if err := c.allowOnly(actions[0], required+" "+allowed); err != nil {
 		return usageError(strings.Replace(err.Error(), "with option", "with action", 1))
-	} else if err := cmp.Or(c.require(required), c.connect(wait)); err != nil {
+	}
+	if err := cmp.Or(c.require(required), c.connect(wait)); err != nil {
 		return err
 	}
 	// An earlier version of the request would ignore the option.
@@ -104,7 +116,8 @@ func (r *reassigner) report(ctx context.Context, err error) error {
 		return err
 	}
 	lines, ok := errors.AsType[refusal](err)
-	if err = plainError(err); !ok {
+	err = plainError(err)
+	if !ok {
 		lines = refusal{"Error: " + withException(err)}
 	}
 	for _, line := range lines {
@@ -139,14 +152,16 @@ func (r *reassigner) list(ctx context.Context) error {
 	moves, err := survey.ListMoves(ctx, r.cluster)
 	if err != nil {
 		return err
-	} else if len(moves) == 0 {
+	}
+	if len(moves) == 0 {
 		r.printf("No partition reassignments found.\n")
 		return nil
 	}
 	r.printf("Current partition reassignments:\n")
 	for _, p := range sortedPartitions(moves) {
 		m := moves[p]
-		if r.printf("%s: replicas: %s.", p, joinIDs(m.Replicas)); len(m.Adding) > 0 {
+		r.printf("%s: replicas: %s.", p, joinIDs(m.Replicas))
+		if len(m.Adding) > 0 {
 			r.printf(" adding: %s.", joinIDs(m.Adding))
 		}
 		if len(m.Removing) > 0 {
@@ -171,11 +186,15 @@ func (r *reassigner) current(ctx context.Context, topics []string) (assignment, 
 func (r *reassigner) generate(ctx context.Context) error {
 	o := survey.PlanOptions{Rebalance: true, IgnoreRacks: r.has("disable-rack-aware")}
 	var err error
-	if o.Nodes, err = parseIDs(r.value("broker-list"), ","); err != nil {
+	o.Nodes, err = parseIDs(r.value("broker-list"), ",")
+	if err != nil {
 		return err
-	} else if twice := duplicates(o.Nodes); twice != nil {
+	}
+	if twice := duplicates(o.Nodes); twice != nil {
 		return failf("Broker list contains duplicate entries: [%s]", joinIDs(twice))
-	} else if o.Topics, err = readTopicsToMove(r.value("topics-to-move-json-file")); err != nil {
+	}
+	o.Topics, err = readTopicsToMove(r.value("topics-to-move-json-file"))
+	if err != nil {
 		return err
 	}
 	current, err := r.current(ctx, o.Topics)
@@ -184,7 +203,8 @@ func (r *reassigner) generate(ctx context.Context) error {
 	}
 	plan, err := r.plan(ctx, o)
 	moves, listErr := survey.ListMoves(ctx, r.cluster)
-	if err = cmp.Or(err, listErr); err != nil {
+	err = cmp.Or(err, listErr)
+	if err != nil {
 		return err
 	}
 	proposed := assignment{replicas: maps.Clone(current.replicas)}
@@ -243,7 +263,8 @@ func (r *reassigner) execute(ctx context.Context) error {
 	moves, err := survey.ListMoves(ctx, r.cluster)
 	if err != nil {
 		return err
-	} else if len(moves) > 0 && !r.has("additional") {
+	}
+	if len(moves) > 0 && !r.has("additional") {
 		return refusal{"Cannot execute because there is an existing partition assignment.  Use " +
 			"--additional to override this and create a new partition assignment in addition to " +
 			"the existing one. The --additional flag can also be used to change the throttle by " +
@@ -269,7 +290,8 @@ func (r *reassigner) execute(ctx context.Context) error {
 		} else if from == nil {
 			return failure{"Unable to find partition: " + p.String(), kerr.UnknownTopicOrPartition}
 		}
-		rollback.replicas[p], moves[p] = from, survey.NewReassignment(p, from, r.target.replicas[p])
+		rollback.replicas[p] = from
+		moves[p] = survey.NewReassignment(p, from, r.target.replicas[p])
 	}
 	r.printf("Current partition replica assignment\n\n%s\n\nSave this to use as the "+
 		"--reassignment-json-file option during rollback\n", r.withDirs(ctx, rollback))
@@ -280,7 +302,8 @@ func (r *reassigner) execute(ctx context.Context) error {
 		survey.ReassignOptions{KeepFactor: r.has("disallow-replication-factor-change")})
 	if err != nil {
 		return err
-	} else if len(refused) > 0 {
+	}
+	if len(refused) > 0 {
 		return refusalOf("Error reassigning partition(s):", refused)
 	}
 	r.printf("Successfully started partition reassignment%s for %s\n",
@@ -289,7 +312,8 @@ func (r *reassigner) execute(ctx context.Context) error {
 }
 
 func (r *reassigner) throttle(ctx context.Context, moves map[partition]survey.Reassignment) error {
-	rate, dirRate := r.number("throttle", -1), r.number("replica-alter-log-dirs-throttle", -1)
+	rate := r.number("throttle", -1)
+	dirRate := r.number("replica-alter-log-dirs-throttle", -1)
 	if rate >= 0 || dirRate >= 0 {
 		r.printf("Warning: You must run --verify periodically, until the reassignment " +
 			"completes, to ensure the throttle is removed.\n")

@@ -71,10 +71,12 @@ func (r *reassigner) moveDirs(ctx context.Context, pending replicaDirs) error {
 		}
 		if late == nil {
 			return nil
-		} else if time.Since(start) >= timeout {
+		}
+		if time.Since(start) >= timeout {
 			return refusal{"Timed out before log directory move" + plural(len(late)) +
 				" could be started for: " + strings.Join(late, ",")}
-		} else if err := pause(ctx, r.backoff); err != nil {
+		}
+		if err := pause(ctx, r.backoff); err != nil {
 			return err
 		}
 	}
@@ -83,13 +85,16 @@ func (r *reassigner) moveDirs(ctx context.Context, pending replicaDirs) error {
 // verifyDirs prints the state of the moves between directories, and reports whether all have ended.
 func (r *reassigner) verifyDirs(ctx context.Context) (done bool, err error) {
 	stored, err := r.stored(ctx)
-	if done = true; len(r.target.dirs) == 0 {
+	done = true
+	if len(r.target.dirs) == 0 {
 		r.printf("\n")
 	}
 	for _, id := range r.target.dirs.brokers() {
 		for _, p := range sortedPartitions(r.target.dirs[id]) {
-			is, want := stored[id].Replicas[p], r.target.dirs[id][p]
-			switch done = done && is.Dir != "" && is.FutureDir == ""; {
+			is := stored[id].Replicas[p]
+			want := r.target.dirs[id][p]
+			done = done && is.Dir != "" && is.FutureDir == ""
+			switch {
 			case err != nil:
 				return false, err
 			case is.Dir == "":
@@ -124,7 +129,8 @@ func (r *reassigner) cancelDirs(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
-	} else if len(back) == 0 {
+	}
+	if len(back) == 0 {
 		r.printf("None of the specified partition moves are active.") // Kafka ends no line here
 	}
 	return r.moveDirs(ctx, back)

@@ -63,7 +63,8 @@ func (f assignmentFile) check() (assignment, error) {
 	a := assignment{map[partition][]int32{}, replicaDirs{}}
 	if err := checkFileVersion(f.Version); err != nil {
 		return a, err
-	} else if len(f.Partitions) == 0 {
+	}
+	if len(f.Partitions) == 0 {
 		return a, failf("Partition reassignment list cannot be empty")
 	}
 	for i, e := range f.Partitions {
@@ -124,7 +125,8 @@ func readTopicsToMove(name string) (topics []string, err error) {
 	for _, t := range file.Topics {
 		topics = append(topics, t.Topic)
 	}
-	if slices.Sort(topics); topics == nil || topics[0] == "" {
+	slices.Sort(topics)
+	if topics == nil || topics[0] == "" {
 		err = failf(`%s must list topics as {"topics":[{"topic":"NAME"}]}`, name)
 	} else if twice := duplicates(topics); twice != nil {
 		err = failf("List of topics to reassign contains duplicate entries: [%s]",

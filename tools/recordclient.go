@@ -47,7 +47,8 @@ type recordClient struct {
 func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 	k = &recordClient{settings: c}
 	k.ctx, k.stop = context.WithCancelCause(context.Background())
-	backoff, timeout := c.backoff, clamp(c.timeout, 100*time.Millisecond, 15*time.Minute)
+	backoff := c.backoff
+	timeout := clamp(c.timeout, 100*time.Millisecond, 15*time.Minute)
 	defaults := []kgo.Opt{
 		kgo.WithContext(k.ctx), kgo.WithHooks(k), kgo.SeedBrokers(c.bootstrap...),
 		kgo.ClientID(c.clientID), kgo.SoftwareNameAndVersion(softwareName, KafkaVersion),
@@ -72,7 +73,8 @@ func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 	if c.login.sasl != nil {
 		opts = append(opts, kgo.SASL(c.login.sasl.Mechanism()))
 	}
-	if k.Client, err = kgo.NewClient(opts...); err != nil {
+	k.Client, err = kgo.NewClient(opts...)
+	if err != nil {
 		k.stop(err)
 		return nil, usageError(err.Error())
 	}
@@ -106,7 +108,8 @@ func (k *recordClient) OnBrokerConnect(
 	k.mu.Lock()
 	first := k.dialErr == nil
 	slow := err != nil && !first && !k.downSince.IsZero() && time.Since(k.downSince) >= queryTimeout
-	if k.dialErr = err; err == nil || slow {
+	k.dialErr = err
+	if err == nil || slow {
 		k.downSince = time.Time{}
 	} else if first {
 		k.downSince = time.Now()
@@ -143,11 +146,17 @@ func (k *recordClient) within(
 // acknowledgements stood still. It returns when the client has stopped.
 func (k *recordClient) stopWhenStalled(timeout time.Duration, acknowledged *atomic.Int64) {
 	const steps = 30
-	for last, stalled := int64(0), 0; pause(k.ctx, timeout/steps) == nil; {
+	last := int64(0)
+	stalled := 0
+	for pause(k.ctx, timeout/steps) == nil {
 		if n := acknowledged.Load(); n != last || k.BufferedProduceRecords() == 0 {
-			last, stalled = n, 0
-		} else if stalled++; stalled > steps {
-			k.stop(k.timedOut(timeout, errNotAcknowledged))
+			last = n
+			stalled = 0
+		} else {
+			stalled++
+			if stalled > steps {
+				k.stop(k.timedOut(timeout, errNotAcknowledged))
+			}
 		}
 	}
 }
@@ -243,9 +252,12 @@ func (k *recordClient) produce(
 	ctx context.Context, topic string, records []kgo.Record,
 ) (failed []kgo.Record, err error) {
 	// The timeout ends the retries, but the last attempt may still wait for its response.
-	start, timeout := time.Now(), k.settings.deliveryTimeout()
+	start := time.Now()
+	timeout := k.settings.deliveryTimeout()
 	err = k.within(ctx, timeout+k.settings.timeout, func(ctx context.Context) (first error) {
-		isNew, sent, errs := !k.hasMetadata(topic), slices.Clone(records), map[*kgo.Record]error{}
+		isNew := !k.hasMetadata(topic)
+		sent := slices.Clone(records)
+		errs := map[*kgo.Record]error{}
 		var pending sync.WaitGroup
 		pending.Add(len(sent))
 		done := func(r *kgo.Record, err error) { // franz-go calls it serially
@@ -271,14 +283,16 @@ func (k *recordClient) produce(
 		pending.Wait() // Flush does not wait for records that Produce has rejected
 		for i := range sent {
 			if err := errs[&sent[i]]; err != nil {
-				failed, first = append(failed, records[i]), cmp.Or(first, err)
+				failed = append(failed, records[i])
+				first = cmp.Or(first, err)
 			}
 		}
 		// franz-go gives up a request if its next attempt would begin after the timeout.
 		late := time.Since(start)+k.settings.backoff >= timeout
 		if errors.Is(first, kgo.ErrRecordTimeout) {
 			return k.timedOut(timeout, errNotAcknowledged)
-		} else if first != nil && late && (kerr.IsRetriable(first) || !isBrokerError(first)) {
+		}
+		if first != nil && late && (kerr.IsRetriable(first) || !isBrokerError(first)) {
 			return k.timedOut(timeout, plainError(first)) // of a metadata request
 		}
 		return first
@@ -288,7 +302,8 @@ func (k *recordClient) produce(
 
 // begin begins a transaction.
 func (k *recordClient) begin(ctx context.Context) (err error) {
-	if k.producerID, k.epoch, err = k.ProducerID(ctx); err != nil {
+	k.producerID, k.epoch, err = k.ProducerID(ctx)
+	if err != nil {
 		return err
 	}
 	k.endTxnRequests.Store(0)

@@ -28,13 +28,15 @@ func TestAStalledProducerIsStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer k.close()
-		start, acknowledged := time.Now(), new(atomic.Int64)
+		start := time.Now()
+		acknowledged := new(atomic.Int64)
 		time.AfterFunc(time.Minute, func() {
 			k.Produce(k.ctx, &kgo.Record{Topic: "t", Timestamp: time.UnixMilli(1)}, nil)
 		})
 		time.AfterFunc(80*time.Second, func() { acknowledged.Add(1) })
 		k.stopWhenStalled(30*time.Second, acknowledged)
-		took, cause := time.Since(start), context.Cause(k.ctx)
+		took := time.Since(start)
+		cause := context.Cause(k.ctx)
 		if took < 110*time.Second || took > 112*time.Second ||
 			!strings.Contains(cause.Error(), "Timed out") {
 			t.Errorf("after %v: %v", took, cause)

@@ -72,7 +72,8 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 	d, err := a.client.deadLetters(ctx, name)
 	if err != nil {
 		return err
-	} else if d.topic == "" {
+	}
+	if d.topic == "" {
 		return fmt.Errorf("%s has no dead-letter topic: its "+
 			"errors.deadletterqueue.topic.name is not set", prose.Visible(name))
 	}
@@ -80,7 +81,8 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 		deadLetters: d, RedriveOptions: o, out: out,
 		sent: map[partition]int64{}, lost: map[string][]string{},
 	}
-	if err = r.run(ctx); r.txn != nil {
+	err = r.run(ctx)
+	if r.txn != nil {
 		r.txn.close()
 	}
 	r.report(err)
@@ -113,7 +115,8 @@ func (r *redrive) run(ctx context.Context) error {
 	for _, part := range r.partitions {
 		err := r.skipDelivered(ctx, part)
 		for err == nil && len(part.pending) > 0 {
-			if err = ctx.Err(); err == nil {
+			err = ctx.Err()
+			if err == nil {
 				err = r.round(context.WithoutCancel(ctx), part)
 			}
 		}
@@ -165,7 +168,8 @@ func (r *redrive) takeOver(ctx context.Context) (err error) {
 		return fmt.Errorf("creating %s: %w", r.progressPartition().Topic, err)
 	}
 	id := r.group + "-redrive"
-	if r.txn, err = r.client.transactor(ctx, id); err != nil {
+	r.txn, err = r.client.transactor(ctx, id)
+	if err != nil {
 		return fmt.Errorf("transactional id %s: %w", prose.Visible(id), err)
 	}
 	if err := r.load(ctx, readUncommitted); err != nil {
@@ -289,7 +293,8 @@ func (r *redrive) pack(
 		rec, err := r.restore(ctx, part, l)
 		if err != nil {
 			return nil, 0, err
-		} else if rec == nil {
+		}
+		if rec == nil {
 			continue
 		}
 		size := recordSize(rec)
@@ -298,7 +303,9 @@ func (r *redrive) pack(
 			batches = append(batches, batch{to: l.source})
 		}
 		p := &batches[len(batches)-1]
-		p.records, p.bytes, total = append(p.records, *rec), p.bytes+size, total+size
+		p.records = append(p.records, *rec)
+		p.bytes += size
+		total += size
 	}
 	return batches, n, nil
 }
@@ -342,7 +349,8 @@ func (r *redrive) restore(
 	original, err := r.read(ctx, l.source, l.offset)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return lose("that partition no longer exists")
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	copied, err := r.read(ctx, part.partition, l.at)
@@ -369,9 +377,13 @@ func (r *redrive) restore(
 }
 
 func (r *redrive) report(err error) {
-	put, skipped, see := "Put", "Skipped", "see"
+	put := "Put"
+	skipped := "Skipped"
+	see := "see"
 	if r.DryRun {
-		put, skipped, see = "Would put", "Would skip", "would see"
+		put = "Would put"
+		skipped = "Would skip"
+		see = "would see"
 	}
 	for _, p := range sortedPartitions(r.sent) {
 		fmt.Fprintf(r.out, "%s %s back into %s.\n",

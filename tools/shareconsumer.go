@@ -104,12 +104,14 @@ func (s *shareConsumer) consume(ctx context.Context) error {
 	defer s.finish()
 	for err == nil {
 		fetches := s.records.PollFetches(ctx)
-		if err = s.records.pollError(ctx, fetches); errors.Is(fetches.Err(), kerr.UnknownTopicID) {
+		err = s.records.pollError(ctx, fetches)
+		if errors.Is(fetches.Err(), kerr.UnknownTopicID) {
 			s.records.PurgeTopicsFromConsuming(topic) // it may have been created again
 			s.records.AddConsumeTopics(topic)
 		}
 	}
-	if s.records.close(); s.finished {
+	s.records.close()
+	if s.finished {
 		return s.err
 	}
 	return err
@@ -138,13 +140,15 @@ func (s *shareConsumer) prepareGroup(ctx context.Context, topic kmsg.MetadataRes
 	}
 	if ready() {
 		return nil
-	} else if err := g.do(ctx, heartbeat); err != nil {
+	}
+	if err := g.do(ctx, heartbeat); err != nil {
 		return err
 	}
 	for end := time.Now().Add(queryTimeout); len(topic.Partitions) > 0 && time.Now().Before(end) &&
 		!ready() && pause(ctx, s.backoff) == nil; {
 	}
-	req.MemberEpoch, req.SubscribedTopicNames = -1, nil
+	req.MemberEpoch = -1
+	req.SubscribedTopicNames = nil
 	return g.do(ctx, heartbeat)
 }
 
@@ -171,7 +175,8 @@ func (s *shareConsumer) OnFetchRecordBuffered(r *kgo.Record) {
 		r.Ack(verdict)
 		s.count++
 	}
-	if s.finished = s.err != nil || s.count == s.limit; s.finished {
+	s.finished = s.err != nil || s.count == s.limit
+	if s.finished {
 		s.records.PauseFetchTopics(r.Topic)
 		s.finish()
 	}

@@ -70,7 +70,8 @@ func describeShareGroup(ctx context.Context, c *command, g *group) error {
 	if d.State == "Empty" && len(c.among("state members")) > 0 {
 		c.notef("\nShare group '%s' has no active members.", g.id)
 	}
-	switch verbose := c.has("verbose"); {
+	verbose := c.has("verbose")
+	switch {
 	case c.has("state"):
 		c.printf("\n")
 		c.printTable(" ", []column{

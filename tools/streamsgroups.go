@@ -79,7 +79,8 @@ func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
 	if d.State == "Empty" {
 		c.notef("Streams group '%s' has no active members.", g.id)
 	}
-	switch verbose := c.has("verbose"); {
+	verbose := c.has("verbose")
+	switch {
 	case c.has("state"):
 		c.printTable(" ", []column{
 			{"GROUP", 15},
@@ -106,7 +107,8 @@ func printStreamsMembers(c *command, d *kmsg.StreamsGroupDescribeResponseGroup) 
 	var rows [][]any
 	verbose := c.has("verbose")
 	for _, m := range d.Members {
-		tasks, protocol := formatTasks("", m.Assignment), "streams"
+		tasks := formatTasks("", m.Assignment)
+		protocol := "streams"
 		if verbose {
 			tasks += formatTasks("TARGET-", m.TargetAssignment)
 		}
@@ -164,7 +166,8 @@ func printStreamsLag(ctx context.Context, c *command, g *group) error {
 	for _, p := range sortedPartitions(ends) {
 		at, known := committed[p]
 		if !known {
-			at.Offset, at.LeaderEpoch = starts[p], -1
+			at.Offset = starts[p]
+			at.LeaderEpoch = -1
 		}
 		rows = append(rows, []any{
 			g.id, p.Topic, p.Partition, orDash(at.Offset, known),

@@ -76,7 +76,8 @@ func createToken(ctx context.Context, c *command) error {
 	}
 	if owners := c.trimmed("owner-principal"); len(owners) > 0 {
 		kind, name, _ := strings.Cut(owners[0], ":")
-		req.OwnerPrincipalType, req.OwnerPrincipalName = &kind, &name
+		req.OwnerPrincipalType = &kind
+		req.OwnerPrincipalName = &name
 	}
 	c.printf("Calling create token operation with renewers :%s , max-life-time-period :%d\n",
 		javaList(renewers), req.MaxLifetimeMillis)
@@ -101,10 +102,12 @@ func changeExpiry(ctx context.Context, c *command) error {
 	if err != nil {
 		return usagef("--hmac is not in base64")
 	}
-	action, period := "renew", c.number("renew-time-period", 0)
+	action := "renew"
+	period := c.number("renew-time-period", 0)
 	var req kmsg.Request = &kmsg.RenewDelegationTokenRequest{HMAC: hmac, RenewTimeMillis: period}
 	if c.has("expire") {
-		action, period = "expire", c.number("expiry-time-period", 0)
+		action = "expire"
+		period = c.number("expiry-time-period", 0)
 		req = &kmsg.ExpireDelegationTokenRequest{HMAC: hmac, ExpiryPeriodMillis: period}
 	}
 	c.printf("Calling %s token operation with hmac :%s , %[1]s-time-period :%[3]d\n",
@@ -113,9 +116,11 @@ func changeExpiry(ctx context.Context, c *command) error {
 	var expiry int64
 	switch r := resp.(type) {
 	case *kmsg.RenewDelegationTokenResponse:
-		expiry, err = r.ExpiryTimestamp, codeError(r.ErrorCode, nil)
+		expiry = r.ExpiryTimestamp
+		err = codeError(r.ErrorCode, nil)
 	case *kmsg.ExpireDelegationTokenResponse:
-		expiry, err = r.ExpiryTimestamp, codeError(r.ErrorCode, nil)
+		expiry = r.ExpiryTimestamp
+		err = codeError(r.ErrorCode, nil)
 	}
 	if err == nil {
 		c.printf("Completed %s operation. New expiry date : %s\n", action, tokenDate(expiry))
@@ -125,11 +130,13 @@ func changeExpiry(ctx context.Context, c *command) error {
 
 func describeTokens(ctx context.Context, c *command) error {
 	var req kmsg.DescribeDelegationTokenRequest
-	owners, whose := c.trimmed("owner-principal"), "current user."
+	owners := c.trimmed("owner-principal")
+	whose := "current user."
 	for _, owner := range owners {
 		var o kmsg.DescribeDelegationTokenRequestOwner
 		o.PrincipalType, o.PrincipalName, _ = strings.Cut(owner, ":")
-		req.Owners, whose = append(req.Owners, o), "owners: "+javaList(owners)
+		req.Owners = append(req.Owners, o)
+		whose = "owners: " + javaList(owners)
 	}
 	c.printf("Calling describe token operation for %s\n", whose)
 	resp, err := req.RequestWith(ctx, c)

@@ -101,7 +101,8 @@ func (r Runner) Run(
 	if c.client != nil {
 		c.close()
 	}
-	switch err = cmp.Or(err, c.stdout.Flush()); {
+	err = cmp.Or(err, c.stdout.Flush())
+	switch {
 	case err == nil:
 		return 0
 	case errors.Is(err, context.Canceled):

@@ -108,7 +108,8 @@ func TestLoginFilesAsPeopleSaveThem(t *testing.T) {
 	}
 	t.Setenv("KAFKA_OPTS", `-Djava.security.auth.login.config="my jaas" -Xmx1g`)
 	p := c.properties("command-config", "")
-	if p.login(); p.err == nil || !strings.Contains(p.err.Error(), "open my jaas:") {
+	p.login()
+	if p.err == nil || !strings.Contains(p.err.Error(), "open my jaas:") {
 		t.Error(p.err)
 	}
 }

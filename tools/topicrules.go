@@ -55,7 +55,8 @@ func (b *ruleBook) forget() {
 func (b *ruleBook) rules(ctx context.Context, topic string) (*topicRules, error) {
 	if b.latest != nil && b.latest.name == topic {
 		return b.latest, nil
-	} else if known, ok := b.topics.Load(topic); ok {
+	}
+	if known, ok := b.topics.Load(topic); ok {
 		b.latest = known.(*topicRules)
 		return b.latest, nil
 	}

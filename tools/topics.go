@@ -55,20 +55,30 @@ func runTopics(ctx context.Context, c *command) error {
 		return usagef("%v (To alter topic configurations, the kafka-configs tool can be used.)",
 			conflict("config", "alter"))
 	}
-	run, wait, required, allowed := listTopics, queryTimeout, "", "topic exclude-internal"
+	run := listTopics
+	wait := queryTimeout
+	required := ""
+	allowed := "topic exclude-internal"
 	switch actions[0] {
 	case "describe":
 		run = describeTopics
 		allowed += " topic-id if-exists topics-with-overrides partition-size-limit-per-response " +
 			partitionFilters
 	case "create":
-		run, wait, required = createTopic, changeTimeout, "topic"
+		run = createTopic
+		wait = changeTimeout
+		required = "topic"
 		allowed = "partitions replication-factor replica-assignment config if-not-exists"
 	case "alter":
-		run, wait, required = alterTopics, changeTimeout, "topic partitions"
+		run = alterTopics
+		wait = changeTimeout
+		required = "topic partitions"
 		allowed = "replica-assignment if-exists"
 	case "delete":
-		run, wait, required, allowed = deleteTopics, changeTimeout, "topic", "if-exists"
+		run = deleteTopics
+		wait = changeTimeout
+		required = "topic"
+		allowed = "if-exists"
 	}
 	err := cmp.Or(c.require(required), c.allowOnly(actions[0], required+" "+allowed),
 		c.connect(wait))
@@ -90,7 +100,8 @@ func selectTopics(ctx context.Context, c *command) ([]kmsg.MetadataResponseTopic
 	}
 	var id, noID protocol.UUID
 	if c.has("topic-id") {
-		if id, err = protocol.ParseUUID(c.value("topic-id")); err != nil {
+		id, err = protocol.ParseUUID(c.value("topic-id"))
+		if err != nil {
 			return nil, usagef("--topic-id: %v", err)
 		}
 	}

@@ -45,7 +45,8 @@ func (c *client) openTransactor(
 // send writes one batch within the transaction, which it begins if necessary.
 func (t *transactor) send(ctx context.Context, p partition, records ...kgo.Record) (err error) {
 	if !t.open {
-		t.open, err = true, t.within(ctx, t.settings.retryTimeout, t.begin)
+		t.open = true
+		err = t.within(ctx, t.settings.retryTimeout, t.begin)
 	}
 	for i := range records {
 		records[i].Partition = p.Partition

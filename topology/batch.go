@@ -38,14 +38,18 @@ func decodeBatch[V any](a *lane.Attempt, c *codec.Codec[V]) (Batch[V], error) {
 	records := make([]Record[V], len(a.Records))
 	var bad lane.BadRecords
 	for i := range a.Records {
-		in, out := &a.Records[i], &records[i]
-		out.Key, out.Offset = string(in.Key), in.Offset
-		out.Time, out.Tombstone = time.UnixMilli(in.TimeMillis).UTC(), in.Value == nil
+		in := &a.Records[i]
+		out := &records[i]
+		out.Key = string(in.Key)
+		out.Offset = in.Offset
+		out.Time = time.UnixMilli(in.TimeMillis).UTC()
+		out.Tombstone = in.Value == nil
 		if out.Tombstone {
 			continue
 		}
 		var err error
-		if out.Value, err = c.Decode(in.Value); err != nil {
+		out.Value, err = c.Decode(in.Value)
+		if err != nil {
 			bad = append(bad, lane.BadRecord{Record: *in, Err: fmt.Errorf("decode: %w", err)})
 		}
 	}

@@ -14,7 +14,8 @@ type word struct{ text string }
 func (w word) MarshalBinary() ([]byte, error) { return []byte(w.text), nil }
 
 func (w *word) UnmarshalBinary(b []byte) error {
-	if w.text = string(b); w.text == "garbled" {
+	w.text = string(b)
+	if w.text == "garbled" {
 		panic("not a word")
 	}
 	return nil

@@ -31,7 +31,10 @@ func excerpts(t *testing.T, path, pattern string) (found []string) {
 
 // Each Go block must equal consecutive lines of the tested code, apart from indentation.
 func TestManualShowsTestedCode(t *testing.T) {
-	const all, fenced = `(?s)(.+)`, "(?s)```go(\n.*?)```"
+	const (
+		all    = `(?s)(.+)`
+		fenced = "(?s)```go(\n.*?)```"
+	)
 	indent := regexp.MustCompile(`(?m)^(//$|//\t)?\t*`)
 	code := excerpts(t, "example_test.go", all)[0] + excerpts(t, "example_run_test.go", all)[0]
 	code = indent.ReplaceAllString(code, "")

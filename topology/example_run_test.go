@@ -75,7 +75,8 @@ func TestManualReadmeCountsByKey(t *testing.T) {
 
 func TestManualJoinMatchesInEitherOrder(t *testing.T) {
 	topologytest.Run(t, shopWith(joinSales), func(d *topologytest.Driver) {
-		ada, bob := Order{"ada", 1}, Order{"bob", 2}
+		ada := Order{"ada", 1}
+		bob := Order{"bob", 2}
 		d.Send(orders, "1", ada)
 		d.Send(receipts, "2", "cash")
 		d.Drain()
@@ -98,7 +99,10 @@ func TestManualWindowClosesAfterGrace(t *testing.T) {
 			d.Drain()
 			return sentByKey(d, perMinute)
 		}
-		const first, second = "1970-01-01T00:00 home", "1970-01-01T00:01 home"
+		const (
+			first  = "1970-01-01T00:00 home"
+			second = "1970-01-01T00:01 home"
+		)
 		wantMap(t, visit(1, 69, 59), map[string][]int{})
 		wantMap(t, visit(70), map[string][]int{first: {2}})
 		wantMap(t, visit(30), map[string][]int{first: {2, 1}})
@@ -121,7 +125,8 @@ func (db *totalsDB) Close() error                                 { return nil }
 func (db *totalsDB) ExecContext(
 	_ context.Context, _ string, args []driver.NamedValue,
 ) (driver.Result, error) {
-	lane, id := fmt.Sprint(args[0].Value, args[1].Value), args[2].Value.(int64)
+	lane := fmt.Sprint(args[0].Value, args[1].Value)
+	id := args[2].Value.(int64)
 	if id <= db.batches[lane] {
 		db.skipped++
 		return driver.ResultNoRows, nil
@@ -141,7 +146,8 @@ func TestManualExportSkipsRepeatedBatches(t *testing.T) {
 	defer db.Close()
 	define := shopWith(func(t *topology.Topology) { exportTotals(t, db) })
 	topologytest.Run(t, define, func(d *topologytest.Driver) {
-		model.batches, model.totals = map[string]int64{}, map[string]int{}
+		model.batches = map[string]int64{}
+		model.totals = map[string]int{}
 		for i := range 50 {
 			d.Send(orders, fmt.Sprint(i), Order{"ada", 2})
 		}

@@ -87,7 +87,10 @@ type Sale struct {
 	Receipt *string
 }
 
-var receipts, sales = topology.Topic[string]("receipts"), topology.Topic[Sale]("sales")
+var (
+	receipts = topology.Topic[string]("receipts")
+	sales    = topology.Topic[Sale]("sales")
+)
 
 func joinSales(t *topology.Topology) {
 	halves := topology.Between[Sale](t, "halves", 8)
@@ -123,7 +126,10 @@ func forwardHalf[V any](t *topology.Topology, name string,
 		})
 }
 
-var visits, perMinute = topology.Topic[string]("visits"), topology.Topic[int]("per-minute")
+var (
+	visits    = topology.Topic[string]("visits")
+	perMinute = topology.Topic[int]("per-minute")
+)
 
 func countPerMinute(t *topology.Topology) {
 	const grace = 10 * time.Second
@@ -170,7 +176,10 @@ func exportTotals(t *topology.Topology, db *sql.DB) {
 		})
 }
 
-var accepted, rejected = topology.Topic[Order]("accepted"), topology.Topic[Order]("rejected")
+var (
+	accepted = topology.Topic[Order]("accepted")
+	rejected = topology.Topic[Order]("rejected")
+)
 
 func screening() *topology.Topology {
 	t := topology.New("screening", topology.Options{DeadLetters: true})

@@ -32,7 +32,8 @@ func awaitTopic(
 ) (found kafka.Topic, err error) {
 	err = retry(ctx, o.Logger, "cannot follow yet, retrying", func() error {
 		topics, err := kafka.Describe(ctx, client, topic)
-		if found = topics[topic]; err == nil && found.Partitions == 0 {
+		found = topics[topic]
+		if err == nil && found.Partitions == 0 {
 			return errors.New("the topic does not exist; its topology creates it")
 		}
 		return err
@@ -86,15 +87,18 @@ func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
 		return err
 	}
 	defer reader.Close()
-	if topics, err := reader.Describe(ctx, f.topic); err != nil {
+	topics, err := reader.Describe(ctx, f.topic)
+	if err != nil {
 		return err
-	} else if id := topics[f.topic].ID; id != "" && id != f.logID {
+	}
+	if id := topics[f.topic].ID; id != "" && id != f.logID {
 		return lane.Fatalf("the topic was deleted and created again; call Follow again")
 	}
 	start, end, err := reader.Bounds(ctx, f.topic)
 	if err != nil {
 		return err
-	} else if start == end && end > 0 {
+	}
+	if start == end && end > 0 {
 		return errNoTable // compaction keeps the last claim
 	}
 	if position, _ := memory.State(); position.LogID != f.logID || position.Next > end {
@@ -102,13 +106,17 @@ func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
 	}
 	position, _ := memory.State()
 	rebuilt := position.Next == 0 // so it cannot have missed a tombstone
+	next := position.Next
 	// complete means that memory is a state that the stage committed.
-	for next, complete := position.Next, end == 0; ; {
+	complete := end == 0
+	for {
 		if next >= end && complete {
-			if err := f.publish(memory); err == errMissedDeletes && rebuilt {
+			err := f.publish(memory)
+			if err == errMissedDeletes && rebuilt {
 				return lane.Fatalf("partition %d has keys that the stage did not commit: "+
 					"another program writes there", f.partition)
-			} else if err != nil {
+			}
+			if err != nil {
 				return err
 			}
 			rebuilt = false
@@ -123,7 +131,8 @@ func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
 		if n := len(chunk.Records); n > 0 {
 			complete = string(chunk.Records[n-1].Key) == lane.ProgressKey
 		}
-		next, complete = chunk.Next, complete || chunk.Next >= chunk.End
+		next = chunk.Next
+		complete = complete || chunk.Next >= chunk.End
 		lane.Fold(memory, f.logID, chunk.Records) // cannot fail in memory
 	}
 }
@@ -139,7 +148,8 @@ func (f *follower) publish(memory *table.Memory) error {
 	}
 	if size.Keys > 0 && position.Progress == "" {
 		return errNoTable
-	} else if size.Keys > progress.Keys {
+	}
+	if size.Keys > progress.Keys {
 		return errMissedDeletes
 	}
 	if f.current.Swap(memory.Clone()) == nil {

@@ -59,7 +59,8 @@ func newSite(t *testing.T, partitions int32) *site {
 func newSiteOn(t *testing.T, broker *brokertest.Broker, partitions int32) *site {
 	s := &site{T: t, broker: broker, name: "app" + rand.Text()[:8]}
 	s.table = s.name + "-count"
-	s.in, s.out = Topic[string](s.name+"-in"), Topic[string](s.name+"-out")
+	s.in = Topic[string](s.name + "-in")
+	s.out = Topic[string](s.name + "-out")
 	s.client = s.newClient()
 	s.admin = kadm.NewClient(s.client)
 	if partitions > 0 {
@@ -100,8 +101,11 @@ func (s *site) remove(topic string) {
 func (s *site) records(partition int32, words string) (records []*kgo.Record) {
 	for word := range strings.FieldsSeq(words) {
 		r := kgo.KeyStringRecord(word, word)
-		if r.Topic, r.Partition = s.in.Name(), partition; word[0] == '-' {
-			r.Key, r.Value = r.Key[1:], nil
+		r.Topic = s.in.Name()
+		r.Partition = partition
+		if word[0] == '-' {
+			r.Key = r.Key[1:]
+			r.Value = nil
 		}
 		records = append(records, r)
 	}
@@ -228,7 +232,8 @@ func (s *site) runUntil(o Options, want counts) {
 func (p *process) wait() (err error) {
 	p.t.Helper()
 	await(p.t, p.done)
-	err, p.err = p.err, nil
+	err = p.err
+	p.err = nil
 	return err
 }
 

@@ -35,7 +35,8 @@ func TestLaneScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/lane", func(t *testing.T, path string) {
 		s := &script{transport: newFakeTransport()}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			s.t, s.d = t, d
+			s.t = t
+			s.d = d
 			s.out.Reset()
 			err := s.run()
 			if err == nil && s.session != nil {
@@ -70,15 +71,18 @@ func (s *script) number(name string) (n int) {
 }
 
 func (s *script) run() (err error) {
-	switch f := s.transport; s.d.Cmd {
+	f := s.transport
+	switch s.d.Cmd {
 	case "stage":
 		s.define()
 	case "open":
 		if s.d.HasArg("empty") {
 			s.table.Reset()
 		}
-		s.attempts, f.aborts = map[int64]*lane.Attempt{}, s.d.HasArg("aborted")
-		if s.session, err = lane.Open(s.t.Context(), s.stage, 0, &s.table, f); err == nil {
+		s.attempts = map[int64]*lane.Attempt{}
+		f.aborts = s.d.HasArg("aborted")
+		s.session, err = lane.Open(s.t.Context(), s.stage, 0, &s.table, f)
+		if err == nil {
 			s.printf("restored %d records, at batch %d",
 				s.session.Restored, s.session.Progress().ID)
 		}
@@ -135,12 +139,14 @@ func (s *script) define() {
 			value = strings.Repeat("x", 3<<20)
 		}
 		output.Send(tx, strconv.FormatInt(tx.ID, 10), value)
-		if countKeys(tx, b); tx.ID == int64(s.number("fail")) {
+		countKeys(tx, b)
+		if tx.ID == int64(s.number("fail")) {
 			return errTest
 		}
 		return nil
 	})
-	s.stage, s.session = t.plan.Stages[0], nil
+	s.stage = t.plan.Stages[0]
+	s.session = nil
 }
 
 // cut starts as many batches as slots and input allow.
@@ -168,12 +174,14 @@ func (s *script) commit() error {
 	tx, err := s.session.Prepare(s.t.Context())
 	if err != nil {
 		return err
-	} else if tx.Failure != nil {
+	}
+	if tx.Failure != nil {
 		s.printf("retry after %v: %v", tx.Delay, tx.Failure)
 	}
 	if tx.Out == nil {
 		return nil
-	} else if s.d.HasArg("aborted") {
+	}
+	if s.d.HasArg("aborted") {
 		return s.session.Committed(tx, 0, errTest)
 	}
 	last, err := s.transport.Commit(s.t.Context(), tx.Out)

@@ -67,7 +67,8 @@ func (s *laneSet) start(partitions map[string][]int32) {
 				continue
 			}
 			w := newWorker(id, s.options)
-			w.store.memory, w.confirm = s.lost[id], s.group.Confirm
+			w.store.memory = s.lost[id]
+			w.confirm = s.group.Confirm
 			w.connect = func() (lane.Transport, error) {
 				return s.options.clientConfig().NewTransport(s.plan, stage, partition)
 			}
@@ -123,7 +124,8 @@ func (s *laneSet) wait() {
 func (s *laneSet) offsets() map[string]map[int32]kgo.EpochOffset {
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for _, w := range s.all() {
-		stats, topic := w.stats.load(), w.stage.Input
+		stats := w.stats.load()
+		topic := w.stage.Input
 		if stats.claims == 0 {
 			continue
 		}

@@ -129,7 +129,10 @@ func wantError(t testing.TB, err error, parts ...string) {
 func eventually[T any](t testing.TB, want T, get func() T) {
 	t.Helper()
 	var got T
-	if !testenv.Poll(maxWait, func() bool { got = get(); return reflect.DeepEqual(got, want) }) {
+	if !testenv.Poll(maxWait, func() bool {
+		got = get()
+		return reflect.DeepEqual(got, want)
+	}) {
 		equal(t, got, want)
 	}
 }

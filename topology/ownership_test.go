@@ -116,7 +116,8 @@ func TestPausedProcessLosesItsLaneAndChangesNothing(t *testing.T) {
 
 func TestRebalanceStopsOnlyLanesThatMove(t *testing.T) {
 	s := newSite(t, 4)
-	o, want := Options{SessionTimeout: 3 * time.Second}, counts{}
+	o := Options{SessionTimeout: 3 * time.Second}
+	want := counts{}
 	sendToAll := func() {
 		for partition := range int32(4) {
 			s.send(partition, fmt.Sprint(partition))
@@ -210,7 +211,8 @@ func TestDuplicateInstanceStopsTheOlderProcess(t *testing.T) {
 func TestOutdatedMemberIDDoesNotStopALane(t *testing.T) {
 	s := newSite(t, 1)
 	join := func() *kafka.Group {
-		o, ignore := s.options(Options{}), func(map[string][]int32) {}
+		o := s.options(Options{})
+		ignore := func(map[string][]int32) {}
 		group, err := o.clientConfig().Join(kafka.GroupOptions{
 			Name: s.name, Instance: "one", Topics: []string{s.in.Name()}, SessionTimeout: maxWait,
 			Assigned: ignore, Revoked: ignore, Lost: ignore,

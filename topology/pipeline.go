@@ -76,7 +76,8 @@ func (p *pipeline) advance(ctx context.Context) error {
 		attempt, err := p.session.Cut()
 		if err != nil {
 			return err
-		} else if attempt == nil {
+		}
+		if attempt == nil {
 			break
 		}
 		p.startAttempt(ctx, attempt)
@@ -178,7 +179,8 @@ func (p *pipeline) startCommit(ctx context.Context) error {
 
 // resumeCommits allows the next commit after delay.
 func (p *pipeline) resumeCommits(ctx context.Context, delay time.Duration) {
-	if p.committing = delay > 0; p.committing {
+	p.committing = delay > 0
+	if p.committing {
 		p.spawn(func() completion {
 			pause(ctx, delay)
 			return func() error {

@@ -51,9 +51,11 @@ func (f *fakeTransport) send(words string) {
 	for word := range strings.FieldsSeq(words) {
 		r := lane.Record{Key: []byte(word), Value: []byte(word), Offset: f.inputEnd}
 		if word[0] == '-' {
-			r.Key, r.Value = r.Key[1:], nil
+			r.Key = r.Key[1:]
+			r.Value = nil
 		}
-		if f.inputEnd++; word != "." {
+		f.inputEnd++
+		if word != "." {
 			f.input = append(f.input, r)
 		}
 	}
@@ -65,7 +67,8 @@ func (f *fakeTransport) send(words string) {
 
 func (f *fakeTransport) appendLog(key, value []byte) int64 {
 	r := lane.Record{Key: bytes.Clone(key), Value: bytes.Clone(value), Offset: f.logEnd}
-	f.log, f.logEnd = append(f.log, r), f.logEnd+1
+	f.log = append(f.log, r)
+	f.logEnd++
 	return r.Offset
 }
 
@@ -88,7 +91,8 @@ func chunkOf(records []lane.Record, from, end int64, limit int) lane.Chunk {
 		if len(chunk.Records) == limit {
 			chunk.Next = r.Offset
 			break
-		} else if r.Offset >= from {
+		}
+		if r.Offset >= from {
 			chunk.Records = append(chunk.Records, r)
 		}
 	}
@@ -286,9 +290,11 @@ func TestFailedCommitIsUndoneAndThenStopsTheLane(t *testing.T) {
 		f := newFakeTransport()
 		f.send("a a a a a a")
 		r := newRig(t, f, Options{Records: 2}, Whole, func(tx *Tx[int], b Batch[string]) error {
-			if countKeys(tx, b); tx.ID != 2 {
+			countKeys(tx, b)
+			if tx.ID != 2 {
 				return nil
-			} else if calls.note() == 2 {
+			}
+			if calls.note() == 2 {
 				panic("boom")
 			}
 			return fmt.Errorf("a is %d: %w", tx.Get("a"), errTest)
@@ -327,9 +333,11 @@ func TestOutsideOutlastsAnOutageButNotPanics(t *testing.T) {
 		f.send("a b")
 		r := newRig(t, f, Options{Records: 1}, Whole, func(tx *Tx[int], b Batch[string]) error {
 			countKeys(tx, b)
-			if n := calls.note(); n == 50 || tx.ID == 2 {
+			n := calls.note()
+			if n == 50 || tx.ID == 2 {
 				panic("boom")
-			} else if n < 100 {
+			}
+			if n < 100 {
 				return errTest
 			}
 			return nil
@@ -346,7 +354,8 @@ func TestSlotsBoundTheBatchesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var started atomic.Int32
 		process := func(_ context.Context, b Batch[string]) (Batch[string], error) {
-			if started.Add(1); b.ID == 1 {
+			started.Add(1)
+			if b.ID == 1 {
 				time.Sleep(10 * time.Second)
 			}
 			return b, nil
@@ -408,7 +417,8 @@ func TestClaimsBackOffAndNeedMembership(t *testing.T) {
 		f.send("a")
 		f.onClaim = func() error {
 			n := claims.note()
-			if expelled.Store(n == 9); n <= 9 {
+			expelled.Store(n == 9)
+			if n <= 9 {
 				return errTest
 			}
 			return nil

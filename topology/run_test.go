@@ -115,7 +115,8 @@ func TestDeadLettersAndMetrics(t *testing.T) {
 		Stage(t, "count", Topic[int](s.in.Name()),
 			func(_ context.Context, b Batch[int]) (sum int, _ error) {
 				for _, r := range b.Records {
-					if sum += r.Value; r.Value == 13 {
+					sum += r.Value
+					if r.Value == 13 {
 						return 0, errors.New("unlucky")
 					}
 				}
@@ -241,7 +242,8 @@ func TestRunStopsDuringABrokerOutage(t *testing.T) {
 	s.broker.Kill()
 	f.thaw()
 	began := time.Now()
-	if p.stop(); time.Since(began) > 8*time.Second {
+	p.stop()
+	if time.Since(began) > 8*time.Second {
 		t.Errorf("Run took %v to stop", time.Since(began))
 	}
 }

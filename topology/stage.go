@@ -24,12 +24,14 @@ func Stage[V, R, S any](
 	t *Topology, name string, from Stream[V], process func(context.Context, Batch[V]) (R, error),
 	commit func(tx *Tx[S], result R) error,
 ) {
-	stage, values := t.addStage(name, from.topic), codec.For[S]()
+	stage := t.addStage(name, from.topic)
+	values := codec.For[S]()
 	if process == nil || commit == nil {
 		t.fail(fmt.Errorf("stage %s needs both a process and a commit function", name))
 	}
 	_, stage.Stateless = any(new(S)).(*None)
-	if stage.Shape = codec.ShapeOf[S](); stage.Stateless {
+	stage.Shape = codec.ShapeOf[S]()
+	if stage.Stateless {
 		stage.Shape = codec.Shape{"value": "None"}
 	}
 	if err := cmp.Or(codec.Check[V](), codec.Check[S]()); err != nil {

@@ -67,7 +67,8 @@ func checkDir(dir string) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
 		var probe string
-		if probe, err = os.MkdirTemp(dir, ".probe"); err == nil {
+		probe, err = os.MkdirTemp(dir, ".probe")
+		if err == nil {
 			os.Remove(probe)
 		}
 	}
@@ -86,7 +87,8 @@ func (s *store) open() (table.Table, error) {
 		disk, err := table.OpenDisk(s.path + ".db")
 		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
 			return nil, lane.Fatalf("Options.Dir must be a writable directory: %w", err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
 		s.disk = disk
@@ -97,7 +99,8 @@ func (s *store) open() (table.Table, error) {
 func (s *store) openMemory() *table.Memory {
 	if s.memory == nil && s.path != "" {
 		var err error
-		if s.memory, err = table.Load(s.path + ".snapshot"); err == nil {
+		s.memory, err = table.Load(s.path + ".snapshot")
+		if err == nil {
 			s.saved, _ = s.memory.State()
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			s.logger.Warn("snapshot ignored, reading the whole log", "error", err)
@@ -123,7 +126,8 @@ func (s *store) unsaved() (offsets int64, size table.Size) {
 func (s *store) snapshotDue() <-chan time.Time {
 	offsets, size := s.unsaved()
 	if !s.busy && offsets >= max(size.Bytes/busyBytesPerRecord, busyRecords) {
-		s.due, s.busy = time.After(time.Until(s.savedAt.Add(busyInterval))), true
+		s.due = time.After(time.Until(s.savedAt.Add(busyInterval)))
+		s.busy = true
 	} else if s.due == nil && offsets >= max(size.Keys/snapshotFraction, minSnapshotRecords) {
 		s.due = time.After(time.Until(s.savedAt.Add(snapshotInterval)))
 	}
@@ -132,7 +136,9 @@ func (s *store) snapshotDue() <-chan time.Time {
 
 // snapshot saves the table in the background, unless the last snapshot is still being written.
 func (s *store) snapshot() {
-	s.due, s.busy, s.savedAt = nil, false, time.Now()
+	s.due = nil
+	s.busy = false
+	s.savedAt = time.Now()
 	if !s.saving.TryLock() {
 		return
 	}

@@ -51,7 +51,8 @@ func TestFullDiskCostsOnlyTime(t *testing.T) {
 // The directory is copied while the lane runs, as kill -9 would leave it. The log is then ahead of
 // the snapshot by nearly as much as an idle lane allows.
 func TestRestoreAfterACrashReadsOnlyTheLogsTail(t *testing.T) {
-	if slow(t); brokertest.Race {
+	slow(t)
+	if brokertest.Race {
 		t.Skip("too large for the race detector")
 	}
 	s := newSiteOn(t, startBroker(t), 1)

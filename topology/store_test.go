@@ -80,7 +80,8 @@ func TestFileThatMissedATombstoneIsRebuilt(t *testing.T) {
 func TestSnapshotOfAnotherLogIsIgnored(t *testing.T) {
 	for _, position := range []table.Position{{LogID: "other", Next: 1}, {LogID: "L", Next: 99}} {
 		synctest.Test(t, func(t *testing.T) {
-			f, o := newFakeTransport(), Options{Dir: t.TempDir()}
+			f := newFakeTransport()
+			o := Options{Dir: t.TempDir()}
 			runLane(t, f, o, "")
 			var memory table.Memory
 			position.Progress = `{"keys":1}`
@@ -104,7 +105,8 @@ func addKeys(n, valueBytes int) func(*Tx[string], Batch[string]) error {
 
 func TestRunningLaneSavesCommittedStateAtIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, o := newFakeTransport(), Options{Dir: t.TempDir()}
+		f := newFakeTransport()
+		o := Options{Dir: t.TempDir()}
 		f.latency = 3 * time.Second
 		r := newRig(t, f, o, Whole, addKeys(minSnapshotRecords, 1)).begin(t)
 		savedAfter := func(d time.Duration) int64 {
@@ -170,10 +172,15 @@ func TestReadOnlyDirIsRefused(t *testing.T) {
 }
 
 func TestTableOnDiskStaysOutOfTheHeap(t *testing.T) {
-	if slow(t); brokertest.Race {
+	slow(t)
+	if brokertest.Race {
 		t.Skip("measures memory")
 	}
-	const batches, keys, valueBytes = 128, 1000, 1000
+	const (
+		batches    = 128
+		keys       = 1000
+		valueBytes = 1000
+	)
 	s := newSiteOn(t, startBroker(t), 1)
 	s.send(0, strings.Repeat("a ", batches))
 	for _, phase := range []string{"writing", "restoring"} {
@@ -183,7 +190,8 @@ func TestTableOnDiskStaysOutOfTheHeap(t *testing.T) {
 		})
 		p.wantMetric("table_keys", batches*keys)
 		grown := liveHeap() - before
-		if t.Log(phase, "kept", grown, "bytes"); grown > batches*keys*valueBytes/4 {
+		t.Log(phase, "kept", grown, "bytes")
+		if grown > batches*keys*valueBytes/4 {
 			t.Error("that is more than a quarter of the table")
 		}
 		p.stop()

@@ -76,7 +76,8 @@ func openDisk(t *testing.T, path string) *table.Disk {
 }
 
 func TestSnapshotFormatIsFixed(t *testing.T) {
-	path, memory := filepath.Join(t.TempDir(), "0"), new(table.Memory)
+	path := filepath.Join(t.TempDir(), "0")
+	memory := new(table.Memory)
 	fillGolden(t, memory)
 	check(t, memory.Save(path))
 	equal(t, string(readFile(t, path)), goldenSnapshot)
@@ -187,29 +188,36 @@ func TestConcurrentSavesLeaveOneWholeSnapshot(t *testing.T) {
 
 func TestTablesBehaveLikeAnOrderedMap(t *testing.T) {
 	t.Parallel()
-	path, random := filepath.Join(t.TempDir(), "0"), rand.New(rand.NewPCG(1, 2))
-	memory, disk, model := new(table.Memory), openDisk(t, path), map[string][]byte{}
+	path := filepath.Join(t.TempDir(), "0")
+	random := rand.New(rand.NewPCG(1, 2))
+	memory := new(table.Memory)
+	disk := openDisk(t, path)
+	model := map[string][]byte{}
 	randomKey := func() string { return fmt.Sprint(1000 + random.IntN(400))[1:][:random.IntN(4)] }
 	for round := range testenv.Size(8, 200) {
 		var changes []table.Change
 		for range 100 {
 			c := table.Change{Key: randomKey()}
-			if delete(model, c.Key); random.IntN(3) > 0 {
+			delete(model, c.Key)
+			if random.IntN(3) > 0 {
 				c.Value = bytes.Repeat([]byte("v"), []int{0, 1, 50, 150, 600}[random.IntN(5)])
 				model[c.Key] = c.Value
 			}
 			changes = append(changes, c)
 		}
-		prefix, position := randomKey(), table.Position{Next: int64(round)}
+		prefix := randomKey()
+		position := table.Position{Next: int64(round)}
 		var want []string
 		var size table.Size
 		for _, key := range slices.Sorted(maps.Keys(model)) {
-			size.Keys, size.Bytes = size.Keys+1, size.Bytes+int64(len(key)+len(model[key]))
+			size.Keys++
+			size.Bytes += int64(len(key) + len(model[key]))
 			if strings.HasPrefix(key, prefix) {
 				want = append(want, key+"="+string(model[key]))
 			}
 		}
-		clone, before := memory.Clone(), dump(t, memory)
+		clone := memory.Clone()
+		before := dump(t, memory)
 		for _, tested := range []table.Table{memory, disk} {
 			check(t, tested.Apply(changes, position))
 			equal(t, fmt.Sprint(tested.State()), fmt.Sprint(position, size))
@@ -238,7 +246,8 @@ func TestTablesBehaveLikeAnOrderedMap(t *testing.T) {
 // A damaged database is emptied when it is opened, or each read is right or reports the damage.
 func TestDamagedDatabaseNeverReturnsWrongData(t *testing.T) {
 	t.Parallel()
-	path, changes := filepath.Join(t.TempDir(), "0"), numbered(40, strings.Repeat("v", 200))
+	path := filepath.Join(t.TempDir(), "0")
+	changes := numbered(40, strings.Repeat("v", 200))
 	disk := openDisk(t, path)
 	check(t, disk.Apply(changes, table.Position{Next: 1}))
 	want, _ := entries(disk, "key")
@@ -285,7 +294,8 @@ func damagedCopies(file []byte) (copies [][]byte) {
 func TestDatabaseSurvivesItsProcessButNotItsKernel(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	path, crashed := filepath.Join(dir, "0"), filepath.Join(dir, "1")
+	path := filepath.Join(dir, "0")
+	crashed := filepath.Join(dir, "1")
 	disk := openDisk(t, path)
 	defer disk.Close()
 	fillGolden(t, disk)

@@ -50,7 +50,8 @@ func (k *topicManager) sync(ctx context.Context) (changed bool, err error) {
 	if err := k.createAll(ctx, topics); err != nil {
 		return false, err
 	}
-	changed, k.known = !maps.Equal(topics, k.known), topics
+	changed = !maps.Equal(topics, k.known)
+	k.known = topics
 	return changed, nil
 }
 

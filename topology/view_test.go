@@ -53,7 +53,10 @@ func TestViewHasEverythingCommittedBeforeFollow(t *testing.T) {
 
 // Each transaction sets all keys to one value, and takes many fetches to read.
 func TestViewAdvancesByWholeTransactions(t *testing.T) {
-	const keys, rounds = 200, 5
+	const (
+		keys   = 200
+		rounds = 5
+	)
 	s := newSite(t, 1)
 	o := Options{Records: 1, Depth: 1, Client: []kgo.Opt{kgo.ProducerBatchMaxBytes(1024)}}
 	s.start(o, func(t *Topology) {
@@ -75,7 +78,8 @@ func TestViewAdvancesByWholeTransactions(t *testing.T) {
 	}
 	client := intercept(func(key kmsg.Key) bool {
 		if key == kmsg.Fetch && published.Load() != nil {
-			if fetches.Add(1); sum()%keys != 0 {
+			fetches.Add(1)
+			if sum()%keys != 0 {
 				t.Error("the view shows a part of a transaction")
 			}
 		}

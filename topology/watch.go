@@ -12,7 +12,8 @@ import (
 // uses neither their goroutines nor their clients, which may be what hangs.
 func (r *runner) watch(ctx context.Context) {
 	for pause(ctx, min(maintenanceInterval, r.options.SessionTimeout)) {
-		workers, partitions := r.lanes.all(), map[kafka.Partition]bool{}
+		workers := r.lanes.all()
+		partitions := map[kafka.Partition]bool{}
 		if len(workers) == 0 {
 			continue
 		}
@@ -22,7 +23,8 @@ func (r *runner) watch(ctx context.Context) {
 		}
 		bounded, cancel := context.WithTimeout(ctx, maintenanceInterval)
 		ranges := kafka.OffsetRanges(bounded, r.topics.client, partitions)
-		if cancel(); ctx.Err() != nil {
+		cancel()
+		if ctx.Err() != nil {
 			return
 		}
 		for _, w := range workers {
@@ -44,7 +46,10 @@ type stall struct {
 // inspect updates the lag, and warns once per Options.Timeout for as long as a stall lasts.
 func (w *worker) inspect(ranges map[kafka.Partition]kafka.OffsetRange) {
 	if input, ok := ranges[w.partitionOf(w.stage.Input)]; ok {
-		w.stats.update(func(s *stats) { s.start, s.end = input.Start, max(s.end, input.End) })
+		w.stats.update(func(s *stats) {
+			s.start = input.Start
+			s.end = max(s.end, input.End)
+		})
 	}
 	switch s, now := w.stats.load(), time.Now(); {
 	case s.phase == running && s.lag() == 0 && s.inFlight == 0:
@@ -60,9 +65,13 @@ func (w *worker) inspect(ranges map[kafka.Partition]kafka.OffsetRange) {
 
 // diagnose describes what a blocked lane waits for, and how to fix it.
 func (w *worker) diagnose(s stats, ranges map[kafka.Partition]kafka.OffsetRange) string {
-	reading, topic, next := "reading", w.stage.Input, max(s.next, s.start)
+	reading := "reading"
+	topic := w.stage.Input
+	next := max(s.next, s.start)
 	if s.phase != running {
-		reading, topic, next = "restoring", w.stage.Log, s.logNext
+		reading = "restoring"
+		topic = w.stage.Log
+		next = s.logNext
 	}
 	switch offsets, known := ranges[w.partitionOf(topic)]; {
 	case !known:

@@ -22,9 +22,11 @@ func TestLaneBehindAnOpenTransactionWarnsAndReportsLag(t *testing.T) {
 			s := newSite(t, 1)
 			s.send(0, "a a a")
 			s.runUntil(Options{}, counts{"a": 3})
-			open, lag := &kgo.Record{Topic: s.table, Key: []byte("x")}, 2.0
+			open := &kgo.Record{Topic: s.table, Key: []byte("x")}
+			lag := 2.0
 			if phase == "reading" {
-				open.Topic, lag = s.in.Name(), 3
+				open.Topic = s.in.Name()
+				lag = 3
 			}
 			other := s.newClient(kgo.TransactionalID(s.name), brokertest.ExactCommits())
 			check(t, other.BeginTransaction())
@@ -84,7 +86,8 @@ func TestCommitThatTimesOutIsLoggedAsSuch(t *testing.T) {
 	s.create(s.table, 1)
 	s.send(0, "a")
 	r := newRig(t, nil, Options{}, Whole, countKeys)
-	r.stage.Input, r.stage.Log = s.in.Name(), s.table
+	r.stage.Input = s.in.Name()
+	r.stage.Log = s.table
 	r.connect = func() (lane.Transport, error) {
 		config := kafka.Config{kgo.SeedBrokers(s.broker.Addr())}
 		transport, err := config.NewTransport(new(lane.Plan), r.stage, 0)

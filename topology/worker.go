@@ -58,16 +58,19 @@ func (w *worker) run(ctx context.Context) error {
 			err = w.confirm(ctx)
 		}
 		if err == nil {
-			if err = w.session(ctx); !lane.IsFatal(err) {
+			err = w.session(ctx)
+			if !lane.IsFatal(err) {
 				err = kafka.ExplainClosed(err)
 			}
 		}
 		if ctx.Err() != nil {
 			return nil
-		} else if lane.IsFatal(err) {
+		}
+		if lane.IsFatal(err) {
 			return err
 		}
-		if failures++; time.Since(began) > w.options.SessionTimeout {
+		failures++
+		if time.Since(began) > w.options.SessionTimeout {
 			failures = 1
 		}
 		w.logger.Warn("session failed, retrying", "error", err)
@@ -96,15 +99,19 @@ func (w *worker) session(ctx context.Context) error {
 		return err
 	}
 	position, size := stored.State()
-	if w.logID = cmp.Or(w.logID, position.LogID); w.logID != position.LogID {
+	w.logID = cmp.Or(w.logID, position.LogID)
+	if w.logID != position.LogID {
 		return recreated(w.stage.Log)
 	}
-	took, progress := time.Since(began), session.Progress()
+	took := time.Since(began)
+	progress := session.Progress()
 	w.stats.update(func(s *stats) {
 		s.claims++
 		s.restored += session.Restored
 		s.restoreTime += took
-		s.phase, s.next, s.size = running, progress.Next, size
+		s.phase = running
+		s.next = progress.Next
+		s.size = size
 	})
 	w.logger.Info("lane claimed",
 		"batch", progress.ID, "offset", progress.Next, "cuts", len(progress.Cuts),
@@ -127,7 +134,9 @@ func (o observedRestore) ReadLog(ctx context.Context, from int64) (lane.Chunk, e
 	position, _ := o.table.State()
 	progress, _ := lane.ParseProgress(position.Progress) // lane.Open reports the error
 	o.stats.update(func(s *stats) {
-		s.phase, s.logNext, s.next = restoring, from, max(s.next, progress.Next)
+		s.phase = restoring
+		s.logNext = from
+		s.next = max(s.next, progress.Next)
 	})
 	return o.Transport.ReadLog(ctx, from)
 }

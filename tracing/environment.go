@@ -52,7 +52,8 @@ func newCollector(cfg *config.Broker, env environment, log *slog.Logger) *collec
 	}
 	address, err := env.endpoint(cfg.String("tracing.endpoint"))
 	secure, tlsErr := env.tls()
-	if err = cmp.Or(err, tlsErr); err != nil {
+	err = cmp.Or(err, tlsErr)
+	if err != nil {
 		log.Warn("tracing is off", "error", err)
 		return nil
 	}
@@ -106,7 +107,8 @@ func (env environment) timeout() (time.Duration, error) {
 func (env environment) endpoint(setting string) (string, error) {
 	exact := false
 	if setting == "env" {
-		setting, exact = env.option("ENDPOINT"), env(envPrefix+"TRACES_ENDPOINT") != ""
+		setting = env.option("ENDPOINT")
+		exact = env(envPrefix+"TRACES_ENDPOINT") != ""
 		if strings.EqualFold(env.option("PROTOCOL"), "grpc") {
 			return "", errors.New(envPrefix + "PROTOCOL is grpc, but traces are sent over HTTP: " +
 				"set tracing.endpoint to the collector's HTTP port, usually 4318")
@@ -127,7 +129,8 @@ func (env environment) tls() (*tls.Config, error) {
 	c := new(tls.Config)
 	if name := env.option("CERTIFICATE"); name != "" {
 		pem, err := os.ReadFile(name)
-		if c.RootCAs = x509.NewCertPool(); err == nil && !c.RootCAs.AppendCertsFromPEM(pem) {
+		c.RootCAs = x509.NewCertPool()
+		if err == nil && !c.RootCAs.AppendCertsFromPEM(pem) {
 			err = fmt.Errorf("%s holds no PEM certificate", name)
 		}
 		if err != nil {
@@ -164,7 +167,8 @@ func pairs(variable, list string) (parsed map[string]string, invalid error) {
 	for pair := range strings.SplitSeq(list, ",") {
 		key, value, found := strings.Cut(pair, "=")
 		value, err := url.PathUnescape(strings.TrimSpace(value))
-		if key = strings.TrimSpace(key); found && key != "" && err == nil {
+		key = strings.TrimSpace(key)
+		if found && key != "" && err == nil {
 			parsed[key] = value
 		} else if strings.TrimSpace(pair) != "" {
 			invalid = fmt.Errorf("%s must be a list of name=value, with %% as %%25", variable)

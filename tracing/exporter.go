@@ -83,7 +83,8 @@ func (e *exporter) add(trace message) {
 func (e *exporter) take() (traces []message) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	traces, e.mu.queue = e.mu.queue, nil
+	traces = e.mu.queue
+	e.mu.queue = nil
 	e.mu.running = len(traces) > 0
 	return traces
 }
@@ -122,7 +123,9 @@ func (e *exporter) deliver(body []byte) ([]byte, error) {
 		answer, pause, err := e.post(body)
 		if pause < 0 {
 			return answer, err
-		} else if pause = max(pause, backoff/2+rand.N(backoff/2)); time.Until(deadline) < pause {
+		}
+		pause = max(pause, backoff/2+rand.N(backoff/2))
+		if time.Until(deadline) < pause {
 			return nil, err
 		}
 		select {
@@ -152,7 +155,8 @@ func (e *exporter) post(body []byte) (answer []byte, pause time.Duration, err er
 		return answer, -1, nil
 	}
 	pause = -1
-	switch after := resp.Header.Get("Retry-After"); resp.StatusCode {
+	after := resp.Header.Get("Retry-After")
+	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
 		http.StatusGatewayTimeout:
 		seconds, _ := strconv.ParseUint(after, 10, 31)

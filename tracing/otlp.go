@@ -15,19 +15,36 @@ import (
 
 // Field numbers and values of trace.proto and common.proto in opentelemetry-proto 1.0.
 const (
-	requestResourceSpans                   = 1
-	resourceSpansResource, resourceScopes  = 1, 2
-	resourceAttributes                     = 1
-	scopeSpansScope, scopeSpans, scopeName = 1, 2, 1
+	requestResourceSpans  = 1
+	resourceSpansResource = 1
+	resourceScopes        = 2
+	resourceAttributes    = 1
+	scopeSpansScope       = 1
+	scopeSpans            = 2
+	scopeName             = 1
 
-	spanTraceID, spanID, spanParent, spanName, spanKind = 1, 2, 4, 5, 6
-	spanStart, spanEnd, spanAttributes, spanStatus      = 7, 8, 9, 15
-	statusMessage, statusCode                           = 2, 3
+	spanTraceID    = 1
+	spanID         = 2
+	spanParent     = 4
+	spanName       = 5
+	spanKind       = 6
+	spanStart      = 7
+	spanEnd        = 8
+	spanAttributes = 9
+	spanStatus     = 15
+	statusMessage  = 2
+	statusCode     = 3
 
-	attributeKey, attributeValue                   = 1, 2
-	valueString, valueInt, valueArray, arrayValues = 1, 3, 5, 1
+	attributeKey   = 1
+	attributeValue = 2
+	valueString    = 1
+	valueInt       = 3
+	valueArray     = 5
+	arrayValues    = 1
 
-	kindInternal, kindServer, statusError = 1, 2, 2
+	kindInternal = 1
+	kindServer   = 2
+	statusError  = 2
 )
 
 // maxTextBytes bounds each name that a client has chosen.
@@ -68,12 +85,14 @@ func (m message) textAttribute(field protowire.Number, key, value string) messag
 
 // encodeTrace returns the spans of a request and its phases, as fields of a ScopeSpans.
 func encodeTrace(r *network.Request, p network.Phases, s subject) message {
-	trace, root := randomID(16), randomID(8)
+	trace := randomID(16)
+	root := randomID(8)
 	span := func(id []byte, name string, kind int64, at time.Time, took time.Duration) message {
 		return message{}.bytes(spanTraceID, trace).bytes(spanID, id).text(spanName, name).
 			number(spanKind, kind).time(spanStart, at).time(spanEnd, at.Add(took))
 	}
-	at, name := r.Received, kmsg.NameForKey(r.Header.Key)
+	at := r.Received
+	name := kmsg.NameForKey(r.Header.Key)
 	request := span(root, name, kindServer, at, p.Handler+p.Queue+p.Wait)
 	spans := message{}.bytes(scopeSpans, describe(request, r, p, s))
 	for _, phase := range []struct {
@@ -82,7 +101,8 @@ func encodeTrace(r *network.Request, p network.Phases, s subject) message {
 	}{{"handler", p.Handler}, {"queue", p.Queue}, {"wait", p.Wait}} {
 		if phase.took > 0 {
 			child := span(randomID(8), phase.name, kindInternal, at, phase.took)
-			spans, at = spans.bytes(scopeSpans, child.bytes(spanParent, root)), at.Add(phase.took)
+			spans = spans.bytes(scopeSpans, child.bytes(spanParent, root))
+			at = at.Add(phase.took)
 		}
 	}
 	return spans
@@ -161,7 +181,8 @@ func (m message) fields(yield func(protowire.Number, message) bool) {
 		if kind == protowire.BytesType {
 			value, _ = protowire.ConsumeBytes(value)
 		}
-		if m = m[n:]; !yield(number, value) {
+		m = m[n:]
+		if !yield(number, value) {
 			return
 		}
 	}
@@ -178,7 +199,11 @@ func countSpans(traces []message) (n uint64) {
 
 // partialSuccess reads an ExportTraceServiceResponse.
 func partialSuccess(response message) (rejectedSpans uint64, reason string) {
-	const partial, rejected, errorMessage = 1, 1, 2
+	const (
+		partial      = 1
+		rejected     = 1
+		errorMessage = 2
+	)
 	for outer, content := range response.fields {
 		for number, value := range content.fields {
 			if outer == partial && number == rejected {

@@ -84,7 +84,8 @@ func (t *Tracer) sample(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.mu.second) >= time.Second {
-		t.mu.second, t.mu.traced = now, 0
+		t.mu.second = now
+		t.mu.traced = 0
 	}
 	t.mu.traced++
 	return t.mu.traced <= t.perSecond

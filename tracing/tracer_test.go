@@ -102,10 +102,14 @@ func (r *rig) send(req kmsg.Request, handler, wait time.Duration, resp kmsg.Resp
 		resp = req.ResponseKind()
 	}
 	r.script <- func(*network.Request) network.Pending {
-		if time.Sleep(handler); wait == 0 {
+		time.Sleep(handler)
+		if wait == 0 {
 			return network.Respond(resp)
 		}
-		return network.Await(func(context.Context) kmsg.Response { time.Sleep(wait); return resp })
+		return network.Await(func(context.Context) kmsg.Response {
+			time.Sleep(wait)
+			return resp
+		})
 	}
 	_, err := r.client.Write(
 		kmsg.NewRequestFormatter(kmsg.FormatterClientID("app\xff")).AppendRequest(nil, req, 7))
@@ -120,7 +124,8 @@ func fields(b []byte, path ...protowire.Number) (found [][]byte) {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)
 		value := b[n:][:protowire.ConsumeFieldValue(number, kind, b[n:])]
-		if b = b[n+len(value):]; kind == protowire.BytesType {
+		b = b[n+len(value):]
+		if kind == protowire.BytesType {
 			value, _ = protowire.ConsumeBytes(value)
 		}
 		if number == path[0] {
@@ -166,7 +171,8 @@ func (r *rig) settle() (names, all string) {
 	for _, span := range r.spans {
 		short = append(short, strings.Split(span, ";")[0])
 	}
-	all, r.spans = strings.Join(r.spans, "\n"), nil
+	all = strings.Join(r.spans, "\n")
+	r.spans = nil
 	return strings.Join(short, ", "), all
 }
 
@@ -186,7 +192,8 @@ func TestOnlyUnintendedTimeIsSlow(t *testing.T) {
 				t.Errorf("got %q, want %q", got, spans)
 			}
 		}
-		poll, other := &kmsg.FetchRequest{MaxWaitMillis: 5000}, new(kmsg.MetadataRequest)
+		poll := &kmsg.FetchRequest{MaxWaitMillis: 5000}
+		other := new(kmsg.MetadataRequest)
 		r.send(other, 499*time.Millisecond, 0, nil)
 		r.send(poll, 0, 5*second, nil)
 		r.send(other, 0, 0, nil) // queued behind the long poll
@@ -295,7 +302,8 @@ func TestCollectorDecidesWhatIsSentAgain(t *testing.T) {
 	} {
 		run(t, func(t *testing.T, r *rig) {
 			r.answers = answers
-			began, e := time.Now(), r.exporter
+			began := time.Now()
+			e := r.exporter
 			r.send(new(kmsg.MetadataRequest), 0, 0, nil)
 			synctest.Wait()
 			e.sender.Wait()

@@ -68,7 +68,8 @@ func Open(ctx context.Context, database *sql.DB, name string, opts ...kgo.Opt) (
 		wake:  make(chan struct{}, 1),
 	}
 	var err error
-	if db.admin, err = kgo.NewClient(db.opts...); err != nil {
+	db.admin, err = kgo.NewClient(db.opts...)
+	if err != nil {
 		return nil, fmt.Errorf("twophase: %w", err)
 	}
 	if err := db.connect(ctx); err != nil {
@@ -98,7 +99,8 @@ func (db *DB) connect(ctx context.Context) error {
 	metadata, err := noTopics.RequestWith(ctx, db.admin)
 	if err != nil {
 		return err
-	} else if metadata.ClusterID != nil {
+	}
+	if metadata.ClusterID != nil {
 		db.table.cluster = *metadata.ClusterID
 	}
 	if err := db.table.open(ctx); err != nil {
@@ -144,13 +146,15 @@ func (db *DB) Do(ctx context.Context, fn func(*Tx) error) error {
 	}
 	defer db.release(w)
 	tx := new(Tx)
-	if tx.sql, err = db.table.db.BeginTx(ctx, nil); err != nil {
+	tx.sql, err = db.table.db.BeginTx(ctx, nil)
+	if err != nil {
 		return err
 	}
 	defer tx.sql.Rollback()
 	if err := fn(tx); err != nil {
 		return err
-	} else if len(tx.records) == 0 {
+	}
+	if len(tx.records) == 0 {
 		return tx.sql.Commit() // a stored epoch would name the writer's next transaction
 	}
 	return db.commit(ctx, w, tx)
@@ -231,13 +235,15 @@ func (db *DB) acquire(ctx context.Context) (w *writer, err error) {
 	}
 	db.doing.Add(1)
 	if n := len(db.idle); n > 0 {
-		w, db.idle = db.idle[n-1], db.idle[:n-1]
+		w = db.idle[n-1]
+		db.idle = db.idle[:n-1]
 	}
 	db.mu.Unlock()
 	if w != nil {
 		return w, nil
 	}
-	if w, err = db.newWriter(ctx); err != nil {
+	w, err = db.newWriter(ctx)
+	if err != nil {
 		db.release(nil)
 		return nil, fmt.Errorf("twophase: %w", err)
 	}

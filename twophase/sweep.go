@@ -64,7 +64,8 @@ func (s *sweeper) run(ctx context.Context) {
 
 func (s *sweeper) sweep(ctx context.Context) error {
 	if time.Since(s.quietSince) >= closedInterval {
-		s.quiet, s.quietSince = map[string]bool{}, time.Now()
+		s.quiet = map[string]bool{}
+		s.quietSince = time.Now()
 	}
 	rows, states, err := s.describe(ctx)
 	if len(states) == 0 && err != nil {
@@ -85,7 +86,8 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		case !ok:
 		case described.State == "Ongoing":
 			t := transaction{r.id, described.ProducerEpoch}
-			if open[t] = cmp.Or(s.open[t], time.Now()); s.open == nil {
+			open[t] = cmp.Or(s.open[t], time.Now())
+			if s.open == nil {
 				open[t] = open[t].Add(-max(time.Since(time.UnixMilli(described.StartTimestamp)), 0))
 			}
 			if r.closed || time.Since(open[t]) >= stalledAfter {
@@ -124,7 +126,8 @@ func (s *sweeper) describe(ctx context.Context) ([]row, map[string]state, error)
 	if err != nil || len(rows) == 0 {
 		return nil, nil, err
 	}
-	req, states := new(kmsg.DescribeTransactionsRequest), map[string]state{}
+	req := new(kmsg.DescribeTransactionsRequest)
+	states := map[string]state{}
 	for _, r := range rows {
 		req.TransactionalIDs = append(req.TransactionalIDs, r.id)
 	}

@@ -68,10 +68,12 @@ func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 			return nil, err
 		}
 		w.close = sync.OnceFunc(w.client.Close)
-		if w.producerID, w.epoch, err = w.client.ProducerID(ctx); err != nil {
+		w.producerID, w.epoch, err = w.client.ProducerID(ctx)
+		if err != nil {
 			w.close()
 			return nil, db.explain(err)
-		} else if w.inits.Load() != 0 {
+		}
+		if w.inits.Load() != 0 {
 			w.close()
 			continue
 		}
@@ -143,7 +145,9 @@ func (w *writer) end(ctx context.Context, how kgo.TransactionEndTry) error {
 	if err != nil || id != w.producerID || epoch <= w.epoch || w.inits.Load() != 0 {
 		return errUnsound
 	}
-	if w.epoch, w.retired = epoch, epoch > lastEpoch; how == kgo.TryCommit {
+	w.epoch = epoch
+	w.retired = epoch > lastEpoch
+	if how == kgo.TryCommit {
 		w.stored = time.Now()
 	}
 	return nil

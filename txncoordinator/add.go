@@ -54,7 +54,8 @@ func (m *Machine) AddPartitions(
 		return to.Fail(kerr.UnsupportedVersion)
 	}
 	next := t.metadata
-	next.state, next.clientVersion = Ongoing, r.ClientVersion
+	next.state = Ongoing
+	next.clientVersion = r.ClientVersion
 	next.partitions = t.partitions.union(r.Partitions)
 	if t.state != Ongoing {
 		next.startMillis = now.UnixMilli()

@@ -31,7 +31,10 @@ func BenchmarkTransaction(b *testing.B) {
 		New: func(_, epoch int32) *Machine {
 			return New(Options{
 				CoordinatorEpoch: epoch,
-				NextProducerID:   func() (int64, error) { id++; return id, nil },
+				NextProducerID: func() (int64, error) {
+					id++
+					return id, nil
+				},
 				Settings: func() Settings {
 					return Settings{
 						TransactionVersion: 2, TimeoutInterval: time.Minute, Expiration: time.Hour,

@@ -80,10 +80,12 @@ func (c *clockHarness) advance(d time.Duration) {
 // expectStateFor checks that "a" stays in state for d and leaves it within the next second.
 func (c *clockHarness) expectStateFor(state kmsg.TransactionState, d time.Duration) {
 	c.t.Helper()
-	if c.advance(d); c.m.counts[state] != 1 {
+	c.advance(d)
+	if c.m.counts[state] != 1 {
 		c.t.Fatalf("%v ended before %v", state, d)
 	}
-	if c.advance(time.Second); c.m.counts[state] != 0 {
+	c.advance(time.Second)
+	if c.m.counts[state] != 0 {
 		c.t.Fatalf("%v outlasted %v", state, d)
 	}
 }
@@ -92,7 +94,8 @@ func TestWallClockStepMovesNoDeadline(t *testing.T) {
 	for _, step := range []time.Duration{0, time.Hour, -time.Hour} {
 		t.Run(step.String(), func(t *testing.T) {
 			c := newClockHarness(t)
-			a, began := c.m.txns["a"], c.now
+			a := c.m.txns["a"]
+			began := c.now
 			c.advance(20 * time.Second)
 			c.step(step)
 			c.add(1)
@@ -119,7 +122,8 @@ func TestWallClockStepMovesNoDeadline(t *testing.T) {
 			}))
 			c.step(step)
 			for want := range 2 {
-				if c.advance(time.Second); c.replies != want {
+				c.advance(time.Second)
+				if c.replies != want {
 					t.Errorf("%d replies after %ds of a wait of 2s", c.replies, want+1)
 				}
 			}

@@ -25,7 +25,8 @@ func (m *Machine) Marked(now time.Time, sent *Markers, partitions Partitions) co
 	if t == nil {
 		return coordinator.Output{}
 	}
-	if t.unmarked = t.unmarked.minus(partitions); len(t.unmarked) > 0 {
+	t.unmarked = t.unmarked.minus(partitions)
+	if len(t.unmarked) > 0 {
 		return coordinator.Output{}
 	}
 	return m.finish(t, now, !sent.Resent)
@@ -39,7 +40,8 @@ func (m *Machine) overtaken(now time.Time, sent *Markers) coordinator.Output {
 	if t == nil {
 		return coordinator.Output{}
 	}
-	t.unmarked, t.continued = nil, t.partitions
+	t.unmarked = nil
+	t.continued = t.partitions
 	return m.finish(t, now, false)
 }
 
@@ -74,7 +76,8 @@ func (m *Machine) finish(t *txn, now time.Time, mayDefer bool) coordinator.Outpu
 func (m *Machine) finishEmpty(t *txn) coordinator.Step {
 	return func(now time.Time) coordinator.Output {
 		out := m.finish(t, now, false)
-		out.Replies, out.Immediate = out.Immediate, nil
+		out.Replies = out.Immediate
+		out.Immediate = nil
 		return out
 	}
 }
@@ -100,9 +103,12 @@ func (t *txn) shownState() kmsg.TransactionState {
 // completed returns the metadata of t after its Complete record.
 func (t *txn) completed() metadata {
 	next := t.metadata
-	next.state, next.partitions = t.shownState(), nil
+	next.state = t.shownState()
+	next.partitions = nil
 	if t.nextProducerID != noProducerID {
-		next.producerID, next.epoch, next.nextProducerID = t.nextProducerID, 0, noProducerID
+		next.producerID = t.nextProducerID
+		next.epoch = 0
+		next.nextProducerID = noProducerID
 	}
 	return next
 }
@@ -128,9 +134,12 @@ func (m *Machine) completeAndBegin(
 ) coordinator.Output {
 	next := t.completed()
 	out := m.transition(t, next, now)
-	if out.Batch.Lazy = true; len(partitions) > 0 {
+	out.Batch.Lazy = true
+	if len(partitions) > 0 {
 		next.previousProducerID = next.producerID
-		next.state, next.partitions, next.startMillis = Ongoing, partitions, now.UnixMilli()
+		next.state = Ongoing
+		next.partitions = partitions
+		next.startMillis = now.UnixMilli()
 		out.Batch.Records = append(out.Batch.Records, m.record(t, next, now).Batch.Records...)
 	}
 	return out

@@ -107,7 +107,8 @@ func (m *Machine) prepare(t *txn, next *metadata, commit bool, now time.Time) er
 	}
 	next.partitions = t.added()
 	if t.state != Ongoing {
-		next.startMillis, next.partitions = now.UnixMilli(), nil
+		next.startMillis = now.UnixMilli()
+		next.partitions = nil
 	}
 	if next.clientVersion < controlmarkers.TransactionV2 || t.epoch == math.MaxInt16 {
 		return nil
@@ -119,7 +120,8 @@ func (m *Machine) prepare(t *txn, next *metadata, commit bool, now time.Time) er
 		}
 		next.nextProducerID = id
 	}
-	next.epoch, next.lastEpoch = t.epoch+1, t.epoch
+	next.epoch = t.epoch + 1
+	next.lastEpoch = t.epoch
 	return nil
 }
 
@@ -146,7 +148,8 @@ func (m *Machine) fence(t *txn, now time.Time) (coordinator.Output, error) {
 		return coordinator.Output{}, err
 	}
 	if next.clientVersion < controlmarkers.TransactionV2 && t.epoch < math.MaxInt16 {
-		next.epoch, next.lastEpoch = t.epoch+1, noEpoch
+		next.epoch = t.epoch + 1
+		next.lastEpoch = noEpoch
 	}
 	return m.appendPrepare(t, next, now), nil
 }

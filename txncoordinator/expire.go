@@ -28,9 +28,11 @@ func (m *Machine) scheduleAfter(t *txn, after int64) {
 		if t.timeoutMillis == noTimeout {
 			return
 		}
-		due, interval = t.started+int64(t.timeoutMillis)+1, s.TimeoutInterval
+		due = t.started + int64(t.timeoutMillis) + 1
+		interval = s.TimeoutInterval
 	case Empty, CompleteCommit, CompleteAbort:
-		due, interval = t.updated+s.Expiration.Milliseconds(), s.ExpirationInterval
+		due = t.updated + s.Expiration.Milliseconds()
+		interval = s.ExpirationInterval
 	default:
 		return
 	}

@@ -62,19 +62,23 @@ func (m *Machine) AwaitCommits(
 	drained := coordinator.Output{Immediate: to.Reply(m.tally()).Replies}
 	pending := 1
 	marked := func(time.Time) coordinator.Output {
-		if pending--; pending > 0 {
+		pending--
+		if pending > 0 {
 			return coordinator.Output{}
 		}
 		return drained
 	}
-	late, left := coordinator.Reply{To: to, Err: kerr.RequestTimedOut}, m.counts[PrepareCommit]
+	late := coordinator.Reply{To: to, Err: kerr.RequestTimedOut}
+	left := m.counts[PrepareCommit]
 	for _, t := range m.txns {
 		if left == 0 {
 			break
-		} else if t.state != PrepareCommit {
+		}
+		if t.state != PrepareCommit {
 			continue
 		}
-		if left--; len(t.unmarked) > 0 {
+		left--
+		if len(t.unmarked) > 0 {
 			pending++
 			m.park(t, &waiter{retry: marked}, late, now, limit)
 		}
@@ -94,7 +98,8 @@ func (m *Machine) tally() Tally { return Tally{m.hold.commits, m.counts[Ongoing]
 func (m *Machine) endHold(time.Time) coordinator.Output {
 	m.timers.Stop(m.hold.end)
 	out := coordinator.Output{Next: m.hold.parked}
-	m.hold.end, m.hold.parked = nil, nil
+	m.hold.end = nil
+	m.hold.parked = nil
 	return out
 }
 

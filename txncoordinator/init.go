@@ -47,7 +47,8 @@ func (m *Machine) InitProducerID(
 		t = m.add(r.TransactionalID)
 		t.producerID = id
 		t.timeoutMillis = r.TimeoutMillis
-		t.updateMillis, t.updated = now.UnixMilli(), m.clock.Millis(now)
+		t.updateMillis = now.UnixMilli()
+		t.updated = m.clock.Millis(now)
 		m.schedule(t)
 	}
 	if t.completing() {
@@ -71,8 +72,10 @@ func (m *Machine) InitProducerID(
 		return out
 	}
 	next := t.metadata
-	next.state, next.partitions = Empty, nil
-	next.startMillis, next.nextProducerID = -1, noProducerID
+	next.state = Empty
+	next.partitions = nil
+	next.startMillis = -1
+	next.nextProducerID = noProducerID
 	next.timeoutMillis = r.TimeoutMillis
 	if !retry {
 		if err := m.bumpEpoch(t, &next, expected); err != nil {
@@ -105,11 +108,15 @@ func (m *Machine) bumpEpoch(t *txn, next *metadata, expected Producer) error {
 		if err != nil {
 			return err
 		}
-		next.producerID, next.epoch, next.lastEpoch = id, 0, expected.Epoch
+		next.producerID = id
+		next.epoch = 0
+		next.lastEpoch = expected.Epoch
 	case expected == NoProducer:
-		next.epoch, next.lastEpoch = t.epoch+1, noEpoch
+		next.epoch = t.epoch + 1
+		next.lastEpoch = noEpoch
 	case expected.Epoch == t.epoch || t.epoch == noEpoch:
-		next.epoch, next.lastEpoch = t.epoch+1, t.epoch
+		next.epoch = t.epoch + 1
+		next.lastEpoch = t.epoch
 	case expected.Epoch == t.lastEpoch:
 		// A retry after a lost response receives the same producer.
 	default:

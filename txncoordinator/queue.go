@@ -85,13 +85,15 @@ func (s *Sender) dequeue(k queueKey) []markerBatch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.queues[k]
-	n, partitions := 0, 0
+	n := 0
+	partitions := 0
 	for n < len(q.batches) && (n == 0 || partitions < maxRequestPartitions) {
 		partitions += q.batches[n].partitions.Len()
 		n++
 	}
 	if n == 0 || s.closed {
-		if q.senders--; q.senders == 0 {
+		q.senders--
+		if q.senders == 0 {
 			delete(s.queues, k)
 		}
 		return nil

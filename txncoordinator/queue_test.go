@@ -64,7 +64,8 @@ func TestRepeatedRequestOutdatesTheFirst(t *testing.T) {
 		s.mu.Unlock()
 		time.Sleep(firstWait + responseGrace + minRetryBackoff)
 		s.expect("a", "CompleteCommit []", "t-0@2")
-		first, second := s.stamps[0], s.stamps[1]
+		first := s.stamps[0]
+		second := s.stamps[1]
 		other := protocol.MarkerStamp{Node: 2, BrokerEpoch: 1}
 		restarted := protocol.MarkerStamp{Node: 1, BrokerEpoch: first.BrokerEpoch + 1}
 		var g Gate

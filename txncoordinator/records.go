@@ -58,7 +58,8 @@ func encodeValue(m *metadata, level int16) []byte {
 	if m.state != Empty {
 		v.Topics = make([]kmsg.TxnMetadataValueTopic, len(m.partitions))
 		for i, t := range m.partitions {
-			v.Topics[i].Topic, v.Topics[i].Partitions = t.Name, t.Partitions
+			v.Topics[i].Topic = t.Name
+			v.Topics[i].Partitions = t.Partitions
 		}
 	}
 	v.LastUpdateTimestamp = m.updateMillis

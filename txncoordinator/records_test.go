@@ -146,7 +146,8 @@ func TestKafkaLog(t *testing.T) {
 		}
 		for len(rest) > 0 {
 			var b protocol.Batch
-			if b, rest, err = protocol.SplitBatch(rest); err != nil {
+			b, rest, err = protocol.SplitBatch(rest)
+			if err != nil {
 				t.Fatal(name, err)
 			}
 			replayKafkaBatch(t, m, b)
@@ -219,7 +220,8 @@ func FuzzReplay(f *testing.F) {
 			if txn.state == Empty {
 				txn.partitions = nil // not encoded in this state
 			}
-			got, want := fmt.Sprintf("%+v", again), fmt.Sprintf("%+v", txn.metadata)
+			got := fmt.Sprintf("%+v", again)
+			want := fmt.Sprintf("%+v", txn.metadata)
 			if got != want {
 				t.Errorf("%s: %s, was %s", id, got, want)
 			}
@@ -231,13 +233,15 @@ func FuzzReplay(f *testing.F) {
 // matches the overflowed length is unaffected.
 func TestOverlongID(t *testing.T) {
 	for _, n := range []int{1 << 15, 1<<16 + 1} {
-		c, id := newClockHarness(t), strings.Repeat("a", n)
+		c := newClockHarness(t)
+		id := strings.Repeat("a", n)
 		out := c.m.InitProducerID(c.now, noCaller, InitProducerID{id, 1000, NoProducer, 0})
 		if !out.Batch.Empty() || out.Replies[0].Err == nil {
 			t.Errorf("an id of %d bytes is accepted", n)
 		}
 		c.log = append(c.log, coordinator.Record{Key: encodeKey(id), Value: c.log[0].Value})
-		if c.restart(); len(c.m.txns) != 1 || c.m.txns["a"].state != Ongoing {
+		c.restart()
+		if len(c.m.txns) != 1 || c.m.txns["a"].state != Ongoing {
 			t.Errorf("an id of %d bytes changed the state", n)
 		}
 	}

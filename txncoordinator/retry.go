@@ -88,7 +88,8 @@ func (s *Sender) retryLoop(changed <-chan struct{}) {
 		case <-s.wakeRetry:
 			continue
 		case <-changed:
-			all, changed = true, s.opts.Changed()
+			all = true
+			changed = s.opts.Changed()
 		case <-timer.C:
 		}
 		for _, b := range s.takeParked(all) {

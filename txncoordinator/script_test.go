@@ -45,7 +45,8 @@ func (h *harness) run(t *testing.T, d *datadriven.TestData) string {
 	out := h.command(t, d)
 	synctest.Wait()
 	h.checkFold()
-	if out += h.newEvents(); out == "" || d.HasArg("quiet") {
+	out += h.newEvents()
+	if out == "" || d.HasArg("quiet") {
 		return "ok\n"
 	}
 	return out
@@ -210,7 +211,8 @@ func (h *harness) mark(t *testing.T, d *datadriven.TestData) string {
 			a.partitions = m.Partitions
 		}
 		rest := *m
-		if rest.Partitions = m.Partitions.minus(a.partitions); len(rest.Partitions) > 0 {
+		rest.Partitions = m.Partitions.minus(a.partitions)
+		if len(rest.Partitions) > 0 {
 			h.unacked[i] = &rest
 		} else {
 			h.unacked = slices.Delete(h.unacked, i, i+1)

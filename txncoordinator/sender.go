@@ -192,7 +192,9 @@ func (s *Sender) dropIfOrphaned(b markerBatch) bool {
 // sendTo writes b locally or queues it for a remote broker.
 func (s *Sender) sendTo(broker int32, b markerBatch) {
 	if broker != b.broker {
-		b.broker, b.delay, b.timeouts = broker, 0, 0
+		b.broker = broker
+		b.delay = 0
+		b.timeouts = 0
 	}
 	if broker == s.opts.NodeID {
 		s.sendLocal(b)
@@ -260,13 +262,15 @@ func newRequest(batches []markerBatch) *kmsg.WriteTxnMarkersRequest {
 	req.Markers = make([]kmsg.WriteTxnMarkersRequestMarker, len(batches))
 	for i, b := range batches {
 		m := &req.Markers[i]
-		m.ProducerID, m.ProducerEpoch = b.markers.Producer.ID, b.markers.Producer.Epoch
+		m.ProducerID = b.markers.Producer.ID
+		m.ProducerEpoch = b.markers.Producer.Epoch
 		m.Committed = b.markers.Commit
 		m.CoordinatorEpoch = b.markers.CoordinatorEpoch
 		m.TransactionVersion = int8(b.markers.TransactionVersion)
 		m.Topics = make([]kmsg.WriteTxnMarkersRequestMarkerTopic, len(b.partitions))
 		for j, t := range b.partitions {
-			m.Topics[j].Topic, m.Topics[j].Partitions = t.Name, t.Partitions
+			m.Topics[j].Topic = t.Name
+			m.Topics[j].Partitions = t.Partitions
 		}
 	}
 	return req
@@ -314,7 +318,8 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 			}
 			s.opts.Metrics.failed()
 			timedOut = timedOut || code == kerr.RequestTimedOut.Code
-			retry, cause = retry.with(t.Name, partition), failure
+			retry = retry.with(t.Name, partition)
+			cause = failure
 		}
 	}
 	if len(done) > 0 {
@@ -330,7 +335,8 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 	if timedOut {
 		b.timeouts++
 	}
-	switch b = b.subset(retry); {
+	b = b.subset(retry)
+	switch {
 	case len(retry) == 0:
 	case s.moved(b):
 		s.dispatch(b)

@@ -137,7 +137,9 @@ func (b *fakeBrokers) remote(
 		}
 	}
 	b.mu.Lock()
-	down, paused, stalled := b.down[broker], b.paused == broker, b.stalled
+	down := b.down[broker]
+	paused := b.paused == broker
+	stalled := b.stalled
 	stamp, _ := protocol.MarkerStampOf(req)
 	b.stamps = append(b.stamps, stamp)
 	b.mu.Unlock()

@@ -164,8 +164,13 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 		t.started = m.recorded
 	}
 	t.metadata = next
-	t.unmarked, t.continued, t.bumpedFrom, t.marked, t.deferred = nil, nil, nil, false, false
-	if m.timers.Stop(t.completion); t.state != Ongoing {
+	t.unmarked = nil
+	t.continued = nil
+	t.bumpedFrom = nil
+	t.marked = false
+	t.deferred = false
+	m.timers.Stop(t.completion)
+	if t.state != Ongoing {
 		t.reserved = nil
 	}
 	if t.completing() {
@@ -201,7 +206,8 @@ func (m *Machine) Recover(now time.Time) coordinator.Output {
 	m.clock = coordinator.StartClock(now)
 	var out coordinator.Output
 	for _, t := range m.sorted() {
-		t.started, t.updated = m.clock.Loaded(t.startMillis), m.clock.Loaded(t.updateMillis)
+		t.started = m.clock.Loaded(t.startMillis)
+		t.updated = m.clock.Loaded(t.updateMillis)
 		m.schedule(t)
 		if !t.completing() {
 			continue
@@ -211,7 +217,8 @@ func (m *Machine) Recover(now time.Time) coordinator.Output {
 			continue
 		}
 		markers := m.markersOf(t.id, &t.metadata)
-		markers.Resent, out.Effects = true, append(out.Effects, markers)
+		markers.Resent = true
+		out.Effects = append(out.Effects, markers)
 	}
 	return out
 }
@@ -240,7 +247,8 @@ func (m *Machine) transition(t *txn, next metadata, now time.Time) coordinator.O
 
 // record appends next as the state of t.
 func (m *Machine) record(t *txn, next metadata, now time.Time) coordinator.Output {
-	next.updateMillis, m.recorded = now.UnixMilli(), m.clock.Millis(now)
+	next.updateMillis = now.UnixMilli()
+	m.recorded = m.clock.Millis(now)
 	var out coordinator.Output
 	out.Batch.Records = []coordinator.KeyValue{{
 		Key:   encodeKey(t.id),

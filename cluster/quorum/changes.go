@@ -69,7 +69,9 @@ func (v *view) next() (_ *change, waiting bool) {
 				return &change{node: n, remove: true, event: "a node has a new disk"}, false
 			}
 		case !n.Voter && v.dynamic && s.AutoJoin && !s.offers():
-			if n.Voter, waiting = true, true; v.caughtUp(id) {
+			n.Voter = true
+			waiting = true
+			if v.caughtUp(id) {
 				return &change{node: n, event: "a voter has joined"}, false
 			}
 		}
@@ -83,7 +85,8 @@ func (v *view) describe(n Node) Node {
 		return n
 	}
 	if !n.described {
-		n.described, n.Address = true, v.address(n.ID)
+		n.described = true
+		n.Address = v.address(n.ID)
 	}
 	if s := v.running[n.ID]; s != nil && s.Directory == n.directory {
 		if !s.DirectoryID.IsZero() {
@@ -113,7 +116,8 @@ func (v *view) checkRemoval(id int32) error {
 }
 
 func (m *Member) view() *view {
-	own, committed := m.status(), m.raft.CommitIndex()
+	own := m.status()
+	committed := m.raft.CommitIndex()
 	v := &view{
 		config: m.config(), listed: m.self.Voters, address: m.Address,
 		dynamic: own.Dynamic || len(m.self.Voters) == 0, running: map[int32]*status{},
@@ -146,7 +150,8 @@ func (m *Member) reconfigure() {
 				return c, nil
 			})
 			if err != nil || waiting {
-				changed, retry = nil, time.After(changeInterval)
+				changed = nil
+				retry = time.After(changeInterval)
 			}
 		}
 		select {
@@ -171,7 +176,8 @@ func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) 
 		err := m.tryChange(ctx, plan)
 		if err != raft.ErrEnqueueTimeout || time.Now().After(deadline) {
 			return err
-		} else if ctx.Err() != nil {
+		}
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
@@ -179,7 +185,8 @@ func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) 
 
 // tryChange returns raft.ErrEnqueueTimeout if the change has not begun within maxViewAge.
 func (m *Member) tryChange(ctx context.Context, plan func(*view) (*change, error)) error {
-	term, deadline := m.raft.CurrentTerm(), time.Now().Add(maxViewAge)
+	term := m.raft.CurrentTerm()
+	deadline := time.Now().Add(maxViewAge)
 	if m.ctx.Err() != nil || !m.Leads(term) {
 		return raft.ErrNotLeader
 	}
@@ -198,12 +205,14 @@ func (m *Member) tryChange(ctx context.Context, plan func(*view) (*change, error
 	}
 	if !m.Leads(term) || !slices.Equal(m.config().nodes, v.config.nodes) {
 		return raft.ErrLeadershipLost
-	} else if old, _ := v.config.node(c.node.ID); c.node.Voter && !old.Voter &&
+	}
+	if old, _ := v.config.node(c.node.ID); c.node.Voter && !old.Voter &&
 		m.opts.Barred(c.node) {
 		return fmt.Errorf("%w: it has been removed", ErrUnreachable) // and is about to exit
 	}
 	defer m.notify()
-	if err = m.apply(c, v.config, time.Until(deadline)); err == nil && c.event != "" {
+	err = m.apply(c, v.config, time.Until(deadline))
+	if err == nil && c.event != "" {
 		kind := map[bool]string{true: "voter", false: "observer"}[c.node.Voter]
 		m.opts.Logger.Info(c.event, slog.Int(kind, int(c.node.ID)))
 	}
@@ -222,7 +231,8 @@ func (m *Member) Unchanged(ctx context.Context, f func()) {
 }
 
 func (m *Member) apply(c *change, from *configuration, timeout time.Duration) error {
-	id, address := serverID(c.node.ID), c.node.raftAddress()
+	id := serverID(c.node.ID)
+	address := c.node.raftAddress()
 	switch old, _ := from.node(c.node.ID); {
 	case timeout <= 0: // raft would wait forever
 		return raft.ErrEnqueueTimeout
@@ -254,7 +264,8 @@ func (m *Member) changeSoon(ctx context.Context, plan func(*view) (*change, erro
 		again := false
 		err := m.change(ctx, func(v *view) (c *change, err error) {
 			c, _ = v.next()
-			if again = c != nil && v.dynamic; again {
+			again = c != nil && v.dynamic
+			if again {
 				return c, nil
 			}
 			return plan(v)
@@ -263,7 +274,8 @@ func (m *Member) changeSoon(ctx context.Context, plan func(*view) (*change, erro
 			errors.Is(err, ErrNotRemovable)
 		if again && err == nil {
 			continue
-		} else if deadline.IsZero() { // the wait for other changes does not count
+		}
+		if deadline.IsZero() { // the wait for other changes does not count
 			deadline = time.Now().Add(m.opts.Raft.ElectionTimeout)
 		}
 		if !passing || time.Now().After(deadline) {
@@ -327,7 +339,8 @@ func (m *Member) RemoveVoter(ctx context.Context, id int32, directoryID protocol
 func (m *Member) Forget(id int32) (wasMember bool, err error) {
 	err = m.change(m.ctx, func(v *view) (*change, error) {
 		n, known := v.config.node(id)
-		if wasMember = known && !(n.Voter && v.dynamic); !wasMember {
+		wasMember = known && !(n.Voter && v.dynamic)
+		if !wasMember {
 			return nil, nil
 		}
 		if m.Peer(id).Reachable {

@@ -93,7 +93,8 @@ func (c *testCluster) start(id int32, changes ...func(*Membership)) *Member {
 	}
 	c.log = &fullLog{LogStore: c.disks[id]}
 	conf := raft.DefaultConfig()
-	conf.Logger, conf.CommitTimeout = hclog.NewNullLogger(), 200*time.Millisecond
+	conf.Logger = hclog.NewNullLogger()
+	conf.CommitTimeout = 200 * time.Millisecond
 	conf.ShutdownOnRemove = false
 	m, err := Open(Options{
 		NodeID: id, ClusterID: func() string { return "c" }, Raft: conf, Machine: &raft.MockFSM{},
@@ -155,7 +156,8 @@ func wantError(t *testing.T, got, want error) {
 
 func TestOneVoterBecomesThreeAndAnotherOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := newTestCluster(t), t.Context()
+		c := newTestCluster(t)
+		ctx := t.Context()
 		leader := c.start(1, founder)
 		c.start(2)
 		c.start(3)
@@ -284,7 +286,8 @@ func TestKilledObserverIsGoneAtOnce(t *testing.T) {
 			t.Fatalf("a running node is gone: %v", err)
 		}
 		c.kill(2)
-		if time.Sleep(20 * time.Millisecond); !leader.Peer(2).Gone {
+		time.Sleep(20 * time.Millisecond)
+		if !leader.Peer(2).Gone {
 			t.Errorf("not gone: %+v", leader.Peer(2))
 		}
 		_, err := leader.Forget(2)
@@ -297,7 +300,8 @@ func TestEmptiedDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
 		all := func(ms *Membership) {
-			ms.Bootstrap, ms.FoundWithBootstrap = []string{hostOf(1), hostOf(2), hostOf(3)}, true
+			ms.Bootstrap = []string{hostOf(1), hostOf(2), hostOf(3)}
+			ms.FoundWithBootstrap = true
 		}
 		wipe := func(id int32) {
 			c.kill(id)
@@ -340,7 +344,8 @@ func TestFoundersIDCanBeUsedAgain(t *testing.T) {
 		delete(c.disks, 1)
 		term := second.raft.CurrentTerm()
 		c.start(1, func(ms *Membership) { ms.Bootstrap = []string{hostOf(2)} })
-		if c.want(1, []int32{2}, []int32{1}); !second.Leads(term) {
+		c.want(1, []int32{2}, []int32{1})
+		if !second.Leads(term) {
 			t.Error("the new node has caused an election")
 		}
 	})
@@ -349,7 +354,10 @@ func TestFoundersIDCanBeUsedAgain(t *testing.T) {
 func TestTwoQuorumsWithOneClusterIDDoNotMix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
-		c.start(2, func(ms *Membership) { ms.Founders, ms.Bootstrap = []int32{2}, nil })
+		c.start(2, func(ms *Membership) {
+			ms.Founders = []int32{2}
+			ms.Bootstrap = nil
+		})
 		c.start(3, func(ms *Membership) { ms.Bootstrap = []string{hostOf(2)} })
 		c.kill(2)
 		c.kill(3)
@@ -387,7 +395,8 @@ func TestBootstrapAddressThatLedToASearchingNodeIsDialedAgain(t *testing.T) {
 			c.alias(name, c.node(wrong))
 			time.Sleep(5 * maxRedial)
 			c.alias(name, first)
-			if time.Sleep(5 * maxRedial); m.leaderStatus().NodeID != 1 {
+			time.Sleep(5 * maxRedial)
+			if m.leaderStatus().NodeID != 1 {
 				t.Errorf("after node %d has answered, the leader is not found", wrong)
 			}
 		})
@@ -399,14 +408,16 @@ func TestNodeThatLaterReachesItselfFoundsNoSecondQuorum(t *testing.T) {
 		const balancer = "balancer:1"
 		c := newTestCluster(t)
 		founding := func(ms *Membership) {
-			ms.Bootstrap, ms.FoundWithBootstrap = []string{balancer}, true
+			ms.Bootstrap = []string{balancer}
+			ms.FoundWithBootstrap = true
 		}
 		other := c.start(1, func(ms *Membership) { ms.Bootstrap = []string{"nowhere:1"} })
 		m := c.start(2, founding)
 		c.alias(balancer, other)
 		time.Sleep(maxRedial + campaignStep)
 		c.alias(balancer, m)
-		if time.Sleep(maxRedial + campaignStep); m.firstVoters() != nil {
+		time.Sleep(maxRedial + campaignStep)
+		if m.firstVoters() != nil {
 			t.Errorf("it founds a quorum of %v", m.firstVoters())
 		}
 	})

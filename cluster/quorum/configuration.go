@@ -52,10 +52,12 @@ func (n Node) raftAddress() raft.ServerAddress {
 func parseAddress(a raft.ServerAddress) (n Node, ok bool) {
 	parts := strings.SplitN(string(a), "/", 4)
 	id, err := strconv.ParseInt(parts[0], 10, 32)
-	if n.ID = int32(id); err != nil || len(parts) < 2 {
+	n.ID = int32(id)
+	if err != nil || len(parts) < 2 {
 		return n, false
 	}
-	if n.described = len(parts) == 4; n.described {
+	n.described = len(parts) == 4
+	if n.described {
 		n.DirectoryID, _ = protocol.ParseUUID(parts[2])
 		n.Address = parts[3]
 	}
@@ -95,15 +97,18 @@ func parseConfiguration(servers []raft.Server, origin protocol.UUID) *configurat
 	c := &configuration{servers: servers}
 	for _, s := range servers {
 		n, ok := parseAddress(s.Address)
-		if n.Voter = s.Suffrage == raft.Voter; !ok {
-			n.directory, n.single = origin, true
+		n.Voter = s.Suffrage == raft.Voter
+		if !ok {
+			n.directory = origin
+			n.single = true
 		}
 		c.nodes = append(c.nodes, n)
 	}
 	slices.SortFunc(c.nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	for _, n := range c.nodes {
 		if n.Voter {
-			c.voters, c.dynamic = append(c.voters, n.ID), c.dynamic || n.described
+			c.voters = append(c.voters, n.ID)
+			c.dynamic = c.dynamic || n.described
 		} else {
 			c.observers = append(c.observers, n.ID)
 		}
@@ -159,7 +164,8 @@ func (m *Member) Voters() []int32 {
 
 // Nodes returns the voters and the observers, sorted by id, with the addresses that this node uses.
 func (m *Member) Nodes() []Node {
-	c, voters := m.config(), m.Voters()
+	c := m.config()
+	voters := m.Voters()
 	nodes := slices.Clone(c.nodes)
 	for _, id := range voters {
 		if _, ok := c.node(id); !ok {

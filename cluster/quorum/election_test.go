@@ -77,8 +77,10 @@ func startVoters(t *testing.T) map[int32]*testVoter {
 	for id, v := range voters {
 		v.InmemStore = raft.NewInmemStore()
 		conf := raft.DefaultConfig()
-		conf.Logger, conf.CommitTimeout = hclog.NewNullLogger(), 200*time.Millisecond
-		conf.HeartbeatTimeout, conf.ElectionTimeout = time.Minute, time.Minute
+		conf.Logger = hclog.NewNullLogger()
+		conf.CommitTimeout = 200 * time.Millisecond
+		conf.HeartbeatTimeout = time.Minute
+		conf.ElectionTimeout = time.Minute
 		conf.LeaderLeaseTimeout = time.Minute
 		m, err := Open(Options{
 			NodeID: id, Voters: []config.Voter{{ID: 1}, {ID: 2}, {ID: 3}},
@@ -88,7 +90,8 @@ func startVoters(t *testing.T) map[int32]*testVoter {
 				peer := voters[to].member.Load()
 				if peer == nil && v.cut.Load() {
 					return nil, syscall.ETIMEDOUT
-				} else if peer == nil {
+				}
+				if peer == nil {
 					return nil, syscall.ECONNREFUSED
 				}
 				near, far := net.Pipe()
@@ -117,7 +120,8 @@ func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		voters := startVoters(t)
 		id := voters[1].member.Load().Leader()
-		winner, other := voters[id].member.Load(), id%3+1
+		winner := voters[id].member.Load()
+		other := id%3 + 1
 		term := winner.raft.CurrentTerm()
 		for range 10 { // some come just after a heartbeat
 			err := winner.transport.RequestVote(serverID(other),
@@ -125,7 +129,8 @@ func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
 					RPCHeader: winner.header(), Term: term, LastLogIndex: 1,
 					LeadershipTransfer: true,
 				}, new(raft.RequestVoteResponse))
-			if time.Sleep(time.Second); err != nil || !winner.Leads(term) {
+			time.Sleep(time.Second)
+			if err != nil || !winner.Leads(term) {
 				t.Fatalf("leads: %t, %v", winner.Leads(term), err)
 			}
 		}
@@ -153,14 +158,16 @@ func TestLastEntryOfALostLeaderCancelsNoTurn(t *testing.T) {
 		voters := startVoters(t)
 		id := voters[1].member.Load().Leader()
 		rest := slices.DeleteFunc([]int32{1, 2, 3}, func(other int32) bool { return other == id })
-		first, second := voters[rest[0]], voters[rest[1]]
+		first := voters[rest[0]]
+		second := voters[rest[1]]
 		unaware := first.member.Load()
 		second.fsync.Store(int64(50 * time.Millisecond))
 		voters[id].member.Load().raft.Apply([]byte("x"), 0)
 		synctest.Wait()
 		first.cut.Store(true)
 		voters[id].member.Swap(nil).Disconnect()
-		if time.Sleep(time.Second / 2); unaware.Leader() != rest[1] {
+		time.Sleep(time.Second / 2)
+		if unaware.Leader() != rest[1] {
 			t.Errorf("the leader is %d, want %d", unaware.Leader(), rest[1])
 		}
 	})
@@ -194,7 +201,8 @@ func TestOneElectionSufficesOnSlowDisks(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				voters := startVoters(t)
 				id := voters[1].member.Load().Leader()
-				old, other := voters[id], voters[id%3+1].member.Load()
+				old := voters[id]
+				other := voters[id%3+1].member.Load()
 				term := other.raft.CurrentTerm()
 				for _, v := range voters {
 					v.fsync.Store(int64(fsync.others))
@@ -217,7 +225,8 @@ func TestBrokenIdleConnectionsCostNoElection(t *testing.T) {
 		voters := startVoters(t)
 		id := voters[1].member.Load().Leader()
 		next := id%3 + 1
-		first, to := voters[next].member.Load(), next%3+1
+		first := voters[next].member.Load()
+		to := next%3 + 1
 		if to < next {
 			first, next, to = voters[to].member.Load(), to, next
 		}

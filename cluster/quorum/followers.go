@@ -21,14 +21,16 @@ func (m *Member) noteProgress(
 	if n := len(req.Entries); n > 0 && resp.Success {
 		end = req.Entries[n-1].Index
 	}
-	now, last := time.Now(), m.raft.LastIndex()
+	now := time.Now()
+	last := m.raft.LastIndex()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.peers[id]
 	if p == nil {
 		return
 	}
-	p.progress.LastIndex, p.progress.LastContact = end, now
+	p.progress.LastIndex = end
+	p.progress.LastContact = now
 	if end >= last {
 		p.progress.CaughtUp = now
 	}
@@ -75,7 +77,9 @@ func (m *Member) sendEmpty(to int32, c commit) (resp raft.AppendEntriesResponse,
 	}
 	req := raft.AppendEntriesRequest{RPCHeader: m.header(), Term: c.term}
 	if c.index > 0 {
-		req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = c.index, c.term, c.index
+		req.PrevLogEntry = c.index
+		req.PrevLogTerm = c.term
+		req.LeaderCommitIndex = c.index
 	}
 	err = redialing(m.transport.NetworkTransport.AppendEntries,
 		serverID(to), n.raftAddress(), &req, &resp)
@@ -109,7 +113,10 @@ func (m *Member) Announce(term, index uint64) {
 // announce sends the commits to one follower. It tries again for a short time if the announcement
 // has overtaken the entry.
 func (m *Member) announce(ctx context.Context, p *peer) {
-	const firstRetry, lastRetry = time.Millisecond, 64 * time.Millisecond
+	const (
+		firstRetry = time.Millisecond
+		lastRetry  = 64 * time.Millisecond
+	)
 	var c commit
 	var retry <-chan time.Time
 	for pause := firstRetry; ; {

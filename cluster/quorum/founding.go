@@ -34,11 +34,13 @@ func (m *Member) search(i int) {
 		return m.opts.DialAddress(ctx, m.opts.Bootstrap[i])
 	}
 	for pause := minRedial; m.ctx.Err() == nil; {
-		changed, c := m.Changed(), m.contactList()[i]
+		changed := m.Changed()
+		c := m.contactList()[i]
 		var retry <-chan time.Time
 		if m.needsContact(c) {
 			conn, s, err := m.open(m.ctx, hello{To: anyNode}, dial)
-			if c.err = err; err == nil {
+			c.err = err
+			if err == nil {
 				conn.Close()
 				// Only a cluster replaces a live contact, or a second quorum could be founded.
 				if joined := len(s.Members) > 0; joined || !m.isLive(c) {
@@ -47,7 +49,9 @@ func (m *Member) search(i int) {
 				}
 			}
 			m.noteContact(i, c)
-			changed, retry, pause = nil, time.After(pause), min(2*pause, maxRedial)
+			changed = nil
+			retry = time.After(pause)
+			pause = min(2*pause, maxRedial)
 		} else {
 			pause = minRedial
 		}
@@ -142,14 +146,17 @@ func (m *Member) foundingDelay() time.Duration {
 // firstConfiguration returns the configuration of a new quorum, which is the same on each voter. ok
 // is true if all voters are present, agree on who they are, and none has a configuration.
 func (m *Member) firstConfiguration() (c raft.Configuration, origin protocol.UUID, ok bool) {
-	clusterID, voters, static := "", m.firstVoters(), m.self.listed()
+	clusterID := ""
+	voters := m.firstVoters()
+	static := m.self.listed()
 	if len(m.config().nodes) > 0 || len(voters) == 0 || m.survivor() >= 0 {
 		return c, origin, false
 	}
 	for i, id := range voters {
 		s, err := m.watched(id)
 		if id == m.self.NodeID {
-			s, err = m.status(), nil
+			s = m.status()
+			err = nil
 		}
 		clusterID = cmp.Or(clusterID, s.ClusterID)
 		if err != nil || len(s.Members) > 0 || s.ClusterID != "" && s.ClusterID != clusterID ||

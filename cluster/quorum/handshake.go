@@ -114,7 +114,8 @@ func readMessage(r io.Reader, message any) error {
 // watches under the caller's id. Both are zero if there is none.
 func (s *status) refusalOf(h *hello, known Node, running *status) (reason string, retry bool) {
 	from := &h.From
-	if reason = s.mismatch(h, known); reason != "" {
+	reason = s.mismatch(h, known)
+	if reason != "" {
 		return reason, false
 	}
 	const used = "node id %d is used by a running node: give each node its own node.id"
@@ -177,16 +178,20 @@ func (m *Member) open(
 ) (conn net.Conn, peer status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if conn, err = dial(ctx); err != nil {
+	conn, err = dial(ctx)
+	if err != nil {
 		return nil, peer, err
 	}
-	if conn, err = m.streams.track(conn); err != nil {
+	conn, err = m.streams.track(conn)
+	if err != nil {
 		return nil, peer, err
 	}
 	socket := conn // a return clears conn, possibly while the function below runs
 	disarm := context.AfterFunc(ctx, func() { socket.Close() })
-	h.Version, h.From = handshakeVersion, m.status()
-	if _, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h)); err == nil {
+	h.Version = handshakeVersion
+	h.From = m.status()
+	_, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h))
+	if err == nil {
 		err = readMessage(conn, &peer)
 	}
 	if !disarm() {
@@ -244,7 +249,8 @@ func (m *Member) Accept(ctx context.Context, socket net.Conn, denied error) {
 	if err != nil {
 		return
 	}
-	own, isRaft := m.answer(&h, denied), !h.Directory.IsZero()
+	own := m.answer(&h, denied)
+	isRaft := !h.Directory.IsZero()
 	if own.Refusal == "" && !isRaft && !h.Offer {
 		hangUp, ok := m.noteCaller(&h.From, conn)
 		defer hangUp()
@@ -285,7 +291,9 @@ func (m *Member) answer(h *hello, denied error) status {
 	}
 	own := m.status()
 	if h.Probe {
-		own.End, own.Refusal, own.Retry = m.position(), "a probe ends here", true
+		own.End = m.position()
+		own.Refusal = "a probe ends here"
+		own.Retry = true
 		return own
 	}
 	own.Refusal, own.Retry = own.refusalOf(h, known, &running)
@@ -296,7 +304,8 @@ func (m *Member) answer(h *hello, denied error) status {
 		return own
 	}
 	if err := m.join(h.From.Origin); err != nil {
-		own.Refusal, own.Retry = err.Error(), true
+		own.Refusal = err.Error()
+		own.Retry = true
 	} else if *m.origin.Load() != h.From.Origin {
 		own.Refusal = "it has joined another quorum"
 	}
@@ -313,7 +322,8 @@ func (m *Member) outlives(rival *status) bool {
 		return true
 	}
 	if p.rival != rival.Incarnation {
-		p.rival, p.rivalSince = rival.Incarnation, p.received
+		p.rival = rival.Incarnation
+		p.rivalSince = p.received
 	}
 	return p.received > p.rivalSince+1 // one status may have been on its way
 }

@@ -33,12 +33,23 @@ func TestJudge(t *testing.T) {
 		{func(h *hello) { h.From.NodeID = 4 }, false, "not among the voters"},
 		{func(h *hello) { h.From.Voters = []int32{1, 2} }, false, "different voters"},
 		{func(h *hello) { h.From.NodeID = 1 }, false, "node id 1 is used"},
-		{func(h *hello) { h.From.NodeID, h.From.Address = 4, "" }, false, ""},
-		{func(h *hello) { h.From.NodeID, h.From.Voters = 4, nil }, false, ""},
+		{func(h *hello) {
+			h.From.NodeID = 4
+			h.From.Address = ""
+		}, false, ""},
+		{func(h *hello) {
+			h.From.NodeID = 4
+			h.From.Voters = nil
+		}, false, ""},
 		{func(h *hello) { h.From.Address = "h\n:1" }, false, "malformed"},
-		{func(h *hello) { h.From.Incarnation[0], h.From.Address = 9, "x:1" }, true, "id 2 is used"},
+		{func(h *hello) {
+			h.From.Incarnation[0] = 9
+			h.From.Address = "x:1"
+		}, true, "id 2 is used"},
 		{func(h *hello) { // a clone's vote
-			h.From.Incarnation[0], h.From.Address, h.Directory = 9, "x:1", protocol.UUID{1}
+			h.From.Incarnation[0] = 9
+			h.From.Address = "x:1"
+			h.Directory = protocol.UUID{1}
 		}, true, "id 2 is used"},
 		{func(h *hello) {
 			h.From = status{identity: identity{4, protocol.UUID{4}, nil, protocol.UUID{4}}}
@@ -46,9 +57,13 @@ func TestJudge(t *testing.T) {
 		{emptied, true, "node id 2 is used"},
 		{emptied, false, "node 2 has lost the disk"},
 		{func(h *hello) { h.Directory = protocol.UUID{9} }, false, "node 1 has another disk"},
-		{func(h *hello) { emptied(h); h.Directory = protocol.UUID{1} }, false, ""},
+		{func(h *hello) {
+			emptied(h)
+			h.Directory = protocol.UUID{1}
+		}, false, ""},
 	} {
-		own, h := testStatus(1), hello{Version: handshakeVersion, From: testStatus(2), To: 1}
+		own := testStatus(1)
+		h := hello{Version: handshakeVersion, From: testStatus(2), To: 1}
 		c.change(&h)
 		var running status
 		if c.running {

@@ -232,7 +232,10 @@ func (m *Member) openRaft() (err error) {
 	}
 	o.Raft.LocalID = serverID(o.NodeID)
 	log := &guardedLog{LogStore: o.Log, closing: m.ctx.Done(), disk: &m.disk}
-	log.leads = func() bool { <-m.started; return m.raft.State() == raft.Leader }
+	log.leads = func() bool {
+		<-m.started
+		return m.raft.State() == raft.Leader
+	}
 	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m}, o.Snapshots,
 		m.transport)
 	close(m.started)
@@ -422,7 +425,8 @@ func (m *Member) resign() (exhausted bool) {
 			!m.Peer(n.ID).Reachable || m.IsSuspect(n.ID) {
 			continue
 		}
-		if exhausted = p.successor.Swap(term) == term; !exhausted {
+		exhausted = p.successor.Swap(term) == term
+		if !exhausted {
 			m.raft.LeadershipTransferToServer(serverID(n.ID), n.raftAddress()).Error()
 			break
 		}
@@ -431,7 +435,8 @@ func (m *Member) resign() (exhausted bool) {
 }
 
 func (m *Member) status() status {
-	o, c := &m.opts, m.config()
+	o := &m.opts
+	c := m.config()
 	s := status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: o.ClusterID(), Leader: m.Leader(),
 		Members: map[int32]protocol.UUID{}, Pulse: m.assessment.Load().pulse,
@@ -439,14 +444,16 @@ func (m *Member) status() status {
 		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
 		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
 	}
-	if s.Origin = *m.origin.Load(); s.offers() {
+	s.Origin = *m.origin.Load()
+	if s.offers() {
 		s.BrokerAddress = o.BrokerAddress
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, n := range c.nodes {
 		if n.Voter {
-			s.Members[n.ID], s.Addresses[n.ID] = n.directory, m.claimedAddressLocked(n.ID)
+			s.Members[n.ID] = n.directory
+			s.Addresses[n.ID] = m.claimedAddressLocked(n.ID)
 		}
 	}
 	if len(c.nodes) == 0 {

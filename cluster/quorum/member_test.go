@@ -66,7 +66,8 @@ func (m *Member) appendFrom3(term uint64, entries ...*raft.Log) (accepted bool) 
 	req := &raft.AppendEntriesRequest{
 		RPCHeader: m.header(), Term: term, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries,
 	}
-	req.ID, req.Addr = []byte(serverID(3)), []byte(address(3, protocol.UUID{3}))
+	req.ID = []byte(serverID(3))
+	req.Addr = []byte(address(3, protocol.UUID{3}))
 	answer := make(chan raft.RPCResponse, 1)
 	m.transport.deliver(m.ctx, raft.RPC{Command: req, RespChan: answer})
 	return (<-answer).Response.(*raft.AppendEntriesResponse).Success
@@ -99,7 +100,8 @@ func TestConfirmationsDoNotPileUpAtASilentVoter(t *testing.T) {
 			return nil, ctx.Err()
 		}
 		m := openWith(t, raft.NewInmemStore(), silent)
-		before, goroutines := dials.Load(), runtime.NumGoroutine()
+		before := dials.Load()
+		goroutines := runtime.NumGoroutine()
 		for range 200 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			if m.Confirm(ctx, 1) == nil {

@@ -24,12 +24,14 @@ func (m *Member) offer(ctx context.Context, to int32) {
 			disarm := context.AfterFunc(ctx, func() { conn.Close() })
 			conn.SetReadDeadline(time.Now().Add(offerLifetime))
 			_, err = io.ReadFull(conn, make([]byte, len(protocol.StreamMagic)))
-			if conn.SetReadDeadline(time.Time{}); disarm() && err == nil {
+			conn.SetReadDeadline(time.Time{})
+			if disarm() && err == nil {
 				m.spawn(func() { m.Accept(m.ctx, conn, nil) })
 				pause = minRedial
 				continue
 			}
-			if conn.Close(); errors.Is(err, os.ErrDeadlineExceeded) {
+			conn.Close()
+			if errors.Is(err, os.ErrDeadlineExceeded) {
 				continue
 			}
 		}
@@ -69,7 +71,9 @@ func (m *Member) takeOffer(ctx context.Context, p *peer) (net.Conn, error) {
 	var probed chan error
 	for {
 		m.mu.Lock()
-		changed, calls, address := m.changed, slices.Clone(p.calls), p.last.BrokerAddress
+		changed := m.changed
+		calls := slices.Clone(p.calls)
+		address := p.last.BrokerAddress
 		m.mu.Unlock()
 		if len(calls) == 0 && probed == nil {
 			if address == "" || m.opts.Probe == nil {

@@ -35,7 +35,8 @@ type peer struct {
 }
 
 func (p *peer) noteAddress(s *status) {
-	if p.offering = s.offers(); validAddress(s.Address) {
+	p.offering = s.offers()
+	if validAddress(s.Address) {
 		p.claimed = s.Address
 	}
 }
@@ -99,7 +100,10 @@ func (m *Member) isLost() bool {
 // updatePeers starts and ends watches. Every node watches the voters, by its own configuration and
 // by that of the nodes that follow a leader. A voter also watches the observers and its callers.
 func (m *Member) updatePeers() {
-	c, votes, lost, self := m.config(), m.votes(), m.isLost(), m.self.NodeID
+	c := m.config()
+	votes := m.votes()
+	lost := m.isLost()
+	self := m.self.NodeID
 	if m.Leader() == self || m.leaderStatus().Members[self] == m.self.Directory {
 		m.autoJoin.Store(false)
 	}
@@ -135,10 +139,12 @@ func (m *Member) updatePeers() {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.peers)) {
-		if p := m.peers[id]; !slices.Contains(wanted, id) {
+		p := m.peers[id]
+		if !slices.Contains(wanted, id) {
 			if p.stop != nil {
 				p.stop()
-				p.stop, p.watch = nil, watch{err: errNotDialed}
+				p.stop = nil
+				p.watch = watch{err: errNotDialed}
 			}
 			if len(p.calls) == 0 {
 				delete(m.peers, id)
@@ -158,7 +164,8 @@ func (m *Member) takeHintsLocked(p *peer) []int32 {
 		address := p.last.Addresses[id]
 		if v := m.addPeerLocked(id); v.err != nil && len(v.calls) == 0 && address != "" &&
 			validAddress(address) && (v.claimed == "" || p.last.Leader == p.id) {
-			v.claimed, v.offering = address, false
+			v.claimed = address
+			v.offering = false
 		}
 	}
 	return voters

@@ -95,7 +95,9 @@ func (m *Member) monitor() {
 	mo := &monitor{m: m, timeout: m.opts.SuspicionTimeout, peers: map[int32]*silence{}}
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
-	for last, elapsed := time.Now(), time.Duration(0); ; {
+	last := time.Now()
+	var elapsed time.Duration
+	for {
 		changed := m.Changed()
 		mo.publish(mo.judge(mo.listen(elapsed)))
 		select {
@@ -122,7 +124,8 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 	own := &pulse{
 		Serving: mo.findings.Serving, Fault: mo.findings.Fault, Flush: mo.findings.FlushHigh,
 	}
-	own.Misses, pulses = map[int32]string{}, map[int32]*pulse{m.self.NodeID: own}
+	own.Misses = map[int32]string{}
+	pulses = map[int32]*pulse{m.self.NodeID: own}
 	for _, id := range mo.findings.Slow {
 		own.Misses[id] = slowBroker
 	}
@@ -133,14 +136,16 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 	maps.DeleteFunc(mo.peers, func(id int32, _ *silence) bool { return watches[id] == nil })
 	mo.observers = mo.observers[:0]
 	for _, n := range m.config().nodes {
-		id, w := n.ID, watches[n.ID]
+		id := n.ID
+		w := watches[n.ID]
 		if id == m.self.NodeID || w == nil {
 			continue
 		}
 		silent := mo.silent(id, w, elapsed) || w.err == nil && w.last.Directory != n.directory
 		if !n.Voter && mo.peers[id].length >= absence {
 			continue
-		} else if !n.Voter {
+		}
+		if !n.Voter {
 			mo.observers = append(mo.observers, id)
 		}
 		if silent {
@@ -148,7 +153,8 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 			continue
 		}
 		if w.last.Pulse != nil {
-			if pulses[id] = w.last.Pulse; w.last.Leader == id {
+			pulses[id] = w.last.Pulse
+			if w.last.Leader == id {
 				leaders = append(leaders, id)
 			}
 		}
@@ -188,7 +194,8 @@ func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 		if s.length >= mo.timeout && s.length < 2*mo.timeout {
 			s.lenientUntil = mo.now + lenientPeriod
 		}
-		s.received, s.length = w.received, 0
+		s.received = w.received
+		s.length = 0
 	case w.last.Pulse != nil || w.err != nil: // an earlier release sends too few statuses
 		s.length += elapsed
 	}
@@ -197,8 +204,10 @@ func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 
 // judge completes this node's pulse. leaders are the other nodes that claim to lead.
 func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
-	m, self := mo.m, mo.m.self.NodeID
-	o, leader := &assessment{pulse: pulses[self]}, m.Leader()
+	m := mo.m
+	self := mo.m.self.NodeID
+	o := &assessment{pulse: pulses[self]}
+	leader := m.Leader()
 	voters := m.config().voters
 	var found []finding
 	if m.votes() { // an observer hears too few nodes
@@ -208,11 +217,13 @@ func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
 		return mo.peers[f.Node] != nil && mo.now < mo.peers[f.Node].newUntil
 	}), mo.now, mo.timeout)
 	if leader == self {
-		o.pulse.Term, o.pulse.Suspects = m.raft.CurrentTerm(), mo.verdict.suspects
+		o.pulse.Term = m.raft.CurrentTerm()
+		o.pulse.Suspects = mo.verdict.suspects
 	}
 	for _, id := range leaders {
 		if p := pulses[id]; p.Term > o.pulse.Term {
-			o.pulse.Term, o.pulse.Suspects = p.Term, p.Suspects
+			o.pulse.Term = p.Term
+			o.pulse.Suspects = p.Suspects
 		}
 	}
 	newest := o.pulse
@@ -248,7 +259,8 @@ func (mo *monitor) publish(o *assessment) {
 		return
 	}
 	m.assessment.Store(o)
-	term, leader := m.raft.CurrentTerm(), m.Leader()
+	term := m.raft.CurrentTerm()
+	leader := m.Leader()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if slices.Contains(o.isolated, leader) && !slices.Contains(old.isolated, leader) {

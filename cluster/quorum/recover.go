@@ -39,7 +39,8 @@ func positionOf(stats map[string]string, name string) (p Position) {
 }
 
 func (m *Member) position() *Position {
-	snapshot, log := m.lastSnapshot(), positionOf(m.raft.Stats(), "last_log")
+	snapshot := m.lastSnapshot()
+	log := positionOf(m.raft.Stats(), "last_log")
 	if snapshot.Index >= log.Index || snapshot.After(log) || snapshot.overrules(m.opts.Log) {
 		return &snapshot
 	}
@@ -62,9 +63,12 @@ func ReadStopped(o Options) (*Stopped, error) {
 	joined, err := raft.HasExistingState(o.Log, o.Stable, o.Snapshots)
 	if err != nil {
 		return nil, err
-	} else if !joined {
+	}
+	if !joined {
 		return nil, errors.New("this node has never been a member of a cluster")
-	} else if s.self, err = loadIdentity(&o, nil); err != nil {
+	}
+	s.self, err = loadIdentity(&o, nil)
+	if err != nil {
 		return nil, err
 	}
 	c, err := s.replay()
@@ -96,7 +100,8 @@ func (s *Stopped) replay() (c raft.Configuration, err error) {
 		if err != nil {
 			return c, err
 		}
-		c, s.End = meta.Configuration, Position{meta.Term, meta.Index}
+		c = meta.Configuration
+		s.End = Position{meta.Term, meta.Index}
 		if s.End.overrules(o.Log) {
 			return c, nil
 		}
@@ -104,7 +109,8 @@ func (s *Stopped) replay() (c raft.Configuration, err error) {
 	last, err := o.Log.LastIndex()
 	for err == nil && s.End.Index < last {
 		var l raft.Log
-		if err = o.Log.GetLog(s.End.Index+1, &l); err != nil || l.Term < s.End.Term {
+		err = o.Log.GetLog(s.End.Index+1, &l)
+		if err != nil || l.Term < s.End.Term {
 			break // an earlier term is what remains of an overruled log
 		}
 		s.End = Position{l.Term, l.Index}
@@ -123,7 +129,8 @@ func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, 
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var conn net.Conn
-	if conn, err = s.opts.DialAddress(ctx, n.Address); err != nil {
+	conn, err = s.opts.DialAddress(ctx, n.Address)
+	if err != nil {
 		return end, -1, err
 	}
 	defer conn.Close()
@@ -134,7 +141,8 @@ func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, 
 		Dynamic: true, Address: s.opts.Address,
 	}}
 	var peer status
-	if _, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h)); err == nil {
+	_, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h))
+	if err == nil {
 		err = readMessage(conn, &peer)
 	}
 	switch {
@@ -156,10 +164,12 @@ func IsRefusal(err error) bool { return errors.As(err, new(refusal)) }
 // Recover makes this node the only voter, and forgets the lost nodes. state returns the snapshot
 // for an index. The snapshot is the commit point, as when a leader sends one.
 func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
-	o, key := &s.opts, []byte("CurrentTerm")
+	o := &s.opts
+	key := []byte("CurrentTerm")
 	var c raft.Configuration
 	for _, n := range s.Nodes {
-		if n.described = true; n.ID != o.NodeID && !slices.Contains(lost, n.ID) {
+		n.described = true
+		if n.ID != o.NodeID && !slices.Contains(lost, n.ID) {
 			c.Servers = append(c.Servers,
 				raft.Server{Suffrage: raft.Nonvoter, ID: serverID(n.ID), Address: n.raftAddress()})
 		}
@@ -167,7 +177,8 @@ func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
 	own := Node{ID: o.NodeID, Address: o.Address, directory: s.self.Directory, described: true}
 	c.Servers = append(c.Servers, raft.Server{ID: serverID(own.ID), Address: own.raftAddress()})
 	term, _ := o.Stable.GetUint64(key) // a missing key is an error
-	term, index := max(term, s.End.Term)+skippedTerms, s.End.Index+skippedIndexes
+	term = max(term, s.End.Term) + skippedTerms
+	index := s.End.Index + skippedIndexes
 	if err := o.Stable.SetUint64(key, term); err != nil {
 		return err
 	}
@@ -175,14 +186,17 @@ func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
 	sink, err := o.Snapshots.Create(raft.SnapshotVersionMax, index, term, c, index, transport)
 	if err != nil {
 		return err
-	} else if _, err := sink.Write(state(index)); err != nil {
+	}
+	if _, err := sink.Write(state(index)); err != nil {
 		return errors.Join(err, sink.Cancel())
-	} else if err := sink.Close(); err != nil {
+	}
+	if err := sink.Close(); err != nil {
 		return err
 	}
 	first, err1 := o.Log.FirstIndex()
 	last, err2 := o.Log.LastIndex()
-	if err = errors.Join(err1, err2); err == nil && first > 0 {
+	err = errors.Join(err1, err2)
+	if err == nil && first > 0 {
 		err = o.Log.DeleteRange(first, last)
 	}
 	return err

@@ -42,7 +42,8 @@ func (s Single) Accept(conn net.Conn, denied error) error {
 		len(h.From.Members) > 0:
 		err = fmt.Errorf("%w, whose node %d is running: replace node %d with empty directories, "+
 			"or stop all other nodes to go back to the backup", ErrOutgrown, h.From.NodeID, h.To)
-		own.Refusal, own.Retry = fmt.Sprintf("node %d runs on a single node's backup", h.To), true
+		own.Refusal = fmt.Sprintf("node %d runs on a single node's backup", h.To)
+		own.Retry = true
 		conn.Write(appendMessage(nil, own))
 		return err
 	case own.Refusal != "":
@@ -52,8 +53,10 @@ func (s Single) Accept(conn net.Conn, denied error) error {
 			h.From.NodeID, s.NodeID)
 		own.Retry = true // that node may be about to restart with such a list, too
 	default:
-		if err = s.Grow(); err == nil {
-			own.Refusal, own.Retry = fmt.Sprintf("node %d restarts as a cluster", s.NodeID), true
+		err = s.Grow()
+		if err == nil {
+			own.Refusal = fmt.Sprintf("node %d restarts as a cluster", s.NodeID)
+			own.Retry = true
 			conn.Write(appendMessage(nil, own))
 			return nil
 		}

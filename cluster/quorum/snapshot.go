@@ -27,7 +27,8 @@ func (p Position) overrules(log raft.LogStore) bool {
 // skipsSnapshot answers in raft's place if this node has applied all that a snapshot holds. Raft
 // would return to that state, and the node would delete the replicas of every newer topic.
 func (t *transport) skipsSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) bool {
-	if t.awaitMainLoop(); req.LastLogIndex > t.m.raft.AppliedIndex() {
+	t.awaitMainLoop()
+	if req.LastLogIndex > t.m.raft.AppliedIndex() {
 		return false
 	}
 	t.m.spawn(func() {
@@ -41,14 +42,16 @@ func (t *transport) skipsSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest
 // for it in the log, unless the log ends before it. If the first append after a snapshot were
 // repeated, raft would reject it and be sent the same snapshot, without end.
 func (t *transport) matchSnapshot(req *raft.AppendEntriesRequest) error {
-	m, prev := t.m, Position{req.PrevLogTerm, req.PrevLogEntry}
+	m := t.m
+	prev := Position{req.PrevLogTerm, req.PrevLogEntry}
 	var stored raft.Log
 	if prev.Index == 0 || prev.Index > m.raft.AppliedIndex() || req.Term < m.raft.CurrentTerm() ||
 		m.opts.Log.GetLog(prev.Index, &stored) == nil && stored.Term == prev.Term {
 		return nil
 	}
 	// The entries of a snapshot are committed, so the leader has the same ones.
-	snapshot, entries := m.lastSnapshot(), req.Entries
+	snapshot := m.lastSnapshot()
+	entries := req.Entries
 	for ; len(entries) > 0 && prev.Index < snapshot.Index; entries = entries[1:] {
 		prev = Position{entries[0].Term, entries[0].Index}
 	}
@@ -65,7 +68,9 @@ func (t *transport) matchSnapshot(req *raft.AppendEntriesRequest) error {
 			return err
 		}
 	}
-	req.PrevLogEntry, req.PrevLogTerm, req.Entries = 0, 0, entries
+	req.PrevLogEntry = 0
+	req.PrevLogTerm = 0
+	req.Entries = entries
 	// Raft would also commit later entries of its own, which this request has not matched.
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, prev.Index+uint64(len(entries)))
 	return nil

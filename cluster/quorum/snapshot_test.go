@@ -24,7 +24,8 @@ type scriptedLeader struct {
 
 func newScriptedLeader(t *testing.T, m *Member) *scriptedLeader {
 	l := &scriptedLeader{t: t, m: m, header: m.header()}
-	l.header.ID, l.header.Addr = []byte(serverID(3)), []byte(address(3, protocol.UUID{3}))
+	l.header.ID = []byte(serverID(3))
+	l.header.Addr = []byte(address(3, protocol.UUID{3}))
 	l.wire = raft.NewNetworkTransportWithLogger(&streams{
 		closed: make(chan struct{}), open: map[*stream]struct{}{},
 		dial: func(int32, protocol.UUID) (net.Conn, error) {
@@ -85,7 +86,8 @@ func TestSnapshotTakesNoAppliedEntryBack(t *testing.T) {
 		m := openAlone(t, raft.NewInmemStore())
 		leader := newScriptedLeader(t, m)
 		for _, step := range []struct{ index, applied uint64 }{{9, 9}, {5, 9}, {12, 12}} {
-			if leader.sendSnapshot(step.index); m.raft.AppliedIndex() != step.applied {
+			leader.sendSnapshot(step.index)
+			if m.raft.AppliedIndex() != step.applied {
 				t.Errorf("snapshot %d: %d applied", step.index, m.raft.AppliedIndex())
 			}
 		}
@@ -149,7 +151,8 @@ func (s lateSnapshot) Create(
 
 func TestOwnSnapshotDoesNotHideALaterOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, released := openStore(t), make(chan struct{})
+		s := openStore(t)
+		released := make(chan struct{})
 		m := openAlone(t, lateSnapshot{s.Log(), s.Snapshots(), released})
 		leader := newScriptedLeader(t, m)
 		leader.sendEntries(Position{1, 1}, 5)
@@ -166,7 +169,8 @@ func TestOwnSnapshotDoesNotHideALaterOne(t *testing.T) {
 
 func TestRecoveryIgnoresAnOverruledLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, want := openAlone(t, openStore(t).Log()), Position{3, 9}
+		m := openAlone(t, openStore(t).Log())
+		want := Position{3, 9}
 		m.appendFrom3(2, entriesOf(2, 2, 20)...)
 		leader := newScriptedLeader(t, m)
 		leader.sendSnapshot(want.Index)

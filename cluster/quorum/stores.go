@@ -24,7 +24,8 @@ var errMayNotLead = errors.New("this node may not lead")
 // id was once the only voter's.
 func (g guardedStable) Set(key, value []byte) error {
 	if string(key) == "LastVoteCand" && string(value) == string(g.m.streams.local) {
-		if <-g.m.started; !g.m.mayLead() {
+		<-g.m.started
+		if !g.m.mayLead() {
 			return errMayNotLead
 		}
 	}

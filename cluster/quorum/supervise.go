@@ -37,7 +37,9 @@ func (m *Member) supervise() {
 		m.updatePeers()
 		leader := m.Leader()
 		if leader >= 0 {
-			fresh, joined, report = false, true, nil
+			fresh = false
+			joined = true
+			report = nil
 		} else if report == nil {
 			report = time.After(firstReport)
 		}
@@ -53,11 +55,13 @@ func (m *Member) supervise() {
 		m.forgetStaleLeader()
 		lost := m.takeLostTerm()
 		if lost > 0 {
-			contact, lostLeader = m.raft.LastContact(), leader
+			contact = m.raft.LastContact()
+			lostLeader = leader
 		}
 		if lost > 0 || fresh && m.leaderless() {
 			term = cmp.Or(lost, m.raft.CurrentTerm())
-			fresh, campaign = false, time.After(time.Duration(m.rank(leader))*campaignStep)
+			fresh = false
+			campaign = time.After(time.Duration(m.rank(leader)) * campaignStep)
 		}
 		select {
 		case <-changed:
@@ -65,7 +69,8 @@ func (m *Member) supervise() {
 			m.bootstrap()
 		case term = <-m.outranked:
 			// The candidate has deposed the leader, perhaps before this node suspected it.
-			contact, lostLeader = m.raft.LastContact(), -1
+			contact = m.raft.LastContact()
+			lostLeader = -1
 			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
 			idle := m.raft.LastContact().Equal(contact) // it has not voted since
@@ -101,9 +106,11 @@ func (m *Member) refused() error {
 			return refusals[len(refusals)-1]
 		}
 	}
-	if n := len(voters); n > 0 && n-len(refusals) <= n/2 {
+	n := len(voters)
+	if n > 0 && n-len(refusals) <= n/2 {
 		return refusals[0]
-	} else if n > 0 {
+	}
+	if n > 0 {
 		return nil
 	}
 	var first error
@@ -208,11 +215,13 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 		}
 	}
 	isNew := len(m.config().nodes) == 0
-	message, needs := "waiting for the other voters", "a majority"
+	message := "waiting for the other voters"
+	needs := "a majority"
 	hint := "for a single node, list only itself in controller.quorum.voters"
 	if isNew && !m.self.listed() {
 		for i, c := range m.contactList() {
-			if address := m.opts.Bootstrap[i]; c.err != nil {
+			address := m.opts.Bootstrap[i]
+			if c.err != nil {
 				if errors.Is(c.err, io.EOF) || errors.Is(c.err, io.ErrUnexpectedEOF) ||
 					errors.Is(c.err, syscall.ECONNRESET) {
 					c.err = errors.New("it hangs up: is it a controller listener, with this " +
@@ -222,7 +231,8 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 				reasons = append(reasons, fmt.Sprintf("%s: %v", address, c.err))
 			}
 		}
-		message, needs = "waiting for the controllers", "a running cluster"
+		message = "waiting for the controllers"
+		needs = "a running cluster"
 		hint = "to run alone, remove controller.quorum.voters and " +
 			"controller.quorum.bootstrap.servers"
 	}

@@ -178,7 +178,8 @@ func (t *transport) RequestPreVote(
 	id raft.ServerID, to raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	if <-t.m.started; !t.m.mayLead() {
+	<-t.m.started
+	if !t.m.mayLead() {
 		return errMayNotLead
 	}
 	return redialing(t.NetworkTransport.RequestPreVote, id, to, req, resp)

@@ -40,7 +40,8 @@ func findSuspects(
 		}
 	}
 	rest := slices.Concat(voters, observers)
-	spareVoters, spare := (len(voters)-1)/2, (len(rest)-1)/2
+	spareVoters := (len(voters) - 1) / 2
+	spare := (len(rest) - 1) / 2
 	rest = slices.DeleteFunc(rest, func(id int32) bool { return !involved[id] })
 	for spareVoters >= 0 && len(found) <= spare {
 		var worst nodeEvidence
@@ -77,16 +78,21 @@ type nodeEvidence struct {
 
 func evidenceOf(id int32, among, voters []int32, pulses map[int32]*pulse) nodeEvidence {
 	c := nodeEvidence{node: id, observer: !slices.Contains(voters, id)}
-	own, none, voterLinks := cmp.Or(pulses[id], new(pulse)), new(pulse), 0
-	if c.faulty = own.Fault != ""; c.faulty {
+	own := cmp.Or(pulses[id], new(pulse))
+	none := new(pulse)
+	voterLinks := 0
+	c.faulty = own.Fault != ""
+	if c.faulty {
 		c.evidence = append(c.evidence, own.Fault)
 	}
 	for _, other := range among {
-		in, out := cmp.Or(pulses[other], none).Misses[id], own.Misses[other]
+		in := cmp.Or(pulses[other], none).Misses[id]
+		out := own.Misses[other]
 		if in == "" && out == "" {
 			continue
 		}
-		if c.links++; slices.Contains(voters, other) {
+		c.links++
+		if slices.Contains(voters, other) {
 			voterLinks++
 		}
 		if in != "" {
@@ -148,12 +154,15 @@ func (v *verdict) update(found []finding, now, timeout time.Duration) {
 		if !known {
 			began = now
 		}
-		if since[f.Node] = began; f.certain || now-began >= timeout {
+		since[f.Node] = began
+		if f.certain || now-began >= timeout {
 			suspects = append(suspects, f.Suspect)
 		}
 	}
-	if v.since = since; suspects != nil || now-v.lastFinding >= 2*timeout {
-		v.suspects, v.lastFinding = suspects, now
+	v.since = since
+	if suspects != nil || now-v.lastFinding >= 2*timeout {
+		v.suspects = suspects
+		v.lastFinding = now
 	}
 }
 

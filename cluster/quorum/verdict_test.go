@@ -15,7 +15,8 @@ func misses(ids ...int32) *pulse {
 }
 
 func TestFindSuspects(t *testing.T) {
-	well, ill := new(pulse), &pulse{Fault: "disk"}
+	well := new(pulse)
+	ill := &pulse{Fault: "disk"}
 	// Node 3 leads. A nil pulse is that of a silent node, and "!" marks a certain finding.
 	for _, c := range []struct {
 		pulses []*pulse
@@ -36,12 +37,15 @@ func TestFindSuspects(t *testing.T) {
 		{[]*pulse{nil, ill, misses(1), misses(1), misses(1)}, "2!1!"},
 	} {
 		var voters []int32
-		pulses, got := map[int32]*pulse{}, ""
+		pulses := map[int32]*pulse{}
+		got := ""
 		for i, p := range c.pulses {
-			voters, pulses[int32(i+1)] = append(voters, int32(i+1)), p
+			voters = append(voters, int32(i+1))
+			pulses[int32(i+1)] = p
 		}
 		for _, f := range findSuspects(voters, nil, pulses, 3) {
-			if got += fmt.Sprint(f.Node); f.certain {
+			got += fmt.Sprint(f.Node)
+			if f.certain {
 				got += "!"
 			}
 		}
@@ -53,12 +57,14 @@ func TestFindSuspects(t *testing.T) {
 
 func TestVerdictWaitsForOneLinkAndOutlastsItsFinding(t *testing.T) {
 	var v verdict
-	link, sure := []finding{{Suspect{Node: 1}, false}}, []finding{{Suspect{Node: 2}, true}}
+	link := []finding{{Suspect{Node: 1}, false}}
+	sure := []finding{{Suspect{Node: 2}, true}}
 	got := ""
 	history := [][]finding{link, nil, link, link, link, nil, sure, nil, nil, nil, nil}
 	for now, found := range history {
 		v.update(found, time.Duration(now), 2)
-		if got += "."; v.suspects != nil {
+		got += "."
+		if v.suspects != nil {
 			got += fmt.Sprint(v.suspects[0].Node)
 		}
 	}
@@ -77,7 +83,8 @@ func TestFalseAlarmDoublesTheTimeout(t *testing.T) {
 		}
 		return took + sampleInterval
 	}
-	first, second := untilSilent(), untilSilent()
+	first := untilSilent()
+	second := untilSilent()
 	mo.now += lenientPeriod
 	if third := untilSilent(); first != time.Second || second != 2*first || third != first {
 		t.Errorf("silent after %v, %v and %v", first, second, third)

@@ -58,9 +58,11 @@ func (m *Member) Peer(id int32) Peer {
 	}
 	s, err := m.watched(id)
 	p := Peer{ControllerOnly: s.ControllerOnly, Watched: err != errNotDialed}
-	if p.Gone = errors.Is(err, syscall.ECONNREFUSED); err == nil {
+	p.Gone = errors.Is(err, syscall.ECONNREFUSED)
+	if err == nil {
 		known, isMember := m.config().node(id)
-		p.Reachable, p.Incarnation = !isMember || known.directory == s.Directory, s.Incarnation
+		p.Reachable = !isMember || known.directory == s.Directory
+		p.Incarnation = s.Incarnation
 		p.Serving = s.Pulse != nil && s.Pulse.Serving
 	}
 	return p
@@ -92,7 +94,9 @@ func (m *Member) watch(ctx context.Context, p *peer) {
 		if conn != nil {
 			if p.id == m.self.NodeID {
 				return
-			} else if pause = 0; time.Since(began) < minRedial {
+			}
+			pause = 0
+			if time.Since(began) < minRedial {
 				pause = minRedial
 			}
 		}
@@ -133,7 +137,8 @@ func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Con
 		m.opts.Logger.Log(ctx, m.warnings.Level("out", err.Error()), "refused by a voter",
 			slog.Int("voter", int(p.id)), slog.String("reason", err.Error()))
 	}
-	term, leader := m.raft.CurrentTerm(), m.Leader()
+	term := m.raft.CurrentTerm()
+	leader := m.Leader()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ctx.Err() != nil {
@@ -141,7 +146,9 @@ func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Con
 	}
 	before := p.watch
 	m.removed = m.removed || err == ErrRemoved
-	if p.conn, p.err = conn, err; err == nil {
+	p.conn = conn
+	p.err = err
+	if err == nil {
 		p.last = s
 		p.received++
 		p.noteAddress(&s)
@@ -182,7 +189,8 @@ func (m *Member) publish() {
 	defer tick.Stop()
 	for due := true; ; {
 		// Most changes concern other nodes, and leave this status unchanged.
-		changed, last := m.Changed(), m.published.Load()
+		changed := m.Changed()
+		last := m.published.Load()
 		message := appendMessage(nil, m.status())
 		differs := !bytes.Equal(message, last.message)
 		if due || differs {

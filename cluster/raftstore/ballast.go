@@ -30,7 +30,8 @@ func (b *ballast) acquire() (err error) {
 		return err
 	}
 	defer func() {
-		if err = errors.Join(err, f.Close()); err != nil {
+		err = errors.Join(err, f.Close())
+		if err != nil {
 			err = errors.Join(err, os.Remove(b.name))
 		}
 	}()

@@ -50,8 +50,11 @@ func dirWith(t *testing.T, data []byte) string {
 type counter struct{ commands int }
 
 func (c *counter) Restore(r io.ReadCloser) error { return r.Close() }
-func (c *counter) Apply(*raft.Log) any           { c.commands++; return nil }
-func (c *counter) Err() error                    { return nil }
+func (c *counter) Apply(*raft.Log) any {
+	c.commands++
+	return nil
+}
+func (c *counter) Err() error { return nil }
 
 // reopen reports whether Open accepts dir. It checks that Replay agrees, and that an accepted store
 // has all its entries and remains intact after an append.
@@ -122,9 +125,11 @@ func TestNoFlipShortensTheLog(t *testing.T) {
 // After a flip in the tree's structure, the store opens intact or Salvage reports any loss.
 func TestStructureFlipIsRepairedOrSalvaged(t *testing.T) {
 	good := sampleFile(t)
-	bits, rng := structureBits(t, good), rand.New(rand.NewPCG(1, 0))
+	bits := structureBits(t, good)
+	rng := rand.New(rand.NewPCG(1, 0))
 	for range testenv.Size(4, 60) {
-		data, bit := bytes.Clone(good), bits[rng.IntN(len(bits))]
+		data := bytes.Clone(good)
+		bit := bits[rng.IntN(len(bits))]
 		data[bit/8] ^= 1 << (bit % 8)
 		dir := dirWith(t, data)
 		if reopen(t, dir, sampleEntries) {
@@ -169,7 +174,8 @@ func TestStalePageIsDetected(t *testing.T) {
 // Older releases wrote no seal. In their files, entries that a stale root hides are rolled forward.
 func TestStalePageWithoutSealLosesNothing(t *testing.T) {
 	data := bytes.ReplaceAll(sampleFile(t), []byte(keySeal), []byte("Absent"))
-	ref, opened := logRootRef(t, data), 0
+	ref := logRootRef(t, data)
+	opened := 0
 	for id := range pagesOf(t, data).meta.pages() {
 		native.PutUint64(ref, id)
 		if reopen(t, dirWith(t, data), sampleEntries) {
@@ -203,7 +209,8 @@ func TestIntactStoresAreAccepted(t *testing.T) {
 	s.db.NoSync = true
 	rng := rand.New(rand.NewPCG(1, 2))
 	for step := range testenv.Size(15, 150) {
-		switch at := s.first + rng.Uint64N(s.last-s.first+1); rng.IntN(6) {
+		at := s.first + rng.Uint64N(s.last-s.first+1)
+		switch rng.IntN(6) {
 		case 0:
 			noError(t, s.DeleteRange(s.first, at))
 		case 1:

@@ -16,7 +16,8 @@ func lockFile(f *os.File, flag int) error {
 	if flag == os.O_RDONLY {
 		how = syscall.LOCK_SH
 	}
-	retry, timeout := time.Tick(storeLockTimeout/20), time.After(storeLockTimeout)
+	retry := time.Tick(storeLockTimeout / 20)
+	timeout := time.After(storeLockTimeout)
 	for {
 		err := syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB)
 		if !errors.Is(err, syscall.EWOULDBLOCK) {

@@ -31,7 +31,10 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, err
 
 // SkipSyncs makes later writes fast, and unsafe against a power loss. It is for tests, and must be
 // called before s is used.
-func (s *Store) SkipSyncs() { s.db.NoSync, s.db.NoGrowSync = true, true }
+func (s *Store) SkipSyncs() {
+	s.db.NoSync = true
+	s.db.NoGrowSync = true
+}
 
 // OpenMember is like [Open] for one of several voters, whose term and vote are durable at once.
 func OpenMember(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, error) {
@@ -138,12 +141,15 @@ func openStore(name string, singleVoter bool, logger *slog.Logger) (*Store, erro
 // repairStore prepares a verified file for bbolt. It resets a blank file and writes back corrected
 // meta pages.
 func repairStore(file *os.File, found storeSummary, logger *slog.Logger) error {
-	if dir := filepath.Dir(file.Name()); found.blank {
+	dir := filepath.Dir(file.Name())
+	if found.blank {
 		// Remove the empty snapshot directory first. While it exists, a short file counts as
 		// damaged.
-		if err := os.Remove(filepath.Join(dir, snapshotsDir)); errors.Is(err, fs.ErrExist) {
+		err := os.Remove(filepath.Join(dir, snapshotsDir))
+		if errors.Is(err, fs.ErrExist) {
 			return wrapDamage(file.Name(), corruptf("it is empty although there are snapshots"))
-		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		if err := errors.Join(syncDir(dir), syncDir(filepath.Dir(dir))); err != nil {

@@ -97,7 +97,8 @@ func (f *pageFile) readMeta() error {
 			f.corrected[at] = m
 		}
 		if m.tx() >= f.meta.tx() {
-			f.meta, f.pageSize = m, m.pageSize()
+			f.meta = m
+			f.pageSize = m.pageSize()
 		}
 	}
 	return nil
@@ -155,14 +156,22 @@ func (p page) element(i int) (e element, ok bool) {
 	field := func(n int) int64 { return int64(native.Uint32(p[header+4*n:])) }
 	var at, keySize, valueSize int64
 	if p.flags() == branchPage {
-		at, keySize, e.child = field(0), field(1), native.Uint64(p[header+8:])
+		at = field(0)
+		keySize = field(1)
+		e.child = native.Uint64(p[header+8:])
 	} else {
-		e.flags, at, keySize, valueSize = uint32(field(0)), field(1), field(2), field(3)
+		e.flags = uint32(field(0))
+		at = field(1)
+		keySize = field(2)
+		valueSize = field(3)
 	}
-	if at += int64(header); keySize == 0 || at+keySize+valueSize > int64(len(p)) {
+	at += int64(header)
+	if keySize == 0 || at+keySize+valueSize > int64(len(p)) {
 		return e, false
 	}
-	e.at, e.key, e.value = int(at), p[at:][:keySize], p[at+keySize:][:valueSize]
+	e.at = int(at)
+	e.key = p[at:][:keySize]
+	e.value = p[at+keySize:][:valueSize]
 	return e, true
 }
 
@@ -244,7 +253,8 @@ func (w *treeWalk) visit(p page, firstKey []byte, depth int) error {
 		case branch:
 			err = w.descend(e.child, e.key, depth+1)
 		default:
-			w.last, err = e.key, w.do(e)
+			w.last = e.key
+			err = w.do(e)
 		}
 		if err != nil {
 			return err

@@ -25,7 +25,8 @@ func Salvage(dir string, machine StateMachine) (commands []*raft.Log, complete b
 	var snapshots snapshotSet
 	file, err := openLocked(filepath.Join(dir, repairedFile), os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
-		if snapshots, err = verifySnapshots(dir); err != nil {
+		snapshots, err = verifySnapshots(dir)
+		if err != nil {
 			return nil, false, err
 		}
 		file, err = openLocked(filepath.Join(dir, storeFile), os.O_RDONLY)
@@ -121,7 +122,8 @@ func (s *salvagedLog) commandsAfter(at uint64) (commands []*raft.Log, complete b
 		if index <= at || s.last > 0 && index > s.last {
 			continue
 		}
-		complete, at = complete && index == at+1, index
+		complete = complete && index == at+1
+		at = index
 		if l := s.entries[index]; l.Type == raft.LogCommand {
 			commands = append(commands, l)
 		}
@@ -145,7 +147,8 @@ func Replace(dir string, build func(tmp string) error) (kept string, err error) 
 	if err := build(tmp); err != nil {
 		return "", err
 	}
-	if kept, err = os.MkdirTemp(dir, damagedPrefix); err != nil {
+	kept, err = os.MkdirTemp(dir, damagedPrefix)
+	if err != nil {
 		return "", err
 	}
 	for _, move := range [][2]string{

@@ -67,7 +67,8 @@ func (f *pageFile) readStable(bucket element) (map[string][]byte, *seal, error) 
 		return nil
 	})
 	b, sealed := values[keySeal]
-	if delete(values, keySeal); err != nil || !sealed {
+	delete(values, keySeal)
+	if err != nil || !sealed {
 		return values, nil, err
 	}
 	if len(b) != sealSize ||

@@ -42,7 +42,8 @@ type snapshotSet []storedSnapshot
 func (set snapshotSet) intact(n int) storedSnapshot {
 	for _, s := range set {
 		if s.damage == nil {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return s
 			}
 		}
@@ -205,11 +206,13 @@ func (l fallbackLog) DeleteRange(lo, hi uint64) error {
 		return l.Store.DeleteRange(lo, hi) // a truncation
 	}
 	set, err := verifySnapshots(filepath.Dir(l.file.Name()))
-	newest, base := set.intact(0), set.intact(1)
+	newest := set.intact(0)
+	base := set.intact(1)
 	if e := new(raft.Log); l.GetLog(newest.index, e) == nil && e.Term != newest.term {
 		base = newest // a leader's snapshot has overruled the log, which cannot replace it
 	}
-	if hi = min(hi, base.index); err != nil || hi < lo {
+	hi = min(hi, base.index)
+	if err != nil || hi < lo {
 		return err
 	}
 	// Compaction makes bbolt read pages that may have been on disk for months.

@@ -247,7 +247,8 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 func (s *Store) DeleteRange(lo, hi uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	first, last := uint64(0), uint64(0)
+	first := uint64(0)
+	last := uint64(0)
 	err := s.updateLocked(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucketLog)
 		if b == nil {
@@ -262,7 +263,8 @@ func (s *Store) DeleteRange(lo, hi uint64) error {
 		return nil
 	})
 	if err == nil {
-		s.first, s.last = first, last
+		s.first = first
+		s.last = last
 	}
 	return err
 }

@@ -57,22 +57,18 @@ func tornFile(before, after []byte, rng *rand.Rand) (file []byte, data bool) {
 // accepts writes.
 func TestStoreSurvivesPowerFailures(t *testing.T) {
 	dir := t.TempDir()
-	name, crashed := filepath.Join(dir, "a.db"), filepath.Join(dir, "crashed.db")
+	name := filepath.Join(dir, "a.db")
+	crashed := filepath.Join(dir, "crashed.db")
 	rng := rand.New(rand.NewPCG(1, 9))
 	s := mustOpenStore(t, name, false)
 	defer s.Close()
-	read := func() []byte {
-		t.Helper()
-		data, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return data
-	}
-	next, outcomes := uint64(1), map[string]int{}
-	steps, crashes := testenv.Size(12, 60), testenv.Size(2, 8)
+	next := uint64(1)
+	outcomes := map[string]int{}
+	steps := testenv.Size(12, 60)
+	crashes := testenv.Size(2, 8)
 	for step := range steps {
-		before, oldState := read(), contents(t, s)
+		before := readStoreFile(t, name)
+		oldState := contents(t, s)
 		var err error
 		switch k := rng.IntN(6); {
 		case k < 3:
@@ -80,7 +76,8 @@ func TestStoreSurvivesPowerFailures(t *testing.T) {
 			for _, l := range logs {
 				l.Data = bytes.Repeat(l.Data, 1+rng.IntN(900))
 			}
-			if err = s.StoreLogs(logs); err == nil {
+			err = s.StoreLogs(logs)
+			if err == nil {
 				next += uint64(len(logs))
 			}
 		case k == 3:
@@ -97,7 +94,8 @@ func TestStoreSurvivesPowerFailures(t *testing.T) {
 		if s.last == 0 {
 			next = max(next, 1)
 		}
-		after, newState := read(), contents(t, s)
+		after := readStoreFile(t, name)
+		newState := contents(t, s)
 		for range crashes {
 			file, written := tornFile(before, after, rng)
 			if err := os.WriteFile(crashed, file, 0o644); err != nil {
@@ -129,4 +127,13 @@ func TestStoreSurvivesPowerFailures(t *testing.T) {
 	if min(outcomes["before"], outcomes["after"]) < testenv.Size(1, 50) {
 		t.Error(outcomes)
 	}
+}
+
+func readStoreFile(t *testing.T, name string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
 }

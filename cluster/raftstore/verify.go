@@ -52,7 +52,8 @@ func (f *pageFile) verify(do func(*raft.Log) error) (storeSummary, error) {
 		}
 	}
 	var sealed *seal
-	if s.stable, sealed, err = f.readStable(buckets[string(bucketStable)]); err != nil {
+	s.stable, sealed, err = f.readStable(buckets[string(bucketStable)])
+	if err != nil {
 		return s, err
 	}
 	var l raft.Log
@@ -64,7 +65,9 @@ func (f *pageFile) verify(do func(*raft.Log) error) (storeSummary, error) {
 		if err := decodeLog(e.value, index, &l); err != nil {
 			return corruptf("log entry %d has a wrong checksum or version", index)
 		}
-		if s.last, s.lastTerm = index, l.Term; s.first == 0 {
+		s.last = index
+		s.lastTerm = l.Term
+		if s.first == 0 {
 			s.first = index
 		}
 		if do == nil {
@@ -97,7 +100,9 @@ func (s *storeSummary) rollForward(f *pageFile, last *raft.Log, do func(*raft.Lo
 			l.AppendedAt.Before(last.AppendedAt) {
 			break
 		}
-		s.last, s.lastTerm, s.unlinked = l.Index, l.Term, append(s.unlinked, l)
+		s.last = l.Index
+		s.lastTerm = l.Term
+		s.unlinked = append(s.unlinked, l)
 		if do != nil {
 			err = do(l)
 		}

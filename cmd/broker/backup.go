@@ -73,7 +73,8 @@ func setupBackupNow(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		kind := ""
-		switch t.changes = true; {
+		t.changes = true
+		switch {
 		case len(args) > 0:
 			return p.usageError("expected only flags")
 		case *takeOver:
@@ -106,7 +107,8 @@ func (p *process) awaitPoint(
 		case <-ctx.Done():
 			return b, ctx.Err()
 		}
-		switch b, err = survey.DescribeBucket(ctx, c); {
+		b, err = survey.DescribeBucket(ctx, c)
+		switch {
 		case err != nil:
 		case !b.LastPoint.Before(since) && !b.Requested: // a periodic one may have begun earlier
 			return b, nil
@@ -115,7 +117,8 @@ func (p *process) awaitPoint(
 				strings.Join(survey.BucketProblems(&b), "; "))
 		case !b.Requested && wait == 200*time.Millisecond:
 			var again time.Time
-			if again, err = survey.RequestBackup(ctx, c, kind); again.Before(since) {
+			again, err = survey.RequestBackup(ctx, c, kind)
+			if again.Before(since) {
 				since = again
 			}
 		case len(b.Problems) > 0:

@@ -41,10 +41,12 @@ func setupClusterBalance(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected on, off, --dry-run or nothing")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
-			c, name := admin.Cluster(), map[bool]string{true: report.Preview}[*dryRun]
+			c := admin.Cluster()
+			name := map[bool]string{true: report.Preview}[*dryRun]
 			m, err := describeCluster(ctx, c, name)
 			if err == nil && t.changes {
-				if err = survey.SetManaged(ctx, c, args[0] == "on"); err == nil {
+				err = survey.SetManaged(ctx, c, args[0] == "on")
+				if err == nil {
 					m, err = describeCluster(ctx, c, name)
 				}
 			}

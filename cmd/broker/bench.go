@@ -52,10 +52,12 @@ func setupBench(p *process, fs *flag.FlagSet) func([]string) int {
 		case *megabytes < 1 || *megabytes > 1e9 || *partitions < 1 || *partitions > 10_000:
 			return p.usageError("--megabytes must be positive, and --partitions from 1 to 10000")
 		}
-		o.MaxBytes, o.Partitions = *megabytes*1e6, int32(*partitions)
+		o.MaxBytes = *megabytes * 1e6
+		o.Partitions = int32(*partitions)
 		var loads []tools.BenchLoad
 		o.Done = func(l tools.BenchLoad) {
-			if loads = append(loads, l); *asJSON {
+			loads = append(loads, l)
+			if *asJSON {
 				p.notef("%s: done", l.Name)
 			} else {
 				p.printLoad(l, len(loads) == 1)
@@ -78,10 +80,13 @@ func (p *process) printLoad(l tools.BenchLoad, first bool) {
 	if first {
 		fmt.Fprintf(p.stdout, row, "LOAD", "PER_SECOND", "MB/S", "P50_MS", "P99_MS")
 	}
-	megabytes, p50, p99 := fmt.Sprintf("%.1f", l.MBPerSec), "-", "-"
+	megabytes := fmt.Sprintf("%.1f", l.MBPerSec)
+	p50 := "-"
+	p99 := "-"
 	if l.P50Millis > 0 {
 		megabytes = "-"
-		p50, p99 = fmt.Sprintf("%.2f", l.P50Millis), fmt.Sprintf("%.2f", l.P99Millis)
+		p50 = fmt.Sprintf("%.2f", l.P50Millis)
+		p99 = fmt.Sprintf("%.2f", l.P99Millis)
 	}
 	fmt.Fprintf(p.stdout, row, l.Name, fmt.Sprintf("%.0f", l.PerSecond), megabytes, p50, p99)
 }

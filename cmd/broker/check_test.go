@@ -22,7 +22,9 @@ func goldenCopy(t *testing.T, set string) string {
 }
 
 func TestCheckCommand(t *testing.T) {
-	good, bad, used := goldenCopy(t, "txn"), goldenCopy(t, "txn"), goldenCopy(t, "txn")
+	good := goldenCopy(t, "txn")
+	bad := goldenCopy(t, "txn")
+	used := goldenCopy(t, "txn")
 	if err := os.Truncate(filepath.Join(bad, "txn-1/00000000000000000003.log"), 10); err != nil {
 		t.Fatal(err)
 	}

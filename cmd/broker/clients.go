@@ -57,7 +57,8 @@ func setupClients(p *process, fs *flag.FlagSet) func([]string) int {
 			})
 			if err != nil {
 				return err
-			} else if len(args) > 0 {
+			}
+			if len(args) > 0 {
 				filters = append(filters, report.ByID+args[0])
 			}
 			list, err := survey.ListClients(ctx, admin.Cluster(), append(filters, "")[0])

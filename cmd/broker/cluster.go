@@ -34,7 +34,8 @@ Examples:
 
 func clusterStatusCommand() command {
 	c := clusterCommand()
-	c.name, c.details = "cluster status", `See "PROGRAM help cluster".`
+	c.name = "cluster status"
+	c.details = `See "PROGRAM help cluster".`
 	return c
 }
 

@@ -122,7 +122,8 @@ func (p *process) run(args []string) int {
 		if len(args) == 1 || isHelp(args[1]) || strings.HasPrefix(args[1], "-") {
 			p.printOverview()
 			return 0
-		} else if args[1] == "all" {
+		}
+		if args[1] == "all" {
 			p.printCommands(commands())
 			return 0
 		}
@@ -137,7 +138,8 @@ func (p *process) run(args []string) int {
 	if impliesServe(args) {
 		return p.execute(serveCommand, args)
 	}
-	if args = regularize(args); isConnectionFlag(args[0]) {
+	args = regularize(args)
+	if isConnectionFlag(args[0]) {
 		return p.usageError("%s needs a command, such as topic list", args[0])
 	}
 	args[0] = strings.TrimSuffix(args[0], ".sh")
@@ -247,8 +249,10 @@ func parseInterspersed(fs *flag.FlagSet, args []string) (positional []string, er
 			}
 			return nil, err
 		}
-		if args = fs.Args(); len(args) > 0 {
-			positional, args = append(positional, args[0]), args[1:]
+		args = fs.Args()
+		if len(args) > 0 {
+			positional = append(positional, args[0])
+			args = args[1:]
 		}
 	}
 	return append(positional, literal...), nil

@@ -140,11 +140,13 @@ func (p *process) completeCommand(c command, args []string) []string {
 		if !strings.HasPrefix(args[i], "-") {
 			position++
 			continue
-		} else if f == nil {
+		}
+		if f == nil {
 			continue
 		}
 		if kind, _ := flag.UnquoteUsage(f); kind != "" && !inline {
-			if i++; i == len(args) {
+			i++
+			if i == len(args) {
 				return p.flagValues(c, &t, name)
 			}
 			value = args[i]

@@ -46,7 +46,8 @@ func (f *configFlags) empty() bool { return f.file == "" && len(f.set) == 0 }
 // takeFile accepts the configuration file as a positional argument, as Kafka's start script does.
 func (f *configFlags) takeFile(args []string) error {
 	if len(args) > 0 && f.file == "" {
-		f.file, args = args[0], args[1:]
+		f.file = args[0]
+		args = args[1:]
 	}
 	if len(args) > 0 {
 		return fmt.Errorf("unexpected argument %q", args[0])

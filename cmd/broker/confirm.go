@@ -33,7 +33,8 @@ func (p *process) confirm(format string, args ...any) error {
 	}
 	fmt.Fprint(p.stderr, prose.Sprintf(format, args...), " [y/N] ")
 	answer, err := bufio.NewReader(p.stdin).ReadString('\n')
-	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil {
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	if err != nil {
 		fmt.Fprintln(p.stderr)
 	} else if answer == "y" || answer == "yes" {
 		return nil
@@ -44,7 +45,8 @@ func (p *process) confirm(format string, args ...any) error {
 // defineDestructive is like define, for a command that calls [target.confirm].
 func (t *target) defineDestructive(fs *flag.FlagSet) {
 	t.define(fs)
-	t.changes, t.yes = true, yesFlag(fs)
+	t.changes = true
+	t.yes = yesFlag(fs)
 }
 
 // confirm is like [process.confirm], unless --yes was given.

@@ -57,7 +57,8 @@ func defineConsume(fs *flag.FlagSet, o *tools.ConsumeOptions, out *recordPrinter
 	fs.BoolVar(&o.Follow, "follow", false, "wait for new records")
 	fs.Func("group", "join the group `NAME`: continue at its offsets, and commit new ones",
 		func(name string) error {
-			if o.Group = name; name == "" {
+			o.Group = name
+			if name == "" {
 				return errors.New("expected a name") // an unset variable must not read everything
 			}
 			return nil
@@ -85,7 +86,8 @@ func defineConsume(fs *flag.FlagSet, o *tools.ConsumeOptions, out *recordPrinter
 func setupConsume(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	var formats formatFlags
-	o, out := tools.ConsumeOptions{Notef: p.notef}, newRecordPrinter(p)
+	o := tools.ConsumeOptions{Notef: p.notef}
+	out := newRecordPrinter(p)
 	t.define(fs)
 	formats.define(fs)
 	defineConsume(fs, &o, out)
@@ -95,18 +97,22 @@ func setupConsume(p *process, fs *flag.FlagSet) func([]string) int {
 	return func(args []string) int {
 		if len(args) == 0 {
 			return p.usageError("expected a topic")
-		} else if err := exclusive(fs, "from last", "until follow", "group partition",
+		}
+		if err := exclusive(fs, "from last", "until follow", "group partition",
 			"group uncommitted aborted table", "json keys verbose", "raw key-format",
 			"raw value-format"); err != nil {
 			return p.usageError("%v", err)
 		}
-		o.Last, out.limit, out.commits = *last, *count, o.Group != ""
+		o.Last = *last
+		out.limit = *count
+		out.commits = o.Group != ""
 		o.Topics = slices.Compact(slices.Sorted(slices.Values(args)))
 		wholeLog := !slices.ContainsFunc(
 			[]string{"from", "until", "last", "group", "uncommitted", "aborted"},
 			func(name string) bool { return given(fs, name) })
 		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) (err error) {
-			if out.decoder, err = formats.open(p, &t); err != nil {
+			out.decoder, err = formats.open(p, &t)
+			if err != nil {
 				return err
 			}
 			defer out.decoder.close()
@@ -122,10 +128,14 @@ func consume(
 	for _, topic := range o.Topics {
 		if out.raw {
 			break
-		} else if out.tables[topic], err = admin.IsTable(ctx, topic); err != nil {
+		}
+		out.tables[topic], err = admin.IsTable(ctx, topic)
+		if err != nil {
 			return err
-		} else if out.tables[topic] && len(o.Topics) == 1 {
-			out.keys, out.table = true, out.table || wholeLog
+		}
+		if out.tables[topic] && len(o.Topics) == 1 {
+			out.keys = true
+			out.table = out.table || wholeLog
 		}
 	}
 	o.Emit = func(records []recordline.Record) (int, error) { return out.print(ctx, records) }

@@ -42,24 +42,29 @@ func (f *formatFlags) define(fs *flag.FlagSet) {
 
 // open adds the client's properties, or else the settings of the local console, to the flags.
 func (f formatFlags) open(p *process, t *target) (d *recordDecoder, err error) {
-	url, userInfo := t.values[registryKey], t.values[registryUserKey]
+	url := t.values[registryKey]
+	userInfo := t.values[registryUserKey]
 	if t.node != nil {
 		cfg := t.node.Config
-		if f.Dir = cmp.Or(f.Dir, cfg.String("http.console.schema.dir")); url == "" {
+		f.Dir = cmp.Or(f.Dir, cfg.String("http.console.schema.dir"))
+		if url == "" {
 			url = cfg.String("http.console.schema.registry.url")
 			userInfo = cfg.String("http.console.schema.registry.user.info")
 		}
 	}
 	if f.RegistryURL == "" || f.RegistryURL == url { // a password goes only to its own registry
-		f.RegistryURL, f.RegistryUserInfo = url, userInfo
+		f.RegistryURL = url
+		f.RegistryUserInfo = userInfo
 	}
 	f.DecoderArg = decoderCommand
 	d = &recordDecoder{notef: p.notef, failed: map[*[]byte]bool{}}
-	if d.library, err = schema.NewLibrary(f.Options); err != nil {
+	d.library, err = schema.NewLibrary(f.Options)
+	if err != nil {
 		return nil, fmt.Errorf("the schema registry: %w", err)
 	}
 	for i, format := range []string{f.keys, f.values} {
-		if d.formats[i], err = d.find(format); err != nil {
+		d.formats[i], err = d.find(format)
+		if err != nil {
 			d.close()
 			return nil, err
 		}
@@ -78,7 +83,10 @@ type recordDecoder struct {
 }
 
 func (d *recordDecoder) close() { d.library.Close() }
-func (d *recordDecoder) reset() { d.next = 0; clear(d.failed) }
+func (d *recordDecoder) reset() {
+	d.next = 0
+	clear(d.failed)
+}
 
 // find returns the library's name for a format, or for a file with an optional #message.
 func (d *recordDecoder) find(format string) (string, error) {
@@ -92,10 +100,12 @@ func (d *recordDecoder) find(format string) (string, error) {
 		file, err := d.upload(name)
 		if errors.Is(err, os.ErrNotExist) {
 			return "", fmt.Errorf("%q is neither a format nor a schema file; see --help", name)
-		} else if err != nil {
+		}
+		if err != nil {
 			return "", fmt.Errorf("schema %s: %w", name, err)
 		}
-		files, i = []schema.File{file}, 0
+		files = []schema.File{file}
+		i = 0
 	}
 	types := slices.DeleteFunc(slices.Clone(files[i].Types), func(t string) bool {
 		return message != "" && !strings.HasSuffix(t, "#"+message) &&
@@ -103,7 +113,8 @@ func (d *recordDecoder) find(format string) (string, error) {
 	})
 	if files[i].Problem != "" && len(types) == 0 {
 		return "", fmt.Errorf("schema %s: %s", name, files[i].Problem)
-	} else if len(types) != 1 {
+	}
+	if len(types) != 1 {
 		return "", fmt.Errorf("choose one message of %s: %s", name, prose.Abridge(files[i].Types))
 	}
 	return types[0], nil
@@ -149,15 +160,18 @@ func (d *recordDecoder) decode(
 		if data == nil || d.formats[which] == schema.Auto && recordline.IsText(data) &&
 			(len(r.Headers) == 0 || !d.library.HasRegistry()) {
 			return
-		} else if codecs[which] == nil {
+		}
+		if codecs[which] == nil {
 			var err error
-			if codecs[which], err = d.library.Codec("", d.formats[which]); err != nil {
+			codecs[which], err = d.library.Codec("", d.formats[which])
+			if err != nil {
 				d.note(err.Error() + ".") // the file has changed
 				d.failed[place] = true
 				return
 			}
 		}
-		size, places = size+len(data), append(places, place)
+		size += len(data)
+		places = append(places, place)
 		parts = append(parts, schema.Part{
 			Codec: codecs[which], Data: data, Limit: decodedBytes, Headers: r.Headers,
 			Role: [2]string{"key", "value"}[which],
@@ -165,14 +179,17 @@ func (d *recordDecoder) decode(
 	}
 	for ; d.next < len(records) && len(parts) < decodeParts && size < decodeBytes; d.next++ {
 		r := &records[d.next]
-		if add(r, 1, r.Value, &r.DecodedValue); withKeys {
+		add(r, 1, r.Value, &r.DecodedValue)
+		if withKeys {
 			add(r, 0, r.Key, &r.DecodedKey)
 		}
 	}
 	for j, shown := range schema.ShowAll(ctx, parts) {
 		if err := ctx.Err(); err != nil {
 			return err
-		} else if *places[j] = d.asJSON(parts[j], shown); shown.Problem != "" || shown.Cut {
+		}
+		*places[j] = d.asJSON(parts[j], shown)
+		if shown.Problem != "" || shown.Cut {
 			d.failed[places[j]] = true
 		}
 	}

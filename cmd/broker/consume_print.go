@@ -56,7 +56,8 @@ func (w *recordPrinter) print(ctx context.Context, records []recordline.Record) 
 		r := &records[i]
 		if r.Key != nil && recordline.Bookkeeping(r.Key) && w.tables[r.Topic] {
 			continue
-		} else if w.table {
+		}
+		if w.table {
 			if err := w.collect(*r); err != nil {
 				return i, err
 			}
@@ -68,11 +69,15 @@ func (w *recordPrinter) print(ctx context.Context, records []recordline.Record) 
 				return w.flush(i, err)
 			}
 		}
-		if matches, err := w.match(r); err != nil {
+		matches, err := w.match(r)
+		if err != nil {
 			return w.flush(i, err)
-		} else if !matches {
+		}
+		if !matches {
 			continue
-		} else if w.printed++; w.write(r) != nil || w.printed == w.limit {
+		}
+		w.printed++
+		if w.write(r) != nil || w.printed == w.limit {
 			return w.flush(i+1, io.EOF)
 		}
 	}
@@ -82,16 +87,20 @@ func (w *recordPrinter) print(ctx context.Context, records []recordline.Record) 
 // match reports whether r meets all conditions. In a group, it fails if that is unknown.
 func (w *recordPrinter) match(r *recordline.Record) (bool, error) {
 	w.read++
-	rejected, unknown := false, false
+	rejected := false
+	unknown := false
 	for _, c := range w.where { // all of them, so that each knows whether its field exists
 		if !c.Match(r) {
 			failed := w.decoder.hasFailed(r, c.Part)
-			rejected, unknown = rejected || !failed, unknown || failed
+			rejected = rejected || !failed
+			unknown = unknown || failed
 		}
 	}
 	if rejected || !unknown {
 		return !rejected, nil
-	} else if w.undecided++; w.commits {
+	}
+	w.undecided++
+	if w.commits {
 		return false, fmt.Errorf("%s-%d at offset %d is not decoded, so --where cannot test it, "+
 			"and the group stays before it; to pass it, read it without --where",
 			r.Topic, r.Partition, r.Offset)
@@ -100,7 +109,8 @@ func (w *recordPrinter) match(r *recordline.Record) (bool, error) {
 }
 
 func (w *recordPrinter) flush(used int, result error) (int, error) {
-	if w.decoder.reset(); w.out.Flush() != nil {
+	w.decoder.reset()
+	if w.out.Flush() != nil {
 		return 0, w.out.Flush() // the error is sticky
 	}
 	return used, result
@@ -170,11 +180,15 @@ func (w *recordPrinter) collect(r recordline.Record) error {
 		return nil
 	}
 	// The copies let the rest of the response go.
-	r.Key, r.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)
+	r.Key = bytes.Clone(r.Key)
+	r.Value = bytes.Clone(r.Value)
 	for i, h := range r.Headers {
-		r.Headers[i].Key, r.Headers[i].Value = strings.Clone(h.Key), bytes.Clone(h.Value)
+		r.Headers[i].Key = strings.Clone(h.Key)
+		r.Headers[i].Value = bytes.Clone(h.Value)
 	}
-	if w.latest[k], w.latestBytes = r, w.latestBytes+tableBytes(r); w.latestBytes > maxTableBytes {
+	w.latest[k] = r
+	w.latestBytes += tableBytes(r)
+	if w.latestBytes > maxTableBytes {
 		return fmt.Errorf("the table needs more than %s of memory; read one --partition at a "+
 			"time, or its changes with --from earliest", prose.Bytes(maxTableBytes))
 	}
@@ -182,7 +196,10 @@ func (w *recordPrinter) collect(r recordline.Record) error {
 }
 
 func tableBytes(r recordline.Record) int {
-	const entryBytes, headerBytes = 400, 40
+	const (
+		entryBytes  = 400
+		headerBytes = 40
+	)
 	n := entryBytes + 2*len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		n += headerBytes + len(h.Key) + len(h.Value)
@@ -193,7 +210,8 @@ func tableBytes(r recordline.Record) int {
 // printTable prints the latest values, sorted by key. Later records are printed as they arrive.
 func (w *recordPrinter) printTable(ctx context.Context) error {
 	latest := w.latest
-	w.table, w.latest = false, nil
+	w.table = false
+	w.latest = nil
 	keys := slices.SortedFunc(maps.Keys(latest), func(a, b tableKey) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.key, b.key),
 			cmp.Compare(a.partition, b.partition))

@@ -29,8 +29,10 @@ func (u terminalUser) offsets(flags, note string) (got string) {
 }
 
 func TestConsumeUnderstandsTransactions(t *testing.T) {
-	u, p := newUser(t, 1, "t"), survey.TopicPartition{Topic: "t"}
-	a, b := surveytest.NewWriter(t, u.Cluster, "a"), surveytest.NewWriter(t, u.Cluster, "slow")
+	u := newUser(t, 1, "t")
+	p := survey.TopicPartition{Topic: "t"}
+	a := surveytest.NewWriter(t, u.Cluster, "a")
+	b := surveytest.NewWriter(t, u.Cluster, "slow")
 	surveytest.NewWriter(t, u.Cluster, "").Write(p, 1)
 	a.Write(p, 2)
 	a.Commit()
@@ -70,7 +72,8 @@ func TestConsumeUnderstandsTransactions(t *testing.T) {
 	if out := u.wait(follower, 0, held); !strings.Contains(out, `"offset":5,`) {
 		t.Error(out)
 	}
-	if <-aborted.code; aborted.stdout.Count(`"offset":10,`) != 1 {
+	<-aborted.code
+	if aborted.stdout.Count(`"offset":10,`) != 1 {
 		t.Error(&aborted.stdout)
 	}
 }
@@ -113,7 +116,8 @@ func TestAGroupGetsEachRecordOnce(t *testing.T) {
 	u.prints("consume t -g g", "f\n")
 	u.prints("consume t -g new", "f\n")
 	surveytest.Commit(t, u.Cluster, "new", survey.TopicPartition{Topic: "t", Partition: 1}, 99)
-	if got = u.run("", "consume t -g new", 0, "99 is beyond"); !strings.HasPrefix(got, "d") {
+	got = u.run("", "consume t -g new", 0, "99 is beyond")
+	if !strings.HasPrefix(got, "d") {
 		t.Error(got)
 	}
 }
@@ -230,7 +234,8 @@ func TestConsumeReadsThroughAFailover(t *testing.T) {
 	j := u.start(nil, "consume t --follow -n 6")
 	var want []string
 	for i := range 6 {
-		if want = append(want, fmt.Sprint("record", i)); i == 3 {
+		want = append(want, fmt.Sprint("record", i))
+		if i == 3 {
 			u.Stop(3)
 		}
 		surveytest.Until(t, func(ctx context.Context) error {
@@ -260,10 +265,12 @@ func TestAnInterruptedConsumeUsesNoRecordThatItHasNotDecoded(t *testing.T) {
 	defer registry.Close()
 	var out strings.Builder
 	p := &process{stdout: &out, stderr: &out}
-	w, formats := newRecordPrinter(p), formatFlags{}
+	w := newRecordPrinter(p)
+	formats := formatFlags{}
 	formats.RegistryURL = registry.URL
 	var err error
-	if w.decoder, err = formats.open(p, &target{}); err != nil {
+	w.decoder, err = formats.open(p, &target{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer w.decoder.close()

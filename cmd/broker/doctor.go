@@ -62,15 +62,21 @@ func setupDoctor(p *process, fs *flag.FlagSet) func([]string) int {
 func (t *target) gatherFacts(p *process) (facts doctor.Facts, err error) {
 	if err := t.choose(p); err != nil {
 		return facts, err
-	} else if !t.remote() {
-		if t.node, err = p.locateOwn(t.configFlags).load(nil); err != nil {
+	}
+	if !t.remote() {
+		t.node, err = p.locateOwn(t.configFlags).load(nil)
+		if err != nil {
 			return facts, err
 		}
 		if cfg := t.node.Config; !t.node.Running() && !host.Foreign(cfg) {
 			prober := host.Prober{FS: vfs.OS}
 			h := prober.Describe(context.Background(), cfg, host.Listeners(cfg))
-			h.OpenFiles, h.ResidentBytes, h.SwappedBytes = 0, 0, 0 // these describe this process
-			facts.Stopped, facts.ControllerOnly = true, cfg.ControllerOnly()
+			// These figures describe this process, not the node.
+			h.OpenFiles = 0
+			h.ResidentBytes = 0
+			h.SwappedBytes = 0
+			facts.Stopped = true
+			facts.ControllerOnly = cfg.ControllerOnly()
 			facts.Nodes = []doctor.Node{{Host: h}}
 			return facts, nil
 		}

@@ -33,7 +33,8 @@ func setupDump(p *process, fs *flag.FlagSet) func([]string) int {
 	files := fs.String("files", "", "the files as a comma-separated `LIST`")
 	decoder := func(name, topic string, d inspect.Decoder) {
 		fs.BoolFunc(name, "decode the records of "+topic, func(string) error {
-			o.Decoder, o.Contents = d, true
+			o.Decoder = d
+			o.Contents = true
 			return nil
 		})
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 func explainCommand(subject explain.Subject) command {
-	argument, summary := "NAME", "explain why a "+string(subject)+" is stalled, and how to fix it"
+	argument := "NAME"
+	summary := "explain why a " + string(subject) + " is stalled, and how to fix it"
 	if subject == explain.Transaction {
 		argument = "ID"
 	}
@@ -41,7 +42,8 @@ func setupExplain(p *process, fs *flag.FlagSet, subject explain.Subject) func([]
 	return func(args []string) int {
 		if len(args) != 1 || args[0] == "" {
 			return p.usageError("expected the name of one %s", subject)
-		} else if *patience <= 0 {
+		}
+		if *patience <= 0 {
 			return p.usageError("--patience must be positive, such as 5m")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
@@ -54,7 +56,8 @@ func setupExplain(p *process, fs *flag.FlagSet, subject explain.Subject) func([]
 			e, err := explain.Explain(ctx, admin.Cluster(), subject, args[0], o)
 			if err != nil {
 				return err
-			} else if *asJSON {
+			}
+			if *asJSON {
 				err = p.printJSON(e)
 			} else {
 				e.Print(p.stdout)

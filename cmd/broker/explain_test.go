@@ -46,7 +46,8 @@ func (x explained) await(code string, args ...string) (first explain.Finding) {
 		exit, out, errs := execute(x.T, nil, args...)
 		if err := json.Unmarshal([]byte(out), &e); err != nil {
 			return fmt.Errorf("%s: %w", errs, err)
-		} else if (exit == 1) != (e.Verdict == explain.Standstill) {
+		}
+		if (exit == 1) != (e.Verdict == explain.Standstill) {
 			x.Fatalf("exit code %d for %s", exit, out)
 		} else if code == "" && e.Verdict == explain.Healthy {
 			return nil

@@ -53,7 +53,8 @@ func setupGroups(p *process, fs *flag.FlagSet) func([]string) int {
 			args, err := dropVerb(args, groupExists(ctx, admin.Cluster(), ""))
 			if err != nil {
 				return err
-			} else if len(args) == 0 {
+			}
+			if len(args) == 0 {
 				return p.listGroups(ctx, admin.Cluster(), "", *asJSON)
 			}
 			g, err := survey.DescribeGroup(ctx, admin.Cluster(), args[0], nil)
@@ -139,9 +140,11 @@ func (p *process) listGroups(
 	ctx context.Context, c survey.Cluster, only survey.GroupType, asJSON bool,
 ) error {
 	groups, silent, err := survey.ListGroups(ctx, c)
-	if groups = ofType(groups, only); err != nil {
+	groups = ofType(groups, only)
+	if err != nil {
 		return err
-	} else if err := survey.DescribeGroups(ctx, c, groups, nil); err != nil {
+	}
+	if err := survey.DescribeGroups(ctx, c, groups, nil); err != nil {
 		return err
 	}
 	survey.AssessGroups(ctx, c, groups, nil)
@@ -233,7 +236,8 @@ func partitionFlag(fs *flag.FlagSet, index *int32, usage string) {
 	*index = -1
 	fs.Func("partition", usage, func(value string) error {
 		n, err := strconv.ParseUint(value, 10, 31)
-		if *index = int32(n); err != nil {
+		*index = int32(n)
+		if err != nil {
 			return fmt.Errorf("expected a number from 0 to %d", math.MaxInt32)
 		}
 		return nil
@@ -246,7 +250,8 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 	t.define(fs)
 	to := fs.String("to", "", "`WHERE` the offsets go")
 	fs.Func("topic", "only the topic `NAME`", func(name string) error {
-		if q.Topic = name; name == "" {
+		q.Topic = name
+		if name == "" {
 			return errors.New("expected a name") // an unset variable must not select all topics
 		}
 		return nil
@@ -258,12 +263,16 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 		var err error
 		if len(args) != 1 || *to == "" {
 			return p.usageError("expected the name of one group, and --to")
-		} else if q.To, err = survey.ParseDestination(*to); err != nil {
+		}
+		q.To, err = survey.ParseDestination(*to)
+		if err != nil {
 			return p.usageError("--to: %v", err)
-		} else if q.Partition >= 0 && q.Topic == "" {
+		}
+		if q.Partition >= 0 && q.Topic == "" {
 			return p.usageError("--partition needs --topic")
 		}
-		q.Group, t.changes = args[0], *execute
+		q.Group = args[0]
+		t.changes = *execute
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			if q.Topic != "" {
 				if _, err := survey.FindTopic(ctx, admin.Cluster(), q.Topic); err != nil {
@@ -295,7 +304,8 @@ func (r moveResult) print(w io.Writer) {
 			countCell(m.Skipped.Records, m.Skipped.Estimated),
 			countCell(m.Again.Records, m.Again.Estimated), m.Note)
 	}
-	switch fmt.Fprintln(w); {
+	fmt.Fprintln(w)
+	switch {
 	case r.Applied:
 		printLine(w, "Moved the offsets of %s.", prose.Count(len(r.Moves), "partition"))
 	case r.Refusal != "":

@@ -63,7 +63,8 @@ func (p *process) health(f configFlags, args []string) int {
 	}
 	if check == nil {
 		var err error
-		if check, err = p.findProbe(f); err != nil {
+		check, err = p.findProbe(f)
+		if err != nil {
 			return p.fail(1, err)
 		}
 	}
@@ -104,7 +105,8 @@ func (p *process) findProbe(f configFlags) (probe, error) {
 	if err != nil {
 		return nil, err
 	}
-	address, listener := cfg.String("http.listener"), cfg.FirstListener()
+	address := cfg.String("http.listener")
+	listener := cfg.FirstListener()
 	hasHTTP := address != "" && !strings.HasSuffix(address, ":0")
 	overHTTP := probeHTTP(dialable(address), http.DefaultClient)
 	if (config.Listener{Protocol: cfg.String("http.security.protocol")}).UsesTLS() {

@@ -51,7 +51,8 @@ func TestOverviewHasEveryCommandOnOneScreen(t *testing.T) {
 		}
 	}
 	words := firstWords(commands())
-	if slices.Sort(placed); !slices.Equal(placed, slices.Sorted(slices.Values(words))) {
+	slices.Sort(placed)
+	if !slices.Equal(placed, slices.Sorted(slices.Values(words))) {
 		t.Errorf("the tasks have %q, but the commands are %q", placed, words)
 	}
 }

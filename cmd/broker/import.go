@@ -51,10 +51,12 @@ func setupImport(p *process, fs *flag.FlagSet) func([]string) int {
 		})
 	return func(dirs []string) int {
 		var err error
-		if o.Config, _, err = p.loadConfig(f); err != nil {
+		o.Config, _, err = p.loadConfig(f)
+		if err != nil {
 			return p.fail(2, err)
 		}
-		o.Sources, o.MetadataDir = dirs, server.MetadataDir(o.Config)
+		o.Sources = dirs
+		o.MetadataDir = server.MetadataDir(o.Config)
 		o.TopicConfigs = map[string]string{}
 		for _, s := range topicSet {
 			key, value, _ := strings.Cut(s, "=")
@@ -75,7 +77,8 @@ func (p *process) runImport(o inspect.ImportOptions) int {
 		}
 	}
 	bar, printLine := p.beginChange("importing")
-	o.Progress, o.Tell = bar.show, printLine
+	o.Progress = bar.show
+	o.Tell = printLine
 	done, err := inspect.Import(context.Background(), vfs.OS, o)
 	bar.clear()
 	if err != nil {

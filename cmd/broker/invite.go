@@ -69,7 +69,8 @@ func setupInvite(p *process, fs *flag.FlagSet) func([]string) int {
 			exclusive(fs, "list revoke uses", "list revoke ttl"))
 		if err != nil {
 			return p.usageError("%v", err)
-		} else if v.uses < 1 || v.ttl <= 0 || v.ttl > 366*24*time.Hour {
+		}
+		if v.uses < 1 || v.ttl <= 0 || v.ttl > 366*24*time.Hour {
 			return p.usageError("--uses must be at least 1, and --ttl between a second and a year")
 		}
 		v.target.changes = !v.list

@@ -57,7 +57,8 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 	return func(args []string) int {
 		if len(args) == 0 {
 			return p.usageError(`expected the token that "%s invite" has printed`, p.name)
-		} else if err := f.takeFile(args[1:]); err != nil {
+		}
+		if err := f.takeFile(args[1:]); err != nil {
 			return p.usageError("%v", err)
 		}
 		s := p.source(f.configFlags)
@@ -119,9 +120,12 @@ func (p *process) join(
 	t, err := p.readToken(token)
 	if err != nil {
 		return nil, false, err
-	} else if !s.repeatable() {
+	}
+	if !s.repeatable() {
 		return nil, false, errUnrepeatable
-	} else if n, err = s.load(nil); err == nil {
+	}
+	n, err = s.load(nil)
+	if err == nil {
 		err = n.CheckRemoved()
 	}
 	if err != nil {
@@ -174,7 +178,8 @@ func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*set
 	if err != nil {
 		return nil, fmt.Errorf("join.token: %w", err)
 	}
-	if n, err = s.load(nil); joined && err == nil {
+	n, err = s.load(nil)
+	if joined && err == nil {
 		log.Info("joined the cluster", "cluster", n.ClusterID(), "node", n.Config.NodeID())
 	}
 	return n, err

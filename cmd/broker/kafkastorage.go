@@ -50,7 +50,8 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&quorum.none, "no-initial-controllers", false, "join a running cluster")
 	fs.Func("initial-controllers", "the `LIST` of the first voters, as id@host:port:directory",
 		func(list string) error {
-			if quorum.list = list; list == "" { // such as a variable that is not set
+			quorum.list = list
+			if list == "" { // such as a variable that is not set
 				return errors.New("the list is empty")
 			}
 			return nil
@@ -135,7 +136,8 @@ func (f quorumFlags) apply(cfg *config.Broker, stderr io.Writer) (*config.Broker
 		all, err := config.ParseInitialControllers(f.list)
 		if err != nil {
 			return nil, fmt.Errorf("--initial-controllers: %w", err)
-		} else if !slices.ContainsFunc(all,
+		}
+		if !slices.ContainsFunc(all,
 			func(c config.InitialController) bool { return c.ID == cfg.NodeID() }) {
 			return nil, fmt.Errorf("--initial-controllers lacks this node, %d: "+
 				"add it, or use --no-initial-controllers", cfg.NodeID())
@@ -182,7 +184,8 @@ func (p *process) formatStorage(cfg *config.Broker, scram []string, ignoreFormat
 // printFormatted lists the directories in the words of Kafka's tool.
 func printFormatted(w io.Writer, cfg *config.Broker) {
 	const line = "Formatting %s directory %s with metadata.version " + tools.MetadataVersion + ".\n"
-	kind, home := "metadata", cfg.MetadataHome()
+	kind := "metadata"
+	home := cfg.MetadataHome()
 	if first := cfg.QuorumState().Initial; first != "" && first != config.NoInitialControllers {
 		kind = "dynamic metadata voter"
 	}

@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	firstDisk, secondDisk = "MvDxzVmcRsaTz33bUuRU6A", "07R5amHmR32VDA6jHkGbTA"
+	firstDisk  = "MvDxzVmcRsaTz33bUuRU6A"
+	secondDisk = "07R5amHmR32VDA6jHkGbTA"
 
 	asBroker = "process.roles=broker listeners=PLAINTEXT://:9092"
 	static   = "controller.quorum.bootstrap.servers= controller.quorum.voters=1@a:9093,2@b:9093"
@@ -47,7 +48,8 @@ var formatTests = []struct {
 // Bad flags get one line, and leave the directory empty.
 func TestFormatFlags(t *testing.T) {
 	for _, test := range formatTests {
-		dir, file := t.TempDir(), filepath.Join(t.TempDir(), "server.properties")
+		dir := t.TempDir()
+		file := filepath.Join(t.TempDir(), "server.properties")
 		lines := strings.Fields(`node.id=1 process.roles=broker,controller
 			listeners=PLAINTEXT://:9092,CONTROLLER://:9093 controller.listener.names=CONTROLLER
 			controller.quorum.bootstrap.servers=a:9093,b:9093 ` + test.settings + " log.dirs=" + dir)

@@ -67,7 +67,8 @@ func (s source) load(change *setup.Change) (*setup.Node, error) {
 	if n.Policy == nil || n.Clustered() {
 		n.Config = server.Resolve(n.Config)
 	}
-	if n.Config, capped = n.Config.Standalone(); len(capped) > 0 {
+	n.Config, capped = n.Config.Standalone()
+	if len(capped) > 0 {
 		n.Report.Warnings = append(n.Report.Warnings,
 			"this node runs alone, with replication factor 1 "+
 				"and as its own controller; capped: "+strings.Join(capped, " "))
@@ -116,7 +117,8 @@ func (p *process) locateServing(f configFlags) source {
 	return p.search(f, func(n *setup.Node) bool {
 		if p.getenv("ONCELOG_DEFAULTS") != "" {
 			return true
-		} else if _, err := os.Stat(installedConfig); err == nil && p.name == "oncelog" {
+		}
+		if _, err := os.Stat(installedConfig); err == nil && p.name == "oncelog" {
 			return false
 		}
 		own, err := p.source(f).load(nil)
@@ -150,7 +152,8 @@ func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source 
 	for _, s := range runningSources() {
 		if s.node.Is(n) {
 			return s // it may have further flags
-		} else if eligible(s.node) {
+		}
+		if eligible(s.node) {
 			others = append(others, s)
 		}
 	}
@@ -189,10 +192,13 @@ func runningSources() (all []source) {
 			continue
 		}
 		s := other.source(f.configFlags)
-		if s.dir, s.pid = dir+"cwd", pid; !s.repeatable() {
+		s.dir = dir + "cwd"
+		s.pid = pid
+		if !s.repeatable() {
 			continue
 		}
-		if s.node, err = s.load(nil); err == nil {
+		s.node, err = s.load(nil)
+		if err == nil {
 			all = append(all, s)
 		}
 	}

@@ -18,7 +18,8 @@ func (p *process) sharedFlags(all []command) (shared []flagHelp) {
 	for _, c := range all {
 		for _, f := range p.flagHelps(c) {
 			sameName := func(other flagHelp) bool { return other.name == f.name }
-			if uses[f]++; uses[f] == sharedFlagUses && !slices.ContainsFunc(shared, sameName) {
+			uses[f]++
+			if uses[f] == sharedFlagUses && !slices.ContainsFunc(shared, sameName) {
 				shared = append(shared, f)
 			}
 		}
@@ -132,7 +133,8 @@ func manDetails(details string) (text string) {
 			if indented != literal {
 				text += map[bool]string{true: ".EX\n", false: ".EE\n"}[indented]
 			}
-			text, literal = text+roff(line)+"\n", indented
+			text = text + roff(line) + "\n"
+			literal = indented
 		}
 		if literal {
 			text += ".EE\n"

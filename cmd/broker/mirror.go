@@ -121,7 +121,9 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 	timeout := fs.Duration("timeout", time.Minute, "give up after this `TIME` (default 1m)")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
-		switch how.StillMillis, t.changes = still.Milliseconds(), !how.DryRun; {
+		how.StillMillis = still.Milliseconds()
+		t.changes = !how.DryRun
+		switch {
 		case len(args) > 0:
 			return p.usageError("expected only flags")
 		case how.KeepAll && !how.Force:
@@ -139,7 +141,8 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 			result, err := p.promote(ctx, c, how, time.Now().Add(*timeout))
 			if ctx.Err() != nil {
 				return fmt.Errorf(`interrupted; "%s mirror" shows whether it is promoted`, p.name)
-			} else if err != nil && result.Phase == "" {
+			}
+			if err != nil && result.Phase == "" {
 				return err
 			}
 			return errors.Join(err, p.show(*asJSON, result, func(w io.Writer) {
@@ -173,11 +176,13 @@ func (p *process) confirmPromotion(
 	if how.DryRun || !how.Force && len(m.Weaker) == 0 || *t.yes || !p.interactive() {
 		return nil
 	}
-	if how.DryRun = true; how.Force {
+	how.DryRun = true
+	if how.Force {
 		plan, err := survey.Promote(ctx, c, how)
 		if err != nil {
 			return err
-		} else if len(plan.Waiting) == 0 {
+		}
+		if len(plan.Waiting) == 0 {
 			printLines(p.stderr, "", survey.PromotionSummary(&plan))
 		}
 	}
@@ -190,7 +195,8 @@ func (p *process) promote(
 ) (result report.Promotion, err error) {
 	for shown := ""; ; {
 		began := time.Now()
-		if result, err = survey.Promote(ctx, c, how); err != nil || len(result.Waiting) == 0 {
+		result, err = survey.Promote(ctx, c, how)
+		if err != nil || len(result.Waiting) == 0 {
 			return result, err
 		}
 		var reasons []string
@@ -201,7 +207,8 @@ func (p *process) promote(
 		if len(reasons) > 3 {
 			text += "; " + prose.Count(len(reasons)-3, "more reason")
 		}
-		switch text = strings.TrimSuffix(text, "."); {
+		text = strings.TrimSuffix(text, ".")
+		switch {
 		case time.Now().Before(deadline):
 		case result.Phase == report.MirrorPromoting:
 			return result, fmt.Errorf("the promotion is decided, and goes on by itself: %s", text)

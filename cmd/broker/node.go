@@ -133,7 +133,8 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
 	}
 	if n.cfg.Clustered() {
-		o.RequestAt, o.Lagging = n.server.RequestAt, n.server.Lagging
+		o.RequestAt = n.server.RequestAt
+		o.Lagging = n.server.Lagging
 	}
 	if n.cfg.ControllerOnly() {
 		o.Request = nil
@@ -150,20 +151,27 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	}
 	o.Version, _ = buildVersion()
 	secured := n.server.HTTPSecurity()
-	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
-	o.Identify, o.PagesOnly, o.Audit = secured.Identify, secured.PagesOnly, secured.Audit
+	o.TLS = secured.TLS
+	o.Authenticate = secured.Authenticate
+	o.Authorize = secured.Authorize
+	o.Identify = secured.Identify
+	o.PagesOnly = secured.PagesOnly
+	o.Audit = secured.Audit
 	// With http.security.protocol=PLAINTEXT, a link would bypass the logins of Kafka's listeners.
 	o.LoginLinks = n.cfg.Bool("http.console.login.link.enable") &&
 		!n.cfg.IsSet("http.security.protocol")
-	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
+	o.Faults = n.faults
+	o.AuthorizeAlter = secured.AuthorizeAlter
 	schemas, err := newSchemas(n.cfg, n.registry)
 	if err != nil {
 		return err
 	}
 	o.Schemas = schemas
 	c := console.New(o)
-	if err = c.Start(ctx); err == nil {
-		n.console, n.schemas = c, schemas
+	err = c.Start(ctx)
+	if err == nil {
+		n.console = c
+		n.schemas = schemas
 	}
 	return err
 }
@@ -185,7 +193,8 @@ func newSchemas(cfg *config.Broker, metrics prometheus.Registerer) (*schema.Libr
 // stopConsole does nothing unless the console is open.
 func (n *node) stopConsole(ctx context.Context) error {
 	c := n.console
-	if n.console = nil; c == nil {
+	n.console = nil
+	if c == nil {
 		return nil
 	}
 	defer n.schemas.Close()
@@ -218,7 +227,8 @@ func startAll(components []component, signals chan os.Signal) (started []compone
 		case err = <-done:
 		case <-signals:
 			cancel()
-			if err = <-done; err == nil {
+			err = <-done
+			if err == nil {
 				started = append(started, c)
 			}
 			return started, errInterrupted

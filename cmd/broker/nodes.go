@@ -81,7 +81,8 @@ func (c nodeChange) selects(id int32) bool {
 }
 
 func (c nodeChange) setup(p *process, fs *flag.FlagSet) func([]string) int {
-	c.process, c.target = p, &target{changes: true}
+	c.process = p
+	c.target = &target{changes: true}
 	if c.op == report.NodeRemoving || c.op == report.OpScale {
 		c.target.defineDestructive(fs)
 	} else {
@@ -96,11 +97,14 @@ func (c nodeChange) setup(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		var err error
-		if c.id, err = nodeArgument(args); c.op == report.OpScale && (err != nil || c.id == 0) {
+		c.id, err = nodeArgument(args)
+		if c.op == report.OpScale && (err != nil || c.id == 0) {
 			return p.usageError("expected the number of nodes that remain")
-		} else if err != nil {
+		}
+		if err != nil {
 			return p.usageError("%v", err)
-		} else if c.cancel {
+		}
+		if c.cancel {
 			c.op = report.OpUncordon
 		}
 		return p.untilSignal(c.target, func(ctx context.Context, admin tools.Admin) error {
@@ -133,7 +137,8 @@ func describeCluster(
 func (c nodeChange) run(
 	ctx context.Context, cluster survey.Cluster,
 ) (before, after report.Management, err error) {
-	if before, err = describeCluster(ctx, cluster, ""); err != nil {
+	before, err = describeCluster(ctx, cluster, "")
+	if err != nil {
 		return before, after, err
 	}
 	var ids []int32
@@ -181,14 +186,16 @@ func (c nodeChange) staying(ctx context.Context, cluster survey.Cluster) survey.
 func (c nodeChange) follow(
 	ctx context.Context, cluster survey.Cluster,
 ) (m report.Management, err error) {
-	bar, answered := newProgress(c.stderr, "Moving"), time.Now()
+	bar := newProgress(c.stderr, "Moving")
+	answered := time.Now()
 	defer bar.clear()
 	var watch survey.MoveWatch
 	var sampled time.Time
 	var rate int64
 	told := map[string]bool{}
 	for ; ctx.Err() == nil; wait(ctx, followInterval) {
-		if m, err = describeCluster(ctx, cluster, ""); err != nil {
+		m, err = describeCluster(ctx, cluster, "")
+		if err != nil {
 			if time.Since(answered) > answerTimeout {
 				return m, err
 			}
@@ -198,7 +205,8 @@ func (c nodeChange) follow(
 		left, done := c.remaining(&m)
 		if done || c.noWait || !c.leaves() {
 			return m, nil
-		} else if left.State == "" {
+		}
+		if left.State == "" {
 			return m, fmt.Errorf("node %d stays, because somebody has uncordoned it", left.ID)
 		}
 		for _, w := range m.Waits {
@@ -209,7 +217,8 @@ func (c nodeChange) follow(
 		}
 		if time.Since(sampled) >= time.Second {
 			moves, _ := watch.Sample(ctx, cluster)
-			sampled, rate = time.Now(), moves.BytesPerSecond
+			sampled = time.Now()
+			rate = moves.BytesPerSecond
 		}
 		text := fmt.Sprintf("%s (%s)", prose.Count(left.Replicas, "replica"),
 			prose.Bytes(left.Bytes))
@@ -225,14 +234,18 @@ func (c nodeChange) follow(
 
 // remaining returns the sum of the selected nodes, with the state of one that does not leave.
 func (c nodeChange) remaining(m *report.Management) (sum report.ManagedNode, done bool) {
-	sum.State, done = c.op, true
+	sum.State = c.op
+	done = true
 	for _, n := range m.Nodes {
 		if !c.selects(n.ID) {
 			continue
 		}
-		sum.Replicas, sum.Bytes = sum.Replicas+n.Replicas, sum.Bytes+n.Bytes
-		if done = done && c.op == report.NodeDraining && n.Replicas == 0; n.State == "" {
-			sum.ID, sum.State = n.ID, ""
+		sum.Replicas += n.Replicas
+		sum.Bytes += n.Bytes
+		done = done && c.op == report.NodeDraining && n.Replicas == 0
+		if n.State == "" {
+			sum.ID = n.ID
+			sum.State = ""
 		}
 	}
 	return sum, done

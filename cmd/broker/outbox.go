@@ -54,7 +54,8 @@ func (f *tableFlags) define(fs *flag.FlagSet) {
 }
 
 func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
-	t, table := target{changes: true, heapFloor: relayHeapFloor}, tableFlags{}
+	t := target{changes: true, heapFloor: relayHeapFloor}
+	table := tableFlags{}
 	o := tools.OutboxOptions{Counters: new(outbox.Counters), Notef: p.notef}
 	t.define(fs)
 	table.define(fs)
@@ -83,7 +84,9 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		if err != nil {
 			return p.usageError("%v", err)
 		}
-		if o.Names, o.Open = table.names, db.Open; *metrics != "" {
+		o.Names = table.names
+		o.Open = db.Open
+		if *metrics != "" {
 			stop, err := p.serveMetrics(*metrics, outbox.Metrics(o.Counters, db.Backlog))
 			if err != nil {
 				return p.fail(1, fmt.Errorf("--metrics: %w", err))
@@ -141,7 +144,8 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 		if err != nil {
 			return p.fail(1, err)
 		}
-		text, stalled := "The table is empty.", b.AgeSeconds >= 60
+		text := "The table is empty."
+		stalled := b.AgeSeconds >= 60
 		if b.FirstID != nil {
 			text = fmt.Sprintf("The table has %s. The first, with id %d, has waited for %v.",
 				prose.Count(b.Rows, "row"), *b.FirstID,

@@ -65,19 +65,27 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 		name := p.getenv("POD_NAME")
 		number := name[strings.LastIndex(name, "-")+1:]
 		log, err := p.openLog(f.logLevel, f.logFormat)
-		if err = errors.Join(err, f.takeFile(args)); err != nil {
+		err = errors.Join(err, f.takeFile(args))
+		if err != nil {
 			return p.usageError("%v", err)
-		} else if pd.id, err = nodeArgument([]string{number}); err != nil {
+		}
+		pd.id, err = nodeArgument([]string{number})
+		if err != nil {
 			return p.usageError("POD_NAME must end in the number of the pod")
-		} else if !strings.Contains(pd.hosts, "{}") || pd.dir == "" {
+		}
+		if !strings.Contains(pd.hosts, "{}") || pd.dir == "" {
 			return p.usageError("expected --hosts with {}, and --dir")
 		}
-		pd.source, pd.log, pd.uid = p.source(f.configFlags), log.Logger, p.getenv("POD_UID")
+		pd.source = p.source(f.configFlags)
+		pd.log = log.Logger
+		pd.uid = p.getenv("POD_UID")
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 		err = pd.prepare(ctx)
 		if interrupted := ctx.Err() != nil; interrupted {
 			return 0
-		} else if stop(); err == nil {
+		}
+		stop()
+		if err == nil {
 			err = p.execServe(f)
 		}
 		return p.fail(1, err)
@@ -94,7 +102,8 @@ func (pd *pod) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	home, secret := n.Config.MetadataHome(), n.Config.String("join.secret")
+	home := n.Config.MetadataHome()
+	secret := n.Config.String("join.secret")
 	if len(secret) < setup.MinSecretLen || len(n.Config.ControllerListeners()) == 0 {
 		return fmt.Errorf("a pod needs a controller listener, and a join.secret of %d characters",
 			setup.MinSecretLen)
@@ -105,7 +114,8 @@ func (pd *pod) prepare(ctx context.Context) error {
 			"the pod")
 		<-ctx.Done()
 		return nil
-	} else if n.CheckRemoved() != nil {
+	}
+	if n.CheckRemoved() != nil {
 		aside := filepath.Clean(home) + ".removed"
 		pd.log.Info("this node was removed, and joins anew", "oldData", aside)
 		if err := errors.Join(os.RemoveAll(aside), os.Rename(home, aside)); err != nil {
@@ -123,7 +133,8 @@ func (pd *pod) prepare(ctx context.Context) error {
 		waiting, err := pd.attempt(ctx, n, secret)
 		if waiting == nil || err != nil {
 			return err
-		} else if waiting.Error() != last {
+		}
+		if waiting.Error() != last {
 			last = waiting.Error()
 			pd.log.Info("waiting for the cluster", "why", last)
 		}
@@ -181,7 +192,8 @@ func (pd *pod) found(n *setup.Node) error {
 	var files [3]string
 	for i, name := range []string{"ca.key", "ca.crt", "admin-password"} {
 		var err error
-		if files[i], err = config.ReadText(filepath.Join(pd.dir, name)); err != nil {
+		files[i], err = config.ReadText(filepath.Join(pd.dir, name))
+		if err != nil {
 			return err
 		}
 	}

@@ -55,14 +55,16 @@ func defineProduce(fs *flag.FlagSet, o *tools.ProduceOptions) {
 	})
 	fs.Func("key-separator", "each line is a key, this `TEXT` and a value; \\t is a tab",
 		func(text string) error {
-			if o.KeySeparator = strings.ReplaceAll(text, `\t`, "\t"); text == "" {
+			o.KeySeparator = strings.ReplaceAll(text, `\t`, "\t")
+			if text == "" {
 				return errors.New("expected at least one character")
 			}
 			return nil
 		})
 	fs.Func("header", "give all records `NAME=VALUE`; repeatable", func(s string) error {
 		name, value, ok := strings.Cut(s, "=")
-		if o.Headers = append(o.Headers, protocol.Header{Key: name, Value: []byte(value)}); !ok {
+		o.Headers = append(o.Headers, protocol.Header{Key: name, Value: []byte(value)})
+		if !ok {
 			return errors.New("expected NAME=VALUE")
 		}
 		return nil
@@ -70,7 +72,9 @@ func defineProduce(fs *flag.FlagSet, o *tools.ProduceOptions) {
 	fs.Func("partition", "write to partition `N`; any ignores the partitions that lines name",
 		func(s string) error {
 			n, err := strconv.ParseUint(s, 10, 31)
-			if o.Partition, o.AnyPartition = int32(n), s == "any"; o.AnyPartition {
+			o.Partition = int32(n)
+			o.AnyPartition = s == "any"
+			if o.AnyPartition {
 				o.Partition = -1
 			} else if err != nil {
 				return errors.New("expected a number from 0, or any")
@@ -98,14 +102,18 @@ func setupProduce(p *process, fs *flag.FlagSet) func([]string) int {
 	return func(args []string) int {
 		if len(args) > 1 || len(args) == 1 && args[0] == "" {
 			return p.usageError("expected one topic; the records come from standard input")
-		} else if err := exclusive(fs,
+		}
+		if err := exclusive(fs,
 			"json raw whole", "json key-separator", "key key-separator"); err != nil {
 			return p.usageError("%v", err)
-		} else if len(args) == 0 && (o.Raw || o.Whole || o.KeySeparator != "") {
+		}
+		if len(args) == 0 && (o.Raw || o.Whole || o.KeySeparator != "") {
 			return p.usageError("expected a topic")
-		} else if !o.Transaction && (given(fs, "timeout") || given(fs, "transactional-id")) {
+		}
+		if !o.Transaction && (given(fs, "timeout") || given(fs, "transactional-id")) {
 			return p.usageError("--timeout and --transactional-id need --transaction")
-		} else if o.Timeout < time.Second || o.Timeout > 24*time.Hour {
+		}
+		if o.Timeout < time.Second || o.Timeout > 24*time.Hour {
 			return p.usageError("--timeout must be from 1s to 24h")
 		}
 		o.Topic = strings.Join(args, "")
@@ -120,19 +128,25 @@ func (p *process) produce(ctx context.Context, admin tools.Admin, o tools.Produc
 	input := &watchedInput{Reader: p.stdin, signals: make(chan os.Signal, 1)}
 	signal.Notify(input.signals, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(input.signals)
-	o.Notef = func(format string, args ...any) { bar.clear(); p.notef(format, args...) }
+	o.Notef = func(format string, args ...any) {
+		bar.clear()
+		p.notef(format, args...)
+	}
 	if f, ok := p.stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		o.Ready = func() { p.notef("Type one record on each line, and then Ctrl-D.") }
 	} else if ok {
 		o.Progress = inputProgress(f, bar)
 	}
 	result, err := admin.Produce(ctx, input, o)
-	if bar.clear(); err != nil {
+	bar.clear()
+	if err != nil {
 		return err
-	} else if o.Records {
+	}
+	if o.Records {
 		return p.printJSON(result)
 	}
-	verb, place := "Wrote", prose.Abridge(slices.Sorted(maps.Keys(result.Topics)))
+	verb := "Wrote"
+	place := prose.Abridge(slices.Sorted(maps.Keys(result.Topics)))
 	if o.Transaction {
 		verb = "Committed"
 	}
@@ -173,7 +187,8 @@ func (w *watchedInput) Read(p []byte) (int, error) {
 	n, err := w.Reader.Read(p)
 	if err == io.EOF {
 		awaitPendingSignals()
-		if signal.Stop(w.signals); len(w.signals) > 0 { // Stop waits for signals in delivery
+		signal.Stop(w.signals)
+		if len(w.signals) > 0 { // Stop waits for signals in delivery
 			return 0, context.Canceled
 		}
 	}

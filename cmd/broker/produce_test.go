@@ -99,7 +99,10 @@ func utf16Text(order binary.AppendByteOrder, s string) string {
 
 func TestProduceReadsFilesAsPeopleSaveThem(t *testing.T) {
 	u := newUser(t, 1, "unused")
-	const clean, lines = "é1\n😀 2 \n", `{"value":"é1"}` + "\n" + `{"value":"😀 2 "}` + "\n"
+	const (
+		clean = "é1\n😀 2 \n"
+		lines = `{"value":"é1"}` + "\n" + `{"value":"😀 2 "}` + "\n"
+	)
 	forms := []struct {
 		name string
 		save func(string) string

@@ -68,7 +68,8 @@ func setupProfileAdd(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&f.replace, "replace", false, "replace a profile of that name")
 	return func(args []string) int {
 		if len(args) == 2 && f.file == "" {
-			f.file, args = args[1], args[:1]
+			f.file = args[1]
+			args = args[:1]
 		}
 		switch {
 		case len(args) != 1 || f.file+f.server == "":
@@ -102,35 +103,44 @@ func (f *profileFlags) properties(
 	if err != nil {
 		return nil, err
 	}
-	if values[bootstrapKey] = cmp.Or(f.server, values[bootstrapKey]); values[bootstrapKey] == "" {
+	values[bootstrapKey] = cmp.Or(f.server, values[bootstrapKey])
+	if values[bootstrapKey] == "" {
 		return nil, fmt.Errorf("%s has no %s: add -b HOST:PORT", f.file, bootstrapKey)
-	} else if omitted != nil {
+	}
+	if omitted != nil {
 		fmt.Fprintf(p.stderr, "Left out, because they are not about the connection: %s.\n",
 			prose.Abridge(omitted))
 	}
 	old := strings.ToUpper(strings.TrimSpace(values["security.protocol"]))
-	sasl, tls := strings.HasPrefix(old, "SASL"), strings.HasSuffix(old, "SSL") || f.ca != ""
+	sasl := strings.HasPrefix(old, "SASL")
+	tls := strings.HasSuffix(old, "SSL") || f.ca != ""
 	if f.user != "" {
 		delete(values, "sasl.jaas.config")
-		if values["sasl.password"], err = p.readPassword(); err != nil {
+		values["sasl.password"], err = p.readPassword()
+		if err != nil {
 			return nil, err
-		} else if values["sasl.password"] == "" {
+		}
+		if values["sasl.password"] == "" {
 			return nil, errors.New("--user needs a password on standard input")
 		}
-		values["sasl.username"], sasl, tls = f.user, true, tls || old != "SASL_PLAINTEXT"
+		values["sasl.username"] = f.user
+		sasl = true
+		tls = tls || old != "SASL_PLAINTEXT"
 		values["sasl.mechanism"] = cmp.Or(values["sasl.mechanism"], values["sasl.mechanisms"],
 			"SCRAM-SHA-512")
 	}
 	if f.mechanism != "" && !sasl {
 		return nil, errors.New("--mechanism needs --user")
-	} else if f.mechanism != "" {
+	}
+	if f.mechanism != "" {
 		values["sasl.mechanism"] = strings.ToUpper(f.mechanism)
 	}
 	if f.ca != "" {
 		maps.DeleteFunc(values, func(key, _ string) bool {
 			return strings.HasPrefix(key, "ssl.truststore.") || strings.HasPrefix(key, "ssl.ca.")
 		})
-		values["ssl.truststore.type"], values["ssl.truststore.location"] = "PEM", f.ca
+		values["ssl.truststore.type"] = "PEM"
+		values["ssl.truststore.location"] = f.ca
 	}
 	if given(fs, "tls") {
 		tls = f.tls
@@ -154,7 +164,8 @@ func (p *process) addProfile(name string, values map[string]string, use bool) er
 	dir := p.profiles()
 	current, _ := dir.current()
 	use = use || dir.names() == nil || current == name
-	if err = dir.save(name, values); err == nil && use {
+	err = dir.save(name, values)
+	if err == nil && use {
 		err = dir.use(name)
 	}
 	if err != nil {
@@ -207,9 +218,11 @@ func profileUseCommand() command {
 			return func(args []string) int {
 				if len(args) != 1 {
 					return p.usageError("expected the name of one profile")
-				} else if err := p.profiles().check(args[0]); err != nil {
+				}
+				if err := p.profiles().check(args[0]); err != nil {
 					return p.exit(err)
-				} else if err := p.profiles().use(args[0]); err != nil {
+				}
+				if err := p.profiles().use(args[0]); err != nil {
 					return p.exit(err)
 				}
 				p.printInUse(args[0])
@@ -245,12 +258,14 @@ func (p *process) removeProfile(name string, yes bool) error {
 	}
 	if err != nil {
 		return err
-	} else if err := os.Remove(dir.path(name)); err != nil {
+	}
+	if err := os.Remove(dir.path(name)); err != nil {
 		return err
 	}
 	printLine(p.stdout, "Removed the profile %s.", name)
 	if current, _ := dir.current(); current == name {
-		if err = dir.use(localProfile); err == nil {
+		err = dir.use(localProfile)
+		if err == nil {
 			p.printInUse(localProfile)
 		}
 	}

@@ -28,9 +28,11 @@ func runSteps(t *testing.T, env []string, steps []step, oldnew ...string) {
 	t.Helper()
 	names := strings.NewReplacer(oldnew...)
 	for _, s := range steps {
-		args, env := strings.Fields(names.Replace(s.line)), env[:len(env):len(env)]
+		args := strings.Fields(names.Replace(s.line))
+		env := env[:len(env):len(env)]
 		for strings.Contains(args[0], "=") {
-			env, args = append(env, args[0]), args[1:]
+			env = append(env, args[0])
+			args = args[1:]
 		}
 		code, stdout, stderr := execute(t, env, args...)
 		want, absent := strings.CutPrefix(names.Replace(s.want), "!")

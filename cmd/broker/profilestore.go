@@ -107,7 +107,8 @@ func (d profileDir) save(name string, values map[string]string) error {
 func (d profileDir) write(file, text string) error {
 	if d == "" {
 		return errors.New("there is no directory for profiles: set HOME or ONCELOG_PROFILE_DIR")
-	} else if err := os.MkdirAll(string(d), 0o700); err != nil {
+	}
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(string(d), ".new-") // with mode 0600
@@ -134,7 +135,8 @@ func importProfile(file string) (values map[string]string, omitted []string, err
 	if file == "-" {
 		file = "/dev/stdin"
 	}
-	if values, err = config.ReadClientFile(file); err != nil {
+	values, err = config.ReadClientFile(file)
+	if err != nil {
 		return nil, nil, err
 	}
 	values[bootstrapKey] = cmp.Or(values[bootstrapKey], values["metadata.broker.list"])
@@ -144,7 +146,8 @@ func importProfile(file string) (values map[string]string, omitted []string, err
 		path, isURL := strings.CutPrefix(value, "file:")
 		switch {
 		case !connectionKey.MatchString(key):
-			if delete(values, key); looksLikeKey.MatchString(key) && value != "" {
+			delete(values, key)
+			if looksLikeKey.MatchString(key) && value != "" {
 				omitted = append(omitted, key)
 			}
 		case strings.HasSuffix(key, ".location"):

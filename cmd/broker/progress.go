@@ -55,7 +55,8 @@ func (p *progress) show(done, total int64) {
 func (p *progress) status(text string) {
 	if !p.due() {
 		return
-	} else if !p.terminal {
+	}
+	if !p.terminal {
 		printLine(p, "%s: %s", p.label, text)
 		return
 	}

@@ -43,7 +43,8 @@ func setupQueue(p *process, fs *flag.FlagSet) func([]string) int {
 			args, err := dropVerb(args, groupExists(ctx, admin.Cluster(), survey.ShareGroup))
 			if err != nil {
 				return err
-			} else if len(args) == 0 {
+			}
+			if len(args) == 0 {
 				return p.listGroups(ctx, admin.Cluster(), survey.ShareGroup, *asJSON)
 			}
 			q, err := admin.Queue(ctx, args[0])

@@ -33,7 +33,8 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 	var f configFlags
 	f.define(fs)
 	dryRun := fs.Bool("dry-run", false, "print what may be lost, and change nothing")
-	yes, asJSON := yesFlag(fs), jsonFlag(fs)
+	yes := yesFlag(fs)
+	asJSON := jsonFlag(fs)
 	confirm := func(r *cluster.Recovery) error {
 		switch err := p.show(*asJSON, r, func(w io.Writer) { printRecovery(w, r) }); {
 		case err != nil, *yes && !*dryRun:

@@ -66,7 +66,8 @@ var kafkaScript = regexp.MustCompile(`\bkafka-(?:[a-z-]+\.sh|(?:acls|broker-api-
 // The guides, the alerts and the program's messages must not need Kafka's distribution.
 func TestAdviceNamesOnlyBuiltInTools(t *testing.T) {
 	comparisons := []string{"CHANGELOG.md", "compatibility.md", "differences.md", "performance.md"}
-	built, seen := toolNames(), 0
+	built := toolNames()
+	seen := 0
 	err := filepath.WalkDir("../..", func(name string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -79,7 +80,8 @@ func TestAdviceNamesOnlyBuiltInTools(t *testing.T) {
 		}
 		text, err := os.ReadFile(name)
 		for _, tool := range kafkaScript.FindAllString(string(text), -1) {
-			if seen++; !slices.Contains(built, strings.TrimSuffix(tool, ".sh")) {
+			seen++
+			if !slices.Contains(built, strings.TrimSuffix(tool, ".sh")) {
 				t.Errorf("%s names %s, which is not built in", name, tool)
 			}
 		}

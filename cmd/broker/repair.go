@@ -36,11 +36,14 @@ func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
 				"unexpected argument %q: specify a directory with --set log.dirs=DIR", args[0])
 		}
 		var err error
-		if o.Config, _, err = p.loadConfig(f); err != nil {
+		o.Config, _, err = p.loadConfig(f)
+		if err != nil {
 			return p.fail(2, err)
 		}
 		bar, printLine := p.beginChange("repairing")
-		o.MetadataDir, o.Progress, o.Tell = server.MetadataDir(o.Config), bar.show, printLine
+		o.MetadataDir = server.MetadataDir(o.Config)
+		o.Progress = bar.show
+		o.Tell = printLine
 		err = inspect.Repair(context.Background(), vfs.OS, o)
 		bar.clear()
 		if err != nil {

@@ -87,13 +87,15 @@ func setupReplicas(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&r.asJSON, "json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if !*all && len(args) > 0 {
-			r.options.Topics, args = args[:1], args[1:]
+			r.options.Topics = args[:1]
+			args = args[1:]
 		} else if !*all {
 			return p.usageError("expected a topic or --all, and the number of replicas")
 		}
 		if len(args) > 0 {
 			n, _ := strconv.ParseUint(args[0], 10, 16)
-			if r.options.Factor = int(n); n == 0 || n >= 1<<15 || len(args) > 1 {
+			r.options.Factor = int(n)
+			if n == 0 || n >= 1<<15 || len(args) > 1 {
 				return p.usageError("%.100q is not a number of replicas", strings.Join(args, " "))
 			}
 		}
@@ -123,7 +125,8 @@ func (r *replicasRun) setNodes(list string) error {
 
 func (r *replicasRun) setThrottle(text string) error {
 	rate, ok := parseBytes(strings.TrimSuffix(text, "/s"))
-	if r.throttle = rate; text == "off" {
+	r.throttle = rate
+	if text == "off" {
 		r.throttle = throttleOff
 	} else if !ok || rate < 1000 { // a bare 50 is not meant as bytes
 		return errors.New("expected a size of at least 1kB, such as 50MB, or off")
@@ -146,7 +149,8 @@ func (r *replicasRun) again() string {
 }
 
 func (r *replicasRun) run(ctx context.Context, admin tools.Admin) (err error) {
-	r.cluster, r.result.Changes = admin.Cluster(), []survey.ReplicaChange{}
+	r.cluster = admin.Cluster()
+	r.result.Changes = []survey.ReplicaChange{}
 	for _, name := range r.options.Topics {
 		if _, err := survey.FindTopic(ctx, r.cluster, name); err != nil {
 			return err
@@ -157,13 +161,15 @@ func (r *replicasRun) run(ctx context.Context, admin tools.Admin) (err error) {
 			return err
 		}
 	}
-	if r.result.State = "planned"; !r.dryRun {
+	r.result.State = "planned"
+	if !r.dryRun {
 		err = r.change(ctx)
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted, but the moves go on: follow them with %s, or add --cancel",
 			r.again())
-	} else if err == nil && r.asJSON {
+	}
+	if err == nil && r.asJSON {
 		err = r.printJSON(r.result)
 	}
 	r.printFailures()
@@ -178,7 +184,8 @@ func (r *replicasRun) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.result.ReplicaPlan = *plan; !r.asJSON {
+	r.result.ReplicaPlan = *plan
+	if !r.asJSON {
 		_ = r.show(false, nil, r.printPlan)
 	}
 	fewer := 0
@@ -231,12 +238,16 @@ func (r *replicasRun) change(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	others, targets := maps.Clone(moves), map[survey.TopicPartition][]int32{}
+	others := maps.Clone(moves)
+	targets := map[survey.TopicPartition][]int32{}
 	for p := range others {
 		if !r.selects(p.Topic) {
 			delete(moves, p)
-		} else if delete(others, p); r.cancel {
-			targets[p] = nil
+		} else {
+			delete(others, p)
+			if r.cancel {
+				targets[p] = nil
+			}
 		}
 	}
 	for _, c := range r.result.Changes {
@@ -269,7 +280,8 @@ func (r *replicasRun) change(ctx context.Context) error {
 	} else if err := r.follow(ctx, moves); err != nil || r.result.Moves != nil {
 		return err
 	}
-	if moves, err = survey.ListMoves(ctx, r.cluster); err != nil {
+	moves, err = survey.ListMoves(ctx, r.cluster)
+	if err != nil {
 		return err
 	}
 	return r.unthrottle(ctx, moves)
@@ -281,7 +293,8 @@ func (r *replicasRun) unthrottle(ctx context.Context, keep reassignments) error 
 	t.Topics = slices.DeleteFunc(t.Topics, func(topic string) bool { return !r.selects(topic) })
 	if err != nil || len(t.Topics) == 0 {
 		return err
-	} else if err := r.warnOfAway(t.Remove(ctx, r.cluster)); err != nil {
+	}
+	if err := r.warnOfAway(t.Remove(ctx, r.cluster)); err != nil {
 		return fmt.Errorf("removing the throttle: %w", err)
 	}
 	printLine(r.out, "Removed the throttle.")

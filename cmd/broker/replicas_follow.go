@@ -16,7 +16,8 @@ import (
 
 const (
 	// The polls of moves slow down from firstPoll to lastPoll.
-	firstPoll, lastPoll = 20 * time.Millisecond, time.Second
+	firstPoll = 20 * time.Millisecond
+	lastPoll  = time.Second
 	// followTimeout is how long polls may fail, as while the bootstrap node restarts.
 	followTimeout = time.Minute
 )
@@ -32,7 +33,8 @@ func (r *replicasRun) follow(ctx context.Context, want reassignments) error {
 	} else if moves, err := survey.DescribeMoves(ctx, r.cluster, r.options.Topics); err != nil {
 		return err
 	} else if len(moves.Partitions) > 0 {
-		r.result.State, r.result.Moves = "moving", &moves
+		r.result.State = "moving"
+		r.result.Moves = &moves
 		printLine(r.out, "Moving: %s.", moves.Summary())
 		for _, w := range moves.Waits() {
 			printLine(r.out, "%s %s", w, w.Remedy)
@@ -44,7 +46,8 @@ func (r *replicasRun) follow(ctx context.Context, want reassignments) error {
 	if err != nil {
 		return err
 	}
-	r.result.State, r.result.Failed = "done", append(r.result.Failed, missed...)
+	r.result.State = "done"
+	r.result.Failed = append(r.result.Failed, missed...)
 	if n := len(want) - len(missed); n > 0 {
 		printLine(r.out, "Moved %s in %v.", prose.Count(n, "partition"),
 			time.Since(start).Round(100*time.Millisecond))
@@ -66,7 +69,8 @@ func (r *replicasRun) await(ctx context.Context) error {
 		}
 		said[reason] = time.Now()
 	}
-	for answered, poll := time.Now(), firstPoll; ; poll = min(poll*3/2, lastPoll) {
+	answered := time.Now()
+	for poll := firstPoll; ; poll = min(poll*3/2, lastPoll) {
 		switch moves, err := watch.Sample(ctx, r.cluster); {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -104,7 +108,8 @@ func (r *replicasRun) missed(
 	// A Kafka broker may apply the end of a move later than the controller reports it.
 	for poll := firstPoll; ; poll *= 2 {
 		replicas, err := survey.Assignments(ctx, r.cluster, topics)
-		if missed = nil; err != nil {
+		missed = nil
+		if err != nil {
 			return nil, err
 		}
 		for _, p := range partitions {

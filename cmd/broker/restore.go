@@ -73,7 +73,8 @@ func (f *bucketFlags) defineTime(fs *flag.FlagSet) {
 func parsePointTime(text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil {
 		return now.Add(-ago.Abs()), nil
-	} else if ago, ok := parseMillis(text); ok && strings.HasSuffix(text, "d") {
+	}
+	if ago, ok := parseMillis(text); ok && strings.HasSuffix(text, "d") {
 		return time.UnixMilli(max(0, now.UnixMilli()-ago)), nil
 	}
 	for _, layout := range []string{
@@ -95,26 +96,32 @@ func (f *bucketFlags) use(p *process, args []string, run func(context.Context) e
 	var err error
 	if len(args) > 1 {
 		return p.usageError("expected at most one URL")
-	} else if f.config, _, err = p.loadConfig(f.configFlags); err != nil {
+	}
+	f.config, _, err = p.loadConfig(f.configFlags)
+	if err != nil {
 		return p.fail(2, err)
 	}
 	own, unset := objstore.ParseURL(f.config.String("remote.log.storage.url"))
 	u := own
 	if len(args) == 0 && unset != nil {
 		return p.usageError("expected a URL, because remote.log.storage.url is not set")
-	} else if len(args) == 1 {
-		if u, err = objstore.ParseURL(args[0]); err != nil {
+	}
+	if len(args) == 1 {
+		u, err = objstore.ParseURL(args[0])
+		if err != nil {
 			return p.usageError("the URL is wrong: %v", err)
 		}
 	}
-	if f.store, err = bucket.Open(u); err != nil {
+	f.store, err = bucket.Open(u)
+	if err != nil {
 		return p.fail(1, err)
 	}
 	f.own = unset == nil && u.Same(own)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	if err = run(ctx); err != nil && ctx.Err() != nil {
+	err = run(ctx)
+	if err != nil && ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
 	return p.exit(err)
@@ -148,7 +155,8 @@ func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil {
 				return err
 			}
-			all, counts := len(ids), map[string]uint{}
+			all := len(ids)
+			counts := map[string]uint{}
 			slices.Reverse(ids)
 			ids = slices.DeleteFunc(ids, func(id bucket.PointID) bool {
 				if !f.at.IsZero() && id.Time.After(f.at) {
@@ -182,8 +190,10 @@ func readPoints(
 	for i, id := range ids {
 		reads.Go(func() error {
 			point, err := id.Read(ctx, s)
-			if rows[i] = listed(id, point); errors.Is(err, objstore.ErrDamaged) {
-				rows[i].Damage, err = []string{err.Error()}, nil
+			rows[i] = listed(id, point)
+			if errors.Is(err, objstore.ErrDamaged) {
+				rows[i].Damage = []string{err.Error()}
+				err = nil
 			}
 			return err
 		})
@@ -196,7 +206,8 @@ func printPoints(w io.Writer, rows []listedPoint) {
 		printRow(w, "POINT", "CLUSTER", "TOPICS", "GROUPS", "SIZE")
 	}
 	for _, r := range rows {
-		if name := bucket.FormatTime(r.Time); r.Damage != nil {
+		name := bucket.FormatTime(r.Time)
+		if r.Damage != nil {
 			printRow(w, name, r.Cluster, "", "", "unreadable")
 		} else {
 			printRow(w, name, r.Cluster, r.Topics, r.Groups, prose.Bytes(r.Bytes))
@@ -217,7 +228,8 @@ func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			bar := newProgress(p.stderr, "verifying")
 			point, damage, err := bucket.Verify(ctx, f.store, id, bar.show)
-			if bar.clear(); err != nil {
+			bar.clear()
+			if err != nil {
 				return err
 			}
 			r := listed(id, point)
@@ -226,7 +238,8 @@ func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			slices.Sort(r.Damage)
 			err = p.show(*asJSON, r, func(w io.Writer) {
-				if printLines(w, "", r.Damage); damage == nil {
+				printLines(w, "", r.Damage)
+				if damage == nil {
 					printLine(w, "The point %s is intact: %s, %s, %s.", bucket.FormatTime(r.Time),
 						prose.Count(r.Topics, "topic"), prose.Count(r.Groups, "group"),
 						prose.Bytes(r.Bytes))
@@ -265,14 +278,19 @@ func setupRestore(p *process, fs *flag.FlagSet) func([]string) int {
 				return errors.New("these settings are those of a cluster's node: restore " +
 					`into a single node, and add others with "invite" and "join"`)
 			}
-			o.Config, o.MetadataDir, o.Store = f.config, server.MetadataDir(f.config), f.store
-			if o.Point, err = bucket.FindPoint(ctx, f.store, f.cluster, f.at); err != nil {
+			o.Config = f.config
+			o.MetadataDir = server.MetadataDir(f.config)
+			o.Store = f.store
+			o.Point, err = bucket.FindPoint(ctx, f.store, f.cluster, f.at)
+			if err != nil {
 				return err
 			}
 			bar, _ := p.beginChange("restoring")
-			o.KeepTiered, o.Progress = f.own && !*download, bar.show
+			o.KeepTiered = f.own && !*download
+			o.Progress = bar.show
 			r, err := bucket.Restore(ctx, o)
-			if bar.clear(); err != nil {
+			bar.clear()
+			if err != nil {
 				return explainPermission(err, o.Config)
 			}
 			return p.show(*asJSON, r, func(w io.Writer) { p.printRestored(w, &r, &o) })
@@ -281,9 +299,13 @@ func setupRestore(p *process, fs *flag.FlagSet) func([]string) int {
 }
 
 func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.RestoreOptions) {
-	restored, downloaded, aborted := "Restored", "Downloaded", "Aborted"
+	restored := "Restored"
+	downloaded := "Downloaded"
+	aborted := "Aborted"
 	if o.DryRun {
-		restored, downloaded, aborted = "It would restore", "It would download", "It would abort"
+		restored = "It would restore"
+		downloaded = "It would download"
+		aborted = "It would abort"
 	}
 	tiered := ""
 	if r.Tiered > 0 {

@@ -108,7 +108,9 @@ func setupRule(action ruleAction) func(*process, *flag.FlagSet) func([]string) i
 			if len(args) < 3 {
 				return p.usageError("expected a user, an action and a topic: alice read orders")
 			}
-			rule.User, rule.Actions, rule.Resources = args[0], args[1], args[2:]
+			rule.User = args[0]
+			rule.Actions = args[1]
+			rule.Resources = args[2:]
 			if err := rule.Check(); err != nil {
 				return p.usageError("%v", err)
 			}
@@ -121,7 +123,8 @@ func setupRule(action ruleAction) func(*process, *flag.FlagSet) func([]string) i
 
 // chooseForRights is like choose, for the commands that also work on a secured data directory.
 func (t *target) chooseForRights(p *process) error {
-	t.changes, t.ownsRights = true, true
+	t.changes = true
+	t.ownsRights = true
 	return t.choose(p)
 }
 
@@ -129,11 +132,13 @@ func (t *target) chooseForRights(p *process) error {
 func (t *target) find(p *process) (err error) {
 	if t.node != nil {
 		return nil
-	} else if err := t.chooseForRights(p); err != nil || t.remote() && t.empty() {
+	}
+	if err := t.chooseForRights(p); err != nil || t.remote() && t.empty() {
 		return err
 	}
 	s := p.locate(t.configFlags)
-	switch t.node, err = s.load(nil); {
+	t.node, err = s.load(nil)
+	switch {
 	case err != nil || t.remote():
 		return err
 	case t.node.Policy != nil:

@@ -94,7 +94,8 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 		if err != nil {
 			return p.fail(1, err)
 		}
-		if err = asOwner(n.DataDir(), n.Save); err == nil {
+		err = asOwner(n.DataDir(), n.Save)
+		if err == nil {
 			err = errors.Join(n.PrintSettings(p.stdout, p.name), n.PrintStatus(p.stdout, p.name))
 		}
 		if err == nil && !n.Used() && f.empty() {
@@ -258,7 +259,8 @@ func (p *process) apply(s source, n *setup.Node) (err error) {
 	broker, running := runningProcess(n)
 	switch {
 	case n.Policy.InPlace && n.Running():
-		if err = n.Roll(context.Background(), p.notef); err == nil {
+		err = n.Roll(context.Background(), p.notef)
+		if err == nil {
 			running, err = s.load(nil)
 		}
 	case broker != nil:
@@ -273,7 +275,8 @@ func (p *process) apply(s source, n *setup.Node) (err error) {
 	default:
 		return n.PrintStatus(p.stdout, p.name)
 	}
-	if t := (target{node: running}); err == nil && wasOpen {
+	t := target{node: running}
+	if err == nil && wasOpen {
 		err = t.withRights(p, func(_ context.Context, r *setup.Rights) error {
 			fmt.Fprintln(p.stdout, "Review these users; anyone can add some to an open broker:")
 			r.List()

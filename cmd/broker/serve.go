@@ -93,7 +93,8 @@ func (p *process) serve(f serveFlags, args []string) int {
 		source: p.source(f.configFlags), log: log, parent: parent, signals: p.stopSignals(),
 		next: n,
 	}
-	if err = prepareFirstStart(n.Config); err == nil {
+	err = prepareFirstStart(n.Config)
+	if err == nil {
 		err = s.run()
 	}
 	if errors.Is(err, server.ErrRemoved) {
@@ -155,7 +156,8 @@ type service struct {
 func (s *service) run() (err error) {
 	defer raiseHeapFloor(heapFloor)()
 	defer trimHeap(heapIdleDelay)()
-	s.apply, s.sockets = make(chan os.Signal, 1), new(setup.Sockets)
+	s.apply = make(chan os.Signal, 1)
+	s.sockets = new(setup.Sockets)
 	signal.Notify(s.apply, applySignal)
 	for err == nil && s.next != nil {
 		err = s.runNode()
@@ -167,10 +169,12 @@ func (s *service) run() (err error) {
 }
 
 func (s *service) runNode() error {
-	start, log := time.Now(), s.log
+	start := time.Now()
+	log := s.log
 	log.report(s.next.Report)
 	n, err := newNode(s.next, s.sockets, log.Logger, log.loading.show)
-	if s.next = nil; err != nil {
+	s.next = nil
+	if err != nil {
 		return err
 	}
 	started, err := startAll(n.components(), s.signals)
@@ -210,8 +214,10 @@ func (s *service) wait(n *node) error {
 			if err == nil {
 				s.log.Info("restarting as the first node of a cluster, because another node joins")
 				next := *n.secured
-				next.Config, next.Report = cfg, config.Report{}
-				s.next, s.sockets = &next, sockets
+				next.Config = cfg
+				next.Report = config.Report{}
+				s.next = &next
+				s.sockets = sockets
 				return nil
 			}
 			s.log.Warn("cannot restart as a cluster; continuing alone", slog.Any("error", err))
@@ -223,7 +229,8 @@ func (s *service) wait(n *node) error {
 			n.secured.Refuse(err)
 		case result := <-n.reload:
 			err := s.prepareRestart(n)
-			if result <- err; err == nil {
+			result <- err
+			if err == nil {
 				return nil
 			}
 		}
@@ -242,7 +249,8 @@ func (s *service) prepareRestart(n *node) error {
 	default:
 		s.log.Info("restarting to apply the security policy")
 	}
-	s.next, s.sockets = next, sockets
+	s.next = next
+	s.sockets = sockets
 	return nil
 }
 

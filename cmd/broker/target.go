@@ -50,7 +50,8 @@ func (t *target) define(fs *flag.FlagSet) {
 	t.configFlags.define(fs)
 	fs.Func("bootstrap-server", "connect to the broker at `HOST:PORT`; also "+serverVariable,
 		func(address string) error {
-			t.server, t.serverGiven = address, true
+			t.server = address
+			t.serverGiven = true
 			return nil
 		})
 	alias(fs, "b", "bootstrap-server")
@@ -58,7 +59,8 @@ func (t *target) define(fs *flag.FlagSet) {
 		"command-config", "", "connect with the client properties in `FILE`")
 	fs.Func("profile", "connect with the profile `NAME`; also "+profileVariable,
 		func(name string) error {
-			if t.profile = name; name == "" {
+			t.profile = name
+			if name == "" {
 				return errors.New("expected a name")
 			}
 			return nil
@@ -74,7 +76,9 @@ func (t *target) remote() bool { return t.server != "" || t.properties != "" }
 func (t *target) choose(p *process) (err error) {
 	if t.values != nil {
 		return nil
-	} else if t.values, err = config.ReadClientFile(cmp.Or(t.properties, os.DevNull)); err != nil {
+	}
+	t.values, err = config.ReadClientFile(cmp.Or(t.properties, os.DevNull))
+	if err != nil {
 		return err
 	}
 	name := t.profile
@@ -85,12 +89,15 @@ func (t *target) choose(p *process) (err error) {
 	case t.serverGiven || inFile || !t.empty():
 		return nil
 	case p.getenv(serverVariable) != "":
-		t.server, t.origin = p.getenv(serverVariable), serverVariable
+		t.server = p.getenv(serverVariable)
+		t.origin = serverVariable
 		return nil
 	default:
-		if name, err = t.implicitProfile(p); err != nil {
+		name, err = t.implicitProfile(p)
+		if err != nil {
 			return err
-		} else if name != localProfile {
+		}
+		if name != localProfile {
 			t.origin = "the profile " + name
 		}
 	}
@@ -101,15 +108,18 @@ func (t *target) choose(p *process) (err error) {
 	if err != nil {
 		return err
 	}
-	if t.server = cmp.Or(t.server, values[bootstrapKey]); t.properties == "" {
-		t.values, t.properties = values, p.profiles().path(name)
+	t.server = cmp.Or(t.server, values[bootstrapKey])
+	if t.properties == "" {
+		t.values = values
+		t.properties = p.profiles().path(name)
 	}
 	return nil
 }
 
 // implicitProfile returns the profile for a command line that names no broker.
 func (t *target) implicitProfile(p *process) (name string, err error) {
-	if name = p.getenv(profileVariable); name == "" {
+	name = p.getenv(profileVariable)
+	if name == "" {
 		name, err = p.profiles().current()
 	}
 	if name == localProfile || p.environmentNamesNode() {
@@ -154,7 +164,8 @@ func (t *target) announce(p *process) (pending bool) {
 
 // withAdmin connects to the chosen brokers, or else to the one on this machine.
 func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) error) (err error) {
-	if err = t.choose(p); err == nil && !t.remote() {
+	err = t.choose(p)
+	if err == nil && !t.remote() {
 		err = t.findLocal(p)
 	}
 	if err != nil {
@@ -209,7 +220,8 @@ func (p *process) untilSignal(t *target, use func(context.Context, tools.Admin) 
 
 // findLocal sets the node on this machine, and its address unless it is secured.
 func (t *target) findLocal(p *process) (err error) {
-	if t.node, err = p.locateServing(t.configFlags).load(nil); err == nil {
+	t.node, err = p.locateServing(t.configFlags).load(nil)
+	if err == nil {
 		t.node, err = t.node.InForce()
 	}
 	if err == nil && t.node.Policy == nil {
@@ -225,7 +237,8 @@ func openAddress(cfg *config.Broker) (string, error) {
 	})
 	if cfg.ControllerOnly() {
 		return "", setup.ErrControllerOnly
-	} else if i < 0 {
+	}
+	if i < 0 {
 		return "", errors.New("the settings have no plaintext listener with a fixed port: pass " +
 			"--bootstrap-server and, for a login, --command-config")
 	}
@@ -254,7 +267,8 @@ func (p *process) toolConnection(profile string) (map[string]string, error) {
 	if err := t.choose(p); err != nil {
 		return nil, err
 	}
-	switch t.announce(p); {
+	t.announce(p)
+	switch {
 	case t.remote():
 	case t.findLocal(p) != nil || !t.node.Running():
 		return nil, nil

@@ -44,7 +44,10 @@ func TestProgressIsABarOnlyOnATerminal(t *testing.T) {
 }
 
 func TestNamesCannotControlATerminal(t *testing.T) {
-	const name, shown = "\x1b[2J\u009b\nforged", `\x1b[2J\u009b\nforged`
+	const (
+		name  = "\x1b[2J\u009b\nforged"
+		shown = `\x1b[2J\u009b\nforged`
+	)
 	c := surveytest.Start(t)
 	surveytest.NewTopics(t, c, 1, "orders")
 	surveytest.Commit(t, c, name, ordersZero, 0)

@@ -185,7 +185,8 @@ func (p *process) printTopic(w io.Writer, d survey.TopicDetail, allSettings bool
 		printLine(w, `Moving: %s. "%s replicas %s" follows the progress.`,
 			prose.Count(d.Topic.Moving, "partition"), p.name, d.Topic.Name)
 	}
-	if fmt.Fprintln(w); len(d.Settings) > 0 {
+	fmt.Fprintln(w)
+	if len(d.Settings) > 0 {
 		printRow(w, "SETTING", "VALUE", "FROM")
 	} else {
 		printLine(w, "The settings are shown to users with the right describe-configs.")

@@ -41,7 +41,8 @@ func TestTopicCommands(t *testing.T) {
 	})
 	surveytest.NewWriter(t, c, "").Write(ordersZero, 3)
 	aborted := surveytest.NewWriter(t, c, "aborted")
-	if aborted.Write(ordersZero, 1); aborted.Abort() != nil {
+	aborted.Write(ordersZero, 1)
+	if aborted.Abort() != nil {
 		t.Fatal("the abort has failed")
 	}
 	surveytest.AwaitEnd(t, c, "aborted")
@@ -124,7 +125,8 @@ func FuzzUnits(f *testing.F) {
 			t.Errorf("%q is %d bytes", text, n)
 		}
 		n, ok := parseMillis(text)
-		if number := strconv.FormatInt(n, 10); ok && n >= 1000 && n < 1<<63-1 {
+		number := strconv.FormatInt(n, 10)
+		if ok && n >= 1000 && n < 1<<63-1 {
 			shown := settingText("a.ms", number)
 			if back, _ := parseMillis(shown[len(number)+2 : len(shown)-1]); back != n {
 				t.Errorf("%q is shown as %s", text, shown)

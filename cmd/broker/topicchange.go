@@ -49,9 +49,11 @@ func setupTopicCreate(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		name := args[0]
 		settings, err := parseTopicSettings(args[1:])
-		if err = errors.Join(err, checkNodeFlags(t.configFlags)); err != nil {
+		err = errors.Join(err, checkNodeFlags(t.configFlags))
+		if err != nil {
 			return p.usageError("%v", err)
-		} else if protocol.CheckTopicName(name) != nil {
+		}
+		if protocol.CheckTopicName(name) != nil {
 			return p.usageError("%.300q: a name has 1 to 249 ASCII letters, digits and . _ -", name)
 		}
 		return t.onCluster(p, func(ctx context.Context, c survey.Cluster) error {
@@ -60,15 +62,18 @@ func setupTopicCreate(p *process, fs *flag.FlagSet) func([]string) int {
 			if exists && !*mayExist {
 				return fmt.Errorf("the topic %s exists: change it with \"%s topic set\", or add "+
 					"--if-not-exists", name, p.name)
-			} else if err != nil && !exists {
+			}
+			if err != nil && !exists {
 				return explainSettings(err, settings)
-			} else if exists {
+			}
+			if exists {
 				settings = map[string]string{}
 			}
 			survey.AwaitTopic(ctx, c, name, 1)
 			result := createResult{Name: name, Created: !exists, Settings: settings}
 			if topic, err := survey.FindTopic(ctx, c, name); err == nil { // it needs another right
-				result.Partitions, result.Replicas = topic.Partitions, topic.Replicas
+				result.Partitions = topic.Partitions
+				result.Replicas = topic.Replicas
 			}
 			return p.show(*asJSON, result, result.print)
 		})
@@ -116,7 +121,8 @@ func findChangeable(ctx context.Context, c survey.Cluster, name string) (survey.
 	t, err := survey.FindTopic(ctx, c, name)
 	if err != nil {
 		return t, err
-	} else if t.Internal {
+	}
+	if t.Internal {
 		return t, fmt.Errorf("%s holds the broker's own state, and this command would damage it",
 			t.Name)
 	}
@@ -151,7 +157,8 @@ func setupTopicSet(p *process, fs *flag.FlagSet) func([]string) int {
 	return func(args []string) int {
 		if err := checkNodeFlags(t.configFlags); err != nil {
 			return p.usageError("%v", err)
-		} else if len(args) == 0 || len(args)+len(resets) < 2 {
+		}
+		if len(args) == 0 || len(args)+len(resets) < 2 {
 			return p.usageError("expected the name of a topic, and KEY=VALUE or --reset KEY")
 		}
 		settings, err := parseTopicSettings(args[1:])
@@ -177,7 +184,8 @@ func setupTopicSet(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			if err != nil {
 				return err
-			} else if err := survey.SetTopicSettings(ctx, c, args[0], values); err != nil {
+			}
+			if err := survey.SetTopicSettings(ctx, c, args[0], values); err != nil {
 				return err
 			}
 			return p.show(*asJSON, result, func(w io.Writer) {
@@ -217,7 +225,8 @@ func planSettings(
 		change := settingChange{Key: key, To: values[key]}
 		i := slices.IndexFunc(old, func(s survey.Setting) bool { return s.Name == key })
 		if i >= 0 {
-			change.From, change.own = old[i].Value, old[i].Source == survey.SetOnTopic
+			change.From = old[i].Value
+			change.own = old[i].Source == survey.SetOnTopic
 		} else if _, known := config.TopicDef(key); !known { // a broker does not list every key
 			return result, unknownTopicSetting(key)
 		}
@@ -281,7 +290,8 @@ func setupTopicGrow(p *process, fs *flag.FlagSet) func([]string) int {
 			topic, err := findChangeable(ctx, c, args[0])
 			if err != nil {
 				return err
-			} else if *total < topic.Partitions {
+			}
+			if *total < topic.Partitions {
 				return fmt.Errorf("%s has %d partitions, and a topic cannot shrink",
 					topic.Name, topic.Partitions)
 			}
@@ -291,7 +301,8 @@ func setupTopicGrow(p *process, fs *flag.FlagSet) func([]string) int {
 					"cannot shrink again.", topic.Name, topic.Partitions, *total)
 				if err != nil {
 					return err
-				} else if err := survey.GrowTopic(ctx, c, topic.Name, int32(*total)); err != nil {
+				}
+				if err := survey.GrowTopic(ctx, c, topic.Name, int32(*total)); err != nil {
 					return err
 				}
 				survey.AwaitTopic(ctx, c, topic.Name, *total)

@@ -61,18 +61,24 @@ func setupTopicTrim(p *process, fs *flag.FlagSet) func([]string) int {
 		var err error
 		if len(args) != 1 || *all == (*before != "") {
 			return p.usageError("expected the name of one topic, and either --before or --all")
-		} else if q.Before, err = parseBefore(cmp.Or(*before, "latest"), time.Now()); err != nil {
+		}
+		q.Before, err = parseBefore(cmp.Or(*before, "latest"), time.Now())
+		if err != nil {
 			return p.usageError("--before: %v", err)
 		}
 		q.Topic = args[0]
 		return t.onCluster(p, func(ctx context.Context, c survey.Cluster) (err error) {
 			var r trimResult
-			if _, err = findChangeable(ctx, c, q.Topic); err != nil {
-				return err
-			} else if r.TrimPlan, err = survey.PlanTrim(ctx, c, q); err != nil {
+			_, err = findChangeable(ctx, c, q.Topic)
+			if err != nil {
 				return err
 			}
-			if r.Applied = !*dryRun; r.Applied && r.Deleted.Records > 0 {
+			r.TrimPlan, err = survey.PlanTrim(ctx, c, q)
+			if err != nil {
+				return err
+			}
+			r.Applied = !*dryRun
+			if r.Applied && r.Deleted.Records > 0 {
 				err = t.confirm(p, "Delete %s?%s", r.amount(), r.warning())
 			}
 			if err == nil && r.Applied {
@@ -112,7 +118,8 @@ func (r trimResult) print(w io.Writer) {
 		printRow(w, t.Partition, t.From, t.To, countCell(t.Deleted.Records, t.Deleted.Estimated),
 			t.Note)
 	}
-	if fmt.Fprintln(w); r.Applied {
+	fmt.Fprintln(w)
+	if r.Applied {
 		printLine(w, "Deleted %s.%s", r.amount(), r.warning())
 	} else {
 		printLine(w, "This would delete %s.%s Nothing has changed.", r.amount(), r.warning())
@@ -145,9 +152,12 @@ func setupTopicDelete(p *process, fs *flag.FlagSet) func([]string) int {
 				topic, err := findChangeable(ctx, c, name)
 				if *mayLack && errors.Is(err, kerr.UnknownTopicOrPartition) {
 					continue
-				} else if err != nil {
+				}
+				if err != nil {
 					return err
-				} else if names = append(names, name); !*t.yes && p.interactive() {
+				}
+				names = append(names, name)
+				if !*t.yes && p.interactive() {
 					printLine(p.stderr, "%s", describeLoss(ctx, c, topic))
 				}
 			}
@@ -181,8 +191,10 @@ func (p *process) deleteTopics(
 	ctx context.Context, c survey.Cluster, names []string, asJSON bool,
 ) (err error) {
 	for i, name := range names {
-		if err = survey.DeleteTopic(ctx, c, name); err != nil {
-			names, err = names[:i], fmt.Errorf("%s: %w", name, err)
+		err = survey.DeleteTopic(ctx, c, name)
+		if err != nil {
+			names = names[:i]
+			err = fmt.Errorf("%s: %w", name, err)
 			break
 		}
 		survey.AwaitTopic(ctx, c, name, 0)

@@ -70,9 +70,12 @@ func parseTopicSettings(args []string) (map[string]string, error) {
 	settings := map[string]string{}
 	for _, arg := range args {
 		key, value, ok := strings.Cut(arg, "=")
-		if key, value = strings.TrimSpace(key), strings.TrimSpace(value); !ok || key == "" {
+		key = strings.TrimSpace(key)
+		value = strings.TrimSpace(value)
+		if !ok || key == "" {
 			return nil, fmt.Errorf("unexpected argument %.100q: a setting is KEY=VALUE", arg)
-		} else if _, twice := settings[key]; twice {
+		}
+		if _, twice := settings[key]; twice {
 			return nil, fmt.Errorf("%.100s is given twice", key)
 		}
 		var n int64
@@ -81,12 +84,14 @@ func parseTopicSettings(args []string) (map[string]string, error) {
 		case isRetention(key) && value == "unlimited":
 			value = "-1"
 		case strings.HasSuffix(key, ".ms"):
-			if n, ok = parseMillis(value); !ok {
+			n, ok = parseMillis(value)
+			if !ok {
 				return nil, fmt.Errorf("%.100s: expected a number or a duration such as 7d", arg)
 			}
 			value = strconv.FormatInt(n, 10)
 		case strings.HasSuffix(key, ".bytes"):
-			if n, ok = parseBytes(value); !ok {
+			n, ok = parseBytes(value)
+			if !ok {
 				return nil, fmt.Errorf("%.100s: expected a number or a size such as 1GiB", arg)
 			}
 			value = strconv.FormatInt(n, 10)
@@ -110,7 +115,8 @@ func settingText(key, value string) string {
 	case strings.HasSuffix(key, ".ms") && n >= 1000:
 		for _, u := range timeUnits[1:] { // people count a retention in days
 			if n >= u.millis {
-				words, n = fmt.Sprint(words, n/u.millis, u.name), n%u.millis
+				words = fmt.Sprint(words, n/u.millis, u.name)
+				n = n % u.millis
 			}
 		}
 	}
@@ -163,7 +169,8 @@ func countFlag(fs *flag.FlagSet, bits int, name, usage string) *int {
 	count := -1
 	fs.Func(name, usage, func(value string) error {
 		n, err := strconv.ParseUint(value, 10, bits)
-		if count = int(n); err != nil || n == 0 {
+		count = int(n)
+		if err != nil || n == 0 {
 			return fmt.Errorf("expected a number from 1 to %d", 1<<bits-1)
 		}
 		return nil

@@ -40,7 +40,8 @@ func setupTransactions(p *process, fs *flag.FlagSet) func([]string) int {
 			return t.onCluster(p, func(ctx context.Context, c survey.Cluster) error {
 				return p.describeTransaction(ctx, c, args[1], *asJSON)
 			})
-		} else if len(args) > 1 || len(args) == 1 && args[0] != "list" {
+		}
+		if len(args) > 1 || len(args) == 1 && args[0] != "list" {
 			return p.usageError("expected list, describe ID or abort")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
@@ -86,7 +87,8 @@ func (p *process) printTransactionTables(w io.Writer, all survey.Transactions) {
 	for _, t := range all.Open {
 		owner := ""
 		if o := t.Owner; o != nil {
-			if owner = o.ClientID + " at " + o.Host; !o.Connected {
+			owner = o.ClientID + " at " + o.Host
+			if !o.Connected {
 				owner += ", disconnected"
 			}
 		}
@@ -168,7 +170,8 @@ func setupTransactionsAbort(p *process, fs *flag.FlagSet) func([]string) int {
 		byPlace := len(args) == 0 && at.Topic != "" && at.Partition >= 0 && *offset >= 0
 		if !byID && !byPlace {
 			return p.usageError("expected a transactional id, or --topic, --partition and --offset")
-		} else if byPlace && *minAge != 0 {
+		}
+		if byPlace && *minAge != 0 {
 			return p.usageError("--min-age needs a transactional id")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
@@ -201,9 +204,11 @@ func (t *target) abortTransaction(
 	age := time.Duration(txn.AgeMillis) * time.Millisecond
 	if err != nil {
 		return err
-	} else if txn.IsOngoing() && age < minAge {
+	}
+	if txn.IsOngoing() && age < minAge {
 		return fmt.Errorf("nothing was aborted: the transaction of %q is only %v old", id, age)
-	} else if txn.IsOngoing() {
+	}
+	if txn.IsOngoing() {
 		if txn.AwaitsOwner() {
 			fmt.Fprintln(p.stderr, survey.AbortWarning)
 		}
@@ -212,7 +217,8 @@ func (t *target) abortTransaction(
 	}
 	if err != nil {
 		return err
-	} else if err := survey.AbortTransaction(ctx, c, txn); err != nil {
+	}
+	if err := survey.AbortTransaction(ctx, c, txn); err != nil {
 		return err
 	}
 	return p.show(asJSON, txn, func(w io.Writer) {

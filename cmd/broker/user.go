@@ -59,7 +59,8 @@ func userRemoveCommand() command {
 				user := strings.TrimPrefix(args[0], "User:")
 				if err := t.chooseForRights(p); err != nil {
 					return p.exit(err)
-				} else if user == setup.Admin && !t.remote() {
+				}
+				if user == setup.Admin && !t.remote() {
 					return p.exit(errors.New("these commands log in as admin, who must stay"))
 				}
 				return p.exit(t.withRights(p, func(ctx context.Context, r *setup.Rights) error {
@@ -122,7 +123,8 @@ func setupPassword(action passwordAction) func(*process, *flag.FlagSet) func([]s
 			}
 			if err := f.chooseForRights(p); err != nil {
 				return p.exit(err)
-			} else if f.remote() && f.format+f.out != "" {
+			}
+			if f.remote() && f.format+f.out != "" {
 				f.announce(p)
 				return p.usageError("--format and --out work only on the broker's machine")
 			}
@@ -138,7 +140,8 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 	if err == nil && f.stdin {
 		l.Password, err = p.readPassword()
 	}
-	if err = cmp.Or(err, setup.CheckLogin(user, l.Password)); err == nil && !f.remote() {
+	err = cmp.Or(err, setup.CheckLogin(user, l.Password))
+	if err == nil && !f.remote() {
 		l, err = f.node.Login(user, l.Password)
 	}
 	if err == nil && f.out != "" {

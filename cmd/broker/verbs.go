@@ -30,9 +30,11 @@ func regularize(args []string) []string {
 	for len(args) > 0 && (len(words) != 1 || !slices.Contains(whole, words[0])) {
 		n := 2 - min(strings.Count(args[0], "="), 1)
 		if isConnectionFlag(args[0]) && n <= len(args) {
-			flags, args = append(flags, args[:n]...), args[n:]
+			flags = append(flags, args[:n]...)
+			args = args[n:]
 		} else if len(words) < 2 && !strings.HasPrefix(args[0], "-") {
-			words, args = append(words, args[0]), args[1:]
+			words = append(words, args[0])
+			args = args[1:]
 		} else {
 			break
 		}
@@ -45,7 +47,8 @@ func regularize(args []string) []string {
 		words[0] = synonyms[words[0]]
 	}
 	if len(words) == 1 && len(args) > 0 && slices.Contains(whole, words[0]+" "+args[0]) {
-		words, args = append(words, args[0]), args[1:]
+		words = append(words, args[0])
+		args = args[1:]
 	}
 	return slices.Concat(words, flags, args)
 }

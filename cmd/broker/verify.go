@@ -46,7 +46,8 @@ func setupClusterVerify(p *process, fs *flag.FlagSet) func([]string) int {
 				Topics: topics, BytesPerSecond: int64(min(*rate, 1e6)) * 1e6, Progress: bar.show,
 				Repair: *repair,
 			})
-			if bar.clear(); err == nil {
+			bar.clear()
+			if err == nil {
 				err = p.show(*asJSON, v, func(w io.Writer) { printVerification(w, v) })
 			}
 			if err == nil && len(v.Faults) > 0 {

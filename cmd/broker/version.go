@@ -28,7 +28,8 @@ var versionCommand = command{
 	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 		asJSON := jsonFlag(fs)
 		return func([]string) int {
-			if v, revision := buildVersion(); *asJSON {
+			v, revision := buildVersion()
+			if *asJSON {
 				return p.exit(p.printJSON(map[string]any{
 					"version": v, "revision": revision, "go": runtime.Version(),
 					"dataFormat": dataFormat, "kafka": tools.KafkaVersion,
@@ -53,7 +54,8 @@ func versionLine() string {
 // buildVersion returns the version and the source revision. The revision is "" if unknown. A
 // development version ends with the revision, so that doctor can tell two such builds apart.
 func buildVersion() (v, revision string) {
-	v, revision = version, commit[:min(len(commit), 12)]
+	v = version
+	revision = commit[:min(len(commit), 12)]
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			switch {

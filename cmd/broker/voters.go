@@ -75,7 +75,8 @@ func (v voterChange) setup(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		var err error
-		if v.id, err = nodeArgument(args); err != nil {
+		v.id, err = nodeArgument(args)
+		if err != nil {
 			return p.usageError("%v", err)
 		}
 		return p.untilSignal(v.target, func(ctx context.Context, admin tools.Admin) error {
@@ -98,11 +99,13 @@ func (v voterChange) run(
 	if errors.Is(err, context.DeadlineExceeded) || kerr.IsRetriable(err) {
 		return nil, false, fmt.Errorf("no controller answers, which takes a majority of the "+
 			"voters: %w", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, false, fmt.Errorf("asking the controller for the voters: %w", err)
 	}
 	change := survey.AddVoter
-	switch voters = q.Voters(); {
+	voters = q.Voters()
+	switch {
 	case !v.adds && q.Member(v.id) == nil:
 		err = fmt.Errorf("the cluster has no node %d; the voters are %s", v.id, nodesCell(voters))
 	case slices.Contains(voters, v.id) == v.adds:
@@ -116,7 +119,8 @@ func (v voterChange) run(
 		err = v.target.confirm(p, "Remove node %d from the voters %s?", v.id, nodesCell(voters))
 	}
 	if err == nil && !q.Dynamic() {
-		if err = v.target.confirm(p, "Make the static quorum dynamic for good?"); err == nil {
+		err = v.target.confirm(p, "Make the static quorum dynamic for good?")
+		if err == nil {
 			err = survey.MakeQuorumDynamic(ctx, c)
 		}
 		if err == nil {

@@ -89,18 +89,21 @@ type Tab struct{ Label, URL string }
 
 // Tabs shows tabs. The current one has this page's path and the most of its parameters.
 func (r *Request) Tabs(tabs ...Tab) g.Node {
-	current, best := -1, -1
+	current := -1
+	best := -1
 	for i, tab := range tabs {
 		u, err := url.Parse(tab.URL)
 		if err != nil || u.Path != r.url.Path {
 			continue
 		}
-		query, matches := u.Query(), true
+		query := u.Query()
+		matches := true
 		for name, values := range query {
 			matches = matches && slices.Equal(values, r.query[name])
 		}
 		if matches && len(query) > best {
-			current, best = i, len(query)
+			current = i
+			best = len(query)
 		}
 	}
 	links := make(g.Group, len(tabs))

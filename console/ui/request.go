@@ -138,7 +138,8 @@ func (r *Request) File(name string) ([]byte, error) {
 func (r *Request) With(pairs ...string) string {
 	query := maps.Clone(r.query)
 	for i := 0; i < len(pairs); i += 2 {
-		if query.Set(pairs[i], pairs[i+1]); pairs[i+1] == "" {
+		query.Set(pairs[i], pairs[i+1])
+		if pairs[i+1] == "" {
 			query.Del(pairs[i])
 		}
 	}

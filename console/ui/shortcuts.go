@@ -43,7 +43,8 @@ func (s *shortcuts) shorten(target string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.queries[hash]; !ok {
-		s.queries[hash], s.order = target[start:], append(s.order, hash)
+		s.queries[hash] = target[start:]
+		s.order = append(s.order, hash)
 		for s.bytes += len(target) - start; s.bytes > maxShortcutBytes; s.order = s.order[1:] {
 			s.bytes -= len(s.queries[s.order[0]])
 			delete(s.queries, s.order[0])

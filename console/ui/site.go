@@ -143,7 +143,8 @@ func (s *Site) serveLimited(w http.ResponseWriter, r *Request) response {
 		w.Header().Set("Retry-After", "1")
 		return r.failure(Errorf(http.StatusServiceUnavailable, "the console is busy; try again"))
 	}
-	path, method := r.url.Path, r.HTTP.Method
+	path := r.url.Path
+	method := r.HTTP.Method
 	switch {
 	case r.query.Has(shortcutParam):
 		return r.failure(Errorf(http.StatusGone, "this link has expired; reload the page it is on"))
@@ -188,7 +189,8 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 	if err := r.readBody(); err != nil {
 		return r.failure(err)
 	}
-	done, err := Done{}, s.checkToken(r)
+	done := Done{}
+	err := s.checkToken(r)
 	if err == nil {
 		done, err = s.actions[r.url.Path](r)
 		s.audit(r, done, err)
@@ -215,7 +217,8 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 		return r.failure(err)
 	}
 	again := s.newRequest(r.HTTP, back)
-	again.failed, again.failedWith = r, err
+	again.failed = r
+	again.failedWith = err
 	return s.show(w, again, statusOf(err))
 }
 
@@ -267,7 +270,9 @@ func (r *Request) takeNotice(w http.ResponseWriter) {
 
 // readBody reads a form, or a JSON object whose members stand for its fields.
 func (r *Request) readBody() (err error) {
-	switch hr, kind := r.HTTP, r.HTTP.Header.Get("Content-Type"); {
+	hr := r.HTTP
+	kind := r.HTTP.Header.Get("Content-Type")
+	switch {
 	case strings.HasPrefix(kind, "application/json"):
 		r.form, err = jsonFields(json.NewDecoder(hr.Body))
 	case strings.HasPrefix(kind, "multipart/form-data"):
@@ -280,7 +285,8 @@ func (r *Request) readBody() (err error) {
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return Errorf(http.StatusRequestEntityTooLarge,
 			"the request is larger than %d MiB", maxBodyBytes>>20)
-	} else if err != nil {
+	}
+	if err != nil {
 		return Errorf(http.StatusBadRequest, "the request's body is malformed: %w", err)
 	}
 	return nil

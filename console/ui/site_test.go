@@ -56,10 +56,12 @@ func (s *shelf) render(r *ui.Request, list ui.List[string]) ui.View {
 }
 
 func (s *shelf) rename(r *ui.Request) (ui.Done, error) {
-	i, to := slices.Index(s.names, r.Param("name")), r.Param("to")
+	i := slices.Index(s.names, r.Param("name"))
+	to := r.Param("to")
 	if i < 0 {
 		return ui.Done{}, kerr.GroupIDNotFound
-	} else if strings.Contains(to, " ") {
+	}
+	if strings.Contains(to, " ") {
 		return ui.Done{}, ui.Errorf(http.StatusBadRequest, "no spaces")
 	}
 	s.names[i] = to
@@ -201,7 +203,8 @@ func TestWorkIsBounded(t *testing.T) {
 			requests.Go(func() { statuses[i], _ = b.Status(ui.Root) })
 			synctest.Wait()
 		}
-		if requests.Wait(); statuses[7] != 504 || statuses[8] != 503 {
+		requests.Wait()
+		if statuses[7] != 504 || statuses[8] != 503 {
 			t.Error(statuses)
 		}
 	})

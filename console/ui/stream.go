@@ -55,10 +55,12 @@ func (s streams) serve(ctx context.Context, w http.ResponseWriter, r *Request, s
 		out.control.SetWriteDeadline(time.Now().Add(stopTimeout))
 	})()
 	var err error
-	if out.control.SetWriteDeadline(time.Time{}); r.HTTP.Method != http.MethodHead {
+	out.control.SetWriteDeadline(time.Time{})
+	if r.HTTP.Method != http.MethodHead {
 		err = stream.Write(ctx, out)
 	}
-	switch out.limitWrite(); {
+	out.limitWrite()
+	switch {
 	case err != nil && out.started:
 		panic(http.ErrAbortHandler)
 	case err != nil:

@@ -60,7 +60,8 @@ func Paginate[T any](r *Request, all []T, l Listing[T]) List[T] {
 			return cmp.Or(compare(all[a], all[b]), a-b)
 		})
 	}
-	list.Matches, list.Pages = len(found), max((len(found)+PageSize-1)/PageSize, 1)
+	list.Matches = len(found)
+	list.Pages = max((len(found)+PageSize-1)/PageSize, 1)
 	page, _ := strconv.Atoi(r.Param(l.Prefix + "page"))
 	list.Page = min(max(page, 1), list.Pages)
 	list.Items = []T{}
@@ -119,7 +120,8 @@ func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
 	if l.Total == 0 {
 		return t.Of(nil)
 	}
-	q, page := l.prefix+"q", l.prefix+"page"
+	q := l.prefix + "q"
+	page := l.prefix + "page"
 	t.Empty = Empty("Nothing matches this search",
 		h.P(h.A(h.Href(r.With(q, "", page, "")), g.Text("Show all"))))
 	var search g.Node
@@ -145,7 +147,8 @@ func (l List[T]) extent() string {
 	}
 	if l.Matches < l.Total {
 		return matches + " found among " + grouped(int64(l.Total))
-	} else if l.Pages == 1 {
+	}
+	if l.Pages == 1 {
 		return matches + " in all"
 	}
 	return matches
@@ -155,10 +158,12 @@ func (l List[T]) sortLink(r *Request, c Column[T]) g.Node {
 	if c.Sort == "" {
 		return g.Text(c.Title)
 	}
-	next, order := c.Sort, ""
+	next := c.Sort
+	order := ""
 	switch {
 	case l.sort == c.Sort:
-		next, order = "-"+c.Sort, "ascending"
+		next = "-" + c.Sort
+		order = "ascending"
 	case l.sort == "-"+c.Sort:
 		order = "descending"
 	case c.Numeric:

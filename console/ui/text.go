@@ -24,7 +24,8 @@ func visible(s string) string { return prose.Text(s, "") }
 
 func shorten(s string, runes int) string {
 	for i := range s {
-		if runes--; runes < 0 {
+		runes--
+		if runes < 0 {
 			return s[:i] + "…"
 		}
 	}
@@ -88,10 +89,12 @@ func grouped(n int64) string {
 func Bytes[N ~int | ~int32 | ~int64](n N) g.Node {
 	if n < 0 {
 		return unknown()
-	} else if n < 1024 {
+	}
+	if n < 1024 {
 		return g.Textf("%d\u00a0B", n)
 	}
-	size, unit := float64(n)/1024, 0
+	size := float64(n) / 1024
+	unit := 0
 	for ; size >= 1023.95; unit++ {
 		size /= 1024
 	}

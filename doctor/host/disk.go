@@ -20,9 +20,10 @@ const (
 	probeBytes    = 4 << 10
 	// A directory gets minSyncs within its share of probeTime, but at least one. It gets more while
 	// a tenth of that share lasts, so that the page stays quick.
-	minSyncs, maxSyncs = 3, 8
-	probeTime          = time.Second
-	probeTimeout       = 4 * time.Second // below the time for which doctor waits for a node
+	minSyncs     = 3
+	maxSyncs     = 8
+	probeTime    = time.Second
+	probeTimeout = 4 * time.Second // below the time for which doctor waits for a node
 )
 
 // Foreign reports whether the node's data belongs to another user. This process can then tell
@@ -55,7 +56,8 @@ func (p *Prober) probe(cfg *config.Broker) (dirs []report.HostDir) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if dirs = slices.Clone(run.dirs); len(dirs) < len(paths) {
+	dirs = slices.Clone(run.dirs)
+	if len(dirs) < len(paths) {
 		dirs = append(dirs, report.HostDir{
 			Path:  paths[len(dirs)],
 			Error: "the disk does not answer within " + probeTimeout.String(),
@@ -76,7 +78,8 @@ func (p *Prober) run(run *probeRun, paths []string) {
 	for _, path := range paths {
 		dir := probeDir(p.FS, path, probeTime/time.Duration(len(paths)))
 		p.mu.Lock()
-		if run.dirs = append(run.dirs, dir); len(run.dirs) == len(paths) {
+		run.dirs = append(run.dirs, dir)
+		if len(run.dirs) == len(paths) {
 			run.ended = time.Now()
 		}
 		p.mu.Unlock()

@@ -52,7 +52,8 @@ func (p *Prober) Describe(
 	}
 	root := os.DirFS("/")
 	readProcess(root, &h)
-	h.Synchronized, h.Dirs = synchronized(root), p.probe(cfg)
+	h.Synchronized = synchronized(root)
+	h.Dirs = p.probe(cfg)
 	lookups.Wait()
 	return h
 }
@@ -64,7 +65,8 @@ func Listeners(cfg *config.Broker) (all []report.HostListener) {
 		entry.Neighbors = cfg.AdvertisesToNeighbors(l.Name)
 		for _, a := range cfg.AdvertisedListeners() {
 			if a.Name == l.Name && cfg.IsSet("advertised.listeners") {
-				entry.Host, entry.Port = a.Host, a.Port
+				entry.Host = a.Host
+				entry.Port = a.Port
 			}
 		}
 		all = append(all, entry)
@@ -74,23 +76,29 @@ func Listeners(cfg *config.Broker) (all []report.HostListener) {
 
 // readProcess adds the facts from Linux's /proc and /sys.
 func readProcess(root fs.FS, h *report.Host) {
-	exists := func(name string) bool { _, err := fs.Stat(root, name); return err == nil }
+	exists := func(name string) bool {
+		_, err := fs.Stat(root, name)
+		return err == nil
+	}
 	h.Container = exists(".dockerenv") || exists("run/.containerenv") ||
 		exists("var/run/secrets/kubernetes.io")
 	files, _ := fs.ReadDir(root, "proc/self/fd")
 	h.OpenFiles = int64(len(files))
 
-	machine, process := cgroup.Read(root, "/proc/meminfo"), cgroup.Read(root, "/proc/self/status")
-	h.MemoryBytes, h.AvailableBytes = field(machine, "MemTotal:")<<10,
-		field(machine, "MemAvailable:")<<10
-	h.ResidentBytes, h.SwappedBytes = field(process, "RssAnon:")<<10, field(process, "VmSwap:")<<10
+	machine := cgroup.Read(root, "/proc/meminfo")
+	process := cgroup.Read(root, "/proc/self/status")
+	h.MemoryBytes = field(machine, "MemTotal:") << 10
+	h.AvailableBytes = field(machine, "MemAvailable:") << 10
+	h.ResidentBytes = field(process, "RssAnon:") << 10
+	h.SwappedBytes = field(process, "VmSwap:") << 10
 	if limit := cgroup.MemoryLimit(root); limit < math.MaxInt64/2 { // version 1 has no "max"
 		h.LimitBytes = limit
 	}
 	for _, dir := range cgroup.Dirs(root, "cpu") {
 		read := func(name string) string { return cgroup.Read(root, dir+"/"+name) }
 		// Each version has either the first file or the other two.
-		quota, period := 0.0, 0.0
+		quota := 0.0
+		period := 0.0
 		if f := strings.Fields(
 			read("cpu.max") + read("cpu.cfs_quota_us") + read("cpu.cfs_period_us")); len(f) == 2 {
 			quota, _ = strconv.ParseFloat(f[0], 64)
@@ -99,7 +107,8 @@ func readProcess(root fs.FS, h *report.Host) {
 		if quota > 0 && period > 0 && (h.CPUQuota == 0 || quota/period < h.CPUQuota) {
 			stat := read("cpu.stat")
 			h.CPUQuota = quota / period
-			h.Periods, h.Throttled = field(stat, "nr_periods"), field(stat, "nr_throttled")
+			h.Periods = field(stat, "nr_periods")
+			h.Throttled = field(stat, "nr_throttled")
 		}
 	}
 }

@@ -12,7 +12,8 @@ func describeVolume(path string, d *report.HostDir) {
 	var st unix.Statfs_t
 	if unix.Statfs(path, &st) == nil {
 		d.FileSystem = unix.ByteSliceToString(st.Fstypename[:])
-		d.Inodes, d.FreeInodes = int64(st.Files), int64(st.Ffree)
+		d.Inodes = int64(st.Files)
+		d.FreeInodes = int64(st.Ffree)
 	}
 }
 

@@ -15,7 +15,10 @@ type transfer struct {
 	Amount       int32
 }
 
-func main() { slog.Error("stopped", "error", define().Run(context.Background())); os.Exit(1) }
+func main() {
+	slog.Error("stopped", "error", define().Run(context.Background()))
+	os.Exit(1)
+}
 
 func define() *topology.Topology {
 	t := topology.New("bank", topology.Options{DeadLetters: true})
@@ -36,7 +39,9 @@ func define() *topology.Topology {
 	topology.Stage(t, "accounts", legs, topology.Whole,
 		func(tx *topology.Tx[int64], b topology.Batch[transfer]) error {
 			for _, r := range b.Records { // the key is the account that this leg changes
-				if balance, amount := tx.Get(r.Key), int64(r.Value.Amount); r.Key == r.Value.To {
+				balance := tx.Get(r.Key)
+				amount := int64(r.Value.Amount)
+				if r.Key == r.Value.To {
 					tx.Put(r.Key, balance+amount)
 				} else if balance >= amount {
 					tx.Put(r.Key, balance-amount)

@@ -42,10 +42,13 @@ func add(dir string, batch int64, n int) error {
 	}
 	defer d.Close()
 	names, err := d.Readdirnames(1)
-	old, last, count := strings.Join(names, ""), int64(0), 0
+	old := strings.Join(names, "")
+	last := int64(0)
+	count := 0
 	if _, bad := fmt.Sscanf(old, "batch-%d-count-%d", &last, &count); bad != nil {
 		return fmt.Errorf("%s holds no count: %w", dir, cmp.Or(err, bad))
-	} else if last < batch { // the rename fails unless the old name is still current
+	}
+	if last < batch { // the rename fails unless the old name is still current
 		err = os.Rename(dir+"/"+old, fmt.Sprintf("%s/batch-%d-count-%d", dir, batch, count+n))
 	}
 	return cmp.Or(err, d.Sync())

@@ -57,7 +57,8 @@ func (o options) loadRest(ctx context.Context, files []string) (chunks int64, er
 		if err != nil {
 			return 0, err
 		}
-		chunks, files = chunks+n, rest
+		chunks += n
+		files = rest
 	}
 	return chunks, nil
 }

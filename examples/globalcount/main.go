@@ -46,7 +46,10 @@ func main() {
 	flag.IntVar(&o.workers, "workers", 3, "batches that each partition processes at once")
 	flag.IntVar(&o.partitions, "partitions", 6, "partitions of each topic, if they are created")
 	flag.BoolVar(&o.onDisk, "on-disk", false, "keep the tables in files below $TOPOLOGY_DIR")
-	flag.Usage = func() { fmt.Fprint(os.Stderr, usage); flag.PrintDefaults() }
+	flag.Usage = func() {
+		fmt.Fprint(os.Stderr, usage)
+		flag.PrintDefaults()
+	}
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

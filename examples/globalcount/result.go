@@ -28,9 +28,11 @@ func (o options) readCounts(ctx context.Context) (*counts, error) {
 	var best *counts
 	for _, topic := range []string{o.totalsTopic(), o.legacyCountsTopic()} {
 		c := newCounts()
-		if err := o.readTo(ctx, topic, c.add); errors.Is(err, kerr.UnknownTopicOrPartition) {
+		err := o.readTo(ctx, topic, c.add)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
 		if best == nil || sum(c.words) > sum(best.words) {
@@ -117,14 +119,16 @@ func (o options) verify(ctx context.Context) error {
 	wrong := 0
 	for word, want := range plain {
 		if got := c.words[word]; got != want {
-			if wrong++; wrong <= 10 {
+			wrong++
+			if wrong <= 10 {
 				fmt.Printf("%q: counted %d, is %d\n", word, got, want)
 			}
 		}
 		delete(c.words, word)
 	}
 	for word, got := range c.words {
-		if wrong++; wrong <= 10 {
+		wrong++
+		if wrong <= 10 {
 			fmt.Printf("%q: counted %d, is not there\n", word, got)
 		}
 	}

@@ -118,7 +118,8 @@ func (o options) awaitPartitions(ctx context.Context, topic string) (n int, err 
 func (o options) readTo(ctx context.Context, topic string, each func(*kgo.Record)) error {
 	var ends kadm.ListedOffsets
 	if err := o.admin(func(adm *kadm.Client) (err error) {
-		if ends, err = adm.ListCommittedOffsets(ctx, topic); err == nil {
+		ends, err = adm.ListCommittedOffsets(ctx, topic)
+		if err == nil {
 			err = ends.Error()
 		}
 		return err

@@ -80,14 +80,16 @@ func pay(ctx context.Context, tx *twophase.Tx, order *kgo.Record) error {
 		RETURNING order_id`, string(order.Key)).Scan(new(string))
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // it was handled before
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	result := "paid"
 	err = tx.QueryRowContext(ctx, `UPDATE account SET cents = cents - $1 WHERE cents >= $1
 		RETURNING cents`, string(order.Value)).Scan(new(int64))
 	if errors.Is(err, sql.ErrNoRows) {
-		result, err = "declined", nil
+		result = "declined"
+		err = nil
 	}
 	tx.Produce(&kgo.Record{Topic: "payments", Key: order.Key, Value: []byte(result)})
 	return err

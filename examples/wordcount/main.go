@@ -18,8 +18,10 @@ func main() {
 }
 
 func define() *topology.Topology {
-	t, re := topology.New("wordcount", topology.Options{}), regexp.MustCompile(`[\pL\pN]{1,100}`)
-	words, changes := topology.Between[int](t, "words", 4), topology.Between[int](t, "changes", 1)
+	t := topology.New("wordcount", topology.Options{})
+	re := regexp.MustCompile(`[\pL\pN]{1,100}`)
+	words := topology.Between[int](t, "words", 4)
+	changes := topology.Between[int](t, "changes", 1)
 	topology.Stage(t, "split", topology.Topic[string]("sentences"), topology.Whole,
 		func(tx *topology.Tx[topology.None], b topology.Batch[string]) error {
 			for _, r := range b.Records {

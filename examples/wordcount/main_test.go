@@ -11,7 +11,8 @@ import (
 
 func TestTopTenFollowsTheCounts(t *testing.T) {
 	topologytest.Run(t, define, func(d *topologytest.Driver) {
-		sentences, counts := topology.Topic[string]("sentences"), map[string]int{}
+		sentences := topology.Topic[string]("sentences")
+		counts := map[string]int{}
 		say := func(word string, n int) {
 			d.Send(sentences, word, strings.Repeat(word+", ", n))
 			counts[word] += n

@@ -27,7 +27,8 @@ func BenchmarkAssignors(b *testing.B) {
 			members[i] = TaskMember{ID: fmt.Sprint(i), ProcessID: fmt.Sprint(i / 4)}
 		}
 		for i, a := range Sticky(members[:900], topology, 1) {
-			members[i].Active, members[i].Standby = a.Active, a.Standby
+			members[i].Active = a.Active
+			members[i].Standby = a.Standby
 		}
 		for b.Loop() {
 			Sticky(members, topology, 1)
@@ -41,10 +42,12 @@ func largeGroup(assign func(Group) []Target, equal bool) Group {
 	members := make([]Member, 1000)
 	for t := range 10 {
 		id := TopicID{byte(t)}
-		g.Topics[id], g.Assignable[id] = Topic{id, fmt.Sprint(t), 1000}, count(1000)
+		g.Topics[id] = Topic{id, fmt.Sprint(t), 1000}
+		g.Assignable[id] = count(1000)
 		g.Names = append(g.Names, fmt.Sprint(t))
 		for i := range members {
-			if members[i].ID = fmt.Sprint("member-", 1000+i); equal || (i+t)%10 < 5 {
+			members[i].ID = fmt.Sprint("member-", 1000+i)
+			if equal || (i+t)%10 < 5 {
 				members[i].Topics = append(members[i].Topics, id)
 			}
 		}

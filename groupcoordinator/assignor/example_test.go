@@ -16,13 +16,15 @@ func play(assign func(Group) []Target, events ...string) {
 	g := Group{Topics: map[TopicID]Topic{}, Assignable: Assignment{}}
 	for name, n := range map[byte]int{'a': 3, 'b': 3, 'c': 4} {
 		id := TopicID{15: name}
-		g.Topics[id], g.Assignable[id] = Topic{id, string(name), int32(n)}, count(n)
+		g.Topics[id] = Topic{id, string(name), int32(n)}
+		g.Assignable[id] = count(n)
 	}
 	for _, event := range events {
 		if id, topics, joins := strings.Cut(event, ":"); joins {
 			m := Member{ID: id}
 			if id, instance, static := strings.Cut(id, "/"); static {
-				m.ID, m.InstanceID = id, &instance
+				m.ID = id
+				m.InstanceID = &instance
 			}
 			for _, name := range []byte(topics) {
 				m.Topics = append(m.Topics, TopicID{15: name})
@@ -34,7 +36,8 @@ func play(assign func(Group) []Target, events ...string) {
 			func(m Member) bool { return !slices.Equal(m.Topics, g.Members[0].Topics) })
 		var words []string
 		for i, target := range assign(g) {
-			g.Members[i].Target, words = target, append(words, g.Members[i].ID)
+			g.Members[i].Target = target
+			words = append(words, g.Members[i].ID)
 			a := target.Assignment
 			for _, id := range slices.SortedFunc(maps.Keys(a), compareIDs) {
 				words = append(words, fmt.Sprintf("%c%v", id[15], a[id]))
@@ -77,7 +80,8 @@ func ExampleSticky() {
 		members = append(members, TaskMember{ID: id, ProcessID: id[:1]})
 		targets := Sticky(members, topology, 1)
 		for i, a := range targets {
-			members[i].Active, members[i].Standby = a.Active, a.Standby
+			members[i].Active = a.Active
+			members[i].Standby = a.Standby
 		}
 		fmt.Println(strings.ReplaceAll(fmt.Sprint(targets), "map", ""))
 	}

@@ -77,7 +77,8 @@ func (g Group) plans(order []int32) []plan {
 		for _, id := range g.Members[m].Topics {
 			i, known := index[id]
 			if !known {
-				i, index[id] = len(plans), len(plans)
+				i = len(plans)
+				index[id] = len(plans)
 				plans = append(plans, g.plan(id, nil))
 			}
 			plans[i].subscribers = append(plans[i].subscribers, int32(rank))
@@ -88,7 +89,8 @@ func (g Group) plans(order []int32) []plan {
 
 func (g Group) plan(id TopicID, subscribers []int32) plan {
 	p := plan{Topic: g.Topics[id], subscribers: subscribers}
-	p.ID, p.owners = id, slices.Repeat([]int32{noOwner}, int(p.Partitions))
+	p.ID = id
+	p.owners = slices.Repeat([]int32{noOwner}, int(p.Partitions))
 	return p
 }
 
@@ -111,7 +113,8 @@ func (p *plan) claim(partition, rank int32) bool {
 func (p *plan) byOwner(scratch []int32) []int32 {
 	var owners []int32
 	for _, rank := range p.owners {
-		if scratch[rank]++; scratch[rank] == 1 {
+		scratch[rank]++
+		if scratch[rank] == 1 {
 			owners = append(owners, rank)
 		}
 	}
@@ -133,7 +136,8 @@ func (p *plan) byOwner(scratch []int32) []int32 {
 // lists calls f with each owner and its partitions, ascending. scratch is as for byOwner.
 func (p *plan) lists(scratch []int32, f func(rank int32, partitions []int32)) {
 	for rest := p.byOwner(scratch); len(rest) > 0; {
-		rank, n := p.owners[rest[0]], 1
+		rank := p.owners[rest[0]]
+		n := 1
 		for n < len(rest) && p.owners[rest[n]] == rank {
 			n++
 		}

@@ -37,7 +37,8 @@ func hashString(s string) (h uint32) {
 	for _, r := range s {
 		if utf16.RuneLen(r) == 2 {
 			high, low := utf16.EncodeRune(r)
-			h, r = 31*h+uint32(high), low
+			h = 31*h + uint32(high)
+			r = low
 		}
 		h = 31*h + uint32(r)
 	}
@@ -87,7 +88,8 @@ func sortByBucket[T any](s []T, t table, hash func(T) uint32) {
 func (g Group) hashOrder() []int32 {
 	n := len(g.Members)
 	slotBits := bits.Len(uint(max(ceilDiv(3*(g.Peak+1), 4), 2) - 1))
-	buckets, keys := grownTable(n), make([]uint64, n)
+	buckets := grownTable(n)
+	keys := make([]uint64, n)
 	for i, m := range g.Members {
 		hash := hashString(m.ID)
 		slot := uint64(int32(hash)) * 0x9e3779b97f4a7c15 >> (64 - slotBits)

@@ -33,7 +33,8 @@ func walk(t *testing.T, assign func(Group) []Target, check func(Group, []Assignm
 				i := r.IntN(n)
 				g.Members = slices.Delete(g.Members, i, i+1)
 			case op < 8:
-				common, g.Members[r.IntN(n)].Topics = some(), some()
+				common = some()
+				g.Members[r.IntN(n)].Topics = some()
 			default:
 				topic := g.Topics[ids[r.IntN(len(ids))]]
 				topic.Partitions = max(1, topic.Partitions+r.Int32N(6)-1)
@@ -102,7 +103,8 @@ func covered(g Group, result []Assignment, partitions func(TopicID) []int32, lim
 				return fmt.Errorf("%s has %v of %x", m.ID, list, id)
 			}
 			for _, p := range list {
-				if holders[id][p]++; holders[id][p] > limit {
+				holders[id][p]++
+				if holders[id][p] > limit {
 					return fmt.Errorf("partition %d of %x has too many members", p, id)
 				}
 			}
@@ -140,7 +142,8 @@ func TestRangeGivesEvenRunsInOrder(t *testing.T) {
 			var sizes []int
 			for i, m := range g.Members {
 				if slices.Contains(m.Topics, id) {
-					all, sizes = append(all, result[i][id]...), append(sizes, -len(result[i][id]))
+					all = append(all, result[i][id]...)
+					sizes = append(sizes, -len(result[i][id]))
 				}
 			}
 			if !slices.IsSorted(all) || !slices.IsSorted(sizes) ||
@@ -234,7 +237,8 @@ func TestPartitionWithTwoOwnersGetsOne(t *testing.T) {
 }
 
 func TestTargetKeepsOnlyAProperOrder(t *testing.T) {
-	a, b := TopicID{1}, TopicID{2}
+	a := TopicID{1}
+	b := TopicID{2}
 	sorted := []TopicPartitions{{a, []int32{0}}, {b, []int32{1, 2}}}
 	proper := []TopicPartitions{{b, []int32{2, 1}}, {a, []int32{0}}}
 	for _, c := range []struct{ listed, want []TopicPartitions }{

@@ -9,7 +9,8 @@ import "slices"
 func Range(g Group) []Target {
 	order := count(len(g.Members))
 	slices.SortStableFunc(order, func(i, j int32) int {
-		a, b := &g.Members[i], &g.Members[j]
+		a := &g.Members[i]
+		b := &g.Members[j]
 		switch {
 		case a.InstanceID != nil && b.InstanceID != nil:
 			return compareStrings(*a.InstanceID, *b.InstanceID)
@@ -22,7 +23,8 @@ func Range(g Group) []Target {
 	})
 	result := make([]Assignment, len(order))
 	for _, p := range g.plans(order) {
-		each, extra := len(p.owners)/len(p.subscribers), len(p.owners)%len(p.subscribers)
+		each := len(p.owners) / len(p.subscribers)
+		extra := len(p.owners) % len(p.subscribers)
 		rest := count(len(p.owners))
 		for i, rank := range p.subscribers[:min(len(p.subscribers), len(rest))] {
 			n := each

@@ -52,7 +52,8 @@ func share(g Group, order []int32, plans []plan, result []Assignment) {
 	}
 	subscribers := plans[0].subscribers
 	p.sharing = ceilDiv(len(subscribers), len(p.slots))
-	p.holders, p.held = make([]int, len(p.slots)), make([][]int32, len(subscribers))
+	p.holders = make([]int, len(p.slots))
+	p.held = make([][]int32, len(subscribers))
 	for i, rank := range subscribers {
 		current := g.Members[order[rank]].Assignment
 		places := make([]int32, 0, p.quota(i))
@@ -72,7 +73,8 @@ func share(g Group, order []int32, plans []plan, result []Assignment) {
 	for i, places := range p.held {
 		slices.Sort(places)
 		for len(places) > 0 { // a run of one topic's places becomes its list of partitions
-			topic, n := p.slots[places[0]].plan, 0
+			topic := p.slots[places[0]].plan
+			n := 0
 			for ; n < len(places) && p.slots[places[n]].plan == topic; n++ {
 				places[n] = p.slots[places[n]].partition
 			}
@@ -100,7 +102,8 @@ func (p *pool) quota(i int) int {
 
 // keep lets subscriber i keep the partitions that fit its quota and still need members.
 func (p *pool) keep(i int, places []int32) {
-	quota, kept := p.quota(i), places[:0]
+	quota := p.quota(i)
+	kept := places[:0]
 	for _, place := range places {
 		if len(kept) < quota && p.holders[place] < p.sharing {
 			kept = append(kept, place)

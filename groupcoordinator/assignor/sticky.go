@@ -126,7 +126,8 @@ func newJobs(workers []*worker, topology []Subtopology) []*job {
 		slices.SortStableFunc(j.claims, func(a, b claim) int {
 			if a.standby == b.standby {
 				return cmp.Compare(b.offset, a.offset)
-			} else if a.standby {
+			}
+			if a.standby {
 				return -1
 			}
 			return 1

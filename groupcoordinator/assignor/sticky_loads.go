@@ -33,12 +33,14 @@ func newTaskLoads(members []TaskMember) *taskLoads {
 	slices.SortStableFunc(l.workers, func(a, b *worker) int { return cmp.Compare(a.ID, b.ID) })
 	index := map[string]*process{}
 	for _, w := range l.workers {
-		if w.process = index[w.ProcessID]; w.process == nil {
+		w.process = index[w.ProcessID]
+		if w.process == nil {
 			w.process = &process{load: load{name: w.ProcessID}}
 			index[w.ProcessID] = w.process
 			heap.Push(&l.processes, w.process)
 		}
-		w.name, w.size = w.ID, 1
+		w.name = w.ID
+		w.size = 1
 		w.process.size++
 		heap.Push(&w.process.workers, w)
 	}
@@ -69,7 +71,8 @@ func (l *taskLoads) leastLoadedBelow(i int, j *job) *process {
 	if !j.runsIn(l.processes[i]) {
 		return l.processes[i]
 	}
-	left, right := l.leastLoadedBelow(2*i+1, j), l.leastLoadedBelow(2*i+2, j)
+	left := l.leastLoadedBelow(2*i+1, j)
+	right := l.leastLoadedBelow(2*i+2, j)
 	if left == nil || right != nil && right.before(&left.load) {
 		return right
 	}
@@ -122,7 +125,8 @@ func (r loadHeap[T]) Pop() any           { panic("assignor: pop from a loadHeap"
 
 func (r loadHeap[T]) Swap(i, j int) {
 	r[i], r[j] = r[j], r[i]
-	r[i].entry().position, r[j].entry().position = i, j
+	r[i].entry().position = i
+	r[j].entry().position = j
 }
 
 func (r *loadHeap[T]) Push(x any) {

@@ -35,7 +35,8 @@ func TestStickyPlacesEveryTask(t *testing.T) {
 				t.Fatalf("seed %d, step %d: %v\n%v", seed, step, err, result)
 			}
 			for i, a := range result {
-				members[i].Active, members[i].Standby = a.Active, a.Standby
+				members[i].Active = a.Active
+				members[i].Standby = a.Standby
 			}
 		}
 	}
@@ -48,13 +49,17 @@ func placed(members []TaskMember, topology []Subtopology, standbys int, as []Tas
 	}
 	for _, s := range topology {
 		for p := range s.Tasks {
-			active, standby, hosts := 0, 0, map[string]bool{}
+			active := 0
+			standby := 0
+			hosts := map[string]bool{}
 			for i, a := range as {
 				if slices.Contains(a.Active[s.ID], p) {
-					active, hosts[members[i].ProcessID] = active+1, true
+					active++
+					hosts[members[i].ProcessID] = true
 				}
 				if slices.Contains(a.Standby[s.ID], p) {
-					standby, hosts[members[i].ProcessID] = standby+1, true
+					standby++
+					hosts[members[i].ProcessID] = true
 				}
 			}
 			want := 0

@@ -26,7 +26,8 @@ func NewTarget(listed []TopicPartitions) Target {
 	for _, entry := range listed {
 		sorted := slices.Clone(entry.Partitions)
 		slices.Sort(sorted)
-		if sorted = slices.Compact(sorted); len(sorted) > 0 {
+		sorted = slices.Compact(sorted)
+		if len(sorted) > 0 {
 			t.Assignment.put(entry.ID, sorted)
 		}
 		if len(sorted) < len(entry.Partitions) {

@@ -21,17 +21,21 @@ func Uniform(g Group) []Target {
 // without owner and then those given up fill the quotas, one member after the other.
 func balanceEqual(g Group, order []int32, plans []plan) []Target {
 	g.sortAsSubscribed(plans, g.Members[order[0]].ID)
-	e, total := newEditor(g, order, plans), 0
+	e := newEditor(g, order, plans)
+	total := 0
 	for _, p := range plans {
 		total += len(p.owners)
 	}
-	each, extras := total/len(order), total%len(order)
+	each := total / len(order)
+	extras := total % len(order)
 	room := make([]int, len(order))
 	for rank := range order {
 		// An extra partition goes to a member that has it already, or else to one of the last.
-		kept, quota := e.keep(int32(rank)), each
+		kept := e.keep(int32(rank))
+		quota := each
 		if extras > 0 && (kept > each || len(order)-rank <= extras) {
-			quota, extras = quota+1, extras-1
+			quota++
+			extras--
 		}
 		room[rank] = quota - kept
 	}
@@ -55,13 +59,15 @@ func balanceEqual(g Group, order []int32, plans []plan) []Target {
 		if room[rank] >= 0 {
 			continue
 		}
-		sets, quota := e.draft(int32(rank)).copied, room[rank]
+		sets := e.draft(int32(rank)).copied
+		quota := room[rank]
 		for _, s := range sets {
 			quota += len(s.inserted)
 		}
 		for _, s := range sets {
 			for _, partition := range s.inserted {
-				if quota--; quota < 0 {
+				quota--
+				if quota < 0 {
 					give(s.plan, partition)
 				}
 			}

@@ -77,7 +77,8 @@ func (e *editor) draft(rank int32) *draft {
 		if len(kept) > 0 {
 			s := &set{p, copiedTable(len(entry.Partitions)), len(kept), kept}
 			sortByBucket(kept, s.table, hashInt)
-			d.sets[p], d.copied = s, append(d.copied, s)
+			d.sets[p] = s
+			d.copied = append(d.copied, s)
 		}
 	}
 	e.drafts[rank] = d
@@ -89,7 +90,8 @@ func (e *editor) move(p *plan, partition, to int32) {
 	if from := p.owners[partition]; from != noOwner {
 		d := e.draft(from)
 		s := d.sets[p]
-		if s.size--; s.size == 0 {
+		s.size--
+		if s.size == 0 {
 			s.inserted = nil
 			delete(d.sets, p)
 		}
@@ -102,9 +104,11 @@ func (e *editor) move(p *plan, partition, to int32) {
 		if !e.Homogeneous {
 			s.table = copiedTable(ceilDiv(len(p.owners), len(p.subscribers)))
 		}
-		d.sets[p], d.added = s, append(d.added, s)
+		d.sets[p] = s
+		d.added = append(d.added, s)
 	}
-	s.size, s.inserted = s.size+1, append(s.inserted, partition)
+	s.size++
+	s.inserted = append(s.inserted, partition)
 	s.table = max(s.table, grownTable(s.size))
 	p.owners[partition] = to
 }
@@ -131,7 +135,8 @@ func (d *draft) list(rank int32) (listed []TopicPartitions) {
 		partitions := make([]int32, 0, s.size)
 		for _, partition := range slices.Backward(s.inserted) { // the last insertion counts
 			if s.plan.ownedBy(partition, rank) {
-				partitions, s.plan.owners[partition] = append(partitions, partition), noOwner
+				partitions = append(partitions, partition)
+				s.plan.owners[partition] = noOwner
 			}
 		}
 		if len(partitions) > 0 {

@@ -61,7 +61,8 @@ type balancer struct {
 }
 
 func (s *balancer) sortByLoad(p *plan) {
-	s.keys, s.row = s.keys[:0], s.row[:0]
+	s.keys = s.keys[:0]
+	s.row = s.row[:0]
 	for _, rank := range p.subscribers {
 		s.keys = append(s.keys, uint64(s.load[rank])<<32|uint64(rank))
 	}
@@ -70,14 +71,20 @@ func (s *balancer) sortByLoad(p *plan) {
 		s.row = append(s.row, int32(uint32(key)))
 	}
 	n := len(s.row)
-	s.low, s.high = s.load[s.row[0]]-1, s.load[s.row[n-1]]+1
-	s.taker, s.lightEnd, s.heavyStart, s.heavyEnd, s.giver = 0, 0, n, n, n
+	s.low = s.load[s.row[0]] - 1
+	s.high = s.load[s.row[n-1]] + 1
+	s.taker = 0
+	s.lightEnd = 0
+	s.heavyStart = n
+	s.heavyEnd = n
+	s.giver = n
 }
 
 // lightest returns the member that takes the next partition.
 func (s *balancer) lightest() int32 {
 	if s.taker == s.lightEnd {
-		s.taker, s.low = 0, s.low+1
+		s.taker = 0
+		s.low++
 		for s.lightEnd < len(s.row) && s.load[s.row[s.lightEnd]] == s.low {
 			s.lightEnd++
 		}
@@ -90,7 +97,8 @@ func (s *balancer) lightest() int32 {
 func (s *balancer) heaviest() int32 {
 	for s.heavyEnd > 0 {
 		if s.giver == s.heavyStart {
-			s.giver, s.high = s.heavyEnd, s.high-1
+			s.giver = s.heavyEnd
+			s.high--
 			if s.heavyStart == s.heavyEnd {
 				s.high = s.load[s.row[s.heavyStart-1]]
 			}
@@ -104,7 +112,8 @@ func (s *balancer) heaviest() int32 {
 			return rank
 		}
 		s.heavyEnd--
-		s.row[s.giver], s.row[s.heavyEnd] = s.row[s.heavyEnd], rank
+		s.row[s.giver] = s.row[s.heavyEnd]
+		s.row[s.heavyEnd] = rank
 	}
 	return noOwner
 }
@@ -127,9 +136,11 @@ func (s *balancer) fill(p *plan) {
 // level moves partitions from heavy to light subscribers, the highest numbers first, while that
 // reduces their difference. It reports whether it moved any.
 func (s *balancer) level(p *plan) (moved bool) {
-	least, most := s.load[p.subscribers[0]], int32(0)
+	least := s.load[p.subscribers[0]]
+	most := int32(0)
 	for _, rank := range p.subscribers {
-		least, most = min(least, s.load[rank]), max(most, s.load[rank])
+		least = min(least, s.load[rank])
+		most = max(most, s.load[rank])
 		s.spare[rank] = nil
 	}
 	if most-least <= 1 {

@@ -119,7 +119,8 @@ func (p *planner) checkSources() *Status {
 // one of its inputs is known. The queue visits them in that order, but only once each.
 func repartitionCounts(d *Definition, existing func(string) int32) (map[string]int32, error) {
 	n := len(d.Subtopologies)
-	counts, readers := map[string]int32{}, map[string][]int{}
+	counts := map[string]int32{}
+	readers := map[string][]int{}
 	for i := range d.Subtopologies {
 		for _, t := range d.Subtopologies[i].RepartitionSourceTopics {
 			readers[t.Topic] = append(readers[t.Topic], i)
@@ -140,7 +141,8 @@ func repartitionCounts(d *Definition, existing func(string) int32) (map[string]i
 	var queue []int // of pass*n + position, ascending
 	queued := make([]bool, n)
 	for i := range d.Subtopologies {
-		if queued[i] = widest(&d.Subtopologies[i]) > 0; queued[i] {
+		queued[i] = widest(&d.Subtopologies[i]) > 0
+		if queued[i] {
 			queue = append(queue, i)
 		}
 	}
@@ -158,7 +160,8 @@ func repartitionCounts(d *Definition, existing func(string) int32) (map[string]i
 				if !queued[i] {
 					next := turn + (i-turn%n+n)%n
 					at, _ := slices.BinarySearch(queue, next)
-					queue, queued[i] = slices.Insert(queue, at, next), true
+					queue = slices.Insert(queue, at, next)
+					queued[i] = true
 				}
 			}
 		}
@@ -229,7 +232,8 @@ const maxListed = 100
 
 // countTasks returns the tasks by subtopology, and sets the counts of the changelog topics.
 func (p *planner) countTasks() (map[string]int32, *Status) {
-	tasks, total := make(map[string]int32, len(p.Subtopologies)), int64(0)
+	tasks := make(map[string]int32, len(p.Subtopologies))
+	total := int64(0)
 	for i := range p.Subtopologies {
 		s := &p.Subtopologies[i]
 		var count int32
@@ -263,7 +267,8 @@ func (p *planner) checkInternalTopics() ([]kmsg.CreateTopicsRequestTopic, *Statu
 		switch found, want := p.existing(name), p.internal[name]; found {
 		case want:
 		case 0:
-			missing, names = append(missing, creation(defined[name], want)), append(names, name)
+			missing = append(missing, creation(defined[name], want))
+			names = append(names, name)
 		default:
 			return nil, status(IncorrectlyPartitionedTopics, "Existing topic %s has different "+
 				"number of partitions: expected %d, found %d", name, want, found)
@@ -278,7 +283,8 @@ func (p *planner) checkInternalTopics() ([]kmsg.CreateTopicsRequestTopic, *Statu
 
 func creation(t kmsg.TopicInfo, partitions int32) kmsg.CreateTopicsRequestTopic {
 	c := kmsg.NewCreateTopicsRequestTopic()
-	c.Topic, c.NumPartitions = t.Topic, partitions
+	c.Topic = t.Topic
+	c.NumPartitions = partitions
 	c.ReplicationFactor = cmp.Or(t.ReplicationFactor, -1)
 	for _, config := range t.Configs {
 		c.Configs = append(c.Configs,

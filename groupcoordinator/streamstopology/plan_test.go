@@ -41,7 +41,8 @@ func parse(text string) *Definition {
 			case "copartition":
 				var g CopartitionGroup
 				for _, entry := range list {
-					if i, _ := strconv.Atoi(entry[1:]); entry[0] == 's' {
+					i, _ := strconv.Atoi(entry[1:])
+					if entry[0] == 's' {
 						g.SourceTopics = append(g.SourceTopics, int16(i))
 					} else {
 						g.RepartitionSourceTopics = append(g.RepartitionSourceTopics, int16(i))
@@ -108,7 +109,8 @@ func TestQueueEqualsRepeatedPasses(t *testing.T) {
 			}
 			text.WriteString("\n")
 		}
-		d, want := parse(text.String()), map[string]int32{}
+		d := parse(text.String())
+		want := map[string]int32{}
 		for range d.Subtopologies {
 			for _, s := range d.Subtopologies {
 				var count int32

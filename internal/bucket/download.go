@@ -38,7 +38,9 @@ func openPoint(ctx context.Context, s objstore.Store, id PointID) (d *download, 
 	})
 	if err != nil {
 		return nil, err
-	} else if d.image, err = cluster.DecodeBackup(d.point.Metadata); err != nil {
+	}
+	d.image, err = cluster.DecodeBackup(d.point.Metadata)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", id.Key(), err)
 	}
 	seen := map[LogID]bool{}
@@ -74,7 +76,8 @@ func retry(ctx context.Context, f func() error) error {
 func (d *download) advance(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.done += bytes; d.progress != nil {
+	d.done += bytes
+	if d.progress != nil {
 		d.progress(min(d.done, d.total), d.total)
 	}
 }
@@ -118,14 +121,16 @@ func (d *download) readLog(
 		p := &m.Pieces[i]
 		if p.Next <= next || p.Base > next {
 			continue
-		} else if p.Lost > 0 && next < p.Base+p.Lost {
+		}
+		if p.Lost > 0 && next < p.Base+p.Lost {
 			return fmt.Errorf("%w: the offsets %d to %d were lost before the backup",
 				objstore.ErrDamaged, next, p.Base+p.Lost-1)
 		}
 		err := retry(ctx, func() error {
 			return readPiece(ctx, d.store, p, func(run []byte) error {
 				run, err := l.within(run, &next)
-				if d.advance(int64(len(run))); err != nil || len(run) == 0 {
+				d.advance(int64(len(run)))
+				if err != nil || len(run) == 0 {
 					return err
 				}
 				return f(run)
@@ -146,7 +151,8 @@ func (d *download) readLog(
 
 // within returns the batches of a run from next up to the end of l, and advances next.
 func (l *Log) within(run []byte, next *int64) ([]byte, error) {
-	from, to := 0, 0
+	from := 0
+	to := 0
 	for to < len(run) {
 		h := protocol.Batch(run[to:]).Header()
 		switch {
@@ -182,7 +188,8 @@ func Verify(
 		if errors.Is(err, objstore.ErrDamaged) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			damage, err = append(damage, d.describe(l, err)), nil
+			damage = append(damage, d.describe(l, err))
+			err = nil
 		}
 		return err
 	})

@@ -46,7 +46,9 @@ func upload(t *testing.T, s objstore.Store, base int64, sizes ...int) (Piece, []
 	data := batches(t, base, sizes...)
 	p, chunks, err := Scan(section(data))
 	must(t, err)
-	p.Key, p.Base, p.Next = random(), base, base+int64(len(sizes))
+	p.Key = random()
+	p.Base = base
+	p.Next = base + int64(len(sizes))
 	index := &Index{chunks, []controlmarkers.Aborted{{ProducerID: 7, First: 1, Last: 9}}}
 	must(t, WritePiece(t.Context(), s, &p, bytes.NewReader(data), index))
 	return p, data, index
@@ -57,7 +59,8 @@ func readChunks(t *testing.T, s objstore.Store, p *Piece) (all []byte, _ *Index,
 	for i := 0; err == nil && i < len(index.Chunks); i++ {
 		var chunk []byte
 		chunk, err = ReadChunk(t.Context(), s, p, index, i, nil)
-		if all = append(all, chunk...); len(chunk) > ChunkBytes &&
+		all = append(all, chunk...)
+		if len(chunk) > ChunkBytes &&
 			int(protocol.Batch(chunk).Header().Size) < len(chunk) {
 			t.Errorf("chunk %d has several batches in %d bytes", i, len(chunk))
 		}
@@ -68,7 +71,8 @@ func readChunks(t *testing.T, s objstore.Store, p *Piece) (all []byte, _ *Index,
 func TestPieceReadsBackWholeAndInChunks(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 10 {
-		s, sizes := newStore(), make([]int, 1+rng.IntN(20))
+		s := newStore()
+		sizes := make([]int, 1+rng.IntN(20))
 		for i := range sizes {
 			sizes[i] = rng.IntN([]int{100, runBytes, runBytes, ChunkBytes * 5 / 4}[rng.IntN(4)])
 		}
@@ -88,7 +92,8 @@ func TestPieceReadsBackWholeAndInChunks(t *testing.T) {
 }
 
 func TestEveryDamagedByteIsFound(t *testing.T) {
-	ctx, s := t.Context(), newStore()
+	ctx := t.Context()
+	s := newStore()
 	p, _, _ := upload(t, s, 0, 3, 0, 9)
 	m := Manifest{Pieces: []Piece{p}}
 	must(t, WriteDocument(ctx, s, "manifest", m))
@@ -137,14 +142,18 @@ func TestLogIsReadOnceAndWithoutGaps(t *testing.T) {
 		{[][2]int{{0, 5}}, 0, 6, false},
 		{nil, 6, 6, true},
 	} {
-		d, m := &download{store: newStore()}, new(Manifest)
+		d := &download{store: newStore()}
+		m := new(Manifest)
 		for _, r := range c.pieces {
 			p, _, _ := upload(t, d.store, int64(r[0]), make([]int, r[1]-r[0])...)
 			m.Pieces = append(m.Pieces, p)
 		}
 		var got []byte
 		err := d.readLog(t.Context(), &Log{Start: c.start, End: c.end}, m, c.start,
-			func(run []byte) error { got = append(got, run...); return nil })
+			func(run []byte) error {
+				got = append(got, run...)
+				return nil
+			})
 		if !c.whole && !errors.Is(err, objstore.ErrDamaged) || c.whole &&
 			(err != nil || !bytes.Equal(got, batches(t, c.start, make([]int, c.end-c.start)...))) {
 			t.Errorf("%v: %d bytes, %v", c, len(got), err)
@@ -153,7 +162,9 @@ func TestLogIsReadOnceAndWithoutGaps(t *testing.T) {
 }
 
 func TestFindPoint(t *testing.T) {
-	ctx, s, noon := t.Context(), newStore(), time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
+	ctx := t.Context()
+	s := newStore()
+	noon := time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
 	find := func(cluster string, at time.Time, want string) {
 		t.Helper()
 		id, err := FindPoint(ctx, s, cluster, at)

@@ -60,7 +60,8 @@ func (p Piece) InTier(start, end int64) bool {
 func ReadManifest(ctx context.Context, s objstore.Store, key string) (m Manifest, err error) {
 	if key == "" {
 		return m, nil
-	} else if err := readDocument(ctx, s, key, &m); err != nil {
+	}
+	if err := readDocument(ctx, s, key, &m); err != nil {
 		return Manifest{}, err
 	}
 	for i, p := range m.Pieces {
@@ -88,7 +89,8 @@ func WriteDocument(ctx context.Context, s objstore.Store, key string, content an
 	w, _ := gzip.NewWriterLevel(&data, gzip.StatelessCompression)
 	if err := json.NewEncoder(w).Encode(document{format, raw}); err != nil {
 		return err
-	} else if err := w.Close(); err != nil {
+	}
+	if err := w.Close(); err != nil {
 		return err
 	}
 	return objstore.PutBytes(ctx, s, key, data.Bytes())
@@ -110,7 +112,8 @@ func readDocument(ctx context.Context, s objstore.Store, key string, content any
 	if err == nil && d.Format != format {
 		return fmt.Errorf("%s has format %d, which this release cannot read: use a later one",
 			key, d.Format)
-	} else if err == nil {
+	}
+	if err == nil {
 		err = json.Unmarshal(d.Content, content)
 	}
 	if err != nil {

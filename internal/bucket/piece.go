@@ -44,14 +44,17 @@ type Chunk struct {
 // eachRun reads size bytes, and calls f with runs of whole batches whose CRCs are right. A run is
 // valid only during the call. Malformed bytes yield protocol.ErrCorrupt.
 func eachRun(r io.Reader, size int64, f func(run []byte) error) error {
-	buf, have := make([]byte, min(size, runBytes)), 0
+	buf := make([]byte, min(size, runBytes))
+	have := 0
 	for left := size; left > 0; {
 		n, err := io.ReadFull(r, buf[have:min(int64(len(buf)), int64(have)+left)])
 		if err != nil {
 			return err
 		}
-		have, left = have+n, left-int64(n)
-		end, need := 0, 0
+		have += n
+		left -= int64(n)
+		end := 0
+		need := 0
 		for end < have && need == 0 {
 			switch n, err := protocol.BatchSize(buf[end:have]); {
 			case errors.Is(err, protocol.ErrShort):
@@ -69,7 +72,8 @@ func eachRun(r io.Reader, size int64, f func(run []byte) error) error {
 		}
 		if need > 0 && (left == 0 || need > len(buf) && int64(need) > int64(have-end)+left) {
 			return fmt.Errorf("%w: the last batch is incomplete", protocol.ErrCorrupt)
-		} else if end > 0 {
+		}
+		if end > 0 {
 			if err := f(buf[:end]); err != nil {
 				return err
 			}
@@ -88,18 +92,24 @@ func Scan(batches *io.SectionReader) (p Piece, chunks []Chunk, err error) {
 		for p.CRC = crc32.Update(p.CRC, castagnoli, run); len(run) > 0; {
 			h := protocol.Batch(run).Header()
 			if chunks == nil || p.Bytes+int64(h.Size)-start > ChunkBytes {
-				chunks, start = append(chunks, Chunk{MaxTime: -1}), p.Bytes
+				chunks = append(chunks, Chunk{MaxTime: -1})
+				start = p.Bytes
 			}
 			p.Sparse = p.Sparse || p.Bytes > 0 && h.BaseOffset > p.Last+1
 			if p.Epochs == nil || h.LeaderEpoch > p.LastEpoch {
 				p.Epochs = append(p.Epochs,
 					logdir.EpochStart{Epoch: h.LeaderEpoch, Start: h.BaseOffset})
 			}
-			p.Bytes, p.Last, p.LastEpoch = p.Bytes+int64(h.Size), h.LastOffset(), h.LeaderEpoch
+			p.Bytes += int64(h.Size)
+			p.Last = h.LastOffset()
+			p.LastEpoch = h.LeaderEpoch
 			c := &chunks[len(chunks)-1]
-			c.Next, c.End, c.MaxTime = p.Last+1, p.Bytes, max(c.MaxTime, h.MaxTimestamp)
+			c.Next = p.Last + 1
+			c.End = p.Bytes
+			c.MaxTime = max(c.MaxTime, h.MaxTimestamp)
 			c.CRC = crc32.Update(c.CRC, castagnoli, run[:h.Size])
-			p.MaxTime, run = max(p.MaxTime, c.MaxTime), run[h.Size:]
+			p.MaxTime = max(p.MaxTime, c.MaxTime)
+			run = run[h.Size:]
 		}
 		return nil
 	})
@@ -112,7 +122,8 @@ func WritePiece(
 ) error {
 	var trailer flex.Writer
 	if index == nil {
-		p.MaxTime, p.Epochs = 0, nil
+		p.MaxTime = 0
+		p.Epochs = nil
 	} else {
 		trailer.Int32(int32(len(index.Chunks)))
 		for _, c := range index.Chunks {
@@ -124,7 +135,8 @@ func WritePiece(
 		for _, a := range index.Aborted {
 			trailer.Buf = a.Append(trailer.Buf)
 		}
-		p.IndexBytes, p.IndexCRC = int64(len(trailer.Buf)), crc32.Checksum(trailer.Buf, castagnoli)
+		p.IndexBytes = int64(len(trailer.Buf))
+		p.IndexCRC = crc32.Checksum(trailer.Buf, castagnoli)
 	}
 	body := withTrailer{batches, p.Bytes, trailer.Buf}
 	return s.Put(ctx, p.Key, io.NewSectionReader(body, 0, p.Bytes+p.IndexBytes))
@@ -139,7 +151,8 @@ type withTrailer struct {
 // ReadAt relies on a SectionReader to stay within the bounds.
 func (w withTrailer) ReadAt(p []byte, at int64) (n int, err error) {
 	if part := p[:max(0, min(int64(len(p)), w.size-at))]; len(part) > 0 {
-		if n, err = w.head.ReadAt(part, at); n < len(part) {
+		n, err = w.head.ReadAt(part, at)
+		if n < len(part) {
 			return n, err
 		}
 	}
@@ -163,18 +176,21 @@ func parseIndex(data []byte, size int64) (index *Index, ok bool) {
 	if len(data) < 4 || int64(binary.BigEndian.Uint32(data)) > int64(len(data)-4)/chunkEntryBytes {
 		return nil, false
 	}
-	r, last := flex.Reader{Src: data}, Chunk{}
+	r := flex.Reader{Src: data}
+	last := Chunk{}
 	index = &Index{Chunks: make([]Chunk, r.Int32())}
 	for i := range index.Chunks {
 		c := Chunk{r.Int64(), r.Int64(), r.Int64(), uint32(r.Int32())}
 		if c.Next <= last.Next || c.End <= last.End {
 			return nil, false
 		}
-		index.Chunks[i], last = c, c
+		index.Chunks[i] = c
+		last = c
 	}
 	for entry := range slices.Chunk(r.Src, controlmarkers.EntrySize) {
 		a, err := controlmarkers.ParseAborted(entry)
-		if index.Aborted = append(index.Aborted, a); err != nil {
+		index.Aborted = append(index.Aborted, a)
+		if err != nil {
 			return nil, false
 		}
 	}
@@ -194,11 +210,13 @@ func (x *Index) ChunkSize(i int) int64 {
 func ReadChunk(
 	ctx context.Context, s objstore.Store, p *Piece, x *Index, i int, buf []byte,
 ) ([]byte, error) {
-	size, c := x.ChunkSize(i), x.Chunks[i]
+	size := x.ChunkSize(i)
+	c := x.Chunks[i]
 	buf = slices.Grow(buf[:0], int(size))[:size]
 	data, err := readChecked(ctx, s, p.Key, buf, c.End-size, c.CRC)
 	for rest := data; len(rest) > 0 && err == nil; {
-		if _, rest, err = protocol.SplitBatch(rest); err != nil {
+		_, rest, err = protocol.SplitBatch(rest)
+		if err != nil {
 			err = objstore.Corrupt(p.Key, err)
 		}
 	}
@@ -210,7 +228,8 @@ func readChecked(
 ) ([]byte, error) {
 	if err := objstore.ReadAt(ctx, s, key, buf, at); err != nil {
 		return nil, err
-	} else if crc32.Checksum(buf, castagnoli) != sum {
+	}
+	if crc32.Checksum(buf, castagnoli) != sum {
 		return nil, objstore.Corrupt(key, fmt.Sprint("the bytes from ", at, " on have a wrong CRC"))
 	}
 	return buf, nil
@@ -230,7 +249,8 @@ func readPiece(ctx context.Context, s objstore.Store, p *Piece, f func(run []byt
 	})
 	if errors.Is(err, protocol.ErrCorrupt) {
 		return objstore.Corrupt(p.Key, err)
-	} else if err == nil && sum != p.CRC {
+	}
+	if err == nil && sum != p.CRC {
 		return objstore.Corrupt(p.Key, "it has a wrong CRC")
 	}
 	return err

@@ -47,7 +47,8 @@ type Log struct {
 // Bytes returns the size of the point's records, and the part of it that is tiered.
 func (p *Point) Bytes() (all, tiered int64) {
 	for _, l := range p.Logs {
-		all, tiered = all+l.Bytes, tiered+l.TieredBytes
+		all += l.Bytes
+		tiered += l.TieredBytes
 	}
 	return all, tiered
 }
@@ -83,7 +84,8 @@ func (id PointID) Read(ctx context.Context, s objstore.Store) (*Point, error) {
 func ListPoints(ctx context.Context, s objstore.Store, cluster string) (all []PointID, err error) {
 	clusters := []string{strings.TrimSuffix(string(HomeOf(cluster)), "/")}
 	if cluster == "" {
-		if clusters, err = s.Dirs(ctx); err != nil {
+		clusters, err = s.Dirs(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -95,7 +97,8 @@ func ListPoints(ctx context.Context, s objstore.Store, cluster string) (all []Po
 		for key, err := range s.List(ctx, HomeOf(cluster).Points()) {
 			if err != nil {
 				return nil, err
-			} else if id, ok := ParsePoint(cluster, key); ok {
+			}
+			if id, ok := ParsePoint(cluster, key); ok {
 				all = append(all, id)
 			}
 		}
@@ -117,7 +120,8 @@ func FindPoint(
 	all, err := ListPoints(ctx, s, cluster)
 	if (err == nil || errors.Is(err, objstore.ErrNoDir)) && len(all) == 0 && cluster != "" {
 		return PointID{}, fmt.Errorf(`cluster %q has no point: "backup list" shows all`, cluster)
-	} else if err != nil || len(all) == 0 {
+	}
+	if err != nil || len(all) == 0 {
 		return PointID{}, cmp.Or(err, ErrNoPoint)
 	}
 	var latest []string

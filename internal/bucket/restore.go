@@ -94,7 +94,8 @@ func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 	if err != nil || o.DryRun {
 		return r.result, err
 	}
-	if err = r.begin(begun); err == nil {
+	err = r.begin(begun)
+	if err == nil {
 		err = r.eachLog(ctx, r.restoreLog)
 	}
 	if err == nil {
@@ -116,7 +117,8 @@ func (r *restorer) checkDirs() (*journal, error) {
 		begun := new(journal)
 		_ = json.Unmarshal(data, begun) // a damaged one matches no point
 		return begun, nil
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, dir := range append(slices.Clip(r.dirs), r.MetadataDir) {
@@ -146,7 +148,8 @@ func (r *restorer) plan() error {
 	}
 	// Running clients may hold ids from after the point, or from another restore of it.
 	r.adoption.NextProducerID = max(time.Now().UnixMicro(), r.image.NextProducerID()+1<<36)
-	r.configs, r.places = map[protocol.UUID]*config.Topic{}, map[LogID]string{}
+	r.configs = map[protocol.UUID]*config.Topic{}
+	r.places = map[LogID]string{}
 	broker := r.image.BrokerConfig(r.Config, r.Config.NodeID())
 	tiering := r.Config.Bool("remote.log.storage.system.enable")
 	for t := range r.image.Topics() {
@@ -172,19 +175,24 @@ func (r *restorer) plan() error {
 			adopted.Partitions = append(adopted.Partitions,
 				cluster.AdoptedPartition{LeaderEpoch: p.LeaderEpoch + skippedEpochs})
 		}
-		r.configs[t.ID], r.adoption.Topics = cfg, append(r.adoption.Topics, adopted)
+		r.configs[t.ID] = cfg
+		r.adoption.Topics = append(r.adoption.Topics, adopted)
 	}
 	used := make([]int64, len(r.dirs))
 	for i := range r.point.Logs {
-		l, emptiest := &r.point.Logs[i], slices.Index(used, slices.Min(used))
+		l := &r.point.Logs[i]
+		emptiest := slices.Index(used, slices.Min(used))
 		bytes := l.Bytes
 		if r.localStart(l) > l.Start {
-			bytes, r.result.Tiered = bytes-l.TieredBytes, r.result.Tiered+l.TieredBytes
+			bytes -= l.TieredBytes
+			r.result.Tiered += l.TieredBytes
 		}
-		r.places[l.LogID], used[emptiest] = r.dirs[emptiest], used[emptiest]+bytes+1
+		r.places[l.LogID] = r.dirs[emptiest]
+		used[emptiest] = used[emptiest] + bytes + 1
 		r.result.Downloaded += bytes
 	}
-	r.total, r.progress = r.result.Downloaded, r.Progress
+	r.total = r.result.Downloaded
+	r.progress = r.Progress
 	return nil
 }
 
@@ -204,7 +212,8 @@ func (r *restorer) begin(begun *journal) (err error) {
 	if begun == nil {
 		if err := vfs.MakeDir(r.FS, r.dirs[0]); err != nil {
 			return err
-		} else if err := vfs.WriteFileAtomic(r.FS, r.journalName(), data); err != nil {
+		}
+		if err := vfs.WriteFileAtomic(r.FS, r.journalName(), data); err != nil {
 			return err
 		}
 	}
@@ -221,7 +230,8 @@ func (r *restorer) begin(begun *journal) (err error) {
 				err = r.FS.RemoveAll(filepath.Join(dir, e.Name()))
 			}
 		}
-		if err = errors.Join(err, r.FS.SyncDir(dir)); err != nil {
+		err = errors.Join(err, r.FS.SyncDir(dir))
+		if err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,8 @@ const stagingPrefix = ".restore-"
 
 // restoreLog downloads a partition, unless an earlier attempt has.
 func (r *restorer) restoreLog(ctx context.Context, l *Log) error {
-	t, dir := r.image.TopicByID(l.Topic), r.places[l.LogID]
+	t := r.image.TopicByID(l.Topic)
+	dir := r.places[l.LogID]
 	name := filepath.Join(dir, logdir.DirName(t.Name, l.Partition))
 	if _, err := r.FS.Stat(name); err == nil || l.End == 0 { // the broker creates an empty one
 		r.advance(l.Bytes)
@@ -39,7 +40,8 @@ func (r *restorer) restoreLog(ctx context.Context, l *Log) error {
 		settings: log.Settings{SegmentBytes: cfg.SegmentBytes, SegmentMs: cfg.SegmentMs},
 		start:    r.localStart(l), open: map[int64]int16{},
 	}
-	if err = r.FS.MkdirAll(w.dir, 0o755); err == nil {
+	err = r.FS.MkdirAll(w.dir, 0o755)
+	if err == nil {
 		err = r.readLog(ctx, l, &m, w.start, w.append)
 	}
 	if err == nil {

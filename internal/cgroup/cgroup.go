@@ -14,7 +14,8 @@ import (
 func Dirs(root fs.FS, controller string) (dirs []string) {
 	for _, m := range findMounts(root, controller) {
 		for dir := m.group; ; dir = path.Dir(dir) {
-			if dirs = append(dirs, path.Join(m.point, dir)); dir == "/" {
+			dirs = append(dirs, path.Join(m.point, dir))
+			if dir == "/" {
 				break
 			}
 		}
@@ -63,7 +64,8 @@ func findMounts(root fs.FS, controller string) (mounts []hierarchy) {
 	}
 	for line := range strings.Lines(Read(root, "/proc/self/mountinfo")) {
 		before, after, _ := strings.Cut(line, " - ")
-		mount, system := strings.Fields(before), strings.Fields(after)
+		mount := strings.Fields(before)
+		system := strings.Fields(after)
 		if len(mount) < 5 || len(system) < 3 || groups[system[0]] == "" ||
 			system[0] == "cgroup" && !controls(system[2]) {
 			continue

@@ -23,7 +23,8 @@ type Flushes struct {
 func (f *Flushes) Observe(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.total, f.count = f.total+d, f.count+1
+	f.total += d
+	f.count++
 }
 
 // Sample returns the lower and the higher mean of the last two windows. elapsed is as for
@@ -31,9 +32,12 @@ func (f *Flushes) Observe(d time.Duration) {
 func (f *Flushes) Sample(elapsed time.Duration) (low, high time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.window += elapsed; f.window >= flushWindow {
+	f.window += elapsed
+	if f.window >= flushWindow {
 		f.means = [2]time.Duration{f.means[1], f.total / time.Duration(max(f.count, 1))}
-		f.window, f.total, f.count = 0, 0, 0
+		f.window = 0
+		f.total = 0
+		f.count = 0
 	}
 	return min(f.means[0], f.means[1]), max(f.means[0], f.means[1])
 }

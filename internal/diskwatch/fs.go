@@ -29,7 +29,8 @@ func (w *watchedFS) Unwrap() vfs.FS { return w.FS }
 
 // begin starts an operation on the disk that holds name.
 func (w *watchedFS) begin(name string, c Class) *Disk {
-	disk, name := &w.other, filepath.Clean(name)
+	disk := &w.other
+	name = filepath.Clean(name)
 	for _, d := range w.disks {
 		if rest, ok := strings.CutPrefix(name, d.Name); ok &&
 			(rest == "" || rest[0] == filepath.Separator) {

@@ -77,7 +77,8 @@ func (d *Disk) Sample(elapsed, timeout time.Duration) (fault string) {
 		if c == Sync {
 			limit = 2 * timeout
 		}
-		k, what := &d.classes[c], ""
+		k := &d.classes[c]
+		what := ""
 		k.sample(elapsed, limit)
 		switch {
 		case k.stalled >= limit:
@@ -95,21 +96,27 @@ func (d *Disk) Sample(elapsed, timeout time.Duration) (fault string) {
 }
 
 func (k *class) sample(elapsed, limit time.Duration) {
-	pending, done := k.pending.Load(), k.done.Load()
+	pending := k.pending.Load()
+	done := k.done.Load()
 	completed := done - k.lastDone
 	k.lastDone = done
-	if k.stalled += elapsed; pending == 0 || completed > 0 {
+	k.stalled += elapsed
+	if pending == 0 || completed > 0 {
 		k.stalled = 0
 	}
 	// By Little's law, the mean latency is the time waited per completed operation.
-	k.busy, k.waited = k.busy+elapsed, k.waited+time.Duration(pending)*elapsed
+	k.busy += elapsed
+	k.waited += time.Duration(pending) * elapsed
 	k.completed += completed
 	if pending == 0 || k.busy >= limit {
 		k.slow = pending > 0 && k.waited >= time.Duration(k.completed)*slowWrite
-		k.busy, k.waited, k.completed = 0, 0, 0
+		k.busy = 0
+		k.waited = 0
+		k.completed = 0
 	}
 	k.failedFor = max(k.failedFor-elapsed, 0)
 	if errno := k.errno.Swap(0); errno != 0 {
-		k.failure, k.failedFor = syscall.Errno(errno), limit
+		k.failure = syscall.Errno(errno)
+		k.failedFor = limit
 	}
 }

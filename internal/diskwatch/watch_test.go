@@ -11,7 +11,11 @@ import (
 	"oncelog/internal/vfs"
 )
 
-const ms, timeout, tick = time.Millisecond, 1200 * time.Millisecond, 100 * time.Millisecond
+const (
+	ms      = time.Millisecond
+	timeout = 1200 * time.Millisecond
+	tick    = 100 * time.Millisecond
+)
 
 // Each case uses a file in /b without a pause, while one kind of operation is delayed or fails.
 func TestFaults(t *testing.T) {
@@ -54,7 +58,8 @@ func TestFaults(t *testing.T) {
 			sample := func(d time.Duration) (fault string) {
 				for end := time.Now().Add(d); time.Now().Before(end); {
 					time.Sleep(tick)
-					if fault = disks[1].Sample(tick, timeout); fault != "" && c.want == "" {
+					fault = disks[1].Sample(tick, timeout)
+					if fault != "" && c.want == "" {
 						break
 					}
 					if other := disks[2].Sample(tick, timeout); other != "" {

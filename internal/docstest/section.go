@@ -16,7 +16,8 @@ func Section(t testing.TB, page, name, want string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	begin, end := "<!-- "+name+": written by make docs -->\n", "<!-- end of "+name+" -->\n"
+	begin := "<!-- " + name + ": written by make docs -->\n"
+	end := "<!-- end of " + name + " -->\n"
 	before, rest, _ := strings.Cut(string(text), begin)
 	got, after, ok := strings.Cut(rest, end)
 	switch {

@@ -20,7 +20,8 @@ func AnswerCallBacks(l net.Listener, nonce string) {
 			defer conn.Close()
 			conn.SetDeadline(time.Now().Add(2 * time.Second))
 			var magic [len(protocol.EnrollMagic)]byte
-			if io.ReadFull(conn, magic[:]); string(magic[:]) == protocol.EnrollMagic {
+			io.ReadFull(conn, magic[:])
+			if string(magic[:]) == protocol.EnrollMagic {
 				io.WriteString(conn, nonce)
 			}
 		})

@@ -100,7 +100,8 @@ func Connect(ctx context.Context, socket net.Conn, key Key) (*Client, error) {
 	conn := tls.Client(socket, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true})
 	_, err := io.WriteString(socket, protocol.EnrollMagic)
 	if err == nil {
-		if err = conn.Handshake(); err != nil {
+		err = conn.Handshake()
+		if err != nil {
 			err = fmt.Errorf("it is no node of this release: %w", err)
 		} else {
 			err = prove(conn, key)
@@ -252,7 +253,8 @@ func (s *Server) accept(socket net.Conn) (conn *tls.Conn, id string, err error) 
 		err = ErrUnknown
 	}
 	answer := make([]byte, 1+sha256.Size)
-	if answer[0] = unknown; errors.Is(err, ErrStarting) {
+	answer[0] = unknown
+	if errors.Is(err, ErrStarting) {
 		answer[0] = starting
 	} else if err == nil {
 		answer = append([]byte{accepted}, mac(v[ed25519.PublicKeySize:], session)...)
@@ -271,7 +273,8 @@ type limitedConn struct {
 func (c *limitedConn) Read(b []byte) (int, error) {
 	if c.left < 0 {
 		return c.Conn.Read(b)
-	} else if c.left == 0 {
+	}
+	if c.left == 0 {
 		return 0, errors.New("the caller has sent too much without proving a token")
 	}
 	n, err := c.Conn.Read(b[:min(len(b), c.left)])

@@ -49,7 +49,10 @@ func listen(t *testing.T, serve func(net.Conn)) net.Conn {
 			serve(far)
 		}
 	})
-	t.Cleanup(func() { near.Close(); serving.Wait() })
+	t.Cleanup(func() {
+		near.Close()
+		serving.Wait()
+	})
 	return near
 }
 

@@ -16,9 +16,11 @@ import (
 const (
 	prefix = "olj1-"
 
-	secretLen, clusterLen, checksumLen = 16, 4, 4
-	idLen                              = 8
-	maxTokenLen                        = 2048
+	secretLen   = 16
+	clusterLen  = 4
+	checksumLen = 4
+	idLen       = 8
+	maxTokenLen = 2048
 )
 
 var encoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
@@ -74,7 +76,8 @@ func ParseToken(text string) (t Token, err error) {
 		crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
 		return t, errMistyped
 	}
-	t.secret, t.cluster = [secretLen]byte(data), [clusterLen]byte(data[secretLen:])
+	t.secret = [secretLen]byte(data)
+	t.cluster = [clusterLen]byte(data[secretLen:])
 	t.Addresses = strings.Split(string(data[secretLen+clusterLen:end]), ",")
 	for _, address := range t.Addresses {
 		if _, _, err := net.SplitHostPort(address); err != nil {

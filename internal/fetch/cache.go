@@ -70,9 +70,11 @@ func NewSessions(slots int) *Sessions {
 // that req refers to.
 func (cache *Sessions) Begin(resp *Response, req *kmsg.FetchRequest, now time.Time) error {
 	resp.full = true
-	id, epoch := req.SessionID, req.SessionEpoch
+	id := req.SessionID
+	epoch := req.SessionEpoch
 	if req.Version < 7 {
-		id, epoch = 0, sessionFinal
+		id = 0
+		epoch = sessionFinal
 	}
 	if epoch == sessionInitial || epoch == sessionFinal {
 		if id != 0 && cache.get(id).belongsTo(resp.Principal) {
@@ -104,18 +106,22 @@ func (cache *Sessions) Begin(resp *Response, req *kmsg.FetchRequest, now time.Ti
 		resp.Entries = nil
 		return kerr.FetchSessionIDNotFound
 	}
-	resp.session, resp.SessionID, resp.full = s, s.id, false
+	resp.session = s
+	resp.SessionID = s.id
+	resp.full = false
 	return nil
 }
 
 // Reject fails the whole request, and removes the session if the request created it.
 func (cache *Sessions) Reject(resp *Response, req *kmsg.FetchRequest, code *kerr.Error) {
-	resp.ErrorCode, resp.SessionID = code.Code, req.SessionID
+	resp.ErrorCode = code.Code
+	resp.SessionID = req.SessionID
 	resp.full = true
 	if req.SessionEpoch == sessionInitial && resp.session != nil {
 		cache.remove(resp.session.id)
 	}
-	resp.session, resp.Entries = nil, resp.Entries[:0]
+	resp.session = nil
+	resp.Entries = resp.Entries[:0]
 	if req.Version >= 13 {
 		return // as in Kafka, which lists topics only by name here
 	}
@@ -135,7 +141,8 @@ func (cache *Sessions) Withhold(resp *Response) {
 	}
 	resp.ReleaseRecords()
 	clear(resp.Entries)
-	resp.session, resp.Entries = nil, resp.Entries[:0]
+	resp.session = nil
+	resp.Entries = resp.Entries[:0]
 }
 
 // cacheable reports whether a session may keep the topic names of req. The cache is bounded by a
@@ -178,7 +185,8 @@ func (s *session) belongsTo(principal string) bool { return s != nil && s.princi
 
 // use records a use of the session. The caller must hold the shard's mu.
 func (s *session) use(size int, now time.Time) {
-	s.lastUsed, s.size = now, size
+	s.lastUsed = now
+	s.size = size
 	s.evictable = now.Sub(s.created) > sessionIdle
 }
 
@@ -200,8 +208,10 @@ func (cache *Sessions) Count() (sessions, partitions int) {
 func (cache *Sessions) create(resp *Response, req *kmsg.FetchRequest, now time.Time) *session {
 	entries := resp.Entries
 	s := &session{principal: resp.Principal, topicIDs: req.Version >= 13, created: now, epoch: 1}
-	if s.replica = ReplicaID(req); s.replica >= 0 {
-		s.privileged, s.wake = true, partition.NewWaiter()
+	s.replica = ReplicaID(req)
+	if s.replica >= 0 {
+		s.privileged = true
+		s.wake = partition.NewWaiter()
 	}
 	shard := &cache.shards[cache.next.Add(1)%sessionShards]
 	shard.mu.Lock()
@@ -220,7 +230,8 @@ func (cache *Sessions) create(resp *Response, req *kmsg.FetchRequest, now time.T
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	shard.mu.Unlock()
-	s.head.next, s.head.prev = &s.head, &s.head
+	s.head.next = &s.head
+	s.head.prev = &s.head
 	s.partitions = make(map[sessionKey]*sessionPartition, len(entries))
 	for i := range entries {
 		entries[i].cached = s.put(entries[i].Target)
@@ -246,7 +257,8 @@ func (shard *sessionShard) makeRoom(owner *session, more int, now time.Time) boo
 			partitions -= s.size
 		}
 	}
-	size, excess := func(s *session) int { return s.size }, partitions-maxShardPartitions
+	size := func(s *session) int { return s.size }
+	excess := partitions - maxShardPartitions
 	return excess <= 0 || shard.reclaim(owner.principal, more, excess, size)
 }
 

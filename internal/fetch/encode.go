@@ -146,7 +146,8 @@ func (resp *Response) appendEntry(dst []byte, e *Entry, flexible bool) []byte {
 // appendEntryTags appends the diverging epoch (tag 0), the current leader (tag 1) and the removals
 // of a compacted log, if set.
 func appendEntryTags(dst []byte, e *Entry) []byte {
-	diverging, hasLeader := e.Result.Diverging, e.Leader >= 0 || e.LeaderEpoch >= 0
+	diverging := e.Result.Diverging
+	hasLeader := e.Leader >= 0 || e.LeaderEpoch >= 0
 	n := byte(0)
 	if diverging != nil {
 		n++

@@ -15,9 +15,13 @@ func TestFetchEncodesLikeKmsg(t *testing.T) {
 	for version := int16(4); version <= 18; version++ {
 		resp := &Response{}
 		resp.FetchResponse.Default()
-		resp.Version, resp.SessionID, resp.ErrorCode = version, 77, 5
+		resp.Version = version
+		resp.SessionID = 77
+		resp.ErrorCode = 5
 		want := kmsg.NewFetchResponse()
-		want.Version, want.SessionID, want.ErrorCode = version, 77, 5
+		want.Version = version
+		want.SessionID = 77
+		want.ErrorCode = 5
 		entry := func(topic string, index int32, result partition.ReadResult) Entry {
 			target := Target{Topic: topic, TopicID: [16]byte{topic[0]}, Partition: index}
 			return Entry{Target: target, Result: result, Leader: -1, LeaderEpoch: -1}
@@ -36,13 +40,17 @@ func TestFetchEncodesLikeKmsg(t *testing.T) {
 		entries[2].Fail(3)
 		entries[2].Unresolved = true
 		entries[3].Fail(6)
-		entries[3].Leader, entries[3].LeaderEpoch = 2, 300
+		entries[3].Leader = 2
+		entries[3].LeaderEpoch = 300
 		entries[5].omit = true
 		resp.Entries = entries
 		if version >= 16 {
 			for _, r := range []*string{nil, &rack} {
 				b := kmsg.NewFetchResponseBroker()
-				b.NodeID, b.Host, b.Port, b.Rack = 2, strings.Repeat("host", 60), 9092, r
+				b.NodeID = 2
+				b.Host = strings.Repeat("host", 60)
+				b.Port = 9092
+				b.Rack = r
 				resp.Brokers = append(resp.Brokers, b)
 			}
 			want.Brokers = resp.Brokers
@@ -51,36 +59,45 @@ func TestFetchEncodesLikeKmsg(t *testing.T) {
 			e := entries[i]
 			if n := len(want.Topics); n == 0 || want.Topics[n-1].Topic != e.Topic {
 				topic := kmsg.NewFetchResponseTopic()
-				topic.Topic, topic.TopicID = e.Topic, e.TopicID
+				topic.Topic = e.Topic
+				topic.TopicID = e.TopicID
 				want.Topics = append(want.Topics, topic)
 			}
-			p := kmsg.NewFetchResponseTopicPartition()
-			p.Partition, p.ErrorCode = e.Partition, e.ErrorCode
-			if e.Redirected {
-				p.PreferredReadReplica = 3
-			}
-			p.HighWatermark = e.Result.HW
-			p.LastStableOffset = e.Result.LSO
-			p.LogStartOffset = e.Result.LogStart
-			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = e.Leader, e.LeaderEpoch
-			p.RecordBatches = []byte{}
-			if e.Unresolved {
-				p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
-			}
-			for _, a := range e.Result.Aborted {
-				p.AbortedTransactions = append(p.AbortedTransactions,
-					kmsg.FetchResponseTopicPartitionAbortedTransaction{
-						ProducerID: a.ProducerID, FirstOffset: a.FirstOffset,
-					})
-			}
-			if d := e.Result.Diverging; d != nil {
-				p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = d.Epoch, d.EndOffset
-			}
 			last := &want.Topics[len(want.Topics)-1]
-			last.Partitions = append(last.Partitions, p)
+			last.Partitions = append(last.Partitions, kmsgPartition(e))
 		}
 		if got := resp.AppendTo(nil); !bytes.Equal(got, want.AppendTo(nil)) {
 			t.Errorf("v%d:\n got %x\nwant %x", version, got, want.AppendTo(nil))
 		}
 	}
+}
+
+// kmsgPartition returns e as kmsg represents it.
+func kmsgPartition(e Entry) kmsg.FetchResponseTopicPartition {
+	p := kmsg.NewFetchResponseTopicPartition()
+	p.Partition = e.Partition
+	p.ErrorCode = e.ErrorCode
+	if e.Redirected {
+		p.PreferredReadReplica = 3
+	}
+	p.HighWatermark = e.Result.HW
+	p.LastStableOffset = e.Result.LSO
+	p.LogStartOffset = e.Result.LogStart
+	p.CurrentLeader.LeaderID = e.Leader
+	p.CurrentLeader.LeaderEpoch = e.LeaderEpoch
+	p.RecordBatches = []byte{}
+	if e.Unresolved {
+		p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+	}
+	for _, a := range e.Result.Aborted {
+		p.AbortedTransactions = append(p.AbortedTransactions,
+			kmsg.FetchResponseTopicPartitionAbortedTransaction{
+				ProducerID: a.ProducerID, FirstOffset: a.FirstOffset,
+			})
+	}
+	if d := e.Result.Diverging; d != nil {
+		p.DivergingEpoch.Epoch = d.Epoch
+		p.DivergingEpoch.EndOffset = d.EndOffset
+	}
+	return p
 }

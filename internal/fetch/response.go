@@ -59,7 +59,8 @@ func (e *Entry) Redirect(replica int32) {
 	*r = partition.ReadResult{
 		HW: r.HW, LSO: r.LSO, LogStart: r.LogStart, LeaderEpoch: r.LeaderEpoch,
 	}
-	e.Redirected, e.Preferred = true, replica
+	e.Redirected = true
+	e.Preferred = replica
 }
 
 // ReplicaID returns the ID of the follower that sent req, or a negative number.
@@ -133,7 +134,8 @@ func dedupe(entries []Entry) []Entry {
 	// Fast path: one topic with ascending partitions.
 	ascending := true
 	for i := 1; i < len(entries) && ascending; i++ {
-		a, b := &entries[i-1].Target, &entries[i].Target
+		a := &entries[i-1].Target
+		b := &entries[i].Target
 		ascending = a.Topic == b.Topic && a.TopicID == b.TopicID && a.Partition < b.Partition
 	}
 	if ascending {

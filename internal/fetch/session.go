@@ -62,7 +62,8 @@ func (s *session) advance(resp *Response, req *kmsg.FetchRequest) (size int, err
 	if s.topicIDs != (req.Version >= 13) {
 		return 0, kerr.FetchSessionTopicIDError
 	}
-	if s.epoch++; s.epoch <= 0 {
+	s.epoch++
+	if s.epoch <= 0 {
 		s.epoch = 1
 	}
 	for _, e := range appendTargets(resp.Entries[:0], req) {
@@ -75,7 +76,8 @@ func (s *session) advance(resp *Response, req *kmsg.FetchRequest) (size int, err
 		}
 	}
 	if s.forgotten > len(s.partitions) { // a map never shrinks, and the limit counts only entries
-		s.partitions, s.forgotten = maps.Collect(maps.All(s.partitions)), 0
+		s.partitions = maps.Collect(maps.All(s.partitions))
+		s.forgotten = 0
 	}
 	resp.Entries = resp.Entries[:0]
 	if !s.privileged {
@@ -123,20 +125,25 @@ func (s *session) put(t Target) *sessionPartition {
 }
 
 func (s *session) pushBack(p *sessionPartition) {
-	p.prev, p.next = s.head.prev, &s.head
-	p.prev.next, p.next.prev = p, p
+	p.prev = s.head.prev
+	p.next = &s.head
+	p.prev.next = p
+	p.next.prev = p
 }
 
 func (p *sessionPartition) unlink() {
-	p.prev.next, p.next.prev = p.next, p.prev
-	p.prev, p.next = nil, nil
+	p.prev.next = p.next
+	p.next.prev = p.prev
+	p.prev = nil
+	p.next = nil
 }
 
 func (s *session) forget(key sessionKey) {
 	if p := s.partitions[key]; p != nil {
 		delete(s.partitions, key)
 		s.forgotten++
-		if p.forgotten = true; p.next != nil {
+		p.forgotten = true
+		if p.next != nil {
 			p.unlink()
 		}
 	}
@@ -172,7 +179,8 @@ func (resp *Response) UpdateSession() {
 	defer s.mu.Unlock()
 	latest := s.epoch == resp.epoch
 	if latest && s.privileged {
-		s.open, s.pollTimer = false, resp.pollTimer
+		s.open = false
+		s.pollTimer = resp.pollTimer
 	}
 	for i := range resp.Entries {
 		e := &resp.Entries[i]
@@ -186,7 +194,8 @@ func (resp *Response) UpdateSession() {
 			p.hw = -1
 			continue
 		}
-		p.hw, p.start = e.Result.HW, e.Result.LogStart
+		p.hw = e.Result.HW
+		p.start = e.Result.LogStart
 		switch {
 		case p.next == nil: // a later request has settled it
 		case e.Settled && !p.notified && latest && s.privileged:

@@ -14,7 +14,9 @@ import (
 // request returns an initial request for the partitions in [from, to).
 func request(from, to int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.SessionEpoch = 12, -1, sessionInitial
+	req.Version = 12
+	req.ReplicaID = -1
+	req.SessionEpoch = sessionInitial
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic = "t"
 	for i := from; i < to; i++ {
@@ -32,7 +34,8 @@ func TestFetchSessionsAreBounded(t *testing.T) {
 	now := time.Now()
 	create := func(partitions int) *session {
 		req := kmsg.NewPtrFetchRequest()
-		req.Version, req.ReplicaID = 12, -1
+		req.Version = 12
+		req.ReplicaID = -1
 		return cache.create(&Response{Entries: make([]Entry, partitions)}, req, now)
 	}
 	var sessions []*session
@@ -98,7 +101,8 @@ func TestPartitionsOfFetchSessionsAreBounded(t *testing.T) {
 		t.Error("a session in a shard that is full")
 	}
 	more := request(maxShardPartitions, maxShardPartitions+1)
-	more.SessionID, more.SessionEpoch = resp.SessionID, 1
+	more.SessionID = resp.SessionID
+	more.SessionEpoch = 1
 	_, err = begin(more)
 	if err != error(kerr.FetchSessionIDNotFound) || cache.get(resp.SessionID) != nil {
 		t.Errorf("a session that has grown too large: %v", err)
@@ -110,7 +114,8 @@ func TestFetchSessionsKeepNoOverlongNames(t *testing.T) {
 	begin := func(nameLen int, id, epoch int32) (int32, error) {
 		req := request(0, 1)
 		req.Topics[0].Topic = strings.Repeat("x", nameLen)
-		req.SessionID, req.SessionEpoch = id, epoch
+		req.SessionID = id
+		req.SessionEpoch = epoch
 		var resp Response
 		err := sessions.Begin(&resp, req, time.Now())
 		return resp.SessionID, err
@@ -129,7 +134,8 @@ func TestFetchSessionsKeepNoOverlongNames(t *testing.T) {
 
 // Sessions that start small cannot outgrow their shard together.
 func TestGrowingFetchSessionsAreBounded(t *testing.T) {
-	cache, now := NewSessions(2*sessionShards), time.Now()
+	cache := NewSessions(2 * sessionShards)
+	now := time.Now()
 	var sessions []*session
 	for range sessionShards + 1 {
 		resp := &Response{Entries: make([]Entry, 1)}
@@ -138,7 +144,8 @@ func TestGrowingFetchSessionsAreBounded(t *testing.T) {
 	cache.touch(sessions[0], maxShardPartitions-2, now)
 	for i, want := range []error{nil, kerr.FetchSessionIDNotFound} {
 		req := request(0, int32(i+1))
-		req.SessionID, req.SessionEpoch = sessions[sessionShards].id, int32(i+1)
+		req.SessionID = sessions[sessionShards].id
+		req.SessionEpoch = int32(i + 1)
 		if err := cache.Begin(new(Response), req, now); err != want {
 			t.Errorf("%d more partitions: %v, want %v", i+1, err, want)
 		}
@@ -151,14 +158,17 @@ func TestGrowingFetchSessionsAreBounded(t *testing.T) {
 // Regardless of the order and the number of their requests, two principals end with equal shares.
 func TestPrincipalsShareTheFetchSessions(t *testing.T) {
 	for _, full := range []struct{ slots, size int }{{4, 1}, {100, maxShardPartitions / 4}} {
-		cache, now := NewSessions(full.slots*sessionShards), time.Now()
+		cache := NewSessions(full.slots * sessionShards)
+		now := time.Now()
 		fill := func(principal string) (created []*session) {
 			for range 10 {
 				cache.next.Store(0) // always the same shard
 				resp := &Response{Principal: principal, Entries: make([]Entry, 1)}
-				if s := cache.create(resp, request(0, 1), now); s == nil {
+				s := cache.create(resp, request(0, 1), now)
+				if s == nil {
 					continue
-				} else if cache.touch(s, full.size, now) {
+				}
+				if cache.touch(s, full.size, now) {
 					created = append(created, s)
 				} else {
 					cache.remove(s.id)
@@ -166,7 +176,8 @@ func TestPrincipalsShareTheFetchSessions(t *testing.T) {
 			}
 			return created
 		}
-		first, second := fill("a"), fill("b")
+		first := fill("a")
+		second := fill("b")
 		if len(first) != 4 || len(second) != 2 {
 			t.Fatalf("%+v: %d and %d sessions", full, len(first), len(second))
 		}
@@ -185,7 +196,8 @@ func TestPrincipalsShareTheFetchSessions(t *testing.T) {
 // Consumers hold every slot, or every partition that the shards allow.
 func TestFollowersEvictConsumersAndNeverTheReverse(t *testing.T) {
 	for _, full := range []struct{ slots, partitions int }{{1, 2}, {10, maxShardPartitions}} {
-		cache, now := NewSessions(full.slots*sessionShards), time.Now()
+		cache := NewSessions(full.slots * sessionShards)
+		now := time.Now()
 		create := func(replica int32, partitions int) *session {
 			req := &kmsg.FetchRequest{Version: 12, ReplicaID: replica}
 			cache.next.Store(0) // always the same shard
@@ -206,7 +218,8 @@ func TestFollowersEvictConsumersAndNeverTheReverse(t *testing.T) {
 
 // A follower that lists a partition again at the same offset may have discarded the last response.
 func TestRelistedPartitionGetsTheHighWatermarkAgain(t *testing.T) {
-	sessions, req := NewSessions(80), request(0, 1)
+	sessions := NewSessions(80)
+	req := request(0, 1)
 	req.ReplicaID = 2
 	for epoch := range int32(2) {
 		resp := &Response{}
@@ -214,26 +227,33 @@ func TestRelistedPartitionGetsTheHighWatermarkAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.Entries[0].Result.HW = 7
-		if resp.UpdateSession(); resp.Entries[0].omit {
+		resp.UpdateSession()
+		if resp.Entries[0].omit {
 			t.Errorf("response %d omits the partition", epoch)
 		}
-		req.SessionID, req.SessionEpoch = resp.SessionID, epoch+1
+		req.SessionID = resp.SessionID
+		req.SessionEpoch = epoch + 1
 	}
 }
 
 func TestTruncatedFollowerGetsTheHighWatermark(t *testing.T) {
-	sessions, req := NewSessions(80), request(0, 1)
-	req.ReplicaID, req.Topics[0].Partitions[0].FetchOffset = 2, 9
+	sessions := NewSessions(80)
+	req := request(0, 1)
+	req.ReplicaID = 2
+	req.Topics[0].Partitions[0].FetchOffset = 9
 	for epoch, diverging := range []*partition.EpochEnd{{EndOffset: 7}, nil} {
 		resp := &Response{}
 		if err := sessions.Begin(resp, req, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		resp.Entries[0].Result.HW, resp.Entries[0].Result.Diverging = 7, diverging
-		if resp.UpdateSession(); resp.Entries[0].omit {
+		resp.Entries[0].Result.HW = 7
+		resp.Entries[0].Result.Diverging = diverging
+		resp.UpdateSession()
+		if resp.Entries[0].omit {
 			t.Errorf("response %d omits the partition", epoch)
 		}
-		req.SessionID, req.SessionEpoch = resp.SessionID, int32(epoch)+1
+		req.SessionID = resp.SessionID
+		req.SessionEpoch = int32(epoch) + 1
 		req.Topics[0].Partitions[0].FetchOffset = 7
 	}
 }

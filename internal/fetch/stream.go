@@ -75,8 +75,10 @@ func (c *cursor) Changed(urgent bool) {
 }
 
 func (s *Stream) queueLocked(c *cursor, urgent bool) {
-	if c.notified = true; !c.queued {
-		c.queued, s.changed = true, append(s.changed, c)
+	c.notified = true
+	if !c.queued {
+		c.queued = true
+		s.changed = append(s.changed, c)
 	}
 	switch {
 	case urgent:
@@ -96,7 +98,8 @@ func (s *Stream) urgeLocked() {
 
 func (s *Stream) reportLaterLocked(c *cursor) {
 	if !c.unreported {
-		c.unreported, s.unreported = true, append(s.unreported, c)
+		c.unreported = true
+		s.unreported = append(s.unreported, c)
 	}
 }
 
@@ -124,9 +127,11 @@ func (s *Stream) Receive(
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wasFull := s.unconsumed >= s.window
-	s.requestID, s.window = correlationID, int64(max(req.MaxBytes, 1))
+	s.requestID = correlationID
+	s.window = int64(max(req.MaxBytes, 1))
 	s.unconsumed = max(0, s.unconsumed-int64(max(req.MinBytes, 0)))
-	if s.mustAnswer = s.mustAnswer || req.MaxWaitMillis > 0; s.mustAnswer || wasFull {
+	s.mustAnswer = s.mustAnswer || req.MaxWaitMillis > 0
+	if s.mustAnswer || wasFull {
 		s.wake.Notify()
 	}
 	for _, t := range req.ForgottenTopics {
@@ -143,10 +148,13 @@ func (s *Stream) Receive(
 			case p.PartitionMaxBytes != protocol.StreamAck:
 				s.endLocked(c)
 				c = &cursor{stream: s, target: targetOf(t, p), hw: -1}
-				c.acked, c.ackedStart, s.cursors[key] = p.FetchOffset, p.LogStartOffset, c
+				c.acked = p.FetchOffset
+				c.ackedStart = p.LogStartOffset
+				s.cursors[key] = c
 				s.queueLocked(c, true)
 			case c != nil && c.leader != nil && p.FetchOffset <= c.target.Offset:
-				c.acked, c.ackedStart = p.FetchOffset, p.LogStartOffset
+				c.acked = p.FetchOffset
+				c.ackedStart = p.LogStartOffset
 				reports = append(reports, c.report())
 				c.unreported = false
 			}
@@ -160,7 +168,8 @@ func (s *Stream) Receive(
 		c.unreported = false
 	}
 	clear(s.unreported)
-	if s.unreported = s.unreported[:0]; len(s.changed) > maxShardPartitions {
+	s.unreported = s.unreported[:0]
+	if len(s.changed) > maxShardPartitions {
 		return nil, errStreamTooLarge
 	}
 	return reports, nil
@@ -177,7 +186,8 @@ func (c *cursor) report() Report {
 func (s *Stream) Reported(r *Report, errorCode int16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := r.Progress.Subscriber.(*cursor); errorCode == 0 {
+	c := r.Progress.Subscriber.(*cursor)
+	if errorCode == 0 {
 		s.reportLaterLocked(c)
 	} else {
 		c.errorCode = errorCode
@@ -199,16 +209,22 @@ func (s *Stream) Await(
 		case <-s.wake:
 		case <-ctx.Done():
 		}
-		if s.mu.Lock(); ctx.Err() != nil {
+		s.mu.Lock()
+		if ctx.Err() != nil {
 			return 0, 0, false
 		}
 	}
-	resp.SessionID, resp.due, resp.Entries = protocol.StreamSession, s.mustAnswer, resp.Entries[:0]
-	if s.mustAnswer, room = false, s.window-s.unconsumed; room <= 0 {
+	resp.SessionID = protocol.StreamSession
+	resp.due = s.mustAnswer
+	resp.Entries = resp.Entries[:0]
+	s.mustAnswer = false
+	room = s.window - s.unconsumed
+	if room <= 0 {
 		return s.requestID, 0, true
 	}
 	for _, c := range s.changed {
-		if c.notified = false; !c.ended {
+		c.notified = false
+		if !c.ended {
 			resp.Entries = append(resp.Entries, Entry{
 				Target: c.target, cursor: c, Replica: c.leader, ErrorCode: c.errorCode,
 				Leader: -1, LeaderEpoch: -1,
@@ -216,7 +232,9 @@ func (s *Stream) Await(
 		}
 	}
 	clear(s.changed)
-	if s.changed, s.urgent = s.changed[:0], false; s.armed {
+	s.changed = s.changed[:0]
+	s.urgent = false
+	if s.armed {
 		s.armed = false
 		s.timer.Stop()
 	}
@@ -241,7 +259,8 @@ func (s *Stream) Advance(resp *Response) (send bool) {
 }
 
 func (s *Stream) advanceLocked(e *Entry) {
-	c, r := e.cursor, &e.Result
+	c := e.cursor
+	r := &e.Result
 	if e.ErrorCode != 0 || r.Diverging != nil {
 		s.endLocked(c)
 		return
@@ -250,17 +269,23 @@ func (s *Stream) advanceLocked(e *Entry) {
 		s.reportLaterLocked(c)
 	}
 	e.omit = r.Slice.Len == 0 && r.HW == c.hw && r.LogStart == c.start
-	c.leader, c.hw, c.start = e.Replica, r.HW, r.LogStart
+	c.leader = e.Replica
+	c.hw = r.HW
+	c.start = r.LogStart
 	// The leader's log only grows in this epoch, so the follower cannot diverge from it.
-	c.target.Topic, c.target.CurrentLeaderEpoch = e.Topic, r.LeaderEpoch
-	if c.target.LastFetchedEpoch = -1; r.Slice.Len > 0 {
+	c.target.Topic = e.Topic
+	c.target.CurrentLeaderEpoch = r.LeaderEpoch
+	c.target.LastFetchedEpoch = -1
+	if r.Slice.Len > 0 {
 		c.target.Offset = r.Slice.Next
 		s.unconsumed += int64(r.Slice.Len)
 	}
-	if r.LSO = c.target.Offset; r.Slice.Len > 0 && r.Slice.Next <= e.Offset {
+	r.LSO = c.target.Offset
+	if r.Slice.Len > 0 && r.Slice.Next <= e.Offset {
 		s.endLocked(c) // the records are damaged, and the follower will subscribe again
 	}
-	if c.queued = false; !c.ended && (c.notified || e.More) {
+	c.queued = false
+	if !c.ended && (c.notified || e.More) {
 		s.queueLocked(c, e.More)
 	}
 }

@@ -15,7 +15,8 @@ import (
 func FuzzStream(f *testing.F) {
 	f.Add([]byte{0x00, 0x03, 0x11, 0x03, 0xf1, 0x04, 0x00, 0x03, 0x02, 0x03})
 	f.Fuzz(func(t *testing.T, steps []byte) {
-		s, replica := NewStream(), new(partition.Partition)
+		s := NewStream()
+		replica := new(partition.Partition)
 		defer s.timer.Stop()
 		stopped, stop := context.WithCancel(t.Context())
 		stop()
@@ -24,7 +25,8 @@ func FuzzStream(f *testing.F) {
 		for id, b := range steps {
 			ps := make([]kmsg.FetchRequestTopicPartition, 1)
 			p := &ps[0]
-			p.Partition, p.FetchOffset = int32(b>>2&3), int64(b>>4)
+			p.Partition = int32(b >> 2 & 3)
+			p.FetchOffset = int64(b >> 4)
 			req := kmsg.FetchRequest{MaxBytes: 2, MinBytes: int32(b >> 7)}
 			switch b & 3 {
 			case 1:
@@ -46,9 +48,12 @@ func FuzzStream(f *testing.F) {
 					if seen[e.Partition] || e.Replica != nil && e.Offset != sent[e.Subscriber()] {
 						t.Fatalf("step %d reads %+v", id, e.Target)
 					}
-					seen[e.Partition], sent[e.Subscriber()] = true, e.Offset+1
-					e.Replica, e.More = replica, b&4 != 0
-					e.Result.Slice.Len, e.Result.Slice.Next = 1, e.Offset+1
+					seen[e.Partition] = true
+					sent[e.Subscriber()] = e.Offset + 1
+					e.Replica = replica
+					e.More = b&4 != 0
+					e.Result.Slice.Len = 1
+					e.Result.Slice.Next = e.Offset + 1
 				}
 				s.Advance(&resp)
 				continue

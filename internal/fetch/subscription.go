@@ -57,7 +57,8 @@ func (s *session) activate(p *sessionPartition) {
 }
 
 func (s *session) arm() {
-	s.armed, s.armedAt = true, s.epoch
+	s.armed = true
+	s.armedAt = s.epoch
 	if s.timer == nil {
 		s.timer = time.AfterFunc(watermarkDelay, s.watermarkDue)
 	} else {
@@ -72,7 +73,8 @@ func (s *session) watermarkDue() {
 		s.arm()
 		return
 	}
-	s.armed, s.due = false, true
+	s.armed = false
+	s.due = true
 	s.wake.Notify()
 }
 
@@ -85,8 +87,12 @@ func (s *session) begin(resp *Response) {
 	if s.open {
 		s.wake.Notify()
 	}
-	resp.due, resp.pollTimer, s.pollTimer = s.due, s.pollTimer, nil
-	s.open, s.urgent, s.due = true, false, false
+	resp.due = s.due
+	resp.pollTimer = s.pollTimer
+	s.pollTimer = nil
+	s.open = true
+	s.urgent = false
+	s.due = false
 }
 
 // Subscriber returns what the partition must notify for the follower, or nil without a follower's
@@ -135,10 +141,12 @@ func (resp *Response) Refresh() (changed, superseded bool) {
 		s.wake.Notify() // the notification may have been for the later request
 		return false, true
 	}
-	if resp.due = s.due; !s.urgent && !s.due {
+	resp.due = s.due
+	if !s.urgent && !s.due {
 		return false, false
 	}
-	s.urgent, s.due = false, false
+	s.urgent = false
+	s.due = false
 	for p := s.head.next; p != &s.head; p = p.next {
 		if p.readAt != s.epoch {
 			resp.Entries = append(resp.Entries, s.entry(p))

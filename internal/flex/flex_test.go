@@ -21,7 +21,10 @@ func (s sample) encode() []byte {
 	w.Optional(s.name)
 	w.Int32s(s.list)
 	w.Tags()
-	w.Tag(0, s.inner != "", func() { w.Text(s.inner); w.Tags() })
+	w.Tag(0, s.inner != "", func() {
+		w.Text(s.inner)
+		w.Tags()
+	})
 	w.Tag(3, s.long != "", func() { w.Text(s.long) })
 	return w.Buf
 }

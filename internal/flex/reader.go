@@ -25,7 +25,8 @@ func (r *Reader) Sized(read func()) {
 	value := r.Bytes(r.Uvarint())
 	rest := r.Src
 	r.Src = value
-	if read(); len(r.Src) > 0 {
+	read()
+	if len(r.Src) > 0 {
 		r.Fail("bytes after the last field")
 	}
 	if r.Err == nil {

@@ -147,10 +147,12 @@ func New(handler slog.Handler) *Registry {
 // publishLocked recomputes the effective levels.
 func (r *Registry) publishLocked() {
 	for c, names := range kafkaLoggers {
-		lowest, set := r.root, false
+		lowest := r.root
+		set := false
 		for _, name := range names {
 			if level, ok := r.explicit[name]; ok && (!set || level < lowest) {
-				lowest, set = level, true
+				lowest = level
+				set = true
 			}
 		}
 		r.lowest[c].Store(int64(lowest))

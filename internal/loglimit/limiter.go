@@ -33,9 +33,12 @@ func (l *Limiter) Admit(client string, what any) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.began) >= cmp.Or(l.Window, 10*time.Minute) {
-		l.began, l.events, l.byClient = time.Now(), map[event]bool{}, map[string]int{}
+		l.began = time.Now()
+		l.events = map[event]bool{}
+		l.byClient = map[string]int{}
 	}
-	e, lines := event{client, what}, cmp.Or(l.Lines, 100)
+	e := event{client, what}
+	lines := cmp.Or(l.Lines, 100)
 	if l.events[e] || len(l.events) >= lines ||
 		l.byClient[client] >= cmp.Or(l.LinesPerClient, lines) {
 		l.suppressed++
@@ -43,7 +46,8 @@ func (l *Limiter) Admit(client string, what any) (suppressed int, ok bool) {
 	}
 	l.events[e] = true
 	l.byClient[client]++
-	suppressed, l.suppressed = l.suppressed, 0
+	suppressed = l.suppressed
+	l.suppressed = 0
 	return suppressed, true
 }
 

@@ -65,7 +65,8 @@ func (d Dir) checkTop(key string) error {
 // MakeDir creates a top-level directory.
 func (d Dir) MakeDir(dir string) error {
 	name, err := d.path(strings.TrimSuffix(dir, "/"))
-	if err = cmp.Or(err, d.checkRoot()); err != nil {
+	err = cmp.Or(err, d.checkRoot())
+	if err != nil {
 		return err
 	}
 	return vfs.MakeDir(d.FS, name)
@@ -80,7 +81,8 @@ func (d Dir) makeSubdir(dir string) error {
 	name := path.Join(d.Root, dir)
 	_, err := d.FS.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = d.makeSubdir(path.Dir(dir)); err == nil {
+		err = d.makeSubdir(path.Dir(dir))
+		if err == nil {
 			err = vfs.Mkdir(d.FS, name, 0o755)
 		}
 	}
@@ -108,10 +110,12 @@ func (d Dir) Put(ctx context.Context, key string, body *io.SectionReader) (err e
 	if err != nil {
 		return err
 	}
-	if err = write(ctx, f, body); err == nil {
+	err = write(ctx, f, body)
+	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
+	err = errors.Join(err, f.Close())
+	if err == nil {
 		err = d.FS.Rename(name+TempSuffix, name)
 	}
 	if err != nil {
@@ -131,7 +135,8 @@ func write(ctx context.Context, f vfs.File, body *io.SectionReader) (err error) 
 			return errors.Join(io.ErrUnexpectedEOF, err)
 		}
 		vfs.SetDirect(f, len(part) == copyStep)
-		if _, err = f.WriteAt(part, at); errors.Is(err, syscall.EINVAL) {
+		_, err = f.WriteAt(part, at)
+		if errors.Is(err, syscall.EINVAL) {
 			vfs.SetDirect(f, false)
 			_, err = f.WriteAt(part, at)
 		}
@@ -150,7 +155,8 @@ func (d Dir) Get(
 	}
 	f, err := d.FS.OpenFile(name, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = d.checkTop(key); err == nil {
+		err = d.checkTop(key)
+		if err == nil {
 			err = fmt.Errorf("%w: %s", ErrMissing, key)
 		}
 	}
@@ -187,7 +193,8 @@ func (d Dir) walk(ctx context.Context, dir string, yield func(string, error) boo
 	if errors.Is(err, fs.ErrNotExist) {
 		err = d.checkTop(dir)
 	}
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	err = cmp.Or(err, ctx.Err())
+	if err != nil {
 		yield("", err)
 		return false
 	}
@@ -219,9 +226,12 @@ func (d Dir) Delete(_ context.Context, key string) error {
 	name, err := d.path(key)
 	if err != nil {
 		return err
-	} else if err := d.FS.Remove(name); errors.Is(err, fs.ErrNotExist) {
+	}
+	err = d.FS.Remove(name)
+	if errors.Is(err, fs.ErrNotExist) {
 		return d.checkTop(key)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	// A point must not return after a power failure, when its objects may be gone.

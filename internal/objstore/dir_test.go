@@ -13,7 +13,8 @@ import (
 
 func TestDirCrashLeavesAnObjectWholeOrAbsent(t *testing.T) {
 	const key = "a/b/object"
-	disk, data := vfs.NewMem(), bytes.Repeat([]byte("0123456789"), copyStep/8)
+	disk := vfs.NewMem()
+	data := bytes.Repeat([]byte("0123456789"), copyStep/8)
 	if err := vfs.MakeDir(disk, "/bucket/a"); err != nil {
 		t.Fatal(err)
 	}
@@ -23,13 +24,19 @@ func TestDirCrashLeavesAnObjectWholeOrAbsent(t *testing.T) {
 			got, err := ReadAll(t.Context(), Dir{disk.CrashClone(rng), "/bucket"}, key, 1<<30)
 			if errors.Is(err, ErrMissing) {
 				absent++
-			} else if present++; !bytes.Equal(got, data) {
-				t.Fatalf("%d of %d bytes: %v", len(got), len(data), err)
+			} else {
+				present++
+				if !bytes.Equal(got, data) {
+					t.Fatalf("%d of %d bytes: %v", len(got), len(data), err)
+				}
 			}
 		}
 		return present, absent
 	}
-	d := Dir{vfs.Inject(disk, func(vfs.Op) error { crash(); return nil }), "/bucket"}
+	d := Dir{vfs.Inject(disk, func(vfs.Op) error {
+		crash()
+		return nil
+	}), "/bucket"}
 	err := PutBytes(t.Context(), d, key, data)
 	if _, absent := crash(); err != nil || absent > 0 {
 		t.Fatalf("the object is not durable: %v", err)
@@ -45,7 +52,8 @@ func TestDirCrashLeavesAnObjectWholeOrAbsent(t *testing.T) {
 
 // A missing mount must look like neither an empty bucket nor a damaged one.
 func TestDirThatIsNotMounted(t *testing.T) {
-	ctx, disk := t.Context(), vfs.NewMem()
+	ctx := t.Context()
+	disk := vfs.NewMem()
 	check := func(root string, errs ...error) {
 		d := Dir{disk, root}
 		_, read := ReadAll(ctx, d, "a/b", 1)
@@ -72,19 +80,22 @@ func TestDirThatIsNotMounted(t *testing.T) {
 
 func TestDirThatIsUnmountedDuringAPut(t *testing.T) {
 	for at, reached := 1, true; reached; at++ {
-		disk, ops := vfs.NewMem(), 0
+		disk := vfs.NewMem()
+		ops := 0
 		if err := vfs.MakeDir(disk, "/a"); err != nil {
 			t.Fatal(err)
 		}
 		d := Dir{vfs.Inject(disk, func(vfs.Op) error {
-			if ops++; ops == at {
+			ops++
+			if ops == at {
 				return disk.RemoveAll("/a")
 			}
 			return nil
 		}), "/"}
 		err := PutBytes(t.Context(), d, "a/b/c/object", []byte("data"))
 		left, _ := disk.ReadDir("/")
-		if reached = ops >= at; reached && (len(left) > 0 || !errors.Is(err, ErrNoDir)) {
+		reached = ops >= at
+		if reached && (len(left) > 0 || !errors.Is(err, ErrNoDir)) {
 			t.Errorf("at call %d: %v; the mount point has %v", at, err, left)
 		}
 	}
@@ -92,7 +103,8 @@ func TestDirThatIsUnmountedDuringAPut(t *testing.T) {
 
 // Whole steps bypass the page cache, and the rest does not.
 func TestDirWritesALargeObject(t *testing.T) {
-	d, data := Dir{vfs.OS, t.TempDir()}, make([]byte, 2*copyStep+1)
+	d := Dir{vfs.OS, t.TempDir()}
+	data := make([]byte, 2*copyStep+1)
 	rand.NewChaCha8([32]byte{}).Read(data)
 	err := PutBytes(t.Context(), d, "object", data)
 	if got, _ := ReadAll(t.Context(), d, "object", 1<<30); !bytes.Equal(got, data) {

@@ -73,17 +73,21 @@ func (u *URL) set(name, value string) error {
 			e.User != nil || strings.Trim(e.Path, "/")+e.RawQuery != "" {
 			return errors.New("endpoint must be https://HOST or http://HOST, with an optional port")
 		}
-		u.Endpoint, u.Plaintext = e.Host, e.Scheme == "http"
+		u.Endpoint = e.Host
+		u.Plaintext = e.Scheme == "http"
 	case "region":
-		if u.Region = value; !regionName.MatchString(value) {
+		u.Region = value
+		if !regionName.MatchString(value) {
 			return errors.New("region must be a name such as eu-west-1")
 		}
 	case "addressing":
-		if u.Addressing = value; value != "path" && value != "virtual" {
+		u.Addressing = value
+		if value != "path" && value != "virtual" {
 			return errors.New("addressing must be path or virtual")
 		}
 	case "credentials":
-		if u.Instance = value == "instance"; !u.Instance {
+		u.Instance = value == "instance"
+		if !u.Instance {
 			return errSecret
 		}
 	default:

@@ -54,7 +54,8 @@ func (s *session) inspect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	user, database := who[0][0], who[0][1]
+	user := who[0][0]
+	database := who[0][1]
 	rows, err := s.query(ctx, describeTable, s.String())
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
 		object := "EXECUTE ON FUNCTION pg_control_system"
@@ -62,14 +63,18 @@ func (s *session) inspect(ctx context.Context) error {
 			object = "USAGE ON SCHEMA " + quote(s.schema)
 		}
 		return s.setupError("cannot be inspected", "GRANT %s TO %s;", object, user)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
-	} else if len(rows) == 0 {
+	}
+	if len(rows) == 0 {
 		return s.setupError("does not exist in the database "+database,
 			`pipe "oncelog outbox --print-table" into psql, with the same --table and --column`)
 	}
 	table := rows[0]
-	switch s.oid, s.id = table[0], table[1]; {
+	s.oid = table[0]
+	s.id = table[1]
+	switch {
 	case table[2] != "t":
 		return s.setupError("is not a plain or partitioned table", "name one with --table")
 	case table[3] != "t":
@@ -79,7 +84,8 @@ func (s *session) inspect(ctx context.Context) error {
 	case table[5] != "t":
 		return s.setupError("is not accessible", "GRANT SELECT, DELETE ON %s TO %s;", s.Names, user)
 	}
-	if rows, err = s.query(ctx, describeColumns, s.oid); err != nil {
+	rows, err = s.query(ctx, describeColumns, s.oid)
+	if err != nil {
 		return err
 	}
 	fields := make([]string, len(columns))
@@ -105,9 +111,12 @@ func (s *session) inspect(ctx context.Context) error {
 
 // field returns the expression that reads a column, from its row of describeColumns.
 func (s *session) field(c column, described []string) (string, error) {
-	name, kind := s.column(c.role), described[1]
-	notNull, unique := described[2] == "t", described[3] == "t"
-	sequence, disorderly := described[4], described[5] == "t"
+	name := s.column(c.role)
+	kind := described[1]
+	notNull := described[2] == "t"
+	unique := described[3] == "t"
+	sequence := described[4]
+	disorderly := described[5] == "t"
 	switch {
 	case c.role == Topic || c.role == Partition:
 		return "left(" + name + "::text, 300)", nil
@@ -135,7 +144,9 @@ func (s *session) field(c column, described []string) (string, error) {
 		return name + "::bigint", nil
 	}
 	// A conversion between the two types would depend on the session's time zone.
-	if s.created, s.createdOID = name+"::"+kind, timestampOID; kind == "timestamp with time zone" {
+	s.created = name + "::" + kind
+	s.createdOID = timestampOID
+	if kind == "timestamp with time zone" {
 		s.createdOID = timestamptzOID
 	}
 	return s.created, nil

@@ -23,7 +23,8 @@ func Metrics(c *Counters, backlog func(context.Context) (Backlog, error)) http.H
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), scrapeTimeout)
 		defer cancel()
-		b, err := Backlog{}, context.DeadlineExceeded
+		b := Backlog{}
+		err := context.DeadlineExceeded
 		select {
 		case turn <- struct{}{}:
 			b, err = backlog(ctx)

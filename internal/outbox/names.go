@@ -44,8 +44,11 @@ type Names struct {
 // SetTable takes TABLE or SCHEMA.TABLE.
 func (n *Names) SetTable(s string) error {
 	schema, table, qualified := strings.Cut(s, ".")
-	if n.schema, n.table = "", s; qualified {
-		n.schema, n.table = schema, table
+	n.schema = ""
+	n.table = s
+	if qualified {
+		n.schema = schema
+		n.table = table
 	}
 	if schema == "" || n.table == "" {
 		return errors.New("expected TABLE or SCHEMA.TABLE")
@@ -59,7 +62,8 @@ func (n *Names) SetColumn(s string) error {
 	if name == "" || !isRole(role) {
 		return fmt.Errorf("expected COLUMN=NAME, where COLUMN is %s, %s, %s, %s, %s, %s or %s",
 			ID, Created, Topic, Key, Value, Partition, Headers)
-	} else if n.columns == nil {
+	}
+	if n.columns == nil {
 		n.columns = map[string]string{}
 	}
 	n.columns[role] = name
@@ -99,7 +103,8 @@ func (n Names) define(c column) string {
 func (n Names) CreateTable() string {
 	text := "CREATE TABLE IF NOT EXISTS " + n.String() + " (\n"
 	for i, c := range columns {
-		if text += "    " + n.define(c); i < len(columns)-1 {
+		text += "    " + n.define(c)
+		if i < len(columns)-1 {
 			text += ","
 		}
 		if c.comment != "" {

@@ -24,7 +24,9 @@ const (
 	// maxCounted is the largest backlog that is counted. A larger one is estimated by its ids.
 	maxCounted = "100000"
 
-	bigintOID, timestampOID, timestamptzOID = 20, 1114, 1184
+	bigintOID      = 20
+	timestampOID   = 1114
+	timestamptzOID = 1184
 )
 
 var sessionSettings = map[string]string{
@@ -61,7 +63,8 @@ func NewDatabase(connection string, names Names) (*Database, error) {
 	for name := range config.RuntimeParams {
 		if strings.ContainsAny(name, ":/@") {
 			return nil, fmt.Errorf("%w: a URL begins with postgres://", errAddress)
-		} else if strings.HasPrefix(name, "keepalives") || name == "fallback_application_name" {
+		}
+		if strings.HasPrefix(name, "keepalives") || name == "fallback_application_name" {
 			delete(config.RuntimeParams, name) // of libpq itself; Go enables keep-alives
 		}
 	}
@@ -98,7 +101,8 @@ func (d *Database) Open(ctx context.Context) (Table, error) {
 
 func (d *Database) open(ctx context.Context) (s *session, err error) {
 	s = &session{Names: d.names}
-	if s.conn, err = pgconn.ConnectConfig(ctx, d.config.Copy()); err != nil {
+	s.conn, err = pgconn.ConnectConfig(ctx, d.config.Copy())
+	if err != nil {
 		return nil, connectError(err)
 	}
 	if s.conn.ParameterStatus("server_encoding") == "SQL_ASCII" { // its text may be any bytes
@@ -191,12 +195,14 @@ func (s *session) Read(ctx context.Context, limit int) (rows []Row, cut bool, er
 	_, err = result.Close() // discards the other rows
 	if e, ok := errors.AsType[*pgconn.PgError](err); !ok || !strings.HasPrefix(e.Code, "22") {
 		return rows, cut, s.wrap(err)
-	} else if len(rows) > 0 {
+	}
+	if len(rows) > 0 {
 		return rows, true, nil
 	}
 	// A data exception: the first row has a character that UTF-8 lacks.
 	first, _ := s.query(ctx, fmt.Sprintf("SELECT min(%s) FROM %s", s.column(ID), s.Names))
-	if first = append(first, []string{""}); first[0][0] != "" {
+	first = append(first, []string{""})
+	if first[0][0] != "" {
 		id, _ := strconv.ParseInt(first[0][0], 10, 64)
 		err = fmt.Errorf("row %d cannot be read: %w. %s", id, err, s.Fix(id, Value, "'VALUE'"))
 	}

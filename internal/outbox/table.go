@@ -40,7 +40,8 @@ type Receipt struct {
 
 // Add appends a row, whose id must be the highest so far.
 func (r *Receipt) Add(row Row) {
-	r.IDs, r.Created = append(r.IDs, row.ID), append(r.Created, row.Created)
+	r.IDs = append(r.IDs, row.ID)
+	r.Created = append(r.Created, row.Created)
 }
 
 // Has reports whether the receipt names the row.

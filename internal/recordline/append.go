@@ -99,7 +99,8 @@ func appendString(dst, text []byte) []byte {
 	dst = append(dst, '"')
 	for {
 		n := plainPrefix(text)
-		if dst = append(dst, text[:n]...); n == len(text) {
+		dst = append(dst, text[:n]...)
+		if n == len(text) {
 			return append(dst, '"')
 		}
 		switch c := text[n]; c {
@@ -116,7 +117,10 @@ func appendString(dst, text []byte) []byte {
 	}
 }
 
-const ones, highs = 0x0101010101010101, 0x8080808080808080
+const (
+	ones  = 0x0101010101010101
+	highs = 0x8080808080808080
+)
 
 // anyBelow is nonzero if one of the eight bytes of word is less than n, which is at most 128.
 func anyBelow(word, n uint64) uint64 { return (word - ones*n) &^ word & highs }

@@ -40,9 +40,12 @@ func ParseCondition(s string) (*Condition, error) {
 	c.path = strings.Split(strings.TrimPrefix(m[1], "."), ".")
 	switch c.path[0] {
 	case "@key", "@value":
-		c.Part, c.path = c.path[0][1:], c.path[1:]
+		c.Part = c.path[0][1:]
+		c.path = c.path[1:]
 	case "@header":
-		if c.Part, c.path = "header", []string{strings.Join(c.path[1:], ".")}; c.path[0] == "" {
+		c.Part = "header"
+		c.path = []string{strings.Join(c.path[1:], ".")}
+		if c.path[0] == "" {
 			return nil, errors.New("name the header, as in @header.source=web")
 		}
 	}
@@ -78,7 +81,8 @@ func (c *Condition) Match(r *Record) bool {
 	if !found {
 		return false
 	}
-	if c.Seen = true; c.pattern != nil {
+	c.Seen = true
+	if c.pattern != nil {
 		return c.pattern.Match(text) == (c.operator == "~")
 	}
 	order := bytes.Compare(text, c.text)
@@ -100,15 +104,21 @@ func (c *Condition) Match(r *Record) bool {
 
 // field returns the text of a string, and the JSON of anything else.
 func (c *Condition) field(r *Record) (text []byte, found bool) {
-	text, decoded, path := r.Value, r.DecodedValue, c.path
+	text = r.Value
+	decoded := r.DecodedValue
+	path := c.path
 	switch c.Part {
 	case "key":
-		text, decoded = r.Key, r.DecodedKey
+		text = r.Key
+		decoded = r.DecodedKey
 	case "header":
-		text, decoded, path = nil, nil, nil
+		text = nil
+		decoded = nil
+		path = nil
 		for _, h := range r.Headers {
 			if h.Key == c.path[0] {
-				text, found = h.Value, true // the last one counts, as in Kafka's clients
+				text = h.Value // the last one counts, as in Kafka's clients
+				found = true
 			}
 		}
 		if !found {
@@ -123,7 +133,8 @@ func (c *Condition) field(r *Record) (text []byte, found bool) {
 		return text, true
 	}
 	for _, step := range path {
-		if text = child(text, step); text == nil {
+		text = child(text, step)
+		if text == nil {
 			return nil, false
 		}
 	}

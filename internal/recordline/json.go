@@ -41,7 +41,8 @@ func cutValue(data []byte, depth int) (value, rest []byte) {
 
 func stringLength(data []byte) int {
 	for i := 1; ; {
-		switch i += plainPrefix(data[i:]); {
+		i += plainPrefix(data[i:])
+		switch {
 		case i < len(data) && data[i] == '"':
 			return i + 1
 		case i+1 >= len(data) || data[i] != '\\':
@@ -78,10 +79,13 @@ func literalLength(data []byte) (n int) {
 		}
 		return n > start
 	}
-	if skip('-', '-'); !skip('0', '0') && !digits() || skip('.', '.') && !digits() {
+	skip('-', '-')
+	if !skip('0', '0') && !digits() || skip('.', '.') && !digits() {
 		return 0
-	} else if skip('e', 'E') {
-		if skip('+', '-'); !digits() {
+	}
+	if skip('e', 'E') {
+		skip('+', '-')
+		if !digits() {
 			return 0
 		}
 	}
@@ -91,13 +95,16 @@ func literalLength(data []byte) (n int) {
 // walk returns the length of the object or array that data begins with, or 0 and an error. If visit
 // is not nil, it receives each value, with its quoted name or with nil.
 func walk(data []byte, depth int, visit func(name, value []byte) error) (int, error) {
-	closer, rest := data[0]+2, skipSpace(data[1:])
+	closer := data[0] + 2
+	rest := skipSpace(data[1:])
 	for first := true; len(rest) > 0; first = false {
 		if rest[0] == closer {
 			return len(data) - len(rest) + 1, nil
-		} else if !first && rest[0] != ',' {
+		}
+		if !first && rest[0] != ',' {
 			break
-		} else if !first {
+		}
+		if !first {
 			rest = rest[1:]
 		}
 		var name, value []byte
@@ -108,9 +115,11 @@ func walk(data []byte, depth int, visit func(name, value []byte) error) (int, er
 			}
 			rest = rest[1:]
 		}
-		if value, rest = cutValue(rest, depth); len(value) == 0 {
+		value, rest = cutValue(rest, depth)
+		if len(value) == 0 {
 			break
-		} else if visit != nil {
+		}
+		if visit != nil {
 			if err := visit(name, value); err != nil {
 				return 0, err
 			}
@@ -151,7 +160,8 @@ func unquote(quoted []byte) ([]byte, error) {
 		return nil, err
 	}
 	// encoding/json silently replaces half of a surrogate pair.
-	data, replacement := []byte(text), []byte("\ufffd")
+	data := []byte(text)
+	replacement := []byte("\ufffd")
 	if n := bytes.Count(data, replacement); n > 0 &&
 		n > bytes.Count(quoted, replacement)+bytes.Count(bytes.ToLower(quoted), []byte(`\ufffd`)) {
 		return nil, errors.New("a string has half of a surrogate pair")

@@ -47,14 +47,18 @@ func Parse(line []byte) (r Record, err error) {
 	var f fields
 	if !utf8.Valid(line) {
 		return r, errors.New("the text is not UTF-8; convert it, or use valueBase64")
-	} else if err := f.read(line, fieldCount); errors.Is(err, errSyntax) {
+	}
+	err = f.read(line, fieldCount)
+	if errors.Is(err, errSyntax) {
 		if detail := json.Unmarshal(line, new(json.RawMessage)); detail != nil {
 			return r, fmt.Errorf("%w; %w on each line", detail, ErrNotRecord)
 		}
 		return r, ErrNotRecord
-	} else if err != nil {
+	}
+	if err != nil {
 		return r, err
-	} else if f[valueField] == nil && f[valueBase64Field] == nil {
+	}
+	if f[valueField] == nil && f[valueBase64Field] == nil {
 		return r, errors.New(`the field "value" is missing; write "value":null for a tombstone`)
 	}
 	r.Key, r.DecodedKey = f.data(keyField, &err)
@@ -63,7 +67,8 @@ func Parse(line []byte) (r Record, err error) {
 	r.Transaction = string(f.text(transactionField, &err))
 	r.Partition = int32(f.number(partitionField, 31, &err))
 	r.Offset = f.number(offsetField, 63, &err)
-	r.Time, r.Headers = f.time(&err), f.headers(&err)
+	r.Time = f.time(&err)
+	r.Headers = f.headers(&err)
 	return r, err
 }
 
@@ -99,7 +104,8 @@ func (f *fields) null(field int) bool { return f[field] == nil || string(f[field
 func (f *fields) text(field int, first *error) []byte {
 	if f.null(field) {
 		return nil
-	} else if f[field][0] != '"' {
+	}
+	if f[field][0] != '"' {
 		fail(first, field, "expected a string")
 		return nil
 	}
@@ -110,7 +116,8 @@ func (f *fields) text(field int, first *error) []byte {
 // bytes returns the text of a string, and any other JSON verbatim.
 func (f *fields) bytes(field int, first *error) (data, raw []byte) {
 	var err error
-	switch raw = f[field]; {
+	raw = f[field]
+	switch {
 	case f.null(field):
 		return nil, nil
 	case raw[0] == '"':
@@ -177,10 +184,14 @@ func (f *fields) headers(first *error) (headers []protocol.Header) {
 			h[valueField] = raw
 		} else if h.read(raw, topicField) != nil {
 			return errSyntax
-		} else if name, _ = h.data(keyField, &err); name == nil && err == nil {
-			return errSyntax
-		} else if err != nil {
-			return err
+		} else {
+			name, _ = h.data(keyField, &err)
+			if name == nil && err == nil {
+				return errSyntax
+			}
+			if err != nil {
+				return err
+			}
 		}
 		value, _ := h.data(valueField, &err)
 		headers = append(headers, protocol.Header{Key: string(name), Value: value})

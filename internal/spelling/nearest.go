@@ -5,14 +5,16 @@ import "strings"
 // Nearest returns the candidate that word is probably a misspelling of, or "" if none is close.
 func Nearest(word string, candidates []string) string {
 	word = strings.ToLower(word)
-	best, limit := "", min(1+len(word)/4, 5)
+	best := ""
+	limit := min(1+len(word)/4, 5)
 	for _, c := range candidates {
 		if len(c) > len(word)+limit || len(word) > len(c)+limit {
 			continue
 		}
 		d := editDistance(word, strings.ToLower(c))
 		if d < limit || d == limit && (best == "" || c < best) {
-			best, limit = c, d
+			best = c
+			limit = d
 		}
 	}
 	return best

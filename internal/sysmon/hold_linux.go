@@ -10,7 +10,10 @@ import (
 )
 
 // The operations of futex(2), with FUTEX_PRIVATE_FLAG.
-const futexWait, futexWake = 128, 129
+const (
+	futexWait = 128
+	futexWake = 129
+)
 
 var (
 	blocked atomic.Int32 // calls between Block and Unblock; the futex word

@@ -28,7 +28,8 @@ func TestBlockEndsAndPreventsAHold(t *testing.T) {
 	if Hold(time.Minute) {
 		t.Error("a processor was held while a call was blocked")
 	}
-	if Unblock(); !Hold(0) {
+	Unblock()
+	if !Hold(0) {
 		t.Error("no hold after the last Unblock")
 	}
 }

@@ -35,7 +35,10 @@ func WaitFor(t testing.TB, timeout time.Duration, what string, done func() bool)
 func Eventually(t testing.TB, timeout time.Duration, check func() error) {
 	t.Helper()
 	var err error
-	if !Poll(timeout, func() bool { err = check(); return err == nil }) {
+	if !Poll(timeout, func() bool {
+		err = check()
+		return err == nil
+	}) {
 		t.Fatalf("after %v: %v", timeout, err)
 	}
 }

@@ -43,7 +43,8 @@ func (h *Heap[T]) Start(t *Timer[T], deadline time.Time) {
 	t.deadline = deadline
 	switch {
 	case !t.running:
-		t.running, t.key = true, deadline
+		t.running = true
+		t.key = deadline
 		heap.Push(&h.timers, t)
 	case deadline.Before(t.key):
 		t.key = deadline
@@ -96,7 +97,8 @@ func (h byKey[T]) Less(i, j int) bool {
 
 func (h byKey[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].index = i
+	h[j].index = j
 }
 
 func (h *byKey[T]) Push(x any) {

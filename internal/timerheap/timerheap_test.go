@@ -36,7 +36,9 @@ func TestOrderIsDeadlineThenRank(t *testing.T) {
 
 func TestRestartAndStop(t *testing.T) {
 	var h Heap[string]
-	a, b, c := h.Add(at(2), "a"), h.Add(at(3), "b"), h.Add(at(4), "c")
+	a := h.Add(at(2), "a")
+	b := h.Add(at(3), "b")
+	c := h.Add(at(4), "c")
 	h.Start(a, at(9))
 	h.Start(c, at(1))
 	h.Stop(b)
@@ -57,7 +59,8 @@ func TestRandomOperations(t *testing.T) {
 	var h Heap[string]
 	timers := make([]Timer[string], 50)
 	for second := range int64(3000) {
-		switch timer := &timers[r.IntN(len(timers))]; r.IntN(4) {
+		timer := &timers[r.IntN(len(timers))]
+		switch r.IntN(4) {
 		case 0, 1:
 			h.Start(timer, at(second+r.Int64N(200)))
 		case 2:

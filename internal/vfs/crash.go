@@ -59,10 +59,12 @@ func (c *crasher) collect(dir *node) {
 }
 
 func (c *crasher) apply(pending []change) {
-	n, sparse := len(pending), false
+	n := len(pending)
+	sparse := false
 	if c.rng != nil {
 		n = c.rng.IntN(len(pending) + 1)
-		if sparse = c.rng.IntN(2) == 0; sparse {
+		sparse = c.rng.IntN(2) == 0
+		if sparse {
 			n = len(pending)
 		}
 	}
@@ -76,7 +78,8 @@ func (c *crasher) apply(pending []change) {
 
 // applyOne applies a change unless it depends on one that was skipped.
 func (c *crasher) applyOne(ch change) {
-	from, to := c.entries[ch.from.dir], c.entries[ch.to.dir]
+	from := c.entries[ch.from.dir]
+	to := c.entries[ch.to.dir]
 	if ch.from.dir != nil && from[ch.from.name] != ch.target {
 		return
 	}
@@ -102,10 +105,12 @@ func (c *crasher) copy(n *node) *node {
 		clone.durable = append([]byte(nil), clone.data...)
 		return clone
 	}
-	clone.entries, clone.durableEntries = map[string]*node{}, map[string]*node{}
+	clone.entries = map[string]*node{}
+	clone.durableEntries = map[string]*node{}
 	for _, name := range sortedNames(c.entries[n]) {
 		child := c.copy(c.entries[n][name])
-		clone.entries[name], clone.durableEntries[name] = child, child
+		clone.entries[name] = child
+		clone.durableEntries[name] = child
 	}
 	return clone
 }
@@ -177,11 +182,14 @@ func (m *Mem) Clone() *Mem {
 	copies := nodeCopies{nil: nil}
 	clone := NewMem()
 	clone.boots = m.boots
-	clone.mu.now, clone.mu.capacity, clone.mu.used = m.mu.now, m.mu.capacity, m.mu.used
+	clone.mu.now = m.mu.now
+	clone.mu.capacity = m.mu.capacity
+	clone.mu.used = m.mu.used
 	clone.mu.root = copies.of(m.mu.root)
 	for _, ch := range m.mu.pending {
 		ch.target = copies.of(ch.target)
-		ch.from.dir, ch.to.dir = copies.of(ch.from.dir), copies.of(ch.to.dir)
+		ch.from.dir = copies.of(ch.from.dir)
+		ch.to.dir = copies.of(ch.to.dir)
 		clone.mu.pending = append(clone.mu.pending, ch)
 	}
 	return clone
@@ -196,8 +204,10 @@ func (c nodeCopies) of(n *node) *node {
 	}
 	clone := *n
 	c[n] = &clone
-	clone.data, clone.durable = slices.Clone(n.data), slices.Clone(n.durable)
-	clone.entries, clone.durableEntries = maps.Clone(n.entries), maps.Clone(n.durableEntries)
+	clone.data = slices.Clone(n.data)
+	clone.durable = slices.Clone(n.durable)
+	clone.entries = maps.Clone(n.entries)
+	clone.durableEntries = maps.Clone(n.durableEntries)
 	for _, entries := range []map[string]*node{clone.entries, clone.durableEntries} {
 		for name, child := range entries {
 			entries[name] = c.of(child)

@@ -250,7 +250,8 @@ func TestCloneKeepsWritesUnsynced(t *testing.T) {
 		return s
 	}
 	for seed := range 50 {
-		got, want := describe(clone.CrashClone(seeded(seed))), describe(m.CrashClone(seeded(seed)))
+		got := describe(clone.CrashClone(seeded(seed)))
+		want := describe(m.CrashClone(seeded(seed)))
 		if got != want {
 			t.Fatalf("seed %d leaves %s of the clone and %s of the original", seed, got, want)
 		}
@@ -263,7 +264,8 @@ func TestCloneKeepsWritesUnsynced(t *testing.T) {
 }
 
 func TestMakeDirCompletesAnInterruptedOne(t *testing.T) {
-	m, failure := NewMem(), error(syscall.EIO)
+	m := NewMem()
+	failure := error(syscall.EIO)
 	fsys := Inject(m, func(op Op) error {
 		if _, err := m.Stat("/data"); op.Kind == OpSyncDir && err == nil {
 			return failure

@@ -46,7 +46,8 @@ func TestInjectFailsEachOperation(t *testing.T) {
 			}
 			do(f.Close())
 		}
-		if f, err = fsys.OpenFile("d/a", os.O_RDONLY, 0); err == nil {
+		f, err = fsys.OpenFile("d/a", os.O_RDONLY, 0)
+		if err == nil {
 			_, err = f.Read(make([]byte, 1))
 			do(f.Close())
 		}

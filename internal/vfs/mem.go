@@ -258,7 +258,8 @@ func (m *Mem) Mkdir(name string, _ fs.FileMode) error {
 	dir, base, err := m.parentLocked(name)
 	if err != nil {
 		return pathError("mkdir", name, err)
-	} else if dir.entries[base] != nil {
+	}
+	if dir.entries[base] != nil {
 		return pathError("mkdir", name, fs.ErrExist)
 	}
 	m.applyLocked(change{target: newDir(m.mu.now()), to: entry{dir, base}})

@@ -87,7 +87,8 @@ func (f *memFile) Write(p []byte) (int, error) {
 }
 
 func (f *memFile) writeLocked(p []byte, off int64) (int, error) {
-	m, n := f.m, f.n
+	m := f.m
+	n := f.n
 	var full error
 	if grow := off + int64(len(p)) - int64(len(n.data)); m.mu.capacity > 0 && grow > 0 {
 		if free := max(0, m.mu.capacity-m.mu.used); grow > free {
@@ -172,7 +173,9 @@ func (f *memFile) Close() error {
 // markDirty records that the contents at and after from are about to change.
 func (n *node) markDirty(from int64) {
 	if !n.dirty {
-		n.dirty, n.dirtyFrom, n.minSize = true, from, int64(len(n.data))
+		n.dirty = true
+		n.dirtyFrom = from
+		n.minSize = int64(len(n.data))
 	}
 	n.dirtyFrom = min(n.dirtyFrom, from, int64(len(n.data)))
 }

@@ -117,13 +117,15 @@ func Mkdir(fsys FS, name string, perm fs.FileMode) error {
 // exists, because its creator may have been interrupted.
 func MakeDir(fsys FS, dir string) error {
 	parent := filepath.Dir(filepath.Clean(dir))
-	if _, err := fsys.Stat(dir); err == nil {
+	_, err := fsys.Stat(dir)
+	if err == nil {
 		// The parent may be read-only, or someone else's.
 		if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) {
 			return err
 		}
 		return nil
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if parent != dir {
@@ -166,7 +168,8 @@ func replaceFile(fsys FS, name string, data []byte, perm os.FileMode) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(data, 0); err == nil {
+	_, err = f.WriteAt(data, 0)
+	if err == nil {
 		err = f.Sync()
 	}
 	if err := cmp.Or(err, f.Close()); err != nil {

@@ -57,10 +57,12 @@ func (f osFile) dropCache() {
 func SetDirect(f File, direct bool) {
 	if f.OS() == nil {
 		return
-	} else if raw, err := f.OS().SyscallConn(); err == nil {
+	}
+	if raw, err := f.OS().SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {
 			flags, err := unix.FcntlInt(fd, unix.F_GETFL, 0)
-			if flags &^= unix.O_DIRECT; direct {
+			flags &^= unix.O_DIRECT
+			if direct {
 				flags |= unix.O_DIRECT
 			}
 			if err == nil {

@@ -26,7 +26,8 @@ func Merge(parts ...Client) Client {
 	c.Partitions = fold(c.Partitions, func(a, b PartitionUse) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	}, sumPartition)
-	c.Groups, c.Transactions = foldNames(c.Groups), foldNames(c.Transactions)
+	c.Groups = foldNames(c.Groups)
+	c.Transactions = foldNames(c.Transactions)
 	c.Problems = fold(c.Problems, compareCauses, sumProblem)
 	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return b.Last.Compare(a.Last) })
 	return c
@@ -35,12 +36,15 @@ func Merge(parts ...Client) Client {
 // add merges a part into the client. Parts must be added from the most to the least recently seen.
 func (c *Client) add(p *Client) {
 	if c.Library == "" {
-		c.Library, c.Version = p.Library, p.Version
+		c.Library = p.Library
+		c.Version = p.Version
 	}
 	if c.Advertised == nil && p.Advertised != nil {
-		c.Advertised, c.Dialed = p.Advertised, p.Dialed
+		c.Advertised = p.Advertised
+		c.Dialed = p.Dialed
 	}
-	c.Since, c.Incomplete = earlier(c.Since, p.Since), c.Incomplete || p.Incomplete
+	c.Since = earlier(c.Since, p.Since)
+	c.Incomplete = c.Incomplete || p.Incomplete
 	c.Open += p.Open
 	c.Closed += p.Closed
 	c.BytesIn += p.BytesIn
@@ -85,10 +89,13 @@ func sumAPI(a, b APIUse) APIUse {
 
 func sumTopic(a, b TopicUse) TopicUse {
 	if b.LastFetch.After(a.LastFetch) {
-		a.LastFetch, a.ReadCommitted, a.Shared = b.LastFetch, b.ReadCommitted, b.Shared
+		a.LastFetch = b.LastFetch
+		a.ReadCommitted = b.ReadCommitted
+		a.Shared = b.Shared
 	}
 	if b.LastLookup.After(a.LastLookup) {
-		a.LastLookup, a.Lookup = b.LastLookup, b.Lookup
+		a.LastLookup = b.LastLookup
+		a.Lookup = b.Lookup
 	}
 	a.LastProduce = later(a.LastProduce, b.LastProduce)
 	a.ProducedBytes += b.ProducedBytes
@@ -117,7 +124,8 @@ func sumProblem(a, b Problem) Problem {
 	if b.Last.After(a.Last) {
 		a, b = b, a
 	}
-	a.Count, a.First = a.Count+b.Count, earlier(a.First, b.First)
+	a.Count += b.Count
+	a.First = earlier(a.First, b.First)
 	return a
 }
 

@@ -146,7 +146,8 @@ const commandTag = 101
 func (c Command) Request() *kmsg.UnregisterBrokerRequest {
 	req := &kmsg.UnregisterBrokerRequest{BrokerID: -1}
 	data, _ := json.Marshal(c) // a time beyond the year 9999 makes the command malformed
-	if req.UnknownTags.Set(commandTag, data); c.Payload != nil {
+	req.UnknownTags.Set(commandTag, data)
+	if c.Payload != nil {
 		PutPayload(&req.UnknownTags, c.Payload)
 	}
 	return req
@@ -157,7 +158,8 @@ func CommandOf(req *kmsg.UnregisterBrokerRequest) (*Command, error) {
 	data, ok := field(&req.UnknownTags, commandTag)
 	if !ok {
 		return nil, nil
-	} else if len(data) > MaxQueryBytes {
+	}
+	if len(data) > MaxQueryBytes {
 		return nil, fmt.Errorf("the command has %d bytes, the limit is %d", len(data),
 			MaxQueryBytes)
 	}

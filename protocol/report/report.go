@@ -69,7 +69,8 @@ func Put(resp *kmsg.DescribeClusterResponse, answer any) error {
 	data, err := json.Marshal(answer)
 	if err != nil {
 		return err
-	} else if len(data) > MaxAnswerBytes {
+	}
+	if len(data) > MaxAnswerBytes {
 		return fmt.Errorf("the report has %d bytes, the limit is %d", len(data), MaxAnswerBytes)
 	}
 	resp.UnknownTags.Set(tag, data)
@@ -81,7 +82,8 @@ func Read(resp *kmsg.DescribeClusterResponse, answer any) error {
 	data, ok := field(&resp.UnknownTags, tag)
 	if !ok {
 		return ErrUnsupported
-	} else if len(data) > MaxAnswerBytes {
+	}
+	if len(data) > MaxAnswerBytes {
 		return fmt.Errorf("the report has %d bytes, the limit is %d", len(data), MaxAnswerBytes)
 	}
 	if err := json.Unmarshal(data, answer); err != nil {
@@ -105,7 +107,8 @@ func Payload(tags *kmsg.Tags) []byte {
 func field(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	tags.Each(func(key uint32, b []byte) {
 		if key == tag {
-			value, ok = b, true
+			value = b
+			ok = true
 		}
 	})
 	return value, ok

@@ -10,7 +10,8 @@ import (
 
 func TestNamesArriveUnchanged(t *testing.T) {
 	for _, name := range []string{"", "a/b\"\x00", "\xff\xfe", strings.Repeat("\xff", 32767)} {
-		sent, req := Query{"kind", name}, kmsg.NewPtrDescribeClusterRequest()
+		sent := Query{"kind", name}
+		req := kmsg.NewPtrDescribeClusterRequest()
 		if err := req.ReadFrom(sent.Request().AppendTo(nil)); err != nil || !Asked(req) {
 			t.Fatalf("%.20q: not a query: %v", name, err)
 		}

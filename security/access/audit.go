@@ -35,7 +35,9 @@ func audited[Req, Resp any](log func(trail, *Req, *Resp)) auditor {
 }
 
 func (g *Guard) handleAudited(r *network.Request, next Handler, audit auditor) network.Pending {
-	ctx, t, logAll := r.Context(), trail{g: g, client: clientOf(r)}, audit(r.Body)
+	ctx := r.Context()
+	t := trail{g: g, client: clientOf(r)}
+	logAll := audit(r.Body)
 	var responded bool
 	var stop func() bool // set if the handler waits
 	pending := g.authorize(r, next).Then(func(resp kmsg.Response) kmsg.Response {

@@ -120,7 +120,8 @@ func auditCreateACLs(t trail, req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLs
 
 func auditDeleteACLs(t trail, req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResponse) {
 	for i, r := range resp.Results {
-		if f := req.Filters[i]; r.ErrorCode != 0 {
+		f := req.Filters[i]
+		if r.ErrorCode != 0 {
 			t.add(r.ErrorCode, "user", orEmpty(f.Principal),
 				"type", f.ResourceType, "name", orEmpty(f.ResourceName))
 		}
@@ -239,11 +240,13 @@ func isMemberCommit(body kmsg.Request) bool {
 // the routine commit of a consumer that assigns its own partitions, so only the first of a
 // connection and group in each window is logged.
 func auditOffsetCommit(t trail, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
-	stored, failure := storedOffsets{t.g.image(), req, resp}, int16(0)
+	stored := storedOffsets{t.g.image(), req, resp}
+	failure := int16(0)
 	partitions := 0
 	for _, r := range resp.Topics {
 		for _, p := range r.Partitions {
-			if failure = cmp.Or(failure, p.ErrorCode); p.ErrorCode == 0 {
+			failure = cmp.Or(failure, p.ErrorCode)
+			if p.ErrorCode == 0 {
 				partitions++
 			}
 		}
@@ -285,7 +288,8 @@ func (s storedOffsets) String() string {
 	var text []byte
 	for _, r := range s.resp.Topics {
 		for _, p := range r.Partitions {
-			if k := key(r.Topic, r.TopicID, p.Partition); p.ErrorCode == 0 &&
+			k := key(r.Topic, r.TopicID, p.Partition)
+			if p.ErrorCode == 0 &&
 				len(text) <= 2*maxValueBytes {
 				text = fmt.Appendf(text, ",%s-%d:%d", k.topic, k.index, offsets[k])
 			}

@@ -16,7 +16,8 @@ func describeCluster(c check) network.Pending {
 		report.Asked(c.r.Body.(*kmsg.DescribeClusterRequest)) &&
 			c.require(opDescribe, Cluster) != nil {
 		resp := kmsg.NewPtrDescribeClusterResponse()
-		resp.ErrorCode, resp.ErrorMessage = clusterDenied.code, clusterDenied.message
+		resp.ErrorCode = clusterDenied.code
+		resp.ErrorMessage = clusterDenied.message
 		return c.reject(resp)
 	}
 	return amend(c, func(resp *kmsg.DescribeClusterResponse) {
@@ -82,7 +83,8 @@ func denyAlterReassignments(
 		return partition{Partition: p.Partition, ErrorCode: why.code, ErrorMessage: why.message}
 	}
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
-	resp.ErrorCode, resp.ErrorMessage = why.code, why.message
+	resp.ErrorCode = why.code
+	resp.ErrorMessage = why.message
 	for _, t := range req.Topics {
 		resp.Topics = append(resp.Topics, kmsg.AlterPartitionAssignmentsResponseTopic{
 			Topic: t.Topic, Partitions: each(t.Partitions, fail),

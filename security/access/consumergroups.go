@@ -26,7 +26,8 @@ func (g *Guard) TopicFilter(r *network.Request) func(name string) bool {
 	if g.trusts(r) {
 		return nil
 	}
-	acls, subject := g.image().ACLs(), g.check(r, nil).subject()
+	acls := g.image().ACLs()
+	subject := g.check(r, nil).subject()
 	return func(name string) bool {
 		return g.authorizer.Authorize(acls, subject, opDescribe, topic(name)).Allowed
 	}
@@ -40,7 +41,8 @@ func consumerGroupDescribe(c check, req *kmsg.ConsumerGroupDescribeRequest) netw
 	type row = kmsg.ConsumerGroupDescribeResponseGroup
 	deny := func(name string, why *refusal) row {
 		out := kmsg.NewConsumerGroupDescribeResponseGroup()
-		out.Group, out.ErrorCode = name, why.code
+		out.Group = name
+		out.ErrorCode = why.code
 		if why == assignedTopicDenied {
 			out.ErrorMessage = why.message
 		}

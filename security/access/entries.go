@@ -80,8 +80,14 @@ type topicKey struct {
 // mergeTopics joins the results of each topic, which the caller must own. If index is not nil, it
 // also drops duplicate partitions and topics without partitions.
 func mergeTopics[T, P any](topics []T, parts func(*T) (topicKey, *[]P), index func(P) int32) []T {
-	key := func(t T) topicKey { k, _ := parts(&t); return k }
-	partitions := func(t *T) *[]P { _, p := parts(t); return p }
+	key := func(t T) topicKey {
+		k, _ := parts(&t)
+		return k
+	}
+	partitions := func(t *T) *[]P {
+		_, p := parts(t)
+		return p
+	}
 	topics = merge(topics, key, func(first *T, later T) {
 		*partitions(first) = append(*partitions(first), *partitions(&later)...)
 	})

@@ -9,7 +9,11 @@ import (
 // findCoordinator requires DESCRIBE on each group or transactional ID. Share keys require
 // CLUSTER_ACTION on the cluster.
 func findCoordinator(c check, req *kmsg.FindCoordinatorRequest) network.Pending {
-	const groupKey, transactionKey, shareKey = 0, 1, 2
+	const (
+		groupKey       = 0
+		transactionKey = 1
+		shareKey       = 2
+	)
 	judge := func(key string) *refusal {
 		switch kind := req.CoordinatorType; {
 		case kind == groupKey:
@@ -72,7 +76,8 @@ func describeGroups(c check, req *kmsg.DescribeGroupsRequest) network.Pending {
 	removed := split(&req.Groups, c.requireDescribeGroup)
 	denied := results(removed, func(name string, why *refusal) kmsg.DescribeGroupsResponseGroup {
 		out := kmsg.NewDescribeGroupsResponseGroup()
-		out.Group, out.ErrorCode = name, why.code
+		out.Group = name
+		out.ErrorCode = why.code
 		return out
 	})
 	return amend(c, func(resp *kmsg.DescribeGroupsResponse) {

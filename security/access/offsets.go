@@ -113,7 +113,8 @@ func offsetFetch(c check, req *kmsg.OffsetFetchRequest) network.Pending {
 	}
 	return amend(c, func(resp *kmsg.OffsetFetchResponse) {
 		for i := range resp.Groups { // in request order
-			if g := &resp.Groups[i]; req.Groups[i].Topics == nil {
+			g := &resp.Groups[i]
+			if req.Groups[i].Topics == nil {
 				g.Topics = filter(g.Topics, visible)
 			} else if g.ErrorCode == 0 {
 				g.Topics = append(g.Topics, results(topics[i], deny)...)

@@ -58,7 +58,9 @@ func produceResults(removed []refused[kmsg.ProduceRequestTopic]) []kmsg.ProduceR
 	topics := results(removed, func(t kmsg.ProduceRequestTopic, why *refusal) result {
 		fail := func(p kmsg.ProduceRequestTopicPartition) partition {
 			out := kmsg.NewProduceResponseTopicPartition()
-			out.Partition, out.ErrorCode, out.BaseOffset = p.Partition, why.code, -1
+			out.Partition = p.Partition
+			out.ErrorCode = why.code
+			out.BaseOffset = -1
 			return out
 		}
 		return result{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, fail)}
@@ -141,7 +143,8 @@ func (f *Fetch) denies(name string) bool {
 	case name == "" && f.byID:
 		return false
 	case name == "" || name != f.topic:
-		f.topic, f.denied = name, f.c.require(opRead, topic(name)) != nil
+		f.topic = name
+		f.denied = f.c.require(opRead, topic(name)) != nil
 	}
 	return f.denied
 }
@@ -157,7 +160,8 @@ func listOffsets(c check, req *kmsg.ListOffsetsRequest) network.Pending {
 			t := kmsg.ListOffsetsResponseTopic{Topic: r.entry.Topic}
 			for _, p := range r.entry.Partitions {
 				out := kmsg.NewListOffsetsResponseTopicPartition()
-				out.Partition, out.ErrorCode = p.Partition, r.why.code
+				out.Partition = p.Partition
+				out.ErrorCode = r.why.code
 				t.Partitions = append(t.Partitions, out)
 			}
 			resp.Topics = append(resp.Topics, t)
@@ -178,7 +182,8 @@ func offsetForLeaderEpoch(c check, req *kmsg.OffsetForLeaderEpochRequest) networ
 			t := kmsg.OffsetForLeaderEpochResponseTopic{Topic: r.entry.Topic}
 			for _, p := range r.entry.Partitions {
 				out := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
-				out.Partition, out.ErrorCode = p.Partition, r.why.code
+				out.Partition = p.Partition
+				out.ErrorCode = r.why.code
 				t.Partitions = append(t.Partitions, out)
 			}
 			resp.Topics = append(resp.Topics, t)

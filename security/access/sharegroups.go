@@ -22,7 +22,8 @@ func shareGroupHeartbeat(c check, req *kmsg.ShareGroupHeartbeatRequest) network.
 func shareGroupDescribe(c check, req *kmsg.ShareGroupDescribeRequest) network.Pending {
 	deny := func(name string, why *refusal) kmsg.ShareGroupDescribeResponseGroup {
 		out := kmsg.NewShareGroupDescribeResponseGroup()
-		out.GroupID, out.ErrorCode = name, why.code
+		out.GroupID = name
+		out.ErrorCode = why.code
 		return out
 	}
 	denied := results(split(&req.GroupIDs, c.requireDescribeGroup), deny)

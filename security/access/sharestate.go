@@ -11,7 +11,8 @@ import (
 func denyShareState(req kmsg.Request, why *refusal) kmsg.Response {
 	// mirror builds the named list of out, with one element for each element of the input's list.
 	mirror := func(in, out reflect.Value, list string, fill func(in, out reflect.Value)) {
-		in, out = in.FieldByName(list), out.FieldByName(list)
+		in = in.FieldByName(list)
+		out = out.FieldByName(list)
 		out.Set(reflect.MakeSlice(out.Type(), in.Len(), in.Len()))
 		for i := range in.Len() {
 			out.Index(i).Addr().Interface().(interface{ Default() }).Default()

@@ -16,7 +16,9 @@ import (
 func streamsGroupHeartbeat(c check, req *kmsg.StreamsGroupHeartbeatRequest) network.Pending {
 	reject := func(code int16, message *string) network.Pending {
 		resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-		resp.ErrorCode, resp.ErrorMessage, resp.Status = code, message, []streamstopology.Status{}
+		resp.ErrorCode = code
+		resp.ErrorMessage = message
+		resp.Status = []streamstopology.Status{}
 		return c.reject(resp)
 	}
 	if why := c.require(opRead, group(req.Group)); why != nil {
@@ -40,7 +42,8 @@ func streamsGroupDescribe(c check, req *kmsg.StreamsGroupDescribeRequest) networ
 	removed := split(&req.Groups, c.requireDescribeGroup)
 	failure := func(name string, why *refusal) result {
 		out := kmsg.NewStreamsGroupDescribeResponseGroup()
-		out.Group, out.ErrorCode = name, why.code
+		out.Group = name
+		out.ErrorCode = why.code
 		return out
 	}
 	return amend(c, func(resp *kmsg.StreamsGroupDescribeResponse) {

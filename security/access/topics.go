@@ -57,7 +57,8 @@ func denyMetadata(c check, req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 	})
 	denied := results(removed, func(t result, why *refusal) result {
 		out := kmsg.NewMetadataResponseTopic()
-		if out.ErrorCode = why.code; byID {
+		out.ErrorCode = why.code
+		if byID {
 			out.TopicID = t.TopicID
 		} else {
 			out.Topic = t.Topic
@@ -95,7 +96,8 @@ func describeTopicPartitions(c check, req *kmsg.DescribeTopicPartitionsRequest) 
 			}
 			if why := c.require(opDescribe, topic(t.Topic)); why != nil {
 				out := kmsg.NewDescribeTopicPartitionsResponseTopic()
-				out.Topic, out.ErrorCode = &t.Topic, why.code
+				out.Topic = &t.Topic
+				out.ErrorCode = why.code
 				resp.Topics = append(resp.Topics, out)
 			}
 		}
@@ -106,7 +108,8 @@ func describeTopicPartitions(c check, req *kmsg.DescribeTopicPartitionsRequest) 
 func failDuplicates[T any](removed []refused[T], key func(T) topicKey) []refused[T] {
 	return merge(removed, func(r refused[T]) topicKey { return key(r.entry) },
 		func(first *refused[T], _ refused[T]) {
-			if first.why = duplicateName; key(first.entry).id != [16]byte{} {
+			first.why = duplicateName
+			if key(first.entry).id != [16]byte{} {
 				first.why = duplicateID
 			}
 		})
@@ -125,20 +128,23 @@ func createTopics(c check, req *kmsg.CreateTopicsRequest) network.Pending {
 	removed = failDuplicates(removed, func(t entry) topicKey { return topicKey{name: t.Topic} })
 	bare := func(name string) kmsg.CreateTopicsResponseTopic {
 		out := kmsg.NewCreateTopicsResponseTopic()
-		out.Topic, out.Configs = name, []kmsg.CreateTopicsResponseTopicConfig{}
+		out.Topic = name
+		out.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 		return out
 	}
 	return amend(c, func(resp *kmsg.CreateTopicsResponse) {
 		for i, t := range resp.Topics {
 			if t.ErrorCode == 0 && !c.allows(opDescribeConfigs, topic(t.Topic)) {
 				out := bare(t.Topic)
-				out.TopicID, out.ConfigErrorCode = t.TopicID, topicDenied.code
+				out.TopicID = t.TopicID
+				out.ConfigErrorCode = topicDenied.code
 				resp.Topics[i] = out
 			}
 		}
 		for _, r := range removed {
 			out := bare(r.entry.Topic)
-			out.ErrorCode, out.ErrorMessage = r.why.code, r.why.message
+			out.ErrorCode = r.why.code
+			out.ErrorMessage = r.why.message
 			resp.Topics = append(resp.Topics, out)
 		}
 	})
@@ -185,7 +191,8 @@ func deleteTopics(c check, req *kmsg.DeleteTopicsRequest) network.Pending {
 	key := func(t entry) topicKey { return topicKey{orEmpty(t.Topic), t.TopicID} }
 	return amend(c, func(resp *kmsg.DeleteTopicsResponse) {
 		for _, r := range failDuplicates(removed, key) {
-			name, t := r.entry.Topic, c.im.TopicByID(r.entry.TopicID)
+			name := r.entry.Topic
+			t := c.im.TopicByID(r.entry.TopicID)
 			if t != nil && r.why == topicDenied && c.allows(opDescribe, topic(t.Name)) {
 				name = &t.Name
 			}

@@ -18,7 +18,8 @@ func initProducerID(c check, req *kmsg.InitProducerIDRequest) network.Pending {
 	switch {
 	case req.TransactionalID != nil:
 		id := transactionalID(*req.TransactionalID)
-		if why = c.require(opWrite, id); why == nil && c.g.twoPhase &&
+		why = c.require(opWrite, id)
+		if why == nil && c.g.twoPhase &&
 			req.TransactionTimeoutMillis == protocol.NoTransactionTimeout {
 			why = c.require(security.TwoPhaseCommit, id)
 		}

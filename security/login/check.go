@@ -59,7 +59,8 @@ func (ls *Listeners) checkSASLUnchanged(next *config.Broker, l config.Listener) 
 	}
 	const mechanisms = "sasl.enabled.mechanisms"
 	for _, m := range static(next).ForListener(l.Name).List(mechanisms) {
-		before, after := ls.opts.Config.ForMechanism(l.Name, m), next.ForMechanism(l.Name, m)
+		before := ls.opts.Config.ForMechanism(l.Name, m)
+		after := next.ForMechanism(l.Name, m)
 		for _, key := range []string{mechanisms, "sasl.jaas.config"} {
 			if after.Source(key) < config.StaticBroker && after.String(key) != before.String(key) {
 				return after.Invalid(key, "it is read only at startup: change the static setting")

@@ -53,7 +53,8 @@ type HTTP struct {
 // HTTP returns the checks of the HTTP port. If the port requires a password or a certificate,
 // allows decides on each request.
 func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
-	l, server := httpListener(ls.opts.Config), ls.tls[config.HTTPListener]
+	l := httpListener(ls.opts.Config)
+	server := ls.tls[config.HTTPListener]
 	if l.UsesTLS() {
 		h.TLS = server.Config()
 	}

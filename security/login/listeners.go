@@ -64,7 +64,8 @@ func Secure(listeners []*network.Listener, o Options) (*Listeners, error) {
 func (ls *Listeners) secure(l *network.Listener) (err error) {
 	kind := config.Listener{Protocol: l.Protocol}
 	if kind.UsesTLS() {
-		if l.TLS, err = ls.openTLS(l.Name); err != nil {
+		l.TLS, err = ls.openTLS(l.Name)
+		if err != nil {
 			return err
 		}
 	}
@@ -132,7 +133,8 @@ func (a attempt) step(
 			Message: sasl.Message(err, a.mechanism, a.again),
 			Cause:   fmt.Errorf("%s: %w", a.mechanism, err),
 		}
-	} else if !done {
+	}
+	if !done {
 		return reply, nil, nil
 	}
 	id := a.exchange.Identity()

@@ -21,7 +21,8 @@ import (
 func Peer(
 	ctx context.Context, cfg *config.Broker, e *cluster.Endpoint, conn net.Conn, clientID string,
 ) (client *protocol.Client, lifetime time.Duration, err error) {
-	if conn, lifetime, err = Connect(ctx, cfg, e, conn, clientID); err != nil {
+	conn, lifetime, err = Connect(ctx, cfg, e, conn, clientID)
+	if err != nil {
 		return nil, 0, err
 	}
 	return protocol.NewClient(conn, clientID), lifetime, nil
@@ -36,7 +37,8 @@ func Connect(
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	disarm := context.AfterFunc(ctx, func() { conn.Close() })
-	kind, secured := config.Listener{Protocol: e.Protocol}, conn
+	kind := config.Listener{Protocol: e.Protocol}
+	secured = conn
 	if kind.UsesTLS() {
 		secured, err = handshake(ctx, cfg.ForListener(e.Name), e.Host, conn)
 	}

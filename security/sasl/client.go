@@ -115,7 +115,8 @@ func (c *Client) Login(
 		if err != nil {
 			return 0, err
 		}
-		if done, message, err = session.Challenge(resp.SASLAuthBytes); err != nil {
+		done, message, err = session.Challenge(resp.SASLAuthBytes)
+		if err != nil {
 			return 0, &refused{kerr.SaslAuthenticationFailed,
 				"the broker's SASL answer is malformed or has a wrong signature"}
 		}
@@ -139,7 +140,8 @@ func (c *Client) handshake(ctx context.Context, conn kmsg.Requestor) error {
 	if err != nil {
 		return err
 	}
-	switch err = kerr.ErrorForCode(resp.ErrorCode); err {
+	err = kerr.ErrorForCode(resp.ErrorCode)
+	switch err {
 	case kerr.UnsupportedSaslMechanism:
 		return &refused{err, fmt.Sprintf("Client SASL mechanism '%s' not enabled in the server, "+
 			"enabled mechanisms are [%.256s]",
@@ -158,7 +160,8 @@ func authenticate(
 	if err != nil {
 		return nil, err
 	}
-	if err = kerr.ErrorForCode(resp.ErrorCode); err != nil && resp.ErrorMessage != nil {
+	err = kerr.ErrorForCode(resp.ErrorCode)
+	if err != nil && resp.ErrorMessage != nil {
 		err = &refused{err, fmt.Sprintf("%.1024s", *resp.ErrorMessage)}
 	}
 	return resp, err

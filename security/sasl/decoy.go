@@ -41,10 +41,12 @@ func decoy(credentials Credentials, hash scramHash, name string) Credential {
 		s := shapeOf(c)
 		if !slices.Contains(seen, s) {
 			if rank := expand(key, 8, "rank", s); bytes.Compare(rank, best) > 0 {
-				chosen, best = s, rank
+				chosen = s
+				best = rank
 			}
 		}
-		if seen = append(seen, s); len(seen) == decoyModels {
+		seen = append(seen, s)
+		if len(seen) == decoyModels {
 			break
 		}
 	}

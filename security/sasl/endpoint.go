@@ -47,7 +47,8 @@ func newEndpoint(address string, options map[string]string) (*endpoint, error) {
 		MaxResponseHeaderBytes: 64 << 10,
 	}
 	if len(withPrefix(options, "ssl.")) > 0 {
-		if transport.TLSClientConfig, err = tlsconfig.Client(options); err != nil {
+		transport.TLSClientConfig, err = tlsconfig.Client(options)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -55,7 +55,8 @@ func openKeySet(cfg *config.Broker, source *endpoint, log *slog.Logger) (*keySet
 		maxBackoff: millis("retry.backoff.max.ms"),
 	}
 	if source.file != "" {
-		s.maxAge, s.maxBackoff = fetchInterval, 0
+		s.maxAge = fetchInterval
+		s.maxBackoff = 0
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	deadline := time.Now().Add(s.maxBackoff)
@@ -74,7 +75,8 @@ func openKeySet(cfg *config.Broker, source *endpoint, log *slog.Logger) (*keySet
 		s.cancel()
 		return nil, err
 	}
-	s.keys, s.fetched = keys, time.Now()
+	s.keys = keys
+	s.fetched = time.Now()
 	return s, nil
 }
 
@@ -90,7 +92,8 @@ func (s *keySet) read() ([]jose.JSONWebKey, error) {
 	if changed {
 		s.skipped = skipped
 	}
-	if s.mu.Unlock(); changed && skipped != "" {
+	s.mu.Unlock()
+	if changed && skipped != "" {
 		s.log.Warn("some keys of "+jwksKey+" are skipped", "reasons", skipped)
 	}
 	return keys, err
@@ -175,14 +178,18 @@ func (s *keySet) record(keys []jose.JSONWebKey, err error, now time.Time) (warn 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		s.keys, s.fetched, s.backoff = keys, now, 0
+		s.keys = keys
+		s.fetched = now
+		s.backoff = 0
 	} else {
 		s.backoff = max(min(2*s.backoff, s.maxBackoff), fetchInterval)
-		if warn = now.Sub(s.warned) >= time.Minute; warn {
+		warn = now.Sub(s.warned) >= time.Minute
+		if warn {
 			s.warned = now
 		}
 	}
-	s.fetching, s.nextFetch = nil, now.Add(max(s.backoff, fetchInterval))
+	s.fetching = nil
+	s.nextFetch = now.Add(max(s.backoff, fetchInterval))
 	return warn
 }
 

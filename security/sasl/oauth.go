@@ -77,7 +77,8 @@ func newValidator(
 
 func (v *validator) useKeys(cfg *config.Broker, options map[string]string, log *slog.Logger) error {
 	for _, claim := range []string{"audience", "issuer"} {
-		expected, waiver := oauthPrefix+"expected."+claim, oauthPrefix+"allow.unverified."+claim
+		expected := oauthPrefix + "expected." + claim
+		waiver := oauthPrefix + "allow.unverified." + claim
 		missing := claim == "audience" && len(v.audiences) == 0 || cfg.String(expected) == ""
 		if missing && !cfg.Bool(waiver) {
 			return fmt.Errorf("set %s, or %s=true", expected, waiver)
@@ -164,7 +165,8 @@ func parseBearer(message string) (authorizationID, token string, ok bool) {
 			if ok || !strings.EqualFold(scheme, "bearer") {
 				return "", "", false
 			}
-			token, ok = strings.TrimSpace(rest), true
+			token = strings.TrimSpace(rest)
+			ok = true
 		}
 	}
 	return strings.NewReplacer("=2C", ",", "=3D", "=").Replace(id), token, token != ""

@@ -73,7 +73,9 @@ func TestSignatures(t *testing.T) {
 	ec := func(c elliptic.Curve) jose.JSONWebKey {
 		return jose.JSONWebKey{KeyID: "ec", Key: must(ecdsa.GenerateKey(c, rand.Reader))}
 	}
-	p256, p384, p521 := ec(elliptic.P256()), ec(elliptic.P384()), ec(elliptic.P521())
+	p256 := ec(elliptic.P256())
+	p384 := ec(elliptic.P384())
+	p521 := ec(elliptic.P521())
 	shared := jose.JSONWebKey{KeyID: "shared", Key: make([]byte, 32)}
 	pinned := jose.JSONWebKey{KeyID: "pinned", Key: r.Key, Algorithm: "PS256"}
 	enc := jose.JSONWebKey{KeyID: "enc", Key: r.Key, Use: "enc"}
@@ -110,7 +112,8 @@ func TestSignatures(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		key, now := edKey("k"), time.Now().Unix()
+		key := edKey("k")
+		now := time.Now().Unix()
 		s := must(serveSigned("file:"+writeFile(t, keysJSON(key)), ""))
 		for want, cases := range map[string][]claims{
 			"": {
@@ -172,14 +175,16 @@ func (p *provider) RoundTrip(r *http.Request) (*http.Response, error) {
 	case "more than":
 		resp.Body = io.NopCloser(rand.Reader)
 	case "another server":
-		resp.StatusCode, resp.Header = 302, http.Header{"Location": {"http://provider.invalid/"}}
+		resp.StatusCode = 302
+		resp.Header = http.Header{"Location": {"http://provider.invalid/"}}
 	}
 	return resp, nil
 }
 
 func TestKeyRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, source := new(provider), must(newEndpoint("https://provider.invalid/?key=s3cret", nil))
+		p := new(provider)
+		source := must(newEndpoint("https://provider.invalid/?key=s3cret", nil))
 		source.client.Transport = p
 		p.answer.Store("status 500")
 		time.AfterFunc(time.Second, func() { p.answer.Store(keysJSON(edKey("1"))) })
@@ -189,7 +194,8 @@ func TestKeyRotation(t *testing.T) {
 			t.Helper()
 			start := time.Now()
 			_, err := v.validate(t.Context(), sign(edKey(id), jose.EdDSA, nil))
-			if expectError(t, id, err, want); time.Since(start) > limit {
+			expectError(t, id, err, want)
+			if time.Since(start) > limit {
 				t.Errorf("key %s took %v", id, time.Since(start))
 			}
 		}
@@ -202,7 +208,8 @@ func TestKeyRotation(t *testing.T) {
 			wg.Go(func() { login(fmt.Sprint(1-i), "no key", fetchInterval) })
 		}
 		login("2", "", 0)
-		if wg.Wait(); p.fetches.Load() != 2 {
+		wg.Wait()
+		if p.fetches.Load() != 2 {
 			t.Errorf("%d fetches, want 2", p.fetches.Load())
 		}
 		faults := []string{"status 500", "more than", "another server", "key set", "deadline"}

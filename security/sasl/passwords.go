@@ -104,7 +104,8 @@ func (h *hasher) derive(
 		return Credential{}, err
 	}
 	keys, err := client.GetStoredCredentialsWithError(c.stored().KeyFactors)
-	c.StoredKey, c.ServerKey = keys.StoredKey, keys.ServerKey
+	c.StoredKey = keys.StoredKey
+	c.ServerKey = keys.ServerKey
 	return c, err
 }
 

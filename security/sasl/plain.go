@@ -34,7 +34,9 @@ func (u plainUsers) login(_ context.Context, message string) (outcome, error) {
 		text := fmt.Sprint("Invalid SASL/PLAIN response: expected 3 tokens, got ", len(fields))
 		return outcome{}, &refusal{text, "malformed PLAIN message"}
 	}
-	authorizationID, user, password := fields[0], fields[1], fields[2]
+	authorizationID := fields[0]
+	user := fields[1]
+	password := fields[2]
 	switch ok, known := u.check(user, password); {
 	case user == "":
 		return outcome{}, &refusal{"Authentication failed: username not specified", "no user name"}

@@ -74,7 +74,8 @@ func (s *scanner) word(expected string) string {
 		return unicode.In(r, unicode.L, unicode.M, unicode.N) || strings.ContainsRune(".-_$*@+", r)
 	})
 	word := s.rest[:len(s.rest)-len(after)]
-	if s.rest = after; word == "" {
+	s.rest = after
+	if word == "" {
 		s.fail("expected " + expected)
 	}
 	return word
@@ -89,9 +90,11 @@ func (s *scanner) quoted() string {
 			return string(word)
 		case rest[0] == '\\' && len(rest) > 1:
 			r, size := unescape(rest[1:])
-			word, rest = utf8.AppendRune(word, r), rest[1+size:]
+			word = utf8.AppendRune(word, r)
+			rest = rest[1+size:]
 		default:
-			word, rest = append(word, rest[0]), rest[1:]
+			word = append(word, rest[0])
+			rest = rest[1:]
 		}
 	}
 	s.fail("the quote is not closed")
@@ -101,7 +104,8 @@ func (s *scanner) quoted() string {
 // unescape decodes what follows a backslash, as Java's StreamTokenizer does.
 func unescape(text string) (r rune, size int) {
 	for size < min(3, len(text)) && '0' <= text[size] && text[size] <= '7' && r < 0o40 {
-		r, size = r*8+rune(text[size]-'0'), size+1
+		r = r*8 + rune(text[size]-'0')
+		size++
 	}
 	if size > 0 {
 		return r, size

@@ -79,7 +79,8 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 		if byToken {
 			c, l.identity, l.denied = s.token(ctx, name, c)
 		} else if actual, ok := s.credentials.Scram(name, s.hash.mechanism); ok {
-			c, l.identity = actual, Identity{User: name}
+			c = actual
+			l.identity = Identity{User: name}
 		} else {
 			l.denied = wrongPassword(name, false)
 		}
@@ -110,7 +111,8 @@ func (s *scramServer) token(
 ) (Credential, Identity, error) {
 	// If this decoy had the salt of a user's decoy, a peer could compare them to learn which users
 	// exist.
-	c.Salt, c.Iterations = expand(s.credentials.Seed(), 24, "token", id), defaultIterations
+	c.Salt = expand(s.credentials.Seed(), 24, "token", id)
+	c.Iterations = defaultIterations
 	token, ok := s.credentials.Token(id)
 	if !ok || len(token.HMAC) == 0 || !time.Now().Before(token.Expiry) {
 		return c, Identity{}, errors.New("unknown or expired delegation token")
@@ -119,7 +121,8 @@ func (s *scramServer) token(
 	derived, ok := s.tokens.get(password)
 	if !ok {
 		var err error
-		if derived, err = s.hasher.derive(ctx, s.hash, password, c); err != nil {
+		derived, err = s.hasher.derive(ctx, s.hash, password, c)
+		if err != nil {
 			return c, Identity{}, err
 		}
 		s.tokens.put(password, derived)

@@ -90,7 +90,8 @@ func (e *exchange) Step(ctx context.Context, message []byte) (_ []byte, done boo
 	if e.next == nil {
 		return nil, false, errors.New("the login has ended")
 	}
-	if e.outcome, err = e.next(ctx, string(message)); err != nil {
+	e.outcome, err = e.next(ctx, string(message))
+	if err != nil {
 		e.outcome = outcome{}
 		return nil, false, err
 	}
@@ -175,7 +176,8 @@ func (s *Server) enable(
 			return fmt.Errorf(`no users: set %s=%s required user_NAME="PASSWORD";`,
 				serverLineKey(cfg, name), loginModules[Plain])
 		}
-		if s.plain = newPlainUsers(options); len(s.plain) == 0 {
+		s.plain = newPlainUsers(options)
+		if len(s.plain) == 0 {
 			log.Warn("nobody can log in with PLAIN: its JAAS settings have no user_NAME option")
 		}
 		s.first[name] = s.plain.login
@@ -185,7 +187,8 @@ func (s *Server) enable(
 		if err != nil {
 			return err
 		}
-		s.first[name], s.keys = v.login, v.keys
+		s.first[name] = v.login
+		s.keys = v.keys
 		return nil
 	default:
 		s.first[name] = (&scramServer{hash: scramHashes[name], credentials: credentials}).login

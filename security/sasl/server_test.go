@@ -66,8 +66,11 @@ func (s *store) AllScram(mechanism int8) iter.Seq[Credential] {
 	}
 }
 
-func (s *store) Token(id string) (Token, bool) { t, ok := s.tokens[id]; return t, ok }
-func (s *store) Seed() []byte                  { return []byte("seed") }
+func (s *store) Token(id string) (Token, bool) {
+	t, ok := s.tokens[id]
+	return t, ok
+}
+func (s *store) Seed() []byte { return []byte("seed") }
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -116,21 +119,25 @@ type wire struct {
 func (w *wire) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if req, ok := req.(*kmsg.SASLHandshakeRequest); ok {
 		resp := &kmsg.SASLHandshakeResponse{SupportedMechanisms: w.server.Mechanisms()}
-		if w.mechanism, w.Exchange = req.Mechanism, w.server.Start(req.Mechanism); w.Exchange ==
+		w.mechanism = req.Mechanism
+		w.Exchange = w.server.Start(req.Mechanism)
+		if w.Exchange ==
 			nil {
 			resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
 		}
 		return resp, nil
 	}
 	pass := func(message []byte) []byte {
-		if w.steps++; w.edit != nil {
+		w.steps++
+		if w.edit != nil {
 			return []byte(w.edit(w.steps, string(message)))
 		}
 		return message
 	}
 	reply, _, err := w.Step(ctx, pass(req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes))
 	resp := &kmsg.SASLAuthenticateResponse{SASLAuthBytes: pass(reply)}
-	if w.reason = err; err != nil {
+	w.reason = err
+	if err != nil {
 		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
 		resp.ErrorMessage = new(Message(err, w.mechanism, false))
 	}
@@ -227,7 +234,8 @@ func FuzzExchange(f *testing.F) {
 }
 
 func TestScram(t *testing.T) {
-	users, expiry := newStore("a,b=é"), time.Now().Add(time.Hour)
+	users := newStore("a,b=é")
+	expiry := time.Now().Add(time.Hour)
 	users.tokens["id"] = Token{"owner", []byte("mac"), expiry}
 	users.tokens["old"] = Token{"owner", []byte("mac"), time.Now()}
 	mac := " password=" + base64.StdEncoding.EncodeToString([]byte("mac"))
@@ -243,7 +251,8 @@ func TestScram(t *testing.T) {
 			"tokenauth=true username=old" + mac:               {},
 			"username=id" + mac:                               {},
 		} {
-			w, message := &wire{server: s}, ""
+			w := &wire{server: s}
+			message := ""
 			if want.User == "" {
 				message = invalid + mechanism
 			}
@@ -302,7 +311,8 @@ func TestScramWithChangedMessages(t *testing.T) {
 }
 
 func TestDoubledNonce(t *testing.T) {
-	users, encode := newStore("alice"), base64.StdEncoding.EncodeToString
+	users := newStore("alice")
+	encode := base64.StdEncoding.EncodeToString
 	s := serveAll(users)
 	for mechanism, hash := range scramHashes {
 		sign := func(key []byte, text string) []byte {
@@ -313,7 +323,8 @@ func TestDoubledNonce(t *testing.T) {
 		c := users.users["alice"][hash.mechanism]
 		salted := must(pbkdf2.Key(hash.new, secret, c.Salt, defaultIterations, len(c.StoredKey)))
 		for prefix, want := range map[string]bool{"": true, "a": true, "x": false, "aa": false} {
-			e, replay := s.Start(mechanism), s.Start(mechanism)
+			e := s.Start(mechanism)
+			replay := s.Start(mechanism)
 			first, _, _ := e.Step(t.Context(), []byte("n,,n=alice,r=a"))
 			final := "c=biws,r=" + prefix + strings.Split(string(first[2:]), ",")[0]
 			signed := "n=alice,r=a," + string(first) + "," + final
@@ -337,7 +348,8 @@ func TestDecoysLookLikeUsers(t *testing.T) {
 		{Salt: []byte("ABCDEFGHIJKLMNOPQRSTUVW234"), Iterations: 4096},
 		{Salt: make([]byte, 24), Iterations: 16384},
 	} {
-		users, hash := newStore(), scramHashes[ScramSHA256]
+		users := newStore()
+		hash := scramHashes[ScramSHA256]
 		users.users["alice"] = [3]Credential{1: model}
 		c := decoy(users, hash, "x")
 		users.users["adam"] = users.users["alice"]
@@ -380,7 +392,8 @@ func TestPasswords(t *testing.T) {
 		release()
 		start := time.Now()
 		users.set("alice", "new")
-		if check("alice", secret, false, nil); time.Since(start) != maxHashPause {
+		check("alice", secret, false, nil)
+		if time.Since(start) != maxHashPause {
 			t.Errorf("the hasher rested for %v", time.Since(start))
 		}
 		delete(users.users, "only512")

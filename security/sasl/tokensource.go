@@ -66,7 +66,8 @@ func newTokenSource(props, options map[string]string) (tokenSource, error) {
 			tokenURLKey, clientIDKey, clientSecretKey)
 	}
 	if strings.EqualFold(props[oauthPrefix+"header.urlencode"], "true") {
-		id, secret = url.QueryEscape(id), url.QueryEscape(secret)
+		id = url.QueryEscape(id)
+		secret = url.QueryEscape(secret)
 	}
 	return clientCredentials(e, id, secret, cmp.Or(props[scopeKey], options["scope"])), nil
 }
@@ -118,8 +119,10 @@ func unsecuredTokens(options map[string]string) (tokenSource, error) {
 		return nil, errors.New("unsecuredLoginLifetimeSeconds must be a number")
 	}
 	return func(context.Context) (string, error) {
-		c, now := maps.Clone(fixed), time.Now().Unix()
-		c["iat"], c["exp"] = now, now+lifetime
+		c := maps.Clone(fixed)
+		now := time.Now().Unix()
+		c["iat"] = now
+		c["exp"] = now + lifetime
 		return c.unsigned()
 	}, nil
 }

@@ -66,7 +66,8 @@ func (n *Node) Census(log *slog.Logger) *Census {
 
 // visits returns the recorded visits, the latest first.
 func (n *Node) visits() (all []visit, err error) {
-	if err = n.readJSON(clientsFile, &all); errors.Is(err, fs.ErrNotExist) {
+	err = n.readJSON(clientsFile, &all)
+	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	return all, err
@@ -91,7 +92,8 @@ func (c *Census) record(v clientKey, now time.Time) {
 		return
 	}
 	v.ClientID = strings.Clone(v.ClientID)
-	if c.seen[v] = now; c.timer == nil {
+	c.seen[v] = now
+	if c.timer == nil {
 		c.timer = time.AfterFunc(censusDelay, c.Flush)
 	}
 }

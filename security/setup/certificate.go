@@ -28,14 +28,19 @@ func (p *Policy) useCertificate(cert, key, ca string) error {
 	id, err := tlsconfig.ReadIdentity(cert, key)
 	if errors.Is(err, tlsconfig.ErrNoKey) {
 		return fmt.Errorf("%w: name its file with --key", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	leaf := id.Certificate.Leaf
 	if ca == "" && bytes.Equal(leaf.RawIssuer, leaf.RawSubject) {
 		ca = cert
 	}
-	if p.Cert, p.Key, p.CA, p.Hosts = cert, key, ca, namesOf(leaf); len(p.Hosts) == 0 {
+	p.Cert = cert
+	p.Key = key
+	p.CA = ca
+	p.Hosts = namesOf(leaf)
+	if len(p.Hosts) == 0 {
 		return fmt.Errorf("%s has no subjectAltName, and Go clients ignore the common name", cert)
 	}
 	return nil
@@ -65,7 +70,8 @@ func (n *Node) trust() ([]byte, error) {
 func (n *Node) verify(hosts []string, at time.Time) error {
 	id, err := n.identity()
 	roots, trustErr := n.trust()
-	if err = cmp.Or(err, trustErr); err != nil {
+	err = cmp.Or(err, trustErr)
+	if err != nil {
 		return err
 	}
 	return verify(id, roots, hosts, at)
@@ -157,7 +163,8 @@ func (n *Node) Renew() error {
 		return err
 	}
 	id, err := ca.Issue(pkix.Name{CommonName: "Oncelog broker"}, n.hosts(), validity)
-	if err = cmp.Or(err, n.write(caFile, ca.CertPEM(), public)); err != nil {
+	err = cmp.Or(err, n.write(caFile, ca.CertPEM(), public))
+	if err != nil {
 		return err
 	}
 	return n.write(keyFile, append(id.KeyPEM(), id.CertPEM()...), secret)

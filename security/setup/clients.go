@@ -33,7 +33,8 @@ type Login struct {
 // Login returns the login of a user.
 func (n *Node) Login(user, password string) (l Login, err error) {
 	l = Login{User: user, Password: password, address: n.addresses()[0]}
-	if l.ca, err = n.trust(); n.Policy.CA != "" {
+	l.ca, err = n.trust()
+	if n.Policy.CA != "" {
 		l.caFile = n.path(trustFile)
 	} else if l.ca != nil {
 		l.caFile = n.path(caFile)
@@ -164,7 +165,8 @@ func (n *Node) writeClientFiles() error {
 	if err != nil || !n.exists(passwordFile) { // the operator may keep it elsewhere
 		return err
 	}
-	if l.Password, err = n.password(passwordFile); err != nil {
+	l.Password, err = n.password(passwordFile)
+	if err != nil {
 		return err
 	}
 	return errors.Join(n.write(Admin+".properties", []byte(l.Settings("java")), secret),

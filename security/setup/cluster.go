@@ -131,8 +131,10 @@ func (n *Node) Secure(payload []byte, ready bool, restart func() error) ([]byte,
 	}
 	saved, err := n.reload()
 	if err == nil && saved.Policy == nil && p.Grant != nil {
-		p.Grant.Policy.Stage, p.Grant.Policy.KeepOpen = stageSaved, true
-		if err = saved.adopt(p.Grant); err == nil {
+		p.Grant.Policy.Stage = stageSaved
+		p.Grant.Policy.KeepOpen = true
+		err = saved.adopt(p.Grant)
+		if err == nil {
 			saved, err = n.reload()
 		}
 	}
@@ -148,7 +150,8 @@ func (n *Node) Secure(payload []byte, ready bool, restart func() error) ([]byte,
 	}
 	if p.Apply && saved.Policy != nil && saved.Policy.Stage != stageSaved &&
 		!reflect.DeepEqual(saved.Policy, n.Policy) {
-		if state.Ready = false; ready {
+		state.Ready = false
+		if ready {
 			err = restart()
 		}
 	}
@@ -168,7 +171,8 @@ func (n *Node) advance(p *push) error {
 	}
 	if p.Closed && !n.Policy.open() {
 		return n.fsys.RemoveAll(n.path(closingFile))
-	} else if !p.Apply {
+	}
+	if !p.Apply {
 		return nil
 	}
 	if slices.Index(stages, p.Stage) > slices.Index(stages, n.Policy.Stage) {
@@ -191,7 +195,8 @@ func (n *Node) call(ctx context.Context, address string, req enroll.Request, res
 	if errors.Is(err, enroll.ErrUnknown) {
 		return enroll.Refusal(`it has a policy of its own: if that is not in force yet, remove ` +
 			`its directory "secure"`)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	defer client.Close()
@@ -202,7 +207,8 @@ func (n *Node) call(ctx context.Context, address string, req enroll.Request, res
 func (n *Node) push(ctx context.Context, to report.ManagedNode, p push) (s nodeState, err error) {
 	payload, _ := json.Marshal(p)
 	req := enroll.Request{Op: enroll.OpSecure, Payload: payload}
-	if err = n.call(ctx, to.Address, req, &s); err != nil {
+	err = n.call(ctx, to.Address, req, &s)
+	if err != nil {
 		err = fmt.Errorf("node %d at %s: %w", to.ID, to.Address, err)
 	}
 	return s, err
@@ -259,9 +265,11 @@ func (n *Node) Roll(ctx context.Context, progress func(format string, args ...an
 	}
 	for i, step := range steps {
 		for _, m := range nodes {
-			if restarted, err := n.step(ctx, m, step, progress); err != nil {
+			restarted, err := n.step(ctx, m, step, progress)
+			if err != nil {
 				return fmt.Errorf(`%w; "broker secure apply" continues from here`, err)
-			} else if restarted {
+			}
+			if restarted {
 				progress("Node %d %s.", m.ID, names[i])
 			}
 		}
@@ -280,18 +288,22 @@ func (n *Node) step(
 ) (restarted bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, rollTimeout)
 	defer cancel()
-	whole, told := false, time.Now()
+	whole := false
+	told := time.Now()
 	for tick := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if !whole {
 			err = n.checkWhole(ctx)
 			whole = err == nil
 		}
-		if p.Apply = true; whole {
+		p.Apply = true
+		if whole {
 			var s nodeState
-			if s, err = n.push(ctx, to, p); s.Ready || errors.As(err, new(enroll.Refusal)) {
+			s, err = n.push(ctx, to, p)
+			if s.Ready || errors.As(err, new(enroll.Refusal)) {
 				return restarted, err
 			}
-			restarted, err = true, cmp.Or(err, fmt.Errorf("node %d is restarting", to.ID))
+			restarted = true
+			err = cmp.Or(err, fmt.Errorf("node %d is restarting", to.ID))
 		}
 		if time.Since(told) > 10*time.Second {
 			told = time.Now()
@@ -306,7 +318,8 @@ func (n *Node) checkWhole(ctx context.Context) error {
 	for _, m := range nodes {
 		if !m.Up {
 			return fmt.Errorf("node %d is down", m.ID)
-		} else if m.Lagging > 0 {
+		}
+		if m.Lagging > 0 {
 			return fmt.Errorf("%d replicas of node %d are not in sync", m.Lagging, m.ID)
 		}
 	}
@@ -325,7 +338,9 @@ func (n *Node) survey() (visits []visit, open []int32, err error) {
 	nodes, err := n.nodes(ctx)
 	for _, m := range nodes {
 		s, pushErr := n.push(ctx, m, push{})
-		if visits, err = append(visits, s.Clients...), cmp.Or(err, pushErr); s.Open {
+		visits = append(visits, s.Clients...)
+		err = cmp.Or(err, pushErr)
+		if s.Open {
 			open = append(open, m.ID)
 		}
 	}

@@ -31,7 +31,8 @@ type socket struct {
 func (s *Sockets) Listen(ctx context.Context, kind, address string) (l net.Listener, err error) {
 	var f *os.File
 	if queue := s.kept[address]; len(queue) > 0 {
-		f, s.kept[address] = queue[0], queue[1:]
+		f = queue[0]
+		s.kept[address] = queue[1:]
 	}
 	if f != nil {
 		defer f.Close()
@@ -68,7 +69,8 @@ func (s *Sockets) HandOver(addrs map[string]net.Addr, next *config.Broker) (*Soc
 			}
 			return nil, err
 		}
-		files, successor.kept[address] = append(files, f), append(successor.kept[address], f)
+		files = append(files, f)
+		successor.kept[address] = append(successor.kept[address], f)
 	}
 	return successor, nil
 }

@@ -94,10 +94,15 @@ func (n *Node) grant() (g grant, err error) {
 // adopt makes g the policy of n, which has none. An error leaves n without one.
 func (n *Node) adopt(g *grant) error {
 	p := g.Policy
-	p.Listen, p.Advertise, p.InPlace = nil, nil, true
-	n.granted, n.adopted = g.Files, &p
+	p.Listen = nil
+	p.Advertise = nil
+	p.InPlace = true
+	n.granted = g.Files
+	n.adopted = &p
 	adopted, err := n.reload()
-	if n.granted, n.adopted = nil, nil; err != nil {
+	n.granted = nil
+	n.adopted = nil
+	if err != nil {
 		return err
 	}
 	return adopted.Save()
@@ -164,10 +169,13 @@ func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 		return nil, err
 	}
 	resp, err := client.Call(ctx, req)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		return nil, err
 	}
-	m.NodeID, m.ClusterID, m.Bootstrap = resp.Node, resp.ClusterID, resp.Voters
+	m.NodeID = resp.Node
+	m.ClusterID = resp.ClusterID
+	m.Bootstrap = resp.Voters
 	if n.saved {
 		if err := n.fsys.RemoveAll(n.Dir); err != nil {
 			return nil, err
@@ -188,7 +196,10 @@ func (n *Node) storeMember(granted []byte, o *JoinOptions) error {
 		if err := json.Unmarshal(granted, &g); err != nil {
 			return err
 		}
-		if g.Policy.Hosts, g.Policy.Cert, g.Policy.Key = o.Names, o.Cert, o.Key; g.Policy.CA != "" {
+		g.Policy.Hosts = o.Names
+		g.Policy.Cert = o.Cert
+		g.Policy.Key = o.Key
+		if g.Policy.CA != "" {
 			g.Policy.CA = trustFile
 		}
 		if err := n.adopt(&g); err != nil {
@@ -204,9 +215,11 @@ func (n *Node) storeMember(granted []byte, o *JoinOptions) error {
 
 // connect returns a connection to the first node that can admit this one.
 func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, error) {
-	key, addresses := enroll.NewKey(o.Secret), o.Addresses
+	key := enroll.NewKey(o.Secret)
+	addresses := o.Addresses
 	if o.Token != nil {
-		key, addresses = o.Token.Key(), o.Token.Addresses
+		key = o.Token.Key()
+		addresses = o.Token.Addresses
 	}
 	var reasons []string
 	hint := "check the network, and that the node runs"
@@ -214,7 +227,8 @@ func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, err
 		client, err := Dial(ctx, address, key)
 		if err == nil {
 			l := new(layout)
-			if _, err = ask(ctx, client, enroll.Request{Op: enroll.OpLayout}, l); err == nil {
+			_, err = ask(ctx, client, enroll.Request{Op: enroll.OpLayout}, l)
+			if err == nil {
 				return client, l, nil
 			}
 			client.Close()
@@ -232,7 +246,8 @@ func Dial(ctx context.Context, address string, key enroll.Key) (*enroll.Client, 
 	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", address)
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return nil, op.Err
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	return enroll.Connect(ctx, conn, key)
@@ -251,17 +266,22 @@ func ask(
 
 // newMember completes the cluster's layout for this machine, and o.NodeID.
 func (n *Node) newMember(o *JoinOptions, l *layout, local net.Addr) (*Member, error) {
-	m, cfg := &l.Member, n.open
-	if m.Host, _ = network.SplitAddr(local); cfg.IsGiven("advertised.listeners") &&
+	m := &l.Member
+	cfg := n.open
+	m.Host, _ = network.SplitAddr(local)
+	if cfg.IsGiven("advertised.listeners") &&
 		len(cfg.AdvertisedListeners()) > 0 {
 		m.Host = cmp.Or(cfg.AdvertisedListeners()[0].Host, m.Host)
 	}
-	m.Host, m.Rack = cmp.Or(o.Host, m.Host), cmp.Or(o.Rack, cfg.String("broker.rack"))
+	m.Host = cmp.Or(o.Host, m.Host)
+	m.Rack = cmp.Or(o.Rack, cfg.String("broker.rack"))
 	m.Roles = cmp.Or(o.Roles, cfg.String("process.roles"), "broker,controller")
 	if o.NodeID < 0 && cfg.IsGiven("node.id") {
 		o.NodeID = int32(cfg.Int("node.id"))
 	}
-	if m.NodeID, m.Bootstrap = max(o.NodeID, 0), []string{"localhost:1"}; o.OwnSettings {
+	m.NodeID = max(o.NodeID, 0)
+	m.Bootstrap = []string{"localhost:1"}
+	if o.OwnSettings {
 		m.Settings = nil
 	}
 	switch {
@@ -322,7 +342,8 @@ func (n *Node) answerCallBacks(req *enroll.Request) (stop func(), err error) {
 		}
 		_, bound := network.SplitAddr(socket.Addr())
 		e.public.Port = cmp.Or(e.public.Port, bound)
-		sockets, req.Addresses = append(sockets, socket), append(req.Addresses, e.public.Address())
+		sockets = append(sockets, socket)
+		req.Addresses = append(req.Addresses, e.public.Address())
 		answering.Go(func() { enroll.AnswerCallBacks(socket, req.Nonce) })
 	}
 	return stop, nil

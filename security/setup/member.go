@@ -79,12 +79,14 @@ func (m *Member) endpoints(base *config.Broker) (all []endpoint) {
 	for _, l := range base.Listeners() {
 		all = append(all, endpoint{l, advertised(base, l.Name)})
 	}
-	if own := all; m.Listeners != nil {
+	own := all
+	if m.Listeners != nil {
 		all = nil
 		for i, p := range m.Listeners {
 			e := endpoint{Listener: m.listener(p)}
 			if i < len(own) && base.IsGiven("listeners") {
-				e.Host, e.Port = own[i].Host, own[i].Port
+				e.Host = own[i].Host
+				e.Port = own[i].Port
 			}
 			if i < len(own) && base.IsGiven("advertised.listeners") {
 				e.public = own[i].public
@@ -104,7 +106,9 @@ func (m *Member) endpoints(base *config.Broker) (all []endpoint) {
 	e := endpoint{Listener: m.listener(m.Controller)}
 	if public, ok := base.AdvertisedController(); ok {
 		own := named(base.ControllerListeners(), public.Name)
-		if e.Host, e.Port = own.Host, own.Port; base.IsGiven("advertised.listeners") {
+		e.Host = own.Host
+		e.Port = own.Port
+		if base.IsGiven("advertised.listeners") {
 			e.public = public
 		}
 	}
@@ -123,14 +127,20 @@ func (m *Member) settings(base *config.Broker) (map[string]string, error) {
 	if s == nil {
 		s = map[string]string{}
 	}
-	s["broker.rack"], s["process.roles"] = m.Rack, m.Roles
+	s["broker.rack"] = m.Rack
+	s["process.roles"] = m.Roles
 	maps.DeleteFunc(s, func(key, _ string) bool { return base.IsGiven(key) })
 	roles := *m
-	if roles.Roles = cmp.Or(s["process.roles"], base.String("process.roles")); m.Listeners == nil {
-		roles.Roles, s["process.roles"] = m.Roles, m.Roles // a single node may lack a role
+	roles.Roles = cmp.Or(s["process.roles"], base.String("process.roles"))
+	if m.Listeners == nil {
+		// A single node may lack a role.
+		roles.Roles = m.Roles
+		s["process.roles"] = m.Roles
 	}
-	s["node.id"], s["broker.id"] = strconv.Itoa(int(m.NodeID)), ""
-	s["controller.listener.names"], s["controller.quorum.voters"] = m.Controller.Name, ""
+	s["node.id"] = strconv.Itoa(int(m.NodeID))
+	s["broker.id"] = ""
+	s["controller.listener.names"] = m.Controller.Name
+	s["controller.quorum.voters"] = ""
 	if key := "controller.quorum.bootstrap.servers"; len(base.List(key)) < 2 {
 		s[key] = strings.Join(m.Bootstrap, ",")
 	}
@@ -153,24 +163,29 @@ const protocolMap = "listener.security.protocol.map"
 func listen(s map[string]string, all []endpoint) {
 	var bound, protocols, public []string
 	for _, e := range all {
-		bound, protocols = append(bound, e.String()), append(protocols, e.Name+":"+e.Protocol)
+		bound = append(bound, e.String())
+		protocols = append(protocols, e.Name+":"+e.Protocol)
 		if e.public != (config.Listener{}) {
 			public = append(public, e.Name+"://"+e.public.Address())
 		}
 	}
-	s["listeners"], s[protocolMap] = strings.Join(bound, ","), strings.Join(protocols, ",")
+	s["listeners"] = strings.Join(bound, ",")
+	s[protocolMap] = strings.Join(protocols, ",")
 	s["advertised.listeners"] = strings.Join(public, ",")
 }
 
 // findMember reads the member file, unless n has a Member already.
 func (n *Node) findMember(base *config.Broker) (err error) {
-	if n.home, err = filepath.Abs(base.MetadataHome()); err != nil || n.Member != nil {
+	n.home, err = filepath.Abs(base.MetadataHome())
+	if err != nil || n.Member != nil {
 		return err
 	}
-	name, m := filepath.Join(n.home, memberFile), new(Member)
+	name := filepath.Join(n.home, memberFile)
+	m := new(Member)
 	if info, err := n.fsys.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return nil // the server reports a directory that it cannot read
-	} else if err := n.readJSON(name, m); err != nil {
+	}
+	if err := n.readJSON(name, m); err != nil {
 		return fmt.Errorf("%w: restore it, or replace this node with an empty one", err)
 	}
 	n.Member = m
@@ -227,7 +242,8 @@ func (n *Node) Private() bool {
 // "". undo removes that again.
 func (n *Node) BecomeMember(host string) (undo func(), err error) {
 	if host == "" {
-		if host = advertised(n.Config, n.Config.InterBrokerListener()).Host; isLoopback(host) {
+		host = advertised(n.Config, n.Config.InterBrokerListener()).Host
+		if isLoopback(host) {
 			host = ""
 		}
 	}
@@ -237,7 +253,8 @@ func (n *Node) BecomeMember(host string) (undo func(), err error) {
 	}
 	if m.Host == "" {
 		return nil, errors.New("this machine has no network address: pass one with --host")
-	} else if err := checkHost(m.Host); err != nil {
+	}
+	if err := checkHost(m.Host); err != nil {
 		return nil, err
 	}
 	if own := n.Config.ControllerListeners(); len(own) > 0 {
@@ -261,7 +278,8 @@ func (n *Node) BecomeMember(host string) (undo func(), err error) {
 // listenFrom opens the first free port from that of p on, and stores it in p.
 func (m *Member) listenFrom(p *Port) (l net.Listener, err error) {
 	for range 100 {
-		if l, err = net.Listen("tcp", m.listener(*p).Address()); err == nil {
+		l, err = net.Listen("tcp", m.listener(*p).Address())
+		if err == nil {
 			break
 		}
 		p.Port++

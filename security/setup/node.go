@@ -34,7 +34,8 @@ const (
 	clientsFile  = "clients.json"
 	nodeFile     = "node.password"
 
-	public, secret fs.FileMode = 0o644, 0o600
+	public fs.FileMode = 0o644
+	secret fs.FileMode = 0o600
 
 	maxFileBytes = 4 << 20
 )
@@ -115,7 +116,8 @@ func (n *Node) load(change *Change) (*Node, error) {
 		return settings, n.Dir, err
 	}
 	var err error
-	if n.Config, n.Report, err = config.Load(o); err == nil && n.Member != nil {
+	n.Config, n.Report, err = config.Load(o)
+	if err == nil && n.Member != nil {
 		state := config.QuorumState{Member: true, Initial: config.NoInitialControllers}
 		if n.Member.Founder {
 			state.Initial = config.Standalone
@@ -153,7 +155,8 @@ func (n *Node) checkCluster(base *config.Broker, change *Change) error {
 func (n *Node) find(base *config.Broker) (err error) {
 	dirs := base.LogDirs()
 	n.store = filepath.Join(base.MetadataHome(), "raft", "metadata.db")
-	if n.logDir, err = filepath.Abs(dirs[0]); err != nil {
+	n.logDir, err = filepath.Abs(dirs[0])
+	if err != nil {
 		return err
 	}
 	if dir := base.String("metadata.log.dir"); dir != "" {
@@ -163,7 +166,8 @@ func (n *Node) find(base *config.Broker) (err error) {
 	for _, dir := range dirs {
 		// A broken link counts as a policy. A directory that cannot be searched serves no data.
 		info, err := os.Lstat(filepath.Join(dir, logdir.SecureDir))
-		if n.saved = err == nil && !info.Mode().IsRegular(); n.saved {
+		n.saved = err == nil && !info.Mode().IsRegular()
+		if n.saved {
 			home = dir
 			break
 		}
@@ -171,10 +175,12 @@ func (n *Node) find(base *config.Broker) (err error) {
 			return err
 		}
 	}
-	if home, err = filepath.Abs(home); err != nil {
+	home, err = filepath.Abs(home)
+	if err != nil {
 		return err
 	}
-	if n.Dir = filepath.Join(home, logdir.SecureDir); !n.saved {
+	n.Dir = filepath.Join(home, logdir.SecureDir)
+	if !n.saved {
 		return nil
 	}
 	n.Policy = new(Policy)
@@ -343,7 +349,8 @@ func replace(fsys vfs.FS, name string, data []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = f.WriteAt(data, 0)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
 		err = fsys.Rename(temporary, name)
 	}
 	if err != nil {

@@ -104,7 +104,8 @@ func (c *Change) apply(n *Node, base *config.Broker) (*Policy, error) {
 	}
 	p.KeepOpen = (p.KeepOpen || c.KeepOpen) && !c.Close
 	if c.Listen != nil {
-		p.Listen, p.Advertise = c.Listen, c.Advertise
+		p.Listen = c.Listen
+		p.Advertise = c.Advertise
 	}
 	if c.Cert != "" {
 		if err := p.useCertificate(c.Cert, c.Key, c.CA); err != nil {
@@ -134,9 +135,11 @@ func (p *Policy) addSecuredListeners(base *config.Broker) {
 				l.Port++
 			}
 		}
-		taken, p.Listen = append(taken, l), append(p.Listen, l.Address())
+		taken = append(taken, l)
+		p.Listen = append(p.Listen, l.Address())
 		address := ""
-		if l.Host = advertised(base, l.Name).Host; l.Host != "" {
+		l.Host = advertised(base, l.Name).Host
+		if l.Host != "" {
 			address = l.Address()
 		}
 		p.Advertise = append(p.Advertise, address)
@@ -183,7 +186,8 @@ func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error
 			if len(p.Listen) > 0 {
 				continue
 			}
-			if e.Protocol = saslSSL; strings.Contains(l.Name, plaintext) {
+			e.Protocol = saslSSL
+			if strings.Contains(l.Name, plaintext) {
 				e.Name = "" // a name that contains PLAINTEXT would now be misleading
 			}
 		}
@@ -248,7 +252,8 @@ func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
 	}
 	listen(s, all)
 	// A node without a controller listener still dials those of the others.
-	if name := base.ControllerEndpoint().Name; n.clustered && len(all) == clients {
+	name := base.ControllerEndpoint().Name
+	if n.clustered && len(all) == clients {
 		s[protocolMap] += "," + name + ":" + saslSSL
 		n.protect(s, base, name)
 		n.loginOfNodes(s, name)
@@ -276,7 +281,8 @@ func (n *Node) authorizer(base *config.Broker) map[string]string {
 	supers := slices.DeleteFunc(base.SuperUsers(), func(user string) bool {
 		return user == security.Anonymous || user == principal(Admin)
 	})
-	if supers = append(supers, principal(Admin)); n.Policy.open() {
+	supers = append(supers, principal(Admin))
+	if n.Policy.open() {
 		supers = append(supers, security.Anonymous)
 	}
 	if n.clustered {
@@ -293,7 +299,8 @@ func (n *Node) authorizer(base *config.Broker) map[string]string {
 // protect adds the certificate and SCRAM to the settings of a listener, unless it has a keystore
 // under its own prefix. It hides general settings, which an open broker may have left over.
 func (n *Node) protect(s map[string]string, base *config.Broker, listener string) bool {
-	view, prefix := base.ForListener(listener), "listener.name."+strings.ToLower(listener)+"."
+	view := base.ForListener(listener)
+	prefix := "listener.name." + strings.ToLower(listener) + "."
 	own := func(key string) bool { return view.Key(key) != key }
 	if own("ssl.keystore.location") || own("ssl.keystore.key") {
 		return false

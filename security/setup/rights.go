@@ -131,7 +131,8 @@ type User struct {
 // Users returns the users, sorted by principal.
 func (r *Rights) Users() []User {
 	supers := cmp.Or(r.authorizer, new(security.Authorizer)).SuperUsers
-	principals, rules := slices.Clone(supers), map[string][]string{}
+	principals := slices.Clone(supers)
+	rules := map[string][]string{}
 	for _, user := range r.users {
 		principals = append(principals, "User:"+user)
 	}
@@ -177,10 +178,12 @@ func (r *Rights) add(ctx context.Context, rule Rule, permission kmsg.ACLPermissi
 	if err != nil {
 		return err
 	}
-	acls, hints := withCreation(named), ""
+	acls := withCreation(named)
+	hints := ""
 	for _, c := range companions {
 		own := c.ownNames(named)
-		if acls = append(acls, own...); own != nil {
+		acls = append(acls, own...)
+		if own != nil {
 			hints += fmt.Sprintf("%s. For one not named %s or %[2]s-*, add --%s NAME.\n",
 				c.need, prose.Visible(userOf(rule.User)), word(c.kind))
 		}
@@ -218,7 +221,8 @@ func (r *Rights) revoke(ctx context.Context, rule Rule, permission kmsg.ACLPermi
 	wanted := withCreation(named)
 	matches := func(a security.ACL) bool {
 		return slices.ContainsFunc(wanted, func(w security.ACL) bool {
-			if w.Host = cmp.Or(rule.From, a.Host); w.Operation == kmsg.ACLOperationAll {
+			w.Host = cmp.Or(rule.From, a.Host)
+			if w.Operation == kmsg.ACLOperationAll {
 				w.Operation = a.Operation
 			}
 			return w == a
@@ -238,9 +242,11 @@ func (r *Rights) revoke(ctx context.Context, rule Rule, permission kmsg.ACLPermi
 		r.noteOverruled(named, deny)
 	}
 	denial := named[0]
-	if denial.Permission = deny; !found && r.acls.Contains(denial) {
+	denial.Permission = deny
+	if !found && r.acls.Contains(denial) {
 		return fmt.Errorf(`to undo "%s", add --deny`, format(denial))
-	} else if !found {
+	}
+	if !found {
 		return fmt.Errorf(`there is no rule "%s": see "broker user list"`, format(named[0]))
 	}
 	return nil
@@ -279,14 +285,16 @@ func (r *Rights) noteUnknown(user string) {
 // decide authorizes the request that a describes, as the broker would.
 func (r *Rights) decide(a security.ACL) (allowed bool, sentence string) {
 	address, _, _ := strings.Cut(a.Host, "/")
-	who, resource := security.Subject{Principal: a.Principal}, a.Resource
+	who := security.Subject{Principal: a.Principal}
+	resource := a.Resource
 	who.Addr, _ = netip.ParseAddr(address)
 	if a.Pattern == prefixed {
 		resource.Name += "*" // a name that matches the prefix and no longer pattern
 	}
 	d := cmp.Or(r.authorizer, new(security.Authorizer)).Authorize(r.acls, who,
 		a.Operation, resource)
-	verb, reason := "may not", "because no rule allows it."
+	verb := "may not"
+	reason := "because no rule allows it."
 	if d.Allowed {
 		verb = "may"
 	}
@@ -321,7 +329,8 @@ type Decision struct {
 
 // Decide authorizes each request that rule names, as the broker would.
 func (r *Rights) Decide(rule Rule) (v Verdict, err error) {
-	if v.requests, err = rule.acls(allow); err != nil {
+	v.requests, err = rule.acls(allow)
+	if err != nil {
 		return v, err
 	}
 	v.Allowed = true
@@ -333,7 +342,8 @@ func (r *Rights) Decide(rule Rule) (v Verdict, err error) {
 		}
 		d := Decision{Action: word(tools.OperationName(a.Operation)), Resource: resourceWord(a)}
 		d.Allowed, d.Reason = r.decide(a)
-		v.Allowed, v.Decisions = v.Allowed && d.Allowed, append(v.Decisions, d)
+		v.Allowed = v.Allowed && d.Allowed
+		v.Decisions = append(v.Decisions, d)
 	}
 	return v, nil
 }
@@ -359,7 +369,8 @@ func (r *Rights) Why(_ context.Context, rule Rule) error {
 	} else {
 		err = ErrDenied
 	}
-	if r.noteUnknown(rule.User); r.authorizer == nil {
+	r.noteUnknown(rule.User)
+	if r.authorizer == nil {
 		r.printf("Note: this assumes no super users and the default; a broker reveals neither. " +
 			"Pass its --config.")
 	}

@@ -96,7 +96,8 @@ func (r Rule) acls(permission kmsg.ACLPermissionType) (acls []security.ACL, err 
 	add := func(action, resource string) {
 		a, parseErr := r.acl(action, resource)
 		a.Permission = permission
-		acls, err = append(acls, a), cmp.Or(err, parseErr)
+		acls = append(acls, a)
+		err = cmp.Or(err, parseErr)
 	}
 	for _, resource := range r.Resources {
 		for action := range strings.SplitSeq(r.Actions, ",") {
@@ -125,12 +126,14 @@ func (r Rule) acl(action, resource string) (a security.ACL, err error) {
 	}
 	kind, name, typed := strings.Cut(resource, ":")
 	if !typed {
-		kind, name = "topic", resource
+		kind = "topic"
+		name = resource
 	}
 	a = security.ACL{
 		Principal: principal(r.User), Host: cmp.Or(r.From, security.Wildcard), Pattern: literal,
 	}
-	if a.Resource.Type, _ = kmsg.ParseACLResourceType(kind); a.Resource.Type < topic {
+	a.Resource.Type, _ = kmsg.ParseACLResourceType(kind)
+	if a.Resource.Type < topic {
 		return a, fmt.Errorf("%q: the types are topic, group, transactional-id, cluster, "+
 			"delegation-token and user", resource)
 	}
@@ -138,7 +141,8 @@ func (r Rule) acl(action, resource string) (a security.ACL, err error) {
 		name = security.ClusterName
 	}
 	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
-		name, a.Pattern = prefix, prefixed
+		name = prefix
+		a.Pattern = prefixed
 	}
 	if name == "" || a.Resource.Type == topic && name != security.Wildcard &&
 		protocol.CheckTopicName(name) != nil {
@@ -177,9 +181,11 @@ func (c companion) ownNames(acls []security.ACL) []security.ACL {
 	}
 	exact := acls[i]
 	exact.Resource = security.Resource{Type: c.kind, Name: userOf(exact.Principal)}
-	exact.Operation, exact.Pattern = c.op, literal
+	exact.Operation = c.op
+	exact.Pattern = literal
 	family := exact
-	family.Resource.Name, family.Pattern = exact.Resource.Name+"-", prefixed
+	family.Resource.Name = exact.Resource.Name + "-"
+	family.Pattern = prefixed
 	return []security.ACL{exact, family}
 }
 
@@ -212,9 +218,11 @@ func format(a security.ACL) string {
 	}
 	var from []string
 	if a.Host != security.Wildcard {
-		r.From, from = a.Host, []string{"--from", a.Host}
+		r.From = a.Host
+		from = []string{"--from", a.Host}
 	}
-	verb, args := []string{word(a.Permission)}, []string{r.User, r.Actions, r.Resources[0]}
+	verb := []string{word(a.Permission)}
+	args := []string{r.User, r.Actions, r.Resources[0]}
 	command := prose.Command(slices.Concat(verb, args, from)...)
 	if strings.HasPrefix(r.User, "-") || strings.HasPrefix(r.Resources[0], "-") {
 		command = prose.Command(slices.Concat(verb, from, []string{"--"}, args)...)

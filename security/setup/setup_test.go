@@ -100,7 +100,8 @@ func TestListeners(t *testing.T) {
 		},
 	} {
 		cfg := load(t, t.TempDir(), test.settings, &Change{Policy: test.policy}).Config
-		l, a := cfg.String("listeners"), cfg.String("advertised.listeners")
+		l := cfg.String("listeners")
+		a := cfg.String("advertised.listeners")
 		if l != test.listeners || a != test.advertised {
 			t.Errorf("%+v: %s advertised as %s", test.policy, l, a)
 		}
@@ -148,7 +149,8 @@ func TestInterruptedSaveLocksWhollyOrNotAtAll(t *testing.T) {
 		stride = 1
 	}
 	for steps, done := 0, false; !done; steps += stride {
-		dir, left := t.TempDir(), steps
+		dir := t.TempDir()
+		left := steps
 		n := load(t, dir, "", &Change{})
 		n.fsys = vfs.Inject(vfs.OS, func(op vfs.Op) error {
 			if op.Kind.Changes() && op.Kind != vfs.OpSync && op.Kind != vfs.OpSyncDir {
@@ -165,7 +167,8 @@ func TestInterruptedSaveLocksWhollyOrNotAtAll(t *testing.T) {
 			return content(t, n, caKeyFile) + content(t, n, keyFile) + content(t, n, pendingFile)
 		}
 		before := ""
-		if n = load(t, dir, "", nil); n.Policy != nil || done {
+		n = load(t, dir, "", nil)
+		if n.Policy != nil || done {
 			before = secrets()
 		}
 		n = load(t, dir, "", &Change{})
@@ -354,7 +357,8 @@ func TestRights(t *testing.T) {
 	want, err := os.ReadFile(file)
 	must(t, err)
 	var out strings.Builder
-	store, authorizer := new(memory), &security.Authorizer{SuperUsers: []string{"User:admin"}}
+	store := new(memory)
+	authorizer := &security.Authorizer{SuperUsers: []string{"User:admin"}}
 	for line := range strings.Lines(string(want)) {
 		w := append(strings.Fields(line), "", "")
 		if w[0] != "$" {

@@ -132,12 +132,14 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 	}
 	for _, name := range n.listeners {
 		var local config.Listener
-		if local.Host, local.Port = network.SplitAddr(addrs[name]); isWildcard(local.Host) {
+		local.Host, local.Port = network.SplitAddr(addrs[name])
+		if isWildcard(local.Host) {
 			local.Host = "127.0.0.1"
 		}
 		l := n.publicAddress(name)
 		l.Port = cmp.Or(l.Port, local.Port)
-		r.Local, r.Public = cmp.Or(r.Local, local.Address()), append(r.Public, l.Address())
+		r.Local = cmp.Or(r.Local, local.Address())
+		r.Public = append(r.Public, l.Address())
 	}
 	if err := n.writeJSON(runningFile, r); err != nil {
 		return err
@@ -196,7 +198,8 @@ var errNotOwner = errors.New("run this as root or as the broker's user")
 
 func (n *Node) password(file string) (string, error) {
 	text, err := config.ReadText(n.path(file)) // an operator may have restored it by hand
-	switch text = strings.TrimSpace(text); {
+	text = strings.TrimSpace(text)
+	switch {
 	case err == nil && text == "":
 		err = fmt.Errorf("%s is empty: %s", n.path(file), recoveryAdvice)
 	case errors.Is(err, fs.ErrNotExist):
@@ -229,7 +232,8 @@ var ErrPending = errors.New(`the new password takes effect with "secure apply" o
 func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password string) error {
 	if n.clustered && n.exists(pendingFile) {
 		return errors.New(`the cluster is not secured yet: start it, or run "broker secure apply"`)
-	} else if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
+	}
+	if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
 		return err
 	}
 	s, err := n.Connect(ctx, stopped)
@@ -239,9 +243,11 @@ func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password str
 	}
 	if err != nil && n.clustered { // a later start would not tell the other nodes
 		return errors.Join(err, n.fsys.Remove(n.path(pendingFile)))
-	} else if err != nil {
+	}
+	if err != nil {
 		return ErrPending
-	} else if err := n.writeClientFiles(); err != nil || !n.clustered {
+	}
+	if err := n.writeClientFiles(); err != nil || !n.clustered {
 		return err
 	}
 	return n.sharePassword(ctx, password)

@@ -33,29 +33,34 @@ var ErrControllerOnly = errors.New("this node is only a controller, and serves n
 func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	if n.Policy == nil {
 		return nil, n.NotLocked()
-	} else if err := n.CheckRemoved(); err != nil {
+	}
+	if err := n.CheckRemoved(); err != nil {
 		return nil, err
-	} else if n.Config.ControllerOnly() {
+	}
+	if n.Config.ControllerOnly() {
 		return nil, ErrControllerOnly
 	}
 	password, err := n.password(passwordFile)
 	if !n.Running() && n.clustered {
 		return nil, errors.New("this node is not running, and only a running one of a cluster " +
 			"can answer")
-	} else if !n.Running() && !errors.Is(err, errNotOwner) {
+	}
+	if !n.Running() && !errors.Is(err, errNotOwner) {
 		return stopped, nil
 	}
 	r := n.run()
 	if r == nil {
 		return nil, cmp.Or(err,
 			errors.New(`the running broker is not secured yet: run "broker secure apply"`))
-	} else if r.Local == "" {
+	}
+	if r.Local == "" {
 		return nil, errors.New("this node has joined, but is not ready yet: see its log")
 	}
 	s, err := n.logIn(ctx, r, mechanism, Admin, password, err)
 	if err != nil && n.clustered { // another node may have changed the password
 		password, nodeErr := n.password(nodeFile)
-		if s, nodeErr = n.logIn(ctx, r, "PLAIN", NodeUser, password, nodeErr); nodeErr == nil {
+		s, nodeErr = n.logIn(ctx, r, "PLAIN", NodeUser, password, nodeErr)
+		if nodeErr == nil {
 			return s, nil
 		}
 	}
@@ -84,10 +89,12 @@ func (n *Node) logIn(
 	if err != nil {
 		return nil, err
 	}
-	if _, err = admin.Users(ctx); err == nil {
+	_, err = admin.Users(ctx)
+	if err == nil {
 		return admin, nil
 	}
-	if admin.Close(); errors.Is(err, kerr.SaslAuthenticationFailed) {
+	admin.Close()
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		err = fmt.Errorf("the broker refuses %s: %s", n.path(passwordFile), recoveryAdvice)
 	}
 	return nil, err

@@ -16,7 +16,8 @@ func unmarshalBER(data []byte, into any) error {
 	tag, content, _, ok := readBER(data, 0)
 	if !ok {
 		return errFormat
-	} else if _, err := asn1.Unmarshal(appendDER(nil, tag, content), into); err != nil {
+	}
+	if _, err := asn1.Unmarshal(appendDER(nil, tag, content), into); err != nil {
 		return errFormat
 	}
 	return nil
@@ -27,9 +28,12 @@ func readBER(data []byte, depth int) (tag byte, content, rest []byte, ok bool) {
 	if len(data) < 2 || depth > maxNesting {
 		return 0, nil, nil, false
 	}
-	tag, size, rest := data[0], int(data[1]), data[2:]
+	tag = data[0]
+	size := int(data[1])
+	rest = data[2:]
 	open := size == 0x80 && tag&constructed != 0
-	if digits := size & 0x7f; open {
+	digits := size & 0x7f
+	if open {
 		size = len(rest)
 	} else if size >= 0x80 {
 		if digits > min(len(rest), 4) {
@@ -40,17 +44,21 @@ func readBER(data []byte, depth int) (tag byte, content, rest []byte, ok bool) {
 	}
 	if size < 0 || size > len(rest) {
 		return 0, nil, nil, false
-	} else if tag&constructed == 0 {
+	}
+	if tag&constructed == 0 {
 		return tag, rest[:size], rest[size:], true
 	}
 	pieces := tag == asn1.TagOctetString|constructed
 	for inner := rest[:size]; len(inner) > 0 || open; {
 		innerTag, value, after, ok := readBER(inner, depth+1)
-		switch inner = after; {
+		inner = after
+		switch {
 		case !ok:
 			return 0, nil, nil, false
 		case open && innerTag == 0:
-			size, inner, open = len(rest)-len(after), nil, false
+			size = len(rest) - len(after)
+			inner = nil
+			open = false
 		case pieces:
 			content = append(content, value...)
 		default:

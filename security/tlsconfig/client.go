@@ -53,7 +53,8 @@ func ClientWithWarnings(props map[string]string) (*tls.Config, []string, error) 
 	}
 	m.config.RootCAs = poolOf(m.trusted)
 	if algorithm, ok := props["ssl.endpoint.identification.algorithm"]; ok {
-		if algorithm = strings.Trim(algorithm, ` "`); algorithm == "" || algorithm == "none" {
+		algorithm = strings.Trim(algorithm, ` "`)
+		if algorithm == "" || algorithm == "none" {
 			verifyServer(m.config, func(x509.Certificate) error { return nil })
 		}
 	}

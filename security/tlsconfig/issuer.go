@@ -117,7 +117,8 @@ func create(
 		return nil, err
 	}
 	now := time.Now()
-	template.NotBefore, template.NotAfter = now.Add(min(validity, 0)-backdating), now.Add(validity)
+	template.NotBefore = now.Add(min(validity, 0) - backdating)
+	template.NotAfter = now.Add(validity)
 	template.BasicConstraintsValid = true
 	parent := tls.Certificate{Leaf: template, PrivateKey: key}
 	if issuer != nil {
@@ -132,7 +133,8 @@ func create(
 	if !issuedBy(parent.Leaf, parent.Leaf) {
 		c.Certificate = append(c.Certificate, parent.Certificate...)
 	}
-	if c.Leaf, err = x509.ParseCertificate(der); err != nil {
+	c.Leaf, err = x509.ParseCertificate(der)
+	if err != nil {
 		return nil, err
 	}
 	return &Identity{c}, nil

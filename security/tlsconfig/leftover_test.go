@@ -39,7 +39,9 @@ func (p party) certify(subject party, validFor time.Duration) []byte {
 }
 
 func TestKeyIsServedWithItsOwnChain(t *testing.T) {
-	root, middle, leaf := newParty("root"), newParty("middle"), newParty("leaf")
+	root := newParty("root")
+	middle := newParty("middle")
+	leaf := newParty("leaf")
 	want := [][]byte{middle.certify(leaf, time.Hour), root.certify(middle, time.Hour)}
 	der := must(x509.MarshalPKCS8PrivateKey(leaf.key))
 	certificate := func(der []byte) keystore.Certificate {

@@ -51,7 +51,8 @@ func (a attribute) String() string {
 	if err != nil || a.Value.Tag == asn1.TagNumericString {
 		return fmt.Sprintf("%s=#%x", keyword, a.Value.FullBytes)
 	}
-	start, end := len(text)-len(strings.TrimLeft(text, " \r")), len(strings.TrimRight(text, " \r"))
+	start := len(text) - len(strings.TrimLeft(text, " \r"))
+	end := len(strings.TrimRight(text, " \r"))
 	out := []byte(keyword + "=")
 	for i, c := range []byte(text) {
 		switch {

@@ -29,7 +29,8 @@ func TestRulesMatchKafka(t *testing.T) {
 		got := "invalid"
 		if rules, err := parseRules(row[0]); err == nil {
 			name, err := mapName(rules, row[1])
-			if got = "=" + name; err != nil {
+			got = "=" + name
+			if err != nil {
 				got = "no match"
 			}
 		}

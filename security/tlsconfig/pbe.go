@@ -36,7 +36,9 @@ const (
 	// zero bytes.
 	nullPassword = "\x00"
 
-	forKey, forIV, forMAC = 1, 2, 3
+	forKey = 1
+	forIV  = 2
+	forMAC = 3
 )
 
 var errScheme = errors.New("the encryption is not supported: convert it with " +
@@ -62,7 +64,8 @@ func decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) ([]b
 	var block cipher.Block
 	var iv []byte
 	var p pbeParameters
-	name, plain := scheme.Algorithm.String(), make([]byte, len(data))
+	name := scheme.Algorithm.String()
+	plain := make([]byte, len(data))
 	if name != pbes2 && (unmarshalBER(scheme.Parameters.FullBytes, &p) != nil || !p.valid()) {
 		return nil, errScheme
 	}
@@ -96,7 +99,8 @@ func decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) ([]b
 	}
 	if block == nil {
 		return nil, errScheme
-	} else if len(iv) != block.BlockSize() || len(data)%len(iv) != 0 {
+	}
+	if len(iv) != block.BlockSize() || len(data)%len(iv) != 0 {
 		return nil, errFormat
 	}
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, data)
@@ -111,10 +115,12 @@ func openPBES2(scheme pkix.AlgorithmIdentifier, password string) (block cipher.B
 	if unmarshalBER(scheme.Parameters.FullBytes, &p) != nil {
 		return nil, nil
 	}
-	size, open := 24, des.NewTripleDESCipher
+	size := 24
+	open := des.NewTripleDESCipher
 	if name := p.Scheme.Algorithm.String(); name != "1.2.840.113549.3.7" {
 		sizes := map[string]int{"2": 16, "22": 24, "42": 32}
-		size, open = sizes[strings.TrimPrefix(name, "2.16.840.1.101.3.4.1.")], aes.NewCipher
+		size = sizes[strings.TrimPrefix(name, "2.16.840.1.101.3.4.1.")]
+		open = aes.NewCipher
 	}
 	if key, err := p.derive(password, size); size > 0 && err == nil {
 		block, _ = open(key)
@@ -132,7 +138,8 @@ func (p pbes2Parameters) derive(password string, size int) ([]byte, error) {
 	}
 	_, err := asn1.Unmarshal(p.Derivation.Parameters.FullBytes, &d)
 	hash := hashes[cmp.Or(d.Function.Algorithm.String(), "1.2.840.113549.2.7")]
-	if size = cmp.Or(size, d.Size); err != nil || p.Derivation.Algorithm.String() != pbkdf2OID ||
+	size = cmp.Or(size, d.Size)
+	if err != nil || p.Derivation.Algorithm.String() != pbkdf2OID ||
 		hash == 0 || size > 128 || !(pbeParameters{Iterations: d.Iterations}).valid() {
 		return nil, errScheme
 	}
@@ -166,9 +173,11 @@ func (p pbeParameters) derive(hash crypto.Hash, password string, purpose byte, s
 		}
 		out = append(out, sum...)
 		for block := range slices.Chunk(input[v:], v) {
-			for i, carry := v-1, 1; i >= 0; i-- {
+			carry := 1
+			for i := v - 1; i >= 0; i-- {
 				carry += int(block[i]) + int(sum[i%len(sum)])
-				block[i], carry = byte(carry), carry>>8
+				block[i] = byte(carry)
+				carry = carry >> 8
 			}
 		}
 	}

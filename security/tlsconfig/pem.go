@@ -64,10 +64,12 @@ func (s *store) decodePEM(text, password string) error {
 		body := text[:end[0]]
 		text = text[end[1]:]
 		if m := pemHeaders.FindStringSubmatch(body); m != nil {
-			block.Headers, body = map[string]string{"DEK-Info": m[1]}, body[len(m[0]):]
+			block.Headers = map[string]string{"DEK-Info": m[1]}
+			body = body[len(m[0]):]
 		}
 		var err error
-		if block.Bytes, err = decodeBase64(body); err != nil {
+		block.Bytes, err = decodeBase64(body)
+		if err != nil {
 			return fmt.Errorf("PEM block %d is damaged: it is not base64", n)
 		}
 		if err := s.addBlock(block, password); err != nil {

@@ -91,15 +91,18 @@ func (s *store) decodePKCS12(data []byte, p passwords) error {
 			unmarshalBER(c.Content.Bytes, &der) != nil {
 			continue
 		}
-		id, index := bag.attribute(localKeyID), len(s.certs)
+		id := bag.attribute(localKeyID)
+		index := len(s.certs)
 		key := slices.IndexFunc(keys, func(k safeBag) bool {
 			return bytes.Equal(k.attribute(localKeyID), id) && (id != nil || index == 0)
 		})
 		if s.trust && key < 0 && bag.attribute(javaTrusted) == nil {
 			continue // a key's issuers are not trusted for being in its chain
-		} else if err := s.addCertificate(der); err != nil {
+		}
+		if err := s.addCertificate(der); err != nil {
 			return err
-		} else if key >= 0 && len(s.certs) > index {
+		}
+		if key >= 0 && len(s.certs) > index {
 			leaves[key] = index
 		}
 	}
@@ -135,8 +138,9 @@ func readBags(data []byte, password string) (all []safeBag, err error) {
 	var signed []byte
 	var contents []contentInfo
 	err = unmarshalBER(data, &file)
-	if err = cmp.Or(err, unmarshalBER(file.Safe.Content.Bytes, &signed),
-		unmarshalBER(signed, &contents)); err != nil {
+	err = cmp.Or(err, unmarshalBER(file.Safe.Content.Bytes, &signed),
+		unmarshalBER(signed, &contents))
+	if err != nil {
 		return nil, err
 	}
 	// Like Java, skip the integrity check without a MAC or without a password.
@@ -153,14 +157,16 @@ func readBags(data []byte, password string) (all []safeBag, err error) {
 			err = unmarshalBER(c.Content.Bytes, &plain)
 			err = cmp.Or(err, unmarshalBER(plain, &bags))
 		case encryptedContent:
-			if plain, err = decryptContent(c.Content.Bytes, password); err == nil &&
+			plain, err = decryptContent(c.Content.Bytes, password)
+			if err == nil &&
 				unmarshalBER(plain, &bags) != nil {
 				err = errStorePassword
 			}
 		default:
 			err = fmt.Errorf("PKCS12 content of the type %v is not supported", c.Type)
 		}
-		if all = append(all, bags...); err != nil {
+		all = append(all, bags...)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -201,7 +207,8 @@ func (m macData) verify(signed []byte, password string) (err error) {
 			"keytool -importkeystore", algorithm.Algorithm)
 	}
 	mac := hmac.New(hash.New, key)
-	if mac.Write(signed); !hmac.Equal(mac.Sum(nil), m.Digest.Value) {
+	mac.Write(signed)
+	if !hmac.Equal(mac.Sum(nil), m.Digest.Value) {
 		return errStorePassword
 	}
 	return nil

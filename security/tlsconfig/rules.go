@@ -34,7 +34,8 @@ type rule struct {
 func parseRules(text string) ([]rule, error) {
 	var rules []rule
 	for {
-		if text = strings.TrimLeft(text, ", \t\r\n"); text == "" {
+		text = strings.TrimLeft(text, ", \t\r\n")
+		if text == "" {
 			return rules, nil
 		}
 		m := ruleSyntax.FindStringSubmatch(text)
@@ -48,18 +49,21 @@ func parseRules(text string) ([]rule, error) {
 				return nil, fmt.Errorf("rule %d: %w", len(rules)+1, err)
 			}
 		}
-		rules, text = append(rules, r), text[len(m[0]):]
+		rules = append(rules, r)
+		text = text[len(m[0]):]
 	}
 }
 
 func (r *rule) compile(pattern, replacement string) (err error) {
-	if r.whole, err = config.CompilePattern(pattern); err != nil {
+	r.whole, err = config.CompilePattern(pattern)
+	if err != nil {
 		return err
 	}
 	if nestedClass.MatchString(pattern) {
 		return errors.New("nested character classes are not supported")
 	}
-	if r.pattern, err = regexp.Compile(pattern); err != nil {
+	r.pattern, err = regexp.Compile(pattern)
+	if err != nil {
 		return err
 	}
 	r.emptyAtEnd, _ = regexp.MatchString(`\Ax(?:`+pattern+`)`, "x")

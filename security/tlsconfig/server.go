@@ -52,7 +52,8 @@ func NewServer(cfg *config.Broker, log *slog.Logger) (*Server, error) {
 		metrics: newMetrics(cfg.ListenerName()),
 	}
 	var err error
-	if s.rules, err = parseRules(cfg.String(rulesKey)); err != nil {
+	s.rules, err = parseRules(cfg.String(rulesKey))
+	if err != nil {
 		return nil, cfg.Invalid(rulesKey, err.Error())
 	}
 	m, err := s.load(s.settings)
@@ -100,7 +101,8 @@ func (s *Server) Check(cfg *config.Broker) error {
 	}
 	for _, before := range old.config.Certificates {
 		for _, after := range m.config.Certificates {
-			if err = checkSuccessor(cfg, before.Leaf, after.Leaf); err == nil {
+			err = checkSuccessor(cfg, before.Leaf, after.Leaf)
+			if err == nil {
 				break
 			}
 		}
@@ -110,13 +112,15 @@ func (s *Server) Check(cfg *config.Broker) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.checked, s.due = m.digest, time.Time{}
+	s.checked = m.digest
+	s.due = time.Time{}
 	return nil
 }
 
 // checkSuccessor requires that a new certificate keeps the names of the old one.
 func checkSuccessor(cfg *config.Broker, before, after *x509.Certificate) error {
-	from, to := subjectOf(before), subjectOf(after)
+	from := subjectOf(before)
+	to := subjectOf(after)
 	if !strings.EqualFold(from, to) && !cfg.Bool("ssl.allow.dn.changes") {
 		return fmt.Errorf(
 			"the subject would change from %q to %q, and ssl.allow.dn.changes is false",
@@ -144,7 +148,8 @@ func (s *Server) Update(cfg *config.Broker) error {
 	}
 	s.settings = next
 	m, err := s.load(next)
-	if s.stale.Store(err != nil); err == nil {
+	s.stale.Store(err != nil)
+	if err == nil {
 		s.adoptLocked(m, "TLS settings updated")
 	}
 	return err
@@ -159,7 +164,8 @@ func (s *Server) refresh() *material {
 	if now := time.Now(); !now.Before(s.due) {
 		s.due = now.Add(rereadInterval)
 		err := s.reloadLocked(now)
-		if s.stale.Store(err != nil); err == nil {
+		s.stale.Store(err != nil)
+		if err == nil {
 			s.failure = ""
 		} else if err.Error() != s.failure {
 			s.failure = err.Error()
@@ -205,7 +211,8 @@ func (s *Server) build(snap *snapshot, now time.Time) (*material, error) {
 	}
 	c := m.config
 	c.Certificates = slices.DeleteFunc(c.Certificates, func(c tls.Certificate) bool {
-		if err = s.checkDates(c.Leaf, now); err != nil {
+		err = s.checkDates(c.Leaf, now)
+		if err != nil {
 			m.warnSkipped(snap.Key(keys[0]), []error{err})
 		}
 		return err != nil
@@ -214,7 +221,8 @@ func (s *Server) build(snap *snapshot, now time.Time) (*material, error) {
 		return nil, snap.Invalid(keys[0], err.Error())
 	}
 	// Connections are long-lived, and a resumed session would outlast a change of the stores.
-	c.SessionTicketsDisabled, c.DynamicRecordSizingDisabled = true, true
+	c.SessionTicketsDisabled = true
+	c.DynamicRecordSizingDisabled = true
 	c.ClientCAs = poolOf(m.trusted)
 	switch snap.values["ssl.client.auth"] {
 	case "required":
@@ -263,7 +271,8 @@ func (s *Server) remindLocked(now time.Time) {
 	}
 	leaf := firstToExpire(s.current.Load().leaves())
 	log := s.log.With("subject", subjectOf(leaf), "expires", leaf.NotAfter)
-	wait, left := 24*time.Hour, leaf.NotAfter.Sub(now)
+	wait := 24 * time.Hour
+	left := leaf.NotAfter.Sub(now)
 	switch {
 	case left <= 0:
 		log.Error("TLS certificate has expired; clients reject it until its file is replaced")

@@ -272,7 +272,8 @@ func TestExpiryIsAnnounced(t *testing.T) {
 func TestDynamicUpdatesAreChecked(t *testing.T) {
 	s := newSite(t, "ssl.client.auth=requested")
 	other := s.file + "2"
-	moved, anyName := keystoreFile+"="+other, "ssl.allow.dn.changes=true"
+	moved := keystoreFile + "=" + other
+	anyName := "ssl.allow.dn.changes=true"
 	wantError(t, s.Check(s.view(moved)), "no such file")
 	wantError(t, s.Update(s.view(moved)), "no such file")
 	s.serves("first")

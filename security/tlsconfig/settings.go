@@ -108,7 +108,8 @@ func (s settings) read() (*snapshot, error) {
 		data := []byte(s.values[key])
 		if strings.HasSuffix(key, ".location") {
 			var err error
-			if data, err = snap.readFile(config.ExpandHome(s.values[key])); err != nil {
+			data, err = snap.readFile(config.ExpandHome(s.values[key]))
+			if err != nil {
 				if e, ok := errors.AsType[*fs.PathError](err); ok {
 					err = e.Err
 				}
@@ -130,7 +131,8 @@ func (s *snapshot) readFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("user %d may not read it", os.Getuid())
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
@@ -161,9 +163,11 @@ func (s *snapshot) decode() (*material, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m.config.Certificates, err = own.chains(); errors.Is(err, ErrNoKey) {
+		m.config.Certificates, err = own.chains()
+		if errors.Is(err, ErrNoKey) {
 			return nil, s.Invalid(keys[0], err.Error()+": add it, or name its file in "+keyFile)
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, s.Invalid(keys[0], err.Error())
 		}
 		m.warnSkipped(s.Key(keys[0]), own.skipped)
@@ -173,7 +177,8 @@ func (s *snapshot) decode() (*material, error) {
 		if err := s.fill(&trust, "ssl.truststore", keys); err != nil {
 			return nil, err
 		}
-		if m.trusted = trust.certs; len(m.trusted) == 0 {
+		m.trusted = trust.certs
+		if len(m.trusted) == 0 {
 			return nil, s.Invalid(keys[0], trust.explain(errNoCertificate).Error())
 		}
 		m.warnSkipped(s.Key(keys[0]), trust.skipped)
@@ -198,9 +203,11 @@ func (s *snapshot) fill(into *store, prefix string, keys []string) error {
 	p := passwords{store: s.values[prefix+".password"]}
 	p.key = cmp.Or(s.values["ssl.key.password"], p.store)
 	for _, key := range keys {
-		if err := into.decode(s.contents[key], p); errors.Is(err, errStorePassword) {
+		err := into.decode(s.contents[key], p)
+		if errors.Is(err, errStorePassword) {
 			return s.Invalid(key, s.Key(prefix+".password")+" is wrong or missing")
-		} else if err != nil {
+		}
+		if err != nil {
 			return s.Invalid(key, err.Error())
 		}
 	}

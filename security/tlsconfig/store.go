@@ -105,10 +105,12 @@ func (s *store) addKey(key any, err error) error {
 
 // addEntry is like addKey for a store, which may contain other keys than the intended one.
 func (s *store) addEntry(key any, err error, e entry) error {
-	if err = s.addKey(key, err); errors.Is(err, errKeyType) {
+	err = s.addKey(key, err)
+	if errors.Is(err, errKeyType) {
 		s.skipped = append(s.skipped, err)
 		return nil
-	} else if err == nil {
+	}
+	if err == nil {
 		e.Signer = s.keys[len(s.keys)-1].Signer
 		s.keys[len(s.keys)-1] = e
 	}
@@ -206,7 +208,8 @@ func (s *store) chains() ([]tls.Certificate, error) {
 // several that fit, it prefers one that has not expired, and then the nearest after the key's own.
 func (s *store) chainOf(key entry) []*x509.Certificate {
 	from := min(key.from, len(s.certs))
-	certs, now := slices.Concat(s.certs[from:], s.certs[:from]), time.Now()
+	certs := slices.Concat(s.certs[from:], s.certs[:from])
+	now := time.Now()
 	find := func(fits func(*x509.Certificate) bool) int {
 		current := func(c *x509.Certificate) bool { return now.Before(c.NotAfter) && fits(c) }
 		if i := slices.IndexFunc(certs, current); i >= 0 {

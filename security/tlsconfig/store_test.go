@@ -89,7 +89,8 @@ func TestTruststoresTrustNoMoreThanInJava(t *testing.T) {
 		for _, cert := range s.certs {
 			names = append(names, cert.Subject.CommonName)
 		}
-		if slices.Sort(names); err != nil || strings.Join(names, " ") != c[2] {
+		slices.Sort(names)
+		if err != nil || strings.Join(names, " ") != c[2] {
 			t.Errorf("%v: %v, %v", c, names, err)
 		}
 	}
@@ -124,7 +125,8 @@ func TestPEMAsPeopleSaveIt(t *testing.T) {
 }
 
 func TestUnusableSettingsAreExplained(t *testing.T) {
-	key, chain := keyInline+"="+fixture("ec.key"), chainInline+"="+fixture("ec.pem")
+	key := keyInline + "=" + fixture("ec.key")
+	chain := chainInline + "=" + fixture("ec.pem")
 	ca := must(NewAuthority("ca", time.Hour))
 	old := must(ca.Issue(pkix.Name{CommonName: "old"}, nil, -time.Hour))
 	for want, set := range map[string][]string{

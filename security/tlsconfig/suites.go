@@ -19,7 +19,8 @@ func (s settings) list(key string) []string {
 // restrict applies the enabled protocols and cipher suites. It never enables an unlisted one.
 func (m *material) restrict(s settings) error {
 	protocols := s.list(protocolsKey)
-	tls12, tls13 := len(protocols) == 0, len(protocols) == 0
+	tls12 := len(protocols) == 0
+	tls13 := len(protocols) == 0
 	for _, name := range protocols {
 		switch strings.ToLower(name) {
 		case "tlsv1.2":
@@ -41,7 +42,9 @@ func (m *material) restrict(s settings) error {
 		if tls13 && !usable && len(for13) > 0 {
 			m.warnf("%s: only TLS 1.2 is on, since %s", s.Key(suitesKey), needs)
 		}
-		if tls12, tls13 = tls12 && len(for12) > 0, tls13 && usable; !tls12 && !tls13 {
+		tls12 = tls12 && len(for12) > 0
+		tls13 = tls13 && usable
+		if !tls12 && !tls13 {
 			return s.Invalid(suitesKey, "no supported suite fits the enabled protocols; "+needs)
 		}
 		m.config.CipherSuites = for12
@@ -52,7 +55,8 @@ func (m *material) restrict(s settings) error {
 			return nil
 		}
 	}
-	m.config.MinVersion, m.config.MaxVersion = tls.VersionTLS12, tls.VersionTLS13
+	m.config.MinVersion = tls.VersionTLS12
+	m.config.MaxVersion = tls.VersionTLS13
 	if !tls12 {
 		m.config.MinVersion = tls.VersionTLS13
 	}

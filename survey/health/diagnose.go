@@ -95,8 +95,10 @@ const (
 )
 
 const (
-	roleBroker, roleController = "broker", "controller"
-	voter, observer            = "voter", "observer"
+	roleBroker     = "broker"
+	roleController = "controller"
+	voter          = "voter"
+	observer       = "observer"
 )
 
 // The states of a degraded partition.
@@ -138,7 +140,8 @@ func (s *responses) diagnose() *Status {
 		}
 	}
 	status.Warnings = append(s.warnings(len(nodes)), s.voterWarnings()...)
-	if s.addQuorum(nodes); len(s.moves.Partitions) > 0 {
+	s.addQuorum(nodes)
+	if len(s.moves.Partitions) > 0 {
 		status.Moves = &s.moves
 	}
 	s.addManagement(status, nodes)
@@ -164,7 +167,8 @@ func (s *responses) addManagement(status *Status, nodes nodeSet) {
 	status.Balancer = m
 	for _, managed := range m.Nodes {
 		if n := nodes[managed.ID]; n != nil {
-			n.Intention, n.Bytes = managed.State, managed.Bytes
+			n.Intention = managed.State
+			n.Bytes = managed.Bytes
 		} else if managed.State == report.NodeJoining {
 			status.Warnings = append(status.Warnings, Warning{
 				"balancer", fmt.Sprintf("node %d has joined, but has not started", managed.ID),
@@ -219,12 +223,15 @@ func (s *responses) nodes() nodeSet {
 // brokers that are not registered and have no replica.
 func (s *responses) addQuorum(nodes nodeSet) {
 	for _, m := range s.quorum.Members {
-		n, isController := nodes[m.ID], m.Voter || len(m.Listeners) > 0
+		n := nodes[m.ID]
+		isController := m.Voter || len(m.Listeners) > 0
 		if n == nil && !isController {
 			continue
-		} else if n == nil {
+		}
+		if n == nil {
 			n = &NodeStatus{ID: m.ID, State: Up}
-			if nodes[m.ID] = n; m.Silent {
+			nodes[m.ID] = n
+			if m.Silent {
 				n.State = down
 			}
 			for _, l := range m.Listeners[:min(len(m.Listeners), 1)] {
@@ -232,7 +239,9 @@ func (s *responses) addQuorum(nodes nodeSet) {
 			}
 			n.Suspicion = s.suspects[m.ID]
 		}
-		if n.MetadataLag, n.Quorum = m.Lag, observer; m.Voter {
+		n.MetadataLag = m.Lag
+		n.Quorum = observer
+		if m.Voter {
 			n.Quorum = voter
 		}
 		if isController {

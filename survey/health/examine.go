@@ -68,7 +68,8 @@ type probe struct {
 // cluster; any other that does not answer is part of the result.
 func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 	req := kmsg.NewDescribeClusterRequest()
-	req.Version, req.IncludeFencedBrokers = 2, true
+	req.Version = 2
+	req.IncludeFencedBrokers = true
 	resp, err := req.RequestWith(ctx, survey.At(cluster, survey.AnyNode))
 	if err != nil {
 		return nil, err
@@ -105,7 +106,8 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 		})
 	}
 	probing.Go(func() {
-		if s.readMoves(limited, cluster); len(s.moving) > 0 {
+		s.readMoves(limited, cluster)
+		if len(s.moving) > 0 {
 			s.moves, _ = survey.DescribeMoves(limited, cluster, nil)
 		}
 	})
@@ -140,7 +142,8 @@ func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error 
 				s.partitions[key(orEmpty(t.Topic), p.Partition)] = p
 			}
 		}
-		if s.topics = len(topics); resp.NextCursor == nil {
+		s.topics = len(topics)
+		if resp.NextCursor == nil {
 			return nil
 		}
 		next := key(resp.NextCursor.Topic, resp.NextCursor.Partition)
@@ -180,7 +183,8 @@ func (s *responses) readConfigs(ctx context.Context, c kmsg.Requestor, brokers i
 	keys := []string{
 		minISR, "leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
 	}
-	s.minISR, s.throttled = map[string]int{}, map[string]bool{}
+	s.minISR = map[string]int{}
+	s.throttled = map[string]bool{}
 	topics := map[string]bool{}
 	for p, state := range s.partitions {
 		if isDegraded(state) || brokers > 1 {
@@ -201,7 +205,8 @@ func (s *responses) readConfigs(ctx context.Context, c kmsg.Requestor, brokers i
 		for _, r := range resp.Resources {
 			var lists []string
 			for _, entry := range r.Configs {
-				if value := orEmpty(entry.Value); entry.Name == minISR {
+				value := orEmpty(entry.Value)
+				if entry.Name == minISR {
 					s.minISR[r.ResourceName], _ = strconv.Atoi(value)
 				} else if value != "" {
 					lists = append(lists, value)

@@ -31,7 +31,8 @@ func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning
 	if nodes < 2 {
 		return nil, nil
 	}
-	s, c := new(responses), survey.At(cluster, survey.AnyNode)
+	s := new(responses)
+	c := survey.At(cluster, survey.AnyNode)
 	if err := s.readPartitions(ctx, c); err != nil {
 		return nil, err
 	}
@@ -46,7 +47,8 @@ func (s *responses) warnings(nodes int) []Warning {
 	if nodes < 2 {
 		return warnings
 	}
-	single, tight := map[string]bool{}, map[string]bool{}
+	single := map[string]bool{}
+	tight := map[string]bool{}
 	for p := range s.partitions {
 		if n := s.factor(p); n == 1 {
 			single[p.Topic] = true

@@ -58,7 +58,8 @@ func TestStatusExplainsEachKindOfTrouble(t *testing.T) {
 	}
 	for _, end := range []int64{10, 95} {
 		p := s.add(partitionState{LeaderID: 1, Replicas: ids(1, 2, 3), ISR: ids(1)})
-		s.probes[1].ends[p], s.probes[2].ends[p] = 100, end
+		s.probes[1].ends[p] = 100
+		s.probes[2].ends[p] = end
 	}
 	s.add(partitionState{LeaderID: 1, Replicas: ids(2, 1), ISR: ids(1), OfflineReplicas: ids(2)})
 	s.add(partitionState{LeaderID: -1, Replicas: ids(3, 1), EligibleLeaderReplicas: ids(3)})
@@ -113,7 +114,8 @@ func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
 			s.add(partitionState{LeaderID: 1, Replicas: ids(1, 4), ISR: ids(1)})
 		},
 		"Node 3 is a voter, and the controller does not hear": func(s *responses) {
-			s.brokers, s.quorum.Members[2].Silent = s.brokers[:2], true
+			s.brokers = s.brokers[:2]
+			s.quorum.Members[2].Silent = true
 		},
 		"from here: refused": func(s *responses) { s.probes[2].err = errors.New("refused") },
 		"answer at h:9093": func(s *responses) {
@@ -155,7 +157,9 @@ func TestTooFewOrEvenVotersAreAWarning(t *testing.T) {
 	at := []kmsg.DescribeQuorumResponseNodeListener{{Host: "c", Port: 1}}
 	for want, change := range map[string]func(q *survey.Quorum){
 		`run "oncelog cluster add-voter 3"`: func(q *survey.Quorum) {
-			q.Members[1].Voter, q.Members[2].Voter, q.Members[2].Listeners = false, false, at
+			q.Members[1].Voter = false
+			q.Members[2].Voter = false
+			q.Members[2].Listeners = at
 		},
 		"it has only 2\n    Have three voters: start a node": func(q *survey.Quorum) {
 			q.Members[2].Voter = false

@@ -60,7 +60,8 @@ func (s *Status) Print(w io.Writer) {
 	if s.Moves != nil {
 		fmt.Fprintf(w, "\nMoving: %s\n", s.Moves.Summary())
 		for _, wait := range s.Moves.Waits() {
-			if fmt.Fprintf(w, "    %s\n", wait); wait.Stalled {
+			fmt.Fprintf(w, "    %s\n", wait)
+			if wait.Stalled {
 				fmt.Fprintf(w, "    %s\n", wait.Remedy)
 			}
 		}
@@ -107,7 +108,9 @@ func (s *Status) groups(state string) (groups [][]PartitionStatus) {
 		}))
 		i, ok := index[key]
 		if !ok {
-			i, index[key], groups = len(groups), len(groups), append(groups, nil)
+			i = len(groups)
+			index[key] = len(groups)
+			groups = append(groups, nil)
 		}
 		groups[i] = append(groups[i], p)
 	}

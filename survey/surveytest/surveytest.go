@@ -79,7 +79,8 @@ func (c *Cluster) Stop(node int32) { c.stops[node-1]() }
 
 func start(t testing.TB, n int, settings []string) *Cluster {
 	t.Helper()
-	c, sockets := new(Cluster), map[string]net.Listener{}
+	c := new(Cluster)
+	sockets := map[string]net.Listener{}
 	reserve := func() string {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -136,7 +137,8 @@ func (c *Cluster) add(t testing.TB, sockets map[string]net.Listener, settings []
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Servers, c.histories = append(c.Servers, s), append(c.histories, history)
+	c.Servers = append(c.Servers, s)
+	c.histories = append(c.histories, history)
 }
 
 // run starts the servers together, and returns when each one lists all as unfenced.
@@ -171,7 +173,8 @@ func (c *Cluster) run(t testing.TB) {
 			}
 		})
 	}
-	if wg.Wait(); t.Failed() {
+	wg.Wait()
+	if t.Failed() {
 		t.FailNow()
 	}
 }

@@ -108,14 +108,17 @@ func newWriter(t testing.TB, c survey.Cluster, id string, timeout int32) *Writer
 	if id == "" {
 		return w
 	}
-	w.id, w.known, w.spec.Transactional = &id, true, true
+	w.id = &id
+	w.known = true
+	w.spec.Transactional = true
 	Until(t, func(ctx context.Context) error {
 		req := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: timeout}
 		resp, err := req.RequestWith(ctx, w.coordinator(ctx))
 		if err != nil {
 			return err
 		}
-		w.spec.ProducerID, w.spec.ProducerEpoch = resp.ProducerID, resp.ProducerEpoch
+		w.spec.ProducerID = resp.ProducerID
+		w.spec.ProducerEpoch = resp.ProducerEpoch
 		return kerr.ErrorForCode(resp.ErrorCode)
 	})
 	// The first ID creates the coordinators' topic, whose other partitions may still be loading.
@@ -150,11 +153,14 @@ func (w *Writer) Write(p survey.TopicPartition, n int) {
 	w.t.Helper()
 	records := make([]protocol.Record, n)
 	for i := range records {
-		records[i].OffsetDelta, records[i].Key = int32(i), fmt.Append(nil, i)
+		records[i].OffsetDelta = int32(i)
+		records[i].Key = fmt.Append(nil, i)
 		records[i].Value = make([]byte, w.ValueBytes)
 	}
-	if w.spec.BaseTimestamp = time.Now().Add(-w.Age).UnixMilli(); w.id != nil {
-		w.spec.BaseSequence, w.sequences[p] = w.sequences[p], w.sequences[p]+int32(n)
+	w.spec.BaseTimestamp = time.Now().Add(-w.Age).UnixMilli()
+	if w.id != nil {
+		w.spec.BaseSequence = w.sequences[p]
+		w.sequences[p] += int32(n)
 	}
 	if w.known {
 		w.add(p)
@@ -202,8 +208,10 @@ func (w *Writer) Commit() error { return w.end(kmsg.EndTxnRequest{Commit: true})
 func (w *Writer) Abort() error { return w.end(kmsg.EndTxnRequest{}) }
 
 func (w *Writer) end(req kmsg.EndTxnRequest) error {
-	req.Version, req.TransactionalID = 3, *w.id
-	req.ProducerID, req.ProducerEpoch = w.spec.ProducerID, w.spec.ProducerEpoch
+	req.Version = 3
+	req.TransactionalID = *w.id
+	req.ProducerID = w.spec.ProducerID
+	req.ProducerEpoch = w.spec.ProducerEpoch
 	resp, err := req.RequestWith(w.t.Context(), w.coordinator(w.t.Context()))
 	if err != nil {
 		return err

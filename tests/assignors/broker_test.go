@@ -21,7 +21,8 @@ import (
 func TestBrokerAssignsAsRecorded(t *testing.T) {
 	// In groups 1, 13 and 37, ties are broken by the history of the members. In 24, the order in
 	// the records of the targets matters.
-	r, seeds := startRecorder(t), []int{0, 1, 8, 13, 24, 37}
+	r := startRecorder(t)
+	seeds := []int{0, 1, 8, 13, 24, 37}
 	coordinators := []coordinator{startBroker(t)}
 	if r != nil {
 		coordinators = append(coordinators, r)

@@ -46,8 +46,12 @@ func (c *client) leave(m *member, epoch int32) {
 
 func (c *client) heartbeat(m *member) {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch = c.group.id, m.ID, c.epochs[m]
-	req.InstanceID, req.RackID, req.ServerAssignor = m.InstanceID, m.rack, &c.group.assignor
+	req.Group = c.group.id
+	req.MemberID = m.ID
+	req.MemberEpoch = c.epochs[m]
+	req.InstanceID = m.InstanceID
+	req.RackID = m.rack
+	req.ServerAssignor = &c.group.assignor
 	if req.MemberEpoch == 0 {
 		req.RebalanceTimeoutMillis = 300_000
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}

@@ -24,7 +24,8 @@ func TestConsumerAssignorsGiveKafkasResult(t *testing.T) {
 		if (testenv.Race || !testenv.Exhaustive()) && seed%11 != 0 {
 			continue
 		}
-		g, digest := newGroup(seed), crc32.NewIEEE()
+		g := newGroup(seed)
+		digest := crc32.NewIEEE()
 		for _, in := range g.history() {
 			targets := g.assign(in)
 			digest.Write(g.owners(targets))

@@ -37,7 +37,8 @@ func rate[M ~map[K][]int32, K comparable](before, after []M) score {
 	s := score{total: size(after), least: size(after)}
 	for i := range after {
 		n := size(after[i : i+1])
-		s.least, s.most = min(s.least, n), max(s.most, n)
+		s.least = min(s.least, n)
+		s.most = max(s.most, n)
 		for key, list := range after[i] {
 			for _, p := range list {
 				if slices.Contains(before[i][key], p) {
@@ -78,7 +79,9 @@ func compareScores(
 			if !near(ours, s) {
 				t.Errorf("seed %d, score %d: %+v, Kafka has %+v", seed, i, ours, s)
 			}
-			all, our, their = all+1, our.plus(ours), their.plus(s)
+			all++
+			our = our.plus(ours)
+			their = their.plus(s)
 			if ours == s {
 				equal++
 			}
@@ -138,10 +141,12 @@ func (r *recorder) simple(g *group, in assignor.Group) []assignor.Assignment {
 	}
 	var members []any
 	for _, m := range in.Members {
-		names, held := []string{}, map[string][]int32{}
+		names := []string{}
+		held := map[string][]int32{}
 		for _, id := range m.Topics {
 			name := in.Topics[id].Name
-			names, held[name] = append(names, name), append([]int32{}, m.Assignment[id]...)
+			names = append(names, name)
+			held[name] = append([]int32{}, m.Assignment[id]...)
 		}
 		members = append(members,
 			map[string]any{"ID": m.ID, "Arrival": m.Arrival, "Topics": names, "Partitions": held})
@@ -196,10 +201,12 @@ func playSticky(seed int, r *recorder) (scores []score) {
 		}
 		var active, standby [2][]assignor.Tasks
 		for i, m := range members {
-			active[0], active[1] = append(active[0], m.Active), append(active[1], after[i].Active)
+			active[0] = append(active[0], m.Active)
+			active[1] = append(active[1], after[i].Active)
 			standby[0] = append(standby[0], m.Standby)
 			standby[1] = append(standby[1], after[i].Standby)
-			members[i].Active, members[i].Standby = ours[i].Active, ours[i].Standby
+			members[i].Active = ours[i].Active
+			members[i].Standby = ours[i].Standby
 		}
 		scores = append(scores, rate(active[0], active[1]), rate(standby[0], standby[1]))
 	}

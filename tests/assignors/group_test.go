@@ -124,7 +124,8 @@ func (g *group) tell(f func(watcher)) {
 func (g *group) resize(t *topic) {
 	switch {
 	case t.Partitions == 0:
-		t.ID, t.Partitions = g.uuid(), 1+g.rand.Int32N(int32(g.width))
+		t.ID = g.uuid()
+		t.Partitions = 1 + g.rand.Int32N(int32(g.width))
 	case g.rand.IntN(4) == 0:
 		t.Partitions = 0
 	default:
@@ -222,7 +223,8 @@ func (g *group) input() assignor.Group {
 			in.Homogeneous = in.Homogeneous && slices.Contains(g.members[0].topics, t)
 		}
 		in.Homogeneous = in.Homogeneous && len(m.topics) == len(g.members[0].topics)
-		in.Members, in.Names = append(in.Members, m.Member), append(in.Names, m.names()...)
+		in.Members = append(in.Members, m.Member)
+		in.Names = append(in.Names, m.names()...)
 	}
 	slices.Sort(in.Names)
 	in.Names = slices.Compact(in.Names)

@@ -26,7 +26,8 @@ func TestBrokerAnswersHeartbeatsAsTheRecorder(t *testing.T) {
 		r.setTopic(topic)
 	}
 	for seed := range uint64(200) {
-		random, history := rand.New(rand.NewPCG(seed, 68)), []string{}
+		random := rand.New(rand.NewPCG(seed, 68))
+		history := []string{}
 		players := []*player{{id: "a"}, {id: "b"}, {id: "c", instance: new("i")},
 			{id: "d", instance: new("i")}, {id: "e", instance: new("j")}}
 		describe := &kmsg.ConsumerGroupDescribeRequest{Groups: []string{fmt.Sprint("g", seed)}}
@@ -37,7 +38,8 @@ func TestBrokerAnswersHeartbeatsAsTheRecorder(t *testing.T) {
 			p.learn(resp)
 			want := show(resp) + "\n" + show(r.request(describe))
 			got := show(b.request(req)) + "\n" + show(b.request(describe))
-			if history = append(history, show(req)+" => "+show(resp)); got != want {
+			history = append(history, show(req)+" => "+show(resp))
+			if got != want {
 				t.Errorf("seed %d:\n%s\ngot  %s\nwant %s",
 					seed, strings.Join(history, "\n"), got, want)
 				break
@@ -58,7 +60,9 @@ func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choic
 
 func (p *player) heartbeat(r *rand.Rand, group string) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.InstanceID = group, p.id, p.instance
+	req.Group = group
+	req.MemberID = p.id
+	req.InstanceID = p.instance
 	req.MemberEpoch = max(p.epoch, 0)
 	if r.IntN(3) == 0 {
 		req.MemberEpoch = pick(r, 0, -1, -2, max(p.previous, 1), max(p.epoch, 0)+1)

@@ -81,7 +81,9 @@ func (o options) produceUntil(
 			return err
 		}
 		req := kmsg.NewPtrProduceRequest()
-		req.Version, req.Acks, req.TimeoutMillis = 9, -1, 30000
+		req.Version = 9
+		req.Acks = -1
+		req.TimeoutMillis = 30000
 		req.Topics = []kmsg.ProduceRequestTopic{
 			{
 				Topic:      topic,

@@ -30,7 +30,8 @@ type harness struct {
 
 // withBroker starts the broker in a temporary directory, calls run, and cleans up.
 func (h *harness) withBroker(ctx context.Context, run func() error) (err error) {
-	if h.dir, err = os.MkdirTemp("", "bench-"); err != nil {
+	h.dir, err = os.MkdirTemp("", "bench-")
+	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(h.dir)
@@ -70,7 +71,8 @@ func (h *harness) timed(label string, do func() error) error {
 // start launches the broker and prints the time to its first response.
 func (h *harness) start(ctx context.Context, label string) error {
 	return h.timed(label, func() (err error) {
-		if h.process, err = launch(h.command, h.dir); err != nil {
+		h.process, err = launch(h.command, h.dir)
+		if err != nil {
 			return err
 		}
 		return h.connect(ctx)
@@ -102,7 +104,8 @@ func (h *harness) tryConnect(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, cl.Close())
 	}
-	h.client, h.writer = cl, writer
+	h.client = cl
+	h.writer = writer
 	return nil
 }
 
@@ -241,7 +244,9 @@ func (h *harness) partition(i int) (topic string, index int32) {
 
 func (h *harness) produce(ctx context.Context, indexes []int) error {
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = 9, -1, 60000
+	req.Version = 9
+	req.Acks = -1
+	req.TimeoutMillis = 60000
 	for _, i := range indexes {
 		b, err := smallBatch()
 		if err != nil {

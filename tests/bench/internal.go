@@ -26,7 +26,9 @@ func (o options) internal(ctx context.Context, command []string) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	h := &harness{options: o, command: command, topicIDs: map[string][16]byte{}}
-	h.n, h.perTopic, h.topics = 1, 1, []string{"bench-internal"}
+	h.n = 1
+	h.perTopic = 1
+	h.topics = []string{"bench-internal"}
 	return h.withBroker(ctx, func() error { return h.measureInternal(ctx, o.n) })
 }
 
@@ -200,7 +202,9 @@ func (h *harness) printInternalSizes(when string) error {
 			return fmt.Errorf("no files of %s in %s: the broker's log.dirs must be {dir}",
 				topic, h.dir)
 		}
-		segments, bytes := map[string]int{}, map[string]int64{} // by directory
+		// Both are keyed by directory.
+		segments := map[string]int{}
+		bytes := map[string]int64{}
 		var maxSegments int
 		var largest, all int64
 		for _, name := range files {

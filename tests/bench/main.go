@@ -148,7 +148,8 @@ func (o options) start(ctx context.Context, command []string) (millis float64, e
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		if err = firstRecord(ctx, o.broker); err == nil {
+		err = firstRecord(ctx, o.broker)
+		if err == nil {
 			return float64(time.Since(start).Microseconds()) / 1000, nil
 		}
 		select {
@@ -168,7 +169,8 @@ func firstRecord(ctx context.Context, broker string) error {
 	cl := protocol.NewClient(conn, "bench")
 	defer cl.Close()
 	meta := kmsg.NewPtrMetadataRequest()
-	meta.Version, meta.AllowAutoTopicCreation = 9, true
+	meta.Version = 9
+	meta.AllowAutoTopicCreation = true
 	topic := "first"
 	meta.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	if _, err := cl.Request(ctx, meta); err != nil {
@@ -179,7 +181,9 @@ func firstRecord(ctx context.Context, broker string) error {
 		return err
 	}
 	produce := kmsg.NewPtrProduceRequest()
-	produce.Version, produce.Acks, produce.TimeoutMillis = 9, -1, 5000
+	produce.Version = 9
+	produce.Acks = -1
+	produce.TimeoutMillis = 5000
 	produce.Topics = []kmsg.ProduceRequestTopic{
 		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b}}},
 	}

@@ -58,7 +58,8 @@ func (h *harness) measureRunning(ctx context.Context) error {
 			return err
 		}
 		var err error
-		if h.baseKiB, err = h.process.resident(); err != nil {
+		h.baseKiB, err = h.process.resident()
+		if err != nil {
 			return err
 		}
 	}

@@ -24,7 +24,9 @@ func (h *harness) poll(ctx context.Context) error {
 	for i := range h.n {
 		p := kmsg.NewFetchRequestTopicPartition()
 		name, index := h.partition(i)
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, 0, 1<<20
+		p.Partition = index
+		p.FetchOffset = 0
+		p.PartitionMaxBytes = 1 << 20
 		if index == 0 {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{TopicID: h.topicIDs[name]})
 		}
@@ -44,7 +46,8 @@ func (h *harness) poll(ctx context.Context) error {
 	next.MaxWaitMillis = int32(pollWait.Milliseconds())
 	next.MinBytes = 1
 	next.MaxBytes = 1 << 26
-	next.SessionID, next.SessionEpoch = first.SessionID, 1
+	next.SessionID = first.SessionID
+	next.SessionEpoch = 1
 	// Skip the existing records, so that later fetches block.
 	for _, t := range first.Topics {
 		skip := kmsg.FetchRequestTopic{TopicID: t.TopicID}

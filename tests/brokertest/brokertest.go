@@ -176,7 +176,8 @@ func (b *Broker) waitReady() {
 		if addr == "" || b.addr != "" && addr != b.addr {
 			b.t.Fatalf("unexpected address in the ready line %q", line)
 		}
-		if b.http = url; b.addr == "" {
+		b.http = url
+		if b.addr == "" {
 			b.addr = addr // written only once, because other goroutines read it
 		}
 	case <-time.After(readyTimeout):

@@ -24,7 +24,8 @@ var buildBroker = sync.OnceValues(func() (name string, err error) {
 	if name := os.Getenv("ONCELOG_BROKER"); name != "" {
 		return name, nil
 	}
-	if binaryDir, err = os.MkdirTemp("", "oncelog-broker-"); err != nil {
+	binaryDir, err = os.MkdirTemp("", "oncelog-broker-")
+	if err != nil {
 		return "", err
 	}
 	return Build("oncelog/cmd/broker", binaryDir)

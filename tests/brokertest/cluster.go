@@ -148,17 +148,23 @@ func (c *Cluster) cleanup() {
 // socket on the same port reserves it against callers in other processes.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
-	const first, count, attempts = 10_000, 10_000, 100
+	const (
+		first    = 10_000
+		count    = 10_000
+		attempts = 100
+	)
 	var err error
 	for range attempts {
 		addr := fmt.Sprint("127.0.0.1:", first+rand.IntN(count))
 		var reservation net.PacketConn
-		if reservation, err = net.ListenPacket("udp", addr); err != nil {
+		reservation, err = net.ListenPacket("udp", addr)
+		if err != nil {
 			continue
 		}
 		t.Cleanup(func() { reservation.Close() })
 		var l net.Listener
-		if l, err = net.Listen("tcp", addr); err == nil {
+		l, err = net.Listen("tcp", addr)
+		if err == nil {
 			l.Close()
 			return addr
 		}

@@ -15,7 +15,10 @@ func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
 func TestNodeKeepsItsAddressesAcrossRestarts(t *testing.T) {
 	c := brokertest.StartCluster(t, 1)
 	n := c.Node(1)
-	for _, end := range []func(){n.Kill, n.Stop, func() { c.Stop(); n.Wipe() }} {
+	for _, end := range []func(){n.Kill, n.Stop, func() {
+		c.Stop()
+		n.Wipe()
+	}} {
 		end()
 		n.Restart()
 		resp, err := http.Get(n.URL() + "/metrics")

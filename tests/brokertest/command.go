@@ -43,11 +43,14 @@ func (c Command) Try(t testing.TB, code int, patterns ...string) (string, error)
 	ctx, cancel := context.WithTimeout(t.Context(), c.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append(args, c.Args...)...)
-	cmd.Dir, cmd.Stdin = c.Dir, strings.NewReader(c.Input)
+	cmd.Dir = c.Dir
+	cmd.Stdin = strings.NewReader(c.Input)
 	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
 	all := new(testenv.LogBuffer)
 	out := all
-	if cmd.Stdout, cmd.Stderr = all, all; slices.Contains(args, "--json") {
+	cmd.Stdout = all
+	cmd.Stderr = all
+	if slices.Contains(args, "--json") {
 		out = new(testenv.LogBuffer)
 		cmd.Stdout = io.MultiWriter(out, all)
 	}

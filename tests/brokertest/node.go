@@ -53,7 +53,8 @@ func (n *Node) SetBinary(file string) { n.binary = file }
 // proxies. client goes into advertised.listeners, and controller into the controller.quorum.voters
 // of every node that starts afterwards.
 func (n *Node) Advertise(client, controller string) {
-	n.advertised.client, n.advertised.controller = client, controller
+	n.advertised.client = client
+	n.advertised.controller = controller
 }
 
 // Launch starts the process without waiting for it.
@@ -69,13 +70,16 @@ func (n *Node) Launch() {
 // WriteConfig writes the node's server.properties, as Launch does, and returns its name.
 func (n *Node) WriteConfig() string {
 	n.t.Helper()
-	client, controller := "PLAINTEXT://"+n.addr, "CONTROLLER://"+n.controller
-	listeners, advertised := client+","+controller, "PLAINTEXT://"+n.advertised.client
+	client := "PLAINTEXT://" + n.addr
+	controller := "CONTROLLER://" + n.controller
+	listeners := client + "," + controller
+	advertised := "PLAINTEXT://" + n.advertised.client
 	switch n.roles {
 	case "broker":
 		listeners = client
 	case "controller":
-		listeners, advertised = controller, "CONTROLLER://"+n.advertised.controller
+		listeners = controller
+		advertised = "CONTROLLER://" + n.advertised.controller
 	}
 	lines := append([]string{
 		"process.roles=" + n.roles,

@@ -54,7 +54,8 @@ func awaitChain(t *testing.T, c *workload.Chain) {
 // checkPoint restores a point on a node without a bucket, and lets the copiers finish there. What
 // was acknowledged before since must be in it.
 func checkPoint(t *testing.T, c *workload.Chain, url string, point, since time.Time) {
-	s, name := newSite(t, 1, ""), bucket.FormatTime(point)
+	s := newSite(t, 1, "")
+	name := bucket.FormatTime(point)
 	s.run("restore "+url+" --at "+name, 0, "Restored "+name+" .*: 4 topics, 2 groups")
 	s.Start()
 	fork := c.Fork(t.Context(), s.Addrs())
@@ -362,9 +363,11 @@ func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
 }
 
 func TestBucketThatCannotBeUsed(t *testing.T) {
-	url, cause := newBucket(t), "refuses the key"
+	url := newBucket(t)
+	cause := "refuses the key"
 	if s3Server == "" {
-		url, cause = filepath.Join(url, "unmounted"), "create or mount it"
+		url = filepath.Join(url, "unmounted")
+		cause = "create or mount it"
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", secret+"-wrong")
 	s := newSite(t, 1, url)
@@ -389,7 +392,8 @@ func TestPointOfALaterFormatChangesNothing(t *testing.T) {
 	fmt.Fprint(w, `{"format":2,"content":{}}`)
 	must(t, w.Close())
 	s := newSite(t, 1, "file:"+t.TempDir())
-	store, id := open(t, s.url), bucket.PointID{Cluster: "later", Number: 1, Time: time.Now().UTC()}
+	store := open(t, s.url)
+	id := bucket.PointID{Cluster: "later", Number: 1, Time: time.Now().UTC()}
 	must(t, objstore.MakeDir(store, id.Cluster))
 	must(t, objstore.PutBytes(t.Context(), store, id.Key(), data.Bytes()))
 	s.run("restore", 1, "format 2, which this release cannot read")

@@ -42,7 +42,8 @@ func cpuSeconds(b *testing.B, pid string) (seconds float64) {
 
 // produce offers a number of megabytes per second, and returns the rate that it has reached.
 func produce(b *testing.B, cl *kgo.Client, n, offered int) float64 {
-	value, began := make([]byte, 1000), time.Now()
+	value := make([]byte, 1000)
+	began := time.Now()
 	for i := range n {
 		if i%1000 == 0 && offered != unpaced {
 			due := began.Add(time.Duration(i/1000) * time.Second / time.Duration(offered))
@@ -74,13 +75,15 @@ func readTiers(b *testing.B, logs map[string]*tieredLog, pids map[string]string)
 	for round := range 1 + rounds {
 		for name, l := range logs {
 			cl := l.brokers.NewClient(kgo.ConsumeTopics(l.name))
-			cpu, began := cpuSeconds(b, pids[name]), time.Now()
+			cpu := cpuSeconds(b, pids[name])
+			began := time.Now()
 			for n := 0; n < records; {
 				fetches := cl.PollFetches(b.Context())
 				must(b, fetches.Err())
 				n += fetches.NumRecords()
 			}
-			if rate := records / 1000 / time.Since(began).Seconds(); round > 0 {
+			rate := records / 1000 / time.Since(began).Seconds()
+			if round > 0 {
 				figures[name+"-MB/s"] = append(figures[name+"-MB/s"], rate)
 				figures[name+"-cpu-s/GB"] = append(figures[name+"-cpu-s/GB"],
 					(cpuSeconds(b, pids[name])-cpu)/records*1e6)
@@ -128,7 +131,8 @@ func BenchmarkBackup(b *testing.B) {
 	for round := range 2 * rounds {
 		name := []string{"plain", "backup"}[round%2]
 		b.Run(name, func(b *testing.B) {
-			s, url := newSite(b, 1, ""), newBucket(b)
+			s := newSite(b, 1, "")
+			url := newBucket(b)
 			if name == "backup" {
 				s.Nodes[0].Set("remote.log.storage.url="+url, "backup.interval.ms=20")
 			}
@@ -136,7 +140,8 @@ func BenchmarkBackup(b *testing.B) {
 			l := &tieredLog{t: b, brokers: s.Addrs(), name: "data"}
 			_, err := kadm.NewClient(l.client()).CreateTopic(b.Context(), 1, -1, nil, l.name)
 			must(b, err)
-			cl, commits := l.client(kgo.TransactionalID("t")), []float64{}
+			cl := l.client(kgo.TransactionalID("t"))
+			commits := []float64{}
 			for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
 				workload.Wait(b.Context(), 2*time.Millisecond)
 				must(b, cl.BeginTransaction())
@@ -154,7 +159,8 @@ func BenchmarkBackup(b *testing.B) {
 				s.run("kafka-configs --alter --entity-type brokers --entity-default "+
 					"--add-config backup.interval.ms=1000", 0)
 			}
-			cl, pid := l.client(), strconv.Itoa(s.Nodes[0].PID())
+			cl = l.client()
+			pid := strconv.Itoa(s.Nodes[0].PID())
 			cpu := cpuSeconds(b, pid)
 			b.ReportMetric(produce(b, cl, records, 100), "paced-MB/s")
 			if name == "backup" {
@@ -173,7 +179,8 @@ func BenchmarkReplacedNode(b *testing.B) {
 	for _, records := range []int{records, 10 * records} {
 		b.Run(fmt.Sprint(records/1000, "MB"), func(b *testing.B) {
 			s := startSite(b, 3)
-			l, n := fillTier(b, records, s.Addrs()...), s.Node(3)
+			l := fillTier(b, records, s.Addrs()...)
+			n := s.Node(3)
 			must(b, l.alter("segment.bytes=1073741824"))
 			produce(b, l.cl, tail, unpaced)
 			n.Kill()

@@ -51,13 +51,15 @@ func TestRestoreLosesPowerAtEachStep(t *testing.T) {
 	o.Point, err = bucket.FindPoint(t.Context(), o.Store, "", time.Time{})
 	must(t, err)
 	restore := func(disk vfs.FS) error {
-		o.FS, o.Stores = disk, memraft.New()
+		o.FS = disk
+		o.Stores = memraft.New()
 		_, err := bucket.Restore(t.Context(), o)
 		return err
 	}
 	var mu sync.Mutex
 	var crashed []*vfs.Mem
-	disk, rng := vfs.NewMem(), rand.New(rand.NewPCG(1, 2))
+	disk := vfs.NewMem()
+	rng := rand.New(rand.NewPCG(1, 2))
 	crash := func(op vfs.Op) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -67,7 +69,10 @@ func TestRestoreLosesPowerAtEachStep(t *testing.T) {
 		return nil
 	}
 	var done, total int64
-	o.Progress = func(d, t int64) { done, total = d, t }
+	o.Progress = func(d, t int64) {
+		done = d
+		total = t
+	}
 	must(t, restore(vfs.Inject(disk, crash)))
 	if done == 0 || done != total {
 		t.Errorf("the progress ends at %d of %d", done, total)

@@ -45,8 +45,12 @@ func must(t testing.TB, err error) {
 
 // newBucket returns the URL of an empty bucket.
 func newBucket(t testing.TB) string {
-	dir, addr := t.TempDir(), brokertest.FreeAddr(t)
-	port := func(addr string) string { _, port, _ := net.SplitHostPort(addr); return port }
+	dir := t.TempDir()
+	addr := brokertest.FreeAddr(t)
+	port := func(addr string) string {
+		_, port, _ := net.SplitHostPort(addr)
+		return port
+	}
 	var args []string
 	switch s3Server {
 	case "":
@@ -74,9 +78,13 @@ func newBucket(t testing.TB) string {
 	}
 	var output testenv.LogBuffer
 	server := exec.Command(s3Server, args...)
-	server.Stdout, server.Stderr = &output, &output
+	server.Stdout = &output
+	server.Stderr = &output
 	must(t, server.Start())
-	t.Cleanup(func() { server.Process.Kill(); server.Wait() })
+	t.Cleanup(func() {
+		server.Process.Kill()
+		server.Wait()
+	})
 	url := "s3://logs/prod?region=us-east-1&endpoint=http://" + addr
 	testenv.Eventually(t, timeout, func() error {
 		resp, err := http.Get("http://" + addr)
@@ -105,7 +113,8 @@ func open(t testing.TB, url string) objstore.Store {
 // keys returns those of the bucket that end in suffix.
 func keys(t testing.TB, url, suffix string) (all []string) {
 	for key, err := range open(t, url).List(t.Context(), "") {
-		if must(t, err); strings.HasSuffix(key, suffix) {
+		must(t, err)
+		if strings.HasSuffix(key, suffix) {
 			all = append(all, key)
 		}
 	}
@@ -184,7 +193,8 @@ func (s *site) run(line string, code int, patterns ...string) string {
 func (s *site) await(line string, code int, patterns ...string) (out string) {
 	s.t.Helper()
 	testenv.Eventually(s.t, timeout, func() (err error) {
-		if out, err = s.try(line, code, patterns...); err != nil {
+		out, err = s.try(line, code, patterns...)
+		if err != nil {
 			workload.Wait(s.t.Context(), 100*time.Millisecond) // each attempt is a process
 		}
 		return err

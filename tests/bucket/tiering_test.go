@@ -25,7 +25,12 @@ import (
 )
 
 // The special timestamps of ListOffsets.
-const earliest, earliestLocal, latestTiered, earliestPending = -2, -4, -5, -6
+const (
+	earliest        = -2
+	earliestLocal   = -4
+	latestTiered    = -5
+	earliestPending = -6
+)
 
 const recordBytes = 600_000
 
@@ -91,7 +96,8 @@ func (l *tieredLog) wantKeys(want string, opts ...kgo.Opt) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 	defer cancel()
-	cl, got := l.client(append(opts, kgo.ConsumeTopics(l.name))...), ""
+	cl := l.client(append(opts, kgo.ConsumeTopics(l.name))...)
+	got := ""
 	for !strings.Contains(got, want[len(want)-1:]) && ctx.Err() == nil {
 		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got += string(r.Key) })
 	}
@@ -131,7 +137,8 @@ func (l *tieredLog) trim(offset int64) {
 // fill writes a and c in a transaction that aborts, b in one that commits, and then d to f. Only
 // the segment of f, at offset 7, stays local.
 func (l *tieredLog) fill() (e *kgo.Record) {
-	aborted, committed := l.begin("aborted"), l.begin("committed")
+	aborted := l.begin("aborted")
+	committed := l.begin("committed")
 	l.write(aborted, "a")
 	l.write(committed, "b")
 	l.write(aborted, "c")
@@ -264,7 +271,8 @@ func TestRestoreLeavesTheTierInTheBucket(t *testing.T) {
 	l.fill()
 	old.run("backup now", 0)
 	old.Kill()
-	s, before := newSite(t, 1, old.url), keys(t, old.url, bucket.ExtPiece)
+	s := newSite(t, 1, old.url)
+	before := keys(t, old.url, bucket.ExtPiece)
 	s.run("restore", 0, `Downloaded 58\d.* KiB; 2.9 MiB stay tiered`)
 	s.Start()
 	l.brokers = s.Addrs()
@@ -335,9 +343,11 @@ func (l *tieredLog) fetch(offset int64, minBytes int32) (bytes int, _ error) {
 	topics, err := l.admin.ListTopics(l.t.Context(), l.name)
 	must(l.t, err)
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.PartitionMaxBytes = offset, 1<<20
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 << 20
 	req := kmsg.NewPtrFetchRequest()
-	req.MinBytes, req.Topics = minBytes, []kmsg.FetchRequestTopic{
+	req.MinBytes = minBytes
+	req.Topics = []kmsg.FetchRequestTopic{
 		{TopicID: topics[l.name].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 	}
 	resp, err := req.RequestWith(l.t.Context(), l.cl.Broker(1))

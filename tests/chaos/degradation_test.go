@@ -78,7 +78,8 @@ func straceFault(calls, how string) func(*run, *brokertest.Node, *brokertest.Nod
 		}
 		return func() {
 			cmd.Process.Kill()
-			if cmd.Wait(); cmd.ProcessState.ExitCode() > 0 {
+			cmd.Wait()
+			if cmd.ProcessState.ExitCode() > 0 {
 				r.t.Errorf("strace could not attach to node %d", a.ID())
 			}
 		}

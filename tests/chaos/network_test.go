@@ -73,7 +73,8 @@ func newNetwork(t *testing.T, c *brokertest.Cluster) *network {
 		pids: map[int32]int{}, links: map[*link]bool{}, ctx: ctx,
 	}
 	for _, n := range c.Nodes {
-		broker, controller := brokertest.FreeAddr(t), brokertest.FreeAddr(t)
+		broker := brokertest.FreeAddr(t)
+		controller := brokertest.FreeAddr(t)
 		n.Advertise(broker, controller)
 		w.routes[n.ID()] = [2]route{{broker, n.Addr()}, {controller, n.ControllerAddr()}}
 	}
@@ -138,7 +139,9 @@ func (w *network) reset(id int32) {
 func (w *network) slow(delay time.Duration, blocks func(*link) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.blocks, w.delay, w.healed = blocks, delay, make(chan struct{})
+	w.blocks = blocks
+	w.delay = delay
+	w.healed = make(chan struct{})
 }
 
 // misdirect closes the connections to a node, and sends the other nodes' new ones to another.
@@ -152,7 +155,8 @@ func (w *network) misdirect(id, to int32) {
 func (w *network) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.aliases = nil; w.blocks != nil {
+	w.aliases = nil
+	if w.blocks != nil {
 		w.blocks = nil
 		close(w.healed)
 	}
@@ -191,7 +195,9 @@ func (w *network) copy(l *link, dst, src net.Conn) {
 	for {
 		n, err := src.Read(buf)
 		w.mu.Lock()
-		blocks, delay, healed := w.blocks, w.delay, w.healed
+		blocks := w.blocks
+		delay := w.delay
+		healed := w.healed
 		w.mu.Unlock()
 		switch {
 		case blocks == nil || !blocks(l):
@@ -212,7 +218,8 @@ func (w *network) dialer(in net.Conn, accepted time.Time) int32 {
 	w.scanning.Lock()
 	defer w.scanning.Unlock()
 	if !w.scanned.After(accepted) { // a scan is slow, so all the links of a burst share one
-		w.scanned, w.dialers = time.Now(), w.scanDialers()
+		w.scanned = time.Now()
+		w.dialers = w.scanDialers()
 	}
 	port := func(a net.Addr) int { return a.(*net.TCPAddr).Port }
 	return w.dialers[fmt.Sprintf("%04X %04X", port(in.RemoteAddr()), port(in.LocalAddr()))]

@@ -42,7 +42,8 @@ func longestGap(ctx context.Context, attempt func(context.Context) error) (gap t
 			if attempt(ctx) == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				gap, last = max(gap, time.Since(last)), time.Now()
+				gap = max(gap, time.Since(last))
+				last = time.Now()
 			}
 		})
 	}
@@ -122,7 +123,8 @@ func (p *prober) request(ctx context.Context, id int32, req kmsg.Request) (kmsg.
 	idle := &p.idle[id-1]
 	p.mu.Lock()
 	if n := len(*idle); n > 0 {
-		client, *idle = (*idle)[n-1], (*idle)[:n-1]
+		client = (*idle)[n-1]
+		*idle = (*idle)[:n-1]
 	}
 	p.mu.Unlock()
 	if client == nil {

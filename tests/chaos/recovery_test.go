@@ -76,7 +76,8 @@ func TestRecoveryTimes(t *testing.T) {
 			for range *measure {
 				t.Run(s.name+"/"+role, func(t *testing.T) {
 					w, c := newProbedRun(t, nil).outage(s, int32(distance))
-					writes, commits = append(writes, w), append(commits, c)
+					writes = append(writes, w)
+					commits = append(commits, c)
 				})
 			}
 			if len(writes) > 0 {

@@ -21,7 +21,10 @@ import (
 func (r *run) eventually(limit time.Duration, check func() error) {
 	r.t.Helper()
 	var err error
-	if !testenv.Poll(limit, func() bool { err = check(); return err == nil }) {
+	if !testenv.Poll(limit, func() bool {
+		err = check()
+		return err == nil
+	}) {
 		r.t.Errorf("%s: after %v: %v", clock(), limit, err)
 	}
 }
@@ -33,7 +36,8 @@ func (r *run) forPartitions(check func(p kadm.PartitionDetail) error) error {
 	topics, err := r.admin.ListTopicsWithInternal(ctx)
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		if err == nil {
-			if err = check(p); err != nil {
+			err = check(p)
+			if err != nil {
 				err = fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, err)
 			}
 		}
@@ -97,7 +101,8 @@ func readLog(dir string, compacted bool) ([]batch, error) {
 		data, err := os.ReadFile(segment)
 		for err == nil && len(data) > 0 {
 			var b protocol.Batch
-			if b, data, err = protocol.SplitBatch(data); err != nil {
+			b, data, err = protocol.SplitBatch(data)
+			if err != nil {
 				break
 			}
 			h := b.Header()

@@ -43,7 +43,8 @@ func (k *kubelet) awaitRest(nodes, replicas int) {
 		).CombinedOutput()
 		var m report.Management
 		err = errors.Join(err, json.Unmarshal(out, &m))
-		total, voters := 0, 0
+		total := 0
+		voters := 0
 		for i, n := range m.Nodes {
 			if int(n.ID) == i && n.Up && n.Lagging == 0 && n.Replicas > 0 {
 				total += n.Replicas
@@ -72,7 +73,8 @@ func TestReplicasIsAllThatOneChanges(t *testing.T) {
 	helm(upgrade + "--set replicas=1")
 
 	// The name of the service leads to pod 0.
-	brokers, login := workload.Brokers{k.address("0", "9092")}, workload.AdminOf(t, k.dataDir(0))
+	brokers := workload.Brokers{k.address("0", "9092")}
+	login := workload.AdminOf(t, k.dataDir(0))
 	load := workload.New(t.Context(), workload.Options{
 		Brokers: brokers, Login: login, Strict: true, Timeout: time.Minute,
 		SessionTimeout: 6 * time.Second, Pause: 30 * time.Millisecond,

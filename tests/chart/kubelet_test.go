@@ -141,7 +141,8 @@ func (k *kubelet) log(prefix string) (text string) {
 // report sets the status of a pod, which may be gone.
 func (k *kubelet) report(p *pod, phase string, ready bool) {
 	k.mu.Lock()
-	if delete(k.ready, p.Metadata.Name); ready {
+	delete(k.ready, p.Metadata.Name)
+	if ready {
 		k.ready[p.Metadata.Name] = true
 	}
 	k.least = min(k.least, len(k.ready))
@@ -162,7 +163,8 @@ func (k *kubelet) runPod(ctx context.Context, p *pod) {
 	}, nil)
 	for err == nil && ctx.Err() == nil {
 		var cmd *exec.Cmd
-		if cmd, err = k.command(ctx, p); err != nil {
+		cmd, err = k.command(ctx, p)
+		if err != nil {
 			break
 		}
 		probing, stop := context.WithCancel(ctx)
@@ -170,7 +172,8 @@ func (k *kubelet) runPod(ctx context.Context, p *pod) {
 		prober.Go(func() { k.probe(probing, p) })
 		exit := cmd.Run()
 		stop()
-		if prober.Wait(); p.Spec.RestartPolicy == "Never" {
+		prober.Wait()
+		if p.Spec.RestartPolicy == "Never" {
 			k.report(p, map[bool]string{true: "Succeeded", false: "Failed"}[exit == nil], false)
 			<-ctx.Done()
 		} else if !cmd.ProcessState.Success() && k.t.Context().Err() == nil {
@@ -223,7 +226,8 @@ func (k *kubelet) secret(name string) (map[string][]byte, error) {
 
 // command fills the pod's volumes, and returns its container as a process that ctx terminates.
 func (k *kubelet) command(ctx context.Context, p *pod) (cmd *exec.Cmd, err error) {
-	c, files := &p.Spec.Containers[0], map[string][]byte{}
+	c := &p.Spec.Containers[0]
+	files := map[string][]byte{}
 	pairs := []string{
 		release + "-{}." + domain, k.network + "{}", domain, k.network + "0",
 		"0.0.0.0", k.network + number(p),
@@ -265,7 +269,8 @@ func (k *kubelet) command(ctx context.Context, p *pod) (cmd *exec.Cmd, err error
 		cmd.Args = append(cmd.Args, rewrite(word))
 	}
 	defaults, _ := filepath.Abs("../../packaging/image/defaults.properties")
-	cmd.Dir, cmd.Env = k.bin, []string{"PATH=" + k.bin + ":/usr/bin:/bin",
+	cmd.Dir = k.bin
+	cmd.Env = []string{"PATH=" + k.bin + ":/usr/bin:/bin",
 		"ONCELOG_DEFAULTS=" + defaults}
 	for _, e := range c.Env {
 		value := map[string]string{
@@ -273,14 +278,17 @@ func (k *kubelet) command(ctx context.Context, p *pod) (cmd *exec.Cmd, err error
 		}[e.ValueFrom.FieldRef.FieldPath]
 		if ref := e.ValueFrom.SecretKeyRef; ref != nil {
 			data, secretErr := k.secret(ref.Name)
-			value, err = string(data[ref.Key]), errors.Join(err, secretErr)
+			value = string(data[ref.Key])
+			err = errors.Join(err, secretErr)
 		}
 		cmd.Env = append(cmd.Env, e.Name+"="+value)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	log := cmp.Or(k.logs[p.Metadata.Name], new(testenv.LogBuffer))
-	k.logs[p.Metadata.Name], cmd.Stdout, cmd.Stderr = log, log, log
+	k.logs[p.Metadata.Name] = log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.Cancel = func() error {
 		if k.t.Context().Err() != nil {
 			return cmd.Process.Kill()

@@ -87,12 +87,16 @@ func startPlane(t *testing.T) *plane {
 
 func (p *plane) start(line string) {
 	words := strings.Fields(line)
-	cmd, log := exec.Command(words[0], words[1:]...), new(testenv.LogBuffer)
-	cmd.Dir, cmd.Stderr, cmd.Env = p.dir, log, []string{}
+	cmd := exec.Command(words[0], words[1:]...)
+	log := new(testenv.LogBuffer)
+	cmd.Dir = p.dir
+	cmd.Stderr = log
+	cmd.Env = []string{}
 	must(p.t, cmd.Start())
 	p.t.Cleanup(func() {
 		cmd.Process.Kill()
-		if cmd.Wait(); p.t.Failed() {
+		cmd.Wait()
+		if p.t.Failed() {
 			p.t.Logf("%s: %s", words[0], tail(log.String(), 1000))
 		}
 	})
@@ -111,7 +115,8 @@ func (p *plane) call(request string, body, result any) error {
 	}
 	req, _ := http.NewRequest(method, p.url+path, bytes.NewReader(data))
 	req.Header.Set("Authorization", "Bearer "+p.token)
-	if req.Header.Set("Content-Type", "application/json"); method == "PATCH" {
+	req.Header.Set("Content-Type", "application/json")
+	if method == "PATCH" {
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	resp, err := insecure.Do(req)
@@ -119,9 +124,11 @@ func (p *plane) call(request string, body, result any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if data, err = io.ReadAll(resp.Body); resp.StatusCode >= 300 {
+	data, err = io.ReadAll(resp.Body)
+	if resp.StatusCode >= 300 {
 		return fmt.Errorf("%s: %s: %s", request, resp.Status, data)
-	} else if err != nil || result == nil {
+	}
+	if err != nil || result == nil {
 		return err
 	}
 	return json.Unmarshal(data, result)

@@ -49,7 +49,8 @@ func TestAPI(t *testing.T) {
 func importablePackages(t *testing.T, root string) (importable []*types.Package) {
 	list := func(args ...string) []string {
 		cmd := exec.Command("go", append([]string{"list"}, args...)...)
-		cmd.Dir, cmd.Stderr = root, t.Output()
+		cmd.Dir = root
+		cmd.Stderr = t.Output()
 		out, err := cmd.Output()
 		if err != nil {
 			t.Fatalf("%v: %v", cmd, err)

@@ -9,7 +9,8 @@ import (
 )
 
 func Example_cluster() {
-	dir, id := must(os.MkdirTemp("", "compat")), protocol.NewUUID().String()
+	dir := must(os.MkdirTemp("", "compat"))
+	id := protocol.NewUUID().String()
 	defer os.RemoveAll(dir)
 	c := must(cluster.Open(cluster.Options{NodeID: 1, Dir: dir, Config: settings(), Logger: quiet}))
 	must(c.Register(ctx, cluster.Registration{BrokerID: 1, ClusterID: id}))

@@ -7,7 +7,8 @@ import (
 )
 
 func Example_idempotence() {
-	table, header := idempotence.New(), batch("a", "b").Header()
+	table := idempotence.New()
+	header := batch("a", "b").Header()
 	table.Apply(&header, 1)
 	verdict := must(table.Check(&header, idempotence.Check{}))
 	entries := must(idempotence.ParseSnapshot(table.AppendSnapshot(nil)))

@@ -9,7 +9,8 @@ import (
 )
 
 func Example_log() {
-	fs, now := vfs.NewMem(), time.Now()
+	fs := vfs.NewMem()
+	now := time.Now()
 	check(fs.MkdirAll("/t-0", 0o755))
 	files := log.NewFiles(fs, 8)
 	defer files.Close()

@@ -10,7 +10,9 @@ import (
 )
 
 func Example_partition() {
-	fs, now, cfg := vfs.NewMem(), time.Now(), settings()
+	fs := vfs.NewMem()
+	now := time.Now()
+	cfg := settings()
 	holding := must(partition.Hold(fs, []string{"/data"}, "", 1))["/data"]
 	check(holding.Announce([]partition.Arrival{
 		{Topic: "old", HighWatermark: 5, Cleaned: -1},

@@ -217,7 +217,8 @@ func (r recorder) methods(receiver string, named *types.Named) (decls string) {
 	}
 	ofValue := types.NewMethodSet(t)
 	for selection := range types.NewMethodSet(types.NewPointer(t)).Methods() {
-		m, star := selection.Obj().(*types.Func), "*"
+		m := selection.Obj().(*types.Func)
+		star := "*"
 		if ofValue.Lookup(m.Pkg(), m.Name()) != nil {
 			star = ""
 		}

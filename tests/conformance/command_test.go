@@ -27,7 +27,8 @@ func startupError(t *testing.T, args ...string) (line string) {
 	binary := brokertest.Binary(t) // the first call builds it
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(within(t, 20*time.Second), binary, args...)
-	cmd.Dir, cmd.Stderr = t.TempDir(), &stderr
+	cmd.Dir = t.TempDir()
+	cmd.Stderr = &stderr
 	err := cmd.Run()
 	var lines []string
 	for l := range strings.Lines(stderr.String()) {
@@ -56,7 +57,8 @@ func launch(t *testing.T, cmd *exec.Cmd) (log string, rest io.ReadCloser) {
 		cmd.Wait()
 	})
 	for lines := bufio.NewScanner(pipe); lines.Scan(); {
-		if log += lines.Text() + "\n"; strings.Contains(log, "msg=ready") {
+		log += lines.Text() + "\n"
+		if strings.Contains(log, "msg=ready") {
 			return log, pipe
 		}
 	}
@@ -201,7 +203,8 @@ func TestLagCountsMessages(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
 	b := brokertest.Start(t, settings...)
-	topic, group := newTopic(t, b, 1, nil), uniqueName(t, "group")
+	topic := newTopic(t, b, 1, nil)
+	group := uniqueName(t, "group")
 	ctx := within(t, 30*time.Second)
 	cl := newClient(t, b, kgo.TransactionalID(uniqueName(t, "id")))
 	for i := range 10 {

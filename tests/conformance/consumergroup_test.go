@@ -137,7 +137,10 @@ func (c *testGroup) until(want string, observe func() string) {
 	c.t.Helper()
 	deadline, _ := c.ctx.Deadline()
 	var got string
-	if !testenv.Poll(time.Until(deadline), func() bool { got = observe(); return got == want }) {
+	if !testenv.Poll(time.Until(deadline), func() bool {
+		got = observe()
+		return got == want
+	}) {
 		c.t.Fatalf("got %s, want %s", got, want)
 	}
 }
@@ -165,7 +168,8 @@ func TestLiveGroupChangesItsProtocol(t *testing.T) {
 			t.Parallel()
 			b := brokertest.Start(t, quickHeartbeats...)
 			c := newTestGroup(t, b, newTopic(t, b, groupPartitions, nil))
-			names, stops := []string{"a", "b", "c"}, map[string]func(){}
+			names := []string{"a", "b", "c"}
+			stops := map[string]func(){}
 			for _, name := range names {
 				stops[name] = c.start(name, kgo.Balancers(balancer))
 			}
@@ -216,7 +220,10 @@ func TestConsumerGroupOutlivesItsCoordinator(t *testing.T) {
 	}
 	coordinator, before := describe()
 	nodes.Node(coordinator).Kill()
-	c.until(before, func() string { _, after := describe(); return after })
+	c.until(before, func() string {
+		_, after := describe()
+		return after
+	})
 	c.start("c", kgo.ServerSideBalancer())
 	c.await("consumer", "a", "b", "c")
 }
@@ -224,10 +231,15 @@ func TestConsumerGroupOutlivesItsCoordinator(t *testing.T) {
 // Every member sends a heartbeat in each round. The first round joins, and the others move the
 // partitions from the first member to all.
 func TestThousandConsumersSettleInFourRounds(t *testing.T) {
-	const members, partitions = 1000, 100
+	const (
+		members    = 1000
+		partitions = 100
+	)
 	b := brokertest.Start(t, settings...)
-	topic, group := newTopic(t, b, partitions, nil), uniqueName(t, "group")
-	cl, ctx := newClient(t, b), within(t, 60*time.Second)
+	topic := newTopic(t, b, partitions, nil)
+	group := uniqueName(t, "group")
+	cl := newClient(t, b)
+	ctx := within(t, 60*time.Second)
 	requests := make([]*kmsg.ConsumerGroupHeartbeatRequest, members)
 	for i := range requests {
 		requests[i] = &kmsg.ConsumerGroupHeartbeatRequest{
@@ -242,7 +254,8 @@ func TestThousandConsumersSettleInFourRounds(t *testing.T) {
 			if err != nil || resp.ErrorCode != 0 {
 				t.Fatal(err, kerr.ErrorForCode(resp.ErrorCode))
 			}
-			req.MemberEpoch, req.Topics = resp.MemberEpoch, req.Topics[:0]
+			req.MemberEpoch = resp.MemberEpoch
+			req.Topics = req.Topics[:0]
 			for _, a := range resp.Assignment.Topics {
 				req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic(a))
 				owned += len(a.Partitions)

@@ -37,7 +37,8 @@ func TestGlobalCountIsExact(t *testing.T) {
 		cmd := exec.CommandContext(ctx, example, "-brokers", b.Addr(),
 			"-workers", testenv.Size("1", "3"), "-partitions", testenv.Size("2", "6"),
 			command, text)
-		cmd.Stdout, cmd.Stderr = &out, &out
+		cmd.Stdout = &out
+		cmd.Stderr = &out
 		err := cmd.Run()
 		return out.String(), err
 	}
@@ -95,7 +96,8 @@ func TestGlobalCountContinuesAnEarlierVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b, ctx := brokertest.Start(t, settings...), within(t, 3*time.Minute)
+	b := brokertest.Start(t, settings...)
+	ctx := within(t, 3*time.Minute)
 	example, err := brokertest.Build("oncelog/examples/globalcount", t.TempDir())
 	check(err)
 	file := filepath.Join(t.TempDir(), "text")

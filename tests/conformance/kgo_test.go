@@ -92,7 +92,8 @@ func TestTransactionIsAllOrNothing(t *testing.T) {
 			}
 		})
 	}
-	seen, all := committed(t, b, topic), uncommitted(t, b, topic)
+	seen := committed(t, b, topic)
+	all := uncommitted(t, b, topic)
 	for p := range int32(3) {
 		wantValues(t, fmt.Sprintf("committed records of partition %d", p), seen[p],
 			"0-a", "0-b", "2-a", "2-b")
@@ -167,7 +168,8 @@ func TestReadCommittedKeepsTheOrder(t *testing.T) {
 func TestZombieIsFenced(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, settings...)
-	topic, id := newTopic(t, b, 1, nil), uniqueName(t, "id")
+	topic := newTopic(t, b, 1, nil)
+	id := uniqueName(t, "id")
 	ctx := within(t, 30*time.Second)
 	zombie := newClient(t, b, kgo.TransactionalID(id))
 	if err := zombie.BeginTransaction(); err != nil {
@@ -228,7 +230,9 @@ func TestIdleTransactionTimesOut(t *testing.T) {
 func TestOffsetsCommitWithTransaction(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, settings...)
-	in, out, group := newTopic(t, b, 1, nil), newTopic(t, b, 1, nil), uniqueName(t, "group")
+	in := newTopic(t, b, 1, nil)
+	out := newTopic(t, b, 1, nil)
+	group := uniqueName(t, "group")
 	ctx := within(t, 60*time.Second)
 	var rs []*kgo.Record
 	for _, v := range numbered("", 30) {
@@ -243,7 +247,8 @@ func TestOffsetsCommitWithTransaction(t *testing.T) {
 		if err := session.Begin(); err != nil {
 			t.Fatal(err)
 		}
-		n, written := 0, kgo.AbortingFirstErrPromise(session.Client())
+		n := 0
+		written := kgo.AbortingFirstErrPromise(session.Client())
 		for n < 30 && ctx.Err() == nil {
 			for _, r := range session.PollFetches(ctx).Records() {
 				session.Produce(ctx, record(out, 0, "copy of "+string(r.Value)), written.Promise())
@@ -289,7 +294,8 @@ func committedOffset(t *testing.T, ctx context.Context, cl *kgo.Client, group, t
 	t.Helper()
 	for {
 		req := kmsg.NewPtrOffsetFetchRequest()
-		req.Group, req.RequireStable = group, true
+		req.Group = group
+		req.RequireStable = true
 		req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: []int32{0}}}
 		resp, err := req.RequestWith(ctx, cl)
 		if err == nil {
@@ -314,7 +320,8 @@ func committedOffset(t *testing.T, ctx context.Context, cl *kgo.Client, group, t
 func TestGroupSharesPartitions(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, settings...)
-	topic, group := newTopic(t, b, 6, nil), uniqueName(t, "group")
+	topic := newTopic(t, b, 6, nil)
+	group := uniqueName(t, "group")
 	ctx := within(t, 60*time.Second)
 	producer := newClient(t, b)
 	produceRound := func(round int) (want []string) {
@@ -331,7 +338,8 @@ func TestGroupSharesPartitions(t *testing.T) {
 			kgo.DisableAutoCommit(), kgo.SessionTimeout(6*time.Second),
 			kgo.HeartbeatInterval(200*time.Millisecond), kgo.FetchMaxWait(200*time.Millisecond))
 	}
-	first, second := member(), member()
+	first := member()
+	second := member()
 	if got := pollUntil(t, ctx, produceRound(1), first, second); len(got) != 6 {
 		t.Errorf("the first round was read as %q", got)
 	}

@@ -20,7 +20,10 @@ func TestIdempotentProducerSurvivesKills(t *testing.T) {
 	topic := newTopic(t, b, 1, nil)
 	cl := newClient(t, b)
 	ctx := within(t, 60*time.Second)
-	const rounds, perRound = 5, 400
+	const (
+		rounds   = 5
+		perRound = 400
+	)
 	for round := range rounds {
 		failed := make(chan error, perRound)
 		for i := range perRound {
@@ -48,7 +51,8 @@ func TestCommitSurvivesAKill(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
 	b := brokertest.Start(t, settings...)
-	topic, id := newTopic(t, b, 4, nil), uniqueName(t, "id")
+	topic := newTopic(t, b, 4, nil)
+	id := uniqueName(t, "id")
 	ctx := within(t, 60*time.Second)
 	var want []string
 	for round := range 4 {
@@ -92,8 +96,10 @@ func TestTransactionalCopySurvivesAKill(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
 	b := brokertest.Start(t, settings...)
-	in, out := newTopic(t, b, 1, nil), newTopic(t, b, 1, nil)
-	group, id := uniqueName(t, "group"), uniqueName(t, "id")
+	in := newTopic(t, b, 1, nil)
+	out := newTopic(t, b, 1, nil)
+	group := uniqueName(t, "group")
+	id := uniqueName(t, "id")
 	ctx := within(t, 90*time.Second)
 	const n = 200
 	producer := newClient(t, b)

@@ -134,10 +134,12 @@ func TestReadinessIsReportedAtAnyLog4jLevel(t *testing.T) {
 // The binary supports a service's use of Kafka's scripts: format, start as a daemon, and stop.
 func TestKafkaServerScripts(t *testing.T) {
 	t.Parallel()
-	dir, logs := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	logs := t.TempDir()
 	script := func(name string, args ...string) *exec.Cmd {
 		cmd := brokerCommand(t, dir, args...)
-		cmd.Args[0], cmd.Env = "bin/"+name+".sh", append(cmd.Env, "LOG_DIR="+logs)
+		cmd.Args[0] = "bin/" + name + ".sh"
+		cmd.Env = append(cmd.Env, "LOG_DIR="+logs)
 		return cmd
 	}
 	id := strings.TrimSpace(wantOutput(t, script("kafka-storage", "random-uuid"), 0, ""))
@@ -164,7 +166,8 @@ func TestKafkaServerScripts(t *testing.T) {
 		log, _ := os.ReadFile(filepath.Join(logs, "kafkaServer.out"))
 		if strings.Contains(string(log), "msg=stopped") {
 			break
-		} else if ctx.Err() != nil {
+		}
+		if ctx.Err() != nil {
 			t.Fatalf("not stopped:\n%s", log)
 		}
 	}
@@ -180,7 +183,9 @@ func TestUnwritableDirectoryNamesUserAndCommand(t *testing.T) {
 	if err := os.Mkdir(dir, 0o555); err != nil {
 		t.Fatal(err)
 	}
-	cmd, uid, gid := brokerCommand(t, dir), os.Geteuid(), os.Getegid()
+	cmd := brokerCommand(t, dir)
+	uid := os.Geteuid()
+	gid := os.Getegid()
 	if uid == 0 {
 		// Another user cannot reach the binary by its path.
 		binary, err := os.Open(cmd.Path)
@@ -188,8 +193,10 @@ func TestUnwritableDirectoryNamesUserAndCommand(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer binary.Close()
-		uid, gid = 65532, 65532
-		cmd.Path, cmd.ExtraFiles = "/proc/self/fd/3", []*os.File{binary}
+		uid = 65532
+		gid = 65532
+		cmd.Path = "/proc/self/fd/3"
+		cmd.ExtraFiles = []*os.File{binary}
 		cmd.SysProcAttr = &syscall.SysProcAttr{
 			Credential: &syscall.Credential{Uid: 65532, Gid: 65532},
 		}

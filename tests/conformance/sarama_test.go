@@ -24,9 +24,14 @@ func saramaConfig() *sarama.Config {
 	c.Consumer.IsolationLevel = sarama.ReadCommitted
 	c.Consumer.Offsets.Initial = sarama.OffsetOldest
 	c.Consumer.MaxWaitTime = 100 * time.Millisecond
-	const backoff, retries = 20 * time.Millisecond, 250
-	c.Metadata.Retry.Backoff, c.Metadata.Retry.Max = backoff, retries
-	c.Producer.Transaction.Retry.Backoff, c.Producer.Transaction.Retry.Max = backoff, retries
+	const (
+		backoff = 20 * time.Millisecond
+		retries = 250
+	)
+	c.Metadata.Retry.Backoff = backoff
+	c.Metadata.Retry.Max = retries
+	c.Producer.Transaction.Retry.Backoff = backoff
+	c.Producer.Transaction.Retry.Max = retries
 	c.Consumer.Group.Rebalance.Retry.Backoff = backoff
 	c.Consumer.Group.Rebalance.Retry.Max = retries
 	return c
@@ -95,7 +100,8 @@ func TestSaramaProducesAndConsumes(t *testing.T) {
 				t.Parallel()
 				topic := newTopic(t, b, 1, nil)
 				c := saramaConfig()
-				c.Version, c.Producer.Compression = version, codec
+				c.Version = version
+				c.Producer.Compression = codec
 				p, err := sarama.NewSyncProducer([]string{b.Addr()}, c)
 				if err != nil {
 					t.Fatal(err)
@@ -149,7 +155,8 @@ func TestSaramaTransactions(t *testing.T) {
 func TestSaramaZombieIsFenced(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, settings...)
-	topic, id := newTopic(t, b, 1, nil), uniqueName(t, "id")
+	topic := newTopic(t, b, 1, nil)
+	id := uniqueName(t, "id")
 	zombie := saramaTransactional(t, b, id)
 	if err := zombie.BeginTxn(); err != nil {
 		t.Fatal(err)
@@ -231,7 +238,8 @@ func (c *copier) copy(m *sarama.ConsumerMessage) (aborted bool, err error) {
 	if err := c.p.CommitTxn(); err != nil {
 		return false, err
 	}
-	if c.want--; c.want == 0 {
+	c.want--
+	if c.want == 0 {
 		c.done()
 	}
 	return false, nil
@@ -240,7 +248,9 @@ func (c *copier) copy(m *sarama.ConsumerMessage) (aborted bool, err error) {
 func TestSaramaOffsetsCommitWithTransaction(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, settings...)
-	in, out, group := newTopic(t, b, 1, nil), newTopic(t, b, 1, nil), uniqueName(t, "group")
+	in := newTopic(t, b, 1, nil)
+	out := newTopic(t, b, 1, nil)
+	group := uniqueName(t, "group")
 	want := numbered("", 8)
 	var ms []*sarama.ProducerMessage
 	for _, v := range want {

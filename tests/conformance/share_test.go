@@ -70,13 +70,16 @@ func queueWorker(t *testing.T, base []kgo.Opt, opts ...kgo.Opt) *kgo.Client {
 // Record 3 is rejected, record 5 always released, and record 7 released once.
 func TestShareGroupRetriesAndGivesUp(t *testing.T) {
 	t.Parallel()
-	ctx, opts := within(t, time.Minute), clientOptions(brokertest.Start(t, queueSettings...))
+	ctx := within(t, time.Minute)
+	opts := clientOptions(brokertest.Start(t, queueSettings...))
 	fillQueue(t, ctx, opts, 1, 30)
-	worker, deliveries := queueWorker(t, opts), map[int64]int32{}
+	worker := queueWorker(t, opts)
+	deliveries := map[int64]int32{}
 	for left := 30 + 2 + 1; left > 0 && ctx.Err() == nil; {
 		for _, r := range worker.PollFetches(ctx).Records() {
 			left--
-			if deliveries[r.Offset]++; r.DeliveryCount() != deliveries[r.Offset] ||
+			deliveries[r.Offset]++
+			if r.DeliveryCount() != deliveries[r.Offset] ||
 				string(r.Value) != fmt.Sprint(r.Offset) {
 				t.Fatalf("offset %d is %s in delivery %d", r.Offset, r.Value, r.DeliveryCount())
 			}
@@ -107,7 +110,8 @@ func TestShareGroupRetriesAndGivesUp(t *testing.T) {
 func TestShareGroupSurvivesItsLeader(t *testing.T) {
 	t.Parallel()
 	const records = 200
-	ctx, c := within(t, 2*time.Minute), brokertest.StartCluster(t, 3, queueSettings...)
+	ctx := within(t, 2*time.Minute)
+	c := brokertest.StartCluster(t, 3, queueSettings...)
 	opts := append(clientOptions(&c.Nodes[0].Broker), kgo.SeedBrokers(c.Addrs()...))
 	leader, _, _ := fillQueue(t, ctx, opts, 3, records).PartitionLeader("jobs", 0)
 	failed := make(chan error, 1)
@@ -116,11 +120,13 @@ func TestShareGroupSurvivesItsLeader(t *testing.T) {
 			failed <- r.Error()
 		}
 	}))
-	seen, accepted := map[int64]bool{}, map[int64]bool{}
+	seen := map[int64]bool{}
+	accepted := map[int64]bool{}
 	for len(seen) < records {
 		polled := worker.PollFetches(ctx).Records()
 		for _, r := range polled {
-			if seen[r.Offset] = true; accepted[r.Offset] {
+			seen[r.Offset] = true
+			if accepted[r.Offset] {
 				t.Fatalf("offset %d came again", r.Offset)
 			}
 			r.Ack(kgo.AckAccept)

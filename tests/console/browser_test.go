@@ -22,7 +22,8 @@ import (
 
 func crawl(t *testing.T, args ...string) {
 	cmd := exec.CommandContext(t.Context(), "node", append([]string{"crawl.js"}, args...)...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +50,10 @@ func TestBrowserMendsACluster(t *testing.T) {
 	nodes.Node(2).Stop()
 	nodes.Node(2).Restart()
 
-	const unbalanced, hanging = "Move leaders", "Hanging transactions"
+	const (
+		unbalanced = "Move leaders"
+		hanging    = "Hanging transactions"
+	)
 	s.await("/ui/nodes", "all of its replicas", true)
 	s.await("/ui/nodes", unbalanced, true)
 	s.await("/ui/transactions", hanging, true)

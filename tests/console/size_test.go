@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	topics, groups = 10_000, 5_000
-	pageLimit      = 200 * time.Millisecond
+	topics    = 10_000
+	groups    = 5_000
+	pageLimit = 200 * time.Millisecond
 )
 
 // BenchmarkPages requests one page of each shape that links lead to. It fails if one takes longer

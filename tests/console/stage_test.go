@@ -108,10 +108,15 @@ func (s *stage) commit(group, topic string) {
 }
 
 func (s *stage) joinStreams(group string) {
-	req, none := kmsg.NewPtrStreamsGroupHeartbeatRequest(), []kmsg.TaskIDs{}
-	req.Group, req.MemberID, req.ProcessID = group, "member-1", new("process-1")
+	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	none := []kmsg.TaskIDs{}
+	req.Group = group
+	req.MemberID = "member-1"
+	req.ProcessID = new("process-1")
 	req.RebalanceTimeoutMillis = 60_000
-	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = none, none, none
+	req.ActiveTasks = none
+	req.StandbyTasks = none
+	req.WarmupTasks = none
 	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
 			{SubtopologyID: "0", SourceTopics: []string{"orders"}},
@@ -129,7 +134,8 @@ func (s *stage) runTraffic(producer *kgo.Client, consumers ...*kgo.Client) {
 	var running sync.WaitGroup
 	s.t.Cleanup(running.Wait)
 	running.Go(func() {
-		for i, tick := 0, time.Tick(200*time.Millisecond); ctx.Err() == nil; i++ {
+		tick := time.Tick(200 * time.Millisecond)
+		for i := 0; ctx.Err() == nil; i++ {
 			<-tick
 			for j := range 1 + i%23 {
 				producer.TryProduce(ctx, order(i+j), nil)

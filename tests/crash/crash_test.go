@@ -95,7 +95,8 @@ func createTopics(
 func TestExactlyOnceAcrossKills(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
-	random, n := newRand(t), kills(t)
+	random := newRand(t)
+	n := kills(t)
 	b := brokertest.Start(t, settings...)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second+time.Duration(n)*4*time.Second)
 	defer cancel()
@@ -203,7 +204,8 @@ func commitAndCrash(
 	var err error
 	responded := false
 	if round%2 == 0 {
-		err, responded = <-end, true
+		err = <-end
+		responded = true
 	} else {
 		workload.Wait(ctx, time.Duration(random.IntN(1500))*time.Microsecond)
 	}

@@ -19,7 +19,8 @@ import (
 func TestCheckFindsNoDamage(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
-	random, n := newRand(t), max(1, kills(t)/2)
+	random := newRand(t)
+	n := max(1, kills(t)/2)
 	b := brokertest.Start(t, append([]string{
 		"log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0",
 		"log.cleaner.backoff.ms=20",

@@ -66,7 +66,8 @@ func recordOf(w string) kmsg.Record {
 	if !ok {
 		key, value = "null", key
 	}
-	r.Key, r.Value = blobOf(key), blobOf(value)
+	r.Key = blobOf(key)
+	r.Value = blobOf(value)
 	for _, p := range parts[1:] {
 		name, value, ok := strings.Cut(p, ":")
 		if !ok {
@@ -96,7 +97,8 @@ func (b *batchSpec) option(name, value string) error {
 		return nil
 	case "codec":
 		var ok bool
-		if b.codec, ok = protocol.ParseCodec(value); !ok {
+		b.codec, ok = protocol.ParseCodec(value)
+		if !ok {
 			return fmt.Errorf("no such codec")
 		}
 		return nil
@@ -158,11 +160,14 @@ func (b *batchSpec) number(name, value string) error {
 	case "leader":
 		b.batch.PartitionLeaderEpoch = int32(v)
 	case "max":
-		b.batch.MaxTimestamp, b.setMax = v, true
+		b.batch.MaxTimestamp = v
+		b.setMax = true
 	case "count":
-		b.batch.NumRecords, b.setCount = int32(v), true
+		b.batch.NumRecords = int32(v)
+		b.setCount = true
 	case "last":
-		b.batch.LastOffsetDelta, b.setLast = int32(v), true
+		b.batch.LastOffsetDelta = int32(v)
+		b.setLast = true
 	case "cut":
 		b.cut = int(v)
 	case "n": // the number of small records to add
@@ -185,7 +190,8 @@ func (b *batchSpec) build() ([]byte, error) {
 	for i, r := range b.records {
 		ts := b.times[min(i, len(b.times)-1)]
 		largest = max(largest, ts)
-		r.TimestampDelta64, r.OffsetDelta = ts-b.times[0], int32(i)
+		r.TimestampDelta64 = ts - b.times[0]
+		r.OffsetDelta = int32(i)
 		if i < len(b.deltas) {
 			r.OffsetDelta = int32(b.deltas[i])
 		}
@@ -205,7 +211,8 @@ func (b *batchSpec) build() ([]byte, error) {
 	if b.codec != protocol.CodecNone {
 		b.batch.Attributes |= int16(b.codec)
 		var err error
-		if body, err = protocol.Compress(nil, body, b.codec, b.level); err != nil {
+		body, err = protocol.Compress(nil, body, b.codec, b.level)
+		if err != nil {
 			return nil, err
 		}
 	}

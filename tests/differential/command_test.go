@@ -62,7 +62,9 @@ func parseCommand(source string) (*command, error) {
 	c := &command{conn: "c", timeout: responseTimeout, repeat: 1}
 	text := parts[0]
 	if m := connPrefix.FindStringSubmatch(text); m != nil {
-		c.conn, c.async, text = m[1], m[2] == "&", text[len(m[0]):]
+		c.conn = m[1]
+		c.async = m[2] == "&"
+		text = text[len(m[0]):]
 	}
 	c.verb, c.args, _ = strings.Cut(text, " ")
 	if _, ok := apiKeys[c.verb]; ok {
@@ -107,7 +109,8 @@ func (c *command) modify(m string) error {
 	case "as", "needs":
 		var rights []right
 		rights, err = parseRights(arg)
-		if c.roles = []role{{"", rights}}; name == "needs" {
+		c.roles = []role{{"", rights}}
+		if name == "needs" {
 			c.roles = rolesFor(rights)
 		}
 	case "mask":

@@ -29,12 +29,14 @@ func diff(want, got []string) string {
 		}
 		fmt.Fprintf(&b, "  %-4s %s\n", mark, line)
 	}
-	i, j := 0, 0
+	i := 0
+	j := 0
 	for i < len(want) || j < len(got) {
 		switch {
 		case i < len(want) && j < len(got) && want[i] == got[j]:
 			same = want[i]
-			i, j = i+1, j+1
+			i++
+			j++
 		case j == len(got) || i < len(want) && length[i+1][j] >= length[i][j+1]:
 			show("want", want[i])
 			i++

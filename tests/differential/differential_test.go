@@ -72,14 +72,16 @@ func TestScripts(t *testing.T) {
 			}
 			p := broker
 			if quick && slices.Contains(rebalancingScripts, s.name) {
-				p, s.settings = shortDelayBroker, append(s.settings, shortRebalanceDelay)
+				p = shortDelayBroker
+				s.settings = append(s.settings, shortRebalanceDelay)
 			}
 			if s.own {
 				p = dedicatedBroker(t, s.settings)
 			}
 			covered := &seen
 			if s.locked {
-				p, covered = cmp.Or(securedBroker, p), nil // coverage is that of an open broker
+				p = cmp.Or(securedBroker, p)
+				covered = nil // coverage is that of an open broker
 			}
 			r := newRunner(t, s, p, covered)
 			r.run()
@@ -275,7 +277,8 @@ func ranges(labels []string) string {
 
 // follows reports whether label b equals a with its last number incremented.
 func follows(a, b string) bool {
-	i, j := strings.LastIndexByte(a, ' ')+1, strings.LastIndexByte(b, ' ')+1
+	i := strings.LastIndexByte(a, ' ') + 1
+	j := strings.LastIndexByte(b, ' ') + 1
 	x, err1 := strconv.Atoi(strings.TrimPrefix(a[i:], "v"))
 	y, err2 := strconv.Atoi(strings.TrimPrefix(b[j:], "v"))
 	return a[:i] == b[:j] && err1 == nil && err2 == nil && x >= 0 && y == x+1

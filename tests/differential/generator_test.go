@@ -99,7 +99,8 @@ func (g *generator) list(name string, t reflect.Type) string {
 	if t.Kind() == reflect.Uint8 {
 		return g.pick(name, `x hex() hex(00ff) rep(x,100)`)
 	}
-	n, sep := 1, " "
+	n := 1
+	sep := " "
 	if t.Kind() == reflect.Struct {
 		sep = "; "
 	}

@@ -134,18 +134,21 @@ func (r *runner) connWith(rights []right) (string, error) {
 		return name, nil
 	}
 	name := fmt.Sprintf("role%d", len(r.roles))
-	r.roles[key], r.users[name] = name, r.names.tag+name
+	r.roles[key] = name
+	r.users[name] = r.names.tag + name
 	return name, r.changeACLs("allow", "%"+name, rights)
 }
 
 // changeACLs runs the command allow, deny or revoke.
 func (r *runner) changeACLs(verb, user string, rights []right) error {
-	request, permission := "CreateACLs v3 Creations", kmsg.ACLPermissionTypeAllow
+	request := "CreateACLs v3 Creations"
+	permission := kmsg.ACLPermissionTypeAllow
 	switch verb {
 	case "deny":
 		permission = kmsg.ACLPermissionTypeDeny
 	case "revoke":
-		request, permission = "DeleteACLs v3 Filters", kmsg.ACLPermissionTypeAny
+		request = "DeleteACLs v3 Filters"
+		permission = kmsg.ACLPermissionTypeAny
 	}
 	var rows []string
 	for _, right := range rights {

@@ -53,8 +53,10 @@ func newNames() *names {
 // clone returns an independent copy, for one loop iteration or retry.
 func (n *names) clone() *names {
 	c := *n
-	c.byName, c.byValue = maps.Clone(n.byName), maps.Clone(n.byValue)
-	c.literals, c.counts = maps.Clone(n.literals), maps.Clone(n.counts)
+	c.byName = maps.Clone(n.byName)
+	c.byValue = maps.Clone(n.byValue)
+	c.literals = maps.Clone(n.literals)
+	c.counts = maps.Clone(n.counts)
 	return &c
 }
 
@@ -127,7 +129,8 @@ func (n *names) name(kind byte, value string) string {
 	}
 	n.counts[kind]++
 	name := fmt.Sprintf("$%c%d", kind, n.counts[kind])
-	n.byValue[key], n.byName[name] = name, value
+	n.byValue[key] = name
+	n.byName[name] = value
 	return name
 }
 
@@ -150,7 +153,8 @@ func (n *names) learn(topic string, id [16]byte) {
 	for i := 2; n.byName[name] != ""; i++ {
 		name = fmt.Sprintf("%s~%d", base, i)
 	}
-	n.byName[name], n.byValue[string(kindTopic)+string(id[:])] = string(id[:]), name
+	n.byName[name] = string(id[:])
+	n.byValue[string(kindTopic)+string(id[:])] = name
 }
 
 // topicID formats a topic id.
@@ -175,6 +179,7 @@ func (n *names) id(ref string) [16]byte {
 	sum := sha256.Sum256([]byte(ref + n.tag))
 	id := [16]byte(sum[:16])
 	id[0] &= 0x7f
-	n.byName[ref], n.byValue[string(kindTopic)+string(id[:])] = string(id[:]), ref
+	n.byName[ref] = string(id[:])
+	n.byValue[string(kindTopic)+string(id[:])] = ref
 	return id
 }

@@ -98,7 +98,8 @@ func (k kafka) run(name string, args ...string) {
 		k.t.Fatal("a script that stops its broker must have one of its own")
 	}
 	cmd := exec.Command(filepath.Join(*peersFlag, name), args...)
-	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
+	cmd.Stdout = os.Stderr
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		k.t.Fatal(fmt.Errorf("%s: %w", name, err))
 	}

@@ -140,7 +140,8 @@ func (p *printer) hidden(row reflect.Value) bool {
 
 // learn records the topic id of a row that has both the name and the id.
 func (p *printer) learn(v reflect.Value) {
-	id, name := v.FieldByName("TopicID"), v.FieldByName("Topic")
+	id := v.FieldByName("TopicID")
+	name := v.FieldByName("Topic")
 	if !id.IsValid() || !name.IsValid() {
 		return
 	}

@@ -113,7 +113,8 @@ type pair struct {
 func newPair(t *testing.T, ours, theirs peer) *pair {
 	s := &script{name: "random", path: "random"}
 	p := &pair{t, newRunner(t, s, ours, nil), newRunner(t, s, theirs, nil)}
-	p.ours.names.tag, p.ours.names.now = p.theirs.names.tag, p.theirs.names.now
+	p.ours.names.tag = p.theirs.names.tag
+	p.ours.names.now = p.theirs.names.now
 	for _, r := range []*runner{p.ours, p.theirs} {
 		r.names.cluster = r.clusterID()
 		r.warm()
@@ -157,7 +158,8 @@ func (p *pair) compare(source string) bool {
 	}
 	want, err2 := p.theirs.execute(c)
 	if err != nil || err2 != nil {
-		p.ours.names, p.theirs.names = before[0], before[1]
+		p.ours.names = before[0]
+		p.theirs.names = before[1]
 		p.t.Fatalf("%s\n%v, Kafka: %v", source, err, err2)
 	}
 	if changesMetadata[c.verb] {

@@ -52,7 +52,8 @@ func newRunner(t *testing.T, s *script, p peer, seen *coverage) *runner {
 		t.Fatal(err)
 	}
 	n, _ := strconv.Atoi(port)
-	r.names.host, r.names.port = host, int32(n)
+	r.names.host = host
+	r.names.port = int32(n)
 	withVariable := regexp.MustCompile(`%[A-Za-z0-9._-]*\$[a-z{][A-Za-z0-9._}-]*`)
 	s.steps(func(st *step) {
 		r.words = append(r.words, withVariable.FindAllString(st.source, -1)...)
@@ -91,8 +92,14 @@ func (r *runner) nodes(body []*node) {
 // iterate runs f with variable set to item. It then discards the names that f assigned, so that
 // each iteration prints the same names.
 func (r *runner) iterate(variable, item string, f func()) {
-	names, vars, labels := r.names, r.vars, r.labels
-	defer func() { r.names, r.vars, r.labels = names, vars, labels }()
+	names := r.names
+	vars := r.vars
+	labels := r.labels
+	defer func() {
+		r.names = names
+		r.vars = vars
+		r.labels = labels
+	}()
 	r.names = names.clone()
 	r.vars = maps.Clone(vars)
 	r.vars[variable] = item
@@ -117,7 +124,8 @@ func (r *runner) step(s *step) {
 		r.eachVersion(s, c)
 	}
 	for _, role := range c.roles {
-		if c.conn, err = r.connWith(role.rights); err != nil {
+		c.conn, err = r.connWith(role.rights)
+		if err != nil {
 			r.fatalf(s, "%v", err)
 		}
 		if role.label == "" {
@@ -146,7 +154,8 @@ func (r *runner) once(s *step, conn string) {
 	if v, ok := r.vars["v"]; ok && len(c.versions) > 1 {
 		c.versions = []string{v}
 	}
-	if c.conn = conn; c.controller {
+	c.conn = conn
+	if c.controller {
 		c.conn += toController
 	}
 	text, err := r.execute(c)

@@ -146,7 +146,8 @@ func (p *parser) loop(n *node, rest string) error {
 	n.loop = &loop{variable: variable, items: items(p.expand(list))}
 	p.at++
 	var err error
-	if n.loop.body, err = p.nodes(true); err != nil {
+	n.loop.body, err = p.nodes(true)
+	if err != nil {
 		return err
 	}
 	n.loop.end = p.lines[p.at]
@@ -181,7 +182,8 @@ func items(list string) []string {
 // step parses a command, its continuation lines and its responses.
 func (p *parser) step(n *node) error {
 	s := &step{line: p.at + 1}
-	n.step, n.text = s, nil
+	n.step = s
+	n.text = nil
 	command := []string{}
 	indent := len(p.lines[p.at]) - len(strings.TrimLeft(p.lines[p.at], " "))
 	for p.at < len(p.lines) {

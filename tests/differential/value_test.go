@@ -257,7 +257,8 @@ func (r *reader) piece() ([]byte, error) {
 		return []byte(strings.Repeat(text, max(n, 0))), err
 	case "sub":
 		m := kmsg.NewConsumerMemberMetadata()
-		m.Version, m.Topics = 1, strings.Fields(arg)
+		m.Version = 1
+		m.Topics = strings.Fields(arg)
 		return m.AppendTo(nil), nil
 	}
 	return nil, r.errorf("no function %s", name)

@@ -68,9 +68,14 @@ func (r *runner) internal(source string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	names, seen := r.names, r.seen
-	defer func() { r.names, r.seen = names, seen }()
-	r.names, r.seen = names.clone(), nil
+	names := r.names
+	seen := r.seen
+	defer func() {
+		r.names = names
+		r.seen = seen
+	}()
+	r.names = names.clone()
+	r.seen = nil
 	return r.execute(c)
 }
 

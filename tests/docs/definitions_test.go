@@ -28,7 +28,8 @@ var constructor = regexp.MustCompile(`^prometheus\.New(Desc|Counter|Gauge|Histog
 
 // definedMetrics returns the broker's metrics, sorted by name.
 func definedMetrics(t *testing.T) (all []metric) {
-	fset, packages := token.NewFileSet(), map[string][]*ast.File{}
+	fset := token.NewFileSet()
+	packages := map[string][]*ast.File{}
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		skipped := []string{".git", "data", "examples", "tests", "topology"}
 		if slices.Contains(skipped, name) && d.IsDir() {
@@ -146,7 +147,9 @@ func (f *finder) add(kind string, args []ast.Expr, s *scope) bool {
 	arg := func(i int) value { return value{args[i], s} }
 	m := metric{kind: strings.ToLower(kind)}
 	if kind == "Desc" { // the type follows from Prometheus's naming convention
-		m.name, m.help, m.kind = arg(0).text(), arg(1).text(), "gauge"
+		m.name = arg(0).text()
+		m.help = arg(1).text()
+		m.kind = "gauge"
 		m.labels = append(arg(2).keys(), arg(3).keys()...)
 		if strings.HasSuffix(m.name, "_total") {
 			m.kind = "counter"
@@ -219,7 +222,8 @@ func (v value) resolve() value {
 const unknown = "\x00"
 
 func (v value) text() string {
-	switch v = v.resolve(); e := v.expr.(type) {
+	v = v.resolve()
+	switch e := v.expr.(type) {
 	case nil:
 		return ""
 	case *ast.BasicLit:
@@ -238,9 +242,11 @@ func (v value) elements() (keys, values []value) {
 		for _, e := range literal.Elts {
 			var key ast.Expr
 			if pair, ok := e.(*ast.KeyValueExpr); ok {
-				key, e = pair.Key, pair.Value
+				key = pair.Key
+				e = pair.Value
 			}
-			keys, values = append(keys, value{key, v.scope}), append(values, value{e, v.scope})
+			keys = append(keys, value{key, v.scope})
+			values = append(values, value{e, v.scope})
 		}
 	}
 	return keys, values

@@ -25,7 +25,8 @@ func TestScreenshot(t *testing.T) {
 	if !*screenshot {
 		t.Skip("needs -screenshot")
 	}
-	b, ctx := brokertest.Start(t), t.Context()
+	b := brokertest.Start(t)
+	ctx := t.Context()
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID("checkout-1"),
 		kgo.DefaultProduceTopic("payments"), brokertest.ExactCommits())
 	must(t, err)

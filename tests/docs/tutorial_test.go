@@ -20,7 +20,8 @@ import (
 
 func TestReadmeCommands(t *testing.T) {
 	// go test ./... is what runs this test.
-	readme, last := read(t, "README.md"), "$ go test ./...\n"
+	readme := read(t, "README.md")
+	last := "$ go test ./...\n"
 	if !strings.Contains(readme, last) {
 		t.Errorf("README.md lacks %q", last)
 	}
@@ -50,7 +51,8 @@ func runTranscript(t *testing.T, page string) {
 	steps := regexp.MustCompile(`(?m)^\$ (.*\n(?:  .*\n|done\n)*)((?:\n|[^$\n].*\n)*)`).
 		FindAllStringSubmatch(page, -1)
 	for i, step := range steps {
-		command, output := address.ReplaceAllString(step[1], "$${address[$1]}"), fmt.Sprint(i)
+		command := address.ReplaceAllString(step[1], "$${address[$1]}")
+		output := fmt.Sprint(i)
 		if regexp.MustCompile(`&( +#.*)?\n$`).MatchString(command) {
 			output = "background"
 		}
@@ -107,7 +109,8 @@ func bash(t *testing.T, dir, script string, env ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
-	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Dir = dir
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
 	for _, variable := range os.Environ() {
 		if !strings.HasPrefix(variable, "KAFKA_") && !strings.HasPrefix(variable, "ONCELOG_") {

@@ -67,7 +67,8 @@ func (f *fixture) request(key, version int16) kmsg.Request {
 	case *kmsg.ProduceRequest:
 		req.Acks = 1
 	case *kmsg.DeleteTopicsRequest:
-		req.Topics[0].Topic, req.Topics[1].Topic = nil, nil
+		req.Topics[0].Topic = nil
+		req.Topics[1].Topic = nil
 	case *kmsg.ShareFetchRequest:
 		req.ForgottenTopicsData = nil
 		for i := range req.Topics {
@@ -98,7 +99,8 @@ func (f *fixture) fill(v reflect.Value, name string) {
 		} else if v.Kind() == reflect.Struct {
 			v.Addr().Interface().(interface{ Default() }).Default()
 			for field, value := range v.Fields() {
-				if f.fill(value, name); field.Name == "Partitions" {
+				f.fill(value, name)
+				if field.Name == "Partitions" {
 					value.SetLen(1)
 				}
 			}
@@ -217,7 +219,8 @@ func TestOnlyMatchingEntriesGetTheError(t *testing.T) {
 			for find.CoordinatorType = range 2 {
 				ask[kmsg.Response](t, f.client, find)
 			}
-			fault.API, fault.Error = name, injected
+			fault.API = name
+			fault.Error = injected
 			for version := last; version >= first; version-- {
 				for _, fault.After = range []bool{false, true} {
 					got, _ := f.try(t, fault, f.request(key, version))
@@ -287,7 +290,8 @@ func TestCutDropsTheRequestsBehindIt(t *testing.T) {
 		for _, topic := range ask[*kmsg.MetadataResponse](t, f.client, all).Topics {
 			names = append(names, *topic.Topic)
 		}
-		if slices.Sort(names); strings.Join(names, " ") != want || rule.Hits() != 1 {
+		slices.Sort(names)
+		if strings.Join(names, " ") != want || rule.Hits() != 1 {
 			t.Errorf("after=%v: topics %q, %d hits", after, names, rule.Hits())
 		}
 	}

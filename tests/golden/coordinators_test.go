@@ -64,7 +64,9 @@ func checkCoordinators(t *testing.T, b *brokertest.Broker) {
 	}
 	for range 3 {
 		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = 60_000, -1, -1
+		req.TransactionTimeoutMillis = 60_000
+		req.ProducerID = -1
+		req.ProducerEpoch = -1
 		resp, err := req.RequestWith(ctx, cl)
 		if err != nil || resp.ErrorCode != 0 || resp.ProducerID <= 1005 {
 			t.Errorf("a new producer got %+v, %v: ids up to 1005 are in use", resp, err)

@@ -74,10 +74,14 @@ func (c *partitionChecker) checkOffsets() {
 			continue // the open transaction has timed out
 		}
 		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID, req.IsolationLevel = -1, tt.isolation
-		topic, part := kmsg.NewListOffsetsRequestTopic(), kmsg.NewListOffsetsRequestTopicPartition()
-		part.Partition, part.Timestamp = c.want.Partition, tt.timestamp
-		topic.Topic, topic.Partitions = c.want.Topic, append(topic.Partitions, part)
+		req.ReplicaID = -1
+		req.IsolationLevel = tt.isolation
+		topic := kmsg.NewListOffsetsRequestTopic()
+		part := kmsg.NewListOffsetsRequestTopicPartition()
+		part.Partition = c.want.Partition
+		part.Timestamp = tt.timestamp
+		topic.Topic = c.want.Topic
+		topic.Partitions = append(topic.Partitions, part)
 		req.Topics = append(req.Topics, topic)
 		got := request[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
 		if got.ErrorCode != 0 || got.Offset != tt.want {
@@ -91,16 +95,24 @@ func (c *partitionChecker) checkOffsets() {
 func (c *partitionChecker) fetch(from int64, isolation int8) kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 100, 1, 50<<20
-	req.IsolationLevel, req.SessionEpoch = isolation, -1
-	topic, part := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset = c.want.Partition, from
-	part.PartitionMaxBytes, part.CurrentLeaderEpoch = 50<<20, -1
+	req.MaxWaitMillis = 100
+	req.MinBytes = 1
+	req.MaxBytes = 50 << 20
+	req.IsolationLevel = isolation
+	req.SessionEpoch = -1
+	topic := kmsg.NewFetchRequestTopic()
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition = c.want.Partition
+	part.FetchOffset = from
+	part.PartitionMaxBytes = 50 << 20
+	part.CurrentLeaderEpoch = -1
 	id, err := protocol.ParseUUID(c.want.TopicID)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	topic.Topic, topic.TopicID, topic.Partitions = c.want.Topic, id, append(topic.Partitions, part)
+	topic.Topic = c.want.Topic
+	topic.TopicID = id
+	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	resp := request[*kmsg.FetchResponse](c, req)
 	if resp.ErrorCode != 0 || len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
@@ -123,7 +135,8 @@ func (c *partitionChecker) fetchAll(isolation int8) (batches []protocol.Batch) {
 				c.t.Fatal(err)
 			}
 			rest = next
-			if from = b.Header().LastOffset() + 1; b.Header().BaseOffset < c.want.LogEndOffset {
+			from = b.Header().LastOffset() + 1
+			if b.Header().BaseOffset < c.want.LogEndOffset {
 				batches = append(batches, b)
 			}
 		}
@@ -144,7 +157,8 @@ func (c *partitionChecker) checkBatches(got []protocol.Batch) {
 		return
 	}
 	for i, b := range got {
-		h, w := b.Header(), want[i]
+		h := b.Header()
+		w := want[i]
 		if h.BaseOffset != w.BaseOffset || h.LastOffset() != w.LastOffset ||
 			h.LeaderEpoch != w.LeaderEpoch || h.Size != w.Size || h.CRC != w.CRC ||
 			b.CheckCRC() != nil {
@@ -221,7 +235,8 @@ func (c *partitionChecker) checkAborted() {
 			if err != nil {
 				break
 			}
-			from, rest = b.Header().LastOffset()+1, next
+			from = b.Header().LastOffset() + 1
+			rest = next
 		}
 	}
 	if !slices.Equal(got, c.want.AbortedTransactions) {
@@ -244,8 +259,11 @@ func (c *partitionChecker) checkEpochs() {
 		req.ReplicaID = -1
 		topic := kmsg.NewOffsetForLeaderEpochRequestTopic()
 		part := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-		part.Partition, part.CurrentLeaderEpoch, part.LeaderEpoch = c.want.Partition, -1, e.Epoch
-		topic.Topic, topic.Partitions = c.want.Topic, append(topic.Partitions, part)
+		part.Partition = c.want.Partition
+		part.CurrentLeaderEpoch = -1
+		part.LeaderEpoch = e.Epoch
+		topic.Topic = c.want.Topic
+		topic.Partitions = append(topic.Partitions, part)
 		req.Topics = append(req.Topics, topic)
 		got := request[*kmsg.OffsetForLeaderEpochResponse](c, req).Topics[0].Partitions[0]
 		if got.ErrorCode != 0 || got.LeaderEpoch != e.Epoch || got.EndOffset != end {
@@ -261,7 +279,8 @@ func (c *partitionChecker) checkProducers() {
 	}
 	req := kmsg.NewPtrDescribeProducersRequest()
 	topic := kmsg.NewDescribeProducersRequestTopic()
-	topic.Topic, topic.Partitions = c.want.Topic, []int32{c.want.Partition}
+	topic.Topic = c.want.Topic
+	topic.Partitions = []int32{c.want.Partition}
 	req.Topics = append(req.Topics, topic)
 	got := request[*kmsg.DescribeProducersResponse](c, req).Topics[0].Partitions[0]
 	for _, w := range c.want.Producers {
@@ -324,14 +343,19 @@ func (c *partitionChecker) produce(b protocol.Batch) kmsg.ProduceResponseTopicPa
 	c.t.Helper()
 	b.SetBase(0, -1)
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 10_000
+	req.Acks = -1
+	req.TimeoutMillis = 10_000
 	id, err := protocol.ParseUUID(c.want.TopicID)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	topic, part := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = c.want.Partition, b
-	topic.Topic, topic.TopicID, topic.Partitions = c.want.Topic, id, append(topic.Partitions, part)
+	topic := kmsg.NewProduceRequestTopic()
+	part := kmsg.NewProduceRequestTopicPartition()
+	part.Partition = c.want.Partition
+	part.Records = b
+	topic.Topic = c.want.Topic
+	topic.TopicID = id
+	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	return request[*kmsg.ProduceResponse](c, req).Topics[0].Partitions[0]
 }

@@ -91,7 +91,8 @@ func BenchmarkCopy(b *testing.B) {
 	}
 	producer := source.client(kgo.DefaultProduceTopic("data"),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
-	noise, written := make([]byte, 1<<20), int64(0)
+	noise := make([]byte, 1<<20)
+	written := int64(0)
 	rand.NewChaCha8([32]byte{}).Read(noise)
 	write := func(n int) {
 		for i := range n {
@@ -121,11 +122,13 @@ func BenchmarkCopy(b *testing.B) {
 		write(backlog)
 		for _, c := range copiers {
 			syscall.Sync()
-			cpu, began := c.cpu(b), time.Now()
+			cpu := c.cpu(b)
+			began := time.Now()
 			syscall.Kill(c.pid, syscall.SIGCONT)
 			await(c)
 			const megabytes = backlog * 1024 / 1e6
-			if rate := megabytes / time.Since(began).Seconds(); round > 0 {
+			rate := megabytes / time.Since(began).Seconds()
+			if round > 0 {
 				figures[c.name+"-MB/s"] = append(figures[c.name+"-MB/s"], rate)
 				figures[c.name+"-cpu-s/GB"] = append(figures[c.name+"-cpu-s/GB"],
 					(c.cpu(b)-cpu)/megabytes*1000)

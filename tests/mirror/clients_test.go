@@ -24,7 +24,10 @@ func loadOf(start func(*workload.Load, *testing.T)) client {
 		l := newLoad(t, source, id)
 		start(l, t)
 		awaitProgress(t, l)
-		return id + "out", func() { awaitProgress(t, l); l.Finish(t) }
+		return id + "out", func() {
+			awaitProgress(t, l)
+			l.Finish(t)
+		}
 	}
 }
 
@@ -38,7 +41,8 @@ func programOf(variable, suffix, mode string) client {
 		if p := start("prepare"); p.wait() != nil {
 			t.Fatal(&p.output)
 		}
-		app, admin := start("app", t.TempDir(), mode), kadm.NewClient(source.client())
+		app := start("app", t.TempDir(), mode)
+		admin := kadm.NewClient(source.client())
 		testenv.Eventually(t, 2*timeout, func() error { // it may start more slowly than check feeds
 			workload.Wait(t.Context(), time.Second/2)
 			listed, err := admin.ListTransactions(t.Context(), nil, nil)
@@ -70,19 +74,27 @@ func programOf(variable, suffix, mode string) client {
 // stable offsets of a topic have stood still.
 func watchCommits(s *site, topic string) (stop func() time.Duration) {
 	ctx, cancel := context.WithCancel(s.t.Context())
-	admin, result := kadm.NewClient(s.client()), make(chan time.Duration, 1)
+	admin := kadm.NewClient(s.client())
+	result := make(chan time.Duration, 1)
 	go func() {
 		var longest time.Duration
-		for last, since := int64(0), time.Now(); ctx.Err() == nil; {
+		last := int64(0)
+		since := time.Now()
+		for ctx.Err() == nil {
 			sum := stableSum(ctx, admin, topic)
-			if longest = max(longest, time.Since(since)); sum > last {
-				last, since = sum, time.Now()
+			longest = max(longest, time.Since(since))
+			if sum > last {
+				last = sum
+				since = time.Now()
 			}
 			workload.Wait(ctx, 50*time.Millisecond)
 		}
 		result <- longest
 	}()
-	return func() time.Duration { cancel(); return <-result }
+	return func() time.Duration {
+		cancel()
+		return <-result
+	}
 }
 
 // Each client goes through a move of its own, which it must not notice in its results.
@@ -122,11 +134,14 @@ func TestClients(t *testing.T) {
 
 // awaitCommits blocks until the last stable offsets of a topic have advanced three times.
 func awaitCommits(s *site, topic string) {
-	admin, last, advances := kadm.NewClient(s.client()), int64(0), -1
+	admin := kadm.NewClient(s.client())
+	last := int64(0)
+	advances := -1
 	testenv.Eventually(s.t, 2*timeout, func() error {
 		workload.Wait(s.t.Context(), 200*time.Millisecond)
 		if sum := stableSum(s.t.Context(), admin, topic); sum > last {
-			last, advances = sum, advances+1
+			last = sum
+			advances++
 		}
 		if advances < 3 {
 			return fmt.Errorf("%s stands at %d", topic, last)

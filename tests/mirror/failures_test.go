@@ -178,7 +178,8 @@ func TestMirrorStandsInForItsSource(t *testing.T) {
 			Version: 5, ClientSoftwareName: c.software, ClientSoftwareVersion: "1",
 			ClusterID: &c.cluster, NodeID: 1,
 		}).RequestWith(t.Context(), protocol.Lockstep(conn, "test"))
-		if must(t, err); kerr.ErrorForCode(resp.ErrorCode) != c.want {
+		must(t, err)
+		if kerr.ErrorForCode(resp.ErrorCode) != c.want {
 			t.Errorf("%+v: error code %d", c, resp.ErrorCode)
 		}
 	}
@@ -198,7 +199,8 @@ func TestBadSetting(t *testing.T) {
 		"mirror.source.config=" + filepath.Join(t.TempDir(), "x"):   "no such file",
 	} {
 		n.Set(setting)
-		if n.Launch(); !strings.Contains(n.WaitRefused(), want) {
+		n.Launch()
+		if !strings.Contains(n.WaitRefused(), want) {
 			t.Errorf("no %q in %s", want, n.Log())
 		}
 	}
@@ -207,7 +209,8 @@ func TestBadSetting(t *testing.T) {
 func TestNewBrokerNeedsTheSetting(t *testing.T) {
 	source, mirror := startPair(t)
 	n := mirror.cluster.Add("broker")
-	if n.Launch(); !strings.Contains(n.WaitRefused(), "set mirror.source.config") {
+	n.Launch()
+	if !strings.Contains(n.WaitRefused(), "set mirror.source.config") {
 		t.Error(n.Log())
 	}
 	n.Set(mirrorOf(t, source.direct))
@@ -216,7 +219,8 @@ func TestNewBrokerNeedsTheSetting(t *testing.T) {
 
 func TestBackupsBeginWithThePromotion(t *testing.T) {
 	t.Parallel()
-	source, bucket := startOncelog(t, 1), t.TempDir()
+	source := startOncelog(t, 1)
+	bucket := t.TempDir()
 	source.createTopics(1, "orders")
 	mirror := startOncelog(t, 1, mirrorOf(t, source.direct), "remote.log.storage.url=file:"+bucket,
 		"backup.interval.ms=1000")

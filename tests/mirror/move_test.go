@@ -35,7 +35,8 @@ func move(source, mirror *site, kill bool) (dirs []string) {
 		_, err := mirror.try("mirror promote", 0, "Promoted without loss")
 		promoted <- err
 	}()
-	if dirs = slices.Clone(mirror.dirs); kill {
+	dirs = slices.Clone(mirror.dirs)
+	if kill {
 		workload.Wait(mirror.t.Context(), rand.N(1500*time.Millisecond))
 		mirror.cluster.Node(int32(victim)).Kill()
 		dirs = slices.Delete(dirs, victim-1, victim)

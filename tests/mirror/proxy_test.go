@@ -31,7 +31,10 @@ func newProxy(t testing.TB, target string) *proxy {
 	p := &proxy{addr: l.Addr().String(), t: t, cut: func() {}}
 	p.point(target, nil)
 	var serving sync.WaitGroup
-	t.Cleanup(func() { l.Close(); serving.Wait() })
+	t.Cleanup(func() {
+		l.Close()
+		serving.Wait()
+	})
 	serving.Go(func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
 			serving.Go(func() { p.serve(in) })
@@ -46,23 +49,32 @@ func (p *proxy) point(target string, rewrite func(kmsg.Response)) {
 	defer p.mu.Unlock()
 	p.cut()
 	p.ctx, p.cut = context.WithCancel(p.t.Context())
-	p.target, p.rewrite = target, rewrite
+	p.target = target
+	p.rewrite = rewrite
 }
 
 func (p *proxy) serve(in net.Conn) {
 	defer in.Close()
 	p.mu.Lock()
-	ctx, target, rewrite := p.ctx, p.target, p.rewrite
+	ctx := p.ctx
+	target := p.target
+	rewrite := p.rewrite
 	p.mu.Unlock()
 	out, err := net.Dial("tcp", target)
 	if err != nil {
 		return
 	}
-	end := func() { in.Close(); out.Close() }
+	end := func() {
+		in.Close()
+		out.Close()
+	}
 	defer end()
 	defer context.AfterFunc(ctx, end)()
 	if rewrite == nil {
-		go func() { io.Copy(out, in); end() }()
+		go func() {
+			io.Copy(out, in)
+			end()
+		}()
 		io.Copy(in, out)
 	}
 	for rewrite != nil && exchange(in, out, rewrite) == nil {
@@ -88,7 +100,8 @@ func exchange(in, out net.Conn, rewrite func(kmsg.Response)) error {
 		return err
 	}
 	resp := req.ResponseKind()
-	if err = protocol.ParseResponse(frame, resp); err == nil {
+	err = protocol.ParseResponse(frame, resp)
+	if err == nil {
 		rewrite(resp)
 		send(in, resp.AppendTo(protocol.AppendResponseHeader(nil, h.CorrelationID, resp)))
 	}

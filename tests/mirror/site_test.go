@@ -71,8 +71,10 @@ type site struct {
 func (s *site) addNode(direct, controller, dir string) []string {
 	back := brokertest.FreeAddr(s.t)
 	front := newProxy(s.t, back)
-	s.direct, s.backs = append(s.direct, direct), append(s.backs, back)
-	s.fronts, s.dirs = append(s.fronts, front), append(s.dirs, dir)
+	s.direct = append(s.direct, direct)
+	s.backs = append(s.backs, back)
+	s.fronts = append(s.fronts, front)
+	s.dirs = append(s.dirs, dir)
 	return []string{
 		"listeners=PLAINTEXT://" + direct + ",CLIENT://" + back + ",CONTROLLER://" + controller,
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CLIENT://%s", direct, front.addr),
@@ -120,7 +122,8 @@ func startSource(t testing.TB, nodes int, settings ...string) *site {
 	if kafkaJars == "" {
 		return startOncelog(t, nodes, settings...)
 	}
-	s, dir := &site{t: t}, t.TempDir()
+	s := &site{t: t}
+	dir := t.TempDir()
 	var controllers, voters []string
 	for i := range nodes {
 		controllers = append(controllers, brokertest.FreeAddr(t))
@@ -171,7 +174,9 @@ type program struct {
 
 func startProgram(t testing.TB, args ...string) *program {
 	p := &program{Cmd: exec.CommandContext(t.Context(), args[0], args[1:]...)}
-	p.Stdout, p.Stderr, p.wait = &p.output, &p.output, sync.OnceValue(p.Wait)
+	p.Stdout = &p.output
+	p.Stderr = &p.output
+	p.wait = sync.OnceValue(p.Wait)
 	must(t, p.Start())
 	t.Cleanup(func() { p.wait() })
 	return p
@@ -247,7 +252,8 @@ func (s *site) run(line string, code int, patterns ...string) string {
 func (s *site) await(line string, code int, patterns ...string) (out string) {
 	s.t.Helper()
 	testenv.Eventually(s.t, timeout, func() (err error) {
-		if out, err = s.try(line, code, patterns...); err != nil {
+		out, err = s.try(line, code, patterns...)
+		if err != nil {
 			workload.Wait(s.t.Context(), 100*time.Millisecond) // each attempt is a process
 		}
 		return err
@@ -268,7 +274,8 @@ func (s *site) awaitCutAfter(began time.Time) {
 		var m report.Mirror
 		workload.Wait(s.t.Context(), rand.N(time.Second))
 		out, err := s.try("mirror --json", 0)
-		if json.Unmarshal([]byte(out), &m); err != nil || !m.Cut.After(began) {
+		json.Unmarshal([]byte(out), &m)
+		if err != nil || !m.Cut.After(began) {
 			return fmt.Errorf("no cut in %s: %v", out, err)
 		}
 		return nil
@@ -296,7 +303,8 @@ func wantSameBytes(t *testing.T, source *site, dirs ...string) {
 	partitions, _ := filepath.Glob(filepath.Join(source.dirs[0], "*-[0-9]*"))
 	size := 0
 	for _, from := range partitions {
-		name, original := filepath.Base(from), readLog(t, from)
+		name := filepath.Base(from)
+		original := readLog(t, from)
 		if strings.Contains(name, "-repartition-") {
 			continue // Kafka Streams deletes its records
 		}
@@ -316,7 +324,8 @@ func wantSameBytes(t *testing.T, source *site, dirs ...string) {
 			}
 		}
 	}
-	if t.Logf("%d bytes are equal", size); size == 0 {
+	t.Logf("%d bytes are equal", size)
+	if size == 0 {
 		t.Error("nothing was compared")
 	}
 }

@@ -14,7 +14,8 @@ import (
 func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
 	takeTurn(t)
 	c := brokertest.StartCluster(t, 3)
-	member, single := c.Node(1).Dir(), brokertest.Start(t)
+	member := c.Node(1).Dir()
+	single := brokertest.Start(t)
 	other := brokertest.Start(t)
 	other.Stop()
 	free := brokertest.FreeAddr(t)
@@ -24,7 +25,9 @@ func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
 		"--set listeners=PLAINTEXT://127.0.0.1:0,C://" + free +
 		" --set controller.quorum.voters=1@" + free + ",4@" + brokertest.FreeAddr(t) +
 		",5@" + brokertest.FreeAddr(t)
-	orphan, foreign, twin := t.TempDir(), t.TempDir(), t.TempDir()
+	orphan := t.TempDir()
+	foreign := t.TempDir()
+	twin := t.TempDir()
 	identity := readFile(t, filepath.Join(single.Dir(), "meta.properties"))
 	must(t, os.WriteFile(filepath.Join(twin, "meta.properties"), []byte(identity), 0o600))
 	must(t, os.Mkdir(filepath.Join(orphan, "orders-0"), 0o700))
@@ -46,11 +49,13 @@ func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
 	o := &operator{t: t}
 	o.run("config check "+alone+single.Dir()+" --set create.topics=a:2:1", 0)
 	o.run("config check "+alone+t.TempDir()+" --set create.topics=a:2:1", 0)
-	store, linked := filepath.Join(other.Dir(), "raft", "metadata.db"), t.TempDir()+"/linked.db"
+	store := filepath.Join(other.Dir(), "raft", "metadata.db")
+	linked := t.TempDir() + "/linked.db"
 	must(t, os.Rename(store, linked))
 	must(t, os.Symlink(linked, store))
 	before := readFile(t, linked)
-	if o.run("config check "+alone+other.Dir(), 0); readFile(t, linked) != before {
+	o.run("config check "+alone+other.Dir(), 0)
+	if readFile(t, linked) != before {
 		t.Error("the check has changed the metadata")
 	}
 	on(t, c.Node(1)).run("config check", 0)

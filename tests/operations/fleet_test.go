@@ -124,7 +124,9 @@ func (f *fleet) awaitRest(nodes, voters, replicas int) {
 		var shares []int
 		for _, n := range m.Nodes {
 			if n.Up && n.Lagging == 0 && n.State == "" {
-				got[0], got[2], shares = got[0]+1, got[2]+n.Replicas, append(shares, n.Replicas)
+				got[0]++
+				got[2] += n.Replicas
+				shares = append(shares, n.Replicas)
 				if n.Voter {
 					got[1]++
 				}

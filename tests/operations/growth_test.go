@@ -263,8 +263,8 @@ func TestDynamicQuorumForms(t *testing.T) {
 // Earlier releases ran alone with these files. Their directories still do, but a new one waits.
 func TestOnlyAUsedDirectoryRunsAlone(t *testing.T) {
 	takeTurn(t)
-	dynamic, broker := documented(t, "Grow a single node", "properties")[0],
-		[]string{"process.roles=broker", "listeners=PLAINTEXT://:9092"}
+	dynamic := documented(t, "Grow a single node", "properties")[0]
+	broker := []string{"process.roles=broker", "listeners=PLAINTEXT://:9092"}
 	alone := []string{"controller.quorum.bootstrap.servers=", "controller.quorum.voters="}
 	for name, lines := range map[string][]string{
 		"dynamic quorum": dynamic,

@@ -91,7 +91,10 @@ func (o *operator) await(line string, code int, patterns ...string) (out string)
 	return out
 }
 
-func (o *operator) awaitHealthy() { o.t.Helper(); o.await("cluster", 0, "is healthy: 3 nodes") }
+func (o *operator) awaitHealthy() {
+	o.t.Helper()
+	o.await("cluster", 0, "is healthy: 3 nodes")
+}
 
 // produce writes 30 new records, spread over the partitions of the topic orders.
 func (o *operator) produce() {
@@ -113,7 +116,8 @@ func (o *operator) wantAll() {
 	out := o.run(fmt.Sprint("kafka-console-consumer --topic orders --from-beginning ",
 		"--timeout-ms 20000 --max-messages ", len(o.lines)), 0)
 	got := regexp.MustCompile(`record-\d+`).FindAllString(out, -1)
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(o.lines))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(o.lines))) {
 		o.t.Fatalf("want %d records, got\n%s", len(o.lines), out)
 	}
 }

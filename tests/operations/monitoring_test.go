@@ -36,7 +36,8 @@ func readAlerts(t *testing.T) (all []alert) {
 }
 
 func TestEveryAlertHasAParagraphAndATest(t *testing.T) {
-	alerts, manual := readAlerts(t), readFile(t, "../../docs/operations.md")
+	alerts := readAlerts(t)
+	manual := readFile(t, "../../docs/operations.md")
 	tests := readFile(t, "../../packaging/alerts_test.yaml")
 	for _, a := range alerts {
 		if !regexp.MustCompile("\n### "+a.Alert+"\n\n[^#\n]").MatchString(manual) ||
@@ -58,7 +59,8 @@ func scrapeOptional(t *testing.T) string {
 	must(t, err)
 	id, err := ca.Issue(pkix.Name{CommonName: "oncelog"}, []string{"127.0.0.1"}, time.Hour)
 	must(t, err)
-	pem, address := filepath.Join(t.TempDir(), "node.pem"), brokertest.FreeAddr(t)
+	pem := filepath.Join(t.TempDir(), "node.pem")
+	address := brokertest.FreeAddr(t)
 	must(t, os.WriteFile(pem, slices.Concat(id.KeyPEM(), id.CertPEM()), 0o600))
 	var args []string
 	for _, setting := range []string{

@@ -183,12 +183,14 @@ func TestToolsAndMetricsCoverAllNodes(t *testing.T) {
 	o.run("kafka-configs --describe --all --broker 3", 0, `node.id=3 `)
 	o.run("cub kafka-ready 3 10", 0)
 	lag := regexp.MustCompile(`(?m)^oncelog_consumer_group_lag_messages\S+ (\d+)$`)
-	series, total := 0, 0
+	series := 0
+	total := 0
 	for _, n := range c.Nodes {
 		for _, m := range lag.FindAllStringSubmatch(get(t, n.URL()+"/metrics"), -1) {
 			var records int
 			fmt.Sscan(m[1], &records)
-			series, total = series+1, total+records
+			series++
+			total += records
 		}
 	}
 	if series != 3*len(groups) || total != len(all.lines)*len(groups) {

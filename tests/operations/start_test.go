@@ -29,7 +29,8 @@ func launch(t *testing.T, env []string, args ...string) *process {
 	log, err := os.Create(p.log)
 	must(t, err)
 	defer log.Close()
-	p.Dir, p.Stderr = dir, log
+	p.Dir = dir
+	p.Stderr = log
 	p.Env = append([]string{
 		"KAFKA_LOG_DIRS=" + filepath.Join(dir, "data"), "KAFKA_HTTP_LISTENER=",
 		"GORACE=atexit_sleep_ms=0",
@@ -37,7 +38,8 @@ func launch(t *testing.T, env []string, args ...string) *process {
 	must(t, p.Start())
 	t.Cleanup(func() {
 		p.Process.Kill()
-		if p.Wait(); t.Failed() {
+		p.Wait()
+		if t.Failed() {
 			t.Log(readFile(t, p.log))
 		}
 	})

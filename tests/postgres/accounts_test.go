@@ -75,7 +75,8 @@ func checkAccounts(t *testing.T, s *server, brokers ...string) (total int) {
 		for p, end := range ends[topic] {
 			if got := stable[topic][p]; end.Err != nil || got.Offset != end.Offset {
 				return fmt.Errorf("the end is %+v, and the last stable offset %+v", end, got)
-			} else if end.Offset > 0 {
+			}
+			if end.Offset > 0 {
 				unread[p] = end.Offset
 			}
 		}
@@ -88,8 +89,10 @@ func checkAccounts(t *testing.T, s *server, brokers ...string) (total int) {
 			if r.Offset+1 >= unread[r.Partition] {
 				delete(unread, r.Partition)
 			}
-			if key := string(r.Key); !r.Attrs.IsControl() {
-				if versions[key]++; string(r.Value) != strconv.Itoa(versions[key]) {
+			key := string(r.Key)
+			if !r.Attrs.IsControl() {
+				versions[key]++
+				if string(r.Value) != strconv.Itoa(versions[key]) {
 					t.Fatalf("record %d of account %s has version %s", versions[key], key, r.Value)
 				}
 			}
@@ -97,7 +100,8 @@ func checkAccounts(t *testing.T, s *server, brokers ...string) (total int) {
 	}
 	for id := range accounts {
 		want := s.number(`SELECT version FROM accounts WHERE id = $1`, id)
-		if total += want; versions[strconv.Itoa(id)] != want {
+		total += want
+		if versions[strconv.Itoa(id)] != want {
 			t.Errorf("account %d has version %d and %d records", id, want,
 				versions[strconv.Itoa(id)])
 		}

@@ -30,7 +30,8 @@ func (s *site) startDebezium() *process {
 	if _, err := os.Stat(cache + "debezium/jars"); err != nil {
 		s.t.Skip(`"tests/suites/run debezium" fetches the jars`)
 	}
-	rest, file := "http://"+brokertest.FreeAddr(s.t), filepath.Join(s.t.TempDir(), "worker")
+	rest := "http://" + brokertest.FreeAddr(s.t)
+	file := filepath.Join(s.t.TempDir(), "worker")
 	worker := fmt.Sprintf("bootstrap.servers=%s\nlisteners=%s\ngroup.id=connect\n"+
 		"exactly.once.source.support=enabled\nplugin.discovery=service_load\n", s.brokers[0], rest)
 	for _, part := range []string{"key", "value"} {
@@ -88,7 +89,8 @@ func BenchmarkBesideDebezium(b *testing.B) {
 		c.consumer = s.client(kgo.ConsumeTopics(c.topic),
 			kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	contestants[0].process, contestants[1].process = s.launch(), s.startDebezium()
+	contestants[0].process = s.launch()
+	contestants[1].process = s.startDebezium()
 	for _, round := range []string{"warm-up", "1", "2", "3"} {
 		for i, name := range []string{"relay", "debezium"} {
 			b.Run(round+"/"+name, func(b *testing.B) {
@@ -107,7 +109,10 @@ func BenchmarkBesideDebezium(b *testing.B) {
 
 // rate measures from the first of 200 transactions of 1,000 rows to the last record's arrival.
 func (c *contestant) rate(b *testing.B, s *site) float64 {
-	const transactions, rows = 200, 1000
+	const (
+		transactions = 200
+		rows         = 1000
+	)
 	began := time.Now()
 	c.consume(b, transactions*rows, func(*kgo.Record) {}, func() {
 		for range transactions {

@@ -79,7 +79,8 @@ func TestKillsLoseNothing(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint("nodes=", size), func(t *testing.T) {
 			t.Parallel()
-			s, c := startServer(t), brokertest.StartCluster(t, size, withTwoPhase,
+			s := startServer(t)
+			c := brokertest.StartCluster(t, size, withTwoPhase,
 				"transaction.state.log.num.partitions=3", "create.topics="+topic+":3")
 			s.createAccounts()
 			start := func() func() { return startApplication(t, s, c.Addrs()) }
@@ -165,7 +166,8 @@ func (p *process) isRelaying() bool {
 
 // The unsafe way commits in the database and then produces. Both have 8 writers.
 func BenchmarkCommit(b *testing.B) {
-	s, ctx := startServer(b), b.Context()
+	s := startServer(b)
+	ctx := b.Context()
 	seed := kgo.SeedBrokers(brokertest.Start(b, withTwoPhase, "create.topics="+topic+":3").Addr())
 	s.createAccounts()
 	database, err := sql.Open("pgx", s.url+"&synchronous_commit=on")

@@ -97,7 +97,8 @@ func TestBadRowWaitsForItsFix(t *testing.T) {
 	s.exec(`ALTER TABLE outbox DROP CONSTRAINT outbox_headers_check`)
 	topic := s.createTopic("orders", 1, "max.message.bytes=10000")
 	compacted := s.createTopic("keyed", 1, "cleanup.policy=compact")
-	relay, want := s.launch(), ""
+	relay := s.launch()
+	want := ""
 	relay.await("Relaying")
 	for i, c := range []struct{ topic, rest, problem, value string }{
 		{topic + "s", "NULL, NULL", `no topic .* did you mean`, "bad"},
@@ -117,7 +118,8 @@ func TestBadRowWaitsForItsFix(t *testing.T) {
 		fixes := relay.await(fmt.Sprintf(`Row %d holds up .*%s.* To correct the row: (.*) `+
 			`To discard it: (.*)`, 3*i+2, c.problem))
 		s.awaitRows(2)
-		if want += " before"; c.topic == compacted {
+		want += " before"
+		if c.topic == compacted {
 			s.exec(fixes[2])
 		} else {
 			s.exec(strings.NewReplacer("TOPIC", topic, "VALUE", "bad").Replace(fixes[1]))
@@ -188,7 +190,8 @@ func TestReceiptOutlivesItsRelay(t *testing.T) {
 
 	// Another table's receipts hide this one's at the end of the topic.
 	s.createOutbox("--table", "other")
-	other, otherTopic := s.launch("--table", "other"), s.createTopic("other", 1)
+	other := s.launch("--table", "other")
+	otherTopic := s.createTopic("other", 1)
 	for n := 1; n <= 12; n++ {
 		s.exec(`INSERT INTO other (topic) VALUES ($1)`, otherTopic)
 		s.read(otherTopic, n)
@@ -329,7 +332,8 @@ func TestSecuredBrokerNamesMissingRights(t *testing.T) {
 	s := newSite(t, "allow.everyone.if.no.acl.found=true",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	s.createOutbox()
-	open, closed := s.createTopic("open", 1), s.createTopic("closed", 1)
+	open := s.createTopic("open", 1)
+	closed := s.createTopic("closed", 1)
 	allow := func(operation string, resource ...string) {
 		out, err := s.oncelog(append([]string{"kafka-acls", "--add", "--allow-principal",
 			"User:ANONYMOUS", "--operation", operation}, resource...)...).CombinedOutput()

@@ -130,7 +130,8 @@ type process struct {
 
 func start(t testing.TB, cmd *exec.Cmd) *process {
 	p := &process{Cmd: cmd, t: t, done: make(chan struct{})}
-	cmd.Stdout, cmd.Stderr = &p.log, &p.log
+	cmd.Stdout = &p.log
+	cmd.Stderr = &p.log
 	must(t, cmd.Start())
 	go func() {
 		cmd.Wait()
@@ -138,7 +139,8 @@ func start(t testing.TB, cmd *exec.Cmd) *process {
 	}()
 	p.kill = sync.OnceFunc(func() {
 		cmd.Process.Kill()
-		if <-p.done; t.Failed() {
+		<-p.done
+		if t.Failed() {
 			t.Logf("%v:\n%s", cmd.Args, &p.log)
 		}
 	})
@@ -176,7 +178,8 @@ func (p *process) await(pattern string) (match []string) {
 	re := regexp.MustCompile(pattern)
 	testenv.WaitFor(p.t, patience, pattern, func() bool {
 		exited := p.exited()
-		if match = re.FindStringSubmatch(p.log.String()); match == nil && exited {
+		match = re.FindStringSubmatch(p.log.String())
+		if match == nil && exited {
 			p.t.Fatalf("the process has ended without printing %s", pattern)
 		}
 		return match != nil

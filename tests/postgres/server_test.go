@@ -77,7 +77,8 @@ func (s *server) command(name string, args ...string) *exec.Cmd {
 		name = debian[0]
 	}
 	cmd := exec.Command(name, append(args, "-D", s.dir)...)
-	cmd.Dir, cmd.SysProcAttr = s.dir, new(syscall.SysProcAttr)
+	cmd.Dir = s.dir
+	cmd.SysProcAttr = new(syscall.SysProcAttr)
 	if os.Getuid() == 0 { // which PostgreSQL refuses
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
 	}

@@ -44,7 +44,8 @@ type shopConn struct {
 func (c shopConn) Write(b []byte) (n int, err error) {
 	if c.shop.cutOff.Load() {
 		return 0, io.ErrClosedPipe
-	} else if bytes.HasSuffix(b, []byte("commit\x00")) {
+	}
+	if bytes.HasSuffix(b, []byte("commit\x00")) {
 		if hook := c.shop.atCommit.Swap(nil); hook != nil {
 			if err := (*hook)(func() { n, _ = c.Conn.Write(b) }); err != nil {
 				c.Close()
@@ -94,7 +95,9 @@ func (s *shop) expect(versions int) {
 func (s *shop) writers() int { return s.server.number(`SELECT count(*) FROM twophase_writers`) }
 
 func TestFailedCallWritesNothingAndKeepsItsWriter(t *testing.T) {
-	s, ctx, failure := newShop(t), t.Context(), errors.New("failure")
+	s := newShop(t)
+	ctx := t.Context()
+	failure := errors.New("failure")
 	db := s.open()
 	for want, spoil := range map[error]func(*twophase.Tx) error{
 		failure: func(*twophase.Tx) error { return failure },
@@ -125,10 +128,12 @@ func TestFailedCallWritesNothingAndKeepsItsWriter(t *testing.T) {
 		}
 		must(t, s.raise(db))
 	}
-	if s.expect(4); s.writers() != 1 {
+	s.expect(4)
+	if s.writers() != 1 {
 		t.Errorf("there are %d writers", s.writers())
 	}
-	if must(t, db.Close()); s.writers() != 0 || s.raise(db) == nil {
+	must(t, db.Close())
+	if s.writers() != 0 || s.raise(db) == nil {
 		t.Error("a closed DB has writers")
 	}
 }
@@ -136,7 +141,10 @@ func TestFailedCallWritesNothingAndKeepsItsWriter(t *testing.T) {
 func TestDoReportsTheOutcomeOfABrokenCommit(t *testing.T) {
 	s := newShop(t)
 	db := s.open()
-	s.onCommit(func(send func()) error { send(); return io.EOF })
+	s.onCommit(func(send func()) error {
+		send()
+		return io.EOF
+	})
 	must(t, s.raise(db))
 	s.expect(1)
 
@@ -156,7 +164,11 @@ func TestDoReportsTheOutcomeOfABrokenCommit(t *testing.T) {
 func TestAnotherInstanceFinishesACommit(t *testing.T) {
 	s := newShop(t)
 	db := s.open()
-	s.onCommit(func(send func()) error { send(); s.cutOff.Store(true); return io.EOF })
+	s.onCommit(func(send func()) error {
+		send()
+		s.cutOff.Store(true)
+		return io.EOF
+	})
 	if err := s.raise(db); !errors.Is(err, twophase.ErrUnknown) {
 		t.Fatal(err)
 	}
@@ -194,7 +206,11 @@ func TestAbortByAnOperatorIsReported(t *testing.T) {
 	db := s.open()
 	var id string
 	must(t, s.server.QueryRow(`SELECT id FROM twophase_writers`).Scan(&id))
-	s.onCommit(func(send func()) error { s.broker.TimeOutTransaction(id); send(); return nil })
+	s.onCommit(func(send func()) error {
+		s.broker.TimeOutTransaction(id)
+		send()
+		return nil
+	})
 	if err := s.raise(db); !errors.Is(err, twophase.ErrRecordsLost) {
 		t.Error(err)
 	}

@@ -84,7 +84,8 @@ func TestCertificateIsReplacedWhileClientsProduce(t *testing.T) {
 		wg.Wait()
 	}
 	produce()
-	for next, served := b.renew(t), false; !served && !t.Failed(); produce() {
+	next := b.renew(t)
+	for served := false; !served && !t.Failed(); produce() {
 		conn := orPanic(tls.Dial("tcp", b.Addr(), trust))
 		served = conn.ConnectionState().PeerCertificates[0].Equal(next.Certificate.Leaf)
 		conn.Close()
@@ -119,7 +120,8 @@ func TestCertificateDecidesThePrincipal(t *testing.T) {
 			if err == nil {
 				got = resp.(*kmsg.ListPartitionReassignmentsResponse).ErrorCode
 			}
-			if client.Close(); got != want[i] {
+			client.Close()
+			if got != want[i] {
 				t.Errorf("%s, %q: code %d, %v; want %d", auth, name, got, err, want[i])
 			}
 		}

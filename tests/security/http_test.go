@@ -116,7 +116,8 @@ func TestConsoleActsUnderTheUsersRights(t *testing.T) {
 		page := orPanic(http.DefaultClient.Do(req))
 		defer page.Body.Close()
 		body := string(orPanic(io.ReadAll(page.Body)))
-		req.Method, req.URL.Path = "POST", "/ui/nodes/elect"
+		req.Method = "POST"
+		req.URL.Path = "/ui/nodes/elect"
 		req.Header.Set("Oncelog-Token", page.Header.Get("Oncelog-Token"))
 		change := orPanic(http.DefaultClient.Do(req))
 		defer change.Body.Close()
@@ -142,7 +143,8 @@ func TestConsoleBesideALoginNeedsItAndAuditsEveryChange(t *testing.T) {
 		req.Header.Set("Oncelog-Token", token)
 		resp := orPanic(http.DefaultClient.Do(req))
 		defer resp.Body.Close()
-		if body := orPanic(io.ReadAll(resp.Body)); resp.StatusCode != 200 {
+		body := orPanic(io.ReadAll(resp.Body))
+		if resp.StatusCode != 200 {
 			t.Fatalf("%s: %s", path, body)
 		} else if into != nil {
 			json.Unmarshal(body, into)

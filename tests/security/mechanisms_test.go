@@ -57,7 +57,8 @@ func newTokenIssuer(t *testing.T) *tokenIssuer {
 }
 
 func (i *tokenIssuer) rotate() {
-	i.key.KeyID, i.key.Key = rand.Text(), orPanic(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	i.key.KeyID = rand.Text()
+	i.key.Key = orPanic(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{i.key.Public()}}
 	orPanic(0, os.WriteFile(i.file, orPanic(json.Marshal(set)), 0o600))
 }
@@ -103,7 +104,8 @@ func (b *saslBroker) setSamsPassword(password string) {
 	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
 		results, err := b.admin.AlterUserSCRAMs(b.t.Context(), nil,
 			[]kadm.UpsertSCRAM{{User: "sam", Mechanism: m, Iterations: 4096, Password: password}})
-		if err = errors.Join(err, results.Error()); err != nil {
+		err = errors.Join(err, results.Error())
+		if err != nil {
 			b.t.Fatal(err)
 		}
 	}
@@ -198,7 +200,8 @@ func TestSigningKeysRotate(t *testing.T) {
 	defer web.Close()
 	for _, url := range []string{"file://" + idp.file, web.URL + "/keys.json"} {
 		idp.rotate()
-		b, old := startSASLBroker(t, url), idp.issue("kafka").AsMechanism()
+		b := startSASLBroker(t, url)
+		old := idp.issue("kafka").AsMechanism()
 		b.expectLogin(old, true)
 		idp.rotate()
 		b.expectLogin(idp.issue("kafka").AsMechanism(), true)

@@ -91,7 +91,8 @@ func (b *quotaBroker) setQuota(entity, key string, limit float64) {
 	for _, part := range strings.Fields(entity) {
 		p := kmsg.AlterClientQuotasRequestEntryEntity{Type: part}
 		if kind, name, ok := strings.Cut(part, "="); ok {
-			p.Type, p.Name = kind, &name
+			p.Type = kind
+			p.Name = &name
 		}
 		entries[0].Entity = append(entries[0].Entity, p)
 	}
@@ -115,7 +116,10 @@ func (b *quotaBroker) configure(key, value string) {
 
 // The throttle time of a first request reveals the quota that applies.
 func TestQuotaLevels(t *testing.T) {
-	const key, size = "producer_byte_rate", 500_000
+	const (
+		key  = "producer_byte_rate"
+		size = 500_000
+	)
 	b := startQuotaBroker(t)
 	req := &kmsg.ProduceRequest{Version: 7, Acks: 1, Topics: []kmsg.ProduceRequestTopic{{
 		Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, size)}},
@@ -126,7 +130,8 @@ func TestQuotaLevels(t *testing.T) {
 	}
 	for i, user := range []string{"a/b", "a%2Fb", "<default>", "%", "CN=a,O=b", "a:b", "g", "h"} {
 		id := fmt.Sprint("client", i)
-		c, names := b.login(user, id), strings.NewReplacer("U", user, "C", id)
+		c := b.login(user, id)
+		names := strings.NewReplacer("U", user, "C", id)
 		for j := i; j < len(levels); j++ {
 			b.setQuota(names.Replace(levels[j]), key, float64(1000*(j+1)+100*i))
 		}
@@ -149,7 +154,11 @@ func (n *throttleCount) OnBrokerThrottle(kgo.BrokerMetadata, time.Duration, bool
 // so the test ends late in the fifth wave, just before the next burst. The upper bound leaves room
 // for a busy machine; the tests of packages server and quota check 5% on a fake clock.
 func TestMeanRatesMatchQuotas(t *testing.T) {
-	const limit, size, seconds = 500_000, 50_000, 54
+	const (
+		limit   = 500_000
+		size    = 50_000
+		seconds = 54
+	)
 	b := startQuotaBroker(t)
 	b.setQuota("client-id=greedy", "producer_byte_rate", limit)
 	b.setQuota("client-id", "producer_byte_rate", 100*limit)
@@ -181,7 +190,8 @@ func TestMeanRatesMatchQuotas(t *testing.T) {
 	wg.Wait()
 	for what, bytes := range map[string]int{"produced": produced, "consumed": consumed} {
 		share := float64(bytes) / seconds / limit
-		if t.Logf("%s %.3f of the quota", what, share); share < 0.95 || share > 1.15 {
+		t.Logf("%s %.3f of the quota", what, share)
+		if share < 0.95 || share > 1.15 {
 			t.Fail()
 		}
 	}
@@ -207,7 +217,8 @@ func TestMutationQuotaRefusesSecondCreation(t *testing.T) {
 
 // connect opens a connection and sends a request. The channel receives the outcome.
 func (b *quotaBroker) connect(addr string) <-chan error {
-	c, done := b.dial(addr, "probe"), make(chan error, 1)
+	c := b.dial(addr, "probe")
+	done := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
 		defer cancel()

@@ -61,7 +61,9 @@ func (s *site) context() context.Context {
 
 func (s *site) command(script string) *exec.Cmd {
 	cmd := exec.CommandContext(s.context(), "sh", "-ec", script)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = s.dir, s.env, time.Second
+	cmd.Dir = s.dir
+	cmd.Env = s.env
+	cmd.WaitDelay = time.Second
 	return cmd
 }
 
@@ -139,7 +141,8 @@ func TestSecureNewDirectory(t *testing.T) {
 	for user, want := range map[string]int{"": 401, "admin:" + password + "@": 200} {
 		resp, err := client.Get("https://" + user + s.address("https") + "/metrics")
 		s.check(err)
-		if resp.Body.Close(); resp.StatusCode != want {
+		resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("metrics: %s, want %d", resp.Status, want)
 		}
 	}
@@ -321,7 +324,9 @@ func TestSecureUpgradeFailsNoClient(t *testing.T) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	s.check(err)
 	defer c.Close()
-	for i, ctx := 0, s.context(); i < w.next; {
+	i := 0
+	ctx := s.context()
+	for i < w.next {
 		fetches := c.PollFetches(ctx)
 		s.check(fetches.Err())
 		for _, r := range fetches.Records() {

@@ -71,7 +71,8 @@ func TestTransactionsOutliveSessions(t *testing.T) {
 		var got []*kgo.Record
 		for err == nil && len(got) == 0 {
 			fetches := c.PollFetches(ctx)
-			got, err = fetches.Records(), fetches.Err()
+			got = fetches.Records()
+			err = fetches.Err()
 		}
 		if err != nil || len(got) != 1 || !bytes.Equal(got[0].Value, sent.Value) {
 			t.Fatalf("%d records, %v; want the one that was sent", len(got), err)
@@ -172,14 +173,18 @@ func TestBadBearerTokenCountsOnceAndAtOnce(t *testing.T) {
 			t.Errorf("%v failures after message %d", n, i)
 		}
 	}
-	if b.Stop(); !regexp.MustCompile("authentication failed.*OAUTHBEARER.*aud").MatchString(
+	b.Stop()
+	if !regexp.MustCompile("authentication failed.*OAUTHBEARER.*aud").MatchString(
 		b.Log()) {
 		t.Error("the log lacks the reason")
 	}
 }
 
 func TestWrongPasswordsLeaveNothingBehind(t *testing.T) {
-	const clients, attempts = 100, 50
+	const (
+		clients  = 100
+		attempts = 50
+	)
 	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file)
 	format := kmsg.NewRequestFormatter()
 	input := append(
@@ -187,7 +192,8 @@ func TestWrongPasswordsLeaveNothingBehind(t *testing.T) {
 		format.AppendRequest(nil, &kmsg.SASLAuthenticateRequest{
 			SASLAuthBytes: []byte("\x00pat\x00x"),
 		}, 2)...)
-	files, memory := b.sample("process_open_fds"), b.sample("process_resident_memory_bytes")
+	files := b.sample("process_open_fds")
+	memory := b.sample("process_resident_memory_bytes")
 	var running sync.WaitGroup
 	for range clients {
 		running.Go(func() {
@@ -201,11 +207,13 @@ func TestWrongPasswordsLeaveNothingBehind(t *testing.T) {
 	}
 	b.expectLogin(plain.Auth{User: "pat", Pass: "c4nary-pat"}.AsMechanism(), true)
 	running.Wait()
-	failed, lines := b.logins("failure"), strings.Count(b.Log(), "authentication failed")
+	failed := b.logins("failure")
+	lines := strings.Count(b.Log(), "authentication failed")
 	if failed != clients*attempts || lines < 1 || lines > 2 {
 		t.Errorf("%v failures in %d lines", failed, lines)
 	}
-	after, pending := b.sample("process_open_fds"), b.sample("oncelog_connections_unauthenticated")
+	after := b.sample("process_open_fds")
+	pending := b.sample("oncelog_connections_unauthenticated")
 	if files == 0 || after > files+10 || pending > 2 {
 		t.Errorf("%v descriptors before, %v after, %v logins pending", files, after, pending)
 	}

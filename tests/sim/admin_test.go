@@ -50,9 +50,11 @@ func (w *workloads) startAdmins() {
 func (a admin) fill(node int) error {
 	r := protocol.Record{Key: []byte(fillerKey), Value: []byte{}}
 	req := produceRequest(topicPartition{}, nil, a.now(), r)
-	req.Acks, req.Topics = 1, nil
+	req.Acks = 1
+	req.Topics = nil
 	for _, topic := range a.lossyTopics {
-		if r.Value = []byte{}; a.on["budget"] && topic == trimmedTopic {
+		r.Value = []byte{}
+		if a.on["budget"] && topic == trimmedTopic {
 			r.Value = make([]byte, budget/64)
 		}
 		records := slices.Repeat([]protocol.Record{r}, 1+a.rng.IntN(3))
@@ -98,7 +100,8 @@ func (s *sim) trim(node int, tp topicPartition, offset int64) error {
 
 // changeConfig sets a config that leaves the guarantees as they are.
 func (a admin) changeConfig(node int) error {
-	kind, name := kmsg.ConfigResourceTypeTopic, pick(a.rng, append(a.lossyTopics, firstTopic)...)
+	kind := kmsg.ConfigResourceTypeTopic
+	name := pick(a.rng, append(a.lossyTopics, firstTopic)...)
 	choices := []string{
 		fmt.Sprint("min.insync.replicas=", a.replicas(), ",", min(2, a.size)),
 		"segment.ms=500,5000", "flush.ms=100,10000", "compression.type=lz4,producer",
@@ -106,7 +109,8 @@ func (a admin) changeConfig(node int) error {
 		"min.compaction.lag.ms=0,2000", "max.compaction.lag.ms=3000,60000",
 	}
 	if oneIn(a.rng, 4) {
-		kind, name = kmsg.ConfigResourceTypeBroker, ""
+		kind = kmsg.ConfigResourceTypeBroker
+		name = ""
 		choices = []string{"num.replica.fetchers=1,2", "log.cleaner.threads=1,2"}
 	}
 	key, values, _ := strings.Cut(pick(a.rng, choices[0], pick(a.rng, choices...)), "=")
@@ -160,7 +164,8 @@ func (a admin) readLatest(node int) error { return a.readEnd(node, firstTopic) }
 func (a admin) readTrimmedEnd(node int) error { return a.readEnd(node, trimmedTopic) }
 
 func (a admin) readEnd(node int, topic string) error {
-	tp, end := topicPartition{topic, a.rng.Int32N(partitions)}, int64(0)
+	tp := topicPartition{topic, a.rng.Int32N(partitions)}
+	end := int64(0)
 	a.history.locked(func() { end = a.history.acknowledged[tp] })
 	// A node that is cut off does not answer, and must not delay the next request.
 	a.spawn(func() {

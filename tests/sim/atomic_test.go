@@ -91,7 +91,8 @@ func (w *workloads) startShop() bool {
 // insertRows commits in another order than it draws ids.
 func (s *shop) insertRows(w *worker) {
 	for w.pace(time.Second) {
-		tx, account := &transaction{database: s.db}, fmt.Sprint(w.rng.IntN(accounts))
+		tx := &transaction{database: s.db}
+		account := fmt.Sprint(w.rng.IntN(accounts))
 		if index, err := tx.raise(w.ctx, relayedTopic, account); err == nil {
 			tx.insert(outbox.Row{
 				Topic: []byte(relayedTopic), Key: []byte(account),
@@ -127,7 +128,9 @@ func (in *instance) exchange(statement func()) error {
 	}
 	if !travel() {
 		return errDisconnected
-	} else if statement(); !travel() {
+	}
+	statement()
+	if !travel() {
 		return errDisconnected
 	}
 	return nil
@@ -158,7 +161,8 @@ func (c instanceConn) Write(frame []byte) (int, error) {
 	}
 	header, body, _ := protocol.ParseRequestHeader(frame[4:])
 	req, _ := protocol.ParseRequest(header, body)
-	held, id := append([]byte(nil), frame...), *req.(*kmsg.InitProducerIDRequest).TransactionalID
+	held := append([]byte(nil), frame...)
+	id := *req.(*kmsg.InitProducerIDRequest).TransactionalID
 	c.in.late.Store(id, func() {
 		if conn, err := c.in.worker.dial(c.in.ctx, "tcp", c.RemoteAddr().String()); err == nil {
 			conn.Write(held)
@@ -196,7 +200,8 @@ func (in *instance) runApplication() {
 	for range 2 {
 		callers.Go(func() {
 			for sleep(in.ctx, in.upTo(time.Second)) {
-				if in.busy.Add(1); !in.draining.Load() {
+				in.busy.Add(1)
+				if !in.draining.Load() {
 					in.raise(db)
 				}
 				in.busy.Add(-1)
@@ -208,7 +213,9 @@ func (in *instance) runApplication() {
 
 // raise checks that the result of Do is true.
 func (in *instance) raise(db *twophase.DB) {
-	began, index, account := time.Now(), -1, int32(in.upTo(accounts-1))
+	began := time.Now()
+	index := -1
+	account := int32(in.upTo(accounts - 1))
 	err := db.Do(in.ctx, func(tx *twophase.Tx) error {
 		err := tx.QueryRowContext(in.ctx, "RAISE", fmt.Sprint(account)).Scan(&index)
 		tx.Produce(&kgo.Record{Topic: atomicTopic, Partition: account % partitions,

@@ -136,7 +136,8 @@ func (l bucketLink) suffers(f bucketFault) bool {
 func (l bucketLink) request(ctx context.Context, changes bool, do func() error) error {
 	var fault bucketFault
 	l.mu.Lock()
-	delay, lateness := upTo(l.rng, pick(l.rng, 0, 30*time.Millisecond)), upTo(l.rng, 8*time.Second)
+	delay := upTo(l.rng, pick(l.rng, 0, 30*time.Millisecond))
+	lateness := upTo(l.rng, 8*time.Second)
 	for _, f := range l.faults {
 		if l.suffers(f) && l.rng.Float64() < f.share {
 			fault = f
@@ -155,7 +156,8 @@ func (l bucketLink) request(ctx context.Context, changes bool, do func() error) 
 	} else if sleep(ctx, delay) && !l.process.ended.Load() {
 		if fault.kind == "down" {
 			return errBucket
-		} else if err := do(); err != nil || fault.kind != "lost" {
+		}
+		if err := do(); err != nil || fault.kind != "lost" {
 			return err
 		}
 		return errBucket
@@ -227,7 +229,8 @@ func (l bucketLink) Delete(ctx context.Context, key string) error {
 // checkProducersSaved fails if a log line reports that a tiered replica now starts at an offset
 // without a producer snapshot. The comparison of the replicas would notice only after a crash.
 func (p *process) checkProducersSaved(line string) {
-	s, tp := p.node.sim, topicPartition{}
+	s := p.node.sim
+	tp := topicPartition{}
 	var segments, start int64
 	_, err := fmt.Sscanf(line,
 		`level=INFO msg="retention removed segments" topic=%s partition=%d segments=%d start=%d`,

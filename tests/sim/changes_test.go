@@ -53,11 +53,14 @@ func changes() []change {
 func (s *sim) combineChanges() {
 	grows := s.on["nodes"]
 	if grows { // these need nodes that stay, and a majority that survives one fault
-		s.on["lasting"], s.on["replace"], s.on["cordon"] = false, false, false
+		s.on["lasting"] = false
+		s.on["replace"] = false
+		s.on["cordon"] = false
 		for _, a := range faultScripts() {
 			s.on[a.name] = false
 		}
-		s.on["reassign"], s.on["voters"] = true, true
+		s.on["reassign"] = true
+		s.on["voters"] = true
 		s.on["single-copies"] = s.on["single-copies"] || s.size == 1
 	}
 	s.on["observers"] = s.on["observers"] && s.size > firstVoters
@@ -82,7 +85,9 @@ func (s *sim) enabledChanges() []change {
 	all := slices.DeleteFunc(changes(), func(c change) bool { return !s.on[c.name] })
 	for i := range all {
 		if c := &all[i]; c.name == "nodes" && s.on["balancer"] {
-			c.do, c.undo, c.check = admin.manage, admin.withdraw, (*sim).checkAtRest
+			c.do = admin.manage
+			c.undo = admin.withdraw
+			c.check = (*sim).checkAtRest
 		}
 	}
 	return all

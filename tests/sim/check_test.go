@@ -26,7 +26,8 @@ type entry struct {
 
 // checkLogs compares the disks of the stopped nodes with each other and with the history.
 func (w *workloads) checkLogs() {
-	logs, shopLogs := map[topicPartition][]entry{}, map[topicPartition][]entry{}
+	logs := map[topicPartition][]entry{}
+	shopLogs := map[topicPartition][]entry{}
 	complete := map[topicPartition][]protocol.Batch{}
 	byName := func(a, b topicPartition) int { return cmp.Compare(a.String(), b.String()) }
 	all := slices.SortedFunc(maps.Keys(w.ends), byName)
@@ -90,16 +91,19 @@ func (s *sim) agreedLog(
 		case !found:
 			continue
 		case s.tiered(tp.topic):
-			if batches, err = s.withTier(tp, batches); err != nil {
+			batches, err = s.withTier(tp, batches)
+			if err != nil {
 				return nil, fmt.Errorf("node %d: %w", n.id, err)
 			}
 		}
 		batches = slices.DeleteFunc(batches, func(b protocol.Batch) bool {
 			return b.Header().BaseOffset >= end
 		})
-		next, epoch := int64(0), int32(0)
+		next := int64(0)
+		epoch := int32(0)
 		if tp.trimmed() {
-			if next = end; len(batches) > 0 {
+			next = end
+			if len(batches) > 0 {
 				next = batches[0].Header().BaseOffset
 			}
 		}
@@ -109,7 +113,8 @@ func (s *sim) agreedLog(
 				return nil, fmt.Errorf("node %d has %s at offset %d, epoch %d",
 					n.id, describeBatch(b), next, epoch)
 			}
-			next, epoch = h.LastOffset()+1, h.LeaderEpoch
+			next = h.LastOffset() + 1
+			epoch = h.LeaderEpoch
 			other := seen[h.BaseOffset]
 			if other != nil && !bytes.Equal(b, other) &&
 				(!compacted || describeBatch(b) != describeBatch(other)) {
@@ -210,7 +215,8 @@ func (r *reader) checkSubset(read []*kgo.Record, visible []bool) error {
 		i := writeOf(record)
 		if at := r.history.writes[i].offset; at >= 0 && at != record.Offset {
 			return fmt.Errorf("%s has read record %d at %d, not %d", r.name, i, record.Offset, at)
-		} else if r.committedOnly && !visible[i] {
+		}
+		if r.committedOnly && !visible[i] {
 			return fmt.Errorf("%s has read the aborted offset %d", r.name, record.Offset)
 		}
 	}
@@ -230,7 +236,9 @@ func (h *history) checkWrites(logs map[topicPartition][]entry) (visible []bool, 
 				return nil, fmt.Errorf("%v: record %d of %s at %d is duplicated or out of order",
 					tp, e.write, w.producer, e.offset)
 			}
-			offsets[e.write], visible[e.write], last[w.producer] = e.offset, e.visible, e.write
+			offsets[e.write] = e.offset
+			visible[e.write] = e.visible
+			last[w.producer] = e.write
 		}
 	}
 	for i, w := range h.writes {
@@ -246,7 +254,8 @@ func (h *history) checkWrites(logs map[topicPartition][]entry) (visible []bool, 
 // together or not at all, in accordance with what its producer was told.
 // It completes visible for the writes to lossy topics, which share the fate of their transaction.
 func (h *history) checkTransactions(logs map[topicPartition][]entry, visible []bool) error {
-	shown, hidden := map[*txn][]topicPartition{}, map[*txn][]topicPartition{}
+	shown := map[*txn][]topicPartition{}
+	hidden := map[*txn][]topicPartition{}
 	for i, w := range h.writes {
 		if _, kept := logs[w.to]; !kept {
 			visible[i] = w.txn == nil || shown[w.txn] != nil // its first write is in logs

@@ -92,7 +92,8 @@ func (c *conn) tryRead(b []byte) (n int, next time.Time, err error) {
 		}
 		copied := copy(b[n:], s.data)
 		n += copied
-		if s.data = s.data[copied:]; len(s.data) == 0 {
+		s.data = s.data[copied:]
+		if len(s.data) == 0 {
 			c.inbox = c.inbox[1:]
 		}
 	}
@@ -127,7 +128,8 @@ func (c *conn) sendLocked(data []byte) (due time.Time) {
 	if to.rebooted {
 		c.resetLocked(due)
 	}
-	if to.inbox = append(to.inbox, segment{due, data}); len(to.inbox) == 1 {
+	to.inbox = append(to.inbox, segment{due, data})
+	if len(to.inbox) == 1 {
 		to.signal()
 	}
 	return due

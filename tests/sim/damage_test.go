@@ -30,7 +30,9 @@ func (m *nemesis) failDisk(n *node, errors *period, d time.Duration) {
 		if !sleep(m.ctx, d) {
 			return
 		}
-		if p, how := n.process.Load(), (ending{downtime: func() {}}); clean {
+		p := n.process.Load()
+		how := ending{downtime: func() {}}
+		if clean {
 			p.terminate(how)
 		} else {
 			p.end(how)
@@ -91,7 +93,8 @@ func (m *nemesis) damageDerivedFiles(n *node, d time.Duration) {
 			}
 		}
 	}}
-	if p := n.process.Load(); oneIn(m.rng, 2) {
+	p := n.process.Load()
+	if oneIn(m.rng, 2) {
 		p.terminate(how)
 	} else {
 		p.end(how)
@@ -121,7 +124,8 @@ func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string,
 
 // endDamaged kills a node, and changes each replica that has a checkpointed high watermark.
 func (m *nemesis) endDamaged(n *node, d time.Duration, change func(*vfs.Mem, string, int64)) {
-	m.lossy, m.damaged = true, true
+	m.lossy = true
+	m.damaged = true
 	m.faults.extend(d)
 	n.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d)), damage: func(disk *vfs.Mem) {
 		for _, dir := range m.logDirs() {
@@ -140,7 +144,8 @@ func (m *nemesis) endDamaged(n *node, d time.Duration, change func(*vfs.Mem, str
 
 // cutPowerInRetention cuts the leader's power when it has just removed a producer's only batch.
 func (a *faultScript) cutPowerInRetention() {
-	n, in := a.leader, &producer{id: 1 << 40}
+	n := a.leader
+	in := &producer{id: 1 << 40}
 	record := protocol.Record{Key: []byte(fillerKey), Value: []byte{}}
 	offset, err := produceAt(a.ctx, a.operator, n.id, produceRequest(a.tp, in, a.now(), record))
 	for end := time.Now().Add(3 * time.Second); err == nil && !passed(end); {

@@ -85,7 +85,8 @@ func (t *transaction) rollback() {
 	for _, lock := range t.held {
 		<-lock
 	}
-	t.held, t.effects = nil, nil
+	t.held = nil
+	t.effects = nil
 }
 
 // raise returns the index of a new change.
@@ -95,11 +96,13 @@ func (t *transaction) raise(ctx context.Context, topic, account string) (index i
 	}
 	c := &accountChange{topic: topic, account: account}
 	t.locked(func() {
-		c.version, index = t.versions[topic+account]+1, len(t.changes)
+		c.version = t.versions[topic+account] + 1
+		index = len(t.changes)
 		t.changes = append(t.changes, c)
 	})
 	t.effects = append(t.effects, func() {
-		t.versions[topic+account], c.committed = c.version, true
+		t.versions[topic+account] = c.version
+		c.committed = true
 	})
 	return index, nil
 }
@@ -110,11 +113,14 @@ func (t *transaction) insert(row outbox.Row, restartIDs bool) {
 		if restartIDs && len(t.rows) == 0 && t.inserting == 0 {
 			t.lastID = 0
 		}
-		t.lastID, t.inserting = t.lastID+1, t.inserting+1
-		row.ID, row.Created = t.lastID, time.Now().UnixMicro()
+		t.lastID++
+		t.inserting++
+		row.ID = t.lastID
+		row.Created = time.Now().UnixMicro()
 	})
 	t.effects = append(t.effects, func() {
-		t.rows, t.inserting = append(t.rows, row), t.inserting-1
+		t.rows = append(t.rows, row)
+		t.inserting--
 		slices.SortFunc(t.rows, func(a, b outbox.Row) int { return cmp.Compare(a.ID, b.ID) })
 	})
 }
@@ -129,7 +135,8 @@ func (s *outboxSession) TryLock(context.Context) (granted bool, err error) {
 	steal := s.fault(10)
 	err = s.exchange(func() {
 		s.db.locked(func() {
-			if granted = s.db.relay == nil || s.db.relay.ctx.Err() != nil || steal; granted {
+			granted = s.db.relay == nil || s.db.relay.ctx.Err() != nil || steal
+			if granted {
 				s.db.relay = s
 			}
 		})
@@ -176,7 +183,8 @@ func (s *sqlSession) IsValid() bool        { return !s.broken }
 func (s *sqlSession) Close() error         { return s.Rollback() }
 
 func (s *sqlSession) Begin() (driver.Tx, error) {
-	s.tx, s.writer = &transaction{database: s.db}, ""
+	s.tx = &transaction{database: s.db}
+	s.writer = ""
 	return s, nil
 }
 
@@ -191,8 +199,10 @@ func (s *sqlSession) Rollback() error {
 // Commit may take effect after its caller has lost the connection.
 func (s *sqlSession) Commit() error {
 	s.deliverLate(s.writer)
-	if tx := s.tx; s.fault(20) {
-		s.tx, s.broken = nil, true
+	tx := s.tx
+	if s.fault(20) {
+		s.tx = nil
+		s.broken = true
 		s.running.Go(func() {
 			sleep(s.workloads.ctx, s.upTo(2*time.Second))
 			tx.commit()
@@ -223,11 +233,13 @@ func (s *sqlSession) QueryContext(
 	var failed error
 	err := s.exchange(func() {
 		tx := cmp.Or(s.tx, &transaction{database: s.db})
-		if result, failed = s.execute(ctx, tx, query, args); tx != s.tx {
+		result, failed = s.execute(ctx, tx, query, args)
+		if tx != s.tx {
 			tx.commit()
 		}
 	})
-	if err = cmp.Or(err, failed); err != nil {
+	err = cmp.Or(err, failed)
+	if err != nil {
 		s.broken = true
 		s.Rollback()
 	}
@@ -255,28 +267,34 @@ func (s *sqlSession) execute(
 	if err := tx.lock(ctx, row.id); err != nil {
 		return nil, err
 	}
-	same, exists, deleted := func(w *writerRow) bool { return w.id == row.id }, false, false
+	same := func(w *writerRow) bool { return w.id == row.id }
+	exists := false
+	deleted := false
 	tx.locked(func() {
 		if i := slices.IndexFunc(tx.writers, same); i >= 0 {
-			row, exists = *tx.writers[i], true
+			row = *tx.writers[i]
+			exists = true
 		}
 	})
 	switch verb, _, _ := strings.Cut(query, " "); {
 	case verb == "INSERT":
-		if row.closed = strings.Contains(query, "SET closed = true"); !exists {
+		row.closed = strings.Contains(query, "SET closed = true")
+		if !exists {
 			row.epoch = args[3].(int64)
 		}
 	case verb == "UPDATE" && (!exists || row.closed && strings.Contains(query, "NOT closed")):
 		return nil, nil
 	case verb == "UPDATE":
-		row.epoch, s.writer = args[1].(int64), row.id
+		row.epoch = args[1].(int64)
+		s.writer = row.id
 	case verb == "DELETE":
 		deleted = true
 	default:
 		s.failf("the database does not know the statement %s", query)
 	}
 	tx.effects = append(tx.effects, func() {
-		if tx.writers = slices.DeleteFunc(tx.writers, same); !deleted {
+		tx.writers = slices.DeleteFunc(tx.writers, same)
+		if !deleted {
 			tx.writers = append(tx.writers, &row)
 		}
 	})
@@ -311,8 +329,10 @@ func (d *database) check(logs map[topicPartition][]entry) error {
 	for tp, log := range logs {
 		for _, e := range log {
 			c := d.changes[e.write]
-			if key := c.topic + c.account; e.visible {
-				if seen[key]++; !c.committed || c.version != seen[key] {
+			key := c.topic + c.account
+			if e.visible {
+				seen[key]++
+				if !c.committed || c.version != seen[key] {
 					return fmt.Errorf("%v has %+v at offset %d, as record %d of that account",
 						tp, *c, e.offset, seen[key])
 				}

@@ -54,7 +54,8 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 	if full := p.node.disk.full.active(); full || p.diskFailed.Load() {
 		p.diskFailed.Store(true)
 		p.disk.SetCapacity(0)
-		if total, usable, _ := p.disk.Usage(dataDir); full {
+		total, usable, _ := p.disk.Usage(dataDir)
+		if full {
 			p.disk.SetCapacity(max(1, total-usable+rand.Int64N(int64(max(op.Len, 1)))))
 		}
 		if full && op.Kind == vfs.OpMkdir {
@@ -67,14 +68,16 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 // diskFault takes the time of op, and returns its I/O error. Callers hold mutexes, so time can pass
 // only on the patched runtime.
 func (p *process) diskFault(op vfs.Op) error {
-	d, syncs := &p.node.disk, op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncDir
+	d := &p.node.disk
+	syncs := op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncDir
 	hangs := func() bool {
 		return op.Kind.Changes() && d.hung.active() || syncs && d.syncsHung.active() ||
 			op.Kind == vfs.OpSync && d.fileSyncsHung.active()
 	}
 	for patched && hangs() && sleep(p.ctx, 50*time.Millisecond) {
 	}
-	if limit := syncTime; patched && syncs {
+	limit := syncTime
+	if patched && syncs {
 		if d.slow.active() {
 			limit *= slowdown
 		}

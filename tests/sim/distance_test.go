@@ -24,7 +24,8 @@ type distant struct {
 
 func TestRoundTrips(t *testing.T) {
 	simulate(t, 1, func(s *sim) {
-		s.size, s.net.flooded = 3, func(route) {}
+		s.size = 3
+		s.net.flooded = func(route) {}
 		s.settings = []string{
 			"min.insync.replicas=2", "transaction.state.log.num.partitions=1",
 			"replica.lag.time.max.ms=1000",
@@ -59,7 +60,8 @@ func (d distant) client(opts ...kgo.Opt) *kgo.Client {
 }
 
 func (d distant) check(err error) {
-	if d.Helper(); err != nil {
+	d.Helper()
+	if err != nil {
 		d.Error(err)
 	}
 }
@@ -80,7 +82,8 @@ func (d distant) countProduce() {
 			for n := range 40 {
 				sleep(d.ctx, time.Duration(1+i*3+n%5)*time.Millisecond)
 				began := time.Now()
-				if d.check(cl.ProduceSync(d.ctx, &kgo.Record{}).FirstErr()); n > 0 {
+				d.check(cl.ProduceSync(d.ctx, &kgo.Record{}).FirstErr())
+				if n > 0 {
 					d.want("acks=all", time.Since(began), 1)
 				}
 			}
@@ -94,7 +97,8 @@ func (d distant) countProduce() {
 
 // countBulk is limited by the client's five requests of 1 MB.
 func (d distant) countBulk() {
-	cl, value := d.client(), make([]byte, 10<<10)
+	cl := d.client()
+	value := make([]byte, 10<<10)
 	defer cl.Close()
 	d.check(cl.ProduceSync(d.ctx, &kgo.Record{}).FirstErr())
 	began := time.Now()
@@ -136,7 +140,8 @@ func (d distant) countTransactions() {
 			sleep(d.ctx, row.pause)
 			began := time.Now()
 			d.transact(cl)
-			took, visible := time.Since(began), began
+			took := time.Since(began)
+			visible := began
 			for range partitions {
 				visible = <-seen
 			}

@@ -43,7 +43,8 @@ func (a admin) dropTier() {
 
 // alignStarts deletes what the tier had, and reports whether every replica has done so.
 func (s *sim) alignStarts(tp topicPartition) bool {
-	p, start := partitionOf(s.image(), tp), int64(0)
+	p := partitionOf(s.image(), tp)
+	start := int64(0)
 	s.history.locked(func() { start = s.history.deleted[tp] })
 	if p.Leader < 0 || s.trim(int(p.Leader), tp, start) != nil {
 		return false
@@ -67,7 +68,8 @@ func (s *sim) noteCopied(key string) {
 		return
 	}
 	m, _ := bucket.ReadManifest(context.Background(), s.bucket.store(), key) // fails for a piece
-	h, tp := &s.history, topicPartition{trimmedTopic, of.Partition}
+	h := &s.history
+	tp := topicPartition{trimmedTopic, of.Partition}
 	for _, p := range m.Pieces {
 		if p.InTier(0, math.MaxInt64) {
 			h.locked(func() { h.deleted[tp] = max(h.deleted[tp], p.Next) })

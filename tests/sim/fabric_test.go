@@ -95,7 +95,8 @@ func (f *fabric) boot(host int) *stack {
 	defer f.mu.Unlock()
 	if old := f.stacks[host]; old != nil {
 		for _, c := range old.conns {
-			if c.rebooted = c.lost; c.lost && len(c.inbox) > 0 {
+			c.rebooted = c.lost
+			if c.lost && len(c.inbox) > 0 {
 				c.peer.resetLocked(f.arrivalLocked(c.route).Add(upTo(f.rng, time.Second)))
 			} else if c.lost {
 				c.peer.resetLocked(time.Now().Add(upTo(f.rng, keepAlive)))
@@ -131,7 +132,9 @@ func (s *stack) powerOff() {
 	defer s.net.mu.Unlock()
 	s.silent = true
 	for _, c := range s.conns {
-		c.lost, c.closed, c.inbox = !c.closed, true, nil
+		c.lost = !c.closed
+		c.closed = true
+		c.inbox = nil
 		c.signal()
 	}
 	s.exitLocked()
@@ -163,9 +166,11 @@ func (s *stack) dial(ctx context.Context, _, address string) (net.Conn, error) {
 		if !sleep(ctx, time.Until(s.net.handshake(r))) {
 			return nil, opError("dial", ctx.Err())
 		}
-		if c, err := s.tryConnect(r); err != nil {
+		c, err := s.tryConnect(r)
+		if err != nil {
 			return nil, err
-		} else if c != nil {
+		}
+		if c != nil {
 			return c, nil
 		}
 		sleep(ctx, time.Second)
@@ -188,7 +193,8 @@ func (f *fabric) resolve(r route) int {
 func (f *fabric) handshake(r route) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	there, back := f.arrivalLocked(r), f.arrivalLocked(r.reverse())
+	there := f.arrivalLocked(r)
+	back := f.arrivalLocked(r.reverse())
 	return slices.MaxFunc([]time.Time{there, back}, time.Time.Compare).Add(f.latency)
 }
 
@@ -200,10 +206,12 @@ func (s *stack) tryConnect(r route) (*conn, error) {
 	target := f.stacks[r.to]
 	if s.exited {
 		return nil, opError("dial", net.ErrClosed)
-	} else if target == nil && s.host >= clientHost {
+	}
+	if target == nil && s.host >= clientHost {
 		// A client tries its seeds in turn, and some are nodes that a run may never start.
 		return nil, opError("dial", syscall.EHOSTUNREACH)
-	} else if target == nil || target.silent {
+	}
+	if target == nil || target.silent {
 		return nil, nil
 	}
 	l := target.listeners[r.port]
@@ -221,8 +229,10 @@ func (s *stack) tryConnect(r route) (*conn, error) {
 		return c
 	}
 	local := hostAddr(s.host, 10000+f.lastID)
-	client, server := end(s, r, local, l.addr), end(target, r.reverse(), l.addr, local)
-	client.peer, server.peer = server, client
+	client := end(s, r, local, l.addr)
+	server := end(target, r.reverse(), l.addr, local)
+	client.peer = server
+	server.peer = client
 	l.backlog <- server
 	return client, nil
 }
@@ -235,7 +245,8 @@ func (f *fabric) add(r rule) {
 
 // arrivalLocked returns when data that is sent now arrives.
 func (f *fabric) arrivalLocked(r route) time.Time {
-	at, delay := time.Now(), f.latency+upTo(f.rng, f.latency)
+	at := time.Now()
+	delay := f.latency + upTo(f.rng, f.latency)
 	for _, rule := range f.rules {
 		if !passed(rule.until) && rule.matches(r) {
 			if rule.stall && rule.until.After(at) {
@@ -257,7 +268,8 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 	due := c.sendLocked(data)
 	f.packets = append(f.packets, packet{time.Now(), due, c.id, c.route, data})
 	if c.resetAt.IsZero() { // a stream repeats all that follows a loss, which is no loop
-		if f.unbroken++; f.unbroken == maxPackets {
+		f.unbroken++
+		if f.unbroken == maxPackets {
 			go f.flooded(c.route)
 		}
 	}
@@ -293,13 +305,17 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 // raftMagic is the first byte of a raft connection. No Kafka frame starts with it.
 const raftMagic = 0xff
 
-const noKey, raftEntries kmsg.Key = -1, -2
+const (
+	noKey       kmsg.Key = -1
+	raftEntries kmsg.Key = -2
+)
 
 // keyOf returns the key of data if it is one request.
 func keyOf(data []byte) kmsg.Key {
 	if len(data) >= 8 && int(binary.BigEndian.Uint32(data)) == len(data)-4 {
 		return kmsg.Key(binary.BigEndian.Uint16(data[4:]))
-	} else if bytes.Contains(data, []byte("AppendedAt")) { // a field of raft.Log
+	}
+	if bytes.Contains(data, []byte("AppendedAt")) { // a field of raft.Log
 		return raftEntries
 	}
 	return noKey

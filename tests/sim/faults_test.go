@@ -49,14 +49,17 @@ func (m *nemesis) run(d time.Duration) {
 		}
 	}
 	gap := pick(m.rng, time.Second, 2*time.Second, 4*time.Second)
-	end, next := time.Now().Add(d), time.Now().Add(upTo(m.rng, d/2))
+	end := time.Now().Add(d)
+	next := time.Now().Add(upTo(m.rng, d/2))
 	for !passed(end) && sleep(m.ctx, upTo(m.rng, gap)) {
 		if len(once) > 0 && passed(next) {
 			began := time.Now()
 			once[0](pick(m.rng, m.nodes()...))
-			once, end = once[1:], end.Add(time.Since(began)/2)
+			once = once[1:]
+			end = end.Add(time.Since(began) / 2)
 		} else if len(chosen) > 0 {
-			n, lasts := m.victim(), upTo(m.rng, pick(m.rng, 50*time.Millisecond, time.Second,
+			n := m.victim()
+			lasts := upTo(m.rng, pick(m.rng, 50*time.Millisecond, time.Second,
 				time.Second, 6*time.Second, 6*time.Second))
 			o := pick(m.rng, chosen...)
 			m.trace.notef("fault: %s, node %d, %v", o.name, n.id, lasts)
@@ -84,7 +87,8 @@ type trap struct {
 
 // victim returns a random node, or one that is in the middle of a critical request.
 func (m *nemesis) victim() *node {
-	n, within := pick(m.rng, m.nodes()...), upTo(m.rng, 8*m.net.latency)
+	n := pick(m.rng, m.nodes()...)
+	within := upTo(m.rng, 8*m.net.latency)
 	if oneIn(m.rng, 2) {
 		return n
 	}
@@ -194,7 +198,8 @@ func (m *nemesis) cutPower(n *node, d time.Duration) {
 // mayLoseData reports whether the fault model allows a node to lose its unsynced data now.
 func (m *nemesis) mayLoseData() bool {
 	if m.lossy && m.checkHealthy() == nil {
-		m.lossy, m.damaged = false, false
+		m.lossy = false
+		m.damaged = false
 	}
 	allowed := m.on["flush"] && !m.damaged || !m.lossy
 	m.lossy = m.lossy || !m.on["flush"]

@@ -32,7 +32,8 @@ type faultScript struct {
 func scriptOption(name string, oneIn int, topic string, script func(*faultScript)) option {
 	return option{name, oneIn, func(m *nemesis, _ *node, _ time.Duration) {
 		a := &faultScript{nemesis: m, probe: &probe{sim: m.sim, stack: m.operator}}
-		if m.awaitHealthy(); a.selectTarget(topic) {
+		m.awaitHealthy()
+		if a.selectTarget(topic) {
 			m.trace.notef("script: %s, %v, node %d", name, a.tp, a.leader.id)
 			script(a)
 		}
@@ -65,9 +66,12 @@ func (a *faultScript) selectTarget(topic string) bool {
 		if err := errors.Join(a.createTopic(topic, a.firstBroker()), a.checkHealthy()); err != nil {
 			return err
 		}
-		a.witness, a.leader, a.followers = a.controller(), nil, nil
+		a.witness = a.controller()
+		a.leader = nil
+		a.followers = nil
 		for _, i := range a.rng.Perm(partitions) {
-			if a.tp = (topicPartition{topic, int32(i)}); !a.leads(a.witness) {
+			a.tp = topicPartition{topic, int32(i)}
+			if !a.leads(a.witness) {
 				break
 			}
 		}
@@ -122,7 +126,8 @@ func (a *faultScript) writeRecord(acks int16, d time.Duration, rs ...protocol.Re
 	ctx, cancel := context.WithTimeout(a.ctx, d)
 	defer cancel()
 	req := produceRequest(a.tp, nil, a.now(), rs...)
-	req.Acks, req.TimeoutMillis = acks, int32(d.Milliseconds())
+	req.Acks = acks
+	req.TimeoutMillis = int32(d.Milliseconds())
 	offset, err := produceAt(ctx, a.operator, a.leader.id, req)
 	if err != nil {
 		return -1
@@ -160,10 +165,14 @@ func (a *faultScript) stallMetadata() (release func()) {
 // shrinkToLeader leaves the leader alone in the ISRs of its busy partitions. The followers stay
 // eligible.
 func (a *faultScript) shrinkToLeader() (release func()) {
-	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
+	first := a.stallFollower(a.followers[0])
+	second := a.stallFollower(a.followers[1])
 	a.write(1, time.Second)
 	a.awaitISR(1)
-	return func() { first(); second() }
+	return func() {
+		first()
+		second()
+	}
 }
 
 // expectRepair checks that the partition recovers without an operator.
@@ -176,9 +185,11 @@ func (a *faultScript) expectRepair() {
 
 // failReplica makes a write to one replica fail. Its node is not restarted.
 func (a *faultScript) failReplica() {
-	n, release := pick(a.rng, a.leader, a.followers[0]), func() {}
+	n := pick(a.rng, a.leader, a.followers[0])
+	release := func() {}
 	if oneIn(a.rng, 2) {
-		n, release = a.leader, a.shrinkToLeader()
+		n = a.leader
+		release = a.shrinkToLeader()
 	}
 	n.disk.only.Store(new("/" + a.tp.String() + "/"))
 	n.disk.failing.extend(time.Second)
@@ -191,7 +202,8 @@ func (a *faultScript) failReplica() {
 // copy it. Otherwise it takes a verification.
 func (a *faultScript) corruptBatch() {
 	n := pick(a.rng, a.leader, a.followers[0])
-	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
+	first := a.stallFollower(a.followers[0])
+	second := a.stallFollower(a.followers[1])
 	if oneIn(a.rng, 2) {
 		n = a.leader
 		a.write(1, time.Second)
@@ -218,7 +230,8 @@ func (a *faultScript) corruptBatch() {
 // damageLastLeader leaves no replica that is known to be complete, and the last leader with the
 // shortest log. The followers restart as after a reboot, but have lost nothing.
 func (a *faultScript) damageLastLeader() {
-	committed, release := a.write(-1, time.Second), a.shrinkToLeader()
+	committed := a.write(-1, time.Second)
+	release := a.shrinkToLeader()
 	for _, n := range a.followers {
 		n.process.Load().end(ending{downtime: a.downFor(time.Second), damage: func(disk *vfs.Mem) {
 			for _, dir := range a.logDirs() {
@@ -228,7 +241,8 @@ func (a *faultScript) damageLastLeader() {
 	}
 	sleep(a.ctx, 200*time.Millisecond) // they are fenced, or one would be the last leader
 	a.endDamaged(a.leader, time.Second, pick(a.rng, a.shortenLog, a.removeReplica))
-	if release(); a.awaitWhole("the ISRs are full after a loss") {
+	release()
+	if a.awaitWhole("the ISRs are full after a loss") {
 		a.checkEligible(committed)
 	}
 }
@@ -237,7 +251,8 @@ func (a *faultScript) damageLastLeader() {
 // its registration. It has lost nothing, so it must stay eligible.
 func (a *faultScript) killRegistering() {
 	defer a.shrinkToLeader()()
-	n, before := a.followers[0], a.state()
+	n := a.followers[0]
+	before := a.state()
 	if n.id == a.witness {
 		n = a.followers[1]
 	}
@@ -253,7 +268,10 @@ func (a *faultScript) killRegistering() {
 // deposeCoordinator asks an isolated coordinator about a transaction that its successor has ended.
 // A leader that believed it would append to that transaction, which nothing would end again.
 func (a *faultScript) deposeCoordinator() {
-	const id, d = "ambushed", 4 * time.Second
+	const (
+		id = "ambushed"
+		d  = 4 * time.Second
+	)
 	ctx, cancel := context.WithTimeout(a.ctx, d)
 	defer cancel()
 	shard := topicPartition{"__transaction_state", protocol.CoordinatorPartition(id, coordinators)}
@@ -338,7 +356,8 @@ func (a *faultScript) leadFromCopy() {
 
 // handToCopy makes a follower copy the partition again, and restarts the leader.
 func (a *faultScript) handToCopy(n *node) {
-	a.lossy, a.damaged = true, true
+	a.lossy = true
+	a.damaged = true
 	n.process.Load().end(ending{downtime: func() {}, damage: func(disk *vfs.Mem) {
 		for _, dir := range a.logDirs() {
 			a.removeReplica(disk, path.Join(dir, a.tp.String()), 0)
@@ -379,7 +398,8 @@ func (a *faultScript) trimInsideTail() {
 // compactOverTail compacts the offsets of a dead leader's unreplicated tail away. It returns to a
 // leader that has derived its epochs from what is left.
 func (a *faultScript) compactOverTail() {
-	revive, key := a.dieWithTail(3), []byte("overwritten")
+	revive := a.dieWithTail(3)
+	key := []byte("overwritten")
 	for range 8 {
 		a.writeRecord(-1, time.Second, protocol.Record{Key: key, Value: key})
 		sleep(a.ctx, 250*time.Millisecond)
@@ -394,7 +414,8 @@ func (a *faultScript) compactOverTail() {
 
 // dieWithTail kills the leader after n records that no follower gets, and targets its successor.
 func (a *faultScript) dieWithTail(n int) (revive func()) {
-	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
+	first := a.stallFollower(a.followers[0])
+	second := a.stallFollower(a.followers[1])
 	for range n {
 		a.write(1, time.Second)
 	}

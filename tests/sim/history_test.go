@@ -67,9 +67,11 @@ func (t *txn) String() string { return fmt.Sprintf("transaction %d of %s", t.num
 
 // newRecord adds a record to the history, and returns it with the function that acknowledges it.
 func (w *worker) newRecord(to topicPartition, t *txn) (*kgo.Record, func(int64)) {
-	h, added := &w.history, &write{producer: w.name, to: to, txn: t, offset: -1}
+	h := &w.history
+	added := &write{producer: w.name, to: to, txn: t, offset: -1}
 	if to.topic == keyedTopic {
-		added.key, added.tombstone = fmt.Sprint(w.rng.IntN(pick(w.rng, 3, 12))), oneIn(w.rng, 3)
+		added.key = fmt.Sprint(w.rng.IntN(pick(w.rng, 3, 12)))
+		added.tombstone = oneIn(w.rng, 3)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -85,7 +87,8 @@ func (w *worker) newRecord(to topicPartition, t *txn) (*kgo.Record, func(int64))
 	return r, func(offset int64) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		added.offset, h.acknowledged[to] = offset, max(h.acknowledged[to], offset+1)
+		added.offset = offset
+		h.acknowledged[to] = max(h.acknowledged[to], offset+1)
 	}
 }
 
@@ -103,7 +106,8 @@ func (h *history) observe(req kmsg.Request) {
 			h.locked(func() { h.inits[*req.TransactionalID]++ })
 		}
 	case *kmsg.OffsetCommitRequest:
-		if offset := req.Topics[0].Partitions[0].Offset; req.Group == committer {
+		offset := req.Topics[0].Partitions[0].Offset
+		if req.Group == committer {
 			h.locked(func() { h.commits = append(h.commits, offset) })
 		}
 	}

@@ -87,8 +87,10 @@ type imageStep struct {
 }
 
 func (c imageStep) String() string {
-	was, is := *c.was, *c.is
-	was.Directories, is.Directories = nil, nil
+	was := *c.was
+	is := *c.is
+	was.Directories = nil
+	is.Directories = nil
 	return fmt.Sprintf("%+v, then %+v", was, is)
 }
 
@@ -106,13 +108,15 @@ func (c imageStep) minimum(p *cluster.Partition) int {
 // checkWritable checks that a change of the replicas leaves as many complete ones as writes need,
 // if there were that many, and that a completed move has all its replicas in sync.
 func (c imageStep) checkWritable() {
-	was, is := c.was, c.is
+	was := c.was
+	is := c.is
 	if c.im.Index != c.old.Index+1 || is.PartitionEpoch != was.PartitionEpoch+1 ||
 		was.Replicas == nil ||
 		slices.Equal(was.Replicas, is.Replicas) && len(was.Adding) >= len(is.Adding) {
 		return
 	}
-	needed, needs := c.minimum(was), c.minimum(is) // the entry may change the setting
+	needed := c.minimum(was)
+	needs := c.minimum(is) // the entry may change the setting
 	gained := slices.ContainsFunc(is.Replicas, func(id int32) bool {
 		return slices.Contains(was.Adding, id) && !slices.Contains(is.Adding, id)
 	})
@@ -174,9 +178,11 @@ func (c imageStep) checkSuccessors() {
 			!slices.Contains(c.is.ISR, id) {
 			continue
 		}
-		p, end := c.node(id).process.Load(), int64(0)
+		p := c.node(id).process.Load()
+		end := int64(0)
 		log, _ := c.readLog(p.disk.CrashClone(c.stream(uint64(time.Now().UnixNano()))), c.tp)
-		if t := c.im.Topic(c.tp.topic); log == nil { // its copy may begin after the tier
+		t := c.im.Topic(c.tp.topic)
+		if log == nil { // its copy may begin after the tier
 			end = c.im.RemoteLog(t.ID, c.tp.partition).End
 		}
 		for _, b := range log {
@@ -191,7 +197,8 @@ func (c imageStep) checkSuccessors() {
 // checkTier checks that the transactions in new pieces of a tier would keep their markers in a
 // power loss of the leader. The pieces list only those that are aborted.
 func (c imageStep) checkTier(id protocol.UUID) {
-	was, is := c.old.RemoteLog(id, c.tp.partition), c.im.RemoteLog(id, c.tp.partition)
+	was := c.old.RemoteLog(id, c.tp.partition)
+	is := c.im.RemoteLog(id, c.tp.partition)
 	if is.End <= was.End || is.Start >= is.End || c.im.Index != c.old.Index+1 ||
 		c.is.Leader < 0 || c.lossy(c.tp) || c.im.Index%4 != 0 { // a clone takes time
 		return
@@ -215,9 +222,11 @@ func (c imageStep) checkTier(id protocol.UUID) {
 // checkRemoval checks that a directory which is about to be renamed is not the node's only copy of
 // a replica that the newest metadata counts as complete.
 func (p *process) checkRemoval(name string) {
-	s, id := p.node.sim, int32(p.node.id)
+	s := p.node.sim
+	id := int32(p.node.id)
 	topic, index, suffix, ok := logdir.ParseDirName(path.Base(name))
-	im, tp := s.image(), topicPartition{topic, index}
+	im := s.image()
+	tp := topicPartition{topic, index}
 	if !ok || suffix != "" || topic == cycledTopic || im == nil {
 		return
 	}

@@ -13,7 +13,8 @@ import (
 func (a admin) inspect(node int) (err error) {
 	topic := pick(a.rng, append(a.lossyTopics, firstTopic)...)
 	tp := topicPartition{topic, a.rng.Int32N(partitions)}
-	switch p := a.node(int32(node)).process.Load(); a.rng.IntN(5) {
+	p := a.node(int32(node)).process.Load()
+	switch a.rng.IntN(5) {
 	case 0:
 		if p.serving.Load() {
 			if _, err := p.metrics.Load().Gather(); err != nil {
@@ -29,7 +30,10 @@ func (a admin) inspect(node int) (err error) {
 		_, err = ask[*kmsg.DescribeLogDirsResponse](a.sim, node,
 			&kmsg.DescribeLogDirsRequest{Version: 4})
 	case 3:
-		const maxTimestamp, earliest = -3, -2
+		const (
+			maxTimestamp = -3
+			earliest     = -2
+		)
 		recent := a.now().Add(-upTo(a.rng, 5*time.Second)).UnixMilli()
 		_, err = a.listOffset(node, tp, 0, pick(a.rng, maxTimestamp, earliest, recent))
 	case 4:

@@ -14,9 +14,10 @@ type lastingFault struct {
 }
 
 const (
-	silenceGoal           = 1500 * time.Millisecond
-	silentControllerGoal  = 2 * time.Second
-	diskGoal, networkGoal = 3 * time.Second, 5 * time.Second
+	silenceGoal          = 1500 * time.Millisecond
+	silentControllerGoal = 2 * time.Second
+	diskGoal             = 3 * time.Second
+	networkGoal          = 5 * time.Second
 
 	// suspicionSlack is what a short silence adds to the node's next suspicion timeouts.
 	suspicionSlack = 1200 * time.Millisecond

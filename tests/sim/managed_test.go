@@ -72,7 +72,8 @@ func (s *sim) join(via, id int) error {
 	if err != nil {
 		return err
 	}
-	host, port := s.net.boot(id), brokerPort
+	host := s.net.boot(id)
+	port := brokerPort
 	defer host.exit()
 	req := enroll.Request{
 		Op: enroll.OpJoin, Node: int32(id), Replace: true, Nonce: "nonce",
@@ -102,7 +103,9 @@ func (s *sim) join(via, id int) error {
 	if err == nil && resp.Node != req.Node {
 		s.failf("node %d is admitted as node %d", id, resp.Node)
 	}
-	if req.Node, req.Addresses = -1, other; err == nil {
+	req.Node = -1
+	req.Addresses = other
+	if err == nil {
 		if again, err := client.Call(ctx, req); err == nil && again.Node != resp.Node {
 			s.failf("a token for one node has admitted the nodes %d and %d", resp.Node, again.Node)
 		}
@@ -114,7 +117,8 @@ func (s *sim) join(via, id int) error {
 // removed.
 func (a admin) manage(via int) error {
 	m, err := a.describe(via)
-	started, down := *a.started.Load(), a.downNode()
+	started := *a.started.Load()
+	down := a.downNode()
 	n := pick(a.rng, started...)
 	switch i := slices.IndexFunc(started, func(n *node) bool { return n.leaving.Load() }); {
 	case err != nil, a.draining.Load():
@@ -195,7 +199,8 @@ func (a admin) withdraw(via int) error {
 		})
 		if state == nil || state.State == report.NodeJoining {
 			continue
-		} else if state.State == report.NodeRemoving && !blocked {
+		}
+		if state.State == report.NodeRemoving && !blocked {
 			n.leaving.Store(true)
 		} else if state.State != "" || n.leaving.Load() {
 			err = cmp.Or(a.stay(via, n), err)
@@ -209,14 +214,17 @@ func (s *sim) checkAtRest() error {
 	m, err := s.describe(s.firstBroker())
 	if err != nil || !m.Clustered {
 		return err
-	} else if m.Planned+m.Moving+len(m.Waits) > 0 {
+	}
+	if m.Planned+m.Moving+len(m.Waits) > 0 {
 		return fmt.Errorf("the balancer is not at rest: %+v, %v", m.Moves, m.Waits)
 	}
-	voters, eligible := 0, 0
+	voters := 0
+	eligible := 0
 	for _, n := range m.Nodes {
 		if n.State == report.NodeJoining {
 			return nil // it counts for an hour
-		} else if n.State != "" || s.node(n.ID).removed.Load() {
+		}
+		if n.State != "" || s.node(n.ID).removed.Load() {
 			return fmt.Errorf("node %d is still %s", n.ID, cmp.Or(n.State, "listed"))
 		}
 		if n.Voter {
@@ -257,7 +265,8 @@ func (s *sim) dispensable(n *node) (safe, spare bool) {
 	for t := range s.image().Topics() {
 		for _, p := range t.Partitions {
 			if slices.Contains(p.Replicas, int32(n.id)) {
-				safe, spare = safe && len(p.ISR) > 1, spare && len(p.Replicas) < len(s.brokers())
+				safe = safe && len(p.ISR) > 1
+				spare = spare && len(p.Replicas) < len(s.brokers())
 			}
 		}
 	}

@@ -39,7 +39,8 @@ func bootstrapServers(count int) string {
 
 // quorumSettings returns the roles of a node, and how it finds the others.
 func (s *sim) quorumSettings(id int) []string {
-	rng, founders := s.namedStream(fmt.Sprint("roles ", id)), s.size
+	rng := s.namedStream(fmt.Sprint("roles ", id))
+	founders := s.size
 	if s.on["observers"] {
 		founders = firstVoters
 	}
@@ -48,13 +49,16 @@ func (s *sim) quorumSettings(id int) []string {
 	switch {
 	case s.first > 0:
 	case id > s.size:
-		roles, quorum = pick(rng, roles, roles, "broker", "controller"), bootstrapServers(maxNodes)
+		roles = pick(rng, roles, roles, "broker", "controller")
+		quorum = bootstrapServers(maxNodes)
 	case id > founders && s.on["nodes"]:
-		roles, quorum = pick(rng, roles, "broker"), bootstrapServers(maxNodes)
+		roles = pick(rng, roles, "broker")
+		quorum = bootstrapServers(maxNodes)
 	case id > founders && s.on["voters"] && oneIn(rng, 2):
 		quorum = bootstrapServers(founders)
 	case id > founders:
-		roles, quorum = "broker", pick(rng, quorum, bootstrapServers(founders))
+		roles = "broker"
+		quorum = pick(rng, quorum, bootstrapServers(founders))
 	case s.on["dynamic"]:
 		quorum = bootstrapServers(founders)
 	}
@@ -86,13 +90,15 @@ func (s *sim) describeQuorum(via int) (q quorumView, err error) {
 			Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}},
 		}},
 	})
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return q, err
 	}
 	p := resp.Topics[0].Partitions[0]
 	q = quorumView{leader: int(p.LeaderID), directories: map[int32][16]byte{}}
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {
-		if q.directories[r.ReplicaID] = r.ReplicaDirectoryID; i < len(p.CurrentVoters) {
+		q.directories[r.ReplicaID] = r.ReplicaDirectoryID
+		if i < len(p.CurrentVoters) {
 			q.voters = append(q.voters, r.ReplicaID)
 		}
 	}
@@ -108,7 +114,8 @@ func (q quorumView) lists(n *node) bool {
 
 // toggleVote removes a voter or adds an observer, or else makes the quorum dynamic.
 func (s *sim) toggleVote(via int, q quorumView, n *node) (err error) {
-	id, directory := int32(n.id), q.directories[int32(n.id)]
+	id := int32(n.id)
+	directory := q.directories[int32(n.id)]
 	switch {
 	case s.image().Features()[cluster.KRaftVersion] == 0 && (s.size > 1 || !s.on["dynamic"]):
 		s.trace.notef("the quorum becomes dynamic")
@@ -164,7 +171,8 @@ func (a admin) changeNodes(via int) error {
 	if err := a.continueRemoval(via); !errors.Is(err, errNobodyLeaves) {
 		return err
 	}
-	started, down := *a.started.Load(), a.downNode()
+	started := *a.started.Load()
+	down := a.downNode()
 	switch n := pick(a.rng, started...); {
 	case a.draining.Load():
 	case a.on["single-copies"] && down != nil && oneIn(a.rng, 2):
@@ -187,7 +195,8 @@ func (a admin) changeNodes(via int) error {
 // canSpare reports whether enough brokers and a controller remain without n. The group clients know
 // only the first nodes.
 func (s *sim) canSpare(n *node) bool {
-	brokers, controllers := 0, 0
+	brokers := 0
+	controllers := 0
 	for _, other := range s.nodes() {
 		if b := s.image().Broker(int32(other.id)); other != n && b != nil && len(b.Cordoned) == 0 {
 			brokers++
@@ -262,7 +271,8 @@ func (a admin) drain(via int, n *node) (empty bool) {
 		targets := map[int32][]int32{}
 		for i, p := range t.Partitions {
 			has := func(ids []int32) bool { return slices.Contains(ids, int32(n.id)) }
-			if empty = empty && !has(p.Replicas); has(p.Replicas) && !has(p.Removing) {
+			empty = empty && !has(p.Replicas)
+			if has(p.Replicas) && !has(p.Removing) {
 				ids := a.shuffledBrokers(a.rng)
 				targets[int32(i)] = ids[:min(len(ids), max(2, len(p.Replicas)-len(p.Adding)))]
 				// This races with the other reassignments.
@@ -296,7 +306,8 @@ func (s *sim) checkMembers() error {
 	for _, n := range *s.started.Load() {
 		if n.leaving.Load() {
 			return fmt.Errorf("node %d has not left", n.id)
-		} else if err == nil && !q.lists(n) && !n.removed.Load() {
+		}
+		if err == nil && !q.lists(n) && !n.removed.Load() {
 			return fmt.Errorf("the quorum lacks node %d", n.id)
 		}
 	}

@@ -94,12 +94,14 @@ func (x *takeover) clientFor(name string, oldProtocol bool) []kgo.Opt {
 func (x *takeover) disturbLink(d time.Duration) {
 	rng := x.namedStream("link")
 	for end := time.Now().Add(d); sleep(x.source.ctx, upTo(rng, d)) && !passed(end); {
-		r, node := rule{stall: true}, pick(rng, x.source.nodes()...).id
+		r := rule{stall: true}
+		node := pick(rng, x.source.nodes()...).id
 		if oneIn(rng, 3) {
 			r = rule{redirect: x.anyBroker(rng)}
 			x.net.reset(node)
 		}
-		all, lasts := oneIn(rng, 2), upTo(rng, 4*time.Second)
+		all := oneIn(rng, 2)
+		lasts := upTo(rng, 4*time.Second)
 		r.matches = func(r route) bool { return onLink(r) && (all || r.touches(node)) }
 		r.until = time.Now().Add(lasts)
 		x.trace.notef("fault: the link (all: %t, node %d, redirect %d), %v", all, node, r.redirect,
@@ -137,13 +139,15 @@ func (x *takeover) hurry() {
 
 // takeOver reports whether the promoted mirror has settled.
 func (x *takeover) takeOver() bool {
-	dies, calm := !oneIn(x.rng, 3), oneIn(x.rng, 2)
+	dies := !oneIn(x.rng, 3)
+	calm := oneIn(x.rng, 2)
 	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
 	known := !oneIn(x.rng, 6) && x.eventually("a cut is known", x.checkCut)
 	x.faults.Go(func() { (&nemesis{sim: x.source, rng: x.stream(3)}).run(mirrorFaultTime) })
 	x.faults.Go(func() { (&nemesis{sim: x.sim, rng: x.stream(2)}).run(mirrorFaultTime) })
 	x.faults.Go(func() { x.disturbLink(mirrorFaultTime) })
-	if sleep(x.ctx, upTo(x.rng, mirrorFaultTime-4*time.Second)); calm {
+	sleep(x.ctx, upTo(x.rng, mirrorFaultTime-4*time.Second))
+	if calm {
 		x.faults.Wait()
 		x.eventually("a recent cut is known", x.checkCut)
 	}
@@ -166,10 +170,12 @@ func (x *takeover) takeOver() bool {
 	x.faults.Wait()
 	if x.ctx.Err() != nil || p.Phase != report.MirrorPromoted {
 		return false
-	} else if p.Forced && p.Cut.IsZero() { // transactions may be torn
+	}
+	if p.Forced && p.Cut.IsZero() { // transactions may be torn
 		x.chain.Close()
 		return x.settleReplicas()
-	} else if p.Forced {
+	}
+	if p.Forced {
 		return x.settleChain(workload.Loss{From: p.Cut, To: promoted}) && x.settleReplicas()
 	}
 	return x.settleChain(workload.Loss{}) && x.settleReplicas() && x.compareWithSource()
@@ -187,7 +193,8 @@ func (x *takeover) status() (m report.Mirror, err error) {
 func (x *takeover) checkCut() error {
 	m, err := x.status()
 	// A producer of version 1 gets its anchor only from a sample during which it commits nothing.
-	if x.pause.Store(int64(time.Second)); strings.Contains(m.NoCut, "cannot be matched") {
+	x.pause.Store(int64(time.Second))
+	if strings.Contains(m.NoCut, "cannot be matched") {
 		x.pause.Store(int64(4 * time.Second))
 	}
 	if err == nil && (m.Cut.IsZero() || m.CutAgeMillis > 3000 || len(m.Problems) > 0) {
@@ -216,7 +223,8 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	x.source.over.Store(true)
 	x.returned = true
 	x.endSource()
-	powerLoss, restarts := oneIn(x.rng, 2), oneIn(x.rng, 2)
+	powerLoss := oneIn(x.rng, 2)
+	restarts := oneIn(x.rng, 2)
 	for _, n := range x.source.nodes() {
 		n.process.Load().end(ending{powerLoss: powerLoss, downtime: func() {}})
 	}
@@ -252,10 +260,13 @@ func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal erro
 		defer cancel()
 		resp, err := request[*kmsg.UnregisterBrokerResponse](ctx, x.operator, x.anyBroker(x.rng),
 			report.Command{Op: report.OpPromote, Promote: how}.Request())
-		if err = failure(resp, err); err == kerr.InvalidRequest {
+		err = failure(resp, err)
+		if err == kerr.InvalidRequest {
 			refusal = errors.New(*resp.ErrorMessage)
 			return nil
-		} else if p = (report.Promotion{}); err == nil {
+		}
+		p = report.Promotion{}
+		if err == nil {
 			err = report.ReadResult(resp, &p)
 		}
 		x.trace.notef("promote: %+v, %v", p, err)
@@ -263,7 +274,9 @@ func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal erro
 			err = fmt.Errorf("%v", p.Waiting)
 		}
 		if x.on["tombstones"] && strings.Contains(fmt.Sprint(err), "only --keep-all can") {
-			refusal, err = err, nil // the source has died while a log was copied anew
+			// The source has died while a log was copied anew.
+			refusal = err
+			err = nil
 		}
 		return err
 	}
@@ -290,7 +303,8 @@ func (x *takeover) settleReplicas() bool {
 	x.chain.Close()
 	return x.awaitWhole("the ISRs are full") &&
 		x.eventually("all replicas serve the same", func() (err error) {
-			if x.views, err = x.compareReplicas(); err == nil {
+			x.views, err = x.compareReplicas()
+			if err == nil {
 				x.ends, err = x.stableEnds()
 			}
 			delete(x.ends, topicPartition{cluster.MirrorSamples, 0}) // it is trimmed and deleted
@@ -330,7 +344,8 @@ func (x *takeover) compareCopy(tp topicPartition, end int64) error {
 			logs[i] = append(logs[i], b...)
 			for records := b.Records(1 << 20); tp.topic == keyedTopic && records.Next(); {
 				r := records.Record()
-				if values[i][string(r.Key)] = string(r.Value); r.Value == nil {
+				values[i][string(r.Key)] = string(r.Value)
+				if r.Value == nil {
 					delete(values[i], string(r.Key))
 				}
 			}

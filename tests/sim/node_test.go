@@ -128,7 +128,8 @@ func (s *sim) addNode() { s.startNode(&node{sim: s, id: s.first + len(*s.started
 func (s *sim) startNode(n *node) {
 	started := *s.started.Load()
 	n.configure()
-	if rng := s.namedStream(fmt.Sprint("clock ", n.id)); s.on["skew"] {
+	rng := s.namedStream(fmt.Sprint("clock ", n.id))
+	if s.on["skew"] {
 		n.skew = upTo(rng, pick(rng, time.Second, 10*time.Second, time.Hour))
 	}
 	n.boot(*cmp.Or(s.restored, &remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()}))
@@ -177,7 +178,8 @@ func (n *node) supervise() {
 			return
 		}
 		n.sim.trace.notef("node %d starts", n.id)
-		if n.boot(r); n.sim.over.Load() { // stopNodes may have seen the previous process
+		n.boot(r)
+		if n.sim.over.Load() { // stopNodes may have seen the previous process
 			n.process.Load().end(ending{downtime: func() {}})
 		}
 	}
@@ -196,7 +198,8 @@ func (p *process) run() {
 
 // serve blocks until the server has stopped. next is not nil if it asks to be restarted.
 func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
-	s, restart := p.node.sim, make(chan *config.Broker, 1)
+	s := p.node.sim
+	restart := make(chan *config.Broker, 1)
 	how.downtime = func() { sleep(context.Background(), time.Second) }
 	state, _ := vfs.ReadFile(p.disk, cfg.QuorumFile(), 1<<10)
 	p.raft.single = s.size == 1 && p.node.id == s.first+1 && !cfg.Clustered() &&

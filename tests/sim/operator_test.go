@@ -83,7 +83,8 @@ func (s *sim) create(node int, name string, configs ...string) (id [16]byte, err
 	resp, err := ask[*kmsg.CreateTopicsResponse](s, node, &kmsg.CreateTopicsRequest{
 		Version: 7, TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{t},
 	})
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return id, err
 	}
 	return resp.Topics[0].TopicID, nil
@@ -112,10 +113,13 @@ func produceRequest(
 		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
 	}
 	if in != nil {
-		if spec.Transactional = in.name != ""; spec.Transactional {
+		spec.Transactional = in.name != ""
+		if spec.Transactional {
 			req.TransactionID = &in.name
 		}
-		spec.ProducerID, spec.ProducerEpoch, spec.BaseSequence = in.id, in.epoch, 0
+		spec.ProducerID = in.id
+		spec.ProducerEpoch = in.epoch
+		spec.BaseSequence = 0
 	}
 	batch, _ := protocol.AppendBatch(nil, spec, records)
 	req.Topics = []kmsg.ProduceRequestTopic{{
@@ -130,7 +134,8 @@ func produceAt(
 	ctx context.Context, from *stack, node int, req *kmsg.ProduceRequest,
 ) (int64, error) {
 	resp, err := request[*kmsg.ProduceResponse](ctx, from, node, req)
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return 0, err
 	}
 	return resp.Topics[0].Partitions[0].BaseOffset, nil
@@ -167,14 +172,20 @@ func (s *sim) topic(
 func (s *sim) fetch(
 	node int, version int16, tp topicPartition, offset int64,
 ) (p kmsg.FetchResponseTopicPartition, err error) {
-	req, from := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	req.Version, req.IsolationLevel, req.SessionEpoch = version, 1, -1
-	from.Partition, from.FetchOffset, from.PartitionMaxBytes = tp.partition, offset, 1<<24
+	req := kmsg.NewPtrFetchRequest()
+	from := kmsg.NewFetchRequestTopicPartition()
+	req.Version = version
+	req.IsolationLevel = 1
+	req.SessionEpoch = -1
+	from.Partition = tp.partition
+	from.FetchOffset = offset
+	from.PartitionMaxBytes = 1 << 24
 	req.Topics = []kmsg.FetchRequestTopic{
 		{Topic: tp.topic, Partitions: []kmsg.FetchRequestTopicPartition{from}},
 	}
 	resp, err := ask[*kmsg.FetchResponse](s, node, req)
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return p, err
 	}
 	return resp.Topics[0].Partitions[0], nil
@@ -229,7 +240,8 @@ func (s *sim) stableEnds() (map[topicPartition]int64, error) {
 			tp := topicPartition{*t.Topic, p.Partition}
 			var latest [2]int64 // by isolation level
 			for level := range latest {
-				if latest[level], err = s.latest(int(p.Leader), tp, int8(level)); err != nil {
+				latest[level], err = s.latest(int(p.Leader), tp, int8(level))
+				if err != nil {
 					return nil, fmt.Errorf("%v: %w", tp, err)
 				}
 			}

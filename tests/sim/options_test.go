@@ -97,17 +97,20 @@ func (s *sim) chooseOptions() {
 		}
 	}
 	if slices.Contains(named, "bucket") {
-		s.on["lost-majority"], s.on["mirror"] = false, false
+		s.on["lost-majority"] = false
+		s.on["mirror"] = false
 	}
 	if s.on["lost-majority"] && *nodesFlag == 0 && !slices.Contains(named, "mirror") {
-		s.size, s.on = 3, map[string]bool{
+		s.size = 3
+		s.on = map[string]bool{
 			"lost-majority": true, "balancer": true, "flush": true,
 			"dynamic": s.on["dynamic"], "snapshots": s.on["snapshots"],
 		}
 		return
 	}
 	s.on["lost-majority"] = false
-	if s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer"); s.on["mirror"] {
+	s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer")
+	if s.on["mirror"] {
 		s.limitToMirror()
 	}
 	s.on["bucket-fails"] = s.on["bucket-fails"] && s.on["bucket"]

@@ -86,13 +86,16 @@ func (p *probe) watch(faulty *node, d, goal time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, d)
 	defer cancel()
 	var attempts sync.WaitGroup
-	began, via := time.Now(), faulty
+	began := time.Now()
+	via := faulty
 	for interval := p.interval; ctx.Err() == nil; sleep(ctx, interval) {
-		if via = p.next(via); via == faulty {
+		via = p.next(via)
+		if via == faulty {
 			via = p.next(via)
 		}
 		for i, o := range outages {
-			via, id := via.id, p.newID(int32(i)%p.coordinators)
+			via := via.id
+			id := p.newID(int32(i) % p.coordinators)
 			attempts.Go(func() { o.try(ctx, began, via, id) })
 		}
 		if time.Since(began) > networkGoal {
@@ -153,7 +156,8 @@ func (p *probe) write(ctx context.Context, via int, to topicPartition, in *produ
 		return fmt.Errorf("no leader, ISR %v", at.ISR)
 	}
 	req := produceRequest(to, in, p.now(), protocol.Record{})
-	if _, err = produceAt(ctx, p.stack, int(at.Leader), req); err != nil {
+	_, err = produceAt(ctx, p.stack, int(at.Leader), req)
+	if err != nil {
 		return fmt.Errorf("leader %d, ISR %v: %w", at.Leader, at.ISR, err)
 	}
 	return nil
@@ -171,7 +175,8 @@ func (p *probe) transact(
 ) error {
 	found, err := request[*kmsg.FindCoordinatorResponse](ctx, p.stack, via,
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: id, CoordinatorType: 1})
-	if err = failure(found, err); err != nil {
+	err = failure(found, err)
+	if err != nil {
 		return fmt.Errorf("FindCoordinator: %w", err)
 	}
 	at := int(found.NodeID)
@@ -180,7 +185,8 @@ func (p *probe) transact(
 		TransactionTimeoutMillis: int32(probeTimeout.Milliseconds()),
 	}
 	init, err := request[*kmsg.InitProducerIDResponse](ctx, p.stack, at, req)
-	if err = failure(init, err); err != nil {
+	err = failure(init, err)
+	if err != nil {
 		return fmt.Errorf("InitProducerId at %d: %w", at, err)
 	}
 	in := &producer{id, init.ProducerID, init.ProducerEpoch}
@@ -190,16 +196,19 @@ func (p *probe) transact(
 	end, err := request[*kmsg.EndTxnResponse](ctx, p.stack, at, &kmsg.EndTxnRequest{
 		Version: 5, TransactionalID: id, ProducerID: in.id, ProducerEpoch: in.epoch, Commit: true,
 	})
-	if err = failure(end, err); err != nil {
+	err = failure(end, err)
+	if err != nil {
 		return fmt.Errorf("EndTxn at %d: %w", at, err)
 	}
 	for state := ""; ; sleep(ctx, 200*time.Millisecond) {
 		resp, err := request[*kmsg.DescribeTransactionsResponse](ctx, p.stack, at,
 			&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}})
-		if err = failure(resp, err); err != nil {
+		err = failure(resp, err)
+		if err != nil {
 			return fmt.Errorf("state %q at %d: %w", state, at, err)
 		}
-		if state = resp.TransactionStates[0].State; state == "CompleteCommit" {
+		state = resp.TransactionStates[0].State
+		if state == "CompleteCommit" {
 			return nil
 		}
 	}

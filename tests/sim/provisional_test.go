@@ -68,14 +68,16 @@ func (a *faultScript) loseAdd() {
 // If possible, the coordinator's successor is not a.leader either.
 func (a *faultScript) remoteCoordinator() (id string, coordinator *node) {
 	for i := range 4 {
-		name, leader := fmt.Sprint("overtaken-", i), int32(a.leader.id)
+		name := fmt.Sprint("overtaken-", i)
+		leader := int32(a.leader.id)
 		p := a.partitionState(topicPartition{
 			"__transaction_state", protocol.CoordinatorPartition(name, coordinators),
 		})
 		if p.Leader <= 0 || p.Leader == leader {
 			continue
 		}
-		id, coordinator = name, a.node(p.Leader)
+		id = name
+		coordinator = a.node(p.Leader)
 		others := slices.DeleteFunc(p.Replicas, func(r int32) bool { return r == p.Leader })
 		if len(others) > 0 && others[0] != leader {
 			break
@@ -101,7 +103,8 @@ func (a *faultScript) checkEnded(in *producer) error {
 		&kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
 			{Topic: a.tp.topic, Partitions: []int32{a.tp.partition}},
 		}})
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return err
 	}
 	for _, p := range resp.Topics[0].Partitions[0].ActiveProducers {

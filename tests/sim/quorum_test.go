@@ -22,7 +22,8 @@ type raftHistory struct {
 // checkEntry checks that a term has one leader, and that a leader changes the voters only to a set
 // whose majority runs.
 func (p *process) checkEntry(l *raft.Log) {
-	s, key := p.node.sim, [2]uint64{l.Term, l.Index}
+	s := p.node.sim
+	key := [2]uint64{l.Term, l.Index}
 	s.raft.mu.Lock()
 	defer s.raft.mu.Unlock()
 	at, seen := s.raft.entries[key]
@@ -30,13 +31,15 @@ func (p *process) checkEntry(l *raft.Log) {
 	if seen && !at.Equal(l.AppendedAt) && !p.raft.single && s.raft.voters != nil {
 		s.failf("two leaders have written index %d in term %d", l.Index, l.Term)
 	}
-	if s.raft.entries[key] = l.AppendedAt; seen || l.Type != raft.LogConfiguration ||
+	s.raft.entries[key] = l.AppendedAt
+	if seen || l.Type != raft.LogConfiguration ||
 		p.raft.single {
 		return
 	}
 	var voters []int32
 	for _, server := range raft.DecodeConfiguration(l.Data).Servers {
-		if id, _ := strconv.Atoi(string(server.ID)); server.Suffrage == raft.Voter {
+		id, _ := strconv.Atoi(string(server.ID))
+		if server.Suffrage == raft.Voter {
 			voters = append(voters, int32(id))
 		}
 	}
@@ -76,7 +79,9 @@ func (p *process) watchLeadership(ctx context.Context, m *quorum.Member) {
 		return ids
 	}
 	for sleep(ctx, 200*time.Millisecond) {
-		term, began, before := m.Raft().CurrentTerm(), time.Now(), voters()
+		term := m.Raft().CurrentTerm()
+		began := time.Now()
+		before := voters()
 		if !m.Leads(term) {
 			continue
 		}

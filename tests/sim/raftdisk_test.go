@@ -46,7 +46,8 @@ func (d *raftDisk) open(_ string, logger *slog.Logger) (cluster.Stores, error) {
 		return cluster.Stores{}, err
 	}
 	s.SkipSyncs()
-	d.LogStore, d.StableStore = s.Log(), s
+	d.LogStore = s.Log()
+	d.StableStore = s
 	snapshots := &countedSnapshots{SnapshotStore: s.Snapshots(), node: d.process.node}
 	return cluster.Stores{
 		Log: d, Stable: d, Snapshots: snapshots,
@@ -132,8 +133,10 @@ func (d *raftDisk) copyLocked(dir string) error {
 		var data []byte
 		if err == nil && e.IsDir() {
 			return os.MkdirAll(filepath.Join(dir, name), 0o750)
-		} else if err == nil && name != "reserve" {
-			if data, err = os.ReadFile(filepath.Join(d.dir, name)); err == nil {
+		}
+		if err == nil && name != "reserve" {
+			data, err = os.ReadFile(filepath.Join(d.dir, name))
+			if err == nil {
 				err = os.WriteFile(filepath.Join(dir, name), data, 0o640)
 			}
 		}

@@ -40,13 +40,17 @@ func (s *sim) shuffledBrokers(rng *rand.Rand) (ids []int32) {
 
 // reassign moves, cancels or reorders the partitions of a topic, or changes their factor.
 func (a admin) reassign(via int) error {
-	t, least := pick(a.rng, a.movable()...), 2
+	t := pick(a.rng, a.movable()...)
+	least := 2
 	if a.on["single-copies"] {
 		least = 1
 	}
-	targets, back := map[int32][]int32{}, map[int32][]int32{}
+	targets := map[int32][]int32{}
+	back := map[int32][]int32{}
 	for _, i := range a.rng.Perm(len(t.Partitions))[:1+a.rng.IntN(len(t.Partitions))] {
-		p, index, ids := &t.Partitions[i], int32(i), a.shuffledBrokers(a.rng)
+		p := &t.Partitions[i]
+		index := int32(i)
+		ids := a.shuffledBrokers(a.rng)
 		own := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
 			return !slices.Contains(p.Replicas, id)
 		})
@@ -56,7 +60,8 @@ func (a admin) reassign(via int) error {
 		case kind == 0 && len(own) >= least:
 			targets[index] = own
 		case kind < 3 && len(own) > least: // a node that is slow or down misses the first step
-			targets[index], back[index] = own[1:], own
+			targets[index] = own[1:]
+			back[index] = own
 		default:
 			targets[index] = ids[:min(len(ids), pick(a.rng, least, least, 2, 3, 3, 4))]
 		}
@@ -80,14 +85,16 @@ func (s *sim) requestMoves(via int, topic string, targets map[int32][]int32) err
 		})
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.TimeoutMillis, req.Topics = 1500, append(req.Topics, t)
+	req.TimeoutMillis = 1500
+	req.Topics = append(req.Topics, t)
 	s.trace.notef("reassign %s: %v", topic, targets)
 	resp, err := ask[*kmsg.AlterPartitionAssignmentsResponse](s, via, req)
 	h := &s.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i, p := range t.Partitions {
-		tp, code := topicPartition{topic, p.Partition}, kerr.RequestTimedOut.Code
+		tp := topicPartition{topic, p.Partition}
+		code := kerr.RequestTimedOut.Code
 		if err == nil && resp.ErrorCode == 0 {
 			code = resp.Topics[0].Partitions[i].ErrorCode
 		}
@@ -114,12 +121,14 @@ func (h *history) wrongTarget(tp topicPartition, target []int32) bool {
 func (s *sim) checkListed(via int) error {
 	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: 1000}
 	resp, err := ask[*kmsg.ListPartitionReassignmentsResponse](s, via, req)
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return err
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			tp, n := topicPartition{t.Topic, p.Partition}, len(p.Replicas)-len(p.RemovingReplicas)
+			tp := topicPartition{t.Topic, p.Partition}
+			n := len(p.Replicas) - len(p.RemovingReplicas)
 			if t.Topic != probeTopic && s.history.wrongTarget(tp, p.Replicas[:n]) {
 				s.failf("node %d lists the outdated move %+v of %v", via, p, tp)
 			}
@@ -170,7 +179,8 @@ func (a admin) cordon(via int) error {
 		choices = append(choices, dirs...)
 	}
 	if a.size > a.replicas() && (len(choices) == 1 || via == a.size) {
-		via, choices = a.size, append(choices, "*")
+		via = a.size
+		choices = append(choices, "*")
 	}
 	return a.setConfig(via, kmsg.ConfigResourceTypeBroker, fmt.Sprint(via), "cordoned.log.dirs",
 		pick(a.rng, choices...))
@@ -213,7 +223,8 @@ func (a *faultScript) raiseFactor() {
 		})
 	}
 	move(a.leader)
-	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
+	first := a.stallFollower(a.followers[0])
+	second := a.stallFollower(a.followers[1])
 	move(a.leader, a.followers[0], a.followers[1])
 	sleep(a.ctx, 200*time.Millisecond)
 	a.eventually("a partition that gets more replicas takes writes", func() error {

@@ -16,7 +16,8 @@ import (
 // loseMajority takes two of three disks, after their nodes have made changes that the third has
 // missed. That one is recovered, perhaps with a crash, and the cluster grows again.
 func (m *nemesis) loseMajority() {
-	p, survivor := m.newProbe(coordinators, 0), pick(m.rng, m.nodes()...)
+	p := m.newProbe(coordinators, 0)
+	survivor := pick(m.rng, m.nodes()...)
 	lost := []*node{m.next(survivor), m.next(m.next(survivor))}
 	m.eventually("the ISRs are full", m.checkHealthy)
 	acknowledged := map[topicPartition]int64{}
@@ -91,7 +92,8 @@ func (s *sim) newProducerID(n *node) (id int64) {
 	s.eventually(fmt.Sprint("a producer id from node ", n.id), func() error {
 		resp, err := ask[*kmsg.InitProducerIDResponse](s, n.id,
 			&kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1})
-		if err = failure(resp, err); err == nil {
+		err = failure(resp, err)
+		if err == nil {
 			id = resp.ProducerID
 		}
 		return err
@@ -110,7 +112,8 @@ func (p *process) recover(o server.Options) {
 		s.trace.notef("node %d recovers: %+v", p.node.id, *r)
 		return nil
 	})
-	if p.armed.Store(nil); !p.ended.Load() {
+	p.armed.Store(nil)
+	if !p.ended.Load() {
 		s.trace.notef("the recovery has ended: %v", err)
 		p.node.recovers.Store(false)
 	}

@@ -45,7 +45,8 @@ func (r *recreator) step(a admin, node int) (err error) {
 		return r.probe.transact(ctx, node, "recreator", func(in *producer) error {
 			if err := r.probe.write(ctx, node, topicPartition{cycledTopic, 0}, in); err != nil {
 				return err
-			} else if oneIn(a.rng, 2) {
+			}
+			if oneIn(a.rng, 2) {
 				return r.delete(a, node)
 			}
 			req := &kmsg.CreatePartitionsRequest{
@@ -58,7 +59,8 @@ func (r *recreator) step(a admin, node int) (err error) {
 	}
 	found, err := ask[*kmsg.FindCoordinatorResponse](a.sim, node,
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: cycledGroup})
-	if err = failure(found, err); err != nil {
+	err = failure(found, err)
+	if err != nil {
 		return err
 	}
 	if err := r.checkOffset(a, int(found.NodeID)); err != nil {
@@ -87,7 +89,8 @@ func (r *recreator) checkOffset(a admin, coordinator int) error {
 			Topics: []kmsg.OffsetFetchRequestGroupTopic{{TopicID: r.id, Partitions: []int32{0}}},
 		}},
 	})
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return err
 	}
 	offset := resp.Groups[0].Topics[0].Partitions[0].Offset
@@ -100,7 +103,8 @@ func (r *recreator) checkOffset(a admin, coordinator int) error {
 func (r *recreator) commitOffset(a admin, coordinator int) error {
 	r.offset++
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group = pick[int16](a.rng, 9, 10), cycledGroup
+	req.Version = pick[int16](a.rng, 9, 10)
+	req.Group = cycledGroup
 	req.Topics = []kmsg.OffsetCommitRequestTopic{{
 		Topic: cycledTopic, TopicID: r.id,
 		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: r.offset, LeaderEpoch: -1}},

@@ -17,7 +17,8 @@ func (m *nemesis) copyAgain(n *node, _ time.Duration) {
 	if !m.mayLoseData() {
 		return
 	}
-	all, replicas := oneIn(m.rng, 2), somePartitions(m.rng)
+	all := oneIn(m.rng, 2)
+	replicas := somePartitions(m.rng)
 	for _, other := range m.brokers() {
 		if all || other == n {
 			m.net.late.Go(func() { m.alterLogDir(other.id, report.CopyAgain, replicas...) })

@@ -30,24 +30,29 @@ func (s *sim) compareReplicas() (map[topicPartition]view, error) {
 	views := map[topicPartition]view{}
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
-			tp, start := topicPartition{*t.Topic, p.Partition}, int64(0)
+			tp := topicPartition{*t.Topic, p.Partition}
+			start := int64(0)
 			end, err := s.latest(int(p.Leader), tp, 0)
 			for _, id := range p.Replicas {
 				resp, failed := s.fetch(int(id), 12, tp, end)
-				start, err = max(start, resp.LogStartOffset), cmp.Or(err, failed)
+				start = max(start, resp.LogStartOffset)
+				err = cmp.Or(err, failed)
 			}
 			for i := 0; err == nil && i < len(p.Replicas); i++ {
 				var v view
-				if v, err = s.view(int(p.Replicas[i]), tp, start); i > 0 && err == nil {
+				v, err = s.view(int(p.Replicas[i]), tp, start)
+				if i > 0 && err == nil {
 					err = v.compare(views[tp])
 				}
 				v.served = append(v.served, views[tp].served...)
-				if views[tp] = v; err != nil {
+				views[tp] = v
+				if err != nil {
 					err = fmt.Errorf("node %d of %v: %w", p.Replicas[i], p.Replicas, err)
 				}
 			}
 			if err == nil && tp.trimmed() && s.tiered(tp.topic) { // only the leader serves the tier
-				if start, err = s.listOffset(int(p.Leader), tp, 0, -2); err == nil {
+				start, err = s.listOffset(int(p.Leader), tp, 0, -2)
+				if err == nil {
 					views[tp], err = s.view(int(p.Leader), tp, start)
 				}
 			}
@@ -102,21 +107,25 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 		if p.Err != nil {
 			return v, p.Err
 		}
-		v.stable, v.records = resp.LastStableOffset, append(v.records, p.Records...)
+		v.stable = resp.LastStableOffset
+		v.records = append(v.records, p.Records...)
 		for _, a := range resp.AbortedTransactions {
 			v.aborted = append(v.aborted, fmt.Sprint(a.ProducerID, "@", a.FirstOffset))
 		}
 		if next <= offset && offset < v.stable && len(resp.RecordBatches) == 0 && s.bucket != nil {
 			return v, fmt.Errorf("offset %d has no records", offset)
-		} else if next <= offset {
+		}
+		if next <= offset {
 			break
 		}
 		offset = next
 	}
-	if v.served = slices.Clip(v.records); s.compacted(tp) {
+	v.served = slices.Clip(v.records)
+	if s.compacted(tp) {
 		last := map[string]*kgo.Record{}
 		for _, r := range v.records {
-			if last[string(r.Key)] = r; r.Value == nil {
+			last[string(r.Key)] = r
+			if r.Value == nil {
 				delete(last, string(r.Key))
 			}
 		}
@@ -148,7 +157,8 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 	}
 	// Only a snapshot knows the producers of tiered records, and this fault destroys it.
 	if s.tiered(tp.topic) && start > 0 && s.on["derived-files"] {
-		v.aborted, v.producers = nil, nil
+		v.aborted = nil
+		v.producers = nil
 	}
 	return v, nil
 }
@@ -200,7 +210,8 @@ func (s *sim) producers(
 			{Topic: tp.topic, Partitions: []int32{tp.partition}},
 		},
 	})
-	if err = failure(resp, err); err != nil {
+	err = failure(resp, err)
+	if err != nil {
 		return nil, err
 	}
 	return resp.Topics[0].Partitions[0].ActiveProducers, nil

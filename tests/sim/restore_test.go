@@ -39,14 +39,16 @@ type restoration struct {
 func (w *workloads) watchBucket() {
 	rng := w.namedStream("restore")
 	sleep(w.ctx, upTo(rng, faultTime+2*time.Second))
-	copied, at := &simBucket{disk: w.bucket.disk.Clone(), rng: rng}, time.Now()
+	copied := &simBucket{disk: w.bucket.disk.Clone(), rng: rng}
+	at := time.Now()
 	ids, err := bucket.ListPoints(w.ctx, copied.store(), "")
 	for len(ids) > 1 && at.Sub(ids[1].Time) > w.bucket.retention { // its write may have been late
 		ids = ids[1:]
 	}
 	for _, id := range ids {
 		_, damage, failed := bucket.Verify(w.ctx, copied.store(), id, nil)
-		if err = cmp.Or(err, failed, errors.Join(damage...)); err != nil {
+		err = cmp.Or(err, failed, errors.Join(damage...))
+		if err != nil {
 			err = fmt.Errorf("point %d: %w", id.Number, err)
 			break
 		}
@@ -62,8 +64,15 @@ func (w *workloads) watchBucket() {
 func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool) error {
 	w.trace.notef("restoring point %d; tiered records stay: %t", id.Number, keepTiered)
 	s := newSim(w.seed, filepath.Join(w.tempDir, "restored"), w.trace)
-	s.t, s.net, s.operator, s.ctx, s.cancel = w.t, w.net, w.operator, w.ctx, w.cancel
-	s.first, s.size, s.bucket, s.on = restoredHost, 1, from, map[string]bool{"moves": w.on["moves"]}
+	s.t = w.t
+	s.net = w.net
+	s.operator = w.operator
+	s.ctx = w.ctx
+	s.cancel = w.cancel
+	s.first = restoredHost
+	s.size = 1
+	s.bucket = from
+	s.on = map[string]bool{"moves": w.on["moves"]}
 	s.settings = []string{
 		"remote.log.storage.url=file:" + bucketDir, "remote.log.storage.system.enable=true",
 		"log.initial.task.delay.ms=100000", "log.cleaner.enable=false",
@@ -73,7 +82,8 @@ func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool)
 	n.configure()
 	s.restored = &remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()}
 	point, err := id.Read(w.ctx, from.store())
-	if err = cmp.Or(err, os.Mkdir(s.tempDir, 0o700)); err != nil {
+	err = cmp.Or(err, os.Mkdir(s.tempDir, 0o700))
+	if err != nil {
 		return err
 	}
 	_, err = bucket.Restore(w.ctx, bucket.RestoreOptions{
@@ -86,7 +96,8 @@ func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool)
 	}
 	s.restored.disk = s.restored.disk.CrashClone(from.rng)
 	defer s.stopNodes()
-	if s.healthy = s.startNodes(); !s.healthy {
+	s.healthy = s.startNodes()
+	if !s.healthy {
 		return nil
 	}
 	r := &restoration{
@@ -137,21 +148,26 @@ func (w *workloads) checkObjects() error {
 	if files, _ := w.bucket.beneath.ReadDir(bucketDir); len(files) > 0 {
 		return errors.New("objects were written to the empty mount point")
 	}
-	im, store, want := w.image(), w.bucket.store(), map[string]bool{}
+	im := w.image()
+	store := w.bucket.store()
+	want := map[string]bool{}
 	for l := range im.RemoteLogs() {
 		m, err := bucket.ReadManifest(w.ctx, store, l.Manifest)
 		if err != nil {
 			return err
-		} else if l.Manifest != "" {
+		}
+		if l.Manifest != "" {
 			want[l.Manifest] = true
 		}
 		for _, p := range m.Pieces {
-			if want[p.Key] = true; !p.InTier(l.Start, l.End) {
+			want[p.Key] = true
+			if !p.InTier(l.Start, l.End) {
 				return fmt.Errorf("%s keeps %s", im.TopicByID(l.TopicID).Name, p.Key)
 			}
 		}
 	}
-	home, tokens := bucket.HomeOf(im.ClusterID), 0
+	home := bucket.HomeOf(im.ClusterID)
+	tokens := 0
 	for key, err := range store.List(w.ctx, "") {
 		if strings.HasPrefix(key, home.Tokens()) {
 			tokens++
@@ -170,7 +186,8 @@ func (w *workloads) checkObjects() error {
 // withTier returns the batches of a tiered replica after those that only the bucket has. It fails
 // if the two differ where they overlap.
 func (s *sim) withTier(tp topicPartition, local []protocol.Batch) ([]protocol.Batch, error) {
-	ctx, store := context.Background(), s.bucket.store()
+	ctx := context.Background()
+	store := s.bucket.store()
 	l := s.image().RemoteLog(s.image().Topic(tp.topic).ID, tp.partition)
 	m, err := bucket.ReadManifest(ctx, store, l.Manifest)
 	var all []protocol.Batch
@@ -206,7 +223,8 @@ func (w *workloads) checkPoints(logs map[topicPartition][]protocol.Batch, visibl
 				delete(open, h.ProducerID)
 			} else if entries := recordsOf(b); h.Transactional() && len(entries) > 0 {
 				t := w.history.writes[writeOf(entries[0])].txn
-				if open[h.ProducerID] = t; markers[t] == nil {
+				open[h.ProducerID] = t
+				if markers[t] == nil {
 					markers[t] = map[topicPartition]int64{}
 				}
 			}
@@ -238,7 +256,8 @@ func (w *workloads) keptIn(
 	if err != nil {
 		return nil, err
 	}
-	ends, kept := map[topicPartition]int64{}, map[*txn]bool{}
+	ends := map[topicPartition]int64{}
+	kept := map[*txn]bool{}
 	for _, l := range p.Logs {
 		ends[topicPartition{im.TopicByID(l.Topic).Name, l.Partition}] = l.End
 	}
@@ -249,7 +268,8 @@ func (w *workloads) keptIn(
 				n++
 			}
 		}
-		if kept[t] = n > 0; n > 0 && n < len(at) {
+		kept[t] = n > 0
+		if n > 0 && n < len(at) {
 			return nil, fmt.Errorf("%v is torn: markers at %v, ends at %v", t, at, ends)
 		}
 	}
@@ -257,7 +277,8 @@ func (w *workloads) keptIn(
 }
 
 func (w *workloads) checkRestoration(r *restoration, kept map[*txn]bool, visible []bool) error {
-	h, then := &w.history, slices.Clone(visible)
+	h := &w.history
+	then := slices.Clone(visible)
 	for i, write := range h.writes {
 		then[i] = then[i] && (kept[write.txn] ||
 			write.txn == nil && write.offset < r.ends[write.to])

@@ -58,7 +58,9 @@ func TestScenario(t *testing.T) {
 		t.Skip("run tests/sim/run --scenarios")
 	}
 	simulate(t, max(1, *seedFlag), func(s *sim) {
-		s.size, s.net.latency, s.net.flooded = 3, time.Millisecond/2, func(route) {}
+		s.size = 3
+		s.net.latency = time.Millisecond / 2
+		s.net.flooded = func(route) {}
 		s.on = map[string]bool{"snapshots": *scenarioFlag == "catch-up-by-snapshot"}
 		s.settings = []string{
 			"min.insync.replicas=2", "transaction.state.log.num.partitions=3",
@@ -142,7 +144,8 @@ func nameCorrected(m *nemesis, p *probe) {
 
 // A node needs a snapshot of the metadata after an absence, and again as a replacement.
 func catchUpBySnapshot(m *nemesis, _ *probe) {
-	n, changes := m.node(3), 0
+	n := m.node(3)
+	changes := 0
 	for _, wipe := range []bool{false, true} {
 		back := make(chan struct{})
 		n.process.Load().terminate(ending{wipe: wipe, downtime: func() { <-back }})

@@ -44,9 +44,11 @@ func (s *sim) configure(rng *rand.Rand) {
 	set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	set("queued.max.request.bytes", 1<<28)
 	set("broker.heartbeat.interval.ms", 500)
-	session, lag := 2000, pick(rng, 1500, 4000)
+	session := 2000
+	lag := pick(rng, 1500, 4000)
 	if s.on["lasting"] { // the goals must be met before these expire
-		session, lag = 9000, 10000
+		session = 9000
+		lag = 10000
 	}
 	set("broker.session.timeout.ms", session)
 	set("replica.lag.time.max.ms", lag)
@@ -71,7 +73,8 @@ func (s *sim) configure(rng *rand.Rand) {
 	set("leader.imbalance.check.interval.seconds", pick(rng, 3, 300))
 	set("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000)
 	s.configureCleanup(set)
-	if rng := s.namedStream("balancer settings"); s.on["balancer"] {
+	if s.on["balancer"] {
+		rng := s.namedStream("balancer settings")
 		s.history.balanced = true
 		set("balancer.enable", true)
 		set("balancer.min.replication.factor", pick(rng, 1, 3, 3))

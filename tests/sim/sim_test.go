@@ -111,7 +111,8 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 		s.finish(t)
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		s.t, s.trace.start = t, time.Now()
+		s.t = t
+		s.trace.start = time.Now()
 		s.ctx, s.cancel = context.WithCancel(context.Background())
 		s.net = &fabric{
 			ctx: s.ctx, rng: s.stream(1), stacks: map[int]*stack{},
@@ -154,7 +155,8 @@ func (s *sim) run() {
 	if s.on["mirror"] {
 		w.runMirror()
 		return
-	} else if s.on["lost-majority"] {
+	}
+	if s.on["lost-majority"] {
 		if s.startNodes() {
 			(&nemesis{sim: s, rng: s.stream(2)}).loseMajority()
 		}
@@ -202,7 +204,8 @@ func (s *sim) shutDown() {
 func (s *sim) stopNodes() {
 	s.over.Store(true)
 	for _, n := range *s.started.Load() {
-		p, how := n.process.Load(), ending{downtime: func() {}}
+		p := n.process.Load()
+		how := ending{downtime: func() {}}
 		if p.serving.Load() && s.healthy {
 			p.terminate(how)
 		} else {

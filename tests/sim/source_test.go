@@ -18,7 +18,11 @@ import (
 // sourceCluster returns a cluster at the source's addresses, with no node yet.
 func (x *takeover) sourceCluster(name string) *sim {
 	s := newSim(x.seed, filepath.Join(x.tempDir, name), x.trace)
-	s.t, s.net, s.operator, s.cancel, s.first = x.t, x.net, x.operator, x.cancel, sourceHosts
+	s.t = x.t
+	s.net = x.net
+	s.operator = x.operator
+	s.cancel = x.cancel
+	s.first = sourceHosts
 	s.ctx = x.ctx
 	s.configure(x.namedStream("source"))
 	// The mirror's affects both clusters. With more at once, duplicates of duplicates multiply.
@@ -37,7 +41,8 @@ func (x *takeover) newSource() {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		panic(err)
 	}
-	x.source, x.settings = s, append(x.settings, "mirror.source.config="+file,
+	x.source = s
+	x.settings = append(x.settings, "mirror.source.config="+file,
 		fmt.Sprint("default.replication.factor=", x.replicas()),
 		// The usual 300 bytes for each round trip of the link are less than the clients write.
 		fmt.Sprint("replica.fetch.response.max.bytes=", pick(x.rng, 4000, 10<<20)))

@@ -108,7 +108,8 @@ func (t *trace) decode(packets []packet) (events []event) {
 		conn          int
 		correlationID int32
 	}
-	unread, raft := map[stream][]byte{}, map[int]bool{}
+	unread := map[stream][]byte{}
+	raft := map[int]bool{}
 	asked := map[call]kmsg.Request{}
 	note := func(p packet, text string) {
 		events = append(events, event{p.sent, fmt.Sprintf("wire %d>%d #%d due %.4f %s",
@@ -117,7 +118,8 @@ func (t *trace) decode(packets []packet) (events []event) {
 	for _, p := range packets {
 		s := stream{p.conn, p.route.from == p.route.dialer}
 		b := append(unread[s], p.data...)
-		if raft[p.conn] = raft[p.conn] || b[0] == raftMagic; raft[p.conn] {
+		raft[p.conn] = raft[p.conn] || b[0] == raftMagic
+		if raft[p.conn] {
 			note(p, fmt.Sprintf("stream %.100q", p.data))
 			continue
 		}
@@ -129,7 +131,8 @@ func (t *trace) decode(packets []packet) (events []event) {
 			if s.request {
 				h, body, _ := protocol.ParseRequestHeader(frame)
 				req, _ := protocol.ParseRequest(h, body)
-				asked[call{p.conn, h.CorrelationID}], message = req, req
+				asked[call{p.conn, h.CorrelationID}] = req
+				message = req
 			} else if req := asked[call{p.conn, first}]; req != nil {
 				resp := req.ResponseKind()
 				resp.ReadFrom(frame[len(protocol.AppendResponseHeader(nil, 0, resp)):])
@@ -146,7 +149,8 @@ func (t *trace) decode(packets []packet) (events []event) {
 // brief formats a message without its zero fields.
 func brief(v reflect.Value) string {
 	var parts []string
-	switch v = reflect.Indirect(v); v.Kind() {
+	v = reflect.Indirect(v)
+	switch v.Kind() {
 	case reflect.Invalid:
 		return "nil"
 	case reflect.Struct:
@@ -186,6 +190,7 @@ func splitBatches(data []byte) (batches []protocol.Batch) {
 		if err != nil {
 			return batches
 		}
-		batches, data = append(batches, b), rest
+		batches = append(batches, b)
+		data = rest
 	}
 }

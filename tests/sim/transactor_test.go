@@ -83,7 +83,9 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 	t := &txn{id: x.name, number: x.number, fetched: notFetched}
 	x.history.locked(func() { x.history.txns = append(x.history.txns, t) })
 	topics := x.chooseTopics()
-	began, aged, inits := time.Now(), x.now(), x.initsHandled()
+	began := time.Now()
+	aged := x.now()
+	inits := x.initsHandled()
 	err := x.client.BeginTransaction()
 	for rounds := 1 + x.rng.IntN(2); err == nil && rounds > 0; rounds-- {
 		err = x.write(t, topics)
@@ -107,7 +109,8 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 	x.inits = inits
 	if t.offsets {
 		offset, err := x.fetchOffset(x.client)
-		if x.tolerate("OffsetFetch", err); err == nil {
+		x.tolerate("OffsetFetch", err)
+		if err == nil {
 			t.fetched = offset
 		}
 	}
@@ -191,7 +194,10 @@ func (x *transactor) sendOffset(offset int64) error {
 		}
 	}
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch = x.name, x.name, id, epoch
+	req.TransactionalID = x.name
+	req.Group = x.name
+	req.ProducerID = id
+	req.ProducerEpoch = epoch
 	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{
 		Topic:      firstTopic,
 		Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},

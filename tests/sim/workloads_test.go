@@ -207,7 +207,8 @@ func (w *worker) tolerate(what any, err error) {
 func (w *worker) initProducer(cl *kgo.Client) bool {
 	for w.ctx.Err() == nil {
 		_, _, err := cl.ProducerID(w.ctx)
-		if w.tolerate("InitProducerId", err); err == nil {
+		w.tolerate("InitProducerId", err)
+		if err == nil {
 			return true
 		}
 		sleep(w.ctx, 200*time.Millisecond)
@@ -245,14 +246,18 @@ func (w *worker) produce() {
 func (w *worker) commitOffsets() {
 	cl := w.newClient(kgo.MaxVersions(kversion.V4_0_0())) // names topics, not their ids
 	defer cl.Close()
-	acknowledged, since := int64(-1), 0
+	acknowledged := int64(-1)
+	since := 0
 	for offset := int64(0); w.pace(800 * time.Millisecond); offset++ {
-		began, handled := time.Now(), 0
+		began := time.Now()
+		handled := 0
 		w.history.locked(func() { handled = len(w.history.commits) })
 		if oneIn(w.rng, 2) {
 			err := w.commitOffset(cl, offset)
-			if w.tolerate("OffsetCommit", err); err == nil {
-				acknowledged, since = offset, handled
+			w.tolerate("OffsetCommit", err)
+			if err == nil {
+				acknowledged = offset
+				since = handled
 				w.succeeded.Store(began.UnixNano())
 			}
 		}
@@ -304,7 +309,8 @@ func (w *worker) fetchOffset(cl *kgo.Client) (int64, error) {
 // once no transaction is open, the readers have read everything and the replicas agree.
 func (w *workloads) settle() {
 	w.rest()
-	calm, groups := time.Now(), w.groups.Load()
+	calm := time.Now()
+	groups := w.groups.Load()
 	w.eventually("every client makes progress", func() error {
 		for _, worker := range w.workers {
 			if worker.succeeded.Load() < calm.UnixNano() {

@@ -15,7 +15,8 @@ func startFaulty(t *testing.T, rule string) *shell {
 	s.expect("topics --create --topic t >/dev/null", "")
 	resp, err := http.Post(b.URL()+"/faults", "application/json", strings.NewReader(rule))
 	must(t, err)
-	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
 		t.Fatal(resp.Status)
 	}
 	return s

@@ -65,13 +65,17 @@ func (ms *members) heartbeat(m *member) {
 	var code int16
 	switch r := resp.(type) {
 	case *kmsg.ConsumerGroupHeartbeatResponse:
-		code, m.epoch = r.ErrorCode, r.MemberEpoch
+		code = r.ErrorCode
+		m.epoch = r.MemberEpoch
 		m.assigned = r.Assignment != nil && len(r.Assignment.Topics) > 0
 	case *kmsg.ShareGroupHeartbeatResponse:
-		code, m.epoch = r.ErrorCode, r.MemberEpoch
+		code = r.ErrorCode
+		m.epoch = r.MemberEpoch
 		m.assigned = r.Assignment != nil && len(r.Assignment.TopicPartitions) > 0
 	case *kmsg.StreamsGroupHeartbeatResponse:
-		code, m.epoch, m.assigned = r.ErrorCode, r.MemberEpoch, len(r.ActiveTasks) > 0
+		code = r.ErrorCode
+		m.epoch = r.MemberEpoch
+		m.assigned = len(r.ActiveTasks) > 0
 	}
 	if err := kerr.ErrorForCode(code); !kerr.IsRetriable(err) {
 		must(ms.t, err)
@@ -79,7 +83,8 @@ func (ms *members) heartbeat(m *member) {
 }
 
 func (m *member) request() kmsg.Request {
-	id, joins := m.kind+"-member", m.epoch == 0
+	id := m.kind + "-member"
+	joins := m.epoch == 0
 	var topics []string
 	if joins {
 		topics = []string{m.topic}
@@ -87,8 +92,11 @@ func (m *member) request() kmsg.Request {
 	switch m.kind {
 	case "consumer":
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		req.Group, req.MemberID, req.MemberEpoch = m.group, id, m.epoch
-		if req.SubscribedTopicNames = topics; joins {
+		req.Group = m.group
+		req.MemberID = id
+		req.MemberEpoch = m.epoch
+		req.SubscribedTopicNames = topics
+		if joins {
 			req.RebalanceTimeoutMillis = 60_000
 			req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		}
@@ -99,17 +107,24 @@ func (m *member) request() kmsg.Request {
 		}
 	}
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch = m.group, id, m.epoch
-	if none := []kmsg.TaskIDs{}; joins {
-		req.RebalanceTimeoutMillis, req.ProcessID = 60_000, new("process")
-		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = none, none, none
+	req.Group = m.group
+	req.MemberID = id
+	req.MemberEpoch = m.epoch
+	none := []kmsg.TaskIDs{}
+	if joins {
+		req.RebalanceTimeoutMillis = 60_000
+		req.ProcessID = new("process")
+		req.ActiveTasks = none
+		req.StandbyTasks = none
+		req.WarmupTasks = none
 		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
 				{SubtopologyID: "0", SourceTopics: topics},
 				{SubtopologyID: "1", SourceTopics: topics},
 			},
 		}
-		if subs := req.Topology.Subtopologies; m.kind == "stateful" {
+		subs := req.Topology.Subtopologies
+		if m.kind == "stateful" {
 			repartition := m.group + "-key-repartition"
 			subs[0].RepartitionSinkTopics = []string{repartition}
 			subs[1].SourceTopics = nil

@@ -51,7 +51,8 @@ func (p *process) expect(stream *bufio.Scanner, prefix string) {
 func (p *process) interrupt() {
 	p.t.Helper()
 	must(p.t, p.cmd.Process.Signal(os.Interrupt))
-	if err := p.cmd.Wait(); p.cmd.ProcessState.ExitCode() != 130 {
+	err := p.cmd.Wait()
+	if p.cmd.ProcessState.ExitCode() != 130 {
 		p.t.Fatalf("after an interrupt: %v", err)
 	}
 }
@@ -68,7 +69,8 @@ func TestQueriesFailAndChangesRetryWithoutBroker(t *testing.T) {
 	brokertest.NeedOwn(t)
 	b, s := startBroker(t)
 	b.Stop()
-	create, list := s.start("topics", "--create --topic t"), s.start("topics", "--list")
+	create := s.start("topics", "--create --topic t")
+	list := s.start("topics", "--list")
 	for _, script := range []string{"versions", "cub kafka-ready -b $B 1 0",
 		"groups --list --timeout 1 >/dev/null", "consumer --topic t --timeout-ms 1",
 		"echo x | producer --topic t --max-block-ms 1"} {

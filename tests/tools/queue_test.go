@@ -31,7 +31,10 @@ func startQueue(t *testing.T, configs string) (*brokertest.Broker, *shell) {
 // await repeats a script until it prints want.
 func (s *shell) await(script, want string) {
 	s.t.Helper()
-	if !testenv.Poll(time.Minute, func() bool { got, _ := s.run(script); return got == want }) {
+	if !testenv.Poll(time.Minute, func() bool {
+		got, _ := s.run(script)
+		return got == want
+	}) {
 		s.expect(script, want)
 	}
 }

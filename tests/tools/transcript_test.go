@@ -84,7 +84,8 @@ func (s *shell) command(script string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 90*time.Second)
 	s.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "sh", "-c", s.preamble+script)
-	cmd.Dir, cmd.WaitDelay = s.dir, 5*time.Second
+	cmd.Dir = s.dir
+	cmd.WaitDelay = 5 * time.Second
 	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
 	return cmd
 }
@@ -93,7 +94,8 @@ func (s *shell) command(script string) *exec.Cmd {
 func (s *shell) run(script string) (stdout, stderr string) {
 	var out, errOut strings.Builder
 	cmd := s.command(script)
-	cmd.Stdout, cmd.Stderr = &out, &errOut
+	cmd.Stdout = &out
+	cmd.Stderr = &errOut
 	if err := cmd.Run(); err != nil {
 		fmt.Fprintf(&out, "[%v]\n", err)
 	}
@@ -169,7 +171,8 @@ func startFor(t *testing.T, file string) (address string, s *shell) {
 	start := startBroker
 	if strings.Contains(file, "three_") {
 		return startThree(t)
-	} else if strings.Contains(file, "locked_") {
+	}
+	if strings.Contains(file, "locked_") {
 		start = startSecured
 	}
 	b, s := start(t)

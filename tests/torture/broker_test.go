@@ -49,7 +49,8 @@ func (b *broker) do(action string) {
 	switch {
 	case b.own == nil:
 		cmd := exec.Command("sh", "-c", os.Getenv("BROKER_"+action))
-		cmd.Stdout, cmd.Stderr = b.log, b.log
+		cmd.Stdout = b.log
+		cmd.Stderr = b.log
 		if err := cmd.Run(); err != nil {
 			violation(b.t, "BROKER_%s: %v", action, err)
 		}
@@ -73,7 +74,8 @@ func (b *broker) restart(how string, away time.Duration) {
 	workload.Wait(b.t.Context(), away)
 	b.do("START")
 	b.mu.Lock()
-	b.down, b.downSince = b.down+time.Since(b.downSince), time.Time{}
+	b.down += time.Since(b.downSince)
+	b.downSince = time.Time{}
 	b.mu.Unlock()
 	logf(b.t, "broker: ready")
 }

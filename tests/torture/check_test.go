@@ -65,7 +65,8 @@ type commit struct {
 
 // check checks the history, and returns the final table of each stage.
 func check(t *testing.T, h *history, sent map[string][]string) map[string]table {
-	final, commits := map[string]table{}, map[string][][]commit{}
+	final := map[string]table{}
+	commits := map[string][][]commit{}
 	for _, s := range stages {
 		final[s.log] = table{}
 		for i := range s.lanes {
@@ -97,13 +98,17 @@ func check(t *testing.T, h *history, sent map[string][]string) map[string]table 
 
 // replay compares a lane's table with the model after each transaction.
 func replay(t *testing.T, h *history, s stage, index int32) (got table, commits []commit) {
-	p, input := partition{s.log, index}, h.records[partition{s.input, index}]
-	got, want, exact := table{}, table{}, true
+	p := partition{s.log, index}
+	input := h.records[partition{s.input, index}]
+	got = table{}
+	want := table{}
+	exact := true
 	var c, last commit
 	for _, r := range h.records[p] {
 		if !strings.HasPrefix(r.key, "\x00") {
 			c.growth -= got[r.key]
-			if delete(got, r.key); r.value != "" {
+			delete(got, r.key)
+			if r.value != "" {
 				got[r.key] = decode[int](t, r.value)
 			}
 			c.growth += got[r.key]
@@ -111,17 +116,21 @@ func replay(t *testing.T, h *history, s stage, index int32) (got table, commits 
 		if r.key != progressKey {
 			continue
 		}
-		c.progress, c.by = decode[progress](t, r.value), r.by
+		c.progress = decode[progress](t, r.value)
+		c.by = r.by
 		if c.ID < last.ID || c.Next < last.Next {
 			violation(t, "%v went back from %+v to %+v", p, last.progress, c.progress)
 		}
 		for ; len(input) > 0 && input[0].offset < c.Next; input = input[1:] {
-			if c.consumed = append(c.consumed, input[0]); s.fold != nil {
+			c.consumed = append(c.consumed, input[0])
+			if s.fold != nil {
 				s.fold(t, want, input[0])
 			}
 		}
 		exact = exact && equal(t, fmt.Sprintf("%v at offset %d", p, r.offset), got, want)
-		commits, last, c = append(commits, c), c, commit{}
+		commits = append(commits, c)
+		last = c
+		c = commit{}
 	}
 	return got, commits
 }
@@ -154,7 +163,9 @@ func checkMoney(t *testing.T, h *history, commits []commit) {
 
 // checkTransfers checks that each transfer has one outcome, and that those explain the balances.
 func checkTransfers(t *testing.T, h *history, sent []string, balances table) {
-	outcomes, once, want := table{}, table{}, table{}
+	outcomes := table{}
+	once := table{}
+	want := table{}
 	for _, value := range sent {
 		once[value] = 1
 	}
@@ -164,7 +175,8 @@ func checkTransfers(t *testing.T, h *history, sent []string, balances table) {
 	dead := h.topic(deadLetters)
 	logf(t, "bank: %d transfers, %d rejected, %d dead letters", len(sent), len(outcomes), len(dead))
 	for _, r := range dead {
-		if outcomes[r.value]++; json.Valid([]byte(r.value)) {
+		outcomes[r.value]++
+		if json.Valid([]byte(r.value)) {
 			violation(t, "transfer %s became a dead letter", r.value)
 		}
 	}
@@ -183,7 +195,8 @@ func checkTransfers(t *testing.T, h *history, sent []string, balances table) {
 // checkFiles checks that the counts on disk went through committed states only, and in order.
 func checkFiles(t *testing.T, h *history, lanes [][]commit, sent int) {
 	for i, commits := range lanes {
-		states, count := []string{"batch-0-count-0"}, 0
+		states := []string{"batch-0-count-0"}
+		count := 0
 		for _, c := range commits {
 			count += len(c.consumed)
 			states = append(states, fmt.Sprintf("batch-%d-count-%d", c.ID, count))

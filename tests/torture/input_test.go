@@ -52,7 +52,8 @@ func newTransfer(random *rand.Rand, n int) string {
 	v := transfer{ID: strconv.Itoa(n), To: fmt.Sprint("a", n), Amount: 1000}
 	if n >= accounts {
 		v.From = fmt.Sprint("a", random.IntN(accounts))
-		v.To, v.Amount = fmt.Sprint("a", random.IntN(accounts)), random.IntN(600)-10
+		v.To = fmt.Sprint("a", random.IntN(accounts))
+		v.Amount = random.IntN(600) - 10
 	}
 	text, _ := json.Marshal(v)
 	if n%50 == 49 {
@@ -99,7 +100,8 @@ func (f *feeder) feed(examples []example) {
 			value := e.generate(rand.New(rand.NewPCG(*seed, uint64(n))), n)
 			f.sent[e.input] = append(f.sent[e.input], value)
 			r := kgo.StringRecord(value)
-			r.Topic, r.Partition = e.input, int32(n%inputPartitions)
+			r.Topic = e.input
+			r.Partition = int32(n % inputPartitions)
 			f.client.Produce(f.t.Context(), r, func(r *kgo.Record, err error) {
 				if err != nil && f.t.Context().Err() == nil {
 					violation(f.t, "write to %s: %v", r.Topic, err)
@@ -111,7 +113,9 @@ func (f *feeder) feed(examples []example) {
 
 // burst keeps the lanes busy for 20 ms plus extra, so that a fault finds open transactions.
 func (f *feeder) burst(examples []example, extra time.Duration) {
-	for end, tick := time.After(20*time.Millisecond+extra), time.Tick(4*time.Millisecond); ; {
+	end := time.After(20*time.Millisecond + extra)
+	tick := time.Tick(4 * time.Millisecond)
+	for {
 		select {
 		case <-tick:
 			f.feed(examples)

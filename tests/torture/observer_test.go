@@ -154,11 +154,14 @@ func (o *observer) addLocked(r *kgo.Record) {
 	})
 	if l := o.lanes[p]; l != nil && string(r.Key) == progressKey {
 		before := l.ID
-		if l.progress = decode[progress](o.t, string(r.Value)); l.ID > before {
+		l.progress = decode[progress](o.t, string(r.Value))
+		if l.ID > before {
 			if idle := o.broker.now().Sub(l.seen); o.timing && idle > maxIdle*3/4 {
 				logf(o.t, "%v was idle for %v", p, idle.Round(time.Millisecond))
 			}
-			l.written, l.seen, l.reported = r.Timestamp, o.broker.now(), false
+			l.written = r.Timestamp
+			l.seen = o.broker.now()
+			l.reported = false
 		}
 	}
 }
@@ -191,7 +194,8 @@ func (o *observer) endLiveness() {
 // drained reports whether the lanes have consumed all of the history, and the history is complete.
 func (o *observer) drained() bool {
 	o.mu.Lock()
-	done, read := true, maps.Clone(o.read)
+	done := true
+	read := maps.Clone(o.read)
 	for _, l := range o.lanes {
 		input := o.history.records[l.input]
 		done = done && len(input) > 0 && input[len(input)-1].offset < l.Next

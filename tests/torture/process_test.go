@@ -42,7 +42,9 @@ func startProcesses(t *testing.T, dir string, b *broker, index int) (processes [
 	must(t, err)
 	for i := range 3 {
 		kind := []string{"static-dir", "dynamic", "dynamic-dir", "static"}[(index+i)%4]
-		name, instance, state := example+"-"+kind, "", ""
+		name := example + "-" + kind
+		instance := ""
+		state := ""
 		if strings.HasPrefix(kind, "static") {
 			instance = name
 		}
@@ -72,7 +74,10 @@ func startProcesses(t *testing.T, dir string, b *broker, index int) (processes [
 // live runs the program once, and returns the delay before the next start.
 func (p *process) live(ctx context.Context) time.Duration {
 	cmd := exec.CommandContext(ctx, p.args[0], p.args[1:]...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, p.env, p.log, p.log
+	cmd.Dir = p.dir
+	cmd.Env = p.env
+	cmd.Stdout = p.log
+	cmd.Stderr = p.log
 	// A group of its own, because the kernel hangs up an orphaned group with a paused member.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	exited := make(chan error, 1)

@@ -76,7 +76,9 @@ func TestExamplesSurviveFaults(t *testing.T) {
 // injectRound injects the faults of one round.
 func (r *run) injectRound(round int) {
 	for i, processes := range r.processes {
-		f, pick, burst := r.drawFault(), r.random.IntN(6), r.between(0, 80*time.Millisecond)
+		f := r.drawFault()
+		pick := r.random.IntN(6)
+		burst := r.between(0, 80*time.Millisecond)
 		if round == i {
 			f = longPause // even a short run has one for each example
 		}
@@ -128,7 +130,10 @@ func background(t *testing.T, f func(context.Context)) (stop func()) {
 	var running sync.WaitGroup
 	running.Go(func() { f(ctx) })
 	t.Cleanup(running.Wait)
-	return func() { cancel(); running.Wait() }
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 func workDir(t *testing.T) string {

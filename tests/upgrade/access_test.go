@@ -43,7 +43,10 @@ func startLocked(t *testing.T, dir string, set ...string) *brokertest.Broker {
 
 func password(user string) scram.Auth { return scram.Auth{User: user, Pass: user + "-secret"} }
 
-var alice, bob = password("alice").AsSha512Mechanism(), password("bob").AsSha256Mechanism()
+var (
+	alice = password("alice").AsSha512Mechanism()
+	bob   = password("bob").AsSha256Mechanism()
+)
 
 // expectAccess logs in and describes the topic orders.
 func expectAccess(t *testing.T, b *brokertest.Broker, login sasl.Mechanism, want error) {
@@ -76,7 +79,8 @@ func TestEarlierUsersCanLogIn(t *testing.T) {
 	expectAccess(t, b, password("gone").AsSha256Mechanism(), kerr.SaslAuthenticationFailed)
 	for _, name := range []string{store, "data/raft/snapshots"} {
 		st, err := os.Stat(filepath.Join(dir, name))
-		if noError(t, err); st.Mode()&0o007 != 0 {
+		noError(t, err)
+		if st.Mode()&0o007 != 0 {
 			t.Errorf("%s has mode %v", name, st.Mode())
 		}
 	}
@@ -84,7 +88,9 @@ func TestEarlierUsersCanLogIn(t *testing.T) {
 
 func TestKafkasUsersKeepTheirAccess(t *testing.T) {
 	t.Parallel()
-	ctx, dir, token := t.Context(), unpack(t, fromKafka), kafkaToken.AsSha256Mechanism()
+	ctx := t.Context()
+	dir := unpack(t, fromKafka)
+	token := kafkaToken.AsSha256Mechanism()
 	expectOutput(t, dir, "2 SCRAM users, 2 ACLs", "import", "data")
 	b := startLocked(t, dir, "delegation.token.secret.key=another")
 	expectAccess(t, b, alice, nil)

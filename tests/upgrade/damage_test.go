@@ -150,7 +150,8 @@ func TestBitFlips(t *testing.T) {
 			if rng.IntN(2) == 0 {
 				start(t, dir).Stop()
 			}
-			name, path := filepath.Join(dir, store), store
+			name := filepath.Join(dir, store)
+			path := store
 			if seed%10 == 9 {
 				path = "data/raft/snapshots"
 				files, _ := filepath.Glob(filepath.Join(dir, path, "*", "*"))

@@ -128,7 +128,8 @@ func TestEarlierClustersChange(t *testing.T) {
 	for _, fixture := range fixtures {
 		t.Run(filepath.Base(fixture), func(t *testing.T) {
 			takeTurn(t)
-			dir, c := unpack(t, fixture), brokertest.NewCluster(t, 3, settings...)
+			dir := unpack(t, fixture)
+			c := brokertest.NewCluster(t, 3, settings...)
 			for _, n := range c.Nodes {
 				noError(t, os.Rename(filepath.Join(dir, fmt.Sprint(n.ID())), n.Dir()))
 			}

@@ -26,7 +26,8 @@ func TestRecord(t *testing.T) {
 		t.Skip("needs -record")
 	}
 	release := buildRelease(t, *record)
-	if t.Setenv("ONCELOG_BROKER", release); brokertest.Binary(t) != release {
+	t.Setenv("ONCELOG_BROKER", release)
+	if brokertest.Binary(t) != release {
 		t.Fatal("another test has chosen the broker; run TestRecord alone")
 	}
 	for name, end := range map[string]func(*brokertest.Broker){
@@ -57,7 +58,8 @@ func TestRecordCluster(t *testing.T) {
 	if *record == "" {
 		t.Skip("needs -record")
 	}
-	release, c := buildRelease(t, *record), brokertest.NewCluster(t, 3, settings...)
+	release := buildRelease(t, *record)
+	c := brokertest.NewCluster(t, 3, settings...)
 	for _, n := range c.Nodes {
 		n.SetBinary(release)
 	}
@@ -88,7 +90,8 @@ func TestRecordCluster(t *testing.T) {
 }
 
 func populate(t *testing.T, b *brokertest.Broker) {
-	ctx, cl := t.Context(), client(t, b)
+	ctx := t.Context()
+	cl := client(t, b)
 	admin := kadm.NewClient(cl)
 	create := func(topic string, partitions int32, configs map[string]*string) {
 		_, err := admin.CreateTopic(ctx, partitions, 1, configs, topic)

@@ -180,7 +180,8 @@ func checkTransactions(t *testing.T, b *brokertest.Broker) {
 
 func featureLevels(t *testing.T, from kmsg.Requestor) map[string]int16 {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "test", "1"
+	req.ClientSoftwareName = "test"
+	req.ClientSoftwareVersion = "1"
 	resp, err := req.RequestWith(t.Context(), from)
 	noError(t, err)
 	noError(t, kerr.ErrorForCode(resp.ErrorCode))

@@ -71,7 +71,8 @@ func (c *client) newAssignedMember(id string) *assignedMember {
 func (m *assignedMember) observe(tags *kmsg.Tags) {
 	tags.Each(func(_ uint32, value []byte) {
 		serial := binary.BigEndian.Uint32(value)
-		m.late, m.handled = m.late || serial <= m.handled, max(m.handled, serial)
+		m.late = m.late || serial <= m.handled
+		m.handled = max(m.handled, serial)
 	})
 }
 
@@ -111,7 +112,8 @@ func (m *assignedMember) consumerHeartbeat(tags kmsg.Tags) (partitions []int32, 
 		RebalanceTimeoutMillis: rebalanceTimeoutMillis, SubscribedTopicNames: []string{m.Topic},
 		Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
 	}
-	if partitions = m.partitions(); len(partitions) > 0 {
+	partitions = m.partitions()
+	if len(partitions) > 0 {
 		req.Topics = append(req.Topics,
 			kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: m.topicID, Partitions: partitions})
 	}
@@ -120,10 +122,12 @@ func (m *assignedMember) consumerHeartbeat(tags kmsg.Tags) (partitions []int32, 
 	if err != nil {
 		return nil, err
 	}
-	if m.epoch = resp.MemberEpoch; resp.Assignment != nil {
+	m.epoch = resp.MemberEpoch
+	if resp.Assignment != nil {
 		partitions = nil
 		for _, t := range resp.Assignment.Topics {
-			m.topicID, partitions = t.TopicID, t.Partitions
+			m.topicID = t.TopicID
+			partitions = t.Partitions
 		}
 	}
 	return partitions, nil
@@ -136,7 +140,8 @@ func (m *assignedMember) streamsHeartbeat(tags kmsg.Tags) (partitions []int32, e
 		RebalanceTimeoutMillis: rebalanceTimeoutMillis, ProcessID: &m.id,
 		ActiveTasks: none, StandbyTasks: append(none, m.standby...), WarmupTasks: none,
 	}
-	if partitions = m.partitions(); len(partitions) > 0 {
+	partitions = m.partitions()
+	if len(partitions) > 0 {
 		req.ActiveTasks = []kmsg.TaskIDs{{SubtopologyID: "0", Partitions: partitions}}
 	}
 	if m.epoch == 0 {
@@ -154,8 +159,10 @@ func (m *assignedMember) streamsHeartbeat(tags kmsg.Tags) (partitions []int32, e
 	if err != nil {
 		return nil, err
 	}
-	if m.epoch = resp.MemberEpoch; resp.ActiveTasks != nil {
-		partitions, m.standby = nil, resp.StandbyTasks
+	m.epoch = resp.MemberEpoch
+	if resp.ActiveTasks != nil {
+		partitions = nil
+		m.standby = resp.StandbyTasks
 		for _, t := range resp.ActiveTasks {
 			partitions = t.Partitions
 		}
@@ -176,9 +183,11 @@ func (m *assignedMember) work() {
 func (m *assignedMember) commit(partition int32) {
 	var offset int64
 	var superseded bool
-	began, c := time.Now(), &commit{partition: partition, appliedBy: math.MaxInt64}
+	began := time.Now()
+	c := &commit{partition: partition, appliedBy: math.MaxInt64}
 	m.locked(func(now int64) {
-		offset, superseded = now, m.history.gained[partition] > m.owned[partition]
+		offset = now
+		superseded = m.history.gained[partition] > m.owned[partition]
 		m.history.commits[offset] = c
 	})
 	_, err := sendToCoordinator(m.router, m.group, &kmsg.OffsetCommitRequest{
@@ -198,7 +207,8 @@ func (m *assignedMember) commit(partition int32) {
 		case superseded && !m.late:
 			m.Fail("%s has committed for partition %d, which another member has", m.id, partition)
 		default:
-			c.appliedBy, m.progress[m.group] = now, began
+			c.appliedBy = now
+			m.progress[m.group] = began
 			m.history.latest[partition] = max(m.history.latest[partition], offset)
 		}
 	})
@@ -216,7 +226,8 @@ func (m *assignedMember) checkOffset(partition int32) {
 			},
 		}},
 	}, func(r *kmsg.OffsetFetchResponse) int16 { return r.Groups[0].ErrorCode })
-	if m.tolerate("OffsetFetch", err); err != nil {
+	m.tolerate("OffsetFetch", err)
+	if err != nil {
 		return
 	}
 	got := resp.Groups[0].Topics[0].Partitions[0].Offset

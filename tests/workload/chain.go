@@ -92,7 +92,8 @@ func StartChain(ctx context.Context, o ChainOptions) *Chain {
 func (c *Chain) Fork(ctx context.Context, brokers Brokers) *Chain {
 	fork := &Chain{ChainOptions: c.ChainOptions, sent: c.sent}
 	c.locked(func() { fork.owners = maps.Clone(c.owners) })
-	fork.Brokers, fork.Writers = brokers, 0
+	fork.Brokers = brokers
+	fork.Writers = 0
 	return fork.start(ctx)
 }
 
@@ -101,9 +102,11 @@ func (c *Chain) start(ctx context.Context) *Chain {
 	c.progress = map[string]time.Time{}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	c.sessions, c.restart = context.WithCancel(c.ctx)
-	topics, n := ChainTopics(), uint64(0)
+	topics := ChainTopics()
+	n := uint64(0)
 	start := func(wg *sync.WaitGroup, name string, old bool, session chainSession) {
-		n, old = n+1, old && o.Mixed
+		n++
+		old = old && o.Mixed
 		l := &link{Chain: c, name: name, oldProtocol: old, rng: rand.New(rand.NewPCG(o.Seed, n))}
 		opts := o.Client(name, old)
 		c.locked(func() { c.progress[name] = time.Time{} })
@@ -142,11 +145,12 @@ func (l *link) run(more []kgo.Opt, session chainSession) {
 	for number := 0; l.ctx.Err() == nil; number++ {
 		var ctx context.Context
 		l.locked(func() { ctx, l.endSession = context.WithCancel(l.sessions) })
-		opts, owner := []kgo.Opt{
+		opts := []kgo.Opt{
 			kgo.ClientID(l.name), kgo.MaxVersions(versions), kgo.WithHooks(l), kgo.WithContext(ctx),
 			kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.StopProducerOnDataLossDetected(),
 			kgo.UnknownTopicRetries(-1),
-		}, fmt.Sprint(l.name, " in session ", number)
+		}
+		owner := fmt.Sprint(l.name, " in session ", number)
 		if transactional {
 			opts = append(opts, kgo.TransactionalID(l.name), kgo.TransactionTimeout(l.Timeout))
 			owner = l.name
@@ -154,11 +158,15 @@ func (l *link) run(more []kgo.Opt, session chainSession) {
 		l.unanswered.Store(false)
 		cl := l.Brokers.NewClient(slices.Concat(opts, more)...)
 		closed := make(chan struct{})
-		disarm := context.AfterFunc(ctx, func() { cl.Close(); close(closed) }) // fails its records
+		disarm := context.AfterFunc(ctx, func() {
+			cl.Close()
+			close(closed)
+		}) // fails its records
 		id, _, err := cl.ProducerID(ctx)
 		if err == nil {
 			l.locked(func() {
-				if l.owners[id] = cmp.Or(l.owners[id], owner); l.owners[id] != owner {
+				l.owners[id] = cmp.Or(l.owners[id], owner)
+				if l.owners[id] != owner {
 					l.reused = fmt.Errorf("%s has got the producer id of %s", owner, l.owners[id])
 				}
 			})
@@ -173,7 +181,8 @@ func (l *link) run(more []kgo.Opt, session chainSession) {
 			l.Log("%s: %v", l.name, err)
 			Wait(ctx, 100*time.Millisecond)
 		}
-		if l.endSession(); err == nil {
+		l.endSession()
+		if err == nil {
 			return
 		}
 	}
@@ -183,7 +192,8 @@ var errUnanswered = errors.New("a request has had no response")
 
 // pace waits before the next transaction.
 func (l *link) pace(ctx context.Context) error {
-	if Wait(ctx, time.Duration(l.rng.Int64N(int64(l.Pause())+1))); l.unanswered.Load() {
+	Wait(ctx, time.Duration(l.rng.Int64N(int64(l.Pause())+1)))
+	if l.unanswered.Load() {
 		return errUnanswered
 	}
 	return ctx.Err()
@@ -191,7 +201,10 @@ func (l *link) pace(ctx context.Context) error {
 
 func (l *link) newWrite(records int) (index int, w *chainWrite) {
 	w = &chainWrite{records: records}
-	l.locked(func() { index, l.sent = len(l.sent), append(l.sent, w) })
+	l.locked(func() {
+		index = len(l.sent)
+		l.sent = append(l.sent, w)
+	})
 	return index, w
 }
 
@@ -217,7 +230,8 @@ func (l *link) write(ctx context.Context, cl *kgo.Client) error {
 		for i := 0; i < w.records && err == nil; i++ {
 			records = append(records, l.record(ChainTopics()[0], fmt.Append(nil, index, i)))
 			if i == w.records-1 || l.rng.IntN(3) == 0 {
-				err, records = l.produce(ctx, cl, records), nil
+				err = l.produce(ctx, cl, records)
+				records = nil
 			}
 		}
 		if err != nil {
@@ -269,7 +283,8 @@ func (c *Chain) Stalled(t time.Time) error {
 			}
 		}
 	})
-	if slices.Sort(names); names != nil {
+	slices.Sort(names)
+	if names != nil {
 		return fmt.Errorf("%v make no progress", names)
 	}
 	return nil

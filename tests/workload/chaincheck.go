@@ -36,7 +36,8 @@ func (c *Chain) Check(ctx context.Context, loss Loss, opts ...kgo.Opt) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for index, w := range c.sent {
-		at, first := w.acknowledged, [2]int{index, 0}
+		at := w.acknowledged
+		first := [2]int{index, 0}
 		promised := !at.IsZero() && (at.Before(loss.From) || at.After(loss.To))
 		if n := counts[3][first]; w.records == 0 && (n > 1 || n == 0 && promised) {
 			return fmt.Errorf("record %d, acknowledged at %v, is stored %d times", index, at, n)

@@ -22,15 +22,18 @@ func (l *link) copy(ctx context.Context, cl *kgo.Client, from, to string) error 
 		if err := fetches.Err(); err != nil {
 			return err
 		}
-		began, next := time.Now(), map[int32]int64{}
+		began := time.Now()
+		next := map[int32]int64{}
 		var records []*kgo.Record
 		fetches.EachRecord(func(r *kgo.Record) {
-			records, next[r.Partition] = append(records, l.record(to, r.Value)), r.Offset+1
+			records = append(records, l.record(to, r.Value))
+			next[r.Partition] = r.Offset + 1
 		})
 		if records == nil {
 			continue
 		}
-		if err = cl.BeginTransaction(); err == nil {
+		err = cl.BeginTransaction()
+		if err == nil {
 			err = l.produce(ctx, cl, records)
 		}
 		if err == nil {
@@ -62,7 +65,8 @@ func (l *link) committed(
 		if err != nil {
 			return nil, err
 		}
-		positions, err = map[int32]kgo.Offset{}, kerr.ErrorForCode(resp.Groups[0].ErrorCode)
+		positions = map[int32]kgo.Offset{}
+		err = kerr.ErrorForCode(resp.Groups[0].ErrorCode)
 		for _, t := range resp.Groups[0].Topics {
 			for _, p := range t.Partitions {
 				positions[p.Partition] = kgo.NewOffset().At(max(p.Offset, 0))
@@ -82,7 +86,8 @@ func (l *link) sendOffsets(
 	retried := func(send func() (int16, error)) {
 		for ; err == nil; Wait(ctx, 20*time.Millisecond) {
 			code, failure := send()
-			if failure = cmp.Or(failure, kerr.ErrorForCode(code)); !kerr.IsRetriable(failure) &&
+			failure = cmp.Or(failure, kerr.ErrorForCode(code))
+			if !kerr.IsRetriable(failure) &&
 				failure != kerr.ConcurrentTransactions {
 				err = failure
 				return
@@ -99,7 +104,10 @@ func (l *link) sendOffsets(
 		})
 	}
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch = l.name, l.name, id, epoch
+	req.TransactionalID = l.name
+	req.Group = l.name
+	req.ProducerID = id
+	req.ProducerEpoch = epoch
 	t := kmsg.TxnOffsetCommitRequestTopic{Topic: topic}
 	for p := range int32(ChainPartitions) {
 		if offset, moved := next[p]; moved {

@@ -46,7 +46,8 @@ func (l *Load) Read(t *testing.T) Contents {
 // awaitStable waits until the last stable offsets of a topic have reached the high watermarks.
 func (l *Load) awaitStable(t *testing.T, topic string) {
 	t.Helper()
-	ctx, cl := l.ctx, l.newClient()
+	ctx := l.ctx
+	cl := l.newClient()
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	for {
@@ -106,7 +107,8 @@ func (l *Load) awaitCopied(t *testing.T) {
 		}
 		return n
 	}
-	want, deadline := count(l.in), time.Now().Add(time.Minute)
+	want := count(l.in)
+	deadline := time.Now().Add(time.Minute)
 	for count(l.out) < want && time.Now().Before(deadline) { // check reports what is missing
 		Wait(l.ctx, 100*time.Millisecond)
 	}
@@ -126,9 +128,11 @@ func (l *Load) awaitQueue(t *testing.T) {
 		}
 	}
 	for deadline := time.Now().Add(time.Minute); ; Wait(l.ctx, 100*time.Millisecond) {
-		if err = l.groups.CheckQueue(committed); err == nil {
+		err = l.groups.CheckQueue(committed)
+		if err == nil {
 			return
-		} else if time.Now().After(deadline) || l.ctx.Err() != nil {
+		}
+		if time.Now().After(deadline) || l.ctx.Err() != nil {
 			t.Fatal(err)
 		}
 	}

@@ -36,7 +36,8 @@ func (l *Load) StartJava(t *testing.T) {
 		fmt.Sprint(l.Timeout.Milliseconds()), fmt.Sprint(l.SessionTimeout.Milliseconds()),
 		fmt.Sprint(l.Pause.Milliseconds()))
 	var stderr bytes.Buffer
-	cmd.Dir, cmd.Stderr = mvn.Dir, &stderr
+	cmd.Dir = mvn.Dir
+	cmd.Stderr = &stderr
 	stdin, _ := cmd.StdinPipe() // both fail only after Start
 	stdout, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {

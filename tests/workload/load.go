@@ -33,8 +33,9 @@ type transaction struct {
 
 const (
 	// Partitions is the number of partitions that each topic of a load must have.
-	Partitions       = 4
-	writers, copiers = 3, 2
+	Partitions = 4
+	writers    = 3
+	copiers    = 2
 )
 
 // Options configures a Load.
@@ -93,7 +94,8 @@ func New(ctx context.Context, o Options) *Load {
 		l.steps[fmt.Sprint(o.Prefix, "writer-", i)] = 0
 	}
 	for p := range Partitions {
-		l.steps[fmt.Sprint(l.in, "-", p)], l.steps[fmt.Sprint(l.out, "-", p)] = 0, 0
+		l.steps[fmt.Sprint(l.in, "-", p)] = 0
+		l.steps[fmt.Sprint(l.out, "-", p)] = 0
 	}
 	l.writing, l.endWriting = context.WithCancel(ctx)
 	l.copying, l.endCopying = context.WithCancel(ctx)
@@ -146,7 +148,8 @@ func (l *Load) Close() {
 func (l *Load) Progress() (stalled func() []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, began := maps.Clone(l.steps), time.Now()
+	before := maps.Clone(l.steps)
+	began := time.Now()
 	return func() (names []string) {
 		if l.groups != nil {
 			names = l.groups.Stalled(began)
@@ -219,7 +222,8 @@ func (l *Load) Summary() string {
 // write runs transactions over several partitions and aborts about a third of them.
 func (l *Load) write(id string, random *rand.Rand) {
 	var cl *kgo.Client
-	number, began := 0, time.Now()
+	number := 0
+	began := time.Now()
 	for l.writing.Err() == nil {
 		if cl == nil {
 			cl = l.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(l.Timeout))

@@ -19,7 +19,8 @@ func AdminOf(t testing.TB, dataDir string) []kgo.Opt {
 	ca, caErr := os.ReadFile(filepath.Join(dataDir, "secure", "ca.pem"))
 	password, err := os.ReadFile(filepath.Join(dataDir, "secure", "admin.password"))
 	roots := x509.NewCertPool()
-	if err = errors.Join(caErr, err); err != nil || !roots.AppendCertsFromPEM(ca) {
+	err = errors.Join(caErr, err)
+	if err != nil || !roots.AppendCertsFromPEM(ca) {
 		t.Fatalf("%s has no authority and password: %v", dataDir, err)
 	}
 	admin := scram.Auth{User: "admin", Pass: strings.TrimSpace(string(password))}

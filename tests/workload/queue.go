@@ -94,9 +94,11 @@ func (m *shareMember) heartbeat(leave bool) error {
 	if err != nil || leave {
 		return err
 	}
-	m.epoch, m.partitions = resp.MemberEpoch, nil
+	m.epoch = resp.MemberEpoch
+	m.partitions = nil
 	for _, t := range resp.Assignment.TopicPartitions {
-		m.topicID, m.partitions = t.TopicID, t.Partitions
+		m.topicID = t.TopicID
+		m.partitions = t.Partitions
 	}
 	return nil
 }
@@ -111,7 +113,8 @@ func (m *shareMember) work() {
 
 // advance moves the session with a leader past a request, and reports whether that succeeded.
 func (m *shareMember) advance(leader string, err error) bool {
-	if m.sessions[leader]++; err != nil {
+	m.sessions[leader]++
+	if err != nil {
 		m.sessions[leader] = 0
 	}
 	if err != kerr.ShareSessionNotFound && err != kerr.InvalidShareSessionEpoch {
@@ -165,7 +168,8 @@ func (m *shareMember) process(leader string, p *fetched, began int64) bool {
 			abandon := r.DeliveryCount < 3 && m.random.IntN(16) == 0
 			var types []int8
 			for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
-				at, ack := position{p.Partition, offset}, ackGap
+				at := position{p.Partition, offset}
+				ack := ackGap
 				if isRecord[offset] {
 					ack = ackRelease
 					d := cmp.Or(m.queue[at], &delivery{})
@@ -175,7 +179,9 @@ func (m *shareMember) process(leader string, p *fetched, began int64) bool {
 							leader, at, d.acceptedBy)
 					}
 					if !abandon && (r.DeliveryCount > 2 || m.random.IntN(8) > 0) {
-						ack, d.processed, accepted = ackAccept, true, append(accepted, at)
+						ack = ackAccept
+						d.processed = true
+						accepted = append(accepted, at)
 					}
 				}
 				types = append(types, ack)
@@ -193,7 +199,8 @@ func (m *shareMember) process(leader string, p *fetched, began int64) bool {
 	m.locked(func(now int64) {
 		for _, at := range accepted {
 			if d := m.queue[at]; d.acceptedAt == 0 {
-				d.acceptedAt, d.acceptedBy = now, leader
+				d.acceptedAt = now
+				d.acceptedBy = leader
 			}
 		}
 	})

@@ -61,7 +61,8 @@ func sendToAny[R kmsg.Response](r *router, req kmsg.Request) (R, error) {
 	for {
 		r.turn++
 		address := r.seeds[r.turn%len(r.seeds)]
-		if r.misses[address]--; r.misses[address] >= 0 {
+		r.misses[address]--
+		if r.misses[address] >= 0 {
 			continue
 		}
 		resp, err := send[R](r, address, req)
@@ -84,7 +85,8 @@ func sendToCoordinator[R kmsg.Response](
 		}
 		r.coordinator = hostPort(found.Host, found.Port)
 	}
-	if resp, err = send[R](r, r.coordinator, req); err == nil {
+	resp, err = send[R](r, r.coordinator, req)
+	if err == nil {
 		err = kerr.ErrorForCode(code(resp))
 	}
 	if err != nil {

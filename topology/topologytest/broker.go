@@ -72,9 +72,11 @@ func (b *broker) append(m lane.Message) (offset int64) {
 			p.records = slices.Grow(p.records, len(p.records)) // append alone copies too often
 		}
 		r.Offset = p.end
-		p.records, p.end = append(p.records, r), p.end+1
+		p.records = append(p.records, r)
+		p.end++
 		if !p.open {
-			p.open, b.written = true, append(b.written, p)
+			p.open = true
+			b.written = append(b.written, p)
 		}
 	}
 	if m.Headers != nil {
@@ -93,7 +95,8 @@ func (b *broker) commit(out *lane.Outbox) (last int64) {
 		last = b.append(m)
 	}
 	for _, p := range b.written {
-		p.open, p.end = false, p.end+1
+		p.open = false
+		p.end++
 	}
 	b.written = b.written[:0]
 	return last

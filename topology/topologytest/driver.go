@@ -24,13 +24,15 @@ const (
 // topics. It stops at the first seed that fails, and logs it. Set TOPOLOGY_SEED to run one seed.
 func Run(t testing.TB, define func() *topology.Topology, test func(d *Driver)) {
 	t.Helper()
-	first, last := 1, seeds
+	first := 1
+	last := seeds
 	if text := os.Getenv("TOPOLOGY_SEED"); text != "" {
 		seed, err := strconv.Atoi(text)
 		if err != nil {
 			t.Fatalf("TOPOLOGY_SEED is %q; use an integer", text)
 		}
-		first, last = seed, seed
+		first = seed
+		last = seed
 	}
 	for seed := first; seed <= last && (seed == first || !t.Failed()); seed++ {
 		RunSeed(t, seed, define, test)
@@ -73,7 +75,8 @@ func (d *Driver) Restart(define func() *topology.Topology) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.plan, d.lanes = plan, nil
+	d.plan = plan
+	d.lanes = nil
 	for name, partitions := range plan.Streams {
 		d.CreateTopic(topology.Topic[[]byte](name), int(partitions))
 	}
@@ -109,7 +112,8 @@ func (d *Driver) send(s Stream, key string, value any, at time.Time) error {
 	if value != nil {
 		// A method cannot have type parameters.
 		if s != d.stream {
-			d.stream, d.encode = s, reflect.ValueOf(s).MethodByName("Encode")
+			d.stream = s
+			d.encode = reflect.ValueOf(s).MethodByName("Encode")
 		}
 		if want := d.encode.Type().In(0); !reflect.TypeOf(value).AssignableTo(want) {
 			return fmt.Errorf("topic %s has values of type %v, not %T", s.Name(), want, value)

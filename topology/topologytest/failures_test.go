@@ -39,8 +39,11 @@ func TestOutsideEffectsAndDeadLettersHappenOnce(t *testing.T) {
 		commit := func(tx *topology.Tx[topology.None], keys []string) error {
 			if int(tx.ID) > len(effects) {
 				effects = append(effects, keys)
-			} else if repeats++; int(tx.ID) < len(effects) {
-				stale++
+			} else {
+				repeats++
+				if int(tx.ID) < len(effects) {
+					stale++
+				}
 			}
 			equal(t, keys, effects[tx.ID-1])
 			return nil
@@ -58,7 +61,8 @@ func TestOutsideEffectsAndDeadLettersHappenOnce(t *testing.T) {
 			d.Drain()
 			got := slices.Concat(effects...)
 			for _, letter := range d.DeadLetters("count") {
-				got, deadLetters = append(got, letter.Key), deadLetters+1
+				got = append(got, letter.Key)
+				deadLetters++
 			}
 			slices.Sort(got)
 			equal(t, got, want)

@@ -33,7 +33,8 @@ func explore(t *testing.T, check func(h *history)) {
 		RunSeed(t, seed, func() *topology.Topology { return h.define(seed) }, func(d *Driver) {
 			d.CreateTopic(input, 1)
 			d.CreateTopic(output, 1)
-			h.d, h.lane = d, d.broker.newLanes(d.plan.Stages[0])[0]
+			h.d = d
+			h.lane = d.broker.newLanes(d.plan.Stages[0])[0]
 			for sent := 0; sent < 60 || !h.lane.idle(); {
 				if sent < 60 && d.broker.oneIn(2) {
 					d.Send(input, strconv.Itoa(d.broker.rand.IntN(5)), "")
@@ -55,7 +56,8 @@ func (h *history) define(seed int) *topology.Topology {
 	add(t, "count", input, topology.Whole, func(tx intTx, b stringBatch) error {
 		h.calls = append(h.calls, b)
 		for _, r := range b.Records {
-			if tx.Put(r.Key, toggle(tx.Get(r.Key))); tx.Get(r.Key) == 0 {
+			tx.Put(r.Key, toggle(tx.Get(r.Key)))
+			if tx.Get(r.Key) == 0 {
 				tx.Delete(r.Key)
 			}
 		}
@@ -67,7 +69,8 @@ func (h *history) define(seed int) *topology.Topology {
 
 func (h *history) step() {
 	end := h.lane.log.end
-	h.checked, h.calls = len(h.log), nil
+	h.checked = len(h.log)
+	h.calls = nil
 	if err := h.lane.step(h.t.Context()); err != nil {
 		h.t.Fatal(err)
 	}
@@ -104,7 +107,8 @@ func (h *history) fold(next int64) map[string]int {
 	values := map[string]int{}
 	for _, r := range h.log {
 		if r.Offset < next && r.Key[0] != 0 {
-			if values[string(r.Key)], _ = strconv.Atoi(string(r.Value)); r.Value == nil {
+			values[string(r.Key)], _ = strconv.Atoi(string(r.Value))
+			if r.Value == nil {
 				delete(values, string(r.Key))
 			}
 		}
@@ -131,7 +135,8 @@ func TestInvariant2TableIDAndOffsetBelongTogether(t *testing.T) {
 		if !h.committed() {
 			return
 		}
-		want, next := map[string]int{}, h.progress(len(h.log)).Next
+		want := map[string]int{}
+		next := h.progress(len(h.log)).Next
 		for _, r := range h.lane.input.records {
 			if r.Offset < next {
 				want[string(r.Key)] = toggle(want[string(r.Key)])
@@ -169,7 +174,8 @@ func TestInvariant4CutsInTheLogBindEveryLaterAttempt(t *testing.T) {
 		id      int64
 	}
 	type cut struct{ from, to, loggedAt int64 }
-	cuts, replays := map[batchID]cut{}, 0
+	cuts := map[batchID]cut{}
+	replays := 0
 	explore(t, func(h *history) {
 		if h.committed() {
 			p := h.progress(len(h.log))

@@ -75,7 +75,8 @@ func (l *simulatedLane) step(ctx context.Context) error {
 		p = l.zombie
 	}
 	if err := l.advance(ctx, p); err != nil {
-		if p.endSession(); lane.IsFatal(err) {
+		p.endSession()
+		if lane.IsFatal(err) {
 			return err
 		}
 	}
@@ -96,7 +97,11 @@ func (l *simulatedLane) disrupt() {
 	}
 }
 
-func (p *process) endSession() { p.session, p.attempts, p.prepared = nil, nil, nil }
+func (p *process) endSession() {
+	p.session = nil
+	p.attempts = nil
+	p.prepared = nil
+}
 
 func (l *simulatedLane) advance(ctx context.Context, p *process) (err error) {
 	if p.session == nil {
@@ -110,7 +115,8 @@ func (l *simulatedLane) advance(ctx context.Context, p *process) (err error) {
 	}
 	from, hasSlot := p.session.NextRead()
 	// Take the first possible action, starting at a random one.
-	for start, i := l.broker.rand.IntN(3), 0; i < 3; i++ {
+	start := l.broker.rand.IntN(3)
+	for i := 0; i < 3; i++ {
 		switch action := (start + i) % 3; {
 		case action == 0 && hasSlot && from < l.input.end:
 			return p.session.Feed(p.transport.ReadInput(ctx, from, l.stage.Records))
@@ -130,22 +136,26 @@ func (l *simulatedLane) advance(ctx context.Context, p *process) (err error) {
 
 func (p *process) runAttempt(ctx context.Context, i int) {
 	result, err := p.attempts[i].Run(ctx)
-	if p.attempts[i] = p.session.Finish(p.attempts[i], result, err); p.attempts[i] == nil {
+	p.attempts[i] = p.session.Finish(p.attempts[i], result, err)
+	if p.attempts[i] == nil {
 		p.attempts = slices.Delete(p.attempts, i, i+1)
 	}
 }
 
 func (l *simulatedLane) commit(ctx context.Context, p *process) error {
 	tx := p.prepared
-	if p.prepared = nil; tx.Out == nil {
-		if l.failures++; l.stage.Outside && l.failures >= maxOutsideFailures {
+	p.prepared = nil
+	if tx.Out == nil {
+		l.failures++
+		if l.stage.Outside && l.failures >= maxOutsideFailures {
 			return lane.Fatalf("commit keeps failing, and Run would retry forever: %w", tx.Failure)
 		}
 		return nil
 	}
 	last, err := p.transport.Commit(ctx, tx.Out)
 	if err == nil {
-		l.faults, l.failures = 0, 0
+		l.faults = 0
+		l.failures = 0
 	}
 	return p.session.Committed(tx, last, err)
 }

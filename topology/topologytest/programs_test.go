@@ -66,7 +66,8 @@ func wordCount() *topology.Topology {
 }
 
 func runWordCount(t testing.TB, records int) {
-	sentences, want := make([]string, records), map[string]int{}
+	sentences := make([]string, records)
+	want := map[string]int{}
 	for i := range sentences {
 		sentences[i] = fmt.Sprintf("the w%d of w%d", i%7, i%101)
 		for word := range strings.FieldsSeq(sentences[i]) {
@@ -128,7 +129,8 @@ func TestTxBehavesLikeAnOrderedMap(t *testing.T) {
 				for key, n := range tx.All(r.Key[:1]) {
 					output.Send(tx, key, n)
 					tx.Delete(key)
-					if tx.Put(key[:1]+"9", n); n == 2 {
+					tx.Put(key[:1]+"9", n)
+					if n == 2 {
 						break
 					}
 				}
@@ -139,22 +141,26 @@ func TestTxBehavesLikeAnOrderedMap(t *testing.T) {
 	Run(t, oneStage(topology.Options{Records: 7}, commit), func(d *Driver) {
 		d.CreateTopic(input, 1)
 		d.CreateTopic(output, 1)
-		model, random := map[string]int{}, d.broker.rand
+		model := map[string]int{}
+		random := d.broker.rand
 		var want, got []string
 		for range 300 {
 			key := strconv.Itoa(10 + random.IntN(30))
 			op := []string{"put", "put", "put", "put", "delete", "scan"}[random.IntN(6)]
-			switch d.Send(input, key, op); op {
+			d.Send(input, key, op)
+			switch op {
 			case "put":
 				model[key]++
 			case "delete":
 				delete(model, key)
 			case "scan":
 				for _, k := range slices.Sorted(maps.Keys(model)) {
-					if n := model[k]; k[0] == key[0] {
+					n := model[k]
+					if k[0] == key[0] {
 						want = append(want, fmt.Sprint(k, "=", n))
 						delete(model, k)
-						if model[k[:1]+"9"] = n; n == 2 {
+						model[k[:1]+"9"] = n
+						if n == 2 {
 							break
 						}
 					}

@@ -33,7 +33,8 @@ func Tables[S any](d *Driver, stage string) []map[string]S {
 	for _, p := range d.broker.topics[stream.Name()] {
 		values := map[string]S{}
 		for _, r := range decode(d, stream, p) {
-			if values[r.Key] = r.Value; r.Tombstone {
+			values[r.Key] = r.Value
+			if r.Tombstone {
 				delete(values, r.Key)
 			}
 		}
@@ -63,7 +64,8 @@ func decode[V any](d *Driver, s topology.Stream[V], p *partition) (records []top
 		}
 		if !record.Tombstone {
 			var err error
-			if record.Value, err = s.Decode(r.Value); err != nil {
+			record.Value, err = s.Decode(r.Value)
+			if err != nil {
 				d.t.Fatalf("topic %s, key %q: %v", s.Name(), r.Key, err)
 			}
 		}

@@ -40,7 +40,8 @@ func gain(from, to *node, bytes int64) float64 {
 func (pl *planner) levelReplicas(leveling bool) {
 	var bytes, capacity, replicas float64
 	for _, n := range pl.open {
-		bytes, capacity = bytes+float64(n.bytes), capacity+float64(n.Capacity)
+		bytes += float64(n.bytes)
+		capacity += float64(n.Capacity)
 		replicas += float64(n.replicas)
 	}
 	for _, n := range pl.open {
@@ -87,9 +88,13 @@ type takersKey struct {
 // the replica must be cheap to move, and that node must have fewer of all topics by more than
 // slack. The nodes with the most give first, so that none gives and then receives.
 func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
-	total, least, fewest := int64(0), int64(math.MaxInt64), int64(math.MaxInt64)
+	total := int64(0)
+	least := int64(math.MaxInt64)
+	fewest := int64(math.MaxInt64)
 	for _, n := range pl.open {
-		total, least, fewest = total+n.ofTopic, min(least, n.ofTopic), min(fewest, n.replicas)
+		total += n.ofTopic
+		least = min(least, n.ofTopic)
+		fewest = min(fewest, n.replicas)
 	}
 	mean := total / int64(len(pl.open))
 	step := max(2, 1+int64(2*tolerance*float64(mean)))
@@ -107,7 +112,8 @@ func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
 					continue
 				}
 				if key := (takersKey{&ps[0], pl.changes, cheap}); from.takersFor != key {
-					from.takers, from.takersFor = from.takers[:0], key
+					from.takers = from.takers[:0]
+					from.takersFor = key
 					for _, n := range pl.open {
 						if improves(cheap, from, n.ofTopic, n.replicas) {
 							from.takers = append(from.takers, n)
@@ -168,11 +174,13 @@ func (pl *planner) levelFill(exact bool) {
 
 // levelLeaders pursues goal 5.
 func (pl *planner) levelLeaders() {
-	led, total := map[*node]int64{}, int64(0)
+	led := map[*node]int64{}
+	total := int64(0)
 	weight := func(p *placement) int64 { return 1 + p.Rate/IdleRate }
 	for i := range pl.partitions {
 		p := &pl.partitions[i]
-		led[p.on[0]], total = led[p.on[0]]+weight(p), total+weight(p)
+		led[p.on[0]] += weight(p)
+		total += weight(p)
 	}
 	share := float64(total) / float64(len(pl.nodes))
 	g := gauge{share, max(tolerance*share, 0.5)}
@@ -182,17 +190,23 @@ func (pl *planner) levelLeaders() {
 	for round, before := 0, -1; round < maxRounds && pl.changes > before; round++ {
 		before = pl.changes
 		for j := range pl.partitions {
-			p, best := &pl.partitions[j], 0
+			p := &pl.partitions[j]
+			best := 0
 			for i, n := range p.on {
 				if led[n] < led[p.on[best]] && !n.Draining {
 					best = i
 				}
 			}
-			from, to, w := p.on[0], p.on[best], weight(p)
+			from := p.on[0]
+			to := p.on[best]
+			w := weight(p)
 			if p.movable() && led[from]-led[to] > w &&
 				g.cost(led[from]-w)+g.cost(led[to]+w) < g.cost(led[from])+g.cost(led[to]) {
-				led[from], led[to] = led[from]-w, led[to]+w
-				p.on[0], p.on[best], p.reason = to, from, Leaders
+				led[from] -= w
+				led[to] += w
+				p.on[0] = to
+				p.on[best] = from
+				p.reason = Leaders
 				pl.changes++
 			}
 		}

@@ -165,14 +165,17 @@ func Plan(c Cluster) ([]Move, []Wait) {
 }
 
 func newPlanner(c Cluster) *planner {
-	byID, racks := map[int32]*node{}, map[string]int{}
+	byID := map[int32]*node{}
+	racks := map[string]int{}
 	pl := &planner{partitions: make([]placement, len(c.Partitions)), byID: byID, now: c.Now}
 	for _, given := range c.Nodes {
 		if _, ok := racks[given.Rack]; !ok {
 			racks[given.Rack] = len(racks)
 		}
 		n := &node{Node: given, rack: racks[given.Rack]}
-		if pl.nodes, byID[n.ID] = append(pl.nodes, n), n; n.open() {
+		pl.nodes = append(pl.nodes, n)
+		byID[n.ID] = n
+		if n.open() {
 			pl.open = append(pl.open, n)
 		}
 	}
@@ -187,7 +190,8 @@ func newPlanner(c Cluster) *planner {
 		}
 		pl.partitions[i] = placement{Partition: p, index: i, on: on}
 		if i+1 == len(c.Partitions) || c.Partitions[i+1].Topic != p.Topic {
-			pl.topics, first = append(pl.topics, pl.partitions[first:i+1]), i+1
+			pl.topics = append(pl.topics, pl.partitions[first:i+1])
+			first = i + 1
 		}
 	}
 	return pl
@@ -210,12 +214,14 @@ func (pl *planner) eachTopic(plan func([]placement)) {
 
 // reserve takes the slots for a copy of p, and reports whether they were free.
 func (pl *planner) reserve(p *placement, to *node) bool {
-	slots, leader := SlotsFor(p.Bytes), pl.byID[p.Leader]
+	slots := SlotsFor(p.Bytes)
+	leader := pl.byID[p.Leader]
 	if pl.now && (to.Busy+slots > Slots || p.reason == "" && leader.Busy+slots > Slots) {
 		pl.deferred = true
 		return false
 	}
-	if to.Busy += slots; p.reason == "" {
+	to.Busy += slots
+	if p.reason == "" {
 		leader.Busy += slots
 	}
 	pl.changes++
@@ -232,12 +238,16 @@ func (pl *planner) put(p *placement, i int, to *node, why Reason) bool {
 	} else {
 		from := p.on[i]
 		from.bytes -= p.Bytes
-		from.replicas, from.ofTopic = from.replicas-1, from.ofTopic-1
-		if p.on[i] = to; !slices.Contains(p.Replicas, from.ID) {
+		from.replicas--
+		from.ofTopic--
+		p.on[i] = to
+		if !slices.Contains(p.Replicas, from.ID) {
 			from.Room += p.Bytes // the space of a present replica is free only after its move
 		}
 	}
-	to.bytes, to.replicas, to.ofTopic = to.bytes+p.Bytes, to.replicas+1, to.ofTopic+1
+	to.bytes += p.Bytes
+	to.replicas++
+	to.ofTopic++
 	if !slices.Contains(p.Replicas, to.ID) {
 		to.Room -= p.Bytes
 	}
@@ -282,7 +292,8 @@ func (n *node) fullness() float64 { return float64(n.bytes) / float64(max(n.Capa
 // repair pursues goals 1 and 2.
 func (pl *planner) repair(p *placement, paused bool) {
 	for i, n := range p.on {
-		why, failed := Rebuild, slices.Contains(p.Failed, n.ID)
+		why := Rebuild
+		failed := slices.Contains(p.Failed, n.ID)
 		switch {
 		case n.Draining && p.Cancelled && !n.Lost:
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, Drain, Cancelled})
@@ -297,7 +308,9 @@ func (pl *planner) repair(p *placement, paused bool) {
 		case slices.Contains(p.Faulty, n.ID): // a restart would begin that repair anew
 		case failed && n.open() && p.fits(n) && p.Leader >= 0 && !pl.protects(p, i):
 			if pl.reserve(p, n) {
-				p.recopy, p.reason, n.Room = append(p.recopy, n.ID), why, n.Room-p.Bytes
+				p.recopy = append(p.recopy, n.ID)
+				p.reason = why
+				n.Room -= p.Bytes
 			}
 			continue
 		}

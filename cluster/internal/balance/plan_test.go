@@ -119,7 +119,8 @@ func runVotes(t *testing.T, td *datadriven.TestData) (out string) {
 			})
 		}
 	}
-	target, managed := Voters(all), !td.MaybeScanArgs(t, "target", new(int))
+	target := Voters(all)
+	managed := !td.MaybeScanArgs(t, "target", new(int))
 	td.MaybeScanArgs(t, "target", &target)
 	for range 20 {
 		c := NextVote(all, target, managed)
@@ -175,7 +176,8 @@ func settle(t *testing.T, c *Cluster) (copied int64) {
 			}
 			for i := range c.Nodes {
 				n := &c.Nodes[i]
-				had, has := slices.Contains(p.Replicas, n.ID), slices.Contains(m.Target, n.ID)
+				had := slices.Contains(p.Replicas, n.ID)
+				has := slices.Contains(m.Target, n.ID)
 				switch {
 				case had && !has:
 					n.Room += p.Bytes
@@ -183,10 +185,12 @@ func settle(t *testing.T, c *Cluster) (copied int64) {
 				case n.Away || n.Cordoned || n.Draining || p.Bytes > max(n.Room, 0):
 					t.Fatalf("%+v gets a replica of %+v", *n, *p)
 				default:
-					n.Room, copied = n.Room-p.Bytes, copied+p.Bytes
+					n.Room -= p.Bytes
+					copied += p.Bytes
 				}
 			}
-			p.Replicas, p.Leader = m.Target, m.Target[0]
+			p.Replicas = m.Target
+			p.Leader = m.Target[0]
 		}
 	}
 	t.Fatal("the plans do not end")
@@ -197,15 +201,19 @@ func TestGrowthCopiesLittleMoreThanItMust(t *testing.T) {
 	worst := 0.0
 	for seed := range uint64(200) {
 		c := randomCluster(rand.New(rand.NewPCG(seed, 0)), 6, 3, 10+int(seed%40), 8)
-		copied, total, held := settle(t, &c), int64(0), make([]int64, 6)
+		copied := settle(t, &c)
+		total := int64(0)
+		held := make([]int64, 6)
 		for _, p := range c.Partitions {
 			for _, id := range p.Replicas {
-				total, held[id] = total+p.Bytes, held[id]+p.Bytes
+				total += p.Bytes
+				held[id] += p.Bytes
 			}
 		}
 		// At least half of all bytes have to reach the new nodes.
 		ratio := float64(copied) / float64(total/2)
-		if worst = max(worst, ratio); ratio > 1.1 {
+		worst = max(worst, ratio)
+		if ratio > 1.1 {
 			t.Errorf("seed %d: copied %.2f times the minimum", seed, ratio)
 		}
 		if mean := total / 6; slices.Max(held) > mean+mean/10 || slices.Min(held) < mean-mean/10 {
@@ -218,18 +226,25 @@ func TestGrowthCopiesLittleMoreThanItMust(t *testing.T) {
 func TestPlansEnd(t *testing.T) {
 	for seed := range uint64(500) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		nodes, racks := 3+rng.IntN(8), 1+rng.IntN(4)
+		nodes := 3 + rng.IntN(8)
+		racks := 1 + rng.IntN(4)
 		c := randomCluster(rng, nodes, 3+rng.IntN(nodes-2), 1+rng.IntN(8), 1+rng.IntN(6))
 		for i := range c.Nodes {
 			n := &c.Nodes[i]
-			n.Rack, n.Capacity = fmt.Sprint(rng.IntN(racks)), (1+rng.Int64N(3))*100*gib
-			n.Cordoned, n.Draining, n.Lost = rng.IntN(10) == 0, rng.IntN(10) == 0, rng.IntN(15) == 0
-			n.Away, n.Room = n.Lost, rng.Int64N(n.Capacity)-10*gib
+			n.Rack = fmt.Sprint(rng.IntN(racks))
+			n.Capacity = (1 + rng.Int64N(3)) * 100 * gib
+			n.Cordoned = rng.IntN(10) == 0
+			n.Draining = rng.IntN(10) == 0
+			n.Lost = rng.IntN(15) == 0
+			n.Away = n.Lost
+			n.Room = rng.Int64N(n.Capacity) - 10*gib
 		}
 		for i := range c.Partitions {
 			p := &c.Partitions[i]
-			p.Replicas, p.Factor = p.Replicas[:1+rng.IntN(3)], rng.IntN(4)
-			if p.Pinned = rng.IntN(20) == 0; rng.IntN(20) == 0 {
+			p.Replicas = p.Replicas[:1+rng.IntN(3)]
+			p.Factor = rng.IntN(4)
+			p.Pinned = rng.IntN(20) == 0
+			if rng.IntN(20) == 0 {
 				p.Leader = -1
 			}
 		}

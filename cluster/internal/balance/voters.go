@@ -21,10 +21,12 @@ type Controller struct {
 // Voters returns the number of voters for a managed cluster. Silent nodes count, so failures never
 // shrink the quorum.
 func Voters(all []Controller) int {
-	eligible, dedicated := 0, 0
+	eligible := 0
+	dedicated := 0
 	for _, c := range all {
 		if !c.Removed {
-			if eligible++; c.Dedicated {
+			eligible++
+			if c.Dedicated {
 				dedicated++
 			}
 		}
@@ -45,12 +47,15 @@ func Voters(all []Controller) int {
 // survive no loss, so an odd quorum grows only if two successors are ready.
 func NextVote(all []Controller, target int, improve bool) *Controller {
 	var voters, successors []*Controller
-	staying, inRack := 0, map[string]int{}
+	staying := 0
+	inRack := map[string]int{}
 	for i := range all {
 		switch c := &all[i]; {
 		case c.Voter:
-			if voters = append(voters, c); !c.Leaving {
-				staying, inRack[c.Rack] = staying+1, inRack[c.Rack]+1
+			voters = append(voters, c)
+			if !c.Leaving {
+				staying++
+				inRack[c.Rack]++
 			}
 		case c.Ready && !c.Leaving:
 			successors = append(successors, c)
@@ -66,7 +71,8 @@ func NextVote(all []Controller, target int, improve bool) *Controller {
 	})
 	if staying >= target && len(voters) > target {
 		return worst
-	} else if len(successors) == 0 {
+	}
+	if len(successors) == 0 {
 		return nil
 	}
 	best := slices.MinFunc(successors, func(a, b *Controller) int {

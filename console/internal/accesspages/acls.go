@@ -54,7 +54,8 @@ func ruleFields(r *ui.Request) []ui.Field {
 			Hint: "An IP address, or a range such as 10.0.0.0/8."},
 	}
 	for i := range fields {
-		fields[i].Value, fields[i].Required = r.Param(fields[i].Name), fields[i].Name != "from"
+		fields[i].Value = r.Param(fields[i].Name)
+		fields[i].Required = fields[i].Name != "from"
 	}
 	return fields
 }
@@ -171,7 +172,8 @@ type decision struct {
 }
 
 func (p pages) loadWhy(r *ui.Request) (d decision, err error) {
-	if d.Allowed = p.authorizer == nil; d.Allowed || r.Param("user") == "" {
+	d.Allowed = p.authorizer == nil
+	if d.Allowed || r.Param("user") == "" {
 		return d, nil
 	}
 	rule, problem := ruleOf(r)
@@ -181,7 +183,8 @@ func (p pages) loadWhy(r *ui.Request) (d decision, err error) {
 		}
 		return nil
 	})
-	if d.Allowed = problem == nil; !errors.Is(problem, setup.ErrDenied) {
+	d.Allowed = problem == nil
+	if !errors.Is(problem, setup.ErrDenied) {
 		d.problem = ui.OrStatus(http.StatusBadRequest, problem)
 	}
 	if r.WantsJSON() {
@@ -192,7 +195,8 @@ func (p pages) loadWhy(r *ui.Request) (d decision, err error) {
 
 func (p pages) whyView(r *ui.Request, d decision) ui.View {
 	fields := ruleFields(r)
-	fields[1].Placeholder, fields[2].Placeholder = "read", "orders group:billing"
+	fields[1].Placeholder = "read"
+	fields[2].Placeholder = "orders group:billing"
 	for i := range fields {
 		fields[i].Hint = ""
 	}

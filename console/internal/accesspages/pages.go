@@ -106,7 +106,8 @@ type store struct {
 
 func (s *store) load(ctx context.Context) (err error) {
 	s.acls = new(security.ACLSet)
-	if s.list, err = s.Admin.ACLs(ctx); errors.Is(err, kerr.SecurityDisabled) {
+	s.list, err = s.Admin.ACLs(ctx)
+	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil
 	}
 	for _, a := range s.list {

@@ -43,9 +43,11 @@ func quotasView(r *ui.Request, l ui.List[survey.Quota]) ui.View {
 	for _, t := range entityTypes {
 		fields = append(fields, ui.Field{Name: t.Value, Label: t.Label})
 		columns = append(columns, ui.Column[quota]{Title: t.Label, Cell: func(q quota) g.Node {
-			if name, ok := q.Entity[t.Value]; !ok {
+			name, ok := q.Entity[t.Value]
+			if !ok {
 				return ui.Number(-1)
-			} else if name != nil {
+			}
+			if name != nil {
 				return ui.Name(*name)
 			}
 			return ui.Badge(ui.Plain, "each")
@@ -77,7 +79,8 @@ func limit(q survey.Quota) g.Node {
 	number := g.Text(strconv.FormatFloat(q.Value, 'g', -1, 64))
 	if q.Key == "request_percentage" {
 		return g.Group{number, g.Text("%")}
-	} else if strings.HasSuffix(q.Key, "_byte_rate") && q.Value < 1<<62 {
+	}
+	if strings.HasSuffix(q.Key, "_byte_rate") && q.Value < 1<<62 {
 		return h.Span(h.Title(strconv.FormatInt(int64(q.Value), 10)+" bytes per second"),
 			ui.Bytes(int64(q.Value)), g.Text("/s"))
 	}
@@ -105,7 +108,8 @@ func setQuota(r *ui.Request) (done ui.Done, err error) {
 		return done, ui.Errorf(http.StatusBadRequest,
 			"the limit must be a positive number without a unit, such as 1048576")
 	}
-	if err = survey.SetQuota(r.Context(), r.Cluster, q); err == nil {
+	err = survey.SetQuota(r.Context(), r.Cluster, q)
+	if err == nil {
 		done.Message = "The " + q.String() + " is set."
 	}
 	return done, err
@@ -118,7 +122,8 @@ func removeQuota(r *ui.Request) (done ui.Done, err error) {
 		return done, cmp.Or(err, ui.Errorf(http.StatusNotFound, "there is no such quota"))
 	}
 	all[i].Value = 0
-	if err = survey.SetQuota(r.Context(), r.Cluster, all[i]); err == nil {
+	err = survey.SetQuota(r.Context(), r.Cluster, all[i])
+	if err == nil {
 		done.Message = "The " + all[i].String() + " is removed."
 	}
 	return done, err

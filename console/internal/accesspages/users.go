@@ -109,7 +109,8 @@ func (p pages) setPassword(
 			return ui.Done{}, ui.Errorf(http.StatusBadRequest,
 				"send the password in the request's body, because addresses end up in logs")
 		}
-		name, password := userName(r), r.Param("password")
+		name := userName(r)
+		password := r.Param("password")
 		done := ui.Done{Message: fmt.Sprintf("The password of %.255s is set.", name)}
 		if password == "" {
 			password = rand.Text()
@@ -119,7 +120,8 @@ func (p pages) setPassword(
 		_, err := p.withRights(r, func(rights *setup.Rights) error {
 			if err := setup.CheckLogin(name, password); err != nil {
 				return err
-			} else if err := checkNotSuper(rights, name); err != nil {
+			}
+			if err := checkNotSuper(rights, name); err != nil {
 				return err
 			}
 			return set(rights, r.Context(), name, password)

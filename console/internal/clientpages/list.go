@@ -84,7 +84,8 @@ func loadList(r *ui.Request) (list, error) {
 		}
 		for _, c := range all.Clients {
 			if t.has(c) {
-				if l.counts[i]++; current {
+				l.counts[i]++
+				if current {
 					shown = append(shown, c)
 				}
 			}

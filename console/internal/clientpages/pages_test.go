@@ -55,7 +55,8 @@ func TestPagesShowOneClientAcrossNodes(t *testing.T) {
 	for query, want := range map[string]int{
 		"": 2, "?show=problems": 1, "?q=QUIET": 1, "?topic=missing": 1, "?group=g": 0,
 	} {
-		if b.JSON(listPath+query, &l); l.Matches != want {
+		b.JSON(listPath+query, &l)
+		if l.Matches != want {
 			t.Errorf("%q: %+v", query, l.Items)
 		}
 	}

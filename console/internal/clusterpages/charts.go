@@ -54,10 +54,12 @@ func loadHistory(r *ui.Request, now map[int32]report.Traffic) []moment {
 			age := now[node].TimeMillis - t.TimeMillis
 			if i < 0 || i >= int64(len(moments)) || age <= 0 {
 				continue
-			} else if moments[i].Nodes == nil {
+			}
+			if moments[i].Nodes == nil {
 				moments[i].Nodes = map[int32]report.Traffic{}
 			}
-			moments[i].Nodes[node], moments[i].AgeMillis = t, max(moments[i].AgeMillis, age)
+			moments[i].Nodes[node] = t
+			moments[i].AgeMillis = max(moments[i].AgeMillis, age)
 		}
 	}
 	slices.Reverse(moments)

@@ -136,12 +136,14 @@ func ids(list []int32) g.Node {
 // electPreferred gives each partition to its first replica, if that is in sync.
 func electPreferred(r *ui.Request) (ui.Done, error) {
 	req := kmsg.NewPtrElectLeadersRequest()
-	req.Version, req.TimeoutMillis = 2, 20_000
+	req.Version = 2
+	req.TimeoutMillis = 20_000
 	resp, err := req.RequestWith(r.Context(), survey.At(r.Cluster, survey.AnyNode))
 	if err != nil {
 		return ui.Done{}, err
 	}
-	moved, left := 0, 0
+	moved := 0
+	left := 0
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			switch p.ErrorCode {

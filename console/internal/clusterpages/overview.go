@@ -90,10 +90,12 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 	if status.Moves != nil {
 		o.Moving = len(status.Moves.Partitions)
 	}
-	up, addresses := map[int32]survey.Cluster{}, []string{}
+	up := map[int32]survey.Cluster{}
+	addresses := []string{}
 	for _, n := range status.Nodes {
 		if n.State == health.Up {
-			if o.NodesUp++; n.IsBroker() {
+			o.NodesUp++
+			if n.IsBroker() {
 				up[n.ID] = r.Cluster
 			}
 		}
@@ -106,9 +108,11 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 	old := 0
 	for _, n := range status.Nodes {
 		c := counts[n.ID]
-		o.Groups, o.OpenTransactions, old = o.Groups+c.groups, o.OpenTransactions+c.open,
-			old+c.longOpen
-		o.Disks, o.Concerns = append(o.Disks, c.disks...), append(o.Concerns, c.concerns...)
+		o.Groups += c.groups
+		o.OpenTransactions += c.open
+		old += c.longOpen
+		o.Disks = append(o.Disks, c.disks...)
+		o.Concerns = append(o.Concerns, c.concerns...)
 	}
 	add := func(page, format string, args ...any) {
 		o.Concerns = append(o.Concerns, concern{Text: fmt.Sprintf(format, args...), Page: page})
@@ -155,9 +159,11 @@ func concernsOf(status *health.Status) []concern {
 		concerns = append(concerns, concern{status.Controller < 0, problem, nodesPath})
 	}
 	groups := status.Troubles()
-	for i, n := 0, 0; i < len(groups); i++ { // one for each state
+	n := 0
+	for i := 0; i < len(groups); i++ { // one for each state
 		t := groups[i]
-		if n += len(t.Partitions); i+1 == len(groups) || groups[i+1].State != t.State {
+		n += len(t.Partitions)
+		if i+1 == len(groups) || groups[i+1].State != t.State {
 			concerns = append(concerns, concern{
 				t.State != health.UnderReplicated, t.Title + ": " + ui.Count(n, "partition"),
 				nodesPath,
@@ -275,10 +281,12 @@ func verdict(concerns []concern) g.Node {
 		return ui.Notice(ui.Good, h.Strong(g.Text("Healthy.")),
 			g.Text(" Every node is up, and every replica is in sync."))
 	}
-	tone, title := ui.Warn, "Needs attention"
+	tone := ui.Warn
+	title := "Needs attention"
 	for _, c := range concerns {
 		if c.Severe {
-			tone, title = ui.Bad, "Clients are affected"
+			tone = ui.Bad
+			title = "Clients are affected"
 		}
 	}
 	return ui.Notice(tone, h.Strong(g.Text(title)), h.Ul(g.Map(concerns, func(c concern) g.Node {

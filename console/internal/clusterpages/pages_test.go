@@ -41,7 +41,8 @@ func TestOverviewAndTrafficCount(t *testing.T) {
 	check(t, client.ProduceSync(t.Context(),
 		kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr())
 	var o overview
-	if b.JSON(ui.Root, &o); o.Bootstrap != b.Addr || o.NodesUp != 1 || o.OpenTransactions != 1 ||
+	b.JSON(ui.Root, &o)
+	if o.Bootstrap != b.Addr || o.NodesUp != 1 || o.OpenTransactions != 1 ||
 		o.Topics != 1 || o.Partitions != 3 || len(o.Disks) != 1 {
 		t.Errorf("%+v", o)
 	}

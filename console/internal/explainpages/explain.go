@@ -25,15 +25,18 @@ var subjects = []ui.Option{
 
 // load returns the zero Explanation if nothing is asked.
 func load(r *ui.Request) (e explain.Explanation, err error) {
-	subject, name := r.Param("subject"), r.Param("name")
+	subject := r.Param("subject")
+	name := r.Param("name")
 	for _, s := range subjects {
 		if value := r.Param(s.Value); value != "" {
-			subject, name = s.Value, value
+			subject = s.Value
+			name = value
 		}
 	}
 	var o explain.Options
 	if text := r.Param("patience"); text != "" {
-		if o.Patience, err = time.ParseDuration(text); err != nil || o.Patience <= 0 {
+		o.Patience, err = time.ParseDuration(text)
+		if err != nil || o.Patience <= 0 {
 			return e, ui.Errorf(http.StatusBadRequest,
 				"patience must be a time such as 90s or 5m")
 		}

@@ -308,11 +308,14 @@ func partitionNames(partitions []survey.TopicPartition) g.Node {
 }
 
 func (p pages) topicTable(r *ui.Request, group survey.Group) g.Node {
-	parts, committed := map[string]survey.Group{}, map[string]bool{}
+	parts := map[string]survey.Group{}
+	committed := map[string]bool{}
 	for _, tp := range group.Partitions {
 		part := parts[tp.Topic]
-		part.Partitions, part.Lag = append(part.Partitions, tp), part.Lag.Plus(tp.Lag)
-		parts[tp.Topic], committed[tp.Topic] = part, committed[tp.Topic] || tp.Offset >= 0
+		part.Partitions = append(part.Partitions, tp)
+		part.Lag = part.Lag.Plus(tp.Lag)
+		parts[tp.Topic] = part
+		committed[tp.Topic] = committed[tp.Topic] || tp.Offset >= 0
 	}
 	return ui.Table[string]{Label: "Topics", Columns: []ui.Column[string]{
 		{Title: "Topic", Cell: p.topicLink},

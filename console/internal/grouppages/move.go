@@ -36,7 +36,9 @@ func (p pages) loadPreview(r *ui.Request) (d preview, err error) {
 	}
 	d.problem = err
 	group, err := survey.GroupOffsets(r.Context(), r.Cluster, q.Group)
-	d.Group, d.Type, d.topics = group.ID, group.Type, group.Topics()
+	d.Group = group.ID
+	d.Type = group.Type
+	d.topics = group.Topics()
 	if refusal := group.CheckEmpty("move its offsets"); refusal != nil {
 		d.Refusal = refusal.Error()
 	}
@@ -48,11 +50,13 @@ func (p pages) loadPreview(r *ui.Request) (d preview, err error) {
 func moveQuery(r *ui.Request) (q survey.MoveQuery, err error) {
 	q = survey.MoveQuery{Group: r.Param("name"), Topic: r.Param("topic"), Partition: -1}
 	if strings.TrimSpace(r.Param("partition")) != "" {
-		if q.Partition, err = requiredPartition(r); err != nil {
+		q.Partition, err = requiredPartition(r)
+		if err != nil {
 			return q, err
 		}
 	}
-	to, value := r.Param("to"), strings.TrimSpace(r.Param("value"))
+	to := r.Param("to")
+	value := strings.TrimSpace(r.Param("value"))
 	n, notNumber := r.Int("value", 0)
 	need := ""
 	switch to {
@@ -63,15 +67,20 @@ func moveQuery(r *ui.Request) (q survey.MoveQuery, err error) {
 		}
 		value = cmp.Or(to, "latest")
 	case "offset":
-		if need = "an offset, such as 1200"; notNumber == nil && value != "" && n >= 0 {
-			value, need = itoa(n), ""
+		need = "an offset, such as 1200"
+		if notNumber == nil && value != "" && n >= 0 {
+			value = itoa(n)
+			need = ""
 		}
 	case "shift":
-		if need = "a number of offsets, such as 5 or -5"; notNumber == nil && value != "" {
-			value, need = fmt.Sprintf("%+d", n), ""
+		need = "a number of offsets, such as 5 or -5"
+		if notNumber == nil && value != "" {
+			value = fmt.Sprintf("%+d", n)
+			need = ""
 		}
 	case "time":
-		if need = "a time, such as 2026-01-31 08:00"; strings.Index(value, "-") == len("2026") {
+		need = "a time, such as 2026-01-31 08:00"
+		if strings.Index(value, "-") == len("2026") {
 			need = ""
 		}
 	default:
@@ -80,7 +89,9 @@ func moveQuery(r *ui.Request) (q survey.MoveQuery, err error) {
 	}
 	if need != "" {
 		return q, ui.Errorf(http.StatusBadRequest, "the value must be %s", need)
-	} else if q.To, err = survey.ParseDestination(value); err != nil {
+	}
+	q.To, err = survey.ParseDestination(value)
+	if err != nil {
 		return q, ui.Errorf(http.StatusBadRequest, "%w", err)
 	}
 	return q, nil

@@ -30,7 +30,8 @@ func partitionAge(p survey.GroupPartition) g.Node {
 }
 
 func trend(group survey.Group) g.Node {
-	p, tone := group.Progress, ui.Plain
+	p := group.Progress
+	tone := ui.Plain
 	switch p.Trend {
 	case "":
 		return h.Span(h.Title("A trend needs three minutes of history"), ui.Number(-1))
@@ -74,7 +75,11 @@ func (p pages) progressNotice(group survey.Group) g.Node {
 
 // lagChart draws the history of a group's lag. It needs no script.
 func lagChart(history []int64) g.Node {
-	const width, height, samples = 600, 100, int(time.Hour / report.HistoryInterval)
+	const (
+		width   = 600
+		height  = 100
+		samples = int(time.Hour / report.HistoryInterval)
+	)
 	if len(history) < 2 {
 		return nil
 	}

@@ -117,7 +117,8 @@ func transactionState(t survey.Transaction) g.Node {
 	tone := ui.Plain
 	if t.AwaitsOwner() {
 		return ui.Badge(ui.Info, "waits for its owner")
-	} else if t.IsOpen() && t.AgeMillis > t.TimeoutMillis {
+	}
+	if t.IsOpen() && t.AgeMillis > t.TimeoutMillis {
 		tone = ui.Warn
 	} else if t.IsOpen() {
 		tone = ui.Info
@@ -239,7 +240,8 @@ func (p pages) loadTransaction(r *ui.Request) (survey.TransactionDetail, error) 
 }
 
 func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.View {
-	t, age := d.Transaction, time.Duration(-1)
+	t := d.Transaction
+	age := time.Duration(-1)
 	if t.IsOpen() {
 		age = millis(t.AgeMillis)
 	}

@@ -28,7 +28,8 @@ const (
 	sendTime   = time.Minute // after a recording
 
 	// A recording takes one sample per blockRate ns of blocking and per mutexRate lock conflicts.
-	blockRate, mutexRate = 10_000, 10
+	blockRate = 10_000
+	mutexRate = 10
 )
 
 const index = `Profiles for "go tool pprof". Add ?debug=1 for text.
@@ -128,15 +129,23 @@ func (h *Handler) record(w http.ResponseWriter, r *http.Request, name string) {
 	var stop func()
 	switch name {
 	case "profile":
-		err, stop = pprof.StartCPUProfile(w), pprof.StopCPUProfile
+		err = pprof.StartCPUProfile(w)
+		stop = pprof.StopCPUProfile
 	case "trace":
-		err, stop = trace.Start(w), trace.Stop
+		err = trace.Start(w)
+		stop = trace.Stop
 	case "block":
 		runtime.SetBlockProfileRate(blockRate)
-		stop = func() { runtime.SetBlockProfileRate(0); write(w, r, name) }
+		stop = func() {
+			runtime.SetBlockProfileRate(0)
+			write(w, r, name)
+		}
 	case "mutex":
 		before := runtime.SetMutexProfileFraction(mutexRate)
-		stop = func() { runtime.SetMutexProfileFraction(before); write(w, r, name) }
+		stop = func() {
+			runtime.SetMutexProfileFraction(before)
+			write(w, r, name)
+		}
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)

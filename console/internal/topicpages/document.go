@@ -50,7 +50,8 @@ func (p painter) colored() (nodes g.Group) {
 		if class != "" {
 			node = h.Span(h.Class(class), node)
 		}
-		nodes, at = append(nodes, node), at+size
+		nodes = append(nodes, node)
+		at += size
 	}
 	return nodes
 }
@@ -125,7 +126,8 @@ type tree struct {
 // returns the number of members, and whether one has a match.
 func (t *tree) members(depth int, inObject bool) (nodes g.Group, count int, marked bool) {
 	for unfoldable := 0; t.rest != "" && t.lines < maxTreeLines; {
-		t.lines, t.closed = t.lines+1, 0
+		t.lines++
+		t.closed = 0
 		var line string
 		line, t.rest, _ = strings.Cut(t.rest, "\n")
 		text := strings.TrimLeft(line, " ")
@@ -144,7 +146,8 @@ func (t *tree) members(depth int, inObject bool) (nodes g.Group, count int, mark
 			t.closed = depth
 			return append(nodes, h.Div(h.Class("closing"), content)), count, marked
 		case !opens || depth == maxTreeDepth:
-			if nodes = append(nodes, h.Div(content)); opens {
+			nodes = append(nodes, h.Div(content))
+			if opens {
 				unfoldable++
 			} else if closes && unfoldable > 0 {
 				unfoldable--
@@ -158,7 +161,8 @@ func (t *tree) members(depth int, inObject bool) (nodes g.Group, count int, mark
 		if isObject {
 			folded = "… } " + ui.Count(n, "field")
 		}
-		if first = strings.TrimSpace(first); !inObject && len(first) <= previewBytes &&
+		first = strings.TrimSpace(first)
+		if !inObject && len(first) <= previewBytes &&
 			strings.HasSuffix(first, ",") {
 			folded = first + " " + folded // the items of an array have no names to tell them apart
 		}

@@ -31,7 +31,8 @@ func (p pages) parseExport(r *ui.Request) (*export, error) {
 	partition, err := number(r, "partition", 0, math.MaxInt32)
 	from, fromErr := destination(r, "from", "earliest")
 	until, untilErr := destination(r, "until", "latest")
-	if err = cmp.Or(err, fromErr, untilErr); err != nil {
+	err = cmp.Or(err, fromErr, untilErr)
+	if err != nil {
 		return nil, err
 	}
 	x := new(export)
@@ -63,7 +64,8 @@ func (p pages) loadExport(r *ui.Request) (page exportPage, err error) {
 		page.Export, err = survey.PlanExport(r.Context(), r.Cluster, x.query)
 	}
 	if err != nil && !r.WantsJSON() {
-		page.Error, err = err.Error(), nil // so that the form can be corrected
+		page.Error = err.Error()
+		err = nil // so that the form can be corrected
 	}
 	page.File = topicURL(exportFilePath, r.Param("name"), params(r,
 		"from", "until", "partition", "uncommitted", "q", "in", "key", "keys", "values")...)
@@ -113,7 +115,8 @@ func (page exportPage) summary(r *ui.Request) g.Node {
 	}
 	extent := ui.Count(int(page.Offsets), "offset") + " in " +
 		ui.Count(len(page.Ranges), "partition")
-	if first := page.Ranges[0]; len(page.Ranges) == 1 {
+	first := page.Ranges[0]
+	if len(page.Ranges) == 1 {
 		extent = fmt.Sprintf("Offsets %d to %d of partition %d",
 			first.From, first.Until-1, first.Partition)
 	}
@@ -167,7 +170,8 @@ func (x *export) lines(ctx context.Context, records []survey.Record) []recordlin
 		}
 		add := func(place *[]byte, role string) {
 			if part, format := x.search.decoder.part(rec, role); x.decodes(part, format) {
-				places, parts = append(places, place), append(parts, part)
+				places = append(places, place)
+				parts = append(parts, part)
 			}
 		}
 		add(&lines[i].DecodedKey, "key")
@@ -183,7 +187,8 @@ func (x *export) lines(ctx context.Context, records []survey.Record) []recordlin
 
 // decodes reports whether a schema may apply to a part. An export does not guess, which is slow.
 func (x *export) decodes(p schema.Part, format string) bool {
-	switch d := x.search.decoder; format {
+	d := x.search.decoder
+	switch format {
 	case schema.Text, schema.JSON, schema.Hex, schema.Number:
 		return false
 	case schema.Auto:
@@ -206,7 +211,8 @@ func (l *lineWriter) write(records []recordline.Record) error {
 	if len(records) == 0 {
 		return nil
 	}
-	if l.buffer = l.buffer[:0]; l.started {
+	l.buffer = l.buffer[:0]
+	if l.started {
 		l.buffer = append(l.buffer, lineEnd...)
 	}
 	for i := range records {

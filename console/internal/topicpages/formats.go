@@ -73,8 +73,11 @@ type decoder struct {
 // part returns the "key" or the "value" of a record, to be decoded in full, and its format.
 func (d decoder) part(rec survey.Record, role string) (_ schema.Part, format string) {
 	p := schema.Part{Codec: d.values, Data: rec.Value, Role: role, Headers: rec.Headers}
-	if format = d.formats.values; role == "key" {
-		p.Codec, p.Data, format = d.keys, rec.Key, d.formats.keys
+	format = d.formats.values
+	if role == "key" {
+		p.Codec = d.keys
+		p.Data = rec.Key
+		format = d.formats.keys
 	}
 	p.Limit = textLimit(p.Data)
 	return p, format
@@ -91,7 +94,8 @@ func (d decoder) isOwnText(p schema.Part, format string) bool {
 }
 
 func (p pages) decoder(r *ui.Request, f formats) (d decoder, err error) {
-	d.formats, d.registry = f, p.schemas.HasRegistry()
+	d.formats = f
+	d.registry = p.schemas.HasRegistry()
 	d.keys, err = p.schemas.Codec(r.Caller.Principal, f.keys)
 	if err == nil {
 		d.values, err = p.schemas.Codec(r.Caller.Principal, f.values)

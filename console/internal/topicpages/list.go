@@ -194,7 +194,8 @@ func lines(text string) []string {
 }
 
 func create(r *ui.Request) (ui.Done, error) {
-	name, settings := strings.TrimSpace(r.Param("name")), map[string]string{}
+	name := strings.TrimSpace(r.Param("name"))
+	settings := map[string]string{}
 	partitions, err1 := number(r, "partitions", 1, math.MaxInt32)
 	replicas, err2 := number(r, "replicas", 1, math.MaxInt16)
 	if err := cmp.Or(err1, err2); err != nil {

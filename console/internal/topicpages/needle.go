@@ -63,7 +63,8 @@ func fold(dst []byte, text string, positions []int) []byte {
 			dst = append(dst, lowerCase[text[i]])
 		}
 		r := rune(text[i])
-		switch n = 1; {
+		n = 1
+		switch {
 		case r >= utf8.RuneSelf:
 			r, n = utf8.DecodeRuneInString(text[i:])
 		case r == '\\':
@@ -113,13 +114,15 @@ func unescape(text string) (r rune, size int) {
 		}
 		return -1
 	}
-	switch r = unit(text); {
+	r = unit(text)
+	switch {
 	case len(text) > 1 && strings.IndexByte(`/"\`, text[1]) >= 0:
 		return rune(text[1]), 2
 	case r >= 0 && !utf16.IsSurrogate(r):
 		return r, 6
 	case r >= 0:
-		if r = utf16.DecodeRune(r, unit(text[6:])); r != utf8.RuneError {
+		r = utf16.DecodeRune(r, unit(text[6:]))
+		if r != utf8.RuneError {
 			return r, 12
 		}
 	}

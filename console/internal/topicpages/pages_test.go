@@ -85,7 +85,8 @@ func TestLifeOfATopic(t *testing.T) {
 	post(t, b, 200, "offset 0", producePath+"?name=u")
 	post(t, b, 200, "offset 1", producePath+"?name=u")
 	var groups groupsPage
-	if b.JSON(groupsPath+"?name=t", &groups); groups.Groups.Total != 1 ||
+	b.JSON(groupsPath+"?name=t", &groups)
+	if groups.Groups.Total != 1 ||
 		groups.Groups.Items[0].Lag.Records != 1 {
 		t.Errorf("groups: %+v", groups.Groups)
 	}
@@ -127,7 +128,8 @@ func TestOlderAndNewerLeadToTheSamePages(t *testing.T) {
 			}
 			page = recordsPage{}
 			b.JSON(url, &page)
-			first, last := page.Records[0].Offset, page.Records[len(page.Records)-1].Offset
+			first := page.Records[0].Offset
+			last := page.Records[len(page.Records)-1].Offset
 			if got := fmt.Sprint(first, "-", last); got != step {
 				t.Fatalf("%s has %s, want %s", url, got, step)
 			}
@@ -173,7 +175,8 @@ func TestRecordsStayText(t *testing.T) {
 func TestPastedSchemaWritesAndReads(t *testing.T) {
 	b := uitest.New(t, register)
 	post(t, b, 200, "", listPath+"/create", "name", "t")
-	add, produce := schemasPath+"/add?topic=t", producePath+"?name=t"
+	add := schemasPath + "/add?topic=t"
+	produce := producePath + "?name=t"
 	post(t, b, 400, "pasted:1:", add, "text", "message {")
 	post(t, b, 200, "values=pasted%23M", add,
 		"text", `syntax = "proto3"; message M { int32 n = 1; }`)

@@ -57,11 +57,13 @@ func (p pages) produce(r *ui.Request) (ui.Done, error) {
 	headers := parseHeaders(r.Param("headers"))
 	key, keyErr := p.encode(r, "key", headers)
 	value, valueErr := p.encode(r, "value", headers)
-	if err = cmp.Or(err, keyErr, valueErr); err != nil {
+	err = cmp.Or(err, keyErr, valueErr)
+	if err != nil {
 		return ui.Done{}, err
 	}
 	rec := survey.Record{Partition: int32(partition), Key: key, Value: value, Headers: headers}
-	if rec, err = survey.Produce(r.Context(), r.Cluster, r.Param("name"), rec); err != nil {
+	rec, err = survey.Produce(r.Context(), r.Cluster, r.Param("name"), rec)
+	if err != nil {
 		return ui.Done{}, err
 	}
 	next := []string{"partition", fmt.Sprint(rec.Partition), "offset", fmt.Sprint(rec.Offset)}
@@ -97,7 +99,8 @@ func parseHeaders(text string) (headers []protocol.Header) {
 
 // encode returns the bytes of the key or the value in a form.
 func (p pages) encode(r *ui.Request, part string, headers []protocol.Header) ([]byte, error) {
-	text, format := r.Param(part), r.Param(part+"s")
+	text := r.Param(part)
+	format := r.Param(part + "s")
 	switch {
 	case text == "" && (format == null || format == "" && part == "key"):
 		return nil, nil

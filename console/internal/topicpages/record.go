@@ -37,11 +37,13 @@ func (d decoder) show(
 	var parts []schema.Part
 	var places []*schema.Shown
 	add := func(place *schema.Shown, part schema.Part) {
-		places, parts = append(places, place), append(parts, part)
+		places = append(places, place)
+		parts = append(parts, part)
 	}
 	for i, from := range raw {
 		rec := &records[i]
-		if rec.Record = from; !rec.hasData() {
+		rec.Record = from
+		if !rec.hasData() {
 			continue
 		}
 		add(&rec.Key, schema.Part{
@@ -128,7 +130,8 @@ func recordAssets(topic string) g.Node {
 func placeOf(r *ui.Request) (p survey.TopicPartition, offset int64, err error) {
 	partition, err1 := number(r, "partition", 0, math.MaxInt32)
 	offset, err2 := number(r, "offset", 0, math.MaxInt64)
-	if err = cmp.Or(err1, err2); err == nil && (partition < 0 || offset < 0) {
+	err = cmp.Or(err1, err2)
+	if err == nil && (partition < 0 || offset < 0) {
 		err = invalid("a record needs a partition and an offset")
 	}
 	return survey.TopicPartition{Topic: r.Param("name"), Partition: int32(partition)}, offset, err
@@ -154,7 +157,8 @@ func (p pages) loadRecord(r *ui.Request) (page recordPage, err error) {
 	if err != nil {
 		return page, err
 	}
-	if page.search, err = parseSearch(r, d); err != nil {
+	page.search, err = parseSearch(r, d)
+	if err != nil {
 		return page, err
 	}
 	raw, err := readRecord(r)
@@ -166,7 +170,8 @@ func (p pages) loadRecord(r *ui.Request) (page recordPage, err error) {
 }
 
 func renderRecord(r *ui.Request, page recordPage) ui.View {
-	rec, name := page.record, r.Param("name")
+	rec := page.record
+	name := r.Param("name")
 	records := func(pairs ...string) string {
 		return topicURL(recordsPath, name, append(pairs, chosenFormats(r)...)...)
 	}

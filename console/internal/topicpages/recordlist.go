@@ -22,9 +22,11 @@ func renderRecords(r *ui.Request, page recordsPage) ui.View {
 	if page.Error != "" {
 		return page.view(r, form, notice(ui.Bad, "%s", page.Error))
 	}
-	toolbar, pager := page.toolbar(r), page.pager()
+	toolbar := page.toolbar(r)
+	pager := page.pager()
 	if page.live {
-		toolbar, pager = page.tailToolbar(r), nil
+		toolbar = page.tailToolbar(r)
+		pager = nil
 	}
 	return page.view(r, form, toolbar, page.notices(r), page.table(r), pager,
 		h.P(h.A(h.Href(ui.URL(schemasPath, "topic", name)),
@@ -201,7 +203,8 @@ func (page recordsPage) table(r *ui.Request) g.Node {
 
 func firstLines(s schema.Shown) schema.Shown {
 	if lines := strings.SplitN(s.Text, "\n", listLines+1); len(lines) > listLines {
-		s.Text, s.Cut = strings.Join(lines[:listLines], "\n"), true
+		s.Text = strings.Join(lines[:listLines], "\n")
+		s.Cut = true
 	}
 	return s
 }

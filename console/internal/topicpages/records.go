@@ -67,12 +67,16 @@ func parseProgress(text string) (p progress) {
 }
 
 func (p pages) loadRecords(r *ui.Request) (page recordsPage, err error) {
-	if page.head, err = loadHead(r); err != nil {
+	page.head, err = loadHead(r)
+	if err != nil {
 		return page, err
 	}
-	page.formats, page.live = p.formats(r), r.Checked("live")
-	if err = p.readPage(r, &page); err != nil && !r.WantsJSON() {
-		page.Error, err = err.Error(), nil // so that the form can be corrected
+	page.formats = p.formats(r)
+	page.live = r.Checked("live")
+	err = p.readPage(r, &page)
+	if err != nil && !r.WantsJSON() {
+		page.Error = err.Error()
+		err = nil // so that the form can be corrected
 	}
 	return page, err
 }
@@ -82,10 +86,12 @@ func (p pages) readPage(r *ui.Request, page *recordsPage) error {
 	if err != nil {
 		return err
 	}
-	if page.search, err = parseSearch(r, d); err != nil {
+	page.search, err = parseSearch(r, d)
+	if err != nil {
 		return err
 	}
-	if err = page.parseQuery(r); err == nil && page.live {
+	err = page.parseQuery(r)
+	if err == nil && page.live {
 		err = page.readTail(r)
 	} else if err == nil {
 		err = page.read(r)
@@ -112,7 +118,8 @@ func moved(r *ui.Request, pairs ...string) string {
 }
 
 func (page *recordsPage) read(r *ui.Request) (err error) {
-	if page.RecordPage, err = survey.ReadRecords(r.Context(), r.Cluster, page.query); err != nil {
+	page.RecordPage, err = survey.ReadRecords(r.Context(), r.Cluster, page.query)
+	if err != nil {
 		return err
 	}
 	var sum string
@@ -131,9 +138,11 @@ func (page *recordsPage) read(r *ui.Request) (err error) {
 		return moved(r, direction, cursor, "progress", sum)
 	}
 	if page.query.Backward {
-		page.Older, page.Newer = link("before", page.Next, sum), link("after", page.Previous, "")
+		page.Older = link("before", page.Next, sum)
+		page.Newer = link("after", page.Previous, "")
 	} else {
-		page.Older, page.Newer = link("before", page.Previous, ""), link("after", page.Next, sum)
+		page.Older = link("before", page.Previous, "")
+		page.Newer = link("after", page.Next, sum)
 	}
 	return nil
 }
@@ -144,10 +153,13 @@ func (page *recordsPage) readTail(r *ui.Request) error {
 		page.query.Limit = tailRecords
 	}
 	tail, err := survey.TailRecords(r.Context(), r.Cluster, page.query, since)
-	page.RecordPage, page.Recreated, page.NewestFirst = tail.RecordPage, tail.Recreated, true
+	page.RecordPage = tail.RecordPage
+	page.Recreated = tail.Recreated
+	page.NewestFirst = true
 	page.Newer = moved(r, "since", tail.Position)
 	if since != "" && tail.Remaining > 0 {
-		page.Skipped, page.Older = tail.Remaining, moved(r, "live", "", "before", tail.Next)
+		page.Skipped = tail.Remaining
+		page.Older = moved(r, "live", "", "before", tail.Next)
 	}
 	if page.search.undecoded != nil {
 		page.Search = &progress{Undecoded: page.search.undecoded}
@@ -169,7 +181,8 @@ func destination(r *ui.Request, name, fallback string) (survey.Destination, erro
 }
 
 func (page *recordsPage) parseQuery(r *ui.Request) error {
-	t, q := page.Topic, &page.query
+	t := page.Topic
+	q := &page.query
 	partition, err := number(r, "partition", 0, math.MaxInt32)
 	if err != nil {
 		return err
@@ -178,7 +191,8 @@ func (page *recordsPage) parseQuery(r *ui.Request) error {
 		Topic: t.Name, Partition: int32(partition), Limit: ui.PageSize,
 		Markers: r.Checked("markers"), Cursor: cmp.Or(r.Param("before"), r.Param("after")),
 	}
-	if q.From, err = destination(r, "from", "latest"); err != nil {
+	q.From, err = destination(r, "from", "latest")
+	if err != nil {
 		return err
 	}
 	latest, _ := survey.ParseDestination("latest")
@@ -189,7 +203,8 @@ func (page *recordsPage) parseQuery(r *ui.Request) error {
 		q.Hide = recordline.Bookkeeping
 	}
 	if partition < 0 && t.Partitions > survey.MaxMergedPartitions {
-		if q.Partition = 0; q.Key != nil {
+		q.Partition = 0
+		if q.Key != nil {
 			q.Partition = protocol.KeyPartition(q.Key, int32(t.Partitions))
 		}
 	}

@@ -88,7 +88,8 @@ func TestSearchCoversWhatIsShown(t *testing.T) {
 		b.JSON(recordsPath+"?name=t&"+query, &page)
 		var found []string
 		for _, rec := range page.Records {
-			if found = append(found, fmt.Sprint(rec.Offset)); rec.Found != nil {
+			found = append(found, fmt.Sprint(rec.Offset))
+			if rec.Found != nil {
 				found[len(found)-1] += rec.Found.In
 			}
 		}
@@ -205,10 +206,12 @@ func TestTailAndStatesAsJSON(t *testing.T) {
 	b.JSON(recordsPath+"?name=t&live=true", &first)
 	w := surveytest.NewWriter(t, b.Cluster, "a")
 	w.Write(survey.TopicPartition{Topic: "t"}, tailRecords+5)
-	if b.JSON(first.Newer, &second); len(second.Records) != tailRecords || second.Skipped != 5 {
+	b.JSON(first.Newer, &second)
+	if len(second.Records) != tailRecords || second.Skipped != 5 {
 		t.Fatalf("%d records, %d skipped", len(second.Records), second.Skipped)
 	}
-	if b.JSON(second.Older, &first); len(first.Records) != 5 {
+	b.JSON(second.Older, &first)
+	if len(first.Records) != 5 {
 		t.Errorf("%s has %d records", second.Older, len(first.Records))
 	}
 	pending := stateOf(second.Records[0].Record).Pending
@@ -246,7 +249,8 @@ func TestTableOfATopologyHidesItsBookkeeping(t *testing.T) {
 	send(t, b, survey.Record{Key: []byte("\x00batch")}) // no topology writes outside a transaction
 	for query, want := range map[string]int{"": 2, "&markers=false": 2, "&markers=true": 3} {
 		var page recordsPage
-		if b.JSON(recordsPath+"?name=t"+query, &page); len(page.Records) != want {
+		b.JSON(recordsPath+"?name=t"+query, &page)
+		if len(page.Records) != want {
 			t.Errorf("%q: %d records", query, len(page.Records))
 		}
 	}
@@ -337,7 +341,8 @@ func TestExportHasAbortedRecordsOnlyIfAsked(t *testing.T) {
 		"": false, "false": false, "0": false, "No": false, "true": true, "yes": true,
 	} {
 		query := "?name=t&uncommitted=" + value
-		file, form := b.Get(exportFilePath+query), b.Get(exportPath+query)
+		file := b.Get(exportFilePath + query)
+		form := b.Get(exportPath + query)
 		if strings.Contains(file, "aborted") != want || strings.Contains(form, " checked") != want {
 			t.Errorf("uncommitted=%s exports %q, or its checkbox is wrong", value, file)
 		}

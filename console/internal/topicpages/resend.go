@@ -36,12 +36,14 @@ func resendDialog(r *ui.Request, rec record) g.Node {
 func resend(r *ui.Request) (ui.Done, error) {
 	from, offset, err := placeOf(r)
 	partition, partitionErr := number(r, "toPartition", 0, math.MaxInt32)
-	if err = cmp.Or(err, partitionErr); err != nil {
+	err = cmp.Or(err, partitionErr)
+	if err != nil {
 		return ui.Done{}, err
 	}
 	to, err := survey.FindTopic(r.Context(), r.Cluster,
 		cmp.Or(strings.TrimSpace(r.Param("to")), from.Topic))
-	if err = cmp.Or(err, checkChangeable(to)); err != nil {
+	err = cmp.Or(err, checkChangeable(to))
+	if err != nil {
 		return ui.Done{}, err
 	}
 	rec, err := survey.ReadWholeRecord(r.Context(), r.Cluster, from, offset)
@@ -58,7 +60,8 @@ func resend(r *ui.Request) (ui.Done, error) {
 	case partition >= 0 || to.Name != from.Topic:
 		rec.Partition = int32(partition)
 	}
-	if rec, err = survey.Produce(r.Context(), r.Cluster, to.Name, rec); err != nil {
+	rec, err = survey.Produce(r.Context(), r.Cluster, to.Name, rec)
+	if err != nil {
 		return ui.Done{}, fmt.Errorf("writing to %s: %w", to.Name, err)
 	}
 	return ui.Done{

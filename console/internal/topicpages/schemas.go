@@ -91,7 +91,8 @@ func describeFile(f schema.File) g.Node {
 
 func (p pages) addSchema(r *ui.Request) (ui.Done, error) {
 	data, err := r.File("file")
-	name, pasted := strings.TrimSpace(r.Param("name")), bytes.TrimSpace([]byte(r.Param("text")))
+	name := strings.TrimSpace(r.Param("name"))
+	pasted := bytes.TrimSpace([]byte(r.Param("text")))
 	switch {
 	case err != nil:
 		return ui.Done{}, err

@@ -52,9 +52,11 @@ type finding struct {
 
 // searchFields returns the inputs of a search. The parameter "key" is short for an exact key.
 func searchFields(r *ui.Request) []ui.Field {
-	text, scope := r.Param("q"), r.Param("in")
+	text := r.Param("q")
+	scope := r.Param("in")
 	if text == "" && r.Param("key") != "" {
-		text, scope = r.Param("key"), wholeKey
+		text = r.Param("key")
+		scope = wholeKey
 	}
 	return []ui.Field{
 		{Name: "q", Label: "Search", Type: "search", Placeholder: "any text", Value: text},
@@ -63,8 +65,10 @@ func searchFields(r *ui.Request) []ui.Field {
 }
 
 func parseSearch(r *ui.Request, d decoder) (s search, err error) {
-	s.decoder, s.scope = d, r.Param("in")
-	key, text := r.Param("key"), r.Param("q")
+	s.decoder = d
+	s.scope = r.Param("in")
+	key := r.Param("key")
+	text := r.Param("q")
 	switch {
 	case !slices.ContainsFunc(scopes, func(o ui.Option) bool { return o.Value == s.scope }):
 		return s, invalid("in must be keys, values, headers or key, not %.40q", s.scope)
@@ -74,7 +78,8 @@ func parseSearch(r *ui.Request, d decoder) (s search, err error) {
 		key = text
 	}
 	if key != "" {
-		if s.key, err = d.keys.Encode(r.Context(), key, r.Param("name")+"-key"); err != nil {
+		s.key, err = d.keys.Encode(r.Context(), key, r.Param("name")+"-key")
+		if err != nil {
 			return s, invalid("the key to find is not in the format of the keys: %w", err)
 		}
 	}
@@ -95,7 +100,8 @@ func (s *search) within(scope string) needle {
 
 // restrict makes q return only what the search selects. ctx must last as long as the query.
 func (s *search) restrict(ctx context.Context, q *survey.RecordQuery) {
-	if q.Key = s.key; s.needle.exact == "" {
+	q.Key = s.key
+	if s.needle.exact == "" {
 		return
 	}
 	q.Match = func(records []survey.Record) []survey.Record {
@@ -128,7 +134,8 @@ func (s *search) find(ctx context.Context, records []survey.Record) []*finding {
 			case s.decoder.isOwnText(part, format):
 				findings[i] = s.findIn(part.Role, prefix+string(part.Data))
 			default:
-				parts, sources = append(parts, part), append(sources, source{i, prefix})
+				parts = append(parts, part)
+				sources = append(sources, source{i, prefix})
 			}
 		}
 		for _, role := range []string{"key", "value"} {

@@ -70,7 +70,8 @@ func loadStates(r *ui.Request) (map[string]state, error) {
 	records := make([]survey.Record, len(pending))
 	for i, text := range pending {
 		rec := &records[i]
-		rec.Unstable, rec.Transaction = true, text[strings.LastIndex(text, ":")+1:]
+		rec.Unstable = true
+		rec.Transaction = text[strings.LastIndex(text, ":")+1:]
 		_, err := fmt.Sscanf(text, "%d:%d:%d:", &rec.Partition, &rec.Offset, &rec.ProducerID)
 		if err != nil || !slices.Contains(
 			[]string{"", survey.StillOpen, survey.Ended, survey.Committed}, rec.Transaction) {

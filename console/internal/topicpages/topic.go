@@ -82,7 +82,8 @@ func deleteTopic(r *ui.Request) (ui.Done, error) {
 	t, err := changeableTopic(r)
 	if err != nil {
 		return ui.Done{}, err
-	} else if strings.TrimSpace(r.Param("confirm")) != t.Name {
+	}
+	if strings.TrimSpace(r.Param("confirm")) != t.Name {
 		return ui.Done{}, invalid("nothing was deleted; to confirm, type %s", t.Name)
 	}
 	return ui.Done{Message: "Deleted the topic " + t.Name + ".", Next: listPath},
@@ -171,9 +172,11 @@ func joinIDs(ids []int32) string {
 func addPartitions(r *ui.Request) (ui.Done, error) {
 	t, err := changeableTopic(r)
 	total, totalErr := number(r, "total", 1, math.MaxInt32)
-	if err = cmp.Or(err, totalErr); err != nil {
+	err = cmp.Or(err, totalErr)
+	if err != nil {
 		return ui.Done{}, err
-	} else if total <= int64(t.Partitions) {
+	}
+	if total <= int64(t.Partitions) {
 		return ui.Done{}, invalid("the new total must be more than %d", t.Partitions)
 	}
 	return ui.Done{Message: "The topic now has " + ui.Count(int(total), "partition") + "."},
@@ -187,14 +190,16 @@ type groupsPage struct {
 }
 
 func (p pages) loadGroups(r *ui.Request) (page groupsPage, err error) {
-	if page.head, err = loadHead(r); err != nil {
+	page.head, err = loadHead(r)
+	if err != nil {
 		return page, err
 	}
 	groups, silent, err := survey.GroupsReading(r.Context(), r.Cluster, page.Topic.Name)
 	if err != nil {
 		return page, err
 	}
-	page.Silent, page.Groups = silent, ui.Paginate(r, groups,
+	page.Silent = silent
+	page.Groups = ui.Paginate(r, groups,
 		ui.Listing[survey.Group]{Text: func(g survey.Group) string { return g.ID }})
 	err = survey.DescribeGroups(r.Context(), r.Cluster, page.Groups.Items, p.counter)
 	for i, group := range page.Groups.Items {
@@ -240,7 +245,8 @@ type settingsPage struct {
 }
 
 func loadSettings(r *ui.Request) (page settingsPage, err error) {
-	if page.head, err = loadHead(r); err != nil {
+	page.head, err = loadHead(r)
+	if err != nil {
 		return page, err
 	}
 	settings, err := survey.TopicSettings(r.Context(), r.Cluster, page.Topic.Name)

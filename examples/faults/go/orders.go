@@ -12,7 +12,8 @@ import (
 // charge runs inside the transaction, and may be slow.
 func Place(ctx context.Context, broker, order string, charge func()) (err error) {
 	for range 3 {
-		if err = attempt(ctx, broker, order, charge); !errors.Is(err, errAborted) {
+		err = attempt(ctx, broker, order, charge)
+		if !errors.Is(err, errAborted) {
 			break
 		}
 	}
@@ -34,7 +35,8 @@ func attempt(ctx context.Context, broker, order string, charge func()) error {
 	if err := client.BeginTransaction(); err != nil {
 		return err
 	}
-	if err = write("orders"); err == nil {
+	err = write("orders")
+	if err == nil {
 		charge()
 		err = write("payments")
 	}

@@ -31,9 +31,11 @@ func TestLostResponseGivesNoDuplicate(t *testing.T) {
 }
 
 func TestTimedOutTransactionIsRetried(t *testing.T) {
-	b, charges := newBroker(t), 0
+	b := newBroker(t)
+	charges := 0
 	err := Place(t.Context(), b.Addr(), "book", func() {
-		if charges++; charges == 1 {
+		charges++
+		if charges == 1 {
 			b.TimeOutTransaction("orders")
 		}
 	})
@@ -74,7 +76,8 @@ func expect(t *testing.T, b *testbroker.Broker, want ...string) {
 				got = append(got, string(r.Value))
 			}
 		}
-		if got = got[:len(got)-1]; !slices.Equal(got, want) {
+		got = got[:len(got)-1]
+		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", topic, got, want)
 		}
 	}

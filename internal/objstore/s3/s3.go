@@ -83,7 +83,8 @@ func (p checkedProvider) RetrieveWithCredContext(
 	v, err := p.Provider.RetrieveWithCredContext(c)
 	if err != nil && p.instance {
 		return v, fmt.Errorf("the instance has no credentials: %w", err)
-	} else if err != nil || v.AccessKeyID == "" || v.SecretAccessKey == "" {
+	}
+	if err != nil || v.AccessKeyID == "" || v.SecretAccessKey == "" {
 		return v, errors.New("there are no credentials for the bucket: set AWS_ACCESS_KEY_ID and " +
 			"AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE to a readable file with both, " +
 			"or add credentials=instance to the URL")
@@ -191,7 +192,9 @@ const sortedRun = 100_000
 func (s *Store) List(ctx context.Context, dir string) iter.Seq2[string, error] {
 	o := minio.ListObjectsOptions{Prefix: s.url.Prefix + dir, Recursive: true}
 	return func(yield func(string, error) bool) {
-		last, ordered, run := "", true, []string{}
+		last := ""
+		ordered := true
+		run := []string{}
 		flush := func() bool {
 			slices.Sort(run)
 			for _, key := range run {
@@ -222,7 +225,8 @@ func (s *Store) list(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[
 			if object.Err != nil {
 				yield("", s.explain(object.Err, o.Prefix))
 				return
-			} else if !yield(strings.TrimPrefix(object.Key, s.url.Prefix), nil) {
+			}
+			if !yield(strings.TrimPrefix(object.Key, s.url.Prefix), nil) {
 				return
 			}
 		}
@@ -237,7 +241,8 @@ func (s *Store) Dirs(ctx context.Context) (names []string, err error) {
 	for key, err := range s.list(ctx, minio.ListObjectsOptions{Prefix: s.url.Prefix}) {
 		if err != nil {
 			return nil, err
-		} else if name, ok := strings.CutSuffix(key, "/"); ok {
+		}
+		if name, ok := strings.CutSuffix(key, "/"); ok {
 			names = append(names, name)
 		}
 	}
@@ -247,7 +252,8 @@ func (s *Store) Dirs(ctx context.Context) (names []string, err error) {
 // Delete implements objstore.Store.
 func (s *Store) Delete(ctx context.Context, key string) error {
 	err := s.client.RemoveObject(ctx, s.url.Bucket, s.url.Prefix+key, minio.RemoveObjectOptions{})
-	if err = s.explain(err, key); errors.Is(err, objstore.ErrMissing) {
+	err = s.explain(err, key)
+	if errors.Is(err, objstore.ErrMissing) {
 		return nil
 	}
 	return err

@@ -25,7 +25,8 @@ const secret = "very-secret"
 // serve runs f with a store whose connections all end at a handler in memory.
 func serve(t *testing.T, query string, h http.HandlerFunc, f func(*testing.T, *Store)) {
 	synctest.Test(t, func(t *testing.T) {
-		l, server := testenv.NewListener("bucket"), &http.Server{Handler: h}
+		l := testenv.NewListener("bucket")
+		server := &http.Server{Handler: h}
 		go server.Serve(l)
 		defer server.Close()
 		u, err := objstore.ParseURL("s3://logs/prod?endpoint=http://s3.test&region=eu-1" + query)
@@ -128,7 +129,8 @@ func TestListingEndsWithAnErrorUnlessItIsWhole(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			for key, err := range s.List(ctx, "d/") {
-				keys, last = append(keys, key), err
+				keys = append(keys, key)
+				last = err
 				afterFirst(cancel)
 			}
 			return keys, last
@@ -160,7 +162,8 @@ func TestUnorderedListingIsSorted(t *testing.T) {
 	}, func(t *testing.T, s *Store) {
 		var keys []string
 		for key, err := range s.List(t.Context(), "") {
-			if keys = append(keys, key); err != nil {
+			keys = append(keys, key)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

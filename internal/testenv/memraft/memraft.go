@@ -11,7 +11,8 @@ import (
 // New returns a function that returns the same stores at every call. They start empty and survive
 // a restart of the controller.
 func New() cluster.StoresFunc {
-	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	log := raft.NewInmemStore()
+	snapshots := raft.NewInmemSnapshotStore()
 	return func(string, *slog.Logger) (cluster.Stores, error) {
 		return cluster.Stores{
 			Log: log, Stable: log, Snapshots: snapshots, Close: func() error { return nil },

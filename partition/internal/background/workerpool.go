@@ -60,7 +60,8 @@ func (w *Pool) Wait() { w.running.Wait() }
 // Close drops the queued tasks and waits for the running ones.
 func (w *Pool) Close() {
 	w.mu.Lock()
-	w.mu.closed, w.mu.queue = true, nil
+	w.mu.closed = true
+	w.mu.queue = nil
 	w.mu.Unlock()
 	w.Wait()
 }

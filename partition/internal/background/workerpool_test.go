@@ -11,7 +11,8 @@ func TestWorkerPool(t *testing.T) {
 	c := Pool{Limit: 2}
 	var mu sync.Mutex
 	var done []int
-	busy, maxBusy := 0, 0
+	busy := 0
+	maxBusy := 0
 	turn := make(chan struct{})
 	for i := range 6 {
 		c.Add(func() {

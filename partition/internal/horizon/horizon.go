@@ -27,7 +27,8 @@ type Horizon struct {
 
 // Init prepares h for the partition directory dir.
 func (h *Horizon) Init(fsys vfs.FS, dir string) {
-	h.fsys, h.dir = fsys, dir
+	h.fsys = fsys
+	h.dir = dir
 	h.version.Store(versions.Add(1))
 }
 
@@ -41,7 +42,8 @@ func (h *Horizon) Load(exists bool, cleaned int64) (err error) {
 	if err != nil && !errors.Is(err, logdir.ErrCheckpoint) {
 		return err
 	}
-	if h.covered = saved.Covered; cleaned > saved.Covered {
+	h.covered = saved.Covered
+	if cleaned > saved.Covered {
 		saved.Offset = max(saved.Offset, cleaned)
 	}
 	h.offset.Store(saved.Offset)

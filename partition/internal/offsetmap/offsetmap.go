@@ -96,7 +96,8 @@ func (m *Map) find(id *protocol.KeyID) (*keyOffset, int) {
 		if e := &m.chunks[(number-1)/chunkKeys][(number-1)%chunkKeys]; e.id == *id {
 			return e, i
 		}
-		if i++; i == n {
+		i++
+		if i == n {
 			i = 0
 		}
 	}
@@ -119,7 +120,8 @@ func (m *Map) grow() bool {
 		id := &m.chunks[k/chunkKeys][k%chunkKeys].id
 		i := slotOf(id, n)
 		for m.slots[i] != 0 {
-			if i++; i == n {
+			i++
+			if i == n {
 				i = 0
 			}
 		}

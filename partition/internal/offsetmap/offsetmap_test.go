@@ -29,7 +29,8 @@ func TestOffsetMap(t *testing.T) {
 				id = ids[r.IntN(len(ids))]
 			}
 			if seed%2 == 1 { // force collisions
-				id[0], id[1] = 0xff, 0xff
+				id[0] = 0xff
+				id[1] = 0xff
 			}
 			_, known := want[id]
 			if ok := m.Put(&id, offset); ok {

@@ -50,7 +50,8 @@ func (h *Discovery) Metadata(r *network.Request, req *kmsg.MetadataRequest) netw
 	m := metadataBuilder{node: h.Node, r: r, req: req, resp: resp, im: h.Image()}
 	if allTopics(req) || len(req.Topics) > 0 { // tools list the brokers to reach this one
 		var disconnect bool
-		if m.omitSelf, disconnect = h.Refers(r); disconnect {
+		m.omitSelf, disconnect = h.Refers(r)
+		if disconnect {
 			return network.Disconnect()
 		}
 	}
@@ -209,7 +210,8 @@ func (m *metadataBuilder) addTopicsByID() {
 			continue
 		}
 		result := kmsg.NewMetadataResponseTopic()
-		result.TopicID, result.ErrorCode = t.TopicID, kerr.UnknownTopicID.Code
+		result.TopicID = t.TopicID
+		result.ErrorCode = kerr.UnknownTopicID.Code
 		m.resp.Topics = append(m.resp.Topics, result)
 	}
 	for _, t := range known {
@@ -220,7 +222,8 @@ func (m *metadataBuilder) addTopicsByID() {
 // newTopic returns the fields that existing and unknown topics have in common.
 func (m *metadataBuilder) newTopic(name string) kmsg.MetadataResponseTopic {
 	result := kmsg.NewMetadataResponseTopic()
-	result.Topic, result.IsInternal = &name, cluster.IsInternal(name)
+	result.Topic = &name
+	result.IsInternal = cluster.IsInternal(name)
 	if m.req.IncludeTopicAuthorizedOperations {
 		result.AuthorizedOperations = topicOperations
 	}
@@ -241,8 +244,11 @@ func (m *metadataBuilder) partition(
 	index int32, p *cluster.Partition,
 ) kmsg.MetadataResponseTopicPartition {
 	result := kmsg.NewMetadataResponseTopicPartition()
-	result.Partition, result.Leader, result.LeaderEpoch = index, p.Leader, p.LeaderEpoch
-	result.Replicas, result.ISR = p.Replicas, p.ISR
+	result.Partition = index
+	result.Leader = p.Leader
+	result.LeaderEpoch = p.LeaderEpoch
+	result.Replicas = p.Replicas
+	result.ISR = p.ISR
 	for _, id := range p.Replicas {
 		if !m.reachable[id] || m.im.Offline(p, id) {
 			result.OfflineReplicas = append(result.OfflineReplicas, id)
@@ -255,7 +261,8 @@ func (m *metadataBuilder) partition(
 		result.ErrorCode = kerr.ReplicaNotAvailable.Code
 	}
 	if !m.reachable[p.Leader] {
-		result.Leader, result.ErrorCode = -1, kerr.LeaderNotAvailable.Code
+		result.Leader = -1
+		result.ErrorCode = kerr.LeaderNotAvailable.Code
 		if b := m.im.Broker(p.Leader); b != nil && !b.Fenced && m.req.Version >= 6 &&
 			b.ID != m.node.NodeID {
 			result.ErrorCode = kerr.ListenerNotFound.Code

@@ -123,7 +123,9 @@ func (h *Discovery) findCoordinators(
 			resp.Coordinators = append(resp.Coordinators, result)
 			continue
 		}
-		resp.NodeID, resp.Host, resp.Port = result.NodeID, result.Host, result.Port
+		resp.NodeID = result.NodeID
+		resp.Host = result.Host
+		resp.Port = result.Port
 		resp.ErrorCode = result.ErrorCode
 		resp.ErrorMessage = new(coordinatorMessage(result.ErrorCode))
 	}
@@ -163,7 +165,9 @@ func (h *Discovery) findCoordinator(
 	if host == "" {
 		return fail(kerr.CoordinatorNotAvailable)
 	}
-	result.NodeID, result.Host, result.Port = b.ID, host, port
+	result.NodeID = b.ID
+	result.Host = host
+	result.Port = port
 	return result
 }
 

@@ -75,7 +75,9 @@ func (h *Versions) ApiVersions(r *network.Request, req *kmsg.ApiVersionsRequest)
 	maps.Copy(features, im.Features())
 	for _, name := range slices.Sorted(maps.Keys(features)) {
 		f := kmsg.NewApiVersionsResponseFinalizedFeature()
-		f.Name, f.MinVersionLevel, f.MaxVersionLevel = name, features[name], features[name]
+		f.Name = name
+		f.MinVersionLevel = features[name]
+		f.MaxVersionLevel = features[name]
 		resp.FinalizedFeatures = append(resp.FinalizedFeatures, f)
 	}
 	return network.Respond(resp)

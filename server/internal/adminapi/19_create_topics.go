@@ -30,7 +30,8 @@ func (h *Handler) CreateTopics(r *network.Request, req *kmsg.CreateTopicsRequest
 	changed := func(resp *kmsg.CreateTopicsResponse) bool {
 		return !req.ValidateOnly && slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout, quota := h.topicTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
+	timeout := h.topicTimeout(req.TimeoutMillis)
+	quota := h.Quotas.Mutations(r)
 	op := h.Controller.Metered(quota.Take).CreateTopics
 	return quota.Respond(r, changeMetadata(h.Controller, r, timeout, op, req, changed))
 }

@@ -30,7 +30,8 @@ func (h *Handler) DeleteTopics(r *network.Request, req *kmsg.DeleteTopicsRequest
 	changed := func(resp *kmsg.DeleteTopicsResponse) bool {
 		return slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout, quota := h.topicTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
+	timeout := h.topicTimeout(req.TimeoutMillis)
+	quota := h.Quotas.Mutations(r)
 	op := h.Controller.Metered(quota.Take).DeleteTopics
 	return quota.Respond(r, changeMetadata(h.Controller, r, timeout, op, req, changed))
 }

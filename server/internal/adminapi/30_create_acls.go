@@ -29,7 +29,8 @@ func (h *Handler) CreateACLs(r *network.Request, req *kmsg.CreateACLsRequest) ne
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	for range req.Creations {
 		result := kmsg.NewCreateACLsResponseResult()
-		result.ErrorCode, result.ErrorMessage = kerr.SecurityDisabled.Code, new(noAuthorizer)
+		result.ErrorCode = kerr.SecurityDisabled.Code
+		result.ErrorMessage = new(noAuthorizer)
 		resp.Results = append(resp.Results, result)
 	}
 	return network.Respond(resp)

@@ -28,7 +28,8 @@ func (h *Handler) DeleteACLs(r *network.Request, req *kmsg.DeleteACLsRequest) ne
 	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)
 	for range req.Filters {
 		result := kmsg.NewDeleteACLsResponseResult()
-		result.ErrorCode, result.ErrorMessage = kerr.SecurityDisabled.Code, new(noAuthorizer)
+		result.ErrorCode = kerr.SecurityDisabled.Code
+		result.ErrorMessage = new(noAuthorizer)
 		resp.Results = append(resp.Results, result)
 	}
 	return network.Respond(resp)

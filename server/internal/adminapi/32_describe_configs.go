@@ -64,7 +64,8 @@ func (h *Handler) DescribeConfigs(
 				result.Configs = filterConfigs(result.Configs, rr.ConfigNames, req.IncludeSynonyms)
 			}
 			if !first && !budget.Spend(sizeOfConfigs(result.Configs)) {
-				result.Configs, err = nil, handler.ErrResponseTooLarge
+				result.Configs = nil
+				err = handler.ErrResponseTooLarge
 			}
 			if err != nil {
 				result.ErrorCode = handler.ErrorCode(err)
@@ -160,7 +161,8 @@ func (d *configDescriber) clientMetrics(name string) ([]configResult, error) {
 	for _, def := range config.ClientMetricsDefs() {
 		e := config.Entry{Def: def, Value: def.Default, Source: config.Default}
 		if value, ok := own[def.Name]; ok {
-			e.Value, e.Source = value, config.Source(kmsg.ConfigSourceClientMetricsConfig)
+			e.Value = value
+			e.Source = config.Source(kmsg.ConfigSourceClientMetricsConfig)
 			e.Synonyms = []config.Synonym{{Name: def.Name, Value: value, Source: e.Source}}
 		}
 		results = append(results, d.result(e))
@@ -184,7 +186,8 @@ func (d *configDescriber) clusterDefaults() []configResult {
 	set := d.im.Config(kmsg.ConfigResourceTypeBroker, "")
 	return d.results(slices.Collect(maps.Keys(set)), func(key string) (config.Entry, bool) {
 		e, ok := d.cfg.Describe(key)
-		e.Value, e.Source = set[key], config.DynamicDefaultBroker
+		e.Value = set[key]
+		e.Source = config.DynamicDefaultBroker
 		if e.Def.Sensitive {
 			e.Value = ""
 		}
@@ -218,7 +221,8 @@ func (d *configDescriber) loggers(name string) ([]configResult, error) {
 	results := make([]configResult, len(names))
 	for i := range names {
 		results[i] = kmsg.NewDescribeConfigsResponseResourceConfig()
-		results[i].Name, results[i].Value = names[i], &levels[i]
+		results[i].Name = names[i]
+		results[i].Value = &levels[i]
 		results[i].Source = kmsg.ConfigSourceDynamicBrokerLoggerConfig
 		results[i].Documentation = new("")
 	}
@@ -249,8 +253,11 @@ func (d *configDescriber) results(
 
 func (d *configDescriber) result(e config.Entry) configResult {
 	result := kmsg.NewDescribeConfigsResponseResourceConfig()
-	result.Name, result.ReadOnly, result.IsSensitive = e.Def.Name, e.Def.ReadOnly, e.Def.Sensitive
-	result.ConfigType, result.Source = kmsg.ConfigType(e.Def.Type), kmsg.ConfigSource(e.Source)
+	result.Name = e.Def.Name
+	result.ReadOnly = e.Def.ReadOnly
+	result.IsSensitive = e.Def.Sensitive
+	result.ConfigType = kmsg.ConfigType(e.Def.Type)
+	result.Source = kmsg.ConfigSource(e.Source)
 	result.Value = unlessNull(e.Value, e.Null)
 	for _, s := range e.Synonyms {
 		result.ConfigSynonyms = append(result.ConfigSynonyms,

@@ -47,7 +47,8 @@ func checkHere[In, Out any](
 	if r.Session.IsForwarded() {
 		return func(results []Out) []Out { return results }
 	}
-	all, errs := *resources, h.Controller.CheckBrokerConfigs(req)
+	all := *resources
+	errs := h.Controller.CheckBrokerConfigs(req)
 	*resources = nil
 	for i := range errs {
 		id, err := strconv.Atoi(name(all[i]))
@@ -63,7 +64,8 @@ func checkHere[In, Out any](
 			if err != nil {
 				merged = append(merged, reject(all[i], err))
 			} else {
-				merged, results = append(merged, results[0]), results[1:]
+				merged = append(merged, results[0])
+				results = results[1:]
 			}
 		}
 		return merged

@@ -27,7 +27,8 @@ func (h *Handler) CreatePartitions(
 	changed := func(resp *kmsg.CreatePartitionsResponse) bool {
 		return !req.ValidateOnly && slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout, quota := h.topicTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
+	timeout := h.topicTimeout(req.TimeoutMillis)
+	quota := h.Quotas.Mutations(r)
 	op := h.Controller.Metered(quota.Take).CreatePartitions
 	return quota.Respond(r, changeMetadata(h.Controller, r, timeout, op, req, changed))
 }

@@ -47,7 +47,8 @@ func (h *Handler) IncrementalAlterConfigs(
 	for i := range req.Resources {
 		rr := &req.Resources[i]
 		if rr.ResourceType != kmsg.ConfigResourceTypeBrokerLogger {
-			resp.Resources, results = append(resp.Resources, results[0]), results[1:]
+			resp.Resources = append(resp.Resources, results[0])
+			results = results[1:]
 			continue
 		}
 		err := handler.WithMessage(kerr.InvalidRequest, "Each resource must appear at most once.")

@@ -86,7 +86,9 @@ func Controllers(n *handler.Node, _ *network.Request) (nodes []kmsg.DescribeQuor
 func (h *Handler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 	q := h.Controller.Quorum()
 	p := kmsg.DescribeQuorumResponseTopicPartition{ErrorMessage: new("")}
-	p.LeaderID, p.LeaderEpoch, p.HighWatermark = q.LeaderID, q.LeaderEpoch, q.HighWatermark
+	p.LeaderID = q.LeaderID
+	p.LeaderEpoch = q.LeaderEpoch
+	p.HighWatermark = q.HighWatermark
 	if !h.Controller.Active() {
 		p.ErrorCode = kerr.NotLeaderForPartition.Code
 		p.ErrorMessage = new("This node is not the active controller, and has not reached one.")
@@ -95,7 +97,9 @@ func (h *Handler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 	millis := func(t time.Time) int64 { return max(t.UnixMilli(), -1) }
 	for _, n := range q.Nodes {
 		v := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-		v.ReplicaID, v.ReplicaDirectoryID, v.LogEndOffset = n.ID, n.DirectoryID, q.End
+		v.ReplicaID = n.ID
+		v.ReplicaDirectoryID = n.DirectoryID
+		v.LogEndOffset = q.End
 		v.LastFetchTimestamp = time.Now().UnixMilli()
 		v.LastCaughtUpTimestamp = v.LastFetchTimestamp
 		if n.ID != h.NodeID {

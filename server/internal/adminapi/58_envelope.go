@@ -54,7 +54,8 @@ func (h *Voter) openEnvelope(
 	if err != nil {
 		return nil, nil, err
 	}
-	if handle, err = h.Forwarded(header); err != nil {
+	handle, err = h.Forwarded(header)
+	if err != nil {
 		return nil, nil, err
 	}
 	body, err := protocol.ParseRequest(header, data)

@@ -44,7 +44,8 @@ func (h *Discovery) DescribeCluster(
 	}
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	if err := checkEndpointType(r, req.EndpointType); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = handler.ErrorCode(err), handler.ErrorMessage(err)
+		resp.ErrorCode = handler.ErrorCode(err)
+		resp.ErrorMessage = handler.ErrorMessage(err)
 		resp.ControllerID = -1
 		return network.Respond(resp)
 	}

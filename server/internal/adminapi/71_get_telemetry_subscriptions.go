@@ -56,6 +56,7 @@ func clientProperties(r *network.Request) map[string]string {
 		p[config.ClientSoftwareVersion] = s.SoftwareVersion
 	}
 	host, port := network.SplitAddr(r.Session.RemoteAddr)
-	p[config.ClientSourceAddress], p[config.ClientSourcePort] = host, strconv.Itoa(int(port))
+	p[config.ClientSourceAddress] = host
+	p[config.ClientSourcePort] = strconv.Itoa(int(port))
 	return p
 }

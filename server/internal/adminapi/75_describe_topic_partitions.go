@@ -43,7 +43,8 @@ func (h *Discovery) DescribeTopicPartitions(
 	if !validCursor(req) {
 		for _, t := range req.Topics {
 			result := kmsg.NewDescribeTopicPartitionsResponseTopic()
-			result.Topic, result.ErrorCode = &t.Topic, kerr.InvalidRequest.Code
+			result.Topic = &t.Topic
+			result.ErrorCode = kerr.InvalidRequest.Code
 			resp.Topics = append(resp.Topics, result)
 		}
 		return network.Respond(resp)
@@ -55,7 +56,8 @@ func (h *Discovery) DescribeTopicPartitions(
 		remaining: max(min(limit, int(req.ResponsePartitionLimit)), 1),
 	}
 	if c := req.Cursor; c != nil {
-		d.from, d.fromPartition = c.Topic, c.Partition
+		d.from = c.Topic
+		d.fromPartition = c.Partition
 	}
 	for _, name := range selectTopicNames(im, req, d.from) {
 		if !h.Guard.Hides(r, name) && !d.add(name) {
@@ -147,7 +149,8 @@ func (d *topicDescriber) add(name string) bool {
 
 func (d *topicDescriber) stopAt(topic string, partition int32) {
 	c := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
-	c.Topic, c.Partition = strings.Clone(topic), partition
+	c.Topic = strings.Clone(topic)
+	c.Partition = partition
 	d.resp.NextCursor = &c
 }
 
@@ -155,11 +158,14 @@ func (d *topicDescriber) partition(
 	index int32, p *cluster.Partition,
 ) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	result := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	result.Partition, result.LeaderID, result.LeaderEpoch = index, -1, p.LeaderEpoch
+	result.Partition = index
+	result.LeaderID = -1
+	result.LeaderEpoch = p.LeaderEpoch
 	if d.reachable[p.Leader] {
 		result.LeaderID = p.Leader
 	}
-	result.Replicas, result.ISR = p.Replicas, p.ISR
+	result.Replicas = p.Replicas
+	result.ISR = p.ISR
 	result.EligibleLeaderReplicas = append([]int32{}, p.ELR...)
 	result.LastKnownELR = []int32{}
 	if p.Leader < 0 && len(p.LastKnownELR) > 0 {

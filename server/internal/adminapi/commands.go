@@ -18,13 +18,15 @@ import (
 // change of the controller until ctx is done.
 func (c *ControllerClient) Send(ctx context.Context, cmd report.Command, result any) error {
 	resp := c.command(ctx, membership.Client{}, cmd.Request())
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil && resp.ErrorMessage != nil {
+	err := kerr.ErrorForCode(resp.ErrorCode)
+	if err != nil && resp.ErrorMessage != nil {
 		if errors.Is(report.ReadResult(resp, new(json.RawMessage)), report.ErrUnsupported) {
 			return handler.WithMessage(kerr.UnsupportedVersion,
 				"the controller runs an earlier release: upgrade it")
 		}
 		return handler.WithMessage(kerr.TypedErrorForCode(resp.ErrorCode), "%s", *resp.ErrorMessage)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	return report.ReadResult(resp, result)
@@ -83,7 +85,8 @@ func (h *Handler) Management(ctx context.Context, r *network.Request, name strin
 			visible = append(visible, move)
 		}
 	}
-	m.Moves, m.Waits = visible, append([]report.Wait{}, m.Waits...)
+	m.Moves = visible
+	m.Waits = append([]report.Wait{}, m.Waits...)
 	m.Nodes = append([]report.ManagedNode{}, m.Nodes...)
 	m.Invitations = append([]report.Invitation{}, m.Invitations...)
 	return m, err

@@ -19,12 +19,15 @@ const linkTimeout = 2 * time.Second
 
 // Host returns report.KindHost.
 func (h *NodeReports) Host(ctx context.Context, req *network.Request, _ string) (any, error) {
-	im, links := h.Image(), make(chan []report.HostLink, 1)
+	im := h.Image()
+	links := make(chan []report.HostLink, 1)
 	go func() { links <- h.checkLinks(ctx, im) }()
 	r := h.Prober.Describe(ctx, h.Config(), h.listeners(req, im))
 	r.Stranded = h.Stranded()
-	r.ClusterID, r.Version = im.ClusterID, cmp.Or(h.Version, "devel")
-	r.Connections, r.Links = int64(h.Network.Stats().Connections), <-links
+	r.ClusterID = im.ClusterID
+	r.Version = cmp.Or(h.Version, "devel")
+	r.Connections = int64(h.Network.Stats().Connections)
+	r.Links = <-links
 	r.Ended = time.Now()
 	return r, nil
 }

@@ -114,14 +114,16 @@ func (h *NodeReports) Clients(_ context.Context, r *network.Request, filter stri
 // Traffic returns report.KindTraffic. It reads no partition.
 func (h *NodeReports) Traffic(context.Context, *network.Request, string) (any, error) {
 	t := h.Counters()
-	t.TimeMillis, t.Connections = time.Now().UnixMilli(), h.Network.Stats().Connections
+	t.TimeMillis = time.Now().UnixMilli()
+	t.Connections = h.Network.Stats().Connections
 	t.BudgetTight = h.Budget.Tight()
 	for key, observer := range h.Latency {
 		var metric dto.Metric
 		if series, ok := observer.(prometheus.Metric); !ok || series.Write(&metric) != nil {
 			continue
 		}
-		switch count := metric.Histogram.GetSampleCount(); kmsg.Key(key) {
+		count := metric.Histogram.GetSampleCount()
+		switch kmsg.Key(key) {
 		case kmsg.Produce:
 			t.Produces = count
 			for _, b := range metric.Histogram.Bucket {

@@ -46,7 +46,8 @@ func (c *TopicCreator) CreateForStreams(
 		}
 	}
 	req := &kmsg.CreateTopicsRequest{Version: 7} // has a strict quota
-	if req.Topics, failures = c.streams.begin(allowed); len(req.Topics) == 0 {
+	req.Topics, failures = c.streams.begin(allowed)
+	if len(req.Topics) == 0 {
 		return denied, failures
 	}
 	done := func(results []kmsg.CreateTopicsResponseTopic) {
@@ -71,7 +72,8 @@ func (c *creations) begin(
 	if c.byName == nil {
 		c.byName = map[string]creation{}
 	}
-	now, records := time.Now(), 0
+	now := time.Now()
+	records := 0
 	maps.DeleteFunc(c.byName, func(_ string, last creation) bool {
 		return last.failure != "" && !now.Before(last.until)
 	})
@@ -83,7 +85,8 @@ func (c *creations) begin(
 		case known:
 		case len(due) == 0 || records+size <= maxCreationRecords:
 			c.byName[t.Topic] = creation{}
-			due, records = append(due, t), records+size
+			due = append(due, t)
+			records += size
 		}
 	}
 	return due, failures

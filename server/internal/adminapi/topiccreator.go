@@ -107,7 +107,8 @@ func (c *TopicCreator) tryCreate(
 		return false
 	}
 	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
-	controller, from := c.controller.Metered(c.Quotas.Mutations(r).Take), senderOf(r)
+	controller := c.controller.Metered(c.Quotas.Mutations(r).Take)
+	from := senderOf(r)
 	c.running.Go(func() {
 		ctx, cancel := context.WithTimeout(c.controller.Context, autoCreateTimeout)
 		defer cancel()

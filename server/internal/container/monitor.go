@@ -92,7 +92,9 @@ func (m *Monitor) Completed(r *network.Request) {
 		m.observed[key] = l
 	}
 	if l.session != r.Session {
-		l.session, l.first, l.count = r.Session, r.Received, 0
+		l.session = r.Session
+		l.first = r.Received
+		l.count = 0
 	}
 	l.count++
 	l.named = l.named || named
@@ -141,7 +143,8 @@ func (m *Monitor) judge(key clientKey) {
 	}
 	warn := stranded && !m.done
 	if warn {
-		m.done, m.stranded = true, key.source
+		m.done = true
+		m.stranded = key.source
 	}
 	m.mu.Unlock()
 	if warn {
@@ -207,5 +210,6 @@ func (m *Monitor) Close() {
 	for _, l := range m.observed {
 		l.timer.Stop()
 	}
-	m.observed, m.done = nil, true
+	m.observed = nil
+	m.done = true
 }

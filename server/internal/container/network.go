@@ -45,7 +45,8 @@ func (n *Network) IsNeighbor(s *network.Session) bool {
 	if n == nil {
 		return false
 	}
-	local, remote := ipOf(s.LocalAddr), ipOf(s.RemoteAddr)
+	local := ipOf(s.LocalAddr)
+	remote := ipOf(s.RemoteAddr)
 	if !local.IsGlobalUnicast() || !remote.IsValid() || remote == local {
 		return false
 	}
@@ -65,7 +66,9 @@ func (n *Network) routesFor(local netip.Addr) routes {
 	if local != n.local || time.Since(n.read) > routesMaxAge {
 		v4, _ := fs.ReadFile(n.Root, "proc/net/route")
 		v6, _ := fs.ReadFile(n.Root, "proc/net/ipv6_route")
-		n.routes, n.read, n.local = parseRoutes(string(v4), string(v6)), time.Now(), local
+		n.routes = parseRoutes(string(v4), string(v6))
+		n.read = time.Now()
+		n.local = local
 	}
 	return n.routes
 }

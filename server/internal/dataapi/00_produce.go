@@ -137,7 +137,8 @@ func (p *produceOp) respond() network.Pending {
 // the whole request.
 func (p *produceOp) prepare() error {
 	idx := newProduceIndex(p.req)
-	p.entries, p.resp.Topics = p.oneEntry[:0], p.oneTopic[:0]
+	p.entries = p.oneEntry[:0]
+	p.resp.Topics = p.oneTopic[:0]
 	if idx.total > 1 {
 		p.entries = make([]produceEntry, 0, idx.total)
 	}
@@ -158,7 +159,8 @@ func (p *produceOp) prepare() error {
 				continue
 			}
 			out := kmsg.NewProduceResponseTopicPartition()
-			out.Partition, out.BaseOffset = in.Partition, -1
+			out.Partition = in.Partition
+			out.BaseOffset = -1
 			topic.Partitions = append(topic.Partitions, out)
 			e := produceEntry{epoch: -1, at: [2]int32{int32(at), int32(len(topic.Partitions) - 1)}}
 			if err := p.resolve(&e, t, in); err != nil {
@@ -181,7 +183,8 @@ func (p *produceOp) resolve(
 ) error {
 	e.topic = t.Topic
 	var err error
-	if e.replica, err = p.replica(e, t, in.Partition); err != nil &&
+	e.replica, err = p.replica(e, t, in.Partition)
+	if err != nil &&
 		!errors.Is(err, kerr.NotLeaderForPartition) {
 		e.batch, _, _ = protocol.SplitBatch(in.Records)
 		if e.batch != nil {
@@ -196,7 +199,8 @@ func (p *produceOp) resolve(
 	case splitErr != nil:
 		return kerr.InvalidRecord
 	}
-	e.batch, e.header = batch, batch.Header()
+	e.batch = batch
+	e.header = batch.Header()
 	if len(rest) > 0 {
 		// As in Kafka, a trailing partial batch is ignored, a second batch is invalid, and other
 		// trailing bytes are corrupt.
@@ -297,12 +301,16 @@ func (p *produceOp) verify(ctx context.Context) error {
 	if err := p.request.WillBlock(); err != nil {
 		return err
 	}
-	check.TransactionalID, check.Op = *p.req.TransactionID, op
-	check.Deadline, check.Draining = p.addDeadline(), p.request.Draining()
-	check.ProducerID, check.ProducerEpoch = first.header.ProducerID, first.header.ProducerEpoch
+	check.TransactionalID = *p.req.TransactionID
+	check.Op = op
+	check.Deadline = p.addDeadline()
+	check.Draining = p.request.Draining()
+	check.ProducerID = first.header.ProducerID
+	check.ProducerEpoch = first.header.ProducerEpoch
 	guard, errs := p.h.Verifier.Verify(ctx, check)
 	for i, e := range unverified {
-		if e.guard = cmp.Or(guard, e.guard); errs[i] != nil {
+		e.guard = cmp.Or(guard, e.guard)
+		if errs[i] != nil {
 			e.err = txnapi.ProduceError(errs[i], op)
 		}
 	}
@@ -336,7 +344,8 @@ func (p *produceOp) append(e *produceEntry) {
 		return
 	}
 	delay, err := p.h.Budget.Admit(e.replica, len(e.batch))
-	if e.err = err; err != nil {
+	e.err = err
+	if err != nil {
 		return
 	}
 	p.delay = min(p.delay+delay, budget.MaxDelay)
@@ -372,7 +381,8 @@ func (p *produceOp) confirmRejections() {
 			leads = p.h.LeadershipCheck(p.request)
 		}
 		if !leads(e.replica, e.appended.LeaderEpoch) {
-			e.err, e.appended.LogStart = kerr.NotLeaderForPartition, -1
+			e.err = kerr.NotLeaderForPartition
+			e.appended.LogStart = -1
 		}
 	}
 }
@@ -406,7 +416,8 @@ func (p *produceOp) awaitAcknowledged(ctx context.Context) {
 			e.err = e.replica.Leader().Await(ctx, w)
 		}
 		if e.err == nil && e.appended.Flush > 0 {
-			w.Offset, w.Durable = e.appended.Flush, true
+			w.Offset = e.appended.Flush
+			w.Durable = true
 			e.err = e.replica.Leader().Await(ctx, w)
 		}
 	}

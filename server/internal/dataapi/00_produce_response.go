@@ -39,7 +39,8 @@ func (p *produceOp) fail(e *produceEntry, err error, logStart int64) {
 	out.ErrorCode = p.h.CodeOf(err, "topic", e.topic, "partition", out.Partition)
 	// If its last batch is deleted, franz-go takes a fencing error for lost producer state. It gets
 	// a new epoch, which aborts the transaction, and commits the rest as if it were the whole.
-	if out.LogStartOffset = logStart; logStart > 0 && p.req.TransactionID != nil {
+	out.LogStartOffset = logStart
+	if logStart > 0 && p.req.TransactionID != nil {
 		out.LogStartOffset = -1
 	}
 	p.h.Metrics.produceErrors.inc(out.ErrorCode)
@@ -53,7 +54,8 @@ func (p *produceOp) fail(e *produceEntry, err error, logStart int64) {
 		out.ErrorMessage = &records.Message
 		for _, r := range records.Records {
 			bad := kmsg.NewProduceResponseTopicPartitionErrorRecord()
-			bad.RelativeOffset, bad.ErrorMessage = r.BatchIndex, &r.Message
+			bad.RelativeOffset = r.BatchIndex
+			bad.ErrorMessage = &r.Message
 			out.ErrorRecords = append(out.ErrorRecords, bad)
 		}
 	}
@@ -65,7 +67,8 @@ func (p *produceOp) fail(e *produceEntry, err error, logStart int64) {
 // addLeaderHint adds the partition's current leader to the response (KIP-951).
 func (p *produceOp) addLeaderHint(e *produceEntry, out *kmsg.ProduceResponseTopicPartition) {
 	leader, epoch := p.h.LeaderOf(e.topic, out.Partition)
-	out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader, epoch
+	out.CurrentLeader.LeaderID = leader
+	out.CurrentLeader.LeaderEpoch = epoch
 	host, port, rack, ok := p.h.LeaderEndpoint(p.request, leader)
 	if !ok || slices.ContainsFunc(p.resp.Brokers, func(b kmsg.ProduceResponseBroker) bool {
 		return b.NodeID == leader
@@ -85,7 +88,9 @@ func (p *produceOp) rejectAll(err error) {
 		t := &p.resp.Topics[i]
 		for j := range t.Partitions {
 			out := kmsg.NewProduceResponseTopicPartition()
-			out.Partition, out.ErrorCode, out.BaseOffset = t.Partitions[j].Partition, code, -1
+			out.Partition = t.Partitions[j].Partition
+			out.ErrorCode = code
+			out.BaseOffset = -1
 			if m, ok := errors.AsType[*handler.MessageError](err); ok {
 				out.ErrorMessage = &m.Message
 			}

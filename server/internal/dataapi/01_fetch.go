@@ -84,8 +84,13 @@ type unconfirmedEntry struct {
 // Release returns f to the pool.
 func (f *fetchOp) Release() {
 	f.Response.Release()
-	f.h, f.request, f.quota, f.access, f.moved = nil, nil, nil, access.Fetch{}, false
-	f.unconfirmed, f.follower = nil, followerRead{}
+	f.h = nil
+	f.request = nil
+	f.quota = nil
+	f.access = access.Fetch{}
+	f.moved = false
+	f.unconfirmed = nil
+	f.follower = followerRead{}
 	fetchPool.Put(f)
 }
 
@@ -109,9 +114,13 @@ var fetchPool = sync.Pool{New: func() any { return new(fetchOp) }}
 
 func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pending {
 	f := fetchPool.Get().(*fetchOp)
-	f.h, f.request, f.Log = h, r, h.Log
+	f.h = h
+	f.request = r
+	f.Log = h.Log
 	f.FetchResponse.Default()
-	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.Guard.Fetch(r, req)
+	f.Version = req.Version
+	f.Principal = r.Session.Principal
+	f.access = h.Guard.Fetch(r, req)
 	if f.asksForStream(req) {
 		return f.openStream(req)
 	}
@@ -170,7 +179,9 @@ func (f *fetchOp) readable() bool {
 
 func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 	p := &f.params
-	p.replicaID, p.replicaEpoch, p.rack = fetch.ReplicaID(req), -1, req.Rack
+	p.replicaID = fetch.ReplicaID(req)
+	p.replicaEpoch = -1
+	p.rack = req.Rack
 	if req.Version >= 15 {
 		p.replicaEpoch = req.ReplicaState.Epoch
 	}
@@ -202,7 +213,8 @@ func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 }
 // read reads all partitions within the byte limits. A repeated read skips unresolved partitions,
 // because the long poll does not watch them.
 func (f *fetchOp) read(repeated bool) {
-	remaining, minOne := f.params.maxBytes, true
+	remaining := f.params.maxBytes
+	minOne := true
 	f.unconfirmed = nil
 	f.beginFollowerRead()
 	for i := range f.Entries {
@@ -210,8 +222,10 @@ func (f *fetchOp) read(repeated bool) {
 		if repeated && e.Unresolved {
 			continue
 		}
-		watched, epoch := e.Replica, e.Result.LeaderEpoch
-		if limit := min(int64(e.MaxBytes), remaining); f.fromFollower() {
+		watched := e.Replica
+		epoch := e.Result.LeaderEpoch
+		limit := min(int64(e.MaxBytes), remaining)
+		if f.fromFollower() {
 			f.readForFollower(e, limit, minOne, repeated)
 		} else {
 			f.readForConsumer(i, limit, minOne)
@@ -219,7 +233,8 @@ func (f *fetchOp) read(repeated bool) {
 		f.moved = f.moved || repeated && watched != nil && e.Result.LeaderEpoch != epoch
 		if repeated && e.Replica == nil {
 			// The partition was deleted during the long poll, which still has to unwatch it.
-			e.Unresolved, e.Replica = false, watched
+			e.Unresolved = false
+			e.Replica = watched
 		}
 		if n := e.Result.Slice.Len; n > 0 {
 			minOne = false
@@ -247,8 +262,10 @@ func (f *fetchOp) confirm(ctx context.Context) {
 
 // readEntry returns the leader epoch of the read, also if the offset is out of range.
 func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) (epoch int32) {
-	e.ErrorCode, e.Unresolved = 0, false
-	e.Leader, e.LeaderEpoch = -1, -1
+	e.ErrorCode = 0
+	e.Unresolved = false
+	e.Leader = -1
+	e.LeaderEpoch = -1
 	if err := f.resolve(e); err != nil {
 		e.Unresolved = !errors.Is(err, kerr.InconsistentTopicID)
 		e.Fail(handler.ErrorCode(err))
@@ -270,7 +287,8 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) (epoch int
 		e.Result.Slice.Release()
 		err = kerr.UnknownServerError // Kafka's response to a negative limit
 	}
-	if epoch = e.Result.LeaderEpoch; err != nil {
+	epoch = e.Result.LeaderEpoch
+	if err != nil {
 		e.Fail(f.h.CodeOf(err, "topic", e.Topic, "partition", e.Partition))
 	}
 	return epoch
@@ -317,7 +335,8 @@ func (f *fetchOp) resolve(e *fetch.Entry) error {
 	}
 	err := f.lookup(e)
 	if f.access.Denies(e.Topic) {
-		e.Replica, err = nil, kerr.TopicAuthorizationFailed
+		e.Replica = nil
+		err = kerr.TopicAuthorizationFailed
 	}
 	return err
 }
@@ -327,7 +346,8 @@ func (f *fetchOp) resolve(e *fetch.Entry) error {
 func (f *fetchOp) lookup(e *fetch.Entry) error {
 	h := f.h
 	if f.Version >= 13 {
-		if e.Replica = h.Replicas.GetByID(e.TopicID, e.Partition); e.Replica != nil {
+		e.Replica = h.Replicas.GetByID(e.TopicID, e.Partition)
+		if e.Replica != nil {
 			e.Topic = e.Replica.Topic()
 			return nil
 		}
@@ -341,7 +361,8 @@ func (f *fetchOp) lookup(e *fetch.Entry) error {
 		}
 		return h.NoReplicaError(e.Topic, e.Partition)
 	}
-	if e.Replica = h.Replicas.Get(e.Topic, e.Partition); e.Replica != nil {
+	e.Replica = h.Replicas.Get(e.Topic, e.Partition)
+	if e.Replica != nil {
 		return nil
 	}
 	return h.NoReplicaError(e.Topic, e.Partition)
@@ -353,7 +374,8 @@ func (f *fetchOp) checkReplica(e *fetch.Entry) error {
 	id := f.params.replicaID
 	if f.h.Withdrawn(e.Topic, e.Partition) {
 		return kerr.NotLeaderForPartition
-	} else if id < 0 {
+	}
+	if id < 0 {
 		return nil
 	}
 	t := f.h.Image().Topic(e.Topic)

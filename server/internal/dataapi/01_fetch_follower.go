@@ -56,7 +56,8 @@ func (f *fetchOp) beginFollowerRead() {
 // readForFollower reads an entry and records the follower's progress, once per request. The read
 // must first show that the follower's log is a prefix of this one.
 func (f *fetchOp) readForFollower(e *fetch.Entry, limit int64, minOne, repeated bool) {
-	p, leaders := &f.params, f.h.Leaders
+	p := &f.params
+	leaders := f.h.Leaders
 	throttled := f.resolve(e) == nil && leaders.Throttles(e.Replica, p.replicaID, e.Offset)
 	f.readAllowed(e, limit, minOne, throttled)
 	if e.ErrorCode != 0 || e.Result.Diverging != nil {
@@ -72,7 +73,8 @@ func (f *fetchOp) readForFollower(e *fetch.Entry, limit int64, minOne, repeated 
 			progress.Subscriber = unsubscribed{}
 		}
 		var err error
-		if e.Settled, err = leaders.Fetched(e.Replica, progress); err != nil {
+		e.Settled, err = leaders.Fetched(e.Replica, progress)
+		if err != nil {
 			e.Result.Slice.Release()
 			e.Fail(handler.ErrorCode(err))
 			return
@@ -84,7 +86,8 @@ func (f *fetchOp) readForFollower(e *fetch.Entry, limit int64, minOne, repeated 
 		}
 		// A follower that is not behind the high watermark is neither throttled nor kept waiting
 		// behind large reads.
-		r.HW, r.LSO = min(r.HW, e.Offset), min(r.LSO, e.Offset)
+		r.HW = min(r.HW, e.Offset)
+		r.LSO = min(r.LSO, e.Offset)
 	}
 }
 
@@ -93,10 +96,12 @@ func (f *fetchOp) readForFollower(e *fetch.Entry, limit int64, minOne, repeated 
 func (f *fetchOp) readAllowed(e *fetch.Entry, limit int64, minOne, throttled bool) {
 	c := &f.follower
 	if throttled && !c.throttled {
-		c.throttled, c.grant = true, f.h.Leaders.Throttle().Grant(f.params.replicaID)
+		c.throttled = true
+		c.grant = f.h.Leaders.Throttle().Grant(f.params.replicaID)
 		c.granted = allowance{c.grant.Bytes, c.grant.Strict}
 	}
-	if limit, minOne = c.requested.limit(limit, minOne); throttled {
+	limit, minOne = c.requested.limit(limit, minOne)
+	if throttled {
 		limit, minOne = c.granted.limit(limit, minOne)
 	}
 	f.readEntry(e, limit, minOne)
@@ -109,7 +114,8 @@ func (f *fetchOp) readAllowed(e *fetch.Entry, limit int64, minOne, throttled boo
 		e.ReleaseRecords()
 		return
 	}
-	if c.requested.bytes -= n; throttled {
+	c.requested.bytes -= n
+	if throttled {
 		c.granted.bytes -= n
 		c.spent += n
 	}

@@ -43,7 +43,8 @@ func (f *fetchOp) ready() bool {
 		return false
 	}
 	subscribed := f.Subscription() != nil
-	readable, bytes := subscribed, int64(0)
+	readable := subscribed
+	bytes := int64(0)
 	for i := range f.Entries {
 		e := &f.Entries[i]
 		if e.Unresolved && !subscribed {

@@ -85,7 +85,9 @@ func (s *stream) receive(r *network.Request) (err error) {
 	for i := range s.reports {
 		report := &s.reports[i]
 		p := &report.Progress
-		p.Replica, p.BrokerEpoch, p.Now = s.follower.ID, s.follower.Epoch, r.Received
+		p.Replica = s.follower.ID
+		p.BrokerEpoch = s.follower.Epoch
+		p.Now = r.Received
 		if settled, err := s.h.Leaders.Fetched(report.Replica, *p); !settled {
 			s.Reported(report, handler.ErrorCode(err))
 		}
@@ -101,7 +103,8 @@ func (f *fetchOp) readStream(room int64) {
 	minOne := true
 	for i := range f.Entries {
 		e := &f.Entries[i]
-		code, matched := e.ErrorCode, e.Replica
+		code := e.ErrorCode
+		matched := e.Replica
 		if code == 0 {
 			f.readForFollower(e, min(int64(e.MaxBytes), room), minOne, matched != nil)
 		}
@@ -116,12 +119,15 @@ func (f *fetchOp) readStream(room int64) {
 			f.h.Metrics.fetchErrors.inc(e.ErrorCode)
 			continue
 		}
-		slice, next := &e.Result.Slice, e.Offset
+		slice := &e.Result.Slice
+		next := e.Offset
 		if slice.Len > 0 {
 			if slice.Next == 0 {
 				slice.TrimPartialBatch()
 			}
-			room, minOne, next = max(0, room-int64(slice.Len)), false, slice.Next
+			room = max(0, room-int64(slice.Len))
+			minOne = false
+			next = slice.Next
 		}
 		// An append notifies only a subscriber, which an entry has after its first read. A follower
 		// that is told of a later high watermark leaves to catch up.

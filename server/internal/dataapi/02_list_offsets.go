@@ -45,7 +45,8 @@ var timestampVersions = map[int64]int16{
 
 func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
-	valid, leads := validIsolation(req.IsolationLevel), h.LeadershipCheck(r)
+	valid := validIsolation(req.IsolationLevel)
+	leads := h.LeadershipCheck(r)
 	counts := make(map[handler.PartitionKey]int)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -56,7 +57,8 @@ func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) 
 	var searches []tierSearch
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		at, found := len(resp.Topics), false
+		at := len(resp.Topics)
+		found := false
 		if valid { // otherwise every entry fails, including duplicates
 			if len(t.Partitions) == 0 {
 				continue
@@ -123,7 +125,8 @@ func (h *Handler) searchTiers(
 	searching.SetLimit(maxTierSearches)
 	for _, s := range searches {
 		searching.Go(func() error {
-			t, leadership := &resp.Topics[s.topic], &handler.Confirmer{Node: h.Node}
+			t := &resp.Topics[s.topic]
+			leadership := &handler.Confirmer{Node: h.Node}
 			found, err := h.listOffset(req, t.Topic, s.request,
 				func(p handler.Replica, epoch int32) bool {
 					return leadership.Leads(ctx, p, epoch)
@@ -144,8 +147,10 @@ func (h *Handler) putOffset(
 		replica := h.Replicas.Get(topic, p.Partition)
 		if replica != nil && replica.Config().Tiered {
 			start, producers, failed := replica.Tier().Tail()
-			if err = failed; start > 0 {
-				found.Offset, found.LeaderEpoch = start, replica.Tier().EpochAt(start)
+			err = failed
+			if start > 0 {
+				found.Offset = start
+				found.LeaderEpoch = replica.Tier().EpochAt(start)
 				producers.Put(result)
 			}
 		}
@@ -154,7 +159,8 @@ func (h *Handler) putOffset(
 		result.ErrorCode = h.listOffsetsCode(req.Version, err, topic, p.Partition)
 		return
 	}
-	result.Offset, result.Timestamp = found.Offset, found.Timestamp
+	result.Offset = found.Offset
+	result.Timestamp = found.Timestamp
 	result.LeaderEpoch = found.LeaderEpoch
 }
 

@@ -55,7 +55,8 @@ func (h *Handler) DeleteRecords(
 			d.offset = offsets[handler.KeyOf(t.Topic, d.result.Partition)]
 			low, err := h.deleteRecords(&d, leads)
 			d.tiered = err == partition.ErrTiered
-			if h.setLowWatermark(&d, low, err); err == nil || d.tiered {
+			h.setLowWatermark(&d, low, err)
+			if err == nil || d.tiered {
 				deletions = append(deletions, d)
 			}
 		}
@@ -69,13 +70,15 @@ func (h *Handler) DeleteRecords(
 		defer cancel()
 		for i := range deletions {
 			if d := &deletions[i]; d.tiered {
-				if d.err = h.TrimTier(ctx, d.replica, d.epoch, d.offset); d.err == nil {
+				d.err = h.TrimTier(ctx, d.replica, d.epoch, d.offset)
+				if d.err == nil {
 					_, d.err = d.replica.DeleteRecords(d.offset)
 				}
 			}
 		}
 		for _, d := range deletions {
-			low, err := int64(-1), d.err
+			low := int64(-1)
+			err := d.err
 			if err == nil {
 				low, err = h.Leaders.AwaitLowWatermark(ctx, d.replica, d.offset,
 					h.Metadata.Load().Changed)
@@ -100,7 +103,8 @@ type recordDeletion struct {
 func (h *Handler) deleteRecords(
 	d *recordDeletion, leads func(handler.Replica, int32) bool,
 ) (low int64, err error) {
-	switch d.replica = h.Replicas.Get(d.topic, d.result.Partition); {
+	d.replica = h.Replicas.Get(d.topic, d.result.Partition)
+	switch {
 	case d.replica == nil:
 		return -1, h.NoReplicaError(d.topic, d.result.Partition)
 	case cluster.IsInternal(d.topic):
@@ -109,7 +113,8 @@ func (h *Handler) deleteRecords(
 		return -1, kerr.PolicyViolation
 	}
 	d.epoch = d.replica.Offsets().LeaderEpoch
-	if low, err = d.replica.DeleteRecords(d.offset); d.offset == -1 {
+	low, err = d.replica.DeleteRecords(d.offset)
+	if d.offset == -1 {
 		d.offset = low
 	}
 	if errors.Is(err, kerr.OffsetOutOfRange) && !leads(d.replica, d.epoch) {
@@ -119,7 +124,9 @@ func (h *Handler) deleteRecords(
 }
 
 func (h *Handler) setLowWatermark(d *recordDeletion, low int64, err error) {
-	if d.result.LowWatermark, d.result.ErrorCode = low, 0; err != nil {
+	d.result.LowWatermark = low
+	d.result.ErrorCode = 0
+	if err != nil {
 		d.result.LowWatermark = -1
 		d.result.ErrorCode = h.CodeOf(err, "topic", d.topic, "partition", d.result.Partition)
 	}

@@ -35,7 +35,8 @@ func (h *Handler) OffsetForLeaderEpoch(
 			if end, err := h.endOfEpoch(t.Topic, p, leads); err != nil {
 				result.ErrorCode = h.CodeOf(err, "topic", t.Topic, "partition", p.Partition)
 			} else {
-				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
+				result.LeaderEpoch = end.Epoch
+				result.EndOffset = end.EndOffset
 			}
 			rt.Partitions = append(rt.Partitions, result)
 		}
@@ -53,7 +54,8 @@ func (h *Handler) endOfEpoch(
 		return end, h.NoReplicaError(topic, p.Partition)
 	}
 	epoch := replica.Offsets().LeaderEpoch
-	switch end, err = replica.EndOffsetForEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch); {
+	end, err = replica.EndOffsetForEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch)
+	switch {
 	case err != nil || leads(replica, epoch):
 		return end, err
 	case p.LeaderEpoch > epoch:

@@ -44,7 +44,8 @@ func (h *LogDirs) DescribeLogDirs(
 			if err != nil {
 				dir.ErrorCode = kerr.KafkaStorageError.Code
 			} else {
-				dir.TotalBytes, dir.UsableBytes = total, usable
+				dir.TotalBytes = total
+				dir.UsableBytes = usable
 			}
 		}
 		dir.IsCordoned = h.Config().Cordons(d.Path)

@@ -20,7 +20,8 @@ func (h *Handler) DescribeProducers(
 	_ *network.Request, req *kmsg.DescribeProducersRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-	budget, seen := new(network.ResponseBudget), make(map[handler.PartitionKey]bool)
+	budget := new(network.ResponseBudget)
+	seen := make(map[handler.PartitionKey]bool)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.DescribeProducersResponseTopic{Topic: t.Topic}
@@ -33,7 +34,8 @@ func (h *Handler) DescribeProducers(
 				err = h.describeProducers(&result, t.Topic, index)
 			}
 			if !first && !budget.Spend(sizeOfProducer*len(result.ActiveProducers)) {
-				result.ActiveProducers, err = nil, handler.ErrResponseTooLarge
+				result.ActiveProducers = nil
+				err = handler.ErrResponseTooLarge
 			}
 			if err != nil {
 				result.ErrorCode = h.CodeOf(err, "topic", t.Topic, "partition", index)
@@ -69,9 +71,12 @@ func (h *Handler) describeProducers(
 	}
 	for _, p := range producers {
 		active := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
-		active.ProducerID, active.ProducerEpoch = p.ProducerID, int32(p.Epoch)
-		active.LastSequence, active.LastTimestamp = p.LastSequence, p.LastTimestamp
-		active.CoordinatorEpoch, active.CurrentTxnStartOffset = p.CoordinatorEpoch, p.TxnStartOffset
+		active.ProducerID = p.ProducerID
+		active.ProducerEpoch = int32(p.Epoch)
+		active.LastSequence = p.LastSequence
+		active.LastTimestamp = p.LastTimestamp
+		active.CoordinatorEpoch = p.CoordinatorEpoch
+		active.CurrentTxnStartOffset = p.TxnStartOffset
 		result.ActiveProducers = append(result.ActiveProducers, active)
 	}
 	return nil

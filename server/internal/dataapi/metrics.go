@@ -62,7 +62,8 @@ func (m *Metrics) topic(name string) *topicCounters {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if c = m.topics[name]; c == nil {
+	c = m.topics[name]
+	if c == nil {
 		c = new(topicCounters)
 		m.topics[name] = c
 	}
@@ -158,7 +159,8 @@ func (m *Metrics) Traffic() report.Traffic {
 	for _, c := range m.topics {
 		c.addTo(&t)
 	}
-	t.ProduceErrors, t.FetchErrors = m.produceErrors.sum(), m.fetchErrors.sum()
+	t.ProduceErrors = m.produceErrors.sum()
+	t.FetchErrors = m.fetchErrors.sum()
 	return t
 }
 

@@ -84,7 +84,8 @@ func (m *Mover) next() (ctx context.Context, name handler.PartitionKey, dir [16]
 		m.running = false
 		return nil, name, dir, false
 	}
-	m.current, m.queue = m.queue[0], m.queue[1:]
+	m.current = m.queue[0]
+	m.queue = m.queue[1:]
 	dir = m.targets[m.current]
 	delete(m.targets, m.current)
 	ctx, m.cancel = context.WithCancel(m.Context)

@@ -42,7 +42,8 @@ func (h *Handler) OffsetFetch(
 	leadership := &handler.Confirmer{Node: h.Node}
 	for i := range groups {
 		f := &fetches[i]
-		f.group, f.first = groups[i].Group, i
+		f.group = groups[i].Group
+		f.first = i
 		if groups[i].Topics == nil {
 			if first, ok := all[f.group]; ok {
 				f.first = first
@@ -65,7 +66,8 @@ func (h *Handler) OffsetFetch(
 			}
 			budgeted := f.first < i || groups[i].Topics != nil
 			if g := &resp.Groups[i]; budgeted && !budget.Spend(sizeOfOffsets(g)) {
-				g.Topics, g.ErrorCode = nil, handler.ErrorCode(handler.ErrResponseTooLarge)
+				g.Topics = nil
+				g.ErrorCode = handler.ErrorCode(handler.ErrResponseTooLarge)
 			}
 		}
 		if req.Version < 8 {
@@ -97,7 +99,8 @@ func groupOfOffsetFetch(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGro
 		g.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
 	}
 	for i, t := range req.Topics {
-		g.Topics[i].Topic, g.Topics[i].Partitions = t.Topic, t.Partitions
+		g.Topics[i].Topic = t.Topic
+		g.Topics[i].Partitions = t.Partitions
 	}
 	return g
 }
@@ -114,12 +117,14 @@ func (h *Handler) fetchOffsets(
 		f.Err = err
 		return
 	}
-	stable, im := req.Version >= 7 && req.RequireStable, h.Image()
+	stable := req.Version >= 7 && req.RequireStable
+	im := h.Image()
 	f.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 	f.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
 	f.Final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
 	f.again = func() (c handler.Call[*kmsg.OffsetFetchResponseGroup], changed bool) {
-		if changed = h.Image() != im; changed {
+		changed = h.Image() != im
+		if changed {
 			c.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 		}
 		return c, changed

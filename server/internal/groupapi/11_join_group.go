@@ -34,7 +34,9 @@ func (h *Handler) JoinGroup(
 	finish := func(resp *kmsg.JoinGroupResponse, err error) kmsg.Response {
 		if err != nil {
 			resp = req.ResponseKind().(*kmsg.JoinGroupResponse)
-			resp.ErrorCode, resp.Generation, resp.MemberID = h.CodeOf(err), -1, req.MemberID
+			resp.ErrorCode = h.CodeOf(err)
+			resp.Generation = -1
+			resp.MemberID = req.MemberID
 		}
 		resp.Version = req.Version
 		if resp.Version >= 7 && resp.Protocol != nil && *resp.Protocol == "" {

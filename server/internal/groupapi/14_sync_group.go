@@ -29,7 +29,8 @@ func (h *Handler) SyncGroup(
 	finish := func(resp *kmsg.SyncGroupResponse, err error) kmsg.Response {
 		if err != nil {
 			resp = req.ResponseKind().(*kmsg.SyncGroupResponse)
-			resp.ErrorCode, resp.MemberAssignment = h.CodeOf(err), []byte{}
+			resp.ErrorCode = h.CodeOf(err)
+			resp.MemberAssignment = []byte{}
 		}
 		resp.Version = req.Version
 		return resp

@@ -32,8 +32,10 @@ func (h *Handler) StreamsGroupHeartbeat(
 	finish := func(got result, err error) kmsg.Response {
 		if err != nil {
 			resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-			resp.Version, resp.Status = req.Version, []streamstopology.Status{}
-			resp.ErrorCode, resp.ErrorMessage = h.CodeOf(err), handler.ErrorMessage(err)
+			resp.Version = req.Version
+			resp.Status = []streamstopology.Status{}
+			resp.ErrorCode = h.CodeOf(err)
+			resp.ErrorMessage = handler.ErrorMessage(err)
 			return resp
 		}
 		if len(got.Missing) > 0 {

@@ -40,7 +40,8 @@ func (h *Handler) StreamsGroupDescribe(
 			g := kmsg.NewStreamsGroupDescribeResponseGroup()
 			if d.err != nil {
 				g.Group = d.name
-				g.ErrorCode, g.ErrorMessage = h.CodeOf(d.err), handler.ErrorMessage(d.err)
+				g.ErrorCode = h.CodeOf(d.err)
+				g.ErrorMessage = handler.ErrorMessage(d.err)
 			} else {
 				g = *d.group
 				if req.IncludeAuthorizedOperations {

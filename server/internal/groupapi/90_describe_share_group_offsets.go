@@ -67,7 +67,8 @@ func (h *Handler) DescribeShareGroupOffsets(
 				err = kerr.InvalidGroupID
 			}
 			result := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
-			if result.ErrorCode, result.ErrorMessage = h.shareError(err); err == nil {
+			result.ErrorCode, result.ErrorMessage = h.shareError(err)
+			if err == nil {
 				offsets = h.addShareTopics(offsets, &result, g.Topics)
 			}
 			resp.Groups = append(resp.Groups, result)
@@ -98,7 +99,9 @@ func (h *Handler) addShareTopics(
 		id := h.TopicID(t.Topic)
 		rows := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(t.Partitions))
 		for i, p := range t.Partitions {
-			rows[i].Partition, rows[i].StartOffset, rows[i].Lag = p, -1, -1
+			rows[i].Partition = p
+			rows[i].StartOffset = -1
+			rows[i].Lag = -1
 			if id != [16]byte{} {
 				key := sharecoordinator.Key{Group: g.GroupID, TopicID: id, Partition: p}
 				offsets = append(offsets, shareOffset{key, t.Topic, &rows[i]})
@@ -119,7 +122,8 @@ func (h *Handler) fillShareOffset(ctx context.Context, version int16, o shareOff
 	if err != nil {
 		return err
 	}
-	o.result.StartOffset, o.result.LeaderEpoch = s.StartOffset, s.LeaderEpoch
+	o.result.StartOffset = s.StartOffset
+	o.result.LeaderEpoch = s.LeaderEpoch
 	if version == 0 || s.StartOffset == -1 || s.CompleteCount == -1 {
 		return nil
 	}

@@ -35,7 +35,9 @@ func describeGroups[G any](
 	}
 	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		var budget network.ResponseBudget
-		all, sizes, seen := make([]description[G], len(names)), map[int]int{}, 0
+		all := make([]description[G], len(names))
+		sizes := map[int]int{}
+		seen := 0
 		for i, at := range positions {
 			group, err := calls[at].Await(ctx)
 			if err == nil && at < seen {
@@ -43,10 +45,12 @@ func describeGroups[G any](
 					sizes[at] = sizeOf(group)
 				}
 				if !budget.Spend(sizes[at]) {
-					group, err = nil, handler.ErrResponseTooLarge
+					group = nil
+					err = handler.ErrResponseTooLarge
 				}
 			}
-			all[i], seen = description[G]{names[i], group, err}, max(seen, at+1)
+			all[i] = description[G]{names[i], group, err}
+			seen = max(seen, at+1)
 		}
 		return finish(all)
 	})

@@ -37,8 +37,11 @@ func (f *offsetFilter[P, R]) keep(
 	code := kerr.UnknownTopicOrPartition.Code
 	if !f.index.ByID {
 		topic = im.Topic(name)
-	} else if topic = im.TopicByID(id); topic == nil {
-		code = kerr.UnknownTopicID.Code
+	} else {
+		topic = im.TopicByID(id)
+		if topic == nil {
+			code = kerr.UnknownTopicID.Code
+		}
 	}
 	kept := partitions[:0]
 	for _, p := range partitions {

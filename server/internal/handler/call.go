@@ -97,7 +97,8 @@ type Confirmer struct {
 
 // Check returns nil if this node leads a partition at epoch. The first call waits for the barrier.
 func (c *Confirmer) Check(ctx context.Context, topic string, index, epoch int32) error {
-	if c.once.Do(func() { c.err = c.Node.CatchUp(ctx) }); c.err != nil {
+	c.once.Do(func() { c.err = c.Node.CatchUp(ctx) })
+	if c.err != nil {
 		return c.err
 	}
 	if leader, latest := c.Node.LeaderOf(topic, index); leader != c.Node.NodeID || latest != epoch {

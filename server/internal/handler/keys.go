@@ -30,7 +30,8 @@ func (x *TopicIndex) Position(name string, id [16]byte, next int) (at int, found
 	if x.ByID {
 		key = TopicKey{ID: id}
 	}
-	if at, found = x.at[key]; found {
+	at, found = x.at[key]
+	if found {
 		return at, true
 	}
 	if x.at == nil {

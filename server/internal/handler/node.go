@@ -101,8 +101,10 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 	cfg := n.Config().Topic(overrides)
 	if n.Synced.Load() && n.Image().Mirror().Phase != cluster.NoMirror {
 		cfg = new(*cfg)
-		if cfg.Mirrored = true; n.Mirroring() { // it follows the source's log start offset instead
-			cfg.RetentionMs, cfg.RetentionBytes = -1, -1
+		cfg.Mirrored = true
+		if n.Mirroring() { // it follows the source's log start offset instead
+			cfg.RetentionMs = -1
+			cfg.RetentionBytes = -1
 		}
 	}
 	if cluster.IsInternal(topic) {

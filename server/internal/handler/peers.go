@@ -78,7 +78,8 @@ func (ps *Peers) RequestVoter(
 func (ps *Peers) Relay(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
 	e, err := ps.Dialer.Voter(id)
 	if err != nil {
-		if e, err = ps.Dialer.Broker(ps.image(), id); err != nil {
+		e, err = ps.Dialer.Broker(ps.image(), id)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -44,7 +44,8 @@ const referralTime = 500 * time.Millisecond
 // librdkafka would otherwise never ask elsewhere.
 func (n *Node) Refers(r *network.Request) (refers, disconnect bool) {
 	s := r.Session
-	if refers = n.Suspect(n.NodeID); !refers {
+	refers = n.Suspect(n.NodeID)
+	if !refers {
 		s.Referred = time.Time{}
 	} else if s.Referred.IsZero() {
 		s.Referred = time.Now()

@@ -50,9 +50,14 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 	x.atEnd = x.end >= p.HighWatermark
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	x.sourceStart, x.sourceEnd, x.problem, x.stopped = p.LogStartOffset, p.HighWatermark, "", false
+	x.sourceStart = p.LogStartOffset
+	x.sourceEnd = p.HighWatermark
+	x.problem = ""
+	x.stopped = false
 	if x.atEnd {
-		x.caughtUp, x.current, x.horizon = now, f.asked, -1
+		x.caughtUp = now
+		x.current = f.asked
+		x.horizon = -1
 	}
 	return nil
 }
@@ -65,7 +70,8 @@ func inspect(
 ) (n int, gapEnd int64, err error) {
 	for rest := records; len(rest) > 0; n = len(records) - len(rest) {
 		var b protocol.Batch
-		switch b, rest, err = protocol.SplitBatch(rest); {
+		b, rest, err = protocol.SplitBatch(rest)
+		switch {
 		case errors.Is(err, protocol.ErrShort):
 			return n, gapEnd, nil
 		case errors.Is(err, protocol.ErrMagic):
@@ -84,7 +90,8 @@ func inspect(
 		case h.LeaderEpoch >= 0 && h.LeaderEpoch < lastEpoch:
 			return n, gapEnd, diverged(end)
 		default:
-			gapEnd, end = max(gapEnd, gapIn(&h, end)), h.LastOffset()+1
+			gapEnd = max(gapEnd, gapIn(&h, end))
+			end = h.LastOffset() + 1
 			lastEpoch = max(lastEpoch, h.LeaderEpoch)
 		}
 	}
@@ -96,7 +103,8 @@ func inspect(
 func gapIn(h *protocol.BatchHeader, next int64) int64 {
 	if h.NumRecords <= h.LastOffsetDelta {
 		return h.LastOffset() + 1
-	} else if h.BaseOffset > next {
+	}
+	if h.BaseOffset > next {
 		return h.BaseOffset
 	}
 	return 0
@@ -117,7 +125,9 @@ func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now
 	if x.horizon >= 0 && f.mayMissRemovals(x, now, f.complete) {
 		x.horizon = max(x.horizon, gapEnd)
 	}
-	horizon, current, complete := x.horizon, x.current, f.complete
+	horizon := x.horizon
+	current := x.current
+	complete := f.complete
 	f.mu.Unlock()
 	if gapEnd > 0 && f.mayMissRemovals(x, now, current, complete) {
 		if complete.IsZero() && current.IsZero() {
@@ -129,10 +139,13 @@ func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now
 	end, err := x.follower.Append(got, now)
 	if errors.Is(err, kerr.CorruptMessage) {
 		return stopf("the source sends a damaged batch at offset %d", firstDamaged(batches, x.end))
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	x.end, x.lastEpoch, x.unchecked = end, partition.LastEpoch(x.replica).Epoch, false
+	x.end = end
+	x.lastEpoch = partition.LastEpoch(x.replica).Epoch
+	x.unchecked = false
 	f.metrics.bytes.Add(float64(len(batches)))
 	return nil
 }
@@ -144,7 +157,8 @@ func firstDamaged(batches []byte, offset int64) int64 {
 		if err != nil || b.CheckCRC() != nil {
 			return offset
 		}
-		batches, offset = rest, b.Header().LastOffset()+1
+		batches = rest
+		offset = b.Header().LastOffset() + 1
 	}
 }
 
@@ -167,11 +181,14 @@ func (f *fetcher) recopy(x *slot, start, horizon int64, now time.Time) error {
 	}
 	f.log.Warn("copying a compacted partition again, because it has lagged for too long",
 		"topic", x.replica.Topic(), "partition", x.replica.Index(), "end", x.end)
-	x.end, x.lastEpoch = max(start, 0), -1
+	x.end = max(start, 0)
+	x.lastEpoch = -1
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	repeated := x.horizon >= 0 && !x.current.IsZero()
-	if x.current, x.horizon = now, max(x.horizon, horizon); repeated {
+	x.current = now
+	x.horizon = max(x.horizon, horizon)
+	if repeated {
 		return stopf("it cannot be copied within half of its delete.retention.ms: " +
 			"raise that on the source")
 	}
@@ -182,7 +199,8 @@ func (f *fetcher) recopy(x *slot, start, horizon int64, now time.Time) error {
 func (f *fetcher) skipTo(x *slot, start int64, now time.Time) error {
 	if start <= x.end {
 		return diverged(x.end)
-	} else if err := x.follower.Restart(start, now); err != nil {
+	}
+	if err := x.follower.Restart(start, now); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -193,6 +211,7 @@ func (f *fetcher) skipTo(x *slot, start int64, now time.Time) error {
 		f.log.Warn("the source has deleted records before they were copied",
 			"topic", x.replica.Topic(), "partition", x.replica.Index(), "from", x.end, "to", start)
 	}
-	x.end, x.lastEpoch = start, -1
+	x.end = start
+	x.lastEpoch = -1
 	return nil
 }

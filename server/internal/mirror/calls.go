@@ -84,7 +84,8 @@ func (m *Mirror) call(ctx context.Context, node int32, c *call) (*answer, error)
 	if err != nil {
 		return nil, handler.WithMessage(kerr.BrokerNotAvailable, "%v", err)
 	}
-	resp, a := untyped.(*kmsg.DescribeClusterResponse), new(answer)
+	resp := untyped.(*kmsg.DescribeClusterResponse)
+	a := new(answer)
 	if resp.ErrorCode != 0 && resp.ErrorMessage != nil {
 		code := kerr.TypedErrorForCode(resp.ErrorCode)
 		return nil, handler.WithMessage(code, "%s", *resp.ErrorMessage)
@@ -132,7 +133,8 @@ func (m *Mirror) answer(ctx context.Context, c *call) (a *answer, err error) {
 func (m *Mirror) callDirector(ctx context.Context, c *call) (*answer, error) {
 	if leader, _ := m.LeaderOf(cluster.MirrorSamples, 0); leader >= 0 {
 		return m.call(ctx, leader, c)
-	} else if problem := m.problem.Load(); problem != nil &&
+	}
+	if problem := m.problem.Load(); problem != nil &&
 		m.Image().Topic(cluster.MirrorSamples) == nil {
 		return nil, handler.WithMessage(kerr.LeaderNotAvailable, "%s", *problem)
 	}
@@ -140,12 +142,15 @@ func (m *Mirror) callDirector(ctx context.Context, c *call) (*answer, error) {
 }
 
 func (m *Mirror) poll(p *poll, a *answer) {
-	im, c := m.Image(), m.copier
+	im := m.Image()
+	c := m.copier
 	if im.Mirror().Phase != cluster.Copying {
 		return
 	}
 	c.mu.Lock()
-	if a.Problem, a.Lost = c.problem, m.lost.Load(); p.Complete.After(c.complete) {
+	a.Problem = c.problem
+	a.Lost = m.lost.Load()
+	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}
 	c.mu.Unlock()
@@ -158,16 +163,21 @@ func (m *Mirror) poll(p *poll, a *answer) {
 		s := &state{Key: k, Lag: time.Since(im.Mirror().Began)}
 		c.mu.Lock()
 		if copy := c.copies[k]; copy != nil && copy.epoch == epoch {
-			s.SourceStart, s.SourceEnd = copy.sourceStart, copy.sourceEnd
-			s.Lag, s.Reached = c.lagLocked(copy), copy.horizon < 0
-			s.Problem, s.Stopped = copy.problem, copy.stopped
+			s.SourceStart = copy.sourceStart
+			s.SourceEnd = copy.sourceEnd
+			s.Lag = c.lagLocked(copy)
+			s.Reached = copy.horizon < 0
+			s.Problem = copy.problem
+			s.Stopped = copy.stopped
 		}
 		c.mu.Unlock()
 		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 {
 			_ = replica.Mirror().Trim(start) // the next poll repeats it
 		}
 		o := replica.Offsets()
-		s.HW, s.End, s.Intact = o.HW, o.End, max(o.Start, replica.Mirror().History().Horizon)
+		s.HW = o.HW
+		s.End = o.End
+		s.Intact = max(o.Start, replica.Mirror().History().Horizon)
 		if open, err := openProducers(replica); err == nil {
 			for _, p := range open {
 				s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
@@ -204,7 +214,8 @@ func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = errors.New("there are too many records between two samples")
 		}
-		if a.States = append(a.States, &state{Key: k}); err != nil {
+		a.States = append(a.States, &state{Key: k})
+		if err != nil {
 			a.Failure = new(noteOf(topicError{t.Name, k.Index, err}))
 		} else if e != nil {
 			a.Excerpts = append(a.Excerpts, e)
@@ -224,7 +235,8 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 	m.sealing.Lock()
 	defer m.sealing.Unlock()
 	im := m.Image()
-	mirror, plan := im.Mirror(), planOf(im)
+	mirror := im.Mirror()
+	plan := planOf(im)
 	if mirror.Phase != cluster.Sealing {
 		return
 	}

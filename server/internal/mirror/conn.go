@@ -110,13 +110,15 @@ func (l *login) open(ctx context.Context, socket net.Conn, address string) (*con
 	if err != nil {
 		return nil, fmt.Errorf("it does not respond as a %s listener: %w", l.protocol, err)
 	}
-	if c.apis = resp.ApiKeys; l.sasl != nil {
+	c.apis = resp.ApiKeys
+	if l.sasl != nil {
 		start := time.Now()
 		lifetime, err := l.sasl.Login(ctx, c)
 		if err != nil {
 			c.close()
 			return nil, fmt.Errorf("the login has failed: %w", err)
-		} else if lifetime > 0 {
+		}
+		if lifetime > 0 {
 			c.expiry = start.Add(lifetime - lifetime/4)
 		}
 	}

@@ -12,7 +12,8 @@ import (
 
 const (
 	// The copier asks for the source's leaders at these intervals: with errors, and without.
-	minRefresh, maxRefresh = 100 * time.Millisecond, 2 * time.Second
+	minRefresh = 100 * time.Millisecond
+	maxRefresh = 2 * time.Second
 )
 
 // A copier copies the partitions that this node leads. It has a fetcher for each broker of the
@@ -76,7 +77,8 @@ func (c *copier) run(ctx context.Context) {
 			if fetchers[address] == nil {
 				f := &fetcher{copier: c, address: address, targets: make(chan []target, 1)}
 				fetching, stop := context.WithCancel(ctx)
-				fetchers[address], f.stop = f, stop
+				fetchers[address] = f
+				f.stop = stop
 				running.Go(func() { f.run(fetching) })
 			}
 			fetchers[address].setTargets(list)
@@ -109,7 +111,8 @@ func (c *copier) watchLayout(ctx context.Context, layouts chan<- *layout) {
 		l, err := c.source.describe(ctx)
 		took := min(time.Since(began), hedgeDelay)
 		c.mu.Lock()
-		if c.problem = ""; err != nil {
+		c.problem = ""
+		if err != nil {
 			c.problem = err.Error()
 		}
 		c.mu.Unlock()
@@ -132,7 +135,8 @@ func (c *copier) watchLayout(ctx context.Context, layouts chan<- *layout) {
 func (c *copier) assign(l *layout) map[string][]target {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	targets, copies := map[string][]target{}, make(map[key]*progress, len(c.copies))
+	targets := map[string][]target{}
+	copies := make(map[key]*progress, len(c.copies))
 	im := c.Image()
 	c.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		if im.Mirror().Phase != cluster.Copying {

@@ -74,7 +74,8 @@ func (c *cutter) raise(k key, end int64) {
 		if r.Marker == none || r.Marker >= c.ends[k] {
 			return
 		}
-		if c.passed[k]++; r.Producer == none {
+		c.passed[k]++
+		if r.Producer == none {
 			c.consume(r.Offsets)
 		} else if r.Commits && r.First != none {
 			c.keep(r.commit)
@@ -103,11 +104,13 @@ func (c *cutter) consume(offsets []position) {
 // outside transactions, among them the output of a group that has committed below the cut.
 func (c *cutter) result() *cut {
 	result := &cut{Time: c.from.Time, Ends: offsets{}, Starts: c.from.Starts}
-	completed, aborted := map[int64]bool{}, map[int64]bool{}
+	completed := map[int64]bool{}
+	aborted := map[int64]bool{}
 	for topic, ends := range c.to.Ends {
 		result.Ends[topic] = slices.Clone(ends)
 		for i := range ends {
-			k, end := key{topic, int32(i)}, &result.Ends[topic][i]
+			k := key{topic, int32(i)}
+			end := &result.Ends[topic][i]
 			if slices.Contains(c.to.Internal, topic) {
 				*end = c.end(k)
 			}
@@ -131,6 +134,7 @@ func (c *cutter) result() *cut {
 			}
 		}
 	}
-	result.Completed, result.Aborted = len(completed), len(aborted)
+	result.Completed = len(completed)
+	result.Aborted = len(aborted)
 	return result
 }

@@ -12,7 +12,12 @@ import (
 )
 
 // The model's topics. Each has two partitions.
-const logTopic, groupTopic, inTopic, outTopic = "log", "groups", "in", "out"
+const (
+	logTopic   = "log"
+	groupTopic = "groups"
+	inTopic    = "in"
+	outTopic   = "out"
+)
 
 // A model is a source whose producers advance one append at a time.
 type model struct {
@@ -66,7 +71,8 @@ func (m *model) step() {
 		t.records = []position{m.add(key{groupTopic, m.rng.Int32N(2)}, commit)}
 		m.plain = append(m.plain, t)
 		return
-	} else if len(p.steps) == 0 {
+	}
+	if len(p.steps) == 0 {
 		m.begin(p)
 	}
 	p.steps[0]()
@@ -116,13 +122,15 @@ func (m *model) begin(p *producer) {
 // poll reads up to the last stable offsets.
 func (m *model) poll(p *producer, t *txn) (offsets []position) {
 	for i := range p.position {
-		k, at := key{inTopic, int32(i)}, &p.position[i]
+		k := key{inTopic, int32(i)}
+		at := &p.position[i]
 		for log := m.logs[k]; *at < int64(len(log)); *at++ {
 			it := log[*at]
 			ends := func(o item) bool { return o.marker && o.txn == it.txn }
 			if !slices.ContainsFunc(log[*at:], ends) {
 				break
-			} else if !it.marker && it.txn.commits {
+			}
+			if !it.marker && it.txn.commits {
 				t.inputs = append(t.inputs, position{k, *at})
 			}
 		}
@@ -162,13 +170,17 @@ func (m *model) sample() *sample {
 
 // excerpt does what scanner.read does.
 func (m *model) excerpt(k key, from, to int64, cold bool) *excerpt {
-	e, open := &excerpt{Key: k}, map[int64]*run{}
+	e := &excerpt{Key: k}
+	open := map[int64]*run{}
 	for offset, it := range m.logs[k][:to] {
-		offset, t, p := int64(offset), it.txn, it.txn.producer
+		offset := int64(offset)
+		t := it.txn
+		p := it.txn.producer
 		if offset < from && (!cold || it.kind != "commit" || slices.ContainsFunc(
 			m.logs[k][offset+1:from], func(o item) bool { return o.txn.producer == p })) {
 			continue
-		} else if it.kind != "" {
+		}
+		if it.kind != "" {
 			ev := event{Offset: offset, ID: fmt.Append(nil, p.id), Aborts: it.kind == "abort"}
 			if it.kind == "commit" && p.counted {
 				ev.Commit = &commit{
@@ -180,7 +192,8 @@ func (m *model) excerpt(k key, from, to int64, cold bool) *excerpt {
 			}
 			e.Events = append(e.Events, ev)
 			continue
-		} else if p.id == none {
+		}
+		if p.id == none {
 			e.Runs = append(e.Runs, &run{
 				Producer: none, First: offset, End: offset + 1, Marker: offset, Offsets: it.offsets,
 			})
@@ -189,11 +202,20 @@ func (m *model) excerpt(k key, from, to int64, cold bool) *excerpt {
 		if open[p.id] == nil {
 			open[p.id] = &run{Producer: p.id, First: none, Marker: none}
 		}
-		if r := open[p.id]; it.marker {
-			r.Marker, r.MarkerEpoch, r.Commits = offset, it.epoch, t.commits
-			e.Runs, open[p.id] = append(e.Runs, r), nil
-		} else if r.Epoch, r.End, r.Offsets = it.epoch, offset+1, it.offsets; r.First == none {
-			r.First = offset
+		r := open[p.id]
+		if it.marker {
+			r.Marker = offset
+			r.MarkerEpoch = it.epoch
+			r.Commits = t.commits
+			e.Runs = append(e.Runs, r)
+			open[p.id] = nil
+		} else {
+			r.Epoch = it.epoch
+			r.End = offset + 1
+			r.Offsets = it.offsets
+			if r.First == none {
+				r.First = offset
+			}
 		}
 	}
 	for _, p := range m.producers {
@@ -244,7 +266,8 @@ func (m *model) check(c *cut, floor offsets) error {
 		for _, at := range t.records {
 			if m.visible(c, at) != kept {
 				return fmt.Errorf("transaction %d is torn at %v", i, at)
-			} else if t.commits && !kept && at.Offset < floor.of(at.Key) {
+			}
+			if t.commits && !kept && at.Offset < floor.of(at.Key) {
 				return fmt.Errorf("%v is removed, and may have superseded another record", at)
 			}
 			for _, o := range m.logs[at.Key][at.Offset].offsets {
@@ -263,7 +286,8 @@ func (m *model) check(c *cut, floor offsets) error {
 }
 
 func TestCutsTearNothing(t *testing.T) {
-	seeds, cuts := testenv.Size[uint64](200, 2000), uint64(0)
+	seeds := testenv.Size[uint64](200, 2000)
+	cuts := uint64(0)
 	for seed := range seeds {
 		m := &model{rng: rand.New(rand.NewPCG(seed, 0)), logs: map[key][]item{}}
 		m.repeats = seed%2 == 0
@@ -283,10 +307,12 @@ func TestCutsTearNothing(t *testing.T) {
 			next := m.sample()
 			excerpts := m.excerpts(l.Sample.Ends, next.Ends, !l.Warm)
 			stored, err := json.Marshal(l.advance(next, excerpts))
-			if l = new(ledger); err == nil {
+			l = new(ledger)
+			if err == nil {
 				err = json.Unmarshal(stored, l)
 			}
-			if floor, _ := l.limits(); err == nil && l.Cut != nil {
+			floor, _ := l.limits()
+			if err == nil && l.Cut != nil {
 				err = m.check(l.Cut, floor)
 			}
 			if err != nil {

@@ -19,7 +19,8 @@ import (
 
 const (
 	// The intervals are longer for a source that is slow to describe.
-	sampleInterval, settingsInterval = time.Second, 5 * time.Second
+	sampleInterval   = time.Second
+	settingsInterval = 5 * time.Second
 	// sampleTimeout is when a sample that is not copied gives way to a newer one.
 	sampleTimeout = time.Minute
 )
@@ -67,7 +68,8 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	defer m.director.CompareAndSwap(d, nil)
 	for wait := time.Duration(0); ; <-d.turn {
 		sleep(ctx, wait)
-		if d.turn <- (struct{}{}); ctx.Err() != nil {
+		d.turn <- (struct{}{})
+		if ctx.Err() != nil {
 			return // with the turn, so that no promotion outlives the term
 		}
 		round, interrupt := context.WithCancel(ctx)
@@ -100,7 +102,8 @@ func (d *director) round(ctx context.Context) time.Duration {
 		(d.next == nil || began.Sub(d.next.Time) > sampleTimeout) {
 		s, err := d.sample(ctx, asConsumer, polled.trimmed())
 		if err == nil {
-			d.next, d.nextOffsets = s, d.inventory.offsets
+			d.next = s
+			d.nextOffsets = d.inventory.offsets
 			d.sampleDue = began.Add(max(sampleInterval, 2*time.Since(began)))
 		} else {
 			d.sampleDue = time.Now().Add(sampleInterval / 4)
@@ -110,7 +113,8 @@ func (d *director) round(ctx context.Context) time.Duration {
 	}
 	if d.next != nil {
 		return min(max(time.Since(d.next.Time)/2, 50*time.Millisecond), sampleInterval)
-	} else if d.settingsErr != nil {
+	}
+	if d.settingsErr != nil {
 		return sampleInterval
 	}
 	return min(time.Until(d.sampleDue), sampleInterval)
@@ -138,12 +142,16 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 	s := &sample{Time: time.Now(), Starts: starts, Ends: offsets{}}
 	var log, internal, data []string
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
-		switch id := l.topics[name].id.String(); {
+		id := l.topics[name].id.String()
+		switch {
 		case d.inventory.hidden[name]:
 		case name == cluster.TransactionState:
-			log, s.Log, s.Internal = []string{name}, id, append(s.Internal, id)
+			log = []string{name}
+			s.Log = id
+			s.Internal = append(s.Internal, id)
 		case cluster.IsInternal(name):
-			internal, s.Internal = append(internal, name), append(s.Internal, id)
+			internal = append(internal, name)
+			s.Internal = append(s.Internal, id)
 		default:
 			data = append(data, name)
 		}
@@ -151,7 +159,8 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 	for i, names := range [][]string{log, internal, data, log} {
 		if err := d.source.readOffsets(ctx, l, names, as, latest, s.Ends); err != nil {
 			return nil, err
-		} else if i == 0 {
+		}
+		if i == 0 {
 			s.Before = s.Ends[s.Log]
 		}
 	}
@@ -175,7 +184,8 @@ func (d *director) compareTopics(l *layout) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
-		from, t := l.topics[name], im.Topic(name)
+		from := l.topics[name]
+		t := im.Topic(name)
 		if !d.inventory.hidden[name] &&
 			(t == nil || t.ID != from.id || len(t.Partitions) != len(from.leaders)) {
 			return topicError{name, -1, errors.New("it is not set up on the mirror yet")}
@@ -226,7 +236,8 @@ func (m *Mirror) callAll(ctx context.Context, c *call, timeout time.Duration) *c
 			if t := all.im.TopicByID(topicID); t != nil &&
 				uint(s.Key.Index) < uint(len(t.Partitions)) &&
 				t.Partitions[s.Key.Index].Leader == id {
-				all.states[s.Key], s.node = s, id
+				all.states[s.Key] = s
+				s.node = id
 			}
 		}
 	}
@@ -276,7 +287,8 @@ func (c *census) trimmed() (names []string) {
 
 func (d *director) pollAll(ctx context.Context, l *ledger) *census {
 	p := &poll{Complete: d.Image().Mirror().Began}
-	if p.Floor, p.Starts = l.limits(); l.Sample != nil {
+	p.Floor, p.Starts = l.limits()
+	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 	}
 	return d.callAll(ctx, &call{Poll: p}, pollTimeout)
@@ -316,11 +328,14 @@ func (d *director) record(ctx context.Context) *census {
 		}
 	}
 	next.Groups = d.inventory.groups
-	if next.Offsets = d.nextOffsets; d.weaker(next) != nil {
-		next.Cut, next.NoCut = nil, "the source hides its internal topics"
+	next.Offsets = d.nextOffsets
+	if d.weaker(next) != nil {
+		next.Cut = nil
+		next.NoCut = "the source hides its internal topics"
 	}
 	if err := d.store(ctx, next); err == nil {
-		d.ledger, d.next = next, nil
+		d.ledger = next
+		d.next = nil
 		d.publish()
 	}
 	return polled

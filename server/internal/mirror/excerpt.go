@@ -101,8 +101,11 @@ type scanner struct {
 
 // read returns the excerpt of a partition, or nil if that is empty.
 func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
-	from, to, history := s.From.of(k), s.To.of(k), replica.Mirror().History()
-	start, isLog := replica.Offsets().Start, replica.Topic() == cluster.TransactionState
+	from := s.From.of(k)
+	to := s.To.of(k)
+	history := replica.Mirror().History()
+	start := replica.Offsets().Start
+	isLog := replica.Topic() == cluster.TransactionState
 	switch {
 	case !s.To.has(k):
 		return nil, nil
@@ -115,7 +118,9 @@ func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
 		start = from
 	}
 	e := &excerpt{Key: k}
-	open, earlier, next := map[int64]*run{}, map[string]event{}, from
+	open := map[int64]*run{}
+	earlier := map[string]event{}
+	next := from
 	for b, err := range replica.Batches(start) {
 		if err == nil {
 			err = s.ctx.Err()
@@ -132,14 +137,16 @@ func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
 		}
 		if h.BaseOffset >= to {
 			break
-		} else if isLog {
+		}
+		if isLog {
 			err = s.addEvents(e, earlier, b, from)
 		} else {
 			err = s.addRun(e, open, b, replica.Topic() == cluster.ConsumerOffsets)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("offset %d: %w", h.BaseOffset, err)
-		} else if s.items > maxExcerptItems {
+		}
+		if s.items > maxExcerptItems {
 			return nil, errors.New("there are too many transactions between two samples")
 		}
 	}
@@ -168,19 +175,25 @@ func (s *scanner) addRun(e *excerpt, open map[int64]*run, b protocol.Batch, ofGr
 	if h.Control() {
 		marker, ok, err := controlmarkers.Decode(b)
 		if ok {
-			r.Marker, r.MarkerEpoch, r.Commits = h.BaseOffset, h.ProducerEpoch, marker.Commit
+			r.Marker = h.BaseOffset
+			r.MarkerEpoch = h.ProducerEpoch
+			r.Commits = marker.Commit
 			e.Runs = append(e.Runs, r)
 			delete(open, h.ProducerID)
 		}
 		return err
 	}
-	if r.Epoch, r.End = h.ProducerEpoch, h.LastOffset()+1; r.First == none {
+	r.Epoch = h.ProducerEpoch
+	r.End = h.LastOffset() + 1
+	if r.First == none {
 		r.First = h.BaseOffset
 	}
 	if h.Transactional() {
 		open[h.ProducerID] = r
 	} else {
-		r.Producer, r.Marker, e.Runs = none, h.BaseOffset, append(e.Runs, r)
+		r.Producer = none
+		r.Marker = h.BaseOffset
+		e.Runs = append(e.Runs, r)
 	}
 	if !ofGroups {
 		return nil
@@ -189,7 +202,8 @@ func (s *scanner) addRun(e *excerpt, open map[int64]*run, b protocol.Batch, ofGr
 		var k kmsg.OffsetCommitKey
 		if !commitsOffset(rec) {
 			return nil
-		} else if err := k.ReadFrom(rec.Key); err != nil {
+		}
+		if err := k.ReadFrom(rec.Key); err != nil {
 			return err
 		}
 		if t := s.im.Topic(k.Topic); t != nil {
@@ -216,7 +230,8 @@ func (s *scanner) addEvents(
 		v := kmsg.NewTxnMetadataValue()
 		if len(rec.Key) < 2 || binary.BigEndian.Uint16(rec.Key) != 0 || k.ReadFrom(rec.Key) != nil {
 			return nil // a coordinator skips it too
-		} else if rec.Value != nil {
+		}
+		if rec.Value != nil {
 			if err := v.ReadFrom(rec.Value); err != nil {
 				return err
 			}
@@ -227,9 +242,13 @@ func (s *scanner) addEvents(
 			ev.Commit = s.commitOf(&v)
 		}
 		if offset >= from {
-			e.Events, s.items = append(e.Events, ev), s.items+1
-		} else if earlier[k.TransactionalID] = ev; ev.Commit == nil {
-			delete(earlier, k.TransactionalID)
+			e.Events = append(e.Events, ev)
+			s.items++
+		} else {
+			earlier[k.TransactionalID] = ev
+			if ev.Commit == nil {
+				delete(earlier, k.TransactionalID)
+			}
 		}
 		return nil
 	})
@@ -237,7 +256,8 @@ func (s *scanner) addEvents(
 
 func (s *scanner) commitOf(v *kmsg.TxnMetadataValue) *commit {
 	c := &commit{Producer: v.ProducerID, Epoch: v.ProducerEpoch}
-	if c.Counted = v.ClientTransactionVersion < controlmarkers.TransactionV2; !c.Counted {
+	c.Counted = v.ClientTransactionVersion < controlmarkers.TransactionV2
+	if !c.Counted {
 		return c
 	}
 	for _, listed := range v.Topics {

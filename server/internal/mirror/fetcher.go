@@ -18,13 +18,15 @@ const (
 	// pollTime is how long the source may hold a fetch, and so how long a new partition waits.
 	pollTime = 200 * time.Millisecond
 	// A failure is retried after a quarter of the time that it has lasted, within these bounds.
-	minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
 	// graceTime is how long a failure that may end by itself is not reported. A partition that has
 	// stopped is tried again at that interval.
 	graceTime = 5 * time.Second
 	// Up to sharers partitions that are behind share a response. An append of largeAppend bytes
 	// gets a goroutine.
-	sharers, largeAppend = 4, 256 << 10
+	sharers     = 4
+	largeAppend = 256 << 10
 )
 
 // A fetcher copies partitions from one broker of the source, as a consumer at read_uncommitted
@@ -90,7 +92,8 @@ func (f *fetcher) run(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			failing = time.Time{}
 			continue
-		} else if failing.IsZero() {
+		}
+		if failing.IsZero() {
 			failing = time.Now()
 		}
 		f.sessionEpoch = 0
@@ -109,7 +112,9 @@ func backoff(since time.Time) time.Duration {
 
 func (f *fetcher) adopt(list []target) {
 	old := f.byID
-	f.slots, f.byID, f.sessionEpoch = nil, map[slotKey]*slot{}, 0
+	f.slots = nil
+	f.byID = map[slotKey]*slot{}
+	f.sessionEpoch = 0
 	for _, t := range list {
 		k := slotKey{id: t.replica.TopicID(), index: t.replica.Index()}
 		x := old[k]
@@ -117,7 +122,8 @@ func (f *fetcher) adopt(list []target) {
 			x = &slot{target: t}
 		}
 		f.slots = append(f.slots, x)
-		f.byID[k], f.byID[slotKey{name: t.replica.Topic(), index: k.index}] = x, x
+		f.byID[k] = x
+		f.byID[slotKey{name: t.replica.Topic(), index: k.index}] = x
 	}
 }
 
@@ -125,8 +131,11 @@ func (f *fetcher) adopt(list []target) {
 func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if !f.conn.usable() || f.doubted {
 		f.conn.close()
-		f.doubted, f.opened, f.sessionEpoch = false, time.Now(), 0
-		if f.conn, err = f.source.connect(ctx, f.address); err != nil {
+		f.doubted = false
+		f.opened = time.Now()
+		f.sessionEpoch = 0
+		f.conn, err = f.source.connect(ctx, f.address)
+		if err != nil {
 			return err
 		}
 		f.conn.reuse = true
@@ -144,7 +153,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if f.session, f.sessionEpoch = resp.SessionID, f.sessionEpoch%math.MaxInt32+1; f.session == 0 {
+	f.session = resp.SessionID
+	f.sessionEpoch = f.sessionEpoch%math.MaxInt32 + 1
+	if f.session == 0 {
 		f.sessionEpoch = 0
 	}
 	now := time.Now()
@@ -170,20 +181,23 @@ func (f *fetcher) applyAll(resp *kmsg.FetchResponse, now time.Time) (outOfRange 
 			case x == nil || x.applied || x.follower == nil:
 				continue
 			case p.ErrorCode == kerr.OffsetOutOfRange.Code:
-				x.atEnd, outOfRange = false, append(outOfRange, x)
+				x.atEnd = false
+				outOfRange = append(outOfRange, x)
 				continue
 			case len(p.RecordBatches) >= largeAppend:
 				appending.Go(func() { x.err = f.apply(x, p, now) })
 			default:
 				x.err = f.apply(x, p, now)
 			}
-			x.applied, applied = true, append(applied, x)
+			x.applied = true
+			applied = append(applied, x)
 		}
 	}
 	appending.Wait()
 	f.behind = 0
 	for _, x := range applied {
-		if f.finish(x, x.err, now); x.err == nil && !x.atEnd {
+		f.finish(x, x.err, now)
+		if x.err == nil && !x.atEnd {
 			f.behind++
 		}
 		x.applied = false
@@ -197,13 +211,16 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 		f.sessionEpoch = 0
 	}
 	req := kmsg.NewPtrFetchRequest()
-	req.SessionID, req.SessionEpoch = f.session, f.sessionEpoch
-	req.MinBytes, req.MaxWaitMillis = 1, int32(pollTime.Milliseconds())
+	req.SessionID = f.session
+	req.SessionEpoch = f.sessionEpoch
+	req.MinBytes = 1
+	req.MaxWaitMillis = int32(pollTime.Milliseconds())
 	req.MaxBytes = int32(min(f.Limit("replica.fetch.response.max.bytes"), maxResponseBytes/2))
 	listed := f.moved
 	if f.sessionEpoch == 0 && len(f.slots) > 0 {
 		// Without a session, the first partitions could starve the others.
-		f.turn, f.nextRetry = (f.turn+1)%len(f.slots), time.Time{}
+		f.turn = (f.turn + 1) % len(f.slots)
+		f.nextRetry = time.Time{}
 		listed = slices.Concat(f.slots[f.turn:], f.slots[:f.turn])
 	}
 	for _, x := range listed {
@@ -215,9 +232,11 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 				kmsg.FetchRequestTopic{Topic: x.replica.Topic(), TopicID: x.replica.TopicID()})
 		}
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch = x.replica.Index(), x.sourceEpoch
+		p.Partition = x.replica.Index()
+		p.CurrentLeaderEpoch = x.sourceEpoch
 		p.PartitionMaxBytes = req.MaxBytes / int32(min(max(f.behind, 1), sharers))
-		if p.FetchOffset = x.end; !x.unchecked {
+		p.FetchOffset = x.end
+		if !x.unchecked {
 			p.LastFetchedEpoch = x.lastEpoch
 		}
 		t := &req.Topics[len(req.Topics)-1]
@@ -233,7 +252,10 @@ func (f *fetcher) resume(x *slot, now time.Time) bool {
 		follower := x.replica.Mirror().Follower(x.epoch)
 		at, err := follower.Position()
 		if err == nil {
-			x.follower, x.end, x.lastEpoch, x.retryAt = follower, at.End, at.LastEpoch, time.Time{}
+			x.follower = follower
+			x.end = at.End
+			x.lastEpoch = at.LastEpoch
+			x.retryAt = time.Time{}
 		} else {
 			f.finish(x, err, now)
 		}
@@ -247,13 +269,18 @@ func (f *fetcher) resume(x *slot, now time.Time) bool {
 // finish records the outcome of a partition. After an error it leaves the session for a while.
 func (f *fetcher) finish(x *slot, err error, now time.Time) {
 	if err == nil {
-		x.failing, f.moved = time.Time{}, append(f.moved, x)
+		x.failing = time.Time{}
+		f.moved = append(f.moved, x)
 		return
-	} else if x.failing.IsZero() {
+	}
+	if x.failing.IsZero() {
 		x.failing = now
 	}
-	x.follower, x.atEnd, x.retryAt = nil, false, now.Add(backoff(x.failing))
-	if f.sessionEpoch = 0; errors.As(err, new(stopError)) {
+	x.follower = nil
+	x.atEnd = false
+	x.retryAt = now.Add(backoff(x.failing))
+	f.sessionEpoch = 0
+	if errors.As(err, new(stopError)) {
 		x.retryAt = now.Add(graceTime)
 	} else {
 		f.doubted = f.doubted || min(now.Sub(x.failing), now.Sub(f.opened)) > maxRefresh
@@ -269,11 +296,13 @@ func (f *fetcher) report(x *slot, since time.Time, err error) {
 	defer f.mu.Unlock()
 	if !stopped && (x.stopped || time.Since(since) < graceTime) {
 		return
-	} else if stopped && !x.stopped {
+	}
+	if stopped && !x.stopped {
 		f.log.Error("the copy of a partition has stopped",
 			"topic", x.replica.Topic(), "partition", x.replica.Index(), "err", err)
 	}
-	x.problem, x.stopped = err.Error(), stopped
+	x.problem = err.Error()
+	x.stopped = stopped
 }
 
 // noteIdle notes that the partitions which an incremental response has left out are caught up.
@@ -286,7 +315,8 @@ func (f *fetcher) noteIdle(now time.Time) {
 	defer f.mu.Unlock()
 	for _, x := range f.slots {
 		if x.atEnd {
-			x.caughtUp, x.current = now, f.asked
+			x.caughtUp = now
+			x.current = f.asked
 		}
 	}
 }

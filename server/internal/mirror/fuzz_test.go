@@ -10,7 +10,8 @@ import (
 
 // FuzzBatches gives the copier and the scanner whatever a source may send.
 func FuzzBatches(f *testing.F) {
-	key, value := []byte{0, 0, 0, 1, 'a'}, make([]byte, 40)
+	key := []byte{0, 0, 0, 1, 'a'}
+	value := make([]byte, 40)
 	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{ProducerID: 1},
 		[]protocol.Record{{Key: key, Value: value}})
 	if err != nil {
@@ -19,11 +20,13 @@ func FuzzBatches(f *testing.F) {
 	f.Add(append([]byte(batch), batch[:30]...))
 	f.Fuzz(func(t *testing.T, records []byte) {
 		n, _, _ := inspect(records, 0, -1, 100_000, time.Unix(1<<31, 0))
-		s, e := &scanner{im: new(cluster.Image)}, new(excerpt)
+		s := &scanner{im: new(cluster.Image)}
+		e := new(excerpt)
 		for rest := records[:n]; len(rest) > 0; {
 			var b protocol.Batch
 			var err error
-			if b, rest, err = protocol.SplitBatch(rest); err != nil {
+			b, rest, err = protocol.SplitBatch(rest)
+			if err != nil {
 				t.Fatalf("a part of a batch is accepted: %v", err)
 			}
 			_ = s.addRun(e, map[int64]*run{}, b, true)

@@ -95,7 +95,8 @@ func (l *ledger) limits() (floor, starts offsets) {
 	if l.Sample == nil {
 		return nil, nil
 	}
-	floor, starts = offsets{}, l.Sample.Starts
+	floor = offsets{}
+	starts = l.Sample.Starts
 	for topic, ends := range l.Sample.Ends {
 		floor[topic] = slices.Clone(ends)
 		if l.Cut != nil && topic != l.Sample.Log {
@@ -137,9 +138,11 @@ func (l *ledger) advance(next *sample, excerpts []*excerpt) *ledger {
 		w.addOpen(e)
 	}
 	result := l.restart(next, nil, l.NoCut)
-	if result.Warm = true; l.Warm {
+	result.Warm = true
+	if l.Warm {
 		c, err := w.cut()
-		if result.NoCut = ""; err != nil {
+		result.NoCut = ""
+		if err != nil {
 			result.NoCut = err.Error()
 		} else {
 			result.Cut = c
@@ -150,14 +153,17 @@ func (l *ledger) advance(next *sample, excerpts []*excerpt) *ledger {
 	for _, c := range w.commits {
 		if !next.precedes(c.Shard, c.Completed) {
 			c.Doubtful = c.Counted && (!l.Warm || w.doubts[epoch{c.Producer, c.Epoch}])
-			c.previous, c.runs, c.kept = nil, nil, false
+			c.previous = nil
+			c.runs = nil
+			c.kept = false
 			result.Commits = append(result.Commits, c)
 		}
 	}
 	for _, k := range w.keys() {
 		e := &excerpt{Key: k}
 		for _, r := range w.runs[k] {
-			if result.Transactional = result.Transactional || r.Producer != none; r.Marker == none {
+			result.Transactional = result.Transactional || r.Producer != none
+			if r.Marker == none {
 				e.Runs = append(e.Runs, openRun(r.Producer, r.Epoch, r.First))
 			}
 		}
@@ -194,7 +200,8 @@ func (w *window) keys() []key {
 
 // addCommits applies the records of a partition of the transaction log.
 func (w *window) addCommits(e *excerpt) {
-	pending, void := map[string]*commit{}, map[*commit]bool{}
+	pending := map[string]*commit{}
+	void := map[*commit]bool{}
 	for i := 0; i < len(w.commits) && len(e.Events) > 0; i++ {
 		if c := w.commits[i]; c.Shard == e.Key.Index && c.Completed == none {
 			pending[string(c.ID)] = c
@@ -207,9 +214,13 @@ func (w *window) addCommits(e *excerpt) {
 		} else if c != nil {
 			c.Completed = ev.Offset
 		}
-		if pending[string(ev.ID)] = ev.Commit; ev.Commit != nil {
+		pending[string(ev.ID)] = ev.Commit
+		if ev.Commit != nil {
 			c := ev.Commit
-			c.ID, c.Shard, c.Prepared, c.Completed = ev.ID, e.Key.Index, ev.Offset, none
+			c.ID = ev.ID
+			c.Shard = e.Key.Index
+			c.Prepared = ev.Offset
+			c.Completed = none
 			w.commits = append(w.commits, c)
 		}
 	}
@@ -230,7 +241,8 @@ func (w *window) addOpen(e *excerpt) {
 		case i < 0:
 			w.runs[e.Key] = append(runs, openRun(open.Producer, open.Epoch, open.First))
 		case runs[i].First == none:
-			runs[i].First, runs[i].Epoch = open.First, open.Epoch
+			runs[i].First = open.First
+			runs[i].Epoch = open.Epoch
 		default:
 			runs[i].First = min(runs[i].First, open.First)
 		}
@@ -243,11 +255,15 @@ func (w *window) identify() (err error) {
 		epoch
 		key key
 	}
-	first, last := map[epoch]*commit{}, map[string]*commit{}
-	commits, markers := map[series][]*commit{}, map[series][]*run{}
+	first := map[epoch]*commit{}
+	last := map[string]*commit{}
+	commits := map[series][]*commit{}
+	markers := map[series][]*run{}
 	for _, c := range w.commits {
 		e := epoch{c.Producer, c.Epoch}
-		c.previous, last[string(c.ID)], first[e] = last[string(c.ID)], c, cmp.Or(first[e], c)
+		c.previous = last[string(c.ID)]
+		last[string(c.ID)] = c
+		first[e] = cmp.Or(first[e], c)
 		if c.Doubtful {
 			w.doubts[e] = true
 		}
@@ -257,9 +273,11 @@ func (w *window) identify() (err error) {
 	}
 	for k, runs := range w.runs {
 		for _, r := range runs {
-			if e := (epoch{r.Producer, r.MarkerEpoch}); r.Commits && r.First != none &&
+			e := epoch{r.Producer, r.MarkerEpoch}
+			if r.Commits && r.First != none &&
 				r.MarkerEpoch > r.Epoch { // in version 2, the epoch names the transaction
-				if r.commit = first[e]; r.commit == nil {
+				r.commit = first[e]
+				if r.commit == nil {
 					w.doubts[e] = true
 				}
 			} else if r.Commits {
@@ -274,14 +292,16 @@ func (w *window) identify() (err error) {
 	}
 	for s, list := range markers {
 		n, ok := w.count(list, commits[s], s.key)
-		if commits[s] = commits[s][n:]; !ok && w.to.Ends.has(s.key) {
+		commits[s] = commits[s][n:]
+		if !ok && w.to.Ends.has(s.key) {
 			w.doubts[s.epoch] = true
 		}
 	}
 	for k, runs := range w.runs {
 		for _, r := range runs {
 			unmarked := commits[series{epoch{r.Producer, r.Epoch}, k}]
-			if c := first[epoch{r.Producer, r.Epoch + 1}]; r.Marker == none && len(unmarked) > 0 {
+			c := first[epoch{r.Producer, r.Epoch + 1}]
+			if r.Marker == none && len(unmarked) > 0 {
 				r.commit = unmarked[0]
 			} else if r.Marker == none && c != nil && !c.Counted {
 				r.commit = c

@@ -87,12 +87,14 @@ func (m *Mirror) Begin(ctx context.Context) (err error) {
 	im := m.Image()
 	if im.Mirror().Phase != cluster.NoMirror {
 		return nil
-	} else if im.NumTopics() > 0 {
+	}
+	if im.NumTopics() > 0 {
 		return fmt.Errorf("a mirror must begin empty, and this cluster has topics: remove %s, or "+
 			"start with empty log directories", setting)
 	}
 	begun := cluster.Mirror{Phase: cluster.Copying, Began: time.Now().UTC()}
-	if _, err = m.change(ctx, cluster.MirrorChange{Next: begun}); err != nil &&
+	_, err = m.change(ctx, cluster.MirrorChange{Next: begun})
+	if err != nil &&
 		m.Barrier(ctx) == nil && m.Mirroring() {
 		return nil // another node was first
 	}
@@ -138,7 +140,8 @@ func (m *Mirror) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		_, applied := m.Applied()
 		im := m.Image()
-		phase, samples := im.Mirror().Phase, im.Topic(cluster.MirrorSamples)
+		phase := im.Mirror().Phase
+		samples := im.Topic(cluster.MirrorSamples)
 		var retry <-chan time.Time
 		if im.Mirroring() || phase == cluster.Promoted && samples != nil {
 			retry = time.After(time.Second) // a replica also moves without a new image
@@ -179,10 +182,12 @@ func (t *task) ensure(
 ) {
 	if role == t.role {
 		return
-	} else if t.role != nil {
+	}
+	if t.role != nil {
 		t.stop()
 	}
-	if t.role = role; role != nil {
+	t.role = role
+	if role != nil {
 		ctx, t.stop = context.WithCancel(ctx)
 		wg.Go(func() { run(ctx) })
 	}
@@ -229,7 +234,8 @@ func (m *Mirror) leader(t *cluster.Topic, index int32) *partition.Partition {
 	replica := m.Replicas.GetByID(t.ID, index)
 	if replica == nil {
 		return nil
-	} else if _, err := replica.Leader().Offsets(p.LeaderEpoch); err != nil {
+	}
+	if _, err := replica.Leader().Offsets(p.LeaderEpoch); err != nil {
 		return nil
 	}
 	return replica

@@ -31,7 +31,8 @@ type groupOffset struct {
 // listGroups returns the address of each group's coordinator. A broker that fails matters only if
 // the offsets depend on it.
 func (c *settingsCopy) listGroups() (map[string]string, error) {
-	groups, needed := map[string]string{}, c.Image().Topic(cluster.ConsumerOffsets) == nil
+	groups := map[string]string{}
+	needed := c.Image().Topic(cluster.ConsumerOffsets) == nil
 	addresses := c.layout.addresses()
 	lists := make([][]kmsg.ListGroupsResponseGroup, len(addresses))
 	err := each(addresses, func(address string) error {
@@ -89,11 +90,14 @@ func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
 // appendOffsets appends the offsets that belong to a partition of __consumer_offsets, one record
 // each, after those that it has.
 func appendOffsets(replica *partition.Partition, epoch, partitions int32, all []groupOffset) error {
-	end, now := replica.Offsets().End, time.Now()
+	end := replica.Offsets().End
+	now := time.Now()
 	for _, o := range all {
 		if protocol.CoordinatorPartition(string(o.Group), partitions) != replica.Index() {
 			continue
-		} else if end--; end >= 0 {
+		}
+		end--
+		if end >= 0 {
 			continue
 		}
 		key := kmsg.OffsetCommitKey{

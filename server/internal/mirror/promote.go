@@ -42,20 +42,23 @@ func (m *Mirror) Promote(ctx context.Context, r *network.Request, how report.Pro
 	p := planOf(m.Image()).Promotion
 	if p.Phase == "" {
 		return nil, refusef("This cluster is not a mirror.")
-	} else if p.Phase != report.MirrorPromoted {
+	}
+	if p.Phase != report.MirrorPromoted {
 		switch a, err := m.callDirector(ctx, &call{Promote: &how}); {
 		case errors.Is(err, kerr.InvalidRequest):
 			return nil, err
 		case err != nil: // the director may have decided before it failed
 			_ = m.Barrier(ctx)
-			if p = planOf(m.Image()).Promotion; p.Phase != report.MirrorPromoted {
+			p = planOf(m.Image()).Promotion
+			if p.Phase != report.MirrorPromoted {
 				p.Waiting = notes{noteOf(err)}
 			}
 		default:
 			p = *a.Promotion
 		}
 	}
-	p.Waiting, p.Late = m.visible(r, p.Waiting), m.visible(r, p.Late)
+	p.Waiting = m.visible(r, p.Waiting)
+	p.Late = m.visible(r, p.Late)
 	return p, nil
 }
 
@@ -86,7 +89,8 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 		if how.Force && err != nil && d.store(ctx, d.ledger) != nil {
 			return nil, errNoDirector
 		}
-		if p.Phase = report.MirrorCopying; err != nil || p.Waiting != nil || how.DryRun {
+		p.Phase = report.MirrorCopying
+		if err != nil || p.Waiting != nil || how.DryRun {
 			return &p.Promotion, err
 		}
 		if err := d.decide(ctx, p, cuts); err != nil {
@@ -122,30 +126,36 @@ func (d *director) planMove(ctx context.Context, how report.Promote) (p plan, _ 
 	}
 	still := time.Duration(how.StillMillis) * time.Millisecond
 	s, waiting := d.awaitStill(ctx, still)
-	if p.Weaker = d.weaker(d.ledger); waiting != nil {
+	p.Weaker = d.weaker(d.ledger)
+	if waiting != nil {
 		return wait(waiting...)
 	}
 	d.needsStable = true
 	d.settingsErr = d.copySettings(ctx)
-	if d.needsStable = false; d.settingsErr != nil {
+	d.needsStable = false
+	if d.settingsErr != nil {
 		return wait(noteOf(d.settingsErr))
-	} else if d.inventory.problems != nil {
+	}
+	if d.inventory.problems != nil {
 		return wait(d.inventory.problems...)
-	} else if d.inventory.time.Sub(d.offsetsStill) < still && d.inventory.offsets != nil {
+	}
+	if d.inventory.time.Sub(d.offsetsStill) < still && d.inventory.offsets != nil {
 		return wait(report.MirrorNote{Text: "a group still commits offsets"})
 	}
 	// A partition that has reached the source's end since then has not diverged from it.
 	var polled *census
 	for began := time.Now(); ; {
 		polled = d.pollAll(ctx, d.ledger)
-		if waiting = polled.lacks(s); waiting == nil {
+		waiting = polled.lacks(s)
+		if waiting == nil {
 			waiting = polled.unless(func(p *state) bool {
 				return p.Reached && p.Lag <= time.Since(d.still)
 			}, "it has not heard from the source")
 		}
 		if waiting == nil {
 			break
-		} else if time.Since(began) > attemptTime || !sleep(ctx, pollInterval) {
+		}
+		if time.Since(began) > attemptTime || !sleep(ctx, pollInterval) {
 			return wait(waiting...)
 		}
 	}
@@ -154,10 +164,12 @@ func (d *director) planMove(ctx context.Context, how report.Promote) (p plan, _ 
 	if p.Weaker != nil && (open != nil || d.inventory.unstable) {
 		return wait(report.MirrorNote{Text: "a transaction is open, which cannot continue here"})
 	}
-	if waiting = d.confirmEnds(ctx, s); waiting != nil {
+	waiting = d.confirmEnds(ctx, s)
+	if waiting != nil {
 		return wait(waiting...)
 	}
-	p.Groups, p.Offsets = d.inventory.groups, d.inventory.offsets
+	p.Groups = d.inventory.groups
+	p.Offsets = d.inventory.offsets
 	p.OpenTransactions = producersIn(open)
 	end := func(_ *cluster.Topic, k key) int64 { return s.Ends.of(k) }
 	return p, newDecision(polled.im, end), nil
@@ -189,15 +201,18 @@ func (d *director) awaitStill(
 ) (s *sample, waiting []report.MirrorNote) {
 	waiting = notes{{Text: "the source has not stood still for long enough"}}
 	for began := time.Now(); time.Since(began) < attemptTime; {
-		before, asked := d.last, time.Now()
+		before := d.last
+		asked := time.Now()
 		if d.inventory.time.IsZero() || d.settingsDue.IsZero() {
-			if d.settingsErr = d.copySettings(ctx); d.settingsErr != nil {
+			d.settingsErr = d.copySettings(ctx)
+			if d.settingsErr != nil {
 				return nil, notes{noteOf(d.settingsErr)}
 			}
 			d.settingsDue = time.Now().Add(settingsInterval)
 		}
 		s, err := d.sample(ctx, asConsumer, nil)
-		if d.sampleErr = err; err != nil && d.inventory.problems != nil {
+		d.sampleErr = err
+		if err != nil && d.inventory.problems != nil {
 			waiting = d.inventory.problems
 		} else if err != nil {
 			waiting = notes{noteOf(err)}
@@ -229,15 +244,19 @@ func (d *director) planForced(
 ) (p plan, _ decision, _ error) {
 	polled := d.record(ctx)
 	c := d.ledger.Cut
-	p.Forced, p.Weaker, p.Offsets = true, d.weaker(d.ledger), d.ledger.Offsets
-	if p.Waiting = polled.unless(func(*state) bool { return true }, ""); p.Waiting != nil {
+	p.Forced = true
+	p.Weaker = d.weaker(d.ledger)
+	p.Offsets = d.ledger.Offsets
+	p.Waiting = polled.unless(func(*state) bool { return true }, "")
+	if p.Waiting != nil {
 		return p, decision{}, nil
 	}
 	const instead = ` "--force --keep-all" keeps every record and aborts what is open, which may ` +
 		`tear transactions.`
 	if polled.im.Mirror().SourceID == "" {
 		return p, decision{}, refusef("The mirror has never reached its source, and has nothing.")
-	} else if c == nil && !how.KeepAll {
+	}
+	if c == nil && !how.KeepAll {
 		return p, decision{}, refusef("There is no cut, because %s.%s", d.ledger.noCut(), instead)
 	}
 	var broken error
@@ -265,7 +284,9 @@ func (d *director) planForced(
 		p.Aborted = producersIn(polled.open())
 		return p, result, nil
 	}
-	p.Cut, p.Completed, p.Aborted = c.Time, c.Completed, c.Aborted
+	p.Cut = c.Time
+	p.Completed = c.Completed
+	p.Aborted = c.Aborted
 	commits := map[key][]int64{}
 	for _, at := range c.Commit {
 		commits[at.Key] = append(commits[at.Key], at.Offset)
@@ -281,7 +302,8 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 	p.Time = time.Now().UTC()
 	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
 	next := &change.Next
-	next.Phase, next.Cuts = cluster.Sealing, result.cuts
+	next.Phase = cluster.Sealing
+	next.Cuts = result.cuts
 	next.FirstProducerID = firstProducerID(p.Time)
 	if name := cluster.ConsumerOffsets; p.Offsets != nil && result.im.Topic(name) == nil {
 		t := cluster.MirroredTopic{
@@ -291,7 +313,8 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 		d.placeInternal(&t)
 		change.Topics = append(change.Topics, t)
 	}
-	if next.Plan, err = json.Marshal(p); err == nil {
+	next.Plan, err = json.Marshal(p)
+	if err == nil {
 		_, err = d.change(ctx, change)
 	}
 	return err
@@ -305,8 +328,10 @@ func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNot
 		waiting = all.unless(func(s *state) bool { return s.Sealed },
 			"too few of its replicas have confirmed the cut")
 		if waiting == nil {
-			next, p := all.im.Mirror(), planOf(all.im)
-			next.Phase, p.Offsets = cluster.Promoted, nil
+			next := all.im.Mirror()
+			p := planOf(all.im)
+			next.Phase = cluster.Promoted
+			p.Offsets = nil
 			next.Plan, _ = json.Marshal(p) // it was decoded from JSON
 			if _, err := d.change(ctx, cluster.MirrorChange{Next: next}); err != nil {
 				waiting = notes{noteOf(err)}

@@ -61,12 +61,15 @@ func (d *director) copySettings(ctx context.Context) error {
 		return err
 	}
 	c := &settingsCopy{director: d, ctx: ctx, layout: l}
-	c.found.time, c.found.hidden = time.Now(), map[string]bool{}
+	c.found.time = time.Now()
+	c.found.hidden = map[string]bool{}
 	change := cluster.MirrorChange{Next: d.Image().Mirror()}
 	change.Next.SourceID = l.clusterID
-	if change.Delete, err = c.deletedTopics(); err == nil && change.Delete != nil {
+	change.Delete, err = c.deletedTopics()
+	if err == nil && change.Delete != nil {
 		_, err = d.change(ctx, change)
-		change.Next, change.Delete = d.Image().Mirror(), nil
+		change.Next = d.Image().Mirror()
+		change.Delete = nil
 	}
 	if err == nil {
 		err = c.findHidden()
@@ -147,7 +150,8 @@ func (c *settingsCopy) deletedTopics() (ids [][16]byte, err error) {
 		})
 	}
 	for _, name := range names {
-		if ids = append(ids, im.Topic(name).ID); cluster.IsInternal(name) {
+		ids = append(ids, im.Topic(name).ID)
+		if cluster.IsInternal(name) {
 			return nil, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
 				"anew; the mirror keeps all topics", name)
 		}
@@ -172,7 +176,8 @@ func (c *settingsCopy) findHidden() error {
 	found, err := c.lookUp(c.layout.from, slices.Concat(internalTopics, []string{anyTopic}))
 	if err != nil {
 		return err
-	} else if found[anyTopic].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+	}
+	if found[anyTopic].ErrorCode == kerr.TopicAuthorizationFailed.Code {
 		c.found.problems.add("", -1, "the login may not see every topic: allow it READ and "+
 			"DESCRIBE_CONFIGS on the topic *")
 	}
@@ -185,7 +190,8 @@ func (c *settingsCopy) findHidden() error {
 				t.ErrorCode == 0 && t.AuthorizedOperations != math.MinInt32 &&
 					t.AuthorizedOperations&needed != needed)
 	}
-	if c.found.groups = len(groups); c.found.hidden[cluster.ConsumerOffsets] {
+	c.found.groups = len(groups)
+	if c.found.hidden[cluster.ConsumerOffsets] {
 		return c.fetchOffsets(groups)
 	}
 	return nil
@@ -227,7 +233,8 @@ func (c *settingsCopy) describeConfigs(
 func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.layout.topics)),
 		func(name string) bool { return c.found.hidden[name] })
-	im, added := c.Image(), 0
+	im := c.Image()
+	added := 0
 	err = c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
 		func(r *kmsg.DescribeConfigsResponseResource) {
 			name := r.ResourceName
@@ -304,13 +311,16 @@ func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 		&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}})
 	if errors.Is(err, errTooOld) {
 		return nil, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
-	} else if resp.ErrorCode != 0 {
+	}
+	if resp.ErrorCode != 0 {
 		c.lacksRight("the settings of groups", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
 		return nil, nil
 	}
-	im, changed := c.Image(), map[string]map[string]string{}
+	im := c.Image()
+	changed := map[string]map[string]string{}
 	for name := range im.ConfigNames(kind) {
 		changed[name] = nil
 	}
@@ -323,7 +333,8 @@ func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 		for _, e := range r.Configs {
 			if config.Source(e.Source) != config.DynamicGroup || e.Value == nil {
 				continue
-			} else if config.CheckGroup(e.Name, *e.Value) == nil {
+			}
+			if config.CheckGroup(e.Name, *e.Value) == nil {
 				values[e.Name] = *e.Value
 			} else {
 				c.found.notCopied.add("", -1, fmt.Sprintf("the setting %.100s of a group", e.Name))
@@ -332,7 +343,8 @@ func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 		if r.ErrorCode != 0 {
 			c.lacksRight("the settings of a group", r.ErrorCode, "DESCRIBE_CONFIGS on it")
 		}
-		if changed[r.ResourceName] = values; r.ErrorCode != 0 ||
+		changed[r.ResourceName] = values
+		if r.ErrorCode != 0 ||
 			maps.Equal(values, im.Config(kind, r.ResourceName)) {
 			delete(changed, r.ResourceName)
 		}
@@ -359,7 +371,8 @@ func (c *settingsCopy) access(copied []byte) ([]byte, error) {
 	if err == nil {
 		err = c.noteUsers()
 	}
-	if c.found.acls = len(a.ACLs); len(a.ACLs) > 0 && !c.Config().AuthorizerEnabled() {
+	c.found.acls = len(a.ACLs)
+	if len(a.ACLs) > 0 && !c.Config().AuthorizerEnabled() {
 		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
 			"has one")
 	}
@@ -412,15 +425,18 @@ func (c *settingsCopy) readQuotas(a *cluster.Access) error {
 		new(kmsg.DescribeClientQuotasRequest))
 	if err != nil && !errors.Is(err, errTooOld) {
 		return err
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil
-	} else if resp.ErrorCode != 0 {
+	}
+	if resp.ErrorCode != 0 {
 		c.lacksRight("the quotas", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
 		return nil
 	}
 	byText := map[string]*cluster.ClientQuota{}
 	for _, e := range resp.Entries {
-		q, text := &cluster.ClientQuota{Limits: map[string]float64{}}, ""
+		q := &cluster.ClientQuota{Limits: map[string]float64{}}
+		text := ""
 		slices.SortFunc(e.Entity, func(a, b kmsg.DescribeClientQuotasResponseEntryEntity) int {
 			return cmp.Compare(a.Type, b.Type)
 		})
@@ -452,7 +468,8 @@ func (c *settingsCopy) noteUsers() error {
 		new(kmsg.DescribeUserSCRAMCredentialsRequest))
 	if errors.Is(err, errTooOld) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	missing := map[string]bool{}

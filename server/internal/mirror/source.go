@@ -41,7 +41,8 @@ func (s *source) currentLogin() (l *login, err error) {
 	defer s.mu.Unlock()
 	if s.path == "" {
 		return nil, fmt.Errorf("node %d lacks the setting %s", s.nodeID, setting)
-	} else if s.login == nil {
+	}
+	if s.login == nil {
 		s.login, err = readLogin(s.path)
 	}
 	return s.login, err
@@ -77,11 +78,13 @@ func (s *source) checkCluster(ctx context.Context, c *conn) error {
 	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c)
 	if c.failed {
 		return fmt.Errorf("it has closed the connection, and may require a login: %w", err)
-	} else if !slices.ContainsFunc(c.apis, func(api kmsg.ApiVersionsResponseApiKey) bool {
+	}
+	if !slices.ContainsFunc(c.apis, func(api kmsg.ApiVersionsResponseApiKey) bool {
 		return api.ApiKey == kmsg.Metadata.Int16()
 	}) {
 		return errors.New("it is the listener of a controller, not of a broker")
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	return s.checkID(resp.ClusterID)
@@ -122,7 +125,8 @@ func (s *source) request(
 	if timeout, ok := errors.AsType[net.Error](err); resp == nil && !c.usable() &&
 		!(ok && timeout.Timeout()) {
 		c.close()
-		if c, err = s.connect(ctx, address); err != nil {
+		c, err = s.connect(ctx, address)
+		if err != nil {
 			return nil, err
 		}
 		resp, err = c.Request(ctx, req)
@@ -130,7 +134,8 @@ func (s *source) request(
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.idle[address].close()
-	if s.idle[address] = c; err != nil {
+	s.idle[address] = c
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	return resp, nil
@@ -193,7 +198,9 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 		err    error
 	}
 	results := make(chan result, len(addresses)) // never full
-	for started, failed := 0, 0; failed < len(addresses); {
+	started := 0
+	failed := 0
+	for failed < len(addresses) {
 		if started < len(addresses) {
 			address := addresses[started]
 			started++
@@ -208,7 +215,8 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 				s.adopt(r.layout)
 				return r.layout, nil
 			}
-			failed, err = failed+1, cmp.Or(err, r.err)
+			failed++
+			err = cmp.Or(err, r.err)
 		case <-time.After(hedgeDelay):
 		}
 	}
@@ -229,10 +237,12 @@ func (s *source) describeAt(ctx context.Context, address string) (*layout, error
 		return nil, err
 	}
 	l, err := parseLayout(resp)
-	if err = cmp.Or(s.checkID(resp.ClusterID), err); err != nil {
+	err = cmp.Or(s.checkID(resp.ClusterID), err)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
-	l.from, l.clusterID = address, *resp.ClusterID
+	l.from = address
+	l.clusterID = *resp.ClusterID
 	return l, nil
 }
 
@@ -262,7 +272,8 @@ func parseLayout(resp *kmsg.MetadataResponse) (*layout, error) {
 			if p.Partition < 0 || int(p.Partition) >= n {
 				return nil, errors.New("it lists a topic with some partitions missing")
 			}
-			topic.leaders[p.Partition], topic.epochs[p.Partition] = p.Leader, p.LeaderEpoch
+			topic.leaders[p.Partition] = p.Leader
+			topic.epochs[p.Partition] = p.LeaderEpoch
 		}
 		l.topics[*t.Topic] = topic
 	}
@@ -298,7 +309,10 @@ func each[E any](list []E, f func(E) error) error {
 }
 
 // The replica ids for which ListOffsets returns the high watermark and the log end offset.
-const asConsumer, asDebugger = -1, -2
+const (
+	asConsumer = -1
+	asDebugger = -2
+)
 
 // readOffsets reads the ends or the starts of the named topics into ends.
 func (s *source) readOffsets(
@@ -312,7 +326,8 @@ func (s *source) readOffsets(
 			address := l.brokers[leader]
 			if address == "" {
 				return topicError{name, int32(i), errors.New("it has no leader on the source")}
-			} else if requests[address] == nil {
+			}
+			if requests[address] == nil {
 				requests[address] = &kmsg.ListOffsetsRequest{ReplicaID: as}
 			}
 			addLookup(requests[address], name, int32(i), t.epochs[i], timestamp)
@@ -330,7 +345,8 @@ func (s *source) readOffsets(
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 					s.drop(address)
 					return topicError{rt.Topic, p.Partition, err}
-				} else if uint(p.Partition) < uint(len(found)) &&
+				}
+				if uint(p.Partition) < uint(len(found)) &&
 					l.brokers[t.leaders[p.Partition]] == address {
 					found[p.Partition] = p.Offset
 				}
@@ -347,7 +363,10 @@ func (s *source) readOffsets(
 }
 
 // The timestamps of ListOffsets.
-const latest, earliest = -1, -2
+const (
+	latest   = -1
+	earliest = -2
+)
 
 func addLookup(req *kmsg.ListOffsetsRequest, topic string, index, epoch int32, timestamp int64) {
 	if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {

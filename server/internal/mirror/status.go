@@ -29,8 +29,10 @@ func (l *notes) add(topic string, index int32, text string) {
 	})
 	if i < 0 && len(*l) >= maxNotes {
 		return
-	} else if i < 0 {
-		i, *l = len(*l), append(*l, report.MirrorNote{Topic: topic, Text: text})
+	}
+	if i < 0 {
+		i = len(*l)
+		*l = append(*l, report.MirrorNote{Topic: topic, Text: text})
 	}
 	if index >= 0 {
 		(*l)[i].Partitions = append((*l)[i].Partitions, index)
@@ -102,24 +104,30 @@ func (d *director) status(ctx context.Context) *report.Mirror {
 
 // summarize returns the status after a poll, and updates the metrics.
 func (d *director) summarize(polled *census) *report.Mirror {
-	v, s := d.view.Load(), outline(polled.im)
-	if waiting := d.sealWaits.Load(); s.Phase != report.MirrorCopying {
+	v := d.view.Load()
+	s := outline(polled.im)
+	waiting := d.sealWaits.Load()
+	if s.Phase != report.MirrorCopying {
 		if waiting != nil && s.Promotion != nil {
 			s.Promotion.Waiting = *waiting
 		}
 		return s
 	}
-	s.Groups, s.ACLs, s.NotCopied = v.inventory.groups, v.inventory.acls, v.inventory.notCopied
+	s.Groups = v.inventory.groups
+	s.ACLs = v.inventory.acls
+	s.NotCopied = v.inventory.notCopied
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups
 	}
-	s.Weaker, s.NoCut = v.inventory.weaker(v.ledger, polled.im), v.ledger.noCut()
+	s.Weaker = v.inventory.weaker(v.ledger, polled.im)
+	s.NoCut = v.ledger.noCut()
 	if v.inventory.hidden[cluster.ShareGroupState] {
 		s.NotCopied = append(slices.Clip(s.NotCopied),
 			report.MirrorNote{Text: "the state of share groups: the source hides it"})
 	}
 	if c := v.ledger.Cut; c != nil {
-		s.Cut, s.CutAgeMillis = c.Time, time.Since(c.Time).Milliseconds()
+		s.Cut = c.Time
+		s.CutAgeMillis = time.Since(c.Time).Milliseconds()
 	}
 	problems := slices.Clone(v.inventory.problems)
 	if stale := v.ledger.Sample == nil || time.Since(v.ledger.Sample.Time) > graceTime; stale &&
@@ -130,7 +138,8 @@ func (d *director) summarize(polled *census) *report.Mirror {
 	}
 	for _, id := range slices.Sorted(maps.Keys(polled.nodes)) {
 		a := polled.nodes[id]
-		if s.LostOffsets += a.Lost; a.Problem != "" && v.settingsErr == nil && v.sampleErr == nil {
+		s.LostOffsets += a.Lost
+		if a.Problem != "" && v.settingsErr == nil && v.sampleErr == nil {
 			problems.add("", -1, fmt.Sprintf("node %d: %s", id, a.Problem))
 		}
 	}
@@ -161,7 +170,8 @@ func outline(im *cluster.Image) *report.Mirror {
 	} else if im.Mirroring() {
 		for t := range im.Topics() {
 			if !t.Internal && t.Name != cluster.MirrorSamples {
-				s.Topics, s.Partitions = s.Topics+1, s.Partitions+len(t.Partitions)
+				s.Topics++
+				s.Partitions += len(t.Partitions)
 			}
 		}
 	}
@@ -184,7 +194,8 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (any,
 		*list = m.visible(r, *list)
 	}
 	if p := s.Promotion; p != nil {
-		p.Waiting, p.Late = m.visible(r, p.Waiting), m.visible(r, p.Late)
+		p.Waiting = m.visible(r, p.Waiting)
+		p.Late = m.visible(r, p.Late)
 	}
 	return s, nil
 }

@@ -20,14 +20,18 @@ const watchTime = 10 * time.Minute
 // In the end it removes what only a mirror needs, and with that the director.
 func (d *director) watch(ctx context.Context) time.Duration {
 	im := d.Image()
-	change, p := cluster.MirrorChange{Next: im.Mirror()}, planOf(im)
-	if t := im.Topic(cluster.MirrorSamples); t == nil {
+	change := cluster.MirrorChange{Next: im.Mirror()}
+	p := planOf(im)
+	t := im.Topic(cluster.MirrorSamples)
+	if t == nil {
 		return settingsInterval
-	} else if p.Forced || time.Since(p.Time) > watchTime {
+	}
+	if p.Forced || time.Since(p.Time) > watchTime {
 		if !inSync(im) {
 			return settingsInterval // a replica that is away may still need its cut
 		}
-		change.Delete, change.Next.Cuts = [][16]byte{t.ID}, nil
+		change.Delete = [][16]byte{t.ID}
+		change.Next.Cuts = nil
 	} else if late := d.findLate(ctx, change.Next.Cuts); late.partitions() >
 		notes(p.Late).partitions() {
 		d.log.Error("the source has been written since the promotion; those records are not here",
@@ -67,7 +71,9 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 		t := l.topics[name]
 		for i, end := range ends[t.id.String()] {
 			p := kmsg.NewFetchRequestTopicPartition()
-			if p.Partition, p.PartitionMaxBytes = int32(i), 1<<20; i < len(cuts[name]) {
+			p.Partition = int32(i)
+			p.PartitionMaxBytes = 1 << 20
+			if i < len(cuts[name]) {
 				p.FetchOffset = cuts[name][i].End
 			}
 			if end <= p.FetchOffset {
@@ -91,7 +97,8 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 // commits of offsets.
 func hasData(batches []byte, ofGroups bool) (found bool) {
 	for b, rest, err := protocol.SplitBatch(batches); err == nil && !found; {
-		if found = !b.Header().Control() && !ofGroups; ofGroups {
+		found = !b.Header().Control() && !ofGroups
+		if ofGroups {
 			_ = eachRecord(b, func(_ int64, rec protocol.Record) error {
 				found = found || commitsOffset(rec)
 				return nil

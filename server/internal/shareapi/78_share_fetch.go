@@ -57,7 +57,8 @@ type shareFetch struct {
 
 func (d *Delivery) ShareFetch(r *network.Request, req *kmsg.ShareFetchRequest) network.Pending {
 	f := &shareFetch{exchange: exchange{d: d, request: r}}
-	f.Version, f.log = req.Version, d.Log
+	f.Version = req.Version
+	f.log = d.Log
 	f.deadline = r.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	slots, err := f.begin(req)
 	if err != nil {
@@ -152,7 +153,8 @@ func (f *shareFetch) prepare(req *kmsg.ShareFetchRequest, slots []*sharepartitio
 		Exact: req.ShareAcquireMode == recordLimit,
 	}
 	f.maxBytes = min(int64(req.MaxBytes), f.d.Limit("fetch.max.bytes"))
-	if f.quota = f.d.Quotas.Fetch(f.request); f.quota != nil {
+	f.quota = f.d.Quotas.Fetch(f.request)
+	if f.quota != nil {
 		f.maxBytes = min(f.maxBytes, f.quota.MaxBytes())
 	}
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
@@ -163,7 +165,9 @@ func (f *shareFetch) prepare(req *kmsg.ShareFetchRequest, slots []*sharepartitio
 		f.turns[i] = f.entry(slot.TopicPartition)
 		e := &f.entries[f.turns[i]]
 		replica, err := f.resolve(e, kmsg.ACLOperationRead)
-		if e.slot, e.fetchErr = slot, err; err == nil {
+		e.slot = slot
+		e.fetchErr = err
+		if err == nil {
 			e.share, e.fetchErr = f.session.Partition(replica)
 		}
 	}
@@ -209,9 +213,11 @@ func (f *shareFetch) readable() (bytes int64) {
 func (f *shareFetch) failed() bool {
 	failed := 0
 	for _, i := range f.turns {
-		if err := f.entries[i].fetchErr; errors.Is(err, kerr.NotLeaderForPartition) {
+		err := f.entries[i].fetchErr
+		if errors.Is(err, kerr.NotLeaderForPartition) {
 			return true
-		} else if err != nil {
+		}
+		if err != nil {
 			failed++
 		}
 	}

@@ -82,7 +82,8 @@ func (x *exchange) count(ctx context.Context, req *kmsg.ShareAcknowledgeRequest)
 	for i := range x.entries {
 		e := &x.entries[i]
 		replica, err := x.resolve(e, kmsg.ACLOperationDescribe)
-		if e.ackErr = err; err == nil {
+		e.ackErr = err
+		if err == nil {
 			counts[i], e.ackErr = x.d.Host.Counts(ctx, *req.GroupID, replica)
 		}
 	}

@@ -30,7 +30,8 @@ type resolved struct {
 
 // Settings returns the current settings of a group.
 func (c *Configs) Settings(group string) sharepartition.Settings {
-	im, broker := c.Node.Image(), c.Node.Config()
+	im := c.Node.Image()
+	broker := c.Node.Config()
 	overrides := im.Config(kmsg.ConfigResourceTypeGroupConfig, group)
 	shareVersion := im.Features()[cluster.ShareVersion]
 	if len(overrides) == 0 {

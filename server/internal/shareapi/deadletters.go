@@ -49,7 +49,8 @@ func (q *DeadLetters) Open(ctx context.Context, topic string) (maxBytes int, err
 
 func (q *DeadLetters) create(ctx context.Context, topic string) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 7, int32(q.RequestTimeout().Milliseconds())
+	req.Version = 7
+	req.TimeoutMillis = int32(q.RequestTimeout().Milliseconds())
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{
 		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{

@@ -103,7 +103,8 @@ func (d *Delivery) checkSender(group, member *string) error {
 // resolve returns the local replica of an entry, if the client may perform op on its topic.
 func (x *exchange) resolve(e *entry, op kmsg.ACLOperation) (*partition.Partition, error) {
 	if x.topic == nil || x.topic.ID != e.TopicID {
-		if x.topic = x.d.Image().TopicByID(e.TopicID); x.topic == nil {
+		x.topic = x.d.Image().TopicByID(e.TopicID)
+		if x.topic == nil {
 			return nil, kerr.UnknownTopicID
 		}
 		x.denied = !x.d.Authorized(x.request, op,
@@ -127,7 +128,8 @@ func (x *exchange) acknowledge(e *entry, renewals bool) (pending bool) {
 		return false
 	}
 	replica, err := x.resolve(e, kmsg.ACLOperationRead)
-	if e.ackErr = err; err == nil && len(e.acks) > 0 {
+	e.ackErr = err
+	if err == nil && len(e.acks) > 0 {
 		e.receipt = x.session.Acknowledge(replica, e.acks, &x.settings)
 	}
 	return e.receipt.Pending()

@@ -81,7 +81,8 @@ func (r *response) encode() int {
 		w.Tags()
 	}
 	w.Tags()
-	r.head, r.size = w.Buf, r.size+4+len(w.Buf)
+	r.head = w.Buf
+	r.size = r.size + 4 + len(w.Buf)
 	return r.size
 }
 

@@ -97,7 +97,8 @@ func (c *stateCalls) respond(resp kmsg.Response, add func(stateTopic)) network.P
 
 func (c *stateCalls) await(ctx context.Context, p *statePartition) {
 	var err error
-	if p.State, err = p.call.Await(ctx); err == nil {
+	p.State, err = p.call.Await(ctx)
+	if err == nil {
 		return
 	}
 	p.code = c.h.CodeOf(err, "group", c.group, "partition", p.index)

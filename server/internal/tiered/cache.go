@@ -65,7 +65,8 @@ type cache struct {
 func (c *cache) buffer(size int64) []byte {
 	if size < bucket.ChunkBytes/4 || size > bucket.ChunkBytes {
 		return nil
-	} else if buf, ok := c.buffers.Get().(*[bucket.ChunkBytes]byte); ok {
+	}
+	if buf, ok := c.buffers.Get().(*[bucket.ChunkBytes]byte); ok {
 		return buf[:]
 	}
 	return make([]byte, bucket.ChunkBytes)
@@ -83,7 +84,8 @@ func (c *cache) findLocked(r reading, offset int64) (found *chunk) {
 
 func (c *cache) removeLocked(k *chunk) {
 	i := slices.Index(c.chunks, k)
-	c.chunks, c.bytes = slices.Delete(c.chunks, i, i+1), c.bytes-k.cost
+	c.chunks = slices.Delete(c.chunks, i, i+1)
+	c.bytes -= k.cost
 	if cap(k.batches) == bucket.ChunkBytes && k.readers == 0 { // a reader may be copying
 		c.buffers.Put((*[bucket.ChunkBytes]byte)(k.batches[:bucket.ChunkBytes]))
 	}
@@ -111,7 +113,8 @@ func (c *cache) addLocked(r reading, offset, limit int64, now time.Time) *chunk 
 		reading: r, content: content{from: offset, next: offset + 1}, loading: true,
 		cost: bucket.ChunkBytes,
 	}
-	c.chunks, c.bytes = append(c.chunks, k), c.bytes+k.cost
+	c.chunks = append(c.chunks, k)
+	c.bytes += k.cost
 	return k
 }
 
@@ -128,17 +131,23 @@ func (c *cache) get(
 		k = nil
 	}
 	if k == nil {
-		if k = c.addLocked(r, offset, cacheBytes, now); k != nil {
+		k = c.addLocked(r, offset, cacheBytes, now)
+		if k != nil {
 			return nil, []*chunk{k}, nil
-		} else if c.refused = now; c.waiting == nil {
+		}
+		c.refused = now
+		if c.waiting == nil {
 			c.waiting = map[*partition.Partition]bool{}
 		}
 		c.waiting[r.replica] = true
 		return nil, nil, nil
-	} else if k.loading || k.err != nil {
+	}
+	if k.loading || k.err != nil {
 		return nil, nil, k.err
 	}
-	k.readers, k.used, k.drained = k.readers+1, now, false
+	k.readers++
+	k.used = now
+	k.drained = false
 	for _, next := range k.ahead { // reading ahead yields to those who wait
 		if next < end && now.Sub(c.refused) > claimTime && c.findLocked(r, next) == nil {
 			if more := c.addLocked(r, next, cacheBytes-2*bucket.ChunkBytes, now); more != nil {
@@ -176,21 +185,26 @@ func (c *cache) fill(k *chunk, got content, now time.Time) {
 	}
 	cost := max(minCost, int64(cap(got.batches)+32*len(got.aborted)))
 	c.bytes += cost - k.cost
-	k.content, k.loading, k.cost, k.used = got, false, cost, now
+	k.content = got
+	k.loading = false
+	k.cost = cost
+	k.used = now
 	c.unlockAndWake(cost < bucket.ChunkBytes)
 	k.replica.Tier().Wake()
 }
 
 func (c *cache) release(k *chunk, drained bool) {
 	c.mu.Lock()
-	k.readers, k.drained = k.readers-1, k.drained || drained
+	k.readers--
+	k.drained = k.drained || drained
 	c.unlockAndWake(k.drained && k.readers == 0)
 }
 
 func (c *cache) unlockAndWake(hasRoom bool) {
 	var waiting map[*partition.Partition]bool
 	if hasRoom {
-		waiting, c.waiting = c.waiting, nil
+		waiting = c.waiting
+		c.waiting = nil
 	}
 	c.mu.Unlock()
 	for p := range waiting {

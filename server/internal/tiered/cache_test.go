@@ -10,14 +10,16 @@ import (
 
 func TestStalledReaderLosesItsChunks(t *testing.T) {
 	var c cache
-	r, now := reading{replica: new(partition.Partition)}, time.Now()
+	r := reading{replica: new(partition.Partition)}
+	now := time.Now()
 	var first loan
 	const places = cacheBytes / bucket.ChunkBytes
 	for offset := range int64(places) {
 		_, load, _ := c.get(r, offset, places, now)
 		batches := c.buffer(bucket.ChunkBytes)
 		c.fill(load[0], content{from: offset, next: offset + 1, batches: batches}, now)
-		if k, _, _ := c.get(r, offset, places, now); offset == 0 {
+		k, _, _ := c.get(r, offset, places, now)
+		if offset == 0 {
 			first = loan{&c, k}
 		}
 		now = now.Add(time.Millisecond)

@@ -74,7 +74,8 @@ func topicOf(err error) string {
 
 // call sends c to a broker, which may be this one.
 func (s *Service) call(ctx context.Context, node int32, c *call) (a *answer, err error) {
-	if a = new(answer); node == s.NodeID {
+	a = new(answer)
+	if node == s.NodeID {
 		return a, s.answer(ctx, c, a)
 	}
 	req := report.Query{Kind: report.KindBucketCall}.Request()
@@ -87,7 +88,9 @@ func (s *Service) call(ctx context.Context, node int32, c *call) (a *answer, err
 	resp := untyped.(*kmsg.DescribeClusterResponse)
 	if resp.ErrorCode != 0 && resp.ErrorMessage != nil {
 		return a, errors.New(*resp.ErrorMessage)
-	} else if err = report.Read(resp, a); err == nil && a.Failure != "" {
+	}
+	err = report.Read(resp, a)
+	if err == nil && a.Failure != "" {
 		err = partitionError{a.Topic, -1, fmt.Errorf("node %d: %s", node, a.Failure)}
 	}
 	return a, err
@@ -136,7 +139,8 @@ func (s *Service) Request(ctx context.Context, name string) (any, error) {
 	if errors.Is(err, errNoBucket) {
 		return nil, handler.WithMessage(kerr.InvalidRequest, "The cluster has no bucket: set %s "+
 			"on every node, to s3://BUCKET or file:/DIRECTORY.", urlSetting)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, handler.WithMessage(kerr.InvalidRequest, "No point can be made: %v.", err)
 	}
 	return a.Requested, nil

@@ -22,7 +22,8 @@ const (
 
 func (s *Service) keepCollecting() {
 	for wait := s.Duration(taskSetting); sleep(s.ctx, wait); {
-		c, err := &collection{Service: s, image: s.Image()}, error(nil)
+		c := &collection{Service: s, image: s.Image()}
+		err := error(nil)
 		if s.directs() {
 			err = c.run(s.ctx)
 		}
@@ -80,9 +81,11 @@ func (c *collection) run(ctx context.Context) error {
 		return err
 	}
 	c.image = c.Image()
-	if err := c.expirePoints(ctx); err == errBreak {
+	err := c.expirePoints(ctx)
+	if err == errBreak {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	home := c.home()
@@ -91,7 +94,8 @@ func (c *collection) run(ctx context.Context) error {
 	for key, err := range c.store.List(deleting, string(home)) {
 		u, ours := home.ParseKey(key)
 		garbage := false
-		if c.listed++; err == nil && ours {
+		c.listed++
+		if err == nil && ours {
 			garbage, err = c.isGarbage(deleting, key, u)
 		}
 		if err == nil && garbage {
@@ -102,7 +106,8 @@ func (c *collection) run(ctx context.Context) error {
 				return failed
 			}
 			return err
-		} else if garbage {
+		}
+		if garbage {
 			deletions.Go(func() error { return c.store.Delete(deleting, key) })
 		}
 	}
@@ -122,14 +127,16 @@ func (c *collection) barrier(ctx context.Context) error {
 func (c *collection) mayDelete(ctx context.Context) error {
 	if !c.owns.Load() {
 		return errOvertaken
-	} else if !c.fence {
+	}
+	if !c.fence {
 		return nil
 	}
 	b := c.image.Bucket()
 	err := c.change(ctx, cluster.BucketChange{Point: b.Point + 1}, func(im *cluster.Image) bool {
 		return im.Bucket().Point > b.Point && im.Bucket().Registered.Equal(b.Registered)
 	})
-	if c.fence = err != nil; c.fence {
+	c.fence = err != nil
+	if c.fence {
 		return errOvertaken
 	}
 	return nil
@@ -141,7 +148,8 @@ var errBreak = errors.New("a break is too recent")
 
 // expirePoints chooses the base, and deletes the points before it.
 func (c *collection) expirePoints(ctx context.Context) error {
-	id, limit := c.image.ClusterID, time.Now().Add(-c.Duration(retentionSetting))
+	id := c.image.ClusterID
+	limit := time.Now().Add(-c.Duration(retentionSetting))
 	broken := c.image.Bucket().Break
 	if broken > limit.UnixMicro() {
 		return errBreak
@@ -158,7 +166,8 @@ func (c *collection) expirePoints(ctx context.Context) error {
 	idle := false
 	c.director.locked(func() { idle = !c.director.busy && c.director.requested.IsZero() })
 	if idle && c.pointsExpired(c.image) && old == len(points) {
-		c.base, c.fence = baseOfImage(c.image), true
+		c.base = baseOfImage(c.image)
+		c.fence = true
 	} else if old == 0 {
 		return nil
 	} else if points[old-1].Number <= broken {
@@ -166,12 +175,14 @@ func (c *collection) expirePoints(ctx context.Context) error {
 	} else if p, err := points[old-1].Read(ctx, c.store); err != nil {
 		return err
 	} else {
-		c.base, first = baseOfPoint(p), points[old-1].Number
+		c.base = baseOfPoint(p)
+		first = points[old-1].Number
 	}
 	for key, err := range c.store.List(ctx, c.home().Points()) {
 		p, ours := bucket.ParsePoint(id, strings.TrimSuffix(key, objstore.TempSuffix))
 		if err == nil && ours && p.Number < first {
-			if err = c.mayDelete(ctx); err == nil {
+			err = c.mayDelete(ctx)
+			if err == nil {
 				err = c.store.Delete(ctx, key)
 			}
 		}
@@ -186,20 +197,24 @@ func (c *collection) isGarbage(ctx context.Context, key string, u bucket.Upload)
 	if t := c.image.TopicByID(u.Topic); t != nil && uint(u.Partition) < uint(len(t.Partitions)) &&
 		u.Index >= c.image.RemoteLog(u.Topic, u.Partition).Passed {
 		return u.LeaderEpoch < t.Partitions[u.Partition].LeaderEpoch, nil // it is not recorded yet
-	} else if c.base == nil {
+	}
+	if c.base == nil {
 		return false, nil
 	}
 	manifest, passed, exists := c.base.log(u.LogID)
 	if !exists {
 		return u.Index < c.base.index, nil // a later one belongs to a later topic
-	} else if u.Index >= passed || key == manifest {
+	}
+	if u.Index >= passed || key == manifest {
 		return false, nil
 	}
 	if c.current == nil || *c.current != u.LogID {
 		m, err := c.manifestOf(ctx, u.LogID, manifest)
-		c.current, c.referenced = &u.LogID, map[string]bool{}
+		c.current = &u.LogID
+		c.referenced = map[string]bool{}
 		if errors.Is(err, objstore.ErrDamaged) {
-			if c.referenced = nil; c.Image().RemoteLog(u.Topic, u.Partition).Manifest == manifest {
+			c.referenced = nil
+			if c.Image().RemoteLog(u.Topic, u.Partition).Manifest == manifest {
 				c.damage = err
 			}
 		} else if err != nil {

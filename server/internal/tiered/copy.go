@@ -35,7 +35,9 @@ func (pl *pinnedLog) unpin() {
 // progress on the way, except in a compacted log, whose copy is right only as a whole.
 func (s *Service) copyLog(ctx context.Context, pl *pinnedLog, copied *atomic.Int64) error {
 	var lost error
-	for done, conflicts := false, 0; !done; {
+	done := false
+	conflicts := 0
+	for !done {
 		u, err := s.update(ctx, pl.replica, pl.epoch, func(u *upload) (err error) {
 			done, err = u.extendBackup(ctx, pl, copied)
 			return err
@@ -45,20 +47,28 @@ func (s *Service) copyLog(ctx context.Context, pl *pinnedLog, copied *atomic.Int
 			if pl.afresh { // a segment is being replaced at this moment
 				sleep(ctx, s.backoff(conflicts))
 			}
-			done, pl.afresh, conflicts = false, true, conflicts+1
+			done = false
+			pl.afresh = true
+			conflicts++
 		case errors.Is(err, log.ErrOutOfRange) && pl.replica.LogStart() > pl.Start:
 			// This point fails. The rest is copied, so that the next one does not.
-			done, lost, pl.Start = false, err, pl.replica.LogStart()
+			done = false
+			lost = err
+			pl.Start = pl.replica.LogStart()
 		case err != nil:
 			return err
 		default:
-			pl.afresh, pl.Manifest, pl.Passed = false, u.record.Manifest, u.record.Passed
+			pl.afresh = false
+			pl.Manifest = u.record.Manifest
+			pl.Passed = u.record.Passed
 			pl.Bytes = sizeOf(u.Pieces, pl.Start, pl.End)
 			pl.TieredBytes = sizeOf(u.Pieces, pl.Start, pl.TieredEnd)
 			pl.Compacted = pl.Compacted ||
 				slices.ContainsFunc(u.Pieces, func(p bucket.Piece) bool { return p.Sparse })
 			if !tierIntact(u.Pieces, pl.Start, pl.TieredEnd) {
-				pl.TieredEnd, pl.TieredBytes = 0, 0 // it was dropped and begun anew since the pin
+				// The tier was dropped and begun anew since the pin.
+				pl.TieredEnd = 0
+				pl.TieredBytes = 0
 			}
 		}
 	}
@@ -79,7 +89,9 @@ func tierIntact(pieces []bucket.Piece, start, end int64) bool {
 func (u *upload) extendBackup(
 	ctx context.Context, pl *pinnedLog, copied *atomic.Int64,
 ) (done bool, err error) {
-	p, now, limit := pl.replica, u.Clock.Now().UnixMilli(), stepExtents
+	p := pl.replica
+	now := u.Clock.Now().UnixMilli()
+	limit := stepExtents
 	if pl.Compacted {
 		limit = math.MaxInt
 		size := sizeOf(u.Pieces, max(pl.Start, u.record.End), math.MaxInt64)
@@ -88,7 +100,8 @@ func (u *upload) extendBackup(
 	}
 	// A restored cluster shares only its tier with the old one, whose other pieces lie beyond it.
 	// Those from before a break may be in another bucket, or deleted by another copy.
-	home, broken := u.home(), u.Image().Bucket().Break
+	home := u.home()
+	broken := u.Image().Bucket().Break
 	u.Pieces = drop(u.Pieces, u.record, func(piece bucket.Piece) bool {
 		origin, ours := home.ParseKey(piece.Key)
 		return piece.Next <= pl.Start || piece.Next > pl.TieredEnd &&
@@ -118,7 +131,8 @@ func (u *upload) extendBackup(
 		if err != nil {
 			return false, err
 		}
-		u.Pieces, bytes = insert(u.Pieces, u.record, piece), bytes+e.Len
+		u.Pieces = insert(u.Pieces, u.record, piece)
+		bytes += e.Len
 		copied.Add(piece.Bytes)
 	}
 	return len(extents) < limit, err

@@ -44,7 +44,8 @@ type director struct {
 func (d *director) request(full bool) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.requested, d.full = time.Now(), d.full || full
+	d.requested = time.Now()
+	d.full = d.full || full
 	select {
 	case d.wake <- struct{}{}:
 	default:
@@ -58,10 +59,23 @@ func (d *director) locked(f func()) {
 	f()
 }
 
+// isCurrentLocked reports whether the request made at that time is the one that still waits.
+func (d *director) isCurrentLocked(requested time.Time) bool {
+	return !requested.IsZero() && d.requested.Equal(requested)
+}
+
+func (d *director) clearRequestLocked() {
+	d.requested = time.Time{}
+	d.full = false
+}
+
 // makePoints makes a point whenever one is due or requested, while this node directs.
 func (s *Service) makePoints() {
-	d, hold := &s.director, minHold
-	for failures, wait := 0, time.Duration(0); ; {
+	d := &s.director
+	hold := minHold
+	failures := 0
+	var wait time.Duration
+	for {
 		select {
 		case <-time.After(wait):
 		case <-d.wake:
@@ -71,18 +85,24 @@ func (s *Service) makePoints() {
 		}
 		var requested time.Time
 		var full bool
-		d.locked(func() { requested, full = d.requested, d.full })
-		im, interval := s.Image(), s.Duration(intervalSetting)
+		d.locked(func() {
+			requested = d.requested
+			full = d.full
+		})
+		im := s.Image()
+		interval := s.Duration(intervalSetting)
 		// A point from the future is that of a wrong clock.
 		age := time.Since(im.Bucket().Written).Abs()
 		if directorOf(im) != s.NodeID {
-			d.locked(func() { d.requested, d.full = time.Time{}, false })
+			d.locked(d.clearRequestLocked)
 			s.problems.set(pointWork, "", nil)
 		}
-		if wait = tick; directorOf(im) != s.NodeID ||
+		wait = tick
+		if directorOf(im) != s.NodeID ||
 			requested.IsZero() && (interval == 0 || im.Mirroring()) {
 			continue
-		} else if requested.IsZero() && age < interval {
+		}
+		if requested.IsZero() && age < interval {
 			wait = min(tick, interval-age)
 			continue
 		}
@@ -93,9 +113,15 @@ func (s *Service) makePoints() {
 		d.locked(func() { d.busy = true })
 		err := s.makePoint(s.ctx, hold, full)
 		if err == nil {
-			failures, wait, hold = 0, 0, max(minHold, hold*15/16)
-		} else if wait, failures = s.backoff(failures), failures+1; errors.Is(err, errHold) {
-			hold = min(2*hold, maxHold)
+			failures = 0
+			wait = 0
+			hold = max(minHold, hold*15/16)
+		} else {
+			wait = s.backoff(failures)
+			failures++
+			if errors.Is(err, errHold) {
+				hold = min(2*hold, maxHold)
+			}
 		}
 		// A leader that changes at the wrong moment is no problem.
 		if s.ctx.Err() == nil && (err == nil || failures > 2) {
@@ -103,8 +129,10 @@ func (s *Service) makePoints() {
 		}
 		ended := err == nil || failures >= requestAttempts && time.Since(requested) >= requestTime
 		d.locked(func() {
-			if d.busy = false; d.requested.Equal(requested) && !requested.IsZero() && ended {
-				if d.requested, d.full = (time.Time{}), false; err != nil {
+			d.busy = false
+			if ended && d.isCurrentLocked(requested) {
+				d.clearRequestLocked()
+				if err != nil {
 					d.failed = time.Now()
 				}
 			}
@@ -128,10 +156,12 @@ func (s *Service) makePoint(ctx context.Context, hold time.Duration, full bool) 
 	if before.Mirroring() {
 		return errors.New("a mirror has no backups before its promotion")
 	}
-	a, leaders := &attempt{Service: s, id: rand.Text()}, map[int32]bool{}
+	a := &attempt{Service: s, id: rand.Text()}
+	leaders := map[int32]bool{}
 	for t := range before.Topics() {
 		for i, p := range t.Partitions {
-			if leaders[p.Leader] = true; p.Leader < 0 {
+			leaders[p.Leader] = true
+			if p.Leader < 0 {
 				return partitionError{t.Name, int32(i), errors.New("it has no leader")}
 			}
 		}
@@ -147,7 +177,8 @@ func (s *Service) makePoint(ctx context.Context, hold time.Duration, full bool) 
 		defer cancel()
 		_, _ = a.callAll(ending, call{Step: stepEnd}) // their leases end too
 		return err
-	} else if !s.owns.Load() {
+	}
+	if !s.owns.Load() {
 		return s.notOwned()
 	}
 	id := bucket.PointID{
@@ -190,7 +221,8 @@ func (a *attempt) cut(ctx context.Context, hold time.Duration, full bool) (*clus
 		answers, err := a.callAll(ctx, call{Step: step, Hold: hold, Full: full})
 		if err != nil && (step == stepHold || step == stepRelease) {
 			return nil, fmt.Errorf("%w: %w", errHold, err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
 		for _, answer := range answers {
@@ -255,12 +287,14 @@ func (a *attempt) copyLogs(ctx context.Context, im *cluster.Image) error {
 	for t := range im.Topics() {
 		if t.Name == cluster.MirrorSamples {
 			continue
-		} else if omitted[t.ID] {
+		}
+		if omitted[t.ID] {
 			a.point.Omitted = append(a.point.Omitted, t.Name)
 		} else if !t.Internal {
 			a.point.Topics++
 		}
 	}
-	a.point.Index, a.point.Metadata = im.BucketIndex(), im.EncodeBackup(omitted)
+	a.point.Index = im.BucketIndex()
+	a.point.Metadata = im.EncodeBackup(omitted)
 	return nil
 }

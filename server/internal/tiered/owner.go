@@ -26,7 +26,10 @@ var (
 // keepToken checks the token, and replaces it if this node has just started or directs. So a copy
 // of the directories is out of date before anything more is uploaded.
 func (s *Service) keepToken() {
-	for failures, unconfirmed, replaced := 0, 0, false; ; {
+	failures := 0
+	unconfirmed := 0
+	replaced := false
+	for {
 		if acquire(s.ctx, s.checking) != nil {
 			return
 		}
@@ -37,14 +40,18 @@ func (s *Service) keepToken() {
 		switch {
 		case err == nil && s.Image().Bucket().Confirmed == "":
 			// The first token is not confirmed yet, or not even written.
-			wait, unconfirmed = s.backoff(unconfirmed), unconfirmed+1
+			wait = s.backoff(unconfirmed)
+			unconfirmed++
 		case err == nil:
-			failures, unconfirmed, replaced = 0, 0, true
+			failures = 0
+			unconfirmed = 0
+			replaced = true
 			s.owns.Store(true)
 		case err == errForeign, err == errOtherBucket:
 			s.owns.Store(false)
 		default:
-			wait, failures = s.backoff(failures), failures+1
+			wait = s.backoff(failures)
+			failures++
 		}
 		if s.ctx.Err() == nil && (err != errOvertaken || failures > 3) {
 			s.problems.set(tokenWork, "", err)
@@ -82,7 +89,8 @@ func (s *Service) checkToken(ctx context.Context, replace bool) error {
 		defer cancel()
 		if failed := s.Barrier(ctx); failed != nil {
 			return failed
-		} else if s.Image().Bucket().Token != before {
+		}
+		if s.Image().Bucket().Token != before {
 			return errOvertaken
 		}
 	}
@@ -105,7 +113,8 @@ func (s *Service) checkRestored(ctx context.Context) error {
 		_, err := bucket.ReadManifest(ctx, s.store, l.Manifest)
 		if errors.Is(err, objstore.ErrNoDir) {
 			return errOtherBucket
-		} else if errors.Is(err, objstore.ErrDamaged) {
+		}
+		if errors.Is(err, objstore.ErrDamaged) {
 			return nil
 		}
 		return err
@@ -118,7 +127,8 @@ func (s *Service) listTokens(ctx context.Context) (tokens []string, err error) {
 	for key, err := range s.store.List(ctx, dir) {
 		if errors.Is(err, objstore.ErrNoDir) {
 			return nil, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
 		tokens = append(tokens, strings.TrimPrefix(key, dir))
@@ -147,12 +157,14 @@ func judgeTokens(b cluster.Bucket, tokens []string) (confirmed string, err error
 func (s *Service) replaceToken(
 	ctx context.Context, current, after, confirmed string, tokens []string,
 ) error {
-	next, dir := bucket.NextToken(after), s.home().Tokens()
+	next := bucket.NextToken(after)
+	dir := s.home().Tokens()
 	err := s.change(ctx, cluster.BucketChange{Token: next, Confirmed: confirmed, Replaces: current},
 		func(im *cluster.Image) bool { return im.Bucket().Token == next })
 	if err != nil && s.Image().Bucket().Token != current {
 		return errOvertaken
-	} else if err == nil && confirmed == "" { // the first use of this bucket
+	}
+	if err == nil && confirmed == "" { // the first use of this bucket
 		err = objstore.MakeDir(s.Store, string(s.home()))
 	}
 	if err == nil {
@@ -188,7 +200,8 @@ func (s *Service) takeOver(ctx context.Context) error {
 	if err := s.replaceToken(ctx, current, latest, "", nil); err != nil {
 		return err
 	}
-	if err = s.checkToken(ctx, true); err == nil {
+	err = s.checkToken(ctx, true)
+	if err == nil {
 		s.owns.Store(true)
 		s.problems.set(tokenWork, "", nil)
 	}

@@ -65,7 +65,8 @@ func absorb(pieces []bucket.Piece, from, floor, bytes int64) int64 {
 			p.Bytes >= 2*bytes {
 			break
 		}
-		from, bytes = p.Base, bytes+p.Bytes
+		from = p.Base
+		bytes += p.Bytes
 	}
 	return from
 }
@@ -109,7 +110,8 @@ func expire(
 			(cfg.RetentionMs < 0 || now-latest <= cfg.RetentionMs) {
 			break
 		}
-		start, excess = p.Next, excess-p.Bytes
+		start = p.Next
+		excess -= p.Bytes
 	}
 	return start
 }

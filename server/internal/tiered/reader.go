@@ -60,11 +60,15 @@ func (s *Service) Read(
 	}
 	if errors.Is(err, objstore.ErrDamaged) {
 		return res, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
-	} else if k == nil {
+	}
+	if k == nil {
 		return partition.ReadResult{Pending: true}, nil
 	}
 	lent := loan{&s.cache, k}
-	c, from, to, next := lent.content(), 0, 0, r.Offset
+	c := lent.content()
+	from := 0
+	to := 0
+	next := r.Offset
 	for to < len(c.batches) {
 		h := protocol.Batch(c.batches[to:]).Header()
 		if h.LastOffset() < r.Offset {
@@ -72,7 +76,8 @@ func (s *Service) Read(
 		} else if to+int(h.Size)-from > r.MaxBytes && (to > from || !r.MinOne) {
 			break
 		}
-		to, next = to+int(h.Size), max(next, h.LastOffset()+1)
+		to += int(h.Size)
+		next = max(next, h.LastOffset()+1)
 	}
 	if to == from {
 		s.cache.release(k, false)
@@ -107,7 +112,8 @@ func (s *Service) judge(
 	if now := s.recordOf(p); errors.Is(err, objstore.ErrDamaged) &&
 		(now.Start > offset || now.End <= offset || now.Manifest != record.Manifest) {
 		return errOvertaken
-	} else if s.ctx.Err() == nil {
+	}
+	if s.ctx.Err() == nil {
 		s.problems.set(readingWork, p.Topic(), inPartition(p, err))
 	}
 	return err
@@ -137,7 +143,9 @@ func (s *Service) readChunk(
 	if i == len(chunks) {
 		return gapAfter(piece)
 	}
-	if c.from, c.next = piece.Base+piece.Lost, chunks[i].Next; i > 0 {
+	c.from = piece.Base + piece.Lost
+	c.next = chunks[i].Next
+	if i > 0 {
 		c.from = chunks[i-1].Next
 	}
 	for _, next := range chunks[i:min(i+chunksAhead, len(chunks))] {
@@ -194,14 +202,17 @@ func (s *Service) Search(
 		found, ok, err := s.search(ctx, p, record, timestamp, end)
 		if err == nil && ok {
 			return partition.FoundOffset(found), nil
-		} else if err == nil {
+		}
+		if err == nil {
 			return none, nil
-		} else if ctx.Err() == nil {
+		}
+		if ctx.Err() == nil {
 			err = s.judge(p, record, record.Start, err)
 		}
 		if errors.Is(err, objstore.ErrDamaged) {
 			return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
-		} else if !sleep(ctx, min(s.backoff(failures), tick)) {
+		}
+		if !sleep(ctx, min(s.backoff(failures), tick)) {
 			return none, kerr.RequestTimedOut
 		}
 	}
@@ -247,9 +258,11 @@ func (s *Service) searchPiece(
 		for err == nil && len(run) > 0 {
 			h := protocol.Batch(run).Header()
 			if h.MaxTimestamp >= timestamp {
-				if found, ok, err = log.SearchBatch(run[:h.Size], timestamp, start); err != nil {
+				found, ok, err = log.SearchBatch(run[:h.Size], timestamp, start)
+				if err != nil {
 					return found, false, objstore.Corrupt(piece.Key, err)
-				} else if ok {
+				}
+				if ok {
 					return found, true, nil
 				}
 			}

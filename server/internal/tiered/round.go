@@ -112,7 +112,9 @@ func (s *Service) takeStep(ctx context.Context, c *call, a *answer) error {
 		if pl.internal == (c.Step == stepOffsets) {
 			end, err := pl.replica.OffsetFor(partition.LatestTimestamp, partition.ReadUncommitted,
 				pl.epoch)
-			if pl.End, pl.Start = end.Offset, min(pl.Start, end.Offset); err != nil {
+			pl.End = end.Offset
+			pl.Start = min(pl.Start, end.Offset)
+			if err != nil {
 				return inPartition(pl.replica, err)
 			}
 		}
@@ -128,9 +130,11 @@ func (s *Service) pin(ctx context.Context, c *call, a *answer) error {
 		default:
 		}
 		return s.notOwned()
-	} else if err := s.checkCut(ctx); err != nil {
+	}
+	if err := s.checkCut(ctx); err != nil {
 		return err
-	} else if err := acquire(ctx, s.pinning); err != nil {
+	}
+	if err := acquire(ctx, s.pinning); err != nil {
 		return err
 	}
 	defer func() { <-s.pinning }()
@@ -162,19 +166,24 @@ func (s *Service) pin(ctx context.Context, c *call, a *answer) error {
 			internal: cluster.IsInternal(p.Topic()), afresh: c.Full,
 		}
 		if pin.Tier.Start < pin.Tier.End {
-			pl.TieredEnd, pl.LastEpoch = pin.Tier.End, pin.Tier.LastEpoch
+			pl.TieredEnd = pin.Tier.End
+			pl.LastEpoch = pin.Tier.LastEpoch
 		}
-		if pl.remote.pinned.Store(&pin.Start); c.Full && s.recordOf(p).Manifest != "" {
+		pl.remote.pinned.Store(&pin.Start)
+		if c.Full && s.recordOf(p).Manifest != "" {
 			pl.remote.failed.Store(true) // the manifest may be damaged too
 		}
-		r.logs, a.Led = append(r.logs, pl), append(a.Led, leadership{pl.LogID, pl.epoch})
+		r.logs = append(r.logs, pl)
+		a.Led = append(a.Led, leadership{pl.LogID, pl.epoch})
 	}
 	a.Groups = coordinator.Sum(s.Coordinators.Groups,
 		coordinator.CountIDs[*groupcoordinator.Machine])
 	copying, cancel := context.WithCancel(s.ctx)
-	r.cancel, r.lease = cancel, time.AfterFunc(2*s.RequestTimeout(), cancel)
+	r.cancel = cancel
+	r.lease = time.AfterFunc(2*s.RequestTimeout(), cancel)
 	r.step.Store(int32(stepPin))
-	if s.round.Store(r); !s.spawn(func() { s.runRound(copying, r) }) {
+	s.round.Store(r)
+	if !s.spawn(func() { s.runRound(copying, r) }) {
 		s.runRound(copying, r)
 	}
 	return nil
@@ -226,7 +235,8 @@ func (s *Service) runRound(ctx context.Context, r *round) {
 			if _, fromBucket := errors.AsType[bucketError](err); fromBucket {
 				down.Store(true)
 			} else if err != nil && s.Image().TopicByID(pl.Topic) == nil {
-				pl.End, err = deleted, nil
+				pl.End = deleted
+				err = nil
 			}
 			return inPartition(pl.replica, err)
 		})
@@ -278,9 +288,11 @@ func (r *round) release(ctx context.Context, a *answer) (err error) {
 	}
 	for i, shard := range r.shards {
 		tally, err := calls[i].Await(ctx)
-		if a.Open += tally.Open; err != nil {
+		a.Open += tally.Open
+		if err != nil {
 			return partitionError{cluster.TransactionState, shard.Partition, err}
-		} else if tally.Commits != shard.commits {
+		}
+		if tally.Commits != shard.commits {
 			return errCommitted
 		}
 	}
@@ -290,7 +302,8 @@ func (r *round) release(ctx context.Context, a *answer) (err error) {
 func (r *round) poll(ctx context.Context, wait time.Duration, a *answer) error {
 	select {
 	case <-r.done:
-		if a.Done = true; r.err != nil {
+		a.Done = true
+		if r.err != nil {
 			return r.err
 		}
 		for _, pl := range r.logs {

@@ -80,7 +80,8 @@ func New(o Options) (*Service, error) {
 		checking: make(chan struct{}, 1),
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.director.wake, s.problems.log = make(chan struct{}, 1), o.Logger
+	s.director.wake = make(chan struct{}, 1)
+	s.problems.log = o.Logger
 	s.backlog.Store(new(backlog))
 	if text := o.Config().String(urlSetting); text != "" && o.Store == nil {
 		u, err := objstore.ParseURL(text)
@@ -91,7 +92,8 @@ func New(o Options) (*Service, error) {
 			return nil, errors.New(urlSetting + ": " + err.Error())
 		}
 	}
-	if s.metrics.register(s); s.Store != nil {
+	s.metrics.register(s)
+	if s.Store != nil {
 		s.store = meteredStore{bucket.WithHome(s.Store, s.home), &s.metrics}
 	}
 	return s, nil
@@ -183,11 +185,15 @@ func (s *Service) change(
 	err = s.Send(ctx, report.Command{Op: report.OpBucket, Payload: payload}, new(json.RawMessage))
 	if done(s.Image()) {
 		return nil
-	} else if failed := s.Barrier(ctx); done(s.Image()) {
+	}
+	failed := s.Barrier(ctx)
+	if done(s.Image()) {
 		return nil
-	} else if err == nil && failed == nil {
+	}
+	if err == nil && failed == nil {
 		return errOvertaken
-	} else if err == nil {
+	}
+	if err == nil {
 		return failed
 	}
 	return err

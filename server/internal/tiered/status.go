@@ -52,7 +52,8 @@ type problems struct {
 func (ps *problems) set(work int, topic string, err error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	p, now := &ps.list[work], time.Now()
+	p := &ps.list[work]
+	now := time.Now()
 	if err == nil && work == readingWork && errors.Is(p.err, objstore.ErrDamaged) {
 		return
 	}
@@ -63,7 +64,9 @@ func (ps *problems) set(work int, topic string, err error) {
 		ps.log.Log(context.Background(), level, failures[work], "error", err)
 		p.logged = now
 	}
-	p.err, p.topic, p.seen = err, topic, now
+	p.err = err
+	p.topic = topic
+	p.seen = now
 }
 
 func (ps *problems) current(node int32) (all []report.BucketProblem) {
@@ -94,15 +97,18 @@ func (s *Service) notOwned() error {
 }
 
 func (s *Service) nodeStatus() *report.BucketStatus {
-	b, d := s.backlog.Load(), &s.director
+	b := s.backlog.Load()
+	d := &s.director
 	r := &report.BucketStatus{
 		URL: s.Config().String(urlSetting), TieredBytes: b.tiered, WaitingBytes: b.waiting,
 		WaitingMillis: age(b.since).Milliseconds(), Problems: s.problems.current(s.NodeID),
 		TierSizes: b.sizes,
 	}
 	d.locked(func() {
-		r.Requested, r.Failed = !d.requested.IsZero(), d.failed
-		if r.Running = d.busy; d.busy {
+		r.Requested = !d.requested.IsZero()
+		r.Failed = d.failed
+		r.Running = d.busy
+		if d.busy {
 			r.CopiedBytes = d.copied.Load()
 		}
 	})
@@ -155,7 +161,8 @@ func (s *Service) Status(ctx context.Context, r *network.Request, topic string) 
 	})
 	for i := range all.Problems {
 		if p := &all.Problems[i]; p.Topic != "" && s.Guard.Hides(r, p.Topic) {
-			p.Topic, p.Why = "", "it concerns a topic that you may not describe"
+			p.Topic = ""
+			p.Why = "it concerns a topic that you may not describe"
 		}
 	}
 	all.LastPoint = s.Image().Bucket().Written // last, so that it is not older than Running
@@ -170,13 +177,16 @@ func merge(all, node *report.BucketStatus, id int32, directs bool) {
 	}
 	all.WaitingBytes += node.WaitingBytes
 	all.WaitingMillis = max(all.WaitingMillis, node.WaitingMillis)
-	if all.Problems = append(all.Problems, node.Problems...); node.URL == "" {
+	all.Problems = append(all.Problems, node.Problems...)
+	if node.URL == "" {
 		all.Problems = append(all.Problems,
 			report.BucketProblem{Node: id, What: failures[tokenWork], Why: errNoBucket.Error()})
 	}
 	if directs {
-		all.Running, all.Requested = node.Running, node.Requested
-		all.CopiedBytes, all.Failed = node.CopiedBytes, node.Failed
+		all.Running = node.Running
+		all.Requested = node.Requested
+		all.CopiedBytes = node.CopiedBytes
+		all.Failed = node.Failed
 	}
 }
 
@@ -202,11 +212,14 @@ func (m *metrics) register(s *Service) {
 	started := time.Now()
 	gauge("oncelog_backup_age_seconds", "Age of the last backup point; before the first, the time "+
 		"since this node started if one is due, and otherwise 0.", func() float64 {
-		if c := s.Metadata.Load(); c != nil && c.Image().Mirroring() {
+		c := s.Metadata.Load()
+		if c != nil && c.Image().Mirroring() {
 			return 0
-		} else if c != nil && !c.Image().Bucket().Written.IsZero() {
+		}
+		if c != nil && !c.Image().Bucket().Written.IsZero() {
 			return age(c.Image().Bucket().Written).Seconds()
-		} else if s.Duration(intervalSetting) > 0 {
+		}
+		if s.Duration(intervalSetting) > 0 {
 			return age(started).Seconds()
 		}
 		return 0
@@ -234,7 +247,8 @@ type meteredStore struct {
 func (m meteredStore) count(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
-	} else if !errors.Is(ctx.Err(), context.Canceled) {
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
 		m.errors.Inc()
 	}
 	return bucketError{err}

@@ -40,13 +40,16 @@ type chore struct {
 // pass gives every partition one turn.
 func (s *Service) keepTiers() {
 	swept := time.Now()
-	for pass, failures, wait := 0, 0, time.Duration(0); sleep(s.ctx, wait); pass++ {
-		if s.cache.expire(time.Now()); time.Since(swept) > time.Minute {
+	failures := 0
+	for pass, wait := 0, time.Duration(0); sleep(s.ctx, wait); pass++ {
+		s.cache.expire(time.Now())
+		if time.Since(swept) > time.Minute {
 			swept = time.Now()
 			s.forgetLogs()
 		}
 		chores := s.findChores()
-		if wait = min(tick, s.Duration(taskSetting)); !s.owns.Load() {
+		wait = min(tick, s.Duration(taskSetting))
+		if !s.owns.Load() {
 			continue
 		}
 		var workers errgroup.Group
@@ -72,18 +75,23 @@ func (s *Service) keepTiers() {
 			s.problems.set(tieringWork, topicOf(err), err)
 		}
 		if progressed.Load() {
-			failures, wait = 0, 0
-		} else if failures++; err != nil {
-			wait = max(wait, s.backoff(failures))
-		} else {
 			failures = 0
+			wait = 0
+		} else {
+			failures++
+			if err != nil {
+				wait = max(wait, s.backoff(failures))
+			} else {
+				failures = 0
+			}
 		}
 	}
 }
 
 // findChores also measures the backlog.
 func (s *Service) findChores() (chores []chore) {
-	im, b := s.Image(), &backlog{sizes: map[string]int64{}}
+	im := s.Image()
+	b := &backlog{sizes: map[string]int64{}}
 	backups := !s.pointsExpired(im)
 	for p := range s.Replicas().All() {
 		// After its tier is dropped, a partition has pieces that only a backup would replace.
@@ -95,18 +103,24 @@ func (s *Service) findChores() (chores []chore) {
 		record := im.RemoteLog(p.TopicID(), p.Index())
 		if err != nil || !tiered && record.Manifest == "" {
 			continue
-		} else if tiered && record.Start > o.Start {
+		}
+		if tiered && record.Start > o.Start {
 			_, _ = p.DeleteRecords(record.Start) // retention does it too, but later
 		}
 		l := s.logOf(p)
-		from, to, waiting := int64(0), int64(0), int64(0)
+		from := int64(0)
+		to := int64(0)
+		waiting := int64(0)
 		if tiered && !p.Config().CopyDisabled {
 			from, to, waiting = copyable(p, record)
 		}
 		if from >= to {
 			l.waiting = time.Time{}
-		} else if b.waiting += waiting; l.waiting.IsZero() {
-			l.waiting = time.Now()
+		} else {
+			b.waiting += waiting
+			if l.waiting.IsZero() {
+				l.waiting = time.Now()
+			}
 		}
 		if !l.waiting.IsZero() && (b.since.IsZero() || l.waiting.Before(b.since)) {
 			b.since = l.waiting
@@ -130,11 +144,13 @@ func (s *Service) findChores() (chores []chore) {
 // copyable returns the offsets that may enter the tier, and the size of their segments. An open
 // transaction holds back its segment, because a piece must list those that are aborted.
 func copyable(p *partition.Partition, record cluster.RemoteLog) (from, to, bytes int64) {
-	o, segments := p.Offsets(), p.Tier().Segments()
+	o := p.Offsets()
+	segments := p.Tier().Segments()
 	from = max(record.End, o.Start)
 	for _, s := range segments[:len(segments)-1] {
 		if s.Next > from && s.Next <= o.LSO && s.Size > 0 {
-			to, bytes = s.Next, bytes+s.Size
+			to = s.Next
+			bytes += s.Size
 		}
 	}
 	return from, to, bytes
@@ -157,7 +173,8 @@ func (s *Service) expiry(
 func (s *Service) unneeded(
 	p *partition.Partition, l *remoteLog, record cluster.RemoteLog,
 ) func(bucket.Piece) bool {
-	expired, start := s.pointsExpired(s.Image()), l.keepFrom(record.Start)
+	expired := s.pointsExpired(s.Image())
+	start := l.keepFrom(record.Start)
 	return func(piece bucket.Piece) bool {
 		return !piece.InTier(record.Start, record.End) && (expired || piece.Next <= start)
 	}
@@ -165,7 +182,8 @@ func (s *Service) unneeded(
 
 // tend gives a partition its turn, and reports whether it has copied anything.
 func (s *Service) tend(ctx context.Context, c chore) (copied bool, err error) {
-	p, l := c.replica, s.logOf(c.replica)
+	p := c.replica
+	l := s.logOf(c.replica)
 	record := s.recordOf(p)
 	if m := l.cached(record); m != nil {
 		if start := s.expiry(p, m.Pieces, record); start > record.Start {
@@ -193,7 +211,8 @@ func (s *Service) tend(ctx context.Context, c chore) (copied bool, err error) {
 }
 
 func (u *upload) extendTier(ctx context.Context) (copied bool, err error) {
-	tier, r := u.replica.Tier(), &u.record
+	tier := u.replica.Tier()
+	r := &u.record
 	from, to, _ := copyable(u.replica, *r)
 	if from >= to {
 		return false, nil
@@ -206,8 +225,10 @@ func (u *upload) extendTier(ctx context.Context) (copied bool, err error) {
 	extents, err := tier.Extents(from, to, stepExtents, false)
 	defer release(extents)
 	for i, bytes := 0, 0; i < len(extents) && bytes < stepBytes; i++ {
-		e, index := extents[i], new(bucket.Index)
-		if index.Aborted, err = tier.Aborted(e.Base, e.Next); err != nil {
+		e := extents[i]
+		index := new(bucket.Index)
+		index.Aborted, err = tier.Aborted(e.Base, e.Next)
+		if err != nil {
 			return false, err
 		}
 		piece, err := u.put(ctx, e, index)
@@ -216,13 +237,18 @@ func (u *upload) extendTier(ctx context.Context) (copied bool, err error) {
 		}
 		if r.Start >= r.End {
 			r.Start = piece.Base
-		} else if piece.Lost = piece.Base - r.End; piece.Lost > 0 {
-			u.Logger.Error("records are in neither tier", "topic", u.replica.Topic(),
-				"partition", u.Partition, "first", r.End, "last", piece.Base-1)
-			piece.Base = r.End
+		} else {
+			piece.Lost = piece.Base - r.End
+			if piece.Lost > 0 {
+				u.Logger.Error("records are in neither tier", "topic", u.replica.Topic(),
+					"partition", u.Partition, "first", r.End, "last", piece.Base-1)
+				piece.Base = r.End
+			}
 		}
 		u.Pieces = insert(u.Pieces, *r, piece)
-		r.End, r.LastEpoch, bytes = piece.Next, piece.LastEpoch, bytes+e.Len
+		r.End = piece.Next
+		r.LastEpoch = piece.LastEpoch
+		bytes += e.Len
 	}
 	return len(extents) > 0, err
 }

@@ -76,7 +76,8 @@ func (s *Service) forgetLogs() {
 func (l *remoteLog) cached(record cluster.RemoteLog) *manifest {
 	if m := l.manifest.Load(); m != nil && m.key == record.Manifest {
 		return m
-	} else if record.Manifest == "" {
+	}
+	if record.Manifest == "" {
 		return new(manifest)
 	}
 	return nil
@@ -87,7 +88,8 @@ func (s *Service) loadManifest(
 ) (*manifest, error) {
 	if m := l.cached(record); m != nil {
 		return m, nil
-	} else if err := acquire(ctx, l.loading); err != nil {
+	}
+	if err := acquire(ctx, l.loading); err != nil {
 		return nil, err
 	}
 	defer func() { <-l.loading }()
@@ -126,7 +128,8 @@ func (s *Service) update(
 	im := s.Image()
 	if _, err := p.Leader().Offsets(epoch); err != nil {
 		return nil, err
-	} else if !s.owns.Load() {
+	}
+	if !s.owns.Load() {
 		return nil, s.notOwned()
 	}
 	u := &upload{
@@ -137,7 +140,8 @@ func (s *Service) update(
 	if errors.Is(err, objstore.ErrDamaged) && u.record.Start >= u.record.End {
 		s.Logger.Warn("copying a partition anew", "topic", p.Topic(), "partition", p.Index(),
 			"error", err)
-		old, err = new(manifest), nil
+		old = new(manifest)
+		err = nil
 		l.failed.Store(true)
 	}
 	if err != nil {
@@ -146,7 +150,8 @@ func (s *Service) update(
 	u.Manifest = bucket.Manifest{Pieces: slices.Clone(old.Pieces), Whole: old.Whole}
 	if err := u.checkAfterBreak(ctx, im.Bucket().Break); err != nil {
 		return nil, err
-	} else if err := plan(u); err != nil {
+	}
+	if err := plan(u); err != nil {
 		return nil, err
 	}
 	sameKey := func(a, b bucket.Piece) bool { return a.Key == b.Key }
@@ -172,7 +177,8 @@ func (u *upload) checkAfterBreak(ctx context.Context, broken int64) error {
 		if errors.Is(err, objstore.ErrDamaged) {
 			return fmt.Errorf(`%w; copy the tier's objects to this bucket, or give up the `+
 				`offsets below %d with "oncelog topic trim"`, err, p.Next)
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -182,7 +188,8 @@ func (u *upload) checkAfterBreak(ctx context.Context, broken int64) error {
 func (u *upload) commit(ctx context.Context) error {
 	u.log.failed.Store(true)
 	next := u.record
-	next.Manifest, next.Passed = u.home().NewKey(u.Upload, bucket.ExtDocument), u.Index
+	next.Manifest = u.home().NewKey(u.Upload, bucket.ExtDocument)
+	next.Passed = u.Index
 	if err := bucket.WriteDocument(ctx, u.store, next.Manifest, u.Manifest); err != nil {
 		return err
 	}
@@ -211,9 +218,12 @@ func (u *upload) put(
 		return p, err
 	}
 	if index != nil {
-		index.Chunks, p.Written = chunks, u.Clock.Now().UnixMilli()
+		index.Chunks = chunks
+		p.Written = u.Clock.Now().UnixMilli()
 	}
-	p.Key, p.Base, p.Next = u.home().NewKey(u.Upload, bucket.ExtPiece), e.Base, e.Next
+	p.Key = u.home().NewKey(u.Upload, bucket.ExtPiece)
+	p.Base = e.Base
+	p.Next = e.Next
 	p.Sparse = p.Sparse || p.Epochs[0].Start > p.Base || p.Last+1 < p.Next
 	u.log.failed.Store(true)
 	return p, bucket.WritePiece(ctx, u.store, &p, e.Slice, index)

@@ -38,16 +38,19 @@ func (h *Handler) InitProducerID(
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	finish := func(p txncoordinator.Producer, err error) kmsg.Response {
 		if err != nil {
-			p, resp.ErrorCode = txncoordinator.NoProducer, fencedCode(h.CodeOf(err), req.Version, 4)
+			p = txncoordinator.NoProducer
+			resp.ErrorCode = fencedCode(h.CodeOf(err), req.Version, 4)
 		}
-		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
+		resp.ProducerID = p.ID
+		resp.ProducerEpoch = p.Epoch
 		return resp
 	}
 	expected := txncoordinator.NoProducer
 	if req.Version >= 3 {
 		expected = txncoordinator.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	}
-	id, timeout := req.TransactionalID, req.TransactionTimeoutMillis
+	id := req.TransactionalID
+	timeout := req.TransactionTimeoutMillis
 	switch {
 	case (expected.ID == -1) != (expected.Epoch == -1), id != nil && *id == "":
 		return network.Respond(finish(txncoordinator.NoProducer, kerr.InvalidRequest))

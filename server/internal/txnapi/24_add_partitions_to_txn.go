@@ -93,7 +93,8 @@ func txnTopicIn(
 func (ts txnTopics) rejections(im *cluster.Image, client bool) []txnTopicResult {
 	codes := make(map[handler.PartitionKey]int16)
 	for i := range ts {
-		name, t := ts[i].Topic, txnTopicIn(im, &ts[i])
+		name := ts[i].Topic
+		t := txnTopicIn(im, &ts[i])
 		for _, p := range ts[i].Partitions {
 			if client && cluster.IsInternal(name) {
 				codes[handler.KeyOf(name, p)] = kerr.TopicAuthorizationFailed.Code
@@ -140,7 +141,8 @@ func (h *Handler) addPartitionsOfClient(
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	topics := make(txnTopics, len(req.Topics))
 	for i, t := range req.Topics {
-		topics[i].Topic, topics[i].Partitions = t.Topic, t.Partitions
+		topics[i].Topic = t.Topic
+		topics[i].Partitions = t.Partitions
 	}
 	finish := func(results []txnTopicResult) kmsg.Response {
 		for _, t := range results {
@@ -188,9 +190,12 @@ func (h *Handler) addPartitionsOfBroker(
 	calls := make([]handler.Call[txncoordinator.Partitions], len(req.Transactions))
 	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
 	for i, t := range req.Transactions {
-		result, id, topics := &resp.Transactions[i], t.TransactionalID, txnTopics(t.Topics)
+		result := &resp.Transactions[i]
+		id := t.TransactionalID
+		topics := txnTopics(t.Topics)
 		result.TransactionalID = id
-		if result.Topics = topics.rejections(im, false); result.Topics != nil {
+		result.Topics = topics.rejections(im, false)
+		if result.Topics != nil {
 			continue
 		}
 		producer := txncoordinator.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}

@@ -49,7 +49,8 @@ func (h *Handler) EndTxn(_ *network.Request, req *kmsg.EndTxnRequest) network.Pe
 			resp.ErrorCode = fencedCode(h.CodeOf(err), req.Version, 2)
 			return resp
 		}
-		resp.ProducerID, resp.ProducerEpoch = producer.ID, producer.Epoch
+		resp.ProducerID = producer.ID
+		resp.ProducerEpoch = producer.Epoch
 		return resp
 	})
 }

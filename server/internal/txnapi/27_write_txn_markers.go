@@ -176,14 +176,16 @@ func markersResponse(
 		}
 		producer := &resp.Markers[at]
 		t := producerTopic{w.producerID, w.topic}
-		if at, ok = topics[t]; !ok {
+		at, ok = topics[t]
+		if !ok {
 			at = len(producer.Topics)
 			topics[t] = at
 			producer.Topics = append(producer.Topics,
 				kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: w.topic})
 		}
 		topic := &producer.Topics[at]
-		if at, ok = partitions[producerPartition{t, w.index}]; !ok {
+		at, ok = partitions[producerPartition{t, w.index}]
+		if !ok {
 			at = len(topic.Partitions)
 			partitions[producerPartition{t, w.index}] = at
 			topic.Partitions = append(topic.Partitions,
@@ -258,8 +260,10 @@ func (mw *MarkerWriter) awaitMarker(ctx context.Context, w *markerWrite) {
 	} else {
 		err = w.partition.Leader().Await(ctx, w.commit)
 	}
-	w.call, w.partition = coordinator.Call[struct{}]{}, nil
-	switch w.code = mw.CodeOf(err); w.code {
+	w.call = coordinator.Call[struct{}]{}
+	w.partition = nil
+	w.code = mw.CodeOf(err)
+	switch w.code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorLoadInProgress.Code,
 		kerr.CoordinatorNotAvailable.Code:
 		w.code = kerr.NotLeaderForPartition.Code

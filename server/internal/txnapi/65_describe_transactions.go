@@ -28,7 +28,8 @@ func (h *Handler) DescribeTransactions(
 	}
 	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
-		budget, described := new(network.ResponseBudget), 0 // described counts distinct IDs
+		budget := new(network.ResponseBudget)
+		described := 0 // described counts distinct IDs
 		for _, pos := range positions {
 			result, err := calls[pos].Await(ctx)
 			if pos < described && !budget.Spend(sizeOfTransaction(&result)) {

@@ -35,7 +35,8 @@ func (h *Handler) ListTransactions(
 	var pattern *config.Pattern
 	if expr := req.TransactionalIDPattern; req.Version >= 2 && expr != nil && *expr != "" {
 		var err error
-		if pattern, err = config.CompilePattern(*expr); err != nil {
+		pattern, err = config.CompilePattern(*expr)
+		if err != nil {
 			resp.ErrorCode = kerr.InvalidRegularExpression.Code
 			return network.Respond(resp)
 		}

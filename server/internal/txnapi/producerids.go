@@ -67,7 +67,8 @@ func (p *ProducerIDs) TryNext() (int64, error) {
 		return -1, fmt.Errorf("the cluster is a mirror: %w", kerr.CoordinatorLoadInProgress)
 	}
 	if p.current.remaining() == 0 || p.current.next < first {
-		p.current, p.spare = p.spare, idBlock{}
+		p.current = p.spare
+		p.spare = idBlock{}
 	}
 	if p.current.remaining() == 0 || p.current.next < first {
 		p.current = idBlock{}
@@ -108,7 +109,8 @@ func (p *ProducerIDs) Fill(ctx context.Context) error {
 	first, n, err := p.allocate(ctx)
 	if errors.Is(err, kerr.StaleBrokerEpoch) || errors.Is(err, kerr.BrokerIDNotRegistered) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("first block of producer ids: %w", err)
 	}
 	p.mu.Lock()

@@ -16,12 +16,14 @@ import (
 
 // ReportOpen returns report.OpenTransactions.
 func (h *Handler) ReportOpen(ctx context.Context, r *network.Request, _ string) (any, error) {
-	answer, im := report.Transactions{Unstable: map[string][]int32{}}, h.Image()
+	answer := report.Transactions{Unstable: map[string][]int32{}}
+	im := h.Image()
 	for p := range h.Replicas.All() {
 		if o := p.Offsets(); o.LSO >= o.HW {
 			continue
 		}
-		t, name := im.Topic(p.Topic()), p.Topic()
+		t := im.Topic(p.Topic())
+		name := p.Topic()
 		if handler.HasPartition(t, p.Index()) && t.Partitions[p.Index()].Leader == h.NodeID &&
 			h.Guard.Allows(r, kmsg.ACLOperationDescribe,
 				security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}) {

@@ -74,7 +74,8 @@ func targets(brokers []*cluster.Broker, self int32) (ids []int32) {
 // followBrokers starts and stops probes as brokers come and go.
 func (w *Watchdog) followBrokers(ctx context.Context) {
 	for {
-		changed, old := w.node.Metadata.Load().Changed(), *w.probes.Load()
+		changed := w.node.Metadata.Load().Changed()
+		old := *w.probes.Load()
 		var next []*probe
 		for _, id := range targets(w.node.Image().Brokers(), w.node.NodeID) {
 			if i := slices.IndexFunc(old, func(p *probe) bool { return p.node == id }); i >= 0 {
@@ -124,7 +125,8 @@ func (w *Watchdog) probe(ctx context.Context, p *probe) {
 		defer cancel()
 		if conn != nil {
 			began := time.Now()
-			if err = w.dialer.Greet(ctx, conn, p.node); err == nil {
+			err = w.dialer.Greet(ctx, conn, p.node)
+			if err == nil {
 				p.noteRoundTrip(time.Since(began))
 			}
 			return err
@@ -135,7 +137,8 @@ func (w *Watchdog) probe(ctx context.Context, p *probe) {
 		}
 		var lifetime time.Duration
 		conn, lifetime, err = w.dialer.ConnectNode(ctx, p.node, e)
-		if expires = (time.Time{}); lifetime > 0 {
+		expires = time.Time{}
+		if lifetime > 0 {
 			expires = time.Now().Add(lifetime / 2)
 		}
 		return err

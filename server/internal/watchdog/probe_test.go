@@ -38,7 +38,8 @@ func TestTargets(t *testing.T) {
 }
 
 func TestEveryBrokerIsProbedEqually(t *testing.T) {
-	all, probers := brokers(100, 10, 20, 500), map[int32]int{}
+	all := brokers(100, 10, 20, 500)
+	probers := map[int32]int{}
 	all = slices.DeleteFunc(all, func(b *cluster.Broker) bool { return b.ID == 700 })
 	for _, b := range all {
 		for _, id := range targets(all, b.ID) {

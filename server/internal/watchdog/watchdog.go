@@ -50,7 +50,8 @@ func New(n *handler.Node, fsys vfs.FS, dialer *peer.Dialer) *Watchdog {
 // effect, and disconnect closes the connections of clients.
 func (w *Watchdog) Start(applied func() int64, disconnect func()) {
 	var ctx context.Context
-	if ctx, w.cancel = context.WithCancel(context.Background()); w.timeout == 0 {
+	ctx, w.cancel = context.WithCancel(context.Background())
+	if w.timeout == 0 {
 		return
 	}
 	w.serving.Store(true)
@@ -76,7 +77,8 @@ func (w *Watchdog) Examine(elapsed time.Duration) quorum.Findings {
 	}
 	probes := *w.probes.Load()
 	for _, p := range probes {
-		if p.silence += elapsed; p.answered.Swap(false) || !f.Serving {
+		p.silence += elapsed
+		if p.answered.Swap(false) || !f.Serving {
 			p.silence = 0
 		}
 		if p.silence >= 2*w.timeout {
@@ -91,7 +93,8 @@ func (w *Watchdog) Examine(elapsed time.Duration) quorum.Findings {
 // withdraw ends the requests that wait at this node for partitions that others now lead. They
 // would otherwise last for their timeouts, or for as long as the disk hangs.
 func (w *Watchdog) withdraw(ctx context.Context, applied func() int64, disconnect func()) {
-	n, member := w.node, w.node.Metadata.Load().Member()
+	n := w.node
+	member := w.node.Metadata.Load().Member()
 	var due <-chan time.Time
 	for wasSuspect := false; ; {
 		changed := member.Changed()

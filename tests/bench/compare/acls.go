@@ -34,7 +34,8 @@ func topicACLs(n int) []kmsg.CreateACLsRequestCreation {
 		case i == n-1:
 			a.ResourceName = topicPrefix
 		case i%100 == 0:
-			a.ResourceName, a.Principal = topicPrefix, fmt.Sprint("User:", i)
+			a.ResourceName = topicPrefix
+			a.Principal = fmt.Sprint("User:", i)
 		case i%10 == 0:
 			a.PermissionType = kmsg.ACLPermissionTypeDeny
 		case i%2 == 1:

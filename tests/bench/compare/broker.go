@@ -68,7 +68,8 @@ func (c brokerSpec) start(ctx context.Context, dir string, settings []string) (*
 		return nil, err
 	}
 	defer out.Close()
-	b.command.Stdout, b.command.Stderr = out, out
+	b.command.Stdout = out
+	b.command.Stderr = out
 	b.command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := b.command.Start(); err != nil {
 		return nil, err
@@ -82,7 +83,8 @@ func (c brokerSpec) start(ctx context.Context, dir string, settings []string) (*
 	for {
 		if conn, err := net.Dial("tcp", c.address()); err == nil {
 			conn.Close()
-			if b.pid, err = listenerPID(c.port); err == nil {
+			b.pid, err = listenerPID(c.port)
+			if err == nil {
 				return b, nil
 			}
 		}
@@ -158,9 +160,11 @@ func (b *broker) sample() (s sample, err error) {
 	if err := unix.ClockGettime(int32(^b.pid<<3|schedulerClock), &t); err != nil {
 		return s, fmt.Errorf("read CPU time of %s: %w", b.name, err)
 	}
-	s.at, s.cpu = time.Now(), time.Duration(t.Nano())
+	s.at = time.Now()
+	s.cpu = time.Duration(t.Nano())
 	fields, err := b.readProc("io")
-	s.written, s.disk = fields["wchar"], fields["write_bytes"]
+	s.written = fields["wchar"]
+	s.disk = fields["write_bytes"]
 	return s, err
 }
 

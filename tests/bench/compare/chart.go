@@ -52,7 +52,8 @@ func (w row) draw(b *strings.Builder, y int) {
 	} else if len(w.goals) == 0 {
 		color = "#89b"
 	}
-	one, x := chartX(1), chartX(w.ratio)
+	one := chartX(1)
+	x := chartX(w.ratio)
 	fmt.Fprintf(b, `<text x="%d" y="%d" text-anchor="end">%s, %s</text>`,
 		chartLabel-8, y+12, html.EscapeString(w.load), html.EscapeString(w.figure))
 	fmt.Fprintf(b, `<rect x="%.1f" y="%d" width="%.1f" height="%d" fill="%s"/>`,

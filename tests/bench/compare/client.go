@@ -65,7 +65,8 @@ func (cl *client) receive() ([]byte, error) {
 // fill reads until n bytes are buffered.
 func (cl *client) fill(n int) error {
 	if cl.start == cl.end {
-		cl.start, cl.end = 0, 0
+		cl.start = 0
+		cl.end = 0
 	}
 	if len(cl.in)-cl.start < n {
 		in := cl.in
@@ -73,7 +74,8 @@ func (cl *client) fill(n int) error {
 			in = make([]byte, n)
 		}
 		cl.end = copy(in, cl.in[cl.start:cl.end])
-		cl.in, cl.start = in, 0
+		cl.in = in
+		cl.start = 0
 	}
 	for cl.end-cl.start < n {
 		m, err := cl.conn.Read(cl.in[cl.end:])
@@ -136,7 +138,8 @@ func batchFrame(topic string, partition int32, acks int16, batch protocol.Batch)
 	req.Acks = acks
 	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
 	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = partition, batch
+	p.Partition = partition
+	p.Records = batch
 	req.Topics = []kmsg.ProduceRequestTopic{
 		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{p}},
 	}

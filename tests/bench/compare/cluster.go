@@ -101,7 +101,8 @@ func (c *cluster) prepare(ctx context.Context, i int) error {
 	for v := range clusterSize {
 		voters = append(voters, fmt.Sprint(v+1, "@", controller(v)))
 	}
-	dir, client := c.nodeDir(i), "PLAINTEXT://"+c.node(i).address()
+	dir := c.nodeDir(i)
+	client := "PLAINTEXT://" + c.node(i).address()
 	settings := []string{
 		"process.roles=broker,controller", fmt.Sprint("node.id=", i+1),
 		"controller.quorum.voters=" + strings.Join(voters, ","),
@@ -237,7 +238,8 @@ func (c *cluster) await(
 ) error {
 	return eachNode(func(i int) error {
 		req := kmsg.NewPtrMetadataRequest()
-		req.Version, req.AllowAutoTopicCreation = 9, false
+		req.Version = 9
+		req.AllowAutoTopicCreation = false
 		req.Topics = []kmsg.MetadataRequestTopic{} // nil would select all topics
 		for _, t := range topics {
 			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t})
@@ -266,7 +268,8 @@ func (c *cluster) controller(ctx context.Context) (index int, err error) {
 		}
 		for _, t := range resp.(*kmsg.DescribeQuorumResponse).Topics {
 			for _, p := range t.Partitions {
-				if index = int(p.LeaderID) - 1; p.ErrorCode == 0 && index >= 0 {
+				index = int(p.LeaderID) - 1
+				if p.ErrorCode == 0 && index >= 0 {
 					return nil
 				}
 			}
@@ -293,7 +296,8 @@ func (c *cluster) assignedProducer(
 ) (string, []kgo.Opt, error) {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = fmt.Sprint(topicPrefix, time.Now().UnixNano())
-	t.NumPartitions, t.ReplicationFactor = -1, -1
+	t.NumPartitions = -1
+	t.ReplicationFactor = -1
 	t.Configs = []kmsg.CreateTopicsRequestTopicConfig{
 		{Name: "min.insync.replicas", Value: new(fmt.Sprint(min(2, len(replicas(0)))))},
 	}
@@ -302,7 +306,8 @@ func (c *cluster) assignedProducer(
 		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 5, int32(requestTimeout.Milliseconds())
+	req.Version = 5
+	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
 	req.Topics = append(req.Topics, t)
 	resp, err := c.request(ctx, 0, req)
 	if err == nil {

@@ -62,7 +62,8 @@ func parseClusterOptions(args []string) (o clusterOptions, err error) {
 	flags.StringVar(&o.profile, "profile", "", "`directory` for CPU profiles of Oncelog's nodes")
 	o.pageFlags(flags)
 	flags.Parse(args)
-	if o.peer = peerKafka; strings.Contains(o.brokers, peerBaseline) {
+	o.peer = peerKafka
+	if strings.Contains(o.brokers, peerBaseline) {
 		o.peer = peerBaseline
 	}
 	if o.rtt <= 0 {
@@ -96,7 +97,8 @@ func (o clusterOptions) run(ctx context.Context) (err error) {
 		}
 		return nil
 	}
-	if o.dir, err = os.MkdirTemp(o.dir, "compare-"); err != nil {
+	o.dir, err = os.MkdirTemp(o.dir, "compare-")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
@@ -146,16 +148,19 @@ func (o clusterOptions) allLoads() []clusterLoad {
 
 // clusterSpecs returns the selected brokers, building Oncelog if needed.
 func (o clusterOptions) clusterSpecs(ctx context.Context) (specs []clusterSpec, err error) {
-	libs, names := os.Getenv("BENCH_KAFKA_LIBS"), strings.Split(o.brokers, ",")
+	libs := os.Getenv("BENCH_KAFKA_LIBS")
+	names := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		if names = []string{peerKafka, "oncelog"}; libs == "" {
+		names = []string{peerKafka, "oncelog"}
+		if libs == "" {
 			names = names[1:]
 		}
 	}
 	const file = " {dir}/server.properties"
 	for i, name := range names {
 		s := clusterSpec{backoff: o.backoff}
-		s.name, s.port = name, o.port+i*clusterSize*portsPerBroker
+		s.name = name
+		s.port = o.port + i*clusterSize*portsPerBroker
 		switch {
 		case name == peerKafka && libs != "":
 			classes := " -cp '" + libs + "/*' "
@@ -170,7 +175,8 @@ func (o clusterOptions) clusterSpecs(ctx context.Context) (specs []clusterSpec, 
 				binary = cmp.Or(os.Getenv("BENCH_BASELINE_BINARY"), binary)
 			}
 			if binary == "" {
-				if binary, err = build(ctx, "cmd/broker", o.dir); err != nil {
+				binary, err = build(ctx, "cmd/broker", o.dir)
+				if err != nil {
 					return nil, err
 				}
 			}
@@ -200,7 +206,8 @@ func (o clusterOptions) runLoads(
 	}
 	all, err = o.runTogether(ctx, specs, shared(false))
 	far, e := o.runTogether(ctx, specs, shared(true))
-	all, err = append(all, far...), errors.Join(err, e)
+	all = append(all, far...)
+	err = errors.Join(err, e)
 	for _, l := range loads {
 		if !l.alone {
 			continue
@@ -209,10 +216,12 @@ func (o clusterOptions) runLoads(
 		got := map[string]figures{}
 		for _, s := range specs {
 			one, e := o.runTogether(ctx, []clusterSpec{s}, []clusterLoad{l})
-			if err = errors.Join(err, e); len(one) > 0 {
+			err = errors.Join(err, e)
+			if len(one) > 0 {
 				got[s.name] = one[0].Rounds[0][s.name]
 				maps.Copy(pair.Warmups, one[0].Warmups)
-				pair.Unit, pair.Rounds = one[0].Unit, []map[string]figures{got}
+				pair.Unit = one[0].Unit
+				pair.Rounds = []map[string]figures{got}
 			}
 		}
 		all = append(all, pair)

@@ -39,7 +39,8 @@ func (l consumeLoad) run(ctx context.Context, b *testbed) (result, error) {
 		if l.committed {
 			opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 		}
-		if clients[i], err = kgo.NewClient(opts...); err != nil {
+		clients[i], err = kgo.NewClient(opts...)
+		if err != nil {
 			return result{}, err
 		}
 		defer clients[i].Close()
@@ -211,13 +212,19 @@ func consumeLoads() []load {
 		{
 			name:  "consume/10",
 			about: "10 consumers, 12 partitions",
-			run:   with(func(l *consumeLoad) { l.consumers, l.bytes = 10, 200<<20 }).run,
+			run: with(func(l *consumeLoad) {
+				l.consumers = 10
+				l.bytes = 200 << 20
+			}).run,
 			goals: cheap,
 		},
 		{
 			name:  "consume/50",
 			about: "50 consumers, 12 partitions",
-			run:   with(func(l *consumeLoad) { l.consumers, l.bytes = 50, 40<<20 }).run,
+			run: with(func(l *consumeLoad) {
+				l.consumers = 50
+				l.bytes = 40 << 20
+			}).run,
 			goals: cheap,
 		},
 	}

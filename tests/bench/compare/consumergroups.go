@@ -27,9 +27,13 @@ type consumer struct {
 // heartbeat sends only what has changed, as real clients do.
 func (c *consumer) heartbeat() error {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, c.group, c.id, c.epoch
+	req.Version = 1
+	req.Group = c.group
+	req.MemberID = c.id
+	req.MemberEpoch = c.epoch
 	if c.epoch == 0 || c.failed {
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 300_000, []string{c.topic}
+		req.RebalanceTimeoutMillis = 300_000
+		req.SubscribedTopicNames = []string{c.topic}
 	}
 	if c.epoch == 0 || c.unreported {
 		req.Topics = append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, c.owned...)
@@ -40,13 +44,16 @@ func (c *consumer) heartbeat() error {
 	}
 	resp := got.(*kmsg.ConsumerGroupHeartbeatResponse)
 	if resp.ErrorCode == kerr.CoordinatorNotAvailable.Code { // the write has timed out
-		c.unreported, c.failed = true, true
+		c.unreported = true
+		c.failed = true
 		return nil
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return fmt.Errorf("heartbeat of %s: %w", c.id, err)
 	}
-	c.epoch, c.unreported, c.failed = resp.MemberEpoch, resp.Assignment != nil, false
+	c.epoch = resp.MemberEpoch
+	c.unreported = resp.Assignment != nil
+	c.failed = false
 	c.interval = time.Duration(resp.HeartbeatIntervalMillis) * time.Millisecond
 	if resp.Assignment != nil {
 		c.owned = nil
@@ -59,7 +66,9 @@ func (c *consumer) heartbeat() error {
 }
 
 func (c *consumer) leave() error {
-	c.epoch, c.owned, c.unreported = -1, nil, false
+	c.epoch = -1
+	c.owned = nil
+	c.unreported = false
 	return c.heartbeat()
 }
 
@@ -89,7 +98,8 @@ func (l rebalanceLoad) run(ctx context.Context, b *testbed) (result, error) {
 	}
 	clients := make([]*client, n)
 	for i := range clients {
-		if clients[i], err = dial(ctx, b.address); err != nil {
+		clients[i], err = dial(ctx, b.address)
+		if err != nil {
 			return result{}, err
 		}
 		defer clients[i].close()
@@ -127,8 +137,14 @@ func rebalances(ctx context.Context, b *testbed, topic string, clients []*client
 		members int
 		change  func()
 	}{
-		{"join", n, func() { start(ctx, &c.running, 0, n/2); start(leaving, &firstHalf, n/2, n) }},
-		{"shrink", n / 2, func() { leave(); firstHalf.Wait() }},
+		{"join", n, func() {
+			start(ctx, &c.running, 0, n/2)
+			start(leaving, &firstHalf, n/2, n)
+		}},
+		{"shrink", n / 2, func() {
+			leave()
+			firstHalf.Wait()
+		}},
 		{"grow", n, func() { start(ctx, &c.running, n/2, n) }},
 	} {
 		// After this pause the first change is assigned at once, and the others have to wait for
@@ -223,7 +239,8 @@ func (l idleGroupsLoad) run(ctx context.Context, b *testbed) (result, error) {
 	}
 	// each calls f for all members, spread evenly over a period.
 	each := func(period time.Duration, f func(*consumer) error) error {
-		errs, start := make([]error, len(members)), time.Now()
+		errs := make([]error, len(members))
+		start := time.Now()
 		step := period / time.Duration(len(members)*len(members[0]))
 		var all sync.WaitGroup
 		for i, list := range members {
@@ -239,7 +256,8 @@ func (l idleGroupsLoad) run(ctx context.Context, b *testbed) (result, error) {
 	}
 	beat := func() error { return each(idleHeartbeatInterval, (*consumer).heartbeat) }
 	err = each(0, func(c *consumer) error { return c.settle(ctx) })
-	if err = errors.Join(err, beat()); err != nil {
+	err = errors.Join(err, beat())
+	if err != nil {
 		return result{}, err
 	}
 	f := figures{}

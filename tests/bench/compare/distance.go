@@ -23,10 +23,12 @@ const (
 
 // startProxy starts a proxy for node i, and returns the settings that make other nodes use it.
 func (c *cluster) startProxy(i int) (settings []string, err error) {
-	if c.proxies[i], err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	c.proxies[i], err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		return nil, err
 	}
-	client, internal := "PLAINTEXT://"+c.node(i).address(), c.nodeAddress(i, internalPort)
+	client := "PLAINTEXT://" + c.node(i).address()
+	internal := c.nodeAddress(i, internalPort)
 	go proxy(c.proxies[i], internal, &c.delay)
 	return []string{
 		fmt.Sprintf("listeners=%s,CONTROLLER://%s,INTERNAL://%s",
@@ -51,7 +53,8 @@ func atDistance(
 ) func(context.Context, *testbed) (result, error) {
 	return func(ctx context.Context, b *testbed) (r result, err error) {
 		d := distanceRound{testbed: b}
-		if d.topic, d.opts, err = b.cluster.producer(ctx, clusterSize); err != nil {
+		d.topic, d.opts, err = b.cluster.producer(ctx, clusterSize)
+		if err != nil {
 			return r, err
 		}
 		if !b.warming {
@@ -85,7 +88,8 @@ func (d distanceRound) repeat(n int, clients ...step) (result, error) {
 	if err := d.begin(); err != nil {
 		return result{}, err
 	}
-	lists, errs := make([][]time.Duration, len(clients)), make([]error, len(clients))
+	lists := make([][]time.Duration, len(clients))
+	errs := make([]error, len(clients))
 	more := func(i int) bool { return i < discarded+d.scaled(n) }
 	if d.warming {
 		more = func(i int) bool { return i <= discarded || time.Since(d.before.at) < 2*time.Second }
@@ -95,7 +99,8 @@ func (d distanceRound) repeat(n int, clients ...step) (result, error) {
 		group.Go(func() {
 			for i := 0; errs[c] == nil && more(i); i++ {
 				var latency time.Duration
-				if latency, errs[c] = next(i); i >= discarded {
+				latency, errs[c] = next(i)
+				if i >= discarded {
 					lists[c] = append(lists[c], latency)
 				}
 			}
@@ -135,12 +140,16 @@ func (d distanceRound) acks(ctx context.Context) (result, error) {
 
 // bulk is not scaled, because filling the pipeline would dominate a short run.
 func (d distanceRound) bulk(ctx context.Context) (result, error) {
-	const records, size = 6000, 10 << 10
+	const (
+		records = 6000
+		size    = 10 << 10
+	)
 	cl, err := d.client(ctx)
 	if err != nil {
 		return result{}, err
 	}
-	list, written := values(size), kgo.AbortingFirstErrPromise(cl)
+	list := values(size)
+	written := kgo.AbortingFirstErrPromise(cl)
 	if err := cmp.Or(produceToAll(ctx, cl, 1), d.begin()); err != nil {
 		return result{}, err
 	}
@@ -195,10 +204,12 @@ func (d distanceRound) visible(ctx context.Context) (result, error) {
 	}
 	return d.repeat(17, func(i int) (time.Duration, error) {
 		pause(ctx, 4*d.rtt) // the previous transaction completes
-		start, committed := time.Now(), make(chan error, 1)
+		start := time.Now()
+		committed := make(chan error, 1)
 		go func() {
 			_, err := commit(i)
-			if committed <- err; err != nil {
+			committed <- err
+			if err != nil {
 				reader.Close()
 			}
 		}()

@@ -48,7 +48,8 @@ func (l faultLoad) run(ctx context.Context, b *testbed) (result, error) {
 	// Each probe has its own client, so that one stalled partition does not hold up another.
 	var clients [clusterSize]*kgo.Client
 	for i := range clients {
-		if clients[i], err = kgo.NewClient(opts...); err != nil {
+		clients[i], err = kgo.NewClient(opts...)
+		if err != nil {
 			return result{}, err
 		}
 		defer clients[i].Close()

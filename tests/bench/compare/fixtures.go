@@ -23,7 +23,8 @@ type fixtureBase struct {
 func newFixtureBase(ctx context.Context, b *testbed, partitions int) (g fixtureBase, err error) {
 	g.b = b
 	if partitions > 0 {
-		if g.topic, err = b.createTopic(ctx, partitions); err != nil {
+		g.topic, err = b.createTopic(ctx, partitions)
+		if err != nil {
 			return g, err
 		}
 	}
@@ -56,7 +57,8 @@ func (g fixtureBase) retry(
 func (g fixtureBase) produceRequest(
 	partition int32, id *string, spec protocol.BatchSpec,
 ) (*kmsg.ProduceRequest, error) {
-	spec.LeaderEpoch, spec.BaseTimestamp = -1, time.Now().UnixMilli()
+	spec.LeaderEpoch = -1
+	spec.BaseTimestamp = time.Now().UnixMilli()
 	data, err := protocol.AppendBatch(nil, spec, []protocol.Record{{Value: growthValue}})
 	if err != nil {
 		return nil, err
@@ -67,7 +69,8 @@ func (g fixtureBase) produceRequest(
 	req.TransactionID = id
 	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
 	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = partition, data
+	p.Partition = partition
+	p.Records = data
 	req.Topics = []kmsg.ProduceRequestTopic{
 		{Topic: g.topic, Partitions: []kmsg.ProduceRequestTopicPartition{p}},
 	}
@@ -185,7 +188,8 @@ func newLongLog(ctx context.Context, b *testbed) (fixture, error) {
 	l := &longLog{fixtureBase: g}
 	fill, err1 := produceFrame(g.topic, 0, -1, make([]byte, logBatch/logRecords), logRecords)
 	one, err2 := produceFrame(g.topic, 0, -1, growthValue, 1)
-	l.fill, l.one = fill, one
+	l.fill = fill
+	l.one = one
 	return l, errors.Join(err1, err2)
 }
 
@@ -205,9 +209,14 @@ func (l *longLog) probe(context.Context) error {
 		return err
 	}
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MaxBytes, req.MinBytes, req.SessionEpoch = 11, -1, 1, 1, -1
+	req.Version = 11
+	req.ReplicaID = -1
+	req.MaxBytes = 1
+	req.MinBytes = 1
+	req.SessionEpoch = -1
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.PartitionMaxBytes = rand.Int64N(max(l.offsets, 1)), 1
+	p.FetchOffset = rand.Int64N(max(l.offsets, 1))
+	p.PartitionMaxBytes = 1
 	req.Topics = []kmsg.FetchRequestTopic{
 		{Topic: l.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 	}
@@ -328,7 +337,9 @@ func (m *manyTransactions) init(
 	ctx context.Context, id string,
 ) (pid int64, epoch int16, err error) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.Version, find.CoordinatorKey, find.CoordinatorType = 3, id, 1
+	find.Version = 3
+	find.CoordinatorKey = id
+	find.CoordinatorType = 1
 	_, err = m.retry(ctx, find, func(resp kmsg.Response) int16 {
 		return resp.(*kmsg.FindCoordinatorResponse).ErrorCode
 	})
@@ -382,6 +393,7 @@ func (m *manyTransactions) probe(ctx context.Context) error {
 		return err
 	}
 	got := resp.(*kmsg.EndTxnResponse)
-	m.pid, m.epoch = got.ProducerID, got.ProducerEpoch
+	m.pid = got.ProducerID
+	m.epoch = got.ProducerEpoch
 	return nil
 }

@@ -23,10 +23,13 @@ func (l offsetLoad) run(ctx context.Context, b *testbed) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	perClient, perConn := max(b.scaled(l.commits)/l.connections, 1), l.groups/l.connections
-	clients, frames := make([]*client, l.connections), make([][][]byte, l.connections)
+	perClient := max(b.scaled(l.commits)/l.connections, 1)
+	perConn := l.groups / l.connections
+	clients := make([]*client, l.connections)
+	frames := make([][][]byte, l.connections)
 	for i := range clients {
-		if clients[i], err = dial(ctx, b.address); err != nil {
+		clients[i], err = dial(ctx, b.address)
+		if err != nil {
 			return result{}, err
 		}
 		defer clients[i].close()
@@ -41,7 +44,8 @@ func (l offsetLoad) run(ctx context.Context, b *testbed) (result, error) {
 	if err := b.begin(); err != nil {
 		return result{}, err
 	}
-	latencies, errs := make([][]time.Duration, l.connections), make([]error, l.connections)
+	latencies := make([][]time.Duration, l.connections)
+	errs := make([]error, l.connections)
 	var group sync.WaitGroup
 	for i, cl := range clients {
 		group.Go(func() {
@@ -68,12 +72,15 @@ func (l offsetLoad) run(ctx context.Context, b *testbed) (result, error) {
 
 func commitRequest(group, topic string) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group, req.Generation = 8, group, -1
+	req.Version = 8
+	req.Group = group
+	req.Generation = -1
 	t := kmsg.NewOffsetCommitRequestTopic()
 	t.Topic = topic
 	for p := range int32(4) {
 		row := kmsg.NewOffsetCommitRequestTopicPartition()
-		row.Partition, row.Offset = p, 1234
+		row.Partition = p
+		row.Offset = 1234
 		t.Partitions = append(t.Partitions, row)
 	}
 	req.Topics = append(req.Topics, t)
@@ -84,15 +91,18 @@ func commitRequest(group, topic string) *kmsg.OffsetCommitRequest {
 func (cl *client) awaitCoordinator(ctx context.Context, group string) error {
 	for {
 		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.Version, find.CoordinatorKey = 3, group
+		find.Version = 3
+		find.CoordinatorKey = group
 		resp, err := cl.roundTrip(find)
 		if err != nil {
 			return err
 		}
 		if resp.(*kmsg.FindCoordinatorResponse).ErrorCode == 0 {
 			fetch := kmsg.NewPtrOffsetFetchRequest()
-			fetch.Version, fetch.Group = 7, group
-			if resp, err = cl.roundTrip(fetch); err != nil {
+			fetch.Version = 7
+			fetch.Group = group
+			resp, err = cl.roundTrip(fetch)
+			if err != nil {
 				return err
 			}
 			// Unlike Kafka, kfake returns GROUP_ID_NOT_FOUND for a new group.
@@ -114,7 +124,8 @@ func (cl *client) pipeline(
 ) ([]time.Duration, error) {
 	latencies := make([]time.Duration, 0, n)
 	start := make([]time.Time, len(frames))
-	for sent, got := 0, 0; got < n; got++ {
+	sent := 0
+	for got := 0; got < n; got++ {
 		for ; sent < min(got+len(frames), n); sent++ {
 			start[sent%len(frames)] = time.Now()
 			if err := cl.send(frames[sent%len(frames)]); err != nil {
@@ -147,7 +158,9 @@ type member struct {
 
 // join adds n members to a group, each on its own connection, and returns the rebalance time.
 func join(ctx context.Context, address, group string, n int) ([]member, time.Duration, error) {
-	members, clients, errs := make([]member, n), make([]*client, n), make([]error, n)
+	members := make([]member, n)
+	clients := make([]*client, n)
+	errs := make([]error, n)
 	for i := range members {
 		cl, err := dial(ctx, address)
 		if err != nil {
@@ -187,15 +200,22 @@ func (m *member) join(cl *client) error {
 	}
 	m.generation = resp.Generation
 	req := kmsg.NewPtrSyncGroupRequest()
-	req.Version, req.Group, req.MemberID, req.Generation = 5, m.group, m.id, m.generation
-	kind, name := "consumer", "range"
-	req.ProtocolType, req.Protocol = &kind, &name
+	req.Version = 5
+	req.Group = m.group
+	req.MemberID = m.id
+	req.Generation = m.generation
+	kind := "consumer"
+	name := "range"
+	req.ProtocolType = &kind
+	req.Protocol = &name
 	for _, to := range resp.Members { // empty except for the leader
 		a := kmsg.NewSyncGroupRequestGroupAssignment()
-		a.MemberID, a.MemberAssignment = to.MemberID, make([]byte, 100)
+		a.MemberID = to.MemberID
+		a.MemberAssignment = make([]byte, 100)
 		req.GroupAssignment = append(req.GroupAssignment, a)
 	}
-	if got, err = cl.roundTrip(req); err != nil {
+	got, err = cl.roundTrip(req)
+	if err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(got.(*kmsg.SyncGroupResponse).ErrorCode)
@@ -203,16 +223,22 @@ func (m *member) join(cl *client) error {
 
 func joinRequest(group, id string) *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.MemberID, req.ProtocolType = 7, group, id, "consumer"
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 60000, 60000
+	req.Version = 7
+	req.Group = group
+	req.MemberID = id
+	req.ProtocolType = "consumer"
+	req.SessionTimeoutMillis = 60000
+	req.RebalanceTimeoutMillis = 60000
 	p := kmsg.NewJoinGroupRequestProtocol()
-	p.Name, p.Metadata = "range", make([]byte, 100)
+	p.Name = "range"
+	p.Metadata = make([]byte, 100)
 	req.Protocols = append(req.Protocols, p)
 	return req
 }
 
 func (l heartbeatLoad) run(ctx context.Context, b *testbed) (result, error) {
-	clients, frames := make([]*client, l.groups), make([][][]byte, l.groups)
+	clients := make([]*client, l.groups)
+	frames := make([][][]byte, l.groups)
 	for i := range clients {
 		cl, err := dial(ctx, b.address)
 		if err != nil {
@@ -226,7 +252,10 @@ func (l heartbeatLoad) run(ctx context.Context, b *testbed) (result, error) {
 		}
 		for _, m := range members {
 			req := kmsg.NewPtrHeartbeatRequest()
-			req.Version, req.Group, req.MemberID, req.Generation = 4, m.group, m.id, m.generation
+			req.Version = 4
+			req.Group = m.group
+			req.MemberID = m.id
+			req.Generation = m.generation
 			frames[i] = append(frames[i], frame(req))
 		}
 		clients[i] = cl
@@ -235,7 +264,8 @@ func (l heartbeatLoad) run(ctx context.Context, b *testbed) (result, error) {
 		return result{}, err
 	}
 	perClient := max(b.scaled(l.beats)/l.groups, 1)
-	latencies, errs := make([][]time.Duration, l.groups), make([]error, l.groups)
+	latencies := make([][]time.Duration, l.groups)
+	errs := make([]error, l.groups)
 	var group sync.WaitGroup
 	for i, cl := range clients {
 		group.Go(func() {

@@ -19,7 +19,8 @@ type growthReport struct {
 
 // maxIncrease returns the largest ratio of a point's CPU time to that of an earlier point.
 func (c curve) maxIncrease() float64 {
-	lowest, increase := math.Inf(1), 1.0
+	lowest := math.Inf(1)
+	increase := 1.0
 	for _, p := range c.Points {
 		lowest = min(lowest, p.CPU)
 		increase = max(increase, p.CPU/lowest)
@@ -85,10 +86,13 @@ func shortCount(n int) string {
 }
 
 const (
-	panelWidth, panelHeight = 280, 190
-	panelsAcross            = 3
-	plotLeft, plotTop       = 44, 30
-	plotWidth, plotHeight   = 220, 120
+	panelWidth   = 280
+	panelHeight  = 190
+	panelsAcross = 3
+	plotLeft     = 44
+	plotTop      = 30
+	plotWidth    = 220
+	plotHeight   = 120
 )
 
 // chart returns an SVG with one panel per dimension, plotting CPU time against size.
@@ -115,10 +119,12 @@ func (g growthReport) chart() string {
 }
 
 func drawPanel(b *strings.Builder, name string, curves []curve) {
-	top, last := 0.0, 1
+	top := 0.0
+	last := 1
 	for _, c := range curves {
 		for _, p := range c.Points {
-			top, last = max(top, p.CPU), max(last, p.N)
+			top = max(top, p.CPU)
+			last = max(last, p.N)
 		}
 	}
 	top *= 1.15

@@ -49,7 +49,8 @@ func (l javaLoad) run(ctx context.Context, b *testbed) (result, error) {
 	if l.unit == "GB" {
 		r.work = float64(n*l.bytes) / 1e9
 	}
-	if r.extra, err = l.parse(string(out)); err != nil {
+	r.extra, err = l.parse(string(out))
+	if err != nil {
 		return result{}, fmt.Errorf("%s: %w\n%s", l.class, err, out)
 	}
 	return r, b.deleteTopic(ctx, topic)

@@ -76,7 +76,8 @@ func (l *limit) run(ctx context.Context, dir string, scale float64) (figures, er
 	if err != nil {
 		return nil, fmt.Errorf("limit %s: %w", l.mode, err)
 	}
-	b.broker.pid, b.address = cmd.Process.Pid, address[:len(address)-1]
+	b.broker.pid = cmd.Process.Pid
+	b.address = address[:len(address)-1]
 	r, err := l.drive(ctx, b)
 	if err != nil {
 		return nil, fmt.Errorf("limit %s: %w", l.mode, err)
@@ -133,7 +134,8 @@ func limitMain(args []string) error {
 	defer l.Close()
 	var files []*os.File
 	if args[0] == "send" {
-		if files, err = createCachedFiles(args[1], n); err != nil {
+		files, err = createCachedFiles(args[1], n)
+		if err != nil {
 			return err
 		}
 	}
@@ -172,9 +174,11 @@ func limitReceive(conn net.Conn, dir string, n int64) error {
 	if err != nil {
 		return err
 	}
-	buf, table := make([]byte, limitReadBytes), crc32.MakeTable(crc32.Castagnoli)
+	buf := make([]byte, limitReadBytes)
+	table := crc32.MakeTable(crc32.Castagnoli)
 	var f *os.File // never closed, so that the pages stay cached like a broker's
-	remaining, sum := 0, uint32(0)
+	remaining := 0
+	sum := uint32(0)
 	for n > 0 {
 		var m int
 		var readErr error
@@ -187,7 +191,8 @@ func limitReceive(conn net.Conn, dir string, n int64) error {
 		}
 		sum = crc32.Update(sum, table, buf[:m])
 		if remaining < m {
-			if f, err = createUnlinked(dir); err != nil {
+			f, err = createUnlinked(dir)
+			if err != nil {
 				return err
 			}
 			remaining = limitFileBytes
@@ -224,7 +229,8 @@ func createCachedFiles(dir string, n int64) (files []*os.File, err error) {
 			if err != nil {
 				return nil, err
 			}
-			remaining, n = remaining-int64(m), n-int64(m)
+			remaining -= int64(m)
+			n -= int64(m)
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			return nil, err

@@ -34,7 +34,10 @@ type cannedFrames struct {
 func newCannedFrames() cannedFrames {
 	// The length of a batch of 127 to 16382 bytes is a 2-byte varint. Three empty tag sections
 	// follow the batch.
-	const sizeOfBatch, tags = 2, 3
+	const (
+		sizeOfBatch = 2
+		tags        = 3
+	)
 	a := cannedFrames{
 		batchAt: len(batchFrame(limitTopic, 0, -1, nil)) - 1 - tags + sizeOfBatch, tail: tags,
 	}
@@ -89,7 +92,8 @@ func (l txnLoad) limit(mode string) *limit {
 		}
 		clients := make([]*client, l.producers)
 		for i := range clients {
-			if clients[i], err = dial(ctx, b.address); err != nil {
+			clients[i], err = dial(ctx, b.address)
+			if err != nil {
 				return result{}, err
 			}
 			defer clients[i].close()
@@ -143,7 +147,8 @@ func (l latencyLoad) drive(ctx context.Context, b *testbed) (result, error) {
 func (l latencyLoad) measureRelay(
 	ctx context.Context, producer, consumer *client, n int,
 ) ([]time.Duration, error) {
-	origin, value := time.Now(), values(100)[0]
+	origin := time.Now()
+	value := values(100)[0]
 	send := func(due int) error {
 		for due > 0 {
 			records := min(due, 100) // bound the batch size when the sender falls behind

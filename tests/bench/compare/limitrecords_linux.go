@@ -124,7 +124,8 @@ func limitRelay(l net.Listener, dir string, connections int, o relayOptions) err
 	if err != nil {
 		return err
 	}
-	if r.file, err = newRawFile(dir); err != nil {
+	r.file, err = newRawFile(dir)
+	if err != nil {
 		return err
 	}
 	runtime.LockOSThread()
@@ -232,7 +233,8 @@ func (r *relay) replicate() (err error) {
 	for _, c := range r.unacked {
 		err = errors.Join(err, c.send(r.produce))
 	}
-	r.unacked, r.forward = r.unacked[:0], r.forward[:0]
+	r.unacked = r.unacked[:0]
+	r.forward = r.forward[:0]
 	return err
 }
 
@@ -241,10 +243,14 @@ func (r *relay) serve(c *rawConn) error {
 	if request == nil || err != nil {
 		return err
 	}
-	const apiKeyAt, fetchKey = 5, 1
+	const (
+		apiKeyAt = 5
+		fetchKey = 1
+	)
 	if request[apiKeyAt] == fetchKey {
 		if r.consumer == nil {
-			r.consumer, r.response = c, append(r.response, r.fetch...)
+			r.consumer = c
+			r.response = append(r.response, r.fetch...)
 			return c.send(r.fetch) // confirms that all later batches will be forwarded
 		}
 		r.waiting = true
@@ -257,7 +263,8 @@ func (r *relay) serve(c *rawConn) error {
 		}
 	}
 	if len(r.followers) > 0 {
-		r.unacked, r.forward = append(r.unacked, c), append(r.forward, request...)
+		r.unacked = append(r.unacked, c)
+		r.forward = append(r.forward, request...)
 		return nil
 	}
 	if r.consumer != nil {
@@ -276,7 +283,8 @@ func (r *relay) completeFetch() error {
 	}
 	binary.BigEndian.PutUint32(r.response, uint32(len(r.response)-4))
 	err := r.consumer.send(r.response)
-	r.response, r.waiting = r.response[:len(r.fetch)], false
+	r.response = r.response[:len(r.fetch)]
+	r.waiting = false
 	return err
 }
 
@@ -288,7 +296,8 @@ func limitFlush(l net.Listener, dir string, connections int) error {
 	}
 	runtime.GOMAXPROCS(connections + 1) // each thread holds a P
 	debug.SetGCPercent(-1)              // a collection would hang on threads blocked in read
-	frames, errs := newCannedFrames(), make([]error, connections)
+	frames := newCannedFrames()
+	errs := make([]error, connections)
 	var group sync.WaitGroup
 	for i, c := range conns {
 		group.Go(func() { errs[i] = frames.flushEach(c, dir) })

@@ -131,7 +131,10 @@ func (b *testbed) figures(r result) figures {
 		at := func(q float64) float64 {
 			return float64(r.latencies[min(int(q*float64(n)), n-1)].Nanoseconds()) / 1e6
 		}
-		f[p50], f[p99], f[p999], f[maxLatency] = at(.5), at(.99), at(.999), at(1)
+		f[p50] = at(.5)
+		f[p99] = at(.99)
+		f[p999] = at(.999)
+		f[maxLatency] = at(1)
 	}
 	for name, v := range r.extra {
 		f[name] = v

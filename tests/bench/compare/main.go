@@ -95,11 +95,13 @@ func (o options) run(ctx context.Context) (err error) {
 	}
 	r := &runner{tool: os.Getenv("BENCH_TOOL"), rounds: o.rounds, scale: o.scale, log: os.Stderr}
 	r.limits = o.peer == peerKafka
-	if r.dir, err = os.MkdirTemp(o.dir, "compare-"); err != nil {
+	r.dir, err = os.MkdirTemp(o.dir, "compare-")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(r.dir)) }()
-	if r.brokers, err = o.brokerSpecs(ctx, r.dir); err != nil {
+	r.brokers, err = o.brokerSpecs(ctx, r.dir)
+	if err != nil {
 		return err
 	}
 	if r.brokers[0].name == peerKafka {

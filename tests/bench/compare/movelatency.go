@@ -15,7 +15,10 @@ import (
 )
 
 // The length of a period, and how many turns of three periods a round of the pace has.
-const movePeriod, paceTurns = 4 * time.Second, 10
+const (
+	movePeriod = 4 * time.Second
+	paceTurns  = 10
+)
 
 // A bystander produces to another topic than the one that moves.
 type bystander struct {
@@ -61,7 +64,8 @@ func (o *bystander) alone(ctx context.Context, h *histogram) error {
 
 // beside adds the latencies while f runs to h.
 func (o *bystander) beside(ctx context.Context, h *histogram, f func() error) error {
-	load, done := o.replicatedLoad, make(chan error, 1)
+	load := o.replicatedLoad
+	done := make(chan error, 1)
 	load.stop = new(atomic.Bool)
 	go func() {
 		done <- f()
@@ -119,7 +123,8 @@ func (l moveLoad) paced(ctx context.Context, b *testbed) (result, error) {
 		})
 		var control, before, during histogram
 		var bytes float64
-		period, turns := time.Duration(b.scaled(int(movePeriod))), b.scaled(paceTurns)
+		period := time.Duration(b.scaled(int(movePeriod)))
+		turns := b.scaled(paceTurns)
 		for range turns {
 			err := cmp.Or(other.alone(ctx, &control), other.alone(ctx, &before),
 				other.beside(ctx, &during, func() error {

@@ -49,7 +49,8 @@ func (l moveLoad) run(
 		return result{}, err
 	}
 	defer cl.Close()
-	m.topic, m.admin = topic, kadm.NewClient(cl)
+	m.topic = topic
+	m.admin = kadm.NewClient(cl)
 	if err := cmp.Or(m.fill(ctx, cl, b.scaled(l.bytes)), m.setThrottle(ctx)); err != nil {
 		return result{}, err
 	}
@@ -60,7 +61,8 @@ func (l moveLoad) run(
 
 // fill writes records of 1 KiB to one partition after another, in batches of up to 1 MB.
 func (m *move) fill(ctx context.Context, cl *kgo.Client, bytes int) error {
-	list, written := values(1<<10), kgo.AbortingFirstErrPromise(cl)
+	list := values(1 << 10)
+	written := kgo.AbortingFirstErrPromise(cl)
 	records := max(bytes>>10, m.partitions)
 	for i := range records {
 		r := &kgo.Record{Partition: int32(i * m.partitions / records), Value: list[i%len(list)]}
@@ -146,7 +148,10 @@ func (l moveLoad) speed(ctx context.Context, b *testbed) (result, error) {
 	})
 }
 
-const throttleError, slowdown = "error %", "p99 during/before"
+const (
+	throttleError = "error %"
+	slowdown      = "p99 during/before"
+)
 
 // accuracy compares the move's average rate with the throttle.
 func (l moveLoad) accuracy(ctx context.Context, b *testbed) (result, error) {

@@ -44,7 +44,8 @@ func (r *report) mergePrevious(name string, all []load) error {
 	order := map[string]int{memoryLoad: 2*firstCustom - 1}
 	goals := map[string][]goal{memoryLoad: memoryGoals()}
 	for i, l := range all {
-		order[l.name], goals[l.name] = 2*i, l.goals
+		order[l.name] = 2 * i
+		goals[l.name] = l.goals
 	}
 	for _, o := range earlier.Outcomes {
 		if o.Name == memoryLoad {
@@ -68,7 +69,8 @@ func trimExt(page string) string { return strings.TrimSuffix(page, filepath.Ext(
 
 // replaceSection replaces the text between the markers of a generated section in the named file.
 func replaceSection(name, section, text string) error {
-	begin, end := "<!-- "+section+": begin -->", "<!-- "+section+": end -->"
+	begin := "<!-- " + section + ": begin -->"
+	end := "<!-- " + section + ": end -->"
 	old, err := os.ReadFile(name)
 	if err != nil {
 		return err

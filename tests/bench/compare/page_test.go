@@ -11,7 +11,10 @@ import (
 
 var updatePages = flag.Bool("update", false, "rewrite the pages from the stored results")
 
-const resultsPage, summaryPage = "../results.md", "../../../docs/performance.md"
+const (
+	resultsPage = "../results.md"
+	summaryPage = "../../../docs/performance.md"
+)
 
 // Writing the stored results again changes neither page.
 func TestPagesShowTheStoredResults(t *testing.T) {

@@ -31,7 +31,8 @@ const oncelogArgs = " --config /dev/null --set node.id=1" +
 func (o options) brokerSpecs(ctx context.Context, dir string) (specs []brokerSpec, err error) {
 	oncelog := os.Getenv("BENCH_ONCELOG")
 	if oncelog == "" {
-		if oncelog, err = build(ctx, "cmd/broker", dir); err != nil {
+		oncelog, err = build(ctx, "cmd/broker", dir)
+		if err != nil {
 			return nil, err
 		}
 		oncelog += oncelogArgs

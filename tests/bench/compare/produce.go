@@ -120,18 +120,37 @@ func produceLoads() (loads []load) {
 		{figure: rate, min: 1.2},
 	}, nil)
 	add("100B", []goal{{figure: cpuCost, max: .4}}, func(l *produceLoad) {
-		l.size, l.bytes = 100, 200<<20
+		l.size = 100
+		l.bytes = 200 << 20
 	})
 	add("10KiB", nil, func(l *produceLoad) { l.size = 10 << 10 })
 	add("1MiB", nil, func(l *produceLoad) { l.size = 1 << 20 })
-	add("acks0", nil, func(l *produceLoad) { l.acks, l.noIdempotence = kgo.NoAck(), true })
-	add("acks1", nil, func(l *produceLoad) { l.acks, l.noIdempotence = kgo.LeaderAck(), true })
-	add("lz4", nil, func(l *produceLoad) { l.codec, l.bytes = kgo.Lz4Compression(), 500<<20 })
-	add("zstd", nil, func(l *produceLoad) { l.codec, l.bytes = kgo.ZstdCompression(), 500<<20 })
+	add("acks0", nil, func(l *produceLoad) {
+		l.acks = kgo.NoAck()
+		l.noIdempotence = true
+	})
+	add("acks1", nil, func(l *produceLoad) {
+		l.acks = kgo.LeaderAck()
+		l.noIdempotence = true
+	})
+	add("lz4", nil, func(l *produceLoad) {
+		l.codec = kgo.Lz4Compression()
+		l.bytes = 500 << 20
+	})
+	add("zstd", nil, func(l *produceLoad) {
+		l.codec = kgo.ZstdCompression()
+		l.bytes = 500 << 20
+	})
 	add("1partition", nil, func(l *produceLoad) { l.partitions = 1 })
 	add("100partitions", nil, func(l *produceLoad) { l.partitions = 100 })
 	add("10connections", nil, func(l *produceLoad) { l.connections = 10 })
-	add("200connections", nil, func(l *produceLoad) { l.connections, l.bytes = 200, 400<<20 })
-	add("linger0", nil, func(l *produceLoad) { l.linger, l.bytes = 0, 400<<20 })
+	add("200connections", nil, func(l *produceLoad) {
+		l.connections = 200
+		l.bytes = 400 << 20
+	})
+	add("linger0", nil, func(l *produceLoad) {
+		l.linger = 0
+		l.bytes = 400 << 20
+	})
 	return loads
 }

@@ -56,7 +56,8 @@ func (l replicatedLoad) run(ctx context.Context, b *testbed, n int) (result, err
 // send produces n records. At a fixed rate, a record's latency starts when it is due, so a stall
 // counts for every record that it delays, including those that the client could not yet accept.
 func (l replicatedLoad) send(ctx context.Context, cl *kgo.Client, n int) (*histogram, error) {
-	h, list := new(histogram), values(l.size)
+	h := new(histogram)
+	list := values(l.size)
 	var firstErr error
 	promise := func(r *kgo.Record, err error) { // the client calls promises one at a time
 		firstErr = cmp.Or(firstErr, err)
@@ -66,13 +67,15 @@ func (l replicatedLoad) send(ctx context.Context, cl *kgo.Client, n int) (*histo
 	produce := func(due time.Time, count int) {
 		stamped := context.WithValue(ctx, dueKey{}, due)
 		for range count {
-			partition, value := int32(sent%replicatedPartitions), list[sent%len(list)]
+			partition := int32(sent % replicatedPartitions)
+			value := list[sent%len(list)]
 			cl.Produce(stamped, &kgo.Record{Partition: partition, Value: value}, promise)
 			sent++
 		}
 	}
 	const bulkGroup = 16 // records that share a clock reading
-	for start, tick := time.Now(), 1; sent < n && ctx.Err() == nil; tick++ {
+	start := time.Now()
+	for tick := 1; sent < n && ctx.Err() == nil; tick++ {
 		if l.stop != nil && l.stop.Load() {
 			break
 		}
@@ -105,7 +108,8 @@ type dueKey struct{}
 func produceToAll(ctx context.Context, cl *kgo.Client, partitions int) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	value, records := values(100)[0], make([]*kgo.Record, partitions)
+	value := values(100)[0]
+	records := make([]*kgo.Record, partitions)
 	for p := range records {
 		records[p] = &kgo.Record{Partition: int32(p), Value: value}
 	}

@@ -105,7 +105,8 @@ func (o outcome) row(figure, peer string) row {
 			w.values[broker] = median(v) * o.factor(figure)
 		}
 	}
-	w.ratio, w.limit = o.ratio(figure, peer), o.ratio(figure, "limit")
+	w.ratio = o.ratio(figure, peer)
+	w.limit = o.ratio(figure, "limit")
 	for _, g := range o.goals {
 		versus := cmp.Or(g.versus, peerKafka)
 		if g.figure == figure && (versus == peer || versus == "limit" || versus == absolute) {
@@ -177,19 +178,25 @@ func (w row) checkGoals() (text string, all bool) {
 	var parts []string
 	all = true
 	for _, g := range w.goals {
-		ratio, versus := w.ratio, ""
+		ratio := w.ratio
+		versus := ""
 		if g.versus == "limit" {
-			ratio, versus = w.limit, " of the limit"
+			ratio = w.limit
+			versus = " of the limit"
 		}
-		if value, ok := w.values["oncelog"]; g.versus == absolute {
+		if g.versus == absolute {
+			value, ok := w.values["oncelog"]
 			if !ok {
 				continue
 			}
-			ratio, versus = value, " (absolute)"
+			ratio = value
+			versus = " (absolute)"
 		}
-		bound, ok := fmt.Sprintf("<= %s", formatNumber(g.max)), ratio <= g.max
+		bound := fmt.Sprintf("<= %s", formatNumber(g.max))
+		ok := ratio <= g.max
 		if g.min > 0 {
-			bound, ok = fmt.Sprintf(">= %s", formatNumber(g.min)), ratio >= g.min
+			bound = fmt.Sprintf(">= %s", formatNumber(g.min))
+			ok = ratio >= g.min
 		}
 		if math.IsNaN(ratio) {
 			continue

@@ -48,7 +48,8 @@ func (r *runner) run(ctx context.Context, loads []load) (all []outcome, err erro
 	var group []load
 	flush := func() error {
 		done, err := r.runShared(ctx, group)
-		all, group = append(all, done...), nil
+		all = append(all, done...)
+		group = nil
 		return err
 	}
 	for _, l := range loads {
@@ -84,7 +85,8 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 	var settings []string
 	var client *tls.Config
 	if usesTLS(loads[0]) {
-		if settings, client, err = newCertificate(r.dir); err != nil {
+		settings, client, err = newCertificate(r.dir)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -93,7 +95,9 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 		if err != nil {
 			return nil, err
 		}
-		b.tool, b.scale, b.tls = r.tool, r.scale, client
+		b.tool = r.tool
+		b.scale = r.scale
+		b.tls = client
 		beds = append(beds, b)
 		if err := c.createACLs(ctx); err != nil {
 			return nil, err

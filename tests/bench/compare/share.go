@@ -45,7 +45,8 @@ func (l shareLoad) run(ctx context.Context, b *testbed) (result, error) {
 	errs := make([]error, l.members)
 	for i := range errs {
 		group.Go(func() {
-			if errs[i] = l.consume(ctx, b, topic, id, fmt.Sprint(i), &left); errs[i] != nil {
+			errs[i] = l.consume(ctx, b, topic, id, fmt.Sprint(i), &left)
+			if errs[i] != nil {
 				left.Store(0)
 			}
 		})

@@ -32,13 +32,16 @@ func (l singleLoad) run(ctx context.Context, b *testbed) (result, error) {
 func (l singleLoad) send(ctx context.Context, b *testbed, topic string) (result, error) {
 	var err error
 	value := values(100)[0]
-	clients, frames := make([]*client, l.connections), make([][]byte, l.connections)
+	clients := make([]*client, l.connections)
+	frames := make([][]byte, l.connections)
 	for i := range clients {
-		if clients[i], err = dial(ctx, b.address); err != nil {
+		clients[i], err = dial(ctx, b.address)
+		if err != nil {
 			return result{}, err
 		}
 		defer clients[i].close()
-		if frames[i], err = produceFrame(topic, int32(i%l.partitions), -1, value, 1); err != nil {
+		frames[i], err = produceFrame(topic, int32(i%l.partitions), -1, value, 1)
+		if err != nil {
 			return result{}, err
 		}
 	}
@@ -48,7 +51,8 @@ func (l singleLoad) send(ctx context.Context, b *testbed, topic string) (result,
 		}
 	}
 	perClient := max(b.scaled(l.records)/l.connections, 1)
-	latencies, errs := make([][]time.Duration, l.connections), make([]error, l.connections)
+	latencies := make([][]time.Duration, l.connections)
+	errs := make([]error, l.connections)
 	for i := range latencies {
 		latencies[i] = make([]time.Duration, 0, perClient)
 	}

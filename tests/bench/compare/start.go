@@ -67,7 +67,10 @@ func (b *broker) uptime() (time.Duration, error) {
 		return 0, err
 	}
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	const startTime, ticksPerSecond = 19, 100
+	const (
+		startTime      = 19
+		ticksPerSecond = 100
+	)
 	ticks, err := strconv.ParseInt(fields[startTime], 10, 64)
 	if err != nil {
 		return 0, err
@@ -89,7 +92,8 @@ func (b *broker) firstRecord(ctx context.Context, topic string) (seconds float64
 		return 0, err
 	}
 	for {
-		if err = b.tryRecord(ctx, topic, produce); err == nil {
+		err = b.tryRecord(ctx, topic, produce)
+		if err == nil {
 			age, err := b.uptime()
 			return age.Seconds(), err
 		}
@@ -107,7 +111,8 @@ func (b *broker) tryRecord(ctx context.Context, topic string, produce []byte) er
 	defer cl.close()
 	cl.conn.SetDeadline(time.Now().Add(startTimeout))
 	meta := kmsg.NewPtrMetadataRequest()
-	meta.Version, meta.AllowAutoTopicCreation = 9, true
+	meta.Version = 9
+	meta.AllowAutoTopicCreation = true
 	meta.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	if _, err := cl.roundTrip(meta); err != nil {
 		return err
@@ -142,7 +147,8 @@ func measureStart(ctx context.Context, _ *runner, c brokerSpec, dir string) (fig
 	if err != nil {
 		return nil, err
 	}
-	if f["empty s"], err = b.firstRecord(ctx, "first"); err != nil {
+	f["empty s"], err = b.firstRecord(ctx, "first")
+	if err != nil {
 		return nil, errors.Join(err, b.stop(syscall.SIGKILL))
 	}
 	return f, measureRestarts(ctx, b, "first", f)
@@ -163,10 +169,12 @@ func measureRestarts(ctx context.Context, b *broker, topic string, f figures) er
 		if err != nil {
 			return err
 		}
-		if b, err = b.brokerSpec.start(ctx, b.dir, nil); err != nil {
+		b, err = b.brokerSpec.start(ctx, b.dir, nil)
+		if err != nil {
 			return err
 		}
-		if f[end.name], err = b.firstRecord(ctx, topic); err != nil {
+		f[end.name], err = b.firstRecord(ctx, topic)
+		if err != nil {
 			return errors.Join(err, b.stop(syscall.SIGKILL))
 		}
 	}
@@ -200,7 +208,10 @@ func measureIdle(ctx context.Context, r *runner, c brokerSpec, dir string) (f fi
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.stop(syscall.SIGTERM)) }()
-	const settle, watch = 10 * time.Second, 20 * time.Second
+	const (
+		settle = 10 * time.Second
+		watch  = 20 * time.Second
+	)
 	if err := pause(ctx, settle); err != nil {
 		return nil, err
 	}
@@ -258,7 +269,8 @@ func measurePartitions(
 	if err := pause(ctx, settle); err != nil {
 		return nil, err
 	}
-	if f["metadata ms"], err = metadataTime(ctx, c.address()); err != nil {
+	f["metadata ms"], err = metadataTime(ctx, c.address())
+	if err != nil {
 		return nil, err
 	}
 	after, _, err := b.memory()
@@ -269,7 +281,8 @@ func measurePartitions(
 	if err != nil {
 		return nil, err
 	}
-	f["memory MiB"], f["files"] = after, float64(files)
+	f["memory MiB"] = after
+	f["files"] = float64(files)
 	if n > 1 {
 		f["KiB/partition"] = (after - before) * 1024 / float64(n)
 	}

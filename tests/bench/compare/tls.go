@@ -30,7 +30,8 @@ func newCertificate(dir string) (settings []string, client *tls.Config, err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	keys, trusted := filepath.Join(dir, "keystore.pem"), filepath.Join(dir, "truststore.pem")
+	keys := filepath.Join(dir, "keystore.pem")
+	trusted := filepath.Join(dir, "truststore.pem")
 	err = errors.Join(os.WriteFile(keys, append(id.KeyPEM(), id.CertPEM()...), 0o600),
 		os.WriteFile(trusted, authority.CertPEM(), 0o600))
 	return []string{
@@ -42,7 +43,8 @@ func newCertificate(dir string) (settings []string, client *tls.Config, err erro
 
 // tlsLoads returns the base loads of produce and consume, over TLS.
 func tlsLoads() []load {
-	settings, goals := []string{tlsSetting}, []goal{{figure: cpuCost, max: .4}}
+	settings := []string{tlsSetting}
+	goals := []goal{{figure: cpuCost, max: .4}}
 	return []load{
 		{
 			name: "tls/produce", about: "produce/1KiB over TLS",

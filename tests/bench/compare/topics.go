@@ -27,10 +27,13 @@ func (b *testbed) createTopic(
 	}
 	defer cl.close()
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, int32(partitions), 1
+	t.Topic = name
+	t.NumPartitions = int32(partitions)
+	t.ReplicationFactor = 1
 	for i := 0; i+1 < len(configs); i += 2 {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = configs[i], &configs[i+1]
+		c.Name = configs[i]
+		c.Value = &configs[i+1]
 		t.Configs = append(t.Configs, c)
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -50,12 +53,15 @@ func (b *testbed) createTopic(
 // awaitTopic blocks until all partitions of a topic are readable.
 func (b *testbed) awaitTopic(ctx context.Context, cl *client, name string, partitions int) error {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = 5, -1
+	req.Version = 5
+	req.ReplicaID = -1
 	t := kmsg.NewListOffsetsRequestTopic()
 	t.Topic = name
 	for p := range partitions {
 		row := kmsg.NewListOffsetsRequestTopicPartition()
-		row.Partition, row.Timestamp, row.CurrentLeaderEpoch = int32(p), -1, -1
+		row.Partition = int32(p)
+		row.Timestamp = -1
+		row.CurrentLeaderEpoch = -1
 		t.Partitions = append(t.Partitions, row)
 	}
 	req.Topics = append(req.Topics, t)

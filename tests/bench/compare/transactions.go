@@ -61,7 +61,8 @@ func (l txnLoad) measure(b *testbed, commit func(i int) error) (result, error) {
 		return result{}, err
 	}
 	until := time.Now().Add(time.Duration(float64(txnDuration) * b.scale))
-	latencies, errs := make([][]time.Duration, l.producers), make([]error, l.producers)
+	latencies := make([][]time.Duration, l.producers)
+	errs := make([]error, l.producers)
 	var group sync.WaitGroup
 	for i := range l.producers {
 		group.Go(func() {

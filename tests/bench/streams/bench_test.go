@@ -78,8 +78,11 @@ func (b *bench) send(t *testing.T, n int, text func(int) string) {
 // prepare gives j a new name and an empty directory.
 func (b *bench) prepare(t *testing.T, j job) job {
 	b.jobs++
-	j.Name, j.Broker, j.Dir = fmt.Sprint(j.Program, b.jobs), b.addr, t.TempDir()
-	j.Partitions, j.Profiles = b.partitions, *profiles
+	j.Name = fmt.Sprint(j.Program, b.jobs)
+	j.Broker = b.addr
+	j.Dir = t.TempDir()
+	j.Partitions = b.partitions
+	j.Profiles = *profiles
 	if j.Streams {
 		if kafkaJars == "" {
 			t.Skip("KAFKA_JARS is not set")
@@ -135,7 +138,8 @@ func (r *result) read(timeout time.Duration) bool {
 	for record := range fetches.RecordsAll() {
 		if key := string(record.Key); key[0] != 0 {
 			n := r.decode(record.Value)
-			r.sum, r.counts[key] = r.sum+n-r.counts[key], n
+			r.sum = r.sum + n - r.counts[key]
+			r.counts[key] = n
 			if r.updated != nil {
 				r.updated(key)
 			}

@@ -32,7 +32,8 @@ func TestLatency(t *testing.T) {
 		b.send(t, 100, uniqueWord)
 		p := j.start(t)
 		r := b.follow(t, j)
-		began, n := r.await(b.records), int(window.Milliseconds())
+		began := r.await(b.records)
+		n := int(window.Milliseconds())
 		due := func(i int) time.Time { return began.Add(time.Duration(i) * time.Millisecond) }
 		var millis []float64
 		r.updated = func(key string) {

@@ -36,7 +36,8 @@ func (j job) start(t *testing.T, env ...string) *process {
 			"Count", j.Program, j.Broker, j.Name, input.Name(), j.Dir)
 	}
 	cmd.Env = append(append(os.Environ(), jobVariable+"="+string(encoded)), env...)
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	p := &process{t, cmd, time.Now()}
 	check(t, cmd.Start())
 	t.Cleanup(func() { p.stop(syscall.SIGKILL) })

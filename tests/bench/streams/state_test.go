@@ -16,7 +16,9 @@ func TestMillionKeys(t *testing.T) {
 	b := newBench(t, 1)
 	b.send(t, 1_000_000, uniqueWord)
 	j := b.prepare(t, job{Program: "keys"})
-	p, r, second := j.start(t), b.follow(t, j), goal{max: 1}
+	p := j.start(t)
+	r := b.follow(t, j)
+	second := goal{max: 1}
 	report("kill -9 right after the load, s", b.restart(p, syscall.SIGKILL, j, r), second)
 	report("clean stop, s", b.restart(p, syscall.SIGTERM, j, r), second)
 	b.send(t, 100_000, uniqueWord)
@@ -27,12 +29,16 @@ func TestMillionKeys(t *testing.T) {
 
 // TestOnDisk counts anonymous memory only, because the kernel can evict the pages of a mapped file.
 func TestOnDisk(t *testing.T) {
-	const limitMiB, valueBytes = 128, 1024
+	const (
+		limitMiB   = 128
+		valueBytes = 1024
+	)
 	const keys = 4 * limitMiB << 20 / valueBytes
 	b := newBench(t, 1)
 	b.send(t, keys, uniqueWord)
 	j := b.prepare(t, job{Program: "keys", ValueBytes: valueBytes, OnDisk: true})
-	p, r := j.start(t, fmt.Sprintf("GOMEMLIMIT=%dMiB", limitMiB*3/4)), b.follow(t, j)
+	p := j.start(t, fmt.Sprintf("GOMEMLIMIT=%dMiB", limitMiB*3/4))
+	r := b.follow(t, j)
 	var peak float64
 	if !poll(time.Millisecond, 5*time.Minute, func() bool {
 		r.read(5 * time.Millisecond)
@@ -49,7 +55,10 @@ func TestOnDisk(t *testing.T) {
 // TestIdleLanes divides all that the process holds by the number of its lanes. The client of a lane
 // holds metadata for every partition of its topics, so the width of the topics matters.
 func TestIdleLanes(t *testing.T) {
-	const lanes, idleTime = 500, 21 * time.Second // twice the idle timeout of a connection
+	const (
+		lanes    = 500
+		idleTime = 21 * time.Second // twice the idle timeout of a connection
+	)
 	for _, stages := range []int{10, 1} {
 		name := fmt.Sprintf("%dx%d", stages, lanes/stages)
 		t.Run(name, func(t *testing.T) {

@@ -20,14 +20,17 @@ type sample struct {
 }
 
 func (b *bench) measure(t *testing.T, j job) sample {
-	want, sum := b.words, 10*b.records
+	want := b.words
+	sum := 10 * b.records
 	if j.Program == "global" {
-		want, sum = map[string]int{"all": b.records}, b.records
+		want = map[string]int{"all": b.records}
+		sum = b.records
 	}
 	j = b.prepare(t, j)
 	p := j.start(t)
 	r := b.follow(t, j)
-	first, last := r.await(1), r.await(sum)
+	first := r.await(1)
+	last := r.await(sum)
 	r.verify(want)
 	signal := syscall.SIGKILL // stopping is not part of the measurement
 	if j.Profiles != "" {

@@ -102,9 +102,13 @@ func (b *broker) listOffset(
 	topic string, partition int32, timestamp int64, isolation int8,
 ) kmsg.ListOffsetsResponseTopicPartition {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = -1, isolation
-	t, p := kmsg.NewListOffsetsRequestTopic(), kmsg.NewListOffsetsRequestTopicPartition()
-	t.Topic, p.Partition, p.Timestamp = topic, partition, timestamp
+	req.ReplicaID = -1
+	req.IsolationLevel = isolation
+	t := kmsg.NewListOffsetsRequestTopic()
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	t.Topic = topic
+	p.Partition = partition
+	p.Timestamp = timestamp
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
 	return request[*kmsg.ListOffsetsResponse](b, 8, req).Topics[0].Partitions[0]
@@ -139,8 +143,10 @@ func (b *broker) put(
 		BaseSequence: -1,
 	}
 	if p != nil {
-		spec.ProducerID, spec.ProducerEpoch = p.id, p.epoch
-		spec.BaseSequence, spec.Transactional = p.sequence, p.txn
+		spec.ProducerID = p.id
+		spec.ProducerEpoch = p.epoch
+		spec.BaseSequence = p.sequence
+		spec.Transactional = p.txn
 		p.sequence += int32(len(records))
 	}
 	var list []protocol.Record
@@ -153,12 +159,16 @@ func (b *broker) put(
 	batch, err := protocol.AppendBatch(nil, spec, list)
 	must(err)
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 30_000
+	req.Acks = -1
+	req.TimeoutMillis = 30_000
 	if txnID != "" {
 		req.TransactionID = &txnID
 	}
-	t, part := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
-	t.Topic, part.Partition, part.Records = topic, partition, batch
+	t := kmsg.NewProduceRequestTopic()
+	part := kmsg.NewProduceRequestTopicPartition()
+	t.Topic = topic
+	part.Partition = partition
+	part.Records = batch
 	t.Partitions = append(t.Partitions, part)
 	req.Topics = append(req.Topics, t)
 	mustSucceed("produce to "+topic,
@@ -169,7 +179,8 @@ func (b *broker) put(
 func (b *broker) coordinator(kind int8, key string) {
 	until("the coordinator of "+key, func() bool {
 		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.CoordinatorType, req.CoordinatorKey = kind, key
+		req.CoordinatorType = kind
+		req.CoordinatorKey = key
 		return request[*kmsg.FindCoordinatorResponse](b, 3, req).ErrorCode == 0
 	})
 }
@@ -177,7 +188,9 @@ func (b *broker) coordinator(kind int8, key string) {
 // newProducer initializes a producer, which is transactional unless txnID is empty.
 func (b *broker) newProducer(txnID string) *producer {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = 900_000, -1, -1
+	req.TransactionTimeoutMillis = 900_000
+	req.ProducerID = -1
+	req.ProducerEpoch = -1
 	if txnID != "" {
 		b.coordinator(1, txnID)
 		req.TransactionalID = &txnID
@@ -185,7 +198,8 @@ func (b *broker) newProducer(txnID string) *producer {
 	p := &producer{txn: txnID != ""}
 	until("a producer id", func() bool {
 		resp := request[*kmsg.InitProducerIDResponse](b, 4, req)
-		p.id, p.epoch = resp.ProducerID, resp.ProducerEpoch
+		p.id = resp.ProducerID
+		p.epoch = resp.ProducerEpoch
 		return resp.ErrorCode == 0
 	})
 	return p
@@ -202,11 +216,15 @@ func (b *broker) state(txnID string) (string, int16) {
 // end ends a transaction with EndTxn v5, which bumps the epoch, and waits for the markers.
 func (b *broker) end(txnID string, p *producer, commit bool) {
 	req := kmsg.NewPtrEndTxnRequest()
-	req.TransactionalID, req.ProducerID = txnID, p.id
-	req.ProducerEpoch, req.Commit = p.epoch, commit
+	req.TransactionalID = txnID
+	req.ProducerID = p.id
+	req.ProducerEpoch = p.epoch
+	req.Commit = commit
 	resp := request[*kmsg.EndTxnResponse](b, 5, req)
 	mustSucceed("end of "+txnID, resp.ErrorCode)
-	p.id, p.epoch, p.sequence = resp.ProducerID, resp.ProducerEpoch, 0
+	p.id = resp.ProducerID
+	p.epoch = resp.ProducerEpoch
+	p.sequence = 0
 	until("the markers of "+txnID, func() bool {
 		s, _ := b.state(txnID)
 		return s == "CompleteCommit" || s == "CompleteAbort"
@@ -222,10 +240,16 @@ func (b *broker) read(
 	end := b.listOffset(topic, partition, -1, isolation).Offset
 	for at < end {
 		req := kmsg.NewPtrFetchRequest()
-		req.MaxBytes, req.IsolationLevel, req.SessionEpoch = 1<<24, isolation, -1
-		t, p := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-		t.Topic, p.Partition, p.FetchOffset = topic, partition, at
-		p.PartitionMaxBytes, p.CurrentLeaderEpoch = 1<<24, -1
+		req.MaxBytes = 1 << 24
+		req.IsolationLevel = isolation
+		req.SessionEpoch = -1
+		t := kmsg.NewFetchRequestTopic()
+		p := kmsg.NewFetchRequestTopicPartition()
+		t.Topic = topic
+		p.Partition = partition
+		p.FetchOffset = at
+		p.PartitionMaxBytes = 1 << 24
+		p.CurrentLeaderEpoch = -1
 		t.Partitions = append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)
 		got := request[*kmsg.FetchResponse](b, 12, req).Topics[0].Partitions[0]
@@ -240,7 +264,9 @@ func (b *broker) read(
 		for rest := got.RecordBatches; len(rest) > 0; {
 			batch, next, err := protocol.SplitBatch(rest)
 			must(err)
-			batches, rest, at = append(batches, batch...), next, batch.Header().LastOffset()+1
+			batches = append(batches, batch...)
+			rest = next
+			at = batch.Header().LastOffset() + 1
 		}
 	}
 	return batches, aborted

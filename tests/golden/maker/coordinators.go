@@ -45,7 +45,8 @@ func classicCoordinators(b *broker) {
 // transactionalIDs creates a transactional id in each stable state.
 func (b *broker) transactionalIDs() {
 	b.newProducer("tx-empty")
-	commit, abort := b.newProducer("tx-commit"), b.newProducer("tx-abort")
+	commit := b.newProducer("tx-commit")
+	abort := b.newProducer("tx-abort")
 	ongoing := b.newProducer("tx-ongoing")
 	send := func(id string, p *producer, partition int32) {
 		p.sequence = 0 // each partition gets one batch of each epoch
@@ -65,16 +66,21 @@ func (b *broker) transactionalIDs() {
 	const id = "tx-first-protocol"
 	first := b.newProducer(id)
 	add := kmsg.NewPtrAddPartitionsToTxnRequest()
-	add.TransactionalID, add.ProducerID, add.ProducerEpoch = id, first.id, first.epoch
+	add.TransactionalID = id
+	add.ProducerID = first.id
+	add.ProducerEpoch = first.epoch
 	t := kmsg.NewAddPartitionsToTxnRequestTopic()
-	t.Topic, t.Partitions = "input", []int32{0, 1}
+	t.Topic = "input"
+	t.Partitions = []int32{0, 1}
 	add.Topics = append(add.Topics, t)
 	for _, p := range request[*kmsg.AddPartitionsToTxnResponse](b, 3, add).Topics[0].Partitions {
 		mustSucceed("add a partition", p.ErrorCode)
 	}
 	end := kmsg.NewPtrEndTxnRequest()
-	end.TransactionalID, end.ProducerID = id, first.id
-	end.ProducerEpoch, end.Commit = first.epoch, true
+	end.TransactionalID = id
+	end.ProducerID = first.id
+	end.ProducerEpoch = first.epoch
+	end.Commit = true
 	mustSucceed("end of "+id, request[*kmsg.EndTxnResponse](b, 4, end).ErrorCode)
 }
 
@@ -82,10 +88,16 @@ func (b *broker) transactionalIDs() {
 func (b *broker) txnOffsets(id string, p *producer) {
 	b.coordinator(0, "tx-group")
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group, req.ProducerID = id, "tx-group", p.id
-	req.ProducerEpoch, req.Generation = p.epoch, -1
-	t, part := kmsg.NewTxnOffsetCommitRequestTopic(), kmsg.NewTxnOffsetCommitRequestTopicPartition()
-	t.Topic, part.Offset, part.LeaderEpoch = "input", 1, 0
+	req.TransactionalID = id
+	req.Group = "tx-group"
+	req.ProducerID = p.id
+	req.ProducerEpoch = p.epoch
+	req.Generation = -1
+	t := kmsg.NewTxnOffsetCommitRequestTopic()
+	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
+	t.Topic = "input"
+	part.Offset = 1
+	part.LeaderEpoch = 0
 	t.Partitions = append(t.Partitions, part)
 	req.Topics = append(req.Topics, t)
 	until("offsets in a transaction", func() bool {
@@ -98,12 +110,17 @@ func (b *broker) commitOffsets(
 	group, member string, generation int32, metadata string, offsets ...int64,
 ) {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.MemberID, req.Generation = group, member, generation
+	req.Group = group
+	req.MemberID = member
+	req.Generation = generation
 	t := kmsg.NewOffsetCommitRequestTopic()
 	t.Topic = "input"
 	for i, offset := range offsets {
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset, p.LeaderEpoch, p.Metadata = int32(i), offset, 0, &metadata
+		p.Partition = int32(i)
+		p.Offset = offset
+		p.LeaderEpoch = 0
+		p.Metadata = &metadata
 		t.Partitions = append(t.Partitions, p)
 	}
 	req.Topics = append(req.Topics, t)
@@ -128,8 +145,10 @@ func (b *broker) classicGroup() {
 	subscription := kmsg.NewConsumerMemberMetadata()
 	subscription.Topics = []string{"input"}
 	join := kmsg.NewPtrJoinGroupRequest()
-	join.Group, join.SessionTimeoutMillis = group, 300_000
-	join.RebalanceTimeoutMillis, join.ProtocolType = 300_000, "consumer"
+	join.Group = group
+	join.SessionTimeoutMillis = 300_000
+	join.RebalanceTimeoutMillis = 300_000
+	join.ProtocolType = "consumer"
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{
 		{Name: "range", Metadata: subscription.AppendTo(nil)},
 	}
@@ -144,8 +163,11 @@ func (b *broker) classicGroup() {
 		{Topic: "input", Partitions: []int32{0, 1}},
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
-	sync.Group, sync.Generation, sync.MemberID = group, joined.Generation, joined.MemberID
-	sync.ProtocolType, sync.Protocol = joined.ProtocolType, joined.Protocol
+	sync.Group = group
+	sync.Generation = joined.Generation
+	sync.MemberID = joined.MemberID
+	sync.ProtocolType = joined.ProtocolType
+	sync.Protocol = joined.Protocol
 	sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{
 		{MemberID: joined.MemberID, MemberAssignment: assignment.AppendTo(nil)},
 	}
@@ -159,17 +181,21 @@ func (b *broker) consumerGroup() {
 	const group = "consumer-group"
 	b.coordinator(0, group)
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID = group, protocol.NewUUID().String()
+	req.Group = group
+	req.MemberID = protocol.NewUUID().String()
 	req.RebalanceTimeoutMillis = 300_000
 	req.SubscribedTopicNames = []string{"input"}
 	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	var resp *kmsg.ConsumerGroupHeartbeatResponse
 	until("an assignment of "+group, func() bool {
-		if resp = request[*kmsg.ConsumerGroupHeartbeatResponse](b, 1, req); resp.ErrorCode != 0 {
+		resp = request[*kmsg.ConsumerGroupHeartbeatResponse](b, 1, req)
+		if resp.ErrorCode != 0 {
 			return false
 		}
-		req.MemberEpoch, req.RebalanceTimeoutMillis = resp.MemberEpoch, -1
-		req.SubscribedTopicNames, req.Topics = nil, nil
+		req.MemberEpoch = resp.MemberEpoch
+		req.RebalanceTimeoutMillis = -1
+		req.SubscribedTopicNames = nil
+		req.Topics = nil
 		return resp.Assignment != nil && len(resp.Assignment.Topics) > 0
 	})
 	for _, t := range resp.Assignment.Topics {
@@ -188,7 +214,8 @@ func (b *broker) shareGroup() {
 	earliest := "earliest"
 	config := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeGroupConfig, group
+	r.ResourceType = kmsg.ConfigResourceTypeGroupConfig
+	r.ResourceName = group
 	r.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{
 		{Name: "share.auto.offset.reset", Value: &earliest},
 	}
@@ -198,19 +225,26 @@ func (b *broker) shareGroup() {
 	b.coordinator(0, group)
 	member := protocol.NewUUID().String()
 	beat := kmsg.NewPtrShareGroupHeartbeatRequest()
-	beat.GroupID, beat.MemberID, beat.SubscribedTopicNames = group, member, []string{"input"}
+	beat.GroupID = group
+	beat.MemberID = member
+	beat.SubscribedTopicNames = []string{"input"}
 	var resp *kmsg.ShareGroupHeartbeatResponse
 	until("an assignment of "+group, func() bool {
-		if resp = request[*kmsg.ShareGroupHeartbeatResponse](b, 1, beat); resp.ErrorCode != 0 {
+		resp = request[*kmsg.ShareGroupHeartbeatResponse](b, 1, beat)
+		if resp.ErrorCode != 0 {
 			return false
 		}
 		beat.MemberEpoch = resp.MemberEpoch
 		return resp.Assignment != nil && len(resp.Assignment.TopicPartitions) > 0
 	})
 	fetch := kmsg.NewPtrShareFetchRequest()
-	fetch.GroupID, fetch.MemberID = &beat.GroupID, &member
-	fetch.MaxWaitMillis, fetch.MinBytes, fetch.MaxBytes = 1000, 1, 1<<20
-	fetch.MaxRecords, fetch.BatchSize = 10, 10
+	fetch.GroupID = &beat.GroupID
+	fetch.MemberID = &member
+	fetch.MaxWaitMillis = 1000
+	fetch.MinBytes = 1
+	fetch.MaxBytes = 1 << 20
+	fetch.MaxRecords = 10
+	fetch.BatchSize = 10
 	assigned := resp.Assignment.TopicPartitions[0]
 	t := kmsg.NewShareFetchRequestTopic()
 	t.TopicID = assigned.TopicID
@@ -242,7 +276,11 @@ func (b *broker) shareGroup() {
 func (b *broker) acknowledge(
 	fetch *kmsg.ShareFetchRequest, topic kmsg.ShareFetchResponseTopic,
 ) (n int) {
-	const accept, release, reject = 1, 2, 3
+	const (
+		accept  = 1
+		release = 2
+		reject  = 3
+	)
 	at := kmsg.NewShareAcknowledgeRequestTopic()
 	at.TopicID = topic.TopicID
 	for _, p := range topic.Partitions {
@@ -270,7 +308,8 @@ func (b *broker) acknowledge(
 		return 0
 	}
 	req := kmsg.NewPtrShareAcknowledgeRequest()
-	req.GroupID, req.MemberID = fetch.GroupID, fetch.MemberID
+	req.GroupID = fetch.GroupID
+	req.MemberID = fetch.MemberID
 	req.ShareSessionEpoch = fetch.ShareSessionEpoch
 	req.Topics = append(req.Topics, at)
 	mustSucceed(fmt.Sprintf("acknowledge %d records", n),

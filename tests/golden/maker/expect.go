@@ -164,7 +164,8 @@ func (b *broker) captureOne(topic string, index int32) live {
 	_, l.AbortedTransactions = b.read(topic, index, 1)
 	req := kmsg.NewPtrDescribeProducersRequest()
 	t := kmsg.NewDescribeProducersRequestTopic()
-	t.Topic, t.Partitions = topic, []int32{index}
+	t.Topic = topic
+	t.Partitions = []int32{index}
 	req.Topics = append(req.Topics, t)
 	resp := request[*kmsg.DescribeProducersResponse](b, 0, req)
 	for _, p := range resp.Topics[0].Partitions[0].ActiveProducers {
@@ -250,7 +251,8 @@ func (p *partition) readSegment(stem string, base int64) {
 		b, rest, err := protocol.SplitBatch(data)
 		must(err)
 		must(b.CheckCRC())
-		p.Batches, p.LogEndOffset = append(p.Batches, readBatch(b)), b.Header().LastOffset()+1
+		p.Batches = append(p.Batches, readBatch(b))
+		p.LogEndOffset = b.Header().LastOffset() + 1
 		data = rest
 	}
 	be := binary.BigEndian

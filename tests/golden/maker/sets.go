@@ -76,7 +76,8 @@ func plain(b *broker) {
 func txn(b *broker) {
 	b.createTopic("txn", 2, "internal.segment.bytes", "700", "index.interval.bytes", "200")
 	ts := int64(t0)
-	idempotent, other := b.newProducer(""), b.newProducer("")
+	idempotent := b.newProducer("")
+	other := b.newProducer("")
 	ps := map[string]*producer{
 		"txn-a": b.newProducer("txn-a"), "txn-b": b.newProducer("txn-b"),
 		"txn-open": b.newProducer("txn-open"),
@@ -141,7 +142,8 @@ func compacted(b *broker) {
 	}
 	b.createTopic("compacted", 1, configs...)
 	b.createTopic("twice", 1, append(configs, "delete.retention.ms", "1000")...)
-	one, two := b.newProducer("compact-a"), b.newProducer("compact-b")
+	one := b.newProducer("compact-a")
+	two := b.newProducer("compact-b")
 	idempotent := b.newProducer("")
 	for _, topic := range []string{"compacted", "twice"} {
 		idempotent.sequence = 0
@@ -164,7 +166,8 @@ func compacted(b *broker) {
 }
 
 func (b *broker) fillCompacted(topic string, one, two, idempotent *producer) {
-	one.sequence, two.sequence = 0, 0
+	one.sequence = 0
+	two.sequence = 0
 	ts := time.Now().UnixMilli() - 60_000
 	put := func(p *producer, id string, codec protocol.Codec, pairs ...string) {
 		var records []record
@@ -236,7 +239,8 @@ func epochs(run int) func(*broker) {
 func killed(b *broker) {
 	b.createTopic("killed", 1, "internal.segment.bytes", "1500", "index.interval.bytes", "200",
 		"segment.index.bytes", "1200")
-	idempotent, ended := b.newProducer(""), b.newProducer("killed-a")
+	idempotent := b.newProducer("")
+	ended := b.newProducer("killed-a")
 	open := b.newProducer("killed-open")
 	ts := int64(t0)
 	put := func(p *producer, id, value string) {

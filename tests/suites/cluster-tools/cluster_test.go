@@ -80,7 +80,8 @@ func (c *cluster) step(name string, change func()) {
 	began := time.Now()
 	c.t.Log(name)
 	change()
-	changed, stalled := time.Now(), c.load.Progress()
+	changed := time.Now()
+	stalled := c.load.Progress()
 	c.await(func() error {
 		if names := stalled(); len(names) > 0 {
 			return fmt.Errorf("no progress of %v", names)

@@ -109,7 +109,8 @@ func (c *cluster) logIdleCost(period time.Duration, kinds map[string]func() *bro
 		}
 		return total
 	}
-	nodes, before := map[string]*brokertest.Node{}, map[string]time.Duration{}
+	nodes := map[string]*brokertest.Node{}
+	before := map[string]time.Duration{}
 	for kind, node := range kinds {
 		nodes[kind] = node()
 	}

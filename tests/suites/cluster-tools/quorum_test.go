@@ -16,7 +16,8 @@ import (
 // The node that remains is not the first one.
 func TestOneNodeBecomesThreeAndOneAgain(t *testing.T) {
 	c := newCluster(t, 1)
-	first, heir := c.Node(1), c.Add("broker,controller")
+	first := c.Node(1)
+	heir := c.Add("broker,controller")
 	first.Bootstrap(first)
 	c.format(first, "--standalone")
 	first.Restart()

@@ -47,7 +47,8 @@ func TestReassignPartitions(t *testing.T) {
 			"Reassignment of partition in-0 is still in progress")
 	})
 	c.step("cancel", func() {
-		copied, allowed := c.logBytes(1, "in"), slowRate*time.Since(began).Seconds()
+		copied := c.logBytes(1, "in")
+		allowed := slowRate * time.Since(began).Seconds()
 		if copied == 0 || copied > allowed || len(c.throttles()) == 0 {
 			t.Fatalf("node 1 has copied %.0f bytes of %.0f with %v", copied, allowed, c.throttles())
 		}

@@ -68,7 +68,8 @@ func consume(seed kgo.Opt, value []byte, topics []string) error {
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			for _, r := range p.Records {
-				n, codec := len(r.Value), protocol.Codec(r.Attrs.CompressionType())
+				n := len(r.Value)
+				codec := protocol.Codec(r.Attrs.CompressionType())
 				last := r.Offset == p.HighWatermark-1
 				if !bytes.HasPrefix(value, r.Value) ||
 					last && !strings.HasSuffix(r.Topic, codec.String()) {

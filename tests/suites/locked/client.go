@@ -29,7 +29,8 @@ type job struct {
 }
 
 func main() {
-	a, ctx := os.Args, context.Background()
+	a := os.Args
+	ctx := context.Background()
 	j := job{a[2], a[3], a[4], a[5], a[6], a[7], must(time.ParseDuration(a[8] + "s"))}
 	switch a[1] {
 	case "create":
@@ -121,19 +122,26 @@ func (j job) runKgo(ctx context.Context) {
 
 func (j job) runSarama(ctx context.Context) {
 	c := sarama.NewConfig()
-	c.Version, c.Net.MaxOpenRequests = sarama.V4_0_0_0, 1
-	c.Net.TLS.Enable, c.Net.TLS.Config = true, j.tlsConfig()
+	c.Version = sarama.V4_0_0_0
+	c.Net.MaxOpenRequests = 1
+	c.Net.TLS.Enable = true
+	c.Net.TLS.Config = j.tlsConfig()
 	s := &c.Net.SASL
-	s.Enable, s.Mechanism = j.mechanism != "SSL", sarama.SASLMechanism(j.mechanism)
-	s.User, s.Password, s.TokenProvider = j.user, j.secret, bearer(j.secret)
+	s.Enable = j.mechanism != "SSL"
+	s.Mechanism = sarama.SASLMechanism(j.mechanism)
+	s.User = j.user
+	s.Password = j.secret
+	s.TokenProvider = bearer(j.secret)
 	s.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient {
 		if j.mechanism == "SCRAM-SHA-512" {
 			return &conversation{hash: scram.SHA512}
 		}
 		return &conversation{hash: scram.SHA256}
 	}
-	c.Producer.Idempotent, c.Producer.Return.Successes = true, true
-	c.Producer.RequiredAcks, c.Producer.Transaction.ID = sarama.WaitForAll, j.id
+	c.Producer.Idempotent = true
+	c.Producer.Return.Successes = true
+	c.Producer.RequiredAcks = sarama.WaitForAll
+	c.Producer.Transaction.ID = j.id
 	c.Consumer.IsolationLevel = sarama.ReadCommitted
 	c.Consumer.Offsets.Initial = sarama.OffsetOldest
 	p := must(sarama.NewSyncProducer([]string{j.address}, c))
@@ -148,7 +156,8 @@ func (j job) runSarama(ctx context.Context) {
 			check(p.AbortTxn())
 		}
 	})
-	group, values := must(sarama.NewConsumerGroup([]string{j.address}, j.id, c)), make(member)
+	group := must(sarama.NewConsumerGroup([]string{j.address}, j.id, c))
+	values := make(member)
 	go func() { check(group.Consume(ctx, []string{j.topic}, values)) }()
 	verify(n, func() []byte { return <-values })
 }

@@ -90,8 +90,10 @@ func readSuites(dir, results string) ([]suite, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.kafka, s.kafkaReasons = expected.outcome, expected.reason
-		if s.programs, err = readPrograms(filepath.Join(dir, s.name, "programs.txt")); err != nil {
+		s.kafka = expected.outcome
+		s.kafkaReasons = expected.reason
+		s.programs, err = readPrograms(filepath.Join(dir, s.name, "programs.txt"))
+		if err != nil {
 			return nil, err
 		}
 		last, err := readReport(filepath.Join(results, s.name+".txt"))
@@ -99,7 +101,9 @@ func readSuites(dir, results string) ([]suite, error) {
 			return nil, err
 		}
 		if last.revision != "" && last.covers(expected) {
-			s.steps, s.ours, s.revision = last.steps, last.outcome, last.revision
+			s.steps = last.steps
+			s.ours = last.outcome
+			s.revision = last.revision
 		} else {
 			fmt.Fprintf(os.Stderr,
 				"%s keeps its rows: no run of all its parts on a known revision\n", s.name)

@@ -34,7 +34,8 @@ func readReport(file string) (report, error) {
 				r.steps = append(r.steps, f[1])
 			}
 			_, reason, _ := strings.Cut(line, " # ")
-			r.outcome[f[1]], r.reason[f[1]] = f[0], strings.TrimSpace(reason)
+			r.outcome[f[1]] = f[0]
+			r.reason[f[1]] = strings.TrimSpace(reason)
 		}
 	}
 	return r, nil

@@ -80,9 +80,11 @@ func indirect(t reflect.Type) reflect.Type {
 // CanRead returns an error if values that were written with shape old do not fit s. Fields may be
 // added and removed, but a field keeps its kind, and at least one field remains.
 func (s Shape) CanRead(old Shape) error {
-	fields, kept := 0, 0
+	fields := 0
+	kept := 0
 	for _, path := range slices.Sorted(maps.Keys(old)) {
-		was, is := old[path], s[path]
+		was := old[path]
+		is := s[path]
 		if is == anyKind && path == root {
 			return nil
 		}

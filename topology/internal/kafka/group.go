@@ -73,7 +73,8 @@ func (g *Group) NextError(ctx context.Context) error {
 // is never fatal, because the member id may be out of date while the client rejoins.
 func (g *Group) Confirm(ctx context.Context) error {
 	req := kmsg.NewPtrHeartbeatRequest()
-	req.Group, req.InstanceID = g.options.Name, g.instance()
+	req.Group = g.options.Name
+	req.InstanceID = g.instance()
 	req.MemberID, req.Generation = g.client.GroupMetadata()
 	resp, err := req.RequestWith(ctx, g.client)
 	if err == nil && resp.ErrorCode != kerr.RebalanceInProgress.Code {
@@ -103,7 +104,8 @@ func (g *Group) EnsureAssigned(ctx context.Context) {
 			missing = slices.DeleteFunc(missing, func(name string) bool { return name == t.Topic })
 		}
 	}
-	if g.allAssigned = len(missing) == 0; !g.allAssigned {
+	g.allAssigned = len(missing) == 0
+	if !g.allAssigned {
 		g.client.ForceRebalance()
 	}
 }

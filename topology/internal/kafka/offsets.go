@@ -9,8 +9,10 @@ import (
 
 // Special timestamps and isolation levels of ListOffsets.
 const (
-	earliest, latest       = -2, -1
-	uncommitted, committed = 0, 1
+	earliest    = -2
+	latest      = -1
+	uncommitted = 0
+	committed   = 1
 )
 
 // A Partition is one partition of a topic.
@@ -46,7 +48,8 @@ func listOffsets(
 	topics := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for p := range partitions {
 		entry := kmsg.NewListOffsetsRequestTopicPartition()
-		entry.Partition, entry.Timestamp = p.Index, timestamp
+		entry.Partition = p.Index
+		entry.Timestamp = timestamp
 		topics[p.Topic] = append(topics[p.Topic], entry)
 	}
 	req := kmsg.NewPtrListOffsetsRequest()

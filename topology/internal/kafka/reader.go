@@ -85,9 +85,11 @@ func (r *Reader) Read(
 	chunk := lane.Chunk{Next: from}
 	for chunk.Next == from {
 		fetches := r.client.PollRecords(ctx, limit)
-		if err := fetches.Err(); errors.Is(err, kerr.OffsetOutOfRange) {
+		err := fetches.Err()
+		if errors.Is(err, kerr.OffsetOutOfRange) {
 			return chunk, lane.ErrOutOfRange
-		} else if err != nil {
+		}
+		if err != nil {
 			return chunk, Classify(err)
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -119,7 +121,8 @@ func (r *Reader) setFetchBytes(n int) {
 }
 
 func appendFetched(chunk *lane.Chunk, p *kgo.FetchPartition) {
-	chunk.Records, chunk.End = slices.Grow(chunk.Records, len(p.Records)), p.LastStableOffset
+	chunk.Records = slices.Grow(chunk.Records, len(p.Records))
+	chunk.End = p.LastStableOffset
 	for _, r := range p.Records {
 		chunk.Next = r.Offset + 1
 		if !r.Attrs.IsControl() {
@@ -149,7 +152,8 @@ func (r *Reader) seek(ctx context.Context, topic string, from int64) error {
 		offset = offset.At(from)
 	}
 	r.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: {r.partition: offset}})
-	r.topic, r.next = topic, from
+	r.topic = topic
+	r.next = from
 	return nil
 }
 
@@ -160,7 +164,8 @@ func (r *Reader) Describe(ctx context.Context, names ...string) (map[string]Topi
 
 // Bounds returns the log start offset and the high watermark.
 func (r *Reader) Bounds(ctx context.Context, topic string) (start, end int64, err error) {
-	if start, err = r.listOffset(ctx, topic, earliest); err == nil {
+	start, err = r.listOffset(ctx, topic, earliest)
+	if err == nil {
 		end, err = r.listOffset(ctx, topic, latest)
 	}
 	return start, end, err
@@ -168,7 +173,8 @@ func (r *Reader) Bounds(ctx context.Context, topic string) (start, end int64, er
 
 func (r *Reader) listOffset(ctx context.Context, topic string, timestamp int64) (int64, error) {
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Partition, partition.Timestamp = r.partition, timestamp
+	partition.Partition = r.partition
+	partition.Timestamp = timestamp
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, partition)

@@ -47,7 +47,9 @@ func Create(
 	configs map[string]string,
 ) error {
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, -1
+	topic.Topic = name
+	topic.NumPartitions = partitions
+	topic.ReplicationFactor = -1
 	for key, value := range configs {
 		config := kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value}
 		topic.Configs = append(topic.Configs, config)

@@ -116,8 +116,10 @@ func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, e
 	if err != nil {
 		return 0, Classify(err)
 	}
-	if last, err = t.produce(ctx, out); err != nil {
-		if err = Classify(err); lane.IsFatal(err) {
+	last, err = t.produce(ctx, out)
+	if err != nil {
+		err = Classify(err)
+		if lane.IsFatal(err) {
 			t.client.EndTransaction(ctx, kgo.TryAbort) // no claim will follow
 		}
 		return 0, err
@@ -140,7 +142,8 @@ func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, e
 func (t *Transport) produce(ctx context.Context, out *lane.Outbox) (last int64, err error) {
 	// Leave room for a broadcast, which is one message and many records.
 	window := sharedRecords.GetRecords(min(out.Len()+32, windowRecords))
-	now, counts := time.Now(), map[string]int32{}
+	now := time.Now()
+	counts := map[string]int32{}
 	var topic string
 	for m := range out.All {
 		if m.Topic != topic {
@@ -149,10 +152,12 @@ func (t *Transport) produce(ctx context.Context, out *lane.Outbox) (last int64, 
 				return 0, err
 			}
 		}
-		first, end := m.Partition, m.Partition+1
+		first := m.Partition
+		end := m.Partition + 1
 		if m.Partition == lane.AllPartitions {
 			first = 0
-			if end, err = t.partitionCount(ctx, m.Topic, counts); err != nil {
+			end, err = t.partitionCount(ctx, m.Topic, counts)
+			if err != nil {
 				return 0, err
 			}
 		}
@@ -167,7 +172,8 @@ func (t *Transport) produce(ctx context.Context, out *lane.Outbox) (last int64, 
 			fillRecord(&window[len(window)-1], m, partition, now)
 		}
 	}
-	if last, err = t.flush(ctx, window); err == nil {
+	last, err = t.flush(ctx, window)
+	if err == nil {
 		clear(window[:cap(window)])
 		sharedRecords.PutRecords(window)
 	}
@@ -184,7 +190,8 @@ func (t *Transport) prepareOutput(ctx context.Context, topic string) error {
 		return nil
 	}
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics, req.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &topic}}, true
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	req.AllowAutoTopicCreation = true
 	_, err := req.RequestWith(ctx, t.client)
 	return err
 }
@@ -197,7 +204,8 @@ func (t *Transport) partitionCount(
 		return n, nil
 	}
 	topics, err := t.Describe(ctx, topic)
-	if counts[topic] = topics[topic].Partitions; err == nil && counts[topic] == 0 {
+	counts[topic] = topics[topic].Partitions
+	if err == nil && counts[topic] == 0 {
 		err = fmt.Errorf("cannot broadcast to topic %s, which does not exist; create it", topic)
 	}
 	return counts[topic], err
@@ -205,8 +213,13 @@ func (t *Transport) partitionCount(
 
 // fillRecord overwrites every field of r that the client sends.
 func fillRecord(r *kgo.Record, m lane.Message, partition int32, now time.Time) {
-	r.Topic, r.Partition, r.Key, r.Value = m.Topic, partition, m.Key, m.Value
-	r.Timestamp, r.Headers, r.Context = now, nil, nil
+	r.Topic = m.Topic
+	r.Partition = partition
+	r.Key = m.Key
+	r.Value = m.Value
+	r.Timestamp = now
+	r.Headers = nil
+	r.Context = nil
 	if !m.Time.IsZero() {
 		r.Timestamp = m.Time
 	}
@@ -221,13 +234,15 @@ func fillRecord(r *kgo.Record, m lane.Message, partition int32, now time.Time) {
 // uses them.
 func (t *Transport) flush(ctx context.Context, records []kgo.Record) (last int64, err error) {
 	// The client calls promises one at a time, and Flush waits for those of accepted records only.
-	remaining, done := len(records), make(chan struct{})
+	remaining := len(records)
+	done := make(chan struct{})
 	var failure error
 	promise := func(r *kgo.Record, err error) {
 		if err != nil && failure == nil {
 			failure = fmt.Errorf("topic %s, key %.40q: %w", r.Topic, r.Key, err)
 		}
-		if remaining--; remaining == 0 {
+		remaining--
+		if remaining == 0 {
 			close(done)
 		}
 	}

@@ -59,8 +59,11 @@ func (b *batch) noteSuccess(a *Attempt, result any) {
 	for i := range a.Records {
 		b.timeMillis = max(b.timeMillis, a.Records[i].TimeMillis)
 	}
-	a.Result, a.Records = result, nil
-	b.processed, b.records, b.suspects = a, nil, nil
+	a.Result = result
+	a.Records = nil
+	b.processed = a
+	b.records = nil
+	b.suspects = nil
 }
 
 // noteOutcome records a failed attempt or a step of a search, and returns the delay before the next
@@ -84,7 +87,8 @@ func (b *batch) noteOutcome(stage *Stage, err error) time.Duration {
 			b.stop("process fails for the batch but for none of its records alone: %w; lower "+
 				"Options.Records or raise Options.Timeout", err)
 		}
-		b.failures, b.suspects = 0, b.live()
+		b.failures = 0
+		b.suspects = b.live()
 		b.searches++
 	}
 	return delay

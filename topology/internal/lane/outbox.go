@@ -83,7 +83,8 @@ func (o *Outbox) All(yield func(Message) bool) { o.since(outboxMark{})(yield) }
 
 func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
 	return func(yield func(Message) bool) {
-		data, entries := o.data[m.data:], o.entries[m.entries:]
+		data := o.data[m.data:]
+		entries := o.entries[m.entries:]
 		number := func() int64 {
 			n, size := binary.Varint(entries)
 			entries = entries[size:]
@@ -93,7 +94,8 @@ func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
 			if n := number(); n == 0 {
 				b = []byte{}
 			} else if n > 0 {
-				b, data = data[:n:n], data[n:]
+				b = data[:n:n]
+				data = data[n:]
 			}
 			return b
 		}
@@ -113,7 +115,9 @@ func (o *Outbox) mark() outboxMark {
 }
 
 func (o *Outbox) truncate(m outboxMark) {
-	o.data, o.entries, o.routes = o.data[:m.data], o.entries[:m.entries], o.routes[:m.routes]
+	o.data = o.data[:m.data]
+	o.entries = o.entries[:m.entries]
+	o.routes = o.routes[:m.routes]
 	o.count = m.count
 }
 

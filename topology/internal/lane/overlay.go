@@ -69,7 +69,8 @@ func (o *Overlay[S]) decode(key string, encoded []byte) *cell[S] {
 	c := &cell[S]{key: key, present: encoded != nil, stored: encoded != nil}
 	if c.stored {
 		var err error
-		if c.value, err = o.codec.Decode(encoded); err != nil {
+		c.value, err = o.codec.Decode(encoded)
+		if err != nil {
 			o.Fail(Fatalf("the stored value of key %q does not fit the table's type: %w", key, err))
 		}
 	}
@@ -100,7 +101,8 @@ func (o *Overlay[S]) Put(key string, value S) {
 		o.Fail(Fatalf("key %q starts with a zero byte, which is reserved", key))
 	default:
 		c := o.change(o.load(key))
-		c.value, c.present = value, true
+		c.value = value
+		c.present = true
 	}
 }
 
@@ -108,7 +110,8 @@ func (o *Overlay[S]) Put(key string, value S) {
 func (o *Overlay[S]) Delete(key string) {
 	if c := o.load(key); c.present {
 		o.change(c)
-		c.value, c.present = *new(S), false
+		c.value = *new(S)
+		c.present = false
 	}
 }
 
@@ -118,7 +121,8 @@ func (o *Overlay[S]) change(c *cell[S]) *cell[S] {
 	} else if c.batch != o.batch {
 		o.undo = append(o.undo, *c)
 	}
-	c.batch, c.encoded = o.batch, nil
+	c.batch = o.batch
+	c.encoded = nil
 	return c
 }
 
@@ -160,8 +164,11 @@ func (o *Overlay[S]) Ascend(prefix string, yield func(string, S) bool) {
 // savepoint starts a batch. With audit, check also finds values that were modified in place.
 func (o *Overlay[S]) savepoint(audit bool) {
 	o.batch++
-	o.undo, o.kept, o.err = o.undo[:0], len(o.changed), nil
-	o.audit, o.audited = audit, o.audited[:0]
+	o.undo = o.undo[:0]
+	o.kept = len(o.changed)
+	o.err = nil
+	o.audit = audit
+	o.audited = o.audited[:0]
 }
 
 // rollback undoes the current batch.
@@ -172,7 +179,8 @@ func (o *Overlay[S]) rollback() {
 	for _, c := range o.changed[o.kept:] {
 		delete(o.cells, c.key)
 	}
-	o.changed, o.sized = o.changed[:o.kept], min(o.sized, o.kept)
+	o.changed = o.changed[:o.kept]
+	o.sized = min(o.sized, o.kept)
 }
 
 // check returns the error of the current batch.

@@ -35,7 +35,8 @@ func Open(
 		err = s.restore(ctx, tr)
 	}
 	if err == errStale || errors.Is(err, ErrOutOfRange) || errors.Is(err, table.ErrDamaged) {
-		if err = t.Reset(); err == nil {
+		err = t.Reset()
+		if err == nil {
 			err = s.restore(ctx, tr)
 		}
 	}
@@ -91,7 +92,8 @@ func (s *Session) restore(ctx context.Context, tr Transport) (err error) {
 	if position.Next > s.claim.Offset+1 {
 		return ErrFenced
 	}
-	if s.progress, err = ParseProgress(position.Progress); err != nil {
+	s.progress, err = ParseProgress(position.Progress)
+	if err != nil {
 		return err
 	}
 	// Compaction eventually drops tombstones. An old table that missed one has too many keys.

@@ -40,12 +40,14 @@ type Session struct {
 // resume continues from the progress that Open restored.
 func (s *Session) resume() {
 	p := &s.progress
-	s.shape, s.next = mustJSON(s.stage.Shape), p.Next
+	s.shape = mustJSON(s.stage.Shape)
+	s.next = p.Next
 	for i, end := range p.Cuts {
 		s.batches = append(s.batches, &batch{id: p.ID + 1 + int64(i), end: end, count: p.Counts[i]})
 	}
 	if p.Sealed {
-		s.batches[0].sealed, s.batches[0].dead = true, p.Dead
+		s.batches[0].sealed = true
+		s.batches[0].dead = p.Dead
 	}
 }
 
@@ -66,14 +68,17 @@ func (s *Session) Feed(c Chunk, err error) error {
 		return Fatalf(
 			"cannot continue at offset %d, because retention or truncation removed it (%w); %s",
 			s.next, err, RenameAdvice)
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("read at offset %d: %w", s.next, err)
 	}
 	records := slices.DeleteFunc(c.Records, IsInternal) // the input may be a lane log
 	if len(s.buffer) > 0 {
 		records = append(s.buffer, records...)
 	}
-	s.buffer, s.next, s.fed = records, c.Next, true
+	s.buffer = records
+	s.next = c.Next
+	s.fed = true
 	return nil
 }
 
@@ -93,12 +98,16 @@ func (s *Session) Cut() (*Attempt, error) {
 		return nil, Fatalf("cannot replay batch %d, which ends before offset %d: it had %d "+
 			"records, and has %d after compaction, retention or truncation; %s",
 			b.id, b.end, b.count, n, RenameAdvice)
-	} else if n == 0 {
+	}
+	if n == 0 {
 		s.dropCut()
 		return s.Cut()
 	}
-	b.count, b.records, s.buffer = n, s.buffer[:n:n], s.buffer[n:]
-	b.first, b.last = b.records[0].Offset, b.records[n-1].Offset
+	b.count = n
+	b.records = s.buffer[:n:n]
+	s.buffer = s.buffer[n:]
+	b.first = b.records[0].Offset
+	b.last = b.records[n-1].Offset
 	if len(s.buffer) == 0 {
 		s.buffer = nil
 	}
@@ -116,7 +125,8 @@ func (s *Session) dropCut() {
 
 // addCut ends a new batch within the buffer, unless that is empty.
 func (s *Session) addCut() bool {
-	n, end := min(len(s.buffer), s.stage.Records), s.next
+	n := min(len(s.buffer), s.stage.Records)
+	end := s.next
 	if n == 0 {
 		return false
 	}

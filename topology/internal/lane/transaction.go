@@ -76,7 +76,8 @@ func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
 		}
 		if errors.Is(err, table.ErrDamaged) {
 			return err
-		} else if err != nil {
+		}
+		if err != nil {
 			step.undo()
 			s.noteCommitFailure(tx, b, err)
 			break
@@ -86,7 +87,9 @@ func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
 			step.undo()
 			break
 		}
-		tx.progress.ID, tx.progress.Next, tx.progress.TimeMillis = b.id, b.end, step.timeMillis
+		tx.progress.ID = b.id
+		tx.progress.Next = b.end
+		tx.progress.TimeMillis = step.timeMillis
 		tx.Batches++
 		tx.Records += b.count - len(b.dead)
 		tx.DeadLetters += b.writeDeadLetters(s.stage, s.partition, tx.Out)
@@ -106,7 +109,8 @@ func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
 
 func (s *Session) noteCommitFailure(tx *Transaction, b *batch, err error) {
 	b.commitFailures++
-	tx.Failure, tx.Delay = fmt.Errorf("batch %d: %w", b.id, err), Backoff(b.commitFailures)
+	tx.Failure = fmt.Errorf("batch %d: %w", b.id, err)
+	tx.Delay = Backoff(b.commitFailures)
 	if IsFatal(err) {
 		b.stop("%w", err)
 	} else if s.stage.Outside && !errors.As(err, new(*PanicError)) {
@@ -119,13 +123,20 @@ func (s *Session) noteCommitFailure(tx *Transaction, b *batch, err error) {
 // recordFlight adds the batches that remain in flight to the progress. In an Outside stage it seals
 // the first of them, if that is processed.
 func (s *Session) recordFlight(tx *Transaction) {
-	p, rest := &tx.progress, s.batches[tx.Batches:]
-	p.InputID, p.Cuts, p.Counts, p.Sealed, p.Dead = s.claim.InputID, nil, nil, false, nil
+	p := &tx.progress
+	rest := s.batches[tx.Batches:]
+	p.InputID = s.claim.InputID
+	p.Cuts = nil
+	p.Counts = nil
+	p.Sealed = false
+	p.Dead = nil
 	for _, b := range rest {
-		p.Cuts, p.Counts = append(p.Cuts, b.end), append(p.Counts, b.count)
+		p.Cuts = append(p.Cuts, b.end)
+		p.Counts = append(p.Counts, b.count)
 	}
 	if s.stage.Outside && len(rest) > 0 && rest[0].processed != nil {
-		p.Sealed, p.Dead = true, rest[0].dead
+		p.Sealed = true
+		p.Dead = rest[0].dead
 		tx.DeadLetters += rest[0].writeDeadLetters(s.stage, s.partition, tx.Out)
 	}
 }
@@ -140,7 +151,8 @@ func (s *Session) writeLog(tx *Transaction) {
 	for _, c := range tx.changes {
 		tx.Out.Add(log, []byte(c.Key), c.Value)
 	}
-	tx.position.Shape, tx.position.Progress = s.shape, mustJSON(tx.progress)
+	tx.position.Shape = s.shape
+	tx.position.Progress = mustJSON(tx.progress)
 	tx.Out.Add(log, []byte(ProgressKey), []byte(tx.position.Progress))
 }
 
@@ -152,9 +164,11 @@ func (s *Session) Committed(tx *Transaction, last int64, err error) error {
 	}
 	tx.Out.truncate(outboxMark{})
 	outboxes.Put(tx.Out)
-	tx.Out, tx.position.Next = nil, last+1
+	tx.Out = nil
+	tx.position.Next = last + 1
 	s.progress = tx.progress
-	s.batches, s.started = slices.Delete(s.batches, 0, tx.Batches), s.started-tx.Batches
+	s.batches = slices.Delete(s.batches, 0, tx.Batches)
+	s.started -= tx.Batches
 	if s.progress.Sealed {
 		s.batches[0].sealed = true
 	}

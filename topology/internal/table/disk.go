@@ -63,7 +63,8 @@ func OpenDisk(path string) (*Disk, error) {
 	err = d.open()
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("%s is in use; give each process its own Options.Dir", path)
-	} else if err != nil {
+	}
+	if err != nil {
 		err = d.Reset()
 	}
 	return d, err
@@ -169,7 +170,8 @@ func checkGap(b *bbolt.Bucket, key []byte) (after []byte, _ error) {
 func (d *Disk) Get(key string) (value []byte, err error) {
 	err = d.view(func(b *bbolt.Bucket) (err error) {
 		key := []byte(keyPrefix + key)
-		if value, err = get(b, key); value != nil || err != nil {
+		value, err = get(b, key)
+		if value != nil || err != nil {
 			return err
 		}
 		after, err := checkGap(b, key)
@@ -258,7 +260,8 @@ func (d *Disk) Reset() error {
 	if d.db != nil {
 		d.db.Close()
 	}
-	d.db, d.state = nil, diskState{}
+	d.db = nil
+	d.state = diskState{}
 	if err := os.RemoveAll(d.path); err != nil {
 		return err
 	}

@@ -20,7 +20,8 @@ type Memory struct {
 // pageFor returns the page that covers key. Before the first page it returns "" and nil.
 func (m *Memory) pageFor(key string) (bound string, found page) {
 	m.pages.Descend(key, func(b string, p page) bool {
-		bound, found = b, p
+		bound = b
+		found = p
 		return false
 	})
 	return bound, found

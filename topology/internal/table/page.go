@@ -33,9 +33,11 @@ func (p page) entry(start int) (key, value []byte, end int) {
 func (p page) find(key string) (value []byte, start, end int) {
 	for ; start < len(p); start = end {
 		var found []byte
-		if found, value, end = p.entry(start); string(found) < key {
+		found, value, end = p.entry(start)
+		if string(found) < key {
 			continue
-		} else if string(found) == key {
+		}
+		if string(found) == key {
 			return value, start, end
 		}
 		break

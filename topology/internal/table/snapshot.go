@@ -88,11 +88,13 @@ func decodeSnapshot(data []byte) (*Memory, error) {
 			key, value, end := rest.entry(n)
 			if value == nil || previous != nil && bytes.Compare(previous, key) >= 0 {
 				return nil, fmt.Errorf("%w: entry is incomplete or out of order", ErrDamaged)
-			} else if n > 0 && end > maxPageBytes {
+			}
+			if n > 0 && end > maxPageBytes {
 				break
 			}
 			m.size.replace(string(key), nil, value)
-			previous, n = key, end
+			previous = key
+			n = end
 		}
 		// Copy the page, so that it does not keep the whole file in memory.
 		m.pages.Load(rest.firstKey(), bytes.Clone(rest[:n]))

@@ -27,10 +27,12 @@ type Size struct {
 // replace accounts for a change of key. A nil value is an absent key.
 func (s *Size) replace(key string, old, value []byte) {
 	if old != nil {
-		s.Keys, s.Bytes = s.Keys-1, s.Bytes-int64(len(key)+len(old))
+		s.Keys--
+		s.Bytes -= int64(len(key) + len(old))
 	}
 	if value != nil {
-		s.Keys, s.Bytes = s.Keys+1, s.Bytes+int64(len(key)+len(value))
+		s.Keys++
+		s.Bytes += int64(len(key) + len(value))
 	}
 }
 

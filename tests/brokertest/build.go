@@ -28,8 +28,36 @@ var buildBroker = sync.OnceValues(func() (name string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if !Race && (useRelease || runsBenchmarks()) {
+		return buildRelease(binaryDir)
+	}
 	return Build("oncelog/cmd/broker", binaryDir)
 })
+
+var useRelease bool
+
+// UseRelease makes [Binary] return the binary that is shipped, as it does with -bench. Tests that
+// measure the broker call it before [Main].
+func UseRelease() { useRelease = true }
+
+func runsBenchmarks() bool {
+	pattern := flag.Lookup("test.bench")
+	return pattern != nil && pattern.Value.String() != ""
+}
+
+// buildRelease builds the binary that is shipped into dir and returns its path.
+func buildRelease(dir string) (string, error) {
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "oncelog").Output()
+	if err != nil {
+		return "", fmt.Errorf("locate the oncelog module: %w", err)
+	}
+	name := filepath.Join(dir, "broker")
+	script := filepath.Join(strings.TrimSpace(string(root)), "packaging", "build")
+	if out, err := exec.Command(script, name).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", script, err, out)
+	}
+	return name, nil
+}
 
 // Build builds the main package pkg into dir and returns the path of the binary.
 func Build(pkg, dir string) (string, error) {

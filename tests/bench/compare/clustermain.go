@@ -175,7 +175,7 @@ func (o clusterOptions) clusterSpecs(ctx context.Context) (specs []clusterSpec, 
 				binary = cmp.Or(os.Getenv("BENCH_BASELINE_BINARY"), binary)
 			}
 			if binary == "" {
-				binary, err = build(ctx, "cmd/broker", o.dir)
+				binary, err = buildRelease(ctx, o.dir)
 				if err != nil {
 					return nil, err
 				}

@@ -26,7 +26,7 @@
 //
 // Environment variables hold the shell commands that start the brokers:
 //
-//	BENCH_ONCELOG   Oncelog; the default is a build of this module
+//	BENCH_ONCELOG   Oncelog; the default is the release build of this module
 //	BENCH_KAFKA     Apache Kafka; if unset, only Oncelog is measured
 //	BENCH_KFAKE     kfake; the default is a build of the module in ./kfake
 //	BENCH_BASELINE  the second Oncelog; the default is the same as the first
@@ -38,7 +38,7 @@
 //
 // compare cluster writes a server.properties for each node and uses other variables:
 //
-//	BENCH_BINARY           Oncelog's binary; the default is a build of this module
+//	BENCH_BINARY           Oncelog's binary; the default is the release build of this module
 //	BENCH_BASELINE_BINARY  the binary of -brokers baseline; the default is the same as the first
 //	BENCH_KAFKA_LIBS       the directory of Kafka's jars; if unset, only Oncelog is measured
 //

@@ -31,7 +31,7 @@ const oncelogArgs = " --config /dev/null --set node.id=1" +
 func (o options) brokerSpecs(ctx context.Context, dir string) (specs []brokerSpec, err error) {
 	oncelog := os.Getenv("BENCH_ONCELOG")
 	if oncelog == "" {
-		oncelog, err = build(ctx, "cmd/broker", dir)
+		oncelog, err = buildRelease(ctx, dir)
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,7 @@ func peerCommand(ctx context.Context, peer, oncelog, dir string) (string, error)
 		if command := os.Getenv("BENCH_KFAKE"); command != "" {
 			return command, nil
 		}
-		binary, err := build(ctx, "tests/bench/compare/kfake", dir)
+		binary, err := buildKfake(ctx, dir)
 		return binary + " -port {port} {settings}", err
 	case peerBaseline:
 		return cmp.Or(os.Getenv("BENCH_BASELINE"), oncelog), nil
@@ -64,21 +64,32 @@ func peerCommand(ctx context.Context, peer, oncelog, dir string) (string, error)
 	return "", fmt.Errorf("unknown peer %q, want kafka, kfake or baseline", peer)
 }
 
-// build compiles the command at source, a path relative to the module root, into dir. It returns
-// the path of the binary.
-func build(ctx context.Context, source, dir string) (string, error) {
+// buildRelease compiles the binary that is shipped into dir, and returns its path.
+func buildRelease(ctx context.Context, dir string) (string, error) {
+	return build(ctx, filepath.Join(dir, "oncelog"), "packaging/build")
+}
+
+// buildKfake compiles kfake into dir, and returns its path.
+func buildKfake(ctx context.Context, dir string) (string, error) {
+	return build(ctx, filepath.Join(dir, "kfake"),
+		"go", "build", "-C", "tests/bench/compare/kfake", "-o")
+}
+
+// build runs command in the root of the module, with the absolute path of binary as its last
+// argument. It returns that path.
+func build(ctx context.Context, binary string, command ...string) (string, error) {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "oncelog").Output()
 	if err != nil {
 		return "", fmt.Errorf("locate the oncelog module from the working directory: %w", err)
 	}
-	binary, err := filepath.Abs(filepath.Join(dir, filepath.Base(source)))
+	binary, err = filepath.Abs(binary)
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", binary, ".")
-	cmd.Dir = filepath.Join(strings.TrimSpace(string(root)), source)
+	cmd := exec.CommandContext(ctx, command[0], append(command[1:], binary)...)
+	cmd.Dir = strings.TrimSpace(string(root))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", source, err, out)
+		return "", fmt.Errorf("%v: %w\n%s", cmd, err, out)
 	}
 	return binary, nil
 }

@@ -29,6 +29,7 @@ const jobVariable = "BENCH_JOB"
 func TestMain(m *testing.M) {
 	text := os.Getenv(jobVariable)
 	if text == "" {
+		brokertest.UseRelease()
 		os.Exit(brokertest.Main(m.Run))
 	}
 	var j job

@@ -43,8 +43,8 @@ func buildRelease(t *testing.T, version string) string {
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(dir, "tree.tar"), commit},
 		{"tar", "-C", dir, "-xf", filepath.Join(dir, "tree.tar")},
-		// Without flags, it shares the compiled dependencies with this test.
-		{"go", "-C", dir, "build", "./cmd/broker"},
+		// With -trimpath, the build cache serves a package whatever directory it is in.
+		{"env", "CGO_ENABLED=0", "go", "-C", dir, "build", "-trimpath", "./cmd/broker"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)

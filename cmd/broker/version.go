@@ -14,7 +14,7 @@ import (
 
 // version is the release number, with -dev while that release is in development. It matches the
 // first entry of CHANGELOG.md. packaging/lib.sh reads this line.
-var version = "v0.5.0-dev"
+var version = "v0.6.0-dev"
 
 // commit is set by packaging/build. Other builds take it from the build information.
 var commit string

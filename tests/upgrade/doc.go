@@ -15,7 +15,7 @@
 //
 // TestRollingUpgrade upgrades a cluster of an earlier release under load:
 //
-//	go test ./tests/upgrade -run TestRollingUpgrade -roll-from v0.4.0
+//	go test ./tests/upgrade -run TestRollingUpgrade -roll-from v0.5.0
 //
 // ONCELOG_FLIPS sets the number of bit flips that TestBitFlips tries.
 package upgrade

@@ -53,14 +53,30 @@ func buildRelease(t *testing.T, version string) string {
 	return filepath.Join(dir, "broker")
 }
 
+// formatWithChanges is the first data format in which a cluster can move replicas and votes.
+const formatWithChanges = 5
+
+// dataFormat returns the newest data format of a binary.
+func dataFormat(t *testing.T, binary string) int {
+	out, err := exec.Command(binary, "version").Output()
+	noError(t, err)
+	_, formats, _ := strings.Cut(string(out), "formats: ")
+	var format int
+	_, err = fmt.Sscanf(formats, "data %d", &format)
+	noError(t, err)
+	return format
+}
+
 // TestRollingUpgrade restarts three nodes one by one, while transactions and a classic group run.
 // The new features and all changes of the cluster must wait for the last node. Until then, a node
 // can go back. Groups of all types then run beside the first load, while the cluster is extended.
+// A release that knows those changes does not delay them, and a node can go back to it afterwards.
 func TestRollingUpgrade(t *testing.T) {
 	if *rollFrom == "" {
 		t.Skip("needs -roll-from")
 	}
 	earlier := buildRelease(t, *rollFrom)
+	knowsChanges := dataFormat(t, earlier) >= formatWithChanges
 	for name, place := range map[string]int{"controller first": 0, "controller last": 2} {
 		t.Run(name, func(t *testing.T) {
 			r := startRoll(t, earlier)
@@ -82,7 +98,11 @@ func TestRollingUpgrade(t *testing.T) {
 					t.Fatalf("features %v before the upgrade of node %d", now, n.ID())
 				}
 				if i == 2 {
-					r.expectNoChanges(n)
+					if knowsChanges {
+						change(t, r.Cluster, "replicas old-in 2", "replicas old-in 3")
+					} else {
+						r.expectNoChanges(n)
+					}
 					restart(order[0], earlier)
 					restart(order[0], brokertest.Binary(t))
 				}
@@ -96,12 +116,11 @@ func TestRollingUpgrade(t *testing.T) {
 			extend(t, r.Cluster)
 			r.awaitProgress(old)
 			r.awaitProgress(fresh)
-			order[0].Stop()
-			order[0].SetBinary(earlier)
-			order[0].Launch()
-			order[0].WaitRefused()
-			order[0].SetBinary(brokertest.Binary(t))
-			order[0].Restart()
+			if knowsChanges {
+				restart(order[0], earlier)
+			} else {
+				r.expectRefusal(order[0], earlier)
+			}
 			for _, l := range []*workload.Load{old, fresh} {
 				l.Finish(t)
 				t.Log(l.Prefix, l.Summary())
@@ -188,6 +207,16 @@ func (r *roll) expectNoChanges(outdated *brokertest.Node) {
 	n.Launch()
 	n.WaitLog(fmt.Sprintf("node %d runs an earlier release", outdated.ID()))
 	n.Stop()
+}
+
+// expectRefusal checks that a binary refuses the node's directory, and starts the node again.
+func (r *roll) expectRefusal(n *brokertest.Node, binary string) {
+	n.Stop()
+	n.SetBinary(binary)
+	n.Launch()
+	n.WaitRefused()
+	n.SetBinary(brokertest.Binary(r.t))
+	n.Restart()
 }
 
 // healthy runs the command with which the manual waits between two restarts.

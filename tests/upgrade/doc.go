@@ -8,7 +8,7 @@
 // the release that wrote it, or after its data format if a development build did. They are never
 // rewritten. To add those of a release:
 //
-//	go test ./tests/upgrade -run TestRecord -record v0.4.0
+//	go test ./tests/upgrade -run 'TestRecord$' -record v0.5.0
 //
 // testdata/cluster holds the directories of static clusters, and testdata/users directories with
 // users, of an earlier release and of Apache Kafka.

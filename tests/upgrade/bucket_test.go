@@ -1,0 +1,90 @@
+package upgrade
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"oncelog/internal/testenv"
+)
+
+// tierEnd is the offset below which the records of orders are only in the bucket. The open
+// transaction begins there, and keeps the rest on the disk.
+const tierEnd = 7
+
+func bucketURL(dir string) string { return "file:" + filepath.Join(dir, "bucket") }
+
+func tiering(dir string) []string {
+	return []string{
+		"remote.log.storage.url=" + bucketURL(dir), "remote.log.storage.system.enable=true",
+		"remote.log.manager.task.interval.ms=50",
+		"backup.retention.ms=3153600000000", // 100 years, so that the sample's point stays
+	}
+}
+
+// recordBucket leaves a node with a tiered topic, and its bucket with one point.
+func recordBucket(t *testing.T, dir string) {
+	noError(t, os.Mkdir(filepath.Join(dir, "bucket"), 0o755))
+	s := startSite(t, dir, append(tiering(dir), "log.segment.delete.delay.ms=0")...)
+	s.fill(map[string]*string{
+		"remote.storage.enable": new("true"), "local.retention.bytes": new("1"),
+	})
+	s.addUsers()
+	s.awaitLocalStart(tierEnd)
+	testenv.WaitFor(t, time.Minute, "the removal of the local copies", func() bool {
+		found, _ := filepath.Glob(filepath.Join(s.Dir(), "orders-0/*.deleted"))
+		return len(found) == 0
+	})
+	s.run("backup now")
+	save(t, dir, "content.txt", s.describe())
+	s.Stop()
+}
+
+// restore makes a node of the latest point in the bucket of dir, and returns its directory.
+func restore(t *testing.T, dir, line string, patterns ...string) string {
+	target := t.TempDir()
+	flags := []string{"--config", os.DevNull}
+	for _, s := range append(tiering(dir), "node.id=1", "log.dirs="+filepath.Join(target, "data")) {
+		flags = append(flags, "--set", s)
+	}
+	runOffline(t, line, flags, patterns...)
+	return target
+}
+
+// The node reads its tier, and adds a point to the earlier one without taking the bucket over.
+func TestEarlierNodesKeepTheirBucket(t *testing.T) {
+	t.Parallel()
+	forEachSample(t, "bucket", func(t *testing.T, dir string) {
+		s := startSite(t, dir, tiering(dir)...)
+		s.awaitLocalStart(tierEnd)
+		s.checkContent(dir)
+		s.run("backup now")
+		runOffline(t, "backup verify", []string{bucketURL(dir)})
+	})
+}
+
+// The node that wrote the point is lost. The new one reads the tiered records from the bucket.
+func TestEarlierPointsAreRestored(t *testing.T) {
+	t.Parallel()
+	forEachSample(t, "bucket", func(t *testing.T, dir string) {
+		noError(t, os.RemoveAll(filepath.Join(dir, "data")))
+		runOffline(t, "backup verify", []string{bucketURL(dir)})
+		target := restore(t, dir, "restore", "stay tiered", "Aborted 1 open transaction")
+		s := startSite(t, target, tiering(dir)...)
+		s.checkContent(dir)
+		s.Stop()
+		checkLogins(t, startLocked(t, target, tiering(dir)...))
+	})
+}
+
+// With --download, the new node needs nothing from the bucket.
+func TestEarlierTiersAreDownloaded(t *testing.T) {
+	t.Parallel()
+	forEachSample(t, "bucket", func(t *testing.T, dir string) {
+		target := restore(t, dir, "restore --download")
+		noError(t, os.RemoveAll(filepath.Join(dir, "bucket")))
+		noError(t, os.Mkdir(filepath.Join(dir, "bucket"), 0o755))
+		startSite(t, target, tiering(dir)...).checkContent(dir)
+	})
+}

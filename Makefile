@@ -20,10 +20,8 @@ install: ## build and install under PREFIX (/usr/local), staged in DESTDIR if th
 uninstall: ## remove the installation under PREFIX; configuration and data stay
 	packaging/uninstall
 
-check: ## formatting, vet, staticcheck, deadcode, layer rules and all tests: run it before every commit
-	.ci/lint
-	$(GO) test -C tests/compat -count=1 ./...
-	$(GO) test ./...
+check: ## the linters, the API check and all tests: run it before every commit
+	@.ci/run lint compat test
 
 race: ## all tests with the race detector, and a broker built with it
 	.ci/run race
@@ -44,10 +42,10 @@ image: ## build the container image oncelog:dev
 bench-compare: ## benchmarks of REF and of the working tree (needs benchstat)
 	.ci/bench-compare $(or $(REF),main)
 
-ci: ## every kind of check in its short form, or only STEPS
+ci: ## the checks for a change in their short forms, or only STEPS
 	.ci/run $(STEPS)
 
-ci-long: ## the long forms of the checks, or only STEPS; takes hours
+ci-long: ## the long forms of the checks, or only STEPS; takes hours, and resumes
 	.ci/long $(STEPS)
 
 .PHONY: help build dist install uninstall check race fuzz crash docs image bench-compare ci ci-long

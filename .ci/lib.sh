@@ -1,91 +1,165 @@
-# Runs the steps that .ci/steps.sh defines. Prints the time of each, and the failed ones at the end.
+# Runs the steps that .ci/steps.sh defines, and ends with a table of their results and times.
 set -uo pipefail
 script=$(realpath "$0")
 cd "$(dirname "$script")/.." || exit
 work=$(mktemp -d)
+state=${XDG_CACHE_HOME:-$HOME/.cache}/oncelog/ci # what outlasts a run
+results=$work/results                            # lines of STEP RESULT SECONDS COMMIT
+skipped=
+command_pid=
+background_pid=
+: >"$results"
+
+# Only the script that background starts reports to a file, not the scripts that its steps start.
+report_to=${REPORT_TO:-}
+unset REPORT_TO
+
+# These are the flags of the release. With the same flags, the tests, the linters and the builds of
+# this and earlier releases share their compiled packages, also between clones.
+export CGO_ENABLED=0
+GOFLAGS="$(go env GOFLAGS) -trimpath"
+export GOFLAGS
+
 export ONCELOG_PROFILE_DIR=$work/profiles # the user's profiles must not redirect a command
 unset ONCELOG_PROFILE ONCELOG_BOOTSTRAP_SERVER
-failed=() skipped= command_pid= background_pid=
 
 clean_up() {
   local pid
-  for pid in $command_pid $background_pid; do kill "$pid" 2>/dev/null && wait "$pid"; done
+  for pid in $command_pid $background_pid; do
+    kill "$pid" 2>/dev/null && wait "$pid"
+  done
   rm -rf "$work"
 }
 
-# steps NAME...: runs the steps in order, also after a failure.
+usage() {
+  sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$script" >&2
+  exit 2
+}
+
+is_clean() { [ -z "$(git status --porcelain)" ]; }
+
+# is_ancestor COMMIT [OF]: also fails if this clone lacks the commit.
+is_ancestor() { git merge-base --is-ancestor "$1" "${2:-HEAD}" 2>/dev/null; }
+
+# function_of STEP: step NAME:PART is the function step_NAME with the argument PART.
+function_of() {
+  local name=${1%%:*}
+  echo "step_${name//-/_}"
+}
+
+# steps STEP...: runs the steps in order, also after a failure.
 steps() {
-  local name began rc
+  local name
   for name; do
-    declare -F "step_${name//-/_}" >/dev/null && continue
+    declare -F "$(function_of "$name")" >/dev/null && continue
     echo "no step $name; there are:" $(compgen -A function step_ | cut -c6- | tr _ -) >&2
     exit 2
   done
   for name; do
-    echo "== $name"
-    began=$SECONDS skipped=
-    "step_${name//-/_}"
-    rc=$?
-    if [ -n "$skipped" ]; then
-      echo "SKIP $name: $skipped"
-    elif [ $rc = 0 ]; then
-      echo "-- $name: ok, $((SECONDS - began)) s"
-    else
-      echo "-- $name: FAILED ($rc), $((SECONDS - began)) s"
-      failed+=("$name")
-    fi
+    run_step "$name"
   done
 }
 
-# background NAME...: starts the steps at a low priority. They must not install packages.
+run_step() {
+  local began=$SECONDS part=() result=ok commit
+  commit=$(git describe --always --abbrev=12 --dirty --exclude '*' 2>/dev/null || echo unknown)
+  [[ $1 != *:* ]] || part=("${1#*:}")
+  skipped=
+  echo "== $1"
+  "$(function_of "$1")" ${part[@]+"${part[@]}"} || result=FAILED
+  [ -z "$skipped" ] || result=skipped
+  echo "-- $1: $result${skipped:+ ($skipped)}, $((SECONDS - began)) s"
+  echo "$1 $result $((SECONDS - began)) $commit" >>"$results"
+}
+
+# with_result RESULT: prints the steps that have it.
+with_result() { awk -v result="$1" '$2 == result { print $1 }' "$results" | xargs; }
+
+# background STEP...: starts the steps at a low priority. They must not install Debian packages.
 background() {
-  nice "$script" "$@" >"$work/background.log" 2>&1 &
+  REPORT_TO=$work/background.results nice "$script" "$@" >"$work/background.log" 2>&1 &
   background_pid=$!
 }
 
 # await_background waits for those steps and prints their output.
 await_background() {
-  local began=$SECONDS names
-  if ! wait "$background_pid"; then
-    names=$(sed -n '$s/^FAILED: //p' "$work/background.log")
-    failed+=("${names:-background}")
-  fi
+  local began=$SECONDS
+  wait "$background_pid"
   background_pid=
   echo "== in the background, $((SECONDS - began)) s longer than the steps above"
-  grep -av '^all ok$' "$work/background.log"
+  cat "$work/background.log"
+  cat "$work/background.results" >>"$results" || echo "background FAILED 0 unknown" >>"$results"
 }
 
 # noting_failures COMMAND...: runs Go tests. finish repeats their failures, which a long log hides.
 noting_failures() { "$@" > >(tee -a "$work/tests.log") 2>&1; }
 
+print_table() {
+  awk 'BEGIN { format = "%-44s %-8s %7s  %s\n"; printf format, "step", "result", "seconds", "commit" }
+    { printf format, $1, $2, $3, $4 }' "$results"
+}
+
+# finish [LINE...]: prints the results and the lines, and exits.
 finish() {
-  [ ${#failed[@]} -eq 0 ] ||
+  local failed
+  if [ -n "$report_to" ]; then
+    cp "$results" "$report_to"
+    exit
+  fi
+  failed=$(with_result FAILED)
+  if [ -n "$failed" ]; then
     grep -saE -A4 '^(--- FAIL|FAIL.oncelog|panic:|WARNING: DATA RACE)' "$work/tests.log" |
-    grep -avE '^(ok|\?) ' | cut -c1-300 | head -40
+      grep -avE '^(ok|\?) ' | cut -c1-300 | head -40
+  fi
   echo "== $((SECONDS / 60)) min $((SECONDS % 60)) s"
-  [ ${#failed[@]} -eq 0 ] || { echo "FAILED: ${failed[*]}"; exit 1; }
+  print_table
+  [ $# = 0 ] || printf '%s\n' "$@"
+  if [ -n "$failed" ]; then
+    echo "FAILED: $failed"
+    exit 1
+  fi
   echo "all ok"
   exit 0
 }
 
 # limit TIME COMMAND...: ends the command and its children after TIME, or when the script ends.
 limit() {
-  timeout --kill-after=20 "$@" &
+  if command -v timeout >/dev/null; then
+    timeout --kill-after=20 "$@" &
+  else
+    "${@:2}" & # macOS has no timeout
+  fi
   command_pid=$!
   wait "$command_pid"
   local rc=$?
   command_pid=
+  [ $rc != 124 ] || echo "ended after $1: ${*:2}"
   return $rc
 }
 
-# present DIRECTORY and as_root mark the step as skipped if they fail.
-present() { [ -d "$1" ] || { skipped="there is no $1"; return 1; }; }
-as_root() { [ "$(id -u)" = 0 ] || { skipped="it needs root"; return 1; }; }
+# skip REASON marks the step as skipped, and fails so that the step ends.
+skip() {
+  skipped=$1
+  return 1
+}
 
-# install COMMAND PACKAGE...: installs the packages unless COMMAND exists.
-install() {
-  command -v "$1" >/dev/null && return
-  shift
-  { apt-get install -y -qq "$@" || { apt-get update -qq && apt-get install -y -qq "$@"; }; } \
-    >"$work/apt.log" 2>&1 || { tail -5 "$work/apt.log"; return 1; }
+present() { [ -d "$1" ] || skip "there is no $1"; }
+as_root() { [ "$(id -u)" = 0 ] || skip "it needs root"; }
+
+# install COMMAND PACKAGE...: installs the Debian packages unless COMMAND exists.
+install() { command -v "$1" >/dev/null || apt_install "${@:2}"; }
+
+apt_install() {
+  apt-get install -y -qq "$@" >"$work/apt.log" 2>&1 && return
+  { apt-get update -qq && apt-get install -y -qq "$@"; } >"$work/apt.log" 2>&1 && return
+  tail -5 "$work/apt.log"
+  return 1
+}
+
+# conda COMMAND PACKAGE...: installs the packages from conda-forge for this run, unless COMMAND
+# exists. Sets conda_path to a PATH that has COMMAND.
+conda() {
+  conda_path=$PATH:$work/conda-$1/bin
+  PATH=$conda_path command -v "$1" >/dev/null && return
+  micromamba create -qy -p "$work/conda-$1" --override-channels -c conda-forge "${@:2}" >/dev/null
 }

@@ -17,19 +17,24 @@ step_lint() { limit 30m "${roomy[@]}" .ci/lint; }
 # The oldest Go to build releases with. The machine's own may lack its fixes.
 step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
 
-shells() { install zsh zsh && install fish fish; } # for the commands that are printed to be pasted
+# Tests paste the commands that the product prints into these shells, if they are installed.
+step_shells() { install zsh zsh && install fish fish; }
 
 step_test() { # step_lint runs vet
-  shells && noting_failures limit 15m env GOFLAGS="$(go env GOFLAGS) -vet=off" go test ./...
+  noting_failures limit 20m env GOFLAGS="$GOFLAGS -vet=off" go test ./...
 }
 
-step_exhaustive() { shells && limit 30m env ONCELOG_EXHAUSTIVE=1 go test -tags interop ./...; }
+step_exhaustive() {
+  step_shells && noting_failures limit 60m env ONCELOG_EXHAUSTIVE=1 \
+    go test -vet=off -tags interop -timeout 30m ./...
+}
+
 step_manual() { limit 15m go test -count=1 -tags interop ./tests/docs; }
 step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 
 # Debug information takes time to compile, and the reports do not need it. By default, every process
 # would wait a second at its exit.
-race=(env GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
+race=(env CGO_ENABLED=1 GOFLAGS="$GOFLAGS -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
 
 # The short form leaves out suites that run many processes, each with few requests at a time. The
 # tests of server take longest, on one core. They come first, so that such suites do not starve them.
@@ -44,7 +49,7 @@ step_race_build() { # compiles what step_race links
 }
 
 step_race() {
-  shells && noting_failures limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
+  step_shells && noting_failures limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
     go test -race -vet=off -tags interop -timeout "$(size 10m 60m)" $(race_packages)
 }
 
@@ -68,18 +73,24 @@ step_chaos() {
 
 step_sim() { limit "$(size 20m 60m)" tests/sim/run 1 "$(size 20 500)"; }
 step_scenarios() { limit 20m tests/sim/run --scenarios; }
-step_mutants() { limit 3h tests/sim/run --mutants; }
+step_mutant() { limit 30m tests/sim/run --mutants "$1"; }
+step_mutants() { limit 6h tests/sim/run --mutants; }
 
 # Coverage guidance needs another compilation of the whole tree, which a short run does not repay.
-step_fuzz() { limit "$(size 20m 3h)" .ci/fuzz $(size "--unguided 5000x" 500000x); }
+step_fuzz() { limit "$(size 20m 3h)" .ci/fuzz $(size "--unguided 5000x" 500000x) "$@"; }
 
 step_bit_flips() {
   limit 30m env ONCELOG_FLIPS="$(size 40 1000)" \
     go test -count=1 -timeout 30m -run TestBitFlips ./tests/upgrade
 }
 
+# The short form upgrades from the last release, and the long one from each since v0.4.0.
 step_rolling_upgrade() {
-  limit 15m go test -count=1 ./tests/upgrade -run TestRollingUpgrade -roll-from v0.4.0
+  local release
+  for release in $(sed -n "$(size '$p' '/^v0.4.0 /,$p')" tests/upgrade/releases | cut -d' ' -f1); do
+    limit 15m go test -count=1 ./tests/upgrade -run TestRollingUpgrade -roll-from "$release" ||
+      return
+  done
 }
 
 step_startup_cases() {
@@ -138,8 +149,20 @@ step_quiet() {
     [ "$goroutines" -lt 100 ] && [ "$sockets" -lt 20 ] && [ "$ms" -lt 100 ]
 }
 
+# The suites share one broker, so that step_quiet sees what all of them have left behind.
+step_clients() {
+  local rc=0 part
+  present "$suites" || return
+  for part in kgo kcat java_clients quiet; do
+    "step_$part" && continue
+    echo "${part//_/-} failed"
+    rc=1
+  done
+  return $rc
+}
+
 step_client_examples() {
-  jdk && install npm nodejs npm && install python3 python3 python3-venv &&
+  jdk && install npm nodejs npm && venv &&
     stop_broker && start_broker &&
     limit 10m env ONCELOG="$binary" examples/clients/run "$bootstrap" && stop_broker &&
     limit 5m env ONCELOG="$binary" examples/faults/run java python
@@ -159,7 +182,7 @@ step_alerts() { # unpacks promtool, because installing its package would start a
 }
 
 step_postgres() { # RUNLEVEL keeps the package from starting a server
-  RUNLEVEL=1 install pg_createcluster postgresql && install python3 python3 python3-venv &&
+  RUNLEVEL=1 install pg_createcluster postgresql && venv &&
     python3 -m venv "$work/orders" && build &&
     limit 5m "$work/orders/bin/pip" install -qr examples/orders/requirements.txt || return
   limit "$(size 10m 90m)" env ONCELOG_BROKER="$binary" PYTHON="$work/orders/bin/python" \
@@ -168,21 +191,20 @@ step_postgres() { # RUNLEVEL keeps the package from starting a server
 }
 
 step_chart() {
-  command -v kube-apiserver >/dev/null || micromamba create -qy -p "$work/kubernetes" \
-    --override-channels -c conda-forge kubernetes-helm kubernetes-server etcd >/dev/null || return
-  limit 10m env PATH="$PATH:$work/kubernetes/bin" go test -count=1 -tags chart ./tests/chart
+  conda kube-apiserver kubernetes-helm kubernetes-server etcd &&
+    limit 10m env PATH="$conda_path" go test -count=1 -tags chart ./tests/chart
 }
 
 step_s3() { # only the long form repeats everything on the second server
-  command -v weed >/dev/null || micromamba create -qy -p "$work/s3" \
-    --override-channels -c conda-forge rclone seaweedfs >/dev/null || return
-  local tests=(limit 30m env PATH="$PATH:$work/s3/bin" ONCELOG_BROKER="$binary")
+  conda weed rclone seaweedfs || return
+  local tests=(limit 30m env PATH="$conda_path" ONCELOG_BROKER="$binary")
   build && "${tests[@]}" S3_SERVER=rclone go test -count=1 -timeout 30m ./tests/bucket \
     -points "$(size 2 100)" -skip '^TestKilled$' &&
     # Each kill verifies the whole bucket, so the time of one run grows with the square of -kills.
     "${tests[@]}" S3_SERVER=rclone go test -count="$(size 1 20)" -timeout 30m ./tests/bucket \
       -run '^TestKilled$' -kills "$(size 3 5)" &&
-    "${tests[@]}" S3_SERVER=weed go test -count=1 ./tests/bucket -run "$(size 'Points/1|Answers' .)"
+    "${tests[@]}" S3_SERVER=weed go test -count=1 -timeout 30m ./tests/bucket \
+      -run "$(size 'Points/1|Answers' .)"
 }
 
 suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" "${@:2}"; }
@@ -190,7 +212,12 @@ suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" 
 step_kfake() { suite 7m kfake; }
 step_everyday() { suite 7m everyday; }
 step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
+step_suite() { suite 2h "$1"; }
 step_suites() { suite 12h; }
+
+step_workflows() {
+  conda actionlint actionlint shellcheck && limit 5m env PATH="$conda_path" actionlint
+}
 
 step_release_build() { limit 15m packaging/build "$work/release"; } # compiles for image and dist
 
@@ -213,6 +240,9 @@ step_dist() {
 }
 
 jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
+
+# Debian's python3 can create a virtual environment only with a second package.
+venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3 python3-venv; }
 
 build() { [ -e "$binary" ] || limit 10m go build -o "$binary" ./cmd/broker; }
 
@@ -248,9 +278,3 @@ stop_broker() {
 }
 
 trap 'stop_broker; clean_up' EXIT
-
-# With arguments, the script runs only those steps.
-if [ $# -gt 0 ]; then
-  steps "$@"
-  finish
-fi

@@ -1,0 +1,89 @@
+# Chooses the steps of .ci/optional that .ci/run adds to those that always run.
+
+turns=4
+
+# Every step depends on these paths.
+shared_paths=(.ci ':!.ci/baseline' go.mod go.sum)
+
+# optional_steps prints the rows of .ci/optional, each on one line, and a row for each package that
+# has fuzz targets.
+optional_steps() {
+  sed '/^#/d; /^$/d' .ci/optional | sed -z 's/\n  */ /g'
+  .ci/fuzz --list | awk -v turns=$turns '{
+    print "fuzz:" $1, NR % turns + 1, ":(glob)" $1 "/*", $1 "/testdata/fuzz"
+  }'
+}
+
+# find_base prints the commit with which the tree is compared, or nothing if no such commit is
+# known. It is BASE if that is set. Otherwise it is the newest ancestor at which .ci/run is known
+# to have passed: the one in .ci/baseline, or that of the last run on this machine.
+find_base() {
+  local base= commit
+  if [ -n "${BASE:-}" ]; then
+    git merge-base "$BASE" HEAD 2>/dev/null
+    return
+  fi
+  for commit in $(grep -shv '^#' .ci/baseline "$state/passed"); do
+    is_ancestor "$commit" || continue
+    [ -z "$base" ] || is_ancestor "$base" "$commit" || continue
+    base=$commit
+  done
+  echo "$base"
+}
+
+# has_changed PATH...: reports whether a file differs from $base, also if it is not committed. If
+# git cannot tell, the answer is yes.
+has_changed() {
+  [ -n "$base" ] || return 0
+  git diff --quiet "$base" -- "$@" || return 0
+  [ -n "$(git ls-files --others --exclude-standard -- "$@")" ]
+}
+
+# choose COMMIT: sets base, turn, and the arrays changed, in_turn and left_out. If COMMIT is empty,
+# all steps count as changed.
+choose() {
+  local name its_turn paths
+  base=$1
+  turn=${TURN:-$(($(git rev-list --count HEAD 2>/dev/null || echo 0) % turns + 1))}
+  if [[ $turn != [1-$turns] ]]; then
+    echo "TURN must be a number from 1 to $turns" >&2
+    exit 2
+  fi
+  changed=()
+  in_turn=()
+  left_out=()
+  while read -r name its_turn paths; do
+    read -ra paths <<<"$paths"
+    if has_changed "${shared_paths[@]}" "${paths[@]}"; then
+      changed+=("$name")
+    elif [ "$its_turn" = "$turn" ]; then
+      in_turn+=("$name")
+    else
+      left_out+=("$name")
+    fi
+  done < <(optional_steps)
+}
+
+describe_choice() {
+  if [ -z "$base" ]; then
+    echo "compared with no commit, so all steps run: ${changed[*]}"
+    return
+  fi
+  echo "changed since ${base:0:12}: ${changed[*]:-nothing}"
+  echo "in turn $turn of $turns: ${in_turn[*]:-nothing}"
+  echo "left out: ${left_out[*]:-nothing}"
+}
+
+# note_pass COMMIT: lets later runs on this machine compare with COMMIT. That needs proof that each
+# changed step has passed on exactly that commit, and BASE is only somebody's word.
+note_pass() {
+  local name
+  [ -n "$1" ] && [ -z "${BASE:-}" ] || return 0
+  [ -z "$(with_result FAILED)" ] || return 0
+  [ "$(git rev-parse HEAD)" = "$1" ] && is_clean || return 0
+  for name in "${changed[@]}"; do
+    grep -q "^$name ok " "$results" || return 0
+  done
+  mkdir -p "$state"
+  echo "$1" >"$state/passed"
+}

@@ -1,0 +1,31 @@
+name: check
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: check-${{ github.head_ref || github.run_id }}
+  cancel-in-progress: true
+
+jobs:
+  run:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The steps install Debian's packages as root, and some create namespaces and mounts.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # earlier releases are built from the history
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - run: .ci/run
+        env:
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}

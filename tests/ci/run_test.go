@@ -1,0 +1,145 @@
+//go:build interop && linux
+
+package ci
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const allOptional = "blue fuzz:codec green red"
+
+func TestRunAlwaysRunsTheMainStepsAndSaysWhatItLeftOut(t *testing.T) {
+	o := newRepository(t).expect("TURN=4 .ci/run", true, "")
+	if !slices.Equal(o.steps, alwaysRun) {
+		t.Errorf("ran %v, want %v", o.steps, alwaysRun)
+	}
+	o.prints(t, "left out: red green blue fuzz:codec", "step result seconds commit", "lint ok ")
+}
+
+func TestEachStepHasItsTurnWithinFourCommits(t *testing.T) {
+	r := newRepository(t)
+	var ran []string
+	for range 4 {
+		r.commit()
+		ran = append(ran, r.run(".ci/run").steps...)
+	}
+	for step := range strings.FieldsSeq(allOptional) {
+		if n := strings.Count(" "+strings.Join(ran, "  ")+" ", " "+step+" "); n != 1 {
+			t.Errorf("%s ran %d times", step, n)
+		}
+	}
+}
+
+func TestAStepRunsIfItsCodeHasChanged(t *testing.T) {
+	for change, want := range map[string]string{
+		"echo >red/a":                 "red",
+		"echo >red/untracked":         "red",
+		"rm green/a":                  "green",
+		"git mv red/a blue/b":         "blue red",
+		"echo >common/a":              "green red",
+		"echo >common/other":          "red",
+		"echo >codec/codec.go":        "fuzz:codec",
+		"echo >elsewhere":             "",
+		"echo >go.mod":                allOptional,
+		"echo >>.ci/steps.sh":         allOptional,
+		"echo 1234567 >.ci/baseline":  allOptional,
+		"echo '# Yes' >>.ci/baseline": "",
+	} {
+		t.Run(change, func(t *testing.T) {
+			r := newRepository(t)
+			r.expect(change+" && TURN=4 .ci/run", true, want)
+			r.commit()
+			r.commit() // the change need not be in the last commit
+			r.expect("TURN=4 .ci/run", true, want)
+		})
+	}
+}
+
+func TestAChangeCountsUntilItsStepHasPassed(t *testing.T) {
+	r := newRepository(t)
+	r.write("red/a", "new")
+	r.commit()
+	r.expect("TURN=4 FAIL=red .ci/run", false, "red").prints(t, "FAILED: red")
+	r.expect("TURN=4 FAIL=lint .ci/run", false, "red").prints(t, "FAILED: lint")
+	r.expect("TURN=4 KILL=lint .ci/run", false, "red").prints(t, "FAILED: background")
+	r.expect("TURN=4 SKIP=red .ci/run", true, "red").prints(t, "red: skipped (it is told to)")
+	r.expect("TURN=4 BASE=HEAD .ci/run", true, "")
+	r.expect("TURN=4 .ci/run lint", true, "")
+	r.expect("TURN=4 .ci/run --list", true, "").prints(t, ": red in turn")
+	r.expect("TURN=4 .ci/run", true, "red")
+	r.expect("TURN=4 .ci/run", true, "")
+
+	// The pass says nothing about a branch that does not contain its commit.
+	r.git("reset", "-q", "--hard", "HEAD~")
+	r.write("red/a", "new")
+	r.write("blue/a", "new")
+	r.commit()
+	r.expect("TURN=4 .ci/run", true, "blue red")
+}
+
+func TestAllStepsRunIfTheBaseIsUnknown(t *testing.T) {
+	r := newRepository(t)
+	r.expect("TURN=4 BASE=0000000000000000000000000000000000000000 .ci/run", true, allOptional)
+	r.expect("TURN=4 .ci/run --all", true, allOptional)
+}
+
+func TestBadArgumentsRunNothing(t *testing.T) {
+	r := newRepository(t)
+	r.expect(".ci/run red purple", false, "").prints(t, "no step purple")
+	r.expect(".ci/run --help", false, "").prints(t, "--all runs every")
+	r.expect("TURN=5 .ci/run", false, "").prints(t, "TURN must be")
+}
+
+// A path that was renamed would silently stop triggering its step.
+func TestThePathsOfTheRealStepsExist(t *testing.T) {
+	steps := readFile(t, root+"/.ci/steps.sh")
+	for line := range strings.Lines(readFile(t, root+"/.ci/optional")) {
+		paths := strings.Fields(line)
+		if len(paths) == 0 || paths[0] == "#" {
+			continue
+		}
+		if line[0] != ' ' {
+			if !strings.Contains(steps, "\nstep_"+strings.ReplaceAll(paths[0], "-", "_")+"()") {
+				t.Errorf("there is no step %s", paths[0])
+			}
+			if !slices.Contains([]string{"1", "2", "3", "4"}, paths[1]) {
+				t.Errorf("%s never has its turn", paths[0])
+			}
+			paths = paths[2:]
+		}
+		for _, path := range paths {
+			found, err := filepath.Glob(filepath.Join(root, strings.TrimPrefix(path, ":!")))
+			if len(found) == 0 {
+				t.Errorf("%s does not exist: %v", path, err)
+			}
+		}
+	}
+}
+
+func TestTheLongRunHasEveryStepOfTheShortOne(t *testing.T) {
+	list := func(script string) []string {
+		cmd := exec.Command(root+"/.ci/"+script, "--list")
+		cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+t.TempDir(), "BASE=none")
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatal(script, err)
+		}
+		_, steps, _ := strings.Cut(string(out), ": ")
+		return strings.Fields(steps)
+	}
+	long := list("long")
+	short := list("run")
+	if len(short) < 20 {
+		t.Fatalf("only the steps %v", short)
+	}
+	for _, step := range short {
+		if !slices.Contains(long, step) && !slices.Contains(long, "suite:"+step) {
+			t.Errorf(".ci/long lacks %s", step)
+		}
+	}
+}

@@ -140,6 +140,10 @@
 // overlay. A seed then repeats every byte on the network, which the script verifies by a hash of
 // the trace. Any change to the code gives a seed another history.
 //
+// A run cannot tell when its garbage is collected. The patch collects only while the whole bubble
+// is blocked, keeps pools and weak pointers, runs no finalizer, and hashes a number instead of an
+// address. A run that reaches GOMEMLIMIT starts an ordinary collection, and fails for that reason.
+//
 // The patch also lets time pass while a goroutine waits for a mutex, and makes each Lock a point
 // at which a goroutine may yield or pause. Without it, syncs take no time, disks do not hang, a
 // pause affects only the network, and a seed does not replay.

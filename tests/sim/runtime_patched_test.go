@@ -7,6 +7,7 @@ import "runtime"
 const patched = true
 
 var (
-	seedRuntime = runtime.SimSeed
-	pauseWith   = runtime.SimPause
+	seedRuntime  = runtime.SimSeed
+	pauseWith    = runtime.SimPause
+	collectAfter = runtime.SimCollectAfter
 )

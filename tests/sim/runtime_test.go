@@ -8,3 +8,5 @@ const patched = false
 func seedRuntime(uint64) {}
 
 func pauseWith(func() int64) {}
+
+func collectAfter(uint64) {}

@@ -29,6 +29,8 @@ var (
 	seedFlag  = flag.Uint64("seed", 0, "run only this seed")
 	nodesFlag = flag.Int("nodes", 0, "the number of nodes, instead of the seed's choice")
 	traceFlag = flag.String("trace", "", "write the trace to this file")
+
+	garbageFlag = flag.Uint64("garbage", 256, "the MiB that are allocated between two collections")
 )
 
 const (
@@ -103,6 +105,7 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 	if patched {
 		debug.SetGCPercent(-1)
 		cryptotest.SetGlobalRandom(t, seed)
+		collectAfter(*garbageFlag << 20)
 		seedRuntime(seed)
 	}
 	// If a goroutine is left, synctest.Test panics with its stack.
@@ -126,6 +129,7 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 func (s *sim) finish(t *testing.T) {
 	if patched {
 		fmt.Printf("seed %d trace %x\n", s.seed, s.trace.hash(s.net.packets))
+		checkCollections(t)
 	}
 	if t.Failed() {
 		t.Logf("options: %s", strings.Join(s.enabled(), ","))
@@ -140,6 +144,15 @@ func (s *sim) finish(t *testing.T) {
 		w := bufio.NewWriter(f)
 		defer w.Flush()
 		s.trace.print(w, s.net.packets)
+	}
+}
+
+// checkCollections fails if the collector has run at a moment that the patch did not choose.
+func checkCollections(t *testing.T) {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	if m.NumGC > m.NumForcedGC {
+		t.Error("the run has reached GOMEMLIMIT, so it does not replay")
 	}
 }
 

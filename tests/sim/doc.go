@@ -138,7 +138,8 @@
 // The Go runtime orders goroutines, selects, timers and maps at random, even in a bubble.
 // runtime.patch draws those choices from the seed, and the run script applies it as a build
 // overlay. A seed then repeats every byte on the network, which the script verifies by a hash of
-// the trace. Any change to the code gives a seed another history.
+// the trace. It repeats a seed with more collections and in another directory, and prints the first
+// lines that differ. Any change to the code gives a seed another history.
 //
 // A run cannot tell when its garbage is collected. The patch collects only while the whole bubble
 // is blocked, keeps pools and weak pointers, runs no finalizer, and hashes a number instead of an

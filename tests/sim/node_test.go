@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	dataDir     = "/data"
+	dataDir     = "/simulated" // some checks look for it on the real disk, where it must not exist
 	bootFile    = ".boot"
 	stopTimeout = 10 * time.Second
 )

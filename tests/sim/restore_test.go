@@ -76,6 +76,7 @@ func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool)
 	s.settings = []string{
 		"remote.log.storage.url=file:" + bucketDir, "remote.log.storage.system.enable=true",
 		"log.initial.task.delay.ms=100000", "log.cleaner.enable=false",
+		"queued.max.request.bytes=268435456", // the default depends on the host's memory
 		fmt.Sprint("offsets.topic.num.partitions=", coordinators),
 	}
 	n := &node{sim: s, id: restoredHost + 1}

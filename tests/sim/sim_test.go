@@ -99,7 +99,8 @@ func newSim(seed uint64, tempDir string, trace *trace) *sim {
 }
 
 func simulate(t *testing.T, seed uint64, body func(*sim)) {
-	s := newSim(seed, t.TempDir(), new(trace))
+	var s *sim // made in the bubble, where the seed decides the order of its maps
+	tempDir := t.TempDir()
 	// With more processors, the nodes would tune the scheduler by sleeping in real time.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {
@@ -114,6 +115,7 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 		s.finish(t)
 	}()
 	synctest.Test(t, func(t *testing.T) {
+		s = newSim(seed, tempDir, new(trace))
 		s.t = t
 		s.trace.start = time.Now()
 		s.ctx, s.cancel = context.WithCancel(context.Background())

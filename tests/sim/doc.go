@@ -142,8 +142,9 @@
 // lines that differ. Any change to the code gives a seed another history.
 //
 // A run cannot tell when its garbage is collected. The patch collects only while the whole bubble
-// is blocked, keeps pools and weak pointers, runs no finalizer, and hashes a number instead of an
-// address. A run that reaches GOMEMLIMIT starts an ordinary collection, and fails for that reason.
+// is blocked, keeps pools and weak pointers, and runs no finalizer. It hashes pointers and sorts a
+// select's channels by serial numbers, because addresses depend on the collections. A run that
+// reaches GOMEMLIMIT starts an ordinary collection, and fails for that reason.
 //
 // The patch also lets time pass while a goroutine waits for a mutex, and makes each Lock a point
 // at which a goroutine may yield or pause. Without it, syncs take no time, disks do not hang, a

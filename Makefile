@@ -20,8 +20,8 @@ install: ## build and install under PREFIX (/usr/local), staged in DESTDIR if th
 uninstall: ## remove the installation under PREFIX; configuration and data stay
 	packaging/uninstall
 
-check: ## the linters, the API check and all tests: run it before every commit
-	@.ci/run lint compat test
+check: ## the linters, the API check and all but the slowest tests: run it before every commit
+	@.ci/run lint compat quick-test
 
 race: ## all tests with the race detector, and a broker built with it
 	.ci/run race

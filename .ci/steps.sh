@@ -6,6 +6,8 @@ suites=${SUITES:-../shared/suites}
 binary=$work/broker
 broker_pid=
 
+GOFLAGS+=' -vet=off' # step_lint runs vet
+
 # size SHORT LONG: prints the argument for the current form.
 size() { if [ -z "$long" ]; then echo "$1"; else echo "$2"; fi; }
 
@@ -20,27 +22,41 @@ step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
 # Tests paste the commands that the product prints into these shells, if they are installed.
 step_shells() { install zsh zsh && install fish fish; }
 
-step_test() { # step_lint runs vet
-  noting_failures limit 20m env GOFLAGS="$GOFLAGS -vet=off" go test ./...
+step_test() { noting_failures limit 25m go test ./...; }
+
+# These suites in tests start clusters of real processes, and take most of the time of step_test.
+process_suites='bucket|mirror|operations|tools|upgrade'
+
+# The tests before a commit. They include one of those suites only if it has uncommitted changes.
+step_quick_test() {
+  local suite left_out=
+  for suite in ${process_suites//|/ }; do
+    [ -n "$(git status --porcelain "tests/$suite")" ] || left_out+=" tests/$suite"
+  done
+  echo "left to .ci/run:${left_out:- nothing}"
+  noting_failures limit 20m go test \
+    $(go list ./server ./... | grep -vxF "$(printf 'oncelog/%s\n' $left_out)")
 }
 
 step_exhaustive() {
   step_shells && noting_failures limit 60m env ONCELOG_EXHAUSTIVE=1 \
-    go test -vet=off -tags interop -timeout 30m ./...
+    go test -tags interop -timeout 30m ./...
 }
 
 step_manual() { limit 15m go test -count=1 -tags interop ./tests/docs; }
+step_scripts() { limit 15m go test -count=1 -tags interop ./tests/ci; }
 step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 
 # Debug information takes time to compile, and the reports do not need it. By default, every process
 # would wait a second at its exit.
 race=(env CGO_ENABLED=1 GOFLAGS="$GOFLAGS -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
 
-# The short form leaves out suites that run many processes, each with few requests at a time. The
-# tests of server take longest, on one core. They come first, so that such suites do not starve them.
+# The short form leaves out the suites with many processes. Those that run a broker's own concurrent
+# work under load are the optional steps race:PACKAGE. The tests of server take longest, so they
+# come first.
 race_packages() {
   go list -tags interop ./server ./... |
-    grep -Ev "$(size '/tests/(differential|operations|tools|upgrade)$' '^$')"
+    grep -Ev "$(size "/tests/(ci|differential|$process_suites)\$" '^$')"
 }
 
 step_race_build() { # compiles what step_race links
@@ -48,9 +64,11 @@ step_race_build() { # compiles what step_race links
     $(race_packages) >/dev/null
 }
 
-step_race() {
+step_race() { # [PACKAGE]
+  local packages=${1:+./$1}
   step_shells && noting_failures limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
-    go test -race -vet=off -tags interop -timeout "$(size 10m 60m)" $(race_packages)
+    go test -race -tags interop -timeout "$(size 15m 60m)" -exec "$PWD/.ci/shard" \
+    ${packages:-$(race_packages)}
 }
 
 step_crash() {

@@ -22,7 +22,7 @@ fake() {
 	[ "$1" != "${SKIP:-}" ] || skip 'it is told to' || return
 	[ "$1" != "${FAIL:-}" ]
 }
-for name in shells test race_build lint vuln compat manual sim race red green blue; do
+for name in shells test race_build lint compat sim race red green blue; do
 	eval "step_$name() { fake $name; }"
 done
 step_fuzz() { fake "fuzz:$1"; }
@@ -51,7 +51,7 @@ type repository struct {
 // newRepository returns a repository whose baseline is the parent of HEAD.
 func newRepository(t *testing.T) *repository {
 	r := &repository{t: t, dir: t.TempDir(), cache: t.TempDir()}
-	for _, name := range []string{"run", "lib.sh", "choose.sh", "resume.sh", "fuzz"} {
+	for _, name := range []string{"run", "lib.sh", "choose.sh", "resume.sh", "fuzz", "shard"} {
 		r.write(".ci/"+name, readFile(t, filepath.Join(root, ".ci", name)))
 	}
 	r.write(".ci/steps.sh", fakeSteps)
@@ -147,7 +147,7 @@ func (r *repository) expect(command string, passes bool, steps string) outcome {
 	return o
 }
 
-var alwaysRun = strings.Fields("compat lint manual race race_build shells sim test vuln")
+var alwaysRun = strings.Fields("compat lint race race_build shells sim test")
 
 func (o outcome) prints(t *testing.T, texts ...string) {
 	t.Helper()

@@ -3,6 +3,7 @@
 package ci
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -104,7 +105,8 @@ func TestThePathsOfTheRealStepsExist(t *testing.T) {
 			continue
 		}
 		if line[0] != ' ' {
-			if !strings.Contains(steps, "\nstep_"+strings.ReplaceAll(paths[0], "-", "_")+"()") {
+			name, _, _ := strings.Cut(paths[0], ":")
+			if !strings.Contains(steps, "\nstep_"+strings.ReplaceAll(name, "-", "_")+"()") {
 				t.Errorf("there is no step %s", paths[0])
 			}
 			if !slices.Contains([]string{"1", "2", "3", "4"}, paths[1]) {
@@ -137,9 +139,35 @@ func TestTheLongRunHasEveryStepOfTheShortOne(t *testing.T) {
 	if len(short) < 20 {
 		t.Fatalf("only the steps %v", short)
 	}
+	// The long forms of exhaustive and race run every package.
+	includedIn := map[string]string{
+		"manual": "exhaustive", "scripts": "exhaustive",
+		"race:tests/mirror": "race", "race:tests/bucket": "race",
+	}
 	for _, step := range short {
+		step = cmp.Or(includedIn[step], step)
 		if !slices.Contains(long, step) && !slices.Contains(long, "suite:"+step) {
 			t.Errorf(".ci/long lacks %s", step)
+		}
+	}
+}
+
+// A stand-in for the tests of package server records which of its 50 tests it is asked to run.
+func TestShardsRunEachTestOnce(t *testing.T) {
+	r := newRepository(t)
+	r.write("server.test", `#!/usr/bin/env bash
+names() { seq -f 'Test%g' 50; }
+[ "$1" != -test.list ] || { names; exit; }
+names | grep -E "$3" >>"$RAN"
+! grep -qE "$3" <<<"${FAIL:-none}"
+`)
+	o := r.run(".ci/shard ./server.test -test.v")
+	if !o.passed || len(o.steps) != 50 || len(slices.Compact(o.steps)) != 50 {
+		t.Errorf("%+v", o)
+	}
+	for _, name := range []string{"Test1", "Test2"} {
+		if r.run("FAIL=" + name + " .ci/shard ./server.test -test.v").passed {
+			t.Errorf("the failure of %s is lost", name)
 		}
 	}
 }

@@ -8,13 +8,14 @@ broker_pid=
 
 GOFLAGS+=' -vet=off' # step_lint runs vet
 
+# The compiler and the linker spend a quarter of their time collecting garbage. This changes neither
+# their output nor the environment of the tests.
+GOFLAGS+=" '-toolexec=env GOGC=off GOMEMLIMIT=2GiB'"
+
 # size SHORT LONG: prints the argument for the current form.
 size() { if [ -z "$long" ]; then echo "$1"; else echo "$2"; fi; }
 
-# The Go tools spend less time collecting garbage. Only for commands that run no tests.
-roomy=(env GOGC=200)
-
-step_lint() { limit 30m "${roomy[@]}" .ci/lint; }
+step_lint() { limit 30m env GOGC=400 GOMEMLIMIT=5GiB .ci/lint; } # less time goes to the collector
 
 # The oldest Go to build releases with. The machine's own may lack its fixes.
 step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
@@ -51,16 +52,17 @@ step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 # would wait a second at its exit.
 race=(env CGO_ENABLED=1 GOFLAGS="$GOFLAGS -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
 
-# The short form leaves out the suites with many processes. Those that run a broker's own concurrent
-# work under load are the optional steps race:PACKAGE. The tests of server take longest, so they
-# come first.
+# The short form leaves out the suites with many processes, and slow tests that have little
+# concurrency. Some of them are the optional steps race:PACKAGE. The tests of server take longest,
+# so they come first.
 race_packages() {
-  go list -tags interop ./server ./... |
-    grep -Ev "$(size "/tests/(ci|differential|$process_suites)\$" '^$')"
+  local slow="tests/(arch|assignors|ci|differential|sim|$process_suites)"
+  slow+='|cluster/internal/balance|explain|groupcoordinator/assignor'
+  go list -tags interop ./server ./... | grep -Evx "$(size "oncelog/($slow)" '')"
 }
 
 step_race_build() { # compiles what step_race links
-  limit 30m "${roomy[@]}" "${race[@]}" go list -race -tags interop -test -export \
+  limit 30m "${race[@]}" go list -race -tags interop -test -export \
     $(race_packages) >/dev/null
 }
 
@@ -236,8 +238,6 @@ step_suites() { suite 12h; }
 step_workflows() {
   conda actionlint actionlint shellcheck && limit 5m env PATH="$conda_path" actionlint
 }
-
-step_release_build() { limit 15m packaging/build "$work/release"; } # compiles for image and dist
 
 step_image() { as_root && limit 15m tests/image/run; }
 

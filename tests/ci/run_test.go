@@ -140,11 +140,11 @@ func TestTheLongRunHasEveryStepOfTheShortOne(t *testing.T) {
 		t.Fatalf("only the steps %v", short)
 	}
 	// The long forms of exhaustive and race run every package.
-	includedIn := map[string]string{
-		"manual": "exhaustive", "scripts": "exhaustive",
-		"race:tests/mirror": "race", "race:tests/bucket": "race",
-	}
+	includedIn := map[string]string{"manual": "exhaustive", "scripts": "exhaustive"}
 	for _, step := range short {
+		if strings.HasPrefix(step, "race:") {
+			step = "race"
+		}
 		step = cmp.Or(includedIn[step], step)
 		if !slices.Contains(long, step) && !slices.Contains(long, "suite:"+step) {
 			t.Errorf(".ci/long lacks %s", step)

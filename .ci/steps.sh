@@ -52,13 +52,12 @@ step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 # would wait a second at its exit.
 race=(env CGO_ENABLED=1 GOFLAGS="$GOFLAGS -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
 
-# The short form leaves out the suites with many processes, and slow tests that have little
-# concurrency. Some of them are the optional steps race:PACKAGE. The tests of server take longest,
-# so they come first.
+# The short form leaves out the packages that are steps of their own in .ci/optional. The tests of
+# server take longest, so they come first.
 race_packages() {
-  local slow="tests/(arch|assignors|ci|differential|sim|$process_suites)"
-  slow+='|cluster/internal/balance|explain|groupcoordinator/assignor'
-  go list -tags interop ./server ./... | grep -Evx "$(size "oncelog/($slow)" '')"
+  local separate=
+  [ -n "$long" ] || separate=$(sed -nE 's#^race:([^ ]+).*#oncelog/\1#p' .ci/optional)
+  go list -tags interop ./server ./... | grep -vxF "$separate"
 }
 
 step_race_build() { # compiles what step_race links

@@ -36,6 +36,16 @@ func TestEachStepHasItsTurnWithinFourCommits(t *testing.T) {
 	}
 }
 
+func TestAStepWithoutATurnRunsOnlyIfItHasChanged(t *testing.T) {
+	r := newRepository(t)
+	r.write(".ci/optional", "red - red\n")
+	r.write(".ci/baseline", r.commit()+"\n")
+	for _, turn := range []string{"1", "3", "4"} { // fuzz:codec has the second turn
+		r.expect("TURN="+turn+" .ci/run", true, "").prints(t, "left out: red")
+	}
+	r.expect("echo >red/a && TURN=4 .ci/run", true, "red")
+}
+
 func TestAStepRunsIfItsCodeHasChanged(t *testing.T) {
 	for change, want := range map[string]string{
 		"echo >red/a":                 "red",
@@ -109,7 +119,8 @@ func TestThePathsOfTheRealStepsExist(t *testing.T) {
 			if !strings.Contains(steps, "\nstep_"+strings.ReplaceAll(name, "-", "_")+"()") {
 				t.Errorf("there is no step %s", paths[0])
 			}
-			if !slices.Contains([]string{"1", "2", "3", "4"}, paths[1]) {
+			if !slices.Contains([]string{"1", "2", "3", "4"}, paths[1]) &&
+				!(name == "race" && paths[1] == "-") {
 				t.Errorf("%s never has its turn", paths[0])
 			}
 			paths = paths[2:]

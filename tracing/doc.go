@@ -8,8 +8,9 @@
 // runs while that queue is not empty. No request waits for the collector: traces that do not fit or
 // are not accepted are dropped and counted. Traces hold names, but never records or secrets.
 //
-// The protocol is OTLP over HTTP, encoded with protowire. OpenTelemetry's SDK and its exporter
-// would add 6 MB to the binary.
+// The protocol is OTLP over HTTP, encoded with protowire. A trace is made after its request has
+// ended, from times that the request has recorded anyway. So it needs none of the live spans,
+// contexts and samplers of OpenTelemetry's SDK.
 //
 // tracer.go finds slow requests, subject.go extracts their names, and otlp.go encodes them.
 // exporter.go posts them to the collector that environment.go configures.

@@ -21,7 +21,7 @@ uninstall: ## remove the installation under PREFIX; configuration and data stay
 	packaging/uninstall
 
 check: ## the linters, the API check and all but the slowest tests: run it before every commit
-	@.ci/run lint compat quick-test
+	@.ci/run quick-lint compat quick-test
 
 race: ## all tests with the race detector, and a broker built with it
 	.ci/run race

@@ -15,7 +15,9 @@ GOFLAGS+=" '-toolexec=env GOGC=off GOMEMLIMIT=2GiB'"
 # size SHORT LONG: prints the argument for the current form.
 size() { if [ -z "$long" ]; then echo "$1"; else echo "$2"; fi; }
 
-step_lint() { limit 30m env GOGC=400 GOMEMLIMIT=5GiB .ci/lint; } # less time goes to the collector
+# With these variables, less time goes to the collector.
+step_lint() { limit 30m env GOGC=400 GOMEMLIMIT=5GiB .ci/lint "$@"; }
+step_quick_lint() { step_lint --quick; }
 
 # The oldest Go to build releases with. The machine's own may lack its fixes.
 step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }

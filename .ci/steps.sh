@@ -46,6 +46,9 @@ step_exhaustive() {
     go test -tags interop -timeout 30m ./...
 }
 
+# Only with all scripts does the suite check that they cover every version and error.
+step_differential() { limit 15m env ONCELOG_EXHAUSTIVE=1 go test -count=1 ./tests/differential; }
+
 step_manual() { limit 15m go test -count=1 -tags interop ./tests/docs; }
 step_scripts() { limit 15m go test -count=1 -tags interop ./tests/ci; }
 step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }

@@ -151,7 +151,9 @@ func TestTheLongRunHasEveryStepOfTheShortOne(t *testing.T) {
 		t.Fatalf("only the steps %v", short)
 	}
 	// The long forms of exhaustive and race run every package.
-	includedIn := map[string]string{"manual": "exhaustive", "scripts": "exhaustive"}
+	includedIn := map[string]string{
+		"differential": "exhaustive", "manual": "exhaustive", "scripts": "exhaustive",
+	}
 	for _, step := range short {
 		if strings.HasPrefix(step, "race:") {
 			step = "race"

@@ -6,6 +6,7 @@ var alwaysRejected = []string{
 	"SASLHandshake", "SASLAuthenticate", "DescribeACLs", "CreateDelegationToken",
 	"RenewDelegationToken", "ExpireDelegationToken",
 	"DescribeDelegationToken", "UnregisterBroker", "StreamsGroupTopologyDescriptionUpdate",
+	"AddRaftVoter", "RemoveRaftVoter", "UnregisterController",
 }
 
 // reachableErrors lists the errors that a healthy single node can return, by API. The scripts must
@@ -18,6 +19,7 @@ var reachableErrors = map[string]string{
 		INVALID_PRODUCER_EPOCH INVALID_PRODUCER_ID_MAPPING INVALID_REQUEST NOT_COORDINATOR
 		OPERATION_NOT_ATTEMPTED PRODUCER_FENCED TOPIC_AUTHORIZATION_FAILED TRANSACTION_ABORTABLE
 		UNKNOWN_TOPIC_OR_PARTITION`,
+	"AddRaftVoter":      "INCONSISTENT_CLUSTER_ID INVALID_REQUEST",
 	"AlterClientQuotas": "INVALID_REQUEST",
 	"AlterConfigs": `
 		INVALID_CONFIG INVALID_REQUEST INVALID_TOPIC_EXCEPTION UNKNOWN_TOPIC_OR_PARTITION`,
@@ -127,6 +129,7 @@ var reachableErrors = map[string]string{
 	"ReadShareGroupState": "FENCED_LEADER_EPOCH INVALID_REQUEST",
 	"ReadShareGroupStateSummary": `
 		INVALID_REQUEST UNKNOWN_TOPIC_OR_PARTITION`,
+	"RemoveRaftVoter":      "INCONSISTENT_CLUSTER_ID INVALID_REQUEST",
 	"RenewDelegationToken": "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
 	"SASLAuthenticate":     "ILLEGAL_SASL_STATE",
 	"SASLHandshake":        "ILLEGAL_SASL_STATE",
@@ -152,8 +155,9 @@ var reachableErrors = map[string]string{
 		INVALID_GROUP_ID INVALID_PRODUCER_EPOCH INVALID_PRODUCER_ID_MAPPING INVALID_REQUEST
 		INVALID_TXN_STATE OFFSET_METADATA_TOO_LARGE TRANSACTION_ABORTABLE UNKNOWN_MEMBER_ID
 		UNKNOWN_TOPIC_ID UNKNOWN_TOPIC_OR_PARTITION`,
-	"UnregisterBroker": "BROKER_ID_NOT_REGISTERED INVALID_REQUEST",
-	"UpdateFeatures":   "INVALID_UPDATE_VERSION",
+	"UnregisterBroker":     "BROKER_ID_NOT_REGISTERED INVALID_REQUEST",
+	"UnregisterController": "CONTROLLER_ID_NOT_REGISTERED INVALID_REQUEST",
+	"UpdateFeatures":       "INVALID_UPDATE_VERSION",
 	"WriteShareGroupState": `
 		FENCED_LEADER_EPOCH FENCED_STATE_EPOCH INVALID_REQUEST`,
 	"WriteTxnMarkers": `

@@ -2,7 +2,7 @@
 set -uo pipefail
 script=$(realpath "$0")
 cd "$(dirname "$script")/.." || exit
-work=$(mktemp -d)
+work=$(mktemp -d) || exit
 state=${XDG_CACHE_HOME:-$HOME/.cache}/oncelog/ci # what outlasts a run
 results=$work/results                            # lines of STEP RESULT SECONDS COMMIT
 skipped=
@@ -69,7 +69,15 @@ run_step() {
   "$(function_of "$1")" ${part[@]+"${part[@]}"} || result=FAILED
   [ -z "$skipped" ] || result=skipped
   echo "-- $1: $result${skipped:+ ($skipped)}, $((SECONDS - began)) s"
-  echo "$1 $result $((SECONDS - began)) $commit" >>"$results"
+  record <<<"$1 $result $((SECONDS - began)) $commit" || exit
+}
+
+# record appends its input to the results. A lost failure would look like a pass, so a caller
+# must end the script if this fails.
+record() {
+  cat >>"$results" && return
+  echo "cannot write the result to $results" >&2
+  return 1
 }
 
 # with_result RESULT: prints the steps that have it.
@@ -83,12 +91,16 @@ background() {
 
 # await_background waits for those steps and prints their output.
 await_background() {
-  local began=$SECONDS
-  wait "$background_pid"
+  local began=$SECONDS finished=1
+  wait "$background_pid" || finished=
   background_pid=
   echo "== in the background, $((SECONDS - began)) s longer than the steps above"
   cat "$work/background.log"
-  cat "$work/background.results" >>"$results" || echo "background FAILED 0 unknown" >>"$results"
+  if [ -n "$finished" ]; then
+    record <"$work/background.results" || exit
+  else
+    record <<<"background FAILED 0 unknown" || exit
+  fi
 }
 
 # noting_failures COMMAND...: runs Go tests. finish repeats their failures, which a long log hides.

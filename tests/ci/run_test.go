@@ -99,6 +99,14 @@ func TestAllStepsRunIfTheBaseIsUnknown(t *testing.T) {
 	r.expect("TURN=4 .ci/run --all", true, allOptional)
 }
 
+func TestAFullDiskHidesNoFailure(t *testing.T) {
+	r := newRepository(t)
+	for _, command := range []string{".ci/run red", "bash .ci/long red"} {
+		r.expect("FILL=red FAIL=red "+command, false, "red").prints(t, "cannot write the result")
+	}
+	r.expect("TURN=4 FILL=compat FAIL=compat .ci/run", false, "").prints(t, "FAILED: background")
+}
+
 func TestBadArgumentsRunNothing(t *testing.T) {
 	r := newRepository(t)
 	r.expect(".ci/run red purple", false, "").prints(t, "no step purple")

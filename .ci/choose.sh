@@ -5,6 +5,9 @@ turns=4
 # Every step depends on these paths.
 shared_paths=(.ci ':!.ci/baseline' go.mod go.sum)
 
+# Every step with Go tests in the directory tests depends on these paths.
+test_helpers=(tests/brokertest tests/workload internal/testenv testbroker)
+
 # optional_steps prints the rows of .ci/optional, each on one line, and a row for each package that
 # has fuzz targets.
 optional_steps() {
@@ -54,6 +57,9 @@ choose() {
   left_out=()
   while read -r name its_turn paths; do
     read -ra paths <<<"$paths"
+    if [[ ${paths[0]} = tests/* ]] && compgen -G "${paths[0]}/*_test.go" >/dev/null; then
+      paths+=("${test_helpers[@]}")
+    fi
     if has_changed "${shared_paths[@]}" "${paths[@]}"; then
       changed+=("$name")
     elif [ "$its_turn" = "$turn" ]; then
@@ -72,6 +78,18 @@ describe_choice() {
   echo "changed since ${base:0:12}: ${changed[*]:-nothing}"
   echo "in turn $turn of $turns: ${in_turn[*]:-nothing}"
   echo "left out: ${left_out[*]:-nothing}"
+  local names
+  names=$(changed_long_steps | xargs)
+  [ -z "$names" ] || echo "changed, and only in .ci/long: $names"
+}
+
+# changed_long_steps prints the steps that take too long for .ci/run, and whose code has changed.
+changed_long_steps() {
+  { git diff --name-only --no-renames --diff-filter=d "$base" &&
+    git ls-files --others --exclude-standard; } |
+    sed -nE 's#^tests/suites/([^/]+)/.*#suite:\1#p; s#^tests/docker/.*#docker#p
+      s#^tests/sim/mutants/(.*)[.]patch$#mutant:\1#p' |
+    grep -vxE 'suite:(kafka|matrix|kfake|everyday)' | sort -u
 }
 
 # note_pass COMMIT: lets later runs on this machine compare with COMMIT. That needs proof that each

@@ -71,6 +71,24 @@ func TestAStepRunsIfItsCodeHasChanged(t *testing.T) {
 	}
 }
 
+func TestAStepWithGoTestsRunsIfTheirHelpersHaveChanged(t *testing.T) {
+	r := newRepository(t)
+	r.write(".ci/optional", "red 1 tests/red\ngreen 1 tests/green\n")
+	r.write("tests/red/red_test.go", "")
+	r.write("tests/green/run", "")
+	r.write(".ci/baseline", r.commit()+"\n")
+	r.write("tests/workload/load.go", "")
+	r.expect("TURN=4 .ci/run", true, "red")
+}
+
+func TestRunNamesTheChangedStepsThatOnlyLongHas(t *testing.T) {
+	r := newRepository(t)
+	r.write("tests/suites/spark/suite.sh", "")
+	r.commit()
+	r.write("tests/sim/mutants/no-fsync.patch", "")
+	r.expect("TURN=4 .ci/run", true, "").prints(t, "only in .ci/long: mutant:no-fsync suite:spark")
+}
+
 func TestAChangeCountsUntilItsStepHasPassed(t *testing.T) {
 	r := newRepository(t)
 	r.write("red/a", "new")

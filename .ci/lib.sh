@@ -5,10 +5,12 @@ cd "$(dirname "$script")/.." || exit
 work=$(mktemp -d) || exit
 state=${XDG_CACHE_HOME:-$HOME/.cache}/oncelog/ci # what outlasts a run
 results=$work/results                            # lines of STEP RESULT SECONDS COMMIT
+journal=$state/$(basename "$script")             # the same, also of earlier runs
 skipped=
 command_pid=
 background_pid=
 : >"$results"
+mkdir -p "$state"
 
 # Only the script that background starts reports to a file, not the scripts that its steps start.
 report_to=${REPORT_TO:-}
@@ -38,6 +40,10 @@ usage() {
 
 is_clean() { [ -z "$(git status --porcelain)" ]; }
 
+describe_tree() {
+  git describe --always --abbrev=12 --dirty --exclude '*' 2>/dev/null || echo unknown
+}
+
 # is_ancestor COMMIT [OF]: also fails if this clone lacks the commit.
 is_ancestor() { git merge-base --is-ancestor "$1" "${2:-HEAD}" 2>/dev/null; }
 
@@ -62,22 +68,30 @@ steps() {
 
 run_step() {
   local began=$SECONDS part=() result=ok commit
-  commit=$(git describe --always --abbrev=12 --dirty --exclude '*' 2>/dev/null || echo unknown)
+  commit=$(describe_tree)
   [[ $1 != *:* ]] || part=("${1#*:}")
   skipped=
   echo "== $1"
   "$(function_of "$1")" ${part[@]+"${part[@]}"} || result=FAILED
   [ -z "$skipped" ] || result=skipped
+  [ "$(describe_tree)" = "$commit" ] || commit+=-changed
   echo "-- $1: $result${skipped:+ ($skipped)}, $((SECONDS - began)) s"
   record <<<"$1 $result $((SECONDS - began)) $commit" || exit
 }
 
-# record appends its input to the results. A lost failure would look like a pass, so a caller
-# must end the script if this fails.
+# record appends its input to the results and the journal. A lost failure would look like a pass,
+# so a caller must end the script if this fails.
 record() {
-  cat >>"$results" && return
-  echo "cannot write the result to $results" >&2
+  tee -a "$journal" >>"$results" && return
+  echo "cannot write the result to $results and $journal" >&2
   return 1
+}
+
+# last_results prints the last line of each step in the journal.
+last_results() {
+  [ -e "$journal" ] || return 0
+  awk 'NF == 4 { if (!($1 in last)) order[n++] = $1; last[$1] = $0 }
+    END { for (i = 0; i < n; i++) print last[order[i]] }' "$journal"
 }
 
 # with_result RESULT: prints the steps that have it.
@@ -113,7 +127,7 @@ print_table() {
 
 # finish [LINE...]: prints the results and the lines, and exits.
 finish() {
-  local failed
+  local failed left others
   if [ -n "$report_to" ]; then
     cp "$results" "$report_to"
     exit
@@ -130,7 +144,11 @@ finish() {
     echo "FAILED: $failed"
     exit 1
   fi
-  echo "all ok"
+  left=$(with_result skipped)
+  others=$(awk -v tree="$(describe_tree)" '$4 != tree { n++ } END { print n }' "$results")
+  [ -z "$left" ] || echo "no failure, but skipped: $left"
+  [ -z "$others" ] || echo "no failure, but $others of the steps ran on other code than this"
+  [ -n "$left$others" ] || echo "all ok"
   exit 0
 }
 

@@ -1,12 +1,12 @@
 # Lets .ci/long continue an earlier run. The journal keeps a run's results until it is complete.
 
-journal=$state/long
+final=ok # the results after which a step is not repeated
 
-# run_long [--fresh | --list | STEP...]: runs the steps of the array all that have not passed.
+# run_long [--fresh | --once | --list | STEP...]: runs the steps of the array all that remain.
 run_long() {
-  case ${1:-} in
+  case $* in
     --list)
-      passed >"$results"
+      finished >"$results"
       print_table
       echo "remaining:" $(remaining)
       exit 0
@@ -14,54 +14,46 @@ run_long() {
     --fresh)
       lock
       : >"$journal"
-      shift
       ;;
+    --once)
+      lock
+      final='ok|FAILED|skipped'
+      ;;
+    '') lock ;;
     -*) usage ;;
-    *) lock ;;
+    *)
+      lock
+      steps "$@" 9>&-
+      finish
+      ;;
   esac
-  if [ $# -gt 0 ]; then
-    keep_passed "$@"
-    steps "$@"
-    tail -n $# "$journal" >"$work/results"
-    results=$work/results
-    finish
-  fi
-  keep_passed
-  [ ! -s "$journal" ] || echo "continuing after $(wc -l <"$journal") steps that have passed"
-  steps $(remaining)
-  if [ -z "$(with_result FAILED)" ]; then # the run is complete, and the next one starts anew
-    results=$journal.last
-    mv "$journal" "$results"
+  finished >"$results" || exit
+  [ ! -s "$results" ] || echo "continuing after $(wc -l <"$results") steps"
+  steps $(remaining) 9>&-
+  if [[ $final != ok || -z $(with_result FAILED) ]]; then # the next run starts anew
+    cp "$results" "$journal.last" && rm "$journal"
   fi
   finish
 }
 
+# lock holds descriptor 9. The steps run without it, since a process that they leave behind would
+# keep the lock.
 lock() {
-  local fd
-  mkdir -p "$state"
-  exec {fd}>"$journal.lock"
-  flock -n "$fd" && return
+  exec 9>"$journal.lock"
+  flock -n 9 && return
   echo "another .ci/long is running; wait for it, or set another XDG_CACHE_HOME" >&2
   exit 2
 }
 
-# passed [EXCEPT...]: prints the results of the steps that have passed at an ancestor of HEAD. So a
-# later fix does not void them, but they do not count for another branch.
-passed() {
+# finished prints the last result of each step, if it is final and from an ancestor of HEAD. So a
+# later fix does not void a result, but another branch or an uncommitted change does not count.
+finished() {
   local name result seconds commit
-  [ -e "$journal" ] || return 0
-  while read -r name result seconds commit; do
-    [[ $result = ok && " $* " != *" $name "* ]] || continue
-    is_ancestor "${commit%-dirty}" || continue
-    echo "$name $result $seconds $commit"
-  done <"$journal"
-}
-
-# keep_passed [EXCEPT...]: removes all other results from the journal, and lets new ones go there.
-keep_passed() {
-  passed "$@" >"$journal.new"
-  mv "$journal.new" "$journal"
-  results=$journal
+  last_results | while read -r name result seconds commit; do
+    [[ $result =~ ^($final)$ && $commit != *-* ]] || continue
+    is_ancestor "$commit" || continue
+    echo "$name $result $seconds $commit" || exit
+  done
 }
 
 remaining() { printf '%s\n' "${all[@]}" | grep -vxFf <(cut -d' ' -f1 "$results"); }

@@ -266,7 +266,8 @@ jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
 # Debian's python3 can create a virtual environment only with a second package.
 venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3 python3-venv; }
 
-build() { [ -e "$binary" ] || limit 10m go build -o "$binary" ./cmd/broker; }
+# Each step builds anew, because the tree may have changed since the last one.
+build() { limit 10m go build -o "$binary" ./cmd/broker; }
 
 # start_broker starts a broker on free ports unless one runs. Sets broker_pid, bootstrap and http.
 start_broker() {

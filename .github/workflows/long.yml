@@ -29,7 +29,7 @@ jobs:
           path: ~/.cache/oncelog/ci
           key: long-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: long-
-      - run: .ci/long
+      - run: .ci/long --once
         timeout-minutes: 345
       - uses: actions/cache/save@v5
         if: always()

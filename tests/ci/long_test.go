@@ -18,7 +18,7 @@ func TestLongRepeatsOnlyTheFailedStepAfterAFix(t *testing.T) {
 	r.expect("FAIL=green bash .ci/long", false, allOptional).prints(t, "FAILED: green")
 	r.expect("FAIL=green bash .ci/long", false, "green")
 	after := r.commit()[:12]
-	r.expect("bash .ci/long", true, "green").prints(t, before, after)
+	r.expect("bash .ci/long", true, "green").prints(t, before, after, "3 of the steps ran on other")
 }
 
 func TestLongCountsStepsThatWereRunByName(t *testing.T) {
@@ -35,6 +35,34 @@ func TestLongForgetsResults(t *testing.T) {
 	r.expect("FAIL=blue bash .ci/long --fresh", false, allOptional)
 	r.git("reset", "-q", "--hard", "HEAD~") // the results are those of another branch now
 	r.expect("bash .ci/long", true, allOptional)
+}
+
+func TestLongDoesNotResumeFromUncommittedChanges(t *testing.T) {
+	r := newRepository(t)
+	r.expect("echo >red/a && bash .ci/long red", true, "red")
+	r.git("checkout", ".")
+	r.expect("EDIT=green bash .ci/long green", true, "green").prints(t, "ran on other code")
+	r.git("checkout", ".")
+	r.expect("bash .ci/long", true, allOptional)
+}
+
+func TestLongKeepsItsResultsAfterAMistake(t *testing.T) {
+	r := newRepository(t)
+	head := r.commit()
+	r.expect("bash .ci/long red green", true, "green red")
+	r.expect("bash .ci/long --fresh --list", false, "")
+	r.git("checkout", "-q", "HEAD~")
+	r.expect("bash .ci/long purple", false, "")
+	r.expect("bash .ci/long blue", true, "blue")
+	r.git("checkout", "-q", head)
+	r.expect("bash .ci/long", true, "fuzz:codec")
+}
+
+func TestALastingFailureDoesNotStopTheNightlyRun(t *testing.T) {
+	r := newRepository(t)
+	r.expect("FAIL=red KILL=blue bash .ci/long --once", false, allOptional)
+	r.expect("bash .ci/long --once", false, "blue").prints(t, "FAILED: red")
+	r.expect("bash .ci/long --once", true, allOptional)
 }
 
 func TestOnlyOneLongRunUsesTheJournal(t *testing.T) {

@@ -14,13 +14,15 @@ import (
 const root = "../.."
 
 // fakeSteps replaces .ci/steps.sh. The variables FAIL, SKIP and KILL name a step that ends so.
-// After the step that FILL names, no file can grow, as on a full disk.
+// After the step that FILL names, no file can grow, as on a full disk. The step that EDIT
+// names changes a file.
 const fakeSteps = `. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 trap clean_up EXIT
 trap '' XFSZ
 fake() {
 	echo "$1" >>"$RAN"
 	[ "$1" != "${KILL:-}" ] || { clean_up; kill -KILL $$; }
+	[ "$1" != "${EDIT:-}" ] || echo >red/a
 	[ "$1" != "${FILL:-}" ] || ulimit -f 0
 	[ "$1" != "${SKIP:-}" ] || skip 'it is told to' || return
 	[ "$1" != "${FAIL:-}" ]

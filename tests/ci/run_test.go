@@ -96,7 +96,8 @@ func TestAChangeCountsUntilItsStepHasPassed(t *testing.T) {
 	r.expect("TURN=4 FAIL=red .ci/run", false, "red").prints(t, "FAILED: red")
 	r.expect("TURN=4 FAIL=lint .ci/run", false, "red").prints(t, "FAILED: lint")
 	r.expect("TURN=4 KILL=lint .ci/run", false, "red").prints(t, "FAILED: background")
-	r.expect("TURN=4 SKIP=red .ci/run", true, "red").prints(t, "red: skipped (it is told to)")
+	r.expect("TURN=4 SKIP=red .ci/run", true, "red").prints(t, "red: skipped (it is told to)",
+		"no failure, but skipped: red")
 	r.expect("TURN=4 BASE=HEAD .ci/run", true, "")
 	r.expect("TURN=4 .ci/run lint", true, "")
 	r.expect("TURN=4 .ci/run --list", true, "").prints(t, ": red in turn")

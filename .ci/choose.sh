@@ -43,15 +43,17 @@ has_changed() {
 }
 
 # choose COMMIT: sets base, turn, and the arrays changed, in_turn and left_out. If COMMIT is empty,
-# all steps count as changed.
+# all steps count as changed. A step that has failed stays in turn until it passes, or the commit of
+# its fix would end its turn.
 choose() {
-  local name its_turn paths
+  local name its_turn paths failed
   base=$1
   turn=${TURN:-$(($(git rev-list --count HEAD 2>/dev/null || echo 0) % turns + 1))}
   if [[ $turn != [1-$turns] ]]; then
     echo "TURN must be a number from 1 to $turns" >&2
     exit 2
   fi
+  failed=$(last_results | awk '$2 == "FAILED" { print $1 }')
   changed=()
   in_turn=()
   left_out=()
@@ -62,7 +64,7 @@ choose() {
     fi
     if has_changed "${shared_paths[@]}" "${paths[@]}"; then
       changed+=("$name")
-    elif [ "$its_turn" = "$turn" ]; then
+    elif [ "$its_turn" = "$turn" ] || grep -qxF "$name" <<<"$failed"; then
       in_turn+=("$name")
     else
       left_out+=("$name")
@@ -102,6 +104,6 @@ note_pass() {
   for name in "${changed[@]}"; do
     grep -q "^$name ok " "$results" || return 0
   done
-  mkdir -p "$state"
   echo "$1" >"$state/passed"
+  rm "$journal" # no failure is left to remember
 }

@@ -26,6 +26,17 @@ jobs:
           fetch-depth: 0 # earlier releases are built from the history
           persist-credentials: false
       - uses: ./.github/actions/prepare
+      # A push is compared with the last commit that has passed, which need not be its parent.
+      - uses: actions/cache/restore@v5
+        with:
+          path: ~/.cache/oncelog/ci
+          key: run-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: run-
       - run: .ci/run
         env:
-          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          BASE: ${{ github.event.pull_request.base.sha }}
+      - uses: actions/cache/save@v5
+        if: always()
+        with:
+          path: ~/.cache/oncelog/ci
+          key: run-${{ github.run_id }}-${{ github.run_attempt }}

@@ -112,6 +112,15 @@ func TestAChangeCountsUntilItsStepHasPassed(t *testing.T) {
 	r.expect("TURN=4 .ci/run", true, "blue red")
 }
 
+func TestAFailedStepRunsUntilItPasses(t *testing.T) {
+	r := newRepository(t)
+	r.expect("TURN=1 FAIL=red KILL=race .ci/run", false, "red")
+	r.commit()
+	r.expect("TURN=4 FAIL=red .ci/run", false, "red")
+	r.expect("TURN=4 .ci/run", true, "red")
+	r.expect("TURN=4 .ci/run", true, "")
+}
+
 func TestAllStepsRunIfTheBaseIsUnknown(t *testing.T) {
 	r := newRepository(t)
 	r.expect("TURN=4 BASE=0000000000000000000000000000000000000000 .ci/run", true, allOptional)

@@ -11,10 +11,10 @@ test_helpers=(tests/brokertest tests/workload internal/testenv testbroker)
 # optional_steps prints the rows of .ci/optional, each on one line, and a row for each package that
 # has fuzz targets.
 optional_steps() {
-  sed '/^#/d; /^$/d' .ci/optional | sed -z 's/\n  */ /g'
-  .ci/fuzz --list | awk -v turns=$turns '{
-    print "fuzz:" $1, NR % turns + 1, ":(glob)" $1 "/*", $1 "/testdata/fuzz"
-  }'
+  awk '/^[^# ]/ && rows++ { print "" } /^[^#]/ { printf "%s", $0 } END { print "" }' .ci/optional &&
+    .ci/fuzz --list | awk -v turns=$turns '{
+      print "fuzz:" $1, NR % turns + 1, ":(glob)" $1 "/*", $1 "/testdata/fuzz"
+    }'
 }
 
 # find_base prints the commit with which the tree is compared, or nothing if no such commit is
@@ -46,7 +46,7 @@ has_changed() {
 # all steps count as changed. A step that has failed stays in turn until it passes, or the commit of
 # its fix would end its turn.
 choose() {
-  local name its_turn paths failed
+  local name its_turn paths failed rows
   base=$1
   turn=${TURN:-$(($(git rev-list --count HEAD 2>/dev/null || echo 0) % turns + 1))}
   if [[ $turn != [1-$turns] ]]; then
@@ -54,6 +54,7 @@ choose() {
     exit 2
   fi
   failed=$(last_results | awk '$2 == "FAILED" { print $1 }')
+  rows=$(optional_steps) || exit
   changed=()
   in_turn=()
   left_out=()
@@ -69,7 +70,7 @@ choose() {
     else
       left_out+=("$name")
     fi
-  done < <(optional_steps)
+  done <<<"$rows"
 }
 
 describe_choice() {

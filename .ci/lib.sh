@@ -1,5 +1,6 @@
 # Runs the steps that .ci/steps.sh defines, and ends with a table of their results and times.
 set -uo pipefail
+unset CDPATH # with it, cd prints the directory
 script=$(realpath "$0")
 cd "$(dirname "$script")/.." || exit
 work=$(mktemp -d) || exit

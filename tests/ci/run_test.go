@@ -139,6 +139,8 @@ func TestBadArgumentsRunNothing(t *testing.T) {
 	r := newRepository(t)
 	r.expect(".ci/run red purple", false, "").prints(t, "no step purple")
 	r.expect(".ci/run --help", false, "").prints(t, "--all runs every")
+	r.expect("echo exit 1 >.ci/fuzz && .ci/run", false, "")
+	r.git("checkout", ".")
 	r.expect("TURN=5 .ci/run", false, "").prints(t, "TURN must be")
 }
 

@@ -43,17 +43,17 @@ has_changed() {
 }
 
 # choose COMMIT: sets base, turn, and the arrays changed, in_turn and left_out. If COMMIT is empty,
-# all steps count as changed. A step that has failed stays in turn until it passes, or the commit of
-# its fix would end its turn.
+# all steps count as changed. A step that has failed or was skipped stays in turn until it passes,
+# whatever is committed meanwhile.
 choose() {
-  local name its_turn paths failed rows
+  local name its_turn paths owed rows
   base=$1
   turn=${TURN:-$(($(git rev-list --count HEAD 2>/dev/null || echo 0) % turns + 1))}
   if [[ $turn != [1-$turns] ]]; then
     echo "TURN must be a number from 1 to $turns" >&2
     exit 2
   fi
-  failed=$(last_results | awk '$2 == "FAILED" { print $1 }')
+  owed=$(not_passed | cut -d' ' -f1)
   rows=$(optional_steps) || exit
   changed=()
   in_turn=()
@@ -65,7 +65,7 @@ choose() {
     fi
     if has_changed "${shared_paths[@]}" "${paths[@]}"; then
       changed+=("$name")
-    elif [ "$its_turn" = "$turn" ] || grep -qxF "$name" <<<"$failed"; then
+    elif [ "$its_turn" = "$turn" ] || grep -qxF "$name" <<<"$owed"; then
       in_turn+=("$name")
     else
       left_out+=("$name")
@@ -95,16 +95,13 @@ changed_long_steps() {
     grep -vxE 'suite:(kafka|matrix|kfake|everyday)' | sort -u
 }
 
-# note_pass COMMIT: lets later runs on this machine compare with COMMIT. That needs proof that each
-# changed step has passed on exactly that commit, and BASE is only somebody's word.
+not_passed() { last_results | awk '$2 != "ok"'; }
+
+# note_pass COMMIT: lets later runs on this machine compare with COMMIT. That needs proof that no
+# changed step has failed on exactly that commit, and BASE is only somebody's word.
 note_pass() {
-  local name
   [ -n "$1" ] && [ -z "${BASE:-}" ] || return 0
   [ -z "$(with_result FAILED)" ] || return 0
   [ "$(git rev-parse HEAD)" = "$1" ] && is_clean || return 0
-  for name in "${changed[@]}"; do
-    grep -q "^$name ok " "$results" || return 0
-  done
-  echo "$1" >"$state/passed"
-  rm "$journal" # no failure is left to remember
+  not_passed >"$journal.new" && mv "$journal.new" "$journal" && echo "$1" >"$state/passed"
 }

@@ -96,8 +96,6 @@ func TestAChangeCountsUntilItsStepHasPassed(t *testing.T) {
 	r.expect("TURN=4 FAIL=red .ci/run", false, "red").prints(t, "FAILED: red")
 	r.expect("TURN=4 FAIL=lint .ci/run", false, "red").prints(t, "FAILED: lint")
 	r.expect("TURN=4 KILL=lint .ci/run", false, "red").prints(t, "FAILED: background")
-	r.expect("TURN=4 SKIP=red .ci/run", true, "red").prints(t, "red: skipped (it is told to)",
-		"no failure, but skipped: red")
 	r.expect("TURN=4 BASE=HEAD .ci/run", true, "")
 	r.expect("TURN=4 .ci/run lint", true, "")
 	r.expect("TURN=4 .ci/run --list", true, "").prints(t, ": red in turn")
@@ -117,6 +115,17 @@ func TestAFailedStepRunsUntilItPasses(t *testing.T) {
 	r.expect("TURN=1 FAIL=red KILL=race .ci/run", false, "red")
 	r.commit()
 	r.expect("TURN=4 FAIL=red .ci/run", false, "red")
+	r.expect("TURN=4 .ci/run", true, "red")
+	r.expect("TURN=4 .ci/run", true, "")
+}
+
+func TestASkippedStepRunsUntilItPassesAndHoldsUpNoOther(t *testing.T) {
+	r := newRepository(t)
+	r.write("common/a", "new")
+	r.commit()
+	r.expect("TURN=4 SKIP=red .ci/run", true, "green red").
+		prints(t, "red: skipped (it is told to)", "no failure, but skipped: red")
+	r.expect("TURN=4 SKIP=red .ci/run", true, "red")
 	r.expect("TURN=4 .ci/run", true, "red")
 	r.expect("TURN=4 .ci/run", true, "")
 }

@@ -181,6 +181,7 @@ as_root() { [ "$(id -u)" = 0 ] || skip "it needs root"; }
 install() { command -v "$1" >/dev/null || apt_install "${@:2}"; }
 
 apt_install() {
+  [ "$(id -u)" = 0 ] || skip "it needs root to install $*" || return
   apt-get install -y -qq "$@" >"$work/apt.log" 2>&1 && return
   { apt-get update -qq && apt-get install -y -qq "$@"; } >"$work/apt.log" 2>&1 && return
   tail -5 "$work/apt.log"

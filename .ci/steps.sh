@@ -23,7 +23,7 @@ step_quick_lint() { step_lint --quick; }
 step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
 
 # Tests paste the commands that the product prints into these shells, if they are installed.
-step_shells() { install zsh zsh && install fish fish; }
+step_shells() { [ "$(id -u)" != 0 ] || { install zsh zsh && install fish fish; }; }
 
 step_test() { noting_failures limit 25m go test ./...; }
 
@@ -73,7 +73,7 @@ step_race_build() { # compiles what step_race links
 step_race() { # [PACKAGE]
   local packages=${1:+./$1}
   step_shells && noting_failures limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
-    go test -race -tags interop -timeout "$(size 15m 60m)" -exec "$PWD/.ci/shard" \
+    go test -race -tags interop -timeout "$(size 15m 60m)" -exec "'$PWD/.ci/shard'" \
     ${packages:-$(race_packages)}
 }
 

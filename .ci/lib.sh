@@ -69,6 +69,7 @@ steps() {
 
 run_step() {
   local began=$SECONDS part=() result=ok commit
+  local -x PATH=$PATH # a step may change it
   commit=$(describe_tree)
   [[ $1 != *:* ]] || part=("${1#*:}")
   skipped=
@@ -192,6 +193,19 @@ apt_install() {
 # exists. Sets conda_path to a PATH that has COMMAND.
 conda() {
   conda_path=$PATH:$work/conda-$1/bin
-  PATH=$conda_path command -v "$1" >/dev/null && return
+  PATH=$conda_path command -v "$1" >/dev/null || conda_install "$@"
+}
+
+# at_least COMMAND VERSION PACKAGE: gives this step the package from conda-forge, unless COMMAND has
+# that version. Debian's is too old for some steps.
+at_least() {
+  local found
+  found=$("$1" --version 2>/dev/null | grep -oE '[0-9]+([.][0-9]+)*' | head -1)
+  printf '%s\n' "$2" "${found:-0}" | sort -CV && return
+  PATH=$work/conda-$1/bin:$PATH
+  [ -d "$work/conda-$1" ] || conda_install "$1" "$3"
+}
+
+conda_install() { # NAME PACKAGE...
   micromamba create -qy -p "$work/conda-$1" --override-channels -c conda-forge "${@:2}" >/dev/null
 }

@@ -186,14 +186,14 @@ step_clients() {
 }
 
 step_client_examples() {
-  jdk && install npm nodejs npm && venv &&
+  jdk && nodejs && venv &&
     stop_broker && start_broker &&
     limit 10m env ONCELOG="$binary" examples/clients/run "$bootstrap" && stop_broker &&
     limit 5m env ONCELOG="$binary" examples/faults/run java python
 }
 
 step_browser() { # only the long form follows every link
-  install chromium chromium && install npm nodejs npm && build &&
+  install chromium chromium && nodejs && build &&
     limit 10m env ONCELOG_BROKER="$binary" SKIP="$(size '^TestBrowser$' '')" tests/console/run
 }
 
@@ -236,8 +236,14 @@ suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" 
 step_kfake() { suite 7m kfake; }
 step_everyday() { suite 7m everyday; }
 step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
-step_suite() { suite 2h "$1"; }
-step_suites() { suite 12h; }
+
+step_suite() {
+  case $1 in
+    apicurio) at_least java 21 openjdk=21 ;;
+    codecs | rust) at_least cargo 1.85 'rust>=1.85' ;;
+    consoles | librdkafka | nestjs | node) nodejs ;;
+  esac && suite 2h "$1"
+}
 
 step_workflows() {
   conda actionlint actionlint shellcheck && limit 5m env PATH="$conda_path" actionlint
@@ -262,6 +268,8 @@ step_dist() {
 }
 
 jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
+
+nodejs() { at_least node 20 nodejs=20 && install npm npm; }
 
 # Debian's python3 can create a virtual environment only with a second package.
 venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3 python3-venv; }

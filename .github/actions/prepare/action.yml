@@ -7,6 +7,6 @@ runs:
     # Git refuses a repository that belongs to another user, and the job runs as root.
     - run: chown -R root:root .
       shell: bash
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-binary-path: /usr/local/bin/micromamba

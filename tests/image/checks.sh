@@ -87,6 +87,15 @@ case_daemon() {
   eventually $runtime inside sh -c '! nc -z localhost 9092'
 }
 
+case_zookeeper_port() {
+  detach sleep 300
+  inside zookeeper-server-start /dev/null
+  eventually $runtime inside nc -z 127.0.0.1 2181
+  inside nc -z ::1 2181
+  exec 3<>/dev/tcp/127.0.0.1/2181 # a client that stays connected
+  inside sh -c 'echo ruok | timeout 20 nc 127.0.0.1 2181'
+}
+
 case_server_stop() {
   up kafka-server-start /etc/kafka/server.properties --override node.id=3
   advertises 9092 'localhost:9092 .id: 3 '

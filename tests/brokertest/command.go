@@ -55,6 +55,9 @@ func (c Command) Try(t testing.TB, code int, patterns ...string) (string, error)
 		cmd.Stdout = io.MultiWriter(out, all)
 	}
 	cmd.Run()
+	if ctx.Err() != nil && code != AnyCode {
+		return out.String(), fmt.Errorf("%s: did not end within %v\n%s", c.Line, c.Timeout, all)
+	}
 	if got := cmd.ProcessState.ExitCode(); got != code && code != AnyCode {
 		return out.String(), fmt.Errorf("%s: exit code %d, want %d\n%s", c.Line, got, code, all)
 	}

@@ -18,7 +18,9 @@ import (
 	"oncelog/tests/brokertest"
 )
 
-const timeout = time.Minute
+// timeout ends a command or a wait that hangs. With the race detector, one restart of a node can
+// take ten seconds, and a command may restart each node twice.
+var timeout = map[bool]time.Duration{false: time.Minute, true: 4 * time.Minute}[testenv.Race]
 
 func TestMain(m *testing.M) {
 	flag.Set("test.parallel", "64") // turns is the limit

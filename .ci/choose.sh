@@ -2,7 +2,7 @@
 
 turns=4
 
-# Every step depends on these paths.
+# Every step that has a turn depends on these paths.
 shared_paths=(.ci ':!.ci/baseline' go.mod go.sum)
 
 # Every step with Go tests in the directory tests depends on these paths.
@@ -63,7 +63,8 @@ choose() {
     if [[ ${paths[0]} = tests/* ]] && compgen -G "${paths[0]}/*_test.go" >/dev/null; then
       paths+=("${test_helpers[@]}")
     fi
-    if has_changed "${shared_paths[@]}" "${paths[@]}"; then
+    [ "$its_turn" = - ] || paths+=("${shared_paths[@]}")
+    if has_changed "${paths[@]}"; then
       changed+=("$name")
     elif [ "$its_turn" = "$turn" ] || grep -qxF "$name" <<<"$owed"; then
       in_turn+=("$name")

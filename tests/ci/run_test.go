@@ -43,7 +43,8 @@ func TestAStepWithoutATurnRunsOnlyIfItHasChanged(t *testing.T) {
 	for _, turn := range []string{"1", "3", "4"} { // fuzz:codec has the second turn
 		r.expect("TURN="+turn+" .ci/run", true, "").prints(t, "left out: red")
 	}
-	r.expect("echo >red/a && TURN=4 .ci/run", true, "red")
+	r.expect("echo >go.mod && TURN=4 .ci/run", true, "fuzz:codec")
+	r.expect("echo >red/a && TURN=4 .ci/run", true, "fuzz:codec red")
 }
 
 func TestAStepRunsIfItsCodeHasChanged(t *testing.T) {

@@ -2,6 +2,7 @@ package crash
 
 import (
 	"context"
+	"math/rand/v2"
 	"os/exec"
 	"sync"
 	"testing"
@@ -20,7 +21,17 @@ func TestCheckFindsNoDamage(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
 	random := newRand(t)
-	n := max(1, kills(t)/2)
+	// Each check reads all data, and the load goes on meanwhile. So one broker would need far more
+	// than twice the time for twice the kills.
+	const killsPerBroker = 5
+	for left := max(1, kills(t)/2); left > 0 && !t.Failed(); left -= killsPerBroker {
+		t.Run("broker", func(t *testing.T) {
+			checkAcrossKills(t, random, min(left, killsPerBroker))
+		})
+	}
+}
+
+func checkAcrossKills(t *testing.T, random *rand.Rand, n int) {
 	b := brokertest.Start(t, append([]string{
 		"log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0",
 		"log.cleaner.backoff.ms=20",
@@ -55,6 +66,9 @@ func TestCheckFindsNoDamage(t *testing.T) {
 		b.Kill()
 		check()
 		b.Restart()
+	}
+	if ctx.Err() != nil {
+		t.Error("the load ended before the last kill")
 	}
 	cancel()
 	l.Close()

@@ -42,7 +42,10 @@ usage() {
 is_clean() { [ -z "$(git status --porcelain)" ]; }
 
 describe_tree() {
-  git describe --always --abbrev=12 --dirty --exclude '*' 2>/dev/null || echo unknown
+  local commit
+  commit=$(git rev-parse --short=12 HEAD 2>/dev/null) || commit=unknown
+  is_clean 2>/dev/null || commit+=-dirty
+  echo "$commit"
 }
 
 # is_ancestor COMMIT [OF]: also fails if this clone lacks the commit.

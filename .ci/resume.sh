@@ -30,7 +30,7 @@ run_long() {
   finished >"$results" || exit
   [ ! -s "$results" ] || echo "continuing after $(wc -l <"$results") steps"
   steps $(remaining) 9>&-
-  if [[ $final != ok || -z $(with_result FAILED) ]]; then # the next run starts anew
+  if [[ $final != ok || -z $(with_result FAILED)$(with_result skipped) ]]; then # the next run starts anew
     cp "$results" "$journal.last" && rm "$journal"
   fi
   finish
@@ -41,6 +41,7 @@ run_long() {
 lock() {
   exec 9>"$journal.lock"
   flock -n 9 && return
+  [ $? = 1 ] || exit 2 # flock is missing, or has said what is wrong
   echo "another .ci/long is running; wait for it, or set another XDG_CACHE_HOME" >&2
   exit 2
 }

@@ -41,9 +41,16 @@ func TestLongDoesNotResumeFromUncommittedChanges(t *testing.T) {
 	r := newRepository(t)
 	r.expect("echo >red/a && bash .ci/long red", true, "red")
 	r.git("checkout", ".")
+	r.expect("echo >new && bash .ci/long blue && rm new", true, "blue")
 	r.expect("EDIT=green bash .ci/long green", true, "green").prints(t, "ran on other code")
 	r.git("checkout", ".")
 	r.expect("bash .ci/long", true, allOptional)
+}
+
+func TestLongIsNotCompleteWhileAStepIsSkipped(t *testing.T) {
+	r := newRepository(t)
+	r.expect("SKIP=red bash .ci/long", true, allOptional).prints(t, "but skipped: red")
+	r.expect("bash .ci/long", true, "red").prints(t, "all ok")
 }
 
 func TestLongKeepsItsResultsAfterAMistake(t *testing.T) {

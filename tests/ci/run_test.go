@@ -151,6 +151,7 @@ func TestBadArgumentsRunNothing(t *testing.T) {
 	r.expect(".ci/run --help", false, "").prints(t, "--all runs every")
 	r.expect("echo exit 1 >.ci/fuzz && .ci/run", false, "")
 	r.git("checkout", ".")
+	r.expect(".ci/run --all --list", false, "")
 	r.expect("TURN=5 .ci/run", false, "").prints(t, "TURN must be")
 }
 

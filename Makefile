@@ -23,7 +23,7 @@ uninstall: ## remove the installation under PREFIX; configuration and data stay
 check: ## the linters, the API check and all but the slowest tests: run it before every commit
 	@.ci/run quick-lint compat quick-test
 
-race: ## all tests with the race detector, and a broker built with it
+race: ## the tests with the race detector; for the slowest packages too: ci-long STEPS=race
 	.ci/run race
 
 fuzz: ## every fuzz target for FUZZTIME

@@ -192,11 +192,10 @@ apt_install() {
   return 1
 }
 
-# conda COMMAND PACKAGE...: installs the packages from conda-forge for this run, unless COMMAND
-# exists. Sets conda_path to a PATH that has COMMAND.
+# conda COMMAND PACKAGE...: gives this step the packages from conda-forge, unless COMMAND exists.
 conda() {
-  conda_path=$PATH:$work/conda-$1/bin
-  PATH=$conda_path command -v "$1" >/dev/null || conda_install "$@"
+  PATH=$PATH:$work/conda-$1/bin
+  command -v "$1" >/dev/null || conda_install "$@"
 }
 
 # at_least COMMAND VERSION PACKAGE: gives this step the package from conda-forge, unless COMMAND has

@@ -30,7 +30,8 @@ run_long() {
   finished >"$results" || exit
   [ ! -s "$results" ] || echo "continuing after $(wc -l <"$results") steps"
   steps $(remaining) 9>&-
-  if [[ $final != ok || -z $(with_result FAILED)$(with_result skipped) ]]; then # the next run starts anew
+  # A complete run is put aside, so that the next one starts anew.
+  if [[ $final != ok || -z $(with_result FAILED)$(with_result skipped) ]]; then
     cp "$results" "$journal.last" && rm "$journal"
   fi
   finish

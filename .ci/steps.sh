@@ -216,12 +216,12 @@ step_postgres() { # RUNLEVEL keeps the package from starting a server
 
 step_chart() {
   conda kube-apiserver kubernetes-helm kubernetes-server etcd &&
-    limit 10m env PATH="$conda_path" go test -count=1 -tags chart ./tests/chart
+    limit 10m go test -count=1 -tags chart ./tests/chart
 }
 
 step_s3() { # only the long form repeats everything on the second server
   conda weed rclone seaweedfs || return
-  local tests=(limit 30m env PATH="$conda_path" ONCELOG_BROKER="$binary")
+  local tests=(limit 30m env ONCELOG_BROKER="$binary")
   build && "${tests[@]}" S3_SERVER=rclone go test -count=1 -timeout 30m ./tests/bucket \
     -points "$(size 2 100)" -skip '^TestKilled$' &&
     # Each kill verifies the whole bucket, so the time of one run grows with the square of -kills.
@@ -246,7 +246,7 @@ step_suite() {
 }
 
 step_workflows() {
-  conda actionlint actionlint shellcheck && limit 5m env PATH="$conda_path" actionlint
+  conda actionlint actionlint shellcheck && limit 5m actionlint
 }
 
 step_image() { as_root && limit 15m tests/image/run; }

@@ -239,7 +239,7 @@ step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
 
 step_suite() {
   case $1 in
-    apicurio) at_least java 21 openjdk=21 ;;
+    apicurio) second_java ;;
     codecs | rust) at_least cargo 1.85 'rust>=1.85' ;;
     consoles | librdkafka | nestjs | node) nodejs ;;
   esac && suite 2h "$1"
@@ -268,6 +268,13 @@ step_dist() {
 }
 
 jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
+
+# Java 21 comes last in PATH. Maven must run on the machine's Java, which trusts the machine's
+# certificate authorities.
+second_java() {
+  PATH=$PATH:$work/conda-java/bin
+  jdk && { [ -d "$work/conda-java" ] || conda_install java openjdk=21; }
+}
 
 nodejs() { at_least node 20 nodejs=20 && install npm npm; }
 

@@ -1,7 +1,7 @@
 # Apicurio Registry keeps its schemas in Kafka topics: two replicas, Confluent's API, replay after a
 #   kill (1 min)
 need curl jq kcat
-for java in java /usr/lib/jvm/*/bin/java ''; do
+for java in $(type -ap java) /usr/lib/jvm/*/bin/java ''; do
   [ -n "$java" ] || { say "needs Java 21 or newer, on the PATH or in /usr/lib/jvm"; exit 3; }
   [[ $("$java" --version 2>&1) =~ (openjdk|java)\ ([0-9]+) ]] &&
     [ "${BASH_REMATCH[2]}" -ge 21 ] && break

@@ -285,13 +285,14 @@ venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3 python
 build() { limit 10m go build -o "$binary" ./cmd/broker; }
 
 # start_broker starts a broker on free ports unless one runs. Sets broker_pid, bootstrap and http.
+# tests/suites/kgo/suite.sh explains the delivery limit.
 start_broker() {
   [ -z "$broker_pid" ] || return 0
   build || return
   rm -rf "$work/data"
   : >"$work/broker.log"
   "$binary" --set listeners=PLAINTEXT://127.0.0.1:0 --set log.dirs="$work/data" \
-    --set http.listener=127.0.0.1:0 \
+    --set http.listener=127.0.0.1:0 --set group.share.delivery.count.limit=10 \
     --config /dev/null --set node.id=1 --set num.partitions=4 2>"$work/broker.log" &
   broker_pid=$!
   local ready= i

@@ -10,7 +10,9 @@ IssueProduceBrokerTooOldFailsRecords|IssueProduceSyncManualPartitionNegativeDoes
 Client_ProduceLargeMessages|TxnEtl|ShareGroup|ShareGroupETL|ShareGroupAckOnClose
 ShareGroupOffsetsAdmin|SCRAMAuth|SCRAMAuthBadCredentials|OAuthAuth'
 . "$DIR/build.sh"
-broker main num.partitions=4
+# TestShareGroupETL may release a record five times and still expects it. So franz-go runs these
+# tests against Kafka with a delivery limit of 10.
+broker main num.partitions=4 group.share.delivery.count.limit=10
 KGO_SEEDS=$BOOTSTRAP KGO_TEST_RF=$REPLICAS KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-50000} \
   KGO_LOG_LEVEL=${KGO_LOG_LEVEL:-none} \
   "$BUILD/kgo.test" -test.v -test.timeout 550s -test.run "${ONLY:-^Test(${tests//$'\n'/|})\$}" \

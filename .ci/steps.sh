@@ -101,7 +101,10 @@ step_mutant() { limit 30m tests/sim/run --mutants "$1"; }
 step_mutants() { limit 6h tests/sim/run --mutants; }
 
 # Coverage guidance needs another compilation of the whole tree, which a short run does not repay.
-step_fuzz() { limit "$(size 20m 3h)" .ci/fuzz $(size "--unguided 5000x" 500000x) "$@"; }
+# A run of a target takes from microseconds to 30 ms, so the count alone could take hours.
+step_fuzz() {
+  limit "$(size 20m 3h)" .ci/fuzz $(size '--unguided 5000x' '--at-most 2m 500000x') "$@"
+}
 
 step_bit_flips() {
   limit 30m env ONCELOG_FLIPS="$(size 40 1000)" \

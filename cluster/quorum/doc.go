@@ -57,10 +57,10 @@
 //
 // # Concurrency
 //
-// A [Member] is safe for concurrent use. Member.mu and streams.mu are leaves. Close ends its
-// goroutines: one each for elections, changes, raft's events, the status, raft's messages and
-// suspicion; a search for each bootstrap address; a watch, a watch reader and a commit announcer
-// for each peer; and one for each unanswered message of [Member.Confirm].
+// A [Member] is safe for concurrent use. Member.mu, streams.mu and readers.mu are leaves. Close
+// ends its goroutines: one each for elections, changes, raft's events, the status, raft's messages
+// and suspicion; a search for each bootstrap address; a watch, a watch reader and a commit
+// announcer for each peer; and one for each unanswered message of [Member.Confirm].
 //
 // # Files
 //
@@ -68,6 +68,6 @@
 // quorum, and configuration.go and changes.go hold and change its members. peers.go chooses whom to
 // watch. watch.go, pulse.go and verdict.go detect failures, and supervise.go starts elections.
 // transport.go, followers.go, streams.go and offers.go carry raft's messages, snapshot.go adjusts
-// those that overlap a snapshot, and stores.go handles failed writes. recover.go makes a stopped
-// node the only voter.
+// those that overlap a snapshot, readers.go prevents a data race in raft, and stores.go handles
+// failed writes. recover.go makes a stopped node the only voter.
 package quorum

@@ -226,8 +226,7 @@ func (m *Member) openRaft() (err error) {
 		m: m, incoming: make(chan raft.RPC),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: m.streams, Logger: o.Raft.Logger, Timeout: o.RequestTimeout,
-			MaxPool:         maxIdle,
-			MaxRPCsInFlight: 1, // a pipeline would bypass transport.AppendEntries
+			MaxPool: maxIdle,
 		}),
 	}
 	o.Raft.LocalID = serverID(o.NodeID)
@@ -236,6 +235,7 @@ func (m *Member) openRaft() (err error) {
 		<-m.started
 		return m.raft.State() == raft.Leader
 	}
+	log.reconfigures = func(term uint64) { m.transport.readers.exclude(m.config().servers, term) }
 	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m}, o.Snapshots,
 		m.transport)
 	close(m.started)

@@ -56,6 +56,8 @@ type guardedLog struct {
 	disk    *diskwatch.Disk
 	leads   func() bool
 	cut     atomic.Uint64 // the first index of a truncation that no append has followed, or 0
+	// reconfigures is called before the leader of term begins to use a new configuration.
+	reconfigures func(term uint64)
 }
 
 func (g *guardedLog) DeleteRange(lo, hi uint64) error {
@@ -71,7 +73,11 @@ func (g *guardedLog) DeleteRange(lo, hi uint64) error {
 }
 
 func (g *guardedLog) StoreLogs(logs []*raft.Log) error {
-	repeat := logs[0].Index == g.cut.Swap(0) || isConfiguration(logs[0]) && g.leads()
+	repeat := logs[0].Index == g.cut.Swap(0)
+	if isConfiguration(logs[0]) && g.leads() {
+		repeat = true
+		defer g.reconfigures(logs[0].Term)
+	}
 	for {
 		g.disk.Begin(diskwatch.Sync)
 		err := g.disk.End(diskwatch.Sync, g.LogStore.StoreLogs(logs))

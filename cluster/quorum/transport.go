@@ -25,6 +25,7 @@ type transport struct {
 	*raft.NetworkTransport
 	m        *Member
 	incoming chan raft.RPC // unbuffered
+	readers  readers
 }
 
 func (t *transport) Consumer() <-chan raft.RPC { return t.incoming }
@@ -196,6 +197,9 @@ func (t *transport) AppendEntries(
 ) error {
 	m := t.m
 	<-m.started
+	if req.PrevLogEntry > 0 { // a heartbeat comes from another goroutine
+		t.readers.end(id)
+	}
 	// Raft's goroutine for a follower may outlive the term, and go on reading the log. The follower
 	// would store entries of a term that it does not know, which its next start takes for damage.
 	if m.raft.CurrentTerm() > req.Term {
@@ -214,8 +218,8 @@ func (t *transport) AppendEntries(
 		}
 		if err == nil {
 			m.noteProgress(n.ID, req, resp)
-			if now, _ := m.config().node(n.ID); now.raftAddress() != to {
-				t.awaitMainLoop()
+			if resp.Success && len(req.Entries) > 0 {
+				return t.readers.begin(id, req.Term, t.awaitMainLoop)
 			}
 			return nil
 		}
@@ -231,8 +235,17 @@ func (t *transport) AppendEntries(
 	}
 }
 
-// awaitMainLoop blocks until raft has finished its current step. Raft 1.8 reads a follower's entry
-// without its lock after AppendEntries, while that step may be changing the address.
-func (t *transport) awaitMainLoop() {
+// AppendEntriesPipeline declines, because a pipeline would bypass AppendEntries. Raft asks for one
+// whenever a follower has accepted all entries.
+func (t *transport) AppendEntriesPipeline(
+	id raft.ServerID, _ raft.ServerAddress,
+) (raft.AppendPipeline, error) {
+	t.readers.end(id)
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+// awaitMainLoop blocks until raft has finished its current step, or fails if the member is closing.
+func (t *transport) awaitMainLoop() error {
 	t.deliver(t.m.ctx, raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}) // raft rejects it
+	return t.m.ctx.Err()
 }

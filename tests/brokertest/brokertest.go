@@ -192,10 +192,9 @@ func (p *process) watch(stderr io.Reader) {
 	defer close(p.exited)
 	lines := bufio.NewReader(stderr)
 	found := false
-	var races raceFilter
 	for {
 		line, err := lines.ReadString('\n')
-		io.WriteString(&p.log, races.pass(line))
+		io.WriteString(&p.log, line)
 		if !found && strings.Contains(line, readyMark) {
 			found = true
 			p.ready <- line
@@ -204,15 +203,10 @@ func (p *process) watch(stderr io.Reader) {
 			break
 		}
 	}
-	io.WriteString(&p.log, races.held)
 	if !found {
 		close(p.ready)
 	}
 	p.err = p.cmd.Wait()
-	if races.removed && p.cmd.ProcessState.ExitCode() == raceExitCode &&
-		!strings.Contains(p.log.String(), "DATA RACE") {
-		p.err = nil
-	}
 }
 
 const readyMark = "msg=ready "

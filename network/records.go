@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"net"
+	"runtime"
 	"sync"
 )
 
@@ -26,6 +27,11 @@ func newBatchingConn(socket net.Conn, config *tls.Config) *batchingConn {
 }
 
 func (c *batchingConn) Write(b []byte) (n int, err error) {
+	// Go's AES-GCM for amd64 keeps blocks in its stack frame, and is a seventh slower if one
+	// crosses a page. At the depth of a response, one would; see tests/bench/README.md.
+	var padding [512]byte
+	runtime.KeepAlive(&padding)
+
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	for len(b)-n > maxRecordBytes {

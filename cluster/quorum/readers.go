@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxReadWait limits how long a new configuration waits for a reader. One that takes longer has
-// finished, and is sending a snapshot or waiting for the disk.
+// maxReadWait limits how long a new configuration waits for a reader. A goroutine may go on to a
+// snapshot or a slow disk before it calls the transport again. A late read still gets the same id.
 const maxReadWait = 100 * time.Millisecond
 
 // readers prevents a data race in hashicorp/raft 1.8. When a follower has accepted entries, raft's

@@ -31,6 +31,12 @@ func TestAddressChangeWaitsForAReader(t *testing.T) {
 		if took := move("a:1"); took != 0 {
 			t.Errorf("without a reader, the change took %v", took)
 		}
+		r := &leader.transport.readers
+		r.mu.Lock()
+		if r.stored == 0 || r.finished != r.stored {
+			t.Errorf("the follower's goroutine has waited for %d of %d steps", r.finished, r.stored)
+		}
+		r.mu.Unlock()
 		read(leader.raft.CurrentTerm() - 1)
 		if took := move("b:1"); took != 0 {
 			t.Errorf("with a reader of an earlier term, the change took %v", took)
@@ -38,6 +44,29 @@ func TestAddressChangeWaitsForAReader(t *testing.T) {
 		read(leader.raft.CurrentTerm())
 		if took := move("c:1"); took != maxReadWait {
 			t.Errorf("with a reader, the change took %v, want %v", took, maxReadWait)
+		}
+	})
+}
+
+// Raft logs the entry of a follower that has a later term, which the race detector watches.
+func TestLeaderIsDeposedWhileItStoresAnAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		leader := c.start(1, founder)
+		log := c.log
+		follower := c.start(2)
+		term := leader.raft.CurrentTerm()
+		n, _ := leader.config().node(2)
+		n.Address = "a:1"
+		log.delay.Store(int64(time.Second))
+		leader.raft.AddNonvoter(serverID(2), n.raftAddress(), 0, 0)
+		follower.transport.deliver(t.Context(), raft.RPC{
+			Command:  &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: term + 1},
+			RespChan: make(chan raft.RPCResponse, 1),
+		})
+		time.Sleep(2 * time.Second)
+		if leader.Leads(term) {
+			t.Error("the leader has ignored the later term")
 		}
 	})
 }

@@ -197,13 +197,13 @@ func (t *transport) AppendEntries(
 ) error {
 	m := t.m
 	<-m.started
-	if req.PrevLogEntry > 0 { // a heartbeat comes from another goroutine
-		t.readers.end(id)
-	}
 	// Raft's goroutine for a follower may outlive the term, and go on reading the log. The follower
 	// would store entries of a term that it does not know, which its next start takes for damage.
 	if m.raft.CurrentTerm() > req.Term {
 		return raft.ErrLeadershipLost
+	}
+	if req.PrevLogEntry > 0 { // a heartbeat comes from another goroutine
+		t.readers.end(id)
 	}
 	n, _ := parseAddress(to)
 	if m.isRedundant(n.ID, req) {
@@ -218,10 +218,7 @@ func (t *transport) AppendEntries(
 		}
 		if err == nil {
 			m.noteProgress(n.ID, req, resp)
-			if resp.Success && len(req.Entries) > 0 {
-				return t.readers.begin(id, req.Term, t.awaitMainLoop)
-			}
-			return nil
+			return t.beforeRead(id, req, resp)
 		}
 		if now, _ := m.config().node(n.ID); !m.Leads(req.Term) || now.directory != n.directory {
 			return err
@@ -233,6 +230,21 @@ func (t *transport) AppendEntries(
 			return err
 		}
 	}
+}
+
+// beforeRead delays an answer after which raft reads the follower's entry; see [readers].
+func (t *transport) beforeRead(
+	id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	switch {
+	case resp.Term > req.Term:
+		return t.awaitMainLoop() // raft logs the entry, and steps down
+	case !resp.Success || len(req.Entries) == 0:
+		return nil
+	case t.m.raft.CurrentTerm() > req.Term:
+		return raft.ErrLeadershipLost // the read would replace that of a later term's goroutine
+	}
+	return t.readers.begin(id, req.Term, t.awaitMainLoop)
 }
 
 // AppendEntriesPipeline declines, because a pipeline would bypass AppendEntries. Raft asks for one

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 
@@ -14,9 +13,6 @@ import (
 	"oncelog/internal/prose"
 	"oncelog/protocol"
 )
-
-// producerIDBlock is the number of producer ids that a broker is allocated at a time.
-const producerIDBlock = 1000
 
 func brokerName(id int32) string { return strconv.Itoa(int(id)) }
 
@@ -100,41 +96,6 @@ func (d *decider) register(r Registration) ([]record, error) {
 		records = append(records, d.enableFeatures(nil)...)
 	}
 	return records, nil
-}
-
-// AllocateProducerIDs allocates n ids starting at first. No id is ever allocated twice.
-func (c *Controller) AllocateProducerIDs(
-	ctx context.Context, brokerID int32, brokerEpoch int64,
-) (first int64, n int32, err error) {
-	var block int64
-	err = c.proposeOrReject(ctx, func(d *decider) (records []record, err error) {
-		block, records, err = d.allocateProducerIDs(brokerID, brokerEpoch)
-		return records, err
-	})
-	if err != nil {
-		return 0, 0, err
-	}
-	return block, producerIDBlock, nil
-}
-
-// allocateProducerIDs reserves the next block of ids for a broker. The record must be committed
-// before any of the ids is used.
-func (d *decider) allocateProducerIDs(
-	brokerID int32, brokerEpoch int64,
-) (first int64, records []record, err error) {
-	b := d.im.Broker(brokerID)
-	switch {
-	case b == nil:
-		return 0, nil, kerr.BrokerIDNotRegistered
-	case b.Epoch != brokerEpoch:
-		return 0, nil, kerr.StaleBrokerEpoch
-	}
-	first = d.im.nextProducerID
-	if first > math.MaxInt64-producerIDBlock {
-		return 0, nil, reject(kerr.UnknownServerError, "Exhausted all producerIds as the next "+
-			"block's end producerId has exceeded the int64 type limit")
-	}
-	return first, []record{producerIDsRecord{brokerID, brokerEpoch, first + producerIDBlock}}, nil
 }
 
 // Unregister handles an UnregisterBroker request.

@@ -144,6 +144,8 @@ type Controller struct {
 	tokenLimitLogged time.Time
 	sessions         sessions
 	fullAt           time.Time // when a write last found no room
+
+	inheritedProducerID int64 // see decider
 }
 
 // voting is the part of a controller that differs between a single node and a member of a cluster.
@@ -258,6 +260,7 @@ func (c *Controller) publishLeader(id int32) {
 // lead processes proposals until ctx is done, a write fails or another node leads. The outcome of a
 // failed write is unknown until the next barrier.
 func (c *Controller) lead(ctx context.Context, term uint64, duties *duties) error {
+	c.inheritedProducerID = c.Image().nextProducerID
 	var sweep <-chan time.Time
 	for {
 		if sweep == nil {
@@ -314,6 +317,7 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	d := decider{
 		im: c.Image(), static: c.options.Config, nodeID: c.options.NodeID, newID: newTopicID,
 		checkConfig: c.options.CheckConfig, index: int64(c.raft.LastIndex()) + 1,
+		now: start, inheritedProducerID: c.inheritedProducerID,
 	}
 	c.voting.prepare(&d)
 	var all []record

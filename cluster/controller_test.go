@@ -108,6 +108,7 @@ func TestRestartPreservesImage(t *testing.T) {
 	before := describe(c.Image())
 	mustClose(t, c)
 
+	started := time.Now()
 	c = mustOpen(t, Options{Dir: dir})
 	if got := describe(c.Image()); got != before {
 		t.Fatalf("before:\n%safter:\n%s", before, got)
@@ -123,8 +124,13 @@ func TestRestartPreservesImage(t *testing.T) {
 	if !errors.Is(err, kerr.StaleBrokerEpoch) {
 		t.Errorf("allocation with a stale broker epoch: %v", err)
 	}
-	if first, _, err := c.AllocateProducerIDs(t.Context(), 1, again); err != nil || first != 1000 {
+	first, _, err = c.AllocateProducerIDs(t.Context(), 1, again)
+	if err != nil || first < started.UnixMicro()/16 || first > time.Now().UnixMicro()/16 {
 		t.Errorf("producer ids from %d: %v", first, err)
+	}
+	next, _, err := c.AllocateProducerIDs(t.Context(), 1, again)
+	if err != nil || next != first+1000 {
+		t.Errorf("producer ids from %d follow %d: %v", next, first, err)
 	}
 	mustClose(t, c)
 	_, err = Open(Options{

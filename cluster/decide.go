@@ -23,6 +23,10 @@ type decider struct {
 	clustered bool  // the node is a member of a cluster
 	index     int64 // raft index of the entry that is being decided; 0 means im.Index+1
 
+	now time.Time
+	// inheritedProducerID is the next producer id as this controller found it when it was elected.
+	inheritedProducerID int64
+
 	sessions *sessions // nil on a single node
 	suspects []quorum.Suspect
 	outdated []int32 // the running nodes whose release is below quorum.Level
@@ -30,7 +34,6 @@ type decider struct {
 	brokerVoters []int32
 
 	// Only a member of a cluster has these.
-	now     time.Time
 	members func() []quorum.Node
 	running func(id int32) bool
 	below   func(level int16) []int32 // the running nodes whose release is below a level

@@ -115,7 +115,6 @@ func (c memberVoter) prepare(d *decider) {
 	d.suspects = c.member.Suspects()
 	d.outdated = c.member.Outdated()
 	d.brokerVoters = c.member.BrokerVoters()
-	d.now = time.Now()
 	d.members = c.member.Nodes
 	d.below = c.member.Below
 	d.running = func(id int32) bool { return c.member.Peer(id).Reachable }

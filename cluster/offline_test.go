@@ -152,8 +152,7 @@ func TestAdopt(t *testing.T) {
 	if got := im.Config(kmsg.ConfigResourceTypeTopic, "x.y"); got["cleanup.policy"] != "compact" {
 		t.Error(got)
 	}
-	first, _, err := c.AllocateProducerIDs(t.Context(), 1, im.Broker(1).Epoch)
-	if err != nil || first != 2000 {
-		t.Error(first, err)
+	if next := im.NextProducerID(); next != 2000 {
+		t.Errorf("the next producer id is %d", next)
 	}
 }

@@ -342,7 +342,7 @@ func TestRestartRaisesEpochs(t *testing.T) {
 		ids = append(ids, do(c, kmsg.NewPtrInitProducerIDRequest()).ProducerID)
 		stop()
 	}
-	if !slices.Equal(ids, []int64{0, 1000, 2000}) {
+	if ids[0] != 0 || ids[1] < ids[0]+1000 || ids[2] < ids[1]+1000 {
 		t.Errorf("producer ids %v", ids)
 	}
 }

@@ -42,10 +42,11 @@ type view struct {
 	running  map[int32]*status
 	caughtUp func(id int32) bool
 	address  func(id int32) string
+	vacant   func(old Node, successor *status) bool
 }
 
 // next returns the change that the running nodes need most. If there is none, waiting reports
-// whether one becomes possible when a node has caught up.
+// whether one becomes possible when a node has caught up, or its predecessor is gone.
 func (v *view) next() (_ *change, waiting bool) {
 	for _, n := range v.config.nodes {
 		if described := v.describe(n); described != n || n.single {
@@ -65,9 +66,13 @@ func (v *view) next() (_ *change, waiting bool) {
 		case !known:
 		case n.directory != s.Directory:
 			// Raft would keep the progress of the old disk under the same id.
-			if !n.Voter || v.dynamic && s.AutoJoin && v.checkRemoval(id) == nil {
+			if n.Voter && !(v.dynamic && s.AutoJoin && v.checkRemoval(id) == nil) {
+				continue
+			}
+			if v.vacant(n, s) {
 				return &change{node: n, remove: true, event: "a node has a new disk"}, false
 			}
+			waiting = true
 		case !n.Voter && v.dynamic && s.AutoJoin && !s.offers():
 			n.Voter = true
 			waiting = true
@@ -119,7 +124,7 @@ func (m *Member) view() *view {
 	own := m.status()
 	committed := m.raft.CommitIndex()
 	v := &view{
-		config: m.config(), listed: m.self.Voters, address: m.Address,
+		config: m.config(), listed: m.self.Voters, address: m.Address, vacant: m.isVacant,
 		dynamic: own.Dynamic || len(m.self.Voters) == 0, running: map[int32]*status{},
 		caughtUp: func(id int32) bool {
 			p := m.Progress(id)

@@ -143,10 +143,17 @@ func (m *Member) votes() bool {
 	return n.Voter && n.directory == m.self.Directory
 }
 
-// mayLead reports whether this node may campaign. Other nodes need a leader's controller listener.
-// A closing node may hold a configuration that guardedLog has given up on.
+// canLead reports whether this node is a voter that the others can follow. They need its controller
+// listener.
+func (m *Member) canLead() bool {
+	return m.votes() && (m.opts.Address != "" || len(m.config().voters) == 1)
+}
+
+// mayLead reports whether this node may campaign now; see history.go. A closing node may hold a
+// configuration that guardedLog has given up on.
 func (m *Member) mayLead() bool {
-	return m.ctx.Err() == nil && m.votes() && (m.opts.Address != "" || len(m.config().voters) == 1)
+	return m.ctx.Err() == nil && m.canLead() && m.hasHeardAll() && m.expulsion() == nil &&
+		!m.isBehind()
 }
 
 // Dynamic reports whether the voters change by request (KIP-853), and not with the settings.

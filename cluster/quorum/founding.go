@@ -83,6 +83,9 @@ func (m *Member) noteContact(i int, c contact) {
 	defer m.mu.Unlock()
 	before := m.contacts[i]
 	m.contacts[i] = c
+	if isExpulsion(c.err) {
+		m.expelled = c.err
+	}
 	if c.incarnation == before.incarnation && (c.err == nil) == (before.err == nil) {
 		if _, refused := c.err.(refusal); !refused {
 			return

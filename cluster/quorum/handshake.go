@@ -41,42 +41,9 @@ type hello struct {
 	Directory protocol.UUID `json:"directory,omitzero"`
 	// Offer lets the callee use the stream later, to call a node without a controller listener.
 	Offer bool `json:"offer,omitempty"`
-	// Probe asks for status.End, and for nothing else.
+	// Probe asks for status.End and status.Lacks, and for nothing else.
 	Probe bool `json:"probe,omitempty"`
 }
-
-// A status describes the node that sends it.
-type status struct {
-	identity
-	Incarnation protocol.UUID `json:"incarnation"` // of the process
-	ClusterID   string        `json:"clusterId"`   // empty until it is known
-	Leader      int32         `json:"leader"`      // -1 if none is known
-	// Members are the voters in raft's configuration. There are none before the node has joined.
-	Members map[int32]protocol.UUID `json:"members"`
-	Refusal string                  `json:"refusal,omitempty"`
-	Pulse   *pulse                  `json:"pulse,omitempty"` // nil from earlier releases
-	// Campaign is the last term for which it has taken its turn. It is sent before that is stored.
-	Campaign uint64 `json:"campaign,omitempty"`
-
-	// Releases before level 1 send none of the other fields. Most are explained in Options.
-	Level          int16            `json:"level,omitempty"`
-	Retry          bool             `json:"retry,omitempty"` // the refusal will pass
-	Dynamic        bool             `json:"dynamic,omitempty"`
-	Addresses      map[int32]string `json:"addresses,omitempty"` // of the Members
-	Founders       []int32          `json:"founders,omitempty"`  // until it has joined
-	Address        string           `json:"address,omitempty"`
-	BrokerAddress  string           `json:"brokerAddress,omitempty"`
-	DirectoryID    protocol.UUID    `json:"directoryId,omitzero"`
-	ControllerOnly bool             `json:"controllerOnly,omitempty"`
-	AutoJoin       bool             `json:"autoJoin,omitempty"`
-	End            *Position        `json:"end,omitempty"`
-}
-
-// joined reports whether the node belongs to a quorum.
-func (s *status) joined() bool { return len(s.Members) > 0 || !s.Origin.IsZero() }
-
-// offers reports whether the node can be reached only through the streams that it offers.
-func (s *status) offers() bool { return s.Level > 0 && s.Address == "" }
 
 // A refusal is a peer's reason for closing a stream.
 type refusal string
@@ -119,7 +86,7 @@ func (s *status) refusalOf(h *hello, known Node, running *status) (reason string
 		return reason, false
 	}
 	const used = "node id %d is used by a running node: give each node its own node.id"
-	other := !running.Incarnation.IsZero() && running.Incarnation != from.Incarnation
+	other := from.rivals(running)
 	// For raft, the caller's configuration may be newer than that of s.
 	replaced := h.Directory.IsZero() && !known.directory.IsZero() &&
 		known.directory != from.Directory
@@ -127,8 +94,8 @@ func (s *status) refusalOf(h *hello, known Node, running *status) (reason string
 	case from.NodeID == s.NodeID && from.Incarnation != s.Incarnation,
 		replaced && running.Directory == known.directory:
 		return fmt.Sprintf(used, from.NodeID), false
-	case other && from.Level > 0 && running.Level > 0 &&
-		(from.offers() || from.Address != running.Address):
+	case other && (from.Directory == running.Directory || from.offers() ||
+		from.Address != running.Address):
 		return fmt.Sprintf(used, from.NodeID), true // unless that one has lost its power
 	case replaced && known.Voter && !s.Dynamic && s.listed():
 		return fmt.Sprintf("node %d has lost the disk with which it joined: bring that back, "+
@@ -190,6 +157,7 @@ func (m *Member) open(
 	disarm := context.AfterFunc(ctx, func() { socket.Close() })
 	h.Version = handshakeVersion
 	h.From = m.status()
+	h.From.Seen = m.sightingOf(h.To)
 	_, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h))
 	if err == nil {
 		err = readMessage(conn, &peer)
@@ -198,6 +166,9 @@ func (m *Member) open(
 		err = errNoAnswer
 	} else if err == nil {
 		err = peer.refused(&h)
+	}
+	if err == nil {
+		err = m.checkSighting(peer.Seen)
 	}
 	if err != nil {
 		conn.Close()
@@ -219,8 +190,12 @@ func (s *status) refused(h *hello) error {
 		(h.To == anyNode || h.From.offers()):
 		return fmt.Errorf("node %d runs an earlier release, which admits no node: upgrade it",
 			s.NodeID)
+	case s.InUse:
+		return inUse(s.Refusal)
 	case s.Retry:
 		return errors.New(s.Refusal)
+	case refusal(s.Refusal) == ErrRemoved && isGivenUp(s.GivenUp, h.From.Directory):
+		return ErrGivenUp
 	}
 	return refusal(s.Refusal)
 }
@@ -281,35 +256,67 @@ func (m *Member) answer(h *hello, denied error) status {
 	if denied != nil {
 		return denial(denied)
 	}
-	if m.opts.Retired(h.From.Directory) {
-		return denial(ErrRemoved)
-	}
-	known, _ := m.config().node(h.From.NodeID)
-	running, err := m.watched(h.From.NodeID)
-	if err != nil {
-		running = status{}
+	if isGivenUp(h.From.GivenUp, m.self.Directory) {
+		m.noteExpulsion(ErrGivenUp)
 	}
 	own := m.status()
+	if m.opts.Retired(h.From.Directory) || isGivenUp(own.GivenUp, h.From.Directory) {
+		removed := denial(ErrRemoved)
+		removed.GivenUp = own.GivenUp
+		return removed
+	}
 	if h.Probe {
 		own.End = m.position()
+		own.Lacks = m.lacks(h.From.Applied)
 		own.Refusal = "a probe ends here"
 		own.Retry = true
 		return own
 	}
-	own.Refusal, own.Retry = own.refusalOf(h, known, &running)
-	if own.Refusal != "" && !running.Directory.IsZero() && running.Directory != h.From.Directory {
-		own.Retry = own.Retry || !m.outlives(&h.From)
+	if why := m.expulsionOf(&h.From); why != nil {
+		return denial(why)
 	}
-	if own.Refusal != "" || h.Directory.IsZero() || m.joined.Load() && own.joined() {
+	m.examine(h, &own)
+	if own.Refusal != "" {
 		return own
 	}
-	if err := m.join(h.From.Origin); err != nil {
+	own.Seen = m.sightingOf(h.From.NodeID)
+	err := m.checkSighting(h.From.Seen)
+	own.WentBack = m.WentBack()
+	joins := !h.Directory.IsZero() && !(m.joined.Load() && own.joined())
+	if err == nil && joins {
+		err = m.join(h.From.Origin)
+	}
+	if err != nil {
 		own.Refusal = err.Error()
 		own.Retry = true
-	} else if *m.origin.Load() != h.From.Origin {
+	} else if joins && *m.origin.Load() != h.From.Origin {
 		own.Refusal = "it has joined another quorum"
 	}
 	return own
+}
+
+// examine puts the reason why h is refused, if there is one, into this node's status own.
+func (m *Member) examine(h *hello, own *status) {
+	from := &h.From
+	known, _ := m.config().node(from.NodeID)
+	running, err := m.watched(from.NodeID)
+	if err != nil {
+		running = status{}
+	}
+	own.Refusal, own.Retry = own.refusalOf(h, known, &running)
+	switch {
+	case own.Refusal == "":
+	case own.Retry && running.Directory == from.Directory:
+		own.InUse = true
+		m.challenge(from)
+	case m.supplants(h) && m.yields():
+		own.Retry = true
+		m.noteExpulsion(ErrSecondCluster)
+	case m.supplants(h):
+		m.noteDispute(Foreign, from)
+	case !running.Directory.IsZero() && running.Directory != from.Directory:
+		own.Retry = own.Retry || !m.outlives(from)
+	}
 }
 
 // outlives reports whether the watched process with the id of rival has shown that it runs since

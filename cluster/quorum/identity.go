@@ -100,6 +100,7 @@ func (m *Member) join(origin protocol.UUID) error {
 	err := m.opts.Joining()
 	if err == nil && origin != *m.origin.Load() {
 		err = id.store(m.opts.Stable)
+		m.noteFounding()
 	}
 	if err == nil {
 		m.origin.Store(&origin)

@@ -58,6 +58,9 @@ type Options struct {
 	Retired func(directory protocol.UUID) bool
 	// Barred reports whether the leader must give a node no vote. The default is Retired.
 	Barred func(Node) bool
+	// CheckVacant, if not nil, returns an error if a member may still run, although a node with its
+	// id and another disk has called from the addresses of successor.
+	CheckVacant func(ctx context.Context, old Node, successor []string) error
 
 	Membership
 }
@@ -94,12 +97,17 @@ type Member struct {
 	self        identity // with the voters of the settings, and without the origin
 	incarnation protocol.UUID
 	opened      time.Time
+	openedAt    uint64 // the last index of the log at that time
+	memory      *memory
+	heardAll    atomic.Bool // see hasHeardAll
+	wentBack    atomic.Bool // this process has set or cleared remembered.WentBack
 	raft        *raft.Raft
 	transport   *transport
 	streams     *streams
 	outranked   chan uint64   // capacity 1; the term of a candidate with a shorter log
 	changing    chan struct{} // capacity 1; held during a change of the configuration
 	campaign    atomic.Uint64 // the last term for which this node has taken its turn
+	passed      atomic.Uint64 // see status.Passed
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	disk        diskwatch.Disk // of the stores
@@ -118,7 +126,8 @@ type Member struct {
 	running  sync.WaitGroup // added to only until ctx is canceled
 	peers    map[int32]*peer
 	contacts []contact     // parallel to opts.Bootstrap
-	removed  bool          // a peer has answered with ErrRemoved
+	expelled error         // see isExpulsion
+	disputes []dispute     // oldest first
 	founders []int32       // set at most once
 	lostTerm uint64        // its leader has ended or is isolated, and supervise has not seen that
 	changed  chan struct{} // closed and replaced by notify
@@ -177,6 +186,7 @@ func Open(o Options) (*Member, error) {
 		outranked: make(chan uint64, 1), changing: make(chan struct{}, 1),
 		warnings: loglimit.Limiter{Window: time.Minute}, changed: make(chan struct{}),
 		peers: map[int32]*peer{}, contacts: make([]contact, len(o.Bootstrap)), founders: o.Founders,
+		memory: loadMemory(o.Stable),
 	}
 	m.disk.Name = "its metadata directory"
 	m.assessment.Store(new(assessment))
@@ -191,7 +201,7 @@ func Open(o Options) (*Member, error) {
 	if err := m.checkStored(stored); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
-	if m.votes() && !m.mayLead() {
+	if m.votes() && !m.canLead() {
 		o.Logger.Warn(fmt.Sprintf("this node is a voter, but cannot lead without a controller "+
 			`listener: give it the role controller, or run "broker cluster remove-voter %d"`,
 			o.NodeID))
@@ -202,6 +212,11 @@ func Open(o Options) (*Member, error) {
 	m.spawn(m.publish)
 	m.spawn(m.supervise)
 	m.spawn(m.reconfigure)
+	m.spawn(m.judge)
+	m.spawn(m.remember)
+	if o.DialAddress != nil {
+		m.spawn(m.callGivenUp)
+	}
 	if o.SuspicionTimeout > 0 {
 		m.spawn(m.monitor)
 	}
@@ -218,7 +233,11 @@ func (m *Member) openRaft() (err error) {
 		accepted: make(chan net.Conn), closed: make(chan struct{}), open: map[*stream]struct{}{},
 		dial: func(to int32, directory protocol.UUID) (net.Conn, error) {
 			<-m.started
-			conn, _, err := m.call(m.ctx, hello{To: to, Directory: directory})
+			conn, s, err := m.call(m.ctx, hello{To: to, Directory: directory})
+			if err == nil && m.lacks(s.Applied) {
+				conn.Close()
+				return nil, errOtherHistory
+			}
 			return conn, err
 		},
 	}
@@ -236,8 +255,11 @@ func (m *Member) openRaft() (err error) {
 		return m.raft.State() == raft.Leader
 	}
 	log.reconfigures = func(term uint64) { m.transport.readers.exclude(m.config().servers, term) }
-	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m}, o.Snapshots,
-		m.transport)
+	m.raft, err = raft.NewRaft(o.Raft, notingMachine{o.Machine, m.memory}, log,
+		guardedStable{o.Stable, m}, o.Snapshots, m.transport)
+	if err == nil {
+		m.openedAt = m.raft.LastIndex()
+	}
 	close(m.started)
 	if err != nil {
 		m.cancel()
@@ -254,6 +276,7 @@ func (m *Member) Close() error {
 	defer func() { <-m.changing }()
 	err := m.raft.Shutdown().Error()
 	m.running.Wait()
+	_ = m.memory.store() // an earlier entry is committed too
 	return errors.Join(err, m.transport.Close())
 }
 
@@ -432,32 +455,4 @@ func (m *Member) resign() (exhausted bool) {
 		}
 	}
 	return exhausted
-}
-
-func (m *Member) status() status {
-	o := &m.opts
-	c := m.config()
-	s := status{
-		identity: m.self, Incarnation: m.incarnation, ClusterID: o.ClusterID(), Leader: m.Leader(),
-		Members: map[int32]protocol.UUID{}, Pulse: m.assessment.Load().pulse,
-		Campaign: m.campaign.Load(), Level: BucketLevel, Dynamic: c.dynamic || o.Dynamic(),
-		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
-		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
-	}
-	s.Origin = *m.origin.Load()
-	if s.offers() {
-		s.BrokerAddress = o.BrokerAddress
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, n := range c.nodes {
-		if n.Voter {
-			s.Members[n.ID] = n.directory
-			s.Addresses[n.ID] = m.claimedAddressLocked(n.ID)
-		}
-	}
-	if len(c.nodes) == 0 {
-		s.Founders = m.founders
-	}
-	return s
 }

@@ -30,6 +30,9 @@ type peer struct {
 	remembers    bool               // when it last called, it knew this node with another disk
 	rival        protocol.UUID      // the latest process that was refused its id
 	rivalSince   uint64             // the value of received at its first call
+	challenging  bool               // a probe of the watched process is running
+	expelled     expulsion          // the latest
+	vacancy      vacancy
 	progress     Progress
 	acknowledged commit // it has this leader's whole log, and knows that all of it is committed
 }

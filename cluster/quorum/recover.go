@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -52,14 +52,16 @@ type Stopped struct {
 	Nodes []Node // with their addresses
 	End   Position
 
-	opts Options
-	self identity
+	opts   Options
+	self   identity
+	memory *memory
+	base   Position // the end of its snapshot
 }
 
 // ReadStopped applies the whole log to o.Machine, whether or not it is committed. It needs the
 // Options up to Snapshots, and Address and DialAddress.
 func ReadStopped(o Options) (*Stopped, error) {
-	s := &Stopped{opts: o}
+	s := &Stopped{opts: o, memory: loadMemory(o.Stable)}
 	joined, err := raft.HasExistingState(o.Log, o.Stable, o.Snapshots)
 	if err != nil {
 		return nil, err
@@ -102,6 +104,7 @@ func (s *Stopped) replay() (c raft.Configuration, err error) {
 		}
 		c = meta.Configuration
 		s.End = Position{meta.Term, meta.Index}
+		s.base = s.End
 		if s.End.overrules(o.Log) {
 			return c, nil
 		}
@@ -123,22 +126,53 @@ func (s *Stopped) replay() (c raft.Configuration, err error) {
 	return c, err
 }
 
-// Ask returns the end of a running node's log, and the leader that it knows or -1. It fails unless
-// the node answers with the disk that the quorum knows.
+func (s *Stopped) lacks(e entryID) bool {
+	return lacks(s.opts.Log, func() Position { return s.base }, e)
+}
+
+// Stuck reports whether this node has found that it lacks an entry which another has applied.
+func (s *Stopped) Stuck() bool {
+	g := s.memory.gap()
+	return g != nil && s.lacks(g.Entry)
+}
+
+// BrokerAddress is like [Member.BrokerAddress].
+func (s *Stopped) BrokerAddress(id int32) string { return s.memory.get().Seen[id].Broker }
+
+// An Answer describes a running node.
+type Answer struct {
+	End    Position // of its log
+	Leader int32    // -1 if it knows none
+	Lacks  bool     // its log lacks an entry that the stopped node has applied
+	Ahead  bool     // it has applied an entry that the stopped node's log lacks
+	Stuck  bool     // see Stopped.Stuck
+}
+
+// Forked reports whether the two nodes have different histories.
+func (a Answer) Forked() bool { return a.Lacks && a.Ahead }
+
+// Ask returns two fields of the answer to Inquire.
 func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, err error) {
+	a, err := s.Inquire(ctx, n)
+	return a.End, a.Leader, err
+}
+
+// Inquire asks a running node. It fails unless the node answers with the disk that the quorum
+// knows.
+func (s *Stopped) Inquire(ctx context.Context, n Node) (Answer, error) {
+	none := Answer{Leader: -1}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	var conn net.Conn
-	conn, err = s.opts.DialAddress(ctx, n.Address)
+	conn, err := s.opts.DialAddress(ctx, n.Address)
 	if err != nil {
-		return end, -1, err
+		return none, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	// An earlier release takes this for an offer, which it drops.
 	h := hello{Version: handshakeVersion, To: n.ID, Offer: true, Probe: true, From: status{
 		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: BucketLevel,
-		Dynamic: true, Address: s.opts.Address,
+		Dynamic: true, Address: s.opts.Address, Applied: s.memory.applied(),
 	}}
 	var peer status
 	_, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h))
@@ -147,18 +181,18 @@ func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, 
 	}
 	switch {
 	case err != nil:
-		return end, -1, err
+		return none, err
 	case peer.NodeID < 0:
-		return end, -1, refusal(peer.Refusal)
+		return none, refusal(peer.Refusal)
 	case peer.NodeID != n.ID || peer.Directory != n.directory:
-		return end, -1, errors.New("a node with another disk answers there")
+		return none, errors.New("a node with another disk answers there")
 	case peer.End == nil:
-		return end, -1, refusal(fmt.Sprintf("node %d runs an earlier release: upgrade it", n.ID))
+		return none, refusal(fmt.Sprintf("node %d runs an earlier release: upgrade it", n.ID))
 	}
-	return *peer.End, peer.Leader, nil
+	return Answer{*peer.End, peer.Leader, peer.Lacks, s.lacks(peer.Applied), peer.Gap != nil}, nil
 }
 
-// IsRefusal reports whether an error of Ask is from a node that runs.
+// IsRefusal reports whether an error of Inquire is from a node that runs.
 func IsRefusal(err error) bool { return errors.As(err, new(refusal)) }
 
 // Recover makes this node the only voter, and forgets the lost nodes. state returns the snapshot
@@ -193,6 +227,9 @@ func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
 	if err := sink.Close(); err != nil {
 		return err
 	}
+	if err := s.rememberRecovery(lost, Position{term, index}); err != nil {
+		return err
+	}
 	first, err1 := o.Log.FirstIndex()
 	last, err2 := o.Log.LastIndex()
 	err = errors.Join(err1, err2)
@@ -200,4 +237,21 @@ func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
 		err = o.Log.DeleteRange(first, last)
 	}
 	return err
+}
+
+// rememberRecovery stores what the other nodes must learn: that this history replaces theirs, and
+// which voters it has given up.
+func (s *Stopped) rememberRecovery(lost []int32, end Position) error {
+	s.memory.update(func(r *remembered) bool {
+		r.Applied = entryID{Position: end}
+		r.Gap = nil
+		for _, n := range s.Nodes {
+			if slices.Contains(lost, n.ID) && n.Address != "" {
+				g := givenUp{n.ID, n.directory, n.Address, time.Now().Add(givenUpPeriod)}
+				r.GivenUp = append(r.GivenUp[max(0, len(r.GivenUp)+1-maxGivenUp):], g)
+			}
+		}
+		return true
+	})
+	return s.memory.store()
 }

@@ -32,6 +32,7 @@ func (m *Member) supervise() {
 	lostLeader := int32(-1) // an entry of that one may still have been on its way
 	fresh := true           // no leader has been seen and no election started
 	joined := false         // a leader has been seen
+	late := time.After(startWait)
 	for {
 		changed := m.Changed()
 		m.updatePeers()
@@ -40,10 +41,11 @@ func (m *Member) supervise() {
 			fresh = false
 			joined = true
 			report = nil
+			m.heardAll.Store(true)
 		} else if report == nil {
 			report = time.After(firstReport)
 		}
-		if err := m.refused(); err == ErrRemoved || err != nil && !joined {
+		if err := m.refused(); isExpulsion(err) || err != nil && !joined {
 			m.fail(err)
 			return
 		}
@@ -65,6 +67,7 @@ func (m *Member) supervise() {
 		}
 		select {
 		case <-changed:
+		case <-late:
 		case <-form:
 			m.bootstrap()
 		case term = <-m.outranked:
@@ -92,8 +95,8 @@ func (m *Member) supervise() {
 // that it cannot follow a majority. Until it knows the voters, all bootstrap servers must refuse.
 func (m *Member) refused() error {
 	var refusals []error
-	if m.wasRemoved() {
-		return ErrRemoved
+	if why := m.expulsion(); why != nil {
+		return why
 	}
 	voters := m.Voters()
 	for _, id := range voters {
@@ -124,13 +127,26 @@ func (m *Member) refused() error {
 	return first
 }
 
-// wasRemoved reports whether any node has answered so, which it has read in a committed entry. The
-// voters that this node knows may be gone, or may have admitted it before they knew.
-func (m *Member) wasRemoved() bool {
+// isExpulsion reports whether one node's word that this one must stop is enough. That node has
+// proof, such as a committed entry. The voters that this node knows may be gone, or may have
+// admitted it before they knew.
+func isExpulsion(err error) bool {
+	return slices.Contains([]error{ErrRemoved, ErrGivenUp, ErrClone, ErrForked, ErrSecondCluster},
+		err)
+}
+
+// expulsion returns why this node must stop, or nil.
+func (m *Member) expulsion() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.removed ||
-		slices.ContainsFunc(m.contacts, func(c contact) bool { return c.err == ErrRemoved })
+	return m.expelled
+}
+
+func (m *Member) noteExpulsion(why error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.expelled = why
+	m.notifyLocked()
 }
 
 // forgetStaleLeader makes a candidate forget a leader that no longer says that it leads. After
@@ -179,7 +195,14 @@ func (m *Member) rank(lost int32) (n int) {
 // takeTurn starts an election, unless this node is faulty or another voter has started one after
 // term. With a slow disk, that voter's vote request can take longer than a turn to arrive.
 func (m *Member) takeTurn(term uint64) {
-	if m.assessment.Load().selfFault || !m.mayLead() {
+	if m.assessment.Load().selfFault {
+		return
+	}
+	if !m.mayLead() {
+		if m.openGap() != nil {
+			m.passed.Store(term) // the voter that has more may not have noticed the loss
+			m.notify()
+		}
 		return
 	}
 	for _, id := range m.config().voters {
@@ -236,7 +259,10 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 		hint = "to run alone, remove controller.quorum.voters and " +
 			"controller.quorum.bootstrap.servers"
 	}
-	switch {
+	switch g := m.stuckOn(); {
+	case g != nil && m.votes():
+		m.opts.Logger.Error("waiting, because " + g.advice())
+		return reportInterval
 	case m.isSuperseded():
 		m.opts.Logger.Warn(fmt.Sprintf("waiting, because voter %d has another disk: bring that "+
 			`back, or run "broker cluster replace %[1]d"`, m.self.NodeID))

@@ -81,7 +81,7 @@ func (m *Member) watched(id int32) (status, error) {
 // watch follows the status of a node until ctx is done. Watching this node's own address reveals a
 // second process with the same node id.
 func (m *Member) watch(ctx context.Context, p *peer) {
-	for pause := minRedial; ; pause = min(2*pause, maxRedial) {
+	for pause := minRedial; ; pause = min(2*pause, m.maxRedial()) {
 		began := time.Now()
 		conn, s, err := m.call(ctx, hello{To: p.id})
 		if err == nil {
@@ -108,6 +108,15 @@ func (m *Member) watch(ctx context.Context, p *peer) {
 			return
 		}
 	}
+}
+
+// maxRedial is short while a node that the voters cannot dial has no leader. A starting voter waits
+// for its call; see hasHeardAll.
+func (m *Member) maxRedial() time.Duration {
+	if m.opts.Address == "" && m.Leader() < 0 {
+		return maxRedial / 5
+	}
+	return maxRedial
 }
 
 // follow notes s and the statuses that follow it on conn, until that fails.
@@ -145,13 +154,19 @@ func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Con
 		return
 	}
 	before := p.watch
-	m.removed = m.removed || err == ErrRemoved
+	if isExpulsion(err) {
+		m.expelled = err
+	}
 	p.conn = conn
 	p.err = err
 	if err == nil {
 		p.last = s
 		p.received++
 		p.noteAddress(&s)
+	}
+	if err == nil && p.id != m.self.NodeID {
+		m.memory.noteSighting(&s)
+		m.memory.noteGivenUp(s.GivenUp, time.Now())
 	}
 	// A leader cannot call a node without a controller listener, whose watch may be in its backoff.
 	if l := m.peers[s.Leader]; err == nil && s.Leader != before.last.Leader && l != nil &&
@@ -165,6 +180,9 @@ func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Con
 	}
 	if p.id == leader && p.id != m.self.NodeID &&
 		(restarted || gone && !errors.Is(before.err, syscall.ECONNREFUSED)) {
+		m.lostTerm = term
+	}
+	if err == nil && s.Passed == term && before.last.Passed != term && leader != m.self.NodeID {
 		m.lostTerm = term
 	}
 	if (err == nil) != (before.err == nil) || err != nil && err.Error() != before.err.Error() ||

@@ -1,0 +1,188 @@
+package quorum
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"syscall"
+	"time"
+
+	"oncelog/protocol"
+)
+
+// A clone has every id of its original. It shows only by running at the same time: the watched
+// process completes a new handshake after the other has called. Pulses would not prove that,
+// because those of a dead process may still be buffered.
+
+// ErrClone is the failure of a node whose directory is a copy of one that is in use.
+var ErrClone error = refusal("this directory is a copy of a node that is running")
+
+// inUse is the refusal of a process while another seems to run with its directory.
+type inUse string
+
+func (u inUse) Error() string { return string(u) }
+
+// challenge finds out whether the watched process of a node still runs, now that rival has called
+// with the same directory. It does not block.
+func (m *Member) challenge(rival *status) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.peers[rival.NodeID]
+	if p == nil || p.challenging || p.conn == nil {
+		return
+	}
+	p.challenging = true
+	w := p.watch
+	m.spawnLocked(func() {
+		_, s, err := m.call(m.ctx, hello{To: p.id, Probe: true})
+		m.mu.Lock()
+		p.challenging = false
+		if s.Incarnation == w.last.Incarnation {
+			p.expelled = expulsion{rival.Incarnation, ErrClone}
+		}
+		m.mu.Unlock()
+		if s.Incarnation == rival.Incarnation || errors.Is(err, syscall.ECONNREFUSED) {
+			w.conn.Close() // the watch has not noticed the end, as after a power failure
+		}
+	})
+}
+
+// An expulsion is the reason why one process of a node must stop.
+type expulsion struct {
+	incarnation protocol.UUID
+	why         error
+}
+
+// expel makes a watched process call again, to be refused.
+func (m *Member) expel(s *status, why error, kind DisputeKind) {
+	m.mu.Lock()
+	p := m.peers[s.NodeID]
+	if p == nil || p.expelled.incarnation == s.Incarnation {
+		m.mu.Unlock()
+		return
+	}
+	p.expelled = expulsion{s.Incarnation, why}
+	calls := slices.Clone(p.calls)
+	m.mu.Unlock()
+	m.noteDispute(kind, s)
+	for _, conn := range calls {
+		conn.Close()
+	}
+}
+
+// expulsionOf returns why a caller must stop, or nil.
+func (m *Member) expulsionOf(caller *status) (why error) {
+	m.mu.Lock()
+	if p := m.peers[caller.NodeID]; p != nil && p.expelled.incarnation == caller.Incarnation {
+		why = p.expelled.why
+	}
+	m.mu.Unlock()
+	if caller.Directory == m.self.Directory && caller.Incarnation != m.incarnation &&
+		m.Leader() >= 0 {
+		why = ErrClone
+	}
+	if why == ErrClone {
+		m.noteDispute(Cloned, caller)
+	}
+	return why
+}
+
+// A DisputeKind is a way in which nodes disagree about what their cluster is.
+type DisputeKind string
+
+// The kinds of disputes.
+const (
+	// Cloned means that a second process has called with the directory of a running node.
+	Cloned DisputeKind = "clone"
+	// Forked means that a node has applied metadata that the leader lacks.
+	Forked DisputeKind = "fork"
+	// Behind means that a voter lacks metadata, and that no running voter may lead.
+	Behind DisputeKind = "behind"
+	// Foreign means that a node of another cluster takes this cluster's nodes for its own.
+	Foreign DisputeKind = "foreign"
+)
+
+const (
+	// disputeLifetime is how long a dispute is reported after the caller was last refused.
+	disputeLifetime = time.Hour
+	maxDisputes     = 8
+)
+
+// A Dispute is a disagreement that a node has met.
+type Dispute struct {
+	Kind    DisputeKind `json:"kind"`
+	Node    int32       `json:"node"`
+	Holder  int32       `json:"holder,omitempty"`  // for Behind: the node that has more
+	Address string      `json:"address,omitempty"` // of the refused process, as it has claimed
+}
+
+type dispute struct {
+	Dispute
+	incarnation protocol.UUID
+	at          time.Time
+}
+
+func (m *Member) noteDispute(kind DisputeKind, with *status) {
+	d := dispute{Dispute{Kind: kind, Node: with.NodeID}, with.Incarnation, time.Now()}
+	for _, address := range []string{with.Address, with.BrokerAddress} {
+		if address != "" && validAddress(address) {
+			d.Address = address
+		}
+	}
+	m.mu.Lock()
+	before := len(m.disputes)
+	m.disputes = slices.DeleteFunc(m.disputes,
+		func(old dispute) bool { return old.Dispute == d.Dispute })
+	isNew := len(m.disputes) == before
+	m.disputes = append(m.disputes[max(0, len(m.disputes)+1-maxDisputes):], d)
+	m.notifyLocked()
+	m.mu.Unlock()
+	if isNew {
+		m.opts.Logger.Warn(disputeMessages[kind], slog.Int("node", int(d.Node)),
+			slog.String("address", d.Address))
+	}
+}
+
+var disputeMessages = map[DisputeKind]string{
+	Cloned:  "refused a copy of a running node",
+	Forked:  "refused a node that has metadata which the cluster lacks",
+	Foreign: "refused a node of another cluster, which had a voter at this address",
+}
+
+// ownDisputes returns those that this node has met, and that still matter.
+func (m *Member) ownDisputes() (all []Dispute) {
+	if g := m.stuckOn(); g != nil && m.votes() {
+		all = append(all, Dispute{Kind: Behind, Node: m.self.NodeID, Holder: g.Holder})
+	}
+	c := m.config()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.disputes = slices.DeleteFunc(m.disputes, func(d dispute) bool {
+		_, member := c.node(d.Node)
+		if d.Kind == Forked && member {
+			p := m.peers[d.Node]
+			return p != nil && p.err == nil && p.last.Incarnation != d.incarnation
+		}
+		return time.Since(d.at) > disputeLifetime
+	})
+	for _, d := range m.disputes {
+		all = append(all, d.Dispute)
+	}
+	return all
+}
+
+// Disputes returns those of this node and of the nodes that it watches, which include the voters.
+func (m *Member) Disputes() []Dispute {
+	all := m.ownDisputes()
+	statuses := m.statuses()
+	for _, n := range m.config().nodes {
+		if s := statuses[n.ID]; s != nil {
+			for _, d := range s.Disputes[:min(len(s.Disputes), maxDisputes+1)] {
+				if !slices.Contains(all, d) {
+					all = append(all, d)
+				}
+			}
+		}
+	}
+	return all
+}

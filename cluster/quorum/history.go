@@ -1,0 +1,212 @@
+package quorum
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft assumes that a disk keeps what it has synced. A voter that is put back from a copy breaks
+// that, and could lead without committed entries. So each node tells the others the last entry that
+// it has applied, and a node whose log lacks such an entry neither campaigns nor sends entries to
+// that node. A voter that merely lags loses nothing by this, because it could not win.
+
+// startWait limits how long a starting voter waits to hear what the other nodes have applied. It is
+// twice maxRedial, for the nodes that it cannot dial.
+const startWait = 2 * time.Second
+
+// An entryID identifies an entry. The term and the index do not suffice, because a voter that has
+// gone back uses them again.
+type entryID struct {
+	Position
+	Sum uint32 `json:"sum,omitempty"` // of its time and content
+}
+
+func idOf(l *raft.Log) entryID {
+	appended := binary.BigEndian.AppendUint64(nil, uint64(l.AppendedAt.UnixNano()))
+	sum := crc32.Update(crc32.ChecksumIEEE(appended), crc32.IEEETable, l.Data)
+	return entryID{Position{l.Term, l.Index}, sum}
+}
+
+// A gap is an entry that another node has applied, and that this node's log lacks.
+type gap struct {
+	Holder int32   `json:"holder"`
+	Entry  entryID `json:"entry"`
+}
+
+// lacks reports whether a log and its snapshot are known to lack a committed entry. It calls
+// snapshot after it has read the log, which may be compacted meanwhile.
+func lacks(log raft.LogStore, snapshot func() Position, e entryID) bool {
+	var l raft.Log
+	err := log.GetLog(e.Index, &l)
+	if e.Index == 0 || err == nil && idOf(&l) == e {
+		return false
+	}
+	end := snapshot()
+	if e.Index > end.Index {
+		return err == nil || errors.Is(err, raft.ErrLogNotFound)
+	}
+	// Raft may keep entries that the snapshot has overruled. A compacted entry proves nothing.
+	var last raft.Log
+	continuous := log.GetLog(end.Index, &last) == nil && last.Term == end.Term
+	return err == nil && continuous || e.Term > end.Term
+}
+
+func (m *Member) lacks(e entryID) bool {
+	return e != m.memory.applied() && lacks(m.opts.Log, m.lastSnapshot, e)
+}
+
+// notingMachine notes each applied entry.
+type notingMachine struct {
+	raft.FSM
+	memory *memory
+}
+
+func (n notingMachine) Apply(l *raft.Log) any {
+	n.memory.noteApplied(idOf(l))
+	return n.FSM.Apply(l)
+}
+
+// hasHeardAll reports whether each node has answered or failed since this one started. Until then,
+// this node may be a stale copy, or the copy of a node that runs.
+func (m *Member) hasHeardAll() bool {
+	if m.heardAll.Load() {
+		return true
+	}
+	late := time.Since(m.opened) >= startWait
+	for _, n := range m.config().nodes {
+		_, err := m.watched(n.ID)
+		awaited := err == errNotDialed || err != nil && m.Address(n.ID) == ""
+		if _, used := err.(inUse); n.ID != m.self.NodeID && (used || awaited && !late) {
+			return false
+		}
+	}
+	m.heardAll.Store(true)
+	return true
+}
+
+// isBehind reports whether this node lacks an entry that another has applied. It remembers such an
+// entry until it has it, so that stopping the other node does not make this one the leader.
+func (m *Member) isBehind() bool {
+	if m.openGap() != nil {
+		return true
+	}
+	several := len(m.config().voters) > 1
+	behind := false
+	for id, s := range m.statuses() {
+		// A copy from the time when its node was the only voter may have elected itself. It stops
+		// once it meets this node, and its entries must not keep the real voters from leading.
+		_, votes := s.Members[id]
+		alone := several && votes && len(s.Members) == 1
+		if alone && s.Gap != nil || !m.lacks(s.Applied) {
+			continue
+		}
+		behind = true
+		if !alone {
+			m.memory.noteGap(&gap{id, s.Applied})
+			m.notify()
+		}
+	}
+	return behind
+}
+
+// openGap returns the remembered gap, unless it has been closed.
+func (m *Member) openGap() *gap {
+	g := m.memory.gap()
+	if g == nil || m.lacks(g.Entry) {
+		return g
+	}
+	m.memory.closeGap(g)
+	return nil
+}
+
+// statuses returns those of the other nodes that answer.
+func (m *Member) statuses() map[int32]*status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := map[int32]*status{}
+	for id, p := range m.peers {
+		if p.err == nil && id != m.self.NodeID {
+			all[id] = new(p.last)
+		}
+	}
+	return all
+}
+
+// errOtherHistory keeps raft from a node whose log it would silently mix with this one.
+var errOtherHistory = errors.New("the node has applied an entry that this one lacks")
+
+// ErrForked is the failure of a node whose metadata has entries that its cluster's leader lacks.
+var ErrForked error = refusal("this node has metadata that its cluster lacks, so the disks of " +
+	"other nodes have gone back in time")
+
+// judge makes the leader find the nodes that have applied an entry which its log lacks.
+func (m *Member) judge() {
+	matched := map[int32]entryID{}
+	for {
+		changed := m.Changed()
+		if term := m.raft.CurrentTerm(); m.Leads(term) {
+			statuses := m.statuses()
+			before := matched
+			matched = make(map[int32]entryID, len(statuses))
+			for id, s := range statuses {
+				if s.Applied == before[id] || !m.lacks(s.Applied) {
+					matched[id] = s.Applied
+				} else if m.isFork(term, s.Applied) {
+					m.endFork(s)
+				}
+			}
+		}
+		select {
+		case <-changed:
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+// isFork reports whether an entry that the leader of term lacks is of another history. Otherwise a
+// later leader has written it, or a recovery that is about to replace this history.
+func (m *Member) isFork(term uint64, e entryID) bool {
+	ctx, cancel := context.WithTimeout(m.ctx, m.opts.Raft.ElectionTimeout)
+	defer cancel()
+	return e.Index < m.raft.LastIndex()+skippedIndexes/2 && m.Confirm(ctx, term) == nil
+}
+
+// endFork stops one of two histories. An only voter has written every entry, so it is the one that
+// has gone back. Among several voters, the majority goes on.
+func (m *Member) endFork(other *status) {
+	if !slices.Equal(m.config().voters, []int32{m.self.NodeID}) {
+		m.expel(other, ErrForked, Forked)
+		return
+	}
+	g := &gap{other.NodeID, other.Applied}
+	m.memory.noteGap(g)
+	m.fail(errors.Join(errors.New(g.advice()), m.memory.store()))
+}
+
+func (g *gap) advice() string {
+	return fmt.Sprintf("this node's disk has gone back in time, and node %d has metadata that it "+
+		`lacks: start this node, stop node %[1]d and run "oncelog cluster recover" there; to go `+
+		"on with the older metadata, stop both and run that here", g.Holder)
+}
+
+// stuckOn returns this node's gap if a majority of the voters runs, and each of them has one.
+func (m *Member) stuckOn() *gap {
+	g := m.memory.gap()
+	if g == nil || m.Leader() >= 0 || !m.HasMajority() {
+		return nil
+	}
+	for _, id := range m.config().voters {
+		if s, err := m.watched(id); err == nil && id != m.self.NodeID && s.Gap == nil {
+			return nil
+		}
+	}
+	return g
+}

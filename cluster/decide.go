@@ -37,6 +37,8 @@ type decider struct {
 	members func() []quorum.Node
 	running func(id int32) bool
 	below   func(level int16) []int32 // the running nodes whose release is below a level
+	// runningBroker is like running, for a process that has a broker.
+	runningBroker func(id int32) bool
 
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil

@@ -13,7 +13,8 @@ import (
 // Invariant: each member of the ISR and of the ELR holds all committed records. The leader advances
 // the high watermark only while the ISR has min.insync.replicas members, so a replica that leaves a
 // smaller ISR stays complete (KIP-966). A replica that may have lost records leaves both sets. Only
-// their members are elected as long as one exists, even if that means waiting for it.
+// their members are elected as long as one exists, even if that means waiting for it. After that,
+// the longest log leads; see longestlog.go.
 
 const uncleanLeaderElection = "unclean.leader.election.enable"
 
@@ -25,7 +26,6 @@ const (
 	preferredLeader                 // the first replica, if it is in sync
 	uncleanLeader                   // as anyLeader, but an incomplete replica is better than none
 	nextLeader                      // another in-sync replica, if there is one
-	longestLog                      // the replica of changeRequest.broker; see longestlog.go
 )
 
 // loss is what may have happened to the records of a replica.
@@ -33,8 +33,8 @@ type loss int
 
 const (
 	lostNothing loss = iota
-	lostTail         // its broker stopped uncleanly, so unsynced records may be missing
-	lostSome         // its broker has found records missing
+	lostTail         // its broker stopped uncleanly, or its disk is a snapshot that looks so
+	lostSome         // its broker has found records missing, or its disk is an old copy
 	lostAll          // its disk or its broker has been replaced
 )
 
@@ -97,7 +97,7 @@ func (e *elector) config(t *Topic) *config.Topic {
 // change adds the record that applies w, if one is needed, and returns the resulting partition.
 func (e *elector) change(t *Topic, index int32, w changeRequest) Partition {
 	p := t.Partitions[index]
-	next := e.next(&p, e.config(t), w)
+	next := e.next(t, index, w)
 	// A proposal always raises the partition epoch, which fences the leader's earlier proposals.
 	if rec, differs := difference(t.ID, index, &p, &next); differs || w.isr != nil {
 		e.records = append(e.records, rec)
@@ -135,14 +135,17 @@ func (e *elector) adapt(id int32, l loss) []record {
 	})
 }
 
-// next returns old after the change, except for its epochs.
-func (e *elector) next(old *Partition, cfg *config.Topic, w changeRequest) Partition {
+// next returns a partition after the change, except for its epochs.
+func (e *elector) next(t *Topic, index int32, w changeRequest) Partition {
+	id := partitionID{t.ID, index}
+	old := &t.Partitions[index]
+	cfg := e.config(t)
 	if w.assignment != nil {
 		old = old.with(w.assignment)
 	}
-	p := e.step(old, cfg, w)
+	p := e.step(id, old, cfg, w)
 	if p.moveIsComplete() {
-		p = e.step(p.with(p.settledOn(p.target())), cfg, changeRequest{})
+		p = e.step(id, p.with(p.settledOn(p.target())), cfg, changeRequest{})
 	}
 	return p
 }
@@ -153,7 +156,9 @@ func (p *Partition) minISR(cfg *config.Topic) int {
 }
 
 // step is like next, but keeps the assignment.
-func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Partition {
+func (e *elector) step(
+	id partitionID, old *Partition, cfg *config.Topic, w changeRequest,
+) Partition {
 	p := *old
 	if w.directory != nil {
 		p.setDirectory(w.broker, *w.directory)
@@ -170,23 +175,15 @@ func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Parti
 	minISR := p.minISR(cfg)
 	candidates := e.avoid(&p, minISR)
 	if e.d.clustered {
-		p.LastKnownELR = union(removedFromISR(old, p.ISR), p.LastKnownELR)
-	}
-	switch {
-	case w.election == longestLog:
-		p.LastKnownELR = []int32{w.broker}
-	case len(p.Replicas) == 1, e.d.clustered && old.comparesLogs():
-	case w.loss == lostSome && len(p.ISR) == 0:
-		p.LastKnownELR = nil // the order in which replicas left no longer ranks their logs
-	case w.loss == lostAll:
-		e.forget(&p, w.broker)
+		p.LastKnownELR = lastKnownELR(old, w)
 	}
 	p.Leader = cleanLeader(&candidates, w.election, available)
 	if p.Leader == noLeader {
-		p.Leader = incompleteLeader(&p, cfg, w.election, available)
+		p.Leader = e.incompleteLeader(id, &p, cfg, w)
 		if p.Leader != noLeader {
 			// The leader's log now defines what is committed.
 			p.ELR = nil
+			p.LastKnownELR = nil
 			p.Recovering = true
 		}
 	}
@@ -195,6 +192,7 @@ func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Parti
 	}
 	if len(p.ISR) >= minISR {
 		p.ELR = nil
+		p.LastKnownELR = nil
 	}
 	outside := func(id int32) bool { return !slices.Contains(p.ISR, id) }
 	p.ELR = filter(p.ELR, outside)
@@ -202,13 +200,21 @@ func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Parti
 	return p
 }
 
-// removedFromISR returns the members of p's ISR that isr lacks, starting with the leader.
-func removedFromISR(p *Partition, isr []int32) []int32 {
-	left := except(p.ISR, isr)
-	if len(left) > 1 && slices.Contains(left, p.Leader) {
-		return union([]int32{p.Leader}, left)
+// lastKnownELR returns that list of p after the loss of w.
+func lastKnownELR(p *Partition, w changeRequest) []int32 {
+	if w.loss == lostNothing {
+		return p.LastKnownELR
 	}
-	return left
+	complete := union(p.ISR, p.ELR)
+	switch {
+	case w.loss == lostAll:
+		return without(p.LastKnownELR, w.broker)
+	case !slices.Contains(union(complete, p.LastKnownELR), w.broker):
+		return p.LastKnownELR
+	case w.loss == lostSome && len(without(complete, w.broker)) == 0:
+		return nil // even a replica that left long ago may have more
+	}
+	return union([]int32{w.broker}, p.LastKnownELR)
 }
 
 // available reports whether a broker's replica of p can be in the ISR and lead.
@@ -238,35 +244,18 @@ func cleanLeader(p *Partition, kind election, available func(int32) bool) int32 
 }
 
 // incompleteLeader returns a replica that may lack committed records, or noLeader. Unless unclean
-// elections are allowed, that is only the last known leader, once no complete replica can return.
-// A replica that is still being added may be empty, so only an operator can elect it.
-func incompleteLeader(
-	p *Partition, cfg *config.Topic, kind election, available func(int32) bool,
+// elections are allowed, there is none while a complete replica can return.
+func (e *elector) incompleteLeader(
+	id partitionID, p *Partition, cfg *config.Topic, w changeRequest,
 ) int32 {
+	unclean := w.election == uncleanLeader || cfg.UncleanLeaderElection
 	switch {
-	case kind == uncleanLeader:
-		return firstOf(union(union(p.LastKnownELR, p.original()), p.Replicas), available)
-	case cfg.UncleanLeaderElection:
-		return firstOf(union(p.LastKnownELR, p.original()), available)
-	case len(p.ELR) == 0 && len(p.LastKnownELR) > 0:
-		return firstOf(p.LastKnownELR[:1], available)
+	case !unclean && (len(p.ELR) > 0 || !e.d.clustered):
+		return noLeader
+	case len(p.Replicas) == 1 || !e.d.clustered:
+		return firstOf(p.Replicas, func(id int32) bool { return e.available(p, id) })
 	}
-	return noLeader
-}
-
-// forget keeps a replica that has lost everything from becoming the last known leader, because the
-// others would truncate their logs to match it. If no former member of the ISR remains, all other
-// replicas become candidates, and those that are still being added only if there is no other.
-func (e *elector) forget(p *Partition, id int32) {
-	p.LastKnownELR = without(p.LastKnownELR, id)
-	if len(p.ISR) == 0 && !p.hasELR() {
-		others := without(p.original(), id)
-		if len(others) == 0 {
-			others = without(p.Replicas, id)
-		}
-		available := filter(others, func(id int32) bool { return e.available(p, id) })
-		p.LastKnownELR = union(available, others)
-	}
+	return e.longestLog(id, p, w, e.contestFor(p, cfg, w))
 }
 
 // The functions on lists of broker ids never modify their arguments, but may return one.

@@ -2,14 +2,30 @@ package cluster
 
 import "slices"
 
-// fence returns the records that take a broker out of every ISR, replace it as leader and fence it.
-// Like unfence and beginShutdown, it returns nil if the broker is unknown or already in that state.
-func (d *decider) fence(id int32) []record {
-	b := d.im.Broker(id)
-	if b == nil || b.Fenced {
+// fence returns the records that take brokers out of every ISR, replace them as leaders and fence
+// them. Like unfence and beginShutdown, it ignores a broker that is unknown or already in that
+// state.
+//
+// Brokers that have failed together must be fenced together. One after the other, the first would
+// leave an ISR that seems to commit records without it, and no election would wait for its log.
+func (d *decider) fence(ids ...int32) []record {
+	e := d.elector()
+	var fenced []int32
+	for _, id := range ids {
+		if b := d.im.Broker(id); b != nil && !b.Fenced {
+			c := brokerChangeRecord{id: id, epoch: b.Epoch, fenced: 1}
+			e.im.brokers = withBroker(e.im.brokers, id, c.apply(*b))
+			e.records = append(e.records, c)
+			fenced = append(fenced, id)
+		}
+	}
+	if fenced == nil {
 		return nil
 	}
-	return d.changeBroker(b, brokerChangeRecord{fenced: 1})
+	isFenced := func(id int32) bool { return slices.Contains(fenced, id) }
+	return e.changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
+		return changeRequest{}, slices.ContainsFunc(p.Replicas, isFenced)
+	})
 }
 
 // unfence returns the records that unfence a broker and elect it where a partition waits for it.
@@ -45,6 +61,9 @@ func (d *decider) changeBroker(b *Broker, c brokerChangeRecord) []record {
 func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 	old := d.im.Broker(b.ID)
 	clean := old != nil && old.Epoch == previousEpoch
+	// A clean stop before the last registration is that of an old copy.
+	lost := previousEpoch == EpochAfterLoss || old != nil && 0 < previousEpoch &&
+		previousEpoch < old.Epoch
 	added, kept := d.im.compareDirectories(b)
 	return d.electorWith(b.ID, b).changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
 		if !slices.Contains(p.Replicas, b.ID) {
@@ -57,7 +76,7 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 			// its return, unless the whole node is new.
 			w.loss = lostAll
 			w.directory = new(d.directoryFor(b))
-		case previousEpoch == EpochAfterLoss:
+		case lost:
 			w.loss = lostSome
 		case !clean || !old.canUse(dir): // a clean stop does not sync a failed directory
 			w.loss = lostTail

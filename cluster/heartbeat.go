@@ -46,7 +46,7 @@ func (c *Controller) heartbeat(
 	s.lastHeartbeat = now
 	s.offset = req.CurrentMetadataOffset
 	s.declaration = declarationOf(req)
-	s.logEnds = logEndsOf(req)
+	s.logs = logReportsOf(req)
 	resp.IsCaughtUp = s.offset >= b.Epoch
 	resp.IsFenced = b.Fenced
 	gone := c.staleHeartbeat(b, s, now)
@@ -71,9 +71,11 @@ func (c *Controller) heartbeat(
 		}
 		resp.ShouldShutdown = true
 		fallthrough
-	case req.WantFence:
+	case req.WantFence && !b.Fenced:
 		resp.IsFenced = true
 		return d.fence(b.ID)
+	case req.WantFence:
+		return d.electLongestLogs(s)
 	case b.Fenced && resp.IsCaughtUp && !gone:
 		c.options.Logger.Info("unfencing a broker", slog.Int("broker", int(b.ID)))
 		resp.IsFenced = false

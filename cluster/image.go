@@ -74,9 +74,9 @@ type Partition struct {
 	// ELR lists the eligible leader replicas (KIP-966). They left the ISR while it was smaller than
 	// min.insync.replicas, which stops the high watermark, so they hold every committed record.
 	ELR []int32
-	// LastKnownELR lists the former members of the ISR in a cluster, latest first, except those
-	// whose disk was replaced. The first is elected once the ISR and the ELR are empty. If
-	// all three are empty, the longest log is elected.
+	// LastKnownELR lists the replicas that an unclean stop has taken out of the ISR or the ELR,
+	// latest first. It is cleared with the ELR. Once both of those are empty, the longest log is
+	// elected, and the election waits for these replicas.
 	LastKnownELR []int32
 	Adding       []int32 // replicas that a reassignment adds
 	Removing     []int32 // replicas that a reassignment removes

@@ -98,7 +98,7 @@ func (e *elector) elect(topic string, index int32, kind int8) error {
 	if kind == electPreferred {
 		w.election = preferredLeader
 	}
-	switch leader := e.next(p, e.config(t), w).Leader; {
+	switch leader := e.next(t, index, w).Leader; {
 	case kind == electPreferred && p.Leader == p.Replicas[0], kind == electUnclean && p.Leader >= 0,
 		e.changed[partitionID{t.ID, index}]:
 		return reject(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")

@@ -5,15 +5,17 @@ import (
 	"testing"
 )
 
+func at(epoch int32, offset int64) LogEnd { return LogEnd{Epoch: epoch, Offset: offset} }
+
 // A log that retention has emptied has no last epoch, but all offsets below its end are committed.
 func TestLongestLogWinsInAnyOrder(t *testing.T) {
 	for _, ends := range [][]LogEnd{ // the winner first
-		{{-1, 25}, {2, 24}},
-		{{2, 26}, {-1, 25}},
-		{{2, 25}, {-1, 25}},
-		{{2, 24}, {1, 25}},
-		{{-1, 0}, {-1, -1}},
-		{{-1, 25}, {1, 26}, {2, 24}}, // emptied, diverged, cut
+		{at(-1, 25), at(2, 24)},
+		{at(2, 26), at(-1, 25)},
+		{at(2, 25), at(-1, 25)},
+		{at(2, 24), at(1, 25)},
+		{at(-1, 0), at(-1, -1)},
+		{at(-1, 25), at(1, 26), at(2, 24)}, // emptied, diverged, cut
 	} {
 		want := ends[0]
 		for range ends {
@@ -26,7 +28,7 @@ func TestLongestLogWinsInAnyOrder(t *testing.T) {
 			}
 		}
 	}
-	if i := longest([]LogEnd{{-1, -1}}); i != -1 {
+	if i := longest([]LogEnd{at(-1, -1)}); i != -1 {
 		t.Errorf("an offline log has the index %d", i)
 	}
 }
@@ -38,21 +40,22 @@ func TestAddedReplicaWinsOnlyBesideAnOriginal(t *testing.T) {
 		registered bool
 		want       int32
 	}{
-		{LogEnd{3, 20}, true, 1},
-		{LogEnd{3, 5}, true, 2},
-		{LogEnd{-1, -1}, true, noLeader},
-		{LogEnd{-1, -1}, false, 2},
+		{at(3, 20), true, 1},
+		{at(3, 5), true, 2},
+		{at(-1, -1), true, noLeader},
+		{at(-1, -1), false, 2},
 	} {
 		d := decider{im: new(Image), sessions: &sessions{byBroker: map[int32]*session{}}}
-		for id, end := range map[int32]LogEnd{1: tt.original, 2: {3, 10}} {
+		for id, end := range map[int32]LogEnd{1: tt.original, 2: at(3, 10)} {
 			b := &Broker{ID: id}
 			if id == 2 || tt.registered {
 				d.im.brokers = withBroker(d.im.brokers, id, b)
-				d.sessions.of(b).logEnds = map[partitionID]logReport{{}: {end: end}}
+				d.sessions.of(b).logs.ends = map[partitionID]logReport{{}: {end: end}}
 			}
 		}
 		p := &Partition{Replicas: []int32{1, 2}, Adding: []int32{2}, Leader: noLeader}
-		if got := d.longestLog(partitionID{}, p); got != tt.want {
+		c := contest{entrants: p.Replicas, sources: p.original()}
+		if got := d.elector().longestLog(partitionID{}, p, changeRequest{}, c); got != tt.want {
 			t.Errorf("%+v: elected %d", tt, got)
 		}
 	}

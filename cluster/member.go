@@ -118,6 +118,10 @@ func (c memberVoter) prepare(d *decider) {
 	d.members = c.member.Nodes
 	d.below = c.member.Below
 	d.running = func(id int32) bool { return c.member.Peer(id).Reachable }
+	d.runningBroker = func(id int32) bool {
+		p := c.member.Peer(id)
+		return p.Reachable && !p.ControllerOnly
+	}
 }
 
 func (c memberVoter) addVoter(ctx context.Context, key voterKey) error {

@@ -117,8 +117,8 @@ func (e *elector) cancelMove(t *Topic, index int32) (*assignment, error) {
 	best := union(p.ISR, p.ELR) // the replicas that the next leader comes from
 	switch {
 	case len(best) > 0:
-	case len(p.LastKnownELR) > 0:
-		best = p.LastKnownELR[:1]
+	case len(p.LastKnownELR) > 0 && len(except(p.LastKnownELR, original)) == 0:
+		best = p.LastKnownELR
 	case len(p.Adding) > 0: // any of them may have the longest log
 		best = p.Adding
 	default:

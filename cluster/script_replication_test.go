@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/datadriven"
@@ -27,8 +28,14 @@ func (s *script) replication(td *datadriven.TestData) (records []record, ok bool
 		var dirs string
 		td.MaybeScanArgs(s.t, "dirs", &dirs)
 		return s.d.setCordons(s.im.Broker(int32(id)), parseDirs(dirs)), true
-	case "fence":
-		return s.d.fence(int32(id)), true
+	case "fence": // id=, or ids= together
+		return s.d.fence(s.numbers(td, "ids", int32(id))...), true
+	case "starting": // the processes ids= answer, whether or not they have registered
+		running := s.numbers(td, "ids")
+		s.d.runningBroker = func(id int32) bool { return slices.Contains(running, id) }
+		return nil, true
+	case "logs":
+		return s.reportLogs(td, int32(id)), true
 	case "unfence":
 		return s.d.unfence(int32(id)), true
 	case "shutdown":
@@ -95,4 +102,36 @@ func (s *script) alterPartition(td *datadriven.TestData, id int32) []record {
 		s.printResult("%s-%d%s", p.ErrorCode, nil, shortID(t.TopidID), p.Partition, state)
 	}
 	return records
+}
+
+// reportLogs runs "logs id= [end=epoch,offset] [lineage=committed,previous,end] [release=]", a
+// heartbeat in which each of the broker's logs has that end.
+func (s *script) reportLogs(td *datadriven.TestData, id int32) []record {
+	var release string
+	td.MaybeScanArgs(s.t, "release", &release)
+	n := append(s.numbers(td, "end", -1, 0), s.numbers(td, "lineage", -1, -1, -1)...)
+	req := &kmsg.BrokerHeartbeatRequest{BrokerID: id}
+	DeclareFeatures(req)
+	ReportLogEnds(req, s.im, func([16]byte, int32) LogEnd {
+		return LogEnd{n[0], int64(n[1]), Lineage{n[2], n[3], int64(n[4])}}
+	})
+	if s.d.sessions == nil {
+		s.d.sessions = &sessions{byBroker: map[int32]*session{}}
+	}
+	session := s.d.sessions.of(s.im.Broker(id))
+	session.declaration = declarationOf(req)
+	session.logs = logReportsOf(req)
+	session.logs.all = release == ""
+	if release == "v0.4.0" {
+		session.logs.ends = nil
+	}
+	return s.d.electLongestLogs(session)
+}
+
+// numbers returns the list of an argument, or the default if that is missing.
+func (s *script) numbers(td *datadriven.TestData, key string, byDefault ...int32) []int32 {
+	if arg, ok := td.Arg(key); ok {
+		return ints(s.t, strings.Join(arg.Vals, ","))
+	}
+	return byDefault
 }

@@ -27,7 +27,7 @@ type session struct {
 	lastHeartbeat time.Time
 	offset        int64            // index of the image that the broker has applied
 	declaration   map[string]int16 // highest supported levels; nil before the first heartbeat
-	logEnds       map[partitionID]logReport
+	logs          logReports
 
 	goneSince    time.Time // first heartbeat since the broker seems gone, or zero
 	trustedUntil time.Time
@@ -44,6 +44,16 @@ func (ss *sessions) of(b *Broker) *session {
 		ss.byBroker[b.ID] = s
 	}
 	return s
+}
+
+// find is like of, but starts no session. ss may be nil.
+func (ss *sessions) find(b *Broker) session {
+	if ss != nil {
+		if s := ss.byBroker[b.ID]; s != nil && s.epoch == b.Epoch {
+			return *s
+		}
+	}
+	return session{}
 }
 
 // seemsGone reports whether the process of b has ended, to judge by its controller listener: that
@@ -99,6 +109,7 @@ func (du *duties) decide(d *decider) []record {
 		return nil
 	}
 	du.timer.Reset(0) // another duty may be due
+	var expired []int32
 	for _, b := range d.im.Brokers() {
 		if b.Fenced {
 			continue
@@ -112,9 +123,12 @@ func (du *duties) decide(d *decider) []record {
 		if left <= 0 {
 			c.options.Logger.Warn("fencing a broker",
 				slog.Int("broker", int(b.ID)), slog.String("reason", reason))
-			return d.fence(b.ID)
+			expired = append(expired, b.ID)
 		}
 		next = min(next, left)
+	}
+	if expired != nil {
+		return d.fence(expired...)
 	}
 	if records := du.avoidSuspects(d); len(records) > 0 {
 		return records

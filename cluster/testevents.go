@@ -17,7 +17,7 @@ func (c *Controller) MoveLeader(ctx context.Context, topic string, index int32) 
 		}
 		old := &t.Partitions[index]
 		e := d.elector()
-		next := e.next(old, e.config(t), changeRequest{election: nextLeader})
+		next := e.next(t, index, changeRequest{election: nextLeader})
 		if next.Leader == noLeader {
 			return nil, kerr.LeaderNotAvailable
 		}

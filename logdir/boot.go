@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,22 +21,44 @@ type Integrity struct {
 	Pending protocol.UUID
 	// Lost is set from the first evidence of a loss until a controller has acknowledged it.
 	Lost bool
+	// Last outlives a crash. It shows whether the directory is an old copy.
+	Last Registration
 }
 
+// A Registration is the latest that a directory knows of.
+type Registration struct {
+	Epoch int64 // 0 if it is unknown
+	// Incarnation is that of the last process that has sent one. The controller may have given that
+	// process a later epoch.
+	Incarnation protocol.UUID
+}
+
+// Precedes reports whether a broker has registered since the directory last took part.
+func (r Registration) Precedes(latest Registration) bool {
+	return r.Epoch > 0 && r.Epoch < latest.Epoch && r.Incarnation != latest.Incarnation
+}
+
+// A bootMarker has an incarnation in at most one field.
 type bootMarker struct {
-	BootID      string `json:"bootId"`
 	BrokerEpoch int64  `json:"brokerEpoch"`
 	Pending     string `json:"pending,omitempty"`
+	Incarnation string `json:"incarnation,omitempty"`
 	Lost        bool   `json:"lost,omitempty"`
 }
+
+// ErrOutdatedMarker means that a boot marker could be neither written nor removed. If the broker
+// registered with that directory, the next start would take the directory for an old copy.
+var ErrOutdatedMarker = errors.New("cannot update " + BootFile)
 
 // WriteIntegrity durably writes the boot marker. The file is overwritten in place, which works on a
 // full disk. After an error it is removed.
 func WriteIntegrity(fsys vfs.FS, dir string, i Integrity) error {
 	name := filepath.Join(dir, BootFile)
-	m := bootMarker{BootID: vfs.BootID(fsys), BrokerEpoch: i.Epoch, Lost: i.Lost}
+	m := bootMarker{BrokerEpoch: cmp.Or(i.Last.Epoch, i.Epoch), Lost: i.Lost}
 	if !i.Pending.IsZero() {
 		m.Pending = i.Pending.String()
+	} else if !i.Last.Incarnation.IsZero() {
+		m.Incarnation = i.Last.Incarnation.String()
 	}
 	data, _ := json.Marshal(m)
 	f, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
@@ -44,7 +67,10 @@ func WriteIntegrity(fsys vfs.FS, dir string, i Integrity) error {
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {
-		return errors.Join(err, fsys.RemoveAll(name))
+		if errors.Join(fsys.RemoveAll(name), fsys.SyncDir(dir)) != nil {
+			return fmt.Errorf("%w: %w", ErrOutdatedMarker, err)
+		}
+		return err
 	}
 	if i.Lost {
 		return fsys.SyncDir(dir)
@@ -53,30 +79,29 @@ func WriteIntegrity(fsys vfs.FS, dir string, i Integrity) error {
 }
 
 // ReadIntegrity reads the boot marker. clean and cleanEpoch are the results of TakeShutdownMarker.
-// No write is lost in a clean shutdown, or in a crash without a reboot.
+// Only a clean shutdown shows that no write is lost: a snapshot of a running node looks like a
+// kill.
 func ReadIntegrity(fsys vfs.FS, dir string, clean bool, cleanEpoch int64) Integrity {
 	var m bootMarker
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, BootFile), maxMetadataBytes)
 	if err != nil || json.Unmarshal(data, &m) != nil {
 		m = bootMarker{}
 	}
-	if clean {
-		m.BrokerEpoch = cleanEpoch
-	} else if m.BootID == "" || m.BootID != vfs.BootID(fsys) {
-		m.BrokerEpoch = -1
-		m.Pending = ""
+	i := Integrity{Epoch: -1, Lost: m.Lost, Last: Registration{Epoch: max(m.BrokerEpoch, 0)}}
+	if id, err := protocol.ParseUUID(cmp.Or(m.Pending, m.Incarnation)); err == nil {
+		i.Last.Incarnation = id
 	}
-	i := Integrity{Epoch: m.BrokerEpoch, Lost: m.Lost}
-	if i.Lost || i.Epoch <= 0 {
-		i.Epoch = -1
+	if clean && m.Pending != "" {
+		i.Pending = i.Last.Incarnation
 	}
-	if id, err := protocol.ParseUUID(m.Pending); err == nil {
-		i.Pending = id
+	if clean && !i.Lost && cleanEpoch > 0 {
+		i.Epoch = cleanEpoch
 	}
 	return i
 }
 
-// Merge returns the integrity of a node that has the directories of both i and other.
+// Merge returns the integrity of a node that has the directories of both i and other. It keeps the
+// Last of i.
 func (i Integrity) Merge(other Integrity) Integrity {
 	if i.Epoch != other.Epoch {
 		i.Epoch = -1
@@ -93,7 +118,7 @@ func WriteBootMarker(fsys vfs.FS, dir string, brokerEpoch int64) error {
 	return WriteIntegrity(fsys, dir, Integrity{Epoch: brokerEpoch})
 }
 
-// ReadBootMarker returns the epoch of a marker that was written since the machine started, or -1.
+// ReadBootMarker returns the epoch of the last registration that a marker records, or -1.
 func ReadBootMarker(fsys vfs.FS, dir string) (brokerEpoch int64) {
-	return ReadIntegrity(fsys, dir, false, -1).Epoch
+	return cmp.Or(ReadIntegrity(fsys, dir, false, -1).Last.Epoch, -1)
 }

@@ -181,7 +181,8 @@ func (lc *Lifecycle) Wake() {
 func (lc *Lifecycle) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		applied, changed := lc.opts.Applied()
-		req := lc.request(applied)
+		reported := lc.opts.Link.Controller.Image()
+		req := lc.request(applied, reported)
 		resp, err := lc.heartbeat(ctx, req)
 		pause := lc.opts.Interval
 		switch {
@@ -194,13 +195,16 @@ func (lc *Lifecycle) run(ctx context.Context) {
 		case err != nil || resp.IsFenced != req.WantFence:
 			pause = min(pause, pollInterval)
 		}
-		lc.pause(ctx, pause, changed)
+		lc.pause(ctx, pause, reported, changed)
 	}
 }
 
-// pause waits for the next heartbeat. That is due at once if an image shows that this broker is
-// fenced, or that another one waits to hear that it may stop.
-func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan struct{}) {
+// pause waits for the next heartbeat. That is due at once if an image after seen shows that this
+// broker is fenced, that another one waits to hear that it may stop, or that an election waits for
+// the end of a log.
+func (lc *Lifecycle) pause(
+	ctx context.Context, d time.Duration, seen *cluster.Image, changed <-chan struct{},
+) {
 	l := lc.opts.Link
 	due := time.After(d)
 	urgent := func(b *cluster.Broker) bool {
@@ -210,7 +214,9 @@ func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan 
 		select {
 		case <-changed:
 			_, changed = lc.opts.Applied()
-			if !slices.ContainsFunc(l.Controller.Image().Brokers(), urgent) {
+			im := l.Controller.Image()
+			if !slices.ContainsFunc(im.Brokers(), urgent) && !im.NeedsLogEnds(seen, l.NodeID) {
+				seen = im
 				continue
 			}
 		case <-due:
@@ -221,7 +227,7 @@ func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan 
 	}
 }
 
-func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
+func (lc *Lifecycle) request(applied int64, im *cluster.Image) *kmsg.BrokerHeartbeatRequest {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = 1
 	req.BrokerID = lc.opts.Link.NodeID
@@ -229,7 +235,7 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 	req.CurrentMetadataOffset = applied
 	cluster.DeclareFeatures(req)
 	if lc.opts.LogEnd != nil {
-		cluster.ReportLogEnds(req, lc.opts.Link.Controller.Image(), lc.opts.LogEnd)
+		cluster.ReportLogEnds(req, im, lc.opts.LogEnd)
 	}
 	if lc.opts.Cordoned != nil {
 		req.CordonedLogDirs = lc.opts.Cordoned()

@@ -2,13 +2,17 @@ package partition
 
 import (
 	"errors"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
 	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
 func clusteredConfig(t *testing.T) *config.Broker {
@@ -18,33 +22,57 @@ func clusteredConfig(t *testing.T) *config.Broker {
 		"controller.quorum.voters=1@127.0.0.1:2,2@127.0.0.1:3,3@127.0.0.1:4")
 }
 
-// A kill loses no records, so it keeps the previous epoch, however often it is repeated before the
-// next registration. A restart of the machine or a torn log voids it, as lastingly.
-func TestPreviousEpochAfterAKill(t *testing.T) {
+// A snapshot of a running node looks like a kill, so only a clean stop keeps the previous epoch.
+// The last registration outlives any number of crashes.
+func TestPreviousEpochNeedsACleanStop(t *testing.T) {
 	cfg := clusteredConfig(t)
 	open := func(disk *vfs.Mem) *LogDirs {
-		d, err := OpenLogDirs(Options{FS: disk, NodeID: 1, Config: cfg}, []string{"/a"}, start)
+		d, err := OpenLogDirs(Options{
+			FS: disk, NodeID: 1, Config: cfg, BrokerEpoch: func() int64 { return 7 },
+		}, []string{"/a"}, start)
 		must(t, err)
-		t.Cleanup(func() { d.Close() })
 		return d
 	}
+	last := logdir.Registration{Epoch: 7, Incarnation: protocol.NewUUID()}
 	running := vfs.NewMem()
 	d := open(running)
-	d.Registered(7)
-	batches := batchesAt(t, 1, 0, 2)
-	mustCopy(t, follow(t, createIn(t, d, 0), 1), batches, 4)
-	torn := running.Clone()
-	must(t, writeFile(torn, "/a/t-0/00000000000000000000.log", batches[:len(batches)-1]))
-
+	d.SetIntegrity(logdir.Integrity{Epoch: 7, Last: last})
+	mustCopy(t, follow(t, createIn(t, d, 0), 1), batchesAt(t, 1, 0, 2), 4)
+	killed := running.Clone()
+	must(t, d.Close())
 	for name, c := range map[string]struct {
 		disk *vfs.Mem
 		want int64
-	}{"kill": {running.Clone(), 7}, "reboot": {running.CrashClone(nil), -1}, "torn": {torn, -1}} {
-		for disk, i := c.disk, 0; i < 2; disk, i = disk.Clone(), i+1 {
-			if got := open(disk).PreviousEpoch(); got != c.want {
-				t.Errorf("%s, start %d: previous epoch %d, want %d", name, i, got, c.want)
+	}{"kill": {killed, -1}, "stop": {running, 7}} {
+		for range 2 {
+			d := open(c.disk)
+			if got := d.Integrity(); got.Epoch != c.want || got.Last != last {
+				t.Errorf("%s: %+v, want the epoch %d", name, got, c.want)
 			}
+			c.disk = c.disk.Clone()
+			c.want = -1
+			must(t, d.Close())
 		}
+	}
+}
+
+// The next start would take a directory with the marker of an earlier process for an old copy.
+func TestDirectoryThatCannotRecordARegistrationGoesOffline(t *testing.T) {
+	var broken atomic.Bool
+	disk := vfs.Inject(vfs.NewMem(), func(op vfs.Op) error {
+		if broken.Load() && strings.HasPrefix(op.Name, "/b/") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	d, err := OpenLogDirs(Options{FS: disk, NodeID: 1, Config: clusteredConfig(t)},
+		[]string{"/a", "/b"}, start)
+	must(t, err)
+	defer d.Close()
+	broken.Store(true)
+	d.SetIntegrity(logdir.Integrity{Epoch: -1, Pending: protocol.NewUUID()})
+	if pasts := d.Pasts(); len(pasts) != 1 || pasts[0].Path != "/a" {
+		t.Errorf("online: %+v", pasts)
 	}
 }
 
@@ -98,7 +126,7 @@ func TestLossSurvivesAKillAtAnyStep(t *testing.T) {
 			steps := killed
 			d.Registered(9)
 			registered := open(disk.Clone())
-			if got := registered.Integrity(); got != (logdir.Integrity{Epoch: 9}) {
+			if got := registered.Integrity(); got.Lost || got.Last.Epoch != 9 {
 				t.Errorf("%s: %+v after a registration", name, got)
 			}
 			must(t, errors.Join(registered.Close(), d.Close()))

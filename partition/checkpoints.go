@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -176,8 +177,8 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 }
 
 // checkLosses compares the loaded replicas with their checkpoints. A node that has lost records
-// must leave the ISR, even after a clean shutdown or a kill without a reboot. deleted lists the
-// -delete directories, whose partitions a checkpoint may still list.
+// must leave the ISR, even after a clean shutdown. deleted lists the -delete directories, whose
+// partitions a checkpoint may still list.
 func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 	removed := map[logdir.Key]bool{}
 	outdated := false
@@ -203,7 +204,7 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 			}
 		}
 	}
-	s.markBoot(*s.integrity.Load())
+	_ = s.markBoot(*s.integrity.Load())
 	// The old offsets would mark new appends as durable and committed. They are also the evidence
 	// of the loss, so they are replaced only after the boot marker has recorded it.
 	if outdated {
@@ -215,19 +216,23 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 // markLost durably records evidence of lost records.
 func (s *LogDir) markLost() {
 	s.lossOnce.Do(func() {
-		s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: true})
-		s.markBoot(*s.integrity.Load())
+		last := cmp.Or(s.lastRegistration.Load(), &s.integrity.Load().Last)
+		s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: true, Last: *last})
+		_ = s.markBoot(*s.integrity.Load())
 	})
 }
 
-// markBoot writes the boot marker. Without it, a kill counts as a reboot.
-func (s *LogDir) markBoot(i logdir.Integrity) {
+// markBoot writes the boot marker, and logs an error.
+func (s *LogDir) markBoot(i logdir.Integrity) error {
 	if !s.brokerConfig().Clustered() {
-		return
+		return nil
 	}
-	if err := logdir.WriteIntegrity(s.env.fsys, s.dir, i); err != nil {
+	s.lastRegistration.Store(&i.Last)
+	err := logdir.WriteIntegrity(s.env.fsys, s.dir, i)
+	if err != nil {
 		s.env.logger.Warn("cannot write the boot marker", "dir", s.dir, "err", err)
 	}
+	return err
 }
 
 // purgeCheckpoints removes a deleted partition from the checkpoint files before its name is reused.

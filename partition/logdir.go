@@ -92,9 +92,11 @@ type LogDir struct {
 	previousEpoch int64                            // see PreviousBrokerEpoch
 	integrity     atomic.Pointer[logdir.Integrity] // as found by the start
 	leftovers     leftovers
-	lossOnce      sync.Once                        // see markLost
-	clean         bool                             // the last shutdown was clean
-	manifests     map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
+	// lastRegistration is that of the boot marker, or nil until the marker has been written.
+	lastRegistration atomic.Pointer[logdir.Registration]
+	lossOnce         sync.Once                        // see markLost
+	clean            bool                             // the last shutdown was clean
+	manifests        map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
 
 	changeMu sync.Mutex // serializes creation and deletion; acquired before mu
 	mu       struct {

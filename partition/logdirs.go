@@ -182,9 +182,12 @@ func (d *LogDirs) probe(dir *directory) {
 		return
 	}
 	err := logdir.Probe(dir.logDir.env.fsys, dir.path)
-	if err == nil || isNoSpace(err) {
-		return
+	if err != nil && !isNoSpace(err) {
+		d.takeOffline(dir, err)
 	}
+}
+
+func (d *LogDirs) takeOffline(dir *directory, err error) {
 	d.logger.Error("log directory has failed", "dir", dir.path, "err", err)
 	dir.fail(err)
 	for p := range dir.logDir.All() {
@@ -215,35 +218,6 @@ func (d *LogDirs) usable() iter.Seq[*LogDir] {
 
 // ClusterID returns the cluster ID that the directories share.
 func (d *LogDirs) ClusterID() string { return d.opened[0].ClusterID() }
-
-// SetIntegrity durably records the progress of a registration, for Integrity after a restart.
-func (d *LogDirs) SetIntegrity(i logdir.Integrity) {
-	for dir := range d.usable() {
-		dir.markBoot(i)
-	}
-}
-
-// Integrity reports whether the previous process lost records, as determined at startup.
-func (d *LogDirs) Integrity() logdir.Integrity {
-	all := *d.opened[0].integrity.Load()
-	for _, dir := range d.dirs {
-		if dir.logDir == nil {
-			all = all.Merge(logdir.Integrity{Epoch: -1})
-		} else {
-			all = all.Merge(*dir.logDir.integrity.Load())
-		}
-	}
-	return all
-}
-
-// Registered records the broker epoch of this process, for PreviousEpoch after a kill.
-func (d *LogDirs) Registered(brokerEpoch int64) {
-	d.SetIntegrity(logdir.Integrity{Epoch: brokerEpoch})
-}
-
-// PreviousEpoch returns the broker epoch of the last process, or -1 if a replica may have lost
-// records since.
-func (d *LogDirs) PreviousEpoch() int64 { return d.Integrity().Epoch }
 
 // IDs returns the IDs of the online directories, in configured order.
 func (d *LogDirs) IDs() [][16]byte {

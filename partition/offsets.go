@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/log"
+	"oncelog/logdir"
 )
 
 // OffsetFor looks up an offset by a timestamp in milliseconds or by a special timestamp. All fields
@@ -112,4 +113,14 @@ func (p *Partition) EndOffsetForEpoch(currentLeaderEpoch, epoch int32) (EpochEnd
 func LastEpoch(p *Partition) EpochEnd {
 	end := p.Offsets().End
 	return EpochEnd{Epoch: p.epochs.get().at(end - 1), EndOffset: end}
+}
+
+// EpochBefore returns the epoch of the record before offset, and where that epoch starts in the
+// log. Both are -1 if the log has no such record.
+func EpochBefore(p *Partition, offset int64) logdir.EpochStart {
+	known := p.epochs.get().truncate(offset)
+	if len(known) == 0 {
+		return logdir.EpochStart{Epoch: -1, Start: -1}
+	}
+	return known[len(known)-1]
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -71,12 +70,12 @@ func TestLongestLogLeadsAfterALoss(t *testing.T) {
 }
 
 // The controller has accepted a registration, and the node is killed before it records the epoch.
-func TestKillDuringARegistrationIsNoLoss(t *testing.T) {
+// The node has the only replica, so it would not start as an old copy.
+func TestKillDuringARegistrationMakesNoOldCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
-		c.createTopic("t", [][]int32{{1, 2}}, "min.insync.replicas=2")
+		c.createTopic("t", [][]int32{{2}})
 		c.stop(2)
-		c.stall(2) // it stays in the ELR
 		n := c.nodes[2]
 		old := c.image().Broker(2).Epoch
 		var unanswered *vfs.Mem
@@ -93,10 +92,7 @@ func TestKillDuringARegistrationIsNoLoss(t *testing.T) {
 		}
 		n.fs = unanswered
 		n.inject = nil
-		c.stall(2)
 		c.start(2)
-		if p := c.partition("t", 0); fmt.Sprint(p.ISR, p.ELR) != "[1] [2]" {
-			t.Errorf("%+v", p)
-		}
+		c.awaitFullISR("t")
 	})
 }

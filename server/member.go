@@ -193,63 +193,6 @@ func (m *member) pending() error {
 	return errors.New("starting")
 }
 
-// register blocks until the broker is registered and its image is up to date.
-func (m *member) register(
-	ctx context.Context, r cluster.Registration,
-	replicas *partition.LogDirs, reconciler *reconcile.Reconciler,
-) error {
-	for i := range r.Endpoints {
-		m.setDefaultAddress(&r.Endpoints[i])
-	}
-	// The quorum refuses a static voter with another disk, but admits an observer.
-	if q := m.quorum(); q.Dynamic() || !slices.Contains(q.Voters(), m.NodeID) {
-		if err := m.link.Barrier(ctx); err != nil {
-			return err
-		}
-		if err := m.Image().CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
-			return err
-		}
-	}
-	found := replicas.Integrity()
-	m.reconciler = reconciler
-	r.PreviousEpoch = found.Epoch
-	if found.Lost {
-		r.PreviousEpoch = cluster.EpochAfterLoss
-	}
-	lc, err := membership.Register(ctx, membership.LifecycleOptions{
-		Link: m.link, Registration: r, Epoch: &m.brokerEpoch,
-		Interval: m.Duration("broker.heartbeat.interval.ms"),
-		Applied:  reconciler.Progress, LogDirs: replicas.IDs, Cordoned: replicas.Cordoned,
-		// A kill during the registration must neither look like a loss of records nor hide one.
-		Registering: func(r cluster.Registration) {
-			replicas.SetIntegrity(logdir.Integrity{
-				Epoch: max(r.PreviousEpoch, -1), Pending: r.Incarnation,
-				Lost: r.PreviousEpoch == cluster.EpochAfterLoss,
-			})
-		},
-		Registered: replicas.Registered, Pending: found.Pending,
-		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
-			return logEnd(replicas.GetByID(topicID, index))
-		},
-		Load:   func() *cluster.Load { return m.meter.report.Swap(nil) },
-		Logger: m.loggers.Logger(loglevel.Metadata),
-	})
-	m.lifecycle.Store(lc)
-	return err
-}
-
-// logEnd returns the end of a replica's log. A missing replica has an empty one.
-func logEnd(p *partition.Partition) cluster.LogEnd {
-	switch {
-	case p == nil:
-		return cluster.LogEnd{Epoch: -1}
-	case p.Err() != nil:
-		return cluster.LogEnd{Epoch: -1, Offset: -1}
-	}
-	last := partition.LastEpoch(p)
-	return cluster.LogEnd{Epoch: last.Epoch, Offset: last.EndOffset}
-}
-
 func (m *member) endHeartbeats() { m.lifecycle.Load().Close() }
 
 // reportLogDirs sends a heartbeat, which lists the failed and the cordoned log directories.

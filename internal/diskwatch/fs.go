@@ -24,9 +24,6 @@ type watchedFS struct {
 	other Disk // never sampled
 }
 
-// Unwrap lets vfs.BootID see the file system.
-func (w *watchedFS) Unwrap() vfs.FS { return w.FS }
-
 // begin starts an operation on the disk that holds name.
 func (w *watchedFS) begin(name string, c Class) *Disk {
 	disk := &w.other

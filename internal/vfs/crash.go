@@ -28,7 +28,6 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	c.apply(m.mu.pending)
 
 	clone := NewMem()
-	clone.boots = m.boots + 1
 	clone.mu.now = m.mu.now
 	clone.mu.capacity = m.mu.capacity
 	clone.mu.root = c.copy(m.mu.root)
@@ -181,7 +180,6 @@ func (m *Mem) Clone() *Mem {
 	defer m.mu.RUnlock()
 	copies := nodeCopies{nil: nil}
 	clone := NewMem()
-	clone.boots = m.boots
 	clone.mu.now = m.mu.now
 	clone.mu.capacity = m.mu.capacity
 	clone.mu.used = m.mu.used

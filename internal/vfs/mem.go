@@ -17,8 +17,6 @@ import (
 // A Mem is an in-memory file system that tracks what has been synced, so that CrashClone can
 // simulate a power loss. Relative names are resolved from the root. It is safe for concurrent use.
 type Mem struct {
-	boots int // the number of crashes that led to it; immutable
-
 	mu struct {
 		sync.RWMutex
 		root     *node

@@ -169,7 +169,7 @@ func (d *topicDescriber) partition(
 	result.EligibleLeaderReplicas = append([]int32{}, p.ELR...)
 	result.LastKnownELR = []int32{}
 	if p.Leader < 0 && len(p.LastKnownELR) > 0 {
-		result.LastKnownELR = p.LastKnownELR[:1]
+		result.LastKnownELR = p.LastKnownELR
 	}
 	for _, id := range p.Replicas {
 		if !d.reachable[id] || d.im.Offline(p, id) {

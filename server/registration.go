@@ -1,0 +1,138 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"oncelog/cluster"
+	"oncelog/internal/loglevel"
+	"oncelog/logdir"
+	"oncelog/membership"
+	"oncelog/partition"
+	"oncelog/reconcile"
+)
+
+// register blocks until the broker is registered and its image is up to date.
+func (m *member) register(
+	ctx context.Context, r cluster.Registration,
+	replicas *partition.LogDirs, reconciler *reconcile.Reconciler,
+) error {
+	for i := range r.Endpoints {
+		m.setDefaultAddress(&r.Endpoints[i])
+	}
+	if err := m.link.Barrier(ctx); err != nil {
+		return err
+	}
+	im := m.Image()
+	q := m.quorum()
+	// The quorum refuses a static voter with another disk, but admits an observer.
+	if q.Dynamic() || !slices.Contains(q.Voters(), m.NodeID) {
+		if err := im.CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
+			return err
+		}
+	}
+	wentBack := q.WentBack()
+	old := oldCopies(im.Broker(m.NodeID), replicas.Pasts(), wentBack)
+	if err := checkOldCopies(im, r, old); err != nil {
+		return err
+	}
+	found := replicas.Integrity()
+	r.PreviousEpoch = found.Epoch
+	if found.Lost {
+		r.PreviousEpoch = cluster.EpochAfterLoss
+	}
+	if wentBack || len(old) > 0 {
+		m.Log.Warn("this node's disk is an old copy, so it leads nothing until it has caught up",
+			slog.String("dirs", strings.Join(m.Config().LogDirs(), ",")))
+		r.PreviousEpoch = cluster.EpochAfterLoss
+		found.Pending = [16]byte{}
+	}
+	var last logdir.Registration
+	if b := im.Broker(m.NodeID); b != nil {
+		last.Epoch = b.Epoch
+	}
+	m.reconciler = reconciler
+	lc, err := membership.Register(ctx, membership.LifecycleOptions{
+		Link: m.link, Registration: r, Epoch: &m.brokerEpoch,
+		Interval: m.Duration("broker.heartbeat.interval.ms"),
+		Applied:  reconciler.Progress, LogDirs: replicas.IDs, Cordoned: replicas.Cordoned,
+		// A stop during the registration must neither look like a loss of records nor hide one.
+		Registering: func(r cluster.Registration) {
+			last.Incarnation = r.Incarnation
+			replicas.SetIntegrity(logdir.Integrity{
+				Epoch: max(r.PreviousEpoch, -1), Pending: r.Incarnation, Last: last,
+				Lost: r.PreviousEpoch == cluster.EpochAfterLoss,
+			})
+			q.ClearWentBack()
+		},
+		Registered: func(epoch int64) {
+			last.Epoch = epoch
+			replicas.SetIntegrity(logdir.Integrity{Epoch: epoch, Last: last})
+		},
+		Pending: found.Pending,
+		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
+			return logEnd(replicas.GetByID(topicID, index))
+		},
+		Load:   func() *cluster.Load { return m.meter.report.Swap(nil) },
+		Logger: m.loggers.Logger(loglevel.Metadata),
+	})
+	m.lifecycle.Store(lc)
+	return err
+}
+
+// oldCopies returns the directories that the broker b has changed since they were copied. b may be
+// nil. wentBack is the quorum's evidence against the whole node. A directory without a boot marker
+// is never among them, which is how an operator accepts an old copy.
+func oldCopies(b *cluster.Broker, pasts []partition.Past, wentBack bool) (old []partition.Past) {
+	if b == nil {
+		return nil
+	}
+	latest := logdir.Registration{Epoch: b.Epoch, Incarnation: b.Incarnation}
+	for _, p := range pasts {
+		if slices.Contains(b.LogDirs, p.ID) &&
+			(p.Last.Precedes(latest) || wentBack && p.Last.Epoch > 0) {
+			old = append(old, p)
+		}
+	}
+	return old
+}
+
+// checkOldCopies returns an error unless a broker can catch up with its old directories.
+func checkOldCopies(im *cluster.Image, r cluster.Registration, old []partition.Past) error {
+	if len(old) == 0 {
+		return nil
+	}
+	var paths, markers []string
+	r.LogDirs = nil
+	for _, p := range old {
+		r.LogDirs = append(r.LogDirs, p.ID)
+		paths = append(paths, p.Path)
+		markers = append(markers, filepath.Join(p.Path, logdir.BootFile))
+	}
+	if err := im.CheckOldCopy(r); err != nil {
+		return fmt.Errorf("%s is an old copy, and %w: start the node with its newer disk, or "+
+			"delete %s to go on with this copy",
+			strings.Join(paths, " and "), err, strings.Join(markers, " and "))
+	}
+	return nil
+}
+
+// logEnd returns the end of a replica's log. A missing replica has an empty one.
+func logEnd(p *partition.Partition) cluster.LogEnd {
+	switch {
+	case p == nil:
+		return cluster.LogEnd{Epoch: -1}
+	case p.Err() != nil:
+		return cluster.LogEnd{Epoch: -1, Offset: -1}
+	}
+	offsets := p.Offsets()
+	last := partition.EpochBefore(p, offsets.End)
+	return cluster.LogEnd{Epoch: last.Epoch, Offset: offsets.End, Lineage: cluster.Lineage{
+		CommittedEpoch: partition.EpochBefore(p, offsets.HW).Epoch,
+		PreviousEpoch:  partition.EpochBefore(p, last.Start).Epoch, PreviousEnd: last.Start,
+	}}
+}

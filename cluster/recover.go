@@ -1,24 +1,20 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
-	"sync"
 	"time"
 
 	"oncelog/cluster/quorum"
 )
 
-// Lost entries may have handed out producer ids and epochs, which are in the logs of the survivors
-// and in clients. A recovery skips more of them than a cluster uses between two repairs.
-const (
-	skippedProducerIDs = 1 << 36
-	skippedEpochs      = 1 << 16
-)
+// Lost entries may have handed out epochs, which are in the logs of the survivors and in clients. A
+// recovery skips more of them than a cluster uses between two repairs. Producer ids need no such
+// step; see producerids.go.
+const skippedEpochs = 1 << 16
 
 // A Recovery is what [Recover] does to a cluster whose majority is gone.
 type Recovery struct {
@@ -35,10 +31,22 @@ type Recovery struct {
 	// replicas were not known to have every committed record.
 	Gone   []string `json:"gonePartitions"`
 	Behind []string `json:"behindPartitions"`
+
+	// Reasons says why each node of Lost and Awaited counts as silent.
+	Reasons []Silence `json:"silentNodes"`
+	// Overruled are the survivors with another history, whose changes of the metadata are lost.
+	Overruled []int32 `json:"overruledNodes"`
+}
+
+// A Silence is the evidence that a node does not run.
+type Silence struct {
+	Node   int32  `json:"node"`
+	Reason string `json:"reason"`
 }
 
 // Recover makes a stopped member the only voter of its cluster, unless the others can do without
-// that or one of them has newer metadata. It changes nothing unless confirm returns nil.
+// that, one of them has newer metadata, or one that does not answer as a member may be running. It
+// changes nothing unless confirm returns nil.
 func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err error) {
 	stores, err := o.open()
 	if err != nil {
@@ -59,12 +67,17 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 		Node: o.NodeID, Index: s.End.Index,
 		Managed:   im.BrokerConfig(o.Config, o.NodeID).Bool(balancerEnable),
 		Survivors: []int32{}, Awaited: []int32{}, Gone: []string{}, Behind: []string{},
+		Lost: []int32{}, Reasons: []Silence{}, Overruled: []int32{},
 	}
 	if o.Membership.Address == "" {
 		return errors.New("this node has no controller listener: run this on a controller, or " +
 			"give this node that role first")
 	}
-	if err := r.askOthers(ctx, s, im, o.Membership.Probe); err != nil {
+	witnesses := askOthers(ctx, s, im, &o)
+	self := applicant{end: s.End, stuck: s.Stuck(), voter: slices.ContainsFunc(s.Nodes,
+		func(n quorum.Node) bool { return n.ID == o.NodeID && n.Voter })}
+	err = cmp.Or(ctx.Err(), checkNeed(self, witnesses), r.sort(witnesses, o.Lost))
+	if err != nil {
 		return err
 	}
 	records := r.plan(im, s.Nodes)
@@ -79,74 +92,6 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 		im.Index = int64(index)
 		return encodeSnapshot(im)
 	})
-}
-
-// askOthers sorts the other nodes into the lists of r.
-func (r *Recovery) askOthers(
-	ctx context.Context, s *quorum.Stopped, im *Image, probe func(context.Context, string) error,
-) error {
-	type answer struct {
-		end    quorum.Position
-		leader int32
-		err    error
-	}
-	answers := make([]answer, len(s.Nodes))
-	var asking sync.WaitGroup
-	for i, n := range s.Nodes {
-		a := &answers[i]
-		b := im.Broker(n.ID)
-		*a = (answer{leader: -1})
-		switch {
-		case n.ID == r.Node:
-		case n.Address != "":
-			asking.Go(func() { a.end, a.leader, a.err = s.Ask(ctx, n) })
-		case b != nil && len(b.Endpoints) > 0: // it can only show that it runs
-			e := b.Endpoints[0]
-			asking.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-				defer cancel()
-				a.err = probe(ctx, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
-			})
-		default:
-			a.err = net.ErrClosed
-		}
-	}
-	asking.Wait()
-	voters := 0
-	best := r.Node
-	end := s.End
-	for i, n := range s.Nodes {
-		if n.Voter {
-			voters++
-		}
-		switch a := answers[i]; {
-		case n.ID == r.Node:
-		case quorum.IsRefusal(a.err):
-			return fmt.Errorf("node %d runs, and refuses this one: %w", n.ID, a.err)
-		case a.leader >= 0:
-			return fmt.Errorf("the cluster needs no recovery, because node %d is its controller: "+
-				"start this node", a.leader)
-		case a.err != nil && n.Voter:
-			r.Lost = append(r.Lost, n.ID)
-		case a.err != nil:
-			r.Awaited = append(r.Awaited, n.ID)
-		default:
-			r.Survivors = append(r.Survivors, n.ID)
-			if a.end.After(end) {
-				best = n.ID
-				end = a.end
-			}
-		}
-	}
-	if voters-len(r.Lost) > voters/2 {
-		return fmt.Errorf("the cluster needs no recovery, because %d of its %d voters are left: "+
-			"start this node", voters-len(r.Lost), voters)
-	}
-	if best != r.Node {
-		return fmt.Errorf("node %d has newer metadata, up to entry %d: start this node, stop that "+
-			"one, and run this there", best, end.Index)
-	}
-	return ctx.Err()
 }
 
 // plan completes r, and returns the records of the recovered metadata.
@@ -178,8 +123,7 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 		records = append(records, im.afterBreak(time.Now()))
 	}
 	level := levelRecord{max(im.level, quorum.ManagedLevel)}
-	return append(records, level, featureRecord{KRaftVersion, 1}, in,
-		producerIDsRecord{-1, -1, im.nextProducerID + skippedProducerIDs})
+	return append(records, level, featureRecord{KRaftVersion, 1}, in)
 }
 
 // planPartition leaves p with its surviving replicas, so that it takes writes again. Its ISR may be

@@ -10,6 +10,13 @@ import (
 
 // Recover runs [cluster.Recover] on the stopped member that o describes.
 func Recover(ctx context.Context, o Options, confirm func(*cluster.Recovery) error) error {
+	return RecoverWithout(ctx, o, nil, confirm)
+}
+
+// RecoverWithout is like Recover, with cluster.Options.Lost.
+func RecoverWithout(
+	ctx context.Context, o Options, lost []int32, confirm func(*cluster.Recovery) error,
+) error {
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
@@ -19,6 +26,6 @@ func Recover(ctx context.Context, o Options, confirm func(*cluster.Recovery) err
 	m := &member{env: e, Node: e.node, frontend: &frontend{env: e}}
 	return cluster.Recover(ctx, cluster.Options{
 		NodeID: m.NodeID, Dir: MetadataDir(o.Config), Stores: o.RaftStores, Config: o.Config,
-		Logger: e.loggers.Logger(loglevel.Metadata), Membership: m.membership(),
+		Logger: e.loggers.Logger(loglevel.Metadata), Membership: m.membership(), Lost: lost,
 	}, confirm)
 }

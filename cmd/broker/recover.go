@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
@@ -21,7 +22,13 @@ func clusterRecoverCommand() command {
 		details: `Stop one surviving controller, leave all other survivors running, and run this
 with the stopped one's settings. It asks the others, names a better node if
 there is one, and prints what may be lost. The node then becomes the only voter,
-and the voters that did not answer can never return.
+and the voters that are lost can never return.
+
+A node is lost only if nothing answers at its addresses. If a name no longer
+resolves, or something else has taken the address, name the node with --lost.
+
+If the disks of voters have gone back in time, this keeps the metadata of the
+node on which it runs.
 
 Each partition continues with the longest surviving log. Start the node, and add
 others with "PROGRAM invite". Without a terminal, it needs --yes.`,
@@ -33,6 +40,8 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 	var f configFlags
 	f.define(fs)
 	dryRun := fs.Bool("dry-run", false, "print what may be lost, and change nothing")
+	var lostNodes []string
+	listFlag(fs, &lostNodes, "lost", "give up node `ID` even if its addresses are not silent")
 	yes := yesFlag(fs)
 	asJSON := jsonFlag(fs)
 	confirm := func(r *cluster.Recovery) error {
@@ -44,11 +53,22 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 		case !p.interactive():
 			return fmt.Errorf("%w: pass --yes to go on", errDeclined)
 		}
+		if len(r.Lost) == 0 {
+			return p.confirm("Keep the metadata of node %d?", r.Node)
+		}
 		return p.confirm("Give up node %s for good?", nodesCell(r.Lost))
 	}
 	return func(args []string) int {
 		if err := f.takeFile(args); err != nil {
 			return p.usageError("%v", err)
+		}
+		var lost []int32
+		for _, text := range strings.FieldsFunc(strings.Join(lostNodes, ","), isSeparator) {
+			id, err := nodeArgument([]string{text})
+			if err != nil {
+				return p.usageError("--lost: %v", err)
+			}
+			lost = append(lost, id)
 		}
 		n, err := p.locateOwn(f).load(nil)
 		if err == nil {
@@ -67,7 +87,7 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 		o := server.Options{Config: n.Config, Logger: slog.New(slog.DiscardHandler)}
 		o.KeepOpen, o.DialOpen = n.Transition()
 		err = asOwner(n.DataDir(), func() error {
-			return server.Recover(context.Background(), o, confirm)
+			return server.RecoverWithout(context.Background(), o, lost, confirm)
 		})
 		if err == nil {
 			p.notef("Node %d is now the only voter. Start it.", n.Config.NodeID())
@@ -78,15 +98,28 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 }
 
+func isSeparator(r rune) bool { return r == ',' || r == ' ' }
+
 func printRecovery(w io.Writer, r *cluster.Recovery) {
 	say := func(format string, args ...any) {
 		fmt.Fprintln(w, prose.Wrap("- ", prose.Sprintf(format, args...)))
 	}
-	printLine(w, "Node %d becomes the only voter, and gives up node %s. If one of those is only "+
-		"stopped, start it instead.", r.Node, nodesCell(r.Lost))
+	if len(r.Lost) == 0 {
+		printLine(w, "Node %d becomes the only voter.", r.Node)
+	} else {
+		printLine(w, "Node %d becomes the only voter, and gives up node %s. If one of those is "+
+			"only stopped, start it instead.", r.Node, nodesCell(r.Lost))
+	}
+	for _, s := range r.Reasons {
+		say("Node %d counts as lost, because %s.", s.Node, s.Reason)
+	}
 	printLine(w, "What may be lost:")
 	say("Changes after entry %d of the metadata: topics, settings, users and rights that no "+
 		"survivor has learned of.", r.Index)
+	if len(r.Overruled) > 0 {
+		say("The changes that node %s has made since its metadata and this node's have parted.",
+			nodesCell(r.Overruled))
+	}
 	say("The latest records and offsets of any partition whose surviving replicas had fallen " +
 		"behind, and with them parts of transactions.")
 	if len(r.Behind) > 0 {

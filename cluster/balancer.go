@@ -60,6 +60,7 @@ func newBalancer() balancer {
 // rest forgets the timers, which only run while there is something to manage.
 func (m *manager) rest() {
 	m.waits.Store(new([]report.Wait))
+	m.absences.Store(new(map[int32]absence))
 	m.silentSince = nil
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -194,7 +195,7 @@ func (m *manager) addNodesLocked(
 		}
 		if n.Away {
 			away[id] = orNow(m.awaySince[id], now)
-			n.Lost = managed && now.Sub(away[id]) >= millis(cfg, rebuildAfter)
+			n.Lost = managed && m.isLost(id) && now.Sub(away[id]) >= millis(cfg, rebuildAfter)
 		}
 		switch {
 		case n.Lost && !holds:

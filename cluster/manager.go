@@ -41,6 +41,7 @@ type manager struct {
 	began     time.Time
 	commanded atomic.Bool                   // an operator has changed the intentions
 	waits     atomic.Pointer[[]report.Wait] // for votes
+	absences  atomic.Pointer[map[int32]absence]
 
 	silentSince map[int32]time.Time // owned by run
 
@@ -58,6 +59,7 @@ func (c *Controller) startManager(ctx context.Context) (stop func()) {
 		balancer: newBalancer(),
 	}
 	m.waits.Store(new([]report.Wait))
+	m.absences.Store(new(map[int32]absence))
 	ctx, cancel := context.WithCancel(ctx)
 	c.manager.Store(m)
 	c.managing.Go(func() { m.run(ctx) })
@@ -113,6 +115,7 @@ func (m *manager) run(ctx context.Context) {
 // round takes the next steps, and returns how long it has computed. A step that fails is planned
 // again.
 func (m *manager) round(ctx context.Context, im *Image, cfg *config.Broker) time.Duration {
+	m.checkAbsent(ctx, im, cfg)
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if im.level < quorum.ManagedLevel {
@@ -124,7 +127,7 @@ func (m *manager) round(ctx context.Context, im *Image, cfg *config.Broker) time
 		}
 		return 0
 	}
-	took := m.balance(ctx, im, cfg)
+	took := m.balance(ctx, m.c.Image(), cfg)
 	settled := m.changeVoters(ctx, m.c.Image(), cfg)
 	if im.intentions.pending() {
 		m.c.member.Unchanged(ctx, func() {
@@ -162,7 +165,8 @@ func (m *manager) controllers(
 			(c.Dedicated || b != nil && b.active())
 		if !p.Reachable {
 			silent[n.ID] = orNow(m.silentSince[n.ID], now)
-			c.Silent = now.Sub(silent[n.ID]) >= min(silentVoter, millis(cfg, rebuildAfter))
+			c.Silent = m.isLost(n.ID) &&
+				now.Sub(silent[n.ID]) >= min(silentVoter, millis(cfg, rebuildAfter))
 		}
 		all = append(all, c)
 		if !c.Removed {

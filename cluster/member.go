@@ -78,7 +78,7 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 		Dynamic: func() bool { return c.Image().dynamic() }, Prepare: c.prepareChange,
 		Retired:    func(id protocol.UUID) bool { return c.Image().retiredDirectory(id) },
 		Barred:     func(n quorum.Node) bool { return c.Image().retired(n) },
-		Membership: o.Membership,
+		Membership: o.Membership, CheckVacant: c.checkVacant,
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.stores.Close())

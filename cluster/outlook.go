@@ -44,7 +44,7 @@ func (m *manager) describe(preview bool) report.Management {
 	r := o.Management
 	r.Managed = managed
 	r.Nodes = m.describeNodesLocked(im)
-	r.Waits = slices.Concat(r.Waits, *m.waits.Load())
+	r.Waits = slices.Concat(m.absenceWaits(), r.Waits, *m.waits.Load())
 	for _, inv := range im.intentions.Invitations {
 		inv.Verifier = nil
 		r.Invitations = append(r.Invitations, inv)

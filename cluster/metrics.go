@@ -64,7 +64,7 @@ func gauge(name, help string, value func() float64) prometheus.Collector {
 }
 
 func (c memberVoter) collectors() []prometheus.Collector {
-	return []prometheus.Collector{
+	return append(c.disputeGauges(),
 		suspectCollector{c.Controller}, c.balancerMoves,
 		balancerGauge("planned_moves", "Moves that the balancer has planned and not started.", c,
 			func(r *report.Management) int { return r.Planned }),
@@ -101,7 +101,7 @@ func (c memberVoter) collectors() []prometheus.Collector {
 		gauge("preferred_leader_imbalance",
 			"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })),
-	}
+	)
 }
 
 // balancerGauge returns a gauge that is 0 except on an active controller with something to manage.

@@ -17,11 +17,18 @@ func judgeQuorum(r *Result, f Facts) {
 		all.add(Failure, "There is no controller, so leaders, topics and settings cannot change.",
 			"Start a majority of the voters, or restore the network between them.")
 	}
+	for _, d := range f.Disputes {
+		status := Failure
+		if d.Settled {
+			status = Warning
+		}
+		r.on("quorum", d.Node).add(status, "The nodes disagree: "+d.Text+".", d.Remedy)
+	}
 	if len(f.Quorum.Members) < 2 {
 		return
 	}
 	voters := f.Quorum.Voters()
-	whole := true
+	whole := len(f.Disputes) == 0
 	for _, m := range f.Quorum.Members {
 		whole = whole && !(m.Voter && m.Silent)
 		v := r.on("quorum", m.ID)

@@ -25,6 +25,7 @@ type Facts struct {
 	Nodes    []Node // sorted by ID
 	Silent   []survey.Silence
 	Suspects map[int32]string // the evidence, by node
+	Disputes []report.Dispute
 	Attempts []Attempt
 	Budgets  map[int32]report.DiskUsage
 	Features []Feature
@@ -75,6 +76,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 		f.Budgets, _, _ = survey.Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
 	})
 	wg.Go(func() { f.Suspects = survey.Suspects(ctx, c) })
+	wg.Go(func() { f.Disputes = survey.Disputes(ctx, c) })
 	wg.Go(func() { f.Fragile, _ = health.Warnings(ctx, c, len(brokers)) })
 	wg.Go(func() { f.askController(ctx, c) })
 	wg.Go(func() { f.Mirror, _ = survey.DescribeMirror(ctx, c) })

@@ -48,5 +48,6 @@ func TestLostNodeIsExplained(t *testing.T) {
 	await(Group, "g", "no-member", "Empty")
 	c.Stop(3)
 	await(Topic, "pair", "under-min-isr", "Of the replicas [2 3] of pair-0, only [2] are in sync")
-	await(Group, "g", "no-leader", "single-0 has no leader")
+	await(Group, "g", "no-leader", "single-0 has no leader. Its replicas are on the nodes [3], "+
+		"and it waits for [3].")
 }

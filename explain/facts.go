@@ -69,7 +69,8 @@ type partitionFacts struct {
 
 	leader        int32
 	replicas, isr []int32
-	adding        int // how many of the replicas a move adds
+	awaited       []int32 // see survey.Awaited
+	adding        int     // how many of the replicas a move adds
 	// firstRecent is the offset of the first record whose timestamp is within Patience, or End.
 	firstRecent int64
 	moved       time.Time // when the committed offset last changed, on the coordinator's clock

@@ -67,6 +67,7 @@ func gather(
 		f.suggestion = nearest(name, f.others)
 	}
 	g.findMoves()
+	g.findAwaited()
 	g.findOffsets()
 	g.findSettings()
 	g.findOpenTransactions()

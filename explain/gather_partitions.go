@@ -56,6 +56,38 @@ func (g gatherer) findMoves() {
 	}
 }
 
+// findAwaited asks only about the topics that have a partition without a leader. It ignores errors,
+// because the finding stands without the nodes.
+func (g gatherer) findAwaited() {
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	offline := map[survey.TopicPartition]*partitionFacts{}
+	for i, p := range g.partitions {
+		if p.leader >= 0 {
+			continue
+		}
+		offline[p.TopicPartition] = &g.partitions[i]
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
+			req.Topics = append(req.Topics,
+				kmsg.DescribeTopicPartitionsRequestTopic{Topic: p.Topic})
+		}
+	}
+	if len(offline) == 0 {
+		return
+	}
+	resp, err := req.RequestWith(g.ctx, survey.At(g.cluster, survey.AnyNode))
+	if err != nil {
+		return
+	}
+	for _, t := range resp.Topics {
+		for _, row := range t.Partitions {
+			key := survey.TopicPartition{Topic: *cmp.Or(t.Topic, new("")), Partition: row.Partition}
+			if p := offline[key]; p != nil {
+				p.awaited = survey.Awaited(&row)
+			}
+		}
+	}
+}
+
 // findOffsets sets firstRecent, and the offsets of the partitions that the group's description
 // lacks.
 func (g gatherer) findOffsets() {

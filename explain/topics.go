@@ -110,10 +110,15 @@ func replicas(f *facts) []Finding {
 		Cause: "A partition has too few in-sync replicas: it rejects writes with acks=all, and " +
 			"consumers get nothing new.",
 	}
+	electable := false
 	for _, p := range f.partitions {
 		name := partitionName(p.TopicPartition)
 		needed := f.topic(p.Topic).minISR
 		switch {
+		case p.leader < 0 && len(p.awaited) > 0:
+			offline.show("%s has no leader. Its replicas are on the nodes %v, and it waits for %v.",
+				name, p.replicas, p.awaited)
+			electable = electable || len(p.awaited) < len(p.replicas)
 		case p.leader < 0:
 			offline.show("%s has no leader. Its replicas are on the nodes %v.", name, p.replicas)
 		case p.End < 0 && p.Error != "":
@@ -122,6 +127,11 @@ func replicas(f *facts) []Finding {
 			thin.show("Of the replicas %v of %s, only %v are in sync. min.insync.replicas is %d.",
 				p.replicas, name, p.isr, needed)
 		}
+	}
+	if electable {
+		offline.Remedy = "Start the nodes that it waits for; the first command shows them. The " +
+			"second goes on with the longest running log, and gives up the records that it lacks:"
+		offline.run(f.command("cluster elect", nil))
 	}
 	return withEvidence(offline, thin)
 }

@@ -333,6 +333,26 @@ groups:
             cluster of three does not survive a second failure. Repair the disk or the network.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodesuspect
 
+      - alert: OncelogMetadataDisputed
+        expr: max by (job, kind) (oncelog_controller_disputes{kind!="clone"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} disagree about their cluster ({{ $labels.kind }})"
+          description: >-
+            A disk has gone back in time, or was emptied. Delete nothing, and follow the advice of
+            oncelog cluster.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmetadatadisputed
+
+      - alert: OncelogCopyRefused
+        expr: max by (job) (oncelog_controller_disputes{kind="clone"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has refused the copy of a running node"
+          description: >-
+            A clone of a node was started, and has stopped itself. oncelog cluster shows its address.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcopyrefused
+
       - alert: OncelogVoterUnreachable
         expr: oncelog_controller_voters_reachable < oncelog_controller_voters
         for: 5m

@@ -254,6 +254,24 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_controller_disputes{job="bad",kind="fork"}', values: 1x40}
+      - {series: 'oncelog_controller_disputes{job="good",kind="fork"}', values: 0x40}
+      - {series: 'oncelog_controller_disputes{job="good",kind="clone"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMetadataDisputed",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_controller_disputes{job="bad",kind="clone"}', values: 1x40}
+      - {series: 'oncelog_controller_disputes{job="good",kind="clone"}', values: 0x40}
+      - {series: 'oncelog_controller_disputes{job="good",kind="fork"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogCopyRefused",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_controller_voters_reachable{job="bad"}', values: 2x40}
       - {series: 'oncelog_controller_voters{job="bad"}', values: 3x40}
       - {series: 'oncelog_controller_voters_reachable{job="good"}', values: 3x40}

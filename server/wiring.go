@@ -106,6 +106,7 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 		report.KindTraffic:      node.Traffic,
 		report.KindHost:         node.Host,
 		report.KindSuspects:     node.Suspects,
+		report.KindDisputes:     node.Disputes,
 		report.KindManagement:   s.handlers.admin.Management,
 		report.KindMirror:       s.mirror.Status,
 		report.KindMirrorCall:   s.mirror.Answer,

@@ -18,6 +18,7 @@ type (
 	PartitionStatus = health.PartitionStatus
 	Cause           = health.Cause
 	ReplaceOptions  = health.ReplaceOptions
+	Election        = health.Election
 )
 
 // Status examines the cluster; see health.Examine.

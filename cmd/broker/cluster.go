@@ -11,6 +11,21 @@ import (
 	"oncelog/tools"
 )
 
+func clusterCommands() []command {
+	return []command{
+		clusterCommand(),
+		clusterStatusCommand(),
+		clusterReplaceCommand(),
+		clusterElectCommand(),
+		clusterVerifyCommand(),
+		clusterAddVoterCommand(),
+		clusterRemoveVoterCommand(),
+		clusterBalanceCommand(),
+		clusterScaleCommand(),
+		clusterRecoverCommand(),
+	}
+}
+
 func clusterCommand() command {
 	return command{
 		name:    "cluster",
@@ -45,7 +60,7 @@ func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if !impliesServe(args) {
-			return p.usageError("unexpected %q: use status, replace, verify, add-voter, "+
+			return p.usageError("unexpected %q: use status, replace, elect, verify, add-voter, "+
 				"remove-voter, balance, scale, recover, or a FILE", args[0])
 		}
 		if err := t.takeFile(args); err != nil {

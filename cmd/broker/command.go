@@ -59,16 +59,7 @@ func commands() []command {
 		inviteCommand(),
 		joinCommand(),
 		podCommand(),
-		clusterCommand(),
-		clusterStatusCommand(),
-		clusterReplaceCommand(),
-		clusterVerifyCommand(),
-		clusterAddVoterCommand(),
-		clusterRemoveVoterCommand(),
-		clusterBalanceCommand(),
-		clusterScaleCommand(),
-		clusterRecoverCommand(),
-	}, nodeCommands(), mirrorCommands(), backupCommands(), []command{
+	}, clusterCommands(), []command{}, nodeCommands(), mirrorCommands(), backupCommands(), []command{
 		replicasCommand(),
 		clientsCommand(),
 		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),

@@ -28,6 +28,8 @@ type Status struct {
 	Warnings   []Warning         `json:"warnings"`
 
 	InternalPartitions int `json:"internalPartitions"` // among Partitions
+	// Disputes are also among the Problems, or among the Warnings once they are settled.
+	Disputes []report.Dispute `json:"disputes,omitempty"`
 
 	Moves *survey.Moves `json:"moves,omitempty"` // nil if there are none
 	// Balancer is nil unless the cluster is managed, or a node has an Intention.
@@ -69,6 +71,8 @@ type PartitionStatus struct {
 	Eligible  []int32 `json:"eligibleLeaders"`
 	LastKnown []int32 `json:"lastKnownEligibleLeaders"`
 	Causes    []Cause `json:"causes"`
+	// Awaited are the nodes that an offline partition waits for.
+	Awaited []int32 `json:"awaitedNodes,omitempty"`
 }
 
 // A Cause explains why a replica is not in sync.
@@ -152,8 +156,20 @@ func (s *responses) diagnose() *Status {
 	for _, n := range status.Nodes {
 		status.Problems = append(status.Problems, s.problemsOf(n)...)
 	}
+	status.addDisputes(s.disputes)
 	status.Healthy = len(status.Problems)+len(status.Troubled) == 0
 	return status
+}
+
+func (s *Status) addDisputes(disputes []report.Dispute) {
+	s.Disputes = disputes
+	for _, d := range disputes {
+		if d.Settled {
+			s.Warnings = append(s.Warnings, Warning{d.Kind, d.Text, d.Remedy, []string{}})
+		} else {
+			s.Problems = append(s.Problems, d.Text+". "+strings.TrimSuffix(d.Remedy, "."))
+		}
+	}
 }
 
 // addManagement adds what the controller does by itself. It drops the warnings that the balancer is
@@ -293,6 +309,8 @@ func (s *responses) explain(p survey.TopicPartition, nodes nodeSet) PartitionSta
 	}
 	if state.LeaderID < 0 {
 		status.State = Offline
+		status.Awaited = slices.DeleteFunc(survey.Awaited(&state),
+			func(id int32) bool { return nodes[id].State == Unregistered })
 	} else if len(state.ISR) < status.MinISR {
 		status.State = UnderMinISR
 	}

@@ -53,6 +53,7 @@ type responses struct {
 	moves      survey.Moves                                  // a little later than moving
 
 	management report.Management // zero if unknown
+	disputes   []report.Dispute
 
 	internalPartitions int
 }
@@ -112,6 +113,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 		}
 	})
 	probing.Go(func() { s.management, _ = survey.DescribeManagement(limited, cluster, "") })
+	probing.Go(func() { s.disputes = survey.Disputes(limited, cluster) })
 	s.quorum, s.quorumErr = survey.DescribeQuorum(limited, cluster)
 	probing.Wait()
 	if errors.Is(s.quorumErr, kerr.ClusterAuthorizationFailed) {

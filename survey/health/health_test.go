@@ -78,6 +78,8 @@ Offline, no reads or writes: 1 partition
     node 1 is up, but may lack acknowledged records
     node 3 is fenced
     eligible to lead: 3
+    it waits for node 3
+    to go on with the longest running log, and give up what that lacks, run "oncelog cluster elect"
 
 Under min ISR, no writes with acks=all: 2 partitions
     t-7, t-8

@@ -75,7 +75,8 @@ func (s *Status) Print(w io.Writer) {
 		}
 	}
 	for _, warning := range s.Warnings {
-		fmt.Fprintf(w, "\nWarning: %s\n    %s\n", prose.Visible(warning.Text), warning.Remedy)
+		fmt.Fprintf(w, "\nWarning: %s\n    %s\n", prose.Visible(warning.Text),
+			prose.Visible(warning.Remedy))
 	}
 }
 
@@ -150,24 +151,30 @@ func describeAlike(alike []PartitionStatus) Trouble {
 		}
 		t.Causes = append(t.Causes, text)
 	}
-	if text := candidates(first); text != "" {
-		t.Causes = append(t.Causes, text)
-	}
+	t.Causes = append(t.Causes, candidates(first)...)
 	return t
 }
 
-// candidates describes which nodes an offline partition waits for.
-func candidates(p PartitionStatus) string {
-	sorted := func(ids []int32) string { return joinIDs(slices.Sorted(slices.Values(ids))) }
-	switch {
+// candidates describes which nodes an offline partition waits for, and how to go on without them.
+func candidates(p PartitionStatus) (lines []string) {
+	switch eligible := slices.Concat(p.ISR, p.Eligible); {
 	case p.State != Offline:
-		return ""
-	case len(p.Eligible)+len(p.ISR) > 0:
-		return "eligible to lead: " + sorted(slices.Concat(p.ISR, p.Eligible))
-	case len(p.LastKnown) > 0:
-		return "no replica is known to be complete; last eligible: " + sorted(p.LastKnown)
+		return nil
+	case len(eligible) > 0:
+		lines = []string{"eligible to lead: " + joinIDs(slices.Sorted(slices.Values(eligible)))}
+	default:
+		lines = []string{"no replica is known to be complete, so the longest log will lead"}
 	}
-	return "no replica is known to be complete; the longest log leads once all are back"
+	if len(p.Awaited) == 0 {
+		return lines
+	}
+	lines = append(lines, "it waits for node "+joinIDs(p.Awaited))
+	if p.hasRunningReplica() {
+		return append(lines, `to go on with the longest running log, and give up what that lacks, `+
+			`run "oncelog cluster elect"`)
+	}
+	return append(lines, fmt.Sprintf(`to go on without its records, run `+
+		`"oncelog cluster replace %d --force" and start an empty node with that id`, p.Awaited[0]))
 }
 
 func joinIDs(ids []int32) string {

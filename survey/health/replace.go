@@ -1,7 +1,6 @@
 package health
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -18,7 +17,7 @@ func (s *Status) CheckReplace(id int32, o ReplaceOptions) error {
 	i := slices.IndexFunc(s.Nodes, func(n NodeStatus) bool { return n.ID == id })
 	switch {
 	case s.Controller < 0:
-		return errors.New("the cluster has no controller: start a majority of the voters first")
+		return errNoController
 	case i < 0:
 		return fmt.Errorf("the cluster has no node %d; its nodes are %s", id,
 			joinIDs(mapSlice(s.Nodes, func(n NodeStatus) int32 { return n.ID })))

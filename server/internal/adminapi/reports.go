@@ -52,6 +52,11 @@ func (h *NodeReports) Suspects(context.Context, *network.Request, string) (any, 
 	return suspects, nil
 }
 
+// Disputes returns report.KindDisputes.
+func (h *NodeReports) Disputes(context.Context, *network.Request, string) (any, error) {
+	return append([]report.Dispute{}, h.Metadata.Load().Disputes()...), nil
+}
+
 func (h *Discovery) serveReport(
 	r *network.Request, req *kmsg.DescribeClusterRequest,
 ) network.Pending {

@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster/quorum"
+	"oncelog/internal/prose"
+	"oncelog/protocol/report"
+)
+
+// Disputes returns those that this node and the nodes that it watches have met.
+func (c *Controller) Disputes() (all []report.Dispute) {
+	if c.member == nil {
+		return nil
+	}
+	for _, d := range c.member.Disputes() {
+		all = append(all, describeDispute(d))
+	}
+	return all
+}
+
+func describeDispute(d quorum.Dispute) report.Dispute {
+	r := report.Dispute{Kind: prose.Visible(string(d.Kind)), Node: d.Node}
+	at := prose.Visible(cmp.Or(d.Address, "an unknown address"))
+	switch d.Kind {
+	case quorum.Cloned:
+		r.Text = fmt.Sprintf("a copy of node %d was started as %s, and was refused", d.Node, at)
+		r.Remedy = `To add that machine to the cluster, run "oncelog join" on it.`
+		r.Settled = true
+	case quorum.Forked:
+		r.Text = fmt.Sprintf("node %d has metadata that the controller lacks, and was refused: "+
+			"the disks of other nodes have gone back in time", d.Node)
+		r.Remedy = fmt.Sprintf(`To keep its metadata, run "oncelog cluster recover" on node %d. `+
+			`To keep the cluster's, run "oncelog join TOKEN --replace %[1]d" there.`, d.Node)
+	case quorum.Behind:
+		r.Text = fmt.Sprintf("node %d does not lead, because its disk has gone back in time and "+
+			"node %d has newer metadata", d.Node, d.Holder)
+		r.Remedy = fmt.Sprintf(`Stop node %d, and run "oncelog cluster recover" on it.`, d.Holder)
+	case quorum.Foreign:
+		r.Text = fmt.Sprintf("node %d at %s belongs to another cluster, whose voters had the "+
+			"addresses of this one", d.Node, at)
+		r.Remedy = "Stop the nodes of one of the two clusters."
+	default:
+		r.Text = fmt.Sprintf("node %d is in a dispute that this release does not know", d.Node)
+		r.Remedy = "See the logs of the voters."
+	}
+	return r
+}
+
+// disputeGauges count the disputes by their kind.
+func (c *Controller) disputeGauges() (gauges []prometheus.Collector) {
+	for _, kind := range []quorum.DisputeKind{
+		quorum.Behind, quorum.Cloned, quorum.Foreign, quorum.Forked,
+	} {
+		gauges = append(gauges, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Namespace: "oncelog", Subsystem: "controller", Name: "disputes",
+			Help:        "Nodes that disagree about the cluster: behind, clone, foreign or fork.",
+			ConstLabels: prometheus.Labels{"kind": string(kind)},
+		}, func() (n float64) {
+			for _, d := range c.member.Disputes() {
+				if d.Kind == kind {
+					n++
+				}
+			}
+			return n
+		}))
+	}
+	return gauges
+}

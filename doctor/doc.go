@@ -6,5 +6,5 @@
 // the memory of a node on macOS, yields no finding.
 //
 // gather.go and dial.go collect the facts. judge.go runs the checks in addresses.go, cluster.go,
-// machine.go and versions.go. Package host reads a node's own facts.
+// machine.go, truncated.go and versions.go. Package host reads a node's own facts.
 package doctor

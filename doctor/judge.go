@@ -36,8 +36,8 @@ type Finding struct {
 
 // checks are in the order of the output.
 var checks = []string{
-	"nodes", "quorum", "address", "links", "disk", "budget", "fsync", "clock", "files", "cpu",
-	"memory", "versions", "features", "clients", "topics", "moves", "mirror", "backup",
+	"nodes", "quorum", "address", "links", "records", "disk", "budget", "fsync", "clock", "files",
+	"cpu", "memory", "versions", "features", "clients", "topics", "moves", "mirror", "backup",
 }
 
 // A Result has the findings, the worst first.
@@ -77,6 +77,7 @@ func Judge(f Facts) Result {
 	judgeLinks(r, f)
 	for _, n := range f.Nodes {
 		for _, d := range n.Dirs {
+			judgeTruncated(r.on("records", n.Node), d)
 			judgeDisk(r.on("disk", n.Node), d)
 			judgeSyncs(r.on("fsync", n.Node), d)
 		}

@@ -190,6 +190,8 @@ func (c *checker) listPartitions(entries []fs.DirEntry) (partitions []partitionD
 			c.reportf(Note, name, "awaits deletion")
 		case suffix == logdir.FutureSuffix:
 			c.reportf(Note, name, "left by an interrupted move")
+		case logdir.IsTruncatedName(name):
+			c.reportf(Note, name, "committed records that a replica has truncated")
 		case suffix != "":
 			c.reportf(Note, name, "stray partition")
 		default:

@@ -70,7 +70,7 @@ func newPartitionCheck(c *checker, part partitionDir) *partitionCheck {
 		p.offsets[file] = c.checkpoints[file][part.name]
 	}
 	_, cleaned := c.checkpoints[logdir.CleanerFile][part.name]
-	p.compacted = cleaned || cluster.IsInternal(part.topic) ||
+	p.compacted = cleaned || cluster.IsInternal(part.topic) || logdir.IsTruncatedName(part.name) ||
 		strings.Contains(c.topicConfig(part.topic, "cleanup.policy"), "compact")
 	return p
 }

@@ -183,6 +183,9 @@ func (m *importer) openSource(s *source) (release func(), err error) {
 		return nil, fmt.Errorf("%w: %w", ErrImport, err)
 	}
 	s.checker.checkCleanShutdown()
+	if slices.ContainsFunc(s.names, logdir.IsTruncatedName) {
+		s.checker.clean = false // It has only batches, from which a recovery derives the rest.
+	}
 	s.checker.readCheckpoints()
 	for _, f := range s.checker.report.Findings {
 		if f.Severity > Note {

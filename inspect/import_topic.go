@@ -181,6 +181,9 @@ func (m *importer) planPartition(c candidate) plannedPartition {
 		},
 		From: c.path(), Dir: m.dirs[0], Records: c.check.counts.records,
 	}
+	if logdir.IsTruncatedName(c.part.name) && len(c.check.gaps) > 0 {
+		p.Cleaned = 0 // It is part of a compacted log.
+	}
 	if slices.Contains(m.dirs, c.source.dir) {
 		p.Dir = c.source.dir
 	}

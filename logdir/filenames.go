@@ -20,6 +20,7 @@ const (
 	ManifestFile        = "segments-checkpoint" // ours; Kafka ignores it
 	BootFile            = ".boot"               // ours; see WriteIntegrity
 	SecureDir           = "secure"              // ours; Kafka refuses to start beside it
+	TruncatedDir        = ".truncated"          // ours; see TruncatedName
 	probeFile           = ".probe"              // ours; see Probe
 	lostAndFound        = "lost+found"
 	KafkaMetadataDir    = "__cluster_metadata-0" // Kafka's metadata log
@@ -55,7 +56,25 @@ func DirName(topic string, index int32) string {
 // `<topic>-<partition>.<32 hex digits><suffix>`. It shortens the topic if the name would be too
 // long.
 func SuffixedName(topic string, index int32, suffix string) string {
-	id := protocol.NewUUID()
+	return nameWithID(topic, index, protocol.NewUUID(), suffix)
+}
+
+const truncatedSuffix = "-truncated" + StraySuffix
+
+// TruncatedName returns the name of a stray directory with batches that a replica has truncated:
+// `<topic>-<partition>.<32 hex digits>-truncated-stray`. In a log directory, it holds committed
+// records. In TruncatedDir, they may or may not have been committed.
+func TruncatedName(topic string, index int32, id [16]byte) string {
+	return nameWithID(topic, index, id, truncatedSuffix)
+}
+
+// IsTruncatedName reports whether name is a result of TruncatedName.
+func IsTruncatedName(name string) bool {
+	_, _, suffix, ok := ParseDirName(name)
+	return ok && suffix == StraySuffix && strings.HasSuffix(name, truncatedSuffix)
+}
+
+func nameWithID(topic string, index int32, id [16]byte, suffix string) string {
 	tail := "-" + strconv.Itoa(int(index)) + "." + hex.EncodeToString(id[:]) + suffix
 	return topic[:min(len(topic), maxFileName-len(tail))] + tail
 }

@@ -257,6 +257,17 @@ groups:
             cause. See "A partition is offline".
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogreplicaoffline
 
+      - alert: OncelogCommittedRecordsTruncated
+        expr: sum by (job, instance) (oncelog_truncated_directories) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has truncated committed records"
+          description: >-
+            A new leader lacked acknowledged records, so consumers no longer get them. This node
+            keeps them in {{ $value }} directories, which "oncelog doctor" names. Produce again what
+            you need. Removing the directories ends the alert.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcommittedrecordstruncated
+
       - alert: OncelogMarkersStuck
         expr: min_over_time(oncelog_transaction_markers_pending[5m]) > 0
         for: 5m

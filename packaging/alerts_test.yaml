@@ -202,6 +202,14 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_truncated_directories{job="bad"}', values: 1x40}
+      - {series: 'oncelog_truncated_directories{job="good"}', values: 1x20 0x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogCommittedRecordsTruncated",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_transaction_markers_pending{job="bad"}', values: 1x40}
       - {series: 'oncelog_transaction_markers_pending{job="good"}', values: 0x37 1x2}
     promql_expr_test:

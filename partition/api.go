@@ -146,6 +146,10 @@ type ReadResult struct {
 	Aborted     []AbortedTxn // sorted by marker offset; never nil for ReadCommitted
 	Diverging   *EpochEnd    // if not nil, where the reader's log diverges; Slice is then empty
 
+	// Gap goes with Diverging for ReadLogEnd. Compaction has removed that many offsets before the
+	// reader's.
+	Gap int64
+
 	Removals protocol.Removals // set for ReadLogEnd if Slice is not empty
 	// Tiered means that the offset is below the local log. Pending then means that Slice is empty
 	// because the records are being downloaded.

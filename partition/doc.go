@@ -94,6 +94,9 @@
 // Faults: A replica that has failed or has unreadable records reports a [Fault]. Its owner may
 // Discard it and copy it again.
 //
+// Truncation: A follower whose leader lacks committed records copies them to a stray
+// directory before it removes them. rescue.go has the steps.
+//
 // Checkpoints: They are replaced atomically and durably. An unreadable one counts as empty, which
 // lengthens recovery.
 //
@@ -111,6 +114,7 @@
 //	producers.go, txnindex.go, epochs.go              derived state
 //	open.go, recovery.go, sync.go, recoverypoint.go   durability
 //	leader.go, await.go, follower.go, truncate.go     replication
+//	rescue.go, rescued.go                             copies of truncated records
 //	retention.go, cleaner.go, compaction.go           cleanup
 //	logdir*.go, move.go                               sets of replicas
 package partition

@@ -124,6 +124,24 @@ func (p *Partition) divergingInGap(r *ReadRequest, o Offsets) (*EpochEnd, error)
 	return &EpochEnd{r.LastFetchedEpoch, from}, nil
 }
 
+// gapBefore returns the number of offsets before end that compaction has removed. A follower that
+// has their records may seem to diverge, because this log may lack their epochs.
+func (p *Partition) gapBefore(end int64, o Offsets) (int64, error) {
+	if _, compacted := p.cleaning.checkpoint(); !compacted || end <= o.Start || end > o.End {
+		return 0, nil
+	}
+	from, to, err := log.Gap(p.log, end-1)
+	switch {
+	case err != nil:
+		return 0, p.readError(err)
+	case from == to:
+		return 0, nil
+	case from <= o.Start: // The earlier offsets were deleted.
+		return end, nil
+	}
+	return end - from, nil
+}
+
 // epochCache holds a partition's leader epochs and keeps leader-epoch-checkpoint up to date.
 type epochCache struct {
 	*storage

@@ -27,6 +27,9 @@ type Follower struct {
 // followerState is the part of a replica that outlives a Follower. It is guarded by Partition.mu.
 type followerState struct {
 	highWatermark int64 // learned from a leader; at most the log end offset
+	// loadedEnd bounds the records of an earlier process. The stored high watermark may be seconds
+	// old, so any of them may be committed. A clean stop in between does not settle that.
+	loadedEnd int64
 	// staleCheckpoints is set while a checkpoint file may be above its lowered value in memory.
 	staleCheckpoints bool
 	source           copySource // see removals.go

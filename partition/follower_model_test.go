@@ -66,7 +66,7 @@ func (r *replicaOnDisk) fetchFrom(t testing.TB, leader *Partition, maxBytes int)
 	case isCode(err, kerr.OffsetOutOfRange):
 		err = f.Restart(o.Start, start)
 	case err == nil && res.Diverging != nil:
-		must(t, f.Diverged(*res.Diverging, start))
+		must(t, f.DivergedInGap(*res.Diverging, res.Gap, start))
 		err = f.DropUnmatched(res.LogStart, start)
 	case err == nil:
 		var records bytes.Buffer

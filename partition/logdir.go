@@ -92,6 +92,7 @@ type LogDir struct {
 	previousEpoch int64                            // see PreviousBrokerEpoch
 	integrity     atomic.Pointer[logdir.Integrity] // as found by the start
 	leftovers     leftovers
+	copies        rescued
 	// lastRegistration is that of the boot marker, or nil until the marker has been written.
 	lastRegistration atomic.Pointer[logdir.Registration]
 	lossOnce         sync.Once                        // see markLost
@@ -217,6 +218,7 @@ func (s *LogDir) SetBrokerConfig(cfg *config.Broker) {
 func (s *LogDir) Delete(topic string, index int32) error {
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
+	s.removeCopiesOf(topic, index)
 	if p := s.Get(topic, index); p != nil {
 		return s.retire(p, logdir.DeleteSuffix)
 	}

@@ -169,6 +169,9 @@ func (s *LogDir) scan(raftDir string) (entries []loadEntry, leftovers []string, 
 	var unused []string
 	for _, d := range list {
 		name := d.Name()
+		if d.IsDir() {
+			s.noteCopies(name)
+		}
 		if !d.IsDir() || strings.HasPrefix(name, ".") {
 			continue
 		}

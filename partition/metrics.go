@@ -28,6 +28,15 @@ var (
 	offlineDesc = desc("offline", "1 if the partition is offline because of a storage error.")
 )
 
+// The metrics of a log directory; see rescue.go.
+var (
+	truncatedRecordsDesc = prometheus.NewDesc("oncelog_truncated_committed_records_total",
+		"Committed records and markers that replicas have truncated because a leader lacked them.",
+		nil, nil)
+	truncatedDirsDesc = prometheus.NewDesc("oncelog_truncated_directories",
+		"Stray directories that hold committed records which a replica has truncated.", nil, nil)
+)
+
 func desc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc("oncelog_partition_"+name, help, partitionLabels, nil)
 }
@@ -38,7 +47,7 @@ type collector struct{ s *LogDir }
 func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		sizeDesc, startDesc, endDesc, watermarkDesc, stableDesc, stableLagDesc, openDesc,
-		oldestDesc, futureDesc, offlineDesc,
+		oldestDesc, futureDesc, offlineDesc, truncatedRecordsDesc, truncatedDirsDesc,
 	} {
 		to <- d
 	}
@@ -50,6 +59,10 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	now := c.s.env.clock.Now()
 	c.s.env.cleaner.collect(to, c.s.All(), now)
+	to <- prometheus.MustNewConstMetric(truncatedRecordsDesc, prometheus.CounterValue,
+		float64(c.s.copies.records.Load()))
+	to <- prometheus.MustNewConstMetric(truncatedDirsDesc, prometheus.GaugeValue,
+		float64(c.s.countStrayCopies()))
 	for p := range c.s.All() {
 		o := p.Offsets()
 		labels := metricLabels(&p.key)

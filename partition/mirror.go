@@ -25,6 +25,7 @@ type mirrorState struct {
 	until atomic.Int32 // the leader epochs below it are mirrored
 	// keepFrom bounds compaction if config.Topic.Mirrored is set. It only grows.
 	keepFrom atomic.Int64
+	copies   atomic.Bool // see SetCopy
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }
@@ -49,6 +50,10 @@ func (p *Partition) Mirror() Mirror { return Mirror{p} }
 // Mark makes the leader epochs up to epoch mirrored. It must precede the replica's role in that
 // one.
 func (m Mirror) Mark(epoch int32) { m.p.mirror.until.Store(epoch + 1) }
+
+// SetCopy sets whether the records are still those of the source, which holds them all. A
+// truncation then loses nothing.
+func (m Mirror) SetCopy(copies bool) { m.p.mirror.copies.Store(copies) }
 
 // Follower returns the Follower through which the leader of a mirrored epoch appends. It uses only
 // the records and the removal horizon of a response.
@@ -134,7 +139,7 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 			end = from
 		}
 	}
-	return f.Truncate(end, now)
+	return f.cut(end < p.view.highWatermark(), func() error { return f.removeFromLocked(end, now) })
 }
 
 // Settled reports whether the replica leads at epoch, and enough followers have confirmed in that

@@ -72,6 +72,7 @@ func (p *Partition) open(
 		}
 	}
 	p.view.offsets.HW = min(max(highWatermark, l.Start()), l.End())
+	p.mu.following.loadedEnd = l.End()
 	p.publishLocked()
 	if l.End() == 0 {
 		p.producers.table = nil         // of an unfinished recovery; loaded on first use

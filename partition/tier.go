@@ -246,7 +246,23 @@ func (t Tier) Align(tier TierRange, epoch int32, now time.Time) error {
 	}
 	p.logger().Warn("the new leader lacks tiered records, and continues after them",
 		"end", o.End, "tiered end", tier.End)
-	return f.Restart(tier.End, now)
+	lacked := p.epochs.get().outside(tier, o.End)
+	if lacked < o.HW {
+		lacked = o.Start // The two histories may part at any earlier offset.
+	}
+	return f.cutKeeping(lacked, o.End, true, func() error { return f.restartLocked(tier.End, now) })
+}
+
+// outside returns the offset from which a log that ends at end, and lacks the last batch of a tier,
+// is known to differ from that tier. That is end if the log may be a prefix.
+func (e epochs) outside(tier TierRange, end int64) int64 {
+	if tier.empty() {
+		return end
+	}
+	if own := e.end(tier.LastEpoch, end); own.EndOffset >= 0 {
+		end = min(end, own.EndOffset)
+	}
+	return min(end, tier.End-1)
 }
 
 // usesTier reports whether the records that leave the local log remain in the tier. Without copies,

@@ -23,19 +23,29 @@ import (
 //
 // Step 1 makes a recovery derive everything beyond the cut from the log, whichever steps were
 // completed. The files of steps 2 and 4 are synced before the recovery point moves again.
+//
+// Records that the leader lacks may first be copied; see rescue.go.
 
 // Diverged truncates the log after the leader has reported where an epoch ends in its own log
 // (KIP-279). If this replica lacks that epoch, the next fetch may diverge again, at a lower one.
 func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
+	return f.DivergedInGap(leader, 0, now)
+}
+
+// DivergedInGap is like Diverged, if the leader has compacted the last gap offsets of this log.
+// Their records do not count as lost.
+func (f *Follower) DivergedInGap(leader EpochEnd, gap int64, now time.Time) error {
 	offset := leader.EndOffset
 	if own := f.p.epochs.get().end(leader.Epoch, f.end); own.EndOffset >= 0 {
 		offset = min(offset, own.EndOffset)
 	}
 	start := f.p.log.Start()
 	if offset >= 0 && offset < min(f.end, max(start, f.p.mirroredHorizon())) {
-		return f.Restart(f.recopyFrom(min(offset, start)), now)
+		return f.cutKeeping(offset, f.end-gap, true, func() error {
+			return f.restartLocked(f.recopyFrom(min(offset, start)), now)
+		})
 	}
-	return f.Truncate(offset, now)
+	return f.truncate(offset, f.end-gap, now)
 }
 
 // DropUnmatched restarts the log at leaderStart, the leader's log start offset, if it ends there or
@@ -59,30 +69,40 @@ func (f *Follower) DropUnmatched(leaderStart int64, now time.Time) error {
 }
 
 // Truncate removes the batches that end at or above offset, which must be below the log end offset.
+// The leader lacks them, so committed ones are kept in a stray directory.
 func (f *Follower) Truncate(offset int64, now time.Time) error {
+	return f.truncate(offset, f.end, now)
+}
+
+func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 	if offset < 0 || offset >= f.end {
 		return fmt.Errorf("truncation to %d, the log ends at %d: %w",
 			offset, f.end, kerr.OffsetOutOfRange)
 	}
-	return f.cut(offset < f.p.view.highWatermark(), func() error {
-		l := f.p.log
-		if offset >= l.Start() {
-			for b, err := range l.Batches(offset) {
-				if err != nil {
-					return err
-				}
-				offset = min(offset, b.Header().BaseOffset)
-				break
-			}
-		}
-		if offset < l.Start() {
-			return f.restartLocked(offset, now)
-		}
-		return f.truncateLocked(offset, f.p.env.clock.At(now))
+	return f.cutKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
+		return f.removeFromLocked(offset, now)
 	})
 }
 
-// Restart removes all records and derived state. The log then starts at offset.
+func (f *Follower) removeFromLocked(offset int64, now time.Time) error {
+	l := f.p.log
+	if offset >= l.Start() {
+		for b, err := range l.Batches(offset) {
+			if err != nil {
+				return err
+			}
+			offset = min(offset, b.Header().BaseOffset)
+			break
+		}
+	}
+	if offset < l.Start() {
+		return f.restartLocked(offset, now)
+	}
+	return f.truncateLocked(offset, f.p.env.clock.At(now))
+}
+
+// Restart removes all records and derived state. The log then starts at offset. It keeps no copy:
+// the leader must have the records, or have deleted them on purpose.
 func (f *Follower) Restart(offset int64, now time.Time) error {
 	return f.cut(true, func() error { return f.restartLocked(offset, now) })
 }
@@ -116,6 +136,7 @@ func (f *Follower) cut(committed bool, remove func() error) (err error) {
 		return p.storageErrorLocked(err)
 	}
 	f.end = p.log.End()
+	p.mu.following.loadedEnd = min(p.mu.following.loadedEnd, f.end)
 	p.syncs.afterChange()
 	if err := p.setProducersLocked(p.producers.table); err != nil {
 		return p.fail(err)

@@ -121,6 +121,7 @@ func (r *Reconciler) applyMirror(
 ) error {
 	p := &t.Partitions[index]
 	cuts := m.Cuts[t.Name]
+	replica.SetCopy(m.Phase == cluster.Copying || m.Phase == cluster.Sealing)
 	switch inSync := slices.Contains(p.ISR, r.nodeID); {
 	case t.Name == cluster.MirrorSamples:
 	case m.Phase == cluster.Copying:

@@ -330,9 +330,9 @@ func (f *fetcher) addOutOfRange(slots []*slot, x *slot) []*slot {
 func (u *update) apply(now time.Time) {
 	r := u.resp
 	if u.diverges() {
-		u.err = u.slot.follower.Diverged(partition.EpochEnd{
+		u.err = u.slot.follower.DivergedInGap(partition.EpochEnd{
 			Epoch: r.DivergingEpoch.Epoch, EndOffset: r.DivergingEpoch.EndOffset,
-		}, now)
+		}, protocol.GapOf(r), now)
 		if u.err == nil {
 			u.err = u.slot.follower.DropUnmatched(r.LogStartOffset, now)
 		}

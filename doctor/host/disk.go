@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"io/fs"
@@ -92,6 +93,10 @@ func probeDir(fsys vfs.FS, path string, limit time.Duration) report.HostDir {
 	for _, e := range entries {
 		if _, _, suffix, ok := logdir.ParseDirName(e.Name()); ok && suffix == "" && e.IsDir() {
 			d.Partitions++
+		}
+		if e.IsDir() && logdir.IsTruncatedName(e.Name()) {
+			d.Truncated++
+			d.FirstTruncated = cmp.Or(d.FirstTruncated, e.Name())
 		}
 	}
 	// The first start creates a missing directory, on the volume of its nearest ancestor.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"oncelog/network"
+	"oncelog/protocol"
 )
 
 // The records of a response stay in their segment files, and large ones reach the socket by
@@ -144,7 +145,7 @@ func (resp *Response) appendEntry(dst []byte, e *Entry, flexible bool) []byte {
 }
 
 // appendEntryTags appends the diverging epoch (tag 0), the current leader (tag 1) and the removals
-// of a compacted log, if set.
+// and the gap of a compacted log, if set.
 func appendEntryTags(dst []byte, e *Entry) []byte {
 	diverging := e.Result.Diverging
 	hasLeader := e.Leader >= 0 || e.LeaderEpoch >= 0
@@ -157,6 +158,9 @@ func appendEntryTags(dst []byte, e *Entry) []byte {
 	}
 	hasRemovals := e.Result.Removals.Version != 0
 	if hasRemovals {
+		n++
+	}
+	if e.Result.Gap > 0 {
 		n++
 	}
 	dst = append(dst, n)
@@ -174,6 +178,9 @@ func appendEntryTags(dst []byte, e *Entry) []byte {
 	}
 	if hasRemovals {
 		dst = e.Result.Removals.AppendTag(dst)
+	}
+	if e.Result.Gap > 0 {
+		dst = protocol.AppendGapTag(dst, e.Result.Gap)
 	}
 	return dst
 }

@@ -33,7 +33,7 @@ func TestFetchEncodesLikeKmsg(t *testing.T) {
 			entry("a", 3, partition.ReadResult{HW: 9, LSO: 8, Aborted: aborted}),
 			entry("b", 0, partition.ReadResult{}),
 			entry("b", 1, partition.ReadResult{}),
-			entry("b", 2, partition.ReadResult{Diverging: diverging}),
+			entry("b", 2, partition.ReadResult{Diverging: diverging, Gap: 7}),
 			entry("b", 4, partition.ReadResult{}),
 		}
 		entries[0].Redirect(3)
@@ -98,6 +98,9 @@ func kmsgPartition(e Entry) kmsg.FetchResponseTopicPartition {
 	if d := e.Result.Diverging; d != nil {
 		p.DivergingEpoch.Epoch = d.Epoch
 		p.DivergingEpoch.EndOffset = d.EndOffset
+	}
+	if e.Result.Gap > 0 {
+		p.UnknownTags.Set(101, []byte{7: byte(e.Result.Gap)})
 	}
 	return p
 }

@@ -75,5 +75,9 @@ type HostDir struct {
 	Inodes     int64  `json:"inodes"`
 	FreeInodes int64  `json:"freeInodes"`
 
+	// Truncated counts the directories with committed records that a replica has truncated.
+	Truncated      int64  `json:"truncated,omitempty"`
+	FirstTruncated string `json:"firstTruncated,omitempty"` // the name of one
+
 	SyncMicros []int64 `json:"syncMicros"` // of each fsync of the probe, ascending
 }

@@ -13,7 +13,7 @@ import (
 // "oncelog_", and the last section that matches takes the metric.
 var metricGroups = []struct{ title, pattern, note string }{
 	{"Requests and connections", "request|connections|network|fetch_session|traces|build_info", ""},
-	{"Topics and partitions", "topic|partition", ""},
+	{"Topics and partitions", "topic|partition|truncated", ""},
 	{"Transactions", "transaction", ""},
 	{"Groups and coordinators", "group|consumer_group|streams|coordinator|kafka_group",
 		"A node reports the groups that it coordinates."},
@@ -23,7 +23,7 @@ var metricGroups = []struct{ title, pattern, note string }{
 	{"Metadata", "controller", ""},
 	{"Clusters",
 		"balancer|replication|" +
-			"controller_(suspect|voters|\\w+_brokers|offline|preferred|moving|blocked)",
+			"controller_(suspect|voters|\\w+_brokers|offline|preferred|moving|blocked|fragile)",
 		"These exist only on the nodes of a cluster."},
 	{"Mirror", "mirror", "These are 0 unless the cluster is [a mirror](migration.md)."},
 	{"Backups and tiered storage", "backup|bucket|tiered",

@@ -1,0 +1,137 @@
+package partition
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"oncelog/logdir"
+)
+
+// doubtfulLifetime is how long a copy in logdir.TruncatedDir stays.
+const doubtfulLifetime = 7 * 24 * time.Hour
+
+// rescued tracks the copies that rescue.go has made in a log directory.
+type rescued struct {
+	records atomic.Int64 // committed ones that this process has copied
+
+	dirMu sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
+
+	mu       sync.Mutex // guards the fields below, and is a leaf
+	strays   []string   // paths; an operator may have removed them since
+	doubtful map[string][]string
+}
+
+// stem returns the part of a copy's name that identifies its partition. It is the key of doubtful.
+func stem(name string) string { return name[:strings.LastIndexByte(name, '.')] }
+
+// installCopy durably renames a staged copy. If staged is "", an earlier attempt has renamed it,
+// but may not have synced that.
+func (s *LogDir) installCopy(staged, path string) error {
+	fsys := s.env.fsys
+	parent := filepath.Dir(path)
+	doubtful := filepath.Base(parent) == logdir.TruncatedDir
+	if staged != "" {
+		s.copies.dirMu.Lock()
+		err := fsys.MkdirAll(parent, 0o755)
+		if err == nil {
+			err = fsys.Rename(staged, path)
+		}
+		s.copies.dirMu.Unlock()
+		if err != nil {
+			return err
+		}
+		if doubtful {
+			s.expireCopy(path, doubtfulLifetime)
+		} else {
+			s.copies.addStray(path)
+		}
+	}
+	if doubtful {
+		if err := fsys.SyncDir(parent); err != nil && !isNotExist(err) {
+			return err
+		}
+	}
+	return s.env.dirSync.sync(s.env.dirSync.changed())
+}
+
+func (c *rescued) addStray(path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.strays, path) {
+		c.strays = append(c.strays, path)
+	}
+}
+
+// countStrayCopies returns the number of directories with committed records that still exist.
+func (s *LogDir) countStrayCopies() (n int) {
+	s.copies.mu.Lock()
+	paths := slices.Clone(s.copies.strays)
+	s.copies.mu.Unlock()
+	for _, path := range paths {
+		if _, err := s.env.fsys.Stat(path); !isNotExist(err) {
+			n++
+		}
+	}
+	return n
+}
+
+// noteCopies takes over the copies of earlier processes, if a subdirectory is or holds any.
+func (s *LogDir) noteCopies(name string) {
+	path := filepath.Join(s.dir, name)
+	if logdir.IsTruncatedName(name) {
+		s.copies.addStray(path)
+	}
+	if name != logdir.TruncatedDir {
+		return
+	}
+	entries, _ := s.env.fsys.ReadDir(path) // After an error, they stay until the next start.
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && logdir.IsTruncatedName(e.Name()) {
+			age := max(0, time.Since(info.ModTime()))
+			s.expireCopy(filepath.Join(path, e.Name()), max(0, doubtfulLifetime-age))
+		}
+	}
+}
+
+// expireCopy removes a copy from logdir.TruncatedDir after a delay.
+func (s *LogDir) expireCopy(path string, delay time.Duration) {
+	c := &s.copies
+	key := stem(filepath.Base(path))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.doubtful == nil {
+		c.doubtful = map[string][]string{}
+	}
+	c.doubtful[key] = append(c.doubtful[key], path)
+	s.env.scheduler.After(delay, func(time.Time) { s.removeCopy(key, path) })
+}
+
+// removeCopiesOf removes the copies of a deleted partition from logdir.TruncatedDir.
+func (s *LogDir) removeCopiesOf(topic string, index int32) {
+	key := stem(logdir.TruncatedName(topic, index, [16]byte{}))
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	for _, path := range s.copies.doubtful[key] {
+		s.env.scheduler.After(0, func(time.Time) { s.removeCopy(key, path) })
+	}
+}
+
+func (s *LogDir) removeCopy(key, path string) {
+	c := &s.copies
+	c.mu.Lock()
+	c.doubtful[key] = slices.DeleteFunc(c.doubtful[key], func(p string) bool { return p == path })
+	if len(c.doubtful[key]) == 0 {
+		delete(c.doubtful, key)
+	}
+	c.mu.Unlock()
+	if err := s.env.fsys.RemoveAll(path); err != nil && !isNotExist(err) {
+		s.env.logger.Warn("cannot remove directory", "dir", path, "err", err)
+	}
+	c.dirMu.Lock()
+	defer c.dirMu.Unlock()
+	_ = s.env.fsys.Remove(filepath.Dir(path)) // It fails while other copies remain.
+}

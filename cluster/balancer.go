@@ -222,14 +222,9 @@ func (m *manager) balance(ctx context.Context, im *Image, cfg *config.Broker) ti
 	moves := m.planLocked(s)
 	m.mu.Unlock()
 	took := time.Since(began)
-	raise := managed && !im.intentions.Raised && cfg.Int(balancerFactor) >= safeFactor &&
-		len(im.brokers) >= safeFactor && !slices.ContainsFunc(s.Partitions,
-		func(p balance.Partition) bool {
-			return p.Moving || len(p.Replicas) < min(p.Factor, safeFactor)
-		})
 	switch {
 	case len(returned) > 0 && m.cancelRebuilds(ctx, returned):
-	case raise:
+	case managed && im.raisesMinimum(cfg.Int(balancerFactor)):
 		_ = m.c.propose(ctx, (*decider).raiseMinimum)
 	case len(moves) > 0:
 		m.start(ctx, s, moves)
@@ -388,21 +383,4 @@ func (m *manager) cancelRebuilds(ctx context.Context, ids []partitionID) bool {
 		return len(e.records), e.records
 	})
 	return n > 0
-}
-
-// raiseMinimum turns a min.insync.replicas of 1 into 2, for the cluster and its internal topics.
-func (d *decider) raiseMinimum() (records []record) {
-	if d.im.Config(kmsg.ConfigResourceTypeBroker, "")[minInsyncReplicas] == "1" {
-		records = append(records, clusterSetting(minInsyncReplicas, "2"))
-	}
-	for t := range d.im.Topics() {
-		own := d.im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if t.Internal && own[minInsyncReplicas] == "1" {
-			records = append(records,
-				configRecord{kmsg.ConfigResourceTypeTopic, t.Name, minInsyncReplicas, new("2")})
-		}
-	}
-	in := d.im.intentions
-	in.Raised = true
-	return append(d.withElections(records), in)
 }

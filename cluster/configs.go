@@ -188,6 +188,7 @@ func (d *decider) alterConfig(a *alteration) ([]record, error) {
 			}
 		}
 	}
+	d.holdLoweredMinimum(a, changed)
 	var records []record
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		value := changed[key]

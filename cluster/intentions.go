@@ -22,7 +22,7 @@ type intentions struct {
 	Retired     []retiredDisk       `json:"retired,omitempty"`
 	Invitations []report.Invitation `json:"invitations,omitempty"`
 	Reassigned  time.Time           `json:"reassigned,omitzero"` // last by an operator
-	// Raised means that min.insync.replicas has been raised, which happens once.
+	// Raised means that the cluster-wide min.insync.replicas has been raised; see minimum.go.
 	Raised bool `json:"raised,omitempty"`
 }
 

@@ -94,6 +94,13 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			c.countBrokers(func(b *Broker) bool { return c.Image().closed(b) })),
 		gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
+		gauge("fragile_internal_topics",
+			"Internal topics that would not survive the loss of a broker; 0 with only one broker.",
+			func() float64 {
+				im := c.Image()
+				cfg := im.BrokerConfig(c.options.Config, c.options.NodeID)
+				return float64(im.fragileInternalTopics(cfg))
+			}),
 		gauge("moving_partitions", "Partitions with a reassignment in progress.",
 			c.countPartitions((*Partition).Moving)),
 		c.blockedMoves(waitsForLeader), c.blockedMoves(waitsForBroker),

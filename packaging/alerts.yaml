@@ -390,6 +390,22 @@ groups:
             voters was probably left unfinished. "oncelog cluster" names the next step.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogvotercount
 
+      - alert: OncelogInternalTopicFragile
+        expr: >-
+          max by (job) (oncelog_controller_fragile_internal_topics
+          and oncelog_controller_active == 1) > 0
+          unless max by (job) (oncelog_controller_moving_partitions) > 0
+          unless max by (job) (oncelog_balancer_planned_moves) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value }} internal topics of {{ $labels.job }} would not survive the loss of a node
+          description: >-
+            One failure could stop transactions or groups, or lose their acknowledged commits.
+            "oncelog cluster" names the topics and the commands that correct them.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#onceloginternaltopicfragile
+
       - alert: OncelogMoveBlocked
         expr: >-
           max by (job, reason) (oncelog_controller_blocked_moves

@@ -315,6 +315,23 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_controller_fragile_internal_topics{job="bad"}', values: 1x40}
+      - {series: 'oncelog_controller_active{job="bad"}', values: 1x40}
+      - {series: 'oncelog_controller_moving_partitions{job="bad"}', values: 0x40}
+      - {series: 'oncelog_balancer_planned_moves{job="bad"}', values: 0x40}
+      - {series: 'oncelog_controller_fragile_internal_topics{job="good"}', values: 1x40}
+      - {series: 'oncelog_controller_active{job="good"}', values: 1x40}
+      - {series: 'oncelog_controller_moving_partitions{job="good"}', values: 0x20 5x20}
+      - {series: 'oncelog_balancer_planned_moves{job="good"}', values: 5x20 0x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogInternalTopicFragile",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: *bad
+      - expr: count by (job) (ALERTS{alertname="OncelogInternalTopicFragile",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_controller_blocked_moves{job="bad",reason="broker_down"}', values: 2x40}
       - {series: 'oncelog_controller_active{job="bad"}', values: 1x40}
       - {series: 'oncelog_controller_blocked_moves{job="good",reason="broker_down"}', values: 0x40}

@@ -56,6 +56,7 @@ type responses struct {
 	disputes   []report.Dispute
 
 	internalPartitions int
+	internalTopics     map[string]bool
 }
 
 // A probe holds the responses of one unfenced broker.
@@ -125,6 +126,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 // readPartitions describes all partitions, page by page.
 func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error {
 	s.partitions = map[survey.TopicPartition]partitionState{}
+	s.internalTopics = map[string]bool{}
 	topics := map[string]bool{}
 	req := kmsg.NewDescribeTopicPartitionsRequest()
 	for {
@@ -135,6 +137,7 @@ func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error 
 		for _, t := range resp.Topics {
 			if t.IsInternal {
 				s.internalPartitions += len(t.Partitions)
+				s.internalTopics[orEmpty(t.Topic)] = true
 			}
 			for _, p := range t.Partitions {
 				if t.IsInternal && !topics[orEmpty(t.Topic)] {

@@ -14,7 +14,8 @@ import (
 // A Warning names one reason why the loss of a node would do harm, and the topics that it affects.
 // It does not make the cluster unhealthy.
 type Warning struct {
-	Reason string   `json:"reason"` // single-replica, min-isr, throttle, voters or balancer
+	// Reason is single-replica, min-isr, single-copy, throttle, voters or balancer.
+	Reason string   `json:"reason"`
 	Text   string   `json:"text"`
 	Remedy string   `json:"remedy"`
 	Topics []string `json:"topics"`
@@ -49,11 +50,17 @@ func (s *responses) warnings(nodes int) []Warning {
 	}
 	single := map[string]bool{}
 	tight := map[string]bool{}
+	loose := map[string]bool{}
+	// The balancer raises the minimum of the internal topics when its moves are done.
+	growing := s.management.Managed && s.management.Planned+s.management.Moving > 0
 	for p := range s.partitions {
-		if n := s.factor(p); n == 1 {
+		switch n := s.factor(p); {
+		case n == 1:
 			single[p.Topic] = true
-		} else if n <= s.minISR[p.Topic] {
+		case n <= s.minISR[p.Topic]:
 			tight[p.Topic] = true
+		case n >= 3 && s.minISR[p.Topic] == 1 && s.internalTopics[p.Topic] && !growing:
+			loose[p.Topic] = true
 		}
 	}
 	add := func(set map[string]bool, reason, format, remedy string) {
@@ -73,7 +80,10 @@ func (s *responses) warnings(nodes int) []Warning {
 		fmt.Sprintf(`Run "oncelog replicas TOPIC %d", or with --all for every topic.`,
 			min(nodes, 3)))
 	add(tight, "min-isr", fragile+"because writes with acks=all need every replica",
-		"Set min.insync.replicas below the number of replicas.")
+		tightRemedy(nodes))
+	add(loose, "single-copy",
+		fragile+"because min.insync.replicas=1 lets an acknowledged commit be on one disk",
+		`Run "oncelog topic set TOPIC min.insync.replicas=2" for each.`)
 	if s.moving != nil {
 		idle := maps.Clone(s.throttled)
 		for p := range s.moving {
@@ -84,6 +94,15 @@ func (s *responses) warnings(nodes int) []Warning {
 			`Run "oncelog replicas TOPIC --throttle off", or with --all for every topic.`)
 	}
 	return warnings
+}
+
+// tightRemedy returns how a topic gets a spare replica, without causing another warning.
+func tightRemedy(nodes int) string {
+	if nodes < 3 {
+		return `Run "oncelog topic set TOPIC min.insync.replicas=1".`
+	}
+	return `Run "oncelog replicas TOPIC 3" if it has two replicas, ` +
+		`and "oncelog topic set TOPIC min.insync.replicas=2".`
 }
 
 func (s *responses) voterWarnings() []Warning {

@@ -96,7 +96,8 @@ Under-replicated: 6 partitions
 
 Warning: 1 topic would not survive the loss of a node, because writes with acks=all need every ` +
 		`replica: t
-    Set min.insync.replicas below the number of replicas.
+    Run "oncelog replicas TOPIC 3" if it has two replicas, and "oncelog topic set TOPIC ` +
+		`min.insync.replicas=2".
 `
 	if got := printed(s); got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)

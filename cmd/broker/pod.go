@@ -1,30 +1,30 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"oncelog/config"
-	"oncelog/internal/enroll"
-	"oncelog/protocol"
 	"oncelog/security/setup"
 )
 
-// podRetry separates a pod's attempts to find its cluster.
-const podRetry = 500 * time.Millisecond
+const (
+	podRetry = 500 * time.Millisecond // separates a pod's attempts to find its cluster
+	maxPods  = 100
+)
 
 func podCommand() command {
 	return command{
@@ -35,10 +35,16 @@ func podCommand() command {
 joins the others with join.secret, in the place of an earlier disk if there was
 one. Pod 0 forms a secured cluster only if all pods answer and all are empty.
 
+If POD_CLAIM_TEMPLATE names the StatefulSet's volume claim template, pod 0 asks
+Kubernetes for the replicas and the claims in POD_NAMESPACE, and a pod must
+answer for each. Otherwise it asks the pods that the file replicas counts, and
+every address of the domain of --hosts if that is also a --name.
+
 A pod that was removed idles. A later pod with another POD_UID moves the old
 data directory aside, and joins anew.
 
-DIR has the files replicas, ca.key, ca.crt and admin-password.`,
+DIR has the files replicas, ca.key, ca.crt and admin-password. To ask
+Kubernetes, it also needs kubernetes.crt and kubernetes.token.`,
 		setup: setupPod,
 	}
 }
@@ -51,11 +57,13 @@ type pod struct {
 	uid        string
 	hosts, dir string
 	names      []string
+	claims     *claims // nil if it cannot ask Kubernetes
+	lookup     func(ctx context.Context, host string) ([]string, error)
 }
 
 func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	var f serveFlags
-	var pd pod
+	pd := pod{lookup: net.DefaultResolver.LookupHost}
 	f.define(p, fs)
 	fs.StringVar(&pd.hosts, "hosts", "", "the `PATTERN` of the pods' names, with {} for the number")
 	listFlag(fs, &pd.names, "name",
@@ -75,6 +83,10 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		if !strings.Contains(pd.hosts, "{}") || pd.dir == "" {
 			return p.usageError("expected --hosts with {}, and --dir")
+		}
+		pd.claims, err = claimsOf(p.getenv, pd.dir)
+		if err != nil {
+			return p.usageError("%v", err)
 		}
 		pd.source = p.source(f.configFlags)
 		pd.log = log.Logger
@@ -146,27 +158,19 @@ func (pd *pod) prepare(ctx context.Context) error {
 func (pd *pod) attempt(ctx context.Context, n *setup.Node, secret string) (waiting, err error) {
 	text, err := config.ReadText(filepath.Join(pd.dir, "replicas"))
 	replicas, _ := strconv.Atoi(strings.TrimSpace(text))
-	if err != nil || replicas < 1 || replicas > 100 {
-		return nil, errors.Join(err, fmt.Errorf("%s/replicas must hold 1 to 100", pd.dir))
+	if err != nil || replicas < 1 || replicas > maxPods {
+		return nil, errors.Join(err, fmt.Errorf("%s/replicas must hold 1 to %d", pd.dir, maxPods))
 	}
-	stop, err := answerEmpty(n.Config, secret)
+	controller := n.Config.ControllerListeners()[0]
+	l, err := net.Listen("tcp", controller.Address())
 	if err != nil {
 		return nil, err
 	}
+	stop := answerEmpty(l, pd.id, secret)
 	defer stop()
-	port := strconv.Itoa(int(n.Config.ControllerListeners()[0].Port))
-	var members []string
-	for id := range int32(replicas) {
-		if id == pd.id {
-			continue
-		}
-		address := net.JoinHostPort(pd.host(id), port)
-		if err := probePod(ctx, address, secret); err == nil {
-			members = append(members, address)
-		} else if err != errEmptyPod {
-			waiting = fmt.Errorf("pod %d at %s: %w", id, address, err)
-		}
-	}
+	r := pd.findPeers(ctx, replicas, strconv.Itoa(int(controller.Port)))
+	r.ask(ctx, secret)
+	members, waiting := r.decide(pd.id)
 	switch {
 	case members != nil:
 		stop() // the cluster calls back on this port
@@ -178,14 +182,54 @@ func (pd *pod) attempt(ctx context.Context, n *setup.Node, secret string) (waiti
 			pd.log.Info("joined the cluster", "node", pd.id)
 			return nil, nil
 		}
-	case waiting == nil && pd.id == 0:
-		pd.log.Info("forming a cluster, because all pods are empty", "pods", replicas)
-		return nil, pd.found(n)
 	case waiting == nil:
-		waiting = errors.New("pod 0 has not formed it yet")
+		pd.log.Info("forming a cluster, because all pods are empty")
+		return nil, pd.found(n)
 	}
 	wait(ctx, podRetry)
 	return waiting, nil
+}
+
+// findPeers returns whom to ask. Only founding needs all of them, so a pod also joins while
+// Kubernetes does not answer. The number of replicas is the chart's, and may be outdated.
+func (pd *pod) findPeers(ctx context.Context, replicas int, port string) (r roll) {
+	if pd.id == 0 && pd.claims != nil {
+		ids, err := pd.claims.pods(ctx)
+		if err == nil {
+			return roll{peers: pd.peers(ids, port), claims: pd.claims}
+		}
+		r.incomplete = fmt.Errorf("%w; check the pod's role and network policy", err)
+	}
+	r.peers = pd.peers(firstPods(replicas), port)
+	service := serviceOf(pd.hosts, pd.names)
+	if service == "" {
+		return r
+	}
+	// The service also lists this pod, so a name that does not exist is an outdated answer.
+	hosts, err := pd.lookup(ctx, service)
+	r.incomplete = cmp.Or(r.incomplete, err)
+	slices.Sort(hosts)
+	for _, host := range hosts {
+		r.peers = append(r.peers, peer{id: anyPod, address: net.JoinHostPort(host, port)})
+	}
+	return r
+}
+
+// peers returns the pods with the given numbers, except this pod.
+func (pd *pod) peers(ids []int32, port string) (peers []peer) {
+	for _, id := range ids {
+		if id != pd.id {
+			peers = append(peers, peer{id: id, address: net.JoinHostPort(pd.host(id), port)})
+		}
+	}
+	return peers
+}
+
+func firstPods(n int) (ids []int32) {
+	for id := range int32(n) {
+		ids = append(ids, id)
+	}
+	return ids
 }
 
 func (pd *pod) found(n *setup.Node) error {
@@ -199,54 +243,4 @@ func (pd *pod) found(n *setup.Node) error {
 	}
 	o := setup.JoinOptions{NodeID: pd.id, Host: pd.host(pd.id), Names: pd.names}
 	return n.Found(o, []byte(files[0]+"\n"+files[1]), strings.TrimSpace(files[2]))
-}
-
-var errEmptyPod = enroll.Refusal("the pod is empty")
-
-// probePod returns nil if a member answers at an address.
-func probePod(ctx context.Context, address, secret string) error {
-	client, err := setup.Dial(ctx, address, enroll.NewKey(secret))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	_, err = client.Call(ctx, enroll.Request{Op: enroll.OpLayout})
-	return err
-}
-
-// answerEmpty tells the pods that know the secret that this one is empty, until stop is called.
-// That may be called more than once.
-func answerEmpty(cfg *config.Broker, secret string) (stop func(), err error) {
-	l, err := net.Listen("tcp", cfg.ControllerListeners()[0].Address())
-	if err != nil {
-		return nil, err
-	}
-	server := &enroll.Server{
-		Lookup: func(string) (enroll.Verifier, error) {
-			return enroll.NewKey(secret).Verifier, nil
-		},
-		Handle: func(context.Context, net.Addr, string, *enroll.Request) (enroll.Response, error) {
-			return enroll.Response{}, errEmptyPod
-		},
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			running.Go(func() {
-				defer conn.Close()
-				defer context.AfterFunc(ctx, func() { conn.Close() })()
-				conn.SetReadDeadline(time.Now().Add(stopTimeout))
-				var magic [len(protocol.EnrollMagic)]byte
-				if _, err := io.ReadFull(conn, magic[:]); err == nil {
-					_ = server.Serve(ctx, conn)
-				}
-			})
-		}
-	})
-	return func() {
-		cancel()
-		l.Close()
-		running.Wait()
-	}, nil
 }

@@ -21,6 +21,10 @@ settings: {}
 # one, which stays after "helm uninstall", as the volumes do.
 existingSecret: ""
 
+# Pod 0 asks Kubernetes which volumes exist before it forms a cluster, for which the chart makes a
+# service account and a role. Without this, it can overlook the volume of a pod that does not run.
+checkClaims: true
+
 # How long an upgrade to fewer replicas waits for the nodes to drain. helm's --timeout also applies.
 drainSeconds: 86400
 

@@ -37,23 +37,31 @@ type pod struct {
 		Name, UID, DeletionTimestamp string
 	}
 	Spec struct {
-		RestartPolicy string
-		Containers    []container
-		Volumes       []struct {
+		RestartPolicy, ServiceAccountName string
+
+		Containers []container
+		Volumes    []struct {
 			Name                  string
 			PersistentVolumeClaim struct{ ClaimName string }
-			Projected             struct {
-				Sources []struct{ ConfigMap, Secret *struct{ Name string } }
-			}
+			Projected             struct{ Sources []source }
 		}
 	}
+}
+
+type source struct {
+	ConfigMap *struct {
+		Name  string
+		Items []struct{ Key, Path string }
+	}
+	Secret              *struct{ Name string }
+	ServiceAccountToken *struct{ Path string }
 }
 
 type container struct {
 	Command []string
 	Env     []struct {
-		Name      string
-		ValueFrom struct {
+		Name, Value string
+		ValueFrom   struct {
 			FieldRef     struct{ FieldPath string }
 			SecretKeyRef *struct{ Name, Key string }
 		}
@@ -224,6 +232,32 @@ func (k *kubelet) secret(name string) (map[string][]byte, error) {
 	return s.Data, err
 }
 
+// project returns the files of a source. Only the settings have addresses and paths to rewrite.
+func (k *kubelet) project(
+	p *pod, s source,
+) (settings map[string]string, verbatim map[string][]byte, err error) {
+	if s.Secret != nil {
+		verbatim, err = k.secret(s.Secret.Name)
+		return nil, verbatim, err
+	}
+	if s.ServiceAccountToken != nil {
+		var request struct{ Status struct{ Token string } }
+		err = k.call("POST "+core+"/serviceaccounts/"+p.Spec.ServiceAccountName+"/token",
+			object{"spec": object{}}, &request)
+		return nil, map[string][]byte{s.ServiceAccountToken.Path: []byte(request.Status.Token)}, err
+	}
+	var m struct{ Data map[string]string }
+	err = k.call("GET "+core+"/configmaps/"+s.ConfigMap.Name, nil, &m)
+	if s.ConfigMap.Items == nil {
+		return m.Data, nil, err
+	}
+	verbatim = map[string][]byte{}
+	for _, item := range s.ConfigMap.Items {
+		verbatim[item.Path] = []byte(m.Data[item.Key])
+	}
+	return nil, verbatim, err
+}
+
 // command fills the pod's volumes, and returns its container as a process that ctx terminates.
 func (k *kubelet) command(ctx context.Context, p *pod) (cmd *exec.Cmd, err error) {
 	c := &p.Spec.Containers[0]
@@ -241,15 +275,9 @@ func (k *kubelet) command(ctx context.Context, p *pod) (cmd *exec.Cmd, err error
 			}
 		}
 		for _, s := range v.Projected.Sources {
-			var settings struct{ Data map[string]string }
-			var secrets map[string][]byte
-			if s.Secret == nil {
-				err = errors.Join(err,
-					k.call("GET "+core+"/configmaps/"+s.ConfigMap.Name, nil, &settings))
-			} else if err == nil {
-				secrets, err = k.secret(s.Secret.Name)
-			}
-			for name, text := range settings.Data {
+			settings, secrets, sourceErr := k.project(p, s)
+			err = errors.Join(err, sourceErr)
+			for name, text := range settings {
 				files[filepath.Join(dir, name)] = []byte(text)
 			}
 			for name, data := range secrets {
@@ -271,10 +299,12 @@ func (k *kubelet) command(ctx context.Context, p *pod) (cmd *exec.Cmd, err error
 	defaults, _ := filepath.Abs("../../packaging/image/defaults.properties")
 	cmd.Dir = k.bin
 	cmd.Env = []string{"PATH=" + k.bin + ":/usr/bin:/bin",
-		"ONCELOG_DEFAULTS=" + defaults}
+		"ONCELOG_DEFAULTS=" + defaults, "KUBERNETES_SERVICE_HOST=127.0.0.1",
+		"KUBERNETES_SERVICE_PORT=" + k.url[strings.LastIndex(k.url, ":")+1:]}
 	for _, e := range c.Env {
 		value := map[string]string{
 			"metadata.name": p.Metadata.Name, "metadata.uid": p.Metadata.UID,
+			"metadata.namespace": namespace, "": e.Value,
 		}[e.ValueFrom.FieldRef.FieldPath]
 		if ref := e.ValueFrom.SecretKeyRef; ref != nil {
 			data, secretErr := k.secret(ref.Name)

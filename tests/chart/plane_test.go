@@ -77,11 +77,14 @@ func startPlane(t *testing.T) *plane {
 		--secure-port=` + port + " --etcd-servers=" + etcd)
 	testenv.Eventually(t, timeout, func() error { return p.call("GET /readyz", nil, nil) })
 	p.start(`kube-controller-manager --kubeconfig=config --secure-port=0 --leader-elect=false
-		--controllers=statefulset,job,disruption,garbagecollector`)
+		--controllers=statefulset,job,disruption,garbagecollector,pvc-protection
+		--controllers=root-ca-cert-publisher --root-ca-file=ca`)
 	// The API server refuses pods that are not of the strictest security standard.
 	must(t, p.call("POST /api/v1/namespaces", object{"metadata": object{
 		"name": namespace, "labels": object{"pod-security.kubernetes.io/enforce": "restricted"},
 	}}, nil))
+	testenv.Eventually(t, timeout,
+		func() error { return p.call("GET "+core+"/configmaps/kube-root-ca.crt", nil, nil) })
 	return p
 }
 

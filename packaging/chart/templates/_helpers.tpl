@@ -12,6 +12,11 @@
 {{ .Values.existingSecret | default (include "oncelog.name" .) }}
 {{- end }}
 
+{{/* With --reuse-values, a release from before this value does not get its default. */}}
+{{- define "oncelog.checkClaims" -}}
+{{ if ne (toString .Values.checkClaims) "false" }}true{{ end }}
+{{- end }}
+
 {{- define "oncelog.labels" -}}
 app.kubernetes.io/name: oncelog
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

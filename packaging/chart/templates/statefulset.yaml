@@ -1,5 +1,6 @@
 {{- $name := include "oncelog.name" . -}}
 {{- $domain := include "oncelog.domain" . -}}
+{{- $checkClaims := include "oncelog.checkClaims" . -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -42,6 +43,9 @@ spec:
         {{- merge $checksum .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "oncelog.pod" . | nindent 6 }}
+      {{- if $checkClaims }}
+      serviceAccountName: {{ $name }}
+      {{- end }}
       terminationGracePeriodSeconds: 120
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -67,6 +71,10 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            {{- if $checkClaims }}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: POD_CLAIM_TEMPLATE, value: data}
+            {{- end }}
             - name: KAFKA_BROKER_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: KAFKA_JOIN_SECRET
@@ -99,6 +107,10 @@ spec:
             sources:
               - configMap: {name: {{ $name }}}
               - secret: {name: {{ include "oncelog.secret" . }}}
+              {{- if $checkClaims }}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: kubernetes.crt}]}
+              - serviceAccountToken: {path: kubernetes.token}
+              {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -198,7 +198,8 @@ func (pd *pod) findPeers(ctx context.Context, replicas int, port string) (r roll
 		if err == nil {
 			return roll{peers: pd.peers(ids, port), claims: pd.claims}
 		}
-		r.incomplete = fmt.Errorf("%w; check the pod's role and network policy", err)
+		r.incomplete = fmt.Errorf("%w; check the pod's role and network policy, or install the "+
+			"chart with checkClaims=false", err)
 	}
 	r.peers = pd.peers(firstPods(replicas), port)
 	service := serviceOf(pd.hosts, pd.names)

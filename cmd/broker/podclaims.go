@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -112,10 +114,9 @@ func (c *claims) get(ctx context.Context, path, kind string, result any) error {
 	if err != nil {
 		return err
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(authority))
+	host, _, _ := net.SplitHostPort(c.server)
 	client := http.Client{Timeout: kubernetesTimeout, Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
+		TLSClientConfig: trustingAPI([]byte(authority), host), DisableKeepAlives: true,
 	}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+c.server+path, nil)
 	if err != nil {
@@ -139,4 +140,29 @@ func (c *claims) get(ctx context.Context, path, kind string, result any) error {
 		return fmt.Errorf("%s answers with no %s", req.URL, kind)
 	}
 	return json.Unmarshal(data, result)
+}
+
+// trustingAPI returns the check of Kubernetes' API at a host. Its certificate must be for that host
+// and from an authority in bundle, or be one of the bundle's own. A small cluster may use one
+// self-signed certificate for both, which then identifies the server better than a name.
+func trustingAPI(bundle []byte, host string) *tls.Config {
+	verify := func(state tls.ConnectionState) error {
+		leaf := state.PeerCertificates[0]
+		for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
+			if bytes.Equal(block.Bytes, leaf.Raw) {
+				return nil
+			}
+		}
+		o := x509.VerifyOptions{
+			DNSName: host, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(),
+		}
+		o.Roots.AppendCertsFromPEM(bundle)
+		for _, c := range state.PeerCertificates[1:] {
+			o.Intermediates.AddCert(c)
+		}
+		_, err := leaf.Verify(o)
+		return err
+	}
+	// VerifyConnection takes the place of the usual check.
+	return &tls.Config{InsecureSkipVerify: true, VerifyConnection: verify}
 }

@@ -40,6 +40,8 @@ type Facts struct {
 	Bucket       report.BucketStatus
 	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
 	ControllerOnly bool
+	// Refusal goes with Stopped. It is why the node's directory blocks its start, or "".
+	Refusal string
 }
 
 // A Node is a node's report, and how far its clock is ahead of ours.

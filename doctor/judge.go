@@ -73,6 +73,9 @@ func Judge(f Facts) Result {
 			"The other nodes serve its partitions. Repair the disk or the network; "+
 				"it then returns by itself.")
 	}
+	if f.Refusal != "" {
+		r.on("nodes", AllNodes).add(Failure, "The node cannot start from its directory.", f.Refusal)
+	}
 	judgeAddresses(r, f)
 	judgeLinks(r, f)
 	for _, n := range f.Nodes {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"oncelog/cluster"
+	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
@@ -96,6 +97,9 @@ func Check(fsys vfs.FS, dir string, o CheckOptions) (CheckReport, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return c.report, err
+	}
+	if r := refusal.Read(fsys, dir); r != nil {
+		c.reportf(Error, refusal.File, "%v", r)
 	}
 	c.checkProperties()
 	c.checkCleanShutdown()

@@ -163,7 +163,8 @@ func (c *conn) readLoop() (err error) {
 	if c.preAuth != nil && (c.authenticate() != nil || c.conns.countAfterLogin(c) != nil) {
 		return errStopReading
 	}
-	if l := c.session.Listener; (l.Controller || l.Enrolls) && c.serveStream() {
+	l := c.session.Listener
+	if (l.Controller || l.Enrolls || !l.authenticates()) && c.serveStream() {
 		return errStopReading
 	}
 	for {

@@ -9,8 +9,6 @@ import (
 	"net"
 	"strings"
 	"syscall"
-
-	"oncelog/protocol"
 )
 
 var errNotTLS = errors.New(
@@ -31,10 +29,10 @@ func (c *conn) authenticate() error {
 
 	head, err := c.peek()
 	open := l.KeepOpen && err == nil && head[0] != tlsHandshake
-	switch {
+	switch serve := c.beforeLogin(head[:min(len(head), sizeLen)]); {
 	case err != nil:
-	case l.Enrolls && head == protocol.EnrollMagic:
-		c.handOver(c.enroll, c.socket)
+	case serve != nil:
+		c.handOver(serve, &streamConn{Conn: c.socket, buffered: head[sizeLen:]})
 		err = errStopReading
 	case open:
 		c.session.Principal = anonymous
@@ -71,18 +69,19 @@ func (c *conn) authenticate() error {
 // tlsHandshake is the first byte of a TLS connection. As a frame it would mean 352 MiB.
 const tlsHandshake = 0x16
 
-// peek returns the first bytes of a connection if its listener serves more than one protocol. Later
+// maxPeekBytes holds the first message of a client, so that the peek costs no further read.
+const maxPeekBytes = 2 << 10
+
+// peek returns at least the first sizeLen bytes of a connection, which tell its protocol. Later
 // reads of c.preAuth return them again.
 func (c *conn) peek() (string, error) {
-	if l := c.session.Listener; !l.KeepOpen && !l.Enrolls {
-		return "", nil
-	}
-	var head [sizeLen]byte
-	if _, err := io.ReadFull(c.preAuth, head[:]); err != nil {
+	n, err := io.ReadAtLeast(c.socket, c.frames.in[:maxPeekBytes], sizeLen)
+	if err != nil {
 		return "", err
 	}
-	c.preAuth.Conn = &streamConn{Conn: c.socket, buffered: string(head[:])}
-	return string(head[:]), nil
+	head := string(c.frames.in[:n])
+	c.preAuth.Conn = &streamConn{Conn: c.socket, buffered: head}
+	return head, nil
 }
 
 // peerLeft reports whether err is a plain disconnect, as a port probe causes.

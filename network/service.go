@@ -42,6 +42,8 @@ type Options struct {
 	// Enroll is like Stream, for protocol.EnrollMagic on a listener that Enrolls. The magic
 	// precedes TLS, so the peer has not logged in.
 	Enroll func(context.Context, *Session, net.Conn)
+	// Recall is like Enroll, for protocol.RecallMagic on every listener.
+	Recall func(context.Context, *Session, net.Conn)
 
 	// Watch, if not nil, returns the watcher of a new connection.
 	Watch func(*Session) Watcher
@@ -68,6 +70,7 @@ type Service struct {
 type shared struct {
 	handler         Handler
 	stream, enroll  func(context.Context, *Session, net.Conn)
+	recall          func(context.Context, *Session, net.Conn)
 	watch           func(*Session) Watcher
 	conns           *connSet
 	maxRequestBytes int64
@@ -92,6 +95,7 @@ func New(o Options) *Service {
 		handler:         o.Handler,
 		stream:          o.Stream,
 		enroll:          o.Enroll,
+		recall:          o.Recall,
 		watch:           o.Watch,
 		maxRequestBytes: o.MaxRequestBytes,
 		memory:          newMemoryPool(requestMemory(o.MaxQueuedBytes, o.MaxRequestBytes)),

@@ -9,19 +9,30 @@ import (
 	"oncelog/protocol"
 )
 
-// serveStream passes the connection to Options.Stream or Options.Enroll if it begins with their
+// beforeLogin returns the function that serves a magic without TLS and a login, or nil.
+func (c *conn) beforeLogin(magic string) func(context.Context, *Session, net.Conn) {
+	switch {
+	case magic == protocol.EnrollMagic && c.session.Listener.Enrolls:
+		return c.enroll
+	case magic == protocol.RecallMagic:
+		return c.recall
+	}
+	return nil
+}
+
+// serveStream passes the connection to Options.Stream, Enroll or Recall if it begins with their
 // magic, and reports whether it did. A failed read is left to the request loop, which repeats it.
 func (c *conn) serveStream() bool {
 	f := &c.frames
 	if c.flushIfOwner() != nil || f.fill(sizeLen) != nil {
 		return false
 	}
-	serve := c.stream
-	l := c.session.Listener
-	if magic := string(f.in[f.start : f.start+sizeLen]); magic == protocol.EnrollMagic &&
-		l.Enrolls {
-		serve = c.enroll
-	} else if magic != protocol.StreamMagic || !l.Controller || serve == nil {
+	magic := string(f.in[f.start : f.start+sizeLen])
+	serve := c.beforeLogin(magic)
+	if magic == protocol.StreamMagic && c.session.Listener.Controller {
+		serve = c.stream
+	}
+	if serve == nil {
 		return false
 	}
 	if c.sasl.expires != 0 {
@@ -65,5 +76,8 @@ func (s *streamConn) Read(b []byte) (int, error) {
 	}
 	n := copy(b, s.buffered)
 	s.buffered = s.buffered[n:]
+	if s.buffered == "" {
+		s.buffered = "" // an empty substring would keep the bytes alive
+	}
 	return n, nil
 }

@@ -92,3 +92,6 @@ const StreamMagic = "\xffOLR"
 // EnrollMagic likewise begins a connection of a machine that joins or secures a cluster. It
 // precedes the listener's TLS.
 const EnrollMagic = "\xffOLJ"
+
+// RecallMagic likewise begins the call of a cluster to the address of a member that is silent.
+const RecallMagic = "\xffOLC"

@@ -19,6 +19,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/cluster/quorum"
 	"oncelog/config"
+	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/partition"
@@ -45,6 +46,9 @@ type copyError struct{ error }
 // rehearse returns cfg with the dynamic settings.
 func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
 	nodeID := int32(cfg.Int("node.id"))
+	if err := refusal.Check(vfs.OS, cfg.MetadataHome()); err != nil {
+		return nil, err
+	}
 	if err := (dataDirs{cfg: cfg, fs: vfs.OS}).check(ctx); err != nil {
 		return nil, err
 	}

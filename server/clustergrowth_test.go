@@ -324,12 +324,10 @@ func TestBackupFromBeforeTheGrowthStops(t *testing.T) {
 		c.kill(1)
 		c.wipe(1) // it is again a single node with the cluster's id
 		c.start(1)
-		select {
-		case err := <-c.nodes[1].Failed():
-			wantError(t, "failure", err, quorum.ErrOutgrown)
-		case <-time.After(2 * time.Second):
-			t.Error("it runs on")
-		}
+		c.reroute(func(_ int32, address string) string { // only the controller listener is called
+			return strings.Replace(address, ":9092", ":1", 1)
+		})
+		wantError(t, "failure", c.wantRefusal(1, 2*time.Second), quorum.ErrOutgrown)
 	})
 }
 

@@ -33,6 +33,7 @@ type testCluster struct {
 	t        *testing.T
 	settings []string
 	nodes    map[int32]*testNode
+	secrets  [][]byte     // see Options.SharedSecrets
 	latency  atomic.Int64 // nanoseconds that each write of a dialer takes
 
 	mu        sync.Mutex
@@ -143,7 +144,7 @@ func (c *testCluster) launch(id int32) <-chan error {
 		Config: cmp.Or(n.restart.Swap(nil), c.config(id)), FS: disk,
 		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
 		Logger:     slog.New(slog.NewTextHandler(&n.log, nil)),
-		Listen:     c.listen, Dial: c.dialer(id),
+		Listen:     c.listen, Dial: c.dialer(id), SharedSecrets: c.secrets,
 		Restart: func(next *config.Broker) error {
 			n.restart.Store(next)
 			return nil

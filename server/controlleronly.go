@@ -21,6 +21,7 @@ func (s *Server) controllerSteps(m *member) []step {
 		{"metadata", s.openMetadata, s.closeMetadata},
 		{"security", s.secureListeners, always(s.closeLogins)},
 		{"controller listeners", always(s.serveControllers), s.awaitResponses},
+		m.recallStep(),
 		{"joining the cluster", m.join, nil},
 		{"catching up", m.link.Barrier, nil},
 		// A broker learns this when it registers.

@@ -17,6 +17,9 @@
 // quorumstate.go makes the choice from the settings and the disk. A member without a broker has the
 // steps of controlleronly.go.
 //
+// Members call the addresses of silent members, and a single node that answers there stops
+// (recall.go). refused.go stores such a failure, which then blocks every start.
+//
 // # Invariants
 //
 //   - Listeners open first, so that a port conflict leaves the data untouched. They accept clients

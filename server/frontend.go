@@ -64,6 +64,7 @@ func (f *frontend) init(r *role) (err error) {
 		return ""
 	})
 	f.enrolls = r.enroll != nil
+	f.turnAway = f.closeToClients
 	f.initContainer()
 	f.latency = newLatencyObservers(o.Registry, f.apis)
 	d := &dispatcher{
@@ -73,6 +74,7 @@ func (f *frontend) init(r *role) (err error) {
 		Handler:         observed(o.Faults.Wrap(d), o.Observe),
 		Stream:          r.acceptVoter,
 		Enroll:          r.enroll,
+		Recall:          r.answerRecall,
 		Watch:           f.tracker.Watch,
 		ConnectionRate:  n.Quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),

@@ -62,6 +62,7 @@ func (s *Server) memberRole() role {
 			{"metadata", s.openMetadata, s.closeMetadata},
 			{"security", s.secureListeners, always(s.closeLogins)},
 			{"controller listeners", always(s.serveControllers), s.awaitResponses},
+			m.recallStep(),
 			{"joining the cluster", m.join, nil},
 			{"replicas", s.openReplicas, s.closeReplicas},
 			{"responses", nil, s.awaitResponses},
@@ -89,6 +90,7 @@ func (s *Server) memberRole() role {
 		produced:       m.pacer.Observe,
 		membership:     m.membership,
 		enroll:         s.newEnroller(),
+		answerRecall:   answerRecallAsMember,
 		replicaOptions: m.replicaOptions,
 		// The log directories are not open yet.
 		loginSeed: func() []byte { return fmt.Append(nil, m.quorum().Directory()) },

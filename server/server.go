@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,7 @@ import (
 	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/handler"
 	"oncelog/server/internal/mirror"
+	"oncelog/server/internal/recall"
 	"oncelog/server/internal/tiered"
 	"oncelog/telemetry"
 )
@@ -68,6 +70,10 @@ type Options struct {
 
 	// Enrollment, if not nil, lets machines with a token join a member's cluster.
 	Enrollment *Enrollment
+	// SharedSecrets are known to a secured single node and to the cluster that grows from it, and
+	// to no client. They must be too random to guess. With one of them, that cluster stops a
+	// backup of the single node that runs at a member's address.
+	SharedSecrets [][]byte
 	// Provision, if not nil, is a command that a member has run before it serves clients.
 	Provision *report.Command
 	// While a running cluster is being secured, KeepOpen lets the listeners also take plaintext,
@@ -111,6 +117,11 @@ type env struct {
 	failed     chan error      // capacity 1; holds the first fatal error
 	failure    context.Context // canceled with that error as its cause
 	setFailure context.CancelCauseFunc
+
+	caller   recall.Caller // has no targets on a single node
+	turnAway func()        // closes the listeners and the connections of clients
+	refusing sync.Once
+	refused  error // set by refusing
 }
 
 // A role is all that differs between a single node and a member of a cluster.
@@ -127,6 +138,7 @@ type role struct {
 	loginSeed      func() []byte                                     // see login.Options
 	enroll         func(context.Context, *network.Session, net.Conn) // may be nil
 	acceptVoter    func(context.Context, *network.Session, net.Conn)
+	answerRecall   func(context.Context, *network.Session, net.Conn)
 
 	// The broker's requests to the controller.
 	register            func(context.Context, cluster.Registration) error
@@ -276,12 +288,13 @@ var ErrRemoved = quorum.ErrRemoved
 // from those that a move adds. It must be called after Start.
 func (s *Server) Lagging() int { return s.node.Image().Lagging(s.node.NodeID) }
 
-// Failed returns a channel that receives an error when no disk is left for data or metadata. Apache
-// Kafka halts in that case; the caller should call Stop.
+// Failed returns a channel that receives an error when no disk is left for data or metadata, in
+// which case Apache Kafka halts, and for ErrRemoved and ErrRefused. The caller should call Stop.
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // fail reports a fatal error. Only the first one is kept.
 func (e *env) fail(err error) {
+	err = e.storeRefusal(err)
 	e.setFailure(err)
 	select {
 	case e.failed <- err:

@@ -31,6 +31,7 @@ func (s *Server) singleRole() role {
 	return role{
 		steps: []step{
 			{"listeners", s.openListeners, s.closeListeners},
+			{"log directories", s.checkNeverMember, nil},
 			{"log directories", s.dirs.check, nil},
 			{"replicas", s.openReplicas, s.closeReplicas},
 			{"metadata", s.openMetadata, s.closeMetadata},
@@ -53,8 +54,9 @@ func (s *Server) singleRole() role {
 		loginSeed: func() []byte {
 			return fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs())
 		},
-		membership:  func() quorum.Membership { return quorum.Membership{} },
-		acceptVoter: s.acceptJoiner,
+		membership:   func() quorum.Membership { return quorum.Membership{} },
+		acceptVoter:  s.acceptJoiner,
+		answerRecall: s.answerRecall,
 		register: func(ctx context.Context, r cluster.Registration) error {
 			r.Incarnation = protocol.NewUUID()
 			epoch, err := c.Register(ctx, r)
@@ -110,7 +112,7 @@ func (s *Server) acceptJoiner(ctx context.Context, from *network.Session, conn n
 		},
 	}
 	if err := single.Accept(conn, n.Guard.AdmitVoter(from)); errors.Is(err, quorum.ErrOutgrown) {
-		s.fail(err)
+		s.fail(s.ranAlone(quorum.ErrOutgrown, im.ClusterID, n.NodeID))
 	} else if err != nil {
 		n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
 			slog.String("from", conn.RemoteAddr().String()), slog.String("reason", err.Error()))

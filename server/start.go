@@ -10,6 +10,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/loglevel"
+	"oncelog/internal/refusal"
 	"oncelog/logdir"
 	"oncelog/protocol"
 )
@@ -33,6 +34,9 @@ func always(f func()) func(context.Context) error {
 // voters for that. On an error it stops everything that it has started.
 // ctx bounds only the startup.
 func (s *Server) Start(ctx context.Context) error {
+	if err := refusal.Check(s.opts.FS, s.opts.Config.MetadataHome()); err != nil {
+		return errors.Join(err, s.Stop(ctx))
+	}
 	// A step may wait for other nodes. Stop waiting if they refuse this node.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -43,7 +47,7 @@ func (s *Server) Start(ctx context.Context) error {
 				if errors.Is(err, context.Canceled) && s.failure.Err() != nil {
 					err = context.Cause(s.failure)
 				}
-				err = fmt.Errorf("%s: %w", st.name, err)
+				err = fmt.Errorf("%s: %w", st.name, s.storeRefusal(err))
 				return errors.Join(err, s.Stop(context.WithoutCancel(ctx)))
 			}
 		}

@@ -78,6 +78,9 @@ func (t *target) gatherFacts(p *process) (facts doctor.Facts, err error) {
 			facts.Stopped = true
 			facts.ControllerOnly = cfg.ControllerOnly()
 			facts.Nodes = []doctor.Node{{Host: h}}
+			if err := t.node.CheckRefused(); err != nil {
+				facts.Refusal = err.Error()
+			}
 			return facts, nil
 		}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -25,6 +26,9 @@ func joinCommand() command {
 directory, which must be empty. From then on, start it with "PROGRAM" and the
 same directory. Nothing is changed unless the cluster admits the node and can
 reach it. Its ports are those of the other nodes, or the next free ones.
+
+A directory with refused.txt need not be empty. Once the node is admitted, the
+old contents move to a directory .refused-TIME inside it. Nothing is deleted.
 
 TOKEN may also be a file that holds the token, or - for standard input. The
 setting join.token does the same as this command.
@@ -68,6 +72,10 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 		n, joined, err := p.join(s, args[0], o)
 		if err != nil {
 			return p.fail(1, err)
+		}
+		if joined && n.SetAside != nil {
+			printLine(p.stderr, "The old contents are now in %s. Delete that when you no longer "+
+				"need them.", strings.Join(n.SetAside, " and "))
 		}
 		if joined {
 			with := map[bool]string{true: "certificate and "}[n.Policy != nil]
@@ -168,15 +176,27 @@ func (p *process) readToken(text string) (t enroll.Token, err error) {
 	return enroll.ParseToken(text)
 }
 
-// joinBySetting applies join.token to an empty node.
+// joinBySetting applies join.token to an empty or a refused node. The setting has no --replace, so
+// a node that ran alone in the place of a member replaces that member.
 func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*setup.Node, error) {
 	token := n.Config.String("join.token")
-	if token == "" || n.Member != nil {
+	refused := n.CheckRefused()
+	if token == "" || n.Member != nil && refused == nil {
 		return n, nil
 	}
-	_, joined, err := p.join(s, token, setup.JoinOptions{NodeID: -1})
+	o := setup.JoinOptions{NodeID: -1}
+	if t, err := p.readToken(token); err == nil { // otherwise join reports the error
+		token = t.Encode() // standard input can be read only once
+		o.NodeID = n.Displaced(&t)
+		o.Replace = o.NodeID >= 0
+	}
+	member, joined, err := p.join(s, token, o)
 	if err != nil {
-		return nil, fmt.Errorf("join.token: %w", err)
+		return nil, errors.Join(fmt.Errorf("join.token: %w", err), refused)
+	}
+	if member.SetAside != nil {
+		log.Warn("the old contents of the directory are set aside; delete them when you no "+
+			"longer need them", "oldData", strings.Join(member.SetAside, ","))
 	}
 	n, err = s.load(nil)
 	if joined && err == nil {

@@ -22,6 +22,7 @@ func (n *node) preparePolicy(o *server.Options) error {
 	}
 	o.KeepOpen, o.DialOpen = n.secured.Transition()
 	err := n.secured.Prepare(context.Background(), stoppedStore(n.secured), n.log)
+	o.SharedSecrets = n.secured.SharedSecrets()
 	if err == nil {
 		o.Provision, err = n.secured.Provision(n.log)
 	}

@@ -117,6 +117,9 @@ func (p *process) loadToServe(s source, log *slog.Logger) (*setup.Node, error) {
 		n, err = p.joinBySetting(s, n, log)
 	}
 	if err == nil {
+		err = n.CheckRefused()
+	}
+	if err == nil {
 		n, err = n.InForce()
 	}
 	if err != nil {
@@ -205,7 +208,7 @@ func (s *service) wait(n *node) error {
 			s.log.Info("stopping", slog.String("signal", sig.String()))
 			return nil
 		case err := <-n.server.Failed():
-			if !errors.Is(err, server.ErrRemoved) {
+			if !errors.Is(err, server.ErrRemoved) && !errors.Is(err, server.ErrRefused) {
 				s.log.Error("stopping after a fatal error", slog.Any("error", err))
 			}
 			return err

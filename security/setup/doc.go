@@ -11,6 +11,7 @@
 //	admin.pending     a password that the next start writes to the metadata
 //	admin.properties  admin's settings for Java; admin.conf, for librdkafka
 //	node.password     with which the nodes of a cluster log in to each other
+//	recall.secret     with which a cluster stops a backup of its first node
 //	closing           exists while some node of the cluster may still be open
 //	running.json      the addresses and settings of the last start
 //	refusal.txt       why the broker did not restart in place
@@ -29,4 +30,5 @@
 // and handover.go apply the policy at a start or a restart in place. rule.go, rights.go and
 // entries.go manage users and ACLs, and census.go records the clients of open listeners.
 // member.go turns member.json into settings, join.go writes it, and cluster.go secures a cluster.
+// refused.go keeps a former member from starting alone, and lets it join again.
 package setup

@@ -17,6 +17,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/enroll"
+	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/security/tlsconfig"
@@ -79,7 +80,7 @@ func (n *Node) Grant() ([]byte, error) {
 	return json.Marshal(g)
 }
 
-var sharedFiles = []string{caFile, caKeyFile, trustFile, nodeFile, passwordFile}
+var sharedFiles = []string{caFile, caKeyFile, trustFile, nodeFile, passwordFile, recallFile}
 
 func (n *Node) grant() (g grant, err error) {
 	g = grant{*n.Policy, map[string][]byte{}}
@@ -124,9 +125,10 @@ type JoinOptions struct {
 }
 
 // Joined reports whether n belongs to the cluster of a token, which may be nil for any. It fails
-// if n has other data.
+// if n has other data. With a token, a refused node counts as empty.
 func (n *Node) Joined(t *enroll.Token) (bool, error) {
 	switch id := n.ClusterID(); {
+	case t != nil && n.refused():
 	case n.Member != nil && t == nil, id != "" && n.clustered && t != nil && t.IsFor(id):
 		return true, nil
 	case id != "" && t != nil && t.IsFor(id):
@@ -142,9 +144,38 @@ func (n *Node) Joined(t *enroll.Token) (bool, error) {
 	return false, nil
 }
 
-// Join makes an empty node a member, and returns it as such. It changes no file unless the cluster
-// has admitted it. Storing the member file is the commit point.
+// Join makes an empty or a refused node a member, and returns it as such. It changes no file unless
+// the cluster has admitted it. The commit point is the member file, or the end of the refusal.
 func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
+	if !n.refused() {
+		return n.join(ctx, &o, n.removePolicy)
+	}
+	empty, err := n.asEmpty(&o)
+	if err != nil {
+		return nil, err
+	}
+	var asides []string
+	member, err := empty.join(ctx, &o, func() (err error) {
+		asides, err = n.setAside(&o)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	member.SetAside = asides
+	return member, refusal.Lift(n.fsys, n.home)
+}
+
+// removePolicy removes what an interrupted join has left.
+func (n *Node) removePolicy() error {
+	if !n.saved {
+		return nil
+	}
+	return n.fsys.RemoveAll(n.Dir)
+}
+
+// join calls makeRoom between the admission and its first write.
+func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) (*Node, error) {
 	if n.hasOwnSecurity() {
 		return nil, errors.New("the cluster brings its own security: remove the settings for " +
 			"TLS, SASL and an authorizer")
@@ -154,7 +185,7 @@ func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 		return nil, err
 	}
 	defer client.Close()
-	m, err := n.newMember(&o, l, client.LocalAddr())
+	m, err := n.newMember(o, l, client.LocalAddr())
 	if err != nil {
 		return nil, err
 	}
@@ -176,12 +207,10 @@ func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 	m.NodeID = resp.Node
 	m.ClusterID = resp.ClusterID
 	m.Bootstrap = resp.Voters
-	if n.saved {
-		if err := n.fsys.RemoveAll(n.Dir); err != nil {
-			return nil, err
-		}
+	if err := makeRoom(); err != nil {
+		return nil, err
 	}
-	if err := trial.storeMember(resp.Payload, &o); err != nil {
+	if err := trial.storeMember(resp.Payload, o); err != nil {
 		return nil, err
 	}
 	return trial.reload()

@@ -177,7 +177,7 @@ func listen(s map[string]string, all []endpoint) {
 // findMember reads the member file, unless n has a Member already.
 func (n *Node) findMember(base *config.Broker) (err error) {
 	n.home, err = filepath.Abs(base.MetadataHome())
-	if err != nil || n.Member != nil {
+	if err != nil || n.Member != nil || n.ignoresMember {
 		return err
 	}
 	name := filepath.Join(n.home, memberFile)
@@ -309,6 +309,7 @@ func (n *Node) Leave() error {
 	err := n.write(filepath.Join(n.home, removedFile), []byte(text), public)
 	for _, name := range []string{
 		caKeyFile, nodeFile, keyFile, passwordFile, Admin + ".properties", Admin + ".conf",
+		recallFile,
 	} {
 		if e := n.fsys.Remove(n.path(name)); err == nil && !errors.Is(e, fs.ErrNotExist) {
 			err = e

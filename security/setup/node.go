@@ -33,6 +33,7 @@ const (
 	refusalFile  = "refusal.txt"
 	clientsFile  = "clients.json"
 	nodeFile     = "node.password"
+	recallFile   = "recall.secret"
 
 	public fs.FileMode = 0o644
 	secret fs.FileMode = 0o600
@@ -47,12 +48,15 @@ type Node struct {
 	Dir    string  // absolute path of the policy directory, whether or not it exists
 	Policy *Policy // nil if the node is neither secured nor about to be
 	Member *Member // nil unless "invite" or "join" has set the node up
+	// SetAside has the directories into which Join has moved the contents of a refused node.
+	SetAside []string
 
 	options       config.LoadOptions
 	open          *config.Broker // without the policy
 	home          string         // absolute path of the metadata's directory
 	clustered     bool
 	ignoresPolicy bool
+	ignoresMember bool
 	// A policy that is about to be saved, with the files that it comes with.
 	adopted *Policy
 	granted map[string][]byte
@@ -132,7 +136,7 @@ func (n *Node) load(change *Change) (*Node, error) {
 func (n *Node) checkCluster(base *config.Broker, change *Change) error {
 	n.clustered = n.Member != nil || base.Clustered() || base.ControllerOnly() ||
 		base.SeeksCluster() && !(n.Used() && n.exists(n.store)) && (!n.saved || n.exists(nodeFile))
-	switch single := n.saved && !n.exists(nodeFile) && n.CheckRemoved() == nil; {
+	switch single := n.saved && !n.exists(nodeFile) && n.CheckRemoved() == nil && !n.refused(); {
 	case single && len(base.Voters()) > 1:
 		return fmt.Errorf("%s is the security policy of a single node, but "+
 			"controller.quorum.voters lists several: list only this node, or remove the policy",
@@ -282,6 +286,9 @@ func (n *Node) writeLock() error {
 		if err := n.ensureNodePassword(); err != nil {
 			return err
 		}
+	}
+	if err := n.ensureRecallSecret(); err != nil {
+		return err
 	}
 	if !n.saved && n.granted == nil {
 		password := []byte(rand.Text() + "\n")

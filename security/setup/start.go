@@ -45,6 +45,10 @@ func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) e
 		_, err := n.password(nodeFile)
 		return err
 	}
+	if err := n.ensureRecallSecret(); err != nil {
+		log.Warn("cannot store the secret by which a cluster would recognize this node's backups",
+			"error", err)
+	}
 	if n.closes() {
 		if err := n.revokeLogins(ctx, stopped, log); err != nil {
 			return err

@@ -23,7 +23,7 @@ server             -> activity budget
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
                       protocol/report tracing doctor/host faults internal/prose internal/enroll
-                      internal/bucket internal/objstore
+                      internal/bucket internal/objstore internal/refusal
 server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
                       cluster quota security/access protocol protocol/report internal/fetch
                       internal/vfs replication
@@ -46,11 +46,12 @@ server/internal/mirror   -> server/internal/handler network cluster partition co
 server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
                       coordinator cluster partition logdir log controlmarkers config protocol
                       protocol/report internal/bucket internal/objstore
+server/internal/recall -> protocol internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
-                      internal/vfs security internal/prose internal/java
+                      internal/vfs security internal/prose internal/java internal/refusal
 console/internal/  -> schema explain tools security security/setup
                       internal/recordline
                       console/ui survey survey/health protocol protocol/report config doctor
@@ -78,6 +79,7 @@ security/login     -> security security/sasl security/tlsconfig network cluster 
                       internal/clock
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs internal/prose internal/enroll protocol/report
+                      internal/refusal
 security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
@@ -135,6 +137,7 @@ internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
+internal/refusal   -> internal/prose internal/vfs
 internal/spelling  ->
 internal/sysmon    ->
 internal/testenv   ->

@@ -1,0 +1,105 @@
+package refusal
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"oncelog/internal/vfs"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func put(fsys vfs.FS, name, text string) error {
+	if err := vfs.MakeDir(fsys, filepath.Dir(name)); err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(fsys, name, []byte(text))
+}
+
+func TestRefusalSurvivesACrash(t *testing.T) {
+	disk := vfs.NewMem()
+	must(t, Check(disk, "/d"))
+	must(t, Write(disk, "/d", &Error{errors.New("two\nlines"), "c", 2}))
+	got := Read(disk.CrashClone(nil), "/d")
+	if !errors.Is(got, ErrRefused) || got.ClusterID != "c" || got.NodeID != 2 ||
+		got.Error() != "/d/refused.txt blocks the start: two; lines" {
+		t.Errorf("got %#v", got)
+	}
+}
+
+func TestDamagedFileRefusesAndNamesNoMember(t *testing.T) {
+	for _, text := range []string{
+		"", "\x1b", "r\ncluster.id=c", "r\ncluster.id=c\nnode.id=-1", "r\nc\nnode.id=1",
+		strings.Repeat("r", maxFileBytes+1),
+	} {
+		disk := vfs.NewMem()
+		must(t, put(disk, "/d/"+File, text))
+		got := Read(disk, "/d")
+		if got == nil || got.ClusterID != "" || strings.Contains(got.Error(), "\x1b") {
+			t.Errorf("%.40q: got %#v", text, got)
+		}
+	}
+}
+
+// A join fails at each of its operations, the power fails, and the join is repeated.
+func TestInterruptedJoinStaysRefusedAndLosesNothing(t *testing.T) {
+	old := []string{"/d/member.json", "/d/raft/db", "/d/logs/t-0/log", "/e/.boot"}
+	kept := []string{"/d/tls/cert.pem", "/e/lost+found/1"}
+	join := func(fsys vfs.FS) error {
+		dirs := []string{"/d/logs", "/e", "/missing"}
+		if _, err := SetAside(fsys, "/d", dirs, kept[:1]); err != nil {
+			return err
+		}
+		if err := put(fsys, "/d/member.json", "new"); err != nil {
+			return err
+		}
+		return Lift(fsys, "/d")
+	}
+	for steps, done := 0, false; !done; steps++ {
+		disk := vfs.NewMem()
+		for _, name := range slices.Concat(old, kept) {
+			must(t, put(disk, name, name))
+		}
+		must(t, Write(disk, "/d", &Error{Reason: errors.New("r")}))
+		aside, err := asideName(disk, "/d")
+		must(t, err)
+		left := steps
+		done = join(vfs.Inject(disk, func(vfs.Op) error {
+			left--
+			if left < 0 {
+				return syscall.EIO
+			}
+			return nil
+		})) == nil
+		disk = disk.CrashClone(nil)
+		if Read(disk, "/d") != nil {
+			if done {
+				t.Fatal("a crash has undone the join")
+			}
+			must(t, join(disk))
+		}
+		for name, want := range map[string]string{
+			"/d/member.json": "new", kept[0]: kept[0], kept[1]: kept[1],
+			"/d/" + aside + "/member.json": old[0], "/d/" + aside + "/raft/db": old[1],
+			"/d/logs/" + aside + "/t-0/log": old[2], "/e/" + aside + "/.boot": old[3],
+		} {
+			if got, err := vfs.ReadFile(disk, name, 100); string(got) != want {
+				t.Fatalf("after %d steps, %s has %q: %v", steps, name, got, err)
+			}
+		}
+		for _, name := range append(old[1:], "/d/"+File) {
+			if _, err := disk.Stat(name); err == nil {
+				t.Fatalf("after %d steps, %s is left", steps, name)
+			}
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package recall
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"oncelog/internal/prose"
+	"oncelog/protocol"
+)
+
+// The time from the beginning of one call to the next. It is short while the port refuses
+// connections, because a node that starts there serves clients until it is called.
+const (
+	minInterval = 250 * time.Millisecond
+	maxInterval = 2 * time.Second
+)
+
+// A Target is one address of a member's broker.
+type Target struct {
+	NodeID  int32
+	Address string
+}
+
+// An Occupant is what a call finds at an address.
+type Occupant int
+
+// The occupants.
+const (
+	Nothing       Occupant = iota // the dial fails, or no call has ended yet
+	Unknown                       // it accepts the connection, and gives no answer
+	Member                        // a node of this or another cluster
+	SingleStopped                 // a single node has obeyed, and nothing has listened since
+	SingleRunning                 // a single node goes on
+)
+
+// A Sighting is what was last found at a target.
+type Sighting struct {
+	Target
+	Occupant  Occupant
+	ClusterID string // of a single node without security; safe to print
+}
+
+// String returns a clause for people, or "" if nothing is there.
+func (s Sighting) String() string {
+	single := "a single broker"
+	if s.ClusterID != "" {
+		single += " of cluster " + s.ClusterID
+	}
+	address := prose.Visible(s.Address)
+	switch s.Occupant {
+	case Unknown:
+		return "something accepts connections at " + address + ", and does not answer"
+	case Member:
+		return "a node of a cluster answers at " + address
+	case SingleStopped:
+		return single + " has answered at " + address + ", and has stopped"
+	case SingleRunning:
+		return single + " answers at " + address + ", and goes on"
+	}
+	return ""
+}
+
+// A Caller calls the addresses of silent members. Its exported fields must be set, and not change.
+// One goroutine calls Set and Close, and any may call Sightings.
+type Caller struct {
+	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
+	ClusterID func() string
+	Secrets   [][]byte
+	Log       *slog.Logger
+
+	running sync.WaitGroup
+	mu      sync.Mutex
+	lines   []*line
+}
+
+// A line repeats the call to one target.
+type line struct {
+	Sighting // guarded by Caller.mu
+	stop     context.CancelFunc
+}
+
+// Set replaces the targets. It does not block.
+func (c *Caller) Set(targets []Target) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lines = slices.DeleteFunc(c.lines, func(l *line) bool {
+		obsolete := !slices.Contains(targets, l.Target)
+		if obsolete {
+			l.stop()
+		}
+		return obsolete
+	})
+	for _, t := range targets {
+		if slices.ContainsFunc(c.lines, func(l *line) bool { return l.Target == t }) {
+			continue
+		}
+		ctx, stop := context.WithCancel(context.Background())
+		l := &line{Sighting{Target: t}, stop}
+		c.lines = append(c.lines, l)
+		c.running.Go(func() { c.repeat(ctx, l, t) })
+	}
+}
+
+// Close ends all calls, and waits for them.
+func (c *Caller) Close() {
+	c.Set(nil)
+	c.running.Wait()
+}
+
+// Sightings returns the state of each target.
+func (c *Caller) Sightings() (all []Sighting) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, l := range c.lines {
+		all = append(all, l.Sighting)
+	}
+	return all
+}
+
+// repeat waits before its first call too, so that an election and a start need none.
+func (c *Caller) repeat(ctx context.Context, l *line, t Target) {
+	interval := minInterval
+	for began := time.Now(); ; {
+		select {
+		case <-time.After(interval - time.Since(began)):
+		case <-ctx.Done():
+			return
+		}
+		began = time.Now()
+		found, err := c.call(ctx, t)
+		if ctx.Err() != nil {
+			return
+		}
+		interval = min(2*interval, maxInterval)
+		if found.Occupant == SingleStopped || errors.Is(err, syscall.ECONNREFUSED) {
+			interval = minInterval
+		}
+		changed := c.note(l, found)
+		if changed && (found.Occupant == SingleStopped || found.Occupant == SingleRunning) {
+			c.Log.Warn("a single broker was found at the address of a node",
+				slog.Int("node", int(t.NodeID)), slog.String("address", t.Address),
+				slog.Bool("stopped", found.Occupant == SingleStopped))
+		}
+	}
+}
+
+// note records a sighting, and reports whether the occupant has changed.
+func (c *Caller) note(l *line, found Sighting) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := l.Occupant
+	if before != SingleStopped || found.Occupant != Nothing {
+		l.Sighting = found
+	}
+	return l.Occupant != before
+}
+
+// call returns what is at t, and the error of the dial or the exchange.
+func (c *Caller) call(ctx context.Context, t Target) (Sighting, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	found := Sighting{Target: t}
+	conn, err := c.Dial(ctx, "tcp", t.Address)
+	if err != nil {
+		return found, err
+	}
+	defer conn.Close()
+	defer limit(ctx, conn)()
+	found.Occupant, found.ClusterID, err = c.exchange(conn, t.NodeID)
+	return found, err
+}
+
+func (c *Caller) exchange(conn io.ReadWriter, node int32) (_ Occupant, clusterID string, _ error) {
+	var g greeting
+	_, err := io.WriteString(conn, protocol.RecallMagic)
+	if err == nil {
+		err = read(conn, &g)
+	}
+	if err != nil {
+		return Unknown, "", err
+	}
+	if g.Member {
+		return Member, "", nil
+	}
+	call := Call{ClusterID: c.ClusterID(), NodeID: node}
+	for _, secret := range c.Secrets {
+		call.Proofs = append(call.Proofs, call.proof(secret, g.Nonce))
+	}
+	var a answer
+	err = write(conn, call)
+	if err == nil {
+		err = read(conn, &a)
+	}
+	if err != nil {
+		return Unknown, "", err
+	}
+	clusterID = prose.Sprintf("%.40s", a.ClusterID)
+	if a.Stops {
+		return SingleStopped, clusterID, nil
+	}
+	return SingleRunning, clusterID, nil
+}

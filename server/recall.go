@@ -1,0 +1,164 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/cluster/quorum"
+	"oncelog/internal/prose"
+	"oncelog/internal/refusal"
+	"oncelog/logdir"
+	"oncelog/network"
+	"oncelog/server/internal/recall"
+)
+
+// recallStep returns the step in which a member calls the addresses of silent members. It needs
+// only the metadata, so it also runs while the node waits for a majority.
+func (m *member) recallStep() step {
+	m.caller.Dial = m.opts.Dial
+	m.caller.ClusterID = func() string { return m.quorum().ClusterID() }
+	m.caller.Secrets = m.opts.SharedSecrets
+	m.caller.Log = m.Log
+	var following sync.WaitGroup
+	ctx, cancel := context.WithCancel(m.ctx)
+	return step{
+		"calls to silent nodes",
+		always(func() { following.Go(func() { m.followSilent(ctx) }) }),
+		always(func() {
+			cancel()
+			following.Wait()
+		}),
+	}
+}
+
+func (m *member) followSilent(ctx context.Context) {
+	defer m.caller.Close()
+	for {
+		peers := m.quorum().Changed()
+		image := m.Metadata.Load().Changed()
+		m.caller.Set(m.recallTargets())
+		select {
+		case <-peers:
+		case <-image:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// recallTargets returns the addresses that this node calls now. That is the controller's job. Every
+// member does it while there is no controller, because the only voter may be the emptied node.
+func (m *member) recallTargets() (targets []recall.Target) {
+	q := m.quorum()
+	leader := q.Leader()
+	if leader >= 0 && leader != m.NodeID && q.Peer(leader).Reachable {
+		return nil
+	}
+	for _, b := range m.Image().Brokers() {
+		if !q.Peer(b.ID).Incarnation.IsZero() {
+			continue
+		}
+		// After a restart, the image may still have a node that has left.
+		isMember := func(n quorum.Node) bool { return n.ID == b.ID }
+		if !m.Synced.Load() && !slices.ContainsFunc(q.Nodes(), isMember) {
+			continue
+		}
+		for _, address := range brokerAddresses(b.Endpoints) {
+			targets = append(targets, recall.Target{NodeID: b.ID, Address: address})
+		}
+	}
+	return targets
+}
+
+// brokerAddresses returns where another node can call a broker. A loopback address beside others is
+// for the clients on that broker's machine, and would lead to an unrelated process on this one.
+func brokerAddresses(endpoints []cluster.Endpoint) []string {
+	var remote, loopback []string
+	for _, e := range endpoints {
+		address := net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))
+		switch {
+		case e.Host == "" || e.Port == 0:
+		case strings.EqualFold(e.Host, "localhost") || net.ParseIP(e.Host).IsLoopback():
+			loopback = append(loopback, address)
+		default:
+			remote = append(remote, address)
+		}
+	}
+	if remote == nil {
+		return loopback
+	}
+	return remote
+}
+
+// sightings returns what this node has last found at each address that it calls. Of a cluster with
+// a controller, only that node has any.
+func (e *env) sightings() []recall.Sighting { return e.caller.Sightings() }
+
+func answerRecallAsMember(ctx context.Context, _ *network.Session, conn net.Conn) {
+	recall.AnswerAsMember(ctx, conn)
+}
+
+// answerRecall serves the call of a cluster that has a member at this single node's address.
+func (e *env) answerRecall(ctx context.Context, from *network.Session, conn net.Conn) {
+	n := e.node
+	im := n.Image()
+	secures := func(l *network.Listener) bool { return l.Protocol != "PLAINTEXT" }
+	single := recall.Single{
+		ClusterID: im.ClusterID, Secrets: e.opts.SharedSecrets, Topics: im.NumTopics(),
+		Secured: n.Config().AuthorizerEnabled() || slices.ContainsFunc(n.Listeners, secures),
+	}
+	if !single.Secured { // a stranger must not make a secured node use its disk
+		single.Age = e.directoryAge()
+	}
+	call, objection := single.Answer(ctx, conn)
+	switch {
+	case call == nil:
+	case objection != nil:
+		n.Log.Log(ctx, n.Warnings.Level("recall "+from.IP.String()),
+			"a cluster has a node at this broker's address, so its clients may come here; "+
+				"continuing alone",
+			slog.String("from", from.RemoteAddr.String()),
+			slog.String("cluster", prose.Sprintf("%.40s", call.ClusterID)),
+			slog.Int("node", int(call.NodeID)), slog.String("reason", objection.Error()))
+	case call.ClusterID == im.ClusterID:
+		e.fail(e.ranAlone(quorum.ErrOutgrown, call.ClusterID, call.NodeID))
+	default:
+		e.fail(e.ranAlone(errEmptied, call.ClusterID, call.NodeID))
+	}
+}
+
+// directoryAge returns the time since the node's oldest log directory was formatted. If that is
+// unknown, the node counts as old.
+func (e *env) directoryAge() time.Duration {
+	var ages []time.Duration
+	for _, dir := range e.opts.Config.LogDirs() {
+		if info, err := e.opts.FS.Stat(filepath.Join(dir, logdir.PropertiesFile)); err == nil {
+			ages = append(ages, time.Since(info.ModTime()))
+		}
+	}
+	if ages == nil {
+		return math.MaxInt64
+	}
+	return slices.Max(ages)
+}
+
+// ranAlone returns the refusal of a single node that has taken the place of a member.
+func (e *env) ranAlone(cause error, clusterID string, id int32) error {
+	return &refusal.Error{ClusterID: clusterID, NodeID: id, Reason: fmt.Errorf(
+		`%w, and must not run alone at the address of node %d of cluster %s: bring that node's `+
+			`disk back, or get a token with "oncelog invite" on another node (after "oncelog `+
+			`cluster recover", if the majority is gone) and run "oncelog join TOKEN --replace `+
+			`%[2]d" here; to run alone on purpose, stop that cluster or run "oncelog node remove `+
+			`%[2]d" in it, and delete %[4]s`,
+		cause, id, prose.Sprintf("%.40s", clusterID), e.refusalFile())}
+}

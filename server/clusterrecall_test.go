@@ -77,17 +77,48 @@ func TestEmptiedNodeStops(t *testing.T) {
 	})
 }
 
+// startGrownPair returns a cluster of the voter 1, which has run alone, and the observer 2.
+func startGrownPair(t *testing.T) *testCluster {
+	c := newCluster(t, 1, "controller.quorum.voters=",
+		"controller.quorum.bootstrap.servers=127.0.0.1:9093")
+	c.start(1)
+	c.add(2, "broker")
+	joined := c.launch(2)
+	c.await("the restart", func() bool { return c.nodes[1].restart.Load() != nil })
+	c.stop(1)
+	c.start(1)
+	wantError(t, "join", <-joined, nil)
+	return c
+}
+
+// The observer starts after the emptied voter, whose controller listener may refuse it.
+func TestNodeThatCannotStartStopsTheEmptiedVoter(t *testing.T) {
+	for _, roles := range []string{"broker", "broker,controller"} {
+		t.Run(roles, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := startGrownPair(t)
+				settle()
+				c.createTopic("t", [][]int32{{1}}) // no snapshot ends in a change of members
+				// The image of a node without a leader is that of its snapshot.
+				raft := c.nodes[2].controller.Member().Raft()
+				wantError(t, "snapshot", raft.Snapshot().Error(), nil)
+				c.kill(2)
+				c.kill(1)
+				c.add(1, roles, "controller.quorum.bootstrap.servers=")
+				c.start(1)
+				started := c.launch(2)
+				c.wantRefusal(1, 300*time.Millisecond)
+				if <-started == nil {
+					t.Error("the observer has started without its voter")
+				}
+			})
+		})
+	}
+}
+
 func TestEmptiedOnlyVoterStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, "controller.quorum.voters=",
-			"controller.quorum.bootstrap.servers=127.0.0.1:9093")
-		c.start(1)
-		c.add(2, "broker")
-		joined := c.launch(2)
-		c.await("the restart", func() bool { return c.nodes[1].restart.Load() != nil })
-		c.stop(1)
-		c.start(1)
-		wantError(t, "join", <-joined, nil)
+		c := startGrownPair(t)
 		c.kill(1)
 		c.runAlone(1)
 		c.wantRefusal(1, 300*time.Millisecond)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -22,6 +23,9 @@ import (
 	"oncelog/server/internal/recall"
 )
 
+// lastCallTimeout limits how long the calls may delay the exit of a node that has failed.
+const lastCallTimeout = time.Second
+
 // recallStep returns the step in which a member calls the addresses of silent members. It needs
 // only the metadata, so it also runs while the node waits for a majority.
 func (m *member) recallStep() step {
@@ -37,8 +41,22 @@ func (m *member) recallStep() step {
 		always(func() {
 			cancel()
 			following.Wait()
+			m.recallAfterFailedStart()
 		}),
 	}
+}
+
+// recallAfterFailedStart makes the calls that the start has had no time for. An emptied voter with
+// a controller listener refuses this node at once, as one of another cluster.
+func (m *member) recallAfterFailedStart() {
+	cause := context.Cause(m.failure)
+	if cause == nil || m.Synced.Load() || errors.Is(cause, ErrRemoved) ||
+		errors.Is(cause, ErrRefused) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lastCallTimeout)
+	defer cancel()
+	m.caller.CallOnce(ctx, m.recallTargets())
 }
 
 func (m *member) followSilent(ctx context.Context) {

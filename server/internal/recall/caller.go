@@ -68,7 +68,7 @@ func (s Sighting) String() string {
 }
 
 // A Caller calls the addresses of silent members. Its exported fields must be set, and not change.
-// One goroutine calls Set and Close, and any may call Sightings.
+// One goroutine calls Set and Close, and any may call the other methods.
 type Caller struct {
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	ClusterID func() string
@@ -114,6 +114,18 @@ func (c *Caller) Close() {
 	c.running.Wait()
 }
 
+// CallOnce calls all targets at once, and waits until they have answered or ctx is done.
+func (c *Caller) CallOnce(ctx context.Context, targets []Target) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for _, t := range targets {
+		calls.Go(func() {
+			found, _ := c.call(ctx, t) // the occupant says enough
+			c.report(found)
+		})
+	}
+}
+
 // Sightings returns the state of each target.
 func (c *Caller) Sightings() (all []Sighting) {
 	c.mu.Lock()
@@ -143,11 +155,17 @@ func (c *Caller) repeat(ctx context.Context, l *line, t Target) {
 			interval = minInterval
 		}
 		changed := c.note(l, found)
-		if changed && (found.Occupant == SingleStopped || found.Occupant == SingleRunning) {
-			c.Log.Warn("a single broker was found at the address of a node",
-				slog.Int("node", int(t.NodeID)), slog.String("address", t.Address),
-				slog.Bool("stopped", found.Occupant == SingleStopped))
+		if changed {
+			c.report(found)
 		}
+	}
+}
+
+func (c *Caller) report(found Sighting) {
+	if found.Occupant == SingleStopped || found.Occupant == SingleRunning {
+		c.Log.Warn("a single broker was found at the address of a node",
+			slog.Int("node", int(found.NodeID)), slog.String("address", found.Address),
+			slog.Bool("stopped", found.Occupant == SingleStopped))
 	}
 }
 

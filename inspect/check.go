@@ -185,7 +185,7 @@ func (c *checker) listPartitions(entries []fs.DirEntry) (partitions []partitionD
 			if strings.HasSuffix(name, ".tmp") {
 				c.reportf(Note, name, "left by an interrupted write")
 			}
-		case strings.HasPrefix(name, "."), logdir.IsOtherDir(name), c.isMetadata(name):
+		case logdir.IsHiddenDir(c.fsys, c.dir, name), logdir.IsOtherDir(name), c.isMetadata(name):
 		case !ok:
 			c.reportf(Error, name,
 				"not a partition directory: it prevents the broker from starting")

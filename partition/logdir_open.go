@@ -172,7 +172,7 @@ func (s *LogDir) scan(raftDir string) (entries []loadEntry, leftovers []string, 
 		if d.IsDir() {
 			s.noteCopies(name)
 		}
-		if !d.IsDir() || strings.HasPrefix(name, ".") {
+		if !d.IsDir() || logdir.IsHiddenDir(s.env.fsys, s.dir, name) {
 			continue
 		}
 		if name == raftDir || logdir.IsOtherDir(name) {

@@ -43,6 +43,16 @@ func describeDispute(d quorum.Dispute) report.Dispute {
 		r.Text = fmt.Sprintf("node %d at %s belongs to another cluster, whose voters had the "+
 			"addresses of this one", d.Node, at)
 		r.Remedy = "Stop the nodes of one of the two clusters."
+	case quorum.Alone:
+		r.Text = fmt.Sprintf("a single broker runs at %s, the address of node %d, and may take "+
+			"the writes of this cluster's clients", at, d.Node)
+		r.Remedy = fmt.Sprintf(`Stop it, or run "oncelog node remove %d".`, d.Node)
+	case quorum.Emptied:
+		r.Text = fmt.Sprintf("node %d has started alone at %s, with an empty or an old disk, and "+
+			"was stopped", d.Node, at)
+		r.Remedy = fmt.Sprintf(`Bring its disk back, or run "oncelog join TOKEN --replace %d" `+
+			"there.", d.Node)
+		r.Settled = true
 	default:
 		r.Text = fmt.Sprintf("node %d is in a dispute that this release does not know", d.Node)
 		r.Remedy = "See the logs of the voters."
@@ -53,11 +63,12 @@ func describeDispute(d quorum.Dispute) report.Dispute {
 // disputeGauges count the disputes by their kind.
 func (c *Controller) disputeGauges() (gauges []prometheus.Collector) {
 	for _, kind := range []quorum.DisputeKind{
-		quorum.Behind, quorum.Cloned, quorum.Foreign, quorum.Forked,
+		quorum.Alone, quorum.Behind, quorum.Cloned, quorum.Emptied, quorum.Foreign, quorum.Forked,
 	} {
 		gauges = append(gauges, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "oncelog", Subsystem: "controller", Name: "disputes",
-			Help:        "Nodes that disagree about the cluster: behind, clone, foreign or fork.",
+			Help: "Nodes that disagree about the cluster (alone, behind, foreign, fork), or " +
+				"were refused (clone, emptied).",
 			ConstLabels: prometheus.Labels{"kind": string(kind)},
 		}, func() (n float64) {
 			for _, d := range c.member.Disputes() {

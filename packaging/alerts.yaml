@@ -345,7 +345,7 @@ groups:
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodesuspect
 
       - alert: OncelogMetadataDisputed
-        expr: max by (job, kind) (oncelog_controller_disputes{kind!="clone"}) > 0
+        expr: max by (job, kind) (oncelog_controller_disputes{kind!~"clone|emptied"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -356,12 +356,13 @@ groups:
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmetadatadisputed
 
       - alert: OncelogCopyRefused
-        expr: max by (job) (oncelog_controller_disputes{kind="clone"}) > 0
+        expr: max by (job, kind) (oncelog_controller_disputes{kind=~"clone|emptied"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} has refused the copy of a running node"
+          summary: "{{ $labels.job }} has refused a copied or emptied node ({{ $labels.kind }})"
           description: >-
-            A clone of a node was started, and has stopped itself. oncelog cluster shows its address.
+            A clone, or a node without its disk, has started and was stopped. oncelog cluster shows
+            its address, and what to do.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcopyrefused
 
       - alert: OncelogVoterUnreachable

@@ -51,7 +51,7 @@ func (c *testCluster) wantRefusal(id int32, within time.Duration) (failure error
 func (c *testCluster) wantSighting(by, of int32, want recall.Occupant) {
 	c.t.Helper()
 	synctest.Wait()
-	seen := c.nodes[by].sightings()
+	seen := c.nodes[by].caller.Sightings()
 	if len(seen) != 1 || seen[0].NodeID != of || seen[0].Occupant != want {
 		c.t.Errorf("node %d has found %#v, want %d at node %d", by, seen, want, of)
 	}
@@ -66,7 +66,8 @@ func TestEmptiedNodeStops(t *testing.T) {
 		c.wantRefusal(2, 300*time.Millisecond)
 		controller := c.controller()
 		c.wantSighting(controller, 2, recall.SingleStopped)
-		if seen := c.nodes[4-controller].sightings(); seen != nil {
+		c.awaitDispute(4-controller, "node 2 has started alone at 127.0.0.2:9092")
+		if seen := c.nodes[4-controller].caller.Sightings(); seen != nil {
 			t.Errorf("a follower has called: %v", seen)
 		}
 
@@ -169,6 +170,7 @@ func TestOtherBrokerAtAMembersAddressGoesOn(t *testing.T) {
 				case <-time.After(time.Minute):
 				}
 				c.wantSighting(controller, 2, recall.SingleRunning)
+				c.awaitDispute(controller, "a single broker runs at 127.0.0.2:9092")
 				if lines := strings.Count(n.log.String(), "continuing alone"); lines != 1 {
 					t.Errorf("it has logged %d calls", lines)
 				}
@@ -214,7 +216,7 @@ func TestMemberAnswersACallQuietly(t *testing.T) {
 				}
 				c.reroute(nil)
 				c.await("the end of the calls", func() bool {
-					return c.nodes[controller].sightings() == nil
+					return c.nodes[controller].caller.Sightings() == nil
 				})
 			})
 		})
@@ -228,7 +230,7 @@ func TestNoCallsWhileAllNodesAnswer(t *testing.T) {
 		c.start(4)
 		settle()
 		for id, n := range c.nodes {
-			if seen := n.sightings(); seen != nil {
+			if seen := n.caller.Sightings(); seen != nil {
 				t.Errorf("node %d calls %#v", id, seen)
 			}
 		}

@@ -82,17 +82,20 @@ func (m *member) recallTargets() (targets []recall.Target) {
 	if leader >= 0 && leader != m.NodeID && q.Peer(leader).Reachable {
 		return nil
 	}
-	for _, b := range m.Image().Brokers() {
-		if !q.Peer(b.ID).Incarnation.IsZero() {
+	for _, n := range q.Nodes() {
+		if !q.Peer(n.ID).Incarnation.IsZero() {
 			continue
 		}
-		// After a restart, the image may still have a node that has left.
-		isMember := func(n quorum.Node) bool { return n.ID == b.ID }
-		if !m.Synced.Load() && !slices.ContainsFunc(q.Nodes(), isMember) {
-			continue
+		// Until a restarted node has a leader, its image is old or empty.
+		var addresses []string
+		if b := m.Image().Broker(n.ID); b != nil {
+			addresses = brokerAddresses(b.Endpoints)
 		}
-		for _, address := range brokerAddresses(b.Endpoints) {
-			targets = append(targets, recall.Target{NodeID: b.ID, Address: address})
+		if seen := q.BrokerAddress(n.ID); addresses == nil && seen != "" && !m.Synced.Load() {
+			addresses = []string{seen}
+		}
+		for _, address := range addresses {
+			targets = append(targets, recall.Target{NodeID: n.ID, Address: address})
 		}
 	}
 	return targets
@@ -118,9 +121,22 @@ func brokerAddresses(endpoints []cluster.Endpoint) []string {
 	return remote
 }
 
-// sightings returns what this node has last found at each address that it calls. Of a cluster with
-// a controller, only that node has any.
-func (e *env) sightings() []recall.Sighting { return e.caller.Sightings() }
+// singleBrokers returns the single brokers that this node has found at the addresses of members.
+func (e *env) singleBrokers() (found []quorum.Dispute) {
+	for _, s := range e.caller.Sightings() {
+		d := quorum.Dispute{Node: s.NodeID, Address: s.Address}
+		switch s.Occupant {
+		case recall.SingleStopped:
+			d.Kind = quorum.Emptied
+		case recall.SingleRunning:
+			d.Kind = quorum.Alone
+		default:
+			continue
+		}
+		found = append(found, d)
+	}
+	return found
+}
 
 func answerRecallAsMember(ctx context.Context, _ *network.Session, conn net.Conn) {
 	recall.AnswerAsMember(ctx, conn)

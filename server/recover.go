@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"errors"
 
 	"oncelog/cluster"
 	"oncelog/internal/loglevel"
+	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 )
 
@@ -24,8 +26,13 @@ func RecoverWithout(
 	e := newEnv(o)
 	defer e.cancel()
 	m := &member{env: e, Node: e.node, frontend: &frontend{env: e}}
-	return cluster.Recover(ctx, cluster.Options{
+	err := cluster.Recover(ctx, cluster.Options{
 		NodeID: m.NodeID, Dir: MetadataDir(o.Config), Stores: o.RaftStores, Config: o.Config,
 		Logger: e.loggers.Logger(loglevel.Metadata), Membership: m.membership(), Lost: lost,
 	}, confirm)
+	if err != nil || refusal.Check(o.FS, o.Config.MetadataHome()) == nil {
+		return err
+	}
+	// The node was refused for a history that is now the cluster's.
+	return errors.Join(o.FS.Remove(e.refusalFile()), o.FS.SyncDir(o.Config.MetadataHome()))
 }

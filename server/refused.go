@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/internal/refusal"
 	"oncelog/logdir"
 )
@@ -18,9 +19,27 @@ var ErrRefused = refusal.ErrRefused
 var errEmptied = errors.New("this directory is new")
 
 // asRefusal returns the refusal for a fatal error that must outlast the process, or nil.
-func asRefusal(err error) *refusal.Error {
-	r, _ := errors.AsType[*refusal.Error](err)
-	return r
+func (e *env) asRefusal(err error) *refusal.Error {
+	if r, ok := errors.AsType[*refusal.Error](err); ok {
+		return r
+	}
+	var advice string
+	switch {
+	case errors.Is(err, quorum.ErrClone):
+		advice = `to add this machine to the cluster, run "oncelog join TOKEN" here; to put it ` +
+			"in the place of node %d, stop that for good and delete %s"
+	case errors.Is(err, quorum.ErrForked):
+		advice = `to keep this node's metadata, run "oncelog cluster recover" here; to keep the ` +
+			`cluster's, run "oncelog join TOKEN --replace %d" here; or bring back the newer ` +
+			"disks of the others, and delete %s"
+	case errors.Is(err, quorum.ErrSecondCluster):
+		advice = "bring back the disk of node %d, or see \"The majority is lost\" in " +
+			"troubleshooting.md; to keep the new cluster, stop the earlier one and delete %s"
+	default:
+		return nil
+	}
+	advice = fmt.Sprintf(advice, e.node.NodeID, e.refusalFile())
+	return &refusal.Error{Reason: fmt.Errorf("%w: %s", err, advice)}
 }
 
 func (e *env) refusalFile() string {
@@ -30,7 +49,7 @@ func (e *env) refusalFile() string {
 // storeRefusal returns err unchanged unless it is a refusal. Then it turns the clients away, and
 // stores the first one durably.
 func (e *env) storeRefusal(err error) error {
-	r := asRefusal(err)
+	r := e.asRefusal(err)
 	if r == nil {
 		return err
 	}

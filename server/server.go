@@ -284,6 +284,9 @@ func (s *Server) RequestAt(
 // ErrRemoved is the failure of a node that has been removed from its cluster.
 var ErrRemoved = quorum.ErrRemoved
 
+// ErrGivenUp is the ErrRemoved of a node that a recovery has given up.
+var ErrGivenUp = quorum.ErrGivenUp
+
 // Lagging returns the number of this node's replicas that are not in sync with their leader, apart
 // from those that a move adds. It must be called after Start.
 func (s *Server) Lagging() int { return s.node.Image().Lagging(s.node.NodeID) }

@@ -100,6 +100,10 @@ const (
 	Behind DisputeKind = "behind"
 	// Foreign means that a node of another cluster takes this cluster's nodes for its own.
 	Foreign DisputeKind = "foreign"
+	// Alone means that a single broker runs at the address of a node, and Emptied that one has run
+	// there and has obeyed the call to stop.
+	Alone   DisputeKind = "alone"
+	Emptied DisputeKind = "emptied"
 )
 
 const (
@@ -154,6 +158,9 @@ func (m *Member) ownDisputes() (all []Dispute) {
 	if g := m.stuckOn(); g != nil && m.votes() {
 		all = append(all, Dispute{Kind: Behind, Node: m.self.NodeID, Holder: g.Holder})
 	}
+	if m.opts.Disputes != nil {
+		all = append(all, m.opts.Disputes()...)
+	}
 	c := m.config()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,7 +175,7 @@ func (m *Member) ownDisputes() (all []Dispute) {
 	for _, d := range m.disputes {
 		all = append(all, d.Dispute)
 	}
-	return all
+	return all[:min(len(all), maxDisputes)]
 }
 
 // Disputes returns those of this node and of the nodes that it watches, which include the voters.
@@ -177,7 +184,7 @@ func (m *Member) Disputes() []Dispute {
 	statuses := m.statuses()
 	for _, n := range m.config().nodes {
 		if s := statuses[n.ID]; s != nil {
-			for _, d := range s.Disputes[:min(len(s.Disputes), maxDisputes+1)] {
+			for _, d := range s.Disputes[:min(len(s.Disputes), maxDisputes)] {
 				if !slices.Contains(all, d) {
 					all = append(all, d)
 				}

@@ -88,6 +88,9 @@ type Membership struct {
 	// DialAddress is like Options.Dial. Probe only opens a TCP connection and closes it.
 	DialAddress func(ctx context.Context, address string) (net.Conn, error)
 	Probe       func(ctx context.Context, address string) error
+	// Disputes, if not nil, returns those that this node has met outside the quorum. It must not
+	// block.
+	Disputes func() []Dispute
 }
 
 // A Member is this node as a voter or an observer.

@@ -19,9 +19,9 @@ func clusterElectCommand() command {
 If such a node cannot come back soon, this gives each offline partition of the
 TOPICs, or of all topics, to the running replica with the longest log.
 
-Records that only the missing node has are lost. If that node returns, it keeps
-them in a -stray directory. Without a terminal, the command needs --yes. The
-user needs ALTER on the cluster.`,
+Records that only the missing node has are lost. If it returns as a replica, it
+keeps them in a -stray directory. Without a terminal, the command needs --yes.
+The user needs ALTER on the cluster.`,
 		setup: setupClusterElect,
 	}
 }

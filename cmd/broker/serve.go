@@ -97,7 +97,11 @@ func (p *process) serve(f serveFlags, args []string) int {
 	if err == nil {
 		err = s.run()
 	}
-	if errors.Is(err, server.ErrRemoved) {
+	if errors.Is(err, server.ErrGivenUp) {
+		log.Warn(`stopped, because "oncelog cluster recover" has given this node up; its files ` +
+			"are kept, and may hold records that the cluster lacks")
+		err = n.MarkRemoved()
+	} else if errors.Is(err, server.ErrRemoved) {
 		log.Info("stopped, because this node has been removed from its cluster")
 		err = n.Leave()
 	}

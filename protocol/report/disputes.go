@@ -10,7 +10,8 @@ const (
 	DisputeFork    = "fork"    // a node has metadata that the controller lacks
 	DisputeBehind  = "behind"  // no voter may lead, because each lacks metadata that a node has
 	DisputeForeign = "foreign" // a node of another cluster takes this cluster's voters for its own
-	DisputeAlone   = "alone"   // a single broker has answered at the address of a node
+	DisputeAlone   = "alone"   // a single broker runs at the address of a node
+	DisputeEmptied = "emptied" // a single broker has run there, and was stopped
 )
 
 // A Dispute is a disagreement about what the cluster is.
@@ -19,6 +20,6 @@ type Dispute struct {
 	Node   int32  `json:"node"`
 	Text   string `json:"text"` // a clause without a full stop
 	Remedy string `json:"remedy"`
-	// Settled means that the other process has been told to stop, and that nothing else is needed.
+	// Settled means that the other process has been told to stop, so it does no more harm.
 	Settled bool `json:"settled"`
 }

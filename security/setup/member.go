@@ -303,10 +303,15 @@ func outwardAddress() string {
 	return ""
 }
 
-// Leave records that the node has been removed, and deletes its copies of the cluster's secrets.
-func (n *Node) Leave() error {
+// MarkRemoved records that the node has been removed.
+func (n *Node) MarkRemoved() error {
 	const text = "This node has been removed from its cluster.\n"
-	err := n.write(filepath.Join(n.home, removedFile), []byte(text), public)
+	return n.write(filepath.Join(n.home, removedFile), []byte(text), public)
+}
+
+// Leave is like MarkRemoved, and also deletes the node's copies of the cluster's secrets.
+func (n *Node) Leave() error {
+	err := n.MarkRemoved()
 	for _, name := range []string{
 		caKeyFile, nodeFile, keyFile, passwordFile, Admin + ".properties", Admin + ".conf",
 		recallFile,

@@ -47,26 +47,6 @@ type Sighting struct {
 	ClusterID string // of a single node without security; safe to print
 }
 
-// String returns a clause for people, or "" if nothing is there.
-func (s Sighting) String() string {
-	single := "a single broker"
-	if s.ClusterID != "" {
-		single += " of cluster " + s.ClusterID
-	}
-	address := prose.Visible(s.Address)
-	switch s.Occupant {
-	case Unknown:
-		return "something accepts connections at " + address + ", and does not answer"
-	case Member:
-		return "a node of a cluster answers at " + address
-	case SingleStopped:
-		return single + " has answered at " + address + ", and has stopped"
-	case SingleRunning:
-		return single + " answers at " + address + ", and goes on"
-	}
-	return ""
-}
-
 // A Caller calls the addresses of silent members. Its exported fields must be set, and not change.
 // One goroutine calls Set and Close, and any may call the other methods.
 type Caller struct {

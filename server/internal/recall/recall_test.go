@@ -143,19 +143,15 @@ func TestCallerAdaptsToWhatItFinds(t *testing.T) {
 		for _, step := range []struct {
 			serve func(net.Conn)
 			dials int // in 20 seconds
-			text  string
+			found Occupant
 		}{
-			{nil, 80, ""},
-			{func(conn net.Conn) { io.Copy(io.Discard, conn) }, 4,
-				"something accepts connections at host:9092, and does not answer"},
-			{func(conn net.Conn) { AnswerAsMember(t.Context(), conn) }, 10,
-				"a node of a cluster answers at host:9092"},
-			{answering(Single{ClusterID: "b\n", Age: newFor, Topics: 1}), 10,
-				`a single broker of cluster b\n answers at host:9092, and goes on`},
-			{nil, 80, ""},
-			{answering(Single{ClusterID: "a"}), 80,
-				"a single broker of cluster a has answered at host:9092, and has stopped"},
-			{nil, 80, "a single broker of cluster a has answered at host:9092, and has stopped"},
+			{nil, 80, Nothing},
+			{func(conn net.Conn) { io.Copy(io.Discard, conn) }, 4, Unknown},
+			{func(conn net.Conn) { AnswerAsMember(t.Context(), conn) }, 10, Member},
+			{answering(Single{ClusterID: "b\n", Age: newFor, Topics: 1}), 10, SingleRunning},
+			{nil, 80, Nothing},
+			{answering(Single{ClusterID: "a"}), 80, SingleStopped},
+			{nil, 80, SingleStopped},
 		} {
 			p.set(step.serve)
 			time.Sleep(2 * callTimeout)
@@ -163,8 +159,8 @@ func TestCallerAdaptsToWhatItFinds(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			dials := p.takeDials()
 			seen := c.Sightings()
-			if dials != step.dials || len(seen) != 1 || seen[0].String() != step.text {
-				t.Errorf("got %d dials and %q, want %d and %q", dials, seen, step.dials, step.text)
+			if dials != step.dials || len(seen) != 1 || seen[0].Occupant != step.found {
+				t.Errorf("got %d dials and %v, want %d and %d", dials, seen, step.dials, step.found)
 			}
 		}
 		c.Set(nil)

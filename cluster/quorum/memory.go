@@ -35,6 +35,7 @@ type sighting struct {
 	Directory   protocol.UUID `json:"directory"`
 	Incarnation protocol.UUID `json:"incarnation"`
 	Index       uint64        `json:"index"` // of an entry that it had applied, and so stored
+	Address     string        `json:"address,omitempty"`
 	Broker      string        `json:"broker,omitempty"`
 }
 
@@ -126,8 +127,9 @@ func (me *memory) closeGap(g *gap) {
 func (me *memory) noteSighting(s *status) {
 	me.update(func(r *remembered) bool {
 		was := r.Seen[s.NodeID]
-		is := sighting{s.Directory, s.Incarnation, s.Applied.Index, s.BrokerAddress}
-		if s.WentBack || is == was || is.Directory == was.Directory && is.Index < was.Index {
+		is := sighting{s.Directory, s.Incarnation, s.Applied.Index, s.Address, s.BrokerAddress}
+		if s.WentBack || is == was || is.Directory == was.Directory && is.Index < was.Index ||
+			!validAddress(is.Address) || !validAddress(is.Broker) {
 			return false
 		}
 		seen := map[int32]sighting{}

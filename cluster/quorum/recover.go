@@ -83,6 +83,8 @@ func ReadStopped(o Options) (*Stopped, error) {
 			s.Nodes[i].Address = o.Address
 		} else if listed := o.listedAddress(n.ID); listed != "" {
 			s.Nodes[i].Address = listed
+		} else if n.Address == "" { // the entry of a static voter has none
+			s.Nodes[i].Address = s.memory.get().Seen[n.ID].Address
 		}
 	}
 	return s, nil

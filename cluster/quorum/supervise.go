@@ -261,7 +261,7 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 	}
 	switch g := m.stuckOn(); {
 	case g != nil && m.votes():
-		m.opts.Logger.Error("waiting, because " + g.advice())
+		m.opts.Logger.Warn("waiting, because " + g.advice())
 		return reportInterval
 	case m.isSuperseded():
 		m.opts.Logger.Warn(fmt.Sprintf("waiting, because voter %d has another disk: bring that "+

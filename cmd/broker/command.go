@@ -59,7 +59,7 @@ func commands() []command {
 		inviteCommand(),
 		joinCommand(),
 		podCommand(),
-	}, clusterCommands(), []command{}, nodeCommands(), mirrorCommands(), backupCommands(), []command{
+	}, clusterCommands(), nodeCommands(), mirrorCommands(), backupCommands(), []command{
 		replicasCommand(),
 		clientsCommand(),
 		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),

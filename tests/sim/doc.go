@@ -2,7 +2,7 @@
 // clock of a synctest bubble. One seed decides the cluster, the workloads and the faults. The
 // nodes are ordinary servers: the simulator supplies only what server.Options accepts.
 //
-//	go test ./tests/sim          three seeds
+//	go test ./tests/sim          four seeds
 //	tests/sim/run [FROM TO]      seeds 1 to 1,000 on all cores, with exact replay and coverage
 //	tests/sim/run --scenarios    the directed scenarios, with their recovery times
 //	tests/sim/run --trace SEED   the faults, the nodes' logs and every Kafka request of a seed
@@ -37,6 +37,9 @@
 // Some are removed between their admission and their first start, and must never serve or vote.
 // With "lost-majority", two of three disks are lost, and the third is recovered (recovery_test.go).
 //
+// With "rollback", the only voter of two nodes is put back from a snapshot and recovered from, or
+// both nodes are (rollback_test.go).
+//
 // With "database", two instances of package twophase and two outbox relays share a model of
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
 // without a response, both relays get the lock, and InitProducerId arrives late.
@@ -69,6 +72,8 @@
 //     refused. Many faults occur during a critical request, or between two disk operations.
 //   - Machine: power loss, which loses unsynced writes and leaves connections silent; replacement
 //     by an empty node after UnregisterBroker.
+//   - Copies (copies_test.go): a node's disks are put back from an earlier moment, an emptied node
+//     starts alone at its address, and a clone starts beside its original.
 //   - Disk: hung, slow, full, failing and unreadable; segments, indexes, snapshots and whole
 //     replicas that are cut or removed without a reboot.
 //   - Time: clocks that differ by up to an hour, and days that pass while a node is away. Both
@@ -102,7 +107,8 @@
 //   - No node removes a copy that the newest image counts as complete. In the end, each has exactly
 //     its replicas, and each acknowledged reassignment has reached its target.
 //   - The balancer comes to rest, with its factor and an odd number of voters. A removed node never
-//     serves again, and a recovery reuses neither a producer id nor an epoch.
+//     serves again, and a recovery reuses neither a producer id nor an epoch. Nor does a
+//     rollback issue a producer id again.
 //   - Each consumer has read exactly the records that its isolation level shows, in order.
 //   - A transaction's records and offsets are visible together or not at all, in accordance with
 //     what its producer was told.
@@ -111,8 +117,9 @@
 //   - An acknowledged group offset is never answered with an older one, or for a later topic of
 //     the same name.
 //   - No node reports that a log ends before an acknowledged record.
-//   - In a fault script, the replicas in the ISR and the ELR have every acknowledged record, a kill
-//     costs no eligibility, and an ended transaction is not verified.
+//   - In a fault script, the replicas in the ISR and the ELR have every acknowledged record, a
+//     truncated committed record is kept, and an ended transaction is not verified.
+//   - A clone and an emptied node stop and stay stopped. No node takes an intact disk for a copy.
 //   - "cluster verify" finds no difference between equal replicas, and repairs a damaged one.
 //   - The checks of workload.Groups hold for a consumer, a streams and a share group.
 //   - Clients get only retriable and abortable errors.

@@ -33,8 +33,14 @@ func (m *nemesis) run(d time.Duration) {
 	})
 	// These happen once, in a cluster that has recovered.
 	var once []func(*node)
-	if m.on["replace"] && m.size > 1 {
+	if (m.on["replace"] || m.on["emptied"]) && m.size > 1 {
 		once = append(once, m.replace)
+	}
+	if m.on["put-back"] {
+		once = append(once, m.putBack)
+	}
+	if m.on["clone"] {
+		once = append(once, m.startClone)
 	}
 	if m.on["balancer"] && oneIn(m.rng, 2) {
 		once = append(once, m.vanish)
@@ -240,6 +246,9 @@ func (m *nemesis) replace(n *node) {
 	n.process.Load().end(ending{
 		powerLoss: oneIn(m.rng, 2), wipe: true, downtime: func() { <-released },
 	})
+	if m.on["emptied"] && n.has("broker") && !n.removed.Load() {
+		m.runEmptied(n)
+	}
 	if !n.has("controller") && oneIn(m.rng, 2) {
 		return // an observer needs no confirmation
 	}

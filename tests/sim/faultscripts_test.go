@@ -47,6 +47,7 @@ func faultScripts() []option {
 		scriptOption("rotten-batch", 6, probeTopic, (*faultScript).corruptBatch),
 		scriptOption("last-leader-damaged", 10, probeTopic, (*faultScript).damageLastLeader),
 		scriptOption("killed-registering", 10, probeTopic, (*faultScript).killRegistering),
+		scriptOption("unclean-election", 10, doomedTopic, (*faultScript).electUncleanly),
 		scriptOption("deposed-coordinator", 10, probeTopic, (*faultScript).deposeCoordinator),
 		scriptOption("lost-add", 4, probeTopic, (*faultScript).loseAdd),
 		scriptOption("raised-minimum", 10, probeTopic, (*faultScript).raiseMinimum),
@@ -228,16 +229,12 @@ func (a *faultScript) corruptBatch() {
 }
 
 // damageLastLeader leaves no replica that is known to be complete, and the last leader with the
-// shortest log. The followers restart as after a reboot, but have lost nothing.
+// shortest log. The followers are killed, but have lost nothing.
 func (a *faultScript) damageLastLeader() {
 	committed := a.write(-1, time.Second)
 	release := a.shrinkToLeader()
 	for _, n := range a.followers {
-		n.process.Load().end(ending{downtime: a.downFor(time.Second), damage: func(disk *vfs.Mem) {
-			for _, dir := range a.logDirs() {
-				disk.Remove(path.Join(dir, bootFile))
-			}
-		}})
+		n.process.Load().end(ending{downtime: a.downFor(time.Second)})
 	}
 	sleep(a.ctx, 200*time.Millisecond) // they are fenced, or one would be the last leader
 	a.endDamaged(a.leader, time.Second, pick(a.rng, a.shortenLog, a.removeReplica))
@@ -248,21 +245,16 @@ func (a *faultScript) damageLastLeader() {
 }
 
 // killRegistering kills an eligible replica twice: the second time when the controller has accepted
-// its registration. It has lost nothing, so it must stay eligible.
+// its registration. That must not make it an old copy; see checkAlarm.
 func (a *faultScript) killRegistering() {
 	defer a.shrinkToLeader()()
 	n := a.followers[0]
-	before := a.state()
 	if n.id == a.witness {
 		n = a.followers[1]
 	}
 	n.process.Load().end(ending{downtime: func() {}})
 	n.diesRegistering.Store(true)
 	sleep(a.ctx, 2*time.Second)
-	if p := a.state(); len(before.ISR) == 1 && slices.Equal(p.ISR, before.ISR) &&
-		len(p.EligibleLeaderReplicas) < len(before.EligibleLeaderReplicas) {
-		a.failf("node %d is not eligible for %v after two kills", n.id, a.tp)
-	}
 }
 
 // deposeCoordinator asks an isolated coordinator about a transaction that its successor has ended.

@@ -48,6 +48,8 @@ func (s *sim) quorumSettings(id int) []string {
 	quorum := "controller.quorum.voters=" + addresses(s.first, founders, "%d@%s")
 	switch {
 	case s.first > 0:
+	case id > s.size && s.on["rollback"]:
+		quorum = bootstrapServers(maxNodes)
 	case id > s.size:
 		roles = pick(rng, roles, roles, "broker", "controller")
 		quorum = bootstrapServers(maxNodes)

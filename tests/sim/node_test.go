@@ -15,6 +15,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/faults"
+	"oncelog/internal/objstore"
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/server"
@@ -46,6 +47,10 @@ type node struct {
 	unwanted          bool        // it was removed before its first start
 
 	diesRegistering atomic.Bool // once, before it records the controller's answer
+	wentBack        atomic.Bool // its disks have been put back
+
+	// outcome is nil for a node of the cluster; see runUntilRefused. Its capacity is 1.
+	outcome chan error
 }
 
 // A period is a state that ends at a time.
@@ -61,6 +66,7 @@ func (p *period) active() bool     { return p.remaining() > 0 }
 type ending struct {
 	powerLoss bool
 	wipe      bool           // the node gets an empty disk
+	putBack   *remains       // if not nil, the node gets these disks
 	damage    func(*vfs.Mem) // if not nil, changes the disk
 	downtime  func()         // blocks until the node may start again
 }
@@ -138,17 +144,18 @@ func (s *sim) startNode(n *node) {
 }
 
 // configure sets the configuration of the node's next processes.
-func (n *node) configure(more ...string) {
-	s := n.sim
+func (n *node) configure(more ...string) { n.config.Store(n.sim.configOf(n.id, more...)) }
+
+func (s *sim) configOf(id int, more ...string) *config.Broker {
 	cfg, _, err := config.Load(config.LoadOptions{Set: slices.Concat([]string{
-		fmt.Sprint("node.id=", n.id),
-		fmt.Sprint("broker.rack=rack", n.id),
+		fmt.Sprint("node.id=", id),
+		fmt.Sprint("broker.rack=rack", id),
 		"log.dirs=" + strings.Join(s.logDirs(), ","),
-	}, s.settings, s.quorumSettings(n.id), more)})
+	}, s.settings, s.quorumSettings(id), more)})
 	if err != nil {
 		panic(err)
 	}
-	n.config.Store(cfg)
+	return cfg
 }
 
 func (n *node) boot(r remains) {
@@ -202,8 +209,8 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 	restart := make(chan *config.Broker, 1)
 	how.downtime = func() { sleep(context.Background(), time.Second) }
 	state, _ := vfs.ReadFile(p.disk, cfg.QuorumFile(), 1<<10)
-	p.raft.single = s.size == 1 && p.node.id == s.first+1 && !cfg.Clustered() &&
-		!config.ParseQuorumState(state).Member
+	alone := s.size == 1 && p.node.id == s.first+1 || p.node.outcome != nil
+	p.raft.single = alone && !cfg.Clustered() && !config.ParseQuorumState(state).Member
 	p.metrics.Store(prometheus.NewRegistry())
 	o := server.Options{
 		Enrollment: enrollment,
@@ -222,6 +229,9 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 	if s.bucket != nil {
 		o.Bucket = bucketLink{s.bucket, p}
 	}
+	if s.bucket != nil && p.node.outcome != nil && p.raft.single { // it is another cluster
+		o.Bucket = objstore.Dir{FS: s.bucket.beneath.Clone(), Root: bucketDir}
+	}
 	if p.node.recovers.Load() {
 		p.recover(o)
 	}
@@ -230,27 +240,15 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 		p.server.Store(srv)
 		err = srv.Start(p.ctx)
 	}
+	if p.node.outcome != nil {
+		p.serveOutside(srv, err)
+		return how, nil
+	}
 	if err != nil {
 		p.report("does not start", err)
 		return how, nil
 	}
-	c := p.controller()
-	if s.on["balancer"] && p.node.removed.Load() && p.node.refused.Load() && !p.ended.Load() {
-		s.failf("node %d serves again after its removal", p.node.id)
-	} else if p.node.unwanted && !p.ended.Load() {
-		s.failf("node %d serves, and was removed before its first start", p.node.id)
-	}
-	s.noteImage(c.Image())
-	p.serving.Store(true)
-	watching, stopWatching := context.WithCancel(p.ctx)
-	defer stopWatching()
-	s.machines.Go(func() { p.watchImages(watching, c) })
-	if m := c.Member(); m != nil && s.on["snapshots"] {
-		s.machines.Go(p.takeSnapshots)
-	}
-	if m := c.Member(); m != nil && (s.on["observers"] || s.on["voters"]) {
-		s.machines.Go(func() { p.watchLeadership(watching, m) })
-	}
+	defer p.watch()()
 	select {
 	case <-p.ctx.Done():
 	case how = <-p.sigterm:
@@ -270,6 +268,28 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 		return how, nil
 	}
 	return how, next
+}
+
+// watch checks a server that has started, until stop is called.
+func (p *process) watch() (stop func()) {
+	s := p.node.sim
+	c := p.controller()
+	if s.on["balancer"] && p.node.removed.Load() && p.node.refused.Load() && !p.ended.Load() {
+		s.failf("node %d serves again after its removal", p.node.id)
+	} else if p.node.unwanted && !p.ended.Load() {
+		s.failf("node %d serves, and was removed before its first start", p.node.id)
+	}
+	s.noteImage(c.Image())
+	p.serving.Store(true)
+	watching, stop := context.WithCancel(p.ctx)
+	s.machines.Go(func() { p.watchImages(watching, c) })
+	if m := c.Member(); m != nil && s.on["snapshots"] {
+		s.machines.Go(p.takeSnapshots)
+	}
+	if m := c.Member(); m != nil && (s.on["observers"] || s.on["voters"]) {
+		s.machines.Go(func() { p.watchLeadership(watching, m) })
+	}
+	return stop
 }
 
 // report records an error of the whole server. Only a disk fault excuses it.
@@ -306,7 +326,10 @@ func (p *process) end(how ending) {
 		p.stack.exit()
 		r.disk = p.disk.Clone()
 	}
-	if how.wipe {
+	if how.putBack != nil {
+		r.disk = how.putBack.disk
+		r.raftDir = how.putBack.raftDir
+	} else if how.wipe {
 		r.disk = vfs.NewMem()
 	} else if err := p.raft.copyLocked(r.raftDir); err != nil {
 		panic(err)

@@ -52,14 +52,18 @@ func options() []option {
 		{"bucket", 6, nil},         // backups and tiered topics
 		{"drop-tier", 3, nil},      // of trimmedTopic, with "bucket"
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
-		{"mirror", 12, nil},        // so does the move from a second cluster, or its death
+		{"rollback", 30, nil},      // so do the old disks of an only voter, or of all nodes
+		{"mirror", 12, nil},        // and the move from a second cluster, or its death
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
 		{"duplicate", 3, (*nemesis).duplicate}, {"reset", 3, (*nemesis).reset},
 		{"kill", 2, (*nemesis).kill}, {"cut-power", 2, (*nemesis).cutPower},
 		{"restart", 3, (*nemesis).restart}, {"crash-all", 3, (*nemesis).crashAll},
-		{"replace", 6, nil}, // once, by an empty node
+		{"replace", 6, nil},  // once, by an empty node
+		{"emptied", 8, nil},  // likewise, but that node first starts alone
+		{"put-back", 4, nil}, // once, the disks of one node
+		{"clone", 8, nil},    // once
 		{"absence", 3, (*nemesis).absence}, {"logs-full", 4, (*nemesis).fillLogDirs},
 		{"files-fail", 5, (*nemesis).failFiles}, {"short-log", 5, (*nemesis).shortenLogs},
 		{"removed-replica", 8, (*nemesis).removeReplicas},
@@ -100,6 +104,13 @@ func (s *sim) chooseOptions() {
 		s.on["lost-majority"] = false
 		s.on["mirror"] = false
 	}
+	wanted := len(named) == 0 || slices.Contains(named, "rollback")
+	if s.on["rollback"] && *nodesFlag == 0 && wanted {
+		s.size = 1
+		s.on = map[string]bool{"rollback": true, "flush": true, "snapshots": s.on["snapshots"]}
+		return
+	}
+	s.on["rollback"] = false
 	if s.on["lost-majority"] && *nodesFlag == 0 && !slices.Contains(named, "mirror") {
 		s.size = 3
 		s.on = map[string]bool{

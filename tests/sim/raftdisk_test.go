@@ -71,7 +71,7 @@ func (d *raftDisk) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	for _, l := range logs {
-		if !d.process.ended.Load() {
+		if !d.process.ended.Load() && d.process.node.outcome == nil {
 			d.process.checkEntry(l)
 		}
 	}

@@ -16,6 +16,7 @@ const (
 	cycledTopic  = "cycled"  // is deleted and created again
 	rolledTopic  = "rolled"  // is compacted, and has a segment for each batch
 	expiredTopic = "expired" // loses all records after a second
+	doomedTopic  = "doomed"  // needs only one replica in sync, and has an unclean election
 	fillerKey    = "filler"  // of the records that are not in the history
 
 	coordinators = 2        // the partitions of each internal topic
@@ -135,6 +136,8 @@ func (s *sim) retentionConfigs(topic string) []string {
 		return []string{"cleanup.policy=compact"}
 	case topic == rolledTopic:
 		return []string{"cleanup.policy=compact", "segment.ms=1", "delete.retention.ms=0"}
+	case topic == doomedTopic:
+		return []string{"min.insync.replicas=1", "disk.budget.exempt=true"}
 	case topic == expiredTopic:
 		return []string{"retention.ms=1000"}
 	case topic != trimmedTopic:

@@ -39,7 +39,7 @@ const (
 )
 
 func TestSeeds(t *testing.T) {
-	seeds := testenv.Size([]uint64{1}, []uint64{1, 2, 3})
+	seeds := testenv.Size([]uint64{1}, []uint64{1, 2, 3, 4})
 	if *seedFlag != 0 {
 		seeds = []uint64{*seedFlag}
 	}
@@ -73,6 +73,7 @@ type sim struct {
 	returned    bool        // to the cut of a forced promotion
 	over        atomic.Bool // nodes stay down
 	cycledLost  atomic.Bool // see lossInCycled
+	cloned      atomic.Bool // a clone has been started
 	skipped     atomic.Bool // the mirror has, because the source had deleted records
 	noDeletions atomic.Bool // the admin deletes no records
 	trap        atomic.Pointer[trap]
@@ -171,12 +172,15 @@ func (s *sim) run() {
 		w.runMirror()
 		return
 	}
-	if s.on["lost-majority"] {
-		if s.startNodes() {
-			(&nemesis{sim: s, rng: s.stream(2)}).loseMajority()
-		}
-	} else if s.startNodes() && w.start() {
-		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)
+	m := &nemesis{sim: s, rng: s.stream(2)}
+	switch {
+	case !s.startNodes():
+	case s.on["lost-majority"]:
+		m.loseMajority()
+	case s.on["rollback"]:
+		m.rollBack()
+	case w.start():
+		m.run(faultTime)
 		s.trace.notef("the faults have ended")
 		w.settle()
 		s.healthy = true

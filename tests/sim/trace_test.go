@@ -72,6 +72,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 	} else if !w.p.ended.Load() {
 		n.sim.trace.notef("node %d: %s", n.id, text)
 		w.p.checkProducersSaved(string(text))
+		n.checkAlarm(string(text))
 	}
 	return len(line), nil
 }

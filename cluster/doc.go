@@ -43,7 +43,8 @@
 // active controller's manager (manager.go) works towards them on its own goroutine: balancer.go
 // surveys the image and the brokers' loads for package balance, and proposes its moves, each of
 // which is decided again. Its timers are in memory, so a new controller starts them anew.
-// recover.go revives a cluster from one stopped member.
+// recover.go revives a cluster from one stopped member. Neither gives up a node whose addresses
+// answer (silence.go).
 //
 // mirror.go holds the state of a cluster that copies another. Its director runs on a broker.
 // bucket.go records what brokers have uploaded, and backup.go is the metadata of a backup.
@@ -69,12 +70,12 @@
 //     image.
 //   - Topic ids are never reused. A name is free once its topic is deleted.
 //   - All producer ids below the image's next id are allocated. A block is committed before any of
-//     its ids is used.
+//     its ids is used. A new controller skips the ids that a lost history may have issued.
 //   - A restarted broker never leads a partition in a leader epoch from before its restart.
 //   - A partition has a leader exactly if its ISR is not empty. Each member of its ISR and ELR
 //     holds all committed records; see elect.go.
 //   - A partition waits for a fenced member of its ELR, even if its last leader is back from an
-//     unclean stop.
+//     unclean stop. Without an ELR, the longest log leads; see longestlog.go.
 //
 // # Files
 //

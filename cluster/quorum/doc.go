@@ -13,6 +13,13 @@
 // voter with the lowest id writes it; if that fails, the next one does. A single node that has
 // grown needs none: it rewrites its own entry.
 //
+// # Copies
+//
+// A snapshot or a clone of a disk has its directory id too. So each node reports the last entry
+// that it has applied, and remembers how far it has seen the others. A voter that lacks such an
+// entry does not lead, and a leader that meets another history stops one of the two. A process is
+// a clone if its original completes a handshake after it has called.
+//
 // # Membership
 //
 // Every node is in raft's configuration, so a promotion is one entry. Only voters count for a
@@ -57,10 +64,11 @@
 //
 // # Concurrency
 //
-// A [Member] is safe for concurrent use. Member.mu, streams.mu and readers.mu are leaves. Close
-// ends its goroutines: one each for elections, changes, raft's events, the status, raft's messages
-// and suspicion; a search for each bootstrap address; a watch, a watch reader and a commit
-// announcer for each peer; and one for each unanswered message of [Member.Confirm].
+// A [Member] is safe for concurrent use. Member.mu precedes memory.mu, and the other locks are
+// leaves. Close ends its goroutines: one each for elections, changes, raft's events, the status,
+// raft's messages, suspicion, forks, the memory and the voters that were given up; a search for
+// each bootstrap address; a watch, a watch reader, a commit announcer and at most two probes for
+// each peer; and one for each unanswered message of [Member.Confirm].
 //
 // # Files
 //
@@ -69,5 +77,7 @@
 // watch. watch.go, pulse.go and verdict.go detect failures, and supervise.go starts elections.
 // transport.go, followers.go, streams.go and offers.go carry raft's messages, snapshot.go adjusts
 // those that overlap a snapshot, readers.go prevents a data race in raft, and stores.go handles
-// failed writes. recover.go makes a stopped node the only voter.
+// failed writes. history.go, memory.go and copies.go find old copies and clones, rivals.go second
+// quorums, and vacancy.go a predecessor that still runs. recover.go makes a stopped node the only
+// voter.
 package quorum

@@ -31,9 +31,9 @@ func clusterCommand() command {
 		name:    "cluster",
 		usage:   "[flags] [FILE]",
 		summary: "show the nodes, the moves, and what is under-replicated and why",
-		details: `The exit code is 0 only if there is a controller, every node is up and every
-replica is in sync, apart from those that a move adds. Pass --bootstrap-server,
-or on a node its FILE and settings.
+		details: `The exit code is 0 only if there is a controller, the nodes agree on the
+metadata, every node is up and every replica is in sync, apart from those that a
+move adds. Pass --bootstrap-server, or on a node its FILE and settings.
 
     LEADERS      the partitions that the node leads
     PREFERRED    those that it would lead in a balanced cluster

@@ -293,15 +293,8 @@ func TestImportReadsKafkasMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	epoch, err := c.Register(context.Background(), cluster.Registration{
-		BrokerID: 1, ClusterID: c.Image().ClusterID,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	first, _, err := c.AllocateProducerIDs(context.Background(), 1, epoch)
-	if err != nil || first != k.nextProducerID {
-		t.Errorf("producer ids from %d, want %d, %v", first, k.nextProducerID, err)
+	if next := c.Image().NextProducerID(); next != k.nextProducerID {
+		t.Errorf("the next producer id is %d, want %d", next, k.nextProducerID)
 	}
 }
 

@@ -67,7 +67,7 @@ func (me *memory) get() remembered {
 func (me *memory) applied() entryID { return me.get().Applied }
 func (me *memory) gap() *gap        { return me.get().Gap }
 
-// update calls change, which reports whether it has changed anything.
+// update calls change, which reports whether it has changed anything, and must take no lock.
 func (me *memory) update(change func(*remembered) bool) {
 	me.mu.Lock()
 	defer me.mu.Unlock()
@@ -144,13 +144,12 @@ func (me *memory) noteSighting(s *status) {
 // long ago.
 func (me *memory) forgetExcept(member func(id int32) bool, now time.Time) {
 	expired := func(g givenUp) bool { return now.After(g.Until) }
+	left := slices.DeleteFunc(slices.Collect(maps.Keys(me.get().Seen)), member)
 	me.update(func(r *remembered) (changed bool) {
-		for id := range r.Seen {
-			if !member(id) {
-				r.Seen = maps.Clone(r.Seen)
-				delete(r.Seen, id)
-				changed = true
-			}
+		for _, id := range left {
+			r.Seen = maps.Clone(r.Seen)
+			delete(r.Seen, id)
+			changed = true
 		}
 		if slices.ContainsFunc(r.GivenUp, expired) {
 			r.GivenUp = slices.DeleteFunc(slices.Clone(r.GivenUp), expired)

@@ -50,6 +50,12 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		o.Start = tier.logStart(localStart)
 		res.LogStart = o.Start
 	} else if tail := p.tailStart(tier, localStart); r.Offset < tail {
+		// The follower gives up its log for the tail, and must first keep what the tier lacks.
+		o.Start = tier.Start
+		res.Diverging, _ = p.servedEpochs(tier, localStart).diverging(*r, o)
+		if res.Diverging != nil {
+			return res, nil
+		}
 		return res, fmt.Errorf("offset %d, the tail begins at %d: %w",
 			r.Offset, tail, kerr.OffsetOutOfRange)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 )
 
 // Once a producer's batches are gone, only a snapshot tells its retry from a new batch.
@@ -227,5 +229,44 @@ func TestEmptyFollowerKeepsItsProducers(t *testing.T) {
 	r.env.tier = fixedTier{TierRange: TierRange{End: 1}}
 	if at, err := follow(t, r.Partition, 2).Position(); err != nil || at.Start != 1 {
 		t.Errorf("%+v, %v", at, err)
+	}
+}
+
+// epochsTier is a fixedTier that knows its leader epochs.
+type epochsTier struct {
+	fixedTier
+	epochs []logdir.EpochStart
+}
+
+func (t epochsTier) Epochs(*Partition) []logdir.EpochStart { return t.epochs }
+
+// A follower that is sent to the tail discards its log, so it must learn first what the tier lacks.
+func TestFollowerBelowTheTailLearnsThatItDiverges(t *testing.T) {
+	cfg := *topicConfig(t)
+	cfg.Tiered = true
+	r := openReplica(t, vfs.NewMem(), &cfg)
+	must(t, follow(t, r.Partition, 2).Restart(100, start))
+	r.env.tier = epochsTier{
+		fixedTier{TierRange: TierRange{End: 100, LastEpoch: 2}},
+		[]logdir.EpochStart{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 20}},
+	}
+	mustLead(t, r.Partition, 3)
+	for _, c := range []struct {
+		epoch int32
+		end   int64
+		want  *EpochEnd
+	}{
+		{-1, 0, nil}, {0, 20, nil}, {2, 70, nil},
+		{0, 70, &EpochEnd{0, 20}}, {1, 70, &EpochEnd{0, 20}},
+	} {
+		res, err := r.Read(ReadRequest{
+			Offset: c.end, LastFetchedEpoch: c.epoch, CurrentLeaderEpoch: 3,
+			Isolation: ReadLogEnd, MaxBytes: 1 << 20,
+		})
+		if !reflect.DeepEqual(res.Diverging, c.want) ||
+			errors.Is(err, kerr.OffsetOutOfRange) != (c.want == nil) {
+			t.Errorf("epoch %d up to %d: %v, %v; want %v", c.epoch, c.end, res.Diverging, err,
+				c.want)
+		}
 	}
 }

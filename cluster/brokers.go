@@ -159,8 +159,9 @@ func (im *Image) checkLastCopies(brokerID int32) error {
 	}
 	if names := im.lastCopies(brokerID); len(names) > 0 {
 		return reject(kerr.InvalidRequest, "Broker ID %d has the only complete copy of %s. "+
-			"Start it and move its replicas, or give them up with "+
-			`"oncelog cluster replace %[1]d --force".`, brokerID, prose.Abridge(names))
+			`Start it and move its replicas, go on with the other copies after "oncelog cluster `+
+			`elect", or give them up with "oncelog cluster replace %[1]d --force".`,
+			brokerID, prose.Abridge(names))
 	}
 	return nil
 }

@@ -128,3 +128,19 @@ func TestTopicWithOneReplicaIsAWarning(t *testing.T) {
 		t.Errorf("%+v", f.Fragile)
 	}
 }
+
+func TestPartitionWithoutALeaderIsAFailure(t *testing.T) {
+	c := surveytest.StartThree(t)
+	surveytest.NewTopics(t, c, 3, "orders")
+	c.Stop(3)
+	surveytest.Until(t, func(context.Context) error {
+		f, _ := gather(t, c, nil)
+		for _, found := range Judge(f).Findings {
+			if found.Status == Failure && strings.Contains(found.Remedy, "oncelog cluster elect") &&
+				strings.HasPrefix(found.Evidence, "There is no leader for 1 partition: orders-") {
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", f.Fragile)
+	})
+}

@@ -105,7 +105,11 @@ func Judge(f Facts) Result {
 		if w.Reason == health.LeftoverThrottle {
 			check = "moves"
 		}
-		r.on(check, AllNodes).add(Warning, w.Text, w.Remedy)
+		status := Warning
+		if w.Reason == health.Offline {
+			status = Failure
+		}
+		r.on(check, AllNodes).add(status, w.Text, w.Remedy)
 	}
 	r.summarize(f)
 	return *r

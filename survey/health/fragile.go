@@ -14,7 +14,8 @@ import (
 // A Warning names one reason why the loss of a node would do harm, and the topics that it affects.
 // It does not make the cluster unhealthy.
 type Warning struct {
-	// Reason is single-replica, min-isr, single-copy, throttle, voters or balancer.
+	// Reason is single-replica, min-isr, single-copy, throttle, voters or balancer. Only
+	// [Warnings] has offline too.
 	Reason string   `json:"reason"`
 	Text   string   `json:"text"`
 	Remedy string   `json:"remedy"`
@@ -39,7 +40,30 @@ func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning
 	}
 	s.readMoves(ctx, cluster)
 	err := s.readConfigs(ctx, c, nodes)
-	return s.warnings(nodes), err
+	return append(s.offlineWarnings(), s.warnings(nodes)...), err
+}
+
+// offlineWarnings returns one with the reason Offline, if a partition has no leader.
+func (s *responses) offlineWarnings() []Warning {
+	var names, topics []string
+	for p, state := range s.partitions {
+		if state.LeaderID < 0 {
+			names = append(names, fmt.Sprintf("%s-%d", p.Topic, p.Partition))
+			topics = append(topics, p.Topic)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	slices.Sort(names)
+	slices.Sort(topics)
+	return []Warning{{
+		Reason: Offline, Topics: slices.Compact(topics),
+		Text: fmt.Sprintf("There is no leader for %s: %s", prose.Count(len(names), "partition"),
+			prose.Abridge(names)),
+		Remedy: `Start the nodes that "oncelog cluster" names, or go on without their records ` +
+			`with "oncelog cluster elect".`,
+	}}
 }
 
 // warnings returns none for a single node, which has no other node to fail over to.

@@ -30,6 +30,11 @@ func describeDispute(d quorum.Dispute) report.Dispute {
 		r.Text = fmt.Sprintf("a copy of node %d was started as %s, and was refused", d.Node, at)
 		r.Remedy = `To add that machine to the cluster, run "oncelog join" on it.`
 		r.Settled = true
+	case quorum.Outdated:
+		r.Text = fmt.Sprintf("node %d was started at %s from what may be an old copy of its disk, "+
+			"and has stopped", d.Node, at)
+		r.Remedy = "Start it with its newer disk. Its log says how to go on with the copy."
+		r.Settled = true
 	case quorum.Forked:
 		r.Text = fmt.Sprintf("node %d has metadata that the controller lacks, and was refused: "+
 			"the disks of other nodes have gone back in time", d.Node)
@@ -39,6 +44,11 @@ func describeDispute(d quorum.Dispute) report.Dispute {
 		r.Text = fmt.Sprintf("node %d does not lead, because its disk has gone back in time and "+
 			"node %d has newer metadata", d.Node, d.Holder)
 		r.Remedy = fmt.Sprintf(`Stop node %d, and run "oncelog cluster recover" on it.`, d.Holder)
+	case quorum.Abstains:
+		r.Text = fmt.Sprintf("node %d does not vote, because its disk has gone back in time and "+
+			"node %d may have what it has lost", d.Node, d.Holder)
+		r.Remedy = fmt.Sprintf(`Start node %d. If it is gone, run "oncelog cluster recover" on a `+
+			"voter other than node %d.", d.Holder, d.Node)
 	case quorum.Foreign:
 		r.Text = fmt.Sprintf("node %d at %s belongs to another cluster, whose voters had the "+
 			"addresses of this one", d.Node, at)
@@ -63,12 +73,13 @@ func describeDispute(d quorum.Dispute) report.Dispute {
 // disputeGauges count the disputes by their kind.
 func (c *Controller) disputeGauges() (gauges []prometheus.Collector) {
 	for _, kind := range []quorum.DisputeKind{
-		quorum.Alone, quorum.Behind, quorum.Cloned, quorum.Emptied, quorum.Foreign, quorum.Forked,
+		quorum.Abstains, quorum.Alone, quorum.Behind, quorum.Cloned, quorum.Emptied, quorum.Foreign,
+		quorum.Forked, quorum.Outdated,
 	} {
 		gauges = append(gauges, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "oncelog", Subsystem: "controller", Name: "disputes",
-			Help: "Nodes that disagree about the cluster (alone, behind, foreign, fork), or " +
-				"were refused (clone, emptied).",
+			Help: "Nodes that disagree about the cluster (abstains, alone, behind, foreign, " +
+				"fork), or were refused (clone, emptied, outdated).",
 			ConstLabels: prometheus.Labels{"kind": string(kind)},
 		}, func() (n float64) {
 			for _, d := range c.member.Disputes() {

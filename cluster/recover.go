@@ -74,8 +74,9 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 			"give this node that role first")
 	}
 	witnesses := askOthers(ctx, s, im, &o)
-	self := applicant{end: s.End, stuck: s.Stuck(), voter: slices.ContainsFunc(s.Nodes,
-		func(n quorum.Node) bool { return n.ID == o.NodeID && n.Voter })}
+	self := applicant{end: s.End, stuck: s.Stuck(), wentBack: s.WentBack()}
+	self.voter = slices.ContainsFunc(s.Nodes,
+		func(n quorum.Node) bool { return n.ID == o.NodeID && n.Voter })
 	err = cmp.Or(ctx.Err(), checkNeed(self, witnesses), r.sort(witnesses, o.Lost))
 	if err != nil {
 		return err

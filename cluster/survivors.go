@@ -98,6 +98,8 @@ type applicant struct {
 	voter bool
 	end   quorum.Position
 	stuck bool // it has found that it lacks an entry which another node has applied
+	// wentBack means that it votes only while all voters run.
+	wentBack bool
 }
 
 // checkNeed returns an error if the cluster can do without a recovery, or has a better node for it.
@@ -113,9 +115,16 @@ func checkNeed(self applicant, witnesses []witness) error {
 	ahead := func(w witness) bool { return w.err == nil && w.answer.Ahead }
 	electable := self.voter && !self.stuck && !slices.ContainsFunc(witnesses, ahead)
 	forked := false
+	abstaining := 0
+	count := func(wentBack bool) {
+		left++
+		if wentBack {
+			abstaining++
+		}
+	}
 	if self.voter {
 		voters++
-		left++
+		count(self.wentBack)
 	}
 	var best *witness
 	for i, w := range witnesses {
@@ -130,7 +139,7 @@ func checkNeed(self applicant, witnesses []witness) error {
 				"start this node", leader)
 		}
 		if w.Voter {
-			left++
+			count(w.answer.WentBack)
 			electable = electable || !w.answer.Lacks && !w.answer.Stuck
 		}
 		forked = forked || w.answer.Forked()
@@ -139,7 +148,7 @@ func checkNeed(self applicant, witnesses []witness) error {
 			best = &witnesses[i]
 		}
 	}
-	if left > voters/2 && electable && !forked {
+	if (left == voters || left-abstaining > voters/2) && electable && !forked {
 		return fmt.Errorf("the cluster needs no recovery, because %d of its %d voters are left: "+
 			"start this node", left, voters)
 	}

@@ -345,7 +345,7 @@ groups:
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodesuspect
 
       - alert: OncelogMetadataDisputed
-        expr: max by (job, kind) (oncelog_controller_disputes{kind!~"clone|emptied"}) > 0
+        expr: max by (job, kind) (oncelog_controller_disputes{kind!~"clone|emptied|outdated"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -356,7 +356,7 @@ groups:
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmetadatadisputed
 
       - alert: OncelogCopyRefused
-        expr: max by (job, kind) (oncelog_controller_disputes{kind=~"clone|emptied"}) > 0
+        expr: max by (job, kind) (oncelog_controller_disputes{kind=~"clone|emptied|outdated"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has refused a copied or emptied node ({{ $labels.kind }})"

@@ -197,111 +197,26 @@ func TestOldCopyCatchesUp(t *testing.T) {
 	})
 }
 
-func TestOnlyVoterThatHasGoneBackDoesNotLead(t *testing.T) {
+func TestOriginalOutranksAnOldCopyThatHasStartedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startPair(t, "broker,controller")
-		snapshot := c.copyDisks(1)
+		c.addClone(1)
 		c.createTopic("t", [][]int32{{1, 2}})
-		c.mustWrite("t", 2)
-		settle()
-		c.crash(1)
-		c.putBack(1, snapshot)
-		started := c.launch(1)
+		c.stop(1)
+		copied := c.launch(cloneID)
 		c.awaitDispute(2, "node 1 does not lead, because its disk has gone back in time")
-		time.Sleep(time.Second)
-		c.expectLog(1, `stop node 2 and run \"oncelog cluster recover\" there`)
-
-		// The voter remembers what it lacks, and takes the recovered metadata as an observer.
-		c.stop(2)
-		time.Sleep(10 * time.Second)
-		r, err := c.recoverOn(2)
-		wantError(t, "the recovery", err, nil)
-		equal(t, "lost and running", fmt.Sprint(r.Lost, r.Survivors), "[] [1]")
-		c.start(2)
-		wantError(t, "the voter's start", <-started, nil)
-		c.awaitFullISR("t")
-		equal(t, "records", c.history(1, 0), "rr")
-		equal(t, "disputes", fmt.Sprint(c.nodes[2].controller.Disputes()), "[]")
-	})
-}
-
-// The voter leads while the observer is down, and writes other entries with the same terms and
-// indexes.
-func TestOnlyVoterStopsWhenItMeetsAFork(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startPair(t, "broker")
-		c.stop(1)
-		cold := c.copyDisks(1)
 		c.start(1)
-		c.createTopic("t", [][]int32{{2}})
-		c.mustWrite("t", 2)
-		c.stop(2)
-		c.stop(1)
-		c.putBack(1, cold)
-		c.start(1)
-		for i := range 20 {
-			c.createTopic(fmt.Sprint("u", i), [][]int32{{1}})
-		}
-		waiting := c.launch(2)
-		err := <-c.nodes[1].Failed()
-		if !strings.Contains(err.Error(), "gone back in time, and node 2 has metadata") {
-			t.Error(err)
-		}
-		c.kill(1)
-		<-waiting
-		if _, err := c.nodes[2].fs.Stat("/data/t-0"); err != nil {
-			t.Errorf("the observer has lost its replica: %v", err)
-		}
-
-		// The operator chooses the voter's history.
-		_, err = c.recoverOn(1)
-		wantError(t, "the recovery", err, nil)
-		c.start(1, 2)
-		c.awaitFullISR("u19")
-	})
-}
-
-// Two of three voters go back, and elect while the third is down.
-func TestNodeWithAnotherHistoryIsRefused(t *testing.T) {
-	forQuorums(t, func(t *testing.T, settings []string) {
-		c := startCluster(t, settings...)
-		snapshots := []diskCopy{c.copyDisks(1), c.copyDisks(2)}
-		c.createTopic("t", [][]int32{{3, 1}})
-		c.mustWrite("t", 2)
-		settle()
-		settle()
-		c.crash(1, 2, 3)
-		c.putBack(1, snapshots[0])
-		c.putBack(2, snapshots[1])
-		c.start(1, 2)
-		wantError(t, "the intact node", <-c.launch(3), quorum.ErrForked)
-		c.awaitDispute(1, "node 3 has metadata that the controller lacks")
-		c.awaitDispute(2, "node 3 has metadata that the controller lacks")
-
-		r, err := c.recoverOn(3)
-		wantError(t, "the recovery", err, nil)
-		equal(t, "lost and overruled", fmt.Sprint(r.Lost, r.Overruled), "[] [1 2]")
-		c.start(3)
+		wantError(t, "the copy", <-copied, quorum.ErrClone)
 		c.awaitFullISR("t")
-		equal(t, "records", c.history(1, 0), "rr")
-		c.await("agreement", func() bool { return len(c.nodes[1].controller.Disputes()) == 0 })
 	})
 }
 
-// A voter that is put back and one that lags are a majority without the last entries.
-func TestStaleMajorityWaitsForTheVoterThatHasMore(t *testing.T) {
+func TestCloneOfTheOnlyVoterAsksItsOriginal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t)
-		snapshot := c.copyDisks(1)
+		c := startPair(t, "broker,controller")
 		c.stop(2)
-		c.createTopic("t", [][]int32{{1, 3}})
-		settle()
-		settle()
-		c.crash(1, 3)
-		c.putBack(1, snapshot)
-		c.start(1, 2, 3)
-		c.awaitFullISR("t")
-		equal(t, "the controller", fmt.Sprint(c.controller()), "3")
+		c.addClone(1)
+		wantError(t, "the clone", <-c.launch(cloneID), quorum.ErrClone)
 	})
 }
 

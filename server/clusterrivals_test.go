@@ -63,6 +63,26 @@ func TestVotersThatWereGivenUpStopWhenTheyReturn(t *testing.T) {
 	}
 }
 
+// In a drill, a copy is recovered on another machine while the cluster is stopped.
+func TestRecoveredCopyStopsNoNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		c.crash(1, 2, 3)
+		c.addClone(1)
+		_, err := c.recoverOn(cloneID)
+		wantError(t, "the recovery", err, nil)
+		c.start(cloneID)
+		c.start(2, 3)
+		time.Sleep(10 * time.Second)
+		c.start(1)
+		for id := range int32(3) {
+			if failed := c.nodes[id+1].Failed(); len(failed) > 0 {
+				t.Errorf("node %d has failed: %v", id+1, <-failed)
+			}
+		}
+	})
+}
+
 func TestEmptiedVotersYieldToTheirEarlierCluster(t *testing.T) {
 	for _, age := range []time.Duration{time.Minute, 61 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

@@ -153,7 +153,7 @@ func (m *Member) canLead() bool {
 // configuration that guardedLog has given up on.
 func (m *Member) mayLead() bool {
 	return m.ctx.Err() == nil && m.canLead() && m.hasHeardAll() && m.expulsion() == nil &&
-		!m.isBehind()
+		!m.isBehind() && m.awaitedVoter() < 0
 }
 
 // Dynamic reports whether the voters change by request (KIP-853), and not with the settings.

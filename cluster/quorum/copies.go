@@ -1,9 +1,12 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -23,7 +26,8 @@ type inUse string
 func (u inUse) Error() string { return string(u) }
 
 // challenge finds out whether the watched process of a node still runs, now that rival has called
-// with the same directory. It does not block.
+// with the same directory. If so, rival is the clone, unless the watched process is known to lack
+// metadata that rival has. It does not block.
 func (m *Member) challenge(rival *status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -35,9 +39,14 @@ func (m *Member) challenge(rival *status) {
 	w := p.watch
 	m.spawnLocked(func() {
 		_, s, err := m.call(m.ctx, hello{To: p.id, Probe: true})
+		both := s.Incarnation == w.last.Incarnation
+		older := (s.WentBack || s.Gap != nil) && s.Applied.Index < rival.Applied.Index
+		if both && older {
+			m.expel(&s, ErrClone, Cloned)
+		}
 		m.mu.Lock()
 		p.challenging = false
-		if s.Incarnation == w.last.Incarnation {
+		if both && !older {
 			p.expelled = expulsion{rival.Incarnation, ErrClone}
 		}
 		m.mu.Unlock()
@@ -45,6 +54,28 @@ func (m *Member) challenge(rival *status) {
 			w.conn.Close() // the watch has not noticed the end, as after a power failure
 		}
 	})
+}
+
+// callOriginal asks at this voter's address in the configuration, if it has another one now. The
+// only voter may have no other witness of its clone.
+func (m *Member) callOriginal() {
+	defer m.notify()
+	defer m.awaitsOriginal.Store(false)
+	n, _ := m.config().node(m.self.NodeID)
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return m.opts.DialAddress(ctx, n.Address)
+	}
+	_, s, _ := m.open(m.ctx, hello{To: n.ID, Probe: true}, dial) // a probe leaves no connection
+	if s.Directory == m.self.Directory && s.Incarnation != m.incarnation &&
+		s.Applied.Index >= m.memory.applied().Index {
+		m.noteExpulsion(ErrClone)
+	}
+}
+
+// hasMoved reports whether this node is a voter with another address than in the configuration.
+func (m *Member) hasMoved() bool {
+	n, _ := m.config().node(m.self.NodeID)
+	return m.votes() && n.Address != "" && n.Address != m.opts.Address
 }
 
 // An expulsion is the reason why one process of a node must stop.
@@ -94,10 +125,14 @@ type DisputeKind string
 const (
 	// Cloned means that a second process has called with the directory of a running node.
 	Cloned DisputeKind = "clone"
+	// Outdated means that a node has found its disk to be an old copy, and has stopped.
+	Outdated DisputeKind = "outdated"
 	// Forked means that a node has applied metadata that the leader lacks.
 	Forked DisputeKind = "fork"
 	// Behind means that a voter lacks metadata, and that no running voter may lead.
 	Behind DisputeKind = "behind"
+	// Abstains means that a voter has gone back, and that no leader is elected without its vote.
+	Abstains DisputeKind = "abstains"
 	// Foreign means that a node of another cluster takes this cluster's nodes for its own.
 	Foreign DisputeKind = "foreign"
 	// Alone means that a single broker runs at the address of a node, and Emptied that one has run
@@ -116,7 +151,7 @@ const (
 type Dispute struct {
 	Kind    DisputeKind `json:"kind"`
 	Node    int32       `json:"node"`
-	Holder  int32       `json:"holder,omitempty"`  // for Behind: the node that has more
+	Holder  int32       `json:"holder,omitempty"`  // the node that has more, or may have
 	Address string      `json:"address,omitempty"` // of the refused process, as it has claimed
 }
 
@@ -148,9 +183,21 @@ func (m *Member) noteDispute(kind DisputeKind, with *status) {
 }
 
 var disputeMessages = map[DisputeKind]string{
-	Cloned:  "refused a copy of a running node",
-	Forked:  "refused a node that has metadata which the cluster lacks",
-	Foreign: "refused a node of another cluster, which had a voter at this address",
+	Cloned:   "refused a copy of a running node",
+	Forked:   "refused a node that has metadata which the cluster lacks",
+	Foreign:  "refused a node of another cluster, which had a voter at this address",
+	Outdated: "a node has stopped, because its disk is an old copy",
+}
+
+// ReportOutdated tells the other voters that this node stops, because its disk is an old copy.
+func (m *Member) ReportOutdated(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for _, id := range m.Voters() {
+		if id != m.self.NodeID && m.Peer(id).Reachable {
+			calls.Go(func() { m.call(ctx, hello{To: id, Probe: true, Outdated: true}) })
+		}
+	}
 }
 
 // ownDisputes returns those that this node has met, and that still matter.
@@ -158,17 +205,26 @@ func (m *Member) ownDisputes() (all []Dispute) {
 	if g := m.stuckOn(); g != nil && m.votes() {
 		all = append(all, Dispute{Kind: Behind, Node: m.self.NodeID, Holder: g.Holder})
 	}
+	if id := m.blockedBy(); id >= 0 {
+		all = append(all, Dispute{Kind: Abstains, Node: m.self.NodeID, Holder: id})
+	}
 	if m.opts.Disputes != nil {
 		all = append(all, m.opts.Disputes()...)
 	}
 	c := m.config()
+	seen := m.memory.get().Seen
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.disputes = slices.DeleteFunc(m.disputes, func(d dispute) bool {
 		_, member := c.node(d.Node)
-		if d.Kind == Forked && member {
+		if (d.Kind == Forked || d.Kind == Outdated) && member {
 			p := m.peers[d.Node]
 			return p != nil && p.err == nil && p.last.Incarnation != d.incarnation
+		}
+		for id, s := range seen {
+			if d.Kind == Cloned && id != d.Node && s.Broker == d.Address && d.Address != "" {
+				return true // the clone has joined as a new node
+			}
 		}
 		return time.Since(d.at) > disputeLifetime
 	})

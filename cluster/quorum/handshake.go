@@ -43,6 +43,8 @@ type hello struct {
 	Offer bool `json:"offer,omitempty"`
 	// Probe asks for status.End and status.Lacks, and for nothing else.
 	Probe bool `json:"probe,omitempty"`
+	// Outdated goes with Probe; see Member.ReportOutdated.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // A refusal is a peer's reason for closing a stream.
@@ -256,7 +258,7 @@ func (m *Member) answer(h *hello, denied error) status {
 	if denied != nil {
 		return denial(denied)
 	}
-	if isGivenUp(h.From.GivenUp, m.self.Directory) {
+	if m.obeys(h.From.GivenUp) {
 		m.noteExpulsion(ErrGivenUp)
 	}
 	own := m.status()
@@ -264,6 +266,10 @@ func (m *Member) answer(h *hello, denied error) status {
 		removed := denial(ErrRemoved)
 		removed.GivenUp = own.GivenUp
 		return removed
+	}
+	if known, _ := m.config().node(h.From.NodeID); h.Outdated &&
+		known.directory == h.From.Directory {
+		m.noteDispute(Outdated, &h.From)
 	}
 	if h.Probe {
 		own.End = m.position()

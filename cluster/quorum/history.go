@@ -80,6 +80,9 @@ func (m *Member) hasHeardAll() bool {
 		return true
 	}
 	late := time.Since(m.opened) >= startWait
+	if m.awaitsOriginal.Load() && !late {
+		return false
+	}
 	for _, n := range m.config().nodes {
 		_, err := m.watched(n.ID)
 		awaited := err == errNotDialed || err != nil && m.Address(n.ID) == ""
@@ -90,6 +93,32 @@ func (m *Member) hasHeardAll() bool {
 	m.heardAll.Store(true)
 	return true
 }
+
+// awaitedVoter returns a voter without which this one must not vote, or -1. A voter that has gone
+// back may have lost an entry that only the missing one has, and would elect a leader without it.
+func (m *Member) awaitedVoter() int32 {
+	if !m.WentBack() {
+		return -1
+	}
+	for _, id := range m.config().voters {
+		if !m.Peer(id).Reachable {
+			return id
+		}
+	}
+	return -1
+}
+
+// blockedBy returns awaitedVoter, if that is why a running majority has no leader. Otherwise it
+// returns -1.
+func (m *Member) blockedBy() int32 {
+	id := m.awaitedVoter()
+	if id < 0 || !m.votes() || m.Leader() >= 0 || !m.HasMajority() {
+		return -1
+	}
+	return id
+}
+
+var errAbstains = errors.New("this voter has gone back, and waits for the others")
 
 // isBehind reports whether this node lacks an entry that another has applied. It remembers such an
 // entry until it has it, so that stopping the other node does not make this one the leader.
@@ -176,7 +205,7 @@ func (m *Member) judge() {
 func (m *Member) isFork(term uint64, e entryID) bool {
 	ctx, cancel := context.WithTimeout(m.ctx, m.opts.Raft.ElectionTimeout)
 	defer cancel()
-	return e.Index < m.raft.LastIndex()+skippedIndexes/2 && m.Confirm(ctx, term) == nil
+	return e.Index < m.raft.LastIndex()+SkippedIndexes/2 && m.Confirm(ctx, term) == nil
 }
 
 // endFork stops one of two histories. An only voter has written every entry, so it is the one that

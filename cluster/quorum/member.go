@@ -104,22 +104,24 @@ type Member struct {
 	memory      *memory
 	heardAll    atomic.Bool // see hasHeardAll
 	wentBack    atomic.Bool // this process has set or cleared remembered.WentBack
-	raft        *raft.Raft
-	transport   *transport
-	streams     *streams
-	outranked   chan uint64   // capacity 1; the term of a candidate with a shorter log
-	changing    chan struct{} // capacity 1; held during a change of the configuration
-	campaign    atomic.Uint64 // the last term for which this node has taken its turn
-	passed      atomic.Uint64 // see status.Passed
-	started     chan struct{}
-	warnings    loglimit.Limiter
-	disk        diskwatch.Disk // of the stores
-	assessment  atomic.Pointer[assessment]
-	parsed      atomic.Pointer[configuration]
-	published   atomic.Pointer[publication]
-	autoJoin    atomic.Bool // until it has been a voter, so that a removal holds (KAFKA-19850)
-	ctx         context.Context
-	cancel      context.CancelFunc
+
+	awaitsOriginal atomic.Bool // callOriginal is running
+	raft           *raft.Raft
+	transport      *transport
+	streams        *streams
+	outranked      chan uint64   // capacity 1; the term of a candidate with a shorter log
+	changing       chan struct{} // capacity 1; held during a change of the configuration
+	campaign       atomic.Uint64 // the last term for which this node has taken its turn
+	passed         atomic.Uint64 // see status.Passed
+	started        chan struct{}
+	warnings       loglimit.Limiter
+	disk           diskwatch.Disk // of the stores
+	assessment     atomic.Pointer[assessment]
+	parsed         atomic.Pointer[configuration]
+	published      atomic.Pointer[publication]
+	autoJoin       atomic.Bool // until it has been a voter, so that a removal holds (KAFKA-19850)
+	ctx            context.Context
+	cancel         context.CancelFunc
 
 	joining sync.Mutex // serializes join, which sets the next two
 	joined  atomic.Bool
@@ -210,6 +212,10 @@ func Open(o Options) (*Member, error) {
 			o.NodeID))
 	}
 	m.updatePeers()
+	if o.DialAddress != nil && m.hasMoved() {
+		m.awaitsOriginal.Store(true)
+		m.spawn(m.callOriginal)
+	}
 	m.spawn(func() { m.transport.pump(m.ctx) })
 	m.spawn(m.observe)
 	m.spawn(m.publish)

@@ -22,7 +22,8 @@ const storeInterval = time.Second
 type remembered struct {
 	Applied entryID `json:"applied,omitzero"`
 	Gap     *gap    `json:"gap,omitempty"`
-	// WentBack is set from the discovery that this disk is an old copy until the broker knows it.
+	// WentBack is set from the discovery that this disk is an old copy until the node has caught
+	// up, and its broker knows it.
 	WentBack bool               `json:"wentBack,omitempty"`
 	Seen     map[int32]sighting `json:"seen,omitempty"`
 	GivenUp  []givenUp          `json:"givenUp,omitempty"`
@@ -170,6 +171,9 @@ func (m *Member) remember() {
 			return
 		}
 		m.openGap()
+		if m.opts.ControllerOnly && m.WentBack() && m.hasCaughtUp() {
+			m.ClearWentBack()
+		}
 		c := m.config()
 		m.memory.forgetExcept(func(id int32) bool {
 			_, ok := c.node(id)
@@ -177,6 +181,12 @@ func (m *Member) remember() {
 		}, time.Now())
 		_ = m.memory.store()
 	}
+}
+
+// hasCaughtUp reports whether this node has what a leader has applied.
+func (m *Member) hasCaughtUp() bool {
+	s := m.leaderStatus()
+	return m.Leader() == m.self.NodeID || len(s.Members) > 0 && !m.lacks(s.Applied)
 }
 
 // sightingOf returns what this node has seen of another, or nil.
@@ -191,7 +201,7 @@ func (m *Member) sightingOf(id int32) *sighting {
 // before the node catches up, which destroys the evidence.
 func (m *Member) checkSighting(s *sighting) error {
 	if s == nil || s.Directory != m.self.Directory || s.Incarnation == m.incarnation ||
-		s.Index <= m.openedAt || m.opts.ControllerOnly {
+		s.Index <= m.openedAt {
 		return nil
 	}
 	m.memory.update(func(r *remembered) bool {

@@ -17,7 +17,7 @@ import (
 // than a cluster uses in years.
 const (
 	skippedTerms   = 1 << 16
-	skippedIndexes = 1 << 28
+	SkippedIndexes = 1 << 28
 )
 
 // A Position is the end of a node's log.
@@ -56,6 +56,7 @@ type Stopped struct {
 	self   identity
 	memory *memory
 	base   Position // the end of its snapshot
+	moved  bool     // the configuration has another address for it
 }
 
 // ReadStopped applies the whole log to o.Machine, whether or not it is committed. It needs the
@@ -80,6 +81,7 @@ func ReadStopped(o Options) (*Stopped, error) {
 	s.Nodes = parseConfiguration(c.Servers, s.self.Origin).nodes
 	for i, n := range s.Nodes {
 		if n.ID == o.NodeID {
+			s.moved = n.Address != "" && n.Address != o.Address
 			s.Nodes[i].Address = o.Address
 		} else if listed := o.listedAddress(n.ID); listed != "" {
 			s.Nodes[i].Address = listed
@@ -138,6 +140,9 @@ func (s *Stopped) Stuck() bool {
 	return g != nil && s.lacks(g.Entry)
 }
 
+// WentBack is like [Member.WentBack].
+func (s *Stopped) WentBack() bool { return s.memory.get().WentBack }
+
 // BrokerAddress is like [Member.BrokerAddress].
 func (s *Stopped) BrokerAddress(id int32) string { return s.memory.get().Seen[id].Broker }
 
@@ -148,6 +153,8 @@ type Answer struct {
 	Lacks  bool     // its log lacks an entry that the stopped node has applied
 	Ahead  bool     // it has applied an entry that the stopped node's log lacks
 	Stuck  bool     // see Stopped.Stuck
+	// WentBack means that its disk is an old copy, so that it votes only beside all other voters.
+	WentBack bool
 }
 
 // Forked reports whether the two nodes have different histories.
@@ -191,7 +198,10 @@ func (s *Stopped) Inquire(ctx context.Context, n Node) (Answer, error) {
 	case peer.End == nil:
 		return none, refusal(fmt.Sprintf("node %d runs an earlier release: upgrade it", n.ID))
 	}
-	return Answer{*peer.End, peer.Leader, peer.Lacks, s.lacks(peer.Applied), peer.Gap != nil}, nil
+	return Answer{
+		End: *peer.End, Leader: peer.Leader, Lacks: peer.Lacks, Ahead: s.lacks(peer.Applied),
+		Stuck: peer.Gap != nil, WentBack: peer.WentBack,
+	}, nil
 }
 
 // IsRefusal reports whether an error of Inquire is from a node that runs.
@@ -214,7 +224,7 @@ func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
 	c.Servers = append(c.Servers, raft.Server{ID: serverID(own.ID), Address: own.raftAddress()})
 	term, _ := o.Stable.GetUint64(key) // a missing key is an error
 	term = max(term, s.End.Term) + skippedTerms
-	index := s.End.Index + skippedIndexes
+	index := s.End.Index + SkippedIndexes
 	if err := o.Stable.SetUint64(key, term); err != nil {
 		return err
 	}
@@ -248,10 +258,16 @@ func (s *Stopped) rememberRecovery(lost []int32, end Position) error {
 		r.Applied = entryID{Position: end}
 		r.Gap = nil
 		for _, n := range s.Nodes {
-			if slices.Contains(lost, n.ID) && n.Address != "" {
-				g := givenUp{n.ID, n.directory, n.Address, time.Now().Add(givenUpPeriod)}
-				r.GivenUp = append(r.GivenUp[max(0, len(r.GivenUp)+1-maxGivenUp):], g)
+			if !slices.Contains(lost, n.ID) {
+				continue
 			}
+			g := givenUp{ID: n.ID, Directory: n.directory, By: s.self.Directory,
+				Until: time.Now().Add(givenUpPeriod)}
+			if !s.moved {
+				g.Address = n.Address
+				g.Broker = r.Seen[n.ID].Broker
+			}
+			r.GivenUp = append(r.GivenUp[max(0, len(r.GivenUp)+1-maxGivenUp):], g)
 		}
 		return true
 	})

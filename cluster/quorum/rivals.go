@@ -34,12 +34,47 @@ func (r refusal) Is(target error) bool { return r == ErrGivenUp && target == Err
 var ErrSecondCluster error = refusal("this node has lost its disk and founded a new cluster, " +
 	"but nodes of its earlier cluster are running")
 
-// givenUp is a voter that a recovery has given up.
+// givenUp is a voter that a recovery has given up. It has no addresses, and is not called, if the
+// recovered node had moved: that may be a copy in a drill, beside a cluster that is only stopped.
 type givenUp struct {
 	ID        int32         `json:"id"`
 	Directory protocol.UUID `json:"directory"`
-	Address   string        `json:"address"`
+	By        protocol.UUID `json:"by"` // the directory of the recovered node
+	Address   string        `json:"address,omitempty"`
+	Broker    string        `json:"broker,omitempty"`
 	Until     time.Time     `json:"until"`
+}
+
+// GivenUpBrokers returns the addresses of the brokers that a recent recovery has given up, by node
+// id. It omits those that a member has taken since.
+func (m *Member) GivenUpBrokers() map[int32]string {
+	r := m.memory.get()
+	all := map[int32]string{}
+	for _, g := range r.GivenUp {
+		_, reused := m.config().node(g.ID)
+		for _, s := range r.Seen {
+			reused = reused || s.Broker == g.Broker && s.Directory != g.Directory
+		}
+		if g.Broker != "" && g.Broker != m.opts.BrokerAddress && !reused {
+			all[g.ID] = g.Broker
+		}
+	}
+	return all
+}
+
+// obeys reports whether this node must stop for a caller's list. It need not while it watches the
+// original of the recovered node, because that one would refuse it if it had been recovered.
+func (m *Member) obeys(all []givenUp) bool {
+	i := slices.IndexFunc(all, func(g givenUp) bool { return g.Directory == m.self.Directory })
+	if i < 0 || all[i].Address == "" {
+		return false
+	}
+	for _, s := range m.statuses() {
+		if s.Directory == all[i].By {
+			return false
+		}
+	}
+	return true
 }
 
 func isGivenUp(all []givenUp, directory protocol.UUID) bool {
@@ -51,7 +86,7 @@ func (me *memory) noteGivenUp(all []givenUp, now time.Time) {
 	me.update(func(r *remembered) (changed bool) {
 		for _, g := range all {
 			if len(r.GivenUp) < maxGivenUp && now.Before(g.Until) && validAddress(g.Address) &&
-				!isGivenUp(r.GivenUp, g.Directory) {
+				validAddress(g.Broker) && !isGivenUp(r.GivenUp, g.Directory) {
 				r.GivenUp = append(slices.Clip(r.GivenUp), g)
 				changed = true
 			}
@@ -80,7 +115,7 @@ func (m *Member) callGivenUp() {
 			dial := func(ctx context.Context) (net.Conn, error) {
 				return m.opts.DialAddress(ctx, g.Address)
 			}
-			if !reused {
+			if g.Address != "" && !reused {
 				m.open(m.ctx, hello{To: g.ID, Probe: true}, dial) // a probe leaves no connection
 			}
 		}

@@ -263,6 +263,11 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 	case g != nil && m.votes():
 		m.opts.Logger.Warn("waiting, because " + g.advice())
 		return reportInterval
+	case m.blockedBy() >= 0:
+		m.opts.Logger.Warn(fmt.Sprintf("waiting, because this node's disk has gone back in time, "+
+			`and node %d may have what it has lost: start that, or run "oncelog cluster recover" `+
+			"on another voter", m.blockedBy()))
+		return reportInterval
 	case m.isSuperseded():
 		m.opts.Logger.Warn(fmt.Sprintf("waiting, because voter %d has another disk: bring that "+
 			`back, or run "broker cluster replace %[1]d"`, m.self.NodeID))

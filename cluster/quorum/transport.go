@@ -47,6 +47,10 @@ func (t *transport) pump(ctx context.Context) {
 				rpc.Respond(nil, errIsolated)
 				continue
 			}
+			if asksForVote(rpc) && t.m.awaitedVoter() >= 0 {
+				rpc.Respond(nil, errAbstains)
+				continue
+			}
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
 				t.substituteID(&req.RPCHeader)
@@ -80,6 +84,14 @@ func (t *transport) pump(ctx context.Context) {
 			return
 		}
 	}
+}
+
+func asksForVote(rpc raft.RPC) bool {
+	switch rpc.Command.(type) {
+	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
+		return true
+	}
+	return false
 }
 
 func isConfiguration(l *raft.Log) bool { return l.Type == raft.LogConfiguration }

@@ -12,6 +12,9 @@ const (
 	DisputeForeign = "foreign" // a node of another cluster takes this cluster's voters for its own
 	DisputeAlone   = "alone"   // a single broker runs at the address of a node
 	DisputeEmptied = "emptied" // a single broker has run there, and was stopped
+
+	DisputeAbstains = "abstains" // a voter that has gone back waits for another before it votes
+	DisputeOutdated = "outdated" // a node has stopped, because its disk is an old copy
 )
 
 // A Dispute is a disagreement about what the cluster is.

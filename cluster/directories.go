@@ -19,6 +19,9 @@ var (
 	// being eligible to lead, so the assignment is ignored unless two other replicas are in sync.
 	// For a replica in LostDirectory, one is enough.
 	DiscardedDirectory = [16]byte{15: 3}
+	// OverruledDirectory is like DiscardedDirectory, for a replica of another history than that of
+	// the others. Only a recovery assigns it. The broker keeps the old files.
+	OverruledDirectory = [16]byte{15: 4}
 )
 
 // HasSubstitute reports whether a broker other than the given one has an available replica of p
@@ -41,7 +44,7 @@ func (p *Partition) Directory(brokerID int32) [16]byte {
 // Withdrawn reports whether a broker's replica is in a reserved directory.
 func (p *Partition) Withdrawn(brokerID int32) bool {
 	dir := p.Directory(brokerID)
-	return dir == LostDirectory || dir == DiscardedDirectory
+	return dir == LostDirectory || dir == DiscardedDirectory || dir == OverruledDirectory
 }
 
 // setDirectory replaces the list of directories with one in which the broker's replica is in dir.

@@ -141,9 +141,41 @@ func (r *Recovery) planPartition(p *Partition, name string) {
 	if len(replicas) < len(p.Replicas) {
 		r.Shrunk++
 	}
+	overruled := r.overruledReplicas(p, replicas)
 	*p = Partition{
 		Leader: noLeader, Replicas: replicas, Directories: p.settledOn(replicas).directories,
 		LeaderEpoch:    p.LeaderEpoch + skippedEpochs,
 		PartitionEpoch: p.PartitionEpoch + skippedEpochs,
 	}
+	for _, id := range overruled {
+		p.setDirectory(id, OverruledDirectory)
+	}
+	// An earlier recovery may have overruled all replicas that are left.
+	if !slices.ContainsFunc(replicas,
+		func(id int32) bool { return p.Directory(id) != OverruledDirectory }) {
+		p.Directories = nil
+	}
+}
+
+// overruledReplicas returns the surviving replicas of p that must be copied again. Two histories
+// may have used the same leader epoch, so their logs can be neither compared nor mixed. The logs of
+// this history stay, unless only those of the other are known to have been complete.
+func (r *Recovery) overruledReplicas(p *Partition, replicas []int32) []int32 {
+	ours := except(replicas, r.Overruled)
+	theirs := except(replicas, ours)
+	complete := func(id int32) bool {
+		return slices.Contains(union(union(p.ISR, p.ELR), p.LastKnownELR), id)
+	}
+	switch {
+	case len(ours) == 0:
+		return nil
+	case !slices.ContainsFunc(ours, complete) && slices.ContainsFunc(theirs, complete):
+		return ours
+	}
+	return theirs
+}
+
+// RecoveredSince reports whether [Recover] has replaced the metadata since the image old.
+func (im *Image) RecoveredSince(old *Image) bool {
+	return im.Index-old.Index >= quorum.SkippedIndexes/2
 }

@@ -23,14 +23,15 @@ func (r *Reconciler) leave(t *cluster.Topic, index int32) {
 
 // release deletes a replica that has been reassigned, unless the newest image adds it again: the
 // heartbeats may already have offered its log for an election. If the partition has lost all its
-// complete replicas since, this one may have the most records, and its files are kept.
-func (r *Reconciler) release(t *cluster.Topic, index int32) {
+// complete replicas since, this one may have the most records, and its files are kept. So they
+// are after a recovery.
+func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 	p := &cmp.Or(r.images.Image().TopicByID(t.ID), t).Partitions[index]
 	if slices.Contains(p.Replicas, r.nodeID) {
 		return
 	}
 	log := r.log.With("topic", t.Name, "partition", index)
-	keep := len(p.ISR)+len(p.ELR) == 0
+	keep := recovered || len(p.ISR)+len(p.ELR) == 0
 	switch err := r.replicas.Release(t.Name, index, keep); {
 	case err != nil:
 		r.failed[t.Name] = true

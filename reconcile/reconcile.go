@@ -230,7 +230,7 @@ func (r *Reconciler) removeStrays(im *cluster.Image) {
 		case noID || !predates(p, &t.Partitions[p.Index()]):
 			strays = append(strays, p)
 		default:
-			r.release(t, p.Index())
+			r.release(t, p.Index(), false)
 		}
 	}
 	for _, p := range strays {
@@ -305,6 +305,8 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	var deleted []string
 	var work, left []replicaWork
 	skips := old != nil && old != im && old.Mirror().Phase == im.Mirror().Phase
+	// What a recovered image lacks may be of another history, in which nobody has deleted it.
+	recovered := old != nil && im.RecoveredSince(old)
 	for _, name := range names {
 		var before *cluster.Topic
 		if old != nil {
@@ -312,7 +314,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 		}
 		now := im.Topic(name)
 		if before != nil && (now == nil || now.ID != before.ID) {
-			r.removeTopic(before)
+			r.removeTopic(before, recovered)
 			deleted = append(deleted, name)
 			before = nil
 		}
@@ -343,11 +345,12 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	}
 	r.applyReplicas(im, work)
 	for _, w := range left { // last, because it may wait for the disk
-		r.release(w.topic, w.index)
+		r.release(w.topic, w.index, recovered)
 	}
 }
 
-func (r *Reconciler) removeTopic(t *cluster.Topic) {
+// removeTopic deletes the replicas of a topic, or keeps them as strays.
+func (r *Reconciler) removeTopic(t *cluster.Topic, keep bool) {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if !r.holds(t.Name, t, i) {
@@ -358,6 +361,10 @@ func (r *Reconciler) removeTopic(t *cluster.Topic) {
 		}
 		if replica := r.replicas.Get(t.Name, int32(i)); replica != nil {
 			r.roles.forget(replica)
+			if keep {
+				r.markStray(replica)
+				continue
+			}
 		}
 		if err := r.replicas.Delete(t.Name, int32(i)); err != nil {
 			r.log.Error("replica cannot be deleted", "topic", t.Name, "partition", i, "error", err)
@@ -374,7 +381,7 @@ func (r *Reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
 		t := im.Topic(p.Topic())
 		switch {
 		case t == nil || t.ID != p.TopicID() || int(p.Index()) >= len(t.Partitions):
-		case r.discarded(&t.Partitions[p.Index()]):
+		case r.discarded(&t.Partitions[p.Index()]), r.overruled(&t.Partitions[p.Index()]):
 		case r.replicas.DirectoryOf(p) == t.Partitions[p.Index()].Directory(r.nodeID):
 			assigned[topicPartition{p.Topic(), p.Index()}] = true
 		default:

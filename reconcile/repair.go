@@ -19,7 +19,8 @@ import (
 //  3. The node replaces the replica with an empty one and records its real directory. The replica
 //     then follows the leader and joins the ISR.
 //
-// cluster.Controller.AssignDirectories starts at step 2 for a replica without a fault.
+// cluster.Controller.AssignDirectories starts at step 2 for a replica without a fault. So does a
+// recovery, with cluster.OverruledDirectory; such a replica is never offered for an election.
 //
 // Step 2 never comes if the partition waits for this replica as its last leader. So a node that
 // finds the replica in none of its directories reports that, and starts with an empty one.
@@ -62,7 +63,12 @@ func (r *Reconciler) complete(p *cluster.Partition) bool {
 
 // discarded reports whether step 3 is due.
 func (r *Reconciler) discarded(p *cluster.Partition) bool {
-	return p.Directory(r.nodeID) == cluster.DiscardedDirectory && r.dispensable(p)
+	dir := p.Directory(r.nodeID)
+	return (dir == cluster.DiscardedDirectory || r.overruled(p)) && r.dispensable(p)
+}
+
+func (r *Reconciler) overruled(p *cluster.Partition) bool {
+	return p.Directory(r.nodeID) == cluster.OverruledDirectory
 }
 
 // fault returns the fault of a replica. A missing one has failed if it is withdrawn.
@@ -145,6 +151,8 @@ func (r *Reconciler) repair(t *cluster.Topic, index int32, state *repair, now ti
 	switch {
 	case r.discarded(p):
 		return r.replace(t, index, replica, state)
+	case r.overruled(p):
+		return dir
 	case p.Leader < 0 && replica == nil && len(r.replicas.IDs()) == len(r.replicas.Directories()):
 		return [16]byte{}
 	case fault == partition.NoFault,
@@ -162,13 +170,14 @@ func (r *Reconciler) repair(t *cluster.Topic, index int32, state *repair, now ti
 func (r *Reconciler) replace(
 	t *cluster.Topic, index int32, old *partition.Partition, state *repair,
 ) (dir [16]byte) {
+	p := &t.Partitions[index]
 	var err error
 	if old != nil {
 		dir = r.replicas.DirectoryOf(old)
 		if !r.online(old) {
-			return cluster.DiscardedDirectory // the whole directory is offline until the next start
+			return p.Directory(r.nodeID) // the whole directory is offline until the next start
 		}
-		keep := len(t.Partitions[index].ISR) < keptCopies && !state.kept && old.Size() > 0
+		keep := (len(p.ISR) < keptCopies && !state.kept || r.overruled(p)) && old.Size() > 0
 		r.roles.forget(old)
 		err = r.replicas.Discard(old, keep)
 		state.kept = state.kept || keep && err == nil
@@ -186,5 +195,5 @@ func (r *Reconciler) replace(
 		r.log.Warn("cannot replace replica, retrying",
 			"topic", t.Name, "partition", index, "error", err)
 	}
-	return cluster.DiscardedDirectory
+	return p.Directory(r.nodeID)
 }

@@ -7,7 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/cluster/quorum"
+	"oncelog/logdir"
 )
 
 func TestOnlyVoterThatHasGoneBackDoesNotLead(t *testing.T) {
@@ -149,6 +153,72 @@ func TestVoterThatHasGoneBackWaitsForAllVoters(t *testing.T) {
 				c.awaitFullISR("seen")
 			}
 			wantError(t, "a start", <-waiting[0], nil)
+		})
+	}
+}
+
+// batchHeaders returns those of a node's replica of partition 0, as text.
+func (c *testCluster) batchHeaders(id int32, topic string) (text string) {
+	for b, err := range c.nodes[id].replicas.Get(topic, 0).Batches(0) {
+		wantError(c.t, "reading a batch", err, nil)
+		text += fmt.Sprintf("%+v\n", b.Header())
+	}
+	return text
+}
+
+// strays returns the partitions of which a node has a stray directory.
+func (c *testCluster) strays(id int32) string {
+	var names []string
+	for _, name := range c.copies(id) {
+		if topic, i, suffix, _ := logdir.ParseDirName(name); suffix == logdir.StraySuffix {
+			names = append(names, fmt.Sprint(topic, "-", i))
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+// Both histories write with the same leader epoch, and at the same offsets.
+func TestRecoveryAfterAForkMixesNoLogs(t *testing.T) {
+	for _, forked := range []int{1, 2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCluster(t)
+			c.createTopic("t", allReplicas[:1], "min.insync.replicas=1")
+			c.mustWrite("t", 1)
+			settle()
+			snapshots := []diskCopy{c.copyDisks(1), c.copyDisks(2)}
+			for range 2 {
+				leader := c.partition("t", 0).Leader
+				c.stop(leader)
+				c.start(leader)
+				c.awaitFullISR("t")
+			}
+			c.mustWrite("t", 2)
+			time.Sleep(3 * time.Second)
+			want := c.batchHeaders(3, "t")
+			c.crash(1, 2, 3)
+			c.putBack(1, snapshots[0])
+			c.putBack(2, snapshots[1])
+			c.start(1, 2)
+			elect := kmsg.NewPtrElectLeadersRequest()
+			elect.Version = 2
+			elect.ElectionType = 1
+			elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
+			elected := do(c.client(1), elect).Topics[0].Partitions[0]
+			wantError(t, "the election", kerr.ErrorForCode(elected.ErrorCode), nil)
+			c.await("a leader", func() bool { return c.partition("t", 0).Leader >= 0 })
+			settle()
+			c.mustWrite("t", forked)
+			c.createTopic("u", [][]int32{{1}})
+			c.mustWrite("u", 1)
+			wantError(t, "the intact node", <-c.launch(3), quorum.ErrForked)
+			_, err := c.recoverOn(3)
+			wantError(t, "the recovery", err, nil)
+			c.start(3)
+			c.awaitFullISR("t")
+			for id := range c.nodes {
+				equal(t, fmt.Sprint("the log of node ", id), c.batchHeaders(id, "t"), want)
+			}
+			equal(t, "the strays of node 1", c.strays(1), "t-0 u-0")
 		})
 	}
 }

@@ -117,7 +117,8 @@ func printRecovery(w io.Writer, r *cluster.Recovery) {
 	say("Changes after entry %d of the metadata: topics, settings, users and rights that no "+
 		"survivor has learned of.", r.Index)
 	if len(r.Overruled) > 0 {
-		say("The changes that node %s has made since its metadata and this node's have parted.",
+		say("The changes and records that node %s has taken since its metadata and this node's "+
+			"have parted. Its replicas are copied again, and the old files stay as strays.",
 			nodesCell(r.Overruled))
 	}
 	say("The latest records and offsets of any partition whose surviving replicas had fallen " +

@@ -140,6 +140,43 @@ func TestDedicatedControllerCalls(t *testing.T) {
 	})
 }
 
+const topicFile = "t-0/" + logdir.MetadataFile
+
+// backdate gives files of a node an age.
+func (c *testCluster) backdate(id int32, age time.Duration, names ...string) {
+	c.t.Helper()
+	for _, name := range names {
+		wantError(c.t, name, c.nodes[id].fs.SetModTime("/data/"+name, time.Now().Add(-age)), nil)
+	}
+}
+
+// The image of a machine has an old directory, which gets its first topic before the call arrives.
+func TestNewTopicDoesNotProtectAnOldDirectory(t *testing.T) {
+	for name, meanwhile := range map[string]func(*testCluster){
+		"at once": func(*testCluster) {},
+		"after a restart": func(c *testCluster) {
+			c.stop(2)
+			c.start(2)
+		},
+		"after the clock is set": func(c *testCluster) { c.backdate(2, 48*time.Hour, topicFile) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := startCluster(t)
+				c.kill(2)
+				c.controller()
+				c.isolate(2)
+				c.runAlone(2, "create.topics=t:1:1")
+				synctest.Wait()
+				c.backdate(2, 48*time.Hour, logdir.PropertiesFile)
+				meanwhile(c)
+				c.heal(2)
+				c.wantRefusal(2, 3*time.Second)
+			})
+		})
+	}
+}
+
 // The names of the cluster lead to a broker that has been in use, or to one that has security.
 func TestOtherBrokerAtAMembersAddressGoesOn(t *testing.T) {
 	inUse := func(*testing.T) []string { return []string{"create.topics=t:1:1"} }
@@ -161,8 +198,11 @@ func TestOtherBrokerAtAMembersAddressGoesOn(t *testing.T) {
 				controller := c.controller()
 				c.isolate(2)
 				n := c.runAlone(2, settings...)
-				formatted := time.Now().Add(-row.age)
-				wantError(t, "age", n.fs.SetModTime("/data/"+logdir.PropertiesFile, formatted), nil)
+				if row.age != 0 {
+					c.stop(2)
+					c.backdate(2, row.age, logdir.PropertiesFile, topicFile)
+					c.start(2)
+				}
 				c.heal(2)
 				select {
 				case err := <-n.Failed():

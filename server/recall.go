@@ -148,11 +148,11 @@ func (e *env) answerRecall(ctx context.Context, from *network.Session, conn net.
 	im := n.Image()
 	secures := func(l *network.Listener) bool { return l.Protocol != "PLAINTEXT" }
 	single := recall.Single{
-		ClusterID: im.ClusterID, Secrets: e.opts.SharedSecrets, Topics: im.NumTopics(),
+		ClusterID: im.ClusterID, Secrets: e.opts.SharedSecrets,
 		Secured: n.Config().AuthorizerEnabled() || slices.ContainsFunc(n.Listeners, secures),
 	}
 	if !single.Secured { // a stranger must not make a secured node use its disk
-		single.Age = e.directoryAge()
+		single.UsedFor = e.usedFor(im)
 	}
 	call, objection := single.Answer(ctx, conn)
 	switch {
@@ -171,13 +171,40 @@ func (e *env) answerRecall(ctx context.Context, from *network.Session, conn net.
 	}
 }
 
-// directoryAge returns the time since the node's oldest log directory was formatted. If that is
-// unknown, the node counts as old.
-func (e *env) directoryAge() time.Duration {
+// noteTopics records whether a single node starts without topics.
+func (e *env) noteTopics() {
+	if e.node.Image().NumTopics() == 0 {
+		e.startedBare = time.Now()
+	}
+}
+
+// usedFor returns how long a single node has had topics. The cluster's clients may create some
+// before the call arrives, and the node may restart after that, so the files of the topics decide.
+// They are no older than their directory, or than a start without topics.
+func (e *env) usedFor(im *cluster.Image) time.Duration {
+	var files []string
+	for t := range im.Topics() {
+		files = append(files, filepath.Join(logdir.DirName(t.Name, 0), logdir.MetadataFile))
+	}
+	if files == nil {
+		return 0
+	}
+	age := min(e.oldest(logdir.PropertiesFile), e.oldest(files...))
+	if !e.startedBare.IsZero() {
+		age = min(age, time.Since(e.startedBare))
+	}
+	return age
+}
+
+// oldest returns the greatest age of the named files in any log directory. A file from the future
+// counts as old, and so does the lack of all.
+func (e *env) oldest(names ...string) time.Duration {
 	var ages []time.Duration
 	for _, dir := range e.opts.Config.LogDirs() {
-		if info, err := e.opts.FS.Stat(filepath.Join(dir, logdir.PropertiesFile)); err == nil {
-			ages = append(ages, time.Since(info.ModTime()))
+		for _, name := range names {
+			if info, err := e.opts.FS.Stat(filepath.Join(dir, name)); err == nil {
+				ages = append(ages, time.Since(info.ModTime()).Abs())
+			}
 		}
 	}
 	if ages == nil {

@@ -122,6 +122,8 @@ type env struct {
 	turnAway func()        // closes the listeners and the connections of clients
 	refusing sync.Once
 	refused  error // set by refusing
+
+	startedBare time.Time // when a single node has started without topics, or zero
 }
 
 // A role is all that differs between a single node and a member of a cluster.

@@ -38,6 +38,7 @@ func (s *Server) singleRole() role {
 			{"responses", nil, s.awaitResponses},
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, nil},
+			{"topics", always(s.noteTopics), nil},
 			{"security", s.secureListeners, always(s.closeLogins)},
 			{"mirror", s.beginMirror, nil},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},

@@ -9,7 +9,7 @@ import (
 	"oncelog/protocol"
 )
 
-// newFor is how long after its formatting a directory counts as the result of a lost disk.
+// newFor is how long a node may have had topics, and still count as the result of a lost disk.
 const newFor = time.Hour
 
 // A Single is the state of a node that runs alone.
@@ -17,15 +17,14 @@ type Single struct {
 	ClusterID string
 	Secured   bool          // it has an authorizer, or a listener with TLS or a login
 	Secrets   [][]byte      // it shares them with the cluster that it has become, if any
-	Age       time.Duration // since its directory was formatted
-	Topics    int
+	UsedFor   time.Duration // how long it has had topics; zero if it has none
 }
 
 // Why a node does not stop.
 var (
 	errUnproven = errors.New("this node has security, and the caller has not proved that it " +
 		"has grown from this node")
-	errEstablished = errors.New("this node has topics, and is more than an hour old")
+	errEstablished = errors.New("this node has had topics for more than an hour")
 )
 
 // objection returns why the node goes on after a call, or nil if it must stop. proven means that
@@ -35,7 +34,7 @@ func (s *Single) objection(c *Call, proven bool) error {
 	switch {
 	case s.Secured && !(proven && own):
 		return errUnproven
-	case own, s.Age.Abs() < newFor, s.Topics == 0:
+	case own, s.UsedFor < newFor:
 		return nil
 	}
 	// An operator may have given the names of an old cluster to a new broker.

@@ -24,13 +24,12 @@ func TestWhoObeys(t *testing.T) {
 		proven bool
 		want   error
 	}{
-		"a backup":        {Single{ClusterID: "a", Age: old, Topics: 1}, false, nil},
-		"a new directory": {Single{ClusterID: "b", Age: newFor - 1, Topics: 1}, false, nil},
-		"an unused one":   {Single{ClusterID: "b", Age: old}, false, nil},
-		"a successor":     {Single{ClusterID: "b", Age: newFor, Topics: 1}, false, errEstablished},
-		"a late clock":    {Single{ClusterID: "b", Age: -old, Topics: 1}, false, errEstablished},
+		"a backup":        {Single{ClusterID: "a", UsedFor: old}, false, nil},
+		"a new directory": {Single{ClusterID: "b", UsedFor: newFor - 1}, false, nil},
+		"an unused one":   {Single{ClusterID: "b"}, false, nil},
+		"a successor":     {Single{ClusterID: "b", UsedFor: newFor}, false, errEstablished},
 
-		"a secured backup": {Single{ClusterID: "a", Secured: true, Age: old, Topics: 1}, true, nil},
+		"a secured backup": {Single{ClusterID: "a", Secured: true, UsedFor: old}, true, nil},
 		"a stranger":       {Single{ClusterID: "a", Secured: true}, false, errUnproven},
 		"the same key":     {Single{ClusterID: "b", Secured: true}, true, errUnproven},
 	} {
@@ -148,7 +147,7 @@ func TestCallerAdaptsToWhatItFinds(t *testing.T) {
 			{nil, 80, Nothing},
 			{func(conn net.Conn) { io.Copy(io.Discard, conn) }, 4, Unknown},
 			{func(conn net.Conn) { AnswerAsMember(t.Context(), conn) }, 10, Member},
-			{answering(Single{ClusterID: "b\n", Age: newFor, Topics: 1}), 10, SingleRunning},
+			{answering(Single{ClusterID: "b\n", UsedFor: newFor}), 10, SingleRunning},
 			{nil, 80, Nothing},
 			{answering(Single{ClusterID: "a"}), 80, SingleStopped},
 			{nil, 80, SingleStopped},

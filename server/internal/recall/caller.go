@@ -15,11 +15,13 @@ import (
 	"oncelog/protocol"
 )
 
-// The time from the beginning of one call to the next. It is short while the port refuses
-// connections, because a node that starts there serves clients until it is called.
+// The time from the beginning of one call to the next. It is short while the port is closed,
+// because a node that starts there serves clients until it is called.
 const (
-	minInterval = 250 * time.Millisecond
+	minInterval = 100 * time.Millisecond
 	maxInterval = 2 * time.Second
+	// firstDelay precedes the first call, so that an election and a start need none.
+	firstDelay = 250 * time.Millisecond
 )
 
 // A Target is one address of a member's broker.
@@ -33,7 +35,7 @@ type Occupant int
 
 // The occupants.
 const (
-	Nothing       Occupant = iota // the dial fails, or no call has ended yet
+	Nothing       Occupant = iota // the dial fails, it hangs up, or no call has ended yet
 	Unknown                       // it accepts the connection, and gives no answer
 	Member                        // a node of this or another cluster
 	SingleStopped                 // a single node has obeyed, and nothing has listened since
@@ -116,9 +118,8 @@ func (c *Caller) Sightings() (all []Sighting) {
 	return all
 }
 
-// repeat waits before its first call too, so that an election and a start need none.
 func (c *Caller) repeat(ctx context.Context, l *line, t Target) {
-	interval := minInterval
+	interval := firstDelay
 	for began := time.Now(); ; {
 		select {
 		case <-time.After(interval - time.Since(began)):
@@ -131,7 +132,7 @@ func (c *Caller) repeat(ctx context.Context, l *line, t Target) {
 			return
 		}
 		interval = min(2*interval, maxInterval)
-		if found.Occupant == SingleStopped || errors.Is(err, syscall.ECONNREFUSED) {
+		if found.Occupant == SingleStopped || found.Occupant == Nothing && isClosed(err) {
 			interval = minInterval
 		}
 		changed := c.note(l, found)
@@ -139,6 +140,13 @@ func (c *Caller) repeat(ctx context.Context, l *line, t Target) {
 			c.report(found)
 		}
 	}
+}
+
+// isClosed reports whether err shows a closed port. A port forwarder accepts the connection even
+// then, and hangs up.
+func isClosed(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, io.EOF) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 func (c *Caller) report(found Sighting) {
@@ -181,10 +189,12 @@ func (c *Caller) exchange(conn io.ReadWriter, node int32) (_ Occupant, clusterID
 	if err == nil {
 		err = read(conn, &g)
 	}
-	if err != nil {
+	switch {
+	case isClosed(err):
+		return Nothing, "", err
+	case err != nil:
 		return Unknown, "", err
-	}
-	if g.Member {
+	case g.Member:
 		return Member, "", nil
 	}
 	call := Call{ClusterID: c.ClusterID(), NodeID: node}

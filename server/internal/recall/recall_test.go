@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -144,13 +145,14 @@ func TestCallerAdaptsToWhatItFinds(t *testing.T) {
 			dials int // in 20 seconds
 			found Occupant
 		}{
-			{nil, 80, Nothing},
+			{nil, 200, Nothing},
 			{func(conn net.Conn) { io.Copy(io.Discard, conn) }, 4, Unknown},
 			{func(conn net.Conn) { AnswerAsMember(t.Context(), conn) }, 10, Member},
 			{answering(Single{ClusterID: "b\n", UsedFor: newFor}), 10, SingleRunning},
-			{nil, 80, Nothing},
-			{answering(Single{ClusterID: "a"}), 80, SingleStopped},
-			{nil, 80, SingleStopped},
+			{nil, 200, Nothing},
+			{answering(Single{ClusterID: "a"}), 200, SingleStopped},
+			{nil, 200, SingleStopped},
+			{func(net.Conn) {}, 200, SingleStopped}, // a port forwarder
 		} {
 			p.set(step.serve)
 			time.Sleep(2 * callTimeout)
@@ -168,6 +170,16 @@ func TestCallerAdaptsToWhatItFinds(t *testing.T) {
 			t.Errorf("without targets: %d dials, and %v", dials, c.Sightings())
 		}
 	})
+}
+
+func TestHangUpCountsAsAClosedPort(t *testing.T) {
+	for _, cause := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
+		conn := script{nil, iotest.ErrReader(cause), io.Discard}
+		found, _, err := new(port).caller().exchange(conn, 1)
+		if found != Nothing || !isClosed(err) {
+			t.Errorf("%v: got %v and %v", cause, found, err)
+		}
+	}
 }
 
 func TestSilentCallerIsDropped(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 )
 
 // asidePrefix begins with a dot, so that a broker ignores the directory.
@@ -24,8 +25,9 @@ func asideName(fsys vfs.FS, home string) (string, error) {
 }
 
 // SetAside moves the contents of home and dirs into a directory inside each, because they may be
-// mount points. It returns those new directories. The refusal stays, and so does every entry that
-// leads to one of dirs or keep. All paths must be absolute.
+// mount points. It returns those new directories. The refusal stays, and so do the hidden
+// directories of other programs, and every entry that leads to one of dirs or keep. All paths must
+// be absolute.
 func SetAside(fsys vfs.FS, home string, dirs, keep []string) (asides []string, err error) {
 	name, err := asideName(fsys, home)
 	if err != nil {
@@ -43,7 +45,7 @@ func SetAside(fsys vfs.FS, home string, dirs, keep []string) (asides []string, e
 		}
 		var names []string
 		for _, e := range entries {
-			if !stays(filepath.Join(dir, e.Name()), keep) {
+			if !stays(filepath.Join(dir, e.Name()), keep) && !isForeign(fsys, dir, e) {
 				names = append(names, e.Name())
 			}
 		}
@@ -60,6 +62,15 @@ func stays(path string, keep []string) bool {
 	name := filepath.Base(path)
 	return name == "lost+found" || strings.HasPrefix(name, asidePrefix) ||
 		slices.ContainsFunc(keep, func(kept string) bool { return Contains(path, kept) })
+}
+
+// isForeign reports whether an entry of dir is a hidden directory that no broker has made. One of
+// the file system, such as .zfs, cannot be moved.
+func isForeign(fsys vfs.FS, dir string, e fs.DirEntry) bool {
+	name := e.Name()
+	own := name == logdir.TruncatedDir || strings.HasPrefix(name, ".import-") ||
+		strings.HasPrefix(name, ".restore-")
+	return e.IsDir() && !own && logdir.IsHiddenDir(fsys, dir, name)
 }
 
 // Contains reports whether path is dir or lies below it. It follows no links.

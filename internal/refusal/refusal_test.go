@@ -103,3 +103,24 @@ func TestInterruptedJoinStaysRefusedAndLosesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestHiddenDirectoriesOfOthersStay(t *testing.T) {
+	foreign := []string{".snapshots/1", ".zfs/snapshot/1", ".Trash-1000/1"}
+	own := []string{
+		".boot", ".t-0/partition.metadata", ".truncated/1", ".import-t-0/1", ".restore-t-0/1",
+	}
+	disk := vfs.NewMem()
+	for _, name := range slices.Concat(foreign, own) {
+		must(t, put(disk, "/d/"+name, name))
+	}
+	must(t, Write(disk, "/d", &Error{Reason: errors.New("r")}))
+	asides, err := SetAside(disk, "/d", nil, nil)
+	must(t, err)
+	for dir, names := range map[string][]string{"/d": foreign, asides[0]: own} {
+		for _, name := range names {
+			if _, err := disk.Stat(filepath.Join(dir, name)); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}

@@ -137,7 +137,7 @@ internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
-internal/refusal   -> internal/prose internal/vfs
+internal/refusal   -> internal/prose internal/vfs logdir
 internal/spelling  ->
 internal/sysmon    ->
 internal/testenv   ->

@@ -215,7 +215,7 @@ func (e *env) oldest(names ...string) time.Duration {
 
 // ranAlone returns the refusal of a single node that has taken the place of a member.
 func (e *env) ranAlone(cause error, clusterID string, id int32) error {
-	return &refusal.Error{ClusterID: clusterID, NodeID: id, Reason: fmt.Errorf(
+	return &refusal.Error{ClusterID: clusterID, NodeID: id, RanAlone: true, Reason: fmt.Errorf(
 		`%w, and must not run alone at the address of node %d of cluster %s: bring that node's `+
 			`disk back, or get a token with "oncelog invite" on another node (after "oncelog `+
 			`cluster recover", if the majority is gone) and run "oncelog join TOKEN --replace `+

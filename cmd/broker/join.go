@@ -15,6 +15,7 @@ import (
 	"oncelog/internal/enroll"
 	"oncelog/internal/prose"
 	"oncelog/security/setup"
+	"oncelog/server"
 )
 
 func joinCommand() command {
@@ -31,7 +32,8 @@ A directory with refused.txt need not be empty. Once the node is admitted, the
 old contents move to a directory .refused-TIME inside it. Nothing is deleted.
 
 TOKEN may also be a file that holds the token, or - for standard input. The
-setting join.token does the same as this command.
+setting join.token does the same as this command, but in a refused directory
+only if the node ran alone in the place of a member.
 
 Examples:
     PROGRAM join olj1-kq3v... --rack b
@@ -176,8 +178,9 @@ func (p *process) readToken(text string) (t enroll.Token, err error) {
 	return enroll.ParseToken(text)
 }
 
-// joinBySetting applies join.token to an empty or a refused node. The setting has no --replace, so
-// a node that ran alone in the place of a member replaces that member.
+// joinBySetting applies join.token to an empty node, and to one that ran alone in the place of a
+// member, which it replaces. Any other refused directory may have the cluster's only copy of some
+// data, so it waits for the operator.
 func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*setup.Node, error) {
 	token := n.Config.String("join.token")
 	refused := n.CheckRefused()
@@ -189,6 +192,9 @@ func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*set
 		token = t.Encode() // standard input can be read only once
 		o.NodeID = n.Displaced(&t)
 		o.Replace = o.NodeID >= 0
+		if !o.Replace && errors.Is(refused, server.ErrRefused) {
+			return nil, refused
+		}
 	}
 	member, joined, err := p.join(s, token, o)
 	if err != nil {

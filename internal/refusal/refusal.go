@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,7 +16,10 @@ import (
 // File is the name of a stored refusal.
 const File = "refused.txt"
 
-const maxFileBytes = 64 << 10
+const (
+	maxFileBytes = 64 << 10
+	ranAloneLine = "ran.alone=true"
+)
 
 // ErrRefused matches every [Error].
 var ErrRefused = errors.New("this node must not start from its directory")
@@ -23,9 +27,10 @@ var ErrRefused = errors.New("this node must not start from its directory")
 // An Error is a refusal.
 type Error struct {
 	Reason error // what has happened, and what to do
-	// Unless ClusterID is empty, the node has run alone in the place of this member.
+	// Unless ClusterID is empty, the node is in the place of this member.
 	ClusterID string
 	NodeID    int32
+	RanAlone  bool // it has served there as a single broker, so it has none of the member's data
 }
 
 func (e *Error) Error() string   { return e.Reason.Error() }
@@ -36,6 +41,9 @@ func Write(fsys vfs.FS, home string, e *Error) error {
 	text := prose.Text(strings.ReplaceAll(e.Error(), "\n", "; "), "") + "\n"
 	if e.ClusterID != "" {
 		text += prose.Sprintf("cluster.id=%s\nnode.id=%d\n", e.ClusterID, e.NodeID)
+	}
+	if e.RanAlone {
+		text += ranAloneLine + "\n"
 	}
 	if err := vfs.MakeDir(fsys, home); err != nil {
 		return err
@@ -53,12 +61,13 @@ func Read(fsys vfs.FS, home string) *Error {
 	reason, rest, _ := strings.Cut(string(data), "\n")
 	reason = cmp.Or(prose.Text(strings.TrimSpace(reason), ""), `run "oncelog join" here`)
 	e := &Error{Reason: fmt.Errorf("%s blocks the start: %s", name, reason)}
-	if words := strings.Fields(rest); len(words) == 2 {
+	if words := strings.Fields(rest); len(words) >= 2 {
 		cluster, named := strings.CutPrefix(words[0], "cluster.id=")
 		node, err := strconv.ParseUint(strings.TrimPrefix(words[1], "node.id="), 10, 31)
 		if named && err == nil {
 			e.ClusterID = cluster
 			e.NodeID = int32(node)
+			e.RanAlone = slices.Contains(words[2:], ranAloneLine)
 		}
 	}
 	return e

@@ -28,9 +28,9 @@ func put(fsys vfs.FS, name, text string) error {
 func TestRefusalSurvivesACrash(t *testing.T) {
 	disk := vfs.NewMem()
 	must(t, Check(disk, "/d"))
-	must(t, Write(disk, "/d", &Error{errors.New("two\nlines"), "c", 2}))
+	must(t, Write(disk, "/d", &Error{errors.New("two\nlines"), "c", 2, true}))
 	got := Read(disk.CrashClone(nil), "/d")
-	if !errors.Is(got, ErrRefused) || got.ClusterID != "c" || got.NodeID != 2 ||
+	if !errors.Is(got, ErrRefused) || got.ClusterID != "c" || got.NodeID != 2 || !got.RanAlone ||
 		got.Error() != "/d/refused.txt blocks the start: two; lines" {
 		t.Errorf("got %#v", got)
 	}

@@ -57,10 +57,10 @@ func (n *Node) hasMetadata() bool {
 	return n.exists(filepath.Join(n.home, "raft", "metadata.db"))
 }
 
-// Displaced returns the member of the token's cluster in whose place the node ran before it was
-// refused, or -1.
+// Displaced returns the member of the token's cluster in whose place the node ran alone before it
+// was refused, or -1.
 func (n *Node) Displaced(t *enroll.Token) int32 {
-	if r := refusal.Read(n.fsys, n.home); r != nil && r.ClusterID != "" && t.IsFor(r.ClusterID) {
+	if r := refusal.Read(n.fsys, n.home); r != nil && r.RanAlone && t.IsFor(r.ClusterID) {
 		return r.NodeID
 	}
 	return -1

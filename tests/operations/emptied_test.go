@@ -220,6 +220,7 @@ func TestFilesOfAMemberDoNotRunAlone(t *testing.T) {
 	must(t, os.RemoveAll(home))
 	flags := m.wantRefusal()
 	f.machines[0].start()
+	m.run("serve --set join.token="+f.invite(""), 1, "blocks the start")
 	m.rejoin(f, flags)
 	m.wantAside("orders-0")
 	f.awaitRest(2, 1, 2)

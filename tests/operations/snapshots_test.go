@@ -129,7 +129,10 @@ func TestCloneNeverTakesThePlaceOfItsOriginal(t *testing.T) {
 	original.start("serve")
 	f.awaitHealthy()
 
-	clone.start("join", f.invite(""))
+	// It may be the real disk, so only the operator sets it aside.
+	token := f.invite("")
+	clone.run("serve --set join.token="+token, 1, `^broker: \S+refused\.txt blocks the start`)
+	clone.start("join", token)
 	f.await("cluster", 0, "is healthy: 4 nodes")
 }
 

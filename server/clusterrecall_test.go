@@ -63,7 +63,12 @@ func TestEmptiedNodeStops(t *testing.T) {
 		c.kill(2)
 		time.Sleep(time.Minute)
 		c.runAlone(2, "create.topics=t:1:1")
-		c.wantRefusal(2, 300*time.Millisecond)
+		failure := c.wantRefusal(2, 300*time.Millisecond)
+		for _, want := range []string{"1 topic (t) in /data", "use another port"} {
+			if !strings.Contains(failure.Error(), want) {
+				t.Errorf("%v lacks %q", failure, want)
+			}
+		}
 		controller := c.controller()
 		c.wantSighting(controller, 2, recall.SingleStopped)
 		c.awaitDispute(4-controller, "node 2 has started alone at 127.0.0.2:9092")

@@ -219,7 +219,7 @@ func (e *env) ranAlone(cause error, clusterID string, id int32) error {
 		`%w, and must not run alone at the address of node %d of cluster %s: bring that node's `+
 			`disk back, or get a token with "oncelog invite" on another node (after "oncelog `+
 			`cluster recover", if the majority is gone) and run "oncelog join TOKEN --replace `+
-			`%[2]d" here; to run alone on purpose, stop that cluster or run "oncelog node remove `+
-			`%[2]d" in it, and delete %[4]s`,
+			`%[2]d" here; to run alone on purpose, use another port, stop that cluster or run `+
+			`"oncelog node remove %[2]d" in it, and then delete %[4]s`,
 		cause, id, prose.Sprintf("%.40s", clusterID), e.refusalFile())}
 }

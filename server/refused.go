@@ -55,12 +55,24 @@ func (e *env) storeRefusal(err error) error {
 	}
 	e.refusing.Do(func() {
 		e.turnAway()
+		if r.RanAlone {
+			r.Reason = e.withTopics(r.Reason)
+		}
 		e.refused = r
 		if err := refusal.Write(e.opts.FS, e.opts.Config.MetadataHome(), r); err != nil {
 			e.refused = fmt.Errorf("%w (the file cannot be written: %v)", r, err)
 		}
 	})
 	return e.refused
+}
+
+// withTopics adds the topics of a node that ran alone to the reason for its refusal.
+func (e *env) withTopics(reason error) error {
+	topics := refusal.DescribeTopics(e.opts.FS, e.opts.Config.LogDirs())
+	if topics == "" {
+		return reason
+	}
+	return fmt.Errorf("%w; %s, which a join sets aside", reason, topics)
 }
 
 // closeToClients ends the service without waiting for Stop.

@@ -79,6 +79,10 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 			printLine(p.stderr, "The old contents are now in %s. Delete that when you no longer "+
 				"need them.", strings.Join(n.SetAside, " and "))
 		}
+		if joined && n.OwnTopics != "" {
+			printLine(p.stderr, `While this node ran alone, %s. To read them, run "%s dump `+
+				`--print-data-log" on the .log files.`, n.OwnTopics, p.name)
+		}
 		if joined {
 			with := map[bool]string{true: "certificate and "}[n.Policy != nil]
 			printLine(p.stderr, `Joined cluster %s as node %d, with its %ssettings. From now on, `+
@@ -203,6 +207,9 @@ func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*set
 	if member.SetAside != nil {
 		log.Warn("the old contents of the directory are set aside; delete them when you no "+
 			"longer need them", "oldData", strings.Join(member.SetAside, ","))
+	}
+	if member.OwnTopics != "" {
+		log.Warn("this node has run alone", "topics", member.OwnTopics)
 	}
 	n, err = s.load(nil)
 	if joined && err == nil {

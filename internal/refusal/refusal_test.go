@@ -124,3 +124,20 @@ func TestHiddenDirectoriesOfOthersStay(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPartitionsCountAsTopics(t *testing.T) {
+	disk := vfs.NewMem()
+	for _, name := range []string{
+		"/d/t-0/log", "/d/t-1/log", "/d/.u-0/partition.metadata", "/e/raft/db", "/e/file-1",
+		"/e/__cluster_metadata-0/log", "/e/.refused-20260101-120000/v-0/log", "/e/w-0.1-delete/log",
+	} {
+		must(t, put(disk, name, ""))
+	}
+	got := DescribeTopics(disk, []string{"/d", "/e", "/missing"})
+	if !strings.HasSuffix(got, " to 2 topics (.u, t) in /d") {
+		t.Error(got)
+	}
+	if got := DescribeTopics(disk, []string{"/e"}); got != "" {
+		t.Error(got)
+	}
+}

@@ -147,7 +147,8 @@ func (n *Node) Joined(t *enroll.Token) (bool, error) {
 // Join makes an empty or a refused node a member, and returns it as such. It changes no file unless
 // the cluster has admitted it. The commit point is the member file, or the end of the refusal.
 func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
-	if !n.refused() {
+	refused := refusal.Read(n.fsys, n.home)
+	if refused == nil {
 		return n.join(ctx, &o, n.removePolicy)
 	}
 	empty, err := n.asEmpty(&o)
@@ -163,6 +164,9 @@ func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 		return nil, err
 	}
 	member.SetAside = asides
+	if refused.RanAlone {
+		member.OwnTopics = refusal.DescribeTopics(n.fsys, asides)
+	}
 	return member, refusal.Lift(n.fsys, n.home)
 }
 

@@ -50,6 +50,8 @@ type Node struct {
 	Member *Member // nil unless "invite" or "join" has set the node up
 	// SetAside has the directories into which Join has moved the contents of a refused node.
 	SetAside []string
+	// OwnTopics describes the topics in them if the node ran alone, and is otherwise empty.
+	OwnTopics string
 
 	options       config.LoadOptions
 	open          *config.Broker // without the policy

@@ -25,11 +25,13 @@ func (m *machine) wantRefusal() string {
 }
 
 // rejoin follows the advice of a refusal, once the cluster has noticed that the node is gone.
-func (m *machine) rejoin(f *fleet, flags string) {
+func (m *machine) rejoin(f *fleet, flags string) (output string) {
 	m.t.Helper()
 	f.await("cluster", 1, `Node \d is fenced`)
-	m.run("join "+f.invite("")+" --no-start "+flags, 0, `old contents are now in .*\.refused-`)
+	join := "join " + f.invite("") + " --no-start " + flags
+	output = m.run(join, 0, `old contents are now in .*\.refused-`)
 	m.start()
+	return output
 }
 
 // wantAside checks that a join has kept a file of the machine's directory.
@@ -170,7 +172,10 @@ func TestFirstNodeIsPutBackFromBeforeInvite(t *testing.T) {
 			must(t, os.WriteFile(first.file, []byte(settings), 0o600))
 
 			f.operator = f.machines[1].operator
-			first.rejoin(f, flags+certificate)
+			out := first.rejoin(f, flags+certificate)
+			if !strings.Contains(out, "orders) in "+filepath.Join(first.data, ".refused-")) {
+				t.Errorf("join does not say where the topic is:\n%s", out)
+			}
 			first.wantAside("orders-0")
 			f.awaitRest(3, 3, 3)
 			f.awaitHealthy()

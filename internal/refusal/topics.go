@@ -1,0 +1,44 @@
+package refusal
+
+import (
+	"slices"
+	"strings"
+
+	"oncelog/internal/prose"
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
+)
+
+// DescribeTopics says which topics a node that ran alone has in dirs, because the cluster lacks
+// what clients have written to them. It returns "" if there are none.
+func DescribeTopics(fsys vfs.FS, dirs []string) string {
+	var topics, places []string
+	for _, dir := range dirs {
+		found := topicsIn(fsys, dir)
+		if found != nil {
+			topics = append(topics, found...)
+			places = append(places, dir)
+		}
+	}
+	if topics == nil {
+		return ""
+	}
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	return prose.Sprintf("clients may have written records that the cluster lacks to %s (%s) in %s",
+		prose.Count(len(topics), "topic"), prose.Abridge(topics), strings.Join(places, " and "))
+}
+
+// topicsIn returns the topic of each partition in dir.
+func topicsIn(fsys vfs.FS, dir string) (topics []string) {
+	entries, _ := fsys.ReadDir(dir) // the refusal matters more than this detail
+	for _, e := range entries {
+		name := e.Name()
+		topic, _, suffix, ok := logdir.ParseDirName(name)
+		if ok && suffix == "" && e.IsDir() && !logdir.IsOtherDir(name) &&
+			!logdir.IsHiddenDir(fsys, dir, name) {
+			topics = append(topics, topic)
+		}
+	}
+	return topics
+}

@@ -46,7 +46,7 @@ func (m *manager) checkAbsent(ctx context.Context, im *Image, cfg *config.Broker
 			found[i] = before[id]
 		default:
 			q := m.c.member
-			addresses := addressesOf(im.Broker(id), q.Address(id), q.BrokerAddress(id))
+			addresses := addressesOf(im, id, q.Address(id), q.BrokerAddress(id))
 			knocking.Go(func() { found[i] = absence{m.c.knock(ctx, addresses), time.Now()} })
 		}
 	}
@@ -113,7 +113,7 @@ func (c *Controller) knock(ctx context.Context, addresses []string) knock {
 // checkVacant implements quorum.Options.CheckVacant.
 func (c *Controller) checkVacant(ctx context.Context, old quorum.Node, successor []string) error {
 	im := c.Image()
-	addresses := addressesOf(im.Broker(old.ID), old.Address)
+	addresses := addressesOf(im, old.ID, old.Address)
 	taken := func(address string) bool { return slices.Contains(successor, address) }
 	if im.retired(old) || slices.ContainsFunc(addresses, taken) {
 		return nil

@@ -36,22 +36,49 @@ type knock struct {
 	evidence string
 }
 
-// addressesOf returns the addresses of a node's listeners that are known. Some arguments may be
-// empty or nil.
-func addressesOf(b *Broker, known ...string) (all []string) {
-	if b != nil {
+// addressesOf returns the known addresses at which only the node would answer. controller is the
+// address of its controller listener, and seen are earlier ones of its broker. Any may be empty.
+func addressesOf(im *Image, id int32, controller string, seen ...string) (all []string) {
+	known := slices.Clone(seen)
+	var shared []string // as of a load balancer
+	for _, b := range im.Brokers() {
 		for _, e := range b.Endpoints {
-			if e.Host != "" {
+			switch {
+			case e.Host == "":
+			case b.ID == id:
 				known = append(known, e.address())
+			default:
+				shared = append(shared, e.address())
 			}
 		}
 	}
+	if controller != "" {
+		all = append(all, controller)
+	}
 	for _, address := range known {
-		if address != "" && !slices.Contains(all, address) {
+		if address != "" && !slices.Contains(shared, address) && !slices.Contains(all, address) {
 			all = append(all, address)
 		}
 	}
-	return all
+	// The other nodes dial the controller's address, so it counts even if it is a loopback one.
+	callable := append(Callable(all), controller)
+	return slices.DeleteFunc(all, func(a string) bool { return !slices.Contains(callable, a) })
+}
+
+// Callable returns those of a node's addresses at which another node can call it. A loopback
+// address beside others is for the clients on that node's machine, and would lead to an unrelated
+// process on this one.
+func Callable(addresses []string) []string {
+	remote := slices.DeleteFunc(slices.Clone(addresses), isLoopback)
+	if len(remote) == 0 {
+		return slices.Clone(addresses)
+	}
+	return remote
+}
+
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address) // a malformed address has no host
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
 // knockAt opens a connection to each address, and closes it.
@@ -67,7 +94,7 @@ func knockAt(
 	}
 	probing.Wait()
 	if len(knocks) == 0 {
-		return knock{silent, "it has no known address"}
+		return knock{silent, "it has no known address of its own"}
 	}
 	var result knock
 	for _, k := range knocks {

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -101,24 +100,15 @@ func (m *member) recallTargets() (targets []recall.Target) {
 	return targets
 }
 
-// brokerAddresses returns where another node can call a broker. A loopback address beside others is
-// for the clients on that broker's machine, and would lead to an unrelated process on this one.
+// brokerAddresses returns where another node can call a broker.
 func brokerAddresses(endpoints []cluster.Endpoint) []string {
-	var remote, loopback []string
+	var addresses []string
 	for _, e := range endpoints {
-		address := net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))
-		switch {
-		case e.Host == "" || e.Port == 0:
-		case strings.EqualFold(e.Host, "localhost") || net.ParseIP(e.Host).IsLoopback():
-			loopback = append(loopback, address)
-		default:
-			remote = append(remote, address)
+		if e.Host != "" && e.Port != 0 {
+			addresses = append(addresses, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
 		}
 	}
-	if remote == nil {
-		return loopback
-	}
-	return remote
+	return cluster.Callable(addresses)
 }
 
 // singleBrokers returns the single brokers that this node has found at the addresses of members.

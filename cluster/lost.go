@@ -23,11 +23,10 @@ type absence struct {
 	at time.Time
 }
 
-// isLost reports whether a node that has stayed away may lose its replicas or its vote. A name that
-// does not resolve is no obstacle, because that is how a deleted container looks.
+// isLost reports whether a node that has stayed away may lose its replicas or its vote.
 func (m *manager) isLost(id int32) bool {
 	a, ok := (*m.absences.Load())[id]
-	return ok && a.presence != answering
+	return ok && a.provesLoss()
 }
 
 // checkAbsent looks at the nodes that have stayed away.
@@ -57,7 +56,7 @@ func (m *manager) checkAbsent(ctx context.Context, im *Image, cfg *config.Broker
 	absences := map[int32]absence{}
 	for i, id := range ids {
 		absences[id] = found[i]
-		if found[i].presence != answering && !m.isLost(id) {
+		if found[i].provesLoss() && !m.isLost(id) {
 			m.c.options.Logger.Warn("a node counts as lost", slog.Int("node", int(id)),
 				slog.String("reason", found[i].evidence))
 		}
@@ -93,10 +92,14 @@ func (m *manager) absenceWaits() (waits []report.Wait) {
 	for _, id := range slices.Sorted(maps.Keys(absences)) {
 		w := report.Wait{Node: id}
 		w.Text = fmt.Sprintf("Node %d counts as lost, because %s.", id, absences[id].evidence)
-		if absences[id].presence == answering {
+		if !absences[id].provesLoss() {
 			w.Text = fmt.Sprintf("Node %d stays away, but does not count as lost, because %s.", id,
 				absences[id].evidence)
 			w.Remedy = fmt.Sprintf(`Repair it or stop it, or run "oncelog node remove %d".`, id)
+		}
+		if absences[id].presence == unchecked {
+			w.Remedy = fmt.Sprintf(`Repair the controller's network or name service, or run `+
+				`"oncelog node remove %d".`, id)
 		}
 		waits = append(waits, w)
 	}

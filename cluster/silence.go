@@ -26,7 +26,8 @@ type presence int
 
 const (
 	silent    presence = iota // each address has refused the connection, or nothing has answered
-	unchecked                 // a name does not resolve, or this machine has no route
+	nameless                  // a name does not exist
+	unchecked                 // a lookup has failed, or this machine has no route
 	answering                 // something accepts connections
 )
 
@@ -35,6 +36,10 @@ type knock struct {
 	presence presence
 	evidence string
 }
+
+// provesLoss reports whether the node may be replaced without an operator. A name that does not
+// exist is no obstacle, because that is how a deleted container looks.
+func (k knock) provesLoss() bool { return k.presence == silent || k.presence == nameless }
 
 // addressesOf returns the known addresses at which only the node would answer. controller is the
 // address of its controller listener, and seen are earlier ones of its broker. Any may be empty.
@@ -112,12 +117,15 @@ func knockAt(
 
 // knockOf interprets the result of one connection.
 func knockOf(address string, err error) knock {
-	_, lookup := errors.AsType[*net.DNSError](err)
+	dns, lookup := errors.AsType[*net.DNSError](err)
 	switch {
 	case err == nil:
 		return knock{answering, address + " accepts connections"}
+	case lookup && dns.IsNotFound:
+		return knock{nameless, "the name of " + address + " does not resolve"}
 	case lookup:
-		return knock{unchecked, "the name of " + address + " does not resolve"}
+		return knock{unchecked, fmt.Sprintf("the name of %s cannot be looked up (%s)", address,
+			prose.Visible(dns.Err))}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return knock{silent, address + " refuses connections"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded),

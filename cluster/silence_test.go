@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"context"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -28,6 +31,32 @@ func TestOnlyOwnAddressesAreKnockedAt(t *testing.T) {
 		got := strings.Join(addressesOf(im, 1, row.controller, row.seen), " ")
 		if got != row.want {
 			t.Errorf("%+v: got %q", row, got)
+		}
+	}
+}
+
+// The node has one address that refuses connections, and another that fails in the given way.
+func TestFailureOfThisMachineHoldsARemoval(t *testing.T) {
+	for _, row := range []struct {
+		err  error
+		lost bool
+		text string
+	}{
+		{&net.DNSError{IsNotFound: true}, true, "does not resolve"},
+		{syscall.EHOSTUNREACH, true, "nothing answers"},
+		{&net.DNSError{Err: "timeout", UnwrapErr: context.DeadlineExceeded}, false, "(timeout)"},
+		{&net.DNSError{Err: "server misbehaving"}, false, "looked up (server misbehaving)"},
+		{syscall.ENETUNREACH, false, "cannot be tried"},
+	} {
+		results := map[string]error{"a:1": syscall.ECONNREFUSED, "b:1": row.err}
+		probe := func(_ context.Context, address string) error { return results[address] }
+		m := new(manager)
+		k := knockAt(t.Context(), probe, []string{"a:1", "b:1"})
+		m.absences.Store(&map[int32]absence{1: {knock: k}})
+		w := m.absenceWaits()[0]
+		if m.isLost(1) != row.lost || strings.Contains(w.Text, "counts as lost") != row.lost ||
+			(w.Remedy == "") != row.lost || !strings.Contains(w.Text, row.text) {
+			t.Errorf("%v: lost is %t, with %+v", row.err, m.isLost(1), w)
 		}
 	}
 }

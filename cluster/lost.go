@@ -45,7 +45,8 @@ func (m *manager) checkAbsent(ctx context.Context, im *Image, cfg *config.Broker
 			found[i] = before[id]
 		default:
 			q := m.c.member
-			addresses := addressesOf(im, id, q.Address(id), q.BrokerAddress(id))
+			controller := unlessTaken(q.Nodes(), id, q.Address(id))
+			addresses := addressesOf(im, id, controller, q.BrokerAddress(id))
 			knocking.Go(func() { found[i] = absence{m.c.knock(ctx, addresses), time.Now()} })
 		}
 	}

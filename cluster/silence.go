@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"oncelog/cluster/quorum"
 	"oncelog/internal/prose"
 )
 
@@ -68,6 +69,16 @@ func addressesOf(im *Image, id int32, controller string, seen ...string) (all []
 	// The other nodes dial the controller's address, so it counts even if it is a loopback one.
 	callable := append(Callable(all), controller)
 	return slices.DeleteFunc(all, func(a string) bool { return !slices.Contains(callable, a) })
+}
+
+// unlessTaken returns a node's controller address, or "" if another node has joined at it.
+func unlessTaken(nodes []quorum.Node, id int32, address string) string {
+	for _, n := range nodes {
+		if n.ID != id && n.Address == address {
+			return ""
+		}
+	}
+	return address
 }
 
 // Callable returns those of a node's addresses at which another node can call it. A loopback

@@ -37,7 +37,8 @@ func askOthers(ctx context.Context, s *quorum.Stopped, im *Image, o *Options) []
 					return
 				}
 			}
-			addresses := addressesOf(im, w.ID, w.Address, s.BrokerAddress(w.ID))
+			controller := unlessTaken(s.Nodes, w.ID, w.Address)
+			addresses := addressesOf(im, w.ID, controller, s.BrokerAddress(w.ID))
 			w.knock = knockAt(ctx, o.Membership.Probe, addresses)
 			// A node without a controller listener can only show that it runs.
 			if w.Address == "" && w.knock.presence != answering {

@@ -144,6 +144,19 @@ func TestVoterThatAnswersStaysAVoter(t *testing.T) {
 	})
 }
 
+// The emptied machine of a voter joins with another id.
+func TestSuccessorAtTheSameAddressKeepsNoVoterAlive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, append(managed, dynamicQuorum...)...)
+		c.add(4, "broker,controller")
+		c.start(4)
+		c.kill(3)
+		c.add(3, "broker,controller", "node.id=5")
+		c.start(3)
+		c.awaitWait("Node 3 counts as lost, because it has no known address of its own")
+	})
+}
+
 func TestNewDiskWaitsWhileItsPredecessorAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, dynamicQuorum...)

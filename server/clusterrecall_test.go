@@ -292,3 +292,18 @@ func TestLoopbackIsCalledOnlyWithoutOtherAddresses(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// Lost disks are the usual reason for a recovery.
+func TestEmptiedNodeStopsAfterItWasGivenUp(t *testing.T) {
+	forQuorums(t, func(t *testing.T, settings []string) {
+		c := startCluster(t, settings...)
+		time.Sleep(2 * time.Second) // The nodes store what they have seen.
+		c.crash(1, 2, 3)
+		_, err := c.recoverOn(1)
+		wantError(t, "the recovery", err, nil)
+		c.start(1)
+		time.Sleep(time.Minute)
+		c.runAlone(2)
+		c.wantRefusal(2, 1100*time.Millisecond)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"net"
 	"path/filepath"
@@ -97,6 +98,10 @@ func (m *member) recallTargets() (targets []recall.Target) {
 			targets = append(targets, recall.Target{NodeID: n.ID, Address: address})
 		}
 	}
+	givenUp := q.GivenUpBrokers()
+	for _, id := range slices.Sorted(maps.Keys(givenUp)) {
+		targets = append(targets, recall.Target{NodeID: id, Address: givenUp[id], GivenUp: true})
+	}
 	return targets
 }
 
@@ -115,10 +120,12 @@ func brokerAddresses(endpoints []cluster.Endpoint) []string {
 func (e *env) singleBrokers() (found []quorum.Dispute) {
 	for _, s := range e.caller.Sightings() {
 		d := quorum.Dispute{Node: s.NodeID, Address: s.Address}
-		switch s.Occupant {
-		case recall.SingleStopped:
+		switch {
+		case s.GivenUp: // no command would end the report, so the log line must do
+			continue
+		case s.Occupant == recall.SingleStopped:
 			d.Kind = quorum.Emptied
-		case recall.SingleRunning:
+		case s.Occupant == recall.SingleRunning:
 			d.Kind = quorum.Alone
 		default:
 			continue

@@ -28,6 +28,8 @@ const (
 type Target struct {
 	NodeID  int32
 	Address string
+	// GivenUp marks a former member. It is called for weeks, and so only at maxInterval/2.
+	GivenUp bool
 }
 
 // An Occupant is what a call finds at an address.
@@ -134,6 +136,9 @@ func (c *Caller) repeat(ctx context.Context, l *line, t Target) {
 		interval = min(2*interval, maxInterval)
 		if found.Occupant == SingleStopped || found.Occupant == Nothing && isClosed(err) {
 			interval = minInterval
+		}
+		if t.GivenUp {
+			interval = max(interval, maxInterval/2)
 		}
 		changed := c.note(l, found)
 		if changed {

@@ -137,7 +137,7 @@ func TestCallerAdaptsToWhatItFinds(t *testing.T) {
 		p := new(port)
 		c := p.caller()
 		defer c.Close()
-		target := Target{2, "host:9092"}
+		target := Target{NodeID: 2, Address: "host:9092"}
 		c.Set([]Target{target, target})
 		time.Sleep(time.Millisecond) // the steps end between two calls
 		for _, step := range []struct {

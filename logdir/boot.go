@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
@@ -44,49 +46,92 @@ type bootMarker struct {
 	Pending     string `json:"pending,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
 	Lost        bool   `json:"lost,omitempty"`
+	// Stopped is the epoch in the shutdown marker, from a clean shutdown until the next start.
+	Stopped *int64 `json:"stopped,omitempty"`
 }
 
 // ErrOutdatedMarker means that a boot marker could be neither written nor removed. If the broker
 // registered with that directory, the next start would take the directory for an old copy.
-var ErrOutdatedMarker = errors.New("cannot update " + BootFile)
+var ErrOutdatedMarker = errors.New("cannot update " + RegistrationFile)
 
 // WriteIntegrity durably writes the boot marker. The file is overwritten in place, which works on a
 // full disk. After an error it is removed.
 func WriteIntegrity(fsys vfs.FS, dir string, i Integrity) error {
-	name := filepath.Join(dir, BootFile)
+	return i.marker().write(fsys, dir)
+}
+
+func (i Integrity) marker() bootMarker {
 	m := bootMarker{BrokerEpoch: cmp.Or(i.Last.Epoch, i.Epoch), Lost: i.Lost}
 	if !i.Pending.IsZero() {
 		m.Pending = i.Pending.String()
 	} else if !i.Last.Incarnation.IsZero() {
 		m.Incarnation = i.Last.Incarnation.String()
 	}
-	data, _ := json.Marshal(m)
-	f, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
+	return m
+}
+
+func (m bootMarker) write(fsys vfs.FS, dir string) error {
+	name := filepath.Join(dir, RegistrationFile)
+	earlier := filepath.Join(dir, BootFile)
+	// Unlike a new file, a rename needs no space, and leaves one marker at every instant.
+	err := fsys.Rename(earlier, name)
 	if err == nil {
-		_, err = f.WriteAt(fmt.Appendf(nil, "%-127s\n", data), 0)
-		err = errors.Join(err, f.Sync(), f.Close())
+		err = fsys.SyncDir(dir)
+	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = m.overwrite(fsys, name)
 	}
 	if err != nil {
-		if errors.Join(fsys.RemoveAll(name), fsys.SyncDir(dir)) != nil {
+		if errors.Join(fsys.RemoveAll(name), fsys.RemoveAll(earlier), fsys.SyncDir(dir)) != nil {
 			return fmt.Errorf("%w: %w", ErrOutdatedMarker, err)
 		}
 		return err
 	}
-	if i.Lost {
+	if m.Lost {
 		return fsys.SyncDir(dir)
 	}
 	return nil
 }
 
-// ReadIntegrity reads the boot marker. clean and cleanEpoch are the results of TakeShutdownMarker.
+func (m bootMarker) overwrite(fsys vfs.FS, name string) error {
+	f, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	data, _ := json.Marshal(m)
+	_, err = f.WriteAt(fmt.Appendf(nil, "%-127s\n", data), 0)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// readBootMarker returns the marker and the name of its file, or "" if there is none. An unreadable
+// marker is zero. A BootFile comes first, because it shows that an earlier release has run last.
+func readBootMarker(fsys vfs.FS, dir string) (m bootMarker, file string) {
+	for _, file := range []string{BootFile, RegistrationFile} {
+		data, err := vfs.ReadFile(fsys, filepath.Join(dir, file), maxMetadataBytes)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil || json.Unmarshal(data, &m) != nil {
+			return bootMarker{}, file
+		}
+		return m, file
+	}
+	return bootMarker{}, ""
+}
+
+// HasBootMarker reports whether a cluster member has used the directory.
+func HasBootMarker(fsys vfs.FS, dir string) bool {
+	return slices.ContainsFunc([]string{BootFile, RegistrationFile}, func(file string) bool {
+		_, err := fsys.Stat(filepath.Join(dir, file))
+		return err == nil
+	})
+}
+
+// ReadIntegrity reads the boot marker. clean and cleanEpoch are the results of TakeMemberShutdown.
 // Only a clean shutdown shows that no write is lost: a snapshot of a running node looks like a
 // kill.
 func ReadIntegrity(fsys vfs.FS, dir string, clean bool, cleanEpoch int64) Integrity {
-	var m bootMarker
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, BootFile), maxMetadataBytes)
-	if err != nil || json.Unmarshal(data, &m) != nil {
-		m = bootMarker{}
-	}
+	m, _ := readBootMarker(fsys, dir)
 	i := Integrity{Epoch: -1, Lost: m.Lost, Last: Registration{Epoch: max(m.BrokerEpoch, 0)}}
 	if id, err := protocol.ParseUUID(cmp.Or(m.Pending, m.Incarnation)); err == nil {
 		i.Last.Incarnation = id

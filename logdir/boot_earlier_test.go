@@ -45,3 +45,24 @@ func TestBootMarkersOfAnEarlierRelease(t *testing.T) {
 		}
 	}
 }
+
+// An earlier release has registered at epoch 17, and left the marker from before the downgrade.
+func TestUpgradeNeverUncoversAnOutdatedMarker(t *testing.T) {
+	disk := vfs.NewMem()
+	must(t, WriteBootMarker(disk, ".", 5))
+	must(t, vfs.WriteFileAtomic(disk, BootFile, []byte(`{"brokerEpoch":17}`)))
+	var crashed []*vfs.Mem
+	fsys := vfs.Inject(disk, func(vfs.Op) error {
+		crashed = append(crashed, disk.Clone(), disk.CrashClone(nil))
+		return nil
+	})
+	must(t, WriteBootMarker(fsys, ".", 42))
+	for step, disk := range crashed {
+		if got := ReadBootMarker(disk, "."); got != 17 && got != 42 {
+			t.Errorf("epoch %d after step %d", got, step)
+		}
+	}
+	if got := ReadBootMarker(disk.CrashClone(nil), "."); got != 42 {
+		t.Errorf("epoch %d after the upgrade", got)
+	}
+}

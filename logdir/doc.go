@@ -6,6 +6,7 @@
 //	.lock                              held by the process that uses the directory
 //	meta.properties                    cluster, node and directory ID
 //	.kafka_cleanshutdown               present only after a clean shutdown
+//	registration-checkpoint            the boot marker of a cluster member
 //	recovery-point-offset-checkpoint   offset checkpoints, one line per partition
 //	log-start-offset-checkpoint
 //	replication-offset-checkpoint
@@ -14,7 +15,7 @@
 //	    partition.metadata             topic ID
 //	    leader-epoch-checkpoint        first offset of each leader epoch
 //
-// All of them have Kafka's formats; see docs/formats.md. Checkpoints are text:
+// All but the boot marker have Kafka's formats; see docs/formats.md. Checkpoints are text:
 //
 //	0
 //	<number of lines that follow>
@@ -29,7 +30,8 @@
 // # Invariants
 //
 //   - All log directories of a node have the same cluster ID and node ID.
-//   - The content of a file changes by rename, so a reader sees the old or the new version.
+//   - The content of a file changes by rename, so a reader sees the old or the new version. Only
+//     the boot marker is overwritten in place.
 //   - Every read has a size limit.
 //
 // # Source files

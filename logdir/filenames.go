@@ -18,7 +18,7 @@ const (
 	LogStartFile        = "log-start-offset-checkpoint"
 	CleanerFile         = "cleaner-offset-checkpoint"
 	ManifestFile        = "segments-checkpoint" // ours; Kafka ignores it
-	BootFile            = ".boot"               // ours; see WriteIntegrity
+	BootFile            = ".boot"               // the boot marker up to v0.5.0
 	SecureDir           = "secure"              // ours; Kafka refuses to start beside it
 	TruncatedDir        = ".truncated"          // ours; see TruncatedName
 	probeFile           = ".probe"              // ours; see Probe
@@ -26,6 +26,10 @@ const (
 	KafkaMetadataDir    = "__cluster_metadata-0" // Kafka's metadata log
 	remoteIndexCacheDir = "remote-log-index-cache"
 )
+
+// RegistrationFile is the boot marker; see WriteIntegrity. Its name has no leading dot, so that a
+// shell's * copies and removes it together with the logs.
+const RegistrationFile = "registration-checkpoint"
 
 // The files of a partition directory that package log does not manage.
 const (

@@ -216,8 +216,8 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 // markLost durably records evidence of lost records.
 func (s *LogDir) markLost() {
 	s.lossOnce.Do(func() {
-		last := cmp.Or(s.lastRegistration.Load(), &s.integrity.Load().Last)
-		s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: true, Last: *last})
+		last := cmp.Or(s.marked.Load(), s.integrity.Load()).Last
+		s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: true, Last: last})
 		_ = s.markBoot(*s.integrity.Load())
 	})
 }
@@ -227,7 +227,7 @@ func (s *LogDir) markBoot(i logdir.Integrity) error {
 	if !s.brokerConfig().Clustered() {
 		return nil
 	}
-	s.lastRegistration.Store(&i.Last)
+	s.marked.Store(&i)
 	err := logdir.WriteIntegrity(s.env.fsys, s.dir, i)
 	if err != nil {
 		s.env.logger.Warn("cannot write the boot marker", "dir", s.dir, "err", err)

@@ -93,11 +93,11 @@ type LogDir struct {
 	integrity     atomic.Pointer[logdir.Integrity] // as found by the start
 	leftovers     leftovers
 	copies        rescued
-	// lastRegistration is that of the boot marker, or nil until the marker has been written.
-	lastRegistration atomic.Pointer[logdir.Registration]
-	lossOnce         sync.Once                        // see markLost
-	clean            bool                             // the last shutdown was clean
-	manifests        map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
+	// marked is what the boot marker holds, or nil until the marker has been written.
+	marked    atomic.Pointer[logdir.Integrity]
+	lossOnce  sync.Once                        // see markLost
+	clean     bool                             // the last shutdown was clean
+	manifests map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
 
 	changeMu sync.Mutex // serializes creation and deletion; acquired before mu
 	mu       struct {
@@ -344,6 +344,9 @@ func (s *LogDir) markClean() error {
 	epoch := s.integrity.Load().Epoch
 	if s.brokerEpoch != nil && s.brokerEpoch() > 0 {
 		epoch = s.brokerEpoch()
+	}
+	if marked := s.marked.Load(); marked != nil {
+		return logdir.WriteMemberShutdown(s.env.fsys, s.dir, epoch, *marked)
 	}
 	return logdir.WriteShutdownMarker(s.env.fsys, s.dir, epoch)
 }

@@ -120,7 +120,11 @@ func (s *LogDir) load(o Options, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	s.previousEpoch, s.clean, err = logdir.TakeShutdownMarker(s.env.fsys, s.dir)
+	takeShutdown := logdir.TakeShutdownMarker
+	if s.brokerConfig().Clustered() {
+		takeShutdown = logdir.TakeMemberShutdown
+	}
+	s.previousEpoch, s.clean, err = takeShutdown(s.env.fsys, s.dir)
 	if err != nil {
 		return err
 	}

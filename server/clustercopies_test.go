@@ -126,6 +126,37 @@ func TestSnapshotDoesNotLeadAfterACrash(t *testing.T) {
 	}
 }
 
+// A restore with a shell's * leaves the dot files of a later, clean stop beside the old logs.
+func TestLaterDotFilesDoNotVouchForASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.createTopic("t", allReplicas[:1], "min.insync.replicas=1")
+		snapshot := c.copyDisks(3)
+		c.mustWrite("t", 3)
+		c.crash(1, 2)
+		c.stop(3)
+		stopped := c.nodes[3].fs
+		entries, err := stopped.ReadDir("/data")
+		wantError(t, "listing", err, nil)
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), ".") && !e.IsDir() {
+				name := "/data/" + e.Name()
+				data, err := vfs.ReadFile(stopped, name, 1<<10)
+				wantError(t, "reading", err, nil)
+				wantError(t, "writing", vfs.WriteFileAtomic(snapshot.fs, name, data), nil)
+			}
+		}
+		_, err = snapshot.fs.Stat("/data/" + logdir.CleanShutdownFile)
+		wantError(t, "the shutdown marker", err, nil)
+		c.putBack(3, snapshot)
+		c.start(1, 2, 3)
+		c.awaitFullISR("t")
+		for id := range c.nodes {
+			equal(t, fmt.Sprint("node ", id), c.history(id, 0), "rrr")
+		}
+	})
+}
+
 // crash kills nodes at the same instant, on machines that keep running.
 func (c *testCluster) crash(ids ...int32) {
 	synctest.Wait()
@@ -170,7 +201,7 @@ func TestOldCopyWithTheOnlyReplicaRefusesToStart(t *testing.T) {
 
 				c.stop(3)
 				c.putBack(3, old)
-				wantError(t, "accepting", old.fs.Remove("/data/"+logdir.BootFile), nil)
+				wantError(t, "accepting", old.fs.Remove("/data/"+logdir.RegistrationFile), nil)
 				c.start(3)
 				c.awaitFullISR("t")
 				equal(t, "the old copy", c.history(3, 0), "r")

@@ -78,14 +78,15 @@ func TestKillDuringARegistrationMakesNoOldCopy(t *testing.T) {
 		c.stop(2)
 		n := c.nodes[2]
 		old := c.image().Broker(2).Epoch
-		var unanswered *vfs.Mem
+		var beforeWrite *vfs.Mem
 		n.inject = func(op vfs.Op) error {
-			if op.Kind == vfs.OpWrite && strings.HasSuffix(op.Name, logdir.BootFile) {
-				unanswered = n.fs.Clone() // the last write records the new epoch
+			if op.Kind == vfs.OpWrite && strings.HasSuffix(op.Name, logdir.RegistrationFile) {
+				beforeWrite = n.fs.Clone()
 			}
 			return nil
 		}
 		c.start(2)
+		unanswered := beforeWrite // the last write of a start records the new epoch
 		c.killProcesses(2)
 		if got := logdir.ReadBootMarker(unanswered, "/data"); got != old {
 			t.Fatalf("the boot marker has epoch %d, want %d", got, old)

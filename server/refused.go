@@ -88,8 +88,7 @@ func (f *frontend) closeToClients() {
 func (s *storage) checkNeverMember(context.Context) error {
 	cfg := s.opts.Config
 	for _, dir := range cfg.LogDirs() {
-		_, err := s.opts.FS.Stat(filepath.Join(dir, logdir.BootFile))
-		if err != nil || s.dirs.customStores {
+		if !logdir.HasBootMarker(s.opts.FS, dir) || s.dirs.customStores {
 			continue
 		}
 		if has, err := cluster.HasMetadata(MetadataDir(cfg)); has || err != nil {

@@ -111,7 +111,7 @@ func checkOldCopies(im *cluster.Image, r cluster.Registration, old []partition.P
 	for _, p := range old {
 		r.LogDirs = append(r.LogDirs, p.ID)
 		paths = append(paths, p.Path)
-		markers = append(markers, filepath.Join(p.Path, logdir.BootFile))
+		markers = append(markers, filepath.Join(p.Path, logdir.RegistrationFile))
 	}
 	if err := im.CheckOldCopy(r); err != nil {
 		return fmt.Errorf("%s is an old copy, and %w: start the node with its newer disk, or "+

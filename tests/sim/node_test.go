@@ -23,7 +23,7 @@ import (
 
 const (
 	dataDir     = "/simulated" // some checks look for it on the real disk, where it must not exist
-	bootFile    = ".boot"
+	bootFile    = "registration-checkpoint"
 	stopTimeout = 10 * time.Second
 )
 

@@ -127,6 +127,23 @@ func HasBootMarker(fsys vfs.FS, dir string) bool {
 	})
 }
 
+// OldCopyAccepted reports whether the directory has an AcceptOldCopyFile.
+func OldCopyAccepted(fsys vfs.FS, dir string) bool {
+	_, err := fsys.Stat(filepath.Join(dir, AcceptOldCopyFile))
+	return err == nil
+}
+
+// EndAcceptance durably removes the AcceptOldCopyFile, if there is one.
+func EndAcceptance(fsys vfs.FS, dir string) error {
+	if !OldCopyAccepted(fsys, dir) {
+		return nil
+	}
+	if err := fsys.Remove(filepath.Join(dir, AcceptOldCopyFile)); err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
 // ReadIntegrity reads the boot marker. clean and cleanEpoch are the results of TakeMemberShutdown.
 // Only a clean shutdown shows that no write is lost: a snapshot of a running node looks like a
 // kill.

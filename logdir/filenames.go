@@ -31,6 +31,10 @@ const (
 // shell's * copies and removes it together with the logs.
 const RegistrationFile = "registration-checkpoint"
 
+// AcceptOldCopyFile is created by an operator who lets the broker go on with an old copy of the
+// directory. The next registration removes it.
+const AcceptOldCopyFile = "accept-old-copy"
+
 // The files of a partition directory that package log does not manage.
 const (
 	MetadataFile     = "partition.metadata"

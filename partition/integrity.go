@@ -38,14 +38,29 @@ type Past struct {
 	Path string
 	ID   [16]byte
 	Last logdir.Registration
+	// Accepted is set if the operator wants to go on with the directory even if it is an old copy.
+	Accepted bool
 }
 
 // Pasts returns the Past of each online directory.
 func (d *LogDirs) Pasts() (pasts []Past) {
 	for s := range d.usable() {
-		pasts = append(pasts, Past{s.dir, s.DirectoryID(), s.integrity.Load().Last})
+		pasts = append(pasts, Past{
+			Path: s.dir, ID: s.DirectoryID(), Last: s.integrity.Load().Last,
+			Accepted: logdir.OldCopyAccepted(s.env.fsys, s.dir),
+		})
 	}
 	return pasts
+}
+
+// EndAcceptance withdraws the operator's consent to old copies, so that it covers no later one.
+func (d *LogDirs) EndAcceptance() {
+	for s := range d.usable() {
+		if err := logdir.EndAcceptance(s.env.fsys, s.dir); err != nil {
+			s.env.logger.Warn("cannot remove the consent to an old copy: delete the file",
+				"dir", s.dir, "file", logdir.AcceptOldCopyFile, "err", err)
+		}
+	}
 }
 
 // Registered records the broker epoch of this process.

@@ -193,7 +193,8 @@ func TestOldCopyWithTheOnlyReplicaRefusesToStart(t *testing.T) {
 				c.putBack(3, old)
 				for range 2 {
 					expectRefusal(t, c.launch(3), "/data is an old copy, and node 3 had the only "+
-						"complete copy of t-0: start the node with its newer disk, or delete")
+						"complete copy of t-0: start the node with its newer disk, or create "+
+						"the empty file /data/accept-old-copy")
 				}
 				c.putBack(3, newer)
 				c.start(3)
@@ -201,13 +202,45 @@ func TestOldCopyWithTheOnlyReplicaRefusesToStart(t *testing.T) {
 
 				c.stop(3)
 				c.putBack(3, old)
-				wantError(t, "accepting", old.fs.Remove("/data/"+logdir.RegistrationFile), nil)
+				c.acceptOldCopy(3)
 				c.start(3)
 				c.awaitFullISR("t")
 				equal(t, "the old copy", c.history(3, 0), "r")
 			})
 		})
 	}
+}
+
+func (c *testCluster) acceptOldCopy(id int32) {
+	err := vfs.WriteFileAtomic(c.nodes[id].fs, "/data/"+logdir.AcceptOldCopyFile, nil)
+	wantError(c.t, "accepting", err, nil)
+}
+
+// The copy lacks the dot files or the boot marker. The consent to it does not cover the next one.
+func TestEachOldCopyNeedsConsent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.createTopic("t", [][]int32{{3}})
+		c.mustWrite("t", 1)
+		for _, missing := range []string{logdir.CleanShutdownFile, logdir.RegistrationFile} {
+			c.stop(3)
+			old := c.copyDisks(3)
+			wantError(t, "removing", old.fs.Remove("/data/"+missing), nil)
+			c.start(3)
+			c.awaitFullISR("t")
+			c.mustWrite("t", 1)
+			settle()
+			c.stop(3)
+			c.putBack(3, old)
+			for range 2 {
+				expectRefusal(t, c.launch(3), "/data is an old copy")
+			}
+			c.acceptOldCopy(3)
+			c.start(3)
+			c.awaitFullISR("t")
+			equal(t, "the copy without "+missing, c.history(3, 0), "r")
+		}
+	})
 }
 
 func TestOldCopyCatchesUp(t *testing.T) {

@@ -72,6 +72,7 @@ func (m *member) register(
 		Registered: func(epoch int64) {
 			last.Epoch = epoch
 			replicas.SetIntegrity(logdir.Integrity{Epoch: epoch, Last: last})
+			replicas.EndAcceptance()
 		},
 		Pending: found.Pending,
 		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
@@ -85,38 +86,40 @@ func (m *member) register(
 }
 
 // oldCopies returns the directories that the broker b has changed since they were copied. b may be
-// nil. wentBack is the quorum's evidence against the whole node. A directory without a boot marker
-// is never among them, which is how an operator accepts an old copy.
+// nil. wentBack is the quorum's evidence against the whole node, and needs no boot marker.
 func oldCopies(b *cluster.Broker, pasts []partition.Past, wentBack bool) (old []partition.Past) {
 	if b == nil {
 		return nil
 	}
 	latest := logdir.Registration{Epoch: b.Epoch, Incarnation: b.Incarnation}
 	for _, p := range pasts {
-		if slices.Contains(b.LogDirs, p.ID) &&
-			(p.Last.Precedes(latest) || wentBack && p.Last.Epoch > 0) {
+		if slices.Contains(b.LogDirs, p.ID) && (wentBack || p.Last.Precedes(latest)) {
 			old = append(old, p)
 		}
 	}
 	return old
 }
 
-// checkOldCopies returns an error unless a broker can catch up with its old directories.
+// checkOldCopies returns an error unless a broker can catch up with those of its old directories
+// that the operator has not accepted.
 func checkOldCopies(im *cluster.Image, r cluster.Registration, old []partition.Past) error {
-	if len(old) == 0 {
-		return nil
-	}
-	var paths, markers []string
+	var paths, consents []string
 	r.LogDirs = nil
 	for _, p := range old {
+		if p.Accepted {
+			continue
+		}
 		r.LogDirs = append(r.LogDirs, p.ID)
 		paths = append(paths, p.Path)
-		markers = append(markers, filepath.Join(p.Path, logdir.RegistrationFile))
+		consents = append(consents, filepath.Join(p.Path, logdir.AcceptOldCopyFile))
+	}
+	if len(paths) == 0 {
+		return nil
 	}
 	if err := im.CheckOldCopy(r); err != nil {
 		return fmt.Errorf("%s is an old copy, and %w: start the node with its newer disk, or "+
-			"delete %s to go on with this copy",
-			strings.Join(paths, " and "), err, strings.Join(markers, " and "))
+			"create the empty file %s to go on with this copy",
+			strings.Join(paths, " and "), err, strings.Join(consents, " and "))
 	}
 	return nil
 }

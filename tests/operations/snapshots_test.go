@@ -115,6 +115,31 @@ func TestSnapshotIsPutBackAfterACrash(t *testing.T) {
 	f.run("cluster elect", 0, "No partition waits")
 }
 
+// The shell's * skips dot files, so those of the last stop stay beside the old logs.
+func TestOldCopyWithoutDotFilesNeedsConsent(t *testing.T) {
+	takeTurn(t)
+	f := startFleet(t, 3)
+	f.run("topic create orders -p 3 -r 1 balancer.min.replication.factor=1", 0)
+	f.awaitHealthy()
+	m := f.machines[2]
+	old := snapshot(t, m)
+	m.broker.stop()
+	m.start("serve")
+	f.awaitHealthy()
+	m.broker.stop()
+	const restore = `rm -rf "$1"/* && cp -a "$2"/* "$1"`
+	must(t, exec.Command("sh", "-c", restore, "sh", m.data, old[0]).Run())
+	m.run("serve", 1, `is an old copy.*create the empty file \S+/accept-old-copy`)
+
+	consent := filepath.Join(m.data, "accept-old-copy")
+	must(t, os.WriteFile(consent, nil, 0o644))
+	m.start("serve")
+	f.awaitHealthy()
+	if _, err := os.Stat(consent); !os.IsNotExist(err) {
+		t.Errorf("the consent outlasts the registration: %v", err)
+	}
+}
+
 func TestCloneNeverTakesThePlaceOfItsOriginal(t *testing.T) {
 	takeTurn(t)
 	f := startFleet(t, 3)

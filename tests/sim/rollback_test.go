@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
 	"oncelog/protocol"
 )
 
@@ -81,7 +83,11 @@ func (m *nemesis) restoreVoter(old *remains) {
 	}
 
 	m.trace.notef("fault: the disks of the only voter are put back")
-	old.disk.Remove(path.Join(dataDir, bootFile)) // its partitions have no other replica
+	// Its partitions have no other replica.
+	consent := path.Join(dataDir, logdir.AcceptOldCopyFile)
+	if err := vfs.WriteFileAtomic(old.disk, consent, nil); err != nil {
+		m.failf("accepting the old copy: %v", err)
+	}
 	voter.wentBack.Store(true)
 	voter.process.Load().end(ending{putBack: old, downtime: m.downFor(upTo(m.rng, time.Second))})
 	sleep(m.ctx, 6*time.Second)

@@ -66,9 +66,25 @@ func (m *Member) callOriginal() {
 		return m.opts.DialAddress(ctx, n.Address)
 	}
 	_, s, _ := m.open(m.ctx, hello{To: n.ID, Probe: true}, dial) // a probe leaves no connection
-	if s.Directory == m.self.Directory && s.Incarnation != m.incarnation &&
-		s.Applied.Index >= m.memory.applied().Index {
+	if own := m.status(); own.isCloneOf(&s) {
 		m.noteExpulsion(ErrClone)
+	}
+}
+
+// isCloneOf reports whether s, which has moved, must yield to the process at its old address.
+func (s *status) isCloneOf(other *status) bool {
+	return s.Directory == other.Directory && s.Incarnation != other.Incarnation &&
+		s.Applied.Index <= other.Applied.Index
+}
+
+// noteProbe reports a caller that is about to stop. own is this node's status.
+func (m *Member) noteProbe(h *hello, own *status) {
+	known, _ := m.config().node(h.From.NodeID)
+	switch {
+	case h.From.isCloneOf(own):
+		m.noteDispute(Cloned, &h.From)
+	case h.Outdated && known.directory == h.From.Directory:
+		m.noteDispute(Outdated, &h.From)
 	}
 }
 

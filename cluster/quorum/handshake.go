@@ -267,11 +267,8 @@ func (m *Member) answer(h *hello, denied error) status {
 		removed.GivenUp = own.GivenUp
 		return removed
 	}
-	if known, _ := m.config().node(h.From.NodeID); h.Outdated &&
-		known.directory == h.From.Directory {
-		m.noteDispute(Outdated, &h.From)
-	}
 	if h.Probe {
+		m.noteProbe(h, &own)
 		own.End = m.position()
 		own.Lacks = m.lacks(h.From.Applied)
 		own.Refusal = "a probe ends here"

@@ -182,39 +182,6 @@ func (im *Image) CheckLogDirs(brokerID int32, dirs [][16]byte) error {
 	return nil
 }
 
-// CheckOldCopy returns why a registered broker must not register with r, whose LogDirs are an old
-// copy. No other replica could supply what they lack, or the copy is about to take the place of an
-// original that may only be stopped.
-func (im *Image) CheckOldCopy(r Registration) error {
-	var names []string
-	old := Broker{LogDirs: r.LogDirs}
-	for t := range im.Topics() {
-		for i, p := range t.Partitions {
-			holders := union(union(p.ISR, p.ELR), p.LastKnownELR)
-			if len(holders) == 0 {
-				holders = p.Replicas
-			}
-			if slices.Equal(holders, []int32{r.BrokerID}) && old.canUse(p.Directory(r.BrokerID)) {
-				names = append(names, fmt.Sprintf("%s-%d", t.Name, i))
-			}
-		}
-	}
-	if len(names) > 0 {
-		return fmt.Errorf("node %d had the only complete copy of %s", r.BrokerID,
-			prose.Abridge(names))
-	}
-	known := im.Broker(r.BrokerID).Endpoints
-	moved := !slices.ContainsFunc(known, func(e Endpoint) bool {
-		return slices.ContainsFunc(r.Endpoints,
-			func(own Endpoint) bool { return own.Host == e.Host && own.Port == e.Port })
-	})
-	if moved && len(known) > 0 {
-		return fmt.Errorf("node %d has last run at %s", r.BrokerID,
-			prose.Visible(known[0].address()))
-	}
-	return nil
-}
-
 func (e Endpoint) address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
 // lastCopies returns the partitions of which no other broker is known to have a complete copy.

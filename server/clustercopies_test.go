@@ -334,17 +334,45 @@ func TestCloneThatStartsFirstLeavesThePlaceToItsOriginal(t *testing.T) {
 	})
 }
 
+// After a crash, a disk that has moved looks like a snapshot of a node that may return.
 func TestNodeMovesToAnotherAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, dynamicQuorum...)
-		c.createTopic("t", [][]int32{{3}})
-		c.mustWrite("t", 1)
-		c.crash(3)
-		c.addClone(3)
-		c.start(cloneID)
-		wantError(t, "a write", c.writeAt(cloneID, "t", 0), nil)
-		equal(t, "records", c.history(cloneID, 0), "rr")
-	})
+	for name, move := range map[string]struct {
+		replicas []int32
+		unclean  bool
+		crashes  bool
+		asks     bool
+	}{
+		"clean stop":        {replicas: []int32{3}},
+		"replicated":        {replicas: []int32{3, 1}, crashes: true},
+		"unclean elections": {replicas: []int32{3}, unclean: true, crashes: true},
+		"only copy":         {replicas: []int32{3}, crashes: true, asks: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := startCluster(t, dynamicQuorum...)
+				c.createTopic("t", [][]int32{move.replicas},
+					fmt.Sprint("unclean.leader.election.enable=", move.unclean))
+				c.mustWrite("t", 1)
+				settle()
+				if move.crashes {
+					c.crash(3)
+				} else {
+					c.stop(3)
+				}
+				c.addClone(3)
+				if move.asks {
+					expectRefusal(t, c.launch(cloneID), "/data may be an old copy, and node 3 has "+
+						"last run at 127.0.0.3:9092, has not stopped cleanly, and had the only")
+					c.awaitDispute(1, "node 3 was started at 127.0.0.9:9092 from what may be an")
+					c.acceptOldCopy(cloneID)
+				}
+				c.start(cloneID)
+				c.awaitFullISR("t")
+				equal(t, "records", c.history(cloneID, 0), "r")
+				equal(t, "disputes", fmt.Sprint(c.nodes[1].controller.Disputes()), "[]")
+			})
+		})
+	}
 }
 
 // Producers start between the copy and the rollback, and others afterwards.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/internal/loglevel"
 	"oncelog/logdir"
 	"oncelog/membership"
@@ -37,7 +38,8 @@ func (m *member) register(
 	}
 	wentBack := q.WentBack()
 	old := oldCopies(im.Broker(m.NodeID), replicas.Pasts(), wentBack)
-	if err := checkOldCopies(im, r, old); err != nil {
+	if err := m.checkCopies(im, r, replicas, old); err != nil {
+		q.ReportOutdated(ctx)
 		return err
 	}
 	found := replicas.Integrity()
@@ -100,12 +102,33 @@ func oldCopies(b *cluster.Broker, pasts []partition.Past, wentBack bool) (old []
 	return old
 }
 
-// checkOldCopies returns an error unless a broker can catch up with those of its old directories
-// that the operator has not accepted.
-func checkOldCopies(im *cluster.Image, r cluster.Registration, old []partition.Past) error {
+// checkCopies returns an error unless the broker may go on with its directories. old are those that
+// are known to be old copies.
+func (m *member) checkCopies(
+	im *cluster.Image, r cluster.Registration, replicas *partition.LogDirs, old []partition.Past,
+) error {
+	err := checkUnaccepted(r, old, "is an old copy", im.CheckOldCopy)
+	b := im.Broker(m.NodeID)
+	found := replicas.Integrity()
+	anyPort := func(l config.Listener) bool { return l.Port == 0 } // it moves with each start
+	if err != nil || b == nil || found.Epoch > 0 || !found.Pending.IsZero() ||
+		slices.ContainsFunc(m.Config().Listeners(), anyPort) {
+		return err
+	}
+	known := slices.DeleteFunc(replicas.Pasts(),
+		func(p partition.Past) bool { return !slices.Contains(b.LogDirs, p.ID) })
+	return checkUnaccepted(r, known, "may be an old copy",
+		func(r cluster.Registration) error { return im.CheckMoveAfterCrash(r, m.Config()) })
+}
+
+// checkUnaccepted calls check with those directories that the operator has not accepted, if any.
+func checkUnaccepted(
+	r cluster.Registration, dirs []partition.Past, verdict string,
+	check func(cluster.Registration) error,
+) error {
 	var paths, consents []string
 	r.LogDirs = nil
-	for _, p := range old {
+	for _, p := range dirs {
 		if p.Accepted {
 			continue
 		}
@@ -116,10 +139,10 @@ func checkOldCopies(im *cluster.Image, r cluster.Registration, old []partition.P
 	if len(paths) == 0 {
 		return nil
 	}
-	if err := im.CheckOldCopy(r); err != nil {
-		return fmt.Errorf("%s is an old copy, and %w: start the node with its newer disk, or "+
-			"create the empty file %s to go on with this copy",
-			strings.Join(paths, " and "), err, strings.Join(consents, " and "))
+	if err := check(r); err != nil {
+		return fmt.Errorf("%s %s, and %w: start the node with its newer disk, or create the "+
+			"empty file %s to go on with this copy",
+			strings.Join(paths, " and "), verdict, err, strings.Join(consents, " and "))
 	}
 	return nil
 }

@@ -233,3 +233,27 @@ func TestAllNodesAreRestoredFromSnapshots(t *testing.T) {
 		})
 	}
 }
+
+// The node without a snapshot was in sync, so every partition waits for it.
+func TestClusterIsRestoredWithoutOneSnapshot(t *testing.T) {
+	takeTurn(t)
+	f := startFleet(t, 3)
+	f.fill()
+	copies := snapshot(t, f.machines[:2]...)
+	f.write("given up")
+	for _, m := range f.machines {
+		m.broker.stop()
+	}
+	emptied := f.machines[2]
+	must(t, os.RemoveAll(emptied.data))
+	for i, m := range f.machines[:2] {
+		m.putBack(copies[i])
+	}
+	startAll(f.machines[:2]...)
+	f.await("cluster", 1, "it waits for node 3", "oncelog cluster elect")
+	f.await("cluster elect --yes", 0, "Elected the longest running log")
+	emptied.start("join", f.invite(""), "--replace", "3")
+	f.awaitHealthy()
+	f.write("new")
+	f.run("consume orders", 0, "^paid\nnew\n")
+}

@@ -107,7 +107,7 @@ func TestTwoOfThreeDisksAreLost(t *testing.T) {
 	f.grow(3, "")
 	f.awaitRest(3, 3, 3*loadPartitions)
 	progress("three nodes again")
-	lost.run("serve", 0, "has been removed from its cluster")
+	lost.run("serve", 0, `has given this node up; its files are kept`)
 	load.Finish(t)
 }
 

@@ -55,6 +55,7 @@ func (s *sim) combineChanges() {
 	if grows { // these need nodes that stay, and a majority that survives one fault
 		s.on["lasting"] = false
 		s.on["replace"] = false
+		s.on["emptied"] = false
 		s.on["cordon"] = false
 		for _, a := range faultScripts() {
 			s.on[a.name] = false
@@ -74,7 +75,7 @@ func (s *sim) combineChanges() {
 		s.on["flush"] = true
 		for _, name := range []string{
 			"replace", "short-log", "removed-replica", "last-leader-damaged", "copied-leader",
-			"compacted-tail",
+			"compacted-tail", "emptied",
 		} {
 			s.on[name] = false
 		}

@@ -73,6 +73,21 @@ func TestMemberShutdownNeedsBothMarkers(t *testing.T) {
 }
 
 // A node that has crashed and not registered since stops with the epoch -1.
+// The backup is of a release without a visible boot marker, so both markers survive it.
+func TestBackupThatIsCopiedOverACleanStopIsNotClean(t *testing.T) {
+	for _, restored := range []bool{false, true} {
+		disk := vfs.NewMem()
+		must(t, vfs.WriteFileAtomic(disk, RecoveryPointFile, []byte("0\n1\nt 0 9\n")))
+		must(t, WriteMemberShutdown(disk, ".", 7, Integrity{Epoch: 7}))
+		if restored {
+			must(t, vfs.WriteFileAtomic(disk, RecoveryPointFile, []byte("0\n1\nt 0 3\n")))
+		}
+		if _, clean, err := TakeMemberShutdown(disk, "."); clean == restored || err != nil {
+			t.Errorf("restored: %t, clean: %t, %v", restored, clean, err)
+		}
+	}
+}
+
 func TestMemberShutdownKeepsTheBootMarker(t *testing.T) {
 	id := protocol.NewUUID()
 	want := Integrity{Epoch: -1, Pending: id, Lost: true, Last: Registration{math.MaxInt64, id}}

@@ -3,6 +3,7 @@ package logdir
 import (
 	"encoding/json"
 	"errors"
+	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 
@@ -14,6 +15,8 @@ type shutdownMarker struct {
 	BrokerEpoch int64 `json:"brokerEpoch"`
 	// Paired is set if the boot marker has recorded the shutdown too. Kafka ignores the key.
 	Paired bool `json:"paired,omitempty"`
+	// Sum goes with Paired, and ties the marker to the logs; see checkpointSum.
+	Sum uint32 `json:"sum,omitempty"`
 }
 
 // WriteShutdownMarker durably records a clean shutdown at the given broker epoch.
@@ -29,7 +32,15 @@ func WriteMemberShutdown(fsys vfs.FS, dir string, brokerEpoch int64, i Integrity
 	if err := boot.write(fsys, dir); err != nil {
 		return err
 	}
-	return shutdownMarker{BrokerEpoch: brokerEpoch, Paired: true}.write(fsys, dir)
+	m := shutdownMarker{BrokerEpoch: brokerEpoch, Paired: true, Sum: checkpointSum(fsys, dir)}
+	return m.write(fsys, dir)
+}
+
+// checkpointSum returns the CRC-32 of the recovery points, which are the log ends after a clean
+// shutdown. A backup that is copied over the directory changes it, even if it has no boot marker.
+func checkpointSum(fsys vfs.FS, dir string) uint32 {
+	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, RecoveryPointFile), MaxCheckpointBytes)
+	return crc32.ChecksumIEEE(data) // an unreadable file counts as empty
 }
 
 func (m shutdownMarker) write(fsys vfs.FS, dir string) error {
@@ -51,7 +62,8 @@ func TakeMemberShutdown(fsys vfs.FS, dir string) (brokerEpoch int64, clean bool,
 	boot, file := readBootMarker(fsys, dir)
 	// Kafka, a single node and earlier releases write only the shutdown marker.
 	alone := !m.Paired && file != RegistrationFile
-	agreed := boot.Stopped != nil && *boot.Stopped == m.BrokerEpoch
+	agreed := boot.Stopped != nil && *boot.Stopped == m.BrokerEpoch &&
+		m.Sum == checkpointSum(fsys, dir)
 	if !alone && !agreed {
 		return -1, false, err
 	}

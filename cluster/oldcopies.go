@@ -64,16 +64,13 @@ func (im *Image) onlyCopies(r Registration, chosen func(*Topic) bool) (names []s
 	return names
 }
 
-// movedFrom returns a printable address of a registered broker if r has none of its addresses.
-// Otherwise it returns "".
+// movedFrom returns a printable address of a registered broker if r has none of its own addresses.
+// Otherwise it returns "". A clone would keep one on loopback, or that of a load balancer.
 func (im *Image) movedFrom(r Registration) string {
-	known := im.Broker(r.BrokerID).Endpoints
-	kept := slices.ContainsFunc(known, func(e Endpoint) bool {
-		return slices.ContainsFunc(r.Endpoints,
-			func(own Endpoint) bool { return own.Host == e.Host && own.Port == e.Port })
-	})
-	if kept || len(known) == 0 {
+	known := addressesOf(im, r.BrokerID, "")
+	kept := func(e Endpoint) bool { return slices.Contains(known, e.address()) }
+	if len(known) == 0 || slices.ContainsFunc(r.Endpoints, kept) {
 		return ""
 	}
-	return prose.Visible(known[0].address())
+	return prose.Visible(known[0])
 }

@@ -35,6 +35,18 @@ func TestOnlyOwnAddressesAreKnockedAt(t *testing.T) {
 	}
 }
 
+func TestCloneHasMovedDespiteAddressesThatAllNodesHave(t *testing.T) {
+	at := func(host string) []Endpoint {
+		return []Endpoint{{Host: "localhost"}, {Host: "lb"}, {Host: host}}
+	}
+	im := &Image{brokers: []*Broker{{ID: 1, Endpoints: at("a")}, {ID: 2, Endpoints: at("b")}}}
+	for host, want := range map[string]string{"a": "", "clone": "a:0"} {
+		if got := im.movedFrom(Registration{BrokerID: 1, Endpoints: at(host)}); got != want {
+			t.Errorf("at %s: %q, want %q", host, got, want)
+		}
+	}
+}
+
 // The node has one address that refuses connections, and another that fails in the given way.
 func TestFailureOfThisMachineHoldsARemoval(t *testing.T) {
 	for _, row := range []struct {

@@ -400,3 +400,19 @@ func TestRollbackIssuesNoProducerIDAgain(t *testing.T) {
 		run()
 	})
 }
+
+func TestRefusedCloneLeavesItsOriginalInnocent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		c.createTopic("t", [][]int32{{3}})
+		c.mustWrite("t", 1)
+		settle()
+		c.addClone(3)
+		c.mustWrite("t", 1)
+		c.crash(3)
+		settle()
+		expectRefusal(t, c.launch(cloneID), "may be an old copy")
+		c.start(3)
+		equal(t, "records", c.history(3, 0), "rr")
+	})
+}

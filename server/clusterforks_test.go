@@ -222,3 +222,18 @@ func TestRecoveryAfterAForkMixesNoLogs(t *testing.T) {
 		})
 	}
 }
+
+func TestVoterThatHasGoneBackAwaitsNoFormerVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		snapshot := c.copyDisks(1)
+		c.removeVoter(1, 3)
+		c.awaitVoters(1, 2)
+		c.createTopic("t", [][]int32{{1, 2}})
+		time.Sleep(3 * time.Second)
+		c.crash(1, 2, 3)
+		c.putBack(1, snapshot)
+		c.start(1, 2)
+		c.awaitFullISR("t")
+	})
+}

@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"oncelog/protocol"
 )
 
 // Raft assumes that a disk keeps what it has synced. A voter that is put back from a copy breaks
@@ -100,8 +103,22 @@ func (m *Member) awaitedVoter() int32 {
 	if !m.WentBack() {
 		return -1
 	}
-	for _, id := range m.config().voters {
-		if !m.Peer(id).Reachable {
+	// Its own configuration may be as old as its disk.
+	newest := &status{Applied: m.memory.applied(), Members: map[int32]protocol.UUID{}}
+	for _, n := range m.config().nodes {
+		if n.Voter {
+			newest.Members[n.ID] = n.directory
+		}
+	}
+	statuses := m.statuses()
+	for _, id := range slices.Sorted(maps.Keys(statuses)) {
+		if s := statuses[id]; s.Applied.Index > newest.Applied.Index && len(s.Members) > 0 {
+			newest = s
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(newest.Members)) {
+		s := statuses[id]
+		if id != m.self.NodeID && (s == nil || s.Directory != newest.Members[id]) {
 			return id
 		}
 	}

@@ -123,13 +123,14 @@ func (me *memory) closeGap(g *gap) {
 	})
 }
 
-// noteSighting ignores a node that has gone back. It may be a clone, and its original would seem
-// old beside it.
+// noteSighting ignores a process that has gone back, or has yet to check its logs. It may be a
+// clone that has caught up, and its original would seem old beside it.
 func (me *memory) noteSighting(s *status) {
 	me.update(func(r *remembered) bool {
 		was := r.Seen[s.NodeID]
 		is := sighting{s.Directory, s.Incarnation, s.Applied.Index, s.Address, s.BrokerAddress}
-		if s.WentBack || is == was || is.Directory == was.Directory && is.Index < was.Index ||
+		outranked := is.Directory == was.Directory && (s.Checking || is.Index < was.Index)
+		if s.WentBack || outranked || is == was ||
 			!validAddress(is.Address) || !validAddress(is.Broker) {
 			return false
 		}
@@ -216,8 +217,10 @@ func (m *Member) checkSighting(s *sighting) error {
 // The answer is complete once this node has heard from the leader.
 func (m *Member) WentBack() bool { return m.memory.get().WentBack }
 
-// ClearWentBack ends WentBack. The caller has stored the fact elsewhere.
+// ClearWentBack ends WentBack. The caller has checked the logs, and stored the result elsewhere.
 func (m *Member) ClearWentBack() {
+	defer m.notify()
+	m.checked.Store(true)
 	m.wentBack.Store(true)
 	m.memory.update(func(r *remembered) bool {
 		was := r.WentBack

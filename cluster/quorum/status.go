@@ -37,6 +37,8 @@ type status struct {
 	WentBack bool      `json:"wentBack,omitempty"`
 	GivenUp  []givenUp `json:"givenUp,omitempty"`
 	Disputes []Dispute `json:"disputes,omitempty"`
+	// Checking means that its broker may yet find its logs to be an old copy.
+	Checking bool `json:"checking,omitempty"`
 	// These describe the other end of a handshake.
 	Seen  *sighting `json:"seen,omitempty"`
 	Lacks bool      `json:"lacks,omitempty"` // the entry that it has applied
@@ -67,6 +69,7 @@ func (m *Member) status() status {
 		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
 		BrokerAddress: o.BrokerAddress, Applied: r.Applied, Gap: r.Gap, WentBack: r.WentBack,
 		Passed: m.passed.Load(), GivenUp: r.GivenUp, Disputes: m.ownDisputes(),
+		Checking: !o.ControllerOnly && !m.checked.Load(),
 	}
 	s.Origin = *m.origin.Load()
 	m.mu.Lock()

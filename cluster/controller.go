@@ -49,6 +49,8 @@ type Options struct {
 	Membership quorum.Membership
 	// Lost names nodes that Recover gives up even if their addresses are not silent.
 	Lost []int32
+	// Origin is for Recover too.
+	Origin Origin
 }
 
 // Stores holds raft's log, its term and vote, and its snapshots.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oncelog/cluster/quorum"
+	"oncelog/internal/prose"
 )
 
 // Lost entries may have handed out epochs, which are in the logs of the survivors and in clients. A
@@ -36,6 +37,8 @@ type Recovery struct {
 	Reasons []Silence `json:"silentNodes"`
 	// Overruled are the survivors with another history, whose changes of the metadata are lost.
 	Overruled []int32 `json:"overruledNodes"`
+	// Drill means that Lost has all other nodes, and that none of them is asked or told.
+	Drill bool `json:"drill"`
 }
 
 // A Silence is the evidence that a node does not run.
@@ -73,12 +76,7 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 		return errors.New("this node has no controller listener: run this on a controller, or " +
 			"give this node that role first")
 	}
-	witnesses := askOthers(ctx, s, im, &o)
-	self := applicant{end: s.End, stuck: s.Stuck(), wentBack: s.WentBack()}
-	self.voter = slices.ContainsFunc(s.Nodes,
-		func(n quorum.Node) bool { return n.ID == o.NodeID && n.Voter })
-	err = cmp.Or(ctx.Err(), checkNeed(self, witnesses), r.sort(witnesses, o.Lost))
-	if err != nil {
+	if err := r.survey(ctx, s, im, &o); err != nil {
 		return err
 	}
 	records := r.plan(im, s.Nodes)
@@ -89,10 +87,54 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 	if err != nil {
 		return err
 	}
+	if o.Origin == Drill {
+		s.Isolate()
+	}
 	return s.Recover(r.Lost, func(index uint64) []byte {
 		im.Index = int64(index)
 		return encodeSnapshot(im)
 	})
+}
+
+// An Origin says what the directory of a recovery is, if it has another address than before.
+type Origin int
+
+// The origins.
+const (
+	InPlace Origin = iota // it has the same address
+	Moved                 // it is the cluster's future, so the lost nodes must stop if they return
+	Drill                 // it is a copy, which must leave every other node alone
+)
+
+// survey puts the other nodes into the lists of r, or returns why the recovery must not go on.
+func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *Options) error {
+	if o.Origin == Drill {
+		r.Drill = true
+		for _, n := range s.Nodes {
+			if n.ID != o.NodeID {
+				r.Lost = append(r.Lost, n.ID)
+			}
+		}
+		return nil
+	}
+	witnesses := askOthers(ctx, s, im, o)
+	self := applicant{end: s.End, stuck: s.Stuck(), wentBack: s.WentBack()}
+	self.voter = slices.ContainsFunc(s.Nodes,
+		func(n quorum.Node) bool { return n.ID == o.NodeID && n.Voter })
+	err := cmp.Or(ctx.Err(), checkNeed(self, witnesses), r.sort(witnesses, o.Lost))
+	if err != nil {
+		return err
+	}
+	if former := s.FormerAddress(); former != "" && o.Origin != Moved {
+		return fmt.Errorf("this node has last run at %s: pass --drill if this is a copy that must "+
+			"leave its cluster alone, or --moved if it takes that cluster's place",
+			prose.Visible(former))
+	}
+	// A node that has made this one stop for its history need not run now.
+	if id := s.ForkedWith(); id >= 0 && !slices.Contains(r.Lost, id) {
+		r.Overruled = union(r.Overruled, []int32{id})
+	}
+	return nil
 }
 
 // plan completes r, and returns the records of the recovered metadata.
@@ -131,17 +173,23 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 // out of date, so the longest log is elected; see longestlog.go.
 func (r *Recovery) planPartition(p *Partition, name string) {
 	replicas := except(p.Replicas, r.Lost)
+	// Two histories may have used the same leader epoch, so their logs can be neither compared nor
+	// mixed. An ISR says nothing about the other history's disk, which may have gone back.
+	kept := except(replicas, r.Overruled)
+	if len(kept) == 0 {
+		kept = replicas
+	}
+	overruled := except(replicas, kept)
 	switch {
 	case len(replicas) == 0:
 		r.Gone = append(r.Gone, name)
 		replicas = p.Replicas
-	case len(except(union(p.ISR, p.ELR), r.Lost)) == 0:
+	case len(except(union(p.ISR, p.ELR), union(r.Lost, overruled))) == 0:
 		r.Behind = append(r.Behind, name)
 	}
 	if len(replicas) < len(p.Replicas) {
 		r.Shrunk++
 	}
-	overruled := r.overruledReplicas(p, replicas)
 	*p = Partition{
 		Leader: noLeader, Replicas: replicas, Directories: p.settledOn(replicas).directories,
 		LeaderEpoch:    p.LeaderEpoch + skippedEpochs,
@@ -155,24 +203,6 @@ func (r *Recovery) planPartition(p *Partition, name string) {
 		func(id int32) bool { return p.Directory(id) != OverruledDirectory }) {
 		p.Directories = nil
 	}
-}
-
-// overruledReplicas returns the surviving replicas of p that must be copied again. Two histories
-// may have used the same leader epoch, so their logs can be neither compared nor mixed. The logs of
-// this history stay, unless only those of the other are known to have been complete.
-func (r *Recovery) overruledReplicas(p *Partition, replicas []int32) []int32 {
-	ours := except(replicas, r.Overruled)
-	theirs := except(replicas, ours)
-	complete := func(id int32) bool {
-		return slices.Contains(union(union(p.ISR, p.ELR), p.LastKnownELR), id)
-	}
-	switch {
-	case len(ours) == 0:
-		return nil
-	case !slices.ContainsFunc(ours, complete) && slices.ContainsFunc(theirs, complete):
-		return ours
-	}
-	return theirs
 }
 
 // RecoveredSince reports whether [Recover] has replaced the metadata since the image old.

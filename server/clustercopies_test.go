@@ -68,12 +68,18 @@ func (c *testCluster) mustWrite(topic string, records int) {
 	}
 }
 
-func (c *testCluster) recoverOn(id int32, lost ...int32) (r *cluster.Recovery, err error) {
+func (c *testCluster) recoverOn(id int32, lost ...int32) (*cluster.Recovery, error) {
+	return c.recoverAs(cluster.InPlace, id, lost...)
+}
+
+func (c *testCluster) recoverAs(
+	origin cluster.Origin, id int32, lost ...int32,
+) (r *cluster.Recovery, err error) {
 	n := c.nodes[id]
 	err = RecoverWithout(c.t.Context(), Options{
 		Config: c.config(id), FS: n.fs, Dial: c.dialer(id), Logger: slog.New(slog.DiscardHandler),
 		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
-	}, lost, func(planned *cluster.Recovery) error {
+	}, lost, origin, func(planned *cluster.Recovery) error {
 		r = planned
 		return nil
 	})
@@ -375,6 +381,23 @@ func TestNodeMovesToAnotherAddress(t *testing.T) {
 	}
 }
 
+// The clone catches up on the metadata before it finds that it must stop.
+func TestRefusedCloneLeavesItsOriginalInnocent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		c.createTopic("t", [][]int32{{3}})
+		c.mustWrite("t", 1)
+		settle()
+		c.addClone(3)
+		c.mustWrite("t", 1)
+		c.crash(3)
+		settle()
+		expectRefusal(t, c.launch(cloneID), "may be an old copy")
+		c.start(3)
+		equal(t, "records", c.history(3, 0), "rr")
+	})
+}
+
 // Producers start between the copy and the rollback, and others afterwards.
 func TestRollbackIssuesNoProducerIDAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -398,21 +421,5 @@ func TestRollbackIssuesNoProducerIDAgain(t *testing.T) {
 		run()
 		c.putBack(1, cold)
 		run()
-	})
-}
-
-func TestRefusedCloneLeavesItsOriginalInnocent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, dynamicQuorum...)
-		c.createTopic("t", [][]int32{{3}})
-		c.mustWrite("t", 1)
-		settle()
-		c.addClone(3)
-		c.mustWrite("t", 1)
-		c.crash(3)
-		settle()
-		expectRefusal(t, c.launch(cloneID), "may be an old copy")
-		c.start(3)
-		equal(t, "records", c.history(3, 0), "rr")
 	})
 }

@@ -78,6 +78,48 @@ func TestOnlyVoterStopsWhenItMeetsAFork(t *testing.T) {
 	})
 }
 
+// The observer has stopped first, so the ISR has only the voter, whose disk then goes back.
+func TestRecoveryAfterAForkKeepsTheLogsOfItsOwnHistory(t *testing.T) {
+	for chosen, want := range map[int32]string{1: "r", 2: "rrr"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startPair(t, "broker,controller")
+			c.createTopic("t", [][]int32{{1, 2}})
+			c.mustWrite("t", 1)
+			c.stop(2)
+			c.stop(1)
+			cold := c.copyDisks(1)
+			c.start(1, 2)
+			c.awaitFullISR("t")
+			c.mustWrite("t", 2)
+			c.stop(2)
+			c.stop(1)
+			c.putBack(1, cold)
+			c.start(1)
+			waiting := c.launch(2)
+			<-c.nodes[1].Failed()
+			c.kill(1)
+			<-waiting
+			var voter <-chan error
+			if chosen == 2 {
+				voter = c.launch(1)
+				settle()
+			}
+			r, err := c.recoverOn(chosen)
+			wantError(t, "the recovery", err, nil)
+			equal(t, "overruled", fmt.Sprint(r.Overruled), fmt.Sprint([]int32{3 - chosen}))
+			if chosen == 1 {
+				voter = c.launch(1)
+			}
+			c.start(2)
+			wantError(t, "the voter's start", <-voter, nil)
+			c.awaitFullISR("t")
+			equal(t, "the voter's records", c.history(1, 0), want)
+			equal(t, "the observer's records", c.history(2, 0), want)
+			equal(t, "strays", c.strays(3-chosen), "t-0")
+		})
+	}
+}
+
 // Two of three voters go back, and elect while the third is down.
 func TestNodeWithAnotherHistoryIsRefused(t *testing.T) {
 	forQuorums(t, func(t *testing.T, settings []string) {
@@ -157,6 +199,21 @@ func TestVoterThatHasGoneBackWaitsForAllVoters(t *testing.T) {
 	}
 }
 
+func TestVoterThatHasGoneBackAwaitsNoFormerVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		snapshot := c.copyDisks(1)
+		c.removeVoter(1, 3)
+		c.awaitVoters(1, 2)
+		c.createTopic("t", [][]int32{{1, 2}})
+		time.Sleep(3 * time.Second)
+		c.crash(1, 2, 3)
+		c.putBack(1, snapshot)
+		c.start(1, 2)
+		c.awaitFullISR("t")
+	})
+}
+
 // batchHeaders returns those of a node's replica of partition 0, as text.
 func (c *testCluster) batchHeaders(id int32, topic string) (text string) {
 	for b, err := range c.nodes[id].replicas.Get(topic, 0).Batches(0) {
@@ -221,19 +278,4 @@ func TestRecoveryAfterAForkMixesNoLogs(t *testing.T) {
 			equal(t, "the strays of node 1", c.strays(1), "t-0 u-0")
 		})
 	}
-}
-
-func TestVoterThatHasGoneBackAwaitsNoFormerVoter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, dynamicQuorum...)
-		snapshot := c.copyDisks(1)
-		c.removeVoter(1, 3)
-		c.awaitVoters(1, 2)
-		c.createTopic("t", [][]int32{{1, 2}})
-		time.Sleep(3 * time.Second)
-		c.crash(1, 2, 3)
-		c.putBack(1, snapshot)
-		c.start(1, 2)
-		c.awaitFullISR("t")
-	})
 }

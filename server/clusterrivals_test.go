@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oncelog/cluster"
 	"oncelog/cluster/quorum"
 )
 
@@ -67,17 +68,48 @@ func TestVotersThatWereGivenUpStopWhenTheyReturn(t *testing.T) {
 func TestRecoveredCopyStopsNoNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, dynamicQuorum...)
-		c.crash(1, 2, 3)
+		c.add(4, "broker,controller", dynamicQuorum...)
+		c.start(4)
+		c.crash(1, 2, 3, 4)
 		c.addClone(1)
 		_, err := c.recoverOn(cloneID)
+		if !strings.Contains(fmt.Sprint(err), "has last run at 127.0.0.1:9093: pass --drill") {
+			t.Errorf("without a flag: %v", err)
+		}
+		_, err = c.recoverAs(cluster.Drill, cloneID)
 		wantError(t, "the recovery", err, nil)
 		c.start(cloneID)
+		observer := c.launch(4)
+		time.Sleep(5 * time.Second)
 		c.start(2, 3)
+		wantError(t, "the observer", <-observer, nil)
 		time.Sleep(10 * time.Second)
 		c.start(1)
 		for id := range int32(3) {
 			if failed := c.nodes[id+1].Failed(); len(failed) > 0 {
 				t.Errorf("node %d has failed: %v", id+1, <-failed)
+			}
+		}
+	})
+}
+
+func TestRecoveredNodeThatHasMovedCallsTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		c.crash(1, 2, 3)
+		c.addClone(1)
+		_, err := c.recoverAs(cluster.Moved, cloneID)
+		wantError(t, "the recovery", err, nil)
+		c.start(cloneID)
+		for _, result := range []<-chan error{c.launch(2), c.launch(3)} {
+			if err := <-result; err != nil {
+				wantError(t, "a start", err, quorum.ErrGivenUp)
+			}
+		}
+		time.Sleep(3 * time.Second)
+		for _, id := range []int32{2, 3} {
+			if s := c.nodes[id].Server; s != nil && len(s.Failed()) == 0 {
+				t.Errorf("node %d runs on", id)
 			}
 		}
 	})

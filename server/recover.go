@@ -12,12 +12,13 @@ import (
 
 // Recover runs [cluster.Recover] on the stopped member that o describes.
 func Recover(ctx context.Context, o Options, confirm func(*cluster.Recovery) error) error {
-	return RecoverWithout(ctx, o, nil, confirm)
+	return RecoverWithout(ctx, o, nil, cluster.InPlace, confirm)
 }
 
-// RecoverWithout is like Recover, with cluster.Options.Lost.
+// RecoverWithout is like Recover, with cluster.Options.Lost and Origin.
 func RecoverWithout(
-	ctx context.Context, o Options, lost []int32, confirm func(*cluster.Recovery) error,
+	ctx context.Context, o Options, lost []int32, origin cluster.Origin,
+	confirm func(*cluster.Recovery) error,
 ) error {
 	if o.FS == nil {
 		o.FS = vfs.OS
@@ -29,6 +30,7 @@ func RecoverWithout(
 	err := cluster.Recover(ctx, cluster.Options{
 		NodeID: m.NodeID, Dir: MetadataDir(o.Config), Stores: o.RaftStores, Config: o.Config,
 		Logger: e.loggers.Logger(loglevel.Metadata), Membership: m.membership(), Lost: lost,
+		Origin: origin,
 	}, confirm)
 	if err != nil || refusal.Check(o.FS, o.Config.MetadataHome()) == nil {
 		return err

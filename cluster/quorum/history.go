@@ -41,6 +41,7 @@ func idOf(l *raft.Log) entryID {
 type gap struct {
 	Holder int32   `json:"holder"`
 	Entry  entryID `json:"entry"`
+	Forked bool    `json:"forked,omitempty"` // this node has led without the entry
 }
 
 // lacks reports whether a log and its snapshot are known to lack a committed entry. It calls
@@ -155,7 +156,7 @@ func (m *Member) isBehind() bool {
 		}
 		behind = true
 		if !alone {
-			m.memory.noteGap(&gap{id, s.Applied})
+			m.memory.noteGap(&gap{Holder: id, Entry: s.Applied})
 			m.notify()
 		}
 	}
@@ -232,7 +233,7 @@ func (m *Member) endFork(other *status) {
 		m.expel(other, ErrForked, Forked)
 		return
 	}
-	g := &gap{other.NodeID, other.Applied}
+	g := &gap{Holder: other.NodeID, Entry: other.Applied, Forked: true}
 	m.memory.noteGap(g)
 	m.fail(errors.Join(errors.New(g.advice()), m.memory.store()))
 }

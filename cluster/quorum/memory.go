@@ -108,7 +108,9 @@ func (me *memory) noteApplied(e entryID) {
 
 func (me *memory) noteGap(g *gap) {
 	me.update(func(r *remembered) bool {
-		r.Gap = g
+		if r.Gap == nil || !r.Gap.Forked || g.Forked {
+			r.Gap = g
+		}
 		return true
 	})
 }

@@ -56,7 +56,8 @@ type Stopped struct {
 	self   identity
 	memory *memory
 	base   Position // the end of its snapshot
-	moved  bool     // the configuration has another address for it
+	former string   // see FormerAddress
+	silent bool     // see Isolate
 }
 
 // ReadStopped applies the whole log to o.Machine, whether or not it is committed. It needs the
@@ -81,7 +82,9 @@ func ReadStopped(o Options) (*Stopped, error) {
 	s.Nodes = parseConfiguration(c.Servers, s.self.Origin).nodes
 	for i, n := range s.Nodes {
 		if n.ID == o.NodeID {
-			s.moved = n.Address != "" && n.Address != o.Address
+			if n.Address != o.Address {
+				s.former = n.Address
+			}
 			s.Nodes[i].Address = o.Address
 		} else if listed := o.listedAddress(n.ID); listed != "" {
 			s.Nodes[i].Address = listed
@@ -138,6 +141,21 @@ func (s *Stopped) lacks(e entryID) bool {
 func (s *Stopped) Stuck() bool {
 	g := s.memory.gap()
 	return g != nil && s.lacks(g.Entry)
+}
+
+// FormerAddress returns this node's address in the configuration, if it has another one now.
+// Otherwise it returns "".
+func (s *Stopped) FormerAddress() string { return s.former }
+
+// Isolate makes Recover leave no list of nodes to call.
+func (s *Stopped) Isolate() { s.silent = true }
+
+// ForkedWith returns a node that this one has found to have another history, or -1.
+func (s *Stopped) ForkedWith() int32 {
+	if g := s.memory.gap(); g != nil && g.Forked {
+		return g.Holder
+	}
+	return -1
 }
 
 // WentBack is like [Member.WentBack].
@@ -257,15 +275,16 @@ func (s *Stopped) rememberRecovery(lost []int32, end Position) error {
 	s.memory.update(func(r *remembered) bool {
 		r.Applied = entryID{Position: end}
 		r.Gap = nil
+		if s.silent {
+			r.GivenUp = nil
+		}
 		for _, n := range s.Nodes {
-			if !slices.Contains(lost, n.ID) {
+			if s.silent || !slices.Contains(lost, n.ID) {
 				continue
 			}
-			g := givenUp{ID: n.ID, Directory: n.directory, By: s.self.Directory,
-				Until: time.Now().Add(givenUpPeriod)}
-			if !s.moved {
-				g.Address = n.Address
-				g.Broker = r.Seen[n.ID].Broker
+			g := givenUp{
+				ID: n.ID, Directory: n.directory, By: s.self.Directory, Address: n.Address,
+				Broker: r.Seen[n.ID].Broker, Until: time.Now().Add(givenUpPeriod),
 			}
 			r.GivenUp = append(r.GivenUp[max(0, len(r.GivenUp)+1-maxGivenUp):], g)
 		}

@@ -34,8 +34,7 @@ func (r refusal) Is(target error) bool { return r == ErrGivenUp && target == Err
 var ErrSecondCluster error = refusal("this node has lost its disk and founded a new cluster, " +
 	"but nodes of its earlier cluster are running")
 
-// givenUp is a voter that a recovery has given up. It has no addresses, and is not called, if the
-// recovered node had moved: that may be a copy in a drill, beside a cluster that is only stopped.
+// givenUp is a voter that a recovery has given up.
 type givenUp struct {
 	ID        int32         `json:"id"`
 	Directory protocol.UUID `json:"directory"`
@@ -66,7 +65,7 @@ func (m *Member) GivenUpBrokers() map[int32]string {
 // original of the recovered node, because that one would refuse it if it had been recovered.
 func (m *Member) obeys(all []givenUp) bool {
 	i := slices.IndexFunc(all, func(g givenUp) bool { return g.Directory == m.self.Directory })
-	if i < 0 || all[i].Address == "" {
+	if i < 0 {
 		return false
 	}
 	for _, s := range m.statuses() {

@@ -30,6 +30,9 @@ resolves, or something else has taken the address, name the node with --lost.
 If the disks of voters have gone back in time, this keeps the metadata of the
 node on which it runs.
 
+A node at another address needs --moved, or --drill if it is a copy on which you
+practice. A drill asks no other node, and never calls one.
+
 Each partition continues with the longest surviving log. Start the node, and add
 others with "PROGRAM invite". Without a terminal, it needs --yes.`,
 		setup: setupClusterRecover,
@@ -42,6 +45,8 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 	dryRun := fs.Bool("dry-run", false, "print what may be lost, and change nothing")
 	var lostNodes []string
 	listFlag(fs, &lostNodes, "lost", "give up node `ID` even if its addresses are not silent")
+	moved := fs.Bool("moved", false, "this disk has moved here, and takes its cluster's place")
+	drill := fs.Bool("drill", false, "this is a copy: go on alone, and leave the cluster alone")
 	yes := yesFlag(fs)
 	asJSON := jsonFlag(fs)
 	confirm := func(r *cluster.Recovery) error {
@@ -53,6 +58,9 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 		case !p.interactive():
 			return fmt.Errorf("%w: pass --yes to go on", errDeclined)
 		}
+		if r.Drill {
+			return p.confirm("Is this a copy of node %d?", r.Node)
+		}
 		if len(r.Lost) == 0 {
 			return p.confirm("Keep the metadata of node %d?", r.Node)
 		}
@@ -61,6 +69,15 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 	return func(args []string) int {
 		if err := f.takeFile(args); err != nil {
 			return p.usageError("%v", err)
+		}
+		origin := cluster.InPlace
+		switch {
+		case *drill && (*moved || lostNodes != nil):
+			return p.usageError("--drill goes with neither --moved nor --lost")
+		case *drill:
+			origin = cluster.Drill
+		case *moved:
+			origin = cluster.Moved
 		}
 		var lost []int32
 		for _, text := range strings.FieldsFunc(strings.Join(lostNodes, ","), isSeparator) {
@@ -87,7 +104,7 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 		o := server.Options{Config: n.Config, Logger: slog.New(slog.DiscardHandler)}
 		o.KeepOpen, o.DialOpen = n.Transition()
 		err = asOwner(n.DataDir(), func() error {
-			return server.RecoverWithout(context.Background(), o, lost, confirm)
+			return server.RecoverWithout(context.Background(), o, lost, origin, confirm)
 		})
 		if err == nil {
 			p.notef("Node %d is now the only voter. Start it.", n.Config.NodeID())
@@ -104,7 +121,10 @@ func printRecovery(w io.Writer, r *cluster.Recovery) {
 	say := func(format string, args ...any) {
 		fmt.Fprintln(w, prose.Wrap("- ", prose.Sprintf(format, args...)))
 	}
-	if len(r.Lost) == 0 {
+	if r.Drill {
+		printLine(w, "This copy of node %d becomes a cluster of its own, with the same cluster "+
+			"id. Keep the clients and nodes of the original away from it.", r.Node)
+	} else if len(r.Lost) == 0 {
 		printLine(w, "Node %d becomes the only voter.", r.Node)
 	} else {
 		printLine(w, "Node %d becomes the only voter, and gives up node %s. If one of those is "+
@@ -118,7 +138,9 @@ func printRecovery(w io.Writer, r *cluster.Recovery) {
 		"survivor has learned of.", r.Index)
 	if len(r.Overruled) > 0 {
 		say("The changes and records that node %s has taken since its metadata and this node's "+
-			"have parted. Its replicas are copied again, and the old files stay as strays.",
+			"have parted. Its replicas are copied again, and the old files stay as "+
+			"strays. Other nodes may have had that history too, so run "+
+			`"oncelog cluster verify" later.`,
 			nodesCell(r.Overruled))
 	}
 	say("The latest records and offsets of any partition whose surviving replicas had fallen " +

@@ -22,6 +22,8 @@ var (
 	// OverruledDirectory is like DiscardedDirectory, for a replica of another history than that of
 	// the others. Only a recovery assigns it. The broker keeps the old files.
 	OverruledDirectory = [16]byte{15: 4}
+	// ContestedDirectory is like OverruledDirectory once another replica leads; see contested.go.
+	ContestedDirectory = [16]byte{15: 5}
 )
 
 // HasSubstitute reports whether a broker other than the given one has an available replica of p
@@ -44,7 +46,13 @@ func (p *Partition) Directory(brokerID int32) [16]byte {
 // Withdrawn reports whether a broker's replica is in a reserved directory.
 func (p *Partition) Withdrawn(brokerID int32) bool {
 	dir := p.Directory(brokerID)
-	return dir == LostDirectory || dir == DiscardedDirectory || dir == OverruledDirectory
+	return dir == LostDirectory || dir == DiscardedDirectory || p.Overruled(brokerID)
+}
+
+// Overruled reports whether a broker's replica must not be mixed with the others.
+func (p *Partition) Overruled(brokerID int32) bool {
+	dir := p.Directory(brokerID)
+	return dir == OverruledDirectory || dir == ContestedDirectory
 }
 
 // setDirectory replaces the list of directories with one in which the broker's replica is in dir.

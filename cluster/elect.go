@@ -250,7 +250,8 @@ func (e *elector) incompleteLeader(
 ) int32 {
 	unclean := w.election == uncleanLeader || cfg.UncleanLeaderElection
 	switch {
-	case !unclean && (len(p.ELR) > 0 || !e.d.clustered):
+	case !unclean && (len(p.ELR) > 0 || !e.d.clustered),
+		p.isContested() && w.election != uncleanLeader:
 		return noLeader
 	case len(p.Replicas) == 1 || !e.d.clustered:
 		return firstOf(p.Replicas, func(id int32) bool { return e.available(p, id) })

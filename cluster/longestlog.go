@@ -154,9 +154,21 @@ func (d *decider) electLongestLogs(s *session) []record {
 	if len(s.logs.ends) == 0 && s.logs.all {
 		return nil
 	}
-	return d.elector().changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
-		return changeRequest{}, p.Leader == noLeader
-	})
+	e := d.elector()
+	for t := range e.im.Topics() {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if p.Leader != noLeader {
+				continue
+			}
+			var w changeRequest
+			if p.isContested() {
+				w.assignment = e.settleContest(partitionID{t.ID, int32(i)}, p)
+			}
+			e.change(t, int32(i), w)
+		}
+	}
+	return e.records
 }
 
 // A contest has the rules of one comparison of logs.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oncelog/cluster/quorum"
+	"oncelog/config"
 	"oncelog/internal/prose"
 )
 
@@ -109,6 +110,9 @@ const (
 // survey puts the other nodes into the lists of r, or returns why the recovery must not go on.
 func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *Options) error {
 	if o.Origin == Drill {
+		if err := checkDrill(s, o.Config); err != nil {
+			return err
+		}
 		r.Drill = true
 		for _, n := range s.Nodes {
 			if n.ID != o.NodeID {
@@ -133,6 +137,19 @@ func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *
 	// A node that has made this one stop for its history need not run now.
 	if id := s.ForkedWith(); id >= 0 && !slices.Contains(r.Lost, id) {
 		r.Overruled = union(r.Overruled, []int32{id})
+	}
+	return nil
+}
+
+// checkDrill returns an error if the real cluster could meet a copy, at its address or in a bucket.
+func checkDrill(s *quorum.Stopped, cfg *config.Broker) error {
+	switch {
+	case s.FormerAddress() == "":
+		return errors.New("a drill needs a copy of a dynamic quorum's controller, at another " +
+			"address: the real nodes may call this one")
+	case cfg.String("remote.log.storage.url") != "":
+		return errors.New("a drill must not write to the cluster's bucket: remove " +
+			"remote.log.storage.url from this copy's settings")
 	}
 	return nil
 }
@@ -174,17 +191,22 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 func (r *Recovery) planPartition(p *Partition, name string) {
 	replicas := except(p.Replicas, r.Lost)
 	// Two histories may have used the same leader epoch, so their logs can be neither compared nor
-	// mixed. An ISR says nothing about the other history's disk, which may have gone back.
+	// mixed; see contested.go.
 	kept := except(replicas, r.Overruled)
 	if len(kept) == 0 {
 		kept = replicas
 	}
 	overruled := except(replicas, kept)
+	complete := except(union(p.ISR, p.ELR), r.Lost)
+	withdrawn := OverruledDirectory
+	if len(except(complete, overruled)) == 0 {
+		withdrawn = ContestedDirectory
+	}
 	switch {
 	case len(replicas) == 0:
 		r.Gone = append(r.Gone, name)
 		replicas = p.Replicas
-	case len(except(union(p.ISR, p.ELR), union(r.Lost, overruled))) == 0:
+	case len(except(complete, overruled)) == 0:
 		r.Behind = append(r.Behind, name)
 	}
 	if len(replicas) < len(p.Replicas) {
@@ -196,11 +218,10 @@ func (r *Recovery) planPartition(p *Partition, name string) {
 		PartitionEpoch: p.PartitionEpoch + skippedEpochs,
 	}
 	for _, id := range overruled {
-		p.setDirectory(id, OverruledDirectory)
+		p.setDirectory(id, withdrawn)
 	}
 	// An earlier recovery may have overruled all replicas that are left.
-	if !slices.ContainsFunc(replicas,
-		func(id int32) bool { return p.Directory(id) != OverruledDirectory }) {
+	if len(filter(replicas, p.Overruled)) == len(replicas) {
 		p.Directories = nil
 	}
 }

@@ -67,9 +67,7 @@ func (r *Reconciler) discarded(p *cluster.Partition) bool {
 	return (dir == cluster.DiscardedDirectory || r.overruled(p)) && r.dispensable(p)
 }
 
-func (r *Reconciler) overruled(p *cluster.Partition) bool {
-	return p.Directory(r.nodeID) == cluster.OverruledDirectory
-}
+func (r *Reconciler) overruled(p *cluster.Partition) bool { return p.Overruled(r.nodeID) }
 
 // fault returns the fault of a replica. A missing one has failed if it is withdrawn.
 func (r *Reconciler) fault(replica *partition.Partition, p *cluster.Partition) partition.Fault {

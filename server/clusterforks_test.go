@@ -120,6 +120,48 @@ func TestRecoveryAfterAForkKeepsTheLogsOfItsOwnHistory(t *testing.T) {
 	}
 }
 
+// The observer lags, and the copy has its records. The voter is not leading when the two meet.
+func TestRecoveryAfterAForkKeepsTheSideWithMoreRecords(t *testing.T) {
+	for _, chosen := range []int32{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startPair(t, "broker,controller")
+			c.createTopic("t", [][]int32{{1, 2}}, "min.insync.replicas=1")
+			c.mustWrite("t", 1)
+			c.reroute(dropping(2, "127.0.0.1:9092"))
+			c.stop(2)
+			c.mustWrite("t", 2)
+			snapshot := c.copyDisks(1)
+			c.start(2)
+			c.createTopic("u", [][]int32{{1}})
+			time.Sleep(2 * time.Second)
+			c.crash(1, 2)
+			c.reroute(func(_ int32, address string) string { return address })
+			c.putBack(1, snapshot)
+			c.start(1)
+			c.stop(1)
+			for _, waiting := range []<-chan error{c.launch(2), c.launch(1)} {
+				<-waiting
+			}
+			var voter <-chan error
+			if chosen == 2 {
+				voter = c.launch(1)
+				settle()
+			}
+			r, err := c.recoverOn(chosen)
+			wantError(t, "the recovery", err, nil)
+			equal(t, "overruled", fmt.Sprint(r.Overruled), fmt.Sprint([]int32{3 - chosen}))
+			if chosen == 1 {
+				voter = c.launch(1)
+			}
+			c.start(2)
+			wantError(t, "the voter's start", <-voter, nil)
+			c.awaitFullISR("t")
+			equal(t, "the records", c.history(2, 0), "rrr")
+			equal(t, "strays", c.strays(2), "t-0")
+		})
+	}
+}
+
 // Two of three voters go back, and elect while the third is down.
 func TestNodeWithAnotherHistoryIsRefused(t *testing.T) {
 	forQuorums(t, func(t *testing.T, settings []string) {

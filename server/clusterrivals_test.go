@@ -71,8 +71,17 @@ func TestRecoveredCopyStopsNoNode(t *testing.T) {
 		c.add(4, "broker,controller", dynamicQuorum...)
 		c.start(4)
 		c.crash(1, 2, 3, 4)
+		_, err := c.recoverAs(cluster.Drill, 1)
+		if !strings.Contains(fmt.Sprint(err), "a drill needs a copy") {
+			t.Errorf("a drill in place: %v", err)
+		}
+		c.addClone(1, "remote.log.storage.url=file:/bucket")
+		_, err = c.recoverAs(cluster.Drill, cloneID)
+		if !strings.Contains(fmt.Sprint(err), "must not write to the cluster's bucket") {
+			t.Errorf("a drill with a bucket: %v", err)
+		}
 		c.addClone(1)
-		_, err := c.recoverOn(cloneID)
+		_, err = c.recoverOn(cloneID)
 		if !strings.Contains(fmt.Sprint(err), "has last run at 127.0.0.1:9093: pass --drill") {
 			t.Errorf("without a flag: %v", err)
 		}

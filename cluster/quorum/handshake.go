@@ -263,6 +263,9 @@ func (m *Member) answer(h *hello, denied error) status {
 	}
 	own := m.status()
 	if m.opts.Retired(h.From.Directory) || isGivenUp(own.GivenUp, h.From.Directory) {
+		if m.memory.get().Drill {
+			return status{identity: identity{NodeID: -1}, Refusal: "a drill runs here", Retry: true}
+		}
 		removed := denial(ErrRemoved)
 		removed.GivenUp = own.GivenUp
 		return removed

@@ -113,7 +113,8 @@ func (m *Member) awaitedVoter() int32 {
 	}
 	statuses := m.statuses()
 	for _, id := range slices.Sorted(maps.Keys(statuses)) {
-		if s := statuses[id]; s.Applied.Index > newest.Applied.Index && len(s.Members) > 0 {
+		s := statuses[id]
+		if s.Applied.Index > newest.Applied.Index && len(s.Members) > 0 && s.Gap == nil {
 			newest = s
 		}
 	}
@@ -171,6 +172,18 @@ func (m *Member) openGap() *gap {
 	}
 	m.memory.closeGap(g)
 	return nil
+}
+
+// classifyGap asks the holder of a lasting gap whether it lacks an entry of this node too.
+func (m *Member) classifyGap() {
+	g := m.openGap()
+	if g == nil || g.Forked || m.Leader() >= 0 || !m.Peer(g.Holder).Reachable {
+		return
+	}
+	_, s, _ := m.call(m.ctx, hello{To: g.Holder, Probe: true}) // a probe leaves no connection
+	if s.Lacks && m.lacks(s.Applied) {
+		m.memory.noteGap(&gap{Holder: g.Holder, Entry: s.Applied, Forked: true})
+	}
 }
 
 // statuses returns those of the other nodes that answer.

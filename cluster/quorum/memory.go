@@ -27,6 +27,7 @@ type remembered struct {
 	WentBack bool               `json:"wentBack,omitempty"`
 	Seen     map[int32]sighting `json:"seen,omitempty"`
 	GivenUp  []givenUp          `json:"givenUp,omitempty"`
+	Drill    bool               `json:"drill,omitempty"` // see Stopped.Isolate
 	// Founded is when this node founded a quorum with the nodes at its bootstrap addresses.
 	Founded time.Time `json:"founded,omitzero"`
 }
@@ -173,7 +174,7 @@ func (m *Member) remember() {
 		case <-m.ctx.Done():
 			return
 		}
-		m.openGap()
+		m.classifyGap()
 		if m.opts.ControllerOnly && m.WentBack() && m.hasCaughtUp() {
 			m.ClearWentBack()
 		}

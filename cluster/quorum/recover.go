@@ -147,7 +147,7 @@ func (s *Stopped) Stuck() bool {
 // Otherwise it returns "".
 func (s *Stopped) FormerAddress() string { return s.former }
 
-// Isolate makes Recover leave no list of nodes to call.
+// Isolate makes Recover leave a node that calls no former member, and stops none.
 func (s *Stopped) Isolate() { s.silent = true }
 
 // ForkedWith returns a node that this one has found to have another history, or -1.
@@ -277,6 +277,7 @@ func (s *Stopped) rememberRecovery(lost []int32, end Position) error {
 		r.Gap = nil
 		if s.silent {
 			r.GivenUp = nil
+			r.Drill = true
 		}
 		for _, n := range s.Nodes {
 			if s.silent || !slices.Contains(lost, n.ID) {

@@ -31,7 +31,7 @@ If the disks of voters have gone back in time, this keeps the metadata of the
 node on which it runs.
 
 A node at another address needs --moved, or --drill if it is a copy on which you
-practice. A drill asks no other node, and never calls one.
+practice. A drill needs a dynamic quorum and no bucket, and calls no other node.
 
 Each partition continues with the longest surviving log. Start the node, and add
 others with "PROGRAM invite". Without a terminal, it needs --yes.`,
@@ -142,6 +142,9 @@ func printRecovery(w io.Writer, r *cluster.Recovery) {
 			"strays. Other nodes may have had that history too, so run "+
 			`"oncelog cluster verify" later.`,
 			nodesCell(r.Overruled))
+	}
+	if len(r.Overruled) > 0 && len(r.Behind) > 0 {
+		say("Where this history's replicas have fallen behind, the side with more records stays.")
 	}
 	say("The latest records and offsets of any partition whose surviving replicas had fallen " +
 		"behind, and with them parts of transactions.")

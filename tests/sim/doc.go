@@ -38,7 +38,7 @@
 // With "lost-majority", two of three disks are lost, and the third is recovered (recovery_test.go).
 //
 // With "rollback", the only voter of two nodes is put back from a snapshot and recovered from, or
-// both nodes are (rollback_test.go).
+// both nodes are (rollback_test.go). The voter may first lead a history of its own (fork_test.go).
 //
 // With "database", two instances of package twophase and two outbox relays share a model of
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect

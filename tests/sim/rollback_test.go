@@ -28,10 +28,13 @@ func (m *nemesis) rollBack() {
 		m.eventually("both nodes serve", m.checkHealthy)
 		used = append(used, m.newProducerID(voter), m.newProducerID(observer))
 	}
-	if oneIn(m.rng, 2) {
+	switch m.rng.IntN(3) {
+	case 0:
 		m.restoreAll(copies)
-	} else {
+	case 1:
 		m.restoreVoter(copies[0])
+	default:
+		m.forkVoter()
 	}
 	for _, n := range m.nodes() {
 		if id := m.newProducerID(n); slices.Contains(used, id) {

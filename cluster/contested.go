@@ -10,6 +10,15 @@ import "slices"
 
 func (p *Partition) isContested() bool { return slices.Contains(p.Directories, ContestedDirectory) }
 
+// endContest overrules the contested replicas, because an operator has elected another.
+func (p *Partition) endContest() {
+	for _, id := range p.Replicas {
+		if p.Directory(id) == ContestedDirectory {
+			p.setDirectory(id, OverruledDirectory)
+		}
+	}
+}
+
 // settleContest returns the assignment that ends the contest of p, or nil while a report is
 // missing.
 func (e *elector) settleContest(id partitionID, p *Partition) *assignment {

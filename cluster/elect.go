@@ -144,6 +144,9 @@ func (e *elector) next(t *Topic, index int32, w changeRequest) Partition {
 		old = old.with(w.assignment)
 	}
 	p := e.step(id, old, cfg, w)
+	if p.Leader != noLeader {
+		p.endContest()
+	}
 	if p.moveIsComplete() {
 		p = e.step(id, p.with(p.settledOn(p.target())), cfg, changeRequest{})
 	}

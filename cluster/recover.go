@@ -110,7 +110,7 @@ const (
 // survey puts the other nodes into the lists of r, or returns why the recovery must not go on.
 func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *Options) error {
 	if o.Origin == Drill {
-		if err := checkDrill(s, o.Config); err != nil {
+		if err := checkDrill(s, im, o); err != nil {
 			return err
 		}
 		r.Drill = true
@@ -142,16 +142,29 @@ func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *
 }
 
 // checkDrill returns an error if the real cluster could meet a copy, at its address or in a bucket.
-func checkDrill(s *quorum.Stopped, cfg *config.Broker) error {
-	switch {
-	case s.FormerAddress() == "":
-		return errors.New("a drill needs a copy of a dynamic quorum's controller, at another " +
-			"address: the real nodes may call this one")
-	case cfg.String("remote.log.storage.url") != "":
-		return errors.New("a drill must not write to the cluster's bucket: remove " +
-			"remote.log.storage.url from this copy's settings")
+func checkDrill(s *quorum.Stopped, im *Image, o *Options) error {
+	controller, _ := o.Config.AdvertisedController()
+	own := func(e Endpoint) bool {
+		return slices.ContainsFunc(o.Config.AdvertisedListeners(), func(l config.Listener) bool {
+			return l.Port == e.Port && cmp.Or(l.Host, controller.Host) == e.Host
+		})
 	}
-	return nil
+	taken := slices.ContainsFunc(im.Brokers(),
+		func(b *Broker) bool { return slices.ContainsFunc(b.Endpoints, own) })
+	if s.FormerAddress() == "" || taken {
+		return errors.New("a drill needs a copy of a dynamic quorum's controller, with other " +
+			"addresses: the real nodes and clients may call this one")
+	}
+	return checkDrillHasNoBucket(o.Config)
+}
+
+// checkDrillHasNoBucket runs at each start too. A joined node has the setting from its cluster.
+func checkDrillHasNoBucket(cfg *config.Broker) error {
+	if cfg.String("remote.log.storage.url") == "" {
+		return nil
+	}
+	return errors.New(`a drill must not write to the cluster's bucket: add the lines ` +
+		`"remote.log.storage.url=" and "backup.interval.ms=0" to this copy's settings`)
 }
 
 // plan completes r, and returns the records of the recovered metadata.

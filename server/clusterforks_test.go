@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster/quorum"
@@ -162,6 +161,50 @@ func TestRecoveryAfterAForkKeepsTheSideWithMoreRecords(t *testing.T) {
 	}
 }
 
+// The contested voter stays down, and the operator elects the observer, which then crashes.
+func TestElectionEndsAContest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startPair(t, "broker,controller")
+		c.createTopic("t", [][]int32{{1, 2}}, "min.insync.replicas=1")
+		c.reroute(dropping(2, "127.0.0.1:9092"))
+		c.stop(2)
+		c.mustWrite("t", 3)
+		snapshot := c.copyDisks(1)
+		c.start(2)
+		c.createTopic("u", [][]int32{{1}})
+		time.Sleep(2 * time.Second)
+		c.crash(1, 2)
+		c.reroute(func(_ int32, address string) string { return address })
+		c.putBack(1, snapshot)
+		c.start(1)
+		_, err := c.recoverOn(2)
+		wantError(t, "the recovery", err, nil)
+		c.kill(1)
+		c.start(2)
+		c.electUncleanly(2)
+		c.mustWrite("t", 1)
+		c.killProcesses(2)
+		c.heal(1)
+		c.heal(2)
+		c.start(1, 2)
+		c.awaitFullISR("t")
+		equal(t, "the records", c.history(1, 0), "r")
+	})
+}
+
+// electUncleanly asks a node to give t-0 a leader, and waits until that leads.
+func (c *testCluster) electUncleanly(through int32) {
+	elect := kmsg.NewPtrElectLeadersRequest()
+	elect.Version = 2
+	elect.ElectionType = 1
+	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
+	c.await("a leader", func() bool {
+		do(c.client(through), elect)
+		return c.partition("t", 0).Leader >= 0
+	})
+	settle()
+}
+
 // Two of three voters go back, and elect while the third is down.
 func TestNodeWithAnotherHistoryIsRefused(t *testing.T) {
 	forQuorums(t, func(t *testing.T, settings []string) {
@@ -298,14 +341,7 @@ func TestRecoveryAfterAForkMixesNoLogs(t *testing.T) {
 			c.putBack(1, snapshots[0])
 			c.putBack(2, snapshots[1])
 			c.start(1, 2)
-			elect := kmsg.NewPtrElectLeadersRequest()
-			elect.Version = 2
-			elect.ElectionType = 1
-			elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
-			elected := do(c.client(1), elect).Topics[0].Partitions[0]
-			wantError(t, "the election", kerr.ErrorForCode(elected.ErrorCode), nil)
-			c.await("a leader", func() bool { return c.partition("t", 0).Leader >= 0 })
-			settle()
+			c.electUncleanly(1)
 			c.mustWrite("t", forked)
 			c.createTopic("u", [][]int32{{1}})
 			c.mustWrite("u", 1)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -75,6 +76,11 @@ func TestRecoveredCopyStopsNoNode(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), "a drill needs a copy") {
 			t.Errorf("a drill in place: %v", err)
 		}
+		c.addClone(1, "advertised.listeners=PLAINTEXT://127.0.0.2:9092")
+		_, err = c.recoverAs(cluster.Drill, cloneID)
+		if !strings.Contains(fmt.Sprint(err), "a drill needs a copy") {
+			t.Errorf("a drill at a broker's address: %v", err)
+		}
 		c.addClone(1, "remote.log.storage.url=file:/bucket")
 		_, err = c.recoverAs(cluster.Drill, cloneID)
 		if !strings.Contains(fmt.Sprint(err), "must not write to the cluster's bucket") {
@@ -87,6 +93,10 @@ func TestRecoveredCopyStopsNoNode(t *testing.T) {
 		}
 		_, err = c.recoverAs(cluster.Drill, cloneID)
 		wantError(t, "the recovery", err, nil)
+		plain := c.nodes[cloneID].settings
+		c.nodes[cloneID].settings = append(slices.Clone(plain), "remote.log.storage.url=file:/b")
+		expectRefusal(t, c.launch(cloneID), "a drill must not write to the cluster's bucket")
+		c.nodes[cloneID].settings = plain
 		c.start(cloneID)
 		observer := c.launch(4)
 		time.Sleep(5 * time.Second)

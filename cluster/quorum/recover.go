@@ -175,8 +175,8 @@ type Answer struct {
 	WentBack bool
 }
 
-// Forked reports whether the two nodes have different histories. Ahead misses a compacted entry, but
-// a leader has written entries of its own. The caller must rule out a leader that lacks nothing.
+// Forked reports whether the two nodes have different histories. Ahead misses a compacted entry,
+// but a leader has written entries of its own. The caller must rule out one that lacks nothing.
 func (a Answer) Forked() bool { return a.Lacks && (a.Ahead || a.Leader >= 0) }
 
 // Ask returns two fields of the answer to Inquire.

@@ -138,9 +138,10 @@ func TestRecoveryAfterAForkKeepsTheSideWithMoreRecords(t *testing.T) {
 			c.putBack(1, snapshot)
 			c.start(1)
 			c.stop(1)
-			for _, waiting := range []<-chan error{c.launch(2), c.launch(1)} {
-				<-waiting
-			}
+			observer := c.launch(2)
+			settle()
+			<-c.launch(1) // both starts time out
+			<-observer
 			var voter <-chan error
 			if chosen == 2 {
 				voter = c.launch(1)

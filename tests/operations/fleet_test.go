@@ -28,6 +28,8 @@ type machine struct {
 	*operator
 	broker           *process
 	file, data, addr string
+
+	expects string // the beginning of an error that the test causes
 }
 
 func newMachine(t *testing.T, settings ...string) *machine {
@@ -49,7 +51,11 @@ func (m *machine) launch(command ...string) {
 	p := launch(m.t, []string{"KAFKA_LOG_DIRS="}, append(command, m.args...)...)
 	m.broker = p
 	m.t.Cleanup(func() {
-		if strings.Contains(readFile(m.t, p.log), "level=ERROR") {
+		log := readFile(m.t, p.log)
+		if m.expects != "" {
+			log = strings.ReplaceAll(log, `level=ERROR msg="`+m.expects, "")
+		}
+		if strings.Contains(log, "level=ERROR") {
 			m.t.Errorf("the node at %s has logged an error", m.addr)
 		}
 	})

@@ -187,6 +187,9 @@ func TestRecoveryRefusesBesideExpiredCertificates(t *testing.T) {
 	f.fill()
 	stopped := f.machines[2]
 	stopped.broker.stop()
+	for _, m := range f.machines[:2] {
+		m.expects = "TLS certificate has expired"
+	}
 	certify("1", 3*time.Second)
 	certify("2", 3*time.Second)
 	// Until both have expired, the command finds the controller.

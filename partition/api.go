@@ -147,7 +147,7 @@ type ReadResult struct {
 	Diverging   *EpochEnd    // if not nil, where the reader's log diverges; Slice is then empty
 
 	// Gap goes with Diverging for ReadLogEnd. Compaction has removed that many offsets before the
-	// reader's.
+	// reader's. A negative number counts those before Diverging.EndOffset instead.
 	Gap int64
 
 	Removals protocol.Removals // set for ReadLogEnd if Slice is not empty

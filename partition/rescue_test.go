@@ -74,6 +74,9 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 	inGap := func(gap int64) func(*Follower) error {
 		return func(f *Follower) error { return f.DivergedInGap(EpochEnd{1, 10}, gap, start) }
 	}
+	beforeEnd := func(end, gap int64) func(*Follower) error {
+		return func(f *Follower) error { return f.DivergedInGap(EpochEnd{0, end}, -gap, start) }
+	}
 	for name, c := range map[string]struct {
 		cut             func(*Follower) error
 		stray, doubtful int64 // the first offset of the copy
@@ -88,6 +91,12 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 		"uncommitted":      {func(f *Follower) error { return f.Truncate(30, start) }, none, none},
 		"compacted":        {inGap(30), none, 10},
 		"partly compacted": {inGap(28), 10, none},
+		"compacted before an uncommitted tail": {
+			beforeEnd(30, 26), none, 4,
+		},
+		"compacted before a committed tail": {
+			beforeEnd(28, 24), 4, none,
+		},
 		"deleted": {
 			func(f *Follower) error { return f.DropUnmatched(40, start) }, none, none,
 		},

@@ -33,12 +33,16 @@ func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
 }
 
 // DivergedInGap is like Diverged, if the leader has compacted the last gap offsets of this log.
-// Their records do not count as lost.
+// Their records do not count as lost. See [ReadResult] for a negative gap.
 func (f *Follower) DivergedInGap(leader EpochEnd, gap int64, now time.Time) error {
 	offset := leader.EndOffset
 	if own := f.p.epochs.get().end(leader.Epoch, f.end); own.EndOffset >= 0 {
 		offset = min(offset, own.EndOffset)
 	}
+	if gap < 0 && f.p.view.highWatermark() <= leader.EndOffset {
+		gap = f.end - (leader.EndOffset + gap) // no record after that gap is known as committed
+	}
+	gap = max(gap, 0)
 	start := f.p.log.Start()
 	if offset >= 0 && offset < min(f.end, max(start, f.p.mirroredHorizon())) {
 		return f.cutKeeping(offset, f.end-gap, true, func() error {

@@ -10,6 +10,8 @@ import (
 // Kafka and earlier releases skip it.
 //
 //	response tag 101: how many offsets before the fetch offset the leader has compacted, an int64
+//
+// A negative number counts the offsets before the end of the diverging epoch instead.
 const gapTag = 101
 
 // AppendGapTag appends the length of a gap as a tagged field.
@@ -23,5 +25,5 @@ func GapOf(p *kmsg.FetchResponseTopicPartition) int64 {
 	if len(b) < 8 {
 		return 0
 	}
-	return max(0, int64(binary.BigEndian.Uint64(b)))
+	return int64(binary.BigEndian.Uint64(b))
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestGapOfReadsItsTag(t *testing.T) {
-	for sent, want := range map[int64]int64{1 << 40: 1 << 40, -1: 0} {
+	for sent, want := range map[int64]int64{1 << 40: 1 << 40, -1: -1} {
 		var p kmsg.FetchResponseTopicPartition
 		tag := AppendGapTag(nil, sent)
 		p.UnknownTags.Set(uint32(tag[0]), tag[2:])

@@ -160,7 +160,7 @@ func appendEntryTags(dst []byte, e *Entry) []byte {
 	if hasRemovals {
 		n++
 	}
-	if e.Result.Gap > 0 {
+	if e.Result.Gap != 0 {
 		n++
 	}
 	dst = append(dst, n)
@@ -179,7 +179,7 @@ func appendEntryTags(dst []byte, e *Entry) []byte {
 	if hasRemovals {
 		dst = e.Result.Removals.AppendTag(dst)
 	}
-	if e.Result.Gap > 0 {
+	if e.Result.Gap != 0 {
 		dst = protocol.AppendGapTag(dst, e.Result.Gap)
 	}
 	return dst

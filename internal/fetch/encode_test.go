@@ -99,7 +99,7 @@ func kmsgPartition(e Entry) kmsg.FetchResponseTopicPartition {
 		p.DivergingEpoch.Epoch = d.Epoch
 		p.DivergingEpoch.EndOffset = d.EndOffset
 	}
-	if e.Result.Gap > 0 {
+	if e.Result.Gap != 0 {
 		p.UnknownTags.Set(101, []byte{7: byte(e.Result.Gap)})
 	}
 	return p

@@ -47,10 +47,8 @@ type Options struct {
 	Examine func(elapsed time.Duration) quorum.Findings
 	// Membership describes a node that is more than a static voter. A single node uses DirectoryID.
 	Membership quorum.Membership
-	// Lost names nodes that Recover gives up even if their addresses are not silent.
-	Lost []int32
-	// Origin is for Recover too.
-	Origin Origin
+	// Recovery is used only by Recover.
+	Recovery RecoveryOptions
 }
 
 // Stores holds raft's log, its term and vote, and its snapshots.

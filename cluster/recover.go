@@ -88,13 +88,19 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 	if err != nil {
 		return err
 	}
-	if o.Origin == Drill {
+	if o.Recovery.Origin == Drill {
 		s.Isolate()
 	}
 	return s.Recover(r.Lost, func(index uint64) []byte {
 		im.Index = int64(index)
 		return encodeSnapshot(im)
 	})
+}
+
+// RecoveryOptions hold what only the operator knows.
+type RecoveryOptions struct {
+	Lost   []int32 // nodes to give up even if their addresses are not silent
+	Origin Origin
 }
 
 // An Origin says what the directory of a recovery is, if it has another address than before.
@@ -109,7 +115,7 @@ const (
 
 // survey puts the other nodes into the lists of r, or returns why the recovery must not go on.
 func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *Options) error {
-	if o.Origin == Drill {
+	if o.Recovery.Origin == Drill {
 		if err := checkDrill(s, im, o); err != nil {
 			return err
 		}
@@ -125,11 +131,11 @@ func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *
 	self := applicant{end: s.End, stuck: s.Stuck(), wentBack: s.WentBack()}
 	self.voter = slices.ContainsFunc(s.Nodes,
 		func(n quorum.Node) bool { return n.ID == o.NodeID && n.Voter })
-	err := cmp.Or(ctx.Err(), checkNeed(self, witnesses), r.sort(witnesses, o.Lost))
+	err := cmp.Or(ctx.Err(), checkNeed(self, witnesses), r.sort(witnesses, o.Recovery.Lost))
 	if err != nil {
 		return err
 	}
-	if former := s.FormerAddress(); former != "" && o.Origin != Moved {
+	if former := s.FormerAddress(); former != "" && o.Recovery.Origin != Moved {
 		return fmt.Errorf("this node has last run at %s: pass --drill if this is a copy that must "+
 			"leave its cluster alone, or --moved if it takes that cluster's place",
 			prose.Visible(former))

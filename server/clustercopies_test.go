@@ -76,10 +76,10 @@ func (c *testCluster) recoverAs(
 	origin cluster.Origin, id int32, lost ...int32,
 ) (r *cluster.Recovery, err error) {
 	n := c.nodes[id]
-	err = RecoverWithout(c.t.Context(), Options{
+	err = RecoverWith(c.t.Context(), Options{
 		Config: c.config(id), FS: n.fs, Dial: c.dialer(id), Logger: slog.New(slog.DiscardHandler),
 		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
-	}, lost, origin, func(planned *cluster.Recovery) error {
+	}, cluster.RecoveryOptions{Lost: lost, Origin: origin}, func(planned *cluster.Recovery) error {
 		r = planned
 		return nil
 	})

@@ -12,12 +12,12 @@ import (
 
 // Recover runs [cluster.Recover] on the stopped member that o describes.
 func Recover(ctx context.Context, o Options, confirm func(*cluster.Recovery) error) error {
-	return RecoverWithout(ctx, o, nil, cluster.InPlace, confirm)
+	return RecoverWith(ctx, o, cluster.RecoveryOptions{}, confirm)
 }
 
-// RecoverWithout is like Recover, with cluster.Options.Lost and Origin.
-func RecoverWithout(
-	ctx context.Context, o Options, lost []int32, origin cluster.Origin,
+// RecoverWith is like Recover, with options.
+func RecoverWith(
+	ctx context.Context, o Options, r cluster.RecoveryOptions,
 	confirm func(*cluster.Recovery) error,
 ) error {
 	if o.FS == nil {
@@ -29,8 +29,7 @@ func RecoverWithout(
 	m := &member{env: e, Node: e.node, frontend: &frontend{env: e}}
 	err := cluster.Recover(ctx, cluster.Options{
 		NodeID: m.NodeID, Dir: MetadataDir(o.Config), Stores: o.RaftStores, Config: o.Config,
-		Logger: e.loggers.Logger(loglevel.Metadata), Membership: m.membership(), Lost: lost,
-		Origin: origin,
+		Logger: e.loggers.Logger(loglevel.Metadata), Membership: m.membership(), Recovery: r,
 	}, confirm)
 	if err != nil || refusal.Check(o.FS, o.Config.MetadataHome()) == nil {
 		return err

@@ -39,80 +39,101 @@ others with "PROGRAM invite". Without a terminal, it needs --yes.`,
 	}
 }
 
+type recoverFlags struct {
+	configFlags
+	lost                 []string
+	dryRun, moved, drill bool
+	yes, asJSON          *bool
+}
+
 func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
-	var f configFlags
+	var f recoverFlags
 	f.define(fs)
-	dryRun := fs.Bool("dry-run", false, "print what may be lost, and change nothing")
-	var lostNodes []string
-	listFlag(fs, &lostNodes, "lost", "give up node `ID` even if its addresses are not silent")
-	moved := fs.Bool("moved", false, "this disk has moved here, and takes its cluster's place")
-	drill := fs.Bool("drill", false, "this is a copy: go on alone, and leave the cluster alone")
-	yes := yesFlag(fs)
-	asJSON := jsonFlag(fs)
-	confirm := func(r *cluster.Recovery) error {
-		switch err := p.show(*asJSON, r, func(w io.Writer) { printRecovery(w, r) }); {
-		case err != nil, *yes && !*dryRun:
-			return err
-		case *dryRun:
-			return errDeclined
-		case !p.interactive():
-			return fmt.Errorf("%w: pass --yes to go on", errDeclined)
-		}
-		if r.Drill {
-			return p.confirm("Is this a copy of node %d?", r.Node)
-		}
-		if len(r.Lost) == 0 {
-			return p.confirm("Keep the metadata of node %d?", r.Node)
-		}
-		return p.confirm("Give up node %s for good?", nodesCell(r.Lost))
-	}
+	fs.BoolVar(&f.dryRun, "dry-run", false, "print what may be lost, and change nothing")
+	listFlag(fs, &f.lost, "lost", "give up node `ID` even if its addresses are not silent")
+	fs.BoolVar(&f.moved, "moved", false, "this disk has moved here, and takes its cluster's place")
+	fs.BoolVar(&f.drill, "drill", false, "this is a copy: go on alone, and leave the cluster alone")
+	f.yes = yesFlag(fs)
+	f.asJSON = jsonFlag(fs)
 	return func(args []string) int {
 		if err := f.takeFile(args); err != nil {
 			return p.usageError("%v", err)
 		}
-		origin := cluster.InPlace
-		switch {
-		case *drill && (*moved || lostNodes != nil):
-			return p.usageError("--drill goes with neither --moved nor --lost")
-		case *drill:
-			origin = cluster.Drill
-		case *moved:
-			origin = cluster.Moved
+		o, err := f.options()
+		if err != nil {
+			return p.usageError("%v", err)
 		}
-		var lost []int32
-		for _, text := range strings.FieldsFunc(strings.Join(lostNodes, ","), isSeparator) {
-			id, err := nodeArgument([]string{text})
-			if err != nil {
-				return p.usageError("--lost: %v", err)
-			}
-			lost = append(lost, id)
-		}
-		n, err := p.locateOwn(f).load(nil)
-		if err == nil {
-			n, err = n.InForce()
-		}
-		switch {
-		case err != nil:
-			return p.exit(err)
-		case n.Running():
-			return p.exit(errors.New("this node is running: stop it, and leave the others running"))
-		case n.ClusterID() == "":
-			return p.exit(fmt.Errorf("%s holds no node: pass its settings", n.DataDir()))
-		case !n.Clustered():
-			return p.exit(errors.New(`this is a single node, which needs no majority`))
-		}
-		o := server.Options{Config: n.Config, Logger: slog.New(slog.DiscardHandler)}
-		o.KeepOpen, o.DialOpen = n.Transition()
-		err = asOwner(n.DataDir(), func() error {
-			return server.RecoverWithout(context.Background(), o, lost, origin, confirm)
-		})
-		if err == nil {
-			p.notef("Node %d is now the only voter. Start it.", n.Config.NodeID())
-		} else if *dryRun && errors.Is(err, errDeclined) {
+		err = p.recoverCluster(&f, o)
+		if f.dryRun && errors.Is(err, errDeclined) {
 			return 0
 		}
 		return p.exit(err)
 	}
+}
+
+func (f *recoverFlags) options() (o cluster.RecoveryOptions, err error) {
+	switch {
+	case f.drill && (f.moved || f.lost != nil):
+		return o, errors.New("--drill goes with neither --moved nor --lost")
+	case f.drill:
+		o.Origin = cluster.Drill
+	case f.moved:
+		o.Origin = cluster.Moved
+	}
+	for _, text := range strings.FieldsFunc(strings.Join(f.lost, ","), isSeparator) {
+		id, err := nodeArgument([]string{text})
+		if err != nil {
+			return o, fmt.Errorf("--lost: %w", err)
+		}
+		o.Lost = append(o.Lost, id)
+	}
+	return o, nil
+}
+
+func (p *process) recoverCluster(f *recoverFlags, recovery cluster.RecoveryOptions) error {
+	n, err := p.locateOwn(f.configFlags).load(nil)
+	if err == nil {
+		n, err = n.InForce()
+	}
+	switch {
+	case err != nil:
+		return err
+	case n.Running():
+		return errors.New("this node is running: stop it, and leave the others running")
+	case n.ClusterID() == "":
+		return fmt.Errorf("%s holds no node: pass its settings", n.DataDir())
+	case !n.Clustered():
+		return errors.New("this is a single node, which needs no majority")
+	}
+	o := server.Options{Config: n.Config, Logger: slog.New(slog.DiscardHandler)}
+	o.KeepOpen, o.DialOpen = n.Transition()
+	confirm := func(r *cluster.Recovery) error { return p.confirmRecovery(f, r) }
+	err = asOwner(n.DataDir(), func() error {
+		return server.RecoverWith(context.Background(), o, recovery, confirm)
+	})
+	if err == nil {
+		p.notef("Node %d is now the only voter. Start it.", n.Config.NodeID())
+	}
+	return err
+}
+
+// confirmRecovery prints r, and returns nil if the operator wants it.
+func (p *process) confirmRecovery(f *recoverFlags, r *cluster.Recovery) error {
+	switch err := p.show(*f.asJSON, r, func(w io.Writer) { printRecovery(w, r) }); {
+	case err != nil:
+		return err
+	case f.dryRun:
+		return errDeclined
+	case *f.yes:
+		return nil
+	case !p.interactive():
+		return fmt.Errorf("%w: pass --yes to go on", errDeclined)
+	case r.Drill:
+		return p.confirm("Is this a copy of node %d?", r.Node)
+	case len(r.Lost) == 0:
+		return p.confirm("Keep the metadata of node %d?", r.Node)
+	}
+	return p.confirm("Give up node %s for good?", nodesCell(r.Lost))
 }
 
 func isSeparator(r rune) bool { return r == ',' || r == ' ' }

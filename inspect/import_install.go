@@ -11,10 +11,11 @@ import (
 
 	"oncelog/internal/vfs"
 	"oncelog/log"
+	"oncelog/logdir"
 )
 
 // stagingPrefix marks an incomplete copy. Brokers ignore names that start with a dot.
-const stagingPrefix = ".import-"
+const stagingPrefix = logdir.ImportPrefix
 
 // copyStep is the number of bytes copied between two progress reports.
 const copyStep = 16 << 20

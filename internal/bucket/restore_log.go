@@ -19,7 +19,7 @@ import (
 
 // stagingPrefix marks a partition that is being downloaded. Brokers ignore names with a leading
 // dot.
-const stagingPrefix = ".restore-"
+const stagingPrefix = logdir.RestorePrefix
 
 // restoreLog downloads a partition, unless an earlier attempt has.
 func (r *restorer) restoreLog(ctx context.Context, l *Log) error {

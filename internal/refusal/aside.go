@@ -45,7 +45,9 @@ func SetAside(fsys vfs.FS, home string, dirs, keep []string) (asides []string, e
 		}
 		var names []string
 		for _, e := range entries {
-			if !stays(filepath.Join(dir, e.Name()), keep) && !isForeign(fsys, dir, e) {
+			// A directory of the file system, such as .zfs, cannot be moved.
+			foreign := e.IsDir() && logdir.IsForeignDir(fsys, dir, e.Name())
+			if !foreign && !stays(filepath.Join(dir, e.Name()), keep) {
 				names = append(names, e.Name())
 			}
 		}
@@ -62,15 +64,6 @@ func stays(path string, keep []string) bool {
 	name := filepath.Base(path)
 	return name == "lost+found" || strings.HasPrefix(name, asidePrefix) ||
 		slices.ContainsFunc(keep, func(kept string) bool { return Contains(path, kept) })
-}
-
-// isForeign reports whether an entry of dir is a hidden directory that no broker has made. One of
-// the file system, such as .zfs, cannot be moved.
-func isForeign(fsys vfs.FS, dir string, e fs.DirEntry) bool {
-	name := e.Name()
-	own := name == logdir.TruncatedDir || strings.HasPrefix(name, ".import-") ||
-		strings.HasPrefix(name, ".restore-")
-	return e.IsDir() && !own && logdir.IsHiddenDir(fsys, dir, name)
 }
 
 // Contains reports whether path is dir or lies below it. It follows no links.

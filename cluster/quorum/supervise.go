@@ -4,12 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
-	"maps"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -221,88 +216,4 @@ func (m *Member) startElection() {
 		Command:  &raft.TimeoutNowRequest{RPCHeader: m.header()},
 		RespChan: make(chan raft.RPCResponse, 1),
 	})
-}
-
-// reportWaiting names the voters that are missing, if any, and returns the time until the next
-// report.
-func (m *Member) reportWaiting(joined bool) time.Duration {
-	var missing, reasons []string
-	voters := m.Voters()
-	if len(voters) == 0 {
-		voters = slices.Sorted(maps.Keys(m.leaderStatus().Members))
-	}
-	for _, id := range voters {
-		if _, err := m.watched(id); err != nil && id != m.self.NodeID {
-			missing = append(missing, fmt.Sprintf("%d@%s", id, m.Address(id)))
-			reasons = append(reasons, fmt.Sprintf("%d: %v", id, err))
-		}
-	}
-	isNew := len(m.config().nodes) == 0
-	message := "waiting for the other voters"
-	needs := "a majority"
-	hint := "for a single node, list only itself in controller.quorum.voters"
-	if isNew && !m.self.listed() {
-		for i, c := range m.contactList() {
-			address := m.opts.Bootstrap[i]
-			if c.err != nil {
-				if errors.Is(c.err, io.EOF) || errors.Is(c.err, io.ErrUnexpectedEOF) ||
-					errors.Is(c.err, syscall.ECONNRESET) {
-					c.err = errors.New("it hangs up: is it a controller listener, with this " +
-						"node's security protocol?")
-				}
-				missing = append(missing, address)
-				reasons = append(reasons, fmt.Sprintf("%s: %v", address, c.err))
-			}
-		}
-		message = "waiting for the controllers"
-		needs = "a running cluster"
-		hint = "to run alone, remove controller.quorum.voters and " +
-			"controller.quorum.bootstrap.servers"
-	}
-	switch g := m.stuckOn(); {
-	case g != nil && m.votes():
-		m.opts.Logger.Warn("waiting, because " + g.advice())
-		return reportInterval
-	case m.blockedBy() >= 0:
-		m.opts.Logger.Warn(fmt.Sprintf("waiting, because this node's disk has gone back in time, "+
-			`and node %d may have what it has lost: start that, or run "oncelog cluster recover" `+
-			"on another voter", m.blockedBy()))
-		return reportInterval
-	case m.isSuperseded():
-		m.opts.Logger.Warn(fmt.Sprintf("waiting, because voter %d has another disk: bring that "+
-			`back, or run "broker cluster replace %[1]d"`, m.self.NodeID))
-		return reportInterval
-	case isNew && m.survivor() >= 0 && m.leaderStatus().Members == nil:
-		m.opts.Logger.Warn(fmt.Sprintf("waiting, because node %d belongs to a cluster in which "+
-			"this node had another disk: bring that back, or empty the directories of all nodes "+
-			"to begin a new cluster", m.survivor()))
-		return reportInterval
-	case isNew && len(missing) == 0 && time.Since(m.opened) > handshakeTimeout:
-		m.opts.Logger.Warn("waiting to be admitted, which needs an active controller and " +
-			"v0.5.0 or later on every node")
-		return reportInterval
-	case isNew && (len(m.firstVoters()) > 0 || m.opts.FoundWithBootstrap):
-		needs = "all voters, to form the cluster"
-	case !isNew && m.HasMajority():
-		missing = nil // an election is running
-	}
-	if len(missing) == 0 {
-		return firstReport
-	}
-	attrs := []any{
-		slog.String("voters", strings.Join(missing, ",")), slog.String("needs", needs),
-		slog.String("why", strings.Join(reasons, "; ")),
-	}
-	if !joined && isNew && !m.opts.ControllerOnly {
-		attrs = append(attrs, slog.String("hint", hint))
-	}
-	m.opts.Logger.Warn(message, attrs...)
-	return reportInterval
-}
-
-// isSuperseded reports whether the leader has a voter with this node's id and another disk, and
-// will not replace it by itself.
-func (m *Member) isSuperseded() bool {
-	directory, ok := m.leaderStatus().Members[m.self.NodeID]
-	return ok && directory != m.self.Directory && !m.autoJoin.Load()
 }

@@ -66,9 +66,9 @@
 //
 // A [Member] is safe for concurrent use. Member.mu precedes memory.mu, and the other locks are
 // leaves. Close ends its goroutines: one each for elections, changes, raft's events, the status,
-// raft's messages, suspicion, forks, the memory and the voters that were given up; a search for
-// each bootstrap address; a watch, a watch reader, a commit announcer and at most two probes for
-// each peer; and one for each unanswered message of [Member.Confirm].
+// raft's messages, suspicion, forks, gaps, the memory and the voters that were given up; a search
+// for each bootstrap address; a watch, a watch reader, a commit announcer and at most two probes
+// for each peer; and one for each unanswered message of [Member.Confirm].
 //
 // # Files
 //

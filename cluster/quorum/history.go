@@ -24,6 +24,9 @@ import (
 // twice maxRedial, for the nodes that it cannot dial.
 const startWait = 2 * time.Second
 
+// classifyInterval separates the calls of classifyGap.
+const classifyInterval = time.Second
+
 // An entryID identifies an entry. The term and the index do not suffice, because a voter that has
 // gone back uses them again.
 type entryID struct {
@@ -183,6 +186,7 @@ func (m *Member) classifyGap() {
 	_, s, _ := m.call(m.ctx, hello{To: g.Holder, Probe: true}) // a probe leaves no connection
 	if s.Lacks && m.lacks(s.Applied) {
 		m.memory.noteGap(&gap{Holder: g.Holder, Entry: s.Applied, Forked: true})
+		_ = m.memory.store() // remember tries again
 	}
 }
 

@@ -223,9 +223,10 @@ func Open(o Options) (*Member, error) {
 	m.spawn(m.supervise)
 	m.spawn(m.reconfigure)
 	m.spawn(m.judge)
-	m.spawn(m.remember)
+	m.repeat(storeInterval, m.remember)
+	m.repeat(classifyInterval, m.classifyGap)
 	if o.DialAddress != nil {
-		m.spawn(m.callGivenUp)
+		m.repeat(givenUpInterval, m.callGivenUp)
 	}
 	if o.SuspicionTimeout > 0 {
 		m.spawn(m.monitor)
@@ -317,6 +318,22 @@ func (m *Member) spawnLocked(f func()) {
 	if m.ctx.Err() == nil {
 		m.running.Go(f)
 	}
+}
+
+// repeat calls f at an interval on its own goroutine, until the member closes.
+func (m *Member) repeat(interval time.Duration, f func()) {
+	m.spawn(func() {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				f()
+			case <-m.ctx.Done():
+				return
+			}
+		}
+	})
 }
 
 // observe turns raft's changes of state and leader into notifications.

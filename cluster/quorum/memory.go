@@ -164,27 +164,17 @@ func (me *memory) forgetExcept(member func(id int32) bool, now time.Time) {
 	})
 }
 
-// remember stores the memory until the member closes. The stores report their own failure.
+// remember drops what is obsolete, and stores the memory. The stores report their own failure.
 func (m *Member) remember() {
-	tick := time.NewTicker(storeInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-m.ctx.Done():
-			return
-		}
-		m.classifyGap()
-		if m.opts.ControllerOnly && m.WentBack() && m.hasCaughtUp() {
-			m.ClearWentBack()
-		}
-		c := m.config()
-		m.memory.forgetExcept(func(id int32) bool {
-			_, ok := c.node(id)
-			return ok || m.peer(id) != nil
-		}, time.Now())
-		_ = m.memory.store()
+	if m.opts.ControllerOnly && m.WentBack() && m.hasCaughtUp() {
+		m.ClearWentBack()
 	}
+	c := m.config()
+	m.memory.forgetExcept(func(id int32) bool {
+		_, ok := c.node(id)
+		return ok || m.peer(id) != nil
+	}, time.Now())
+	_ = m.memory.store()
 }
 
 // hasCaughtUp reports whether this node has what a leader has applied.

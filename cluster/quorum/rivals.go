@@ -97,26 +97,17 @@ func (me *memory) noteGivenUp(all []givenUp, now time.Time) {
 // callGivenUp tells the voters that were given up, which may know no running node of this cluster.
 // The leader calls, or every node while there is none. The hello lists them; see Member.answer.
 func (m *Member) callGivenUp() {
-	tick := time.NewTicker(givenUpInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-m.ctx.Done():
-			return
+	if leader := m.Leader(); leader >= 0 && leader != m.self.NodeID {
+		return
+	}
+	for _, g := range m.memory.get().GivenUp {
+		reused := slices.ContainsFunc(m.Nodes(),
+			func(n Node) bool { return n.Address == g.Address && m.Peer(n.ID).Reachable })
+		dial := func(ctx context.Context) (net.Conn, error) {
+			return m.opts.DialAddress(ctx, g.Address)
 		}
-		if leader := m.Leader(); leader >= 0 && leader != m.self.NodeID {
-			continue
-		}
-		for _, g := range m.memory.get().GivenUp {
-			reused := slices.ContainsFunc(m.Nodes(),
-				func(n Node) bool { return n.Address == g.Address && m.Peer(n.ID).Reachable })
-			dial := func(ctx context.Context) (net.Conn, error) {
-				return m.opts.DialAddress(ctx, g.Address)
-			}
-			if g.Address != "" && !reused {
-				m.open(m.ctx, hello{To: g.ID, Probe: true}, dial) // a probe leaves no connection
-			}
+		if g.Address != "" && !reused {
+			m.open(m.ctx, hello{To: g.ID, Probe: true}, dial) // a probe leaves no connection
 		}
 	}
 }

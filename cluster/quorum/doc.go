@@ -77,7 +77,7 @@
 // watch. watch.go, pulse.go and verdict.go detect failures, and supervise.go starts elections.
 // waiting.go says why there is no leader. transport.go, followers.go, streams.go and offers.go
 // carry raft's messages, snapshot.go adjusts those that overlap a snapshot, readers.go prevents a
-// data race in raft, and stores.go handles failed writes. history.go, memory.go and copies.go find
-// old copies and clones, rivals.go second quorums, and vacancy.go a predecessor that still runs.
-// recover.go makes a stopped node the only voter.
+// data race in raft, and stores.go handles failed writes. history.go, terms.go, memory.go and
+// copies.go find old copies and clones, rivals.go second quorums, and vacancy.go a predecessor that
+// still runs. recover.go makes a stopped node the only voter.
 package quorum

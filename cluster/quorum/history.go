@@ -32,12 +32,14 @@ const classifyInterval = time.Second
 type entryID struct {
 	Position
 	Sum uint32 `json:"sum,omitempty"` // of its time and content
+	// Began is the Sum of its term's first entry, or 0 if that is unknown; see terms.go.
+	Began uint32 `json:"began,omitempty"`
 }
 
 func idOf(l *raft.Log) entryID {
 	appended := binary.BigEndian.AppendUint64(nil, uint64(l.AppendedAt.UnixNano()))
 	sum := crc32.Update(crc32.ChecksumIEEE(appended), crc32.IEEETable, l.Data)
-	return entryID{Position{l.Term, l.Index}, sum}
+	return entryID{Position: Position{l.Term, l.Index}, Sum: sum}
 }
 
 // A gap is an entry that another node has applied, and that this node's log lacks.
@@ -49,33 +51,41 @@ type gap struct {
 
 // lacks reports whether a log and its snapshot are known to lack a committed entry. It calls
 // snapshot after it has read the log, which may be compacted meanwhile.
-func lacks(log raft.LogStore, snapshot func() Position, e entryID) bool {
+func lacks(log raft.LogStore, snapshot func() Position, terms termStarts, e entryID) bool {
 	var l raft.Log
 	err := log.GetLog(e.Index, &l)
-	if e.Index == 0 || err == nil && idOf(&l) == e {
+	if e.Index == 0 || err == nil && l.Term == e.Term && idOf(&l).Sum == e.Sum {
 		return false
 	}
 	end := snapshot()
 	if e.Index > end.Index {
 		return err == nil || errors.Is(err, raft.ErrLogNotFound)
 	}
-	// Raft may keep entries that the snapshot has overruled. A compacted entry proves nothing.
+	// Raft may keep entries that the snapshot has overruled.
 	var last raft.Log
 	continuous := log.GetLog(end.Index, &last) == nil && last.Term == end.Term
-	return err == nil && continuous || e.Term > end.Term
+	recovered := end.Index-e.Index >= SkippedIndexes/2 // a recovery replaces every earlier history
+	return err == nil && continuous || e.Term > end.Term || !recovered && terms.exclude(e)
 }
 
 func (m *Member) lacks(e entryID) bool {
-	return e != m.memory.applied() && lacks(m.opts.Log, m.lastSnapshot, e)
+	r := m.memory.get()
+	return e != r.Applied && lacks(m.opts.Log, m.lastSnapshot, r.Terms, e)
 }
 
 // notingMachine notes each applied entry.
 type notingMachine struct {
 	raft.FSM
+	log    raft.LogStore
 	memory *memory
 }
 
 func (n notingMachine) Apply(l *raft.Log) any {
+	if last := n.memory.applied(); l.Term > last.Term {
+		if first, ok := firstOfTerm(n.log, l); ok {
+			n.memory.noteTerm(termStart{first, last.Position})
+		}
+	}
 	n.memory.noteApplied(idOf(l))
 	return n.FSM.Apply(l)
 }

@@ -266,7 +266,7 @@ func (m *Member) openRaft() (err error) {
 		return m.raft.State() == raft.Leader
 	}
 	log.reconfigures = func(term uint64) { m.transport.readers.exclude(m.config().servers, term) }
-	m.raft, err = raft.NewRaft(o.Raft, notingMachine{o.Machine, m.memory}, log,
+	m.raft, err = raft.NewRaft(o.Raft, notingMachine{o.Machine, o.Log, m.memory}, log,
 		guardedStable{o.Stable, m}, o.Snapshots, m.transport)
 	if err == nil {
 		m.openedAt = m.raft.LastIndex()

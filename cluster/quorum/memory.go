@@ -20,8 +20,9 @@ const storeInterval = time.Second
 // remembered is the evidence against old copies that a node keeps beside its vote. Losing its
 // latest change causes no false alarm. Its maps, slices and pointers are immutable.
 type remembered struct {
-	Applied entryID `json:"applied,omitzero"`
-	Gap     *gap    `json:"gap,omitempty"`
+	Applied entryID    `json:"applied,omitzero"`
+	Terms   termStarts `json:"terms,omitempty"`
+	Gap     *gap       `json:"gap,omitempty"`
 	// WentBack is set from the discovery that this disk is an old copy until the node has caught
 	// up, and its broker knows it.
 	WentBack bool               `json:"wentBack,omitempty"`
@@ -102,8 +103,16 @@ func (me *memory) noteApplied(e entryID) {
 		later := e.Index > r.Applied.Index
 		if later {
 			r.Applied = e
+			r.Applied.Began = r.Terms.sumOf(e.Term)
 		}
 		return later
+	})
+}
+
+func (me *memory) noteTerm(t termStart) {
+	me.update(func(r *remembered) bool {
+		r.Terms = r.Terms.with(t)
+		return true
 	})
 }
 

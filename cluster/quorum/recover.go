@@ -134,7 +134,7 @@ func (s *Stopped) replay() (c raft.Configuration, err error) {
 }
 
 func (s *Stopped) lacks(e entryID) bool {
-	return lacks(s.opts.Log, func() Position { return s.base }, e)
+	return lacks(s.opts.Log, func() Position { return s.base }, s.memory.get().Terms, e)
 }
 
 // Stuck reports whether this node has found that it lacks an entry which another has applied.
@@ -171,13 +171,14 @@ type Answer struct {
 	Lacks  bool     // its log lacks an entry that the stopped node has applied
 	Ahead  bool     // it has applied an entry that the stopped node's log lacks
 	Stuck  bool     // see Stopped.Stuck
+	Parted bool     // it has found that it has led without an entry which another node has applied
 	// WentBack means that its disk is an old copy, so that it votes only beside all other voters.
 	WentBack bool
 }
 
-// Forked reports whether the two nodes have different histories. Ahead misses a compacted entry,
+// Forked reports whether the two nodes have different histories. Ahead may miss a compacted entry,
 // but a leader has written entries of its own. The caller must rule out one that lacks nothing.
-func (a Answer) Forked() bool { return a.Lacks && (a.Ahead || a.Leader >= 0) }
+func (a Answer) Forked() bool { return a.Lacks && (a.Ahead || a.Parted || a.Leader >= 0) }
 
 // Ask returns two fields of the answer to Inquire.
 func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, err error) {
@@ -219,7 +220,7 @@ func (s *Stopped) Inquire(ctx context.Context, n Node) (Answer, error) {
 	}
 	return Answer{
 		End: *peer.End, Leader: peer.Leader, Lacks: peer.Lacks, Ahead: s.lacks(peer.Applied),
-		Stuck: peer.Gap != nil, WentBack: peer.WentBack,
+		Stuck: peer.Gap != nil, Parted: peer.Gap != nil && peer.Gap.Forked, WentBack: peer.WentBack,
 	}, nil
 }
 

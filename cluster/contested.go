@@ -10,23 +10,14 @@ import "slices"
 
 func (p *Partition) isContested() bool { return slices.Contains(p.Directories, ContestedDirectory) }
 
-// endContest overrules the contested replicas, because an operator has elected another.
-func (p *Partition) endContest() {
-	for _, id := range p.Replicas {
-		if p.Directory(id) == ContestedDirectory {
-			p.setDirectory(id, OverruledDirectory)
-		}
-	}
-}
-
 // settleContest returns the assignment that ends the contest of p, or nil while a report is
-// missing.
-func (e *elector) settleContest(id partitionID, p *Partition) *assignment {
+// missing. An operator's election does not wait for the brokers that are down.
+func (e *elector) settleContest(id partitionID, p *Partition, kind election) *assignment {
 	own := int64(-1)
 	other := int64(-1)
 	for _, replica := range p.Replicas {
 		b := e.im.Broker(replica)
-		if b == nil {
+		if b == nil || kind == uncleanLeader && !b.active() {
 			continue
 		}
 		report, ok := e.d.sessions.find(b).logs.ends[id]
@@ -38,6 +29,9 @@ func (e *elector) settleContest(id partitionID, p *Partition) *assignment {
 		case !p.Withdrawn(replica):
 			own = max(own, report.end.Offset)
 		}
+	}
+	if max(own, other) < 0 {
+		return nil
 	}
 	a := p.settledOn(p.Replicas)
 	for i, dir := range a.directories {

@@ -140,13 +140,13 @@ func (e *elector) next(t *Topic, index int32, w changeRequest) Partition {
 	id := partitionID{t.ID, index}
 	old := &t.Partitions[index]
 	cfg := e.config(t)
+	if old.isContested() && w.assignment == nil && w.loss == lostNothing {
+		w.assignment = e.settleContest(id, old, w.election)
+	}
 	if w.assignment != nil {
 		old = old.with(w.assignment)
 	}
 	p := e.step(id, old, cfg, w)
-	if p.Leader != noLeader {
-		p.endContest()
-	}
 	if p.moveIsComplete() {
 		p = e.step(id, p.with(p.settledOn(p.target())), cfg, changeRequest{})
 	}
@@ -253,8 +253,7 @@ func (e *elector) incompleteLeader(
 ) int32 {
 	unclean := w.election == uncleanLeader || cfg.UncleanLeaderElection
 	switch {
-	case !unclean && (len(p.ELR) > 0 || !e.d.clustered),
-		p.isContested() && w.election != uncleanLeader:
+	case !unclean && (len(p.ELR) > 0 || !e.d.clustered), p.isContested():
 		return noLeader
 	case len(p.Replicas) == 1 || !e.d.clustered:
 		return firstOf(p.Replicas, func(id int32) bool { return e.available(p, id) })

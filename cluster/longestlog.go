@@ -157,15 +157,9 @@ func (d *decider) electLongestLogs(s *session) []record {
 	e := d.elector()
 	for t := range e.im.Topics() {
 		for i := range t.Partitions {
-			p := &t.Partitions[i]
-			if p.Leader != noLeader {
-				continue
+			if t.Partitions[i].Leader == noLeader {
+				e.change(t, int32(i), changeRequest{})
 			}
-			var w changeRequest
-			if p.isContested() {
-				w.assignment = e.settleContest(partitionID{t.ID, int32(i)}, p)
-			}
-			e.change(t, int32(i), w)
 		}
 	}
 	return e.records

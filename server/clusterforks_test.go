@@ -358,3 +358,88 @@ func TestRecoveryAfterAForkMixesNoLogs(t *testing.T) {
 		})
 	}
 }
+
+// compactMetadata leaves a node only the last entry of raft's log.
+func (c *testCluster) compactMetadata(id int32) {
+	r := c.nodes[id].controller.Member().Raft()
+	limits := r.ReloadableConfig()
+	limits.TrailingLogs = 1
+	wantError(c.t, "the limits", r.ReloadConfig(limits), nil)
+	for round := range 2 { // the log also serves the previous snapshot
+		for i := range 10 {
+			c.createTopic(fmt.Sprint("filler-", round, "-", i), [][]int32{{id}})
+		}
+		wantError(c.t, "a snapshot", r.Snapshot().Error(), nil)
+	}
+}
+
+// Both histories have the same terms, and one node has compacted the other's last entry.
+func TestForkIsFoundAfterCompaction(t *testing.T) {
+	for _, compacted := range []int32{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startPair(t, "broker,controller")
+			c.stop(1)
+			cold := c.copyDisks(1)
+			c.start(1)
+			c.createTopic("t", [][]int32{{2}})
+			if compacted == 2 {
+				c.compactMetadata(2)
+			}
+			c.stop(2)
+			c.stop(1)
+			c.putBack(1, cold)
+			c.start(1)
+			if compacted == 1 {
+				c.compactMetadata(1)
+			} else {
+				c.stop(1) // so it never learns of the fork while it leads
+			}
+			waiting := c.launch(2)
+			if compacted == 1 {
+				<-c.nodes[1].Failed()
+				c.kill(1)
+			} else {
+				settle()
+				<-c.launch(1)
+			}
+			<-waiting
+			voter := c.launch(1)
+			settle()
+			r, err := c.recoverOn(2)
+			wantError(t, "the recovery", err, nil)
+			equal(t, "overruled", fmt.Sprint(r.Overruled), "[1]")
+			c.start(2)
+			wantError(t, "the voter's start", <-voter, nil)
+			c.awaitFullISR("t")
+		})
+	}
+}
+
+// The chosen node lags. Of the two replicas of the other history, one stays down.
+func TestElectionPrefersAContestedReplicaThatHasMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.createTopic("t", allReplicas[:1])
+		c.reroute(func(from int32, address string) string {
+			return dropping(3, "127.0.0.2:9092")(from, dropping(3, "127.0.0.1:9092")(from, address))
+		})
+		c.stop(3)
+		c.mustWrite("t", 3)
+		snapshots := []diskCopy{c.copyDisks(1), c.copyDisks(2)}
+		c.start(3)
+		c.createTopic("u", [][]int32{{1}})
+		time.Sleep(2 * time.Second)
+		c.crash(1, 2, 3)
+		c.reroute(func(_ int32, address string) string { return address })
+		c.putBack(1, snapshots[0])
+		c.putBack(2, snapshots[1])
+		c.start(1, 2)
+		_, err := c.recoverOn(3)
+		wantError(t, "the recovery", err, nil)
+		c.kill(2)
+		c.start(3)
+		c.await("node 1", func() bool { return !c.nodes[3].controller.Image().Broker(1).Fenced })
+		c.electUncleanly(3)
+		equal(t, "the records", c.history(1, 0), "rrr")
+	})
+}

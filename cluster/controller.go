@@ -188,11 +188,6 @@ func Open(o Options) (*Controller, error) {
 	if err != nil {
 		return nil, err
 	}
-	if quorum.IsDrill(stores.Stable) {
-		if err := checkDrillHasNoBucket(o.Config); err != nil {
-			return nil, errors.Join(err, stores.Close())
-		}
-	}
 	c := &Controller{
 		options:   o,
 		stores:    stores,

@@ -23,7 +23,8 @@ type intentions struct {
 	Invitations []report.Invitation `json:"invitations,omitempty"`
 	Reassigned  time.Time           `json:"reassigned,omitzero"` // last by an operator
 	// Raised means that the cluster-wide min.insync.replicas has been raised; see minimum.go.
-	Raised bool `json:"raised,omitempty"`
+	Raised bool   `json:"raised,omitempty"`
+	Drill  *drill `json:"drill,omitempty"`
 }
 
 // A nodeState describes a node that is not simply a member.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"oncelog/cluster/quorum"
-	"oncelog/config"
 	"oncelog/internal/prose"
 )
 
@@ -116,7 +115,7 @@ const (
 // survey puts the other nodes into the lists of r, or returns why the recovery must not go on.
 func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *Options) error {
 	if o.Recovery.Origin == Drill {
-		if err := checkDrill(s, im, o); err != nil {
+		if err := checkNewDrill(s, im, o); err != nil {
 			return err
 		}
 		r.Drill = true
@@ -147,35 +146,12 @@ func (r *Recovery) survey(ctx context.Context, s *quorum.Stopped, im *Image, o *
 	return nil
 }
 
-// checkDrill returns an error if the real cluster could meet a copy, at its address or in a bucket.
-func checkDrill(s *quorum.Stopped, im *Image, o *Options) error {
-	controller, _ := o.Config.AdvertisedController()
-	own := func(e Endpoint) bool {
-		return slices.ContainsFunc(o.Config.AdvertisedListeners(), func(l config.Listener) bool {
-			return l.Port == e.Port && cmp.Or(l.Host, controller.Host) == e.Host
-		})
-	}
-	taken := slices.ContainsFunc(im.Brokers(),
-		func(b *Broker) bool { return slices.ContainsFunc(b.Endpoints, own) })
-	if s.FormerAddress() == "" || taken {
-		return errors.New("a drill needs a copy of a dynamic quorum's controller, with other " +
-			"addresses: the real nodes and clients may call this one")
-	}
-	return checkDrillHasNoBucket(o.Config)
-}
-
-// checkDrillHasNoBucket runs at each start too. A joined node has the setting from its cluster.
-func checkDrillHasNoBucket(cfg *config.Broker) error {
-	if cfg.String("remote.log.storage.url") == "" {
-		return nil
-	}
-	return errors.New(`a drill must not write to the cluster's bucket: add the lines ` +
-		`"remote.log.storage.url=" and "backup.interval.ms=0" to this copy's settings`)
-}
-
 // plan completes r, and returns the records of the recovered metadata.
 func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 	in := im.intentions
+	if r.Drill {
+		in.Drill = im.afterDrill()
+	}
 	for _, n := range nodes {
 		if slices.Contains(r.Lost, n.ID) {
 			in = in.retire(n.ID, n.Directory())

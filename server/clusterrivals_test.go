@@ -96,8 +96,14 @@ func TestRecoveredCopyStopsNoNode(t *testing.T) {
 		plain := c.nodes[cloneID].settings
 		c.nodes[cloneID].settings = append(slices.Clone(plain), "remote.log.storage.url=file:/b")
 		expectRefusal(t, c.launch(cloneID), "a drill must not write to the cluster's bucket")
+		c.nodes[cloneID].settings = append(slices.Clone(plain),
+			"advertised.listeners=PLAINTEXT://127.0.0.2:9092")
+		expectRefusal(t, c.launch(cloneID), "the real cluster's clients call 127.0.0.2:9092")
 		c.nodes[cloneID].settings = plain
 		c.start(cloneID)
+		c.add(5, "broker", "remote.log.storage.url=file:/b", "controller.quorum.voters=",
+			fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.%d:9093", cloneID))
+		expectRefusal(t, c.launch(5), "a drill must not write to the cluster's bucket")
 		observer := c.launch(4)
 		time.Sleep(5 * time.Second)
 		c.start(2, 3)

@@ -29,6 +29,9 @@ func (m *member) register(
 		return err
 	}
 	im := m.Image()
+	if err := m.checkDrill(ctx, im); err != nil {
+		return err
+	}
 	q := m.quorum()
 	// The quorum refuses a static voter with another disk, but admits an observer.
 	if q.Dynamic() || !slices.Contains(q.Voters(), m.NodeID) {

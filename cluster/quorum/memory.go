@@ -215,9 +215,6 @@ func (m *Member) checkSighting(s *sighting) error {
 	return m.memory.store()
 }
 
-// IsDrill reports whether a node's stores are those of a drill; see [Stopped.Isolate].
-func IsDrill(s raft.StableStore) bool { return loadMemory(s).get().Drill }
-
 // WentBack reports whether another node has seen this one further than its disk was at the start.
 // The answer is complete once this node has heard from the leader.
 func (m *Member) WentBack() bool { return m.memory.get().WentBack }

@@ -19,7 +19,9 @@ type drill struct {
 func (im *Image) afterDrill() *drill {
 	all := slices.Clone(im.DrillOriginals())
 	for _, b := range im.Brokers() {
-		all = append(all, addressesOf(im, b.ID, "")...)
+		for _, e := range b.Endpoints {
+			all = append(all, e.address())
+		}
 	}
 	slices.Sort(all)
 	return &drill{slices.Compact(all)}

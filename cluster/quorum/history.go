@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -215,6 +216,38 @@ func (m *Member) statuses() map[int32]*status {
 
 // errOtherHistory keeps raft from a node whose log it would silently mix with this one.
 var errOtherHistory = errors.New("the node has applied an entry that this one lacks")
+
+// lagsAmongVoters reports whether this node has a gap, and cannot win by its own vote.
+func (m *Member) lagsAmongVoters() bool {
+	return m.ctx.Err() == nil && m.canLead() && len(m.config().voters) > 1 && m.openGap() != nil
+}
+
+// isOutrankedBy reports whether a node that has applied an entry is sure to refuse its vote. The
+// request must still reach that node, because it makes the node campaign at once.
+func (m *Member) isOutrankedBy(applied entryID) bool { return applied.After(*m.position()) }
+
+// onlyForVotes restricts a connection to a node that has applied an entry which this one lacks.
+func (m *Member) onlyForVotes(conn net.Conn, lacked entryID) (net.Conn, error) {
+	if m.raft.State() != raft.Candidate || !m.isOutrankedBy(lacked) {
+		conn.Close()
+		return nil, errOtherHistory
+	}
+	return voteConn{conn, m, lacked}, nil
+}
+
+// A voteConn may stay in raft's pool until this node leads.
+type voteConn struct {
+	net.Conn
+	member *Member
+	lacked entryID
+}
+
+func (c voteConn) Write(p []byte) (int, error) {
+	if c.member.raft.State() == raft.Leader && c.member.lacks(c.lacked) {
+		return 0, errOtherHistory
+	}
+	return c.Conn.Write(p)
+}
 
 // ErrForked is the failure of a node whose metadata has entries that its cluster's leader lacks.
 var ErrForked error = refusal("this node has metadata that its cluster lacks, so the disks of " +

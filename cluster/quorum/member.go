@@ -246,8 +246,7 @@ func (m *Member) openRaft() (err error) {
 			<-m.started
 			conn, s, err := m.call(m.ctx, hello{To: to, Directory: directory})
 			if err == nil && m.lacks(s.Applied) {
-				conn.Close()
-				return nil, errOtherHistory
+				return m.onlyForVotes(conn, s.Applied)
 			}
 			return conn, err
 		},

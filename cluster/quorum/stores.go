@@ -25,7 +25,7 @@ var errMayNotLead = errors.New("this node may not lead")
 func (g guardedStable) Set(key, value []byte) error {
 	if string(key) == "LastVoteCand" && string(value) == string(g.m.streams.local) {
 		<-g.m.started
-		if !g.m.mayLead() {
+		if !g.m.mayLead() && !g.m.lagsAmongVoters() {
 			return errMayNotLead
 		}
 	}

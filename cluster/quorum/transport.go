@@ -182,7 +182,10 @@ func (t *transport) RequestVote(
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
 	if !t.m.mayLead() {
-		return errMayNotLead
+		n, _ := parseAddress(to)
+		if s, err := t.m.watched(n.ID); err != nil || !t.m.isOutrankedBy(s.Applied) {
+			return errMayNotLead
+		}
 	}
 	return redialing(t.NetworkTransport.RequestVote, id, to, req, resp)
 }

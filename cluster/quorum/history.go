@@ -305,8 +305,9 @@ func (g *gap) advice() string {
 }
 
 // stuckOn returns this node's gap if a majority of the voters runs, and each of them has one.
+// Voters that merely lag never cause that, because a majority has each committed entry.
 func (m *Member) stuckOn() *gap {
-	g := m.memory.gap()
+	g := m.openGap()
 	if g == nil || m.Leader() >= 0 || !m.HasMajority() {
 		return nil
 	}

@@ -148,3 +148,21 @@ func TestFollowerRecoversFromAFullDiskAfterATruncation(t *testing.T) {
 		}
 	})
 }
+
+// A voter that lags takes the gaps of the others as proof that a disk has gone back.
+func TestStatusHasNoGapThatIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := openAlone(t, raft.NewInmemStore())
+		entry := &raft.Log{Index: 2, Term: 2, Type: raft.LogCommand, AppendedAt: time.Now()}
+		m.memory.noteGap(&gap{Holder: 3, Entry: idOf(entry)})
+		if m.status().Gap == nil {
+			t.Error("the status lacks the open gap")
+		}
+		if !m.appendFrom3(2, entry) {
+			t.Fatal("the entry is rejected")
+		}
+		if g := m.status().Gap; g != nil {
+			t.Errorf("the status still has the gap %+v", g)
+		}
+	})
+}

@@ -67,7 +67,7 @@ func (m *Member) status() status {
 		Campaign: m.campaign.Load(), Level: BucketLevel, Dynamic: c.dynamic || o.Dynamic(),
 		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
 		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
-		BrokerAddress: o.BrokerAddress, Applied: r.Applied, Gap: r.Gap, WentBack: r.WentBack,
+		BrokerAddress: o.BrokerAddress, Applied: r.Applied, Gap: m.openGap(), WentBack: r.WentBack,
 		Passed: m.passed.Load(), GivenUp: r.GivenUp, Disputes: m.ownDisputes(),
 		Checking: !o.ControllerOnly && !m.checked.Load(),
 	}

@@ -158,8 +158,11 @@ func fetchCursors(
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
 	resp, err := req.RequestWith(ctx, leader)
-	if err != nil || resp.ErrorCode != 0 {
-		return cmp.Or(err, CodeError(resp.ErrorCode, nil))
+	if err != nil {
+		return err
+	}
+	if resp.ErrorCode != 0 {
+		return CodeError(resp.ErrorCode, nil)
 	}
 	rows := map[int32]kmsg.FetchResponseTopicPartition{}
 	for _, t := range resp.Topics {

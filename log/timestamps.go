@@ -24,6 +24,16 @@ func (l *segmentList) LargestTimestamp(base int64) (int64, error) {
 	if e.maxTime >= 0 {
 		return e.maxTime, nil
 	}
+	return l.LastModified(base)
+}
+
+// LastModified returns when the .log of the segment at base was last written, in milliseconds. The
+// error is ErrOutOfRange if there is no such segment.
+func (l *segmentList) LastModified(base int64) (int64, error) {
+	s := l.segmentAt(base)
+	if s == nil {
+		return 0, l.outOfRange(base)
+	}
 	st, err := s.dir.fs.Stat(s.data.path())
 	if err != nil {
 		return 0, s.readError(err)

@@ -33,7 +33,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		return err
 	}
 	segments := p.log.Segments()
-	n, err := countExpired(p.log, segments, p.cfg.Load(), highWatermark, now)
+	n, err := countExpired(p.log, segments, p.cfg.Load(), tier, highWatermark, now)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,8 @@ func (p *Partition) removeBeforeLocked(base int64) ([]log.Removed, error) {
 
 // countExpired returns the number of leading segments that retention may remove.
 func countExpired(
-	l *log.Log, segments []log.Segment, cfg *config.Topic, highWatermark int64, now time.Time,
+	l *log.Log, segments []log.Segment, cfg *config.Topic, tier TierRange, highWatermark int64,
+	now time.Time,
 ) (n int, err error) {
 	start := l.Start()
 	// A segment is removable if it is fully committed and is not an empty active segment.
@@ -150,16 +151,27 @@ func countExpired(
 		}
 	}
 	for maxAge >= 0 && removable(n) {
-		largest, err := l.LargestTimestamp(segments[n].Base)
+		age, err := ageMillis(l, segments[n], tier, now)
 		if err != nil {
 			return n, err
 		}
-		if now.UnixMilli()-largest <= maxAge {
+		if age <= maxAge {
 			break
 		}
 		n++
 	}
 	return n, nil
+}
+
+// ageMillis returns the time since the greatest timestamp of a segment. If that is in the future
+// and the tier has the segment, the age counts from the last write instead (KAFKA-20609). Removing
+// such a segment loses no record, so a producer's wrong clock need not fill the disk.
+func ageMillis(l *log.Log, s log.Segment, tier TierRange, now time.Time) (int64, error) {
+	since, err := l.LargestTimestamp(s.Base)
+	if err == nil && since > now.UnixMilli() && s.Next <= tier.End {
+		since, err = l.LastModified(s.Base)
+	}
+	return now.UnixMilli() - since, err
 }
 
 func totalSize(segments []log.Segment) (bytes int64) {

@@ -76,6 +76,42 @@ type fixedTier struct {
 
 func (t fixedTier) Range(*Partition) TierRange { return t.TierRange }
 
+// The second of four segments has a record that is half an hour ahead.
+func TestCopiedSegmentFromTheFutureAgesFromItsWrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		tiered        bool
+		after         time.Duration
+		copied, first int64
+	}{
+		"copied":       {true, time.Minute, 3, 3},
+		"just written": {true, 11 * time.Second, 3, 1},
+		"not copied":   {true, time.Minute, 1, 1},
+		"not tiered":   {false, time.Minute, 3, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := vfs.NewMem()
+			disk.SetClock(func() time.Time { return start.Add(10 * time.Second) })
+			cfg := smallSegments(t, "retention.ms", "2000")
+			cfg.Tiered = c.tiered
+			cfg.LocalRetentionMs = 2000
+			cfg.LocalRetentionBytes = -1
+			p := open(t, disk, cfg).lead()
+			p.env.tier = fixedTier{TierRange: TierRange{End: c.copied}}
+			for offset, ahead := range []time.Duration{0, 30 * time.Minute, 0} {
+				mustProduce(t, p, spec{times: []int64{start.Add(ahead).UnixMilli()}})
+				must(t, p.Space().Roll(int64(offset), start))
+			}
+			f, err := p.Space().Footprint(start.Add(c.after))
+			must(t, err)
+			must(t, p.applyRetention(start.Add(c.after)))
+			if p.log.First() != c.first || int64(f.Expired) != c.first {
+				t.Errorf("%d segments have expired, and the first is at %d, want %d",
+					f.Expired, p.log.First(), c.first)
+			}
+		})
+	}
+}
+
 func TestTieredSegmentsWaitForTheirProducersSnapshot(t *testing.T) {
 	later := start.Add(time.Minute)
 	for name, remove := range map[string]func(*Partition) error{

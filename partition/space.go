@@ -71,8 +71,8 @@ func (s Space) footprintLocked(now time.Time) (f Footprint, err error) {
 	p := s.p
 	f = Footprint{Offsets: p.Offsets(), Dir: p.dir, Segments: p.log.Segments()}
 	f.FirstDirty, _ = p.cleaning.checkpoint()
-	f.Expired, err = countExpired(p.log, f.Segments, p.cfg.Load(), f.HW, p.env.clock.At(now))
 	tier := p.tierRange()
+	f.Expired, err = countExpired(p.log, f.Segments, p.cfg.Load(), tier, f.HW, p.env.clock.At(now))
 	f.Expired = min(f.Expired, p.countRemovable(f.Segments, tier))
 	if !tier.empty() {
 		f.Copied = countBefore(f.Segments[:len(f.Segments)-1], min(tier.End, f.HW))

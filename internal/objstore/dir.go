@@ -157,7 +157,7 @@ func (d Dir) Get(
 	if errors.Is(err, fs.ErrNotExist) {
 		err = d.checkTop(key)
 		if err == nil {
-			err = fmt.Errorf("%w: %s", ErrMissing, key)
+			err = Missing(key)
 		}
 	}
 	if err != nil {

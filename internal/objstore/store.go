@@ -17,8 +17,8 @@ type Store interface {
 	// Get returns length bytes from an offset on, or all if length is negative. It also returns
 	// their number, which is less if the object is shorter.
 	Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
-	// List yields the keys below a directory, which ends in a slash. Those of one subdirectory come
-	// in few runs, usually one. An error ends the sequence.
+	// List yields the keys below a directory, which ends in a slash. Those of one subdirectory
+	// come in few runs, usually one. An error ends the sequence.
 	List(ctx context.Context, dir string) iter.Seq2[string, error]
 	// Dirs returns the names of the top-level directories.
 	Dirs(ctx context.Context) ([]string, error)
@@ -34,15 +34,71 @@ func MakeDir(s Store, dir string) error {
 	return nil
 }
 
+// ListAfter is like Store.List, for the keys that are greater than after. A store with a method of
+// this name does not read the others.
+func ListAfter(ctx context.Context, s Store, dir, after string) iter.Seq2[string, error] {
+	type skipper interface {
+		ListAfter(ctx context.Context, dir, after string) iter.Seq2[string, error]
+	}
+	if s, ok := s.(skipper); ok {
+		return s.ListAfter(ctx, dir, after)
+	}
+	return func(yield func(string, error) bool) {
+		s.List(ctx, dir)(func(key string, err error) bool {
+			return err == nil && key <= after || yield(key, err)
+		})
+	}
+}
+
+// A Wrapper passes every call on to a store, also those of MakeDir and ListAfter.
+type Wrapper struct{ Store }
+
+// MakeDir serves the function of its name.
+func (w Wrapper) MakeDir(dir string) error { return MakeDir(w.Store, dir) }
+
+// ListAfter serves the function of its name.
+func (w Wrapper) ListAfter(ctx context.Context, dir, after string) iter.Seq2[string, error] {
+	return ListAfter(ctx, w.Store, dir, after)
+}
+
 // ErrDamaged marks the errors that no retry resolves: an object is missing or not what was stored.
 var ErrDamaged = errors.New("the bucket is damaged")
 
 // ErrMissing means that the bucket answers, and has no such object.
 var ErrMissing = fmt.Errorf("%w: an object is missing", ErrDamaged)
 
+// A damage is an ErrDamaged about one object.
+type damage struct {
+	error
+	key string
+}
+
+func (d damage) Unwrap() error { return d.error }
+
+// Missing returns the ErrMissing of an object.
+func Missing(key string) error { return damage{fmt.Errorf("%w: %s", ErrMissing, key), key} }
+
 // Corrupt returns an ErrDamaged about the contents of an object.
 func Corrupt(key string, reason any) error {
-	return fmt.Errorf("%w: %s is corrupt: %v", ErrDamaged, key, reason)
+	return damage{fmt.Errorf("%w: %s is corrupt: %v", ErrDamaged, key, reason), key}
+}
+
+// DamagedKey returns the object that err calls missing or corrupt, or "".
+func DamagedKey(err error) string {
+	d, _ := errors.AsType[damage](err)
+	return d.key
+}
+
+// Exists reports whether an object exists. Unlike a listing, the answer is never out of date.
+func Exists(ctx context.Context, s Store, key string) (bool, error) {
+	r, _, err := s.Get(ctx, key, 0, 1)
+	if errors.Is(err, ErrMissing) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, r.Close()
 }
 
 // PutBytes stores data as an object.
@@ -91,3 +147,6 @@ func ReadAll(ctx context.Context, s Store, key string, limit int64) ([]byte, err
 	}
 	return data, nil
 }
+
+// ErrLasting marks the errors that only an operator can resolve, although the object is intact.
+var ErrLasting = errors.New("the object cannot be read")

@@ -17,16 +17,20 @@ type URL struct {
 
 	Bucket     string
 	Prefix     string // "" or ends in a slash
-	Endpoint   string // host and port; "" for Amazon S3
+	Endpoint   string // host and port; "" for the server that the environment names, or Amazon S3
 	Plaintext  bool   // the endpoint has no TLS
 	Region     string // "" to ask the server
 	Addressing string // "path", "virtual", or "" to choose by the endpoint
 	Instance   bool   // the credentials come from the instance's metadata service
+	DualStack  bool   // Amazon is asked under the names that also have IPv6 addresses
+	SSE        string // the server-side encryption that uploads ask for, or ""
+	KMSKey     string // the id, alias or ARN of its key; "" for the default key
 }
 
 var (
 	bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{1,61}[A-Za-z0-9]$`)
 	regionName = regexp.MustCompile(`^[\w.-]{1,64}$`)
+	kmsKeyName = regexp.MustCompile(`^[\w:/.-]+$`)
 
 	errSecret = errors.New("it must not hold credentials: put them in AWS_ACCESS_KEY_ID and " +
 		"AWS_SECRET_ACCESS_KEY, or in the file that AWS_SHARED_CREDENTIALS_FILE names")
@@ -62,19 +66,31 @@ func ParseURL(text string) (URL, error) {
 			return URL{}, err
 		}
 	}
+	if result.KMSKey != "" && !strings.HasPrefix(result.SSE, "aws:kms") {
+		return URL{}, errors.New("sse-kms-key-id needs sse=aws:kms")
+	}
 	return result, nil
+}
+
+// SetEndpoint directs u to the server at an http: or https: URL. An error repeats no part of that
+// URL, and reads as the rest of a sentence about it.
+func (u *URL) SetEndpoint(text string) error {
+	e, err := url.Parse(text)
+	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Hostname() == "" ||
+		e.User != nil || strings.Trim(e.Path, "/")+e.RawQuery != "" {
+		return errors.New("must be https://HOST or http://HOST, with an optional port")
+	}
+	u.Endpoint = e.Host
+	u.Plaintext = e.Scheme == "http"
+	return nil
 }
 
 func (u *URL) set(name, value string) error {
 	switch name {
 	case "endpoint":
-		e, err := url.Parse(value)
-		if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Hostname() == "" ||
-			e.User != nil || strings.Trim(e.Path, "/")+e.RawQuery != "" {
-			return errors.New("endpoint must be https://HOST or http://HOST, with an optional port")
+		if err := u.SetEndpoint(value); err != nil {
+			return fmt.Errorf("endpoint %w", err)
 		}
-		u.Endpoint = e.Host
-		u.Plaintext = e.Scheme == "http"
 	case "region":
 		u.Region = value
 		if !regionName.MatchString(value) {
@@ -90,14 +106,30 @@ func (u *URL) set(name, value string) error {
 		if !u.Instance {
 			return errSecret
 		}
+	case "dualstack":
+		u.DualStack = value == "true"
+		if value != "true" && value != "false" {
+			return errors.New("dualstack must be true or false")
+		}
+	case "sse":
+		u.SSE = value
+		if !slices.Contains([]string{"AES256", "aws:kms", "aws:kms:dsse"}, value) {
+			return errors.New("sse must be AES256, aws:kms or aws:kms:dsse")
+		}
+	case "sse-kms-key-id":
+		u.KMSKey = value
+		if !kmsKeyName.MatchString(value) {
+			return errors.New("sse-kms-key-id must be the id, the alias or the ARN of a key")
+		}
 	default:
 		return fmt.Errorf("it has the unknown parameter %.12q: allowed are endpoint, region, "+
-			"addressing and credentials", name)
+			"addressing, credentials, dualstack, sse and sse-kms-key-id", name)
 	}
 	return nil
 }
 
-// Same reports whether two URLs name the same objects.
+// Same reports whether two URLs name the same objects. A URL without an endpoint differs from every
+// URL that has one, because each process may find another server in its environment.
 func (u URL) Same(other URL) bool {
 	return u.Dir == other.Dir && u.Bucket == other.Bucket && u.Prefix == other.Prefix &&
 		u.Endpoint == other.Endpoint

@@ -22,4 +22,10 @@
 //     for other servers than Amazon's, Google's and Alibaba's.
 //   - A request to the wrong region is redirected, also with 307 (VirtualHosting). minio-go does
 //     not follow that.
+//   - minio-go turns every Amazon host name into the dual-stack name of the region, unless it is
+//     told not to. It keeps the names of FIPS and VPC interface endpoints. Without a region, it
+//     first asks s3.amazonaws.com for the bucket's.
+//   - Only a PUT carries the headers for encryption with the server's keys. A GET needs none.
+//
+// endpoint.go chooses the server, s3.go makes the requests, and errors.go explains their failures.
 package s3

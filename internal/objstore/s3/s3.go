@@ -14,10 +14,12 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"oncelog/internal/objstore"
 )
@@ -33,13 +35,17 @@ const (
 
 // A Store is a prefix of a bucket.
 type Store struct {
-	url       objstore.URL
+	url       objstore.URL // with the endpoint of the environment
+	variable  string       // that has named the endpoint, or ""
+	unusable  error        // the variable is malformed, so there is no server to ask
+	refuser   atomic.Value // the host that has last answered with an error
 	client    *minio.Core
 	login     *credentials.Credentials
 	transport *http.Transport
 }
 
-// Open returns the store at u. It makes no request.
+// Open returns the store at u. It makes no request. A malformed variable fails the calls of the
+// store and not Open, so that a node still starts and serves its local logs.
 func Open(u objstore.URL) (*Store, error) {
 	var provider credentials.Provider = new(credentials.FileAWSCredentials)
 	if u.Instance {
@@ -48,6 +54,7 @@ func Open(u objstore.URL) (*Store, error) {
 		provider = new(credentials.EnvAWS)
 	}
 	s := &Store{url: u, login: credentials.New(checkedProvider{provider, u.Instance})}
+	s.variable, s.unusable = findEndpoint(&s.url)
 	s.transport = &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: dial, MaxIdleConnsPerHost: 32,
 		IdleConnTimeout: stallTimeout / 2, DisableCompression: true,
@@ -57,11 +64,21 @@ func Open(u objstore.URL) (*Store, error) {
 		"path": minio.BucketLookupPath, "virtual": minio.BucketLookupDNS,
 	}
 	var err error
-	s.client, err = minio.NewCore(cmp.Or(u.Endpoint, "s3.amazonaws.com"), &minio.Options{
-		Creds: s.login, Secure: !u.Plaintext, Transport: limitedTransport{s.transport},
-		Region: u.Region, BucketLookup: lookups[u.Addressing], MaxRetries: attempts,
+	s.client, err = minio.NewCore(cmp.Or(s.url.Endpoint, amazon), &minio.Options{
+		Creds: s.login, Secure: !s.url.Plaintext,
+		Transport: limitedTransport{s.transport, &s.refuser},
+		Region:    u.Region, BucketLookup: lookups[u.Addressing], MaxRetries: attempts,
 	})
-	return s, err
+	if err != nil && s.variable != "" {
+		s.unusable = malformed(s.variable, errors.New("has an invalid host name"))
+		return s, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	// minio-go replaces an Amazon host name even if the user has chosen it.
+	s.client.SetS3EnableDualstack(u.DualStack || strings.Contains(s.url.Endpoint, ".dualstack."))
+	return s, nil
 }
 
 // Close closes the idle connections.
@@ -114,10 +131,18 @@ func (c watchedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-type limitedTransport struct{ http.RoundTripper }
+// A limitedTransport bounds the responses. It also notes which host sends an error, because
+// minio-go derives that name from the bucket and its region, and does not report it.
+type limitedTransport struct {
+	http.RoundTripper
+	refuser *atomic.Value
+}
 
 func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil && resp.StatusCode >= http.StatusMultipleChoices {
+		t.refuser.Store(req.URL.Host)
+	}
 	if err == nil && (req.URL.RawQuery != "" || req.Method != http.MethodGet ||
 		resp.StatusCode >= http.StatusMultipleChoices) {
 		resp.Body = http.MaxBytesReader(nil, resp.Body, maxPageBytes)
@@ -125,54 +150,50 @@ func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// explain returns an error that says what to do. It omits the server's message for a refused
-// login, which may quote the key or the token.
-func (s *Store) explain(err error, key string) error {
-	if err == nil {
-		return nil
+// An encryption asks the server to encrypt an upload. minio-go has no type for aws:kms:dsse.
+type encryption struct{ algorithm, key string }
+
+func (e encryption) Type() encrypt.Type {
+	if e.algorithm == "AES256" {
+		return encrypt.S3
 	}
-	switch e := minio.ToErrorResponse(err); {
-	case e.Code == minio.NoSuchKey:
-		return fmt.Errorf("%w: %s", objstore.ErrMissing, key)
-	case e.StatusCode == http.StatusRequestedRangeNotSatisfiable:
-		return objstore.Corrupt(key, "it is too short")
-	case e.Code == minio.NoSuchBucket:
-		return fmt.Errorf("the bucket %s does not exist: create it", s.url.Bucket)
-	case e.Code == "RequestTimeTooSkewed":
-		return errors.New("the bucket refuses this machine's clock: set it right")
-	case e.StatusCode == http.StatusMovedPermanently, e.StatusCode == http.StatusTemporaryRedirect,
-		e.Code == minio.AuthorizationHeaderMalformed:
-		return fmt.Errorf("the bucket is in another region (%.64s): correct region in its URL",
-			cmp.Or(e.Region, e.Code))
-	case e.StatusCode == http.StatusForbidden, e.StatusCode == http.StatusUnauthorized,
-		strings.Contains(e.Code, "Token"):
-		s.login.Expire() // its file may have a new key
-		return fmt.Errorf("the bucket refuses the key (%.64s): it needs the rights to list, get, "+
-			"put and delete objects", e.Code)
-	case e.StatusCode != 0:
-		return fmt.Errorf("the bucket answers %d %.64s: %.200s", e.StatusCode, e.Code, e.Message)
+	return encrypt.KMS
+}
+
+func (e encryption) Marshal(h http.Header) {
+	h.Set(encrypt.SseGenericHeader, e.algorithm)
+	if e.key != "" {
+		h.Set(encrypt.SseKmsKeyID, e.key)
 	}
-	return err
 }
 
 // Put implements objstore.Store.
 func (s *Store) Put(ctx context.Context, key string, body *io.SectionReader) error {
+	if s.unusable != nil {
+		return s.unusable
+	}
 	sum := md5.New()
 	buf := make([]byte, min(body.Size()+1, 256<<10))
 	if _, err := io.CopyBuffer(sum, io.NewSectionReader(body, 0, body.Size()), buf); err != nil {
 		return err
 	}
+	o := minio.PutObjectOptions{DisableContentSha256: true}
+	if s.url.SSE != "" {
+		o.ServerSideEncryption = encryption{s.url.SSE, s.url.KMSKey}
+	}
 	_, err := s.client.PutObject(ctx, s.url.Bucket, s.url.Prefix+key,
 		io.NewSectionReader(body, 0, body.Size()), body.Size(),
-		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "",
-		minio.PutObjectOptions{DisableContentSha256: true})
-	return s.explain(err, key)
+		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", o)
+	return s.explainUpload(err, key)
 }
 
 // Get implements objstore.Store.
 func (s *Store) Get(
 	ctx context.Context, key string, offset, length int64,
 ) (io.ReadCloser, int64, error) {
+	if s.unusable != nil {
+		return nil, 0, s.unusable
+	}
 	var o minio.GetObjectOptions
 	if length > 0 {
 		o.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
@@ -190,7 +211,15 @@ const sortedRun = 100_000
 
 // List implements objstore.Store. From the first key that is out of order, it sorts them in runs.
 func (s *Store) List(ctx context.Context, dir string) iter.Seq2[string, error] {
+	return s.ListAfter(ctx, dir, "")
+}
+
+// ListAfter serves objstore.ListAfter.
+func (s *Store) ListAfter(ctx context.Context, dir, after string) iter.Seq2[string, error] {
 	o := minio.ListObjectsOptions{Prefix: s.url.Prefix + dir, Recursive: true}
+	if after != "" {
+		o.StartAfter = s.url.Prefix + after
+	}
 	return func(yield func(string, error) bool) {
 		last := ""
 		ordered := true
@@ -210,6 +239,9 @@ func (s *Store) List(ctx context.Context, dir string) iter.Seq2[string, error] {
 				yield("", err)
 				return
 			}
+			if key <= after { // not every server knows StartAfter
+				continue
+			}
 			last, ordered, run = key, ordered && key >= last, append(run, key)
 			if (ordered || len(run) == sortedRun) && !flush() {
 				return
@@ -221,6 +253,10 @@ func (s *Store) List(ctx context.Context, dir string) iter.Seq2[string, error] {
 
 func (s *Store) list(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
+		if s.unusable != nil {
+			yield("", s.unusable)
+			return
+		}
 		for object := range s.client.ListObjectsIter(ctx, s.url.Bucket, o) {
 			if object.Err != nil {
 				yield("", s.explain(object.Err, o.Prefix))
@@ -251,6 +287,9 @@ func (s *Store) Dirs(ctx context.Context) (names []string, err error) {
 
 // Delete implements objstore.Store.
 func (s *Store) Delete(ctx context.Context, key string) error {
+	if s.unusable != nil {
+		return s.unusable
+	}
 	err := s.client.RemoveObject(ctx, s.url.Bucket, s.url.Prefix+key, minio.RemoveObjectOptions{})
 	err = s.explain(err, key)
 	if errors.Is(err, objstore.ErrMissing) {

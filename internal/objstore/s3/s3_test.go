@@ -22,6 +22,14 @@ import (
 
 const secret = "very-secret"
 
+// TestMain hides the endpoints of whoever runs the tests.
+func TestMain(m *testing.M) {
+	for _, name := range append(endpointVariables, ignoreVariable) {
+		os.Unsetenv(name)
+	}
+	m.Run()
+}
+
 // serve runs f with a store whose connections all end at a handler in memory.
 func serve(t *testing.T, query string, h http.HandlerFunc, f func(*testing.T, *Store)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -113,7 +121,8 @@ func TestListingEndsWithAnErrorUnlessItIsWhole(t *testing.T) {
 	setKey(t)
 	var broken, cut atomic.Bool
 	serve(t, "", func(w http.ResponseWriter, r *http.Request) {
-		const page = "<ListBucketResult>%s<Contents><Key>prod/d/%s</Key></Contents></ListBucketResult>"
+		const page = "<ListBucketResult>%s<Contents><Key>prod/d/%s</Key></Contents>" +
+			"</ListBucketResult>"
 		if r.FormValue("continuation-token") == "" {
 			fmt.Fprintf(w, page, "<IsTruncated>true</IsTruncated>"+
 				"<NextContinuationToken>2</NextContinuationToken>", "1")

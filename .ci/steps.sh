@@ -226,12 +226,12 @@ step_s3() { # only the long form repeats everything on the second server
   conda weed rclone seaweedfs || return
   local tests=(limit 30m env ONCELOG_BROKER="$binary")
   build && "${tests[@]}" S3_SERVER=rclone go test -count=1 -timeout 30m ./tests/bucket \
-    -points "$(size 2 100)" -skip '^TestKilled$' &&
+    -points "$(size 2 100)" -churned "$(size 3 50)" -skip '^TestKilled$' &&
     # Each kill verifies the whole bucket, so the time of one run grows with the square of -kills.
     "${tests[@]}" S3_SERVER=rclone go test -count="$(size 1 20)" -timeout 30m ./tests/bucket \
       -run '^TestKilled$' -kills "$(size 3 5)" &&
     "${tests[@]}" S3_SERVER=weed go test -count=1 -timeout 30m ./tests/bucket \
-      -run "$(size 'Points/1|Answers' .)"
+      -run "$(size 'Points/1|Answers' .)" -churned "$(size 3 50)"
 }
 
 suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" "${@:2}"; }

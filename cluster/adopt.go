@@ -18,6 +18,9 @@ type Adoption struct {
 	NextProducerID int64 // the data may use any producer id below this one
 	Access         Access
 	GroupConfigs   map[string]map[string]string // by group id; the caller has checked them
+	Tiers          []RemoteLog
+	// Bucket, unless it is zero, replaces the state of the bucket apart from its Version and Break.
+	Bucket Bucket
 }
 
 // AdoptedTopic is a topic of an Adoption. All its partitions are assigned to this node.
@@ -63,6 +66,15 @@ func (d *decider) adopt(a Adoption) ([]record, error) {
 				kmsg.ConfigResourceTypeGroupConfig, group, key, new(a.GroupConfigs[group][key]),
 			})
 		}
+	}
+	if b := a.Bucket; b != (Bucket{}) {
+		b.Version = d.im.bucket.Version + 1
+		b.Break = d.im.bucket.Break
+		records = append(records, b)
+	}
+	for _, l := range a.Tiers {
+		l.Passed = ownIndex
+		records = append(records, l)
 	}
 	if a.NextProducerID > d.im.nextProducerID {
 		records = append(records, producerIDsRecord{

@@ -14,25 +14,43 @@ import (
 func (im *Image) EncodeBackup(omitted map[[16]byte]bool) []byte {
 	return encodeEntry(uint64(im.Index), slices.DeleteFunc(im.records(), func(rec record) bool {
 		switch rec := rec.(type) {
-		case levelRecord, intentions, Mirror, brokerRecord, RemoteLog, Bucket:
-			return true
 		case topicRecord:
 			return omitted[rec.id]
-		case featureRecord:
-			return rec.name == KRaftVersion
 		case configRecord:
 			t := im.Topic(rec.name)
-			return rec.resource == kmsg.ConfigResourceTypeBroker && rec.name != "" ||
-				rec.resource == kmsg.ConfigResourceTypeTopic && t != nil && omitted[t.ID]
+			if rec.resource == kmsg.ConfigResourceTypeTopic {
+				return t != nil && omitted[t.ID]
+			}
 		}
-		return false
+		return belongsToNodes(rec)
 	}))
+}
+
+// EncodeSettings is like EncodeBackup, without the topics and the producer ids. So the result
+// rarely changes.
+func (im *Image) EncodeSettings() []byte {
+	return encodeEntry(1, slices.DeleteFunc(im.records(), func(rec record) bool {
+		_, isIDs := rec.(producerIDsRecord)
+		return isIDs || belongsToNodes(rec) || isTopicOrBrokerRecord(rec)
+	}))
+}
+
+func belongsToNodes(rec record) bool {
+	switch rec := rec.(type) {
+	case levelRecord, intentions, Mirror, brokerRecord, RemoteLog, Bucket, restores:
+		return true
+	case featureRecord:
+		return rec.name == KRaftVersion
+	case configRecord:
+		return rec.resource == kmsg.ConfigResourceTypeBroker && rec.name != ""
+	}
+	return false
 }
 
 // NextProducerID returns an id above all that have been issued.
 func (im *Image) NextProducerID() int64 { return im.nextProducerID }
 
-// DecodeBackup reverses [Image.EncodeBackup].
+// DecodeBackup reverses [Image.EncodeBackup] and [Image.EncodeSettings].
 func DecodeBackup(data []byte) (*Image, error) { return decodeSnapshot(data) }
 
 // Restore creates the metadata of a single node in the empty o.Dir. Topics and producer ids come
@@ -50,14 +68,8 @@ func Restore(ctx context.Context, o Options, backup *Image, a Adoption, logs []R
 			})...)
 	})
 	if err == nil {
-		err = c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
-			records, err := d.adopt(a)
-			for _, l := range logs {
-				l.Passed = ownIndex
-				records = append(records, l)
-			}
-			return records, err
-		})
+		a.Tiers = slices.Concat(a.Tiers, logs)
+		err = c.Adopt(ctx, a)
 	}
 	return errors.Join(err, c.Close())
 }

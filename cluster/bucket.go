@@ -1,14 +1,13 @@
 package cluster
 
 import (
-	"context"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"iter"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -30,18 +29,31 @@ type RemoteLog struct {
 
 // Bucket is the state of the cluster's bucket apart from the partitions.
 type Bucket struct {
-	// Token names an object that only this cluster's latest state writes. Confirmed is an earlier
-	// one that was seen in the bucket.
-	Token     string `json:"token"`
-	Confirmed string `json:"confirmed,omitempty"`
+	Version int64 `json:"version,omitempty"` // counts the changes
 
-	Point      int64     `json:"point,omitempty"`     // the last number that was taken
-	Registered time.Time `json:"registered,omitzero"` // of the last point that may exist
-	Written    time.Time `json:"written,omitzero"`    // of the last point that is known to
+	// History is the directory to which the cluster writes, with its slash. Origin is a catalog, or
+	// the directory, of the history that it continues.
+	History string `json:"history,omitempty"`
+	Origin  string `json:"origin,omitempty"`
+	// Next is the last catalog whose upload has begun, and Last the last that is known to exist.
+	Next string `json:"next,omitempty"`
+	Last string `json:"last,omitempty"`
+	// Parted is set from a repair or a recovery, which may have lost entries, until the first
+	// catalog of a new history.
+	Parted bool   `json:"parted,omitempty"`
+	KeyID  string `json:"keyId,omitempty"` // of the key that encrypts the uploads, or ""
 
-	// Break is when the metadata last parted from the bucket's history, in Unix microseconds: by a
-	// take-over, a repair or the recovery of a quorum. Later numbers and indexes lie above it.
+	Written time.Time `json:"written,omitzero"` // of the last backup
+
+	// Break keeps BucketIndex rising after a repair or a recovery. It is in Unix microseconds.
 	Break int64 `json:"break,omitempty"`
+
+	// In v0.5.0, Token named an object that only the cluster's latest state wrote, and Confirmed an
+	// earlier one that was seen in the bucket. Only v0.5.0 uses the other two.
+	Token      string    `json:"token"`
+	Confirmed  string    `json:"confirmed,omitempty"`
+	Point      int64     `json:"point,omitempty"`
+	Registered time.Time `json:"registered,omitzero"`
 }
 
 // BucketIndex returns the index of the image, as the bucket knows it. It rises even across a break.
@@ -53,7 +65,12 @@ func (im *Image) usesBucket() bool { return im.bucket != (Bucket{}) || im.remote
 func (im *Image) afterBreak(now time.Time) Bucket {
 	b := im.bucket
 	b.Break = max(now.UnixMicro(), im.BucketIndex()+1)
-	b.Point = b.Break
+	b.Version++
+	b.Parted = true
+	b.Origin = cmp.Or(b.Last, b.Origin)
+	b.History = ""
+	b.Next = ""
+	b.Last = ""
 	return b
 }
 
@@ -75,10 +92,11 @@ func (im *Image) Bucket() Bucket { return im.bucket }
 
 // Tiered reports whether a topic has remote.storage.enable.
 func (im *Image) Tiered(topic string) bool {
-	return enablesTier(im.Config(kmsg.ConfigResourceTypeTopic, topic))
+	return EnablesTier(im.Config(kmsg.ConfigResourceTypeTopic, topic))
 }
 
-func enablesTier(configs map[string]string) bool {
+// EnablesTier reports whether the settings of a topic have remote.storage.enable.
+func EnablesTier(configs map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(configs[remoteStorageEnable]), "true")
 }
 
@@ -118,13 +136,15 @@ func (e *edit) replayRemoteLog(l RemoteLog) {
 	e.im.remote, _, _ = e.im.remote.Insert(remoteKey(l.TopicID, l.Partition), &l)
 }
 
-// dropTier empties the tier of a topic. Its objects remain for the backup.
+// dropTier empties the tier of a topic. In v0.5.0, its manifest served the backup too.
 func (e *edit) dropTier(topic string) {
 	if v, ok := e.topics.Get([]byte(topic)); ok && e.im.usesBucket() {
 		for t, i := v.(*Topic), int32(0); int(i) < len(t.Partitions); i++ {
-			manifest := e.im.RemoteLog(t.ID, i).Manifest
-			e.replayRemoteLog(
-				RemoteLog{TopicID: t.ID, Partition: i, Manifest: manifest, Passed: ownIndex})
+			l := RemoteLog{TopicID: t.ID, Partition: i, Passed: ownIndex}
+			if e.im.bucket.Version == 0 {
+				l.Manifest = e.im.RemoteLog(t.ID, i).Manifest
+			}
+			e.replayRemoteLog(l)
 		}
 	}
 }
@@ -133,89 +153,4 @@ func (e *edit) removeRemoteLogs(t *Topic) {
 	for i := 0; i < len(t.Partitions) && e.im.remote.Len() > 0; i++ {
 		e.im.remote, _, _ = e.im.remote.Delete(remoteKey(t.ID, int32(i)))
 	}
-}
-
-// A BucketChange is the payload of report.OpBucket. It has one of Log, Token, Point, Written and
-// Break.
-type BucketChange struct {
-	// Log is a leader's change of a partition. Start and End only rise. A manifest replaces the
-	// current one, unless that is newer than Passed, the index of the image at which the upload
-	// began.
-	Log         *RemoteLog `json:",omitempty"`
-	LeaderEpoch int32      `json:",omitempty"`
-
-	Token, Confirmed, Replaces string `json:",omitempty"`
-
-	// Point must follow the last number. Without a time it only takes the number, which fences the
-	// points that are being made.
-	Point int64     `json:",omitempty"`
-	Time  time.Time `json:",omitzero"`
-
-	Written, Break time.Time `json:",omitzero"`
-}
-
-func (c *Controller) changeBucket(ctx context.Context, payload []byte) error {
-	var change BucketChange
-	if err := json.Unmarshal(payload, &change); err != nil {
-		return reject(kerr.InvalidRequest, "The change is malformed: %v", err)
-	}
-	return c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
-		records, err := d.requireBucketLevel()
-		if err != nil {
-			return nil, err
-		}
-		rec, err := d.changeBucket(&change)
-		if err != nil {
-			return nil, err
-		}
-		return append(records, rec), nil
-	})
-}
-
-func (d *decider) changeBucket(c *BucketChange) (record, error) {
-	b := d.im.bucket
-	switch {
-	case c.Log != nil:
-		return d.changeRemoteLog(*c.Log, c.LeaderEpoch)
-	case c.Token != "" && c.Replaces == b.Token:
-		b.Token = c.Token
-		b.Confirmed = c.Confirmed
-	case c.Point == b.Point+1:
-		b.Point++
-		if !c.Time.IsZero() {
-			b.Registered = c.Time
-		}
-	case !c.Written.IsZero():
-		b.Written = c.Written
-	case !c.Break.IsZero():
-		b = d.im.afterBreak(c.Break)
-	default:
-		return nil, reject(kerr.InvalidUpdateVersion, "Another node has used the bucket meanwhile.")
-	}
-	return b, nil
-}
-
-func (d *decider) changeRemoteLog(l RemoteLog, leaderEpoch int32) (record, error) {
-	t := d.im.TopicByID(l.TopicID)
-	next := d.im.RemoteLog(l.TopicID, l.Partition)
-	switch {
-	case t == nil || l.Partition < 0 || int(l.Partition) >= len(t.Partitions):
-		return nil, kerr.UnknownTopicOrPartition
-	case t.Partitions[l.Partition].LeaderEpoch != leaderEpoch:
-		return nil, kerr.NotLeaderForPartition
-	case l.Manifest != "" && l.Passed < next.Passed:
-		return nil, reject(kerr.InvalidUpdateVersion, "The partition has changed meanwhile.")
-	case l.Manifest != "":
-		next.Manifest = l.Manifest
-		next.Passed = ownIndex
-	}
-	if d.im.Tiered(t.Name) {
-		if l.End > next.End {
-			next.End = l.End
-			next.LastEpoch = l.LastEpoch
-		}
-		next.Start = max(next.Start, l.Start)
-		next.End = max(next.End, next.Start)
-	}
-	return next, nil
 }

@@ -88,12 +88,12 @@ func (d *decider) checkTopicValues(keys []string, old, values map[string]string)
 			return reject(kerr.InvalidConfig, "Unknown topic config name: %s", key)
 		}
 	}
-	if !enablesTier(old) && !enablesTier(values) {
+	if !EnablesTier(old) && !EnablesTier(values) {
 		return invalidConfig(config.CheckTopicConfigs(values))
 	}
 	err := invalidConfig(d.broker().CheckTopicChange(old, values))
-	if err == nil && enablesTier(values) {
-		_, err = d.requireBucketLevel() // the first token raises it
+	if err == nil && EnablesTier(values) {
+		_, err = d.requireBucketLevel() // the first catalog raises it
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func checkTopicConfigs(
 	if err := d.checkTopicValues(assignedKeys(changed), old, merged); err != nil {
 		return err
 	}
-	if enablesTier(merged) && IsInternal(name) {
+	if EnablesTier(merged) && IsInternal(name) {
 		return reject(kerr.InvalidConfig, "An internal topic cannot have remote log storage.")
 	}
 	if d.im.Topic(name) == nil {

@@ -47,7 +47,7 @@
 // answer (silence.go).
 //
 // mirror.go holds the state of a cluster that copies another. Its director runs on a broker.
-// bucket.go records what brokers have uploaded, and backup.go is the metadata of a backup.
+// bucket*.go record what brokers have uploaded, and backup.go is the metadata of a backup.
 //
 // # On disk
 //

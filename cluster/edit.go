@@ -87,6 +87,8 @@ func (e *edit) replay(rec record) error {
 		e.im.mirror = rec
 	case Bucket:
 		e.im.bucket = rec
+	case restores:
+		e.im.restores = rec
 	case RemoteLog:
 		e.replayRemoteLog(rec)
 	case featureRecord:
@@ -236,6 +238,7 @@ func (e *edit) replayRemoveTopic(rec removeTopicRecord) error {
 	}
 	e.configs.Delete(configKey(kmsg.ConfigResourceTypeTopic, t.Name))
 	e.removeRemoteLogs(t)
+	e.removeRestore(t.ID)
 	e.im.partitions -= len(t.Partitions)
 	return nil
 }
@@ -247,13 +250,13 @@ func (e *edit) replayConfig(rec configRecord) {
 	if v, ok := e.configs.Get(key); ok {
 		values = maps.Clone(v.(map[string]string))
 	}
-	tiered := rec.resource == kmsg.ConfigResourceTypeTopic && enablesTier(values)
+	tiered := rec.resource == kmsg.ConfigResourceTypeTopic && EnablesTier(values)
 	if rec.value == nil {
 		delete(values, rec.key)
 	} else {
 		values[rec.key] = *rec.value
 	}
-	if tiered && !enablesTier(values) {
+	if tiered && !EnablesTier(values) {
 		e.dropTier(rec.name)
 	}
 	if len(values) == 0 {
@@ -298,6 +301,9 @@ func (im *Image) records() []record {
 				kmsg.ConfigResourceType(int8(k[0])), string(k[1:]), key, new(values[key]),
 			})
 		}
+	}
+	if len(im.restores) > 0 {
+		rs = append(rs, im.restores)
 	}
 	if im.bucket != (Bucket{}) {
 		rs = append(rs, im.bucket)

@@ -35,6 +35,7 @@ type Image struct {
 	intentions     intentions
 	mirror         Mirror
 	bucket         Bucket
+	restores       restores
 	remote         *iradix.Tree // topic id and partition -> *RemoteLog
 	features       map[string]int16
 	disabled       []string // sorted names of the features that were set to level 0

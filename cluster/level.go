@@ -11,8 +11,8 @@ import (
 
 // A release before level 1 cannot move replicas, and knows only static voters that are brokers. The
 // first operation that needs more writes a level record, which such a release refuses to replay.
-// Until then, a cluster can return to it. Level 2 adds the intentions in the same way, and level 3
-// the bucket.
+// Until then, a cluster can return to it. Level 2 adds the intentions in the same way, level 3 the
+// bucket, and level 4 its histories.
 
 // levelRecord raises the level of the metadata.
 type levelRecord struct{ level int16 }
@@ -21,7 +21,7 @@ func (l levelRecord) encode(w *writer) { w.plain(keyLevel, func() { w.Int16(l.le
 
 func (r *reader) level() record {
 	level := r.Int16()
-	if level < 1 || level > quorum.BucketLevel {
+	if level < 1 || level > quorum.HistoryLevel {
 		r.failNewer("level", level)
 	}
 	return levelRecord{level}
@@ -51,6 +51,14 @@ func (d *decider) requireBucketLevel() ([]record, error) {
 		return nil, nil
 	}
 	return raiseLevel(quorum.BucketLevel, d.below(quorum.BucketLevel))
+}
+
+// requireHistoryLevel is like requireLevel, for the first catalog.
+func (d *decider) requireHistoryLevel() ([]record, error) {
+	if d.im.level >= quorum.HistoryLevel || !d.clustered {
+		return nil, nil
+	}
+	return raiseLevel(quorum.HistoryLevel, d.below(quorum.HistoryLevel))
 }
 
 func raiseLevel(level int16, outdated []int32) ([]record, error) {

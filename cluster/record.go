@@ -40,6 +40,7 @@ const (
 	keyMirror     recordKey = 10004
 	keyBucket     recordKey = 10005
 	keyRemoteLog  recordKey = 10006
+	keyRestores   recordKey = 10007
 )
 
 // The payload versions that are not 0.
@@ -110,6 +111,8 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = readJSON[Mirror](r, "mirror:")
 	case keyBucket:
 		rec = readJSON[Bucket](r, "bucket:")
+	case keyRestores:
+		rec = readJSON[restores](r, "restores:")
 	case keyRemoteLog:
 		rec = r.remoteLog()
 	default:

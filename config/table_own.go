@@ -3,8 +3,8 @@ package config
 // ownTable defines the broker keys that are specific to Oncelog.
 var ownTable = []Def{
 	{Name: "advertised.neighbors.enable", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Whether a single node in a container advertises its own IP address to other containers, in place of a loopback address; true in the image unless advertised.listeners is set."},
-	{Name: "backup.interval.ms", Type: Long, Default: "0", check: between(0, 3153600000000), Scope: ClusterWide, Own: true, Use: Used, Doc: "How often a backup point is written to the bucket; with 0, only on request."},
-	{Name: "backup.retention.ms", Type: Long, Default: "604800000", check: between(1, 3153600000000), Scope: ClusterWide, Own: true, Use: Used, Doc: "How far back a restore can go; the latest point is kept while backup.interval.ms is set."},
+	{Name: "backup.interval.ms", Type: Long, Default: "0", check: between(0, 3153600000000), Scope: ClusterWide, Own: true, Use: Used, Doc: "How often a backup is written to the bucket; with 0, only on request."},
+	{Name: "backup.retention.ms", Type: Long, Default: "604800000", check: between(1, 3153600000000), Scope: ClusterWide, Own: true, Use: Used, Doc: "How far back a restore can go, and how long deleted records stay in the bucket; the last backup is always kept."},
 	{Name: "balancer.enable", Type: Boolean, Default: "false", Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "Whether the cluster is managed: its controller moves replicas, leaders and votes by itself."},
 	{Name: "balancer.hold.ms", Type: Long, Default: "3600000", check: atLeast(0), Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "How long the balancer does not level after an operator's reassignment, and does not repeat a cancelled move."},
 	{Name: "balancer.max.disk.percent", Type: Int, Default: "85", check: between(1, 100), Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "How full the balancer may make a disk."},
@@ -40,6 +40,7 @@ var ownTable = []Def{
 	{Name: "max.transactional.ids", Type: Long, Default: "10000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of transactional ids that this broker coordinates."},
 	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},
 	{Name: "mirror.source.config", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "File with the client properties of a cluster to mirror; the mirror must begin empty, and accepts no writes until it is promoted."},
+	{Name: "remote.log.storage.key.file", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "File with keys of 32 bytes, one on each line, of which the first encrypts what is written to the bucket; it is read again while the node runs."},
 	{Name: "remote.log.storage.url", Type: String, check: bucketURL, ReadOnly: true, Own: true, Use: Used, Doc: "Bucket for backups and tiered storage: s3://BUCKET/PREFIX, or file:/DIRECTORY for a directory that all nodes share."},
 	{Name: "sasl.oauthbearer.allow.unsecured", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Accept unsigned OAUTHBEARER tokens, with which anyone can claim any name."},
 	{Name: "sasl.oauthbearer.required.scope", Type: List, check: listOf(), ReadOnly: true, Own: true, Use: Used, Doc: "Scopes that an OAUTHBEARER token must all have."},

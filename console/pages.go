@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"oncelog/console/internal/accesspages"
+	"oncelog/console/internal/backuppages"
 	"oncelog/console/internal/clientpages"
 	"oncelog/console/internal/clusterpages"
 	"oncelog/console/internal/diskpages"
@@ -23,6 +24,7 @@ func newSite(o Options, counter *survey.Counter) *ui.Site {
 	s.Audit = o.Audit
 	clusterpages.Register(s)
 	diskpages.Register(s)
+	backuppages.Register(s)
 	doctorpages.Register(s)
 	explainpages.Register(s)
 	clientpages.Register(s)

@@ -66,8 +66,8 @@ func (b *Batch) replay(m Machine, last int64, now time.Time) error {
 	return nil
 }
 
-// replayStored applies a batch read from the log to m.
-func replayStored(m Machine, b protocol.Batch) error {
+// ReplayBatch applies a batch read from the log to m.
+func ReplayBatch(m Machine, b protocol.Batch) error {
 	h := b.Header()
 	r := Record{ProducerID: -1, ProducerEpoch: -1, Transactional: h.Transactional() && !h.Control()}
 	if h.Transactional() || h.Control() {

@@ -183,7 +183,7 @@ func (h *Host[M]) replayLog(s *Shard[M]) (err error) {
 		if s.Ended() {
 			return nil
 		}
-		if err := replayStored(s.machine, b); err != nil {
+		if err := ReplayBatch(s.machine, b); err != nil {
 			return err
 		}
 		s.end = b.Header().LastOffset() + 1

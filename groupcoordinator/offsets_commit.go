@@ -20,6 +20,12 @@ func (m *Machine) OffsetCommit(
 		memberID: r.MemberID, instanceID: r.InstanceID, generation: r.Generation,
 		supportsGroupNotFound: r.Version >= 9,
 	}
+	return m.commitOffsets(now, to, r, from)
+}
+
+func (m *Machine) commitOffsets(
+	now time.Time, to coordinator.Token, r *kmsg.OffsetCommitRequest, from committer,
+) coordinator.Output {
 	fence, err := m.checkCommit(now, r.Group, from)
 	for i := 0; fence != nil && i < len(r.Topics); i++ {
 		for _, p := range r.Topics[i].Partitions {

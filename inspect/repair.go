@@ -16,6 +16,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/bucket"
 	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
@@ -30,13 +31,14 @@ const lostEpochs = 100_000
 // maxMissingPartitions bounds the empty partitions that the number in a directory's name may imply.
 const maxMissingPartitions = 100_000
 
-// RepairOptions configure Repair. All fields but DryRun and Progress are required.
+// RepairOptions configure Repair. All fields but DryRun, Progress and History are required.
 type RepairOptions struct {
 	Config      *config.Broker
 	MetadataDir string
 	DryRun      bool                    // change nothing
 	Tell        func(line string)       // receives the report
 	Progress    func(done, total int64) // bytes read of the current log directory
+	History     string                  // of the bucket, if that has several of this cluster
 }
 
 // repairer holds the state of one repair.
@@ -47,10 +49,14 @@ type repairer struct {
 	salvaged *cluster.Image
 	topics   map[string]*cluster.AdoptedTopic
 	adoption cluster.Adoption
+
+	remembered    map[string]bool        // the topics of the old metadata or of the bucket
+	salvagedIndex int64                  // see cluster.Image.BucketIndex
+	localStarts   map[bucket.LogID]int64 // of the partitions that have a directory
 }
 
-// Repair rebuilds the damaged or lost metadata of a stopped broker from its readable remains and
-// from the partitions. It changes neither the partitions nor intact metadata.
+// Repair rebuilds the damaged or lost metadata of a stopped broker from its readable remains, the
+// partitions and the bucket. It changes neither the partitions nor intact metadata.
 func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	m := &importer{fsys: fsys, o: ImportOptions{Config: o.Config}, dirs: o.Config.LogDirs()}
 	r := &repairer{o: o, importer: m}
@@ -84,7 +90,7 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	if needed, err := r.needed(); err != nil || !needed {
 		return err
 	}
-	if err := r.plan(nodeID); err != nil {
+	if err := r.plan(ctx, nodeID); err != nil {
 		return err
 	}
 	if o.DryRun {
@@ -142,7 +148,7 @@ func (r *repairer) needed() (bool, error) {
 }
 
 // plan computes the contents of the new metadata.
-func (r *repairer) plan(nodeID int32) error {
+func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 	im, complete, err := cluster.Salvage(r.o.MetadataDir)
 	if err != nil {
 		return err
@@ -151,6 +157,8 @@ func (r *repairer) plan(nodeID int32) error {
 		return clusteredError(nodeID)
 	}
 	r.salvaged = im
+	r.salvagedIndex = im.BucketIndex()
+	r.localStarts = map[bucket.LogID]int64{}
 	r.topics = map[string]*cluster.AdoptedTopic{}
 	for t := range im.Topics() {
 		topic := r.newTopic(t.Name, t.ID)
@@ -162,7 +170,7 @@ func (r *repairer) plan(nodeID int32) error {
 	}
 	if complete {
 		r.o.Tell("every metadata entry was recovered, nothing is lost")
-	} else if err := r.replaceLost(); err != nil {
+	} else if err := r.replaceLost(ctx); err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
@@ -178,14 +186,22 @@ func (r *repairer) newTopic(name string, id [16]byte) *cluster.AdoptedTopic {
 	return t
 }
 
-// replaceLost reconstructs lost entries from the partitions and from safe defaults.
-func (r *repairer) replaceLost() error {
+// replaceLost reconstructs lost entries from the bucket, the partitions and safe defaults.
+func (r *repairer) replaceLost(ctx context.Context) error {
 	// Producers may hold IDs that no partition has seen. The time in microseconds exceeds all of
 	// them, including those allocated after an earlier repair.
 	r.adoption.NextProducerID = time.Now().UnixMicro()
 	r.adoption.ClusterID = cmp.Or(r.adoption.ClusterID, protocol.NewUUID().String())
 	if _, err := r.importer.readJournal(); err != nil {
 		return err
+	}
+	remains, err := r.readBucket(ctx)
+	if err != nil {
+		return err
+	}
+	r.remembered = map[string]bool{}
+	for name := range r.topics {
+		r.remembered[name] = true
 	}
 	identified := map[string]string{}
 	for _, c := range r.dirs {
@@ -206,6 +222,11 @@ func (r *repairer) replaceLost() error {
 	}
 	for _, t := range r.importer.journal.Topics {
 		delete(r.topics, t.Name) // finishing the interrupted import adds it
+	}
+	if remains != nil {
+		if err := r.findTiers(ctx, remains); err != nil {
+			return err
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
 		r.applySafeDefaults(r.topics[name])
@@ -232,7 +253,7 @@ func (r *repairer) addPartition(c *checker, p partitionDir, identified map[strin
 			return fmt.Errorf("%s and %s have different topic ids: move the one of the deleted "+
 				"topic out of the log directory", other, dir)
 		}
-		if id != t.ID && r.salvaged.Topic(p.topic) != nil {
+		if id != t.ID && r.remembered[p.topic] {
 			clear(t.Configs) // the topic was deleted and created again
 			t.Partitions = nil
 		}
@@ -251,6 +272,7 @@ func (r *repairer) addPartition(c *checker, p partitionDir, identified map[strin
 	known := &t.Partitions[p.index]
 	known.LeaderEpoch = max(known.LeaderEpoch, a.nextEpoch(nil))
 	known.Directory = c.directoryID
+	r.localStarts[bucket.LogID{Topic: t.ID, Partition: p.index}] = a.check.start
 	r.adoption.NextProducerID = max(r.adoption.NextProducerID, a.check.maxProducerID+1)
 	return nil
 }

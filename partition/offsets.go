@@ -36,6 +36,9 @@ func (p *Partition) offsetFor(
 	if err != nil {
 		return f, err
 	}
+	if i != ReadLogEnd && i != ReadLocal && p.restoring.Load() {
+		return f, errRestoringRead
+	}
 	var notAvailable error
 	if i != ReadLogEnd && i != ReadLocal && o.HW < epochStart {
 		notAvailable = fmt.Errorf("high watermark %d, epoch began at %d: %w",

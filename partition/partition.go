@@ -28,6 +28,7 @@ type Partition struct {
 	syncs     syncScheduler
 	cleaning  cleanerState
 	mirror    mirrorState
+	restoring atomic.Bool // see restore.go
 	pin       pinState
 	behind    writeBehind
 

@@ -43,6 +43,9 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 	if err != nil {
 		return res, err
 	}
+	if r.Isolation != ReadLogEnd && p.restoring.Load() {
+		return res, errRestoringRead
+	}
 	res = ReadResult{HW: o.HW, LSO: o.LSO, LogStart: o.Start, LeaderEpoch: o.LeaderEpoch}
 	tier := p.servedTier()
 	localStart := o.Start

@@ -81,7 +81,7 @@ func (f *Follower) planRescue(offset, gap int64) (*rescue, error) {
 	p := f.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if f.checkLocked() != nil || p.mirror.copies.Load() {
+	if f.checkLocked() != nil || p.mirror.copies.Load() || p.restoring.Load() {
 		return nil, nil
 	}
 	offset = max(offset, p.log.Start())

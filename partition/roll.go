@@ -24,6 +24,9 @@ func (p *Partition) afterRollLocked(base int64) {
 	if p.cfg.Load().CleanupCompact {
 		p.cleaning.enqueueAt = min(p.cleaning.enqueueAt, base)
 	}
+	if w, ok := p.env.tier.(RollWatcher); ok && p.cfg.Load().Tiered {
+		w.Rolled(p)
+	}
 }
 
 // rollEarlyLocked implements config.Topic.RollEarly. It rolls the active segment once that is

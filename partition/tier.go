@@ -46,6 +46,12 @@ type TierReader interface {
 	Epochs(p *Partition) []logdir.EpochStart
 }
 
+// A RollWatcher is a TierReader that learns when a tiered replica has closed a segment.
+type RollWatcher interface {
+	// Rolled runs under the replica's lock, and must not block.
+	Rolled(p *Partition)
+}
+
 // ErrTiered means that the tier must take part in an operation. [Tier] has the method for it.
 var ErrTiered = fmt.Errorf("the records are tiered: %w", kerr.RequestTimedOut)
 

@@ -228,6 +228,14 @@ func (b Batch) SetBase(offset int64, leaderEpoch int32) {
 	binary.BigEndian.PutUint32(b[12:], uint32(leaderEpoch))
 }
 
+// SetProducer sets the producer's id, epoch and first sequence number, and updates the CRC.
+func (b Batch) SetProducer(id int64, epoch int16, sequence int32) {
+	binary.BigEndian.PutUint64(b[43:], uint64(id))
+	binary.BigEndian.PutUint16(b[51:], uint16(epoch))
+	binary.BigEndian.PutUint32(b[53:], uint32(sequence))
+	b.updateCRC()
+}
+
 // SetMaxTimestamp sets the timestamp type and the maximum timestamp (ms), and updates the CRC. It
 // does nothing if both are unchanged.
 func (b Batch) SetMaxTimestamp(logAppendTime bool, ts int64) {

@@ -99,6 +99,7 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 	if r.complete(p) {
 		replica.Tier().MarkComplete()
 	}
+	replica.SetRestoring(im.Restoring(t.ID) != nil)
 	if err := r.applyMirror(im.Mirror(), t, index, replica.Mirror()); err != nil {
 		return replica, err
 	}

@@ -174,16 +174,17 @@ func New(o Options) (*Server, error) {
 		Link: &membership.Link{NodeID: n.NodeID, Send: n.Peers.RequestVoter},
 		Log:  n.Log, Context: e.ctx,
 	}
+	s.creator = adminapi.NewTopicCreator(n, s.controller)
 	var err error
 	s.tiers, err = tiered.New(tiered.Options{
 		Node: n, Store: o.Bucket, Replicas: func() *partition.LogDirs { return s.replicas },
 		Coordinators: &s.coordinators.Coordinators, Send: s.controller.Send,
+		AdmitCopy: s.budget.AdmitCopy, EnsureTopic: s.creator.EnsureInternalTopic,
 		Logger: e.loggers.Logger(loglevel.Replicas), Registerer: reg,
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.creator = adminapi.NewTopicCreator(n, s.controller)
 	s.sessions = fetch.NewSessions(int(cfg.Int("max.incremental.fetch.session.cache.slots")))
 	s.metrics = dataapi.NewMetrics(reg, s.sessions)
 	s.handlers.telemetry = adminapi.Telemetry{

@@ -47,7 +47,7 @@ func (s *storage) open(r *role) (err error) {
 		Progress:    s.opts.Progress,
 		ObserveSync: registerDiskMetrics(s.opts),
 		Clock:       s.node.Clock,
-		Tier:        s.tiers,
+		Tier:        s.tiers.Tiering,
 		DirectoryFailed: func(remaining [][16]byte) {
 			if len(remaining) == 0 {
 				s.fail(errors.New("all log directories have failed"))

@@ -57,6 +57,7 @@ func (s *Server) openCoordinators() {
 	})
 	s.handlers.admin.Promote = s.mirror.Promote
 	s.handlers.admin.Backup = s.tiers.Request
+	s.handlers.admin.Restore = s.tiers.Restore
 	s.wireHandlers()
 }
 
@@ -67,7 +68,7 @@ func (s *Server) wireHandlers() {
 	verifier := &txnapi.Verifier{Node: n, Host: c.Transactions}
 	h.data = dataapi.Handler{
 		Node: n, Replicas: s.replicas, Sessions: s.sessions, Verifier: verifier,
-		Budget: s.budget, Metrics: s.metrics, TrimTier: s.tiers.TrimTier,
+		Budget: s.budget, Metrics: s.metrics, TrimTier: s.tiers.Tiering.TrimTier,
 	}
 	h.logDirs = dataapi.LogDirs{Node: n, Replicas: s.replicas, FS: s.opts.FS, Mover: &dataapi.Mover{
 		Context: s.ctx, Replicas: s.replicas, Log: n.Log,

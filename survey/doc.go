@@ -15,5 +15,6 @@
 // records of the last hour, history_trend.go judges it, and groups_progress.go applies that to
 // groups. verify*.go compare replicas. moves.go starts and lists reassignments, moves_plan.go and
 // the pure moves_layout.go plan them, and moves_progress.go finds out how far they are and why they
-// wait. quorum.go describes and changes the voters. The other files are named after their subject.
+// wait. quorum.go describes and changes the voters. records_tier.go finds out whether the bucket is
+// why a read has failed. The other files are named after their subject.
 package survey

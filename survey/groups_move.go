@@ -211,7 +211,13 @@ func (d Destination) lookUp(ctx context.Context, c Cluster, x offsetRanges) (tim
 				func(e *offsetRange, offset int64) { found[e] = offset })
 		})
 	if len(silent) > 0 {
-		return nil, fmt.Errorf("node %d: %w", silent[0].Node, silent[0].Err)
+		node := silent[0].Node
+		topic := work[node][0].Topic
+		return nil, blameSearch(tierStatus(ctx, c, topic), node, topic,
+			fmt.Errorf("node %d: %w", node, silent[0].Err))
+	}
+	if len(work) > 0 {
+		x.blameDamage(ctx, c)
 	}
 	for _, found := range answers {
 		for e, offset := range found {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -137,11 +138,28 @@ func ListOffsets(
 	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
 	timestamp int64, isolation int8,
 ) (offsets map[TopicPartition]int64, failed map[TopicPartition]error, err error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version = 6
-	req.ReplicaID = -1
-	req.IsolationLevel = isolation
-	req.TimeoutMillis = changeTimeoutMillis
+	req := &kmsg.ListOffsetsRequest{
+		Version: 6, ReplicaID: -1, IsolationLevel: isolation, TimeoutMillis: changeTimeoutMillis,
+	}
+	return listOffsets(ctx, leader, req, led, timestamp)
+}
+
+// ListOffsetsWithin is like [ListOffsets] without isolation, for a leader with tiered storage. A
+// partition whose search in the bucket takes longer than wait fails with REQUEST_TIMED_OUT.
+func ListOffsetsWithin(
+	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
+	timestamp int64, wait time.Duration,
+) (offsets map[TopicPartition]int64, failed map[TopicPartition]error, err error) {
+	req := &kmsg.ListOffsetsRequest{
+		Version: 10, ReplicaID: -1, TimeoutMillis: int32(wait.Milliseconds()),
+	}
+	return listOffsets(ctx, leader, req, led, timestamp)
+}
+
+func listOffsets(
+	ctx context.Context, leader kmsg.Requestor, req *kmsg.ListOffsetsRequest,
+	led []TopicPartition, timestamp int64,
+) (offsets map[TopicPartition]int64, failed map[TopicPartition]error, err error) {
 	for topic, indexes := range topicRuns(sortedSet(slices.Clone(led))) {
 		row := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, index := range indexes {

@@ -135,6 +135,7 @@ func (s *recordScan) fetch(
 			use(l, f)
 		}
 	}
+	blameBucket(ctx, s.cluster, cursors)
 }
 
 func fetchCursors(

@@ -21,8 +21,11 @@ const Level = 1
 // ManagedLevel is the first level whose metadata may hold the intentions of operators.
 const ManagedLevel = 2
 
-// BucketLevel is the level of this release, whose metadata may describe a bucket.
+// BucketLevel is the level whose metadata may describe a bucket.
 const BucketLevel = 3
+
+// HistoryLevel is the level of this release, whose bucket has histories.
+const HistoryLevel = 4
 
 const (
 	handshakeVersion = 1

@@ -200,7 +200,7 @@ func (s *Stopped) Inquire(ctx context.Context, n Node) (Answer, error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	// An earlier release takes this for an offer, which it drops.
 	h := hello{Version: handshakeVersion, To: n.ID, Offer: true, Probe: true, From: status{
-		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: BucketLevel,
+		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: HistoryLevel,
 		Dynamic: true, Address: s.opts.Address, Applied: s.memory.applied(),
 	}}
 	var peer status

@@ -20,8 +20,8 @@ func backupCommands() []command {
 	return []command{{
 		name:    "backup",
 		usage:   "[flags]",
-		summary: "show the last backup point, and what is tiered",
-		details: `A cluster with remote.log.storage.url writes a backup point to that bucket every
+		summary: "show the last backup, and what is tiered",
+		details: `A cluster with remote.log.storage.url writes a backup to that bucket every
 backup.interval.ms, while it runs. Each transaction is whole or absent in it.
 See also "backup now", "backup list", "backup verify" and "restore".
 
@@ -35,14 +35,14 @@ Examples:
 	}, {
 		name:    "backup now",
 		usage:   "[flags]",
-		summary: "write a backup point, and wait for it",
-		details: `Only what the bucket lacks is uploaded. Like every point, it is deleted after
-backup.retention.ms.`,
+		summary: "write a backup, and wait for it",
+		details: `Only what the bucket lacks is uploaded. Like every backup, it is deleted once a
+later one is older than backup.retention.ms.`,
 		setup: setupBackupNow,
 	}, {
 		name:    "backup list",
 		usage:   "[URL] [flags]",
-		summary: "list the backup points in a bucket",
+		summary: "list the backups in a bucket",
 		details: bucketDetails + `
 
 Examples:
@@ -51,25 +51,44 @@ Examples:
 	}, {
 		name:    "backup verify",
 		usage:   "[URL] [flags]",
-		summary: "read a backup point back, and check every byte",
+		summary: "read a backup back, and check every byte",
 		details: bucketDetails + `
 
-The exit code is 1 if the point could not be restored.`,
+The exit code is 1 if the backup could not be restored whole.`,
 		setup: setupBackupVerify,
-	}, restoreCommand}
+	}, {
+		name:    "backup remove",
+		usage:   "HISTORY [URL] [flags]",
+		summary: "delete the backups and tiers of a cluster that is gone",
+		details: `A history is the directory of one cluster in the bucket. No cluster deletes that
+of another, so it stays until this command. Tiered records that another history
+shares stay too.
+
+` + bucketDetails,
+		setup: setupBackupRemove,
+	}, {
+		name:    "backup prune",
+		usage:   "[URL] [flags]",
+		summary: "delete what has expired, if the nodes may not",
+		details: `It deletes exactly what the nodes would, and may run beside them.
+
+` + bucketDetails,
+		setup: setupBackupPrune,
+	}, restoreCommand()}
 }
 
 func setupBackup(p *process, fs *flag.FlagSet) func([]string) int {
-	return setupStatus(p, fs, "now, list or verify", survey.DescribeBucket, survey.BucketSummary,
+	return setupStatus(p, fs, "now, list, verify, remove or prune", survey.DescribeBucket,
+		survey.BucketSummary,
 		survey.BucketProblems, func(b *report.BucketStatus) bool { return b.URL != "" })
 }
 
 func setupBackupNow(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	full := fs.Bool("full", false, "upload everything again that is not tiered")
-	takeOver := fs.Bool("take-over", false,
-		"like --full, in a bucket that is new or that another copy of the cluster has used")
+	full := fs.Bool("full", false,
+		"upload everything again that is not tiered, also to a bucket that is new")
+	takeOver := fs.Bool("take-over", false, "the same as --full")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		kind := ""
@@ -83,19 +102,26 @@ func setupBackupNow(p *process, fs *flag.FlagSet) func([]string) int {
 			kind = report.BackupFull
 		}
 		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) error {
-			b, err := p.awaitPoint(ctx, admin.Cluster(), kind)
+			b, err := p.awaitBackup(ctx, admin.Cluster(), kind)
 			if err != nil {
 				return err
 			}
-			return p.show(*asJSON, b, func(w io.Writer) {
-				printLine(w, "Wrote the point %s to %s.", bucket.FormatTime(b.LastPoint), b.URL)
+			err = p.show(*asJSON, b, func(w io.Writer) {
+				printLine(w, "Wrote the backup %s to %s.", bucket.FormatTime(b.LastPoint), b.URL)
 			})
+			for _, problem := range b.Problems {
+				if err == nil && problem.Kind == report.BucketDamaged &&
+					problem.What != report.CannotRestore {
+					err = fmt.Errorf("the backup may be incomplete: %s", problem)
+				}
+			}
+			return err
 		})
 	}
 }
 
-// awaitPoint requests a point, also from the successor of the node that was to make it.
-func (p *process) awaitPoint(
+// awaitBackup requests a backup, also from the successor of the node that was to make it.
+func (p *process) awaitBackup(
 	ctx context.Context, c survey.Cluster, kind string,
 ) (b report.BucketStatus, err error) {
 	bar := newProgress(p.stderr, "backing up")
@@ -113,7 +139,7 @@ func (p *process) awaitPoint(
 		case !b.LastPoint.Before(since) && !b.Requested: // a periodic one may have begun earlier
 			return b, nil
 		case !b.Failed.Before(since):
-			return b, errors.New("no point was written: " +
+			return b, errors.New("no backup was written: " +
 				strings.Join(survey.BucketProblems(&b), "; "))
 		case !b.Requested && wait == 200*time.Millisecond:
 			var again time.Time

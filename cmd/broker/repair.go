@@ -14,8 +14,9 @@ var repairCommand = command{
 	usage:   "[flags]",
 	summary: "rebuild damaged or lost metadata",
 	details: `The broker must be stopped; its settings are read as for serve. The metadata is
-rebuilt from its readable parts and from the partitions. Records, transactions
-and group offsets are not modified, and the damaged files are kept.
+rebuilt from its readable parts, the partitions and the bucket, which has the
+tiers and the last settings. Records, transactions and group offsets are not
+modified, and the damaged files are kept.
 
 If metadata entries are lost, it turns retention off for every topic, so that a
 lost setting deletes no records, and prints each topic's last known settings.
@@ -30,6 +31,7 @@ func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
 	var o inspect.RepairOptions
 	f.define(fs)
 	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be done")
+	fs.StringVar(&o.History, "history", "", "take the bucket's history with this `NAME`")
 	return func(args []string) int {
 		if len(args) > 0 {
 			return p.usageError(

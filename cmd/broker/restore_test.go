@@ -13,7 +13,7 @@ func TestParsePointTime(t *testing.T) {
 		"2027-01-05 09:13:30.2 CET": "01-05 08:13:30", "2027-01-05 09:13:30 UTC": "01-05 09:13:30",
 		"2027-01-05 09:13:30 PST": "", "2027": "", "soon": "",
 	} {
-		at, err := parsePointTime(text, now)
+		at, err := parseBackupTime(text, now)
 		got := at.UTC().Format("01-02 15:04:05")
 		if err != nil && want != "" || err == nil && got != want {
 			t.Errorf("%q: %s, %v; want %q", text, got, err, want)

@@ -48,6 +48,11 @@ type target struct {
 
 func (t *target) define(fs *flag.FlagSet) {
 	t.configFlags.define(fs)
+	t.defineAddress(fs)
+}
+
+// defineAddress is like define, for a command that defines the flags of the settings itself.
+func (t *target) defineAddress(fs *flag.FlagSet) {
 	fs.Func("bootstrap-server", "connect to the broker at `HOST:PORT`; also "+serverVariable,
 		func(address string) error {
 			t.server = address

@@ -34,6 +34,7 @@ var sections = []section{
 	{"Access", "/ui/access"},
 	{"Nodes", "/ui/nodes"},
 	{"Disk", "/ui/disk"},
+	{"Backups", "/ui/backups"},
 	{"Explain", "/ui/explain"},
 	{"Doctor", "/ui/doctor"},
 }

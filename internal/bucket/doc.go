@@ -1,33 +1,42 @@
-// Package bucket defines what a cluster keeps in its bucket, and restores a node from that alone.
+// Package bucket defines what a cluster keeps in its bucket, deletes what is no longer needed, and
+// restores a node from the bucket alone. docs/formats.md lists the objects, which are immutable.
 //
-// # Objects
+// # Histories
 //
-// Objects are immutable. All numbers in keys have 16 hex digits.
+// A cluster writes to one directory, its [History]. That has a chain of catalogs. Each describes
+// the tiers and the last backup, either in full or as changes. A backup's records are pieces of
+// packs, which its catalog lists. A tier's records are objects, which a manifest lists.
 //
-//	<cluster id>/<topic id>/<partition>/<index>-<leader epoch>-<random>.log       a Piece
-//	<cluster id>/<topic id>/<partition>/<index>-<leader epoch>-<random>.json.gz   a Manifest
-//	<cluster id>/points/<number>-<time>.json.gz                                   a Point
-//	<cluster id>/owner/<number>-<random>                                          a token
+// A cluster that finds another's catalog at the end of its history begins a new history. So do a
+// restore, a repair and a recovery. The new history shares the tiers of the old, and nothing else.
 //
-// index is that of the metadata image at which the upload began. A piece is a range of batches,
-// unchanged. In a tiered piece an [Index] follows them:
+// # Deletion
 //
-//	| chunks int32 | per chunk: next offset, end position, timestamp int64, CRC-32C | aborted |
+// The bucket alone decides what is garbage:
 //
-// aborted has the entries of a .txnindex. A manifest holds the checksums of its pieces, and gzip
-// that of a manifest or a point. So every byte that is read is checked.
+//  1. The catalogs before a full one expire when that is older than the retention, by both the
+//     stored and the current value. Age is the time that the cluster has run, so no clock matters.
+//     Every catalog has the last backup, which therefore never expires.
+//  2. A history never refers again to an object that it has dropped. So its oldest full catalog
+//     tells which objects it needs, and which uploads it can still record.
+//  3. An object is deleted if its upload can no longer be recorded and no history needs it.
+//  4. Only [MarkRemoved] ends a history.
 //
 // # Restore
 //
-//  1. Read the point and its metadata, and check the directories.
+//  1. Read the backup, and check the directories and the tiers that stay in the bucket.
 //  2. Write JournalFile. From then on the node does not start, and a repetition resumes.
 //  3. Download each partition into a hidden directory, abort its open transactions, and rename it.
 //  4. Write the checkpoints, with which the first start derives the producers from the logs.
-//  5. Create the metadata, with a new cluster id.
-//  6. Remove the journal. This is the commit point.
+//  5. If tiers stay, write the first catalog of a new history, and check that the backup exists.
+//  6. Create the metadata, with a new cluster id.
+//  7. Remove the journal. This is the commit point.
 //
 // # Files
 //
-// keys.go, manifest.go, piece.go and point.go have the formats. download.go reads and verifies a
-// point, and restore.go makes a node of it.
+// keys.go, catalogid.go, manifest.go, piece.go, scan.go and pack.go have the objects. snapshot.go,
+// changes.go, state.go and load.go have the catalogs, and legacy.go what v0.5.0 wrote. histories.go
+// finds a backup, topics.go a topic, and salvage.go and remains.go a tier. expire.go, collect.go
+// and remove.go delete, and audit.go finds what is missing. download.go, source.go and builder.go
+// read a backup, and restore*.go make a node.
 package bucket

@@ -7,9 +7,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"oncelog/controlmarkers"
 	"oncelog/internal/objstore"
@@ -44,11 +42,9 @@ func section(data []byte) *io.SectionReader {
 
 func upload(t *testing.T, s objstore.Store, base int64, sizes ...int) (Piece, []byte, *Index) {
 	data := batches(t, base, sizes...)
-	p, chunks, err := Scan(section(data))
+	p, chunks, err := Scan(section(data), base, base+int64(len(sizes)))
 	must(t, err)
 	p.Key = random()
-	p.Base = base
-	p.Next = base + int64(len(sizes))
 	index := &Index{chunks, []controlmarkers.Aborted{{ProducerID: 7, First: 1, Last: 9}}}
 	must(t, WritePiece(t.Context(), s, &p, bytes.NewReader(data), index))
 	return p, data, index
@@ -149,11 +145,11 @@ func TestLogIsReadOnceAndWithoutGaps(t *testing.T) {
 			m.Pieces = append(m.Pieces, p)
 		}
 		var got []byte
-		err := d.readLog(t.Context(), &Log{Start: c.start, End: c.end}, m, c.start,
-			func(run []byte) error {
-				got = append(got, run...)
-				return nil
-			})
+		l := &Log{Bounds: Bounds{Start: c.start, End: c.end}}
+		err := d.readLog(t.Context(), l, m.Pieces, c.start, sink{func(run []byte) error {
+			got = append(got, run...)
+			return nil
+		}, refuseLoss})
 		if !c.whole && !errors.Is(err, objstore.ErrDamaged) || c.whole &&
 			(err != nil || !bytes.Equal(got, batches(t, c.start, make([]int, c.end-c.start)...))) {
 			t.Errorf("%v: %d bytes, %v", c, len(got), err)
@@ -161,46 +157,12 @@ func TestLogIsReadOnceAndWithoutGaps(t *testing.T) {
 	}
 }
 
-func TestFindPoint(t *testing.T) {
-	ctx := t.Context()
-	s := newStore()
-	noon := time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
-	find := func(cluster string, at time.Time, want string) {
-		t.Helper()
-		id, err := FindPoint(ctx, s, cluster, at)
-		got := id.Key()
-		if err != nil {
-			got = err.Error()
-		}
-		if !strings.Contains(got, want) {
-			t.Errorf("%s at %v: %s", cluster, at, got)
-		}
-	}
-	for _, cluster := range []string{"photos", "../a", "b"} {
-		must(t, objstore.MakeDir(s, string(HomeOf(cluster))))
-	}
-	must(t, objstore.MakeDir(s, ".snapshot #1"))
-	must(t, objstore.PutBytes(ctx, s, "photos/points/cat.jpg", nil))
-	find("", noon, "no backup point")
-	for i := range 3 {
-		id := PointID{"../a", int64(i + 1), noon.Add(time.Duration(i) * time.Hour)}
-		must(t, WriteDocument(ctx, s, id.Key(), Point{}))
-	}
-	find("", time.Time{}, "%2E%2E%2Fa/points/0000000000000003-20270108T140000.000Z.json.gz")
-	find("", noon.Add(time.Hour), "T13")
-	find("", noon.Add(time.Hour-1), "T12")
-	find("", noon.Add(-1), "the first is 2027-01-08T12:00:00.000Z")
-	must(t, WriteDocument(ctx, s, PointID{"b", 1, noon}.Key(), Point{}))
-	find("", noon, "several clusters")
-	find("b", noon, "b/points")
-}
-
 func FuzzPiece(f *testing.F) {
 	f.Add(batches(f, 3, 1, 20))
 	f.Add(append([]byte{0, 0, 0, 1}, bytes.Repeat([]byte{1}, chunkEntryBytes)...))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		parseIndex(data, 0x0101010101010101)
-		if p, _, err := Scan(section(data)); err == nil && p.Bytes != int64(len(data)) {
+		if p, _, err := Scan(section(data), 0, 1); err == nil && p.Bytes != int64(len(data)) {
 			t.Errorf("%d of %d bytes", p.Bytes, len(data))
 		}
 	})

@@ -1,19 +1,14 @@
 package bucket
 
 import (
+	"bytes"
 	"cmp"
-	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"strconv"
 	"strings"
 
-	"oncelog/internal/objstore"
-	"oncelog/internal/objstore/s3"
-	"oncelog/internal/vfs"
 	"oncelog/protocol"
 )
 
@@ -23,51 +18,45 @@ const (
 	ExtDocument = ".json.gz"
 )
 
-// Open returns the store at a URL. It makes no request.
-func Open(u objstore.URL) (objstore.Store, error) {
-	if u.Dir != "" {
-		return objstore.Dir{FS: vfs.OS, Root: u.Dir}, nil
+// A History is the directory in which one cluster writes, with its slash.
+type History string
+
+const randomLen = 13
+
+// NewHistory returns an unused history for a cluster.
+func NewHistory(clusterID string) History {
+	return History(escape(clusterID) + "~" + random() + "/")
+}
+
+// LegacyHistory returns the directory that v0.5.0 used for a cluster.
+func LegacyHistory(clusterID string) History { return History(escape(clusterID) + "/") }
+
+func escape(name string) string { return strings.ReplaceAll(url.PathEscape(name), ".", "%2E") }
+
+// HistoryOf returns the history that holds a key.
+func HistoryOf(key string) History {
+	name, _, _ := strings.Cut(key, "/")
+	return History(name + "/")
+}
+
+// Name returns the name by which commands know h.
+func (h History) Name() string { return strings.TrimSuffix(string(h), "/") }
+
+// ClusterID returns the id of the cluster that has begun h.
+func (h History) ClusterID() string {
+	name := h.Name()
+	if at := len(name) - randomLen - 1; at > 0 && name[at] == '~' {
+		name = name[:at]
 	}
-	return s3.Open(u)
+	id, _ := url.PathUnescape(name) // another program's directory has no id
+	return id
 }
 
-// WithHome returns s as one cluster reads it. If another cluster's directory is gone while its own
-// is there, the bucket is mounted, and the objects that it was restored with are missing.
-func WithHome(s objstore.Store, home func() Home) objstore.Store { return homeStore{s, home} }
-
-type homeStore struct {
-	objstore.Store
-	home func() Home
-}
-
-func (s homeStore) Get(
-	ctx context.Context, key string, offset, length int64,
-) (io.ReadCloser, int64, error) {
-	r, size, err := s.Store.Get(ctx, key, offset, length)
-	if errors.Is(err, objstore.ErrNoDir) && !s.home().Owns(key) {
-		for _, err := range s.List(ctx, string(s.home())) {
-			return nil, 0, cmp.Or(err, fmt.Errorf("%w: %s", objstore.ErrMissing, key))
-		}
-	}
-	return r, size, err
-}
-
-// A Home is the directory of one cluster, with its slash.
-type Home string
-
-// HomeOf returns the directory of a cluster.
-func HomeOf(clusterID string) Home {
-	return Home(strings.ReplaceAll(url.PathEscape(clusterID), ".", "%2E") + "/")
-}
-
-// Points returns the directory of the points.
-func (h Home) Points() string { return string(h) + "points/" }
-
-// Tokens returns the directory of the tokens.
-func (h Home) Tokens() string { return string(h) + "owner/" }
+// IsLegacy reports whether v0.5.0 has begun h.
+func (h History) IsLegacy() bool { return h == LegacyHistory(h.ClusterID()) }
 
 // Owns reports whether a key is below h.
-func (h Home) Owns(key string) bool { return strings.HasPrefix(key, string(h)) }
+func (h History) Owns(key string) bool { return h != "" && strings.HasPrefix(key, string(h)) }
 
 // A LogID identifies a partition.
 type LogID struct {
@@ -75,7 +64,13 @@ type LogID struct {
 	Partition int32         `json:"partition"`
 }
 
-// An Upload identifies the attempt that has written a piece or a manifest.
+// Compare orders partitions by their topic and index.
+func (id LogID) Compare(other LogID) int {
+	return cmp.Or(bytes.Compare(id.Topic[:], other.Topic[:]),
+		cmp.Compare(id.Partition, other.Partition))
+}
+
+// An Upload identifies the attempt that has written a tiered piece or a manifest.
 type Upload struct {
 	LogID
 	Index       int64 // of the metadata image at which it began
@@ -83,13 +78,17 @@ type Upload struct {
 }
 
 // NewKey returns an unused key for an object of an upload.
-func (h Home) NewKey(u Upload, ext string) string {
-	return fmt.Sprintf("%s%s/%d/%016x-%016x-%s%s",
-		h, u.Topic, u.Partition, u.Index, u.LeaderEpoch, random(), ext)
+func (h History) NewKey(u Upload, ext string) string {
+	return fmt.Sprintf("%s%016x-%016x-%s%s", h.tierDir(u.LogID), u.Index, u.LeaderEpoch, random(),
+		ext)
+}
+
+func (h History) tierDir(id LogID) string {
+	return fmt.Sprintf("%s%s/%d/", h, id.Topic, id.Partition)
 }
 
 // ParseKey reverses NewKey. It reports false for any other key.
-func (h Home) ParseKey(key string) (u Upload, ok bool) {
+func (h History) ParseKey(key string) (u Upload, ok bool) {
 	parts := strings.Split(strings.TrimPrefix(key, string(h)), "/")
 	if !h.Owns(key) || len(parts) != 3 {
 		return u, false
@@ -102,15 +101,22 @@ func (h Home) ParseKey(key string) (u Upload, ok bool) {
 		badTopic == nil && badPartition == nil && hasIndex && hasEpoch
 }
 
-// NextToken returns an unused token that follows one, which may be "".
-func NextToken(token string) string {
-	return fmt.Sprintf("%016x-%s", TokenNumber(token)+1, random())
+// NewPackKey returns an unused key for a node's pack of a size. Only a backup that follows a
+// catalog of that generation may refer to it for the first time.
+func (h History) NewPackKey(node int32, generation, bytes int64, suffix string) string {
+	return fmt.Sprintf("%spacks/%d/%016x-%016x-%s%s%s",
+		h, node, generation, bytes, random(), ExtPiece, suffix)
 }
 
-// TokenNumber returns the place of a token in its sequence, or 0 if it is none.
-func TokenNumber(token string) int64 {
-	n, _, _ := cutNumber(token)
-	return n
+// ParsePackKey reverses NewPackKey. It reports false for any other key.
+func ParsePackKey(key string) (generation, bytes int64, ok bool) {
+	parts := strings.Split(key, "/")
+	if len(parts) != 4 || parts[1] != "packs" {
+		return 0, 0, false
+	}
+	generation, rest, hasGeneration := cutNumber(parts[3])
+	bytes, _, hasBytes := cutNumber(rest)
+	return generation, bytes, hasGeneration && hasBytes
 }
 
 func cutNumber(name string) (n int64, rest string, ok bool) {
@@ -122,4 +128,4 @@ func cutNumber(name string) (n int64, rest string, ok bool) {
 	return int64(u), rest, true
 }
 
-func random() string { return strings.ToLower(rand.Text()[:13]) }
+func random() string { return strings.ToLower(rand.Text()[:randomLen]) }

@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// format is the version of manifests and points.
+	// format is the version of manifests and catalogs.
 	format = 1
-	// maxDocumentBytes bounds a manifest or a point, also after its decompression.
-	maxDocumentBytes = 512 << 20
+	// maxDocumentBytes bounds a manifest or a catalog, also after its decompression.
+	maxDocumentBytes = 1 << 30
 	// maxPieceBytes bounds the batches of a piece, and its index.
 	maxPieceBytes = 1 << 31
 )
 
-// A Manifest lists the pieces of a partition, sorted by Next. They may overlap. It refers only to
-// pieces of its predecessor and of its own upload.
+// A Manifest lists the pieces of a partition's tier, sorted by Next. It refers only to pieces of
+// its predecessor and of its own upload. Those of v0.5.0 list the pieces of its backup too.
 type Manifest struct {
 	Pieces []Piece `json:"pieces"`
-	// Whole is when the pieces of the backup were last all replaced, in Unix milliseconds.
-	Whole int64 `json:"whole,omitempty"`
 }
 
-// A Piece describes an object with the batches that have offsets in [Base, Next).
+// A Piece describes the batches that have offsets in [Base, Next). A tiered piece is an object, and
+// the piece of a backup is part of a pack.
 type Piece struct {
 	Key       string `json:"key"`
+	At        int64  `json:"at,omitempty"` // its position in the object
 	Base      int64  `json:"base"`
 	Next      int64  `json:"next"`
 	Bytes     int64  `json:"bytes"` // of the batches
@@ -64,13 +64,20 @@ func ReadManifest(ctx context.Context, s objstore.Store, key string) (m Manifest
 	if err := readDocument(ctx, s, key, &m); err != nil {
 		return Manifest{}, err
 	}
-	for i, p := range m.Pieces {
-		if p.Base < 0 || p.Next <= p.Base || i > 0 && p.Next < m.Pieces[i-1].Next ||
-			uint64(p.Bytes) > maxPieceBytes || uint64(p.IndexBytes) > maxPieceBytes {
-			return Manifest{}, objstore.Corrupt(key, fmt.Sprint("piece ", i, " is impossible"))
-		}
+	if err := checkPieces(m.Pieces); err != nil {
+		return Manifest{}, objstore.Corrupt(key, err)
 	}
 	return m, nil
+}
+
+func checkPieces(pieces []Piece) error {
+	for i, p := range pieces {
+		if p.Base < 0 || p.Next <= p.Base || i > 0 && p.Next < pieces[i-1].Next || p.At < 0 ||
+			uint64(p.Bytes) > maxPieceBytes || uint64(p.IndexBytes) > maxPieceBytes {
+			return fmt.Errorf("piece %d is impossible", i)
+		}
+	}
+	return nil
 }
 
 type document struct {
@@ -78,12 +85,15 @@ type document struct {
 	Content json.RawMessage `json:"content"`
 }
 
-// WriteDocument uploads a Manifest or a Point.
+// WriteDocument uploads a Manifest or a catalog.
 func WriteDocument(ctx context.Context, s objstore.Store, key string, content any) error {
 	var data bytes.Buffer
 	raw, err := json.Marshal(content)
 	if err != nil {
 		return err
+	}
+	if len(raw) > maxDocumentBytes-100 {
+		return fmt.Errorf("%s would have %d bytes, and could not be read again", key, len(raw))
 	}
 	// The other levels allocate a megabyte, and most manifests are small.
 	w, _ := gzip.NewWriterLevel(&data, gzip.StatelessCompression)

@@ -12,7 +12,6 @@ import (
 	"oncelog/controlmarkers"
 	"oncelog/internal/flex"
 	"oncelog/internal/objstore"
-	"oncelog/logdir"
 	"oncelog/protocol"
 )
 
@@ -84,60 +83,23 @@ func eachRun(r io.Reader, size int64, f func(run []byte) error) error {
 	return nil
 }
 
-// Scan checks the batches of a new piece, and returns what follows from them.
-func Scan(batches *io.SectionReader) (p Piece, chunks []Chunk, err error) {
-	p.MaxTime = -1
-	start := int64(0) // of the last chunk
-	err = eachRun(batches, batches.Size(), func(run []byte) error {
-		for p.CRC = crc32.Update(p.CRC, castagnoli, run); len(run) > 0; {
-			h := protocol.Batch(run).Header()
-			if chunks == nil || p.Bytes+int64(h.Size)-start > ChunkBytes {
-				chunks = append(chunks, Chunk{MaxTime: -1})
-				start = p.Bytes
-			}
-			p.Sparse = p.Sparse || p.Bytes > 0 && h.BaseOffset > p.Last+1
-			if p.Epochs == nil || h.LeaderEpoch > p.LastEpoch {
-				p.Epochs = append(p.Epochs,
-					logdir.EpochStart{Epoch: h.LeaderEpoch, Start: h.BaseOffset})
-			}
-			p.Bytes += int64(h.Size)
-			p.Last = h.LastOffset()
-			p.LastEpoch = h.LeaderEpoch
-			c := &chunks[len(chunks)-1]
-			c.Next = p.Last + 1
-			c.End = p.Bytes
-			c.MaxTime = max(c.MaxTime, h.MaxTimestamp)
-			c.CRC = crc32.Update(c.CRC, castagnoli, run[:h.Size])
-			p.MaxTime = max(p.MaxTime, c.MaxTime)
-			run = run[h.Size:]
-		}
-		return nil
-	})
-	return p, chunks, err
-}
-
-// WritePiece uploads the batches that Scan has described as p. With an index, the piece is tiered.
+// WritePiece uploads the batches that Scan has described as the tiered piece p.
 func WritePiece(
 	ctx context.Context, s objstore.Store, p *Piece, batches io.ReaderAt, index *Index,
 ) error {
 	var trailer flex.Writer
-	if index == nil {
-		p.MaxTime = 0
-		p.Epochs = nil
-	} else {
-		trailer.Int32(int32(len(index.Chunks)))
-		for _, c := range index.Chunks {
-			trailer.Int64(c.Next)
-			trailer.Int64(c.End)
-			trailer.Int64(c.MaxTime)
-			trailer.Int32(int32(c.CRC))
-		}
-		for _, a := range index.Aborted {
-			trailer.Buf = a.Append(trailer.Buf)
-		}
-		p.IndexBytes = int64(len(trailer.Buf))
-		p.IndexCRC = crc32.Checksum(trailer.Buf, castagnoli)
+	trailer.Int32(int32(len(index.Chunks)))
+	for _, c := range index.Chunks {
+		trailer.Int64(c.Next)
+		trailer.Int64(c.End)
+		trailer.Int64(c.MaxTime)
+		trailer.Int32(int32(c.CRC))
 	}
+	for _, a := range index.Aborted {
+		trailer.Buf = a.Append(trailer.Buf)
+	}
+	p.IndexBytes = int64(len(trailer.Buf))
+	p.IndexCRC = crc32.Checksum(trailer.Buf, castagnoli)
 	body := withTrailer{batches, p.Bytes, trailer.Buf}
 	return s.Put(ctx, p.Key, io.NewSectionReader(body, 0, p.Bytes+p.IndexBytes))
 }
@@ -237,7 +199,7 @@ func readChecked(
 
 // readPiece calls f with the runs of a piece. Only its end shows that their offsets were right.
 func readPiece(ctx context.Context, s objstore.Store, p *Piece, f func(run []byte) error) error {
-	r, err := objstore.GetRange(ctx, s, p.Key, 0, p.Bytes)
+	r, err := objstore.GetRange(ctx, s, p.Key, p.At, p.Bytes)
 	if err != nil {
 		return err
 	}
@@ -254,4 +216,14 @@ func readPiece(ctx context.Context, s objstore.Store, p *Piece, f func(run []byt
 		return objstore.Corrupt(p.Key, "it has a wrong CRC")
 	}
 	return err
+}
+
+// VerifyPiece reads a piece, and its index if it has one.
+func VerifyPiece(ctx context.Context, s objstore.Store, p *Piece) error {
+	if p.IndexBytes > 0 {
+		if _, err := ReadIndex(ctx, s, p); err != nil {
+			return err
+		}
+	}
+	return readPiece(ctx, s, p, func([]byte) error { return nil })
 }

@@ -2,50 +2,54 @@ package bucket
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
+	"io/fs"
 	"path/filepath"
-	"slices"
 	"time"
 
-	"oncelog/controlmarkers"
+	"oncelog/cluster"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
 	"oncelog/protocol"
+	"oncelog/protocol/report"
 )
 
 // stagingPrefix marks a partition that is being downloaded. Brokers ignore names with a leading
 // dot.
 const stagingPrefix = logdir.RestorePrefix
 
+// lossesFile lists what a partition lacks, for a restore that is repeated. It stays as a record.
+const lossesFile = "restore-losses.json"
+
 // restoreLog downloads a partition, unless an earlier attempt has.
 func (r *restorer) restoreLog(ctx context.Context, l *Log) error {
-	t := r.image.TopicByID(l.Topic)
+	t := r.snapshot.Topics[l.Topic]
 	dir := r.places[l.LogID]
 	name := filepath.Join(dir, logdir.DirName(t.Name, l.Partition))
-	if _, err := r.FS.Stat(name); err == nil || l.End == 0 { // the broker creates an empty one
-		r.advance(l.Bytes)
+	skipped := r.SkipOffsets
+	if cluster.IsInternal(t.Name) {
+		skipped = 0
+	}
+	if l.End == 0 && skipped == 0 { // the broker creates an empty one
 		return nil
 	}
-	m, err := r.manifest(ctx, l)
-	if err != nil {
+	kept, err := r.keepsEarlier(name)
+	if kept || err != nil {
+		r.advance(l.Bytes)
 		return err
 	}
 	cfg := r.configs[l.Topic]
 	w := &logWriter{
 		fs: r.FS, dir: filepath.Join(dir, fmt.Sprint(stagingPrefix, l.Topic, ".", l.Partition)),
 		settings: log.Settings{SegmentBytes: cfg.SegmentBytes, SegmentMs: cfg.SegmentMs},
-		start:    r.localStart(l), open: map[int64]int16{},
+		start:    r.localStart(l),
 	}
 	err = r.FS.MkdirAll(w.dir, 0o755)
 	if err == nil {
-		err = r.readLog(ctx, l, &m, w.start, w.append)
-	}
-	if err == nil {
-		err = w.end(l.End, t.Partitions[l.Partition].LeaderEpoch+1)
+		err = r.writeLog(ctx, l, w, skipped)
 	}
 	if err != nil {
 		if w.log != nil {
@@ -60,14 +64,63 @@ func (r *restorer) restoreLog(ctx context.Context, l *Log) error {
 	return r.FS.Rename(w.dir, name)
 }
 
+// keepsEarlier reports whether an earlier attempt has left a whole partition. It removes one with
+// losses, whose objects may be back.
+func (r *restorer) keepsEarlier(dir string) (bool, error) {
+	if _, err := r.FS.Stat(dir); err != nil {
+		return false, nil
+	}
+	if _, err := r.FS.Stat(filepath.Join(dir, lossesFile)); errors.Is(err, fs.ErrNotExist) {
+		return true, nil
+	}
+	doomed := filepath.Join(filepath.Dir(dir), stagingPrefix+protocol.NewUUID().String())
+	if err := r.FS.Rename(dir, doomed); err != nil {
+		return false, err
+	}
+	return false, r.FS.RemoveAll(doomed)
+}
+
+func (r *restorer) writeLog(ctx context.Context, l *Log, w *logWriter, skipped int32) error {
+	first := true
+	b := NewBuilder(w.start, func(run []byte) error {
+		if first {
+			r.noteAge(l, protocol.Batch(run).Header().MaxTimestamp)
+			first = false
+		}
+		return w.append(run)
+	})
+	var losses []report.Loss
+	var lose func(report.Loss) error
+	if r.Partial {
+		lose = func(loss report.Loss) error {
+			losses = append(losses, loss)
+			return nil
+		}
+	}
+	if err := r.build(ctx, l, b, lose); err != nil {
+		return err
+	}
+	epoch := r.snapshot.Topics[l.Topic].LeaderEpoch + 1
+	if err := errors.Join(b.End(l.End, int64(skipped), epoch), w.finish()); err != nil {
+		return err
+	}
+	if losses == nil {
+		return nil
+	}
+	r.mu.Lock()
+	r.result.Losses = append(r.result.Losses, losses...)
+	r.mu.Unlock()
+	data, _ := json.Marshal(losses) // it has only numbers and text
+	return vfs.WriteFileAtomic(r.FS, filepath.Join(w.dir, lossesFile), data)
+}
+
 // A logWriter writes the segments of one partition.
 type logWriter struct {
 	fs       vfs.FS
 	dir      string
 	settings log.Settings
 	start    int64
-	log      *log.Log        // nil before the first batch
-	open     map[int64]int16 // the epochs of the producers with an open transaction
+	log      *log.Log // nil before the first batch
 }
 
 func (w *logWriter) create(base int64) {
@@ -78,45 +131,17 @@ func (w *logWriter) create(base int64) {
 
 func (w *logWriter) append(run []byte) error {
 	w.create(min(w.start, protocol.Batch(run).Header().BaseOffset))
-	for rest := run; len(rest) > 0; {
-		h := protocol.Batch(rest).Header()
-		if h.Control() {
-			delete(w.open, h.ProducerID)
-		} else if h.Transactional() {
-			w.open[h.ProducerID] = h.ProducerEpoch
-		}
-		rest = rest[h.Size:]
-	}
 	for len(run) > 0 {
 		_, n, err := w.log.AppendRun(run, time.Now())
 		if err != nil {
-			return fmt.Errorf("%w: %w", errLocal, err)
+			return fmt.Errorf("cannot write the log: %v", err) // it is no damage of the bucket
 		}
 		run = run[n:]
 	}
 	return nil
 }
 
-// end makes the log end at an offset, and then aborts its open transactions.
-func (w *logWriter) end(offset int64, leaderEpoch int32) error {
+func (w *logWriter) finish() error {
 	w.create(w.start)
-	if err := w.log.CreateFirstSegment(); err != nil {
-		return err
-	}
-	now := time.Now().UnixMilli()
-	var markers []byte
-	if w.log.End() < offset && len(w.open) == 0 { // compaction has removed the last batch
-		markers = controlmarkers.Encode(controlmarkers.Marker{}, 0, 0, now)
-		protocol.Batch(markers).SetBase(offset, leaderEpoch)
-	}
-	for i, id := range slices.Sorted(maps.Keys(w.open)) {
-		epoch := min(w.open[id], math.MaxInt16-1) + 1
-		b := controlmarkers.Encode(controlmarkers.Marker{}, id, epoch, now)
-		b.SetBase(offset+int64(i), leaderEpoch)
-		markers = append(markers, b...)
-	}
-	if markers == nil {
-		return nil
-	}
-	return w.append(markers)
+	return w.log.CreateFirstSegment()
 }

@@ -106,9 +106,11 @@ const (
 	OpInvite   = "invite"
 	OpRevoke   = "revoke"
 	OpPromote  = "promote" // returns a Promotion; a broker handles it
-	// OpBackup requests a point, and returns the time after which it begins; a broker handles it.
+	// OpBackup requests a backup, and returns the time after which it begins; a broker handles it.
 	// Name may be BackupFull or BackupTakeOver.
 	OpBackup = "backup"
+	// OpRestore begins the restore of a topic, and returns a TopicRestore; a broker handles it.
+	OpRestore = "restore"
 )
 
 // The operations that only nodes send.
@@ -136,8 +138,9 @@ type Command struct {
 	// Revoke, if not empty, is a user to remove, along with the logins of an open cluster.
 	Revoke string `json:"revoke,omitempty"`
 
-	Promote Promote `json:"promote,omitzero"`
-	Payload []byte  `json:"-"` // see PutPayload
+	Promote Promote        `json:"promote,omitzero"`
+	Restore RestoreRequest `json:"restore,omitzero"`
+	Payload []byte         `json:"-"` // see PutPayload
 }
 
 const commandTag = 101

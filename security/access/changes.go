@@ -434,6 +434,9 @@ func auditUnregisterBroker(
 			"keepAll", cmd.Promote.KeepAll, "dryRun", cmd.Promote.DryRun)
 	case cmd.Op == report.OpBackup:
 		t.add(resp.ErrorCode, "command", cmd.Op, "kind", cmd.Name)
+	case cmd.Op == report.OpRestore:
+		t.add(resp.ErrorCode, "command", cmd.Op, "topic", cmd.Restore.Topic, "as", cmd.Restore.As,
+			"dryRun", cmd.Restore.DryRun)
 	case cmd.Invitation.ID != "":
 		t.add(resp.ErrorCode, "invitation", cmd.Invitation.ID, "command", cmd.Op)
 	default:

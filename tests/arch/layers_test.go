@@ -45,13 +45,14 @@ server/internal/mirror   -> server/internal/handler network cluster partition co
                       internal/prose
 server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
                       coordinator cluster partition logdir log controlmarkers config protocol
-                      protocol/report internal/bucket internal/objstore
+                      protocol/report internal/bucket internal/objstore internal/prose
 server/internal/recall -> protocol internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security internal/prose internal/java internal/refusal
+                      internal/bucket
 console/internal/  -> schema explain tools security security/setup
                       internal/recordline
                       console/ui survey survey/health protocol protocol/report config doctor
@@ -121,6 +122,7 @@ config             -> internal/spelling internal/java internal/objstore
 protocol           ->
 protocol/report    ->
 internal/bucket    -> cluster partition logdir log controlmarkers config protocol internal/flex
+                      protocol/report
                       internal/objstore internal/objstore/s3 internal/vfs
 internal/clock     ->
 internal/diskwatch -> internal/vfs

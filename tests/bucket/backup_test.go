@@ -92,17 +92,14 @@ func TestPoints(t *testing.T) {
 func TestKilled(t *testing.T) {
 	s := startSite(t, 1, "backup.interval.ms=20", "backup.retention.ms=100")
 	c := startChain(s)
-	var latest bucket.PointID
 	for range *kills {
 		s.Start()
 		awaitChain(t, c)
 		s.run("backup now", 0)
 		workload.Wait(t.Context(), rand.N(300*time.Millisecond))
 		s.Kill()
-		all, err := bucket.ListPoints(t.Context(), open(t, s.url), "")
-		must(t, err)
-		for _, latest = range all {
-			s.run("backup verify --at "+bucket.FormatTime(latest.Time), 0, "is intact")
+		for _, b := range backupsIn(t, s.url) {
+			s.run("backup verify --at "+bucket.FormatTime(b.Time), 0, "is intact")
 		}
 	}
 	s.Start()
@@ -111,15 +108,14 @@ func TestKilled(t *testing.T) {
 	c.Close()
 	s.run("backup now", 0)
 	s.Kill()
-	latest, err := bucket.FindPoint(t.Context(), open(t, s.url), "", time.Time{})
+	latest, err := bucket.Selection{}.Find(t.Context(), open(t, s.url))
 	must(t, err)
 	checkPoint(t, c, s.url, latest.Time, time.Now())
 
-	s.Nodes[0].Set("backup.interval.ms=0")
 	s.Start()
 	s.run("topic delete --yes "+strings.Join(workload.ChainTopics(), " "), 0)
 	testenv.Eventually(t, timeout, func() error {
-		if left := keys(t, s.url, bucket.ExtPiece); left != nil {
+		if left := tieredPieces(t, s.url); len(left) > 0 {
 			return fmt.Errorf("%d pieces are left, such as %s", len(left), left[0])
 		}
 		return nil
@@ -132,7 +128,7 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 		"super.users=User:ANONYMOUS",
 	}
 	old := startSite(t, 1, acls...)
-	old.run("backup list", 0, "no backup point")
+	old.run("backup list", 0, "has no backup")
 	old.run("kafka-acls --add --allow-principal User:ann --operation Read --topic orders", 0)
 	old.run("kafka-topics --create --topic orders --config max.message.bytes=12345", 0)
 	old.run("produce orders --transaction <a <b", 0)
@@ -143,13 +139,13 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 	open := old.client(kgo.TransactionalID("open"), kgo.DefaultProduceTopic("orders"))
 	must(t, open.BeginTransaction())
 	must(t, open.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
-	old.run("backup now", 0, "Wrote the point")
-	old.run("backup list", 0, `POINT.*\n20\S+ +\S+ +1 +1 `)
+	old.run("backup now", 0, "Wrote the backup")
+	old.run("backup list", 0, `BACKUP.*\n20\S+ +\S+ +1 +1 `)
 	old.run("restore", 1, "is in use")
 	old.Kill()
 
 	s := newSite(t, 1, old.url, acls...)
-	s.run("restore --at 2020-01-01T00:00Z", 1, "there is no point by")
+	s.run("restore --at 2020-01-01T00:00Z", 1, "there is no backup by")
 	s.run("restore --dry-run", 0, "It would restore")
 	if _, err := os.Stat(s.Nodes[0].Dir()); err == nil {
 		t.Error("the directory was created too early")
@@ -175,7 +171,7 @@ func TestAgeOfTheLastPointIsShown(t *testing.T) {
 	s := startSite(t, 1)
 	began := time.Now()
 	s.run("backup now", 0)
-	const sentence = `The last backup point is from .*, \d.* ago`
+	const sentence = `The last backup is from .*, \d.* ago`
 	s.run("backup", 0, sentence)
 	s.run("doctor", 0, sentence)
 	if page := s.page("/ui/"); !regexp.MustCompile(sentence).MatchString(page) {
@@ -223,6 +219,7 @@ func TestDamagedBackupIsFoundAndReplaced(t *testing.T) {
 	s.run("kafka-topics --create --topic orders", 0)
 	s.run("produce orders <a", 0)
 	s.run("backup now", 0)
+	s.Nodes[0].AllowErrors()
 	key := keys(t, s.url, bucket.ExtPiece)[0]
 	must(t, objstore.PutBytes(t.Context(), open(t, s.url), key, make([]byte, 500)))
 	s.run("backup verify", 1, "orders-0: .*"+key+" is corrupt", "backup now --full")
@@ -236,31 +233,6 @@ func TestDamagedBackupIsFoundAndReplaced(t *testing.T) {
 	restored.run("restore "+s.url, 0)
 	restored.Start()
 	restored.await("consume orders", 0, "^a\n$")
-}
-
-func TestCopiedDirectoryDoesNotWrite(t *testing.T) {
-	s := startSite(t, 1)
-	s.run("backup now", 0)
-	s.Stop()
-	twin := newSite(t, 1, s.url)
-	must(t, os.CopyFS(twin.Nodes[0].Dir(), os.DirFS(s.Nodes[0].Dir())))
-	s.Start()
-	s.run("backup now", 0)
-	twin.Start()
-	twin.await("backup", 1, "another copy of this cluster")
-	twin.run("backup now", 1, "another copy of this cluster")
-	s.run("backup now", 0)
-	s.Kill()
-	twin.run("kafka-topics --create --topic twin", 0)
-	twin.run("produce twin <a", 0)
-	twin.run("backup now --take-over", 0)
-	twin.run("backup", 0)
-	twin.run("backup verify", 0, "intact: 1 topic") // although the other has written more points
-
-	twin.run("kafka-configs --alter --entity-type brokers --entity-default "+
-		"--add-config backup.retention.ms=1,backup.interval.ms=3600000", 0)
-	twin.await("backup list", 0, `^POINT.*\n.*\n$`)
-	twin.run("backup verify", 0, "intact: 1 topic")
 }
 
 // The leaders still have the manifests of the old bucket in memory.
@@ -296,10 +268,10 @@ func TestTakeOverNeedsTheTier(t *testing.T) {
 	l := newTieredLog(t, s.Addrs()...)
 	l.fill()
 	must(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
-	s.run("backup now --take-over", 1, l.name+"-0: .*an object is missing.* below 7 ")
-	s.run("backup list", 0, "no backup point")
+	s.run("backup now --take-over", 1, "finds a tier incomplete.* of "+l.name+"-0.*topic trim")
+	s.awaitPositive("oncelog_bucket_damaged_objects")
 	l.trim(7)
-	s.run("backup now", 0)
+	s.await("backup now", 0)
 	s.run("backup verify", 0, "intact: 1 topic")
 }
 
@@ -393,9 +365,9 @@ func TestPointOfALaterFormatChangesNothing(t *testing.T) {
 	must(t, w.Close())
 	s := newSite(t, 1, "file:"+t.TempDir())
 	store := open(t, s.url)
-	id := bucket.PointID{Cluster: "later", Number: 1, Time: time.Now().UTC()}
-	must(t, objstore.MakeDir(store, id.Cluster))
-	must(t, objstore.PutBytes(t.Context(), store, id.Key(), data.Bytes()))
+	const key = "later/catalogs/0000000000000001-20270108T090000.000Z-full.0.0-a.json.gz"
+	must(t, objstore.MakeDir(store, "later"))
+	must(t, objstore.PutBytes(t.Context(), store, key, data.Bytes()))
 	s.run("restore", 1, "format 2, which this release cannot read")
 	if _, err := os.Stat(s.Nodes[0].Dir()); err == nil {
 		t.Error("the directory was created")

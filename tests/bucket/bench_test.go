@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"oncelog/internal/bucket"
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 	"oncelog/tests/workload"
@@ -153,8 +152,7 @@ func BenchmarkBackup(b *testing.B) {
 			b.ReportMetric(quantile(commits, 0.99), "commit-p99-ms")
 			b.ReportMetric(slices.Max(commits), "commit-max-ms")
 			if name == "backup" {
-				points, err := bucket.ListPoints(b.Context(), open(b, url), "")
-				must(b, err)
+				points := backupsIn(b, url)
 				b.ReportMetric(float64(len(points))/float64(len(commits)), "points/commit")
 				s.run("kafka-configs --alter --entity-type brokers --entity-default "+
 					"--add-config backup.interval.ms=1000", 0)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"oncelog/config"
 	"oncelog/internal/bucket"
@@ -48,7 +47,7 @@ func TestRestoreLosesPowerAtEachStep(t *testing.T) {
 	cfg, _, err := config.Load(config.LoadOptions{Set: []string{"log.dirs=/a,/b"}})
 	must(t, err)
 	o := bucket.RestoreOptions{Config: cfg, MetadataDir: "/a/raft", Store: open(t, s.url)}
-	o.Point, err = bucket.FindPoint(t.Context(), o.Store, "", time.Time{})
+	o.Backup, err = bucket.Selection{}.Find(t.Context(), o.Store)
 	must(t, err)
 	restore := func(disk vfs.FS) error {
 		o.FS = disk

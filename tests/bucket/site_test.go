@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/internal/testenv"
+	"oncelog/protocol/report"
 	"oncelog/tests/brokertest"
 	"oncelog/tests/workload"
 )
@@ -121,6 +123,22 @@ func keys(t testing.TB, url, suffix string) (all []string) {
 	return all
 }
 
+// backupsIn returns those of all histories.
+func backupsIn(t testing.TB, url string) (all []bucket.Backup) {
+	histories, err := bucket.ListAll(t.Context(), open(t, url))
+	must(t, err)
+	for _, l := range histories {
+		all = append(all, l.Backups()...)
+	}
+	return all
+}
+
+// tieredPieces returns the keys of those in all histories.
+func tieredPieces(t testing.TB, url string) []string {
+	return slices.DeleteFunc(keys(t, url, bucket.ExtPiece),
+		func(key string) bool { return strings.Contains(key, "/packs/") })
+}
+
 // A site is a cluster and its bucket.
 type site struct {
 	*brokertest.Cluster
@@ -169,7 +187,8 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-var takesSettings = regexp.MustCompile(`^(restore|repair|cluster recover|backup (list|verify))`)
+var takesSettings = regexp.MustCompile(
+	`^(restore|repair|cluster recover|backup (list|verify|remove|prune))`)
 
 // try is [brokertest.Command.Try] for this site.
 func (s *site) try(line string, code int, patterns ...string) (string, error) {
@@ -202,9 +221,26 @@ func (s *site) await(line string, code int, patterns ...string) (out string) {
 	return out
 }
 
+func (s *site) status() (b report.BucketStatus) {
+	out, _ := s.try("backup --json", 0) // a problem gives another exit code
+	must(s.t, json.NewDecoder(strings.NewReader(out)).Decode(&b))
+	return b
+}
+
+// history returns the name of the site's history, once it has one other than old.
+func (s *site) history(old string) (name string) {
+	testenv.WaitFor(s.t, timeout, "a new history", func() bool {
+		name = s.status().History
+		return name != "" && name != old
+	})
+	return name
+}
+
 // page returns what the first node serves over HTTP.
-func (s *site) page(path string) string {
-	resp, err := http.Get(s.Nodes[0].URL() + path)
+func (s *site) page(path string) string { return s.pageOf(s.Nodes[0], path) }
+
+func (s *site) pageOf(n *brokertest.Node, path string) string {
+	resp, err := http.Get(n.URL() + path)
 	must(s.t, err)
 	defer resp.Body.Close()
 	page, err := io.ReadAll(resp.Body)
@@ -213,9 +249,11 @@ func (s *site) page(path string) string {
 }
 
 // metric returns the first value of a metric on the first node.
-func (s *site) metric(name string) (value float64) {
+func (s *site) metric(name string) float64 { return s.metricOf(s.Nodes[0], name) }
+
+func (s *site) metricOf(n *brokertest.Node, name string) (value float64) {
 	s.t.Helper()
-	_, line, _ := strings.Cut(s.page("/metrics"), "\n"+name)
+	_, line, _ := strings.Cut(s.pageOf(n, "/metrics"), "\n"+name)
 	_, line, _ = strings.Cut(line, " ")
 	_, err := fmt.Sscan(line, &value)
 	must(s.t, err)

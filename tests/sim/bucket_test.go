@@ -1,19 +1,21 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"math/rand/v2"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/internal/vfs"
@@ -26,16 +28,20 @@ type simBucket struct {
 	disk      *vfs.Mem
 	beneath   *vfs.Mem // has the mount point, which must stay empty
 	retention time.Duration
-	late      atomic.Int32 // requests that have yet to arrive
-	dropped   atomic.Bool  // the first tier of trimmedTopic is gone
+	ledger    *ledger
+	drilled   chan struct{} // closed once no other cluster uses the bucket
+	late      atomic.Int32  // requests that have yet to arrive
+	drilling  atomic.Bool
+	revival   atomic.Pointer[revival]
+	dropped   atomic.Bool // the first tier of trimmedTopic is gone
 
-	mu     sync.Mutex
-	rng    *rand.Rand
-	faults []bucketFault
-	points []*bucket.Point // all that were ever written
+	mu      sync.Mutex
+	rng     *rand.Rand
+	faults  []bucketFault
+	backups []*bucket.Snapshot // all that the cluster has ever written
 }
 
-func (b *simBucket) store() objstore.Store { return objstore.Dir{FS: b.disk, Root: bucketDir} }
+func (b *simBucket) store() objstore.Dir { return objstore.Dir{FS: b.disk, Root: bucketDir} }
 
 // A bucketFault affects the requests of one node, or of all if node is 0.
 type bucketFault struct {
@@ -50,6 +56,8 @@ func (s *sim) configureBucket(set func(string, any)) {
 	s.bucket = &simBucket{
 		disk: vfs.NewMem(), rng: rng, retention: pick(rng, 3*time.Second, 3*time.Second, time.Hour),
 	}
+	s.bucket.ledger = newLedger(s.bucket.store(), s.bucket.retention)
+	s.bucket.drilled = make(chan struct{})
 	if err := vfs.MakeDir(s.bucket.disk, bucketDir); err != nil {
 		panic(err)
 	}
@@ -66,6 +74,8 @@ func (s *sim) tiered(topic string) bool {
 	switch topic {
 	case firstTopic, "t1", cycledTopic:
 		return s.on["bucket"]
+	case revivedTopic: // like both of its sources
+		return true
 	case trimmedTopic:
 		return s.on["bucket"] && oneIn(s.namedStream("tiered"), 2) || s.on["drop-tier"]
 	}
@@ -87,7 +97,7 @@ func (m *nemesis) failBucket(n *node, d time.Duration) {
 		node: pick(m.rng, 0, n.id, n.id), share: pick(m.rng, 0.3, 1), until: time.Now().Add(d),
 		kind: pick(m.rng, "down", "hang", "hang", "lost", "late", "unmounted"),
 	}
-	if f.kind == "unmounted" && m.image().Bucket().Confirmed == "" {
+	if f.kind == "unmounted" && m.image().Bucket().Last == "" {
 		return // a new cluster takes any directory for its bucket
 	}
 	m.trace.notef("the bucket: %s for %v, node %d, share %v", f.kind, d, f.node, f.share)
@@ -102,7 +112,7 @@ func (m *nemesis) failBucket(n *node, d time.Duration) {
 	}
 }
 
-// slowCut delays the steps of a point on one node, so that commits outlast their hold.
+// slowCut delays the steps of a backup on one node, so that commits outlast their hold.
 func (m *nemesis) slowCut(n *node, d time.Duration) {
 	m.disturb(d, rule{distance: pick(m.rng, 60*time.Millisecond, 250*time.Millisecond)},
 		func(r route) bool { return r.to == n.id && r.key == kmsg.DescribeCluster })
@@ -129,6 +139,10 @@ func (l bucketLink) store() objstore.Store {
 }
 
 func (l bucketLink) suffers(f bucketFault) bool {
+	// A new cluster takes any directory for its bucket, and the checks of a restore are impatient.
+	if s := l.process.node.sim; s.restored != nil && (f.kind == "unmounted" || !l.drilling.Load()) {
+		return false
+	}
 	return !passed(f.until) && (f.node == 0 || f.node == l.process.node.id)
 }
 
@@ -182,17 +196,36 @@ func (l bucketLink) Put(ctx context.Context, key string, body *io.SectionReader)
 	return l.request(ctx, true, func() error {
 		err := objstore.PutBytes(context.Background(), l.store(), key, data)
 		l.process.node.sim.noteCopied(key)
-		cluster, _, _ := strings.Cut(key, "/")
-		if id, ok := bucket.ParsePoint(cluster, key); ok && err == nil {
-			if p, err := id.Read(context.Background(), l.simBucket.store()); err == nil {
-				l.process.node.sim.trace.notef("point %d is written", id.Number)
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				l.points = append(l.points, p)
-			}
+		if err == nil {
+			l.noteWritten(key)
 		}
 		return err
 	})
+}
+
+func (l bucketLink) noteWritten(key string) {
+	s := l.process.node.sim
+	state := l.ledger.noteWritten(key)
+	if state == nil {
+		return
+	}
+	s.trace.notef("node %d has written %s", l.process.node.id, key)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if state.Backup != nil && s.restored == nil && !slices.ContainsFunc(l.backups,
+		func(b *bucket.Snapshot) bool { return b.Time.Equal(state.Backup.Time) }) {
+		l.backups = append(l.backups, state.Backup)
+	}
+}
+
+// noteCatalog checks the last catalog of an image.
+func (s *sim) noteCatalog(im *cluster.Image) {
+	if s.bucket == nil {
+		return
+	}
+	if err := s.bucket.ledger.confirm(im.Bucket().Last); err != nil {
+		s.failf("the catalog %s is incomplete: %v", im.Bucket().Last, err)
+	}
 }
 
 func (l bucketLink) Get(
@@ -221,9 +254,30 @@ func (l bucketLink) MakeDir(dir string) error { return objstore.MakeDir(l.store(
 
 func (l bucketLink) Delete(ctx context.Context, key string) error {
 	return l.request(ctx, true, func() error {
-		l.process.node.sim.trace.notef("node %d deletes %s", l.process.node.id, key)
-		return l.store().Delete(context.Background(), key)
+		n := l.process.node
+		n.sim.trace.notef("node %d deletes %s", n.id, key)
+		store := l.store()
+		if exists, _ := objstore.Exists(context.Background(), store, key); exists {
+			if err := cmp.Or(l.ledger.noteDeleted(key), n.sim.checkUnused(key)); err != nil {
+				n.sim.failf("node %d deletes %s: %v", n.id, key, err)
+			}
+		}
+		return store.Delete(context.Background(), key)
 	})
+}
+
+// checkUnused fails if an object is part of a tier in the latest image.
+func (s *sim) checkUnused(key string) error {
+	u, ok := bucket.HistoryOf(key).ParseKey(key)
+	if !ok {
+		return nil
+	}
+	needs := map[string]bool{}
+	_ = tierNeeds(s.bucket.store(), s.image().RemoteLog(u.Topic, u.Partition), needs)
+	if needs[key] {
+		return errors.New("the metadata needs it")
+	}
+	return nil
 }
 
 // checkProducersSaved fails if a log line reports that a tiered replica now starts at an offset

@@ -52,7 +52,7 @@ func (w *workloads) checkLogs() {
 		err = w.history.checkTransactions(logs, visible)
 	}
 	if err == nil && w.on["bucket"] {
-		err = w.checkPoints(complete, visible)
+		err = w.checkBackups(complete, visible)
 	}
 	if err == nil && w.shop != nil {
 		err = w.shop.db.check(shopLogs)

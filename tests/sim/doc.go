@@ -53,14 +53,14 @@
 //
 // # A bucket
 //
-// With "bucket", the cluster writes backup points, and some topics are tiered, with short segments
-// and consumers that begin late (bucket_test.go). The bucket fails, hangs, loses responses, and
-// gets writes and deletions long after their sender has given up. At a random moment, every point
-// must be complete, and one is restored and served (restore_test.go). No point may tear a
-// transaction. In the end the points expire, and the bucket must hold exactly the tiers.
-//
-// With "drop-tier" too, tiering is turned off for one topic, and in some seeds on again
-// (droptier_test.go). That may cost only records that were copied, and no end may go back.
+// With "bucket", the cluster writes backups, and some topics are tiered, with short segments and
+// consumers that begin late (bucket_test.go). The bucket fails, hangs, loses responses, and gets
+// writes and deletions long after their sender has given up. No deletion may concern an object that
+// a catalog needs (ledger_test.go). At a random moment, every backup must be complete, and one is
+// restored beside the cluster (restore_test.go). That node is then cloned or put back, and all
+// share the bucket (drill_test.go). With "revive", the cluster restores one of its topics
+// (revive_test.go). No backup may tear a transaction. In the end the bucket must hold exactly the
+// tiers and the last backup.
 //
 // # Faults
 //

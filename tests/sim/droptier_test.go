@@ -63,7 +63,7 @@ func (s *sim) noteCopied(key string) {
 	if !s.on["drop-tier"] || s.bucket.dropped.Load() || s.image() == nil {
 		return
 	}
-	of, ok := bucket.HomeOf(s.image().ClusterID).ParseKey(key)
+	of, ok := bucket.HistoryOf(key).ParseKey(key)
 	if t := s.image().Topic(trimmedTopic); !ok || t == nil || t.ID != of.Topic {
 		return
 	}

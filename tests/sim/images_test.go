@@ -51,6 +51,7 @@ func (p *process) watchImages(ctx context.Context, c *cluster.Controller) {
 
 // noteImage checks the step from the newest image to a newer one. The step may span many entries.
 func (s *sim) noteImage(im *cluster.Image) {
+	s.noteCatalog(im)
 	old := s.image()
 	if old != nil && im.Index <= old.Index || !s.newest.CompareAndSwap(old, im) || old == nil {
 		return

@@ -115,7 +115,12 @@ func (s *sim) brokers() []*node {
 	return slices.DeleteFunc(s.nodes(), func(n *node) bool { return !n.has("broker") })
 }
 
-func (s *sim) node(id int32) *node { return (*s.started.Load())[int(id)-s.first-1] }
+func (s *sim) node(id int32) *node {
+	if s.overrides != nil { // a copy has the id of its original
+		return (*s.started.Load())[0]
+	}
+	return (*s.started.Load())[int(id)-s.first-1]
+}
 
 func (s *sim) firstBroker() int { return s.brokers()[0].id }
 
@@ -151,7 +156,7 @@ func (s *sim) configOf(id int, more ...string) *config.Broker {
 		fmt.Sprint("node.id=", id),
 		fmt.Sprint("broker.rack=rack", id),
 		"log.dirs=" + strings.Join(s.logDirs(), ","),
-	}, s.settings, s.quorumSettings(id), more)})
+	}, s.settings, s.quorumSettings(id), s.overrides, more)})
 	if err != nil {
 		panic(err)
 	}

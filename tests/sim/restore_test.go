@@ -5,18 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"oncelog/cluster"
 	"oncelog/controlmarkers"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
@@ -26,85 +26,115 @@ import (
 
 const restoredHost = 20 // the id of the restored node is above it
 
-// A restoration is what a node serves that was restored from a point.
+// A restoration is what a node serves that was restored from a backup.
 type restoration struct {
-	point   *bucket.Point
+	backup  *bucket.Snapshot
 	views   map[topicPartition]view
 	ends    map[topicPartition]int64
 	offsets map[string]int64 // of the transactors' groups
 }
 
-// watchBucket checks at a random moment that every point within the retention is complete, and
-// restores one.
+// watchBucket checks at a random moment that every backup is complete, and restores one.
 func (w *workloads) watchBucket() {
+	defer close(w.bucket.drilled)
 	rng := w.namedStream("restore")
 	sleep(w.ctx, upTo(rng, faultTime+2*time.Second))
-	copied := &simBucket{disk: w.bucket.disk.Clone(), rng: rng}
-	at := time.Now()
-	ids, err := bucket.ListPoints(w.ctx, copied.store(), "")
-	for len(ids) > 1 && at.Sub(ids[1].Time) > w.bucket.retention { // its write may have been late
-		ids = ids[1:]
-	}
-	for _, id := range ids {
-		_, damage, failed := bucket.Verify(w.ctx, copied.store(), id, nil)
-		err = cmp.Or(err, failed, errors.Join(damage...))
-		if err != nil {
-			err = fmt.Errorf("point %d: %w", id.Number, err)
-			break
+	var backups []bucket.Backup
+	for _, e := range w.bucket.ledger.live() {
+		if b := e.state.Backup; b != nil &&
+			(backups == nil || !backups[len(backups)-1].Time.Equal(b.Time)) {
+			backups = append(backups, bucket.Backup{Key: e.state.Key(), Time: b.Time})
 		}
 	}
-	if err == nil && len(ids) > 0 {
-		err = w.restore(copied, pick(rng, ids...), oneIn(rng, 2))
+	var err error
+	frozen := objstore.Dir{FS: w.bucket.disk.Clone(), Root: bucketDir}
+	for _, b := range backups {
+		_, damage, failed := bucket.Verify(w.ctx, frozen, b, bucket.Watcher{})
+		if failed := cmp.Or(failed, errors.Join(damage...)); failed != nil {
+			err = fmt.Errorf("%s: %w", b.Key, failed)
+		}
+	}
+	if err == nil && backups != nil {
+		err = w.restore(pick(rng, backups[0], pick(rng, backups...)), rng)
 	}
 	if err != nil && w.ctx.Err() == nil {
 		w.failf("the backup: %v", err)
 	}
 }
 
-func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool) error {
-	w.trace.notef("restoring point %d; tiered records stay: %t", id.Number, keepTiered)
-	s := newSim(w.seed, filepath.Join(w.tempDir, "restored"), w.trace)
+// newOutsider returns a cluster of one node, with an id above first, that shares the bucket.
+func (w *workloads) newOutsider(first int, b *simBucket) (*sim, error) {
+	s := newSim(w.seed, filepath.Join(w.tempDir, fmt.Sprint("outsider", first)), w.trace)
 	s.t = w.t
 	s.net = w.net
 	s.operator = w.operator
 	s.ctx = w.ctx
 	s.cancel = w.cancel
-	s.first = restoredHost
+	s.first = first
 	s.size = 1
-	s.bucket = from
+	s.bucket = b
 	s.on = map[string]bool{"moves": w.on["moves"]}
 	s.settings = []string{
 		"remote.log.storage.url=file:" + bucketDir, "remote.log.storage.system.enable=true",
+		"remote.log.manager.task.interval.ms=300", "backup.interval.ms=2000",
+		fmt.Sprint("backup.retention.ms=", b.retention.Milliseconds()),
 		"log.initial.task.delay.ms=100000", "log.cleaner.enable=false",
 		"queued.max.request.bytes=268435456", // the default depends on the host's memory
 		fmt.Sprint("offsets.topic.num.partitions=", coordinators),
 	}
+	return s, os.Mkdir(s.tempDir, 0o700)
+}
+
+// A slowWriter lets the backup expire while a restore writes its first catalog.
+type slowWriter struct {
+	objstore.Dir
+	ledger *ledger
+	delay  time.Duration
+}
+
+func (s slowWriter) Put(ctx context.Context, key string, body *io.SectionReader) error {
+	sleep(ctx, s.delay)
+	defer s.ledger.noteWritten(key)
+	return s.Dir.Put(ctx, key, body)
+}
+
+func (w *workloads) restore(b bucket.Backup, rng *rand.Rand) error {
+	keepTiered := !oneIn(rng, 3)
+	w.trace.notef("restoring %s; tiered records stay: %t", b.Key, keepTiered)
+	s, err := w.newOutsider(restoredHost, w.bucket)
+	if err != nil {
+		return err
+	}
 	n := &node{sim: s, id: restoredHost + 1}
 	n.configure()
 	s.restored = &remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()}
-	point, err := id.Read(w.ctx, from.store())
-	err = cmp.Or(err, os.Mkdir(s.tempDir, 0o700))
+	store := slowWriter{w.bucket.store(), w.bucket.ledger, upTo(rng, pick(rng, 0, 4*time.Second))}
+	backup, err := b.Read(w.ctx, store)
 	if err != nil {
 		return err
 	}
 	_, err = bucket.Restore(w.ctx, bucket.RestoreOptions{
 		Config: n.config.Load(), MetadataDir: s.restored.raftDir, FS: s.restored.disk,
-		Store: from.store(), Point: id, KeepTiered: keepTiered,
+		Store: store, Backup: b, KeepTiered: keepTiered,
 		TopicConfigs: map[string]string{"retention.ms": "-1"},
 	})
+	if _, expired := b.Read(w.ctx, store); err != nil && expired != nil {
+		w.trace.notef("the restore is too late: %v", err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	s.restored.disk = s.restored.disk.CrashClone(from.rng)
+	s.restored.disk = s.restored.disk.CrashClone(rng)
 	defer s.stopNodes()
 	s.healthy = s.startNodes()
 	if !s.healthy {
 		return nil
 	}
 	r := &restoration{
-		point, map[topicPartition]view{}, map[topicPartition]int64{}, map[string]int64{},
+		backup, map[topicPartition]view{}, map[topicPartition]int64{}, map[string]int64{},
 	}
-	for _, l := range point.Logs {
+	for _, l := range backup.SortedLogs() {
 		if tp := (topicPartition{s.image().TopicByID(l.Topic).Name, l.Partition}); !internal(tp) {
 			r.ends[tp] = l.End
 			r.views[tp], err = s.view(n.id, tp, l.Start)
@@ -115,7 +145,7 @@ func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool)
 	}
 	for _, name := range []string{"txn-a", "txn-b"} {
 		reader := &worker{
-			workloads: &workloads{sim: s}, name: name, rng: from.rng, stack: s.operator,
+			workloads: &workloads{sim: s}, name: name, rng: rng, stack: s.operator,
 		}
 		cl := reader.newClient(kgo.MaxVersions(kversion.V4_0_0()))
 		defer cl.Close()
@@ -125,24 +155,43 @@ func (w *workloads) restore(from *simBucket, id bucket.PointID, keepTiered bool)
 		})
 	}
 	w.restoration = r
-	return nil
+	if oneIn(rng, 3) {
+		return nil
+	}
+	return w.drill(s, rng)
 }
 
-// settleBucket checks that points go on, and then that nothing is left once they have expired.
+// settleBucket checks that backups go on, and then that only the last one and the tiers are left
+// once the others have expired.
 func (w *workloads) settleBucket(calm time.Time) {
-	w.eventually("a point is written", func() error {
+	w.eventually("a backup is written", func() error {
 		if at := w.image().Bucket().Written; at.Before(calm) {
 			return fmt.Errorf("the last is %v old", time.Since(at))
 		}
 		return nil
 	})
-	for _, setting := range []string{"backup.interval.ms=0", "backup.retention.ms=1"} {
-		key, value, _ := strings.Cut(setting, "=")
-		w.eventually("backups end", func() error {
-			return w.setConfig(w.firstBroker(), kmsg.ConfigResourceTypeBroker, "", key, value)
-		})
+	select {
+	case <-w.bucket.drilled:
+	case <-w.ctx.Done():
 	}
-	w.eventually("the bucket has exactly the tiers", w.checkObjects)
+	w.eventually("the late requests arrive", func() error {
+		if late := w.bucket.late.Load(); late > 0 {
+			return fmt.Errorf("%d have not", late)
+		}
+		return nil
+	})
+	if err := w.removeOtherHistories(); err != nil && w.ctx.Err() == nil {
+		w.failf("the bucket: %v", err)
+	}
+	if w.bucket.retention > time.Minute { // a lower setting does not shorten it
+		w.eventually("the tiers are complete", w.checkTiers)
+		return
+	}
+	w.eventually("backups end", func() error {
+		return w.setConfig(w.firstBroker(), kmsg.ConfigResourceTypeBroker, "",
+			"backup.interval.ms", "0")
+	})
+	w.eventually("the bucket has exactly the tiers and the last backup", w.checkObjects)
 }
 
 func (w *workloads) checkObjects() error {
@@ -157,29 +206,46 @@ func (w *workloads) checkObjects() error {
 		if err != nil {
 			return err
 		}
-		if l.Manifest != "" {
-			want[l.Manifest] = true
-		}
+		want[l.Manifest] = true
 		for _, p := range m.Pieces {
-			want[p.Key] = true
 			if !p.InTier(l.Start, l.End) {
 				return fmt.Errorf("%s keeps %s", im.TopicByID(l.TopicID).Name, p.Key)
 			}
 		}
 	}
-	home := bucket.HomeOf(im.ClusterID)
-	tokens := 0
+	live := w.bucket.ledger.live()
+	last := live[len(live)-1]
+	for _, e := range live {
+		want[e.state.Key()] = true
+		if e.state.Backup == nil || !e.state.Backup.Time.Equal(last.state.Backup.Time) {
+			return fmt.Errorf("%s has not expired", e.state.Key())
+		}
+		maps.Copy(want, e.needs)
+		if err := wantManifests(store, e.state, want); err != nil {
+			return err
+		}
+	}
 	for key, err := range store.List(w.ctx, "") {
-		if strings.HasPrefix(key, home.Tokens()) {
-			tokens++
-		} else if !want[key] {
+		if !want[key] {
 			return cmp.Or(err, fmt.Errorf("%s is left over", key))
 		}
-		delete(want, key)
 	}
-	if late := w.bucket.late.Load(); len(want) > 0 || tokens > 3 || late > 0 {
-		return fmt.Errorf("%v are missing, with %d tokens and %d late requests",
-			slices.Sorted(maps.Keys(want)), tokens, late)
+	return cmp.Or(w.checkTiers(), checkExist(store, last.needs))
+}
+
+// wantManifests adds the manifests of a state with all their pieces, of which some may be trimmed.
+func wantManifests(store objstore.Store, state *bucket.State, want map[string]bool) error {
+	for _, s := range []*bucket.Snapshot{state.Tiers, state.Backup} {
+		for _, l := range s.Logs {
+			m, err := bucket.ReadManifest(context.Background(), store, l.Manifest)
+			if err != nil {
+				return err
+			}
+			want[l.Manifest] = true
+			for _, p := range m.Pieces {
+				want[p.Key] = true
+			}
+		}
 	}
 	return nil
 }
@@ -210,9 +276,9 @@ func (s *sim) withTier(tp topicPartition, local []protocol.Batch) ([]protocol.Ba
 	return all, err
 }
 
-// checkPoints checks that no point has only some of the markers that commit a transaction, and
-// that the restored node has served exactly what its point holds.
-func (w *workloads) checkPoints(logs map[topicPartition][]protocol.Batch, visible []bool) error {
+// checkBackups checks that no backup has only some of the markers that commit a transaction, and
+// that the restored node has served exactly what its backup holds.
+func (w *workloads) checkBackups(logs map[topicPartition][]protocol.Batch, visible []bool) error {
 	markers := map[*txn]map[topicPartition]int64{}
 	for tp, batches := range logs {
 		open := map[int64]*txn{}
@@ -231,13 +297,13 @@ func (w *workloads) checkPoints(logs map[topicPartition][]protocol.Batch, visibl
 			}
 		}
 	}
-	for _, p := range w.bucket.points {
+	for _, p := range w.bucket.backups {
 		kept, err := w.keptIn(p, markers)
-		if r := w.restoration; err == nil && r != nil && r.point.Time.Equal(p.Time) {
+		if r := w.restoration; err == nil && r != nil && r.backup.Time.Equal(p.Time) {
 			err = w.checkRestoration(r, kept, visible)
 		}
 		if err != nil {
-			return fmt.Errorf("the point at %.3f s: %w", p.Time.Sub(w.trace.start).Seconds(), err)
+			return fmt.Errorf("the backup at %.3f s: %w", p.Time.Sub(w.trace.start).Seconds(), err)
 		}
 	}
 	return nil
@@ -249,18 +315,14 @@ func recordsOf(b protocol.Batch) []*kgo.Record {
 	return p.Records
 }
 
-// keptIn returns the transactions that have their commit markers in a point.
+// keptIn returns the transactions that have their commit markers in a backup.
 func (w *workloads) keptIn(
-	p *bucket.Point, markers map[*txn]map[topicPartition]int64,
+	p *bucket.Snapshot, markers map[*txn]map[topicPartition]int64,
 ) (map[*txn]bool, error) {
-	im, err := cluster.DecodeBackup(p.Metadata)
-	if err != nil {
-		return nil, err
-	}
 	ends := map[topicPartition]int64{}
 	kept := map[*txn]bool{}
 	for _, l := range p.Logs {
-		ends[topicPartition{im.TopicByID(l.Topic).Name, l.Partition}] = l.End
+		ends[topicPartition{p.Topics[l.Topic].Name, l.Partition}] = l.End
 	}
 	for t, at := range markers {
 		n := 0
@@ -285,6 +347,13 @@ func (w *workloads) checkRestoration(r *restoration, kept map[*txn]bool, visible
 			write.txn == nil && write.offset < r.ends[write.to])
 	}
 	for tp, v := range r.views {
+		// A retry is appended again once retention has removed its producer with the first copy.
+		retried := func(rec *kgo.Record) bool {
+			return tp.trimmed() && string(rec.Key) != fillerKey &&
+				h.writes[writeOf(rec)].txn == nil && h.writes[writeOf(rec)].offset >= r.ends[tp]
+		}
+		v.served = slices.DeleteFunc(slices.Clone(v.served), retried)
+		v.records = slices.DeleteFunc(slices.Clone(v.records), retried)
 		if slices.Contains(h.topics, tp.topic) || slices.Contains(w.lossyTopics, tp.topic) {
 			if err := w.checkView(tp, v, then); err != nil {
 				return fmt.Errorf("%v: %w", tp, err)

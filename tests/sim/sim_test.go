@@ -51,19 +51,20 @@ func TestSeeds(t *testing.T) {
 // A sim is one run.
 type sim struct {
 	// Set before the first node starts.
-	t        *testing.T
-	seed     uint64
-	size     int             // the nodes of the first start
-	first    int             // the node ids begin above it
-	on       map[string]bool // the options
-	settings []string
-	maxLag   time.Duration // replica.lag.time.max.ms
-	tempDir  string
-	trace    *trace
-	net      *fabric
-	operator *stack
-	bucket   *simBucket // nil without the option
-	restored *remains   // if not nil, what the first node starts with
+	t         *testing.T
+	seed      uint64
+	size      int             // the nodes of the first start
+	first     int             // the node ids begin above it
+	on        map[string]bool // the options
+	settings  []string
+	maxLag    time.Duration // replica.lag.time.max.ms
+	tempDir   string
+	trace     *trace
+	net       *fabric
+	operator  *stack
+	bucket    *simBucket // nil without the option
+	overrides []string   // of the settings of its nodes
+	restored  *remains   // if not nil, what the first node starts with
 
 	ctx         context.Context // ends the clients; canceled early by a violation
 	cancel      context.CancelFunc

@@ -107,6 +107,9 @@ func (w *workloads) start() bool {
 	if w.on["bucket"] {
 		w.spawn(w.watchBucket)
 	}
+	if w.on["revive"] {
+		w.spawn(w.reviveTopic)
+	}
 	if w.on["drop-tier"] {
 		w.spawn(admin{w, w.namedStream("admin drop-tier")}.dropTier)
 	}
@@ -335,6 +338,10 @@ func (w *workloads) settle() {
 		}
 		return nil
 	})
+	if w.on["revive"] {
+		sleep(w.ctx, maxLateness)
+		w.settleRevival()
+	}
 	w.awaitWhole("the ISRs are full")
 	if w.shop != nil {
 		w.shop.drain()

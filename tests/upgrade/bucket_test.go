@@ -1,17 +1,22 @@
 package upgrade
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
 )
 
 // tierEnd is the offset below which the records of orders are only in the bucket. The open
 // transaction begins there, and keeps the rest on the disk.
 const tierEnd = 7
+
+const formatWithBucket = 8
 
 func bucketURL(dir string) string { return "file:" + filepath.Join(dir, "bucket") }
 
@@ -70,7 +75,8 @@ func TestEarlierPointsAreRestored(t *testing.T) {
 	forEachSample(t, "bucket", func(t *testing.T, dir string) {
 		noError(t, os.RemoveAll(filepath.Join(dir, "data")))
 		runOffline(t, "backup verify", []string{bucketURL(dir)})
-		target := restore(t, dir, "restore", "stay tiered", "Aborted 1 open transaction")
+		target := restore(t, dir, "restore --keep-tiered", "stay tiered",
+			"Aborted 1 open transaction")
 		s := startSite(t, target, tiering(dir)...)
 		s.checkContent(dir)
 		s.Stop()
@@ -87,4 +93,79 @@ func TestEarlierTiersAreDownloaded(t *testing.T) {
 		noError(t, os.Mkdir(filepath.Join(dir, "bucket"), 0o755))
 		startSite(t, target, tiering(dir)...).checkContent(dir)
 	})
+}
+
+// v0.5.0 deletes tiered records whoever shares them, so a restore of its backup downloads them.
+func TestEarlierTiersAreNotSharedByDefault(t *testing.T) {
+	t.Parallel()
+	forEachSample(t, "bucket", func(t *testing.T, dir string) {
+		restore(t, dir, "restore --json", `"tieredBytes": 0`)
+	})
+}
+
+func TestTopicOfAnEarlierBackupIsRestored(t *testing.T) {
+	t.Parallel()
+	forEachSample(t, "bucket", func(t *testing.T, dir string) {
+		s := startSite(t, dir, tiering(dir)...)
+		s.run("restore --topic orders --as copy")
+	})
+}
+
+// TestRollingUpgradeWithABucket restarts three nodes one by one, while they tier and back up.
+func TestRollingUpgradeWithABucket(t *testing.T) {
+	if *rollFrom == "" {
+		t.Skip("needs -roll-from")
+	}
+	earlier := buildRelease(t, *rollFrom)
+	if dataFormat(t, earlier) < formatWithBucket {
+		t.Skip("that release has no bucket")
+	}
+	for name, order := range map[string][]int32{"director first": {1, 2, 3}, "last": {3, 2, 1}} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			noError(t, os.Mkdir(filepath.Join(dir, "bucket"), 0o755))
+			r := startRoll(t, earlier, append(tiering(dir), "backup.interval.ms=500",
+				"backup.retention.ms=4000", "log.retention.check.interval.ms=200",
+				"log.initial.task.delay.ms=0")...)
+			run := func(line string, code int, patterns ...string) {
+				t.Helper()
+				args := []string{"--bootstrap-server", strings.Join(r.Addrs(), ",")}
+				r.await(func() error {
+					_, err := brokertest.Command{Line: line, Args: args, Timeout: time.Minute}.Try(
+						t, code, patterns...)
+					return err
+				})
+			}
+			load := r.startLoad("old-", 0)
+			for _, topic := range load.Topics() {
+				run("topic set "+topic+" remote.storage.enable=true segment.ms=500 "+
+					"local.retention.ms=1", 0)
+			}
+			run("backup", 0, `Tiered: [1-9]`)
+			for i, id := range order {
+				n := r.Node(id)
+				n.Stop()
+				n.SetBinary(brokertest.Binary(t))
+				n.Restart()
+				r.await(r.healthy)
+				r.awaitProgress(load)
+				if i == 0 {
+					run("backup", 1, "uploads pause until every node runs the new release")
+					runOffline(t, "backup verify", []string{bucketURL(dir)})
+				}
+			}
+			run("backup now", 0)
+			run("backup", 0, `writes to the history [\w-]+\.`)
+			r.await(func() error {
+				if left, _ := filepath.Glob(dir + "/bucket/*/points/*"); left != nil {
+					return fmt.Errorf("%v have not expired", left)
+				}
+				return nil
+			})
+			load.Finish(t)
+			run("backup now", 0)
+			r.Stop()
+			runOffline(t, "backup verify", []string{bucketURL(dir)})
+		})
+	}
 }

@@ -137,12 +137,13 @@ type roll struct {
 	client *kgo.Client
 }
 
-func startRoll(t *testing.T, binary string) *roll {
+func startRoll(t *testing.T, binary string, settings ...string) *roll {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	t.Cleanup(cancel)
 	r := &roll{t: t, ctx: ctx, Cluster: brokertest.NewCluster(t, 3, workload.GroupSettings()...)}
 	for _, n := range r.Nodes {
 		n.SetBinary(binary)
+		n.Set(settings...)
 		n.Set("min.insync.replicas=2", "group.initial.rebalance.delay.ms=0",
 			"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6",
 			"share.coordinator.state.topic.num.partitions=6")

@@ -20,6 +20,7 @@ import (
 
 const (
 	nodesPath   = "/ui/nodes"
+	backupsPath = "/ui/backups"
 	trafficPath = "/ui/traffic"
 
 	// longOpen is the age from which a transaction is reported: the clients' default timeout.
@@ -127,7 +128,7 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 	}
 	if b, err := survey.DescribeBucket(r.Context(), r.Cluster); err == nil {
 		for _, text := range survey.BucketProblems(&b) {
-			add(ui.Root, "%s", text)
+			add(backupsPath, "%s", text)
 		}
 		if b.URL != "" {
 			o.Bucket = &b
@@ -272,8 +273,10 @@ func renderBucket(b *report.BucketStatus) g.Node {
 	if b == nil {
 		return nil
 	}
+	brief := survey.BucketSummary(b)[:2] // These lines name the bucket and the last backup.
 	return ui.Section("Backups and tiers",
-		g.Map(survey.BucketSummary(b), func(text string) g.Node { return h.P(g.Text(text)) }))
+		g.Map(brief, func(text string) g.Node { return h.P(g.Text(text)) }),
+		h.P(h.A(h.Href(backupsPath), g.Text("Show the backups and tiers"))))
 }
 
 func verdict(concerns []concern) g.Node {

@@ -63,6 +63,8 @@ func (h *Handler) serveCommand(
 		return respondWith(h.Promote(ctx, r, cmd.Promote))
 	case cmd.Op == report.OpBackup && h.Backup != nil:
 		return respondWith(h.Backup(ctx, cmd.Name))
+	case cmd.Op == report.OpRestore && h.Restore != nil:
+		return respondWith(h.Restore(ctx, cmd.Restore))
 	}
 	return network.Respond(h.Controller.command(ctx, senderOf(r), req))
 }

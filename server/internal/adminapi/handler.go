@@ -17,7 +17,8 @@ type Handler struct {
 	*handler.Node
 	Controller *ControllerClient
 	Loggers    *loglevel.Registry
-	// These serve report.OpPromote and report.OpBackup. They are nil on a node without a broker.
+	// These serve the report.Command of their name. They are nil on a node without a broker.
+	Restore func(context.Context, report.RestoreRequest) (any, error)
 	Promote func(context.Context, *network.Request, report.Promote) (any, error)
 	Backup  func(ctx context.Context, name string) (any, error)
 }

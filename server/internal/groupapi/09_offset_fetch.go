@@ -1,7 +1,9 @@
 package groupapi
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,6 +11,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
 
@@ -112,23 +115,38 @@ func (h *Handler) fetchOffsets(
 	if req.Version >= 10 {
 		f.rejected = resolveTopicIDs(h.Image(), &g)
 	}
+	im := h.Image()
 	shard, err := h.groupShard(g.Group)
-	if err != nil {
-		f.Err = err
+	f.Err = cmp.Or(err, checkRestored(im, &g))
+	if f.Err != nil {
 		return
 	}
 	stable := req.Version >= 7 && req.RequireStable
-	im := h.Image()
 	f.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 	f.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
 	f.Final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
 	f.again = func() (c handler.Call[*kmsg.OffsetFetchResponseGroup], changed bool) {
 		changed = h.Image() != im
 		if changed {
+			c.Err = checkRestored(h.Image(), &g)
+		}
+		if changed && c.Err == nil {
 			c.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 		}
 		return c, changed
 	}
+}
+
+// checkRestored makes a consumer wait for the offsets of a topic that is being restored. Without
+// them, it would begin where auto.offset.reset says.
+func checkRestored(im *cluster.Image, g *kmsg.OffsetFetchRequestGroup) error {
+	for _, r := range im.Restores() {
+		named := func(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.Topic == r.Topic }
+		if r.Phase == report.RestoringOffsets && slices.ContainsFunc(g.Topics, named) {
+			return kerr.CoordinatorLoadInProgress
+		}
+	}
+	return nil
 }
 
 // resolveTopicIDs sets the topic names in g. It removes unknown topics and returns their results.

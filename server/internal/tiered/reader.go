@@ -31,40 +31,40 @@ type pieceIndex struct {
 }
 
 // Range implements partition.TierReader.
-func (s *Service) Range(p *partition.Partition) partition.TierRange {
-	r := s.recordOf(p)
+func (t *Tiering) Range(p *partition.Partition) partition.TierRange {
+	r := t.recordOf(p)
 	return partition.TierRange{Start: r.Start, End: r.End, LastEpoch: r.LastEpoch}
 }
 
 // Epochs implements partition.TierReader.
-func (s *Service) Epochs(p *partition.Partition) []logdir.EpochStart {
-	if m := s.logOf(p).cached(s.recordOf(p)); m != nil {
+func (t *Tiering) Epochs(p *partition.Partition) []logdir.EpochStart {
+	if m := t.logOf(p).cached(t.recordOf(p)); m != nil {
 		return m.epochs
 	}
 	return nil
 }
 
 // Read implements partition.TierReader. A bucket that does not answer leaves the read pending.
-func (s *Service) Read(
+func (t *Tiering) Read(
 	p *partition.Partition, epoch int32, r partition.ReadRequest,
 ) (res partition.ReadResult, err error) {
-	if s.store == nil {
+	if t.link.store == nil {
 		return res, fmt.Errorf("%w: %w", kerr.KafkaStorageError, errNoBucket)
 	}
-	k, load, err := s.cache.get(reading{p, epoch}, r.Offset, p.Offsets().Start, time.Now())
+	k, load, err := t.cache.get(reading{p, epoch}, r.Offset, p.Offsets().Start, time.Now())
 	for _, k := range load {
 		offset := k.from
-		if !s.spawn(func() { s.cache.fill(k, s.download(p, offset), time.Now()) }) {
-			s.cache.fill(k, content{err: context.Canceled}, time.Now())
+		if !t.link.tasks.spawn(func() { t.cache.fill(k, t.download(p, offset), time.Now()) }) {
+			t.cache.fill(k, content{err: context.Canceled}, time.Now())
 		}
 	}
-	if errors.Is(err, objstore.ErrDamaged) {
+	if isLasting(err) {
 		return res, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
 	if k == nil {
 		return partition.ReadResult{Pending: true}, nil
 	}
-	lent := loan{&s.cache, k}
+	lent := loan{&t.cache, k}
 	c := lent.content()
 	from := 0
 	to := 0
@@ -80,7 +80,7 @@ func (s *Service) Read(
 		next = max(next, h.LastOffset()+1)
 	}
 	if to == from {
-		s.cache.release(k, false)
+		t.cache.release(k, false)
 		return partition.ReadResult{Pending: c.batches == nil}, nil
 	}
 	for _, a := range c.aborted {
@@ -91,39 +91,44 @@ func (s *Service) Read(
 	}
 	drained := to == len(c.batches)
 	res.Slice = log.MemorySlice(io.NewSectionReader(lent, int64(from), int64(to-from)),
-		func() { s.cache.release(k, drained) })
+		func() { t.cache.release(k, drained) })
 	return res, nil
 }
 
+// isLasting reports whether only an operator can make an object readable.
+func isLasting(err error) bool {
+	return errors.Is(err, objstore.ErrDamaged) || errors.Is(err, objstore.ErrLasting)
+}
+
 // download returns the chunk that holds an offset.
-func (s *Service) download(p *partition.Partition, offset int64) content {
-	ctx, cancel := context.WithTimeout(s.ctx, s.RequestTimeout())
+func (t *Tiering) download(p *partition.Partition, offset int64) content {
+	ctx, cancel := context.WithTimeout(t.link.tasks.ctx, t.link.node.RequestTimeout())
 	defer cancel()
-	record := s.recordOf(p)
-	c, err := s.readChunk(ctx, p, record, offset)
-	c.err = s.judge(p, record, offset, err)
+	record := t.recordOf(p)
+	c, err := t.readChunk(ctx, p, record, offset)
+	c.err = t.judge(p, record, offset, err)
 	return c
 }
 
 // judge reports the outcome of a read. An object may be missing because record is out of date.
-func (s *Service) judge(
+func (t *Tiering) judge(
 	p *partition.Partition, record cluster.RemoteLog, offset int64, err error,
 ) error {
-	if now := s.recordOf(p); errors.Is(err, objstore.ErrDamaged) &&
+	if now := t.recordOf(p); errors.Is(err, objstore.ErrDamaged) &&
 		(now.Start > offset || now.End <= offset || now.Manifest != record.Manifest) {
 		return errOvertaken
 	}
-	if s.ctx.Err() == nil {
-		s.problems.set(readingWork, p.Topic(), inPartition(p, err))
+	if t.link.tasks.ctx.Err() == nil {
+		t.link.problems.set(readingWork, p.Topic(), inPartition(p, err))
 	}
 	return err
 }
 
-func (s *Service) readChunk(
+func (t *Tiering) readChunk(
 	ctx context.Context, p *partition.Partition, record cluster.RemoteLog, offset int64,
 ) (c content, err error) {
-	l := s.logOf(p)
-	m, err := s.loadManifest(ctx, l, record)
+	l := t.logOf(p)
+	m, err := t.loadManifest(ctx, l, record)
 	if err != nil {
 		return c, err
 	}
@@ -134,14 +139,14 @@ func (s *Service) readChunk(
 		return c, fmt.Errorf("%w: offset %d is in neither tier", objstore.ErrDamaged, offset)
 	}
 	piece := &m.Pieces[at]
-	index, err := s.loadIndex(ctx, l, piece)
+	index, err := t.loadIndex(ctx, l, piece)
 	if err != nil {
 		return c, err
 	}
 	chunks := index.Chunks
 	i := sort.Search(len(chunks), func(i int) bool { return chunks[i].Next > offset })
 	if i == len(chunks) {
-		return gapAfter(piece)
+		return gapAfter(piece), nil
 	}
 	c.from = piece.Base + piece.Lost
 	c.next = chunks[i].Next
@@ -159,30 +164,24 @@ func (s *Service) readChunk(
 			c.aborted = append(c.aborted, a)
 		}
 	}
-	buf := s.cache.buffer(index.ChunkSize(i))
-	c.batches, err = bucket.ReadChunk(ctx, s.store, piece, index, i, buf)
+	buf := t.cache.buffer(index.ChunkSize(i))
+	c.batches, err = bucket.ReadChunk(ctx, t.link.store, piece, index, i, buf)
 	return c, err
 }
 
 // gapAfter returns an empty batch for the last offsets of a piece, which compaction had removed.
-func gapAfter(piece *bucket.Piece) (content, error) {
-	b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-		BaseOffset: piece.Next - 1, LeaderEpoch: piece.LastEpoch,
-		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-	}, []protocol.Record{{}})
-	if err == nil {
-		b, err = b.Filter(nil, protocol.FilterOptions{Keep: func(int) bool { return false }})
-	}
-	return content{from: piece.Last + 1, next: piece.Next, batches: b}, err
+func gapAfter(piece *bucket.Piece) content {
+	b := bucket.EmptyBatch(piece.Next-1, 1, piece.LastEpoch)
+	return content{from: piece.Last + 1, next: piece.Next, batches: b}
 }
 
-func (s *Service) loadIndex(
+func (t *Tiering) loadIndex(
 	ctx context.Context, l *remoteLog, piece *bucket.Piece,
 ) (*bucket.Index, error) {
 	if x := l.index.Load(); x != nil && x.key == piece.Key {
 		return x.Index, nil
 	}
-	index, err := bucket.ReadIndex(ctx, s.store, piece)
+	index, err := bucket.ReadIndex(ctx, t.link.store, piece)
 	if err == nil && len(index.Chunks) > 1 {
 		l.index.Store(&pieceIndex{index, piece.Key})
 	}
@@ -190,16 +189,16 @@ func (s *Service) loadIndex(
 }
 
 // Search implements partition.TierReader. It tries again until ctx is done.
-func (s *Service) Search(
+func (t *Tiering) Search(
 	ctx context.Context, p *partition.Partition, _ int32, timestamp, end int64,
 ) (partition.FoundOffset, error) {
 	none := partition.FoundOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
-	if s.store == nil {
+	if t.link.store == nil {
 		return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, errNoBucket)
 	}
 	for failures := 0; ; failures++ {
-		record := s.recordOf(p)
-		found, ok, err := s.search(ctx, p, record, timestamp, end)
+		record := t.recordOf(p)
+		found, ok, err := t.search(ctx, p, record, timestamp, end)
 		if err == nil && ok {
 			return partition.FoundOffset(found), nil
 		}
@@ -207,22 +206,22 @@ func (s *Service) Search(
 			return none, nil
 		}
 		if ctx.Err() == nil {
-			err = s.judge(p, record, record.Start, err)
+			err = t.judge(p, record, record.Start, err)
 		}
-		if errors.Is(err, objstore.ErrDamaged) {
+		if isLasting(err) {
 			return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 		}
-		if !sleep(ctx, min(s.backoff(failures), tick)) {
+		if !sleep(ctx, backoff(failures, time.Second), nil, nil) {
 			return none, kerr.RequestTimedOut
 		}
 	}
 }
 
-func (s *Service) search(
+func (t *Tiering) search(
 	ctx context.Context, p *partition.Partition, record cluster.RemoteLog, timestamp, end int64,
 ) (found log.TimestampOffset, ok bool, err error) {
-	l := s.logOf(p)
-	m, err := s.loadManifest(ctx, l, record)
+	l := t.logOf(p)
+	m, err := t.loadManifest(ctx, l, record)
 	if err != nil {
 		return found, false, err
 	}
@@ -236,24 +235,24 @@ func (s *Service) search(
 	}
 	for i := 0; i < len(pieces) && !ok && err == nil; i++ {
 		if pieces[i].MaxTime >= timestamp {
-			found, ok, err = s.searchPiece(ctx, l, &pieces[i], timestamp, record.Start)
+			found, ok, err = t.searchPiece(ctx, l, &pieces[i], timestamp, record.Start)
 		}
 	}
 	return found, ok, err
 }
 
-func (s *Service) searchPiece(
+func (t *Tiering) searchPiece(
 	ctx context.Context, l *remoteLog, piece *bucket.Piece, timestamp, start int64,
 ) (found log.TimestampOffset, ok bool, err error) {
-	if err := acquire(ctx, s.searches); err != nil {
+	if err := t.searches.acquire(ctx); err != nil {
 		return found, false, err
 	}
-	defer func() { <-s.searches }()
-	index, err := s.loadIndex(ctx, l, piece)
+	defer t.searches.release()
+	index, err := t.loadIndex(ctx, l, piece)
 	for i := 0; err == nil && i < len(index.Chunks); i++ {
 		var run []byte
 		if c := index.Chunks[i]; c.MaxTime >= timestamp && c.Next > start {
-			run, err = bucket.ReadChunk(ctx, s.store, piece, index, i, nil)
+			run, err = bucket.ReadChunk(ctx, t.link.store, piece, index, i, nil)
 		}
 		for err == nil && len(run) > 0 {
 			h := protocol.Batch(run).Header()

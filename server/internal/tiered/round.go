@@ -1,14 +1,16 @@
 package tiered
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"golang.org/x/sync/errgroup"
 
 	"oncelog/cluster"
 	"oncelog/coordinator"
@@ -18,12 +20,9 @@ import (
 	"oncelog/txncoordinator"
 )
 
-const (
-	backupWorkers = 16
-	pollTime      = time.Second
-)
+const pollTime = time.Second
 
-// The steps of a point; see the package documentation.
+// The steps of a backup; see the package documentation.
 type step int32
 
 const (
@@ -37,7 +36,7 @@ const (
 	stepEnd  // at any time
 )
 
-// A round is this node's part in one attempt to make a point. A step belongs to the call that has
+// A round is this node's part in one attempt to make a backup. A step belongs to the call that has
 // advanced the round to it, so a request that arrives twice cannot move the cut.
 type round struct {
 	id     string
@@ -47,10 +46,12 @@ type round struct {
 	copied atomic.Int64 // bytes
 
 	cancel context.CancelFunc
-	lease  *time.Timer   // cancels the round if the director is gone
-	start  chan struct{} // closed by stepCopy
-	done   chan struct{} // closed once the logs are unpinned
-	err    error         // of the copy; valid after done
+	lease  *time.Timer     // cancels the round if the director is gone
+	start  chan *copyOrder // capacity 1; stepCopy sends
+	done   chan struct{}   // closed once the logs are unpinned
+	// These are valid after done.
+	changes []bucket.LogChange
+	err     error
 }
 
 type heldShard struct {
@@ -58,58 +59,69 @@ type heldShard struct {
 	commits int64
 }
 
-// A leadership is a partition at its leader epoch.
-type leadership struct {
-	bucket.LogID
-	Epoch int32 `json:"epoch"`
+// leaderships is the sum of a set of them. It lets the director compare sets of any size.
+type leaderships uint64
+
+// leadership returns the hash of a partition at a leader epoch.
+func leadership(id bucket.LogID, epoch int32) leaderships {
+	var buf [24]byte
+	copy(buf[:], id.Topic[:])
+	binary.BigEndian.PutUint32(buf[16:], uint32(id.Partition))
+	binary.BigEndian.PutUint32(buf[20:], uint32(epoch))
+	sum := sha256.Sum256(buf[:])
+	return leaderships(binary.BigEndian.Uint64(sum[:]))
 }
 
-var errOtherRound = errors.New("another point has begun")
+var errOtherRound = errors.New("another backup has begun")
 
-func (s *Service) inRound() bool {
-	r := s.round.Load()
-	if r == nil {
-		return false
-	}
+func (r *round) hasEnded() bool {
 	select {
 	case <-r.done:
-		return false
-	default:
 		return true
+	default:
+		return false
 	}
 }
 
-func (s *Service) takeStep(ctx context.Context, c *call, a *answer) error {
-	if c.Step == stepPin {
-		return s.pin(ctx, c, a)
+// cancelRound ends the round, whose pins would otherwise hold back retention for as long as a
+// directory's server is away.
+func (c *copier) cancelRound() {
+	if r := c.round.Load(); r != nil {
+		r.cancel()
 	}
-	r := s.round.Load()
-	if r == nil || r.id != c.Round {
+}
+
+func (c *copier) takeStep(ctx context.Context, in *call, a *answer) error {
+	if in.Step == stepPin {
+		return c.pin(ctx, in, a)
+	}
+	r := c.round.Load()
+	if r == nil || r.id != in.Round {
 		return errOtherRound
 	}
-	r.lease.Reset(2 * s.RequestTimeout())
+	r.lease.Reset(2 * c.link.node.RequestTimeout())
 	switch {
-	case c.Step == stepEnd:
+	case in.Step == stepEnd:
 		r.cancel()
-		shards, _ := s.Coordinators.Transactions.Shards()
+		shards, _ := c.coordinators.Transactions.Shards()
 		for _, shard := range shards { // the cut may have failed during the hold
 			txncoordinator.SubmitReleaseCommits(shard)
 		}
 		return nil
-	case c.Step == stepPoll && step(r.step.Load()) == stepCopy:
-		return r.poll(ctx, min(pollTime, s.RequestTimeout()/2), a)
-	case c.Step > stepCopy, !r.step.CompareAndSwap(int32(c.Step-1), int32(c.Step)), !s.inRound():
+	case in.Step == stepPoll && step(r.step.Load()) == stepCopy:
+		return r.poll(ctx, min(pollTime, c.link.node.RequestTimeout()/2), a)
+	case in.Step > stepCopy, !r.step.CompareAndSwap(int32(in.Step-1), int32(in.Step)), r.hasEnded():
 		return errOtherRound
-	case c.Step == stepHold:
-		return s.hold(ctx, r, c.Hold, a)
-	case c.Step == stepRelease:
+	case in.Step == stepHold:
+		return c.hold(ctx, r, in.Hold, a)
+	case in.Step == stepRelease:
 		return r.release(ctx, a)
-	case c.Step == stepCopy:
-		close(r.start)
+	case in.Step == stepCopy:
+		r.start <- cmp.Or(in.Copy, new(copyOrder))
 		return nil
 	}
 	for _, pl := range r.logs {
-		if pl.internal == (c.Step == stepOffsets) {
+		if pl.internal == (in.Step == stepOffsets) {
 			end, err := pl.replica.OffsetFor(partition.LatestTimestamp, partition.ReadUncommitted,
 				pl.epoch)
 			pl.End = end.Offset
@@ -123,146 +135,134 @@ func (s *Service) takeStep(ctx context.Context, c *call, a *answer) error {
 }
 
 // pin ends the current round, and begins one with the partitions that this node leads.
-func (s *Service) pin(ctx context.Context, c *call, a *answer) error {
-	if !s.owns.Load() {
-		select {
-		case s.recheck <- struct{}{}: // the director may have taken the bucket over
-		default:
+func (c *copier) pin(ctx context.Context, in *call, a *answer) error {
+	if c.link.node.Image().Index < in.Index { // its tiers might be older than a full catalog's
+		if _, err := c.link.barrier(ctx); err != nil {
+			return err
 		}
-		return s.notOwned()
 	}
-	if err := s.checkCut(ctx); err != nil {
+	if _, err := c.link.target(ctx); err != nil {
 		return err
 	}
-	if err := acquire(ctx, s.pinning); err != nil {
+	if err := c.checkCut(ctx); err != nil {
 		return err
 	}
-	defer func() { <-s.pinning }()
-	if old := s.round.Load(); old != nil {
-		if old.id == c.Round {
+	if err := c.pinning.acquire(ctx); err != nil {
+		return err
+	}
+	defer c.pinning.release()
+	if old := c.round.Load(); old != nil {
+		if old.id == in.Round {
 			return errOtherRound
 		}
 		old.cancel()
 		select {
 		case <-old.done:
 		case <-ctx.Done():
-			return errors.New("the uploads of the previous point do not end")
+			return errors.New("the uploads of the previous backup do not end")
 		}
 	}
-	s.lastPins.Store(time.Now().UnixNano())
-	r := &round{id: c.Round, start: make(chan struct{}), done: make(chan struct{})}
-	for p := range s.Replicas().All() {
+	r := &round{id: in.Round, start: make(chan *copyOrder, 1), done: make(chan struct{})}
+	im := c.link.node.Image()
+	for p := range c.replicas().All() {
 		o, err := p.Leader().Offsets(-1)
-		if err != nil || p.Topic() == cluster.TransactionState {
+		if err != nil || p.Topic() == cluster.TransactionState || im.Restoring(p.TopicID()) != nil {
 			continue
 		}
-		pin, err := p.Tier().Pin()
-		if err != nil {
-			continue // the director misses it
+		if pl := c.pinLog(p, o.LeaderEpoch); pl != nil { // otherwise the director misses it
+			r.logs = append(r.logs, pl)
+			a.Leaderships += leadership(pl.LogID, pl.epoch)
 		}
-		pl := &pinnedLog{
-			Log:     bucket.Log{LogID: idOf(p), Start: pin.Start, Compacted: pin.Compacted},
-			replica: p, remote: s.logOf(p), epoch: o.LeaderEpoch,
-			internal: cluster.IsInternal(p.Topic()), afresh: c.Full,
-		}
-		if pin.Tier.Start < pin.Tier.End {
-			pl.TieredEnd = pin.Tier.End
-			pl.LastEpoch = pin.Tier.LastEpoch
-		}
-		pl.remote.pinned.Store(&pin.Start)
-		if c.Full && s.recordOf(p).Manifest != "" {
-			pl.remote.failed.Store(true) // the manifest may be damaged too
-		}
-		r.logs = append(r.logs, pl)
-		a.Led = append(a.Led, leadership{pl.LogID, pl.epoch})
 	}
-	a.Groups = coordinator.Sum(s.Coordinators.Groups,
+	a.Groups = coordinator.Sum(c.coordinators.Groups,
 		coordinator.CountIDs[*groupcoordinator.Machine])
-	copying, cancel := context.WithCancel(s.ctx)
+	copying, cancel := context.WithCancel(c.link.tasks.ctx)
 	r.cancel = cancel
-	r.lease = time.AfterFunc(2*s.RequestTimeout(), cancel)
+	r.lease = time.AfterFunc(2*c.link.node.RequestTimeout(), cancel)
 	r.step.Store(int32(stepPin))
-	s.round.Store(r)
-	if !s.spawn(func() { s.runRound(copying, r) }) {
-		s.runRound(copying, r)
+	c.round.Store(r)
+	if !c.link.tasks.spawn(func() { c.runRound(copying, r) }) {
+		c.runRound(copying, r)
 	}
 	return nil
 }
 
 // checkCut returns a lasting reason why a cut would fail, so that no commits are held in vain.
-func (s *Service) checkCut(ctx context.Context) error {
-	if _, loading := s.Coordinators.Transactions.Shards(); loading {
+func (c *copier) checkCut(ctx context.Context) error {
+	if _, loading := c.coordinators.Transactions.Shards(); loading {
 		return errors.New("a transaction coordinator is still loading")
 	}
-	for p := range s.Replicas().All() {
-		if _, err := p.Leader().Offsets(-1); err != nil || p.Topic() == cluster.TransactionState {
-			continue
-		}
-		_, err := p.OffsetFor(partition.LatestTimestamp, partition.ReadUncommitted, -1)
-		if errors.Is(err, kerr.OffsetNotAvailable) { // a new leader lacks its minimum ISR
-			return inPartition(p, err)
+	im := c.link.node.Image()
+	for t := range im.Topics() {
+		for i := 0; i < len(t.Partitions) && im.Restoring(t.ID) == nil; i++ {
+			if t.Partitions[i].Leader != c.link.node.NodeID || t.Name == cluster.TransactionState {
+				continue
+			}
+			if err := checkLeader(c.replicas().GetByID(t.ID, int32(i))); err != nil {
+				return partitionError{t.Name, int32(i), err}
+			}
 		}
 	}
-	_, err := s.finishCommits(ctx, txncoordinator.SubmitAwaitCommits, maxHold)
+	_, err := c.finishCommits(ctx, txncoordinator.SubmitAwaitCommits, maxHold)
 	return err
 }
 
-// runRound copies the logs once the cut is known, and unpins each.
-func (s *Service) runRound(ctx context.Context, r *round) {
+// checkLeader returns why a replica, which may be nil, cannot tell where its log ends.
+func checkLeader(p *partition.Partition) error {
+	notReady := errors.New("its leader is not ready")
+	if p == nil {
+		return notReady
+	}
+	if _, err := p.Leader().Offsets(-1); err != nil {
+		return notReady
+	}
+	_, err := p.OffsetFor(partition.LatestTimestamp, partition.ReadUncommitted, -1)
+	if errors.Is(err, kerr.OffsetNotAvailable) { // a new leader lacks its minimum ISR
+		return err
+	}
+	return nil
+}
+
+// runRound copies the logs once the cut is known.
+func (c *copier) runRound(ctx context.Context, r *round) {
 	defer close(r.done)
 	defer r.lease.Stop()
 	defer r.cancel()
-	context.AfterFunc(ctx, func() { // the workers may hang
+	unpin := func() {
 		for _, pl := range r.logs {
 			pl.unpin()
 		}
-	})
+	}
+	defer unpin()
+	context.AfterFunc(ctx, unpin) // the uploads may hang
 	select {
-	case <-r.start:
+	case o := <-r.start:
+		r.changes, r.err = c.copy(ctx, o, r.logs, &r.copied)
 	case <-ctx.Done():
+		r.err = ctx.Err()
 	}
-	// A failure lets the running uploads finish, because the next attempt can use them.
-	var workers errgroup.Group
-	var down atomic.Bool
-	workers.SetLimit(backupWorkers)
-	for _, pl := range r.logs {
-		workers.Go(func() error {
-			defer pl.unpin()
-			if down.Load() || ctx.Err() != nil {
-				return ctx.Err()
-			}
-			err := s.copyLog(ctx, pl, &r.copied)
-			if _, fromBucket := errors.AsType[bucketError](err); fromBucket {
-				down.Store(true)
-			} else if err != nil && s.Image().TopicByID(pl.Topic) == nil {
-				pl.End = deleted
-				err = nil
-			}
-			return inPartition(pl.replica, err)
-		})
-	}
-	r.err = workers.Wait()
 }
 
 // deleted is the end of a log whose topic was deleted before its copy.
 const deleted = -1
 
-func (s *Service) hold(ctx context.Context, r *round, limit time.Duration, a *answer) (err error) {
-	r.shards, err = s.finishCommits(ctx, txncoordinator.SubmitHoldCommits, min(limit, maxHold))
+func (c *copier) hold(ctx context.Context, r *round, limit time.Duration, a *answer) (err error) {
+	r.shards, err = c.finishCommits(ctx, txncoordinator.SubmitHoldCommits, min(limit, maxHold))
 	for _, shard := range r.shards {
-		id := bucket.LogID{Topic: s.TopicID(cluster.TransactionState), Partition: shard.Partition}
-		a.Led = append(a.Led, leadership{id, shard.Epoch})
+		id := bucket.LogID{Topic: c.link.node.TopicID(cluster.TransactionState),
+			Partition: shard.Partition}
+		a.Leaderships += leadership(id, shard.Epoch)
 	}
 	return err
 }
 
 // finishCommits waits until the commits that this node has decided have their markers.
-func (s *Service) finishCommits(
+func (c *copier) finishCommits(
 	ctx context.Context,
 	submit func(*txncoordinator.Shard, time.Duration) coordinator.Call[txncoordinator.Tally],
 	limit time.Duration,
 ) (done []heldShard, _ error) {
-	shards, _ := s.Coordinators.Transactions.Shards()
+	shards, _ := c.coordinators.Transactions.Shards()
 	calls := make([]coordinator.Call[txncoordinator.Tally], len(shards))
 	for i, shard := range shards {
 		calls[i] = submit(shard, limit)
@@ -306,9 +306,7 @@ func (r *round) poll(ctx context.Context, wait time.Duration, a *answer) error {
 		if r.err != nil {
 			return r.err
 		}
-		for _, pl := range r.logs {
-			a.Logs = append(a.Logs, pl.Log)
-		}
+		a.Changes = r.changes
 	case <-time.After(wait):
 	case <-ctx.Done():
 		return ctx.Err() // an answer would make the director ask again at once

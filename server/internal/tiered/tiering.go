@@ -3,8 +3,10 @@ package tiered
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,22 +14,66 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
-	"oncelog/internal/objstore"
 	"oncelog/partition"
+	"oncelog/protocol/report"
 )
 
-const (
-	tieringWorkers = 8
-	// One upload has up to stepExtents, and takes no more once it has stepBytes.
-	stepExtents = 16
-	stepBytes   = 64 << 20
-)
+const tieringWorkers = 8
 
-// A backlog describes the tiered partitions that this node leads.
-type backlog struct {
-	tiered, waiting int64     // bytes
-	since           time.Time // of the longest wait for a copy, or zero
-	sizes           map[string]int64
+// Tiering copies the closed segments of the tiered partitions that this node leads, applies their
+// retention, and reads them back. It is safe for concurrent use.
+type Tiering struct {
+	link     *link
+	replicas func() *partition.LogDirs
+	cache    cache
+	searches semaphore
+	wake     signal
+
+	mu   sync.Mutex
+	logs map[bucket.LogID]*remoteLog
+	// due has the partitions that may have work. All others are looked at once in a task interval,
+	// so idle ones cost next to nothing.
+	due map[bucket.LogID]bool
+}
+
+func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
+	return &Tiering{
+		link: l, replicas: replicas, searches: make(semaphore, maxSearches), wake: newSignal(),
+		logs: map[bucket.LogID]*remoteLog{}, due: map[bucket.LogID]bool{},
+	}
+}
+
+// Rolled implements partition.RollWatcher.
+func (t *Tiering) Rolled(p *partition.Partition) {
+	if t.link.store != nil {
+		t.markDue(idOf(p))
+		t.wake.send()
+	}
+}
+
+func (t *Tiering) markDue(id bucket.LogID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.due[id] = true
+}
+
+// mend asks for objects to be uploaded again.
+func (t *Tiering) mend(keys []string) {
+	byLog := map[bucket.LogID][]string{}
+	for _, key := range keys {
+		if u, ok := bucket.HistoryOf(key).ParseKey(key); ok {
+			byLog[u.LogID] = append(byLog[u.LogID], key)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, keys := range byLog {
+		if l := t.logs[id]; l != nil {
+			l.damaged.Store(&keys)
+			t.due[id] = true
+		}
+	}
+	t.wake.send()
 }
 
 // A chore is a partition whose objects are out of date.
@@ -36,129 +82,193 @@ type chore struct {
 	epoch   int32
 }
 
-// keepTiers copies closed segments, applies retention to the tiers, and shortens manifests. Each
-// pass gives every partition one turn.
-func (s *Service) keepTiers() {
-	swept := time.Now()
+func (t *Tiering) run() {
+	l := t.link
+	ctx := l.tasks.ctx
+	var seen *cluster.Image
+	var swept, retry time.Time
 	failures := 0
-	for pass, wait := 0, time.Duration(0); sleep(s.ctx, wait); pass++ {
-		s.cache.expire(time.Now())
-		if time.Since(swept) > time.Minute {
+	for pass := 0; ; pass++ {
+		changed := l.imageChanged()
+		im := l.node.Image()
+		if time.Since(swept) >= l.taskInterval() {
 			swept = time.Now()
-			s.forgetLogs()
+			seen = nil
+			t.cache.expire(swept)
 		}
-		chores := s.findChores()
-		wait = min(tick, s.Duration(taskSetting))
-		if !s.owns.Load() {
-			continue
+		t.noteChanges(seen, im)
+		seen = im
+		chores, waiting := t.findChores(im)
+		wait := l.taskInterval() - time.Since(swept)
+		if waiting {
+			wait = min(wait, time.Second)
 		}
-		var workers errgroup.Group
-		var progressed, down atomic.Bool
-		workers.SetLimit(tieringWorkers)
-		// While the bucket is down, a few partitions are enough to find that out.
-		for i := 0; i < len(chores) && !down.Load(); i++ {
-			c := chores[(i+pass)%len(chores)]
-			workers.Go(func() error {
-				more, err := s.tend(s.ctx, c)
-				if _, fromBucket := errors.AsType[bucketError](err); fromBucket &&
-					!errors.Is(err, objstore.ErrDamaged) {
-					down.Store(true)
-				} else if _, deposed := c.replica.Leader().Offsets(c.epoch); deposed != nil {
-					return nil
-				}
-				progressed.CompareAndSwap(false, more && err == nil)
-				return inPartition(c.replica, err)
-			})
-		}
-		err := workers.Wait()
-		if s.ctx.Err() == nil {
-			s.problems.set(tieringWork, topicOf(err), err)
-		}
-		if progressed.Load() {
-			failures = 0
-			wait = 0
-		} else {
-			failures++
-			if err != nil {
-				wait = max(wait, s.backoff(failures))
-			} else {
+		if len(chores) == 0 {
+			l.problems.set(tieringWork, "", nil)
+		} else if !time.Now().Before(retry) {
+			progressed, err := t.doChores(ctx, chores, pass)
+			if err == nil || progressed {
 				failures = 0
+			} else {
+				retry = time.Now().Add(backoff(failures, l.taskInterval()))
+				failures++
 			}
+			if progressed {
+				wait = 0
+			}
+		}
+		if !sleep(ctx, wait, t.wake, changed) {
+			return
 		}
 	}
 }
 
-// findChores also measures the backlog.
-func (s *Service) findChores() (chores []chore) {
-	im := s.Image()
-	b := &backlog{sizes: map[string]int64{}}
-	backups := !s.pointsExpired(im)
-	for p := range s.Replicas().All() {
-		// After its tier is dropped, a partition has pieces that only a backup would replace.
-		tiered := p.Config().Tiered
-		if !tiered && backups {
-			continue
-		}
-		o, err := p.Leader().Offsets(-1)
-		record := im.RemoteLog(p.TopicID(), p.Index())
-		if err != nil || !tiered && record.Manifest == "" {
-			continue
-		}
-		if tiered && record.Start > o.Start {
-			_, _ = p.DeleteRecords(record.Start) // retention does it too, but later
-		}
-		l := s.logOf(p)
-		from := int64(0)
-		to := int64(0)
-		waiting := int64(0)
-		if tiered && !p.Config().CopyDisabled {
-			from, to, waiting = copyable(p, record)
-		}
-		if from >= to {
-			l.waiting = time.Time{}
-		} else {
-			b.waiting += waiting
-			if l.waiting.IsZero() {
-				l.waiting = time.Now()
+// noteChanges marks the tiered partitions that have changed since old, or all if that is nil. It
+// then also forgets those that this node no longer leads.
+func (t *Tiering) noteChanges(old, im *cluster.Image) {
+	mark := func(topic *cluster.Topic) {
+		for i := 0; topic != nil && i < len(topic.Partitions); i++ {
+			if topic.Partitions[i].Leader == t.link.node.NodeID {
+				t.markDue(bucket.LogID{Topic: topic.ID, Partition: int32(i)})
 			}
 		}
-		if !l.waiting.IsZero() && (b.since.IsZero() || l.waiting.Before(b.since)) {
-			b.since = l.waiting
-		}
-		m := l.cached(record)
-		if m != nil && tiered {
-			size := sizeOf(m.Pieces, record.Start, record.End)
-			b.tiered += size
-			b.sizes[p.Topic()] += size
-		}
-		if m == nil || from < to || l.failed.Load() ||
-			s.expiry(p, m.Pieces, record) > record.Start ||
-			slices.ContainsFunc(m.Pieces, s.unneeded(p, l, record)) {
-			chores = append(chores, chore{p, o.LeaderEpoch})
+	}
+	if old != nil {
+		if delta, ok := im.Since(old); ok {
+			for _, r := range delta.Configs {
+				delta.Topics = append(delta.Topics, r.Name)
+			}
+			for _, name := range delta.Topics {
+				if im.Tiered(name) {
+					mark(im.Topic(name))
+				}
+			}
+			return
 		}
 	}
-	s.backlog.Store(b)
-	return chores
+	for topic := range im.Topics() {
+		if im.Tiered(topic.Name) {
+			mark(topic)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, l := range t.logs {
+		l.index.Store(nil)
+		if !t.leadsTier(im, id) {
+			delete(t.logs, id)
+		}
+	}
 }
 
-// copyable returns the offsets that may enter the tier, and the size of their segments. An open
-// transaction holds back its segment, because a piece must list those that are aborted.
-func copyable(p *partition.Partition, record cluster.RemoteLog) (from, to, bytes int64) {
+func (t *Tiering) leadsTier(im *cluster.Image, id bucket.LogID) bool {
+	topic := im.TopicByID(id.Topic)
+	return topic != nil && int(id.Partition) < len(topic.Partitions) &&
+		topic.Partitions[id.Partition].Leader == t.link.node.NodeID && im.Tiered(topic.Name)
+}
+
+// findChores looks at the partitions that are due. waiting means that some stay due.
+func (t *Tiering) findChores(im *cluster.Image) (chores []chore, waiting bool) {
+	t.mu.Lock()
+	due := slices.SortedFunc(maps.Keys(t.due), bucket.LogID.Compare)
+	clear(t.due)
+	t.mu.Unlock()
+	for _, id := range due {
+		if !t.leadsTier(im, id) {
+			continue
+		}
+		p := t.replicas().GetByID(id.Topic, id.Partition)
+		stays := true // until the replica has its role and its settings
+		if p != nil && p.Config().Tiered {
+			if o, err := p.Leader().Offsets(-1); err == nil {
+				var works bool
+				works, stays = t.inspect(p, im.RemoteLog(id.Topic, id.Partition))
+				if works {
+					chores = append(chores, chore{p, o.LeaderEpoch})
+				}
+			}
+		}
+		if stays {
+			waiting = true
+			t.markDue(id)
+		}
+	}
+	return chores, waiting
+}
+
+// inspect updates the stats of a partition. It reports whether that has work, and whether it may
+// get some without another signal.
+func (t *Tiering) inspect(p *partition.Partition, record cluster.RemoteLog) (works, waits bool) {
+	if record.Start > p.Offsets().Start {
+		_, _ = p.DeleteRecords(record.Start) // retention does it too, but later
+	}
+	l := t.logOf(p)
+	m := l.cached(record)
+	stats := &tierStats{topic: p.Topic()}
+	var c closedSegments
+	if !p.Config().CopyDisabled {
+		c = closedOf(p, record)
+	}
+	if c.bytes > 0 {
+		stats.waiting = c.bytes
+		stats.since = time.Now()
+		if last := l.stats.Load(); last != nil && !last.since.IsZero() {
+			stats.since = last.since
+		}
+	}
+	if c.held {
+		stats.held = holderOf(p)
+	}
+	if m != nil {
+		stats.tiered = m.bytes
+	}
+	l.stats.Store(stats)
+	works = m == nil || !m.tidy || c.from < c.to || l.failed.Load() || l.damaged.Load() != nil ||
+		t.expiry(p, m, record) > record.Start || len(m.holes) > 0
+	return works, works || c.bytes > 0
+}
+
+// closedSegments describe those above a tier.
+type closedSegments struct {
+	from, to int64 // the offsets that may enter the tier
+	bytes    int64 // of all
+	// held means that an open transaction holds one back. A piece must list the aborted ones.
+	held bool
+}
+
+func closedOf(p *partition.Partition, record cluster.RemoteLog) (c closedSegments) {
 	o := p.Offsets()
 	segments := p.Tier().Segments()
-	from = max(record.End, o.Start)
+	c.from = max(record.End, o.Start)
 	for _, s := range segments[:len(segments)-1] {
-		if s.Next > from && s.Next <= o.LSO && s.Size > 0 {
-			to = s.Next
-			bytes += s.Size
+		if s.Next <= c.from || s.Size == 0 {
+			continue
+		}
+		c.bytes += s.Size
+		if s.Next <= o.LSO {
+			c.to = s.Next
+		} else if o.LSO < o.HW {
+			c.held = true
 		}
 	}
-	return from, to, bytes
+	return c
 }
 
-func (s *Service) expiry(
-	p *partition.Partition, pieces []bucket.Piece, record cluster.RemoteLog,
-) int64 {
+// holderOf returns the oldest open transaction of a partition, or nil.
+func holderOf(p *partition.Partition) (held *report.HeldTier) {
+	producers, _ := p.Producers() // a replica that has failed holds nothing back
+	for _, s := range producers {
+		if s.TxnStartOffset >= 0 && (held == nil || s.TxnStartOffset < held.Offset) {
+			held = &report.HeldTier{
+				Topic: p.Topic(), Partition: p.Index(), Offset: s.TxnStartOffset,
+				ProducerID: s.ProducerID,
+			}
+		}
+	}
+	return held
+}
+
+func (t *Tiering) expiry(p *partition.Partition, m *manifest, record cluster.RemoteLog) int64 {
 	if !p.Config().Tiered { // its settings are about to change
 		return record.Start
 	}
@@ -166,89 +276,64 @@ func (s *Service) expiry(
 	if local == math.MaxInt64 { // the log has changed meanwhile
 		return record.Start
 	}
-	return expire(pieces, record, local, p.Config(), s.Clock.Now().UnixMilli())
+	return expire(m.Pieces, record, m.bytes+local, p.Config(), t.link.node.Clock.Now().UnixMilli())
 }
 
-// unneeded returns a test for the pieces that neither the tier nor a later point can use.
-func (s *Service) unneeded(
-	p *partition.Partition, l *remoteLog, record cluster.RemoteLog,
-) func(bucket.Piece) bool {
-	expired := s.pointsExpired(s.Image())
-	start := l.keepFrom(record.Start)
-	return func(piece bucket.Piece) bool {
-		return !piece.InTier(record.Start, record.End) && (expired || piece.Next <= start)
-	}
-}
-
-// tend gives a partition its turn, and reports whether it has copied anything.
-func (s *Service) tend(ctx context.Context, c chore) (copied bool, err error) {
-	p := c.replica
-	l := s.logOf(c.replica)
-	record := s.recordOf(p)
-	if m := l.cached(record); m != nil {
-		if start := s.expiry(p, m.Pieces, record); start > record.Start {
-			if err := s.TrimTier(ctx, p, c.epoch, start); err != nil {
-				return false, err
+// doChores gives each partition one turn, and reports whether any has copied something.
+func (t *Tiering) doChores(ctx context.Context, chores []chore, pass int) (bool, error) {
+	var workers errgroup.Group
+	var progressed, down atomic.Bool
+	workers.SetLimit(tieringWorkers)
+	// While the bucket is down, a few partitions are enough to find that out.
+	for i := 0; i < len(chores) && !down.Load(); i++ {
+		c := chores[(i+pass)%len(chores)]
+		workers.Go(func() error {
+			more, err := t.tend(ctx, c)
+			if kindOf(err) == report.BucketDown {
+				down.Store(true)
+			} else if _, deposed := c.replica.Leader().Offsets(c.epoch); deposed != nil {
+				return nil
 			}
-			s.Logger.Info("retention removed tiered records",
-				"topic", p.Topic(), "partition", p.Index(), "start", start)
-		}
+			progressed.CompareAndSwap(false, more && err == nil)
+			return inPartition(c.replica, err)
+		})
 	}
-	if len(l.uploading) > 0 {
-		return false, nil // a backup must not hold up the other partitions
+	err := workers.Wait()
+	if ctx.Err() == nil && !errors.Is(err, errNoHistory) && !errors.Is(err, errUpgrading) {
+		t.link.problems.set(tieringWork, topicOf(err), err)
 	}
-	_, err = s.update(ctx, p, c.epoch, func(u *upload) (err error) {
-		u.Pieces = slices.DeleteFunc(u.Pieces, s.unneeded(p, l, u.record))
-		if cfg := p.Config(); cfg.Tiered && !cfg.CopyDisabled {
-			copied, err = u.extendTier(ctx)
-		}
-		return err
-	})
-	if copied && err == nil {
-		l.waiting = time.Time{}
-	}
-	return copied, err
+	return progressed.Load(), err
 }
 
-func (u *upload) extendTier(ctx context.Context) (copied bool, err error) {
-	tier := u.replica.Tier()
-	r := &u.record
-	from, to, _ := copyable(u.replica, *r)
-	if from >= to {
-		return false, nil
-	}
-	// Otherwise a power failure could leave the tier ahead of the log, or undo a later marker that
-	// has committed its records.
-	if err := tier.Sync(u.replica.Offsets().HW); err != nil {
-		return false, err
-	}
-	extents, err := tier.Extents(from, to, stepExtents, false)
-	defer release(extents)
-	for i, bytes := 0, 0; i < len(extents) && bytes < stepBytes; i++ {
-		e := extents[i]
-		index := new(bucket.Index)
-		index.Aborted, err = tier.Aborted(e.Base, e.Next)
-		if err != nil {
-			return false, err
+// A backlog describes the tiered partitions that this node leads.
+type backlog struct {
+	tiered, waiting int64     // bytes
+	since           time.Time // of the longest wait for a copy, or zero
+	sizes           map[string]int64
+	held            []report.HeldTier
+}
+
+// maxHeld bounds the partitions that a node names.
+const maxHeld = 10
+
+func (t *Tiering) backlog() backlog {
+	b := backlog{sizes: map[string]int64{}}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, l := range t.logs {
+		s := l.stats.Load()
+		if s == nil || !t.leadsTier(t.link.node.Image(), id) {
+			continue
 		}
-		piece, err := u.put(ctx, e, index)
-		if err != nil {
-			return false, err
+		b.tiered += s.tiered
+		b.sizes[s.topic] += s.tiered
+		b.waiting += s.waiting
+		if !s.since.IsZero() && (b.since.IsZero() || s.since.Before(b.since)) {
+			b.since = s.since
 		}
-		if r.Start >= r.End {
-			r.Start = piece.Base
-		} else {
-			piece.Lost = piece.Base - r.End
-			if piece.Lost > 0 {
-				u.Logger.Error("records are in neither tier", "topic", u.replica.Topic(),
-					"partition", u.Partition, "first", r.End, "last", piece.Base-1)
-				piece.Base = r.End
-			}
+		if s.held != nil && len(b.held) < maxHeld {
+			b.held = append(b.held, *s.held)
 		}
-		u.Pieces = insert(u.Pieces, *r, piece)
-		r.End = piece.Next
-		r.LastEpoch = piece.LastEpoch
-		bytes += e.Len
 	}
-	return len(extents) > 0, err
+	return b
 }

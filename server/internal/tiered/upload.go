@@ -1,256 +1,251 @@
 package tiered
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
-	"oncelog/logdir"
 	"oncelog/partition"
 )
 
-// A remoteLog is what a leader keeps of one partition's objects.
-type remoteLog struct {
-	uploading chan struct{} // held during an upload
-	loading   chan struct{} // held while the manifest or an index is downloaded
-	manifest  atomic.Pointer[manifest]
-	index     atomic.Pointer[pieceIndex] // the last one that was read
-	pinned    atomic.Pointer[int64]      // the start of the log in a point that is being made
-	// failed means that an upload may have left objects. They can be deleted only after the next.
-	failed atomic.Bool
+const (
+	// One upload has up to stepExtents, and takes no more once it has stepBytes.
+	stepExtents = 16
+	stepBytes   = 64 << 20
+)
 
-	waiting time.Time // since when a segment could be copied; owned by keepTiers
-}
-
-// A manifest is immutable.
-type manifest struct {
-	bucket.Manifest
-	key    string
-	epochs []logdir.EpochStart // of the tier
-}
-
-func newManifest(m bucket.Manifest, record cluster.RemoteLog) *manifest {
-	return &manifest{m, record.Manifest, epochsOf(m.Pieces, record)}
-}
-
-func idOf(p *partition.Partition) bucket.LogID {
-	return bucket.LogID{Topic: p.TopicID(), Partition: p.Index()}
-}
-
-func (s *Service) recordOf(p *partition.Partition) cluster.RemoteLog {
-	return s.Image().RemoteLog(p.TopicID(), p.Index())
-}
-
-func (s *Service) logOf(p *partition.Partition) *remoteLog {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l := s.logs[idOf(p)]
-	if l == nil {
-		l = &remoteLog{uploading: make(chan struct{}, 1), loading: make(chan struct{}, 1)}
-		s.logs[idOf(p)] = l
-	}
-	return l
-}
-
-// forgetLogs drops the partitions that this node does not lead, and the indexes of all.
-func (s *Service) forgetLogs() {
-	im := s.Image()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, l := range s.logs {
-		l.index.Store(nil)
-		if t := im.TopicByID(id.Topic); t == nil || t.Partitions[id.Partition].Leader != s.NodeID {
-			delete(s.logs, id)
-		}
-	}
-}
-
-// cached returns the manifest of a record if it is in memory, or nil.
-func (l *remoteLog) cached(record cluster.RemoteLog) *manifest {
-	if m := l.manifest.Load(); m != nil && m.key == record.Manifest {
-		return m
-	}
-	if record.Manifest == "" {
-		return new(manifest)
-	}
-	return nil
-}
-
-func (s *Service) loadManifest(
-	ctx context.Context, l *remoteLog, record cluster.RemoteLog,
-) (*manifest, error) {
-	if m := l.cached(record); m != nil {
-		return m, nil
-	}
-	if err := acquire(ctx, l.loading); err != nil {
-		return nil, err
-	}
-	defer func() { <-l.loading }()
-	if m := l.cached(record); m != nil {
-		return m, nil
-	}
-	read, err := bucket.ReadManifest(ctx, s.store, record.Manifest)
-	if err != nil {
-		return nil, err
-	}
-	m := newManifest(read, record)
-	l.manifest.Store(m)
-	return m, nil
+// TrimTier raises the start of a partition that this node leads at epoch, and waits for the image.
+// It does not need the bucket.
+func (t *Tiering) TrimTier(
+	ctx context.Context, p *partition.Partition, epoch int32, offset int64,
+) error {
+	defer t.Rolled(p) // its manifest has become too long
+	l := &cluster.RemoteLog{TopicID: p.TopicID(), Partition: p.Index(), Start: offset}
+	return t.link.change(ctx, cluster.BucketChange{Log: l, LeaderEpoch: epoch},
+		func(im *cluster.Image) bool {
+			return im.RemoteLog(l.TopicID, l.Partition).Start >= offset || !im.Tiered(p.Topic())
+		})
 }
 
 // An upload is one change of a partition's manifest.
 type upload struct {
-	*Service
 	bucket.Upload
-	bucket.Manifest // the next one
-	log             *remoteLog
-	replica         *partition.Partition
-	record          cluster.RemoteLog // as of Upload.Index, and then what to record
+	link    *link
+	target  target
+	log     *remoteLog
+	replica *partition.Partition
+	record  cluster.RemoteLog // as of Upload.Index, and then what to record
+	pieces  []bucket.Piece    // of the next manifest
 }
 
-// update lets plan change the manifest of a partition that this node leads at epoch, and records
-// the result.
-func (s *Service) update(
-	ctx context.Context, p *partition.Partition, epoch int32, plan func(*upload) error,
-) (*upload, error) {
-	l := s.logOf(p)
-	if err := acquire(ctx, l.uploading); err != nil {
-		return nil, err
+// tend gives a partition its turn, and reports whether its manifest has changed.
+func (t *Tiering) tend(ctx context.Context, c chore) (changed bool, err error) {
+	p := c.replica
+	l := t.logOf(p)
+	if err := t.applyRetention(ctx, c, l); err != nil {
+		return false, err
 	}
-	defer func() { <-l.uploading }()
-	im := s.Image()
-	if _, err := p.Leader().Offsets(epoch); err != nil {
-		return nil, err
+	to, err := t.link.target(ctx)
+	im := t.link.node.Image()
+	if err != nil || !im.Tiered(p.Topic()) {
+		return false, err
 	}
-	if !s.owns.Load() {
-		return nil, s.notOwned()
+	if _, err := p.Leader().Offsets(c.epoch); err != nil {
+		return false, err
 	}
 	u := &upload{
-		Service: s, log: l, replica: p, record: im.RemoteLog(p.TopicID(), p.Index()),
-		Upload: bucket.Upload{LogID: idOf(p), Index: im.BucketIndex(), LeaderEpoch: epoch},
+		Upload: bucket.Upload{LogID: idOf(p), Index: im.BucketIndex(), LeaderEpoch: c.epoch},
+		link:   t.link, target: to, log: l, replica: p,
+		record: im.RemoteLog(p.TopicID(), p.Index()),
 	}
-	old, err := s.loadManifest(ctx, l, u.record)
-	if errors.Is(err, objstore.ErrDamaged) && u.record.Start >= u.record.End {
-		s.Logger.Warn("copying a partition anew", "topic", p.Topic(), "partition", p.Index(),
-			"error", err)
-		old = new(manifest)
-		err = nil
-		l.failed.Store(true)
+	old, err := t.loadManifest(ctx, l, u.record)
+	if errors.Is(err, objstore.ErrDamaged) {
+		old, err = u.rebuild(ctx, err)
 	}
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	u.Manifest = bucket.Manifest{Pieces: slices.Clone(old.Pieces), Whole: old.Whole}
-	if err := u.checkAfterBreak(ctx, im.Bucket().Break); err != nil {
-		return nil, err
+	before := u.record
+	u.record = regain(old.Pieces, u.record, p.Offsets().Start, p.Tier().EpochAt)
+	u.pieces = inTier(old.Pieces, u.record)
+	if err := u.mend(ctx); err != nil {
+		return false, err
 	}
-	if err := plan(u); err != nil {
-		return nil, err
+	if cfg := p.Config(); cfg.Tiered && !cfg.CopyDisabled {
+		if err := u.extend(ctx); err != nil {
+			return false, err
+		}
 	}
-	sameKey := func(a, b bucket.Piece) bool { return a.Key == b.Key }
-	if slices.EqualFunc(old.Pieces, u.Pieces, sameKey) && !l.failed.Load() {
-		return u, nil
+	changed = l.failed.Load() || u.record != before || len(u.pieces) != len(old.Pieces)
+	if changed {
+		return true, u.commit(ctx)
 	}
-	return u, u.commit(ctx)
+	if holes := holesOf(u.pieces, u.record); holes != nil {
+		return false, fmt.Errorf(`%w: no object has the offsets %d to %d; give them up with `+
+			`"oncelog topic trim"`, objstore.ErrDamaged, holes[0].from, holes[0].to-1)
+	}
+	return false, nil
 }
 
-// checkAfterBreak looks for each tiered piece of a manifest from before a break, because the bucket
-// may be another one now. Those cannot be uploaded again, and a point without them is incomplete.
-func (u *upload) checkAfterBreak(ctx context.Context, broken int64) error {
-	origin, ours := u.home().ParseKey(u.record.Manifest)
-	if broken == 0 || u.record.Manifest == "" || ours && origin.Index >= broken {
+func (t *Tiering) applyRetention(ctx context.Context, c chore, l *remoteLog) error {
+	p := c.replica
+	record := t.recordOf(p)
+	m := l.cached(record)
+	if m == nil {
 		return nil
 	}
-	u.log.failed.Store(true) // so that even an unchanged manifest is written again
-	for _, p := range slices.Backward(u.Pieces) {
-		if !p.InTier(u.record.Start, u.record.End) {
-			continue
-		}
-		err := objstore.ReadAt(ctx, u.store, p.Key, make([]byte, 1), p.Bytes+p.IndexBytes-1)
-		if errors.Is(err, objstore.ErrDamaged) {
-			return fmt.Errorf(`%w; copy the tier's objects to this bucket, or give up the `+
-				`offsets below %d with "oncelog topic trim"`, err, p.Next)
-		}
+	start := t.expiry(p, m, record)
+	if start <= record.Start {
+		return nil
+	}
+	if err := t.TrimTier(ctx, p, c.epoch, start); err != nil {
+		return err
+	}
+	t.link.log.Info("retention removed tiered records",
+		"topic", p.Topic(), "partition", p.Index(), "start", start)
+	return nil
+}
+
+// rebuild returns what can be found of a damaged manifest. It returns that damage if pieces would
+// be lacking that the disk lacks too, because an operator may yet put the manifest back.
+func (u *upload) rebuild(ctx context.Context, damage error) (*manifest, error) {
+	r := u.record
+	found := bucket.Manifest{}
+	if r.Start < r.End {
+		var err error
+		found, err = bucket.RebuildManifest(ctx, u.link.store, r.Manifest, r.Start, r.End)
 		if err != nil {
-			return err
+			return nil, err
 		}
+	}
+	m := newManifest(found, r)
+	if len(m.holes) > 0 && m.holes[0].from < u.replica.Offsets().Start {
+		return nil, damage
+	}
+	u.link.log.Warn("writing the manifest of a tier anew", "topic", u.replica.Topic(),
+		"partition", u.Partition, "error", damage)
+	u.log.failed.Store(true)
+	return m, nil
+}
+
+// mend uploads the damaged and the lacking pieces again that the disk still has.
+func (u *upload) mend(ctx context.Context) error {
+	localStart := u.replica.Offsets().Start
+	if damaged := u.log.damaged.Swap(nil); damaged != nil {
+		if slices.Contains(*damaged, u.record.Manifest) {
+			u.log.failed.Store(true)
+		}
+		u.pieces = slices.DeleteFunc(u.pieces, func(p bucket.Piece) bool {
+			return max(p.Base, u.record.Start) >= localStart && slices.Contains(*damaged, p.Key)
+		})
+	}
+	for _, hole := range holesOf(u.pieces, u.record) {
+		for hole.from >= localStart && hole.from < hole.to {
+			added, err := u.put(ctx, hole)
+			if err != nil || len(added) == 0 {
+				return cmp.Or(err, fmt.Errorf("the log lacks the offsets from %d on", hole.from))
+			}
+			u.pieces = append(u.pieces, added...)
+			hole.from = added[len(added)-1].Next
+		}
+	}
+	slices.SortFunc(u.pieces, func(a, b bucket.Piece) int { return cmp.Compare(a.Next, b.Next) })
+	return nil
+}
+
+// extend adds the closed segments that may enter the tier.
+func (u *upload) extend(ctx context.Context) error {
+	r := &u.record
+	c := closedOf(u.replica, *r)
+	if c.from >= c.to {
+		return nil
+	}
+	// Otherwise a power failure could leave the tier ahead of the log, or undo a later marker that
+	// has committed its records.
+	if err := u.replica.Tier().Sync(u.replica.Offsets().HW); err != nil {
+		return err
+	}
+	added, err := u.put(ctx, span{c.from, c.to})
+	if err != nil {
+		return err
+	}
+	for _, piece := range added {
+		if r.Start >= r.End {
+			r.Start = piece.Base
+		} else if piece.Base > r.End {
+			u.link.log.Error("records are in neither tier", "topic", u.replica.Topic(),
+				"partition", u.Partition, "first", r.End, "last", piece.Base-1)
+			piece.Lost = piece.Base - r.End
+			piece.Base = r.End
+		}
+		u.pieces = append(u.pieces, piece)
+		r.End = piece.Next
+		r.LastEpoch = piece.LastEpoch
 	}
 	return nil
 }
 
+// put uploads the first extents of a span, each as one piece.
+func (u *upload) put(ctx context.Context, s span) (pieces []bucket.Piece, _ error) {
+	tier := u.replica.Tier()
+	extents, err := tier.Extents(s.from, s.to, stepExtents, false)
+	defer release(extents)
+	for _, e := range extents {
+		if sizeOf(pieces) >= stepBytes {
+			break
+		}
+		index := new(bucket.Index)
+		index.Aborted, err = tier.Aborted(e.Base, e.Next)
+		if err != nil {
+			return nil, err
+		}
+		var p bucket.Piece
+		p, index.Chunks, err = bucket.Scan(io.NewSectionReader(e.Slice, 0, int64(e.Len)), e.Base,
+			e.Next)
+		if err != nil {
+			return nil, unreadable(u.replica, u.LeaderEpoch, err)
+		}
+		p.Key = u.target.NewKey(u.Upload, bucket.ExtPiece+u.target.suffix)
+		p.Written = u.link.node.Clock.Now().UnixMilli()
+		u.log.failed.Store(true)
+		if err := bucket.WritePiece(ctx, u.link.store, &p, e.Slice, index); err != nil {
+			return nil, err
+		}
+		pieces = append(pieces, p)
+	}
+	return pieces, err
+}
+
 func (u *upload) commit(ctx context.Context) error {
 	u.log.failed.Store(true)
+	m := bucket.Manifest{Pieces: u.pieces}
 	next := u.record
-	next.Manifest = u.home().NewKey(u.Upload, bucket.ExtDocument)
+	next.Manifest = u.target.NewKey(u.Upload, bucket.ExtDocument+u.target.suffix)
 	next.Passed = u.Index
-	if err := bucket.WriteDocument(ctx, u.store, next.Manifest, u.Manifest); err != nil {
+	if err := bucket.WriteDocument(ctx, u.link.store, next.Manifest, m); err != nil {
 		return err
 	}
-	err := u.change(ctx, cluster.BucketChange{Log: &next, LeaderEpoch: u.LeaderEpoch},
+	err := u.link.change(ctx, cluster.BucketChange{Log: &next, LeaderEpoch: u.LeaderEpoch},
 		func(im *cluster.Image) bool {
 			u.record = im.RemoteLog(u.Topic, u.Partition)
 			return u.record.Manifest == next.Manifest
 		})
-	if err == nil {
-		u.log.manifest.Store(newManifest(u.Manifest, u.record))
-		u.log.failed.Store(false)
-	}
-	return err
-}
-
-// put uploads an extent. A tiered piece gets an index.
-func (u *upload) put(
-	ctx context.Context, e partition.Extent, index *bucket.Index,
-) (bucket.Piece, error) {
-	p, chunks, err := bucket.Scan(io.NewSectionReader(e.Slice, 0, int64(e.Len)))
 	if err != nil {
-		if _, deposed := u.replica.Leader().Offsets(u.LeaderEpoch); deposed != nil {
-			return p, deposed // its log may have been truncated
-		}
-		u.replica.Tier().Unreadable(err)
-		return p, err
+		return err
 	}
-	if index != nil {
-		index.Chunks = chunks
-		p.Written = u.Clock.Now().UnixMilli()
+	u.log.manifest.Store(newManifest(m, u.record))
+	u.log.failed.Store(false)
+	if last := u.log.stats.Load(); last != nil {
+		stats := *last
+		stats.since = time.Time{}
+		u.log.stats.Store(&stats)
 	}
-	p.Key = u.home().NewKey(u.Upload, bucket.ExtPiece)
-	p.Base = e.Base
-	p.Next = e.Next
-	p.Sparse = p.Sparse || p.Epochs[0].Start > p.Base || p.Last+1 < p.Next
-	u.log.failed.Store(true)
-	return p, bucket.WritePiece(ctx, u.store, &p, e.Slice, index)
-}
-
-func release(extents []partition.Extent) {
-	for _, e := range extents {
-		e.Release()
-	}
-}
-
-// keepFrom returns the offset below which neither the log nor a point needs pieces.
-func (l *remoteLog) keepFrom(logStart int64) int64 {
-	if pinned := l.pinned.Load(); pinned != nil {
-		return min(logStart, *pinned)
-	}
-	return logStart
-}
-
-// TrimTier raises the start of a partition that this node leads at epoch, and waits for the image.
-// It does not need the bucket.
-func (s *Service) TrimTier(
-	ctx context.Context, p *partition.Partition, epoch int32, offset int64,
-) error {
-	l := &cluster.RemoteLog{TopicID: p.TopicID(), Partition: p.Index(), Start: offset}
-	return s.change(ctx, cluster.BucketChange{Log: l, LeaderEpoch: epoch},
-		func(im *cluster.Image) bool {
-			return im.RemoteLog(l.TopicID, l.Partition).Start >= offset || !im.Tiered(p.Topic())
-		})
+	return nil
 }

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+	"oncelog/internal/prose"
+)
+
+// A listedBackup is a row of "backup list".
+type listedBackup struct {
+	Time    time.Time `json:"time"`
+	Cluster string    `json:"clusterId"`
+	History string    `json:"history"`
+	Topics  int       `json:"topics"`
+	Groups  int       `json:"groups"`
+	Bytes   int64     `json:"bytes"`
+	Tiered  int64     `json:"tieredBytes"`
+	Damage  []string  `json:"damage,omitempty"`
+}
+
+func listed(b bucket.Backup, s bucket.Summary) listedBackup {
+	h := b.History()
+	return listedBackup{
+		b.Time, h.ClusterID(), h.Name(), s.Topics, s.Groups, s.Bytes, s.TieredBytes, nil,
+	}
+}
+
+func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
+	var f bucketFlags
+	f.define(fs)
+	limit := fs.Uint("limit", 20, "list the last `N` backups of a history; 0 for all (default 20)")
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		return f.use(p, args, func(ctx context.Context) error {
+			histories, err := f.Select(ctx, f.store)
+			if err != nil {
+				return err
+			}
+			var shown []bucket.Backup
+			var bare []string
+			all := 0
+			for _, l := range histories {
+				backups := l.Backups()
+				all += len(backups)
+				shown = append(shown, lastBackups(backups, f.At, *limit)...)
+				if len(backups) == 0 {
+					bare = append(bare, l.Name())
+				}
+			}
+			rows, err := readSummaries(ctx, f.store, shown)
+			if err != nil {
+				return err
+			}
+			err = p.show(*asJSON, rows, func(w io.Writer) { printBackups(w, rows) })
+			if all == 0 {
+				p.notef("The bucket has no backup.")
+			} else if all > len(rows) {
+				p.notef("%d of %d backups; --limit and --at show others.", len(rows), all)
+			}
+			for _, name := range bare {
+				p.notef("The history %s has no backup, but it may have tiers.", name)
+			}
+			return err
+		})
+	}
+}
+
+// lastBackups returns up to limit of those by a time, newest first. Both bounds may be zero.
+func lastBackups(backups []bucket.Backup, at time.Time, limit uint) (last []bucket.Backup) {
+	for _, b := range slices.Backward(backups) {
+		if (at.IsZero() || !b.Time.After(at)) && (limit == 0 || uint(len(last)) < limit) {
+			last = append(last, b)
+		}
+	}
+	return last
+}
+
+func readSummaries(
+	ctx context.Context, s objstore.Store, backups []bucket.Backup,
+) ([]listedBackup, error) {
+	rows := make([]listedBackup, len(backups))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(8)
+	for i, b := range backups {
+		reads.Go(func() error {
+			summary, err := b.ReadSummary(ctx, s)
+			rows[i] = listed(b, summary)
+			if errors.Is(err, objstore.ErrDamaged) {
+				rows[i].Damage = []string{err.Error()}
+				err = nil
+			}
+			return err
+		})
+	}
+	return rows, reads.Wait()
+}
+
+func printBackups(w io.Writer, rows []listedBackup) {
+	if len(rows) > 0 {
+		printRow(w, "BACKUP", "HISTORY", "TOPICS", "GROUPS", "SIZE")
+	}
+	for _, r := range rows {
+		name := bucket.FormatTime(r.Time)
+		if r.Damage != nil {
+			printRow(w, name, r.History, "", "", "unreadable")
+		} else {
+			printRow(w, name, r.History, r.Topics, r.Groups, prose.Bytes(r.Bytes))
+		}
+	}
+}
+
+func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
+	var f bucketFlags
+	f.define(fs)
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		return f.use(p, args, func(ctx context.Context) error {
+			b, err := f.Find(ctx, f.store)
+			if err != nil {
+				return err
+			}
+			bar := newProgress(p.stderr, "verifying")
+			snapshot, damage, err := bucket.Verify(ctx, f.store, b, bar.watcher())
+			bar.clear()
+			if err != nil {
+				return err
+			}
+			r := listed(b, snapshot.Summary())
+			for _, err := range damage {
+				r.Damage = append(r.Damage, err.Error())
+			}
+			slices.Sort(r.Damage)
+			err = p.show(*asJSON, r, func(w io.Writer) {
+				printLines(w, "", r.Damage)
+				if damage == nil {
+					printLine(w, "The backup %s is intact: %s, %s, %s.", bucket.FormatTime(r.Time),
+						prose.Count(r.Topics, "topic"), prose.Count(r.Groups, "group"),
+						prose.Bytes(r.Bytes))
+				}
+			})
+			if err != nil || damage == nil {
+				return err
+			}
+			advice := fmt.Sprintf(`write a new one with "%s backup now --full"`, p.name)
+			if r.Tiered > 0 {
+				advice += `; if the object is tiered, first put it back or "topic trim" its records`
+			}
+			return fmt.Errorf(`the backup %s can be restored only with --partial: %s`,
+				bucket.FormatTime(r.Time), advice)
+		})
+	}
+}

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"oncelog/config"
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+)
+
+const bucketDetails = `URL is s3://BUCKET/PREFIX or file:/DIRECTORY. The default is
+remote.log.storage.url of the settings, which are read as for serve. Credentials
+come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the file
+AWS_SHARED_CREDENTIALS_FILE, by default ~/.aws/credentials. A server other than
+Amazon's is named by ?endpoint=URL or by AWS_ENDPOINT_URL. An encrypted bucket
+needs --set remote.log.storage.key.file=FILE. The cluster need not run.`
+
+// bucketFlags select a bucket and its backups.
+type bucketFlags struct {
+	configFlags
+	bucket.Selection
+
+	// Set by use.
+	config *config.Broker
+	store  objstore.Store
+	keyID  string // with which a node of config encrypts
+	own    bool   // it is the bucket that config names
+}
+
+func (f *bucketFlags) defineHistory(fs *flag.FlagSet) {
+	f.configFlags.define(fs)
+	fs.StringVar(&f.Cluster, "cluster", "", "take the backups of the cluster with this `ID`")
+	fs.StringVar(&f.History, "history", "", "take the backups of the history with this `NAME`")
+}
+
+func (f *bucketFlags) define(fs *flag.FlagSet) {
+	f.defineHistory(fs)
+	timeFlag(fs, &f.At, "at",
+		"take the last backup by `TIME`: 2027-01-08T09:13:30Z, or 2h for two hours ago")
+}
+
+func timeFlag(fs *flag.FlagSet, t *time.Time, name, usage string) {
+	fs.Func(name, usage, func(text string) (err error) {
+		*t, err = parseBackupTime(text, time.Now())
+		return err
+	})
+}
+
+// parseBackupTime takes a time without a zone as local.
+func parseBackupTime(text string, now time.Time) (time.Time, error) {
+	if ago, err := time.ParseDuration(text); err == nil {
+		return now.Add(-ago.Abs()), nil
+	}
+	if ago, ok := parseMillis(text); ok && strings.HasSuffix(text, "d") {
+		return time.UnixMilli(max(0, now.UnixMilli()-ago)), nil
+	}
+	for _, layout := range []string{
+		time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04",
+		"2006-01-02T15:04:05 MST", time.DateOnly,
+	} {
+		t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location())
+		// Go takes an unknown name of a zone for UTC.
+		if err == nil && (!strings.HasSuffix(layout, "MST") || t.Location() == now.Location() ||
+			t.Location() == time.UTC) {
+			return t, nil
+		}
+	}
+	return time.Time{}, errors.New("expected a time such as 2027-01-08T09:13:30Z, 2h or 7d")
+}
+
+// use opens the bucket that args or the settings name, and calls run until a signal.
+func (f *bucketFlags) use(p *process, args []string, run func(context.Context) error) int {
+	var err error
+	if len(args) > 1 {
+		return p.usageError("expected at most one URL")
+	}
+	f.config, _, err = p.loadConfig(f.configFlags)
+	if err != nil {
+		return p.fail(2, err)
+	}
+	own, unset := objstore.ParseURL(f.config.String("remote.log.storage.url"))
+	u := own
+	if len(args) == 0 && unset != nil {
+		return p.usageError("expected a URL, because remote.log.storage.url is not set")
+	}
+	if len(args) == 1 {
+		u, err = objstore.ParseURL(args[0])
+		if err != nil {
+			return p.usageError("the URL is wrong: %v", err)
+		}
+	}
+	var keys *objstore.Keyring
+	f.store, keys, err = bucket.OpenWithKeys(u, f.config)
+	if err != nil {
+		return p.fail(1, err)
+	}
+	f.keyID = keys.First()
+	f.own = unset == nil && u.Same(own)
+	f.History = strings.TrimSuffix(f.History, "/")
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop)
+	err = run(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = errors.New("interrupted")
+	}
+	return p.exit(err)
+}
+
+// watcher shows a download on a bar.
+func (p *progress) watcher() bucket.Watcher {
+	return bucket.Watcher{
+		Progress: p.show,
+		Waiting:  func(err error) { p.status("trying again, after: " + err.Error()) },
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"oncelog/internal/bucket"
 	"oncelog/internal/enroll"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
@@ -105,6 +106,7 @@ func (e *enroller) handle(
 		err = errors.New("the token does not allow that")
 	case req.Op == enroll.OpLayout:
 		resp.Payload, err = e.hooks.Layout()
+		resp.Bucket = e.describeBucket()
 	case req.Op == enroll.OpJoin:
 		if kind == standing {
 			id = ""
@@ -128,6 +130,25 @@ func (e *enroller) handle(
 		err = fmt.Errorf("node %d has no operation %.50q: upgrade it", e.node.NodeID, req.Op)
 	}
 	return resp, err
+}
+
+// describeBucket returns nil if this node has no bucket.
+func (e *enroller) describeBucket() *enroll.Bucket {
+	if e.node.Config().String("remote.log.storage.url") == "" {
+		return nil
+	}
+	im := e.node.Image()
+	b := im.Bucket()
+	var written bucket.History
+	switch {
+	case b.Last != "":
+		written = bucket.HistoryOf(b.Last)
+	case b.Origin != "": // the cluster is between two histories
+		written = bucket.HistoryOf(b.Origin)
+	case b.Confirmed != "" && (b.History == "" || bucket.History(b.History).IsLegacy()):
+		written = bucket.LegacyHistory(im.ClusterID)
+	}
+	return &enroll.Bucket{Dir: written.Name(), KeyID: b.KeyID}
 }
 
 // send returns the controller's refusal as its text alone.

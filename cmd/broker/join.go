@@ -28,6 +28,10 @@ directory, which must be empty. From then on, start it with "PROGRAM" and the
 same directory. Nothing is changed unless the cluster admits the node and can
 reach it. Its ports are those of the other nodes, or the next free ones.
 
+If the cluster has a bucket, this machine must find the cluster's directory in
+it, and have the key file if the bucket is encrypted. The token carries neither
+that file nor the bucket's credentials.
+
 A directory with refused.txt need not be empty. Once the node is admitted, the
 old contents move to a directory .refused-TIME inside it. Nothing is deleted.
 
@@ -60,6 +64,8 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 	pathFlag(fs, &o.Cert, "cert", "this machine's certificate `FILE`, if the cluster has your own")
 	pathFlag(fs, &o.Key, "key", "the PEM `FILE` with its key, unless --cert contains it")
 	noStart := fs.Bool("no-start", false, "exit once the node has joined, as for a service")
+	noCheck := fs.Bool("no-bucket-check", false,
+		"join although this machine cannot use the cluster's bucket, as while that is down")
 	return func(args []string) int {
 		if len(args) == 0 {
 			return p.usageError(`expected the token that "%s invite" has printed`, p.name)
@@ -70,6 +76,11 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 		s := p.source(f.configFlags)
 		if *noStart {
 			s = p.locateOwn(f.configFlags)
+			adoptBucketVariables(s.Env)
+		}
+		o.CheckBucket = checkBucket
+		if *noCheck {
+			o.CheckBucket = checkKeyFile
 		}
 		n, joined, err := p.join(s, args[0], o)
 		if err != nil {
@@ -191,7 +202,7 @@ func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*set
 	if token == "" || n.Member != nil && refused == nil {
 		return n, nil
 	}
-	o := setup.JoinOptions{NodeID: -1}
+	o := setup.JoinOptions{NodeID: -1, CheckBucket: checkBucket}
 	if t, err := p.readToken(token); err == nil { // otherwise join reports the error
 		token = t.Encode() // standard input can be read only once
 		o.NodeID = n.Displaced(&t)
@@ -199,6 +210,9 @@ func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*set
 		if !o.Replace && errors.Is(refused, server.ErrRefused) {
 			return nil, refused
 		}
+	}
+	if o.Replace { // nobody attends this repair, so it must not wait for the bucket
+		o.CheckBucket = checkKeyFile
 	}
 	member, joined, err := p.join(s, token, o)
 	if err != nil {

@@ -71,6 +71,14 @@ type Response struct {
 	ClusterID string   `json:"clusterId"`
 	Voters    []string `json:"voters,omitempty"`
 	Payload   []byte   `json:"payload,omitempty"`
+	// Bucket answers OpLayout. It is nil if the cluster has no bucket, or the node runs v0.5.0.
+	Bucket *Bucket `json:"bucket,omitempty"`
+}
+
+// A Bucket says how a machine recognizes the cluster's bucket. It holds no secret.
+type Bucket struct {
+	Dir   string `json:"dir,omitempty"`   // of the cluster; "" if it has written nothing yet
+	KeyID string `json:"keyId,omitempty"` // of the key that encrypts the uploads, or ""
 }
 
 type reply struct {

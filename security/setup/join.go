@@ -28,6 +28,8 @@ type layout struct {
 	Member                // without what belongs to one node
 	OwnCertificate bool   `json:"ownCertificate,omitempty"`
 	Trust          []byte `json:"trust,omitempty"` // its authority, unless that is public
+
+	bucket *enroll.Bucket // from the response that has brought the layout
 }
 
 // A grant is a policy with the secrets that all nodes of a cluster share.
@@ -122,6 +124,10 @@ type JoinOptions struct {
 	Cert, Key         string   // for a cluster with the user's own authority
 	Names             []string // for its certificate, besides Host
 	OwnSettings       bool     // it takes none from the cluster
+
+	// CheckBucket, unless nil, receives the settings that the member would have, if the cluster
+	// describes a bucket. An error ends the join before the cluster is asked to admit the node.
+	CheckBucket func(context.Context, *config.Broker, enroll.Bucket) error
 }
 
 // Joined reports whether n belongs to the cluster of a token, which may be nil for any. It fails
@@ -199,6 +205,9 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 	}
 	trial := *n
 	trial.Member = m
+	if err := trial.checkBucket(ctx, o, l.bucket); err != nil {
+		return nil, err
+	}
 	stop, err := trial.answerCallBacks(&req)
 	if err != nil {
 		return nil, err
@@ -218,6 +227,17 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 		return nil, err
 	}
 	return trial.reload()
+}
+
+func (n *Node) checkBucket(ctx context.Context, o *JoinOptions, b *enroll.Bucket) error {
+	if b == nil || o.CheckBucket == nil {
+		return nil
+	}
+	member, err := n.reloadOpen()
+	if err != nil {
+		return err
+	}
+	return o.CheckBucket(ctx, member.Config, *b)
 }
 
 func (n *Node) storeMember(granted []byte, o *JoinOptions) error {
@@ -260,8 +280,10 @@ func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, err
 		client, err := Dial(ctx, address, key)
 		if err == nil {
 			l := new(layout)
-			_, err = ask(ctx, client, enroll.Request{Op: enroll.OpLayout}, l)
+			var resp enroll.Response
+			resp, err = ask(ctx, client, enroll.Request{Op: enroll.OpLayout}, l)
 			if err == nil {
+				l.bucket = resp.Bucket
 				return client, l, nil
 			}
 			client.Close()

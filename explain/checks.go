@@ -37,6 +37,7 @@ func needs(sources ...source) []source { return sources }
 var checks = []check{
 	{"leaders and in-sync replicas", withPartitions, needs(fromTopics, fromSettings), replicas},
 	{"disk budget", exists, needs(fromDisks), diskBudget},
+	{"tiered records", withTiers, needs(fromBucket), tieredRecords},
 	{"ACLs", always, needs(fromClients), denials},
 	{"advertised address", always, needs(fromClients), advertised},
 	{"logins", always, needs(fromClients), logins},
@@ -155,6 +156,9 @@ func (f *facts) state(moving bool) string {
 	var lag int64
 	for _, p := range f.partitions {
 		lag += p.Lag.Records
+	}
+	if lag == 0 && f.waitsForBucket() { // A partition without an offset has no lag.
+		return state + ", waiting for the bucket"
 	}
 	if some, _ := f.group.LagKnown(); !some {
 		return state + ", no offsets"

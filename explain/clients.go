@@ -403,7 +403,8 @@ func otherErrors(f *facts) []Finding {
 			kerr.CoordinatorNotAvailable, kerr.OffsetOutOfRange:
 			continue
 		}
-		if t.resolved() || isFencing(t.Code) || joinFixes[t.Code] != "" || t.API == "Metadata" {
+		if t.resolved() || isFencing(t.Code) || joinFixes[t.Code] != "" || t.API == "Metadata" ||
+			f.metDamagedTier(t) {
 			continue
 		}
 		x.show("%s of client %s got %s %s. %s", t.API, clientName(t.client), errorName(t.Code),

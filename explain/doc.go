@@ -2,9 +2,9 @@
 // client, so the caller's ACLs apply.
 //
 // [Explain] has two steps. gather*.go collect the facts (facts.go). The checks then turn them into
-// findings, without a request or a clock. checks.go has their table; clients.go, members.go,
-// offsets.go, topics.go and transactions.go implement them, and text.go builds the commands.
-// isolated.go tells the problem of one client from a stall.
+// findings, without a request or a clock. checks.go has their table; bucket.go, clients.go,
+// members.go, offsets.go, topics.go and transactions.go implement them, and text.go builds the
+// commands. isolated.go tells the problem of one client from a stall.
 //
 //   - A check whose facts are missing is reported as not checked, never as passed.
 //   - An age is the difference of two readings of one broker clock. The caller's clock is used only

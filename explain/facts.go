@@ -22,6 +22,7 @@ const (
 	fromQuotas
 	fromQueues
 	fromDisks
+	fromBucket
 )
 
 // facts is the input of all checks. It is immutable once gathered.
@@ -54,6 +55,7 @@ type facts struct {
 	quotas  []survey.Quota
 	disks   map[int32]report.DiskUsage
 	moves   survey.Moves // of its topics
+	bucket  report.BucketStatus
 }
 
 type topicFacts struct {
@@ -75,6 +77,10 @@ type partitionFacts struct {
 	firstRecent int64
 	moved       time.Time // when the committed offset last changed, on the coordinator's clock
 	queue       protocol.QueueCounts
+
+	localStart int64             // earlier records are only in the bucket; 0 if unknown
+	probed     bool              // the group's next record is in the bucket, and was asked for
+	refusal    *survey.TierError // why that record did not come, or nil
 }
 
 func (f *facts) has(s source) bool { return f.missing[s] == "" }

@@ -68,11 +68,13 @@ func gather(
 	}
 	g.findMoves()
 	g.findAwaited()
+	g.findBucket()
 	g.findOffsets()
 	g.findSettings()
 	g.findOpenTransactions()
 	g.findQueues()
 	g.findClients()
+	g.probeTiers()
 	g.findQuotas()
 	var silent []survey.Silence
 	f.disks, silent, err = survey.Reports[report.DiskUsage](ctx, c, report.KindDisk, "")

@@ -103,18 +103,23 @@ func (g gatherer) findOffsets() {
 		maps.DeleteFunc(unknown, func(_ survey.TopicPartition, p *partitionFacts) bool {
 			return p.End >= 0
 		})
+		searchable := maps.Clone(led)
+		maps.DeleteFunc(searchable, func(_ survey.TopicPartition, p *partitionFacts) bool {
+			return g.tierMayFail(p)
+		})
 		return cmp.Or(
 			lookUp(ctx, at, unknown, earliest, func(p *partitionFacts, o int64) { p.Start = o }),
 			lookUp(ctx, at, unknown, latest, func(p *partitionFacts, o int64) {
 				p.End = o
 				p.LastStable = o
 			}),
-			lookUp(ctx, at, led, threshold, func(p *partitionFacts, o int64) {
+			lookUp(ctx, at, searchable, threshold, func(p *partitionFacts, o int64) {
 				p.firstRecent = o
 				if o < 0 {
 					p.firstRecent = p.End
 				}
-			}))
+			}),
+			g.searchFailingTiers(ctx, at, led, threshold))
 	})
 	g.note(fromTopics, "DESCRIBE on a topic", err)
 	if len(g.partitions) > 0 &&

@@ -153,7 +153,7 @@ func sharedClientID(f *facts) []Finding {
 	}
 	hasRecords := func(p partitionFacts) bool { return p.Start < p.End }
 	if len(f.history.Offsets) > 0 || !withMembers(f) || f.settledFor() < f.Patience ||
-		!slices.ContainsFunc(f.partitions, hasRecords) {
+		!slices.ContainsFunc(f.partitions, hasRecords) || f.waitsForBucket() {
 		return nil
 	}
 	for _, c := range f.own {
@@ -212,7 +212,8 @@ func progress(f *facts) []Finding {
 		p := &f.partitions[i]
 		n := f.overdue(p)
 		if n == 0 || len(p.Members) == 0 && (withMembers(f) || p.Offset < 0) ||
-			f.stuckOnBatch(p.TopicPartition) || p.HasLag() && p.Offset < p.Start {
+			f.stuckOnBatch(p.TopicPartition) || p.HasLag() && p.Offset < p.Start ||
+			f.heldByBucket(p) != nil {
 			continue
 		}
 		at, by := f.position(p.TopicPartition)
@@ -276,7 +277,7 @@ const lagGrows = "falling-behind"
 // fallingBehind reports a group that runs, but is slower than its producers.
 func fallingBehind(f *facts) []Finding {
 	p := f.group.Progress
-	if p.Trend != report.FallingBehind || !f.working() ||
+	if p.Trend != report.FallingBehind || !f.working() || f.waitsForBucket() ||
 		p.AgeMillis >= 0 && millis(p.AgeMillis) < f.Patience {
 		return nil
 	}

@@ -188,7 +188,7 @@ func idle(f *facts) []Finding {
 	}
 	written := map[string]bool{}
 	for _, p := range f.partitions {
-		if p.firstRecent < p.End || p.Lag.Records > 0 || p.End < 0 {
+		if p.firstRecent < p.End || p.Lag.Records > 0 || p.End < 0 || f.tierMayFail(&p) {
 			return nil
 		}
 		written[p.Topic] = written[p.Topic] || p.End > 0

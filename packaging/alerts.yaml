@@ -507,7 +507,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            The last backup point of {{ $labels.job }} is {{ $value | humanizeDuration }} old
+            The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old
           description: >-
             A restore would lose more than two intervals. "oncelog backup" names the cause, and the
             partition if one is in the way.
@@ -526,6 +526,17 @@ groups:
             meanwhile; a segment has waited {{ $value | humanizeDuration }}. "oncelog backup" names
             the cause.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbucketfailing
+
+      - alert: OncelogBucketDamaged
+        expr: max by (job) (oncelog_bucket_damaged_objects) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The bucket of {{ $labels.job }} has missing or corrupt objects"
+          description: >-
+            The last backup or a tier needs them, and no node has uploaded them again. "oncelog
+            backup" names the first one and the remedy.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbucketdamaged
 
   - name: oncelog-outbox
     rules:

@@ -439,7 +439,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: bad, severity: critical}
             exp_annotations:
-              summary: The last backup point of bad is 12m 0s old
+              summary: The last backup of bad is 12m 0s old
               description: >-
                 A restore would lose more than two intervals. "oncelog backup" names the cause, and
                 the partition if one is in the way.
@@ -449,6 +449,15 @@ tests:
       - {series: 'oncelog_tiered_waiting_seconds{job="bad"}', values: 300+60x10}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="OncelogBucketFailing",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_bucket_damaged_objects{job="bad",instance="a"}', values: 0x2 2x3 0x4}
+      - {series: 'oncelog_bucket_damaged_objects{job="bad",instance="b"}', values: 0x6 2x4}
+      - {series: 'oncelog_bucket_damaged_objects{job="good"}', values: 0x6 1x2 0}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogBucketDamaged",alertstate="firing"})
         eval_time: 10m
         exp_samples: *bad
   - interval: 1m

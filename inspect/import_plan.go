@@ -148,7 +148,7 @@ func (m *importer) sources() ([]*source, error) {
 				add(dir, "") // Kafka's metadata.log.dir may have nothing else
 				found++
 			case !e.IsDir() || !ok || logdir.IsOtherDir(e.Name()):
-			case suffix == logdir.DeleteSuffix:
+			case suffix == logdir.DeleteSuffix, logdir.IsHiddenDir(m.fsys, dir, e.Name()):
 			case suffix != "":
 				m.printf("%s: stray or future replica, not imported", filepath.Join(arg, e.Name()))
 			default:

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -30,6 +31,13 @@ func IsHiddenDir(fsys vfs.FS, dir, name string) bool {
 	}
 	_, err := fsys.Stat(filepath.Join(dir, name, MetadataFile))
 	return err != nil
+}
+
+// IsPartitionDir reports whether an entry of a log directory holds a partition that is neither
+// deleted nor being moved. A name such as .Trash-1000 only looks like that of one.
+func IsPartitionDir(fsys vfs.FS, dir string, e fs.DirEntry) bool {
+	_, _, suffix, ok := ParseDirName(e.Name())
+	return ok && suffix == "" && e.IsDir() && !IsHiddenDir(fsys, dir, e.Name())
 }
 
 // IsForeignDir is like IsHiddenDir, but only for a directory that no broker has made, such as .zfs.

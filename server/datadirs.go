@@ -69,7 +69,7 @@ func (d dataDirs) check(context.Context) error {
 				return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: "+
 					"take its topics over with \"broker import %s\"", dir, prose.Word(dir))
 			}
-			if isPartition(e) && orphaned == nil {
+			if logdir.IsPartitionDir(d.fs, dir, e) && orphaned == nil {
 				orphaned = fmt.Errorf("%s holds partitions, but %s is missing or empty: check "+
 					"log.dirs and metadata.log.dir; if the file is lost%s",
 					dir, filepath.Join(MetadataDir(d.cfg), "metadata.db"),
@@ -78,11 +78,6 @@ func (d dataDirs) check(context.Context) error {
 		}
 	}
 	return orphaned
-}
-
-func isPartition(e fs.DirEntry) bool {
-	_, _, suffix, ok := logdir.ParseDirName(e.Name())
-	return ok && suffix == "" && e.IsDir()
 }
 
 func lostMetadataAdvice(cfg *config.Broker) string {

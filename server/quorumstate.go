@@ -27,6 +27,9 @@ func resolve(fsys vfs.FS, cfg *config.Broker) *config.Broker {
 	}
 	// A member stores its state before its first partition.
 	home, _ := fsys.ReadDir(cfg.MetadataHome())
+	isPartition := func(e fs.DirEntry) bool {
+		return logdir.IsPartitionDir(fsys, cfg.MetadataHome(), e)
+	}
 	if used, err := cluster.HasMetadata(MetadataDir(cfg)); used || err != nil ||
 		slices.ContainsFunc(home, isPartition) {
 		return cfg

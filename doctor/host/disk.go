@@ -91,7 +91,7 @@ func probeDir(fsys vfs.FS, path string, limit time.Duration) report.HostDir {
 	d := report.HostDir{Path: path}
 	entries, err := fsys.ReadDir(path)
 	for _, e := range entries {
-		if _, _, suffix, ok := logdir.ParseDirName(e.Name()); ok && suffix == "" && e.IsDir() {
+		if logdir.IsPartitionDir(fsys, path, e) {
 			d.Partitions++
 		}
 		if e.IsDir() && logdir.IsTruncatedName(e.Name()) {

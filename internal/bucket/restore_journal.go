@@ -77,7 +77,7 @@ func (r *restorer) begin(begun *journal) (err error) {
 	for _, dir := range r.dirs {
 		entries, err := r.FS.ReadDir(dir)
 		for _, e := range entries {
-			_, _, _, isLog := logdir.ParseDirName(e.Name())
+			isLog := logdir.IsPartitionDir(r.FS, dir, e)
 			if err == nil && e.IsDir() &&
 				(strings.HasPrefix(e.Name(), stagingPrefix) || isLog && *begun != own) {
 				err = r.FS.RemoveAll(filepath.Join(dir, e.Name()))

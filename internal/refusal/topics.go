@@ -33,10 +33,8 @@ func DescribeTopics(fsys vfs.FS, dirs []string) string {
 func topicsIn(fsys vfs.FS, dir string) (topics []string) {
 	entries, _ := fsys.ReadDir(dir) // the refusal matters more than this detail
 	for _, e := range entries {
-		name := e.Name()
-		topic, _, suffix, ok := logdir.ParseDirName(name)
-		if ok && suffix == "" && e.IsDir() && !logdir.IsOtherDir(name) &&
-			!logdir.IsHiddenDir(fsys, dir, name) {
+		if logdir.IsPartitionDir(fsys, dir, e) && !logdir.IsOtherDir(e.Name()) {
+			topic, _, _, _ := logdir.ParseDirName(e.Name())
 			topics = append(topics, topic)
 		}
 	}

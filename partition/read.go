@@ -63,7 +63,7 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 			r.Offset, tail, kerr.OffsetOutOfRange)
 	}
 	if r.LastFetchedEpoch >= 0 {
-		res.Diverging, err = p.servedEpochs(tier, localStart).diverging(*r, o)
+		res.Diverging, err = p.withOwnEpoch(p.servedEpochs(tier, localStart), o).diverging(*r, o)
 		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
 			res.Diverging, err = p.divergingInGap(r, o)
 		}

@@ -16,6 +16,10 @@ import (
 // The producers of those batches may still run, or their ids may belong to others by now. So the
 // log keeps only what tells which records are aborted: the ids of transactional batches and
 // markers. With epoch 0 and no sequence, they fence no producer and make no batch a duplicate.
+//
+// The batches keep their leader epochs, because running consumers compare those with the last one
+// that they have read. All leaders append the same batches, until one meets a loss. From there on
+// the log has the epochs of its leaders, as usual.
 
 // Clients retry these errors.
 var (
@@ -26,22 +30,36 @@ var (
 // SetRestoring sets whether the topic is being restored. It must precede the replica's role.
 func (p *Partition) SetRestoring(restoring bool) { p.restoring.Store(restoring) }
 
+// withOwnEpoch returns the epochs with which a leader judges a follower. During a restore, the
+// follower may have batches of later epochs than the leader's last.
+func (p *Partition) withOwnEpoch(e epochs, o Offsets) epochs {
+	if p.restoring.Load() && e.latest() < o.LeaderEpoch {
+		return e.assign(o.LeaderEpoch, o.End)
+	}
+	return e
+}
+
 // A Restorer fills the log of a leader at one epoch. It is owned by one goroutine.
 type Restorer struct {
 	f     *Follower
 	start int64
 	buf   []byte
+	last  int32 // the epoch of the last batch
 }
 
 // NewRestorer returns a Restorer for a log that is to begin at start, and the log's position.
 func NewRestorer(p *Partition, epoch int32, start int64) (*Restorer, Position, error) {
 	r := &Restorer{f: p.Mirror().Follower(epoch), start: start}
 	at, err := r.f.Position()
+	r.last = at.LastEpoch
 	if err == nil && !p.restoring.Load() {
 		err = fmt.Errorf("the topic is not being restored: %w", kerr.FencedLeaderEpoch)
 	}
 	return r, at, err
 }
+
+// NoteLoss must precede the batches that stand for lost records.
+func (r *Restorer) NoteLoss() { r.last = r.f.epoch }
 
 // Append appends whole batches, and returns the log end offset.
 func (r *Restorer) Append(run []byte, now time.Time) (end int64, err error) {
@@ -51,7 +69,11 @@ func (r *Restorer) Append(run []byte, now time.Time) (end int64, err error) {
 	r.buf = r.buf[:0]
 	for len(run) > 0 {
 		h := protocol.Batch(run).Header()
-		r.buf = appendAnonymous(r.buf, run[:h.Size], r.f.epoch)
+		if h.LeaderEpoch < r.last {
+			h.LeaderEpoch = r.f.epoch
+		}
+		r.last = h.LeaderEpoch
+		r.buf = appendAnonymous(r.buf, run[:h.Size], h.LeaderEpoch)
 		end = h.LastOffset() + 1
 		run = run[h.Size:]
 	}

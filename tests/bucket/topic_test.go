@@ -54,6 +54,13 @@ func TestDeletedTopicComesBack(t *testing.T) {
 			l = l.on(s)
 			l.awaitOffset(earliest, 1)
 			l.awaitOffset(earliestLocal, 7)
+			// A consumer that has read in the old topic must not take the new one for truncated.
+			var epochs kadm.OffsetForLeaderEpochRequest
+			epochs.Add(l.name, 0, 0)
+			ends, err := l.admin.OffsetForLeaderEpoch(t.Context(), epochs)
+			if end := ends[l.name][0].EndOffset; err != nil || end != 9 {
+				t.Errorf("epoch 0 ends at %d: %v", end, err)
+			}
 			if after := s.run("consume --json --uncommitted "+l.name, 0); positions(after) !=
 				positions(before) {
 				t.Errorf("it has %s, want %s", positions(after), positions(before))

@@ -128,7 +128,7 @@ func (d *restoreDirector) restoreOffsets(ctx context.Context, r *report.TopicRes
 			}
 			return err
 		})
-		if err := source.Build(ctx, l, b, d.link.lossRecorder(ctx, r)); err != nil {
+		if err := source.Build(ctx, l, b, d.link.lossRecorder(ctx, r, func() {})); err != nil {
 			return 0, err
 		}
 		found := reader.Offsets(r.Source, r.SourceID)

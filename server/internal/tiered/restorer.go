@@ -227,7 +227,7 @@ func (r *restorer) fill(ctx context.Context, j *restoreJob, restore *report.Topi
 			b.NoteOpen(s.ProducerID)
 		}
 	}
-	err = source.Build(ctx, l, b, r.link.lossRecorder(ctx, restore))
+	err = source.Build(ctx, l, b, r.link.lossRecorder(ctx, restore, w.NoteLoss))
 	if err == nil {
 		err = b.End(l.End, int64(restore.SkipOffsets), j.epoch)
 	}
@@ -246,12 +246,13 @@ func (r *restorer) fill(ctx context.Context, j *restoreJob, restore *report.Topi
 // lossRecorder returns nil unless the restore is partial. The metadata has each loss before the log
 // does, so a new leader hides none.
 func (l *link) lossRecorder(
-	ctx context.Context, restore *report.TopicRestore,
+	ctx context.Context, restore *report.TopicRestore, note func(),
 ) func(report.Loss) error {
 	if !restore.Partial {
 		return nil
 	}
 	return func(loss report.Loss) error {
+		note()
 		loss.Reason = fmt.Sprintf("%.300s", loss.Reason)
 		c := cluster.RestoreChange{TopicID: restore.TopicID, Loss: &loss}
 		return l.changeRestore(ctx, c, func(im *cluster.Image) bool {

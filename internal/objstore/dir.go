@@ -199,22 +199,46 @@ func (d Dir) walk(ctx context.Context, dir string, yield func(string, error) boo
 		return false
 	}
 	for _, e := range entries {
-		if key := dir + e.Name(); e.IsDir() && !d.walk(ctx, key+"/", yield) ||
-			!e.IsDir() && !yield(key, nil) {
+		key := dir + e.Name()
+		isDir, err := d.isDir(key, e)
+		if err != nil {
+			yield("", err)
+			return false
+		}
+		if isDir && !d.walk(ctx, key+"/", yield) || !isDir && !yield(key, nil) {
 			return false
 		}
 	}
 	return true
 }
 
-// Dirs implements Store.
+// isDir follows a link, as Get and Put do. One that leads nowhere may hide objects.
+func (d Dir) isDir(key string, e fs.DirEntry) (bool, error) {
+	if e.Type()&fs.ModeSymlink == 0 {
+		return e.IsDir(), nil
+	}
+	info, err := d.FS.Stat(path.Join(d.Root, key))
+	if err != nil {
+		return false, fmt.Errorf("the bucket has a broken link, so mount its target: %v", err)
+	}
+	return info.IsDir(), nil
+}
+
+// Dirs implements Store. It omits the hidden ones, which belong to the file system.
 func (d Dir) Dirs(context.Context) (names []string, err error) {
 	if err := d.checkRoot(); err != nil {
 		return nil, err
 	}
 	entries, err := d.FS.ReadDir(d.Root)
 	for _, e := range entries {
-		if e.IsDir() && e.Name() != "lost+found" {
+		if e.Name() == "lost+found" || strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
+		isDir, err := d.isDir(e.Name(), e)
+		if err != nil {
+			return nil, err
+		}
+		if isDir {
 			names = append(names, e.Name())
 		}
 	}

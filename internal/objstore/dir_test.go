@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -118,5 +120,23 @@ func TestDirKeysStayInside(t *testing.T) {
 		if err := PutBytes(t.Context(), d, key, nil); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%q: %v", key, err)
 		}
+	}
+}
+
+func TestDirFollowsLinks(t *testing.T) {
+	root := t.TempDir()
+	target := t.TempDir()
+	d := Dir{FS: vfs.OS, Root: root}
+	err := errors.Join(os.Symlink(target, root+"/moved"), os.Mkdir(root+"/.Trash-1000", 0o700),
+		PutBytes(t.Context(), d, "moved/a/key", nil))
+	names, failed := d.Dirs(t.Context())
+	if err != nil || failed != nil || !slices.Equal(names, []string{"moved"}) {
+		t.Fatalf("%v, %v, %v", names, err, failed)
+	}
+	if err := os.RemoveAll(target); err != nil {
+		t.Fatal(err)
+	}
+	if names, err := d.Dirs(t.Context()); err == nil {
+		t.Errorf("%v, although a link leads nowhere", names)
 	}
 }

@@ -27,5 +27,6 @@
 //     first asks s3.amazonaws.com for the bucket's.
 //   - Only a PUT carries the headers for encryption with the server's keys. A GET needs none.
 //
-// endpoint.go chooses the server, s3.go makes the requests, and errors.go explains their failures.
+// endpoint.go chooses the server, s3.go makes the requests, download.go checks responses, and
+// errors.go explains their failures.
 package s3

@@ -22,8 +22,9 @@ func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body = http.NoBody
 	}
 	w := httptest.NewRecorder()
-	h(w, r)
+	withETag(http.HandlerFunc(h))(w, r)
 	resp := w.Result()
+	resp.ContentLength = int64(w.Body.Len())
 	resp.Request = r
 	return resp, nil
 }

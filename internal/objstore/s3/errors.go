@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -63,6 +64,10 @@ func (s *Store) describe(err error, key string) error {
 			e.Code, s.refuser.Load(), rights, s.endpointHint())
 	case e.StatusCode != 0:
 		return fmt.Errorf("the bucket answers %d %.64s: %.200s", e.StatusCode, e.Code, e.Message)
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok { // its text has the whole request
+		return fmt.Errorf("the request to %s has failed: %w", cmp.Or(s.url.Endpoint, amazon),
+			failed.Err)
 	}
 	return err
 }

@@ -55,6 +55,10 @@ func Open(u objstore.URL) (*Store, error) {
 	}
 	s := &Store{url: u, login: credentials.New(checkedProvider{provider, u.Instance})}
 	s.variable, s.unusable = findEndpoint(&s.url)
+	if s.variable != "" && u.Region == "" { // the variables belong together
+		u.Region = strings.TrimSpace(cmp.Or(os.Getenv("AWS_REGION"),
+			os.Getenv("AWS_DEFAULT_REGION")))
+	}
 	s.transport = &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: dial, MaxIdleConnsPerHost: 32,
 		IdleConnTimeout: stallTimeout / 2, DisableCompression: true,
@@ -147,6 +151,12 @@ func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		resp.StatusCode >= http.StatusMultipleChoices) {
 		resp.Body = http.MaxBytesReader(nil, resp.Body, maxPageBytes)
 	}
+	if err == nil && req.Method == http.MethodGet && req.URL.RawQuery == "" {
+		if err := checkDownload(req, resp); err != nil {
+			resp.Body.Close()
+			return nil, err
+		}
+	}
 	return resp, err
 }
 
@@ -181,10 +191,25 @@ func (s *Store) Put(ctx context.Context, key string, body *io.SectionReader) err
 	if s.url.SSE != "" {
 		o.ServerSideEncryption = encryption{s.url.SSE, s.url.KMSKey}
 	}
-	_, err := s.client.PutObject(ctx, s.url.Bucket, s.url.Prefix+key,
+	info, err := s.client.PutObject(ctx, s.url.Bucket, s.url.Prefix+key,
 		io.NewSectionReader(body, 0, body.Size()), body.Size(),
 		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", o)
+	if err == nil && info.ETag == "" { // a gateway may have answered in place of the server
+		return s.confirm(ctx, key, body.Size())
+	}
 	return s.explainUpload(err, key)
+}
+
+// confirm returns an error unless an object has a size.
+func (s *Store) confirm(ctx context.Context, key string, size int64) error {
+	r, found, err := s.Get(ctx, key, 0, -1)
+	if err == nil {
+		r.Close()
+	}
+	if err != nil || found != size {
+		return fmt.Errorf("the server has accepted %s, but does not have it: %w", key, errNotS3)
+	}
+	return nil
 }
 
 // Get implements objstore.Store.

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 func serve(t *testing.T, query string, h http.HandlerFunc, f func(*testing.T, *Store)) {
 	synctest.Test(t, func(t *testing.T) {
 		l := testenv.NewListener("bucket")
-		server := &http.Server{Handler: h}
+		server := &http.Server{Handler: withETag(h)}
 		go server.Serve(l)
 		defer server.Close()
 		u, err := objstore.ParseURL("s3://logs/prod?endpoint=http://s3.test&region=eu-1" + query)
@@ -53,6 +53,14 @@ func serve(t *testing.T, query string, h http.HandlerFunc, f func(*testing.T, *S
 		}
 		f(t, s)
 	})
+}
+
+// withETag makes a handler's answer to an upload look like that of a real server.
+func withETag(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("ETag", `"0"`)
+		h(w, r)
+	}
 }
 
 func setKey(t *testing.T) {

@@ -142,10 +142,11 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 	}
 	r, err := bucket.Restore(ctx, o)
 	bar.clear()
-	if key := objstore.DamagedKey(err); key != "" && bucket.DescribesBackup(key) {
-		return fmt.Errorf(`%w; "backup list" shows the other backups`, err)
+	describes := bucket.DescribesBackup(objstore.DamagedKey(err))
+	if describes && !f.tiers {
+		return bucket.AdviseOnCatalog(ctx, f.store, err)
 	}
-	if errors.Is(err, objstore.ErrDamaged) {
+	if objstore.IsLasting(err) && !f.partial {
 		return fmt.Errorf("%w; --partial restores the rest, and lists what is lost", err)
 	}
 	if err != nil {

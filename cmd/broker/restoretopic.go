@@ -96,7 +96,7 @@ func (p *process) printRestoredTopic(w io.Writer, r *report.TopicRestore, dryRun
 		printLine(w, "It is no longer tiered, because this cluster has no tiered storage.")
 	}
 	if r.Expiring {
-		printLine(w, "Retention deletes its old records soon. To keep them, restore it with "+
-			"--topic-set retention.ms=-1.")
+		printLine(w, "Retention deletes its old records soon. To keep them, delete it and "+
+			"restore it again with --topic-set retention.ms=-1.")
 	}
 }

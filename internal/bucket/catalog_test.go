@@ -181,7 +181,7 @@ func TestFindTopic(t *testing.T) {
 		"orders": "1 until 33m0s, 2 until 59m0s, ", "brief": "3 until 1h13m0s, ",
 		"new": "4 until 1h39m0s, ", "absent": "",
 	} {
-		found, err := l.FindTopic(t.Context(), w.store, name)
+		found, err := l.FindTopic(t.Context(), w.store, name, nil)
 		got := ""
 		for _, s := range found {
 			got += fmt.Sprint(s.ID[0], " until ", s.Time.Sub(noon), ", ")

@@ -2,7 +2,6 @@ package bucket
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -124,7 +123,7 @@ func (d *download) readLog(ctx context.Context, l *Log, pieces []Piece, from int
 			}
 			return to.write(run)
 		})
-		if errors.Is(err, objstore.ErrDamaged) {
+		if objstore.IsLasting(err) {
 			if next >= min(p.Next, l.End) { // only its checksum is wrong
 				err = to.lose(next, next, err)
 			} else {
@@ -192,7 +191,7 @@ func Verify(
 	d.total = d.snapshot.Summary().Bytes
 	err = d.eachLog(ctx, func(ctx context.Context, l *Log) error {
 		err := d.verifyLog(ctx, l)
-		if errors.Is(err, objstore.ErrDamaged) {
+		if objstore.IsLasting(err) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			damage = append(damage, d.describe(l, err))

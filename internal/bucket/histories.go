@@ -90,14 +90,23 @@ func List(ctx context.Context, s objstore.Store, h History) (l *Listing, err err
 }
 
 // ListAll returns the listings of all histories, sorted by name.
-func ListAll(ctx context.Context, s objstore.Store) (all []*Listing, err error) {
+func ListAll(ctx context.Context, s objstore.Store) ([]*Listing, error) {
+	return Selection{}.list(ctx, s)
+}
+
+func (sel Selection) list(ctx context.Context, s objstore.Store) (all []*Listing, err error) {
 	names, err := s.Dirs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		l, err := List(ctx, s, History(name+"/"))
+		h := History(name + "/")
+		if sel.Cluster != "" && h.ClusterID() != sel.Cluster || sel.History != "" &&
+			name != sel.History {
+			continue
+		}
+		l, err := List(ctx, s, h)
 		if err != nil {
 			return nil, err
 		}
@@ -152,14 +161,11 @@ type Selection struct {
 
 // Select returns the listings that a selection allows. It fails if that names one that is absent.
 func (sel Selection) Select(ctx context.Context, s objstore.Store) ([]*Listing, error) {
-	all, err := ListAll(ctx, s)
+	all, err := sel.list(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(l *Listing) bool {
-		return l.Removed || sel.Cluster != "" && l.ClusterID() != sel.Cluster ||
-			sel.History != "" && l.Name() != sel.History
-	})
+	all = slices.DeleteFunc(all, func(l *Listing) bool { return l.Removed })
 	switch {
 	case len(all) > 0:
 	case sel.History != "":

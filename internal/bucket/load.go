@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -85,4 +86,44 @@ func readAhead(
 		found[ids[i].Key] = c
 	}
 	return found
+}
+
+// LastReadable returns the last catalog before a damaged one whose chain can be read, or nil.
+func LastReadable(ctx context.Context, s objstore.Store, damaged string) (*State, error) {
+	ids, err := ListCatalogs(ctx, s, HistoryOf(damaged), 0)
+	for i := len(ids) - 1; i >= 0 && err == nil; i-- {
+		if ids[i].Number >= CatalogNumber(damaged) {
+			continue
+		}
+		state, failed := Load(ctx, s, ids[i].Key, nil)
+		damaged = objstore.DamagedKey(failed)
+		if damaged == "" {
+			return state, failed
+		}
+	}
+	return nil, err
+}
+
+// AdviseOnCatalog adds the last backup that can be read to the error of a damaged catalog.
+func AdviseOnCatalog(ctx context.Context, s objstore.Store, err error) error {
+	key := objstore.DamagedKey(err)
+	if !DescribesBackup(key) {
+		return err
+	}
+	if state, _ := LastReadable(ctx, s, key); state != nil && state.Backup != nil {
+		return fmt.Errorf("%w; --at %s takes the last backup before that", err,
+			FormatTime(state.Backup.Time))
+	}
+	return fmt.Errorf(`%w; "backup list" shows the other backups`, err)
+}
+
+// loadOrEarlier is like Load, but falls back on LastReadable.
+func loadOrEarlier(ctx context.Context, s objstore.Store, key string) (*State, error) {
+	state, err := Load(ctx, s, key, nil)
+	if damaged := objstore.DamagedKey(err); damaged != "" {
+		if earlier, _ := LastReadable(ctx, s, damaged); earlier != nil {
+			return earlier, nil
+		}
+	}
+	return state, err
 }

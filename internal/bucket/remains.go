@@ -36,7 +36,7 @@ func FindRemains(ctx context.Context, s objstore.Store, clusterID, name string) 
 		uploaded: map[LogID]bool{},
 	}
 	if key := l.Last().Key; key != "" {
-		state, err := Load(ctx, s, key, nil)
+		state, err := loadOrEarlier(ctx, s, key) // the tiers have their own directories
 		if err != nil {
 			return nil, err
 		}

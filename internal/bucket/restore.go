@@ -115,7 +115,7 @@ func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 
 func (r *restorer) open(ctx context.Context) (err error) {
 	if r.Tiers {
-		r.snapshot, err = LatestTiers(ctx, r.store, r.Backup.Key)
+		r.snapshot, err = LatestTiers(ctx, r.store, r.Backup.Key, r.Partial)
 	} else {
 		r.snapshot, err = r.Backup.Read(ctx, r.store)
 	}
@@ -196,7 +196,7 @@ func (r *restorer) shareTiers(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the tiered records cannot be shared, so pass --download: %w", err)
 	}
-	if err := r.Backup.checkExists(ctx, r.store); err != nil {
+	if err := r.checkSource(ctx); err != nil {
 		_ = r.Store.Delete(ctx, first.Key) // "backup remove" deletes it too
 		return fmt.Errorf("the backup may have expired meanwhile, so take a later one: %w", err)
 	}
@@ -205,4 +205,16 @@ func (r *restorer) shareTiers(ctx context.Context) error {
 		History: string(h), Origin: r.Backup.Key, Last: first.Key, Next: first.Key, KeyID: r.KeyID,
 	}
 	return nil
+}
+
+// checkSource returns an error if the catalog that open has read has expired.
+func (r *restorer) checkSource(ctx context.Context) error {
+	if !r.Tiers || !r.Partial {
+		return r.Backup.checkExists(ctx, r.store)
+	}
+	state, err := loadOrEarlier(ctx, r.store, r.Backup.Key)
+	if err == nil && state.Tiers.Index < r.snapshot.Index {
+		return objstore.Missing(r.Backup.Key)
+	}
+	return err
 }

@@ -137,9 +137,15 @@ func describePiece(ctx context.Context, s objstore.Store, key string) (Piece, er
 	return p, nil
 }
 
-// LatestTiers returns the tiers of a catalog, with what was tiered after it.
-func LatestTiers(ctx context.Context, s objstore.Store, key string) (*Snapshot, error) {
+// LatestTiers returns the tiers of a catalog, with what was tiered after it. If that is partial,
+// an earlier catalog may stand in for a damaged one, and may lack topics.
+func LatestTiers(
+	ctx context.Context, s objstore.Store, key string, partial bool,
+) (*Snapshot, error) {
 	state, err := Load(ctx, s, key, nil)
+	if err != nil && partial {
+		state, err = loadOrEarlier(ctx, s, key)
+	}
 	if err != nil {
 		return nil, err
 	}

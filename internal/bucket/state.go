@@ -43,6 +43,8 @@ type Catalog struct {
 	Backup *snapshotChange `json:"backup,omitempty"`
 	// Holed has the packs of which a part has just become unused, or all such in a full catalog.
 	Holed map[string]time.Duration `json:"holed,omitempty"`
+	// Departed has likewise the topics that the last backup lacks.
+	Departed []Departure `json:"departed,omitempty"`
 }
 
 // A State is what a catalog and its predecessors say together. It is immutable.
@@ -58,6 +60,7 @@ type State struct {
 
 	used                     map[string]packUse
 	holed                    map[string]time.Duration // the Age since when
+	departed                 []Departure
 	fullWeight, changeWeight int
 }
 
@@ -117,6 +120,7 @@ func (s *State) Next(u Update) *Catalog {
 	}
 	c.Key = s.History.newCatalogKey(id, u.Suffix)
 	c.Holed = s.newHoles(u.Backup, c.Age)
+	c.Departed = s.departures(u)
 	if !u.Full {
 		c.Previous = s.Key()
 		c.Tiers = diff(s.Tiers, u.Tiers)
@@ -134,6 +138,7 @@ func (s *State) Next(u Update) *Catalog {
 		c.Backup = diff(nil, backup)
 	}
 	maps.Copy(c.Holed, s.holed)
+	c.Departed = append(s.keptDepartures(u.Oldest), c.Departed...)
 	return c
 }
 
@@ -184,6 +189,7 @@ func (s *State) With(catalogs ...*Catalog) (*State, error) {
 		next = State{History: s.History, Fulls: append(slices.Clip(first.Fulls), first.Key)}
 	}
 	next.Chain = slices.Clip(next.Chain)
+	next.departed = slices.Clip(next.departed)
 	holed := map[string]time.Duration{}
 	maps.Copy(holed, next.holed)
 	var tiers, backups []*snapshotChange
@@ -193,6 +199,7 @@ func (s *State) With(catalogs ...*Catalog) (*State, error) {
 		tiers = append(tiers, c.Tiers)
 		backups = append(backups, c.Backup)
 		maps.Copy(holed, c.Holed)
+		next.departed = append(next.departed, c.Departed...)
 		weight := 1 + c.Tiers.weight() + c.Backup.weight()
 		if c.Previous == "" {
 			next.fullWeight = weight

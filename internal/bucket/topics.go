@@ -2,14 +2,44 @@ package bucket
 
 import (
 	"context"
-	"errors"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
+	"sort"
+	"time"
 
 	"oncelog/internal/objstore"
 	"oncelog/protocol"
 )
+
+// maxDeparted bounds the deleted topics that a full catalog remembers.
+const maxDeparted = 10_000
+
+// A Departure is a topic that a backup has had, and the next one lacks.
+type Departure struct {
+	Name    string        `json:"name"`
+	ID      protocol.UUID `json:"id"`
+	Backup  time.Time     `json:"backup"`  // the last one with the topic
+	Catalog int64         `json:"catalog"` // the number of the first one without it
+}
+
+// departures returns the topics that the backup of an update lacks.
+func (s *State) departures(u Update) (all []Departure) {
+	if s.Backup == nil || u.Backup == nil {
+		return nil
+	}
+	for _, t := range s.Backup.SortedTopics() {
+		if u.Backup.Topics[t.ID] == nil {
+			all = append(all, Departure{t.Name, t.ID, s.Backup.Time, u.Number})
+		}
+	}
+	return all
+}
+
+// keptDepartures returns the last ones whose backups may still exist.
+func (s *State) keptDepartures(oldest int64) []Departure {
+	kept := slices.DeleteFunc(slices.Clone(s.departed),
+		func(d Departure) bool { return d.Catalog <= oldest })
+	return kept[max(0, len(kept)-maxDeparted):]
+}
 
 // A Sighting is the last backup that has one topic. A name stands for several if a topic was
 // deleted and created again.
@@ -18,128 +48,64 @@ type Sighting struct {
 	ID protocol.UUID
 }
 
-// A topicSearch reads few of a history's backups, because those of one topic follow each other.
-type topicSearch struct {
-	store objstore.Store
-	name  string
-	// chains are the points of v0.5.0, and then each full catalog with those that depend on it.
-	chains [][]Backup
-	heads  map[int]protocol.UUID // the topic at the beginning of a chain, or zero
-	found  []Sighting
+// FindTopic returns the topics with a name in the backups of a history, oldest first. known may be
+// nil.
+func (l *Listing) FindTopic(
+	ctx context.Context, s objstore.Store, name string, known *State,
+) ([]Sighting, error) {
+	found, err := l.findInPoints(ctx, s, name)
+	if err != nil || len(l.Catalogs) == 0 {
+		return found, err
+	}
+	state, err := Load(ctx, s, l.Last().Key, known)
+	if err != nil {
+		return nil, err
+	}
+	backups := l.Backups()
+	add := func(id protocol.UUID, at time.Time) {
+		if i := slices.IndexFunc(backups, func(b Backup) bool { return b.Time.Equal(at) }); i >= 0 {
+			found = slices.DeleteFunc(found, func(s Sighting) bool { return s.ID == id })
+			found = append(found, Sighting{backups[i], id})
+		}
+	}
+	for _, d := range state.departed {
+		if d.Name == name {
+			add(d.ID, d.Backup)
+		}
+	}
+	if t := state.Backup.TopicNamed(name); t != nil {
+		add(t.ID, state.Backup.Time)
+	}
+	return found, nil
 }
 
-// FindTopic returns the topics with a name in the backups of a history, oldest first. It may miss
-// one that has lived for less than a tenth of the retention, unless it finds no other.
-func (l *Listing) FindTopic(
+// findInPoints looks at the first and the last backup of v0.5.0, which lists no deleted topics. If
+// they differ, it searches for the end of the first one's topic.
+func (l *Listing) findInPoints(
 	ctx context.Context, s objstore.Store, name string,
-) ([]Sighting, error) {
-	t := &topicSearch{store: s, name: name, heads: map[int]protocol.UUID{}}
-	for _, p := range l.points {
-		t.chains = append(t.chains, []Backup{p})
-	}
-	for _, id := range l.Catalogs {
-		if id.Full {
-			t.chains = append(t.chains, nil)
+) (found []Sighting, err error) {
+	idAt := func(i int) (id protocol.UUID) {
+		snapshot, failed := l.points[i].Read(ctx, s)
+		if t := snapshot.TopicNamed(name); t != nil {
+			id = t.ID
 		}
-		if n := len(t.chains); n > len(l.points) {
-			t.chains[n-1] = append(t.chains[n-1], Backup{id.Key, id.Backup})
+		if failed != nil {
+			err = failed
 		}
+		return id
 	}
-	last := len(t.chains) - 1
-	if last < 0 {
+	n := len(l.points)
+	if n == 0 {
 		return nil, nil
 	}
-	err := t.searchBetween(ctx, 0, last)
-	if err == nil {
-		err = t.scan(ctx, last)
+	first := idAt(0)
+	last := idAt(n - 1)
+	if first != last && !first.IsZero() {
+		end := sort.Search(n, func(i int) bool { return i > 0 && idAt(i) != first })
+		found = append(found, Sighting{l.points[end-1], first})
 	}
-	for i := last - 1; i >= 0 && err == nil && t.found == nil; i-- {
-		err = t.scan(ctx, i)
+	if !last.IsZero() {
+		found = append(found, Sighting{l.points[n-1], last})
 	}
-	return t.found, err
-}
-
-// searchBetween scans the chains in [from, to) in which a topic ends.
-func (t *topicSearch) searchBetween(ctx context.Context, from, to int) error {
-	first, err := t.head(ctx, from)
-	if err != nil {
-		return err
-	}
-	last, err := t.head(ctx, to)
-	switch {
-	case err != nil, first == last && (!first.IsZero() || to-from <= 1):
-		return err
-	case to-from == 1:
-		return t.scan(ctx, from)
-	}
-	middle := (from + to) / 2
-	if err := t.searchBetween(ctx, from, middle); err != nil {
-		return err
-	}
-	return t.searchBetween(ctx, middle, to)
-}
-
-func (t *topicSearch) head(ctx context.Context, chain int) (protocol.UUID, error) {
-	id, known := t.heads[chain]
-	if b := t.chains[chain][0]; !known && !b.Time.IsZero() {
-		snapshot, err := b.Read(ctx, t.store)
-		if err != nil && !errors.Is(err, objstore.ErrDamaged) { // it may have expired just now
-			return id, err
-		}
-		if topic := snapshot.TopicNamed(t.name); topic != nil {
-			id = topic.ID
-		}
-		t.heads[chain] = id
-	}
-	return id, nil
-}
-
-// scan notes each backup of a chain that has the topic.
-func (t *topicSearch) scan(ctx context.Context, chain int) error {
-	id, err := t.head(ctx, chain)
-	backups := t.chains[chain]
-	changes := make([]*Catalog, len(backups))
-	var reads errgroup.Group
-	reads.SetLimit(parallelReads)
-	for i := 1; i < len(backups) && err == nil; i++ {
-		reads.Go(func() (err error) {
-			changes[i], err = ReadCatalog(ctx, t.store, backups[i].Key)
-			if errors.Is(err, objstore.ErrDamaged) {
-				return nil
-			}
-			return err
-		})
-	}
-	if err := errors.Join(err, reads.Wait()); err != nil {
-		return err
-	}
-	for i, b := range backups {
-		if i > 0 && changes[i] == nil {
-			break // the later ones depend on it
-		}
-		if i > 0 {
-			id = changes[i].Backup.topicAfter(id, t.name)
-		}
-		if !id.IsZero() {
-			t.found = slices.DeleteFunc(t.found, func(s Sighting) bool { return s.ID == id })
-			t.found = append(t.found, Sighting{b, id})
-		}
-	}
-	return nil
-}
-
-// topicAfter returns the id of the topic with a name after c, which may be nil.
-func (c *snapshotChange) topicAfter(before protocol.UUID, name string) protocol.UUID {
-	if c == nil {
-		return before
-	}
-	for _, t := range c.Topics {
-		if t != nil && t.Name == name {
-			return t.ID
-		}
-	}
-	if slices.Contains(c.DeletedTopics, before) {
-		return protocol.UUID{}
-	}
-	return before
+	return found, err
 }

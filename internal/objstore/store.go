@@ -150,3 +150,6 @@ func ReadAll(ctx context.Context, s Store, key string, limit int64) ([]byte, err
 
 // ErrLasting marks the errors that only an operator can resolve, although the object is intact.
 var ErrLasting = errors.New("the object cannot be read")
+
+// IsLasting reports whether err is an ErrDamaged or an ErrLasting.
+func IsLasting(err error) bool { return errors.Is(err, ErrDamaged) || errors.Is(err, ErrLasting) }

@@ -157,3 +157,27 @@ func TestEncryptedBucket(t *testing.T) {
 	s.Start()
 	l.on(s).wantKeys("bdefg")
 }
+
+func TestDamagedCatalogLeavesAWayOut(t *testing.T) {
+	s := startSite(t, 1)
+	s.Nodes[0].AllowErrors()
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+	s.run("backup now", 0)
+	l.write(l.cl, "g")
+	l.awaitOffset(earliestLocal, 8)
+	s.run("backup now", 0)
+	s.Stop()
+	backups := backupsIn(t, s.url)
+	must(t, objstore.PutBytes(t.Context(), open(t, s.url), backups[1].Key, []byte("damaged")))
+	restored := newSite(t, 1, "")
+	restored.run("restore "+s.url, 1, "--at "+bucket.FormatTime(backups[0].Time))
+	restored.run("restore --tiers "+s.url, 1, "--partial")
+	restored.run("restore --tiers --partial "+s.url, 0)
+	restored.Start()
+	l.on(restored).wantKeys("bdef")
+	must(t, os.RemoveAll(filepath.Join(s.Nodes[0].Dir(), "raft")))
+	s.run("repair", 0)
+	s.Start()
+	l.on(s).wantKeys("bdefg")
+}

@@ -122,12 +122,14 @@ func TestTopicThatAProducerHasCreatedAgain(t *testing.T) {
 	s.run("produce orders <new", 0)
 	s.run("backup now", 0)
 	s.restoreTopic("orders", 1, "created again .* has 1 partition: .*--as.* --at "+at)
-	s.restoreTopic("orders --as beside", 0, "3 partitions")
+	s.restoreTopic("orders --as beside", 1, "2 topics that were named orders")
+	s.restoreTopic("orders --as beside --at "+at, 0, "3 partitions")
 	s.run("topic delete --yes orders", 0)
 	s.restoreTopic("orders", 1, "2 topics that were named orders", at+` \(3 partitions`)
 	s.restoreTopic("orders --skip-offsets 100 --at "+at, 0)
 	s.run("produce orders --key k <later", 0)
 	s.await("consume orders --json", 0, `"offset":0,.*"old".*\n.*"offset":101,.*"later"`)
+	s.restoreTopic("orders --at "+at, 1, "has been restored already")
 }
 
 func TestClientsWaitForADamagedRestore(t *testing.T) {

@@ -58,7 +58,7 @@ func (t *Tiering) Read(
 			t.cache.fill(k, content{err: context.Canceled}, time.Now())
 		}
 	}
-	if isLasting(err) {
+	if objstore.IsLasting(err) {
 		return res, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
 	if k == nil {
@@ -93,11 +93,6 @@ func (t *Tiering) Read(
 	res.Slice = log.MemorySlice(io.NewSectionReader(lent, int64(from), int64(to-from)),
 		func() { t.cache.release(k, drained) })
 	return res, nil
-}
-
-// isLasting reports whether only an operator can make an object readable.
-func isLasting(err error) bool {
-	return errors.Is(err, objstore.ErrDamaged) || errors.Is(err, objstore.ErrLasting)
 }
 
 // download returns the chunk that holds an offset.
@@ -208,7 +203,7 @@ func (t *Tiering) Search(
 		if ctx.Err() == nil {
 			err = t.judge(p, record, record.Start, err)
 		}
-		if isLasting(err) {
+		if objstore.IsLasting(err) {
 			return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 		}
 		if !sleep(ctx, backoff(failures, time.Second), nil, nil) {

@@ -145,7 +145,7 @@ func (r *restorer) work(ctx context.Context, j *restoreJob) {
 			return
 		}
 		// A replica needs a moment to take its role.
-		if restore != nil && (failures >= reportedFailures || kindOf(err) != "") {
+		if restore != nil && (failures >= reportedFailures || objstore.IsLasting(err)) {
 			j.failed.Store(new(error(partitionError{restore.Topic, j.Partition, adviseOn(err)})))
 		}
 		sleep(ctx, backoff(failures, min(r.link.taskInterval(), idleWait)), nil, nil)
@@ -157,7 +157,7 @@ func adviseOn(err error) error {
 	if key := objstore.DamagedKey(err); key != "" && bucket.DescribesBackup(key) {
 		return fmt.Errorf("%w; delete the topic, and restore it from another backup", err)
 	}
-	if errors.Is(err, objstore.ErrDamaged) {
+	if objstore.IsLasting(err) {
 		return fmt.Errorf("%w; put the object back, or repeat the restore with --partial", err)
 	}
 	return err

@@ -20,7 +20,7 @@ import (
 
 // Restore serves report.OpRestore. A request for a topic that is being restored joins that restore.
 func (s *Service) Restore(ctx context.Context, req report.RestoreRequest) (any, error) {
-	r, err := s.link.requestRestore(ctx, req)
+	r, err := s.link.requestRestore(ctx, req, s.history.state.Load())
 	if err != nil {
 		return nil, handler.WithMessage(kerr.InvalidRequest, "%v", err)
 	}
@@ -28,7 +28,7 @@ func (s *Service) Restore(ctx context.Context, req report.RestoreRequest) (any, 
 }
 
 func (l *link) requestRestore(
-	ctx context.Context, req report.RestoreRequest,
+	ctx context.Context, req report.RestoreRequest, known *bucket.State,
 ) (r report.TopicRestore, err error) {
 	name := cmp.Or(req.As, req.Topic)
 	switch {
@@ -49,19 +49,19 @@ func (l *link) requestRestore(
 	if existing != nil && im.Restoring(existing.ID) != nil {
 		return l.joinRestore(ctx, *im.Restoring(existing.ID), req)
 	}
-	t, err := l.planRestore(ctx, im, req)
+	t, err := l.planRestore(ctx, im, req, known)
 	switch {
 	case err != nil:
-		return r, err
+		return r, bucket.AdviseOnCatalog(ctx, l.store, err)
 	case existing != nil:
-		return r, nameInUse(existing, t)
+		return r, nameInUse(im, existing, t)
 	case req.DryRun:
 		return t.TopicRestore, nil
 	}
 	err = l.changeRestore(ctx, cluster.RestoreChange{TopicID: t.TopicID, Begin: t},
 		func(im *cluster.Image) bool { return im.TopicByID(t.TopicID) != nil })
 	if created := l.node.Image().Topic(name); err != nil && created != nil {
-		return r, nameInUse(created, t)
+		return r, nameInUse(im, created, t)
 	}
 	return t.TopicRestore, err
 }
@@ -91,20 +91,25 @@ func (l *link) joinRestore(
 		})
 }
 
-func nameInUse(existing *cluster.Topic, t *cluster.RestoredTopic) error {
+func nameInUse(im *cluster.Image, existing *cluster.Topic, t *cluster.RestoredTopic) error {
 	if existing.ID == t.SourceID || t.Topic != t.Source {
 		return fmt.Errorf("the topic %s exists: choose another name with --as", t.Topic)
 	}
+	if slices.ContainsFunc(im.Restores(),
+		func(r report.TopicRestore) bool { return r.TopicID == existing.ID }) {
+		return fmt.Errorf("%s has been restored already: choose another name with --as, or delete "+
+			"it and repeat this command with --at %s", t.Topic, bucket.FormatTime(t.Time))
+	}
 	return fmt.Errorf("%s has been created again since the backup, perhaps by a producer, and has "+
-		`%s: restore beside it with --as; or stop its producers, save its records with "oncelog `+
-		`consume --json", delete it, and repeat this command with --at %s`, t.Topic,
+		`%s: restore beside it with --as NAME --at %s; or stop its producers, save its records `+
+		`with "oncelog consume --json", delete it, and restore with that --at`, t.Topic,
 		prose.Count(len(existing.Partitions), "partition"), bucket.FormatTime(t.Time))
 }
 
 func (l *link) planRestore(
-	ctx context.Context, im *cluster.Image, req report.RestoreRequest,
+	ctx context.Context, im *cluster.Image, req report.RestoreRequest, known *bucket.State,
 ) (*cluster.RestoredTopic, error) {
-	b, err := l.findBackup(ctx, im, req)
+	b, err := l.findBackup(ctx, im, req, known)
 	if err != nil {
 		return nil, err
 	}
@@ -135,25 +140,32 @@ func (l *link) planRestore(
 }
 
 func (l *link) findBackup(
-	ctx context.Context, im *cluster.Image, req report.RestoreRequest,
-) (bucket.Backup, error) {
+	ctx context.Context, im *cluster.Image, req report.RestoreRequest, known *bucket.State,
+) (b bucket.Backup, err error) {
 	sel := bucket.Selection{Cluster: req.Cluster, History: req.History, At: req.At}
 	if sel.Cluster == "" && sel.History == "" {
 		sel.History = l.history().Name()
 	}
-	b, err := sel.Find(ctx, l.store)
-	if errors.Is(err, bucket.ErrNoBackup) {
-		err = errors.New(`the history has no backup: "backup list" shows those for --history`)
+	others := `"backup list" shows the other histories for --history`
+	if origin := im.Bucket().Origin; origin != "" && req.History == "" {
+		others = "the cluster's earlier backups need --history " + bucket.HistoryOf(origin).Name()
 	}
-	if err != nil || !req.At.IsZero() {
-		return b, err
+	if !req.At.IsZero() || sel.History == "" {
+		b, err = sel.Find(ctx, l.store)
+		if errors.Is(err, bucket.ErrNoBackup) {
+			err = errors.New("the history has no backup: " + others)
+		}
+		if err != nil || !req.At.IsZero() {
+			return b, err
+		}
+		sel.History = b.History().Name()
 	}
-	listing, err := bucket.List(ctx, l.store, b.History())
+	listing, err := bucket.FindHistory(ctx, l.store, sel.History)
 	if err != nil {
 		return b, err
 	}
-	found, err := listing.FindTopic(ctx, l.store, req.Topic)
-	if len(found) > 1 { // nobody misses the topic that exists
+	found, err := listing.FindTopic(ctx, l.store, req.Topic, known)
+	if len(found) > 1 && req.As == "" { // the name is in use, and the refusal names the other topic
 		found = slices.DeleteFunc(found,
 			func(s bucket.Sighting) bool { return im.TopicByID(s.ID) != nil })
 	}
@@ -161,8 +173,8 @@ func (l *link) findBackup(
 	case err != nil:
 		return b, err
 	case len(found) == 0:
-		return b, fmt.Errorf(`no backup of the history %s has a topic %.300q: "backup list" shows `+
-			"the others for --history", listing.Name(), req.Topic)
+		return b, fmt.Errorf("no backup of the history %s has a topic %.300q: %s", listing.Name(),
+			req.Topic, others)
 	case len(found) > 1:
 		return b, l.severalTopics(ctx, req.Topic, found)
 	}
@@ -173,7 +185,7 @@ func (l *link) findBackup(
 func (l *link) severalTopics(ctx context.Context, name string, found []bucket.Sighting) error {
 	const shown = 5
 	var choices []string
-	for _, f := range found[:min(len(found), shown)] {
+	for _, f := range found[max(0, len(found)-shown):] {
 		s, err := f.Read(ctx, l.store)
 		if err != nil {
 			return err

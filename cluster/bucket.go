@@ -44,6 +44,8 @@ type Bucket struct {
 	KeyID  string `json:"keyId,omitempty"` // of the key that encrypts the uploads, or ""
 
 	Written time.Time `json:"written,omitzero"` // of the last backup
+	// Owed means that the last backup is in a history which another copy of the cluster has kept.
+	Owed bool `json:"owed,omitempty"`
 
 	// Break keeps BucketIndex rising after a repair or a recovery. It is in Unix microseconds.
 	Break int64 `json:"break,omitempty"`

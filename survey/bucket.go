@@ -109,6 +109,12 @@ func historySummary(b *report.BucketStatus) (lines []string) {
 		return nil
 	}
 	lines = append(lines, "This cluster writes to the history "+b.History+".")
+	for _, h := range b.Histories {
+		if h.Name == b.History && h.RetentionMillis > b.RetentionMillis {
+			lines = append(lines, "Earlier backups had a retention of "+inUnits(h.RetentionMillis)+
+				`. No backup expires before those, unless "oncelog backup remove --before" deletes them.`)
+		}
+	}
 	others := slices.DeleteFunc(slices.Clone(b.Histories),
 		func(h report.BucketHistory) bool { return h.Name == b.History })
 	slices.SortStableFunc(others,

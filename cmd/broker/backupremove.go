@@ -65,6 +65,9 @@ func setupBackupRemove(p *process, fs *flag.FlagSet) func([]string) int {
 }
 
 func (p *process) confirmRemoval(l *bucket.Listing, before time.Time) error {
+	if !p.interactive() {
+		return fmt.Errorf("%w: pass --yes to delete backups of %s", errDeclined, l.Name())
+	}
 	if !before.IsZero() {
 		return p.confirm("Delete the backups of %s from before %s?", l.Name(),
 			bucket.FormatTime(before))

@@ -21,15 +21,17 @@ type writer struct {
 	t     *testing.T
 	store objstore.Store
 	*State
-	snapshot *Snapshot
-	number   int64
+	snapshot  *Snapshot
+	number    int64
+	retention time.Duration
 }
 
 func newWriter(t *testing.T, s objstore.Store, cluster, origin string) *writer {
 	h := NewHistory(cluster)
 	must(t, objstore.MakeDir(s, string(h)))
 	state := &State{History: h, Header: Header{Origin: origin}}
-	return &writer{t: t, store: s, State: state, snapshot: (*Snapshot)(nil).clone()}
+	return &writer{t: t, store: s, State: state, snapshot: (*Snapshot)(nil).clone(),
+		retention: time.Hour}
 }
 
 // backUp writes a backup a minute after the previous one.
@@ -42,7 +44,7 @@ func (w *writer) backUp(at time.Time, full bool, change func(*Snapshot)) *Catalo
 	w.number++
 	c := w.Next(Update{
 		Number: w.number, Tiers: &Snapshot{Moment: Moment{Time: at}}, Backup: w.snapshot,
-		Elapsed: time.Minute, Retention: time.Hour, Full: full || w.number == 1,
+		Elapsed: time.Minute, Retention: w.retention, Full: full || w.number == 1,
 	})
 	must(w.t, c.Write(w.t.Context(), w.store))
 	var err error
@@ -125,6 +127,20 @@ func TestCatalogsExpireByRunningTime(t *testing.T) {
 	}
 }
 
+func TestLostRetentionRemovesNoEarlierBackup(t *testing.T) {
+	w := newWriter(t, newStore(), "c", "")
+	for i := range 50 {
+		if i == 10 {
+			w.retention = time.Minute
+		}
+		w.backUp(noon.AddDate(0, 0, i), true, nil)
+	}
+	c, err := Collect(t.Context(), w.store, w.State, time.Minute, func(string) {})
+	if err != nil || c.Deleted > 0 || c.Histories[0].LongestKeep() != time.Hour {
+		t.Errorf("%d objects are deleted: %v", c.Deleted, err)
+	}
+}
+
 func TestFindBackup(t *testing.T) {
 	ctx := t.Context()
 	s := newStore()
@@ -202,7 +218,7 @@ func FuzzCatalog(f *testing.F) {
 		if state, err := new(State).With(c); err == nil {
 			state.Backup.Summary()
 			state.Wasteful(time.Hour)
-			state.Boundary(time.Hour)
+			state.Boundary(new(Listing), time.Hour)
 		}
 	})
 }

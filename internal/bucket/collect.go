@@ -39,7 +39,10 @@ func Collect(
 	found func(key string),
 ) (Collection, error) {
 	c := newCollector(s)
-	err := c.run(ctx, state.History, state.Boundary(retention), found)
+	own, err := List(ctx, s, state.History)
+	if err == nil {
+		err = c.run(ctx, own, state.Boundary(own, retention), found)
+	}
 	return c.result(), err
 }
 
@@ -55,12 +58,9 @@ func (c *collector) result() Collection {
 }
 
 func (c *collector) run(
-	ctx context.Context, h History, boundary CatalogID, found func(key string),
-) error {
-	own, err := List(ctx, c.store, h)
-	if err != nil {
-		return err
-	}
+	ctx context.Context, own *Listing, boundary CatalogID, found func(key string),
+) (err error) {
+	h := own.History
 	c.deleter.expire(ctx, own, boundary)
 	if c.deleter.deleted > 0 {
 		own, err = List(ctx, c.store, h)

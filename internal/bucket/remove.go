@@ -9,8 +9,7 @@ import (
 	"oncelog/internal/objstore"
 )
 
-// MarkRemoved ends a history. A cluster that still uses it begins another at its next check, which
-// keeps the tiers that it needs.
+// MarkRemoved ends a history. From then on, its objects stay only if another history needs them.
 func MarkRemoved(ctx context.Context, s objstore.Store, h History) error {
 	return WriteDocument(ctx, s, h.endKey(), struct{}{})
 }
@@ -52,7 +51,7 @@ func Prune(
 	if err != nil {
 		return Collection{}, err
 	}
-	boundary := state.Boundary(state.Retention)
+	boundary := state.Boundary(l, state.Retention)
 	for _, p := range l.points {
 		if !p.Time.Before(before) {
 			before = time.Time{}
@@ -70,7 +69,7 @@ func Prune(
 		}
 	}
 	c := newCollector(s)
-	err = c.run(ctx, l.History, boundary, func(string) {})
+	err = c.run(ctx, l, boundary, func(string) {})
 	return c.result(), err
 }
 

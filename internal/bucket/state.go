@@ -252,13 +252,33 @@ func (s *State) Wasteful(retention time.Duration) (keys []string) {
 	return keys
 }
 
-// Boundary returns the newest full catalog whose predecessors have expired. Its key is "" if there
-// is none.
-func (s *State) Boundary(retention time.Duration) CatalogID {
-	for _, key := range slices.Backward(s.Fulls) {
-		if id, ok := ParseCatalog(key); ok && s.Age-id.Age > max(retention, id.Keep) {
-			return id
+// Boundary returns the newest full catalog whose predecessors have all expired, each by its own
+// retention too. Its key is "" if there is none.
+func (s *State) Boundary(l *Listing, retention time.Duration) (boundary CatalogID) {
+	first := len(l.points) == 0 // nothing that can be restored precedes it
+	for _, id := range l.Catalogs {
+		if !id.Full {
+			continue
+		}
+		if !first && s.Age-id.Age <= max(retention, id.Keep) {
+			break
+		}
+		first = false
+		if slices.Contains(s.Fulls, id.Key) {
+			boundary = id
 		}
 	}
-	return CatalogID{}
+	return boundary
+}
+
+// LongestKeep returns the highest retention with which a catalog that exists was written.
+func (l *Listing) LongestKeep() (keep time.Duration) {
+	first := len(l.points) == 0
+	for _, id := range l.Catalogs {
+		if !first {
+			keep = max(keep, id.Keep)
+		}
+		first = first && !id.Full
+	}
+	return keep
 }

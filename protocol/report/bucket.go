@@ -58,6 +58,8 @@ type BucketHistory struct {
 	Name       string    `json:"name"`
 	Backups    int       `json:"backups"`
 	LastBackup time.Time `json:"lastBackup,omitzero"`
+	// RetentionMillis is the highest with which one of its catalogs was written.
+	RetentionMillis int64 `json:"retentionMs,omitempty"`
 	// SameCluster means that it has this cluster's id.
 	SameCluster bool `json:"sameCluster,omitempty"`
 }

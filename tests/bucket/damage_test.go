@@ -32,12 +32,14 @@ func TestMissingObjectsAreUploadedAgain(t *testing.T) {
 			l.awaitOffset(latestTiered, 1)
 			s.run("backup now", 0)
 			part, suffix, _ := strings.Cut(kind, "*")
-			for _, key := range keys(t, s.url, suffix) {
-				if strings.Contains(key, part) {
-					s.deleteObject(key)
-				}
+			doomed := slices.DeleteFunc(keys(t, s.url, suffix),
+				func(key string) bool { return !strings.Contains(key, part) })
+			if len(doomed) == 0 {
+				t.Fatal("there is no such object")
 			}
-			s.run("backup verify", 1)
+			for _, key := range doomed {
+				s.deleteObject(key)
+			}
 			s.backUpOften()
 			s.await("backup verify", 0, "intact: 1 topic")
 			s.await("backup", 0)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/internal/testenv"
 )
@@ -74,6 +75,26 @@ func TestCloneAndOriginalBothGoOn(t *testing.T) {
 		func() bool { return len(tieredPieces(t, s.url)) == 0 })
 }
 
+// The clone writes first, so it keeps the history, and the original's backup expires there.
+func TestOriginalThatLosesItsHistoryBacksUpAgain(t *testing.T) {
+	s := startSite(t, 1)
+	s.run("kafka-topics --create --topic orders", 0)
+	s.run("produce orders <a", 0)
+	s.run("backup now", 0)
+	first := s.history("")
+	firstBackup := s.status().LastPoint
+	s.Stop()
+	twin := s.clone(hasty...)
+	twin.Start()
+	twin.run("topic delete --yes orders", 0)
+	twin.run("backup now", 0)
+	twin.await("backup", 0, "Earlier backups had a retention of 7 days")
+	s.Start()
+	s.await("backup verify --history "+s.history(first), 0, "intact: 1 topic")
+	s.run("backup verify --history "+first+" --at "+
+		bucket.FormatTime(firstBackup), 0, "intact: 1 topic")
+}
+
 func TestRemovedHistoryKeepsWhatAnotherShares(t *testing.T) {
 	old := startSite(t, 1)
 	l := newTieredLog(t, old.Addrs()...)
@@ -85,7 +106,8 @@ func TestRemovedHistoryKeepsWhatAnotherShares(t *testing.T) {
 	old.Kill()
 	s.run("backup remove photos", 1, `there is no history "photos"`)
 	s.run("backup remove "+name, 1, "may still run: pass --force")
-	s.run("backup remove --force "+name, 0, "Another history may need 6 more")
+	s.run("backup remove --force "+name, 1, "pass --yes")
+	s.run("backup remove --yes --force "+name, 0, "Another history may need 6 more")
 	s.Start()
 	l.on(s).wantKeys("bdef")
 	s.run("backup now", 0)
@@ -104,7 +126,7 @@ func TestRemovalBeforeATimeKeepsTheLastBackup(t *testing.T) {
 		s.run("produce orders <a", 0)
 		s.run("backup now --full", 0)
 	}
-	s.run("backup remove --before 0s "+s.history(""), 0, `Deleted [1-9]`)
+	s.run("backup remove --yes --before 0s "+s.history(""), 0, `Deleted [1-9]`)
 	if left := backupsIn(t, s.url); len(left) != 1 {
 		t.Errorf("%v are left", left)
 	}
@@ -146,7 +168,7 @@ func TestLastBackupNeverExpires(t *testing.T) {
 // A catalog's name has the time of a clock that is years ahead, and the pack has other records too.
 func TestDeletedRecordsLeaveTheBucketWhateverTheClock(t *testing.T) {
 	dir := t.TempDir()
-	s := newSite(t, 1, "file:"+dir)
+	s := newSite(t, 1, "file:"+dir, "backup.retention.ms=2000")
 	s.Start()
 	for _, topic := range []string{"kept", "deleted"} {
 		s.run("kafka-topics --create --topic "+topic, 0)

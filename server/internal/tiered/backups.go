@@ -53,6 +53,7 @@ func (b *backups) run() {
 		c := circumstances{
 			now: time.Now(), directs: directorOf(im) == l.node.NodeID, mirroring: im.Mirroring(),
 			interval: l.node.Duration(intervalSetting), written: im.Bucket().Written,
+			owed: im.Bucket().Owed,
 		}
 		var o *order
 		var wait time.Duration

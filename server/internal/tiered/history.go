@@ -193,6 +193,7 @@ func (w *historyWriter) write(
 	b.Parted = false
 	if next.Backup != nil {
 		b.Written = next.Backup.Time
+		b.Owed = false
 	}
 	_, err = w.record(ctx, b, nil)
 	return err

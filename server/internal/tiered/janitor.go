@@ -227,6 +227,7 @@ func describeHistories(all []*bucket.Listing, clusterID string) (list []report.B
 		backups := l.Backups()
 		h := report.BucketHistory{
 			Name: l.Name(), Backups: len(backups), SameCluster: l.ClusterID() == clusterID,
+			RetentionMillis: l.LongestKeep().Milliseconds(),
 		}
 		if len(backups) > 0 {
 			h.LastBackup = backups[len(backups)-1].Time

@@ -31,6 +31,7 @@ func (w *historyWriter) begin(
 		return nil, nil, err
 	}
 	if !own || foreign || b.Parted {
+		b.Owed = foreign && !b.Written.IsZero()
 		if own || foreign || b.Confirmed != "" {
 			b.Origin = string(legacy)
 		}
@@ -71,6 +72,7 @@ func (w *historyWriter) part(
 	b.History = string(h)
 	b.Next = ""
 	b.Last = ""
+	b.Owed = b.Owed || old != "" && !b.Written.IsZero()
 	b.Written = time.Time{}
 	b, err := w.record(ctx, b, nil)
 	if err != nil {

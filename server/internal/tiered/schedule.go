@@ -41,6 +41,7 @@ type circumstances struct {
 	directs, mirroring bool
 	interval           time.Duration
 	written            time.Time // of the last backup
+	owed               bool      // the cluster has had one, and its history has none
 }
 
 // An order describes one attempt.
@@ -66,7 +67,7 @@ func (s *schedule) next(c circumstances) (_ *order, wait time.Duration) {
 	if s.requested.IsZero() {
 		// A backup from the future is that of a wrong clock.
 		age := c.now.Sub(c.written).Abs()
-		if c.interval == 0 || c.mirroring {
+		if c.interval == 0 && !c.owed || c.mirroring {
 			return nil, idleWait
 		}
 		if age < c.interval {

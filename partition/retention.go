@@ -47,6 +47,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		}
 	}
 	n = min(n, p.countRemovable(segments, tier))
+	n = p.countConfirmed(segments[:n], tier)
 	for i, s := range segments[:n] { // a crash may end the removal after any of them
 		if p.awaitsSnapshotLocked(s.Next) {
 			n = i

@@ -73,6 +73,7 @@ func (s Space) footprintLocked(now time.Time) (f Footprint, err error) {
 	f.FirstDirty, _ = p.cleaning.checkpoint()
 	tier := p.tierRange()
 	f.Expired, err = countExpired(p.log, f.Segments, p.cfg.Load(), tier, f.HW, p.env.clock.At(now))
+	tier = p.undoubted(tier)
 	f.Expired = min(f.Expired, p.countRemovable(f.Segments, tier))
 	if !tier.empty() {
 		f.Copied = countBefore(f.Segments[:len(f.Segments)-1], min(tier.End, f.HW))

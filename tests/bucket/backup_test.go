@@ -268,10 +268,10 @@ func TestTakeOverNeedsTheTier(t *testing.T) {
 	l := newTieredLog(t, s.Addrs()...)
 	l.fill()
 	must(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
-	s.run("backup now --take-over", 1, "finds a tier incomplete.* of "+l.name+"-0.*topic trim")
-	s.awaitPositive("oncelog_bucket_damaged_objects")
+	s.run("backup now --take-over", 1, l.name+"-0: its offsets below 7 are only in .*topic trim")
+	s.run("backup list", 0, "has no backup")
 	l.trim(7)
-	s.await("backup now", 0)
+	s.await("backup now --take-over", 0)
 	s.run("backup verify", 0, "intact: 1 topic")
 }
 

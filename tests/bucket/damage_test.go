@@ -183,3 +183,33 @@ func TestDamagedCatalogLeavesAWayOut(t *testing.T) {
 	s.Start()
 	l.on(s).wantKeys("bdefg")
 }
+
+func TestSegmentStaysWhileItsObjectIsInDoubt(t *testing.T) {
+	for _, kind := range []string{"truncated", "emptied"} {
+		t.Run(kind, func(t *testing.T) {
+			dir := t.TempDir()
+			s := newSite(t, 1, "file:"+dir)
+			s.Start()
+			s.Nodes[0].AllowErrors()
+			l := newTieredLog(t, s.Addrs()...)
+			must(t, l.alter("local.retention.bytes=-2"))
+			for _, key := range "abc" {
+				l.write(l.cl, string(key))
+			}
+			l.awaitOffset(latestTiered, 1)
+			for _, key := range tieredPieces(t, s.url) {
+				must(t, os.Truncate(filepath.Join(dir, key), 100))
+			}
+			if kind == "emptied" {
+				must(t, os.RemoveAll(filepath.Join(dir, s.history(""))))
+			}
+			must(t, l.alter("local.retention.bytes=1"))
+			if kind == "emptied" {
+				s.run("backup now", 1, "mount it")
+				s.await("backup now --full", 0)
+			}
+			l.awaitOffset(earliestLocal, 2)
+			l.wantKeys("abc")
+		})
+	}
+}

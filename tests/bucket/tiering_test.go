@@ -316,6 +316,7 @@ func TestRestoredNodeWaitsForItsMount(t *testing.T) {
 	l.cl = l.client()
 	l.admin = kadm.NewClient(l.cl)
 	l.awaitStorageError()
+	s.awaitPositive("oncelog_bucket_damaged_objects")
 }
 
 func TestTopicThatWasCompacted(t *testing.T) {

@@ -33,7 +33,8 @@ type call struct {
 	Full     bool `json:"full,omitempty"`
 	TakeOver bool `json:"takeOver,omitempty"` // only v0.5.0 tells it from Full
 
-	Mend []string `json:"mend,omitempty"` // the damaged objects of tiers
+	Mend   []string `json:"mend,omitempty"`   // the damaged objects of tiers
+	OnDisk bool     `json:"onDisk,omitempty"` // fails if records are only in a tier
 
 	Offsets  *groupOffsets  `json:"offsets,omitempty"`
 	Restored *protocol.UUID `json:"restored,omitempty"` // asks for the complete partitions
@@ -155,10 +156,13 @@ func (s *Service) Answer(ctx context.Context, r *network.Request, _ string) (any
 
 func (s *Service) answer(ctx context.Context, c *call, a *answer) error {
 	switch {
-	case c.Step == 0 && !c.Request && c.Mend == nil && c.Offsets == nil && c.Restored == nil:
+	case c.Step == 0 && !c.Request && c.Mend == nil && c.Offsets == nil && c.Restored == nil &&
+		!c.OnDisk:
 		a.Status = s.nodeStatus()
 	case s.link.store == nil:
 		return errNoBucket
+	case c.OnDisk:
+		return s.Tiering.checkOnDisk()
 	case c.Mend != nil:
 		s.Tiering.mend(c.Mend)
 	case c.Offsets != nil:

@@ -44,7 +44,8 @@
 // # Invariants
 //
 //   - A tiered piece is stable and synced on the leader's disk before its upload.
-//   - A local segment leaves a tiered topic only below the end that the metadata records.
+//   - A local segment leaves a tiered topic only below the end that the metadata records. Before
+//     retention removes one, the leader checks that its object is still there (guard.go).
 //   - No produce, commit, local fetch or follower waits for the bucket.
 //
 // # Concurrency

@@ -15,6 +15,7 @@ import (
 // A historyWriter writes the catalogs while its node directs.
 type historyWriter struct {
 	link *link
+	call caller
 	wake signal
 
 	state     atomic.Pointer[bucket.State] // the last that was written or loaded, or nil
@@ -31,8 +32,8 @@ type historyWriter struct {
 	attempted bool
 }
 
-func newHistoryWriter(l *link) *historyWriter {
-	return &historyWriter{link: l, wake: newSignal(), writing: make(semaphore, 1)}
+func newHistoryWriter(l *link, call caller) *historyWriter {
+	return &historyWriter{link: l, call: call, wake: newSignal(), writing: make(semaphore, 1)}
 }
 
 func (w *historyWriter) wakeUp() { w.wake.send() }

@@ -45,6 +45,7 @@ type link struct {
 	keys     atomic.Pointer[objstore.Keyring]
 	checking semaphore
 	checked  atomic.Pointer[bucket.History] // the last check has found it to be this cluster's
+	absent   atomic.Bool                    // the last answer of the bucket lacked the history
 }
 
 func newLink(o Options) *link {
@@ -164,8 +165,10 @@ func (l *link) check(ctx context.Context) error {
 		err = errNoHistory
 	case len(listed) == 0:
 		err = errOtherBucket
+		l.absent.Store(true)
 	default:
 		l.checked.Store(new(bucket.History(b.History)))
+		l.absent.Store(false)
 		return nil
 	}
 	l.checked.Store(new(bucket.History))

@@ -64,6 +64,9 @@ func (w *historyWriter) part(
 		b.Origin = b.History
 	}
 	if err := w.checkMounted(ctx, b); err == errOtherBucket && anew {
+		if err := w.checkOnDisks(ctx); err != nil {
+			return nil, nil, err
+		}
 		b.Origin = ""
 	} else if err != nil {
 		return nil, nil, err
@@ -207,4 +210,27 @@ func (w *historyWriter) findManifest(
 		}
 	}
 	return found, nil
+}
+
+// checkOnDisks returns an error if a tier has records that its leader could not upload again.
+func (w *historyWriter) checkOnDisks(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, w.link.node.RequestTimeout())
+	defer cancel()
+	im := w.link.node.Image()
+	asked := map[int32]bool{}
+	for l := range im.RemoteLogs() {
+		t := im.TopicByID(l.TopicID)
+		if t == nil || l.Start >= l.End || asked[t.Partitions[l.Partition].Leader] {
+			continue
+		}
+		leader := t.Partitions[l.Partition].Leader
+		asked[leader] = true
+		if leader < 0 {
+			return partitionError{t.Name, l.Partition, errors.New("it has no leader")}
+		}
+		if _, err := w.call(ctx, leader, &call{OnDisk: true}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -69,6 +69,15 @@ func (ps *problems) set(work int, topic string, err error) {
 	p.seen = now
 }
 
+// forgetDamage forgets a failed read of a topic. The next read reports damage that remains.
+func (ps *problems) forgetDamage(topic string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if p := &ps.list[readingWork]; p.topic == topic {
+		p.err = nil
+	}
+}
+
 // endOutageLocked forgets the failures of work that nobody may repeat.
 func (ps *problems) endOutageLocked() {
 	for _, work := range []int{backupWork, readingWork} {

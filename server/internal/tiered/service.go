@@ -61,7 +61,8 @@ var errNoBucket = errors.New(urlSetting + " is not set")
 // New returns a Service that only reads until Start.
 func New(o Options) (*Service, error) {
 	l := newLink(o)
-	s := &Service{link: l, Tiering: newTiering(l, o.Replicas), history: newHistoryWriter(l)}
+	s := &Service{link: l, Tiering: newTiering(l, o.Replicas)}
+	s.history = newHistoryWriter(l, s.call)
 	s.copier = newCopier(l, s.Tiering, o.Replicas, o.Coordinators)
 	s.janitor = newJanitor(l, s.history, s.call)
 	s.backups = newBackups(l, s.history, s.janitor, s.call)

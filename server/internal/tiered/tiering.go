@@ -224,7 +224,7 @@ func (t *Tiering) inspect(p *partition.Partition, record cluster.RemoteLog) (wor
 	}
 	l.stats.Store(stats)
 	works = m == nil || !m.tidy || c.from < c.to || l.failed.Load() || l.damaged.Load() != nil ||
-		t.expiry(p, m, record) > record.Start || len(m.holes) > 0
+		t.expiry(p, m, record) > record.Start || len(m.holes) > 0 || l.wanted.Load() > 0
 	return works, works || c.bytes > 0
 }
 

@@ -60,7 +60,7 @@ func (a *Audit) addLog(ctx context.Context, l *Log, name string) error {
 	a.Needed[l.Manifest] = name
 	a.Manifests++
 	m, err := ReadManifest(ctx, a.store, l.Manifest)
-	if errors.Is(err, objstore.ErrDamaged) {
+	if objstore.IsLasting(err) {
 		a.Damaged = append(a.Damaged, l.Manifest)
 		return nil
 	}
@@ -102,7 +102,7 @@ func (a *Audit) Finish(ctx context.Context) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(a.unseen)) {
 		exists, err := objstore.Exists(ctx, a.store, key)
-		if err != nil && !errors.Is(err, objstore.ErrDamaged) {
+		if err != nil && !objstore.IsLasting(err) {
 			return err
 		}
 		if !exists {

@@ -69,7 +69,7 @@ func (c *collector) run(
 		}
 	}
 	oldest, err := own.oldest(ctx, c.store)
-	if errors.Is(err, objstore.ErrDamaged) {
+	if objstore.IsLasting(err) {
 		c.Blocked = err // until that catalog expires
 	} else if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (c *collector) sweep(ctx context.Context, own History) (err error) {
 		return nil
 	}
 	garbage, err := c.unheld(ctx)
-	if errors.Is(err, objstore.ErrDamaged) || errors.Is(err, objstore.ErrLasting) {
+	if objstore.IsLasting(err) {
 		c.Blocked = cmp.Or(c.Blocked, err)
 		return nil
 	}

@@ -213,3 +213,34 @@ func TestSegmentStaysWhileItsObjectIsInDoubt(t *testing.T) {
 		})
 	}
 }
+
+func TestNoBackupDependsOnACorruptCatalog(t *testing.T) {
+	s := startSite(t, 1)
+	s.Nodes[0].AllowErrors()
+	s.run("kafka-topics --create --topic orders", 0)
+	for _, backUp := range []func(){func() { s.run("backup now", 0) }, s.backUpOften} {
+		s.run("produce orders <a", 0)
+		s.run("backup now", 0)
+		backups := backupsIn(t, s.url)
+		key := backups[len(backups)-1].Key
+		must(t, objstore.PutBytes(t.Context(), open(t, s.url), key, []byte("damaged")))
+		backUp()
+		s.await("backup verify", 0, "intact: 1 topic")
+	}
+}
+
+func TestBackupsGoOnAfterTheKeyIsLost(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keys")
+	must(t, os.WriteFile(file, []byte(strings.Repeat("1", 64)), 0o600))
+	s := startSite(t, 1, "remote.log.storage.key.file="+file)
+	s.run("kafka-topics --create --topic orders", 0)
+	s.run("produce orders <a", 0)
+	s.run("backup now", 0)
+	old := s.history("")
+	s.Stop()
+	must(t, os.WriteFile(file, []byte(strings.Repeat("2", 64)), 0o600))
+	s.Start()
+	s.run("backup now", 1, "encrypted with the key.*if it is lost.*backup now --full")
+	s.run("backup now --full", 0)
+	s.run("backup verify --history "+s.history(old), 0, "intact: 1 topic")
+}

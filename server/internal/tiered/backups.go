@@ -80,6 +80,9 @@ func (b *backups) attempt(ctx context.Context, o *order) error {
 		return errors.New("a mirror has no backups before its promotion")
 	}
 	b.copied.Store(0)
+	if !o.requested.IsZero() && !o.full {
+		_, _ = b.history.verifyChain(ctx) // beginBackup meets any other failure too
+	}
 	base, index, err := b.history.beginBackup(ctx, o.full)
 	if err != nil {
 		return err
@@ -92,7 +95,8 @@ func (b *backups) attempt(ctx context.Context, o *order) error {
 	if slices.Contains(base.Chain, objstore.DamagedKey(err)) { // a leader could not load it
 		b.history.needsFull.Store(true)
 	}
-	if err == nil && o.full { // the bucket may be another one, which lacks the tiers
+	// The requester learns of damage that remains, and of none that is cured.
+	if err == nil && (o.full || !o.requested.IsZero() && len(b.janitor.damagedKeys()) > 0) {
 		b.janitor.pass(ctx)
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -122,6 +123,22 @@ func (w *historyWriter) beginBackup(ctx context.Context, anew bool) (*bucket.Sta
 	w.inBackup.Store(true)
 	w.attempted = true
 	return w.state.Load(), w.link.node.Image().Index, nil
+}
+
+// verifyChain reads the catalogs on which the next one would depend. It returns the key of a
+// damaged one, after which the next is full.
+func (w *historyWriter) verifyChain(ctx context.Context) (damaged string, _ error) {
+	s := w.state.Load()
+	if s == nil {
+		return "", nil
+	}
+	_, err := bucket.Load(ctx, w.link.store, s.Key(), nil)
+	if !objstore.IsLasting(err) {
+		return "", err
+	}
+	w.needsFull.Store(true)
+	w.wakeUp()
+	return cmp.Or(objstore.DamagedKey(err), s.Key()), nil
 }
 
 func (w *historyWriter) endBackup() { w.inBackup.Store(false) }
@@ -243,6 +260,12 @@ func (w *historyWriter) open(
 	if v.head == "" && b.Last == "" {
 		return w.prepare(ctx, b, anew)
 	}
+	if keys := l.keys.Load(); keys != nil && keys.Check(b.KeyID) != nil {
+		if !anew {
+			return nil, nil, errKeyLost(keys.Check(b.KeyID))
+		}
+		return w.part(ctx, b, anew, "its key is lost")
+	}
 	s, err := w.load(ctx, cmp.Or(v.head, b.Last), v.head == "")
 	unmounted := errors.Is(err, objstore.ErrNoDir)
 	if unmounted && !anew { // the mount may be back before part looks for it
@@ -252,6 +275,10 @@ func (w *historyWriter) open(
 		return w.part(ctx, b, anew, err.Error())
 	}
 	return s, im, err
+}
+
+func errKeyLost(err error) error {
+	return fmt.Errorf(`%w; if it is lost, begin anew with "oncelog backup now --full"`, err)
 }
 
 // load returns the state after a catalog. unlisted means that the catalog may be gone.

@@ -138,6 +138,12 @@ func (j *janitor) examine(ctx context.Context, state *bucket.State) error {
 	if j.history.state.Load().History == state.History {
 		j.history.oldest.Store(c.Oldest)
 	}
+	for _, key := range slices.Sorted(maps.Keys(audit.Needed)) {
+		if err := l.keys.Load().Check(objstore.KeyID(key)); err != nil { // it has left the file
+			audit.Damaged = append(audit.Damaged, key)
+			c.Blocked = cmp.Or(c.Blocked, err)
+		}
+	}
 	j.publish(ctx, state, audit, c.Histories)
 	j.state = state
 	j.dirs = dirs
@@ -148,8 +154,8 @@ func (j *janitor) examine(ctx context.Context, state *bucket.State) error {
 	return c.Blocked
 }
 
-// sample reads one piece back when that is due. It repeats one that has failed, which an operator
-// may have put back.
+// sample reads the catalogs and one piece back when that is due. It repeats one that has failed,
+// which an operator may have put back.
 func (j *janitor) sample(ctx context.Context, audit *bucket.Audit) error {
 	if j.corrupt != nil {
 		if _, needed := audit.Needed[j.corrupt.Key]; !needed {
@@ -158,9 +164,18 @@ func (j *janitor) sample(ctx context.Context, audit *bucket.Audit) error {
 	}
 	piece := cmp.Or(j.corrupt, audit.Sample)
 	if piece != nil && !time.Now().Before(j.nextSample) {
-		err := bucket.VerifyPiece(ctx, j.link.store, piece)
-		if err != nil && !errors.Is(err, objstore.ErrDamaged) {
+		catalog, err := j.history.verifyChain(ctx)
+		if catalog != "" {
+			audit.Damaged = append(audit.Damaged, catalog)
+		}
+		if err == nil {
+			err = bucket.VerifyPiece(ctx, j.link.store, piece)
+		}
+		if err != nil && !objstore.IsLasting(err) {
 			return err
+		}
+		if errors.Is(err, objstore.ErrLasting) {
+			j.link.log.Warn("an object of the bucket cannot be read", "error", err)
 		}
 		pauses := sampleTasks * max(1, piece.Bytes/bucket.ChunkBytes)
 		j.nextSample = time.Now().Add(time.Duration(pauses) * j.link.taskInterval())

@@ -75,6 +75,10 @@ func (w *historyWriter) part(
 	b.History = string(h)
 	b.Next = ""
 	b.Last = ""
+	if keys := w.link.keys.Load(); anew && keys != nil && keys.Check(b.KeyID) != nil {
+		b.KeyID = keys.First()
+		b.Origin = ""
+	}
 	b.Owed = b.Owed || old != "" && !b.Written.IsZero()
 	b.Written = time.Time{}
 	b, err := w.record(ctx, b, nil)

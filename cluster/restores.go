@@ -112,6 +112,12 @@ func withLoss(losses []report.Loss, l report.Loss) []report.Loss {
 		if other.Partition == l.Partition && (adjoins || len(losses) >= maxLosses) {
 			losses[i].From = min(other.From, l.From)
 			losses[i].To = max(other.To, l.To)
+			if l.Aborted > 0 && (other.Aborted == 0 || l.AbortedFrom < other.AbortedFrom) {
+				losses[i].AbortedFrom = l.AbortedFrom
+			}
+			if l.From >= other.To { // otherwise it is a repetition
+				losses[i].Aborted += l.Aborted
+			}
 			return losses
 		}
 	}

@@ -208,5 +208,9 @@ func printLosses(w io.Writer, losses []report.Loss) {
 			printLine(w, "Lost: %s from offset %d to %d, because %s.", l.Partition, l.From, l.To-1,
 				l.Reason)
 		}
+		if l.Aborted > 0 {
+			printLine(w, "Lost: %s in %s from offset %d on, which may have committed there.",
+				prose.Count(l.Aborted, "transaction"), l.Partition, l.AbortedFrom)
+		}
 	}
 }

@@ -10,20 +10,26 @@ import (
 
 	"oncelog/controlmarkers"
 	"oncelog/protocol"
+	"oncelog/protocol/report"
 )
 
 // A Builder turns the batches of a backup into a log without gaps or open transactions.
 type Builder struct {
 	write func(run []byte) error
-	next  int64           // the offset after the last batch
-	epoch int32           // of the last batch
-	open  map[int64]int16 // the epochs of the producers with an open transaction
-	lost  bool            // the offsets up to the next batch must be filled
+	next  int64             // the offset after the last batch
+	epoch int32             // of the last batch
+	open  map[int64]openTxn // by producer id
+	lost  bool              // the offsets up to the next batch must be filled
+}
+
+type openTxn struct {
+	epoch int16
+	first int64
 }
 
 // NewBuilder returns a builder for a log that begins at an offset.
 func NewBuilder(start int64, write func(run []byte) error) *Builder {
-	return &Builder{write: write, next: start, open: map[int64]int16{}}
+	return &Builder{write: write, next: start, open: map[int64]openTxn{}}
 }
 
 // Append passes on whole batches, except those whose offsets Lose has used.
@@ -44,10 +50,13 @@ func (b *Builder) Append(run []byte) error {
 	}
 	for rest := run; len(rest) > 0; {
 		h := protocol.Batch(rest).Header()
-		if h.Control() {
+		switch t, open := b.open[h.ProducerID]; {
+		case h.Control():
 			delete(b.open, h.ProducerID)
-		} else if h.Transactional() {
-			b.open[h.ProducerID] = h.ProducerEpoch
+		case open:
+			b.open[h.ProducerID] = openTxn{h.ProducerEpoch, t.first}
+		case h.Transactional():
+			b.open[h.ProducerID] = openTxn{h.ProducerEpoch, h.BaseOffset}
 		}
 		b.next = h.LastOffset() + 1
 		b.epoch = max(b.epoch, h.LeaderEpoch)
@@ -57,7 +66,7 @@ func (b *Builder) Append(run []byte) error {
 }
 
 // NoteOpen adds a transaction that is open at the builder's start.
-func (b *Builder) NoteOpen(producerID int64) { b.open[producerID] = 0 }
+func (b *Builder) NoteOpen(producerID, first int64) { b.open[producerID] = openTxn{first: first} }
 
 // Lose gives up the offsets below to. It aborts the open transactions, whose markers may be among
 // them.
@@ -74,12 +83,20 @@ func (b *Builder) Lose(to int64) error {
 	return err
 }
 
-// endOfLoss returns where the loss of Lose ends, which is later if the aborts need more offsets.
-func (b *Builder) endOfLoss(to int64) int64 {
-	if to <= b.next {
-		return to
+// describeLoss returns what Lose would give up. The loss ends later if the aborts need more
+// offsets.
+func (b *Builder) describeLoss(from, to int64) report.Loss {
+	l := report.Loss{From: from, To: to}
+	if to <= b.next || len(b.open) == 0 {
+		return l
 	}
-	return max(to, b.next+int64(len(b.open)))
+	l.To = max(to, b.next+int64(len(b.open)))
+	l.Aborted = len(b.open)
+	l.AbortedFrom = from
+	for _, t := range b.open {
+		l.AbortedFrom = min(l.AbortedFrom, t.first)
+	}
+	return l
 }
 
 // End makes the log reach an offset, and then aborts its open transactions and fences their
@@ -98,7 +115,7 @@ func (b *Builder) abort(offset int64, bump int16) error {
 	var markers []byte
 	now := time.Now().UnixMilli()
 	for i, id := range slices.Sorted(maps.Keys(b.open)) {
-		epoch := min(b.open[id], math.MaxInt16-bump) + bump
+		epoch := min(b.open[id].epoch, math.MaxInt16-bump) + bump
 		marker := controlmarkers.Encode(controlmarkers.Marker{}, id, epoch, now)
 		marker.SetBase(offset+int64(i), b.epoch)
 		markers = append(markers, marker...)

@@ -59,11 +59,10 @@ func (d *download) build(
 	to := sink{b.Append, refuseLoss}
 	if lose != nil {
 		to.lose = func(from, to int64, cause error) error {
-			err := lose(report.Loss{
-				Partition: d.snapshot.NameOf(l.LogID), From: from, To: b.endOfLoss(to),
-				Reason: cause.Error(),
-			})
-			if err != nil {
+			loss := b.describeLoss(from, to)
+			loss.Partition = d.snapshot.NameOf(l.LogID)
+			loss.Reason = cause.Error()
+			if err := lose(loss); err != nil {
 				return err
 			}
 			return b.Lose(to)

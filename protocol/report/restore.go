@@ -58,4 +58,8 @@ type Loss struct {
 	From      int64  `json:"from"`
 	To        int64  `json:"to"` // exclusive
 	Reason    string `json:"reason"`
+	// Aborted counts the transactions that were open at From, and may have committed. They have no
+	// record below AbortedFrom.
+	Aborted     int   `json:"abortedTransactions,omitempty"`
+	AbortedFrom int64 `json:"abortedFrom,omitempty"`
 }

@@ -87,7 +87,8 @@ func TestPartialRestoreListsWhatIsLost(t *testing.T) {
 	}
 	s := newSite(t, 1, old.url)
 	s.run("restore", 1, "an object is missing.*--partial")
-	s.run("restore --partial --skip-offsets 1000000000", 0, "Lost: "+l.name+"-0 from offset 2 to 3")
+	s.run("restore --partial --skip-offsets 1000000000", 0, "Lost: "+l.name+"-0 from offset 2 to 3",
+		"Lost: 2 transactions in "+l.name+"-0 from offset 0 on")
 	s.Start()
 	l.on(s).wantKeys("def")
 	s.run("produce orders <c", 0)

@@ -224,7 +224,7 @@ func (r *restorer) fill(ctx context.Context, j *restoreJob, restore *report.Topi
 	})
 	for _, s := range producers {
 		if s.TxnStartOffset >= 0 {
-			b.NoteOpen(s.ProducerID)
+			b.NoteOpen(s.ProducerID, s.TxnStartOffset)
 		}
 	}
 	err = source.Build(ctx, l, b, r.link.lossRecorder(ctx, restore, w.NoteLoss))

@@ -5,6 +5,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/bucket"
+	"oncelog/protocol"
 )
 
 // The decisions about the pieces of a backup are pure.
@@ -92,18 +93,15 @@ func outdated(copied, local, ageMillis int64, cfg *config.Topic) bool {
 
 // A class is a kind of pieces that share packs, because they become unused at about the same time.
 type class struct {
-	large, again bool
-	lifetime     int64
+	again bool
+	topic protocol.UUID // of a large one, which the deletion of another must not move
 }
 
 // classOf returns that of a piece. again means that its offsets were uploaded before. A small new
 // piece is soon merged, and one that is uploaded again belongs to a slow partition.
-func classOf(bytes int64, again bool, cfg *config.Topic) class {
-	switch {
-	case bytes < bucket.LargePiece:
+func classOf(bytes int64, again bool, topic protocol.UUID) class {
+	if bytes < bucket.LargePiece {
 		return class{again: again}
-	case cfg.CleanupCompact || cfg.Tiered:
-		return class{large: true}
 	}
-	return class{large: true, lifetime: cfg.RetentionMs}
+	return class{topic: topic}
 }

@@ -72,7 +72,7 @@ func (p *packer) add(
 		extents = extents[len(sources):]
 		pack := new(openPack)
 		if bytes < ownPackBytes {
-			pack = p.packOf(classOf(bytes, piece[0].Base < uploaded, pl.replica.Config()))
+			pack = p.packOf(classOf(bytes, piece[0].Base < uploaded, pl.Topic))
 		}
 		pack.Add(piece[0].Base, piece[len(piece)-1].Next, sources)
 		pack.logs = append(pack.logs, pl)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -136,6 +137,32 @@ func harmlessOutage(f *facts) []Finding {
 			x.show("Node %d reports: %s.", failure.Node, failure.Why)
 			break
 		}
+	}
+	return withEvidence(x)
+}
+
+func (f *facts) isRestoring(topic string) bool {
+	return slices.ContainsFunc(f.bucket.Restores, func(r report.TopicRestore) bool {
+		return r.Topic == topic && r.Phase != report.Restored
+	})
+}
+
+func withRestores(f *facts) bool {
+	return slices.ContainsFunc(f.partitions,
+		func(p partitionFacts) bool { return f.isRestoring(p.Topic) })
+}
+
+func restores(f *facts) []Finding {
+	x := Finding{
+		Code: "restoring", Severity: Standstill, Commands: []string{f.command("backup", nil)},
+		Cause:  "A topic is being restored from the bucket, and nobody can read or write it yet.",
+		Remedy: "Wait until the restore has finished. This shows how far it is:",
+	}
+	for _, line := range survey.RestoreSummary(&f.bucket) {
+		x.show("%s", line)
+	}
+	for _, problem := range survey.BucketProblems(&f.bucket) {
+		x.show("Problem: %s.", problem)
 	}
 	return withEvidence(x)
 }

@@ -38,6 +38,7 @@ var checks = []check{
 	{"leaders and in-sync replicas", withPartitions, needs(fromTopics, fromSettings), replicas},
 	{"disk budget", exists, needs(fromDisks), diskBudget},
 	{"tiered records", withTiers, needs(fromBucket), tieredRecords},
+	{"restores", withRestores, needs(fromBucket), restores},
 	{"ACLs", always, needs(fromClients), denials},
 	{"advertised address", always, needs(fromClients), advertised},
 	{"logins", always, needs(fromClients), logins},

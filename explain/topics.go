@@ -115,6 +115,7 @@ func replicas(f *facts) []Finding {
 		name := partitionName(p.TopicPartition)
 		needed := f.topic(p.Topic).minISR
 		switch {
+		case p.leader >= 0 && f.isRestoring(p.Topic):
 		case p.leader < 0 && len(p.awaited) > 0:
 			offline.show("%s has no leader. Its replicas are on the nodes %v, and it waits for %v.",
 				name, p.replicas, p.awaited)

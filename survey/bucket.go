@@ -77,7 +77,7 @@ func BucketSummary(b *report.BucketStatus) []string {
 	if b.KeyID != "" {
 		lines = append(lines, "Uploads are encrypted with the key "+b.KeyID+".")
 	}
-	return slices.Concat(lines, restoreSummary(b), tierSummary(b), historySummary(b))
+	return slices.Concat(lines, RestoreSummary(b), tierSummary(b), historySummary(b))
 }
 
 func tierSummary(b *report.BucketStatus) (lines []string) {
@@ -112,7 +112,8 @@ func historySummary(b *report.BucketStatus) (lines []string) {
 	for _, h := range b.Histories {
 		if h.Name == b.History && h.RetentionMillis > b.RetentionMillis {
 			lines = append(lines, "Earlier backups had a retention of "+inUnits(h.RetentionMillis)+
-				`. No backup expires before those, unless "oncelog backup remove --before" deletes them.`)
+				". No backup expires before those, unless "+
+				`"oncelog backup remove --before" deletes them.`)
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(b.Histories),

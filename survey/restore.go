@@ -17,8 +17,8 @@ func RestoreTopic(
 	return r, err
 }
 
-// restoreSummary returns a sentence for each topic that is being restored.
-func restoreSummary(b *report.BucketStatus) (lines []string) {
+// RestoreSummary returns a sentence for each topic that is being restored.
+func RestoreSummary(b *report.BucketStatus) (lines []string) {
 	for _, r := range b.Restores {
 		if r.Phase != report.Restored {
 			lines = append(lines, fmt.Sprintf("The topic %s is being restored: %s of %s. Its "+

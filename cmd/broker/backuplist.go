@@ -119,13 +119,26 @@ func printBackups(w io.Writer, rows []listedBackup) {
 	}
 }
 
+// findOwn is like Find. Among several clusters, it takes the one of the settings' data directory.
+func (f *bucketFlags) findOwn(ctx context.Context) (bucket.Backup, error) {
+	b, err := f.Find(ctx, f.store)
+	if err == nil || !f.own || f.Cluster != "" || f.History != "" {
+		return b, err
+	}
+	own := bucket.ClusterOf(f.config)
+	if own == "" {
+		return b, err
+	}
+	return bucket.Selection{Cluster: own, At: f.At}.Find(ctx, f.store)
+}
+
 func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
 	f.define(fs)
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		return f.use(p, args, func(ctx context.Context) error {
-			b, err := f.Find(ctx, f.store)
+			b, err := f.findOwn(ctx)
 			if err != nil {
 				return err
 			}
@@ -133,7 +146,7 @@ func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			snapshot, damage, err := bucket.Verify(ctx, f.store, b, bar.watcher())
 			bar.clear()
 			if err != nil {
-				return err
+				return bucket.AdviseOnCatalog(ctx, f.store, err)
 			}
 			r := listed(b, snapshot.Summary())
 			for _, err := range damage {

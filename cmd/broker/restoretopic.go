@@ -100,3 +100,15 @@ func (p *process) printRestoredTopic(w io.Writer, r *report.TopicRestore, dryRun
 			"restore it again with --topic-set retention.ms=-1.")
 	}
 }
+
+// noteRestores explains why a command may have got no offsets or records of a topic.
+func (p *process) noteRestores(ctx context.Context, c survey.Cluster, failure error) {
+	reads := p.command == "consume" || p.command == "produce"
+	if p.command != "topic describe" && (!reads || failure == nil) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	b, _ := survey.DescribeBucket(ctx, c)
+	printLines(p.stderr, "", survey.RestoreSummary(&b))
+}

@@ -204,7 +204,9 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 		return errors.New("the broker is not running")
 	}
 	p.noteMirror(ctx, admin.Cluster())
-	return use(ctx, admin)
+	err = use(ctx, admin)
+	p.noteRestores(ctx, admin.Cluster(), err)
+	return err
 }
 
 // untilSignal runs a command that may take long, and returns its exit code. SIGINT or SIGTERM

@@ -11,6 +11,7 @@ import (
 	"oncelog/internal/objstore"
 	"oncelog/internal/objstore/s3"
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 )
 
 // Open returns the store at a URL. It makes no request.
@@ -46,6 +47,12 @@ func OpenOwn(cfg *config.Broker) (objstore.Store, error) {
 	}
 	s, _, err := OpenWithKeys(u, cfg)
 	return s, err
+}
+
+// ClusterOf returns the id of the cluster whose directories the settings name, or "".
+func ClusterOf(cfg *config.Broker) string {
+	p, _ := logdir.ReadProperties(vfs.OS, cfg.LogDirs()[0]) // they may be empty
+	return p.ClusterID
 }
 
 // ReadKeys returns the keys of the file that the settings name, or nil if they name none.

@@ -6,7 +6,7 @@ import (
 )
 
 // KindBucket describes backups and tiered storage as [BucketStatus]. Any broker has it. With the
-// name of a topic that is not tiered, it is empty.
+// name of a topic that is neither tiered nor being restored, it is empty.
 const KindBucket Kind = "bucket"
 
 // KindBucketCall carries the calls between the nodes that make a backup; see [PutPayload].

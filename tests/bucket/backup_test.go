@@ -159,7 +159,8 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 	s.run("kafka-acls --list --topic orders", 0, "User:ann.*READ.*ALLOW")
 	s.await("kafka-consumer-groups --group g --describe", 0, `orders +0 +1 `)
 	s.run("backup now", 0)
-	s.run("backup verify", 1, "several clusters")
+	s.run("backup verify", 0, "intact")
+	s.run("restore --dry-run", 1, "several clusters")
 
 	s.Add("broker")
 	s.Start()

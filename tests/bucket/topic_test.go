@@ -159,6 +159,10 @@ func TestClientsWaitForADamagedRestore(t *testing.T) {
 	s.await("kafka-consumer-groups --group g --describe --state", 0, "Stable")
 	s.restoreTopic("orders", 1, "the restore waits: orders-0: .*corrupt.*--partial")
 	s.run("backup", 1, "orders is being restored")
+	s.run("consume orders", 1, "orders is being restored")
+	if out := s.run("explain topic orders", 1, "being restored"); strings.Contains(out, "leader,") {
+		t.Error(out)
+	}
 	s.run("backup now", 0)
 	s.run("backup verify", 0, "intact: 1 topic")
 	producer := s.client()

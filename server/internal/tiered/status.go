@@ -53,7 +53,9 @@ func age(t time.Time) time.Duration {
 func (s *Service) Status(ctx context.Context, r *network.Request, topic string) (any, error) {
 	n := s.link.node
 	im := n.Image()
-	if topic != "" && (!im.Tiered(topic) || n.Guard.Hides(r, topic)) {
+	t := im.Topic(topic)
+	usesBucket := t != nil && (im.Tiered(topic) || im.Restoring(t.ID) != nil)
+	if topic != "" && (!usesBucket || n.Guard.Hides(r, topic)) {
 		return new(report.BucketStatus), nil
 	}
 	all := &report.BucketStatus{

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -219,6 +220,11 @@ func (k *Keeper) pass() (next time.Duration) {
 	for i, v := range volumes {
 		if k.carryOut(cfg, v, &plans[i]) {
 			k.wake() // the allowance does not include the freed space yet
+		} else if slices.ContainsFunc(plans[i].Next, func(v Victim) bool {
+			return v.Due &&
+				v.copied
+		}) {
+			next = retryInterval // the bucket has yet to confirm the copy
 		}
 	}
 	return next

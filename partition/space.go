@@ -73,7 +73,6 @@ func (s Space) footprintLocked(now time.Time) (f Footprint, err error) {
 	f.FirstDirty, _ = p.cleaning.checkpoint()
 	tier := p.tierRange()
 	f.Expired, err = countExpired(p.log, f.Segments, p.cfg.Load(), tier, f.HW, p.env.clock.At(now))
-	tier = p.undoubted(tier)
 	f.Expired = min(f.Expired, p.countRemovable(f.Segments, tier))
 	if !tier.empty() {
 		f.Copied = countBefore(f.Segments[:len(f.Segments)-1], min(tier.End, f.HW))
@@ -121,8 +120,8 @@ func (s Space) Compact() {
 
 // Delete deletes the segment with the offsets [base, next) and unlinks its files at once. It does
 // nothing unless that is the first segment and is closed. Unless retention would remove it, the
-// segment must also be in the tier if the topic has one. Otherwise it must end by the last stable
-// offset, and allow must accept the current settings.
+// segment must also be in the tier if the topic has one, as a recent check has shown. Otherwise it
+// must end by the last stable offset, and allow must accept the current settings.
 func (s Space) Delete(
 	base, next int64, allow func(*config.Topic) bool, now time.Time,
 ) (deleted bool, err error) {
@@ -135,6 +134,11 @@ func (s Space) Delete(
 		}
 		if cfg := s.Config(); f.Expired+f.Copied == 0 &&
 			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
+			return nil
+		}
+		const checkedAhead = 16 // they are probably the next to go
+		if copied := f.Segments[:min(f.Copied, checkedAhead)]; len(copied) > 0 &&
+			s.p.countConfirmed(copied, s.p.tierRange()) == 0 {
 			return nil
 		}
 		removed, err = s.p.removeBeforeLocked(next)

@@ -52,21 +52,11 @@ type RollWatcher interface {
 	Rolled(p *Partition)
 }
 
-// A TierGuard is a TierReader that checks the bucket before a copied segment leaves the disk. Its
-// methods run under the replica's lock, and must not block.
+// A TierGuard is a TierReader that checks the bucket before a copied segment leaves the disk.
 type TierGuard interface {
-	// Doubts reports whether the bucket is known to lack objects that the disk could replace.
-	Doubts(p *Partition) bool
-	// Confirmed returns the offset, at most wanted, below which retention may remove segments.
+	// Confirmed returns the offset, at most wanted, below which segments may be removed. It begins
+	// to check the rest. It runs under the replica's lock, and must not block.
 	Confirmed(p *Partition, wanted int64) int64
-}
-
-// undoubted returns t, or only its first offset if its objects are in doubt.
-func (p *Partition) undoubted(t TierRange) TierRange {
-	if g, ok := p.env.tier.(TierGuard); ok && !t.empty() && g.Doubts(p) {
-		t.End = t.Start + 1 // an empty tier may mean that the topic has none
-	}
-	return t
 }
 
 // countConfirmed returns the number of leading segments whose records the bucket still has, or that
@@ -79,9 +69,6 @@ func (p *Partition) countConfirmed(segments []log.Segment, t TierRange) int {
 		return n
 	}
 	end := g.Confirmed(p, min(segments[n-1].Next, t.End))
-	if g.Doubts(p) {
-		end = 0
-	}
 	return countBefore(segments, max(end, deleted))
 }
 

@@ -90,6 +90,7 @@ const (
 	CannotCatalog    = "cannot write a catalog"
 	CannotBackUp     = "cannot write a backup"
 	CannotCopy       = "cannot copy segments to the bucket"
+	CannotConfirm    = "keeps a copied segment on its disk"
 	CannotDelete     = "cannot delete old objects"
 	CannotReadTier   = "cannot read tiered records"
 	CannotRestore    = "cannot restore a topic"

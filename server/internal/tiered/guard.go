@@ -3,94 +3,113 @@ package tiered
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/partition"
 )
 
-// The metadata says only that a segment was once copied. So before retention removes one from a
-// leader's disk, the leader reads the index of its object.
+// A guard checks the objects of segments before those leave a disk, because the metadata says only
+// that they were once copied. Each replica checks for itself, since any may have the last copy.
+type guard struct {
+	wake signal
 
-// A confirmation says that the tier had all local offsets below end. It is immutable.
+	mu        sync.Mutex
+	wanted    map[bucket.LogID]int64 // the offsets that a removal waits for
+	confirmed map[bucket.LogID]confirmation
+}
+
+// A confirmation says that the tier had all local offsets below end.
 type confirmation struct {
-	end  int64
-	time time.Time
+	end     int64
+	expires time.Time
 }
 
-// Doubts implements partition.TierGuard.
-func (t *Tiering) Doubts(p *partition.Partition) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	l := t.logs[idOf(p)]
-	return t.link.absent.Load() || l != nil && (l.suspect.Load() || l.damaged.Load() != nil)
-}
-
-// Confirmed implements partition.TierGuard. A confirmation serves the next retention check.
+// Confirmed implements partition.TierGuard.
 func (t *Tiering) Confirmed(p *partition.Partition, wanted int64) int64 {
-	n := t.link.node
-	if t.link.store == nil {
-		return 0
+	g := &t.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.confirmed[idOf(p)]
+	if time.Now().After(c.expires) || t.link.absent.Load() {
+		c.end = 0
 	}
-	if !t.leadsTier(n.Image(), idOf(p)) {
-		return wanted
+	if c.end < wanted && t.link.store != nil {
+		g.wanted[idOf(p)] = max(g.wanted[idOf(p)], wanted)
+		g.wake.send()
 	}
-	l := t.logOf(p)
-	end := int64(0)
-	lifetime := 2*n.Duration("log.retention.check.interval.ms") + t.link.taskInterval()
-	if c := l.confirmed.Load(); c != nil && time.Since(c.time) < lifetime {
-		end = c.end
-	}
-	if end < wanted {
-		l.wanted.Store(wanted)
-		t.Rolled(p)
-	}
-	return min(end, wanted)
+	return min(c.end, wanted)
 }
 
-// confirm checks the pieces that retention waits for, and leaves the damaged ones to mend.
-func (u *upload) confirm(ctx context.Context) error {
-	wanted := u.log.wanted.Load()
-	localStart := u.replica.Offsets().Start
-	if wanted == 0 {
-		return nil
-	}
-	var damaged []string
-	for i := range u.pieces {
-		p := &u.pieces[i]
-		if p.Next <= localStart || p.Base >= wanted {
+// runGuard tries each request once. Whoever still waits asks again.
+func (t *Tiering) runGuard() {
+	g := &t.guard
+	ctx := t.link.tasks.ctx
+	for failures := 0; sleep(ctx, time.Hour, g.wake, nil); {
+		g.mu.Lock()
+		wanted := maps.Clone(g.wanted)
+		clear(g.wanted)
+		maps.DeleteFunc(g.confirmed,
+			func(_ bucket.LogID, c confirmation) bool { return time.Now().After(c.expires) })
+		g.mu.Unlock()
+		workers, round := errgroup.WithContext(ctx)
+		workers.SetLimit(tieringWorkers)
+		for _, id := range slices.SortedFunc(maps.Keys(wanted), bucket.LogID.Compare) {
+			workers.Go(func() error { return t.confirm(round, id, wanted[id]) })
+		}
+		if workers.Wait() == nil {
+			failures = 0
 			continue
 		}
-		_, err := bucket.ReadIndex(ctx, u.link.store, p)
-		if err != nil && !objstore.IsLasting(err) {
-			return err
-		}
-		if err == nil {
-			continue
-		}
-		u.log.suspect.Store(true)
-		if max(p.Base, u.record.Start) < localStart {
-			return fmt.Errorf(`%w; put it back, or give its records up with "oncelog topic trim"`,
-				err)
-		}
-		u.link.log.Warn("copying a segment again", "topic", u.replica.Topic(),
-			"partition", u.Partition, "error", err)
-		damaged = append(damaged, p.Key)
+		sleep(ctx, backoff(failures, t.link.taskInterval()), nil,
+			nil) // the check reports an outage
+		failures++
 	}
-	if damaged != nil {
-		u.log.damaged.Store(&damaged)
+}
+
+// confirm reads the indexes of a replica's pieces below an offset. It returns an error only if the
+// bucket does not answer.
+func (t *Tiering) confirm(ctx context.Context, id bucket.LogID, wanted int64) error {
+	p := t.replicas().GetByID(id.Topic, id.Partition)
+	if p == nil || ctx.Err() != nil {
 		return nil
 	}
-	for _, hole := range holesOf(u.pieces, u.record) {
-		if hole.to > localStart && hole.from < wanted {
-			return nil // mend fills it, or tend reports it
+	ctx, cancel := context.WithTimeout(ctx, hangTime)
+	defer cancel()
+	record := t.recordOf(p)
+	m, err := t.loadManifest(ctx, t.logOf(p), record)
+	end := max(p.Offsets().Start, record.Start)
+	for i := 0; err == nil && i < len(m.Pieces) && end < wanted; i++ {
+		piece := &m.Pieces[i]
+		if piece.InTier(end, record.End) && piece.Base+piece.Lost <= end {
+			_, err = bucket.ReadIndex(ctx, t.link.store, piece)
+			if err == nil {
+				end = piece.Next
+			} else if objstore.IsLasting(err) {
+				t.mend([]string{piece.Key})
+			}
 		}
 	}
-	u.log.suspect.Store(false)
-	u.log.confirmed.Store(&confirmation{wanted, time.Now()})
-	u.log.wanted.CompareAndSwap(wanted, 0)
-	return nil
+	// A confirmation must last until the next retention check.
+	lifetime := 2*t.link.node.Duration("log.retention.check.interval.ms") + t.link.taskInterval()
+	t.guard.mu.Lock()
+	t.guard.confirmed[id] = confirmation{end, time.Now().Add(lifetime)}
+	t.guard.mu.Unlock()
+	if objstore.IsLasting(err) && t.recordOf(p).Manifest == record.Manifest {
+		t.link.problems.set(confirmingWork, p.Topic(), inPartition(p, err))
+	} else if err == nil {
+		t.link.problems.forget(confirmingWork, p.Topic())
+	}
+	if objstore.IsLasting(err) {
+		return nil
+	}
+	return err
 }
 
 // checkOnDisk is a leader's side of checkOnDisks.

@@ -22,11 +22,6 @@ type remoteLog struct {
 	// failed means that an upload may have left objects. They can be deleted only after the next.
 	failed atomic.Bool
 	stats  atomic.Pointer[tierStats]
-
-	// See guard.go.
-	wanted    atomic.Int64 // the offset that retention waits for, or 0
-	confirmed atomic.Pointer[confirmation]
-	suspect   atomic.Bool // the last confirmation has met damage
 }
 
 // tierStats describe a partition as it was last looked at. They are immutable.

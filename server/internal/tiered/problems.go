@@ -21,13 +21,14 @@ const (
 	collectingWork
 	readingWork
 	restoreWork
+	confirmingWork
 )
 
 var failures = [...]string{
 	checkWork: report.CannotUseBucket, catalogWork: report.CannotCatalog,
 	tieringWork: report.CannotCopy, backupWork: report.CannotBackUp,
 	collectingWork: report.CannotDelete, readingWork: report.CannotReadTier,
-	restoreWork: report.CannotRestore,
+	restoreWork: report.CannotRestore, confirmingWork: report.CannotConfirm,
 }
 
 // problemTime is how long a problem is reported after it has last occurred, and how often it is
@@ -69,11 +70,11 @@ func (ps *problems) set(work int, topic string, err error) {
 	p.seen = now
 }
 
-// forgetDamage forgets a failed read of a topic. The next read reports damage that remains.
-func (ps *problems) forgetDamage(topic string) {
+// forget forgets a failure that concerns a topic. The next attempt reports damage that remains.
+func (ps *problems) forget(work int, topic string) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if p := &ps.list[readingWork]; p.topic == topic {
+	if p := &ps.list[work]; p.topic == topic {
 		p.err = nil
 	}
 }

@@ -26,6 +26,7 @@ type Tiering struct {
 	link     *link
 	replicas func() *partition.LogDirs
 	cache    cache
+	guard    guard
 	searches semaphore
 	wake     signal
 
@@ -40,6 +41,10 @@ func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
 	return &Tiering{
 		link: l, replicas: replicas, searches: make(semaphore, maxSearches), wake: newSignal(),
 		logs: map[bucket.LogID]*remoteLog{}, due: map[bucket.LogID]bool{},
+		guard: guard{
+			wake: newSignal(), wanted: map[bucket.LogID]int64{},
+			confirmed: map[bucket.LogID]confirmation{},
+		},
 	}
 }
 
@@ -224,7 +229,7 @@ func (t *Tiering) inspect(p *partition.Partition, record cluster.RemoteLog) (wor
 	}
 	l.stats.Store(stats)
 	works = m == nil || !m.tidy || c.from < c.to || l.failed.Load() || l.damaged.Load() != nil ||
-		t.expiry(p, m, record) > record.Start || len(m.holes) > 0 || l.wanted.Load() > 0
+		t.expiry(p, m, record) > record.Start || len(m.holes) > 0
 	return works, works || c.bytes > 0
 }
 

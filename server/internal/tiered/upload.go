@@ -27,7 +27,8 @@ func (t *Tiering) TrimTier(
 	ctx context.Context, p *partition.Partition, epoch int32, offset int64,
 ) error {
 	defer t.Rolled(p) // its manifest has become too long
-	defer t.link.problems.forgetDamage(p.Topic())
+	defer t.link.problems.forget(readingWork, p.Topic())
+	defer t.link.problems.forget(confirmingWork, p.Topic())
 	l := &cluster.RemoteLog{TopicID: p.TopicID(), Partition: p.Index(), Start: offset}
 	return t.link.change(ctx, cluster.BucketChange{Log: l, LeaderEpoch: epoch},
 		func(im *cluster.Image) bool {
@@ -76,9 +77,6 @@ func (t *Tiering) tend(ctx context.Context, c chore) (changed bool, err error) {
 	before := u.record
 	u.record = regain(old.Pieces, u.record, p.Offsets().Start, p.Tier().EpochAt)
 	u.pieces = inTier(old.Pieces, u.record)
-	if err := u.confirm(ctx); err != nil {
-		return false, err
-	}
 	if err := u.mend(ctx); err != nil {
 		return false, err
 	}
@@ -221,10 +219,6 @@ func (u *upload) put(ctx context.Context, s span) (pieces []bucket.Piece, _ erro
 		u.log.failed.Store(true)
 		if err := bucket.WritePiece(ctx, u.link.store, &p, e.Slice, index); err != nil {
 			return nil, err
-		}
-		// The followers remove their segments without a check of their own.
-		if _, err := bucket.ReadIndex(ctx, u.link.store, &p); err != nil {
-			return nil, fmt.Errorf("an upload cannot be read back: %v", err)
 		}
 		pieces = append(pieces, p)
 	}

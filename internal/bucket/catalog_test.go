@@ -3,6 +3,7 @@ package bucket
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -10,7 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/internal/objstore"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/protocol"
 )
 
@@ -221,4 +225,50 @@ func FuzzCatalog(f *testing.F) {
 			state.Boundary(new(Listing), time.Hour)
 		}
 	})
+}
+
+func TestFindTopicInPoints(t *testing.T) {
+	for _, scale := range []int{1, 30} {
+		s := newStore()
+		h := LegacyHistory("c")
+		must(t, objstore.MakeDir(s, string(h)))
+		var want []string
+		for i, name := range []string{"other", "orders", "other", "orders", "other"} {
+			c := metadataWith(t, name)
+			var key string
+			for j := range scale {
+				n := i*scale + j + 1
+				key = fmt.Sprintf("%s%016x-%s%s", h.points(), n,
+					noon.Add(time.Duration(n)*time.Minute).Format(keyTime), ExtDocument)
+				must(t, WriteDocument(t.Context(), s, key, map[string][]byte{"metadata": c}))
+			}
+			if name == "orders" {
+				want = append(want, key)
+			}
+		}
+		l, err := List(t.Context(), s, h)
+		must(t, err)
+		found, err := l.FindTopic(t.Context(), s, "orders", nil)
+		if err != nil || len(found) != 2 || found[0].Key != want[0] || found[1].Key != want[1] {
+			t.Errorf("%v, %v, want %v", found, err, want)
+		}
+	}
+}
+
+// metadataWith returns that of a backup of v0.5.0 with one new topic.
+func metadataWith(t *testing.T, topic string) []byte {
+	cfg, _, err := config.Load(config.LoadOptions{})
+	must(t, err)
+	c, err := cluster.Open(cluster.Options{
+		NodeID: 1, Dir: "/raft", Stores: memraft.New(), Config: cfg,
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	must(t, err)
+	defer c.Close()
+	must(t, c.Adopt(t.Context(), cluster.Adoption{
+		ClusterID: protocol.NewUUID().String(), Topics: []cluster.AdoptedTopic{
+			{Name: topic, ID: protocol.NewUUID(), Partitions: make([]cluster.AdoptedPartition, 1)},
+		},
+	}))
+	return c.Image().EncodeBackup(nil)
 }

@@ -1,10 +1,13 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sort"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"oncelog/internal/objstore"
 	"oncelog/protocol"
@@ -79,33 +82,48 @@ func (l *Listing) FindTopic(
 	return found, nil
 }
 
-// findInPoints looks at the first and the last backup of v0.5.0, which lists no deleted topics. If
-// they differ, it searches for the end of the first one's topic.
+// maxProbes is the number of backups of v0.5.0 that a search reads at even distances.
+const maxProbes = 64
+
+// SearchesAll reports whether FindTopic misses no topic, however short its life.
+func (l *Listing) SearchesAll() bool { return len(l.points) <= maxProbes }
+
+// findInPoints searches the backups of v0.5.0, which list no deleted topics. Where two probes
+// differ, it looks for the end of the first one's topic.
 func (l *Listing) findInPoints(
 	ctx context.Context, s objstore.Store, name string,
 ) (found []Sighting, err error) {
-	idAt := func(i int) (id protocol.UUID) {
-		snapshot, failed := l.points[i].Read(ctx, s)
+	idAt := func(i int) (id protocol.UUID, _ error) {
+		snapshot, err := l.points[i].Read(ctx, s)
 		if t := snapshot.TopicNamed(name); t != nil {
 			id = t.ID
 		}
-		if failed != nil {
-			err = failed
+		return id, err
+	}
+	ids := make([]protocol.UUID, min(len(l.points), maxProbes))
+	position := func(probe int) int { return probe * (len(l.points) - 1) / max(1, len(ids)-1) }
+	var reads errgroup.Group
+	reads.SetLimit(parallelReads)
+	for i := range ids {
+		reads.Go(func() (err error) {
+			ids[i], err = idAt(position(i))
+			return err
+		})
+	}
+	err = reads.Wait()
+	for i, id := range ids {
+		last := position(i)
+		if id.IsZero() || i+1 < len(ids) && ids[i+1] == id {
+			continue
 		}
-		return id
-	}
-	n := len(l.points)
-	if n == 0 {
-		return nil, nil
-	}
-	first := idAt(0)
-	last := idAt(n - 1)
-	if first != last && !first.IsZero() {
-		end := sort.Search(n, func(i int) bool { return i > 0 && idAt(i) != first })
-		found = append(found, Sighting{l.points[end-1], first})
-	}
-	if !last.IsZero() {
-		found = append(found, Sighting{l.points[n-1], last})
+		if i+1 < len(ids) {
+			last += sort.Search(position(i+1)-last-1, func(j int) bool {
+				other, failed := idAt(last + 1 + j)
+				err = cmp.Or(err, failed)
+				return other != id
+			})
+		}
+		found = append(found, Sighting{l.points[last], id})
 	}
 	return found, err
 }

@@ -172,6 +172,9 @@ func (l *link) findBackup(
 	switch {
 	case err != nil:
 		return b, err
+	case len(found) == 0 && !listing.SearchesAll():
+		return b, fmt.Errorf("the search has found no topic %.300q, but has read only some of the "+
+			"backups of v0.5.0: choose one with --at", req.Topic)
 	case len(found) == 0:
 		return b, fmt.Errorf("no backup of the history %s has a topic %.300q: %s", listing.Name(),
 			req.Topic, others)

@@ -29,16 +29,18 @@ var (
 	kills  = flag.Int("kills", 3, "how often TestKilled kills a node")
 )
 
-// startChain tiers one of the chain's topics.
-func startChain(s *site) *workload.Chain {
+// startChain tiers one of the chain's topics. The slowness stretches its pauses and its segments.
+func startChain(s *site, slowness int) *workload.Chain {
 	for i, topic := range workload.ChainTopics() {
 		s.run(fmt.Sprintf("kafka-topics --create --topic %s --partitions %d "+
-			"--config segment.ms=300 --config local.retention.ms=1 "+
-			"--config remote.storage.enable=%t", topic, workload.ChainPartitions, i == 0), 0)
+			"--config segment.ms=%d --config local.retention.ms=1 "+
+			"--config remote.storage.enable=%t", topic, workload.ChainPartitions,
+			300*slowness, i == 0), 0)
 	}
 	c := workload.StartChain(s.t.Context(), workload.ChainOptions{
 		Brokers: s.Addrs(), Seed: rand.Uint64(), Writers: 4, Mixed: true, Timeout: timeout,
-		Log: s.t.Logf, Pause: func() time.Duration { return 20 * time.Millisecond },
+		Log:    s.t.Logf,
+		Pause:  func() time.Duration { return time.Duration(slowness) * 20 * time.Millisecond },
 		Client: func(string, bool) []kgo.Opt { return nil },
 	})
 	s.t.Cleanup(c.Close)
@@ -69,7 +71,7 @@ func TestPoints(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			s := startSite(t, nodes)
-			c := startChain(s)
+			c := startChain(s, 1)
 			var taken [][2]time.Time
 			for range *points {
 				awaitChain(t, c)
@@ -91,7 +93,7 @@ func TestPoints(t *testing.T) {
 // The node uploads and collects all the time.
 func TestKilled(t *testing.T) {
 	s := startSite(t, 1, "backup.interval.ms=20", "backup.retention.ms=100")
-	c := startChain(s)
+	c := startChain(s, 1)
 	for range *kills {
 		s.Start()
 		awaitChain(t, c)

@@ -20,8 +20,8 @@ var churned = flag.Int("churned", 3, "how many backups TestBackupsUnderChurn mak
 // Between two backups, a node fails or the replicas move. Each backup is then restored as a whole,
 // and each topic of it is compared with a restore of that topic into the running cluster.
 func TestBackupsUnderChurn(t *testing.T) {
-	s := startSite(t, 3)
-	c := startChain(s)
+	s := startSite(t, 3, defaultTaskInterval)
+	c := startChain(s, 1+*churned/3) // each restore reads all records so far
 	var taken [][2]time.Time
 	for i := range *churned {
 		topic := workload.ChainTopics()[i/2%len(workload.ChainTopics())]

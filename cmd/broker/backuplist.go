@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -95,6 +96,10 @@ func readSummaries(
 		reads.Go(func() error {
 			summary, err := b.ReadSummary(ctx, s)
 			rows[i] = listed(b, summary)
+			if errors.Is(err, objstore.ErrMissing) && b.CheckExpiry(ctx, s) != nil {
+				rows[i] = listedBackup{}
+				return nil
+			}
 			if errors.Is(err, objstore.ErrDamaged) {
 				rows[i].Damage = []string{err.Error()}
 				err = nil
@@ -102,7 +107,8 @@ func readSummaries(
 			return err
 		})
 	}
-	return rows, reads.Wait()
+	err := reads.Wait()
+	return slices.DeleteFunc(rows, func(r listedBackup) bool { return r.History == "" }), err
 }
 
 func printBackups(w io.Writer, rows []listedBackup) {
@@ -132,36 +138,53 @@ func (f *bucketFlags) findOwn(ctx context.Context) (bucket.Backup, error) {
 	return bucket.Selection{Cluster: own, At: f.At}.Find(ctx, f.store)
 }
 
+// verify reads the selected backup, and returns it with its damage.
+func (f *bucketFlags) verify(ctx context.Context, p *process) (r listedBackup, _ error) {
+	b, err := f.findOwn(ctx)
+	if err != nil {
+		return r, err
+	}
+	bar := newProgress(p.stderr, "verifying")
+	snapshot, damage, err := bucket.Verify(ctx, f.store, b, bar.watcher())
+	bar.clear()
+	if damage != nil || errors.Is(err, objstore.ErrMissing) {
+		err = cmp.Or(b.CheckExpiry(ctx, f.store), err)
+	}
+	if err != nil {
+		return r, bucket.AdviseOnCatalog(ctx, f.store, err)
+	}
+	r = listed(b, snapshot.Summary())
+	for _, err := range damage {
+		r.Damage = append(r.Damage, err.Error())
+	}
+	slices.Sort(r.Damage)
+	return r, nil
+}
+
 func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
 	f.define(fs)
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		return f.use(p, args, func(ctx context.Context) error {
-			b, err := f.findOwn(ctx)
+			r, err := f.verify(ctx, p)
+			for range 2 { // a short retention may overtake the last backup
+				if errors.Is(err, bucket.ErrExpired) {
+					r, err = f.verify(ctx, p)
+				}
+			}
 			if err != nil {
 				return err
 			}
-			bar := newProgress(p.stderr, "verifying")
-			snapshot, damage, err := bucket.Verify(ctx, f.store, b, bar.watcher())
-			bar.clear()
-			if err != nil {
-				return bucket.AdviseOnCatalog(ctx, f.store, err)
-			}
-			r := listed(b, snapshot.Summary())
-			for _, err := range damage {
-				r.Damage = append(r.Damage, err.Error())
-			}
-			slices.Sort(r.Damage)
 			err = p.show(*asJSON, r, func(w io.Writer) {
 				printLines(w, "", r.Damage)
-				if damage == nil {
+				if r.Damage == nil {
 					printLine(w, "The backup %s is intact: %s, %s, %s.", bucket.FormatTime(r.Time),
 						prose.Count(r.Topics, "topic"), prose.Count(r.Groups, "group"),
 						prose.Bytes(r.Bytes))
 				}
 			})
-			if err != nil || damage == nil {
+			if err != nil || r.Damage == nil {
 				return err
 			}
 			advice := fmt.Sprintf(`write a new one with "%s backup now --full"`, p.name)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -142,6 +143,9 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 	}
 	r, err := bucket.Restore(ctx, o)
 	bar.clear()
+	if errors.Is(err, objstore.ErrMissing) {
+		err = cmp.Or(source.CheckExpiry(ctx, f.store), err)
+	}
 	describes := bucket.DescribesBackup(objstore.DamagedKey(err))
 	if describes && !f.tiers {
 		return bucket.AdviseOnCatalog(ctx, f.store, err)

@@ -68,7 +68,11 @@ func (c *collector) run(
 			return err
 		}
 	}
-	oldest, err := own.oldest(ctx, c.store)
+	var oldest *State
+	err = own.withCurrent(ctx, c.store, func() (err error) {
+		oldest, err = own.oldest(ctx, c.store)
+		return err
+	})
 	if objstore.IsLasting(err) {
 		c.Blocked = err // until that catalog expires
 	} else if err != nil {
@@ -186,31 +190,41 @@ func (c *collector) walkRemoved(ctx context.Context, l *Listing) error {
 // holders returns the oldest snapshots of all histories.
 func (c *collector) holders(ctx context.Context) (all []*Snapshot, err error) {
 	for _, l := range c.Histories {
-		if l.Removed || len(l.Catalogs) == 0 {
-			continue
-		}
-		oldest, err := l.oldest(ctx, c.store)
-		if err == nil && oldest == nil {
-			err = objstore.Corrupt(l.Last().Key, "its full catalog is missing")
-		}
+		var held []*Snapshot
+		err := l.withCurrent(ctx, c.store, func() (err error) {
+			held, err = c.holdersOf(ctx, l)
+			return err
+		})
 		if err != nil {
 			return nil, fmt.Errorf("the history %s may need them: %w", l.Name(), err)
 		}
-		all = append(all, oldest.Tiers, cmp.Or(oldest.Backup, oldest.Tiers))
-		if len(l.points) > 1 { // each may refer to other objects
-			maps.DeleteFunc(c.candidates, func(_ LogID, keys []string) bool {
-				return slices.ContainsFunc(keys, l.Owns)
-			})
-		}
-		if len(l.points) == 1 {
-			point, err := l.points[0].Read(ctx, c.store)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, point)
-		}
+		all = append(all, held...)
 	}
 	return all, nil
+}
+
+func (c *collector) holdersOf(ctx context.Context, l *Listing) ([]*Snapshot, error) {
+	if l.Removed || len(l.Catalogs) == 0 {
+		return nil, nil
+	}
+	oldest, err := l.oldest(ctx, c.store)
+	if err == nil && oldest == nil {
+		err = objstore.Corrupt(l.Last().Key, "its full catalog is missing")
+	}
+	if err != nil {
+		return nil, err
+	}
+	held := []*Snapshot{oldest.Tiers, cmp.Or(oldest.Backup, oldest.Tiers)}
+	if len(l.points) > 1 { // each may refer to other objects
+		maps.DeleteFunc(c.candidates, func(_ LogID, keys []string) bool {
+			return slices.ContainsFunc(keys, l.Owns)
+		})
+	}
+	if len(l.points) != 1 {
+		return held, nil
+	}
+	point, err := l.points[0].Read(ctx, c.store)
+	return append(held, point), err
 }
 
 // unheld returns the candidates to which no history refers.

@@ -1,7 +1,10 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -89,6 +92,47 @@ func (d *deleter) expire(ctx context.Context, l *Listing, boundary CatalogID) {
 		}
 	}
 	d.wait()
+}
+
+// hasExpired reports whether a catalog or a point that was once listed has gone by the expiry.
+// The expiry leaves nothing before the first full catalog.
+func (l *Listing) hasExpired(key string) bool {
+	if l.Removed {
+		return true
+	}
+	if (Backup{Key: key}).IsLegacy() {
+		return !slices.ContainsFunc(l.points, func(p Backup) bool { return p.Key == key })
+	}
+	first := slices.IndexFunc(l.Catalogs, func(id CatalogID) bool { return id.Full })
+	return first >= 0 && l.Catalogs[first].Number > CatalogNumber(key)
+}
+
+// ErrExpired means that a backup has expired between its listing and its use.
+var ErrExpired = errors.New("has expired meanwhile")
+
+// CheckExpiry returns an ErrExpired if b has expired, which is then why its objects are missing.
+func (b Backup) CheckExpiry(ctx context.Context, s objstore.Store) error {
+	if l, err := List(ctx, s, b.History()); err == nil && l.hasExpired(b.Key) {
+		return fmt.Errorf("the backup %s %w: take a later one", FormatTime(b.Time), ErrExpired)
+	}
+	return nil
+}
+
+// withCurrent calls read. If that fails because the history's cluster has let a catalog or a point
+// expire meanwhile, it lists the history into l again, and repeats the call.
+func (l *Listing) withCurrent(ctx context.Context, s objstore.Store, read func() error) error {
+	for {
+		err := read()
+		key := objstore.DamagedKey(err)
+		if !errors.Is(err, objstore.ErrMissing) || !DescribesBackup(key) || l.hasExpired(key) {
+			return err
+		}
+		now, failed := List(ctx, s, l.History)
+		if failed != nil || !now.hasExpired(key) {
+			return cmp.Or(failed, err)
+		}
+		*l = *now
+	}
 }
 
 // oldest returns the state of the first full catalog of the chain that exists, or nil if the

@@ -55,6 +55,16 @@ type Sighting struct {
 // nil.
 func (l *Listing) FindTopic(
 	ctx context.Context, s objstore.Store, name string, known *State,
+) (found []Sighting, err error) {
+	err = l.withCurrent(ctx, s, func() (err error) {
+		found, err = l.findTopic(ctx, s, name, known)
+		return err
+	})
+	return found, err
+}
+
+func (l *Listing) findTopic(
+	ctx context.Context, s objstore.Store, name string, known *State,
 ) ([]Sighting, error) {
 	found, err := l.findInPoints(ctx, s, name)
 	if err != nil || len(l.Catalogs) == 0 {

@@ -202,7 +202,7 @@ func TestSegmentStaysWhileItsObjectIsInDoubt(t *testing.T) {
 				must(t, os.Truncate(filepath.Join(dir, key), 100))
 			}
 			if kind == "emptied" {
-				must(t, os.RemoveAll(filepath.Join(dir, s.history(""))))
+				must(t, os.Rename(filepath.Join(dir, s.history("")), filepath.Join(t.TempDir(), "away")))
 			}
 			must(t, l.alter("local.retention.bytes=1"))
 			if kind == "emptied" {
@@ -258,7 +258,7 @@ func TestNoReplicaRemovesASegmentWhileTheBucketIsAway(t *testing.T) {
 		l.write(l.cl, string(key))
 	}
 	l.awaitOffset(latestTiered, 1)
-	must(t, os.RemoveAll(dir))
+	must(t, os.Rename(dir, dir+".away"))
 	must(t, l.alter("local.retention.bytes=1"))
 	// Retention has looked at each replica once it has emptied a topic that was written later.
 	s.run("kafka-topics --create --topic later --config retention.ms=1", 0)

@@ -248,6 +248,7 @@ func TestFindTopicInPoints(t *testing.T) {
 		}
 		l, err := List(t.Context(), s, h)
 		must(t, err)
+		must(t, objstore.PutBytes(t.Context(), s, l.points[0].Key, []byte("damaged")))
 		found, err := l.FindTopic(t.Context(), s, "orders", nil)
 		if err != nil || len(found) != 2 || found[0].Key != want[0] || found[1].Key != want[1] {
 			t.Errorf("%v, %v, want %v", found, err, want)

@@ -3,6 +3,7 @@ package bucket
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sort"
 	"time"
@@ -66,7 +67,15 @@ func (l *Listing) FindTopic(
 func (l *Listing) findTopic(
 	ctx context.Context, s objstore.Store, name string, known *State,
 ) ([]Sighting, error) {
-	found, err := l.findInPoints(ctx, s, name)
+	// A damaged point must not hide the topics of the others.
+	readable := Listing{points: slices.Clone(l.points)}
+	found, err := readable.findInPoints(ctx, s, name)
+	for n := 0; errors.Is(err, objstore.ErrDamaged) && n != len(readable.points); {
+		n = len(readable.points)
+		readable.points = slices.DeleteFunc(readable.points,
+			func(p Backup) bool { return p.Key == objstore.DamagedKey(err) })
+		found, err = readable.findInPoints(ctx, s, name)
+	}
 	if err != nil || len(l.Catalogs) == 0 {
 		return found, err
 	}

@@ -180,6 +180,10 @@ func (l *link) findBackup(
 			req.Topic, others)
 	case len(found) > 1:
 		return b, l.severalTopics(ctx, req.Topic, found)
+	case found[0].IsLegacy() && !listing.SearchesAll():
+		return b, fmt.Errorf("the search has read only some of the backups of v0.5.0, so a later "+
+			"topic may have had this name: confirm --at %s, or choose another backup",
+			bucket.FormatTime(found[0].Time))
 	}
 	return found[0].Backup, nil
 }

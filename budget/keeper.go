@@ -220,15 +220,14 @@ func (k *Keeper) pass() (next time.Duration) {
 	for i, v := range volumes {
 		if k.carryOut(cfg, v, &plans[i]) {
 			k.wake() // the allowance does not include the freed space yet
-		} else if slices.ContainsFunc(plans[i].Next, func(v Victim) bool {
-			return v.Due &&
-				v.copied
-		}) {
+		} else if slices.ContainsFunc(plans[i].Next, Victim.awaitsCheck) {
 			next = retryInterval // the bucket has yet to confirm the copy
 		}
 	}
 	return next
 }
+
+func (v Victim) awaitsCheck() bool { return v.Due && v.copied }
 
 // carryOut executes a plan and reports whether it deleted anything. It stops when the settings
 // change, so that an operator can revert a mistaken budget.

@@ -18,6 +18,7 @@ import (
 type pinState struct {
 	stable       atomic.Int64 // the last stable offset at the pin, plus 1; 0 without a pin
 	retentionDue bool         // guarded by Partition.mu
+	tierEnd      int64        // likewise; the backup takes the offsets below it from the tier
 }
 
 // A Pin is the state of a log from before a backup's cut.
@@ -27,14 +28,15 @@ type Pin struct {
 	Compacted bool // the log has gaps, or may get some
 }
 
-// Pin postpones retention, and the compaction of records that are not stable yet, until Unpin. The
-// disk budget still deletes. A replica has one pin.
+// Pin postpones the retention of what is not tiered, and the compaction of records that are not
+// stable yet, until Unpin. The disk budget still deletes. A replica has one pin.
 func (t Tier) Pin() (pin Pin, err error) {
 	p := t.p
 	err = p.Space().locked(func() error {
 		o := p.Offsets()
 		p.pin.stable.Store(o.LSO + 1)
 		pin.Tier = p.tierRange()
+		p.pin.tierEnd = pin.Tier.End
 		pin.Start = pin.Tier.logStart(o.Start)
 		_, pin.Compacted = p.cleaning.checkpoint()
 		pin.Compacted = pin.Compacted || p.cfg.Load().CleanupCompact

@@ -34,7 +34,8 @@ type followerState struct {
 	staleCheckpoints bool
 	source           copySource // see removals.go
 	// matched is the last leader epoch, plus 1, at which the log was a prefix of the leader's.
-	matched int32
+	matched          int32
+	firstLeaderStart int64 // the leader's log start offset when the logs were first matched
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
@@ -221,7 +222,10 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	if err := f.checkLocked(); err != nil {
 		return f.end, err
 	}
-	p.mu.following.matched = f.epoch + 1
+	if p.mu.following.matched != f.epoch+1 {
+		p.mu.following.matched = f.epoch + 1
+		p.mu.following.firstLeaderStart = r.LogStart
+	}
 	if len(run.batches) > 0 {
 		err = f.writeLocked(run, r.Removals.Horizon, p.env.clock.At(now))
 	}
@@ -234,7 +238,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		p.syncs.request()
 	}
 	if err == nil {
-		err = p.trimLocked(min(r.LogStart, p.mu.following.highWatermark))
+		err = f.adoptStartLocked(r.LogStart)
 	}
 	return f.end, err
 }

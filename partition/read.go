@@ -50,9 +50,10 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 	tier := p.servedTier()
 	localStart := o.Start
 	if r.Isolation != ReadLogEnd {
-		o.Start = tier.logStart(localStart)
+		// A follower may trim its log only at its next retention check.
+		o.Start = max(tier.logStart(localStart), min(p.tierRange().Start, o.HW))
 		res.LogStart = o.Start
-	} else if tail := p.tailStart(tier, localStart); r.Offset < tail {
+	} else if tail, _ := p.tailStart(tier, localStart, r.Offset); r.Offset < tail {
 		// The follower gives up its log for the tail, and must first keep what the tier lacks.
 		o.Start = tier.Start
 		res.Diverging, _ = p.servedEpochs(tier, localStart).diverging(*r, o)

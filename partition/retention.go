@@ -21,19 +21,24 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pin.retentionDue = p.pin.stable.Load() > 0
-	if p.pin.retentionDue {
+	pinned := p.pin.stable.Load() > 0
+	p.pin.retentionDue = pinned
+	if pinned && p.pin.tierEnd == 0 {
 		return nil
 	}
 	defer p.mu.future.check(&p.storage, p.cfg.Load(), now)
 	defer p.requestMissingSnapshotLocked()
 	tier := p.tierRange()
 	highWatermark := p.view.highWatermark()
-	if err := p.trimLocked(min(tier.Start, highWatermark)); err != nil {
+	limit := highWatermark
+	if pinned {
+		limit = min(limit, p.pin.tierEnd)
+	}
+	if err := p.trimLocked(min(tier.Start, limit)); err != nil {
 		return err
 	}
 	segments := p.log.Segments()
-	n, err := countExpired(p.log, segments, p.cfg.Load(), tier, highWatermark, now)
+	n, err := countExpired(p.log, segments, p.cfg.Load(), tier, limit, now)
 	if err != nil {
 		return err
 	}
@@ -47,7 +52,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		}
 	}
 	n = min(n, p.countRemovable(segments, tier))
-	n = p.countConfirmed(segments[:n], tier)
+	n = p.countConfirmedLocked(segments[:n], tier)
 	for i, s := range segments[:n] { // a crash may end the removal after any of them
 		if p.awaitsSnapshotLocked(s.Next) {
 			n = i

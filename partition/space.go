@@ -127,6 +127,10 @@ func (s Space) Delete(
 ) (deleted bool, err error) {
 	var removed []log.Removed
 	err = s.locked(func() error {
+		// This comes first, so that one check covers all segments that the caller wants to delete.
+		if s.p.countConfirmedLocked([]log.Segment{{Base: base, Next: next}}, s.p.tierRange()) == 0 {
+			return nil
+		}
 		f, err := s.footprintLocked(now)
 		if err != nil || len(f.Segments) < 2 || f.Segments[0].Base != base ||
 			f.Segments[0].Next != next {
@@ -134,11 +138,6 @@ func (s Space) Delete(
 		}
 		if cfg := s.Config(); f.Expired+f.Copied == 0 &&
 			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
-			return nil
-		}
-		const checkedAhead = 16 // they are probably the next to go
-		if copied := f.Segments[:min(f.Copied, checkedAhead)]; len(copied) > 0 &&
-			s.p.countConfirmed(copied, s.p.tierRange()) == 0 {
 			return nil
 		}
 		removed, err = s.p.removeBeforeLocked(next)

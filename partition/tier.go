@@ -52,26 +52,6 @@ type RollWatcher interface {
 	Rolled(p *Partition)
 }
 
-// A TierGuard is a TierReader that checks the bucket before a copied segment leaves the disk.
-type TierGuard interface {
-	// Confirmed returns the offset, at most wanted, below which segments may be removed. It begins
-	// to check the rest. It runs under the replica's lock, and must not block.
-	Confirmed(p *Partition, wanted int64) int64
-}
-
-// countConfirmed returns the number of leading segments whose records the bucket still has, or that
-// are deleted in both tiers.
-func (p *Partition) countConfirmed(segments []log.Segment, t TierRange) int {
-	g, ok := p.env.tier.(TierGuard)
-	n := len(segments)
-	deleted := max(t.Start, p.log.Start())
-	if !ok || t.empty() || n == 0 || segments[n-1].Next <= deleted {
-		return n
-	}
-	end := g.Confirmed(p, min(segments[n-1].Next, t.End))
-	return countBefore(segments, max(end, deleted))
-}
-
 // ErrTiered means that the tier must take part in an operation. [Tier] has the method for it.
 var ErrTiered = fmt.Errorf("the records are tiered: %w", kerr.RequestTimedOut)
 

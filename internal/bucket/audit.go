@@ -18,6 +18,8 @@ type Audit struct {
 	// Needed maps each object to the name of a partition that needs it, or to "" for a catalog.
 	Needed  map[string]string
 	Damaged []string
+	// Tiered has those of Needed that the tiers need, and not only the last backup.
+	Tiered map[string]bool
 	// Sample is a random piece, each byte having the same chance, or nil.
 	Sample    *Piece
 	Manifests int // that were read
@@ -28,7 +30,10 @@ type Audit struct {
 
 // NewAudit reads the manifests of a state.
 func NewAudit(ctx context.Context, s objstore.Store, state *State) (*Audit, error) {
-	a := &Audit{store: s, state: state, Needed: map[string]string{}, unseen: map[string]bool{}}
+	a := &Audit{
+		store: s, state: state, Needed: map[string]string{}, Tiered: map[string]bool{},
+		unseen: map[string]bool{},
+	}
 	for _, key := range state.Chain {
 		a.need(key, "")
 	}
@@ -39,6 +44,11 @@ func NewAudit(ctx context.Context, s objstore.Store, state *State) (*Audit, erro
 		for _, l := range snapshot.SortedLogs() {
 			if err := a.addLog(ctx, l, snapshot.NameOf(l.LogID)); err != nil {
 				return nil, err
+			}
+		}
+		for key, name := range a.Needed {
+			if snapshot == state.Tiers && name != "" {
+				a.Tiered[key] = true
 			}
 		}
 	}

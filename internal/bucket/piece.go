@@ -87,6 +87,11 @@ func eachRun(r io.Reader, size int64, f func(run []byte) error) error {
 func WritePiece(
 	ctx context.Context, s objstore.Store, p *Piece, batches io.ReaderAt, index *Index,
 ) error {
+	return s.Put(ctx, p.Key, p.withIndex(batches, index))
+}
+
+// withIndex describes the index in p, and returns the object.
+func (p *Piece) withIndex(batches io.ReaderAt, index *Index) *io.SectionReader {
 	var trailer flex.Writer
 	trailer.Int32(int32(len(index.Chunks)))
 	for _, c := range index.Chunks {
@@ -101,7 +106,7 @@ func WritePiece(
 	p.IndexBytes = int64(len(trailer.Buf))
 	p.IndexCRC = crc32.Checksum(trailer.Buf, castagnoli)
 	body := withTrailer{batches, p.Bytes, trailer.Buf}
-	return s.Put(ctx, p.Key, io.NewSectionReader(body, 0, p.Bytes+p.IndexBytes))
+	return io.NewSectionReader(body, 0, p.Bytes+p.IndexBytes)
 }
 
 type withTrailer struct {

@@ -185,36 +185,6 @@ func TestDamagedCatalogLeavesAWayOut(t *testing.T) {
 	l.on(s).wantKeys("bdefg")
 }
 
-func TestSegmentStaysWhileItsObjectIsInDoubt(t *testing.T) {
-	for _, kind := range []string{"truncated", "emptied"} {
-		t.Run(kind, func(t *testing.T) {
-			dir := t.TempDir()
-			s := newSite(t, 1, "file:"+dir)
-			s.Start()
-			s.Nodes[0].AllowErrors()
-			l := newTieredLog(t, s.Addrs()...)
-			must(t, l.alter("local.retention.bytes=-2"))
-			for _, key := range "abc" {
-				l.write(l.cl, string(key))
-			}
-			l.awaitOffset(latestTiered, 1)
-			for _, key := range tieredPieces(t, s.url) {
-				must(t, os.Truncate(filepath.Join(dir, key), 100))
-			}
-			if kind == "emptied" {
-				must(t, os.Rename(filepath.Join(dir, s.history("")), filepath.Join(t.TempDir(), "away")))
-			}
-			must(t, l.alter("local.retention.bytes=1"))
-			if kind == "emptied" {
-				s.run("backup now", 1, "mount it")
-				s.await("backup now --full", 0)
-			}
-			l.awaitOffset(earliestLocal, 2)
-			l.wantKeys("abc")
-		})
-	}
-}
-
 func TestNoBackupDependsOnACorruptCatalog(t *testing.T) {
 	s := startSite(t, 1)
 	s.Nodes[0].AllowErrors()
@@ -244,49 +214,4 @@ func TestBackupsGoOnAfterTheKeyIsLost(t *testing.T) {
 	s.run("backup now", 1, "encrypted with the key.*if it is lost.*backup now --full")
 	s.run("backup now --full", 0)
 	s.run("backup verify --history "+s.history(old), 0, "intact: 1 topic")
-}
-
-// Only the disks have the records, and the bucket gives errors instead of an empty listing.
-func TestNoReplicaRemovesASegmentWhileTheBucketIsAway(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "bucket")
-	must(t, os.Mkdir(dir, 0o700))
-	s := newSite(t, 3, "file:"+dir)
-	s.Start()
-	l := newTieredLog(t, s.Addrs()...)
-	must(t, l.alter("local.retention.bytes=-2"))
-	for _, key := range "abc" {
-		l.write(l.cl, string(key))
-	}
-	l.awaitOffset(latestTiered, 1)
-	must(t, os.Rename(dir, dir+".away"))
-	must(t, l.alter("local.retention.bytes=1"))
-	// Retention has looked at each replica once it has emptied a topic that was written later.
-	s.run("kafka-topics --create --topic later --config retention.ms=1", 0)
-	s.run("produce later <a", 0)
-	for _, n := range s.Nodes {
-		n.AllowErrors()
-		n.WaitLog(`msg="retention removed segments" topic=later`)
-		if files, _ := filepath.Glob(filepath.Join(n.Dir(), l.name+"-0",
-			"*.log")); len(files) != 3 {
-			t.Errorf("node %d has %v", n.ID(), files)
-		}
-	}
-}
-
-func TestBudgetRemovesNoSegmentWhoseObjectIsGone(t *testing.T) {
-	const keys = "abcdefghijklmnopqrstuvwxyz0123456789"
-	s := startSite(t, 1, "log.disk.budget=16MiB", "log.disk.budget.min.age.ms=0",
-		defaultTaskInterval)
-	s.Nodes[0].AllowErrors()
-	l := newTieredLog(t, s.Addrs()...)
-	must(t, l.alter("local.retention.bytes=-2"))
-	for i, key := range keys {
-		l.write(l.cl, string(key))
-		if i == 1 {
-			l.awaitOffset(latestTiered, 0)
-			s.deleteObject(tieredPieces(t, s.url)[0])
-		}
-	}
-	s.Nodes[0].WaitLog("disk budget removed a segment that is tiered")
-	l.wantKeys(keys)
 }

@@ -34,10 +34,12 @@ type simBucket struct {
 	drilling  atomic.Bool
 	revival   atomic.Pointer[revival]
 	dropped   atomic.Bool // the first tier of trimmedTopic is gone
+	unmounted atomic.Bool // it once was, so a follower may have kept a copy of tiered records
 
 	mu      sync.Mutex
 	rng     *rand.Rand
 	faults  []bucketFault
+	lost    map[string]bool    // see rot_test.go
 	backups []*bucket.Snapshot // all that the cluster has ever written
 }
 
@@ -55,6 +57,7 @@ func (s *sim) configureBucket(set func(string, any)) {
 	rng := s.namedStream("bucket settings")
 	s.bucket = &simBucket{
 		disk: vfs.NewMem(), rng: rng, retention: pick(rng, 3*time.Second, 3*time.Second, time.Hour),
+		lost: map[string]bool{},
 	}
 	s.bucket.ledger = newLedger(s.bucket.store(), s.bucket.retention)
 	s.bucket.drilled = make(chan struct{})
@@ -100,6 +103,7 @@ func (m *nemesis) failBucket(n *node, d time.Duration) {
 	if f.kind == "unmounted" && m.image().Bucket().Last == "" {
 		return // a new cluster takes any directory for its bucket
 	}
+	m.bucket.unmounted.CompareAndSwap(false, f.kind == "unmounted")
 	m.trace.notef("the bucket: %s for %v, node %d, share %v", f.kind, d, f.node, f.share)
 	m.bucket.mu.Lock()
 	m.bucket.faults = append(m.bucket.faults, f)
@@ -198,6 +202,7 @@ func (l bucketLink) Put(ctx context.Context, key string, body *io.SectionReader)
 		l.process.node.sim.noteCopied(key)
 		if err == nil {
 			l.noteWritten(key)
+			l.noteUpload(key)
 		}
 		return err
 	})
@@ -232,6 +237,9 @@ func (l bucketLink) Get(
 	ctx context.Context, key string, offset, length int64,
 ) (r io.ReadCloser, size int64, err error) {
 	err = l.request(ctx, false, func() (err error) {
+		if l.misses(key) {
+			return objstore.Missing(key)
+		}
 		r, size, err = l.store().Get(ctx, key, offset, length)
 		return err
 	})
@@ -280,9 +288,9 @@ func (s *sim) checkUnused(key string) error {
 	return nil
 }
 
-// checkProducersSaved fails if a log line reports that a tiered replica now starts at an offset
-// without a producer snapshot. The comparison of the replicas would notice only after a crash.
-func (p *process) checkProducersSaved(line string) {
+// checkRetention fails if a log line reports that a tiered replica now starts at an offset without
+// a producer snapshot, which the comparison of the replicas would notice only after a crash.
+func (p *process) checkRetention(line string) {
 	s := p.node.sim
 	tp := topicPartition{}
 	var segments, start int64
@@ -292,6 +300,7 @@ func (p *process) checkProducersSaved(line string) {
 	if err != nil || tp.topic != firstTopic || !s.tiered(tp.topic) {
 		return
 	}
+	p.checkNotLost(tp, start)
 	for _, dir := range s.logDirs() {
 		if _, err := p.disk.Stat(fmt.Sprintf("%s/%v/%020d.snapshot", dir, tp, start)); err == nil {
 			return

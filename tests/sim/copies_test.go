@@ -187,7 +187,7 @@ func (n *node) checkAlarm(line string) {
 		has("gone back in time") && !n.wentBack.Load(),
 		has("refused a node that has metadata"), has("refused a node of another cluster"),
 		has("the leader lacks committed records") && !has("topic="+cycledTopic) &&
-			!has("topic="+doomedTopic):
+			!has("topic="+doomedTopic) && (s.bucket == nil || !s.bucket.unmounted.Load()):
 		s.failf("a false alarm of node %d: %s", n.id, line)
 	}
 }

@@ -52,6 +52,7 @@ func options() []option {
 		{"bucket", 6, nil},         // backups and tiered topics
 		{"drop-tier", 3, nil},      // of trimmedTopic, with "bucket"
 		{"revive", 2, nil},         // with "bucket", a topic is restored into the cluster
+		{"lost-objects", 3, nil},   // with "bucket"; see rot_test.go
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
 		{"rollback", 30, nil},      // so do the old disks of an only voter, or of all nodes
 		{"mirror", 12, nil},        // and the move from a second cluster, or its death
@@ -128,6 +129,8 @@ func (s *sim) chooseOptions() {
 	s.on["bucket-fails"] = s.on["bucket-fails"] && s.on["bucket"]
 	s.on["drop-tier"] = s.on["drop-tier"] && s.on["bucket"]
 	s.on["revive"] = s.on["revive"] && s.on["bucket"]
+	s.on["lost-objects"] = s.on["lost-objects"] && s.on["bucket"]
+	s.on["revive"] = s.on["revive"] && !s.on["lost-objects"]
 	s.on["slow-cut"] = s.on["slow-cut"] && s.on["bucket"]
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]

@@ -71,7 +71,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 		n.sim.failf("node %d: %s", n.id, text)
 	} else if !w.p.ended.Load() {
 		n.sim.trace.notef("node %d: %s", n.id, text)
-		w.p.checkProducersSaved(string(text))
+		w.p.checkRetention(string(text))
 		n.checkAlarm(string(text))
 	}
 	return len(line), nil

@@ -57,6 +57,11 @@ func (j *copyJob) piecesOf(pl *pinnedLog) []bucket.Piece {
 func (j *copyJob) addLog(ctx context.Context, pl *pinnedLog) error {
 	last := j.last(pl.LogID)
 	pl.Whole = last.Whole
+	if pl.Manifest != "" && j.full {
+		if err := j.tiering.review(ctx, pl.replica); err != nil {
+			return err
+		}
+	}
 	if pl.Manifest != "" {
 		pl.TieredBytes, pl.sparseTier = j.tiering.describe(ctx, pl.replica, pl.Bounds)
 	}

@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,117 +16,253 @@ import (
 	"oncelog/partition"
 )
 
-// A guard checks the objects of segments before those leave a disk, because the metadata says only
-// that they were once copied. Each replica checks for itself, since any may have the last copy.
-type guard struct {
-	wake signal
+const (
+	// confirmationTime is how long a check holds. The removal usually follows it at once.
+	confirmationTime = 10 * time.Second
+	// patience is how long replication waits for a guard that gets no answer at all.
+	patience = 5 * time.Second
+	// parallelIndexes is the number of indexes of one partition that are read at once.
+	parallelIndexes = 16
+)
 
-	mu        sync.Mutex
-	wanted    map[bucket.LogID]int64 // the offsets that a removal waits for
-	confirmed map[bucket.LogID]confirmation
+// A guard checks the objects of a replica's records before the replica gives those up, and uploads
+// damaged ones again. See partition.TierGuard.
+type guard struct {
+	tiering *Tiering
+	removes bool // otherwise it serves replication, which must not wait behind long downloads
+	wake    signal
+
+	mu       sync.Mutex
+	checks   map[bucket.LogID]*check
+	due      map[bucket.LogID]bool
+	busy     int       // the checks that are due or running
+	answered time.Time // when the bucket last did, or the guard became busy
+	swept    time.Time
 }
 
-// A confirmation says that the tier had all local offsets below end.
-type confirmation struct {
-	end     int64
+// A check is the state of one replica. It is guarded by guard.mu.
+type check struct {
+	request
+	busy    bool
+	end     int64 // the bucket had all local offsets below it
+	whole   bool  // every byte of them was read
 	expires time.Time
+	doubt   partition.TierDoubt // of the last attempt
+	retry   time.Time
+}
+
+// A request is the work that a check has yet to do.
+type request struct {
+	wanted     int64
+	wantsWhole bool
+	suspects   []string // objects that the janitor has found damaged
+}
+
+func newGuard(t *Tiering) *guard {
+	return &guard{
+		tiering: t, wake: newSignal(), checks: map[bucket.LogID]*check{},
+		due: map[bucket.LogID]bool{},
+	}
 }
 
 // Confirmed implements partition.TierGuard.
-func (t *Tiering) Confirmed(p *partition.Partition, wanted int64) int64 {
-	g := &t.guard
+func (t *Tiering) Confirmed(
+	p *partition.Partition, end int64, purpose partition.TierCheck,
+) (int64, partition.TierDoubt) {
+	switch {
+	case t.link.absent.Load():
+		return 0, partition.TierDamaged
+	case t.link.store == nil:
+		return 0, partition.TierUnanswered
+	case purpose == partition.CheckSkip:
+		return t.skips.confirmed(idOf(p), request{wanted: end})
+	}
+	return t.removals.confirmed(idOf(p),
+		request{wanted: end, wantsWhole: purpose == partition.CheckLastCopy})
+}
+
+func (g *guard) confirmed(id bucket.LogID, r request) (int64, partition.TierDoubt) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := g.confirmed[idOf(p)]
-	if time.Now().After(c.expires) || t.link.absent.Load() {
-		c.end = 0
+	c := g.checkLocked(id)
+	end := c.endFor(r)
+	if end < r.wanted && !time.Now().Before(c.retry) {
+		c.wanted = max(c.wanted, r.wanted)
+		c.wantsWhole = c.wantsWhole || r.wantsWhole
+		g.scheduleLocked(id, c)
 	}
-	if c.end < wanted && t.link.store != nil {
-		g.wanted[idOf(p)] = max(g.wanted[idOf(p)], wanted)
-		g.wake.send()
+	if c.doubt == partition.TierChecking && time.Since(g.answered) > patience {
+		return min(end, r.wanted), partition.TierUnanswered
 	}
-	return min(c.end, wanted)
+	return min(end, r.wanted), c.doubt
 }
 
-// runGuard tries each request once. Whoever still waits asks again.
-func (t *Tiering) runGuard() {
-	g := &t.guard
-	ctx := t.link.tasks.ctx
-	for failures := 0; sleep(ctx, time.Hour, g.wake, nil); {
-		g.mu.Lock()
-		wanted := maps.Clone(g.wanted)
-		clear(g.wanted)
-		maps.DeleteFunc(g.confirmed,
-			func(_ bucket.LogID, c confirmation) bool { return time.Now().After(c.expires) })
-		g.mu.Unlock()
-		workers, round := errgroup.WithContext(ctx)
-		workers.SetLimit(tieringWorkers)
-		for _, id := range slices.SortedFunc(maps.Keys(wanted), bucket.LogID.Compare) {
-			workers.Go(func() error { return t.confirm(round, id, wanted[id]) })
-		}
-		if workers.Wait() == nil {
-			failures = 0
-			continue
-		}
-		sleep(ctx, backoff(failures, t.link.taskInterval()), nil,
-			nil) // the check reports an outage
-		failures++
+// endFor returns the offset below which c satisfies a request.
+func (c *check) endFor(r request) int64 {
+	if time.Now().After(c.expires) || r.wantsWhole && !c.whole {
+		return 0
+	}
+	return c.end
+}
+
+func (g *guard) checkLocked(id bucket.LogID) *check {
+	if g.checks[id] == nil {
+		g.checks[id] = new(check)
+	}
+	return g.checks[id]
+}
+
+func (g *guard) scheduleLocked(id bucket.LogID, c *check) {
+	if c.busy {
+		return
+	}
+	if g.busy == 0 {
+		g.answered = time.Now()
+	}
+	g.busy++
+	c.busy = true
+	g.due[id] = true
+	g.wake.send()
+}
+
+// doubt revokes the confirmation of a replica, and has the suspects checked.
+func (g *guard) doubt(id bucket.LogID, suspects []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.checkLocked(id)
+	c.end = 0
+	if suspects != nil {
+		c.suspects = suspects
+		g.scheduleLocked(id, c)
 	}
 }
 
-// confirm reads the indexes of a replica's pieces below an offset. It returns an error only if the
-// bucket does not answer.
-func (t *Tiering) confirm(ctx context.Context, id bucket.LogID, wanted int64) error {
+func (g *guard) run() {
+	l := g.tiering.link
+	var workers errgroup.Group
+	workers.SetLimit(tieringWorkers)
+	for sleep(l.tasks.ctx, problemTime, g.wake, nil) {
+		for _, id := range g.takeDue() {
+			workers.Go(func() error {
+				g.work(l.tasks.ctx, id)
+				return nil
+			})
+		}
+	}
+	_ = workers.Wait() // work reports its errors
+}
+
+// takeDue also forgets the checks that have not been needed for long.
+func (g *guard) takeDue() []bucket.LogID {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	due := slices.SortedFunc(maps.Keys(g.due), bucket.LogID.Compare)
+	clear(g.due)
+	if time.Since(g.swept) > problemTime {
+		g.swept = time.Now()
+		maps.DeleteFunc(g.checks, func(_ bucket.LogID, c *check) bool {
+			return !c.busy && g.swept.After(c.expires) && g.swept.Sub(c.retry) > problemTime
+		})
+	}
+	return due
+}
+
+// work gives a replica one turn. After a failure, whoever still waits asks again.
+func (g *guard) work(ctx context.Context, id bucket.LogID) {
+	t := g.tiering
+	g.mu.Lock()
+	c := g.checks[id]
+	r := c.request
+	from := c.endFor(r)
+	failed := c.doubt != partition.TierChecking
+	c.request = request{}
+	g.mu.Unlock()
+
+	var err error
 	p := t.replicas().GetByID(id.Topic, id.Partition)
-	if p == nil || ctx.Err() != nil {
-		return nil
+	if p != nil && r.suspects != nil {
+		err = t.putBackSuspects(ctx, p, r.suspects)
 	}
-	ctx, cancel := context.WithTimeout(ctx, hangTime)
-	defer cancel()
-	record := t.recordOf(p)
-	m, err := t.loadManifest(ctx, t.logOf(p), record)
-	end := max(p.Offsets().Start, record.Start)
-	for i := 0; err == nil && i < len(m.Pieces) && end < wanted; i++ {
-		piece := &m.Pieces[i]
-		if piece.InTier(end, record.End) && piece.Base+piece.Lost <= end {
-			_, err = bucket.ReadIndex(ctx, t.link.store, piece)
-			if err == nil {
-				end = piece.Next
-			} else if objstore.IsLasting(err) {
-				t.mend([]string{piece.Key})
-			}
-		}
+	if p != nil && from < r.wanted {
+		err = g.confirm(ctx, p, from, r)
 	}
-	// A confirmation must last until the next retention check.
-	lifetime := 2*t.link.node.Duration("log.retention.check.interval.ms") + t.link.taskInterval()
-	t.guard.mu.Lock()
-	t.guard.confirmed[id] = confirmation{end, time.Now().Add(lifetime)}
-	t.guard.mu.Unlock()
-	if objstore.IsLasting(err) && t.recordOf(p).Manifest == record.Manifest {
+	if p != nil && ctx.Err() == nil && err != nil {
 		t.link.problems.set(confirmingWork, p.Topic(), inPartition(p, err))
-	} else if err == nil {
+	} else if p != nil && failed {
 		t.link.problems.forget(confirmingWork, p.Topic())
 	}
-	if objstore.IsLasting(err) {
-		return nil
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.busy--
+	c.busy = false
+	c.doubt = doubtOf(err)
+	if err != nil {
+		c.retry = time.Now().Add(t.link.taskInterval())
+		c.wanted = 0
 	}
-	return err
+	if c.suspects != nil || c.endFor(c.request) < c.wanted {
+		g.scheduleLocked(id, c)
+	} else {
+		c.request = request{}
+	}
 }
 
-// checkOnDisk is a leader's side of checkOnDisks.
-func (t *Tiering) checkOnDisk() error {
-	im := t.link.node.Image()
-	for r := range im.RemoteLogs() {
-		id := bucket.LogID{Topic: r.TopicID, Partition: r.Partition}
-		p := t.replicas().GetByID(id.Topic, id.Partition)
-		if r.Start >= r.End || !t.leadsTier(im, id) || p == nil || p.Offsets().Start <= r.Start {
-			continue
+func doubtOf(err error) partition.TierDoubt {
+	switch {
+	case err == nil:
+		return partition.TierChecking
+	case objstore.IsLasting(err):
+		return partition.TierDamaged
+	}
+	return partition.TierUnanswered
+}
+
+// confirm checks the pieces of a replica from an offset on, and publishes each step.
+func (g *guard) confirm(ctx context.Context, p *partition.Partition, from int64, r request) error {
+	t := g.tiering
+	record := t.recordOf(p)
+	m, err := t.loadManifestInTime(ctx, p, record)
+	if err != nil {
+		return t.unlessReplaced(p, record, err)
+	}
+	end := max(from, p.Offsets().Start, record.Start)
+	wanted := min(r.wanted, record.End)
+	pieces := slices.DeleteFunc(inTier(m.Pieces, record),
+		func(piece bucket.Piece) bool { return piece.Next <= end || piece.Base >= wanted })
+	step := parallelIndexes
+	if r.wantsWhole {
+		step = 1
+	}
+	for some := range slices.Chunk(pieces, step) {
+		for i, failed := range t.ensureAll(ctx, p, some, r.wantsWhole) {
+			err = cmp.Or(err, failed)
+			if err == nil && some[i].Base+some[i].Lost <= end {
+				end = some[i].Next
+			}
 		}
-		err := fmt.Errorf("its offsets below %d are only in the directory %s, which this bucket "+
-			"lacks: mount the old bucket, or copy that over; if it is lost, first give those "+
-			`records up with "oncelog topic trim"`, p.Offsets().Start,
-			bucket.HistoryOf(r.Manifest).Name())
-		return inPartition(p, err)
+		g.publish(p, end, r.wantsWhole, err)
+		if err != nil {
+			return t.unlessReplaced(p, record, err)
+		}
+	}
+	if end < wanted {
+		return fmt.Errorf("%w: no object has the offset %d", objstore.ErrDamaged, end)
 	}
 	return nil
+}
+
+func (g *guard) publish(p *partition.Partition, end int64, whole bool, err error) {
+	g.mu.Lock()
+	c := g.checks[idOf(p)]
+	c.end = end
+	c.whole = whole
+	c.expires = time.Now().Add(confirmationTime)
+	if doubtOf(err) != partition.TierUnanswered {
+		g.answered = time.Now()
+	}
+	g.mu.Unlock()
+	if g.removes {
+		p.Tier().Release()
+	}
 }

@@ -42,10 +42,16 @@ type janitor struct {
 	nextSample time.Time
 	corrupt    *bucket.Piece // the last sample, if it has failed
 
-	mu        sync.Mutex        // guards the fields below, which are immutable
-	damage    map[string]string // see bucket.Audit.Needed
+	mu        sync.Mutex // guards the fields below, which are immutable
+	damage    map[string]finding
 	histories []report.BucketHistory
 	verified  time.Time
+}
+
+// A finding describes a damaged object.
+type finding struct {
+	partition string // that needs it, or "" for a catalog
+	tiered    bool   // the tier needs it, and not only the last backup
 }
 
 func newJanitor(l *link, w *historyWriter, call caller) *janitor {
@@ -199,10 +205,10 @@ func (j *janitor) publish(
 	ctx context.Context, state *bucket.State, audit *bucket.Audit, all []*bucket.Listing,
 ) {
 	l := j.link
-	damage := map[string]string{}
+	damage := map[string]finding{}
 	var tiered []string
 	for _, key := range audit.Damaged {
-		damage[key] = audit.Needed[key]
+		damage[key] = finding{audit.Needed[key], audit.Tiered[key]}
 		if _, isTiered := bucket.HistoryOf(key).ParseKey(key); isTiered {
 			tiered = append(tiered, key)
 		} else if slices.Contains(j.history.state.Load().Chain, key) {
@@ -274,8 +280,11 @@ func (j *janitor) damagedKeys() []string {
 // problems returns at most one for the tiers, and one for the last backup.
 func (j *janitor) problems() (all []report.BucketProblem) {
 	var tiered, others []string
+	j.mu.Lock()
+	damage := j.damage
+	j.mu.Unlock()
 	for _, key := range j.damagedKeys() {
-		if _, isTiered := bucket.HistoryOf(key).ParseKey(key); isTiered {
+		if damage[key].tiered {
 			tiered = append(tiered, key)
 		} else {
 			others = append(others, key)
@@ -285,9 +294,7 @@ func (j *janitor) problems() (all []report.BucketProblem) {
 		if keys == nil {
 			return
 		}
-		j.mu.Lock()
-		name := j.damage[keys[0]]
-		j.mu.Unlock()
+		name := damage[keys[0]].partition
 		p := report.BucketProblem{Node: j.link.node.NodeID, What: what, Kind: report.BucketDamaged}
 		first := keys[0]
 		if name != "" {
@@ -299,8 +306,8 @@ func (j *janitor) problems() (all []report.BucketProblem) {
 		all = append(all, p)
 	}
 	add(others, report.BackupIncomplete,
-		`the next backup uploads the records again, so run "oncelog backup now"`)
-	add(tiered, report.TierIncomplete, `if no disk has the records any more, put the object `+
-		`back, or give them up with "oncelog topic trim"`)
+		`the next backup does not need that, so run "oncelog backup now"`)
+	add(tiered, report.TierIncomplete, `a disk that has the records uploads them again; if this `+
+		`lasts for ten minutes, put the object back, or give them up with "oncelog topic trim"`)
 	return all
 }

@@ -24,6 +24,22 @@ type remoteLog struct {
 	stats  atomic.Pointer[tierStats]
 }
 
+func (l *remoteLog) addDamaged(key string) {
+	for {
+		old := l.damaged.Load()
+		keys := []string{key}
+		if old != nil && slices.Contains(*old, key) {
+			return
+		}
+		if old != nil {
+			keys = append(keys, *old...)
+		}
+		if l.damaged.CompareAndSwap(old, &keys) {
+			return
+		}
+	}
+}
+
 // tierStats describe a partition as it was last looked at. They are immutable.
 type tierStats struct {
 	topic           string

@@ -81,7 +81,7 @@ func (ps *problems) forget(work int, topic string) {
 
 // endOutageLocked forgets the failures of work that nobody may repeat.
 func (ps *problems) endOutageLocked() {
-	for _, work := range []int{backupWork, readingWork} {
+	for _, work := range []int{backupWork, readingWork, confirmingWork} {
 		if kindOf(ps.list[work].err) == report.BucketDown {
 			ps.list[work].err = nil
 		}

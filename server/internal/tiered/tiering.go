@@ -26,9 +26,11 @@ type Tiering struct {
 	link     *link
 	replicas func() *partition.LogDirs
 	cache    cache
-	guard    guard
+	removals *guard
+	skips    *guard
 	searches semaphore
 	wake     signal
+	urgent   atomic.Bool // damage waits to be mended, so an earlier failure delays nothing
 
 	mu   sync.Mutex
 	logs map[bucket.LogID]*remoteLog
@@ -38,14 +40,14 @@ type Tiering struct {
 }
 
 func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
-	return &Tiering{
+	t := &Tiering{
 		link: l, replicas: replicas, searches: make(semaphore, maxSearches), wake: newSignal(),
 		logs: map[bucket.LogID]*remoteLog{}, due: map[bucket.LogID]bool{},
-		guard: guard{
-			wake: newSignal(), wanted: map[bucket.LogID]int64{},
-			confirmed: map[bucket.LogID]confirmation{},
-		},
 	}
+	t.skips = newGuard(t)
+	t.removals = newGuard(t)
+	t.removals.removes = true
+	return t
 }
 
 // Rolled implements partition.RollWatcher.
@@ -60,25 +62,6 @@ func (t *Tiering) markDue(id bucket.LogID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.due[id] = true
-}
-
-// mend asks for objects to be uploaded again.
-func (t *Tiering) mend(keys []string) {
-	byLog := map[bucket.LogID][]string{}
-	for _, key := range keys {
-		if u, ok := bucket.HistoryOf(key).ParseKey(key); ok {
-			byLog[u.LogID] = append(byLog[u.LogID], key)
-		}
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, keys := range byLog {
-		if l := t.logs[id]; l != nil {
-			l.damaged.Store(&keys)
-			t.due[id] = true
-		}
-	}
-	t.wake.send()
 }
 
 // A chore is a partition whose objects are out of date.
@@ -110,7 +93,7 @@ func (t *Tiering) run() {
 		}
 		if len(chores) == 0 {
 			l.problems.set(tieringWork, "", nil)
-		} else if !time.Now().Before(retry) {
+		} else if t.urgent.Swap(false) || !time.Now().Before(retry) {
 			progressed, err := t.doChores(ctx, chores, pass)
 			if err == nil || progressed {
 				failures = 0

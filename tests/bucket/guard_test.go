@@ -1,0 +1,237 @@
+package bucket
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"oncelog/internal/objstore"
+	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
+)
+
+// newKeptLog returns a topic whose keys a and b are tiered, and still on the disks of the nodes.
+func newKeptLog(s *site, nodes ...int32) *tieredLog {
+	for _, n := range s.Nodes {
+		n.AllowErrors()
+	}
+	l := newTieredLog(s.t, s.Addrs()...)
+	must(s.t, l.alter("local.retention.bytes=-2", "min.insync.replicas=1"))
+	if nodes != nil {
+		l.moveTo(s, nodes...)
+	}
+	for _, key := range "abc" {
+		l.write(l.cl, string(key))
+	}
+	l.awaitOffset(latestTiered, 1)
+	return l
+}
+
+// moveTo returns once the first of the nodes leads, and only they are replicas.
+func (l *tieredLog) moveTo(s *site, nodes ...int32) {
+	l.assign(nodes...)
+	testenv.Eventually(l.t, timeout, func() error {
+		s.try("kafka-leader-election --election-type preferred --all-topic-partitions", 0)
+		topics, err := l.admin.ListTopics(l.t.Context(), l.name)
+		p := topics[l.name].Partitions[0]
+		if err != nil || p.Leader != nodes[0] || !slices.Equal(p.Replicas, nodes) ||
+			len(p.ISR) != len(nodes) {
+			return fmt.Errorf("the partition is %+v: %v", p, err)
+		}
+		return nil
+	})
+}
+
+func (l *tieredLog) segmentsOn(n *brokertest.Node) int {
+	files, _ := filepath.Glob(filepath.Join(n.Dir(), l.name+"-0", "*.log"))
+	return len(files)
+}
+
+// awaitRetention returns once retention has looked at every replica.
+func (s *site) awaitRetention() {
+	s.run("kafka-topics --create --topic later --config retention.ms=1", 0)
+	s.run("produce later <a", 0)
+	for _, n := range s.Nodes {
+		n.WaitLog(`msg="retention removed segments" topic=later`)
+	}
+}
+
+func (s *site) flipBits() {
+	store := open(s.t, s.url)
+	for _, key := range tieredPieces(s.t, s.url) {
+		data, err := objstore.ReadAll(s.t.Context(), store, key, 1<<20)
+		must(s.t, err)
+		data[5000]++
+		must(s.t, objstore.PutBytes(s.t.Context(), store, key, data))
+	}
+}
+
+// unwatched keeps the janitor from finding the damage first.
+const unwatched = "remote.log.manager.task.interval.ms=3600000"
+
+func TestRemovalMendsTheObjectAndItsBackups(t *testing.T) {
+	s := startSite(t, 1, unwatched)
+	l := newKeptLog(s)
+	s.run("backup now", 0)
+	s.flipBits()
+	s.run("backup verify", 1, "corrupt")
+	must(t, l.alter("local.retention.bytes=1"))
+	l.awaitOffset(earliestLocal, 2)
+	l.wantKeys("abc")
+	s.run("backup verify", 0)
+}
+
+func TestFullBackupMendsTheTier(t *testing.T) {
+	s := startSite(t, 1, unwatched)
+	newKeptLog(s)
+	s.flipBits()
+	s.run("backup now --full", 0)
+	s.run("backup verify", 0)
+}
+
+func TestFullBackupFillsAnEmptiedBucket(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 1, "file:"+dir, defaultTaskInterval)
+	s.Start()
+	newKeptLog(s)
+	s.run("backup now", 0)
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	s.run("backup now --full", 0)
+	s.run("backup verify", 0, "intact: 1 topic")
+}
+
+func TestMoveTakesAlongWhatTheBucketLacks(t *testing.T) {
+	for _, loss := range []string{"objects", "bucket"} {
+		t.Run(loss, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "bucket")
+			must(t, os.Mkdir(dir, 0o700))
+			s := newSite(t, 3, "file:"+dir, unwatched)
+			s.Start()
+			l := newKeptLog(s, 1)
+			for _, key := range tieredPieces(t, s.url) {
+				s.deleteObject(key)
+			}
+			if loss == "bucket" {
+				must(t, os.Rename(dir, dir+".away"))
+			}
+			l.moveTo(s, 2)
+			l.wantKeys("abc")
+		})
+	}
+}
+
+func TestFollowerKeepsWhatItsLeaderNeverHad(t *testing.T) {
+	s := startSite(t, 3)
+	l := newKeptLog(s, 1)
+	l.moveTo(s, 2, 1)
+	l.awaitOffset(earliestLocal, 2)
+	l.write(l.cl, "d")
+	s.awaitRetention()
+	if n := l.segmentsOn(s.Nodes[0]); n != 4 {
+		t.Fatalf("the follower has %d segments", n)
+	}
+	s.deleteObject(tieredPieces(t, s.url)[0])
+	s.backUpOften()
+	s.Nodes[0].WaitLog("uploaded a damaged object again")
+	l.wantKeys("abcd")
+	l.trim(1)
+	l.wantKeys("bcd")
+}
+
+func TestReturningFollowerMendsBeforeItSkips(t *testing.T) {
+	for _, mends := range []bool{true, false} {
+		t.Run(fmt.Sprint(mends), func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "bucket")
+			must(t, os.Mkdir(dir, 0o700))
+			s := newSite(t, 3, "file:"+dir, unwatched)
+			s.Start()
+			l := newKeptLog(s, 1, 2)
+			first := tieredPieces(t, s.url)
+			follower := s.Nodes[1]
+			follower.Stop()
+			l.write(l.cl, "d")
+			l.write(l.cl, "e")
+			must(t, l.alter("local.retention.bytes=1"))
+			l.awaitOffset(earliestLocal, 4)
+			for _, key := range first {
+				s.deleteObject(key)
+			}
+			if !mends {
+				must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+			}
+			follower.Launch()
+			follower.WaitLog("restarted the log")
+			if mends {
+				l.wantKeys("abcde")
+				return
+			}
+			pattern := filepath.Join(follower.Dir(), "*-stray", "00000000000000000000.log")
+			if kept, _ := filepath.Glob(pattern); len(kept) != 1 {
+				t.Errorf("the follower has kept %v", kept)
+			}
+		})
+	}
+}
+
+func TestSegmentStaysWhileItsObjectIsInDoubt(t *testing.T) {
+	for _, kind := range []string{"truncated", "emptied"} {
+		t.Run(kind, func(t *testing.T) {
+			dir := t.TempDir()
+			s := newSite(t, 1, "file:"+dir)
+			s.Start()
+			l := newKeptLog(s)
+			for _, key := range tieredPieces(t, s.url) {
+				must(t, os.Truncate(filepath.Join(dir, key), 100))
+			}
+			if kind == "emptied" {
+				must(t, os.Rename(filepath.Join(dir, s.history("")), t.TempDir()+"/away"))
+			}
+			must(t, l.alter("local.retention.bytes=1"))
+			if kind == "emptied" {
+				s.run("backup now", 1, "mount it")
+				s.await("backup now --full", 0)
+			}
+			l.awaitOffset(earliestLocal, 2)
+			l.wantKeys("abc")
+		})
+	}
+}
+
+// Only the disks have the records, and the bucket gives errors instead of an empty listing.
+func TestNoReplicaRemovesASegmentWhileTheBucketIsAway(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 3, "file:"+dir)
+	s.Start()
+	l := newKeptLog(s)
+	must(t, os.Rename(dir, dir+".away"))
+	must(t, l.alter("local.retention.bytes=1"))
+	s.awaitRetention()
+	for _, n := range s.Nodes {
+		if segments := l.segmentsOn(n); segments != 3 {
+			t.Errorf("node %d has %d segments", n.ID(), segments)
+		}
+	}
+}
+
+func TestBudgetRemovesNoSegmentWhoseObjectIsGone(t *testing.T) {
+	const keys = "abcdefghijklmnopqrstuvwxyz0123456789"
+	s := startSite(t, 1, "log.disk.budget=16MiB", "log.disk.budget.min.age.ms=0",
+		defaultTaskInterval)
+	s.Nodes[0].AllowErrors()
+	l := newTieredLog(t, s.Addrs()...)
+	must(t, l.alter("local.retention.bytes=-2"))
+	for i, key := range keys {
+		l.write(l.cl, string(key))
+		if i == 1 {
+			l.awaitOffset(latestTiered, 0)
+			s.deleteObject(tieredPieces(t, s.url)[0])
+		}
+	}
+	s.Nodes[0].WaitLog("disk budget removed a segment that is tiered")
+	l.wantKeys(keys)
+}

@@ -349,7 +349,7 @@ func (w *workloads) checkRestoration(r *restoration, kept map[*txn]bool, visible
 	for tp, v := range r.views {
 		// A retry is appended again once retention has removed its producer with the first copy.
 		retried := func(rec *kgo.Record) bool {
-			return tp.trimmed() && string(rec.Key) != fillerKey &&
+			return tp.topic == trimmedTopic && string(rec.Key) != fillerKey &&
 				h.writes[writeOf(rec)].txn == nil && h.writes[writeOf(rec)].offset >= r.ends[tp]
 		}
 		v.served = slices.DeleteFunc(slices.Clone(v.served), retried)

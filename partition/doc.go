@@ -104,7 +104,7 @@
 // removals.go, move.go and reassign.go describe a follower's truncation, compaction while a
 // follower is away, and moves between log directories and between nodes. writebehind.go writes a
 // log back while it grows. mirror.go lets a leader copy another cluster. tier.go, tail.go,
-// guard.go and copy.go are the replica's part in tiered storage and backups.
+// guard.go, held.go and copy.go are the replica's part in tiered storage and backups.
 //
 // # Source files
 //

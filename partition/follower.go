@@ -22,6 +22,7 @@ type Follower struct {
 	// leaderHW is the high watermark of the last response, or unknownOffset before the first.
 	leaderHW int64
 	leads    bool // in a mirrored epoch; see mirror.go
+	delayed  bool
 }
 
 // followerState is the part of a replica that outlives a Follower. It is guarded by Partition.mu.
@@ -34,14 +35,19 @@ type followerState struct {
 	staleCheckpoints bool
 	source           copySource // see removals.go
 	// matched is the last leader epoch, plus 1, at which the log was a prefix of the leader's.
-	matched          int32
-	firstLeaderStart int64 // the leader's log start offset when the logs were first matched
+	matched int32
+	// leaderStart is the log start offset of the last response. watchedFrom is that of the first
+	// one since which the responses were prompt.
+	leaderStart, watchedFrom int64
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
 func NewFollower(p *Partition, epoch int32) *Follower {
 	return &Follower{p: p, epoch: epoch, end: unknownOffset, leaderHW: unknownOffset}
 }
+
+// SetDelayed says whether the next responses may be seconds old, as after a pause of the process.
+func (f *Follower) SetDelayed(delayed bool) { f.delayed = delayed }
 
 // Position is what a follower reports to its leader.
 type Position struct {
@@ -87,15 +93,17 @@ func (f *Follower) Position() (Position, error) {
 	p.mu.Lock()
 	err := f.checkEpochLocked()
 	at := Position{LastEpoch: -1}
+	start := int64(0)
 	if err == nil {
-		at.Start = p.log.Start()
+		start = p.log.Start()
+		at.Start = p.declinedStartLocked()
 		at.End = p.log.End()
 		at.LastEpoch = p.epochs.get().at(at.End - 1)
 		f.end = at.End
 	}
 	p.mu.Unlock()
 	if err == nil && p.openedEmpty.Load() {
-		if err := f.restartIfBare(at); err != nil {
+		if err := f.restartIfBare(Position{Start: start, End: at.End}); err != nil {
 			return at, err
 		}
 		return f.Position()
@@ -222,10 +230,11 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	if err := f.checkLocked(); err != nil {
 		return f.end, err
 	}
-	if p.mu.following.matched != f.epoch+1 {
-		p.mu.following.matched = f.epoch + 1
-		p.mu.following.firstLeaderStart = r.LogStart
+	if state := &p.mu.following; state.matched != f.epoch+1 || f.delayed {
+		state.matched = f.epoch + 1
+		state.watchedFrom = r.LogStart
 	}
+	p.mu.following.leaderStart = r.LogStart
 	if len(run.batches) > 0 {
 		err = f.writeLocked(run, r.Removals.Horizon, p.env.clock.At(now))
 	}
@@ -238,7 +247,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		p.syncs.request()
 	}
 	if err == nil {
-		err = f.adoptStartLocked(r.LogStart)
+		err = f.adoptStartLocked()
 	}
 	return f.end, err
 }

@@ -1,97 +1,64 @@
 package partition
 
 import (
-	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/log"
 )
 
-// The metadata says only that a segment was once copied. So the bucket is asked before a replica
-// gives up tiered records, in each of these ways:
+// The metadata says only that a segment was once copied. So its objects are read back before the
+// last local copy goes, in each of these ways:
 //
-//   - Retention and the disk budget remove a segment.
-//   - A follower adopts its leader's start. It relies on the leader's check if the leader has had
-//     the records, and otherwise leaves them to its own retention.
-//   - A follower restarts at the tail. It keeps a copy of what is not confirmed.
-//   - A leader lets a follower skip them, which may then replace that leader.
+//   - Retention and the disk budget wait for a check.
+//   - A follower adopts its leader's start only if that leader has had the records, and has just
+//     removed them. It leaves any others to its own retention.
+//   - A restart of the log and the deletion of a replica cannot wait, and hold the segments until
+//     their check; see held.go.
 
-// A TierGuard is a TierReader that checks the objects of a replica's tiered records.
+// A TierGuard is a TierReader that checks the objects of a replica's tiered records. Its methods
+// may run under the replica's lock, and must not block.
 type TierGuard interface {
 	// Confirmed returns the offset, at most end, below which a check of a few seconds ago has found
-	// the records. If that is less than end, it begins another check and says why. It may run under
-	// the replica's lock, and must not block.
-	Confirmed(p *Partition, end int64, c TierCheck) (int64, TierDoubt)
-}
-
-// A TierCheck is the purpose of a check.
-type TierCheck int
-
-// A check for a removal ends with [Tier.Release].
-const (
-	CheckSkip     TierCheck = iota // for replication, which waits; it reads the indexes
-	CheckSpare                     // for the removal of what the leader has too; likewise
-	CheckLastCopy                  // for any other removal; it reads every byte
-)
-
-// A TierDoubt is the reason why records are not confirmed.
-type TierDoubt int
-
-// The reasons.
-const (
-	TierChecking   TierDoubt = iota // the answer will come soon
-	TierUnanswered                  // the bucket fails, or hangs
-	TierDamaged                     // an object is lost, and could not be uploaded again
-)
-
-var errTierChecking = fmt.Errorf("the tiered records are being checked in the bucket: %w",
-	kerr.OffsetNotAvailable)
-
-// confirmed is TierGuard.Confirmed for the part of the log below end that is in a tier.
-func (p *Partition) confirmed(end int64, t TierRange, c TierCheck) (int64, TierDoubt) {
-	g, ok := p.env.tier.(TierGuard)
-	deleted := max(t.Start, p.log.Start())
-	tiered := min(end, t.End)
-	if !ok || tiered <= deleted {
-		return end, TierChecking
-	}
-	found, doubt := g.Confirmed(p, tiered, c)
-	if found >= tiered {
-		return end, TierChecking
-	}
-	return max(found, deleted), doubt
+	// the records. It begins to check the rest, and then calls [Tier.Release]. Unless whole is
+	// true, only the indexes are read.
+	Confirmed(p *Partition, end int64, whole bool) int64
+	// Doubted reports whether the bucket or the replica's tier is known to be in trouble.
+	Doubted(p *Partition) bool
+	// NoteHeld says that [LogDir.Held] has a new result.
+	NoteHeld()
 }
 
 // countConfirmedLocked returns the number of leading segments whose records the bucket still has,
 // or that are deleted in both tiers.
 func (p *Partition) countConfirmedLocked(segments []log.Segment, t TierRange) int {
-	if len(segments) == 0 {
-		return 0
+	g, ok := p.env.tier.(TierGuard)
+	n := len(segments)
+	deleted := max(t.Start, p.log.Start())
+	if !ok || n == 0 || min(segments[n-1].Next, t.End) <= deleted {
+		return n
 	}
-	check := CheckLastCopy
-	if p.leaderHadAllLocked() {
-		check = CheckSpare
+	tiered := min(segments[n-1].Next, t.End)
+	end := g.Confirmed(p, tiered, !p.leaderHadAllLocked())
+	if end >= tiered {
+		return n
 	}
-	end, _ := p.confirmed(segments[len(segments)-1].Next, t, check)
-	return countBefore(segments, end)
+	return countBefore(segments, max(end, deleted))
 }
 
 // leaderHadAllLocked reports whether the replica follows a leader that has had all of its records
-// during this epoch. That leader reads their objects before it removes them.
+// while the replica was watching. That leader reads their objects before it removes them.
 func (p *Partition) leaderHadAllLocked() bool {
 	p.view.Lock()
 	defer p.view.Unlock()
 	f := &p.mu.following
 	return !p.view.leading && f.matched == p.view.offsets.LeaderEpoch+1 &&
-		p.log.Start() >= f.firstLeaderStart
+		p.log.Start() >= f.watchedFrom
 }
 
 // adoptStartLocked trims the log to the start of the leader's.
-func (f *Follower) adoptStartLocked(leaderStart int64) error {
+func (f *Follower) adoptStartLocked() error {
 	p := f.p
-	offset := min(leaderStart, p.mu.following.highWatermark)
+	offset := min(p.mu.following.leaderStart, p.mu.following.highWatermark)
 	if offset <= p.log.Start() {
 		return nil
 	}
@@ -101,20 +68,23 @@ func (f *Follower) adoptStartLocked(leaderStart int64) error {
 	return p.trimLocked(offset)
 }
 
-// skipTier is like cut, for a restart after the tiered records.
-func (f *Follower) skipTier(restart func() error) error {
-	p := f.p
-	end := p.Offsets().End
-	found, doubt := p.confirmed(end, p.tierRange(), CheckSkip)
-	switch {
-	case found == end:
-		return f.cut(true, restart)
-	case doubt == TierChecking:
-		return errTierChecking
-	case doubt == TierDamaged:
-		return f.cutKeeping(found, end, true, restart)
+// declinedStartLocked returns the leader's start if a follower keeps older tiered records, and else
+// its own. The follower reports it, and adopts it when the tier is given up.
+func (p *Partition) declinedStartLocked() int64 {
+	p.view.Lock()
+	defer p.view.Unlock()
+	f := &p.mu.following
+	if p.view.leading || f.matched != p.view.offsets.LeaderEpoch+1 {
+		return p.log.Start()
 	}
-	return f.cutKeeping(found, 0, true, restart) // this copy expires
+	return max(p.log.Start(), min(f.leaderStart, f.highWatermark))
+}
+
+// OutlastsLeader reports whether a follower keeps records that its leader's disk lacks.
+func (t Tier) OutlastsLeader() bool {
+	t.p.mu.Lock()
+	defer t.p.mu.Unlock()
+	return t.p.Err() == nil && t.p.declinedStartLocked() > t.p.log.Start()
 }
 
 // Release lets retention and the disk budget remove the segments that a check has confirmed.

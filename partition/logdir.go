@@ -242,6 +242,10 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 	s.markCheckpointsStale(p.key)
 	p.syncMu.Lock() // a running sync could write into a successor's directory
 	p.mu.Lock()
+	var held *Held
+	if suffix == logdir.DeleteSuffix {
+		held = p.planHoldLocked()
+	}
 	p.view.close(fmt.Errorf("%s was removed: %w", p.key, kerr.UnknownTopicOrPartition))
 	if p.log != nil {
 		p.log.Abandon()
@@ -263,6 +267,7 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 		s.env.cleanerCheckpoint.Trigger(s.env.scheduler)
 	}
 	if suffix == logdir.DeleteSuffix {
+		held.takeDir(renamed)
 		s.removeLater(renamed, p.cfg.Load().FileDeleteDelayMs)
 	}
 	return nil

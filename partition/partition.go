@@ -135,9 +135,13 @@ func (p *Partition) publishAppendLocked(lazy bool) {
 func (p *Partition) setConfig(cfg *config.Topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.cfg.Store(cfg)
+	old := p.cfg.Swap(cfg)
 	if p.Err() != nil {
 		return
+	}
+	if old != nil && old.Tiered && !cfg.Tiered && p.declinedStartLocked() > p.log.Start() &&
+		p.loadProducersLocked() == nil {
+		_ = p.trimLocked(p.declinedStartLocked()) // it fails the replica if it must
 	}
 	p.log.SetSettings(segmentSettings(cfg))
 	if cfg.CleanupCompact {

@@ -53,15 +53,14 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		// A follower may trim its log only at its next retention check.
 		o.Start = max(tier.logStart(localStart), min(p.tierRange().Start, o.HW))
 		res.LogStart = o.Start
-	} else if tail, _ := p.tailStart(tier, localStart, r.Offset); r.Offset < tail {
+	} else if p.needsTail(r, tier, localStart) {
 		// The follower gives up its log for the tail, and must first keep what the tier lacks.
 		o.Start = tier.Start
 		res.Diverging, _ = p.servedEpochs(tier, localStart).diverging(*r, o)
 		if res.Diverging != nil {
 			return res, nil
 		}
-		return res, fmt.Errorf("offset %d, the tail begins at %d: %w",
-			r.Offset, tail, kerr.OffsetOutOfRange)
+		return res, fmt.Errorf("offset %d is before the tail: %w", r.Offset, kerr.OffsetOutOfRange)
 	}
 	if r.LastFetchedEpoch >= 0 {
 		res.Diverging, err = p.withOwnEpoch(p.servedEpochs(tier, localStart), o).diverging(*r, o)

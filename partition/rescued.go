@@ -18,7 +18,8 @@ const doubtfulLifetime = 7 * 24 * time.Hour
 type rescued struct {
 	records atomic.Int64 // committed ones that this process has copied
 
-	dirMu sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
+	dirMu  sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
+	heldMu sync.Mutex // keeps LogDir.Held from seeing a directory before all segments are in it
 
 	mu       sync.Mutex // guards the fields below, and is a leaf
 	strays   []string   // paths; an operator may have removed them since

@@ -16,7 +16,7 @@ import (
 
 // A follower that lacks tiered records copies only the tail (KIP-1023). Its leader answers
 // OFFSET_OUT_OF_RANGE, and then lists the tail's first offset as the earliest, with the producer
-// state there. So replication downloads nothing from the bucket; but see guard.go.
+// state there. So replication never waits for the bucket.
 
 // ErrNeedsTail means that a follower must ask its leader for the earliest offset, and restart
 // there.
@@ -24,23 +24,26 @@ var ErrNeedsTail = fmt.Errorf("the log must restart with the leader's producers:
 	kerr.OffsetOutOfRange)
 
 // tailStart returns the offset below which a follower need not copy, or 0 if that is the log start.
-// It prefers the base of a segment, which has a snapshot. It is provisional while checking is true.
-func (p *Partition) tailStart(t TierRange, localStart, from int64) (start int64, checking bool) {
+// It prefers the base of a segment, which has a snapshot.
+func (p *Partition) tailStart(t TierRange, localStart int64) int64 {
 	if t.empty() {
-		return 0, false
+		return 0
 	}
-	start = max(localStart, floorBase(p.log, t.End))
-	if from < start { // the follower would skip records
-		found, doubt := p.confirmed(start, t, CheckSkip)
-		checking = found < start && doubt == TierChecking
-		if found < start && !checking {
-			start = max(localStart, floorBase(p.log, found))
-		}
+	start := max(localStart, floorBase(p.log, t.End))
+	if g, ok := p.env.tier.(TierGuard); ok && g.Doubted(p) {
+		start = localStart
 	}
 	if start > t.Start {
-		return start, checking
+		return start
 	}
-	return 0, false
+	return 0
+}
+
+// needsTail reports whether a follower must restart at the tail. One that has records goes on with
+// them as long as this log can continue them.
+func (p *Partition) needsTail(r *ReadRequest, t TierRange, localStart int64) bool {
+	return (r.Offset < localStart || r.LastFetchedEpoch < 0) &&
+		r.Offset < p.tailStart(t, localStart)
 }
 
 // Tail returns where a follower restarts, if that is not the log start. The replica must lead.
@@ -50,11 +53,7 @@ func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	table := idempotence.New()
 	now := p.env.clock.Now().UnixMilli()
 	p.mu.Lock()
-	start, checking := p.tailStart(p.tierRange(), p.log.Start(), 0)
-	if checking {
-		p.mu.Unlock()
-		return 0, producers, errTierChecking
-	}
+	start = p.tailStart(p.tierRange(), p.log.Start())
 	truncations := p.log.Truncations()
 	from := start
 	if start > 0 {
@@ -114,11 +113,10 @@ func (f *Follower) restartIfBare(at Position) (err error) {
 // crash, and must keep its end: it may be elected after the tier has been deleted.
 func (t Tier) MarkComplete() { t.p.openedEmpty.Store(false) }
 
-// RestartWith is like Restart, with the leader's producer state at offset if there is any. It keeps
-// a copy of the tiered records that the bucket does not confirm.
+// RestartWith is like Restart, with the leader's producer state at offset if there is any.
 func (f *Follower) RestartWith(offset int64, producers protocol.Producers, now time.Time) error {
 	if producers.Snapshot == nil {
-		return f.skipTier(func() error { return f.restartLocked(offset, now) })
+		return f.Restart(offset, now)
 	}
 	entries, err := idempotence.ParseSnapshot(producers.Snapshot)
 	if err != nil {
@@ -129,7 +127,7 @@ func (f *Follower) RestartWith(offset int64, producers protocol.Producers, now t
 		return fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
 	}
 	p := f.p
-	return f.skipTier(func() error {
+	return f.cut(true, func() error {
 		// A start removes the snapshot unless the log has been reset too.
 		err := f.restartAfterLocked(offset, now, func() error {
 			write := func(ext string, data []byte) error {

@@ -191,6 +191,7 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		return err
 	}
 	start := p.log.Start()
+	held := p.planHoldLocked()
 	if p.log.Size() > 0 || offset < start {
 		if err := f.lowerCheckpointsLocked(min(offset, p.log.First())); err != nil {
 			return err
@@ -212,6 +213,7 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 	}
 	removed, err := p.log.ResetTo(offset, now)
 	if err == nil {
+		held.take(filesOf(removed))
 		err = errors.Join(f.dropSegmentsLocked(removed), p.producers.snapshots.removeFrom(0))
 	}
 	p.producers.table.Reset()
@@ -253,6 +255,13 @@ func (f *Follower) lowerCheckpointsLocked(offset int64) error {
 	err := p.env.dir.checkpointAll()
 	state.staleCheckpoints = err != nil
 	return err
+}
+
+func filesOf(removed []log.Removed) (files []string) {
+	for _, r := range removed {
+		files = append(files, r.Files...)
+	}
+	return files
 }
 
 // dropSegmentsLocked removes what belongs to the segments that the log has removed.

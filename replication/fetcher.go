@@ -20,6 +20,10 @@ import (
 // maxDiskWorkers is the number of partitions of one response that may wait for an fsync at once.
 const maxDiskWorkers = 16
 
+// maxSilence is the time without a response after which the next ones count as delayed, for as
+// long.
+const maxSilence = 5 * time.Second
+
 // listOffsetsVersion is the version of ListOffsets between brokers.
 const listOffsetsVersion = 7
 
@@ -37,8 +41,10 @@ type fetcher struct {
 	stream     stream    // if session.streams
 	backoff    backoff   // of the connection
 	assignedAt time.Time // of the latest new partition
-	req        kmsg.FetchRequest
-	resp       kmsg.FetchResponse
+	// answeredAt is the time of the last response. Until promptAt, responses may be old ones.
+	answeredAt, promptAt time.Time
+	req                  kmsg.FetchRequest
+	resp                 kmsg.FetchResponse
 }
 
 func newFetcher(owner *Followers, key fetcherKey) *fetcher {
@@ -263,11 +269,12 @@ func (f *fetcher) suspend(x *slot, err error, now time.Time) {
 
 // An update is the response for one partition and the result of applying it.
 type update struct {
-	slot  *slot
-	resp  *kmsg.FetchResponseTopicPartition
-	admit func(*partition.Partition, int) error // may be nil
-	end   int64                                 // the log end offset after an append
-	err   error
+	slot    *slot
+	resp    *kmsg.FetchResponseTopicPartition
+	admit   func(*partition.Partition, int) error // may be nil
+	end     int64                                 // the log end offset after an append
+	err     error
+	delayed bool // the response may be seconds old
 }
 
 func (u *update) diverges() bool { return u.resp.DivergingEpoch.EndOffset >= 0 }
@@ -284,10 +291,14 @@ func (f *fetcher) applyResponse(correlationID int32) error {
 	var slow []update
 	var outOfRange []*slot
 	now := time.Now()
+	if now.Sub(f.answeredAt) > maxSilence {
+		f.promptAt = now.Add(maxSilence)
+	}
+	f.answeredAt = now
 	for i := range f.resp.Topics {
 		t := &f.resp.Topics[i]
 		for j := range t.Partitions {
-			u := update{resp: &t.Partitions[j]}
+			u := update{resp: &t.Partitions[j], delayed: now.Before(f.promptAt)}
 			u.slot = f.session.slots[partitionKey{t.TopicID, u.resp.Partition}]
 			u.admit = f.owner.options.AdmitCopy
 			switch x := u.slot; {
@@ -352,6 +363,7 @@ func (u *update) apply(now time.Time) {
 			got.Records = nil // the offsets still apply, and may let the replica shrink
 		}
 	}
+	u.slot.follower.SetDelayed(u.delayed)
 	u.end, u.err = u.slot.follower.Append(got, now)
 	u.err = cmp.Or(u.err, refused)
 }

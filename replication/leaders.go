@@ -185,10 +185,9 @@ func (l *Leaders) lowWatermark(p *partition.Partition) (int64, error) {
 	r, err := p.Leader().Replication(nil)
 	low := p.Offsets().Start
 	im := l.o.Image()
-	tiered := im.RemoteLog(p.TopicID(), p.Index()).Start // it binds every replica
 	for _, f := range r.Followers {
 		if b := im.Broker(f.ID); b != nil && !b.Fenced && (f.InISR || !l.o.Suspect(f.ID)) {
-			low = min(low, max(f.Start, tiered))
+			low = min(low, f.Start)
 		}
 	}
 	return low, err

@@ -189,7 +189,8 @@ func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			advice := fmt.Sprintf(`write a new one with "%s backup now --full"`, p.name)
 			if r.Tiered > 0 {
-				advice += `; if the damage remains, put the object back or "topic trim" its records`
+				advice += `; if the damage outlasts that by ten minutes, put the object back or ` +
+					`"topic trim" its records`
 			}
 			return fmt.Errorf(`the backup %s can be restored only with --partial: %s`,
 				bucket.FormatTime(r.Time), advice)

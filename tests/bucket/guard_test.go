@@ -6,10 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/objstore"
 	"oncelog/internal/testenv"
+	"oncelog/logdir"
 	"oncelog/tests/brokertest"
 )
 
@@ -104,24 +109,61 @@ func TestFullBackupFillsAnEmptiedBucket(t *testing.T) {
 	s.run("backup verify", 0, "intact: 1 topic")
 }
 
-func TestMoveTakesAlongWhatTheBucketLacks(t *testing.T) {
-	for _, loss := range []string{"objects", "bucket"} {
-		t.Run(loss, func(t *testing.T) {
-			dir := filepath.Join(t.TempDir(), "bucket")
-			must(t, os.Mkdir(dir, 0o700))
-			s := newSite(t, 3, "file:"+dir, unwatched)
-			s.Start()
-			l := newKeptLog(s, 1)
-			for _, key := range tieredPieces(t, s.url) {
-				s.deleteObject(key)
-			}
-			if loss == "bucket" {
-				must(t, os.Rename(dir, dir+".away"))
-			}
-			l.moveTo(s, 2)
-			l.wantKeys("abc")
-		})
+func TestMoveTakesAlongWhatALostBucketHad(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 3, "file:"+dir)
+	s.Start()
+	l := newKeptLog(s, 1)
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	s.Nodes[0].WaitLog("cannot use the bucket")
+	l.moveTo(s, 2)
+	l.wantKeys("abc")
+}
+
+func TestRemovedReplicaMendsTheTier(t *testing.T) {
+	s := startSite(t, 3, unwatched)
+	l := newTieredLog(t, s.Addrs()...)
+	must(t, l.alter("local.retention.bytes=-2", "min.insync.replicas=1"))
+	l.moveTo(s, 1)
+	aborted := l.begin("aborted")
+	l.write(aborted, "a")
+	l.write(l.cl, "b")
+	must(t, aborted.EndTransaction(t.Context(), kgo.TryAbort))
+	l.write(l.cl, "c")
+	l.awaitOffset(latestTiered, 2)
+	s.flipBits()
+	l.moveTo(s, 2)
+	testenv.WaitFor(t, timeout, "the end of the held segments", func() bool {
+		left, _ := filepath.Glob(filepath.Join(s.Nodes[0].Dir(), logdir.HeldDir, "*"))
+		return left == nil && strings.Count(s.Nodes[0].Logs(), "a damaged object again") == 2
+	})
+	l.wantKeys("bc", kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+}
+
+func TestRemovedReplicaKeepsWhatALostBucketHad(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 3, "file:"+dir)
+	s.Start()
+	l := newKeptLog(s, 1)
+	l.moveTo(s, 2, 1)
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	l.moveTo(s, 2)
+	s.Nodes[0].WaitLog("the bucket lacks tiered records")
+	pattern := filepath.Join(s.Nodes[0].Dir(), "*-stray", "*.log")
+	if kept, _ := filepath.Glob(pattern); len(kept) != 3 {
+		t.Errorf("the node has kept %v", kept)
 	}
+}
+
+func TestFullBackupAsksTheFollowers(t *testing.T) {
+	s := startSite(t, 3, unwatched)
+	l := newKeptLog(s, 1)
+	l.moveTo(s, 2, 1)
+	s.flipBits()
+	s.run("backup now --full", 0)
+	s.await("backup verify", 0)
 }
 
 func TestFollowerKeepsWhatItsLeaderNeverHad(t *testing.T) {
@@ -142,37 +184,38 @@ func TestFollowerKeepsWhatItsLeaderNeverHad(t *testing.T) {
 	l.wantKeys("bcd")
 }
 
-func TestReturningFollowerMendsBeforeItSkips(t *testing.T) {
-	for _, mends := range []bool{true, false} {
-		t.Run(fmt.Sprint(mends), func(t *testing.T) {
-			dir := filepath.Join(t.TempDir(), "bucket")
-			must(t, os.Mkdir(dir, 0o700))
-			s := newSite(t, 3, "file:"+dir, unwatched)
-			s.Start()
+func TestAbsentFollowerMendsWhatItsLeaderHasRemoved(t *testing.T) {
+	for _, absence := range []string{"stopped", "paused"} {
+		t.Run(absence, func(t *testing.T) {
+			s := startSite(t, 3, unwatched)
 			l := newKeptLog(s, 1, 2)
-			first := tieredPieces(t, s.url)
 			follower := s.Nodes[1]
-			follower.Stop()
-			l.write(l.cl, "d")
-			l.write(l.cl, "e")
+			if absence == "stopped" {
+				follower.Set("log.retention.check.interval.ms=3600000",
+					"log.initial.task.delay.ms=3600000")
+				follower.Stop()
+				l.write(l.cl, "d")
+				l.write(l.cl, "e")
+			} else {
+				follower.Pause()
+			}
+			left := time.After(6 * time.Second) // for which a follower trusts its leader
+			l = l.on(&site{Cluster: &brokertest.Cluster{Nodes: s.Nodes[:1]}})
 			must(t, l.alter("local.retention.bytes=1"))
-			l.awaitOffset(earliestLocal, 4)
-			for _, key := range first {
-				s.deleteObject(key)
+			testenv.WaitFor(t, timeout, "the removal",
+				func() bool { return l.offset(earliestLocal) == l.offset(-1)-1 })
+			s.flipBits()
+			if absence == "stopped" {
+				follower.Launch()
+			} else {
+				<-left
+				follower.Resume()
 			}
-			if !mends {
-				must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
-			}
-			follower.Launch()
-			follower.WaitLog("restarted the log")
-			if mends {
-				l.wantKeys("abcde")
-				return
-			}
-			pattern := filepath.Join(follower.Dir(), "*-stray", "00000000000000000000.log")
-			if kept, _ := filepath.Glob(pattern); len(kept) != 1 {
-				t.Errorf("the follower has kept %v", kept)
-			}
+			testenv.WaitFor(t, timeout, "both objects",
+				func() bool {
+					return strings.Count(follower.Logs(),
+						"a damaged object again") >= 2
+				})
 		})
 	}
 }

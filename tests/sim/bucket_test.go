@@ -34,7 +34,7 @@ type simBucket struct {
 	drilling  atomic.Bool
 	revival   atomic.Pointer[revival]
 	dropped   atomic.Bool // the first tier of trimmedTopic is gone
-	unmounted atomic.Bool // it once was, so a follower may have kept a copy of tiered records
+	unmounted atomic.Bool // it once was, so a replica may have kept a copy of tiered records
 
 	mu      sync.Mutex
 	rng     *rand.Rand

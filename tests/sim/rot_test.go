@@ -3,12 +3,13 @@ package sim
 import (
 	"context"
 	"strings"
+	"time"
 
 	"oncelog/internal/bucket"
 )
 
 // With "lost-objects", the nodes miss some tiered pieces of firstTopic from their first upload
-// until their second. The ledger and other clusters still see them.
+// until their second, or until the faults end. The ledger and other clusters still see them.
 
 // noteUpload loses a new piece, or finds an old one again.
 func (l bucketLink) noteUpload(key string) {
@@ -30,11 +31,12 @@ func (l bucketLink) noteUpload(key string) {
 func (l bucketLink) misses(key string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lost[key] && l.process.node.sim.on["lost-objects"]
+	s := l.process.node.sim
+	return l.lost[key] && s.on["lost-objects"] && time.Since(s.trace.start) < faultTime
 }
 
-// checkNotLost fails if a replica starts at an offset although a piece below that is lost. Whoever
-// removes records must first have uploaded them again.
+// checkNotLost fails if a replica has removed the records before an offset although their piece is
+// lost. Whoever removes records must first have uploaded them again.
 func (p *process) checkNotLost(tp topicPartition, start int64) {
 	s := p.node.sim
 	t := s.image().Topic(tp.topic)
@@ -44,7 +46,8 @@ func (p *process) checkNotLost(tp topicPartition, start int64) {
 	r := s.image().RemoteLog(t.ID, tp.partition)
 	m, _ := bucket.ReadManifest(context.Background(), s.bucket.store(), r.Manifest)
 	for _, piece := range m.Pieces {
-		if piece.InTier(r.Start, min(r.End, start)) && (bucketLink{s.bucket, p}).misses(piece.Key) {
+		if piece.InTier(r.Start, r.End) && piece.Base < start && start <= piece.Next &&
+			(bucketLink{s.bucket, p}).misses(piece.Key) {
 			s.failf("node %d: %v starts at %d, and %s is lost", p.node.id, tp, start, piece.Key)
 		}
 	}

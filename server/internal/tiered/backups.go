@@ -87,6 +87,9 @@ func (b *backups) attempt(ctx context.Context, o *order) error {
 	if err != nil {
 		return err
 	}
+	if o.full {
+		b.janitor.tellAll(ctx, &call{Review: true})
+	}
 	snapshot, err := b.take(ctx, o, base, index)
 	if err == nil {
 		err = b.history.writeBackup(ctx, base, snapshot, o.full)

@@ -34,6 +34,7 @@ type call struct {
 	TakeOver bool `json:"takeOver,omitempty"` // only v0.5.0 tells it from Full
 
 	Mend   []string `json:"mend,omitempty"`   // the damaged objects of tiers
+	Review bool     `json:"review,omitempty"` // see Tiering.reviewFollowed
 	OnDisk bool     `json:"onDisk,omitempty"` // fails if records are only in a tier
 
 	Offsets  *groupOffsets  `json:"offsets,omitempty"`
@@ -156,13 +157,16 @@ func (s *Service) Answer(ctx context.Context, r *network.Request, _ string) (any
 
 func (s *Service) answer(ctx context.Context, c *call, a *answer) error {
 	switch {
-	case c.Step == 0 && !c.Request && c.Mend == nil && c.Offsets == nil && c.Restored == nil &&
+	case c.Step == 0 && !c.Request && c.Mend == nil && !c.Review &&
+		c.Offsets == nil && c.Restored == nil &&
 		!c.OnDisk:
 		a.Status = s.nodeStatus()
 	case s.link.store == nil:
 		return errNoBucket
 	case c.OnDisk:
 		return s.Tiering.checkOnDisk()
+	case c.Review:
+		s.Tiering.reviewFollowed()
 	case c.Mend != nil:
 		s.Tiering.mend(c.Mend)
 	case c.Offsets != nil:

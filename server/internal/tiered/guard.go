@@ -19,8 +19,6 @@ import (
 const (
 	// confirmationTime is how long a check holds. The removal usually follows it at once.
 	confirmationTime = 10 * time.Second
-	// patience is how long replication waits for a guard that gets no answer at all.
-	patience = 5 * time.Second
 	// parallelIndexes is the number of indexes of one partition that are read at once.
 	parallelIndexes = 16
 )
@@ -29,15 +27,12 @@ const (
 // damaged ones again. See partition.TierGuard.
 type guard struct {
 	tiering *Tiering
-	removes bool // otherwise it serves replication, which must not wait behind long downloads
 	wake    signal
 
-	mu       sync.Mutex
-	checks   map[bucket.LogID]*check
-	due      map[bucket.LogID]bool
-	busy     int       // the checks that are due or running
-	answered time.Time // when the bucket last did, or the guard became busy
-	swept    time.Time
+	mu     sync.Mutex
+	checks map[bucket.LogID]*check
+	due    map[bucket.LogID]bool
+	swept  time.Time
 }
 
 // A check is the state of one replica. It is guarded by guard.mu.
@@ -47,7 +42,7 @@ type check struct {
 	end     int64 // the bucket had all local offsets below it
 	whole   bool  // every byte of them was read
 	expires time.Time
-	doubt   partition.TierDoubt // of the last attempt
+	failed  bool // the last attempt
 	retry   time.Time
 }
 
@@ -66,35 +61,30 @@ func newGuard(t *Tiering) *guard {
 }
 
 // Confirmed implements partition.TierGuard.
-func (t *Tiering) Confirmed(
-	p *partition.Partition, end int64, purpose partition.TierCheck,
-) (int64, partition.TierDoubt) {
-	switch {
-	case t.link.absent.Load():
-		return 0, partition.TierDamaged
-	case t.link.store == nil:
-		return 0, partition.TierUnanswered
-	case purpose == partition.CheckSkip:
-		return t.skips.confirmed(idOf(p), request{wanted: end})
+func (t *Tiering) Confirmed(p *partition.Partition, end int64, whole bool) int64 {
+	if t.link.absent.Load() || t.link.store == nil {
+		return 0
 	}
-	return t.removals.confirmed(idOf(p),
-		request{wanted: end, wantsWhole: purpose == partition.CheckLastCopy})
-}
-
-func (g *guard) confirmed(id bucket.LogID, r request) (int64, partition.TierDoubt) {
+	g := t.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := g.checkLocked(id)
-	end := c.endFor(r)
-	if end < r.wanted && !time.Now().Before(c.retry) {
-		c.wanted = max(c.wanted, r.wanted)
-		c.wantsWhole = c.wantsWhole || r.wantsWhole
-		g.scheduleLocked(id, c)
+	c := g.checkLocked(idOf(p))
+	confirmed := c.endFor(request{wantsWhole: whole})
+	if confirmed < end && !time.Now().Before(c.retry) {
+		c.wanted = max(c.wanted, end)
+		c.wantsWhole = c.wantsWhole || whole
+		g.scheduleLocked(idOf(p), c)
 	}
-	if c.doubt == partition.TierChecking && time.Since(g.answered) > patience {
-		return min(end, r.wanted), partition.TierUnanswered
-	}
-	return min(end, r.wanted), c.doubt
+	return min(confirmed, end)
+}
+
+// Doubted implements partition.TierGuard.
+func (t *Tiering) Doubted(p *partition.Partition) bool {
+	g := t.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.checks[idOf(p)]
+	return t.link.absent.Load() || c != nil && c.failed
 }
 
 // endFor returns the offset below which c satisfies a request.
@@ -116,10 +106,6 @@ func (g *guard) scheduleLocked(id bucket.LogID, c *check) {
 	if c.busy {
 		return
 	}
-	if g.busy == 0 {
-		g.answered = time.Now()
-	}
-	g.busy++
 	c.busy = true
 	g.due[id] = true
 	g.wake.send()
@@ -131,10 +117,8 @@ func (g *guard) doubt(id bucket.LogID, suspects []string) {
 	defer g.mu.Unlock()
 	c := g.checkLocked(id)
 	c.end = 0
-	if suspects != nil {
-		c.suspects = suspects
-		g.scheduleLocked(id, c)
-	}
+	c.suspects = suspects
+	g.scheduleLocked(id, c)
 }
 
 func (g *guard) run() {
@@ -174,7 +158,7 @@ func (g *guard) work(ctx context.Context, id bucket.LogID) {
 	c := g.checks[id]
 	r := c.request
 	from := c.endFor(r)
-	failed := c.doubt != partition.TierChecking
+	failed := c.failed
 	c.request = request{}
 	g.mu.Unlock()
 
@@ -194,9 +178,8 @@ func (g *guard) work(ctx context.Context, id bucket.LogID) {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.busy--
 	c.busy = false
-	c.doubt = doubtOf(err)
+	c.failed = err != nil
 	if err != nil {
 		c.retry = time.Now().Add(t.link.taskInterval())
 		c.wanted = 0
@@ -206,16 +189,6 @@ func (g *guard) work(ctx context.Context, id bucket.LogID) {
 	} else {
 		c.request = request{}
 	}
-}
-
-func doubtOf(err error) partition.TierDoubt {
-	switch {
-	case err == nil:
-		return partition.TierChecking
-	case objstore.IsLasting(err):
-		return partition.TierDamaged
-	}
-	return partition.TierUnanswered
 }
 
 // confirm checks the pieces of a replica from an offset on, and publishes each step.
@@ -241,7 +214,7 @@ func (g *guard) confirm(ctx context.Context, p *partition.Partition, from int64,
 				end = some[i].Next
 			}
 		}
-		g.publish(p, end, r.wantsWhole, err)
+		g.publish(p, end, r.wantsWhole)
 		if err != nil {
 			return t.unlessReplaced(p, record, err)
 		}
@@ -252,17 +225,12 @@ func (g *guard) confirm(ctx context.Context, p *partition.Partition, from int64,
 	return nil
 }
 
-func (g *guard) publish(p *partition.Partition, end int64, whole bool, err error) {
+func (g *guard) publish(p *partition.Partition, end int64, whole bool) {
 	g.mu.Lock()
 	c := g.checks[idOf(p)]
 	c.end = end
 	c.whole = whole
 	c.expires = time.Now().Add(confirmationTime)
-	if doubtOf(err) != partition.TierUnanswered {
-		g.answered = time.Now()
-	}
 	g.mu.Unlock()
-	if g.removes {
-		p.Tier().Release()
-	}
+	p.Tier().Release()
 }

@@ -228,14 +228,18 @@ func (j *janitor) publish(
 			break
 		}
 	}
-	if tiered == nil {
-		return
+	if tiered != nil {
+		j.tellAll(ctx, &call{Mend: tiered}) // the next pass tells them again
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.node.RequestTimeout())
+}
+
+// tellAll sends a call to the live brokers, whatever they answer.
+func (j *janitor) tellAll(ctx context.Context, c *call) {
+	ctx, cancel := context.WithTimeout(ctx, j.link.node.RequestTimeout())
 	defer cancel()
-	for _, b := range l.node.Image().Brokers() {
+	for _, b := range j.link.node.Image().Brokers() {
 		if !b.Fenced {
-			_, _ = j.call(ctx, b.ID, &call{Mend: tiered}) // the next pass tells it again
+			_, _ = j.call(ctx, b.ID, c)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"oncelog/cluster"
+	"oncelog/controlmarkers"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/log"
@@ -29,8 +30,20 @@ func (t *Tiering) mend(keys []string) {
 		}
 	}
 	for id, keys := range byLog {
-		t.skips.doubt(id, nil)
-		t.removals.doubt(id, keys)
+		t.guard.doubt(id, keys)
+	}
+}
+
+// allPieces, as a suspect, stands for every piece of a replica.
+const allPieces = "*"
+
+// reviewFollowed begins to do the work of review for the records that only followers have.
+func (t *Tiering) reviewFollowed() {
+	for r := range t.link.node.Image().RemoteLogs() {
+		if p := t.replicas().GetByID(r.TopicID, r.Partition); p != nil &&
+			p.Tier().OutlastsLeader() {
+			t.guard.doubt(idOf(p), []string{allPieces})
+		}
 	}
 }
 
@@ -68,7 +81,8 @@ func (t *Tiering) putBackSuspects(
 		return unlessLasting(err)
 	}
 	for _, piece := range localPieces(p, m, record) {
-		if suspect := slices.Contains(suspects, piece.Key); suspect || hidden {
+		suspect := suspects[0] == allPieces || slices.Contains(suspects, piece.Key)
+		if suspect || hidden {
 			if err := unlessLasting(t.ensure(ctx, p, &piece, suspect)); err != nil {
 				return err
 			}
@@ -124,6 +138,41 @@ func (t *Tiering) ensureAll(
 func (t *Tiering) ensure(
 	ctx context.Context, p *partition.Partition, piece *bucket.Piece, whole bool,
 ) error {
+	err := t.ensureFrom(ctx, copyOf(p), piece, whole)
+	if objstore.IsLasting(err) {
+		t.remake(p, piece.Key)
+	}
+	return err
+}
+
+// A localCopy is the records of a partition on this node. See partition.Held.Read.
+type localCopy struct {
+	topic string
+	bucket.LogID
+	read func(from, to int64) ([]*io.SectionReader, []controlmarkers.Aborted, func(), error)
+}
+
+func copyOf(p *partition.Partition) localCopy {
+	read := func(from, to int64) (
+		parts []*io.SectionReader, aborted []controlmarkers.Aborted, _ func(), _ error,
+	) {
+		extents, err := p.Tier().Extents(from, to, math.MaxInt, false)
+		if err == nil {
+			aborted, err = p.Tier().Aborted(from, to)
+		}
+		for _, e := range extents {
+			parts = append(parts, io.NewSectionReader(e.Slice, 0, int64(e.Len)))
+		}
+		return parts, aborted, func() { release(extents) }, err
+	}
+	return localCopy{p.Topic(), idOf(p), read}
+}
+
+// ensureFrom is like ensure, but only puts the piece back. If the bucket fails meanwhile, it
+// returns that error instead of the damage.
+func (t *Tiering) ensureFrom(
+	ctx context.Context, c localCopy, piece *bucket.Piece, whole bool,
+) error {
 	read := func() error {
 		if whole {
 			return bucket.VerifyPiece(ctx, t.link.store, piece)
@@ -134,51 +183,45 @@ func (t *Tiering) ensure(
 		return err
 	}
 	damage := read()
-	if !objstore.IsLasting(damage) {
+	if !errors.Is(damage, objstore.ErrDamaged) {
 		return damage
 	}
-	err := errNotInPlace
-	if errors.Is(damage, objstore.ErrDamaged) {
-		err = t.putBack(ctx, p, piece)
+	err := t.putBack(ctx, c, piece)
+	if err == nil {
+		err = read()
 	}
-	if err == nil && read() == nil {
-		t.link.log.Warn("uploaded a damaged object again", "topic", p.Topic(),
-			"partition", p.Index(), "error", damage)
+	_, fromBucket := errors.AsType[bucketError](err)
+	switch {
+	case err == nil:
+		t.link.log.Warn("uploaded a damaged object again", "topic", c.topic,
+			"partition", c.Partition, "error", damage)
 		return nil
+	case fromBucket && !errors.Is(err, objstore.ErrNoDir), ctx.Err() != nil:
+		return err
 	}
-	t.remake(p, piece.Key)
 	return damage
 }
 
 var errNotInPlace = errors.New("the object needs another key")
 
-func (t *Tiering) putBack(ctx context.Context, p *partition.Partition, piece *bucket.Piece) error {
+func (t *Tiering) putBack(ctx context.Context, c localCopy, piece *bucket.Piece) error {
 	to, err := t.link.target(ctx)
 	if err != nil {
 		return err
 	}
-	if r := t.recordOf(p); !piece.InTier(r.Start, r.End) {
+	if r := t.link.node.Image().RemoteLog(c.Topic, c.Partition); !piece.InTier(r.Start, r.End) {
 		return errOvertaken
 	}
 	if !to.Owns(piece.Key) { // nobody would ever delete the object of a history that is gone
 		ids, err := bucket.ListCatalogs(ctx, t.link.store, bucket.HistoryOf(piece.Key), 0)
 		if err != nil || ids == nil {
-			return errNotInPlace
+			return cmp.Or(err, errNotInPlace)
 		}
 	}
-	base := piece.Base + piece.Lost
-	extents, err := p.Tier().Extents(base, piece.Next, math.MaxInt, false)
-	if err != nil || extents == nil {
+	parts, aborted, release, err := c.read(piece.Base+piece.Lost, piece.Next)
+	defer release()
+	if err != nil || parts == nil {
 		return cmp.Or(err, log.ErrOutOfRange)
-	}
-	defer release(extents)
-	aborted, err := p.Tier().Aborted(base, piece.Next)
-	if err != nil {
-		return err
-	}
-	var parts []*io.SectionReader
-	for _, e := range extents {
-		parts = append(parts, io.NewSectionReader(e.Slice, 0, int64(e.Len)))
 	}
 	return bucket.PutBack(ctx, t.link.store, piece, parts, aborted)
 }

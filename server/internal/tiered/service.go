@@ -96,8 +96,8 @@ func (s *Service) Start() {
 	}
 	l.tasks.spawn(func() { l.watch(s.history.wakeUp, s.copier.cancelRound) })
 	l.tasks.spawn(s.Tiering.run)
-	l.tasks.spawn(s.Tiering.removals.run)
-	l.tasks.spawn(s.Tiering.skips.run)
+	l.tasks.spawn(s.Tiering.guard.run)
+	l.tasks.spawn(s.Tiering.runHeld)
 	l.tasks.spawn(func() { s.history.run(s.janitor.wakeUp) })
 	l.tasks.spawn(s.backups.run)
 	l.tasks.spawn(s.janitor.run)

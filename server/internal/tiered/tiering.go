@@ -26,8 +26,8 @@ type Tiering struct {
 	link     *link
 	replicas func() *partition.LogDirs
 	cache    cache
-	removals *guard
-	skips    *guard
+	guard    *guard
+	heldWake signal
 	searches semaphore
 	wake     signal
 	urgent   atomic.Bool // damage waits to be mended, so an earlier failure delays nothing
@@ -44,9 +44,8 @@ func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
 		link: l, replicas: replicas, searches: make(semaphore, maxSearches), wake: newSignal(),
 		logs: map[bucket.LogID]*remoteLog{}, due: map[bucket.LogID]bool{},
 	}
-	t.skips = newGuard(t)
-	t.removals = newGuard(t)
-	t.removals.removes = true
+	t.guard = newGuard(t)
+	t.heldWake = newSignal()
 	return t
 }
 

@@ -32,7 +32,10 @@ type logFacts struct {
 // planPieces returns the pieces that stay, and the spans that complete them.
 func planPieces(old []bucket.Piece, f logFacts) (kept []bucket.Piece, missing []span) {
 	kept = old
-	drops := func(p bucket.Piece) bool { return p.Next <= f.from || f.avoids(p.Key) }
+	// The first piece may begin within a batch, which a log start that has gone back needs whole.
+	drops := func(p bucket.Piece) bool {
+		return p.Next <= f.from || f.avoids(p.Key) || p.Base == old[0].Base && p.Base > f.from
+	}
 	if slices.ContainsFunc(old, drops) {
 		kept = slices.DeleteFunc(slices.Clone(old), drops)
 	}

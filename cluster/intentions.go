@@ -141,6 +141,9 @@ func (in intentions) pending() bool {
 // Drains reports whether the replicas of any node are meant to move away.
 func (im *Image) Drains() bool { return slices.ContainsFunc(im.intentions.Nodes, nodeState.leaves) }
 
+// Leaves reports whether a node is being drained or removed.
+func (im *Image) Leaves(id int32) bool { return im.intentions.node(id).leaves() }
+
 // closed reports whether a broker gets no new replicas.
 func (im *Image) closed(b *Broker) bool {
 	n := im.intentions.node(b.ID)

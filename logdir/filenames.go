@@ -21,7 +21,6 @@ const (
 	BootFile            = ".boot"               // the boot marker up to v0.5.0
 	SecureDir           = "secure"              // ours; Kafka refuses to start beside it
 	TruncatedDir        = ".truncated"          // ours; see TruncatedName
-	HeldDir             = ".tiered"             // ours; see partition.Held
 	probeFile           = ".probe"              // ours; see Probe
 	lostAndFound        = "lost+found"
 	KafkaMetadataDir    = "__cluster_metadata-0" // Kafka's metadata log

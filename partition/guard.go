@@ -14,6 +14,7 @@ import (
 //     removed them. It leaves any others to its own retention.
 //   - A restart of the log and the deletion of a replica cannot wait, and hold the segments until
 //     their check; see held.go.
+//   - A leader lets a follower skip only the records whose objects it has just found.
 
 // A TierGuard is a TierReader that checks the objects of a replica's tiered records. Its methods
 // may run under the replica's lock, and must not block.
@@ -22,8 +23,12 @@ type TierGuard interface {
 	// the records. It begins to check the rest, and then calls [Tier.Release]. Unless whole is
 	// true, only the indexes are read.
 	Confirmed(p *Partition, end int64, whole bool) int64
-	// Doubted reports whether the bucket or the replica's tier is known to be in trouble.
-	Doubted(p *Partition) bool
+	// Skippable is like Confirmed for the records that a follower need not copy. pending means that
+	// a better answer will come soon.
+	Skippable(p *Partition, end int64) (_ int64, pending bool)
+	// NoteOutlasting says that [Tier.OutlastsLeader] is true. The guard calls Release when the
+	// start of the tier passes that of the log.
+	NoteOutlasting(p *Partition)
 	// NoteHeld says that [LogDir.Held] has a new result.
 	NoteHeld()
 }
@@ -63,6 +68,9 @@ func (f *Follower) adoptStartLocked() error {
 		return nil
 	}
 	if t := p.tierRange(); !f.leads && !t.empty() && !p.leaderHadAllLocked() {
+		if g, ok := p.env.tier.(TierGuard); ok && t.Start < offset {
+			g.NoteOutlasting(p)
+		}
 		offset = min(offset, t.Start)
 	}
 	return p.trimLocked(offset)

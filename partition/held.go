@@ -2,12 +2,12 @@ package partition
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"oncelog/controlmarkers"
@@ -17,185 +17,232 @@ import (
 	"oncelog/protocol"
 )
 
-// A replica that gives up tiered segments without a check moves them to a directory of their own in
-// logdir.HeldDir. They go once their objects have been read back. If an object is lost and cannot
-// be made from them, the directory becomes a stray one.
+// A replica that gives up tiered segments without a check leaves them in a stray directory whose id
+// begins with heldMark. It goes once the objects have been read back. That of a deleted replica is
+// its own directory, which needs no free space: it is renamed twice, because the -delete name must
+// explain its checkpoints until those are purged.
 
-const (
-	heldFile     = "held.json"
-	maxHeldBytes = 1 << 30
-)
+const heldMark = "held"
 
-// Held describes the segments in such a directory.
-type Held struct {
-	Topic      string
-	TopicID    protocol.UUID
-	Index      int32
-	Start, End int64
-	Aborted    []controlmarkers.Aborted // in the order of their markers
-
-	dir  *LogDir
-	path string
+func heldName(p *Partition, suffix string) string {
+	name := p.suffixedName(suffix)
+	id := strings.LastIndexByte(name, '.') + 1
+	return name[:id] + heldMark + name[id+len(heldMark):]
 }
 
-// planHoldLocked returns nil unless the log has tiered records.
-func (p *Partition) planHoldLocked() *Held {
+func isHeld(name string) bool {
+	return strings.HasPrefix(name[strings.LastIndexByte(name, '.')+1:], heldMark)
+}
+
+// hasTiered reports whether the log has records of a guarded tier. It does not ask the settings,
+// which a replica lacks at the start of the node.
+func (p *Partition) hasTiered() bool {
 	if _, guarded := p.env.tier.(TierGuard); !guarded || p.log == nil {
-		return nil
+		return false
 	}
-	t := p.tierRange()
-	h := &Held{
-		Topic: p.key.Topic, TopicID: p.id, Index: p.key.Index, Start: max(t.Start, p.log.Start()),
-		End: min(t.End, p.log.End()), dir: p.env.dir,
-	}
-	if h.Start >= h.End {
-		return nil
-	}
-	name := logdir.TruncatedName(h.Topic, h.Index, protocol.NewUUID())
-	h.path = filepath.Join(h.dir.dir, logdir.HeldDir, name)
-	if p.producers.loaded.Load() { // without them, a piece may not be made again
-		h.Aborted, _ = p.producers.txns.collect(nil, p.log.First(), h.End)
-	}
-	return h
+	t := p.env.tier.Range(p)
+	return max(t.Start, p.log.Start()) < min(t.End, p.log.End())
 }
 
-// take moves the segments among files, which no log uses any more. h may be nil. An error, such as
-// that of a full disk, leaves them to be deleted, because the replica must go on.
-func (h *Held) take(files []string) {
-	if h == nil {
-		return
+// prepareHoldLocked makes the directory for the segments of a log that restarts, and returns its
+// path. That is "" if the log has no tiered records.
+func (p *Partition) prepareHoldLocked() (string, error) {
+	if !p.hasTiered() {
+		return "", nil
 	}
-	env := h.dir.env
-	h.dir.copies.heldMu.Lock()
-	defer h.dir.copies.heldMu.Unlock()
-	description, err := json.Marshal(h)
-	err = cmp.Or(err, vfs.MakeDir(env.fsys, h.path))
+	fsys := p.env.fsys
+	// A start removes the directory unless it has got its final name.
+	dir := filepath.Join(p.env.dir.dir, p.suffixedName(supersededSuffix))
+	// Only mending needs them.
+	aborted, _ := p.producers.txns.collect(nil, p.log.First(), p.log.End())
+	var index []byte
+	for _, a := range aborted {
+		index = a.Append(index)
+	}
+	err := vfs.MakeDir(fsys, dir)
 	if err == nil {
-		err = vfs.WriteFileAtomic(env.fsys, filepath.Join(h.path, heldFile), description)
-	}
-	for _, file := range files {
-		stem, _, isSegment := strings.Cut(filepath.Base(file), log.ExtLog)
-		if isSegment && err == nil {
-			err = env.fsys.Rename(file, filepath.Join(h.path, stem+log.ExtLog))
-		}
-	}
-	if err == nil {
-		err = env.fsys.SyncDir(h.path)
+		err = cmp.Or(logdir.WriteTopicID(fsys, dir, p.id), logdir.SyncTopicID(fsys, dir, p.id),
+			vfs.WriteFileAtomic(fsys, filepath.Join(dir, log.FileName(0, log.ExtTxnIndex)), index))
 	}
 	if err != nil {
-		env.logger.Warn("cannot hold tiered segments for their check", "topic", h.Topic,
-			"partition", h.Index, "err", err)
+		_ = fsys.RemoveAll(dir)
 	}
-	env.tier.(TierGuard).NoteHeld()
+	return dir, err
 }
 
-// takeDir is like take for the files of a partition's directory that has been renamed.
-func (h *Held) takeDir(dir string) {
-	if h == nil || h.dir.env.dirSync.sync(h.dir.env.dirSync.changed()) != nil {
-		return
+// hold moves removed segments to the result of prepareHoldLocked.
+func (p *Partition) hold(dir string, removed []log.Removed) error {
+	if dir == "" {
+		return nil
 	}
-	entries, _ := h.dir.env.fsys.ReadDir(dir) // take then finds nothing
-	var files []string
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), log.ExtLog) {
-			files = append(files, filepath.Join(dir, e.Name()))
+	fsys := p.env.fsys
+	for _, r := range removed {
+		name := log.FileName(r.Base, log.ExtLog)
+		for _, file := range r.Files {
+			if !strings.HasPrefix(filepath.Base(file), name) {
+				continue
+			}
+			if err := fsys.Rename(file, filepath.Join(dir, name)); err != nil {
+				return err
+			}
 		}
 	}
-	h.take(files)
+	if err := fsys.SyncDir(dir); err != nil {
+		return err
+	}
+	return p.env.dir.finishHold(dir, heldName(p, logdir.StraySuffix))
 }
 
-// Held returns the directories that wait for their check.
-func (s *LogDir) Held() (all []*Held) {
-	s.copies.heldMu.Lock()
-	defer s.copies.heldMu.Unlock()
-	parent := filepath.Join(s.dir, logdir.HeldDir)
-	entries, err := s.env.fsys.ReadDir(parent)
-	if err == nil && len(entries) == 0 {
-		_ = s.env.fsys.Remove(parent) // the next call tries again
+// finishHold gives a -delete directory its name as a held one.
+func (s *LogDir) finishHold(dir, name string) error {
+	path := filepath.Join(s.dir, strings.TrimSuffix(name, logdir.DeleteSuffix))
+	path = strings.TrimSuffix(path, logdir.StraySuffix) + logdir.StraySuffix
+	if err := s.env.fsys.Rename(dir, path); err != nil {
+		return err
 	}
-	for _, e := range entries {
-		h := &Held{dir: s, path: filepath.Join(parent, e.Name())}
-		data, err := vfs.ReadFile(s.env.fsys, filepath.Join(h.path, heldFile), maxHeldBytes)
-		switch {
-		case !logdir.IsTruncatedName(e.Name()):
-		case isNotExist(err): // a crash has come before the first segment, or during Discard
-			_ = h.Discard()
-		case err == nil && json.Unmarshal(data, h) == nil:
-			all = append(all, h)
-		}
+	s.copies.addHeld(path)
+	if g, ok := s.env.tier.(TierGuard); ok {
+		g.NoteHeld()
+	}
+	return s.env.dirSync.sync(s.env.dirSync.changed())
+}
+
+func (c *rescued) addHeld(path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.held = append(c.held, path)
+}
+
+// Held is a directory with segments that wait for their check.
+type Held struct {
+	Path  string
+	Topic string // it may be shortened
+	Index int32
+
+	dir *LogDir
+}
+
+// Held returns those of the log directory.
+func (s *LogDir) Held() (all []Held) {
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	for _, path := range s.copies.held {
+		topic, index, _, _ := logdir.ParseDirName(filepath.Base(path))
+		all = append(all, Held{path, topic, index, s})
 	}
 	return all
 }
 
-// Discard deletes the segments.
-func (h *Held) Discard() error { return h.dir.env.fsys.RemoveAll(h.path) }
+// Discard deletes the directory.
+func (h Held) Discard() error {
+	if err := h.dir.env.fsys.RemoveAll(h.Path); err != nil {
+		return err
+	}
+	c := &h.dir.copies
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.held = slices.DeleteFunc(c.held, func(path string) bool { return path == h.Path })
+	return nil
+}
 
-// Keep makes a stray directory of the segments, which raises an alert. It returns its path.
-func (h *Held) Keep() (string, error) {
+func (h Held) files(ext string) (paths []string, _ error) {
+	entries, err := h.dir.env.fsys.ReadDir(h.Path)
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), ext) {
+			paths = append(paths, filepath.Join(h.Path, e.Name()))
+		}
+	}
+	return paths, err
+}
+
+// Describe returns the topic and the offsets of the segments. The range is empty if they are gone.
+func (h Held) Describe() (id protocol.UUID, start, end int64, err error) {
 	fsys := h.dir.env.fsys
-	path := filepath.Join(h.dir.dir, filepath.Base(h.path))
-	err := logdir.WriteTopicID(fsys, h.path, h.TopicID)
-	if err == nil {
-		err = h.dir.installCopy(h.path, path)
+	segments, err := h.files(log.ExtLog)
+	if err == nil && segments != nil {
+		id, err = logdir.ReadTopicID(fsys, h.Path)
 	}
-	if err == nil {
-		err = fsys.Remove(filepath.Join(path, heldFile))
+	if isNotExist(err) { // an operator has removed the directory, or a crash has ended Discard
+		return id, 0, 0, nil
 	}
-	return path, err
+	for i := len(segments) - 1; i >= 0 && err == nil && end == 0; i-- {
+		var f vfs.File
+		f, err = fsys.OpenFile(segments[i], os.O_RDONLY, 0)
+		if err == nil {
+			err = eachHeader(f, func(b *protocol.BatchHeader) { end = b.LastOffset() + 1 })
+			f.Close()
+		}
+	}
+	if segments != nil {
+		start,
+			_ = strconv.ParseInt(strings.TrimSuffix(filepath.Base(segments[0]), log.ExtLog), 10, 64)
+	}
+	return id, start, end, err
 }
 
 // Read returns the batches that have offsets in [from, to), and the aborted transactions that
 // overlap them. The caller calls release, also after an error.
-func (h *Held) Read(from, to int64) (
+func (h Held) Read(from, to int64) (
 	parts []*io.SectionReader, aborted []controlmarkers.Aborted, release func(), _ error,
 ) {
-	var files []vfs.File
+	var open []vfs.File
 	release = func() {
-		for _, f := range files {
+		for _, f := range open {
 			f.Close()
 		}
 	}
-	fsys := h.dir.env.fsys
-	entries, err := fsys.ReadDir(h.path)
-	entries = slices.DeleteFunc(entries,
-		func(e os.DirEntry) bool { return !strings.HasSuffix(e.Name(), log.ExtLog) })
-	for i, e := range entries {
-		if e.Name() >= log.FileName(to, log.ExtLog) ||
-			i+1 < len(entries) && entries[i+1].Name() <= log.FileName(from, log.ExtLog) {
+	segments, err := h.files(log.ExtLog)
+	nameOf := func(offset int64) string {
+		return filepath.Join(h.Path,
+			log.FileName(offset, log.ExtLog))
+	}
+	for i := 0; i < len(segments) && err == nil && segments[i] < nameOf(to); i++ {
+		if i+1 < len(segments) && segments[i+1] <= nameOf(from) {
 			continue
 		}
-		f, err := fsys.OpenFile(filepath.Join(h.path, e.Name()), os.O_RDONLY, 0)
-		if err != nil {
-			return nil, nil, release, err
+		f, failed := h.dir.env.fsys.OpenFile(segments[i], os.O_RDONLY, 0)
+		if failed != nil {
+			return nil, nil, release, failed
 		}
-		files = append(files, f)
-		part, err := sectionOf(f, from, to)
-		if err != nil {
-			return nil, nil, release, err
-		}
-		parts = append(parts, part)
+		open = append(open, f)
+		var skipped, size int64
+		err = eachHeader(f, func(b *protocol.BatchHeader) {
+			if b.LastOffset() < from {
+				skipped += int64(b.Size)
+			} else if b.BaseOffset < to {
+				size += int64(b.Size)
+			}
+		})
+		parts = append(parts, io.NewSectionReader(f, skipped, size))
 	}
-	aborted = slices.DeleteFunc(slices.Clone(h.Aborted),
-		func(a controlmarkers.Aborted) bool { return a.Last < from || a.First >= to })
-	return parts, aborted, release, err
+	return parts, h.aborted(from, to), release, err
 }
 
-// sectionOf returns the batches of a segment that have offsets in [from, to).
-func sectionOf(f io.ReaderAt, from, to int64) (*io.SectionReader, error) {
+// aborted leaves out what it cannot read. The checksum of the piece's index then differs.
+func (h Held) aborted(from, to int64) (all []controlmarkers.Aborted) {
+	files, _ := h.files(log.ExtTxnIndex)
+	for _, file := range files {
+		data, _ := vfs.ReadFile(h.dir.env.fsys, file, 1<<30)
+		index, _ := controlmarkers.ParseIndex(data, 0)
+		all, _ = index.Collect(all, from, to)
+	}
+	return all
+}
+
+// eachHeader visits the batches of a segment, up to the first malformed one.
+func eachHeader(f io.ReaderAt, visit func(*protocol.BatchHeader)) error {
 	head := make([]byte, protocol.BatchHeaderLen)
-	var begin, end int64
-	for {
-		n, err := f.ReadAt(head, end)
+	for at := int64(0); ; {
+		n, err := f.ReadAt(head, at)
 		if n < len(head) && !errors.Is(err, io.EOF) {
-			return nil, err
+			return err
 		}
 		size, malformed := protocol.BatchSize(head[:n])
-		if n < len(head) || malformed != nil || protocol.Batch(head).Header().BaseOffset >= to {
-			return io.NewSectionReader(f, begin, end-begin), nil
+		if n < len(head) || malformed != nil {
+			return nil
 		}
-		end += int64(size)
-		if protocol.Batch(head).Header().LastOffset() < from {
-			begin = end
-		}
+		header := protocol.Batch(head).Header()
+		visit(&header)
+		at += int64(size)
 	}
 }

@@ -25,10 +25,14 @@ type leftovers struct {
 
 // removeLater removes a renamed directory after a delay. If the broker stops first, the next start
 // removes it. The rename is synced first, or a power failure could leave a partial partition under
-// the old name.
+// the old name. A directory with tiered records is held instead; see held.go.
 func (s *LogDir) removeLater(dir string, delayMs int64) {
 	topic, index, _, _ := logdir.ParseDirName(filepath.Base(dir))
 	key := logdir.Key{Topic: topic, Index: index}
+	held := isHeld(filepath.Base(dir))
+	if held {
+		delayMs = 0
+	}
 	change := s.env.dirSync.changed()
 	l := &s.leftovers
 	l.Lock()
@@ -49,6 +53,10 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 			// A checkpoint entry without a directory looks like data loss, so purge it first.
 			// Ignore an error: on a full disk, freeing the space matters more.
 			_ = s.purgeCheckpoints(key)
+		}
+		if err == nil && held {
+			err = s.finishHold(dir, filepath.Base(dir))
+		} else if err == nil {
 			err = s.env.fsys.RemoveAll(dir)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -242,9 +242,9 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 	s.markCheckpointsStale(p.key)
 	p.syncMu.Lock() // a running sync could write into a successor's directory
 	p.mu.Lock()
-	var held *Held
-	if suffix == logdir.DeleteSuffix {
-		held = p.planHoldLocked()
+	renamed := filepath.Join(s.dir, p.suffixedName(suffix))
+	if suffix == logdir.DeleteSuffix && p.hasTiered() {
+		renamed = filepath.Join(s.dir, heldName(p, suffix))
 	}
 	p.view.close(fmt.Errorf("%s was removed: %w", p.key, kerr.UnknownTopicOrPartition))
 	if p.log != nil {
@@ -252,7 +252,6 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 	}
 	p.mu.Unlock()
 	p.syncMu.Unlock()
-	renamed := filepath.Join(s.dir, p.suffixedName(suffix))
 	if err := s.env.fsys.Rename(p.dir, renamed); err != nil && !isNotExist(err) {
 		return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
@@ -267,7 +266,6 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 		s.env.cleanerCheckpoint.Trigger(s.env.scheduler)
 	}
 	if suffix == logdir.DeleteSuffix {
-		held.takeDir(renamed)
 		s.removeLater(renamed, p.cfg.Load().FileDeleteDelayMs)
 	}
 	return nil

@@ -191,7 +191,9 @@ func (s *LogDir) scan(raftDir string) (entries []loadEntry, leftovers []string, 
 		case logdir.DeleteSuffix:
 			leftovers = append(leftovers, name)
 		case logdir.StraySuffix, logdir.FutureSuffix:
-			unused = append(unused, name)
+			if !isHeld(name) {
+				unused = append(unused, name)
+			}
 		default:
 			entries = append(entries, loadEntry{Key: logdir.Key{Topic: topic, Index: index}})
 		}

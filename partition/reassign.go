@@ -48,10 +48,6 @@ func (d *LogDirs) Release(topic string, index int32, keep bool) error {
 }
 
 func (d *LogDirs) releaseLocked(s *LogDir, p *Partition, suffix string) error {
-	if !p.tierRange().empty() {
-		// Loads the aborted transactions; see Held.
-		_ = p.Space().locked(func() error { return nil })
-	}
 	p.view.close(fmt.Errorf("%s was reassigned: %w", p.key, kerr.NotLeaderForPartition))
 	err := s.retire(p, suffix)
 	if err != nil && slices.Contains(d.IDs(), s.DirectoryID()) {

@@ -18,12 +18,12 @@ const doubtfulLifetime = 7 * 24 * time.Hour
 type rescued struct {
 	records atomic.Int64 // committed ones that this process has copied
 
-	dirMu  sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
-	heldMu sync.Mutex // keeps LogDir.Held from seeing a directory before all segments are in it
+	dirMu sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
 
 	mu       sync.Mutex // guards the fields below, and is a leaf
 	strays   []string   // paths; an operator may have removed them since
 	doubtful map[string][]string
+	held     []string // see held.go
 }
 
 // stem returns the part of a copy's name that identifies its partition. It is the key of doubtful.
@@ -85,6 +85,9 @@ func (s *LogDir) noteCopies(name string) {
 	path := filepath.Join(s.dir, name)
 	if logdir.IsTruncatedName(name) {
 		s.copies.addStray(path)
+	}
+	if isHeld(name) && strings.HasSuffix(name, logdir.StraySuffix) {
+		s.copies.addHeld(path)
 	}
 	if name != logdir.TruncatedDir {
 		return

@@ -16,7 +16,7 @@ import (
 
 // A follower that lacks tiered records copies only the tail (KIP-1023). Its leader answers
 // OFFSET_OUT_OF_RANGE, and then lists the tail's first offset as the earliest, with the producer
-// state there. So replication never waits for the bucket.
+// state there. So replication downloads no records from the bucket.
 
 // ErrNeedsTail means that a follower must ask its leader for the earliest offset, and restart
 // there.
@@ -24,26 +24,34 @@ var ErrNeedsTail = fmt.Errorf("the log must restart with the leader's producers:
 	kerr.OffsetOutOfRange)
 
 // tailStart returns the offset below which a follower need not copy, or 0 if that is the log start.
-// It prefers the base of a segment, which has a snapshot.
-func (p *Partition) tailStart(t TierRange, localStart int64) int64 {
+// It prefers the base of a segment, which has a snapshot. It is provisional while pending is true.
+func (p *Partition) tailStart(t TierRange, localStart int64) (start int64, pending bool) {
 	if t.empty() {
-		return 0
+		return 0, false
 	}
-	start := max(localStart, floorBase(p.log, t.End))
-	if g, ok := p.env.tier.(TierGuard); ok && g.Doubted(p) {
-		start = localStart
+	start = max(localStart, floorBase(p.log, t.End))
+	if g, ok := p.env.tier.(TierGuard); ok && start > max(localStart, t.Start) {
+		var found int64
+		found, pending = g.Skippable(p, start)
+		if !pending {
+			start = max(localStart, floorBase(p.log, found))
+		}
 	}
 	if start > t.Start {
-		return start
+		return start, pending
 	}
-	return 0
+	return 0, false
 }
 
 // needsTail reports whether a follower must restart at the tail. One that has records goes on with
 // them as long as this log can continue them.
 func (p *Partition) needsTail(r *ReadRequest, t TierRange, localStart int64) bool {
-	return (r.Offset < localStart || r.LastFetchedEpoch < 0) &&
-		r.Offset < p.tailStart(t, localStart)
+	if r.Offset >= localStart && r.LastFetchedEpoch >= 0 ||
+		t.empty() || r.Offset >= max(localStart, floorBase(p.log, t.End)) {
+		return false
+	}
+	tail, _ := p.tailStart(t, localStart)
+	return r.Offset < tail
 }
 
 // Tail returns where a follower restarts, if that is not the log start. The replica must lead.
@@ -53,7 +61,11 @@ func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	table := idempotence.New()
 	now := p.env.clock.Now().UnixMilli()
 	p.mu.Lock()
-	start = p.tailStart(p.tierRange(), p.log.Start())
+	start, pending := p.tailStart(p.tierRange(), p.log.Start())
+	if pending {
+		p.mu.Unlock()
+		return 0, producers, kerr.OffsetNotAvailable
+	}
 	truncations := p.log.Truncations()
 	from := start
 	if start > 0 {

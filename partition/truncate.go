@@ -191,7 +191,6 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		return err
 	}
 	start := p.log.Start()
-	held := p.planHoldLocked()
 	if p.log.Size() > 0 || offset < start {
 		if err := f.lowerCheckpointsLocked(min(offset, p.log.First())); err != nil {
 			return err
@@ -207,13 +206,19 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 	if err == nil {
 		err = prepare()
 	}
+	var held string
+	if err == nil {
+		held, err = p.prepareHoldLocked()
+	}
 	if err != nil {
 		p.epochs.set(known)
 		return err
 	}
 	removed, err := p.log.ResetTo(offset, now)
 	if err == nil {
-		held.take(filesOf(removed))
+		err = p.hold(held, removed)
+	}
+	if err == nil {
 		err = errors.Join(f.dropSegmentsLocked(removed), p.producers.snapshots.removeFrom(0))
 	}
 	p.producers.table.Reset()
@@ -255,13 +260,6 @@ func (f *Follower) lowerCheckpointsLocked(offset int64) error {
 	err := p.env.dir.checkpointAll()
 	state.staleCheckpoints = err != nil
 	return err
-}
-
-func filesOf(removed []log.Removed) (files []string) {
-	for _, r := range removed {
-		files = append(files, r.Files...)
-	}
-	return files
 }
 
 // dropSegmentsLocked removes what belongs to the segments that the log has removed.

@@ -14,7 +14,6 @@ import (
 
 	"oncelog/internal/objstore"
 	"oncelog/internal/testenv"
-	"oncelog/logdir"
 	"oncelog/tests/brokertest"
 )
 
@@ -112,12 +111,36 @@ func TestFullBackupFillsAnEmptiedBucket(t *testing.T) {
 func TestMoveTakesAlongWhatALostBucketHad(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "bucket")
 	must(t, os.Mkdir(dir, 0o700))
-	s := newSite(t, 3, "file:"+dir)
+	s := newSite(t, 3, "file:"+dir, unwatched)
 	s.Start()
 	l := newKeptLog(s, 1)
 	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
-	s.Nodes[0].WaitLog("cannot use the bucket")
 	l.moveTo(s, 2)
+	l.wantKeys("abc")
+}
+
+func TestSuccessorOfALeavingNodeSkipsNothing(t *testing.T) {
+	s := startSite(t, 3, unwatched, "offsets.topic.replication.factor=1")
+	l := newKeptLog(s, 3)
+	s.flipBits()
+	s.run("node drain 3", 0)
+	if n := l.segmentsOn(s.Nodes[0]) + l.segmentsOn(s.Nodes[1]); n != 3 {
+		t.Errorf("the successor has %d segments", n)
+	}
+}
+
+func TestReplicaThatWasRemovedInItsAbsenceMendsTheTier(t *testing.T) {
+	s := startSite(t, 3, unwatched)
+	l := newKeptLog(s, 3)
+	l.moveTo(s, 2, 3)
+	s.Nodes[2].Stop()
+	s.flipBits()
+	l.moveTo(s, 2)
+	s.Nodes[2].Launch()
+	s.Nodes[2].WaitReady()
+	s.Nodes[2].AllowErrors()
+	testenv.WaitFor(t, timeout, "both objects",
+		func() bool { return strings.Count(s.Nodes[2].Logs(), "a damaged object again") == 2 })
 	l.wantKeys("abc")
 }
 
@@ -135,7 +158,7 @@ func TestRemovedReplicaMendsTheTier(t *testing.T) {
 	s.flipBits()
 	l.moveTo(s, 2)
 	testenv.WaitFor(t, timeout, "the end of the held segments", func() bool {
-		left, _ := filepath.Glob(filepath.Join(s.Nodes[0].Dir(), logdir.HeldDir, "*"))
+		left, _ := filepath.Glob(filepath.Join(s.Nodes[0].Dir(), "*.held*"))
 		return left == nil && strings.Count(s.Nodes[0].Logs(), "a damaged object again") == 2
 	})
 	l.wantKeys("bc", kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -150,11 +173,17 @@ func TestRemovedReplicaKeepsWhatALostBucketHad(t *testing.T) {
 	l.moveTo(s, 2, 1)
 	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
 	l.moveTo(s, 2)
-	s.Nodes[0].WaitLog("the bucket lacks tiered records")
-	pattern := filepath.Join(s.Nodes[0].Dir(), "*-stray", "*.log")
+	s.Nodes[0].WaitLog("-stray has the records")
+	pattern := filepath.Join(s.Nodes[0].Dir(), "*.held*", "*.log")
 	if kept, _ := filepath.Glob(pattern); len(kept) != 3 {
 		t.Errorf("the node has kept %v", kept)
 	}
+	must(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
+	testenv.WaitFor(t, timeout, "the end of the held segments", func() bool {
+		kept, _ := filepath.Glob(pattern)
+		return kept == nil
+	})
+	s.await("backup", 0)
 }
 
 func TestFullBackupAsksTheFollowers(t *testing.T) {
@@ -182,6 +211,8 @@ func TestFollowerKeepsWhatItsLeaderNeverHad(t *testing.T) {
 	l.wantKeys("abcd")
 	l.trim(1)
 	l.wantKeys("bcd")
+	testenv.WaitFor(t, timeout, "the deletion",
+		func() bool { return l.segmentsOn(s.Nodes[0]) == 3 })
 }
 
 func TestAbsentFollowerMendsWhatItsLeaderHasRemoved(t *testing.T) {

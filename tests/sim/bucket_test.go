@@ -34,7 +34,6 @@ type simBucket struct {
 	drilling  atomic.Bool
 	revival   atomic.Pointer[revival]
 	dropped   atomic.Bool // the first tier of trimmedTopic is gone
-	unmounted atomic.Bool // it once was, so a replica may have kept a copy of tiered records
 
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -103,7 +102,6 @@ func (m *nemesis) failBucket(n *node, d time.Duration) {
 	if f.kind == "unmounted" && m.image().Bucket().Last == "" {
 		return // a new cluster takes any directory for its bucket
 	}
-	m.bucket.unmounted.CompareAndSwap(false, f.kind == "unmounted")
 	m.trace.notef("the bucket: %s for %v, node %d, share %v", f.kind, d, f.node, f.share)
 	m.bucket.mu.Lock()
 	m.bucket.faults = append(m.bucket.faults, f)

@@ -187,10 +187,7 @@ func (n *node) checkAlarm(line string) {
 		has("gone back in time") && !n.wentBack.Load(),
 		has("refused a node that has metadata"), has("refused a node of another cluster"),
 		has("the leader lacks committed records") && !has("topic="+cycledTopic) &&
-			!has("topic="+doomedTopic),
-		// A replica may have only a part of a lost piece.
-		has("the bucket lacks tiered records") && s.restored == nil && !s.bucket.unmounted.Load() &&
-			!s.on["lost-objects"]:
+			!has("topic="+doomedTopic):
 		s.failf("a false alarm of node %d: %s", n.id, line)
 	}
 }

@@ -46,13 +46,14 @@
 //   - A tiered piece is stable and synced on the leader's disk before its upload.
 //   - A local segment leaves a tiered topic only below the end that the metadata records. Its
 //     object is checked first (guard.go, held.go), and uploaded again if it is damaged (mend.go).
-//   - No produce, commit, local fetch or follower waits for the bucket.
+//   - No produce, commit or local fetch waits for the bucket. A follower that would skip tiered
+//     records waits for their check, as long as the bucket answers.
 //
 // # Concurrency
 //
-// A node with a bucket has one goroutine each for the check, tiering, the guard, held segments,
+// A node with a bucket has one goroutine each for the check, tiering, both guards, held segments,
 // catalogs, backups, the janitor and both parts of restores, one for each restored partition, one
-// for the current round, and one per download. Tiering, the guard, held segments and a round add a
+// for the current round, and one per download. Tiering, the guards, held segments and a round add a
 // bounded number of workers.
 //
 // What is held across a request is a semaphore, and all mutexes are leaves, except that

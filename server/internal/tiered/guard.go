@@ -19,6 +19,8 @@ import (
 const (
 	// confirmationTime is how long a check holds. The removal usually follows it at once.
 	confirmationTime = 10 * time.Second
+	// patience is how long a follower waits for a guard that gets no answer at all.
+	patience = 5 * time.Second
 	// parallelIndexes is the number of indexes of one partition that are read at once.
 	parallelIndexes = 16
 )
@@ -27,12 +29,15 @@ const (
 // damaged ones again. See partition.TierGuard.
 type guard struct {
 	tiering *Tiering
+	removes bool // otherwise it serves replication, which must not wait behind long downloads
 	wake    signal
 
-	mu     sync.Mutex
-	checks map[bucket.LogID]*check
-	due    map[bucket.LogID]bool
-	swept  time.Time
+	mu       sync.Mutex
+	checks   map[bucket.LogID]*check
+	due      map[bucket.LogID]bool
+	busy     int       // the checks that are due or running
+	answered time.Time // when a check has last advanced, or the guard became busy
+	swept    time.Time
 }
 
 // A check is the state of one replica. It is guarded by guard.mu.
@@ -62,29 +67,35 @@ func newGuard(t *Tiering) *guard {
 
 // Confirmed implements partition.TierGuard.
 func (t *Tiering) Confirmed(p *partition.Partition, end int64, whole bool) int64 {
-	if t.link.absent.Load() || t.link.store == nil {
-		return 0
-	}
-	g := t.guard
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	c := g.checkLocked(idOf(p))
-	confirmed := c.endFor(request{wantsWhole: whole})
-	if confirmed < end && !time.Now().Before(c.retry) {
-		c.wanted = max(c.wanted, end)
-		c.wantsWhole = c.wantsWhole || whole
-		g.scheduleLocked(idOf(p), c)
-	}
-	return min(confirmed, end)
+	confirmed, _ := t.guard.ask(idOf(p), request{wanted: end, wantsWhole: whole})
+	return confirmed
 }
 
-// Doubted implements partition.TierGuard.
-func (t *Tiering) Doubted(p *partition.Partition) bool {
-	g := t.guard
+// Skippable implements partition.TierGuard. A node that leaves the cluster cannot check what it
+// holds, so its successor skips nothing.
+func (t *Tiering) Skippable(p *partition.Partition, end int64) (int64, bool) {
+	im := t.link.node.Image()
+	if topic := im.TopicByID(p.TopicID()); topic == nil ||
+		slices.ContainsFunc(topic.Partitions[p.Index()].Replicas, im.Leaves) {
+		return 0, false
+	}
+	return t.skips.ask(idOf(p), request{wanted: end})
+}
+
+func (g *guard) ask(id bucket.LogID, r request) (end int64, pending bool) {
+	if l := g.tiering.link; l.absent.Load() || l.store == nil {
+		return 0, false
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := g.checks[idOf(p)]
-	return t.link.absent.Load() || c != nil && c.failed
+	c := g.checkLocked(id)
+	end = min(c.endFor(r), r.wanted)
+	if end < r.wanted && !time.Now().Before(c.retry) {
+		c.wanted = max(c.wanted, r.wanted)
+		c.wantsWhole = c.wantsWhole || r.wantsWhole
+		g.scheduleLocked(id, c)
+	}
+	return end, end < r.wanted && !c.failed && time.Since(g.answered) <= patience
 }
 
 // endFor returns the offset below which c satisfies a request.
@@ -106,6 +117,10 @@ func (g *guard) scheduleLocked(id bucket.LogID, c *check) {
 	if c.busy {
 		return
 	}
+	if g.busy == 0 {
+		g.answered = time.Now()
+	}
+	g.busy++
 	c.busy = true
 	g.due[id] = true
 	g.wake.send()
@@ -178,6 +193,7 @@ func (g *guard) work(ctx context.Context, id bucket.LogID) {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.busy--
 	c.busy = false
 	c.failed = err != nil
 	if err != nil {
@@ -231,6 +247,9 @@ func (g *guard) publish(p *partition.Partition, end int64, whole bool) {
 	c.end = end
 	c.whole = whole
 	c.expires = time.Now().Add(confirmationTime)
+	g.answered = time.Now()
 	g.mu.Unlock()
-	p.Tier().Release()
+	if g.removes {
+		p.Tier().Release()
+	}
 }

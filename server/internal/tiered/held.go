@@ -1,103 +1,142 @@
 package tiered
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"oncelog/internal/bucket"
-	"oncelog/internal/objstore"
 	"oncelog/partition"
 )
 
 // NoteHeld implements partition.TierGuard.
 func (t *Tiering) NoteHeld() { t.heldWake.send() }
 
-// runHeld settles the segments that replicas have given up without a check.
+func (t *Tiering) allHeld() (all []partition.Held) {
+	for _, dir := range t.replicas().Online() {
+		all = append(all, dir.Held()...)
+	}
+	return all
+}
+
+// runHeld deletes the segments that replicas have given up without a check, once their objects are
+// intact or no longer tiered. Until then they stay, as a problem.
 func (t *Tiering) runHeld() {
 	l := t.link
 	ctx := l.tasks.ctx
-	for failed := false; ; {
-		var all []*partition.Held
-		for _, dir := range t.replicas().Online() {
-			all = append(all, dir.Held()...)
+	verified := map[string]heldCheck{} // by directory
+	for {
+		err := t.settleAll(ctx, verified)
+		if ctx.Err() == nil {
+			l.problems.set(holdingWork, topicOf(err), err)
 		}
-		err := t.settleAll(ctx, all)
-		if ctx.Err() == nil && (err != nil || failed) {
-			l.problems.set(confirmingWork, topicOf(err), err)
-		}
-		failed = err != nil
-		if (failed || all == nil) && !sleep(ctx, l.taskInterval(), t.heldWake, nil) {
+		if !sleep(ctx, l.taskInterval(), t.heldWake, nil) {
 			return
 		}
 	}
 }
 
-func (t *Tiering) settleAll(ctx context.Context, all []*partition.Held) error {
+func (t *Tiering) settleAll(ctx context.Context, verified map[string]heldCheck) error {
+	all := t.allHeld()
+	t.heldCount.Store(int64(len(all)))
+	defer func() { t.heldCount.Store(int64(len(t.allHeld()))) }()
 	if all == nil {
+		clear(verified)
 		return nil
 	}
 	// An old image may lack a tier, whose segments would then go unchecked.
 	if _, err := t.link.barrier(ctx); err != nil {
 		return err
 	}
+	reached := make([]heldCheck, len(all))
 	var workers errgroup.Group
 	workers.SetLimit(tieringWorkers)
-	for _, h := range all {
+	for i, h := range all {
+		reached[i] = verified[h.Path]
 		workers.Go(func() error {
-			if err := t.settle(ctx, h); err != nil {
-				return partitionError{h.Topic, h.Index, err}
+			if err := t.settle(ctx, h, &reached[i]); err != nil {
+				return partitionError{h.Topic, h.Index,
+					fmt.Errorf("%s has the records: %w", h.Path, err)}
 			}
 			return nil
 		})
 	}
-	return workers.Wait()
+	err := workers.Wait()
+	clear(verified)
+	for i, h := range all {
+		verified[h.Path] = reached[i]
+	}
+	return err
 }
 
-// settle deletes the segments, or keeps them for the operator. After an error they stay held.
-func (t *Tiering) settle(ctx context.Context, h *partition.Held) error {
-	record := t.link.node.Image().RemoteLog(h.TopicID, h.Index)
-	var err error
-	if max(h.Start, record.Start) < min(h.End, record.End) {
-		err = t.ensureHeld(ctx, h, record.Manifest, max(h.Start, record.Start))
-	}
-	switch now := t.link.node.Image().RemoteLog(h.TopicID, h.Index); {
-	case err == nil:
-		return h.Discard()
-	case now.Manifest != record.Manifest || now.Start != record.Start:
-		return errOvertaken
-	case !objstore.IsLasting(err) && !t.link.absent.Load():
-		return err
-	}
-	path, failed := h.Keep()
-	if failed == nil {
-		t.link.log.Warn("the bucket lacks tiered records, which are kept in a directory: see "+
-			"docs/operations.md#oncelogcommittedrecordstruncated",
-			"topic", h.Topic, "partition", h.Index, "dir", path, "error", err)
-	}
-	return failed
+// A heldCheck is how far the check of a directory has come.
+type heldCheck struct {
+	verified int64 // the objects below this offset are intact
+	stuck    bool  // the next one is damaged, and the later ones have had their turn
 }
 
-func (t *Tiering) ensureHeld(
-	ctx context.Context, h *partition.Held, manifest string, from int64,
-) error {
-	m, err := bucket.ReadManifest(ctx, t.link.store, manifest)
+// settle deletes a directory unless it returns an error.
+func (t *Tiering) settle(ctx context.Context, h partition.Held, c *heldCheck) error {
+	topic, start, end, err := h.Describe()
 	if err != nil {
 		return err
 	}
-	pieces := slices.DeleteFunc(m.Pieces, func(p bucket.Piece) bool {
-		return p.IndexBytes == 0 || p.Next <= from || p.Base >= h.End
-	})
-	source := localCopy{h.Topic, bucket.LogID{Topic: h.TopicID, Partition: h.Index}, h.Read}
-	var damage error
-	for i := range pieces {
-		err := t.ensureFrom(ctx, source, &pieces[i], true)
-		if unlessLasting(err) != nil {
-			return err
-		}
-		damage = errors.Join(damage, err)
+	record := t.link.node.Image().RemoteLog(topic, h.Index)
+	start = max(start, record.Start, c.verified)
+	if start >= min(end, record.End) {
+		return h.Discard()
 	}
-	return damage
+	m, err := bucket.ReadManifest(ctx, t.link.store, record.Manifest)
+	source := localCopy{h.Topic, bucket.LogID{Topic: topic, Partition: h.Index}, h.Read}
+	for _, piece := range inTier(m.Pieces, record) {
+		if piece.Next <= start || piece.Base >= end {
+			continue
+		}
+		failed := t.ensureFrom(ctx, source, &piece, true)
+		if unlessLasting(failed) != nil || failed != nil && c.stuck {
+			return failed
+		}
+		err = cmp.Or(err, failed)
+		if err == nil {
+			*c = heldCheck{verified: piece.Next}
+		}
+	}
+	if err != nil {
+		c.stuck = len(m.Pieces) > 0
+		return err
+	}
+	return h.Discard()
+}
+
+// NoteOutlasting implements partition.TierGuard.
+func (t *Tiering) NoteOutlasting(p *partition.Partition) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.outlasting[idOf(p)] {
+		t.outlasting[idOf(p)] = true
+		t.wake.send()
+	}
+}
+
+// trimOutlasting applies deletions to the followers that do not adopt their leaders' starts. With
+// prune, it forgets those that do again.
+func (t *Tiering) trimOutlasting(prune bool) {
+	t.mu.Lock()
+	ids := slices.SortedFunc(maps.Keys(t.outlasting), bucket.LogID.Compare)
+	t.mu.Unlock()
+	for _, id := range ids {
+		p := t.replicas().GetByID(id.Topic, id.Partition)
+		if p != nil && t.recordOf(p).Start > p.Offsets().Start {
+			p.Tier().Release()
+		}
+		if p == nil || prune && !p.Tier().OutlastsLeader() {
+			t.mu.Lock()
+			delete(t.outlasting, id)
+			t.mu.Unlock()
+		}
+	}
 }

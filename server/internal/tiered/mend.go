@@ -30,6 +30,7 @@ func (t *Tiering) mend(keys []string) {
 		}
 	}
 	for id, keys := range byLog {
+		t.skips.doubt(id, nil)
 		t.guard.doubt(id, keys)
 	}
 }

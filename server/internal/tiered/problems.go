@@ -22,6 +22,7 @@ const (
 	readingWork
 	restoreWork
 	confirmingWork
+	holdingWork
 )
 
 var failures = [...]string{
@@ -29,6 +30,7 @@ var failures = [...]string{
 	tieringWork: report.CannotCopy, backupWork: report.CannotBackUp,
 	collectingWork: report.CannotDelete, readingWork: report.CannotReadTier,
 	restoreWork: report.CannotRestore, confirmingWork: report.CannotConfirm,
+	holdingWork: report.CannotConfirm,
 }
 
 // problemTime is how long a problem is reported after it has last occurred, and how often it is
@@ -93,7 +95,7 @@ func (ps *problems) current(node int32) (all []report.BucketProblem) {
 	defer ps.mu.Unlock()
 	for work, p := range ps.list {
 		lasts := work == checkWork || work == catalogWork || work == collectingWork ||
-			work == tieringWork
+			work == tieringWork || work == holdingWork
 		if p.err != nil && (lasts || time.Since(p.seen) < problemTime) {
 			all = append(all, problemOf(node, work, p.topic, p.err))
 		}

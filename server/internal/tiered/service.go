@@ -97,6 +97,7 @@ func (s *Service) Start() {
 	l.tasks.spawn(func() { l.watch(s.history.wakeUp, s.copier.cancelRound) })
 	l.tasks.spawn(s.Tiering.run)
 	l.tasks.spawn(s.Tiering.guard.run)
+	l.tasks.spawn(s.Tiering.skips.run)
 	l.tasks.spawn(s.Tiering.runHeld)
 	l.tasks.spawn(func() { s.history.run(s.janitor.wakeUp) })
 	l.tasks.spawn(s.backups.run)
@@ -108,6 +109,11 @@ func (s *Service) Start() {
 // Stop ends that work.
 func (s *Service) Stop(ctx context.Context) error {
 	s.link.tasks.stop(ctx)
+	if held := s.Tiering.heldCount.Load(); held > 0 {
+		s.link.log.Warn("directories with tiered records still wait for their check; before you "+
+			`discard this disk, run "oncelog backup now" and "oncelog backup verify"`, "count",
+			held)
+	}
 	if s.closer != nil {
 		return s.closer.Close()
 	}

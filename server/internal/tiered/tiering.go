@@ -23,20 +23,23 @@ const tieringWorkers = 8
 // Tiering copies the closed segments of the tiered partitions that this node leads, applies their
 // retention, and reads them back. It is safe for concurrent use.
 type Tiering struct {
-	link     *link
-	replicas func() *partition.LogDirs
-	cache    cache
-	guard    *guard
-	heldWake signal
-	searches semaphore
-	wake     signal
-	urgent   atomic.Bool // damage waits to be mended, so an earlier failure delays nothing
+	link      *link
+	replicas  func() *partition.LogDirs
+	cache     cache
+	guard     *guard
+	skips     *guard
+	heldWake  signal
+	searches  semaphore
+	wake      signal
+	heldCount atomic.Int64 // of the directories that runHeld has last seen
+	urgent    atomic.Bool  // damage waits to be mended, so an earlier failure delays nothing
 
 	mu   sync.Mutex
 	logs map[bucket.LogID]*remoteLog
 	// due has the partitions that may have work. All others are looked at once in a task interval,
 	// so idle ones cost next to nothing.
-	due map[bucket.LogID]bool
+	due        map[bucket.LogID]bool
+	outlasting map[bucket.LogID]bool // see NoteOutlasting
 }
 
 func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
@@ -45,6 +48,9 @@ func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
 		logs: map[bucket.LogID]*remoteLog{}, due: map[bucket.LogID]bool{},
 	}
 	t.guard = newGuard(t)
+	t.guard.removes = true
+	t.skips = newGuard(t)
+	t.outlasting = map[bucket.LogID]bool{}
 	t.heldWake = newSignal()
 	return t
 }
@@ -83,6 +89,7 @@ func (t *Tiering) run() {
 			seen = nil
 			t.cache.expire(swept)
 		}
+		t.trimOutlasting(seen == nil)
 		t.noteChanges(seen, im)
 		seen = im
 		chores, waiting := t.findChores(im)

@@ -47,6 +47,7 @@ func (c *Controller) heartbeat(
 	s.offset = req.CurrentMetadataOffset
 	s.declaration = declarationOf(req)
 	s.logs = logReportsOf(req)
+	s.holding = holdingOf(req)
 	resp.IsCaughtUp = s.offset >= b.Epoch
 	resp.IsFenced = b.Fenced
 	gone := c.staleHeartbeat(b, s, now)

@@ -41,6 +41,7 @@ type manager struct {
 	began     time.Time
 	commanded atomic.Bool                   // an operator has changed the intentions
 	waits     atomic.Pointer[[]report.Wait] // for votes
+	holding   atomic.Pointer[[]report.Wait] // of the last finishNodes; may be nil
 	absences  atomic.Pointer[map[int32]absence]
 
 	silentSince map[int32]time.Time // owned by run
@@ -271,6 +272,8 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 	in := d.im.intentions
 	log := m.c.options.Logger
 	changed := false
+	var holding []report.Wait
+	defer m.holding.Store(&holding)
 	for _, n := range d.members() {
 		if d.im.RemovedBeforeStart(n.ID) && !d.im.retiredDirectory(n.Directory()) {
 			in = in.identify(n.ID, d.members())
@@ -283,7 +286,10 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 		case n.State == report.NodeJoining && (isMember || d.now.Sub(n.Since) > joinTimeout):
 			in = in.with(nodeState{ID: n.ID})
 			changed = true
-		case n.State == report.NodeRemoving && !member.Voter && !d.im.HoldsReplicas(n.ID) &&
+		case n.State != report.NodeRemoving || d.im.HoldsReplicas(n.ID):
+		case m.holdsSegments(d.im, n.ID):
+			holding = append(holding, holdingWait(n.ID))
+		case !member.Voter &&
 			(votersSettled || n.Voters == 0):
 			log.Info("removing a node", slog.Int("node", int(n.ID)))
 			disk := member.Directory()

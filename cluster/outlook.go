@@ -45,6 +45,9 @@ func (m *manager) describe(preview bool) report.Management {
 	r.Managed = managed
 	r.Nodes = m.describeNodesLocked(im)
 	r.Waits = slices.Concat(m.absenceWaits(), r.Waits, *m.waits.Load())
+	if holding := m.holding.Load(); holding != nil && im.intentions.pending() {
+		r.Waits = append(r.Waits, *holding...)
+	}
 	for _, inv := range im.intentions.Invitations {
 		inv.Verifier = nil
 		r.Invitations = append(r.Invitations, inv)

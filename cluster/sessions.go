@@ -28,6 +28,7 @@ type session struct {
 	offset        int64            // index of the image that the broker has applied
 	declaration   map[string]int16 // highest supported levels; nil before the first heartbeat
 	logs          logReports
+	holding       bool // see holding.go
 
 	goneSince    time.Time // first heartbeat since the broker seems gone, or zero
 	trustedUntil time.Time

@@ -26,8 +26,8 @@ const (
 	formingTimeout = 2 * time.Second
 )
 
-// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering, LogEnd, Cordoned
-// and Load are optional.
+// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering, LogEnd, Cordoned,
+// Load and Holding are optional.
 type LifecycleOptions struct {
 	Link         *Link
 	Registration cluster.Registration // Incarnation is set by Register
@@ -48,8 +48,10 @@ type LifecycleOptions struct {
 	// image cordons.
 	LogDirs, Cordoned func() [][16]byte
 	// Load returns what the balancer has not been sent yet, or nil. It must not block.
-	Load   func() *cluster.Load
-	Logger *slog.Logger
+	Load func() *cluster.Load
+	// Holding reports whether the broker may have tiered segments. It must not block.
+	Holding func() bool
+	Logger  *slog.Logger
 }
 
 // A Lifecycle keeps one broker process registered.
@@ -239,6 +241,9 @@ func (lc *Lifecycle) request(applied int64, im *cluster.Image) *kmsg.BrokerHeart
 	}
 	if lc.opts.Cordoned != nil {
 		req.CordonedLogDirs = lc.opts.Cordoned()
+	}
+	if lc.opts.Holding != nil {
+		cluster.DeclareHolding(req, lc.opts.Holding())
 	}
 	if lc.opts.Load != nil {
 		if load := lc.opts.Load(); load != nil {

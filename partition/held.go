@@ -22,26 +22,32 @@ import (
 // its own directory, which needs no free space: it is renamed twice, because the -delete name must
 // explain its checkpoints until those are purged.
 
-const heldMark = "held"
+const (
+	heldMark = "held"
+	// restartMark is that of a log that restarts, whose segments a crash may have left behind.
+	restartMark = heldMark + "r"
+)
 
-func heldName(p *Partition, suffix string) string {
+func heldName(p *Partition, mark, suffix string) string {
 	name := p.suffixedName(suffix)
 	id := strings.LastIndexByte(name, '.') + 1
-	return name[:id] + heldMark + name[id+len(heldMark):]
+	return name[:id] + mark + name[id+len(mark):]
 }
 
-func isHeld(name string) bool {
-	return strings.HasPrefix(name[strings.LastIndexByte(name, '.')+1:], heldMark)
+func isHeld(name string) bool { return hasMark(name, heldMark) }
+
+func hasMark(name, mark string) bool {
+	return strings.HasPrefix(name[strings.LastIndexByte(name, '.')+1:], mark)
 }
 
 // hasTiered reports whether the log has records of a guarded tier. It does not ask the settings,
-// which a replica lacks at the start of the node.
+// which a replica lacks at the start of the node. A log that could not be loaded may have any.
 func (p *Partition) hasTiered() bool {
-	if _, guarded := p.env.tier.(TierGuard); !guarded || p.log == nil {
+	if _, guarded := p.env.tier.(TierGuard); !guarded {
 		return false
 	}
 	t := p.env.tier.Range(p)
-	return max(t.Start, p.log.Start()) < min(t.End, p.log.End())
+	return !t.empty() && (p.log == nil || max(t.Start, p.log.Start()) < min(t.End, p.log.End()))
 }
 
 // prepareHoldLocked makes the directory for the segments of a log that restarts, and returns its
@@ -51,8 +57,7 @@ func (p *Partition) prepareHoldLocked() (string, error) {
 		return "", nil
 	}
 	fsys := p.env.fsys
-	// A start removes the directory unless it has got its final name.
-	dir := filepath.Join(p.env.dir.dir, p.suffixedName(supersededSuffix))
+	dir := filepath.Join(p.env.dir.dir, heldName(p, restartMark, supersededSuffix))
 	// Only mending needs them.
 	aborted, _ := p.producers.txns.collect(nil, p.log.First(), p.log.End())
 	var index []byte
@@ -70,33 +75,58 @@ func (p *Partition) prepareHoldLocked() (string, error) {
 	return dir, err
 }
 
-// hold moves removed segments to the result of prepareHoldLocked.
-func (p *Partition) hold(dir string, removed []log.Removed) error {
+// hold moves the removed segments of a log to the result of prepareHoldLocked.
+func (p *Partition) hold(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	fsys := p.env.fsys
-	for _, r := range removed {
-		name := log.FileName(r.Base, log.ExtLog)
-		for _, file := range r.Files {
-			if !strings.HasPrefix(filepath.Base(file), name) {
-				continue
-			}
-			if err := fsys.Rename(file, filepath.Join(dir, name)); err != nil {
-				return err
-			}
-		}
-	}
-	if err := fsys.SyncDir(dir); err != nil {
+	if err := p.env.dir.gather(dir, p.dir); err != nil {
 		return err
 	}
-	return p.env.dir.finishHold(dir, heldName(p, logdir.StraySuffix))
+	return p.env.dir.finishHold(dir)
+}
+
+// gather moves the removed segments from the directory of a partition.
+func (s *LogDir) gather(dir, from string) error {
+	const removed = log.ExtLog + ".deleted"
+	entries, err := s.env.fsys.ReadDir(from)
+	for _, e := range entries {
+		if stem, ok := strings.CutSuffix(e.Name(), removed); ok && err == nil {
+			err = s.env.fsys.Rename(filepath.Join(from, e.Name()),
+				filepath.Join(dir, stem+log.ExtLog))
+		}
+	}
+	if err != nil && !isNotExist(err) {
+		return err
+	}
+	return s.env.fsys.SyncDir(dir)
+}
+
+// noteHeld takes over a subdirectory of an earlier process, if it is a held one. It runs before the
+// logs are opened, which deletes their removed segments.
+func (s *LogDir) noteHeld(name string) error {
+	topic, index, suffix, ok := logdir.ParseDirName(name)
+	if !ok || suffix == "" || !isHeld(name) {
+		return nil
+	}
+	path := filepath.Join(s.dir, name)
+	s.copies.inherited = append(s.copies.inherited, heldID(path))
+	if suffix == logdir.StraySuffix {
+		s.copies.addHeld(path)
+	} else if hasMark(name, restartMark) {
+		return s.gather(path, filepath.Join(s.dir, logdir.DirName(topic, index)))
+	}
+	return nil
+}
+
+// heldID returns the part of a path that its renames keep.
+func heldID(path string) string {
+	return path[:min(len(path), strings.LastIndexByte(path, '.')+24)]
 }
 
 // finishHold gives a -delete directory its name as a held one.
-func (s *LogDir) finishHold(dir, name string) error {
-	path := filepath.Join(s.dir, strings.TrimSuffix(name, logdir.DeleteSuffix))
-	path = strings.TrimSuffix(path, logdir.StraySuffix) + logdir.StraySuffix
+func (s *LogDir) finishHold(dir string) error {
+	path := strings.TrimSuffix(dir, logdir.DeleteSuffix) + logdir.StraySuffix
 	if err := s.env.fsys.Rename(dir, path); err != nil {
 		return err
 	}
@@ -115,9 +145,10 @@ func (c *rescued) addHeld(path string) {
 
 // Held is a directory with segments that wait for their check.
 type Held struct {
-	Path  string
-	Topic string // it may be shortened
-	Index int32
+	Path      string
+	Topic     string // it may be shortened
+	Index     int32
+	Inherited bool // from an earlier process
 
 	dir *LogDir
 }
@@ -128,9 +159,28 @@ func (s *LogDir) Held() (all []Held) {
 	defer s.copies.mu.Unlock()
 	for _, path := range s.copies.held {
 		topic, index, _, _ := logdir.ParseDirName(filepath.Base(path))
-		all = append(all, Held{path, topic, index, s})
+		inherited := slices.Contains(s.copies.inherited, heldID(path))
+		all = append(all, Held{path, topic, index, inherited, s})
 	}
 	return all
+}
+
+// Holding reports whether the log directories have a replica, or a held directory.
+func (d *LogDirs) Holding() bool {
+	for range d.All() {
+		return true
+	}
+	return slices.ContainsFunc(d.Online(),
+		func(s *LogDir) bool { return s.copies.holding.Load() > 0 || s.Held() != nil })
+}
+
+// Keep makes an ordinary stray directory of it, and returns its path.
+func (h Held) Keep() (string, error) {
+	path := filepath.Join(h.dir.dir, logdir.SuffixedName(h.Topic, h.Index, logdir.StraySuffix))
+	if err := h.dir.env.fsys.Rename(h.Path, path); err != nil {
+		return "", err
+	}
+	return path, h.Discard()
 }
 
 // Discard deletes the directory.

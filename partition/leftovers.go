@@ -32,6 +32,7 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 	held := isHeld(filepath.Base(dir))
 	if held {
 		delayMs = 0
+		s.copies.holding.Add(1)
 	}
 	change := s.env.dirSync.changed()
 	l := &s.leftovers
@@ -55,7 +56,8 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 			_ = s.purgeCheckpoints(key)
 		}
 		if err == nil && held {
-			err = s.finishHold(dir, filepath.Base(dir))
+			err = s.finishHold(dir)
+			s.copies.holding.Add(-1)
 		} else if err == nil {
 			err = s.env.fsys.RemoveAll(dir)
 		}

@@ -238,13 +238,15 @@ func (s *LogDir) Stray(topic string, index int32) error {
 
 // retire closes a replica and renames its directory to end in suffix.
 func (s *LogDir) retire(p *Partition, suffix string) error {
+	s.copies.holding.Add(1)
+	defer s.copies.holding.Add(-1)
 	s.unregister(p)
 	s.markCheckpointsStale(p.key)
 	p.syncMu.Lock() // a running sync could write into a successor's directory
 	p.mu.Lock()
 	renamed := filepath.Join(s.dir, p.suffixedName(suffix))
 	if suffix == logdir.DeleteSuffix && p.hasTiered() {
-		renamed = filepath.Join(s.dir, heldName(p, suffix))
+		renamed = filepath.Join(s.dir, heldName(p, heldMark, suffix))
 	}
 	p.view.close(fmt.Errorf("%s was removed: %w", p.key, kerr.UnknownTopicOrPartition))
 	if p.log != nil {

@@ -175,6 +175,9 @@ func (s *LogDir) scan(raftDir string) (entries []loadEntry, leftovers []string, 
 		name := d.Name()
 		if d.IsDir() {
 			s.noteCopies(name)
+			if err := s.noteHeld(name); err != nil {
+				return nil, nil, err
+			}
 		}
 		if !d.IsDir() || logdir.IsHiddenDir(s.env.fsys, s.dir, name) {
 			continue

@@ -20,6 +20,10 @@ type rescued struct {
 
 	dirMu sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
 
+	// The heldID of each directory that the start has found; immutable after it.
+	inherited []string
+	holding   atomic.Int32 // the directories that are about to be held
+
 	mu       sync.Mutex // guards the fields below, and is a leaf
 	strays   []string   // paths; an operator may have removed them since
 	doubtful map[string][]string
@@ -85,9 +89,6 @@ func (s *LogDir) noteCopies(name string) {
 	path := filepath.Join(s.dir, name)
 	if logdir.IsTruncatedName(name) {
 		s.copies.addStray(path)
-	}
-	if isHeld(name) && strings.HasSuffix(name, logdir.StraySuffix) {
-		s.copies.addHeld(path)
 	}
 	if name != logdir.TruncatedDir {
 		return

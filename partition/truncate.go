@@ -216,7 +216,7 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 	}
 	removed, err := p.log.ResetTo(offset, now)
 	if err == nil {
-		err = p.hold(held, removed)
+		err = p.hold(held)
 	}
 	if err == nil {
 		err = errors.Join(f.dropSegmentsLocked(removed), p.producers.snapshots.removeFrom(0))

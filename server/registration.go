@@ -83,8 +83,9 @@ func (m *member) register(
 		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
 			return logEnd(replicas.GetByID(topicID, index))
 		},
-		Load:   func() *cluster.Load { return m.meter.report.Swap(nil) },
-		Logger: m.loggers.Logger(loglevel.Metadata),
+		Holding: func() bool { return !m.Image().Leaves(m.NodeID) || replicas.Holding() },
+		Load:    func() *cluster.Load { return m.meter.report.Swap(nil) },
+		Logger:  m.loggers.Logger(loglevel.Metadata),
 	})
 	m.lifecycle.Store(lc)
 	return err

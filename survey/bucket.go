@@ -89,6 +89,11 @@ func tierSummary(b *report.BucketStatus) (lines []string) {
 		lines = append(lines, fmt.Sprintf("Tiered: %s of %s; %s more to copy.",
 			size, prose.Count(b.TieredTopics, "topic"), prose.Bytes(b.WaitingBytes)))
 	}
+	for _, k := range b.Kept {
+		lines = append(lines,
+			fmt.Sprintf("Node %d keeps old segments of %s-%d in %s, until it has "+
+				"read their objects back.", k.Node, k.Topic, k.Partition, prose.Label(k.Dir)))
+	}
 	for _, h := range b.Held {
 		holder := fmt.Sprint("of producer ", h.ProducerID)
 		if h.TransactionalID != "" {

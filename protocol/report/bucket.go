@@ -48,6 +48,7 @@ type BucketStatus struct {
 	KeyID     string          `json:"keyId,omitempty"`   // of the key that encrypts
 	Verified  time.Time       `json:"verified,omitzero"` // when a sample was last read back
 	Held      []HeldTier      `json:"heldTiers,omitempty"`
+	Kept      []KeptSegments  `json:"keptSegments,omitempty"`
 	Restores  []TopicRestore  `json:"restores,omitempty"` // with the last finished ones
 	// Empty means that the cluster has no topic of its own.
 	Empty bool `json:"empty,omitempty"`
@@ -72,6 +73,14 @@ type HeldTier struct {
 	ProducerID int64  `json:"producerId"`
 	// TransactionalID is set by the client, if it may see that.
 	TransactionalID string `json:"transactionalId,omitempty"`
+}
+
+// KeptSegments are those of a removed replica, which wait until their objects have been read back.
+type KeptSegments struct {
+	Node      int32  `json:"node"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Dir       string `json:"dir"`
 }
 
 // A BucketProblem is something that a node fails to do.

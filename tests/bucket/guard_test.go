@@ -129,6 +129,30 @@ func TestSuccessorOfALeavingNodeSkipsNothing(t *testing.T) {
 	}
 }
 
+func TestRemovalOfANodeWaitsForItsLastCopy(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 3, "file:"+dir)
+	s.Start()
+	l := newKeptLog(s, 3)
+	l.moveTo(s, 2, 3)
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	l.moveTo(s, 2)
+	s.run("node remove --no-wait 3", 0)
+	s.await("cluster balance", 0, "Node 3 reads the objects of its tiered segments back")
+	s.await("backup", 1, "Node 3 keeps old segments of "+l.name+"-0")
+
+	// The records outlast the operator's decision, which was about the bucket.
+	s.Nodes[2].WaitLog("-stray has the records")
+	l.trim(2)
+	s.Nodes[2].WaitLog("stay in a stray directory")
+	testenv.WaitFor(t, timeout, "the removal", func() bool { return !s.Nodes[2].Running() })
+	if kept,
+		_ := filepath.Glob(filepath.Join(s.Nodes[2].Dir(), "*-stray", "*.log")); len(kept) != 3 {
+		t.Errorf("the node has kept %v", kept)
+	}
+}
+
 func TestReplicaThatWasRemovedInItsAbsenceMendsTheTier(t *testing.T) {
 	s := startSite(t, 3, unwatched)
 	l := newKeptLog(s, 3)
@@ -136,6 +160,9 @@ func TestReplicaThatWasRemovedInItsAbsenceMendsTheTier(t *testing.T) {
 	s.Nodes[2].Stop()
 	s.flipBits()
 	l.moveTo(s, 2)
+	// It cannot even be loaded.
+	must(t, os.WriteFile(filepath.Join(s.Nodes[2].Dir(), l.name+"-0", "00000000000000000009.log"),
+		[]byte("damaged"), 0o600))
 	s.Nodes[2].Launch()
 	s.Nodes[2].WaitReady()
 	s.Nodes[2].AllowErrors()

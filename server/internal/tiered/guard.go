@@ -3,7 +3,6 @@ package tiered
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -12,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"oncelog/internal/bucket"
-	"oncelog/internal/objstore"
 	"oncelog/partition"
 )
 
@@ -236,7 +234,7 @@ func (g *guard) confirm(ctx context.Context, p *partition.Partition, from int64,
 		}
 	}
 	if end < wanted {
-		return fmt.Errorf("%w: no object has the offset %d", objstore.ErrDamaged, end)
+		return errHole(end)
 	}
 	return nil
 }

@@ -3,14 +3,18 @@ package tiered
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 
+	"oncelog/cluster"
 	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
 	"oncelog/partition"
+	"oncelog/protocol/report"
 )
 
 // NoteHeld implements partition.TierGuard.
@@ -42,8 +46,8 @@ func (t *Tiering) runHeld() {
 
 func (t *Tiering) settleAll(ctx context.Context, verified map[string]heldCheck) error {
 	all := t.allHeld()
-	t.heldCount.Store(int64(len(all)))
-	defer func() { t.heldCount.Store(int64(len(t.allHeld()))) }()
+	t.held.Store(&all)
+	defer func() { t.held.Store(new(t.allHeld())) }()
 	if all == nil {
 		clear(verified)
 		return nil
@@ -77,6 +81,8 @@ func (t *Tiering) settleAll(ctx context.Context, verified map[string]heldCheck) 
 type heldCheck struct {
 	verified int64 // the objects below this offset are intact
 	stuck    bool  // the next one is damaged, and the later ones have had their turn
+	sawTier  bool  // the metadata had a tier, so its absence is news and not an old image
+	doubted  bool  // the bucket has lacked an object, or the whole history
 }
 
 // settle deletes a directory unless it returns an error.
@@ -86,30 +92,78 @@ func (t *Tiering) settle(ctx context.Context, h partition.Held, c *heldCheck) er
 		return err
 	}
 	record := t.link.node.Image().RemoteLog(topic, h.Index)
-	start = max(start, record.Start, c.verified)
-	if start >= min(end, record.End) {
+	c.sawTier = c.sawTier || !h.Inherited || record.Start < record.End || record.Start >= end
+	next := max(start, record.Start, c.verified)
+	if next < min(end, record.End) {
+		err := t.ensureHeld(ctx, h, record, span{next, min(end, record.End)}, c)
+		c.doubted = objstore.IsLasting(err) || errors.Is(err, objstore.ErrNoDir) ||
+			err != nil && c.doubted
+		if err != nil {
+			return err
+		}
+	}
+	// An operator may have given the tier up without knowing of these records.
+	trimmed := c.doubted && t.link.node.Image().TopicByID(topic) != nil
+	if start >= end || c.sawTier && !trimmed {
 		return h.Discard()
 	}
+	path, err := h.Keep()
+	if err == nil {
+		t.link.log.Warn("the tier lacks records of a removed replica, which stay in a stray "+
+			"directory: import or remove it", "dir", path)
+	}
+	return err
+}
+
+// ensureHeld returns an error unless the bucket has every offset of a span.
+func (t *Tiering) ensureHeld(
+	ctx context.Context, h partition.Held, record cluster.RemoteLog, s span, c *heldCheck,
+) error {
 	m, err := bucket.ReadManifest(ctx, t.link.store, record.Manifest)
-	source := localCopy{h.Topic, bucket.LogID{Topic: topic, Partition: h.Index}, h.Read}
+	if err != nil {
+		return err
+	}
+	source := localCopy{h.Topic, bucket.LogID{Topic: record.TopicID, Partition: h.Index}, h.Read}
+	next := s.from
 	for _, piece := range inTier(m.Pieces, record) {
-		if piece.Next <= start || piece.Base >= end {
+		if piece.Next <= next || piece.Base >= s.to {
 			continue
 		}
 		failed := t.ensureFrom(ctx, source, &piece, true)
+		if failed == nil && piece.Base+piece.Lost > next {
+			failed = errHole(next)
+		}
 		if unlessLasting(failed) != nil || failed != nil && c.stuck {
 			return failed
 		}
 		err = cmp.Or(err, failed)
+		next = piece.Next
 		if err == nil {
-			*c = heldCheck{verified: piece.Next}
+			c.verified = next
+			c.stuck = false
 		}
 	}
-	if err != nil {
-		c.stuck = len(m.Pieces) > 0
-		return err
+	if next < s.to {
+		err = cmp.Or(err, errHole(next))
 	}
-	return h.Discard()
+	c.stuck = err != nil
+	return err
+}
+
+func errHole(offset int64) error {
+	return fmt.Errorf("%w: no object has the offset %d", objstore.ErrDamaged, offset)
+}
+
+// describeHeld returns up to maxHeld directories for the status.
+func (t *Tiering) describeHeld() (all []report.KeptSegments) {
+	for _, h := range *t.held.Load() {
+		if len(all) < maxHeld {
+			all = append(all, report.KeptSegments{
+				Node: t.link.node.NodeID, Topic: h.Topic, Partition: h.Index, Dir: h.Path,
+			})
+		}
+	}
+	return all
 }
 
 // NoteOutlasting implements partition.TierGuard.

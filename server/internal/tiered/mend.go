@@ -252,9 +252,10 @@ func (t *Tiering) checkOnDisk() error {
 		if r.Start >= r.End || !t.leadsTier(im, id) || p == nil || p.Offsets().Start <= r.Start {
 			continue
 		}
-		err := fmt.Errorf("its offsets below %d are only in the directory %s, which this bucket "+
-			"lacks: mount the old bucket, or copy that over; if it is lost, first give those "+
-			`records up with "oncelog topic trim"`, p.Offsets().Start,
+		err := fmt.Errorf("its leader has the offsets below %d only in the directory %s, which "+
+			"this bucket lacks: mount the old bucket, or copy that over; if it is lost, let a "+
+			"replica lead that has them, or else give those records up with "+
+			`"oncelog topic trim"`, p.Offsets().Start,
 			bucket.HistoryOf(r.Manifest).Name())
 		return inPartition(p, err)
 	}

@@ -109,11 +109,6 @@ func (s *Service) Start() {
 // Stop ends that work.
 func (s *Service) Stop(ctx context.Context) error {
 	s.link.tasks.stop(ctx)
-	if held := s.Tiering.heldCount.Load(); held > 0 {
-		s.link.log.Warn("directories with tiered records still wait for their check; before you "+
-			`discard this disk, run "oncelog backup now" and "oncelog backup verify"`, "count",
-			held)
-	}
 	if s.closer != nil {
 		return s.closer.Close()
 	}

@@ -23,7 +23,7 @@ func (s *Service) nodeStatus() *report.BucketStatus {
 		URL: s.link.node.Config().String(urlSetting), TieredBytes: b.tiered,
 		WaitingBytes:  b.waiting,
 		WaitingMillis: age(b.since).Milliseconds(), Problems: s.ownProblems(), TierSizes: b.sizes,
-		Held: b.held,
+		Held: b.held, Kept: s.Tiering.describeHeld(),
 	}
 	for _, restore := range s.link.node.Image().Restores() {
 		_, bytes := s.restorer.progress(restore.TopicID)
@@ -93,6 +93,8 @@ func (s *Service) Status(ctx context.Context, r *network.Request, topic string) 
 	})
 	all.Held = slices.DeleteFunc(all.Held,
 		func(h report.HeldTier) bool { return n.Guard.Hides(r, h.Topic) })
+	all.Kept = slices.DeleteFunc(all.Kept,
+		func(k report.KeptSegments) bool { return n.Guard.Hides(r, k.Topic) })
 	all.Restores = slices.DeleteFunc(all.Restores, func(t report.TopicRestore) bool {
 		return n.Guard.Hides(r, t.Topic) || n.Guard.Hides(r, t.Source)
 	})
@@ -116,6 +118,7 @@ func merge(all, node *report.BucketStatus, id int32, directs bool) {
 	all.WaitingMillis = max(all.WaitingMillis, node.WaitingMillis)
 	all.Problems = append(all.Problems, node.Problems...)
 	all.Held = append(all.Held, node.Held...)
+	all.Kept = append(all.Kept, node.Kept...)
 	for i := range all.Restores {
 		for _, r := range node.Restores {
 			if r.TopicID == all.Restores[i].TopicID {

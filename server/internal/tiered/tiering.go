@@ -23,16 +23,17 @@ const tieringWorkers = 8
 // Tiering copies the closed segments of the tiered partitions that this node leads, applies their
 // retention, and reads them back. It is safe for concurrent use.
 type Tiering struct {
-	link      *link
-	replicas  func() *partition.LogDirs
-	cache     cache
-	guard     *guard
-	skips     *guard
-	heldWake  signal
-	searches  semaphore
-	wake      signal
-	heldCount atomic.Int64 // of the directories that runHeld has last seen
-	urgent    atomic.Bool  // damage waits to be mended, so an earlier failure delays nothing
+	link     *link
+	replicas func() *partition.LogDirs
+	cache    cache
+	guard    *guard
+	skips    *guard
+	heldWake signal
+	searches semaphore
+	wake     signal
+	held     atomic.Pointer[[]partition.Held] // as runHeld has last seen them
+	// Damage waits to be mended, so an earlier failure delays nothing.
+	urgent atomic.Bool
 
 	mu   sync.Mutex
 	logs map[bucket.LogID]*remoteLog
@@ -51,6 +52,7 @@ func newTiering(l *link, replicas func() *partition.LogDirs) *Tiering {
 	t.guard.removes = true
 	t.skips = newGuard(t)
 	t.outlasting = map[bucket.LogID]bool{}
+	t.held.Store(new([]partition.Held))
 	t.heldWake = newSignal()
 	return t
 }

@@ -63,7 +63,9 @@ func (w *workloads) killRestoringLeader(r report.TopicRestore, rng *rand.Rand) {
 	}
 	sleep(w.ctx, upTo(rng, 100*time.Millisecond))
 	t := w.image().TopicByID(r.TopicID)
-	if t == nil || !w.on["kill"] || w.on["lasting"] || time.Since(w.trace.start) > faultTime {
+	// While the operator rests, another fault may have taken the only other complete copy.
+	if t == nil || !w.on["kill"] || w.on["lasting"] || w.resting.Load() > 0 ||
+		time.Since(w.trace.start) > faultTime {
 		return
 	}
 	if leader := pick(rng, t.Partitions...).Leader; leader >= 0 {

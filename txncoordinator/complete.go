@@ -29,7 +29,7 @@ func (m *Machine) Marked(now time.Time, sent *Markers, partitions Partitions) co
 	if len(t.unmarked) > 0 {
 		return coordinator.Output{}
 	}
-	return m.finish(t, now, !sent.Resent)
+	return m.finish(t, now, !sent.Resent && !t.behind)
 }
 
 // overtaken records that a partition has rejected a resent marker, because it holds records of the
@@ -43,6 +43,17 @@ func (m *Machine) overtaken(now time.Time, sent *Markers) coordinator.Output {
 	t.unmarked = nil
 	t.continued = t.partitions
 	return m.finish(t, now, false)
+}
+
+// outdated records that partitions have rejected their marker, because they have seen a later epoch
+// of the producer. They need it no longer, and the producer id is retired once t is complete.
+func (m *Machine) outdated(now time.Time, sent *Markers, partitions Partitions) coordinator.Output {
+	t := m.awaiting(sent)
+	if t == nil {
+		return coordinator.Output{}
+	}
+	t.behind = true
+	return m.Marked(now, sent, partitions)
 }
 
 // awaiting returns the transaction that waits for the given markers, or nil.
@@ -134,6 +145,9 @@ func (m *Machine) completeAndBegin(
 ) coordinator.Output {
 	next := t.completed()
 	out := m.transition(t, next, now)
+	if t.behind {
+		return m.retire(t, out, now)
+	}
 	out.Batch.Lazy = true
 	if len(partitions) > 0 {
 		next.previousProducerID = next.producerID
@@ -142,6 +156,19 @@ func (m *Machine) completeAndBegin(
 		next.startMillis = now.UnixMilli()
 		out.Batch.Records = append(out.Batch.Records, m.record(t, next, now).Batch.Records...)
 	}
+	return out
+}
+
+// retire adds an abort at the highest epoch to out, which completes t. Every partition accepts that
+// marker, and the next InitProducerId allocates a new producer id.
+func (m *Machine) retire(t *txn, out coordinator.Output, now time.Time) coordinator.Output {
+	next := t.metadata
+	next.state = PrepareAbort
+	next.epoch = math.MaxInt16
+	next.lastEpoch = noEpoch
+	next.clientVersion = controlmarkers.TransactionV0
+	out.Batch.Records = append(out.Batch.Records, m.record(t, next, now).Batch.Records...)
+	out.Effects = []any{m.markersOf(t.id, &next)}
 	return out
 }
 

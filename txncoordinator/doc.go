@@ -79,6 +79,15 @@
 // Also, no replica of the coordinator's partition may run an earlier release, which would retry a
 // rejected marker forever. All other adds wait for their record, which takes a sixth round trip.
 //
+// # A log that has gone back
+//
+// A power failure or an unclean election can take records from the coordinator's log and leave the
+// producer's later ones in a partition. That partition rejects every marker, for its old epoch.
+// The coordinator then completes the transaction without it, and in the same batch prepares an
+// abort at the highest epoch. This ends whatever the producer has left open in those partitions,
+// and its next InitProducerId gets a new producer id. A deposed coordinator meets the same
+// rejection, but cannot commit the batch, and so sends no marker.
+//
 // # Late markers
 //
 // A request that its sender abandoned may still arrive after its transaction is complete. Before
@@ -102,6 +111,8 @@
 // CONCURRENT_TRANSACTIONS until the Complete record is written. Oncelog delays both the EndTxn
 // response and those requests until the markers are committed, and from then on reports the
 // transaction as complete. If the wait times out, it responds as Kafka does.
+//
+// In Kafka, a transaction whose marker is rejected for its epoch never completes.
 //
 // A failed append leaves no pending transition behind.
 //

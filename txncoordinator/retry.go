@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/coordinator"
 )
 
 // transientErrors indicate that a partition is temporarily unavailable.
@@ -26,11 +28,33 @@ func isUnexpected(err error) bool {
 // levelOf returns the log level for a rejected marker. In a cluster, a coordinator is routinely
 // fenced by its successor's markers before its own metadata shows that it is deposed.
 func (s *Sender) levelOf(cause error) slog.Level {
-	if s.opts.Barrier != nil && (errors.Is(cause, kerr.TransactionCoordinatorFenced) ||
-		errors.Is(cause, kerr.InvalidProducerEpoch)) {
+	if s.opts.Barrier != nil && errors.Is(cause, kerr.TransactionCoordinatorFenced) {
 		return slog.LevelWarn
 	}
 	return slog.LevelError
+}
+
+// logRejection logs that the partitions of b have rejected their marker.
+func (s *Sender) logRejection(level slog.Level, message string, b markerBatch, cause error) {
+	s.logger.Log(s.ctx, level, message,
+		slog.String("transactionalId", b.markers.TransactionalID),
+		slog.Int64("producerId", b.markers.Producer.ID),
+		slog.Int("producerEpoch", int(b.markers.Producer.Epoch)),
+		slog.Int("coordinatorEpoch", int(b.markers.CoordinatorEpoch)),
+		slog.String("topic", b.partitions[0].Name),
+		slog.Int("partition", int(b.partitions[0].Partitions[0])), slog.Any("error", cause))
+}
+
+// giveUp notifies the machine that the partitions of b have seen a later epoch than their marker's.
+// No retry could succeed.
+func (s *Sender) giveUp(b markerBatch) {
+	s.logRejection(slog.LevelWarn, "partition is ahead of the transaction coordinator", b,
+		kerr.InvalidProducerEpoch)
+	s.opts.Metrics.failed()
+	s.opts.Metrics.pending(-b.partitions.Len())
+	b.shard.Tell(func(m *Machine, now time.Time) coordinator.Output {
+		return m.outdated(now, b.markers, b.partitions)
+	})
 }
 
 // scheduleRetry parks the given partitions of b until their next attempt. cause is nil if they have
@@ -42,13 +66,7 @@ func (s *Sender) scheduleRetry(b markerBatch, partitions Partitions, cause error
 	if isUnexpected(cause) {
 		b.delay = maxRetryBackoff
 		if previous < maxRetryBackoff { // log only once
-			s.logger.Log(s.ctx, s.levelOf(cause), "transaction marker was rejected; retrying",
-				slog.String("transactionalId", b.markers.TransactionalID),
-				slog.Int64("producerId", b.markers.Producer.ID),
-				slog.Int("producerEpoch", int(b.markers.Producer.Epoch)),
-				slog.Int("coordinatorEpoch", int(b.markers.CoordinatorEpoch)),
-				slog.String("topic", partitions[0].Name),
-				slog.Int("partition", int(partitions[0].Partitions[0])), slog.Any("error", cause))
+			s.logRejection(s.levelOf(cause), "transaction marker was rejected; retrying", b, cause)
 		}
 	}
 	b.due = time.Now().Add(b.delay)

@@ -221,6 +221,9 @@ func (h *harness) mark(t *testing.T, d *datadriven.TestData) string {
 			if d.HasArg("overtaken") {
 				return machine.overtaken(now, m)
 			}
+			if d.HasArg("outdated") {
+				return machine.outdated(now, m, a.partitions)
+			}
 			return machine.Marked(now, m, a.partitions)
 		})
 		return ""

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -298,7 +299,7 @@ func (s *Sender) handleResponse(
 
 // handleFailures retries the failed partitions of b and acknowledges the rest.
 func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
-	var done, overtaken, retry Partitions
+	var done, overtaken, outdated, retry Partitions
 	var cause error
 	timedOut := errors.Is(err, context.DeadlineExceeded)
 	for _, t := range b.partitions {
@@ -314,6 +315,9 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 				continue
 			case code == kerr.InvalidProducerEpoch.Code && b.markers.mayBeOvertaken():
 				overtaken = overtaken.with(t.Name, partition)
+				continue
+			case code == kerr.InvalidProducerEpoch.Code && b.markers.Producer.Epoch < math.MaxInt16:
+				outdated = outdated.with(t.Name, partition)
 				continue
 			}
 			s.opts.Metrics.failed()
@@ -331,6 +335,9 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 		b.shard.Tell(func(m *Machine, now time.Time) coordinator.Output {
 			return m.overtaken(now, markers)
 		})
+	}
+	if len(outdated) > 0 {
+		s.giveUp(b.subset(outdated))
 	}
 	if timedOut {
 		b.timeouts++

@@ -324,7 +324,7 @@ func TestMarkerIsRetried(t *testing.T) {
 	}
 }
 
-// A partition that fences the producer or the coordinator delays only its own marker. A partition
+// A partition that fences the coordinator or is unavailable delays only its own marker. A partition
 // that does not support markers is skipped.
 func TestRejectedMarkerStaysPending(t *testing.T) {
 	runSenderTest(t, func(t *testing.T, s *senderHarness) {
@@ -333,7 +333,7 @@ func TestRejectedMarkerStaysPending(t *testing.T) {
 		s.commit("a", "t-0", "t-1")
 		s.expect("a", "CompleteCommit []", "t-1@1")
 		for id, err := range map[string]*kerr.Error{
-			"b": kerr.TransactionCoordinatorFenced, "c": kerr.InvalidProducerEpoch,
+			"b": kerr.TransactionCoordinatorFenced, "c": kerr.NotEnoughReplicas,
 		} {
 			s.fail(err, "t-0")
 			s.commit(id, "t-0", "t-1")
@@ -343,9 +343,23 @@ func TestRejectedMarkerStaysPending(t *testing.T) {
 			time.Sleep(maxRetryBackoff)
 			s.expect(id, "CompleteCommit []", "t-0@1")
 		}
-		if log := s.logged.String(); strings.Count(log, "level=WARN") != 2 {
-			t.Errorf("want one warning for each transaction:\n%s", log)
+		if log := s.logged.String(); strings.Count(log, "level=WARN") != 1 {
+			t.Errorf("want one warning, for the fenced coordinator:\n%s", log)
 		}
+	})
+}
+
+// A partition that has seen a later epoch does not keep the transaction from completing. It gets an
+// abort at the highest epoch, which is retried like any other marker.
+func TestPartitionAheadOfTheCoordinator(t *testing.T) {
+	runSenderTest(t, func(t *testing.T, s *senderHarness) {
+		s.setLeader(1, "t-0", "t-1")
+		s.fail(kerr.InvalidProducerEpoch, "t-0")
+		s.commit("a", "t-0", "t-1")
+		s.expect("a", "PrepareAbort [t-0]", "t-1@1 t-1@1")
+		s.fail(nil, "t-0")
+		time.Sleep(maxRetryBackoff)
+		s.expect("a", "CompleteAbort []", "t-0@1")
 	})
 }
 

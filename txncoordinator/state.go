@@ -69,6 +69,7 @@ type txn struct {
 	deferred bool // that record waits for the next transaction; see completeDelay
 	// continued holds the partitions of the next transaction, if a resent marker has found it.
 	continued Partitions
+	behind    bool // a partition has seen a later epoch than the log knows of; see retire
 	// reserved holds the partitions that an open transaction has only because the one before had
 	// them. Nobody has been told that they are added.
 	reserved Partitions
@@ -166,6 +167,7 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 	t.metadata = next
 	t.unmarked = nil
 	t.continued = nil
+	t.behind = false
 	t.bumpedFrom = nil
 	t.marked = false
 	t.deferred = false

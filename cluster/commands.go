@@ -135,6 +135,7 @@ func (d *decider) setNodes(op string, ids []int32) ([]record, error) {
 			n.Voters = voters
 			dynamic = dynamic || op == report.NodeRemoving
 		}
+		n.Holding = n.leaves() && (was.Holding || d.im.mustReport(id))
 		in = in.with(n)
 	}
 	if len(ids) == 0 {

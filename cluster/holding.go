@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster/quorum"
 	"oncelog/protocol/report"
 )
 
@@ -34,21 +35,33 @@ func (im *Image) hasTiers() bool {
 	return false
 }
 
-// holdsSegments reports whether a live broker has said so, or has said nothing to this controller.
-func (m *manager) holdsSegments(im *Image, id int32) bool {
+func (im *Image) isUnfenced(id int32) bool {
 	b := im.Broker(id)
-	if b == nil || b.Fenced || !im.hasTiers() {
-		return false
-	}
-	s := m.c.sessions.find(b)
-	return s.holding || s.declaration == nil
+	return b != nil && !b.Fenced
 }
 
-func holdingWait(id int32) report.Wait {
-	return report.Wait{
-		Node: id,
-		Text: fmt.Sprintf("Node %d reads the objects of its tiered segments back before it leaves.",
-			id),
-		Remedy: `"oncelog backup" names those that remain; stop the node to give them up.`,
+// mustReport reports whether a broker that is told to leave now is waited for even if it goes down.
+// An operator who removes a broker that is already down gives up its disk.
+func (im *Image) mustReport(id int32) bool {
+	return im.level >= quorum.HistoryLevel && im.isUnfenced(id) && im.hasTiers()
+}
+
+// holdsSegments reports whether a broker that leaves has yet to say that it holds none.
+func (m *manager) holdsSegments(im *Image, n nodeState) bool {
+	if !im.isUnfenced(n.ID) {
+		return n.Holding
 	}
+	s := m.c.sessions.find(im.Broker(n.ID))
+	return (n.Holding || im.hasTiers()) && (s.holding || s.declaration == nil)
+}
+
+func holdingWait(im *Image, id int32) report.Wait {
+	text := "Node %d reads the objects of its tiered segments back before it leaves."
+	remedy := `"oncelog backup" shows what keeps it from that.`
+	if !im.isUnfenced(id) {
+		text = "Node %d went down before it had checked that the bucket has its tiered segments."
+		remedy = fmt.Sprintf(`Start it. If its disk is lost, run "oncelog node uncordon %d" and `+
+			"remove it again.", id)
+	}
+	return report.Wait{Node: id, Text: fmt.Sprintf(text, id), Remedy: remedy}
 }

@@ -34,6 +34,9 @@ type nodeState struct {
 	// Voters is their number when a voter was told to leave. It is the target of a cluster that is
 	// not managed.
 	Voters int `json:"voters,omitempty"`
+	// Holding is set from the time that a live broker is told to leave until it has checked its
+	// tiered segments. It needs quorum.HistoryLevel.
+	Holding bool `json:"holding,omitempty"`
 
 	// Of a node that joins. Since is kept if it is removed meanwhile.
 	Address    string    `json:"address,omitempty"`

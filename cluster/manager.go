@@ -282,15 +282,19 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 	}
 	for _, n := range d.im.intentions.Nodes {
 		member, isMember := d.member(n.ID)
+		holds := n.leaves() && m.holdsSegments(d.im, n)
 		switch {
 		case n.State == report.NodeJoining && (isMember || d.now.Sub(n.Since) > joinTimeout):
 			in = in.with(nodeState{ID: n.ID})
 			changed = true
-		case n.State != report.NodeRemoving || d.im.HoldsReplicas(n.ID):
-		case m.holdsSegments(d.im, n.ID):
-			holding = append(holding, holdingWait(n.ID))
-		case !member.Voter &&
-			(votersSettled || n.Voters == 0):
+		case !n.leaves() || d.im.HoldsReplicas(n.ID):
+		case holds:
+			holding = append(holding, holdingWait(d.im, n.ID))
+		case n.Holding:
+			n.Holding = false
+			in = in.with(n)
+			changed = true
+		case n.State == report.NodeRemoving && !member.Voter && (votersSettled || n.Voters == 0):
 			log.Info("removing a node", slog.Int("node", int(n.ID)))
 			disk := member.Directory()
 			if !isMember && !n.Since.IsZero() {

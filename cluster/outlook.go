@@ -62,8 +62,8 @@ func (m *manager) describeNodesLocked(im *Image) (nodes []report.ManagedNode) {
 		member, _ := d.member(id)
 		n := report.ManagedNode{
 			ID: id, State: im.intentions.node(id).State, Voter: member.Voter,
-			Address: member.Address,
-			Up:      m.c.member.Peer(id).Reachable,
+			Address: member.Address, Holding: im.intentions.node(id).Holding,
+			Up: m.c.member.Peer(id).Reachable,
 		}
 		if b := im.Broker(id); b != nil {
 			n.Broker = true

@@ -242,7 +242,7 @@ func (c nodeChange) remaining(m *report.Management) (sum report.ManagedNode, don
 		}
 		sum.Replicas += n.Replicas
 		sum.Bytes += n.Bytes
-		done = done && c.op == report.NodeDraining && n.Replicas == 0
+		done = done && c.op == report.NodeDraining && n.Replicas == 0 && !n.Holding
 		if n.State == "" {
 			sum.ID = n.ID
 			sum.State = ""
@@ -265,7 +265,7 @@ func (c nodeChange) print(w io.Writer, before, after *report.Management) {
 			printLine(w, "Node %d has left the cluster.", was.ID)
 		case n.State == "":
 			printLine(w, "Node %d gets replicas again.", n.ID)
-		case n.State == report.NodeDraining && n.Replicas == 0:
+		case n.State == report.NodeDraining && n.Replicas == 0 && !n.Holding:
 			printLine(w, "Node %d is empty, and gets no new replicas.", n.ID)
 		default:
 			printLine(w, "Node %d is %s, and has %s.", n.ID, n.State,

@@ -61,6 +61,8 @@ type ManagedNode struct {
 	Bytes    int64  `json:"bytes"`
 	Capacity int64  `json:"capacity"` // of its disks; 0 if unknown
 	Pace     int64  `json:"pace"`     // bytes per second to which it limits copies, or 0
+	// Holding is set while a node that leaves has tiered segments to check.
+	Holding bool `json:"holding,omitempty"`
 }
 
 // A PlannedMove is a reassignment by the balancer.

@@ -138,8 +138,13 @@ func TestRemovalOfANodeWaitsForItsLastCopy(t *testing.T) {
 	l.moveTo(s, 2, 3)
 	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
 	l.moveTo(s, 2)
-	s.run("node remove --no-wait 3", 0)
+	s.run("node drain --no-wait 3", 0, "Node 3 is draining")
 	s.await("cluster balance", 0, "Node 3 reads the objects of its tiered segments back")
+	s.Nodes[2].Stop()
+	s.run("node remove --no-wait 3", 0)
+	s.await("cluster balance", 0, "Node 3 went down before it had checked")
+	s.Nodes[2].Restart()
+	s.Nodes[2].AllowErrors()
 	s.await("backup", 1, "Node 3 keeps old segments of "+l.name+"-0")
 
 	// The records outlast the operator's decision, which was about the bucket.
@@ -147,8 +152,8 @@ func TestRemovalOfANodeWaitsForItsLastCopy(t *testing.T) {
 	l.trim(2)
 	s.Nodes[2].WaitLog("stay in a stray directory")
 	testenv.WaitFor(t, timeout, "the removal", func() bool { return !s.Nodes[2].Running() })
-	if kept,
-		_ := filepath.Glob(filepath.Join(s.Nodes[2].Dir(), "*-stray", "*.log")); len(kept) != 3 {
+	kept, _ := filepath.Glob(filepath.Join(s.Nodes[2].Dir(), "*-stray", "*.log"))
+	if len(kept) != 3 {
 		t.Errorf("the node has kept %v", kept)
 	}
 }
@@ -335,4 +340,20 @@ func TestBudgetRemovesNoSegmentWhoseObjectIsGone(t *testing.T) {
 	}
 	s.Nodes[0].WaitLog("disk budget removed a segment that is tiered")
 	l.wantKeys(keys)
+}
+
+// An operator gives up the disk of a node that went down while it was leaving.
+func TestRemovalOfANodeThatStaysDown(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 3, "file:"+dir)
+	s.Start()
+	l := newKeptLog(s, 3, 2)
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	l.moveTo(s, 2)
+	s.run("node remove --no-wait 3", 0)
+	s.Nodes[2].Stop()
+	s.await("cluster balance", 0, `run "oncelog node uncordon 3" and remove it again`)
+	s.run("node uncordon 3", 0)
+	s.run("node remove 3", 0, "Node 3 has left")
 }

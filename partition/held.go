@@ -3,7 +3,9 @@ package partition
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,10 +30,27 @@ const (
 	restartMark = heldMark + "r"
 )
 
+// The id in the name has the end of the tier at these positions, in hex.
+const (
+	tierEndFrom = 13
+	tierEndTo   = 29
+)
+
 func heldName(p *Partition, mark, suffix string) string {
 	name := p.suffixedName(suffix)
 	id := strings.LastIndexByte(name, '.') + 1
-	return name[:id] + mark + name[id+len(mark):]
+	return fmt.Sprintf("%s%s%s%016x%s", name[:id], mark, name[id+len(mark):id+tierEndFrom],
+		p.env.tier.Range(p).End, name[id+tierEndTo:])
+}
+
+// TierEnd returns the end of the tier at the time when the replica gave up the segments.
+func (h Held) TierEnd() int64 {
+	id := h.Path[strings.LastIndexByte(h.Path, '.')+1:]
+	end, err := strconv.ParseInt(id[min(len(id), tierEndFrom):min(len(id), tierEndTo)], 16, 64)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return end
 }
 
 func isHeld(name string) bool { return hasMark(name, heldMark) }
@@ -114,9 +133,30 @@ func (s *LogDir) noteHeld(name string) error {
 	if suffix == logdir.StraySuffix {
 		s.copies.addHeld(path)
 	} else if hasMark(name, restartMark) {
-		return s.gather(path, filepath.Join(s.dir, logdir.DirName(topic, index)))
+		return s.gatherAfterCrash(path, topic, index)
 	}
 	return nil
+}
+
+// gatherAfterCrash is gather for a partition whose topic is known by its id and its first letters.
+func (s *LogDir) gatherAfterCrash(dir, prefix string, index int32) error {
+	fsys := s.env.fsys
+	id, err := logdir.ReadTopicID(fsys, dir)
+	if err != nil {
+		return nil // it is written before any segment is removed
+	}
+	entries, err := fsys.ReadDir(s.dir)
+	for _, e := range entries {
+		topic, i, suffix, _ := logdir.ParseDirName(e.Name())
+		if suffix != "" || i != index || !strings.HasPrefix(topic, prefix) {
+			continue
+		}
+		from := filepath.Join(s.dir, e.Name())
+		if other, _ := logdir.ReadTopicID(fsys, from); other == id {
+			return s.gather(dir, from)
+		}
+	}
+	return err
 }
 
 // heldID returns the part of a path that its renames keep.
@@ -224,8 +264,8 @@ func (h Held) Describe() (id protocol.UUID, start, end int64, err error) {
 		}
 	}
 	if segments != nil {
-		start,
-			_ = strconv.ParseInt(strings.TrimSuffix(filepath.Base(segments[0]), log.ExtLog), 10, 64)
+		base := strings.TrimSuffix(filepath.Base(segments[0]), log.ExtLog)
+		start, _ = strconv.ParseInt(base, 10, 64)
 	}
 	return id, start, end, err
 }
@@ -243,8 +283,7 @@ func (h Held) Read(from, to int64) (
 	}
 	segments, err := h.files(log.ExtLog)
 	nameOf := func(offset int64) string {
-		return filepath.Join(h.Path,
-			log.FileName(offset, log.ExtLog))
+		return filepath.Join(h.Path, log.FileName(offset, log.ExtLog))
 	}
 	for i := 0; i < len(segments) && err == nil && segments[i] < nameOf(to); i++ {
 		if i+1 < len(segments) && segments[i+1] <= nameOf(from) {

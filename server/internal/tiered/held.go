@@ -81,7 +81,7 @@ func (t *Tiering) settleAll(ctx context.Context, verified map[string]heldCheck) 
 type heldCheck struct {
 	verified int64 // the objects below this offset are intact
 	stuck    bool  // the next one is damaged, and the later ones have had their turn
-	sawTier  bool  // the metadata had a tier, so its absence is news and not an old image
+	sawTier  bool  // the metadata had the whole tier, so its absence is news, not an old image
 	doubted  bool  // the bucket has lacked an object, or the whole history
 }
 
@@ -92,7 +92,7 @@ func (t *Tiering) settle(ctx context.Context, h partition.Held, c *heldCheck) er
 		return err
 	}
 	record := t.link.node.Image().RemoteLog(topic, h.Index)
-	c.sawTier = c.sawTier || !h.Inherited || record.Start < record.End || record.Start >= end
+	c.sawTier = c.sawTier || !h.Inherited || record.End >= min(end, h.TierEnd())
 	next := max(start, record.Start, c.verified)
 	if next < min(end, record.End) {
 		err := t.ensureHeld(ctx, h, record, span{next, min(end, record.End)}, c)

@@ -26,9 +26,14 @@ type Record struct {
 	DecodedKey, DecodedValue []byte
 }
 
-// Bookkeeping reports whether a key is one that a topology reserves in the topic of a table.
+// Bookkeeping reports whether a key is one that a topology reserves in the topic of a table, or of
+// a stream between its stages.
 func Bookkeeping(key []byte) bool {
-	return string(key) == "\x00batch" || string(key) == "\x00claim" || string(key) == "\x00type"
+	switch string(key) {
+	case "\x00batch", "\x00claim", "\x00type", "\x00watermark":
+		return true
+	}
+	return bytes.HasPrefix(key, []byte("\x00timer "))
 }
 
 // Append appends the line for r, with its line end.

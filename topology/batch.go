@@ -1,16 +1,17 @@
 package topology
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
-	"oncelog/topology/internal/codec"
 	"oncelog/topology/internal/lane"
 )
 
 // A Batch is a run of consecutive committed records of one input partition.
 type Batch[V any] struct {
-	ID        int64 // 1, 2, 3... in each partition, without gaps
+	ID        int64 // 1, 2, 3... in each partition; only the Skip options leave gaps
 	Partition int32
 	Attempt   Attempt
 	Records   []Record[V] // empty only if all of them were dead-lettered
@@ -23,6 +24,7 @@ type Record[V any] struct {
 	Offset    int64
 	Time      time.Time // in UTC
 	Tombstone bool      `json:",omitempty"` // the value was null, so Value is zero
+	Headers   Headers   `json:",omitzero"`
 }
 
 // An Attempt identifies one call of a process function. Within a lane it is unique and increases,
@@ -34,7 +36,9 @@ type Attempt struct {
 
 func (a Attempt) String() string { return fmt.Sprintf("%d.%d", a.Claim, a.Number) }
 
-func decodeBatch[V any](a *lane.Attempt, c *codec.Codec[V]) (Batch[V], error) {
+func decodeBatch[V any](ctx context.Context, a *lane.Attempt, from Stream[V]) (Batch[V], error) {
+	a.Decoding.Store(from.codec.Await != nil)
+	defer a.Decoding.Store(false)
 	records := make([]Record[V], len(a.Records))
 	var bad lane.BadRecords
 	for i := range a.Records {
@@ -42,14 +46,23 @@ func decodeBatch[V any](a *lane.Attempt, c *codec.Codec[V]) (Batch[V], error) {
 		out := &records[i]
 		out.Key = string(in.Key)
 		out.Offset = in.Offset
-		out.Time = time.UnixMilli(in.TimeMillis).UTC()
+		out.Time = fromMillis(in.TimeMillis)
+		out.Headers.packed = in.Headers
 		out.Tombstone = in.Value == nil
+		if out.Tombstone && from.timeOf == nil {
+			a.TimeMillis = max(a.TimeMillis, in.TimeMillis)
+		}
 		if out.Tombstone {
 			continue
 		}
-		var err error
-		out.Value, err = c.Decode(in.Value)
-		if err != nil {
+		switch err := from.decode(ctx, in.Value, out, a.LatestMillis); {
+		case err == nil:
+			a.TimeMillis = max(a.TimeMillis, out.Time.UnixMilli())
+		case errors.Is(err, ErrRetry):
+			return Batch[V]{}, fmt.Errorf("decode offset %d: %w", in.Offset, err)
+		case ctx.Err() != nil:
+			return Batch[V]{}, fmt.Errorf("decode offset %d: %w: %w", in.Offset, ErrRetry, err)
+		default:
 			bad = append(bad, lane.BadRecord{Record: *in, Err: fmt.Errorf("decode: %w", err)})
 		}
 	}
@@ -57,4 +70,20 @@ func decodeBatch[V any](a *lane.Attempt, c *codec.Codec[V]) (Batch[V], error) {
 		return Batch[V]{}, bad
 	}
 	return Batch[V]{a.BatchID, a.Partition, Attempt{a.Claim, a.Number}, records}, nil
+}
+
+func (s Stream[V]) decode(
+	ctx context.Context, value []byte, into *Record[V], latestMillis int64,
+) (err error) {
+	into.Value, err = s.codec.DecodeIn(ctx, value)
+	if err != nil || s.timeOf == nil {
+		return err
+	}
+	millis := (*s.timeOf)(into.Value).UnixMilli()
+	into.Time = fromMillis(millis)
+	if millis < 0 || latestMillis > 0 && millis > latestMillis {
+		return fmt.Errorf("its time %s is before 1970 or in the future",
+			into.Time.Format(time.RFC3339))
+	}
+	return nil
 }

@@ -1,6 +1,9 @@
 // Package topology reads topics, keeps state and writes topics, exactly once. It needs only a
 // broker with Kafka's transactions.
 //
+// Package [oncelog/topology/flow] has the usual operations, such as windows and joins, each as one
+// call. This package has what they are built on.
+//
 // A topology consists of stages. A stage has one input stream, one table, and two functions:
 // process works on several batches at once, and commit applies their results in order. This program
 // adds up the orders of each customer:
@@ -80,7 +83,12 @@
 //
 // Keys are strings. Values of type string and []byte are stored as they are, and integers as
 // decimal text. A type with MarshalBinary and UnmarshalBinary methods defines its own encoding.
-// Every other type is JSON, so only its exported fields are kept.
+// Every other type is JSON, so only its exported fields are kept. [Stream.With] sets another codec.
+//
+// # Time
+//
+// [OnTimer] gives a stage timers in event time or wall time, which commit with its table.
+// Tx.Watermark is the event time that all of a lane's input has passed.
 //
 // # Failures
 //
@@ -109,7 +117,7 @@
 //		})
 //	}
 //
-// The module's docs/topologies.md covers joins, windows, databases and upgrades, and
+// The module's docs/topologies.md is the guide, docs/stages.md covers timers and databases, and
 // docs/topologies-reference.md covers metrics, failures and formats.
 package topology
 
@@ -117,4 +125,4 @@ package topology
 // joins the group, and laneset.go starts one worker goroutine per assigned lane (worker.go). A
 // worker runs one session after another (pipeline.go), and at most one further goroutine writes
 // its snapshot (store.go). Each Run has a goroutine that reports lag (watch.go), and each View has
-// one per partition (view.go).
+// one per partition (view.go, global.go).

@@ -36,16 +36,21 @@ func TestManualShowsTestedCode(t *testing.T) {
 		fenced = "(?s)```go(\n.*?)```"
 	)
 	indent := regexp.MustCompile(`(?m)^(//$|//\t)?\t*`)
-	code := excerpts(t, "example_test.go", all)[0] + excerpts(t, "example_run_test.go", all)[0]
+	code := ""
+	sources := []string{"example_test.go", "example_run_test.go", "flow/example_test.go"}
+	for _, path := range sources {
+		code += excerpts(t, path, all)[0]
+	}
 	code = indent.ReplaceAllString(code, "")
 	for path, pattern := range map[string]string{
-		"../docs/start.md": fenced,
-		manualPage:         fenced,
-		"doc.go":           `(\n//\t(?:type|func) .*\n(?://\t.*\n|//\n)*)`,
+		"../docs/start.md":  fenced,
+		manualPage:          fenced,
+		"../docs/stages.md": fenced,
+		"doc.go":            `(\n//\t(?:type|func) .*\n(?://\t.*\n|//\n)*)`,
 	} {
 		for _, block := range excerpts(t, path, pattern) {
 			if !strings.Contains(code, indent.ReplaceAllString(block, "")) {
-				t.Errorf("%s: not in example_test.go or example_run_test.go:%s", path, block)
+				t.Errorf("%s: not in the examples:%s", path, block)
 			}
 		}
 	}

@@ -73,40 +73,15 @@ func TestManualReadmeCountsByKey(t *testing.T) {
 	})
 }
 
-func TestManualJoinMatchesInEitherOrder(t *testing.T) {
-	topologytest.Run(t, shopWith(joinSales), func(d *topologytest.Driver) {
-		ada := Order{"ada", 1}
-		bob := Order{"bob", 2}
-		d.Send(orders, "1", ada)
-		d.Send(receipts, "2", "cash")
-		d.Drain()
-		d.Send(receipts, "1", "card")
-		d.Send(orders, "2", bob)
-		d.Send(orders, "3", ada)
-		d.Drain()
-		wantMap(t, sentByKey(d, sales),
-			map[string][]Sale{"1": {{&ada, new("card")}}, "2": {{&bob, new("cash")}}})
-		wantMap(t, topologytest.Table[Sale](d, "unmatched"), map[string]Sale{"3": {Order: &ada}})
-	})
-}
-
-func TestManualWindowClosesAfterGrace(t *testing.T) {
-	topologytest.Run(t, shopWith(countPerMinute), func(d *topologytest.Driver) {
-		visit := func(seconds ...int64) map[string][]int {
-			for _, s := range seconds {
-				d.SendAt(visits, "home", "visit", time.Unix(s, 0))
-			}
-			d.Drain()
-			return sentByKey(d, perMinute)
-		}
-		const (
-			first  = "1970-01-01T00:00 home"
-			second = "1970-01-01T00:01 home"
-		)
-		wantMap(t, visit(1, 69, 59), map[string][]int{})
-		wantMap(t, visit(70), map[string][]int{first: {2}})
-		wantMap(t, visit(30), map[string][]int{first: {2, 1}})
-		wantMap(t, topologytest.Table[int](d, "windows"), map[string]int{second: 2})
+func TestManualTimerReportsASilentDevice(t *testing.T) {
+	topologytest.Run(t, shopWith(watchDevices), func(d *topologytest.Driver) {
+		d.Send(heartbeats, "a", "first")
+		d.Send(heartbeats, "b", "first")
+		d.Advance(4 * time.Minute)
+		d.Send(heartbeats, "b", "second")
+		d.Advance(2 * time.Minute)
+		wantMap(t, sentByKey(d, silent), map[string][]string{"a": {"first"}})
+		wantMap(t, topologytest.Table[string](d, "watch"), map[string]string{"b": "second"})
 	})
 }
 
@@ -140,6 +115,22 @@ func (db *totalsDB) ExecContext(
 	return driver.ResultNoRows, err
 }
 
+func (db *totalsDB) QueryContext(
+	_ context.Context, _ string, args []driver.NamedValue,
+) (driver.Rows, error) {
+	return oneNumber(db.batches[fmt.Sprint(args[0].Value, args[1].Value)]), nil
+}
+
+type oneNumber int64
+
+func (oneNumber) Columns() []string { return []string{"id"} }
+func (oneNumber) Close() error      { return nil }
+
+func (n oneNumber) Next(row []driver.Value) error {
+	row[0] = int64(n)
+	return nil
+}
+
 func TestManualExportSkipsRepeatedBatches(t *testing.T) {
 	model := new(totalsDB)
 	db := sql.OpenDB(model)
@@ -170,22 +161,5 @@ func TestManualRejectionsAreNotDeadLetters(t *testing.T) {
 		if dead := d.DeadLetters("check"); len(dead) != 1 || dead[0].Value != "{" {
 			t.Errorf("dead-letter records are %v", dead)
 		}
-	})
-}
-
-func TestManualUpgradeKeepsTablesAndReplaysForNewStages(t *testing.T) {
-	topologytest.Run(t, shop, func(d *topologytest.Driver) {
-		d.Send(orders, "order-1", Order{"ada", 250})
-		d.Drain()
-		d.Restart(func() *topology.Topology {
-			next := shop()
-			joinSales(next)
-			return next
-		})
-		d.Send(receipts, "order-1", "card")
-		d.Drain() // the new stages see order-1, and totals does not count it again
-		wantMap(t, topologytest.Table[int](d, "totals"), map[string]int{"ada": 250})
-		wantMap(t, sentByKey(d, sales),
-			map[string][]Sale{"order-1": {{&Order{"ada", 250}, new("card")}}})
 	})
 }

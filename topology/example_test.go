@@ -3,7 +3,6 @@ package topology_test
 // This file holds the programs of docs/start.md, docs/topologies.md and the package comment.
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -82,73 +81,24 @@ func tutorialProgram(ctx context.Context) (*topology.Topology, error) {
 	return t, err
 }
 
-type Sale struct {
-	Order   *Order
-	Receipt *string
-}
-
 var (
-	receipts = topology.Topic[string]("receipts")
-	sales    = topology.Topic[Sale]("sales")
+	heartbeats = topology.Topic[string]("heartbeats") // by device
+	silent     = topology.Topic[string]("silent")
 )
 
-func joinSales(t *topology.Topology) {
-	halves := topology.Between[Sale](t, "halves", 8)
-	forwardHalf(t, "left", orders, halves, func(o Order) Sale { return Sale{Order: &o} })
-	forwardHalf(t, "right", receipts, halves, func(r string) Sale { return Sale{Receipt: &r} })
-
-	topology.Stage(t, "unmatched", halves, topology.Whole,
-		func(tx *topology.Tx[Sale], b topology.Batch[Sale]) error {
+func watchDevices(t *topology.Topology) {
+	topology.Stage(t, "watch", heartbeats, topology.Whole,
+		func(tx *topology.Tx[string], b topology.Batch[string]) error {
 			for _, r := range b.Records {
-				sale := tx.Get(r.Key)
-				sale.Order = cmp.Or(r.Value.Order, sale.Order)
-				sale.Receipt = cmp.Or(r.Value.Receipt, sale.Receipt)
-				if sale.Order == nil || sale.Receipt == nil {
-					tx.Put(r.Key, sale)
-				} else {
-					tx.Delete(r.Key)
-					sales.Send(tx, r.Key, sale)
-				}
+				tx.Put(r.Key, r.Value)
+				tx.SetTimer(r.Key, r.Time.Add(5*time.Minute))
 			}
 			return nil
 		})
-}
-
-func forwardHalf[V any](t *topology.Topology, name string,
-	from topology.Stream[V], to topology.Stream[Sale], wrap func(V) Sale,
-) {
-	topology.Stage(t, name, from, topology.Whole,
-		func(tx *topology.Tx[topology.None], b topology.Batch[V]) error {
-			for _, r := range b.Records {
-				to.Send(tx, r.Key, wrap(r.Value))
-			}
-			return nil
-		})
-}
-
-var (
-	visits    = topology.Topic[string]("visits")
-	perMinute = topology.Topic[int]("per-minute")
-)
-
-func countPerMinute(t *topology.Topology) {
-	const grace = 10 * time.Second
-	minute := func(at time.Time) string { return at.Format("2006-01-02T15:04") }
-
-	topology.Stage(t, "windows", visits, topology.Whole,
-		func(tx *topology.Tx[int], b topology.Batch[string]) error {
-			for _, r := range b.Records {
-				key := minute(r.Time) + " " + r.Key
-				tx.Put(key, tx.Get(key)+1)
-			}
-			firstOpen := minute(tx.Time.Add(-grace))
-			for key, count := range tx.All("") { // oldest first
-				if key >= firstOpen {
-					break
-				}
-				perMinute.Send(tx, key, count)
-				tx.Delete(key)
-			}
+	topology.OnTimer(t, "watch", topology.EventTime,
+		func(tx *topology.Tx[string], device string) error {
+			silent.SendAt(tx, device, tx.Get(device), tx.Due)
+			tx.Delete(device)
 			return nil
 		})
 }
@@ -162,6 +112,8 @@ const addTotals = `
 	INSERT INTO totals SELECT key, value::bigint FROM fresh, json_each_text($4) ORDER BY key
 	ON CONFLICT (customer) DO UPDATE SET cents = totals.cents + excluded.cents`
 
+const lastBatch = `SELECT coalesce(max(id), 0) FROM batches WHERE stage = $1 AND lane = $2`
+
 func exportTotals(t *topology.Topology, db *sql.DB) {
 	const stage = "export"
 	topology.Outside(t, stage, orders, sumOrders,
@@ -174,6 +126,10 @@ func exportTotals(t *topology.Topology, db *sql.DB) {
 				stage, tx.Partition, tx.ID, string(rows))
 			return err
 		})
+	t.LastBatch(stage, func(ctx context.Context, partition int32) (id int64, _ error) {
+		err := db.QueryRowContext(ctx, lastBatch, stage, partition).Scan(&id)
+		return id, err
+	})
 }
 
 var (

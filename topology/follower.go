@@ -3,7 +3,6 @@ package topology
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,27 +13,29 @@ import (
 	"oncelog/topology/internal/table"
 )
 
-// A follower folds one partition of a lane log without claiming it.
+// A follower folds one partition of a topic for a view, without claiming it.
 type follower struct {
 	options      *Options
 	topic, logID string
 	partition    int32
 	shape        codec.Shape
-	store        *store
+	store        *store // nil for a Global, whose topic need not be a lane log
+	// unblocks means that the lanes wait for the view, and may have to end an open transaction.
+	unblocks bool
 
-	current atomic.Pointer[table.Memory] // immutable copy as of a progress record
-	ready   chan struct{}                // closed once current is set
+	publish func(*table.Memory) // takes an immutable copy
+	ready   chan struct{}       // closed after the first
 }
 
 // awaitTopic blocks until topic exists.
 func awaitTopic(
-	ctx context.Context, client *kgo.Client, o *Options, topic string,
+	ctx context.Context, client *kgo.Client, o *Options, topic, advice string,
 ) (found kafka.Topic, err error) {
 	err = retry(ctx, o.Logger, "cannot follow yet, retrying", func() error {
 		topics, err := kafka.Describe(ctx, client, topic)
 		found = topics[topic]
 		if err == nil && found.Partitions == 0 {
-			return errors.New("the topic does not exist; its topology creates it")
+			return errors.New("the topic does not exist; " + advice)
 		}
 		return err
 	})
@@ -63,25 +64,30 @@ func (f *follower) awaitReady(ctx context.Context, client *kgo.Client) {
 }
 
 func (f *follower) run(ctx context.Context) error {
+	if f.store == nil {
+		return retry(ctx, f.options.Logger, "cannot follow, retrying",
+			func() error { return f.withReader(ctx, f.followPlain) })
+	}
 	defer f.store.close()
-	memory := f.store.openMemory()
 	return retry(ctx, f.options.Logger, "cannot follow, retrying", func() error {
-		err := f.follow(ctx, memory)
-		if errors.Is(err, lane.ErrOutOfRange) || errors.Is(err, errMissedDeletes) {
-			memory.Reset()
+		err := f.withReader(ctx, f.followTable)
+		if errors.Is(err, lane.ErrOutOfRange) || errors.Is(err, errStaleView) {
+			f.store.openMemory().Reset()
 		}
 		return err
 	})
 }
 
 var (
-	errMissedDeletes = errors.New("the local table has keys that the stage does not have")
-	errNoTable       = lane.Fatalf("the topic is not the table of a stage")
+	errStaleView = errors.New("the local table is not that of the log")
+	errNoTable   = lane.Fatalf("the topic is not the table of a stage; use Global for other topics")
+	errRecreated = lane.Fatalf("the topic was deleted and created again; start the program again")
 )
 
-// follow reads until something fails. It publishes the table once it has reached the high
-// watermark, since an earlier part of a compacted log is not a consistent state.
-func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
+// withReader calls follow with the bounds of the partition.
+func (f *follower) withReader(
+	ctx context.Context, follow func(context.Context, *kafka.Reader, int64, int64) error,
+) error {
 	reader, err := f.options.clientConfig().NewReader(f.partition)
 	if err != nil {
 		return err
@@ -92,36 +98,82 @@ func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
 		return err
 	}
 	if id := topics[f.topic].ID; id != "" && id != f.logID {
+		if f.store == nil {
+			return errRecreated
+		}
 		return lane.Fatalf("the topic was deleted and created again; call Follow again")
 	}
 	start, end, err := reader.Bounds(ctx, f.topic)
+	if err == nil && f.unblocks {
+		end, err = reader.StableEnd(ctx, f.topic)
+	}
 	if err != nil {
 		return err
 	}
+	return follow(ctx, reader, start, end)
+}
+
+// followPlain reads any topic from its start until something fails. Nothing could prove an earlier
+// copy of such a topic.
+func (f *follower) followPlain(ctx context.Context, reader *kafka.Reader, start, end int64) error {
+	memory := new(table.Memory)
+	isLaneLog := false
+	complete := true
+	for next := start; ; {
+		if next >= end && complete {
+			f.show(memory)
+		}
+		chunk, err := reader.Read(ctx, f.topic, next, kafka.TableReadLimit)
+		if err != nil {
+			return err
+		}
+		for _, r := range chunk.Records {
+			isLaneLog = isLaneLog || lane.IsInternal(r)
+			complete = !isLaneLog || string(r.Key) == lane.ProgressKey
+		}
+		next = chunk.Next
+		complete = complete || chunk.Next >= chunk.End
+		lane.FoldPlain(memory, chunk.Records)
+	}
+}
+
+// followTable reads a lane log until something fails. It publishes the table once it has reached
+// the high watermark, since an earlier part of a compacted log is not a consistent state.
+func (f *follower) followTable(ctx context.Context, reader *kafka.Reader, start, end int64) error {
 	if start == end && end > 0 {
 		return errNoTable // compaction keeps the last claim
 	}
-	if position, _ := memory.State(); position.LogID != f.logID || position.Next > end {
-		memory.Reset()
-	}
+	memory := f.store.openMemory()
 	position, _ := memory.State()
-	rebuilt := position.Next == 0 // so it cannot have missed a tombstone
-	next := position.Next
-	// complete means that memory is a state that the stage committed.
+	next, unproven := lane.Resume(position, f.logID)
+	sawProgress := false
+	if !unproven || position.Next > end {
+		memory.Reset()
+		next = 0
+		unproven = false
+	}
+	rebuilt := next == 0 && !unproven // so it cannot have missed a tombstone
+	// complete means that the last record ends a transaction of the stage.
 	complete := end == 0
+	atEnd := complete
 	for {
 		if next >= end && complete {
-			err := f.publish(memory)
-			if err == errMissedDeletes && rebuilt {
+			switch err := f.check(memory, unproven, sawProgress); {
+			case err == nil:
+				f.show(memory)
+				rebuilt = false
+				unproven = false
+			case err != errStaleView:
+				return err
+			case !atEnd: // compaction may have removed values that later records replace
+			case rebuilt:
 				return lane.Fatalf("partition %d has keys that the stage did not commit: "+
 					"another program writes there", f.partition)
-			}
-			if err != nil {
+			default:
 				return err
 			}
-			rebuilt = false
 		}
-		chunk, err := reader.Read(ctx, f.topic, next, kafka.LogReadLimit)
+		chunk, err := reader.ReadTable(ctx, f.topic, next)
 		if err != nil {
 			return err
 		}
@@ -132,33 +184,47 @@ func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
 			complete = string(chunk.Records[n-1].Key) == lane.ProgressKey
 		}
 		next = chunk.Next
-		complete = complete || chunk.Next >= chunk.End
+		sawProgress = sawProgress || lane.HasProgress(chunk.Records)
+		atEnd = chunk.Next >= chunk.End
+		complete = complete || atEnd
 		lane.Fold(memory, f.logID, chunk.Records) // cannot fail in memory
 	}
 }
 
-func (f *follower) publish(memory *table.Memory) error {
+// check returns an error unless memory is a table that the stage has committed.
+func (f *follower) check(memory *table.Memory, needsProof, sawProgress bool) error {
 	position, size := memory.State()
 	progress, err := lane.ParseProgress(position.Progress)
 	if err != nil {
 		return err
 	}
+	matches, proven := lane.Matches(memory, progress)
+	proven = proven && sawProgress
+	switch {
+	case size.Keys > 0 && position.Progress == "":
+		return errNoTable
+	case proven && !matches, !proven && (needsProof || size.Keys > progress.Keys):
+		return errStaleView
+	}
 	if err := lane.CheckShape(position, f.shape); err != nil {
 		return lane.Fatalf("the table has another type: %w", err)
 	}
-	if size.Keys > 0 && position.Progress == "" {
-		return errNoTable
-	}
-	if size.Keys > progress.Keys {
-		return errMissedDeletes
-	}
-	if f.current.Swap(memory.Clone()) == nil {
+	return nil
+}
+
+func (f *follower) show(memory *table.Memory) {
+	f.publish(memory.Clone())
+	select {
+	case <-f.ready:
+	default:
 		close(f.ready)
+	}
+	if f.store == nil {
+		return
 	}
 	select {
 	case <-f.store.snapshotDue():
 		f.store.snapshot()
 	default:
 	}
-	return nil
 }

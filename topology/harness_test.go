@@ -40,7 +40,8 @@ func countKeys(tx *Tx[int], b Batch[string]) error {
 // A site is a broker and the topics of one test.
 type site struct {
 	*testing.T
-	broker *brokertest.Broker
+	broker *brokertest.Broker // nil for one in this process
+	addr   string
 	client *kgo.Client
 	admin  *kadm.Client
 
@@ -57,20 +58,31 @@ func newSite(t *testing.T, partitions int32) *site {
 }
 
 func newSiteOn(t *testing.T, broker *brokertest.Broker, partitions int32) *site {
-	s := &site{T: t, broker: broker, name: "app" + rand.Text()[:8]}
+	s := newSiteAt(t, broker.Addr(), partitions)
+	s.broker = broker
+	return s
+}
+
+func newSiteAt(t *testing.T, addr string, partitions int32) *site {
+	s := &site{T: t, name: "app" + rand.Text()[:8]}
 	s.table = s.name + "-count"
 	s.in = Topic[string](s.name + "-in")
 	s.out = Topic[string](s.name + "-out")
-	s.client = s.newClient()
-	s.admin = kadm.NewClient(s.client)
+	s.moveTo(addr)
 	if partitions > 0 {
 		s.create(s.in.Name(), partitions)
 	}
 	return s
 }
 
+func (s *site) moveTo(addr string) {
+	s.addr = addr
+	s.client = s.newClient()
+	s.admin = kadm.NewClient(s.client)
+}
+
 func (s *site) newClient(more ...kgo.Opt) *kgo.Client {
-	o := Options{Brokers: []string{s.broker.Addr()}, Client: more}
+	o := Options{Brokers: []string{s.addr}, Client: more}
 	client, err := o.clientConfig().NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	check(s, err)
 	s.Cleanup(client.Close)
@@ -156,7 +168,7 @@ func (s *site) wantOutput(words string) {
 }
 
 func (s *site) options(o Options) Options {
-	o.Brokers = []string{s.broker.Addr()}
+	o.Brokers = []string{s.addr}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.NewTextHandler(s.Output(), nil)))
 	return o
 }
@@ -331,7 +343,7 @@ func (s *site) claim(client ...kgo.Opt) lane.Transport {
 	s.Helper()
 	t := New(s.name, s.options(Options{Client: client}))
 	s.count(t)
-	transport, err := t.options.clientConfig().NewTransport(&t.plan, t.plan.Stages[0], 0)
+	transport, err := t.options.clientConfig().NewTransport(&t.plan, t.plan.Stages[0], 0, "")
 	check(s, err)
 	s.Cleanup(transport.Close)
 	eventually(s, nil, func() error { // the metadata of a new topic may lag

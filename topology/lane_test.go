@@ -18,9 +18,14 @@ import (
 // The scripts in testdata/lane drive a lane.Session step by step. They also fix the format of the
 // lane log.
 //
-//	stage [depth=N] [records=N] [attempts=N] [outside] [dead-letters]
-//	open [empty] [aborted]
-//	                   claim and restore, with an empty table or a silently aborted claim if asked
+//	stage [depth=N] [records=N] [attempts=N] [outside] [dead-letters] [skip] [target=N]
+//	                   skip sets both Skip options, and target is the id that LastBatch returns
+//	open [empty] [aborted] [cluster=ID] [saved]
+//	                   claim and restore, with an empty or the saved table, or an aborted claim
+//	save               keep a copy of the table
+//	trim offset=N      remove the input below an offset, as retention does
+//	lose [input=N] [log=N]
+//	                   remove all from an offset on, as a power failure or a restore does
 //	send               append the words below to the input
 //	remove offset=N    remove an input record, as compaction does
 //	process batch=N [fail]
@@ -56,11 +61,11 @@ type script struct {
 	d   *datadriven.TestData
 	out strings.Builder
 
-	transport *fakeTransport
-	stage     *lane.Stage
-	table     table.Memory
-	session   *lane.Session
-	attempts  map[int64]*lane.Attempt
+	transport    *fakeTransport
+	stage        *lane.Stage
+	table, saved table.Memory
+	session      *lane.Session
+	attempts     map[int64]*lane.Attempt
 }
 
 func (s *script) printf(format string, args ...any) { fmt.Fprintf(&s.out, format+"\n", args...) }
@@ -79,10 +84,19 @@ func (s *script) run() (err error) {
 		if s.d.HasArg("empty") {
 			s.table.Reset()
 		}
+		if s.d.HasArg("saved") {
+			s.table = *s.saved.Clone()
+		}
+		s.d.MaybeScanArgs(s.t, "cluster", &f.cluster)
+		written := len(f.written)
 		s.attempts = map[int64]*lane.Attempt{}
 		f.aborts = s.d.HasArg("aborted")
 		s.session, err = lane.Open(s.t.Context(), s.stage, 0, &s.table, f)
+		s.out.WriteString(strings.Join(f.written[written:], ""))
 		if err == nil {
+			for _, warning := range s.session.Warnings {
+				s.printf("warning: %s", warning)
+			}
 			s.printf("restored %d records, at batch %d",
 				s.session.Restored, s.session.Progress().ID)
 		}
@@ -91,6 +105,15 @@ func (s *script) run() (err error) {
 	case "remove":
 		offset := int64(s.number("offset"))
 		f.input = slices.DeleteFunc(f.input, func(r lane.Record) bool { return r.Offset == offset })
+	case "save":
+		s.saved = *s.table.Clone()
+	case "trim":
+		f.inputStart = int64(s.number("offset"))
+		f.input = slices.DeleteFunc(f.input,
+			func(r lane.Record) bool { return r.Offset < f.inputStart })
+		s.session = nil
+	case "lose":
+		s.lose()
 	case "process":
 		for a := s.attempts[int64(s.number("batch"))]; a != nil; {
 			result, err := a.Run(s.t.Context())
@@ -100,11 +123,28 @@ func (s *script) run() (err error) {
 	case "commit":
 		return s.commit()
 	case "progress":
-		f.appendLog([]byte(lane.ProgressKey), []byte(s.d.Input))
+		f.appendLog([]byte(lane.ProgressKey), []byte(s.d.Input), "")
 	default:
 		s.d.Fatalf(s.t, "unknown command")
 	}
 	return err
+}
+
+func (s *script) lose() {
+	f := s.transport
+	cut := func(records []lane.Record, end int64) []lane.Record {
+		return slices.DeleteFunc(records, func(r lane.Record) bool { return r.Offset >= end })
+	}
+	if s.d.HasArg("input") {
+		f.inputEnd = int64(s.number("input"))
+		f.input = cut(f.input, f.inputEnd)
+		f.epochEnds = append(f.epochEnds, f.inputEnd)
+	}
+	if s.d.HasArg("log") {
+		f.logEnd = int64(s.number("log"))
+		f.log = cut(f.log, f.logEnd)
+	}
+	s.session = nil
 }
 
 func keysOf(a *lane.Attempt) (keys [][]byte) {
@@ -117,7 +157,8 @@ func keysOf(a *lane.Attempt) (keys [][]byte) {
 func (s *script) define() {
 	t := New("app", Options{
 		Depth: s.number("depth"), Records: s.number("records"), Attempts: s.number("attempts"),
-		DeadLetters: s.d.HasArg("dead-letters"),
+		DeadLetters: s.d.HasArg("dead-letters"), SkipDeleted: s.d.HasArg("skip"),
+		SkipIDs: s.d.HasArg("skip"),
 	})
 	add := Stage[word, Batch[string], int]
 	if s.d.HasArg("outside") {
@@ -145,6 +186,10 @@ func (s *script) define() {
 		}
 		return nil
 	})
+	if s.d.HasArg("target") {
+		id := int64(s.number("target"))
+		t.LastBatch("count", func(context.Context, int32) (int64, error) { return id, nil })
+	}
 	s.stage = t.plan.Stages[0]
 	s.session = nil
 }
@@ -216,7 +261,7 @@ func FuzzProgress(f *testing.F) {
 		s := &script{t: t, d: &datadriven.TestData{Cmd: "open"}, transport: newFakeTransport()}
 		s.define()
 		s.transport.send("a b c d e")
-		s.transport.appendLog([]byte(lane.ProgressKey), []byte(text))
+		s.transport.appendLog([]byte(lane.ProgressKey), []byte(text), "")
 		if p.Next > s.transport.inputEnd || s.run() != nil || s.cut() != nil {
 			return
 		}

@@ -70,7 +70,8 @@ func (s *laneSet) start(partitions map[string][]int32) {
 			w.store.memory = s.lost[id]
 			w.confirm = s.group.Confirm
 			w.connect = func() (lane.Transport, error) {
-				return s.options.clientConfig().NewTransport(s.plan, stage, partition)
+				return s.options.clientConfig().NewTransport(s.plan, stage, partition,
+					s.options.Instance)
 			}
 			w.start(s.ctx, s.fail)
 			s.workers[id] = w

@@ -38,13 +38,16 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(suite{m}, goleak.IgnoreAnyFunction("os/signal.NotifyContext.func1"))
 }
 
-// startBroker starts a broker. One in BOOTSTRAP needs the same group settings.
-func startBroker(t testing.TB) *brokertest.Broker {
-	return brokertest.Start(t,
-		"group.initial.rebalance.delay.ms=0", "group.min.session.timeout.ms=100",
-		"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1",
-		"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=1",
-		"transaction.state.log.min.isr=1")
+// A broker in BOOTSTRAP needs the same group settings.
+var brokerSettings = []string{
+	"group.initial.rebalance.delay.ms=0", "group.min.session.timeout.ms=100",
+	"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1",
+	"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=1",
+	"transaction.state.log.min.isr=1",
+}
+
+func startBroker(t testing.TB, more ...string) *brokertest.Broker {
+	return brokertest.Start(t, append(more, brokerSettings...)...)
 }
 
 // shared serves all tests that do not kill their broker.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -52,6 +53,19 @@ type Options struct {
 	// TOPOLOGY-STAGE-dead. Otherwise such a record stops the topology.
 	DeadLetters bool
 
+	// SkipDeleted lets a lane continue after input that is gone, with a warning and a metric.
+	// Otherwise such a gap stops the topology. TOPOLOGY_SKIP_DELETED=true sets it too.
+	SkipDeleted bool
+
+	// SkipIDs lets an [Outside] stage continue with higher batch ids after its log has gone back,
+	// as in a restore. Otherwise that stops the topology. TOPOLOGY_SKIP_IDS=true sets it too.
+	SkipIDs bool
+
+	// Idle is how long an input partition that is read to its end must be quiet before it holds no
+	// watermark back, and before its event time goes on with the clock. The default is 30 seconds.
+	// A negative value waits forever.
+	Idle time.Duration
+
 	// SessionTimeout is how long the lanes of a dead process wait before they move. The default is
 	// 6 seconds, the minimum that brokers allow by default.
 	SessionTimeout time.Duration
@@ -76,6 +90,9 @@ func (o Options) withDefaults() Options {
 	}
 	o.Instance = cmp.Or(o.Instance, os.Getenv("TOPOLOGY_INSTANCE"))
 	o.Dir = cmp.Or(o.Dir, os.Getenv("TOPOLOGY_DIR"))
+	o.SkipDeleted = o.SkipDeleted || isTrue("TOPOLOGY_SKIP_DELETED")
+	o.SkipIDs = o.SkipIDs || isTrue("TOPOLOGY_SKIP_IDS")
+	o.Idle = cmp.Or(o.Idle, 30*time.Second)
 	o.Depth = cmp.Or(o.Depth, 4)
 	o.Records = cmp.Or(o.Records, 5000)
 	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
@@ -83,6 +100,11 @@ func (o Options) withDefaults() Options {
 	o.SessionTimeout = cmp.Or(o.SessionTimeout, 6*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
+}
+
+func isTrue(variable string) bool {
+	on, _ := strconv.ParseBool(strings.TrimSpace(os.Getenv(variable)))
+	return on
 }
 
 func (o *Options) validate() error {
@@ -97,6 +119,8 @@ func (o *Options) validate() error {
 		return fmt.Errorf("Options.Timeout is %v; use at least 1ms", o.Timeout)
 	case o.SessionTimeout < 100*time.Millisecond:
 		return fmt.Errorf("Options.SessionTimeout is %v; use at least 100ms", o.SessionTimeout)
+	case o.Idle > 0 && o.Idle < time.Millisecond:
+		return fmt.Errorf("Options.Idle is %v; use at least 1ms", o.Idle)
 	case o.OnDisk && o.Dir == "":
 		return errors.New("Options.OnDisk needs Options.Dir")
 	}

@@ -22,8 +22,8 @@ func TestInvariant5NoEarlierOwnerCommitsAfterAClaim(t *testing.T) {
 	s.create(s.out.Name(), 1)
 	commit := func(transport lane.Transport, value string) error {
 		var out lane.Outbox
-		out.Add(lane.Route{Topic: s.out.Name()}, []byte("k"), []byte(value))
-		out.Add(lane.Route{Topic: s.table}, []byte("k"), []byte(value))
+		out.Add(lane.Route{Topic: s.out.Name()}, lane.Meta{}, []byte("k"), []byte(value))
+		out.Add(lane.Route{Topic: s.table}, lane.Meta{}, []byte("k"), []byte(value))
 		_, err := transport.Commit(t.Context(), &out)
 		return err
 	}

@@ -11,9 +11,11 @@ import (
 	"oncelog/topology/internal/table"
 )
 
-// A pipeline drives one session. Its loop owns the session and the table. Reads, attempts and
-// commits run in up to Depth+2 goroutines, each of which returns a function for the loop to call.
+// A pipeline drives one session. Its loop owns the session and the table. Reads, probes, attempts
+// and commits run in up to Depth+3 goroutines, each of which returns a function for the loop to
+// call.
 type pipeline struct {
+	stage     *lane.Stage
 	session   *lane.Session
 	transport lane.Transport
 	table     table.Table
@@ -27,6 +29,8 @@ type pipeline struct {
 	reading     bool
 	committing  bool // also during the delay after a failed commit function
 	lastLogged  time.Time
+	alarm       *time.Timer // for the session's deadline
+	quiet       quietness
 }
 
 // A completion applies the outcome of a task. An error ends the session.
@@ -34,8 +38,14 @@ type completion func() error
 
 func (p *pipeline) run(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	p.completions = make(chan completion, p.options.Depth+2)
+	p.completions = make(chan completion, p.options.Depth+3)
+	p.alarm = time.NewTimer(0)
+	p.quiet.before = time.Duration(p.session.Progress().QuietMillis) * time.Millisecond
+	if p.stage.MayIdle() {
+		p.startProbe(ctx)
+	}
 	defer func() {
+		p.alarm.Stop()
 		cancel()
 		for ; p.active > 0; p.active-- {
 			(<-p.completions)() // a commit in progress still reaches the table
@@ -53,6 +63,7 @@ func (p *pipeline) run(ctx context.Context) (err error) {
 		case complete := <-p.completions:
 			p.active--
 			err = complete()
+		case <-p.alarm.C:
 		case <-p.store.snapshotDue():
 			p.store.snapshot()
 		case <-ctx.Done():
@@ -86,8 +97,15 @@ func (p *pipeline) advance(ctx context.Context) error {
 	if from, ok := p.session.NextRead(); ok && !p.reading {
 		p.startRead(ctx, from)
 	}
-	if p.session.Ready() && !p.committing {
+	if p.committing {
+		return nil
+	}
+	p.session.NowMillis = time.Now().UnixMilli()
+	if p.session.Ready() {
 		return p.startCommit(ctx)
+	}
+	if at, ok := p.session.Deadline(); ok { // the clock may be set meanwhile
+		p.alarm.Reset(time.Duration(min(at-p.session.NowMillis, 1000)) * time.Millisecond)
 	}
 	return nil
 }
@@ -110,6 +128,7 @@ func (p *pipeline) startAttempt(ctx context.Context, a *lane.Attempt) {
 			return ctx.Err
 		}
 		began := time.Now()
+		a.LatestMillis = began.Add(time.Hour).UnixMilli()
 		result, err := runWithTimeout(ctx, a, p.options.Timeout)
 		p.stats.update(func(s *stats) { s.processTime += time.Since(began) })
 		return func() error {
@@ -143,6 +162,10 @@ func runWithTimeout(ctx context.Context, a *lane.Attempt, timeout time.Duration)
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
+		if a.Decoding.Load() {
+			return nil, fmt.Errorf("%w: the codec takes more than %v (Options.Timeout)", ErrRetry,
+				timeout)
+		}
 		return nil, fmt.Errorf("no result within %v (Options.Timeout): %w", timeout, ctx.Err())
 	}
 }
@@ -192,13 +215,17 @@ func (p *pipeline) resumeCommits(ctx context.Context, delay time.Duration) {
 }
 
 func (p *pipeline) noteCommit(tx *lane.Transaction, took time.Duration) {
+	if tx.Batches > 0 {
+		p.quiet.reset()
+	}
 	p.stats.update(func(s *stats) {
 		s.batches += tx.Batches
 		s.records += tx.Records
 		s.deadLetters += tx.DeadLetters
 		s.commitTime += took
-		s.next = p.session.Progress().Next
-		_, s.size = p.table.State()
+		s.fired += tx.Timers
+		s.late += tx.Late
+		s.noteProgress(p.session.Progress(), p.table)
 	})
 }
 

@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,134 +24,12 @@ var (
 	errTest = errors.New("test failure")
 )
 
-// fakeTransport is the one partition of each topic of the stage "app-count", in memory.
-type fakeTransport struct {
-	// Set before a worker starts.
-	latency time.Duration // of a commit
-	onClaim func() error
-	aborts  bool // a claim is aborted without an error
-
-	mu         sync.Mutex // guards the fields below
-	input, log []lane.Record
-	inputEnd   int64
-	logEnd     int64
-	written    []string // the messages of each transaction but the claims, one per line
-	arrived    chan struct{}
-}
-
-func newFakeTransport() *fakeTransport {
-	return &fakeTransport{arrived: make(chan struct{}, 1), onClaim: func() error { return nil }}
-}
-
-// send is like site.send. A dot stands for a transaction marker.
-func (f *fakeTransport) send(words string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for word := range strings.FieldsSeq(words) {
-		r := lane.Record{Key: []byte(word), Value: []byte(word), Offset: f.inputEnd}
-		if word[0] == '-' {
-			r.Key = r.Key[1:]
-			r.Value = nil
-		}
-		f.inputEnd++
-		if word != "." {
-			f.input = append(f.input, r)
-		}
-	}
-	select {
-	case f.arrived <- struct{}{}:
-	default:
-	}
-}
-
-func (f *fakeTransport) appendLog(key, value []byte) int64 {
-	r := lane.Record{Key: bytes.Clone(key), Value: bytes.Clone(value), Offset: f.logEnd}
-	f.log = append(f.log, r)
-	f.logEnd++
-	return r.Offset
-}
-
-func (f *fakeTransport) Claim(context.Context) (lane.Claim, error) {
-	if err := f.onClaim(); err != nil {
-		return lane.Claim{}, err
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	offset := f.appendLog([]byte(lane.ClaimKey), []byte("test"))
-	if f.aborts {
-		f.log = f.log[:len(f.log)-1]
-	}
-	return lane.Claim{Offset: offset, LogID: "L", InputID: "I"}, nil
-}
-
-func chunkOf(records []lane.Record, from, end int64, limit int) lane.Chunk {
-	chunk := lane.Chunk{Next: end, End: end}
-	for _, r := range records {
-		if len(chunk.Records) == limit {
-			chunk.Next = r.Offset
-			break
-		}
-		if r.Offset >= from {
-			chunk.Records = append(chunk.Records, r)
-		}
-	}
-	return chunk
-}
-
-func (f *fakeTransport) ReadLog(_ context.Context, from int64) (lane.Chunk, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if from >= f.logEnd {
-		return lane.Chunk{}, errors.New("the read would block")
-	}
-	return chunkOf(f.log, from, f.logEnd, 10_000), nil
-}
-
-func (f *fakeTransport) ReadInput(ctx context.Context, from int64, limit int) (lane.Chunk, error) {
-	for {
-		f.mu.Lock()
-		chunk := chunkOf(f.input, from, f.inputEnd, limit)
-		f.mu.Unlock()
-		if chunk.Next > from {
-			return chunk, nil
-		}
-		select {
-		case <-f.arrived:
-		case <-ctx.Done():
-			return lane.Chunk{}, ctx.Err()
-		}
-	}
-}
-
-func (f *fakeTransport) Commit(_ context.Context, out *lane.Outbox) (last int64, _ error) {
-	time.Sleep(f.latency)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	var text strings.Builder
-	for m := range out.All {
-		if m.Topic == "app-count" {
-			last = f.appendLog(m.Key, m.Value)
-		}
-		if m.Value == nil {
-			m.Value = []byte("<tombstone>")
-		}
-		fmt.Fprintf(&text, "%s %q %.200s", m.Topic, m.Key, m.Value)
-		if m.Headers != nil {
-			fmt.Fprint(&text, " ", *m.Headers)
-		}
-		text.WriteByte('\n')
-	}
-	f.written = append(f.written, text.String())
-	return last, nil
-}
-
-func (f *fakeTransport) Close() {}
-
 // A rig is a worker on a fake transport, within a synctest bubble.
 type rig struct {
 	*worker
-	log testenv.LogBuffer
-	err error // valid once done is closed
+	topology *Topology
+	log      testenv.LogBuffer
+	err      error // valid once done is closed
 }
 
 func newRig[S any](
@@ -160,10 +37,19 @@ func newRig[S any](
 	process func(context.Context, Batch[string]) (Batch[string], error),
 	commit func(*Tx[S], Batch[string]) error,
 ) *rig {
+	return newRigOn(t, input, f, o, process, commit)
+}
+
+func newRigOn[S any](
+	t *testing.T, from Stream[string], f *fakeTransport, o Options,
+	process func(context.Context, Batch[string]) (Batch[string], error),
+	commit func(*Tx[S], Batch[string]) error,
+) *rig {
 	r := new(rig)
 	o.Logger = slog.New(slog.NewTextHandler(&r.log, nil))
 	topology := New("app", o)
-	Stage(topology, "count", input, process, commit)
+	r.topology = topology
+	Stage(topology, "count", from, process, commit)
 	plan, err := topology.Plan()
 	check(t, err)
 	r.worker = newWorker(laneID{plan.Stages[0], 0}, &topology.options)
@@ -361,7 +247,7 @@ func TestSlotsBoundTheBatchesInFlight(t *testing.T) {
 			return b, nil
 		}
 		f := newFakeTransport()
-		f.latency = 10 * time.Second
+		f.delay = func() { time.Sleep(10 * time.Second) }
 		f.send("a a a a")
 		r := newRig(t, f, Options{Depth: 3, Records: 1}, process, countKeys).begin(t)
 		f.send("a a a a")
@@ -383,7 +269,7 @@ func TestLaneThatKeepsUpDoesNotLinger(t *testing.T) {
 			equal(t, r.after(0).batches, i+1)
 		}
 		r.after(time.Hour)
-		equal(t, len(f.written), 3)
+		equal(t, len(f.written), 1+3)
 	})
 }
 
@@ -397,7 +283,7 @@ func TestStopFinishesTheCurrentCommitAndDropsTheRest(t *testing.T) {
 			return b, ctx.Err()
 		}
 		f := newFakeTransport()
-		f.latency = time.Second
+		f.delay = func() { time.Sleep(time.Second) }
 		r := newRig(t, f, Options{Attempts: 1, DeadLetters: true}, process, countKeys).begin(t)
 		for range 3 {
 			f.send("a")
@@ -405,7 +291,7 @@ func TestStopFinishesTheCurrentCommitAndDropsTheRest(t *testing.T) {
 		}
 		check(t, r.stop())
 		s := r.stats.load()
-		equal(t, []int{s.batches, s.failures, s.inFlight, len(f.written)}, []int{1, 0, 0, 1})
+		equal(t, []int{s.batches, s.failures, s.inFlight, len(f.written)}, []int{1, 0, 0, 1 + 1})
 	})
 }
 
@@ -456,7 +342,7 @@ func TestMisuseOfTxStopsTheLaneAtOnce(t *testing.T) {
 				return nil
 			}).begin(t)
 			wantError(t, r.stop(), "stage count", "offsets 0 to 0", want)
-			equal(t, len(f.written), 0)
+			equal(t, len(f.written), 1) // the lane's start
 		})
 	}
 }

@@ -51,7 +51,7 @@ func (t *Topology) run(parent context.Context) error {
 	defer stop(nil)
 	r := &runner{
 		name: t.name, options: &options, stop: stop,
-		topics: topicManager{plan: plan, client: client},
+		topics: topicManager{plan: plan, client: client, logger: options.Logger},
 		lanes:  newLaneSet(ctx, plan, &options, stop),
 	}
 	if options.Registerer != nil {
@@ -65,8 +65,13 @@ func (t *Topology) run(parent context.Context) error {
 		_, err := r.topics.sync(ctx)
 		return err
 	})
+	var views sync.WaitGroup
 	if err == nil {
-		r.serve(ctx)
+		r.loadGlobals(ctx, &views)
+		if ctx.Err() == nil {
+			r.serve(ctx)
+		}
+		views.Wait()
 		err = context.Cause(ctx)
 	}
 	if lane.IsFatal(err) {

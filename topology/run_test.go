@@ -53,12 +53,12 @@ func TestAnyConsumerCanReadATable(t *testing.T) {
 	s := newSite(t, 1)
 	s.send(0, "a")
 	s.start(Options{}, s.count)
-	records := s.read(s.table, 4)
-	for i, key := range []string{"\x00claim", "\x00type", "a", "\x00batch"} {
+	records := s.read(s.table, 5)
+	for i, key := range []string{"\x00claim", "\x00type", "\x00batch", "a", "\x00batch"} {
 		equal(t, string(records[i].Key), key)
-		equal(t, len(records[i].Headers), 0)
 	}
-	equal(t, string(records[2].Value), "1")
+	equal(t, string(records[3].Value), "1")
+	equal(t, len(records[3].Headers), 0)
 }
 
 func TestEmptyKeysAndValuesAreNotNull(t *testing.T) {

@@ -116,7 +116,8 @@ func (s *store) unsaved() (offsets int64, size table.Size) {
 		return 0, size
 	}
 	position, size := s.memory.State()
-	if position.LogID != s.saved.LogID || position.Next < s.saved.Next {
+	if position.LogID != s.saved.LogID || position.Next < s.saved.Next ||
+		position.Next == s.saved.Next && position != s.saved {
 		return position.Next, size
 	}
 	return position.Next - s.saved.Next, size

@@ -43,7 +43,9 @@ func TestFullDiskCostsOnlyTime(t *testing.T) {
 		check(t, r.stop())
 		files, _ := os.ReadDir(filepath.Dir(file))
 		equal(t, len(files), 1)
-		equal(t, runLane(t, f, o, "a").stats.load().restored, 1)
+		// It reads the last progress, and the claims that have followed it.
+		equal(t, runLane(t, f, o, "a").stats.load().restored,
+			map[bool]int{false: 2, true: 6}[o.OnDisk])
 		equal(t, f.committed("a"), "3")
 	})
 }

@@ -45,9 +45,9 @@ func TestRestartReadsOnlyWhatItsFileLacks(t *testing.T) {
 	eachStore(t, func(t *testing.T, o Options, _ string) {
 		f := newFakeTransport()
 		runLane(t, f, o, "a b c")
-		equal(t, runLane(t, f, o, "a").stats.load().restored, 1)
+		equal(t, runLane(t, f, o, "a").stats.load().restored, 2) // the progress and the claim
 		runLane(t, f, Options{}, "a")
-		equal(t, runLane(t, f, o, "a").stats.load().restored, 4)
+		equal(t, runLane(t, f, o, "a").stats.load().restored, 5)
 		equal(t, f.committed("a"), "4")
 	})
 }
@@ -107,7 +107,8 @@ func TestRunningLaneSavesCommittedStateAtIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeTransport()
 		o := Options{Dir: t.TempDir()}
-		f.latency = 3 * time.Second
+		const latency = 3 * time.Second
+		f.delay = func() { time.Sleep(latency) }
 		r := newRig(t, f, o, Whole, addKeys(minSnapshotRecords, 1)).begin(t)
 		savedAfter := func(d time.Duration) int64 {
 			r.after(d)
@@ -118,7 +119,7 @@ func TestRunningLaneSavesCommittedStateAtIntervals(t *testing.T) {
 		}
 		for _, want := range []int64{1, 1, 2} { // the second snapshot falls within commit 3
 			f.send("a")
-			equal(t, savedAfter(f.latency), want)
+			equal(t, savedAfter(latency), want)
 		}
 		equal(t, savedAfter(snapshotInterval), 3)
 	})

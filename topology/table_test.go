@@ -40,7 +40,7 @@ func fillGolden(t *testing.T, to table.Table) {
 }
 
 func entries(from table.Table, prefix string) (all []string, err error) {
-	err = from.Ascend(prefix, func(key string, value []byte) bool {
+	err = from.Ascend(table.Prefix(prefix), func(key string, value []byte) bool {
 		all = append(all, key+"="+string(value))
 		return true
 	})
@@ -83,7 +83,7 @@ func TestSnapshotFormatIsFixed(t *testing.T) {
 	equal(t, string(readFile(t, path)), goldenSnapshot)
 	loaded, err := table.Load(path)
 	check(t, err)
-	equal(t, dump(t, loaded), "{L 9 P S} {3 6} [=1 a= bc=23]")
+	equal(t, dump(t, loaded), "{L 9 P S  0} {3 6 261278167369675372} [=1 a= bc=23]")
 }
 
 func TestDatabaseFormatIsFixed(t *testing.T) {
@@ -102,7 +102,29 @@ func TestDatabaseFormatIsFixed(t *testing.T) {
 			return nil
 		})
 	}))
-	equal(t, got, goldenDatabase)
+	want := maps.Clone(goldenDatabase)
+	state := goldenPosition + `,"keys":3,"bytes":6,"sum":261278167369675372}`
+	sum := crc32.Checksum([]byte("state"+state), crc32.MakeTable(crc32.Castagnoli))
+	want["state"] = string(binary.BigEndian.AppendUint32([]byte(state), sum))
+	equal(t, got, want)
+}
+
+// Its state has no sum, and no proof that would let a lane use it.
+func TestDatabaseOfTheFirstReleaseOpens(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "0")
+	db, err := bbolt.Open(path, 0o600, nil)
+	check(t, err)
+	check(t, db.Update(func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket([]byte("table1"))
+		for key, value := range goldenDatabase {
+			err = errors.Join(err, b.Put([]byte(key), []byte(value)))
+		}
+		return err
+	}))
+	check(t, db.Close())
+	disk := openDisk(t, path)
+	defer disk.Close()
+	equal(t, dump(t, disk), "{L 9 P S  0} {3 6 0} [=1 a= bc=23]")
 }
 
 func TestSnapshotWithAnyBitFlippedOrItsEndCutIsRejected(t *testing.T) {
@@ -140,7 +162,7 @@ func FuzzSnapshot(f *testing.F) {
 			return
 		}
 		check(t, err)
-		memory.Ascend("", func(key string, value []byte) bool {
+		memory.Ascend(table.Span{}, func(key string, value []byte) bool {
 			found, _ := memory.Get(key)
 			equal(t, found, value)
 			return true
@@ -211,6 +233,7 @@ func TestTablesBehaveLikeAnOrderedMap(t *testing.T) {
 		var size table.Size
 		for _, key := range slices.Sorted(maps.Keys(model)) {
 			size.Keys++
+			size.Sum += table.Hash(key, model[key])
 			size.Bytes += int64(len(key) + len(model[key]))
 			if strings.HasPrefix(key, prefix) {
 				want = append(want, key+"="+string(model[key]))

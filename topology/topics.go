@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -16,17 +17,31 @@ import (
 )
 
 var (
-	logConfig        = map[string]string{"cleanup.policy": "compact", "segment.bytes": "67108864"}
-	streamConfig     = map[string]string{"cleanup.policy": "delete"}
+	logConfig    = map[string]string{"cleanup.policy": "compact", "segment.bytes": "67108864"}
+	streamConfig = map[string]string{
+		"cleanup.policy": "delete", "message.timestamp.type": "CreateTime",
+	}
 	deadLetterConfig = map[string]string{
 		"cleanup.policy": "delete", "max.message.bytes": strconv.Itoa(kafka.MaxDeadLetterBytes),
 	}
 )
 
+// syncSetting makes the log of an Outside stage survive a power failure, as its target does.
+const syncSetting = "flush.messages"
+
+func configOfLog(s *lane.Stage) map[string]string {
+	config := maps.Clone(logConfig)
+	if s.Outside {
+		config[syncSetting] = "1"
+	}
+	return config
+}
+
 // topicManager creates a topology's topics and detects changes that its lanes cannot follow.
 type topicManager struct {
 	plan   *lane.Plan
 	client *kgo.Client
+	logger *slog.Logger
 	known  map[string]kafka.Topic // as of the last successful sync
 }
 
@@ -70,14 +85,21 @@ func recreated(topic string) error {
 	return lane.Fatalf("topic %s was deleted and created again; %s", topic, lane.RenameAdvice)
 }
 
-// checkCompacted rejects a lane log that another client has created with the broker's defaults.
-func (k *topicManager) checkCompacted(ctx context.Context, log string) error {
-	policy, err := kafka.CleanupPolicy(ctx, k.client, log)
-	if strings.Contains(policy, "delete") {
+// checkLog rejects a lane log that another client has created with the broker's defaults.
+func (k *topicManager) checkLog(ctx context.Context, s *lane.Stage) error {
+	settings, err := kafka.Settings(ctx, k.client, s.Log, "cleanup.policy", syncSetting)
+	if policy := settings["cleanup.policy"]; strings.Contains(policy, "delete") {
 		return lane.Fatalf("topic %s has cleanup.policy=%s, so retention would remove the stage's "+
-			"state; set cleanup.policy=compact", log, policy)
+			"state; set cleanup.policy=compact", s.Log, policy)
 	}
-	return err
+	if err != nil || !s.Outside || settings[syncSetting] == "1" {
+		return err
+	}
+	if err := kafka.Set(ctx, k.client, s.Log, syncSetting, "1"); err != nil {
+		k.logger.Warn("a power failure of the broker may take batch ids back; set "+
+			syncSetting+"=1 on the topic", "topic", s.Log, "error", err)
+	}
+	return nil
 }
 
 func (k *topicManager) createAll(ctx context.Context, topics map[string]kafka.Topic) error {
@@ -109,7 +131,7 @@ func (k *topicManager) createAll(ctx context.Context, topics map[string]kafka.To
 		case input == 0:
 			err = fmt.Errorf("input topic %s does not exist; create it", s.Input)
 		case log == 0:
-			err = create(s.Log, input, logConfig)
+			err = create(s.Log, input, configOfLog(s))
 		case input > log && s.Stateless:
 			err = kafka.Grow(ctx, k.client, s.Log, input)
 		case input != log:
@@ -117,7 +139,7 @@ func (k *topicManager) createAll(ctx context.Context, topics map[string]kafka.To
 				"keys have moved; give the stage a new name, and put a Between stream in "+
 				"front of it", s.Input, input, s.Log, log)
 		case k.known[s.Log].ID == "":
-			err = k.checkCompacted(ctx, s.Log)
+			err = k.checkLog(ctx, s)
 		}
 		if err != nil {
 			return fmt.Errorf("stage %s: %w", s.Name, err)

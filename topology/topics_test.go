@@ -121,7 +121,7 @@ func TestTruncatedInputIsRefused(t *testing.T) {
 	s.send(0, "b c")
 	s.trimInput(3)
 	err := s.start(Options{}, s.count).wait()
-	wantError(t, err, "stage count", "partition 0", "offset 2", "retention", "new name")
+	wantError(t, err, "stage count", "partition 0", "offset 2", "retention", "SkipDeleted")
 }
 
 // The input ends with offsets that hold no committed record.

@@ -16,6 +16,7 @@ type Topology struct {
 	options Options
 	plan    lane.Plan
 	topics  map[string]bool // that the topology creates
+	timers  map[string]any  // by stage, a *func(*Tx[S], string) error
 	err     error           // first mistake in the definition
 }
 
@@ -23,10 +24,14 @@ type Topology struct {
 // Processes that run a topology of the same name share its work.
 func New(name string, options Options) *Topology {
 	t := &Topology{name: name, options: options.withDefaults(), topics: map[string]bool{}}
+	t.timers = map[string]any{}
 	t.plan.Streams = map[string]int32{}
 	t.err = cmp.Or(checkName(name), t.options.validate())
 	return t
 }
+
+// Name returns the name of the topology.
+func (t *Topology) Name() string { return t.name }
 
 var legalName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 
@@ -36,6 +41,10 @@ func checkName(name string) error {
 	}
 	return nil
 }
+
+// Fail notes a mistake in the definition, which Run then returns. It is for packages that add
+// stages.
+func (t *Topology) Fail(err error) { t.fail(err) }
 
 func (t *Topology) fail(err error) { t.err = cmp.Or(t.err, err) }
 

@@ -104,7 +104,7 @@ func TestStandbyStartsFromTheSnapshotsOfItsView(t *testing.T) {
 		equal(t, view.Get("c"), 1)
 		view.Close()
 	}
-	s.start(standby, s.count).wantLog("keys=3 restored=1 ")
+	s.start(standby, s.count).wantLog("keys=3 restored=2 ")
 }
 
 func TestFollowRejectsATopicThatIsNotATable(t *testing.T) {
@@ -145,7 +145,7 @@ func TestViewStopsWhenItsTopicIsRecreated(t *testing.T) {
 	check(t, err)
 	s.remove(s.table)
 	s.create(s.table, 1)
-	await(t, view.ctx.Done())
+	await(t, view.life.Load().ctx.Done())
 	wantError(t, view.Err(), "call Follow again")
 	equal(t, view.Get("a"), 1)
 }

@@ -90,7 +90,7 @@ func TestCommitThatTimesOutIsLoggedAsSuch(t *testing.T) {
 	r.stage.Log = s.table
 	r.connect = func() (lane.Transport, error) {
 		config := kafka.Config{kgo.SeedBrokers(s.broker.Addr())}
-		transport, err := config.NewTransport(new(lane.Plan), r.stage, 0)
+		transport, err := config.NewTransport(new(lane.Plan), r.stage, 0, "")
 		return expiring{transport}, err
 	}
 	r.start(t.Context(), func(err error) { t.Error(err) })

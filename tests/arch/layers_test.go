@@ -147,6 +147,7 @@ internal/testenv/memraft -> cluster
 internal/timerheap ->
 internal/vfs       -> internal/sysmon
 topology           -> topology/internal/
+topology/flow      -> topology
 topology/internal/kafka -> topology/internal/lane
 topology/internal/lane  -> topology/internal/table topology/internal/codec
 topology/internal/table ->
@@ -158,8 +159,8 @@ twophase           ->
 // a slash stands for all packages below it.
 var outside = map[string]string{
 	"tests": "protocol topology security/sasl security/tlsconfig internal/testenv tests/ " +
-		"protocol/report",
-	"examples":        "topology testbroker",
+		"protocol/report topology/flow",
+	"examples":        "topology topology/flow testbroker",
 	"examples/orders": "twophase",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
@@ -167,8 +168,11 @@ var outside = map[string]string{
 	"tests/postgres":  "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
-		"internal/outbox tools twophase internal/bucket internal/objstore",
+		"internal/outbox tools twophase topology internal/bucket internal/objstore",
 }
+
+// testOnly lists what the tests of a package may import besides.
+var testOnly = map[string]string{"topology": "testbroker"}
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +
@@ -197,7 +201,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 		if f.test {
 			// A package may hold the tests of its internal packages, which saves linking each.
 			allowed = slices.Concat(allowed, strings.Fields(testImports), []string{f.dir()},
-				layers[f.dir()+"/internal/"])
+				layers[f.dir()+"/internal/"], strings.Fields(testOnly[f.dir()]))
 		}
 		for _, spec := range f.ast.Imports {
 			name, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "oncelog/")
@@ -270,7 +274,8 @@ func TestDocsNameExistingFiles(t *testing.T) {
 }
 
 // libraries are the packages that are meant for other modules.
-var libraries = []string{"topology", "topology/topologytest", "testbroker", "twophase"}
+var libraries = []string{"topology", "topology/flow", "topology/topologytest", "testbroker",
+	"twophase"}
 
 // Every importable package must stay compatible forever, so a new package goes below an internal
 // directory unless it is a library. A directory of tests with only a doc.go has nothing to import.

@@ -16,8 +16,8 @@ import (
 type broker struct {
 	rand        *rand.Rand
 	topics      map[string][]*partition
-	deadLetters map[string][]DeadLetter // by topic
-	nowMillis   int64
+	clock       time.Time // only Advance moves it
+	nowMillis   int64     // the last timestamp, which is never behind the clock
 	partitioner kgo.TopicPartitioner
 	probe       kgo.Record   // the argument of partitioner
 	written     []*partition // partitions whose last record has no marker yet
@@ -31,9 +31,9 @@ type partition struct {
 }
 
 func newBroker(r *rand.Rand) *broker {
+	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	return &broker{
-		rand: r, topics: map[string][]*partition{}, deadLetters: map[string][]DeadLetter{},
-		nowMillis:   time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli(),
+		rand: r, topics: map[string][]*partition{}, clock: start, nowMillis: start.UnixMilli(),
 		partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(""),
 	}
 }
@@ -63,7 +63,7 @@ func (b *broker) append(m lane.Message) (offset int64) {
 		targets = targets[m.Partition:][:1]
 	}
 	b.nowMillis++
-	r := lane.Record{Key: m.Key, Value: m.Value, TimeMillis: b.nowMillis}
+	r := lane.Record{Key: m.Key, Value: m.Value, TimeMillis: b.nowMillis, Headers: m.Headers}
 	if !m.Time.IsZero() {
 		r.TimeMillis = m.Time.UnixMilli()
 	}
@@ -78,13 +78,6 @@ func (b *broker) append(m lane.Message) (offset int64) {
 			p.open = true
 			b.written = append(b.written, p)
 		}
-	}
-	if m.Headers != nil {
-		letter := DeadLetter{string(m.Key), string(m.Value), map[string]string{}}
-		for _, h := range *m.Headers {
-			letter.Headers[h.Key] = h.Value
-		}
-		b.deadLetters[m.Topic] = append(b.deadLetters[m.Topic], letter)
 	}
 	return r.Offset
 }

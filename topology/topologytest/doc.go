@@ -18,5 +18,7 @@
 // The driver also calls commit functions twice, except those of Outside stages. It fails the test
 // if the two calls have different effects, or if one modifies a table value in place.
 //
-// No time passes: retries are immediate, and Options.Timeout does not apply.
+// Time passes only in [Driver.Advance]. Retries are immediate, and Options.Timeout does not apply.
+// Records may have any timestamps, whatever the driver's clock. A view from topology.Global has
+// every record that was sent to its topic.
 package topologytest

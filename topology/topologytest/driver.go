@@ -1,6 +1,8 @@
 package topologytest
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -59,6 +61,8 @@ type Driver struct {
 	broker *broker
 	plan   *lane.Plan
 	lanes  []*simulatedLane // nil before the first Drain
+	views  []*view
+	failed error // of a view
 
 	// The Encode method of the stream that was used last.
 	stream Stream
@@ -77,6 +81,8 @@ func (d *Driver) Restart(define func() *topology.Topology) {
 	}
 	d.plan = plan
 	d.lanes = nil
+	d.views = nil
+	d.failed = nil
 	for name, partitions := range plan.Streams {
 		d.CreateTopic(topology.Topic[[]byte](name), int(partitions))
 	}
@@ -93,7 +99,7 @@ func (d *Driver) CreateTopic(s Stream, partitions int) {
 // Send appends a record to the partition that its key selects. value has the stream's type, or is
 // nil for a tombstone. To send malformed data, use a Topic[string] of the same name.
 func (d *Driver) Send(s Stream, key string, value any) {
-	if err := d.send(s, key, value, time.Time{}); err != nil {
+	if err := d.send(s, key, value, lane.Meta{}); err != nil {
 		d.t.Helper()
 		d.t.Fatal(err)
 	}
@@ -101,13 +107,29 @@ func (d *Driver) Send(s Stream, key string, value any) {
 
 // SendAt is like Send with a timestamp. Other records get increasing ones from January 2000 on.
 func (d *Driver) SendAt(s Stream, key string, value any, at time.Time) {
-	if err := d.send(s, key, value, at); err != nil {
+	if err := d.send(s, key, value, lane.Meta{Time: at}); err != nil {
 		d.t.Helper()
 		d.t.Fatal(err)
 	}
 }
 
-func (d *Driver) send(s Stream, key string, value any, at time.Time) error {
+// SendRecord is like [Driver.Send] with the key, value, time and headers of r.
+func SendRecord[V any](d *Driver, s topology.Stream[V], r topology.Record[V]) {
+	d.t.Helper()
+	meta := lane.Meta{Time: r.Time}
+	for key, value := range r.Headers.All() {
+		meta.Headers = meta.Headers.Add(key, value)
+	}
+	var value any = r.Value
+	if r.Tombstone {
+		value = nil
+	}
+	if err := d.send(s, r.Key, value, meta); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d *Driver) send(s Stream, key string, value any, meta lane.Meta) error {
 	var encoded []byte
 	if value != nil {
 		// A method cannot have type parameters.
@@ -124,12 +146,31 @@ func (d *Driver) send(s Stream, key string, value any, at time.Time) error {
 		}
 		encoded = results[0].Bytes()
 	}
-	route := lane.Route{Topic: s.Name(), Partition: lane.ByKey, Time: at}
-	d.broker.append(lane.Message{Route: &route, Key: []byte(key), Value: encoded})
+	route := lane.Route{Topic: s.Name(), Partition: lane.ByKey}
+	d.broker.append(lane.Message{Route: &route, Meta: meta, Key: []byte(key), Value: encoded})
 	return nil
 }
 
-// Drain runs the topology until every record is committed in every stage.
+// Now returns the time of the driver's clock. It starts on 1 January 2000, and only Advance moves
+// it.
+func (d *Driver) Now() time.Time { return d.broker.clock }
+
+// Advance drains the topology, moves the clock, and drains again. Wall-time timers fire. An input
+// that has been quiet for Options.Idle holds no watermark back, and its event time goes on by the
+// rest of that time.
+func (d *Driver) Advance(by time.Duration) {
+	d.t.Helper()
+	if by < 0 {
+		d.t.Fatalf("the clock cannot go back by %v", -by)
+	}
+	d.Drain()
+	d.broker.clock = d.broker.clock.Add(by)
+	d.broker.nowMillis += by.Milliseconds()
+	d.Drain()
+}
+
+// Drain runs the topology until every record is committed in every stage, and every timer that is
+// due has fired.
 func (d *Driver) Drain() {
 	d.t.Helper()
 	err := d.TryDrain()
@@ -141,15 +182,48 @@ func (d *Driver) Drain() {
 }
 
 // TryDrain is like Drain, but returns the error that would stop [topology.Topology.Run], or that
-// of an Outside stage whose commit function has failed 1,000 times in a row.
+// of a function which Run would retry forever and which has failed 1,000 times in a row.
 func (d *Driver) TryDrain() error {
 	if d.lanes == nil {
-		for _, stage := range d.plan.Stages {
-			d.lanes = append(d.lanes, d.broker.newLanes(stage)...)
+		d.start()
+	}
+	// Each notice of an idle lane may have to follow one of every other, at each stage on its way.
+	for round := 0; ; round++ {
+		if err := d.settle(); err != nil {
+			return err
+		}
+		idle := false
+		for _, l := range d.lanes {
+			idle = l.probe() || idle
+			l.probed = l.probed && round < 2*len(d.plan.Stages)
+		}
+		if !idle || round == 2*len(d.plan.Stages) {
+			return nil
 		}
 	}
+}
+
+func (d *Driver) start() {
+	for _, stage := range d.plan.Stages {
+		d.lanes = append(d.lanes, d.broker.newLanes(stage)...)
+	}
+	for _, g := range d.plan.Globals {
+		ctx, stop := context.WithCancelCause(d.t.Context())
+		g.Attach(ctx, func(err error) {
+			d.failed = cmp.Or(d.failed, fmt.Errorf("table %s: %w", g.Topic, err))
+			stop(err)
+		})
+		d.views = append(d.views, newView(g, d.broker.topic(g.Topic, defaultPartitions)))
+	}
+}
+
+// settle takes steps until no lane has anything to do.
+func (d *Driver) settle() error {
 	var busy []*simulatedLane
-	for {
+	for d.failed == nil {
+		for _, v := range d.views {
+			v.refresh()
+		}
 		busy = slices.DeleteFunc(append(busy[:0], d.lanes...), (*simulatedLane).idle)
 		if len(busy) == 0 {
 			return nil
@@ -159,4 +233,5 @@ func (d *Driver) TryDrain() error {
 			return l.stage.Describe(l.partition, err)
 		}
 	}
+	return d.failed
 }

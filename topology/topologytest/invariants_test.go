@@ -11,6 +11,7 @@ import (
 	"oncelog/internal/testenv"
 	"oncelog/topology"
 	"oncelog/topology/internal/lane"
+	"oncelog/topology/internal/table"
 )
 
 // A history is one seeded run of a single lane.
@@ -214,7 +215,7 @@ func TestInvariant6MemoryIsTheFoldOfTheLog(t *testing.T) {
 				continue // a part of a compacted log has no meaningful fold
 			}
 			got := map[string]int{}
-			p.table.Ascend("", func(key string, value []byte) bool {
+			p.table.Ascend(table.Span{}, func(key string, value []byte) bool {
 				got[key], _ = strconv.Atoi(string(value))
 				return true
 			})

@@ -1,8 +1,11 @@
 package topologytest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"oncelog/topology/internal/lane"
 	"oncelog/topology/internal/table"
@@ -11,8 +14,8 @@ import (
 // maxFaults bounds the faults between two commits of a lane, so that long retries reach their end.
 const maxFaults = 3
 
-// maxOutsideFailures ends the retries of an Outside stage, which have no limit in production.
-const maxOutsideFailures = 1000
+// maxFailures ends those retries that have no limit in production.
+const maxFailures = 1000
 
 // A simulatedLane is one lane and the two processes that compete for it.
 type simulatedLane struct {
@@ -23,7 +26,11 @@ type simulatedLane struct {
 
 	epoch    int // of the last claim
 	faults   int // since the last confirmed commit
-	failures int // of the commit function, since then
+	failures int // of the stage's functions, since then
+
+	active  time.Time // when the lane has last had input
+	counted int       // the records of the input at that time
+	probed  bool      // the lane is idle, and has yet to say so
 
 	// The owner claims the lane again after a failure. The zombie is the previous owner, which
 	// continues until its session fails.
@@ -46,7 +53,7 @@ func (b *broker) newLanes(stage *lane.Stage) (lanes []*simulatedLane) {
 		input.isInput = true
 		lanes = append(lanes, &simulatedLane{
 			broker: b, stage: stage, partition: int32(i), input: input, log: logs[i],
-			owner: new(process), zombie: new(process),
+			owner: new(process), zombie: new(process), active: b.clock,
 		})
 	}
 	return lanes
@@ -61,8 +68,32 @@ func (l *simulatedLane) fault(n int) bool {
 	return true
 }
 
+// idle reports whether the lane has nothing to do.
 func (l *simulatedLane) idle() bool {
-	return l.owner.session != nil && l.owner.session.Progress().Next == l.input.end
+	s := l.owner.session
+	if s == nil || s.Progress().Next != l.input.end || l.owner.prepared != nil {
+		return false
+	}
+	return !l.ready(l.owner)
+}
+
+func (l *simulatedLane) ready(p *process) bool {
+	p.session.NowMillis = l.broker.clock.UnixMilli()
+	if _, drained := p.session.Drained(); drained && l.probed && p == l.owner &&
+		p.session.Progress().Next == l.input.end {
+		p.session.NoteQuiet(l.broker.clock.Sub(l.active))
+	}
+	return p.session.Ready()
+}
+
+// probe does what a process does at intervals, and reports whether the input is idle.
+func (l *simulatedLane) probe() bool {
+	if l.counted != len(l.input.records) {
+		l.counted = len(l.input.records)
+		l.active = l.broker.clock
+	}
+	l.probed = l.stage.MayIdle() && l.broker.clock.Sub(l.active) >= l.stage.Idle
+	return l.probed
 }
 
 // step takes one step in one of the processes. It returns only fatal errors.
@@ -107,7 +138,10 @@ func (l *simulatedLane) advance(ctx context.Context, p *process) (err error) {
 	if p.session == nil {
 		p.transport = &transport{lane: l}
 		p.session, err = lane.Open(ctx, l.stage, l.partition, &p.table, p.transport)
-		return err
+		if err == nil {
+			p.session.Simulated = true
+		}
+		return l.countFailure(err)
 	}
 	if attempt, err := p.session.Cut(); attempt != nil || err != nil {
 		p.attempts = append(p.attempts, attempt)
@@ -121,11 +155,14 @@ func (l *simulatedLane) advance(ctx context.Context, p *process) (err error) {
 		case action == 0 && hasSlot && from < l.input.end:
 			return p.session.Feed(p.transport.ReadInput(ctx, from, l.stage.Records))
 		case action == 1 && len(p.attempts) > 0:
-			p.runAttempt(ctx, l.broker.rand.IntN(len(p.attempts)))
+			err := p.runAttempt(ctx, l.broker.rand.IntN(len(p.attempts)))
+			if errors.Is(err, lane.ErrRetry) {
+				return l.keepsFailing("process", err)
+			}
 			return nil
 		case action == 2 && p.prepared != nil:
 			return l.commit(ctx, p)
-		case action == 2 && p.session.Ready():
+		case action == 2 && l.ready(p):
 			p.session.Audit = l.broker.oneIn(3)
 			p.prepared, err = p.session.Prepare(ctx)
 			return err
@@ -134,21 +171,37 @@ func (l *simulatedLane) advance(ctx context.Context, p *process) (err error) {
 	return nil
 }
 
-func (p *process) runAttempt(ctx context.Context, i int) {
+// countFailure returns the error of a claim, or a fatal one if that recurs forever.
+func (l *simulatedLane) countFailure(err error) error {
+	if err == nil || lane.IsFatal(err) {
+		return err
+	}
+	return cmp.Or(l.keepsFailing("the claim", err), err)
+}
+
+func (l *simulatedLane) keepsFailing(what string, err error) error {
+	l.failures++
+	if l.failures < maxFailures {
+		return nil
+	}
+	return lane.Fatalf("%s keeps failing, and Run would retry forever: %w", what, err)
+}
+
+func (p *process) runAttempt(ctx context.Context, i int) error {
 	result, err := p.attempts[i].Run(ctx)
 	p.attempts[i] = p.session.Finish(p.attempts[i], result, err)
 	if p.attempts[i] == nil {
 		p.attempts = slices.Delete(p.attempts, i, i+1)
 	}
+	return err
 }
 
 func (l *simulatedLane) commit(ctx context.Context, p *process) error {
 	tx := p.prepared
 	p.prepared = nil
 	if tx.Out == nil {
-		l.failures++
-		if l.stage.Outside && l.failures >= maxOutsideFailures {
-			return lane.Fatalf("commit keeps failing, and Run would retry forever: %w", tx.Failure)
+		if l.stage.Outside || errors.Is(tx.Failure, lane.ErrRetry) {
+			return l.keepsFailing("commit", tx.Failure)
 		}
 		return nil
 	}
@@ -156,6 +209,7 @@ func (l *simulatedLane) commit(ctx context.Context, p *process) error {
 	if err == nil {
 		l.faults = 0
 		l.failures = 0
+		l.probed = l.probed && !tx.Idle
 	}
 	return p.session.Committed(tx, last, err)
 }

@@ -1,6 +1,7 @@
 package topologytest
 
 import (
+	"encoding/base64"
 	"slices"
 	"time"
 
@@ -62,6 +63,10 @@ func decode[V any](d *Driver, s topology.Stream[V], p *partition) (records []top
 			Key: string(r.Key), Offset: r.Offset, Time: time.UnixMilli(r.TimeMillis).UTC(),
 			Tombstone: r.Value == nil,
 		}
+		if r.Headers != "" {
+			text := base64.RawStdEncoding.AppendEncode(nil, []byte(r.Headers))
+			record.Headers.UnmarshalText(text) // that is the text form of packed headers
+		}
 		if !record.Tombstone {
 			var err error
 			record.Value, err = s.Decode(r.Value)
@@ -77,13 +82,22 @@ func decode[V any](d *Driver, s topology.Stream[V], p *partition) (records []top
 // A DeadLetter is an input record that a stage could not decode or process.
 type DeadLetter struct {
 	Key, Value string
-	Headers    map[string]string // error, topic, partition, offset and batch
+	Headers    map[string]string // the record's own, and error, topic, partition, offset and batch
 }
 
 // DeadLetters returns the committed dead-letter records of a stage.
-func (d *Driver) DeadLetters(stage string) []DeadLetter {
+func (d *Driver) DeadLetters(stage string) (all []DeadLetter) {
 	d.t.Helper()
-	return slices.Clone(d.broker.deadLetters[d.stage(stage).DeadLetterTopic])
+	for _, p := range d.broker.topics[d.stage(stage).DeadLetterTopic] {
+		for _, r := range p.records {
+			letter := DeadLetter{string(r.Key), string(r.Value), map[string]string{}}
+			for key, value := range r.Headers.All {
+				letter.Headers[key] = string(value)
+			}
+			all = append(all, letter)
+		}
+	}
+	return all
 }
 
 func (d *Driver) stage(name string) *lane.Stage {

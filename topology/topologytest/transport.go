@@ -22,8 +22,11 @@ func (t *transport) Claim(ctx context.Context) (claim lane.Claim, err error) {
 	t.epoch = l.epoch
 	var out lane.Outbox
 	route := lane.Route{Topic: l.stage.Log, Partition: l.partition}
-	out.Add(route, []byte(lane.ClaimKey), []byte("test"))
-	claim = lane.Claim{LogID: l.stage.Log, InputID: l.stage.Input}
+	out.Add(route, lane.Meta{}, []byte(lane.ClaimKey), []byte("test"))
+	claim = lane.Claim{
+		LogID: l.stage.Log, InputID: l.stage.Input, NowMillis: l.broker.clock.UnixMilli(),
+		Lanes: int32(len(l.broker.topics[l.stage.Input])),
+	}
 	claim.Offset, err = t.Commit(ctx, &out)
 	return claim, err
 }
@@ -38,6 +41,24 @@ func (t *transport) ReadLog(_ context.Context, from int64) (lane.Chunk, error) {
 
 func (t *transport) ReadInput(_ context.Context, from int64, limit int) (lane.Chunk, error) {
 	return t.lane.input.read(t.lane.broker.rand, from, limit), nil
+}
+
+func (t *transport) Locate(_ context.Context, timeMillis int64) (int64, error) {
+	if timeMillis == lane.Oldest {
+		return 0, nil
+	}
+	for _, r := range t.lane.input.records {
+		if timeMillis != lane.Newest && r.TimeMillis >= timeMillis {
+			return r.Offset, nil
+		}
+	}
+	return t.lane.input.end, nil
+}
+
+func (t *transport) EpochEnd(context.Context, int32) (int64, error) { return -1, nil }
+
+func (t *transport) FirstProgress(context.Context) (lane.Record, error) {
+	return lane.Record{}, nil // no topic grows
 }
 
 func (t *transport) Commit(_ context.Context, out *lane.Outbox) (int64, error) {

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"bytes"
+	"context"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -15,6 +16,34 @@ type Codec[V any] struct {
 	Append func(dst []byte, v V) ([]byte, error)
 	// Decode returns a value that does not alias src.
 	Decode func(src []byte) (V, error)
+	// Await is nil for the built-in codecs. It is like Decode, and may block until ctx ends.
+	Await func(ctx context.Context, src []byte) (V, error)
+}
+
+// Custom returns the codec of a program's own functions. Their panics become errors.
+func Custom[V any](
+	encode func(V) ([]byte, error), decode func(context.Context, []byte) (V, error),
+) *Codec[V] {
+	c := new(Codec[V])
+	c.Append = func(dst []byte, v V) (_ []byte, err error) {
+		defer catch(&err)
+		b, err := encode(v)
+		return append(dst, b...), err
+	}
+	c.Await = func(ctx context.Context, src []byte) (_ V, err error) {
+		defer catch(&err)
+		return decode(ctx, src)
+	}
+	c.Decode = func(src []byte) (V, error) { return c.Await(context.Background(), src) }
+	return c
+}
+
+// DecodeIn is like Decode, within a context.
+func (c *Codec[V]) DecodeIn(ctx context.Context, src []byte) (V, error) {
+	if c.Await == nil {
+		return c.Decode(src)
+	}
+	return c.Await(ctx, src)
 }
 
 type binaryValue interface {
@@ -36,13 +65,13 @@ func For[V any]() *Codec[V] {
 		c = decimal[int64]()
 	default:
 		if isBinary(reflect.TypeFor[V]()) {
-			return &Codec[V]{appendBinary[V], decodeBinary[V]}
+			return &Codec[V]{Append: appendBinary[V], Decode: decodeBinary[V]}
 		}
 		if err := Check[V](); err != nil {
 			refuse := func(dst []byte, _ V) ([]byte, error) { return dst, err }
-			return &Codec[V]{refuse, decodeJSON[V]}
+			return &Codec[V]{Append: refuse, Decode: decodeJSON[V]}
 		}
-		return &Codec[V]{appendJSON[V], decodeJSON[V]}
+		return &Codec[V]{Append: appendJSON[V], Decode: decodeJSON[V]}
 	}
 	return c.(*Codec[V])
 }

@@ -14,8 +14,8 @@ import (
 	"oncelog/topology/internal/lane"
 )
 
-// LogReadLimit is the number of lane log records that are read and applied at once.
-const LogReadLimit = 10_000
+// TableReadLimit is the number of lane log records that are read and applied at once.
+const TableReadLimit = 10_000
 
 const (
 	minFetchBytes       = 64 << 10
@@ -73,7 +73,15 @@ func ExplainClosed(err error) error {
 		"lower Options.Records", transactionTimeout)
 }
 
-// Read blocks until it can return up to limit records. Offset 0 is the start of the partition.
+// ReadTable is like Read for a compacted topic. Offset 0 is the start of the partition.
+func (r *Reader) ReadTable(ctx context.Context, topic string, from int64) (lane.Chunk, error) {
+	if from == 0 {
+		from = lane.Oldest
+	}
+	return r.Read(ctx, topic, from, TableReadLimit)
+}
+
+// Read blocks until it can return up to limit records. The offset may be lane.Oldest.
 func (r *Reader) Read(
 	ctx context.Context, topic string, from int64, limit int,
 ) (lane.Chunk, error) {
@@ -93,10 +101,18 @@ func (r *Reader) Read(
 			return chunk, Classify(err)
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-			if p.Topic == topic {
-				appendFetched(&chunk, &p.FetchPartition)
+			if p.Topic != topic || len(p.Records) == 0 {
+				return
 			}
+			// The client may have moved its first offset into range, after the check in seek.
+			if from >= 0 && from < min(p.LogStartOffset, p.Records[0].Offset) {
+				err = lane.ErrOutOfRange
+			}
+			appendFetched(&chunk, &p.FetchPartition)
 		})
+		if err != nil {
+			return lane.Chunk{}, err
+		}
 	}
 	r.next = chunk.Next
 	r.fitFetches(chunk.Records, limit)
@@ -128,10 +144,22 @@ func appendFetched(chunk *lane.Chunk, p *kgo.FetchPartition) {
 		if !r.Attrs.IsControl() {
 			chunk.Records = append(chunk.Records, lane.Record{
 				Key: r.Key, Value: r.Value, Offset: r.Offset, TimeMillis: r.Timestamp.UnixMilli(),
+				Headers: pack(r.Headers), Epoch: r.LeaderEpoch,
 			})
 		}
 		r.Recycle() // keys and values are not pooled
 	}
+}
+
+func pack(headers []kgo.RecordHeader) lane.Headers {
+	if len(headers) == 0 {
+		return ""
+	}
+	packed := make([]byte, 0, 128)
+	for _, h := range headers {
+		packed = lane.AppendHeader(packed, h.Key, h.Value)
+	}
+	return lane.Headers(packed)
 }
 
 func (r *Reader) seek(ctx context.Context, topic string, from int64) error {
@@ -140,7 +168,7 @@ func (r *Reader) seek(ctx context.Context, topic string, from int64) error {
 		r.topic = ""
 	}
 	offset := kgo.NoResetOffset().AtStart()
-	if from > 0 {
+	if from >= 0 {
 		// The client may move a first offset into range without an error.
 		start, end, err := r.Bounds(ctx, topic)
 		if err != nil {
@@ -164,18 +192,26 @@ func (r *Reader) Describe(ctx context.Context, names ...string) (map[string]Topi
 
 // Bounds returns the log start offset and the high watermark.
 func (r *Reader) Bounds(ctx context.Context, topic string) (start, end int64, err error) {
-	start, err = r.listOffset(ctx, topic, earliest)
+	start, err = r.listOffset(ctx, topic, earliest, uncommitted)
 	if err == nil {
-		end, err = r.listOffset(ctx, topic, latest)
+		end, err = r.listOffset(ctx, topic, latest, uncommitted)
 	}
 	return start, end, err
 }
 
-func (r *Reader) listOffset(ctx context.Context, topic string, timestamp int64) (int64, error) {
+// StableEnd returns the last stable offset.
+func (r *Reader) StableEnd(ctx context.Context, topic string) (int64, error) {
+	return r.listOffset(ctx, topic, latest, committed)
+}
+
+func (r *Reader) listOffset(
+	ctx context.Context, topic string, timestamp int64, isolation int8,
+) (int64, error) {
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
 	partition.Partition = r.partition
 	partition.Timestamp = timestamp
 	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel = isolation
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, partition)
 	resp, err := req.RequestWith(ctx, r.client)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 type Topic struct {
 	ID         string
 	Partitions int32
+	ClusterID  string
 }
 
 // Describe returns the current metadata of the named topics.
@@ -36,7 +38,7 @@ func Describe(ctx context.Context, client *kgo.Client, names ...string) (map[str
 			return nil, err
 		}
 		id := base64.RawURLEncoding.EncodeToString(t.TopicID[:])
-		topics[*t.Topic] = Topic{id, int32(len(t.Partitions))}
+		topics[*t.Topic] = Topic{id, int32(len(t.Partitions)), *cmp.Or(resp.ClusterID, new(string))}
 	}
 	return topics, nil
 }
@@ -64,25 +66,41 @@ func Create(
 	return topicError(name, resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
-// CleanupPolicy returns the cleanup.policy of a topic, or "" if the broker does not disclose it.
-func CleanupPolicy(ctx context.Context, client *kgo.Client, name string) (string, error) {
+// Settings returns those of a topic that the broker discloses.
+func Settings(
+	ctx context.Context, client *kgo.Client, topic string, names ...string,
+) (map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
-		ConfigNames: []string{"cleanup.policy"},
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: names,
 	}}
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return "", Classify(err)
+		return nil, Classify(err)
 	}
+	settings := map[string]string{}
 	for _, resource := range resp.Resources {
 		for _, config := range resource.Configs {
-			if config.Name == "cleanup.policy" && config.Value != nil {
-				return *config.Value, nil
+			if config.Value != nil {
+				settings[config.Name] = *config.Value
 			}
 		}
 	}
-	return "", nil
+	return settings, nil
+}
+
+// Set changes one setting of a topic.
+func Set(ctx context.Context, client *kgo.Client, topic, name, value string) error {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
+	}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil || len(resp.Resources) == 0 {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
 }
 
 // Grow raises the partition count of a topic.

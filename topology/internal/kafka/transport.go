@@ -35,15 +35,18 @@ const (
 // Transport implements [lane.Transport].
 type Transport struct {
 	*Reader
+	config  Config
+	owner   string
 	stage   *lane.Stage
 	streams map[string]int32 // topics with a fixed partition count
 	outputs map[string]bool  // topics that prepareOutput has seen
 	settled int              // the size of outputs at the last commit
 }
 
-// NewTransport returns the transport for one session of a lane.
+// NewTransport returns the transport for one session of a lane. Its claim names the instance, or
+// else the host and the process.
 func (c Config) NewTransport(
-	plan *lane.Plan, stage *lane.Stage, partition int32,
+	plan *lane.Plan, stage *lane.Stage, partition int32, instance string,
 ) (*Transport, error) {
 	batchBytes := kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
 		if topic != "" && topic == stage.DeadLetterTopic {
@@ -58,17 +61,11 @@ func (c Config) NewTransport(
 		kgo.ManualFlushing(),
 		kgo.MaxBufferedRecords(windowRecords),
 	)
-	return &Transport{reader, stage, plan.Streams, map[string]bool{}, 0}, err
-}
-
-func partitioner(topic string) func(*kgo.Record, int) int {
-	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
-	return func(r *kgo.Record, n int) int {
-		if r.Partition == lane.ByKey {
-			return byKey.Partition(r, n)
-		}
-		return int(r.Partition)
-	}
+	host, _ := os.Hostname()
+	return &Transport{
+		Reader: reader, config: c, owner: cmp.Or(instance, fmt.Sprintf("%s:%d", host, os.Getpid())),
+		stage: stage, streams: plan.Streams, outputs: map[string]bool{},
+	}, err
 }
 
 func (t *Transport) Claim(ctx context.Context) (lane.Claim, error) {
@@ -81,17 +78,20 @@ func (t *Transport) Claim(ctx context.Context) (lane.Claim, error) {
 			return lane.Claim{}, fmt.Errorf("topic %s has no partition %d", name, t.partition)
 		}
 	}
-	host, _ := os.Hostname()
 	var out lane.Outbox
-	out.Add(lane.Route{Topic: t.stage.Log, Partition: t.partition},
-		[]byte(lane.ClaimKey), fmt.Appendf(nil, "%s:%d", host, os.Getpid()))
-	claim := lane.Claim{LogID: topics[t.stage.Log].ID, InputID: topics[t.stage.Input].ID}
+	out.Add(lane.Route{Topic: t.stage.Log, Partition: t.partition}, lane.Meta{},
+		[]byte(lane.ClaimKey), []byte(t.owner))
+	input := topics[t.stage.Input]
+	claim := lane.Claim{
+		LogID: topics[t.stage.Log].ID, InputID: input.ID, ClusterID: input.ClusterID,
+		Lanes: input.Partitions, NowMillis: time.Now().UnixMilli(),
+	}
 	claim.Offset, err = t.Commit(ctx, &out)
 	return claim, err
 }
 
 func (t *Transport) ReadLog(ctx context.Context, from int64) (lane.Chunk, error) {
-	return t.Read(ctx, t.stage.Log, from, LogReadLimit)
+	return t.ReadTable(ctx, t.stage.Log, from)
 }
 
 func (t *Transport) ReadInput(ctx context.Context, from int64, limit int) (lane.Chunk, error) {
@@ -123,6 +123,9 @@ func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, e
 			t.client.EndTransaction(ctx, kgo.TryAbort) // no claim will follow
 		}
 		return 0, err
+	}
+	if last < out.MinLast {
+		return 0, fmt.Errorf("topic %s has gone back: it ends at offset %d", t.stage.Log, last)
 	}
 	// If retention has emptied a partition, franz-go 1.22 answers an abort with a new epoch, and
 	// would commit only the records that were not acknowledged before.
@@ -223,10 +226,11 @@ func fillRecord(r *kgo.Record, m lane.Message, partition int32, now time.Time) {
 	if !m.Time.IsZero() {
 		r.Timestamp = m.Time
 	}
-	if m.Headers != nil {
-		for _, h := range *m.Headers {
-			r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: []byte(h.Value)})
-		}
+	if m.Headers == "" {
+		return
+	}
+	for key, value := range m.Headers.All {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: key, Value: value})
 	}
 }
 

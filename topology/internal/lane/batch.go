@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -23,6 +24,8 @@ type batch struct {
 	end         int64 // input offset after the batch
 	count       int
 	first, last int64    // offsets of its records
+	read        int64    // last+1, or 0 while it has no records
+	epoch       int32    // the leader epoch of the last
 	records     []Record // nil once it is processed
 
 	failures int // of process, since the last search
@@ -33,11 +36,11 @@ type batch struct {
 	deadLetters []BadRecord // dead-letter records that are not written yet
 	sealed      bool        // see Progress.Sealed
 
-	processed      *Attempt // the successful attempt, or nil
-	timeMillis     int64    // the latest of the processed records
-	commitFailures int
-	outages        int   // those commitFailures that do not count toward Stage.Attempts
-	fatal          error // stops the lane once all earlier batches are committed
+	processed  *Attempt // the successful attempt, or nil
+	timeMillis int64    // the latest of the processed records
+	commits    retries
+	outages    int   // failures of process that do not count
+	fatal      error // stops the lane once all earlier batches are committed
 }
 
 // live returns the records that were not dead-lettered.
@@ -56,9 +59,7 @@ func (b *batch) live() []Record {
 
 // noteSuccess keeps the result and releases the input, which only process needs.
 func (b *batch) noteSuccess(a *Attempt, result any) {
-	for i := range a.Records {
-		b.timeMillis = max(b.timeMillis, a.Records[i].TimeMillis)
-	}
+	b.timeMillis = a.TimeMillis
 	a.Result = result
 	a.Records = nil
 	b.processed = a
@@ -69,6 +70,10 @@ func (b *batch) noteSuccess(a *Attempt, result any) {
 // noteOutcome records a failed attempt or a step of a search, and returns the delay before the next
 // attempt.
 func (b *batch) noteOutcome(stage *Stage, err error) time.Duration {
+	if errors.Is(err, ErrRetry) {
+		b.outages++
+		return Backoff(b.outages)
+	}
 	if bad, ok := err.(BadRecords); ok && len(b.suspects) == 0 {
 		b.reject(stage, bad)
 		return 0
@@ -122,14 +127,13 @@ func (b *batch) writeDeadLetters(stage *Stage, partition int32, out *Outbox) int
 	deadLetters := b.deadLetters
 	b.deadLetters = nil
 	for _, r := range deadLetters {
-		headers := []Header{
-			{"error", fmt.Sprintf("%.*s", maxErrorHeaderRunes, r.Err)},
-			{"topic", stage.Input},
-			{"partition", fmt.Sprint(partition)},
-			{"offset", fmt.Sprint(r.Offset)},
-			{"batch", fmt.Sprint(b.id)},
-		}
-		out.Add(Route{Topic: stage.DeadLetterTopic, Headers: &headers}, r.Key, r.Value)
+		headers := r.Headers.
+			Add("error", fmt.Appendf(nil, "%.*s", maxErrorHeaderRunes, r.Err)).
+			Add("topic", []byte(stage.Input)).
+			Add("partition", fmt.Append(nil, partition)).
+			Add("offset", fmt.Append(nil, r.Offset)).
+			Add("batch", fmt.Append(nil, b.id))
+		out.Add(Route{Topic: stage.DeadLetterTopic}, Meta{Headers: headers}, r.Key, r.Value)
 	}
 	return len(deadLetters)
 }

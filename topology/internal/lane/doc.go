@@ -16,10 +16,11 @@
 //
 // A lane owns one partition of a compacted topic:
 //
-//	KEY        a value of the table, or a tombstone
-//	\x00claim  the owner, as host:pid; a transaction of its own
-//	\x00type   the codec.Shape of the table's values
-//	\x00batch  the Progress
+//	KEY            a value of the table, or a tombstone
+//	\x00timer KEY  the time of a timer, or a tombstone
+//	\x00claim      the owner; a transaction of its own
+//	\x00type       the codec.Shape of the table's values
+//	\x00batch      the Progress, with its Proof in a header
 //
 // # Invariants
 //
@@ -30,5 +31,13 @@
 //     Outside stage commits only such batches, and repeats one only with the same records.
 //  5. After a claim, no earlier owner commits anything.
 //  6. The table is the fold of the log up to its position. It changes only when the log is read or
-//     a commit is confirmed.
+//     a commit is confirmed. A local copy is used only if it has the sum that the log has.
+//  7. Each timer that is due fires before the next batch commits.
+//  8. A watermark never falls, and follows the records that were sent before it.
+//
+// # Files
+//
+// restore.go, proof.go, input.go and ids.go open a session. session.go and batch.go form batches.
+// transaction.go and group.go commit them, with overlay.go, timers.go and outbox.go. plan.go and
+// watermark.go keep event time.
 package lane

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// ErrRetry marks a failure that says nothing about the records. It is retried without limit.
+var ErrRetry = errors.New("temporary failure")
+
 // fatalError is an error that would recur in a new session.
 type fatalError struct{ error }
 
@@ -46,6 +49,26 @@ func (b BadRecords) Error() string {
 }
 
 func (b BadRecords) Unwrap() error { return b[0].Err }
+
+// retries counts the failures of one call of a commit or timer function.
+type retries struct {
+	failures int
+	outages  int // those failures that do not count toward Stage.Attempts
+}
+
+// fail notes a failure. It returns an error if the lane must stop.
+func (r *retries) fail(stage *Stage, what string, err error) error {
+	r.failures++
+	switch {
+	case IsFatal(err):
+		return err
+	case errors.Is(err, ErrRetry), stage.Outside && !errors.As(err, new(*PanicError)):
+		r.outages++ // the target may come back at any time
+	case r.failures-r.outages >= stage.Attempts:
+		return fmt.Errorf("%s failed %d times: %w", what, r.failures, err)
+	}
+	return nil
+}
 
 // Backoff returns the delay after the given number of consecutive failures.
 func Backoff(failures int) time.Duration {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"iter"
+	"math"
 	"sync"
 	"time"
 
@@ -20,41 +21,53 @@ const (
 type Route struct {
 	Topic     string
 	Partition int32
-	Time      time.Time // zero means the time of writing
-	Headers   *[]Header // nil if there are none
 }
 
-// A Header is a record header.
-type Header struct{ Key, Value string }
+// Meta holds the optional properties of a message.
+type Meta struct {
+	Time    time.Time // zero means the time of writing
+	Headers Headers
+}
 
 // A Message is a record to write. A nil Value is a tombstone.
 type Message struct {
 	*Route
+	Meta
 	Key, Value []byte
 }
 
 // An Outbox holds the messages of one transaction. It packs them without pointers, because a
 // transaction may have millions. The zero value is empty.
 type Outbox struct {
-	data    []byte // keys and values, back to back
-	entries []byte // per message, three varints: route, key length, value length; -1 means nil
+	data []byte // keys, values and headers, back to back
+	// entries has three varints per message: twice the route, the key's length and the value's; -1
+	// means nil. If the first is odd, the time and the length of the headers follow.
+	entries []byte
 	routes  []Route
 	count   int
+
+	// Late counts the input records that the commit function has found too late.
+	Late int
+	// MinLast is the lowest offset that the last message has if its log has lost nothing.
+	MinLast int64
 }
 
+const noTime = math.MinInt64
+
 // Send encodes a message into o. After an error o is unchanged.
-func Send[V any](o *Outbox, r Route, key string, value V, c *codec.Codec[V]) error {
+func Send[V any](o *Outbox, r Route, m Meta, key string, value V, c *codec.Codec[V]) error {
 	data, err := c.Append(append(o.data, key...), value)
 	if err != nil {
 		return err
 	}
-	o.index(r, len(key), len(data)-len(o.data)-len(key))
+	valueLen := len(data) - len(o.data) - len(key)
 	o.data = data
+	o.index(r, m, len(key), valueLen)
 	return nil
 }
 
 // Add appends a message whose key and value are already encoded.
-func (o *Outbox) Add(r Route, key, value []byte) {
+func (o *Outbox) Add(r Route, m Meta, key, value []byte) {
 	length := func(b []byte) int {
 		if b == nil {
 			return -1
@@ -62,17 +75,31 @@ func (o *Outbox) Add(r Route, key, value []byte) {
 		return len(b)
 	}
 	o.data = append(append(o.data, key...), value...)
-	o.index(r, length(key), length(value))
+	o.index(r, m, length(key), length(value))
 }
 
-func (o *Outbox) index(r Route, keyLen, valueLen int) {
+func (o *Outbox) index(r Route, m Meta, keyLen, valueLen int) {
 	if n := len(o.routes); n == 0 || o.routes[n-1] != r {
 		o.routes = append(o.routes, r)
 	}
-	for _, n := range [...]int{len(o.routes) - 1, keyLen, valueLen} {
-		o.entries = binary.AppendVarint(o.entries, int64(n))
+	route := 2 * (len(o.routes) - 1)
+	if m.Time.IsZero() && m.Headers == "" {
+		o.addNumbers(int64(route), int64(keyLen), int64(valueLen))
+	} else {
+		millis := int64(noTime)
+		if !m.Time.IsZero() {
+			millis = m.Time.UnixMilli()
+		}
+		o.addNumbers(int64(route+1), int64(keyLen), int64(valueLen), millis, int64(len(m.Headers)))
+		o.data = append(o.data, m.Headers...)
 	}
 	o.count++
+}
+
+func (o *Outbox) addNumbers(numbers ...int64) {
+	for _, n := range numbers {
+		o.entries = binary.AppendVarint(o.entries, n)
+	}
 }
 
 // Len returns the number of messages.
@@ -81,10 +108,10 @@ func (o *Outbox) Len() int { return o.count }
 // All yields the messages in order. They alias o, which is reused after its commit is confirmed.
 func (o *Outbox) All(yield func(Message) bool) { o.since(outboxMark{})(yield) }
 
-func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
+func (o *Outbox) since(from outboxMark) iter.Seq[Message] {
 	return func(yield func(Message) bool) {
-		data := o.data[m.data:]
-		entries := o.entries[m.entries:]
+		data := o.data[from.data:]
+		entries := o.entries[from.entries:]
 		number := func() int64 {
 			n, size := binary.Varint(entries)
 			entries = entries[size:]
@@ -100,7 +127,17 @@ func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
 			return b
 		}
 		for len(entries) > 0 {
-			if !yield(Message{&o.routes[number()], next(), next()}) {
+			route := number()
+			m := Message{Route: &o.routes[route/2]}
+			m.Key = next()
+			m.Value = next()
+			if route%2 == 1 {
+				if millis := number(); millis != noTime {
+					m.Time = time.UnixMilli(millis)
+				}
+				m.Headers = Headers(next())
+			}
+			if !yield(m) {
 				return
 			}
 		}
@@ -108,10 +145,10 @@ func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
 }
 
 // outboxMark is a length of an Outbox.
-type outboxMark struct{ data, entries, routes, count int }
+type outboxMark struct{ data, entries, routes, count, late int }
 
 func (o *Outbox) mark() outboxMark {
-	return outboxMark{len(o.data), len(o.entries), len(o.routes), o.count}
+	return outboxMark{len(o.data), len(o.entries), len(o.routes), o.count, o.Late}
 }
 
 func (o *Outbox) truncate(m outboxMark) {
@@ -119,6 +156,7 @@ func (o *Outbox) truncate(m outboxMark) {
 	o.entries = o.entries[:m.entries]
 	o.routes = o.routes[:m.routes]
 	o.count = m.count
+	o.Late = m.late
 }
 
 // size approximates the size of the messages on the wire.
@@ -129,5 +167,7 @@ var outboxes = sync.Pool{New: func() any { return new(Outbox) }}
 
 // Detach returns the messages of o with keys and values that stay valid when o is reused.
 func (o *Outbox) Detach() *Outbox {
-	return &Outbox{bytes.Clone(o.data), o.entries, o.routes, o.count}
+	detached := *o
+	detached.data = bytes.Clone(o.data)
+	return &detached
 }

@@ -2,8 +2,11 @@ package lane
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/tidwall/btree"
 
 	"oncelog/topology/internal/codec"
 	"oncelog/topology/internal/table"
@@ -22,6 +25,8 @@ type Overlay[S any] struct {
 	changed []*cell[S] // in the order of their first change
 	bytes   int        // encoded size of changed[:sized]
 	sized   int
+	ordered *btree.Set[string] // the keys of changed[:indexed]; nil until Ascend needs it
+	indexed int
 
 	// State of the current batch.
 	batch   int
@@ -37,8 +42,8 @@ type cell[S any] struct {
 	value   S
 	encoded []byte // of value; nil if not known
 	present bool
-	stored  bool // the table has the key
-	batch   int  // last batch that changed the cell, or 0
+	stored  []byte // the table's value, or nil
+	batch   int    // last batch that changed the cell, or 0
 }
 
 // NewOverlay returns an overlay without changes.
@@ -66,8 +71,8 @@ func (o *Overlay[S]) load(key string) *cell[S] {
 }
 
 func (o *Overlay[S]) decode(key string, encoded []byte) *cell[S] {
-	c := &cell[S]{key: key, present: encoded != nil, stored: encoded != nil}
-	if c.stored {
+	c := &cell[S]{key: key, present: encoded != nil, stored: encoded}
+	if c.present {
 		var err error
 		c.value, err = o.codec.Decode(encoded)
 		if err != nil {
@@ -94,16 +99,28 @@ func (o *Overlay[S]) expose(c *cell[S]) S {
 
 // Put sets the value of key.
 func (o *Overlay[S]) Put(key string, value S) {
+	if err := CheckKey(key); err != nil {
+		o.Fail(Fatalf("%w", err))
+		return
+	}
+	o.put(key, value)
+}
+
+// CheckKey returns an error unless a table can hold key.
+func CheckKey(key string) error {
 	switch {
 	case len(key) > maxKeyBytes:
-		o.Fail(Fatalf("key %.40q... has %d bytes; the limit is %d", key, len(key), maxKeyBytes))
-	case strings.HasPrefix(key, reservedPrefix):
-		o.Fail(Fatalf("key %q starts with a zero byte, which is reserved", key))
-	default:
-		c := o.change(o.load(key))
-		c.value = value
-		c.present = true
+		return fmt.Errorf("key %.40q... has %d bytes; the limit is %d", key, len(key), maxKeyBytes)
+	case IsReserved(key):
+		return fmt.Errorf("key %q starts with a zero byte, which is reserved", key)
 	}
+	return nil
+}
+
+func (o *Overlay[S]) put(key string, value S) {
+	c := o.change(o.load(key))
+	c.value = value
+	c.present = true
 }
 
 // Delete removes key.
@@ -126,21 +143,22 @@ func (o *Overlay[S]) change(c *cell[S]) *cell[S] {
 	return c
 }
 
-// Ascend yields the keys that start with prefix, in order, with their current values. Keys that are
-// added during the iteration are not yielded.
-func (o *Overlay[S]) Ascend(prefix string, yield func(string, S) bool) {
+// Ascend yields the keys of a span, in order, with their current values. Keys that are added during
+// the iteration are not yielded.
+func (o *Overlay[S]) Ascend(span table.Span, yield func(string, S) bool) {
 	var added []string
 	deleted := map[string]bool{}
-	for _, c := range o.changed {
-		switch {
-		case !strings.HasPrefix(c.key, prefix):
+	o.index().Ascend(span.From, func(key string) bool {
+		switch c := o.cells[key]; {
+		case !span.Reaches(key):
+			return false
 		case !c.present:
-			deleted[c.key] = true
-		case !c.stored:
-			added = append(added, c.key)
+			deleted[key] = true
+		case c.stored == nil:
+			added = append(added, key)
 		}
-	}
-	slices.Sort(added)
+		return true
+	})
 	more := true
 	visit := func(key string, encoded []byte) {
 		c := o.cells[key]
@@ -149,7 +167,7 @@ func (o *Overlay[S]) Ascend(prefix string, yield func(string, S) bool) {
 		}
 		more = more && (!c.present || deleted[key] || yield(key, o.expose(c)))
 	}
-	o.Fail(o.table.Ascend(prefix, func(key string, encoded []byte) bool {
+	o.Fail(AscendUnreserved(o.table, span, func(key string, encoded []byte) bool {
 		for ; len(added) > 0 && added[0] < key; added = added[1:] {
 			visit(added[0], nil)
 		}
@@ -159,6 +177,19 @@ func (o *Overlay[S]) Ascend(prefix string, yield func(string, S) bool) {
 	for _, key := range added {
 		visit(key, nil)
 	}
+}
+
+// index returns the changed keys.
+func (o *Overlay[S]) index() *btree.Set[string] {
+	if o.ordered == nil {
+		o.ordered = new(btree.Set[string])
+		o.indexed = 0
+	}
+	for _, c := range o.changed[o.indexed:] {
+		o.ordered.Insert(c.key)
+	}
+	o.indexed = len(o.changed)
+	return o.ordered
 }
 
 // savepoint starts a batch. With audit, check also finds values that were modified in place.
@@ -181,6 +212,7 @@ func (o *Overlay[S]) rollback() {
 	}
 	o.changed = o.changed[:o.kept]
 	o.sized = min(o.sized, o.kept)
+	o.ordered = nil
 }
 
 // check returns the error of the current batch.
@@ -216,21 +248,22 @@ func (o *Overlay[S]) size() int {
 	return o.bytes
 }
 
-func (o *Overlay[S]) changes() (changes []table.Change, addedKeys int64, err error) {
-	changes = make([]table.Change, 0, len(o.changed))
+func (o *Overlay[S]) addChanges(d *delta) error {
+	d.changes = slices.Grow(d.changes, len(o.changed))
 	for _, c := range o.changed {
 		if err := o.encode(c); err != nil {
-			return nil, 0, err
+			return err
 		}
 		switch {
-		case !c.present && !c.stored:
+		case !c.present && c.stored == nil:
 			continue
 		case !c.present:
-			addedKeys--
-		case !c.stored:
-			addedKeys++
+			d.keys--
+		case c.stored == nil:
+			d.keys++
 		}
-		changes = append(changes, table.Change{Key: c.key, Value: c.encoded})
+		d.sum += table.Hash(c.key, c.encoded) - table.Hash(c.key, c.stored)
+		d.changes = append(d.changes, table.Change{Key: c.key, Value: c.encoded})
 	}
-	return changes, addedKeys, nil
+	return nil
 }

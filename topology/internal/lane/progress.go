@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"oncelog/topology/internal/table"
 )
 
 // Keys of the lane log that are not part of the table.
@@ -12,11 +14,34 @@ const (
 	ClaimKey       = reservedPrefix + "claim"
 	ProgressKey    = reservedPrefix + "batch"
 	shapeKey       = reservedPrefix + "type"
+	timerPrefix    = reservedPrefix + "timer "
 )
 
-// IsInternal reports whether r is one of a lane log's own records.
+// markKey is that of a watermark in a stream between stages.
+const markKey = reservedPrefix + "watermark"
+
+// IsReserved reports whether key belongs to the library.
+func IsReserved(key string) bool { return strings.HasPrefix(key, reservedPrefix) }
+
+// AscendUnreserved is like Table.Ascend without the reserved keys. Only the empty key precedes
+// them.
+func AscendUnreserved(t table.Table, s table.Span, yield func(string, []byte) bool) error {
+	if s.From == "" {
+		if value, err := t.Get(""); err != nil || value != nil && !yield("", value) {
+			return err
+		}
+	}
+	return t.Ascend(table.Span{From: max(s.From, "\x01"), To: s.To}, yield)
+}
+
+// IsInternal reports whether r is one of the library's own records.
 func IsInternal(r Record) bool {
-	return string(r.Key) == ClaimKey || string(r.Key) == ProgressKey || string(r.Key) == shapeKey
+	if len(r.Key) == 0 || r.Key[0] != 0 {
+		return false
+	}
+	key := string(r.Key)
+	return key == ClaimKey || key == ProgressKey || key == shapeKey || key == markKey ||
+		strings.HasPrefix(key, timerPrefix)
 }
 
 // Progress is the last record of each transaction in a lane log.
@@ -36,6 +61,14 @@ type Progress struct {
 	TimeMillis int64  `json:"time"`  // largest record timestamp so far
 	Keys       int64  `json:"keys"`  // size of the table
 	InputID    string `json:"input"` // topic id
+
+	// Only a stage with timers or watermarks has these, so v0.5.0 can continue any other.
+	Timers      int64             `json:"timers,omitempty"` // they count as keys
+	Watermark   int64             `json:"watermark,omitempty"`
+	QuietMillis int64             `json:"quiet,omitempty"`    // how long no record has come
+	Upstream    map[string][]Mark `json:"upstream,omitempty"` // by stage and lane; immutable
+
+	Proof Proof `json:"-"`
 }
 
 // ParseProgress decodes a progress record. The empty string is the progress of a new lane.

@@ -24,40 +24,94 @@ var ErrFenced = errors.New("another process has claimed the lane")
 func Open(
 	ctx context.Context, stage *Stage, partition int32, t table.Table, tr Transport,
 ) (*Session, error) {
+	// This precedes the claim, after which the log has every id that the target had.
+	stored, err := askTarget(ctx, stage, partition)
+	if err != nil {
+		return nil, err
+	}
 	claim, err := tr.Claim(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("claim: %w", err)
 	}
 	s := &Session{stage: stage, partition: partition, table: t, claim: claim}
-	position, _ := t.State()
-	err = errStale
-	if position.LogID == claim.LogID && position.Next <= claim.Offset {
-		err = s.restore(ctx, tr)
+	s.NowMillis = claim.NowMillis
+	cached, _ := t.State()
+	if err := s.restoreTable(ctx, tr); err != nil {
+		return nil, err
+	}
+	position, size := t.State()
+	before, proven := proofOf(position)
+	s.progress.Proof = before
+	s.progress.Proof.Sum = sumOf(size.Sum, position.Shape)
+	moved, err := s.checkInput(ctx, tr, proven)
+	if err != nil {
+		return nil, err
+	}
+	id := s.progress.ID
+	refusal := s.checkIDs(stored, cached)
+	s.resume()
+	if err := s.loadTimers(); err != nil {
+		return nil, s.tableError(err)
+	}
+	if !proven || moved || id != s.progress.ID || before != s.progress.Proof {
+		err = s.commitProgress(ctx, tr)
+	}
+	if err := cmp.Or(err, refusal); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// commitProgress records what Open has decided.
+func (s *Session) commitProgress(ctx context.Context, tr Transport) error {
+	tx := s.newTransaction()
+	s.recordFlight(tx)
+	s.writeLog(tx)
+	last, err := tr.Commit(ctx, tx.Out)
+	return s.Committed(tx, last, err)
+}
+
+// restoreTable continues the table if the log proves it, and otherwise reads the whole log.
+func (s *Session) restoreTable(ctx context.Context, tr Transport) error {
+	t := s.table
+	err := errStale
+	cached, _ := t.State()
+	if from, ok := Resume(cached, s.claim.LogID); ok && cached.Next <= s.claim.Offset {
+		var proven bool
+		proven, err = s.restore(ctx, tr, from)
+		if err == nil && !proven {
+			err = errStale
+		}
 	}
 	if err == errStale || errors.Is(err, ErrOutOfRange) || errors.Is(err, table.ErrDamaged) {
 		err = t.Reset()
 		if err == nil {
-			err = s.restore(ctx, tr)
+			_, err = s.restore(ctx, tr, 0)
 		}
 	}
 	position, size := t.State()
 	switch {
+	case err == errStale && size.Keys == s.progress.Keys:
+		return Fatalf("topic %s has other values up to offset %d than the stage committed: "+
+			"another program writes there; %s", s.stage.Log, s.claim.Offset, RenameAdvice)
 	case err == errStale:
-		return nil, Fatalf("topic %s has %d keys up to offset %d, but the stage committed %d: "+
-			"records were deleted, or another program writes there; %s", stage.Log, size.Keys,
-			claim.Offset, s.progress.Keys, RenameAdvice)
+		return Fatalf("topic %s has %d keys up to offset %d, but the stage committed %d: "+
+			"records were deleted, or another program writes there; %s", s.stage.Log, size.Keys,
+			s.claim.Offset, s.progress.Keys, RenameAdvice)
 	case err != nil:
-		return nil, fmt.Errorf("restore from %s: %w", stage.Log, err)
-	case s.progress.InputID != "" && s.progress.InputID != claim.InputID:
-		return nil, Fatalf(
+		return fmt.Errorf("restore from %s: %w", s.stage.Log, err)
+	case s.progress.InputID != "" && s.progress.InputID != s.claim.InputID:
+		return Fatalf(
 			"the stage has read up to offset %d of topic id %s, but its input now has id %s; %s",
-			s.progress.Next, s.progress.InputID, claim.InputID, RenameAdvice)
+			s.progress.Next, s.progress.InputID, s.claim.InputID, RenameAdvice)
+	case s.progress.Timers > 0 && s.stage.Clock == NoTimers:
+		return Fatalf("the stage has %d timers, and no function for them; call OnTimer",
+			s.progress.Timers)
 	}
-	if err := CheckShape(position, stage.Shape); err != nil {
-		return nil, Fatalf("the table in %s has another type: %w; %s", stage.Log, err, RenameAdvice)
+	if err := CheckShape(position, s.stage.Shape); err != nil {
+		return Fatalf("the table in %s has another type: %w; %s", s.stage.Log, err, RenameAdvice)
 	}
-	s.resume()
-	return s, nil
+	return nil
 }
 
 // errStale reports that a table does not match its log.
@@ -72,35 +126,37 @@ var errClaimAborted = errors.New("the client aborted the claim")
 // restore folds the log up to the session's claim. Only the lane's owner writes to the partition,
 // and a committed read cannot pass an open transaction. So reading one's own claim proves that
 // nothing is missing.
-func (s *Session) restore(ctx context.Context, tr Transport) (err error) {
-	position, size := s.table.State()
-	for next := position.Next; position.Next <= s.claim.Offset; {
+func (s *Session) restore(ctx context.Context, tr Transport, next int64) (proven bool, err error) {
+	position, _ := s.table.State()
+	for position.Next <= s.claim.Offset {
 		chunk, err := tr.ReadLog(ctx, next)
 		if err != nil {
-			return err
+			return false, err
 		}
 		if err := Fold(s.table, s.claim.LogID, chunk.Records); err != nil {
-			return err
+			return false, err
 		}
+		proven = proven || HasProgress(chunk.Records)
 		s.Restored += len(chunk.Records)
 		next = chunk.Next
-		position, size = s.table.State()
+		position, _ = s.table.State()
 		if next > s.claim.Offset && position.Next <= s.claim.Offset {
-			return errClaimAborted
+			return false, errClaimAborted
 		}
 	}
 	if position.Next > s.claim.Offset+1 {
-		return ErrFenced
+		return false, ErrFenced
 	}
 	s.progress, err = ParseProgress(position.Progress)
 	if err != nil {
-		return err
+		return false, err
 	}
-	// Compaction eventually drops tombstones. An old table that missed one has too many keys.
-	if size.Keys != s.progress.Keys {
-		return errStale
+	// An old table may have missed a tombstone, or belong to a log that has since gone back.
+	matches, hasProof := Matches(s.table, s.progress)
+	if !matches {
+		return false, errStale
 	}
-	return nil
+	return proven && hasProof, nil
 }
 
 // Fold applies consecutive records of a lane log to t.
@@ -111,15 +167,29 @@ func Fold(t table.Table, logID string, records []Record) error {
 	for _, r := range records {
 		switch key := string(r.Key); {
 		case key == ProgressKey:
+			proof, _ := r.Headers.Get(proofHeader)
 			position.Progress = string(r.Value)
+			position.Proof = string(proof)
+			position.ProgressOffset = r.Offset
 		case key == shapeKey:
 			position.Shape = string(r.Value)
-		case !strings.HasPrefix(key, reservedPrefix):
+		case !IsReserved(key), strings.HasPrefix(key, timerPrefix):
 			changes = append(changes, table.Change{Key: key, Value: bytes.Clone(r.Value)})
 		}
 		position.Next = r.Offset + 1
 	}
 	return t.Apply(changes, position)
+}
+
+// FoldPlain applies consecutive records of any topic to t, apart from the library's own.
+func FoldPlain(t *table.Memory, records []Record) {
+	changes := make([]table.Change, 0, len(records))
+	for _, r := range records {
+		if !IsInternal(r) {
+			changes = append(changes, table.Change{Key: string(r.Key), Value: r.Value})
+		}
+	}
+	t.Apply(changes, table.Position{}) // it copies the values, and cannot fail
 }
 
 // CheckShape returns an error if the values of a table at position p do not fit shape.

@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"sort"
@@ -19,6 +18,16 @@ type Session struct {
 	// unmodified. It calls them twice.
 	Audit bool
 
+	// Warnings describe what Open has skipped at the program's request. Skipped counts the offsets.
+	Warnings []string
+	Skipped  int64
+
+	// NowMillis is the wall time. The driver sets it before each call of Ready and Prepare.
+	NowMillis int64
+
+	// Simulated means that the wall time bounds no event time, and that no watermark is delayed.
+	Simulated bool
+
 	stage     *Stage
 	partition int32
 	table     table.Table
@@ -34,7 +43,14 @@ type Session struct {
 
 	buffer []Record // input that is in no batch yet
 	next   int64    // input offset after buffer
-	fed    bool     // the session has read input
+	end    int64    // of the input, at the last read
+
+	timers     *timerQueue // as of progress; nil unless the stage has timers
+	firings    retries
+	watermarks watermarks
+
+	// lastSealed means that the session ends after its sealed batch; see checkIDs.
+	lastSealed bool
 }
 
 // resume continues from the progress that Open restored.
@@ -63,22 +79,17 @@ func (s *Session) NextRead() (from int64, ok bool) { return s.next, s.started < 
 
 // Feed takes the result of the read that NextRead requested.
 func (s *Session) Feed(c Chunk, err error) error {
-	// Later in a session the cause may be that a new owner has moved on, so claim again first.
-	if errors.Is(err, ErrOutOfRange) && !s.fed {
-		return Fatalf(
-			"cannot continue at offset %d, because retention or truncation removed it (%w); %s",
-			s.next, err, RenameAdvice)
-	}
-	if err != nil {
+	if err != nil { // the next claim finds out why an offset is out of range
 		return fmt.Errorf("read at offset %d: %w", s.next, err)
 	}
+	s.collectMarks(c.Records)
 	records := slices.DeleteFunc(c.Records, IsInternal) // the input may be a lane log
 	if len(s.buffer) > 0 {
 		records = append(s.buffer, records...)
 	}
 	s.buffer = records
 	s.next = c.Next
-	s.fed = true
+	s.end = c.End
 	return nil
 }
 
@@ -108,6 +119,8 @@ func (s *Session) Cut() (*Attempt, error) {
 	s.buffer = s.buffer[n:]
 	b.first = b.records[0].Offset
 	b.last = b.records[n-1].Offset
+	b.read = b.last + 1
+	b.epoch = b.records[n-1].Epoch
 	if len(s.buffer) == 0 {
 		s.buffer = nil
 	}

@@ -3,17 +3,12 @@ package lane
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"oncelog/topology/internal/codec"
 	"oncelog/topology/internal/table"
 )
-
-// A Plan is a topology without its Go types. It is immutable.
-type Plan struct {
-	Stages  []*Stage
-	Streams map[string]int32 // partition counts of the topics between stages
-}
 
 // A Stage is the definition that the lanes of one stage share.
 type Stage struct {
@@ -28,24 +23,69 @@ type Stage struct {
 	Records  int // per batch
 	Attempts int
 
+	Start       int64 // where a new lane begins; see Transport.Locate
+	SkipDeleted bool
+	SkipIDs     bool
+	// LastBatch returns the id that the target of an Outside stage has stored. It may be nil.
+	LastBatch func(ctx context.Context, partition int32) (int64, error)
+
+	Clock    Clock
+	Sends    []string      // the topics that the program has declared
+	HoldBack time.Duration // of the watermark that it passes on
+	Idle     time.Duration // negative: the input is never idle
+
+	// Plan.Resolve derives these.
+	Timed    bool     // it keeps a watermark
+	Upstream []string // the stages whose watermarks bound its own; none for a source
+	Marked   []string // the topics to which it passes its own
+
 	// Process decodes and processes a batch. It reports undecodable records as BadRecords.
 	Process func(ctx context.Context, a *Attempt) (result any, err error)
 
-	// Begin starts the work of one transaction. It returns the function that commits one batch, and
-	// the overlay in which that function keeps its changes to t.
-	Begin func(t table.Table, out *Outbox) (CommitFunc, Changeset)
+	// Begin starts the work of one transaction. It returns the function that takes each of its
+	// steps, and the overlay in which that function keeps its changes to t.
+	Begin func(t table.Table) (func(context.Context, *Call) error, Changeset)
 }
 
-// A CommitFunc applies the result of a batch. timeMillis is the lane's stream time.
-type CommitFunc func(ctx context.Context, a *Attempt, timeMillis int64) error
+// A Clock is the time by which the timers of a stage fire.
+type Clock int
 
-// A Changeset is an [Overlay] of any value type.
+// The clocks.
+const (
+	NoTimers Clock = iota
+	EventTime
+	WallTime
+)
+
+// A Call is one of the commit function, or of the timer function if Attempt is nil.
+type Call struct {
+	Attempt   *Attempt
+	Key       string // of the timer
+	DueMillis int64
+
+	BatchID   int64
+	Partition int32
+	// TimeMillis includes the batch, and WatermarkMillis does not.
+	TimeMillis, WatermarkMillis, NowMillis int64
+
+	Out    *Outbox
+	Timers *Timers // nil unless the stage has timers
+}
+
+// A Changeset is an [Overlay] of any value type, or [Timers].
 type Changeset interface {
 	savepoint(audit bool)
 	rollback()
 	check() error
-	changes() (changes []table.Change, addedKeys int64, err error)
+	addChanges(*delta) error
 	size() int
+}
+
+// A delta is what a transaction changes in a table.
+type delta struct {
+	changes []table.Change
+	keys    int64
+	sum     uint64
 }
 
 // An Attempt is one try at processing a batch.
@@ -57,6 +97,13 @@ type Attempt struct {
 	Records   []Record      // nil once Result is set
 	Delay     time.Duration // the driver waits this long before Run
 	Result    any           // set by Session.Finish
+
+	// LatestMillis bounds the times that are taken from values, unless it is 0. The driver sets it.
+	LatestMillis int64
+	// Stage.Process sets TimeMillis to the latest time of the records. Decoding is true while it
+	// waits for a program's codec.
+	TimeMillis int64
+	Decoding   atomic.Bool
 
 	stage *Stage
 }

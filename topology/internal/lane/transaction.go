@@ -11,113 +11,116 @@ import (
 	"oncelog/topology/internal/table"
 )
 
-// maxTransactionBytes bounds a group of batches. A single batch may exceed it.
-const maxTransactionBytes = 8 << 20
+const (
+	// maxTransactionBytes bounds a group of batches. A single batch may exceed it.
+	maxTransactionBytes  = 8 << 20
+	maxTransactionTimers = 100_000
+)
 
 // A Transaction is the output of [Session.Prepare].
 type Transaction struct {
 	// Out holds the messages to commit. It is nil if there is only a Failure.
 	Out *Outbox
 
-	// Failure is the error of the commit function for the next batch, or nil. The driver waits for
-	// Delay before it calls Prepare again.
+	// Failure is the error of the commit function for the next batch, or of the timer function, or
+	// nil. The driver waits for Delay before it calls Prepare again.
 	Failure error
 	Delay   time.Duration
 
-	Batches, Records, DeadLetters int
+	Batches, Records, DeadLetters, Timers, Late int
+	Idle                                        bool // the lane has found its input idle
 
 	progress Progress
 	position table.Position
-	changes  []table.Change
+	delta    delta
+	timers   *timerQueue
+	notices  int // of the session, that progress includes
+	sent     sentMark
+}
+
+func (s *Session) newTransaction() *Transaction {
+	return &Transaction{
+		Out: outboxes.Get().(*Outbox), progress: s.progress, timers: s.timers,
+		sent: s.watermarks.sent,
+	}
 }
 
 // Ready reports whether Prepare has work to do.
 func (s *Session) Ready() bool {
-	if len(s.batches) > 0 {
-		return s.batches[0].processed != nil || s.batches[0].fatal != nil
+	if len(s.batches) > 0 && (s.batches[0].processed != nil || s.batches[0].fatal != nil) {
+		return true
 	}
 	// The progress must pass trailing markers. Otherwise retention would remove its offset.
-	return len(s.buffer) == 0 && s.next > s.progress.Next
+	if _, drained := s.Drained(); drained && (s.next > s.progress.Next || s.watermarks.quiet > 0) {
+		return true
+	}
+	if _, due := s.firstDue(s.timers, s.progress.Watermark); due {
+		return true
+	}
+	at, ok := s.Deadline()
+	return ok && at <= s.NowMillis
 }
 
-// Prepare runs the commit function for the processed batches at the head of the lane, and returns
-// their transaction. The session must be Ready, and the previous transaction confirmed.
+// Deadline returns the wall time at which the session becomes Ready by itself, if it does.
+func (s *Session) Deadline() (millis int64, ok bool) {
+	millis, ok = s.markDueAt(&s.progress, s.timers)
+	if s.stage.Clock != WallTime {
+		return millis, ok
+	}
+	if first, has := s.timers.Min(); has && (!ok || first.atMillis < millis) {
+		return first.atMillis, true
+	}
+	return millis, ok
+}
+
+// Prepare runs the commit function for the processed batches at the head of the lane, and the timer
+// function for the timers that are due. It returns their transaction. The session must be Ready,
+// and the previous transaction confirmed.
 func (s *Session) Prepare(ctx context.Context) (*Transaction, error) {
-	tx := &Transaction{Out: outboxes.Get().(*Outbox), progress: s.progress}
-	if len(s.batches) == 0 {
+	if len(s.batches) > 0 && s.batches[0].fatal != nil {
+		return nil, s.batches[0].fatal
+	}
+	tx := s.newTransaction()
+	if _, drained := s.Drained(); drained {
 		tx.progress.Next = s.next
-	} else if err := s.batches[0].fatal; err != nil {
-		return nil, err
-	} else if err := s.commitGroup(ctx, tx); err != nil {
+		s.applyNotices(tx)
+		if s.watermarks.quiet > 0 {
+			s.advanceIdle(tx)
+		}
+	}
+	s.watermarks.quiet = 0
+	if err := s.runGroup(ctx, tx); err != nil {
 		return nil, s.tableError(err)
 	}
-	if tx.Failure != nil && tx.Batches == 0 {
+	if tx.Failure != nil && tx.Batches+tx.Timers == 0 {
 		tx.Out = nil
-		return tx, s.batches[0].fatal
+		if len(s.batches) > 0 {
+			return tx, s.batches[0].fatal
+		}
+		return tx, nil
 	}
 	s.recordFlight(tx)
+	s.writeMark(tx)
 	s.writeLog(tx)
 	return tx, nil
 }
 
-// commitGroup adds batches to tx until one is not ready, fails, or does not fit.
-func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
-	commit, overlay := s.stage.Begin(s.table, tx.Out)
-	for _, b := range s.batches {
-		// Only the first batch can be sealed, so an Outside stage commits one at a time.
-		if b.processed == nil || b.fatal != nil || s.stage.Outside && !b.sealed {
-			break
-		}
-		timeMillis := max(tx.progress.TimeMillis, b.timeMillis)
-		step := commitStep{commit, overlay, tx.Out, tx.Out.mark(), b.processed, timeMillis}
-		err := step.run(ctx, s.Audit)
-		if err == nil && s.Audit && !s.stage.Outside {
-			err = step.repeat(ctx)
-		}
-		if errors.Is(err, table.ErrDamaged) {
-			return err
-		}
-		if err != nil {
-			step.undo()
-			s.noteCommitFailure(tx, b, err)
-			break
-		}
-		size := tx.Out.size() + overlay.size()
-		if size > maxTransactionBytes && tx.Batches > 0 {
-			step.undo()
-			break
-		}
-		tx.progress.ID = b.id
-		tx.progress.Next = b.end
-		tx.progress.TimeMillis = step.timeMillis
-		tx.Batches++
-		tx.Records += b.count - len(b.dead)
-		tx.DeadLetters += b.writeDeadLetters(s.stage, s.partition, tx.Out)
-		// Stop early if another batch of average size would be undone.
-		if b.commitFailures > 0 || size+size/tx.Batches > maxTransactionBytes {
-			break
-		}
+func (s *Session) runGroup(ctx context.Context, tx *Transaction) (err error) {
+	g := s.newGroup(tx)
+	if err := g.commitBatches(ctx); err != nil {
+		return err
 	}
-	changes, addedKeys, err := overlay.changes()
+	tx.delta, err = g.delta()
 	if err != nil {
 		return fmt.Errorf("offsets %d to %d: %w", s.progress.Next, tx.progress.Next-1, err)
 	}
-	tx.changes = changes
-	tx.progress.Keys += addedKeys
-	return nil
-}
-
-func (s *Session) noteCommitFailure(tx *Transaction, b *batch, err error) {
-	b.commitFailures++
-	tx.Failure = fmt.Errorf("batch %d: %w", b.id, err)
-	tx.Delay = Backoff(b.commitFailures)
-	if IsFatal(err) {
-		b.stop("%w", err)
-	} else if s.stage.Outside && !errors.As(err, new(*PanicError)) {
-		b.outages++ // the target may come back at any time
-	} else if b.commitFailures-b.outages >= s.stage.Attempts {
-		b.stop("commit failed %d times: %w", b.commitFailures, err)
+	tx.progress.Keys += tx.delta.keys
+	tx.Late = tx.Out.Late
+	if g.timers != nil {
+		tx.timers = g.timers.queue
+		tx.progress.Timers = int64(tx.timers.Len())
 	}
+	return nil
 }
 
 // recordFlight adds the batches that remain in flight to the progress. In an Outside stage it seals
@@ -134,26 +137,37 @@ func (s *Session) recordFlight(tx *Transaction) {
 		p.Cuts = append(p.Cuts, b.end)
 		p.Counts = append(p.Counts, b.count)
 	}
-	if s.stage.Outside && len(rest) > 0 && rest[0].processed != nil {
+	if !s.stage.Outside || len(rest) == 0 {
+		return
+	}
+	if b := rest[0]; b.sealed || b.processed != nil && !s.lastSealed {
 		p.Sealed = true
-		p.Dead = rest[0].dead
-		tx.DeadLetters += rest[0].writeDeadLetters(s.stage, s.partition, tx.Out)
+		p.Dead = b.dead
+		p.Proof.noteRead(b)
+		tx.DeadLetters += b.writeDeadLetters(s.stage, s.partition, tx.Out)
 	}
 }
 
 // writeLog adds the records for the lane log to tx. The progress comes last.
 func (s *Session) writeLog(tx *Transaction) {
 	log := Route{Topic: s.stage.Log, Partition: s.partition}
-	tx.position, _ = s.table.State()
+	var size table.Size
+	tx.position, size = s.table.State()
+	before := tx.Out.Len()
 	if tx.position.Shape != s.shape {
-		tx.Out.Add(log, []byte(shapeKey), []byte(s.shape))
+		tx.Out.Add(log, Meta{}, []byte(shapeKey), []byte(s.shape))
 	}
-	for _, c := range tx.changes {
-		tx.Out.Add(log, []byte(c.Key), c.Value)
+	for _, c := range tx.delta.changes {
+		tx.Out.Add(log, Meta{}, []byte(c.Key), c.Value)
 	}
+	tx.progress.Proof.Sum = sumOf(size.Sum+tx.delta.sum, s.shape)
 	tx.position.Shape = s.shape
 	tx.position.Progress = mustJSON(tx.progress)
-	tx.Out.Add(log, []byte(ProgressKey), []byte(tx.position.Progress))
+	tx.position.Proof = mustJSON(tx.progress.Proof)
+	proof := Meta{Headers: Headers("").Add(proofHeader, []byte(tx.position.Proof))}
+	tx.Out.Add(log, proof, []byte(ProgressKey), []byte(tx.position.Progress))
+	// The marker of the previous transaction precedes these records.
+	tx.Out.MinLast = tx.position.Next + int64(tx.Out.Len()-before)
 }
 
 // Committed takes the result of Transport.Commit for tx, and frees the slots of its batches.
@@ -166,13 +180,21 @@ func (s *Session) Committed(tx *Transaction, last int64, err error) error {
 	outboxes.Put(tx.Out)
 	tx.Out = nil
 	tx.position.Next = last + 1
+	tx.position.ProgressOffset = last
 	s.progress = tx.progress
+	s.timers = tx.timers
+	s.watermarks.notices = s.watermarks.notices[tx.notices:]
+	s.watermarks.sent = tx.sent
 	s.batches = slices.Delete(s.batches, 0, tx.Batches)
 	s.started -= tx.Batches
 	if s.progress.Sealed {
 		s.batches[0].sealed = true
 	}
-	return s.tableError(s.table.Apply(tx.changes, tx.position))
+	err = s.tableError(s.table.Apply(tx.delta.changes, tx.position))
+	if s.lastSealed && tx.Batches > 0 {
+		return cmp.Or(err, errSealedDone)
+	}
+	return err
 }
 
 // tableError returns err. It first resets a damaged table, which the next session then rebuilds.

@@ -184,15 +184,18 @@ func (d *Disk) Get(key string) (value []byte, err error) {
 }
 
 // Ascend reads in pages, so that yield runs outside of guard and may panic.
-func (d *Disk) Ascend(prefix string, yield func(string, []byte) bool) error {
+func (d *Disk) Ascend(s Span, yield func(string, []byte) bool) error {
 	const pageSize = 32
-	stem := []byte(keyPrefix + prefix)
-	for from := prefix; ; {
+	within := func(key []byte) bool {
+		rest, ok := bytes.CutPrefix(key, []byte(keyPrefix))
+		return ok && s.Reaches(string(rest))
+	}
+	for from := s.From; ; {
 		var page []Change
 		err := d.view(func(b *bbolt.Bucket) error {
 			c := b.Cursor()
 			k, v := c.Seek([]byte(keyPrefix + from))
-			for ; len(page) < pageSize && bytes.HasPrefix(k, stem); k, v = c.Next() {
+			for ; len(page) < pageSize && within(k); k, v = c.Next() {
 				value, err := unseal(k, v)
 				if err != nil {
 					return err

@@ -1,7 +1,8 @@
 // Package table stores the keys and encoded values of one lane, in memory or on disk.
 //
-// A table is a cache of a lane log up to an offset. It holds committed data only, so a crash cannot
-// make it wrong, only stale. A file that fails validation is discarded and rebuilt from the log.
+// A table is a cache of a lane log up to an offset. It holds committed data only, but the log
+// may have gone back since. So package lane compares its sum with the log's before each use. A file
+// that fails validation is discarded and rebuilt from the log.
 //
 // A table is owned by one goroutine.
 //

@@ -2,7 +2,6 @@ package table
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/tidwall/btree"
 )
@@ -33,12 +32,12 @@ func (m *Memory) Get(key string) ([]byte, error) {
 	return value, nil
 }
 
-func (m *Memory) Ascend(prefix string, yield func(string, []byte) bool) error {
-	bound, _ := m.pageFor(prefix)
+func (m *Memory) Ascend(s Span, yield func(string, []byte) bool) error {
+	bound, _ := m.pageFor(s.From)
 	m.pages.Ascend(bound, func(_ string, p page) bool {
-		for _, start, _ := p.find(prefix); start < len(p); {
+		for _, start, _ := p.find(s.From); start < len(p); {
 			key, value, end := p.entry(start)
-			if key := string(key); !strings.HasPrefix(key, prefix) || !yield(key, value) {
+			if s.To != "" && string(key) >= s.To || !yield(string(key), value) {
 				return false
 			}
 			start = end

@@ -1,0 +1,57 @@
+package lane
+
+import "encoding/binary"
+
+// Headers are those of a record, packed into a string. Each key and value follows its length plus
+// 1 as a uvarint, and a length of 0 is a null value.
+type Headers string
+
+// AppendHeader appends one header in the packed form.
+func AppendHeader(packed []byte, key string, value []byte) []byte {
+	packed = append(binary.AppendUvarint(packed, uint64(len(key)+1)), key...)
+	if value == nil {
+		return append(packed, 0)
+	}
+	return append(binary.AppendUvarint(packed, uint64(len(value)+1)), value...)
+}
+
+// Add returns h with one more header.
+func (h Headers) Add(key string, value []byte) Headers {
+	return Headers(AppendHeader([]byte(h), key, value))
+}
+
+// All yields the headers in order, with values that the caller may keep. It ends at a malformed
+// one.
+func (h Headers) All(yield func(key string, value []byte) bool) {
+	rest := []byte(h)
+	next := func() (field []byte, ok bool) {
+		n, width := binary.Uvarint(rest)
+		if width <= 0 || n > uint64(len(rest)-width)+1 {
+			return nil, false
+		}
+		rest = rest[width:]
+		if n > 0 {
+			field = rest[: n-1 : n-1]
+			rest = rest[n-1:]
+		}
+		return field, true
+	}
+	for {
+		key, hasKey := next()
+		value, hasValue := next()
+		if !hasKey || !hasValue || !yield(string(key), value) {
+			return
+		}
+	}
+}
+
+// Get returns the value of the last header with a key.
+func (h Headers) Get(key string) (last []byte, ok bool) {
+	for name, value := range h.All {
+		if name == key {
+			last = value
+			ok = true
+		}
+	}
+	return last, ok
+}

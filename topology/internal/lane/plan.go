@@ -1,0 +1,74 @@
+package lane
+
+import (
+	"context"
+	"slices"
+
+	"oncelog/topology/internal/table"
+)
+
+// A Plan is a topology without its Go types. It is immutable once it runs.
+type Plan struct {
+	Stages  []*Stage
+	Streams map[string]int32 // partition counts of the topics between stages
+	Globals []*Global
+	// Marked has the streams that carry watermarks. Only a stage that declares one may send to it.
+	Marked map[string]bool
+}
+
+// A Global is a view of a topic that the lanes may use.
+type Global struct {
+	Topic string
+	// Attach begins a run. The view reports a value that it cannot decode to stop.
+	Attach func(ctx context.Context, stop func(error))
+	// Publish replaces the view's partitions, which must not change afterwards.
+	Publish func(partitions []*table.Memory)
+}
+
+// Resolve derives the paths of the watermarks. Only those that lead to an event-time timer count.
+func (p *Plan) Resolve() {
+	p.Marked = map[string]bool{}
+	for _, s := range p.Stages {
+		s.Timed = false
+		s.Upstream = nil
+		s.Marked = nil
+	}
+	for _, s := range p.Stages {
+		if s.Clock == EventTime {
+			p.needTime(s)
+		}
+	}
+}
+
+func (p *Plan) needTime(reader *Stage) {
+	if reader.Timed {
+		return
+	}
+	reader.Timed = true
+	if p.Streams[reader.Input] == 0 {
+		return
+	}
+	p.Marked[reader.Input] = true
+	for _, writer := range p.Stages {
+		// In a cycle, the watermark would wait for itself.
+		if !slices.Contains(writer.Sends, reader.Input) ||
+			p.reaches(reader, writer, map[*Stage]bool{}) {
+			continue
+		}
+		reader.Upstream = append(reader.Upstream, writer.Name)
+		if !slices.Contains(writer.Marked, reader.Input) {
+			writer.Marked = append(writer.Marked, reader.Input)
+		}
+		p.needTime(writer)
+	}
+}
+
+func (p *Plan) reaches(from, to *Stage, seen map[*Stage]bool) bool {
+	if from == to || seen[from] {
+		return from == to
+	}
+	seen[from] = true
+	return slices.ContainsFunc(p.Stages, func(next *Stage) bool {
+		return slices.Contains(from.Sends, next.Input) && p.reaches(next, to, seen)
+	})
+}

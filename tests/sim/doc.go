@@ -40,6 +40,10 @@
 // With "rollback", the only voter of two nodes is put back from a snapshot and recovered from, or
 // both nodes are (rollback_test.go). The voter may first lead a history of its own (fork_test.go).
 //
+// With "topology", a stage sums its input on one node that does not sync its logs. The node loses
+// power, is put back from a snapshot, or is restored from its bucket, while the topology runs or
+// not, and with one of several local directories (topology_test.go). The table must be the sum.
+//
 // With "database", two instances of package twophase and two outbox relays share a model of
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
 // without a response, both relays get the lock, and InitProducerId arrives late.

@@ -55,6 +55,7 @@ func options() []option {
 		{"lost-objects", 3, nil},   // with "bucket"; see rot_test.go
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
 		{"rollback", 30, nil},      // so do the old disks of an only voter, or of all nodes
+		{"topology", 25, nil},      // and a topology on a node that goes back
 		{"mirror", 12, nil},        // and the move from a second cluster, or its death
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
@@ -102,6 +103,13 @@ func (s *sim) chooseOptions() {
 			s.t.Fatalf("there is no feature or fault %q", name)
 		}
 	}
+	if s.on["topology"] && patched && *nodesFlag == 0 &&
+		(len(named) == 0 || slices.Contains(named, "topology")) {
+		s.size = 1
+		s.on = map[string]bool{"topology": true, "bucket": oneIn(s.namedStream("restores"), 2)}
+		return
+	}
+	s.on["topology"] = false
 	if slices.Contains(named, "bucket") {
 		s.on["lost-majority"] = false
 		s.on["mirror"] = false

@@ -180,6 +180,8 @@ func (s *sim) run() {
 		m.loseMajority()
 	case s.on["rollback"]:
 		m.rollBack()
+	case s.on["topology"]:
+		m.runTopology()
 	case w.start():
 		m.run(faultTime)
 		s.trace.notef("the faults have ended")

@@ -8,8 +8,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -87,9 +85,7 @@ func (b *bench) prepare(t *testing.T, j job) job {
 		if kafkaJars == "" {
 			t.Skip("KAFKA_JARS is not set")
 		}
-		class, err := countClass()
-		check(t, err)
-		check(t, os.WriteFile(filepath.Join(j.Dir, "Count.class"), class, 0o600))
+		j.compile(t)
 	}
 	return j
 }

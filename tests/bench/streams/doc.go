@@ -8,6 +8,6 @@
 // read_committed and fail unless it equals a plain count of the input. A missed goal is marked in
 // the output and fails nothing. Without KAFKA_JARS only the library runs.
 //
-// The flags -sentences, -sweep, -repeat and -window size the runs, and -profiles saves profiles.
-// The method and the results are in tests/bench/results.md.
+// The flags -sentences, -timed, -sweep, -repeat and -window size the runs, and -profiles saves
+// profiles. The method and the results are in tests/bench/results.md.
 package streams

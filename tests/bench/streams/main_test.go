@@ -17,6 +17,7 @@ import (
 var (
 	sentenceCount = flag.Int("sentences", 3_000_000, "input size of TestThroughput")
 	sweepCount    = flag.Int("sweep", 200_000, "input size of TestPartitions")
+	timedCount    = flag.Int("timed", 3_000_000, "input size of TestWindowsAndJoins")
 	repeat        = flag.Duration("repeat", 6*time.Second, "how long TestThroughput repeats a load")
 	window        = flag.Duration("window", 10*time.Second,
 		"length of TestLatency, and of its warm-up")

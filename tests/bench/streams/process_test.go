@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -33,7 +32,7 @@ func (j job) start(t *testing.T, env ...string) *process {
 		// RocksDB unpacks its library into the temporary directory, and a kill leaves it there.
 		cmd = exec.Command("java", "-cp", kafkaJars+"/*:"+j.Dir, "-Djava.io.tmpdir="+j.Dir,
 			"-Dlog4j2.configurationFile=../../suites/kafka/log4j2.properties", "-Dlog.level=error",
-			"Count", j.Program, j.Broker, j.Name, input.Name(), j.Dir)
+			j.class(), j.Program, j.Broker, j.Name, input.Name(), j.Dir)
 	}
 	cmd.Env = append(append(os.Environ(), jobVariable+"="+string(encoded)), env...)
 	cmd.Stderr = os.Stderr
@@ -44,19 +43,14 @@ func (j job) start(t *testing.T, env ...string) *process {
 	return p
 }
 
-// countClass returns the bytecode of Count.java.
-var countClass = sync.OnceValues(func() ([]byte, error) {
-	dir, err := os.MkdirTemp("", "streams")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	javac := exec.Command("javac", "-proc:none", "-cp", kafkaJars+"/*", "-d", dir, "Count.java")
+// compile writes the bytecode of the job's class to its directory.
+func (j job) compile(t *testing.T) {
+	javac := exec.Command("javac", "-proc:none", "-cp", kafkaJars+"/*", "-d", j.Dir,
+		j.class()+".java")
 	if out, err := javac.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("javac: %w\n%s", err, out)
+		t.Fatalf("javac: %v\n%s", err, out)
 	}
-	return os.ReadFile(filepath.Join(dir, "Count.class"))
-})
+}
 
 // stop ends the process and returns the CPU time that it used.
 func (p *process) stop(s syscall.Signal) time.Duration {

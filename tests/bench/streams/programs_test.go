@@ -19,10 +19,11 @@ import (
 	"oncelog/topology"
 )
 
-// A job is one program on one input. All programs count into the table of a stage named counts.
+// A job is one program on one input. Those of this file count into the table of a stage named
+// counts.
 type job struct {
 	Program string // a key of programs
-	Streams bool   // run Count.java instead
+	Streams bool   // run Count.java or Windows.java instead
 
 	// See topology.Options.
 	Depth, Records int
@@ -46,6 +47,7 @@ type (
 
 var programs = map[string]func(*topology.Topology, job){
 	"global": globalCount, "words": wordCount, "each": eachWord, "keys": keyCount,
+	"window": windowedCount, "join": windowedJoin,
 }
 
 func globalCount(t *topology.Topology, _ job) {
@@ -118,6 +120,14 @@ func keyCount(t *topology.Topology, j job) {
 	for i := range 1 + j.Copies {
 		topology.Stage(t, strings.Repeat("copy-", i)+"counts", input, topology.Whole, commit)
 	}
+}
+
+// class returns the name of the job's Java class.
+func (j job) class() string {
+	if j.Program == "window" || j.Program == "join" {
+		return "Windows"
+	}
+	return "Count"
 }
 
 // run runs the library's program until SIGTERM.

@@ -32,17 +32,21 @@ func (b *bench) measure(t *testing.T, j job) sample {
 	first := r.await(1)
 	last := r.await(sum)
 	r.verify(want)
-	signal := syscall.SIGKILL // stopping is not part of the measurement
-	if j.Profiles != "" {
-		signal = syscall.SIGTERM
-	}
 	thousands := float64(b.records) / 1000
 	return sample{
 		rate:         thousands / last.Sub(p.began).Seconds(),
 		firstSeconds: first.Sub(p.began).Seconds(),
 		peakMiB:      p.memoryMiB("VmHWM"),
-		cpuSeconds:   p.stop(signal).Seconds(),
+		cpuSeconds:   p.stop(j.stopSignal()).Seconds(),
 	}
+}
+
+// stopSignal kills the process unless it must save profiles. Stopping is not measured.
+func (j job) stopSignal() syscall.Signal {
+	if j.Profiles != "" && !j.Streams {
+		return syscall.SIGTERM
+	}
+	return syscall.SIGKILL
 }
 
 // A load is a program of the library with its goals, as ratios to a program of Count.java.
@@ -58,7 +62,7 @@ var loads = []load{
 }
 
 func (l load) compare(ours, theirs sample) {
-	compare("thousand sentences/s", ours.rate, theirs.rate, l.rate)
+	compare("thousand records/s", ours.rate, theirs.rate, l.rate)
 	compare("CPU time, s", ours.cpuSeconds, theirs.cpuSeconds, l.cpu)
 	compare("peak memory, MiB", ours.peakMiB, theirs.peakMiB, l.memory)
 	compare("first result, s", ours.firstSeconds, theirs.firstSeconds, goal{})

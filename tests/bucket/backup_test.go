@@ -271,7 +271,8 @@ func TestTakeOverNeedsTheTier(t *testing.T) {
 	l := newTieredLog(t, s.Addrs()...)
 	l.fill()
 	must(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
-	s.run("backup now --take-over", 1, l.name+"-0: its offsets below 7 are only in .*topic trim")
+	s.run("backup now --take-over", 1,
+		l.name+"-0: its leader has the offsets below 7 only in .*topic trim")
 	s.run("backup list", 0, "has no backup")
 	l.trim(7)
 	s.await("backup now --take-over", 0)

@@ -167,3 +167,15 @@ func FuzzPiece(f *testing.F) {
 		}
 	})
 }
+
+func TestPieceHasOnlyItsOwnBatches(t *testing.T) {
+	data := batches(t, 3, 10, 20)
+	p, _, err := Scan(section(data), 3, 5)
+	must(t, err)
+	if !p.Has([]*io.SectionReader{section(data)}) {
+		t.Error("the piece lacks its own batches")
+	}
+	if p.Has([]*io.SectionReader{section(batches(t, 3, 20, 10))}) {
+		t.Error("the piece has other batches with the same offsets")
+	}
+}

@@ -17,9 +17,7 @@ func PutBack(
 	ctx context.Context, s objstore.Store, p *Piece, sources []*io.SectionReader,
 	aborted []controlmarkers.Aborted,
 ) error {
-	var joined Pack
-	joined.Add(p.Base, p.Next, sources)
-	batches := io.NewSectionReader(&joined, 0, joined.Size())
+	batches := p.join(sources)
 	found, chunks, err := Scan(batches, p.Base, p.Next)
 	if err != nil {
 		return err
@@ -30,4 +28,16 @@ func PutBack(
 		return errDiffers
 	}
 	return s.Put(ctx, p.Key, body)
+}
+
+// Has reports whether the batches of p are those of sources.
+func (p *Piece) Has(sources []*io.SectionReader) bool {
+	found, _, err := Scan(p.join(sources), p.Base, p.Next)
+	return err == nil && found.Bytes == p.Bytes && found.CRC == p.CRC
+}
+
+func (p *Piece) join(sources []*io.SectionReader) *io.SectionReader {
+	var joined Pack
+	joined.Add(p.Base, p.Next, sources)
+	return io.NewSectionReader(&joined, 0, joined.Size())
 }

@@ -83,6 +83,7 @@ type heldCheck struct {
 	stuck    bool  // the next one is damaged, and the later ones have had their turn
 	sawTier  bool  // the metadata had the whole tier, so its absence is news, not an old image
 	doubted  bool  // the bucket has lacked an object, or the whole history
+	differs  bool  // the tier has other records at the same offsets
 }
 
 // settle deletes a directory unless it returns an error.
@@ -104,7 +105,7 @@ func (t *Tiering) settle(ctx context.Context, h partition.Held, c *heldCheck) er
 	}
 	// An operator may have given the tier up without knowing of these records.
 	trimmed := c.doubted && t.link.node.Image().TopicByID(topic) != nil
-	if start >= end || c.sawTier && !trimmed {
+	if start >= end || c.sawTier && !trimmed && !c.differs {
 		return h.Discard()
 	}
 	path, err := h.Keep()
@@ -129,6 +130,7 @@ func (t *Tiering) ensureHeld(
 		if piece.Next <= next || piece.Base >= s.to {
 			continue
 		}
+		c.differs = c.differs || h.Inherited && differs(h, &piece, s)
 		failed := t.ensureFrom(ctx, source, &piece, true)
 		if failed == nil && piece.Base+piece.Lost > next {
 			failed = errHole(next)
@@ -148,6 +150,21 @@ func (t *Tiering) ensureHeld(
 	}
 	c.stuck = err != nil
 	return err
+}
+
+// differs reports whether a piece replaces records that were tiered when a replica gave them up, as
+// after the metadata was put back. The replica has the offsets of s.
+func differs(h partition.Held, piece *bucket.Piece, s span) bool {
+	from := piece.Base + piece.Lost
+	if piece.Next > h.TierEnd() {
+		return from < h.TierEnd()
+	}
+	if from < s.from || piece.Next > s.to {
+		return false
+	}
+	parts, _, release, err := h.Read(from, piece.Next)
+	defer release()
+	return err != nil || !piece.Has(parts)
 }
 
 func errHole(offset int64) error {

@@ -173,6 +173,12 @@ func (t *Table) checkGuard(h *protocol.BatchHeader, c Check, p *producer) error 
 	if p != nil && p.txnFirst != none && p.epoch == h.ProducerEpoch {
 		return nil
 	}
+	// The coordinator has lost the open transaction, which the marker of this one must not commit.
+	// The producer aborts after this error, and that ends both. Kafka accepts the batch.
+	if p != nil && p.txnFirst != none && p.epoch < h.ProducerEpoch && c.Guard&provisional == 0 {
+		return fmt.Errorf("producer %d has a transaction of epoch %d open since offset %d: %w",
+			h.ProducerID, p.epoch, p.txnFirst, ErrTransaction)
+	}
 	if v := t.verifications[h.ProducerID]; v != nil && c.Guard != 0 && v.guard == c.Guard &&
 		h.ProducerEpoch >= v.lowestEpoch {
 		return nil

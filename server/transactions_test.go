@@ -463,3 +463,22 @@ func TestFailedVerificationIsReportedAfterARestart(t *testing.T) {
 	equal(t, "a first sequence above 0", c.write(12, "a", p, 0, 7),
 		"t-0 OUT_OF_ORDER_SEQUENCE_NUMBER@-1")
 }
+
+// The marker of a later epoch stands for writes that the coordinator has lost in a power failure.
+func TestProducerBehindAPartitionGetsANewID(t *testing.T) {
+	_, c := startTxns(t)
+	old := c.mustInit("a")
+	do(c.client, &kmsg.WriteTxnMarkersRequest{
+		Version: 1, Markers: []kmsg.WriteTxnMarkersRequestMarker{{
+			ProducerID: old.ID, ProducerEpoch: 500,
+			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0}}},
+		}},
+	})
+	equal(t, "old write", c.write(12, "a", old, 0, 0), "t-0 INVALID_PRODUCER_EPOCH@-1")
+	c.end(5, "a", old, false)
+	p := c.mustInit("a")
+	if p.ID == old.ID {
+		t.Errorf("the producer is still %v", p)
+	}
+	equal(t, "new write", c.write(12, "a", p, 0, 0), "t-0 0@2")
+}

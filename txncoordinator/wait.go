@@ -49,9 +49,13 @@ func (m *Machine) wake(t *txn) coordinator.Output {
 	var out coordinator.Output
 	for _, w := range t.waiters {
 		m.timers.Stop(w.timeout)
-		if w.retry != nil {
+		switch {
+		case w.retry != nil:
 			out.Next = append(out.Next, w.retry)
-		} else {
+		case t.behind: // the outcome is unknown, and the caller's retry finds it fenced
+			out.Immediate = append(out.Immediate,
+				coordinator.Reply{To: w.reply.To, Err: kerr.ConcurrentTransactions})
+		default:
 			out.Immediate = append(out.Immediate, w.reply)
 		}
 	}

@@ -278,6 +278,7 @@ func (p *produceOp) verify(ctx context.Context) error {
 	if first == nil || !p.h.Verifier.Required(op) {
 		return nil
 	}
+	var fenced []handler.PartitionKey
 	for i := range p.entries {
 		e := &p.entries[i]
 		if !e.header.Transactional() || e.replica == nil {
@@ -287,6 +288,9 @@ func (p *produceOp) verify(ctx context.Context) error {
 		epoch := e.replica.Offsets().LeaderEpoch
 		e.guard, needed, e.err = e.replica.Verify(e.header.ProducerID, e.header.ProducerEpoch,
 			e.header.BaseSequence, op == txnapi.OpAdd, p.h.Clock.At(p.request.Received))
+		if txnapi.MustReport(e.err, op) {
+			fenced = append(fenced, handler.KeyOf(e.topic, e.replica.Index()))
+		}
 		if e.err != nil {
 			e.epoch = epoch
 		} else if needed {
@@ -295,7 +299,7 @@ func (p *produceOp) verify(ctx context.Context) error {
 			unverified = append(unverified, e)
 		}
 	}
-	if len(unverified) == 0 {
+	if len(unverified)+len(fenced) == 0 {
 		return nil
 	}
 	if err := p.request.WillBlock(); err != nil {
@@ -307,6 +311,12 @@ func (p *produceOp) verify(ctx context.Context) error {
 	check.Draining = p.request.Draining()
 	check.ProducerID = first.header.ProducerID
 	check.ProducerEpoch = first.header.ProducerEpoch
+	if fenced != nil {
+		p.h.Verifier.Report(ctx, check, fenced)
+	}
+	if unverified == nil {
+		return nil
+	}
 	guard, errs := p.h.Verifier.Verify(ctx, check)
 	for i, e := range unverified {
 		e.guard = cmp.Or(guard, e.guard)

@@ -87,6 +87,20 @@ func (v *Verifier) Verify(ctx context.Context, c Check) (guard partition.Guard, 
 	return 0, result
 }
 
+// MustReport reports whether a partition's refusal to verify needs [Verifier.Report].
+func MustReport(err error, op Op) bool {
+	return op == OpAdd && errors.Is(err, kerr.InvalidProducerEpoch)
+}
+
+// Report adds partitions that have fenced the producer of c to its transaction. That succeeds only
+// if the coordinator's log has gone back. The partitions then reject their markers too, and the
+// coordinator retires the producer id.
+func (v *Verifier) Report(ctx context.Context, c Check, fenced []handler.PartitionKey) {
+	c.Partitions = fenced
+	c.Deadline = time.Now()
+	v.Verify(ctx, c)
+}
+
 // maxAddBackoff bounds the doubling of add.partitions.to.txn.retry.backoff.ms.
 const maxAddBackoff = 200 * time.Millisecond
 
@@ -258,19 +272,25 @@ func (v *Verifier) VerifyOffsets(
 	}
 	now := v.Clock.Now()
 	guard, needed, err := p.Verify(req.ProducerID, req.ProducerEpoch, -1, op == OpAdd, now)
-	if err != nil || !needed {
+	report := MustReport(err, op)
+	if !needed && !report {
 		return guard, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, v.RequestTimeout())
 	defer cancel()
-	provisional, errs := v.Verify(ctx, Check{
+	check := Check{
 		TransactionalID: req.TransactionalID,
 		ProducerID:      req.ProducerID,
 		ProducerEpoch:   req.ProducerEpoch,
 		Partitions:      []handler.PartitionKey{handler.KeyOf(cluster.ConsumerOffsets, p.Index())},
 		Op:              op,
 		Deadline:        time.Now().Add(completionWait),
-	})
+	}
+	if report {
+		v.Report(ctx, check, check.Partitions)
+		return 0, err
+	}
+	provisional, errs := v.Verify(ctx, check)
 	return cmp.Or(provisional, guard), errs[0]
 }
 

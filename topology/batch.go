@@ -50,14 +50,14 @@ func decodeBatch[V any](ctx context.Context, a *lane.Attempt, from Stream[V]) (B
 		out.Headers.packed = in.Headers
 		out.Tombstone = in.Value == nil
 		if out.Tombstone && from.timeOf == nil {
-			a.TimeMillis = max(a.TimeMillis, in.TimeMillis)
+			a.NoteTime(in.TimeMillis)
 		}
 		if out.Tombstone {
 			continue
 		}
-		switch err := from.decode(ctx, in.Value, out, a.LatestMillis); {
+		switch err := from.decode(ctx, in.Value, out, a.NowMillis); {
 		case err == nil:
-			a.TimeMillis = max(a.TimeMillis, out.Time.UnixMilli())
+			a.NoteTime(out.Time.UnixMilli())
 		case errors.Is(err, ErrRetry):
 			return Batch[V]{}, fmt.Errorf("decode offset %d: %w", in.Offset, err)
 		case ctx.Err() != nil:
@@ -73,7 +73,7 @@ func decodeBatch[V any](ctx context.Context, a *lane.Attempt, from Stream[V]) (B
 }
 
 func (s Stream[V]) decode(
-	ctx context.Context, value []byte, into *Record[V], latestMillis int64,
+	ctx context.Context, value []byte, into *Record[V], nowMillis int64,
 ) (err error) {
 	into.Value, err = s.codec.DecodeIn(ctx, value)
 	if err != nil || s.timeOf == nil {
@@ -81,7 +81,7 @@ func (s Stream[V]) decode(
 	}
 	millis := (*s.timeOf)(into.Value).UnixMilli()
 	into.Time = fromMillis(millis)
-	if millis < 0 || latestMillis > 0 && millis > latestMillis {
+	if millis < 0 || nowMillis > 0 && millis > nowMillis+time.Hour.Milliseconds() {
 		return fmt.Errorf("its time %s is before 1970 or in the future",
 			into.Time.Format(time.RFC3339))
 	}

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/testbroker"
 	"oncelog/tests/brokertest"
@@ -269,4 +271,32 @@ func TestFileOfTheFirstReleaseIsReadAgainOnce(t *testing.T) {
 	s.send(0, "a")
 	s.runUntil(o, counts{"a": 2, "b": 1})
 	s.start(o, s.count).wantMetric("restored_records_total", 2) // the progress and the claim
+}
+
+// The client would continue at its offset if the topic had grown past it when the client is back.
+func TestGlobalOfATopicThatWentBackIsReadAgain(t *testing.T) {
+	s, broker := newCrashSite(t)
+	rows := s.name + "-rows"
+	s.create(rows, 1, "cleanup.policy=compact")
+	s.create(s.out.Name(), 1)
+	broker.Restart()
+	s.client = s.newClient()
+	s.produce(row(rows, 0, "lost", 1))
+	var view *View[int]
+	var away sync.RWMutex
+	pause := intercept(func(kmsg.Key) bool {
+		away.RLock()
+		defer away.RUnlock()
+		return false
+	})
+	s.start(Options{Client: pause}, s.enrich(rows, &view))
+	check(t, view.Wait(t.Context()))
+	equal(t, view.Get("lost"), 1)
+
+	away.Lock()
+	broker.Crash()
+	s.client = s.newClient()
+	s.produce(row(rows, 0, "a", 2), row(rows, 0, "b", 3))
+	away.Unlock()
+	eventually(t, "map[a:2 b:3]", func() string { return fmt.Sprint(maps.Collect(view.All(""))) })
 }

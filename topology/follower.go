@@ -1,8 +1,10 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,6 +27,9 @@ type follower struct {
 
 	publish func(*table.Memory) // takes an immutable copy
 	ready   chan struct{}       // closed after the first
+
+	reloading *atomic.Int32 // of a Global; includes this follower while it is stale
+	stale     bool
 }
 
 // awaitTopic blocks until topic exists.
@@ -65,8 +70,15 @@ func (f *follower) awaitReady(ctx context.Context, client *kgo.Client) {
 
 func (f *follower) run(ctx context.Context) error {
 	if f.store == nil {
-		return retry(ctx, f.options.Logger, "cannot follow, retrying",
-			func() error { return f.withReader(ctx, f.followPlain) })
+		defer f.setStale(false)
+		return retry(ctx, f.options.Logger, "cannot follow, retrying", func() error {
+			defer f.setStale(true)
+			// The client would go on at its offset, in a log that may have gone back meanwhile.
+			connected, stop := context.WithCancelCause(ctx)
+			defer stop(nil)
+			err := f.withReader(connected, f.followPlain, kafka.OnFailedFetch(stop))
+			return cmp.Or(context.Cause(connected), err)
+		})
 	}
 	defer f.store.close()
 	return retry(ctx, f.options.Logger, "cannot follow, retrying", func() error {
@@ -78,6 +90,16 @@ func (f *follower) run(ctx context.Context) error {
 	})
 }
 
+func (f *follower) setStale(stale bool) {
+	switch {
+	case stale && !f.stale:
+		f.reloading.Add(1)
+	case f.stale && !stale:
+		f.reloading.Add(-1)
+	}
+	f.stale = stale
+}
+
 var (
 	errStaleView = errors.New("the local table is not that of the log")
 	errNoTable   = lane.Fatalf("the topic is not the table of a stage; use Global for other topics")
@@ -87,8 +109,9 @@ var (
 // withReader calls follow with the bounds of the partition.
 func (f *follower) withReader(
 	ctx context.Context, follow func(context.Context, *kafka.Reader, int64, int64) error,
+	more ...kgo.Opt,
 ) error {
-	reader, err := f.options.clientConfig().NewReader(f.partition)
+	reader, err := f.options.clientConfig().NewReader(f.partition, more...)
 	if err != nil {
 		return err
 	}
@@ -214,6 +237,7 @@ func (f *follower) check(memory *table.Memory, needsProof, sawProgress bool) err
 
 func (f *follower) show(memory *table.Memory) {
 	f.publish(memory.Clone())
+	f.setStale(false)
 	select {
 	case <-f.ready:
 	default:

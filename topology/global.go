@@ -25,7 +25,7 @@ func Global[V any](t *Topology, from Stream[V]) *View[V] {
 	v := newView(from.codec)
 	v.isGlobal = true
 	t.plan.Globals = append(t.plan.Globals, &lane.Global{
-		Topic: from.topic, Publish: v.publish,
+		Topic: from.topic, Publish: v.publish, Reloading: &v.reloading,
 		Attach: func(ctx context.Context, stop func(error)) { v.life.Store(&lifetime{ctx, stop}) },
 	})
 	return v
@@ -68,7 +68,7 @@ func (r *runner) followGlobal(
 		for ; followed < topic.Partitions; followed++ {
 			added = append(added, &follower{
 				options: &o, topic: g.Topic, logID: id, partition: followed, unblocks: own,
-				publish: set.add(), ready: make(chan struct{}),
+				publish: set.add(), ready: make(chan struct{}), reloading: g.Reloading,
 			})
 		}
 		for _, f := range added {

@@ -128,7 +128,7 @@ func (p *pipeline) startAttempt(ctx context.Context, a *lane.Attempt) {
 			return ctx.Err
 		}
 		began := time.Now()
-		a.LatestMillis = began.Add(time.Hour).UnixMilli()
+		a.NowMillis = began.UnixMilli()
 		result, err := runWithTimeout(ctx, a, p.options.Timeout)
 		p.stats.update(func(s *stats) { s.processTime += time.Since(began) })
 		return func() error {

@@ -83,7 +83,7 @@ func TestSnapshotFormatIsFixed(t *testing.T) {
 	equal(t, string(readFile(t, path)), goldenSnapshot)
 	loaded, err := table.Load(path)
 	check(t, err)
-	equal(t, dump(t, loaded), "{L 9 P S  0} {3 6 261278167369675372} [=1 a= bc=23]")
+	equal(t, dump(t, loaded), "{L 9 P S  0 0} {3 6 261278167369675372} [=1 a= bc=23]")
 }
 
 func TestDatabaseFormatIsFixed(t *testing.T) {
@@ -124,7 +124,7 @@ func TestDatabaseOfTheFirstReleaseOpens(t *testing.T) {
 	check(t, db.Close())
 	disk := openDisk(t, path)
 	defer disk.Close()
-	equal(t, dump(t, disk), "{L 9 P S  0} {3 6 0} [=1 a= bc=23]")
+	equal(t, dump(t, disk), "{L 9 P S  0 0} {3 6 0} [=1 a= bc=23]")
 }
 
 func TestSnapshotWithAnyBitFlippedOrItsEndCutIsRejected(t *testing.T) {

@@ -72,6 +72,17 @@ func TestFutureTimestampDoesNotTakeTheWatermarkAlong(t *testing.T) {
 	})
 }
 
+func TestFutureTimestampDoesNotEndABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeTransport()
+		f.nowMillis = time.Now().Add(time.Minute).UnixMilli()
+		f.send("a")
+		f.nowMillis = time.Now().Add(-24 * time.Hour).UnixMilli()
+		f.send("b")
+		equal(t, timerRig(t, f, EventTime).after(time.Second).watermarkMillis, f.nowMillis)
+	})
+}
+
 // The partitions hold an ordered backlog, one is empty, and the first lane's stage is slow.
 func TestOrderedBacklogHasNoLateRecord(t *testing.T) {
 	const n = 6000

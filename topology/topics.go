@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,15 @@ func configOfLog(s *lane.Stage) map[string]string {
 	return config
 }
 
+// configOfStream lets a stream with declared writers take any time that their inputs have taken.
+func configOfStream(p *lane.Plan, name string) map[string]string {
+	config := maps.Clone(streamConfig)
+	if p.Writers(name) != nil {
+		config["message.timestamp.after.max.ms"] = strconv.FormatInt(math.MaxInt64, 10)
+	}
+	return config
+}
+
 // topicManager creates a topology's topics and detects changes that its lanes cannot follow.
 type topicManager struct {
 	plan   *lane.Plan
@@ -62,6 +72,11 @@ func (k *topicManager) sync(ctx context.Context) (changed bool, err error) {
 			return false, fmt.Errorf("stage %s: %w", s.Name, err)
 		}
 	}
+	for _, s := range k.plan.Stages {
+		if err := k.checkNewInput(topics, s); err != nil {
+			return false, fmt.Errorf("stage %s: %w", s.Name, err)
+		}
+	}
 	if err := k.createAll(ctx, topics); err != nil {
 		return false, err
 	}
@@ -77,6 +92,24 @@ func (k *topicManager) checkIdentity(topics map[string]kafka.Topic, name string)
 		return fmt.Errorf("topic %s no longer exists", name)
 	case was.ID != "" && was.ID != is.ID:
 		return recreated(name)
+	}
+	return nil
+}
+
+// checkNewInput rejects a stage that expects all records from a stream which does not exist yet,
+// although its writer does. Streams are created before lane logs, so that writer is from earlier.
+func (k *topicManager) checkNewInput(topics map[string]kafka.Topic, s *lane.Stage) error {
+	isNew := topics[s.Input].Partitions+topics[s.Log].Partitions == 0
+	if !isNew || k.plan.Streams[s.Input] == 0 || s.Start == lane.Newest {
+		return nil
+	}
+	for _, writer := range k.plan.Writers(s.Input) {
+		if topics[writer.Log].Partitions == 0 {
+			continue
+		}
+		return lane.Fatalf("it is new, and would miss what stage %s has already sent; feed it "+
+			"from a stage with a new name, such as another flow.From, or call StartAtEnd(%q)",
+			writer.Name, s.Name)
 	}
 	return nil
 }
@@ -111,7 +144,7 @@ func (k *topicManager) createAll(ctx context.Context, topics map[string]kafka.To
 		return kafka.Create(ctx, k.client, name, partitions, config)
 	}
 	for name, want := range k.plan.Streams {
-		if err := create(name, want, streamConfig); err != nil {
+		if err := create(name, want, configOfStream(k.plan, name)); err != nil {
 			return err
 		}
 		if have := topics[name].Partitions; have != want {

@@ -150,3 +150,20 @@ func TestTableCanBeTheInputOfAStage(t *testing.T) {
 	s.send(0, "-a")
 	s.wantTable(counts{"b": 1})
 }
+
+func TestNewStreamOfAStageThatHasRunIsRefused(t *testing.T) {
+	s := newSite(t, 1)
+	s.send(0, "a")
+	s.runUntil(Options{}, counts{"a": 1})
+	extended := func(t *Topology) {
+		s.count(t)
+		more := Between[string](t, "more", 1)
+		t.SendsTo("count", more)
+		Stage(t, "next", more, Whole, countKeys)
+	}
+	wantError(t, s.start(Options{}, extended).wait(), "stage next", "stage count has already sent")
+	s.start(Options{}, func(t *Topology) {
+		extended(t)
+		t.StartAtEnd("next")
+	}).wantLog("stage=next")
+}

@@ -27,6 +27,7 @@ type View[S any] struct {
 	partitions atomic.Pointer[[]*table.Memory] // immutable
 	loaded     chan struct{}                   // closed once partitions is complete
 	noteLoaded func()
+	reloading  atomic.Int32 // the partitions whose copies may be stale
 	life       atomic.Pointer[lifetime]
 	running    sync.WaitGroup
 }
@@ -156,7 +157,11 @@ func (v *View[S]) Lookup(key string) (value S, ok bool) {
 
 // Find is like Lookup, but returns the error of the codec. That neither stops the view, nor is it
 // retried. So a process function that returns it is treated as for any failure of its own.
+// While a view from [Global] is read again, after it has lost its broker, the error is [ErrRetry].
 func (v *View[S]) Find(ctx context.Context, key string) (value S, ok bool, err error) {
+	if v.reloading.Load() > 0 {
+		return value, false, fmt.Errorf("%w: the view is being read again", ErrRetry)
+	}
 	encoded := v.find(key)
 	if encoded == nil {
 		return value, false, nil
@@ -177,8 +182,8 @@ func (v *View[S]) find(key string) []byte {
 		return nil
 	}
 	if v.isGlobal && len(partitions) > 1 {
-		if encoded,
-			_ := partitions[kafka.PartitionOf(key, len(partitions))].Get(key); encoded != nil {
+		own := partitions[kafka.PartitionOf(key, len(partitions))]
+		if encoded, _ := own.Get(key); encoded != nil {
 			return encoded
 		}
 	}

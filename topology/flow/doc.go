@@ -23,8 +23,9 @@
 //
 // Windows and joins use the time of each record, and the watermark of package topology. A record
 // that comes later than the grace period allows takes part in nothing. It goes to the topic
-// TOPOLOGY-NAME-late, or for a join to TOPOLOGY-NAME-late-left or -late-right. So the results are
-// exactly those of a plain computation over the other records.
+// TOPOLOGY-NAME-late, or for a join to TOPOLOGY-NAME-late-left or -late-right, with its time in the
+// header event-time. So the results are exactly those of a plain computation over the other
+// records.
 //
 // The package uses only the exported names of package topology, so it is also an example of them.
 package flow

@@ -3,6 +3,7 @@ package flow
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"oncelog/topology"
 )
@@ -236,6 +237,9 @@ func lateTopic[V, S any](s *stage, suffix string) func(*topology.Tx[S], topology
 	late := topology.Between[V](s.topology, s.name+suffix, 1)
 	return func(tx *topology.Tx[S], r topology.Record[V]) {
 		tx.NoteLate()
+		// Retention would count from the record's own time, and so might remove it at once.
+		r.Headers = r.Headers.With("event-time", r.Time.AppendFormat(nil, time.RFC3339Nano))
+		r.Time = tx.Now
 		late.SendRecord(tx, r)
 	}
 }

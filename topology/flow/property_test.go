@@ -113,7 +113,8 @@ func (tr *trial) onTime(d *topologytest.Driver, topics ...string) []event {
 	for _, topic := range topics {
 		for _, r := range topologytest.Records(d, topology.Topic[event](topic)) {
 			i := slices.Index(events, r.Value)
-			if i < 0 || r.Time.UnixMilli() != r.Value.Millis || r.Key != r.Value.Key {
+			at, _ := time.Parse(time.RFC3339Nano, string(r.Headers.Get("event-time")))
+			if i < 0 || at.UnixMilli() != r.Value.Millis || r.Key != r.Value.Key {
 				tr.Fatalf("the late record %v is repeated or changed", r)
 			}
 			events = slices.Delete(events, i, i+1)

@@ -59,7 +59,7 @@ func (b *batch) live() []Record {
 
 // noteSuccess keeps the result and releases the input, which only process needs.
 func (b *batch) noteSuccess(a *Attempt, result any) {
-	b.timeMillis = a.TimeMillis
+	b.timeMillis = a.timeMillis
 	a.Result = result
 	a.Records = nil
 	b.processed = a

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"oncelog/topology/internal/table"
 )
 
 // The target of an Outside stage skips each batch whose id it has seen. So a lane log that has gone
@@ -38,9 +36,33 @@ func (p *Progress) issued() int64 {
 	return p.ID
 }
 
+// issuedByTable returns the highest id that the local table of an Outside stage has seen.
+func (s *Session) issuedByTable() int64 {
+	cached, _ := s.table.State()
+	if !s.stage.Outside || cached.LogID != s.claim.LogID {
+		return 0
+	}
+	p, _ := ParseProgress(cached.Progress)
+	return max(p.issued(), cached.Issued)
+}
+
+// checkTarget warns if the target lacks the batch id. A target may leave empty batches out, so that
+// is no proof.
+func (s *Session) checkTarget(ctx context.Context, stored, id int64) {
+	if s.stage.LastBatch == nil || stored >= id {
+		return
+	}
+	stored, err := askTarget(ctx, s.stage, s.partition) // the last owner wrote until the claim
+	if err == nil && stored < id {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("the target has batch %d, and the lane has "+
+			"committed %d: if it was restored, it lacks the records of the batches between",
+			stored, id))
+	}
+}
+
 // checkIDs moves the ids past those that the target may have, or else returns why the lane stops.
-// stored is the result of askTarget, and cached the position of the table before its restore.
-func (s *Session) checkIDs(stored int64, cached table.Position) error {
+// stored is the result of askTarget, and cached that of issuedByTable before the restore.
+func (s *Session) checkIDs(stored, cached int64) error {
 	p := &s.progress
 	if !s.stage.Outside {
 		return nil
@@ -70,7 +92,7 @@ func (s *Session) checkIDs(stored int64, cached table.Position) error {
 
 // findLostIDs describes the evidence that the log has lost ids, or returns "". It notes that of the
 // table in the progress, because the table is about to be replaced.
-func (s *Session) findLostIDs(stored int64, cached table.Position) string {
+func (s *Session) findLostIDs(stored, cached int64) string {
 	p := &s.progress
 	behind := func(witness string, id int64) string {
 		return fmt.Sprintf("topic %s has gone back, as after a restore: it ends at batch %d, and "+
@@ -82,9 +104,8 @@ func (s *Session) findLostIDs(stored int64, cached table.Position) string {
 		}
 		return ""
 	}
-	if earlier, _ := ParseProgress(cached.Progress); cached.LogID == s.claim.LogID &&
-		earlier.issued() > max(p.issued(), p.Proof.UsedID) {
-		p.Proof.UsedID = earlier.issued()
+	if cached > max(p.issued(), p.Proof.UsedID) {
+		p.Proof.UsedID = cached
 	}
 	switch {
 	case p.Proof.UsedID > p.issued():

@@ -3,6 +3,7 @@ package lane
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"oncelog/topology/internal/table"
 )
@@ -23,6 +24,8 @@ type Global struct {
 	Attach func(ctx context.Context, stop func(error))
 	// Publish replaces the view's partitions, which must not change afterwards.
 	Publish func(partitions []*table.Memory)
+	// Reloading counts the partitions that are being read again.
+	Reloading *atomic.Int32
 }
 
 // Resolve derives the paths of the watermarks. Only those that lead to an event-time timer count.
@@ -40,6 +43,16 @@ func (p *Plan) Resolve() {
 	}
 }
 
+// Writers returns the stages that declare that they send to a topic.
+func (p *Plan) Writers(topic string) (writers []*Stage) {
+	for _, s := range p.Stages {
+		if slices.Contains(s.Sends, topic) {
+			writers = append(writers, s)
+		}
+	}
+	return writers
+}
+
 func (p *Plan) needTime(reader *Stage) {
 	if reader.Timed {
 		return
@@ -49,10 +62,9 @@ func (p *Plan) needTime(reader *Stage) {
 		return
 	}
 	p.Marked[reader.Input] = true
-	for _, writer := range p.Stages {
+	for _, writer := range p.Writers(reader.Input) {
 		// In a cycle, the watermark would wait for itself.
-		if !slices.Contains(writer.Sends, reader.Input) ||
-			p.reaches(reader, writer, map[*Stage]bool{}) {
+		if p.reaches(reader, writer, map[*Stage]bool{}) {
 			continue
 		}
 		reader.Upstream = append(reader.Upstream, writer.Name)

@@ -35,20 +35,24 @@ func Open(
 	}
 	s := &Session{stage: stage, partition: partition, table: t, claim: claim}
 	s.NowMillis = claim.NowMillis
-	cached, _ := t.State()
-	if err := s.restoreTable(ctx, tr); err != nil {
+	issued := s.issuedByTable()
+	if err := s.restoreTable(ctx, tr, issued); err != nil {
 		return nil, err
 	}
 	position, size := t.State()
 	before, proven := proofOf(position)
 	s.progress.Proof = before
 	s.progress.Proof.Sum = sumOf(size.Sum, position.Shape)
-	moved, err := s.checkInput(ctx, tr, proven)
-	if err != nil {
-		return nil, err
+	moved, refusal := s.checkInput(ctx, tr, proven)
+	if refusal != nil && !(IsFatal(refusal) && stage.Outside) {
+		return nil, refusal
 	}
+	moved = moved && refusal == nil
 	id := s.progress.ID
-	refusal := s.checkIDs(stored, cached)
+	refusal = cmp.Or(refusal, s.checkIDs(stored, issued)) // the log keeps the evidence of the ids
+	if refusal == nil {
+		s.checkTarget(ctx, stored, id)
+	}
 	s.resume()
 	if err := s.loadTimers(); err != nil {
 		return nil, s.tableError(err)
@@ -72,13 +76,13 @@ func (s *Session) commitProgress(ctx context.Context, tr Transport) error {
 }
 
 // restoreTable continues the table if the log proves it, and otherwise reads the whole log.
-func (s *Session) restoreTable(ctx context.Context, tr Transport) error {
+func (s *Session) restoreTable(ctx context.Context, tr Transport, issued int64) error {
 	t := s.table
 	err := errStale
 	cached, _ := t.State()
 	if from, ok := Resume(cached, s.claim.LogID); ok && cached.Next <= s.claim.Offset {
 		var proven bool
-		proven, err = s.restore(ctx, tr, from)
+		proven, err = s.restore(ctx, tr, from, issued)
 		if err == nil && !proven {
 			err = errStale
 		}
@@ -86,7 +90,7 @@ func (s *Session) restoreTable(ctx context.Context, tr Transport) error {
 	if err == errStale || errors.Is(err, ErrOutOfRange) || errors.Is(err, table.ErrDamaged) {
 		err = t.Reset()
 		if err == nil {
-			_, err = s.restore(ctx, tr, 0)
+			_, err = s.restore(ctx, tr, 0, issued)
 		}
 	}
 	position, size := t.State()
@@ -126,8 +130,17 @@ var errClaimAborted = errors.New("the client aborted the claim")
 // restore folds the log up to the session's claim. Only the lane's owner writes to the partition,
 // and a committed read cannot pass an open transaction. So reading one's own claim proves that
 // nothing is missing.
-func (s *Session) restore(ctx context.Context, tr Transport, next int64) (proven bool, err error) {
+func (s *Session) restore(
+	ctx context.Context, tr Transport, next, issued int64,
+) (proven bool, err error) {
 	position, _ := s.table.State()
+	if position.Issued < issued { // the session may end before it has checked the ids
+		position.LogID = s.claim.LogID
+		position.Issued = issued
+		if err := s.table.Apply(nil, position); err != nil {
+			return false, err
+		}
+	}
 	for position.Next <= s.claim.Offset {
 		chunk, err := tr.ReadLog(ctx, next)
 		if err != nil {

@@ -98,14 +98,22 @@ type Attempt struct {
 	Delay     time.Duration // the driver waits this long before Run
 	Result    any           // set by Session.Finish
 
-	// LatestMillis bounds the times that are taken from values, unless it is 0. The driver sets it.
-	LatestMillis int64
-	// Stage.Process sets TimeMillis to the latest time of the records. Decoding is true while it
-	// waits for a program's codec.
-	TimeMillis int64
-	Decoding   atomic.Bool
+	// NowMillis is the wall time, or 0 in a simulation. The driver sets it.
+	NowMillis int64
+	// Decoding is true while Stage.Process waits for a program's codec.
+	Decoding atomic.Bool
 
-	stage *Stage
+	stage      *Stage
+	timeMillis int64 // the latest time of the records
+	pastMillis int64 // the same without those that are ahead of the clock
+}
+
+// NoteTime takes the time of each record, from Stage.Process.
+func (a *Attempt) NoteTime(millis int64) {
+	a.timeMillis = max(a.timeMillis, millis)
+	if millis <= a.NowMillis {
+		a.pastMillis = max(a.pastMillis, millis)
+	}
 }
 
 // Run calls the stage's process function.

@@ -23,6 +23,9 @@ type Position struct {
 	// Both are zero if v0.5.0 has written the last progress record, or the file.
 	Proof          string `json:"proof,omitempty"` // header of that record
 	ProgressOffset int64  `json:"at,omitempty"`
+
+	// Issued is the highest batch id of an Outside stage that the table had before a restore.
+	Issued int64 `json:"issued,omitempty"`
 }
 
 // Size is the amount of data in a table.

@@ -21,7 +21,20 @@ import (
 var recordFrom = flag.String("record", "", "replace api.txt with the API of this `checkout`")
 
 // exceptions maps each accepted change, as TestAPI reports it, to the reason for accepting it.
-var exceptions = map[string]string{}
+var exceptions = map[string]string{
+	lanes + "Stage.Begin: changed from func(" + tables + "Table, *" + lanes + "Outbox) (" + lanes +
+		"CommitFunc, " + lanes + "Changeset) to func(" + tables + "Table) " +
+		"(func(context.Context, *" + lanes + "Call) error, " + lanes + "Changeset)": onlyInPlan,
+	tables + "Table.Ascend: changed from func(string, func(key string, value []byte) bool) error " +
+		"to func(" + tables + "Span, func(key string, value []byte) bool) error": onlyInPlan,
+}
+
+const (
+	lanes      = "oncelog/topology/internal/lane."
+	tables     = "oncelog/topology/internal/table."
+	onlyInPlan = "Only Topology.Plan exposes it, whose type was always documented to change, and " +
+		"no other module can obtain or implement a Table."
+)
 
 func TestAPI(t *testing.T) {
 	root := "../.."

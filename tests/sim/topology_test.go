@@ -56,8 +56,10 @@ func (m *nemesis) runTopology() {
 			s.stop()
 			goBack()
 			s.start(pick(m.rng, "", "b"))
-			if !s.work() || !s.work() {
-				return
+			for range 2 {
+				if !s.work() {
+					return
+				}
 			}
 			s.start("a")
 			continue

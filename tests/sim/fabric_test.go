@@ -295,7 +295,7 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 			c.peer.resetLocked(due.Add(time.Duration(f.rng.IntN(2)) * f.latency))
 		}
 		if request && !once && f.rng.Float64() < rule.duplicate &&
-			(c.greeting != nil || repeatable(data)) {
+			(c.greeting != nil || repeatable(data)) && !isOffer(c.greeting) {
 			f.duplicateLocked(c.route, c.greeting, data)
 			once = true // a duplicate meets the rules too, so several of each would multiply
 		}
@@ -304,6 +304,10 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 
 // raftMagic is the first byte of a raft connection. No Kafka frame starts with it.
 const raftMagic = 0xff
+
+// isOffer reports whether the dialer of a connection only answers on it. A copy of an answer would
+// arrive before its question, and show a dead process as alive.
+func isOffer(greeting []byte) bool { return bytes.Contains(greeting, []byte(`"offer":true`)) }
 
 const (
 	noKey       kmsg.Key = -1

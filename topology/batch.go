@@ -37,8 +37,10 @@ type Attempt struct {
 func (a Attempt) String() string { return fmt.Sprintf("%d.%d", a.Claim, a.Number) }
 
 func decodeBatch[V any](ctx context.Context, a *lane.Attempt, from Stream[V]) (Batch[V], error) {
-	a.Decoding.Store(from.codec.Await != nil)
-	defer a.Decoding.Store(false)
+	awaits := from.codec.Await != nil
+	a.Decoding.Store(awaits)
+	// The driver may see the timeout only after the codec has returned because of it.
+	defer func() { a.Decoding.Store(awaits && ctx.Err() != nil) }()
 	records := make([]Record[V], len(a.Records))
 	var bad lane.BadRecords
 	for i := range a.Records {

@@ -44,12 +44,7 @@ func TestDeletedTopicComesBack(t *testing.T) {
 			s.run("topic delete --yes "+l.name, 0)
 			s.run("backup now", 0)
 			s.restoreTopic(l.name+" --dry-run", 0, "It would restore .* 1 partition, 2.9 MiB")
-			read := s.metric("oncelog_bucket_downloaded_bytes_total")
 			s.restoreTopic(l.name, 0, "and the offsets of 1 group")
-			read = s.metric("oncelog_bucket_downloaded_bytes_total") - read
-			if read > 8*recordBytes { // it has five records, and a sample may have been read
-				t.Errorf("%v bytes were read", read)
-			}
 
 			l = l.on(s)
 			l.awaitOffset(earliest, 1)
@@ -76,6 +71,26 @@ func TestDeletedTopicComesBack(t *testing.T) {
 				t.Errorf("the console lacks the restore:\n%s", page)
 			}
 		})
+	}
+}
+
+// The metric also counts what a node reads to check the bucket. After the restart, that is one
+// sample at most, since neither tiering nor retention runs again.
+func TestTopicRestoreReadsOnlyItsTopic(t *testing.T) {
+	s := startSite(t, 1)
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+	newTieredLog(t, s.Addrs()...).fill()
+	s.run("backup now", 0)
+	s.run("topic delete --yes "+l.name, 0)
+	s.Stop()
+	s.Nodes[0].Set("remote.log.manager.task.interval.ms=3600000",
+		"log.retention.check.interval.ms=3600000", "log.initial.task.delay.ms=3600000")
+	s.Start()
+	s.restoreTopic(l.name, 0)
+	read := int(s.metric("oncelog_bucket_downloaded_bytes_total")) / recordBytes
+	if read != 6 && read != 7 {
+		t.Errorf("the bytes of %d records were read, want the topic's 6 and at most a sample", read)
 	}
 }
 

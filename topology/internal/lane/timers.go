@@ -77,7 +77,14 @@ func (t *Timers) Set(key string, atMillis int64) {
 
 // Cancel removes the timer of key, if there is one.
 func (t *Timers) Cancel(key string) {
-	if c := t.load(timerPrefix + key); c.present {
+	// Each deletion from the table comes here, and most keys have no timer.
+	name := timerPrefix + key
+	if t.cells[name] == nil {
+		if stored, err := t.table.Get(name); stored == nil && err == nil {
+			return
+		}
+	}
+	if c := t.load(name); c.present {
 		t.queue.Delete(timer{c.value, c.key})
 		t.Delete(c.key)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oncelog/topology/internal/codec"
+	"oncelog/topology/internal/kafka"
 	"oncelog/topology/internal/lane"
 	"oncelog/topology/internal/table"
 )
@@ -134,6 +135,7 @@ func (t *Topology) addStage(name, input string) *lane.Stage {
 		Name: name, Input: input, Log: t.reserve(name),
 		Depth: o.Depth, Records: o.Records, Attempts: o.Attempts,
 		Start: lane.Oldest, SkipDeleted: o.SkipDeleted, SkipIDs: o.SkipIDs, Idle: o.Idle,
+		Bundled: t.plan.Bundled, PartitionOf: kafka.PartitionOf[[]byte],
 	}
 	if o.DeadLetters {
 		stage.DeadLetterTopic = t.reserve(name + "-dead")

@@ -51,6 +51,16 @@ func Between[V any](t *Topology, name string, partitions int) Stream[V] {
 	return Topic[V](topic)
 }
 
+// Bundled is like [Between], but packs the records that a transaction sends to one partition into a
+// few records of its topic, TOPOLOGY-NAME-bundles. That is faster for small records, and retention
+// counts from the time of writing, whatever their own times are. Only stages of t can read the
+// stream. The records of a bundle share one offset.
+func Bundled[V any](t *Topology, name string, partitions int) Stream[V] {
+	s := Between[V](t, name+"-bundles", partitions)
+	t.plan.Bundled[s.topic] = int32(partitions)
+	return s
+}
+
 // With returns the stream with another codec than the built-in one.
 func (s Stream[V]) With(c Codec[V]) Stream[V] {
 	s.codec = codec.Custom(c.Encode, c.Decode)

@@ -106,3 +106,22 @@ func FuzzHeaders(f *testing.F) {
 		equal(t, again, h)
 	})
 }
+
+// Retention would remove an old backlog from a stream whose records had their own timestamps.
+func TestBundleHasTheTimeOfWriting(t *testing.T) {
+	s := newSite(t, 1)
+	began := time.Now().Truncate(time.Millisecond)
+	s.send(0, "a b a")
+	s.start(Options{}, func(t *Topology) {
+		old := Bundled[string](t, "old", 1)
+		Stage(t, "age", s.in, Whole, func(tx *Tx[None], b Batch[string]) error {
+			for _, r := range b.Records {
+				old.SendAt(tx, r.Key, r.Value, time.UnixMilli(1))
+			}
+			return nil
+		})
+		Stage(t, "count", old, Whole, countKeys)
+	})
+	s.wantTable(counts{"a": 2, "b": 1})
+	equal(t, s.read(s.name+"-old-bundles", 1)[0].Timestamp.Before(began), false)
+}

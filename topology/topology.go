@@ -26,6 +26,7 @@ func New(name string, options Options) *Topology {
 	t := &Topology{name: name, options: options.withDefaults(), topics: map[string]bool{}}
 	t.timers = map[string]any{}
 	t.plan.Streams = map[string]int32{}
+	t.plan.Bundled = map[string]int32{}
 	t.err = cmp.Or(checkName(name), t.options.validate())
 	return t
 }

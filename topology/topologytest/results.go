@@ -55,10 +55,15 @@ func Records[V any](d *Driver, s topology.Stream[V]) (records []topology.Record[
 
 func decode[V any](d *Driver, s topology.Stream[V], p *partition) (records []topology.Record[V]) {
 	d.t.Helper()
-	for _, r := range p.records {
-		if lane.IsInternal(r) {
-			continue
+	stored := slices.DeleteFunc(slices.Clone(p.records), lane.IsInternal)
+	if d.plan.Bundled[s.Name()] > 0 {
+		var err error
+		stored, err = lane.Unbundle(stored)
+		if err != nil {
+			d.t.Fatalf("topic %s: %v", s.Name(), err)
 		}
+	}
+	for _, r := range stored {
 		record := topology.Record[V]{
 			Key: string(r.Key), Offset: r.Offset, Time: time.UnixMilli(r.TimeMillis).UTC(),
 			Tombstone: r.Value == nil,

@@ -29,7 +29,7 @@ var keyProbes = sync.Pool{New: func() any {
 }}
 
 // PartitionOf returns the partition that Kafka's default hash selects for key.
-func PartitionOf(key string, partitions int) int {
+func PartitionOf[K string | []byte](key K, partitions int) int {
 	p := keyProbes.Get().(*keyProbe)
 	defer keyProbes.Put(p)
 	p.record.Key = append(p.record.Key[:0], key...)

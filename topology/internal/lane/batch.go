@@ -109,7 +109,7 @@ func (b *batch) reject(stage *Stage, bad BadRecords) {
 		b.stop("%w; fix the program, or set Options.DeadLetters to skip such records", bad)
 	default:
 		for _, r := range bad {
-			index := indexOf(b.records, r.Offset)
+			index := indexOf(b.records, r.Offset) + int(r.Index)
 			at, _ := slices.BinarySearch(b.dead, index)
 			b.dead = slices.Insert(b.dead, at, index)
 		}

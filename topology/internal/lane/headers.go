@@ -9,10 +9,31 @@ type Headers string
 // AppendHeader appends one header in the packed form.
 func AppendHeader(packed []byte, key string, value []byte) []byte {
 	packed = append(binary.AppendUvarint(packed, uint64(len(key)+1)), key...)
-	if value == nil {
-		return append(packed, 0)
+	return appendNullable(packed, value)
+}
+
+func appendNullable(dst, field []byte) []byte {
+	if field == nil {
+		return append(dst, 0)
 	}
-	return append(binary.AppendUvarint(packed, uint64(len(value)+1)), value...)
+	return append(binary.AppendUvarint(dst, uint64(len(field)+1)), field...)
+}
+
+// fields are a sequence of results of appendNullable.
+type fields []byte
+
+// next removes the first field. ok is false if that is missing or incomplete.
+func (f *fields) next() (field []byte, ok bool) {
+	n, width := binary.Uvarint(*f)
+	if width <= 0 || n > uint64(len(*f)-width)+1 {
+		return nil, false
+	}
+	*f = (*f)[width:]
+	if n > 0 {
+		field = (*f)[: n-1 : n-1]
+		*f = (*f)[n-1:]
+	}
+	return field, true
 }
 
 // Add returns h with one more header.
@@ -23,22 +44,10 @@ func (h Headers) Add(key string, value []byte) Headers {
 // All yields the headers in order, with values that the caller may keep. It ends at a malformed
 // one.
 func (h Headers) All(yield func(key string, value []byte) bool) {
-	rest := []byte(h)
-	next := func() (field []byte, ok bool) {
-		n, width := binary.Uvarint(rest)
-		if width <= 0 || n > uint64(len(rest)-width)+1 {
-			return nil, false
-		}
-		rest = rest[width:]
-		if n > 0 {
-			field = rest[: n-1 : n-1]
-			rest = rest[n-1:]
-		}
-		return field, true
-	}
+	rest := fields(h)
 	for {
-		key, hasKey := next()
-		value, hasValue := next()
+		key, hasKey := rest.next()
+		value, hasValue := rest.next()
 		if !hasKey || !hasValue || !yield(string(key), value) {
 			return
 		}

@@ -165,6 +165,13 @@ func (o *Outbox) size() int { return len(o.data) + 10*o.count }
 // outboxes lets busy lanes reuse memory that idle lanes do not keep.
 var outboxes = sync.Pool{New: func() any { return new(Outbox) }}
 
+// release lets another transaction use the memory of o.
+func (o *Outbox) release() {
+	o.truncate(outboxMark{})
+	o.MinLast = 0
+	outboxes.Put(o)
+}
+
 // Detach returns the messages of o with keys and values that stay valid when o is reused.
 func (o *Outbox) Detach() *Outbox {
 	detached := *o

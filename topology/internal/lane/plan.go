@@ -12,6 +12,7 @@ import (
 type Plan struct {
 	Stages  []*Stage
 	Streams map[string]int32 // partition counts of the topics between stages
+	Bundled map[string]int32 // the part of Streams that Stage.Bundled refers to
 	Globals []*Global
 	// Marked has the streams that carry watermarks. Only a stage that declares one may send to it.
 	Marked map[string]bool

@@ -17,8 +17,11 @@ const (
 	timerPrefix    = reservedPrefix + "timer "
 )
 
-// markKey is that of a watermark in a stream between stages.
-const markKey = reservedPrefix + "watermark"
+// Keys of a stream between stages.
+const (
+	markKey   = reservedPrefix + "watermark"
+	bundleKey = reservedPrefix + "bundle"
+)
 
 // IsReserved reports whether key belongs to the library.
 func IsReserved(key string) bool { return strings.HasPrefix(key, reservedPrefix) }

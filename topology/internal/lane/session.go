@@ -84,6 +84,12 @@ func (s *Session) Feed(c Chunk, err error) error {
 	}
 	s.collectMarks(c.Records)
 	records := slices.DeleteFunc(c.Records, IsInternal) // the input may be a lane log
+	if s.stage.Bundled[s.stage.Input] > 0 {
+		records, err = Unbundle(records)
+		if err != nil {
+			return Fatalf("%w", err)
+		}
+	}
 	if len(s.buffer) > 0 {
 		records = append(s.buffer, records...)
 	}
@@ -144,7 +150,9 @@ func (s *Session) addCut() bool {
 		return false
 	}
 	if n < len(s.buffer) {
-		end = s.buffer[n].Offset
+		// A batch has whole bundles, and at least one.
+		end = max(s.buffer[n].Offset, s.buffer[0].Offset+1)
+		n = indexOf(s.buffer, end)
 	}
 	id := s.progress.ID + 1 + int64(len(s.batches))
 	s.batches = append(s.batches, &batch{id: id, end: end, count: n})

@@ -34,6 +34,10 @@ type Stage struct {
 	HoldBack time.Duration // of the watermark that it passes on
 	Idle     time.Duration // negative: the input is never idle
 
+	// Bundled has the partition counts of the topology's streams whose records travel in bundles.
+	Bundled     map[string]int32
+	PartitionOf func(key []byte, partitions int) int
+
 	// Plan.Resolve derives these.
 	Timed    bool     // it keeps a watermark
 	Upstream []string // the stages whose watermarks bound its own; none for a source

@@ -100,6 +100,7 @@ func (s *Session) Prepare(ctx context.Context) (*Transaction, error) {
 		return tx, nil
 	}
 	s.recordFlight(tx)
+	s.bundleOutput(tx)
 	s.writeMark(tx)
 	s.writeLog(tx)
 	return tx, nil
@@ -176,8 +177,7 @@ func (s *Session) Committed(tx *Transaction, last int64, err error) error {
 		return fmt.Errorf("commit from offset %d up to %d: %w",
 			s.progress.Next, tx.progress.Next, err)
 	}
-	tx.Out.truncate(outboxMark{})
-	outboxes.Put(tx.Out)
+	tx.Out.release()
 	tx.Out = nil
 	tx.position.Next = last + 1
 	tx.position.ProgressOffset = last

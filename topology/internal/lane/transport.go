@@ -59,6 +59,7 @@ type Record struct {
 	TimeMillis int64
 	Headers    Headers
 	Epoch      int32 // of the leader that has written it, or -1
+	Index      int32 // within its bundle, or 0
 }
 
 // A Chunk is the result of one read. It has no records if the read found only transaction markers.

@@ -11,9 +11,9 @@
 // # Stages
 //
 // An operation that takes a name adds a stage, which keeps its state and position under that name.
-// [Aggregate], [Window] and [Join] first send the records through the stream TOPOLOGY-NAME-in, by
-// key and in the built-in encoding of package topology. The other operations cost no topic: they
-// run in the stage before them.
+// [Aggregate], [Window] and [Join] first send the records through a [topology.Bundled] stream of
+// that name, by key and in the built-in encoding of package topology. The other operations cost no
+// topic: they run in the stage before them.
 //
 // After [From], they run in its process function, so a record for which one fails or panics may
 // become a dead letter. After any other stage they run in its commit function, and must not block.

@@ -32,6 +32,7 @@ type output struct {
 	ctx  context.Context
 	tx   topology.Sender // nil in a process function
 	kept []outlet
+	size int // of the batch in a process function
 }
 
 type outlet interface{ send(topology.Sender) }
@@ -67,7 +68,7 @@ func (f *Flow[V]) emit(o *output, r topology.Record[V]) error {
 func From[V any](t *topology.Topology, name string, from topology.Stream[V]) *Flow[V] {
 	f := &Flow[V]{stage: &stage{topology: t, name: name}, partitions: defaultPartitions}
 	process := func(ctx context.Context, b topology.Batch[V]) ([]outlet, error) {
-		o := &output{ctx: ctx, kept: make([]outlet, f.stage.outlets)}
+		o := &output{ctx: ctx, kept: make([]outlet, f.stage.outlets), size: len(b.Records)}
 		for _, r := range b.Records {
 			if err := f.emit(o, r); err != nil {
 				return nil, err
@@ -98,7 +99,7 @@ func (f *Flow[V]) To(to topology.Stream[V]) {
 			return nil
 		}
 		if o.kept[i] == nil {
-			o.kept[i] = &keptRecords[V]{to: to}
+			o.kept[i] = &keptRecords[V]{to, make([]topology.Record[V], 0, o.size)}
 		}
 		kept := o.kept[i].(*keptRecords[V])
 		kept.records = append(kept.records, r)
@@ -218,7 +219,7 @@ func checkKey(key string) error {
 
 // inputOf adds the stream through which the records reach the lanes of a stage.
 func inputOf[W, V any](f *Flow[V], name string) topology.Stream[W] {
-	return topology.Between[W](f.stage.topology, name+"-in", f.partitions)
+	return topology.Bundled[W](f.stage.topology, name, f.partitions)
 }
 
 // values returns the records without the tombstones, and checks their keys.

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"oncelog/topology"
@@ -68,35 +70,41 @@ type join[L, R any] struct {
 
 type joinTx = *topology.Tx[waiting]
 
-// waiting is a record that may yet find partners. The key of its entry ends with its tag, its time
-// and its offset.
+// waiting is a record that may yet find partners. The key of its entry ends with its tag, its time,
+// and its place in its batch.
+//
+// The records of a batch form a chain in the order of their times. Only the first has a timer.
 type waiting struct {
 	matched bool
+	next    string // the key of the next entry in the chain, or ""
 	headers topology.Headers
 	value   []byte
 }
 
-// MarshalBinary returns "+" if the record has matched or else "-", its headers, a space, and its
-// value.
+// MarshalBinary returns "+" if the record has matched or else "-", its headers, a space, next as by
+// appendKey, and its value.
 func (w waiting) MarshalBinary() ([]byte, error) {
 	headers, err := w.headers.MarshalText()
-	data := make([]byte, 0, len(headers)+len(w.value)+2)
+	data := make([]byte, 0, len(headers)+len(w.next)+len(w.value)+6)
 	if w.matched {
 		data = append(data, '+')
 	} else {
 		data = append(data, '-')
 	}
-	return append(append(append(data, headers...), ' '), w.value...), err
+	data = append(append(data, headers...), ' ')
+	return append(appendKey(data, w.next), w.value...), err
 }
 
 // UnmarshalBinary is the inverse of MarshalBinary.
 func (w *waiting) UnmarshalBinary(data []byte) error {
-	head, value, ok := bytes.Cut(data, []byte(" "))
+	head, rest, ok := bytes.Cut(data, []byte(" "))
 	if !ok || len(head) == 0 {
 		return errors.New("it is not a record of a join")
 	}
+	next, value := cutKey(string(rest))
 	w.matched = head[0] == '+'
-	w.value = bytes.Clone(value)
+	w.next = next
+	w.value = []byte(value)
 	return w.headers.UnmarshalText(head[1:])
 }
 
@@ -145,19 +153,29 @@ func (s *side[V]) emitAlone(tx joinTx, r topology.Record[[]byte]) error {
 	return s.alone.emit(outputOf(tx), with(r, value))
 }
 
+// An arrival is a record that is on time, without its tag.
+type arrival struct {
+	topology.Record[[]byte]
+	tag         byte
+	entry, next string
+}
+
 func (j *join[L, R]) commit(tx joinTx, b topology.Batch[[]byte]) error {
 	watermark := tx.Watermark.UnixMilli()
-	o := outputOf(tx)
-	for _, r := range b.Records {
+	arrivals := make([]arrival, 0, len(b.Records))
+	var entry []byte
+	for i, r := range b.Records {
 		if len(r.Value) == 0 || r.Value[0] != leftTag && r.Value[0] != rightTag {
 			return fmt.Errorf("offset %d is not a record of the join", r.Offset)
 		}
 		tag := r.Value[0]
 		r.Value = r.Value[1:]
 		var err error
-		switch {
-		case r.Time.UnixMilli()+j.grace >= watermark:
-			err = j.add(tx, o, tag, r)
+		switch at := r.Time.UnixMilli(); {
+		case at+j.grace >= watermark:
+			entry = appendNumber(append(appendKey(entry[:0], r.Key), tag), at)
+			entry = binary.AppendUvarint(binary.AppendVarint(entry, b.ID), uint64(i))
+			arrivals = append(arrivals, arrival{Record: r, tag: tag, entry: string(entry)})
 		case tag == leftTag:
 			err = j.left.late(tx, r)
 		default:
@@ -167,32 +185,62 @@ func (j *join[L, R]) commit(tx joinTx, b topology.Batch[[]byte]) error {
 			return err
 		}
 	}
+	if first := chain(arrivals); first != "" {
+		tx.SetTimer(first, j.expiry(first))
+	}
+	o := outputOf(tx)
+	for i := range arrivals {
+		if err := j.add(tx, o, &arrivals[i]); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
+// chain links the arrivals in the order of their times, and returns the entry of the first.
+func chain(arrivals []arrival) (first string) {
+	type place struct {
+		millis int64
+		index  int
+	}
+	places := make([]place, len(arrivals))
+	for i := range arrivals {
+		places[i] = place{arrivals[i].Time.UnixMilli(), i}
+	}
+	slices.SortFunc(places, func(a, b place) int { return cmp.Compare(a.millis, b.millis) })
+	for _, p := range slices.Backward(places) {
+		arrivals[p.index].next = first
+		first = arrivals[p.index].entry
+	}
+	return first
+}
+
+// expiry returns the first watermark at which an entry can get no further partner.
+func (j *join[L, R]) expiry(entry string) time.Time {
+	_, rest := cutKey(entry)
+	return time.UnixMilli(numberAt(rest[1:]) + j.within + j.grace + 1)
+}
+
 // add pairs a record with the waiting ones of the other side, and lets it wait too.
-func (j *join[L, R]) add(tx joinTx, o *output, tag byte, r topology.Record[[]byte]) error {
-	at := r.Time.UnixMilli()
-	stem := append(appendKey(make([]byte, 0, 128), r.Key), leftTag+rightTag-tag)
+func (j *join[L, R]) add(tx joinTx, o *output, a *arrival) error {
+	at := a.Time.UnixMilli()
+	stem := append(appendKey(make([]byte, 0, 128), a.Key), leftTag+rightTag-a.tag)
 	from := string(appendNumber(stem, at-j.within))
 	to := string(appendNumber(stem, at+j.within+1))
-	own := waiting{headers: r.Headers, value: r.Value}
+	own := waiting{next: a.next, headers: a.Headers, value: a.Value}
 	for key, other := range tx.Range(from, to) {
 		own.matched = true
 		if !other.matched {
 			other.matched = true
 			tx.Put(key, other)
 		}
-		pair := r
+		pair := a.Record
 		pair.Time = time.UnixMilli(max(at, numberAt(key[len(stem):]))).UTC()
-		if err := j.emitPair(o, pair, tag, other.value); err != nil {
+		if err := j.emitPair(o, pair, a.tag, other.value); err != nil {
 			return err
 		}
 	}
-	stem[len(stem)-1] = tag
-	key := string(appendNumber(appendNumber(stem, at), r.Offset))
-	tx.Put(key, own)
-	tx.SetTimer(key, time.UnixMilli(at+j.within+j.grace+1))
+	tx.Put(a.entry, own)
 	return nil
 }
 
@@ -216,9 +264,23 @@ func (j *join[L, R]) emitPair(o *output, r topology.Record[[]byte], tag byte, ot
 	return j.pairs.emit(o, with(r, Pair[L, R]{l, rightValue}))
 }
 
+// expire removes the first entries of a chain, and moves its timer to the next.
 func (j *join[L, R]) expire(tx joinTx, entry string) error {
-	w := tx.Get(entry)
-	tx.Delete(entry)
+	for n := 1; ; n++ {
+		w := tx.Get(entry)
+		tx.Delete(entry)
+		if err := j.emitIfAlone(tx, entry, w); err != nil || w.next == "" {
+			return err
+		}
+		entry = w.next
+		if at := j.expiry(entry); at.After(tx.Watermark) || n == entriesPerTimer {
+			tx.SetTimer(entry, at)
+			return nil
+		}
+	}
+}
+
+func (j *join[L, R]) emitIfAlone(tx joinTx, entry string, w waiting) error {
 	if w.matched {
 		return nil
 	}

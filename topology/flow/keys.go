@@ -2,7 +2,6 @@ package flow
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"strconv"
 	"strings"
 )
@@ -10,7 +9,10 @@ import (
 // Sessions and joins find the entries of a record's key by time. So a key of their tables is
 // "LENGTH:KEY", and then numbers of a fixed width that sort like their values.
 
-const numberWidth = 16
+const numberWidth = 8
+
+// entriesPerTimer bounds the work of one call of a timer function.
+const entriesPerTimer = 128
 
 func appendKey(dst []byte, key string) []byte {
 	return append(append(strconv.AppendInt(dst, int64(len(key)), 10), ':'), key...)
@@ -24,13 +26,10 @@ func cutKey(entry string) (key, rest string) {
 }
 
 func appendNumber(dst []byte, n int64) []byte {
-	var bytes [8]byte
-	binary.BigEndian.PutUint64(bytes[:], uint64(n)^1<<63)
-	return hex.AppendEncode(dst, bytes[:])
+	return binary.BigEndian.AppendUint64(dst, uint64(n)^1<<63)
 }
 
 // numberAt returns the number at the start of text.
 func numberAt(text string) int64 {
-	n, _ := strconv.ParseUint(text[:numberWidth], 16, 64) // likewise
-	return int64(n ^ 1<<63)
+	return int64(binary.BigEndian.Uint64([]byte(text[:numberWidth])) ^ 1<<63)
 }

@@ -319,3 +319,23 @@ func TestAggregateEqualsAPlainComputation(t *testing.T) {
 		equal(t, last, want)
 	})
 }
+
+// One call of a timer function takes only some of the entries that are due.
+func TestManyEntriesEndAtOnce(t *testing.T) {
+	const keys = 1000
+	topologytest.RunSeed(t, 1, func() *topology.Topology {
+		top := topology.New("app", topology.Options{})
+		all := keyed(top, lefts)
+		flow.Window(all, "windows", flow.Tumbling(time.Second), ids).To(windowed)
+		flow.Join(all, keyed(top, rights), "join", time.Second, 0).LeftOnly.To(alone)
+		return top
+	}, func(d *topologytest.Driver) {
+		for id := range keys {
+			d.SendAt(lefts, "", event{id, fmt.Sprint(id), 1}, time.UnixMilli(1))
+		}
+		d.Advance(time.Hour)
+		equal(t, len((&trial{T: t}).windows(d)), keys)
+		equal(t, len(topologytest.Records(d, alone)), keys)
+		equal(t, len(topologytest.Table[[]byte](d, "join")), 0)
+	})
+}

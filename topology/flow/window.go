@@ -88,7 +88,8 @@ func Window[V, S any](
 	return results
 }
 
-// addFixedWindows keeps each open window under the key "START END KEY", with a timer for its close.
+// addFixedWindows keeps each open window under the key "START END KEY". All that have the same span
+// close by one timer, whose key is the first that they may have.
 func addFixedWindows[V, S any](
 	results *Flow[Windowed[S]], in topology.Stream[V], w Windows, a Aggregator[V, S],
 ) {
@@ -112,26 +113,45 @@ func addFixedWindows[V, S any](
 				for start := first; start <= at; start += every {
 					buffer = append(strconv.AppendInt(buffer[:0], start, 10), ' ')
 					buffer = append(strconv.AppendInt(buffer, start+size, 10), ' ')
+					span := len(buffer)
 					buffer = append(buffer, r.Key...)
 					key := string(buffer)
 					value, open := tx.Lookup(key)
 					tx.Put(key, a.Add(value, r.Value))
 					if !open {
-						tx.SetTimer(key, time.UnixMilli(start+size+grace))
+						tx.SetTimer(key[:span], time.UnixMilli(start+size+grace))
 					}
 				}
 			}
 			return nil
 		})
-	topology.OnTimer(t, name, topology.EventTime, func(tx *topology.Tx[S], key string) error {
-		parts := strings.SplitN(key, " ", 3)
-		start, _ := strconv.ParseInt(parts[0], 10, 64) // the stage has written both
-		end, _ := strconv.ParseInt(parts[1], 10, 64)
-		value := tx.Get(key)
-		tx.Delete(key)
-		return results.emit(outputOf(tx), resultOf(parts[2], start, end, value))
+	topology.OnTimer(t, name, topology.EventTime, func(tx *topology.Tx[S], first string) error {
+		return closeWindows(tx, first, results)
 	})
 	t.HoldBack(name, w.grace)
+}
+
+// closeWindows sends the results of one span, from a key on. It leaves the rest of many to another
+// timer, so that they need not fit into one transaction.
+func closeWindows[S any](tx *topology.Tx[S], first string, results *Flow[Windowed[S]]) error {
+	parts := strings.SplitN(first, " ", 3)
+	start, _ := strconv.ParseInt(parts[0], 10, 64) // the stage has written both
+	end, _ := strconv.ParseInt(parts[1], 10, 64)
+	span := len(first) - len(parts[2])
+	o := outputOf(tx)
+	closed := 0
+	for key, value := range tx.Range(first, first[:span-1]+"!") { // "!" follows the space
+		if closed == entriesPerTimer {
+			tx.SetTimer(key, tx.Due)
+			break
+		}
+		closed++
+		tx.Delete(key)
+		if err := results.emit(o, resultOf(key[span:], start, end, value)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func resultOf[S any](key string, start, end int64, value S) topology.Record[Windowed[S]] {

@@ -168,7 +168,8 @@ var outside = map[string]string{
 	"tests/postgres":  "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
-		"internal/outbox tools twophase topology internal/bucket internal/objstore",
+		"internal/outbox tools twophase topology topology/flow internal/bucket " +
+		"internal/objstore",
 }
 
 // testOnly lists what the tests of a package may import besides.

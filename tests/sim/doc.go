@@ -42,7 +42,8 @@
 //
 // With "topology", a stage sums its input on one node that does not sync its logs. The node loses
 // power, is put back from a snapshot, or is restored from its bucket, while the topology runs or
-// not, and with one of several local directories (topology_test.go). The table must be the sum.
+// not, and with one of several local directories (topology_test.go). Some seeds pass the input
+// through a bundled stream. The table must be the sum.
 //
 // With "database", two instances of package twophase and two outbox relays share a model of
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect

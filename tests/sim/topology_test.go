@@ -16,6 +16,7 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
 	"oncelog/topology"
+	"oncelog/topology/flow"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 type summer struct {
 	*nemesis
 	onDisk bool
+	// relayed means that the numbers pass through a bundled stream. A power failure can tear a
+	// transaction over two topics that are not synced, so there is none.
+	relayed bool
 	// syncedInput means that only the lane log can lose records in a power failure. Otherwise the
 	// lane may stop because the input has.
 	syncedInput, lostPower bool
@@ -37,7 +41,7 @@ type summer struct {
 
 func (m *nemesis) runTopology() {
 	s := &summer{nemesis: m, onDisk: oneIn(m.rng, 3), syncedInput: !oneIn(m.rng, 4),
-		stop: func() {}}
+		relayed: oneIn(m.rng, 3), stop: func() {}}
 	defer func() { s.stop() }()
 	m.eventually("the input exists", func() error {
 		_, err := m.create(1, numbersTopic, "flush.messages="+map[bool]string{
@@ -77,7 +81,7 @@ func (s *summer) mark() (goBack func()) {
 	switch {
 	case s.bucket != nil && !oneIn(s.rng, 3):
 		how.putBack = s.restoreNextBackup()
-	case oneIn(s.rng, 2):
+	case s.relayed || oneIn(s.rng, 2):
 		how.putBack = n.process.Load().snapshot()
 	default:
 		s.restart(n, 0) // which syncs everything
@@ -134,7 +138,13 @@ func (s *summer) start(dir string) {
 		o.OnDisk = s.onDisk
 	}
 	t := topology.New("app", o)
-	topology.Stage(t, "sums", topology.Topic[int](numbersTopic), topology.Whole,
+	numbers := topology.Topic[int](numbersTopic)
+	if s.relayed {
+		bundled := topology.Bundled[int](t, "relayed", partitions)
+		flow.From(t, "relay", numbers).To(bundled)
+		numbers = bundled
+	}
+	topology.Stage(t, "sums", numbers, topology.Whole,
 		func(tx *topology.Tx[int], b topology.Batch[int]) error {
 			for _, r := range b.Records {
 				tx.Put(r.Key, tx.Get(r.Key)+r.Value)
@@ -167,7 +177,9 @@ func (w traceWriter) Write(line []byte) (int, error) {
 func (s *summer) add() {
 	for i := range int32(partitions) {
 		for _, key := range pick(s.rng, []string{"a"}, []string{"b"}, []string{"a", "b"}) {
-			r := protocol.Record{Key: []byte(key), Value: fmt.Append(nil, s.rng.IntN(1000))}
+			r := protocol.Record{
+				Key: fmt.Append(nil, key, i), Value: fmt.Append(nil, s.rng.IntN(1000)),
+			}
 			s.eventually("a number is written", func() error {
 				req := produceRequest(topicPartition{numbersTopic, i}, nil, s.now(), r)
 				_, err := produceAt(s.ctx, s.operator, 1, req)
@@ -203,18 +215,21 @@ func (s *summer) work() bool {
 }
 
 func (s *summer) checkSums() error {
+	sums := map[string]int{}
+	table := map[string]int{}
 	for i := range int32(partitions) {
-		sums := map[string]int{}
-		table := map[string]int{}
 		err := s.eachNumber(topicPartition{numbersTopic, i},
 			func(key string, n int) { sums[key] += n })
 		if err == nil {
 			err = s.eachNumber(topicPartition{sumsTopic, i},
 				func(key string, n int) { table[key] = n })
 		}
-		if err != nil || !maps.Equal(table, sums) {
-			return fmt.Errorf("partition %d has %v, and its input %v (%v)", i, table, sums, err)
+		if err != nil {
+			return fmt.Errorf("partition %d: %w", i, err)
 		}
+	}
+	if !maps.Equal(table, sums) {
+		return fmt.Errorf("the table has %v, and its input %v", table, sums)
 	}
 	return nil
 }

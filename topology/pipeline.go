@@ -117,6 +117,7 @@ func (p *pipeline) startRead(ctx context.Context, from int64) {
 		return func() error {
 			p.reading = false
 			p.stats.update(func(s *stats) { s.end = max(s.end, chunk.End) })
+			defer p.noteSkips()
 			return p.session.Feed(chunk, err)
 		}
 	})
@@ -227,6 +228,16 @@ func (p *pipeline) noteCommit(tx *lane.Transaction, took time.Duration) {
 		s.late += tx.Late
 		s.noteProgress(p.session.Progress(), p.table)
 	})
+}
+
+// noteSkips reports what the session has left out since the last call.
+func (p *pipeline) noteSkips() {
+	for _, warning := range p.session.Warnings {
+		p.logger.Warn("lane skips ahead", "reason", warning)
+	}
+	p.stats.update(func(s *stats) { s.skipped += p.session.Skipped })
+	p.session.Warnings = nil
+	p.session.Skipped = 0
 }
 
 // noteFailure counts a failure of a stage's function. It logs at most one per second, because every

@@ -110,12 +110,8 @@ func (w *worker) session(ctx context.Context) error {
 		s.restored += session.Restored
 		s.restoreTime += took
 		s.phase = running
-		s.skipped += session.Skipped
 		s.noteProgress(progress, stored)
 	})
-	for _, warning := range session.Warnings {
-		w.logger.Warn("lane skips ahead", "reason", warning)
-	}
 	w.logger.Info("lane claimed",
 		"batch", progress.ID, "offset", progress.Next, "cuts", len(progress.Cuts),
 		"keys", size.Keys, "restored", session.Restored, "took", took.Round(time.Millisecond))
@@ -123,6 +119,7 @@ func (w *worker) session(ctx context.Context) error {
 		stage: w.stage, session: session, transport: transport, table: stored, store: w.store,
 		options: w.options, logger: w.logger, stats: &w.stats,
 	}
+	p.noteSkips()
 	return p.run(ctx)
 }
 

@@ -118,3 +118,61 @@ func TestBadRecordLeavesTheRestOfItsBundle(t *testing.T) {
 		equal(t, len(d.DeadLetters("echo")), 5)
 	})
 }
+
+// remember returns the function that takes the partitions of topics back to their present state.
+func remember(d *Driver, topics ...string) (goBack func()) {
+	saved := map[*partition]partition{}
+	for _, topic := range topics {
+		for _, p := range d.broker.topics[topic] {
+			saved[p] = partition{records: slices.Clone(p.records), end: p.end}
+		}
+	}
+	return func() {
+		for p, state := range saved {
+			*p = state
+		}
+		d.lanes = nil
+	}
+}
+
+func TestReaderNoticesWhatWentBackAlone(t *testing.T) {
+	for want, topics := range map[string][]string{
+		"records would count twice": {"app-split"},
+		"are missing before offset": {"app-words-bundles", "app-echo"},
+	} {
+		Run(t, bundledWords(topology.Whole), func(d *Driver) {
+			d.Send(lines, "", "a")
+			d.Drain()
+			goBack := remember(d, topics...)
+			d.Send(lines, "", "a")
+			d.Drain()
+			goBack()
+			d.Send(lines, "", "a")
+			wantError(t, d.TryDrain(), want, "lane split/", "Options.SkipDeleted")
+		})
+	}
+}
+
+func TestStageThatWasLeftOutOfAProgramStops(t *testing.T) {
+	without := func() *topology.Topology {
+		t := topology.New("app", topology.Options{})
+		topology.Stage(t, "split", lines, topology.Whole,
+			func(noneTx, topology.Batch[string]) error { return nil })
+		return t
+	}
+	Run(t, bundledWords(topology.Whole), func(d *Driver) {
+		send := func(define func() *topology.Topology, word string) error {
+			d.Restart(define)
+			d.Send(lines, "", word)
+			return d.TryDrain()
+		}
+		equal(t, send(bundledWords(topology.Whole), "a"), nil)
+		equal(t, send(without, "b"), nil)
+		wantError(t, send(bundledWords(topology.Whole), "c"), "in a program without this stage")
+		t.Setenv("TOPOLOGY_SKIP_DELETED", "true")
+		equal(t, send(bundledWords(topology.Whole), "a"), nil)
+		t.Setenv("TOPOLOGY_SKIP_DELETED", "")
+		equal(t, send(bundledWords(topology.Whole), "d"), nil)
+		equal(t, echoedKeys(d), strings.Fields("a a c d"))
+	})
+}

@@ -133,6 +133,9 @@ func (b *batch) writeDeadLetters(stage *Stage, partition int32, out *Outbox) int
 			Add("partition", fmt.Append(nil, partition)).
 			Add("offset", fmt.Append(nil, r.Offset)).
 			Add("batch", fmt.Append(nil, b.id))
+		if stage.ReadsBundles() {
+			headers = headers.Add("index", fmt.Append(nil, r.Index))
+		}
 		out.Add(Route{Topic: stage.DeadLetterTopic}, Meta{Headers: headers}, r.Key, r.Value)
 	}
 	return len(deadLetters)

@@ -2,7 +2,6 @@ package lane
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 )
@@ -10,26 +9,26 @@ import (
 // A bundle is the value of a record with bundleKey. It holds records that one transaction has sent
 // to one partition, so that clients and brokers handle them as one:
 //
-//	count | time | key | value | headers | time | key | value | headers ...
+//	count | sequence | writer | time | key | value | headers | time | key | value | headers ...
 //
-// The count is a uvarint. A time is a varint of Unix milliseconds, relative to the previous one. A
-// field follows its length plus 1 as a uvarint, and a length of 0 is null.
+// The count and the sequence are uvarints; see sequence.go. A time is a varint of Unix
+// milliseconds, relative to the previous one. Each other field follows its length plus 1 as a
+// uvarint, and a length of 0 is null.
 
 const (
-	// maxBundleBytes bounds a bundle with several records.
-	maxBundleBytes = 32 << 10
-
-	minBundledBytes = 4 // of one record
+	// A batch has whole bundles, so Stage.Records cannot make it smaller than maxBundleRecords.
+	maxBundleRecords = 100
+	maxBundleBytes   = 32 << 10 // unless it has one record
 )
-
-var errBundle = errors.New("it is not a bundle of records; only its topology may write there")
 
 // A bundler collects the next bundle for one partition.
 type bundler struct {
-	route   Route
-	records []byte
-	count   int
-	millis  int64 // of the last record
+	route    Route
+	writer   string
+	sequence *int64 // in Progress.Sent
+	records  []byte
+	count    int
+	millis   int64 // of the last record
 }
 
 func (b *bundler) add(m *Message, millis int64) {
@@ -46,14 +45,23 @@ func (b *bundler) flush(out *Outbox) {
 	}
 	out.data = append(out.data, bundleKey...)
 	start := len(out.data)
-	out.data = append(binary.AppendUvarint(out.data, uint64(b.count)), b.records...)
+	out.data = binary.AppendUvarint(out.data, uint64(b.count))
+	out.data = binary.AppendUvarint(out.data, uint64(*b.sequence))
+	out.data = append(appendNullable(out.data, []byte(b.writer)), b.records...)
 	out.index(b.route, Meta{}, len(bundleKey), len(out.data)-start)
-	*b = bundler{route: b.route, records: b.records[:0]}
+	*b.sequence++
+	b.records = b.records[:0]
+	b.count = 0
+	b.millis = 0
 }
 
 // bundleOutput replaces the messages of tx for bundled streams by bundles.
 func (s *Session) bundleOutput(tx *Transaction) {
 	streams := s.stage.Bundled
+	if tx.Batches+tx.Timers == 0 || len(streams)+len(tx.progress.Sent) == 0 {
+		return
+	}
+	s.prepareSequences(tx)
 	if !slices.ContainsFunc(tx.Out.routes, func(r Route) bool { return streams[r.Topic] > 0 }) {
 		return
 	}
@@ -64,7 +72,7 @@ func (s *Session) bundleOutput(tx *Transaction) {
 	for m := range tx.Out.All {
 		if m.Route != route {
 			route = m.Route
-			all, partitions = bundlersOf(all, m.Topic, streams[m.Topic])
+			all, partitions = s.bundlersOf(all, m.Topic, &tx.progress)
 		}
 		if partitions == nil {
 			out.Add(*route, m.Meta, m.Key, m.Value)
@@ -87,8 +95,11 @@ func (s *Session) bundleOutput(tx *Transaction) {
 	tx.Out = out
 }
 
-// bundlersOf returns those of a topic with n partitions, and adds them to all if they are new.
-func bundlersOf(all [][]bundler, topic string, n int32) (_ [][]bundler, partitions []bundler) {
+// bundlersOf returns those of a topic, if it has any, and adds them to all if they are new.
+func (s *Session) bundlersOf(
+	all [][]bundler, topic string, p *Progress,
+) (_ [][]bundler, partitions []bundler) {
+	n := s.stage.Bundled[topic]
 	if n == 0 {
 		return all, nil
 	}
@@ -97,8 +108,11 @@ func bundlersOf(all [][]bundler, topic string, n int32) (_ [][]bundler, partitio
 			return all, partitions
 		}
 	}
+	writer := fmt.Sprint(s.stage.Name, "/", s.partition)
+	sequences := p.sequencesOf(topic, n)
 	for i := range n {
-		partitions = append(partitions, bundler{route: Route{topic, i}})
+		partitions = append(partitions,
+			bundler{route: Route{topic, i}, writer: writer, sequence: &sequences[i]})
 	}
 	return append(all, partitions), partitions
 }
@@ -106,7 +120,7 @@ func bundlersOf(all [][]bundler, topic string, n int32) (_ [][]bundler, partitio
 // addToBundle keeps a bundle within a batch of its reader, which has the same limit.
 func (s *Session) addToBundle(b *bundler, m *Message, out *Outbox) {
 	size := len(b.records) + len(m.Key) + len(m.Value) + len(m.Headers)
-	if size > maxBundleBytes || b.count >= s.stage.Records {
+	if size > maxBundleBytes || b.count >= min(s.stage.Records, maxBundleRecords) {
 		b.flush(out)
 	}
 	millis := s.NowMillis
@@ -119,10 +133,14 @@ func (s *Session) addToBundle(b *bundler, m *Message, out *Outbox) {
 // Unbundle returns the records with the contents of each bundle in its place. Those share the
 // bundle's offset, and alias its value.
 func Unbundle(records []Record) ([]Record, error) {
+	return unbundle(records, func(receipt) error { return nil })
+}
+
+func unbundle(records []Record, receive func(receipt) error) ([]Record, error) {
 	total := 0
 	for i := range records {
 		count, _ := binary.Uvarint(records[i].Value)
-		total += int(min(count, uint64(len(records[i].Value)/minBundledBytes)))
+		total += int(min(count, maxBundleRecords))
 	}
 	all := make([]Record, 0, total)
 	for _, r := range records {
@@ -130,21 +148,26 @@ func Unbundle(records []Record) ([]Record, error) {
 			all = append(all, r)
 			continue
 		}
-		var ok bool
-		all, ok = appendBundled(all, r)
-		if !ok {
-			return nil, fmt.Errorf("offset %d: %w", r.Offset, errBundle)
+		rest := fields(r.Value)
+		count, hasCount := rest.number()
+		sequence, hasSequence := rest.number()
+		writer, ok := rest.next()
+		first := len(all)
+		if ok && hasCount && hasSequence {
+			all, ok = appendBundled(all, r, rest)
+		}
+		if !ok || count == 0 || count != uint64(len(all)-first) {
+			return nil, Fatalf("offset %d is not a bundle of records, and only its topology may "+
+				"write there; delete the records up to it, and set Options.SkipDeleted", r.Offset)
+		}
+		if err := receive(receipt{origin{string(writer), int64(sequence)}, r.Offset}); err != nil {
+			return nil, err
 		}
 	}
 	return all, nil
 }
 
-func appendBundled(all []Record, bundle Record) (_ []Record, ok bool) {
-	count, width := binary.Uvarint(bundle.Value)
-	if width <= 0 {
-		return nil, false
-	}
-	rest := fields(bundle.Value[width:])
+func appendBundled(all []Record, bundle Record, rest fields) (_ []Record, ok bool) {
 	r := Record{Offset: bundle.Offset, Epoch: bundle.Epoch}
 	for ; len(rest) > 0; r.Index++ {
 		delta, width := binary.Varint(rest)
@@ -164,5 +187,5 @@ func appendBundled(all []Record, bundle Record) (_ []Record, ok bool) {
 		r.Headers = Headers(headers)
 		all = append(all, r)
 	}
-	return all, uint64(r.Index) == count
+	return all, true
 }

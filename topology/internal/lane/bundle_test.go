@@ -8,7 +8,7 @@ import (
 
 // bundleOf returns the bundle of records, at offset 0.
 func bundleOf(records []Record) (bundle Record) {
-	var b bundler
+	b := bundler{writer: "s/0", sequence: new(int64(7))}
 	var out Outbox
 	for _, r := range records {
 		b.add(&Message{Meta: Meta{Headers: r.Headers}, Key: r.Key, Value: r.Value}, r.TimeMillis)
@@ -32,8 +32,8 @@ var bundledRecords = []Record{
 	{Value: []byte{}, Index: 2},
 }
 
-const bundledBytes = "\x03" + "\x8c\x01\x02a\x021\x01" + "\x8d\x01\x01\x00\x04\x02h\x00" +
-	"\x02\x00\x01\x01"
+const bundledBytes = "\x03\x07\x04s/0" + "\x8c\x01\x02a\x021\x01" +
+	"\x8d\x01\x01\x00\x04\x02h\x00" + "\x02\x00\x01\x01"
 
 func TestBundleKeepsItsFormat(t *testing.T) {
 	bundle := bundleOf(bundledRecords)

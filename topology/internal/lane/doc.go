@@ -38,6 +38,6 @@
 // # Files
 //
 // restore.go, proof.go, input.go and ids.go open a session. session.go and batch.go form batches.
-// transaction.go and group.go commit them, with overlay.go, timers.go, outbox.go and bundle.go.
-// plan.go and watermark.go keep event time.
+// transaction.go and group.go commit them, with overlay.go, timers.go and outbox.go. bundle.go and
+// sequence.go pack and number records. plan.go and watermark.go keep event time.
 package lane

@@ -22,6 +22,13 @@ func appendNullable(dst, field []byte) []byte {
 // fields are a sequence of results of appendNullable.
 type fields []byte
 
+// number removes a uvarint.
+func (f *fields) number() (n uint64, ok bool) {
+	n, width := binary.Uvarint(*f)
+	*f = (*f)[max(width, 0):]
+	return n, width > 0
+}
+
 // next removes the first field. ok is false if that is missing or incomplete.
 func (f *fields) next() (field []byte, ok bool) {
 	n, width := binary.Uvarint(*f)

@@ -59,6 +59,9 @@ func (s *Session) placeNewLane(ctx context.Context, tr Transport) (err error) {
 			start = Oldest
 		}
 	}
+	if start != Oldest {
+		s.forgetWriters()
+	}
 	s.progress.Next, err = tr.Locate(ctx, start)
 	return err
 }
@@ -88,11 +91,15 @@ func (s *Session) skip(start int64) error {
 	}
 	lost := fmt.Sprintf("retention or a deletion has removed the unread offsets %d to %d",
 		p.Next, start-1)
+	if s.stage.ReadsBundles() {
+		lost += ", which had bundles of records"
+	}
 	if !s.stage.SkipDeleted {
 		return Fatalf("cannot continue at offset %d: %s; "+skipAdvice, p.Next, lost, start)
 	}
 	s.Warnings = append(s.Warnings, lost)
 	s.Skipped = start - p.Next
+	s.forgetWriters()
 	p.Next = start
 	s.dropCuts(func(cut int64) bool { return cut <= start })
 	return nil
@@ -103,11 +110,15 @@ func (s *Session) rewind(end, needed int64) error {
 	p := &s.progress
 	lost := fmt.Sprintf("the input has gone back and lost the offsets %d to %d, which the stage "+
 		"has already used, as after a power failure or an unclean election", end, needed-1)
+	if s.stage.ReadsBundles() {
+		lost += "; if their writer has gone back too, they will count twice"
+	}
 	if !s.stage.SkipDeleted {
 		return Fatalf("%s; "+skipAdvice, lost, min(p.Next, end))
 	}
 	s.Warnings = append(s.Warnings, lost)
 	s.Skipped = needed - end
+	s.forgetWriters()
 	// The target may have the sealed batch, so what is left of its records must not come again.
 	if p.Sealed {
 		p.Next = p.Cuts[0]

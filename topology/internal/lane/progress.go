@@ -71,6 +71,12 @@ type Progress struct {
 	QuietMillis int64             `json:"quiet,omitempty"`    // how long no record has come
 	Upstream    map[string][]Mark `json:"upstream,omitempty"` // by stage and lane; immutable
 
+	// Only a stage that sends or reads bundles has these; see sequence.go. The maps are immutable.
+	Sent     map[string][]int64 `json:"sent,omitempty"`     // next numbers, by topic and partition
+	Received map[string]int64   `json:"received,omitempty"` // next numbers, by writer
+	// Another writer may begin at any number.
+	Partial bool `json:"partial,omitempty"`
+
 	Proof Proof `json:"-"`
 }
 

@@ -54,6 +54,7 @@ func Open(
 		s.checkTarget(ctx, stored, id)
 	}
 	s.resume()
+	moved = s.excuseWriters() || moved
 	if err := s.loadTimers(); err != nil {
 		return nil, s.tableError(err)
 	}

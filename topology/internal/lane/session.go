@@ -18,7 +18,8 @@ type Session struct {
 	// unmodified. It calls them twice.
 	Audit bool
 
-	// Warnings describe what Open has skipped at the program's request. Skipped counts the offsets.
+	// Warnings describe what Open and Feed have skipped at the program's request, and Skipped
+	// counts the offsets. The driver resets both.
 	Warnings []string
 	Skipped  int64
 
@@ -48,6 +49,7 @@ type Session struct {
 	timers     *timerQueue // as of progress; nil unless the stage has timers
 	firings    retries
 	watermarks watermarks
+	receipts   receipts
 
 	// lastSealed means that the session ends after its sealed batch; see checkIDs.
 	lastSealed bool
@@ -58,6 +60,7 @@ func (s *Session) resume() {
 	p := &s.progress
 	s.shape = mustJSON(s.stage.Shape)
 	s.next = p.Next
+	s.receipts = receipts{next: cloneNumbers(p.Received), partial: p.Partial}
 	for i, end := range p.Cuts {
 		s.batches = append(s.batches, &batch{id: p.ID + 1 + int64(i), end: end, count: p.Counts[i]})
 	}
@@ -84,10 +87,10 @@ func (s *Session) Feed(c Chunk, err error) error {
 	}
 	s.collectMarks(c.Records)
 	records := slices.DeleteFunc(c.Records, IsInternal) // the input may be a lane log
-	if s.stage.Bundled[s.stage.Input] > 0 {
-		records, err = Unbundle(records)
+	if s.stage.ReadsBundles() {
+		records, err = unbundle(records, s.receive)
 		if err != nil {
-			return Fatalf("%w", err)
+			return err
 		}
 	}
 	if len(s.buffer) > 0 {

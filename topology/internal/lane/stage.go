@@ -51,6 +51,9 @@ type Stage struct {
 	Begin func(t table.Table) (func(context.Context, *Call) error, Changeset)
 }
 
+// ReadsBundles reports whether the input is a bundled stream.
+func (s *Stage) ReadsBundles() bool { return s.Bundled[s.Input] > 0 }
+
 // A Clock is the time by which the timers of a stage fire.
 type Clock int
 

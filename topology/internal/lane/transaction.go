@@ -35,6 +35,7 @@ type Transaction struct {
 	delta    delta
 	timers   *timerQueue
 	notices  int // of the session, that progress includes
+	receipts int // likewise
 	sent     sentMark
 }
 
@@ -100,6 +101,7 @@ func (s *Session) Prepare(ctx context.Context) (*Transaction, error) {
 		return tx, nil
 	}
 	s.recordFlight(tx)
+	s.applyReceipts(tx)
 	s.bundleOutput(tx)
 	s.writeMark(tx)
 	s.writeLog(tx)
@@ -185,6 +187,7 @@ func (s *Session) Committed(tx *Transaction, last int64, err error) error {
 	s.timers = tx.timers
 	s.watermarks.notices = s.watermarks.notices[tx.notices:]
 	s.watermarks.sent = tx.sent
+	s.receipts.pending = s.receipts.pending[tx.receipts:]
 	s.batches = slices.Delete(s.batches, 0, tx.Batches)
 	s.started -= tx.Batches
 	if s.progress.Sealed {

@@ -73,11 +73,7 @@ func (f *follower) run(ctx context.Context) error {
 		defer f.setStale(false)
 		return retry(ctx, f.options.Logger, "cannot follow, retrying", func() error {
 			defer f.setStale(true)
-			// The client would go on at its offset, in a log that may have gone back meanwhile.
-			connected, stop := context.WithCancelCause(ctx)
-			defer stop(nil)
-			err := f.withReader(connected, f.followPlain, kafka.OnFailedFetch(stop))
-			return cmp.Or(context.Cause(connected), err)
+			return f.withReader(ctx, f.followPlain)
 		})
 	}
 	defer f.store.close()
@@ -109,9 +105,11 @@ var (
 // withReader calls follow with the bounds of the partition.
 func (f *follower) withReader(
 	ctx context.Context, follow func(context.Context, *kafka.Reader, int64, int64) error,
-	more ...kgo.Opt,
 ) error {
-	reader, err := f.options.clientConfig().NewReader(f.partition, more...)
+	// After a failed fetch the client would go on at its offset, in a log that may have gone back.
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	reader, err := f.options.clientConfig().NewReader(f.partition, kafka.OnFailedFetch(stop))
 	if err != nil {
 		return err
 	}
@@ -133,7 +131,11 @@ func (f *follower) withReader(
 	if err != nil {
 		return err
 	}
-	return follow(ctx, reader, start, end)
+	err = follow(ctx, reader, start, end)
+	if errors.Is(err, context.Canceled) {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return err
 }
 
 // followPlain reads any topic from its start until something fails. Nothing could prove an earlier

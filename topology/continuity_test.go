@@ -300,3 +300,45 @@ func TestGlobalOfATopicThatWentBackIsReadAgain(t *testing.T) {
 	away.Unlock()
 	eventually(t, "map[a:2 b:3]", func() string { return fmt.Sprint(maps.Collect(view.All(""))) })
 }
+
+func TestViewOfALogThatHasGrownAgainIsReadAgain(t *testing.T) {
+	s, broker := newCrashSite(t)
+	run := func(key string, n int, want counts) {
+		s.add(key, n)
+		p := s.start(Options{SessionTimeout: time.Second}, s.sum)
+		s.wantTable(want)
+		p.stop()
+	}
+	run("a", 1, counts{"a": 1})
+	broker.Restart()
+	run("a", 100, counts{"a": 101})
+	var away sync.RWMutex
+	pause := intercept(func(kmsg.Key) bool {
+		away.RLock()
+		defer away.RUnlock()
+		return false
+	})
+	view, err := follow[int](s, Options{Client: pause})
+	check(t, err)
+
+	away.Lock()
+	broker.Crash()
+	run("a", 1, counts{"a": 2})
+	away.Unlock()
+	eventually(t, 2, func() int { return view.Get("a") })
+}
+
+// The directory is copied while the process runs, so it is what a kill would leave.
+func TestDirKeepsTheIDsOfAKilledProcessWhoseLogIsDeleted(t *testing.T) {
+	s := newSite(t, 1)
+	target := new(guardedTarget)
+	o := Options{Dir: t.TempDir()}
+	p := s.start(o, target.define(s, false))
+	s.send(0, "a")
+	target.want(s, "a")
+	killed := Options{Dir: t.TempDir()}
+	check(t, os.CopyFS(killed.Dir, os.DirFS(o.Dir)))
+	p.stop()
+	s.remove(s.table)
+	wantError(t, s.start(killed, target.define(s, false)).wait(), "has had batch 1", "SkipIDs")
+}

@@ -173,6 +173,9 @@ func runWithTimeout(ctx context.Context, a *lane.Attempt, timeout time.Duration)
 
 func (p *pipeline) startCommit(ctx context.Context) error {
 	began := time.Now()
+	if progress := p.session.Progress(); progress.Sealed {
+		p.store.saveIssued(progress.Issued())
+	}
 	bounded, cancel := context.WithTimeout(ctx, p.options.Timeout)
 	defer cancel()
 	tx, err := p.session.Prepare(bounded)

@@ -42,6 +42,9 @@ type store struct {
 	disk   *table.Disk
 	memory *table.Memory
 
+	issued       *os.File // nil before the first saveIssued
+	issuedFailed bool
+
 	saved   table.Position // of the last snapshot
 	savedAt time.Time
 	due     <-chan time.Time // nil unless a snapshot is scheduled
@@ -105,6 +108,8 @@ func (s *store) openMemory() *table.Memory {
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			s.logger.Warn("snapshot ignored, reading the whole log", "error", err)
 		}
+		s.memory = cmp.Or(s.memory, new(table.Memory))
+		s.loadIssued()
 	}
 	s.memory = cmp.Or(s.memory, new(table.Memory))
 	return s.memory
@@ -156,6 +161,9 @@ func (s *store) snapshot() {
 func (s *store) close() {
 	s.saving.Lock()
 	defer s.saving.Unlock()
+	if s.issued != nil {
+		s.warn(s.issued.Close())
+	}
 	if offsets, _ := s.unsaved(); offsets > 0 || s.saveErr != nil {
 		s.warn(s.memory.Save(s.path + ".snapshot"))
 	} else if s.disk != nil {

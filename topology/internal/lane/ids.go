@@ -28,22 +28,23 @@ func askTarget(ctx context.Context, stage *Stage, partition int32) (id int64, er
 	return stage.LastBatch(ctx, partition)
 }
 
-// issued returns the highest id that a target may have from p.
-func (p *Progress) issued() int64 {
+// Issued returns the highest id that a target may have from p.
+func (p *Progress) Issued() int64 {
 	if p.Sealed {
 		return p.ID + 1
 	}
 	return p.ID
 }
 
-// issuedByTable returns the highest id that the local table of an Outside stage has seen.
+// issuedByTable returns the highest id that the local table of an Outside stage has seen, also in a
+// log that has since been deleted.
 func (s *Session) issuedByTable() int64 {
 	cached, _ := s.table.State()
-	if !s.stage.Outside || cached.LogID != s.claim.LogID {
+	if !s.stage.Outside {
 		return 0
 	}
 	p, _ := ParseProgress(cached.Progress)
-	return max(p.issued(), cached.Issued)
+	return max(p.Issued(), cached.Issued)
 }
 
 // checkTarget warns if the target lacks the batch id. A target may leave empty batches out, so that
@@ -71,9 +72,15 @@ func (s *Session) checkIDs(stored, cached int64) error {
 	switch {
 	case reason == "":
 	case !s.stage.SkipIDs:
-		return Fatalf("%s, so the target would skip new batches; to continue with higher ids, set "+
-			"Options.SkipIDs or TOPOLOGY_SKIP_IDS=true: the target then gets the input from "+
-			"offset %d on, also the records that it already has", reason, p.Next)
+		if s.stage.LastBatch != nil {
+			reason += ", so the target would skip new batches; put the target back to the log's " +
+				"batch, or else"
+		} else {
+			reason += ", so the target would skip new batches;"
+		}
+		return Fatalf("%s set Options.SkipIDs or TOPOLOGY_SKIP_IDS=true to continue with higher "+
+			"ids: the target then gets the input from offset %d on, also the records that it "+
+			"already has", reason, p.Next)
 	case p.Sealed: // that batch must keep its id
 		s.lastSealed = true
 		return nil
@@ -96,23 +103,23 @@ func (s *Session) findLostIDs(stored, cached int64) string {
 	p := &s.progress
 	behind := func(witness string, id int64) string {
 		return fmt.Sprintf("topic %s has gone back, as after a restore: it ends at batch %d, and "+
-			"%s batch %d", s.stage.Log, p.issued(), witness, id)
+			"%s batch %d", s.stage.Log, p.Issued(), witness, id)
 	}
 	if s.stage.LastBatch != nil {
-		if stored > p.issued() {
+		if stored > p.Issued() {
 			return behind("the target has", stored)
 		}
 		return ""
 	}
-	if cached > max(p.issued(), p.Proof.UsedID) {
+	if cached > max(p.Issued(), p.Proof.UsedID) {
 		p.Proof.UsedID = cached
 	}
 	switch {
-	case p.Proof.UsedID > p.issued():
+	case p.Proof.UsedID > p.Issued():
 		return behind("this lane has had", p.Proof.UsedID)
 	case p.Proof.Cluster != "" && p.Proof.Cluster != s.claim.ClusterID:
 		return fmt.Sprintf("topic %s comes from another cluster, as after a restore, and may lack "+
-			"the batches after %d", s.stage.Log, p.issued())
+			"the batches after %d", s.stage.Log, p.Issued())
 	}
 	return ""
 }

@@ -36,6 +36,8 @@ type Attempt struct {
 
 func (a Attempt) String() string { return fmt.Sprintf("%d.%d", a.Claim, a.Number) }
 
+var errNoTimestamp = errors.New("it has no timestamp; take the time from its value with TimeFrom")
+
 func decodeBatch[V any](ctx context.Context, a *lane.Attempt, from Stream[V]) (Batch[V], error) {
 	awaits := from.codec.Await != nil
 	a.Decoding.Store(awaits)
@@ -58,6 +60,8 @@ func decodeBatch[V any](ctx context.Context, a *lane.Attempt, from Stream[V]) (B
 			continue
 		}
 		switch err := from.decode(ctx, in.Value, out, a.NowMillis); {
+		case err == nil && out.Time.UnixMilli() < 0 && a.SetsWatermark():
+			bad = append(bad, lane.BadRecord{Record: *in, Err: errNoTimestamp})
 		case err == nil:
 			a.NoteTime(out.Time.UnixMilli())
 		case errors.Is(err, ErrRetry):

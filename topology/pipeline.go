@@ -29,6 +29,7 @@ type pipeline struct {
 	reading     bool
 	committing  bool // also during the delay after a failed commit function
 	lastLogged  time.Time
+	lateLogged  time.Time
 	alarm       *time.Timer // for the session's deadline
 	quiet       quietness
 }
@@ -219,8 +220,14 @@ func (p *pipeline) resumeCommits(ctx context.Context, delay time.Duration) {
 }
 
 func (p *pipeline) noteCommit(tx *lane.Transaction, took time.Duration) {
-	if tx.Batches > 0 {
+	if tx.HasTime {
 		p.quiet.reset()
+	}
+	if tx.Late > 0 && time.Since(p.lateLogged) >= time.Minute {
+		p.lateLogged = time.Now()
+		p.logger.Warn("records are late; if their producer had paused, raise Options.Idle, and "+
+			"otherwise the grace period", "records", tx.Late,
+			"watermark", fromMillis(p.session.Progress().Watermark))
 	}
 	p.stats.update(func(s *stats) {
 		s.batches += tx.Batches

@@ -65,10 +65,12 @@ func TestFutureTimestampDoesNotTakeTheWatermarkAlong(t *testing.T) {
 		f.nowMillis = now + 1e9
 		f.send("a")
 		r := timerRig(t, f, EventTime)
-		equal(t, r.after(5*time.Second).watermarkMillis, now)
-		f.nowMillis = now + 1
+		equal(t, r.after(time.Second).watermarkMillis, 0)
+		f.send("a")
+		equal(t, r.after(time.Second).watermarkMillis, now+1000)
+		f.nowMillis = now + 1001
 		f.send("b")
-		equal(t, r.after(time.Second).watermarkMillis, now+1)
+		equal(t, r.after(time.Second).watermarkMillis, now+1001)
 	})
 }
 
@@ -80,6 +82,53 @@ func TestFutureTimestampDoesNotEndABacklog(t *testing.T) {
 		f.nowMillis = time.Now().Add(-24 * time.Hour).UnixMilli()
 		f.send("b")
 		equal(t, timerRig(t, f, EventTime).after(time.Second).watermarkMillis, f.nowMillis)
+	})
+}
+
+func TestFutureTimestampAloneInItsBatchMovesNoWatermark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeTransport()
+		old := time.Now().Add(-24 * time.Hour).UnixMilli()
+		f.nowMillis = old
+		f.send("a")
+		r := timerRig(t, f, EventTime)
+		r.after(time.Second)
+		f.nowMillis = time.Now().Add(time.Hour).UnixMilli()
+		f.send("b")
+		equal(t, r.after(time.Second).watermarkMillis, old)
+		equal(t, r.after(30*time.Second).watermarkMillis < old+30_000, true)
+	})
+}
+
+func TestRecordsWithoutATimeLeaveAnInputIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeTransport()
+		f.send("a")
+		old := time.Now().Add(-time.Hour)
+		stamped := input.TimeFrom(func(string) time.Time { return old })
+		r := newRigOn(t, stamped, f, Options{Idle: 10 * time.Second}, Whole,
+			func(tx *Tx[None], _ Batch[string]) error {
+				tx.SetTimer("a", old.Add(time.Second))
+				return nil
+			})
+		OnTimer(r.topology, "count", EventTime, func(*Tx[None], string) error { return nil })
+		r.begin(t).after(time.Second / 2)
+		for range 3 {
+			f.send("-b")
+			r.after(5 * time.Second)
+		}
+		equal(t, r.after(0).fired, 1)
+	})
+}
+
+func TestRecordWithoutATimestampIsBadWhereTimeCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeTransport()
+		f.nowMillis = -1
+		f.send("a")
+		r := timerRig(t, f, EventTime)
+		r.after(time.Second)
+		wantError(t, r.err, "no timestamp", "TimeFrom")
 	})
 }
 

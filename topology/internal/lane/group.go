@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,8 +88,7 @@ func (g *group) commitBatch(ctx context.Context, b *batch) (more bool, _ error) 
 	tx.Batches++
 	tx.Records += b.count - len(b.dead)
 	tx.DeadLetters += b.writeDeadLetters(s.stage, s.partition, tx.Out)
-	// A record ahead of the clock would make the rest of a backlog late.
-	s.advance(tx, cmp.Or(b.processed.pastMillis, b.timeMillis))
+	s.advance(tx, b)
 	// Stop early if another batch of average size would be undone.
 	return b.commits.failures == 0 && size+size/tx.Batches <= maxTransactionBytes, nil
 }

@@ -123,6 +123,9 @@ func (a *Attempt) NoteTime(millis int64) {
 	}
 }
 
+// SetsWatermark reports whether the times of the records make the watermark.
+func (a *Attempt) SetsWatermark() bool { return a.stage.Timed && a.stage.Upstream == nil }
+
 // Run calls the stage's process function.
 func (a *Attempt) Run(ctx context.Context) (result any, err error) {
 	defer catchPanic(&err)

@@ -29,6 +29,8 @@ type Transaction struct {
 
 	Batches, Records, DeadLetters, Timers, Late int
 	Idle                                        bool // the lane has found its input idle
+	// HasTime means that a record had an event time. Dead letters and some tombstones have none.
+	HasTime bool
 
 	progress Progress
 	position table.Position

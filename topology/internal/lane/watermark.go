@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"slices"
@@ -47,6 +48,7 @@ type watermarks struct {
 	notices []notice      // that were read, and are not committed
 	quiet   time.Duration // from NoteQuiet; 0 once it is used
 	sent    sentMark
+	ahead   bool // all records of the last batch were ahead of the clock
 }
 
 type sentMark struct {
@@ -94,13 +96,26 @@ func (s *Session) raise(p *Progress, millis int64) {
 	p.Watermark = max(p.Watermark, millis)
 }
 
-// advance brings the watermark of tx up to date with a batch, whose latest time is given.
-func (s *Session) advance(tx *Transaction, millis int64) {
-	if s.stage.Timed && s.stage.Upstream == nil {
-		tx.progress.QuietMillis = 0
-		s.raise(&tx.progress, millis)
+// advance brings the watermark of tx up to date with a batch.
+func (s *Session) advance(tx *Transaction, b *batch) {
+	defer s.applyNotices(tx)
+	if b.timeMillis == 0 {
+		return
 	}
-	s.applyNotices(tx)
+	tx.HasTime = true
+	if !s.stage.Timed || s.stage.Upstream != nil {
+		return
+	}
+	tx.progress.QuietMillis = 0
+	// One record ahead of the clock would make the rest of a backlog late. If the next batch is
+	// ahead too, it is the clock that is behind.
+	ahead := b.processed.pastMillis == 0
+	if s.Simulated || ahead && s.watermarks.ahead {
+		s.raise(&tx.progress, b.timeMillis)
+	} else {
+		s.raise(&tx.progress, b.processed.pastMillis)
+	}
+	s.watermarks.ahead = ahead
 }
 
 // applyNotices applies those below the input offset of tx.
@@ -130,13 +145,15 @@ func cloneMarks(all map[string][]Mark) map[string][]Mark {
 func (s *Session) advanceIdle(tx *Transaction) {
 	p := &tx.progress
 	tx.Idle = true
-	p.QuietMillis = s.watermarks.quiet.Milliseconds()
-	millis := p.TimeMillis + p.QuietMillis
+	idle := s.stage.Idle.Milliseconds()
+	passed := s.watermarks.quiet.Milliseconds() - max(p.QuietMillis, idle)
+	p.QuietMillis = max(p.QuietMillis, s.watermarks.quiet.Milliseconds())
+	millis := cmp.Or(p.Watermark, p.TimeMillis) + passed
 	if !s.Simulated {
-		millis = min(millis, s.NowMillis)
+		millis = min(millis, s.NowMillis-idle)
 	}
 	if p.TimeMillis > 0 {
-		s.raise(p, millis-s.stage.Idle.Milliseconds())
+		s.raise(p, millis)
 	}
 }
 
@@ -219,7 +236,7 @@ func (s *Session) writeMark(tx *Transaction) {
 	// A lane with timers will send records without any input.
 	idle := tx.Idle && p.Timers == 0
 	at, due := s.markDueAt(p, tx.timers)
-	wakes := tx.sent.idle && (tx.Batches > 0 || p.Timers > 0)
+	wakes := tx.sent.idle && (tx.HasTime || p.Timers > 0)
 	if !idle && !wakes && (!due || at > s.NowMillis) {
 		return
 	}

@@ -15,6 +15,7 @@ import (
 type Stream[V any] struct {
 	topic  string
 	codec  *codec.Codec[V]
+	custom *Codec[V]          // from With, or nil
 	timeOf *func(V) time.Time // nil: the timestamp counts
 }
 
@@ -64,7 +65,16 @@ func Bundled[V any](t *Topology, name string, partitions int) Stream[V] {
 // With returns the stream with another codec than the built-in one.
 func (s Stream[V]) With(c Codec[V]) Stream[V] {
 	s.codec = codec.Custom(c.Encode, c.Decode)
+	s.custom = &c
 	return s
+}
+
+// Codec returns the argument of [Stream.With], or nil.
+func (s Stream[V]) Codec() Codec[V] {
+	if s.custom == nil {
+		return nil
+	}
+	return *s.custom
 }
 
 // TimeFrom returns the stream with the time of each record taken from its value, instead of its

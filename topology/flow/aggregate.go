@@ -35,7 +35,8 @@ func Aggregate[V, S any](from *Flow[V], name string, a Aggregator[V, S]) *Flow[S
 	if a.Add == nil {
 		t.Fail(fmt.Errorf("stage %s: its aggregator needs Add", name))
 	}
-	in := inputOf[V](from, name)
+	checkStorable[S](t, name, stateAdvice)
+	in := inputOf(from, name)
 	derive(from, func(to *Flow[V], o *output, r topology.Record[V]) error {
 		if err := checkKey(r.Key); err != nil {
 			return err

@@ -12,8 +12,10 @@
 //
 // An operation that takes a name adds a stage, which keeps its state and position under that name.
 // [Aggregate], [Window] and [Join] first send the records through a [topology.Bundled] stream of
-// that name, by key and in the built-in encoding of package topology. The other operations cost no
-// topic: they run in the stage before them.
+// that name, by key. The other operations cost no topic: they run in the stage before them.
+//
+// Values are stored with the codec of their stream or of [Flow.With], and otherwise in the built-in
+// encoding. Run refuses a type that JSON would change, such as one with an unexported field.
 //
 // After [From], they run in its process function, so a record for which one fails or panics may
 // become a dead letter. After any other stage they run in its commit function, and must not block.

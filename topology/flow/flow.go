@@ -16,6 +16,7 @@ type Flow[V any] struct {
 	stage      *stage // that produces the records
 	partitions int
 	sinks      []sink[V]
+	coding[V]
 }
 
 type sink[V any] func(*output, topology.Record[V]) error
@@ -67,6 +68,7 @@ func (f *Flow[V]) emit(o *output, r topology.Record[V]) error {
 // From adds a stage that reads a stream. Methods such as [topology.Topology.StartAt] take its name.
 func From[V any](t *topology.Topology, name string, from topology.Stream[V]) *Flow[V] {
 	f := &Flow[V]{stage: &stage{topology: t, name: name}, partitions: defaultPartitions}
+	f.coding = coding[V]{from.Codec(), true}
 	process := func(ctx context.Context, b topology.Batch[V]) ([]outlet, error) {
 		o := &output{ctx: ctx, kept: make([]outlet, f.stage.outlets), size: len(b.Records)}
 		for _, r := range b.Records {
@@ -137,6 +139,13 @@ func derive[V, W any](
 	return to
 }
 
+// refine is like derive for a step that leaves the values as they are.
+func (f *Flow[V]) refine(step func(*Flow[V], *output, topology.Record[V]) error) *Flow[V] {
+	to := derive(f, step)
+	to.coding = f.coding
+	return to
+}
+
 // with returns r with another value.
 func with[V, W any](r topology.Record[V], value W) topology.Record[W] {
 	return topology.Record[W]{
@@ -147,7 +156,7 @@ func with[V, W any](r topology.Record[V], value W) topology.Record[W] {
 
 // Filter returns the records whose values keep accepts, and all tombstones.
 func (f *Flow[V]) Filter(keep func(V) bool) *Flow[V] {
-	return derive(f, func(to *Flow[V], o *output, r topology.Record[V]) error {
+	return f.refine(func(to *Flow[V], o *output, r topology.Record[V]) error {
 		if r.Tombstone || keep(r.Value) {
 			return to.emit(o, r)
 		}
@@ -168,7 +177,7 @@ func Map[V, W any](from *Flow[V], f func(V) W) *Flow[W] {
 
 // GroupBy returns the records with other keys. It drops tombstones, which have no value.
 func (f *Flow[V]) GroupBy(key func(V) string) *Flow[V] {
-	return derive(f, func(to *Flow[V], o *output, r topology.Record[V]) error {
+	return f.refine(func(to *Flow[V], o *output, r topology.Record[V]) error {
 		if r.Tombstone {
 			return nil
 		}
@@ -180,7 +189,7 @@ func (f *Flow[V]) GroupBy(key func(V) string) *Flow[V] {
 // Partitions returns the flow with another number of lanes for the stages that follow. The default
 // is 4. The number cannot change once a stage has run.
 func (f *Flow[V]) Partitions(n int) *Flow[V] {
-	to := derive(f, (*Flow[V]).emit)
+	to := f.refine((*Flow[V]).emit)
 	to.partitions = n
 	return to
 }
@@ -218,13 +227,13 @@ func checkKey(key string) error {
 }
 
 // inputOf adds the stream through which the records reach the lanes of a stage.
-func inputOf[W, V any](f *Flow[V], name string) topology.Stream[W] {
-	return topology.Bundled[W](f.stage.topology, name, f.partitions)
+func inputOf[V any](f *Flow[V], name string) topology.Stream[V] {
+	return f.encoded(name, topology.Bundled[V](f.stage.topology, name, f.partitions))
 }
 
 // values returns the records without the tombstones, and checks their keys.
 func (f *Flow[V]) values() *Flow[V] {
-	return derive(f, func(to *Flow[V], o *output, r topology.Record[V]) error {
+	return f.refine(func(to *Flow[V], o *output, r topology.Record[V]) error {
 		if err := checkKey(r.Key); err != nil || r.Tombstone {
 			return err
 		}
@@ -234,8 +243,13 @@ func (f *Flow[V]) values() *Flow[V] {
 
 // lateTopic adds a topic for the late records of a stage, and returns the function that sends one
 // there.
-func lateTopic[V, S any](s *stage, suffix string) func(*topology.Tx[S], topology.Record[V]) {
+func lateTopic[V, S any](
+	s *stage, suffix string, like topology.Stream[V],
+) func(*topology.Tx[S], topology.Record[V]) {
 	late := topology.Between[V](s.topology, s.name+suffix, 1)
+	if c := like.Codec(); c != nil {
+		late = late.With(c)
+	}
 	return func(tx *topology.Tx[S], r topology.Record[V]) {
 		tx.NoteLate()
 		// Retention would count from the record's own time, and so might remove it at once.

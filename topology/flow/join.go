@@ -46,7 +46,7 @@ func Join[L, R any](
 	}
 	j := &join[L, R]{within: within.Milliseconds(), grace: grace.Milliseconds()}
 	j.pairs = newFlow[Pair[L, R]](left, name)
-	in := inputOf[[]byte](left, name)
+	in := topology.Bundled[[]byte](t, name, left.partitions)
 	j.left = newSide(left, leftTag, in, j.pairs, "-late-left")
 	j.right = newSide(right, rightTag, in, j.pairs, "-late-right")
 	topology.Stage(t, name, in, topology.Whole, j.commit)
@@ -117,10 +117,11 @@ type side[V any] struct {
 func newSide[V, P any](
 	from *Flow[V], tag byte, in topology.Stream[[]byte], pairs *Flow[P], lateSuffix string,
 ) *side[V] {
+	codec := from.encoded(pairs.stage.name, topology.Topic[V](in.Name()))
 	s := &side[V]{
-		codec:    topology.Topic[V](in.Name()),
-		alone:    &Flow[V]{stage: pairs.stage, partitions: pairs.partitions},
-		sendLate: lateTopic[V, waiting](pairs.stage, lateSuffix),
+		codec:    codec,
+		alone:    &Flow[V]{stage: pairs.stage, partitions: pairs.partitions, coding: from.coding},
+		sendLate: lateTopic[V, waiting](pairs.stage, lateSuffix, codec),
 	}
 	Transform(from.values(),
 		func(_ context.Context, r topology.Record[V], emit func(topology.Record[[]byte])) error {

@@ -21,7 +21,8 @@ func addSessions[V, S any](
 	name := results.stage.name
 	gap := w.size.Milliseconds()
 	grace := w.grace.Milliseconds()
-	sendLate := lateTopic[V, session[S]](results.stage, "-late")
+	checkStorable[session[S]](t, name, stateAdvice)
+	sendLate := lateTopic[V, session[S]](results.stage, "-late", in)
 	topology.Stage(t, name, in, topology.Whole, func(tx sessionTx, b topology.Batch[V]) error {
 		watermark := tx.Watermark.UnixMilli()
 		var stem []byte

@@ -77,7 +77,7 @@ func Window[V, S any](
 	if a.Add == nil || w.sessions && a.Merge == nil {
 		t.Fail(fmt.Errorf("stage %s: its aggregator needs Add, and for sessions Merge", name))
 	}
-	in := inputOf[V](from, name)
+	in := inputOf(from, name)
 	from.values().To(in)
 	results := newFlow[Windowed[S]](from, name)
 	if w.sessions {
@@ -98,7 +98,8 @@ func addFixedWindows[V, S any](
 	size := w.size.Milliseconds()
 	every := w.every.Milliseconds()
 	grace := w.grace.Milliseconds()
-	sendLate := lateTopic[V, S](results.stage, "-late")
+	checkStorable[S](t, name, stateAdvice)
+	sendLate := lateTopic[V, S](results.stage, "-late", in)
 	topology.Stage(t, name, in, topology.Whole,
 		func(tx *topology.Tx[S], b topology.Batch[V]) error {
 			watermark := tx.Watermark.UnixMilli()

@@ -32,7 +32,8 @@ type Joined[L, R any] struct {
 
 // Join pairs each record of left with each record of right that has the same key, and a time that
 // differs by at most within. A record is late if it is more than grace behind the watermark.
-// Tombstones are ignored. The stage has as many lanes as left says.
+// Tombstones are ignored, and a record without a key has no partner. The stage has as many lanes as
+// left says.
 func Join[L, R any](
 	left *Flow[L], right *Flow[R], name string, within, grace time.Duration,
 ) Joined[L, R] {
@@ -229,6 +230,9 @@ func (j *join[L, R]) add(tx joinTx, o *output, a *arrival) error {
 	from := string(appendNumber(stem, at-j.within))
 	to := string(appendNumber(stem, at+j.within+1))
 	own := waiting{next: a.next, headers: a.Headers, value: a.Value}
+	if a.Key == "" {
+		to = from
+	}
 	for key, other := range tx.Range(from, to) {
 		own.matched = true
 		if !other.matched {

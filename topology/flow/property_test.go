@@ -227,7 +227,7 @@ func TestJoinEqualsAPlainComputation(t *testing.T) {
 		}
 		for _, l := range events {
 			for _, r := range events {
-				if l.ID%2 == 0 && r.ID%2 == 1 && l.Key == r.Key &&
+				if l.ID%2 == 0 && r.ID%2 == 1 && l.Key == r.Key && l.Key != "" &&
 					max(l.Millis-r.Millis, r.Millis-l.Millis) <= tr.span {
 					want[flow.Pair[event, event]{Left: l, Right: r}] = 1
 					delete(wantAlone, l)

@@ -3,6 +3,7 @@ package topology
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/topology/internal/kafka"
@@ -38,13 +40,20 @@ func configOfLog(s *lane.Stage) map[string]string {
 	return config
 }
 
-// configOfStream lets a stream with declared writers take any time that their inputs have taken.
-func configOfStream(p *lane.Plan, name string) map[string]string {
-	config := maps.Clone(streamConfig)
-	if p.Writers(name) != nil {
-		config["message.timestamp.after.max.ms"] = strconv.FormatInt(math.MaxInt64, 10)
+// futureSetting bounds how far timestamps may be ahead. Kafka has it since 3.6.
+const futureSetting = "message.timestamp.after.max.ms"
+
+// createStream lets a stream with declared writers take any time that their inputs have taken.
+func (k *topicManager) createStream(ctx context.Context, name string, partitions int32) error {
+	if k.plan.Writers(name) != nil && k.plan.Bundled[name] == 0 {
+		config := maps.Clone(streamConfig)
+		config[futureSetting] = strconv.FormatInt(math.MaxInt64, 10)
+		err := kafka.Create(ctx, k.client, name, partitions, config)
+		if !errors.Is(err, kerr.InvalidConfig) {
+			return err
+		}
 	}
-	return config
+	return kafka.Create(ctx, k.client, name, partitions, streamConfig)
 }
 
 // topicManager creates a topology's topics and detects changes that its lanes cannot follow.
@@ -73,7 +82,8 @@ func (k *topicManager) sync(ctx context.Context) (changed bool, err error) {
 		}
 	}
 	for _, s := range k.plan.Stages {
-		if err := k.checkNewInput(topics, s); err != nil {
+		err := cmp.Or(checkNewInput(k.plan, topics, s), checkNewWriter(k.plan, topics, s))
+		if err != nil {
 			return false, fmt.Errorf("stage %s: %w", s.Name, err)
 		}
 	}
@@ -92,24 +102,6 @@ func (k *topicManager) checkIdentity(topics map[string]kafka.Topic, name string)
 		return fmt.Errorf("topic %s no longer exists", name)
 	case was.ID != "" && was.ID != is.ID:
 		return recreated(name)
-	}
-	return nil
-}
-
-// checkNewInput rejects a stage that expects all records from a stream which does not exist yet,
-// although its writer does. Streams are created before lane logs, so that writer is from earlier.
-func (k *topicManager) checkNewInput(topics map[string]kafka.Topic, s *lane.Stage) error {
-	isNew := topics[s.Input].Partitions+topics[s.Log].Partitions == 0
-	if !isNew || k.plan.Streams[s.Input] == 0 || s.Start == lane.Newest {
-		return nil
-	}
-	for _, writer := range k.plan.Writers(s.Input) {
-		if topics[writer.Log].Partitions == 0 {
-			continue
-		}
-		return lane.Fatalf("it is new, and would miss what stage %s has already sent; feed it "+
-			"from a stage with a new name, such as another flow.From, or call StartAtEnd(%q)",
-			writer.Name, s.Name)
 	}
 	return nil
 }
@@ -144,8 +136,11 @@ func (k *topicManager) createAll(ctx context.Context, topics map[string]kafka.To
 		return kafka.Create(ctx, k.client, name, partitions, config)
 	}
 	for name, want := range k.plan.Streams {
-		if err := create(name, want, configOfStream(k.plan, name)); err != nil {
-			return err
+		if topics[name].Partitions == 0 {
+			topics[name] = kafka.Topic{Partitions: want}
+			if err := k.createStream(ctx, name, want); err != nil {
+				return err
+			}
 		}
 		if have := topics[name].Partitions; have != want {
 			return lane.Fatalf("topic %s has %d partitions, but Between asks for %d; to "+

@@ -167,3 +167,31 @@ func TestNewStreamOfAStageThatHasRunIsRefused(t *testing.T) {
 		t.StartAtEnd("next")
 	}).wantLog("stage=next")
 }
+
+func TestNewWriterOfAStageThatHasRunIsRefused(t *testing.T) {
+	s := newSite(t, 1)
+	relay := func(name string) func(*Topology) {
+		return func(t *Topology) {
+			relayed := Bundled[string](t, "relayed", 1)
+			Stage(t, name, s.in, Whole, func(tx *Tx[None], b Batch[string]) error {
+				for _, r := range b.Records {
+					relayed.SendRecord(tx, r)
+				}
+				return nil
+			})
+			t.SendsTo(name, relayed)
+			Stage(t, "count", relayed, Whole, countKeys)
+		}
+	}
+	s.send(0, "a")
+	p := s.start(Options{}, relay("old"))
+	s.wantTable(counts{"a": 1})
+	p.stop()
+	wantError(t, s.start(Options{}, relay("new")).wait(), "stage new", "also rename count (")
+	s.start(Options{}, func(t *Topology) {
+		relay("new")(t)
+		t.StartAtEnd("new")
+	}).wantLog("stage=new")
+	s.send(0, "b")
+	s.wantTable(counts{"a": 1, "b": 1})
+}

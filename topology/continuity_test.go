@@ -342,3 +342,25 @@ func TestDirKeepsTheIDsOfAKilledProcessWhoseLogIsDeleted(t *testing.T) {
 	s.remove(s.table)
 	wantError(t, s.start(killed, target.define(s, false)).wait(), "has had batch 1", "SkipIDs")
 }
+
+func TestLaneContinuesInARestoredInput(t *testing.T) {
+	t.Parallel()
+	s := newSiteOn(t, startBroker(t, "remote.log.storage.url=file:"+t.TempDir()), 1)
+	command := func(line string) {
+		args := []string{"--bootstrap-server", s.addr}
+		_, err := brokertest.Command{Line: line, Args: args, Timeout: maxWait}.Try(t, 0)
+		check(t, err)
+	}
+	s.send(0, "a b")
+	s.runUntil(Options{}, counts{"a": 1, "b": 1})
+	command("backup now")
+	s.remove(s.in.Name())
+	command("restore --topic " + s.in.Name())
+	wantError(t, s.start(Options{}, s.count).wait(), "Options.RestoredInput")
+	p := s.start(Options{RestoredInput: true}, s.count)
+	p.wantMetric("claims_total", 1)
+	p.stop()
+	s.client = s.newClient()
+	s.send(0, "a")
+	s.runUntil(Options{}, counts{"a": 2, "b": 1})
+}

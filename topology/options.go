@@ -61,6 +61,10 @@ type Options struct {
 	// as in a restore. Otherwise that stops the topology. TOPOLOGY_SKIP_IDS=true sets it too.
 	SkipIDs bool
 
+	// RestoredInput lets a lane continue at its offset in an input that has another topic id, as
+	// after the restore of that topic. TOPOLOGY_RESTORED_INPUT=true sets it too.
+	RestoredInput bool
+
 	// Idle is how long an input partition that is read to its end must be quiet before it holds no
 	// watermark back, and before its event time goes on with the clock. The default is 30 seconds.
 	// A negative value waits forever.
@@ -92,6 +96,7 @@ func (o Options) withDefaults() Options {
 	o.Dir = cmp.Or(o.Dir, os.Getenv("TOPOLOGY_DIR"))
 	o.SkipDeleted = o.SkipDeleted || isTrue("TOPOLOGY_SKIP_DELETED")
 	o.SkipIDs = o.SkipIDs || isTrue("TOPOLOGY_SKIP_IDS")
+	o.RestoredInput = o.RestoredInput || isTrue("TOPOLOGY_RESTORED_INPUT")
 	o.Idle = cmp.Or(o.Idle, 30*time.Second)
 	o.Depth = cmp.Or(o.Depth, 4)
 	o.Records = cmp.Or(o.Records, 5000)

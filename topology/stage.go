@@ -135,7 +135,8 @@ func (t *Topology) addStage(name, input string) *lane.Stage {
 		Name: name, Input: input, Log: t.reserve(name),
 		Depth: o.Depth, Records: o.Records, Attempts: o.Attempts,
 		Start: lane.Oldest, SkipDeleted: o.SkipDeleted, SkipIDs: o.SkipIDs, Idle: o.Idle,
-		Bundled: t.plan.Bundled, PartitionOf: kafka.PartitionOf[[]byte],
+		RestoredInput: o.RestoredInput, Bundled: t.plan.Bundled,
+		PartitionOf: kafka.PartitionOf[[]byte],
 	}
 	if o.DeadLetters {
 		stage.DeadLetterTopic = t.reserve(name + "-dead")

@@ -107,7 +107,8 @@ func (k *topicManager) checkIdentity(topics map[string]kafka.Topic, name string)
 }
 
 func recreated(topic string) error {
-	return lane.Fatalf("topic %s was deleted and created again; %s", topic, lane.RenameAdvice)
+	return lane.Fatalf("topic %s was deleted and created again; if it was restored, start the "+
+		"program again; %s", topic, lane.RenameAdvice)
 }
 
 // checkLog rejects a lane log that another client has created with the broker's defaults.

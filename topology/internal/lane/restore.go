@@ -47,7 +47,7 @@ func Open(
 	if refusal != nil && !(IsFatal(refusal) && stage.Outside) {
 		return nil, refusal
 	}
-	moved = moved && refusal == nil
+	moved = (moved || s.hasOtherInput()) && refusal == nil
 	id := s.progress.ID
 	refusal = cmp.Or(refusal, s.checkIDs(stored, issued)) // the log keeps the evidence of the ids
 	if refusal == nil {
@@ -105,9 +105,10 @@ func (s *Session) restoreTable(ctx context.Context, tr Transport, issued int64) 
 			s.claim.Offset, s.progress.Keys, RenameAdvice)
 	case err != nil:
 		return fmt.Errorf("restore from %s: %w", s.stage.Log, err)
-	case s.progress.InputID != "" && s.progress.InputID != s.claim.InputID:
-		return Fatalf(
-			"the stage has read up to offset %d of topic id %s, but its input now has id %s; %s",
+	case s.hasOtherInput() && !s.stage.RestoredInput:
+		return Fatalf("the stage has read up to offset %d of topic id %s, but its input now has "+
+			"id %s; if that topic was restored with its offsets, set Options.RestoredInput or "+
+			"TOPOLOGY_RESTORED_INPUT=true for one start; %s",
 			s.progress.Next, s.progress.InputID, s.claim.InputID, RenameAdvice)
 	case s.progress.Timers > 0 && s.stage.Clock == NoTimers:
 		return Fatalf("the stage has %d timers, and no function for them; call OnTimer",
@@ -117,6 +118,10 @@ func (s *Session) restoreTable(ctx context.Context, tr Transport, issued int64) 
 		return Fatalf("the table in %s has another type: %w; %s", s.stage.Log, err, RenameAdvice)
 	}
 	return nil
+}
+
+func (s *Session) hasOtherInput() bool {
+	return s.progress.InputID != "" && s.progress.InputID != s.claim.InputID
 }
 
 // errStale reports that a table does not match its log.

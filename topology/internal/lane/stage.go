@@ -23,9 +23,10 @@ type Stage struct {
 	Records  int // per batch
 	Attempts int
 
-	Start       int64 // where a new lane begins; see Transport.Locate
-	SkipDeleted bool
-	SkipIDs     bool
+	Start         int64 // where a new lane begins; see Transport.Locate
+	SkipDeleted   bool
+	SkipIDs       bool
+	RestoredInput bool
 	// LastBatch returns the id that the target of an Outside stage has stored. It may be nil.
 	LastBatch func(ctx context.Context, partition int32) (int64, error)
 

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -180,6 +181,7 @@ func TestNewWriterOfAStageThatHasRunIsRefused(t *testing.T) {
 				return nil
 			})
 			t.SendsTo(name, relayed)
+			t.StartAt(name, time.Unix(1, 0))
 			Stage(t, "count", relayed, Whole, countKeys)
 		}
 	}

@@ -29,9 +29,9 @@ func checkNewInput(p *lane.Plan, topics map[string]kafka.Topic, s *lane.Stage) e
 	return nil
 }
 
-// checkNewWriter rejects a new stage that would send all of its input to one that has run.
+// checkNewWriter rejects a new stage that would send old input to one that has run.
 func checkNewWriter(p *lane.Plan, topics map[string]kafka.Topic, s *lane.Stage) error {
-	if topics[s.Log].Partitions > 0 || s.Start != lane.Oldest {
+	if topics[s.Log].Partitions > 0 || s.Start == lane.Newest {
 		return nil
 	}
 	for _, reader := range p.Stages[slices.Index(p.Stages, s)+1:] {
@@ -40,8 +40,8 @@ func checkNewWriter(p *lane.Plan, topics map[string]kafka.Topic, s *lane.Stage) 
 			continue
 		}
 		return lane.Fatalf("it is new, so stage %s might get the same records a second time; %s, "+
-			"or say with StartAt where the records begin that are new to it", reader.Name,
-			renameAdvice(p, topics, s))
+			"or call StartAtEnd(%q) to leave the old records out", reader.Name,
+			renameAdvice(p, topics, s), s.Name)
 	}
 	return nil
 }

@@ -221,3 +221,19 @@ func TestBadDefinitionsAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// The lane has no input while the program has the window, and the window gets no further bundle.
+func TestWindowThatWasLeftOutSendsNoResult(t *testing.T) {
+	without := defined(func(t *topology.Topology) { flow.From(t, "visits", visits) })
+	topologytest.Run(t, defined(countPerMinute), func(d *topologytest.Driver) {
+		d.Drain()
+		d.Restart(without)
+		d.Send(visits, "home", "visit")
+		d.Drain()
+		d.Restart(defined(countPerMinute))
+		d.Send(visits, "home", nil) // it only moves the watermark
+		if err := d.TryDrain(); !strings.Contains(fmt.Sprint(err), "are missing before offset") {
+			t.Errorf("got %v", err)
+		}
+	})
+}

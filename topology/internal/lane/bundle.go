@@ -2,7 +2,6 @@ package lane
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 )
 
@@ -108,7 +107,7 @@ func (s *Session) bundlersOf(
 			return all, partitions
 		}
 	}
-	writer := fmt.Sprint(s.stage.Name, "/", s.partition)
+	writer := writerName(s.stage.Name, s.partition)
 	sequences := p.sequencesOf(topic, n)
 	for i := range n {
 		partitions = append(partitions,
@@ -160,7 +159,8 @@ func unbundle(records []Record, receive func(receipt) error) ([]Record, error) {
 			return nil, Fatalf("offset %d is not a bundle of records, and only its topology may "+
 				"write there; delete the records up to it, and set Options.SkipDeleted", r.Offset)
 		}
-		if err := receive(receipt{origin{string(writer), int64(sequence)}, r.Offset}); err != nil {
+		err := receive(receipt{string(writer), int64(sequence), int64(sequence) + 1, r.Offset})
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -55,6 +55,7 @@ func Open(
 	}
 	s.resume()
 	moved = s.excuseWriters() || moved
+	moved = s.declareSequences() || moved
 	if err := s.loadTimers(); err != nil {
 		return nil, s.tableError(err)
 	}

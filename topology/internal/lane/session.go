@@ -85,10 +85,11 @@ func (s *Session) Feed(c Chunk, err error) error {
 	if err != nil { // the next claim finds out why an offset is out of range
 		return fmt.Errorf("read at offset %d: %w", s.next, err)
 	}
+	known := len(s.watermarks.notices)
 	s.collectMarks(c.Records)
 	records := slices.DeleteFunc(c.Records, IsInternal) // the input may be a lane log
 	if s.stage.ReadsBundles() {
-		records, err = unbundle(records, s.receive)
+		records, err = s.receiveAll(records, s.watermarks.notices[known:])
 		if err != nil {
 			return err
 		}

@@ -39,6 +39,7 @@ type notice struct {
 	Lanes  int32  `json:"lanes"`
 	Millis int64  `json:"time"`
 	Idle   bool   `json:"idle,omitempty"`
+	Sent   int64  `json:"sent,omitempty"` // the bundles of the lane in this partition
 
 	offset int64
 }
@@ -241,12 +242,20 @@ func (s *Session) writeMark(tx *Transaction) {
 		return
 	}
 	tx.sent = sentMark{s.passed(p, tx.timers), idle, s.NowMillis}
-	value := mustJSON(notice{
+	n := notice{
 		Stage: s.stage.Name, Lane: s.partition, Lanes: s.claim.Lanes, Millis: tx.sent.millis,
 		Idle: idle,
-	})
+	}
 	for _, topic := range s.stage.Marked {
-		tx.Out.Add(Route{topic, AllPartitions}, Meta{}, []byte(markKey), []byte(value))
+		if s.stage.Bundled[topic] == 0 {
+			tx.Out.Add(Route{topic, AllPartitions}, Meta{}, []byte(markKey), []byte(mustJSON(n)))
+			continue
+		}
+		for i, sent := range p.Sent[topic] {
+			numbered := n
+			numbered.Sent = sent
+			tx.Out.Add(Route{topic, int32(i)}, Meta{}, []byte(markKey), []byte(mustJSON(numbered)))
+		}
 	}
 }
 

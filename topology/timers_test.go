@@ -65,12 +65,17 @@ func TestFutureTimestampDoesNotTakeTheWatermarkAlong(t *testing.T) {
 		f.nowMillis = now + 1e9
 		f.send("a")
 		r := timerRig(t, f, EventTime)
-		equal(t, r.after(time.Second).watermarkMillis, 0)
-		f.send("a")
-		equal(t, r.after(time.Second).watermarkMillis, now+1000)
-		f.nowMillis = now + 1001
-		f.send("b")
-		equal(t, r.after(time.Second).watermarkMillis, now+1001)
+		equal(t, r.after(time.Minute).watermarkMillis, 0)
+
+		// A producer whose clock is 1.5 s ahead is followed with that delay.
+		now = time.Now().UnixMilli()
+		var got []int64
+		for range 5 {
+			f.nowMillis = time.Now().UnixMilli() + 1500
+			f.send("b")
+			got = append(got, max(0, r.after(time.Second).watermarkMillis-now))
+		}
+		equal(t, got, []int64{0, 0, 1500, 1500, 3500})
 	})
 }
 
@@ -94,8 +99,10 @@ func TestFutureTimestampAloneInItsBatchMovesNoWatermark(t *testing.T) {
 		r := timerRig(t, f, EventTime)
 		r.after(time.Second)
 		f.nowMillis = time.Now().Add(time.Hour).UnixMilli()
-		f.send("b")
-		equal(t, r.after(time.Second).watermarkMillis, old)
+		for range 2 {
+			f.send("b")
+			equal(t, r.after(time.Second).watermarkMillis, old)
+		}
 		equal(t, r.after(30*time.Second).watermarkMillis < old+30_000, true)
 	})
 }

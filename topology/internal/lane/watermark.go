@@ -46,10 +46,10 @@ type notice struct {
 
 // watermarks is the state that a session does not store.
 type watermarks struct {
-	notices []notice      // that were read, and are not committed
-	quiet   time.Duration // from NoteQuiet; 0 once it is used
-	sent    sentMark
-	ahead   bool // all records of the last batch were ahead of the clock
+	notices     []notice      // that were read, and are not committed
+	quiet       time.Duration // from NoteQuiet; 0 once it is used
+	sent        sentMark
+	aheadMillis int64 // a time that was ahead of the clock, or 0; see advance
 }
 
 type sentMark struct {
@@ -108,15 +108,20 @@ func (s *Session) advance(tx *Transaction, b *batch) {
 		return
 	}
 	tx.progress.QuietMillis = 0
-	// One record ahead of the clock would make the rest of a backlog late. If the next batch is
-	// ahead too, it is the clock that is behind.
-	ahead := b.processed.pastMillis == 0
-	if s.Simulated || ahead && s.watermarks.ahead {
+	// A time ahead of the clock would make the rest of a backlog late. So it counts only once the
+	// clock has reached it, and only if all records since were ahead too.
+	switch w := &s.watermarks; {
+	case s.Simulated:
 		s.raise(&tx.progress, b.timeMillis)
-	} else {
+	case b.processed.pastMillis > 0:
 		s.raise(&tx.progress, b.processed.pastMillis)
+		w.aheadMillis = 0
+	case w.aheadMillis <= s.NowMillis:
+		s.raise(&tx.progress, w.aheadMillis)
+		w.aheadMillis = b.timeMillis
+	default:
+		w.aheadMillis = min(w.aheadMillis, b.timeMillis)
 	}
-	s.watermarks.ahead = ahead
 }
 
 // applyNotices applies those below the input offset of tx.
@@ -153,7 +158,7 @@ func (s *Session) advanceIdle(tx *Transaction) {
 	if !s.Simulated {
 		millis = min(millis, s.NowMillis-idle)
 	}
-	if p.TimeMillis > 0 {
+	if p.Watermark > 0 || p.TimeMillis > 0 && (s.Simulated || p.TimeMillis <= s.NowMillis) {
 		s.raise(p, millis)
 	}
 }

@@ -1,10 +1,12 @@
 package flow
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"oncelog/topology"
 )
@@ -40,7 +42,7 @@ const stateAdvice = "give the type MarshalJSON and UnmarshalJSON"
 // checkStorable fails the topology if the built-in codec would change values of type V.
 func checkStorable[V any](t *topology.Topology, name, advice string) {
 	typ := reflect.TypeFor[V]()
-	if implements[encoding.BinaryMarshaler](typ) && implements[encoding.BinaryUnmarshaler](typ) {
+	if marshals[encoding.BinaryMarshaler](typ) && marshals[encoding.BinaryUnmarshaler](typ) {
 		return
 	}
 	if part := lostPart(typ, map[reflect.Type]bool{}); part != "" {
@@ -54,10 +56,36 @@ func implements[I any](t reflect.Type) bool {
 	return t.Implements(i) || reflect.PointerTo(t).Implements(i)
 }
 
+// marshals reports whether t has the methods of I, and not from a field that is only a part of it.
+func marshals[I any](t reflect.Type) bool {
+	return implements[I](t) && embedded[I](t) == ""
+}
+
+// embedded returns the name of an embedded field with the methods of I, if t has other fields too.
+func embedded[I any](t reflect.Type) string {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct || t.NumField() < 2 {
+		return ""
+	}
+	for f := range t.Fields() {
+		if f.Anonymous && implements[I](f.Type) {
+			return f.Name
+		}
+	}
+	return ""
+}
+
 // lostPart describes a part of t that JSON does not read as it was written, or returns "".
 func lostPart(t reflect.Type, seen map[reflect.Type]bool) string {
 	if t.Kind() == reflect.Interface {
 		return fmt.Sprintf("the type of what is in %v", t)
+	}
+	name := cmp.Or(embedded[json.Marshaler](t), embedded[encoding.TextMarshaler](t),
+		embedded[encoding.BinaryMarshaler](t))
+	if name != "" {
+		return fmt.Sprintf("the fields of %v beside the embedded %s", t, name)
 	}
 	if seen[t] || implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
 		return ""
@@ -67,20 +95,30 @@ func lostPart(t reflect.Type, seen map[reflect.Type]bool) string {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return lostPart(t.Elem(), seen)
 	case reflect.Struct:
-		return lostField(t, seen)
+		return lostField(t, map[string]bool{}, seen)
 	}
 	return ""
 }
 
-func lostField(t reflect.Type, seen map[reflect.Type]bool) string {
+// lostField is lostPart for a struct. names has the JSON names of the fields so far.
+func lostField(t reflect.Type, names map[string]bool, seen map[reflect.Type]bool) string {
 	for f := range t.Fields() {
-		if f.Name == "_" || f.Type.Size() == 0 || f.Tag.Get("json") == "-" {
-			continue
+		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		name := cmp.Or(tag, f.Name)
+		part := ""
+		switch {
+		case f.Name == "_" || f.Type.Size() == 0:
+		case f.Anonymous && tag == "" && f.Type.Kind() == reflect.Struct:
+			part = lostField(f.Type, names, seen)
+		case !f.IsExported() || tag == "-":
+			part = fmt.Sprintf("the hidden field %s of %v", f.Name, t)
+		case names[name]:
+			part = "both fields with the name " + name
+		default:
+			names[name] = true
+			part = lostPart(f.Type, seen)
 		}
-		if !f.IsExported() && !(f.Anonymous && f.Type.Kind() == reflect.Struct) {
-			return fmt.Sprintf("the unexported field %s of %v", f.Name, t)
-		}
-		if part := lostPart(f.Type, seen); part != "" {
+		if part != "" {
 			return part
 		}
 	}

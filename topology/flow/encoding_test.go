@@ -64,7 +64,18 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		Order
 		Children []*tree
 		At       time.Time
-		Cache    any `json:"-"`
+	}
+	type stamped struct {
+		time.Time
+		Cents int
+	}
+	type secret struct {
+		ID    int
+		Cents int `json:"-"`
+	}
+	type twice struct {
+		Order
+		Cents int
 	}
 	keep := flow.Aggregator[string, money]{Add: func(m money, _ string) money { return m }}
 	for _, c := range []struct {
@@ -72,7 +83,10 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		want string
 	}{
 		{countAs[tree], ""},
-		{countAs[[]money], "unexported field cents of flow_test.money; change the type, or call"},
+		{countAs[[]money], "hidden field cents of flow_test.money; change the type, or call"},
+		{countAs[stamped], "beside the embedded Time"},
+		{countAs[secret], "hidden field Cents"},
+		{countAs[twice], "both fields with the name Cents"},
 		{countAs[map[string]any], "the type of what is in interface {}"},
 		{func(f *flow.Flow[string]) { flow.Aggregate(f, "a", keep) }, "MarshalJSON"},
 		{func(f *flow.Flow[string]) { flow.Window(f, "a", flow.Tumbling(1e9), keep) }, "cents"},

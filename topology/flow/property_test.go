@@ -339,3 +339,18 @@ func TestManyEntriesEndAtOnce(t *testing.T) {
 		equal(t, len(topologytest.Table[[]byte](d, "join")), 0)
 	})
 }
+
+func BenchmarkSessionOfOneKey(b *testing.B) {
+	for b.Loop() {
+		topologytest.RunSeed(b, 1, func() *topology.Topology {
+			top := topology.New("app", topology.Options{})
+			flow.Window(keyed(top, lefts), "w", flow.Sessions(time.Hour), flow.Count[event]())
+			return top
+		}, func(d *topologytest.Driver) {
+			for range 10_000 {
+				d.Send(lefts, "", event{})
+			}
+			d.Drain()
+		})
+	}
+}

@@ -118,7 +118,11 @@ func CheckKey(key string) error {
 }
 
 func (o *Overlay[S]) put(key string, value S) {
-	c := o.change(o.load(key))
+	c := o.load(key)
+	if o.ordered != nil && c.batch != 0 && c.vanished() {
+		o.ordered.Insert(c.key)
+	}
+	o.change(c)
 	c.value = value
 	c.present = true
 }
@@ -129,10 +133,16 @@ func (o *Overlay[S]) Delete(key string) {
 		o.change(c)
 		c.value = *new(S)
 		c.present = false
+		if o.ordered != nil && c.vanished() {
+			o.ordered.Delete(key)
+		}
 	}
 }
 
-func (o *Overlay[S]) change(c *cell[S]) *cell[S] {
+// vanished reports whether neither the overlay nor the table has the key.
+func (c *cell[S]) vanished() bool { return !c.present && c.stored == nil }
+
+func (o *Overlay[S]) change(c *cell[S]) {
 	if c.batch == 0 {
 		o.changed = append(o.changed, c)
 	} else if c.batch != o.batch {
@@ -140,7 +150,6 @@ func (o *Overlay[S]) change(c *cell[S]) *cell[S] {
 	}
 	c.batch = o.batch
 	c.encoded = nil
-	return c
 }
 
 // Ascend yields the keys of a span, in order, with their current values. Keys that are added during
@@ -179,14 +188,17 @@ func (o *Overlay[S]) Ascend(span table.Span, yield func(string, S) bool) {
 	}
 }
 
-// index returns the changed keys.
+// index returns the changed keys, without those that have vanished. A session of a busy key leaves
+// one of those for each record, which Ascend would visit again and again.
 func (o *Overlay[S]) index() *btree.Set[string] {
 	if o.ordered == nil {
 		o.ordered = new(btree.Set[string])
 		o.indexed = 0
 	}
 	for _, c := range o.changed[o.indexed:] {
-		o.ordered.Insert(c.key)
+		if !c.vanished() {
+			o.ordered.Insert(c.key)
+		}
 	}
 	o.indexed = len(o.changed)
 	return o.ordered
@@ -255,7 +267,7 @@ func (o *Overlay[S]) addChanges(d *delta) error {
 			return err
 		}
 		switch {
-		case !c.present && c.stored == nil:
+		case c.vanished():
 			continue
 		case !c.present:
 			d.keys--

@@ -115,6 +115,16 @@ func (t *Topology) StartAt(stage string, at time.Time) {
 // runs. A partition that is added later is read whole.
 func (t *Topology) StartAtEnd(stage string) { t.stage("StartAtEnd", stage).Start = lane.Newest }
 
+// LimitBatches lowers Options.Records for a stage that does much for each record, so that a batch
+// fits into a transaction.
+func (t *Topology) LimitBatches(stage string, records int) {
+	if records < 1 {
+		t.fail(fmt.Errorf("LimitBatches of stage %s: use at least 1 record", stage))
+	}
+	s := t.stage("LimitBatches", stage)
+	s.Records = min(s.Records, records)
+}
+
 // stage returns the stage of a name, or notes the mistake of caller and returns a stand-in.
 func (t *Topology) stage(caller, name string) *lane.Stage {
 	for _, s := range t.plan.Stages {

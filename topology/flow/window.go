@@ -12,6 +12,8 @@ import (
 const (
 	maxOverlap = 10_000                     // the windows of one record
 	maxSpan    = 100 * 365 * 24 * time.Hour // keeps sums of durations from overflowing
+
+	maxBatchWindows = 100_000 // that one batch changes
 )
 
 // Windows say which records of a key belong together. Durations count in milliseconds.
@@ -130,6 +132,7 @@ func addFixedWindows[V, S any](
 		return closeWindows(tx, first, results)
 	})
 	t.HoldBack(name, w.grace)
+	t.LimitBatches(name, int(max(1, maxBatchWindows*every/max(size, 1))))
 }
 
 // closeWindows sends the results of one span, from a key on. It leaves the rest of many to another

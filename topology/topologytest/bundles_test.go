@@ -176,3 +176,36 @@ func TestStageThatWasLeftOutOfAProgramStops(t *testing.T) {
 		equal(t, echoedKeys(d), strings.Fields("a a c d"))
 	})
 }
+
+func TestLowerLimitShrinksBatchesInFlight(t *testing.T) {
+	define := func(limit int) func() *topology.Topology {
+		return func() *topology.Topology {
+			t := topology.New("app", topology.Options{Attempts: 1})
+			words := topology.Bundled[string](t, "words", 1)
+			topology.Stage(t, "split", lines, topology.Whole,
+				func(tx noneTx, _ topology.Batch[string]) error {
+					for range 2000 {
+						words.Send(tx, "", "")
+					}
+					return nil
+				})
+			topology.Stage(t, "count", words, topology.Whole,
+				func(tx intTx, b topology.Batch[string]) error {
+					tx.Put("", tx.Get("")+len(b.Records))
+					if len(b.Records) > 100 && b.ID > 1 {
+						return errors.New("too large")
+					}
+					return nil
+				})
+			t.LimitBatches("count", limit)
+			return t
+		}
+	}
+	Run(t, define(500), func(d *Driver) {
+		d.Send(lines, "", "")
+		wantError(t, d.TryDrain(), "too large")
+		d.Restart(define(1))
+		d.Drain()
+		equal(t, Table[int](d, "count")[""], 2000)
+	})
+}

@@ -27,8 +27,9 @@
 //  1. Each transaction except a claim ends with one progress record, and their ids never decrease.
 //  2. At each progress record, the table is the result of the input up to that record's offset.
 //  3. Batch n+1 commits after batch n, and is never visible before it.
-//  4. A cut in the log binds every later attempt, unless compaction removes all of its records. An
-//     Outside stage commits only such batches, and repeats one only with the same records.
+//  4. A cut in the log binds every later attempt, unless compaction removes all of its records, or
+//     it has more bundles than the stage now takes. An Outside stage commits only such batches, and
+//     repeats one only with the same records.
 //  5. After a claim, no earlier owner commits anything.
 //  6. The table is the fold of the log up to its position. It changes only when the log is read or
 //     a commit is confirmed. A local copy is used only if it has the sum that the log has.

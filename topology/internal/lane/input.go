@@ -39,7 +39,17 @@ func (s *Session) checkInput(ctx context.Context, tr Transport, proven bool) (bo
 	}
 	cuts := len(p.Cuts)
 	s.dropCuts(func(cut int64) bool { return cut > end })
+	s.dropLargeCuts()
 	return len(p.Cuts) != cuts, nil
+}
+
+// dropLargeCuts lets a lower Stage.Records shrink a batch of bundles that has failed for its size.
+func (s *Session) dropLargeCuts() {
+	p := &s.progress
+	limit := max(s.stage.Records, maxBundleRecords)
+	if s.stage.ReadsBundles() && !p.Sealed && len(p.Counts) > 0 && slices.Max(p.Counts) > limit {
+		s.dropCuts(func(int64) bool { return true })
+	}
 }
 
 func (s *Session) placeNewLane(ctx context.Context, tr Transport) (err error) {

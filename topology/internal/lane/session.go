@@ -37,6 +37,8 @@ type Session struct {
 	progress  Progress // last confirmed commit
 	attempts  int64
 
+	preparedMillis int64 // NowMillis at the last Prepare
+
 	// Invariant: batches[i].id == progress.ID+1+i. Only batches[:started] have their records; the
 	// others are cuts of an earlier session.
 	batches []*batch

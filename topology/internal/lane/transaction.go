@@ -53,8 +53,7 @@ func (s *Session) Ready() bool {
 	if len(s.batches) > 0 && (s.batches[0].processed != nil || s.batches[0].fatal != nil) {
 		return true
 	}
-	// The progress must pass trailing markers. Otherwise retention would remove its offset.
-	if _, drained := s.Drained(); drained && (s.next > s.progress.Next || s.watermarks.quiet > 0) {
+	if _, drained := s.Drained(); drained && s.watermarks.quiet > 0 {
 		return true
 	}
 	if _, due := s.firstDue(s.timers, s.progress.Watermark); due {
@@ -67,6 +66,10 @@ func (s *Session) Ready() bool {
 // Deadline returns the wall time at which the session becomes Ready by itself, if it does.
 func (s *Session) Deadline() (millis int64, ok bool) {
 	millis, ok = s.markDueAt(&s.progress, s.timers)
+	if at, has := s.trailDueAt(); has && (!ok || at < millis) {
+		millis = at
+		ok = true
+	}
 	if s.stage.Clock != WallTime {
 		return millis, ok
 	}
@@ -76,6 +79,21 @@ func (s *Session) Deadline() (millis int64, ok bool) {
 	return millis, ok
 }
 
+// trailDueAt returns when the progress must pass the markers and notices after the last batch, if
+// there are any. Otherwise retention would remove its offset. Each upstream lane sends notices, and
+// the progress grows with their number, so many share a transaction.
+func (s *Session) trailDueAt() (millis int64, ok bool) {
+	_, drained := s.Drained()
+	ok = drained && s.next > s.progress.Next
+	switch {
+	case s.stage.Upstream == nil || s.Simulated || s.preparedMillis > s.NowMillis:
+		return s.NowMillis, ok
+	case s.progress.Timers > 0:
+		return s.preparedMillis + markInterval.Milliseconds(), ok
+	}
+	return s.preparedMillis + restInterval.Milliseconds(), ok
+}
+
 // Prepare runs the commit function for the processed batches at the head of the lane, and the timer
 // function for the timers that are due. It returns their transaction. The session must be Ready,
 // and the previous transaction confirmed.
@@ -83,6 +101,7 @@ func (s *Session) Prepare(ctx context.Context) (*Transaction, error) {
 	if len(s.batches) > 0 && s.batches[0].fatal != nil {
 		return nil, s.batches[0].fatal
 	}
+	s.preparedMillis = s.NowMillis
 	tx := s.newTransaction()
 	if _, drained := s.Drained(); drained {
 		tx.progress.Next = s.next

@@ -20,6 +20,8 @@ const (
 	// markInterval is the least time between two marks of an active lane. Each touches every
 	// partition of its streams.
 	markInterval = 100 * time.Millisecond
+	// restInterval is the least time between two commits of a lane with neither records nor timers.
+	restInterval = time.Second
 
 	maxLanes = 1 << 20
 )

@@ -363,4 +363,10 @@ func TestLaneContinuesInARestoredInput(t *testing.T) {
 	s.client = s.newClient()
 	s.send(0, "a")
 	s.runUntil(Options{}, counts{"a": 2, "b": 1})
+
+	s.remove(s.in.Name())
+	command("restore --topic " + s.in.Name())
+	s.client = s.newClient()
+	s.send(0, "c d")
+	wantError(t, s.start(Options{RestoredInput: true}, s.count).wait(), "another record at offset")
 }

@@ -26,6 +26,7 @@ type batch struct {
 	first, last int64    // offsets of its records
 	read        int64    // last+1, or 0 while it has no records
 	epoch       int32    // the leader epoch of the last
+	fingerprint uint32   // of the last
 	records     []Record // nil once it is processed
 
 	failures int // of process, since the last search

@@ -37,10 +37,36 @@ func (s *Session) checkInput(ctx context.Context, tr Transport, proven bool) (bo
 		s.dropCuts(func(cut int64) bool { return cut > end })
 		return true, s.skip(start)
 	}
+	if s.hasOtherInput() && p.Proof.Read > start && !s.stage.ReadsBundles() {
+		if err := s.checkLastRecord(ctx, tr); err != nil {
+			return false, err
+		}
+	}
 	cuts := len(p.Cuts)
 	s.dropCuts(func(cut int64) bool { return cut > end })
 	s.dropLargeCuts()
 	return len(p.Cuts) != cuts, nil
+}
+
+// checkLastRecord compares the last record that the lane has used with that of a restored input.
+// Leader epochs prove nothing there, because two restores of one backup continue with the same.
+func (s *Session) checkLastRecord(ctx context.Context, tr Transport) error {
+	proof := s.progress.Proof
+	chunk, err := tr.ReadInput(ctx, proof.Read-1, 1)
+	if err != nil {
+		return fmt.Errorf("input: %w", err)
+	}
+	if len(chunk.Records) == 0 || chunk.Records[0].Offset != proof.Read-1 || proof.Last == 0 ||
+		fingerprintOf(&chunk.Records[0]) == proof.Last {
+		return nil
+	}
+	other := fmt.Sprintf("the input has another record at offset %d than the stage has used, so "+
+		"the stage would miss the new records up to there", proof.Read-1)
+	if !s.stage.SkipDeleted {
+		return Fatalf("%s; "+skipAdvice, other, s.progress.Next)
+	}
+	s.Warnings = append(s.Warnings, other)
+	return nil
 }
 
 // dropLargeCuts lets a lower Stage.Records shrink a batch of bundles that has failed for its size.

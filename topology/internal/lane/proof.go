@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"oncelog/topology/internal/table"
 )
 
@@ -16,8 +18,9 @@ type Proof struct {
 	Sum uint64 `json:"sum"` // see sumOf
 
 	// The input had a record of leader epoch Epoch just before the offset Read, unless that is 0.
-	Read  int64 `json:"read,omitempty"`
-	Epoch int32 `json:"epoch,omitempty"`
+	Read  int64  `json:"read,omitempty"`
+	Epoch int32  `json:"epoch,omitempty"`
+	Last  uint32 `json:"last,omitempty"` // the fingerprint of that record
 
 	// Lanes is the number of input partitions at the first start of a stage that begins at the end.
 	Lanes int32 `json:"lanes,omitempty"`
@@ -32,7 +35,13 @@ func (p *Proof) noteRead(b *batch) {
 	if b.read > p.Read {
 		p.Read = b.read
 		p.Epoch = b.epoch
+		p.Last = b.fingerprint
 	}
+}
+
+// fingerprintOf tells records apart that have had the same offset.
+func fingerprintOf(r *Record) uint32 {
+	return uint32(xxhash.Sum64(r.Key) + 3*xxhash.Sum64(r.Value) + uint64(r.TimeMillis))
 }
 
 // proofOf returns that of a table's last progress record, if it has one.

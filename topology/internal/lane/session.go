@@ -133,6 +133,7 @@ func (s *Session) Cut() (*Attempt, error) {
 	b.last = b.records[n-1].Offset
 	b.read = b.last + 1
 	b.epoch = b.records[n-1].Epoch
+	b.fingerprint = fingerprintOf(&b.records[n-1])
 	if len(s.buffer) == 0 {
 		s.buffer = nil
 	}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"oncelog/topology/internal/kafka"
 	"oncelog/topology/internal/lane"
+	"oncelog/topology/internal/table"
 )
 
 // Global returns a view of the last value of each key in a topic, usually a compacted one. Each
@@ -24,11 +26,34 @@ func Global[V any](t *Topology, from Stream[V]) *View[V] {
 	}
 	v := newView(from.codec)
 	v.isGlobal = true
-	t.plan.Globals = append(t.plan.Globals, &lane.Global{
-		Topic: from.topic, Publish: v.publish, Reloading: &v.reloading,
-		Attach: func(ctx context.Context, stop func(error)) { v.life.Store(&lifetime{ctx, stop}) },
-	})
+	g := t.globalOf(from.topic)
+	v.reloading = g.Reloading
+	publish := g.Publish
+	attach := g.Attach
+	g.Publish = func(partitions []*table.Memory) {
+		publish(partitions)
+		v.publish(partitions)
+	}
+	g.Attach = func(ctx context.Context, stop func(error)) {
+		attach(ctx, stop)
+		v.life.Store(&lifetime{ctx, stop})
+	}
 	return v
+}
+
+// globalOf returns the copy of a topic, which all views of it share.
+func (t *Topology) globalOf(topic string) *lane.Global {
+	for _, g := range t.plan.Globals {
+		if g.Topic == topic {
+			return g
+		}
+	}
+	g := &lane.Global{
+		Topic: topic, Reloading: new(atomic.Int32), Publish: func([]*table.Memory) {},
+		Attach: func(context.Context, func(error)) {},
+	}
+	t.plan.Globals = append(t.plan.Globals, g)
+	return g
 }
 
 // loadGlobals blocks until all views are loaded or ctx ends. Their goroutines end with ctx.

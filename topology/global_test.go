@@ -92,3 +92,20 @@ func mapRecords[V, W any](f func(Record[V]) W) func(context.Context, Batch[V]) (
 		return all, nil
 	}
 }
+
+func TestViewsOfOneTopicShareItsCopy(t *testing.T) {
+	s := newSite(t, 1)
+	rows := s.name + "-rows"
+	s.create(rows, 1, "cleanup.policy=compact")
+	s.produce(row(rows, 0, "a", 1))
+	var numbers *View[int]
+	var texts *View[string]
+	s.start(Options{}, func(t *Topology) {
+		s.count(t)
+		numbers = Global(t, Topic[int](rows))
+		texts = Global(t, Topic[string](rows))
+	})
+	check(t, texts.Wait(t.Context()))
+	equal(t, []any{numbers.Get("a"), texts.Get("a")}, []any{1, "1"})
+	equal(t, (*numbers.partitions.Load())[0] == (*texts.partitions.Load())[0], true)
+}

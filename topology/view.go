@@ -27,7 +27,7 @@ type View[S any] struct {
 	partitions atomic.Pointer[[]*table.Memory] // immutable
 	loaded     chan struct{}                   // closed once partitions is complete
 	noteLoaded func()
-	reloading  atomic.Int32 // the partitions whose copies may be stale
+	reloading  *atomic.Int32 // the partitions whose copies may be stale
 	life       atomic.Pointer[lifetime]
 	running    sync.WaitGroup
 }
@@ -39,7 +39,7 @@ type lifetime struct {
 }
 
 func newView[S any](c *codec.Codec[S]) *View[S] {
-	v := &View[S]{codec: c, loaded: make(chan struct{})}
+	v := &View[S]{codec: c, loaded: make(chan struct{}), reloading: new(atomic.Int32)}
 	v.noteLoaded = sync.OnceFunc(func() { close(v.loaded) })
 	v.partitions.Store(new([]*table.Memory))
 	v.life.Store(&lifetime{context.Background(), func(error) {}})

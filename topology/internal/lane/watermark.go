@@ -3,6 +3,7 @@ package lane
 import (
 	"cmp"
 	"encoding/json"
+	"iter"
 	"math"
 	"slices"
 	"time"
@@ -41,7 +42,9 @@ type notice struct {
 	Lanes  int32  `json:"lanes"`
 	Millis int64  `json:"time"`
 	Idle   bool   `json:"idle,omitempty"`
-	Sent   int64  `json:"sent,omitempty"` // the bundles of the lane in this partition
+	// Derived means that the stage is no source.
+	Derived bool  `json:"derived,omitempty"`
+	Sent    int64 `json:"sent,omitempty"` // the bundles of the lane in this partition
 
 	offset int64
 }
@@ -172,21 +175,25 @@ func (s *Session) applyNotice(p *Progress, n notice) {
 	m := &marks[n.Lane]
 	*m = Mark{max(m.Millis, n.Millis), n.Idle, n.Idle}
 	if n.Idle {
-		m.Millis = max(m.Millis, s.leaderOfIdle(p))
+		m.Millis = max(m.Millis, s.leaderOfIdle(p, n))
 	}
 	least := int64(math.MaxInt64)
-	for other := range s.marks(p) {
+	for _, other := range s.marks(p) {
 		least = min(least, other.Millis)
 	}
 	p.Watermark = max(p.Watermark, least)
 }
 
 // leaderOfIdle returns the watermark of the slowest active lane. If all are idle, it returns that
-// of the fastest.
-func (s *Session) leaderOfIdle(p *Progress) int64 {
+// of the fastest. The lanes of a stage that is no source all get the same watermarks. So one that
+// is behind its siblings has not read them yet, and may have records before them.
+func (s *Session) leaderOfIdle(p *Progress, idle notice) int64 {
 	slowest := int64(math.MaxInt64)
 	fastest := int64(0)
-	for m := range s.marks(p) {
+	for stage, m := range s.marks(p) {
+		if idle.Derived && stage == idle.Stage {
+			continue
+		}
 		fastest = max(fastest, m.Millis)
 		if !m.Idle {
 			slowest = min(slowest, m.Millis)
@@ -195,16 +202,17 @@ func (s *Session) leaderOfIdle(p *Progress) int64 {
 	return min(slowest, fastest)
 }
 
-// marks yields those of all upstream lanes. A stage that has sent none counts as one unknown lane.
-func (s *Session) marks(p *Progress) func(yield func(*Mark) bool) {
-	return func(yield func(*Mark) bool) {
+// marks yields those of all upstream lanes, with their stages. A stage that has sent none counts as
+// one unknown lane.
+func (s *Session) marks(p *Progress) iter.Seq2[string, *Mark] {
+	return func(yield func(string, *Mark) bool) {
 		for _, name := range s.stage.Upstream {
 			marks := p.Upstream[name]
 			if len(marks) == 0 {
 				marks = make([]Mark, 1)
 			}
 			for i := range marks {
-				if !yield(&marks[i]) {
+				if !yield(name, &marks[i]) {
 					return
 				}
 			}
@@ -251,7 +259,7 @@ func (s *Session) writeMark(tx *Transaction) {
 	tx.sent = sentMark{s.passed(p, tx.timers), idle, s.NowMillis}
 	n := notice{
 		Stage: s.stage.Name, Lane: s.partition, Lanes: s.claim.Lanes, Millis: tx.sent.millis,
-		Idle: idle,
+		Idle: idle, Derived: s.stage.Upstream != nil,
 	}
 	for _, topic := range s.stage.Marked {
 		if s.stage.Bundled[topic] == 0 {
@@ -268,13 +276,13 @@ func (s *Session) writeMark(tx *Transaction) {
 
 // takeFresh reports whether each upstream lane was idle since the last call that returned true.
 func (s *Session) takeFresh(p *Progress) bool {
-	for m := range s.marks(p) {
+	for _, m := range s.marks(p) {
 		if !m.Fresh {
 			return false
 		}
 	}
 	p.Upstream = cloneMarks(p.Upstream)
-	for m := range s.marks(p) {
+	for _, m := range s.marks(p) {
 		m.Fresh = false
 	}
 	return true

@@ -79,6 +79,18 @@ func TestFutureTimestampDoesNotTakeTheWatermarkAlong(t *testing.T) {
 	})
 }
 
+func TestSparseRecordsOfAFastClockCauseNoGrowingDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeTransport()
+		r := timerRig(t, f, EventTime)
+		for fired := 1; fired <= 5; fired++ {
+			f.nowMillis = time.Now().UnixMilli() + 500
+			f.send("a")
+			equal(t, r.after(75*time.Second).fired, fired)
+		}
+	})
+}
+
 func TestFutureTimestampDoesNotEndABacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeTransport()

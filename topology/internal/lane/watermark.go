@@ -156,6 +156,10 @@ func cloneMarks(all map[string][]Mark) map[string][]Mark {
 func (s *Session) advanceIdle(tx *Transaction) {
 	p := &tx.progress
 	tx.Idle = true
+	if w := &s.watermarks; w.aheadMillis <= s.NowMillis {
+		s.raise(p, w.aheadMillis)
+		w.aheadMillis = 0
+	}
 	idle := s.stage.Idle.Milliseconds()
 	passed := s.watermarks.quiet.Milliseconds() - max(p.QuietMillis, idle)
 	p.QuietMillis = max(p.QuietMillis, s.watermarks.quiet.Milliseconds())

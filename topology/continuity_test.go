@@ -364,9 +364,13 @@ func TestLaneContinuesInARestoredInput(t *testing.T) {
 	s.send(0, "a")
 	s.runUntil(Options{}, counts{"a": 2, "b": 1})
 
-	s.remove(s.in.Name())
-	command("restore --topic " + s.in.Name())
-	s.client = s.newClient()
-	s.send(0, "c d")
-	wantError(t, s.start(Options{RestoredInput: true}, s.count).wait(), "another record at offset")
+	// The offset of the last record gets another one, or a marker.
+	s.send(0, "a")
+	s.runUntil(Options{}, counts{"a": 3, "b": 1})
+	for _, words := range []string{"c d", "c"} {
+		s.remove(s.in.Name())
+		command("restore --topic " + s.in.Name())
+		s.transact(words, kgo.TryCommit)
+		wantError(t, s.start(Options{RestoredInput: true}, s.count).wait(), "lacks the record")
+	}
 }

@@ -56,12 +56,13 @@ func (s *Session) checkLastRecord(ctx context.Context, tr Transport) error {
 	if err != nil {
 		return fmt.Errorf("input: %w", err)
 	}
-	if len(chunk.Records) == 0 || chunk.Records[0].Offset != proof.Read-1 || proof.Last == 0 ||
+	// No record there may mean a marker or an aborted one.
+	if len(chunk.Records) > 0 && chunk.Records[0].Offset == proof.Read-1 &&
 		fingerprintOf(&chunk.Records[0]) == proof.Last {
 		return nil
 	}
-	other := fmt.Sprintf("the input has another record at offset %d than the stage has used, so "+
-		"the stage would miss the new records up to there", proof.Read-1)
+	other := fmt.Sprintf("the input lacks the record that the stage has used at offset %d; unless "+
+		"compaction has removed it, the stage would miss new records up to there", proof.Read-1)
 	if !s.stage.SkipDeleted {
 		return Fatalf("%s; "+skipAdvice, other, s.progress.Next)
 	}

@@ -63,9 +63,7 @@ func marshals[I any](t reflect.Type) bool {
 
 // embedded returns the name of an embedded field with the methods of I, if t has other fields too.
 func embedded[I any](t reflect.Type) string {
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
+	t = indirect(t)
 	if t.Kind() != reflect.Struct || t.NumField() < 2 {
 		return ""
 	}
@@ -77,6 +75,13 @@ func embedded[I any](t reflect.Type) string {
 	return ""
 }
 
+func indirect(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
 // lostPart describes a part of t that JSON does not read as it was written, or returns "".
 func lostPart(t reflect.Type, seen map[reflect.Type]bool) string {
 	if t.Kind() == reflect.Interface {
@@ -85,7 +90,7 @@ func lostPart(t reflect.Type, seen map[reflect.Type]bool) string {
 	name := cmp.Or(embedded[json.Marshaler](t), embedded[encoding.TextMarshaler](t),
 		embedded[encoding.BinaryMarshaler](t))
 	if name != "" {
-		return fmt.Sprintf("the fields of %v beside the embedded %s", t, name)
+		return fmt.Sprintf("the fields of %v beside %s, unless that gets a field name", t, name)
 	}
 	if seen[t] || implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
 		return ""
@@ -108,8 +113,10 @@ func lostField(t reflect.Type, names map[string]bool, seen map[reflect.Type]bool
 		part := ""
 		switch {
 		case f.Name == "_" || f.Type.Size() == 0:
-		case f.Anonymous && tag == "" && f.Type.Kind() == reflect.Struct:
-			part = lostField(f.Type, names, seen)
+		case f.Anonymous && tag == "" && indirect(f.Type).Kind() == reflect.Struct &&
+			!names["."+name]:
+			names["."+name] = true // a type may embed a pointer to itself
+			part = lostField(indirect(f.Type), names, seen)
 		case !f.IsExported() || tag == "-":
 			part = fmt.Sprintf("the hidden field %s of %v", f.Name, t)
 		case names[name]:

@@ -74,7 +74,7 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		Cents int `json:"-"`
 	}
 	type twice struct {
-		Order
+		*Order
 		Cents int
 	}
 	keep := flow.Aggregator[string, money]{Add: func(m money, _ string) money { return m }}
@@ -84,7 +84,7 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 	}{
 		{countAs[tree], ""},
 		{countAs[[]money], "hidden field cents of flow_test.money; change the type, or call"},
-		{countAs[stamped], "beside the embedded Time"},
+		{countAs[stamped], "beside Time"},
 		{countAs[secret], "hidden field Cents"},
 		{countAs[twice], "both fields with the name Cents"},
 		{countAs[map[string]any], "the type of what is in interface {}"},

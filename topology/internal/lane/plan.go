@@ -42,6 +42,43 @@ func (p *Plan) Resolve() {
 			p.needTime(s)
 		}
 	}
+	for _, s := range p.Stages {
+		s.Covered = p.covered(s.Upstream)
+	}
+}
+
+func (p *Plan) covered(names []string) map[string][]string {
+	covered := map[string][]string{}
+	for _, name := range names {
+		own := len(p.timeSources(name))
+		for _, other := range names {
+			if p.stage(name).Upstream != nil && len(p.timeSources(name, other)) == own {
+				covered[name] = append(covered[name], other)
+			}
+		}
+	}
+	return covered
+}
+
+// timeSources returns the topics from which the watermarks of stages come.
+func (p *Plan) timeSources(names ...string) map[string]bool {
+	topics := map[string]bool{}
+	for i := 0; i < len(names); i++ {
+		s := p.stage(names[i])
+		if s.Upstream == nil {
+			topics[s.Input] = true
+		}
+		for _, upstream := range s.Upstream {
+			if !slices.Contains(names, upstream) {
+				names = append(names, upstream)
+			}
+		}
+	}
+	return topics
+}
+
+func (p *Plan) stage(name string) *Stage {
+	return p.Stages[slices.IndexFunc(p.Stages, func(s *Stage) bool { return s.Name == name })]
 }
 
 // Writers returns the stages that declare that they send to a topic.

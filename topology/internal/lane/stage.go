@@ -43,6 +43,9 @@ type Stage struct {
 	Timed    bool     // it keeps a watermark
 	Upstream []string // the stages whose watermarks bound its own; none for a source
 	Marked   []string // the topics to which it passes its own
+	// Covered has, for each of Upstream that is no source, those of Upstream whose time comes only
+	// from topics that its own comes from too.
+	Covered map[string][]string
 
 	// Process decodes and processes a batch. It reports undecodable records as BadRecords.
 	Process func(ctx context.Context, a *Attempt) (result any, err error)

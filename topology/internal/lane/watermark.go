@@ -42,9 +42,7 @@ type notice struct {
 	Lanes  int32  `json:"lanes"`
 	Millis int64  `json:"time"`
 	Idle   bool   `json:"idle,omitempty"`
-	// Derived means that the stage is no source.
-	Derived bool  `json:"derived,omitempty"`
-	Sent    int64 `json:"sent,omitempty"` // the bundles of the lane in this partition
+	Sent   int64  `json:"sent,omitempty"` // the bundles of the lane in this partition
 
 	offset int64
 }
@@ -179,7 +177,7 @@ func (s *Session) applyNotice(p *Progress, n notice) {
 	m := &marks[n.Lane]
 	*m = Mark{max(m.Millis, n.Millis), n.Idle, n.Idle}
 	if n.Idle {
-		m.Millis = max(m.Millis, s.leaderOfIdle(p, n))
+		m.Millis = max(m.Millis, s.leaderOfIdle(p, n.Stage))
 	}
 	least := int64(math.MaxInt64)
 	for _, other := range s.marks(p) {
@@ -189,16 +187,20 @@ func (s *Session) applyNotice(p *Progress, n notice) {
 }
 
 // leaderOfIdle returns the watermark of the slowest active lane. If all are idle, it returns that
-// of the fastest. The lanes of a stage that is no source all get the same watermarks. So one that
-// is behind its siblings has not read them yet, and may have records before them.
-func (s *Session) leaderOfIdle(p *Progress, idle notice) int64 {
+// of the fastest.
+//
+// A lane that is no source says that it is idle from what it has read, which may be old. So it does
+// not follow a stage whose watermarks it will get itself, perhaps after more records, and it waits
+// while such a stage is active.
+func (s *Session) leaderOfIdle(p *Progress, idleStage string) int64 {
 	slowest := int64(math.MaxInt64)
 	fastest := int64(0)
 	for stage, m := range s.marks(p) {
-		if idle.Derived && stage == idle.Stage {
-			continue
+		if !slices.Contains(s.stage.Covered[idleStage], stage) {
+			fastest = max(fastest, m.Millis)
+		} else if !m.Idle {
+			return 0
 		}
-		fastest = max(fastest, m.Millis)
 		if !m.Idle {
 			slowest = min(slowest, m.Millis)
 		}
@@ -263,7 +265,7 @@ func (s *Session) writeMark(tx *Transaction) {
 	tx.sent = sentMark{s.passed(p, tx.timers), idle, s.NowMillis}
 	n := notice{
 		Stage: s.stage.Name, Lane: s.partition, Lanes: s.claim.Lanes, Millis: tx.sent.millis,
-		Idle: idle, Derived: s.stage.Upstream != nil,
+		Idle: idle,
 	}
 	for _, topic := range s.stage.Marked {
 		if s.stage.Bundled[topic] == 0 {

@@ -2,9 +2,18 @@ package lane
 
 import "testing"
 
-// watermarkAfter returns that of a lane behind the stages a and b, which have two lanes each.
-func watermarkAfter(notices ...notice) int64 {
-	s := &Session{stage: &Stage{Upstream: []string{"a", "b"}}}
+// watermarkAfter returns that of a lane behind the stages "derived" and "other", which have two
+// lanes each. The first follows a source of the topic "in", and the second reads a topic itself.
+func watermarkAfter(otherInput string, notices ...notice) int64 {
+	reader := &Stage{Input: "last", Clock: EventTime}
+	plan := &Plan{Streams: map[string]int32{"first": 2, "last": 2}, Stages: []*Stage{
+		{Name: "source", Input: "in", Sends: []string{"first"}},
+		{Name: "derived", Input: "first", Sends: []string{"last"}},
+		{Name: "other", Input: otherInput, Sends: []string{"last"}},
+		reader,
+	}}
+	plan.Resolve()
+	s := &Session{stage: reader}
 	p := &Progress{Upstream: map[string][]Mark{}}
 	for _, n := range notices {
 		n.Lanes = 2
@@ -13,18 +22,23 @@ func watermarkAfter(notices ...notice) int64 {
 	return p.Watermark
 }
 
-func TestIdleLaneFollowsItsSiblingsOnlyInASource(t *testing.T) {
-	for derived, want := range map[bool]int64{false: 50, true: 10} {
-		got := watermarkAfter(
-			notice{Stage: "b", Lane: 0, Millis: 10, Idle: true},
-			notice{Stage: "b", Lane: 1, Millis: 10, Idle: true},
-			notice{Stage: "a", Lane: 0, Millis: 10, Idle: true, Derived: derived},
-			notice{Stage: "a", Lane: 1, Millis: 50, Derived: derived},
-			notice{Stage: "a", Lane: 0, Millis: 10, Idle: true, Derived: derived},
-			notice{Stage: "b", Lane: 0, Millis: 60},
-			notice{Stage: "b", Lane: 1, Millis: 60})
-		if got != want {
-			t.Errorf("derived %t: the watermark is %d, want %d", derived, got, want)
+func TestIdleLaneFollowsOnlyWhatItWillNotReadItself(t *testing.T) {
+	others := []notice{{Stage: "other", Millis: 60}, {Stage: "other", Lane: 1, Millis: 60}}
+	idle := func(lane int32) notice {
+		return notice{Stage: "derived", Lane: lane, Millis: 10, Idle: true}
+	}
+	active := notice{Stage: "derived", Lane: 1, Millis: 50}
+	for _, c := range []struct {
+		otherInput string
+		notices    []notice
+		want       int64
+	}{
+		{"elsewhere", []notice{idle(0), idle(1), idle(0)}, 60},
+		{"elsewhere", []notice{active, idle(0)}, 10},
+		{"in", []notice{idle(0), idle(1), idle(0)}, 10},
+	} {
+		if got := watermarkAfter(c.otherInput, append(others, c.notices...)...); got != c.want {
+			t.Errorf("%v: the watermark is %d", c, got)
 		}
 	}
 }

@@ -91,6 +91,17 @@ func TestSparseRecordsOfAFastClockCauseNoGrowingDelay(t *testing.T) {
 	})
 }
 
+func TestTimeSlightlyAheadCountsAfterOldRecordsOfItsBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeTransport()
+		f.nowMillis = time.Now().Add(-time.Hour).UnixMilli()
+		f.send("a")
+		f.nowMillis = time.Now().Add(time.Second).UnixMilli()
+		f.send("b")
+		equal(t, timerRig(t, f, EventTime).after(75*time.Second).fired, 2)
+	})
+}
+
 func TestFutureTimestampDoesNotEndABacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeTransport()

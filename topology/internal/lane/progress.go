@@ -69,6 +69,7 @@ type Progress struct {
 	Timers      int64             `json:"timers,omitempty"` // they count as keys
 	Watermark   int64             `json:"watermark,omitempty"`
 	QuietMillis int64             `json:"quiet,omitempty"`    // how long no record has come
+	AheadMillis int64             `json:"ahead,omitempty"`    // a time that was ahead of the clock
 	Upstream    map[string][]Mark `json:"upstream,omitempty"` // by stage and lane; immutable
 
 	// Only a stage that sends or reads bundles has these; see sequence.go. The maps are immutable.

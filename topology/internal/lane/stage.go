@@ -114,9 +114,10 @@ type Attempt struct {
 	// Decoding is true while Stage.Process waits for a program's codec.
 	Decoding atomic.Bool
 
-	stage      *Stage
-	timeMillis int64 // the latest time of the records
-	pastMillis int64 // the same without those that are ahead of the clock
+	stage       *Stage
+	timeMillis  int64 // the latest time of the records
+	pastMillis  int64 // the same without those that are ahead of the clock
+	aheadMillis int64 // the earliest time of the records after the last of those, or 0
 }
 
 // NoteTime takes the time of each record, from Stage.Process.
@@ -124,6 +125,9 @@ func (a *Attempt) NoteTime(millis int64) {
 	a.timeMillis = max(a.timeMillis, millis)
 	if millis <= a.NowMillis {
 		a.pastMillis = max(a.pastMillis, millis)
+		a.aheadMillis = 0
+	} else if a.aheadMillis == 0 || millis < a.aheadMillis {
+		a.aheadMillis = millis
 	}
 }
 

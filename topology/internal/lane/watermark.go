@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"cmp"
 	"encoding/json"
 	"iter"
 	"math"
@@ -49,10 +48,9 @@ type notice struct {
 
 // watermarks is the state that a session does not store.
 type watermarks struct {
-	notices     []notice      // that were read, and are not committed
-	quiet       time.Duration // from NoteQuiet; 0 once it is used
-	sent        sentMark
-	aheadMillis int64 // a time that was ahead of the clock, or 0; see advance
+	notices []notice      // that were read, and are not committed
+	quiet   time.Duration // from NoteQuiet; 0 once it is used
+	sent    sentMark
 }
 
 type sentMark struct {
@@ -113,17 +111,17 @@ func (s *Session) advance(tx *Transaction, b *batch) {
 	tx.progress.QuietMillis = 0
 	// A time ahead of the clock would make the rest of a backlog late. So it counts only once the
 	// clock has reached it, and only if all records since were ahead too.
-	switch w := &s.watermarks; {
+	switch p := &tx.progress; {
 	case s.Simulated:
-		s.raise(&tx.progress, b.timeMillis)
+		s.raise(p, b.timeMillis)
 	case b.processed.pastMillis > 0:
-		s.raise(&tx.progress, b.processed.pastMillis)
-		w.aheadMillis = 0
-	case w.aheadMillis <= s.NowMillis:
-		s.raise(&tx.progress, w.aheadMillis)
-		w.aheadMillis = b.timeMillis
+		s.raise(p, b.processed.pastMillis)
+		p.AheadMillis = b.processed.aheadMillis
+	case p.AheadMillis <= s.NowMillis:
+		s.raise(p, p.AheadMillis)
+		p.AheadMillis = b.processed.aheadMillis
 	default:
-		w.aheadMillis = min(w.aheadMillis, b.timeMillis)
+		p.AheadMillis = min(p.AheadMillis, b.processed.aheadMillis)
 	}
 }
 
@@ -154,18 +152,18 @@ func cloneMarks(all map[string][]Mark) map[string][]Mark {
 func (s *Session) advanceIdle(tx *Transaction) {
 	p := &tx.progress
 	tx.Idle = true
-	if w := &s.watermarks; w.aheadMillis <= s.NowMillis {
-		s.raise(p, w.aheadMillis)
-		w.aheadMillis = 0
+	if p.AheadMillis <= s.NowMillis {
+		s.raise(p, p.AheadMillis)
+		p.AheadMillis = 0
 	}
 	idle := s.stage.Idle.Milliseconds()
 	passed := s.watermarks.quiet.Milliseconds() - max(p.QuietMillis, idle)
 	p.QuietMillis = max(p.QuietMillis, s.watermarks.quiet.Milliseconds())
-	millis := cmp.Or(p.Watermark, p.TimeMillis) + passed
+	millis := p.Watermark + passed
 	if !s.Simulated {
 		millis = min(millis, s.NowMillis-idle)
 	}
-	if p.Watermark > 0 || p.TimeMillis > 0 && (s.Simulated || p.TimeMillis <= s.NowMillis) {
+	if p.Watermark > 0 {
 		s.raise(p, millis)
 	}
 }

@@ -113,14 +113,13 @@ func lostField(t reflect.Type, names map[string]bool, seen map[reflect.Type]bool
 		part := ""
 		switch {
 		case f.Name == "_" || f.Type.Size() == 0:
-		case f.Anonymous && tag == "" && indirect(f.Type).Kind() == reflect.Struct &&
-			!names["."+name]:
-			names["."+name] = true // a type may embed a pointer to itself
+		case names[name]:
+			part = "both fields with the name " + name
+		case tag == "" && isInlined(f):
+			names[name] = true
 			part = lostField(indirect(f.Type), names, seen)
 		case !f.IsExported() || tag == "-":
 			part = fmt.Sprintf("the hidden field %s of %v", f.Name, t)
-		case names[name]:
-			part = "both fields with the name " + name
 		default:
 			names[name] = true
 			part = lostPart(f.Type, seen)
@@ -130,4 +129,10 @@ func lostField(t reflect.Type, names map[string]bool, seen map[reflect.Type]bool
 		}
 	}
 	return ""
+}
+
+// isInlined reports whether JSON reads and writes the fields of f in its place.
+func isInlined(f reflect.StructField) bool {
+	return f.Anonymous && indirect(f.Type).Kind() == reflect.Struct &&
+		(f.IsExported() || f.Type.Kind() == reflect.Struct)
 }

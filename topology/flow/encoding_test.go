@@ -73,6 +73,16 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		ID    int
 		Cents int `json:"-"`
 	}
+	type left struct{ Order }
+	type right struct{ Order }
+	type diamond struct {
+		left
+		right
+	}
+	type unreadable struct {
+		*left
+		ID int
+	}
 	type twice struct {
 		*Order
 		Cents int
@@ -87,6 +97,8 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		{countAs[stamped], "beside Time"},
 		{countAs[secret], "hidden field Cents"},
 		{countAs[twice], "both fields with the name Cents"},
+		{countAs[diamond], "both fields with the name Order"},
+		{countAs[unreadable], "hidden field left"},
 		{countAs[map[string]any], "the type of what is in interface {}"},
 		{func(f *flow.Flow[string]) { flow.Aggregate(f, "a", keep) }, "MarshalJSON"},
 		{func(f *flow.Flow[string]) { flow.Window(f, "a", flow.Tumbling(1e9), keep) }, "cents"},

@@ -90,7 +90,7 @@ func (r *Reader) Read(
 			return lane.Chunk{}, err
 		}
 	}
-	chunk := lane.Chunk{Next: from}
+	chunk := lane.Chunk{Next: from, Records: lane.NewRecords()}
 	for chunk.Next == from {
 		fetches := r.client.PollRecords(ctx, limit)
 		err := fetches.Err()

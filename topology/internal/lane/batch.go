@@ -28,6 +28,8 @@ type batch struct {
 	epoch       int32    // the leader epoch of the last
 	fingerprint uint32   // of the last
 	records     []Record // nil once it is processed
+	// reusable is the array of records, unless another batch or a failed attempt may still read it.
+	reusable []Record
 
 	failures int // of process, since the last search
 	searches int
@@ -66,11 +68,17 @@ func (b *batch) noteSuccess(a *Attempt, result any) {
 	b.processed = a
 	b.records = nil
 	b.suspects = nil
+	if b.reusable != nil {
+		clear(b.reusable) // they point into the buffers of fetches
+		spareRecords.Put(new(b.reusable))
+		b.reusable = nil
+	}
 }
 
 // noteOutcome records a failed attempt or a step of a search, and returns the delay before the next
 // attempt.
 func (b *batch) noteOutcome(stage *Stage, err error) time.Duration {
+	b.reusable = nil
 	if errors.Is(err, ErrRetry) {
 		b.outages++
 		return Backoff(b.outages)

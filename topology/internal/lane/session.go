@@ -47,6 +47,8 @@ type Session struct {
 	buffer []Record // input that is in no batch yet
 	next   int64    // input offset after buffer
 	end    int64    // of the input, at the last read
+	// unshared means that no batch has records in the array of buffer.
+	unshared bool
 
 	timers     *timerQueue // as of progress; nil unless the stage has timers
 	firings    retries
@@ -96,6 +98,7 @@ func (s *Session) Feed(c Chunk, err error) error {
 			return err
 		}
 	}
+	s.unshared = len(s.buffer) == 0
 	if len(s.buffer) > 0 {
 		records = append(s.buffer, records...)
 	}
@@ -128,6 +131,10 @@ func (s *Session) Cut() (*Attempt, error) {
 	}
 	b.count = n
 	b.records = s.buffer[:n:n]
+	if n == len(s.buffer) && s.unshared {
+		b.reusable = s.buffer
+	}
+	s.unshared = false
 	s.buffer = s.buffer[n:]
 	b.first = b.records[0].Offset
 	b.last = b.records[n-1].Offset

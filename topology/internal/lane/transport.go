@@ -3,6 +3,7 @@ package lane
 import (
 	"context"
 	"errors"
+	"sync"
 )
 
 // ErrOutOfRange reports that a partition does not contain the requested offset.
@@ -67,4 +68,15 @@ type Chunk struct {
 	Records []Record
 	Next    int64 // where the next read starts
 	End     int64 // last stable offset of the partition
+}
+
+// spareRecords holds the memory of chunks whose batch is processed.
+var spareRecords sync.Pool
+
+// NewRecords returns an empty slice for a chunk. The session that is fed the chunk may reuse it.
+func NewRecords() []Record {
+	if spare, ok := spareRecords.Get().(*[]Record); ok {
+		return (*spare)[:0]
+	}
+	return nil
 }

@@ -237,3 +237,22 @@ func TestWindowThatWasLeftOutSendsNoResult(t *testing.T) {
 		}
 	})
 }
+
+func TestWindowAddedBehindAQuietSourceCloses(t *testing.T) {
+	relay := func(t *topology.Topology) topology.Stream[string] {
+		relayed := topology.Between[string](t, "relayed", 1)
+		flow.From(t, "relay", visits).To(relayed)
+		return relayed
+	}
+	topologytest.Run(t, defined(func(t *topology.Topology) { relay(t) }),
+		func(d *topologytest.Driver) {
+			d.Send(visits, "home", "visit")
+			d.Drain()
+			d.Restart(defined(func(t *topology.Topology) {
+				flow.Window(flow.From(t, "again", relay(t)), "minutes", flow.Tumbling(time.Minute),
+					flow.Count[string]()).To(perMinute)
+			}))
+			d.Advance(time.Hour)
+			equal(t, len(topologytest.Records(d, perMinute)), 1)
+		})
+}

@@ -156,6 +156,10 @@ func (s *Session) advanceIdle(tx *Transaction) {
 		s.raise(p, p.AheadMillis)
 		p.AheadMillis = 0
 	}
+	// The lane may have had its records before a later stage needed a watermark.
+	if p.Watermark == 0 && p.AheadMillis == 0 && (s.Simulated || p.TimeMillis <= s.NowMillis) {
+		s.raise(p, p.TimeMillis)
+	}
 	idle := s.stage.Idle.Milliseconds()
 	passed := s.watermarks.quiet.Milliseconds() - max(p.QuietMillis, idle)
 	p.QuietMillis = max(p.QuietMillis, s.watermarks.quiet.Milliseconds())

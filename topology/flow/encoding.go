@@ -110,18 +110,23 @@ func lostField(t reflect.Type, names map[string]bool, seen map[reflect.Type]bool
 	for f := range t.Fields() {
 		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		name := cmp.Or(tag, f.Name)
+		inlined := tag == "" && isInlined(f)
+		key := name
+		if inlined {
+			key = "," + name // JSON does not write that name, and none of its own has a comma
+		}
 		part := ""
 		switch {
 		case f.Name == "_" || f.Type.Size() == 0:
-		case names[name]:
+		case names[key]:
 			part = "both fields with the name " + name
-		case tag == "" && isInlined(f):
-			names[name] = true
+		case inlined:
+			names[key] = true
 			part = lostField(indirect(f.Type), names, seen)
 		case !f.IsExported() || tag == "-":
 			part = fmt.Sprintf("the hidden field %s of %v", f.Name, t)
 		default:
-			names[name] = true
+			names[key] = true
 			part = lostPart(f.Type, seen)
 		}
 		if part != "" {

@@ -83,6 +83,11 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		*left
 		ID int
 	}
+	type Amount struct{ Amount int }
+	type sale struct {
+		ID string
+		Amount
+	}
 	type twice struct {
 		*Order
 		Cents int
@@ -93,6 +98,7 @@ func TestTypesThatJSONWouldChangeAreRefused(t *testing.T) {
 		want string
 	}{
 		{countAs[tree], ""},
+		{countAs[sale], ""},
 		{countAs[[]money], "hidden field cents of flow_test.money; change the type, or call"},
 		{countAs[stamped], "beside Time"},
 		{countAs[secret], "hidden field Cents"},

@@ -116,7 +116,7 @@ func (s *Session) bundlersOf(
 	return append(all, partitions), partitions
 }
 
-// addToBundle keeps a bundle within a batch of its reader, which has the same limit.
+// addToBundle bounds a bundle by the batches of its writer. Those of its reader may be smaller.
 func (s *Session) addToBundle(b *bundler, m *Message, out *Outbox) {
 	size := len(b.records) + len(m.Key) + len(m.Value) + len(m.Headers)
 	if size > maxBundleBytes || b.count >= min(s.stage.Records, maxBundleRecords) {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 )
 
@@ -152,7 +153,7 @@ func DescribeMoves(ctx context.Context, c Cluster, topics []string) (Moves, erro
 	copying := slices.ContainsFunc(moves.Partitions,
 		func(m MoveProgress) bool { return !m.Stalled() })
 	for i := 0; copying && i < int(stallWindow/minWindow); i++ {
-		pause(ctx, minWindow)
+		sleep.For(ctx, minWindow)
 		next, err := w.Sample(ctx, c)
 		if err != nil || ctx.Err() != nil {
 			break

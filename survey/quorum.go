@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
 )
 
 const (
@@ -79,7 +80,7 @@ func DescribeQuorum(ctx context.Context, c Cluster) (Quorum, error) {
 		if !kerr.IsRetriable(err) {
 			return q, err
 		}
-		pause(ctx, electionBackoff)
+		sleep.For(ctx, electionBackoff)
 		if ctx.Err() != nil {
 			return q, err
 		}
@@ -170,7 +171,7 @@ func changeVoter(
 	var refusal error
 	var tried Quorum
 	final := false
-	for ; ; pause(ctx, electionBackoff) {
+	for ; ; sleep.For(ctx, electionBackoff) {
 		q, err := DescribeQuorum(ctx, c)
 		switch {
 		case err == nil && slices.Contains(q.Voters(), want.ID) == want.Voter:
@@ -270,7 +271,8 @@ func (q Quorum) Advice(brokers int) string {
 	}
 	for _, m := range q.Members {
 		if !m.Voter && q.CheckAddVoter(m.ID) == nil {
-			return fmt.Sprintf(`Have three or five voters: run "oncelog cluster add-voter %d".`, m.ID)
+			return fmt.Sprintf(`Have three or five voters: run "oncelog cluster add-voter %d".`,
+				m.ID)
 		}
 	}
 	if voters > 3 {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"oncelog/internal/sleep"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -105,7 +107,7 @@ func AwaitTopic(ctx context.Context, c Cluster, name string, partitions int) {
 			func(ctx context.Context, _ int32, req kmsg.Request) (kmsg.Response, error) {
 				return c.Request(ctx, node, req)
 			})
-		for ; ctx.Err() == nil; pause(ctx, backoff) {
+		for ; ctx.Err() == nil; sleep.For(ctx, backoff) {
 			meta, err := Metadata(ctx, atNode, []string{name})
 			if err != nil || len(meta.Topics) != 1 {
 				return none, err

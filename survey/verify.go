@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 )
 
@@ -149,7 +150,7 @@ func (c *comparison) verify(ctx context.Context, t Topic) PartitionFault {
 			c.Error = err.Error()
 			return c.PartitionFault
 		default:
-			pause(ctx, verifyBackoff)
+			sleep.For(ctx, verifyBackoff)
 		}
 		if fresh, err := FindTopic(ctx, c.reader.cluster, t.Name); err == nil {
 			one := []Topic{fresh}
@@ -208,13 +209,5 @@ func (f *PartitionFault) repair(ctx context.Context, c Cluster) {
 		f.RepairError = "the node runs a release that cannot do that: upgrade it"
 	default:
 		f.RepairError = err.Error()
-	}
-}
-
-// pause blocks for d, or until ctx is done.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"oncelog/internal/sleep"
 )
 
 const (
@@ -101,7 +103,7 @@ func (c *comparison) compareBounds(ctx context.Context) error {
 	deadline := time.Now().Add(watermarkTimeout)
 	for _, node := range c.nodes {
 		b, err := c.bounds(ctx, node)
-		for ; err == nil && b.committed < top.committed; pause(ctx, 10*time.Millisecond) {
+		for ; err == nil && b.committed < top.committed; sleep.For(ctx, 10*time.Millisecond) {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("node %d does not reach offset %d", node, top.committed)
 			}

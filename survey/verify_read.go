@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/protocol"
 )
 
@@ -146,7 +147,7 @@ func (r *replicaReader) fetch(
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic}}
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, row)
 	for {
-		pause(ctx, time.Until(r.next))
+		sleep.For(ctx, time.Until(r.next))
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, 2*NodeTimeout)
 		resp, err := req.RequestWith(limited, At(r.cluster, node))

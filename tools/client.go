@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/protocol"
 	"oncelog/survey"
 )
@@ -284,8 +285,8 @@ func (c *client) retry(ctx context.Context, op func() error) error {
 			onSlow(err)
 			onSlow = nil
 		}
-		if err := pause(ctx, c.backoff); err != nil {
-			return err
+		if !sleep.For(ctx, c.backoff) {
+			return ctx.Err()
 		}
 	}
 }
@@ -296,13 +297,4 @@ func timeoutError(timeout time.Duration, last error) error {
 		return failf("Timed out waiting for a node assignment: %v", last)
 	}
 	return failf("Timed out after %v: %v", timeout, last)
-}
-
-// pause sleeps for d or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

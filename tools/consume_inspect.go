@@ -11,6 +11,7 @@ import (
 
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
+	"oncelog/internal/sleep"
 	"oncelog/survey"
 )
 
@@ -43,8 +44,8 @@ func (r *topicReader) inspect(ctx context.Context) error {
 		if failed == nil && !r.Follow {
 			return nil
 		}
-		if err := pause(ctx, checkInterval/2); err != nil {
-			return err
+		if !sleep.For(ctx, checkInterval/2) {
+			return ctx.Err()
 		}
 		if err := r.measure(ctx); err != nil {
 			failed = err

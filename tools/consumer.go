@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/sleep"
 )
 
 const consumerHelp = `Usage: kafka-console-consumer --bootstrap-server HOST:PORT --topic TOPIC
@@ -272,8 +273,8 @@ func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopi
 			r.notef("Waiting for the topic or partition to be created.")
 		}
 		r.retryTimeout = forever // the address works, so wait out broker restarts
-		if err := pause(ctx, r.backoff); err != nil {
-			return nil, err
+		if !sleep.For(ctx, r.backoff) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -281,7 +282,7 @@ func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopi
 // watchTopics subscribes to new topics until the client is closed. franz-go's own patterns cannot
 // select internal topics, and it does not read a topic that was deleted and created again.
 func (r *consumer) watchTopics() {
-	for ctx := r.records.ctx; pause(ctx, r.metadataAge) == nil; {
+	for ctx := r.records.ctx; sleep.For(ctx, r.metadataAge); {
 		if meta, err := r.topicsRequest().RequestWith(ctx, r.records); err == nil {
 			r.subscribe(r.selectTopics(meta.Topics))
 		}

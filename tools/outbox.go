@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
+	"oncelog/internal/sleep"
 )
 
 // The outbox relay
@@ -97,7 +98,7 @@ func (a Admin) Outbox(ctx context.Context, o OutboxOptions) error {
 			r.say("Trying again after an error: %v", err)
 		}
 		r.backoff = clamp(2*r.backoff, 50*time.Millisecond, maxRetryPause)
-		switch stopped := pause(ctx, r.backoff) != nil; {
+		switch stopped := !sleep.For(ctx, r.backoff); {
 		case stopped && r.inDoubt:
 			return fmt.Errorf("the next relay has to finish the last round: %w", err)
 		case stopped:
@@ -166,7 +167,8 @@ func (r *relay) session(ctx context.Context) (err error) {
 		r.Counters.Blocked.Store(blocked)
 		if err == nil {
 			r.backoff = 0
-			err = pause(ctx, wait)
+			sleep.For(ctx, wait)
+			err = ctx.Err()
 		}
 	}
 	return err
@@ -182,8 +184,8 @@ func (r *relay) lock(ctx context.Context) error {
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
 		}
-		if err := pause(ctx, standbyPause); err != nil {
-			return err
+		if !sleep.For(ctx, standbyPause) {
+			return ctx.Err()
 		}
 	}
 }

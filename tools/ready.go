@@ -4,6 +4,8 @@ import (
 	"context"
 	"strconv"
 	"time"
+
+	"oncelog/internal/sleep"
 )
 
 const readyHelp = `Usage: cub|ub kafka-ready BROKERS SECONDS -b HOST:PORT
@@ -52,8 +54,8 @@ func runReady(ctx context.Context, c *command) error {
 		if c.retryTimeout <= 0 {
 			return failf("Expected %d brokers but found only %d.", brokers, len(meta.Brokers))
 		}
-		if err := pause(ctx, c.backoff); err != nil {
-			return err
+		if !sleep.For(ctx, c.backoff) {
+			return ctx.Err()
 		}
 	}
 }

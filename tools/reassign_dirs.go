@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/sleep"
 	"oncelog/survey"
 )
 
@@ -76,8 +77,8 @@ func (r *reassigner) moveDirs(ctx context.Context, pending replicaDirs) error {
 			return refusal{"Timed out before log directory move" + plural(len(late)) +
 				" could be started for: " + strings.Join(late, ",")}
 		}
-		if err := pause(ctx, r.backoff); err != nil {
-			return err
+		if !sleep.For(ctx, r.backoff) {
+			return ctx.Err()
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"oncelog/internal/sleep"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -148,7 +150,7 @@ func (k *recordClient) stopWhenStalled(timeout time.Duration, acknowledged *atom
 	const steps = 30
 	last := int64(0)
 	stalled := 0
-	for pause(k.ctx, timeout/steps) == nil {
+	for sleep.For(k.ctx, timeout/steps) {
 		if n := acknowledged.Load(); n != last || k.BufferedProduceRecords() == 0 {
 			last = n
 			stalled = 0
@@ -273,7 +275,7 @@ func (k *recordClient) produce(
 		if isNew {
 			// The metadata update assigns the records to partitions, one at a time.
 			for !k.hasMetadata(topic) && k.BufferedProduceRecords() > 0 &&
-				pause(ctx, time.Millisecond) == nil {
+				sleep.For(ctx, time.Millisecond) {
 			}
 			k.PurgeTopicsFromProducing("") // blocks until the update has finished
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/protocol"
 	"oncelog/survey"
 )
@@ -145,7 +146,7 @@ func (s *shareConsumer) prepareGroup(ctx context.Context, topic kmsg.MetadataRes
 		return err
 	}
 	for end := time.Now().Add(queryTimeout); len(topic.Partitions) > 0 && time.Now().Before(end) &&
-		!ready() && pause(ctx, s.backoff) == nil; {
+		!ready() && sleep.For(ctx, s.backoff); {
 	}
 	req.MemberEpoch = -1
 	req.SubscribedTopicNames = nil

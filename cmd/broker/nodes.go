@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 	"oncelog/tools"
@@ -193,7 +194,7 @@ func (c nodeChange) follow(
 	var sampled time.Time
 	var rate int64
 	told := map[string]bool{}
-	for ; ctx.Err() == nil; wait(ctx, followInterval) {
+	for ; ctx.Err() == nil; sleep.For(ctx, followInterval) {
 		m, err = describeCluster(ctx, cluster, "")
 		if err != nil {
 			if time.Since(answered) > answerTimeout {

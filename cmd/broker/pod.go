@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"oncelog/config"
+	"oncelog/internal/sleep"
 	"oncelog/security/setup"
 )
 
@@ -186,7 +187,7 @@ func (pd *pod) attempt(ctx context.Context, n *setup.Node, secret string) (waiti
 		pd.log.Info("forming a cluster, because all pods are empty")
 		return nil, pd.found(n)
 	}
-	wait(ctx, podRetry)
+	sleep.For(ctx, podRetry)
 	return waiting, nil
 }
 

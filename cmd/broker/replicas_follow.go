@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
 	"oncelog/survey"
 )
 
@@ -91,7 +92,7 @@ func (r *replicasRun) await(ctx context.Context) error {
 		default:
 			say("", "Still trying: "+err.Error())
 		}
-		wait(ctx, poll)
+		sleep.For(ctx, poll)
 	}
 }
 
@@ -123,14 +124,6 @@ func (r *replicasRun) missed(
 		if missed == nil || poll > lastPoll/2 {
 			return missed, nil
 		}
-		wait(ctx, poll)
-	}
-}
-
-// wait blocks for d, or until ctx is done.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		sleep.For(ctx, poll)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"oncelog/config"
+	"oncelog/internal/sleep"
 )
 
 const (
@@ -62,7 +63,7 @@ func openKeySet(cfg *config.Broker, source *endpoint, log *slog.Logger) (*keySet
 	deadline := time.Now().Add(s.maxBackoff)
 	keys, err := s.read()
 	for wait := millis("retry.backoff.ms"); err != nil && wait < time.Until(deadline); wait *= 2 {
-		s.pause(wait)
+		sleep.For(s.ctx, wait)
 		keys, err = s.read()
 	}
 	if err == nil && len(keys) == 0 {
@@ -152,18 +153,9 @@ func (s *keySet) refresh(fits func(jose.JSONWebKey) bool) <-chan struct{} {
 	return s.fetching
 }
 
-// pause waits for d, and reports whether the key set is still in use.
-func (s *keySet) pause(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-s.ctx.Done():
-	}
-	return s.ctx.Err() == nil
-}
-
 func (s *keySet) fetch(delay time.Duration, done chan<- struct{}) {
 	defer close(done)
-	if !s.pause(delay) {
+	if !sleep.For(s.ctx, delay) {
 		return
 	}
 	keys, err := s.read()

@@ -13,10 +13,10 @@ import (
 // layerTable lists the packages of this module that each package may import. An indented line
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
-cmd/broker         -> schema internal/prose explain internal/recordline
-                      server inspect console tools config protocol internal/spelling internal/vfs
-                      security security/ cluster survey protocol/report doctor doctor/host faults
-                      internal/enroll internal/outbox internal/bucket internal/objstore
+cmd/broker         -> schema internal/prose explain internal/recordline server inspect console tools
+                      config protocol internal/spelling internal/vfs security security/ cluster
+                      survey protocol/report doctor doctor/host faults internal/enroll
+                      internal/outbox internal/bucket internal/objstore internal/sleep
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
@@ -31,7 +31,7 @@ server/internal/txnapi   -> server/internal/handler network txncoordinator coord
                       cluster security config controlmarkers protocol protocol/report internal/clock
 server/internal/adminapi -> server/internal/handler network cluster membership reconcile activity
                       budget telemetry doctor/host security config protocol protocol/report
-                      internal/loglevel
+                      internal/loglevel internal/sleep
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator protocol/report security
                       config
@@ -42,10 +42,11 @@ server/internal/handler  -> network coordinator txncoordinator groupcoordinator 
                       internal/clock server/internal/container replication
 server/internal/mirror   -> server/internal/handler network cluster partition controlmarkers config
                       protocol protocol/report security security/sasl security/tlsconfig
-                      internal/prose
+                      internal/prose internal/sleep
 server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
                       coordinator cluster partition logdir log controlmarkers config protocol
                       protocol/report internal/bucket internal/objstore internal/prose
+                      internal/sleep
 server/internal/recall -> protocol internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
@@ -61,6 +62,7 @@ console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
                       internal/prose security
 survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
+                      internal/sleep
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server tools config internal/vfs protocol internal/testenv
                       internal/testenv/memraft
@@ -70,7 +72,7 @@ doctor             -> survey survey/health protocol protocol/report internal/pro
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
                       survey survey/health internal/prose internal/java internal/recordline
-                      internal/outbox
+                      internal/outbox internal/sleep
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
@@ -81,7 +83,7 @@ security/login     -> security security/sasl security/tlsconfig network cluster 
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs internal/prose internal/enroll protocol/report
                       internal/refusal
-security/sasl      -> security/tlsconfig config protocol
+security/sasl      -> security/tlsconfig config protocol internal/sleep
 security/tlsconfig -> config
 security           ->
 activity           -> network internal/fetch protocol/report security
@@ -140,6 +142,7 @@ internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
 internal/refusal   -> internal/prose internal/vfs logdir
+internal/sleep     ->
 internal/spelling  ->
 internal/sysmon    ->
 internal/testenv   ->

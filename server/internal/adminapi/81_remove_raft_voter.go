@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/network"
 )
 
@@ -35,17 +36,8 @@ func (h *Handler) RemoveRaftVoter(
 	}
 	for {
 		resp := decide(ctx, c, senderOf(r), c.RemoveVoter, req)
-		if resp.ErrorCode != kerr.NotLeaderForPartition.Code || !pause(ctx, successorInterval) {
+		if resp.ErrorCode != kerr.NotLeaderForPartition.Code || !sleep.For(ctx, successorInterval) {
 			return network.Respond(resp)
 		}
 	}
-}
-
-// pause reports whether d has passed before ctx is done.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/protocol/report"
@@ -38,7 +39,7 @@ func (c *ControllerClient) command(
 ) *kmsg.UnregisterBrokerResponse {
 	for {
 		resp := decide(ctx, c, from, c.Command, req)
-		if resp.ErrorCode != kerr.NotController.Code || !pause(ctx, successorInterval) {
+		if resp.ErrorCode != kerr.NotController.Code || !sleep.For(ctx, successorInterval) {
 			return resp
 		}
 	}

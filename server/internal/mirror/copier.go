@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oncelog/cluster"
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 )
 
@@ -120,7 +121,7 @@ func (c *copier) watchLayout(ctx context.Context, layouts chan<- *layout) {
 		case layouts <- l:
 		case <-ctx.Done():
 		}
-		sleep(ctx, max(delay, min(10*took, maxRefresh/2)))
+		sleep.For(ctx, max(delay, min(10*took, maxRefresh/2)))
 		select {
 		case <-c.stale:
 			delay = min(delay+delay/4, maxRefresh/2)
@@ -170,13 +171,4 @@ func (f *fetcher) setTargets(list []target) {
 	}
 	f.assigned = list
 	f.targets <- list
-}
-
-// sleep reports whether d has passed before ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"oncelog/cluster"
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
@@ -59,7 +60,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	d := &director{Mirror: m, term: t, ctx: ctx, turn: make(chan struct{}, 1)}
 	d.inventory = new(inventory)
 	for d.load(ctx) != nil {
-		if !sleep(ctx, time.Second) {
+		if !sleep.For(ctx, time.Second) {
 			return
 		}
 	}
@@ -67,7 +68,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
 	for wait := time.Duration(0); ; <-d.turn {
-		sleep(ctx, wait)
+		sleep.For(ctx, wait)
 		d.turn <- (struct{}{})
 		if ctx.Err() != nil {
 			return // with the turn, so that no promotion outlives the term

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 )
 
@@ -102,7 +103,7 @@ func (f *fetcher) run(ctx context.Context) {
 			x.atEnd = false
 			f.report(x, failing, err)
 		}
-		sleep(ctx, backoff(failing))
+		sleep.For(ctx, backoff(failing))
 	}
 }
 
@@ -143,7 +144,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	f.asked = time.Now()
 	req := f.request(f.asked)
 	if f.sessionEpoch == 0 && len(req.Topics) == 0 {
-		sleep(ctx, min(time.Until(f.nextRetry), pollTime))
+		sleep.For(ctx, min(time.Until(f.nextRetry), pollTime))
 		return nil
 	}
 	resp, err := req.RequestWith(ctx, f.conn)
@@ -161,7 +162,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	now := time.Now()
 	outOfRange := f.applyAll(resp, now)
 	if resp.ThrottleMillis > 0 { // the response is empty, and the broker reads no request meanwhile
-		sleep(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute))
+		sleep.For(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute))
 	} else {
 		f.noteIdle(now)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
+	"oncelog/internal/sleep"
 	"oncelog/network"
 	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
@@ -155,7 +156,7 @@ func (d *director) planMove(ctx context.Context, how report.Promote) (p plan, _ 
 		if waiting == nil {
 			break
 		}
-		if time.Since(began) > attemptTime || !sleep(ctx, pollInterval) {
+		if time.Since(began) > attemptTime || !sleep.For(ctx, pollInterval) {
 			return wait(waiting...)
 		}
 	}
@@ -221,7 +222,7 @@ func (d *director) awaitStill(
 		} else if written := d.written(before, s, "it is still written"); written != nil {
 			waiting = written
 		}
-		if !sleep(ctx, max(5*pollInterval, time.Since(asked))) {
+		if !sleep.For(ctx, max(5*pollInterval, time.Since(asked))) {
 			break
 		}
 	}
@@ -340,7 +341,7 @@ func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNot
 					"removed", p.RemovedOffsets)
 			}
 		}
-		if waiting == nil || time.Since(began) > attemptTime || !sleep(ctx, pollInterval) {
+		if waiting == nil || time.Since(began) > attemptTime || !sleep.For(ctx, pollInterval) {
 			break
 		}
 	}

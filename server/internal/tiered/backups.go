@@ -11,6 +11,7 @@ import (
 
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
+	"oncelog/internal/sleep"
 )
 
 // backups makes the backups while its node directs.
@@ -62,7 +63,7 @@ func (b *backups) run() {
 			l.problems.set(backupWork, "", nil)
 		}
 		if o == nil {
-			sleep(ctx, min(wait, l.taskInterval()), b.wake, changed)
+			sleep.OrWake(ctx, min(wait, l.taskInterval()), b.wake, changed)
 			continue
 		}
 		err := b.attempt(ctx, o)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"oncelog/internal/bucket"
+	"oncelog/internal/sleep"
 	"oncelog/log"
 	"oncelog/partition"
 )
@@ -72,7 +73,7 @@ func (j *copyJob) addLog(ctx context.Context, pl *pinnedLog) error {
 		switch {
 		case errors.Is(err, partition.ErrCompacted) && conflicts < compactionConflicts:
 			if old == nil { // a segment is being replaced at this moment
-				sleep(ctx, backoff(conflicts, j.link.taskInterval()), nil, nil)
+				sleep.For(ctx, backoff(conflicts, j.link.taskInterval()))
 			}
 			old = nil
 			conflicts++

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"oncelog/internal/bucket"
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 )
 
@@ -138,7 +139,7 @@ func (g *guard) run() {
 	l := g.tiering.link
 	var workers errgroup.Group
 	workers.SetLimit(tieringWorkers)
-	for sleep(l.tasks.ctx, problemTime, g.wake, nil) {
+	for sleep.OrWake(l.tasks.ctx, problemTime, g.wake, nil) {
 		for _, id := range g.takeDue() {
 			workers.Go(func() error {
 				g.work(l.tasks.ctx, id)

@@ -13,6 +13,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 	"oncelog/protocol/report"
 )
@@ -38,7 +39,7 @@ func (t *Tiering) runHeld() {
 		if ctx.Err() == nil {
 			l.problems.set(holdingWork, topicOf(err), err)
 		}
-		if !sleep(ctx, l.taskInterval(), t.heldWake, nil) {
+		if !sleep.OrWake(ctx, l.taskInterval(), t.heldWake, nil) {
 			return
 		}
 	}

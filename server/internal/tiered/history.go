@@ -11,6 +11,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
+	"oncelog/internal/sleep"
 )
 
 // A historyWriter writes the catalogs while its node directs.
@@ -67,7 +68,7 @@ func (w *historyWriter) run(opened func()) {
 			(err == nil || fromBucket || failures > 3) {
 			l.problems.set(catalogWork, "", err)
 		}
-		if !sleep(ctx, wait, w.wake, nil) {
+		if !sleep.OrWake(ctx, wait, w.wake, nil) {
 			return
 		}
 	}

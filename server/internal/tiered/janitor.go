@@ -15,6 +15,7 @@ import (
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 )
 
@@ -62,7 +63,7 @@ func (j *janitor) wakeUp() { j.wake.send() }
 
 func (j *janitor) run() {
 	l := j.link
-	for sleep(l.tasks.ctx, l.taskInterval(), j.wake, nil) {
+	for sleep.OrWake(l.tasks.ctx, l.taskInterval(), j.wake, nil) {
 		if !l.directs() {
 			j.forget()
 		} else if j.isDue(l.tasks.ctx) {

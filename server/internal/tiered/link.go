@@ -13,6 +13,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
+	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
@@ -225,7 +226,7 @@ func (l *link) watch(lost, hangs func()) {
 		if ctx.Err() == nil {
 			l.problems.set(checkWork, "", err)
 		}
-		if !sleep(ctx, wait, nil, nil) {
+		if !sleep.For(ctx, wait) {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
+	"oncelog/internal/sleep"
 	"oncelog/log"
 	"oncelog/logdir"
 	"oncelog/partition"
@@ -206,7 +207,7 @@ func (t *Tiering) Search(
 		if objstore.IsLasting(err) {
 			return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 		}
-		if !sleep(ctx, backoff(failures, time.Second), nil, nil) {
+		if !sleep.For(ctx, backoff(failures, time.Second)) {
 			return none, kerr.RequestTimedOut
 		}
 	}

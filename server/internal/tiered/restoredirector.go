@@ -14,6 +14,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/internal/bucket"
+	"oncelog/internal/sleep"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
@@ -61,7 +62,7 @@ func (d *restoreDirector) run() {
 		if failed == nil || failures > reportedFailures {
 			l.problems.set(restoreWork, topicOf(failed), failed)
 		}
-		sleep(ctx, wait, nil, changed)
+		sleep.OrWake(ctx, wait, nil, changed)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
@@ -148,7 +149,7 @@ func (r *restorer) work(ctx context.Context, j *restoreJob) {
 		if restore != nil && (failures >= reportedFailures || objstore.IsLasting(err)) {
 			j.failed.Store(new(error(partitionError{restore.Topic, j.Partition, adviseOn(err)})))
 		}
-		sleep(ctx, backoff(failures, min(r.link.taskInterval(), idleWait)), nil, nil)
+		sleep.For(ctx, backoff(failures, min(r.link.taskInterval(), idleWait)))
 	}
 }
 

@@ -59,20 +59,6 @@ func (s signal) send() {
 	}
 }
 
-// sleep waits for d, a signal or a change, each of which may be nil. It reports false once ctx is
-// done.
-func sleep(ctx context.Context, d time.Duration, wake signal, changed <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-changed:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // backoff returns the wait after a number of failures in a row.
 func backoff(failures int, limit time.Duration) time.Duration {
 	return min(100*time.Millisecond<<min(failures, 16), limit)

@@ -14,6 +14,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
+	"oncelog/internal/sleep"
 	"oncelog/partition"
 	"oncelog/protocol/report"
 )
@@ -113,7 +114,7 @@ func (t *Tiering) run() {
 				wait = 0
 			}
 		}
-		if !sleep(ctx, wait, t.wake, changed) {
+		if !sleep.OrWake(ctx, wait, t.wake, changed) {
 			return
 		}
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"time"
 
@@ -37,11 +36,8 @@ type BucketState struct {
 var errUploadsPause = reject(kerr.UnsupportedVersion,
 	"Uploads pause until every node runs the new release.")
 
-func (c *Controller) changeBucket(ctx context.Context, payload []byte) error {
-	var change BucketChange
-	if err := json.Unmarshal(payload, &change); err != nil {
-		return reject(kerr.InvalidRequest, "The change is malformed: %v", err)
-	}
+// ChangeBucket commits a change to the metadata about the bucket. The image keeps parts of change.
+func (c *Controller) ChangeBucket(ctx context.Context, change BucketChange) error {
 	return c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
 		switch {
 		case change.Log != nil:

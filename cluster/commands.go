@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -15,64 +16,97 @@ import (
 	"oncelog/protocol/report"
 )
 
-// Command handles an UnregisterBroker request that carries a [report.Command].
-func (c *Controller) Command(
-	ctx context.Context, req *kmsg.UnregisterBrokerRequest,
-) *kmsg.UnregisterBrokerResponse {
-	var result any
-	cmd, err := report.CommandOf(req)
-	if cmd == nil {
-		err = reject(kerr.InvalidRequest, "There is no command: %v", err)
-	} else if cmd.Op == report.OpMirror {
-		result, err = c.changeMirror(ctx, report.Payload(&req.UnknownTags))
-	} else if cmd.Op == report.OpBucket {
-		err = c.changeBucket(ctx, report.Payload(&req.UnknownTags))
-	} else {
-		result, err = c.voting.command(ctx, cmd)
-	}
-	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
-	resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
-	report.PutResult(resp, result)
-	return resp
+// SetNodeState gives a node the state report.NodeCordoned, report.NodeDraining or
+// report.NodeRemoving. The empty state ends any other.
+func (c *Controller) SetNodeState(ctx context.Context, id int32, state string) error {
+	return c.voting.manage(ctx, func(d *decider) ([]record, error) {
+		return d.setNodes(cmp.Or(state, report.OpUncordon), []int32{id})
+	})
 }
 
-func (c memberVoter) command(ctx context.Context, cmd *report.Command) (result any, err error) {
-	m := c.manager.Load()
-	if m == nil {
-		return nil, kerr.NotController
-	}
-	if cmd.Op == report.OpDescribe {
-		return m.describe(cmd.Name == report.Preview), nil
-	}
+// RemoveNodesFrom begins to remove every node whose ID is first or higher.
+func (c *Controller) RemoveNodesFrom(ctx context.Context, first int32) error {
+	return c.voting.manage(ctx, func(d *decider) ([]record, error) {
+		ids := filter(d.nodeIDs(), func(id int32) bool { return id >= first })
+		return d.setNodes(report.NodeRemoving, ids)
+	})
+}
+
+// Invite stores an invitation, with which nodes can join.
+func (c *Controller) Invite(ctx context.Context, inv report.Invitation) error {
+	return c.voting.manage(ctx, func(d *decider) ([]record, error) { return d.invite(inv) })
+}
+
+// RevokeInvitation keeps further nodes from joining with an invitation.
+func (c *Controller) RevokeInvitation(ctx context.Context, id string) error {
+	return c.voting.manage(ctx, func(d *decider) ([]record, error) { return d.revoke(id) })
+}
+
+// An Admission is a node's request to join the cluster.
+type Admission struct {
+	Node    int32  `json:"node"` // negative for the next free ID
+	Address string `json:"name"`
+	// Invitation has only its ID. The ID is empty if the node has presented a standing token.
+	Invitation report.Invitation `json:"invitation"`
+
+	Replace    bool `json:"replace"`    // the node may take the ID of a dead node
+	Controller bool `json:"controller"` // the node can become a voter
+	DryRun     bool `json:"dryRun"`
+}
+
+// Admit reserves an ID for a node that joins, and returns the ID.
+func (c *Controller) Admit(ctx context.Context, a Admission) (int32, error) {
 	var id int32
-	err = c.proposeOrReject(ctx, func(d *decider) (records []record, err error) {
-		switch cmd.Op {
-		case report.NodeCordoned, report.NodeDraining, report.NodeRemoving, report.OpUncordon:
-			return d.setNodes(cmd.Op, []int32{cmd.Node})
-		case report.OpScale:
-			return d.setNodes(report.NodeRemoving,
-				filter(d.nodeIDs(), func(id int32) bool { return id >= cmd.Node }))
-		case report.OpInvite:
-			return d.invite(cmd.Invitation)
-		case report.OpRevoke:
-			return d.revoke(cmd.Invitation.ID)
-		case report.OpAdmit:
-			id, records, err = d.admit(cmd)
-			if cmd.DryRun {
-				records = nil
-			}
-			return records, err
-		case report.OpProvision:
-			return d.provision(cmd)
+	err := c.voting.manage(ctx, func(d *decider) (records []record, err error) {
+		id, records, err = d.admit(a)
+		if a.DryRun {
+			records = nil
 		}
-		return nil, reject(kerr.UnsupportedVersion,
-			"The controller has no command %.50q: upgrade it.", cmd.Op)
+		return records, err
 	})
 	if err != nil {
-		return nil, err
+		return 0, err
+	}
+	return id, nil
+}
+
+// A Provision holds the first users of a cluster that is being secured.
+type Provision struct {
+	Access []byte `json:"access"` // from [Access.Encode]
+	// Revoke, if not empty, is a user to remove. The logins and invitations that anyone could have
+	// stored while the cluster was open are then revoked too.
+	Revoke string `json:"revoke"`
+}
+
+// Provision stores the users of p in one metadata entry.
+func (c *Controller) Provision(ctx context.Context, p Provision) error {
+	return c.voting.manage(ctx, func(d *decider) ([]record, error) { return d.provision(p) })
+}
+
+// Management describes the nodes and the balancer's plan. With preview, the plan is made as if the
+// cluster were managed.
+func (c *Controller) Management(preview bool) (report.Management, error) {
+	return c.voting.management(preview)
+}
+
+func (c memberVoter) manage(ctx context.Context, decide func(*decider) ([]record, error)) error {
+	m := c.manager.Load()
+	if m == nil {
+		return kerr.NotController
+	}
+	if err := c.proposeOrReject(ctx, decide); err != nil {
+		return err
 	}
 	m.commanded.Store(true)
-	return id, nil
+	return nil
+}
+
+func (c memberVoter) management(preview bool) (report.Management, error) {
+	m := c.manager.Load()
+	if m == nil {
+		return report.Management{}, kerr.NotController
+	}
+	return m.describe(preview), nil
 }
 
 // member returns the entry of a node in the quorum, unless its disk is retired.
@@ -195,14 +229,12 @@ func (d *decider) checkLeaving(in intentions, id int32, op string) error {
 	return nil
 }
 
-// provision stores the users of a command. It may first revoke what anyone could have stored while
-// the cluster was open.
-func (d *decider) provision(cmd *report.Command) (records []record, err error) {
-	a, err := DecodeAccess(cmd.Access)
+func (d *decider) provision(p Provision) (records []record, err error) {
+	a, err := DecodeAccess(p.Access)
 	if err != nil {
 		return nil, reject(kerr.InvalidRequest, "%v", err)
 	}
-	if cmd.Revoke != "" {
+	if p.Revoke != "" {
 		records = d.im.revokeLogins()
 		if in := d.im.intentions; in.Invitations != nil {
 			for _, inv := range in.Invitations {
@@ -212,7 +244,7 @@ func (d *decider) provision(cmd *report.Command) (records []record, err error) {
 			}
 			records = append(records, in)
 		}
-		if u := treeValue[*ScramUser](d.im.credentials, []byte(cmd.Revoke)); u != nil {
+		if u := treeValue[*ScramUser](d.im.credentials, []byte(p.Revoke)); u != nil {
 			for mechanism := range u.Credentials {
 				records = append(records, credentialRecord{u.Name, mechanism, nil})
 			}

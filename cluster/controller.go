@@ -166,7 +166,9 @@ type voting interface {
 	// addVoter and removeVoter return the errors of package quorum.
 	addVoter(ctx context.Context, key voterKey) error
 	removeVoter(ctx context.Context, key voterKey) error
-	command(context.Context, *report.Command) (result any, err error)
+	// manage commits a decision about the cluster's nodes, and tells the manager.
+	manage(ctx context.Context, decide func(*decider) ([]record, error)) error
+	management(preview bool) (report.Management, error)
 
 	prepare(d *decider)           // adds the controller's view of the other nodes
 	committed(term, index uint64) // is called after each entry that this node commits

@@ -91,24 +91,24 @@ func (d *decider) checkInvitation(inv *report.Invitation) error {
 
 // admit reserves an id for a node that joins. Without an invitation, the sender has accepted a
 // standing token. A node that asks again before it has started gets the same id.
-func (d *decider) admit(cmd *report.Command) (id int32, records []record, err error) {
+func (d *decider) admit(a Admission) (id int32, records []record, err error) {
 	in := d.im.intentions
-	inv := d.im.Invitation(cmd.Invitation.ID)
+	inv := d.im.Invitation(a.Invitation.ID)
 	for _, n := range in.Nodes {
-		if n.State == report.NodeJoining && n.Address == cmd.Name &&
-			n.Invitation == cmd.Invitation.ID && (cmd.Node < 0 || cmd.Node == n.ID) &&
+		if n.State == report.NodeJoining && n.Address == a.Address &&
+			n.Invitation == a.Invitation.ID && (a.Node < 0 || a.Node == n.ID) &&
 			(inv == nil || !inv.Revoked && d.now.Before(inv.Expires)) {
 			return n.ID, nil, nil
 		}
 	}
-	if cmd.Invitation.ID != "" {
+	if a.Invitation.ID != "" {
 		if err := d.checkInvitation(inv); err != nil {
 			return 0, nil, err
 		}
 		in = in.changeInvitation(inv.ID, func(inv *report.Invitation) { inv.Uses-- })
 	}
 	known := d.nodeIDs()
-	id = cmd.Node
+	id = a.Node
 	switch {
 	case len(known) >= 2*maxInvitations:
 		return 0, nil, reject(kerr.PolicyViolation, "the cluster has %d nodes", len(known))
@@ -118,7 +118,7 @@ func (d *decider) admit(cmd *report.Command) (id int32, records []record, err er
 			id = max(id, r.ID+1)
 		}
 	case !slices.Contains(known, id):
-	case !cmd.Replace:
+	case !a.Replace:
 		return 0, nil, reject(kerr.InvalidRequest, "the cluster has a node %d: leave out node.id, "+
 			"or pass --replace %[1]d if that node is gone for good", id)
 	default:
@@ -131,8 +131,8 @@ func (d *decider) admit(cmd *report.Command) (id int32, records []record, err er
 		return 0, nil, reject(kerr.InvalidRequest, "the highest id is taken: set node.id")
 	}
 	first, err := d.intend(in.identify(id, d.members()).with(nodeState{
-		ID: id, State: report.NodeJoining, Address: cmd.Name, Invitation: cmd.Invitation.ID,
-		Controller: cmd.Controller, Since: d.now.UTC().Truncate(time.Second),
+		ID: id, State: report.NodeJoining, Address: a.Address, Invitation: a.Invitation.ID,
+		Controller: a.Controller, Since: d.now.UTC().Truncate(time.Second),
 	}))
 	if !d.im.dynamic() {
 		first = append(first, featureRecord{KRaftVersion, 1})

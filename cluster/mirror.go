@@ -118,12 +118,11 @@ type MirroredTopic struct {
 	Configs map[string]string
 }
 
-// changeMirror returns the reasons for the topics that it has refused, by name.
-func (c *Controller) changeMirror(ctx context.Context, payload []byte) (map[string]string, error) {
-	var change MirrorChange
-	if err := json.Unmarshal(payload, &change); err != nil {
-		return nil, reject(kerr.InvalidRequest, "The change is malformed: %v", err)
-	}
+// ChangeMirror commits a change of the mirror, and returns the reason for each topic that it has
+// refused. The image keeps parts of change.
+func (c *Controller) ChangeMirror(
+	ctx context.Context, change MirrorChange,
+) (map[string]string, error) {
 	refused := map[string]string{}
 	err := c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
 		return d.changeMirror(&change, refused)

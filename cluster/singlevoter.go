@@ -85,11 +85,10 @@ func (s *onlyVoter) addVoter(_ context.Context, key voterKey) error {
 	return s.unlessStatic(quorum.ErrUnreachable)
 }
 
-func (s *onlyVoter) command(_ context.Context, cmd *report.Command) (any, error) {
-	if cmd.Op == report.OpDescribe {
-		return report.Management{}, nil
-	}
-	return nil, reject(kerr.InvalidRequest,
+func (*onlyVoter) management(bool) (report.Management, error) { return report.Management{}, nil }
+
+func (*onlyVoter) manage(context.Context, func(*decider) ([]record, error)) error {
+	return reject(kerr.InvalidRequest,
 		`This is a single node: run "oncelog invite" on its machine to make it a cluster.`)
 }
 

@@ -8,6 +8,7 @@ import (
 	"oncelog/network"
 	"oncelog/protocol"
 	"oncelog/security/access"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
@@ -18,6 +19,8 @@ type api struct {
 	flags    apiFlags
 	guard    *access.Guard // nil if requests need neither authorization nor an audit
 	handle   func(*network.Request) network.Pending
+	// operations, if not nil, serves the requests that carry one of our own operations.
+	operations *control.Table
 }
 
 type apiFlags uint16
@@ -47,6 +50,20 @@ func serve[Req kmsg.Request](
 }
 
 func (a *api) has(flag apiFlags) bool { return a.flags&flag != 0 }
+
+// carriesOperation reports whether r is for the table of operations, which has its own access
+// rules.
+func (a *api) carriesOperation(r *network.Request) bool {
+	return a.operations != nil && control.Carries(r.Body)
+}
+
+// handleForwarded serves a request that another node has authorized.
+func (a *api) handleForwarded(r *network.Request) network.Pending {
+	if a.carriesOperation(r) {
+		return a.operations.Serve(r)
+	}
+	return a.handle(r)
+}
 
 func (a *api) supports(version int16) bool { return version >= a.min && version <= a.max }
 
@@ -133,7 +150,7 @@ func (t apiTable) forwarded(
 	if !a.supports(h.Version) {
 		return nil, kerr.UnsupportedVersion
 	}
-	return a.handle, nil
+	return a.handleForwarded, nil
 }
 
 // serves reports whether a listener serves a request.

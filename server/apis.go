@@ -4,12 +4,14 @@ import (
 	"oncelog/server/internal/adminapi"
 	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/groupapi"
+	"oncelog/server/internal/mirror"
 	"oncelog/server/internal/shareapi"
 	"oncelog/server/internal/txnapi"
 )
 
-// handlers holds the receivers of the API table's methods. The table is bound to these fields in
-// New. wiring.go fills them before the first request, and they are immutable afterwards.
+// handlers holds the receivers of the methods in the tables of APIs and operations. New binds the
+// tables to these fields. wiring.go fills them before the first request, and they are immutable
+// afterwards.
 type handlers struct {
 	data       dataapi.Handler
 	logDirs    dataapi.LogDirs
@@ -23,6 +25,9 @@ type handlers struct {
 	voter      adminapi.Voter
 	telemetry  adminapi.Telemetry
 	versions   adminapi.Versions
+	reports    adminapi.NodeReports
+	management adminapi.Management
+	mirror     mirror.Mirror
 }
 
 // apiTable returns every API that the broker serves. Routing, ApiVersions, the request metrics and

@@ -15,20 +15,24 @@ import (
 
 	"oncelog/internal/vfs"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/adminapi"
+	"oncelog/server/internal/control"
 )
 
 var managed = []string{"balancer.enable=true", "balancer.rebuild.after.ms=20000"}
 
 func (c *testCluster) command(op string, node int32) error {
-	return c.nodes[1].controller.Send(c.t.Context(), report.Command{Op: op, Node: node}, new(int32))
+	_, err := control.ToController[control.None](c.t.Context(), c.nodes[1].operations.Client(),
+		control.FlatCommand(op), adminapi.NodeRequest{Node: node})
+	return err
 }
 
 func (c *testCluster) awaitWait(text string) {
 	c.t.Helper()
 	c.await(text, func() bool {
 		time.Sleep(time.Second)
-		var m report.Management
-		c.nodes[1].controller.Send(c.t.Context(), report.Command{Op: report.OpDescribe}, &m)
+		m, _ := control.ToController[report.Management](c.t.Context(),
+			c.nodes[1].operations.Client(), adminapi.DescribeManagement, adminapi.DescribeRequest{})
 		return strings.Contains(fmt.Sprint(m.Waits), text)
 	})
 }

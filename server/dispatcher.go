@@ -53,6 +53,9 @@ func (d *dispatcher) Handle(r *network.Request) network.Pending {
 
 func (d *dispatcher) handle(r *network.Request) network.Pending {
 	a := d.apis[r.Header.Key]
+	if a.carriesOperation(r) {
+		return a.operations.Serve(r)
+	}
 	if a.guard != nil {
 		return a.guard.Handle(r, a.handle)
 	}

@@ -3,6 +3,8 @@
 //
 //	network.Service -> dispatcher -> quotas -> access check -> handler
 //
+// operations.go has one row for each of our own operations; package control serves them.
+//
 // The API table in apis.go has one row per API. To add an API, add its handler's file, its row and
 // its rule in package security/access, and run "make docs".
 //

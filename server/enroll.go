@@ -10,13 +10,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/enroll"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
 	"oncelog/protocol/report"
 	"oncelog/server/internal/adminapi"
-	"oncelog/server/internal/handler"
+	"oncelog/server/internal/control"
 )
 
 // callBackTimeout limits the dial to each address of a node that joins.
@@ -40,6 +41,7 @@ type Enrollment struct {
 type enroller struct {
 	*env
 	controller *adminapi.ControllerClient
+	control    control.Client
 	ready      *atomic.Bool
 	hooks      *Enrollment
 	channel    enroll.Server
@@ -56,7 +58,10 @@ func (s *Server) newEnroller() func(context.Context, *network.Session, net.Conn)
 	if s.opts.Enrollment == nil {
 		return nil
 	}
-	e := &enroller{env: s.env, controller: s.controller, ready: &s.ready, hooks: s.opts.Enrollment}
+	e := &enroller{
+		env: s.env, controller: s.controller, control: s.operations.Client(), ready: &s.ready,
+		hooks: s.opts.Enrollment,
+	}
 	e.channel.Handle = e.handle
 	e.channel.Lookup = func(id string) (enroll.Verifier, error) {
 		v, _, err := e.lookup(id)
@@ -120,7 +125,9 @@ func (e *enroller) handle(
 			"invitation", id, "broker", resp.Node, "outcome", outcome)
 	case req.Op == enroll.OpNodes:
 		var m report.Management
-		err = e.send(ctx, report.Command{Op: report.OpDescribe}, &m)
+		m, err = control.ToController[report.Management](ctx, e.control,
+			adminapi.DescribeManagement, adminapi.DescribeRequest{})
+		err = controllerError(ctx, err)
 		if err == nil {
 			resp.Payload, err = json.Marshal(m.Nodes)
 		}
@@ -151,16 +158,22 @@ func (e *enroller) describeBucket() *enroll.Bucket {
 	return &enroll.Bucket{Dir: written.Name(), KeyID: b.KeyID}
 }
 
-// send returns the controller's refusal as its text alone.
-func (e *enroller) send(ctx context.Context, cmd report.Command, result any) error {
-	err := e.controller.Send(ctx, cmd, result)
+// controllerError explains a timeout on the way to the controller, and returns any other error
+// unchanged.
+func controllerError(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return errors.New("the cluster has no controller, which takes a majority of its voters")
-	}
-	if message := handler.ErrorMessage(err); err != nil && message != nil {
-		return errors.New(*message)
+		return errors.New("the cluster has no controller: a majority of its voters must be running")
 	}
 	return err
+}
+
+// requestID asks the controller for the ID of a node that joins.
+func (e *enroller) requestID(ctx context.Context, a cluster.Admission) (int32, error) {
+	id, err := control.ToController[int32](ctx, e.control, adminapi.Admit, a)
+	if err != nil {
+		return -1, controllerError(ctx, err)
+	}
+	return id, nil
 }
 
 // admit uses the invitation only after everything else has succeeded.
@@ -177,11 +190,11 @@ func (e *enroller) admit(
 		req.Nonce == "" || tooLong(req.Nonce) || slices.ContainsFunc(req.Addresses, tooLong) {
 		return errors.New("the request is malformed")
 	}
-	cmd := report.Command{
-		Op: report.OpAdmit, Node: req.Node, Name: req.Addresses[0], Replace: req.Replace,
+	admission := cluster.Admission{
+		Node: req.Node, Address: req.Addresses[0], Replace: req.Replace,
 		Controller: req.Controller, Invitation: report.Invitation{ID: invitation}, DryRun: true,
 	}
-	if err := e.send(ctx, cmd, new(int32)); err != nil {
+	if _, err := e.requestID(ctx, admission); err != nil {
 		return err
 	}
 	for _, address := range req.Addresses {
@@ -199,8 +212,9 @@ func (e *enroller) admit(
 			resp.Voters = append(resp.Voters, n.Address)
 		}
 	}
-	cmd.DryRun = false
-	return e.send(ctx, cmd, &resp.Node)
+	admission.DryRun = false
+	resp.Node, err = e.requestID(ctx, admission)
+	return err
 }
 
 func (e *enroller) callBack(ctx context.Context, address, nonce string) error {
@@ -220,5 +234,7 @@ func (s *Server) provision(ctx context.Context) error {
 	if s.opts.Provision == nil {
 		return nil
 	}
-	return s.controller.Send(ctx, *s.opts.Provision, new(int32))
+	op := control.FlatCommand(report.OpProvision)
+	_, err := control.ToController[control.None](ctx, s.operations.Client(), op, s.opts.Provision)
+	return err
 }

@@ -31,9 +31,9 @@ import (
 	"oncelog/security/access"
 	"oncelog/security/login"
 	"oncelog/server/internal/adminapi"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/handler"
-	"oncelog/server/internal/mirror"
 	"oncelog/server/internal/recall"
 	"oncelog/server/internal/tiered"
 	"oncelog/telemetry"
@@ -92,13 +92,13 @@ type Server struct {
 	handlers     handlers
 
 	controller *adminapi.ControllerClient
+	operations *control.Table
 	creator    *adminapi.TopicCreator
 	sessions   *fetch.Sessions
 	metrics    *dataapi.Metrics
 
 	// Set by Start.
 	reconciler   *reconcile.Reconciler
-	mirror       *mirror.Mirror
 	assigning    context.Context // of assignDirectories; canceled when the reconciler stops
 	endAssigning context.CancelFunc
 	started      []step // owned by Start, then by Stop
@@ -174,11 +174,12 @@ func New(o Options) (*Server, error) {
 		Link: &membership.Link{NodeID: n.NodeID, Send: n.Peers.RequestVoter},
 		Log:  n.Log, Context: e.ctx,
 	}
+	s.operations = control.NewTable(e.ctx, n, s.controller.Link)
 	s.creator = adminapi.NewTopicCreator(n, s.controller)
 	var err error
 	s.tiers, err = tiered.New(tiered.Options{
 		Node: n, Store: o.Bucket, Replicas: func() *partition.LogDirs { return s.replicas },
-		Coordinators: &s.coordinators.Coordinators, Send: s.controller.Send,
+		Coordinators: &s.coordinators.Coordinators, Control: s.operations.Client(),
 		AdmitCopy: s.budget.AdmitCopy, EnsureTopic: s.creator.EnsureInternalTopic,
 		Logger: e.loggers.Logger(loglevel.Replicas), Registerer: reg,
 	})
@@ -192,6 +193,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.handlers.markers = &s.coordinators.markers
 	s.apis = s.handlers.apiTable()
+	s.addOperations()
 	if cfg.Clustered() {
 		s.role = s.memberRole()
 	} else {

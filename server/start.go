@@ -156,9 +156,9 @@ func (s *Server) stopReconciler() {
 	s.coordinators.producerIDs.Close()
 }
 
-func (s *Server) beginMirror(ctx context.Context) error { return s.mirror.Begin(ctx) }
-func (s *Server) startMirror()                          { s.mirror.Start() }
-func (s *Server) stopMirror()                           { s.mirror.Stop() }
+func (s *Server) beginMirror(ctx context.Context) error { return s.handlers.mirror.Begin(ctx) }
+func (s *Server) startMirror()                          { s.handlers.mirror.Start() }
+func (s *Server) stopMirror()                           { s.handlers.mirror.Stop() }
 
 func (s *Server) createInitialTopics(ctx context.Context) error {
 	return s.creator.CreateInitialTopics(ctx, s.opts.Config.InitialTopics())

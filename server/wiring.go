@@ -11,7 +11,6 @@ import (
 	"oncelog/faults"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
-	"oncelog/protocol/report"
 	"oncelog/reconcile"
 	"oncelog/security/access"
 	"oncelog/server/internal/adminapi"
@@ -27,6 +26,9 @@ func (s *Server) wireAdminHandlers() {
 	n := s.node
 	h := &s.handlers
 	h.admin = adminapi.Handler{Node: n, Controller: s.controller, Loggers: s.loggers}
+	h.management = adminapi.Management{
+		Node: n, Controller: s.controller, Control: s.operations.Client(),
+	}
 	h.versions = adminapi.Versions{Node: n, Advertised: s.apis.advertised}
 	relay := &adminapi.Relay{Node: n, Network: s.network, Serves: s.apis.serves, Ready: &s.ready}
 	h.voter = adminapi.Voter{Forwarded: s.apis.forwarded, Relay: relay}
@@ -50,14 +52,11 @@ func (s *Server) openCoordinators() {
 		Cordon:      s.role.reportCordons,
 	}, s.loggers.Logger(loglevel.StateChanges))
 	s.controller.Reconciler = s.reconciler
-	s.mirror = mirror.New(mirror.Options{
+	s.handlers.mirror.Init(mirror.Options{
 		Node: s.node, Replicas: s.replicas, Dial: s.opts.Dial, Applied: s.reconciler.Progress,
-		Send: s.controller.Send, AdmitCopy: s.budget.AdmitCopy,
+		Control: s.operations.Client(), AdmitCopy: s.budget.AdmitCopy,
 		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
 	})
-	s.handlers.admin.Promote = s.mirror.Promote
-	s.handlers.admin.Backup = s.tiers.Request
-	s.handlers.admin.Restore = s.tiers.Restore
 	s.wireHandlers()
 }
 
@@ -89,38 +88,12 @@ func (s *Server) wireHandlers() {
 		Node: n, Replicas: s.replicas, Host: c.sharePartitions, Groups: c.shareConfigs,
 		Sent: s.metrics.CountSent,
 	}
-	h.discovery = adminapi.Discovery{
-		Node: n, Creator: s.creator, Coordinators: &c.Coordinators, Reports: s.reports(),
-	}
-}
-
-// reports returns every report that the broker serves.
-func (s *Server) reports() map[report.Kind]adminapi.Reporter {
-	node := &adminapi.NodeReports{
-		Node: s.node, Network: s.network, Tracker: s.tracker, Prober: &host.Prober{FS: s.opts.FS},
+	h.discovery = adminapi.Discovery{Node: n, Creator: s.creator, Coordinators: &c.Coordinators}
+	h.reports = adminapi.NodeReports{
+		Node: n, Network: s.network, Tracker: s.tracker, Prober: &host.Prober{FS: s.opts.FS},
 		Budget: s.budget, Counters: s.metrics.Traffic, Latency: s.latency, Version: s.opts.Version,
 		Stranded: s.monitor.Stranded,
 	}
-	reporters := map[report.Kind]adminapi.Reporter{
-		report.KindClients:      node.Clients,
-		report.KindDisk:         node.Disk,
-		report.KindTraffic:      node.Traffic,
-		report.KindHost:         node.Host,
-		report.KindSuspects:     node.Suspects,
-		report.KindDisputes:     node.Disputes,
-		report.KindManagement:   s.handlers.admin.Management,
-		report.KindMirror:       s.mirror.Status,
-		report.KindMirrorCall:   s.mirror.Answer,
-		report.KindBucket:       s.tiers.Status,
-		report.KindBucketCall:   s.tiers.Answer,
-		report.KindGroup:        s.handlers.groups.Report,
-		report.KindTimeout:      s.handlers.txns.ReportTimeout,
-		report.OpenTransactions: s.handlers.txns.ReportOpen,
-	}
-	for kind, source := range s.opts.Reports {
-		reporters[kind] = node.From(source)
-	}
-	return reporters
 }
 
 // attachFaults passes the injector the parts that its events act on.

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"oncelog/internal/sleep"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sleep"
 )
 
 // A TopicDetail is all that is known about one topic.

@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"oncelog/internal/sleep"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sleep"
 )
 
 const (

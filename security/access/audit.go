@@ -57,6 +57,14 @@ func (g *Guard) handleAudited(r *network.Request, next Handler, audit auditor) n
 	return pending
 }
 
+// Audit logs a change that r's client has requested outside Kafka's APIs, with the error code of
+// its outcome. kind and name identify the resource.
+func (g *Guard) Audit(r *network.Request, code int16, kind, name string, details ...any) {
+	if g.audit.enabled(g.auditLevel) {
+		trail{g: g, client: clientOf(r)}.add(code, kind, name, details...)
+	}
+}
+
 // AuditConsole logs a console action, even on an unsecured broker. Some actions send no request
 // that is audited by itself.
 func (g *Guard) AuditConsole(principal string, source netip.Addr, details ...any) {

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
-	"oncelog/protocol/report"
 	"oncelog/security"
 )
 
@@ -426,20 +425,5 @@ func auditUnregisterController(
 func auditUnregisterBroker(
 	t trail, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse,
 ) {
-	switch cmd, _ := report.CommandOf(req); {
-	case cmd == nil:
-		t.add(resp.ErrorCode, "broker", strconv.Itoa(int(req.BrokerID)))
-	case cmd.Op == report.OpPromote:
-		t.add(resp.ErrorCode, "command", cmd.Op, "force", cmd.Promote.Force,
-			"keepAll", cmd.Promote.KeepAll, "dryRun", cmd.Promote.DryRun)
-	case cmd.Op == report.OpBackup:
-		t.add(resp.ErrorCode, "command", cmd.Op, "kind", cmd.Name)
-	case cmd.Op == report.OpRestore:
-		t.add(resp.ErrorCode, "command", cmd.Op, "topic", cmd.Restore.Topic, "as", cmd.Restore.As,
-			"dryRun", cmd.Restore.DryRun)
-	case cmd.Invitation.ID != "":
-		t.add(resp.ErrorCode, "invitation", cmd.Invitation.ID, "command", cmd.Op)
-	default:
-		t.add(resp.ErrorCode, "broker", strconv.Itoa(int(cmd.Node)), "command", cmd.Op)
-	}
+	t.add(resp.ErrorCode, "broker", strconv.Itoa(int(req.BrokerID)))
 }

@@ -7,14 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
-	"oncelog/protocol/report"
 )
 
 // describeCluster requires no right, except ALTER on the cluster on a controller listener.
 func describeCluster(c check) network.Pending {
-	if c.r.Session.Listener.Controller && c.require(opAlter, Cluster) != nil ||
-		report.Asked(c.r.Body.(*kmsg.DescribeClusterRequest)) &&
-			c.require(opDescribe, Cluster) != nil {
+	if c.r.Session.Listener.Controller && c.require(opAlter, Cluster) != nil {
 		resp := kmsg.NewPtrDescribeClusterResponse()
 		resp.ErrorCode = clusterDenied.code
 		resp.ErrorMessage = clusterDenied.message

@@ -31,7 +31,7 @@ server/internal/txnapi   -> server/internal/handler network txncoordinator coord
                       cluster security config controlmarkers protocol protocol/report internal/clock
 server/internal/adminapi -> server/internal/handler network cluster membership reconcile activity
                       budget telemetry doctor/host security config protocol protocol/report
-                      internal/loglevel internal/sleep
+                      internal/loglevel server/internal/control
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator protocol/report security
                       config
@@ -39,14 +39,16 @@ server/internal/shareapi -> server/internal/handler network sharecoordinator sha
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator txncoordinator groupcoordinator sharecoordinator
                       partition cluster peer quota security security/access config protocol
-                      internal/clock server/internal/container replication
+                      internal/clock server/internal/container replication membership internal/sleep
+server/internal/control -> server/internal/handler network cluster membership security/access
+                      protocol/report
 server/internal/mirror   -> server/internal/handler network cluster partition controlmarkers config
                       protocol protocol/report security security/sasl security/tlsconfig
-                      internal/prose internal/sleep
+                      internal/prose internal/sleep server/internal/control
 server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
                       coordinator cluster partition logdir log controlmarkers config protocol
                       protocol/report internal/bucket internal/objstore internal/prose
-                      internal/sleep
+                      internal/sleep server/internal/control
 server/internal/recall -> protocol internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
@@ -77,7 +79,7 @@ testbroker         -> server faults cluster config internal/vfs internal/testenv
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
 security/access    -> security network cluster config protocol internal/loglimit
-                      groupcoordinator/streamstopology protocol/report
+                      groupcoordinator/streamstopology
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
                       internal/clock
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol

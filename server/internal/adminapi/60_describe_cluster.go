@@ -8,7 +8,6 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/network"
-	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
 
@@ -20,7 +19,7 @@ import (
 //     MISMATCHED_ENDPOINT_TYPE, and an unknown one UNSUPPORTED_ENDPOINT_TYPE. An error has cluster
 //     ID "" and controller -1.
 //   - Without an authorizer, all cluster operations are authorized.
-//   - A request with the tagged field of package report gets that report instead.
+//   - A request that carries a query of package control does not reach this handler.
 //
 // Version notes: v1 adds the endpoint type (KIP-919). v2 lists fenced brokers on request
 // (KIP-1073).
@@ -39,9 +38,6 @@ const clusterOperations = 1<<kmsg.ACLOperationCreate | 1<<kmsg.ACLOperationAlter
 func (h *Discovery) DescribeCluster(
 	r *network.Request, req *kmsg.DescribeClusterRequest,
 ) network.Pending {
-	if report.Asked(req) {
-		return h.serveReport(r, req)
-	}
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	if err := checkEndpointType(r, req.EndpointType); err != nil {
 		resp.ErrorCode = handler.ErrorCode(err)

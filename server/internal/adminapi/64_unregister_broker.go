@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
-	"oncelog/protocol/report"
 )
 
 // UnregisterBroker (64), version 0.
@@ -14,14 +13,11 @@ import (
 //
 // Where we differ: a running broker's ID gets INVALID_REQUEST. Kafka unregisters the broker,
 // which then serves no clients until it restarts. So does a broker with the only complete copy of
-// a partition, unless the request has the tagged field of protocol.PutForced. Another tagged
-// field makes the request a report.Command.
+// a partition, unless the request has the tagged field of protocol.PutForced. A request that
+// carries a command of package control does not reach this handler.
 
 func (h *Handler) UnregisterBroker(
 	r *network.Request, req *kmsg.UnregisterBrokerRequest,
 ) network.Pending {
-	if cmd, err := report.CommandOf(req); cmd != nil || err != nil {
-		return h.serveCommand(r, req, cmd)
-	}
 	return forward(h, r, h.Controller.Unregister, req)
 }

@@ -2,13 +2,12 @@ package adminapi
 
 import (
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sleep"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // RemoveRaftVoter (81), version 0.
@@ -21,9 +20,6 @@ import (
 // Where we differ: a removal that leaves no running majority gets INVALID_REQUEST. A voter that
 // has been down since the quorum became dynamic is named by the zero directory ID.
 
-// successorInterval separates the attempts to reach the successor of the active controller.
-const successorInterval = 20 * time.Millisecond
-
 func (h *Handler) RemoveRaftVoter(
 	r *network.Request, req *kmsg.RemoveRaftVoterRequest,
 ) network.Pending {
@@ -35,8 +31,8 @@ func (h *Handler) RemoveRaftVoter(
 		return network.Respond(c.RemoveVoter(ctx, req))
 	}
 	for {
-		resp := decide(ctx, c, senderOf(r), c.RemoveVoter, req)
-		if resp.ErrorCode != kerr.NotLeaderForPartition.Code || !sleep.For(ctx, successorInterval) {
+		resp := decide(ctx, c, handler.SenderOf(r), c.RemoveVoter, req)
+		if resp.ErrorCode != kerr.NotLeaderForPartition.Code || !handler.AwaitSuccessor(ctx) {
 			return network.Respond(resp)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/reconcile"
+	"oncelog/server/internal/handler"
 )
 
 // A ControllerClient submits metadata changes and waits for them to take effect on this node.
@@ -50,18 +51,6 @@ func decide[Req kmsg.Request, Resp kmsg.Response](
 	return op(ctx, req)
 }
 
-// senderOf returns the client of r for the active controller.
-func senderOf(r *network.Request) membership.Client {
-	s := r.Session
-	if s.InProcess() {
-		return membership.Client{}
-	}
-	return membership.Client{
-		ID: r.Header.ClientID, Principal: s.Principal, Mechanism: s.Mechanism,
-		DelegationToken: s.DelegationToken, IP: s.IP,
-	}
-}
-
 // changeMetadata has the active controller handle req with its method op. As in Kafka, a request to
 // a controller listener is not passed on. If changed reports true for the response, it also waits
 // for the change to take effect. The timeout covers both steps.
@@ -74,7 +63,7 @@ func changeMetadata[Req kmsg.Request, Resp kmsg.Response](
 	if r.Session.Listener.Controller {
 		resp = op(ctx, req)
 	} else {
-		resp = decide(ctx, c, senderOf(r), op, req)
+		resp = decide(ctx, c, handler.SenderOf(r), op, req)
 	}
 	if t, ok := any(resp).(kmsg.ThrottleResponse); ok { // by the controller's mutation quota
 		millis, _ := t.Throttle()

@@ -1,13 +1,10 @@
 package adminapi
 
 import (
-	"context"
-
 	"oncelog/cluster"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
 	"oncelog/protocol"
-	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 	"oncelog/telemetry"
 )
@@ -17,10 +14,6 @@ type Handler struct {
 	*handler.Node
 	Controller *ControllerClient
 	Loggers    *loglevel.Registry
-	// These serve the report.Command of their name. They are nil on a node without a broker.
-	Restore func(context.Context, report.RestoreRequest) (any, error)
-	Promote func(context.Context, *network.Request, report.Promote) (any, error)
-	Backup  func(ctx context.Context, name string) (any, error)
 }
 
 // A Discovery serves the APIs with which clients find brokers, leaders and coordinators.
@@ -28,7 +21,6 @@ type Discovery struct {
 	*handler.Node
 	Creator      *TopicCreator
 	Coordinators *handler.Coordinators
-	Reports      map[report.Kind]Reporter
 }
 
 // A Voter serves the requests of other nodes. Only the active controller decides them, and other

@@ -18,7 +18,9 @@ import (
 const linkTimeout = 2 * time.Second
 
 // Host returns report.KindHost.
-func (h *NodeReports) Host(ctx context.Context, req *network.Request, _ string) (any, error) {
+func (h *NodeReports) Host(
+	ctx context.Context, req *network.Request, _ string,
+) (report.Host, error) {
 	im := h.Image()
 	links := make(chan []report.HostLink, 1)
 	go func() { links <- h.checkLinks(ctx, im) }()

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/activity"
@@ -20,10 +18,6 @@ import (
 	"oncelog/security"
 	"oncelog/server/internal/handler"
 )
-
-// A Reporter returns one kind of report. The client of r may describe the cluster; the reporter
-// must check any further right itself. It may block until ctx is done.
-type Reporter func(ctx context.Context, r *network.Request, name string) (any, error)
 
 // NodeReports produces the reports about this node as a whole.
 type NodeReports struct {
@@ -39,12 +33,16 @@ type NodeReports struct {
 }
 
 // Disk returns report.KindDisk.
-func (h *NodeReports) Disk(_ context.Context, _ *network.Request, preview string) (any, error) {
+func (h *NodeReports) Disk(
+	_ context.Context, _ *network.Request, preview string,
+) (report.DiskUsage, error) {
 	return h.Budget.Report(preview)
 }
 
 // Suspects returns report.KindSuspects.
-func (h *NodeReports) Suspects(context.Context, *network.Request, string) (any, error) {
+func (h *NodeReports) Suspects(
+	context.Context, *network.Request, string,
+) ([]report.Suspect, error) {
 	suspects := []report.Suspect{}
 	for _, s := range h.Metadata.Load().Suspects() {
 		suspects = append(suspects, report.Suspect(s))
@@ -53,44 +51,16 @@ func (h *NodeReports) Suspects(context.Context, *network.Request, string) (any, 
 }
 
 // Disputes returns report.KindDisputes.
-func (h *NodeReports) Disputes(context.Context, *network.Request, string) (any, error) {
+func (h *NodeReports) Disputes(
+	context.Context, *network.Request, string,
+) ([]report.Dispute, error) {
 	return append([]report.Dispute{}, h.Metadata.Load().Disputes()...), nil
 }
 
-func (h *Discovery) serveReport(
-	r *network.Request, req *kmsg.DescribeClusterRequest,
-) network.Pending {
-	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
-	if err := h.putReport(r, req, resp); err != nil {
-		resp.ErrorCode = handler.ErrorCode(err)
-		resp.ErrorMessage = cmp.Or(handler.ErrorMessage(err), new(err.Error()))
-	}
-	return network.Respond(resp)
-}
-
-func (h *Discovery) putReport(
-	r *network.Request, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse,
-) error {
-	q, err := report.QueryOf(req)
-	if err != nil {
-		return handler.WithMessage(kerr.InvalidRequest, "%v", err)
-	}
-	answer := h.Reports[q.Kind]
-	if answer == nil {
-		return handler.WithMessage(kerr.UnsupportedVersion,
-			"node %d has no report %.100q: upgrade it", h.NodeID, q.Kind)
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), h.RequestTimeout())
-	defer cancel()
-	value, err := answer(ctx, r, q.Name)
-	if err != nil {
-		return err
-	}
-	return report.Put(resp, value)
-}
-
-// From returns the reporter for a source outside the server.
-func (h *NodeReports) From(source report.Source) Reporter {
+// From returns the handler for a source of reports outside the server.
+func (h *NodeReports) From(
+	source report.Source,
+) func(context.Context, *network.Request, string) (any, error) {
 	return func(_ context.Context, r *network.Request, name string) (any, error) {
 		return source(name, h.mayDescribe(r)), nil
 	}
@@ -103,7 +73,9 @@ func (h *NodeReports) mayDescribe(r *network.Request) func(kmsg.ACLResourceType,
 }
 
 // Clients returns report.KindClients.
-func (h *NodeReports) Clients(_ context.Context, r *network.Request, filter string) (any, error) {
+func (h *NodeReports) Clients(
+	_ context.Context, r *network.Request, filter string,
+) (report.Clients, error) {
 	list, err := h.Tracker.Report(filter, h.mayDescribe(r))
 	for i := range list.Clients {
 		c := &list.Clients[i]
@@ -117,7 +89,7 @@ func (h *NodeReports) Clients(_ context.Context, r *network.Request, filter stri
 }
 
 // Traffic returns report.KindTraffic. It reads no partition.
-func (h *NodeReports) Traffic(context.Context, *network.Request, string) (any, error) {
+func (h *NodeReports) Traffic(context.Context, *network.Request, string) (report.Traffic, error) {
 	t := h.Counters()
 	t.TimeMillis = time.Now().UnixMilli()
 	t.Connections = h.Network.Stats().Connections

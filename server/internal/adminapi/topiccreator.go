@@ -108,7 +108,7 @@ func (c *TopicCreator) tryCreate(
 	}
 	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
 	controller := c.controller.Metered(c.Quotas.Mutations(r).Take)
-	from := senderOf(r)
+	from := handler.SenderOf(r)
 	c.running.Go(func() {
 		ctx, cancel := context.WithTimeout(c.controller.Context, autoCreateTimeout)
 		defer cancel()

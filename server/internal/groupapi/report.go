@@ -8,12 +8,15 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/security"
 	"oncelog/server/internal/handler"
 )
 
 // Report returns report.KindGroup, for a client that may describe the group.
-func (h *Handler) Report(ctx context.Context, r *network.Request, group string) (any, error) {
+func (h *Handler) Report(
+	ctx context.Context, r *network.Request, group string,
+) (*report.Group, error) {
 	resource := security.Resource{Type: kmsg.ACLResourceTypeGroup, Name: group}
 	if !h.Guard.Allows(r, kmsg.ACLOperationDescribe, resource) {
 		return nil, kerr.GroupAuthorizationFailed

@@ -2,18 +2,17 @@ package mirror
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
@@ -22,8 +21,14 @@ const (
 	scanTimeout = 5 * time.Second
 )
 
-// A call is a request between two brokers. The director sends the first three kinds, and receives
-// the others.
+// The operations that a broker sends to the other brokers and to the controller.
+var (
+	Call   = control.Query(report.KindMirrorCall)
+	Change = control.Command(report.OpMirror)
+)
+
+// A call is the request of [Call]. The director sends Poll, Scan and Seal. It receives Status and
+// Promote.
 type call struct {
 	Poll    *poll           `json:"poll,omitempty"`
 	Scan    *scan           `json:"scan,omitempty"`
@@ -66,59 +71,22 @@ type state struct {
 	Open        []*run        `json:"open,omitempty"`
 	Sealed      bool          `json:"sealed,omitempty"`
 
-	node int32 // set by callAll
-}
-
-// call sends c to a broker, which may be this one.
-func (m *Mirror) call(ctx context.Context, node int32, c *call) (*answer, error) {
-	if node == m.NodeID {
-		return m.answer(ctx, c)
-	}
-	req := report.Query{Kind: report.KindMirrorCall}.Request()
-	payload, err := json.Marshal(c)
-	if err != nil {
-		return nil, err
-	}
-	report.PutPayload(&req.UnknownTags, payload)
-	untyped, err := m.Peers.Request(ctx, node, req)
-	if err != nil {
-		return nil, handler.WithMessage(kerr.BrokerNotAvailable, "%v", err)
-	}
-	resp := untyped.(*kmsg.DescribeClusterResponse)
-	a := new(answer)
-	if resp.ErrorCode != 0 && resp.ErrorMessage != nil {
-		code := kerr.TypedErrorForCode(resp.ErrorCode)
-		return nil, handler.WithMessage(code, "%s", *resp.ErrorMessage)
-	}
-	return a, report.Read(resp, a)
-}
-
-// Answer serves report.KindMirrorCall.
-func (m *Mirror) Answer(ctx context.Context, r *network.Request, _ string) (any, error) {
-	var c call
-	if !m.IsBroker(r) {
-		return nil, kerr.ClusterAuthorizationFailed
-	}
-	payload := report.Payload(&r.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-	if err := json.Unmarshal(payload, &c); err != nil {
-		return nil, handler.WithMessage(kerr.InvalidRequest, "The call is malformed: %v", err)
-	}
-	return m.answer(ctx, &c)
+	node int32 // the leader; set by collect
 }
 
 var errNoDirector = handler.WithMessage(kerr.LeaderNotAvailable,
 	"No node directs the mirror, because %s has no leader with enough replicas.",
 	cluster.MirrorSamples)
 
-func (m *Mirror) answer(ctx context.Context, c *call) (a *answer, err error) {
-	a = new(answer)
+// Answer serves [Call].
+func (m *Mirror) Answer(ctx context.Context, _ *network.Request, c call) (a answer, err error) {
 	switch d := m.director.Load(); {
 	case c.Poll != nil:
-		m.poll(c.Poll, a)
+		m.poll(c.Poll, &a)
 	case c.Scan != nil:
-		m.scan(ctx, c.Scan, a)
+		m.scan(ctx, c.Scan, &a)
 	case c.Seal > 0:
-		m.seal(ctx, c.Seal, a)
+		m.seal(ctx, c.Seal, &a)
 	case d == nil:
 		err = errNoDirector
 	case c.Promote != nil:
@@ -130,15 +98,15 @@ func (m *Mirror) answer(ctx context.Context, c *call) (a *answer, err error) {
 }
 
 // callDirector sends c to the leader of the samples.
-func (m *Mirror) callDirector(ctx context.Context, c *call) (*answer, error) {
+func (m *Mirror) callDirector(ctx context.Context, c call) (answer, error) {
 	if leader, _ := m.LeaderOf(cluster.MirrorSamples, 0); leader >= 0 {
-		return m.call(ctx, leader, c)
+		return control.ToBroker[answer](ctx, m.Control, leader, Call, c)
 	}
 	if problem := m.problem.Load(); problem != nil &&
 		m.Image().Topic(cluster.MirrorSamples) == nil {
-		return nil, handler.WithMessage(kerr.LeaderNotAvailable, "%s", *problem)
+		return answer{}, handler.WithMessage(kerr.LeaderNotAvailable, "%s", *problem)
 	}
-	return nil, errNoDirector
+	return answer{}, errNoDirector
 }
 
 func (m *Mirror) poll(p *poll, a *answer) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 )
 
 const (
@@ -212,25 +212,20 @@ type census struct {
 	nodes  map[int32]*answer // one that has failed has only a Problem
 }
 
-// callAll sends c to the live brokers.
-func (m *Mirror) callAll(ctx context.Context, c *call, timeout time.Duration) *census {
+// collect sends a call to the live brokers, and gathers the states of the partitions.
+func (m *Mirror) collect(ctx context.Context, c call, timeout time.Duration) *census {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	all := &census{im: m.Image(), states: map[key]*state{}, nodes: map[int32]*answer{}}
-	var mu sync.Mutex
-	_ = each(all.im.Brokers(), func(b *cluster.Broker) error {
-		if b.Fenced {
-			return nil
+	brokers := control.LiveBrokers(all.im)
+	for _, r := range control.ToBrokers[answer](ctx, m.Control, brokers, Call, c) {
+		if r.Err != nil {
+			r.Result = answer{
+				Problem: fmt.Sprint("the node does not respond to the director: ", r.Err),
+			}
 		}
-		a, err := m.call(ctx, b.ID, c)
-		if err != nil {
-			a = &answer{Problem: fmt.Sprint("the node does not respond to the director: ", err)}
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		all.nodes[b.ID] = a
-		return nil
-	})
+		all.nodes[r.Broker] = &r.Result
+	}
 	for id, a := range all.nodes { // a deposed leader may have answered too
 		for _, s := range a.States {
 			topicID, _ := protocol.ParseUUID(s.Key.Topic)
@@ -292,7 +287,7 @@ func (d *director) pollAll(ctx context.Context, l *ledger) *census {
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 	}
-	return d.callAll(ctx, &call{Poll: p}, pollTimeout)
+	return d.collect(ctx, call{Poll: p}, pollTimeout)
 }
 
 // record polls the brokers, and advances the ledger if they have the next sample.
@@ -304,7 +299,7 @@ func (d *director) record(ctx context.Context) *census {
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
 	if old := d.ledger; old.Sample != nil {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
-		scanned := d.callAll(ctx, &call{Scan: request}, scanTimeout+pollTimeout)
+		scanned := d.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
 		var excerpts []*excerpt
 		var failure *report.MirrorNote
 		for _, id := range slices.Sorted(maps.Keys(scanned.nodes)) {

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -16,7 +15,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/partition"
-	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
@@ -29,9 +28,8 @@ type Options struct {
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	// Applied returns the index of the image that the replicas follow, and a channel that is closed
 	// when it advances.
-	Applied func() (int64, <-chan struct{})
-	// Send has the active controller run a command, and decodes its result.
-	Send       func(ctx context.Context, cmd report.Command, result any) error
+	Applied    func() (int64, <-chan struct{})
+	Control    control.Client
 	AdmitCopy  func(p *partition.Partition, bytes int) error
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -55,16 +53,16 @@ type Mirror struct {
 	running sync.WaitGroup
 }
 
-// New returns a Mirror that does nothing until Start.
-func New(o Options) *Mirror {
-	m := &Mirror{Options: o, log: o.Logger}
+// Init must be called before any other method. The Mirror does nothing until Start.
+func (m *Mirror) Init(o Options) {
+	m.Options = o
+	m.log = o.Logger
 	m.source = &source{
 		path: strings.TrimSpace(o.Config().String(setting)), dial: o.Dial, image: o.Image,
 		nodeID: o.NodeID, idle: map[string]*conn{},
 	}
 	m.copier = &copier{Mirror: m, stale: make(chan struct{}, 1)}
 	m.metrics.register(m)
-	return m
 }
 
 // Begin makes an empty cluster a mirror if the node has the setting. It must be called before the
@@ -109,10 +107,7 @@ func (m *Mirror) change(
 	ctx, cancel := context.WithTimeout(ctx, m.RequestTimeout())
 	defer cancel()
 	c.Next.Version++
-	payload, err := json.Marshal(c)
-	if err == nil {
-		err = m.Send(ctx, report.Command{Op: report.OpMirror, Payload: payload}, &refused)
-	}
+	refused, err = control.ToController[map[string]string](ctx, m.Control, Change, c)
 	if err != nil {
 		return nil, handler.WithMessage(kerr.RequestTimedOut,
 			"the controller has not confirmed a change of the mirror: %v", err)

@@ -12,6 +12,7 @@ import (
 	"oncelog/internal/sleep"
 	"oncelog/network"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
@@ -38,16 +39,29 @@ func planOf(im *cluster.Image) (p plan) {
 	return p
 }
 
+// A PromoteRequest is the request of report.OpPromote.
+type PromoteRequest struct {
+	Promote report.Promote `json:"promote"`
+}
+
+// Audit describes the request for the audit log.
+func (req PromoteRequest) Audit() control.Audit {
+	p := req.Promote
+	return control.Audit{Details: []any{"force", p.Force, "keepAll", p.KeepAll, "dryRun", p.DryRun}}
+}
+
 // Promote makes one attempt to promote the mirror. Its report.Promotion says what it waits for.
-func (m *Mirror) Promote(ctx context.Context, r *network.Request, how report.Promote) (any, error) {
+func (m *Mirror) Promote(
+	ctx context.Context, r *network.Request, req PromoteRequest,
+) (report.Promotion, error) {
 	p := planOf(m.Image()).Promotion
 	if p.Phase == "" {
-		return nil, refusef("This cluster is not a mirror.")
+		return p, refusef("This cluster is not a mirror.")
 	}
 	if p.Phase != report.MirrorPromoted {
-		switch a, err := m.callDirector(ctx, &call{Promote: &how}); {
+		switch a, err := m.callDirector(ctx, call{Promote: &req.Promote}); {
 		case errors.Is(err, kerr.InvalidRequest):
-			return nil, err
+			return p, err
 		case err != nil: // the director may have decided before it failed
 			_ = m.Barrier(ctx)
 			p = planOf(m.Image()).Promotion
@@ -325,7 +339,7 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 // that takes long.
 func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNote) {
 	for began := time.Now(); d.Image().Mirror().Phase == cluster.Sealing; {
-		all := d.callAll(ctx, &call{Seal: d.Image().Index}, pollTimeout)
+		all := d.collect(ctx, call{Seal: d.Image().Index}, pollTimeout)
 		waiting = all.unless(func(s *state) bool { return s.Sealed },
 			"too few of its replicas have confirmed the cut")
 		if waiting == nil {

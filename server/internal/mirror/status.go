@@ -179,12 +179,12 @@ func outline(im *cluster.Image) *report.Mirror {
 }
 
 // Status serves report.KindMirror.
-func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (any, error) {
+func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*report.Mirror, error) {
 	s := outline(m.Image())
 	if m.Mirroring() {
 		ctx, cancel := context.WithTimeout(ctx, 2*pollTimeout)
 		defer cancel()
-		if a, err := m.callDirector(ctx, &call{Status: true}); err == nil && a.Status != nil {
+		if a, err := m.callDirector(ctx, call{Status: true}); err == nil && a.Status != nil {
 			s = a.Status
 		} else if err != nil {
 			s.Problems = notes{noteOf(err)}

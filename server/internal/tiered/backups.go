@@ -19,7 +19,6 @@ type backups struct {
 	link    *link
 	history *historyWriter
 	janitor *janitor
-	call    caller
 	wake    signal
 	copied  atomic.Int64 // bytes of the current attempt
 
@@ -27,8 +26,8 @@ type backups struct {
 	schedule schedule
 }
 
-func newBackups(l *link, w *historyWriter, j *janitor, call caller) *backups {
-	return &backups{link: l, history: w, janitor: j, call: call, wake: newSignal()}
+func newBackups(l *link, w *historyWriter, j *janitor) *backups {
+	return &backups{link: l, history: w, janitor: j, wake: newSignal()}
 }
 
 func (b *backups) locked(f func(*schedule)) {
@@ -89,7 +88,7 @@ func (b *backups) attempt(ctx context.Context, o *order) error {
 		return err
 	}
 	if o.full {
-		b.janitor.tellAll(ctx, &call{Review: true})
+		b.janitor.tellAll(ctx, call{Review: true})
 	}
 	snapshot, err := b.take(ctx, o, base, index)
 	if err == nil {
@@ -120,7 +119,7 @@ func (b *backups) take(
 			}
 		}
 	}
-	r := newConductor(l, b.call, slices.Sorted(maps.Keys(leaders)))
+	r := newConductor(l, slices.Sorted(maps.Keys(leaders)))
 	snapshot, err := r.cut(ctx, o.hold, index)
 	if err == nil {
 		avoided := append(base.Wasteful(l.node.Duration(retentionSetting)),

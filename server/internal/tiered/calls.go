@@ -2,13 +2,11 @@ package tiered
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
@@ -16,10 +14,17 @@ import (
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
-// A call is a request between two brokers. An empty one asks for the status.
+// The operations that a broker sends to the other brokers and to the controller.
+var (
+	Call   = control.Query(report.KindBucketCall)
+	Change = control.Command(report.OpBucket)
+)
+
+// A call is the request of [Call]. An empty call asks for the status.
 type call struct {
 	Round string        `json:"round,omitempty"`
 	Step  step          `json:"step,omitempty"`
@@ -59,6 +64,8 @@ type answer struct {
 	Topic   string `json:"topic,omitempty"`   // that the failure names
 	Damaged string `json:"damaged,omitempty"` // likewise
 	Down    bool   `json:"down,omitempty"`    // the failure is the bucket's
+
+	err error // the whole failure; only a caller on the same node receives it
 }
 
 // A remoteError is another node's failure, with the cause that the caller may act on.
@@ -70,7 +77,11 @@ type remoteError struct {
 func (e remoteError) Error() string { return e.text }
 func (e remoteError) Unwrap() error { return e.cause }
 
-func (a *answer) failure(node int32) error {
+// Err implements control.Failer.
+func (a answer) Err(node int32) error {
+	if a.err != nil || a.Failure == "" {
+		return a.err
+	}
 	e := remoteError{text: fmt.Sprintf("node %d: %s", node, a.Failure)}
 	if a.Damaged != "" {
 		e.cause = objstore.Missing(a.Damaged)
@@ -79,9 +90,6 @@ func (a *answer) failure(node int32) error {
 	}
 	return partitionError{a.Topic, -1, e}
 }
-
-// A caller sends a call to a broker, which may be this one.
-type caller func(ctx context.Context, node int32, c *call) (*answer, error)
 
 // A partitionError concerns one partition.
 type partitionError struct {
@@ -111,45 +119,13 @@ func topicOf(err error) string {
 	return e.topic
 }
 
-// call is a caller.
-func (s *Service) call(ctx context.Context, node int32, c *call) (a *answer, err error) {
-	a = new(answer)
-	if node == s.link.node.NodeID {
-		return a, s.answer(ctx, c, a)
-	}
-	req := report.Query{Kind: report.KindBucketCall}.Request()
-	payload, _ := json.Marshal(c)
-	report.PutPayload(&req.UnknownTags, payload)
-	untyped, err := s.link.node.Peers.Request(ctx, node, req)
-	if err != nil {
-		return a, err
-	}
-	resp := untyped.(*kmsg.DescribeClusterResponse)
-	if resp.ErrorCode != 0 && resp.ErrorMessage != nil {
-		return a, errors.New(*resp.ErrorMessage)
-	}
-	err = report.Read(resp, a)
-	if err == nil && a.Failure != "" {
-		err = a.failure(node)
-	}
-	return a, err
-}
-
-// Answer serves report.KindBucketCall.
-func (s *Service) Answer(ctx context.Context, r *network.Request, _ string) (any, error) {
-	var c call
-	if !s.link.node.IsBroker(r) {
-		return nil, kerr.ClusterAuthorizationFailed
-	}
-	payload := report.Payload(&r.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-	if err := json.Unmarshal(payload, &c); err != nil {
-		return nil, handler.WithMessage(kerr.InvalidRequest, "The call is malformed: %v", err)
-	}
-	a := new(answer)
-	if err := s.answer(ctx, &c, a); err != nil {
-		return &answer{
+// Answer serves [Call]. It returns a failure inside the answer, where the caller finds its cause.
+func (s *Service) Answer(ctx context.Context, _ *network.Request, c call) (answer, error) {
+	var a answer
+	if err := s.answer(ctx, &c, &a); err != nil {
+		return answer{
 			Failure: err.Error(), Topic: topicOf(err), Damaged: objstore.DamagedKey(err),
-			Down: kindOf(err) == report.BucketDown,
+			Down: kindOf(err) == report.BucketDown, err: err,
 		}, nil
 	}
 	return a, nil
@@ -183,17 +159,31 @@ func (s *Service) answer(ctx context.Context, c *call, a *answer) error {
 	return nil
 }
 
-// Request serves report.OpBackup.
-func (s *Service) Request(ctx context.Context, name string) (any, error) {
-	takeOver := name == report.BackupTakeOver
-	c := &call{Request: true, TakeOver: takeOver, Full: takeOver || name == report.BackupFull}
-	a, err := s.call(ctx, directorOf(s.link.node.Image()), c)
+// A BackupRequest is the request of report.OpBackup.
+type BackupRequest struct {
+	Kind string `json:"name"` // empty, report.BackupFull or report.BackupTakeOver
+}
+
+// Audit describes the request for the audit log.
+func (req BackupRequest) Audit() control.Audit {
+	return control.Audit{Details: []any{"kind", req.Kind}}
+}
+
+// Backup asks the director for a backup, and returns the time after which the backup begins.
+func (s *Service) Backup(
+	ctx context.Context, _ *network.Request, req BackupRequest,
+) (time.Time, error) {
+	takeOver := req.Kind == report.BackupTakeOver
+	c := call{Request: true, TakeOver: takeOver, Full: takeOver || req.Kind == report.BackupFull}
+	a, err := s.link.call(ctx, directorOf(s.link.node.Image()), c)
 	if errors.Is(err, errNoBucket) {
-		return nil, handler.WithMessage(kerr.InvalidRequest, "The cluster has no bucket: set %s "+
-			"on every node, to s3://BUCKET or file:/DIRECTORY.", urlSetting)
+		return time.Time{},
+			handler.WithMessage(kerr.InvalidRequest, "The cluster has no bucket: set %s "+
+				"on every node, to s3://BUCKET or file:/DIRECTORY.", urlSetting)
 	}
 	if err != nil {
-		return nil, handler.WithMessage(kerr.InvalidRequest, "No backup can be made: %v.", err)
+		return time.Time{},
+			handler.WithMessage(kerr.InvalidRequest, "No backup can be made: %v.", err)
 	}
 	return a.Requested, nil
 }

@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -10,45 +11,39 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"oncelog/internal/bucket"
+	"oncelog/server/internal/control"
 )
 
 // A conductor is the director's side of a round.
 type conductor struct {
 	link  *link
-	call  caller
 	id    string
 	nodes []int32
 }
 
-func newConductor(l *link, call caller, nodes []int32) *conductor {
-	return &conductor{link: l, call: call, id: rand.Text(), nodes: nodes}
+func newConductor(l *link, nodes []int32) *conductor {
+	return &conductor{link: l, id: rand.Text(), nodes: nodes}
 }
 
-// callAll takes one step on all leaders.
-func (r *conductor) callAll(ctx context.Context, c call) ([]*answer, error) {
+// takeStep has all leaders take one step. It returns the error of the first leader that has failed.
+func (r *conductor) takeStep(ctx context.Context, c call) (answers []answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.link.node.RequestTimeout())
 	defer cancel()
 	c.Round = r.id
 	c.Catalogs = true
-	answers := make([]*answer, len(r.nodes))
-	var calls errgroup.Group
-	for i, node := range r.nodes {
-		calls.Go(func() (err error) {
-			answers[i], err = r.call(ctx, node, &c)
-			return err
-		})
+	for _, reply := range control.ToBrokers[answer](ctx, r.link.control, r.nodes, Call, c) {
+		answers = append(answers, reply.Result)
+		err = cmp.Or(err, reply.Err)
 	}
-	return answers, calls.Wait()
+	return answers, err
 }
 
 // end releases the pins and the holds after a failure. Their leases end too.
 func (r *conductor) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
-	_, _ = r.callAll(ctx, call{Step: stepEnd})
+	_, _ = r.takeStep(ctx, call{Step: stepEnd})
 }
 
 // cut has the leaders note where the backup ends, and returns its snapshot without logs. No leader
@@ -60,7 +55,7 @@ func (r *conductor) cut(
 	groups := 0
 	open := 0
 	for step := stepPin; step <= stepRelease; step++ {
-		answers, err := r.callAll(ctx, call{Step: step, Hold: hold, Index: index})
+		answers, err := r.takeStep(ctx, call{Step: step, Hold: hold, Index: index})
 		if err != nil && (step == stepHold || step == stepRelease) {
 			return nil, fmt.Errorf("%w: %w", errHold, err)
 		}
@@ -101,9 +96,9 @@ func (r *conductor) cut(
 func (r *conductor) copy(
 	ctx context.Context, s *bucket.Snapshot, base *bucket.State, o *copyOrder, copied *atomic.Int64,
 ) error {
-	answers, err := r.callAll(ctx, call{Step: stepCopy, Copy: o})
-	for err == nil && slices.ContainsFunc(answers, func(a *answer) bool { return !a.Done }) {
-		answers, err = r.callAll(ctx, call{Step: stepPoll})
+	answers, err := r.takeStep(ctx, call{Step: stepCopy, Copy: o})
+	for err == nil && slices.ContainsFunc(answers, func(a answer) bool { return !a.Done }) {
+		answers, err = r.takeStep(ctx, call{Step: stepPoll})
 		bytes := int64(0)
 		for i := 0; i < len(answers) && err == nil; i++ {
 			bytes += answers[i].Copied

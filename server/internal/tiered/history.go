@@ -17,7 +17,6 @@ import (
 // A historyWriter writes the catalogs while its node directs.
 type historyWriter struct {
 	link *link
-	call caller
 	wake signal
 
 	state     atomic.Pointer[bucket.State] // the last that was written or loaded, or nil
@@ -34,8 +33,8 @@ type historyWriter struct {
 	attempted bool
 }
 
-func newHistoryWriter(l *link, call caller) *historyWriter {
-	return &historyWriter{link: l, call: call, wake: newSignal(), writing: make(semaphore, 1)}
+func newHistoryWriter(l *link) *historyWriter {
+	return &historyWriter{link: l, wake: newSignal(), writing: make(semaphore, 1)}
 }
 
 func (w *historyWriter) wakeUp() { w.wake.send() }

@@ -17,6 +17,7 @@ import (
 	"oncelog/internal/prose"
 	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 )
 
 const (
@@ -33,7 +34,6 @@ const (
 type janitor struct {
 	link    *link
 	history *historyWriter
-	call    caller
 	wake    signal
 
 	passing    semaphore // guards the fields below
@@ -55,8 +55,8 @@ type finding struct {
 	tiered    bool   // the tier needs it, and not only the last backup
 }
 
-func newJanitor(l *link, w *historyWriter, call caller) *janitor {
-	return &janitor{link: l, history: w, call: call, wake: newSignal(), passing: make(semaphore, 1)}
+func newJanitor(l *link, w *historyWriter) *janitor {
+	return &janitor{link: l, history: w, wake: newSignal(), passing: make(semaphore, 1)}
 }
 
 func (j *janitor) wakeUp() { j.wake.send() }
@@ -230,19 +230,16 @@ func (j *janitor) publish(
 		}
 	}
 	if tiered != nil {
-		j.tellAll(ctx, &call{Mend: tiered}) // the next pass tells them again
+		j.tellAll(ctx, call{Mend: tiered}) // the next pass tells them again
 	}
 }
 
 // tellAll sends a call to the live brokers, whatever they answer.
-func (j *janitor) tellAll(ctx context.Context, c *call) {
-	ctx, cancel := context.WithTimeout(ctx, j.link.node.RequestTimeout())
+func (j *janitor) tellAll(ctx context.Context, c call) {
+	l := j.link
+	ctx, cancel := context.WithTimeout(ctx, l.node.RequestTimeout())
 	defer cancel()
-	for _, b := range j.link.node.Image().Brokers() {
-		if !b.Fenced {
-			_, _ = j.call(ctx, b.ID, c)
-		}
-	}
+	control.ToBrokers[answer](ctx, l.control, control.LiveBrokers(l.node.Image()), Call, c)
 }
 
 func describeHistories(all []*bucket.Listing, clusterID string) (list []report.BucketHistory) {

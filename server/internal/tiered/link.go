@@ -3,7 +3,6 @@ package tiered
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,7 +13,7 @@ import (
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/internal/sleep"
-	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
@@ -37,7 +36,7 @@ var (
 // A link is a node's access to the bucket and to the metadata about it.
 type link struct {
 	node     *handler.Node
-	send     func(ctx context.Context, cmd report.Command, result any) error
+	control  control.Client
 	log      *slog.Logger
 	store    objstore.Store // nil without a bucket
 	tasks    tasks
@@ -50,7 +49,7 @@ type link struct {
 }
 
 func newLink(o Options) *link {
-	l := &link{node: o.Node, send: o.Send, log: o.Logger, checking: make(semaphore, 1)}
+	l := &link{node: o.Node, control: o.Control, log: o.Logger, checking: make(semaphore, 1)}
 	l.tasks.ctx, l.tasks.cancel = context.WithCancel(context.Background())
 	l.problems.log = o.Logger
 	l.checked.Store(new(bucket.History))
@@ -94,6 +93,11 @@ func (l *link) barrier(ctx context.Context) (*cluster.Image, error) {
 	return l.node.Image(), nil
 }
 
+// call sends a call to a broker, which may be this node.
+func (l *link) call(ctx context.Context, broker int32, c call) (answer, error) {
+	return control.ToBroker[answer](ctx, l.control, broker, Call, c)
+}
+
 // change has the controller decide c. Whatever the answer, it then reports whether this node's
 // image is as done expects, because a repetition of a successful change is refused.
 func (l *link) change(
@@ -101,11 +105,7 @@ func (l *link) change(
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, l.node.RequestTimeout())
 	defer cancel()
-	payload, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	err = l.send(ctx, report.Command{Op: report.OpBucket, Payload: payload}, new(json.RawMessage))
+	_, err := control.ToController[control.None](ctx, l.control, Change, c)
 	if done(l.node.Image()) {
 		return nil
 	}

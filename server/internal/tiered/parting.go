@@ -232,7 +232,7 @@ func (w *historyWriter) checkOnDisks(ctx context.Context) error {
 		if leader < 0 {
 			return partitionError{t.Name, l.Partition, errors.New("it has no leader")}
 		}
-		if _, err := w.call(ctx, leader, &call{OnDisk: true}); err != nil {
+		if _, err := w.link.call(ctx, leader, call{OnDisk: true}); err != nil {
 			return err
 		}
 	}

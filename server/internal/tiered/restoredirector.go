@@ -26,7 +26,6 @@ const restorePollTime = 200 * time.Millisecond
 type restoreDirector struct {
 	link        *link
 	restorer    *restorer
-	call        caller
 	ensureTopic func(ctx context.Context, name string) (*cluster.Topic, error)
 }
 
@@ -91,16 +90,14 @@ func (d *restoreDirector) finishedEpochs(ctx context.Context, r *report.TopicRes
 	ctx, cancel := context.WithTimeout(ctx, d.link.node.RequestTimeout())
 	defer cancel()
 	t := d.link.node.Image().TopicByID(r.TopicID)
-	answers := map[int32]*answer{}
+	answers := map[int32]answer{}
 	var epochs []int32
 	for i := 0; t != nil && i < len(t.Partitions); i++ {
 		p := &t.Partitions[i]
-		if answers[p.Leader] == nil && p.Leader >= 0 {
+		if _, asked := answers[p.Leader]; !asked && p.Leader >= 0 {
 			// A node that does not answer soon loses its partitions.
-			answers[p.Leader], _ = d.call(ctx, p.Leader, &call{Restored: (*protocol.UUID)(&t.ID)})
-		}
-		if answers[p.Leader] == nil {
-			return nil
+			a, _ := d.link.call(ctx, p.Leader, call{Restored: (*protocol.UUID)(&t.ID)})
+			answers[p.Leader] = a
 		}
 		if epoch, done := answers[p.Leader].Restored[int32(i)]; !done || epoch != p.LeaderEpoch {
 			return nil
@@ -151,8 +148,8 @@ func (d *restoreDirector) sendOffsets(
 		if err == nil {
 			leader := t.Partitions[protocol.CoordinatorPartition(group,
 				int32(len(t.Partitions)))].Leader
-			_, err = d.call(ctx, leader,
-				&call{Offsets: &groupOffsets{r.TopicID, group, found[group]}})
+			_, err = d.link.call(ctx, leader,
+				call{Offsets: &groupOffsets{r.TopicID, group, found[group]}})
 		}
 		cancel()
 		if err != nil {

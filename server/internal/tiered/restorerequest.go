@@ -13,16 +13,32 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/bucket"
 	"oncelog/internal/prose"
+	"oncelog/network"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
-// Restore serves report.OpRestore. A request for a topic that is being restored joins that restore.
-func (s *Service) Restore(ctx context.Context, req report.RestoreRequest) (any, error) {
-	r, err := s.link.requestRestore(ctx, req, s.history.state.Load())
+// A RestoreRequest is the request of report.OpRestore.
+type RestoreRequest struct {
+	Restore report.RestoreRequest `json:"restore"`
+}
+
+// Audit describes the request for the audit log.
+func (req RestoreRequest) Audit() control.Audit {
+	r := req.Restore
+	return control.Audit{Details: []any{"topic", r.Topic, "as", r.As, "dryRun", r.DryRun}}
+}
+
+// Restore begins to restore a topic. A request for a topic that is being restored joins that
+// restore.
+func (s *Service) Restore(
+	ctx context.Context, _ *network.Request, req RestoreRequest,
+) (report.TopicRestore, error) {
+	r, err := s.link.requestRestore(ctx, req.Restore, s.history.state.Load())
 	if err != nil {
-		return nil, handler.WithMessage(kerr.InvalidRequest, "%v", err)
+		return r, handler.WithMessage(kerr.InvalidRequest, "%v", err)
 	}
 	return r, nil
 }

@@ -13,7 +13,7 @@ import (
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 	"oncelog/partition"
-	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
 
@@ -31,8 +31,7 @@ type Options struct {
 	Store        objstore.Store // nil: the one that the settings name, if any
 	Replicas     func() *partition.LogDirs
 	Coordinators *handler.Coordinators
-	// Send has the active controller run a command, and decodes its result.
-	Send func(ctx context.Context, cmd report.Command, result any) error
+	Control      control.Client
 	// AdmitCopy fails if the disk has no room. EnsureTopic creates an internal topic.
 	AdmitCopy   func(p *partition.Partition, bytes int) error
 	EnsureTopic func(ctx context.Context, name string) (*cluster.Topic, error)
@@ -62,12 +61,12 @@ var errNoBucket = errors.New(urlSetting + " is not set")
 func New(o Options) (*Service, error) {
 	l := newLink(o)
 	s := &Service{link: l, Tiering: newTiering(l, o.Replicas)}
-	s.history = newHistoryWriter(l, s.call)
+	s.history = newHistoryWriter(l)
 	s.copier = newCopier(l, s.Tiering, o.Replicas, o.Coordinators)
-	s.janitor = newJanitor(l, s.history, s.call)
-	s.backups = newBackups(l, s.history, s.janitor, s.call)
+	s.janitor = newJanitor(l, s.history)
+	s.backups = newBackups(l, s.history, s.janitor)
 	s.restorer = newRestorer(l, s.Tiering, o)
-	s.restores = &restoreDirector{l, s.restorer, s.call, o.EnsureTopic}
+	s.restores = &restoreDirector{l, s.restorer, o.EnsureTopic}
 	counters := s.registerMetrics(o.Registerer)
 	store := o.Store
 	if text := o.Node.Config().String(urlSetting); text != "" && store == nil {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"oncelog/internal/bucket"
 	"oncelog/network"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
 )
 
 func (s *Service) ownProblems() []report.BucketProblem {
@@ -50,7 +50,9 @@ func age(t time.Time) time.Duration {
 }
 
 // Status serves report.KindBucket.
-func (s *Service) Status(ctx context.Context, r *network.Request, topic string) (any, error) {
+func (s *Service) Status(
+	ctx context.Context, r *network.Request, topic string,
+) (*report.BucketStatus, error) {
 	n := s.link.node
 	im := n.Image()
 	t := im.Topic(topic)
@@ -75,17 +77,10 @@ func (s *Service) Status(ctx context.Context, r *network.Request, topic string) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*pollTime)
 	defer cancel()
-	var calls sync.WaitGroup
-	answers := make([]*answer, len(im.Brokers()))
-	for i, b := range im.Brokers() {
-		if !b.Fenced {
-			calls.Go(func() { answers[i], _ = s.call(ctx, b.ID, new(call)) })
-		}
-	}
-	calls.Wait()
-	for i, b := range im.Brokers() {
-		if answers[i] != nil && answers[i].Status != nil {
-			merge(all, answers[i].Status, b.ID, b.ID == directorOf(im))
+	brokers := control.LiveBrokers(im)
+	for _, reply := range control.ToBrokers[answer](ctx, s.link.control, brokers, Call, call{}) {
+		if status := reply.Result.Status; status != nil {
+			merge(all, status, reply.Broker, reply.Broker == directorOf(im))
 		}
 	}
 	maps.DeleteFunc(all.TierSizes, func(name string, _ int64) bool {

@@ -15,7 +15,9 @@ import (
 )
 
 // ReportOpen returns report.OpenTransactions.
-func (h *Handler) ReportOpen(ctx context.Context, r *network.Request, _ string) (any, error) {
+func (h *Handler) ReportOpen(
+	ctx context.Context, r *network.Request, _ string,
+) (report.Transactions, error) {
 	answer := report.Transactions{Unstable: map[string][]int32{}}
 	im := h.Image()
 	for p := range h.Replicas.All() {
@@ -51,10 +53,12 @@ func (h *Handler) ReportOpen(ctx context.Context, r *network.Request, _ string) 
 }
 
 // ReportTimeout returns report.KindTimeout, for a client that may describe the id.
-func (h *Handler) ReportTimeout(ctx context.Context, r *network.Request, id string) (any, error) {
+func (h *Handler) ReportTimeout(
+	ctx context.Context, r *network.Request, id string,
+) (report.Timeout, error) {
 	resource := security.Resource{Type: kmsg.ACLResourceTypeTransactionalId, Name: id}
 	if !h.Guard.Allows(r, kmsg.ACLOperationDescribe, resource) {
-		return nil, kerr.TransactionalIDAuthorizationFailed
+		return report.Timeout{}, kerr.TransactionalIDAuthorizationFailed
 	}
 	return handler.Submit(h.txnShard, id, txncoordinator.SubmitTimeoutReport, id).Await(ctx)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/console/ui/uitest"
+	"oncelog/internal/admin/queue"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
-	"oncelog/tools"
 )
 
 const (
@@ -61,10 +61,10 @@ func withDeadLetters(t *testing.T, c *surveytest.Cluster, n int) {
 	})
 }
 
-func awaitQueue(t *testing.T, b *uitest.Browser, want func(tools.QueuePartition) bool) {
+func awaitQueue(t *testing.T, b *uitest.Browser, want func(queue.Partition) bool) {
 	t.Helper()
 	surveytest.Until(t, func(context.Context) error {
-		var page struct{ Queue tools.Queue }
+		var page struct{ Queue queue.Queue }
 		b.JSON(workersPath, &page)
 		if len(page.Queue.Partitions) != 1 ||
 			!want(page.Queue.Partitions[0]) {
@@ -83,7 +83,7 @@ func TestConcurrentRedrivesPutEachRecordBackOnce(t *testing.T) {
 	c := surveytest.StartThree(t, quickShareGroups...)
 	withDeadLetters(t, c, 3)
 	b := as(t, c, "al")
-	awaitQueue(t, b, func(p tools.QueuePartition) bool { return p.Dead == 3 })
+	awaitQueue(t, b, func(p queue.Partition) bool { return p.Dead == 3 })
 	wantText(t, b.Get(workersPath), "Waiting 0 Locked 0 Retried 0 Dead 3", "Redrive")
 	if _, body := b.Post(redrivePath, "dryRun", "yes"); !strings.Contains(body, "Would put 3") {
 		t.Error(body)
@@ -94,7 +94,7 @@ func TestConcurrentRedrivesPutEachRecordBackOnce(t *testing.T) {
 	}
 	runs.Wait()
 	wantPost(t, b, http.StatusOK, redrivePath)
-	awaitQueue(t, b, func(p tools.QueuePartition) bool { return p.Dead == 0 })
+	awaitQueue(t, b, func(p queue.Partition) bool { return p.Dead == 0 })
 	var group survey.Group
 	b.JSON(workersPath, &group)
 	if group.Lag.Records != 3 {
@@ -108,7 +108,7 @@ func TestRedriveRunsWithTheRightsOfItsUser(t *testing.T) {
 	withDeadLetters(t, c, 2)
 	root := as(t, c, "root")
 	al := as(t, c, "al")
-	awaitQueue(t, root, func(p tools.QueuePartition) bool { return p.Dead == 2 })
+	awaitQueue(t, root, func(p queue.Partition) bool { return p.Dead == 2 })
 	allow := func(actions, resources string) {
 		wantPost(t, root, http.StatusOK, aclsPath+"/allow", rule("al", actions, resources)...)
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/admin"
+	"oncelog/internal/kclient"
 	"oncelog/security"
 )
 
@@ -47,52 +49,19 @@ Options:
   --force                        with --remove: do not ask
 ` + commonHelp
 
-// operationNamed returns the operation that has one of Kafka's names, or else UNKNOWN.
-func operationNamed(name string) kmsg.ACLOperation {
-	op := security.TwoPhaseCommit
-	for op > kmsg.ACLOperationUnknown && OperationName(op) != name {
-		op--
-	}
-	return op
+// resourceKinds has, for each type of resource, its option and the operations of the two roles.
+var resourceKinds = [...]struct{ option, producer, consumer string }{
+	kmsg.ACLResourceTypeTopic:           {"topic", "WRITE CREATE DESCRIBE", "READ DESCRIBE"},
+	kmsg.ACLResourceTypeGroup:           {"group", "", "READ"},
+	kmsg.ACLResourceTypeCluster:         {"cluster", "", ""},
+	kmsg.ACLResourceTypeTransactionalId: {"transactional-id", "WRITE DESCRIBE", ""},
+	kmsg.ACLResourceTypeDelegationToken: {"delegation-token", "", ""},
+	kmsg.ACLResourceTypeUser:            {"user-principal", "", ""},
 }
-
-// resourceKinds has, for each type of resource, its option, its operations and those of the roles.
-var resourceKinds = [...]struct{ option, operations, producer, consumer string }{
-	kmsg.ACLResourceTypeTopic: {
-		"topic", "ALL READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
-		"WRITE CREATE DESCRIBE", "READ DESCRIBE",
-	},
-	kmsg.ACLResourceTypeGroup: {
-		"group", "ALL READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS", "", "READ",
-	},
-	kmsg.ACLResourceTypeCluster: {
-		"cluster",
-		"ALL CREATE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE",
-		"", "",
-	},
-	kmsg.ACLResourceTypeTransactionalId: {
-		"transactional-id", "ALL WRITE DESCRIBE TWO_PHASE_COMMIT", "WRITE DESCRIBE", "",
-	},
-	kmsg.ACLResourceTypeDelegationToken: {"delegation-token", "ALL DESCRIBE", "", ""},
-	kmsg.ACLResourceTypeUser: {"user-principal", "ALL CREATE_TOKENS DESCRIBE_TOKENS",
-		"", ""},
-}
-
-// Operations returns the operations that a type of resource has, by their names in Kafka.
-func Operations(kind kmsg.ACLResourceType) map[string]kmsg.ACLOperation {
-	all := map[string]kmsg.ACLOperation{}
-	for name := range strings.FieldsSeq(resourceKinds[kind].operations) {
-		all[name] = operationNamed(name)
-	}
-	return all
-}
-
-// OperationName returns Kafka's name for op.
-func OperationName(op kmsg.ACLOperation) string { return security.OperationName(op) }
 
 func runACLs(ctx context.Context, c *command) error {
 	err := executeACLs(ctx, c)
-	if err == nil || isUsage(err) || ctx.Err() != nil {
+	if err == nil || kclient.IsUsage(err) || ctx.Err() != nil {
 		return err
 	}
 	c.printf("Error while executing ACL command: %s\n", withException(err))
@@ -101,9 +70,9 @@ func runACLs(ctx context.Context, c *command) error {
 
 func executeACLs(ctx context.Context, c *command) error {
 	patterns, err := c.resourcePatterns()
-	wait := changeTimeout
+	wait := kclient.ChangeTimeout
 	if c.has("list") {
-		wait = queryTimeout
+		wait = kclient.QueryTimeout
 	}
 	if err := cmp.Or(c.checkACLOptions(), err, c.connect(wait)); err != nil {
 		return err
@@ -123,7 +92,7 @@ func executeACLs(ctx context.Context, c *command) error {
 	if c.has("add") {
 		change = addACLs
 	}
-	for _, group := range byPattern(sortedACLs(acls)) {
+	for _, group := range byPattern(kclient.SortedACLs(acls)) {
 		if err := change(ctx, c, group); err != nil {
 			return err
 		}
@@ -184,7 +153,8 @@ func (o *options) resourcePatterns() (patterns []security.ACL, err error) {
 	pattern, err := kmsg.ParseACLResourcePatternType(text)
 	switch {
 	case err != nil:
-		return nil, usagef("Cannot parse argument '%s' of option resource-pattern-type", text)
+		return nil,
+			usagef("Cannot parse argument '%s' of option resource-pattern-type", text)
 	case o.has("add") && pattern < kmsg.ACLResourcePatternTypeLiteral:
 		return nil, usagef(
 			"A '--resource-pattern-type' value of '%v' is not valid when adding acls.", pattern)
@@ -226,7 +196,7 @@ func (o *options) operationsOn(t kmsg.ACLResourceType) (ops []kmsg.ACLOperation,
 	if len(o.among("producer consumer operation")) == 0 {
 		names = []string{"ALL"}
 	}
-	valid := strings.Fields(kind.operations)
+	valid := admin.OperationNames(t)
 	bare := strings.NewReplacer("_", "", " ", "").Replace
 	for _, name := range names {
 		i := slices.Index(mapSlice(valid, bare), bare(strings.ToUpper(name)))
@@ -283,7 +253,7 @@ func formatPattern(a security.ACL) string {
 
 func formatEntry(a security.ACL) string {
 	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%v)",
-		a.Principal, a.Host, OperationName(a.Operation), a.Permission)
+		a.Principal, a.Host, security.OperationName(a.Operation), a.Permission)
 }
 
 func (c *command) printEntries(acls []security.ACL) {
@@ -293,7 +263,7 @@ func (c *command) printEntries(acls []security.ACL) {
 }
 
 func addACLs(ctx context.Context, c *command, acls []security.ACL) error {
-	existing, err := Admin{client: c.client}.describe(ctx, filterOf(acls[0]))
+	existing, err := c.DescribeACLs(ctx, filterOf(acls[0]))
 	if err != nil {
 		return err
 	}
@@ -312,7 +282,7 @@ func addACLs(ctx context.Context, c *command, acls []security.ACL) error {
 	c.printf("Adding ACLs for resource `%s`: \n ", formatPattern(added[0]))
 	c.printEntries(added)
 	c.printf("\n")
-	return Admin{client: c.client}.CreateACLs(ctx, added)
+	return c.CreateACLs(ctx, added)
 }
 
 func removeACLs(ctx context.Context, c *command, acls []security.ACL) error {
@@ -329,7 +299,7 @@ func removeACLs(ctx context.Context, c *command, acls []security.ACL) error {
 			return err
 		}
 	}
-	return Admin{client: c.client}.DeleteACLs(ctx, acls)
+	return c.DeleteACLs(ctx, acls)
 }
 
 // confirmed reads an answer from standard input.
@@ -355,11 +325,11 @@ func (c *command) confirmed(ctx context.Context) (bool, error) {
 func listACLs(ctx context.Context, c *command, patterns []security.ACL) (err error) {
 	var acls []security.ACL
 	if patterns == nil {
-		acls, err = Admin{client: c.client}.ACLs(ctx)
+		acls, err = c.ACLs(ctx)
 	}
 	for i := 0; i < len(patterns) && err == nil; i++ {
 		var found []security.ACL
-		found, err = Admin{client: c.client}.describe(ctx, filterOf(patterns[i]))
+		found, err = c.DescribeACLs(ctx, filterOf(patterns[i]))
 		acls = append(acls, found...)
 	}
 	if err != nil {
@@ -378,7 +348,7 @@ func listACLs(ctx context.Context, c *command, patterns []security.ACL) (err err
 }
 
 func (c *command) printACLs(acls []security.ACL) {
-	for _, group := range byPattern(sortedACLs(acls)) {
+	for _, group := range byPattern(kclient.SortedACLs(acls)) {
 		c.printf("Current ACLs for resource `%s`:\n", formatPattern(group[0]))
 		c.printEntries(group)
 		c.printf("\n")

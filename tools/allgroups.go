@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -35,12 +36,12 @@ func runAllGroups(ctx context.Context, c *command) error {
 		return usagef("--group-type must be a valid group type.")
 	}
 	err := cmp.Or(c.exclusive("consumer share streams group-type"),
-		c.exclusive("consumer share streams protocol"), c.connect(queryTimeout))
+		c.exclusive("consumer share streams protocol"), c.connect(kclient.QueryTimeout))
 	if err != nil {
 		return err
 	}
 	kind = cmp.Or(kind, strings.Join(c.among("share streams"), ""))
-	groups, err := c.groups(ctx, strings.Fields(kind), nil)
+	groups, err := c.ListGroups(ctx, strings.Fields(kind), nil)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func listOfType(ctx context.Context, c *command, kind string, validStates ...str
 	if err != nil {
 		return err
 	}
-	groups, err := c.groups(ctx, []string{kind}, states)
+	groups, err := c.ListGroups(ctx, []string{kind}, states)
 	if err != nil {
 		return err
 	}
@@ -86,13 +87,14 @@ func listOfType(ctx context.Context, c *command, kind string, validStates ...str
 
 // deleteOfType deletes share or streams groups with remove, and refuses those of another type.
 func deleteOfType(
-	ctx context.Context, c *command, kind string, remove func(*group, context.Context) error,
+	ctx context.Context, c *command, kind string,
+	remove func(context.Context, *kclient.Group) error,
 ) error {
 	ids, err := selectGroups(ctx, c, kind)
 	if err != nil {
 		return err
 	}
-	groups, err := c.groups(ctx, []string{kind}, nil)
+	groups, err := c.ListGroups(ctx, []string{kind}, nil)
 	if err != nil {
 		return err
 	}
@@ -102,14 +104,13 @@ func deleteOfType(
 		})
 		switch {
 		case i < 0 && kind == "share":
-			return failure{"Group '" + id + "' is not a share group.", kerr.GroupIDNotFound}
+			return kclient.Coded("Group '"+id+"' is not a share group.", kerr.GroupIDNotFound)
 		case i < 0:
 			return failf("java.lang.IllegalArgumentException: "+
 				"Group '%s' does not exist or is not a streams group.", id)
 		case groups[i].State != "Empty":
-			return failure{
-				typeName(groups[i]) + " group '" + id + "' is not EMPTY.", kerr.NonEmptyGroup,
-			}
+			return kclient.Coded(typeName(groups[i])+" group '"+id+"' is not EMPTY.",
+				kerr.NonEmptyGroup)
 		}
 		return nil
 	})
@@ -131,12 +132,13 @@ func runOfType(ctx context.Context, c *command, kind string, actions map[string]
 			"--reset-offsets, --delete-offsets")
 	}
 	action := given[0]
-	wait := changeTimeout
+	wait := kclient.ChangeTimeout
 	if action == "list" || action == "describe" {
-		wait = queryTimeout
+		wait = kclient.QueryTimeout
 	}
 	if action != "list" && len(c.among("group all-groups")) != 1 {
-		return usagef("Option [%s] takes one of these options: [all-groups], [group]", action)
+		return usagef("Option [%s] takes one of these options: [all-groups], [group]",
+			action)
 	}
 	p := c.properties("command-config", "")
 	c.override(p, "default.api.timeout.ms", "timeout")
@@ -146,7 +148,7 @@ func runOfType(ctx context.Context, c *command, kind string, actions map[string]
 		return err
 	}
 	err = actions[action].run(ctx, c)
-	if err == nil || isUsage(err) || ctx.Err() != nil {
+	if err == nil || kclient.IsUsage(err) || ctx.Err() != nil {
 		return err
 	}
 	cause := withException(err)
@@ -154,7 +156,7 @@ func runOfType(ctx context.Context, c *command, kind string, actions map[string]
 		cause = err.Error()
 	}
 	c.printf("\nError: Executing %s group command failed due to %s\n", kind, cause)
-	if kind == "streams" || !isBrokerError(err) {
+	if kind == "streams" || !kclient.IsBrokerError(err) {
 		return err
 	}
 	// Kafka exits with 0 here, and scripts under "set -e" depend on it.
@@ -164,7 +166,7 @@ func runOfType(ctx context.Context, c *command, kind string, actions map[string]
 
 // describeEach returns an action that calls describe for each selected group of a type.
 func describeEach(
-	kind string, describe func(context.Context, *command, *group) error,
+	kind string, describe func(context.Context, *command, *kclient.Group) error,
 ) func(context.Context, *command) error {
 	return func(ctx context.Context, c *command) error {
 		if c.value("state") != "" {
@@ -175,7 +177,7 @@ func describeEach(
 		}
 		ids, err := selectGroups(ctx, c, kind)
 		for i := 0; i < len(ids) && err == nil; i++ {
-			err = describe(ctx, c, c.group(ids[i]))
+			err = describe(ctx, c, c.Group(ids[i]))
 		}
 		return err
 	}

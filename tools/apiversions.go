@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const apiVersionsHelp = `Usage: kafka-broker-api-versions --bootstrap-server HOST:PORT
@@ -19,7 +21,7 @@ func runAPIVersions(ctx context.Context, c *command) error {
 	if err := c.connect(0); err != nil {
 		return err
 	}
-	meta, err := c.metadata(ctx, namedTopics())
+	meta, err := c.Metadata(ctx, kclient.NamedTopics())
 	if err != nil {
 		return err
 	}
@@ -27,10 +29,10 @@ func runAPIVersions(ctx context.Context, c *command) error {
 		c.printf("%s:%d (id: %d rack: %s isFenced: false) -> ",
 			b.Host, b.Port, b.NodeID, orNull(b.Rack))
 		// As in Kafka, an unreachable advertised address does not fail the command.
-		if conn, err := c.dial(ctx, c.brokers[b.NodeID]); err != nil {
+		if conn, err := c.Dial(ctx, c.Brokers[b.NodeID]); err != nil {
 			c.printf("ERROR: %v\n", err)
 		} else {
-			fmt.Fprintf(c.stdout, "(\n\t%s\n)\n", strings.Join(apiLines(conn.apis), ",\n\t"))
+			fmt.Fprintf(c.stdout, "(\n\t%s\n)\n", strings.Join(apiLines(conn.APIs), ",\n\t"))
 		}
 	}
 	return ctx.Err()

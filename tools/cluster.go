@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const clusterHelp = `Usage: kafka-cluster COMMAND --bootstrap-server HOST:PORT
@@ -41,7 +43,7 @@ func runCluster(ctx context.Context, c *command) error {
 		return usagef("invalid choice: '%s' (choose from 'cluster-id', 'list-endpoints', "+
 			"'unregister', 'unregister-controller')", action)
 	}
-	if err := cmp.Or(c.allowOnly(action, allowed), c.connect(queryTimeout)); err != nil {
+	if err := cmp.Or(c.allowOnly(action, allowed), c.connect(kclient.QueryTimeout)); err != nil {
 		return err
 	}
 	req := kmsg.NewDescribeClusterRequest()
@@ -50,7 +52,7 @@ func runCluster(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	if err := codeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+	if err := kclient.CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return err
 	}
 	if action == "cluster-id" {
@@ -78,12 +80,12 @@ func runCluster(ctx context.Context, c *command) error {
 
 func unregisterController(ctx context.Context, c *command) error {
 	err := cmp.Or(c.require("id"), c.allowOnly("unregister-controller", "id"),
-		c.connect(changeTimeout))
+		c.connect(kclient.ChangeTimeout))
 	if err != nil {
 		return err
 	}
 	id := int32(c.number("id", 0))
-	err = c.unregisterController(ctx, id)
+	err = requestUnregistration(ctx, c.Client, id)
 	if err == nil {
 		c.printf("Controller %d is no longer registered.\n", id)
 	}
@@ -91,7 +93,8 @@ func unregisterController(ctx context.Context, c *command) error {
 }
 
 func unregisterBroker(ctx context.Context, c *command) error {
-	err := cmp.Or(c.require("id"), c.allowOnly("unregister", "id"), c.connect(changeTimeout))
+	err := cmp.Or(c.require("id"), c.allowOnly("unregister", "id"),
+		c.connect(kclient.ChangeTimeout))
 	if err != nil {
 		return err
 	}
@@ -103,5 +106,5 @@ func unregisterBroker(ctx context.Context, c *command) error {
 	if resp.ErrorCode == 0 {
 		c.printf("Broker %d is no longer registered.\n", req.BrokerID)
 	}
-	return codeError(resp.ErrorCode, resp.ErrorMessage)
+	return kclient.CodeError(resp.ErrorCode, resp.ErrorMessage)
 }

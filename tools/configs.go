@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const configsHelp = `Usage: kafka-configs --bootstrap-server HOST:PORT ACTION ENTITY [OPTION]...
@@ -103,8 +105,9 @@ func parseEntities(c *command) (entities []entity, err error) {
 		}
 	}
 	if entities != nil && len(c.among("entity-type entity-name entity-default")) > 0 {
-		return nil, usagef("--entity-{type,name,default} should not be used in conjunction with " +
-			"specific entity flags")
+		return nil,
+			usagef("--entity-{type,name,default} should not be used in conjunction with " +
+				"specific entity flags")
 	}
 	plurals := mapSlice(entityTypes, func(t entityType) string { return t.plural })
 	for _, plural := range c.values("entity-type") {
@@ -121,7 +124,8 @@ func parseEntities(c *command) (entities []entity, err error) {
 	quotas := mapSlice(entities, func(e entity) string { return e.quota })
 	slices.Sort(quotas)
 	if len(quotas) > 1 && !slices.Equal(quotas, []string{"client-id", "user"}) {
-		return nil, usagef("Only 'users' and 'clients' entity types may be specified together")
+		return nil,
+			usagef("Only 'users' and 'clients' entity types may be specified together")
 	}
 	unnamed := entities
 	for _, g := range c.given {
@@ -162,23 +166,23 @@ func parseChanges(c *command) (map[string]*string, error) {
 	for _, pair := range pairs.FindAllString(c.value("add-config"), -1) {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			p.failf(`Invalid entity config: all configs to be added must be in the format ` +
+			p.Failf(`Invalid entity config: all configs to be added must be in the format ` +
 				`"key=val" or "key=[val1,val2]".`)
 		}
 		value = strings.NewReplacer("[", "", "]", "").Replace(value)
-		p.values[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		p.Values[strings.TrimSpace(key)] = strings.TrimSpace(value)
 	}
-	for key, value := range p.values {
+	for key, value := range p.Values {
 		if _, ok := changes[key]; ok {
-			p.failf("%s cannot be both added and deleted", key)
+			p.Failf("%s cannot be both added and deleted", key)
 		}
 		changes[key] = &value
 	}
 	if len(c.among("add-config add-config-file delete-config")) == 0 {
-		p.failf("At least one of --add-config, --add-config-file, or --delete-config must be " +
+		p.Failf("At least one of --add-config, --add-config-file, or --delete-config must be " +
 			"specified with --alter")
 	}
-	return changes, p.err
+	return changes, p.Err
 }
 
 func runConfigs(ctx context.Context, c *command) error {
@@ -193,7 +197,7 @@ func runConfigs(ctx context.Context, c *command) error {
 	}
 	e := entities[0]
 	if c.has("describe") {
-		if err := c.connect(queryTimeout); err != nil {
+		if err := c.connect(kclient.QueryTimeout); err != nil {
 			return err
 		}
 		if e.quota != "" {
@@ -202,7 +206,7 @@ func runConfigs(ctx context.Context, c *command) error {
 		return describeResources(ctx, c, e)
 	}
 	changes, err := parseChanges(c)
-	err = cmp.Or(err, c.connect(changeTimeout))
+	err = cmp.Or(err, c.connect(kclient.ChangeTimeout))
 	switch {
 	case err != nil:
 	case e.quota == "":

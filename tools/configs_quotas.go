@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/java"
+	"oncelog/internal/kclient"
 )
 
-func (c *client) quotas(
-	ctx context.Context, entities []entity,
+func fetchQuotas(
+	ctx context.Context, c *kclient.Client, entities []entity,
 ) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
 	req := kmsg.DescribeClientQuotasRequest{Strict: true}
 	for _, e := range entities {
@@ -33,11 +34,11 @@ func (c *client) quotas(
 	if err != nil {
 		return nil, err
 	}
-	return resp.Entries, codeError(resp.ErrorCode, resp.ErrorMessage)
+	return resp.Entries, kclient.CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 func describeQuotas(ctx context.Context, c *command, entities []entity) error {
-	entries, err := c.quotas(ctx, entities)
+	entries, err := fetchQuotas(ctx, c.Client, entities)
 	if err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func formatQuota(entry kmsg.DescribeClientQuotasResponseEntry) string {
 func alterQuotas(
 	ctx context.Context, c *command, entities []entity, changes map[string]*string,
 ) error {
-	existing, err := c.quotas(ctx, entities)
+	existing, err := fetchQuotas(ctx, c.Client, entities)
 	if err != nil {
 		return err
 	}
@@ -110,7 +111,7 @@ func alterQuotas(
 	req := kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil || len(resp.Entries) == 0 {
-		return cmp.Or(err, errIncomplete)
+		return cmp.Or(err, kclient.ErrIncomplete)
 	}
-	return codeError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
+	return kclient.CodeError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
 }

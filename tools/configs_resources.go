@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 type configEntry = kmsg.DescribeConfigsResponseResourceConfig
@@ -24,10 +26,10 @@ func describeConfigs(
 	}
 	resp, err := req.RequestWith(ctx, to)
 	if err != nil || len(resp.Resources) == 0 {
-		return nil, cmp.Or(err, errIncomplete)
+		return nil, cmp.Or(err, kclient.ErrIncomplete)
 	}
 	r := resp.Resources[0]
-	return r.Configs, codeError(r.ErrorCode, r.ErrorMessage)
+	return r.Configs, kclient.CodeError(r.ErrorCode, r.ErrorMessage)
 }
 
 // onBroker reports whether requests about e must go to one particular broker.
@@ -36,28 +38,28 @@ func (e entity) onBroker() bool {
 		e.resource == kmsg.ConfigResourceTypeBrokerLogger)
 }
 
-// owner returns where to send the requests about e.
-func (c *client) owner(ctx context.Context, e entity) (kmsg.Requestor, error) {
+// ownerOf returns where to send the requests about e.
+func ownerOf(ctx context.Context, c *kclient.Client, e entity) (kmsg.Requestor, error) {
 	if !e.onBroker() {
 		return c, nil
 	}
-	if _, err := c.metadata(ctx, namedTopics()); err != nil {
+	if _, err := c.Metadata(ctx, kclient.NamedTopics()); err != nil {
 		return nil, err
 	}
 	id, _ := strconv.Atoi(e.name)
-	switch address := c.brokers[int32(id)]; {
+	switch address := c.Brokers[int32(id)]; {
 	case address == "":
 		return nil, failf("The cluster has no broker %s.", e.name)
-	case len(c.brokers) > 1:
-		return c.at(address), nil
+	case len(c.Brokers) > 1:
+		return c.At(address), nil
 	}
 	// The only broker is the bootstrap server, whatever address it advertises.
 	return c, nil
 }
 
 // resourceNames returns the names of all entities of a type, sorted.
-func (c *client) resourceNames(
-	ctx context.Context, kind kmsg.ConfigResourceType,
+func resourceNames(
+	ctx context.Context, c *kclient.Client, kind kmsg.ConfigResourceType,
 ) (names []string, err error) {
 	req := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}}
 	resp, err := req.RequestWith(ctx, c)
@@ -65,7 +67,7 @@ func (c *client) resourceNames(
 		return nil, err
 	}
 	if kind == kmsg.ConfigResourceTypeGroupConfig {
-		groups, err := c.groups(ctx, nil, nil)
+		groups, err := c.ListGroups(ctx, nil, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -75,11 +77,11 @@ func (c *client) resourceNames(
 		names = append(names, r.Name)
 	}
 	slices.Sort(names)
-	return slices.Compact(names), codeError(resp.ErrorCode, nil)
+	return slices.Compact(names), kclient.CodeError(resp.ErrorCode, nil)
 }
 
 func describeResources(ctx context.Context, c *command, e entity) error {
-	names, err := c.resourceNames(ctx, e.resource)
+	names, err := resourceNames(ctx, c.Client, e.resource)
 	if err != nil {
 		return err
 	}
@@ -112,7 +114,7 @@ func describeResource(ctx context.Context, c *command, e entity) error {
 	default:
 		c.printf("Dynamic configs for %s %s are:\n", e.singular(), e.name)
 	}
-	to, err := c.owner(ctx, e)
+	to, err := ownerOf(ctx, c.Client, e)
 	if err != nil {
 		return err
 	}
@@ -138,7 +140,7 @@ func formatSynonym(s kmsg.DescribeConfigsResponseResourceConfigConfigSynonym) st
 }
 
 func alterResource(ctx context.Context, c *command, e entity, changes map[string]*string) error {
-	to, err := c.owner(ctx, e)
+	to, err := ownerOf(ctx, c.Client, e)
 	if err != nil {
 		return err
 	}
@@ -157,7 +159,7 @@ func alterResource(ctx context.Context, c *command, e entity, changes map[string
 	}
 	resp, err := req.RequestWith(ctx, to)
 	if err != nil || len(resp.Resources) == 0 {
-		return cmp.Or(err, errIncomplete)
+		return cmp.Or(err, kclient.ErrIncomplete)
 	}
-	return codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	return kclient.CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }

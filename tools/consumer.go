@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/kclient"
 	"oncelog/internal/sleep"
 )
 
@@ -52,12 +53,6 @@ Options:
                                  the same, from a file
 ` + commonHelp
 
-// Isolation levels.
-const (
-	readUncommitted = 0
-	readCommitted   = 1
-)
-
 type consumer struct {
 	*printer
 	pattern         *config.Pattern // from --include, or nil
@@ -73,8 +68,8 @@ type consumer struct {
 	metadataAge     time.Duration
 	opts            []kgo.Opt
 
-	records      *recordClient
-	decompressor decompressor
+	records      *kclient.RecordClient
+	decompressor kclient.Decompressor
 	topicIDs     map[string][16]byte // of the topics being read; owned by watchTopics
 }
 
@@ -95,43 +90,37 @@ func newConsumer(c *printer) (*consumer, error) {
 	c.override(p, "isolation.level", "isolation-level")
 	r := &consumer{
 		printer:         c,
-		autoCreate:      p.flag("allow.auto.create.topics", true),
-		excludeInternal: p.flag("exclude.internal.topics", true),
-		autoCommit:      p.flag("enable.auto.commit", true),
-		commitInterval:  p.duration("auto.commit.interval.ms", 5*time.Second),
-		metadataAge:     p.metadataAge(5 * time.Second),
+		autoCreate:      p.Flag("allow.auto.create.topics", true),
+		excludeInternal: p.Flag("exclude.internal.topics", true),
+		autoCommit:      p.Flag("enable.auto.commit", true),
+		commitInterval:  p.Duration("auto.commit.interval.ms", 5*time.Second),
+		metadataAge:     p.MetadataAge(5 * time.Second),
 		topicIDs:        map[string][16]byte{},
 	}
-	if p.choice("isolation.level", "read_uncommitted", "read_committed") == "read_committed" {
-		r.isolation = readCommitted
+	if p.Choice("isolation.level", "read_uncommitted", "read_committed") == "read_committed" {
+		r.isolation = kclient.ReadCommitted
 	}
 	if c.has("include") {
 		var err error
 		r.pattern, err = config.CompilePattern(c.value("include"))
 		if err != nil {
-			p.failf("--include: %v", err)
+			p.Failf("--include: %v", err)
 		}
 	}
 	r.configureStart(p)
 	r.opts = append(fetchOptions(p),
-		kgo.FetchMaxPartitionBytes(p.number("max.partition.fetch.bytes", 1<<20)),
-		kgo.FetchIsolationLevel(isolationLevel(r.isolation)), kgo.MetadataMaxAge(r.metadataAge),
+		kgo.FetchMaxPartitionBytes(p.Number("max.partition.fetch.bytes", 1<<20)),
+		kgo.FetchIsolationLevel(kclient.IsolationLevel(r.isolation)),
+		kgo.MetadataMaxAge(r.metadataAge),
 		kgo.ConsumeResetOffset(offsetFor(r.reset)), kgo.WithDecompressor(&r.decompressor),
 		kgo.KeepControlRecords()) // to commit past them
 	r.group = c.groupID(p, "")
 	if r.group != "" && c.has("partition") {
-		p.failf("Options group and partition cannot be specified together.")
+		p.Failf("Options group and partition cannot be specified together.")
 	} else if r.group != "" {
 		r.opts = append(r.opts, r.groupOptions(p)...)
 	}
-	return r, c.connectWith(p, "console-consumer", changeTimeout)
-}
-
-func isolationLevel(isolation int8) kgo.IsolationLevel {
-	if isolation == readCommitted {
-		return kgo.ReadCommitted()
-	}
-	return kgo.ReadUncommitted()
+	return r, c.connectWith(p, "console-consumer", kclient.ChangeTimeout)
 }
 
 // offsetFor translates a value of auto.offset.reset.
@@ -146,25 +135,25 @@ func offsetFor(reset string) kgo.Offset {
 }
 
 // configureStart sets where reading begins.
-func (r *consumer) configureStart(p *properties) {
+func (r *consumer) configureStart(p *kclient.Properties) {
 	if r.has("from-beginning") {
 		r.reset = "earliest"
-		if p.text("auto.offset.reset", r.reset) != r.reset || r.has("offset") {
-			p.failf("--from-beginning cannot be combined with --offset or with another " +
+		if p.Text("auto.offset.reset", r.reset) != r.reset || r.has("offset") {
+			p.Failf("--from-beginning cannot be combined with --offset or with another " +
 				"auto.offset.reset.")
 		}
 		return
 	}
-	r.reset = p.choice("auto.offset.reset", "latest", "earliest", "none")
+	r.reset = p.Choice("auto.offset.reset", "latest", "earliest", "none")
 	where := strings.ToLower(cmp.Or(r.value("offset"), "latest"))
 	switch offset, err := strconv.ParseUint(where, 10, 63); {
 	case !r.has("partition") && r.has("offset"):
-		p.failf("The partition is required when offset is specified.")
+		p.Failf("The partition is required when offset is specified.")
 	case !r.has("partition"):
 	case where == "earliest" || where == "latest":
 		r.reset = where
 	case err != nil:
-		p.failf("The provided offset value '%s' is incorrect. Valid values are 'earliest', "+
+		p.Failf("The provided offset value '%s' is incorrect. Valid values are 'earliest', "+
 			"'latest', or a non-negative long.", where)
 	default:
 		r.start = new(kgo.NewOffset().At(int64(offset)))
@@ -177,9 +166,9 @@ func (r *consumer) consume(ctx context.Context) error {
 		return err
 	}
 	if r.reset == "none" && r.group == "" && r.start == nil {
-		return errNoOffset(partitionsOf(topics...)...)
+		return errNoOffset(kclient.PartitionsOf(topics...)...)
 	}
-	r.records, err = r.openRecords(r.opts...)
+	r.records, err = r.OpenRecords(r.opts...)
 	if err != nil {
 		return err
 	}
@@ -187,7 +176,7 @@ func (r *consumer) consume(ctx context.Context) error {
 	var watcher sync.WaitGroup
 	watcher.Go(r.watchTopics)
 	defer watcher.Wait()
-	defer r.records.leave(r.classic)
+	defer r.records.Leave(r.classic)
 	for err == nil && r.count != r.limit {
 		err = r.poll(ctx)
 	}
@@ -201,7 +190,7 @@ func (r *consumer) consume(ctx context.Context) error {
 func (r *consumer) poll(ctx context.Context) (err error) {
 	fetches := r.records.PollFetches(ctx)
 	defer r.records.AllowRebalance()
-	r.decompressor.used.Store(0)
+	r.decompressor.Used.Store(0)
 	records := fetches.Records()
 	done := 0
 	if slices.ContainsFunc(records, func(rec *kgo.Record) bool { return !rec.Attrs.IsControl() }) {
@@ -233,17 +222,17 @@ func (r *consumer) poll(ctx context.Context) (err error) {
 	}
 	for _, e := range fetches.Errors() {
 		if errors.Is(e.Err, kerr.OffsetOutOfRange) { // only with auto.offset.reset=none
-			return errNoOffset(partitionOf(e.Topic, e.Partition))
+			return errNoOffset(kclient.PartitionOf(e.Topic, e.Partition))
 		}
 	}
-	return r.records.pollError(ctx, fetches)
+	return r.records.PollError(ctx, fetches)
 }
 
 func (r *consumer) topicsRequest() *kmsg.MetadataRequest {
 	if r.pattern != nil {
-		return allTopics()
+		return kclient.AllTopics()
 	}
-	req := namedTopics(r.value("topic"))
+	req := kclient.NamedTopics(r.value("topic"))
 	req.AllowAutoTopicCreation = r.autoCreate
 	return req
 }
@@ -259,7 +248,7 @@ func (r *consumer) selectTopics(all []kmsg.MetadataResponseTopic) []kmsg.Metadat
 // awaitTopics blocks until there is something to read.
 func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopic, error) {
 	for first := true; ; first = false {
-		meta, err := r.metadata(ctx, r.topicsRequest())
+		meta, err := r.Metadata(ctx, r.topicsRequest())
 		if err != nil {
 			return nil, err
 		}
@@ -272,8 +261,8 @@ func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopi
 		if first {
 			r.notef("Waiting for the topic or partition to be created.")
 		}
-		r.retryTimeout = forever // the address works, so wait out broker restarts
-		if !sleep.For(ctx, r.backoff) {
+		r.RetryTimeout = forever // the address works, so wait out broker restarts
+		if !sleep.For(ctx, r.Backoff) {
 			return nil, ctx.Err()
 		}
 	}
@@ -282,7 +271,7 @@ func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopi
 // watchTopics subscribes to new topics until the client is closed. franz-go's own patterns cannot
 // select internal topics, and it does not read a topic that was deleted and created again.
 func (r *consumer) watchTopics() {
-	for ctx := r.records.ctx; sleep.For(ctx, r.metadataAge); {
+	for ctx := r.records.Lifetime; sleep.For(ctx, r.metadataAge); {
 		if meta, err := r.topicsRequest().RequestWith(ctx, r.records); err == nil {
 			r.subscribe(r.selectTopics(meta.Topics))
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/java"
+	"oncelog/internal/kclient"
 )
 
 // formatter turns records into lines, as Kafka's DefaultMessageFormatter does.
@@ -31,38 +32,38 @@ func (c *command) formatter() (*formatter, error) {
 	c.override(p, "key.deserializer", "key-deserializer")
 	c.override(p, "value.deserializer", "value-deserializer")
 	c.override(p, "formatter", "formatter")
-	p.choice("formatter", "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
+	p.Choice("formatter", "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
 		"kafka.tools.DefaultMessageFormatter")
 	return newFormatter(p), c.finish(p)
 }
 
-func newFormatter(p *properties) *formatter {
+func newFormatter(p *kclient.Properties) *formatter {
 	deserializerOf := func(key string) deserializer {
-		class := p.text(key, "String")
+		class := p.Text(key, "String")
 		name := strings.TrimPrefix(class, "org.apache.kafka.common.serialization.")
 		name = strings.TrimSuffix(name, "Deserializer")
 		known := []string{
 			"String", "ByteArray", "UUID", "Short", "Integer", "Long", "Float", "Double",
 		}
 		if !slices.Contains(known, name) {
-			p.failf("%s=%s is not supported; use Kafka's deserializer for one of %s",
+			p.Failf("%s=%s is not supported; use Kafka's deserializer for one of %s",
 				key, class, strings.Join(known, ", "))
 		}
 		return deserializer(name)
 	}
 	return &formatter{
-		timestamp:        p.flag("print.timestamp", false),
-		partition:        p.flag("print.partition", false),
-		offset:           p.flag("print.offset", false),
-		delivery:         p.flag("print.delivery", false),
-		epoch:            p.flag("print.epoch", false),
-		headers:          p.flag("print.headers", false),
-		key:              p.flag("print.key", false),
-		value:            p.flag("print.value", true),
-		separator:        p.text("key.separator", "\t"),
-		lineSeparator:    p.text("line.separator", "\n"),
-		headersSeparator: p.text("headers.separator", ","),
-		null:             p.text("null.literal", "null"),
+		timestamp:        p.Flag("print.timestamp", false),
+		partition:        p.Flag("print.partition", false),
+		offset:           p.Flag("print.offset", false),
+		delivery:         p.Flag("print.delivery", false),
+		epoch:            p.Flag("print.epoch", false),
+		headers:          p.Flag("print.headers", false),
+		key:              p.Flag("print.key", false),
+		value:            p.Flag("print.value", true),
+		separator:        p.Text("key.separator", "\t"),
+		lineSeparator:    p.Text("line.separator", "\n"),
+		headersSeparator: p.Text("headers.separator", ","),
+		null:             p.Text("null.literal", "null"),
 		keyType:          deserializerOf("key.deserializer"),
 		valueType:        deserializerOf("value.deserializer"),
 		headerType:       deserializerOf("headers.deserializer"),

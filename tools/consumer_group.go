@@ -10,47 +10,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
 // groupOptions reads the properties of a group member.
-func (r *consumer) groupOptions(p *properties) []kgo.Opt {
+func (r *consumer) groupOptions(p *kclient.Properties) []kgo.Opt {
 	const shortest = 100 * time.Millisecond // that franz-go accepts
-	p.reject("group.instance.id")
-	kind := p.choice("group.protocol", "classic", "consumer")
+	p.Reject("group.instance.id")
+	kind := p.Choice("group.protocol", "classic", "consumer")
 	for _, key := range map[string][]string{
 		"classic": {"group.remote.assignor"},
 		"consumer": {
 			"partition.assignment.strategy", "heartbeat.interval.ms", "session.timeout.ms",
 		},
 	}[kind] {
-		if p.values[key] != "" {
-			p.failf("%s cannot be set when group.protocol=%s", key, kind)
+		if p.Values[key] != "" {
+			p.Failf("%s cannot be set when group.protocol=%s", key, kind)
 		}
 	}
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(r.group), kgo.Balancers(kgo.RangeBalancer()),
-		kgo.RebalanceTimeout(max(p.duration("max.poll.interval.ms", 5*time.Minute), shortest)),
+		kgo.RebalanceTimeout(max(p.Duration("max.poll.interval.ms", 5*time.Minute), shortest)),
 		kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(r.resetOffsets),
 	}
 	r.classic = kind == "classic"
 	if r.classic {
-		p.choice("partition.assignment.strategy", "org.apache.kafka.clients.consumer.RangeAssignor")
-		session := max(p.duration("session.timeout.ms", 45*time.Second), shortest)
-		beat := clamp(p.duration("heartbeat.interval.ms", 3*time.Second), time.Millisecond, session)
+		p.Choice("partition.assignment.strategy", "org.apache.kafka.clients.consumer.RangeAssignor")
+		session := max(p.Duration("session.timeout.ms", 45*time.Second), shortest)
+		beat := min(max(p.Duration("heartbeat.interval.ms", 3*time.Second), time.Millisecond),
+			session)
 		opts = append(opts, kgo.SessionTimeout(session), kgo.HeartbeatInterval(beat))
 	} else {
 		opts = append(opts, kgo.ServerSideBalancer())
 		// franz-go derives the name of the broker's assignor from its own balancer.
-		switch name := p.text("group.remote.assignor", ""); name {
+		switch name := p.Text("group.remote.assignor", ""); name {
 		case "range":
 		case "uniform", "":
 			opts = append(opts, kgo.Balancers(kgo.StickyBalancer()))
 		default:
-			p.err = cmp.Or[error](p.err, failure{
-				"group.remote.assignor=" + name + " is not supported; use uniform or range",
-				kerr.UnsupportedAssignor,
-			})
+			text := "group.remote.assignor=" + name + " is not supported; use uniform or range"
+			p.Err = cmp.Or(p.Err, kclient.Coded(text, kerr.UnsupportedAssignor))
 		}
 	}
 	if !r.autoCommit {
@@ -70,7 +70,7 @@ func (r *consumer) resetOffsets(
 	var missing []partition
 	for topic, byIndex := range offsets {
 		for i, at := range byIndex {
-			p := partitionOf(topic, i)
+			p := kclient.PartitionOf(topic, i)
 			offset := at.EpochOffset().Offset
 			committed[p] = offset
 			if offset < 0 {
@@ -88,18 +88,18 @@ func (r *consumer) resetOffsets(
 	if r.reset == "none" || !r.autoCommit || len(committed) == 0 {
 		return offsets, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, kclient.QueryTimeout)
 	defer cancel()
 	list := func(timestamp int64, isolation int8) map[partition]int64 {
-		found, _, _ := survey.ListOffsets(ctx, r.records, sortedPartitions(committed),
+		found, _, _ := survey.ListOffsets(ctx, r.records, kclient.SortedPartitions(committed),
 			timestamp, isolation)
 		return found // after a failure, franz-go finds the offset itself
 	}
-	starts := list(earliest, readUncommitted)
-	ends := list(latest, readUncommitted)
+	starts := list(kclient.Earliest, kclient.ReadUncommitted)
+	ends := list(kclient.Latest, kclient.ReadUncommitted)
 	targets := starts
 	if r.reset == "latest" {
-		targets = list(latest, r.isolation)
+		targets = list(kclient.Latest, r.isolation)
 	}
 	commits := map[string]map[int32]kgo.EpochOffset{}
 	for p, offset := range targets {
@@ -125,8 +125,8 @@ func errNoOffset(partitions ...partition) error {
 func (r *consumer) afterCommit(
 	_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error,
 ) {
-	err = commitError(resp, err)
-	if isBrokerError(err) {
+	err = kclient.CommitError(resp, err)
+	if kclient.IsBrokerError(err) {
 		r.warnUncommitted(err)
 	}
 }
@@ -137,8 +137,10 @@ func (r *consumer) warnUncommitted(err error) {
 
 // commit commits what has been printed since the last periodic commit.
 func (r *consumer) commit() error {
-	err := r.records.within(context.Background(), closeTimeout, r.records.CommitMarkedOffsets)
-	if isRebalance(err) || isAny(err, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID) {
+	err := r.records.Within(context.Background(), kclient.CloseTimeout,
+		r.records.CommitMarkedOffsets)
+	if kclient.IsRebalance(err) ||
+		kclient.IsAny(err, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID) {
 		r.warnUncommitted(err)
 		return nil
 	}

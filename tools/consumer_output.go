@@ -1,23 +1,23 @@
 package tools
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const forever = time.Duration(math.MaxInt64)
 
-var errIdle = failure{"no record arrived within --timeout-ms", kerr.RequestTimedOut}
+var errIdle = kclient.Coded("no record arrived within --timeout-ms", kerr.RequestTimedOut)
 
 // printer is the part that the console consumer and the share consumer have in common.
 type printer struct {
@@ -51,9 +51,9 @@ func (p *printer) run(ctx context.Context, consume func(context.Context) error) 
 		err = consume(ctx)
 	}
 	switch idle := errors.Is(err, context.Canceled) && context.Cause(ctx) == errIdle; {
-	case idle && p.brokers == nil:
+	case idle && p.Brokers == nil:
 		err = failf("No broker responded at %s within --timeout-ms.",
-			strings.Join(p.bootstrap, ","))
+			strings.Join(p.Bootstrap, ","))
 	case idle:
 		p.notef("%s", withException(errIdle))
 		err = nil
@@ -72,24 +72,24 @@ func (p *printer) print(r *kgo.Record) error {
 }
 
 // groupID returns the group that --group or the property group.id names.
-func (c *command) groupID(p *properties, fallback string) string {
+func (c *command) groupID(p *kclient.Properties, fallback string) string {
 	if c.has("group") {
 		fallback = c.value("group")
 	}
-	id := p.text("group.id", fallback)
+	id := p.Text("group.id", fallback)
 	if c.has("group") && id != fallback {
-		p.failf("The group ids of --group and of the property group.id do not match.")
+		p.Failf("The group ids of --group and of the property group.id do not match.")
 	}
 	return id
 }
 
 // fetchOptions reads the properties that limit a fetch. The default size is below Kafka's, because
 // franz-go decodes a whole response, and short records then take 20 times their size.
-func fetchOptions(p *properties) []kgo.Opt {
-	wait := p.duration("fetch.max.wait.ms", 500*time.Millisecond)
+func fetchOptions(p *kclient.Properties) []kgo.Opt {
+	wait := p.Duration("fetch.max.wait.ms", 500*time.Millisecond)
 	return []kgo.Opt{
-		kgo.FetchMinBytes(p.number("fetch.min.bytes", 1)),
-		kgo.FetchMaxBytes(min(p.number("fetch.max.bytes", 2<<20), maxBatchBytes)),
+		kgo.FetchMinBytes(p.Number("fetch.min.bytes", 1)),
+		kgo.FetchMaxBytes(min(p.Number("fetch.max.bytes", 2<<20), kclient.MaxBatchBytes)),
 		kgo.FetchMaxWait(max(wait, 10*time.Millisecond)),
 	}
 }
@@ -97,35 +97,8 @@ func fetchOptions(p *properties) []kgo.Opt {
 // checkTopics returns an error if waiting cannot make one of the topics readable.
 func checkTopics(topics []kmsg.MetadataResponseTopic) error {
 	for _, t := range topics {
-		if err := codeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
+		if err := kclient.CodeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
 			return fmt.Errorf("topic '%s': %w", *t.Topic, err)
-		}
-	}
-	return nil
-}
-
-// isRebalance reports whether err means that a member must join its group again.
-func isRebalance(err error) bool {
-	return isAny(err, kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownMemberID,
-		kerr.FencedMemberEpoch, kerr.StaleMemberEpoch, kerr.GroupIDNotFound)
-}
-
-// pollError returns the first error of a poll from which franz-go does not recover by itself.
-func (k *recordClient) pollError(ctx context.Context, fetches kgo.Fetches) error {
-	if err := cmp.Or(context.Cause(k.ctx), ctx.Err()); err != nil {
-		return err
-	}
-	for _, e := range fetches.Errors() {
-		switch err := e.Err; {
-		case kerr.IsRetriable(err), isRebalance(err), kgo.IsRetryableBrokerErr(err),
-			errors.Is(err, errDecompressedEnough), errors.As(err, new(*net.OpError)),
-			errors.As(err, new(*kgo.ErrDataLoss)): // an unclean election has truncated the log
-		case errors.As(err, new(*kgo.ErrGroupSession)):
-			if isBrokerError(err) || errors.As(err, new(failure)) {
-				return plainError(errors.Unwrap(err))
-			}
-		default:
-			return fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, plainError(err))
 		}
 	}
 	return nil

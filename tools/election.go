@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const electionHelp = `Usage: kafka-leader-election --bootstrap-server HOST:PORT OPTION...
@@ -41,20 +43,20 @@ func runElection(ctx context.Context, c *command) error {
 		file = "admin.config"
 	}
 	err = cmp.Or(err, c.exclusive("admin.config command-config"),
-		c.connectWith(c.properties(file, ""), "adminclient-1", changeTimeout))
+		c.connectWith(c.properties(file, ""), "adminclient-1", kclient.ChangeTimeout))
 	if err != nil {
 		return err
 	}
-	for topic, indexes := range byTopic(partitions) {
+	for topic, indexes := range kclient.ByTopic(partitions) {
 		req.Topics = append(req.Topics,
 			kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: indexes})
 	}
-	req.TimeoutMillis = millis(c.timeout)
+	req.TimeoutMillis = kclient.Millis(c.Timeout)
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
 		return err
 	}
-	if err := codeError(resp.ErrorCode, nil); err != nil {
+	if err := kclient.CodeError(resp.ErrorCode, nil); err != nil {
 		return err
 	}
 	return printElection(c, kind, resp)
@@ -67,7 +69,7 @@ func electionPartitions(c *command) ([]partition, error) {
 		return nil, usagef("One and only one of the following options is required: " +
 			"topic, all-topic-partitions, path-to-json-file")
 	case c.has("topic"):
-		return []partition{partitionOf(c.value("topic"), int32(c.number("partition", 0)))},
+		return []partition{kclient.PartitionOf(c.value("topic"), int32(c.number("partition", 0)))},
 			c.require("partition")
 	case c.has("partition"):
 		return nil, usagef("Option partition is only allowed if topic is used")
@@ -86,26 +88,28 @@ func electionPartitions(c *command) ([]partition, error) {
 	selected := map[partition]bool{}
 	for _, p := range file.Partitions {
 		if p.Topic == "" || p.Partition == nil {
-			return nil, failf(`Replica election data has an entry without "topic" or "partition"`)
+			return nil,
+				failf(`Replica election data has an entry without "topic" or "partition"`)
 		}
-		selected[partitionOf(p.Topic, *p.Partition)] = true
+		selected[kclient.PartitionOf(p.Topic, *p.Partition)] = true
 	}
 	if len(selected) == 0 {
 		return nil, failf("Replica election data is empty")
 	}
-	return sortedPartitions(selected), nil
+	return kclient.SortedPartitions(selected), nil
 }
 
 func printElection(c *command, kind string, resp *kmsg.ElectLeadersResponse) error {
 	results := map[partition]error{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			results[partitionOf(t.Topic, p.Partition)] = codeError(p.ErrorCode, p.ErrorMessage)
+			results[kclient.PartitionOf(t.Topic, p.Partition)] = kclient.CodeError(p.ErrorCode,
+				p.ErrorMessage)
 		}
 	}
 	var elected, unchanged []string
 	var failed []partition
-	for _, p := range sortedPartitions(results) {
+	for _, p := range kclient.SortedPartitions(results) {
 		switch err := results[p]; {
 		case err == nil:
 			elected = append(elected, p.String())

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const featuresHelp = `Usage: kafka-features --bootstrap-server HOST:PORT COMMAND
@@ -35,7 +37,7 @@ const (
 func runFeatures(ctx context.Context, c *command) error {
 	switch action := strings.Join(c.args, ""); action {
 	case "describe":
-		if err := cmp.Or(c.allowOnly(action, ""), c.connect(queryTimeout)); err != nil {
+		if err := cmp.Or(c.allowOnly(action, ""), c.connect(kclient.QueryTimeout)); err != nil {
 			return err
 		}
 		return describeFeatures(ctx, c)
@@ -49,7 +51,7 @@ func runFeatures(ctx context.Context, c *command) error {
 
 func describeFeatures(ctx context.Context, c *command) error {
 	req := kmsg.NewApiVersionsRequest()
-	req.ClientSoftwareName = softwareName
+	req.ClientSoftwareName = kclient.SoftwareName
 	req.ClientSoftwareVersion = KafkaVersion
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
@@ -72,7 +74,7 @@ func describeFeatures(ctx context.Context, c *command) error {
 			"FinalizedVersionLevel: %-15s  Epoch: %s\n", f.Name, levelText(f.Name, f.MinVersion),
 			levelText(f.Name, f.MaxVersion), levelText(f.Name, levels[f.Name]), epoch)
 	}
-	return codeError(resp.ErrorCode, nil)
+	return kclient.CodeError(resp.ErrorCode, nil)
 }
 
 func levelText(feature string, level int16) string {
@@ -101,8 +103,9 @@ func featureLevels(c *command, action string) (map[string]int16, error) {
 		}
 		level, err := strconv.ParseInt(strings.TrimSpace(text), 10, 16)
 		if err != nil {
-			return nil, failf("Can't parse feature=level string %s: unable to parse %s as a short.",
-				feature, text)
+			return nil,
+				failf("Can't parse feature=level string %s: unable to parse %s as a short.",
+					feature, text)
 		}
 		name = strings.TrimSpace(name)
 		if _, twice := levels[name]; twice {
@@ -131,7 +134,8 @@ func updateFeatures(ctx context.Context, c *command, action string) error {
 		kind = unsafeDowngrade
 	}
 	levels, err := featureLevels(c, action)
-	if err := cmp.Or(err, c.allowOnly(action, allowed), c.connect(changeTimeout)); err != nil {
+	if err := cmp.Or(err, c.allowOnly(action, allowed),
+		c.connect(kclient.ChangeTimeout)); err != nil {
 		return err
 	}
 	req := kmsg.NewUpdateFeaturesRequest()
@@ -148,7 +152,7 @@ func updateFeatures(ctx context.Context, c *command, action string) error {
 	refusals := map[string]error{}
 	failures := 0
 	for _, r := range resp.Results { // before version 2
-		refusals[r.Feature] = codeError(r.ErrorCode, r.ErrorMessage)
+		refusals[r.Feature] = kclient.CodeError(r.ErrorCode, r.ErrorMessage)
 	}
 	was := "was"
 	could := "Could"
@@ -161,7 +165,8 @@ func updateFeatures(ctx context.Context, c *command, action string) error {
 		if action == "disable" {
 			to = ""
 		}
-		if err := cmp.Or(codeError(resp.ErrorCode, resp.ErrorMessage), refusals[name]); err != nil {
+		if err := cmp.Or(kclient.CodeError(resp.ErrorCode, resp.ErrorMessage),
+			refusals[name]); err != nil {
 			c.printf("%s not %s %s%s. %v\n", could, action, name, to, err)
 			failures++
 		} else {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"oncelog/internal/lines"
 )
 
 func TestOffsetsFileAsPeopleSaveIt(t *testing.T) {
@@ -57,17 +59,18 @@ func TestProducerInputAsPeopleSaveIt(t *testing.T) {
 		{"a\n\xe4\n\xff", "a|\xe4|\xff", "not UTF-8"},
 	} {
 		var notes strings.Builder
-		var lines []string
+		var got []string
 		cmd := &command{stdout: bufio.NewWriter(io.Discard), stderr: &notes}
-		input := &textInput{raw: iotest.OneByteReader(strings.NewReader(c.input))}
-		err := readLines(t.Context(), input, anyLineEnd, 100, func(line []byte) error {
-			lines = append(lines, string(input.clean(cmd, line)))
+		raw := iotest.OneByteReader(strings.NewReader(c.input))
+		input := &producerInput{Text: lines.Text{Raw: raw}}
+		err := lines.Read(t.Context(), input, lines.AnyEnd, 100, func(line []byte) error {
+			got = append(got, string(input.clean(cmd, line)))
 			return nil
 		}, func() error { return nil })
-		if err != nil || !slices.Equal(lines, strings.Split(c.lines, "|")) ||
+		if err != nil || !slices.Equal(got, strings.Split(c.lines, "|")) ||
 			!strings.Contains(notes.String(), c.note) ||
 			strings.Count(notes.String(), "\n") != min(len(c.note), 1) {
-			t.Errorf("%q: %q, %q, %v", c.input, lines, &notes, err)
+			t.Errorf("%q: %q, %q, %v", c.input, got, &notes, err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/kclient"
 )
 
 const getOffsetsHelp = `Usage: kafka-get-offsets --bootstrap-server HOST:PORT [OPTION]...
@@ -56,7 +57,7 @@ func parseOffsetTime(s string) (int64, error) {
 		"earliest-pending-upload",
 	}
 	if i := slices.Index(names, s); i >= 0 {
-		return int64(latest - i), nil
+		return int64(kclient.Latest - i), nil
 	}
 	timestamp, err := strconv.ParseInt(s, 10, 64)
 	if err != nil {
@@ -83,11 +84,11 @@ func runGetOffsets(ctx context.Context, c *command) error {
 	}
 	timestamp, err := parseOffsetTime(cmp.Or(c.value("time"), "latest"))
 	err = cmp.Or(err, c.exclusive("topic-partitions topic"),
-		c.exclusive("topic-partitions partitions"), c.connect(queryTimeout))
+		c.exclusive("topic-partitions partitions"), c.connect(kclient.QueryTimeout))
 	if err != nil {
 		return err
 	}
-	meta, err := c.metadata(ctx, allTopics())
+	meta, err := c.Metadata(ctx, kclient.AllTopics())
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func runGetOffsets(ctx context.Context, c *command) error {
 			return t.IsInternal
 		})
 	}
-	partitions := slices.DeleteFunc(partitionsOf(meta.Topics...), func(p partition) bool {
+	partitions := slices.DeleteFunc(kclient.PartitionsOf(meta.Topics...), func(p partition) bool {
 		return !slices.ContainsFunc(ranges, func(r partitionRange) bool {
 			index := uint64(p.Partition)
 			return r.from <= index && index < r.to && r.topics.Match(p.Topic)
@@ -106,7 +107,7 @@ func runGetOffsets(ctx context.Context, c *command) error {
 		return failf(
 			"Error occurred: Could not match any topic-partitions with the specified filters")
 	}
-	offsets, err := c.listOffsets(ctx, partitions, timestamp, readUncommitted)
+	offsets, err := c.ListOffsets(ctx, partitions, timestamp, kclient.ReadUncommitted)
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func runGetOffsets(ctx context.Context, c *command) error {
 	for _, p := range partitions {
 		if offset, ok := offsets[p]; ok {
 			c.printf("%s:%d:%d\n", p.Topic, p.Partition, offset)
-		} else if c.leader(p) == "" {
+		} else if c.Leader(p) == "" {
 			c.notef("Skip getting offsets for topic-partition %s, which has no leader", p)
 		}
 	}

@@ -3,14 +3,13 @@ package tools
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -51,45 +50,10 @@ func runGroups(ctx context.Context, c *command) error {
 	})
 }
 
-// isBrokerError reports whether err carries an error code from a broker's response.
-func isBrokerError(err error) bool { return errors.As(err, new(*kerr.Error)) }
-
-// groups returns the groups that have one of the types and one of the states, sorted.
-// An empty list selects all.
-func (c *client) groups(
-	ctx context.Context, types, states []string,
-) (groups []survey.Group, err error) {
-	err = c.retry(ctx, func() error {
-		groups = nil
-		if _, err := c.metadata(ctx, namedTopics()); err != nil {
-			return err
-		}
-		for node := range c.brokers {
-			listed, err := survey.GroupsAt(ctx, c.nodes(), node)
-			if err != nil {
-				return plainError(err)
-			}
-			groups = append(groups, listed...)
-		}
-		return nil
-	})
-	groups = slices.DeleteFunc(groups, func(g survey.Group) bool {
-		return len(types) > 0 && !containsFold(types, string(g.Type)) ||
-			len(states) > 0 && !containsFold(states, g.State)
-	})
-	slices.SortFunc(groups, func(a, b survey.Group) int { return cmp.Compare(a.ID, b.ID) })
-	// While a group moves, both its old and its new coordinator may list it.
-	return slices.CompactFunc(groups, func(a, b survey.Group) bool { return a.ID == b.ID }), err
-}
-
-func containsFold(list []string, s string) bool {
-	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, s) })
-}
-
-func (c *client) consumerGroups(
-	ctx context.Context, types, states []string,
+func consumerGroups(
+	ctx context.Context, c *kclient.Client, types, states []string,
 ) ([]survey.Group, error) {
-	groups, err := c.groups(ctx, types, states)
+	groups, err := c.ListGroups(ctx, types, states)
 	return slices.DeleteFunc(groups, func(g survey.Group) bool { return !isConsumer(g) }), err
 }
 
@@ -112,10 +76,10 @@ func selectGroups(ctx context.Context, c *command, kind string) ([]string, error
 		return slices.Compact(slices.Sorted(slices.Values(c.values("group")))), nil
 	}
 	if kind != "consumer" {
-		groups, err := c.groups(ctx, []string{kind}, nil)
+		groups, err := c.ListGroups(ctx, []string{kind}, nil)
 		return mapSlice(groups, groupID), err
 	}
-	groups, err := c.consumerGroups(ctx, nil, nil)
+	groups, err := consumerGroups(ctx, c.Client, nil, nil)
 	return mapSlice(groups, groupID), err
 }
 
@@ -123,7 +87,7 @@ func selectGroups(ctx context.Context, c *command, kind string) ([]string, error
 func listFilter(c *command, option string, valid ...string) ([]string, error) {
 	items := strings.Fields(strings.ReplaceAll(c.value(option), ",", " "))
 	for _, item := range items {
-		if !containsFold(valid, item) {
+		if !kclient.ContainsFold(valid, item) {
 			return nil, usagef("Invalid %s list '%s'. Valid %[1]ss are: %[3]s",
 				option, c.value(option), strings.Join(valid, ", "))
 		}
@@ -139,7 +103,7 @@ func listGroups(ctx context.Context, c *command) error {
 	if err := cmp.Or(stateErr, typeErr); err != nil {
 		return err
 	}
-	groups, err := c.consumerGroups(ctx, types, states)
+	groups, err := consumerGroups(ctx, c.Client, types, states)
 	if err != nil {
 		return err
 	}
@@ -168,25 +132,25 @@ func deleteGroups(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	return deleteEach(ctx, c, "consumer", ids, (*group).delete, func(string) error { return nil })
+	return deleteEach(ctx, c, "consumer", ids, deleteGroup, func(string) error { return nil })
 }
 
 // deleteEach calls remove for the groups that check does not refuse, and prints the results.
 func deleteEach(
 	ctx context.Context, c *command, kind string, ids []string,
-	remove func(*group, context.Context) error, check func(id string) error,
+	remove func(context.Context, *kclient.Group) error, check func(id string) error,
 ) error {
 	var deleted, failed []string
 	for _, id := range ids {
 		err := check(id)
 		refused := err != nil
 		if !refused {
-			err = remove(c.group(id), ctx)
+			err = remove(ctx, c.Group(id))
 		}
 		switch {
 		case err == nil:
 			deleted = append(deleted, id)
-		case refused || isBrokerError(err):
+		case refused || kclient.IsBrokerError(err):
 			failed = append(failed, c.sprintf("* Group '%s' could not be deleted due to: %s\n",
 				id, withException(err)))
 		default:
@@ -209,13 +173,13 @@ func quoteAll(ids []string) string {
 	return strings.Join(mapSlice(ids, func(id string) string { return "'" + id + "'" }), ", ")
 }
 
-func (g *group) delete(ctx context.Context) error {
-	return g.do(ctx, func(to endpoint) error {
-		resp, err := (&kmsg.DeleteGroupsRequest{Groups: []string{g.id}}).RequestWith(ctx, to)
+func deleteGroup(ctx context.Context, g *kclient.Group) error {
+	return g.Do(ctx, func(to kclient.Endpoint) error {
+		resp, err := (&kmsg.DeleteGroupsRequest{Groups: []string{g.ID}}).RequestWith(ctx, to)
 		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
+			return cmp.Or(err, kclient.ErrIncomplete)
 		}
-		return codeError(resp.Groups[0].ErrorCode, nil)
+		return kclient.CodeError(resp.Groups[0].ErrorCode, nil)
 	})
 }
 
@@ -225,11 +189,11 @@ func topicArgument(ctx context.Context, c *command, arg string) ([]partition, er
 		indexes, err := parseIDs(list, ",")
 		return partitionsIn(topic, indexes), err
 	}
-	meta, err := c.metadata(ctx, namedTopics(arg))
+	meta, err := c.Metadata(ctx, kclient.NamedTopics(arg))
 	if err != nil {
 		return nil, err
 	}
-	return partitionsOf(meta.Topics...), codeError(meta.Topics[0].ErrorCode, nil)
+	return kclient.PartitionsOf(meta.Topics...), kclient.CodeError(meta.Topics[0].ErrorCode, nil)
 }
 
 func deleteTopicOffsets(ctx context.Context, c *command) error {
@@ -250,14 +214,14 @@ func deleteOffsets(ctx context.Context, c *command, partitions []partition) erro
 	results := map[partition]error{}
 	for _, arg := range topicArguments(c) {
 		named, err := topicArgument(ctx, c, arg)
-		if isBrokerError(err) {
-			results[partitionOf(arg, -1)] = err
+		if kclient.IsBrokerError(err) {
+			results[kclient.PartitionOf(arg, -1)] = err
 		} else if err != nil {
 			return err
 		}
 		partitions = append(partitions, named...)
 	}
-	for topic, indexes := range byTopic(partitions) {
+	for topic, indexes := range kclient.ByTopic(partitions) {
 		t := kmsg.OffsetDeleteRequestTopic{Topic: topic}
 		for _, i := range indexes {
 			t.Partitions = append(t.Partitions,
@@ -266,21 +230,22 @@ func deleteOffsets(ctx context.Context, c *command, partitions []partition) erro
 		req.Topics = append(req.Topics, t)
 	}
 	partial := false
-	err := c.group(req.Group).do(ctx, func(to endpoint) error {
+	err := c.Group(req.Group).Do(ctx, func(to kclient.Endpoint) error {
 		resp, err := req.RequestWith(ctx, to)
 		if err != nil {
 			return err
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				results[partitionOf(t.Topic, p.Partition)] = codeError(p.ErrorCode, nil)
+				results[kclient.PartitionOf(t.Topic, p.Partition)] = kclient.CodeError(p.ErrorCode,
+					nil)
 				partial = partial || p.ErrorCode != 0
 			}
 		}
-		return codeError(resp.ErrorCode, nil)
+		return kclient.CodeError(resp.ErrorCode, nil)
 	})
 	switch {
-	case isBrokerError(err):
+	case kclient.IsBrokerError(err):
 		c.printf("\nError: %v\n", err)
 		for _, p := range partitions {
 			results[p] = err
@@ -293,7 +258,7 @@ func deleteOffsets(ctx context.Context, c *command, partitions []partition) erro
 		c.printf("Request succeeded for deleting offsets from group %s.\n", req.Group)
 	}
 	var rows [][]any
-	for _, p := range sortedPartitions(results) {
+	for _, p := range kclient.SortedPartitions(results) {
 		status := "Successful     "
 		if err := results[p]; err != nil {
 			status = "Error: " + withException(err)

@@ -9,20 +9,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
 // describeConsumers returns a consumer group (KIP-848), or else a classic group of consumers.
-func (g *group) describeConsumers(ctx context.Context) (survey.Group, error) {
-	d, err := g.describe(ctx, survey.ConsumerGroup)
-	if !isAny(err, kerr.GroupIDNotFound, kerr.UnsupportedVersion) {
+func describeConsumers(ctx context.Context, g *kclient.Group) (survey.Group, error) {
+	d, err := g.Describe(ctx, survey.ConsumerGroup)
+	if !kclient.IsAny(err, kerr.GroupIDNotFound, kerr.UnsupportedVersion) {
 		return d, err
 	}
-	switch d, classicErr := g.describe(ctx, survey.ClassicGroup); {
+	switch d, classicErr := g.Describe(ctx, survey.ClassicGroup); {
 	case errors.Is(classicErr, kerr.GroupIDNotFound) && errors.Is(err, kerr.GroupIDNotFound):
 		return d, err
 	case classicErr == nil && !isConsumer(d):
-		return d, failf("GroupId %s is not a consumer group (%s).", g.id, d.ProtocolType)
+		return d, failf("GroupId %s is not a consumer group (%s).", g.ID, d.ProtocolType)
 	default:
 		return d, classicErr
 	}
@@ -33,7 +34,7 @@ func javaHost(m survey.Member) string { return "/" + m.Host }
 
 // formatAssignment formats sorted partitions.
 func formatAssignment(partitions []partition) string {
-	topics := byTopic(partitions)
+	topics := kclient.ByTopic(partitions)
 	return strings.Join(mapSlice(sortedKeys(topics), func(t string) string {
 		return t + ":" + joinIDs(topics[t])
 	}), ";")
@@ -46,15 +47,15 @@ func orDash(value any, known bool) any {
 	return "-"
 }
 
-func describeGroup(ctx context.Context, c *command, g *group) error {
-	d, err := g.describeConsumers(ctx)
+func describeGroup(ctx context.Context, c *command, g *kclient.Group) error {
+	d, err := describeConsumers(ctx, g)
 	switch {
 	case err != nil:
 		return err
 	case d.State == "Empty":
-		c.notef("\nConsumer group '%s' has no active members.", g.id)
+		c.notef("\nConsumer group '%s' has no active members.", g.ID)
 	case d.State != "Stable":
-		c.notef("\nWarning: Consumer group '%s' is rebalancing.", g.id)
+		c.notef("\nWarning: Consumer group '%s' is rebalancing.", g.ID)
 	}
 	verbose := c.has("verbose")
 	switch {
@@ -69,7 +70,7 @@ func describeGroup(ctx context.Context, c *command, g *group) error {
 			{"TARGET-ASSIGNMENT-EPOCH", widthIf(verbose, 25)},
 			{"#MEMBERS", 0},
 		}, [][]any{
-			{g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), cmp.Or(d.Assignor, "-"), d.State,
+			{g.ID, fmt.Sprintf("%s  (%d)", g.Address, g.Node), cmp.Or(d.Assignor, "-"), d.State,
 				epochOf(d, d.Epoch), epochOf(d, d.TargetEpoch), len(d.Members)},
 		})
 	case c.has("members"):
@@ -121,8 +122,8 @@ func printMembers(c *command, d survey.Group) {
 }
 
 // printLag prints every partition that is assigned or has a committed offset.
-func printLag(ctx context.Context, c *command, g *group, members []survey.Member) error {
-	committed, err := g.offsets(ctx, survey.ConsumerGroup)
+func printLag(ctx context.Context, c *command, g *kclient.Group, members []survey.Member) error {
+	committed, err := g.Offsets(ctx, survey.ConsumerGroup)
 	if err != nil {
 		return err
 	}
@@ -135,8 +136,8 @@ func printLag(ctx context.Context, c *command, g *group, members []survey.Member
 			owners[p] = []any{m.ID, javaHost(m), m.ClientID}
 		}
 	}
-	partitions := sortedPartitions(owners)
-	ends, err := c.listOffsets(ctx, partitions, latest, readUncommitted)
+	partitions := kclient.SortedPartitions(owners)
+	ends, err := c.ListOffsets(ctx, partitions, kclient.Latest, kclient.ReadUncommitted)
 	if err != nil || len(partitions) == 0 {
 		return err
 	}
@@ -145,7 +146,7 @@ func printLag(ctx context.Context, c *command, g *group, members []survey.Member
 		at, hasOffset := committed[p]
 		end, hasEnd := ends[p]
 		row := []any{
-			g.id, p.Topic, p.Partition, orDash(at.LeaderEpoch, hasOffset && at.LeaderEpoch >= 0),
+			g.ID, p.Topic, p.Partition, orDash(at.LeaderEpoch, hasOffset && at.LeaderEpoch >= 0),
 			orDash(at.Offset, hasOffset), orDash(end, hasEnd),
 			orDash(end-at.Offset, hasOffset && hasEnd),
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -37,22 +38,23 @@ const resetHelp = `  --execute                      commit the new offsets
 type resetPlan = map[partition]int64
 
 func resetOffsets(ctx context.Context, c *command) error {
-	return resetGroups(ctx, c, "consumer", func(g *group, timestamp int64) (resetPlan, error) {
-		switch d, err := g.describeConsumers(ctx); {
-		case errors.Is(err, kerr.GroupIDNotFound):
-		case err != nil:
-			return nil, err
-		case !checkInactive(c, g.id, d.State):
-			return nil, nil
-		}
-		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
-			return g.currentPlan(ctx, survey.ConsumerGroup)
+	return resetGroups(ctx, c, "consumer",
+		func(g *kclient.Group, timestamp int64) (resetPlan, error) {
+			switch d, err := describeConsumers(ctx, g); {
+			case errors.Is(err, kerr.GroupIDNotFound):
+			case err != nil:
+				return nil, err
+			case !checkInactive(c, g.ID, d.State):
+				return nil, nil
+			}
+			plan, err := planReset(ctx, c, g.ID, timestamp, func() (resetPlan, error) {
+				return g.CurrentPlan(ctx, survey.ConsumerGroup)
+			})
+			if err == nil && c.has("execute") {
+				err = g.SetOffsets(ctx, survey.ConsumerGroup, plan)
+			}
+			return plan, err
 		})
-		if err == nil && c.has("execute") {
-			err = g.setOffsets(ctx, survey.ConsumerGroup, plan)
-		}
-		return plan, err
-	})
 }
 
 // checkInactive reports whether a group's state allows a reset, and prints an error otherwise.
@@ -68,7 +70,7 @@ func checkInactive(c *command, id, state string) bool {
 // resetGroups calls reset for each selected group of a type, and prints the new offsets.
 func resetGroups(
 	ctx context.Context, c *command, kind string,
-	reset func(g *group, timestamp int64) (resetPlan, error),
+	reset func(g *kclient.Group, timestamp int64) (resetPlan, error),
 ) error {
 	all := "all-topics"
 	named := "topic"
@@ -107,11 +109,11 @@ func resetGroups(
 	}
 	var rows [][]any
 	for _, id := range ids {
-		plan, err := reset(c.group(id), timestamp)
+		plan, err := reset(c.Group(id), timestamp)
 		if err != nil {
 			return err
 		}
-		for _, p := range sortedPartitions(plan) {
+		for _, p := range kclient.SortedPartitions(plan) {
 			rows = append(rows, []any{id, p.Topic, p.Partition, plan[p]})
 		}
 	}
@@ -135,7 +137,7 @@ func resetGroups(
 func resetTime(c *command, now time.Time) (int64, error) {
 	switch {
 	case c.has("to-earliest"):
-		return earliest, nil
+		return kclient.Earliest, nil
 	case c.has("to-datetime"):
 		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07"} {
 			t, err := time.Parse("2006-01-02T15:04:05"+zone, c.value("to-datetime"))
@@ -160,7 +162,7 @@ func resetTime(c *command, now time.Time) (int64, error) {
 		}
 		return int64(max(0, timestamp)), nil
 	}
-	return latest, nil
+	return kclient.Latest, nil
 }
 
 // planReset returns the new offsets of a group. stored returns its current ones.
@@ -171,22 +173,22 @@ func planReset(
 	if err != nil {
 		return nil, err
 	}
-	offsets := map[int64]map[partition]int64{earliest: nil, latest: nil, timestamp: nil}
+	offsets := map[int64]map[partition]int64{kclient.Earliest: nil, kclient.Latest: nil,
+		timestamp: nil}
 	for t := range offsets {
-		offsets[t], err = c.listOffsets(ctx, partitions, t, readUncommitted)
+		offsets[t], err = c.ListOffsets(ctx, partitions, t, kclient.ReadUncommitted)
 		if err != nil {
 			return nil, err
 		}
 	}
 	plan := resetPlan{}
 	for _, p := range partitions {
-		if _, exists := c.leaders[p]; !exists {
-			return nil, failure{
-				fmt.Sprintf(`The partitions "%s" do not exist`, p), kerr.UnknownTopicOrPartition,
-			}
+		if _, exists := c.Leaders[p]; !exists {
+			return nil, kclient.Coded(fmt.Sprintf(`The partitions "%s" do not exist`, p),
+				kerr.UnknownTopicOrPartition)
 		}
-		start, hasStart := offsets[earliest][p]
-		end, hasEnd := offsets[latest][p]
+		start, hasStart := offsets[kclient.Earliest][p]
+		end, hasEnd := offsets[kclient.Latest][p]
 		if !hasStart || !hasEnd {
 			return nil, failf(`The partitions "%s" have no leader`, p)
 		}
@@ -237,11 +239,11 @@ func resetScope(
 		for _, option := range c.among("topic input-topic") {
 			c.notef("Warning: --%s has no effect with --from-file.", option)
 		}
-		return current, sortedPartitions(current), nil
+		return current, kclient.SortedPartitions(current), nil
 	}
 	current, err = stored()
 	if err != nil || topicArguments(c) == nil {
-		return current, sortedPartitions(current), err
+		return current, kclient.SortedPartitions(current), err
 	}
 	for _, arg := range topicArguments(c) {
 		named, err := topicArgument(ctx, c, arg)

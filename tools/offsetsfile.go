@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"oncelog/config"
+	"oncelog/internal/kclient"
 )
 
 // offsetColumns is the layout of a file without a header. The group is optional.
@@ -139,7 +140,7 @@ func (t *offsetTable) readRow(row []string) error {
 	}
 	index, indexOK := number("partition", 32)
 	offset, offsetOK := number("offset", 64)
-	p := partitionOf(strings.TrimSpace(cell("topic")), int32(index))
+	p := kclient.PartitionOf(strings.TrimSpace(cell("topic")), int32(index))
 	// In "t,0,1,000" the offset has been split, and the partition is not a topic.
 	if t.rows > 0 && t.header == nil && len(row) != t.width || len(row) > len(header) ||
 		!indexOK || !offsetOK || p.Topic == "" || strings.HasPrefix(p.Topic, "#") {

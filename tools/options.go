@@ -59,8 +59,9 @@ func parseOptions(help string, args []string) (options, error) {
 			args = args[1:]
 		}
 		if kind != "" && !strings.HasSuffix(kind, "...") && o.has(name) {
-			return o, usagef("Found multiple arguments for option %s, but you asked for only one",
-				typed)
+			return o,
+				usagef("Found multiple arguments for option %s, but you asked for only one",
+					typed)
 		}
 		if !validValue(kind, value) {
 			return o, usagef("Cannot parse argument '%s' of option %s", value, typed)
@@ -168,7 +169,8 @@ func parseIDs(list, separator string) ([]int32, error) {
 	for s := range strings.SplitSeq(list, separator) {
 		id, err := strconv.ParseUint(strings.TrimSpace(s), 10, 31)
 		if err != nil {
-			return nil, usagef("'%s' is not a list of numbers separated by '%s'", list, separator)
+			return nil,
+				usagef("'%s' is not a list of numbers separated by '%s'", list, separator)
 		}
 		ids = append(ids, int32(id))
 	}

@@ -9,6 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/kclient"
+	"oncelog/internal/lines"
 )
 
 const producerHelp = `Usage: kafka-console-producer --bootstrap-server HOST:PORT --topic TOPIC
@@ -43,13 +46,13 @@ Options:
 // producer writes to one topic. It waits for the response to each request before the next.
 type producer struct {
 	*command
-	topic        string
-	batchBytes   int
-	maxLineBytes int
-	opts         []kgo.Opt
+	topic          string
+	batchBytes     int
+	maxRecordBytes int
+	opts           []kgo.Opt
 
-	records  *recordClient // nil before the first record
-	rejected int           // number of rejected records
+	records  *kclient.RecordClient // nil before the first record
+	rejected int                   // number of rejected records
 }
 
 func newProducer(c *command) (*producer, error) {
@@ -62,25 +65,25 @@ func newProducer(c *command) (*producer, error) {
 	c.override(p, "retry.backoff.ms", "retry-backoff-ms")
 	c.override(p, "metadata.max.age.ms", "metadata-expiry-ms")
 	if c.has("compression-codec") {
-		p.values["compression.type"] = cmp.Or(c.value("compression-codec"), "gzip")
+		p.Values["compression.type"] = cmp.Or(c.value("compression-codec"), "gzip")
 	}
 	w := &producer{
-		command:      c,
-		topic:        c.value("topic"),
-		batchBytes:   int(p.number("batch.size", 16384)),
-		maxLineBytes: int(p.number("max.request.size", 1<<20)),
+		command:        c,
+		topic:          c.value("topic"),
+		batchBytes:     int(p.Number("batch.size", 16384)),
+		maxRecordBytes: int(p.Number("max.request.size", 1<<20)),
 	}
-	codec := codecs[p.choice("compression.type", "none", "gzip", "snappy", "lz4", "zstd")]()
+	codec := kclient.Codecs[p.Choice("compression.type", "none", "gzip", "snappy", "lz4", "zstd")]()
 	// Like Kafka's: murmur2 of the key, or else a new partition after each batch.size bytes.
 	partitioner := kgo.UniformBytesPartitioner(w.batchBytes, false, true, nil)
-	w.opts = append(producerOptions(partitioner, codec), kgo.AllowAutoTopicCreation(),
-		kgo.MetadataMaxAge(p.metadataAge(5*time.Minute)),
-		kgo.RecordRetries(int(p.number("retries", math.MaxInt32))))
+	w.opts = append(kclient.ProducerOptions(partitioner, codec), kgo.AllowAutoTopicCreation(),
+		kgo.MetadataMaxAge(p.MetadataAge(5*time.Minute)),
+		kgo.RecordRetries(int(p.Number("retries", math.MaxInt32))))
 	weakAcks := map[string]kgo.Acks{"0": kgo.NoAck(), "1": kgo.LeaderAck()}
-	acks, weak := weakAcks[p.choice("acks", "all", "-1", "0", "1")]
-	switch idempotent := p.flag("enable.idempotence", !weak); {
+	acks, weak := weakAcks[p.Choice("acks", "all", "-1", "0", "1")]
+	switch idempotent := p.Flag("enable.idempotence", !weak); {
 	case idempotent && weak:
-		p.failf("Must set acks to all in order to use the idempotent producer.")
+		p.Failf("Must set acks to all in order to use the idempotent producer.")
 	case idempotent:
 		// Otherwise a lost response is retried beyond the limit, and lost records go unnoticed.
 		w.opts = append(w.opts,
@@ -90,9 +93,10 @@ func newProducer(c *command) (*producer, error) {
 	default:
 		w.opts = append(w.opts, kgo.DisableIdempotentWrite())
 	}
-	p.duration("linger.ms", 0) // an upper bound, like --timeout; records are never delayed
-	p.reject("transactional.id", "partitioner.class")
-	return w, c.connectWith(p, "console-producer", p.duration("max.block.ms", changeTimeout))
+	p.Duration("linger.ms", 0) // an upper bound, like --timeout; records are never delayed
+	p.Reject("transactional.id", "partitioner.class")
+	return w,
+		c.connectWith(p, "console-producer", p.Duration("max.block.ms", kclient.ChangeTimeout))
 }
 
 func runProducer(ctx context.Context, c *command) error {
@@ -115,17 +119,17 @@ func runProducer(ctx context.Context, c *command) error {
 	if err := flush(); err != nil { // the first prompt
 		return err
 	}
-	input := &textInput{raw: c.stdin}
-	err = readLines(ctx, input, anyLineEnd, w.maxLineBytes, func(line []byte) error {
+	input := &producerInput{Text: lines.Text{Raw: c.stdin}}
+	err = lines.Read(ctx, input, lines.AnyEnd, w.maxRecordBytes, func(line []byte) error {
 		r, err := parser.parse(input.clean(c, line))
 		if err == nil {
 			records = append(records, r)
 		}
 		return err
 	}, flush)
-	if err == errLongLine {
+	if err == lines.ErrTooLong {
 		return failf("A line is longer than %d bytes; raise the property max.request.size.",
-			w.maxLineBytes)
+			w.maxRecordBytes)
 	}
 	if err == nil && w.rejected > 0 {
 		return failf("The broker rejected %d of %d records.", w.rejected, parser.line)
@@ -135,10 +139,10 @@ func runProducer(ctx context.Context, c *command) error {
 
 // open waits for the topic, which the broker may create, and opens the client.
 func (w *producer) open(ctx context.Context) error {
-	req := namedTopics(w.topic)
+	req := kclient.NamedTopics(w.topic)
 	req.AllowAutoTopicCreation = true
-	return w.retry(ctx, func() error {
-		meta, err := w.metadata(ctx, req)
+	return w.Retry(ctx, func() error {
+		meta, err := w.Metadata(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -146,18 +150,17 @@ func (w *producer) open(ctx context.Context) error {
 			return err
 		}
 		if len(meta.Topics[0].Partitions) == 0 {
-			return failure{
-				"Topic " + w.topic + " not present in metadata.", kerr.LeaderNotAvailable,
-			}
+			return kclient.Coded("Topic "+w.topic+" not present in metadata.",
+				kerr.LeaderNotAvailable)
 		}
-		w.records, err = w.openRecords(append(w.opts, kgo.RetryTimeout(w.deliveryTimeout()))...)
+		w.records, err = w.OpenRecords(append(w.opts, kgo.RetryTimeout(w.DeliveryTimeout()))...)
 		return err
 	})
 }
 
 func (w *producer) disconnect() {
 	if w.records != nil {
-		w.records.close()
+		w.records.Shutdown()
 		w.records = nil
 	}
 }
@@ -169,7 +172,7 @@ func (w *producer) write(ctx context.Context, records []kgo.Record) error {
 	first := 0
 	size := 0
 	for i := range records {
-		size += recordSize(&records[i])
+		size += kclient.RecordSize(&records[i])
 		if size >= w.batchBytes || oneByOne || i == len(records)-1 {
 			if err := w.send(ctx, records[first:i+1]); err != nil {
 				return err
@@ -188,21 +191,22 @@ func (w *producer) send(ctx context.Context, records []kgo.Record) error {
 			return err
 		}
 	}
-	failed, err := w.records.produce(ctx, w.topic, records)
+	failed, err := w.records.ProduceBatches(ctx, w.topic, records)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicID): // franz-go does not follow a recreated topic
 		w.disconnect()
 		return w.send(ctx, failed)
 	case kerr.IsRetriable(err) || errors.Is(err, kgo.ErrRecordRetries):
 		return failf("No retries left: %v", err)
-	case !isAny(err, kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord) ||
+	case !kclient.IsAny(err, kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord) ||
 		w.has("sync"):
 		return err
 	case len(failed) == 1:
 		w.rejected++
 		if errors.Is(err, kerr.InvalidRecord) && failed[0].Key == nil {
 			// franz-go drops the broker's message.
-			err = failure{err.Error() + " A compacted topic accepts only records with a key.", err}
+			err = kclient.Coded(err.Error()+" A compacted topic accepts only records with a key.",
+				err)
 		}
 		w.notef("Error when sending message to topic %s with value: %d bytes: %s",
 			w.topic, len(failed[0].Value), withException(err))

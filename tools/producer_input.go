@@ -2,14 +2,13 @@ package tools
 
 import (
 	"bytes"
-	"cmp"
-	"context"
-	"errors"
-	"io"
 	"regexp"
-	"slices"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/kclient"
+	"oncelog/internal/lines"
 )
 
 // lineParser turns lines into records, as Kafka's LineMessageReader does.
@@ -23,22 +22,22 @@ type lineParser struct {
 	line             int
 }
 
-func newLineParser(p *properties) *lineParser {
+func newLineParser(p *kclient.Properties) *lineParser {
 	l := &lineParser{
-		key:                p.flag("parse.key", false),
-		headers:            p.flag("parse.headers", false),
-		ignoreErrors:       p.flag("ignore.error", false),
-		keySeparator:       []byte(p.text("key.separator", "\t")),
-		headersDelimiter:   []byte(p.text("headers.delimiter", "\t")),
-		headerKeySeparator: []byte(p.text("headers.key.separator", ":")),
+		key:                p.Flag("parse.key", false),
+		headers:            p.Flag("parse.headers", false),
+		ignoreErrors:       p.Flag("ignore.error", false),
+		keySeparator:       []byte(p.Text("key.separator", "\t")),
+		headersDelimiter:   []byte(p.Text("headers.delimiter", "\t")),
+		headerKeySeparator: []byte(p.Text("headers.key.separator", ":")),
 	}
-	if _, ok := p.values["null.marker"]; ok {
-		l.null = []byte(p.text("null.marker", ""))
+	if _, ok := p.Values["null.marker"]; ok {
+		l.null = []byte(p.Text("null.marker", ""))
 	}
 	var err error
-	l.headersSeparator, err = regexp.Compile(p.text("headers.separator", ","))
+	l.headersSeparator, err = regexp.Compile(p.Text("headers.separator", ","))
 	if err != nil {
-		p.failf("headers.separator: %v", err)
+		p.Failf("headers.separator: %v", err)
 	}
 	return l
 }
@@ -87,86 +86,28 @@ func (l *lineParser) parse(line []byte) (r kgo.Record, err error) {
 	return r, nil
 }
 
-// The bytes that can end a line.
-const (
-	anyLineEnd = "\r\n" // LF, CR or both, as in Java
-	onlyLF     = "\n"
-	noLineEnd  = ""
-)
-
-var errLongLine = errors.New("the line is too long")
-
-// readLines calls line for each line of r, and idle whenever it has run out of whole lines. The
-// bytes of a line stay valid until idle returns. A line longer than limit is errLongLine.
-func readLines(
-	ctx context.Context, r io.Reader, lineEnds string, limit int,
-	line func([]byte) error, idle func() error,
-) error {
-	var buf []byte
-	afterCR := false
-	for {
-		buf = slices.Grow(buf, 256<<10)
-		n, readErr := readContext(ctx, r, buf[len(buf):cap(buf)])
-		rest := buf[:len(buf)+n]
-		ends := lineEnds
-		if ends == anyLineEnd && bytes.IndexByte(rest[len(buf):], '\r') < 0 {
-			ends = onlyLF // much faster
-		}
-		if readErr == nil && !afterCR && len(rest) <= limit &&
-			!bytes.ContainsAny(rest[len(buf):], ends) {
-			buf = rest // a long line is not searched again after each read
-			continue
-		}
-		for len(rest) > 0 {
-			if afterCR {
-				rest = bytes.TrimPrefix(rest, []byte("\n"))
-				afterCR = false
-				continue
-			}
-			text := rest
-			after := []byte(nil)
-			whole := false
-			if i := bytes.IndexAny(rest, ends); i >= 0 {
-				text = rest[:i]
-				after = rest[i+1:]
-				whole = true
-				afterCR = rest[i] == '\r'
-			}
-			if len(text) > limit {
-				return cmp.Or(idle(), errLongLine)
-			}
-			if !whole && readErr != io.EOF {
-				break
-			}
-			if err := line(text); err != nil {
-				return cmp.Or(idle(), err)
-			}
-			rest = after
-		}
-		if err := idle(); err != nil || readErr == io.EOF {
-			return err
-		}
-		if readErr != nil {
-			return readErr
-		}
-		buf = append(buf[:0], rest...)
-	}
+// producerInput is the input of the console producer.
+type producerInput struct {
+	lines.Text
+	noted bool // a warning has been printed
 }
 
-// readContext is like r.Read, but returns when ctx ends. A terminal read cannot be interrupted, so
-// it then continues in the background and still owns p.
-func readContext(ctx context.Context, r io.Reader, p []byte) (int, error) {
-	var n int
-	done := make(chan error, 1) // never full
-	go func() {
-		var err error
-		n, err = r.Read(p)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return n, err
-	case <-ctx.Done():
-		return 0, ctx.Err()
+// clean removes a byte order mark, which any line can have after files were joined. It warns once
+// about a line that may not be what the user means.
+func (t *producerInput) clean(c *command, line []byte) []byte {
+	warn := func(text string) {
+		t.noted = true
+		c.notef("%s", text)
 	}
+	switch {
+	case t.noted:
+	case t.Decoded != "":
+		warn("The input is " + t.Decoded + " by its byte order mark, and is sent as UTF-8.")
+	case bytes.IndexByte(line, 0) >= 0:
+		warn("Warning: the input has NUL bytes, and is sent unchanged. If it is UTF-16, save it " +
+			"as UTF-8 or with a byte order mark.")
+	case !utf8.Valid(line):
+		warn("Warning: the input's encoding is not UTF-8. Its bytes are sent unchanged.")
+	}
+	return bytes.TrimPrefix(line, []byte("\ufeff"))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/protocol"
 )
 
@@ -49,7 +50,7 @@ func leaderIndex(q quorumState) int {
 
 // describeQuorum returns a quorum that has a leader. It retries during an election.
 func describeQuorum(
-	ctx context.Context, c *client,
+	ctx context.Context, c *kclient.Client,
 ) (q quorumState, nodes []kmsg.DescribeQuorumResponseNode, err error) {
 	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
 		{
@@ -57,20 +58,21 @@ func describeQuorum(
 			Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
 		},
 	}}
-	err = c.retry(ctx, func() error {
+	err = c.Retry(ctx, func() error {
 		resp, err := req.RequestWith(ctx, c)
 		if err != nil {
 			return err
 		}
 		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-			return cmp.Or(codeError(resp.ErrorCode, resp.ErrorMessage), errIncomplete)
+			return cmp.Or(kclient.CodeError(resp.ErrorCode, resp.ErrorMessage),
+				kclient.ErrIncomplete)
 		}
 		q = resp.Topics[0].Partitions[0]
 		nodes = resp.Nodes
 		if q.ErrorCode == 0 && leaderIndex(q) < 0 {
-			return failure{"The quorum has no leader.", kerr.LeaderNotAvailable}
+			return kclient.Coded("The quorum has no leader.", kerr.LeaderNotAvailable)
 		}
-		return codeError(q.ErrorCode, q.ErrorMessage)
+		return kclient.CodeError(q.ErrorCode, q.ErrorMessage)
 	})
 	return q, nodes, err
 }
@@ -95,11 +97,12 @@ func printQuorum(ctx context.Context, c *command) error {
 			"One of --status or --replication must be specified with describe sub-command")
 	}
 	err := cmp.Or(c.exclusive("human-readable status"),
-		c.allowOnly("describe", "status replication human-readable"), c.connect(queryTimeout))
+		c.allowOnly("describe", "status replication human-readable"),
+		c.connect(kclient.QueryTimeout))
 	if err != nil {
 		return err
 	}
-	q, nodes, err := describeQuorum(ctx, c.client)
+	q, nodes, err := describeQuorum(ctx, c.Client)
 	if err != nil {
 		return err
 	}
@@ -109,7 +112,7 @@ func printQuorum(ctx context.Context, c *command) error {
 		printReplication(c, leader, slices.Delete(q.CurrentVoters, i, i+1), q.Observers)
 		return nil
 	}
-	meta, err := c.metadata(ctx, namedTopics())
+	meta, err := c.Metadata(ctx, kclient.NamedTopics())
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/kclient"
 	"oncelog/protocol"
 	"oncelog/survey"
 )
@@ -28,18 +29,19 @@ func addController(ctx context.Context, c *command) error {
 			"when using add-controller.")
 	}
 	p := c.properties("command-config", "")
-	if errors.Is(p.err, fs.ErrNotExist) {
+	if errors.Is(p.Err, fs.ErrNotExist) {
 		return failf("Properties file %s does not exist.", c.value("command-config"))
 	}
-	m, err := controllerOf(p.values)
-	p.ofNode = true
-	if err := cmp.Or(p.err, err, c.connectWith(p, "adminclient-1", changeTimeout)); err != nil {
+	m, err := controllerOf(p.Values)
+	p.OfNode = true
+	if err := cmp.Or(p.Err, err,
+		c.connectWith(p, "adminclient-1", kclient.ChangeTimeout)); err != nil {
 		return err
 	}
 	verb := "DRY RUN of adding"
 	if !c.has("dry-run") {
 		if err := survey.RequestAddVoter(ctx, c, m); err != nil {
-			return plainError(err)
+			return kclient.PlainError(err)
 		}
 		verb = "Added"
 	}
@@ -49,7 +51,7 @@ func addController(ctx context.Context, c *command) error {
 }
 
 func listenerURL(l controllerListener) string {
-	return l.Name + "://" + hostPort(l.Host, int32(l.Port))
+	return l.Name + "://" + kclient.HostPort(l.Host, int32(l.Port))
 }
 
 func notControllerFile(problem string) error {
@@ -101,7 +103,8 @@ func controllerListeners(settings map[string]string) (all []controllerListener, 
 		host, text, _ := net.SplitHostPort(addresses[name])
 		port, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
-			return nil, failf("Cannot find information about controller listener name: %s", name)
+			return nil,
+				failf("Cannot find information about controller listener name: %s", name)
 		}
 		all = append(all,
 			controllerListener{Name: name, Host: cmp.Or(host, "localhost"), Port: uint16(port)})
@@ -127,17 +130,17 @@ func removeController(ctx context.Context, c *command) error {
 		return failf("Failed to parse --controller-directory-id: %v", parseErr)
 	}
 	p := c.properties("command-config", "")
-	p.ofNode = p.values["node.id"] != ""
-	if err := c.connectWith(p, "adminclient-1", changeTimeout); err != nil {
+	p.OfNode = p.Values["node.id"] != ""
+	if err := c.connectWith(p, "adminclient-1", kclient.ChangeTimeout); err != nil {
 		return err
 	}
 	unfinished := func(step string, err error) error {
 		if !c.has("unregister") || ctx.Err() != nil {
-			return plainError(err)
+			return kclient.PlainError(err)
 		}
 		return failf("Failed to %s %d: %s. To unregister the controller from the cluster, run "+
 			"`kafka-cluster.sh unregister-controller --id %[2]d`.",
-			step, id, strings.TrimSuffix(plainError(err).Error(), "."))
+			step, id, strings.TrimSuffix(kclient.PlainError(err).Error(), "."))
 	}
 	removed := "Removed"
 	unregistered := "Unregistered"
@@ -153,7 +156,7 @@ func removeController(ctx context.Context, c *command) error {
 		return nil
 	}
 	if !c.has("dry-run") {
-		if err := c.unregisterController(ctx, id); err != nil {
+		if err := requestUnregistration(ctx, c.Client, id); err != nil {
 			return unfinished("unregister controller", err)
 		}
 	}
@@ -161,7 +164,8 @@ func removeController(ctx context.Context, c *command) error {
 	return nil
 }
 
-// unregisterController retries while the active controller changes.
-func (c *client) unregisterController(ctx context.Context, id int32) error {
-	return c.retry(ctx, func() error { return plainError(survey.UnregisterController(ctx, c, id)) })
+// requestUnregistration retries while the active controller changes.
+func requestUnregistration(ctx context.Context, c *kclient.Client, id int32) error {
+	return c.Retry(ctx,
+		func() error { return kclient.PlainError(survey.UnregisterController(ctx, c, id)) })
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/sleep"
 )
 
@@ -26,7 +27,8 @@ Options:
 func runReady(ctx context.Context, c *command) error {
 	switch {
 	case len(c.args) > 0 && c.args[0] != "kafka-ready" && c.args[0] != "zk-ready":
-		return usagef("invalid choice: '%s' (choose from 'kafka-ready', 'zk-ready')", c.args[0])
+		return usagef("invalid choice: '%s' (choose from 'kafka-ready', 'zk-ready')",
+			c.args[0])
 	case len(c.args) != 3:
 		return usagef("expected kafka-ready BROKERS SECONDS or zk-ready HOST:PORT SECONDS")
 	case c.args[0] == "zk-ready":
@@ -46,15 +48,16 @@ func runReady(ctx context.Context, c *command) error {
 	}
 	deadline := time.Now().Add(time.Duration(seconds) * time.Second)
 	for {
-		c.retryTimeout = time.Until(deadline)
-		meta, err := c.metadata(ctx, namedTopics())
+		c.RetryTimeout = time.Until(deadline)
+		meta, err := c.Metadata(ctx, kclient.NamedTopics())
 		if err != nil || len(meta.Brokers) >= int(brokers) {
 			return err
 		}
-		if c.retryTimeout <= 0 {
-			return failf("Expected %d brokers but found only %d.", brokers, len(meta.Brokers))
+		if c.RetryTimeout <= 0 {
+			return failf("Expected %d brokers but found only %d.", brokers,
+				len(meta.Brokers))
 		}
-		if !sleep.For(ctx, c.backoff) {
+		if !sleep.For(ctx, c.Backoff) {
 			return ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -48,7 +49,7 @@ Options of --execute, --verify and --cancel:
 // A reassigner is one run of kafka-reassign-partitions.
 type reassigner struct {
 	*command
-	cluster *Cluster
+	cluster *kclient.Cluster
 	target  assignment // of --reassignment-json-file
 }
 
@@ -66,7 +67,7 @@ func runReassign(ctx context.Context, c *command) (err error) {
 	const file = "reassignment-json-file"
 	r := &reassigner{command: c}
 	run := r.list
-	wait := queryTimeout
+	wait := kclient.QueryTimeout
 	required := ""
 	allowed := ""
 	switch actions[0] {
@@ -76,7 +77,7 @@ func runReassign(ctx context.Context, c *command) (err error) {
 		allowed = "disable-rack-aware"
 	case "execute":
 		run = r.execute
-		wait = changeTimeout
+		wait = kclient.ChangeTimeout
 		required = file
 		allowed = "additional throttle replica-alter-log-dirs-throttle timeout " +
 			"disallow-replication-factor-change"
@@ -86,20 +87,20 @@ func runReassign(ctx context.Context, c *command) (err error) {
 		allowed = "preserve-throttles"
 	case "cancel":
 		run = r.cancel
-		wait = changeTimeout
+		wait = kclient.ChangeTimeout
 		required = file
 		allowed = "preserve-throttles timeout"
 	}
 	if err := c.allowOnly(actions[0], required+" "+allowed); err != nil {
-		return usageError(strings.Replace(err.Error(), "with option", "with action", 1))
+		return kclient.UsageError(strings.Replace(err.Error(), "with option", "with action", 1))
 	}
 	if err := cmp.Or(c.require(required), c.connect(wait)); err != nil {
 		return err
 	}
 	// An earlier version of the request would ignore the option.
 	negotiate := !c.has("disallow-replication-factor-change")
-	r.cluster = &Cluster{settings: c.fork(), anyVersion: negotiate}
-	defer r.cluster.close()
+	r.cluster = &kclient.Cluster{Settings: c.Fork(), AnyVersion: negotiate}
+	defer r.cluster.Close()
 	if c.has(file) {
 		r.target, err = readAssignment(c.value(file))
 	}
@@ -112,11 +113,11 @@ func runReassign(ctx context.Context, c *command) (err error) {
 // report prints an error to standard output, as Kafka's tool does. Unless that is a terminal, it
 // also goes to standard error.
 func (r *reassigner) report(ctx context.Context, err error) error {
-	if err == nil || isUsage(err) || ctx.Err() != nil {
+	if err == nil || kclient.IsUsage(err) || ctx.Err() != nil {
 		return err
 	}
 	lines, ok := errors.AsType[refusal](err)
-	err = plainError(err)
+	err = kclient.PlainError(err)
 	if !ok {
 		lines = refusal{"Error: " + withException(err)}
 	}
@@ -142,8 +143,8 @@ func joinPartitions(partitions []partition) string {
 
 func refusalOf(title string, refused map[partition]error) refusal {
 	lines := refusal{title}
-	for _, p := range sortedPartitions(refused) {
-		lines = append(lines, fmt.Sprintf("%s: %v", p, plainError(refused[p])))
+	for _, p := range kclient.SortedPartitions(refused) {
+		lines = append(lines, fmt.Sprintf("%s: %v", p, kclient.PlainError(refused[p])))
 	}
 	return lines
 }
@@ -158,7 +159,7 @@ func (r *reassigner) list(ctx context.Context) error {
 		return nil
 	}
 	r.printf("Current partition reassignments:\n")
-	for _, p := range sortedPartitions(moves) {
+	for _, p := range kclient.SortedPartitions(moves) {
 		m := moves[p]
 		r.printf("%s: replicas: %s.", p, joinIDs(m.Replicas))
 		if len(m.Adding) > 0 {
@@ -176,8 +177,8 @@ func (r *reassigner) list(ctx context.Context) error {
 func (r *reassigner) current(ctx context.Context, topics []string) (assignment, error) {
 	replicas, err := survey.Assignments(ctx, r.cluster, topics)
 	for _, topic := range topics {
-		if err == nil && replicas[partitionOf(topic, 0)] == nil {
-			err = failure{"Topic " + topic + " not found.", kerr.UnknownTopicOrPartition}
+		if err == nil && replicas[kclient.PartitionOf(topic, 0)] == nil {
+			err = kclient.Coded("Topic "+topic+" not found.", kerr.UnknownTopicOrPartition)
 		}
 	}
 	return assignment{replicas: replicas}, err
@@ -242,8 +243,9 @@ func (r *reassigner) plan(ctx context.Context, o survey.PlanOptions) (*survey.Re
 		return i < 0
 	})
 	if len(hasRack) > 1 && !o.IgnoreRacks {
-		return nil, failf("Not all brokers have rack information. Add --disable-rack-aware in " +
-			"command line to make replica assignment without rack information.")
+		return nil,
+			failf("Not all brokers have rack information. Add --disable-rack-aware in " +
+				"command line to make replica assignment without rack information.")
 	}
 	plan, err := survey.PlanReplicas(ctx, r.cluster, o)
 	if few, ok := errors.AsType[survey.TooFewNodesError](err); ok && few.Usable == 0 {
@@ -257,7 +259,7 @@ func (r *reassigner) plan(ctx context.Context, o survey.PlanOptions) (*survey.Re
 }
 
 func (r *reassigner) execute(ctx context.Context) error {
-	if _, err := r.metadata(ctx, namedTopics()); err != nil {
+	if _, err := r.Metadata(ctx, kclient.NamedTopics()); err != nil {
 		return err
 	}
 	moves, err := survey.ListMoves(ctx, r.cluster)
@@ -270,10 +272,10 @@ func (r *reassigner) execute(ctx context.Context) error {
 			"the existing one. The --additional flag can also be used to change the throttle by " +
 			"resubmitting the current reassignment."}
 	}
-	partitions := sortedPartitions(r.target.replicas)
+	partitions := kclient.SortedPartitions(r.target.replicas)
 	for _, p := range partitions {
 		for _, id := range r.target.replicas[p] {
-			if r.brokers[id] == "" {
+			if r.Brokers[id] == "" {
 				return failf("Unknown broker id %d", id)
 			}
 		}
@@ -288,7 +290,8 @@ func (r *reassigner) execute(ctx context.Context) error {
 		if m, moving := moves[p]; moving {
 			from = m.From()
 		} else if from == nil {
-			return failure{"Unable to find partition: " + p.String(), kerr.UnknownTopicOrPartition}
+			return kclient.Coded("Unable to find partition: "+p.String(),
+				kerr.UnknownTopicOrPartition)
 		}
 		rollback.replicas[p] = from
 		moves[p] = survey.NewReassignment(p, from, r.target.replicas[p])
@@ -351,7 +354,7 @@ func (r *reassigner) verify(ctx context.Context) error {
 		return err
 	}
 	r.printf("Status of partition reassignment:\n")
-	for _, p := range sortedPartitions(r.target.replicas) {
+	for _, p := range kclient.SortedPartitions(r.target.replicas) {
 		switch _, moving := moves[p]; {
 		case moving:
 			r.printf("Reassignment of partition %s is still in progress.\n", p)
@@ -390,7 +393,7 @@ func (r *reassigner) cancel(ctx context.Context) error {
 		r.printf("None of the specified partition reassignments are active.\n")
 	default:
 		r.printf("Successfully cancelled partition reassignment%s for: %s\n",
-			plural(len(active)), joinPartitions(sortedPartitions(active)))
+			plural(len(active)), joinPartitions(kclient.SortedPartitions(active)))
 	}
 	if err := r.cancelDirs(ctx); err != nil {
 		return err

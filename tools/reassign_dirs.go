@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/sleep"
 	"oncelog/survey"
 )
@@ -17,7 +18,7 @@ func replicaName(p partition, broker int32) string { return fmt.Sprint(p, "-", b
 // withDirs adds the present directories to a. The replicas of a silent broker get none.
 func (r *reassigner) withDirs(ctx context.Context, a assignment) assignment {
 	work := map[int32][]partition{}
-	for _, p := range sortedPartitions(a.replicas) {
+	for _, p := range kclient.SortedPartitions(a.replicas) {
 		for _, id := range a.replicas[p] {
 			work[id] = append(work[id], p)
 		}
@@ -36,7 +37,7 @@ func (r *reassigner) withDirs(ctx context.Context, a assignment) assignment {
 func (r *reassigner) stored(ctx context.Context) (map[int32]survey.LogDirs, error) {
 	work := map[int32][]partition{}
 	for id, dirs := range r.target.dirs {
-		work[id] = sortedPartitions(dirs)
+		work[id] = kclient.SortedPartitions(dirs)
 	}
 	stored, silent := survey.LogDirsOf(ctx, r.cluster, work)
 	if len(silent) > 0 {
@@ -56,16 +57,16 @@ func (r *reassigner) moveDirs(ctx context.Context, pending replicaDirs) error {
 			if err != nil {
 				return err
 			}
-			for _, p := range sortedPartitions(pending[id]) {
+			for _, p := range kclient.SortedPartitions(pending[id]) {
 				switch err := refused[p]; {
 				case err == nil:
 					r.printf("Successfully started moving log directory to %s for replica %s "+
 						"with broker %d \n", pending[id][p], p, id)
 					delete(pending[id], p)
-				case isAny(err, kerr.ReplicaNotAvailable, kerr.UnknownTopicOrPartition):
+				case kclient.IsAny(err, kerr.ReplicaNotAvailable, kerr.UnknownTopicOrPartition):
 					late = append(late, replicaName(p, id))
 				default:
-					r.notef("%s: %v", pending[id][p], plainError(err))
+					r.notef("%s: %v", pending[id][p], kclient.PlainError(err))
 					return failf("Failed to alter dir for %s", replicaName(p, id))
 				}
 			}
@@ -77,7 +78,7 @@ func (r *reassigner) moveDirs(ctx context.Context, pending replicaDirs) error {
 			return refusal{"Timed out before log directory move" + plural(len(late)) +
 				" could be started for: " + strings.Join(late, ",")}
 		}
-		if !sleep.For(ctx, r.backoff) {
+		if !sleep.For(ctx, r.Backoff) {
 			return ctx.Err()
 		}
 	}
@@ -91,7 +92,7 @@ func (r *reassigner) verifyDirs(ctx context.Context) (done bool, err error) {
 		r.printf("\n")
 	}
 	for _, id := range r.target.dirs.brokers() {
-		for _, p := range sortedPartitions(r.target.dirs[id]) {
+		for _, p := range kclient.SortedPartitions(r.target.dirs[id]) {
 			is := stored[id].Replicas[p]
 			want := r.target.dirs[id][p]
 			done = done && is.Dir != "" && is.FutureDir == ""

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"oncelog/internal/kclient"
 )
 
 // anyLogDir leaves the choice of a directory to the broker.
@@ -29,7 +31,9 @@ func (d replicaDirs) set(broker int32, p partition, dir string) {
 
 func (d replicaDirs) brokers() []int32 { return slices.Sorted(maps.Keys(d)) }
 
-func (a assignment) topics() []string { return sortedKeys(byTopic(sortedPartitions(a.replicas))) }
+func (a assignment) topics() []string {
+	return sortedKeys(kclient.ByTopic(kclient.SortedPartitions(a.replicas)))
+}
 
 type assignmentFile struct {
 	Version    *int32            `json:"version"`
@@ -70,20 +74,23 @@ func (f assignmentFile) check() (assignment, error) {
 	for i, e := range f.Partitions {
 		if e.Topic == "" || e.Partition == nil || e.Replicas == nil ||
 			slices.Contains(e.Replicas, nil) {
-			return a, failf(`Entry %d of "partitions" needs a "topic", a "partition" and the `+
-				`numbers of its "replicas"`, i+1)
+			return a,
+				failf(`Entry %d of "partitions" needs a "topic", a "partition" and the `+
+					`numbers of its "replicas"`, i+1)
 		}
-		p := partitionOf(e.Topic, *e.Partition)
+		p := kclient.PartitionOf(e.Topic, *e.Partition)
 		ids := mapSlice(e.Replicas, func(id *int32) int32 { return *id })
 		switch twice := duplicates(ids); {
 		case e.LogDirs != nil && len(e.LogDirs) != len(ids):
-			return a, failf("Size of replicas list [%s] is different from size of log dirs list "+
-				"[%s] for partition %s",
-				strings.ReplaceAll(joinIDs(ids), ",", ", "), strings.Join(e.LogDirs, ", "), p)
+			return a,
+				failf("Size of replicas list [%s] is different from size of log dirs list "+
+					"[%s] for partition %s",
+					strings.ReplaceAll(joinIDs(ids), ",", ", "), strings.Join(e.LogDirs, ", "), p)
 		case len(ids) == 0:
 			return a, failf("Partition replica list cannot be empty")
 		case a.replicas[p] != nil:
-			return a, failf("Partition reassignment contains duplicate topic partitions: %s", p)
+			return a,
+				failf("Partition reassignment contains duplicate topic partitions: %s", p)
 		case twice != nil:
 			return a, failf("Partition replica lists may not contain duplicate entries: "+
 				"%s contains multiple entries for %s", p, joinIDs(twice))
@@ -101,7 +108,7 @@ func (f assignmentFile) check() (assignment, error) {
 // String returns a as a reassignment file of one line.
 func (a assignment) String() string {
 	file := assignmentFile{Version: new(int32(1))}
-	for _, p := range sortedPartitions(a.replicas) {
+	for _, p := range kclient.SortedPartitions(a.replicas) {
 		e := assignmentEntry{Topic: p.Topic, Partition: &p.Partition}
 		for _, id := range a.replicas[p] {
 			e.Replicas = append(e.Replicas, &id)

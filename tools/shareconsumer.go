@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/sleep"
 	"oncelog/protocol"
 	"oncelog/survey"
@@ -47,7 +48,7 @@ type shareConsumer struct {
 	groupName string
 	opts      []kgo.Opt
 	verdict   kgo.AckStatus
-	records   *recordClient
+	records   *kclient.RecordClient
 
 	// These belong to OnFetchRecordBuffered until the client is closed.
 	finish   context.CancelFunc // ends the polling
@@ -65,7 +66,7 @@ func runShareConsumer(ctx context.Context, c *command) error {
 	}
 	p := c.properties("command-config", "command-property")
 	s.groupName = c.groupID(p, "console-share-consumer")
-	perFetch := int64(max(p.number("max.poll.records", 500), 1))
+	perFetch := int64(max(p.Number("max.poll.records", 500), 1))
 	if s.limit > 0 {
 		perFetch = min(perFetch, s.limit)
 	}
@@ -75,11 +76,11 @@ func runShareConsumer(ctx context.Context, c *command) error {
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				c.warnf("Warning: records were not acknowledged, so they may be delivered "+
-					"again: %v", plainError(err))
+					"again: %v", kclient.PlainError(err))
 			}
 		}))
 	err := cmp.Or(c.require("topic"), c.exclusive("reject release"), formatErr,
-		c.connectWith(p, "console-share-consumer", changeTimeout))
+		c.connectWith(p, "console-share-consumer", kclient.ChangeTimeout))
 	if err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func runShareConsumer(ctx context.Context, c *command) error {
 
 func (s *shareConsumer) consume(ctx context.Context) error {
 	topic := s.value("topic")
-	meta, err := s.metadata(ctx, namedTopics(topic))
+	meta, err := s.Metadata(ctx, kclient.NamedTopics(topic))
 	if err == nil {
 		err = checkTopics(meta.Topics)
 	}
@@ -96,7 +97,7 @@ func (s *shareConsumer) consume(ctx context.Context) error {
 		err = s.prepareGroup(ctx, meta.Topics[0])
 	}
 	if err == nil {
-		s.records, err = s.openRecords(append(s.opts, kgo.ConsumeTopics(topic))...)
+		s.records, err = s.OpenRecords(append(s.opts, kgo.ConsumeTopics(topic))...)
 	}
 	if err != nil {
 		return err
@@ -105,13 +106,13 @@ func (s *shareConsumer) consume(ctx context.Context) error {
 	defer s.finish()
 	for err == nil {
 		fetches := s.records.PollFetches(ctx)
-		err = s.records.pollError(ctx, fetches)
+		err = s.records.PollError(ctx, fetches)
 		if errors.Is(fetches.Err(), kerr.UnknownTopicID) {
 			s.records.PurgeTopicsFromConsuming(topic) // it may have been created again
 			s.records.AddConsumeTopics(topic)
 		}
 	}
-	s.records.close()
+	s.records.Shutdown()
 	if s.finished {
 		return s.err
 	}
@@ -122,35 +123,36 @@ func (s *shareConsumer) consume(ctx context.Context) error {
 // the state for it, and leaves. franz-go would get its first assignment a whole heartbeat interval
 // later, and it retries forever if a group of another type has the name.
 func (s *shareConsumer) prepareGroup(ctx context.Context, topic kmsg.MetadataResponseTopic) error {
-	g := s.group(s.groupName)
+	g := s.Group(s.groupName)
 	ready := func() bool {
-		offsets, _ := g.offsets(ctx, survey.ShareGroup) // the heartbeat reports errors
-		_, found := offsets[partitionOf(*topic.Topic, 0)]
+		offsets, _ := g.Offsets(ctx, survey.ShareGroup) // the heartbeat reports errors
+		_, found := offsets[kclient.PartitionOf(*topic.Topic, 0)]
 		return found
 	}
 	req := kmsg.ShareGroupHeartbeatRequest{
-		GroupID: g.id, MemberID: protocol.NewUUID().String(),
+		GroupID: g.ID, MemberID: protocol.NewUUID().String(),
 		SubscribedTopicNames: []string{*topic.Topic},
 	}
-	heartbeat := func(to endpoint) error {
+	heartbeat := func(to kclient.Endpoint) error {
 		resp, err := req.RequestWith(context.WithoutCancel(ctx), to)
 		if err != nil {
 			return err
 		}
-		return codeError(resp.ErrorCode, resp.ErrorMessage)
+		return kclient.CodeError(resp.ErrorCode, resp.ErrorMessage)
 	}
 	if ready() {
 		return nil
 	}
-	if err := g.do(ctx, heartbeat); err != nil {
+	if err := g.Do(ctx, heartbeat); err != nil {
 		return err
 	}
-	for end := time.Now().Add(queryTimeout); len(topic.Partitions) > 0 && time.Now().Before(end) &&
-		!ready() && sleep.For(ctx, s.backoff); {
+	for end := time.Now().Add(kclient.QueryTimeout); len(topic.Partitions) > 0 &&
+		time.Now().Before(end) &&
+		!ready() && sleep.For(ctx, s.Backoff); {
 	}
 	req.MemberEpoch = -1
 	req.SubscribedTopicNames = nil
-	return g.do(ctx, heartbeat)
+	return g.Do(ctx, heartbeat)
 }
 
 // OnFetchRecordBuffered implements kgo.HookFetchRecordBuffered. It prints and acknowledges a record

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -59,16 +60,16 @@ func listShareGroups(ctx context.Context, c *command) error {
 }
 
 func deleteShareGroups(ctx context.Context, c *command) error {
-	return deleteOfType(ctx, c, "share", (*group).delete)
+	return deleteOfType(ctx, c, "share", deleteGroup)
 }
 
-func describeShareGroup(ctx context.Context, c *command, g *group) error {
-	d, err := g.describe(ctx, survey.ShareGroup)
+func describeShareGroup(ctx context.Context, c *command, g *kclient.Group) error {
+	d, err := g.Describe(ctx, survey.ShareGroup)
 	if err != nil {
 		return err
 	}
 	if d.State == "Empty" && len(c.among("state members")) > 0 {
-		c.notef("\nShare group '%s' has no active members.", g.id)
+		c.notef("\nShare group '%s' has no active members.", g.ID)
 	}
 	verbose := c.has("verbose")
 	switch {
@@ -82,7 +83,7 @@ func describeShareGroup(ctx context.Context, c *command, g *group) error {
 			{"ASSIGNMENT-EPOCH", widthIf(verbose, 17)},
 			{"#MEMBERS", 0},
 		}, [][]any{{
-			g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), d.State, d.Epoch,
+			g.ID, fmt.Sprintf("%s  (%d)", g.Address, g.Node), d.State, d.Epoch,
 			d.TargetEpoch, len(d.Members),
 		}})
 	case !c.has("members"):
@@ -91,7 +92,7 @@ func describeShareGroup(ctx context.Context, c *command, g *group) error {
 		var rows [][]any
 		for _, m := range d.Members {
 			rows = append(rows, []any{
-				g.id, m.ID, javaHost(m), m.ClientID, len(m.Assigned), m.Epoch,
+				g.ID, m.ID, javaHost(m), m.ClientID, len(m.Assigned), m.Epoch,
 				formatAssignment(m.Assigned),
 			})
 		}
@@ -109,13 +110,13 @@ func describeShareGroup(ctx context.Context, c *command, g *group) error {
 	return nil
 }
 
-func printShareLag(ctx context.Context, c *command, g *group) error {
-	offsets, err := g.offsets(ctx, survey.ShareGroup)
+func printShareLag(ctx context.Context, c *command, g *kclient.Group) error {
+	offsets, err := g.Offsets(ctx, survey.ShareGroup)
 	if err != nil {
 		return err
 	}
 	if len(offsets) == 0 {
-		c.printf("\nShare group '%s' has no offset information.\n", g.id)
+		c.printf("\nShare group '%s' has no offset information.\n", g.ID)
 		return nil
 	}
 	c.printf("\n")
@@ -126,10 +127,10 @@ func printShareLag(ctx context.Context, c *command, g *group) error {
 		{"LEADER-EPOCH", widthIf(c.has("verbose"), 13)},
 		{"START-OFFSET", 13},
 		{"LAG", 0},
-	}, mapSlice(sortedPartitions(offsets), func(p partition) []any {
+	}, mapSlice(kclient.SortedPartitions(offsets), func(p partition) []any {
 		at := offsets[p]
 		return []any{
-			g.id, p.Topic, p.Partition, orDash(at.LeaderEpoch, at.LeaderEpoch >= 0),
+			g.ID, p.Topic, p.Partition, orDash(at.LeaderEpoch, at.LeaderEpoch >= 0),
 			orDash(at.Offset, at.Offset >= 0), orDash(at.Unfinished(), at.Unfinished() >= 0),
 		}
 	}))
@@ -137,18 +138,18 @@ func printShareLag(ctx context.Context, c *command, g *group) error {
 }
 
 func resetShareOffsets(ctx context.Context, c *command) error {
-	return resetGroups(ctx, c, "share", func(g *group, timestamp int64) (resetPlan, error) {
-		switch d, err := g.describe(ctx, survey.ShareGroup); {
+	return resetGroups(ctx, c, "share", func(g *kclient.Group, timestamp int64) (resetPlan, error) {
+		switch d, err := g.Describe(ctx, survey.ShareGroup); {
 		case err != nil && !errors.Is(err, kerr.GroupIDNotFound):
 			return nil, err
 		case len(d.Members) > 0:
-			return nil, usagef("Share group '%s' is not empty.", g.id)
+			return nil, usagef("Share group '%s' is not empty.", g.ID)
 		}
-		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
-			return g.currentPlan(ctx, survey.ShareGroup)
+		plan, err := planReset(ctx, c, g.ID, timestamp, func() (resetPlan, error) {
+			return g.CurrentPlan(ctx, survey.ShareGroup)
 		})
 		if err == nil && c.has("execute") {
-			err = g.setOffsets(ctx, survey.ShareGroup, plan)
+			err = g.SetOffsets(ctx, survey.ShareGroup, plan)
 		}
 		return plan, err
 	})
@@ -164,17 +165,17 @@ func deleteShareOffsets(ctx context.Context, c *command) error {
 		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
 	}
 	results := map[string]error{}
-	err := c.group(req.GroupID).do(ctx, func(to endpoint) error {
+	err := c.Group(req.GroupID).Do(ctx, func(to kclient.Endpoint) error {
 		resp, err := req.RequestWith(ctx, to)
 		if err != nil {
 			return err
 		}
 		for _, t := range resp.Topics {
-			results[t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
+			results[t.Topic] = kclient.CodeError(t.ErrorCode, t.ErrorMessage)
 		}
-		return codeError(resp.ErrorCode, resp.ErrorMessage)
+		return kclient.CodeError(resp.ErrorCode, resp.ErrorMessage)
 	})
-	if isBrokerError(err) {
+	if kclient.IsBrokerError(err) {
 		c.printf("\nError: %v\n", err)
 		for _, topic := range topics {
 			results[topic] = err

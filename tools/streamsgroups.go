@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -56,28 +57,28 @@ func listStreamsGroups(ctx context.Context, c *command) error {
 }
 
 // describeStreams returns the tasks and the topology, which survey.Group does not have.
-func (g *group) describeStreams(
-	ctx context.Context,
+func describeStreams(
+	ctx context.Context, g *kclient.Group,
 ) (d kmsg.StreamsGroupDescribeResponseGroup, err error) {
-	err = g.do(ctx, func(to endpoint) error {
-		req := kmsg.StreamsGroupDescribeRequest{Groups: []string{g.id}}
+	err = g.Do(ctx, func(to kclient.Endpoint) error {
+		req := kmsg.StreamsGroupDescribeRequest{Groups: []string{g.ID}}
 		resp, err := req.RequestWith(ctx, to)
 		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
+			return cmp.Or(err, kclient.ErrIncomplete)
 		}
 		d = resp.Groups[0]
-		return codeError(d.ErrorCode, d.ErrorMessage)
+		return kclient.CodeError(d.ErrorCode, d.ErrorMessage)
 	})
 	return d, err
 }
 
-func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
-	d, err := g.describeStreams(ctx)
+func describeStreamsGroup(ctx context.Context, c *command, g *kclient.Group) error {
+	d, err := describeStreams(ctx, g)
 	if err != nil {
 		return err
 	}
 	if d.State == "Empty" {
-		c.notef("Streams group '%s' has no active members.", g.id)
+		c.notef("Streams group '%s' has no active members.", g.ID)
 	}
 	verbose := c.has("verbose")
 	switch {
@@ -91,7 +92,7 @@ func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
 			{"TARGET-ASSIGNMENT-EPOCH", widthIf(verbose, 25)},
 			{"#MEMBERS", 0},
 		}, [][]any{{
-			g.id, fmt.Sprintf("%s (%d)", g.address, g.node), *cmp.Or(d.AssignorName, new("")),
+			g.ID, fmt.Sprintf("%s (%d)", g.Address, g.Node), *cmp.Or(d.AssignorName, new("")),
 			d.State, d.Epoch, d.AssignmentEpoch, len(d.Members),
 		}})
 	case len(d.Members) == 0:
@@ -147,30 +148,30 @@ func formatTasks(prefix string, a kmsg.StreamsAssignment) string {
 }
 
 // printStreamsLag prints the partitions that the members' active tasks read.
-func printStreamsLag(ctx context.Context, c *command, g *group) error {
-	d, describeErr := g.describe(ctx, survey.StreamsGroup)
+func printStreamsLag(ctx context.Context, c *command, g *kclient.Group) error {
+	d, describeErr := g.Describe(ctx, survey.StreamsGroup)
 	active := map[partition]bool{}
 	for _, m := range d.Members {
 		for _, p := range m.Assigned {
 			active[p] = true
 		}
 	}
-	partitions := sortedPartitions(active)
-	committed, err := g.offsets(ctx, survey.StreamsGroup)
-	starts, startErr := c.listOffsets(ctx, partitions, earliest, readUncommitted)
-	ends, endErr := c.listOffsets(ctx, partitions, latest, readUncommitted)
+	partitions := kclient.SortedPartitions(active)
+	committed, err := g.Offsets(ctx, survey.StreamsGroup)
+	starts, startErr := c.ListOffsets(ctx, partitions, kclient.Earliest, kclient.ReadUncommitted)
+	ends, endErr := c.ListOffsets(ctx, partitions, kclient.Latest, kclient.ReadUncommitted)
 	if err := cmp.Or(describeErr, err, startErr, endErr); err != nil || len(ends) == 0 {
 		return err
 	}
 	var rows [][]any
-	for _, p := range sortedPartitions(ends) {
+	for _, p := range kclient.SortedPartitions(ends) {
 		at, known := committed[p]
 		if !known {
 			at.Offset = starts[p]
 			at.LeaderEpoch = -1
 		}
 		rows = append(rows, []any{
-			g.id, p.Topic, p.Partition, orDash(at.Offset, known),
+			g.ID, p.Topic, p.Partition, orDash(at.Offset, known),
 			orDash(at.LeaderEpoch, at.LeaderEpoch >= 0), ends[p], ends[p] - at.Offset,
 		})
 	}

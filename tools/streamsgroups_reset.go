@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/survey"
 )
 
@@ -34,8 +35,10 @@ func topologyTopics(d *kmsg.StreamsGroupDescribeResponseGroup) (inputs, internal
 }
 
 // inputOffsets returns the committed offsets of the topics that the command line selects.
-func inputOffsets(ctx context.Context, c *command, g *group, inputs []string) (resetPlan, error) {
-	offsets, err := g.currentPlan(ctx, survey.StreamsGroup)
+func inputOffsets(
+	ctx context.Context, c *command, g *kclient.Group, inputs []string,
+) (resetPlan, error) {
+	offsets, err := g.CurrentPlan(ctx, survey.StreamsGroup)
 	if c.has("all-input-topics") {
 		maps.DeleteFunc(offsets, func(p partition, _ int64) bool {
 			return !slices.Contains(inputs, p.Topic)
@@ -52,8 +55,8 @@ func deleteStreamsOffsets(ctx context.Context, c *command) error {
 	if c.has("input-topic") {
 		return deleteOffsets(ctx, c, nil)
 	}
-	g := c.group(c.value("group"))
-	d, err := g.describeStreams(ctx)
+	g := c.Group(c.value("group"))
+	d, err := describeStreams(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -62,7 +65,7 @@ func deleteStreamsOffsets(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	return deleteOffsets(ctx, c, sortedPartitions(offsets))
+	return deleteOffsets(ctx, c, kclient.SortedPartitions(offsets))
 }
 
 func resetStreamsOffsets(ctx context.Context, c *command) error {
@@ -73,44 +76,46 @@ func resetStreamsOffsets(ctx context.Context, c *command) error {
 	if err := c.exclusive(deletions); err != nil {
 		return err
 	}
-	return resetGroups(ctx, c, "streams", func(g *group, timestamp int64) (resetPlan, error) {
-		d, err := g.describeStreams(ctx)
-		switch {
-		case errors.Is(err, kerr.GroupIDNotFound) && c.has("all-input-topics"):
-			return nil, failf("java.util.concurrent.ExecutionException: %s", withException(err))
-		case errors.Is(err, kerr.GroupIDNotFound):
-		case err != nil:
-			return nil, err
-		case !checkInactive(c, g.id, d.State):
-			return nil, nil
-		}
-		inputs, internal := topologyTopics(&d)
-		current, err := inputOffsets(ctx, c, g, inputs)
-		if err != nil {
-			return nil, err
-		}
-		plan, err := planReset(ctx, c, g.id, timestamp,
-			func() (resetPlan, error) { return current, nil })
-		if err != nil {
-			return nil, err
-		}
-		for p := range plan {
-			if _, ok := current[p]; !ok && !c.has("from-file") {
-				c.printf("\nError: One or more topics are not part of the group '%s'.\n", g.id)
+	return resetGroups(ctx, c, "streams",
+		func(g *kclient.Group, timestamp int64) (resetPlan, error) {
+			d, err := describeStreams(ctx, g)
+			switch {
+			case errors.Is(err, kerr.GroupIDNotFound) && c.has("all-input-topics"):
+				return nil,
+					failf("java.util.concurrent.ExecutionException: %s", withException(err))
+			case errors.Is(err, kerr.GroupIDNotFound):
+			case err != nil:
+				return nil, err
+			case !checkInactive(c, g.ID, d.State):
 				return nil, nil
 			}
-		}
-		if !c.has("execute") {
-			return plan, nil
-		}
-		if err := g.setOffsets(ctx, survey.StreamsGroup, plan); err != nil {
-			return nil, err
-		}
-		if !c.has("delete-all-internal-topics") {
-			internal = c.values("delete-internal-topic")
-		}
-		return plan, deleteAfterReset(ctx, c, g.id, deletable(c, g.id, inputs, internal))
-	})
+			inputs, internal := topologyTopics(&d)
+			current, err := inputOffsets(ctx, c, g, inputs)
+			if err != nil {
+				return nil, err
+			}
+			plan, err := planReset(ctx, c, g.ID, timestamp,
+				func() (resetPlan, error) { return current, nil })
+			if err != nil {
+				return nil, err
+			}
+			for p := range plan {
+				if _, ok := current[p]; !ok && !c.has("from-file") {
+					c.printf("\nError: One or more topics are not part of the group '%s'.\n", g.ID)
+					return nil, nil
+				}
+			}
+			if !c.has("execute") {
+				return plan, nil
+			}
+			if err := g.SetOffsets(ctx, survey.StreamsGroup, plan); err != nil {
+				return nil, err
+			}
+			if !c.has("delete-all-internal-topics") {
+				internal = c.values("delete-internal-topic")
+			}
+			return plan, deleteAfterReset(ctx, c, g.ID, deletable(c, g.ID, inputs, internal))
+		})
 }
 
 // deletable returns the topics that are named like the group's internal ones and are not its
@@ -134,10 +139,10 @@ func deleteAfterReset(ctx context.Context, c *command, id string, topics []strin
 		return nil
 	}
 	const failed = "\nError: Deleting internal topics for group '%s' failed %s\n"
-	switch _, err := c.deleteTopics(ctx, topics); {
+	switch _, err := requestTopicDeletion(ctx, c.Client, topics); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		c.printf(failed, id, "because the topics do not exist.")
-	case isBrokerError(err):
+	case kclient.IsBrokerError(err):
 		c.printf(failed, id, "due to "+withException(err))
 	default:
 		return err
@@ -147,30 +152,30 @@ func deleteAfterReset(ctx context.Context, c *command, id string, topics []strin
 
 func deleteStreamsGroups(ctx context.Context, c *command) error {
 	if !c.has("delete-all-internal-topics") {
-		return deleteOfType(ctx, c, "streams", (*group).delete)
+		return deleteOfType(ctx, c, "streams", deleteGroup)
 	}
 	var cleaned []string
 	var failures strings.Builder
-	err := deleteOfType(ctx, c, "streams", func(g *group, ctx context.Context) error {
-		d, err := g.describeStreams(ctx) // the topology is deleted with the group
+	err := deleteOfType(ctx, c, "streams", func(ctx context.Context, g *kclient.Group) error {
+		d, err := describeStreams(ctx, g) // the topology is deleted with the group
 		if err != nil {
 			return err
 		}
 		inputs, internal := topologyTopics(&d)
-		internal = deletable(c, g.id, inputs, internal)
-		if err := g.delete(ctx); err != nil || len(internal) == 0 {
+		internal = deletable(c, g.ID, inputs, internal)
+		if err := deleteGroup(ctx, g); err != nil || len(internal) == 0 {
 			return err
 		}
-		kept, err := c.deleteTopics(ctx, internal)
+		kept, err := requestTopicDeletion(ctx, c.Client, internal)
 		for _, topic := range kept {
 			c.printf("Failed to delete internal topic: %s\n", topic)
 		}
-		if !isBrokerError(err) {
-			cleaned = append(cleaned, g.id)
+		if !kclient.IsBrokerError(err) {
+			cleaned = append(cleaned, g.ID)
 			return err
 		}
 		failures.WriteString(c.sprintf("* Internal topics of the streams group '%s' could not be "+
-			"deleted due to: %s\n", g.id, withException(err)))
+			"deleted due to: %s\n", g.ID, withException(err)))
 		return nil
 	})
 	if failures.Len() > 0 {

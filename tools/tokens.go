@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/kclient"
 )
 
 const tokensHelp = `Usage: kafka-delegation-tokens --bootstrap-server HOST:PORT
@@ -38,11 +40,12 @@ func runTokens(ctx context.Context, c *command) error {
 		run                func(context.Context, *command) error
 	}{
 		"create": {
-			"max-life-time-period", "owner-principal renewer-principal", changeTimeout, createToken,
+			"max-life-time-period", "owner-principal renewer-principal", kclient.ChangeTimeout,
+			createToken,
 		},
-		"renew":    {"hmac renew-time-period", "", changeTimeout, changeExpiry},
-		"expire":   {"hmac expiry-time-period", "", changeTimeout, changeExpiry},
-		"describe": {"", "owner-principal", queryTimeout, describeTokens},
+		"renew":    {"hmac renew-time-period", "", kclient.ChangeTimeout, changeExpiry},
+		"expire":   {"hmac expiry-time-period", "", kclient.ChangeTimeout, changeExpiry},
+		"describe": {"", "owner-principal", kclient.QueryTimeout, describeTokens},
 	}[action]
 	if !ok {
 		return usagef(
@@ -85,7 +88,7 @@ func createToken(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	if err := codeError(t.ErrorCode, nil); err != nil {
+	if err := kclient.CodeError(t.ErrorCode, nil); err != nil {
 		return err
 	}
 	c.printf("Created delegation token with tokenId : %s\n", t.TokenID)
@@ -117,10 +120,10 @@ func changeExpiry(ctx context.Context, c *command) error {
 	switch r := resp.(type) {
 	case *kmsg.RenewDelegationTokenResponse:
 		expiry = r.ExpiryTimestamp
-		err = codeError(r.ErrorCode, nil)
+		err = kclient.CodeError(r.ErrorCode, nil)
 	case *kmsg.ExpireDelegationTokenResponse:
 		expiry = r.ExpiryTimestamp
-		err = codeError(r.ErrorCode, nil)
+		err = kclient.CodeError(r.ErrorCode, nil)
 	}
 	if err == nil {
 		c.printf("Completed %s operation. New expiry date : %s\n", action, tokenDate(expiry))
@@ -143,7 +146,7 @@ func describeTokens(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	if err := codeError(resp.ErrorCode, nil); err != nil {
+	if err := kclient.CodeError(resp.ErrorCode, nil); err != nil {
 		return err
 	}
 	c.printf("Total number of tokens : %d", len(resp.TokenDetails))

@@ -7,16 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/prose"
+	"oncelog/survey"
 )
 
 // KafkaVersion is the Kafka release that the tools imitate. Scripts use it to choose options.
-const KafkaVersion = "4.4.0"
+const KafkaVersion = kclient.KafkaVersion
 
 // MetadataVersion is the name of that release's highest metadata.version.
 const MetadataVersion = "4.4-IV2"
@@ -98,8 +101,8 @@ func (r Runner) Run(
 		c.connection = r.Connection
 	}
 	err := c.run(ctx, allTools[i], args)
-	if c.client != nil {
-		c.close()
+	if c.Client != nil {
+		c.Close()
 	}
 	err = cmp.Or(err, c.stdout.Flush())
 	switch {
@@ -107,7 +110,7 @@ func (r Runner) Run(
 		return 0
 	case errors.Is(err, context.Canceled):
 		return 130 // as a shell reports an interrupt
-	case isUsage(err):
+	case kclient.IsUsage(err):
 		c.notef("%v\nSee %s --help.", err, name)
 	case !errors.Is(err, errReported):
 		c.notef("%s", withException(err))
@@ -118,9 +121,9 @@ func (r Runner) Run(
 // command is one run of a tool.
 type command struct {
 	options
-	*client // nil before connect
-	stdin   io.Reader
-	stdout  *bufio.Writer
+	*kclient.Client // nil before connect
+	stdin           io.Reader
+	stdout          *bufio.Writer
 
 	connection func(profile string) (map[string]string, error) // may be nil
 
@@ -201,3 +204,11 @@ func mapSlice[T, U any](in []T, f func(T) U) []U {
 	}
 	return out
 }
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func partitionsIn(topic string, indexes []int32) []partition {
+	return mapSlice(indexes, func(i int32) partition { return kclient.PartitionOf(topic, i) })
+}
+
+type partition = survey.TopicPartition

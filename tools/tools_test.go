@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 	"unicode/utf16"
+
+	"oncelog/internal/kclient"
+	"oncelog/internal/lines"
 )
 
 // run runs a tool with a context that has ended, so that it opens no connection.
@@ -103,14 +106,14 @@ func TestLoginFilesAsPeopleSaveThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &command{options: options{given: []option{{"command-config", "wide"}}}}
-	if got := c.properties("command-config", "").family("sasl."); got["sasl.mechanism"] != "PLAIN" {
+	if got := c.properties("command-config", "").Family("sasl."); got["sasl.mechanism"] != "PLAIN" {
 		t.Errorf("got %q", got)
 	}
 	t.Setenv("KAFKA_OPTS", `-Djava.security.auth.login.config="my jaas" -Xmx1g`)
 	p := c.properties("command-config", "")
-	p.login()
-	if p.err == nil || !strings.Contains(p.err.Error(), "open my jaas:") {
-		t.Error(p.err)
+	p.Login()
+	if p.Err == nil || !strings.Contains(p.Err.Error(), "open my jaas:") {
+		t.Error(p.Err)
 	}
 }
 
@@ -122,7 +125,7 @@ func TestResetFilesAsPeopleSaveThem(t *testing.T) {
 		if err := os.WriteFile("plan", raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readResetFile("plan", "g"); got[partitionOf("t", 0)] != 7 {
+		if got, err := readResetFile("plan", "g"); got[kclient.PartitionOf("t", 0)] != 7 {
 			t.Errorf("%q: got %v, %v", raw, got, err)
 		}
 	}
@@ -131,7 +134,7 @@ func TestResetFilesAsPeopleSaveThem(t *testing.T) {
 func TestLoginIsSuggestedIfTheBrokerHangsUp(t *testing.T) {
 	near, far := net.Pipe()
 	far.Close()
-	_, err := new(client).open(t.Context(), near, "pipe")
+	_, err := new(kclient.Client).Open(t.Context(), near, "pipe")
 	if err == nil || !strings.Contains(err.Error(), "--command-config") {
 		t.Error(err)
 	}
@@ -163,12 +166,12 @@ func FuzzReadLines(f *testing.F) {
 		}
 		cut := min(int(at), len(text))
 		input := io.MultiReader(strings.NewReader(text[:cut]), strings.NewReader(text[cut:]))
-		parser := newLineParser(&properties{
-			values: map[string]string{
+		parser := newLineParser(&kclient.Properties{
+			Values: map[string]string{
 				"parse.key": "true", "parse.headers": "true", "ignore.error": "true",
 			},
 		})
-		err := readLines(t.Context(), input, anyLineEnd, len(text), func(line []byte) error {
+		err := lines.Read(t.Context(), input, lines.AnyEnd, len(text), func(line []byte) error {
 			got = append(got, string(line))
 			_, err := parser.parse(line)
 			return err

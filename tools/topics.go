@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/protocol"
 )
 
@@ -56,7 +57,7 @@ func runTopics(ctx context.Context, c *command) error {
 			conflict("config", "alter"))
 	}
 	run := listTopics
-	wait := queryTimeout
+	wait := kclient.QueryTimeout
 	required := ""
 	allowed := "topic exclude-internal"
 	switch actions[0] {
@@ -66,17 +67,17 @@ func runTopics(ctx context.Context, c *command) error {
 			partitionFilters
 	case "create":
 		run = createTopic
-		wait = changeTimeout
+		wait = kclient.ChangeTimeout
 		required = "topic"
 		allowed = "partitions replication-factor replica-assignment config if-not-exists"
 	case "alter":
 		run = alterTopics
-		wait = changeTimeout
+		wait = kclient.ChangeTimeout
 		required = "topic partitions"
 		allowed = "replica-assignment if-exists"
 	case "delete":
 		run = deleteTopics
-		wait = changeTimeout
+		wait = kclient.ChangeTimeout
 		required = "topic"
 		allowed = "if-exists"
 	}
@@ -86,7 +87,7 @@ func runTopics(ctx context.Context, c *command) error {
 		return err
 	}
 	err = run(ctx, c)
-	if err != nil && !isUsage(err) && ctx.Err() == nil {
+	if err != nil && !kclient.IsUsage(err) && ctx.Err() == nil {
 		c.printf("Error while executing topic command : %v\n", err)
 	}
 	return err
@@ -105,7 +106,7 @@ func selectTopics(ctx context.Context, c *command) ([]kmsg.MetadataResponseTopic
 			return nil, usagef("--topic-id: %v", err)
 		}
 	}
-	meta, err := c.metadata(ctx, allTopics())
+	meta, err := c.Metadata(ctx, kclient.AllTopics())
 	if err != nil {
 		return nil, err
 	}
@@ -189,19 +190,20 @@ func createTopic(ctx context.Context, c *command) error {
 			"To avoid issues it is best to use either, but not both.\n")
 	}
 	if n := c.number("replication-factor", 1); n < 1 || n > math.MaxInt16 {
-		return failf("The replication factor must be between 1 and %d inclusive", math.MaxInt16)
+		return failf("The replication factor must be between 1 and %d inclusive",
+			math.MaxInt16)
 	}
 	if c.number("partitions", 1) < 1 {
 		return failf("The partitions must be greater than 0")
 	}
 	req := kmsg.CreateTopicsRequest{
-		Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: millis(c.timeout),
+		Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: kclient.Millis(c.Timeout),
 	}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil || len(resp.Topics) == 0 {
-		return cmp.Or(err, errIncomplete)
+		return cmp.Or(err, kclient.ErrIncomplete)
 	}
-	switch err := codeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage); {
+	switch err := kclient.CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage); {
 	case err == nil:
 		c.printf("Created topic %s.\n", topic.Topic)
 	case !errors.Is(err, kerr.TopicAlreadyExists) || !c.has("if-not-exists"):
@@ -219,7 +221,7 @@ func alterTopics(ctx context.Context, c *command) error {
 	if len(topics) == 0 {
 		return err
 	}
-	req := kmsg.CreatePartitionsRequest{TimeoutMillis: millis(c.timeout)}
+	req := kmsg.CreatePartitionsRequest{TimeoutMillis: kclient.Millis(c.Timeout)}
 	for _, t := range topics {
 		topic := kmsg.CreatePartitionsRequestTopic{
 			Topic: *t.Topic, Count: int32(c.number("partitions", 0)),
@@ -238,7 +240,7 @@ func alterTopics(ctx context.Context, c *command) error {
 		return err
 	}
 	for _, t := range resp.Topics {
-		err = cmp.Or(err, codeError(t.ErrorCode, t.ErrorMessage))
+		err = cmp.Or(err, kclient.CodeError(t.ErrorCode, t.ErrorMessage))
 	}
 	return err
 }
@@ -248,13 +250,15 @@ func deleteTopics(ctx context.Context, c *command) error {
 	if len(topics) == 0 {
 		return err
 	}
-	_, err = c.deleteTopics(ctx, mapSlice(topics, topicName))
+	_, err = requestTopicDeletion(ctx, c.Client, mapSlice(topics, topicName))
 	return err
 }
 
-// deleteTopics returns the topics that the broker has not deleted, and the first error.
-func (c *client) deleteTopics(ctx context.Context, names []string) (failed []string, err error) {
-	req := kmsg.DeleteTopicsRequest{TopicNames: names, TimeoutMillis: millis(c.timeout)}
+// requestTopicDeletion returns the topics that the broker has not deleted, and the first error.
+func requestTopicDeletion(
+	ctx context.Context, c *kclient.Client, names []string,
+) (failed []string, err error) {
+	req := kmsg.DeleteTopicsRequest{TopicNames: names, TimeoutMillis: kclient.Millis(c.Timeout)}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
 		return names, err
@@ -262,7 +266,7 @@ func (c *client) deleteTopics(ctx context.Context, names []string) (failed []str
 	for _, t := range resp.Topics {
 		if t.ErrorCode != 0 {
 			failed = append(failed, orNull(t.Topic))
-			err = cmp.Or(err, codeError(t.ErrorCode, t.ErrorMessage))
+			err = cmp.Or(err, kclient.CodeError(t.ErrorCode, t.ErrorMessage))
 		}
 	}
 	return failed, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/kclient"
 	"oncelog/protocol"
 	"oncelog/survey"
 )
@@ -28,7 +29,7 @@ func describeTopics(ctx context.Context, c *command) error {
 	}
 	// A user who may not list the moves still gets the topics, as in Kafka.
 	listMoves := sync.OnceValue(
-		func() map[partition]survey.Reassignment { return survey.KnownMoves(ctx, c.nodes()) })
+		func() map[partition]survey.Reassignment { return survey.KnownMoves(ctx, c.Nodes()) })
 	for _, t := range topics {
 		partitions, err := describePartitions(ctx, c, *t.Topic)
 		if err != nil {
@@ -40,7 +41,7 @@ func describeTopics(ctx context.Context, c *command) error {
 		}
 		moveOf := func(p partitionState) (m survey.Reassignment) {
 			if len(p.ISR) < len(p.Replicas) {
-				m = listMoves()[partitionOf(*t.Topic, p.Partition)]
+				m = listMoves()[kclient.PartitionOf(*t.Topic, p.Partition)]
 			}
 			return m
 		}
@@ -84,7 +85,7 @@ func describeTopics(ctx context.Context, c *command) error {
 
 // passesFilter reports whether any of the given partition filters selects p.
 func passesFilter(c *command, p partitionState, factor, minISR int) bool {
-	return c.has("unavailable-partitions") && c.brokers[p.LeaderID] == "" ||
+	return c.has("unavailable-partitions") && c.Brokers[p.LeaderID] == "" ||
 		c.has("under-replicated-partitions") && len(p.ISR) < factor ||
 		c.has("under-min-isr-partitions") && (p.LeaderID < 0 || len(p.ISR) < minISR) ||
 		c.has("at-min-isr-partitions") && len(p.ISR) == minISR
@@ -105,13 +106,13 @@ func describePartitions(
 		}
 		before := len(partitions)
 		for _, t := range resp.Topics {
-			if err := codeError(t.ErrorCode, nil); err != nil {
+			if err := kclient.CodeError(t.ErrorCode, nil); err != nil {
 				return nil, err
 			}
 			partitions = append(partitions, t.Partitions...)
 		}
 		if len(partitions) == before {
-			return nil, errIncomplete
+			return nil, kclient.ErrIncomplete
 		}
 		if resp.NextCursor == nil {
 			return partitions, nil

@@ -1,5 +1,5 @@
 // Package outbox is the database's side of the command "outbox": a PostgreSQL table whose rows
-// become records. tools/outbox.go has the relay, and docs/databases.md is the guide.
+// become records. internal/outbox/relay/relay.go has the relay, and docs/databases.md is the guide.
 //
 // # Non-obvious
 //

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"oncelog/security"
-	"oncelog/tools"
 )
 
 // An Entry is one ACL in the words of the commands.
@@ -22,7 +21,7 @@ type Entry struct {
 func (r *Rights) Entries() (entries []Entry) {
 	for a := range r.acls.All() {
 		entries = append(entries, Entry{
-			word(a.Permission), userOf(a.Principal), word(tools.OperationName(a.Operation)),
+			word(a.Permission), userOf(a.Principal), word(security.OperationName(a.Operation)),
 			resourceWord(a), a.Host, format(a),
 		})
 	}

@@ -16,7 +16,6 @@ import (
 	"oncelog/internal/prose"
 	"oncelog/internal/spelling"
 	"oncelog/security"
-	"oncelog/tools"
 )
 
 // ErrDenied is the result of [Rights.Why] if it has printed a refusal.
@@ -340,7 +339,7 @@ func (r *Rights) Decide(rule Rule) (v Verdict, err error) {
 			return v, errors.New(
 				`ask about single requests: no *, no "all" and no range of addresses`)
 		}
-		d := Decision{Action: word(tools.OperationName(a.Operation)), Resource: resourceWord(a)}
+		d := Decision{Action: word(security.OperationName(a.Operation)), Resource: resourceWord(a)}
 		d.Allowed, d.Reason = r.decide(a)
 		v.Allowed = v.Allowed && d.Allowed
 		v.Decisions = append(v.Decisions, d)

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/admin"
 	"oncelog/internal/prose"
 	"oncelog/protocol"
 	"oncelog/security"
-	"oncelog/tools"
 )
 
 const (
@@ -72,7 +72,7 @@ func word(constant any) string {
 func Actions() []string { return actionsOn(topic) }
 
 func actionsOn(kind kmsg.ACLResourceType) (words []string) {
-	for name := range tools.Operations(kind) {
+	for name := range admin.Operations(kind) {
 		words = append(words, word(name))
 	}
 	return sortedSet(words)
@@ -122,7 +122,8 @@ func isKeyword(name string) bool {
 func (r Rule) acl(action, resource string) (a security.ACL, err error) {
 	if isKeyword(resource) {
 		return a, fmt.Errorf(`%q is ambiguous: the form is "alice read,write orders", with '*', `+
-			`group:NAME or cluster: for other resources, and topic:%[1]s for such a topic`, resource)
+			`group:NAME or cluster: for other resources, and topic:%[1]s for such a topic`,
+			resource)
 	}
 	kind, name, typed := strings.Cut(resource, ":")
 	if !typed {
@@ -149,7 +150,7 @@ func (r Rule) acl(action, resource string) (a security.ACL, err error) {
 		return a, fmt.Errorf("%q is not the name of a %s, a PREFIX* or *", resource, kind)
 	}
 	a.Resource.Name = name
-	for constant, op := range tools.Operations(a.Resource.Type) {
+	for constant, op := range admin.Operations(a.Resource.Type) {
 		if word(constant) == word(action) {
 			a.Operation = op
 			return a, nil
@@ -206,14 +207,14 @@ func resourceWord(a security.ACL) string {
 }
 
 func formatAction(a security.ACL) string {
-	return word(tools.OperationName(a.Operation)) + " " + formatResource(a)
+	return word(security.OperationName(a.Operation)) + " " + formatResource(a)
 }
 
 // format returns the command that creates a. If there is none, as for a literal name that ends in
 // *, it returns a description that no command accepts.
 func format(a security.ACL) string {
 	r := Rule{
-		User: userOf(a.Principal), Actions: word(tools.OperationName(a.Operation)),
+		User: userOf(a.Principal), Actions: word(security.OperationName(a.Operation)),
 		Resources: []string{resourceWord(a)},
 	}
 	var from []string

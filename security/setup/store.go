@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
+	"oncelog/internal/admin"
 	"oncelog/security"
-	"oncelog/tools"
 )
 
 // A Store holds the users and ACLs of a broker.
@@ -79,7 +79,7 @@ func (n *Node) logIn(
 		return nil, err
 	}
 	// The certificate need not name the local address, so it is pinned instead.
-	admin, err := tools.NewAdmin(map[string]string{
+	client, err := admin.New(map[string]string{
 		"bootstrap.servers": r.Local, "security.protocol": saslSSL,
 		"sasl.mechanism": mechanism, "sasl.username": user, "sasl.password": password,
 		"ssl.ca.pem": string(id.CertPEM()) + string(roots),
@@ -89,11 +89,11 @@ func (n *Node) logIn(
 	if err != nil {
 		return nil, err
 	}
-	_, err = admin.Users(ctx)
+	_, err = client.Users(ctx)
 	if err == nil {
-		return admin, nil
+		return client, nil
 	}
-	admin.Close()
+	client.Close()
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		err = fmt.Errorf("the broker refuses %s: %s", n.path(passwordFile), recoveryAdvice)
 	}

@@ -13,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/admin"
 	"oncelog/internal/testenv"
 	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
 	"oncelog/server"
 	"oncelog/survey"
-	"oncelog/tools"
 )
 
 // A Cluster is a survey.Cluster that sends in-process requests through node 1, with all rights.
@@ -59,12 +59,12 @@ func (c *Cluster) Request(
 
 // OverSockets returns a client that connects over TCP, as the commands do.
 func (c *Cluster) OverSockets(t testing.TB) survey.Cluster {
-	admin, err := tools.NewAdmin(map[string]string{"bootstrap.servers": strings.Join(c.Addrs, ",")})
+	client, err := admin.New(map[string]string{"bootstrap.servers": strings.Join(c.Addrs, ",")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(admin.Close)
-	return admin.Cluster()
+	t.Cleanup(client.Close)
+	return client.Cluster()
 }
 
 // Sample adds one sample to the history of each node. The nodes take none by themselves.

@@ -56,9 +56,9 @@ server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer 
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security internal/prose internal/java internal/refusal
                       internal/bucket
-console/internal/  -> schema explain tools security security/setup
-                      internal/recordline
-                      console/ui survey survey/health protocol protocol/report config doctor
+console/internal/  -> schema explain security security/setup internal/recordline console/ui survey
+                      survey/health protocol protocol/report config doctor internal/admin
+                      internal/admin/queue
 console/ui         -> survey internal/prose
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
@@ -66,15 +66,16 @@ console            -> schema console/ui console/internal/ survey protocol intern
 survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
                       internal/sleep
 schema             -> config protocol internal/cgroup
-survey/surveytest  -> survey server tools config internal/vfs protocol internal/testenv
-                      internal/testenv/memraft
+survey/surveytest  -> survey server config internal/vfs protocol internal/testenv
+                      internal/testenv/memraft internal/admin
 survey/health      -> survey internal/prose protocol/report
 explain            -> survey protocol protocol/report internal/prose internal/spelling
 doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
-tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
-                      survey survey/health internal/prose internal/java internal/recordline
-                      internal/outbox internal/sleep
+tools              -> config protocol internal/spelling security survey survey/health internal/prose
+                      internal/java internal/sleep internal/admin internal/admin/bench
+                      internal/admin/consume internal/admin/produce internal/admin/queue
+                      internal/kclient internal/lines internal/outbox/relay
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
@@ -82,9 +83,9 @@ security/access    -> security network cluster config protocol internal/loglimit
                       groupcoordinator/streamstopology
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
                       internal/clock
-security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
+security/setup     -> network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs internal/prose internal/enroll protocol/report
-                      internal/refusal
+                      internal/refusal internal/admin
 security/sasl      -> security/tlsconfig config protocol internal/sleep
 security/tlsconfig -> config
 security           ->
@@ -136,6 +137,21 @@ internal/fetch     -> network partition log protocol
 internal/flex      ->
 internal/cgroup    ->
 internal/java      ->
+internal/admin     -> internal/admin/bench internal/admin/consume internal/admin/produce
+                      internal/admin/queue internal/kclient internal/outbox/relay protocol security
+                      survey survey/health
+internal/admin/bench -> internal/admin/consume internal/admin/produce internal/kclient
+                      internal/prose internal/recordline survey
+internal/admin/consume -> internal/kclient internal/prose internal/recordline internal/sleep
+                      protocol survey
+internal/admin/produce -> internal/kclient internal/lines internal/prose internal/recordline
+                      protocol survey
+internal/admin/queue -> internal/kclient internal/prose internal/spelling protocol survey
+internal/kclient   -> internal/prose internal/sleep protocol security security/sasl
+                      security/tlsconfig survey
+internal/lines     ->
+internal/outbox/relay -> internal/admin/produce internal/kclient internal/outbox internal/prose
+                      internal/sleep survey
 internal/loglevel  ->
 internal/loglimit  ->
 internal/objstore  -> internal/vfs
@@ -173,8 +189,8 @@ var outside = map[string]string{
 	"tests/postgres":  "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
-		"internal/outbox tools twophase topology topology/flow internal/bucket " +
-		"internal/objstore",
+		"internal/outbox internal/outbox/relay internal/admin twophase topology topology/flow " +
+		"internal/bucket internal/objstore",
 }
 
 // testOnly lists what the tests of a package may import besides.

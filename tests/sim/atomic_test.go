@@ -15,9 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	adminclient "oncelog/internal/admin"
 	"oncelog/internal/outbox"
+	"oncelog/internal/outbox/relay"
 	"oncelog/protocol"
-	"oncelog/tools"
 	"oncelog/twophase"
 )
 
@@ -237,11 +238,11 @@ func (in *instance) raise(db *twophase.DB) {
 func (in *instance) runRelay() {
 	var seeds []string
 	in.db.locked(func() { seeds = in.worker.seeds() })
-	admin, _ := tools.NewAdmin(map[string]string{
+	client, _ := adminclient.New(map[string]string{
 		"bootstrap.servers": strings.Join(seeds, ","), "request.timeout.ms": "2000",
 	})
-	defer admin.Close()
-	err := admin.Outbox(in.ctx, tools.OutboxOptions{
+	defer client.Close()
+	err := client.Outbox(in.ctx, relay.Options{
 		Open: func(context.Context) (outbox.Table, error) { return &outboxSession{in}, nil },
 		Dial: in.dial, ReceiptsTopic: receiptsTopic, PollInterval: 200 * time.Millisecond,
 		Counters: new(outbox.Counters),

@@ -12,9 +12,9 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
+	"oncelog/internal/admin"
 	"oncelog/security"
 	"oncelog/security/setup"
-	"oncelog/tools"
 )
 
 const (
@@ -62,7 +62,7 @@ func (p pages) openNotice() g.Node {
 
 // withRights calls use with the users and ACLs that the caller may see, and returns what it prints.
 func (p pages) withRights(r *ui.Request, use func(*setup.Rights) error) (string, error) {
-	s := &store{Admin: tools.AdminOver(r.Cluster), authorizer: p.authorizer}
+	s := &store{Admin: admin.Over(r.Cluster), authorizer: p.authorizer}
 	s.caller = security.Subject{Principal: r.Caller.Principal, Addr: r.Caller.Source}
 	defer s.Close()
 	// Kafka's APIs do not reveal the super users, so only an administrator sees them here.
@@ -97,7 +97,7 @@ func (e reworded) Unwrap() error { return e.error }
 
 // A store is the cluster's users and ACLs. It refuses changes that would lock out its caller.
 type store struct {
-	tools.Admin
+	admin.Admin
 	authorizer *security.Authorizer
 	caller     security.Subject
 	acls       *security.ACLSet

@@ -10,8 +10,8 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
+	"oncelog/internal/admin/queue"
 	"oncelog/survey"
-	"oncelog/tools"
 )
 
 type groupList struct {
@@ -139,7 +139,7 @@ func groupType(group survey.Group) g.Node {
 
 type groupPage struct {
 	survey.Group
-	Queue *tools.Queue `json:"queue,omitempty"` // of a share group
+	Queue *queue.Queue `json:"queue,omitempty"` // of a share group
 }
 
 func (p pages) loadGroup(r *ui.Request) (d groupPage, err error) {

@@ -11,31 +11,32 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
+	"oncelog/internal/admin"
+	"oncelog/internal/admin/queue"
 	"oncelog/survey"
-	"oncelog/tools"
 )
 
 // redriveTimeout leaves time to finish the last round and to show the page.
 const redriveTimeout = 20 * time.Second
 
 // loadQueue counts the records of a share group. What it cannot count is among the Problems.
-func loadQueue(r *ui.Request, group string) *tools.Queue {
-	admin := tools.AdminOver(r.Cluster)
-	defer admin.Close()
+func loadQueue(r *ui.Request, group string) *queue.Queue {
+	client := admin.Over(r.Cluster)
+	defer client.Close()
 	ctx, cancel := context.WithTimeout(r.Context(), 2*survey.NodeTimeout)
 	defer cancel()
-	q, err := admin.Queue(ctx, group)
+	q, err := client.Queue(ctx, group)
 	if err != nil {
-		return &tools.Queue{Group: group, Problems: []string{err.Error()}}
+		return &queue.Queue{Group: group, Problems: []string{err.Error()}}
 	}
 	return q
 }
 
-func (p pages) queueSection(r *ui.Request, q *tools.Queue) g.Node {
+func (p pages) queueSection(r *ui.Request, q *queue.Queue) g.Node {
 	if q == nil {
 		return nil
 	}
-	type row = tools.QueuePartition
+	type row = queue.Partition
 	columns := []ui.Column[row]{{Title: "Partition", Cell: func(n row) g.Node {
 		return p.partitionLink(survey.TopicPartition{Topic: n.Topic, Partition: n.Partition})
 	}}}
@@ -67,7 +68,7 @@ func (p pages) queueSection(r *ui.Request, q *tools.Queue) g.Node {
 }
 
 // deadLetterRow names the dead-letter topic, and offers to redrive unless it is known to be empty.
-func (p pages) deadLetterRow(r *ui.Request, q *tools.Queue, dead int64) g.Node {
+func (p pages) deadLetterRow(r *ui.Request, q *queue.Queue, dead int64) g.Node {
 	if q.DeadLetterTopic == "" {
 		return g.If(q.Problems == nil, h.P(g.Text("The group has no dead-letter topic, so a "+
 			"record that fails too often is dropped. Its setting "),
@@ -85,14 +86,14 @@ func (p pages) deadLetterRow(r *ui.Request, q *tools.Queue, dead int64) g.Node {
 }
 
 func redrive(r *ui.Request) (ui.Done, error) {
-	admin := tools.AdminOver(r.Cluster)
-	defer admin.Close()
+	client := admin.Over(r.Cluster)
+	defer client.Close()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer time.AfterFunc(redriveTimeout, cancel).Stop()
 	var out strings.Builder
-	o := tools.RedriveOptions{DryRun: r.Checked("dryRun"), Force: r.Checked("force")}
-	if err := admin.Redrive(ctx, r.Param("name"), o, &out); err != nil {
+	o := queue.RedriveOptions{DryRun: r.Checked("dryRun"), Force: r.Checked("force")}
+	if err := client.Redrive(ctx, r.Param("name"), o, &out); err != nil {
 		if out.Len() > 0 { // it has taken effect in part
 			err = fmt.Errorf("%w. %s", err, strings.Join(strings.Fields(out.String()), " "))
 		}

@@ -1,0 +1,2 @@
+// Package bench runs the loads of the command "bench" on a temporary topic.
+package bench

@@ -1,0 +1,3 @@
+// Package produce writes lines of input as records, for the command "produce". input.go turns lines
+// into records, and produce.go sends them and reports exactly which were written.
+package produce

@@ -7,13 +7,12 @@ import (
 	"math"
 	"net"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/connection"
 	"oncelog/internal/sleep"
 	"oncelog/protocol"
 	"oncelog/survey"
@@ -34,7 +33,7 @@ const dialTimeout = 3 * time.Second
 type Client struct {
 	Bootstrap    []string
 	clientID     string
-	login        login
+	login        connection.Login
 	pipes        *pipes        // nil if the brokers are reached by sockets
 	Dialer       DialFunc      // nil for the system's
 	RetryTimeout time.Duration // how long Retry keeps trying
@@ -54,8 +53,7 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 
 type conn struct {
 	*protocol.Client
-	APIs   []kmsg.ApiVersionsResponseApiKey
-	expiry time.Time // shortly before the SASL session ends; zero if it does not
+	connection.Session
 }
 
 // networkError is a failure to reach a broker or to get its response.
@@ -72,16 +70,10 @@ func New(p *Properties, clientID string, wait time.Duration) *Client {
 		conns:        map[string]*conn{},
 		Leaders:      map[survey.TopicPartition]int32{},
 	}
-	servers := p.Text("bootstrap.servers", "")
-	for server := range strings.FieldsSeq(strings.ReplaceAll(servers, ",", " ")) {
-		if _, address, ok := strings.Cut(server, "://"); ok {
-			server = address
-		}
-		_, port, _ := net.SplitHostPort(server)
-		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-			p.Failf("Invalid url in bootstrap.servers: %s (expected HOST:PORT)", server)
-		}
-		c.Bootstrap = append(c.Bootstrap, server)
+	var invalid string
+	c.Bootstrap, invalid = connection.ParseServers(p.Text("bootstrap.servers", ""))
+	if invalid != "" {
+		p.Failf("Invalid url in bootstrap.servers: %s (expected HOST:PORT)", invalid)
 	}
 	if c.Bootstrap == nil {
 		p.Failf("--bootstrap-server must be specified")
@@ -109,7 +101,7 @@ func (c *Client) Close() {
 // Dial returns the connection to address, and opens it if there is none.
 func (c *Client) Dial(ctx context.Context, address string) (*conn, error) {
 	if conn := c.conns[address]; conn != nil {
-		if conn.expiry.IsZero() || time.Now().Before(conn.expiry) {
+		if !conn.Expired() {
 			return conn, nil
 		}
 		conn.Close()
@@ -151,12 +143,8 @@ func versions(req kmsg.Request) (first, last int16) {
 // negotiate sets the highest version of req that both sides support.
 func (c *conn) negotiate(req kmsg.Request) error {
 	first, last := versions(req)
-	for _, api := range c.APIs {
-		version := min(api.MaxVersion, req.MaxVersion(), last)
-		if api.ApiKey == req.Key() && version >= max(api.MinVersion, first) {
-			req.SetVersion(version)
-			return nil
-		}
+	if c.Negotiate(req, first, last) {
+		return nil
 	}
 	return Coded("The broker does not support "+kmsg.NameForKey(req.Key()), kerr.UnsupportedVersion)
 }

@@ -88,10 +88,8 @@ func (c *Cluster) Close() {
 // supports returns an error unless the broker serves req at its version.
 func (c *conn) supports(req kmsg.Request) error {
 	version := req.GetVersion()
-	for _, api := range c.APIs {
-		if api.ApiKey == req.Key() && api.MinVersion <= version && version <= api.MaxVersion {
-			return nil
-		}
+	if c.Negotiate(req, version, version) {
+		return nil
 	}
 	return Coded(fmt.Sprintf("The broker does not support %s v%d", kmsg.NameForKey(req.Key()),
 		version),

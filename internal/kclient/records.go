@@ -69,7 +69,7 @@ func (c *Client) OpenRecords(opts ...kgo.Opt) (k *RecordClient, err error) {
 			if err != nil {
 				return nil, err
 			}
-			return c.login.secure(socket, address), nil
+			return c.login.Secure(socket, address), nil
 		}),
 	}
 	opts = append(defaults, opts...)

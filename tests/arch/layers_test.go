@@ -43,8 +43,8 @@ server/internal/handler  -> network coordinator txncoordinator groupcoordinator 
 server/internal/control -> server/internal/handler network cluster membership security/access
                       protocol/report
 server/internal/mirror   -> server/internal/handler network cluster partition controlmarkers config
-                      protocol protocol/report security security/sasl security/tlsconfig
-                      internal/prose internal/sleep server/internal/control
+                      protocol protocol/report security internal/prose internal/sleep
+                      server/internal/control internal/connection
 server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
                       coordinator cluster partition logdir log controlmarkers config protocol
                       protocol/report internal/bucket internal/objstore internal/prose
@@ -130,6 +130,7 @@ internal/bucket    -> cluster partition logdir log controlmarkers config protoco
                       protocol/report
                       internal/objstore internal/objstore/s3 internal/vfs
 internal/clock     ->
+internal/connection -> security/sasl security/tlsconfig
 internal/diskwatch -> internal/vfs
 internal/docstest  ->
 internal/enroll    -> protocol
@@ -147,8 +148,7 @@ internal/admin/consume -> internal/kclient internal/prose internal/recordline in
 internal/admin/produce -> internal/kclient internal/lines internal/prose internal/recordline
                       protocol survey
 internal/admin/queue -> internal/kclient internal/prose internal/spelling protocol survey
-internal/kclient   -> internal/prose internal/sleep protocol security security/sasl
-                      security/tlsconfig survey
+internal/kclient   -> internal/prose internal/sleep protocol security survey internal/connection
 internal/lines     ->
 internal/outbox/relay -> internal/admin/produce internal/kclient internal/outbox internal/prose
                       internal/sleep survey

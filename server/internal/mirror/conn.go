@@ -3,21 +3,18 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/connection"
 	"oncelog/protocol"
-	"oncelog/security/sasl"
-	"oncelog/security/tlsconfig"
 )
 
 const (
@@ -29,11 +26,9 @@ const (
 
 // A login is the immutable content of mirror.source.config.
 type login struct {
+	connection.Login
 	bootstrap []string
 	clientID  string
-	protocol  string
-	tls       *tls.Config  // nil without TLS
-	sasl      *sasl.Client // nil without SASL
 }
 
 func readLogin(path string) (l *login, err error) {
@@ -44,31 +39,14 @@ func readLogin(path string) (l *login, err error) {
 	for key, value := range values {
 		values[key] = strings.TrimSpace(value)
 	}
-	l = &login{
-		clientID: cmp.Or(values["client.id"], "oncelog-mirror"),
-		protocol: strings.ToUpper(cmp.Or(values["security.protocol"], "PLAINTEXT")),
+	l = &login{clientID: cmp.Or(values["client.id"], "oncelog-mirror")}
+	var invalid string
+	l.bootstrap, invalid = connection.ParseServers(values["bootstrap.servers"])
+	if invalid != "" {
+		return nil, fmt.Errorf("%s: bootstrap.servers has %.100q, not HOST:PORT", path, invalid)
 	}
-	servers := strings.ReplaceAll(values["bootstrap.servers"], ",", " ")
-	for address := range strings.FieldsSeq(servers) {
-		if _, rest, ok := strings.Cut(address, "://"); ok {
-			address = rest
-		}
-		_, port, _ := net.SplitHostPort(address)
-		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-			return nil, fmt.Errorf("%s: bootstrap.servers has %.100q, not HOST:PORT", path, address)
-		}
-		l.bootstrap = append(l.bootstrap, address)
-	}
-	switch l.protocol {
-	case "PLAINTEXT", "SASL_PLAINTEXT":
-	case "SSL", "SASL_SSL":
-		l.tls, err = tlsconfig.Client(values)
-	default:
-		err = errors.New("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
-	}
-	if err == nil && strings.HasPrefix(l.protocol, "SASL") {
-		l.sasl, err = sasl.NewClient(values)
-	}
+	all := func(string) map[string]string { return values }
+	l.Login, err = connection.ReadLogin(values["security.protocol"], all)
 	if err == nil && l.bootstrap == nil {
 		err = errors.New("add bootstrap.servers, with the addresses of the source")
 	}
@@ -91,8 +69,7 @@ var versions = map[kmsg.Key][2]int16{
 type conn struct {
 	socket, stream net.Conn // stream may add TLS
 	clientID       string
-	apis           []kmsg.ApiVersionsResponseApiKey
-	expiry         time.Time // shortly before the SASL session ends; zero if it does not
+	session        connection.Session
 	failed         bool
 	lastID         int32
 	reuse          bool // a response is valid only until the next request
@@ -101,33 +78,20 @@ type conn struct {
 
 // open takes ownership of a socket and logs in on it.
 func (l *login) open(ctx context.Context, socket net.Conn, address string) (*conn, error) {
-	c := &conn{socket: socket, stream: socket, clientID: l.clientID}
-	if l.tls != nil {
-		host, _, _ := net.SplitHostPort(address)
-		c.stream = tls.Client(socket, tlsconfig.ForHost(l.tls, host))
+	c := &conn{socket: socket, stream: l.Secure(socket, address), clientID: l.clientID}
+	session, err := l.Greet(ctx, c, kmsg.ApiVersionsRequest{})
+	if err == nil {
+		c.session = session
+		return c, nil
 	}
-	resp, err := new(kmsg.ApiVersionsRequest).RequestWith(ctx, c)
-	if err != nil {
-		return nil, fmt.Errorf("it does not respond as a %s listener: %w", l.protocol, err)
+	c.close()
+	if session.APIs == nil {
+		return nil, fmt.Errorf("it does not respond as a %s listener: %w", l.Protocol, err)
 	}
-	c.apis = resp.ApiKeys
-	if l.sasl != nil {
-		start := time.Now()
-		lifetime, err := l.sasl.Login(ctx, c)
-		if err != nil {
-			c.close()
-			return nil, fmt.Errorf("the login has failed: %w", err)
-		}
-		if lifetime > 0 {
-			c.expiry = start.Add(lifetime - lifetime/4)
-		}
-	}
-	return c, nil
+	return nil, fmt.Errorf("the login has failed: %w", err)
 }
 
-func (c *conn) usable() bool {
-	return c != nil && !c.failed && (c.expiry.IsZero() || time.Now().Before(c.expiry))
-}
+func (c *conn) usable() bool { return c != nil && !c.failed && !c.session.Expired() }
 
 func (c *conn) close() {
 	if c != nil {
@@ -140,15 +104,8 @@ var errTooOld = errors.New("a source needs Kafka 2.8 or later")
 
 func (c *conn) negotiate(req kmsg.Request) error {
 	own, listed := versions[kmsg.Key(req.Key())]
-	if !listed {
+	if !listed || c.session.Negotiate(req, own[0], own[1]) {
 		return nil
-	}
-	for _, api := range c.apis {
-		v := min(api.MaxVersion, own[1])
-		if api.ApiKey == req.Key() && v >= max(api.MinVersion, own[0]) {
-			req.SetVersion(v)
-			return nil
-		}
 	}
 	return fmt.Errorf("it lacks version %d of %s: %w",
 		own[0], kmsg.NameForKey(req.Key()), errTooOld)

@@ -79,7 +79,7 @@ func (s *source) checkCluster(ctx context.Context, c *conn) error {
 	if c.failed {
 		return fmt.Errorf("it has closed the connection, and may require a login: %w", err)
 	}
-	if !slices.ContainsFunc(c.apis, func(api kmsg.ApiVersionsResponseApiKey) bool {
+	if !slices.ContainsFunc(c.session.APIs, func(api kmsg.ApiVersionsResponseApiKey) bool {
 		return api.ApiKey == kmsg.Metadata.Int16()
 	}) {
 		return errors.New("it is the listener of a controller, not of a broker")

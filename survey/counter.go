@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/request"
 )
 
 const (
@@ -276,21 +278,10 @@ func (r countRead) maxBytes() int32 {
 func fetchAndCount(
 	ctx context.Context, leader kmsg.Requestor, reads []countRead, isolation int8, now time.Time,
 ) (bytes int, err error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 11
-	req.ReplicaID = -1
-	req.SessionEpoch = -1
-	req.MaxBytes = countFetchBytes
-	req.IsolationLevel = isolation
+	req := request.Fetch(countFetchBytes, isolation == 1)
 	pending := make(map[TopicPartition]countRead, len(reads))
 	for _, r := range reads {
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition = r.Partition
-		p.FetchOffset = r.from
-		p.PartitionMaxBytes = r.maxBytes()
-		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
-			Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p},
-		})
+		request.AddPartition(req, r.Topic, r.Partition, r.from, r.maxBytes())
 		pending[r.TopicPartition] = r
 	}
 	resp, err := req.RequestWith(ctx, leader)

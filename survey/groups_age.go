@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/request"
 	"oncelog/protocol"
 )
 
@@ -76,25 +77,12 @@ func (p *ageProbe) committed() bool { return p.end == p.LastStable }
 // fetchAges advances the first probe, and those that fit into the same fetch. It returns the size
 // of the batches.
 func fetchAges(ctx context.Context, leader kmsg.Requestor, queue []*ageProbe) (int, error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 11
-	req.ReplicaID = -1
-	req.SessionEpoch = -1
-	req.MaxBytes = countFetchBytes
-	if queue[0].committed() {
-		req.IsolationLevel = 1
-	}
+	req := request.Fetch(countFetchBytes, queue[0].committed())
 	sent := map[TopicPartition]*ageProbe{}
 	for _, probe := range queue {
 		if sent[probe.TopicPartition] == nil && probe.committed() == queue[0].committed() &&
 			len(sent) < countFetchBytes/probeBytes {
-			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition = probe.Partition
-			p.FetchOffset = probe.at
-			p.PartitionMaxBytes = probe.bytes
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
-				Topic: probe.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p},
-			})
+			request.AddPartition(req, probe.Topic, probe.Partition, probe.at, probe.bytes)
 			sent[probe.TopicPartition] = probe
 		}
 	}

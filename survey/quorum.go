@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/request"
 	"oncelog/internal/sleep"
 )
 
@@ -67,10 +68,7 @@ func (q Quorum) Dynamic() bool {
 
 // DescribeQuorum returns a quorum that has a leader. It waits for an election until ctx is done.
 func DescribeQuorum(ctx context.Context, c Cluster) (Quorum, error) {
-	req := kmsg.DescribeQuorumRequest{Version: 2, Topics: []kmsg.DescribeQuorumRequestTopic{{
-		Topic:      "__cluster_metadata",
-		Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
-	}}}
+	req := request.DescribeQuorum()
 	for {
 		resp, err := req.RequestWith(ctx, At(c, AnyNode))
 		if err != nil {
@@ -80,8 +78,7 @@ func DescribeQuorum(ctx context.Context, c Cluster) (Quorum, error) {
 		if !kerr.IsRetriable(err) {
 			return q, err
 		}
-		sleep.For(ctx, electionBackoff)
-		if ctx.Err() != nil {
+		if !sleep.For(ctx, electionBackoff) {
 			return q, err
 		}
 	}
@@ -89,14 +86,9 @@ func DescribeQuorum(ctx context.Context, c Cluster) (Quorum, error) {
 
 func quorumOf(resp *kmsg.DescribeQuorumResponse) (q Quorum, _ error) {
 	type replica = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
-	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return q, cmp.Or(CodeError(resp.ErrorCode, nil), errIncomplete)
-	}
-	p := resp.Topics[0].Partitions[0]
-	i := slices.IndexFunc(p.CurrentVoters,
-		func(r replica) bool { return r.ReplicaID == p.LeaderID })
-	if p.ErrorCode != 0 || i < 0 {
-		return q, CodeError(cmp.Or(p.ErrorCode, kerr.LeaderNotAvailable.Code), nil)
+	p, i, err := request.Quorum(resp, CodeError)
+	if err != nil {
+		return q, err
 	}
 	leader := p.CurrentVoters[i]
 	// After a disk was replaced, an ID appears twice. The voter counts, or else the latest.

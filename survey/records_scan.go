@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/controlmarkers"
+	"oncelog/internal/request"
 	"oncelog/protocol"
 )
 
@@ -142,21 +143,9 @@ func fetchCursors(
 	ctx context.Context, leader kmsg.Requestor, cursors []*partitionCursor, stable bool,
 	got fetchResults,
 ) error {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 11
-	req.ReplicaID = -1
-	req.MaxBytes = fetchBytes
-	req.SessionEpoch = -1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: cursors[0].Topic}}
-	if stable {
-		req.IsolationLevel = 1
-	}
+	req := request.Fetch(fetchBytes, stable)
 	for _, l := range cursors {
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition = l.Partition
-		p.FetchOffset = l.from
-		p.PartitionMaxBytes = int32(l.maxBytes)
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
+		request.AddPartition(req, l.Topic, l.Partition, l.from, int32(l.maxBytes))
 	}
 	resp, err := req.RequestWith(ctx, leader)
 	if err != nil {

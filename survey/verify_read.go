@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/request"
 	"oncelog/internal/sleep"
 	"oncelog/protocol"
 )
@@ -135,17 +137,8 @@ func atNode(node int32, err error) error {
 func (r *replicaReader) fetch(
 	ctx context.Context, node int32, p TopicPartition, offset int64, maxBytes int32,
 ) (got kmsg.FetchResponseTopicPartition, err error) {
-	row := kmsg.NewFetchRequestTopicPartition()
-	row.Partition = p.Partition
-	row.FetchOffset = offset
-	row.PartitionMaxBytes = maxBytes
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 11
-	req.ReplicaID = -1
-	req.SessionEpoch = -1
-	req.IsolationLevel = 1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic}}
-	req.Topics[0].Partitions = append(req.Topics[0].Partitions, row)
+	req := request.Fetch(math.MaxInt32, true)
+	request.AddPartition(req, p.Topic, p.Partition, offset, maxBytes)
 	for {
 		sleep.For(ctx, time.Until(r.next))
 		began := time.Now()

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/kclient"
+	"oncelog/internal/request"
 	"oncelog/protocol"
 )
 
@@ -42,37 +42,18 @@ type (
 	replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
 )
 
-func leaderIndex(q quorumState) int {
-	return slices.IndexFunc(q.CurrentVoters, func(r replicaState) bool {
-		return r.ReplicaID == q.LeaderID
-	})
-}
-
 // describeQuorum returns a quorum that has a leader. It retries during an election.
 func describeQuorum(
 	ctx context.Context, c *kclient.Client,
 ) (q quorumState, nodes []kmsg.DescribeQuorumResponseNode, err error) {
-	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
-		{
-			Topic:      "__cluster_metadata",
-			Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
-		},
-	}}
 	err = c.Retry(ctx, func() error {
-		resp, err := req.RequestWith(ctx, c)
+		resp, err := request.DescribeQuorum().RequestWith(ctx, c)
 		if err != nil {
 			return err
 		}
-		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-			return cmp.Or(kclient.CodeError(resp.ErrorCode, resp.ErrorMessage),
-				kclient.ErrIncomplete)
-		}
-		q = resp.Topics[0].Partitions[0]
 		nodes = resp.Nodes
-		if q.ErrorCode == 0 && leaderIndex(q) < 0 {
-			return kclient.Coded("The quorum has no leader.", kerr.LeaderNotAvailable)
-		}
-		return kclient.CodeError(q.ErrorCode, q.ErrorMessage)
+		q, _, err = request.Quorum(resp, kclient.CodeError)
+		return err
 	})
 	return q, nodes, err
 }
@@ -106,7 +87,8 @@ func printQuorum(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	i := leaderIndex(q)
+	i := slices.IndexFunc(q.CurrentVoters,
+		func(r replicaState) bool { return r.ReplicaID == q.LeaderID })
 	leader := q.CurrentVoters[i]
 	if c.has("replication") {
 		printReplication(c, leader, slices.Delete(q.CurrentVoters, i, i+1), q.Observers)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/request"
 	"oncelog/survey"
 )
 
@@ -87,16 +87,8 @@ func (r *LogReader) load(ctx context.Context, offset int64) error {
 }
 
 func (r *LogReader) fetch(ctx context.Context, leader Endpoint) error {
-	req := kmsg.NewPtrFetchRequest()
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = r.Partition.Partition
-	part.FetchOffset = r.from
-	req.IsolationLevel = r.Isolation
-	req.MaxBytes = readerFetchBytes
-	part.PartitionMaxBytes = readerFetchBytes
-	req.Topics = []kmsg.FetchRequestTopic{
-		{Topic: r.Partition.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}},
-	}
+	req := request.Fetch(readerFetchBytes, r.Isolation == ReadCommitted)
+	request.AddPartition(req, r.Partition.Topic, r.Partition.Partition, r.from, readerFetchBytes)
 	resp, err := req.RequestWith(ctx, leader)
 	if err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
 		return cmp.Or(err, ErrIncomplete)

@@ -64,7 +64,7 @@ console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
                       internal/prose security
 survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
-                      internal/sleep
+                      internal/sleep internal/request
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server config internal/vfs protocol internal/testenv
                       internal/testenv/memraft internal/admin
@@ -75,7 +75,7 @@ doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security survey survey/health internal/prose
                       internal/java internal/sleep internal/admin internal/admin/bench
                       internal/admin/consume internal/admin/produce internal/admin/queue
-                      internal/kclient internal/lines internal/outbox/relay
+                      internal/kclient internal/lines internal/outbox/relay internal/request
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
@@ -149,6 +149,7 @@ internal/admin/produce -> internal/kclient internal/lines internal/prose interna
                       protocol survey
 internal/admin/queue -> internal/kclient internal/prose internal/spelling protocol survey
 internal/kclient   -> internal/prose internal/sleep protocol security survey internal/connection
+                      internal/request
 internal/lines     ->
 internal/outbox/relay -> internal/admin/produce internal/kclient internal/outbox internal/prose
                       internal/sleep survey
@@ -160,6 +161,7 @@ internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
 internal/refusal   -> internal/prose internal/vfs logdir
+internal/request   ->
 internal/sleep     ->
 internal/spelling  ->
 internal/sysmon    ->

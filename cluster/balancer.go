@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/cluster/internal/balance"
 	"oncelog/config"
+	"oncelog/internal/balance"
 	"oncelog/protocol/report"
 )
 

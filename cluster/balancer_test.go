@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"oncelog/cluster/internal/balance"
+	"oncelog/internal/balance"
 )
 
 // Broker 1 leads, and min.insync.replicas is 2.

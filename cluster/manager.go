@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"oncelog/cluster/internal/balance"
 	"oncelog/cluster/quorum"
 	"oncelog/config"
+	"oncelog/internal/balance"
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )

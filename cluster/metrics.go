@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"oncelog/cluster/internal/balance"
+	"oncelog/internal/balance"
 	"oncelog/protocol/report"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"oncelog/cluster/internal/balance"
+	"oncelog/internal/balance"
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )

@@ -13,7 +13,9 @@ import (
 type LogDirs struct {
 	Cordoned  bool  // no working directory takes new replicas (KIP-1066)
 	FreeBytes int64 // of the directories that do; -1 if unknown
-	Replicas  map[TopicPartition]StoredReplica
+	// TotalBytes is the size of those directories, or 0 if it is unknown.
+	TotalBytes int64
+	Replicas   map[TopicPartition]StoredReplica
 }
 
 // A StoredReplica is a replica on a node's disk.
@@ -52,6 +54,7 @@ func DescribeLogDirs(
 			open = true
 			if dir.TotalBytes > 0 {
 				d.FreeBytes = max(d.FreeBytes, 0) + dir.UsableBytes
+				d.TotalBytes += dir.TotalBytes
 			}
 		}
 		for _, t := range dir.Topics {

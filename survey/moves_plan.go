@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/balance"
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )
@@ -22,7 +24,7 @@ type PlanOptions struct {
 	Factor int      // 0 keeps that of each partition
 	Nodes  []int32  // those that may hold the replicas; nil for all
 
-	Rebalance   bool // also move replicas only to level each topic over racks and nodes
+	Rebalance   bool // also reassign replicas only to balance racks, nodes and disks
 	IgnoreRacks bool
 }
 
@@ -86,6 +88,15 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 	return plan, err
 }
 
+// A placement is a partition and its replicas.
+type placement struct {
+	TopicPartition
+	replicas, isr []int32
+	leader        int32
+	bytes         int64
+	factor        int // the wanted replication factor; 0 leaves the partition alone
+}
+
 // placements returns all partitions, sorted. Those of other topics only count as load.
 func (o PlanOptions) placements(
 	topics []Topic, moves map[TopicPartition]Reassignment,
@@ -114,39 +125,40 @@ func (o PlanOptions) placements(
 func (o PlanOptions) plan(
 	nodes []Node, dirs map[int32]LogDirs, all []placement, moves map[TopicPartition]Reassignment,
 ) (*ReplicaPlan, error) {
-	l := layout{rebalance: o.Rebalance, byID: map[int32]*host{}}
-	for _, n := range nodes {
-		if o.Nodes == nil || slices.Contains(o.Nodes, n.ID) {
-			h := &host{id: n.ID, rack: n.Rack, fenced: n.Fenced, cordoned: dirs[n.ID].Cordoned}
-			l.hosts = append(l.hosts, h)
-			l.byID[n.ID] = h
-			if o.IgnoreRacks {
-				h.rack = ""
-			}
-		}
+	if o.Rebalance { // Otherwise the selected topics would make up for the imbalance of the others.
+		all = slices.DeleteFunc(slices.Clone(all), func(p placement) bool { return p.factor == 0 })
 	}
-	for _, id := range o.Nodes {
-		if l.byID[id] == nil {
-			return nil, fmt.Errorf("the cluster has no broker %d", id)
-		}
+	allowed, err := o.allowedNodes(nodes, dirs)
+	if err != nil {
+		return nil, err
 	}
 	plan := &ReplicaPlan{Changes: []ReplicaChange{}}
-	input := slices.Clone(all)
-	for i := range input {
-		if p := &input[i]; p.leader < 0 && l.mustChange(*p) {
-			plan.Skipped = append(plan.Skipped, p.TopicPartition)
-			p.factor = 0
+	input := balance.Cluster{Level: o.Rebalance, Requested: true}
+	input.Nodes = withDrainedNodes(allowed, all)
+	topic := int32(0)
+	for i, p := range all {
+		if i > 0 && p.Topic != all[i-1].Topic {
+			topic++
 		}
-		if err := l.check(input[i]); err != nil {
+		changes := o.mustChange(p, allowed)
+		if changes && p.leader < 0 {
+			plan.Skipped = append(plan.Skipped, p.TopicPartition)
+			changes = false
+		}
+		if err := checkFactor(p, allowed); changes && err != nil {
 			return nil, err
 		}
+		input.Partitions = append(input.Partitions, balance.Partition{
+			Topic: topic, Replicas: p.replicas, ISR: p.isr, Leader: p.leader, Factor: p.factor,
+			Bytes: p.bytes, Internal: strings.HasPrefix(p.Topic, "__"), Fixed: !changes,
+		})
 	}
+	planned, _ := balance.Plan(input) // checkFactor has ruled out every wait.
+	slices.SortFunc(planned, func(a, b balance.Move) int { return a.Partition - b.Partition })
 	growth := map[int32]int64{}
-	for i, to := range l.place(input) {
-		p := all[i]
-		if slices.Equal(to, p.replicas) {
-			continue
-		}
+	for _, move := range planned {
+		p := all[move.Partition]
+		to := move.Target
 		change := ReplicaChange{TopicPartition: p.TopicPartition, From: p.replicas, To: to}
 		if m, ok := moves[p.TopicPartition]; ok {
 			change.From = m.From()
@@ -167,20 +179,75 @@ func (o PlanOptions) plan(
 	return plan, nil
 }
 
-// check returns an error if there are too few hosts for p.
-func (l *layout) check(p placement) error {
-	if !l.mustChange(p) {
-		return nil
+// allowedNodes returns the nodes that may hold the replicas. Their disks count as equal unless all
+// have reported their size.
+func (o PlanOptions) allowedNodes(nodes []Node, dirs map[int32]LogDirs) ([]balance.Node, error) {
+	var allowed []balance.Node
+	sized := true
+	for _, n := range nodes {
+		if o.Nodes != nil && !slices.Contains(o.Nodes, n.ID) {
+			continue
+		}
+		d := dirs[n.ID]
+		node := balance.Node{
+			ID: n.ID, Away: n.Fenced, Cordoned: d.Cordoned, Capacity: d.TotalBytes,
+			Room: math.MaxInt64 / 2, // A plan that does not fit is refused as a whole.
+		}
+		if !o.IgnoreRacks {
+			node.Rack = n.Rack
+		}
+		sized = sized && (d.TotalBytes > 0 || n.Fenced || d.Cordoned)
+		allowed = append(allowed, node)
 	}
-	var others []string
-	for _, h := range l.hosts {
-		if h.cordoned {
-			others = append(others, fmt.Sprintf("node %d is cordoned", h.id))
-		} else if h.fenced && !slices.Contains(p.replicas, h.id) {
-			others = append(others, fmt.Sprintf("node %d is fenced", h.id))
+	for i := range allowed {
+		if !sized || allowed[i].Capacity == 0 {
+			allowed[i].Capacity = 1
 		}
 	}
-	usable := len(l.hosts) - len(others)
+	for _, id := range o.Nodes {
+		if !hasNode(allowed, id) {
+			return nil, fmt.Errorf("the cluster has no broker %d", id)
+		}
+	}
+	return allowed, nil
+}
+
+func hasNode(nodes []balance.Node, id int32) bool {
+	return slices.ContainsFunc(nodes, func(n balance.Node) bool { return n.ID == id })
+}
+
+// withDrainedNodes adds each other node that has a replica, as a node to empty.
+func withDrainedNodes(allowed []balance.Node, all []placement) []balance.Node {
+	nodes := slices.Clone(allowed)
+	for _, p := range all {
+		for _, id := range p.replicas {
+			if !hasNode(nodes, id) {
+				rack := fmt.Sprint("none of ", id) // It must not keep replicas out of any rack.
+				nodes = append(nodes, balance.Node{ID: id, Rack: rack, Draining: true, Capacity: 1})
+			}
+		}
+	}
+	return nodes
+}
+
+// mustChange reports whether the plan may have to reassign p.
+func (o PlanOptions) mustChange(p placement, allowed []balance.Node) bool {
+	return p.factor > 0 && (o.Rebalance || len(p.replicas) != p.factor ||
+		slices.ContainsFunc(p.replicas, func(id int32) bool { return !hasNode(allowed, id) }))
+}
+
+// checkFactor returns an error if too few nodes can hold a replica of p. A fenced node keeps its
+// replica, but gets no new one.
+func checkFactor(p placement, allowed []balance.Node) error {
+	var others []string
+	for _, n := range allowed {
+		if n.Cordoned {
+			others = append(others, fmt.Sprintf("node %d is cordoned", n.ID))
+		} else if n.Away && !slices.Contains(p.replicas, n.ID) {
+			others = append(others, fmt.Sprintf("node %d is fenced", n.ID))
+		}
+	}
+	usable := len(allowed) - len(others)
 	if usable >= p.factor {
 		return nil
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/balance"
 )
 
 // racked returns nodes 1 to n with one letter of racks each. A space is no rack.
@@ -225,5 +227,39 @@ func TestThrottledMoveHasNoRateBetweenFetches(t *testing.T) {
 	s.nodes[1].rates[leaderRate] = "200"
 	if got := s.progress(sampleOf(0, 1000, 100)).Summary(); got != "1 partition, 900 B to copy" {
 		t.Error(got)
+	}
+}
+
+// After an operator's rebalance, the controller's balancer finds nothing left to do.
+func TestRebalanceAgreesWithTheBalancer(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		nodes := racked([]string{"     ", "aabbcc", "abab"}[seed%3])
+		dirs := map[int32]LogDirs{}
+		input := balance.Cluster{Level: true}
+		for _, n := range nodes {
+			size := (1 + rng.Int64N(2)) << 40
+			dirs[n.ID] = LogDirs{FreeBytes: -1, TotalBytes: size}
+			input.Nodes = append(input.Nodes,
+				balance.Node{ID: n.ID, Rack: n.Rack, Capacity: size, Room: size})
+		}
+		var all []placement
+		for _, name := range []string{"a", "b", "c"} {
+			factor := 1 + rng.IntN(3)
+			all = append(all, placed(name, 1+rng.IntN(20), factor, []int32{1, 2, 3}[:factor]...)...)
+		}
+		for i := range all {
+			all[i].bytes = rng.Int64N(1 << 30)
+		}
+		_, after := applied(t, PlanOptions{Rebalance: true}, nodes, dirs, all)
+		for _, p := range after {
+			input.Partitions = append(input.Partitions, balance.Partition{
+				Topic: int32(p.Topic[0]), Replicas: p.replicas, ISR: p.isr, Leader: p.leader,
+				Factor: p.factor, Bytes: p.bytes,
+			})
+		}
+		if moves, _ := balance.Plan(input); len(moves) > 0 {
+			t.Errorf("seed %d: the balancer goes on with %+v", seed, moves)
+		}
 	}
 }

@@ -64,7 +64,7 @@ console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
                       internal/prose security
 survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
-                      internal/sleep internal/request
+                      internal/sleep internal/request internal/balance
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server config internal/vfs protocol internal/testenv
                       internal/testenv/memraft internal/admin
@@ -107,8 +107,8 @@ reconcile          -> replication partition logdir cluster config
 membership         -> cluster protocol
 peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
-                      internal/clock internal/prose cluster/internal/balance protocol/report
-cluster/internal/balance ->
+                      internal/clock internal/prose internal/balance protocol/report
+internal/balance ->
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs internal/sysmon
 replication        -> partition cluster config protocol internal/sysmon

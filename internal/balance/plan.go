@@ -2,6 +2,7 @@ package balance
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -15,6 +16,8 @@ type Cluster struct {
 	Level, Leveling bool
 	// Now limits the plan to the moves that can start at once, within the Slots of each node.
 	Now bool
+	// Requested means that an operator has asked for the plan; see requested.go.
+	Requested bool
 }
 
 // Slots is what a node has for the moves in which it sends or receives.
@@ -55,6 +58,7 @@ type Partition struct {
 	Leader    int32 // -1 if there is none
 	Moving    bool
 	Internal  bool // a move reloads its coordinator
+	Fixed     bool // it only counts as load
 	Pinned    bool // goals 3 to 5 skip it
 	Cancelled bool // an operator has cancelled its last move, so only goal 1 applies
 }
@@ -133,6 +137,7 @@ type planner struct {
 	topics      [][]placement
 	byID        map[int32]*node
 	now         bool
+	rounds      int  // the most that each of goals 4 and 5 may take
 	changes     int  // so far
 	deferred    bool // a move waits for slots
 	waits       []Wait
@@ -150,16 +155,26 @@ func Plan(c Cluster) ([]Move, []Wait) {
 	}
 	pl.eachTopic(func(ps []placement) {
 		for i := range ps {
+			if ps[i].Fixed {
+				continue
+			}
+			if c.Requested {
+				pl.prepare(&ps[i], c.Level)
+			}
 			pl.repair(&ps[i], 3*away > len(c.Nodes))
 		}
 	})
-	if c.Level && len(pl.open) > 1 {
+	balances := c.Level && len(pl.open) > 1
+	if balances {
 		pl.eachTopic(pl.spreadOverRacks)
 		pl.levelReplicas(c.Leveling)
-		if pl.changes == 0 &&
-			!slices.ContainsFunc(c.Partitions, func(p Partition) bool { return p.Moving }) {
-			pl.levelLeaders()
-		}
+	}
+	if c.Requested {
+		pl.chooseLeaders()
+	}
+	moving := slices.ContainsFunc(c.Partitions, func(p Partition) bool { return p.Moving })
+	if balances && (c.Requested || pl.changes == 0 && !moving) {
+		pl.levelLeaders()
 	}
 	return pl.moves(), pl.waits
 }
@@ -168,6 +183,10 @@ func newPlanner(c Cluster) *planner {
 	byID := map[int32]*node{}
 	racks := map[string]int{}
 	pl := &planner{partitions: make([]placement, len(c.Partitions)), byID: byID, now: c.Now}
+	pl.rounds = maxRounds
+	if c.Requested {
+		pl.rounds = math.MaxInt // No later plan continues this one.
+	}
 	for _, given := range c.Nodes {
 		if _, ok := racks[given.Rack]; !ok {
 			racks[given.Rack] = len(racks)
@@ -345,7 +364,7 @@ func (pl *planner) protects(p *placement, i int) bool {
 }
 
 func (p *placement) movable() bool {
-	return !p.Pinned && !p.Cancelled && !p.Moving && p.Leader >= 0 && len(p.Failed) == 0
+	return !p.Fixed && !p.Pinned && !p.Cancelled && !p.Moving && p.Leader >= 0 && len(p.Failed) == 0
 }
 
 // spreadOverRacks pursues goal 3. It keeps the preferred leader if it can.

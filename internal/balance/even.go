@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -54,7 +55,7 @@ func (pl *planner) levelReplicas(leveling bool) {
 	if leveling {
 		why = Fill
 	}
-	for round, before := 0, -1; round < maxRounds && pl.changes > before; round++ {
+	for round, before := 0, -1; round < pl.rounds && pl.changes > before; round++ {
 		before = pl.changes
 		pl.eachTopic(func(ps []placement) { pl.levelTopic(ps, slack, why) })
 		for _, exact := range []bool{true, false} {
@@ -187,13 +188,13 @@ func (pl *planner) levelLeaders() {
 	if !slices.ContainsFunc(pl.nodes, func(n *node) bool { return g.startsAt(led[n]) }) {
 		return
 	}
-	for round, before := 0, -1; round < maxRounds && pl.changes > before; round++ {
+	for round, before := 0, -1; round < pl.rounds && pl.changes > before; round++ {
 		before = pl.changes
 		for j := range pl.partitions {
 			p := &pl.partitions[j]
 			best := 0
 			for i, n := range p.on {
-				if led[n] < led[p.on[best]] && !n.Draining {
+				if led[n] < led[p.on[best]] && !n.Draining && !n.Away {
 					best = i
 				}
 			}
@@ -206,7 +207,7 @@ func (pl *planner) levelLeaders() {
 				led[to] += w
 				p.on[0] = to
 				p.on[best] = from
-				p.reason = Leaders
+				p.reason = cmp.Or(p.reason, Leaders)
 				pl.changes++
 			}
 		}

@@ -8,8 +8,9 @@ DIST ?= dist
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1|\2/' | column -t -s '|'
 
-build: ## build the broker into bin/
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/broker ./cmd/broker
+build: ## build bin/oncelog
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/oncelog ./cmd/broker
+	ln -sf oncelog bin/broker
 
 dist: ## release archives, Debian packages and SHA256SUMS into DIST
 	packaging/dist "$(DIST)"

@@ -176,7 +176,7 @@ func (im *Image) CheckLogDirs(brokerID int32, dirs [][16]byte) error {
 	}
 	if names := im.lastCopies(brokerID); len(names) > 0 {
 		return fmt.Errorf("node %d has lost the disk with the only complete copy of %s: bring "+
-			`that back, or give up the records with "broker cluster replace %[1]d --force"`,
+			`that back, or give up the records with "oncelog cluster replace %[1]d --force"`,
 			brokerID, prose.Abridge(names))
 	}
 	return nil

@@ -110,7 +110,7 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 // clusteredError refuses to repair a voter, whose rebuilt log would contradict the others' logs.
 func clusteredError(nodeID int32) error {
 	return fmt.Errorf("this node is part of a cluster, which has the metadata: run "+
-		`"broker cluster replace %d", and start the node with empty directories`, nodeID)
+		`"oncelog cluster replace %d", and start the node with empty directories`, nodeID)
 }
 
 // needed reports whether the metadata is damaged or lost.
@@ -134,7 +134,7 @@ func (r *repairer) needed() (bool, error) {
 	for _, c := range r.dirs {
 		if present, _ := exists(c.fsys, filepath.Join(c.dir, logdir.KafkaMetadataDir)); present {
 			return false, fmt.Errorf(
-				"%s holds the metadata of Apache Kafka: run \"broker import %s\"",
+				"%s holds the metadata of Apache Kafka: run \"oncelog import %s\"",
 				c.dir, prose.Word(c.dir))
 		}
 		other := filepath.Join(c.dir, defaultMetadataDir)

@@ -45,7 +45,7 @@ func (d dataDirs) check(context.Context) error {
 	first := d.cfg.LogDirs()[0]
 	_, err := d.fs.Stat(filepath.Join(first, importJournal))
 	if err == nil {
-		return fmt.Errorf("an import into %s was interrupted: run \"broker import\" to finish it",
+		return fmt.Errorf("an import into %s was interrupted: run \"oncelog import\" to finish it",
 			first)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +67,7 @@ func (d dataDirs) check(context.Context) error {
 		for _, e := range entries {
 			if e.Name() == logdir.KafkaMetadataDir {
 				return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: "+
-					"take its topics over with \"broker import %s\"", dir, prose.Word(dir))
+					"take its topics over with \"oncelog import %s\"", dir, prose.Word(dir))
 			}
 			if logdir.IsPartitionDir(d.fs, dir, e) && orphaned == nil {
 				orphaned = fmt.Errorf("%s holds partitions, but %s is missing or empty: check "+
@@ -83,7 +83,7 @@ func (d dataDirs) check(context.Context) error {
 func lostMetadataAdvice(cfg *config.Broker) string {
 	if cfg.Clustered() {
 		return fmt.Sprintf(" and other nodes have its replicas, empty the directories and run "+
-			"\"broker cluster replace %d\"", cfg.NodeID())
+			"\"oncelog cluster replace %d\"", cfg.NodeID())
 	}
 	return ", " + cluster.RepairAdvice
 }

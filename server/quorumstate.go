@@ -91,7 +91,7 @@ func Format(cfg *config.Broker) (formatted string, err error) {
 	for _, c := range initialControllers(cfg) {
 		id, err := protocol.ParseUUID(c.DirectoryID)
 		if err == nil && slices.Contains(taken, id) {
-			err = errors.New(`each needs its own, from "broker kafka-storage random-uuid"`)
+			err = errors.New(`each needs its own, from "oncelog kafka-storage random-uuid"`)
 		}
 		taken = append(taken, id)
 		if err != nil {

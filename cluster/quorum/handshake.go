@@ -104,7 +104,7 @@ func (s *status) refusalOf(h *hello, known Node, running *status) (reason string
 		return fmt.Sprintf(used, from.NodeID), true // unless that one has lost its power
 	case replaced && known.Voter && !s.Dynamic && s.listed():
 		return fmt.Sprintf("node %d has lost the disk with which it joined: bring that back, "+
-			"or let it join as a new node with \"broker cluster replace %[1]d\"",
+			"or let it join as a new node with \"oncelog cluster replace %[1]d\"",
 			from.NodeID), false
 	}
 	return "", false

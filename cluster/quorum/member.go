@@ -209,7 +209,7 @@ func Open(o Options) (*Member, error) {
 	}
 	if m.votes() && !m.canLead() {
 		o.Logger.Warn(fmt.Sprintf("this node is a voter, but cannot lead without a controller "+
-			`listener: give it the role controller, or run "broker cluster remove-voter %d"`,
+			`listener: give it the role controller, or run "oncelog cluster remove-voter %d"`,
 			o.NodeID))
 	}
 	m.updatePeers()

@@ -97,7 +97,7 @@ func (m *Member) obstacle(isNew bool) string {
 			`has lost: start that, or run "oncelog cluster recover" on another voter`, awaited)
 	case m.isSuperseded():
 		return fmt.Sprintf("voter %d has another disk: bring that back, or run "+
-			`"broker cluster replace %[1]d"`, m.self.NodeID)
+			`"oncelog cluster replace %[1]d"`, m.self.NodeID)
 	case isNew && m.survivor() >= 0 && m.leaderStatus().Members == nil:
 		return fmt.Sprintf("node %d belongs to a cluster in which this node had another disk: "+
 			"bring that back, or empty the directories of all nodes to begin a new cluster",

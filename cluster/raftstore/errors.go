@@ -13,7 +13,8 @@ import (
 var ErrCorrupt = errors.New("corrupt metadata")
 
 // RepairAdvice is appended to every error that a metadata repair resolves.
-const RepairAdvice = `run "broker repair" with the broker's settings (--config, --set) to rebuild the metadata and keep all records`
+const RepairAdvice = `run "oncelog repair" with the broker's settings (--config, --set) to ` +
+	"rebuild the metadata and keep all records"
 
 // DamageError reports a damaged or missing file that prevents reading the complete metadata.
 type DamageError struct {

@@ -28,9 +28,9 @@ See also "backup now", "backup list", "backup verify" and "restore".
 The exit code is 1 if there is a problem, or no bucket.
 
 Examples:
-    PROGRAM serve --set remote.log.storage.url=file:/mnt/backup \
+    oncelog serve --set remote.log.storage.url=file:/mnt/backup \
         --set backup.interval.ms=60000
-    PROGRAM backup`,
+    oncelog backup`,
 		setup: setupBackup,
 	}, {
 		name:    "backup now",
@@ -46,7 +46,7 @@ later one is older than backup.retention.ms.`,
 		details: bucketDetails + `
 
 Examples:
-    PROGRAM backup list 's3://logs/prod?region=eu-west-1'`,
+    oncelog backup list 's3://logs/prod?region=eu-west-1'`,
 		setup: setupBackupList,
 	}, {
 		name:    "backup verify",

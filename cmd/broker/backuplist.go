@@ -187,7 +187,7 @@ func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil || r.Damage == nil {
 				return err
 			}
-			advice := fmt.Sprintf(`write a new one with "%s backup now --full"`, p.name)
+			advice := `write a new one with "oncelog backup now --full"`
 			if r.Tiered > 0 {
 				advice += `; if the damage outlasts that by ten minutes, put the object back or ` +
 					`"topic trim" its records`

@@ -23,9 +23,9 @@ keeps 3 or 5 voters. That makes a static quorum dynamic. With it off, nothing
 moves unless somebody asks.
 
 Examples:
-    PROGRAM cluster balance --dry-run    # what it would do if it were on
-    PROGRAM cluster balance on
-    PROGRAM cluster balance              # what it does, and what it waits for`,
+    oncelog cluster balance --dry-run    # what it would do if it were on
+    oncelog cluster balance on
+    oncelog cluster balance              # what it does, and what it waits for`,
 		setup: setupClusterBalance,
 	}
 }

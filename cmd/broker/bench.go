@@ -24,8 +24,8 @@ which waits for all in-sync replicas. The loads slow down other clients.
     end-to-end     the same, until a read_committed consumer has the record
 
 Examples:
-    PROGRAM bench
-    PROGRAM bench --record-bytes 100 --duration 10s --json`,
+    oncelog bench
+    oncelog bench --record-bytes 100 --duration 10s --json`,
 		setup: setupBench,
 	}
 }

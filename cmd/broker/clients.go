@@ -23,9 +23,9 @@ a CLIENT-ID it shows all that is known of the clients with that id. Pass
 The exit code is 1 if a node did not answer.
 
 Examples:
-    PROGRAM clients --bootstrap-server localhost:9092
-    PROGRAM clients --topic orders
-    PROGRAM clients billing-1 --json`,
+    oncelog clients --bootstrap-server localhost:9092
+    oncelog clients --topic orders
+    oncelog clients billing-1 --json`,
 		setup: setupClients,
 	}
 }

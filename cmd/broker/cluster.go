@@ -41,8 +41,8 @@ move adds. Pass --bootstrap-server, or on a node its FILE and settings.
     QUORUM       whether it votes on the metadata, or only observes it
 
 Examples:
-    PROGRAM cluster --bootstrap-server kafka-1:9092,kafka-2:9092
-    PROGRAM cluster server.properties --json    # lists every degraded partition`,
+    oncelog cluster --bootstrap-server kafka-1:9092,kafka-2:9092
+    oncelog cluster server.properties --json    # lists every degraded partition`,
 		setup: setupCluster,
 	}
 }
@@ -50,7 +50,7 @@ Examples:
 func clusterStatusCommand() command {
 	c := clusterCommand()
 	c.name = "cluster status"
-	c.details = `See "PROGRAM help cluster".`
+	c.details = `See "oncelog help cluster".`
 	return c
 }
 
@@ -97,7 +97,7 @@ cluster that the disk is gone for good. Then start the node with the same
 node.id and empty directories. It copies its partitions from the other nodes.
 
 The node must be stopped, and a majority of the voters must be running. In a
-dynamic quorum it loses its vote, until "PROGRAM cluster add-voter".`,
+dynamic quorum it loses its vote, until "oncelog cluster add-voter".`,
 		setup: setupClusterReplace,
 	}
 }
@@ -130,8 +130,9 @@ func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 			fmt.Fprintf(p.stdout,
 				"Node %d %s. Start it with node.id=%[1]d and empty directories.\n", id, state)
 			if before.Dynamic() && slices.Contains(before.Voters(), id) {
-				printLine(p.stdout, `It has lost its vote: then run "%s cluster add-voter %d".`,
-					p.name, id)
+				printLine(p.stdout,
+					`It has lost its vote: then run "oncelog cluster add-voter %d".`,
+					id)
 			}
 			return nil
 		}))

@@ -23,7 +23,7 @@ type command struct {
 	name    string // one or two words
 	usage   string // the arguments; "" if it takes none
 	summary string
-	details string // wrapped at helpWidth; PROGRAM stands for the program's name
+	details string // wrapped at helpWidth
 
 	// setup defines the flags and returns the function that runs the command with the remaining
 	// arguments and returns its exit code.

@@ -20,9 +20,9 @@ const completionTimeout = time.Second
 
 // completionScripts pass the words before the cursor to "completion --words". They fall back to
 // file names if no candidate matches. A candidate may be any client's text, so they quote it and
-// never expand it, as "compgen -W" would.
+// never expand it, as "compgen -W" would. NAME stands for the name of the executable.
 var completionScripts = map[string]string{
-	"bash": `_PROGRAM() {
+	"bash": `_NAME() {
 	local word
 	COMPREPLY=()
 	while IFS= read -r word; do
@@ -32,18 +32,18 @@ var completionScripts = map[string]string{
 	done < <("$1" completion --words -- "${COMP_WORDS[@]:1:COMP_CWORD-1}" 2>/dev/null)
 	[[ ${COMPREPLY[0]-} != *= ]] || compopt -o nospace
 }
-complete -o default -F _PROGRAM PROGRAM
+complete -o default -F _NAME NAME
 `,
-	"zsh": `#compdef PROGRAM
-_PROGRAM() {
+	"zsh": `#compdef NAME
+_NAME() {
 	local -a typed=(${(Q)words[2,CURRENT-1]})
 	local -a found=(${(f)"$($words[1] completion --words -- $typed 2>/dev/null)"})
 	[[ $PREFIX == -* ]] || found=(${found:#-*})
 	compadd -S '' -- ${(M)found:#*=} || compadd -- $found || _files
 }
-if [[ $funcstack[1] == _PROGRAM ]]; then _PROGRAM; else compdef _PROGRAM PROGRAM; fi
+if [[ $funcstack[1] == _NAME ]]; then _NAME; else compdef _NAME NAME; fi
 `,
-	"fish": `complete -c PROGRAM -a '(PROGRAM completion --words -- (commandline -opc)[2..])'
+	"fish": `complete -c NAME -a '(NAME completion --words -- (commandline -opc)[2..])'
 `,
 }
 
@@ -56,7 +56,7 @@ func completionCommand() command {
 transactions of a broker that answers within a second.
 
 Example:
-    source <(PROGRAM completion bash)`,
+    source <(oncelog completion bash)`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			words := fs.Bool("words", false,
 				"list completions for the arguments; used by the scripts")
@@ -66,7 +66,7 @@ Example:
 					fmt.Fprintln(p.stdout, strings.Join(p.completions(args), "\n"))
 				case len(args) == 1 && completionScripts[args[0]] != "":
 					fmt.Fprint(p.stdout,
-						strings.ReplaceAll(completionScripts[args[0]], "PROGRAM", p.name))
+						strings.ReplaceAll(completionScripts[args[0]], "NAME", p.executableName()))
 				default:
 					return p.usageError("expected bash, zsh or fish")
 				}

@@ -35,10 +35,10 @@ order.avsc or shop.proto#Order. With auto, binary data is decoded by its schema
 id, or as Protobuf with field numbers.
 
 Examples:
-    PROGRAM consume orders --last 10
-    PROGRAM consume orders --from -10m --follow --where 'status=paid' --json
-    PROGRAM consume orders --aborted --verbose
-    PROGRAM consume orders --group billing -n 100`,
+    oncelog consume orders --last 10
+    oncelog consume orders --from -10m --follow --where 'status=paid' --json
+    oncelog consume orders --aborted --verbose
+    oncelog consume orders --group billing -n 100`,
 		setup: setupConsume,
 	}
 }

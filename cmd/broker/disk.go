@@ -30,8 +30,8 @@ their retention ends. This lists them in that order, with the groups that have
 not read them. It changes nothing.
 
 Examples:
-    PROGRAM disk --bootstrap-server kafka-1:9092
-    PROGRAM disk server.properties --budget 80%    # before you set it`,
+    oncelog disk --bootstrap-server kafka-1:9092
+    oncelog disk server.properties --budget 80%    # before you set it`,
 		setup: setupDisk,
 	}
 }

@@ -1,7 +1,7 @@
 // Command broker is Oncelog, a Kafka-compatible transactional broker in one process.
 //
 // The default subcommand, serve, loads the configuration, starts the components in order, waits for
-// a signal and stops them in reverse order. Run "broker --help" for the other subcommands.
+// a signal and stops them in reverse order. Run "oncelog --help" for the other subcommands.
 //
 // command.go has the table of commands, and most other files implement one. node.go assembles a
 // node; the start of each component and the check of the advertised addresses have a goroutine

@@ -24,8 +24,8 @@ machine, so run it where the clients are. With a node's FILE and settings but
 no running broker, it checks those settings and this machine.
 
 Examples:
-    PROGRAM doctor --bootstrap-server kafka-1:9092
-    PROGRAM doctor server.properties --json`,
+    oncelog doctor --bootstrap-server kafka-1:9092
+    oncelog doctor server.properties --json`,
 		setup: setupDoctor,
 	}
 }

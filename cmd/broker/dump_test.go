@@ -16,7 +16,7 @@ func TestDumpCommand(t *testing.T) {
 		{"dump --print-data-log --files " + file, 0, " payload: ", ""},
 		{"dump --transaction-log-decoder " + file, 0, " skipping.", ""},
 		{"dump", 2, "", "no files"},
-		{"dump --nonsense x", 2, "", "see broker dump --help"},
+		{"dump --nonsense x", 2, "", "see oncelog dump --help"},
 		{"dump --help", 0, "--offsets-decoder", ""},
 		{"dump /nowhere/00000000000000000000.log", 1, "Dumping /nowhere", "no such file"},
 	} {

@@ -23,10 +23,10 @@ client setting that fixes it. It changes nothing. The exit code is 1 for a
 stall or an unknown name. Some checks need DESCRIBE on the cluster.
 
 Examples:
-    PROGRAM explain group billing --bootstrap-server localhost:9092
-    PROGRAM explain group nightly-report --patience 30m
-    PROGRAM explain topic orders --json
-    PROGRAM explain transaction billing-1`,
+    oncelog explain group billing --bootstrap-server localhost:9092
+    oncelog explain group nightly-report --patience 30m
+    oncelog explain topic orders --json
+    oncelog explain transaction billing-1`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			return setupExplain(p, fs, subject)
 		},
@@ -48,7 +48,7 @@ func setupExplain(p *process, fs *flag.FlagSet, subject explain.Subject) func([]
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			o := explain.Options{
-				Patience: *patience, Program: p.name, Server: t.server, CommandConfig: t.properties,
+				Patience: *patience, Server: t.server, CommandConfig: t.properties,
 			}
 			if t.node != nil && t.node.Policy != nil {
 				o.CommandConfig = t.node.AdminProperties()

@@ -34,9 +34,9 @@ list. The exit code is 1 if a node or a number is missing.
     <=              an upper bound, because not all records could be read
 
 Examples:
-    PROGRAM groups --bootstrap-server localhost:9092
-    PROGRAM groups billing --json
-    PROGRAM groups move billing --to earliest    # shows a preview`,
+    oncelog groups --bootstrap-server localhost:9092
+    oncelog groups billing --json
+    oncelog groups move billing --to earliest    # shows a preview`,
 		setup: setupGroups,
 	}
 }
@@ -225,8 +225,8 @@ as +1 or -100, an age such as -10m or -7d, or a time such as 2026-01-31T08:00,
 in UTC unless it has a zone.
 
 Examples:
-    PROGRAM groups move billing --to earliest
-    PROGRAM groups move billing --to +1 --topic orders --partition 0 --execute`,
+    oncelog groups move billing --to earliest
+    oncelog groups move billing --to +1 --topic orders --partition 0 --execute`,
 		setup: setupGroupsMove,
 	}
 }

@@ -31,7 +31,7 @@ var healthCommand = command{
 	details: `The exit code is 0 if the broker is ready. Without a URL, pass the same file,
 environment and flags as to serve. The command requests /readyz from
 http.listener. If the HTTP port is unknown or may belong to another broker, it
-probes the Kafka listener instead. For a whole cluster, use "PROGRAM cluster".`,
+probes the Kafka listener instead. For a whole cluster, use "oncelog cluster".`,
 	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 		var f serveFlags
 		f.define(p, fs)

@@ -43,7 +43,7 @@ var tasks = []struct {
 	}},
 	{"More", []taskRow{
 		{"tools|completion|man", "Kafka's tools, shell completion, the man page"},
-		{"version", "also PROGRAM --version"},
+		{"version", "also oncelog --version"},
 	}},
 }
 
@@ -53,22 +53,22 @@ func (p *process) printOverview() {
 	for _, group := range tasks {
 		text += group.title + ":\n"
 		for _, row := range group.rows {
-			text += fmt.Sprintf("  PROGRAM %-*s %s\n", wordsWidth, row.words, row.summary)
+			text += fmt.Sprintf("  oncelog %-*s %s\n", wordsWidth, row.words, row.summary)
 		}
 	}
-	text += `Without a command, it runs "serve". More: "PROGRAM help COMMAND|all".` + "\n"
-	fmt.Fprint(p.stdout, strings.ReplaceAll(text, "PROGRAM", p.name))
+	text += `Without a command, it runs "serve". More: "oncelog help COMMAND|all".` + "\n"
+	fmt.Fprint(p.stdout, text)
 }
 
 func (p *process) printCommands(cs []command) {
 	fmt.Fprintln(p.stdout, "Commands:")
 	for _, c := range cs {
-		p.printRow(p.name+" "+c.name, c.summary)
+		p.printRow("oncelog "+c.name, c.summary)
 	}
 }
 
 func (p *process) printHelp(c command) {
-	fmt.Fprintf(p.stdout, "Usage: %s %s\n\n", p.name, strings.TrimSpace(c.name+" "+c.usage))
+	fmt.Fprintf(p.stdout, "Usage: oncelog %s\n\n", strings.TrimSpace(c.name+" "+c.usage))
 	fmt.Fprintln(p.stdout, c.sentence())
 	for i, f := range p.flagHelps(c) {
 		if i == 0 {
@@ -77,7 +77,7 @@ func (p *process) printHelp(c command) {
 		p.printRow(f.term(), f.usage)
 	}
 	if c.details != "" {
-		fmt.Fprintf(p.stdout, "\n%s\n", strings.ReplaceAll(c.details, "PROGRAM", p.name))
+		fmt.Fprintf(p.stdout, "\n%s\n", c.details)
 	}
 }
 

@@ -11,7 +11,7 @@ func TestHelpIsConsistentAndFitsWidth(t *testing.T) {
 	help := func(line string) string {
 		t.Helper()
 		var out, errs strings.Builder
-		p := &process{name: "oncelog", stdout: &out, stderr: &errs}
+		p := &process{stdout: &out, stderr: &errs}
 		if code := p.run(strings.Fields(line)); code != 0 || out.Len() == 0 || errs.Len() > 0 {
 			t.Errorf("%s: code %d, %s", line, code, errs.String())
 		}
@@ -33,7 +33,7 @@ func TestHelpIsConsistentAndFitsWidth(t *testing.T) {
 	for _, name := range namesOf(slices.Concat(commands(), scriptCommands())) {
 		code, stdout, stderr := execute(t, nil, strings.Fields(name+" --bogus")...)
 		if code != 2 || stdout != "" ||
-			!strings.HasSuffix(stderr, "unknown flag --bogus (see broker "+name+" --help)\n") {
+			!strings.HasSuffix(stderr, "unknown flag --bogus (see oncelog "+name+" --help)\n") {
 			t.Errorf("%s --bogus: code %d, %s%s", name, code, stdout, stderr)
 		}
 	}

@@ -28,15 +28,15 @@ func inviteCommand() command {
 		summary: "print a token with which other machines join this broker",
 		details: `A single node first restarts in place as a cluster of one, and listens for other
 machines. Its clients go on. The cluster becomes managed: with three nodes every
-topic gets three replicas, and three nodes vote. See "PROGRAM help join".
+topic gets three replicas, and three nodes vote. See "oncelog help join".
 
 The token is a secret: whoever has it can become a node, and read everything.
 The user needs ALTER on the cluster.
 
 Examples:
-    PROGRAM invite --host kafka-1.example.org
-    PROGRAM invite --uses 5 --ttl 24h
-    PROGRAM invite --list`,
+    oncelog invite --host kafka-1.example.org
+    oncelog invite --uses 5 --ttl 24h
+    oncelog invite --list`,
 		setup: setupInvite,
 	}
 }
@@ -104,8 +104,8 @@ func (v *invitation) becomeCluster(ctx context.Context, admin tools.Admin) error
 	case n == nil:
 		return errors.New("this is a single node: run this on its machine, without an address")
 	case n.Policy == nil && n.Private() && !v.open:
-		return errors.New(`anyone who reaches this broker could then use it: run "broker ` +
-			`secure" and "broker secure apply" first, or pass --open`)
+		return errors.New(`anyone who reaches this broker could then use it: run ` +
+			`"oncelog secure" and "oncelog secure apply" first, or pass --open`)
 	}
 	broker, _ := runningProcess(n)
 	if broker == nil {
@@ -175,7 +175,7 @@ func (v *invitation) create(ctx context.Context, admin tools.Admin) error {
 	return v.show(*v.asJSON, result, func(w io.Writer) {
 		printLine(w, "The cluster accepts nodes at %s. Within %s, run this on up to %s:",
 			strings.Join(addresses, ", "), roundDuration(v.ttl), prose.Count(v.uses, "new machine"))
-		printLine(w, "    %s join %s", v.name, token.Encode())
+		printLine(w, "    oncelog join %s", token.Encode())
 		if len(m.Nodes) < 3 {
 			printLine(w, "With three nodes, every topic gets 3 replicas and min.insync.replicas "+
 				"becomes 2.")

@@ -24,7 +24,7 @@ func joinCommand() command {
 		usage:   "TOKEN [flags] [FILE]",
 		summary: "join a cluster with a token of invite, and run the broker",
 		details: `The node stores its id, its certificate and the cluster's settings in its data
-directory, which must be empty. From then on, start it with "PROGRAM" and the
+directory, which must be empty. From then on, start it with "oncelog" and the
 same directory. Nothing is changed unless the cluster admits the node and can
 reach it. Its ports are those of the other nodes, or the next free ones.
 
@@ -40,8 +40,8 @@ setting join.token does the same as this command, but in a refused directory
 only if the node ran alone in the place of a member.
 
 Examples:
-    PROGRAM join olj1-kq3v... --rack b
-    PROGRAM join token.txt --replace 2    # in the place of a node that is gone`,
+    oncelog join olj1-kq3v... --rack b
+    oncelog join token.txt --replace 2    # in the place of a node that is gone`,
 		setup: setupJoin,
 	}
 }
@@ -68,7 +68,7 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 		"join although this machine cannot use the cluster's bucket, as while that is down")
 	return func(args []string) int {
 		if len(args) == 0 {
-			return p.usageError(`expected the token that "%s invite" has printed`, p.name)
+			return p.usageError(`expected the token that "oncelog invite" has printed`)
 		}
 		if err := f.takeFile(args[1:]); err != nil {
 			return p.usageError("%v", err)
@@ -91,14 +91,14 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 				"need them.", strings.Join(n.SetAside, " and "))
 		}
 		if joined && n.OwnTopics != "" {
-			printLine(p.stderr, `While this node ran alone, %s. To read them, run "%s dump `+
-				`--print-data-log" on the .log files.`, n.OwnTopics, p.name)
+			printLine(p.stderr, `While this node ran alone, %s. To read them, run "oncelog dump `+
+				`--print-data-log" on the .log files.`, n.OwnTopics)
 		}
 		if joined {
 			with := map[bool]string{true: "certificate and "}[n.Policy != nil]
 			printLine(p.stderr, `Joined cluster %s as node %d, with its %ssettings. From now on, `+
 				`start it with "%s".`, n.ClusterID(), n.Config.NodeID(), with, prose.Command(
-				append([]string{p.name}, f.configFlags.args()...)...))
+				append([]string{"oncelog"}, f.configFlags.args()...)...))
 		} else {
 			printLine(p.stderr, "This is node %d of that cluster already.", n.Config.NodeID())
 		}

@@ -67,7 +67,8 @@ func (p *process) startDaemon(f serveFlags) error {
 		Path: self, Env: p.env, Stdout: log, Stderr: log, ExtraFiles: []*os.File{notify},
 		SysProcAttr: newSession(),
 		Args: []string{
-			p.name, "serve", "--ready-fd=3", "--config", f.file, "--log-level", f.logLevel,
+			p.executableName(), "serve", "--ready-fd=3", "--config", f.file, "--log-level",
+			f.logLevel,
 			"--log-format", f.logFormat,
 		},
 	}

@@ -118,7 +118,7 @@ func (p *process) locateServing(f configFlags) source {
 		if p.getenv("ONCELOG_DEFAULTS") != "" {
 			return true
 		}
-		if _, err := os.Stat(installedConfig); err == nil && p.name == "oncelog" {
+		if _, err := os.Stat(installedConfig); err == nil && p.installed {
 			return false
 		}
 		own, err := p.source(f).load(nil)
@@ -165,7 +165,7 @@ func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source 
 		fmt.Fprintf(p.stderr, "Using the broker that runs on %s.\n", others[0].node.DataDir())
 		return others[0]
 	}
-	if _, err := os.Stat(installedConfig); !os.IsNotExist(err) && p.name == "oncelog" {
+	if _, err := os.Stat(installedConfig); !os.IsNotExist(err) && p.installed {
 		fmt.Fprintf(p.stderr, "Using %s.\n", installedConfig)
 		variables, _ := os.ReadFile(installedEnvironment)
 		own.File = installedConfig

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,33 +13,39 @@ import (
 
 func main() {
 	p := &process{
-		name:   programName(os.Args[0]),
-		env:    os.Environ(),
-		stdin:  os.Stdin,
-		stdout: prose.Guard(os.Stdout),
-		stderr: prose.Guard(os.Stderr),
+		installed: isInstalledName(os.Args[0]),
+		env:       os.Environ(),
+		stdin:     os.Stdin,
+		stdout:    prose.Guard(os.Stdout),
+		stderr:    prose.Guard(os.Stderr),
 	}
 	os.Exit(p.run(arguments(os.Args)))
 }
 
-// programName returns the name to use in messages: "oncelog" if the program runs under an installed
-// name, and "broker" otherwise.
-func programName(path string) string {
+// isInstalledName reports whether the program runs as "oncelog" or as one of Kafka's tools. Under
+// any other name, such as "broker", it ignores the files of an installed package.
+func isInstalledName(path string) bool {
 	name := strings.TrimSuffix(filepath.Base(path), ".sh")
-	if name == "oncelog" || slices.Contains(toolNames(), name) {
-		return "oncelog"
-	}
-	return "broker"
+	return name == "oncelog" || slices.Contains(toolNames(), name)
 }
 
 // process holds a command's environment and standard streams. Results go to stdout; errors and the
 // log go to stderr.
 type process struct {
-	name           string // the program's name
+	installed      bool   // see isInstalledName
 	command        string // the running subcommand; "" if unknown or an implied serve
 	env            []string
 	stdin          io.Reader
 	stdout, stderr io.Writer
+}
+
+// executableName returns the name under which a shell or a child process knows this program.
+// Messages always say "oncelog".
+func (p *process) executableName() string {
+	if p.installed {
+		return "oncelog"
+	}
+	return "broker"
 }
 
 // getenv returns the last value of an environment variable, or "".
@@ -55,15 +60,12 @@ func (p *process) getenv(name string) string {
 
 // fail prints err as one line and returns code.
 func (p *process) fail(code int, err error) int {
-	prefix := p.name
+	prefix := "oncelog"
 	if p.command != "" && p.command != "serve" {
 		prefix += ": " + p.command
 	}
-	// Errors from other packages suggest commands as "broker ...". Substitute the actual name.
-	suggestion := regexp.MustCompile(
-		`\bbroker (import|check|dump|config|repair|secure|user|cluster|profile|invite|join|node)\b`)
-	text := suggestion.ReplaceAllString(err.Error(), p.name+" $1")
-	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, prose.Text(strings.ReplaceAll(text, "\n", "; "), ""))
+	text := strings.ReplaceAll(err.Error(), "\n", "; ")
+	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, prose.Text(text, ""))
 	return code
 }
 
@@ -72,6 +74,6 @@ func (p *process) notef(format string, args ...any) { printLine(p.stderr, format
 
 // usageError reports an invalid command line and returns its exit code.
 func (p *process) usageError(format string, args ...any) int {
-	help := strings.TrimSpace(p.name+" "+p.command) + " --help"
+	help := strings.TrimSpace("oncelog "+p.command) + " --help"
 	return p.fail(2, fmt.Errorf("%s (see %s)", fmt.Sprintf(format, args...), help))
 }

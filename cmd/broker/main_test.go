@@ -23,7 +23,7 @@ func execute(t *testing.T, env []string, args ...string) (code int, stdout, stde
 	t.Helper()
 	var out, errs bytes.Buffer
 	p := &process{
-		name: "broker", env: env, stdin: strings.NewReader("num.partitions=3"), stdout: &out,
+		env: env, stdin: strings.NewReader("num.partitions=3"), stdout: &out,
 		stderr: &errs,
 	}
 	code = p.run(args)
@@ -39,14 +39,14 @@ var commandLineTests = []struct {
 	stdout string
 	stderr string
 }{
-	{args: "--help", stdout: "broker serve|config|health"},
+	{args: "--help", stdout: "oncelog serve|config|health"},
 	{args: "serve --help", stdout: "--set key=value"},
-	{args: "help", stdout: "broker --version"},
+	{args: "help", stdout: "oncelog --version"},
 	{args: "--version", stdout: "oncelog "},
 	{args: "version", stdout: "oncelog "},
 	{args: "bogus", code: 2, stderr: `unknown command "bogus"`},
 	{args: "cluster state", code: 2, stderr: `unexpected "state"`},
-	{args: "help all", stdout: "broker secure renew"},
+	{args: "help all", stdout: "oncelog secure renew"},
 	{args: "-b host:1", code: 2, stderr: "needs a command"},
 	{args: "topic craete", code: 2, stderr: "did you mean topic create?"},
 	{args: "version --json", stdout: `"dataFormat": 9`},
@@ -128,17 +128,6 @@ func TestToolsSuggestOptions(t *testing.T) {
 	}
 }
 
-func TestProgramName(t *testing.T) {
-	for path, want := range map[string]string{
-		"/usr/bin/oncelog": "oncelog", "bin/kafka-storage.sh": "oncelog", "/broker": "broker",
-		"./renamed": "broker",
-	} {
-		if got := programName(path); got != want {
-			t.Errorf("%s: %s, want %s", path, got, want)
-		}
-	}
-}
-
 func TestHealth(t *testing.T) {
 	status := http.StatusOK
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -172,5 +161,26 @@ func TestHealthFailsWithoutResponse(t *testing.T) {
 	code, _, stderr := execute(t, nil, "health", broken.URL)
 	if code != 1 || !strings.Contains(stderr, "not healthy") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("code %d: %s", code, stderr)
+	}
+}
+
+func TestInstalledNames(t *testing.T) {
+	for path, want := range map[string]bool{
+		"/usr/bin/oncelog": true, "bin/kafka-storage.sh": true, "/broker": false,
+		"./renamed": false,
+	} {
+		if got := isInstalledName(path); got != want {
+			t.Errorf("%s: %t, want %t", path, got, want)
+		}
+	}
+}
+
+func TestErrorsQuoteAPathUnchanged(t *testing.T) {
+	const path = "my broker config.properties"
+	var out strings.Builder
+	p := &process{installed: true, stdout: &out, stderr: &out}
+	if code := p.run([]string{"config", "check", path}); code != 1 ||
+		!strings.Contains(out.String(), path) {
+		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

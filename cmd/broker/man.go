@@ -44,7 +44,7 @@ func manCommand() command {
 	return command{
 		name:    "man",
 		summary: "print the manual page, which the packages install",
-		details: "Example:\n    PROGRAM man | man -l -",
+		details: "Example:\n    oncelog man | man -l -",
 		setup: func(p *process, _ *flag.FlagSet) func([]string) int {
 			return func([]string) int {
 				epoch, err := strconv.ParseInt(p.getenv("SOURCE_DATE_EPOCH"), 10, 64)
@@ -61,7 +61,7 @@ func manCommand() command {
 // roff escapes text so that it appears as it is, and can be pasted into a shell.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, `"`, `\(dq`,
-		"~", `\(ti`, "^", `\(ha`, "PROGRAM", "oncelog").Replace(text)
+		"~", `\(ti`, "^", `\(ha`).Replace(text)
 	if strings.HasPrefix(text, ".") {
 		return `\&` + text
 	}

@@ -22,14 +22,14 @@ func mirrorCommands() []command {
 		summary: "show how far a mirror has copied its source",
 		details: `A mirror is a new cluster that copies a running Kafka or Oncelog, byte for byte.
 Start each of its nodes with mirror.source.config, a file of client properties
-for the source. It accepts no writes until "PROGRAM mirror promote".
+for the source. It accepts no writes until "oncelog mirror promote".
 
 The exit code is 1 if the mirror has a problem, or the cluster is none.
 
 Examples:
     echo bootstrap.servers=old-1:9092 > source.properties
-    PROGRAM serve --set mirror.source.config=source.properties
-    PROGRAM mirror`,
+    oncelog serve --set mirror.source.config=source.properties
+    oncelog mirror`,
 		setup: setupMirror,
 	}, {
 		name:    "mirror promote",
@@ -44,9 +44,9 @@ that was copied. Each transaction is whole or absent, with its offsets.
 Transactional producers must be restarted.
 
 Examples:
-    PROGRAM mirror promote --dry-run
-    PROGRAM mirror promote
-    PROGRAM mirror promote --force`,
+    oncelog mirror promote --dry-run
+    oncelog mirror promote
+    oncelog mirror promote --force`,
 		setup: setupMirrorPromote,
 	}}
 }
@@ -140,7 +140,7 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			result, err := p.promote(ctx, c, how, time.Now().Add(*timeout))
 			if ctx.Err() != nil {
-				return fmt.Errorf(`interrupted; "%s mirror" shows whether it is promoted`, p.name)
+				return errors.New(`interrupted; "oncelog mirror" shows whether it is promoted`)
 			}
 			if err != nil && result.Phase == "" {
 				return err

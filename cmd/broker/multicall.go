@@ -42,7 +42,7 @@ func toolsCommand() command {
 		name:    "tools",
 		summary: "list the Kafka tools that are built in",
 		details: `Each runs as a command, or through a link of that name, with or without .sh:
-    PROGRAM kafka-topics --bootstrap-server localhost:9092 --list`,
+    oncelog kafka-topics --bootstrap-server localhost:9092 --list`,
 		setup: func(p *process, _ *flag.FlagSet) func([]string) int {
 			return func([]string) int {
 				fmt.Fprintln(p.stdout, strings.Join(toolNames(), "\n"))

@@ -33,7 +33,7 @@ with --cancel to stop. It is refused if too few nodes would remain for the
 replicas of a partition. The user needs ALTER on the cluster.`
 	return []command{{
 		name: "node cordon", usage: "ID [flags]", summary: "keep new replicas off a node",
-		details: `Its present replicas stay. "PROGRAM node uncordon" ends that.`,
+		details: `Its present replicas stay. "oncelog node uncordon" ends that.`,
 		setup:   nodeChange{op: report.NodeCordoned}.setup,
 	}, {
 		name: "node uncordon", usage: "ID [flags]", summary: "let a node get replicas again",
@@ -41,7 +41,7 @@ replicas of a partition. The user needs ALTER on the cluster.`
 		setup:   nodeChange{op: report.OpUncordon}.setup,
 	}, {
 		name: "node drain", usage: "ID [flags]", summary: "move all replicas off a node",
-		details: `The node stays a member, and gets no replicas until "PROGRAM node uncordon".` +
+		details: `The node stays a member, and gets no replicas until "oncelog node uncordon".` +
 			follows,
 		setup: nodeChange{op: report.NodeDraining}.setup,
 	}, {
@@ -58,7 +58,7 @@ func clusterScaleCommand() command {
 	return command{
 		name: "cluster scale", usage: "N [flags]",
 		summary: "remove the nodes with the ids from N on",
-		details: `It works like "PROGRAM node remove", for nodes that are numbered from 0, as the
+		details: `It works like "oncelog node remove", for nodes that are numbered from 0, as the
 pods of a StatefulSet are. Either all of them can be removed, or none is.`,
 		setup: nodeChange{op: report.OpScale}.setup,
 	}
@@ -118,7 +118,7 @@ func (c nodeChange) setup(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 }
 
-var errSingle = errors.New(`this is a single node: add others with "broker invite"`)
+var errSingle = errors.New(`this is a single node: add others with "oncelog invite"`)
 
 // describeCluster is like survey.DescribeManagement, but fails for a single node.
 func describeCluster(

@@ -33,9 +33,9 @@ A row that cannot be sent holds up the rows after it. The relay prints its id,
 with the statements that correct or discard it.
 
 Examples:
-    PROGRAM outbox --print-table | psql
-    PROGRAM outbox --database postgres://relay@db/shop -b kafka-1:9092
-    PROGRAM outbox --table shop.events --column value=payload`,
+    oncelog outbox --print-table | psql
+    oncelog outbox --database postgres://relay@db/shop -b kafka-1:9092
+    oncelog outbox --table shop.events --column value=payload`,
 		setup: setupOutbox,
 	}
 }

@@ -16,7 +16,8 @@ func (n *node) preparePolicy(o *server.Options) error {
 		return nil
 	}
 	if n.secured.Policy.KeepOpen {
-		n.log.Warn("the plaintext listeners are open to everyone until you run: secure close")
+		n.log.Warn("the plaintext listeners are open to everyone until you run " +
+			`"oncelog secure close"`)
 		n.census = n.secured.Census(n.log)
 		o.Observe = n.census.Observe
 	}

@@ -37,10 +37,10 @@ nothing is committed then; otherwise the lines before it stay written. The
 command ends once all in-sync replicas have the records. It creates no topic.
 
 Examples:
-    echo '{"id":1}' | PROGRAM produce orders --key 7
-    PROGRAM produce --transaction < transfers.jsonl
-    PROGRAM produce images --whole --key logo < logo.png
-    PROGRAM consume orders --json | PROGRAM produce orders-copy --json`,
+    echo '{"id":1}' | oncelog produce orders --key 7
+    oncelog produce --transaction < transfers.jsonl
+    oncelog produce images --whole --key logo < logo.png
+    oncelog consume orders --json | oncelog produce orders-copy --json`,
 		setup: setupProduce,
 	}
 }

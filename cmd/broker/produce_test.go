@@ -43,7 +43,7 @@ type job struct {
 
 func (u terminalUser) start(stdin io.Reader, line string) *job {
 	j := &job{code: make(chan int, 1)}
-	p := &process{name: "broker", stdin: stdin, stdout: &j.stdout, stderr: &j.stderr}
+	p := &process{stdin: stdin, stdout: &j.stdout, stderr: &j.stderr}
 	go func() { j.code <- p.run(append(strings.Fields(line), "-b", u.Addrs[0])) }()
 	u.Cleanup(func() {
 		if notes := j.stderr.String(); u.Failed() && notes != "" {

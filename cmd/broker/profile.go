@@ -40,10 +40,10 @@ A command connects to the first of:
     5. the broker on this machine, which is also the profile "local"
 
 Examples:
-    PROGRAM profile add dev -b localhost:19092
-    PROGRAM profile add prod client.properties --use
-    PROGRAM profile add prod -b kafka-1:9092 --user alice --ca ca.pem
-    PROGRAM user add alice --format java | PROGRAM profile add alice -`,
+    oncelog profile add dev -b localhost:19092
+    oncelog profile add prod client.properties --use
+    oncelog profile add prod -b kafka-1:9092 --user alice --ca ca.pem
+    oncelog user add alice --format java | oncelog profile add alice -`,
 		setup: setupProfileAdd,
 	}
 }
@@ -175,7 +175,7 @@ func (p *process) addProfile(name string, values map[string]string, use bool) er
 	if use {
 		p.printInUse(name)
 	} else {
-		printLine(p.stdout, "To put it in use: %s profile use %s", p.name, name)
+		printLine(p.stdout, "To put it in use: oncelog profile use %s", name)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()

@@ -74,7 +74,7 @@ func TestPrecedenceOfConnections(t *testing.T) {
 	home := t.TempDir()
 	runSteps(t, []string{"HOME=" + home}, []step{
 		{"profile add a -b $A", 0, "Commands now use the profile a."},
-		{"profile add b b.properties", 0, "To put it in use: broker profile use b"},
+		{"profile add b b.properties", 0, "To put it in use: oncelog profile use b"},
 		{"profile add b -b $A", 1, "add --replace"},
 		{"profile add ../b -b $A", 2, "a name has"},
 		{"profile add local -b $A", 2, "this machine"},

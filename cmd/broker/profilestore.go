@@ -80,7 +80,7 @@ func (d profileDir) check(name string) error {
 		return nil
 	}
 	return fmt.Errorf("there is no profile %.100q%s", name,
-		cmp.Or(spelling.Hint(name, names), `: see "broker profile list"`))
+		cmp.Or(spelling.Hint(name, names), `: see "oncelog profile list"`))
 }
 
 // read returns the client properties of a profile other than localProfile.

@@ -24,9 +24,9 @@ number could not be read.
     DEAD       records in the group's dead-letter topic that were not put back
 
 Examples:
-    PROGRAM queue workers --bootstrap-server localhost:9092
-    PROGRAM queue workers --json
-    PROGRAM queue redrive workers    # puts the dead-letter records back`,
+    oncelog queue workers --bootstrap-server localhost:9092
+    oncelog queue workers --json
+    oncelog queue redrive workers    # puts the dead-letter records back`,
 		setup: setupQueue,
 	}
 }

@@ -34,7 +34,7 @@ A node at another address needs --moved, or --drill if it is a copy on which you
 practice. A drill needs a dynamic quorum and no bucket, and calls no other node.
 
 Each partition continues with the longest surviving log. Start the node, and add
-others with "PROGRAM invite". Without a terminal, it needs --yes.`,
+others with "oncelog invite". Without a terminal, it needs --yes.`,
 		setup: setupClusterRecover,
 	}
 }

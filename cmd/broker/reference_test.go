@@ -15,7 +15,7 @@ import (
 
 func TestCommandsPage(t *testing.T) {
 	all := slices.Concat(commands(), scriptCommands())
-	p := &process{name: "oncelog"}
+	p := &process{}
 	shared := p.sharedFlags(all)
 	index := docstest.Header("Command", "Purpose")
 	for _, c := range all {
@@ -50,7 +50,7 @@ func (p *process) commandSection(c command, shared []flagHelp) string {
 		text += "\n[Common flags](#common-flags): " + docstest.Code(common...) + ".\n"
 	}
 	if c.details != "" {
-		text += "\n```text\n" + strings.ReplaceAll(c.details, "PROGRAM", "oncelog") + "\n```\n"
+		text += "\n```text\n" + c.details + "\n```\n"
 	}
 	return text
 }

@@ -22,7 +22,7 @@ If metadata entries are lost, it turns retention off for every topic, so that a
 lost setting deletes no records, and prints each topic's last known settings.
 It then also expires delegation tokens and, with ACLs, admits only super.users.
 
-For a node of a cluster, use "PROGRAM cluster replace" instead.`,
+For a node of a cluster, use "oncelog cluster replace" instead.`,
 	setup: setupRepair,
 }
 

@@ -31,11 +31,11 @@ Interrupting the command leaves them running. A throttle is removed by the run
 that sees them end. The exit code is 1 if a partition was not moved as planned.
 
 Examples:
-    PROGRAM replicas orders 3 --throttle 50MB
-    PROGRAM replicas --all 3 --dry-run      # after one node has become three
-    PROGRAM replicas --all --rebalance      # after nodes were added
-    PROGRAM replicas --all --nodes 1,2,3    # empties the other nodes
-    PROGRAM replicas orders --cancel`,
+    oncelog replicas orders 3 --throttle 50MB
+    oncelog replicas --all 3 --dry-run      # after one node has become three
+    oncelog replicas --all --rebalance      # after nodes were added
+    oncelog replicas --all --nodes 1,2,3    # empties the other nodes
+    oncelog replicas orders --cancel`,
 		setup: setupReplicas,
 	}
 }
@@ -145,7 +145,7 @@ func (r *replicasRun) selects(topic string) bool {
 // again returns the command that follows the same topics, in quotes.
 func (r *replicasRun) again() string {
 	topic := cmp.Or(strings.Join(r.options.Topics, ""), "--all")
-	return fmt.Sprintf(`"%s replicas %s"`, r.name, topic)
+	return fmt.Sprintf(`"oncelog replicas %s"`, topic)
 }
 
 func (r *replicasRun) run(ctx context.Context, admin tools.Admin) (err error) {

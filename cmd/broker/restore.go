@@ -37,10 +37,10 @@ restore, run the command again.
 ` + bucketDetails + `
 
 Examples:
-    PROGRAM restore --topic orders
-    PROGRAM restore --topic orders --as orders-old --at 2h
-    PROGRAM restore --config server.properties
-    PROGRAM restore file:/mnt/backup --set log.dirs=data --at 2027-01-08T09:13Z`,
+    oncelog restore --topic orders
+    oncelog restore --topic orders --as orders-old --at 2h
+    oncelog restore --config server.properties
+    oncelog restore file:/mnt/backup --set log.dirs=data --at 2027-01-08T09:13Z`,
 		setup: setupRestore,
 	}
 }
@@ -199,8 +199,8 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 	note(r.Expired, "Retention will delete old records of %s soon after the start. To keep them, "+
 		"restore with --topic-set retention.ms=-1.")
 	if r.Users+r.ACLs > 0 && !o.Config.AuthorizerEnabled() {
-		printLine(w, `Certificates and listeners are not part of a backup: run "%s secure" `+
-			"before the node serves clients.", p.name)
+		printLine(w, `Certificates and listeners are not part of a backup: run "oncelog secure" `+
+			"before the node serves clients.")
 	}
 }
 

@@ -32,8 +32,8 @@ others. Writing includes creating it, and the transactional ids USER and USER-*,
 unless --transactional-id names others.
 
 Examples:
-    PROGRAM allow alice read orders
-    PROGRAM allow bob read,write 'shop.*' --group billing --from 10.0.0.0/8` + ruleDetails,
+    oncelog allow alice read orders
+    oncelog allow bob read,write 'shop.*' --group billing --from 10.0.0.0/8` + ruleDetails,
 		setup: setupRule((*setup.Rights).Allow),
 	}
 }
@@ -43,7 +43,7 @@ func denyCommand() command {
 		name:    "deny",
 		usage:   ruleUsage,
 		summary: "forbid something, whatever other rules allow",
-		details: "Example:\n    PROGRAM deny bob all shop.salaries" + ruleDetails,
+		details: "Example:\n    oncelog deny bob all shop.salaries" + ruleDetails,
 		setup:   setupRule((*setup.Rights).Deny),
 	}
 }
@@ -76,7 +76,7 @@ func whyCommand() command {
 everything is allowed.
 
 Example:
-    PROGRAM why alice read orders --group billing --from 10.1.2.3`,
+    oncelog why alice read orders --group billing --from 10.1.2.3`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			asJSON := jsonFlag(fs)
 			return setupRule(func(r *setup.Rights, ctx context.Context, rule setup.Rule) error {

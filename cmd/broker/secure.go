@@ -32,15 +32,15 @@ one at a time. They keep their ports, which with --keep-open take both kinds of
 clients.
 
 Examples:
-    PROGRAM secure
-    PROGRAM secure --listen :9092 --host kafka.example.org
-    PROGRAM secure --listen :9092 --cert fullchain.pem --key privkey.pem
+    oncelog secure
+    oncelog secure --listen :9092 --host kafka.example.org
+    oncelog secure --listen :9092 --cert fullchain.pem --key privkey.pem
 
 To secure a broker without failing its clients:
-    PROGRAM secure --keep-open && PROGRAM secure apply
-    PROGRAM user add ...; PROGRAM allow ...    # and move each client
-    PROGRAM secure status                      # who has not moved
-    PROGRAM secure close && PROGRAM secure apply`,
+    oncelog secure --keep-open && oncelog secure apply
+    oncelog user add ...; oncelog allow ...    # and move each client
+    oncelog secure status                      # who has not moved
+    oncelog secure close && oncelog secure apply`,
 		setup: setupSecure,
 	}
 }
@@ -96,7 +96,8 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		err = asOwner(n.DataDir(), n.Save)
 		if err == nil {
-			err = errors.Join(n.PrintSettings(p.stdout, p.name), n.PrintStatus(p.stdout, p.name))
+			err = errors.Join(n.PrintSettings(p.stdout, "oncelog"),
+				n.PrintStatus(p.stdout, "oncelog"))
 		}
 		if err == nil && !n.Used() && f.empty() {
 			for _, other := range runningSources() {
@@ -157,11 +158,11 @@ func secureStatusCommand() command {
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			asJSON := jsonFlag(fs)
 			return p.onSecured(fs, func(_ source, n *setup.Node) error {
-				status, err := n.Status(p.name)
+				status, err := n.Status("oncelog")
 				if err == nil && *asJSON {
 					err = p.printJSON(status)
 				} else if err == nil {
-					err = n.PrintStatus(p.stdout, p.name)
+					err = n.PrintStatus(p.stdout, "oncelog")
 				}
 				if err != nil || status.Closed {
 					return err
@@ -196,7 +197,7 @@ and a login too.`,
 				if err != nil {
 					return err
 				}
-				return n.PrintStatus(p.stdout, p.name)
+				return n.PrintStatus(p.stdout, "oncelog")
 			})
 		},
 	}
@@ -215,7 +216,7 @@ machine's names and addresses.`,
 				if err := asOwner(n.DataDir(), n.Renew); err != nil {
 					return err
 				}
-				return n.PrintStatus(p.stdout, p.name)
+				return n.PrintStatus(p.stdout, "oncelog")
 			})
 		},
 	}
@@ -273,7 +274,7 @@ func (p *process) apply(s source, n *setup.Node) (err error) {
 		return fmt.Errorf("no broker runs on %s: start one there, which applies the policy, "+
 			"or run this in the working directory of the broker that you mean", n.DataDir())
 	default:
-		return n.PrintStatus(p.stdout, p.name)
+		return n.PrintStatus(p.stdout, "oncelog")
 	}
 	t := target{node: running}
 	if err == nil && wasOpen {
@@ -287,5 +288,5 @@ func (p *process) apply(s source, n *setup.Node) (err error) {
 	if err != nil {
 		return err
 	}
-	return running.PrintStatus(p.stdout, p.name)
+	return running.PrintStatus(p.stdout, "oncelog")
 }

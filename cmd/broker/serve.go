@@ -39,9 +39,9 @@ with their defaults when there is no FILE:
     num.partitions          partitions per automatically created topic (1)
 
 Examples:
-    PROGRAM --set listeners=PLAINTEXT://127.0.0.1:19092 --set log.dirs=/tmp/d
-    PROGRAM /etc/kafka/server.properties --log-format json
-    KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka.example.org:9092 PROGRAM`,
+    oncelog --set listeners=PLAINTEXT://127.0.0.1:19092 --set log.dirs=/tmp/d
+    oncelog /etc/kafka/server.properties --log-format json
+    KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka.example.org:9092 oncelog`,
 	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 		var f serveFlags
 		f.define(p, fs)

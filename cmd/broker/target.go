@@ -183,8 +183,9 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 			err = fmt.Errorf("with %s: %w", t.origin, err)
 		case err != nil && t.node != nil && !t.node.Running() &&
 			strings.HasSuffix(err.Error(), syscall.ECONNREFUSED.Error()):
-			err = fmt.Errorf(`%w: start a broker with "%s serve", or name one with -b HOST:PORT`,
-				err, p.name)
+			err = fmt.Errorf(`%w: start a broker with "oncelog serve", or name one with `+
+				"-b HOST:PORT",
+				err)
 		}
 	}()
 	ctx := context.Background()

@@ -33,7 +33,7 @@ answer.
     SIZE       of one replica; needs DESCRIBE on the cluster
 
 Example:
-    PROGRAM topic list 'shop.*' --json`,
+    oncelog topic list 'shop.*' --json`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			var t target
 			t.define(fs)
@@ -182,8 +182,8 @@ func (p *process) printTopic(w io.Writer, d survey.TopicDetail, allSettings bool
 	}
 	if d.Topic.Moving > 0 {
 		fmt.Fprintln(w)
-		printLine(w, `Moving: %s. "%s replicas %s" follows the progress.`,
-			prose.Count(d.Topic.Moving, "partition"), p.name, d.Topic.Name)
+		printLine(w, `Moving: %s. "oncelog replicas %s" follows the progress.`,
+			prose.Count(d.Topic.Moving, "partition"), d.Topic.Name)
 	}
 	fmt.Fprintln(w)
 	if len(d.Settings) > 0 {

@@ -27,8 +27,8 @@ func topicCreateCommand() command {
 		details: unitDetails + `
 
 Examples:
-    PROGRAM topic create orders -p 6 retention.ms=7d
-    PROGRAM topic create prices -r 3 cleanup.policy=compact --if-not-exists`,
+    oncelog topic create orders -p 6 retention.ms=7d
+    oncelog topic create prices -r 3 cleanup.policy=compact --if-not-exists`,
 		setup: setupTopicCreate,
 	}
 }
@@ -60,8 +60,8 @@ func setupTopicCreate(p *process, fs *flag.FlagSet) func([]string) int {
 			err := survey.CreateTopic(ctx, c, name, int32(*partitions), int16(*replicas), settings)
 			exists := errors.Is(err, kerr.TopicAlreadyExists)
 			if exists && !*mayExist {
-				return fmt.Errorf("the topic %s exists: change it with \"%s topic set\", or add "+
-					"--if-not-exists", name, p.name)
+				return fmt.Errorf("the topic %s exists: change it with \"oncelog topic set\", "+
+					"or add --if-not-exists", name)
 			}
 			if err != nil && !exists {
 				return explainSettings(err, settings)
@@ -142,8 +142,8 @@ or another cleanup.policy, which may delete records.
 ` + unitDetails + `
 
 Examples:
-    PROGRAM topic set orders retention.ms=30d retention.bytes=10GB
-    PROGRAM topic set orders --reset retention.bytes`,
+    oncelog topic set orders retention.ms=30d retention.bytes=10GB
+    oncelog topic set orders --reset retention.bytes`,
 		setup: setupTopicSet,
 	}
 }
@@ -271,7 +271,7 @@ func topicGrowCommand() command {
 old ones, so consumers may see them out of order.
 
 Example:
-    PROGRAM topic grow orders -p 12`,
+    oncelog topic grow orders -p 12`,
 		setup: setupTopicGrow,
 	}
 }

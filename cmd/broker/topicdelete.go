@@ -28,9 +28,9 @@ transaction, and all after them, stay. On a terminal it shows what will go, and
 asks. The disk space is freed at the next retention check, in whole segments.
 
 Examples:
-    PROGRAM topic trim orders --before 7d --dry-run
-    PROGRAM topic trim orders --partition 0 --before 1200
-    PROGRAM topic trim scratch --all --yes`,
+    oncelog topic trim orders --before 7d --dry-run
+    oncelog topic trim orders --partition 0 --before 1200
+    oncelog topic trim scratch --all --yes`,
 		setup: setupTopicTrim,
 	}
 }

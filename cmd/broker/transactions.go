@@ -25,8 +25,8 @@ Pass --bootstrap-server, or on a node its settings. The exit code is 1 if a
 transaction hangs or a node did not answer.
 
 Examples:
-    PROGRAM transactions --bootstrap-server localhost:9092
-    PROGRAM transactions abort billing-1`,
+    oncelog transactions --bootstrap-server localhost:9092
+    oncelog transactions abort billing-1`,
 		setup: setupTransactions,
 	}
 }
@@ -114,8 +114,8 @@ func (p *process) printTransactionTables(w io.Writer, all survey.Transactions) {
 				fmt.Fprintln(w)
 				printLine(w, "Producer %d hangs in %s: %s. Abort it with",
 					h.ProducerID, b.TopicPartition, h.Reason)
-				printLine(w, "    %s transactions abort --topic=%s --partition=%d --offset=%d",
-					p.name, b.Topic, b.Partition, h.FirstOffset)
+				printLine(w, "    oncelog transactions abort --topic=%s --partition=%d --offset=%d",
+					b.Topic, b.Partition, h.FirstOffset)
 			}
 		}
 	}
@@ -150,8 +150,8 @@ begins there, and refuses any other. This needs ALTER on the cluster and READ
 on the topic.
 
 Examples:
-    PROGRAM transactions abort billing-1 --min-age 1m
-    PROGRAM transactions abort --topic orders --partition 0 --offset 1204`,
+    oncelog transactions abort billing-1 --min-age 1m
+    oncelog transactions abort --topic orders --partition 0 --offset 1204`,
 		setup: setupTransactionsAbort,
 	}
 }

@@ -27,7 +27,7 @@ func userAddCommand() command {
 		usage:   "NAME [flags]",
 		summary: "add a user and print settings for clients",
 		details: `The password is random unless you give one, and cannot be shown again. The user
-has no rights until "PROGRAM allow" grants some.`,
+has no rights until "oncelog allow" grants some.`,
 		setup: setupPassword((*setup.Rights).AddUser),
 	}
 }
@@ -38,7 +38,7 @@ func userPasswdCommand() command {
 		usage:   "NAME [flags]",
 		summary: "change a user's password",
 		details: `Open connections stay open. If the password of admin is lost, run this on the
-broker's machine, and then "PROGRAM secure apply".`,
+broker's machine, and then "oncelog secure apply".`,
 		setup: setupPassword((*setup.Rights).SetPassword),
 	}
 }
@@ -171,7 +171,7 @@ func (f *passwordFlags) deliver(p *process, l setup.Login) error {
 	switch {
 	case f.out != "":
 		if err := l.WriteFiles(f.out); err != nil {
-			return fmt.Errorf(`the password is set, but %w: run "broker user passwd"`, err)
+			return fmt.Errorf(`the password is set, but %w: run "oncelog user passwd"`, err)
 		}
 		fmt.Fprintf(p.stdout,
 			"Wrote %s.properties for Java and %[1]s.conf for librdkafka and kcat.\n",

@@ -57,7 +57,7 @@ func regularize(args []string) []string {
 func verbOf(parent command, verb, usage, summary string) command {
 	return command{
 		name: parent.name + " " + verb, usage: usage, summary: summary,
-		details: `See "PROGRAM help ` + parent.name + `".`,
+		details: `See "oncelog help ` + parent.name + `".`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			run := parent.setup(p, fs)
 			return func(args []string) int { return run(append([]string{verb}, args...)) }

@@ -26,8 +26,8 @@ the last value of each key. The default is all topics, including internal ones.
 The exit code is 0 only if all replicas were compared and are equal.
 
 Examples:
-    PROGRAM cluster verify --bootstrap-server kafka-1:9092
-    PROGRAM cluster verify orders __consumer_offsets --rate 200`,
+    oncelog cluster verify --bootstrap-server kafka-1:9092
+    oncelog cluster verify orders __consumer_offsets --rate 200`,
 		setup: setupClusterVerify,
 	}
 }

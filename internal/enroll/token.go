@@ -59,7 +59,7 @@ func (t Token) Encode() string {
 
 var (
 	errNoToken = errors.New(`that is not a token: one begins with ` + prefix +
-		`, and "broker invite" prints it`)
+		`, and "oncelog invite" prints it`)
 	errMistyped = errors.New("the token is mistyped or incomplete: copy all of it again")
 )
 

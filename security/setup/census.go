@@ -132,7 +132,7 @@ func (c *Census) take() (visits []visit) {
 
 // CheckUnused fails if closing the open listeners may cut off a client.
 func (n *Node) CheckUnused() error {
-	const advice = `see "broker secure status", or pass --force`
+	const advice = `see "oncelog secure status", or pass --force`
 	visits, _, err := n.survey()
 	switch {
 	case !n.Policy.KeepOpen:

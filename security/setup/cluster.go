@@ -267,7 +267,7 @@ func (n *Node) Roll(ctx context.Context, progress func(format string, args ...an
 		for _, m := range nodes {
 			restarted, err := n.step(ctx, m, step, progress)
 			if err != nil {
-				return fmt.Errorf(`%w; "broker secure apply" continues from here`, err)
+				return fmt.Errorf(`%w; "oncelog secure apply" continues from here`, err)
 			}
 			if restarted {
 				progress("Node %d %s.", m.ID, names[i])

@@ -289,7 +289,7 @@ func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, err
 			client.Close()
 		}
 		if errors.Is(err, enroll.ErrUnknown) || errors.As(err, new(enroll.Refusal)) {
-			hint = `get a new token with "broker invite"`
+			hint = `get a new token with "oncelog invite"`
 		}
 		reasons = append(reasons, fmt.Sprintf("%s (%v)", address, err))
 	}

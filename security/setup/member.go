@@ -209,7 +209,7 @@ func (n *Node) Clustered() bool { return n.clustered }
 
 // errOwnSecurity is for a node whose certificates and logins only its operator can hand on.
 var errOwnSecurity = errors.New(`this node is secured by Kafka's settings, which a token cannot ` +
-	`carry: see "Add a node" in cluster.md, and run "broker cluster balance on"`)
+	`carry: see "Add a node" in cluster.md, and run "oncelog cluster balance on"`)
 
 // CheckInvite returns why the node cannot admit others, or nil.
 func (n *Node) CheckInvite() error {
@@ -219,7 +219,7 @@ func (n *Node) CheckInvite() error {
 	case n.Policy == nil:
 	case n.Policy.open() || n.exists(closingFile):
 		return errors.New(`the cluster still admits clients without a login: finish with ` +
-			`"broker secure close" and "broker secure apply" first`)
+			`"oncelog secure close" and "oncelog secure apply" first`)
 	case n.Policy.Cert == "" && !n.exists(caKeyFile):
 		return fmt.Errorf("a new node needs a certificate: put %s back", n.path(caKeyFile))
 	}
@@ -332,5 +332,5 @@ func (n *Node) CheckRemoved() error {
 		return nil
 	}
 	return fmt.Errorf(`the node in %s %w: to use this machine again, move that directory away and `+
-		`run "broker join"`, n.home, ErrRemoved)
+		`run "oncelog join"`, n.home, ErrRemoved)
 }

@@ -192,7 +192,7 @@ func (n *Node) find(base *config.Broker) (err error) {
 	n.Policy = new(Policy)
 	if err := n.readJSON(policyFile, n.Policy); err != nil {
 		return fmt.Errorf(`the data directory is secured, but %w: restore the file, or move %s `+
-			`out of the data directory and run "broker secure"`, err, n.Dir)
+			`out of the data directory and run "oncelog secure"`, err, n.Dir)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (n *Node) NotLocked() error {
 		return errors.New(`this cluster is secured by Kafka's settings: ` +
 			`manage users with --bootstrap-server and an admin's --command-config`)
 	}
-	return fmt.Errorf(`%s is not secured: run "broker secure", or pass the broker's --config or `+
+	return fmt.Errorf(`%s is not secured: run "oncelog secure", or pass the broker's --config or `+
 		`--set log.dirs=DIR`, n.DataDir())
 }
 
@@ -260,7 +260,7 @@ func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
 	}
 	if n.listeners == nil {
 		return nil, errors.New(`the data directory is secured, but no listener is left for its ` +
-			`admin: add one with "broker secure --listen 127.0.0.1:PORT"`)
+			`admin: add one with "oncelog secure --listen 127.0.0.1:PORT"`)
 	}
 	if base.String("http.listener") != "" && !n.Policy.open() {
 		s["http.security.protocol"] = saslSSL

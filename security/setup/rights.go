@@ -79,7 +79,7 @@ func CheckLogin(user, password string) error {
 // AddUser creates a user.
 func (r *Rights) AddUser(ctx context.Context, user, password string) error {
 	if slices.Contains(r.users, user) {
-		return fmt.Errorf(`%s exists: change the password with "broker user passwd %[1]s"`, user)
+		return fmt.Errorf(`%s exists: change the password with "oncelog user passwd %[1]s"`, user)
 	}
 	return r.store.SetPassword(ctx, user, password)
 }
@@ -246,7 +246,7 @@ func (r *Rights) revoke(ctx context.Context, rule Rule, permission kmsg.ACLPermi
 		return fmt.Errorf(`to undo "%s", add --deny`, format(denial))
 	}
 	if !found {
-		return fmt.Errorf(`there is no rule "%s": see "broker user list"`, format(named[0]))
+		return fmt.Errorf(`there is no rule "%s": see "oncelog user list"`, format(named[0]))
 	}
 	return nil
 }

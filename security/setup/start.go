@@ -115,7 +115,8 @@ func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logg
 	}
 	users, err := stopped.Users(ctx)
 	if len(users) > 1 {
-		log.Warn("these users predate the first secured start; review them with: user list",
+		log.Warn("these users predate the first secured start; review them with "+
+			`"oncelog user list"`,
 			"count", len(users), "users", fmt.Sprintf("%.1000s", strings.Join(users, ",")))
 	}
 	return err
@@ -196,7 +197,7 @@ func (n *Node) Authorizer() *security.Authorizer {
 	}
 }
 
-const recoveryAdvice = `run "broker user passwd admin" and "broker secure apply"`
+const recoveryAdvice = `run "oncelog user passwd admin" and "oncelog secure apply"`
 
 var errNotOwner = errors.New("run this as root or as the broker's user")
 
@@ -235,7 +236,7 @@ var ErrPending = errors.New(`the new password takes effect with "secure apply" o
 // SetAdminPassword changes the admin's password. It works without the old one.
 func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password string) error {
 	if n.clustered && n.exists(pendingFile) {
-		return errors.New(`the cluster is not secured yet: start it, or run "broker secure apply"`)
+		return errors.New(`the cluster is not secured yet: start it, or run "oncelog secure apply"`)
 	}
 	if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
 		return err

@@ -88,9 +88,7 @@ func (n *Node) Status(program string) (Status, error) {
 	if visitsErr != nil {
 		s.Advice = append(s.Advice, fmt.Sprintf("Not all nodes are included: %v.", visitsErr))
 	}
-	for _, line := range n.advice(s.Closed) {
-		s.Advice = append(s.Advice, strings.ReplaceAll(line, "PROGRAM", program))
-	}
+	s.Advice = append(s.Advice, n.advice(s.Closed, program)...)
 	return s, nil
 }
 
@@ -133,33 +131,36 @@ func protection(protocol string) string {
 	return cmp.Or(words[protocol], protocol)
 }
 
-func (n *Node) advice(closed bool) (lines []string) {
+func (n *Node) advice(closed bool, program string) (lines []string) {
 	if !n.clustered && !slices.ContainsFunc(n.Config.Listeners(),
 		func(l config.Listener) bool { return !isLoopback(l.Host) }) {
 		lines = append(lines,
-			"Only this machine can connect. For others: PROGRAM secure --listen :PORT --host NAME")
+			"Only this machine can connect. For others: "+program+
+				" secure --listen :PORT --host NAME")
 	}
 	stale := n.Running() && !n.inForce(n.run())
 	if n.Used() && !n.Policy.KeepOpen && n.WasOpen() {
 		lines = append(lines,
-			"Anyone can add users to an open broker. Review them: PROGRAM user list")
+			"Anyone can add users to an open broker. Review them: "+program+" user list")
 	}
 	switch {
 	case n.clustered && !n.Running() && !n.exists(n.store):
 		return append(lines, "Secured. Before their first start, copy this to the same place on "+
 			"every other node, with its permissions:", "    "+n.Dir)
 	case n.Policy.KeepOpen && (stale || n.Policy.Stage != ""):
-		return append(lines, "STILL OPEN. To add the secured listeners, run: PROGRAM secure apply")
+		return append(lines,
+			"STILL OPEN. To add the secured listeners, run: "+program+" secure apply")
 	case n.Policy.KeepOpen:
-		return append(lines, "STILL OPEN. When all clients have moved, run: PROGRAM secure close")
+		return append(lines,
+			"STILL OPEN. When all clients have moved, run: "+program+" secure close")
 	case !closed:
 		return append(lines, "STILL OPEN. To reject unauthenticated clients, run: "+
-			"PROGRAM secure apply")
+			program+" secure apply")
 	case stale:
-		return append(lines, "Secured. To put the changes in force, run: PROGRAM secure apply")
+		return append(lines, "Secured. To put the changes in force, run: "+program+" secure apply")
 	case n.Running():
 		return append(lines, "Secured and running.")
 	}
 	return append(lines, "Secured. Start the broker as usual. To add a user:",
-		"    PROGRAM user add alice", "    PROGRAM allow alice read,write orders")
+		"    "+program+" user add alice", "    "+program+" allow alice read,write orders")
 }

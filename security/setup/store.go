@@ -51,7 +51,7 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	r := n.run()
 	if r == nil {
 		return nil, cmp.Or(err,
-			errors.New(`the running broker is not secured yet: run "broker secure apply"`))
+			errors.New(`the running broker is not secured yet: run "oncelog secure apply"`))
 	}
 	if r.Local == "" {
 		return nil, errors.New("this node has joined, but is not ready yet: see its log")

@@ -27,7 +27,16 @@ var exceptions = map[string]string{
 		"(func(context.Context, *" + lanes + "Call) error, " + lanes + "Changeset)": onlyInPlan,
 	tables + "Table.Ascend: changed from func(string, func(key string, value []byte) bool) error " +
 		"to func(" + tables + "Span, func(key string, value []byte) bool) error": onlyInPlan,
+	"oncelog/cluster.RepairAdvice" + adviceChange:           adviceInErrors,
+	"oncelog/cluster/raftstore.RepairAdvice" + adviceChange: adviceInErrors,
 }
+
+const (
+	adviceChange = `: value changed from "run \"broker repair\" with the broker's settings ` +
+		`(--config, --set) t... to "run \"oncelog repair\" with the broker's settings ` +
+		`(--config, --set) ...`
+	adviceInErrors = "the constant must equal the text in errors, which names the command oncelog"
+)
 
 const (
 	lanes      = "oncelog/topology/internal/lane."

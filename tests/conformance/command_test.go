@@ -32,7 +32,7 @@ func startupError(t *testing.T, args ...string) (line string) {
 	err := cmd.Run()
 	var lines []string
 	for l := range strings.Lines(stderr.String()) {
-		if strings.HasPrefix(l, "broker: ") {
+		if strings.HasPrefix(l, "oncelog: ") {
 			lines = append(lines, l)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // stopped. It returns the arguments after the token in the command that the refusal advises.
 func (m *machine) wantRefusal() string {
 	m.t.Helper()
-	advice := regexp.MustCompile(`(?m)^broker: .*"\w+ join TOKEN (--replace \d+)".*\n\z`)
+	advice := regexp.MustCompile(`(?m)^oncelog: .*"\w+ join TOKEN (--replace \d+)".*\n\z`)
 	out := m.run("serve", 1, advice.String())
 	if again := m.run("serve", 1, `refused\.txt blocks the start`); strings.Count(again, "\n") > 1 {
 		m.t.Errorf("the next start does more than refuse:\n%s", again)
@@ -219,7 +219,7 @@ func TestFilesOfAMemberDoNotRunAlone(t *testing.T) {
 	// Only the policy is left.
 	other := newMachine(t)
 	must(t, os.CopyFS(other.data+"/secure", os.DirFS(home+"/secure")))
-	other.run("serve", 1, `^broker: .*secure belongs to a node of a cluster.*\n$`)
+	other.run("serve", 1, `^oncelog: .*secure belongs to a node of a cluster.*\n$`)
 
 	// Only the log directory is left.
 	must(t, os.RemoveAll(home))

@@ -30,7 +30,7 @@ func TestJoinChecksTheBucket(t *testing.T) {
 	m := newMachine(t)
 	refused := func(args, reason string) {
 		t.Helper()
-		m.run("join "+token+" --no-start"+args, 1, "^broker: join: .*"+reason+".*\n$")
+		m.run("join "+token+" --no-start"+args, 1, "^oncelog: join: .*"+reason+".*\n$")
 		if _, err := os.Stat(m.data); err == nil {
 			t.Fatalf("join has created %s", m.data)
 		}

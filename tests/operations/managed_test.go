@@ -43,7 +43,7 @@ func TestOneCommandAddsAMachine(t *testing.T) {
 		must(t, f.machines[id-1].broker.Wait())
 	}
 	f.awaitRest(3, 3, 3*loadPartitions)
-	f.run("node remove --yes 3", 1, "^broker: node remove: .*3 replicas.*\n$")
+	f.run("node remove --yes 3", 1, "^oncelog: node remove: .*3 replicas.*\n$")
 	f.machines[3].run("serve", 1, "has been removed from its cluster")
 	if _, err := os.Stat(filepath.Join(f.machines[3].data, "secure", "ca.key")); err == nil {
 		t.Error("a removed node keeps the key of the authority")
@@ -129,7 +129,7 @@ func TestRefusedJoinsChangeNothing(t *testing.T) {
 	m := newMachine(t)
 	refused := func(args, reason string) {
 		t.Helper()
-		m.run("join "+args, 1, "^broker: join: .*"+reason+".*\n$")
+		m.run("join "+args, 1, "^oncelog: join: .*"+reason+".*\n$")
 		if _, err := os.Stat(m.data); err == nil {
 			t.Fatalf("join has created %s", m.data)
 		}
@@ -146,7 +146,7 @@ func TestRefusedJoinsChangeNothing(t *testing.T) {
 	other := newMachine(t)
 	other.start()
 	other.broker.stop()
-	other.run("join "+valid, 1, "^broker: join: .*data of another cluster.*\n$")
+	other.run("join "+valid, 1, "^oncelog: join: .*data of another cluster.*\n$")
 	f.run("invite --list", 0, ` 2 +valid`)
 
 	// The file is as a user saves the output of invite on Windows.

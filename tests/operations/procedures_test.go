@@ -146,8 +146,8 @@ func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
 	before := readFile(t, metadata)
 	local := on(t, n)
 	local.run("user add alice", 1, "is not secured")
-	local.run("import "+c.Node(1).Dir(), 1, "^broker: import: .*single node.*\n$")
-	local.run("repair", 1, "^broker: repair: .*cluster replace 2.*\n$")
+	local.run("import "+c.Node(1).Dir(), 1, "^oncelog: import: .*single node.*\n$")
+	local.run("repair", 1, "^oncelog: repair: .*cluster replace 2.*\n$")
 	// The same without the signs of a cluster outside the metadata.
 	must(t, os.Remove(filepath.Join(n.Dir(), "quorum.properties")))
 	bare := &operator{t: t, args: []string{"--set", "node.id=2", "--set", "log.dirs=" + n.Dir()}}

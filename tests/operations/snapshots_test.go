@@ -147,7 +147,7 @@ func TestCloneNeverTakesThePlaceOfItsOriginal(t *testing.T) {
 	original := f.machines[2]
 	clone := newMachine(t)
 	clone.putBack(snapshot(t, original)[0])
-	clone.run("serve", 1, `(?m)^broker: .*a copy of a node that is running.*join TOKEN" here`)
+	clone.run("serve", 1, `(?m)^oncelog: .*a copy of a node that is running.*join TOKEN" here`)
 	f.await("cluster", 0, "Warning: a copy of node 3 was started as "+clone.addr)
 	original.broker.stop()
 	clone.run("serve", 1, `refused\.txt blocks the start`)
@@ -156,7 +156,7 @@ func TestCloneNeverTakesThePlaceOfItsOriginal(t *testing.T) {
 
 	// It may be the real disk, so only the operator sets it aside.
 	token := f.invite("")
-	clone.run("serve --set join.token="+token, 1, `^broker: \S+refused\.txt blocks the start`)
+	clone.run("serve --set join.token="+token, 1, `^oncelog: \S+refused\.txt blocks the start`)
 	clone.start("join", token)
 	f.await("cluster", 0, "is healthy: 4 nodes")
 }

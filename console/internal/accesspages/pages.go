@@ -85,8 +85,8 @@ func (p pages) withRights(r *ui.Request, use func(*setup.Rights) error) (string,
 	return forForms.Replace(out.String()), err
 }
 
-// forForms rewords the advice of package setup, which is about flags of a program named broker.
-var forForms = strings.NewReplacer(`"broker `, `"oncelog `, " Pass its --config.", "",
+// forForms rewords the advice of package setup, which names the flags of commands.
+var forForms = strings.NewReplacer(" Pass its --config.", "",
 	"--group NAME", "the resource group:NAME", "add --deny", `choose "Undo a deny instead"`,
 	"--transactional-id NAME", "the resource transactional-id:NAME")
 

@@ -54,8 +54,8 @@ type node struct {
 	console  *console.Console // nil unless it is open
 	schemas  *schema.Library  // of the console
 	history  survey.History
-	grow     chan *config.Broker // capacity 1; see server.Options.Restart
-	reload   chan chan<- error   // unbuffered; asks for a restart in place
+	restarts chan restartRequest // capacity 1; a request is dropped while another waits
+	stopping chan struct{}       // closed when no more requests are read
 	started  atomic.Bool         // the policy records that the server has started
 	securing sync.Mutex          // serializes setup.Node.Secure
 
@@ -70,8 +70,8 @@ func newNode(
 	cfg := secured.Config
 	n := &node{
 		cfg: cfg, secured: secured, sockets: sockets, log: logger,
-		registry: prometheus.NewRegistry(), grow: make(chan *config.Broker, 1),
-		reload: make(chan chan<- error),
+		registry: prometheus.NewRegistry(), restarts: make(chan restartRequest, 1),
+		stopping: make(chan struct{}),
 	}
 	n.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
@@ -95,18 +95,6 @@ func newNode(
 		return nil, err
 	}
 	return n, nil
-}
-
-// restartAsMember implements server.Options.Restart.
-func (n *node) restartAsMember(next *config.Broker) error {
-	if n.secured.Policy != nil {
-		return errors.New(`it has a policy of "secure": add nodes with "oncelog invite"`)
-	}
-	select {
-	case n.grow <- next:
-	default:
-	}
-	return nil
 }
 
 // id returns the id with which the server runs; see [config.Broker.NodeID].

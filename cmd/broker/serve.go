@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"oncelog/config"
 	"oncelog/internal/prose"
 	"oncelog/security/setup"
 	"oncelog/server"
@@ -198,6 +197,7 @@ func (s *service) runNode() error {
 		log.Info("stopping during startup")
 		err = nil
 	}
+	close(n.stopping)
 	if s.next == nil {
 		go exitOnSecondSignal(s.signals, log.Logger)
 	}
@@ -207,6 +207,7 @@ func (s *service) runNode() error {
 // wait returns when n has to stop.
 func (s *service) wait(n *node) error {
 	for {
+		var request restartRequest
 		select {
 		case sig := <-s.signals:
 			s.log.Info("stopping", slog.String("signal", sig.String()))
@@ -216,49 +217,20 @@ func (s *service) wait(n *node) error {
 				s.log.Error("stopping after a fatal error", slog.Any("error", err))
 			}
 			return err
-		case cfg := <-n.grow:
-			sockets, err := n.sockets.HandOver(n.server.Addrs(), cfg)
-			if err == nil {
-				s.log.Info("restarting as the first node of a cluster, because another node joins")
-				next := *n.secured
-				next.Config = cfg
-				next.Report = config.Report{}
-				s.next = &next
-				s.sockets = sockets
-				return nil
-			}
-			s.log.Warn("cannot restart as a cluster; continuing alone", slog.Any("error", err))
 		case <-s.apply:
-			err := s.prepareRestart(n)
-			if err == nil {
-				return nil
-			}
-			n.secured.Refuse(err)
-		case result := <-n.reload:
-			err := s.prepareRestart(n)
-			result <- err
-			if err == nil {
-				return nil
-			}
+			request = restartRequest{reason: toApplyPolicy, reply: func(err error) {
+				if err != nil {
+					n.secured.Refuse(err)
+				}
+			}}
+		case request = <-n.restarts:
+		}
+		err := s.prepareRestart(n, request)
+		request.reply(err)
+		if err == nil {
+			return nil
 		}
 	}
-}
-
-// prepareRestart sets the successor of n, or returns why there is none.
-func (s *service) prepareRestart(n *node) error {
-	next, sockets, err := n.successor(s.source)
-	switch {
-	case err != nil:
-		s.log.Warn("cannot apply the security policy; continuing unchanged", slog.Any("error", err))
-		return err
-	case next.Member != nil && n.secured.Member == nil:
-		s.log.Info("restarting as the first node of a cluster, to accept others")
-	default:
-		s.log.Info("restarting to apply the security policy")
-	}
-	s.next = next
-	s.sockets = sockets
-	return nil
 }
 
 // exitOnSecondSignal exits the process if another signal arrives during the shutdown. It never

@@ -82,7 +82,7 @@ func (b *Broker) Synonyms(name string) []Synonym {
 	if keys[0] == nil {
 		return nil
 	}
-	for _, u := range units[name] {
+	for _, u := range fallbackUnits[name] {
 		keys = append(keys, brokerKeys().find(u.name))
 	}
 	var all []Synonym

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"oncelog/internal/units"
 )
 
 // minDiskBudget rejects a number without its % or unit, which would delete nearly everything.
@@ -20,8 +22,8 @@ type DiskBudget struct {
 	Bytes   int64   // for the node
 }
 
-var diskBudgetSyntax = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(\d+(?:\.\d+)?) *(?:(%)|(?:([KMGTP])(I)?)?B?)$`)
+var percentSyntax = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d+(?:\.\d+)?) *%$`)
 })
 
 // ParseDiskBudget parses a percentage, a size or "". The units K to P are powers of 1000, and Ki to
@@ -31,21 +33,12 @@ func ParseDiskBudget(text string) (DiskBudget, error) {
 	if text == "" {
 		return DiskBudget{}, nil
 	}
-	if m := diskBudgetSyntax().FindStringSubmatch(strings.ToUpper(text)); m != nil {
-		n, _ := strconv.ParseFloat(m[1], 64) // an overflow gives infinity
-		base := 1000.0
-		if m[4] != "" {
-			base = 1024
-		}
-		for range strings.Index(" KMGTP", m[3]) {
-			n *= base
-		}
-		switch percent := m[2] != ""; {
-		case percent && n >= 1 && n <= 100:
+	if m := percentSyntax().FindStringSubmatch(text); m != nil {
+		if n, _ := strconv.ParseFloat(m[1], 64); n >= 1 && n <= 100 {
 			return DiskBudget{Percent: n}, nil
-		case !percent && n >= minDiskBudget && n < 1<<62:
-			return DiskBudget{Bytes: int64(n)}, nil
 		}
+	} else if n, err := units.ParseSize(text); err == nil && n >= minDiskBudget && n < 1<<62 {
+		return DiskBudget{Bytes: n}, nil
 	}
 	return DiskBudget{}, errors.New("a disk budget must be " + diskBudgetForms)
 }

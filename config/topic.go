@@ -131,8 +131,8 @@ const (
 	hour   = 3_600_000
 )
 
-// units lists the fallbacks for a setting that is null, in order of precedence.
-var units = map[string][]unit{
+// fallbackUnits lists the fallbacks for a setting that is null, in order of precedence.
+var fallbackUnits = map[string][]unit{
 	"log.retention.ms":      {{"log.retention.minutes", minute}, {"log.retention.hours", hour}},
 	"log.retention.minutes": {{"log.retention.hours", hour}},
 	"log.roll.ms":           {{"log.roll.hours", hour}},
@@ -144,7 +144,7 @@ var units = map[string][]unit{
 // is not, converted to milliseconds.
 func (b *Broker) family(name string) setting {
 	s := *b.get(name)
-	for _, u := range units[name] {
+	for _, u := range fallbackUnits[name] {
 		if !s.null {
 			break
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"oncelog/internal/spelling"
+	"oncelog/internal/units"
 )
 
 // fields holds a JSON object whose values are strings, numbers or booleans, each as text.
@@ -96,13 +97,8 @@ func parseRule(f fields) (r Rule, err error) {
 	return r, err
 }
 
-// parseDuration accepts Go's durations, and whole days.
 func parseDuration(field, text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		if n, err := strconv.ParseUint(days, 10, 16); err == nil {
-			return time.Duration(n) * 24 * time.Hour, nil
-		}
-	} else if d, err := time.ParseDuration(text); err == nil && d >= 0 {
+	if d, err := units.ParseDuration(text); err == nil && d >= 0 {
 		return d, nil
 	}
 	return 0, fmt.Errorf(`%q needs a duration such as "250ms", "90s", "2h" or "7d", not %.80q`,

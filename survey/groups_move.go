@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/units"
 )
 
 // A Destination is the target of an offset reset.
@@ -33,7 +35,7 @@ const (
 )
 
 // ParseDestination reads "earliest", "latest", an offset, a shift such as "+5" or "-5", an age such
-// as "-10m" or "-7d", or a time, which is in UTC unless it has a zone.
+// as "10m" or "-7d", or a time, which is in UTC unless it has a zone.
 func ParseDestination(s string) (Destination, error) {
 	s = strings.TrimSpace(s)
 	switch n, err := strconv.ParseInt(s, 10, 64); {
@@ -46,21 +48,12 @@ func ParseDestination(s string) (Destination, error) {
 	case err == nil:
 		return Destination{toOffset, n}, nil
 	}
-	age, err := time.ParseDuration(s)
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		age, err = time.ParseDuration(days + "h")
-		age = 24 * min(max(age, math.MinInt64/24), 0)
+	t, err := units.ParseTime(s, time.Now().UTC())
+	if err == nil {
+		return Destination{toTime, max(0, t.UnixMilli())}, nil
 	}
-	if err == nil && age < 0 {
-		return Destination{toTime, max(0, time.Now().Add(age).UnixMilli())}, nil
-	}
-	for _, clock := range []string{"", "T15:04", "T15:04:05"} {
-		for _, zone := range []string{"", "Z07:00", "Z0700"} {
-			t, err := time.Parse(time.DateOnly+clock+zone, strings.Replace(s, " ", "T", 1))
-			if err == nil {
-				return Destination{toTime, max(0, t.UnixMilli())}, nil
-			}
-		}
+	if !errors.Is(err, units.ErrNotTime) {
+		return Destination{}, fmt.Errorf("%.60q: %w", s, err)
 	}
 	return Destination{}, fmt.Errorf("%.60q is not earliest, latest, an offset, a shift such as "+
 		"+5 or -5, an age such as -10m, or a time such as 2026-01-31T08:00:00Z", s)

@@ -72,7 +72,7 @@ shares stay too.
 		summary: "delete what has expired, if the nodes may not",
 		details: `It deletes exactly what the nodes would, and may run beside them.
 
-` + bucketDetails,
+` + urlDetails,
 		setup: setupBackupPrune,
 	}, restoreCommand()}
 }

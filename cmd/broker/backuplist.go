@@ -38,7 +38,7 @@ func listed(b bucket.Backup, s bucket.Summary) listedBackup {
 
 func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
-	f.define(fs)
+	f.define(p, fs)
 	limit := fs.Uint("limit", 20, "list the last `N` backups of a history; 0 for all (default 20)")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
@@ -163,7 +163,7 @@ func (f *bucketFlags) verify(ctx context.Context, p *process) (r listedBackup, _
 
 func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
-	f.define(fs)
+	f.define(p, fs)
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		return f.use(p, args, func(ctx context.Context) error {

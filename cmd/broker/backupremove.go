@@ -35,7 +35,8 @@ func setupBackupRemove(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
 	var before time.Time
 	f.configFlags.define(fs)
-	timeFlag(fs, &before, "before", "remove only backups from before `TIME`, and keep the last one")
+	p.timeVar(fs, &before, "before",
+		"remove only backups from before `TIME`, and keep the last one")
 	force := fs.Bool("force", false, "remove a history that a cluster has written to lately")
 	yes := yesFlag(fs)
 	asJSON := jsonFlag(fs)

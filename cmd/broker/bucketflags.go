@@ -7,14 +7,15 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"oncelog/config"
 	"oncelog/internal/bucket"
 	"oncelog/internal/objstore"
 )
 
-const bucketDetails = `URL is s3://BUCKET/PREFIX or file:/DIRECTORY. The default is
+const bucketDetails = urlDetails + "\n\n" + timeDetails
+
+const urlDetails = `URL is s3://BUCKET/PREFIX or file:/DIRECTORY. The default is
 remote.log.storage.url of the settings, which are read as for serve. Credentials
 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the file
 AWS_SHARED_CREDENTIALS_FILE, by default ~/.aws/credentials. A server other than
@@ -39,39 +40,10 @@ func (f *bucketFlags) defineHistory(fs *flag.FlagSet) {
 	fs.StringVar(&f.History, "history", "", "take the backups of the history with this `NAME`")
 }
 
-func (f *bucketFlags) define(fs *flag.FlagSet) {
+func (f *bucketFlags) define(p *process, fs *flag.FlagSet) {
 	f.defineHistory(fs)
-	timeFlag(fs, &f.At, "at",
+	p.timeVar(fs, &f.At, "at",
 		"take the last backup by `TIME`: 2027-01-08T09:13:30Z, or 2h for two hours ago")
-}
-
-func timeFlag(fs *flag.FlagSet, t *time.Time, name, usage string) {
-	fs.Func(name, usage, func(text string) (err error) {
-		*t, err = parseBackupTime(text, time.Now())
-		return err
-	})
-}
-
-// parseBackupTime takes a time without a zone as local.
-func parseBackupTime(text string, now time.Time) (time.Time, error) {
-	if ago, err := time.ParseDuration(text); err == nil {
-		return now.Add(-ago.Abs()), nil
-	}
-	if ago, ok := parseMillis(text); ok && strings.HasSuffix(text, "d") {
-		return time.UnixMilli(max(0, now.UnixMilli()-ago)), nil
-	}
-	for _, layout := range []string{
-		time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04",
-		"2006-01-02T15:04:05 MST", time.DateOnly,
-	} {
-		t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location())
-		// Go takes an unknown name of a zone for UTC.
-		if err == nil && (!strings.HasSuffix(layout, "MST") || t.Location() == now.Location() ||
-			t.Location() == time.UTC) {
-			return t, nil
-		}
-	}
-	return time.Time{}, errors.New("expected a time such as 2027-01-08T09:13:30Z, 2h or 7d")
 }
 
 // use opens the bucket that args or the settings name, and calls run until a signal.
@@ -95,6 +67,7 @@ func (f *bucketFlags) use(p *process, args []string, run func(context.Context) e
 			return p.usageError("the URL is wrong: %v", err)
 		}
 	}
+	p.printTimes()
 	var keys *objstore.Keyring
 	f.store, keys, err = bucket.OpenWithKeys(u, f.config)
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
-	"oncelog/survey"
 	"oncelog/tools"
 )
 
@@ -23,8 +22,8 @@ func consumeCommand() command {
 		details: `Prints one value on each line, in the order of each partition, and ends at the
 end of the log. It never creates a topic.
 
-WHERE is earliest, latest, an offset, an age such as -10m or -7d, or a time such
-as 2026-01-31T08:00, in UTC unless it has a zone.
+WHERE is earliest, latest, an offset or a time.
+` + timeDetails + `
 
 A CONDITION compares a field with = != < <= > >=, or with a regular expression
 by ~ and !~. A field is a path in the JSON of the value, such as items.0.price,
@@ -43,13 +42,13 @@ Examples:
 	}
 }
 
-func defineConsume(fs *flag.FlagSet, o *tools.ConsumeOptions, out *recordPrinter) {
+func (p *process) defineConsume(fs *flag.FlagSet, o *tools.ConsumeOptions, out *recordPrinter) {
 	fs.Func("from", "begin at `WHERE` (default earliest)", func(s string) (err error) {
-		o.From, err = survey.ParseDestination(s)
+		o.From, err = p.parsePosition("from", s)
 		return err
 	})
 	fs.Func("until", "end before `WHERE`", func(s string) error {
-		until, err := survey.ParseDestination(s)
+		until, err := p.parsePosition("until", s)
 		o.Until = &until
 		return err
 	})
@@ -90,7 +89,7 @@ func setupConsume(p *process, fs *flag.FlagSet) func([]string) int {
 	out := newRecordPrinter(p)
 	t.define(fs)
 	formats.define(fs)
-	defineConsume(fs, &o, out)
+	p.defineConsume(fs, &o, out)
 	last := countFlag(fs, 31, "last", "begin with the `N` newest records")
 	count := countFlag(fs, 31, "count", "end after `N` records")
 	alias(fs, "n", "count")

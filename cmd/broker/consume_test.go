@@ -51,7 +51,7 @@ func TestConsumeUnderstandsTransactions(t *testing.T) {
 		{"--last 1 --until 2", "1c", ""},
 		{"-n 2", "0- 1c", ""},
 		{"--from -1h", "0- 1c 2c", held},
-		{"--until -1d", "", ""},
+		{"--until -1d", "", "--until is 20"},
 		{"--from 99", "", ""},
 		{"--aborted", "4a", held},
 		{"--uncommitted", "0- 1c 2c 4a 5o 7c", ""},

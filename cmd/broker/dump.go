@@ -27,9 +27,9 @@ func setupDump(p *process, fs *flag.FlagSet) func([]string) int {
 		"check indexes against their log without printing them")
 	fs.BoolVar(&o.SanityOnly, "index-sanity-check", false,
 		"print only whether a broker would rebuild an index at startup")
-	fs.Int64Var(&o.BatchBytes, "max-message-size", 0,
-		"the largest batch that an index entry may point to, in `BYTES` (default 5242880)")
-	fs.Int64Var(&o.MaxBytes, "max-bytes", 0, "read at most `BYTES` of each log (default all)")
+	sizeVar(fs, &o.BatchBytes, "max-message-size", 0,
+		"the largest batch that an index entry may point to, a `SIZE` (default 5242880)")
+	sizeVar(fs, &o.MaxBytes, "max-bytes", 0, "read at most this `SIZE` of each log (default all)")
 	files := fs.String("files", "", "the files as a comma-separated `LIST`")
 	decoder := func(name, topic string, d inspect.Decoder) {
 		fs.BoolFunc(name, "decode the records of "+topic, func(string) error {

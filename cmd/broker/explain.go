@@ -36,7 +36,7 @@ Examples:
 func setupExplain(p *process, fs *flag.FlagSet, subject explain.Subject) func([]string) int {
 	var t target
 	t.define(fs)
-	patience := fs.Duration("patience", explain.DefaultPatience,
+	patience := durationFlag(fs, "patience", explain.DefaultPatience,
 		"the `DURATION` after which a record is overdue; a quarter for transactions and rebalances")
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {

@@ -221,8 +221,9 @@ func groupsMoveCommand() command {
 		summary: "preview or move the offsets of a group without members",
 		details: `Shows the old and new offsets, and how many messages are skipped or read again.
 Only --execute changes them. WHERE is earliest, latest, an offset, a shift such
-as +1 or -100, an age such as -10m or -7d, or a time such as 2026-01-31T08:00,
-in UTC unless it has a zone.
+as +1 or -100, or a time.
+
+` + timeDetails + `
 
 Examples:
     oncelog groups move billing --to earliest
@@ -264,7 +265,7 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 		if len(args) != 1 || *to == "" {
 			return p.usageError("expected the name of one group, and --to")
 		}
-		q.To, err = survey.ParseDestination(*to)
+		q.To, err = p.parsePosition("to", *to)
 		if err != nil {
 			return p.usageError("--to: %v", err)
 		}

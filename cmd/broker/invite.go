@@ -58,7 +58,8 @@ func setupInvite(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.StringVar(&v.host, "host", "",
 		"the `NAME` or address under which other machines reach this "+
 			"single node; by default that of its network")
-	fs.DurationVar(&v.ttl, "ttl", time.Hour, "the token expires after this `DURATION` (default 1h)")
+	durationVar(fs, &v.ttl, "ttl", time.Hour,
+		"the token expires after this `DURATION` (default 1h)")
 	fs.IntVar(&v.uses, "uses", 2, "at most `N` machines can join with it (default 2)")
 	fs.BoolVar(&v.open, "open", false, "open a broker without security to the network")
 	fs.BoolVar(&v.list, "list", false, "list the invitations")

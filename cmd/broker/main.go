@@ -35,6 +35,7 @@ type process struct {
 	installed      bool   // see isInstalledName
 	command        string // the running subcommand; "" if unknown or an implied serve
 	env            []string
+	times          []string // see printTimes
 	stdin          io.Reader
 	stdout, stderr io.Writer
 }

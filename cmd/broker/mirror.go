@@ -116,9 +116,10 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&how.KeepAll, "keep-all", false,
 		"with --force, keep every record although transactions may be torn")
 	fs.BoolVar(&how.DryRun, "dry-run", false, "only print the plan")
-	still := fs.Duration("still", time.Second,
-		"the source must not have changed for this `TIME` (default 1s)")
-	timeout := fs.Duration("timeout", time.Minute, "give up after this `TIME` (default 1m)")
+	still := durationFlag(fs, "still", time.Second,
+		"the source must not have changed for this `DURATION` (default 1s)")
+	timeout := durationFlag(fs, "timeout", time.Minute,
+		"give up after this `DURATION` (default 1m)")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		how.StillMillis = still.Milliseconds()

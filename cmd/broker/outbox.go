@@ -61,8 +61,8 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 	table.define(fs)
 	printTable := fs.Bool("print-table", false, "only print the statement that creates the table")
 	metrics := fs.String("metrics", "", "serve /metrics at `HOST:PORT`")
-	fs.DurationVar(&o.PollInterval, "poll-interval", 20*time.Millisecond,
-		"read an empty table again after this `TIME` (default 20ms)")
+	durationVar(fs, &o.PollInterval, "poll-interval", 20*time.Millisecond,
+		"read an empty table again after this `DURATION` (default 20ms)")
 	fs.StringVar(&o.ReceiptsTopic, "receipts-topic", "outbox.receipts",
 		"keep the progress in this `TOPIC` (default outbox.receipts)")
 	fs.StringVar(&o.TransactionalID, "transactional-id", "",

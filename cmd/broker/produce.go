@@ -90,8 +90,8 @@ func defineProduce(fs *flag.FlagSet, o *tools.ProduceOptions) {
 	fs.StringVar(&o.Compression, "compression", "", "the `CODEC`: gzip, snappy, lz4 or zstd")
 	fs.BoolVar(&o.Transaction, "transaction", false, "commit all records, or none")
 	fs.StringVar(&o.TransactionalID, "transactional-id", "", transactionalIDUsage)
-	fs.DurationVar(&o.Timeout, "timeout", time.Minute,
-		"abort the transaction this `TIME` after its first record (default 1m)")
+	durationVar(fs, &o.Timeout, "timeout", time.Minute,
+		"abort the transaction this `DURATION` after its first record (default 1m)")
 }
 
 func setupProduce(p *process, fs *flag.FlagSet) func([]string) int {

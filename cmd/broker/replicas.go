@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/units"
 	"oncelog/survey"
 	"oncelog/tools"
 )
@@ -124,11 +125,11 @@ func (r *replicasRun) setNodes(list string) error {
 }
 
 func (r *replicasRun) setThrottle(text string) error {
-	rate, ok := parseBytes(strings.TrimSuffix(text, "/s"))
+	rate, err := units.ParseSize(strings.TrimSuffix(text, "/s"))
 	r.throttle = rate
 	if text == "off" {
 		r.throttle = throttleOff
-	} else if !ok || rate < 1000 { // a bare 50 is not meant as bytes
+	} else if err != nil || rate < 1000 { // a bare 50 is not meant as bytes
 		return errors.New("expected a size of at least 1kB, such as 50MB, or off")
 	}
 	return nil

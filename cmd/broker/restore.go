@@ -57,7 +57,7 @@ type restoreFlags struct {
 func setupRestore(p *process, fs *flag.FlagSet) func([]string) int {
 	var f restoreFlags
 	var t target
-	f.define(fs)
+	f.define(p, fs)
 	t.defineAddress(fs)
 	fs.Func("topic", "restore only the topic `NAME`, into the running cluster",
 		func(name string) error {

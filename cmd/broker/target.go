@@ -169,6 +169,7 @@ func (t *target) announce(p *process) (pending bool) {
 
 // withAdmin connects to the chosen brokers, or else to the one on this machine.
 func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) error) (err error) {
+	p.printTimes()
 	err = t.choose(p)
 	if err == nil && !t.remote() {
 		err = t.findLocal(p)
@@ -184,8 +185,7 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 		case err != nil && t.node != nil && !t.node.Running() &&
 			strings.HasSuffix(err.Error(), syscall.ECONNREFUSED.Error()):
 			err = fmt.Errorf(`%w: start a broker with "oncelog serve", or name one with `+
-				"-b HOST:PORT",
-				err)
+				"-b HOST:PORT", err)
 		}
 	}()
 	ctx := context.Background()

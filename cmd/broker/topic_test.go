@@ -1,7 +1,6 @@
 package main
 
 import (
-	"strconv"
 	"testing"
 
 	"oncelog/survey"
@@ -114,27 +113,6 @@ func TestSettingsWithUnits(t *testing.T) {
 			t.Errorf("%s: got %q, %v; want %q", arg, got, err, want)
 		}
 	}
-}
-
-// A value with units is a number that is not negative, and what is shown reads back as that number.
-func FuzzUnits(f *testing.F) {
-	f.Add("1h30m")
-	f.Add("1.5GiB")
-	f.Fuzz(func(t *testing.T, text string) {
-		if n, ok := parseBytes(text); ok && n < 0 {
-			t.Errorf("%q is %d bytes", text, n)
-		}
-		n, ok := parseMillis(text)
-		number := strconv.FormatInt(n, 10)
-		if ok && n >= 1000 && n < 1<<63-1 {
-			shown := settingText("a.ms", number)
-			if back, _ := parseMillis(shown[len(number)+2 : len(shown)-1]); back != n {
-				t.Errorf("%q is shown as %s", text, shown)
-			}
-		} else if ok && n < 0 {
-			t.Errorf("%q is %d ms", text, n)
-		}
-	})
 }
 
 func TestVerbsYieldToNames(t *testing.T) {

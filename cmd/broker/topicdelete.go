@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -22,10 +22,11 @@ func topicTrimCommand() command {
 		name:    "topic trim",
 		usage:   "NAME --before WHERE|--all [flags]",
 		summary: "delete the oldest records of a topic",
-		details: `WHERE is the first record to keep: an offset, an age such as 7d, or a time such
-as 2026-01-31T08:00, in UTC unless it has a zone. The records of an open
+		details: `WHERE is the first record to keep: an offset or a time. The records of an open
 transaction, and all after them, stay. On a terminal it shows what will go, and
 asks. The disk space is freed at the next retention check, in whole segments.
+
+` + timeDetails + `
 
 Examples:
     oncelog topic trim orders --before 7d --dry-run
@@ -35,17 +36,14 @@ Examples:
 	}
 }
 
-// parseBefore accepts an age with or without a minus sign.
-func parseBefore(text string, now time.Time) (survey.Destination, error) {
-	if age, ok := parseMillis(strings.TrimPrefix(text, "-")); ok {
-		text = time.UnixMilli(max(0, now.UnixMilli()-age)).UTC().Format(time.RFC3339Nano)
+// parseBefore is like parsePosition, but refuses a shift.
+func (p *process) parseBefore(text string) (survey.Destination, error) {
+	d, err := p.parsePosition("before", text)
+	_, notNumber := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+	if notNumber == nil && strings.ContainsAny(text, "+-") {
+		return d, fmt.Errorf("%.60q is not an offset, an age such as 7d, or a time", text)
 	}
-	d, err := survey.ParseDestination(text)
-	if err != nil || strings.IndexAny(strings.TrimSpace(text), "+-") == 0 {
-		return d, fmt.Errorf("%.60q is not an offset, an age such as 7d, or a time such as "+
-			"2026-01-31T08:00", text)
-	}
-	return d, nil
+	return d, err
 }
 
 func setupTopicTrim(p *process, fs *flag.FlagSet) func([]string) int {
@@ -62,7 +60,7 @@ func setupTopicTrim(p *process, fs *flag.FlagSet) func([]string) int {
 		if len(args) != 1 || *all == (*before != "") {
 			return p.usageError("expected the name of one topic, and either --before or --all")
 		}
-		q.Before, err = parseBefore(cmp.Or(*before, "latest"), time.Now())
+		q.Before, err = p.parseBefore(cmp.Or(*before, "latest"))
 		if err != nil {
 			return p.usageError("--before: %v", err)
 		}

@@ -5,65 +5,18 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"math/big"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"oncelog/config"
 	"oncelog/internal/prose"
 	"oncelog/internal/spelling"
+	"oncelog/internal/units"
 )
 
 const unitDetails = `A setting that ends in .ms takes a duration such as 7d or 1h30m, in ms, s, m, h,
 d or w. One that ends in .bytes takes a size such as 500MB or 1GiB. A retention
 may be "unlimited".`
-
-type timeUnit struct {
-	name   string
-	millis int64
-}
-
-var timeUnits = []timeUnit{
-	{"w", 604_800_000}, {"d", 86_400_000}, {"h", 3_600_000}, {"m", 60_000}, {"s", 1000}, {"ms", 1},
-}
-
-var (
-	durationPart = regexp.MustCompile(`(\d{1,19}(?:\.\d{1,19})?) ?(ms|[smhdw])`)
-	sizeSyntax   = regexp.MustCompile(`^(\d{1,19}(?:\.\d{1,19})?) ?(?:([KMGTP])(I)?)?B?$`)
-)
-
-// parseMillis parses a duration with units. They are in lower case, so that 1M is not a minute.
-func parseMillis(text string) (millis int64, ok bool) {
-	sum := new(big.Rat)
-	for _, m := range durationPart.FindAllStringSubmatch(text, -1) {
-		i := slices.IndexFunc(timeUnits, func(u timeUnit) bool { return u.name == m[2] })
-		sum.Add(sum, scale(m[1], timeUnits[i].millis))
-	}
-	ok = text != "" && durationPart.ReplaceAllString(text, "") == ""
-	return sum.Num().Int64(), ok && sum.IsInt() && sum.Num().IsInt64()
-}
-
-// parseBytes parses a size in the units of log.disk.budget.
-func parseBytes(text string) (bytes int64, ok bool) {
-	m := sizeSyntax.FindStringSubmatch(strings.ToUpper(text))
-	if m == nil {
-		return 0, false
-	}
-	unit := int64(1)
-	for range strings.Index(" KMGTP", m[2]) {
-		unit *= map[string]int64{"": 1000, "I": 1024}[m[3]]
-	}
-	exact := scale(m[1], unit)
-	n := new(big.Int).Quo(exact.Num(), exact.Denom())
-	return n.Int64(), n.IsInt64() && (exact.IsInt() || unit > 1)
-}
-
-func scale(decimal string, unit int64) *big.Rat {
-	n, _ := new(big.Rat).SetString(decimal)
-	return n.Mul(n, big.NewRat(unit, 1))
-}
 
 // parseTopicSettings parses KEY=VALUE arguments, and converts the values that have units.
 func parseTopicSettings(args []string) (map[string]string, error) {
@@ -84,14 +37,14 @@ func parseTopicSettings(args []string) (map[string]string, error) {
 		case isRetention(key) && value == "unlimited":
 			value = "-1"
 		case strings.HasSuffix(key, ".ms"):
-			n, ok = parseMillis(value)
-			if !ok {
+			n, err = units.ParseMillis(value)
+			if err != nil {
 				return nil, fmt.Errorf("%.100s: expected a number or a duration such as 7d", arg)
 			}
 			value = strconv.FormatInt(n, 10)
 		case strings.HasSuffix(key, ".bytes"):
-			n, ok = parseBytes(value)
-			if !ok {
+			n, err = units.ParseSize(value)
+			if err != nil {
 				return nil, fmt.Errorf("%.100s: expected a number or a size such as 1GiB", arg)
 			}
 			value = strconv.FormatInt(n, 10)
@@ -113,12 +66,7 @@ func settingText(key, value string) string {
 	case strings.HasSuffix(key, ".bytes") && n >= 1024:
 		words = prose.Bytes(n)
 	case strings.HasSuffix(key, ".ms") && n >= 1000:
-		for _, u := range timeUnits[1:] { // people count a retention in days
-			if n >= u.millis {
-				words = fmt.Sprint(words, n/u.millis, u.name)
-				n = n % u.millis
-			}
-		}
+		words = units.FormatMillis(n)
 	}
 	if words == "" {
 		return cmp.Or(value, `""`)

@@ -160,7 +160,7 @@ func setupTransactionsAbort(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	var at survey.TopicPartition
 	t.defineDestructive(fs)
-	minAge := fs.Duration("min-age", 0, "refuse a transaction that is younger than `DURATION`")
+	minAge := durationFlag(fs, "min-age", 0, "refuse a transaction that is younger than `DURATION`")
 	fs.StringVar(&at.Topic, "topic", "", "the topic `NAME` of a hanging transaction")
 	partitionFlag(fs, &at.Partition, "its partition `N`")
 	offset := fs.Int64("offset", -1, "its first `OFFSET`")

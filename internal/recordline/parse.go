@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"oncelog/internal/spelling"
+	"oncelog/internal/units"
 	"oncelog/protocol"
 )
 
@@ -161,7 +162,7 @@ func (f *fields) time(first *error) time.Time {
 	}
 	raw := f[timeField]
 	if raw[0] == '"' {
-		if t, err := time.Parse(time.RFC3339, string(bytes.Trim(raw, `"`))); err == nil {
+		if t, err := units.ParseZonedTime(string(bytes.Trim(raw, `"`))); err == nil {
 			return t
 		}
 	} else if millis, err := strconv.ParseInt(string(raw), 10, 64); err == nil {

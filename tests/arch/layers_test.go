@@ -17,6 +17,7 @@ cmd/broker         -> schema internal/prose explain internal/recordline server i
                       config protocol internal/spelling internal/vfs security security/ cluster
                       survey protocol/report doctor doctor/host faults internal/enroll
                       internal/outbox internal/bucket internal/objstore internal/sleep
+                      internal/units
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
@@ -58,13 +59,13 @@ inspect            -> cluster partition logdir log idempotence controlmarkers co
                       internal/bucket
 console/internal/  -> schema explain security security/setup internal/recordline console/ui survey
                       survey/health protocol protocol/report config doctor internal/admin
-                      internal/admin/queue
+                      internal/admin/queue internal/units
 console/ui         -> survey internal/prose
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
                       internal/prose security
 survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
-                      internal/sleep internal/request internal/balance
+                      internal/sleep internal/request internal/balance internal/units
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server config internal/vfs protocol internal/testenv
                       internal/testenv/memraft internal/admin
@@ -79,6 +80,7 @@ tools              -> config protocol internal/spelling security survey survey/h
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
+                      internal/units
 security/access    -> security network cluster config protocol internal/loglimit
                       groupcoordinator/streamstopology
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
@@ -123,7 +125,7 @@ logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs
 idempotence        -> controlmarkers protocol
 controlmarkers     -> protocol
-config             -> internal/spelling internal/java internal/objstore
+config             -> internal/spelling internal/java internal/objstore internal/units
 protocol           ->
 protocol/report    ->
 internal/bucket    -> cluster partition logdir log controlmarkers config protocol internal/flex
@@ -159,10 +161,11 @@ internal/objstore  -> internal/vfs
 internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/prose     ->
-internal/recordline -> protocol internal/spelling
+internal/recordline -> protocol internal/spelling internal/units
 internal/refusal   -> internal/prose internal/vfs logdir
 internal/request   ->
 internal/sleep     ->
+internal/units     ->
 internal/spelling  ->
 internal/sysmon    ->
 internal/testenv   ->

@@ -259,3 +259,35 @@ func wantLag(t *testing.T, b *brokertest.Broker, group string, want int) {
 		t.Errorf("lag is %q, want %d", lines, want)
 	}
 }
+
+// v0.5.0 has read a time without a zone as local in some commands, and as UTC in others.
+func TestTimeWithoutAZoneIsRefusedOutsideUTC(t *testing.T) {
+	// This is a zone file of version 1 (RFC 8536) whose only offset is nine hours.
+	tzif := "TZif" + strings.Repeat("\x00", 32) + "\x00\x00\x00\x01\x00\x00\x00\x04" +
+		"\x00\x00\x7e\x90\x00\x00JST\x00"
+	dir := t.TempDir()
+	zone := filepath.Join(dir, "zone")
+	if err := os.WriteFile(zone, []byte(tzif), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run := func(line string) string {
+		cmd := exec.Command(brokertest.Binary(t), strings.Fields(line)...)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "TZ="+zone)
+		out, _ := cmd.CombinedOutput() // Each command fails, because the bucket is empty.
+		return string(out)
+	}
+	verify := "backup verify file:" + dir + " --at"
+	for _, line := range []string{
+		verify, "consume t --from", "topic trim t --before", "groups move g --to",
+	} {
+		const want = "write 2027-01-01T09:45:00Z for UTC, or 2027-01-01T09:45:00+09:00 for local"
+		if out := run(line + " 2027-01-01T09:45"); !strings.Contains(out, want) {
+			t.Errorf("%s: %s", line, out)
+		}
+	}
+	const understood = "--at is 2027-01-01T09:45:00Z (2027-01-01 18:45:00 JST).\n"
+	if out := run(verify + " 2027-01-01T09:45Z"); !strings.HasPrefix(out, understood) {
+		t.Error(out)
+	}
+}

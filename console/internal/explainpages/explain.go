@@ -3,13 +3,13 @@ package explainpages
 import (
 	"net/http"
 	"strings"
-	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
 	"oncelog/explain"
+	"oncelog/internal/units"
 )
 
 const path = "/ui/explain"
@@ -35,7 +35,7 @@ func load(r *ui.Request) (e explain.Explanation, err error) {
 	}
 	var o explain.Options
 	if text := r.Param("patience"); text != "" {
-		o.Patience, err = time.ParseDuration(text)
+		o.Patience, err = units.ParseDuration(text)
 		if err != nil || o.Patience <= 0 {
 			return e, ui.Errorf(http.StatusBadRequest,
 				"patience must be a time such as 90s or 5m")

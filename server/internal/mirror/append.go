@@ -48,8 +48,8 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 		return err
 	}
 	x.atEnd = x.end >= p.HighWatermark
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
 	x.sourceStart = p.LogStartOffset
 	x.sourceEnd = p.HighWatermark
 	x.problem = ""
@@ -115,20 +115,21 @@ func gapIn(h *protocol.BatchHeader, next int64) int64 {
 func firstProducerID(now time.Time) int64 { return now.UnixMicro() }
 
 func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now time.Time) error {
-	if f.AdmitCopy(x.replica, len(batches)) != nil { // the budget's advice is not for a mirror
-		return fmt.Errorf("the disk of node %d is full: give it more room", f.NodeID)
+	// The budget's advice is not for a mirror.
+	if f.copier.admitCopy(x.replica, len(batches)) != nil {
+		return fmt.Errorf("the disk of node %d is full: give it more room", f.link.node.NodeID)
 	}
-	f.mu.Lock()
+	f.copier.mu.Lock()
 	if x.replica.Offsets().Start == x.end {
 		x.current = f.asked
 	}
-	if x.horizon >= 0 && f.mayMissRemovals(x, now, f.complete) {
+	if x.horizon >= 0 && f.mayMissRemovals(x, now, f.copier.complete) {
 		x.horizon = max(x.horizon, gapEnd)
 	}
 	horizon := x.horizon
 	current := x.current
-	complete := f.complete
-	f.mu.Unlock()
+	complete := f.copier.complete
+	f.copier.mu.Unlock()
 	if gapEnd > 0 && f.mayMissRemovals(x, now, current, complete) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
@@ -146,7 +147,7 @@ func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now
 	x.end = end
 	x.lastEpoch = partition.LastEpoch(x.replica).Epoch
 	x.unchecked = false
-	f.metrics.bytes.Add(float64(len(batches)))
+	f.copier.metrics.bytes.Add(float64(len(batches)))
 	return nil
 }
 
@@ -167,7 +168,7 @@ func firstDamaged(batches []byte, offset int64) int64 {
 // half is left for that compaction and for the clocks.
 func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bool {
 	cfg := x.replica.Config()
-	for _, t := range append(known, f.Image().Mirror().Began) {
+	for _, t := range append(known, f.link.node.Image().Mirror().Began) {
 		if age := now.Sub(t); age < minRetention || age.Milliseconds() < cfg.DeleteRetentionMs/2 {
 			return false
 		}
@@ -179,12 +180,12 @@ func (f *fetcher) recopy(x *slot, start, horizon int64, now time.Time) error {
 	if err := x.follower.Recopy(max(start, 0), horizon, now); err != nil {
 		return err
 	}
-	f.log.Warn("copying a compacted partition again, because it has lagged for too long",
+	f.link.log.Warn("copying a compacted partition again, because it has lagged for too long",
 		"topic", x.replica.Topic(), "partition", x.replica.Index(), "end", x.end)
 	x.end = max(start, 0)
 	x.lastEpoch = -1
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
 	repeated := x.horizon >= 0 && !x.current.IsZero()
 	x.current = now
 	x.horizon = max(x.horizon, horizon)
@@ -203,12 +204,12 @@ func (f *fetcher) skipTo(x *slot, start int64, now time.Time) error {
 	if err := x.follower.Restart(start, now); err != nil {
 		return err
 	}
-	f.mu.Lock()
+	f.copier.mu.Lock()
 	begun := x.end > 0 || !x.current.IsZero() // an empty log may have been caught up
-	f.mu.Unlock()
+	f.copier.mu.Unlock()
 	if begun {
-		f.lost.Add(start - x.end)
-		f.log.Warn("the source has deleted records before they were copied",
+		f.copier.lost.Add(start - x.end)
+		f.link.log.Warn("the source has deleted records before they were copied",
 			"topic", x.replica.Topic(), "partition", x.replica.Index(), "from", x.end, "to", start)
 	}
 	x.end = start

@@ -99,35 +99,35 @@ func (m *Mirror) Answer(ctx context.Context, _ *network.Request, c call) (a answ
 
 // callDirector sends c to the leader of the samples.
 func (m *Mirror) callDirector(ctx context.Context, c call) (answer, error) {
-	if leader, _ := m.LeaderOf(cluster.MirrorSamples, 0); leader >= 0 {
-		return control.ToBroker[answer](ctx, m.Control, leader, Call, c)
+	if leader, _ := m.link.node.LeaderOf(cluster.MirrorSamples, 0); leader >= 0 {
+		return control.ToBroker[answer](ctx, m.link.control, leader, Call, c)
 	}
 	if problem := m.problem.Load(); problem != nil &&
-		m.Image().Topic(cluster.MirrorSamples) == nil {
+		m.link.node.Image().Topic(cluster.MirrorSamples) == nil {
 		return answer{}, handler.WithMessage(kerr.LeaderNotAvailable, "%s", *problem)
 	}
 	return answer{}, errNoDirector
 }
 
 func (m *Mirror) poll(p *poll, a *answer) {
-	im := m.Image()
+	im := m.link.node.Image()
 	c := m.copier
 	if im.Mirror().Phase != cluster.Copying {
 		return
 	}
 	c.mu.Lock()
 	a.Problem = c.problem
-	a.Lost = m.lost.Load()
+	a.Lost = m.copier.lost.Load()
 	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}
 	c.mu.Unlock()
-	for replica := range m.Replicas.All() {
+	for replica := range m.link.replicas.All() {
 		if floor := p.Floor.of(keyOf(replica.TopicID(), replica.Index())); floor > 0 {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}
 	}
-	m.eachLed(im, func(_ *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+	m.link.eachLed(im, func(_ *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		s := &state{Key: k, Lag: time.Since(im.Mirror().Began)}
 		c.mu.Lock()
 		if copy := c.copies[k]; copy != nil && copy.epoch == epoch {
@@ -173,8 +173,8 @@ func openProducers(replica *partition.Partition) (open []partition.ProducerState
 func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
-	s := &scanner{scan: *request, ctx: ctx, im: m.Image()}
-	m.eachLed(s.im, func(t *cluster.Topic, k key, replica *partition.Partition, _ int32) {
+	s := &scanner{scan: *request, ctx: ctx, im: m.link.node.Image()}
+	m.link.eachLed(s.im, func(t *cluster.Topic, k key, replica *partition.Partition, _ int32) {
 		if a.Failure != nil || replica.Offsets().End < request.To.of(k) {
 			return
 		}
@@ -193,7 +193,7 @@ func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
 
 // seal completes the logs that the reconciler has cut, and reports which are done.
 func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
-	for applied, changed := m.Applied(); applied < index; applied, changed = m.Applied() {
+	for applied, changed := m.link.applied(); applied < index; applied, changed = m.link.applied() {
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -202,13 +202,13 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 	}
 	m.sealing.Lock()
 	defer m.sealing.Unlock()
-	im := m.Image()
+	im := m.link.node.Image()
 	mirror := im.Mirror()
 	plan := planOf(im)
 	if mirror.Phase != cluster.Sealing {
 		return
 	}
-	m.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		var err error
 		if cuts := mirror.Cuts[t.Name]; int(k.Index) >= len(cuts) {
 			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), plan.Offsets)

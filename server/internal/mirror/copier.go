@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"oncelog/cluster"
@@ -20,8 +21,11 @@ const (
 // A copier copies the partitions that this node leads. It has a fetcher for each broker of the
 // source that leads some of them.
 type copier struct {
-	*Mirror
-	stale chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
+	link      *link
+	admitCopy func(p *partition.Partition, bytes int) error
+	metrics   metrics
+	lost      atomic.Int64  // offsets that the source has deleted before they were copied
+	stale     chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
 
 	mu     sync.Mutex
 	copies map[key]*progress
@@ -58,7 +62,7 @@ type target struct {
 
 // run copies until ctx is done.
 func (c *copier) run(ctx context.Context) {
-	c.log.Info("this cluster is a mirror, and accepts no writes", "file", c.source.path)
+	c.link.log.Info("this cluster is a mirror, and accepts no writes", "file", c.link.source.path)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer c.assign(new(layout))      // the partitions are no longer copied
@@ -66,7 +70,7 @@ func (c *copier) run(ctx context.Context) {
 	running.Go(func() { c.watchLayout(ctx, layouts) })
 	fetchers := map[string]*fetcher{}
 	for l := new(layout); ctx.Err() == nil; {
-		_, applied := c.Applied()
+		_, applied := c.link.applied()
 		targets := c.assign(l)
 		for address, f := range fetchers {
 			if targets[address] == nil {
@@ -76,7 +80,9 @@ func (c *copier) run(ctx context.Context) {
 		}
 		for address, list := range targets {
 			if fetchers[address] == nil {
-				f := &fetcher{copier: c, address: address, targets: make(chan []target, 1)}
+				f := &fetcher{
+					link: c.link, copier: c, address: address, targets: make(chan []target, 1),
+				}
 				fetching, stop := context.WithCancel(ctx)
 				fetchers[address] = f
 				f.stop = stop
@@ -109,7 +115,7 @@ func (c *copier) refresh() {
 func (c *copier) watchLayout(ctx context.Context, layouts chan<- *layout) {
 	for delay := minRefresh; ctx.Err() == nil; {
 		began := time.Now()
-		l, err := c.source.describe(ctx)
+		l, err := c.link.source.describe(ctx)
 		took := min(time.Since(began), hedgeDelay)
 		c.mu.Lock()
 		c.problem = ""
@@ -138,8 +144,8 @@ func (c *copier) assign(l *layout) map[string][]target {
 	defer c.mu.Unlock()
 	targets := map[string][]target{}
 	copies := make(map[key]*progress, len(c.copies))
-	im := c.Image()
-	c.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+	im := c.link.node.Image()
+	c.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		if im.Mirror().Phase != cluster.Copying {
 			return
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
-	"oncelog/server/internal/control"
 )
 
 const (
@@ -29,7 +27,7 @@ const (
 // A director samples the source, has its settings copied, and promotes the mirror. It lives for one
 // leader epoch of cluster.MirrorSamples.
 type director struct {
-	*Mirror
+	link *link
 	term
 	ctx       context.Context // ends with the term
 	interrupt atomic.Pointer[context.CancelFunc]
@@ -57,7 +55,7 @@ type director struct {
 
 // direct runs the director of a term until ctx is done.
 func (m *Mirror) direct(ctx context.Context, t term) {
-	d := &director{Mirror: m, term: t, ctx: ctx, turn: make(chan struct{}, 1)}
+	d := &director{link: m.link, term: t, ctx: ctx, turn: make(chan struct{}, 1)}
 	d.inventory = new(inventory)
 	for d.load(ctx) != nil {
 		if !sleep.For(ctx, time.Second) {
@@ -82,7 +80,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 
 // round does what is due, and returns the time until the next.
 func (d *director) round(ctx context.Context) time.Duration {
-	switch d.Image().Mirror().Phase {
+	switch d.link.node.Image().Mirror().Phase {
 	case cluster.Sealing:
 		d.completeSeal(ctx)
 		return minRefresh
@@ -124,7 +122,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 // sample reads the ends of the source's logs, and the starts of the trimmed topics. The mirror must
 // have every topic of the source.
 func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sample, error) {
-	l, err := d.source.describe(ctx)
+	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +135,7 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 	// The start in a fetch may be a follower's, which leaves out the tier. This asks the leaders.
 	starts := offsets{}
 	trimmed = slices.DeleteFunc(trimmed, func(t string) bool { return l.topics[t].leaders == nil })
-	if err := d.source.readOffsets(ctx, l, trimmed, as, earliest, starts); err != nil {
+	if err := d.link.source.readOffsets(ctx, l, trimmed, as, earliest, starts); err != nil {
 		return nil, err
 	}
 	s := &sample{Time: time.Now(), Starts: starts, Ends: offsets{}}
@@ -158,14 +156,14 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 		}
 	}
 	for i, names := range [][]string{log, internal, data, log} {
-		if err := d.source.readOffsets(ctx, l, names, as, latest, s.Ends); err != nil {
+		if err := d.link.source.readOffsets(ctx, l, names, as, latest, s.Ends); err != nil {
 			return nil, err
 		}
 		if i == 0 {
 			s.Before = s.Ends[s.Log]
 		}
 	}
-	if err := d.source.confirm(ctx, l); err != nil {
+	if err := d.link.source.confirm(ctx, l); err != nil {
 		return nil, err
 	}
 	if d.last == nil || !slices.Equal(s.Before, s.Ends[s.Log]) ||
@@ -178,7 +176,7 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 
 // compareTopics returns an error unless the mirror has exactly the topics of l.
 func (d *director) compareTopics(l *layout) error {
-	im := d.Image()
+	im := d.link.node.Image()
 	for t := range im.Topics() {
 		if _, listed := l.topics[t.Name]; !listed && t.Name != cluster.MirrorSamples {
 			return topicError{t.Name, -1, errors.New("the source does not list it")}
@@ -197,7 +195,7 @@ func (d *director) compareTopics(l *layout) error {
 
 // checkGrowth returns an error if a partition of the source has shrunk.
 func (d *director) checkGrowth(s *sample) (err error) {
-	eachPartition(d.Image(), func(t *cluster.Topic, k key) {
+	eachPartition(d.link.node.Image(), func(t *cluster.Topic, k key) {
 		if before := d.ledger.Sample; before != nil && s.Ends.of(k) < before.Ends.of(k) {
 			err = topicError{t.Name, k.Index, diverged(before.Ends.of(k))}
 		}
@@ -210,34 +208,6 @@ type census struct {
 	im     *cluster.Image
 	states map[key]*state
 	nodes  map[int32]*answer // one that has failed has only a Problem
-}
-
-// collect sends a call to the live brokers, and gathers the states of the partitions.
-func (m *Mirror) collect(ctx context.Context, c call, timeout time.Duration) *census {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	all := &census{im: m.Image(), states: map[key]*state{}, nodes: map[int32]*answer{}}
-	brokers := control.LiveBrokers(all.im)
-	for _, r := range control.ToBrokers[answer](ctx, m.Control, brokers, Call, c) {
-		if r.Err != nil {
-			r.Result = answer{
-				Problem: fmt.Sprint("the node does not respond to the director: ", r.Err),
-			}
-		}
-		all.nodes[r.Broker] = &r.Result
-	}
-	for id, a := range all.nodes { // a deposed leader may have answered too
-		for _, s := range a.States {
-			topicID, _ := protocol.ParseUUID(s.Key.Topic)
-			if t := all.im.TopicByID(topicID); t != nil &&
-				uint(s.Key.Index) < uint(len(t.Partitions)) &&
-				t.Partitions[s.Key.Index].Leader == id {
-				all.states[s.Key] = s
-				s.node = id
-			}
-		}
-	}
-	return all
 }
 
 // unless returns a note about each topic with partitions whose leader has not answered, or whose
@@ -282,12 +252,12 @@ func (c *census) trimmed() (names []string) {
 }
 
 func (d *director) pollAll(ctx context.Context, l *ledger) *census {
-	p := &poll{Complete: d.Image().Mirror().Began}
+	p := &poll{Complete: d.link.node.Image().Mirror().Began}
 	p.Floor, p.Starts = l.limits()
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 	}
-	return d.collect(ctx, call{Poll: p}, pollTimeout)
+	return d.link.collect(ctx, call{Poll: p}, pollTimeout)
 }
 
 // record polls the brokers, and advances the ledger if they have the next sample.
@@ -299,7 +269,7 @@ func (d *director) record(ctx context.Context) *census {
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
 	if old := d.ledger; old.Sample != nil {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
-		scanned := d.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
+		scanned := d.link.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
 		var excerpts []*excerpt
 		var failure *report.MirrorNote
 		for _, id := range slices.Sorted(maps.Keys(scanned.nodes)) {
@@ -343,7 +313,7 @@ func (d *director) store(ctx context.Context, l *ledger) error {
 	if err != nil {
 		return err
 	}
-	now := d.Clock.Now()
+	now := d.link.node.Clock.Now()
 	b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
 		Codec: protocol.CodecLZ4, BaseTimestamp: now.UnixMilli(),
 		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,

@@ -33,7 +33,8 @@ const (
 // A fetcher copies partitions from one broker of the source, as a consumer at read_uncommitted
 // with a fetch session (KIP-227).
 type fetcher struct {
-	*copier
+	link    *link
+	copier  *copier // its lock guards the progress of each copy
 	address string
 	targets chan []target // capacity 1; holds the latest list
 
@@ -98,7 +99,7 @@ func (f *fetcher) run(ctx context.Context) {
 			failing = time.Now()
 		}
 		f.sessionEpoch = 0
-		f.refresh()
+		f.copier.refresh()
 		for _, x := range f.slots {
 			x.atEnd = false
 			f.report(x, failing, err)
@@ -135,7 +136,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		f.doubted = false
 		f.opened = time.Now()
 		f.sessionEpoch = 0
-		f.conn, err = f.source.connect(ctx, f.address)
+		f.conn, err = f.link.source.connect(ctx, f.address)
 		if err != nil {
 			return err
 		}
@@ -216,7 +217,8 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 	req.SessionEpoch = f.sessionEpoch
 	req.MinBytes = 1
 	req.MaxWaitMillis = int32(pollTime.Milliseconds())
-	req.MaxBytes = int32(min(f.Limit("replica.fetch.response.max.bytes"), maxResponseBytes/2))
+	req.MaxBytes = int32(min(f.link.node.Limit("replica.fetch.response.max.bytes"),
+		maxResponseBytes/2))
 	listed := f.moved
 	if f.sessionEpoch == 0 && len(f.slots) > 0 {
 		// Without a session, the first partitions could starve the others.
@@ -285,7 +287,7 @@ func (f *fetcher) finish(x *slot, err error, now time.Time) {
 		x.retryAt = now.Add(graceTime)
 	} else {
 		f.doubted = f.doubted || min(now.Sub(x.failing), now.Sub(f.opened)) > maxRefresh
-		f.refresh()
+		f.copier.refresh()
 	}
 	f.report(x, x.failing, err)
 }
@@ -293,13 +295,13 @@ func (f *fetcher) finish(x *slot, err error, now time.Time) {
 // report makes an error the problem of a partition, unless it is recent and may end by itself.
 func (f *fetcher) report(x *slot, since time.Time, err error) {
 	stopped := errors.As(err, new(stopError))
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
 	if !stopped && (x.stopped || time.Since(since) < graceTime) {
 		return
 	}
 	if stopped && !x.stopped {
-		f.log.Error("the copy of a partition has stopped",
+		f.link.log.Error("the copy of a partition has stopped",
 			"topic", x.replica.Topic(), "partition", x.replica.Index(), "err", err)
 	}
 	x.problem = err.Error()
@@ -312,8 +314,8 @@ func (f *fetcher) noteIdle(now time.Time) {
 		return
 	}
 	f.noted = now
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
 	for _, x := range f.slots {
 		if x.atEnd {
 			x.caughtUp = now

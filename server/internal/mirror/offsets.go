@@ -32,11 +32,11 @@ type groupOffset struct {
 // the offsets depend on it.
 func (c *settingsCopy) listGroups() (map[string]string, error) {
 	groups := map[string]string{}
-	needed := c.Image().Topic(cluster.ConsumerOffsets) == nil
+	needed := c.link.node.Image().Topic(cluster.ConsumerOffsets) == nil
 	addresses := c.layout.addresses()
 	lists := make([][]kmsg.ListGroupsResponseGroup, len(addresses))
 	err := each(addresses, func(address string) error {
-		resp, err := ask[*kmsg.ListGroupsResponse](c.ctx, c.source, address,
+		resp, err := ask[*kmsg.ListGroupsResponse](c.ctx, c.link.source, address,
 			new(kmsg.ListGroupsRequest))
 		if err == nil {
 			lists[slices.Index(addresses, address)] = resp.Groups
@@ -50,7 +50,7 @@ func (c *settingsCopy) listGroups() (map[string]string, error) {
 		}
 	}
 	if _, listed := c.layout.topics[cluster.ConsumerOffsets]; err != nil && needed &&
-		(!listed || c.inventory.hidden[cluster.ConsumerOffsets]) {
+		(!listed || c.previous.hidden[cluster.ConsumerOffsets]) {
 		return nil, fmt.Errorf("its groups cannot be listed: %w", err)
 	}
 	return groups, nil
@@ -58,7 +58,7 @@ func (c *settingsCopy) listGroups() (map[string]string, error) {
 
 func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
-		resp, err := ask[*kmsg.OffsetFetchResponse](c.ctx, c.source, groups[group],
+		resp, err := ask[*kmsg.OffsetFetchResponse](c.ctx, c.link.source, groups[group],
 			&kmsg.OffsetFetchRequest{Group: group, RequireStable: c.needsStable})
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
 		case kerr.GroupAuthorizationFailed:
 			c.lacksRight("the offsets of some groups", resp.ErrorCode, "DESCRIBE on them")
 		default:
-			c.source.drop(groups[group])
+			c.link.source.drop(groups[group])
 			return fmt.Errorf("the offsets of a group cannot be read: %w", err)
 		}
 		for _, t := range resp.Topics {

@@ -54,7 +54,7 @@ func (req PromoteRequest) Audit() control.Audit {
 func (m *Mirror) Promote(
 	ctx context.Context, r *network.Request, req PromoteRequest,
 ) (report.Promotion, error) {
-	p := planOf(m.Image()).Promotion
+	p := planOf(m.link.node.Image()).Promotion
 	if p.Phase == "" {
 		return p, refusef("This cluster is not a mirror.")
 	}
@@ -63,8 +63,8 @@ func (m *Mirror) Promote(
 		case errors.Is(err, kerr.InvalidRequest):
 			return p, err
 		case err != nil: // the director may have decided before it failed
-			_ = m.Barrier(ctx)
-			p = planOf(m.Image()).Promotion
+			_ = m.link.node.Barrier(ctx)
+			p = planOf(m.link.node.Image()).Promotion
 			if p.Phase != report.MirrorPromoted {
 				p.Waiting = notes{noteOf(err)}
 			}
@@ -94,7 +94,7 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 	case <-ctx.Done():
 		return nil, errNoDirector
 	}
-	if state := d.Image().Mirror(); state.Phase == cluster.Copying {
+	if state := d.link.node.Image().Mirror(); state.Phase == cluster.Copying {
 		prepare := d.planMove
 		if how.Force {
 			prepare = d.planForced
@@ -113,7 +113,7 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 		}
 	}
 	waiting := d.completeSeal(ctx)
-	p := planOf(d.Image()).Promotion
+	p := planOf(d.link.node.Image()).Promotion
 	p.Waiting = waiting
 	return &p, nil
 }
@@ -245,7 +245,7 @@ func (d *director) awaitStill(
 
 // written returns the partitions that differ between two samples, of which the first may be nil.
 func (d *director) written(before, after *sample, text string) (list notes) {
-	eachPartition(d.Image(), func(t *cluster.Topic, k key) {
+	eachPartition(d.link.node.Image(), func(t *cluster.Topic, k key) {
 		if before != nil && (before.Ends.of(k) != after.Ends.of(k) || !before.Ends.has(k)) {
 			list.add(t.Name, k.Index, text)
 		}
@@ -322,15 +322,15 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 	next.FirstProducerID = firstProducerID(p.Time)
 	if name := cluster.ConsumerOffsets; p.Offsets != nil && result.im.Topic(name) == nil {
 		t := cluster.MirroredTopic{
-			Name: name, Epochs: make([]int32, d.InternalPartitions(name)),
+			Name: name, Epochs: make([]int32, d.link.node.InternalPartitions(name)),
 			Configs: map[string]string{},
 		}
-		d.placeInternal(&t)
+		d.link.placeInternal(&t)
 		change.Topics = append(change.Topics, t)
 	}
 	next.Plan, err = json.Marshal(p)
 	if err == nil {
-		_, err = d.change(ctx, change)
+		_, err = d.link.change(ctx, change)
 	}
 	return err
 }
@@ -338,8 +338,8 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 // completeSeal admits clients once every leader has sealed its logs. It returns what is missing if
 // that takes long.
 func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNote) {
-	for began := time.Now(); d.Image().Mirror().Phase == cluster.Sealing; {
-		all := d.collect(ctx, call{Seal: d.Image().Index}, pollTimeout)
+	for began := time.Now(); d.link.node.Image().Mirror().Phase == cluster.Sealing; {
+		all := d.link.collect(ctx, call{Seal: d.link.node.Image().Index}, pollTimeout)
 		waiting = all.unless(func(s *state) bool { return s.Sealed },
 			"too few of its replicas have confirmed the cut")
 		if waiting == nil {
@@ -348,10 +348,10 @@ func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNot
 			next.Phase = cluster.Promoted
 			p.Offsets = nil
 			next.Plan, _ = json.Marshal(p) // it was decoded from JSON
-			if _, err := d.change(ctx, cluster.MirrorChange{Next: next}); err != nil {
+			if _, err := d.link.change(ctx, cluster.MirrorChange{Next: next}); err != nil {
 				waiting = notes{noteOf(err)}
 			} else {
-				d.log.Info("the mirror is promoted", "forced", p.Forced,
+				d.link.log.Info("the mirror is promoted", "forced", p.Forced,
 					"removed", p.RemovedOffsets)
 			}
 		}

@@ -48,27 +48,31 @@ type inventory struct {
 
 // A settingsCopy is one pass over the source's topics, groups, ACLs and quotas.
 type settingsCopy struct {
-	*director
-	ctx    context.Context
-	layout *layout
-	found  inventory
+	link        *link
+	previous    *inventory // of the last pass; may be nil
+	needsStable bool       // see director
+	ctx         context.Context
+	layout      *layout
+	found       inventory
 }
 
 // copySettings brings the metadata in line with the source's.
 func (d *director) copySettings(ctx context.Context) error {
-	l, err := d.source.describe(ctx)
+	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return err
 	}
-	c := &settingsCopy{director: d, ctx: ctx, layout: l}
+	c := &settingsCopy{
+		link: d.link, previous: d.inventory, needsStable: d.needsStable, ctx: ctx, layout: l,
+	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
-	change := cluster.MirrorChange{Next: d.Image().Mirror()}
+	change := cluster.MirrorChange{Next: d.link.node.Image().Mirror()}
 	change.Next.SourceID = l.clusterID
 	change.Delete, err = c.deletedTopics()
 	if err == nil && change.Delete != nil {
-		_, err = d.change(ctx, change)
-		change.Next = d.Image().Mirror()
+		_, err = d.link.change(ctx, change)
+		change.Next = d.link.node.Image().Mirror()
 		change.Delete = nil
 	}
 	if err == nil {
@@ -86,10 +90,10 @@ func (d *director) copySettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if old := d.Image().Mirror(); len(change.Topics)+len(change.Groups) > 0 ||
+	if old := d.link.node.Image().Mirror(); len(change.Topics)+len(change.Groups) > 0 ||
 		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) ||
-		d.Image().LacksCopiedACL() {
-		refused, err := d.change(ctx, change)
+		d.link.node.Image().LacksCopiedACL() {
+		refused, err := d.link.change(ctx, change)
 		if err != nil {
 			return err
 		}
@@ -112,7 +116,7 @@ func (c *settingsCopy) lookUp(
 	for _, name := range names {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	resp, err := ask[*kmsg.MetadataResponse](c.ctx, c.source, address, req)
+	resp, err := ask[*kmsg.MetadataResponse](c.ctx, c.link.source, address, req)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +130,7 @@ func (c *settingsCopy) lookUp(
 // deletedTopics returns the local topics that every broker of the source has deleted or replaced.
 func (c *settingsCopy) deletedTopics() (ids [][16]byte, err error) {
 	var names []string
-	im := c.Image()
+	im := c.link.node.Image()
 	for t := range im.Topics() {
 		if t.Name != cluster.MirrorSamples && c.layout.topics[t.Name].id != t.ID {
 			names = append(names, t.Name)
@@ -184,7 +188,7 @@ func (c *settingsCopy) findHidden() error {
 	const needed = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribeConfigs
 	for _, name := range internalTopics {
 		t := found[name]
-		c.found.hidden[name] = c.Image().Topic(name) == nil &&
+		c.found.hidden[name] = c.link.node.Image().Topic(name) == nil &&
 			(t.ErrorCode == kerr.TopicAuthorizationFailed.Code ||
 				t.ErrorCode != 0 && inUse[name] ||
 				t.ErrorCode == 0 && t.AuthorizedOperations != math.MinInt32 &&
@@ -202,7 +206,7 @@ func (c *settingsCopy) findHidden() error {
 func (c *settingsCopy) hasUnlistedTxnLog() bool {
 	_, listed := c.layout.topics[cluster.TransactionState]
 	return !listed && slices.ContainsFunc(c.layout.addresses(), func(address string) bool {
-		resp, err := ask[*kmsg.ListTransactionsResponse](c.ctx, c.source, address,
+		resp, err := ask[*kmsg.ListTransactionsResponse](c.ctx, c.link.source, address,
 			new(kmsg.ListTransactionsRequest))
 		return err == nil && len(resp.TransactionStates) > 0
 	})
@@ -218,7 +222,7 @@ func (c *settingsCopy) describeConfigs(
 			req.Resources = append(req.Resources,
 				kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
 		}
-		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.source, c.layout.from, req)
+		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.link.source, c.layout.from, req)
 		if err != nil {
 			return err
 		}
@@ -233,7 +237,7 @@ func (c *settingsCopy) describeConfigs(
 func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.layout.topics)),
 		func(name string) bool { return c.found.hidden[name] })
-	im := c.Image()
+	im := c.link.node.Image()
 	added := 0
 	err = c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
 		func(r *kmsg.DescribeConfigsResponseResource) {
@@ -253,7 +257,7 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 			maps.DeleteFunc(own, func(key, _ string) bool { return cluster.IsLocalSetting(key) })
 			if old := im.Topic(name); old == nil {
 				added += len(from.epochs)
-				c.placeInternal(&t)
+				c.link.placeInternal(&t)
 			} else if old.ID != from.id ||
 				len(old.Partitions) >= len(from.epochs) && maps.Equal(own, t.Configs) {
 				return
@@ -263,27 +267,12 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 	return changed, err
 }
 
-// placeInternal gives an internal topic the replicas and the minimum of this cluster.
-func (m *Mirror) placeInternal(t *cluster.MirroredTopic) {
-	if !cluster.IsInternal(t.Name) {
-		return
-	}
-	own := m.InternalTopic(t.Name)
-	for _, c := range own.Configs {
-		if _, set := t.Configs[c.Name]; !set &&
-			(cluster.IsLocalSetting(c.Name) || t.ID == [16]byte{}) {
-			t.Configs[c.Name] = *c.Value
-		}
-	}
-	t.Replicas = own.ReplicationFactor
-}
-
 // topicConfigs returns the overrides that give a topic its settings on the source. A default that
 // differs becomes one too, unless it concerns only this cluster's disks and elections.
 func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map[string]string {
 	values := map[string]string{}
 	for _, e := range r.Configs {
-		own, known := c.Config().DescribeTopic(e.Name, nil)
+		own, known := c.link.node.Config().DescribeTopic(e.Name, nil)
 		family, _, _ := strings.Cut(e.Name, ".")
 		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
 		switch {
@@ -307,7 +296,7 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 // changedGroups returns the settings of the groups that differ. Kafka lists them from 4.1 on.
 func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 	const kind = kmsg.ConfigResourceTypeGroupConfig
-	resp, err := ask[*kmsg.ListConfigResourcesResponse](c.ctx, c.source, c.layout.from,
+	resp, err := ask[*kmsg.ListConfigResourcesResponse](c.ctx, c.link.source, c.layout.from,
 		&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}})
 	if errors.Is(err, errTooOld) {
 		return nil, nil
@@ -319,7 +308,7 @@ func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 		c.lacksRight("the settings of groups", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
 		return nil, nil
 	}
-	im := c.Image()
+	im := c.link.node.Image()
 	changed := map[string]map[string]string{}
 	for name := range im.ConfigNames(kind) {
 		changed[name] = nil
@@ -372,7 +361,7 @@ func (c *settingsCopy) access(copied []byte) ([]byte, error) {
 		err = c.noteUsers()
 	}
 	c.found.acls = len(a.ACLs)
-	if len(a.ACLs) > 0 && !c.Config().AuthorizerEnabled() {
+	if len(a.ACLs) > 0 && !c.link.node.Config().AuthorizerEnabled() {
 		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
 			"has one")
 	}
@@ -383,7 +372,7 @@ func (c *settingsCopy) access(copied []byte) ([]byte, error) {
 }
 
 func (c *settingsCopy) readACLs(a *cluster.Access) error {
-	resp, err := ask[*kmsg.DescribeACLsResponse](c.ctx, c.source, c.layout.from,
+	resp, err := ask[*kmsg.DescribeACLsResponse](c.ctx, c.link.source, c.layout.from,
 		&kmsg.DescribeACLsRequest{
 			ResourceType:        kmsg.ACLResourceTypeAny,
 			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
@@ -421,7 +410,7 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 }
 
 func (c *settingsCopy) readQuotas(a *cluster.Access) error {
-	resp, err := ask[*kmsg.DescribeClientQuotasResponse](c.ctx, c.source, c.layout.from,
+	resp, err := ask[*kmsg.DescribeClientQuotasResponse](c.ctx, c.link.source, c.layout.from,
 		new(kmsg.DescribeClientQuotasRequest))
 	if err != nil && !errors.Is(err, errTooOld) {
 		return err
@@ -464,7 +453,8 @@ func (c *settingsCopy) readQuotas(a *cluster.Access) error {
 
 // noteUsers notes the SCRAM users that the mirror lacks. No API reveals their credentials.
 func (c *settingsCopy) noteUsers() error {
-	resp, err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c.ctx, c.source, c.layout.from,
+	resp,
+		err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c.ctx, c.link.source, c.layout.from,
 		new(kmsg.DescribeUserSCRAMCredentialsRequest))
 	if errors.Is(err, errTooOld) {
 		return nil
@@ -476,7 +466,7 @@ func (c *settingsCopy) noteUsers() error {
 	for _, r := range resp.Results {
 		missing[r.User] = true
 	}
-	for u := range c.Image().ScramUsers() {
+	for u := range c.link.node.Image().ScramUsers() {
 		delete(missing, u.Name)
 	}
 	if len(missing) > 0 {
@@ -485,4 +475,19 @@ func (c *settingsCopy) noteUsers() error {
 			prose.Abridge(slices.Sorted(maps.Keys(missing)))))
 	}
 	return nil
+}
+
+// placeInternal gives an internal topic the replicas and the minimum of this cluster.
+func (l *link) placeInternal(t *cluster.MirroredTopic) {
+	if !cluster.IsInternal(t.Name) {
+		return
+	}
+	own := l.node.InternalTopic(t.Name)
+	for _, c := range own.Configs {
+		if _, set := t.Configs[c.Name]; !set &&
+			(cluster.IsLocalSetting(c.Name) || t.ID == [16]byte{}) {
+			t.Configs[c.Name] = *c.Value
+		}
+	}
+	t.Replicas = own.ReplicationFactor
 }

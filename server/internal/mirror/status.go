@@ -71,7 +71,7 @@ func (d *director) publish() {
 	d.view.Store(&view{d.ledger, d.inventory, d.settingsErr, d.sampleErr})
 }
 
-func (d *director) weaker(l *ledger) notes { return d.inventory.weaker(l, d.Image()) }
+func (d *director) weaker(l *ledger) notes { return d.inventory.weaker(l, d.link.node.Image()) }
 
 // weaker returns what cannot be guaranteed because the source hides internal topics.
 func (i *inventory) weaker(l *ledger, im *cluster.Image) (list notes) {
@@ -156,7 +156,7 @@ func (d *director) summarize(polled *census) *report.Mirror {
 	}
 	s.Problems = problems
 	if d.problems.Swap(int64(len(problems))) == 0 && len(problems) > 0 {
-		d.log.Warn("the mirror has a problem", "first", problems[0].String())
+		d.link.log.Warn("the mirror has a problem", "first", problems[0].String())
 	}
 	return s
 }
@@ -180,8 +180,8 @@ func outline(im *cluster.Image) *report.Mirror {
 
 // Status serves report.KindMirror.
 func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*report.Mirror, error) {
-	s := outline(m.Image())
-	if m.Mirroring() {
+	s := outline(m.link.node.Image())
+	if m.link.node.Mirroring() {
 		ctx, cancel := context.WithTimeout(ctx, 2*pollTimeout)
 		defer cancel()
 		if a, err := m.callDirector(ctx, call{Status: true}); err == nil && a.Status != nil {
@@ -204,7 +204,7 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*rep
 func (m *Mirror) visible(r *network.Request, list []report.MirrorNote) []report.MirrorNote {
 	list = append([]report.MirrorNote{}, list...)
 	for i, note := range list {
-		if note.Topic != "" && m.Guard.Hides(r, note.Topic) {
+		if note.Topic != "" && m.link.node.Guard.Hides(r, note.Topic) {
 			list[i] = report.MirrorNote{Text: "a topic that you may not describe: " + note.Text}
 		}
 	}
@@ -213,7 +213,7 @@ func (m *Mirror) visible(r *network.Request, list []report.MirrorNote) []report.
 
 type metrics struct{ bytes prometheus.Counter }
 
-func (x *metrics) register(m *Mirror) {
+func (x *metrics) register(m *Mirror, registerer prometheus.Registerer) {
 	x.bytes = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "oncelog_mirror_copied_bytes_total",
 		Help: "Bytes of records that this node has copied from the mirror's source.",
@@ -223,17 +223,18 @@ func (x *metrics) register(m *Mirror) {
 	}
 	ofDirector := func(value func(*director) float64) func() float64 {
 		return func() float64 {
-			if d := m.director.Load(); d != nil && m.Image().Mirror().Phase == cluster.Copying {
+			if d := m.director.Load(); d != nil &&
+				m.link.node.Image().Mirror().Phase == cluster.Copying {
 				return value(d)
 			}
 			return 0
 		}
 	}
-	m.Registerer.MustRegister(x.bytes,
+	registerer.MustRegister(x.bytes,
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "oncelog_mirror_lost_offsets_total",
 			Help: "Offsets that the mirror's source has deleted before this node copied them.",
-		}, func() float64 { return float64(m.lost.Load()) }),
+		}, func() float64 { return float64(m.copier.lost.Load()) }),
 		gauge("oncelog_mirror_lag_seconds",
 			"Time since the slowest partition that this node copies last had every record.",
 			m.copier.lag),
@@ -246,7 +247,7 @@ func (x *metrics) register(m *Mirror) {
 		gauge("oncelog_mirror_late_partitions",
 			"Partitions of the source that were written in the ten minutes after a move.",
 			func() float64 {
-				p := planOf(m.Image())
+				p := planOf(m.link.node.Image())
 				if m.director.Load() == nil || time.Since(p.Time) > watchTime {
 					return 0
 				}
@@ -259,10 +260,10 @@ func (d *director) cutAge() float64 {
 	switch v := d.view.Load(); {
 	case v.ledger.Cut != nil:
 		return time.Since(v.ledger.Cut.Time).Seconds()
-	case v.inventory.weaker(v.ledger, d.Image()) != nil:
+	case v.inventory.weaker(v.ledger, d.link.node.Image()) != nil:
 		return 0
 	}
-	return time.Since(d.Image().Mirror().Began).Seconds()
+	return time.Since(d.link.node.Image().Mirror().Began).Seconds()
 }
 
 func (c *copier) lag() (seconds float64) {

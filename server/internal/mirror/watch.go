@@ -19,7 +19,7 @@ const watchTime = 10 * time.Minute
 // watch records the partitions of the source that a forgotten client has written to since the move.
 // In the end it removes what only a mirror needs, and with that the director.
 func (d *director) watch(ctx context.Context) time.Duration {
-	im := d.Image()
+	im := d.link.node.Image()
 	change := cluster.MirrorChange{Next: im.Mirror()}
 	p := planOf(im)
 	t := im.Topic(cluster.MirrorSamples)
@@ -34,14 +34,15 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		change.Next.Cuts = nil
 	} else if late := d.findLate(ctx, change.Next.Cuts); late.partitions() >
 		notes(p.Late).partitions() {
-		d.log.Error("the source has been written since the promotion; those records are not here",
+		d.link.log.Error(
+			"the source has been written since the promotion; those records are not here",
 			"first", late[0].String(), "partitions", late.partitions())
 		p.Late = late
 		change.Next.Plan, _ = json.Marshal(p) // it was decoded from JSON
 	} else {
 		return settingsInterval
 	}
-	_, _ = d.change(ctx, change) // the next round repeats it
+	_, _ = d.link.change(ctx, change) // the next round repeats it
 	return sampleInterval
 }
 
@@ -57,7 +58,7 @@ func inSync(im *cluster.Image) bool {
 // findLate ignores errors, because the source may have been shut down. It also ignores markers: the
 // source aborts the transactions that have continued here.
 func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.MirrorCut) (late notes) {
-	l, err := d.source.describe(ctx)
+	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return nil
 	}
@@ -66,7 +67,7 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 			(name != cluster.ConsumerOffsets || d.inventory.hidden[name])
 	})
 	ends := offsets{}
-	_ = d.source.readOffsets(ctx, l, names, asConsumer, latest, ends)
+	_ = d.link.source.readOffsets(ctx, l, names, asConsumer, latest, ends)
 	for _, name := range names {
 		t := l.topics[name]
 		for i, end := range ends[t.id.String()] {
@@ -83,7 +84,7 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 			req.Topics = []kmsg.FetchRequestTopic{
 				{Topic: name, TopicID: t.id, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 			}
-			resp, err := ask[*kmsg.FetchResponse](ctx, d.source, l.brokers[t.leaders[i]], req)
+			resp, err := ask[*kmsg.FetchResponse](ctx, d.link.source, l.brokers[t.leaders[i]], req)
 			if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 &&
 				hasData(resp.Topics[0].Partitions[0].RecordBatches, cluster.IsInternal(name)) {
 				late.add(name, int32(i), "it was written on the source after the promotion")

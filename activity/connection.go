@@ -29,7 +29,7 @@ type connection struct {
 	tracker  *Tracker
 	session  *network.Session // only the addresses and the listener are read, which never change
 	since    time.Time
-	listed   bool // it is in tracker.open; owned by the reader
+	listed   bool // the connection is in tracker.open; owned by the reader
 	bytesOut atomic.Int64
 
 	mu               sync.Mutex // guards the fields below
@@ -44,7 +44,7 @@ type connection struct {
 	incomplete       bool
 
 	topics   map[string]*topicUse
-	recent   *topicUse // the last one used, or nil
+	recent   *topicUse // the topic that was used last, or nil
 	slots    int       // the sum of len(topicUse.partitions)
 	swept    time.Time // when unused topics were last dropped
 	recentID [16]byte  // of recent, or zero

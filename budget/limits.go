@@ -107,7 +107,7 @@ func (s Space) without(bytes int64) Space {
 // An Allowance is what may be appended to a disk until the next plan, in bytes.
 type Allowance struct {
 	Produce   int64 // until producers are refused
-	SlowBelow int64 // they are slowed while less than this is left of Produce
+	SlowBelow int64 // producers are slowed while less than this is left of Produce
 	Copy      int64 // until followers stop copying
 }
 

@@ -28,7 +28,7 @@ type Log struct {
 	Bytes     int64
 
 	// The remaining fields are zero for a replica that is internal, empty or offline.
-	Segments                  []Segment // the last one is active
+	Segments                  []Segment // the last segment is the active one
 	Expired                   int       // the leading segments that retention would remove
 	Copied                    int       // likewise, those that are in the tier
 	LastStable, HighWatermark int64
@@ -65,7 +65,7 @@ type Victim struct {
 	Segment
 	Log    *Log
 	Active bool
-	Due    bool   // it is needed to reach the target
+	Due    bool   // deleting the segment is needed to reach the target
 	Held   string // why it cannot be deleted yet, or ""
 
 	age    time.Time // the latest write up to this segment of its log

@@ -71,7 +71,7 @@ func (r *reader) acl(text func() string) security.ACL {
 }
 
 func (e *edit) replayACL(rec aclRecord) error {
-	if rec.id != aclID(rec.acl) { // it could never be removed
+	if rec.id != aclID(rec.acl) { // Such an ACL could never be removed.
 		return fmt.Errorf("%w: ACL %v has the foreign id %x", errCorrupt, rec.acl, rec.id)
 	}
 	e.aclsByID.Insert(rec.id[:], rec.acl)

@@ -43,7 +43,8 @@ func (d *decider) alterPartition(
 			} else if p := e.changeOnce(t, rp.Partition, changeRequest{
 				isr: isr, recovering: rp.LeaderRecoveryState == recovering,
 			}); !slices.Contains(p.Replicas, req.BrokerID) {
-				result.ErrorCode = kerr.NewLeaderElected.Code // the proposal has completed a move
+				// The proposal has completed a reassignment.
+				result.ErrorCode = kerr.NewLeaderElected.Code
 			} else {
 				result.LeaderID = p.Leader
 				result.LeaderEpoch = p.LeaderEpoch

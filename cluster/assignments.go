@@ -60,7 +60,8 @@ func addAssignmentResults(
 	}
 }
 
-// alterAssignments starts, replaces and cancels moves. Each partition is decided independently.
+// alterAssignments starts, replaces and cancels reassignments. Each partition is decided
+// independently.
 func (d *decider) alterAssignments(
 	req *kmsg.AlterPartitionAssignmentsRequest,
 ) (*kmsg.AlterPartitionAssignmentsResponse, []record) {
@@ -91,7 +92,7 @@ func (d *decider) alterAssignments(
 	if len(e.records) == 0 {
 		return resp, nil
 	}
-	return resp, slices.Concat(level, e.records, d.respect(e.records))
+	return resp, slices.Concat(level, e.records, d.holdAfterReassign(e.records))
 }
 
 // requestedAssignment returns the next assignment of a partition, or nil if it stays as it is.
@@ -106,7 +107,7 @@ func (e *elector) requestedAssignment(
 		return nil, reject(kerr.InvalidRequest, "Partition %s:%d is listed more than once.",
 			t.Name, rp.Partition)
 	case rp.Replicas == nil:
-		return e.cancelMove(t, rp.Partition)
+		return e.cancelReassignment(t, rp.Partition)
 	}
 	if err := e.d.checkReplicas(rp.Replicas, 0); err != nil {
 		return nil, err
@@ -119,7 +120,7 @@ func (e *elector) requestedAssignment(
 		return nil, reject(kerr.InvalidReplicationFactor,
 			"The replication factor is changed from %d to %d", len(target), len(rp.Replicas))
 	}
-	return e.d.moveTo(p, rp.Replicas), nil
+	return e.d.reassignTo(p, rp.Replicas), nil
 }
 
 // ListReassignments answers a ListPartitionReassignments request.

@@ -20,8 +20,8 @@ const (
 	rebuildAfter = "balancer.rebuild.after.ms"
 	balancerHold = "balancer.hold.ms"
 
-	// levelingPause follows each round of leveling by size or traffic, both of which drift.
-	levelingPause = 5 * time.Minute
+	// balancingPause follows each round of balancing by size or traffic, both of which drift.
+	balancingPause = 5 * time.Minute
 )
 
 // balancer is what a manager remembers for its plans.
@@ -30,13 +30,13 @@ type balancer struct {
 	sizes       map[partitionID]PartitionLoad
 	awaySince   map[int32]time.Time
 	failedSince map[replicaID]time.Time
-	started     map[partitionID]startedMove
+	started     map[partitionID]startedReassignment
 	cancelledAt map[partitionID]time.Time // by an operator
 
-	leveling    bool      // see balance.Cluster
-	pausedUntil time.Time // see levelingPause
-	open        []int32   // the brokers for which the pause holds
-	outlook     *outlook  // the last whole plan, or nil
+	balancingDisks bool        // see balance.Cluster
+	pausedUntil    time.Time   // see balancingPause
+	open           []int32     // the brokers for which the pause holds
+	cachedPlan     *cachedPlan // the last whole plan, or nil
 }
 
 type replicaID struct {
@@ -44,16 +44,16 @@ type replicaID struct {
 	broker int32
 }
 
-type startedMove struct {
+type startedReassignment struct {
 	from, to []int32
 	reason   balance.Reason
-	replaced bool // an earlier move, which a cancellation would undo too
+	replaced bool // an earlier reassignment, which a cancellation would undo too
 }
 
 func newBalancer() balancer {
 	return balancer{
 		loads: map[int32]*Load{}, sizes: map[partitionID]PartitionLoad{},
-		started: map[partitionID]startedMove{}, cancelledAt: map[partitionID]time.Time{},
+		started: map[partitionID]startedReassignment{}, cancelledAt: map[partitionID]time.Time{},
 	}
 }
 
@@ -75,8 +75,8 @@ type survey struct {
 	topics []*Topic // by balance.Partition.Topic
 	ids    []partitionID
 	hold   string        // why goals 3 to 5 wait, or ""
-	pause  time.Duration // see levelingPause
-	early  bool          // too many brokers have not reported yet for any move
+	pause  time.Duration // see balancingPause
+	early  bool          // too many brokers have not reported yet for any reassignment
 }
 
 func (s *survey) partition(i int) (*Topic, *Partition) {
@@ -143,9 +143,9 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 	if wait := im.intentions.Reassigned.Add(hold).Sub(now); wait > 0 && s.hold == "" {
 		s.hold = fmt.Sprintf("for %v after an operator's reassignment", wait.Round(time.Second))
 	}
-	s.Level = managed && s.hold == ""
-	s.Leveling = m.leveling
-	s.pause = min(levelingPause, hold)
+	s.Balance = managed && s.hold == ""
+	s.BalancingDisks = m.balancingDisks
+	s.pause = min(balancingPause, hold)
 	return s
 }
 
@@ -212,7 +212,7 @@ func (m *manager) addNodesLocked(
 	m.awaySince = away
 }
 
-// balance starts the next moves, and returns how long their plan has taken.
+// balance starts the next reassignments, and returns how long their plan has taken.
 func (m *manager) balance(ctx context.Context, im *Image, cfg *config.Broker) time.Duration {
 	began := time.Now()
 	managed := cfg.Bool(balancerEnable)
@@ -232,7 +232,8 @@ func (m *manager) balance(ctx context.Context, im *Image, cfg *config.Broker) ti
 	return took
 }
 
-// followLocked forgets the moves that have ended. It returns the rebuilds whose node is back.
+// followLocked forgets the reassignments that have ended. It returns the rebuilds whose node is
+// back.
 func (m *manager) followLocked(im *Image) (returned []partitionID) {
 	if m.commanded.Swap(false) {
 		clear(m.cancelledAt)
@@ -258,7 +259,8 @@ func (m *manager) followLocked(im *Image) (returned []partitionID) {
 	return returned
 }
 
-// planLocked returns the moves to start now, and begins a pause when a round of leveling ends.
+// planLocked returns the reassignments to start now, and begins a pause when a round of balancing
+// ends.
 func (m *manager) planLocked(s *survey) []balance.Move {
 	var open []int32
 	for _, n := range s.Nodes {
@@ -272,7 +274,7 @@ func (m *manager) planLocked(s *survey) []balance.Move {
 	}
 	now := s.Cluster
 	now.Now = true
-	now.Level = s.Level && !time.Now().Before(m.pausedUntil)
+	now.Balance = s.Balance && !time.Now().Before(m.pausedUntil)
 	if s.early {
 		return nil
 	}
@@ -282,22 +284,23 @@ func (m *manager) planLocked(s *survey) []balance.Move {
 			return move.Reason == why
 		})
 	}
-	was := m.leveling
+	was := m.balancingDisks
 	if len(moves) > 0 || len(m.started) == 0 {
-		m.leveling = has(balance.Fill) || was && len(moves) > 0 && !has(balance.Leaders)
-		if was && !m.leveling && !has(balance.Leaders) {
+		m.balancingDisks = has(balance.Fill) || was && len(moves) > 0 && !has(balance.Leaders)
+		if was && !m.balancingDisks && !has(balance.Leaders) {
 			m.pausedUntil = time.Now().Add(s.pause)
 		}
 	}
 	return moves
 }
 
-// start proposes moves. Each is decided again, in case the cluster has changed since the survey.
+// start proposes reassignments. Each is decided again, in case the cluster has changed since the
+// survey.
 func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
 	started, err := proposeResult(ctx, m.c, func(d *decider) ([]balance.Move, []record) {
 		e := d.elector()
 		valid := slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool {
-			return !e.startMove(s, move)
+			return !e.startReassignment(s, move)
 		})
 		return valid, e.records
 	})
@@ -308,10 +311,10 @@ func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
 	defer m.mu.Unlock()
 	counts := map[balance.Reason]int{}
 	for _, move := range started {
-		// A replica that restarts during a move does not make that move a rebuild.
+		// A replica that restarts during a reassignment does not make that reassignment a rebuild.
 		_, p := s.partition(move.Partition)
 		if !p.Moving() || !slices.Equal(p.target(), move.Target) {
-			m.started[s.ids[move.Partition]] = startedMove{
+			m.started[s.ids[move.Partition]] = startedReassignment{
 				p.original(), move.Target, move.Reason, p.Moving(),
 			}
 		}
@@ -329,8 +332,9 @@ func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
 	}
 }
 
-// startMove adds the change for a planned move, and reports whether that is still valid.
-func (e *elector) startMove(s *survey, move balance.Move) bool {
+// startReassignment adds the change for a planned reassignment, and reports whether the plan is
+// still valid.
+func (e *elector) startReassignment(s *survey, move balance.Move) bool {
 	d := e.d
 	id := s.ids[move.Partition]
 	_, planned := s.partition(move.Partition)
@@ -345,7 +349,7 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 			return false
 		}
 	}
-	w := changeRequest{assignment: d.moveTo(p, move.Target)}
+	w := changeRequest{assignment: d.reassignTo(p, move.Target)}
 	if move.Reason == balance.Leaders {
 		w.election = preferredLeader
 	}
@@ -354,8 +358,8 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 		w.broker = again
 		w.loss = lostAll
 		a.directories[slices.Index(a.replicas, again)] = d.directoryFor(d.im.Broker(again))
-		// As an added replica it is paced. But it must not lower the effective minimum, or be
-		// dropped when another move is cancelled.
+		// As an added replica it is throttled. But it must not lower the effective minimum, or be
+		// dropped when another reassignment is cancelled.
 		if len(a.adding)+len(a.removing) == 0 && len(a.replicas) > p.minISR(e.config(t)) {
 			a.adding = []int32{again}
 		}
@@ -375,7 +379,7 @@ func (m *manager) cancelRebuilds(ctx context.Context, ids []partitionID) bool {
 		e := d.elector()
 		for _, id := range ids {
 			if t := d.im.TopicByID(id.topicID); t != nil {
-				if a, err := e.cancelMove(t, id.index); err == nil {
+				if a, err := e.cancelReassignment(t, id.index); err == nil {
 					e.change(t, id.index, changeRequest{assignment: a})
 				}
 			}

@@ -45,7 +45,8 @@ func TestRestartOfAFailedReplicaCostsNoDurability(t *testing.T) {
 		s := &survey{topics: []*Topic{d.im.Topic("t")}, ids: []partitionID{{id, 0}}}
 		s.Partitions = make([]balance.Partition, 1)
 		e := d.elector()
-		e.startMove(s, balance.Move{Target: c.target, Recopy: c.failed, Reason: balance.Rebuild})
+		e.startReassignment(s,
+			balance.Move{Target: c.target, Recopy: c.failed, Reason: balance.Rebuild})
 		im := mustReplay(t, d.im, e.records...)
 		p := &im.Topic("t").Partitions[0]
 		got := fmt.Sprint(p.Replicas, " adding ", p.Adding, " elr ", p.ELR, " offline ",

@@ -51,7 +51,7 @@ func (c *Controller) RegisterBroker(
 	if b := c.Image().Broker(r.BrokerID); err == nil && b != nil && b.Incarnation == r.Incarnation {
 		resp.BrokerEpoch = b.Epoch
 	} else if err == nil {
-		err = kerr.DuplicateBrokerRegistration // it has been replaced already
+		err = kerr.DuplicateBrokerRegistration // The registration has been replaced already.
 	}
 	resp.ErrorCode, _ = codeAndMessage(err)
 	return resp

@@ -120,7 +120,7 @@ func (c *Controller) Unregister(
 				return nil, err
 			}
 			if wasVoter && d.im.Broker(req.BrokerID) == nil {
-				return nil, nil // it has never registered
+				return nil, nil // The broker has never registered.
 			}
 			return d.unregister(req.BrokerID)
 		})

@@ -47,24 +47,27 @@ type Bucket struct {
 	// Owed means that the last backup is in a history which another copy of the cluster has kept.
 	Owed bool `json:"owed,omitempty"`
 
-	// Break keeps BucketIndex rising after a repair or a recovery. It is in Unix microseconds.
+	// Break is the time of the last takeover. It keeps BucketIndex rising after a repair or a
+	// recovery. It is in Unix microseconds.
 	Break int64 `json:"break,omitempty"`
 
-	// In v0.5.0, Token named an object that only the cluster's latest state wrote, and Confirmed an
-	// earlier one that was seen in the bucket. Only v0.5.0 uses the other two.
+	// In v0.5.0, Token named the owner marker, an object that only the cluster's latest state
+	// wrote. Confirmed named an earlier marker that was seen in the bucket. Only v0.5.0 uses Point
+	// and Registered.
 	Token      string    `json:"token"`
 	Confirmed  string    `json:"confirmed,omitempty"`
 	Point      int64     `json:"point,omitempty"`
 	Registered time.Time `json:"registered,omitzero"`
 }
 
-// BucketIndex returns the index of the image, as the bucket knows it. It rises even across a break.
+// BucketIndex returns the index of the image, as the bucket knows it. It rises even across a
+// takeover.
 func (im *Image) BucketIndex() int64 { return im.bucket.Break + im.Index }
 
 func (im *Image) usesBucket() bool { return im.bucket != (Bucket{}) || im.remote.Len() > 0 }
 
-// afterBreak returns the state of the bucket after a break at now.
-func (im *Image) afterBreak(now time.Time) Bucket {
+// afterTakeover returns the state of the bucket after a repair or a recovery takes it over at now.
+func (im *Image) afterTakeover(now time.Time) Bucket {
 	b := im.bucket
 	b.Break = max(now.UnixMicro(), im.BucketIndex()+1)
 	b.Version++

@@ -187,7 +187,8 @@ func (d *decider) setNodes(op string, ids []int32) ([]record, error) {
 	return records, err
 }
 
-// checkLeaving returns a rejection if the nodes that stay cannot hold all replicas, or cannot vote.
+// checkLeaving returns a rejection if the nodes that stay cannot hold all replicas, or include no
+// controller.
 func (d *decider) checkLeaving(in intentions, id int32, op string) error {
 	verb := map[string]string{report.NodeDraining: "drained", report.NodeRemoving: "removed"}[op]
 	refuse := func(format string, args ...any) error {
@@ -259,14 +260,15 @@ const (
 	balancerExclude = "balancer.exclude"
 )
 
-// safeFactor is the least number of replicas with which a partition takes safe writes after a loss.
+// safeFactor is the minimum number of replicas with which a partition takes safe writes after a
+// loss.
 const safeFactor = 3
 
 func clusterSetting(key, value string) record {
 	return configRecord{kmsg.ConfigResourceTypeBroker, "", key, &value}
 }
 
-// managed reports whether the controller moves replicas and votes by itself.
+// managed reports whether the controller reassigns replicas and changes the voters by itself.
 func (d *decider) managed() bool { return d.clustered && d.broker().Bool(balancerEnable) }
 
 // minFactor returns the number of replicas that the balancer gives a topic.
@@ -279,9 +281,9 @@ func (im *Image) minFactor(topic string, fallback int64) int {
 	return n
 }
 
-// respect returns the records that keep the balancer from undoing an operator's reassignments: it
-// holds its leveling, and accepts a factor that was lowered.
-func (d *decider) respect(changes []record) (records []record) {
+// holdAfterReassign returns the records that keep the balancer from undoing an operator's
+// reassignments: it pauses the balancing, and accepts a replication factor that was lowered.
+func (d *decider) holdAfterReassign(changes []record) (records []record) {
 	if !d.managed() || d.im.level < quorum.ManagedLevel {
 		return nil
 	}

@@ -285,7 +285,8 @@ func (c *Controller) lead(ctx context.Context, term uint64, duties *duties) erro
 			}
 			p = newProposal(duties.decide)
 		case <-duties.imageChanged:
-			duties.imageChanged = nil // it stays closed, and decide may return before renewing it
+			// The channel stays closed, and decide may return before renewing it.
+			duties.imageChanged = nil
 			p = newProposal(duties.decide)
 		case <-duties.due:
 			p = newProposal(duties.decide)

@@ -41,8 +41,8 @@
 //
 // Operators' commands (commands.go, invitations.go) only change the intentions (intentions.go). The
 // active controller's manager (manager.go) works towards them on its own goroutine: balancer.go
-// surveys the image and the brokers' loads for package balance, and proposes its moves, each of
-// which is decided again. Its timers are in memory, so a new controller starts them anew.
+// surveys the image and the brokers' loads for package balance, and proposes its reassignments,
+// each of which is decided again. Its timers are in memory, so a new controller starts them anew.
 // recover.go revives a cluster from one stopped member. Neither gives up a node whose addresses
 // answer (silence.go).
 //

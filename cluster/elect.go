@@ -147,7 +147,7 @@ func (e *elector) next(t *Topic, index int32, w changeRequest) Partition {
 		old = old.with(w.assignment)
 	}
 	p := e.step(id, old, cfg, w)
-	if p.moveIsComplete() {
+	if p.reassignmentIsComplete() {
 		p = e.step(id, p.with(p.settledOn(p.target())), cfg, changeRequest{})
 	}
 	return p

@@ -104,7 +104,7 @@ func (c *Controller) staleHeartbeat(b *Broker, s *session, now time.Time) bool {
 // handedOver reports whether the active brokers know that the broker of s is shutting down, so that
 // they no longer send clients to it.
 func (c *Controller) handedOver(d *decider, s *session, now time.Time) bool {
-	if s.shutdownAt.IsZero() { // it began under an earlier controller
+	if s.shutdownAt.IsZero() { // The shutdown began under an earlier controller.
 		s.shutdownIndex = d.im.Index
 		s.shutdownAt = now
 	}

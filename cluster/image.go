@@ -95,7 +95,9 @@ type Broker struct {
 	LogDirs     [][16]byte
 	Cordoned    [][16]byte // the log directories that get no new replicas
 
-	InControlledShutdown bool // it is about to stop, so it neither joins an ISR nor gets elected
+	// InControlledShutdown means that the broker is about to stop, so it neither joins an ISR nor
+	// gets elected.
+	InControlledShutdown bool
 }
 
 // Endpoint is an advertised listener of a broker. Host and Port are zero if the listener is not

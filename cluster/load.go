@@ -11,7 +11,7 @@ const loadTag = featuresTag + 2
 // A Load is what a broker tells the balancer, in a tagged field of some heartbeats.
 type Load struct {
 	Capacity   int64 // of its disks; 0 if unknown
-	Limit      int64 // the bytes to which its replicas may grow by moves
+	Limit      int64 // the bytes to which its replicas may grow by reassignments
 	Pace       int64 // the bytes per second to which it limits copies, or 0
 	Partitions []PartitionLoad
 }

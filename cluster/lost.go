@@ -23,7 +23,8 @@ type absence struct {
 	at time.Time
 }
 
-// isLost reports whether a node that has stayed away may lose its replicas or its vote.
+// isLost reports whether a node that has stayed away may lose its replicas or be removed from the
+// voters.
 func (m *manager) isLost(id int32) bool {
 	a, ok := (*m.absences.Load())[id]
 	return ok && a.provesLoss()
@@ -65,14 +66,14 @@ func (m *manager) checkAbsent(ctx context.Context, im *Image, cfg *config.Broker
 	m.absences.Store(&absences)
 }
 
-// overdue returns the nodes whose replicas or votes are due to be replaced, sorted.
+// overdue returns the nodes that are due to be replaced as replicas or as voters, sorted.
 func (m *manager) overdue(cfg *config.Broker) (ids []int32) {
 	if !cfg.Bool(balancerEnable) {
 		return nil
 	}
 	after := millis(cfg, rebuildAfter)
 	for id, since := range m.silentSince {
-		if time.Since(since) >= min(silentVoter, after) {
+		if time.Since(since) >= min(silentVoterTime, after) {
 			ids = append(ids, id)
 		}
 	}

@@ -27,8 +27,8 @@ const (
 	restInterval = time.Second
 	minInterval  = 20 * time.Millisecond
 	stepTimeout  = 5 * time.Second
-	// silentVoter is how long a voter is away before another node takes its vote.
-	silentVoter = time.Minute
+	// silentVoterTime is how long a voter is away before another node replaces it.
+	silentVoterTime = time.Minute
 	// caughtUpWithin is how recently a successor must have had the whole metadata log.
 	caughtUpWithin = 5 * time.Second
 )
@@ -40,7 +40,7 @@ type manager struct {
 	c         *Controller
 	began     time.Time
 	commanded atomic.Bool                   // an operator has changed the intentions
-	waits     atomic.Pointer[[]report.Wait] // for votes
+	waits     atomic.Pointer[[]report.Wait] // for changes of the voters
 	holding   atomic.Pointer[[]report.Wait] // of the last finishNodes; may be nil
 	absences  atomic.Pointer[map[int32]absence]
 
@@ -138,7 +138,8 @@ func (m *manager) round(ctx context.Context, im *Image, cfg *config.Broker) time
 	return took
 }
 
-// controllers returns the nodes that vote or could, and the number of voters that they should have.
+// controllers returns the voters and the nodes that could be voters, and the number of voters that
+// they should have.
 func (m *manager) controllers(
 	im *Image, nodes []quorum.Node, cfg *config.Broker,
 ) (all []balance.Controller, target int) {
@@ -167,7 +168,7 @@ func (m *manager) controllers(
 		if !p.Reachable {
 			silent[n.ID] = orNow(m.silentSince[n.ID], now)
 			c.Silent = m.isLost(n.ID) &&
-				now.Sub(silent[n.ID]) >= min(silentVoter, millis(cfg, rebuildAfter))
+				now.Sub(silent[n.ID]) >= min(silentVoterTime, millis(cfg, rebuildAfter))
 		}
 		all = append(all, c)
 		if !c.Removed {
@@ -209,7 +210,7 @@ func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broke
 			_ = q.RemoveVoter(ctx, n.ID, n.DirectoryID)
 			return false
 		case im.retiredDirectory(n.Directory()):
-			_, _ = q.Forget(n.ID) // it fails until the node has stopped
+			_, _ = q.Forget(n.ID) // Forget fails until the node has stopped.
 		}
 	}
 	all, target := m.controllers(im, nodes, cfg)
@@ -219,7 +220,7 @@ func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broke
 	}
 	next := balance.NextVote(all, target, managed)
 	if next == nil {
-		waits = voteWaits(all)
+		waits = voterWaits(all)
 		return true
 	}
 	change := q.AddVoter
@@ -234,16 +235,16 @@ func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broke
 	if err == nil {
 		return m.changeVoters(ctx, m.c.Image(), cfg) // two voters must not wait for a round
 	}
-	if errors.Is(err, quorum.ErrNoVoter) || // it has just got its directory id
+	if errors.Is(err, quorum.ErrNoVoter) || // The voter has just received its directory ID.
 		kerr.IsRetriable(m.c.explainRefusal("changing", voterKey{id: next.ID}, err)) {
 		return false
 	}
-	text := fmt.Sprintf("The vote of node %d cannot change: %v.", next.ID, err)
+	text := fmt.Sprintf("Node %d cannot be added to or removed from the voters: %v.", next.ID, err)
 	waits = []report.Wait{{Node: next.ID, Text: text}}
 	return false
 }
 
-func voteWaits(all []balance.Controller) (waits []report.Wait) {
+func voterWaits(all []balance.Controller) (waits []report.Wait) {
 	var down []string
 	for _, c := range all {
 		if !c.Ready && !c.Removed {
@@ -258,7 +259,7 @@ func voteWaits(all []balance.Controller) (waits []report.Wait) {
 		if c.Voter && c.Removed {
 			waits = append(waits, report.Wait{
 				Node: c.ID,
-				Text: fmt.Sprintf("Node %d keeps its vote until another controller can take it.",
+				Text: fmt.Sprintf("Node %d stays a voter until another controller can replace it.",
 					c.ID),
 				Remedy: remedy,
 			})

@@ -153,7 +153,7 @@ func (c memberVoter) forget(ctx context.Context, id int32) (wasVoter bool, err e
 		return false, errRunning(id)
 	}
 	if b != nil && p.Reachable {
-		return false, nil // it has given up its broker, and stays in the quorum
+		return false, nil // The node has given up its broker, and stays in the quorum.
 	}
 	wasVoter, err = c.member.Forget(id)
 	if errors.Is(err, quorum.ErrNotRemovable) {

@@ -66,7 +66,8 @@ func gauge(name, help string, value func() float64) prometheus.Collector {
 func (c memberVoter) collectors() []prometheus.Collector {
 	return append(c.disputeGauges(),
 		suspectCollector{c.Controller}, c.balancerMoves,
-		balancerGauge("planned_moves", "Moves that the balancer has planned and not started.", c,
+		balancerGauge("planned_moves",
+			"Reassignments that the balancer has planned and not started.", c,
 			func(r *report.Management) int { return r.Planned }),
 		balancerGauge("blocked", "Rebuilds, drains and removals that wait for an operator.", c,
 			func(r *report.Management) int {
@@ -78,7 +79,7 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			func() float64 { return float64(c.member.Reachable()) }),
 		gauge("voters", "Voters of the metadata quorum (NumberOfVoters).",
 			func() float64 { return float64(len(c.voters())) }),
-		gauge("observers", "Nodes that follow the metadata without a vote (NumberOfObservers).",
+		gauge("observers", "Nodes that follow the metadata and are not voters (NumberOfObservers).",
 			func() float64 { return float64(max(len(c.nodes())-len(c.voters()), 0)) }),
 		gauge("is_voter", "1 if this node is a voter, and 0 if it is an observer.", func() float64 {
 			if slices.Contains(c.voters(), c.options.NodeID) {
@@ -103,8 +104,8 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			}),
 		gauge("moving_partitions", "Partitions with a reassignment in progress.",
 			c.countPartitions((*Partition).Moving)),
-		c.blockedMoves(waitsForLeader), c.blockedMoves(waitsForBroker),
-		c.blockedMoves(waitsForReplica),
+		c.blockedReassignments(waitsForLeader), c.blockedReassignments(waitsForBroker),
+		c.blockedReassignments(waitsForReplica),
 		gauge("preferred_leader_imbalance",
 			"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })),
@@ -130,7 +131,7 @@ func balancerGauge(
 func newBalancerMoves() *prometheus.CounterVec {
 	moves := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Namespace: "oncelog", Subsystem: "balancer", Name: "moves_total",
-		Help: "Moves that the balancer has started on this node, by their reason.",
+		Help: "Reassignments that the balancer has started on this node, by their reason.",
 	}, []string{"reason"})
 	for _, why := range balance.Reasons() {
 		moves.WithLabelValues(string(why))
@@ -138,10 +139,11 @@ func newBalancerMoves() *prometheus.CounterVec {
 	return moves
 }
 
-func (c *Controller) blockedMoves(reason string) prometheus.Collector {
+func (c *Controller) blockedReassignments(reason string) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: "oncelog", Subsystem: "controller", Name: "blocked_moves",
-		Help:        "Moves that cannot progress: no_leader, broker_down or replica_offline.",
+		Help: "Reassignments that cannot progress: no_leader, broker_down or " +
+			"replica_offline.",
 		ConstLabels: prometheus.Labels{"reason": reason},
 	}, c.countPartitions(func(p *Partition) bool { return c.Image().obstacle(p) == reason }))
 }

@@ -33,7 +33,7 @@ type MirrorPhase int8
 const (
 	NoMirror MirrorPhase = iota
 	Copying
-	Sealing // the leaders apply the cuts
+	Sealing // the leaders truncate their logs
 	Promoted
 )
 
@@ -78,7 +78,7 @@ func (im *Image) FirstProducerID() int64 {
 }
 
 func (m Mirror) encode(w *writer) {
-	data, _ := json.Marshal(m) // it was decoded from JSON
+	data, _ := json.Marshal(m) // The value was decoded from JSON.
 	w.plain(keyMirror, func() { w.Text(string(data)) })
 }
 
@@ -101,7 +101,7 @@ func (d *decider) checkNotMirror() error {
 type MirrorChange struct {
 	Next Mirror // its version must follow the current one
 	// Director is the leader epoch of MirrorSamples. Only a promotion needs it: a later director
-	// may have let the logs be compacted beyond the cuts.
+	// may have let the logs be compacted beyond their new ends.
 	Director int32
 	Delete   [][16]byte // topic ids; a change with any has no Topics
 	Topics   []MirroredTopic
@@ -176,7 +176,8 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 	return append(records, next), nil
 }
 
-// endMirroredEpochs raises the leader epochs of the copied topics, and notes the old ones in cuts.
+// endMirroredEpochs raises the leader epochs of the copied topics, and notes the old epochs in
+// cuts.
 func (d *decider) endMirroredEpochs(cuts map[string][]MirrorCut) (records []record) {
 	for t := range d.im.Topics() {
 		for i := 0; i < len(t.Partitions) && t.Name != MirrorSamples; i++ {
@@ -289,7 +290,7 @@ func (d *decider) replaceConfig(
 
 // LacksCopiedACL reports whether a mirror's operator has removed an ACL of the source.
 func (im *Image) LacksCopiedACL() bool {
-	copied, _ := DecodeAccess(im.mirror.Access) // it was checked when it was stored
+	copied, _ := DecodeAccess(im.mirror.Access) // The value was checked when it was stored.
 	lacks := func(acl security.ACL) bool { return !im.acls.Contains(acl) }
 	return im.mirror.Phase == Copying && slices.ContainsFunc(copied.ACLs, lacks)
 }

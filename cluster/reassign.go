@@ -6,13 +6,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A move takes a partition from its original replicas to a target. Meanwhile Replicas lists the
-// target and then Removing, and the original replicas are those outside Adding. The move is
-// complete once the whole target is in sync, so it costs no in-sync replica unless it lowers the
-// factor. Any change can complete it; see elector.next.
+// A reassignment takes a partition from its original replicas to a target. Meanwhile Replicas lists
+// the target and then Removing, and the original replicas are those outside Adding. The
+// reassignment is complete once the whole target is in sync, so it costs no in-sync replica unless
+// it lowers the factor. Any change can complete it; see elector.next.
 //
-// Only the original replicas cap min.insync.replicas. So a move that raises the factor never stops
-// writes, and a higher minimum takes effect when all replicas are in sync and the ELR is empty.
+// Only the original replicas cap min.insync.replicas. So a reassignment that raises the factor
+// never stops writes, and a higher minimum takes effect when all replicas are in sync and the ELR
+// is empty.
 //
 // A replica that is dropped raises the leader epoch. That fences its last fetches, which could
 // otherwise admit its empty successor to the ISR if the broker is added again.
@@ -35,18 +36,18 @@ func (p *Partition) established() []int32 {
 	return except(p.Replicas, except(p.Adding, union(union(p.ISR, p.ELR), p.LastKnownELR)))
 }
 
-func (p *Partition) moveIsComplete() bool {
+func (p *Partition) reassignmentIsComplete() bool {
 	return p.Moving() && len(except(p.target(), p.ISR)) == 0
 }
 
-// The reasons why a move makes no progress, whatever the throttles.
+// The reasons why a reassignment makes no progress, whatever the throttles.
 const (
 	waitsForLeader  = "no_leader"
 	waitsForBroker  = "broker_down"
 	waitsForReplica = "replica_offline"
 )
 
-// obstacle returns why the move of p makes no progress, or "".
+// obstacle returns why the reassignment of p makes no progress, or "".
 func (im *Image) obstacle(p *Partition) string {
 	if !p.Moving() {
 		return ""
@@ -65,7 +66,7 @@ func (im *Image) obstacle(p *Partition) string {
 	return ""
 }
 
-// settledOn returns the assignment that ends a move on some of p's replicas.
+// settledOn returns the assignment that ends a reassignment on some of p's replicas.
 func (p *Partition) settledOn(replicas []int32) *assignment {
 	a := &assignment{replicas: replicas}
 	for _, id := range replicas {
@@ -87,9 +88,10 @@ func (p Partition) with(a *assignment) *Partition {
 	return &p
 }
 
-// moveTo returns the assignment that moves p to target. It replaces a move in progress, whose added
-// replicas are dropped at once unless they may be needed. Those are both added and removed.
-func (d *decider) moveTo(p *Partition, target []int32) *assignment {
+// reassignTo returns the assignment that moves p to target. It replaces a reassignment in progress,
+// whose added replicas are dropped at once unless they may be needed. Those are both added and
+// removed.
+func (d *decider) reassignTo(p *Partition, target []int32) *assignment {
 	kept := p.established()
 	if p.comparesLogs() {
 		kept = p.Replicas
@@ -105,10 +107,10 @@ func (d *decider) moveTo(p *Partition, target []int32) *assignment {
 	return a
 }
 
-// cancelMove returns the assignment that restores a partition's original replicas. Unlike Kafka, it
-// never relies on an unclean election, and never drops a complete replica that is needed for
-// min.insync.replicas.
-func (e *elector) cancelMove(t *Topic, index int32) (*assignment, error) {
+// cancelReassignment returns the assignment that restores a partition's original replicas. Unlike
+// Kafka, it never relies on an unclean election, and never drops a complete replica that is needed
+// for min.insync.replicas.
+func (e *elector) cancelReassignment(t *Topic, index int32) (*assignment, error) {
 	p := &t.Partitions[index]
 	if !p.Moving() {
 		return nil, kerr.NoReassignmentInProgress

@@ -107,9 +107,10 @@ type Origin int
 
 // The origins.
 const (
-	InPlace Origin = iota // it has the same address
-	Moved                 // it is the cluster's future, so the lost nodes must stop if they return
-	Drill                 // it is a copy, which must leave every other node alone
+	InPlace Origin = iota // the node has the same address
+	// This node is the cluster's future, so the lost nodes must stop if they return.
+	Moved
+	Drill // this node is a copy, which must leave every other node alone
 )
 
 // survey puts the other nodes into the lists of r, or returns why the recovery must not go on.
@@ -175,7 +176,7 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 		}
 	}
 	if im.usesBucket() {
-		records = append(records, im.afterBreak(time.Now()))
+		records = append(records, im.afterTakeover(time.Now()))
 	}
 	level := levelRecord{max(im.level, quorum.ManagedLevel)}
 	return append(records, level, featureRecord{KRaftVersion, 1}, in)

@@ -22,7 +22,7 @@ const (
 type restores []report.TopicRestore
 
 func (r restores) encode(w *writer) {
-	data, _ := json.Marshal(r) // it was decoded from JSON
+	data, _ := json.Marshal(r) // The value was decoded from JSON.
 	w.plain(keyRestores, func() { w.Text(string(data)) })
 }
 
@@ -51,8 +51,9 @@ type RestoreChange struct {
 
 	Begin   *RestoredTopic `json:",omitempty"`
 	Partial bool           `json:",omitempty"` // losses are accepted from now on
-	Groups  *int           `json:",omitempty"` // that many have their offsets
-	Loss    *report.Loss   `json:",omitempty"`
+	// Groups is the number of groups whose offsets are restored.
+	Groups *int         `json:",omitempty"`
+	Loss   *report.Loss `json:",omitempty"`
 	// Finish has the leader epoch at which each partition is complete.
 	Finish []int32 `json:",omitempty"`
 }

@@ -63,7 +63,7 @@ func Rebuild(ctx context.Context, o Options, salvaged *Image, a Adoption) (kept 
 			records = slices.Concat(records,
 				slices.DeleteFunc(salvaged.records(), isTopicOrBrokerRecord))
 			if salvaged.usesBucket() {
-				records = append(records, salvaged.afterBreak(time.Now()))
+				records = append(records, salvaged.afterTakeover(time.Now()))
 			}
 			return records
 		})

@@ -98,7 +98,7 @@ func (r *Recovery) sort(witnesses []witness, declared []int32) error {
 type applicant struct {
 	voter bool
 	end   quorum.Position
-	stuck bool // it has found that it lacks an entry which another node has applied
+	stuck bool // the node has found that it lacks an entry which another node has applied
 	// wentBack means that it votes only while all voters run.
 	wentBack bool
 }

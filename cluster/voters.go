@@ -117,7 +117,7 @@ func (c *Controller) explainRefusal(change string, key voterKey, err error) erro
 }
 
 // UnregisterController handles an UnregisterController request. A controller is registered while it
-// is in raft's configuration, so only one that neither runs nor votes is removed.
+// is in raft's configuration, so only one that is neither running nor a voter is removed.
 func (c *Controller) UnregisterController(
 	ctx context.Context, req *kmsg.UnregisterControllerRequest,
 ) *kmsg.UnregisterControllerResponse {

@@ -25,7 +25,7 @@ func ReadClientFile(name string) (map[string]string, error) {
 		if trimmed := strings.TrimSpace(value); key == "sasl.jaas.config" && len(trimmed) > 1 &&
 			strings.ContainsAny(trimmed[:1], `"'`) && trimmed[0] == trimmed[len(trimmed)-1] {
 			value = trimmed[1 : len(trimmed)-1]
-			quoting = true // it has quotes within
+			quoting = true // The value has quotes within.
 		} else if !freeText.MatchString(key) {
 			var quoted bool
 			value, quoted = unquote(stripComment(value))

@@ -98,7 +98,7 @@ func (l *loader) provideEnv(name, allowlist string) (string, error) {
 		return "", fmt.Errorf("variable %s is not set", name)
 	}
 	if key := keyOf(name); l.entries[key].origin == name && !isDefined(key) {
-		delete(l.entries, key) // it is meant for the provider, and is not an unknown setting
+		delete(l.entries, key) // The key is meant for the provider, and is not an unknown setting.
 	}
 	return value, nil
 }

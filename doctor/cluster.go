@@ -39,7 +39,7 @@ func judgeQuorum(r *Result, f Facts) {
 				firstFailedLink(f.Nodes, m.ID),
 				fmt.Sprintf("Start it, or run oncelog cluster remove-voter %d", m.ID))
 		case len(m.Listeners) > 0:
-			v.add(Warning, "The node is a controller without a vote, and does not respond."+
+			v.add(Warning, "The node is a controller outside the voters, and does not respond."+
 				firstFailedLink(f.Nodes, m.ID),
 				fmt.Sprintf("Start it, or run oncelog kafka-cluster unregister-controller --id %d",
 					m.ID))
@@ -70,7 +70,7 @@ func judgeMoves(v reporter, f Facts) {
 	evidence := "Moving: " + f.Moves.Summary() + "."
 	for _, w := range f.Moves.Waits() {
 		if w.Stalled {
-			v.add(Warning, "Some moves are stalled. "+w.String(), w.Remedy)
+			v.add(Warning, "Some reassignments are stalled. "+w.String(), w.Remedy)
 		} else {
 			evidence += " " + w.String()
 		}

@@ -194,7 +194,7 @@ func judgeMemory(v reporter, n Node) {
 	cache := max(min(limit-n.ResidentBytes, n.AvailableBytes), 0)
 	evidence := fmt.Sprintf("It uses %s of %s %s, and %s remain for the page cache.",
 		prose.Bytes(n.ResidentBytes), of, prose.Bytes(limit), prose.Bytes(cache))
-	if n.ResidentBytes == 0 { // it is not running
+	if n.ResidentBytes == 0 { // The node is not running.
 		evidence = fmt.Sprintf("Of %s %s, it may use %s.", of,
 			prose.Bytes(limit), prose.Bytes(cache))
 	}

@@ -64,7 +64,7 @@ var checks = []check{
 	{"assignment", withMembers, needs(fromTopics), assignment},
 	{"progress", aGroup, needs(fromTopics, fromCoordinator, fromClients), progress},
 	{"lag trend", withTrend, nil, fallingBehind},
-	{"", always, nil, moves},
+	{"", always, nil, stalledReassignments},
 	{"new records", aTopicOrGroup, needs(fromTopics), idle},
 }
 

@@ -51,7 +51,7 @@ type facts struct {
 	lockLimit  int64 // of a share group
 
 	clients []*report.Client // all but nodes and this program
-	own     []*report.Client // those that act for the subject
+	own     []*report.Client // the clients that act for the subject
 	quotas  []survey.Quota
 	disks   map[int32]report.DiskUsage
 	moves   survey.Moves // of its topics
@@ -72,7 +72,7 @@ type partitionFacts struct {
 	leader        int32
 	replicas, isr []int32
 	awaited       []int32 // see survey.Awaited
-	adding        int     // how many of the replicas a move adds
+	adding        int     // how many of the replicas a reassignment adds
 	// firstRecent is the offset of the first record whose timestamp is within Patience, or End.
 	firstRecent int64
 	moved       time.Time // when the committed offset last changed, on the coordinator's clock

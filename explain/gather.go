@@ -66,7 +66,7 @@ func gather(
 	if !f.exists {
 		f.suggestion = nearest(name, f.others)
 	}
-	g.findMoves()
+	g.findReassignments()
 	g.findAwaited()
 	g.findBucket()
 	g.findOffsets()

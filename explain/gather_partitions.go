@@ -34,9 +34,9 @@ func (g gatherer) atLeaders(
 	return g.silence(silent)
 }
 
-// findMoves asks only if a replica is not in sync, as one is in every move. It ignores errors,
-// because a move does not stall clients.
-func (g gatherer) findMoves() {
+// findReassignments asks only if a replica is not in sync, as one is in every reassignment. It
+// ignores errors, because a reassignment does not stall clients.
+func (g gatherer) findReassignments() {
 	if !slices.ContainsFunc(g.partitions,
 		func(p partitionFacts) bool { return len(p.isr) < len(p.replicas) }) {
 		return

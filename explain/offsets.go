@@ -25,19 +25,19 @@ func expiredOffsets(f *facts) []Finding {
 		committed := slices.ContainsFunc(f.history.Offsets, func(o report.GroupOffset) bool {
 			return o.Topic == e.Topic
 		})
-		if committed || f.topic(e.Topic) == nil && len(f.topics) > 0 { // it has moved on
+		if committed || f.topic(e.Topic) == nil && len(f.topics) > 0 { // The group has moved on.
 			continue
 		}
 		x.stallIf(!f.working())
 		if e.Offsets == nil {
 			x.show("The offsets of %s expired %s ago.", e.Topic, span(f.since(e.Time)))
-			x.run(f.move(wholeTopic(e.Topic), "earliest"))
+			x.run(f.resetCommand(wholeTopic(e.Topic), "earliest"))
 		}
 		for _, index := range slices.Sorted(maps.Keys(e.Offsets)) {
 			p := survey.TopicPartition{Topic: e.Topic, Partition: index}
 			x.show("Offset %d of %s expired %s ago.", e.Offsets[index], partitionName(p),
 				span(f.since(e.Time)))
-			x.run(f.move(p, text("%d", e.Offsets[index])))
+			x.run(f.resetCommand(p, text("%d", e.Offsets[index])))
 		}
 	}
 	return withEvidence(x)
@@ -68,10 +68,10 @@ func offsetsOutOfRange(f *facts) []Finding {
 		case p.Offset < p.Start && (p.Start < p.End || !reading):
 			below.show("The offset of %s is %d, but the log starts at %d.", name, p.Offset, p.Start)
 			below.stallIf(!reading)
-			below.run(f.move(p.TopicPartition, "earliest"))
+			below.run(f.resetCommand(p.TopicPartition, "earliest"))
 		case p.Offset > p.End:
 			beyond.show("The offset of %s is %d, but the log ends at %d.", name, p.Offset, p.End)
-			beyond.run(f.move(p.TopicPartition, "earliest"))
+			beyond.run(f.resetCommand(p.TopicPartition, "earliest"))
 		}
 	}
 	return withEvidence(below, beyond)
@@ -122,11 +122,11 @@ func resetPolicy(f *facts) []Finding {
 				"It has received nothing.", clientName(by), partitionName(p.TopicPartition),
 				p.Start,
 				p.Start+n-1)
-			latest.run(f.move(wholeTopic(p.Topic), "earliest"))
+			latest.run(f.resetCommand(wholeTopic(p.Topic), "earliest"))
 		}
 		if p.Offset < 0 {
 			without = true
-			none.run(f.move(p.TopicPartition, "earliest"))
+			none.run(f.resetCommand(p.TopicPartition, "earliest"))
 		}
 	}
 	for _, c := range f.own {
@@ -233,12 +233,12 @@ func progress(f *facts) []Finding {
 			}
 			blocked.show("%s %s %s.", state, f.owner(p), when)
 			blocked.stallIf(!elsewhere)
-			blocked.run(f.move(p.TopicPartition, text("%d", max(p.Offset, p.Start)+1)))
+			blocked.run(f.resetCommand(p.TopicPartition, text("%d", max(p.Offset, p.Start)+1)))
 		case by == nil:
 		case at.Served >= loop:
 			looping.show("%s Client %s has fetched offset %d %d times in a row.",
 				state, clientName(by), at.Offset, at.Served)
-			looping.run(f.move(p.TopicPartition, text("%d", at.Offset+1)))
+			looping.run(f.resetCommand(p.TopicPartition, text("%d", at.Offset+1)))
 		case at.Offset > p.Offset && long && !elsewhere:
 			uncommitted.show("%s Client %s has read up to offset %d.", state, clientName(by),
 				at.Offset)

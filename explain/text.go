@@ -107,9 +107,9 @@ func (o Options) allow(principal, operation, kind, name string) string {
 	return o.commandWith("allow", []string{user, strings.ToLower(operation), name})
 }
 
-// move returns the command that moves the group's offset in a partition, or in all of its topic if
-// the index is negative.
-func (f *facts) move(p survey.TopicPartition, to string) string {
+// resetCommand returns the command that moves the group's offset in a partition, or in all of its
+// topic if the index is negative.
+func (f *facts) resetCommand(p survey.TopicPartition, to string) string {
 	flags := []flag{{"--to", to}, {"--topic", p.Topic}}
 	if p.Partition >= 0 {
 		flags = append(flags, flag{"--partition", text("%d", p.Partition)})

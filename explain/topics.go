@@ -137,7 +137,7 @@ func replicas(f *facts) []Finding {
 	return withEvidence(offline, thin)
 }
 
-func moves(f *facts) []Finding {
+func stalledReassignments(f *facts) []Finding {
 	if len(f.moves.Partitions) == 0 {
 		return nil
 	}
@@ -152,7 +152,7 @@ func moves(f *facts) []Finding {
 			x.Code = "move-stalled"
 			x.Severity = Warning
 			x.Remedy = w.Remedy
-			x.Cause = "A move of replicas is stalled. The old replicas still serve the clients."
+			x.Cause = "A reassignment is stalled. The old replicas still serve the clients."
 		}
 	}
 	return []Finding{x}

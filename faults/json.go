@@ -47,7 +47,7 @@ func readFields(body io.Reader) (fields, error) {
 		case 'n':
 			continue
 		case '"':
-			_ = json.Unmarshal(raw, &value) // it has been checked
+			_ = json.Unmarshal(raw, &value) // The JSON has been checked.
 		}
 		f[name] = value
 	}

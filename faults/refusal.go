@@ -57,7 +57,7 @@ func refuse(req kmsg.Request, code int16, onlyTopics bool) (resp kmsg.Response, 
 	case *kmsg.FetchResponse, *kmsg.MetadataResponse:
 		return resp, onlyTopics
 	case *kmsg.DescribeLogDirsResponse:
-		if resp.Version < 3 { // it has no code at the top
+		if resp.Version < 3 { // This version has no code at the top.
 			resp.Dirs = []kmsg.DescribeLogDirsResponseDir{{ErrorCode: code}}
 			return resp, false
 		}

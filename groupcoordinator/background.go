@@ -20,7 +20,7 @@ type computation task
 type Background struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
-	slots   chan struct{} // one per running computation; others wait
+	slots   chan struct{} // one slot per running computation; further computations wait
 	running sync.WaitGroup
 }
 

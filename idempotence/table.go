@@ -184,7 +184,7 @@ func (t *Table) checkGuard(h *protocol.BatchHeader, c Check, p *producer) error 
 		return nil
 	}
 	if p != nil && h.ProducerEpoch < p.epoch {
-		return nil // it was fenced after Verify, which Check reports
+		return nil // The member was fenced after Verify, which Check reports.
 	}
 	if c.Guard&provisional != 0 {
 		if p != nil && p.epoch == h.ProducerEpoch &&

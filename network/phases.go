@@ -53,7 +53,7 @@ func (c *conn) noteAwaited(r *Request) {
 		limit = time.Duration(req.MaxWaitMillis) * time.Millisecond
 	case *kmsg.ShareFetchRequest:
 		limit = time.Duration(req.MaxWaitMillis) * time.Millisecond
-	case *kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest: // they wait for other members
+	case *kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest: // These requests wait for other members.
 		limit = time.Since(r.Received)
 	}
 	t := &r.timing

@@ -414,7 +414,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} moves of {{ $labels.job }} are blocked: {{ $labels.reason }}"
+          summary: "{{ $value }} reassignments of {{ $labels.job }} are blocked: {{ $labels.reason }}"
           description: >-
             These moves wait for a node or a replica that is offline. The old replicas stay until
             they end. "oncelog cluster" names the partitions and the node.

@@ -216,6 +216,6 @@ func NewWaiter() Waiter { return make(Waiter, 1) }
 func (w Waiter) Notify() {
 	select {
 	case w <- struct{}{}:
-	default: // one is already pending
+	default: // A signal is already pending.
 	}
 }

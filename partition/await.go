@@ -20,7 +20,7 @@ type term struct {
 type Wait struct {
 	LeaderEpoch int32 // at which the records were appended
 	Offset      int64
-	Durable     bool      // they must be durable on this replica, instead of committed
+	Durable     bool      // the records must be durable on this replica, instead of committed
 	Deadline    time.Time // zero for none
 }
 

@@ -12,7 +12,7 @@ func (d *LogDirs) CatchUp(ctx context.Context) error {
 		now := s.env.clock.Now()
 		s.expireProducersAt(now)
 		for p := range s.All() {
-			_ = p.applyRetention(now) // it logs its error
+			_ = p.applyRetention(now) // applyRetention logs its error.
 			if p.Err() == nil && p.cfg.Load().CleanupCompact {
 				p.rollIfOld(now)
 				s.env.cleaner.enqueue(p)

@@ -195,7 +195,8 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 			case p == nil && removed[k]:
 				outdated = true
 			case p == nil || p.log == nil || p.log.End() < reached:
-				if p == nil && s.brokerConfig().Clustered() { // the others have logged why
+				// The other partitions have logged why.
+				if p == nil && s.brokerConfig().Clustered() {
 					s.env.loggerFor(k).Warn("records are lost: the partition is missing",
 						"dir", s.dir, "checkpoint", reached)
 				}

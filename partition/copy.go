@@ -14,14 +14,14 @@ import (
 	"oncelog/protocol"
 )
 
-// pinState keeps the records of a backup's cut on disk until they are copied.
+// pinState keeps the records of a backup's consistent point on disk until they are copied.
 type pinState struct {
 	stable       atomic.Int64 // the last stable offset at the pin, plus 1; 0 without a pin
 	retentionDue bool         // guarded by Partition.mu
 	tierEnd      int64        // likewise; the backup takes the offsets below it from the tier
 }
 
-// A Pin is the state of a log from before a backup's cut.
+// A Pin is the state of a log from before a backup's consistent point.
 type Pin struct {
 	Start     int64 // of both tiers
 	Tier      TierRange
@@ -57,7 +57,7 @@ func (t Tier) Unpin() {
 	}
 	p.mu.Unlock()
 	if due {
-		_ = p.applyRetention(p.env.clock.At(time.Now())) // it logs its error
+		_ = p.applyRetention(p.env.clock.At(time.Now())) // applyRetention logs its error.
 	}
 }
 

@@ -110,7 +110,8 @@ func (e epochs) diverging(r ReadRequest, o Offsets) (*EpochEnd, error) {
 // eligible.
 func (p *Partition) divergingInGap(r *ReadRequest, o Offsets) (*EpochEnd, error) {
 	e := p.epochs.get()
-	exact := e.at(e.end(r.LastFetchedEpoch, o.End).EndOffset) == o.LeaderEpoch // it began that one
+	// The follower's epoch was followed by the current epoch.
+	exact := e.at(e.end(r.LastFetchedEpoch, o.End).EndOffset) == o.LeaderEpoch
 	if _, compacted := p.cleaning.checkpoint(); !compacted || exact || r.Offset <= o.Start {
 		return nil, nil
 	}

@@ -98,7 +98,7 @@ func (t Tier) OutlastsLeader() bool {
 // Release lets retention and the disk budget remove the segments that a check has confirmed.
 func (t Tier) Release() {
 	p := t.p
-	_ = p.applyRetention(p.env.clock.At(time.Now())) // it logs its error
+	_ = p.applyRetention(p.env.clock.At(time.Now())) // applyRetention logs its error.
 	if a := p.env.flusher.alarm.Swap(nil); a != nil {
 		a.ring()
 	}

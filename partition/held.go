@@ -143,7 +143,7 @@ func (s *LogDir) gatherAfterCrash(dir, prefix string, index int32) error {
 	fsys := s.env.fsys
 	id, err := logdir.ReadTopicID(fsys, dir)
 	if err != nil {
-		return nil // it is written before any segment is removed
+		return nil // The file is written before any segment is removed.
 	}
 	entries, err := fsys.ReadDir(s.dir)
 	for _, e := range entries {
@@ -186,7 +186,7 @@ func (c *rescued) addHeld(path string) {
 // Held is a directory with segments that wait for their check.
 type Held struct {
 	Path      string
-	Topic     string // it may be shortened
+	Topic     string // the name may be shortened
 	Index     int32
 	Inherited bool // from an earlier process
 

@@ -27,7 +27,7 @@ func (s *LogDir) closeIdleFiles(time.Time) {
 
 func (s *LogDir) checkRetention(now time.Time) {
 	for p := range s.All() {
-		_ = p.applyRetention(s.env.clock.At(now)) // it logs its error
+		_ = p.applyRetention(s.env.clock.At(now)) // applyRetention logs its error.
 		p.quiesce()
 	}
 	s.scheduleAfter("log.retention.check.interval.ms", s.checkRetention)

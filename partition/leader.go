@@ -90,7 +90,8 @@ func (l Leader) Assign(a Assignment, now time.Time) (err error) {
 	}
 	end := p.log.End()
 	if !p.mirror.at(a.LeaderEpoch) {
-		if err := p.horizon.Extend(end, 0); err != nil { // it changes only in an unclean election
+		// The horizon changes only in an unclean election.
+		if err := p.horizon.Extend(end, 0); err != nil {
 			return p.storageErrorLocked(err)
 		}
 		p.epochs.begin(a.LeaderEpoch, end)
@@ -139,7 +140,7 @@ func (l Leader) Fetched(r Progress) (standing Standing, err error) {
 				f.subscriber.Changed(false) // its next fetch, if any, subscribes again
 			}
 			f.subscriber = r.Subscriber
-			f.subscriber.Changed(false) // it may not know the high watermark
+			f.subscriber.Changed(false) // The follower may not know the high watermark.
 		}
 		if r.LogStart != f.start {
 			v.wakeLogEndLocked() // the low watermark may have moved

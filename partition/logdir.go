@@ -317,7 +317,7 @@ func (s *LogDir) Abandon() {
 
 func (s *LogDir) closeFiles() {
 	s.env.fileCache.Close()
-	s.idleCloser.Close() // it has nothing left to sync
+	s.idleCloser.Close() // The closer has nothing left to sync.
 }
 
 // errClosed is returned by the partitions of a closed LogDir.

@@ -25,7 +25,7 @@ import (
 // takes its replicas offline until the next start. The node must stop when no directory is left.
 type LogDirs struct {
 	dirs      []*directory // in configured order; immutable
-	opened    []*LogDir    // those that could be opened; immutable
+	opened    []*LogDir    // the directories that could be opened; immutable
 	onFailure func(remaining [][16]byte)
 	logger    *slog.Logger
 

@@ -116,7 +116,7 @@ func (m Mirror) History() History {
 func (m Mirror) Empty() bool { return LastEpoch(m.p).Epoch < 0 }
 
 // Cut truncates the log to end before the replica leads or follows at epoch. A log with a batch of
-// an epoch above lastMirrored has been cut already.
+// an epoch above lastMirrored has been truncated already.
 func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 	p := m.p
 	if _, err := p.view.checkLeader(epoch); err == nil {
@@ -139,7 +139,8 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 			end = from
 		}
 	}
-	return f.cut(end < p.view.highWatermark(), func() error { return f.removeFromLocked(end, now) })
+	return f.whileTruncating(end < p.view.highWatermark(),
+		func() error { return f.removeFromLocked(end, now) })
 }
 
 // Settled reports whether the replica leads at epoch, and enough followers have confirmed in that
@@ -156,7 +157,7 @@ func (m Mirror) Settled(epoch int32) bool {
 // Recopy is like Restart, for the leader of a mirrored epoch whose source has removed tombstones or
 // markers below horizon. The followers then discard their logs too.
 func (f *Follower) Recopy(start, horizon int64, now time.Time) error {
-	return f.cut(true, func() error {
+	return f.whileTruncating(true, func() error {
 		defer f.p.horizon.EndRemoval()
 		if err := f.p.horizon.BeginRemoval(horizon); err != nil {
 			return err

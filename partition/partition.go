@@ -141,7 +141,7 @@ func (p *Partition) setConfig(cfg *config.Topic) {
 	}
 	if old != nil && old.Tiered && !cfg.Tiered && p.declinedStartLocked() > p.log.Start() &&
 		p.loadProducersLocked() == nil {
-		_ = p.trimLocked(p.declinedStartLocked()) // it fails the replica if it must
+		_ = p.trimLocked(p.declinedStartLocked()) // trimLocked fails the replica if it must.
 	}
 	p.log.SetSettings(segmentSettings(cfg))
 	if cfg.CleanupCompact {

@@ -52,9 +52,11 @@ type rescue struct {
 	staged    string // the path of the unfinished copy, or ""
 }
 
-// cutKeeping is like cut, but first copies the batches from offset on, if the leader may lack a
-// committed one. The leader has compacted the offsets from gap on.
-func (f *Follower) cutKeeping(offset, gap int64, committed bool, remove func() error) (err error) {
+// truncateKeeping is like whileTruncating, but first copies the batches from offset on, if the
+// leader may lack a committed one. The leader has compacted the offsets from gap on.
+func (f *Follower) truncateKeeping(
+	offset, gap int64, committed bool, remove func() error,
+) (err error) {
 	defer f.p.failOnPanic(&err)
 	r, failed := f.planRescue(offset, gap)
 	if r != nil {
@@ -64,8 +66,9 @@ func (f *Follower) cutKeeping(offset, gap int64, committed bool, remove func() e
 	if errors.Is(failed, log.ErrOutOfRange) { // Retention has removed the first batch meanwhile.
 		return fmt.Errorf("%w: %w", kerr.OffsetNotAvailable, failed)
 	}
-	// An error counts only once cut has found that the log was not changed or closed meanwhile.
-	return f.cut(committed, func() error {
+	// An error counts only once whileTruncating has found that the log was not changed or closed
+	// meanwhile.
+	return f.whileTruncating(committed, func() error {
 		if r != nil {
 			failed = r.finishLocked(failed)
 		}

@@ -136,14 +136,14 @@ func (s *snapshotStore) writeMidSegment(table *idempotence.Table, end int64) err
 	n := len(s.offsets)
 	s.write(table, end)
 	if len(s.offsets) == n {
-		return nil // it already exists, or could not be written
+		return nil // The snapshot already exists, or could not be written.
 	}
 	s.midSegment = append(s.midSegment, end)
 	for len(s.midSegment) > maxMidSegmentSnapshots {
 		offset := s.midSegment[0]
 		s.midSegment = s.midSegment[1:]
 		if floorBase(s.log, offset) == offset {
-			continue // it has become the snapshot of a segment base
+			continue // The file has become the snapshot of a segment base.
 		}
 		if err := s.remove(offset); err != nil {
 			return err

@@ -139,7 +139,7 @@ func (f *Follower) RestartWith(offset int64, producers protocol.Producers, now t
 		return fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
 	}
 	p := f.p
-	return f.cut(true, func() error {
+	return f.whileTruncating(true, func() error {
 		// A start removes the snapshot unless the log has been reset too.
 		err := f.restartAfterLocked(offset, now, func() error {
 			write := func(ext string, data []byte) error {

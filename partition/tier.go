@@ -256,7 +256,8 @@ func (t Tier) Align(tier TierRange, epoch int32, now time.Time) error {
 	if lacked < o.HW {
 		lacked = o.Start // The two histories may part at any earlier offset.
 	}
-	return f.cutKeeping(lacked, o.End, true, func() error { return f.restartLocked(tier.End, now) })
+	return f.truncateKeeping(lacked, o.End, true,
+		func() error { return f.restartLocked(tier.End, now) })
 }
 
 // outside returns the offset from which a log that ends at end, and lacks the last batch of a tier,

@@ -15,13 +15,13 @@ import (
 
 // A follower removes records in these steps:
 //
-//  1. The recovery point, the high watermark and the first dirty offset are lowered to the cut.
+//  1. The recovery point, the high watermark and the first dirty offset are lowered to the new end.
 //     Each checkpoint that may hold a higher value is written.
-//  2. The snapshots beyond the cut are removed.
+//  2. The snapshots beyond the new end are removed.
 //  3. The log is truncated durably. This is the commit point.
-//  4. The transaction index, the leader epochs and the producer state are cut back.
+//  4. The transaction index, the leader epochs and the producer state are truncated.
 //
-// Step 1 makes a recovery derive everything beyond the cut from the log, whichever steps were
+// Step 1 makes a recovery derive everything beyond the new end from the log, whichever steps were
 // completed. The files of steps 2 and 4 are synced before the recovery point moves again.
 //
 // Records that the leader lacks may first be copied; see rescue.go.
@@ -45,7 +45,7 @@ func (f *Follower) DivergedInGap(leader EpochEnd, gap int64, now time.Time) erro
 	gap = max(gap, 0)
 	start := f.p.log.Start()
 	if offset >= 0 && offset < min(f.end, max(start, f.p.mirroredHorizon())) {
-		return f.cutKeeping(offset, f.end-gap, true, func() error {
+		return f.truncateKeeping(offset, f.end-gap, true, func() error {
 			return f.restartLocked(f.recopyFrom(min(offset, start)), now)
 		})
 	}
@@ -83,7 +83,7 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 		return fmt.Errorf("truncation to %d, the log ends at %d: %w",
 			offset, f.end, kerr.OffsetOutOfRange)
 	}
-	return f.cutKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
+	return f.truncateKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
 		return f.removeFromLocked(offset, now)
 	})
 }
@@ -108,13 +108,13 @@ func (f *Follower) removeFromLocked(offset int64, now time.Time) error {
 // Restart removes all records and derived state. The log then starts at offset. It keeps no copy:
 // the leader must have the records, or have deleted them on purpose.
 func (f *Follower) Restart(offset int64, now time.Time) error {
-	return f.cut(true, func() error { return f.restartLocked(offset, now) })
+	return f.whileTruncating(true, func() error { return f.restartLocked(offset, now) })
 }
 
-// cut calls remove while appends and syncs are excluded. Only committed records are compacted, so
-// the cleaner is excluded only if those are removed. remove must fail the partition itself if it
-// meets a full disk after its first change.
-func (f *Follower) cut(committed bool, remove func() error) (err error) {
+// whileTruncating calls remove while appends and syncs are excluded. Only committed records are
+// compacted, so the cleaner is excluded only if those are removed. remove must fail the partition
+// itself if it meets a full disk after its first change.
+func (f *Follower) whileTruncating(committed bool, remove func() error) (err error) {
 	p := f.p
 	defer p.failOnPanic(&err)
 	if committed {

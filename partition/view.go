@@ -32,7 +32,7 @@ type view struct {
 // A watcher is a Waiter that Watch or WatchCommitted has registered.
 type watcher struct {
 	waiter Waiter
-	logEnd bool // it also needs the changes that consumers cannot see
+	logEnd bool // the watcher also needs the changes that consumers cannot see
 }
 
 func (v *view) highWatermark() int64 {

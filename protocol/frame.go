@@ -89,7 +89,7 @@ func protocolHint(prefix []byte) string {
 // with these bytes, because they would be a negative size.
 const StreamMagic = "\xffOLR"
 
-// EnrollMagic likewise begins a connection of a machine that joins or secures a cluster. It
+// EnrollMagic likewise begins a connection of a node that joins or secures a cluster. It
 // precedes the listener's TLS.
 const EnrollMagic = "\xffOLJ"
 

@@ -88,7 +88,7 @@ type account struct {
 
 // A ruleSet holds the quotas of one kind.
 type ruleSet struct {
-	levels []level // those in use, by precedence
+	levels []level // the levels in use, by precedence
 	limits map[entity]float64
 }
 

@@ -12,7 +12,7 @@ import (
 func (r *Reconciler) leave(t *cluster.Topic, index int32) {
 	p := &t.Partitions[index]
 	if replica := r.replicas.Get(t.Name, index); replica != nil {
-		_ = r.roles.resign(replica, p) // it fails only for a replica that is offline
+		_ = r.roles.resign(replica, p) // resign fails only for a replica that is offline.
 		r.roles.forget(replica)
 	}
 	if t.Internal {

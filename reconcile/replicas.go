@@ -115,8 +115,8 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 }
 
 // applyMirror prepares a replica for its role in a cluster that copies another, or has done so. One
-// outside the ISR may still have records beyond the cut. It is not compacted, and it drops them
-// before an election can prefer it for them.
+// outside the ISR may still have records beyond the end of the mirrored log. It is not compacted,
+// and it drops them before an election can prefer it for them.
 func (r *Reconciler) applyMirror(
 	m cluster.Mirror, t *cluster.Topic, index int32, replica partition.Mirror,
 ) error {

@@ -47,8 +47,8 @@
 // waits for a replica, the leader spares it and reports no high watermark beyond its log end, which
 // moves it to the tail fetcher.
 //
-// In a managed cluster, the replicas that a move adds are throttled too. Where no rate is set, the
-// node's [Pacer] chooses one from the latency of its produce requests.
+// In a managed cluster, the replicas that a reassignment adds are throttled too. Where no rate is
+// set, the node's [Pacer] chooses one from the latency of its produce requests.
 //
 // # Failures
 //
@@ -67,6 +67,6 @@
 //
 // followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, stream.go its form for a
 // stream, session.go builds its requests, link.go holds its connection, and realign.go restarts a
-// log. leaders.go and isr.go maintain the ISR. throttle.go has the token buckets, and pace.go and
-// pacer.go the pacing.
+// log. leaders.go and isr.go maintain the ISR. throttle.go has the token buckets, and
+// adaptiverate.go and pacer.go the adaptive throttle.
 package replication

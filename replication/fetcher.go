@@ -280,7 +280,8 @@ type update struct {
 func (u *update) diverges() bool { return u.resp.DivergingEpoch.EndOffset >= 0 }
 
 // appendMayBlock reports whether an append to x may wait for the disk. The first one needs an
-// fsync. That of a replica that is behind is large, and the last one of a move syncs the log.
+// fsync. The update of a replica that is behind is large, and the last update of a reassignment
+// syncs the log.
 func (f *fetcher) appendMayBlock(x *slot) bool {
 	return x.sent.End == x.sent.Start || f.kind != tailFetcher
 }
@@ -316,7 +317,7 @@ func (f *fetcher) applyResponse(correlationID int32) error {
 			}
 		}
 	}
-	clear(f.resp.Topics) // they pin the link's buffer
+	clear(f.resp.Topics) // The topics pin the link's buffer.
 	if len(slow) > 0 {
 		applyConcurrently(slow, now)
 	}
@@ -331,7 +332,7 @@ func (f *fetcher) applyResponse(correlationID int32) error {
 
 // addOutOfRange adds x to the partitions for realign, or passes it to a fetcher that can do that.
 func (f *fetcher) addOutOfRange(slots []*slot, x *slot) []*slot {
-	if f.session.streams { // it has no ListOffsets
+	if f.session.streams { // A stream has no ListOffsets.
 		f.leave(x, f.owner.kindBehind(x.assignment.p))
 		return slots
 	}
@@ -348,7 +349,7 @@ func (u *update) apply(now time.Time) {
 			u.err = u.slot.follower.DropUnmatched(r.LogStartOffset, now)
 		}
 		if u.err == partition.ErrNeedsTail {
-			u.err = nil // it recurs in the next fetch, from the new position
+			u.err = nil // The error recurs in the next fetch, from the new position.
 		}
 		return
 	}

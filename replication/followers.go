@@ -58,9 +58,10 @@ type fetcherKey struct {
 type fetcherKind int8
 
 const (
-	tailFetcher      fetcherKind = iota // those that have reached the leader's high watermark
-	catchUpFetcher                      // those behind it
-	throttledFetcher                    // those behind it that the follower's throttle applies to
+	// tailFetcher fetches the replicas that have reached the leader's high watermark.
+	tailFetcher      fetcherKind = iota
+	catchUpFetcher               // the replicas behind the high watermark
+	throttledFetcher             // the replicas behind it that the follower's throttle applies to
 )
 
 // An assignment is a replica's leader at one epoch.
@@ -97,7 +98,7 @@ func (f *Followers) CatchUp(p *partition.Partition, leader, epoch int32) {
 // kindBehind returns the kind of fetcher for p while it is behind the high watermark.
 func (f *Followers) kindBehind(p *partition.Partition) fetcherKind {
 	if p.Config().ThrottledFollowers.Contains(p.Index(), f.options.NodeID) && f.throttle.isSet() ||
-		f.options.Pacer.paces(p, f.options.NodeID) {
+		f.options.Pacer.throttles(p, f.options.NodeID) {
 		return throttledFetcher
 	}
 	return catchUpFetcher
@@ -110,7 +111,7 @@ func (f *Followers) Reconfigure() {
 	defer f.mu.Unlock()
 	for _, a := range f.mu.assigned {
 		if kind := a.fetcher.kind; kind != tailFetcher && kind != f.kindBehind(a.p) {
-			a.fetcher.notifyLocked(a) // it passes a on between two fetches
+			a.fetcher.notifyLocked(a) // The fetcher passes the assignment on between two fetches.
 			a.fetcher.link.interrupt()
 		}
 	}

@@ -138,7 +138,7 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 func (l *Leaders) Throttles(p *partition.Partition, follower int32, offset int64) bool {
 	return offset < p.Offsets().HW &&
 		(p.Config().ThrottledLeaders.Contains(p.Index(), l.o.NodeID) && l.throttle.isSet() ||
-			l.o.Pacer.paces(p, follower)) && !p.Leader().Awaits(follower)
+			l.o.Pacer.throttles(p, follower)) && !p.Leader().Awaits(follower)
 }
 
 // Throttle returns the limit of leader.replication.throttled.rate.

@@ -26,15 +26,15 @@ type Pacer struct {
 	limit  atomic.Int64 // see Limit
 
 	// Owned by Step.
-	pace    pace
+	rate    adaptiveRate
 	stepped time.Time
 	index   int64 // of the image that copies is from
 	copies  []copyState
-	moves   bool      // that image adds a replica on any node
-	moved   time.Time // the last step with moves
+	moves   bool      // that image adds a replica on some node
+	moved   time.Time // the last step with reassignments
 }
 
-// A copyState is a local replica from or to which a move copies.
+// A copyState is a local replica from or to which a reassignment copies.
 type copyState struct {
 	partitionKey
 	streams int
@@ -48,7 +48,7 @@ func NewPacer(
 	p := &Pacer{nodeID: nodeID, config: cfg, image: image}
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "oncelog_replication_pace_bytes_per_second",
-		Help: "Rate to which produce latency limits this node's copies for moves, or 0.",
+		Help: "Rate to which produce latency limits this node's copies for reassignments, or 0.",
 	}, func() float64 { return float64(p.Limit()) }))
 	return p
 }
@@ -56,14 +56,14 @@ func NewPacer(
 // Observe counts the latency of a produce request.
 func (p *Pacer) Observe(d time.Duration) { p.counts[bucketOf(d)].Add(1) }
 
-// Enabled reports whether added replicas are paced.
+// Enabled reports whether added replicas have the adaptive throttle.
 func (p *Pacer) Enabled() bool { return p.config().Bool("balancer.enable") || p.image().Drains() }
 
 // Limit returns the rate in bytes per second if it holds back a copy, and otherwise 0.
 func (p *Pacer) Limit() int64 { return p.limit.Load() }
 
-// paces reports whether the copy to a broker's replica is paced. p may be nil.
-func (p *Pacer) paces(replica *partition.Partition, broker int32) bool {
+// throttles reports whether the copy to a broker's replica has the adaptive throttle. p may be nil.
+func (p *Pacer) throttles(replica *partition.Partition, broker int32) bool {
 	if p == nil {
 		return false
 	}
@@ -76,7 +76,7 @@ func (p *Pacer) paces(replica *partition.Partition, broker int32) bool {
 func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *Followers) {
 	now := time.Now()
 	seconds := max(now.Sub(p.stepped).Seconds(), 0.001)
-	var s paceStep
+	var s rateSample
 	for i := range p.counts {
 		s.latencies[i] = float64(p.counts[i].Swap(0))
 	}
@@ -93,8 +93,8 @@ func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *F
 	if p.moves {
 		p.moved = now
 	}
-	// At any pace, a move's reads and fsyncs prolong the stalls of a large writeback. Moves come in
-	// series, and the next one may involve this node.
+	// At any rate, a reassignment's reads and fsyncs prolong the stalls of a large writeback.
+	// Reassignments come in series, and the next one may involve this node.
 	replicas.SetWriteBehind(now.Sub(p.moved) < forgetSteps*PaceInterval)
 	for i := range p.copies {
 		c := &p.copies[i]
@@ -110,12 +110,12 @@ func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *F
 		}
 	}
 	s.moving = len(p.copies) > 0 || s.copied > 0
-	rate := p.pace.step(&s)
+	rate := p.rate.step(&s)
 	if !p.Enabled() {
 		rate = unlimited
 	}
-	leaders.throttle.setPace(rate)
-	followers.throttle.setPace(rate)
+	leaders.throttle.setAdaptiveRate(rate)
+	followers.throttle.setAdaptiveRate(rate)
 	p.limit.Store(0)
 	if rate != unlimited && s.copied > rate/2 {
 		p.limit.Store(int64(rate))

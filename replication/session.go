@@ -52,7 +52,7 @@ type slot struct {
 	sent       partition.Position
 	listed     bool      // the leader's session has the partition
 	fresh      bool      // the leader has not seen it since its assignment or last failure
-	dirty      bool      // it is in session.dirty
+	dirty      bool      // the entry is in session.dirty
 	retryAt    time.Time // zero unless it is backing off
 	backoff    backoff
 

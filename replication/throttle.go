@@ -41,12 +41,13 @@ type Throttle struct {
 	bytes, waited prometheus.Counter
 	spent         atomic.Int64 // since the last step of the Pacer
 
-	mu         sync.Mutex
-	rate       float64       // bytes per second, or unlimited: set if there is one, or else paced
-	set, paced float64       // by the setting and by the Pacer
-	changed    chan struct{} // closed and replaced by configure
-	filled     time.Time     // the buckets include the tokens up to this time
-	buckets    map[int32]*bucket
+	mu sync.Mutex
+	// Bytes per second, or unlimited: set if there is one, or else adaptive.
+	rate          float64
+	set, adaptive float64       // by the setting and by the Pacer
+	changed       chan struct{} // closed and replaced by configure
+	filled        time.Time     // the buckets include the tokens up to this time
+	buckets       map[int32]*bucket
 }
 
 // A bucket holds the tokens of one peer.
@@ -94,7 +95,7 @@ func newFollowerThrottle(cfg *config.Broker) *Throttle {
 
 func newThrottle(cfg *config.Broker, setting string, bytes, waited prometheus.Counter) *Throttle {
 	t := &Throttle{
-		setting: setting, bytes: bytes, waited: waited, paced: unlimited,
+		setting: setting, bytes: bytes, waited: waited, adaptive: unlimited,
 		changed: make(chan struct{}), buckets: map[int32]*bucket{},
 	}
 	t.configure(cfg)
@@ -113,11 +114,11 @@ func (t *Throttle) configure(cfg *config.Broker) {
 	t.adoptLocked()
 }
 
-func (t *Throttle) setPace(rate float64) {
+func (t *Throttle) setAdaptiveRate(rate float64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if rate != t.paced {
-		t.paced = rate
+	if rate != t.adaptive {
+		t.adaptive = rate
 		t.adoptLocked()
 	}
 }
@@ -127,7 +128,7 @@ func (t *Throttle) setPace(rate float64) {
 func (t *Throttle) adoptLocked() {
 	rate := t.set
 	if rate == unlimited {
-		rate = t.paced
+		rate = t.adaptive
 	}
 	t.fillLocked(time.Now())
 	if rate == unlimited {

@@ -57,7 +57,7 @@ var schemaless = newBundle()
 type summary struct {
 	Avro     bool
 	Provides []string // the names of Avro types, or the paths of Protobuf files
-	Needs    []string // those that the bundle uses and lacks
+	Needs    []string // the imports that the bundle uses and lacks
 	Messages []string // the full names of the first document's Protobuf messages
 	Problem  string
 }

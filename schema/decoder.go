@@ -120,7 +120,7 @@ func (d decoder) load(req request) (c *compiled, r reply) {
 	}
 	full := func() bool { return readBytes("/gc/heap/live:bytes") > req.MemoryLimit/4 }
 	if full() {
-		runtime.GC() // the last one may have run in the middle of a request
+		runtime.GC() // The last collection may have run in the middle of a request.
 		r.Evicted = full()
 		if r.Evicted {
 			clear(d.bundles)

@@ -43,7 +43,7 @@ type pool struct {
 	slots  chan struct{} // has an element for each decoder in use; callers wait when it is full
 
 	mu     sync.Mutex
-	idle   []*process // the last one was used last
+	idle   []*process // the most recently used process is last
 	closed bool
 }
 
@@ -169,7 +169,7 @@ func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error)
 		if !errors.Is(err, syscall.EPIPE) || len(c.bundles) == 0 {
 			return c, nil // receive reports a failure
 		}
-		c.end() // it was killed while it was idle
+		c.end() // The process was killed while it was idle.
 	}
 }
 
@@ -251,7 +251,7 @@ type process struct {
 	in, out  *os.File // the decoder's standard input and output
 	requests sender
 	replies  *codec.Decoder
-	bundles  map[digest]bool // those that the decoder has
+	bundles  map[digest]bool // the bundles that the decoder has
 	timer    *time.Timer     // runs while it is idle
 }
 

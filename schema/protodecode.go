@@ -54,7 +54,8 @@ func (d *protoDecoder) split(
 		if packed || f != nil && kind == wireType(f) {
 			if oneof := f.ContainingOneof(); oneof != nil && oneof.Fields().Len() > 1 {
 				d.budget.spend(len(found))
-				found = slices.DeleteFunc(found, func(o occurrence) bool { // the last one wins
+				// The last occurrence wins.
+				found = slices.DeleteFunc(found, func(o occurrence) bool {
 					return o.field != f && o.field.ContainingOneof() == oneof
 				})
 			}

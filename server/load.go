@@ -83,7 +83,7 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 	var err error
 	l.Capacity, l.Limit, err = m.budget.Limit(m.Config().Int("balancer.max.disk.percent"))
 	if err != nil {
-		l.Limit = math.MaxInt64 >> 1 // only leveling needs to know
+		l.Limit = math.MaxInt64 >> 1 // only balancing needs to know
 	}
 	seconds := now.Sub(m.measured).Seconds()
 	led := map[*partition.Partition]traffic{}

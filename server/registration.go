@@ -114,7 +114,8 @@ func (m *member) checkCopies(
 	err := checkUnaccepted(r, old, "is an old copy", im.CheckOldCopy)
 	b := im.Broker(m.NodeID)
 	found := replicas.Integrity()
-	anyPort := func(l config.Listener) bool { return l.Port == 0 } // it moves with each start
+	// The port moves with each start.
+	anyPort := func(l config.Listener) bool { return l.Port == 0 }
 	if err != nil || b == nil || found.Epoch > 0 || !found.Pending.IsZero() ||
 		slices.ContainsFunc(m.Config().Listeners(), anyPort) {
 		return err

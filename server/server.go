@@ -68,7 +68,7 @@ type Options struct {
 	// block, and may be called again until then.
 	Restart func(next *config.Broker) error
 
-	// Enrollment, if not nil, lets machines with a token join a member's cluster.
+	// Enrollment, if not nil, lets nodes with a token join a member's cluster.
 	Enrollment *Enrollment
 	// SharedSecrets are known to a secured single node and to the cluster that grows from it, and
 	// to no client. They must be too random to guess. With one of them, that cluster stops a
@@ -293,7 +293,7 @@ var ErrRemoved = quorum.ErrRemoved
 var ErrGivenUp = quorum.ErrGivenUp
 
 // Lagging returns the number of this node's replicas that are not in sync with their leader, apart
-// from those that a move adds. It must be called after Start.
+// from those that a reassignment adds. It must be called after Start.
 func (s *Server) Lagging() int { return s.node.Image().Lagging(s.node.NodeID) }
 
 // Failed returns a channel that receives an error when no disk is left for data or metadata, in

@@ -78,7 +78,7 @@ type Host struct {
 	cancel   context.CancelFunc
 
 	mu       sync.Mutex
-	groups   map[string]*group // those with a session or a partition
+	groups   map[string]*group // the groups with a session or a partition
 	sessions int
 	owned    map[string][]*Session // by principal, oldest first
 	closed   bool

@@ -12,7 +12,7 @@ import (
 // A Client is the merged report of all nodes about one client.
 type Client struct {
 	report.Client
-	Nodes []int32 `json:"nodes"` // that it has connected to
+	Nodes []int32 `json:"nodes"` // the nodes that the client has connected to
 }
 
 // Clients are those that are connected to any node, or were in the last hour.

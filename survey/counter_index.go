@@ -27,8 +27,10 @@ type span struct {
 	from, to         int64
 	records, aborted int64
 	bytes            int64
-	undecided        bool // it has transactional records, and was beyond the last stable offset
-	used             time.Time
+	// undecided means that the span has transactional records, and was beyond the last stable
+	// offset.
+	undecided bool
+	used      time.Time
 }
 
 // A countIndex holds what has been counted in one partition. It is owned by one goroutine.

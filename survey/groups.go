@@ -72,7 +72,7 @@ type GroupPartition struct {
 	// Only AssessGroups sets it.
 	AgeMillis *int64 `json:"ageMillis,omitempty"`
 
-	LeaderEpoch int32    `json:"-"` // that was stored with Offset, or -1
+	LeaderEpoch int32    `json:"-"` // the epoch that was stored with Offset, or -1
 	TopicID     [16]byte `json:"-"` // only in a share group
 
 	err        error // of the coordinator, for this partition

@@ -59,7 +59,7 @@ func ParseDestination(s string) (Destination, error) {
 		"+5 or -5, an age such as -10m, or a time such as 2026-01-31T08:00:00Z", s)
 }
 
-// A MoveQuery describes a move (a reset) of a group's offsets.
+// A MoveQuery describes a reset of a group's offsets.
 type MoveQuery struct {
 	Group     string
 	To        Destination
@@ -67,7 +67,7 @@ type MoveQuery struct {
 	Partition int32  // of Topic, or -1 for all
 }
 
-// A MovePlan is the preview of a move.
+// A MovePlan is the preview of a reset.
 type MovePlan struct {
 	Group   string    `json:"group"`
 	Type    GroupType `json:"type"`
@@ -87,14 +87,14 @@ type Move struct {
 	Note    string `json:"note,omitempty"`
 }
 
-// PlanMove returns the preview of a move, and changes nothing.
+// PlanMove returns the preview of a reset, and changes nothing.
 func PlanMove(ctx context.Context, c Cluster, q MoveQuery, counter *Counter) (MovePlan, error) {
 	g, offsets, err := groupWithOffsets(ctx, c, q.Group)
 	if err != nil {
 		return MovePlan{}, err
 	}
 	plan := MovePlan{Group: g.ID, Type: g.Type}
-	if err := g.CheckEmpty("move its offsets"); err != nil {
+	if err := g.CheckEmpty("reset its offsets"); err != nil {
 		plan.Refusal = err.Error()
 	}
 	partitions, x, err := q.scope(ctx, c, offsets)
@@ -265,14 +265,14 @@ func (plan *MovePlan) count(ctx context.Context, c Cluster, x offsetRanges, coun
 	}
 }
 
-// ErrPlanOutdated means that a move would no longer do what its preview showed.
-var ErrPlanOutdated = errors.New("nothing was moved; preview the move again")
+// ErrPlanOutdated means that a reset would no longer do what its preview showed.
+var ErrPlanOutdated = errors.New("nothing was changed; preview the reset again")
 
 // ApplyMove sets exactly the offsets of a preview, of which it uses the partitions, From and To. It
 // changes nothing if the group has members, an offset is no longer From, or a log lacks To.
 func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error {
 	g, offsets, err := groupWithOffsets(ctx, c, group)
-	err = cmp.Or(err, g.CheckEmpty("move its offsets"))
+	err = cmp.Or(err, g.CheckEmpty("reset its offsets"))
 	if err != nil {
 		return err
 	}

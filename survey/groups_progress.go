@@ -25,7 +25,7 @@ var trends = []report.Trend{
 type Progress struct {
 	// Trend is "" if the coordinator has no history of the group, and no transaction blocks it.
 	Trend  report.Trend `json:"trend,omitempty"`
-	Topics []string     `json:"topics,omitempty"` // that have this trend
+	Topics []string     `json:"topics,omitempty"` // the topics that have this trend
 	// PerMinute is the change of the lag in those topics, in offsets.
 	PerMinute int64 `json:"perMinute,omitempty"`
 	// AgeMillis is the lag in time: the age of the oldest record that waits. It is -1 if unknown.

@@ -67,10 +67,10 @@ func SetManaged(ctx context.Context, c Cluster, on bool) error {
 func Activity(m *report.Management) string {
 	text := "at rest"
 	if m.Planned > 0 {
-		text = fmt.Sprintf("%s planned, %s to copy", prose.Count(m.Planned, "move"),
+		text = fmt.Sprintf("%s planned, %s to copy", prose.Count(m.Planned, "reassignment"),
 			prose.Bytes(m.PlannedBytes))
 	} else if m.Moving > 0 {
-		text = "waiting for " + prose.Count(m.Moving, "move") + " to end"
+		text = "waiting for " + prose.Count(m.Moving, "reassignment") + " to end"
 	}
 	return text + PaceLimit(m)
 }
@@ -86,5 +86,5 @@ func PaceLimit(m *report.Management) string {
 	if slowest.Pace == 0 || m.Moving == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", paced by produce latency on node %d", slowest.ID)
+	return fmt.Sprintf(", throttled by produce latency on node %d", slowest.ID)
 }

@@ -36,7 +36,7 @@ func MirrorSummary(m *report.Mirror) []string {
 	if m.LagOffsets > 0 {
 		lag += ", by " + prose.Count(m.LagOffsets, "offset")
 	}
-	cut := "A forced promotion has no cut"
+	cut := "A forced promotion has no consistent point"
 	if !m.Cut.IsZero() {
 		cut = fmt.Sprintf("A forced promotion would return to %s, %s ago", clockTime(m.Cut),
 			seconds(m.CutAgeMillis))
@@ -79,7 +79,8 @@ func PromotionSummary(p *report.Promotion) []string {
 		text = fmt.Sprintf("%s with every copied record, and %s %s. Transactions may be torn.",
 			promoted, tense("aborted", "abort"), prose.Count(p.Aborted, "transaction"))
 	} else if p.Forced {
-		text = fmt.Sprintf("%s at %s. %s %s, %s %s and %s %d.", tense("Cut", "It would be cut"),
+		text = fmt.Sprintf("%s at %s. %s %s, %s %s and %s %d.",
+			tense("Truncated", "It would be truncated"),
 			clockTime(p.Cut), tense("Removed", "That would remove"),
 			prose.Count(p.RemovedOffsets, "later offset"), tense("completed", "complete"),
 			prose.Count(p.Completed, "transaction"), tense("aborted", "abort"), p.Aborted)

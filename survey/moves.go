@@ -13,11 +13,11 @@ import (
 const (
 	// movesPerRequest stays below the number of records that Kafka's controller writes at once.
 	movesPerRequest = 2000
-	// addingTimeout is short, because there may be no controller to list the moves.
+	// addingTimeout is short, because there may be no controller to list the reassignments.
 	addingTimeout = time.Second
 )
 
-// A Reassignment is a move in progress (KIP-455).
+// A Reassignment is a change of replicas in progress (KIP-455).
 type Reassignment struct {
 	TopicPartition
 	Replicas []int32 `json:"replicas"` // the new ones, and then those that are removed
@@ -25,16 +25,17 @@ type Reassignment struct {
 	Removing []int32 `json:"removing"`
 }
 
-// NewReassignment returns the move that takes a partition from one list of replicas to another.
+// NewReassignment returns the reassignment that takes a partition from one list of replicas to
+// another.
 func NewReassignment(p TopicPartition, from, to []int32) Reassignment {
 	removing := without(from, to)
 	return Reassignment{p, slices.Concat(to, removing), without(to, from), removing}
 }
 
-// From returns the replicas that the partition has if the move is cancelled.
+// From returns the replicas that the partition has if the reassignment is cancelled.
 func (m Reassignment) From() []int32 { return without(m.Replicas, m.Adding) }
 
-// To returns the replicas that the partition has once the move is complete.
+// To returns the replicas that the partition has once the reassignment is complete.
 func (m Reassignment) To() []int32 { return without(m.Replicas, m.Removing) }
 
 // without returns a copy of ids, which is not nil, without the others.
@@ -47,7 +48,8 @@ func sortedPartitions[V any](m map[TopicPartition]V) []TopicPartition {
 	return slices.SortedFunc(maps.Keys(m), TopicPartition.Compare)
 }
 
-// ListMoves returns the moves in progress. It needs a controller, and DESCRIBE on the cluster.
+// ListMoves returns the reassignments in progress. It needs a controller, and DESCRIBE on the
+// cluster.
 func ListMoves(ctx context.Context, c Cluster) (map[TopicPartition]Reassignment, error) {
 	req := kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: changeTimeoutMillis}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
@@ -83,8 +85,8 @@ type ReassignOptions struct {
 	KeepFactor bool // refuse a change of the replication factor (KIP-860)
 }
 
-// Reassign starts to move each partition to its list of replicas. A nil list cancels the move. It
-// returns the partitions that the controller has refused.
+// Reassign starts to move each partition to its list of replicas. A nil list cancels the
+// reassignment. It returns the partitions that the controller has refused.
 func Reassign(
 	ctx context.Context, c Cluster, targets map[TopicPartition][]int32, o ReassignOptions,
 ) (map[TopicPartition]error, error) {
@@ -144,9 +146,9 @@ func Assignments(
 	return replicas, nil
 }
 
-// noteMoves corrects the counts of topics: a replica that is being added is neither part of the
-// factor nor missing from the ISR.
-func noteMoves(ctx context.Context, c Cluster, topics []Topic) {
+// noteReassignments corrects the counts of topics: a replica that is being added is neither part of
+// the factor nor missing from the ISR.
+func noteReassignments(ctx context.Context, c Cluster, topics []Topic) {
 	if !slices.ContainsFunc(topics, func(t Topic) bool { return t.UnderReplicated > 0 }) {
 		return
 	}

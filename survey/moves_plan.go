@@ -22,13 +22,13 @@ import (
 type PlanOptions struct {
 	Topics []string // sorted; nil for all, with the internal ones
 	Factor int      // 0 keeps that of each partition
-	Nodes  []int32  // those that may hold the replicas; nil for all
+	Nodes  []int32  // the nodes that may hold the replicas; nil for all
 
 	Rebalance   bool // also reassign replicas only to balance racks, nodes and disks
 	IgnoreRacks bool
 }
 
-// A ReplicaPlan is a set of moves that have not started yet.
+// A ReplicaPlan is a set of reassignments that have not started yet.
 type ReplicaPlan struct {
 	Changes []ReplicaChange `json:"changes"` // sorted
 	Bytes   int64           `json:"bytes"`   // to copy
@@ -45,8 +45,9 @@ type ReplicaChange struct {
 	Bytes int64   `json:"bytes"` // to copy
 }
 
-// PlanReplicas returns the moves that give topics a factor, or take them off the other nodes. They
-// copy as few bytes as possible. A partition that is moving counts as having its new replicas.
+// PlanReplicas returns the reassignments that give topics a factor, or take them off the other
+// nodes. They copy as few bytes as possible. A partition that is moving counts as having its new
+// replicas.
 func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, error) {
 	nodes, err := Nodes(ctx, c)
 	if err != nil {
@@ -133,7 +134,7 @@ func (o PlanOptions) plan(
 		return nil, err
 	}
 	plan := &ReplicaPlan{Changes: []ReplicaChange{}}
-	input := balance.Cluster{Level: o.Rebalance, Requested: true}
+	input := balance.Cluster{Balance: o.Rebalance, Requested: true}
 	input.Nodes = withDrainedNodes(allowed, all)
 	topic := int32(0)
 	for i, p := range all {

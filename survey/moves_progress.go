@@ -18,7 +18,7 @@ const (
 	// rateWindow is the longest period over which rates are averaged, and minWindow the shortest.
 	rateWindow = 10 * time.Second
 	minWindow  = time.Second
-	// stallWindow is how long a node may copy nothing before its moves count as stalled.
+	// stallWindow is how long a node may copy nothing before its reassignments count as stalled.
 	stallWindow = 2 * time.Second
 )
 
@@ -34,21 +34,21 @@ const (
 	waitNoProgress  = "no-progress"
 )
 
-// A MoveProgress is a move with its progress. Sizes count every added replica.
+// A MoveProgress is a reassignment with its progress. Sizes count every added replica.
 type MoveProgress struct {
 	Reassignment
 	Bytes  int64 `json:"bytes"`
 	Copied int64 `json:"copiedBytes"`
-	// Waits is why the move is not copying at full speed, or "": leader-down, target-down,
+	// Waits is why the reassignment is not copying at full speed, or "": leader-down, target-down,
 	// disk-full, disk-budget, paused, throttle-below-inflow, throttled or no-progress.
 	Waits  string `json:"waits,omitempty"`
 	Reason string `json:"reason,omitempty"` // the same in words
 }
 
-// Stalled reports whether the move will not end unless something changes.
+// Stalled reports whether the reassignment will not end unless something changes.
 func (m MoveProgress) Stalled() bool { return m.Waits != "" && m.Waits != waitThrottled }
 
-// Moves is the progress of the moves in a cluster.
+// Moves is the progress of the reassignments in a cluster.
 type Moves struct {
 	Partitions     []MoveProgress `json:"partitions"` // sorted
 	Bytes          int64          `json:"bytes"`
@@ -70,7 +70,7 @@ func (m Moves) Summary() string {
 	return text
 }
 
-// A Wait is a reason that holds back some moves.
+// A Wait is a reason that holds back some reassignments.
 type Wait struct {
 	Reason     string
 	Partitions []string
@@ -96,7 +96,7 @@ var remedies = map[string]string{
 
 const throttleRemedy = `To raise it, run "oncelog replicas --all --throttle RATE".`
 
-// Waits groups the moves that are held back by their reasons.
+// Waits groups the reassignments that are held back by their reasons.
 func (m Moves) Waits() (waits []Wait) {
 	for _, p := range m.Partitions {
 		i := slices.IndexFunc(waits, func(w Wait) bool { return w.Reason == p.Reason })
@@ -110,12 +110,12 @@ func (m Moves) Waits() (waits []Wait) {
 	return waits
 }
 
-// A moveSample is the state of the moving partitions at one time.
-type moveSample struct {
+// A reassignmentSample is the state of the moving partitions at one time.
+type reassignmentSample struct {
 	time  time.Time
 	moves map[TopicPartition]Reassignment
 	rows  map[TopicPartition]kmsg.MetadataResponseTopicPartition
-	nodes map[int32]*movingNode // those that have answered
+	nodes map[int32]*movingNode // the nodes that have answered
 	lists settings              // of throttled replicas, by topic
 }
 
@@ -125,16 +125,16 @@ type movingNode struct {
 	overBudget bool
 }
 
-// A MoveWatch measures moves by comparing samples. It is owned by one goroutine.
+// A MoveWatch measures reassignments by comparing samples. It is owned by one goroutine.
 type MoveWatch struct {
 	Topics []string // sorted; nil for all
 
-	samples []*moveSample // the oldest first
+	samples []*reassignmentSample // the oldest first
 }
 
-// Sample returns the progress of the moves, with the rates of the last seconds.
+// Sample returns the progress of the reassignments, with the rates of the last seconds.
 func (w *MoveWatch) Sample(ctx context.Context, c Cluster) (Moves, error) {
-	s, err := sampleMoves(ctx, c, w.Topics)
+	s, err := sampleReassignments(ctx, c, w.Topics)
 	if err != nil {
 		return Moves{}, err
 	}
@@ -145,8 +145,8 @@ func (w *MoveWatch) Sample(ctx context.Context, c Cluster) (Moves, error) {
 	return s.progress(w.samples[0]), nil
 }
 
-// DescribeMoves returns the progress of the moves of some topics, which are sorted, or of all. If
-// any is copying, it watches them for a second, or for two if a node copies nothing.
+// DescribeMoves returns the progress of the reassignments of some topics, which are sorted, or of
+// all. If any is copying, it watches them for a second, or for two if a node copies nothing.
 func DescribeMoves(ctx context.Context, c Cluster, topics []string) (Moves, error) {
 	w := MoveWatch{Topics: topics}
 	moves, err := w.Sample(ctx, c)
@@ -166,8 +166,10 @@ func DescribeMoves(ctx context.Context, c Cluster, topics []string) (Moves, erro
 	return moves, err
 }
 
-func sampleMoves(ctx context.Context, c Cluster, only []string) (s *moveSample, err error) {
-	s = &moveSample{rows: map[TopicPartition]kmsg.MetadataResponseTopicPartition{}}
+func sampleReassignments(
+	ctx context.Context, c Cluster, only []string,
+) (s *reassignmentSample, err error) {
+	s = &reassignmentSample{rows: map[TopicPartition]kmsg.MetadataResponseTopicPartition{}}
 	s.moves, err = ListMoves(ctx, c)
 	if err != nil {
 		return nil, err
@@ -222,7 +224,7 @@ func overBudget(ctx context.Context, c Cluster, node int32) bool {
 }
 
 // size returns the size of a node's replica, or 0 if it is unknown.
-func (s *moveSample) size(node int32, p TopicPartition) int64 {
+func (s *reassignmentSample) size(node int32, p TopicPartition) int64 {
 	if n := s.nodes[node]; n != nil {
 		return n.Replicas[p].Bytes
 	}
@@ -230,15 +232,15 @@ func (s *moveSample) size(node int32, p TopicPartition) int64 {
 }
 
 // leader returns the leader of p, or -1.
-func (s *moveSample) leader(p TopicPartition) int32 {
+func (s *reassignmentSample) leader(p TopicPartition) int32 {
 	if row, ok := s.rows[p]; ok {
 		return row.Leader
 	}
 	return -1
 }
 
-// awaited returns the replicas that must join the ISR before a move completes.
-func (s *moveSample) awaited(m Reassignment) []int32 {
+// awaited returns the replicas that must join the ISR before a reassignment completes.
+func (s *reassignmentSample) awaited(m Reassignment) []int32 {
 	isr := s.rows[m.TopicPartition].ISR
 	if adding := without(m.Adding, isr); len(adding) > 0 {
 		return adding
@@ -246,17 +248,17 @@ func (s *moveSample) awaited(m Reassignment) []int32 {
 	return without(m.To(), isr)
 }
 
-// A flow is what one node receives or sends for moves. A throttle limits that sum.
+// A flow is what one node receives or sends for reassignments. A throttle limits that sum.
 type flow struct {
 	missing         int64 // bytes that are still to be copied
-	copied, written int64 // since an earlier sample: by the moves, and by producers
-	known           bool  // the earlier sample has one of its moves
+	copied, written int64 // since an earlier sample: by the reassignments, and by producers
+	known           bool  // the earlier sample has one of its reassignments
 }
 
 func (f flow) idle() bool { return f.known && f.copied == 0 && f.missing > 0 }
 
 // flows compares s with an earlier sample.
-func (s *moveSample) flows(old *moveSample) (in, out map[int32]flow) {
+func (s *reassignmentSample) flows(old *reassignmentSample) (in, out map[int32]flow) {
 	in = map[int32]flow{}
 	out = map[int32]flow{}
 	for p, m := range s.moves {
@@ -292,7 +294,7 @@ func (s *moveSample) flows(old *moveSample) (in, out map[int32]flow) {
 }
 
 // anyIdle reports whether a node has copied nothing since an earlier sample.
-func (s *moveSample) anyIdle(old *moveSample) bool {
+func (s *reassignmentSample) anyIdle(old *reassignmentSample) bool {
 	in, _ := s.flows(old)
 	for _, f := range in {
 		if f.idle() {
@@ -302,22 +304,22 @@ func (s *moveSample) anyIdle(old *moveSample) bool {
 	return false
 }
 
-// A moveJudge finds out why moves wait, from two samples.
-type moveJudge struct {
-	*moveSample
+// A waitJudge finds out why reassignments wait, from two samples.
+type waitJudge struct {
+	*reassignmentSample
 	window  time.Duration
 	in, out map[int32]flow
 }
 
-func (j moveJudge) perSecond(bytes int64) int64 {
+func (j waitJudge) perSecond(bytes int64) int64 {
 	if j.window < minWindow {
 		return -1
 	}
 	return int64(float64(bytes) / j.window.Seconds())
 }
 
-func (s *moveSample) progress(old *moveSample) Moves {
-	j := moveJudge{moveSample: s, window: s.time.Sub(old.time)}
+func (s *reassignmentSample) progress(old *reassignmentSample) Moves {
+	j := waitJudge{reassignmentSample: s, window: s.time.Sub(old.time)}
 	j.in, j.out = s.flows(old)
 	all := Moves{Partitions: []MoveProgress{}, SecondsLeft: -1}
 	for _, p := range sortedPartitions(s.moves) {
@@ -359,7 +361,7 @@ func (s *moveSample) progress(old *moveSample) Moves {
 }
 
 // why returns what holds back the copy of p to a node.
-func (j moveJudge) why(p TopicPartition, id int32) (waits, reason string) {
+func (j waitJudge) why(p TopicPartition, id int32) (waits, reason string) {
 	leader := j.leader(p)
 	from := j.nodes[leader]
 	to := j.nodes[id]

@@ -167,9 +167,10 @@ func TestPlansSayWhatIsMissing(t *testing.T) {
 
 var movingZero = TopicPartition{"t", 0}
 
-// sampleOf returns a move from node 1 to node 2 at a second, with the sizes of their replicas.
-func sampleOf(second int64, sizes ...int64) *moveSample {
-	s := &moveSample{
+// sampleOf returns a reassignment from node 1 to node 2 at a second, with the sizes of their
+// replicas.
+func sampleOf(second int64, sizes ...int64) *reassignmentSample {
+	s := &reassignmentSample{
 		time: time.Unix(second, 0), nodes: map[int32]*movingNode{},
 		moves: map[TopicPartition]Reassignment{
 			movingZero: NewReassignment(movingZero, []int32{1}, []int32{2}),
@@ -189,17 +190,20 @@ func sampleOf(second int64, sizes ...int64) *moveSample {
 }
 
 func TestAMoveSaysWhyItWaits(t *testing.T) {
-	rate := func(node int32, key, value string) func(*moveSample) {
-		return func(s *moveSample) { s.nodes[node].rates[key] = value }
+	rate := func(node int32, key, value string) func(*reassignmentSample) {
+		return func(s *reassignmentSample) { s.nodes[node].rates[key] = value }
 	}
-	for want, harm := range map[string]func(*moveSample){
-		"":                       func(*moveSample) {},
-		"Node 2 is down":         func(s *moveSample) { delete(s.nodes, 2) },
-		"The leader, node 1":     func(s *moveSample) { delete(s.nodes, 1) },
-		"There is no leader":     func(s *moveSample) { clear(s.rows) },
-		"The disk of node 2":     func(s *moveSample) { s.nodes[2].FreeBytes = 599 },
-		"Node 2 has used up":     func(s *moveSample) { s.nodes[2].overBudget = true },
-		"Node 2 copies nothing":  func(s *moveSample) { s.nodes[2] = sampleOf(0, 0, 100).nodes[2] },
+	for want, harm := range map[string]func(*reassignmentSample){
+		"":                   func(*reassignmentSample) {},
+		"Node 2 is down":     func(s *reassignmentSample) { delete(s.nodes, 2) },
+		"The leader, node 1": func(s *reassignmentSample) { delete(s.nodes, 1) },
+		"There is no leader": func(s *reassignmentSample) { clear(s.rows) },
+		"The disk of node 2": func(s *reassignmentSample) { s.nodes[2].FreeBytes = 599 },
+		"Node 2 has used up": func(s *reassignmentSample) { s.nodes[2].overBudget = true },
+		"Node 2 copies nothing": func(s *reassignmentSample) {
+			s.nodes[2] = sampleOf(0, 0,
+				100).nodes[2]
+		},
 		"Throttled to 200 B/s":   rate(1, leaderRate, "200"),
 		"Throttled to 300 B/s":   rate(2, followerRate, "300"),
 		"Producers write faster": rate(2, followerRate, "40"),
@@ -236,7 +240,7 @@ func TestRebalanceAgreesWithTheBalancer(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		nodes := racked([]string{"     ", "aabbcc", "abab"}[seed%3])
 		dirs := map[int32]LogDirs{}
-		input := balance.Cluster{Level: true}
+		input := balance.Cluster{Balance: true}
 		for _, n := range nodes {
 			size := (1 + rng.Int64N(2)) << 40
 			dirs[n.ID] = LogDirs{FreeBytes: -1, TotalBytes: size}

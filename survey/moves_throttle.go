@@ -132,8 +132,9 @@ func writeRates(
 	return away, ctx.Err()
 }
 
-// ThrottleMoves limits what each node of the moves sends and receives for them. It replaces the
-// lists of throttled replicas of their topics, and returns the nodes whose rate could not be set.
+// ThrottleMoves limits what each node of the reassignments sends and receives for them. It replaces
+// the lists of throttled replicas of their topics, and returns the nodes whose rate could not be
+// set.
 func ThrottleMoves(
 	ctx context.Context, c Cluster, moves map[TopicPartition]Reassignment, bytesPerSecond int64,
 ) ([]Silence, error) {
@@ -195,9 +196,9 @@ func (t Throttles) Remove(ctx context.Context, c Cluster) ([]Silence, error) {
 	return writeRates(ctx, c, t.Nodes, rates)
 }
 
-// FindThrottles returns the throttles that none of the moves uses. A list of "*" and a rate for all
-// nodes count as permanent settings, and so do the nodes' rates while there is such a list. A rate
-// has no effect without a list, so it returns nodes only together with topics.
+// FindThrottles returns the throttles that none of the reassignments uses. A list of "*" and a rate
+// for all nodes count as permanent settings, and so do the nodes' rates while there is such a list.
+// A rate has no effect without a list, so it returns nodes only together with topics.
 func FindThrottles(
 	ctx context.Context, c Cluster, moves map[TopicPartition]Reassignment,
 ) (t Throttles, err error) {

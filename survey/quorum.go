@@ -120,7 +120,7 @@ func quorumOf(resp *kmsg.DescribeQuorumResponse) (q Quorum, _ error) {
 	return q, nil
 }
 
-// CheckAddVoter returns why a node that does not vote cannot become a voter, or nil.
+// CheckAddVoter returns why an observer cannot become a voter, or nil.
 func (q Quorum) CheckAddVoter(id int32) error {
 	switch m := q.Member(id); {
 	case m == nil:
@@ -141,7 +141,7 @@ func AddVoter(ctx context.Context, c Cluster, id int32) (Quorum, error) {
 		if err := q.CheckAddVoter(id); err != nil {
 			return err
 		}
-		if q.Member(id).Directory == [16]byte{} { // it has only just started
+		if q.Member(id).Directory == [16]byte{} { // The node has only just started.
 			return fmt.Errorf("node %d has no directory id yet: %w", id, kerr.RequestTimedOut)
 		}
 		return RequestAddVoter(ctx, At(c, AnyNode), *q.Member(id))

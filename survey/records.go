@@ -47,9 +47,10 @@ type Record struct {
 	Unstable    bool      `json:"unstable,omitempty"` // not below the last stable offset
 	Error       string    `json:"error,omitempty"`    // why the rest of its batch is unreadable
 
-	Key, Value  []byte            `json:"-"`
-	Headers     []protocol.Header `json:"-"`
-	MoreHeaders int               `json:"moreHeaders,omitempty"` // that are left out
+	Key, Value []byte            `json:"-"`
+	Headers    []protocol.Header `json:"-"`
+	// MoreHeaders is the number of headers that are left out.
+	MoreHeaders int `json:"moreHeaders,omitempty"`
 }
 
 // A RecordQuery selects a page of records.

@@ -28,7 +28,7 @@ type ExportQuery struct {
 
 // An Export is a range of records whose bounds are fixed. It can be run once.
 type Export struct {
-	Ranges  []ExportRange `json:"ranges"` // those that are not empty
+	Ranges  []ExportRange `json:"ranges"` // the ranges that are not empty
 	Offsets int64         `json:"offsets"`
 	// HeldBack counts the offsets that are left out because of open transactions.
 	HeldBack int64 `json:"heldBackOffsets"`

@@ -21,7 +21,7 @@ const (
 	fetchBytes     = 16 << 20 // of one response
 	cursorBytes    = 1 << 20  // of one partition in a response, and of a cursor's queue
 	maxRecordBytes = 16 << 20 // after decompression
-	maxHeaders     = 1000     // that are kept of one record
+	maxHeaders     = 1000     // the headers that are kept of one record
 	chunkRecords   = 1000     // in one call of RecordQuery.Match
 	recordOverhead = 64       // what a record or a header costs in addition to its bytes
 )
@@ -91,7 +91,7 @@ func (l *partitionCursor) plan(backward bool) {
 
 // fetched is what a leader returned for a cursor.
 type fetched struct {
-	batches []protocol.Batch // those that start below partitionCursor.to
+	batches []protocol.Batch // the batches that start below partitionCursor.to
 	reached int64            // batches holds every batch below this offset
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
 	bytes   int

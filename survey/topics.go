@@ -40,7 +40,7 @@ type PartitionState struct {
 	Leader     int32   `json:"leader"`
 	Replicas   []int32 `json:"replicas"`
 	InSync     []int32 `json:"inSync"`
-	Adding     []int32 `json:"adding,omitempty"` // among Replicas, by a move
+	Adding     []int32 `json:"adding,omitempty"` // among Replicas, by a reassignment
 	Start      int64   `json:"startOffset"`
 	LastStable int64   `json:"lastStableOffset"`
 	End        int64   `json:"endOffset"` // the high watermark
@@ -135,7 +135,7 @@ func MeasureTopics(ctx context.Context, c Cluster, topics []Topic) ([][]Partitio
 func measureTopics(
 	ctx context.Context, c Cluster, topics []Topic,
 ) (offsetRanges, [][]PartitionState, []Silence) {
-	noteMoves(ctx, c, topics)
+	noteReassignments(ctx, c, topics)
 	x := offsetRanges{known: map[TopicPartition]*offsetRange{}}
 	work := map[int32][]TopicPartition{}
 	for _, t := range topics {

@@ -187,7 +187,7 @@ func transactionsByProducer(list []Transaction) map[int64]Transaction {
 
 // A coordinatorView is the coordinators' state for some producers.
 type coordinatorView struct {
-	visible map[int64]Transaction // those that the caller may describe, in any state
+	visible map[int64]Transaction // the transactions that the caller may describe, in any state
 	active  map[int64]bool        // all that have an open transaction
 	doubt   error                 // why it may be incomplete
 }

@@ -71,7 +71,7 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 	if err != nil {
 		return nil, err
 	}
-	noteMoves(ctx, c, topics)
+	noteReassignments(ctx, c, topics)
 	var done, total int64
 	for _, t := range topics {
 		total += int64(t.Partitions) * progressSteps
@@ -154,13 +154,14 @@ func (c *comparison) verify(ctx context.Context, t Topic) PartitionFault {
 		}
 		if fresh, err := FindTopic(ctx, c.reader.cluster, t.Name); err == nil {
 			one := []Topic{fresh}
-			noteMoves(ctx, c.reader.cluster, one)
+			noteReassignments(ctx, c.reader.cluster, one)
 			t = one[0]
 		}
 	}
 }
 
-// comparable returns the replicas of a partition, without those that a move is still copying.
+// comparable returns the replicas of a partition, without those that a reassignment is still
+// copying.
 func (t Topic) comparable(row kmsg.MetadataResponseTopicPartition) []int32 {
 	adding := t.moves[TopicPartition{t.Name, row.Partition}].Adding
 	return without(row.Replicas, without(adding, row.ISR))

@@ -16,7 +16,7 @@ import (
 
 // groupOptions reads the properties of a group member.
 func (r *consumer) groupOptions(p *kclient.Properties) []kgo.Opt {
-	const shortest = 100 * time.Millisecond // that franz-go accepts
+	const shortest = 100 * time.Millisecond // the minimum that franz-go accepts
 	p.Reject("group.instance.id")
 	kind := p.Choice("group.protocol", "classic", "consumer")
 	for _, key := range map[string][]string{

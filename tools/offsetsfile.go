@@ -93,7 +93,7 @@ func parseOffsets(text string, separator rune, group string) (resetPlan, *lineEr
 type offsetTable struct {
 	group     string
 	header    []string // nil without one
-	rows      int      // that were valid
+	rows      int      // the number of valid rows
 	width     int      // of the last valid row
 	positions resetPlan
 }

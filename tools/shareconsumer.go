@@ -108,7 +108,7 @@ func (s *shareConsumer) consume(ctx context.Context) error {
 		fetches := s.records.PollFetches(ctx)
 		err = s.records.PollError(ctx, fetches)
 		if errors.Is(fetches.Err(), kerr.UnknownTopicID) {
-			s.records.PurgeTopicsFromConsuming(topic) // it may have been created again
+			s.records.PurgeTopicsFromConsuming(topic) // The topic may have been created again.
 			s.records.AddConsumeTopics(topic)
 		}
 	}

@@ -97,7 +97,7 @@ func (r Runner) Run(
 		stderr: prose.Guard(stderr), terminal: prose.IsTerminal(stdout),
 		interactive: isDevice(stdin) && isDevice(prose.Unguard(stdout)),
 	}
-	if strings.HasPrefix(name, "kafka-") { // the others are health checks
+	if strings.HasPrefix(name, "kafka-") { // The other tools are health checks.
 		c.connection = r.Connection
 	}
 	err := c.run(ctx, allTools[i], args)

@@ -27,7 +27,7 @@ func describeTopics(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	// A user who may not list the moves still gets the topics, as in Kafka.
+	// A user who may not list the reassignments still gets the topics, as in Kafka.
 	listMoves := sync.OnceValue(
 		func() map[partition]survey.Reassignment { return survey.KnownMoves(ctx, c.Nodes()) })
 	for _, t := range topics {

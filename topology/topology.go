@@ -15,7 +15,7 @@ type Topology struct {
 	name    string
 	options Options
 	plan    lane.Plan
-	topics  map[string]bool // that the topology creates
+	topics  map[string]bool // the topics that the topology creates
 	timers  map[string]any  // by stage, a *func(*Tx[S], string) error
 	err     error           // first mistake in the definition
 }

@@ -50,7 +50,8 @@ func (t *table) open(ctx context.Context) error {
 	if err := find(); !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	_, createErr := t.db.ExecContext(ctx, createTable) // it fails if another instance does the same
+	// The statement fails if another instance does the same.
+	_, createErr := t.db.ExecContext(ctx, createTable)
 	if err := find(); err != nil {
 		return fmt.Errorf("%w; have an owner of the schema run: %s", cmp.Or(createErr, err),
 			createTable)

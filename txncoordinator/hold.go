@@ -12,7 +12,7 @@ import (
 // commit marker is on its way. It is soft state, and proves nothing by itself: the backup checks
 // that the number of commits has not changed.
 type hold struct {
-	commits int64  // that this machine has decided
+	commits int64  // the number of commits that this machine has decided
 	end     *timer // nil unless commits are held
 	parked  []coordinator.Step
 }

@@ -65,8 +65,8 @@ type txn struct {
 	id string
 	// unmarked holds the partitions of a completing transaction that still need a marker.
 	unmarked Partitions
-	marked   bool // it needs none, and only its Complete record is missing
-	deferred bool // that record waits for the next transaction; see completeDelay
+	marked   bool // the transaction needs no marker, and only its Complete record is missing
+	deferred bool // the Complete record waits for the next transaction; see completeDelay
 	// continued holds the partitions of the next transaction, if a resent marker has found it.
 	continued Partitions
 	behind    bool // a partition has seen a later epoch than the log knows of; see retire

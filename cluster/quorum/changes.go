@@ -59,7 +59,7 @@ func (v *view) next() (_ *change, waiting bool) {
 		joiner := Node{ID: id, directory: s.Directory}
 		switch {
 		case !known && !v.dynamic && s.listed() && slices.Equal(s.Voters, v.listed):
-			joiner.Voter = true // it has replaced a static voter
+			joiner.Voter = true // The node has replaced a static voter.
 			return &change{node: joiner, compatible: true, event: "a voter has joined"}, false
 		case !known && s.Level >= Level && len(v.config.nodes) < maxNodes:
 			return &change{node: v.describe(joiner), event: "a node has joined"}, false

@@ -18,7 +18,7 @@ type contact struct {
 	incarnation protocol.UUID // zero until a node has accepted this one
 	claimed     string        // its own idea of its address
 	err         error         // of the last attempt
-	joined      bool          // it had a configuration
+	joined      bool          // the node had a configuration
 	doubted     bool          // the address has since failed to lead to that node
 }
 

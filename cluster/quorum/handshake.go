@@ -341,5 +341,5 @@ func (m *Member) outlives(rival *status) bool {
 		p.rival = rival.Incarnation
 		p.rivalSince = p.received
 	}
-	return p.received > p.rivalSince+1 // one status may have been on its way
+	return p.received > p.rivalSince+1 // One status may have been in flight.
 }

@@ -56,7 +56,7 @@ type Options struct {
 	Prepare func(ctx context.Context, dynamic bool) error
 	// Retired, if not nil, reports whether the node with a [Node.Directory] has been removed.
 	Retired func(directory protocol.UUID) bool
-	// Barred reports whether the leader must give a node no vote. The default is Retired.
+	// Barred reports whether the leader must not make a node a voter. The default is Retired.
 	Barred func(Node) bool
 	// CheckVacant, if not nil, returns an error if a member may still run, although a node with its
 	// id and another disk has called from the addresses of successor.

@@ -94,7 +94,7 @@ func (m *Member) takeOffer(ctx context.Context, p *peer) (net.Conn, error) {
 		case <-ctx.Done():
 			for _, conn := range calls {
 				if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-					conn.Close() // it has not noticed the loss of its last offer
+					conn.Close() // The peer has not noticed the loss of its last offer.
 				}
 			}
 			return nil, errNoOffer

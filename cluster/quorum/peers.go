@@ -23,18 +23,20 @@ type peer struct {
 
 	// Guarded by Member.mu.
 	watch
-	stop         context.CancelFunc // ends the watch; nil if there is none
-	calls        []*stream          // its watches of this node
-	claimed      string             // its address, as it or a voter last reported it
-	offering     bool               // see status.offers
-	remembers    bool               // when it last called, it knew this node with another disk
-	rival        protocol.UUID      // the latest process that was refused its id
-	rivalSince   uint64             // the value of received at its first call
-	challenging  bool               // a probe of the watched process is running
-	expelled     expulsion          // the latest
-	vacancy      vacancy
-	progress     Progress
-	acknowledged commit // it has this leader's whole log, and knows that all of it is committed
+	stop        context.CancelFunc // ends the watch; nil if there is none
+	calls       []*stream          // its watches of this node
+	claimed     string             // its address, as it or a voter last reported it
+	offering    bool               // see status.offers
+	remembers   bool               // when it last called, it knew this node with another disk
+	rival       protocol.UUID      // the latest process that was refused its id
+	rivalSince  uint64             // the value of received at its first call
+	challenging bool               // a probe of the watched process is running
+	expelled    expulsion          // the latest
+	vacancy     vacancy
+	progress    Progress
+	// With acknowledged, the peer has this leader's whole log, and knows that all of it is
+	// committed.
+	acknowledged commit
 }
 
 func (p *peer) noteAddress(s *status) {

@@ -29,7 +29,7 @@ type Findings struct {
 	Serving     bool    // its broker accepts connections
 	Fault       string  // what is wrong with its disks, or ""
 	Unreachable []int32 // the nodes whose brokers do not answer it
-	Slow        []int32 // those that answer far more slowly than they used to
+	Slow        []int32 // the nodes that answer far more slowly than they used to
 	// The range of the recent mean times of the syncs that acknowledgements wait for, or 0.
 	FlushLow, FlushHigh time.Duration
 }
@@ -77,7 +77,7 @@ type monitor struct {
 	now       time.Duration // for how long this process has run
 	findings  Findings
 	peers     map[int32]*silence
-	observers []int32 // those that are not absent
+	observers []int32 // the observers that are not absent
 	verdict   verdict
 }
 

@@ -169,9 +169,11 @@ type Answer struct {
 	End    Position // of its log
 	Leader int32    // -1 if it knows none
 	Lacks  bool     // its log lacks an entry that the stopped node has applied
-	Ahead  bool     // it has applied an entry that the stopped node's log lacks
+	Ahead  bool     // the node has applied an entry that the stopped node's log lacks
 	Stuck  bool     // see Stopped.Stuck
-	Parted bool     // it has found that it has led without an entry which another node has applied
+	// Parted means that the node has found that it has led without an entry which another node has
+	// applied.
+	Parted bool
 	// WentBack means that its disk is an old copy, so that it votes only beside all other voters.
 	WentBack bool
 }

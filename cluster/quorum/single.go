@@ -51,7 +51,7 @@ func (s Single) Accept(conn net.Conn, denied error) error {
 		own.Refusal = fmt.Sprintf("node %d lists the single node %d in its "+
 			`controller.quorum.voters: see "Grow a single node" in cluster.md`,
 			h.From.NodeID, s.NodeID)
-		own.Retry = true // that node may be about to restart with such a list, too
+		own.Retry = true // The other node may be about to restart with such a list too.
 	default:
 		err = s.Grow()
 		if err == nil {

@@ -42,7 +42,8 @@ type status struct {
 	// These describe the other end of a handshake.
 	Seen  *sighting `json:"seen,omitempty"`
 	Lacks bool      `json:"lacks,omitempty"` // the entry that it has applied
-	InUse bool      `json:"inUse,omitempty"` // it is refused because its directory seems in use
+	// InUse means that the node is refused because its directory seems in use.
+	InUse bool `json:"inUse,omitempty"`
 }
 
 // joined reports whether the node belongs to a quorum.

@@ -71,7 +71,7 @@ func (m *Member) supervise() {
 			lostLeader = -1
 			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
-			idle := m.raft.LastContact().Equal(contact) // it has not voted since
+			idle := m.raft.LastContact().Equal(contact) // This node has not voted since.
 			if leader := m.Leader(); leader >= 0 {
 				idle = leader == lostLeader && m.raft.CurrentTerm() == term
 			}

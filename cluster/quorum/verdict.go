@@ -69,7 +69,7 @@ func findSuspects(
 type nodeEvidence struct {
 	node     int32
 	observer bool
-	faulty   bool // it reports a fault of its own
+	faulty   bool // the node reports a fault of its own
 	certain  bool // see finding
 	links    int  // nodes that it misses or that miss it
 	missedBy int
@@ -100,7 +100,7 @@ func evidenceOf(id int32, among, voters []int32, pulses map[int32]*pulse) nodeEv
 		}
 		if in != "" && len(c.evidence) < maxEvidence {
 			complaint := describe(in, "its")
-			if c.observer && in == silentController { // it may have no such port
+			if c.observer && in == silentController { // An observer may have no such port.
 				complaint = "no health report from it"
 			}
 			c.evidence = append(c.evidence, fmt.Sprintf("node %d gets %s", other, complaint))

@@ -16,11 +16,11 @@ func clusterBalanceCommand() command {
 	return command{
 		name:    "cluster balance",
 		usage:   "[on|off] [flags]",
-		summary: "show the balancer's moves, or turn it on or off",
+		summary: "show the balancer's plan, or turn it on or off",
 		details: `With the balancer on, the cluster is managed. It rebuilds the replicas of a node
-that stays away, spreads replicas over racks and disks, levels the leaders, and
-keeps 3 or 5 voters. That makes a static quorum dynamic. With it off, nothing
-moves unless somebody asks.
+that stays away, spreads replicas over racks and disks, balances the leaders,
+and keeps 3 or 5 voters. That makes a static quorum dynamic. With the balancer
+off, no replica is reassigned unless somebody asks.
 
 Examples:
     oncelog cluster balance --dry-run    # what it would do if it were on

@@ -31,7 +31,7 @@ type bucketFlags struct {
 	config *config.Broker
 	store  objstore.Store
 	keyID  string // with which a node of config encrypts
-	own    bool   // it is the bucket that config names
+	own    bool   // the store is the bucket that config names
 }
 
 func (f *bucketFlags) defineHistory(fs *flag.FlagSet) {

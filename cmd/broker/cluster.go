@@ -30,15 +30,15 @@ func clusterCommand() command {
 	return command{
 		name:    "cluster",
 		usage:   "[flags] [FILE]",
-		summary: "show the nodes, the moves, and what is under-replicated and why",
+		summary: "show the nodes, reassignments and under-replicated partitions",
 		details: `The exit code is 0 only if there is a controller, the nodes agree on the
 metadata, every node is up and every replica is in sync, apart from those that a
-move adds. Pass --bootstrap-server, or on a node its FILE and settings.
+reassignment adds. Pass --bootstrap-server, or on a node its FILE and settings.
 
     LEADERS      the partitions that the node leads
     PREFERRED    those that it would lead in a balanced cluster
     METADATA     how many entries of the metadata log the node lacks
-    QUORUM       whether it votes on the metadata, or only observes it
+    QUORUM       whether it is a voter or an observer
 
 Examples:
     oncelog cluster --bootstrap-server kafka-1:9092,kafka-2:9092
@@ -97,7 +97,8 @@ cluster that the disk is gone for good. Then start the node with the same
 node.id and empty directories. It copies its partitions from the other nodes.
 
 The node must be stopped, and a majority of the voters must be running. In a
-dynamic quorum it loses its vote, until "oncelog cluster add-voter".`,
+dynamic quorum it is removed from the voters; "oncelog cluster add-voter" adds
+it again.`,
 		setup: setupClusterReplace,
 	}
 }
@@ -131,7 +132,7 @@ func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 				"Node %d %s. Start it with node.id=%[1]d and empty directories.\n", id, state)
 			if before.Dynamic() && slices.Contains(before.Voters(), id) {
 				printLine(p.stdout,
-					`It has lost its vote: then run "oncelog cluster add-voter %d".`,
+					`It is no longer a voter: then run "oncelog cluster add-voter %d".`,
 					id)
 			}
 			return nil

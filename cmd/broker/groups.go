@@ -218,7 +218,7 @@ func groupsMoveCommand() command {
 	return command{
 		name:    "groups move",
 		usage:   "NAME --to WHERE [flags]",
-		summary: "preview or move the offsets of a group without members",
+		summary: "preview or reset the offsets of a group without members",
 		details: `Shows the old and new offsets, and how many messages are skipped or read again.
 Only --execute changes them. WHERE is earliest, latest, an offset, a shift such
 as +1 or -100, or a time.
@@ -287,18 +287,18 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil {
 				return err
 			}
-			result := moveResult{plan, *execute}
+			result := offsetResetResult{plan, *execute}
 			return p.show(*asJSON, result, result.print)
 		}))
 	}
 }
 
-type moveResult struct {
+type offsetResetResult struct {
 	survey.MovePlan
 	Applied bool `json:"applied"`
 }
 
-func (r moveResult) print(w io.Writer) {
+func (r offsetResetResult) print(w io.Writer) {
 	printRow(w, "TOPIC", "PARTITION", "OLD", "NEW", "SKIPPED", "READ_AGAIN", "NOTE")
 	for _, m := range r.Moves {
 		printRow(w, m.Topic, m.Partition, offsetCell(m.From), m.To,
@@ -308,10 +308,10 @@ func (r moveResult) print(w io.Writer) {
 	fmt.Fprintln(w)
 	switch {
 	case r.Applied:
-		printLine(w, "Moved the offsets of %s.", prose.Count(len(r.Moves), "partition"))
+		printLine(w, "Reset the offsets of %s.", prose.Count(len(r.Moves), "partition"))
 	case r.Refusal != "":
 		printLine(w, "Nothing has changed, and %s.", r.Refusal)
 	default:
-		printLine(w, "Nothing has changed. Add --execute to move the offsets.")
+		printLine(w, "Nothing has changed. Add --execute to reset the offsets.")
 	}
 }

@@ -32,7 +32,7 @@ var tasks = []struct {
 	}},
 	{"Run a broker", []taskRow{
 		{"serve|config|health|disk", "start a node; its settings, state and disks"},
-		{"invite|join|pod|mirror", "add a machine; copy a running Kafka"},
+		{"invite|join|pod|mirror", "add a node; copy a running Kafka"},
 		{"cluster|node|replicas", "see and change nodes, voters and replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
 		{"backup|restore", "copy to a bucket, and back"},

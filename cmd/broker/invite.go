@@ -25,10 +25,10 @@ func inviteCommand() command {
 	return command{
 		name:    "invite",
 		usage:   "[flags] [FILE]",
-		summary: "print a token with which other machines join this broker",
+		summary: "print a token with which other nodes join this broker",
 		details: `A single node first restarts in place as a cluster of one, and listens for other
-machines. Its clients go on. The cluster becomes managed: with three nodes every
-topic gets three replicas, and three nodes vote. See "oncelog help join".
+nodes. Its clients go on. The cluster becomes managed: with three nodes every
+topic gets three replicas, and all three are voters. See "oncelog help join".
 
 The token is a secret: whoever has it can become a node, and read everything.
 The user needs ALTER on the cluster.
@@ -60,7 +60,7 @@ func setupInvite(p *process, fs *flag.FlagSet) func([]string) int {
 			"single node; by default that of its network")
 	durationVar(fs, &v.ttl, "ttl", time.Hour,
 		"the token expires after this `DURATION` (default 1h)")
-	fs.IntVar(&v.uses, "uses", 2, "at most `N` machines can join with it (default 2)")
+	fs.IntVar(&v.uses, "uses", 2, "at most `N` nodes can join with it (default 2)")
 	fs.BoolVar(&v.open, "open", false, "open a broker without security to the network")
 	fs.BoolVar(&v.list, "list", false, "list the invitations")
 	fs.StringVar(&v.revoke, "revoke", "", "revoke the invitation with this `ID`, or of this token")
@@ -175,7 +175,7 @@ func (v *invitation) create(ctx context.Context, admin tools.Admin) error {
 	}
 	return v.show(*v.asJSON, result, func(w io.Writer) {
 		printLine(w, "The cluster accepts nodes at %s. Within %s, run this on up to %s:",
-			strings.Join(addresses, ", "), roundDuration(v.ttl), prose.Count(v.uses, "new machine"))
+			strings.Join(addresses, ", "), roundDuration(v.ttl), prose.Count(v.uses, "new node"))
 		printLine(w, "    oncelog join %s", token.Encode())
 		if len(m.Nodes) < 3 {
 			printLine(w, "With three nodes, every topic gets 3 replicas and min.insync.replicas "+

@@ -76,7 +76,7 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 	return func(args []string) int {
 		switch {
-		case len(args) > 0 && len(scram) > 0: // it may be part of a password
+		case len(args) > 0 && len(scram) > 0: // The argument may be part of a password.
 			return p.usageError("unexpected argument: quote the value of --add-scram")
 		case len(args) > 0:
 			return p.usageError("unexpected argument %q", args[0])

@@ -151,7 +151,7 @@ func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source 
 	var others []source
 	for _, s := range runningSources() {
 		if s.node.Is(n) {
-			return s // it may have further flags
+			return s // The command may have further flags.
 		}
 		if eligible(s.node) {
 			others = append(others, s)

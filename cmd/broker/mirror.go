@@ -24,7 +24,7 @@ func mirrorCommands() []command {
 Start each of its nodes with mirror.source.config, a file of client properties
 for the source. It accepts no writes until "oncelog mirror promote".
 
-The exit code is 1 if the mirror has a problem, or the cluster is none.
+The exit code is 1 if the mirror has a problem, or the cluster is not a mirror.
 
 Examples:
     echo bootstrap.servers=old-1:9092 > source.properties
@@ -36,11 +36,11 @@ Examples:
 		usage:   "[flags]",
 		summary: "end the copying, and let the mirror serve its source's clients",
 		details: `First point the clients at the mirror, and close their connections to the
-source. The command waits until that is idle and is wholly copied. Offsets,
+source. The command waits until the source is idle and wholly copied. Offsets,
 groups, producers and open transactions then continue here. Nothing is lost.
 
-If the source is gone, --force returns to a moment shortly before the last one
-that was copied. Each transaction is whole or absent, with its offsets.
+If the source is gone, --force truncates the logs to the latest consistent
+point. There each transaction is whole or absent, together with its offsets.
 Transactional producers must be restarted.
 
 Examples:

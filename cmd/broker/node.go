@@ -43,21 +43,21 @@ type component struct {
 
 // node wires together the components of one broker process.
 type node struct {
-	cfg      *config.Broker
-	secured  *setup.Node
-	sockets  *setup.Sockets
-	census   *setup.Census // nil unless the security policy keeps listeners open
-	log      *slog.Logger
-	registry *prometheus.Registry
-	server   *server.Server
-	faults   *faults.Injector // nil unless test.faults.enable is set
-	console  *console.Console // nil unless it is open
-	schemas  *schema.Library  // of the console
-	history  survey.History
-	restarts chan restartRequest // capacity 1; a request is dropped while another waits
-	stopping chan struct{}       // closed when no more requests are read
-	started  atomic.Bool         // the policy records that the server has started
-	securing sync.Mutex          // serializes setup.Node.Secure
+	cfg         *config.Broker
+	secured     *setup.Node
+	sockets     *setup.Sockets
+	openClients *setup.Census // nil unless the security policy keeps listeners open
+	log         *slog.Logger
+	registry    *prometheus.Registry
+	server      *server.Server
+	faults      *faults.Injector // nil unless test.faults.enable is set
+	console     *console.Console // nil unless it is open
+	schemas     *schema.Library  // of the console
+	history     survey.History
+	restarts    chan restartRequest // capacity 1; a request is dropped while another waits
+	stopping    chan struct{}       // closed when no more requests are read
+	started     atomic.Bool         // the policy records that the server has started
+	securing    sync.Mutex          // serializes setup.Node.Secure
 
 	background sync.WaitGroup
 	cancel     context.CancelFunc // cancels the background checks

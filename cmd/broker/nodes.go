@@ -37,7 +37,7 @@ replicas of a partition. The user needs ALTER on the cluster.`
 		setup:   nodeChange{op: report.NodeCordoned}.setup,
 	}, {
 		name: "node uncordon", usage: "ID [flags]", summary: "let a node get replicas again",
-		details: "It also ends a drain or a removal. Moves that have started complete.",
+		details: "It also ends a drain or a removal. Reassignments in progress complete.",
 		setup:   nodeChange{op: report.OpUncordon}.setup,
 	}, {
 		name: "node drain", usage: "ID [flags]", summary: "move all replicas off a node",
@@ -47,9 +47,9 @@ replicas of a partition. The user needs ALTER on the cluster.`
 	}, {
 		name: "node remove", usage: "ID [flags]",
 		summary: "drain a node, and take it out of the cluster",
-		details: `The node may be down. Another controller takes its vote, which makes a static
-quorum dynamic. The node then stops with exit code 0, and its directory cannot
-join again. The last copy of a partition is never given up.` + follows,
+		details: `The node may be down. If it is a voter, another controller replaces it, which
+makes a static quorum dynamic. The node then stops with exit code 0, and its
+directory cannot join again. The last copy of a partition is never given up.` + follows,
 		setup: nodeChange{op: report.NodeRemoving}.setup,
 	}}
 }
@@ -130,7 +130,7 @@ func describeCluster(
 	if err == nil && !m.Clustered {
 		err = errSingle
 	} else if err != nil && ctx.Err() == nil && limited.Err() != nil {
-		err = errors.New("no controller answers, which takes a majority of the voters")
+		err = errors.New("no controller answers; a majority of the voters must be running")
 	}
 	return m, err
 }

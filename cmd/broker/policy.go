@@ -15,8 +15,8 @@ func (n *node) preparePolicy(o *server.Options) error {
 	if n.secured.Policy.KeepOpen {
 		n.log.Warn("the plaintext listeners are open to everyone until you run " +
 			`"oncelog secure close"`)
-		n.census = n.secured.Census(n.log)
-		o.Observe = n.census.Observe
+		n.openClients = n.secured.Census(n.log)
+		o.Observe = n.openClients.Observe
 	}
 	o.KeepOpen, o.DialOpen = n.secured.Transition()
 	err := n.secured.Prepare(context.Background(), stoppedStore(n.secured), n.log)
@@ -27,7 +27,7 @@ func (n *node) preparePolicy(o *server.Options) error {
 	return err
 }
 
-// enrollment returns how the node answers machines that join, and "secure" on another node.
+// enrollment returns how the node answers nodes that join, and "secure" on another node.
 func (n *node) enrollment() *server.Enrollment {
 	return &server.Enrollment{
 		Secrets: n.secured.Secrets, OpenSecret: n.secured.OpenSecret,
@@ -57,8 +57,8 @@ func (n *node) startServer(ctx context.Context) error {
 }
 
 func (n *node) stopServer(ctx context.Context) error {
-	if n.census != nil {
-		defer n.census.Flush()
+	if n.openClients != nil {
+		defer n.openClients.Flush()
 	}
 	return errors.Join(n.stopConsole(ctx), n.server.Stop(ctx))
 }

@@ -23,11 +23,12 @@ func replicasCommand() command {
 		name:    "replicas",
 		usage:   "TOPIC|--all [N] [flags]",
 		summary: "change the replication factor, or move replicas between nodes",
-		details: `Gives each partition N replicas, and follows the moves to their end. Partitions
-keep as many of their replicas as they can. New ones are spread over racks and
-nodes, and so are the preferred leaders. Fenced and cordoned nodes get none.
+		details: `Gives each partition N replicas, and follows the reassignments to their end.
+Partitions keep as many of their replicas as they can. New replicas and the
+preferred leaders are spread over racks and nodes. Fenced and cordoned nodes get
+no new replicas. --rebalance plans as the balancer does.
 
-Without N, --nodes or --rebalance, it follows the moves that are in progress.
+Without N, --nodes or --rebalance, it follows the reassignments in progress.
 Interrupting the command leaves them running. A throttle is removed by the run
 that sees them end. The exit code is 1 if a partition was not moved as planned.
 
@@ -62,11 +63,11 @@ type replicasResult struct {
 	State string `json:"state"` // planned, moving, done or cancelled
 	survey.ReplicaPlan
 	Cancelled []survey.TopicPartition `json:"cancelled,omitempty"`
-	Failed    []moveFailure           `json:"failed,omitempty"`
+	Failed    []reassignmentFailure   `json:"failed,omitempty"`
 	Moves     *survey.Moves           `json:"moves,omitempty"` // if they are in progress
 }
 
-type moveFailure struct {
+type reassignmentFailure struct {
 	survey.TopicPartition
 	Error string `json:"error"`
 }
@@ -79,11 +80,11 @@ func setupReplicas(p *process, fs *flag.FlagSet) func([]string) int {
 	all := fs.Bool("all", false, "all topics, including the internal ones")
 	fs.Func("nodes", "keep the replicas only on these `IDS`, as in 1,2,3", r.setNodes)
 	fs.BoolVar(&r.options.Rebalance, "rebalance", false,
-		"also move replicas to level each topic over racks and nodes")
+		"also reassign replicas to balance racks, nodes and disks")
 	fs.Func("throttle", "each node copies at most this `SIZE` a second, such as 50MB, or off",
 		r.setThrottle)
 	fs.BoolVar(&r.dryRun, "dry-run", false, "print the plan, and change nothing")
-	fs.BoolVar(&r.noWait, "no-wait", false, "return while the moves are in progress")
+	fs.BoolVar(&r.noWait, "no-wait", false, "return while the reassignments are in progress")
 	fs.BoolVar(&r.cancel, "cancel", false, "return moving partitions to their old replicas")
 	fs.BoolVar(&r.asJSON, "json", false, "print the result as one JSON object")
 	return func(args []string) int {
@@ -167,7 +168,8 @@ func (r *replicasRun) run(ctx context.Context, admin tools.Admin) (err error) {
 		err = r.change(ctx)
 	}
 	if ctx.Err() != nil {
-		return fmt.Errorf("interrupted, but the moves go on: follow them with %s, or add --cancel",
+		return fmt.Errorf("interrupted, but the reassignments go on: follow them with %s, or "+
+			"add --cancel",
 			r.again())
 	}
 	if err == nil && r.asJSON {
@@ -233,7 +235,7 @@ func abridgePartitions(partitions []survey.TopicPartition) string {
 	return prose.Abridge(names)
 }
 
-// change starts or cancels the moves, and follows them.
+// change starts or cancels the reassignments, and follows them.
 func (r *replicasRun) change(ctx context.Context) error {
 	moves, err := survey.ListMoves(ctx, r.cluster)
 	if err != nil {
@@ -269,7 +271,7 @@ func (r *replicasRun) change(ctx context.Context) error {
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(targets), survey.TopicPartition.Compare) {
 		if refused[p] != nil {
-			r.result.Failed = append(r.result.Failed, moveFailure{p, refused[p].Error()})
+			r.result.Failed = append(r.result.Failed, reassignmentFailure{p, refused[p].Error()})
 			delete(moves, p)
 		} else if r.cancel {
 			r.result.Cancelled = append(r.result.Cancelled, p)
@@ -277,7 +279,7 @@ func (r *replicasRun) change(ctx context.Context) error {
 	}
 	if r.cancel {
 		r.result.State = "cancelled"
-		printLine(r.out, "Cancelled the moves of %s.", prose.Count(len(moves), "partition"))
+		printLine(r.out, "Cancelled the reassignments of %s.", prose.Count(len(moves), "partition"))
 	} else if err := r.follow(ctx, moves); err != nil || r.result.Moves != nil {
 		return err
 	}
@@ -288,7 +290,7 @@ func (r *replicasRun) change(ctx context.Context) error {
 	return r.unthrottle(ctx, moves)
 }
 
-// unthrottle removes the throttles of the chosen topics, except what the given moves need.
+// unthrottle removes the throttles of the chosen topics, except what the given reassignments need.
 func (r *replicasRun) unthrottle(ctx context.Context, keep reassignments) error {
 	t, err := survey.FindThrottles(ctx, r.cluster, keep)
 	t.Topics = slices.DeleteFunc(t.Topics, func(topic string) bool { return !r.selects(topic) })

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// The polls of moves slow down from firstPoll to lastPoll.
+	// The polls of reassignments slow down from firstPoll to lastPoll.
 	firstPoll = 20 * time.Millisecond
 	lastPoll  = time.Second
 	// followTimeout is how long polls may fail, as while the bootstrap node restarts.
 	followTimeout = time.Minute
 )
 
-// follow waits for the moves of the chosen topics, and then checks that those in want have their
-// new replicas. With --no-wait it sets result.Moves instead, if there are any.
+// follow waits for the reassignments of the chosen topics, and then checks that those in want have
+// their new replicas. With --no-wait it sets result.Moves instead, if there are any.
 func (r *replicasRun) follow(ctx context.Context, want reassignments) error {
 	start := time.Now()
 	if !r.noWait {
@@ -40,7 +40,8 @@ func (r *replicasRun) follow(ctx context.Context, want reassignments) error {
 		for _, w := range moves.Waits() {
 			printLine(r.out, "%s %s", w, w.Remedy)
 		}
-		printLine(r.out, "%s follows the moves, and then removes their throttle.", r.again())
+		printLine(r.out, "%s follows the reassignments, and then removes their throttle.",
+			r.again())
 		return nil
 	}
 	missed, err := r.missed(ctx, want)
@@ -58,7 +59,7 @@ func (r *replicasRun) follow(ctx context.Context, want reassignments) error {
 	return nil
 }
 
-// await reports the progress until no move of the chosen topics is left.
+// await reports the progress until no reassignment of the chosen topics is left.
 func (r *replicasRun) await(ctx context.Context) error {
 	bar := newProgress(r.stderr, "Moving")
 	defer bar.clear()
@@ -88,7 +89,7 @@ func (r *replicasRun) await(ctx context.Context) error {
 			}
 			bar.status(moves.Summary())
 		case errors.Is(err, kerr.ClusterAuthorizationFailed), time.Since(answered) > followTimeout:
-			return fmt.Errorf("the moves go on, and %s follows them: %w", r.again(), err)
+			return fmt.Errorf("the reassignments go on, and %s follows them: %w", r.again(), err)
 		default:
 			say("", "Still trying: "+err.Error())
 		}
@@ -96,17 +97,17 @@ func (r *replicasRun) await(ctx context.Context) error {
 	}
 }
 
-// missed returns the partitions whose move somebody else has cancelled or replaced.
+// missed returns the partitions whose reassignment somebody else has cancelled or replaced.
 func (r *replicasRun) missed(
 	ctx context.Context, want reassignments,
-) (missed []moveFailure, err error) {
+) (missed []reassignmentFailure, err error) {
 	partitions := slices.SortedFunc(maps.Keys(want), survey.TopicPartition.Compare)
 	var topics []string
 	for _, p := range partitions {
 		topics = append(topics, p.Topic)
 	}
 	topics = slices.Compact(topics)
-	// A Kafka broker may apply the end of a move later than the controller reports it.
+	// A Kafka broker may apply the end of a reassignment later than the controller reports it.
 	for poll := firstPoll; ; poll *= 2 {
 		replicas, err := survey.Assignments(ctx, r.cluster, topics)
 		missed = nil
@@ -115,10 +116,11 @@ func (r *replicasRun) missed(
 		}
 		for _, p := range partitions {
 			if is := replicas[p]; is == nil {
-				missed = append(missed, moveFailure{p, "its topic was deleted"})
+				missed = append(missed, reassignmentFailure{p, "its topic was deleted"})
 			} else if !slices.Equal(is, want[p].To()) {
-				missed = append(missed, moveFailure{p,
-					"its move was cancelled or replaced, and its replicas are " + nodesCell(is)})
+				missed = append(missed, reassignmentFailure{p,
+					"its reassignment was cancelled or replaced, and its replicas are " +
+						nodesCell(is)})
 			}
 		}
 		if missed == nil || poll > lastPoll/2 {

@@ -71,7 +71,8 @@ func setupTopicCreate(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			survey.AwaitTopic(ctx, c, name, 1)
 			result := createResult{Name: name, Created: !exists, Settings: settings}
-			if topic, err := survey.FindTopic(ctx, c, name); err == nil { // it needs another right
+			// FindTopic needs another right.
+			if topic, err := survey.FindTopic(ctx, c, name); err == nil {
 				result.Partitions = topic.Partitions
 				result.Replicas = topic.Replicas
 			}
@@ -97,7 +98,7 @@ type createResult struct {
 	Created    bool              `json:"created"`
 	Partitions int               `json:"partitions,omitzero"`
 	Replicas   int               `json:"replicas,omitzero"`
-	Settings   map[string]string `json:"settings"` // those that the command has set
+	Settings   map[string]string `json:"settings"` // the settings that the command has set
 }
 
 func (r createResult) print(w io.Writer) {

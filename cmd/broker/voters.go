@@ -26,10 +26,11 @@ func clusterAddVoterCommand() command {
 	return command{
 		name:    "cluster add-voter",
 		usage:   "ID [flags]",
-		summary: "let a controller vote on the metadata",
+		summary: "add a controller to the voters",
 		details: `The node must be running, with the role controller. The command waits up to a
-minute for it to catch up. Three voters tolerate the loss of one, and five the
-loss of two. Two tolerate none, so start both new nodes before adding the first.
+minute for it to catch up. A quorum of three tolerates the loss of one voter,
+and a quorum of five the loss of two. A quorum of two tolerates no loss, so
+start both new nodes before you add the first.
 
 ` + staticDetails,
 		setup: voterChange{adds: true}.setup,
@@ -40,7 +41,7 @@ func clusterRemoveVoterCommand() command {
 	return command{
 		name:    "cluster remove-voter",
 		usage:   "ID [flags]",
-		summary: "take the vote from a controller",
+		summary: "remove a controller from the voters",
 		details: `The node may be down. If it runs, it goes on as an observer, and as a broker if
 it is one. The active controller hands over first. A removal that would leave no
 running majority is refused.
@@ -97,8 +98,9 @@ func (v voterChange) run(
 	defer cancel()
 	q, err := survey.DescribeQuorum(limited, c)
 	if errors.Is(err, context.DeadlineExceeded) || kerr.IsRetriable(err) {
-		return nil, false, fmt.Errorf("no controller answers, which takes a majority of the "+
-			"voters: %w", err)
+		return nil, false,
+			fmt.Errorf("no controller answers; a controller needs a majority of the "+
+				"voters: %w", err)
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("asking the controller for the voters: %w", err)

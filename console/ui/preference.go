@@ -53,7 +53,7 @@ func (r *Request) Prefer(key string, values ...string) {
 	}
 	r.preferences = &http.Cookie{
 		Name: preferenceCookie, Value: all, Path: Root, MaxAge: 365 * 24 * 60 * 60, HttpOnly: true,
-		SameSite: http.SameSiteLaxMode, // they also apply to a link from elsewhere
+		SameSite: http.SameSiteLaxMode, // The preferences also apply to a link from elsewhere.
 	}
 }
 

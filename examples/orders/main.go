@@ -79,7 +79,7 @@ func pay(ctx context.Context, tx *twophase.Tx, order *kgo.Record) error {
 	err := tx.QueryRowContext(ctx, `INSERT INTO payments VALUES ($1) ON CONFLICT DO NOTHING
 		RETURNING order_id`, string(order.Key)).Scan(new(string))
 	if errors.Is(err, sql.ErrNoRows) {
-		return nil // it was handled before
+		return nil // The order was handled before.
 	}
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ type editor struct {
 // A draft is a member's map of topics.
 type draft struct {
 	table         table
-	sets          map[*plan]*set // those with partitions
+	sets          map[*plan]*set // the sets with partitions
 	copied, added []*set         // in the order of insertion, with those that became empty
 }
 

@@ -21,14 +21,15 @@ func (a Admin) Status(ctx context.Context) (*health.Status, error) {
 
 // Replace removes the registration of a stopped node, so that a node with an empty disk can take
 // its id. It reports whether the node was still registered. Unless forced, it refuses if the node
-// may have the only complete copy of a partition. In a dynamic quorum the node loses its vote.
+// may have the only complete copy of a partition. In a dynamic quorum the node is removed from the
+// voters.
 func (a Admin) Replace(ctx context.Context, id int32, o health.ReplaceOptions) (bool, error) {
 	status, err := a.Status(ctx)
 	if err == nil {
 		err = status.CheckReplace(id, o)
 	}
 	if err == nil {
-		err = a.removeVote(ctx, id)
+		err = a.removeVoter(ctx, id)
 	}
 	if err != nil {
 		return false, err
@@ -49,8 +50,8 @@ func (a Admin) Replace(ctx context.Context, id int32, o health.ReplaceOptions) (
 	return resp.ErrorCode == 0, kclient.CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// removeVote does nothing in a static quorum, where UnregisterBroker frees the voter's ID.
-func (a Admin) removeVote(ctx context.Context, id int32) error {
+// removeVoter does nothing in a static quorum, where UnregisterBroker frees the voter's ID.
+func (a Admin) removeVoter(ctx context.Context, id int32) error {
 	ctx, cancel := context.WithTimeout(ctx, kclient.ChangeTimeout)
 	defer cancel()
 	q, err := survey.DescribeQuorum(ctx, a.cluster)

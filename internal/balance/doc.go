@@ -23,6 +23,6 @@
 //     an earlier goal. The sums are over replicas per rack, bytes beyond the tolerance, replicas
 //     per topic, replicas, and traffic.
 //
-// plan.go has goals 1 to 3, even.go goals 4 and 5, requested.go an operator's plans, and voters.go
-// the voters.
+// plan.go has goals 1 to 3, balancing.go goals 4 and 5, requested.go an operator's plans, and
+// voters.go the voters.
 package balance

@@ -9,21 +9,23 @@ import (
 // A Cluster is the input of [Plan].
 type Cluster struct {
 	Nodes      []Node      // including each one that has a replica
-	Partitions []Partition // those of a topic are adjacent
+	Partitions []Partition // the partitions of a topic are adjacent
 
-	// Level enables goals 3 to 5. Leveling means that the last plan had a move for Fill, so that
-	// this one continues to the narrower tolerance.
-	Level, Leveling bool
-	// Now limits the plan to the moves that can start at once, within the Slots of each node.
+	// Balance enables goals 3 to 5. BalancingDisks means that the last plan had a reassignment for
+	// Fill, so that this plan continues to the narrower tolerance.
+	Balance, BalancingDisks bool
+	// Now limits the plan to the reassignments that can start at once, within the Slots of each
+	// node.
 	Now bool
 	// Requested means that an operator has asked for the plan; see requested.go.
 	Requested bool
 }
 
-// Slots is what a node has for the moves in which it sends or receives.
+// Slots is what a node has for the reassignments in which it sends or receives.
 const Slots = 32
 
-// SlotsFor returns the slots that a move takes: there are four at a time, or more small ones.
+// SlotsFor returns the slots that a reassignment takes: there are four at a time, or more small
+// ones.
 func SlotsFor(bytes int64) int {
 	if bytes < 1<<20 {
 		return 1
@@ -37,33 +39,33 @@ type Node struct {
 	Rack     string
 	Away     bool
 	Lost     bool // away for so long that its replicas are replaced
-	Cordoned bool // it keeps its replicas, and gets no more
+	Cordoned bool // the node keeps its replicas, and gets no more
 	Draining bool
-	Capacity int64 // of its disks; at least 1 if Level is set
+	Capacity int64 // of its disks; at least 1 if Balance is set
 	Room     int64 // the bytes that it may still get, after the copies in progress
 	Busy     int   // the slots that those take
 }
 
-// A Partition is the state of one partition. During a move, Replicas is the target.
+// A Partition is the state of one partition. During a reassignment, Replicas is the target.
 type Partition struct {
 	Topic    int32
 	Replicas []int32
 	Failed   []int32 // the replicas whose directory is lost
-	Faulty   []int32 // those of Failed that their node tries to repair by itself
+	Faulty   []int32 // the replicas of Failed that their node tries to repair by itself
 	ISR, ELR []int32
-	Factor   int // the least number of replicas, as far as there are nodes
+	Factor   int // the minimum number of replicas, as far as there are nodes
 	Bytes    int64
 	Rate     int64 // bytes per second
 
 	Leader    int32 // -1 if there is none
 	Moving    bool
-	Internal  bool // a move reloads its coordinator
-	Fixed     bool // it only counts as load
+	Internal  bool // a reassignment reloads its coordinator
+	Fixed     bool // the partition only counts as load
 	Pinned    bool // goals 3 to 5 skip it
-	Cancelled bool // an operator has cancelled its last move, so only goal 1 applies
+	Cancelled bool // an operator has cancelled its last reassignment, so only goal 1 applies
 }
 
-// A Reason is the first goal that a move serves.
+// A Reason is the first goal that a reassignment serves.
 type Reason string
 
 // The reasons.
@@ -88,7 +90,7 @@ type Move struct {
 	Reason    Reason
 }
 
-// A Cause is why a move of goal 1 or 2 is impossible.
+// A Cause is why a reassignment of goal 1 or 2 is impossible.
 type Cause string
 
 // The causes.
@@ -108,21 +110,21 @@ type Wait struct {
 	Cause     Cause
 }
 
-// A node is a Node as it is after the moves that are planned so far.
+// A node is a Node as it is after the reassignments that are planned so far.
 type node struct {
 	Node
 	rack            int
 	bytes, replicas int64
 	ofTopic         int64 // replicas of the topic that is being planned
 	fill            gauge
-	// takers caches the nodes to which a move of that topic would be an improvement.
+	// takers caches the nodes to which a reassignment of that topic would be an improvement.
 	takers    []*node
 	takersFor takersKey
 }
 
 func (n *node) open() bool { return !n.Away && !n.Cordoned && !n.Draining }
 
-// A placement is a Partition as it is after the moves that are planned so far.
+// A placement is a Partition as it is after the reassignments that are planned so far.
 type placement struct {
 	*Partition
 	index  int
@@ -139,12 +141,13 @@ type planner struct {
 	now         bool
 	rounds      int  // the most that each of goals 4 and 5 may take
 	changes     int  // so far
-	deferred    bool // a move waits for slots
+	deferred    bool // a reassignment waits for slots
 	waits       []Wait
 }
 
-// Plan returns the moves that c needs, the most urgent first, and those that are impossible. A
-// later move may rely on an earlier one, so the caller starts all of them or none.
+// Plan returns the reassignments that c needs, the most urgent first, and those that are
+// impossible. A later reassignment may rely on an earlier one, so the caller starts all of them or
+// none.
 func Plan(c Cluster) ([]Move, []Wait) {
 	pl := newPlanner(c)
 	away := 0
@@ -159,22 +162,22 @@ func Plan(c Cluster) ([]Move, []Wait) {
 				continue
 			}
 			if c.Requested {
-				pl.prepare(&ps[i], c.Level)
+				pl.prepare(&ps[i], c.Balance)
 			}
 			pl.repair(&ps[i], 3*away > len(c.Nodes))
 		}
 	})
-	balances := c.Level && len(pl.open) > 1
+	balances := c.Balance && len(pl.open) > 1
 	if balances {
 		pl.eachTopic(pl.spreadOverRacks)
-		pl.levelReplicas(c.Leveling)
+		pl.balanceReplicas(c.BalancingDisks)
 	}
 	if c.Requested {
 		pl.chooseLeaders()
 	}
 	moving := slices.ContainsFunc(c.Partitions, func(p Partition) bool { return p.Moving })
 	if balances && (c.Requested || pl.changes == 0 && !moving) {
-		pl.levelLeaders()
+		pl.balanceLeaders()
 	}
 	return pl.moves(), pl.waits
 }
@@ -261,7 +264,8 @@ func (pl *planner) put(p *placement, i int, to *node, why Reason) bool {
 		from.ofTopic--
 		p.on[i] = to
 		if !slices.Contains(p.Replicas, from.ID) {
-			from.Room += p.Bytes // the space of a present replica is free only after its move
+			// The space of a present replica is free only after its reassignment.
+			from.Room += p.Bytes
 		}
 	}
 	to.bytes += p.Bytes

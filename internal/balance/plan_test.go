@@ -51,7 +51,7 @@ func TestScripts(t *testing.T) {
 			if td.Cmd == "votes" {
 				return runVotes(t, td)
 			}
-			c := Cluster{Level: !td.HasArg("hold"), Leveling: td.HasArg("leveling")}
+			c := Cluster{Balance: !td.HasArg("hold"), BalancingDisks: td.HasArg("leveling")}
 			c.Now = td.HasArg("now")
 			for line := range strings.Lines(td.Input) {
 				c.parse(strings.Fields(line))
@@ -135,7 +135,7 @@ func runVotes(t *testing.T, td *datadriven.TestData) (out string) {
 
 // randomCluster places topics of uneven sizes on the first used nodes, three replicas each.
 func randomCluster(rng *rand.Rand, nodes, used, topics, partitions int) Cluster {
-	c := Cluster{Level: true}
+	c := Cluster{Balance: true}
 	for id := range nodes {
 		c.Nodes = append(c.Nodes, Node{ID: int32(id), Capacity: 1 << 50, Room: 1 << 50})
 	}
@@ -157,7 +157,7 @@ func randomCluster(rng *rand.Rand, nodes, used, topics, partitions int) Cluster 
 	return c
 }
 
-// settle executes plans until there is no move, and checks the package's invariants. It
+// settle executes plans until there is no reassignment, and checks the package's invariants. It
 // returns the bytes that were copied.
 func settle(t *testing.T, c *Cluster) (copied int64) {
 	t.Helper()
@@ -167,7 +167,7 @@ func settle(t *testing.T, c *Cluster) (copied int64) {
 		if len(moves) == 0 {
 			return copied
 		}
-		c.Leveling = slices.ContainsFunc(moves, func(m Move) bool { return m.Reason == Fill })
+		c.BalancingDisks = slices.ContainsFunc(moves, func(m Move) bool { return m.Reason == Fill })
 		for _, m := range moves {
 			p := &c.Partitions[m.Partition]
 			if distinct := slices.Compact(slices.Sorted(slices.Values(m.Target))); p.Leader < 0 ||

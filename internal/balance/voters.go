@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// A Controller is a node that votes or could.
+// A Controller is a voter, or a node that could be a voter.
 type Controller struct {
 	ID        int32
 	Rack      string
-	Dedicated bool // it has no broker
+	Dedicated bool // the node has no broker
 	Voter     bool
 	Leader    bool
-	Ready     bool // it runs and has caught up
+	Ready     bool // the node runs and has caught up
 	Silent    bool // for so long that it is replaced
-	Leaving   bool // it is drained or removed
-	Removed   bool // it no longer counts for the number of voters
+	Leaving   bool // the node is drained or removed
+	Removed   bool // the node no longer counts for the number of voters
 }
 
 // Voters returns the number of voters for a managed cluster. Silent nodes count, so failures never

@@ -22,7 +22,7 @@ type Audit struct {
 	Tiered map[string]bool
 	// Sample is a random piece, each byte having the same chance, or nil.
 	Sample    *Piece
-	Manifests int // that were read
+	Manifests int // the number of manifests that were read
 
 	unseen map[string]bool
 	bytes  int64

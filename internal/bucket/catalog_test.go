@@ -238,7 +238,7 @@ func TestFindTopicInPoints(t *testing.T) {
 			var key string
 			for j := range scale {
 				n := i*scale + j + 1
-				key = fmt.Sprintf("%s%016x-%s%s", h.points(), n,
+				key = fmt.Sprintf("%s%016x-%s%s", h.legacyBackups(), n,
 					noon.Add(time.Duration(n)*time.Minute).Format(keyTime), ExtDocument)
 				must(t, WriteDocument(t.Context(), s, key, map[string][]byte{"metadata": c}))
 			}
@@ -248,7 +248,7 @@ func TestFindTopicInPoints(t *testing.T) {
 		}
 		l, err := List(t.Context(), s, h)
 		must(t, err)
-		must(t, objstore.PutBytes(t.Context(), s, l.points[0].Key, []byte("damaged")))
+		must(t, objstore.PutBytes(t.Context(), s, l.legacy[0].Key, []byte("damaged")))
 		found, err := l.FindTopic(t.Context(), s, "orders", nil)
 		if err != nil || len(found) != 2 || found[0].Key != want[0] || found[1].Key != want[1] {
 			t.Errorf("%v, %v, want %v", found, err, want)

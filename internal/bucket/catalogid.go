@@ -18,9 +18,9 @@ const keyTime = "20060102T150405.000Z"
 // A CatalogID is what the key of a catalog says.
 type CatalogID struct {
 	Key    string
-	Number int64     // it rises within a history
+	Number int64     // the number rises within a history
 	Backup time.Time // of the last backup, or zero
-	Full   bool      // it does not depend on its predecessors
+	Full   bool      // the catalog does not depend on its predecessors
 
 	// Only a full catalog has these. Its predecessors stay for at least Keep after Age, which is
 	// how long the history's cluster had run; see State.

@@ -215,15 +215,15 @@ func (c *collector) holdersOf(ctx context.Context, l *Listing) ([]*Snapshot, err
 		return nil, err
 	}
 	held := []*Snapshot{oldest.Tiers, cmp.Or(oldest.Backup, oldest.Tiers)}
-	if len(l.points) > 1 { // each may refer to other objects
+	if len(l.legacy) > 1 { // each may refer to other objects
 		maps.DeleteFunc(c.candidates, func(_ LogID, keys []string) bool {
 			return slices.ContainsFunc(keys, l.Owns)
 		})
 	}
-	if len(l.points) != 1 {
+	if len(l.legacy) != 1 {
 		return held, nil
 	}
-	point, err := l.points[0].Read(ctx, c.store)
+	point, err := l.legacy[0].Read(ctx, c.store)
 	return append(held, point), err
 }
 

@@ -71,7 +71,7 @@ func (d *deleter) wait() { _ = d.workers.Wait() } // now records the errors
 // expire deletes the catalogs before a full one of the chain. The full ones go first and in order,
 // so that every full catalog that exists still has its objects and its successors.
 func (d *deleter) expire(ctx context.Context, l *Listing, boundary CatalogID) {
-	points := l.points
+	points := l.legacy
 	if boundary.Backup.IsZero() && len(points) > 0 { // the last backup never expires
 		points = points[:len(points)-1]
 	}
@@ -94,14 +94,14 @@ func (d *deleter) expire(ctx context.Context, l *Listing, boundary CatalogID) {
 	d.wait()
 }
 
-// hasExpired reports whether a catalog or a point that was once listed has gone by the expiry.
-// The expiry leaves nothing before the first full catalog.
+// hasExpired reports whether a catalog or a legacy backup that was once listed has gone by the
+// expiry. The expiry leaves nothing before the first full catalog.
 func (l *Listing) hasExpired(key string) bool {
 	if l.Removed {
 		return true
 	}
 	if (Backup{Key: key}).IsLegacy() {
-		return !slices.ContainsFunc(l.points, func(p Backup) bool { return p.Key == key })
+		return !slices.ContainsFunc(l.legacy, func(p Backup) bool { return p.Key == key })
 	}
 	first := slices.IndexFunc(l.Catalogs, func(id CatalogID) bool { return id.Full })
 	return first >= 0 && l.Catalogs[first].Number > CatalogNumber(key)
@@ -118,8 +118,8 @@ func (b Backup) CheckExpiry(ctx context.Context, s objstore.Store) error {
 	return nil
 }
 
-// withCurrent calls read. If that fails because the history's cluster has let a catalog or a point
-// expire meanwhile, it lists the history into l again, and repeats the call.
+// withCurrent calls read. If that fails because the history's cluster has let a catalog or a legacy
+// backup expire meanwhile, it lists the history into l again, and repeats the call.
 func (l *Listing) withCurrent(ctx context.Context, s objstore.Store, read func() error) error {
 	for {
 		err := read()

@@ -13,7 +13,7 @@ import (
 
 // A Backup names one that can be restored.
 type Backup struct {
-	Key  string // of a catalog, or of a point of v0.5.0
+	Key  string // of a catalog, or of a backup of v0.5.0
 	Time time.Time
 }
 
@@ -21,9 +21,9 @@ type Backup struct {
 func (b Backup) History() History { return HistoryOf(b.Key) }
 
 // IsLegacy reports whether v0.5.0 has written b.
-func (b Backup) IsLegacy() bool { return strings.HasPrefix(b.Key, b.History().points()) }
+func (b Backup) IsLegacy() bool { return strings.HasPrefix(b.Key, b.History().legacyBackups()) }
 
-// DescribesBackup reports whether a key is that of a catalog, or of a point of v0.5.0.
+// DescribesBackup reports whether a key is that of a catalog, or of a backup of v0.5.0.
 func DescribesBackup(key string) bool {
 	return CatalogNumber(key) > 0 || Backup{Key: key}.IsLegacy()
 }
@@ -31,7 +31,7 @@ func DescribesBackup(key string) bool {
 // Read downloads the description of the backup.
 func (b Backup) Read(ctx context.Context, s objstore.Store) (*Snapshot, error) {
 	if b.IsLegacy() {
-		return readPoint(ctx, s, b.Key)
+		return readLegacyBackup(ctx, s, b.Key)
 	}
 	state, err := Load(ctx, s, b.Key, nil)
 	if err != nil {
@@ -46,7 +46,7 @@ func (b Backup) Read(ctx context.Context, s objstore.Store) (*Snapshot, error) {
 // checkExists returns an error if the backup has expired. A catalog expires with its full one.
 func (b Backup) checkExists(ctx context.Context, s objstore.Store) error {
 	if b.IsLegacy() {
-		_, err := readPoint(ctx, s, b.Key)
+		_, err := readLegacyBackup(ctx, s, b.Key)
 		return err
 	}
 	_, err := Load(ctx, s, b.Key, nil)
@@ -56,7 +56,7 @@ func (b Backup) checkExists(ctx context.Context, s objstore.Store) error {
 // ReadSummary is like Read, but needs only one request.
 func (b Backup) ReadSummary(ctx context.Context, s objstore.Store) (Summary, error) {
 	if b.IsLegacy() {
-		snapshot, err := readPoint(ctx, s, b.Key)
+		snapshot, err := readLegacyBackup(ctx, s, b.Key)
 		return snapshot.Summary(), err
 	}
 	c, err := ReadCatalog(ctx, s, b.Key)
@@ -71,7 +71,7 @@ type Listing struct {
 	History
 	Catalogs []CatalogID // oldest first
 	Removed  bool
-	points   []Backup
+	legacy   []Backup
 }
 
 // List returns the listing of a history.
@@ -85,7 +85,7 @@ func List(ctx context.Context, s objstore.Store, h History) (l *Listing, err err
 		l.Removed = true
 		l.Catalogs = l.Catalogs[:n-1]
 	}
-	l.points, err = listPoints(ctx, s, h)
+	l.legacy, err = listLegacyBackups(ctx, s, h)
 	return l, err
 }
 
@@ -110,7 +110,7 @@ func (sel Selection) list(ctx context.Context, s objstore.Store) (all []*Listing
 		if err != nil {
 			return nil, err
 		}
-		if l.Removed || len(l.Catalogs)+len(l.points) > 0 { // else it may be another program's
+		if l.Removed || len(l.Catalogs)+len(l.legacy) > 0 { // else it may be another program's
 			all = append(all, l)
 		}
 	}
@@ -130,7 +130,7 @@ func (l *Listing) Backups() []Backup {
 	if l.Removed {
 		return nil
 	}
-	all := slices.Clone(l.points)
+	all := slices.Clone(l.legacy)
 	based := false // the leading catalogs may have lost their full one to the expiry
 	for _, id := range l.Catalogs {
 		based = based || id.Full
@@ -138,7 +138,7 @@ func (l *Listing) Backups() []Backup {
 		case !based, id.Backup.IsZero():
 		case n == 0 || !all[n-1].Time.Equal(id.Backup):
 			all = append(all, Backup{id.Key, id.Backup})
-		case id.Full: // it expires later, and depends on no other
+		case id.Full: // A full catalog expires later, and depends on no other catalog.
 			all[n-1].Key = id.Key
 		}
 	}

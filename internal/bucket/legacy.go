@@ -14,22 +14,22 @@ import (
 	"oncelog/internal/objstore"
 )
 
-// v0.5.0 wrote each backup as one point, whose manifests list all of its pieces. It told copies of
-// a cluster apart by tokens.
+// v0.5.0 wrote each backup as one document, whose manifests list all of its pieces. It told copies
+// of a cluster apart by owner markers, which its formats call tokens.
 
-func (h History) points() string { return string(h) + "points/" }
-func (h History) tokens() string { return string(h) + "owner/" }
+func (h History) legacyBackups() string { return string(h) + "points/" }
+func (h History) ownerMarkers() string  { return string(h) + "owner/" }
 
-// listPoints returns the backups of v0.5.0 in a history, oldest first.
-func listPoints(ctx context.Context, s objstore.Store, h History) (all []Backup, err error) {
+// listLegacyBackups returns the backups of v0.5.0 in a history, oldest first.
+func listLegacyBackups(ctx context.Context, s objstore.Store, h History) (all []Backup, err error) {
 	if !h.IsLegacy() {
 		return nil, nil
 	}
-	for key, err := range s.List(ctx, h.points()) {
+	for key, err := range s.List(ctx, h.legacyBackups()) {
 		if err != nil {
 			return nil, err
 		}
-		_, rest, _ := cutNumber(strings.TrimPrefix(key, h.points()))
+		_, rest, _ := cutNumber(strings.TrimPrefix(key, h.legacyBackups()))
 		name, isDocument := strings.CutSuffix(rest, ExtDocument)
 		if t, err := time.Parse(keyTime, name); err == nil && isDocument {
 			all = append(all, Backup{Key: key, Time: t})
@@ -39,7 +39,7 @@ func listPoints(ctx context.Context, s objstore.Store, h History) (all []Backup,
 	return all, nil
 }
 
-func readPoint(ctx context.Context, s objstore.Store, key string) (*Snapshot, error) {
+func readLegacyBackup(ctx context.Context, s objstore.Store, key string) (*Snapshot, error) {
 	var p struct {
 		Moment
 		Metadata []byte   `json:"metadata"`
@@ -66,28 +66,29 @@ func readPoint(ctx context.Context, s objstore.Store, key string) (*Snapshot, er
 	return snapshot, nil
 }
 
-// LastToken returns a token after which no copy of a cluster that runs v0.5.0 writes or deletes.
+// LastToken returns an owner marker after which no copy of a cluster that runs v0.5.0 writes or
+// deletes.
 func LastToken() string { return fmt.Sprintf("%016x-%s", math.MaxInt64, random()) }
 
-// WriteToken uploads a token.
+// WriteToken uploads an owner marker.
 func WriteToken(ctx context.Context, s objstore.Store, h History, token string) error {
-	return objstore.PutBytes(ctx, s, h.tokens()+token, []byte(token+"\n"))
+	return objstore.PutBytes(ctx, s, h.ownerMarkers()+token, []byte(token+"\n"))
 }
 
-// CheckTokens reports whether h has a token of the cluster whose state is b, and whether another
-// copy of that cluster has written a later one.
+// CheckTokens reports whether h has an owner marker of the cluster whose state is b, and whether
+// another copy of that cluster has written a later marker.
 func CheckTokens(
 	ctx context.Context, s objstore.Store, h History, b cluster.Bucket,
 ) (own, foreign bool, err error) {
 	latest, _, _ := cutNumber(b.Token)
-	for key, err := range s.List(ctx, h.tokens()) {
+	for key, err := range s.List(ctx, h.ownerMarkers()) {
 		if errors.Is(err, objstore.ErrNoDir) {
 			break
 		}
 		if err != nil {
 			return false, false, err
 		}
-		token := strings.TrimSuffix(strings.TrimPrefix(key, h.tokens()), objstore.TempSuffix)
+		token := strings.TrimSuffix(strings.TrimPrefix(key, h.ownerMarkers()), objstore.TempSuffix)
 		n, _, _ := cutNumber(token)
 		switch {
 		case token == b.Token, token == b.Confirmed:

@@ -42,8 +42,8 @@ func FindRemains(ctx context.Context, s objstore.Store, clusterID, name string) 
 		}
 		r.Origin = key
 		r.Snapshot = state.Tiers
-	} else if n := len(l.points); n > 0 {
-		r.Snapshot, err = l.points[n-1].Read(ctx, s)
+	} else if n := len(l.legacy); n > 0 {
+		r.Snapshot, err = l.legacy[n-1].Read(ctx, s)
 		if err != nil {
 			return nil, err
 		}

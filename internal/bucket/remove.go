@@ -52,7 +52,7 @@ func Prune(
 		return Collection{}, err
 	}
 	boundary := state.Boundary(l, state.Retention)
-	for _, p := range l.points {
+	for _, p := range l.legacy {
 		if !p.Time.Before(before) {
 			before = time.Time{}
 		}
@@ -84,8 +84,8 @@ func FindHistory(ctx context.Context, s objstore.Store, name string) (*Listing, 
 		return nil, absent
 	}
 	l, err := List(ctx, s, History(name+"/"))
-	if err == nil && !l.Removed && len(l.Catalogs)+len(l.points) == 0 {
-		return nil, absent // it may be another program's directory
+	if err == nil && !l.Removed && len(l.Catalogs)+len(l.legacy) == 0 {
+		return nil, absent // The directory may be another program's directory.
 	}
 	return l, err
 }

@@ -52,13 +52,14 @@ type Restored struct {
 	ACLs       int       `json:"acls"`
 	Aborted    int       `json:"abortedTransactions"`
 	Downloaded int64     `json:"downloadedBytes"`
-	Tiered     int64     `json:"tieredBytes"` // that stay in the bucket
+	Tiered     int64     `json:"tieredBytes"` // the bytes that stay in the bucket
 	// Sharing is the new node's history, if records stay tiered.
 	Sharing string `json:"history,omitempty"`
 
-	Omitted []string `json:"omittedTopics"`  // see Moment
-	Expired []string `json:"expiredTopics"`  // retention will soon delete records of them
-	Local   []string `json:"untieredTopics"` // that were tiered, which the new node does not allow
+	Omitted []string `json:"omittedTopics"` // see Moment
+	Expired []string `json:"expiredTopics"` // retention will soon delete records of them
+	// Local holds the topics that were tiered, which the new node does not allow.
+	Local []string `json:"untieredTopics"`
 	// Defaults were those of the old cluster, and are now settings of its topics. Shorter are its
 	// settings for groups and producers where the new node keeps those for less time.
 	Defaults []string      `json:"keptDefaults"`

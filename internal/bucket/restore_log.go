@@ -110,7 +110,7 @@ func (r *restorer) writeLog(ctx context.Context, l *Log, w *logWriter, skipped i
 	r.mu.Lock()
 	r.result.Losses = append(r.result.Losses, losses...)
 	r.mu.Unlock()
-	data, _ := json.Marshal(losses) // it has only numbers and text
+	data, _ := json.Marshal(losses) // The value has only numbers and text.
 	return vfs.WriteFileAtomic(r.FS, filepath.Join(w.dir, lossesFile), data)
 }
 
@@ -134,7 +134,8 @@ func (w *logWriter) append(run []byte) error {
 	for len(run) > 0 {
 		_, n, err := w.log.AppendRun(run, time.Now())
 		if err != nil {
-			return fmt.Errorf("cannot write the log: %v", err) // it is no damage of the bucket
+			// The error is no damage of the bucket.
+			return fmt.Errorf("cannot write the log: %v", err)
 		}
 		run = run[n:]
 	}

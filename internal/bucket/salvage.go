@@ -118,7 +118,7 @@ func describePiece(ctx context.Context, s objstore.Store, key string) (Piece, er
 		!errors.Is(err, protocol.ErrCorrupt) {
 		return Piece{}, err
 	}
-	p := scan.piece // it describes the batches that were whole
+	p := scan.piece // The piece describes the batches that were whole.
 	p.Key = key
 	p.IndexBytes = size - p.Bytes
 	p.Written = time.Now().UnixMilli()

@@ -124,7 +124,7 @@ func NewSnapshot(im *cluster.Image, cfg *config.Broker, now time.Time) *Snapshot
 func topicsOf(im *cluster.Image) map[protocol.UUID]*Topic {
 	topics := make(map[protocol.UUID]*Topic, im.NumTopics())
 	for t := range im.Topics() {
-		if t.Name == cluster.MirrorSamples { // it outlives a promotion for a while
+		if t.Name == cluster.MirrorSamples { // The topic outlives a promotion for a while.
 			continue
 		}
 		topic := &Topic{

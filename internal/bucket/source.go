@@ -90,7 +90,7 @@ func (s *Snapshot) PlanTopic(
 		p.Configs = s.DifferingDefaults(broker)
 	}
 	maps.Copy(p.Configs, t.Configs)
-	maps.DeleteFunc(p.Configs, // they name the replicas of an old reassignment
+	maps.DeleteFunc(p.Configs, // These settings name the replicas of an old reassignment.
 		func(key, _ string) bool { return strings.HasSuffix(key, ".throttled.replicas") })
 	if !internal {
 		maps.Copy(p.Configs, overrides)

@@ -255,7 +255,7 @@ func (s *State) Wasteful(retention time.Duration) (keys []string) {
 // Boundary returns the newest full catalog whose predecessors have all expired, each by its own
 // retention too. Its key is "" if there is none.
 func (s *State) Boundary(l *Listing, retention time.Duration) (boundary CatalogID) {
-	first := len(l.points) == 0 // nothing that can be restored precedes it
+	first := len(l.legacy) == 0 // nothing that can be restored precedes it
 	for _, id := range l.Catalogs {
 		if !id.Full {
 			continue
@@ -273,7 +273,7 @@ func (s *State) Boundary(l *Listing, retention time.Duration) (boundary CatalogI
 
 // LongestKeep returns the highest retention with which a catalog that exists was written.
 func (l *Listing) LongestKeep() (keep time.Duration) {
-	first := len(l.points) == 0
+	first := len(l.legacy) == 0
 	for _, id := range l.Catalogs {
 		if !first {
 			keep = max(keep, id.Keep)

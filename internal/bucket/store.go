@@ -51,7 +51,7 @@ func OpenOwn(cfg *config.Broker) (objstore.Store, error) {
 
 // ClusterOf returns the id of the cluster whose directories the settings name, or "".
 func ClusterOf(cfg *config.Broker) string {
-	p, _ := logdir.ReadProperties(vfs.OS, cfg.LogDirs()[0]) // they may be empty
+	p, _ := logdir.ReadProperties(vfs.OS, cfg.LogDirs()[0]) // The directories may be empty.
 	return p.ClusterID
 }
 

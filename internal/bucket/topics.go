@@ -21,7 +21,7 @@ const maxDeparted = 10_000
 type Departure struct {
 	Name    string        `json:"name"`
 	ID      protocol.UUID `json:"id"`
-	Backup  time.Time     `json:"backup"`  // the last one with the topic
+	Backup  time.Time     `json:"backup"`  // the last backup with the topic
 	Catalog int64         `json:"catalog"` // the number of the first one without it
 }
 
@@ -67,14 +67,14 @@ func (l *Listing) FindTopic(
 func (l *Listing) findTopic(
 	ctx context.Context, s objstore.Store, name string, known *State,
 ) ([]Sighting, error) {
-	// A damaged point must not hide the topics of the others.
-	readable := Listing{points: slices.Clone(l.points)}
-	found, err := readable.findInPoints(ctx, s, name)
-	for n := 0; errors.Is(err, objstore.ErrDamaged) && n != len(readable.points); {
-		n = len(readable.points)
-		readable.points = slices.DeleteFunc(readable.points,
+	// A damaged backup must not hide the topics of the others.
+	readable := Listing{legacy: slices.Clone(l.legacy)}
+	found, err := readable.findInLegacyBackups(ctx, s, name)
+	for n := 0; errors.Is(err, objstore.ErrDamaged) && n != len(readable.legacy); {
+		n = len(readable.legacy)
+		readable.legacy = slices.DeleteFunc(readable.legacy,
 			func(p Backup) bool { return p.Key == objstore.DamagedKey(err) })
-		found, err = readable.findInPoints(ctx, s, name)
+		found, err = readable.findInLegacyBackups(ctx, s, name)
 	}
 	if err != nil || len(l.Catalogs) == 0 {
 		return found, err
@@ -105,22 +105,22 @@ func (l *Listing) findTopic(
 const maxProbes = 64
 
 // SearchesAll reports whether FindTopic misses no topic, however short its life.
-func (l *Listing) SearchesAll() bool { return len(l.points) <= maxProbes }
+func (l *Listing) SearchesAll() bool { return len(l.legacy) <= maxProbes }
 
-// findInPoints searches the backups of v0.5.0, which list no deleted topics. Where two probes
-// differ, it looks for the end of the first one's topic.
-func (l *Listing) findInPoints(
+// findInLegacyBackups searches the backups of v0.5.0, which list no deleted topics. Where two
+// probes differ, it looks for the end of the first one's topic.
+func (l *Listing) findInLegacyBackups(
 	ctx context.Context, s objstore.Store, name string,
 ) (found []Sighting, err error) {
 	idAt := func(i int) (id protocol.UUID, _ error) {
-		snapshot, err := l.points[i].Read(ctx, s)
+		snapshot, err := l.legacy[i].Read(ctx, s)
 		if t := snapshot.TopicNamed(name); t != nil {
 			id = t.ID
 		}
 		return id, err
 	}
-	ids := make([]protocol.UUID, min(len(l.points), maxProbes))
-	position := func(probe int) int { return probe * (len(l.points) - 1) / max(1, len(ids)-1) }
+	ids := make([]protocol.UUID, min(len(l.legacy), maxProbes))
+	position := func(probe int) int { return probe * (len(l.legacy) - 1) / max(1, len(ids)-1) }
 	var reads errgroup.Group
 	reads.SetLimit(parallelReads)
 	for i := range ids {
@@ -142,7 +142,7 @@ func (l *Listing) findInPoints(
 				return other != id
 			})
 		}
-		found = append(found, Sighting{l.points[last], id})
+		found = append(found, Sighting{l.legacy[last], id})
 	}
 	return found, err
 }

@@ -28,7 +28,7 @@ func AnswerCallBacks(l net.Listener, nonce string) {
 	}
 }
 
-// CallBack checks that conn leads to the machine that has named the nonce.
+// CallBack checks that conn leads to the new node that has named the nonce.
 func CallBack(conn net.Conn, nonce string) error {
 	got := make([]byte, len(nonce))
 	io.WriteString(conn, protocol.EnrollMagic)

@@ -75,7 +75,7 @@ type Response struct {
 	Bucket *Bucket `json:"bucket,omitempty"`
 }
 
-// A Bucket says how a machine recognizes the cluster's bucket. It holds no secret.
+// A Bucket says how a new node recognizes the cluster's bucket. It holds no secret.
 type Bucket struct {
 	Dir   string `json:"dir,omitempty"`   // of the cluster; "" if it has written nothing yet
 	KeyID string `json:"keyId,omitempty"` // of the key that encrypts the uploads, or ""

@@ -1,5 +1,5 @@
-// Package enroll is the channel on which a machine that only has a secret talks to a node: to join
-// its cluster, or to give it a security policy. It needs no certificate in advance.
+// Package enroll is the channel on which a new node that only has a secret talks to a member: to
+// join its cluster, or to give it a security policy. It needs no certificate in advance.
 //
 // # On the wire
 //
@@ -16,5 +16,5 @@
 // at most 64 callers, and parses nothing but TLS.
 //
 // token.go has the tokens and keys, and channel.go both ends of a connection. callback.go checks
-// that a node can reach the machine.
+// that a member can reach the new node.
 package enroll

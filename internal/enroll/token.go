@@ -25,7 +25,7 @@ const (
 
 var encoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
-// A Token lets a machine join one cluster.
+// A Token lets a node join one cluster.
 type Token struct {
 	Addresses []string // of controller listeners
 	secret    [secretLen]byte

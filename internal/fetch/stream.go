@@ -44,9 +44,9 @@ type cursor struct {
 	acked, ackedStart int64 // the follower's log, as it last reported it
 	hw, start         int64 // as last sent
 
-	queued     bool // it is in Stream.changed, or is being read
+	queued     bool // the entry is in Stream.changed, or is being read
 	notified   bool // since its read began
-	unreported bool // it is in Stream.unreported
+	unreported bool // the entry is in Stream.unreported
 	ended      bool
 	errorCode  int16 // to be sent
 }

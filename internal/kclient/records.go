@@ -38,7 +38,7 @@ type RecordClient struct {
 	// Of the latest transaction.
 	producerID     int64
 	epoch          int16
-	EndTxnRequests atomic.Int64 // that were sent
+	EndTxnRequests atomic.Int64 // the number of EndTxn requests that were sent
 
 	mu        sync.Mutex
 	dialErr   error     // of the latest attempt to connect

@@ -258,7 +258,7 @@ func (d Dir) Delete(_ context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	// A point must not return after a power failure, when its objects may be gone.
+	// A backup must not return after a power failure, when its objects may be gone.
 	if err := d.FS.SyncDir(path.Dir(name)); !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return err
 	}

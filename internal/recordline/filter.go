@@ -117,7 +117,7 @@ func (c *Condition) field(r *Record) (text []byte, found bool) {
 		path = nil
 		for _, h := range r.Headers {
 			if h.Key == c.path[0] {
-				text = h.Value // the last one counts, as in Kafka's clients
+				text = h.Value // The last header with the name counts, as in Kafka's clients.
 				found = true
 			}
 		}

@@ -30,7 +30,9 @@ type Error struct {
 	// Unless ClusterID is empty, the node is in the place of this member.
 	ClusterID string
 	NodeID    int32
-	RanAlone  bool // it has served there as a single broker, so it has none of the member's data
+	// RanAlone means that the node has served there as a single broker, so it has none of the
+	// member's data.
+	RanAlone bool
 }
 
 func (e *Error) Error() string   { return e.Reason.Error() }

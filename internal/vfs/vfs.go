@@ -173,7 +173,7 @@ func replaceFile(fsys FS, name string, data []byte, perm os.FileMode) error {
 		err = f.Sync()
 	}
 	if err := cmp.Or(err, f.Close()); err != nil {
-		_ = fsys.Remove(tmp) // it may hold the last free blocks
+		_ = fsys.Remove(tmp) // The file may hold the last free blocks.
 		return err
 	}
 	return fsys.Rename(tmp, name)

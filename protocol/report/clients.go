@@ -13,8 +13,8 @@ const KindClients Kind = "clients"
 // The prefixes of a filter for KindClients.
 const (
 	ByKey         = "key:"         // the client with that Key
-	ByID          = "id:"          // those with that client id
-	ByTopic       = "topic:"       // those that use the topic or have a problem with it
+	ByID          = "id:"          // the clients with that client id
+	ByTopic       = "topic:"       // the clients that use the topic or have a problem with it
 	ByGroup       = "group:"       // the same for a group
 	ByTransaction = "transaction:" // the same for a transactional id
 )
@@ -39,7 +39,7 @@ type Client struct {
 
 	Library string `json:"library,omitempty"` // from ApiVersions (KIP-511)
 	Version string `json:"version,omitempty"`
-	IsNode  bool   `json:"isNode,omitempty"` // it is another node of the cluster
+	IsNode  bool   `json:"isNode,omitempty"` // the client is another node of the cluster
 
 	Open     int64     `json:"open"`   // connections
 	Closed   int64     `json:"closed"` // connections
@@ -80,7 +80,7 @@ type TopicUse struct {
 	FetchedBytes  int64     `json:"fetchedBytes,omitempty"`
 	LastFetch     time.Time `json:"lastFetch,omitzero"`
 	ReadCommitted bool      `json:"readCommitted,omitempty"` // in the last fetch
-	Shared        bool      `json:"shared,omitempty"`        // that was a ShareFetch
+	Shared        bool      `json:"shared,omitempty"`        // the last fetch was a ShareFetch
 	Lookup        int64     `json:"lookup,omitempty"`        // the timestamp in ListOffsets
 	LastLookup    time.Time `json:"lastLookup,omitzero"`
 }

@@ -67,8 +67,8 @@ type DiskTopic struct {
 // Why a DiskSegment cannot be deleted yet.
 const (
 	HeldYoung        = "too young"        // by log.disk.budget.min.age.ms
-	HeldTransaction  = "open transaction" // it ends beyond the last stable offset
-	HeldUnreplicated = "not replicated"   // it ends beyond the high watermark
+	HeldTransaction  = "open transaction" // the segment ends beyond the last stable offset
+	HeldUnreplicated = "not replicated"   // the segment ends beyond the high watermark
 	HeldUncopied     = "not copied"       // to the tier
 )
 
@@ -80,8 +80,8 @@ type DiskSegment struct {
 	LastOffset  int64     `json:"lastOffset"`
 	Bytes       int64     `json:"bytes"`
 	Written     time.Time `json:"written"` // when this node last appended to it
-	Active      bool      `json:"active"`  // it may still grow
-	Due         bool      `json:"due"`     // it is deleted once it is not held
+	Active      bool      `json:"active"`  // the segment may still grow
+	Due         bool      `json:"due"`     // the segment is deleted once nothing holds it
 	Held        string    `json:"held,omitempty"`
 	// Unread lists the groups that have not committed an offset past the segment. A node leaves it
 	// empty.

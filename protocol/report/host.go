@@ -50,8 +50,9 @@ type HostListener struct {
 	Bound    string `json:"bound"` // the host that it listens on; "" for all
 	Host     string `json:"host"`  // "" if each client gets the address that it has dialed
 	Port     int32  `json:"port"`
-	Internal bool   `json:"internal"` // it serves the other nodes, and clients have another
-	Resolves bool   `json:"resolves"` // the node can resolve Host
+	// Internal means that the listener serves the other nodes, and clients have another listener.
+	Internal bool `json:"internal"`
+	Resolves bool `json:"resolves"` // the node can resolve Host
 
 	Neighbors bool `json:"neighbors,omitempty"` // other containers get the address that they dial
 }

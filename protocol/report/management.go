@@ -17,10 +17,12 @@ const Preview = "preview"
 
 // The states of a node. Each of the first three includes those before it.
 const (
-	NodeCordoned = "cordoned" // it gets no new replicas
+	NodeCordoned = "cordoned" // the node gets no new replicas
 	NodeDraining = "draining" // its replicas move away
-	NodeRemoving = "removing" // it leaves the cluster once it has neither a replica nor a vote
-	NodeJoining  = "joining"  // it has its id, and has not started yet
+	// NodeRemoving means that the node leaves the cluster once it has no replica and is not a
+	// voter.
+	NodeRemoving = "removing"
+	NodeJoining  = "joining" // the node has its id, and has not started yet
 )
 
 // Management is what the active controller does by itself, and what it waits for.
@@ -30,7 +32,7 @@ type Management struct {
 	Nodes     []ManagedNode `json:"nodes"`
 
 	Moving       int           `json:"moving"`  // partitions
-	Planned      int           `json:"planned"` // moves that have not started
+	Planned      int           `json:"planned"` // reassignments that have not started
 	PlannedBytes int64         `json:"plannedBytes"`
 	Moves        []PlannedMove `json:"moves"` // the first of both
 
@@ -54,7 +56,7 @@ type ManagedNode struct {
 	State    string `json:"state,omitempty"`
 	Up       bool   `json:"up"`
 	Voter    bool   `json:"voter"`
-	Broker   bool   `json:"broker"`  // it is registered as one
+	Broker   bool   `json:"broker"`  // the node is registered as a broker
 	Address  string `json:"address"` // of its controller listener, or else of a broker's first
 	Replicas int    `json:"replicas"`
 	Lagging  int    `json:"lagging"` // its replicas that are not in sync, apart from added ones
@@ -78,7 +80,7 @@ type PlannedMove struct {
 
 // A Wait is why the controller leaves something undone.
 type Wait struct {
-	Node   int32  `json:"node"` // whose replicas or vote it concerns, or -1
+	Node   int32  `json:"node"` // the node that the wait concerns, or -1
 	Text   string `json:"text"`
 	Remedy string `json:"remedy,omitempty"` // "" if the wait ends by itself
 }
@@ -95,7 +97,7 @@ func (w Wait) String() string {
 type Invitation struct {
 	ID      string    `json:"id"`
 	Expires time.Time `json:"expires"`
-	Uses    int       `json:"uses"` // that remain
+	Uses    int       `json:"uses"` // the number of uses that remain
 	Revoked bool      `json:"revoked,omitempty"`
 	// Verifier checks the token, and cannot reproduce it. A report leaves it out.
 	Verifier []byte `json:"verifier,omitempty"`
@@ -133,7 +135,7 @@ type Command struct {
 	Invitation Invitation `json:"invitation,omitzero"`
 
 	Replace    bool `json:"replace,omitempty"`    // the node may take the id of a dead one
-	Controller bool `json:"controller,omitempty"` // it can vote
+	Controller bool `json:"controller,omitempty"` // the node can be a voter
 	DryRun     bool `json:"dryRun,omitempty"`
 
 	Access []byte `json:"access,omitempty"` // users, as cluster.Access encodes them

@@ -70,7 +70,7 @@ func (n MirrorNote) String() string {
 // Promote holds the arguments of [OpPromote]. One command is one attempt of a few seconds.
 type Promote struct {
 	Force   bool `json:"force,omitempty"`   // do without the source
-	KeepAll bool `json:"keepAll,omitempty"` // with Force: do without a cut
+	KeepAll bool `json:"keepAll,omitempty"` // with Force: do without a consistent point
 	DryRun  bool `json:"dryRun,omitempty"`
 	// StillMillis is how long the source must have been unchanged, unless Force is set.
 	StillMillis int64 `json:"stillMs,omitempty"`
@@ -83,7 +83,7 @@ type Promotion struct {
 	Time    time.Time    `json:"time,omitzero"`     // of the decision
 	Weaker  []MirrorNote `json:"weaker,omitempty"`
 
-	// After a move.
+	// After a cutover.
 	OpenTransactions int          `json:"openTransactions"`
 	Groups           int          `json:"groups"`
 	Late             []MirrorNote `json:"late,omitempty"` // written on the source since

@@ -401,7 +401,7 @@ func auditUpdateFeatures(
 	if req.ValidateOnly {
 		return
 	}
-	for _, f := range req.FeatureUpdates { // they succeed or fail together
+	for _, f := range req.FeatureUpdates { // The updates succeed or fail together.
 		t.add(resp.ErrorCode, "feature", f.Feature, "version", f.MaxVersionLevel)
 	}
 }

@@ -22,10 +22,10 @@ const (
 	// ProbeID is the client id of the broker's own health check, which a Census ignores.
 	ProbeID = "oncelog-health"
 
-	maxVisitors   = 1000
-	maxClientID   = 100
-	censusDelay   = time.Second // bounds the rate of writes
-	censusQuantum = 10 * time.Second
+	maxVisitors      = 1000
+	maxClientID      = 100
+	visitsWriteDelay = time.Second // bounds the rate of writes
+	visitResolution  = 10 * time.Second
 	// quietTime exceeds the five minutes after which even an idle client asks for metadata.
 	quietTime = 6 * time.Minute
 )
@@ -40,7 +40,7 @@ type clientKey struct {
 
 type visit struct {
 	clientKey
-	Last time.Time `json:"last"` // may lag by up to censusQuantum
+	Last time.Time `json:"last"` // may lag by up to visitResolution
 }
 
 // A Census records who uses the listeners that are kept open.
@@ -88,13 +88,13 @@ func (c *Census) Observe(r *network.Request) {
 func (c *Census) record(v clientKey, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now.Sub(c.seen[v]) < censusQuantum || len(c.seen) >= 2*maxVisitors {
+	if now.Sub(c.seen[v]) < visitResolution || len(c.seen) >= 2*maxVisitors {
 		return
 	}
 	v.ClientID = strings.Clone(v.ClientID)
 	c.seen[v] = now
 	if c.timer == nil {
-		c.timer = time.AfterFunc(censusDelay, c.Flush)
+		c.timer = time.AfterFunc(visitsWriteDelay, c.Flush)
 	}
 }
 

@@ -28,7 +28,7 @@ import (
 //	closed          its ports refuse plaintext
 //
 // The node on which the command runs goes last in each stage, so its own policy never gets ahead.
-// Each closing node revokes all invitations, and no node admits a machine until the last has
+// Each closing node revokes all invitations, and no node admits a node until the last has
 // closed.
 const (
 	stageSaved     = "saved"
@@ -105,8 +105,8 @@ func (n *Node) OpenSecret(clusterID string) string {
 	return "open " + clusterID
 }
 
-// A push is what "secure" asks of a node. Its zero value only asks for the state.
-type push struct {
+// A secureRequest is what "secure" asks of a node. Its zero value only asks for the state.
+type secureRequest struct {
 	Grant    *grant `json:"grant,omitempty"` // for a node without a policy
 	Stage    string `json:"stage,omitempty"` // the least that it must reach, if Apply is set
 	Close    bool   `json:"close,omitempty"`
@@ -115,9 +115,9 @@ type push struct {
 	Password string `json:"password,omitempty"` // the admin's new one
 }
 
-// A nodeState is the answer to a push.
+// A nodeState is the answer to a secureRequest.
 type nodeState struct {
-	Ready   bool    `json:"ready"` // it serves clients, with the policy that it has saved
+	Ready   bool    `json:"ready"` // the node serves clients, with the policy that it has saved
 	Open    bool    `json:"open"`
 	Clients []visit `json:"clients"`
 }
@@ -125,7 +125,7 @@ type nodeState struct {
 // Secure serves enroll.OpSecure on a running node. restart asks for a restart in place, and returns
 // why that is impossible. Calls must not overlap.
 func (n *Node) Secure(payload []byte, ready bool, restart func() error) ([]byte, error) {
-	var p push
+	var p secureRequest
 	if err := json.Unmarshal(payload, &p); err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func (n *Node) Secure(payload []byte, ready bool, restart func() error) ([]byte,
 }
 
 // advance saves what p asks for. A policy never becomes more open.
-func (n *Node) advance(p *push) error {
+func (n *Node) advance(p *secureRequest) error {
 	if p.Password != "" {
 		if err := n.write(passwordFile, []byte(p.Password+"\n"), secret); err != nil {
 			return err
@@ -204,7 +204,9 @@ func (n *Node) call(ctx context.Context, address string, req enroll.Request, res
 	return err
 }
 
-func (n *Node) push(ctx context.Context, to report.ManagedNode, p push) (s nodeState, err error) {
+func (n *Node) sendSecure(
+	ctx context.Context, to report.ManagedNode, p secureRequest,
+) (s nodeState, err error) {
 	payload, _ := json.Marshal(p)
 	req := enroll.Request{Op: enroll.OpSecure, Payload: payload}
 	err = n.call(ctx, to.Address, req, &s)
@@ -254,11 +256,11 @@ func (n *Node) Roll(ctx context.Context, progress func(format string, args ...an
 		}
 	}
 	for _, m := range nodes {
-		if _, err := n.push(ctx, m, push{Grant: &g}); err != nil {
+		if _, err := n.sendSecure(ctx, m, secureRequest{Grant: &g}); err != nil {
 			return err
 		}
 	}
-	steps := []push{{Stage: stageAccepting}, {}, {Close: true}}
+	steps := []secureRequest{{Stage: stageAccepting}, {}, {Close: true}}
 	names := []string{"accepts logins", "logs in to the others", "refuses clients without a login"}
 	if n.Policy.KeepOpen {
 		steps = steps[:2]
@@ -276,7 +278,7 @@ func (n *Node) Roll(ctx context.Context, progress func(format string, args ...an
 	}
 	for _, m := range nodes {
 		if err == nil {
-			_, err = n.step(ctx, m, push{Closed: !n.Policy.KeepOpen}, progress)
+			_, err = n.step(ctx, m, secureRequest{Closed: !n.Policy.KeepOpen}, progress)
 		}
 	}
 	return err
@@ -284,7 +286,7 @@ func (n *Node) Roll(ctx context.Context, progress func(format string, args ...an
 
 // step waits until the cluster is whole, and then until one node runs with p.
 func (n *Node) step(
-	ctx context.Context, to report.ManagedNode, p push, progress func(string, ...any),
+	ctx context.Context, to report.ManagedNode, p secureRequest, progress func(string, ...any),
 ) (restarted bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, rollTimeout)
 	defer cancel()
@@ -298,7 +300,7 @@ func (n *Node) step(
 		p.Apply = true
 		if whole {
 			var s nodeState
-			s, err = n.push(ctx, to, p)
+			s, err = n.sendSecure(ctx, to, p)
 			if s.Ready || errors.As(err, new(enroll.Refusal)) {
 				return restarted, err
 			}
@@ -337,7 +339,7 @@ func (n *Node) survey() (visits []visit, open []int32, err error) {
 	defer cancel()
 	nodes, err := n.nodes(ctx)
 	for _, m := range nodes {
-		s, pushErr := n.push(ctx, m, push{})
+		s, pushErr := n.sendSecure(ctx, m, secureRequest{})
 		visits = append(visits, s.Clients...)
 		err = cmp.Or(err, pushErr)
 		if s.Open {
@@ -352,7 +354,7 @@ func (n *Node) survey() (visits []visit, open []int32, err error) {
 func (n *Node) sharePassword(ctx context.Context, password string) error {
 	nodes, err := n.nodes(ctx)
 	for _, m := range nodes {
-		_, pushErr := n.push(ctx, m, push{Password: password})
+		_, pushErr := n.sendSecure(ctx, m, secureRequest{Password: password})
 		err = cmp.Or(err, pushErr)
 	}
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"oncelog/security/tlsconfig"
 )
 
-// A layout is what a node tells a machine before that joins. It holds no secret.
+// A layout is what a member tells a new node before the new node joins. It holds no secret.
 type layout struct {
 	Member                // without what belongs to one node
 	OwnCertificate bool   `json:"ownCertificate,omitempty"`
@@ -50,7 +50,7 @@ func (n *Node) Layout() ([]byte, error) {
 		InterBroker: cfg.InterBrokerListener(), Settings: map[string]string{},
 	}, OwnCertificate: n.Policy != nil && n.Policy.Cert != ""}
 	if l.OwnCertificate {
-		l.Trust, _ = n.trust() // without it, the machine refuses its own certificate
+		l.Trust, _ = n.trust() // without it, the new node refuses its own certificate
 	}
 	for _, c := range cfg.Listeners() {
 		l.Listeners = append(l.Listeners, Port{c.Name, c.Port})
@@ -111,7 +111,7 @@ func (n *Node) adopt(g *grant) error {
 	return adopted.Save()
 }
 
-// JoinOptions describe a machine that joins. Only Addresses and Secret or Token are required.
+// JoinOptions describe a node that joins. Only Addresses and Secret or Token are required.
 type JoinOptions struct {
 	Token *enroll.Token
 	// Without a Token, the addresses of nodes and a standing token that they know.
@@ -123,7 +123,7 @@ type JoinOptions struct {
 	Replace           bool
 	Cert, Key         string   // for a cluster with the user's own authority
 	Names             []string // for its certificate, besides Host
-	OwnSettings       bool     // it takes none from the cluster
+	OwnSettings       bool     // the node takes no settings from the cluster
 
 	// CheckBucket, unless nil, receives the settings that the member would have, if the cluster
 	// describes a bucket. An error ends the join before the cluster is asked to admit the node.

@@ -35,7 +35,8 @@ type Member struct {
 	Host      string `json:"host"` // under which other machines reach it
 	Rack      string `json:"rack,omitempty"`
 	Roles     string `json:"roles"`
-	Founder   bool   `json:"founder,omitempty"` // it forms the cluster if it has no metadata
+	// Founder means that the node forms the cluster if it has no metadata.
+	Founder bool `json:"founder,omitempty"`
 
 	Controller  Port     `json:"controller"`
 	Listeners   []Port   `json:"listeners,omitempty"` // nil on the first node

@@ -39,7 +39,7 @@ type Status struct {
 	Closed      bool       `json:"closed"` // see Node.Closed
 	Running     bool       `json:"running"`
 	DataDir     string     `json:"dataDir"`
-	Addresses   []string   `json:"addresses"` // that clients use
+	Addresses   []string   `json:"addresses"` // the addresses that clients use
 	Listeners   []exposure `json:"listeners"`
 	HTTP        exposure   `json:"http,omitzero"`
 	Expiry      time.Time  `json:"certificateExpiry"`

@@ -38,7 +38,7 @@ type Server struct {
 	settings settings
 	due      time.Time // of the next read
 	checked  digest    // accepted by Check, so it need not settle
-	failure  string    // the last one logged
+	failure  string    // the failure that was logged last
 	remind   time.Time // of the next line about expiry
 }
 

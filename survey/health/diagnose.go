@@ -124,7 +124,7 @@ func (s *responses) diagnose() *Status {
 		status.Controller = s.quorum.Leader
 	} else {
 		status.Problems = append(status.Problems,
-			"there is no controller, which takes a majority of the voters; this view may be old")
+			"there is no controller, which needs a majority of the voters; this view may be old")
 	}
 	nodes := s.nodes()
 	for _, p := range slices.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {

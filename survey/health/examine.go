@@ -161,7 +161,7 @@ func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error 
 	}
 }
 
-// readMoves asks only if a replica is not in sync, as one is in every move.
+// readMoves asks only if a replica is not in sync, as one is in every reassignment.
 func (s *responses) readMoves(ctx context.Context, c survey.Cluster) {
 	for _, state := range s.partitions {
 		if isDegraded(state) {
@@ -172,7 +172,7 @@ func (s *responses) readMoves(ctx context.Context, c survey.Cluster) {
 	s.moving = map[survey.TopicPartition]survey.Reassignment{}
 }
 
-// factor leaves out the replicas that a move is adding.
+// factor leaves out the replicas that a reassignment is adding.
 func (s *responses) factor(p survey.TopicPartition) int {
 	if m, ok := s.moving[p]; ok {
 		return len(m.From())
@@ -217,7 +217,8 @@ func (s *responses) readConfigs(ctx context.Context, c kmsg.Requestor, brokers i
 					lists = append(lists, value)
 				}
 			}
-			if lists != nil && !slices.Contains(lists, "*") { // that one is meant to stay
+			// A throttle for all replicas is meant to stay.
+			if lists != nil && !slices.Contains(lists, "*") {
 				s.throttled[r.ResourceName] = true
 			}
 		}

@@ -22,7 +22,7 @@ type Warning struct {
 	Topics []string `json:"topics"`
 }
 
-// LeftoverThrottle is the reason of the Warning about a throttle without a move.
+// LeftoverThrottle is the reason of the Warning about a throttle without a reassignment.
 const LeftoverThrottle = "throttle"
 
 // maxNamedTopics bounds the topics in the text of a Warning.
@@ -75,7 +75,7 @@ func (s *responses) warnings(nodes int) []Warning {
 	single := map[string]bool{}
 	tight := map[string]bool{}
 	loose := map[string]bool{}
-	// The balancer raises the minimum of the internal topics when its moves are done.
+	// The balancer raises the minimum of the internal topics when its reassignments are done.
 	growing := s.management.Managed && s.management.Planned+s.management.Moving > 0
 	for p := range s.partitions {
 		switch n := s.factor(p); {
@@ -114,7 +114,8 @@ func (s *responses) warnings(nodes int) []Warning {
 			delete(idle, p.Topic)
 		}
 		add(idle, LeftoverThrottle,
-			"%s would catch up slowly after a restart, because a throttle is set without a move",
+			"%s would catch up slowly after a restart, because a throttle is set without a "+
+				"reassignment",
 			`Run "oncelog replicas TOPIC --throttle off", or with --all for every topic.`)
 	}
 	return warnings

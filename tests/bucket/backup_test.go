@@ -210,7 +210,8 @@ func TestStuckCommitBeginsNoCut(t *testing.T) {
 	s.Node(3).Stop()
 	s.await("kafka-topics --describe --topic orders", 0, `Isr: \d,\d\s`)
 	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
-	if out := s.run("backup now", 1, "a commit does not finish"); strings.Contains(out, "the cut") {
+	if out := s.run("backup now", 1, "a commit does not finish"); strings.Contains(out,
+		"could not be paused") {
 		t.Errorf("commits were held: %s", out)
 	}
 	s.Node(3).Restart()

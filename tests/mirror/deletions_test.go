@@ -50,7 +50,7 @@ func TestForceNeedsACut(t *testing.T) {
 	source.rewrite(withoutEnds)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.wantOrders("a", "b")
-	mirror.run("mirror promote --force", 1, "There is no cut", "--keep-all")
+	mirror.run("mirror promote --force", 1, "There is no consistent point", "--keep-all")
 	mirror.run("mirror promote --force --keep-all", 0, "may be torn")
 	mirror.wantOrders("a", "b")
 }
@@ -129,7 +129,7 @@ func TestSourceReturnsEmpty(t *testing.T) {
 	source, mirror := startPair(t)
 	source.run("kafka-topics --delete --topic orders", 0)
 	mirror.await("mirror", 1, "it has none of the copied topics")
-	mirror.run("mirror promote --force", 0, "Cut at")
+	mirror.run("mirror promote --force", 0, "Truncated at")
 	mirror.wantOrders("a", "b")
 }
 

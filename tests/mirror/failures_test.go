@@ -313,7 +313,7 @@ func TestSourceDiverges(t *testing.T) {
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "no longer has what was copied")
 	mirror.run("mirror promote --force --keep-all --dry-run", 0, "would be .* may be torn")
 	mirror.wantOrders("a", "b", "c")
-	mirror.run("mirror promote --force", 0, "Cut at")
+	mirror.run("mirror promote --force", 0, "Truncated at")
 	mirror.await("consume orders", 0, "^a\nb\n(c\n)?$")
 }
 
@@ -377,7 +377,8 @@ func TestHidingSourceWithAnIdleProducer(t *testing.T) {
 	source := startHiding(t)
 	source.run("produce orders --transaction <c", 0)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.await("mirror", 0, "hides __transaction_state", "no cut, because the source hides")
+	mirror.await("mirror", 0, "hides __transaction_state",
+		"no consistent point, because the source hides")
 	mirror.run("doctor", brokertest.AnyCode, "hides __transaction_state")
 	source.killAll()
 	mirror.run("mirror promote --force --keep-all", 0, "(?s)must be restarted.*may be torn")
@@ -392,7 +393,7 @@ func TestSourceHidesItsInternalTopics(t *testing.T) {
 	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("c")).FirstErr())
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror", 0, "hides __consumer_offsets", "hides __transaction_state", "may tear",
-		"no cut, because the source hides")
+		"no consistent point, because the source hides")
 	mirror.run("mirror promote --force", 1, "hides its internal topics", "--keep-all")
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "a transaction is open")
 	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))

@@ -237,7 +237,7 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	}
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second))) // the mirror compacts meanwhile
 	p, refusal := x.promote(report.Promote{Force: true})
-	hasCut = hasCut && !(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "cut is lost"))
+	hasCut = hasCut && !(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "point is lost"))
 	if refusal != nil && !hasCut {
 		x.trace.notef("the promotion is refused: %v", refusal)
 		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true})

@@ -13,7 +13,7 @@ const defaultPartitions = 4
 // A Flow is a sequence of records with values of type V. Each operation on it gets all of them.
 // Define it from one goroutine, before Run.
 type Flow[V any] struct {
-	stage      *stage // that produces the records
+	stage      *stage // the stage that produces the records
 	partitions int
 	sinks      []sink[V]
 	coding[V]

@@ -13,7 +13,7 @@ const (
 	maxOverlap = 10_000                     // the windows of one record
 	maxSpan    = 100 * 365 * 24 * time.Hour // keeps sums of durations from overflowing
 
-	maxBatchWindows = 100_000 // that one batch changes
+	maxBatchWindows = 100_000 // the most windows that one batch changes
 )
 
 // Windows say which records of a key belong together. Durations count in milliseconds.

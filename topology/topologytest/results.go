@@ -70,7 +70,7 @@ func decode[V any](d *Driver, s topology.Stream[V], p *partition) (records []top
 		}
 		if r.Headers != "" {
 			text := base64.RawStdEncoding.AppendEncode(nil, []byte(r.Headers))
-			record.Headers.UnmarshalText(text) // that is the text form of packed headers
+			record.Headers.UnmarshalText(text) // The text is the form of packed headers.
 		}
 		if !record.Tombstone {
 			var err error

@@ -40,7 +40,7 @@ func renderMoves(m *moves) g.Node {
 	if m == nil {
 		return nil
 	}
-	return ui.Section("Moves", h.P(g.Text(ui.Sentence(m.Summary()))),
+	return ui.Section("Reassignments", h.P(g.Text(ui.Sentence(m.Summary()))),
 		g.Map(m.Waits(), func(w survey.Wait) g.Node {
 			tone := ui.Info
 			if w.Stalled {
@@ -54,7 +54,7 @@ func renderMoves(m *moves) g.Node {
 }
 
 var moveTable = ui.Table[survey.MoveProgress]{
-	Label: "Moves",
+	Label: "Reassignments",
 	Columns: []ui.Column[survey.MoveProgress]{
 		{Title: "Topic", Cell: func(m survey.MoveProgress) g.Node {
 			return ui.Link(ui.URL("/ui/topics/view", "name", m.Topic), m.Topic)

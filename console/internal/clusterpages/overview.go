@@ -161,7 +161,7 @@ func concernsOf(status *health.Status) []concern {
 	}
 	groups := status.Troubles()
 	n := 0
-	for i := 0; i < len(groups); i++ { // one for each state
+	for i := 0; i < len(groups); i++ { // Each iteration handles one state.
 		t := groups[i]
 		n += len(t.Partitions)
 		if i+1 == len(groups) || groups[i+1].State != t.State {
@@ -174,7 +174,7 @@ func concernsOf(status *health.Status) []concern {
 	}
 	for _, w := range cmp.Or(status.Moves, new(survey.Moves)).Waits() {
 		if w.Stalled {
-			text := fmt.Sprintf("the moves of %s are stalled: %s",
+			text := fmt.Sprintf("the reassignments of %s are stalled: %s",
 				ui.Count(len(w.Partitions), "partition"), w.Reason)
 			concerns = append(concerns, concern{Text: text, Page: nodesPath})
 		}

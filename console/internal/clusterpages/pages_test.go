@@ -110,7 +110,7 @@ func TestAStalledMoveIsShownWithItsReason(t *testing.T) {
 		survey.ReassignOptions{})
 	check(t, err)
 	for _, c := range [][2]string{
-		{ui.Root, "The moves of 1 partition are stalled: paused"},
+		{ui.Root, "The reassignments of 1 partition are stalled: paused"},
 		{nodesPath, "Paused by a throttle of 0: orders-0."},
 		{nodesPath, "Every partition has a leader"},
 		{nodesPath, ">broker,controller<"},

@@ -166,7 +166,7 @@ func (p pages) groupView(r *ui.Request, d groupPage) ui.View {
 		Lead:  append(lead, g.Text(".")),
 		Actions: g.Group{
 			p.explainButton("group", group.ID, "Why is it stalled?"),
-			ui.Button(ui.URL(previewPath, "name", group.ID), "Move offsets"),
+			ui.Button(ui.URL(previewPath, "name", group.ID), "Reset offsets"),
 			r.Confirm(ui.URL(deletePath, "name", group.ID), "Delete group", fmt.Sprintf(
 				"Delete the group %.255s and its offsets? A consumer that joins it later starts "+
 					"where its reset policy says.", group.ID)),
@@ -322,7 +322,7 @@ func (p pages) topicTable(r *ui.Request, group survey.Group) g.Node {
 		{Title: "Lag", Numeric: true, Cell: func(t string) g.Node { return groupLag(parts[t]) }},
 		{Cell: func(topic string) g.Node {
 			return ui.Row(
-				ui.Button(ui.URL(previewPath, "name", group.ID, "topic", topic), "Move offsets"),
+				ui.Button(ui.URL(previewPath, "name", group.ID, "topic", topic), "Reset offsets"),
 				g.If(committed[topic], r.Confirm(
 					ui.URL(deleteOffsetsPath, "name", group.ID, "topic", topic), "Delete offsets",
 					"Delete the group's offsets in "+topic+"? A consumer that reads it later "+

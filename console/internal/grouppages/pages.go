@@ -37,7 +37,7 @@ func Register(s *ui.Site, counter *survey.Counter) {
 	ui.Get(s, groupsPath, p.loadGroups, p.groupsView)
 	ui.Get(s, groupPath, p.loadGroup, p.groupView)
 	ui.Get(s, previewPath, p.loadPreview, p.previewView)
-	ui.Post(s, movePath, move)
+	ui.Post(s, movePath, resetOffsets)
 	ui.Post(s, deletePath, deleteGroup)
 	ui.Post(s, deleteOffsetsPath, deleteOffsets)
 	ui.Post(s, redrivePath, redrive)

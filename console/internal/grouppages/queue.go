@@ -94,7 +94,7 @@ func redrive(r *ui.Request) (ui.Done, error) {
 	var out strings.Builder
 	o := queue.RedriveOptions{DryRun: r.Checked("dryRun"), Force: r.Checked("force")}
 	if err := client.Redrive(ctx, r.Param("name"), o, &out); err != nil {
-		if out.Len() > 0 { // it has taken effect in part
+		if out.Len() > 0 { // The redrive has taken effect in part.
 			err = fmt.Errorf("%w. %s", err, strings.Join(strings.Fields(out.String()), " "))
 		}
 		return ui.Done{}, ui.OrStatus(http.StatusConflict, err)

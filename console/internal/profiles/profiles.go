@@ -110,7 +110,7 @@ func write(w http.ResponseWriter, r *http.Request, name string) {
 	if debug != 0 {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	}
-	pprof.Lookup(name).WriteTo(w, debug) // it fails only if the client has left
+	pprof.Lookup(name).WriteTo(w, debug) // WriteTo fails only if the client has left.
 }
 
 func (h *Handler) record(w http.ResponseWriter, r *http.Request, name string) {

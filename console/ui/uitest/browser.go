@@ -16,11 +16,11 @@ import (
 
 // A Browser requests the pages of a site, without a socket.
 type Browser struct {
-	Cluster survey.Cluster // that the pages ask
+	Cluster survey.Cluster // the cluster that the pages ask
 	Addr    string         // for Kafka clients; set by New
 	Site    *ui.Site
 
-	Principal string // that the pages see; it must be the one of Cluster
+	Principal string // the user that the pages see; it must be the user of Cluster
 
 	t testing.TB
 }

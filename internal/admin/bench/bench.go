@@ -27,7 +27,7 @@ type Options struct {
 	Partitions  int32
 	RecordBytes int
 	Duration    time.Duration // of each load
-	MaxBytes    int64         // that each load writes
+	MaxBytes    int64         // the most that each load writes
 
 	Notef func(format string, args ...any)
 	Done  func(Load) // is called after each load

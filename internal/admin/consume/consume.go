@@ -78,7 +78,7 @@ type topicReader struct {
 
 	mu      sync.Mutex // held by the main loop except while it polls, and by the group's callbacks
 	cursors map[survey.TopicPartition]*cursor
-	joined  bool // it knows the partitions that it owns
+	joined  bool // the member knows the partitions that it owns
 
 	notedResume, commitFailed bool
 	unjoined                  int // consecutive checks

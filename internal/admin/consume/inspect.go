@@ -84,7 +84,7 @@ func (r *topicReader) readPage(ctx context.Context, c *cursor, stop int64) (next
 	}
 	r.batch = r.batch[:0]
 	for _, rec := range page.Records {
-		if rec.Offset < stop && rec.Unstable && !r.Uncommitted { // it was stable before
+		if rec.Offset < stop && rec.Unstable && !r.Uncommitted { // The record was stable before.
 			return 0, fmt.Errorf("%s: %w", c.TopicPartition, kerr.OffsetNotAvailable)
 		}
 		if rec.Offset >= stop || !r.shows(rec) {

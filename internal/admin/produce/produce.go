@@ -58,9 +58,10 @@ type Options struct {
 
 // Result counts what the brokers have acknowledged.
 type Result struct {
-	Records    int64            `json:"records"`
-	Topics     map[string]int64 `json:"topics"`
-	EmptyLines int              `json:"emptyLines"` // that were skipped
+	Records int64            `json:"records"`
+	Topics  map[string]int64 `json:"topics"`
+	// EmptyLines is the number of empty lines that were skipped.
+	EmptyLines int `json:"emptyLines"`
 	// Last is the place of the record that was acknowledged last.
 	LastPartition int32 `json:"lastPartition"`
 	LastOffset    int64 `json:"lastOffset"`
@@ -164,7 +165,8 @@ func (w *topicWriter) open(ctx context.Context, settings *kclient.Client) (err e
 		kgo.RecordPartitioner(Partitioner{}), kgo.ProducerBatchCompression(codec()),
 		kgo.MaxBufferedRecords(50_000), kgo.MaxBufferedBytes(2 * kclient.MaxRecordBytes),
 		kgo.ProducerLinger(5 * time.Millisecond), kgo.StopProducerOnDataLossDetected(),
-		kgo.RecordDeliveryTimeout(0), // it counts from a record's own time, which may be long ago
+		// The timeout counts from a record's own time, which may be long ago.
+		kgo.RecordDeliveryTimeout(0),
 		kgo.ProducerBatchMaxBytesFn(w.BatchBytes),
 	}
 	if w.Transaction {

@@ -36,7 +36,7 @@ const (
 // A Store is a prefix of a bucket.
 type Store struct {
 	url       objstore.URL // with the endpoint of the environment
-	variable  string       // that has named the endpoint, or ""
+	variable  string       // the variable that named the endpoint, or ""
 	unusable  error        // the variable is malformed, so there is no server to ask
 	refuser   atomic.Value // the host that has last answered with an error
 	client    *minio.Core

@@ -55,7 +55,7 @@ type relay struct {
 	Options
 	client *kclient.Client
 
-	started bool          // it has relayed or stood by, so errors are no longer final
+	started bool          // the relay has relayed or stood by, so errors are no longer final
 	inDoubt bool          // rows of its last commit may still be in the table
 	backoff time.Duration // after the next error
 	said    string        // the last note

@@ -99,8 +99,8 @@ func validSoftwareLabel(s string) bool {
 }
 
 // standsIn reports whether a client of a mirror's source may take this node for the one it expects.
-// A Java 4.4 client crashes if two connections tell it at once to rebootstrap, as after a move. The
-// source's own nodes must notice the difference.
+// A Java 4.4 client crashes if two connections tell it at once to rebootstrap, as after a cutover.
+// The source's own nodes must notice the difference.
 func (h *Versions) standsIn(im *cluster.Image, req *kmsg.ApiVersionsRequest) bool {
 	source := im.Mirror().SourceID
 	return source != "" && *req.ClusterID == source && req.ClientSoftwareName != "oncelog" &&

@@ -12,8 +12,8 @@ import (
 // ListPartitionReassignments (46), version 0.
 //
 // Behavior
-//   - Lists the moves in progress. A null topic list selects all partitions. Unknown partitions,
-//     those that do not move, and topics left empty are omitted.
+//   - Lists the reassignments in progress. A null topic list selects all partitions. Unknown
+//     partitions, those that do not move, and topics left empty are omitted.
 //   - The list is at least as new as the active controller's was when the request arrived. Without
 //     an active controller, the result is REQUEST_TIMED_OUT.
 //

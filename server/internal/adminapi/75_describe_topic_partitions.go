@@ -172,7 +172,8 @@ func (d *topicDescriber) partition(
 		result.LastKnownELR = p.LastKnownELR
 	}
 	for _, id := range p.Replicas {
-		contested := p.Directory(id) == cluster.ContestedDirectory // it may yet be elected
+		// The replica may yet be elected.
+		contested := p.Directory(id) == cluster.ContestedDirectory
 		if !d.reachable[id] || d.im.Offline(p, id) && !contested {
 			result.OfflineReplicas = append(result.OfflineReplicas, id)
 		}

@@ -8,7 +8,7 @@ import (
 
 // UnregisterController (94), version 0.
 //
-// Behavior: forgets a controller that neither runs nor votes. An unknown one gets
+// Behavior: forgets a controller that is neither running nor a voter. An unknown one gets
 // CONTROLLER_ID_NOT_REGISTERED, and the active one INVALID_REQUEST. ErrorMessage is "" on success.
 //
 // Where we differ: a voter or a running controller stays listed. In Kafka it is missing until it

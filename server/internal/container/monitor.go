@@ -40,7 +40,7 @@ type Monitor struct {
 	observed map[clientKey]*lookups
 	verified map[netip.Addr]bool // sources that have used the advertised address
 	stranded netip.Addr          // the source in the warning
-	done     bool                // it has warned, or is closed
+	done     bool                // the monitor has warned, or is closed
 }
 
 type clientKey struct {
@@ -53,7 +53,7 @@ type lookups struct {
 	timer      *time.Timer
 	began      time.Time
 	advertised string
-	named      bool // one was for a topic or a coordinator
+	named      bool // a request named a topic or a coordinator
 	retried    bool
 
 	// Of the latest connection.

@@ -71,7 +71,7 @@ type produceOp struct {
 	resp    kmsg.ProduceResponse
 	entries []produceEntry
 	failed  bool          // some partition has an error
-	delay   time.Duration // that the disk budget imposes on the connection
+	delay   time.Duration // the delay that the disk budget imposes on the connection
 	// syncInline allows the handler to fsync, because the client does not pipeline requests.
 	syncInline bool
 

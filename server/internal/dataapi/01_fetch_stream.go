@@ -109,7 +109,8 @@ func (f *fetchOp) readStream(room int64) {
 			f.readForFollower(e, min(int64(e.MaxBytes), room), minOne, matched != nil)
 		}
 		if e.ErrorCode == 0 && matched != nil && matched != e.Replica {
-			code = kerr.NotLeaderForPartition.Code // it has moved, and knows no subscriber
+			// The replica has moved, and knows no subscriber.
+			code = kerr.NotLeaderForPartition.Code
 		}
 		if code != 0 {
 			e.ReleaseRecords()

@@ -102,7 +102,7 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 	if n.Synced.Load() && n.Image().Mirror().Phase != cluster.NoMirror {
 		cfg = new(*cfg)
 		cfg.Mirrored = true
-		if n.Mirroring() { // it follows the source's log start offset instead
+		if n.Mirroring() { // A mirror follows the source's log start offset instead.
 			cfg.RetentionMs = -1
 			cfg.RetentionBytes = -1
 		}

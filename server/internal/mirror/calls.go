@@ -30,9 +30,10 @@ var (
 // A call is the request of [Call]. The director sends Poll, Scan and Seal. It receives Status and
 // Promote.
 type call struct {
-	Poll    *poll           `json:"poll,omitempty"`
-	Scan    *scan           `json:"scan,omitempty"`
-	Seal    int64           `json:"seal,omitempty"` // the index of an image with the cuts
+	Poll *poll `json:"poll,omitempty"`
+	Scan *scan `json:"scan,omitempty"`
+	// The index of an image with the ends of the logs.
+	Seal    int64           `json:"seal,omitempty"`
 	Status  bool            `json:"status,omitempty"`
 	Promote *report.Promote `json:"promote,omitempty"`
 }
@@ -49,8 +50,8 @@ type answer struct {
 	States   []*state `json:"states,omitempty"`
 	Problem  string   `json:"problem,omitempty"` // of the node's link to the source
 	Lost     int64    `json:"lost,omitempty"`
-	Excerpts []*excerpt
-	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no excerpts
+	Excerpts []*txnRanges
+	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 
 	Status    *report.Mirror    `json:"status,omitempty"`
 	Promotion *report.Promotion `json:"promotion,omitempty"`
@@ -58,18 +59,19 @@ type answer struct {
 
 // A state describes a partition at its leader.
 type state struct {
-	Key         key           `json:"k"`
-	Intact      int64         `json:"s"` // the log can be cut from this offset on
-	HW          int64         `json:"hw"`
-	End         int64         `json:"leo,omitempty"` // 0 from an earlier release
-	SourceStart int64         `json:"start,omitempty"`
-	SourceEnd   int64         `json:"end"`
-	Reached     bool          `json:"reached"` // it has had the source's end in this leader epoch
-	Lag         time.Duration `json:"lag"`
-	Problem     string        `json:"problem,omitempty"`
-	Stopped     bool          `json:"stopped,omitempty"`
-	Open        []*run        `json:"open,omitempty"`
-	Sealed      bool          `json:"sealed,omitempty"`
+	Key         key   `json:"k"`
+	Intact      int64 `json:"s"` // the log can be truncated from this offset on
+	HW          int64 `json:"hw"`
+	End         int64 `json:"leo,omitempty"` // 0 from an earlier release
+	SourceStart int64 `json:"start,omitempty"`
+	SourceEnd   int64 `json:"end"`
+	// Reached means that the copy has had the source's end in this leader epoch.
+	Reached bool          `json:"reached"`
+	Lag     time.Duration `json:"lag"`
+	Problem string        `json:"problem,omitempty"`
+	Stopped bool          `json:"stopped,omitempty"`
+	Open    []*run        `json:"open,omitempty"`
+	Sealed  bool          `json:"sealed,omitempty"`
 
 	node int32 // the leader; set by collect
 }
@@ -191,7 +193,7 @@ func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
 	})
 }
 
-// seal completes the logs that the reconciler has cut, and reports which are done.
+// seal completes the logs that the reconciler has truncated, and reports which are done.
 func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 	for applied, changed := m.link.applied(); applied < index; applied, changed = m.link.applied() {
 		select {
@@ -210,10 +212,10 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 	}
 	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		var err error
-		if cuts := mirror.Cuts[t.Name]; int(k.Index) >= len(cuts) {
+		if ends := mirror.Cuts[t.Name]; int(k.Index) >= len(ends) {
 			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), plan.Offsets)
 		} else if plan.Forced {
-			err = endTransactions(replica, epoch, cuts[k.Index].Commit, mirror.FirstProducerID)
+			err = endTransactions(replica, epoch, ends[k.Index].Commit, mirror.FirstProducerID)
 		}
 		a.States = append(a.States,
 			&state{Key: k, Sealed: err == nil && replica.Mirror().Settled(epoch)})
@@ -232,7 +234,8 @@ func endTransactions(
 		kept[producer] = true
 	}
 	for _, p := range open {
-		if err == nil && p.ProducerID < firstOwn { // the others are new, and this call is late
+		// Higher producer IDs are new, so for them this call is late.
+		if err == nil && p.ProducerID < firstOwn {
 			_, err = replica.WriteMarker(partition.MarkerRequest{
 				ProducerID: p.ProducerID, Epoch: min(p.Epoch, math.MaxInt16-1) + 1,
 				CoordinatorEpoch: max(p.CoordinatorEpoch, 0), Commit: kept[p.ProducerID],

@@ -203,16 +203,16 @@ func (d *director) checkGrowth(s *sample) (err error) {
 	return err
 }
 
-// A census is the merged answers of the brokers to one call.
-type census struct {
+// A nodeStates holds the merged answers of the brokers to one call.
+type nodeStates struct {
 	im     *cluster.Image
 	states map[key]*state
-	nodes  map[int32]*answer // one that has failed has only a Problem
+	nodes  map[int32]*answer // a node that has failed has only a Problem
 }
 
 // unless returns a note about each topic with partitions whose leader has not answered, or whose
 // state is not ok.
-func (c *census) unless(ok func(*state) bool, text string) []report.MirrorNote {
+func (c *nodeStates) unless(ok func(*state) bool, text string) []report.MirrorNote {
 	var list notes
 	eachPartition(c.im, func(t *cluster.Topic, k key) {
 		switch s := c.states[k]; {
@@ -227,22 +227,22 @@ func (c *census) unless(ok func(*state) bool, text string) []report.MirrorNote {
 	return list
 }
 
-func (c *census) lacks(s *sample) []report.MirrorNote {
+func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
 	return c.unless(func(p *state) bool { return !p.Stopped && p.HW >= s.Ends.of(p.Key) },
 		"it is not copied and replicated yet")
 }
 
-func (c *census) open() (open []*excerpt) {
+func (c *nodeStates) open() (open []*txnRanges) {
 	eachPartition(c.im, func(_ *cluster.Topic, k key) {
 		if s := c.states[k]; s != nil && s.Open != nil {
-			open = append(open, &excerpt{Key: k, Runs: s.Open})
+			open = append(open, &txnRanges{Key: k, Runs: s.Open})
 		}
 	})
 	return open
 }
 
 // trimmed returns the topics with a log that seems to start above 0 on the source.
-func (c *census) trimmed() (names []string) {
+func (c *nodeStates) trimmed() (names []string) {
 	eachPartition(c.im, func(t *cluster.Topic, k key) {
 		if s := c.states[k]; s != nil && s.SourceStart > 0 {
 			names = append(names, t.Name)
@@ -251,7 +251,7 @@ func (c *census) trimmed() (names []string) {
 	return slices.Compact(names)
 }
 
-func (d *director) pollAll(ctx context.Context, l *ledger) *census {
+func (d *director) pollAll(ctx context.Context, l *ledger) *nodeStates {
 	p := &poll{Complete: d.link.node.Image().Mirror().Began}
 	p.Floor, p.Starts = l.limits()
 	if l.Sample != nil {
@@ -261,7 +261,7 @@ func (d *director) pollAll(ctx context.Context, l *ledger) *census {
 }
 
 // record polls the brokers, and advances the ledger if they have the next sample.
-func (d *director) record(ctx context.Context) *census {
+func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.ledger)
 	if d.next == nil || polled.lacks(d.next) != nil {
 		return polled
@@ -270,7 +270,7 @@ func (d *director) record(ctx context.Context) *census {
 	if old := d.ledger; old.Sample != nil {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
 		scanned := d.link.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
-		var excerpts []*excerpt
+		var ranges []*txnRanges
 		var failure *report.MirrorNote
 		for _, id := range slices.Sorted(maps.Keys(scanned.nodes)) {
 			if a := scanned.nodes[id]; a.Failure != nil {
@@ -278,7 +278,7 @@ func (d *director) record(ctx context.Context) *census {
 			}
 			for _, e := range scanned.nodes[id].Excerpts {
 				if s := scanned.states[e.Key]; s != nil && s.node == id {
-					excerpts = append(excerpts, e)
+					ranges = append(ranges, e)
 				}
 			}
 		}
@@ -290,7 +290,7 @@ func (d *director) record(ctx context.Context) *census {
 		case scanned.unless(func(*state) bool { return true }, "") != nil:
 			return polled
 		default:
-			next = old.advance(d.next, excerpts)
+			next = old.advance(d.next, ranges)
 		}
 	}
 	next.Groups = d.inventory.groups

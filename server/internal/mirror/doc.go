@@ -10,22 +10,24 @@
 // ACLs (settings.go), and calls the other brokers (calls.go). Each change names the version of
 // cluster.Mirror that it was made for, so a deposed director cannot undo its successor's.
 //
-// # Samples and cuts
+// # Samples and consistent points
 //
 // Partitions are copied independently, so one may hold a commit marker while another lacks that
 // transaction's records. Each second, the director takes a sample of the source's high watermarks
 // (director.go). Once the mirror has committed it, the leaders read what lies between it and the
-// previous one (excerpt.go). The ledger matches those records and markers with the commits of the
-// transaction log (ledger.go), and finds a cut between the two samples at which every transaction
-// is whole or absent (cut.go). Both steps are pure. The director appends each ledger to
-// cluster.MirrorSamples, and takes the next sample only after that.
+// previous one (txnranges.go). The ledger matches those records and markers with the commits of the
+// transaction log (ledger.go), and finds a consistent point between the two samples at which every
+// transaction is whole or absent (point.go). Both steps are pure. The director appends each ledger
+// to cluster.MirrorSamples, and takes the next sample only after that.
 //
 // # Promotion
 //
-// A move waits until the source stands still and is wholly copied. Its cut is that state. A forced
-// promotion takes the ledger's cut, and empties the transaction log. Either way (promote.go):
+// A cutover waits until the source stands still and is wholly copied. Its consistent point is that
+// state. A forced promotion takes the ledger's consistent point, and empties the transaction log.
+// Either way (promote.go):
 //
-//  1. One metadata entry holds the cut and raises the leader epochs. This is the commit point.
+//  1. One metadata entry holds the consistent point and raises the leader epochs. This is the
+//     commit point.
 //  2. Each leader truncates its log before it leads, and the followers truncate by divergence.
 //     After a forced promotion, the leader ends each open transaction with a marker.
 //  3. Once every ISR has done so, a second entry admits clients and loads the coordinators.
@@ -36,8 +38,8 @@
 //
 //   - Until the promotion, each log is a prefix of the source's committed log, apart from
 //     compaction and deletion.
-//   - No replica compacts or deletes at or above the floor of a committed ledger, because the cut
-//     may remove the records that would justify it.
+//   - No replica compacts or deletes at or above the floor of a committed ledger, because the
+//     consistent point may remove the records that would justify it.
 //   - Every producer id that was copied is below those that the promoted cluster issues.
 //
 // # Concurrency

@@ -21,7 +21,7 @@ func FuzzBatches(f *testing.F) {
 	f.Fuzz(func(t *testing.T, records []byte) {
 		n, _, _ := inspect(records, 0, -1, 100_000, time.Unix(1<<31, 0))
 		s := &scanner{im: new(cluster.Image)}
-		e := new(excerpt)
+		e := new(txnRanges)
 		for rest := records[:n]; len(rest) > 0; {
 			var b protocol.Batch
 			var err error

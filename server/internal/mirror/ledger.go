@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// maxCutAge is how long a cut is kept while later samples yield none. It holds back retention and
-// compaction.
-const maxCutAge = 10 * time.Minute
+// maxPointAge is how long a consistent point is kept while later samples yield none. It holds back
+// retention and compaction.
+const maxPointAge = 10 * time.Minute
 
 // A sample is the source's high watermarks, read in four passes: the transaction log, the other
 // internal topics, the data, and the transaction log again. It is immutable.
@@ -61,13 +61,13 @@ type ledger struct {
 	// Sample began. So the source has compacted nothing that was copied because of a later record.
 	// Only then are Commits known.
 	Warm    bool
-	Commits []*commit // those that were not complete before Sample
+	Commits []*commit // the commits that were not complete before Sample
 	// Open has the runs that are open at Sample. If the ledger is not warm, it has those that were
 	// open at some point between Sample and the next.
-	Open []*excerpt
+	Open []*txnRanges
 
-	Cut   *cut   // the latest; may be nil
-	NoCut string // why the latest window has none
+	Cut   *consistentPoint // the latest; may be nil
+	NoCut string           // why the latest window has none
 
 	Transactional bool // the source has had transactions
 	Groups        int
@@ -75,22 +75,23 @@ type ledger struct {
 }
 
 // restart returns the ledger that begins anew at a sample.
-func (l *ledger) restart(next *sample, open []*excerpt, reason string) *ledger {
+func (l *ledger) restart(next *sample, open []*txnRanges, reason string) *ledger {
 	return &ledger{
-		Sample: next, Open: open, Cut: l.cutAt(next), NoCut: reason,
+		Sample: next, Open: open, Cut: l.pointAt(next), NoCut: reason,
 		Transactional: l.Transactional || open != nil,
 	}
 }
 
-func (l *ledger) cutAt(next *sample) *cut {
-	if l.Cut == nil || next.Time.Sub(l.Cut.Time) > maxCutAge {
+func (l *ledger) pointAt(next *sample) *consistentPoint {
+	if l.Cut == nil || next.Time.Sub(l.Cut.Time) > maxPointAge {
 		return nil
 	}
 	return l.Cut
 }
 
-// limits returns how far the logs may be compacted and trimmed. A cut may remove the record or the
-// commit that supersedes another, and the offset of a group that has justified a deletion.
+// limits returns how far the logs may be compacted and trimmed. A consistent point may remove the
+// record or the commit that supersedes another, and the offset of a group that has justified a
+// deletion.
 func (l *ledger) limits() (floor, starts offsets) {
 	if l.Sample == nil {
 		return nil, nil
@@ -100,7 +101,8 @@ func (l *ledger) limits() (floor, starts offsets) {
 	for topic, ends := range l.Sample.Ends {
 		floor[topic] = slices.Clone(ends)
 		if l.Cut != nil && topic != l.Sample.Log {
-			copy(floor[topic], l.Cut.Ends[topic]) // it is never beyond the sample
+			// The consistent point is never beyond the sample.
+			copy(floor[topic], l.Cut.Ends[topic])
 		}
 	}
 	lower := func(k key, offset int64) {
@@ -122,15 +124,16 @@ func (l *ledger) limits() (floor, starts offsets) {
 	return floor, starts
 }
 
-// advance returns the ledger at the next sample. It takes ownership of the excerpts in between.
-func (l *ledger) advance(next *sample, excerpts []*excerpt) *ledger {
+// advance returns the ledger at the next sample. It takes ownership of the transaction ranges in
+// between.
+func (l *ledger) advance(next *sample, ranges []*txnRanges) *ledger {
 	w := &window{from: l.Sample, to: next, runs: map[key][]*run{}, doubts: map[epoch]bool{}}
 	for _, c := range l.Commits {
 		own := *c
 		own.Unmarked = slices.Clone(c.Unmarked)
 		w.commits = append(w.commits, &own)
 	}
-	for _, e := range excerpts {
+	for _, e := range ranges {
 		w.runs[e.Key] = e.Runs
 		w.addCommits(e)
 	}
@@ -140,7 +143,7 @@ func (l *ledger) advance(next *sample, excerpts []*excerpt) *ledger {
 	result := l.restart(next, nil, l.NoCut)
 	result.Warm = true
 	if l.Warm {
-		c, err := w.cut()
+		c, err := w.findPoint()
 		result.NoCut = ""
 		if err != nil {
 			result.NoCut = err.Error()
@@ -160,7 +163,7 @@ func (l *ledger) advance(next *sample, excerpts []*excerpt) *ledger {
 		}
 	}
 	for _, k := range w.keys() {
-		e := &excerpt{Key: k}
+		e := &txnRanges{Key: k}
 		for _, r := range w.runs[k] {
 			result.Transactional = result.Transactional || r.Producer != none
 			if r.Marker == none {
@@ -181,7 +184,7 @@ func openRun(producer int64, epoch int16, first int64) *run {
 // A window is the transactions between two samples.
 type window struct {
 	from, to *sample
-	commits  []*commit // those of each producer in order
+	commits  []*commit // the commits of each producer in order
 	runs     map[key][]*run
 	doubts   map[epoch]bool
 }
@@ -199,7 +202,7 @@ func (w *window) keys() []key {
 }
 
 // addCommits applies the records of a partition of the transaction log.
-func (w *window) addCommits(e *excerpt) {
+func (w *window) addCommits(e *txnRanges) {
 	pending := map[string]*commit{}
 	void := map[*commit]bool{}
 	for i := 0; i < len(w.commits) && len(e.Events) > 0; i++ {
@@ -230,7 +233,7 @@ func (w *window) addCommits(e *excerpt) {
 }
 
 // addOpen joins the runs that began earlier with their parts in the window.
-func (w *window) addOpen(e *excerpt) {
+func (w *window) addOpen(e *txnRanges) {
 	for _, open := range e.Runs {
 		runs := w.runs[e.Key]
 		i := slices.IndexFunc(runs, func(r *run) bool {

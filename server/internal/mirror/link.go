@@ -70,10 +70,10 @@ func (l *link) eachLed(
 }
 
 // collect sends a call to the live brokers, and gathers the states of the partitions.
-func (l *link) collect(ctx context.Context, c call, timeout time.Duration) *census {
+func (l *link) collect(ctx context.Context, c call, timeout time.Duration) *nodeStates {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	all := &census{im: l.node.Image(), states: map[key]*state{}, nodes: map[int32]*answer{}}
+	all := &nodeStates{im: l.node.Image(), states: map[key]*state{}, nodes: map[int32]*answer{}}
 	brokers := control.LiveBrokers(all.im)
 	for _, r := range control.ToBrokers[answer](ctx, l.control, brokers, Call, c) {
 		if r.Err != nil {

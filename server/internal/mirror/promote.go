@@ -99,8 +99,9 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 		if how.Force {
 			prepare = d.planForced
 		}
-		p, cuts, err := prepare(ctx, how)
-		// A deposed director has an old cut. It must not advise --keep-all, and cannot commit this.
+		p, ends, err := prepare(ctx, how)
+		// A deposed director has an old consistent point. It must not advise --keep-all, and cannot
+		// commit this.
 		if how.Force && err != nil && d.store(ctx, d.ledger) != nil {
 			return nil, errNoDirector
 		}
@@ -108,7 +109,7 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 		if err != nil || p.Waiting != nil || how.DryRun {
 			return &p.Promotion, err
 		}
-		if err := d.decide(ctx, p, cuts); err != nil {
+		if err := d.decide(ctx, p, ends); err != nil {
 			return nil, err
 		}
 	}
@@ -118,22 +119,23 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 	return &p, nil
 }
 
-// A decision is the cuts of a promotion, with the image that they were made for.
+// A decision is the ends of the logs after a promotion, with the image that they were made for.
 type decision struct {
 	im   *cluster.Image
-	cuts map[string][]cluster.MirrorCut
+	ends map[string][]cluster.MirrorCut
 }
 
 func newDecision(im *cluster.Image, end func(*cluster.Topic, key) int64) decision {
 	d := decision{im, map[string][]cluster.MirrorCut{}}
 	eachPartition(im, func(t *cluster.Topic, k key) {
-		d.cuts[t.Name] = append(d.cuts[t.Name], cluster.MirrorCut{End: end(t, k)})
+		d.ends[t.Name] = append(d.ends[t.Name], cluster.MirrorCut{End: end(t, k)})
 	})
 	return d
 }
 
 // planMove waits for a state of the source that has lasted, and that the mirror has committed. Its
-// coordinators go on writing, for example when a transaction times out. So that state is the cut.
+// coordinators go on writing, for example when a transaction times out. So that state is the
+// consistent point.
 func (d *director) planMove(ctx context.Context, how report.Promote) (p plan, _ decision, _ error) {
 	wait := func(list ...report.MirrorNote) (plan, decision, error) {
 		p.Waiting = list
@@ -158,7 +160,7 @@ func (d *director) planMove(ctx context.Context, how report.Promote) (p plan, _ 
 		return wait(report.MirrorNote{Text: "a group still commits offsets"})
 	}
 	// A partition that has reached the source's end since then has not diverged from it.
-	var polled *census
+	var polled *nodeStates
 	for began := time.Now(); ; {
 		polled = d.pollAll(ctx, d.ledger)
 		waiting = polled.lacks(s)
@@ -200,7 +202,7 @@ func (d *director) confirmEnds(ctx context.Context, s *sample) notes {
 	return d.written(s, again, "it has later records on the source, perhaps uncommitted ones")
 }
 
-func producersIn(open []*excerpt) int {
+func producersIn(open []*txnRanges) int {
 	producers := map[int64]bool{}
 	for _, e := range open {
 		for _, r := range e.Runs {
@@ -272,7 +274,8 @@ func (d *director) planForced(
 		return p, decision{}, refusef("The mirror has never reached its source, and has nothing.")
 	}
 	if c == nil && !how.KeepAll {
-		return p, decision{}, refusef("There is no cut, because %s.%s", d.ledger.noCut(), instead)
+		return p, decision{},
+			refusef("There is no consistent point, because %s.%s", d.ledger.whyNoPoint(), instead)
 	}
 	var broken error
 	result := newDecision(polled.im, func(t *cluster.Topic, k key) int64 {
@@ -285,11 +288,12 @@ func (d *director) planForced(
 		case how.KeepAll: // every replica that may be elected has this much
 			return s.HW
 		case c.Ends.has(k) && c.Ends.of(k) < s.Intact:
-			broken = refusef("The cut is lost: since then, a partition has been copied anew, or "+
-				"has skipped records that the source had deleted.%s", instead)
+			broken = refusef("The consistent point is lost: since then, a partition has been "+
+				"copied anew, or has skipped records that the source had deleted.%s", instead)
 		case c.Ends.of(k) > s.HW:
 			p.Waiting = notes{{Topic: t.Name, Partitions: []int32{k.Index},
-				Text: "it lacks records of the cut; if that lasts, only --keep-all can promote"}}
+				Text: "it lacks records below the consistent point; if that lasts, only " +
+					"--keep-all can promote"}}
 		case !t.Internal:
 			p.RemovedOffsets += s.HW - max(c.Ends.of(k), min(s.Intact, s.HW))
 		}
@@ -307,7 +311,7 @@ func (d *director) planForced(
 		commits[at.Key] = append(commits[at.Key], at.Offset)
 	}
 	eachPartition(polled.im, func(t *cluster.Topic, k key) {
-		result.cuts[t.Name][k.Index].Commit = commits[k]
+		result.ends[t.Name][k.Index].Commit = commits[k]
 	})
 	return p, result, broken
 }
@@ -318,7 +322,7 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
 	next := &change.Next
 	next.Phase = cluster.Sealing
-	next.Cuts = result.cuts
+	next.Cuts = result.ends
 	next.FirstProducerID = firstProducerID(p.Time)
 	if name := cluster.ConsumerOffsets; p.Offsets != nil && result.im.Topic(name) == nil {
 		t := cluster.MirroredTopic{
@@ -341,13 +345,13 @@ func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNot
 	for began := time.Now(); d.link.node.Image().Mirror().Phase == cluster.Sealing; {
 		all := d.link.collect(ctx, call{Seal: d.link.node.Image().Index}, pollTimeout)
 		waiting = all.unless(func(s *state) bool { return s.Sealed },
-			"too few of its replicas have confirmed the cut")
+			"too few of its replicas have confirmed the truncation")
 		if waiting == nil {
 			next := all.im.Mirror()
 			p := planOf(all.im)
 			next.Phase = cluster.Promoted
 			p.Offsets = nil
-			next.Plan, _ = json.Marshal(p) // it was decoded from JSON
+			next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
 			if _, err := d.link.change(ctx, cluster.MirrorChange{Next: next}); err != nil {
 				waiting = notes{noteOf(err)}
 			} else {

@@ -22,8 +22,10 @@ import (
 )
 
 const (
-	maxChangePartitions = 10_000 // that one metadata entry adds, unless one topic has more
-	maxDescribed        = 500    // resources in one DescribeConfigs
+	// maxChangePartitions bounds the partitions that one metadata entry adds, unless one topic has
+	// more.
+	maxChangePartitions = 10_000
+	maxDescribed        = 500 // resources in one DescribeConfigs
 
 	// anyTopic is a name that only an ACL for all topics covers. A source lists no topic that
 	// the login may not describe.
@@ -160,7 +162,7 @@ func (c *settingsCopy) deletedTopics() (ids [][16]byte, err error) {
 				"anew; the mirror keeps all topics", name)
 		}
 	}
-	if len(ids) > 0 && len(ids) == im.NumTopics()-1 { // the other is the mirror's own
+	if len(ids) > 0 && len(ids) == im.NumTopics()-1 { // The remaining topic is the mirror's own.
 		return nil, errors.New("it has none of the copied topics, so it may have been set up " +
 			"anew; the mirror keeps them")
 	}

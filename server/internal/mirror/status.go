@@ -85,13 +85,13 @@ func (i *inventory) weaker(l *ledger, im *cluster.Image) (list notes) {
 			"producers must be restarted.")
 	}
 	if list != nil {
-		list.add("", -1, "A move waits until no transaction is open, and a forced promotion may "+
-			"tear transactions.")
+		list.add("", -1, "A cutover waits until no transaction is open, and a forced promotion "+
+			"may tear transactions.")
 	}
 	return list
 }
 
-func (l *ledger) noCut() string {
+func (l *ledger) whyNoPoint() string {
 	if l.NoCut == "" && l.Cut == nil {
 		return "the first samples of the source are not copied yet"
 	}
@@ -103,7 +103,7 @@ func (d *director) status(ctx context.Context) *report.Mirror {
 }
 
 // summarize returns the status after a poll, and updates the metrics.
-func (d *director) summarize(polled *census) *report.Mirror {
+func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	v := d.view.Load()
 	s := outline(polled.im)
 	waiting := d.sealWaits.Load()
@@ -120,7 +120,7 @@ func (d *director) summarize(polled *census) *report.Mirror {
 		s.Groups = v.ledger.Groups
 	}
 	s.Weaker = v.inventory.weaker(v.ledger, polled.im)
-	s.NoCut = v.ledger.noCut()
+	s.NoCut = v.ledger.whyNoPoint()
 	if v.inventory.hidden[cluster.ShareGroupState] {
 		s.NotCopied = append(slices.Clip(s.NotCopied),
 			report.MirrorNote{Text: "the state of share groups: the source hides it"})
@@ -145,7 +145,8 @@ func (d *director) summarize(polled *census) *report.Mirror {
 	}
 	for _, note := range polled.unless(func(p *state) bool {
 		s.LagMillis = max(s.LagMillis, p.Lag.Milliseconds())
-		return p.Problem == "" || !p.Stopped && v.settingsErr != nil // that is reported once
+		// That problem is reported once.
+		return p.Problem == "" || !p.Stopped && v.settingsErr != nil
 	}, "") {
 		if len(problems) < maxNotes {
 			problems = append(problems, note)
@@ -242,10 +243,10 @@ func (x *metrics) register(m *Mirror, registerer prometheus.Registerer) {
 			"Problems in the mirror's status; only the node that directs it has them.",
 			ofDirector(func(d *director) float64 { return float64(d.problems.Load()) })),
 		gauge("oncelog_mirror_cut_age_seconds",
-			"How far a forced promotion would go back, or the mirror's age without a cut; only "+
-				"on the node that directs it.", ofDirector((*director).cutAge)),
+			"How far a forced promotion would go back, or the mirror's age without a consistent "+
+				"point; only on the node that directs it.", ofDirector((*director).pointAge)),
 		gauge("oncelog_mirror_late_partitions",
-			"Partitions of the source that were written in the ten minutes after a move.",
+			"Partitions of the source that were written in the ten minutes after a cutover.",
 			func() float64 {
 				p := planOf(m.link.node.Image())
 				if m.director.Load() == nil || time.Since(p.Time) > watchTime {
@@ -255,8 +256,8 @@ func (x *metrics) register(m *Mirror, registerer prometheus.Registerer) {
 			}))
 }
 
-// cutAge is 0 for a source that allows no cut, which the status says.
-func (d *director) cutAge() float64 {
+// pointAge is 0 for a source that allows no consistent point, which the status says.
+func (d *director) pointAge() float64 {
 	switch v := d.view.Load(); {
 	case v.ledger.Cut != nil:
 		return time.Since(v.ledger.Cut.Time).Seconds()

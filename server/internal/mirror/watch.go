@@ -13,11 +13,11 @@ import (
 	"oncelog/protocol"
 )
 
-// watchTime is how long the source is watched after a move.
+// watchTime is how long the source is watched after a cutover.
 const watchTime = 10 * time.Minute
 
-// watch records the partitions of the source that a forgotten client has written to since the move.
-// In the end it removes what only a mirror needs, and with that the director.
+// watch records the partitions of the source that a forgotten client has written to since the
+// cutover. In the end it removes what only a mirror needs, and with that the director.
 func (d *director) watch(ctx context.Context) time.Duration {
 	im := d.link.node.Image()
 	change := cluster.MirrorChange{Next: im.Mirror()}
@@ -28,7 +28,7 @@ func (d *director) watch(ctx context.Context) time.Duration {
 	}
 	if p.Forced || time.Since(p.Time) > watchTime {
 		if !inSync(im) {
-			return settingsInterval // a replica that is away may still need its cut
+			return settingsInterval // a replica that is away may still have to truncate its log
 		}
 		change.Delete = [][16]byte{t.ID}
 		change.Next.Cuts = nil
@@ -38,7 +38,7 @@ func (d *director) watch(ctx context.Context) time.Duration {
 			"the source has been written since the promotion; those records are not here",
 			"first", late[0].String(), "partitions", late.partitions())
 		p.Late = late
-		change.Next.Plan, _ = json.Marshal(p) // it was decoded from JSON
+		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
 	} else {
 		return settingsInterval
 	}
@@ -57,7 +57,9 @@ func inSync(im *cluster.Image) bool {
 
 // findLate ignores errors, because the source may have been shut down. It also ignores markers: the
 // source aborts the transactions that have continued here.
-func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.MirrorCut) (late notes) {
+func (d *director) findLate(
+	ctx context.Context, promoted map[string][]cluster.MirrorCut,
+) (late notes) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return nil
@@ -74,8 +76,8 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = int32(i)
 			p.PartitionMaxBytes = 1 << 20
-			if i < len(cuts[name]) {
-				p.FetchOffset = cuts[name][i].End
+			if i < len(promoted[name]) {
+				p.FetchOffset = promoted[name][i].End
 			}
 			if end <= p.FetchOffset {
 				continue

@@ -15,8 +15,8 @@ const newFor = time.Hour
 // A Single is the state of a node that runs alone.
 type Single struct {
 	ClusterID string
-	Secured   bool          // it has an authorizer, or a listener with TLS or a login
-	Secrets   [][]byte      // it shares them with the cluster that it has become, if any
+	Secured   bool          // the node has an authorizer, or a listener with TLS or a login
+	Secrets   [][]byte      // the node shares these with the cluster that it has become, if any
 	UsedFor   time.Duration // how long it has had topics; zero if it has none
 }
 

@@ -38,7 +38,7 @@ type Occupant int
 // The occupants.
 const (
 	Nothing       Occupant = iota // the dial fails, it hangs up, or no call has ended yet
-	Unknown                       // it accepts the connection, and gives no answer
+	Unknown                       // the occupant accepts the connection, and gives no answer
 	Member                        // a node of this or another cluster
 	SingleStopped                 // a single node has obeyed, and nothing has listened since
 	SingleRunning                 // a single node goes on

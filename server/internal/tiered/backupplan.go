@@ -10,8 +10,8 @@ import (
 
 // The decisions about the pieces of a backup are pure.
 
-// mergeGrowth is the least factor by which a merge enlarges each of its pieces. It bounds how often
-// a byte is uploaded.
+// mergeGrowth is the minimum factor by which a merge enlarges each of its pieces. It bounds how
+// often a byte is uploaded.
 const mergeGrowth = 8
 
 // A span is a range of offsets that must be uploaded.
@@ -26,7 +26,7 @@ type logFacts struct {
 	epochAt func(offset int64) int32
 	// mergeFloor is the lowest offset that may be merged in this backup.
 	mergeFloor int64
-	newBytes   int64 // that follow the pieces
+	newBytes   int64 // the bytes that follow the pieces
 }
 
 // planPieces returns the pieces that stay, and the spans that complete them.

@@ -120,7 +120,7 @@ func (b *backups) take(
 		}
 	}
 	r := newConductor(l, slices.Sorted(maps.Keys(leaders)))
-	snapshot, err := r.cut(ctx, o.hold, index)
+	snapshot, err := r.findConsistentPoint(ctx, o.hold, index)
 	if err == nil {
 		avoided := append(base.Wasteful(l.node.Duration(retentionSetting)),
 			b.janitor.damagedKeys()...)

@@ -58,7 +58,7 @@ type cache struct {
 	mu      sync.Mutex
 	chunks  []*chunk
 	bytes   int64
-	waiting map[*partition.Partition]bool // they have found no room
+	waiting map[*partition.Partition]bool // these partitions have found no room
 	refused time.Time
 }
 

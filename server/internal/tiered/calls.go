@@ -61,7 +61,7 @@ type answer struct {
 	Status    *report.BucketStatus `json:"status,omitempty"`
 
 	Failure string `json:"failure,omitempty"`
-	Topic   string `json:"topic,omitempty"`   // that the failure names
+	Topic   string `json:"topic,omitempty"`   // the topic that the failure names
 	Damaged string `json:"damaged,omitempty"` // likewise
 	Down    bool   `json:"down,omitempty"`    // the failure is the bucket's
 

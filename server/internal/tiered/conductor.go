@@ -46,9 +46,9 @@ func (r *conductor) end(ctx context.Context) {
 	_, _ = r.takeStep(ctx, call{Step: stepEnd})
 }
 
-// cut has the leaders note where the backup ends, and returns its snapshot without logs. No leader
-// uses an image before index.
-func (r *conductor) cut(
+// findConsistentPoint has the leaders note where the backup ends, and returns its snapshot without
+// logs. No leader uses an image before index.
+func (r *conductor) findConsistentPoint(
 	ctx context.Context, hold time.Duration, index int64,
 ) (*bucket.Snapshot, error) {
 	var led leaderships

@@ -1,6 +1,6 @@
 // Package tiered copies logs to the cluster's bucket: closed segments for tiered storage (KIP-405),
-// and everything up to a consistent cut for a backup. Package bucket has the formats and the rules
-// of deletion.
+// and everything up to a consistent point for a backup. Package bucket has the formats and the
+// rules of deletion.
 //
 // # Histories
 //
@@ -21,12 +21,12 @@
 // The director (backups.go, conductor.go) has every leader take each step before the next begins
 // (round.go):
 //
-//  1. Check that a cut can succeed. Pin the logs, and note where they start.
+//  1. Check that a consistent point can be found. Pin the logs, and note where they start.
 //  2. Hold new commits, and finish the decided ones.
 //  3. Read the high watermarks of the groups' topics.
 //  4. Read those of all other topics, so that no group is ahead of its input or its output.
-//  5. Release the commits. The cut is valid if none was decided since step 2, and if a read barrier
-//     shows that no leader has changed. So safety depends on no timer.
+//  5. Release the commits. The consistent point is valid if none was decided since step 2, and if a
+//     read barrier shows that no leader has changed. So safety depends on no timer.
 //  6. Upload what the last backup lacks, in packs (copier.go, copyjob.go, packer.go).
 //
 // The director then writes the catalog, which is the commit point. That fails if another backup or

@@ -51,7 +51,7 @@ type janitor struct {
 
 // A finding describes a damaged object.
 type finding struct {
-	partition string // that needs it, or "" for a catalog
+	partition string // the partition that needs the object, or "" for a catalog
 	tiered    bool   // the tier needs it, and not only the last backup
 }
 
@@ -146,7 +146,8 @@ func (j *janitor) examine(ctx context.Context, state *bucket.State) error {
 		j.history.oldest.Store(c.Oldest)
 	}
 	for _, key := range slices.Sorted(maps.Keys(audit.Needed)) {
-		if err := l.keys.Load().Check(objstore.KeyID(key)); err != nil { // it has left the file
+		// The key has been removed from the key file.
+		if err := l.keys.Load().Check(objstore.KeyID(key)); err != nil {
 			audit.Damaged = append(audit.Damaged, key)
 			c.Blocked = cmp.Or(c.Blocked, err)
 		}

@@ -17,7 +17,7 @@ import (
 type remoteLog struct {
 	loading  semaphore // held while the manifest is downloaded
 	manifest atomic.Pointer[manifest]
-	index    atomic.Pointer[pieceIndex] // the last one that was read
+	index    atomic.Pointer[pieceIndex] // the index that was read last
 	damaged  atomic.Pointer[[]string]   // objects that the next turn uploads again if it can
 	// failed means that an upload may have left objects. They can be deleted only after the next.
 	failed atomic.Bool

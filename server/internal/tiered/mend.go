@@ -115,7 +115,7 @@ func (t *Tiering) review(ctx context.Context, p *partition.Partition) error {
 		}
 		damage = cmp.Or(damage, err)
 	}
-	if damage != nil { // the attempt fails, because its cut has the old manifest
+	if damage != nil { // the attempt fails, because its consistent point has the old manifest
 		return fmt.Errorf("its tier is being uploaded again; repeat the backup later: %v", damage)
 	}
 	return nil

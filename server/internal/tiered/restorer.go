@@ -217,7 +217,8 @@ func (r *restorer) fill(ctx context.Context, j *restoreJob, restore *report.Topi
 		}
 		end, err = w.Append(run, time.Now())
 		if err != nil {
-			return fmt.Errorf("cannot write the log: %v", err) // it is no damage of the bucket
+			// The error is no damage of the bucket.
+			return fmt.Errorf("cannot write the log: %v", err)
 		}
 		j.bytes.Add(int64(len(run)))
 		j.failed.Store(nil)

@@ -37,7 +37,7 @@ const (
 )
 
 // A round is this node's part in one attempt to make a backup. A step belongs to the call that has
-// advanced the round to it, so a request that arrives twice cannot move the cut.
+// advanced the round to it, so a request that arrives twice cannot move the consistent point.
 type round struct {
 	id     string
 	step   atomic.Int32
@@ -104,7 +104,7 @@ func (c *copier) takeStep(ctx context.Context, in *call, a *answer) error {
 	case in.Step == stepEnd:
 		r.cancel()
 		shards, _ := c.coordinators.Transactions.Shards()
-		for _, shard := range shards { // the cut may have failed during the hold
+		for _, shard := range shards { // the backup may have failed during the hold
 			txncoordinator.SubmitReleaseCommits(shard)
 		}
 		return nil
@@ -144,7 +144,7 @@ func (c *copier) pin(ctx context.Context, in *call, a *answer) error {
 	if _, err := c.link.target(ctx); err != nil {
 		return err
 	}
-	if err := c.checkCut(ctx); err != nil {
+	if err := c.checkConsistentPoint(ctx); err != nil {
 		return err
 	}
 	if err := c.pinning.acquire(ctx); err != nil {
@@ -187,8 +187,9 @@ func (c *copier) pin(ctx context.Context, in *call, a *answer) error {
 	return nil
 }
 
-// checkCut returns a lasting reason why a cut would fail, so that no commits are held in vain.
-func (c *copier) checkCut(ctx context.Context) error {
+// checkConsistentPoint returns a lasting reason why no consistent point can be found, so that no
+// commits are held in vain.
+func (c *copier) checkConsistentPoint(ctx context.Context) error {
 	if _, loading := c.coordinators.Transactions.Shards(); loading {
 		return errors.New("a transaction coordinator is still loading")
 	}
@@ -223,7 +224,7 @@ func checkLeader(p *partition.Partition) error {
 	return nil
 }
 
-// runRound copies the logs once the cut is known.
+// runRound copies the logs once the consistent point is known.
 func (c *copier) runRound(ctx context.Context, r *round) {
 	defer close(r.done)
 	defer r.lease.Stop()
@@ -278,8 +279,8 @@ func (c *copier) finishCommits(
 	return done, nil
 }
 
-var errCommitted = errors.New("a transaction has committed during the cut, because the nodes " +
-	"answer too slowly")
+var errCommitted = errors.New("a transaction has committed while commits were paused, because " +
+	"the nodes answer too slowly")
 
 func (r *round) release(ctx context.Context, a *answer) (err error) {
 	calls := make([]coordinator.Call[txncoordinator.Tally], len(r.shards))

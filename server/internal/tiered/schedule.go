@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// A hold lasts for at most minHold. That doubles with each cut that it was too short for, so
-	// that nodes which are far apart get backups too.
+	// A hold lasts for at most minHold. That doubles with each backup for which it was too short,
+	// so that nodes which are far apart get backups too.
 	minHold = 100 * time.Millisecond
 	maxHold = 16 * minHold
 	// A request for a backup ends after requestAttempts failures in a row, but not before
@@ -22,12 +22,12 @@ const (
 )
 
 // errHold marks the failures that a longer hold may avoid.
-var errHold = errors.New("the cut has failed")
+var errHold = errors.New("commits could not be paused")
 
 // A schedule decides when the director attempts a backup. It is pure.
 type schedule struct {
 	requested time.Time // of the latest request that no backup has answered, or zero
-	full      bool      // it asks to upload everything again
+	full      bool      // the request asks to upload everything again
 	failed    time.Time // when a request was last given up
 	running   bool
 	failures  int

@@ -58,7 +58,8 @@ func (mw *MarkerWriter) WriteTxnMarkers(
 	}
 	origin := partition.OriginClient
 	if len(mw.Image().Brokers()) > 1 && mw.IsBroker(r) {
-		origin = partition.OriginCoordinator // it may be another broker's, and would retry forever
+		// The marker may be another broker's, and would retry forever.
+		origin = partition.OriginCoordinator
 	}
 	var resp *kmsg.WriteTxnMarkersResponse
 	var wait func(context.Context) *kmsg.WriteTxnMarkersResponse

@@ -24,7 +24,7 @@ const (
 type probe struct {
 	node     int32
 	stop     context.CancelFunc
-	answered atomic.Bool   // it has answered since the last Examine, or need not answer
+	answered atomic.Bool   // the peer has answered since the last Examine, or need not answer
 	redial   atomic.Bool   // see Watchdog.Redial
 	silence  time.Duration // owned by Examine
 

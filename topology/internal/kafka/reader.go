@@ -164,7 +164,8 @@ func pack(headers []kgo.RecordHeader) lane.Headers {
 
 func (r *Reader) seek(ctx context.Context, topic string, from int64) error {
 	if r.topic != "" {
-		r.client.PurgeTopicsFromConsuming(r.topic) // it has a cursor for each of its partitions
+		// The client has a cursor for each of its partitions.
+		r.client.PurgeTopicsFromConsuming(r.topic)
 		r.topic = ""
 	}
 	offset := kgo.NoResetOffset().AtStart()

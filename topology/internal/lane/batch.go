@@ -69,7 +69,7 @@ func (b *batch) noteSuccess(a *Attempt, result any) {
 	b.records = nil
 	b.suspects = nil
 	if b.reusable != nil {
-		clear(b.reusable) // they point into the buffers of fetches
+		clear(b.reusable) // The records point into the buffers of fetches.
 		spareRecords.Put(new(b.reusable))
 		b.reusable = nil
 	}

@@ -53,7 +53,7 @@ func (b BadRecords) Unwrap() error { return b[0].Err }
 // retries counts the failures of one call of a commit or timer function.
 type retries struct {
 	failures int
-	outages  int // those failures that do not count toward Stage.Attempts
+	outages  int // the failures that do not count toward Stage.Attempts
 }
 
 // fail notes a failure. It returns an error if the lane must stop.

@@ -81,7 +81,7 @@ func (s *Session) checkIDs(stored, cached int64) error {
 		return Fatalf("%s set Options.SkipIDs or TOPOLOGY_SKIP_IDS=true to continue with higher "+
 			"ids: the target then gets the input from offset %d on, also the records that it "+
 			"already has", reason, p.Next)
-	case p.Sealed: // that batch must keep its id
+	case p.Sealed: // A sealed batch must keep its id.
 		s.lastSealed = true
 		return nil
 	default:

@@ -66,7 +66,7 @@ type Progress struct {
 	InputID    string `json:"input"` // topic id
 
 	// Only a stage with timers or watermarks has these, so v0.5.0 can continue any other.
-	Timers      int64             `json:"timers,omitempty"` // they count as keys
+	Timers      int64             `json:"timers,omitempty"` // timers count as keys
 	Watermark   int64             `json:"watermark,omitempty"`
 	QuietMillis int64             `json:"quiet,omitempty"`    // how long no record has come
 	AheadMillis int64             `json:"ahead,omitempty"`    // a time that was ahead of the clock

@@ -209,7 +209,7 @@ func FoldPlain(t *table.Memory, records []Record) {
 			changes = append(changes, table.Change{Key: string(r.Key), Value: r.Value})
 		}
 	}
-	t.Apply(changes, table.Position{}) // it copies the values, and cannot fail
+	t.Apply(changes, table.Position{}) // Apply copies the values, and cannot fail.
 }
 
 // CheckShape returns an error if the values of a table at position p do not fit shape.

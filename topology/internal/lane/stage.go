@@ -40,7 +40,7 @@ type Stage struct {
 	PartitionOf func(key []byte, partitions int) int
 
 	// Plan.Resolve derives these.
-	Timed    bool     // it keeps a watermark
+	Timed    bool     // the stage keeps a watermark
 	Upstream []string // the stages whose watermarks bound its own; none for a source
 	Marked   []string // the topics to which it passes its own
 	// Covered has, for each of Upstream that is no source, those of Upstream whose time comes only

@@ -48,7 +48,7 @@ type notice struct {
 
 // watermarks is the state that a session does not store.
 type watermarks struct {
-	notices []notice      // that were read, and are not committed
+	notices []notice      // the notices that were read and are not committed
 	quiet   time.Duration // from NoteQuiet; 0 once it is used
 	sent    sentMark
 }

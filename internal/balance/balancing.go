@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// Leveling starts at twice the tolerance from a node's share, and stops at the tolerance.
+	// Balancing starts at twice the tolerance from a node's share, and stops at the tolerance.
 	tolerance = 0.05
 	// minTolerance keeps a cluster with little data from moving it for its bytes.
 	minTolerance = 16 << 20
@@ -36,9 +36,9 @@ func gain(from, to *node, bytes int64) float64 {
 		(from.fill.cost(from.bytes-bytes) + to.fill.cost(to.bytes+bytes))
 }
 
-// levelReplicas pursues goal 4. Topics come first, because their moves also level most of the
-// bytes.
-func (pl *planner) levelReplicas(leveling bool) {
+// balanceReplicas pursues goal 4. Topics come first, because their reassignments also balance most
+// of the bytes.
+func (pl *planner) balanceReplicas(balancingDisks bool) {
 	var bytes, capacity, replicas float64
 	for _, n := range pl.open {
 		bytes += float64(n.bytes)
@@ -48,19 +48,19 @@ func (pl *planner) levelReplicas(leveling bool) {
 	for _, n := range pl.open {
 		share := bytes * float64(n.Capacity) / capacity
 		n.fill = gauge{share, max(tolerance*share, minTolerance)}
-		leveling = leveling || n.fill.startsAt(n.bytes)
+		balancingDisks = balancingDisks || n.fill.startsAt(n.bytes)
 	}
 	slack := max(1, int64(2*tolerance*replicas)/int64(len(pl.open)))
 	why := Spread
-	if leveling {
+	if balancingDisks {
 		why = Fill
 	}
 	for round, before := 0, -1; round < pl.rounds && pl.changes > before; round++ {
 		before = pl.changes
-		pl.eachTopic(func(ps []placement) { pl.levelTopic(ps, slack, why) })
+		pl.eachTopic(func(ps []placement) { pl.balanceTopic(ps, slack, why) })
 		for _, exact := range []bool{true, false} {
-			if leveling && !pl.deferred {
-				pl.levelFill(exact)
+			if balancingDisks && !pl.deferred {
+				pl.balanceDisks(exact)
 			}
 		}
 	}
@@ -78,17 +78,18 @@ func (n *node) before(other *node) bool {
 		n.ofTopic == other.ofTopic && n.replicas < other.replicas
 }
 
-// A takersKey is all on which node.takers depends. It lasts, because most searches find no move.
+// A takersKey is all on which node.takers depends. It lasts, because most searches find no
+// reassignment.
 type takersKey struct {
 	topic   *placement // its first
 	changes int
 	cheap   bool
 }
 
-// levelTopic moves replicas to nodes that have fewer of the topic. If the difference is only one,
+// balanceTopic moves replicas to nodes that have fewer of the topic. If the difference is only one,
 // the replica must be cheap to move, and that node must have fewer of all topics by more than
 // slack. The nodes with the most give first, so that none gives and then receives.
-func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
+func (pl *planner) balanceTopic(ps []placement, slack int64, why Reason) {
 	total := int64(0)
 	least := int64(math.MaxInt64)
 	fewest := int64(math.MaxInt64)
@@ -135,9 +136,10 @@ func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
 	}
 }
 
-// levelFill moves replicas from nodes above their share to those below it. If exact is set, no node
-// passes its share by more than the tolerance. Otherwise a move must be clearly worth its copy.
-func (pl *planner) levelFill(exact bool) {
+// balanceDisks moves replicas from nodes above their share to those below it. If exact is set, no
+// node passes its share by more than the tolerance. Otherwise a reassignment must be clearly worth
+// its copy.
+func (pl *planner) balanceDisks(exact bool) {
 	under := slices.DeleteFunc(slices.Clone(pl.open),
 		func(n *node) bool { return float64(n.bytes) >= n.fill.share })
 	if !slices.ContainsFunc(pl.open, func(n *node) bool { return n.fill.cost(n.bytes) > 0 }) {
@@ -173,8 +175,8 @@ func (pl *planner) levelFill(exact bool) {
 	})
 }
 
-// levelLeaders pursues goal 5.
-func (pl *planner) levelLeaders() {
+// balanceLeaders pursues goal 5.
+func (pl *planner) balanceLeaders() {
 	led := map[*node]int64{}
 	total := int64(0)
 	weight := func(p *placement) int64 { return 1 + p.Rate/IdleRate }

@@ -11,7 +11,7 @@ import (
 
 // A pacedNode is a model of a node whose requests slow down as its copies approach a capacity.
 type pacedNode struct {
-	pace
+	adaptiveRate
 	rng              *rand.Rand
 	requests         int     // in each step
 	base             float64 // mean milliseconds
@@ -25,7 +25,7 @@ func (n *pacedNode) run(steps int, moving bool) (time.Duration, float64) {
 	var all []time.Duration
 	var sum float64
 	for range steps {
-		s := paceStep{moving: moving}
+		s := rateSample{moving: moving}
 		if moving {
 			s.copied = n.capacity
 			s.inflow = n.inflow
@@ -115,10 +115,10 @@ func TestPacedMoveGainsOnItsProducers(t *testing.T) {
 
 // The slow requests are more than the copies may cause, but too few to make a step slow.
 func TestPaceDoesNotRestInDebt(t *testing.T) {
-	var p pace
+	var p adaptiveRate
 	run := func(steps int, moving bool, slow float64) {
 		for range steps {
-			s := paceStep{moving: moving}
+			s := rateSample{moving: moving}
 			if moving {
 				s.copied = min(p.rate, 1e9)
 			}
@@ -130,7 +130,7 @@ func TestPaceDoesNotRestInDebt(t *testing.T) {
 	run(120, false, 10)
 	run(5, true, 10)
 	run(1000, true, 70)
-	if p.rate < 100*minPace {
+	if p.rate < 100*minAdaptiveRate {
 		t.Errorf("the rate is %g", p.rate)
 	}
 }
@@ -140,7 +140,7 @@ func TestPaceAcceptsASlownessThatIsNotItsOwn(t *testing.T) {
 	n.run(60, false)
 	n.base *= 10
 	n.run(300, true)
-	if _, rate := n.run(100, true); rate < 20*minPace {
+	if _, rate := n.run(100, true); rate < 20*minAdaptiveRate {
 		t.Errorf("the rate is %g", rate)
 	}
 }

@@ -6,41 +6,42 @@ import (
 	"time"
 )
 
-// A cut is an end for each log at which no transaction is torn. It is immutable.
-type cut struct {
+// A consistentPoint is an end for each log at which no transaction is torn. It is immutable.
+type consistentPoint struct {
 	Time     time.Time // nothing before it is lost
 	Ends     offsets
 	Starts   offsets    // see sample
-	Unstable []position // the start of each run that is open at the cut
-	// Commit has the runs that are open at the cut and belong to kept transactions. The others are
-	// aborted.
+	Unstable []position // the start of each run that is open at the consistent point
+	// Commit has the runs that are open at the consistent point and belong to kept transactions.
+	// The others are aborted.
 	Commit             []position // the offset is the producer id
 	Completed, Aborted int        // numbers of producers
 }
 
-// A cutter raises the offsets of a sample until these rules hold:
+// A pointFinder raises the offsets of a sample until these rules hold:
 //
-//  1. A transaction with a commit marker below the cut is kept. All its records are below the cut,
-//     and the earlier transactions of its producer are kept too.
-//  2. If an offset of a group is committed, the records below it are below the cut, and so are the
-//     markers of the transactions that began there.
+//  1. A transaction with a commit marker below the consistent point is kept. All its records are
+//     below the consistent point, and the earlier transactions of its producer are kept too.
+//  2. If an offset of a group is committed, the records below it are below the consistent point,
+//     and so are the markers of the transactions that began there.
 //
 // The source's real state between the two samples satisfies both, so the result is below the next
 // sample.
-type cutter struct {
+type pointFinder struct {
 	*window
 	ends    map[key]int64
-	passed  map[key]int   // the number of runs whose marker is below the cut
+	passed  map[key]int   // the number of runs whose marker is below the consistent point
 	read    map[key]int64 // the highest committed offset
 	overrun bool          // a kept transaction may have records beyond the window
 }
 
-// cut returns the cut of the window's first sample.
-func (w *window) cut() (*cut, error) {
+// findPoint returns the consistent point of the window's first sample.
+func (w *window) findPoint() (*consistentPoint, error) {
 	if err := w.identify(); err != nil {
 		return nil, err
 	}
-	c := &cutter{window: w, ends: map[key]int64{}, passed: map[key]int{}, read: map[key]int64{}}
+	c := &pointFinder{window: w, ends: map[key]int64{}, passed: map[key]int{},
+		read: map[key]int64{}}
 	// These include all that have a marker below the sample.
 	for _, commit := range w.commits {
 		if commit.Prepared < w.from.Ends.of(key{w.to.Log, commit.Shard}) {
@@ -53,9 +54,9 @@ func (w *window) cut() (*cut, error) {
 	return c.result(), nil
 }
 
-func (c *cutter) end(k key) int64 { return max(c.ends[k], c.from.Ends.of(k)) }
+func (c *pointFinder) end(k key) int64 { return max(c.ends[k], c.from.Ends.of(k)) }
 
-func (c *cutter) keep(commit *commit) {
+func (c *pointFinder) keep(commit *commit) {
 	for ; commit != nil && !commit.kept; commit = commit.previous {
 		commit.kept = true
 		c.overrun = c.overrun || !c.to.precedes(commit.Shard, commit.Prepared)
@@ -66,8 +67,8 @@ func (c *cutter) keep(commit *commit) {
 	}
 }
 
-// raise moves the cut of a partition up to end, and applies rule 1.
-func (c *cutter) raise(k key, end int64) {
+// raise moves the consistent point of a partition up to end, and applies rule 1.
+func (c *pointFinder) raise(k key, end int64) {
 	c.ends[k] = max(c.ends[k], end)
 	for runs := c.runs[k]; c.passed[k] < len(runs); {
 		r := runs[c.passed[k]]
@@ -84,7 +85,7 @@ func (c *cutter) raise(k key, end int64) {
 }
 
 // consume applies rule 2. An offset beyond the next sample was ahead on the source too.
-func (c *cutter) consume(offsets []position) {
+func (c *pointFinder) consume(offsets []position) {
 	for _, p := range offsets {
 		if p.Offset <= c.read[p.Key] || p.Offset > c.to.Ends.of(p.Key) {
 			continue
@@ -100,10 +101,11 @@ func (c *cutter) consume(offsets []position) {
 	}
 }
 
-// result extends the cut of the data up to the first commit that is not kept. That saves records
-// outside transactions, among them the output of a group that has committed below the cut.
-func (c *cutter) result() *cut {
-	result := &cut{Time: c.from.Time, Ends: offsets{}, Starts: c.from.Starts}
+// result extends the consistent point of the data up to the first commit that is not kept. That
+// saves records outside transactions, among them the output of a group that has committed below the
+// consistent point.
+func (c *pointFinder) result() *consistentPoint {
+	result := &consistentPoint{Time: c.from.Time, Ends: offsets{}, Starts: c.from.Starts}
 	completed := map[int64]bool{}
 	aborted := map[int64]bool{}
 	for topic, ends := range c.to.Ends {

@@ -12,11 +12,11 @@ import (
 	"oncelog/protocol/report"
 )
 
-// maxListedMoves bounds the moves in a report.
-const maxListedMoves = 1000
+// maxListedReassignments bounds the reassignments in a report.
+const maxListedReassignments = 1000
 
-// An outlook is the whole plan for one image, as a report. It is immutable.
-type outlook struct {
+// A cachedPlan is the whole plan for one image, as a report. It is immutable.
+type cachedPlan struct {
 	report.Management
 	index   int64
 	expires time.Time
@@ -29,13 +29,14 @@ func (m *manager) describe(preview bool) report.Management {
 	managed := cfg.Bool(balancerEnable)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := m.outlook
+	o := m.cachedPlan
 	if o == nil || preview || o.index != im.Index || time.Now().After(o.expires) {
 		began := time.Now()
-		o = &outlook{m.reportLocked(m.surveyLocked(im, cfg, managed || preview)), im.Index, began}
+		o = &cachedPlan{m.reportLocked(m.surveyLocked(im, cfg, managed || preview)), im.Index,
+			began}
 		o.expires = began.Add(50 * time.Since(began))
 		if !preview {
-			m.outlook = o
+			m.cachedPlan = o
 		}
 		if !managed && !preview {
 			o.Waits = slices.DeleteFunc(o.Waits, func(w report.Wait) bool { return w.Node < 0 })
@@ -105,7 +106,7 @@ func (p *Partition) lags(id int32) bool {
 }
 
 // Lagging returns the number of a broker's replicas that follow a leader and are not in sync, apart
-// from those that a move adds.
+// from those that a reassignment adds.
 func (im *Image) Lagging(id int32) (n int) {
 	for t := range im.Topics() {
 		for i := range t.Partitions {
@@ -117,15 +118,15 @@ func (im *Image) Lagging(id int32) (n int) {
 	return n
 }
 
-// moveIsStalled is the cause of a wait that the planner does not know.
-const moveIsStalled balance.Cause = "stalled"
+// reassignmentIsStalled is the cause of a wait that the planner does not know.
+const reassignmentIsStalled balance.Cause = "stalled"
 
 func (m *manager) reportLocked(s *survey) report.Management {
 	r := report.Management{Clustered: true}
 	list := func(i int, to []int32, why balance.Reason, started bool) int64 {
 		t, p := s.partition(i)
 		bytes := s.Partitions[i].Bytes * int64(len(except(to, p.ISR)))
-		if len(r.Moves) < maxListedMoves {
+		if len(r.Moves) < maxListedReassignments {
 			r.Moves = append(r.Moves, report.PlannedMove{
 				Topic: t.Name, Partition: s.ids[i].index, From: p.original(), To: to, Bytes: bytes,
 				Reason: string(why), Started: started,
@@ -145,7 +146,8 @@ func (m *manager) reportLocked(s *survey) report.Management {
 		}
 		for _, node := range p.Removing {
 			if s.im.intentions.node(node).leaves() && s.im.obstacle(p) != "" {
-				waits = append(waits, balance.Wait{Partition: i, Node: node, Cause: moveIsStalled})
+				waits = append(waits,
+					balance.Wait{Partition: i, Node: node, Cause: reassignmentIsStalled})
 			}
 		}
 	}
@@ -158,7 +160,7 @@ func (m *manager) reportLocked(s *survey) report.Management {
 		s.hold = fmt.Sprintf("for %v after its last round", left.Round(time.Second))
 	}
 	if s.hold != "" {
-		r.Waits = append(r.Waits, report.Wait{Node: -1, Text: "Leveling waits " + s.hold + "."})
+		r.Waits = append(r.Waits, report.Wait{Node: -1, Text: "Balancing waits " + s.hold + "."})
 	}
 	return r
 }
@@ -202,8 +204,9 @@ func explainCause(cause balance.Cause, node int32) (why, remedy string) {
 		return "more than a third of the nodes are away",
 			fmt.Sprintf(`Start them, or run "oncelog node remove %d".`, node)
 	case balance.Cancelled:
-		return "an operator has cancelled the move", fmt.Sprintf(
+		return "an operator has cancelled the reassignment", fmt.Sprintf(
 			`Run "oncelog node drain %d" to plan it again.`, node)
 	}
-	return "the move needs a node that is away", `Run "oncelog cluster" to see which, and start it.`
+	return "the reassignment needs a node that is away",
+		`Run "oncelog cluster" to see which, and start it.`
 }

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	// A move may raise the p99 of produce requests by latencyFactor, which leaves a margin below
-	// 1.5 for the width of a bucket.
+	// A reassignment may raise the p99 of produce requests by latencyFactor, which leaves a margin
+	// below 1.5 for the width of a bucket.
 	latencyFactor = 1.25
 	slowShare     = 0.01
 
-	minPace = 1 << 20 // bytes per second
+	minAdaptiveRate = 1 << 20 // bytes per second
 	// With fewer recent requests than minRequests, copies are not limited.
 	minRequests = 20
 	// The weights that a step leaves to those before it. The baseline spans about 100 s, because
@@ -20,7 +20,7 @@ const (
 	baselineMemory = 0.995
 	// creditSteps is for how many steps unused slow requests are saved up for a stall.
 	creditSteps = 40
-	// forgetSteps is the pause after which the next move begins slowly again.
+	// forgetSteps is the pause after which the next reassignment begins slowly again.
 	forgetSteps = 60
 )
 
@@ -58,21 +58,22 @@ func (h *histogram) add(step *histogram) {
 	}
 }
 
-// A paceStep is what a node has seen since the last one.
-type paceStep struct {
+// A rateSample is what a node has seen since the last one.
+type rateSample struct {
 	latencies histogram
-	moving    bool    // it sends or receives an added replica
+	moving    bool    // the node sends or receives an added replica
 	copied    float64 // bytes per second
 	inflow    float64 // by which those replicas fall behind, in bytes per second
 }
 
-// A pace chooses the rate of a node's copies, with multiplicative decrease and increase. Slow
-// requests beyond their share are a debt, and the rate rises only once that is repaid. So the limit
-// holds for a whole move, and not only between two decreases. The zero value is ready to use.
-type pace struct {
+// An adaptiveRate chooses the rate of a node's copies, with multiplicative decrease and increase.
+// Slow requests beyond their share are a debt, and the rate rises only once that is repaid. So the
+// limit holds for a whole reassignment, and not only between two decreases. The zero value is ready
+// to use.
+type adaptiveRate struct {
 	baseline histogram
 	recent   float64 // requests
-	rate     float64 // 0 before a move
+	rate     float64 // 0 before a reassignment
 	debt     float64 // in requests
 	cautious bool    // the rate has been too high
 	slow     bool    // the last step had more than its share of slow requests
@@ -80,7 +81,7 @@ type pace struct {
 }
 
 // step returns the next rate in bytes per second, or unlimited.
-func (p *pace) step(s *paceStep) float64 {
+func (p *adaptiveRate) step(s *rateSample) float64 {
 	p.recent = recentMemory*p.recent + s.latencies.from(0)
 	if !s.moving || p.baseline.from(0) < minRequests {
 		p.baseline.add(&s.latencies)
@@ -90,7 +91,7 @@ func (p *pace) step(s *paceStep) float64 {
 		p.idle = 0
 	}
 	if p.idle > forgetSteps || p.rate == 0 {
-		p.rate = minPace
+		p.rate = minAdaptiveRate
 		p.debt = 0
 		p.cautious = false
 	}
@@ -110,8 +111,8 @@ func (p *pace) step(s *paceStep) float64 {
 	allowed := (usualShare + slowShare) / 2 * all
 	maxDebt := 2 + 10*allowed
 	p.debt = min(max(p.debt+slow-allowed, -creditSteps*allowed), maxDebt)
-	floor := max(minPace, 1.25*s.inflow)        // so every move ends
-	slowAgain := slow > slowShare*all && p.slow // a stall is over within a step
+	floor := max(minAdaptiveRate, 1.25*s.inflow) // so every reassignment ends
+	slowAgain := slow > slowShare*all && p.slow  // a stall is over within a step
 	p.slow = slow > slowShare*all
 	switch inDebt := p.debt > 1; {
 	case inDebt && p.rate <= floor:

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxExcerptItems bounds the runs, offsets and events that a node returns for one window.
-	maxExcerptItems = 200_000
-	maxRecordBytes  = 1 << 30
+	// maxRangeItems bounds the runs, offsets and events that a node returns for one window.
+	maxRangeItems  = 200_000
+	maxRecordBytes = 1 << 30
 )
 
 // none is an offset that does not exist.
@@ -45,10 +45,11 @@ func (o offsets) of(k key) int64 {
 	return o[k.Topic][k.Index]
 }
 
-// An excerpt is what a cut needs of one partition between two samples.
-type excerpt struct {
-	Key    key     `json:"key"`
-	Runs   []*run  `json:"runs,omitempty"`   // those with a marker first, in its order
+// A txnRanges holds what a consistent point needs of one partition between two samples.
+type txnRanges struct {
+	Key key `json:"key"`
+	// Runs lists the runs with a marker first, in the order of their markers.
+	Runs   []*run  `json:"runs,omitempty"`
 	Events []event `json:"events,omitempty"` // of the transaction log
 }
 
@@ -64,7 +65,7 @@ type run struct {
 	MarkerEpoch int16 `json:"me"`
 	Commits     bool  `json:"c"`
 
-	Offsets []position `json:"o,omitempty"` // that it commits for groups
+	Offsets []position `json:"o,omitempty"` // the offsets that the run commits for groups
 
 	commit *commit // set by window.identify
 }
@@ -78,11 +79,11 @@ type position struct {
 type event struct {
 	Offset int64   `json:"o"`
 	ID     []byte  `json:"id"`               // transactional
-	Aborts bool    `json:"aborts,omitempty"` // it is a PrepareAbort
-	Commit *commit `json:"commit,omitempty"` // it is a PrepareCommit
+	Aborts bool    `json:"aborts,omitempty"` // the event is a PrepareAbort
+	Commit *commit `json:"commit,omitempty"` // the event is a PrepareCommit
 }
 
-// A scan asks for the excerpts between two samples.
+// A scan asks for the transaction ranges between two samples.
 type scan struct {
 	From, To offsets
 	// Cold adds the PrepareCommit records that are the latest of their ids before From.
@@ -91,7 +92,7 @@ type scan struct {
 
 var errIncomplete = errors.New("the source has removed some of its records before they were copied")
 
-// A scanner reads the excerpts of one node.
+// A scanner reads the transaction ranges of one node.
 type scanner struct {
 	scan
 	ctx   context.Context
@@ -99,8 +100,8 @@ type scanner struct {
 	items int
 }
 
-// read returns the excerpt of a partition, or nil if that is empty.
-func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
+// read returns the transaction ranges of a partition, or nil if there are none.
+func (s *scanner) read(k key, replica *partition.Partition) (*txnRanges, error) {
 	from := s.From.of(k)
 	to := s.To.of(k)
 	history := replica.Mirror().History()
@@ -117,7 +118,7 @@ func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
 	default:
 		start = from
 	}
-	e := &excerpt{Key: k}
+	e := &txnRanges{Key: k}
 	open := map[int64]*run{}
 	earlier := map[string]event{}
 	next := from
@@ -146,7 +147,7 @@ func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
 		if err != nil {
 			return nil, fmt.Errorf("offset %d: %w", h.BaseOffset, err)
 		}
-		if s.items > maxExcerptItems {
+		if s.items > maxRangeItems {
 			return nil, errors.New("there are too many transactions between two samples")
 		}
 	}
@@ -162,7 +163,7 @@ func (s *scanner) read(k key, replica *partition.Partition) (*excerpt, error) {
 	return e, nil
 }
 
-func (s *scanner) addRun(e *excerpt, open map[int64]*run, b protocol.Batch, ofGroups bool) error {
+func (s *scanner) addRun(e *txnRanges, open map[int64]*run, b protocol.Batch, ofGroups bool) error {
 	h := b.Header()
 	if !h.Transactional() && !ofGroups {
 		return nil
@@ -223,7 +224,7 @@ func commitsOffset(rec protocol.Record) bool {
 
 // addEvents adds the records from an offset on to e, and keeps track of the earlier ones.
 func (s *scanner) addEvents(
-	e *excerpt, earlier map[string]event, b protocol.Batch, from int64,
+	e *txnRanges, earlier map[string]event, b protocol.Batch, from int64,
 ) error {
 	return eachRecord(b, func(offset int64, rec protocol.Record) error {
 		var k kmsg.TxnMetadataKey

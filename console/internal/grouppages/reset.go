@@ -24,12 +24,12 @@ type preview struct {
 }
 
 func (p pages) loadPreview(r *ui.Request) (d preview, err error) {
-	q, err := moveQuery(r)
+	q, err := resetQuery(r)
 	if err == nil && r.Param("to") != "" {
 		d.MovePlan, err = survey.PlanMove(r.Context(), r.Cluster, q, p.counter)
 	}
 	if err == nil {
-		d.Plan = encodeMoves(d.Moves)
+		d.Plan = encodeResets(d.Moves)
 	}
 	if r.WantsJSON() && r.Param("to") != "" {
 		return d, err
@@ -39,15 +39,15 @@ func (p pages) loadPreview(r *ui.Request) (d preview, err error) {
 	d.Group = group.ID
 	d.Type = group.Type
 	d.topics = group.Topics()
-	if refusal := group.CheckEmpty("move its offsets"); refusal != nil {
+	if refusal := group.CheckEmpty("reset its offsets"); refusal != nil {
 		d.Refusal = refusal.Error()
 	}
 	return d, err
 }
 
-// moveQuery reads the form. Its kind of destination must agree with the value, so that a mistyped
+// resetQuery reads the form. Its kind of destination must agree with the value, so that a mistyped
 // time is not taken for an offset.
-func moveQuery(r *ui.Request) (q survey.MoveQuery, err error) {
+func resetQuery(r *ui.Request) (q survey.MoveQuery, err error) {
 	q = survey.MoveQuery{Group: r.Param("name"), Topic: r.Param("topic"), Partition: -1}
 	if strings.TrimSpace(r.Param("partition")) != "" {
 		q.Partition, err = requiredPartition(r)
@@ -97,8 +97,8 @@ func moveQuery(r *ui.Request) (q survey.MoveQuery, err error) {
 	return q, nil
 }
 
-// encodeMoves lists "topic partition from to" for each move. Topic names have no space or comma.
-func encodeMoves(moves []survey.Move) string {
+// encodeResets lists "topic partition from to" for each reset. Topic names have no space or comma.
+func encodeResets(moves []survey.Move) string {
 	parts := make([]string, len(moves))
 	for i, m := range moves {
 		parts[i] = fmt.Sprintf("%s %d %d %d", m.Topic, m.Partition, m.From, m.To)
@@ -106,7 +106,7 @@ func encodeMoves(moves []survey.Move) string {
 	return strings.Join(parts, ",")
 }
 
-func decodeMoves(plan string) (moves []survey.Move, err error) {
+func decodeResets(plan string) (moves []survey.Move, err error) {
 	for part := range strings.SplitSeq(plan, ",") {
 		var m survey.Move
 		if _, err := fmt.Sscanln(part, &m.Topic, &m.Partition, &m.From, &m.To); err != nil {
@@ -128,7 +128,7 @@ func (p pages) previewView(r *ui.Request, d preview) ui.View {
 	body := g.Group{
 		g.If(d.Refusal != "", ui.Notice(ui.Warn, ui.Name(ui.Sentence(d.Refusal)))),
 		r.Query(ui.URL(previewPath, "name", d.Group), "Preview",
-			ui.Field{Name: "to", Label: "Move to", Value: r.Param("to"), Options: []ui.Option{
+			ui.Field{Name: "to", Label: "Reset to", Value: r.Param("to"), Options: []ui.Option{
 				{Value: "earliest", Label: "The earliest"}, {Value: "latest", Label: "The latest"},
 				{Value: "time", Label: "A time"}, {Value: "offset", Label: "An offset"},
 				{Value: "shift", Label: "A shift"},
@@ -145,7 +145,7 @@ func (p pages) previewView(r *ui.Request, d preview) ui.View {
 		body = append(body, p.planSection(r, d))
 	}
 	return ui.View{
-		Title: "Move offsets",
+		Title: "Reset offsets",
 		Lead: g.Group{g.Text("Of the group "), ui.Link(ui.URL(groupPath, "name", d.Group), d.Group),
 			g.Text(". Nothing changes until you apply a preview.")},
 		Body: body,
@@ -175,7 +175,7 @@ func (p pages) planSection(r *ui.Request, d preview) g.Node {
 		ui.Stats(ui.Stat("Partitions", ui.Number(len(d.Moves))),
 			ui.Stat("Messages skipped", bothCounts(d.Skipped)),
 			ui.Stat("Messages read again", bothCounts(d.Again))),
-		ui.Table[row]{Label: "Moves", Columns: columns}.Paged(r, list),
+		ui.Table[row]{Label: "Offsets", Columns: columns}.Paged(r, list),
 		estimateNote(d.Skipped.Estimated || d.Again.Estimated),
 		g.If(d.Type == survey.ShareGroup, h.P(ui.Muted("A share group also forgets which records "+
 			"from the new offset on it has finished, and their delivery counts."))),
@@ -183,8 +183,8 @@ func (p pages) planSection(r *ui.Request, d preview) g.Node {
 			ui.Field{Name: "plan", Type: "hidden", Value: d.Plan})))
 }
 
-func move(r *ui.Request) (ui.Done, error) {
-	moves, err := decodeMoves(r.Param("plan"))
+func resetOffsets(r *ui.Request) (ui.Done, error) {
+	moves, err := decodeResets(r.Param("plan"))
 	if err == nil {
 		err = survey.ApplyMove(r.Context(), r.Cluster, r.Param("name"), moves)
 	}

@@ -168,9 +168,9 @@ func (m *model) sample() *sample {
 	return s
 }
 
-// excerpt does what scanner.read does.
-func (m *model) excerpt(k key, from, to int64, cold bool) *excerpt {
-	e := &excerpt{Key: k}
+// txnRanges does what scanner.read does.
+func (m *model) excerpt(k key, from, to int64, cold bool) *txnRanges {
+	e := &txnRanges{Key: k}
 	open := map[int64]*run{}
 	for offset, it := range m.logs[k][:to] {
 		offset := int64(offset)
@@ -226,7 +226,7 @@ func (m *model) excerpt(k key, from, to int64, cold bool) *excerpt {
 	return e
 }
 
-func (m *model) excerpts(from, to offsets, cold bool) (all []*excerpt) {
+func (m *model) ranges(from, to offsets, cold bool) (all []*txnRanges) {
 	for _, topic := range []string{logTopic, groupTopic, inTopic, outTopic} {
 		for i := range int32(2) {
 			k := key{topic, i}
@@ -237,7 +237,7 @@ func (m *model) excerpts(from, to offsets, cold bool) (all []*excerpt) {
 }
 
 // visible reports whether a record is committed after the seal.
-func (m *model) visible(c *cut, at position) bool {
+func (m *model) visible(c *consistentPoint, at position) bool {
 	if at.Offset >= c.Ends.of(at.Key) {
 		return false
 	}
@@ -250,7 +250,7 @@ func (m *model) visible(c *cut, at position) bool {
 	return slices.Contains(c.Commit, position{at.Key, p.id})
 }
 
-func (m *model) check(c *cut, floor offsets) error {
+func (m *model) check(c *consistentPoint, floor offsets) error {
 	for _, t := range m.plain {
 		if at := t.records[0]; at.Offset < c.Ends.of(at.Key) &&
 			slices.ContainsFunc(t.inputs, func(in position) bool { return !m.visible(c, in) }) {
@@ -287,7 +287,7 @@ func (m *model) check(c *cut, floor offsets) error {
 
 func TestCutsTearNothing(t *testing.T) {
 	seeds := testenv.Size[uint64](200, 2000)
-	cuts := uint64(0)
+	ends := uint64(0)
 	for seed := range seeds {
 		m := &model{rng: rand.New(rand.NewPCG(seed, 0)), logs: map[key][]item{}}
 		m.repeats = seed%2 == 0
@@ -297,7 +297,7 @@ func TestCutsTearNothing(t *testing.T) {
 		}
 		m.run(100)
 		first := m.sample()
-		open := m.excerpts(nil, first.Ends, false)
+		open := m.ranges(nil, first.Ends, false)
 		for _, e := range open {
 			e.Runs = slices.DeleteFunc(e.Runs, func(r *run) bool { return r.Marker != none })
 		}
@@ -305,8 +305,8 @@ func TestCutsTearNothing(t *testing.T) {
 		for i := range 8 {
 			m.run(60)
 			next := m.sample()
-			excerpts := m.excerpts(l.Sample.Ends, next.Ends, !l.Warm)
-			stored, err := json.Marshal(l.advance(next, excerpts))
+			ranges := m.ranges(l.Sample.Ends, next.Ends, !l.Warm)
+			stored, err := json.Marshal(l.advance(next, ranges))
 			l = new(ledger)
 			if err == nil {
 				err = json.Unmarshal(stored, l)
@@ -322,10 +322,10 @@ func TestCutsTearNothing(t *testing.T) {
 			}
 		}
 		if l.Cut != nil {
-			cuts++
+			ends++
 		}
 	}
-	if cuts < seeds/2 {
-		t.Errorf("only %d of %d seeds have a cut", cuts, seeds)
+	if ends < seeds/2 {
+		t.Errorf("only %d of %d seeds have a cut", ends, seeds)
 	}
 }

@@ -37,7 +37,8 @@ type Finding struct {
 // checks are in the order of the output.
 var checks = []string{
 	"nodes", "quorum", "address", "links", "records", "disk", "budget", "fsync", "clock", "files",
-	"cpu", "memory", "versions", "features", "clients", "topics", "moves", "mirror", "backup",
+	"cpu", "memory", "versions", "features", "clients", "topics", "moves", "balancer", "mirror",
+	"backup",
 }
 
 // A Result has the findings, the worst first.

@@ -19,14 +19,18 @@ func TestCommandsPage(t *testing.T) {
 	shared := p.sharedFlags(all)
 	index := docstest.Header("Command", "Purpose")
 	for _, c := range all {
-		link := fmt.Sprintf("[%s](#%s)", c.name, strings.ReplaceAll(c.name, " ", "-"))
-		index += docstest.Row(link, c.summary)
+		index += docstest.Row(commandLink(c.name), c.summary)
 	}
 	page := index + "\n## Common flags\n" + flagTable(shared)
+	firstUse := map[string]string{}
 	for _, c := range all {
-		page += p.commandSection(c, shared)
+		page += p.commandSection(c, shared, firstUse)
 	}
 	docstest.Section(t, "../../docs/commands.md", "commands", page)
+}
+
+func commandLink(name string) string {
+	return fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(name, " ", "-"))
 }
 
 func flagTable(flags []flagHelp) string {
@@ -41,7 +45,9 @@ func flagTable(flags []flagHelp) string {
 	return table
 }
 
-func (p *process) commandSection(c command, shared []flagHelp) string {
+// commandSection leaves out the long paragraphs that an earlier section has. firstUse maps each
+// paragraph to the command of that section.
+func (p *process) commandSection(c command, shared []flagHelp, firstUse map[string]string) string {
 	text := fmt.Sprintf("\n## %s\n\n`%s`\n\n%s\n", c.name,
 		strings.TrimSpace("oncelog "+c.name+" "+c.usage), c.sentence())
 	own, common := p.splitFlags(c, shared)
@@ -49,8 +55,21 @@ func (p *process) commandSection(c command, shared []flagHelp) string {
 	if len(common) > 0 {
 		text += "\n[Common flags](#common-flags): " + docstest.Code(common...) + ".\n"
 	}
-	if c.details != "" {
-		text += "\n```text\n" + c.details + "\n```\n"
+	var paragraphs, earlier []string
+	for paragraph := range strings.SplitSeq(c.details, "\n\n") {
+		if name := firstUse[paragraph]; name != "" && len(paragraph) > 200 {
+			earlier = append(earlier, commandLink(name))
+		} else if paragraph != "" {
+			firstUse[paragraph] = c.name
+			paragraphs = append(paragraphs, paragraph)
+		}
+	}
+	if paragraphs != nil {
+		text += "\n```text\n" + strings.Join(paragraphs, "\n\n") + "\n```\n"
+	}
+	if earlier != nil {
+		text += "\nThe general notes of " + strings.Join(slices.Compact(earlier), " and ") +
+			" apply here too.\n"
 	}
 	return text
 }

@@ -21,5 +21,5 @@ func judgeTruncated(v reporter, d report.HostDir) {
 		"Committed records were truncated, because a new leader lacked them. They are kept in "+
 			where+".",
 		"Produce again what you need, and then remove each directory; "+
-			"see docs/operations.md#oncelogcommittedrecordstruncated")
+			"see docs/alerts.md#oncelogcommittedrecordstruncated")
 }

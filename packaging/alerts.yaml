@@ -14,7 +14,7 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped"
           description: >-
             The node is stopped, unreachable, or refuses the login of Prometheus.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdown
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogdown
 
       - alert: OncelogRestarting
         expr: >-
@@ -24,7 +24,7 @@ groups:
           summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
           description: >-
             The process keeps ending. Its log or the kernel's tells why.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogrestarting
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogrestarting
 
       - alert: OncelogDiskFilling
         expr: >-
@@ -36,7 +36,7 @@ groups:
           summary: "{{ $labels.log_dir }} on {{ $labels.instance }} fills within six hours"
           description: >-
             Less than 30% is free, and the trend of the last two hours uses up the rest.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdiskfilling
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogdiskfilling
 
       - alert: OncelogDiskAlmostFull
         expr: oncelog_disk_free_bytes / oncelog_disk_size_bytes < 0.05
@@ -48,7 +48,7 @@ groups:
             free
           description: >-
             Producers get KAFKA_STORAGE_ERROR once it is full.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdiskalmostfull
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogdiskalmostfull
 
       - alert: OncelogBudgetSlowing
         expr: oncelog_disk_budget_stage == 2
@@ -58,7 +58,7 @@ groups:
           summary: "{{ $labels.instance }} slows producers to stay within its disk budget"
           description: >-
             Deleting does not free enough space. "oncelog disk" shows why.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbudgetslowing
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbudgetslowing
 
       - alert: OncelogBudgetRefusing
         expr: >-
@@ -70,7 +70,7 @@ groups:
           summary: "{{ $labels.instance }} refuses records, because its disk budget is used up"
           description: >-
             Producers get KAFKA_STORAGE_ERROR, or its replicas have stopped copying.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbudgetrefusing
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbudgetrefusing
 
       - alert: OncelogSlowFsyncs
         expr: >-
@@ -82,7 +82,7 @@ groups:
           summary: "An fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
           description: >-
             The disk is saturated or failing.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogslowfsyncs
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogslowfsyncs
 
       - alert: OncelogSlowRequests
         expr: >-
@@ -97,7 +97,7 @@ groups:
             slow
           description: >-
             They take slow.request.ms beyond the wait that they asked for.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogslowrequests
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogslowrequests
 
       - alert: OncelogRequestErrors
         expr: >-
@@ -109,7 +109,7 @@ groups:
           summary: "{{ $labels.instance }} answers {{ $labels.api }} with {{ $labels.error }}"
           description: >-
             Clients have been getting this error for five minutes.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogrequesterrors
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogrequesterrors
 
       - alert: OncelogPanics
         expr: increase(oncelog_request_panics_total[15m]) > 0
@@ -118,7 +118,7 @@ groups:
           summary: "A request on {{ $labels.instance }} has hit a bug"
           description: >-
             Its connection was closed. The log has the stack.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogpanics
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogpanics
 
       - alert: OncelogTransactionOpen
         expr: max by (job, topic) (oncelog_partition_oldest_open_transaction_seconds) > 300
@@ -129,7 +129,7 @@ groups:
             A transaction has blocked {{ $labels.topic }} for {{ $value | humanizeDuration }}
           description: >-
             The last stable offset is stalled, and with it every read_committed consumer.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionopen
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogtransactionopen
 
       - alert: OncelogTransactionHanging
         # The second threshold is lower, because another node reports it at another time.
@@ -142,7 +142,7 @@ groups:
           summary: "A transaction in {{ $labels.topic }} has outlived the longest timeout"
           description: >-
             It will not end by itself, and blocks read_committed consumers and compaction.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionhanging
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogtransactionhanging
 
       - alert: OncelogTransactionAwaitsOwner
         expr: max by (job, topic) (oncelog_transaction_awaiting_owner_seconds) > 1200
@@ -152,7 +152,7 @@ groups:
           summary: "A transaction in {{ $labels.topic }} waits for an application that is down"
           description: >-
             It has no timeout, and blocks read_committed consumers. An abort may lose its records.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionawaitsowner
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogtransactionawaitsowner
 
       - alert: OncelogLagGrowing
         expr: >-
@@ -166,7 +166,7 @@ groups:
             {{ $labels.group }} is {{ $value | humanize }} records behind in {{ $labels.topic }}
           description: >-
             Its lag has been growing for half an hour.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#onceloglaggrowing
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#onceloglaggrowing
 
       - alert: OncelogConsumerStalled
         expr: >-
@@ -180,7 +180,7 @@ groups:
             {{ $labels.group }} is stalled in {{ $value }} partitions of {{ $labels.topic }}
           description: >-
             It has members and records to read, but commits nothing.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogconsumerstalled
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogconsumerstalled
 
       - alert: OncelogDeadLettersLost
         expr: increase(oncelog_share_lost_dead_letters_total[15m]) > 0
@@ -189,7 +189,7 @@ groups:
           summary: "{{ $labels.instance }} gave up records without a dead letter"
           description: >-
             A dead letter queue refuses them. The log has the reason.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdeadletterslost
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogdeadletterslost
 
       - alert: OncelogCleanerStuck
         expr: >-
@@ -202,7 +202,7 @@ groups:
           summary: "Compaction on {{ $labels.instance }} has stopped for some logs"
           description: >-
             They grow without bound.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcleanerstuck
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcleanerstuck
 
       - alert: OncelogFileDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) oncelog_build_info
@@ -213,7 +213,7 @@ groups:
             {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors
           description: >-
             At the limit it accepts no connections and opens no segments.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogfiledescriptors
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogfiledescriptors
 
       - alert: OncelogCertificateExpiring
         expr: oncelog_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -223,7 +223,7 @@ groups:
             The {{ $labels.store }} of {{ $labels.listener }} on {{ $labels.instance }} expires soon
           description: >-
             {{ $value | humanizeDuration }} remain. Then new connections fail.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcertificateexpiring
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcertificateexpiring
 
       - alert: OncelogCertificateNotReloaded
         expr: oncelog_tls_reload_failing == 1
@@ -233,7 +233,7 @@ groups:
           summary: "{{ $labels.listener }} on {{ $labels.instance }} cannot load its new TLS files"
           description: >-
             It keeps the previous ones, but would not start again.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcertificatenotreloaded
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcertificatenotreloaded
 
       - alert: OncelogLoginsFailing
         expr: >-
@@ -245,7 +245,7 @@ groups:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} logins a second"
           description: >-
             A client has outdated credentials, or someone is guessing.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogloginsfailing
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogloginsfailing
 
       - alert: OncelogReplicaOffline
         expr: sum by (job, instance) (oncelog_partition_offline) > 0
@@ -255,7 +255,7 @@ groups:
           description: >-
             A storage error or damaged files took these replicas offline. The node's log gives the
             cause. See "A partition is offline".
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogreplicaoffline
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogreplicaoffline
 
       - alert: OncelogCommittedRecordsTruncated
         expr: sum by (job, instance) (oncelog_truncated_directories) > 0
@@ -266,7 +266,7 @@ groups:
             A new leader lacked acknowledged records, so consumers no longer get them. This node
             keeps them in {{ $value }} directories, which "oncelog doctor" names. Produce again what
             you need. Removing the directories ends the alert.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcommittedrecordstruncated
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcommittedrecordstruncated
 
       - alert: OncelogMarkersStuck
         expr: min_over_time(oncelog_transaction_markers_pending[5m]) > 0
@@ -279,7 +279,7 @@ groups:
             blocks read_committed consumers there. The coordinator retries until it succeeds. Check
             for partitions that are offline or under min ISR, and that the nodes reach each other's
             inter-broker listener.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmarkersstuck
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogmarkersstuck
 
   - name: oncelog
     rules:
@@ -293,7 +293,7 @@ groups:
             A majority of the voters is down or cannot reach each other. Leaders cannot change, and
             writes with acks=all stop wherever a lost node counts as in sync. Start the missing
             nodes with their disks, or restore the network. See "The majority is lost".
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognocontroller
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelognocontroller
 
       - alert: OncelogPartitionsOffline
         expr: >-
@@ -306,7 +306,7 @@ groups:
             These partitions can be neither read nor written, because no running replica is known
             to have all acknowledged records. "oncelog cluster" names the nodes that may lead them.
             Start one of those. An unclean election ends the outage at the price of lost records.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogpartitionsoffline
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogpartitionsoffline
 
       - alert: OncelogUnderMinISR
         expr: sum by (job) (oncelog_replication_under_min_isr_partitions) > 0
@@ -318,7 +318,7 @@ groups:
             Fewer replicas than min.insync.replicas are in sync. Producers get NOT_ENOUGH_REPLICAS,
             and records written with acks=1 stay hidden from consumers. "oncelog cluster" shows
             which nodes are missing, and how far they are behind.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogunderminisr
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogunderminisr
 
       - alert: OncelogNodeFenced
         expr: >-
@@ -331,7 +331,7 @@ groups:
             A node has been out for longer than a restart takes. Its partitions have moved, but a
             cluster of three does not survive a second failure. Start the node, or follow "Replace a
             dead node" if its disk is lost.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodefenced
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelognodefenced
 
       - alert: OncelogNodeSuspect
         expr: max by (job, suspect, evidence) (max_over_time(oncelog_controller_suspect[2m])) > 0
@@ -342,7 +342,7 @@ groups:
           description: >-
             The other nodes have taken over its partitions, because {{ $labels.evidence }}. A
             cluster of three does not survive a second failure. Repair the disk or the network.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodesuspect
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelognodesuspect
 
       - alert: OncelogMetadataDisputed
         expr: max by (job, kind) (oncelog_controller_disputes{kind!~"clone|emptied|outdated"}) > 0
@@ -353,7 +353,7 @@ groups:
           description: >-
             A disk has gone back in time, or was emptied. Delete nothing, and follow the advice of
             oncelog cluster.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmetadatadisputed
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogmetadatadisputed
 
       - alert: OncelogCopyRefused
         expr: max by (job, kind) (oncelog_controller_disputes{kind=~"clone|emptied|outdated"}) > 0
@@ -363,7 +363,7 @@ groups:
           description: >-
             A clone, or a node without its disk, has started and was stopped. oncelog cluster shows
             its address, and what to do.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcopyrefused
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcopyrefused
 
       - alert: OncelogVoterUnreachable
         expr: oncelog_controller_voters_reachable < oncelog_controller_voters
@@ -375,7 +375,7 @@ groups:
             A voter is down, or this node cannot connect to its controller listener. The cluster
             may work now and fail to elect a controller after the next restart. Start the voter, or
             check the firewall, the name and the certificate.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogvoterunreachable
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogvoterunreachable
 
       - alert: OncelogVoterCount
         expr: >-
@@ -389,7 +389,7 @@ groups:
           description: >-
             One or two voters tolerate no failure, and four no more than three. A change of the
             voters was probably left unfinished. "oncelog cluster" names the next step.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogvotercount
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogvotercount
 
       - alert: OncelogInternalTopicFragile
         expr: >-
@@ -405,7 +405,7 @@ groups:
           description: >-
             One failure could stop transactions or groups, or lose their acknowledged commits.
             "oncelog cluster" names the topics and the commands that correct them.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#onceloginternaltopicfragile
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#onceloginternaltopicfragile
 
       - alert: OncelogMoveBlocked
         expr: >-
@@ -418,7 +418,7 @@ groups:
           description: >-
             These moves wait for a node or a replica that is offline. The old replicas stay until
             they end. "oncelog cluster" names the partitions and the node.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmoveblocked
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogmoveblocked
 
       - alert: OncelogBalancerBlocked
         expr: max by (job) (oncelog_balancer_blocked) > 0
@@ -429,7 +429,7 @@ groups:
           description: >-
             Replicas cannot be rebuilt or drained, or a node cannot leave. "oncelog cluster balance"
             says why, and what to do.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbalancerblocked
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbalancerblocked
 
       - alert: OncelogUnderReplicated
         expr: sum by (job) (oncelog_replication_under_replicated_partitions) > 0
@@ -441,7 +441,7 @@ groups:
             Clients are served, but these partitions have fewer copies than they should. This is
             expected while a new node copies its data. Run "oncelog cluster" twice to see whether
             the gap shrinks, and restart no other node until it has closed.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogunderreplicated
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogunderreplicated
 
       - alert: OncelogISRFlapping
         expr: sum by (job) (changes(oncelog_replication_isr_shrinks_total[30m])) > 10
@@ -452,7 +452,7 @@ groups:
             Leaders have repeatedly dropped followers that lagged for replica.lag.time.max.ms. Each
             time, writes with acks=all wait that long. Look for a node with a saturated disk or
             network; the leaders' logs name the follower.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogisrflapping
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogisrflapping
 
       - alert: OncelogLeadersUnbalanced
         expr: >-
@@ -467,7 +467,7 @@ groups:
             All replicas are in sync, but leaders have not moved back after a restart, so some nodes
             carry more load. Set auto.leader.rebalance.enable=true, or run kafka-leader-election as
             in "Restart one by one".
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogleadersunbalanced
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogleadersunbalanced
 
   - name: oncelog-mirror
     rules:
@@ -483,7 +483,7 @@ groups:
           description: >-
             A forced promotion would lose more than a minute, or a part of the source is not being
             copied. "oncelog mirror" names the cause.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmirrorbehind
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogmirrorbehind
 
       - alert: OncelogMirrorMissedRecords
         expr: >-
@@ -495,7 +495,7 @@ groups:
           description: >-
             It deleted them before the mirror fetched them, or a client has written to it after the
             move. "oncelog mirror" says which.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmirrormissedrecords
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogmirrormissedrecords
 
   - name: oncelog-bucket
     rules:
@@ -511,7 +511,7 @@ groups:
           description: >-
             A restore would lose more than two intervals. "oncelog backup" names the cause, and the
             partition if one is in the way.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbackupold
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbackupold
 
       - alert: OncelogBucketFailing
         expr: >-
@@ -525,7 +525,7 @@ groups:
             Segments are not copied, or tiered records cannot be read. Tiered topics stay on the disk
             meanwhile; a segment has waited {{ $value | humanizeDuration }}. "oncelog backup" names
             the cause.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbucketfailing
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbucketfailing
 
       - alert: OncelogBucketDamaged
         expr: max by (job) (oncelog_bucket_damaged_objects) > 0
@@ -536,7 +536,7 @@ groups:
           description: >-
             The last backup or a tier needs them, and no node has uploaded them again. "oncelog
             backup" names the first one and the remedy.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbucketdamaged
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbucketdamaged
 
   - name: oncelog-outbox
     rules:
@@ -549,4 +549,4 @@ groups:
           description: >-
             Its first row has waited for minutes, or the relay cannot read the table. The relay's
             log has the cause, and for a bad row the statement that corrects it.
-          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogoutboxstalled
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogoutboxstalled

@@ -443,7 +443,7 @@ tests:
               description: >-
                 A restore would lose more than two intervals. "oncelog backup" names the cause, and
                 the partition if one is in the way.
-              runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbackupold
+              runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogbackupold
   - interval: 1m
     input_series:
       - {series: 'oncelog_tiered_waiting_seconds{job="bad"}', values: 300+60x10}

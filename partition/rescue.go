@@ -208,7 +208,7 @@ func (r *rescue) finishLocked(cause error) error {
 	case r.committed > 0:
 		p.env.dir.copies.records.Add(r.records)
 		p.logger().Warn("the leader lacks committed records, which are kept in a directory: "+
-			"see docs/operations.md#oncelogcommittedrecordstruncated",
+			"see docs/alerts.md#oncelogcommittedrecordstruncated",
 			"dir", r.path(), "offset", r.from, "end", r.f.end, "high watermark", r.committed)
 	case r.staged != "":
 		p.logger().Info("kept a copy of truncated records that may have been committed",

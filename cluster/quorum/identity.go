@@ -60,7 +60,7 @@ func loadIdentity(o *Options, voters []int32) (id identity, err error) {
 }
 
 var errSingleNode = errors.New("it belongs to a single node: list only this node in " +
-	`controller.quorum.voters, and see "Grow a single node" in cluster.md; ` +
+	`controller.quorum.voters, and see "Grow a single node" in cluster-settings.md; ` +
 	"or use empty directories")
 
 // checkStored compares the stored identity with the settings, which must not change the voters of
@@ -78,7 +78,7 @@ func (m *Member) checkStored(stored identity) error {
 	if !c.dynamic && (fixed(&stored) || fixed(&m.self)) &&
 		!slices.Equal(stored.Voters, m.self.Voters) {
 		return fmt.Errorf("its voters are %v, but controller.quorum.voters lists %v: "+
-			`restore the setting, and see "Change the voters" in cluster.md`,
+			`restore the setting, and see "Change the voters" in cluster-settings.md`,
 			stored.Voters, m.self.Voters)
 	}
 	if len(c.nodes) > 0 || !stored.Origin.IsZero() {

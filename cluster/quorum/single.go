@@ -49,7 +49,7 @@ func (s Single) Accept(conn net.Conn, denied error) error {
 	case own.Refusal != "":
 	case h.From.listed() && len(h.From.Voters) > 1 || h.From.Level < Level:
 		own.Refusal = fmt.Sprintf("node %d lists the single node %d in its "+
-			`controller.quorum.voters: see "Grow a single node" in cluster.md`,
+			`controller.quorum.voters: see "Grow a single node" in cluster-settings.md`,
 			h.From.NodeID, s.NodeID)
 		own.Retry = true // The other node may be about to restart with such a list too.
 	default:

@@ -210,7 +210,7 @@ func (n *Node) Clustered() bool { return n.clustered }
 
 // errOwnSecurity is for a node whose certificates and logins only its operator can hand on.
 var errOwnSecurity = errors.New(`this node is secured by Kafka's settings, which a token cannot ` +
-	`carry: see "Add a node" in cluster.md, and run "oncelog cluster balance on"`)
+	`carry: see cluster-settings.md, and run "oncelog cluster balance on"`)
 
 // CheckInvite returns why the node cannot admit others, or nil.
 func (n *Node) CheckInvite() error {

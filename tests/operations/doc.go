@@ -1,3 +1,3 @@
-// Package operations follows the procedures of docs/cluster.md on real processes, with
+// Package operations follows the procedures of docs/cluster*.md on real processes, with
 // the commands that an operator types. It also checks compose.yaml and the alert rules.
 package operations

@@ -71,7 +71,8 @@ func TestComposeFileFormsACluster(t *testing.T) {
 
 // documented returns the lines of the blocks of one language in a section of the manual.
 func documented(t *testing.T, heading, language string) (blocks [][]string) {
-	_, section, _ := strings.Cut(readFile(t, "../../docs/cluster.md"), "\n## "+heading+"\n")
+	_, section,
+		_ := strings.Cut(readFile(t, "../../docs/cluster-settings.md"), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n *```").
 		FindAllStringSubmatch(section, -1) {
@@ -84,7 +85,7 @@ func documented(t *testing.T, heading, language string) (blocks [][]string) {
 func TestSecuredClusterOfTheManual(t *testing.T) {
 	takeTurn(t)
 	base := documented(t, "Form a cluster", "properties")[0]
-	secure := documented(t, "Secure a cluster", "properties")
+	secure := documented(t, "TLS and logins", "properties")
 	for name, lines := range map[string][]string{
 		"certificates": slices.Concat(base, secure[0]),
 		"passwords":    slices.Concat(base, secure[0], secure[1]),

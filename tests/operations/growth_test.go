@@ -171,14 +171,15 @@ func TestClusterGrowsAndShrinksByTheManual(t *testing.T) {
 	must(t, os.RemoveAll(s.data(3)))
 	s.launch(3, file).awaitLine(`cluster replace 3`)
 	s.nodes[3].stop()
-	s.follow(documented(t, "Replace a dead node", "console")[0])
+	s.follow(documented(t, "Replace a node by hand", "console")[0])
 	s.launch(3, file).awaitLine("msg=ready")
 	s.run("cluster add-voter 3", 0)
 	s.awaitNodes("1 18"+voter, "2 18"+voter, "3 18"+voter)
 	progress("Replace a dead node")
 
-	s.launch(4, documented(t, "Add a node", "properties")[0]).awaitLine("msg=ready")
-	s.follow(documented(t, "Add a node", "sh")[0])
+	s.launch(4,
+		documented(t, "Add a broker or a controller", "properties")[0]).awaitLine("msg=ready")
+	s.follow(documented(t, "Add a broker or a controller", "sh")[0])
 	s.awaitNodes("1"+voter, "2"+voter, "3"+voter, `4 1\d broker observer`)
 	s.run("cluster verify", 0, "Partitions: 18 equal, 0 different")
 	progress("Add a node")
@@ -188,7 +189,7 @@ func TestClusterGrowsAndShrinksByTheManual(t *testing.T) {
 	s.awaitNodes("1"+voter, "2"+voter, "3"+observer, "4 broker observer", "5 controller voter")
 	progress("Change the voters")
 
-	remove := documented(t, "Remove a node", "sh")
+	remove := documented(t, "Remove a node by hand", "sh")
 	s.follow(remove[0])
 	s.nodes[3].stop()
 	s.follow(remove[1])

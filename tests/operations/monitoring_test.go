@@ -37,10 +37,10 @@ func readAlerts(t *testing.T) (all []alert) {
 
 func TestEveryAlertHasAParagraphAndATest(t *testing.T) {
 	alerts := readAlerts(t)
-	manual := readFile(t, "../../docs/operations.md")
+	manual := readFile(t, "../../docs/alerts.md")
 	tests := readFile(t, "../../packaging/alerts_test.yaml")
 	for _, a := range alerts {
-		if !regexp.MustCompile("\n### "+a.Alert+"\n\n[^#\n]").MatchString(manual) ||
+		if !regexp.MustCompile("\n## "+a.Alert+"\n\n[^#\n]").MatchString(manual) ||
 			!strings.HasSuffix(a.Annotations["runbook_url"], "#"+strings.ToLower(a.Alert)) {
 			t.Errorf("%s does not link to its paragraph", a.Alert)
 		}
@@ -48,7 +48,7 @@ func TestEveryAlertHasAParagraphAndATest(t *testing.T) {
 			t.Errorf("%s lacks a description or a test", a.Alert)
 		}
 	}
-	if n := strings.Count(manual, "\n### Oncelog"); n != len(alerts) {
+	if n := strings.Count(manual, "\n## Oncelog"); n != len(alerts) {
 		t.Errorf("%d paragraphs for %d alerts", n, len(alerts))
 	}
 }

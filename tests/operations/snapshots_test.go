@@ -201,7 +201,7 @@ func TestRecoveryRefusesBesideExpiredCertificates(t *testing.T) {
 		`Node 1 counts as lost, because 127\.0\.0\.1:\d+ refuses connections`)
 }
 
-// The procedure is that of "Snapshots and clones" in cluster.md.
+// The procedure is that of "Snapshots and clones" in cluster-reference.md.
 func TestAllNodesAreRestoredFromSnapshots(t *testing.T) {
 	for _, kind := range []string{"one-instant", "one-after-another"} {
 		t.Run(kind, func(t *testing.T) {

@@ -63,7 +63,7 @@ func (b *Broker) hasEffect(key string) bool {
 	var reaches func(Listener) bool
 	switch name := d.Name; {
 	case d.Use != Used:
-		return key == providersKey // for static settings
+		return key == providersKey // The providers resolve placeholders in static settings.
 	case d.clustered:
 		return key == name && b.SeeksCluster()
 	case d.authorizer:

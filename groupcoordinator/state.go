@@ -12,8 +12,9 @@ import (
 	"oncelog/protocol/report"
 )
 
-// Machine holds the groups of one partition of __consumer_offsets. Only its shard may call its
-// methods. They find a request's group and pass the request to it.
+// Machine holds the groups of one partition of __consumer_offsets. Only its coordinator.Shard
+// may call its methods, one at a time. The methods find a request's group and pass the request to
+// it.
 type Machine struct {
 	partition int32
 	env

@@ -37,7 +37,8 @@ func WriteMemberShutdown(fsys vfs.FS, dir string, brokerEpoch int64, i Integrity
 }
 
 // checkpointSum returns the CRC-32 of the recovery points, which are the log ends after a clean
-// shutdown. A backup that is copied over the directory changes it, even if it has no boot marker.
+// shutdown. A backup that is copied over the directory changes the sum, even if the backup lacks
+// the file .boot.
 func checkpointSum(fsys vfs.FS, dir string) uint32 {
 	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, RecoveryPointFile), MaxCheckpointBytes)
 	return crc32.ChecksumIEEE(data) // an unreadable file counts as empty

@@ -9,7 +9,8 @@ import (
 	"oncelog/protocol"
 )
 
-// beforeLogin returns the function that serves a magic without TLS and a login, or nil.
+// beforeLogin returns the function that serves a connection which begins with magic, before TLS and
+// before any login. It returns nil if no protocol has that magic.
 func (c *conn) beforeLogin(magic string) func(context.Context, *Session, net.Conn) {
 	switch {
 	case magic == protocol.EnrollMagic && c.session.Listener.Enrolls:

@@ -47,7 +47,8 @@ func (p *Partition) CheckProducerLimit(producerID int64, now time.Time) (err err
 }
 
 // explainLimit replaces the error of an append that exceeded a limit with one that names the
-// setting. It also logs the message, because Produce has none before version 8.
+// setting. It also logs the message, because a Produce response has no error message before version
+// 8.
 func (f *storage) explainLimit(err error, now time.Time) error {
 	var limit *appendLimit
 	var refusal *RecordErrors

@@ -15,7 +15,7 @@ import (
 	"oncelog/server/internal/recall"
 )
 
-// runAlone starts a node that is down with empty disks, as a single broker without a controller
+// runAlone starts a node that is down with empty disks, as a standalone broker without a controller
 // listener.
 func (c *testCluster) runAlone(id int32, settings ...string) *testNode {
 	c.t.Helper()

@@ -86,7 +86,8 @@ func (f *frontend) init(r *role) (err error) {
 	return nil
 }
 
-// initContainer prepares the listeners that advertise to the neighbors of a container.
+// initContainer lets listeners tell other containers of the same network the address that they
+// connected to, instead of a loopback address.
 func (f *frontend) initContainer() {
 	n := f.node
 	own := &container.Network{Root: os.DirFS("/"), Pod: os.Getenv("KUBERNETES_SERVICE_HOST") != ""}

@@ -52,7 +52,7 @@ func (w testWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// testConfig returns the configuration of a single broker in dir.
+// testConfig returns the configuration of a standalone broker in dir.
 func testConfig(t testing.TB, dir string, settings ...string) *config.Broker {
 	t.Helper()
 	cfg, _, err := config.Load(config.LoadOptions{Set: append([]string{

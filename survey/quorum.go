@@ -255,7 +255,7 @@ func Tolerance(voters int) string {
 }
 
 // Advice returns a sentence on how to get a better number of voters, or "" if it is odd and above
-// one. A single voter is also right for a single broker.
+// one. A single voter is also right for a standalone broker.
 func (q Quorum) Advice(brokers int) string {
 	voters := len(q.Voters())
 	if voters == 0 || voters%2 == 1 && (voters > 1 || brokers < 2) {

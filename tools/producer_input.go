@@ -89,7 +89,7 @@ func (l *lineParser) parse(line []byte) (r kgo.Record, err error) {
 // producerInput is the input of the console producer.
 type producerInput struct {
 	lines.Text
-	noted bool // a warning has been printed
+	noted bool // the one warning about the input's encoding has been printed
 }
 
 // clean removes a byte order mark, which any line can have after files were joined. It warns once

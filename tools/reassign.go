@@ -226,7 +226,7 @@ func (r *reassigner) generate(ctx context.Context) error {
 	return nil
 }
 
-// plan ignores unknown brokers, and words its errors, as Kafka's tool does.
+// plan follows Kafka's tool: it ignores unknown brokers, and its errors have that tool's wording.
 func (r *reassigner) plan(ctx context.Context, o survey.PlanOptions) (*survey.ReplicaPlan, error) {
 	nodes, err := survey.Nodes(ctx, r.cluster)
 	if err != nil {

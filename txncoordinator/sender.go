@@ -226,7 +226,8 @@ func (s *Sender) confirmDeleted(b markerBatch) {
 	})
 }
 
-// sendLocal writes b to this broker's partitions. It never blocks for their commit.
+// sendLocal writes b to this broker's partitions. It does not wait for the markers to be
+// replicated.
 func (s *Sender) sendLocal(b markerBatch) {
 	batches := []markerBatch{b}
 	if b.partitions.Len() > maxInlinePartitions {

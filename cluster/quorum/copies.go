@@ -151,8 +151,8 @@ const (
 	Abstains DisputeKind = "abstains"
 	// Foreign means that a node of another cluster takes this cluster's nodes for its own.
 	Foreign DisputeKind = "foreign"
-	// Alone means that a single broker runs at the address of a node, and Emptied that one has run
-	// there and has obeyed the call to stop.
+	// Alone means that a standalone broker runs at the address of a node, and Emptied that one has
+	// run there and has obeyed the call to stop.
 	Alone   DisputeKind = "alone"
 	Emptied DisputeKind = "emptied"
 )

@@ -38,7 +38,7 @@ type Group struct {
 	// Assignable lists the partitions that Simple may assign: those with share state.
 	Assignable Assignment
 
-	// The rest, like Member.Arrival, only breaks ties as Kafka does.
+	// The remaining fields and Member.Arrival only break ties as Kafka does.
 	Names  []string // of the subscribed topics, also those that do not exist; sorted
 	Sender Sender
 	Peak   int // the most members that the coordinator has seen in the group, before Sender joined

@@ -126,7 +126,7 @@ func (p *pool) deal() {
 		for tries := len(queue); tries > 0 && p.holders[place] < p.sharing; tries-- {
 			i := queue[0]
 			queue = queue[1:]
-			// Where partitions are shared, a quota is at most two: the search is short.
+			// If members share partitions, each member holds at most two, so the search is short.
 			if p.holders[place] == 0 || !slices.Contains(p.held[i], place) {
 				p.held[i] = append(p.held[i], place)
 				p.holders[place]++

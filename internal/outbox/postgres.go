@@ -21,7 +21,8 @@ const (
 	connectTimeout = 5 * time.Second // for each host
 	// lockClass is the first key of the advisory lock; the second is the table's OID.
 	lockClass = "1869968482" // "outb"
-	// maxCounted is the largest backlog that is counted. A larger one is estimated by its ids.
+	// maxCounted is the largest backlog that is counted. A larger backlog is estimated from the
+	// range of its row ids.
 	maxCounted = "100000"
 
 	bigintOID      = 20

@@ -13,7 +13,7 @@ import (
 type Condition struct {
 	Field string // as it was written
 	Part  string // key, value or header
-	Seen  bool   // some record has had the field
+	Seen  bool   // a record that was examined has had the field
 
 	path     []string // within the part's JSON, or the name of the header
 	operator string

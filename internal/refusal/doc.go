@@ -6,7 +6,7 @@
 //	the reason, on one line
 //	cluster.id=ID    both lines are optional, and name the member in whose place the node is
 //	node.id=N
-//	ran.alone=true   optional after them: it has served there as a single broker
+//	ran.alone=true   optional after them: it has served there as a standalone broker
 //
 // A join calls [SetAside], writes the node's new files, and then calls [Lift], which is the commit
 // point. Until then the directory stays refused, so no crash leaves an empty one that would run

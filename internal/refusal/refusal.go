@@ -30,7 +30,7 @@ type Error struct {
 	// Unless ClusterID is empty, the node is in the place of this member.
 	ClusterID string
 	NodeID    int32
-	// RanAlone means that the node has served there as a single broker, so it has none of the
+	// RanAlone means that the node has served there as a standalone broker, so it has none of the
 	// member's data.
 	RanAlone bool
 }

@@ -10,8 +10,8 @@ const (
 	DisputeFork    = "fork"    // a node has metadata that the controller lacks
 	DisputeBehind  = "behind"  // no voter may lead, because each lacks metadata that a node has
 	DisputeForeign = "foreign" // a node of another cluster takes this cluster's voters for its own
-	DisputeAlone   = "alone"   // a single broker runs at the address of a node
-	DisputeEmptied = "emptied" // a single broker has run there, and was stopped
+	DisputeAlone   = "alone"   // a standalone broker runs at the address of a node
+	DisputeEmptied = "emptied" // a standalone broker has run there, and was stopped
 
 	DisputeAbstains = "abstains" // a voter that has gone back waits for another before it votes
 	DisputeOutdated = "outdated" // a node has stopped, because its disk is an old copy

@@ -1,4 +1,4 @@
-// Command bench measures a single broker, either Oncelog or Apache Kafka.
+// Command bench measures a standalone broker, either Oncelog or Apache Kafka.
 //
 //	bench txn -broker ADDR [-n 500] [-rounds 3]
 //

@@ -123,8 +123,8 @@ func (m *nemesis) startClone(n *node) {
 	m.awaitWhole("the ISRs are full after a clone")
 }
 
-// runEmptied starts a single broker with empty disks at the address of n, which is down. The others
-// need a moment to call it, so clients are kept away.
+// runEmptied starts a standalone broker with empty disks at the address of n, which is down. The
+// others need a moment to call it, so clients are kept away.
 func (m *nemesis) runEmptied(n *node) {
 	m.trace.notef("fault: node %d is emptied, and starts alone", n.id)
 	alone := &node{sim: m.sim, id: n.id, outcome: make(chan error, 1)}

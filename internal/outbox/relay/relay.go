@@ -219,7 +219,7 @@ func (r *relay) closeProducer() {
 	}
 }
 
-// round relays the first rows, and returns how long to wait before the next round.
+// round relays one batch of the oldest rows, and returns how long to wait before the next round.
 func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 	if r.producer == nil {
 		if err := r.recover(ctx); err != nil {

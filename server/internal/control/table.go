@@ -185,8 +185,9 @@ func (t *Table) authorized(r *network.Request, row Row) bool {
 	has := func(op kmsg.ACLOperation) bool { return t.node.Guard.Authorized(r, op, access.Cluster) }
 	switch s := r.Session; {
 	case s.IsForwarded():
-		// The forwarding node has authorized its client, but v0.5.0 also forwards some calls that
-		// only nodes may send.
+		// The forwarding node has authorized its client. But a node of v0.5.0 wrongly forwards a
+		// client's "describe", so an operation for Nodes must come without a client. InProcess
+		// reports that.
 		return row.Where == OnController && (row.Who != Nodes || s.InProcess())
 	case row.Who == Nodes && row.Where == OnController:
 		return false

@@ -234,7 +234,8 @@ func endTransactions(
 		kept[producer] = true
 	}
 	for _, p := range open {
-		// Higher producer IDs are new, so for them this call is late.
+		// IDs from firstOwn on were issued after the promotion. A delayed call must not end their
+		// transactions.
 		if err == nil && p.ProducerID < firstOwn {
 			_, err = replica.WriteMarker(partition.MarkerRequest{
 				ProducerID: p.ProducerID, Epoch: min(p.Epoch, math.MaxInt16-1) + 1,

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// maxPointAge is how long a consistent point is kept while later samples yield none. It holds back
-// retention and compaction.
+// maxPointAge is how long a consistent point is kept while later samples yield none. The point
+// holds back the mirror's retention and compaction.
 const maxPointAge = 10 * time.Minute
 
 // A sample is the source's high watermarks, read in four passes: the transaction log, the other

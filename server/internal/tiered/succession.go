@@ -48,7 +48,7 @@ func adopts(
 	if len(run) == 0 || l.Start >= l.End {
 		return l.Start, len(run) > 0 && parted
 	}
-	// Two copies of a cluster may use the same leader epochs, but never the same key.
+	// A cluster and its clone may use the same leader epochs, but never the same object key.
 	continues := slices.ContainsFunc(run, func(p bucket.Piece) bool {
 		return p.Next == l.End && p.LastEpoch == l.LastEpoch && (own == nil ||
 			slices.ContainsFunc(own.Pieces,

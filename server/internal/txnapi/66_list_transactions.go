@@ -75,7 +75,8 @@ func (h *Handler) ListTransactions(
 	})
 }
 
-// listFilter returns the filters of req except its pattern, and the unknown state names.
+// listFilter returns the filters of req except its pattern. It also returns the unknown state
+// names.
 func listFilter(req *kmsg.ListTransactionsRequest) (f txncoordinator.Filter, unknown []string) {
 	f.LongerThan = -1
 	if req.Version >= 1 && req.DurationFilterMillis >= 0 {

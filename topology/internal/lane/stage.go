@@ -13,7 +13,7 @@ import (
 // A Stage is the definition that the lanes of one stage share.
 type Stage struct {
 	Name            string
-	Input, Log      string // topics
+	Input, Log      string // the topics of the input and of the lane logs
 	DeadLetterTopic string // "" if a bad record stops the lane
 	Outside         bool   // commits have effects outside the transaction
 	Stateless       bool

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/balance"
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )
@@ -26,6 +24,10 @@ type PlanOptions struct {
 
 	Rebalance   bool // also reassign replicas only to balance racks, nodes and disks
 	IgnoreRacks bool
+
+	// PlanReplicas sets these from the balancer's settings, if the cluster has them.
+	maxDiskPercent int64           // 0 if unknown
+	excluded       map[string]bool // the topics with balancer.exclude
 }
 
 // A ReplicaPlan is a set of reassignments that have not started yet.
@@ -34,7 +36,7 @@ type ReplicaPlan struct {
 	Bytes   int64           `json:"bytes"`   // to copy
 	// Skipped lists the partitions that would have to change, but have no leader.
 	Skipped []TopicPartition `json:"skipped,omitempty"`
-	Notes   []string         `json:"notes,omitempty"` // what follows from the new factor
+	Notes   []string         `json:"notes,omitempty"` // what the user should know about the plan
 }
 
 // A ReplicaChange is the plan for one partition.
@@ -82,11 +84,37 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 	for i, p := range all {
 		all[i].bytes = dirs[p.leader].Replicas[p.TopicPartition].Bytes
 	}
+	up := slices.Sorted(maps.Keys(dirs))
+	o.readBalancerSettings(ctx, c, up, topics)
 	plan, err := o.plan(nodes, dirs, all, moves)
 	if err == nil && o.Factor > 0 {
-		plan.Notes = o.notes(ctx, c, plan, slices.Sorted(maps.Keys(dirs)))
+		plan.Notes = append(plan.Notes, o.notes(ctx, c, plan, up)...)
 	}
 	return plan, err
+}
+
+// readBalancerSettings ignores errors, because a user who may reassign need not be allowed to read
+// settings. A topic that the user has named is never excluded.
+func (o *PlanOptions) readBalancerSettings(
+	ctx context.Context, c Cluster, up []int32, topics []Topic,
+) {
+	if len(up) > 0 {
+		percent := nodeSettings(ctx, c, up[0], nil, maxDiskSetting)[maxDiskSetting]
+		o.maxDiskPercent, _ = strconv.ParseInt(percent, 10, 64)
+	}
+	if !o.Rebalance || o.Topics != nil || o.maxDiskPercent == 0 {
+		return
+	}
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	const exclude = "balancer.exclude"
+	values, _ := topicSettings(ctx, c, names, exclude)
+	o.excluded = map[string]bool{}
+	for name, v := range values {
+		o.excluded[name] = strings.EqualFold(strings.TrimSpace(v[exclude]), "true")
+	}
 }
 
 // A placement is a partition and its replicas.
@@ -120,139 +148,6 @@ func (o PlanOptions) placements(
 	}
 	slices.SortFunc(all, func(a, b placement) int { return a.Compare(b.TopicPartition) })
 	return all
-}
-
-// plan is the part of PlanReplicas that does no I/O.
-func (o PlanOptions) plan(
-	nodes []Node, dirs map[int32]LogDirs, all []placement, moves map[TopicPartition]Reassignment,
-) (*ReplicaPlan, error) {
-	if o.Rebalance { // Otherwise the selected topics would make up for the imbalance of the others.
-		all = slices.DeleteFunc(slices.Clone(all), func(p placement) bool { return p.factor == 0 })
-	}
-	allowed, err := o.allowedNodes(nodes, dirs)
-	if err != nil {
-		return nil, err
-	}
-	plan := &ReplicaPlan{Changes: []ReplicaChange{}}
-	input := balance.Cluster{Balance: o.Rebalance, Requested: true}
-	input.Nodes = withDrainedNodes(allowed, all)
-	topic := int32(0)
-	for i, p := range all {
-		if i > 0 && p.Topic != all[i-1].Topic {
-			topic++
-		}
-		changes := o.mustChange(p, allowed)
-		if changes && p.leader < 0 {
-			plan.Skipped = append(plan.Skipped, p.TopicPartition)
-			changes = false
-		}
-		if err := checkFactor(p, allowed); changes && err != nil {
-			return nil, err
-		}
-		input.Partitions = append(input.Partitions, balance.Partition{
-			Topic: topic, Replicas: p.replicas, ISR: p.isr, Leader: p.leader, Factor: p.factor,
-			Bytes: p.bytes, Internal: strings.HasPrefix(p.Topic, "__"), Fixed: !changes,
-		})
-	}
-	planned, _ := balance.Plan(input) // checkFactor has ruled out every wait.
-	slices.SortFunc(planned, func(a, b balance.Move) int { return a.Partition - b.Partition })
-	growth := map[int32]int64{}
-	for _, move := range planned {
-		p := all[move.Partition]
-		to := move.Target
-		change := ReplicaChange{TopicPartition: p.TopicPartition, From: p.replicas, To: to}
-		if m, ok := moves[p.TopicPartition]; ok {
-			change.From = m.From()
-		}
-		for _, id := range without(without(to, change.From), p.isr) {
-			change.Bytes += p.bytes
-			growth[id] += p.bytes
-		}
-		plan.Changes = append(plan.Changes, change)
-		plan.Bytes += change.Bytes
-	}
-	for _, n := range nodes {
-		if free := dirs[n.ID].FreeBytes; free >= 0 && growth[n.ID] > free {
-			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
-				prose.Bytes(growth[n.ID]), prose.Bytes(free))
-		}
-	}
-	return plan, nil
-}
-
-// allowedNodes returns the nodes that may hold the replicas. Their disks count as equal unless all
-// have reported their size.
-func (o PlanOptions) allowedNodes(nodes []Node, dirs map[int32]LogDirs) ([]balance.Node, error) {
-	var allowed []balance.Node
-	sized := true
-	for _, n := range nodes {
-		if o.Nodes != nil && !slices.Contains(o.Nodes, n.ID) {
-			continue
-		}
-		d := dirs[n.ID]
-		node := balance.Node{
-			ID: n.ID, Away: n.Fenced, Cordoned: d.Cordoned, Capacity: d.TotalBytes,
-			Room: math.MaxInt64 / 2, // A plan that does not fit is refused as a whole.
-		}
-		if !o.IgnoreRacks {
-			node.Rack = n.Rack
-		}
-		sized = sized && (d.TotalBytes > 0 || n.Fenced || d.Cordoned)
-		allowed = append(allowed, node)
-	}
-	for i := range allowed {
-		if !sized || allowed[i].Capacity == 0 {
-			allowed[i].Capacity = 1
-		}
-	}
-	for _, id := range o.Nodes {
-		if !hasNode(allowed, id) {
-			return nil, fmt.Errorf("the cluster has no broker %d", id)
-		}
-	}
-	return allowed, nil
-}
-
-func hasNode(nodes []balance.Node, id int32) bool {
-	return slices.ContainsFunc(nodes, func(n balance.Node) bool { return n.ID == id })
-}
-
-// withDrainedNodes adds each other node that has a replica, as a node to empty.
-func withDrainedNodes(allowed []balance.Node, all []placement) []balance.Node {
-	nodes := slices.Clone(allowed)
-	for _, p := range all {
-		for _, id := range p.replicas {
-			if !hasNode(nodes, id) {
-				rack := fmt.Sprint("none of ", id) // It must not keep replicas out of any rack.
-				nodes = append(nodes, balance.Node{ID: id, Rack: rack, Draining: true, Capacity: 1})
-			}
-		}
-	}
-	return nodes
-}
-
-// mustChange reports whether the plan may have to reassign p.
-func (o PlanOptions) mustChange(p placement, allowed []balance.Node) bool {
-	return p.factor > 0 && (o.Rebalance || len(p.replicas) != p.factor ||
-		slices.ContainsFunc(p.replicas, func(id int32) bool { return !hasNode(allowed, id) }))
-}
-
-// checkFactor returns an error if too few nodes can hold a replica of p. A fenced node keeps its
-// replica, but gets no new one.
-func checkFactor(p placement, allowed []balance.Node) error {
-	var others []string
-	for _, n := range allowed {
-		if n.Cordoned {
-			others = append(others, fmt.Sprintf("node %d is cordoned", n.ID))
-		} else if n.Away && !slices.Contains(p.replicas, n.ID) {
-			others = append(others, fmt.Sprintf("node %d is fenced", n.ID))
-		}
-	}
-	usable := len(allowed) - len(others)
-	if usable >= p.factor {
-		return nil
-	}
-	return TooFewNodesError{p.factor, usable, p.Topic, others}
 }
 
 // A TooFewNodesError is a replication factor that the nodes cannot hold.

@@ -262,8 +262,99 @@ func TestRebalanceAgreesWithTheBalancer(t *testing.T) {
 				Factor: p.factor, Bytes: p.bytes,
 			})
 		}
+		again, _ := applied(t, PlanOptions{Rebalance: true}, nodes, dirs, after)
+		if len(again.Changes) > 0 {
+			t.Errorf("seed %d: a second plan has %s", seed, targets(again))
+		}
 		if moves, _ := balance.Plan(input); len(moves) > 0 {
 			t.Errorf("seed %d: the balancer goes on with %+v", seed, moves)
 		}
+	}
+}
+
+func targets(plan *ReplicaPlan) (text string) {
+	for _, c := range plan.Changes {
+		text += fmt.Sprint(c.TopicPartition, c.To, " ")
+	}
+	return strings.TrimSpace(text + strings.Join(plan.Notes, " "))
+}
+
+func TestPlansAvoidWhatTheBalancerAvoids(t *testing.T) {
+	const gib = 1 << 30
+	degraded := func(factor int) []placement {
+		all := placed("t", 1, factor, 3, 1)
+		all[0].isr = []int32{1}
+		all[0].leader = 1
+		return all
+	}
+	leaving := placed("t", 1, 2, 2) // A reassignment from node 1 is in progress.
+	leaving[0].isr = []int32{1}
+	leaving[0].leader = 1
+	rebalance := PlanOptions{Rebalance: true, maxDiskPercent: 85}
+	excluding := rebalance
+	excluding.excluded = map[string]bool{"t": true}
+	for _, c := range []struct {
+		name   string
+		o      PlanOptions
+		fenced int32
+		full   int32 // 90% of its disk
+		all    []placement
+		want   string
+	}{
+		{"a leader that leaves", PlanOptions{Nodes: []int32{2, 3}}, 0, 0, leaving, "t-0 [2 3]"},
+		{"the only live replica", rebalance, 3, 0, degraded(2), ""},
+		{"a target that is down", PlanOptions{Nodes: []int32{2, 3}}, 3, 0, degraded(1), "t-0 [2]"},
+		{"an excluded topic", excluding, 0, 0, placed("t", 3, 1, 1), ""},
+		{"a full disk", rebalance, 0, 2, placed("t", 3, 1, 1),
+			"t-0 [3] Node 2 gets no more data, because of balancer.max.disk.percent=85."},
+		{"a disk with room", PlanOptions{maxDiskPercent: 85}, 0, 2, placed("t", 1, 2, 1),
+			"t-0 [1 3]"},
+		{"no disk with room", PlanOptions{maxDiskPercent: 85}, 0, 2, placed("t", 1, 3, 1),
+			"t-0 [1 2 3] The plan fills a disk beyond balancer.max.disk.percent=85, so it " +
+				"only has the necessary changes."},
+	} {
+		nodes := racked("aba")
+		dirs := map[int32]LogDirs{}
+		for i, n := range nodes {
+			nodes[i].Fenced = n.ID == c.fenced
+			dirs[n.ID] = LogDirs{TotalBytes: 100 * gib, FreeBytes: 50 * gib}
+		}
+		dirs[c.full] = LogDirs{TotalBytes: 100 * gib, FreeBytes: 10 * gib}
+		if plan, _ := applied(t, c.o, nodes, dirs, c.all); targets(plan) != c.want {
+			t.Errorf("%s: %s", c.name, targets(plan))
+		}
+	}
+}
+
+func TestRebalanceSpreadsEachTopic(t *testing.T) {
+	nodes := racked("   ")
+	dirs := map[int32]LogDirs{1: {FreeBytes: -1}, 2: {FreeBytes: -1}, 3: {FreeBytes: -1}}
+	var all []placement // Each node leads all partitions of one topic.
+	for i, name := range []string{"a", "b", "c"} {
+		for _, p := range placed(name, 3, 3, 1, 2, 3) {
+			p.replicas = slices.Concat([]int32{1, 2, 3}[i:], []int32{1, 2, 3}[:i])
+			p.leader = p.replicas[0]
+			all = append(all, p)
+		}
+	}
+	_, after := applied(t, PlanOptions{Rebalance: true}, nodes, dirs, all)
+	for topic := range slices.Chunk(after, 3) {
+		if got := loads(topic); got != "[1:3 2:3 3:3] [1:1 2:1 3:1]" {
+			t.Errorf("%s has %s", topic[0].Topic, got)
+		}
+	}
+
+	// Other topics fill most of the large disk of node 3.
+	for id, size := range map[int32]int64{1: 1 << 40, 2: 1 << 40, 3: 4 << 40} {
+		dirs[id] = LogDirs{TotalBytes: size, FreeBytes: 900 << 30}
+	}
+	even := placed("t", 30, 1, 1)
+	for i := range even {
+		id := []int32{int32(i%3 + 1)}
+		even[i] = placement{even[i].TopicPartition, id, id, id[0], 10 << 30, 1}
+	}
+	plan, _ := applied(t, PlanOptions{Rebalance: true, Topics: []string{"t"}}, nodes, dirs, even)
+	if len(plan.Changes) > 0 {
+		t.Error(targets(plan))
 	}
 }

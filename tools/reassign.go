@@ -217,6 +217,9 @@ func (r *reassigner) generate(ctx context.Context) error {
 	for _, change := range plan.Changes {
 		proposed.replicas[change.TopicPartition] = change.To
 	}
+	for _, note := range plan.Notes {
+		r.notef("Warning: %s", note)
+	}
 	if plan.Skipped != nil {
 		r.notef("Warning: these partitions have no leader, and stay where they are: %s",
 			joinPartitions(plan.Skipped))

@@ -173,11 +173,14 @@ func Plan(c Cluster) ([]Move, []Wait) {
 		pl.balanceReplicas(c.BalancingDisks)
 	}
 	if c.Requested {
-		pl.chooseLeaders()
+		pl.chooseLeaders(func(p *placement) bool { return p.reason != "" })
 	}
 	moving := slices.ContainsFunc(c.Partitions, func(p Partition) bool { return p.Moving })
 	if balances && (c.Requested || pl.changes == 0 && !moving) {
 		pl.balanceLeaders()
+	}
+	if balances && c.Requested {
+		pl.spreadLeadersOfTopics()
 	}
 	return pl.moves(), pl.waits
 }

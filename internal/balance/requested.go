@@ -11,13 +11,14 @@ import (
 //   - A partition that changes leaves the cordoned nodes, because the controller refuses a client's
 //     reassignment that names such a node (KIP-1066).
 //   - A partition that changes also gets a new preferred leader, because no later plan follows.
+//     With Cluster.Balance every partition may, so that each topic's leaders are spread.
 
 // prepare drops the surplus replicas of p, and replaces its cordoned replicas if p may change.
 func (pl *planner) prepare(p *placement, balances bool) {
-	changes := balances || len(p.on) != p.Factor ||
+	changes := balances && p.movable() || len(p.on) != p.Factor ||
 		slices.ContainsFunc(p.on, func(n *node) bool { return n.Draining })
 	for len(p.on) > p.Factor {
-		pl.drop(p, p.leastNeeded())
+		pl.drop(p, pl.leastNeeded(p))
 	}
 	for i, n := range p.on {
 		if !changes || !n.Cordoned || n.Draining {
@@ -31,15 +32,30 @@ func (pl *planner) prepare(p *placement, balances bool) {
 	}
 }
 
-// leastNeeded returns the position of the replica to drop first. It prefers a replica that would
-// have to move anyway. It keeps the leader and the ISR if it can, so that nothing must catch up.
-func (p *placement) leastNeeded() int {
+// leastNeeded returns the position of the replica to drop first. A reassignment cannot complete
+// while its target has a node that is away, so such a replica goes first, provided that other nodes
+// can replace all replicas that must leave. Next is a replica that must leave anyway. The leader
+// and the ISR stay if they can, so that nothing must catch up.
+func (pl *planner) leastNeeded(p *placement) int {
 	leaves := func(n *node) bool { return n.Draining || n.Cordoned }
+	spare := 0
+	for _, n := range pl.open {
+		if !slices.Contains(p.Replicas, n.ID) {
+			spare++
+		}
+	}
+	for _, n := range p.on {
+		if leaves(n) {
+			spare--
+		}
+	}
+	blocks := func(n *node) bool { return n.Away && spare >= 0 }
 	lags := func(n *node) bool { return !slices.Contains(p.ISR, n.ID) }
 	best := 0
 	for i, a := range p.on {
 		b := p.on[best]
-		order := cmp.Or(first(leaves(a), leaves(b)), first(a.ID != p.Leader, b.ID != p.Leader),
+		order := cmp.Or(first(blocks(a), blocks(b)), first(leaves(a), leaves(b)),
+			first(a.Away, b.Away), first(a.ID != p.Leader, b.ID != p.Leader),
 			first(lags(a), lags(b)), cmp.Compare(p.inRack(b, best), p.inRack(a, i)),
 			cmp.Compare(b.ofTopic, a.ofTopic), cmp.Compare(b.fullness(), a.fullness()),
 			cmp.Compare(b.replicas, a.replicas))
@@ -60,9 +76,9 @@ func (pl *planner) drop(p *placement, i int) {
 	pl.changes++
 }
 
-// chooseLeaders gives each changed partition the preferred leader that leads the fewest other
-// partitions of its topic, and then the fewest of all topics.
-func (pl *planner) chooseLeaders() {
+// chooseLeaders gives each selected partition the preferred leader that leads the fewest other
+// partitions of its topic, and then the fewest of all topics. The current leader wins a tie.
+func (pl *planner) chooseLeaders(selected func(*placement) bool) {
 	led := map[*node]int{}
 	for _, p := range pl.partitions {
 		led[p.on[0]]++
@@ -76,17 +92,53 @@ func (pl *planner) chooseLeaders() {
 			led[n] += delta
 			ofTopic[n] += delta
 		}
-		for _, p := range ps {
-			if p.reason == "" {
+		for i := range ps {
+			p := &ps[i]
+			if !selected(p) {
 				continue
 			}
 			count(p.on[0], -1)
 			leader := slices.MinFunc(p.on, func(a, b *node) int {
 				return cmp.Or(first(!a.Away, !b.Away), ofTopic[a]-ofTopic[b], led[a]-led[b])
 			})
+			if leader != p.on[0] {
+				p.reason = cmp.Or(p.reason, Leaders)
+			}
 			copy(p.on[1:], p.on[:slices.Index(p.on, leader)])
 			p.on[0] = leader
 			count(leader, 1)
 		}
 	}
+}
+
+// spreadLeadersOfTopics spreads each topic's leaders, as far as goal 5 allows. Goal 5 may undo a
+// part of that, so a round counts only if its result is better. So a second plan changes nothing.
+func (pl *planner) spreadLeadersOfTopics() {
+	for cost := pl.leaderSkew(); ; {
+		before := slices.Clone(pl.partitions)
+		for i := range before {
+			before[i].on = slices.Clone(before[i].on)
+		}
+		pl.chooseLeaders((*placement).movable)
+		pl.balanceLeaders()
+		next := pl.leaderSkew()
+		if next >= cost {
+			copy(pl.partitions, before)
+			return
+		}
+		cost = next
+	}
+}
+
+// leaderSkew returns the sum of squares of the partitions that each node leads in each topic.
+func (pl *planner) leaderSkew() (sum int) {
+	led := map[*node]int{}
+	for _, ps := range pl.topics {
+		clear(led)
+		for _, p := range ps {
+			sum += 2*led[p.on[0]] + 1
+			led[p.on[0]]++
+		}
+	}
+	return sum
 }

@@ -1,0 +1,191 @@
+package survey
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"oncelog/internal/balance"
+	"oncelog/internal/prose"
+)
+
+const maxDiskSetting = "balancer.max.disk.percent"
+
+// unlimited is room that no plan fills.
+const unlimited = math.MaxInt64 / 2
+
+// plan is the part of PlanReplicas that does no I/O.
+func (o PlanOptions) plan(
+	nodes []Node, dirs map[int32]LogDirs, all []placement, moves map[TopicPartition]Reassignment,
+) (*ReplicaPlan, error) {
+	if o.Rebalance { // Otherwise the selected topics would make up for the imbalance of the others.
+		all = slices.DeleteFunc(slices.Clone(all), func(p placement) bool { return p.factor == 0 })
+	}
+	plan := &ReplicaPlan{Changes: []ReplicaChange{}}
+	input, err := o.plannerInput(nodes, dirs, all, plan)
+	if err != nil {
+		return nil, err
+	}
+	// checkFactor has ruled out every wait except for room. An operator may exceed the limit.
+	planned, waits := balance.Plan(input)
+	if len(waits) > 0 {
+		for i := range input.Nodes {
+			input.Nodes[i].Room = unlimited
+		}
+		input.Balance = false
+		planned, _ = balance.Plan(input)
+		plan.Notes = append(plan.Notes, fmt.Sprintf("The plan fills a disk beyond %s=%d, so it "+
+			"only has the necessary changes.", maxDiskSetting, o.maxDiskPercent))
+	} else if full := fullNodes(input.Nodes); full != nil && o.Rebalance {
+		plan.Notes = append(plan.Notes, fmt.Sprintf("Node %s gets no more data, because of %s=%d.",
+			prose.Abridge(full), maxDiskSetting, cmp.Or(o.maxDiskPercent, 100)))
+	}
+	slices.SortFunc(planned, func(a, b balance.Move) int { return a.Partition - b.Partition })
+	growth := map[int32]int64{}
+	for _, move := range planned {
+		p := all[move.Partition]
+		to := move.Target
+		change := ReplicaChange{TopicPartition: p.TopicPartition, From: p.replicas, To: to}
+		if m, ok := moves[p.TopicPartition]; ok {
+			change.From = m.From()
+		}
+		for _, id := range without(without(to, change.From), p.isr) {
+			change.Bytes += p.bytes
+			growth[id] += p.bytes
+		}
+		plan.Changes = append(plan.Changes, change)
+		plan.Bytes += change.Bytes
+	}
+	for _, n := range nodes {
+		if free := dirs[n.ID].FreeBytes; free >= 0 && growth[n.ID] > free {
+			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
+				prose.Bytes(growth[n.ID]), prose.Bytes(free))
+		}
+	}
+	return plan, nil
+}
+
+// plannerInput returns the cluster for package balance, with the partitions in the order of all. It
+// adds the partitions without a leader to plan.Skipped.
+func (o PlanOptions) plannerInput(
+	nodes []Node, dirs map[int32]LogDirs, all []placement, plan *ReplicaPlan,
+) (balance.Cluster, error) {
+	input := balance.Cluster{Balance: o.Rebalance, Requested: true}
+	allowed, err := o.allowedNodes(nodes, dirs)
+	if err != nil {
+		return input, err
+	}
+	input.Nodes = withDrainedNodes(allowed, all)
+	topic := int32(0)
+	for i, p := range all {
+		if i > 0 && p.Topic != all[i-1].Topic {
+			topic++
+		}
+		changes := o.mustChange(p, allowed)
+		if changes && p.leader < 0 {
+			plan.Skipped = append(plan.Skipped, p.TopicPartition)
+			changes = false
+		}
+		if err := checkFactor(p, allowed); changes && err != nil {
+			return input, err
+		}
+		input.Partitions = append(input.Partitions, balance.Partition{
+			Topic: topic, Replicas: p.replicas, ISR: p.isr, Leader: p.leader, Factor: p.factor,
+			Bytes: p.bytes, Internal: strings.HasPrefix(p.Topic, "__"), Fixed: !changes,
+			// Balancing could take away the only replicas that are in sync.
+			Pinned: o.excluded[p.Topic] || len(without(p.replicas, p.isr)) > 0,
+		})
+	}
+	return input, nil
+}
+
+func fullNodes(nodes []balance.Node) (ids []string) {
+	for _, n := range nodes {
+		if n.Room <= 0 && !n.Draining {
+			ids = append(ids, fmt.Sprint(n.ID))
+		}
+	}
+	return ids
+}
+
+// allowedNodes returns the nodes that may hold the replicas. Their disks count as equal unless all
+// have reported their size. They also count as equal for a selection of topics, because the other
+// topics may fill a large disk.
+func (o PlanOptions) allowedNodes(nodes []Node, dirs map[int32]LogDirs) ([]balance.Node, error) {
+	var allowed []balance.Node
+	sized := o.Topics == nil
+	for _, n := range nodes {
+		if o.Nodes != nil && !slices.Contains(o.Nodes, n.ID) {
+			continue
+		}
+		d := dirs[n.ID]
+		node := balance.Node{
+			ID: n.ID, Away: n.Fenced, Cordoned: d.Cordoned, Capacity: d.TotalBytes,
+			Room: unlimited,
+		}
+		if d.TotalBytes > 0 && d.FreeBytes >= 0 {
+			node.Room = d.FreeBytes - d.TotalBytes/100*(100-cmp.Or(o.maxDiskPercent, 100))
+		}
+		if !o.IgnoreRacks {
+			node.Rack = n.Rack
+		}
+		sized = sized && (d.TotalBytes > 0 || n.Fenced || d.Cordoned)
+		allowed = append(allowed, node)
+	}
+	for i := range allowed {
+		if !sized || allowed[i].Capacity == 0 {
+			allowed[i].Capacity = 1
+		}
+	}
+	for _, id := range o.Nodes {
+		if !hasNode(allowed, id) {
+			return nil, fmt.Errorf("the cluster has no broker %d", id)
+		}
+	}
+	return allowed, nil
+}
+
+func hasNode(nodes []balance.Node, id int32) bool {
+	return slices.ContainsFunc(nodes, func(n balance.Node) bool { return n.ID == id })
+}
+
+// withDrainedNodes adds each other node that has a replica, as a node to empty. During a
+// reassignment, the leader may be such a node.
+func withDrainedNodes(allowed []balance.Node, all []placement) []balance.Node {
+	nodes := slices.Clone(allowed)
+	for _, p := range all {
+		for _, id := range append(slices.Clip(p.replicas), p.leader) {
+			if id >= 0 && !hasNode(nodes, id) {
+				rack := fmt.Sprint("none of ", id) // It must not keep replicas out of any rack.
+				nodes = append(nodes, balance.Node{ID: id, Rack: rack, Draining: true, Capacity: 1})
+			}
+		}
+	}
+	return nodes
+}
+
+// mustChange reports whether the plan may have to reassign p.
+func (o PlanOptions) mustChange(p placement, allowed []balance.Node) bool {
+	return p.factor > 0 && (o.Rebalance || len(p.replicas) != p.factor ||
+		slices.ContainsFunc(p.replicas, func(id int32) bool { return !hasNode(allowed, id) }))
+}
+
+// checkFactor returns an error if too few nodes can hold a replica of p. A fenced node keeps its
+// replica, but gets no new one.
+func checkFactor(p placement, allowed []balance.Node) error {
+	var others []string
+	for _, n := range allowed {
+		if n.Cordoned {
+			others = append(others, fmt.Sprintf("node %d is cordoned", n.ID))
+		} else if n.Away && !slices.Contains(p.replicas, n.ID) {
+			others = append(others, fmt.Sprintf("node %d is fenced", n.ID))
+		}
+	}
+	usable := len(allowed) - len(others)
+	if usable >= p.factor {
+		return nil
+	}
+	return TooFewNodesError{p.factor, usable, p.Topic, others}
+}

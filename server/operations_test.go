@@ -131,7 +131,11 @@ func TestControllerRefusesForwardedCallsThatAreNotForClients(t *testing.T) {
 			}
 			client := membership.Client{Principal: "User:alice"}
 			resp, err := from.controller.Link.Forward(t.Context(), client, req)
-			if err != nil || topLevelCode(resp) != kerr.ClusterAuthorizationFailed.Code {
+			want := kerr.ClusterAuthorizationFailed
+			if row.Who == control.Alter { // The forwarding broker should have run it.
+				want = kerr.UnsupportedVersion
+			}
+			if err != nil || topLevelCode(resp) != want.Code {
 				t.Errorf("the %v: %+v, %v", row, resp, err)
 			}
 		}

@@ -2,7 +2,9 @@ package survey
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
@@ -14,6 +16,11 @@ func RestoreTopic(
 	ctx context.Context, c Cluster, req report.RestoreRequest,
 ) (r report.TopicRestore, err error) {
 	err = command(ctx, c, report.Command{Op: report.OpRestore, Restore: req}, &r)
+	if err != nil && strings.HasPrefix(err.Error(), "This is a single node") {
+		// A single node of v0.5.0 gives that answer to every command that it does not know.
+		err = errors.New("the broker runs an earlier release, which cannot restore a topic: " +
+			"upgrade it")
+	}
 	return r, err
 }
 

@@ -174,6 +174,9 @@ func (t *Table) admit(r *network.Request, c call) (Row, error) {
 	case !known:
 		return row, handler.WithMessage(kerr.UnsupportedVersion,
 			"node %d has no %v: upgrade it", t.node.NodeID, c.id)
+	case row.Where == OnBroker && r.Session.IsForwarded(): // An earlier release lacks the row.
+		return row, handler.WithMessage(kerr.UnsupportedVersion,
+			"the broker that you have asked has no %v: upgrade it", c.id)
 	case row.Where == OnBroker && t.node.Config().ControllerOnly():
 		return row, handler.WithMessage(kerr.UnsupportedVersion,
 			"node %d is only a controller: send the %v to a broker", t.node.NodeID, c.id)
@@ -188,7 +191,7 @@ func (t *Table) authorized(r *network.Request, row Row) bool {
 		// The forwarding node has authorized its client. But a node of v0.5.0 wrongly forwards a
 		// client's "describe", so an operation for Nodes must come without a client. InProcess
 		// reports that.
-		return row.Where == OnController && (row.Who != Nodes || s.InProcess())
+		return row.Who != Nodes || s.InProcess()
 	case row.Who == Nodes && row.Where == OnController:
 		return false
 	case s.Listener.Controller && !has(kmsg.ACLOperationAlter): // as for DescribeCluster (KIP-919)

@@ -55,9 +55,18 @@ func ParseDestination(s string) (Destination, error) {
 	if !errors.Is(err, units.ErrNotTime) {
 		return Destination{}, fmt.Errorf("%.60q: %w", s, err)
 	}
-	return Destination{}, fmt.Errorf("%.60q is not earliest, latest, an offset, a shift such as "+
-		"+5 or -5, an age such as -10m, or a time such as 2026-01-31T08:00:00Z", s)
+	return Destination{}, notDestination(s)
 }
+
+// A notDestination is a text that has none of the forms of a Destination.
+type notDestination string
+
+func (s notDestination) Error() string {
+	return fmt.Sprintf("%.60q is not earliest, latest, an offset, a shift such as +5 or -5, an "+
+		"age such as -10m, or a time such as 2026-01-31T08:00:00Z", string(s))
+}
+
+func (notDestination) Unwrap() error { return units.ErrNotTime }
 
 // A MoveQuery describes a reset of a group's offsets.
 type MoveQuery struct {

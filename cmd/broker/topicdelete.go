@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/units"
 	"oncelog/survey"
 )
 
@@ -39,11 +40,15 @@ Examples:
 // parseBefore is like parsePosition, but refuses a shift.
 func (p *process) parseBefore(text string) (survey.Destination, error) {
 	d, err := p.parsePosition("before", text)
-	_, notNumber := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-	if notNumber == nil && strings.ContainsAny(text, "+-") {
-		return d, fmt.Errorf("%.60q is not an offset, an age such as 7d, or a time", text)
+	if err != nil && !errors.Is(err, units.ErrNotTime) {
+		return d, err
 	}
-	return d, err
+	if _, notNumber := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err != nil ||
+		notNumber == nil && strings.ContainsAny(text, "+-") {
+		return d, fmt.Errorf("%.60q is not an offset, an age such as 7d, or a time such as "+
+			"2027-01-08T09:13:30Z", text)
+	}
+	return d, nil
 }
 
 func setupTopicTrim(p *process, fs *flag.FlagSet) func([]string) int {

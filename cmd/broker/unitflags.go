@@ -54,7 +54,7 @@ func (p *process) timeVar(fs *flag.FlagSet, t *time.Time, name, usage string) {
 
 // parseTime reads the value of a flag, and keeps its meaning for printTimes.
 func (p *process) parseTime(flagName, text string) (time.Time, error) {
-	t, err := units.ParseTime(text, time.Now())
+	t, err := units.ParseTime(text, time.Now().In(units.Local(p.getenv("TZ"))))
 	if err == nil {
 		p.times = append(p.times,
 			fmt.Sprintf("--%s is %s.", flagName, units.DescribeTime(t, time.Local)))

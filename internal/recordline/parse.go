@@ -1,7 +1,6 @@
 package recordline
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -162,7 +161,12 @@ func (f *fields) time(first *error) time.Time {
 	}
 	raw := f[timeField]
 	if raw[0] == '"' {
-		if t, err := units.ParseZonedTime(string(bytes.Trim(raw, `"`))); err == nil {
+		text, _ := unquote(raw) // An invalid string is no time either.
+		t, err := units.ParseZonedTime(string(text))
+		if err != nil && !errors.Is(err, units.ErrNotTime) {
+			fail(first, timeField, "%.60s: %v", raw, err)
+		}
+		if !errors.Is(err, units.ErrNotTime) {
 			return t
 		}
 	} else if millis, err := strconv.ParseInt(string(raw), 10, 64); err == nil {

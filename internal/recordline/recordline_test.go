@@ -109,7 +109,7 @@ func FuzzParse(f *testing.F) {
 
 func TestParseReadsWhatPeopleWrite(t *testing.T) {
 	got, err := Parse([]byte(` { "key" : 7 , "value": true, "headers": {"a": "é\u00e9", "b": 1.50},` +
-		`"time": "2026-01-31T09:00:00+01:00", "partition": null } `))
+		`"time": "2026-01-31 09:00\u002B01", "partition": null } `))
 	want := Record{
 		Partition: -1, Offset: -1, Time: got.Time, Key: []byte("7"), Value: []byte("true"),
 		Headers: []protocol.Header{
@@ -141,7 +141,8 @@ func TestParseNamesTheMistake(t *testing.T) {
 		`{"value":1,"topic":7}`:               "expected a string",
 		`{"value":1,"partition":-1}`:          "not a number from 0 to 2147483647",
 		`{"value":1,"partition":01}`:          "invalid character '1'",
-		`{"value":1,"time":"2026-01-31"}`:     "neither like",
+		`{"value":1,"time":"2026-01-31"}`:     "has no zone",
+		`{"value":1,"time":"2h"}`:             "neither like",
 		`{"value":1,"time":1769846400.5}`:     "neither like",
 		`{"value":1,"time":1769846400}`:       "looks like seconds",
 		`{"value":1,"time":+1}`:               "invalid character '+'",

@@ -14,13 +14,17 @@ import (
 var ErrNotTime = errors.New(
 	"expected a time such as 2027-01-08T09:13:30Z, or an age such as 2h or 7d")
 
+var errNoZone = errors.New("the time has no zone: add Z for UTC, or an offset such as +01:00")
+
 // layouts are the forms of a date and a clock, without a zone. They are those of ISO 8601, psql and
-// Python, of date(1) and git, of email, and of systemd. Go accepts a fraction after the seconds.
+// Python, of date(1) and git, of email, of systemd and of JavaScript. Go accepts a fraction after
+// the seconds.
 var layouts = []string{
 	"2006-01-02", "2006-01-02 15", "2006-01-02 15:04", "2006-01-02 15:04:05",
 	"Mon Jan 2 15:04:05 2006", "Mon Jan 2 3:04:05 PM 2006",
 	"Mon 2 Jan 15:04:05 2006", "Mon 2 Jan 2006 3:04:05 PM",
 	"Mon, 2 Jan 2006 15:04:05", "Mon 2 Jan 2006 15:04:05", "Mon 2006-01-02 15:04:05",
+	"Mon Jan 2 2006 15:04:05",
 }
 
 const offsetSyntax = `([+-])([01]\d|2[0-3])(?::?([0-5]\d))?`
@@ -31,11 +35,30 @@ var (
 	attachedZone = regexp.MustCompile(
 		`^(\d{4}-\d\d-\d\d|\d\d?(?::[\d:.,]+)?)([Zz]|` + offsetSyntax + `)$`)
 	offsetField = regexp.MustCompile(`^` + offsetSyntax + `$`)
-	zoneName    = regexp.MustCompile(`^[A-Z]{1,5}$`)
+	// gmtOffset matches JavaScript's form. A shorter one is refused, because POSIX inverts its
+	// sign.
+	gmtOffset = regexp.MustCompile(` GMT([+-]\d{4})$`)
+	namesUTC  = regexp.MustCompile(`^:?(?:Etc/)?(?:(?:UTC|GMT)0?)?$`)
+	// zoneSuffix matches the name that Java and JavaScript print after an offset.
+	zoneSuffix = regexp.MustCompile(`(\d|Z)(?:\[[\w/+-]+\]| \([^()]+\))$`)
+	zoneName   = regexp.MustCompile(`^(?:[A-Z]{1,5}|ChST)$`)
 )
 
+// unknownZone stands for a local zone that Go could not load.
+var unknownZone = time.FixedZone("unknown", 0)
+
+// Local returns the local zone for [ParseTime], given the variable TZ. Go silently takes UTC for a
+// value that it cannot load, such as the POSIX form JST-9, which date(1) does understand.
+func Local(tz string) *time.Location {
+	if time.Local.String() == "UTC" && !namesUTC.MatchString(tz) {
+		return unknownZone
+	}
+	return time.Local
+}
+
 // ParseTime reads a moment: a date with an optional clock and zone, or an age such as 2h or -2h,
-// which counts back from now but not beyond 1970.
+// which counts back from now. An earlier moment than 1970 yields 1970, so the result is never the
+// zero time, which callers take for none.
 //
 // The location of now is the local zone. A time without a zone is accepted only if local time
 // equals UTC at that moment, because v0.5.0 has read it as local in some commands and as UTC in
@@ -50,17 +73,29 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 		return time.UnixMilli(now.UnixMilli() - millis.Int64()), nil
 	}
 	t, zoned, err := parseDate(text, now.Location())
-	if err != nil || zoned {
-		return t, err
+	if err == nil && !zoned {
+		err = checkUnambiguous(t, now.Location())
 	}
-	local := withZone(t, now.Location())
-	if !local.Equal(t) {
-		const clock = "2006-01-02T15:04:05.999999999"
-		return time.Time{},
-			fmt.Errorf("the time has no zone: write %sZ for UTC, or %s for local time",
-				t.Format(clock), local.Format(clock+"-07:00"))
+	switch {
+	case err != nil:
+		return time.Time{}, err
+	case t.UnixMilli() < 0:
+		return time.UnixMilli(0), nil
 	}
 	return t, nil
+}
+
+// checkUnambiguous returns an error unless the clock of t, which is in UTC, is also the local one.
+func checkUnambiguous(t time.Time, zone *time.Location) error {
+	if zone == unknownZone {
+		return errNoZone
+	}
+	const clock = "2006-01-02T15:04:05.999999999"
+	if local := withZone(t, zone); !local.Equal(t) {
+		return fmt.Errorf("the time has no zone: write %sZ for UTC, or %s for local time",
+			t.Format(clock), local.Format(clock+"-07:00"))
+	}
+	return nil
 }
 
 // ParseZonedTime is like [ParseTime] for a time in a file, whose meaning must depend neither on the
@@ -71,7 +106,7 @@ func ParseZonedTime(text string) (time.Time, error) {
 	}
 	t, zoned, err := parseDate(strings.TrimSpace(text), time.UTC)
 	if err == nil && !zoned {
-		return time.Time{}, errors.New("the time has no zone: add Z for UTC, or an offset")
+		return time.Time{}, errNoZone
 	}
 	return t, err
 }
@@ -97,9 +132,9 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 	// returns a made-up location for any other name.
 	const named = "2006-01-02 15:04:05.999999999"
 	t, err = time.ParseInLocation(named+" MST", t.Format(named)+" "+name, local)
-	if err != nil || t.Location() != local || local == time.UTC {
-		return time.Time{}, false,
-			fmt.Errorf("the zone %s is not the local one: write its offset, such as +01:00", name)
+	if inEffect, _ := t.Zone(); err != nil || t.Location() != local || inEffect != name {
+		return time.Time{}, false, fmt.Errorf("the zone %s is not known to be the local zone at "+
+			"that time: write its offset, such as +01:00", name)
 	}
 	return t, true, nil
 }
@@ -107,6 +142,7 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 // cutZone removes the first offset and the first name of a zone from a time, wherever they stand.
 // It separates the other fields by single spaces.
 func cutZone(text string) (rest string, offset *time.Location, name string) {
+	text = gmtOffset.ReplaceAllString(zoneSuffix.ReplaceAllString(text, "$1"), " $1")
 	var fields, kept []string
 	for field := range strings.FieldsSeq(isoSeparator.ReplaceAllString(text, "$1 $2")) {
 		if m := attachedZone.FindStringSubmatch(field); m != nil {

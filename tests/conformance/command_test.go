@@ -286,6 +286,13 @@ func TestTimeWithoutAZoneIsRefusedOutsideUTC(t *testing.T) {
 			t.Errorf("%s: %s", line, out)
 		}
 	}
+	// Go cannot load a zone in the form of POSIX, and would take it for UTC.
+	file := zone
+	zone = "JST-9"
+	if out := run(verify + " 2027-01-01T09:45"); !strings.Contains(out, "the time has no zone") {
+		t.Errorf("with TZ=%s: %s", zone, out)
+	}
+	zone = file
 	const understood = "--at is 2027-01-01T09:45:00Z (2027-01-01 18:45:00 JST).\n"
 	if out := run(verify + " 2027-01-01T09:45Z"); !strings.HasPrefix(out, understood) {
 		t.Error(out)

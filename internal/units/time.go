@@ -40,20 +40,27 @@ var (
 	gmtOffset = regexp.MustCompile(` GMT([+-]\d{4})$`)
 	namesUTC  = regexp.MustCompile(`^:?(?:Etc/)?(?:(?:UTC|GMT)0?)?$`)
 	// zoneSuffix matches the name that Java and JavaScript print after an offset.
-	zoneSuffix = regexp.MustCompile(`(\d|Z)(?:\[[\w/+-]+\]| \([^()]+\))$`)
+	zoneSuffix = regexp.MustCompile(`(Z|[+-]\d\d:?\d\d)(?:\[[\w/+-]+\]| \([^()]+\))$`)
 	zoneName   = regexp.MustCompile(`^(?:[A-Z]{1,5}|ChST)$`)
 )
 
-// unknownZone stands for a local zone that Go could not load.
-var unknownZone = time.FixedZone("unknown", 0)
+// These stand for a local zone that Go could not load. With TZ=UTC-9, date(1) calls the local zone
+// UTC although it is not, so falseUTC also refuses that name.
+var (
+	unknownZone = time.FixedZone("unknown", 0)
+	falseUTC    = time.FixedZone("unknown", 0)
+)
 
 // Local returns the local zone for [ParseTime], given the variable TZ. Go silently takes UTC for a
 // value that it cannot load, such as the POSIX form JST-9, which date(1) does understand.
 func Local(tz string) *time.Location {
-	if time.Local.String() == "UTC" && !namesUTC.MatchString(tz) {
-		return unknownZone
+	switch {
+	case time.Local.String() != "UTC" || namesUTC.MatchString(tz):
+		return time.Local
+	case strings.HasPrefix(tz, "UTC") || strings.HasPrefix(tz, "GMT"):
+		return falseUTC
 	}
-	return time.Local
+	return unknownZone
 }
 
 // ParseTime reads a moment: a date with an optional clock and zone, or an age such as 2h or -2h,
@@ -87,7 +94,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 
 // checkUnambiguous returns an error unless the clock of t, which is in UTC, is also the local one.
 func checkUnambiguous(t time.Time, zone *time.Location) error {
-	if zone == unknownZone {
+	if zone == unknownZone || zone == falseUTC {
 		return errNoZone
 	}
 	const clock = "2006-01-02T15:04:05.999999999"
@@ -125,7 +132,7 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 		return time.Time{}, false, ErrNotTime
 	case offset != nil:
 		return withZone(t, offset), true, nil
-	case name == "", name == "Z", name == "UTC", name == "GMT":
+	case name == "", name == "Z", (name == "UTC" || name == "GMT") && local != falseUTC:
 		return t, name != "", nil
 	}
 	// Names such as CST and IST stand for several zones, so only the local zone's names count. Go

@@ -106,6 +106,9 @@ func TestTimesThatDependOnTheMachine(t *testing.T) {
 		{"Pacific/Guam", "Tue Jan  5 19:13:30 ChST 2027", "2027-01-05T09:13:30Z"},
 		{"UTC", "0001-01-01T00:00:00Z", "1970-01-01T00:00:00Z"},
 		{"UTC", "2027-01-05 09:13 GMT+1", "expected a time"},
+		{"UTC", "2027-01-03 05:00 (JST)", "expected a time"},
+		{"UTC", "2027-01-03T05:00[Asia/Tokyo]", "expected a time"},
+		{"UTC", "2027-01-03 05:00 (+09:00)", "expected a time"},
 		{"UTC", "+2h", "expected a time"},
 		{"UTC", "2027", "expected a time"},
 		{"UTC", "0", "expected a time"},
@@ -120,6 +123,9 @@ func TestTimesThatDependOnTheMachine(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%q in %s: %s; want %s", c.text, c.zone, got, c.want)
 		}
+	}
+	if at, err := ParseTime("Tue Jan  5 09:13:30 UTC 2027", now.In(falseUTC)); err == nil {
+		t.Errorf("with TZ=UTC-9, the output of date is %v", at)
 	}
 	for _, text := range []string{"2027-01-05 09:13", "2h"} {
 		if at, err := ParseZonedTime(text); err == nil {

@@ -22,6 +22,7 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	cfg := k.opts.Config()
 	r := report.DiskUsage{
 		Budget: cmp.Or(preview, cfg.String(budgetSetting)), Preview: preview != "",
+		BalancerMaxPercent: cfg.Int("balancer.max.disk.percent"),
 	}
 	b, err := config.ParseDiskBudget(r.Budget)
 	if err != nil {

@@ -26,7 +26,7 @@ type PlanOptions struct {
 	IgnoreRacks bool
 
 	// PlanReplicas sets these from the balancer's settings, if the cluster has them.
-	maxDiskPercent int64           // 0 if unknown
+	maxDiskPercent int64           // 0 for Apache Kafka
 	excluded       map[string]bool // the topics with balancer.exclude
 }
 
@@ -85,7 +85,7 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 		all[i].bytes = dirs[p.leader].Replicas[p.TopicPartition].Bytes
 	}
 	up := slices.Sorted(maps.Keys(dirs))
-	o.readBalancerSettings(ctx, c, up, topics)
+	o.readBalancerSettings(ctx, c, topics)
 	plan, err := o.plan(nodes, dirs, all, moves)
 	if err == nil && o.Factor > 0 {
 		plan.Notes = append(plan.Notes, o.notes(ctx, c, plan, up)...)
@@ -95,14 +95,12 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 
 // readBalancerSettings ignores errors, because a user who may reassign need not be allowed to read
 // settings. A topic that the user has named is never excluded.
-func (o *PlanOptions) readBalancerSettings(
-	ctx context.Context, c Cluster, up []int32, topics []Topic,
-) {
-	if len(up) > 0 {
-		percent := nodeSettings(ctx, c, up[0], nil, maxDiskSetting)[maxDiskSetting]
-		o.maxDiskPercent, _ = strconv.ParseInt(percent, 10, 64)
+func (o *PlanOptions) readBalancerSettings(ctx context.Context, c Cluster, topics []Topic) {
+	const defaultPercent = 85
+	if usage, err := Report[report.DiskUsage](ctx, c, AnyNode, report.KindDisk, ""); err == nil {
+		o.maxDiskPercent = cmp.Or(usage.BalancerMaxPercent, defaultPercent)
 	}
-	if !o.Rebalance || o.Topics != nil || o.maxDiskPercent == 0 {
+	if !o.Rebalance || o.Topics != nil {
 		return
 	}
 	var names []string

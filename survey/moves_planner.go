@@ -28,25 +28,15 @@ func (o PlanOptions) plan(
 	if err != nil {
 		return nil, err
 	}
-	// checkFactor has ruled out every wait except for room. An operator may exceed the limit.
-	planned, waits := balance.Plan(input)
-	if len(waits) > 0 {
-		for i := range input.Nodes {
-			input.Nodes[i].Room = unlimited
-		}
-		input.Balance = false
-		planned, _ = balance.Plan(input)
-		plan.Notes = append(plan.Notes, fmt.Sprintf("The plan fills a disk beyond %s=%d, so it "+
-			"only has the necessary changes.", maxDiskSetting, o.maxDiskPercent))
-	} else if full := fullNodes(input.Nodes); full != nil && o.Rebalance {
-		plan.Notes = append(plan.Notes, fmt.Sprintf("Node %s gets no more data, because of %s=%d.",
-			prose.Abridge(full), maxDiskSetting, cmp.Or(o.maxDiskPercent, 100)))
-	}
+	planned, _ := balance.Plan(input) // checkFactor has ruled out every wait.
 	slices.SortFunc(planned, func(a, b balance.Move) int { return a.Partition - b.Partition })
 	growth := map[int32]int64{}
 	for _, move := range planned {
 		p := all[move.Partition]
 		to := move.Target
+		if err := checkLive(p, to, input.Nodes); err != nil {
+			return nil, err
+		}
 		change := ReplicaChange{TopicPartition: p.TopicPartition, From: p.replicas, To: to}
 		if m, ok := moves[p.TopicPartition]; ok {
 			change.From = m.From()
@@ -64,7 +54,36 @@ func (o PlanOptions) plan(
 				prose.Bytes(growth[n.ID]), prose.Bytes(free))
 		}
 	}
+	plan.Notes = o.diskNotes(input.Nodes, growth)
 	return plan, nil
+}
+
+// checkLive returns an error if all nodes of a target are down, because that reassignment could
+// not end.
+func checkLive(p placement, target []int32, nodes []balance.Node) error {
+	for _, n := range nodes {
+		if !n.Away && slices.Contains(target, n.ID) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s would have replicas only on nodes that are down, %v: start one of them, "+
+		"or allow another node", p.TopicPartition, target)
+}
+
+// diskNotes names the nodes that the plan fills beyond their limit, or that a rebalance skips.
+func (o PlanOptions) diskNotes(nodes []balance.Node, growth map[int32]int64) (notes []string) {
+	limit := fmt.Sprintf("%s=%d", maxDiskSetting, cmp.Or(o.maxDiskPercent, 100))
+	for _, n := range nodes {
+		switch grows := growth[n.ID] > 0; {
+		case grows && growth[n.ID] > n.Room:
+			notes = append(notes, fmt.Sprintf("Node %d is filled beyond %s, because no other node "+
+				"can take its new replicas.", n.ID, limit))
+		case !grows && n.Room <= 0 && !n.Draining && o.Rebalance:
+			notes = append(notes,
+				fmt.Sprintf("Node %d gets no more data, because of %s.", n.ID, limit))
+		}
+	}
+	return notes
 }
 
 // plannerInput returns the cluster for package balance, with the partitions in the order of all. It
@@ -101,15 +120,6 @@ func (o PlanOptions) plannerInput(
 	return input, nil
 }
 
-func fullNodes(nodes []balance.Node) (ids []string) {
-	for _, n := range nodes {
-		if n.Room <= 0 && !n.Draining {
-			ids = append(ids, fmt.Sprint(n.ID))
-		}
-	}
-	return ids
-}
-
 // allowedNodes returns the nodes that may hold the replicas. Their disks count as equal unless all
 // have reported their size. They also count as equal for a selection of topics, because the other
 // topics may fill a large disk.
@@ -126,7 +136,8 @@ func (o PlanOptions) allowedNodes(nodes []Node, dirs map[int32]LogDirs) ([]balan
 			Room: unlimited,
 		}
 		if d.TotalBytes > 0 && d.FreeBytes >= 0 {
-			node.Room = d.FreeBytes - d.TotalBytes/100*(100-cmp.Or(o.maxDiskPercent, 100))
+			node.Reserve = d.TotalBytes / 100 * (100 - cmp.Or(o.maxDiskPercent, 100))
+			node.Room = d.FreeBytes - node.Reserve
 		}
 		if !o.IgnoreRacks {
 			node.Rack = n.Rack

@@ -157,6 +157,12 @@ func TestPlansSayWhatIsMissing(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
+	down := placed("t", 1, 1, 3, 4) // Node 3 is cordoned, and only the fenced node 4 may stay.
+	_, err := PlanOptions{Nodes: []int32{3, 4}}.plan(nodes, dirs, down, nil)
+	const want = "t-0 would have replicas only on nodes that are down, [4]"
+	if !strings.HasPrefix(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %s", err, want)
+	}
 	offline := placed("t", 1, 2, 4)
 	offline[0].leader = -1
 	if plan, _ := applied(t, PlanOptions{}, nodes, dirs, offline); len(plan.Skipped) != 1 ||
@@ -310,8 +316,11 @@ func TestPlansAvoidWhatTheBalancerAvoids(t *testing.T) {
 		{"a disk with room", PlanOptions{maxDiskPercent: 85}, 0, 2, placed("t", 1, 2, 1),
 			"t-0 [1 3]"},
 		{"no disk with room", PlanOptions{maxDiskPercent: 85}, 0, 2, placed("t", 1, 3, 1),
-			"t-0 [1 2 3] The plan fills a disk beyond balancer.max.disk.percent=85, so it " +
-				"only has the necessary changes."},
+			"t-0 [1 3 2] Node 2 is filled beyond balancer.max.disk.percent=85, because no other " +
+				"node can take its new replicas."},
+		{"one partition without room", PlanOptions{maxDiskPercent: 85}, 0, 2,
+			append(placed("a", 1, 3, 1), placed("b", 1, 2, 1)...),
+			"a-0 [3 1 2] b-0 [1 3] Node 2 is filled"},
 	} {
 		nodes := racked("aba")
 		dirs := map[int32]LogDirs{}
@@ -320,7 +329,8 @@ func TestPlansAvoidWhatTheBalancerAvoids(t *testing.T) {
 			dirs[n.ID] = LogDirs{TotalBytes: 100 * gib, FreeBytes: 50 * gib}
 		}
 		dirs[c.full] = LogDirs{TotalBytes: 100 * gib, FreeBytes: 10 * gib}
-		if plan, _ := applied(t, c.o, nodes, dirs, c.all); targets(plan) != c.want {
+		plan, _ := applied(t, c.o, nodes, dirs, c.all)
+		if !strings.HasPrefix(targets(plan), c.want) || (c.want == "") != (targets(plan) == "") {
 			t.Errorf("%s: %s", c.name, targets(plan))
 		}
 	}

@@ -58,5 +58,9 @@ func TestReplicasCommand(t *testing.T) {
 		{"replicas --all 2 --json", 0, `"state": "done"`},
 		{"topic list", 0, "other 1 2"},
 		{"cluster verify", 0, "0 different"},
+		{"topic create pinned -p 6 -r 1 balancer.exclude=true", 0, "Created"},
+		{"replicas pinned --nodes 1", 0, "Moved"},
+		{"replicas --all --rebalance --dry-run", 0, "!pinned"},
+		{"replicas pinned --rebalance --dry-run", 0, "pinned"},
 	})
 }

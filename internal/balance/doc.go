@@ -18,7 +18,8 @@
 //
 //   - Only an operator's plan lowers the number of replicas, and a partition without a leader is
 //     never reassigned. So no plan discards a last copy.
-//   - A node gets no replica while it is away, cordoned or draining, or beyond its Room.
+//   - A node gets no replica while it is away, cordoned or draining. Only an operator's plan fills
+//     a node beyond its Room.
 //   - Plans end. Each reassignment for goals 3 to 5 lowers a sum of squares, and raises no sum of
 //     an earlier goal. The sums are over replicas per rack, bytes beyond the tolerance, replicas
 //     per topic, replicas, and traffic.

@@ -43,6 +43,7 @@ type Node struct {
 	Draining bool
 	Capacity int64 // of its disks; at least 1 if Balance is set
 	Room     int64 // the bytes that it may still get, after the copies in progress
+	Reserve  int64 // the free bytes beyond Room, which only an operator's plan may use
 	Busy     int   // the slots that those take
 }
 
@@ -131,6 +132,7 @@ type placement struct {
 	on     []*node
 	recopy []int32
 	reason Reason
+	stays  bool // it has a cordoned replica for which no node has room
 }
 
 type planner struct {
@@ -139,6 +141,7 @@ type planner struct {
 	topics      [][]placement
 	byID        map[int32]*node
 	now         bool
+	requested   bool
 	rounds      int  // the most that each of goals 4 and 5 may take
 	changes     int  // so far
 	deferred    bool // a reassignment waits for slots
@@ -191,6 +194,7 @@ func newPlanner(c Cluster) *planner {
 	pl := &planner{partitions: make([]placement, len(c.Partitions)), byID: byID, now: c.Now}
 	pl.rounds = maxRounds
 	if c.Requested {
+		pl.requested = true
 		pl.rounds = math.MaxInt // No later plan continues this one.
 	}
 	for _, given := range c.Nodes {
@@ -340,14 +344,14 @@ func (pl *planner) repair(p *placement, paused bool) {
 			}
 			continue
 		}
-		if to, cause := pl.successor(p, i); to != nil {
+		if to, cause := pl.necessarySuccessor(p, i); to != nil {
 			pl.put(p, i, to, why)
 		} else {
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, cause})
 		}
 	}
 	for !p.Moving && !p.Cancelled && len(p.on) < p.Factor {
-		to, cause := pl.successor(p, len(p.on))
+		to, cause := pl.necessarySuccessor(p, len(p.on))
 		if to == nil && cause == NoRoom {
 			pl.waits = append(pl.waits, Wait{p.index, -1, Factor, cause})
 		}
@@ -371,7 +375,8 @@ func (pl *planner) protects(p *placement, i int) bool {
 }
 
 func (p *placement) movable() bool {
-	return !p.Fixed && !p.Pinned && !p.Cancelled && !p.Moving && p.Leader >= 0 && len(p.Failed) == 0
+	return !p.Fixed && !p.stays && !p.Pinned && !p.Cancelled && !p.Moving && p.Leader >= 0 &&
+		len(p.Failed) == 0
 }
 
 // spreadOverRacks pursues goal 3. It keeps the preferred leader if it can.

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// An operator's plan differs from the balancer's in three ways:
+// An operator's plan differs from the balancer's in four ways:
 //
 //   - Factor is exact, so a partition may lose replicas.
+//   - Goals 1 and 2 may fill a node beyond its Room, if no node has room.
 //   - A partition that changes leaves the cordoned nodes, because the controller refuses a client's
 //     reassignment that names such a node (KIP-1066).
 //   - A partition that changes also gets a new preferred leader, because no later plan follows.
@@ -15,21 +16,44 @@ import (
 
 // prepare drops the surplus replicas of p, and replaces its cordoned replicas if p may change.
 func (pl *planner) prepare(p *placement, balances bool) {
-	changes := balances && p.movable() || len(p.on) != p.Factor ||
+	necessary := len(p.on) != p.Factor ||
 		slices.ContainsFunc(p.on, func(n *node) bool { return n.Draining })
+	if !necessary && !(balances && p.movable()) {
+		return
+	}
 	for len(p.on) > p.Factor {
 		pl.drop(p, pl.leastNeeded(p))
 	}
 	for i, n := range p.on {
-		if !changes || !n.Cordoned || n.Draining {
+		if !n.Cordoned || n.Draining {
 			continue
 		}
-		if to, cause := pl.successor(p, i); to != nil {
+		if to, _ := pl.successor(p, i); to == nil && !necessary && p.reason == "" {
+			p.stays = true
+			return
+		}
+		if to, cause := pl.necessarySuccessor(p, i); to != nil {
 			pl.put(p, i, to, Drain)
 		} else {
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, Drain, cause})
 		}
 	}
+}
+
+// necessarySuccessor is like successor. But if no node has room, an operator's plan takes the node
+// with the most free bytes. The caller of Plan must check that those are enough.
+func (pl *planner) necessarySuccessor(p *placement, i int) (*node, Cause) {
+	best, cause := pl.successor(p, i)
+	if best != nil || cause != NoRoom || !pl.requested {
+		return best, cause
+	}
+	for _, n := range pl.open {
+		if !slices.Contains(p.on, n) && !slices.Contains(p.Replicas, n.ID) &&
+			(best == nil || n.Room+n.Reserve > best.Room+best.Reserve) {
+			best = n
+		}
+	}
+	return best, cause
 }
 
 // leastNeeded returns the position of the replica to drop first. A reassignment cannot complete

@@ -21,6 +21,9 @@ type DiskUsage struct {
 	Preview bool      `json:"preview"` // Budget comes from the query
 	Time    time.Time `json:"time"`
 	Disks   []Disk    `json:"disks"`
+	// BalancerMaxPercent is the node's balancer.max.disk.percent, which DescribeConfigs may omit.
+	// It is 0 from v0.5.0.
+	BalancerMaxPercent int64 `json:"balancerMaxPercent,omitempty"`
 }
 
 // A Disk is a file system that holds log directories.

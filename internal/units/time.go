@@ -31,6 +31,8 @@ const offsetSyntax = `([+-])([01]\d|2[0-3])(?::?([0-5]\d))?`
 
 var (
 	isoSeparator = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[Tt](\d)`)
+	// dateAndHour matches the output of date +%F-%H, which would pass for a date and an offset.
+	dateAndHour = regexp.MustCompile(`^\d{4}-\d\d-\d\d-\d`)
 	// attachedZone matches a date or a clock that is followed directly by a zone.
 	attachedZone = regexp.MustCompile(
 		`^(\d{4}-\d\d-\d\d|\d\d?(?::[\d:.,]+)?)([Zz]|` + offsetSyntax + `)$`)
@@ -57,7 +59,7 @@ func Local(tz string) *time.Location {
 	switch {
 	case time.Local.String() != "UTC" || namesUTC.MatchString(tz):
 		return time.Local
-	case strings.HasPrefix(tz, "UTC") || strings.HasPrefix(tz, "GMT"):
+	case strings.Contains(tz, "UTC") || strings.Contains(tz, "GMT"):
 		return falseUTC
 	}
 	return unknownZone
@@ -121,6 +123,7 @@ func ParseZonedTime(text string) (time.Time, error) {
 // parseDate returns a time in UTC if the text has no zone.
 func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err error) {
 	rest, offset, name := cutZone(text)
+	isUTC := name == "Z" || name == "UTC" || name == "GMT"
 	for _, layout := range layouts {
 		t, err = time.Parse(layout, rest)
 		if err == nil {
@@ -128,11 +131,13 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 		}
 	}
 	switch {
-	case err != nil:
+	case err != nil, dateAndHour.MatchString(text):
 		return time.Time{}, false, ErrNotTime
+	case offset != nil && isUTC && !withZone(t, offset).Equal(t):
+		return time.Time{}, false, errors.New("the time has two zones: keep only one")
 	case offset != nil:
 		return withZone(t, offset), true, nil
-	case name == "", name == "Z", (name == "UTC" || name == "GMT") && local != falseUTC:
+	case name == "", name == "Z", isUTC && local != falseUTC:
 		return t, name != "", nil
 	}
 	// Names such as CST and IST stand for several zones, so only the local zone's names count. Go

@@ -96,14 +96,14 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 }
 
 // Limit returns the size of the disks, and the size to which the logs can grow before a disk is
-// fuller than maxPercent or its budget.
+// fuller than maxPercent, or its budget deletes segments.
 func (k *Keeper) Limit(maxPercent int64) (capacity, limit int64, err error) {
 	cfg, b, set := k.current()
 	volumes, err := k.measure(cfg, b)
 	for _, v := range volumes {
 		room := v.Used + v.Free - percent(v.Total, 100-maxPercent)
 		if set {
-			room = min(room, v.Budget)
+			room = min(room, percent(v.Budget, targetPercent))
 		}
 		capacity += v.Total
 		limit += max(room, 0)

@@ -33,6 +33,11 @@ type balancer struct {
 	started     map[partitionID]startedReassignment
 	cancelledAt map[partitionID]time.Time // by an operator
 
+	// awakeSince is when the manager last ended a rest, or zero while it rests. Brokers report
+	// rarely during a rest, so their earlier sizes may be far too small.
+	awakeSince time.Time
+	loadedAt   map[int32]time.Time // when each of loads has arrived
+
 	balancingDisks bool        // see balance.Cluster
 	pausedUntil    time.Time   // see balancingPause
 	open           []int32     // the brokers for which the pause holds
@@ -66,6 +71,7 @@ func (m *manager) rest() {
 	defer m.mu.Unlock()
 	m.awaySince = nil
 	m.failedSince = nil
+	m.awakeSince = time.Time{}
 }
 
 // A survey is the input of a plan, with the partitions that its indexes stand for.
@@ -153,6 +159,7 @@ func (m *manager) takeLoadsLocked(im *Image) {
 	m.loadsMu.Lock()
 	fresh := m.fresh
 	m.fresh = map[int32]*Load{}
+	m.loadedAt = maps.Clone(m.reported)
 	m.loadsMu.Unlock()
 	for id, l := range fresh {
 		for _, p := range l.Partitions {
@@ -173,6 +180,7 @@ func (m *manager) addNodesLocked(
 	ids := slices.Collect(maps.Keys(bytes))
 	away := map[int32]time.Time{}
 	now := time.Now()
+	heartbeat := millis(cfg, "broker.heartbeat.interval.ms")
 	for _, b := range s.im.brokers {
 		ids = union(ids, []int32{b.ID})
 	}
@@ -205,7 +213,10 @@ func (m *manager) addNodesLocked(
 		case n.Capacity == 0:
 			s.hold = fmt.Sprintf("until node %d reports the size of its disks", id)
 			s.early = s.early || load == nil &&
-				now.Sub(m.began) < 3*millis(cfg, "broker.heartbeat.interval.ms")
+				now.Sub(m.began) < 3*heartbeat
+		case m.loadedAt[id].Before(m.awakeSince) && m.awakeSince.Sub(m.began) > heartbeat:
+			s.hold = fmt.Sprintf("until node %d reports the size of its partitions", id)
+			s.early = s.early || now.Sub(m.awakeSince) < 3*heartbeat
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
@@ -217,6 +228,7 @@ func (m *manager) balance(ctx context.Context, im *Image, cfg *config.Broker) ti
 	began := time.Now()
 	managed := cfg.Bool(balancerEnable)
 	m.mu.Lock()
+	m.awakeSince = orNow(m.awakeSince, began)
 	returned := m.followLocked(im)
 	s := m.surveyLocked(im, cfg, managed)
 	moves := m.planLocked(s)

@@ -48,6 +48,8 @@ type manager struct {
 
 	loadsMu sync.Mutex
 	fresh   map[int32]*Load // the reports that balancer has not seen; guarded by loadsMu
+	// reported has the time of each broker's last report. It is guarded by loadsMu.
+	reported map[int32]time.Time
 
 	mu sync.Mutex // guards balancer; not held during a proposal
 	balancer
@@ -57,6 +59,7 @@ type manager struct {
 func (c *Controller) startManager(ctx context.Context) (stop func()) {
 	m := &manager{
 		c: c, began: time.Now(), silentSince: map[int32]time.Time{}, fresh: map[int32]*Load{},
+		reported: map[int32]time.Time{},
 		balancer: newBalancer(),
 	}
 	m.waits.Store(new([]report.Wait))
@@ -75,6 +78,7 @@ func (m *manager) noteLoad(broker int32, l *Load) {
 		m.loadsMu.Lock()
 		defer m.loadsMu.Unlock()
 		m.fresh[broker] = l
+		m.reported[broker] = time.Now()
 	}
 }
 

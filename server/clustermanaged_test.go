@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/vfs"
 	"oncelog/protocol/report"
@@ -66,6 +67,35 @@ func TestOnlyAManagedClusterRebuilds(t *testing.T) {
 				map[int]string{2: "[1 2 3]", 1: "[1 2 4]"}[len(settings)])
 		})
 	}
+}
+
+// The brokers have last reported when the partitions were empty.
+func TestNewlyEnabledBalancerRespectsABudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, "message.max.bytes=8000000")
+		c.nodes[3].settings = []string{"log.disk.budget=16MiB"}
+		c.start(1, 2, 3)
+		c.createTopic("t", [][]int32{{1}, {1}, {1}})
+		time.Sleep(5 * time.Second)
+		for p := range int32(3) {
+			for range 3 {
+				c.client(1).produce("t", p, batch(t, 1, 6<<20))
+			}
+		}
+		c.client(1).alter(kmsg.ConfigResourceTypeBroker, "", "balancer.enable=true")
+		onTwo := false
+		for range 600 {
+			time.Sleep(100 * time.Millisecond)
+			for p := range int32(3) {
+				replicas := c.partition("t", p).Replicas
+				onTwo = onTwo || slices.Contains(replicas, 2)
+				if slices.Contains(replicas, 3) {
+					t.Fatalf("t-%d is on %v", p, replicas)
+				}
+			}
+		}
+		equal(t, "balanced", fmt.Sprint(onTwo), "true")
+	})
 }
 
 func TestRebuildEndsWhenItsNodeReturns(t *testing.T) {

@@ -24,10 +24,29 @@ type PlanOptions struct {
 
 	Rebalance   bool // also reassign replicas only to balance racks, nodes and disks
 	IgnoreRacks bool
+	// ExceedBudget allows changes after which a node's disk budget deletes records.
+	ExceedBudget bool
 
-	// PlanReplicas sets these from the balancer's settings, if the cluster has them.
-	maxDiskPercent int64           // 0 for Apache Kafka
-	excluded       map[string]bool // the topics with balancer.exclude
+	// PlanReplicas sets these from the cluster's settings. Apache Kafka has none of them.
+	limits   map[int32]diskLimit
+	excluded map[string]bool // the topics with balancer.exclude
+}
+
+// A diskLimit says how far a plan may fill a node. The zero value has no limit.
+type diskLimit struct {
+	percent    int64 // balancer.max.disk.percent
+	budgeted   bool
+	budgetRoom int64 // the bytes that the node can take before its budget deletes segments
+}
+
+func diskLimitOf(usage report.DiskUsage) diskLimit {
+	const defaultPercent = 85 // A node of v0.5.0 does not report its own.
+	l := diskLimit{percent: cmp.Or(usage.BalancerMaxPercent, defaultPercent)}
+	for _, d := range usage.Disks {
+		l.budgeted = l.budgeted || d.Stage != report.StageOff
+		l.budgetRoom += max(d.TargetBytes-d.UsedBytes, 0)
+	}
+	return l
 }
 
 // A ReplicaPlan is a set of reassignments that have not started yet.
@@ -96,9 +115,10 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 // readBalancerSettings ignores errors, because a user who may reassign need not be allowed to read
 // settings. A topic that the user has named is never excluded.
 func (o *PlanOptions) readBalancerSettings(ctx context.Context, c Cluster, topics []Topic) {
-	const defaultPercent = 85
-	if usage, err := Report[report.DiskUsage](ctx, c, AnyNode, report.KindDisk, ""); err == nil {
-		o.maxDiskPercent = cmp.Or(usage.BalancerMaxPercent, defaultPercent)
+	usages, _, _ := Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
+	o.limits = map[int32]diskLimit{}
+	for id, usage := range usages {
+		o.limits[id] = diskLimitOf(usage)
 	}
 	if !o.Rebalance || o.Topics != nil {
 		return

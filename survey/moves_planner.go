@@ -53,8 +53,13 @@ func (o PlanOptions) plan(
 			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
 				prose.Bytes(growth[n.ID]), prose.Bytes(free))
 		}
+		if l := o.limits[n.ID]; l.budgeted && growth[n.ID] > l.budgetRoom && !o.ExceedBudget {
+			return nil, fmt.Errorf("node %d would get %s, but its log.disk.budget deletes records "+
+				"after %s more: raise that budget, or accept the deletions with --exceed-budget",
+				n.ID, prose.Bytes(growth[n.ID]), prose.Bytes(l.budgetRoom))
+		}
 	}
-	plan.Notes = o.diskNotes(input.Nodes, growth)
+	plan.Notes = append(o.diskNotes(input.Nodes, dirs, growth), o.pinnedNotes(all)...)
 	return plan, nil
 }
 
@@ -71,19 +76,57 @@ func checkLive(p placement, target []int32, nodes []balance.Node) error {
 }
 
 // diskNotes names the nodes that the plan fills beyond their limit, or that a rebalance skips.
-func (o PlanOptions) diskNotes(nodes []balance.Node, growth map[int32]int64) (notes []string) {
-	limit := fmt.Sprintf("%s=%d", maxDiskSetting, cmp.Or(o.maxDiskPercent, 100))
+func (o PlanOptions) diskNotes(
+	nodes []balance.Node, dirs map[int32]LogDirs, growth map[int32]int64,
+) (notes []string) {
 	for _, n := range nodes {
+		l := o.limits[n.ID]
+		limit := fmt.Sprintf("%s=%d", maxDiskSetting, cmp.Or(l.percent, 100))
+		if l.budgeted && l.budgetRoom <= l.roomOnDisk(dirs[n.ID]) {
+			limit = "its log.disk.budget"
+		}
 		switch grows := growth[n.ID] > 0; {
 		case grows && growth[n.ID] > n.Room:
 			notes = append(notes, fmt.Sprintf("Node %d is filled beyond %s, because no other node "+
-				"can take its new replicas.", n.ID, limit))
+				"can take its new replicas, or none in a suitable rack.", n.ID, limit))
 		case !grows && n.Room <= 0 && !n.Draining && o.Rebalance:
 			notes = append(notes,
 				fmt.Sprintf("Node %d gets no more data, because of %s.", n.ID, limit))
 		}
 	}
 	return notes
+}
+
+// pinnedNotes names what a rebalance leaves out.
+func (o PlanOptions) pinnedNotes(all []placement) (notes []string) {
+	if !o.Rebalance {
+		return nil
+	}
+	var excluded, lagging []string
+	for _, p := range all {
+		if o.excluded[p.Topic] {
+			excluded = append(excluded, p.Topic)
+		} else if p.leader >= 0 && len(without(p.replicas, p.isr)) > 0 {
+			lagging = append(lagging, p.TopicPartition.String())
+		}
+	}
+	if excluded != nil {
+		notes = append(notes, "Not balanced, because of balancer.exclude: "+
+			prose.Abridge(slices.Compact(excluded))+".")
+	}
+	if lagging != nil {
+		notes = append(notes, "Not balanced, because a replica is out of sync: "+
+			prose.Abridge(lagging)+".")
+	}
+	return notes
+}
+
+// roomOnDisk returns the bytes that a node can take within its percentage.
+func (l diskLimit) roomOnDisk(d LogDirs) int64 {
+	if d.TotalBytes <= 0 || d.FreeBytes < 0 {
+		return unlimited
+	}
+	return d.FreeBytes - d.TotalBytes/100*(100-cmp.Or(l.percent, 100))
 }
 
 // plannerInput returns the cluster for package balance, with the partitions in the order of all. It
@@ -131,14 +174,17 @@ func (o PlanOptions) allowedNodes(nodes []Node, dirs map[int32]LogDirs) ([]balan
 			continue
 		}
 		d := dirs[n.ID]
+		l := o.limits[n.ID]
 		node := balance.Node{
 			ID: n.ID, Away: n.Fenced, Cordoned: d.Cordoned, Capacity: d.TotalBytes,
-			Room: unlimited,
+			Room: l.roomOnDisk(d),
 		}
-		if d.TotalBytes > 0 && d.FreeBytes >= 0 {
-			node.Reserve = d.TotalBytes / 100 * (100 - cmp.Or(o.maxDiskPercent, 100))
-			node.Room = d.FreeBytes - node.Reserve
+		free := diskLimit{}.roomOnDisk(d)
+		if l.budgeted {
+			node.Room = min(node.Room, l.budgetRoom)
+			free = min(free, l.budgetRoom)
 		}
+		node.Reserve = free - node.Room
 		if !o.IgnoreRacks {
 			node.Rack = n.Rack
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/balance"
+	"oncelog/protocol/report"
 )
 
 // racked returns nodes 1 to n with one letter of racks each. A space is no rack.
@@ -296,7 +297,10 @@ func TestPlansAvoidWhatTheBalancerAvoids(t *testing.T) {
 	leaving := placed("t", 1, 2, 2) // A reassignment from node 1 is in progress.
 	leaving[0].isr = []int32{1}
 	leaving[0].leader = 1
-	rebalance := PlanOptions{Rebalance: true, maxDiskPercent: 85}
+	limited := PlanOptions{limits: map[int32]diskLimit{2: {percent: 85}}}
+	rebalance := limited
+	rebalance.Rebalance = true
+	budgeted := PlanOptions{Rebalance: true, limits: map[int32]diskLimit{2: {budgeted: true}}}
 	excluding := rebalance
 	excluding.excluded = map[string]bool{"t": true}
 	for _, c := range []struct {
@@ -308,19 +312,25 @@ func TestPlansAvoidWhatTheBalancerAvoids(t *testing.T) {
 		want   string
 	}{
 		{"a leader that leaves", PlanOptions{Nodes: []int32{2, 3}}, 0, 0, leaving, "t-0 [2 3]"},
-		{"the only live replica", rebalance, 3, 0, degraded(2), ""},
+		{"the only live replica", rebalance, 3, 0, degraded(2),
+			"Not balanced, because a replica is out of sync: t-0"},
 		{"a target that is down", PlanOptions{Nodes: []int32{2, 3}}, 3, 0, degraded(1), "t-0 [2]"},
-		{"an excluded topic", excluding, 0, 0, placed("t", 3, 1, 1), ""},
+		{"an excluded topic", excluding, 0, 0, placed("t", 3, 1, 1),
+			"Not balanced, because of balancer.exclude: t."},
+		{"a full budget", budgeted, 0, 0, placed("t", 3, 1, 1),
+			"t-0 [3] Node 2 gets no more data, because of its log.disk.budget."},
 		{"a full disk", rebalance, 0, 2, placed("t", 3, 1, 1),
 			"t-0 [3] Node 2 gets no more data, because of balancer.max.disk.percent=85."},
-		{"a disk with room", PlanOptions{maxDiskPercent: 85}, 0, 2, placed("t", 1, 2, 1),
-			"t-0 [1 3]"},
-		{"no disk with room", PlanOptions{maxDiskPercent: 85}, 0, 2, placed("t", 1, 3, 1),
-			"t-0 [1 3 2] Node 2 is filled beyond balancer.max.disk.percent=85, because no other " +
-				"node can take its new replicas."},
-		{"one partition without room", PlanOptions{maxDiskPercent: 85}, 0, 2,
-			append(placed("a", 1, 3, 1), placed("b", 1, 2, 1)...),
-			"a-0 [3 1 2] b-0 [1 3] Node 2 is filled"},
+		{"a full disk in the other rack", limited, 0, 2, placed("t", 1, 2, 1),
+			"t-0 [1 2] Node 2 is filled"},
+		{"a disk with room", PlanOptions{limits: limited.limits, IgnoreRacks: true}, 0, 2,
+			placed("t", 1, 2, 1), "t-0 [1 3]"},
+		{"no disk with room", limited, 0, 2, placed("t", 1, 3, 1),
+			"t-0 [1 2 3] Node 2 is filled beyond balancer.max.disk.percent=85, because no other " +
+				"node can take its new replicas"},
+		{"one partition without room", limited, 0, 2,
+			append(placed("a", 1, 3, 1), placed("b", 1, 2, 2)...),
+			"a-0 [1 2 3] b-0 [2 1] Node 2 is filled"},
 	} {
 		nodes := racked("aba")
 		dirs := map[int32]LogDirs{}
@@ -330,9 +340,24 @@ func TestPlansAvoidWhatTheBalancerAvoids(t *testing.T) {
 		}
 		dirs[c.full] = LogDirs{TotalBytes: 100 * gib, FreeBytes: 10 * gib}
 		plan, _ := applied(t, c.o, nodes, dirs, c.all)
-		if !strings.HasPrefix(targets(plan), c.want) || (c.want == "") != (targets(plan) == "") {
+		if !strings.HasPrefix(targets(plan), c.want) {
 			t.Errorf("%s: %s", c.name, targets(plan))
 		}
+	}
+}
+
+func TestPlanBeyondABudgetNeedsConsent(t *testing.T) {
+	usage := report.DiskUsage{Disks: []report.Disk{{Stage: report.StageOK, TargetBytes: 10}}}
+	o := PlanOptions{limits: map[int32]diskLimit{2: diskLimitOf(usage)}}
+	dirs := map[int32]LogDirs{1: {FreeBytes: -1}, 2: {FreeBytes: -1}}
+	_, err := o.plan(racked("aa"), dirs, placed("t", 1, 2, 1), nil)
+	if !strings.Contains(fmt.Sprint(err), "deletes records after 10 B more") {
+		t.Error(err)
+	}
+	o.ExceedBudget = true
+	plan, err := o.plan(racked("aa"), dirs, placed("t", 1, 2, 1), nil)
+	if err != nil || !strings.Contains(targets(plan), "filled beyond its log.disk.budget") {
+		t.Errorf("%+v, %v", plan, err)
 	}
 }
 

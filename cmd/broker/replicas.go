@@ -81,6 +81,8 @@ func setupReplicas(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.Func("nodes", "keep the replicas only on these `IDS`, as in 1,2,3", r.setNodes)
 	fs.BoolVar(&r.options.Rebalance, "rebalance", false,
 		"also reassign replicas to balance racks, nodes and disks")
+	fs.BoolVar(&r.options.ExceedBudget, "exceed-budget", false,
+		"also make changes after which a node's disk budget deletes records")
 	fs.Func("throttle", "each node copies at most this `SIZE` a second, such as 50MB, or off",
 		r.setThrottle)
 	fs.BoolVar(&r.dryRun, "dry-run", false, "print the plan, and change nothing")

@@ -60,7 +60,8 @@ func TestReplicasCommand(t *testing.T) {
 		{"cluster verify", 0, "0 different"},
 		{"topic create pinned -p 6 -r 1 balancer.exclude=true", 0, "Created"},
 		{"replicas pinned --nodes 1", 0, "Moved"},
-		{"replicas --all --rebalance --dry-run", 0, "!pinned"},
-		{"replicas pinned --rebalance --dry-run", 0, "pinned"},
+		{"replicas --all --rebalance --dry-run", 0, "!pinned-"},
+		{"replicas --all --rebalance --dry-run", 0, "because of balancer.exclude: pinned."},
+		{"replicas pinned --rebalance --dry-run", 0, "pinned-"},
 	})
 }

@@ -8,7 +8,7 @@ import (
 // An operator's plan differs from the balancer's in four ways:
 //
 //   - Factor is exact, so a partition may lose replicas.
-//   - Goals 1 and 2 may fill a node beyond its Room, if no node has room.
+//   - Goals 1 and 2 may fill a node beyond its Room, if no node in a suitable rack has room.
 //   - A partition that changes leaves the cordoned nodes, because the controller refuses a client's
 //     reassignment that names such a node (KIP-1066).
 //   - A partition that changes also gets a new preferred leader, because no later plan follows.
@@ -40,18 +40,28 @@ func (pl *planner) prepare(p *placement, balances bool) {
 	}
 }
 
-// necessarySuccessor is like successor. But if no node has room, an operator's plan takes the node
-// with the most free bytes. The caller of Plan must check that those are enough.
+// necessarySuccessor is like successor. But an operator's plan also uses the reserves, for a
+// partition that would otherwise wait, or lose a rack. If even the reserves are too small, it takes
+// the node with the most free bytes, and the caller of Plan must refuse that.
 func (pl *planner) necessarySuccessor(p *placement, i int) (*node, Cause) {
 	best, cause := pl.successor(p, i)
-	if best != nil || cause != NoRoom || !pl.requested {
+	if cause != NoRoom || !pl.requested {
 		return best, cause
 	}
+	free := func(n *node) int64 { return n.Room + n.Reserve }
+	var spare *node
 	for _, n := range pl.open {
-		if !slices.Contains(p.on, n) && !slices.Contains(p.Replicas, n.ID) &&
-			(best == nil || n.Room+n.Reserve > best.Room+best.Reserve) {
-			best = n
+		if slices.Contains(p.on, n) || slices.Contains(p.Replicas, n.ID) || p.fits(n) {
+			continue
 		}
+		if spare == nil || cmp.Or(cmp.Compare(min(free(spare), p.Bytes), min(free(n), p.Bytes)),
+			cmp.Compare(p.inRack(n, i), p.inRack(spare, i)),
+			cmp.Compare(free(spare), free(n))) < 0 {
+			spare = n
+		}
+	}
+	if best == nil || free(spare) >= p.Bytes && p.inRack(spare, i) < p.inRack(best, i) {
+		return spare, cause
 	}
 	return best, cause
 }

@@ -141,7 +141,7 @@ func TestStartOnKafkaDirectory(t *testing.T) {
 	out, err := exec.Command(brokertest.Binary(t),
 		append([]string{"serve"}, set...)...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), `"oncelog import `+data+`"`) ||
-		strings.Count(string(out), "broker:") != 1 {
+		strings.Count(string(out), "oncelog:") != 1 {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	run(t, append([]string{"import", data}, set...)...)

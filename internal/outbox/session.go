@@ -1,0 +1,272 @@
+package outbox
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+const (
+	queryTimeout = 30 * time.Second
+	// inspectInterval is how often the shape of an empty table is checked.
+	inspectInterval = time.Second
+
+	// These are the first keys of the advisory locks. The second key is the table's OID.
+	lockClass = "1869968482" // "outb"
+	gapClass  = "1869968487" // "outg"
+
+	bigintOID      = 20
+	textOID        = 25
+	timestampOID   = 1114
+	timestamptzOID = 1184
+)
+
+// A session is a Table in PostgreSQL.
+type session struct {
+	Names
+	shape
+	options  Options
+	conn     *pgconn.PgConn
+	origin   string
+	prepared map[string]string // the name of each statement
+
+	inspected     time.Time
+	waitCancelled bool // a commit has stopped waiting for the synchronous standbys
+}
+
+// query returns the rows of a small result as text. NULL is "".
+func (s *session) query(ctx context.Context, sql string, args ...string) ([][]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	var values [][]byte
+	for _, arg := range args {
+		values = append(values, []byte(arg))
+	}
+	var result *pgconn.Result
+	if name := s.prepared[sql]; name != "" {
+		result = s.conn.ExecPrepared(ctx, name, values, nil, nil).Read()
+	} else {
+		result = s.conn.ExecParams(ctx, sql, values, nil, nil, nil).Read()
+	}
+	rows := make([][]string, len(result.Rows))
+	for i, row := range result.Rows {
+		for _, field := range row {
+			rows[i] = append(rows[i], string(field))
+		}
+	}
+	return rows, s.wrap(result.Err)
+}
+
+// prepare saves later calls of query the planning of these statements.
+func (s *session) prepare(ctx context.Context, statements ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	for _, sql := range statements {
+		if s.prepared[sql] != "" {
+			continue
+		}
+		name := fmt.Sprint("outbox", len(s.prepared))
+		if _, err := s.conn.Prepare(ctx, name, sql, nil); err != nil {
+			return s.wrap(err)
+		}
+		s.prepared[sql] = name
+	}
+	return nil
+}
+
+// change runs a statement with binary arguments, and returns the number of rows that it has
+// changed.
+func (s *session) change(ctx context.Context, sql string, args ...[]byte) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	tag, err := s.conn.ExecParams(ctx, sql, args, nil, inBinary, nil).Close()
+	return tag.RowsAffected(), s.wrap(err)
+}
+
+func (s *session) wrap(err error) error {
+	if err != nil {
+		return fmt.Errorf("table %s: %w", s.Names, err)
+	}
+	return nil
+}
+
+func (s *session) Identity() Identity { return Identity{s.id, s.origin, s.warning} }
+
+// TryLock does not wait, because a waiting statement would keep vacuum from removing rows.
+func (s *session) TryLock(ctx context.Context) (bool, error) {
+	rows, err := s.query(ctx, "SELECT pg_try_advisory_lock("+lockClass+", $1::oid::int)", s.oid)
+	return err == nil && rows[0][0] == "t", err
+}
+
+func (s *session) ShowGap(ctx context.Context) error {
+	_, err := s.query(ctx, "SELECT pg_advisory_lock_shared("+gapClass+", $1::oid::int)", s.oid)
+	return err
+}
+
+var inBinary = []int16{1}
+
+// clauses returns the end of a SELECT statement for a selection, with its binary arguments.
+func (s *session) clauses(q Selection) (sql string, args [][]byte) {
+	topic := "coalesce(" + s.fields[topicField] + ", '')"
+	where := "true"
+	switch {
+	case q.Only != nil:
+		where = topic + " = ANY($1)"
+		args = [][]byte{textArray(q.Only)}
+	case q.Except != nil:
+		where = topic + " <> ALL($1)"
+		args = [][]byte{textArray(q.Except)}
+	}
+	if q.ID != nil {
+		where += fmt.Sprintf(" AND t.%s = %d", s.column(ID), *q.ID)
+	}
+	return fmt.Sprintf("FROM %s t WHERE %s ORDER BY t.%s LIMIT %d",
+		s.qualified, where, s.column(ID), q.Limit), args
+}
+
+func (s *session) Read(ctx context.Context, q Selection) (rows []Row, cut bool, err error) {
+	clauses, args := s.clauses(q)
+	rows, cut, err = s.readRows(ctx,
+		"SELECT "+strings.Join(s.fields[:], ", ")+", 0::bigint "+clauses, args)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(e.Code, "22") {
+		// This data exception means that the next row has a character that UTF-8 lacks.
+		if len(rows) == 0 {
+			return nil, false, s.unreadable(ctx, q, e)
+		}
+		cut = true
+		err = nil
+	}
+	if err == nil && (len(rows) > 0 || time.Since(s.inspected) >= inspectInterval) {
+		err = s.checkShape(ctx)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	return rows, cut, nil
+}
+
+// readRows runs a statement that selects the fields of a Row. It also returns rows with an error.
+func (s *session) readRows(
+	ctx context.Context, sql string, args [][]byte,
+) (rows []Row, cut bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	result := s.conn.ExecParams(ctx, sql, args, nil, inBinary, inBinary)
+	number := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
+	for size := 0; !cut && result.NextRow(); cut = size >= ReadBytes {
+		v := result.Values()
+		if len(v[0]) != 8 || len(v[1]) != 8 || len(v[7]) != 8 { // A constraint has been dropped.
+			result.Close()
+			return nil, false, s.wrap(errors.New("a row's id or creation time is NULL"))
+		}
+		rows = append(rows, Row{
+			number(v[0]), number(v[1]), bytes.Clone(v[2]), bytes.Clone(v[3]), bytes.Clone(v[4]),
+			bytes.Clone(v[5]), bytes.Clone(v[6]), number(v[7]),
+		})
+		size += len(v[3]) + len(v[4]) + len(v[6])
+	}
+	_, err = result.Close() // This discards the other rows.
+	return rows, cut, s.wrap(err)
+}
+
+// unreadable returns the error for the first row of a selection.
+func (s *session) unreadable(ctx context.Context, q Selection, cause error) error {
+	q.Limit = 1
+	clauses, args := s.clauses(q)
+	rows, _, err := s.readRows(ctx, "SELECT "+strings.Join(s.fields[:topicField+1], ", ")+
+		", NULL, NULL, NULL, NULL, 0::bigint "+clauses, args)
+	if len(rows) == 0 {
+		return cmp.Or(err, s.wrap(cause))
+	}
+	return &UnreadableError{rows[0], cause}
+}
+
+// Confirm commits a transaction that has written to the log but changes nothing. Only such a commit
+// waits for the disk and the standbys, and a deletion that is undone needs no further right.
+func (s *session) Confirm(ctx context.Context, id int64) (exists bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	row := fmt.Sprintf("FROM %s WHERE %s = %d", s.qualified, s.column(ID), id)
+	s.waitCancelled = false
+	results, err := s.conn.Exec(ctx, "BEGIN; SAVEPOINT s; DELETE "+row+"; SELECT "+row+
+		"; ROLLBACK TO s; COMMIT").ReadAll()
+	switch {
+	case pgconn.Timeout(err), s.waitCancelled:
+		return false, s.wrap(fmt.Errorf("row %d is not sent yet, because a synchronous standby "+
+			"may lack it, or another transaction locks it", id))
+	case err != nil:
+		return false, s.wrap(err)
+	case len(results[3].Rows) > 0:
+		return false, s.wrap(fmt.Errorf("DELETE does not remove row %d: drop the trigger or rule "+
+			"that keeps it", id))
+	}
+	return results[2].CommandTag.RowsAffected() > 0, nil
+}
+
+// Delete commits without waiting, because the next call of Confirm makes it durable.
+func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
+	// A join on the pairs would be planned as a nested loop. This is a binary search.
+	position := fmt.Sprintf("width_bucket(%s::bigint, $1::bigint[])", s.column(ID))
+	sql := fmt.Sprintf("DELETE FROM %s WHERE %s = ANY($1::bigint[]) AND %s = ($2::%s[])[%s] "+
+		"AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)",
+		s.qualified, s.column(ID), s.fields[createdField], s.createdType, position)
+	if s.options.Keep > 0 && r.Sent > 0 {
+		sql = s.keeping(sql, fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position))
+	}
+	createdOID := uint32(timestampOID)
+	if s.createdType == timestamptz {
+		createdOID = timestamptzOID
+	}
+	return s.change(ctx, sql, array(bigintOID, r.IDs), array(createdOID, r.Created))
+}
+
+func (s *session) NextID(ctx context.Context) (id int64, known bool, err error) {
+	rows, err := s.query(ctx, fmt.Sprintf(`SELECT coalesce(min(%s)::bigint, CASE
+		WHEN has_sequence_privilege($1::oid, 'SELECT, USAGE')
+		THEN pg_sequence_last_value($1::oid) + 1 END) FROM %s`, s.column(ID), s.qualified),
+		s.sequence)
+	if err != nil || rows[0][0] == "" {
+		return 0, false, err
+	}
+	id, err = strconv.ParseInt(rows[0][0], 10, 64)
+	return id, err == nil, err
+}
+
+// arrayHeader returns the start of an array in binary form: the dimensions, a flag for NULLs, the
+// type, the length and the lower bound. Each element follows with its size.
+func arrayHeader(oid uint32, length int) (b []byte) {
+	for _, n := range []uint32{1, 0, oid, uint32(length), 1} {
+		b = binary.BigEndian.AppendUint32(b, n)
+	}
+	return b
+}
+
+func array(oid uint32, values []int64) []byte {
+	b := arrayHeader(oid, len(values))
+	for _, v := range values {
+		b = binary.BigEndian.AppendUint64(append(b, 0, 0, 0, 8), uint64(v))
+	}
+	return b
+}
+
+func textArray(values []string) []byte {
+	b := arrayHeader(textOID, len(values))
+	for _, v := range values {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(v))), v...)
+	}
+	return b
+}
+
+func (s *session) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	s.conn.Close(ctx)
+}

@@ -209,12 +209,20 @@ step_alerts() { # unpacks promtool, because installing its package would start a
 }
 
 step_postgres() { # RUNLEVEL keeps the package from starting a server
-  RUNLEVEL=1 install pg_createcluster postgresql && venv &&
+  RUNLEVEL=1 install pg_createcluster postgresql &&
+    RUNLEVEL=1 install /usr/sbin/pgbouncer pgbouncer && venv &&
     python3 -m venv "$work/orders" && build &&
     limit 5m "$work/orders/bin/pip" install -qr examples/orders/requirements.txt || return
-  limit "$(size 10m 90m)" env ONCELOG_BROKER="$binary" PYTHON="$work/orders/bin/python" \
+  limit "$(size 15m 90m)" env ONCELOG_BROKER="$binary" PYTHON="$work/orders/bin/python" \
     go test -count=1 -timeout 90m -parallel 6 -tags postgres ./tests/postgres \
     -kills "$(size 25 1000)" # most of these tests only wait
+}
+
+# The servers run as another user, who must reach their programs.
+step_postgres_newest() {
+  { command -v micromamba >/dev/null || skip "it needs micromamba"; } &&
+    conda_install postgres postgresql && chmod a+x "$work" &&
+    POSTGRES_BIN=$work/conda-postgres/bin step_postgres
 }
 
 step_chart() {

@@ -550,3 +550,12 @@ groups:
             Its first row has waited for minutes, or the relay cannot read the table. The relay's
             log has the cause, and for a bad row the statement that corrects it.
           runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogoutboxstalled
+      - alert: OncelogOutboxLostRows
+        expr: oncelog_outbox_gap == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The brokers have lost rows that {{ $labels.instance }} had relayed"
+          description: >-
+            The brokers have gone back in time, and the relay has not kept those rows. Its log says
+            which they are.
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogoutboxlostrows

@@ -386,6 +386,14 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_outbox_gap{job="bad"}', values: 0x8 1 1}
+      - {series: 'oncelog_outbox_gap{job="good"}', values: 0x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogOutboxLostRows",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_mirror_cut_age_seconds{job="bad"}', values: 0+60x10}
       - {series: 'oncelog_mirror_problems{job="good"}', values: 0x8 1 0}
       - {series: 'oncelog_mirror_lag_seconds{job="good"}', values: 0x8 90 0}

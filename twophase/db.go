@@ -19,6 +19,8 @@ const (
 	stepTimeout = 10 * time.Second // of one exchange with the brokers or the database
 	maxWriters  = 64               // unless the sql.DB limits its connections
 	maxIdle     = 10 * time.Minute // of a writer in the pool; far below rowLifetime
+	// slowCommit is the time after which somebody may have cancelled a commit's wait for a standby.
+	slowCommit = 100 * time.Millisecond
 )
 
 var (
@@ -95,14 +97,6 @@ func (db *DB) connect(ctx context.Context) error {
 		}) {
 		return errors.New("the brokers' feature transaction.version must be at least 2")
 	}
-	noTopics := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
-	metadata, err := noTopics.RequestWith(ctx, db.admin)
-	if err != nil {
-		return err
-	}
-	if metadata.ClusterID != nil {
-		db.table.cluster = *metadata.ClusterID
-	}
 	if err := db.table.open(ctx); err != nil {
 		return err
 	}
@@ -138,7 +132,7 @@ func (db *DB) Close() error {
 // [ErrRecordsLost] means that nothing was written, unless fn produced no record: then Do is a plain
 // transaction, and returns the driver's error.
 //
-// To finish a commit, Do may outlast ctx by up to 20 seconds.
+// To finish a commit, Do may outlast ctx by up to 23 seconds.
 func (db *DB) Do(ctx context.Context, fn func(*Tx) error) error {
 	w, err := db.acquire(ctx)
 	if err != nil {
@@ -162,8 +156,9 @@ func (db *DB) Do(ctx context.Context, fn func(*Tx) error) error {
 
 func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	epoch := w.epoch
-	if err := db.table.store(ctx, tx.sql, w.id, epoch); err != nil {
-		w.retired = errors.Is(err, errSettled)
+	replicated, err := db.table.store(ctx, tx.sql, w)
+	if err != nil {
+		w.retired = isAny(err, errSettled, errOtherDatabase)
 		return fmt.Errorf("twophase: %w", err)
 	}
 	if err := w.prepare(ctx, tx.records); err != nil {
@@ -173,7 +168,13 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 		}
 		return fmt.Errorf("twophase: producing: %w", err)
 	}
-	if err := tx.sql.Commit(); err != nil {
+	began := time.Now()
+	err = tx.sql.Commit()
+	if err == nil && replicated && (ctx.Err() != nil || time.Since(began) > slowCommit) {
+		// PostgreSQL reports a cancelled wait only with a warning, which database/sql drops.
+		err = db.confirm(ctx, w)
+	}
+	if err != nil {
 		tx.sql.Rollback()
 		switch stored := db.abandon(ctx, w); stored {
 		case epoch:
@@ -183,7 +184,7 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 		}
 		return err
 	}
-	err := w.end(context.WithoutCancel(ctx), kgo.TryCommit)
+	err = w.end(context.WithoutCancel(ctx), kgo.TryCommit)
 	if err != nil {
 		db.abandon(ctx, w)
 	}
@@ -192,6 +193,12 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 		return fmt.Errorf("%w: transactional id %s: %v", ErrRecordsLost, w.id, err)
 	}
 	return nil
+}
+
+func (db *DB) confirm(ctx context.Context, w *writer) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	return db.table.confirm(ctx, w)
 }
 
 func isAny(err error, targets ...error) bool {
@@ -204,8 +211,8 @@ func (db *DB) abandon(ctx context.Context, w *writer) int16 {
 	w.close()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 	defer cancel()
-	stored, err := db.table.close(ctx, w.id)
-	for ; err != nil; stored, err = db.table.close(ctx, w.id) {
+	stored, err := db.table.close(ctx, w.id, w.cluster, w.origin)
+	for ; err != nil; stored, err = db.table.close(ctx, w.id, w.cluster, w.origin) {
 		select { // the pool's other connections may be broken too
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():

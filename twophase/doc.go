@@ -19,6 +19,10 @@
 // Any instance may settle a writer at any time. It closes the row, which waits for a running step 3
 // and prevents a later one. Then it commits the open transaction if that has the stored epoch, and
 // otherwise aborts it. Every instance does so for closed rows and for transactions that stay open.
+// It finds those through the rows, and by listing them on the brokers.
+//
+// A writer's id names its database. An instance on a copy of that database sees the same rows, but
+// never settles the writer unless an operator has declared the copy its successor.
 //
 // # Non-obvious
 //
@@ -30,5 +34,6 @@
 //   - A writer is retired before its epochs run out, so its producer id never changes.
 //
 // db.go has Do and the pool, writer.go the steps on the broker, table.go those in the database, and
-// sweep.go the DB's one goroutine, which settles writers.
+// sweep.go the DB's one goroutine, which settles writers. origin.go says which database decides,
+// and losses.go notices a side that has gone back in time.
 package twophase

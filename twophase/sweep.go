@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,8 @@ const (
 	// closedInterval separates the checks of closed writers that had no open transaction. An outage
 	// leaves many of those.
 	closedInterval = 30 * time.Second
+	// listInterval separates the searches for open transactions whose writers have no row.
+	listInterval = 5 * time.Second
 )
 
 type state = kmsg.DescribeTransactionsResponseTransactionState
@@ -42,6 +45,13 @@ type sweeper struct {
 	// quiet has the closed writers that were finished at some sweep after quietSince.
 	quiet      map[string]bool
 	quietSince time.Time
+
+	listed   []string // the application's ids that had an open transaction at listedAt
+	listedAt time.Time
+	// committed has the epoch of each writer's last commit, as the previous sweep has seen it on
+	// the brokers.
+	committed map[string]int16
+	warned    map[string]time.Time // by message; see warn
 }
 
 func (s *sweeper) run(ctx context.Context) {
@@ -67,47 +77,66 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		s.quiet = map[string]bool{}
 		s.quietSince = time.Now()
 	}
-	rows, states, err := s.describe(ctx)
+	v, states, err := s.describe(ctx)
 	if len(states) == 0 && err != nil {
 		return err
 	}
 	var work errgroup.Group
 	work.SetLimit(4)
 	start := func(step func(context.Context) error) {
-		work.Go(func() error { // a writer that locks its row must not use up the others' time
+		work.Go(func() error { // A writer that locks its row must not use up the others' time.
 			ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 			defer cancel()
 			return step(ctx)
 		})
 	}
 	open := map[transaction]time.Time{}
-	for _, r := range rows {
-		switch described, ok := states[r.id]; {
-		case !ok:
+	for _, id := range slices.Sorted(maps.Keys(states)) {
+		described := states[id]
+		r, hasRow := v.rows[id]
+		switch {
 		case described.State == "Ongoing":
-			t := transaction{r.id, described.ProducerEpoch}
+			t := transaction{id, described.ProducerEpoch}
 			open[t] = cmp.Or(s.open[t], time.Now())
 			if s.open == nil {
 				open[t] = open[t].Add(-max(time.Since(time.UnixMilli(described.StartTimestamp)), 0))
 			}
-			if r.closed || time.Since(open[t]) >= stalledAfter {
-				start(func(ctx context.Context) error { return s.settle(ctx, described) })
+			stalled := time.Since(open[t]) >= stalledAfter
+			if v.decides(id) && (r.closed || stalled) {
+				start(func(ctx context.Context) error { return s.settle(ctx, v, described) })
+			} else if stalled {
+				s.warn(otherDatabase, "transactional_id", id,
+					"statement", s.table.takeover(originOf(v.application, id), v.origin))
 			}
+		case !hasRow:
+		case !v.decides(id):
+			s.quiet[id] = true
 		case !finished(r, described):
 		case r.expired && r.closed:
-			start(func(ctx context.Context) error { return s.table.remove(ctx, r.id) })
+			s.quiet[id] = true
+			start(func(ctx context.Context) error { return s.remove(ctx, r) })
 		case r.closed:
-			s.quiet[r.id] = true
+			s.quiet[id] = true
 		case r.expired:
 			start(func(ctx context.Context) error {
-				_, err := s.table.close(ctx, r.id)
+				_, err := s.table.close(ctx, id, r.cluster, v.origin)
 				return err
 			})
 		}
 	}
 	s.open = open
+	s.compare(v, states)
 	start(func(ctx context.Context) error { return s.dropIdle(ctx, maxIdle) })
 	return cmp.Or(work.Wait(), err)
+}
+
+// remove deletes a row unless it belongs to other brokers, where its transaction may be open.
+func (s *sweeper) remove(ctx context.Context, r row) error {
+	cluster, err := clusterID(ctx, s.admin)
+	if err != nil || cluster != r.cluster {
+		return err
+	}
+	return s.table.remove(ctx, r.id)
 }
 
 // finished reports whether the transaction that a row has stored has ended. A new coordinator may
@@ -117,20 +146,33 @@ func finished(r row, t state) bool {
 		t.ProducerEpoch > r.epoch && !strings.HasPrefix(t.State, "Prepare")
 }
 
-// describe returns the writers to check, and the states of those whose coordinator has answered.
-func (s *sweeper) describe(ctx context.Context) ([]row, map[string]state, error) {
+// describe reads the table, and then the states of the writers to check. It leaves out the writers
+// whose coordinator has not answered.
+func (s *sweeper) describe(ctx context.Context) (*view, map[string]state, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	rows, err := s.table.rows(ctx)
-	rows = slices.DeleteFunc(rows, func(r row) bool { return s.quiet[r.id] })
-	if err != nil || len(rows) == 0 {
+	rows, origin, err := s.table.rows(ctx)
+	if err != nil {
 		return nil, nil, err
 	}
-	req := new(kmsg.DescribeTransactionsRequest)
-	states := map[string]state{}
-	for _, r := range rows {
-		req.TransactionalIDs = append(req.TransactionalIDs, r.id)
+	if time.Since(s.listedAt) >= listInterval {
+		s.listedAt = time.Now()
+		s.listed, err = s.listOpen(ctx)
 	}
+	v := &view{s.table.application, origin, map[string]row{}}
+	ids := slices.Clone(s.listed)
+	for _, r := range rows {
+		v.rows[r.id] = r
+		if !s.quiet[r.id] && originOf(v.application, r.id) != "" {
+			ids = append(ids, r.id)
+		}
+	}
+	if len(ids) == 0 {
+		return v, nil, err
+	}
+	slices.Sort(ids)
+	req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: slices.Compact(ids)}
+	states := map[string]state{}
 	for _, shard := range s.admin.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			err = shard.Err
@@ -144,15 +186,47 @@ func (s *sweeper) describe(ctx context.Context) ([]row, map[string]state, error)
 			}
 		}
 	}
-	return rows, states, err
+	return v, states, err
+}
+
+// listOpen returns the application's ids with an open transaction. A failover may have lost their
+// rows.
+func (s *sweeper) listOpen(ctx context.Context) (ids []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout) // One broker may hang.
+	defer cancel()
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.StateFilters = []string{"Ongoing"}
+	for _, shard := range s.admin.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			err = shard.Err
+			continue
+		}
+		for _, t := range shard.Resp.(*kmsg.ListTransactionsResponse).TransactionStates {
+			if originOf(s.table.application, t.TransactionalID) != "" {
+				ids = append(ids, t.TransactionalID)
+			}
+		}
+	}
+	return ids, err
 }
 
 // settle ends a transaction as the database has decided. If it has ended since it was described,
 // the coordinator rejects the request.
-func (s *sweeper) settle(ctx context.Context, t state) error {
-	stored, err := s.table.close(ctx, t.TransactionalID)
+func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
+	r, hasRow := v.rows[t.TransactionalID]
+	if !hasRow {
+		r.cluster, err = clusterID(ctx, s.admin)
+		if err != nil {
+			return err
+		}
+	}
+	stored, err := s.table.close(ctx, t.TransactionalID, r.cluster, v.origin)
 	if err != nil {
 		return err
+	}
+	if !hasRow {
+		slog.Warn("twophase aborts a transaction whose writer the database does not know, as "+
+			"after a failover", "application", v.application, "transactional_id", t.TransactionalID)
 	}
 	resp, err := (&kmsg.EndTxnRequest{
 		TransactionalID: t.TransactionalID, ProducerID: t.ProducerID,

@@ -15,8 +15,9 @@ const (
 )`
 	// rowLifetime is how long an unused row stays open, and then how long it stays closed.
 	rowLifetime = `interval '1 hour'`
-	// durable makes the commit wait for the disk, whatever the session's setting.
-	durable = `CASE WHEN current_setting('synchronous_commit') = 'off'
+	// durable makes the commit wait for the disk and the synchronous standbys, whatever the
+	// session's setting.
+	durable = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
 		THEN set_config('synchronous_commit', 'on', true) END`
 	// limited ends the session of a writer that vanishes while it locks its row.
 	limited = `set_config('idle_in_transaction_session_timeout', '15s', true)`
@@ -25,89 +26,170 @@ const (
 	unknownEpoch int16 = -2 // its row had been removed, or cannot be read
 )
 
-var errSettled = errors.New("the producer has stalled, and another instance has taken it over")
+var (
+	errSettled = errors.New("the producer has stalled, and another instance has taken it over, " +
+		"or the database has lost its row")
+	errOtherDatabase = errors.New("the connection now leads to another database")
+)
 
 // A table holds a row for each writer. It is immutable after open.
 type table struct {
 	db          *sql.DB
 	name        string // quoted, with its schema, because a transaction may change search_path
 	application string
-	cluster     string // other brokers would report that the writers have no open transaction
+	// origin is an expression for the name of the table's history. A physical standby has the same
+	// name, and a copy from a dump has another. Each decision checks it, because a new connection
+	// may lead elsewhere.
+	origin string
 }
 
 type row struct {
-	id              string
+	id, cluster     string
 	epoch           int16
 	closed, expired bool
 }
 
 // open finds or creates the table.
 func (t *table) open(ctx context.Context) error {
+	var literal string
+	var mayIdentify bool
 	find := func() error {
-		return t.db.QueryRowContext(ctx, `SELECT relnamespace::regnamespace || '.twophase_writers'
-			FROM pg_class WHERE oid = to_regclass('twophase_writers')`).Scan(&t.name)
+		return t.db.QueryRowContext(ctx, `SELECT relnamespace::regnamespace || '.twophase_writers',
+			quote_literal(relnamespace::regnamespace || '.twophase_writers'),
+			has_function_privilege('pg_control_system()', 'EXECUTE')
+			FROM pg_class WHERE oid = to_regclass('twophase_writers')`,
+		).Scan(&t.name, &literal, &mayIdentify)
 	}
-	if err := find(); !errors.Is(err, sql.ErrNoRows) {
+	err := find()
+	if errors.Is(err, sql.ErrNoRows) {
+		// The statement fails if another instance does the same.
+		_, createErr := t.db.ExecContext(ctx, createTable)
+		err = find()
+		if err != nil {
+			err = fmt.Errorf("%w; have an owner of the schema run: %s; GRANT SELECT, INSERT, "+
+				"UPDATE, DELETE ON twophase_writers TO the user", cmp.Or(createErr, err),
+				createTable)
+		}
+	}
+	server := "''"
+	if mayIdentify {
+		server = "(SELECT system_identifier FROM pg_control_system())"
+	}
+	t.origin = fmt.Sprintf(`left(encode(sha256(concat_ws('/', %s, %s::regclass::oid,
+		(SELECT oid FROM pg_database WHERE datname = current_database()))::bytea), 'hex'), %d)`,
+		server, literal, originLength)
+	return err
+}
+
+// alone runs the library's own statements in a transaction. Its isolation is READ COMMITTED, so
+// that they take no predicate lock that would make the application's transactions fail.
+func (t *table) alone(ctx context.Context, statements func(*sql.Tx) error) error {
+	tx, err := t.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
 		return err
 	}
-	// The statement fails if another instance does the same.
-	_, createErr := t.db.ExecContext(ctx, createTable)
-	if err := find(); err != nil {
-		return fmt.Errorf("%w; have an owner of the schema run: %s", cmp.Or(createErr, err),
-			createTable)
+	defer tx.Rollback()
+	if err := statements(tx); err != nil {
+		return err
 	}
-	return nil
+	// A commit that is cancelled while it waits for a standby reports success.
+	return cmp.Or(tx.Commit(), ctx.Err())
 }
 
-func (t *table) add(ctx context.Context, id string) error {
-	_, err := t.db.ExecContext(ctx, `INSERT INTO `+t.name+`
-		(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, false)
-		RETURNING `+durable, id, t.application, t.cluster, noEpoch)
-	return err
+func (t *table) currentOrigin(ctx context.Context) (origin string, err error) {
+	err = t.db.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&origin)
+	return origin, err
 }
 
-// store sets a writer's epoch, and locks its row until tx ends.
-func (t *table) store(ctx context.Context, tx *sql.Tx, id string, epoch int16) error {
-	err := tx.QueryRowContext(ctx, `UPDATE `+t.name+` SET epoch = $2, updated = now()
-		WHERE id = $1 AND NOT closed RETURNING `+durable+`, `+limited,
-		id, epoch).Scan(new(any), new(any))
-	if errors.Is(err, sql.ErrNoRows) {
-		return errSettled
+func (t *table) add(ctx context.Context, id, cluster string) error {
+	return t.alone(ctx, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO `+t.name+`
+			(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, false)
+			RETURNING `+durable, id, t.application, cluster, noEpoch)
+		return err
+	})
+}
+
+// store sets a writer's epoch, and locks its row until tx ends. It reports whether the commit will
+// wait for a standby. After an error, tx must be rolled back.
+//
+// An UPDATE would scan the table, and so conflict with every other serializable transaction.
+func (t *table) store(ctx context.Context, tx *sql.Tx, w *writer) (replicated bool, err error) {
+	var closed bool
+	var origin string
+	err = tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
+		(id, application, cluster_id, epoch, closed) VALUES ($1, '', '', $2, true)
+		ON CONFLICT (id) DO UPDATE SET epoch = $2, updated = now()
+		RETURNING w.closed, `+t.origin+`, current_setting('synchronous_standby_names') <> '',
+		`+durable+`, `+limited, w.id, w.epoch,
+	).Scan(&closed, &origin, &replicated, new(any), new(any))
+	switch {
+	case err != nil:
+		return false, err
+	case origin != w.origin:
+		return false, errOtherDatabase
+	case closed:
+		return false, errSettled
 	}
-	return err
+	return replicated, nil
 }
 
-// close makes a writer's epoch final, and returns it. It restores a removed row, so that the
-// transaction of a writer that was paused for hours is still aborted.
-func (t *table) close(ctx context.Context, id string) (epoch int16, err error) {
-	err = t.db.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
-		(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, true)
-		ON CONFLICT (id) DO UPDATE SET closed = true, updated = now()
-		RETURNING w.epoch, `+durable,
-		id, t.application, t.cluster, unknownEpoch).Scan(&epoch, new(any))
+// confirm returns once the standbys have all earlier commits.
+func (t *table) confirm(ctx context.Context, w *writer) error {
+	return t.alone(ctx, func(tx *sql.Tx) error {
+		// After a failover to a standby that lacks the commit, the row has an earlier epoch.
+		return tx.QueryRowContext(ctx, `UPDATE `+t.name+` SET updated = now()
+			WHERE id = $1 AND epoch = $2 RETURNING `+durable, w.id, w.epoch).Scan(new(any))
+	})
+}
+
+// close makes a writer's epoch final, and returns it. It restores a missing row, so that the
+// transaction is still aborted if its writer was paused for hours, or was lost in a failover. It
+// fails unless the table has the given origin.
+func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch int16, err error) {
+	err = t.alone(ctx, func(tx *sql.Tx) error {
+		var found string
+		err := tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
+			(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, true)
+			ON CONFLICT (id) DO UPDATE SET closed = true, updated = now()
+			RETURNING w.epoch, `+t.origin+`, `+durable,
+			id, t.application, cluster, unknownEpoch).Scan(&epoch, &found, new(any))
+		if err == nil && found != origin {
+			return errOtherDatabase
+		}
+		return err
+	})
 	return epoch, err
 }
 
 func (t *table) remove(ctx context.Context, id string) error {
-	_, err := t.db.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE id = $1`, id)
-	return err
+	return t.alone(ctx, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE id = $1`, id)
+		return err
+	})
 }
 
-// rows returns the writers of all instances of the application.
-func (t *table) rows(ctx context.Context) (all []row, err error) {
-	rows, err := t.db.QueryContext(ctx, `SELECT id, epoch, closed,
-		updated < now() - `+rowLifetime+`
-		FROM `+t.name+` WHERE application = $1 AND cluster_id = $2`, t.application, t.cluster)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var r row
-		if err := rows.Scan(&r.id, &r.epoch, &r.closed, &r.expired); err != nil {
-			return nil, err
+// rows returns the rows of all instances of the application, and the origin of the table.
+func (t *table) rows(ctx context.Context) (all []row, origin string, err error) {
+	err = t.alone(ctx, func(tx *sql.Tx) error {
+		if err := tx.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&origin); err != nil {
+			return err
 		}
-		all = append(all, r)
-	}
-	return all, rows.Err()
+		rows, err := tx.QueryContext(ctx, `SELECT id, cluster_id, epoch, closed,
+			updated < now() - `+rowLifetime+` FROM `+t.name+` WHERE application = $1`,
+			t.application)
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var r row
+			if err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired); err != nil {
+				return err
+			}
+			all = append(all, r)
+		}
+		return rows.Err()
+	})
+	return all, origin, err
 }

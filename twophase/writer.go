@@ -2,7 +2,6 @@ package twophase
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
@@ -25,10 +24,12 @@ var errUnsound = errors.New("the producer has been initialized again")
 
 // A writer is a transactional producer. It is owned by the pool or by one call of Do.
 type writer struct {
-	id     string
-	client *kgo.Client
-	close  func() // idempotent
-	inits  unanswered
+	id      string
+	origin  string // of the database
+	cluster string // its id when the writer began
+	client  *kgo.Client
+	close   func() // idempotent
+	inits   unanswered
 
 	producerID int64
 	epoch      int16     // of its next transaction
@@ -59,9 +60,12 @@ func (u *unanswered) OnBrokerRead(
 func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+	origin, err := db.table.currentOrigin(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for {
-		w := &writer{id: db.table.application + "-" + rand.Text(), stored: time.Now()}
-		var err error
+		w := &writer{id: newID(db.table.application, origin), origin: origin, stored: time.Now()}
 		w.client, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.TransactionalID(w.id),
 			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits))...)
 		if err != nil {
@@ -77,12 +81,25 @@ func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 			w.close()
 			continue
 		}
-		if err := db.table.add(ctx, w.id); err != nil {
+		w.cluster, err = clusterID(ctx, w.client)
+		if err == nil {
+			err = db.table.add(ctx, w.id, w.cluster)
+		}
+		if err != nil {
 			w.close()
 			return nil, err
 		}
 		return w, nil
 	}
+}
+
+func clusterID(ctx context.Context, client *kgo.Client) (string, error) {
+	noTopics := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	metadata, err := noTopics.RequestWith(ctx, client)
+	if err != nil || metadata.ClusterID == nil {
+		return "", err
+	}
+	return *metadata.ClusterID, nil
 }
 
 // explain adds the remedy to an error of InitProducerId.

@@ -12,6 +12,7 @@ import (
 
 	"oncelog/internal/outbox"
 	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
 	"oncelog/protocol"
 	"oncelog/tools"
 )
@@ -29,11 +30,16 @@ The database is named by --database, or by PGHOST, PGDATABASE, PGUSER and the
 other variables and files of libpq. Pass the password in PGPASSWORD or
 ~/.pgpass. Names are case-sensitive, and need no quotes.
 
-A row that cannot be sent holds up the rows after it. The relay prints its id,
-with the statements that correct or discard it.
+A row that cannot be sent holds up the later rows of its topic. The relay prints
+its id, with the statements that correct or discard it. With --dead-letters, it
+moves such a row to the table TABLE_dead instead.
+
+With --keep, sent rows move to the table TABLE_sent. If the brokers are restored
+from a backup, the relay sends those again that the backup lacks.
 
 Examples:
     oncelog outbox --print-table | psql
+    oncelog outbox --print-table --keep 2d --dead-letters | psql
     oncelog outbox --database postgres://relay@db/shop -b kafka-1:9092
     oncelog outbox --table shop.events --column value=payload`,
 		setup: setupOutbox,
@@ -59,7 +65,13 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 	o := tools.OutboxOptions{Counters: new(outbox.Counters), Notef: p.notef}
 	t.define(fs)
 	table.define(fs)
-	printTable := fs.Bool("print-table", false, "only print the statement that creates the table")
+	printTable := fs.Bool("print-table", false, "only print the statements that create the tables")
+	var tables outbox.Options
+	durationVar(fs, &tables.Keep, "keep", 0,
+		"keep sent rows for this `DURATION`, in case the brokers are restored")
+	fs.BoolVar(&o.Resend, "resend", false,
+		"send all kept rows again if the brokers have no receipt for them")
+	fs.BoolVar(&tables.DeadLetters, "dead-letters", false, "move bad rows to a table of their own")
 	metrics := fs.String("metrics", "", "serve /metrics at `HOST:PORT`")
 	durationVar(fs, &o.PollInterval, "poll-interval", 20*time.Millisecond,
 		"read an empty table again after this `DURATION` (default 20ms)")
@@ -72,15 +84,17 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		case len(args) > 0:
 			return p.usageError("expected only flags: name the table with --table, and the " +
 				"database with --database")
+		case tables.Keep < 0 || o.Resend && tables.Keep == 0:
+			return p.usageError("--resend needs --keep, and --keep a positive duration")
 		case *printTable:
-			fmt.Fprint(p.stdout, table.names.CreateTable())
+			fmt.Fprint(p.stdout, table.names.CreateTables(tables))
 			return 0
 		case o.PollInterval < time.Millisecond || o.PollInterval > 10*time.Second:
 			return p.usageError("--poll-interval must be from 1ms to 10s")
 		case protocol.CheckTopicName(o.ReceiptsTopic) != nil:
 			return p.usageError("--receipts-topic is not a valid name of a topic")
 		}
-		db, err := outbox.NewDatabase(table.connection, table.names)
+		db, err := outbox.NewDatabase(table.connection, table.names, tables)
 		if err != nil {
 			return p.usageError("%v", err)
 		}
@@ -122,8 +136,8 @@ func outboxStatusCommand() command {
 		name:    "outbox status",
 		usage:   "[flags]",
 		summary: "show how many rows wait in an outbox table, and for how long",
-		details: `It asks only the database. The exit code is 1 if no relay has the table, or if
-the first row has waited for a minute.`,
+		details: `It asks only the database. The exit code is 1 if no relay has the table, if the
+first row has waited for a minute, or if the brokers have lost rows.`,
 		setup: setupOutboxStatus,
 	}
 }
@@ -133,14 +147,14 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 	table.define(fs)
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
-		db, err := outbox.NewDatabase(table.connection, table.names)
+		db, err := outbox.NewDatabase(table.connection, table.names, outbox.Options{})
 		if len(args) > 0 {
 			err = errors.New("expected only flags")
 		}
 		if err != nil {
 			return p.usageError("%v", err)
 		}
-		b, err := db.Backlog(context.Background())
+		b, err := awaitRelay(db)
 		if err != nil {
 			return p.fail(1, err)
 		}
@@ -156,14 +170,30 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 			err = p.printJSON(b)
 		case !b.Relayed:
 			printLine(p.stdout, "%s No relay is running, or none can reach the brokers.", text)
+		case b.Gap:
+			printLine(p.stdout, "%s The brokers have lost rows that were sent: see the relay's "+
+				"log. Restart the relay to clear this report.", text)
 		case stalled:
 			printLine(p.stdout, "%s The relay is stalled or behind: see its log.", text)
 		default:
 			printLine(p.stdout, "%s A relay is running.", text)
 		}
-		if err == nil && (stalled || !b.Relayed) {
+		if err == nil && (stalled || !b.Relayed || b.Gap) {
 			err = errUnhealthy
 		}
 		return p.exit(err)
+	}
+}
+
+// awaitRelay returns the backlog. It gives a relay the time to take the lock again after an error
+// or a change of the table.
+func awaitRelay(db *outbox.Database) (outbox.Backlog, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	for {
+		b, err := db.Backlog(context.Background())
+		if err != nil || b.Relayed || !sleep.For(ctx, 250*time.Millisecond) {
+			return b, err
+		}
 	}
 }

@@ -5,12 +5,15 @@
 //
 //   - Read starts at the lowest id every time. Transactions commit out of the order of their ids,
 //     so a cursor would skip rows.
-//   - A deletion must be durable before the next round, whose receipt replaces the last one.
+//   - A read also shows commits that a crash or a failover would undo. So Confirm precedes each
+//     receipt. That also makes the previous deletion durable before its receipt is replaced.
+//   - The table's definition is checked after each read, because a migration may come at any time.
 //   - An id can return after TRUNCATE or a restore, so a row is named by its creation time too.
 //   - A hot standby grants advisory locks and shows deleted rows, so only a primary is accepted.
-//   - The session's settings are startup parameters. A pooler rejects those, whereas SET would leak
-//     them into the application's sessions.
+//   - The session's settings are startup parameters. A pooler rejects or drops those, whereas SET
+//     would leak them into the application's sessions.
 //
-// table.go has the types, names.go the statements for people, postgres.go the session, inspect.go
-// its checks of the table, and metrics.go the exporter. The package starts no goroutine.
+// table.go has the types, names.go the statements for people, database.go the connection,
+// session.go the statements of a round, inspect.go the checks of the table, and companions.go the
+// tables of sent and bad rows. backlog.go and metrics.go report. The package starts no goroutine.
 package outbox

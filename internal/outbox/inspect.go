@@ -6,32 +6,75 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
+
+const timestamptz = "timestamp with time zone"
+
+// The positions in columns.
+const (
+	idField = iota
+	createdField
+	topicField
+	keyField
+	valueField
+	numFields = 7
+)
+
+// A shape is all that the relay relies on in a table's definition. It is comparable.
+type shape struct {
+	id, oid   string
+	qualified string // its name in SQL, with the schema
+	database  string // the server's system identifier and the database's OID
+	process   string // A pooler may run each statement in another process.
+
+	fields      [numFields]string // the select list of a Row
+	binary      [numFields]bool
+	numbers     [numFields]string // of the columns in the catalog; "" for a missing one
+	createdType string
+	sequence    string // its OID
+	warning     string
+}
 
 // The system identifier tells servers apart whose databases have the same name. Their physical
 // standbys share it.
 const describeTable = `SELECT c.oid,
 	concat(current_database(), '.', nspname, '.', relname, '-', system_identifier),
-	relkind IN ('r', 'p'), relpersistence = 'p', row_security_active(c.oid),
-	has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'DELETE')
+	relkind IN ('r', 'p'),
+	(WITH RECURSIVE parts (oid) AS (
+			SELECT c.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = parts.oid)
+		SELECT min(p.oid::regclass::text) FROM parts JOIN pg_class p USING (oid)
+		WHERE p.relpersistence <> 'p'),
+	row_security_active(c.oid),
+	has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'DELETE'),
+	format('%I.%I', nspname, relname),
+	concat(system_identifier, '/',
+		(SELECT oid FROM pg_database WHERE datname = current_database())),
+	pg_backend_pid()
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, pg_control_system()
 	WHERE c.oid = to_regclass($1)`
 
 // An identity's sequence depends on its column, whereas a default depends on its sequence. One with
-// a cache hands out ids that do not follow the order of time across sessions.
-const describeColumns = `SELECT attname, format_type(coalesce(nullif(typbasetype, 0), t.oid), NULL),
+// a cache hands out ids that do not follow the order of time across sessions. A domain may be based
+// on another domain.
+const describeColumns = `SELECT attname,
+	(WITH RECURSIVE types (oid, base) AS (
+			SELECT oid, typbasetype FROM pg_type WHERE oid = atttypid
+			UNION ALL SELECT t.oid, typbasetype FROM pg_type t JOIN types ON t.oid = base)
+		SELECT format_type(oid, NULL) FROM types WHERE base = 0),
 	attnotnull,
 	EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisunique AND indisvalid
 		AND indnkeyatts = 1 AND indkey[0] = attnum AND indpred IS NULL),
-	seqrelid::regclass, seqcache > 1 OR seqincrement < 0 OR seqcycle
-	FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
-	LEFT JOIN pg_sequence ON seqrelid IN (
+	seqrelid::regclass, seqcache > 1 OR seqincrement < 0 OR seqcycle, attnum, seqrelid,
+	seqincrement > 1 AND attidentity <> 'a'
+	FROM pg_attribute LEFT JOIN LATERAL (SELECT * FROM pg_sequence WHERE seqrelid = ANY(ARRAY(
 		SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'
-			AND refobjid = attrelid AND refobjsubid = attnum
-		UNION SELECT refobjid FROM pg_depend JOIN pg_attrdef d ON d.oid = objid
-			WHERE classid = 'pg_attrdef'::regclass AND adrelid = attrelid AND adnum = attnum)
+			AND refclassid = 'pg_class'::regclass AND refobjid = attrelid AND refobjsubid = attnum
+		UNION ALL SELECT refobjid FROM pg_depend JOIN pg_attrdef d ON d.oid = objid
+			WHERE classid = 'pg_attrdef'::regclass AND adrelid = attrelid AND adnum = attnum))
+		OFFSET 0) s ON true
 	WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`
 
 func (s *session) setupError(problem, fix string, args ...any) error {
@@ -48,106 +91,150 @@ func (n Names) addition(c column) string {
 	return n.define(c)
 }
 
-// inspect checks the table, and sets the session's other fields.
-func (s *session) inspect(ctx context.Context) error {
-	who, err := s.query(ctx, "SELECT quote_ident(current_user), current_database()")
-	if err != nil {
+// checkShape returns an error if the table differs from what the session has inspected. A call
+// after a read shows that the read was right.
+func (s *session) checkShape(ctx context.Context) error {
+	if err := s.prepare(ctx, describeTable, describeColumns); err != nil {
 		return err
 	}
-	user := who[0][0]
-	database := who[0][1]
-	rows, err := s.query(ctx, describeTable, s.String())
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
-		object := "EXECUTE ON FUNCTION pg_control_system"
-		if !strings.Contains(e.Message, "pg_control_system") {
-			object = "USAGE ON SCHEMA " + quote(s.schema)
-		}
-		return s.setupError("cannot be inspected", "GRANT %s TO %s;", object, user)
-	}
-	if err != nil {
-		return err
-	}
-	if len(rows) == 0 {
-		return s.setupError("does not exist in the database "+database,
-			`pipe "oncelog outbox --print-table" into psql, with the same --table and --column`)
-	}
-	table := rows[0]
-	s.oid = table[0]
-	s.id = table[1]
+	now, err := s.inspect(ctx, &s.shape)
 	switch {
-	case table[2] != "t":
-		return s.setupError("is not a plain or partitioned table", "name one with --table")
-	case table[3] != "t":
-		return s.setupError("loses its rows in a crash", "ALTER TABLE %s SET LOGGED;", s.Names)
-	case table[4] == "t":
-		return s.setupError("may hide rows from this user", "ALTER ROLE %s BYPASSRLS;", user)
-	case table[5] != "t":
-		return s.setupError("is not accessible", "GRANT SELECT, DELETE ON %s TO %s;", s.Names, user)
-	}
-	rows, err = s.query(ctx, describeColumns, s.oid)
-	if err != nil {
+	case err != nil:
 		return err
+	case now.process != s.process:
+		return SetupError("the connection has moved to another session; " + withoutPooler)
+	case now != s.shape:
+		return fmt.Errorf("table %s has changed, and is inspected again", s.Names)
 	}
-	fields := make([]string, len(columns))
+	return nil
+}
+
+// inspect checks the table. The earlier shape may be nil.
+func (s *session) inspect(ctx context.Context, earlier *shape) (shape, error) {
+	s.inspected = time.Now()
+	found, err := s.inspectTable(ctx)
+	if err != nil {
+		return found, err
+	}
+	rows, err := s.query(ctx, describeColumns, found.oid)
+	if err != nil {
+		return found, err
+	}
 	for i, c := range columns {
 		at := slices.IndexFunc(rows, func(row []string) bool { return row[0] == s.name(c.role) })
+		renamed := slices.IndexFunc(rows, func(row []string) bool {
+			return earlier != nil && earlier.database == found.database &&
+				earlier.oid == found.oid && earlier.numbers[i] == row[6]
+		})
 		switch {
 		case at >= 0:
-			fields[i], err = s.field(c, rows[at])
+			err = s.inspectColumn(&found, i, rows[at])
+		case renamed >= 0:
+			err = s.setupError("has renamed the column "+s.column(c.role),
+				"restart the relay with --column %s=%s", c.role, rows[renamed][0])
 		case c.optional && s.columns[c.role] == "":
-			fields[i] = "NULL"
+			found.fields[i] = "NULL::text"
 		default:
 			err = s.setupError("has no column "+s.column(c.role),
 				"name another with --column %s=NAME, or: ALTER TABLE %s ADD %s;",
 				c.role, s.Names, s.addition(c))
 		}
 		if err != nil {
-			return err
+			return found, err
 		}
 	}
-	s.fields = strings.Join(fields, ", ")
-	return nil
+	return found, nil
 }
 
-// field returns the expression that reads a column, from its row of describeColumns.
-func (s *session) field(c column, described []string) (string, error) {
+// inspectTable returns the shape without the columns.
+func (s *session) inspectTable(ctx context.Context) (shape, error) {
+	user := quote(s.conn.ParameterStatus("session_authorization"))
+	rows, err := s.query(ctx, describeTable, s.String())
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
+		object := "EXECUTE ON FUNCTION pg_control_system"
+		if !strings.Contains(e.Message, "pg_control_system") {
+			object = "USAGE ON SCHEMA " + quote(s.schema)
+		}
+		return shape{}, s.setupError("cannot be inspected", "GRANT %s TO %s;", object, user)
+	}
+	if err != nil {
+		return shape{}, err
+	}
+	if len(rows) == 0 {
+		rows, err = s.query(ctx, "SELECT current_database()")
+		if err != nil {
+			return shape{}, err
+		}
+		return shape{}, s.setupError("does not exist in the database "+rows[0][0],
+			`pipe "oncelog outbox --print-table" into psql, with the same --table and --column`)
+	}
+	table := rows[0]
+	switch {
+	case table[2] != "t":
+		err = s.setupError("is not a plain or partitioned table", "name one with --table")
+	case table[3] != "":
+		err = s.setupError("loses its rows in a crash", "ALTER TABLE %s SET LOGGED;", table[3])
+	case table[4] == "t":
+		err = s.setupError("may hide rows from this user", "ALTER ROLE %s BYPASSRLS;", user)
+	case table[5] != "t":
+		err = s.setupError("is not accessible", "GRANT SELECT, DELETE ON %s TO %s;", s.Names, user)
+	}
+	return shape{
+		oid: table[0], id: table[1], qualified: table[6], database: table[7], process: table[8],
+	}, err
+}
+
+// inspectColumn adds the i-th column to a shape, from its row of describeColumns.
+func (s *session) inspectColumn(to *shape, i int, described []string) error {
+	c := columns[i]
 	name := s.column(c.role)
 	kind := described[1]
 	notNull := described[2] == "t"
 	unique := described[3] == "t"
 	sequence := described[4]
 	disorderly := described[5] == "t"
+	payload := c.role == Key || c.role == Value
+	to.numbers[i] = described[6]
 	switch {
 	case c.role == Topic || c.role == Partition:
-		return "left(" + name + "::text, 300)", nil
-	case (c.role == Key || c.role == Value) && kind == "bytea":
-		return fmt.Sprintf("substr(%s, 1, %d)", name, MaxFieldBytes), nil
+		to.fields[i] = "left(" + name + "::text, 300)"
+	case payload && kind == "oid":
+		return s.setupError("keeps "+name+" in large objects, which the relay does not send",
+			"have the application write bytes, and: ALTER TABLE %s ALTER %s TYPE bytea USING "+
+				"lo_get(%[2]s);", s.Names, name)
+	case payload && kind == "bytea":
+		to.fields[i] = fmt.Sprintf("substr(%s, 1, %d)", name, MaxFieldBytes)
+		to.binary[i] = true
 	case c.role != ID && c.role != Created:
-		return fmt.Sprintf("left(%s::text, %d)", name, MaxFieldBytes), nil
+		to.fields[i] = fmt.Sprintf("left(%s::text, %d)", name, MaxFieldBytes)
 	case c.role == ID && (kind != "bigint" && kind != "integer" || sequence == ""),
 		c.role == Created && !strings.HasPrefix(kind, "timestamp with"):
 		other := Names{columns: map[string]string{c.role: "outbox_" + c.role}}
-		return "", s.setupError(fmt.Sprintf("cannot use %s %s as its %s", name, kind, c.role),
+		return s.setupError(fmt.Sprintf("cannot use %s %s as its %s", name, kind, c.role),
 			"pass --column %s=%s after: ALTER TABLE %s ADD %s;", c.role, other.name(c.role),
 			s.Names, other.addition(c))
 	case !notNull:
-		return "", s.setupError("allows NULL in "+name,
+		return s.setupError("allows NULL in "+name,
 			"ALTER TABLE %s ALTER %s SET NOT NULL;", s.Names, name)
 	case c.role == ID && !unique:
-		return "", s.setupError("has no unique index on "+name+
+		return s.setupError("has no unique index on "+name+
 			" alone (a table that is partitioned by another column cannot be relayed)",
 			"CREATE UNIQUE INDEX ON %s (%s);", s.Names, name)
 	case c.role == ID && disorderly:
-		return "", s.setupError("numbers its rows out of order",
+		return s.setupError("numbers its rows out of order",
 			"ALTER SEQUENCE %s CACHE 1 INCREMENT 1 NO CYCLE;", sequence)
 	case c.role == ID:
-		return name + "::bigint", nil
+		to.fields[i] = name + "::bigint"
+		to.sequence = described[7]
+		if described[8] == "t" {
+			to.warning = fmt.Sprintf("The sequence %s skips ids. A program that reserves ranges "+
+				"of them, as Hibernate does, numbers its rows out of order. Fix: leave the id to "+
+				"the database, and: ALTER SEQUENCE %[1]s INCREMENT 1;", sequence)
+		}
+	default:
+		// A conversion between the two types would depend on the session's time zone.
+		to.fields[i] = name + "::" + kind
+		to.createdType = kind
 	}
-	// A conversion between the two types would depend on the session's time zone.
-	s.created = name + "::" + kind
-	s.createdOID = timestampOID
-	if kind == "timestamp with time zone" {
-		s.createdOID = timestamptzOID
-	}
-	return s.created, nil
+	return nil
 }

@@ -12,8 +12,8 @@ const scrapeTimeout = 5 * time.Second
 
 // Counters are what a relay reports about itself.
 type Counters struct {
-	Rows, Failures  atomic.Int64
-	Active, Blocked atomic.Bool
+	Rows, Resent, DeadLetters, Failures atomic.Int64
+	Active, Blocked, Gap                atomic.Bool
 }
 
 // Metrics serves the counters and the backlog in Prometheus's text format. Each request measures
@@ -38,9 +38,12 @@ func Metrics(c *Counters, backlog func(context.Context) (Backlog, error)) http.H
 		}
 		bit := map[bool]int{true: 1}
 		write("relayed_rows_total", "counter", c.Rows.Load(), "Rows whose records have committed.")
+		write("resent_rows_total", "counter", c.Resent.Load(), "Kept rows that were sent again.")
+		write("dead_letters_total", "counter", c.DeadLetters.Load(), "Bad rows that were moved.")
+		write("gap", "gauge", bit[c.Gap.Load()], "1 if the brokers have lost rows for good.")
 		write("failures_total", "counter", c.Failures.Load(), "Times the relay has started over.")
 		write("active", "gauge", bit[c.Active.Load()], "1 if this relay has the table's lock.")
-		write("blocked", "gauge", bit[c.Blocked.Load()], "1 if a bad row holds up the others.")
+		write("blocked", "gauge", bit[c.Blocked.Load()], "1 if a bad row holds up its topic.")
 		write("database_up", "gauge", bit[err == nil], "1 if the backlog could be measured.")
 		if err == nil {
 			write("backlog_rows", "gauge", b.Rows, "Rows in the table; estimated above 100,000.")

@@ -77,7 +77,8 @@ func isRole(s string) bool {
 // quote returns an identifier. It leaves out the quotes of the default names, which are not
 // reserved words.
 func quote(name string) string {
-	if isRole(name) || name == "outbox" || name == "public" {
+	if isRole(name) || name == "public" || strings.HasPrefix(name, "outbox") &&
+		strings.Trim(name, "abcdefghijklmnopqrstuvwxyz_") == "" {
 		return name
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
@@ -88,8 +89,11 @@ func (n Names) String() string {
 	if n.schema != "" {
 		return quote(n.schema) + "." + quote(n.table)
 	}
-	return quote(cmp.Or(n.table, "outbox"))
+	return quote(n.Table())
 }
+
+// Table returns the table's name without its schema and without quotes.
+func (n Names) Table() string { return cmp.Or(n.table, "outbox") }
 
 func (n Names) name(role string) string   { return cmp.Or(n.columns[role], role) }
 func (n Names) column(role string) string { return quote(n.name(role)) }
@@ -99,8 +103,8 @@ func (n Names) define(c column) string {
 		strings.ReplaceAll(c.constraint, "COLUMN", n.column(c.role))
 }
 
-// CreateTable returns the statement that creates the table.
-func (n Names) CreateTable() string {
+// CreateTables returns the statements that create the table, and those that the options need.
+func (n Names) CreateTables(o Options) string {
 	text := "CREATE TABLE IF NOT EXISTS " + n.String() + " (\n"
 	for i, c := range columns {
 		text += "    " + n.define(c)
@@ -113,12 +117,20 @@ func (n Names) CreateTable() string {
 		text += "\n"
 	}
 	// Truncation would lock the writers out after most runs of autovacuum.
-	return text + ") WITH (autovacuum_vacuum_scale_factor = 0, vacuum_truncate = off);\n"
+	text += ") WITH (autovacuum_vacuum_scale_factor = 0, vacuum_truncate = off);\n"
+	for _, c := range o.companions() {
+		text += c.create(n)
+	}
+	return text
 }
 
-// Fix returns the statements that change a column of a row, or that discard the row.
-func (n Names) Fix(id int64, role, value string) string {
-	where := fmt.Sprintf("WHERE %s = %d;", n.column(ID), id)
-	return fmt.Sprintf("To correct the row: UPDATE %s SET %s = %s %s To discard it: "+
-		"DELETE FROM %s %s", n, n.column(role), value, where, n, where)
+// Correction returns the statement that changes a column of a row.
+func (n Names) Correction(id int64, role, value string) string {
+	return fmt.Sprintf("UPDATE %s SET %s = %s WHERE %s = %d;",
+		n, n.column(role), value, n.column(ID), id)
+}
+
+// Deletion returns the statement that discards a row.
+func (n Names) Deletion(id int64) string {
+	return fmt.Sprintf("DELETE FROM %s WHERE %s = %d;", n, n.column(ID), id)
 }

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"slices"
+	"time"
 )
 
 const (
@@ -15,27 +16,82 @@ const (
 // A Table is a session on an outbox table. It is owned by one goroutine. After an error it must
 // only be closed.
 type Table interface {
-	// ID has the names of the table and the identifier of its server, which a clone shares.
-	ID() string
+	Identity() Identity
 	// TryLock reports whether this session now has the table's lock, which lasts until it ends.
 	TryLock(context.Context) (bool, error)
-	// Read returns the first rows by id, and whether it has stopped at ReadBytes.
-	Read(ctx context.Context, limit int) (rows []Row, cut bool, err error)
-	// Delete durably removes the rows of a receipt, if they still exist.
-	Delete(context.Context, Receipt) error
+	// Read returns the first rows by id, and whether it has stopped at ReadBytes. It fails if the
+	// table's definition has changed. The session stays usable after an *UnreadableError.
+	Read(context.Context, Selection) (rows []Row, cut bool, err error)
+	// Confirm waits until all that the session has read or deleted is on the disk and on the
+	// synchronous standbys. It needs a row for that, and reports false if that row is gone.
+	Confirm(ctx context.Context, id int64) (bool, error)
+	// Delete removes the rows of a receipt that still exist, and returns their number. It moves
+	// them to the archive if there is one.
+	Delete(context.Context, Receipt) (int64, error)
+	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
+	// number.
+	MoveToDeadLetters(ctx context.Context, q Selection, problem string) (int64, error)
+	// NextID returns the id of the first row, or else the next id if the user may see that.
+	NextID(context.Context) (id int64, known bool, err error)
+	// ShowGap sets Backlog.Gap until the session ends.
+	ShowGap(context.Context) error
+	// Archive returns the table of sent rows, or nil.
+	Archive() Archive
 	Close()
+}
+
+// An Archive holds sent rows in the order of their numbers.
+type Archive interface {
+	// After returns the first rows with a higher number.
+	After(ctx context.Context, number int64, limit int) ([]Row, error)
+	// NumberAt returns the number of the last row that was sent by a time, or 0.
+	NumberAt(context.Context, time.Time) (int64, error)
+	// Expire deletes the first rows that are old enough, and returns their number.
+	Expire(context.Context) (int64, error)
+}
+
+// An Identity names a table and its history.
+type Identity struct {
+	// ID has the names of the table and the identifier of its server, which a clone shares.
+	ID string
+	// Origin differs after a failover, and in a copy that was promoted or made from a dump.
+	Origin  string
+	Warning string // about the table's definition; may be empty
+}
+
+// A Selection chooses the first rows by id. A NULL topic counts as "".
+type Selection struct {
+	Limit        int
+	Only, Except []string // topics; at most one of the lists is set
+	ID           *int64
 }
 
 // A Row has the columns as bytes or as text. NULL is nil.
 type Row struct {
 	ID, Created                           int64 // Created is in microseconds since 2000
 	Topic, Key, Value, Partition, Headers []byte
+	Number                                int64 // in the archive; see Receipt.Sent
 }
+
+// An UnreadableError concerns the first row of a selection. Row has only its id and its topic.
+type UnreadableError struct {
+	Row Row
+	Err error
+}
+
+func (e *UnreadableError) Error() string { return "it cannot be read: " + e.Err.Error() }
 
 // A Receipt names rows whose records have committed. Its JSON is a stored format.
 type Receipt struct {
 	IDs     []int64 `json:"ids"`     // ascending
 	Created []int64 `json:"created"` // of the same rows
+
+	// A receipt of v0.5.0 lacks these fields.
+
+	// Sent counts the rows of all receipts so far. So it is the number of this receipt's last row.
+	Sent    int64  `json:"sent,omitempty"`
+	Origin  string `json:"origin,omitempty"`  // of the database
+	Cluster string `json:"cluster,omitempty"` // the cluster id of the brokers
 }
 
 // Add appends a row, whose id must be the highest so far.

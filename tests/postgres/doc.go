@@ -1,5 +1,6 @@
 // Package postgres tests atomic writes against a real PostgreSQL, which each test starts on
-// loopback. It needs initdb and postgres, in PATH or where Debian installs them:
+// loopback. It needs PgBouncer, and PostgreSQL's programs in the directory POSTGRES_BIN, where
+// Debian installs them, or in PATH:
 //
 //	go test -tags postgres ./tests/postgres -kills 1000
 //

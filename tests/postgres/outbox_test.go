@@ -25,6 +25,7 @@ func TestRowsBecomeRecords(t *testing.T) {
 	s.exec(`INSERT INTO outbox (topic, key, value, partition, headers) VALUES
 		($1, 'abc', 'größe', NULL, NULL), ($1, '', '', 3, '{}'), ($1, 'k', NULL, 3, '{"id": "x"}'),
 		($1, NULL, 'a\b', 3, '{"b": null, "a": "\"", "c": [1], "d": ""}')`, topic)
+	s.exec(`UPDATE outbox SET created_at = '2000-01-01 00:00:01.5Z'`)
 	relay := s.launch()
 	var got []string
 	for _, r := range s.read(topic, 4) {
@@ -35,8 +36,10 @@ func TestRowsBecomeRecords(t *testing.T) {
 		got = append(got, text)
 	}
 	want := []string{ // the Java client's hash of "abc" is 479470107
-		`3 "abc" "größe" id="1"`, `3 "" "" id="2"`, `3 "k" <nil> id="x"`,
-		`3 <nil> "a\\b" id="4" a="\"" b=<nil> c="[1]" d=""`,
+		`3 "abc" "größe" id="1" outbox.row="outbox:1:1500000"`,
+		`3 "" "" id="2" outbox.row="outbox:2:1500000"`,
+		`3 "k" <nil> id="x" outbox.row="outbox:3:1500000"`,
+		`3 <nil> "a\\b" id="4" a="\"" b=<nil> c="[1]" d="" outbox.row="outbox:4:1500000"`,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the records are\n%s", strings.Join(got, "\n"))
@@ -90,7 +93,8 @@ func TestRowThatCommitsLateIsSent(t *testing.T) {
 	s.expect(topic, "second first")
 }
 
-// Each bad row is named, and holds up exactly the rows after it until its statement has run.
+// Each bad row is named, and holds up exactly the later rows of its topic until its statement has
+// run.
 func TestBadRowWaitsForItsFix(t *testing.T) {
 	s := newSite(t)
 	s.createOutbox()
@@ -107,7 +111,7 @@ func TestBadRowWaitsForItsFix(t *testing.T) {
 		{"__transaction_state", "NULL, NULL", "is internal", "bad"},
 		{topic, "1, NULL", `no partition "1"`, "bad"},
 		{topic, "NULL, '[1]'", "not a JSON object", "bad"},
-		{topic, "NULL, NULL", "needs 100.. bytes", strings.Repeat("x", 9990)},
+		{topic, "NULL, NULL", "needs 10... bytes", strings.Repeat("x", 9990)},
 		{topic, "NULL, NULL", "limit of 16", strings.Repeat("x", 30<<20)},
 		{compacted, "NULL, NULL", "needs a key", ""},
 	} {
@@ -117,15 +121,19 @@ func TestBadRowWaitsForItsFix(t *testing.T) {
 			($1, 'k', 'after', NULL, NULL)`, topic, c.topic, c.value)
 		fixes := relay.await(fmt.Sprintf(`Row %d holds up .*%s.* To correct the row: (.*) `+
 			`To discard it: (.*)`, 3*i+2, c.problem))
-		s.awaitRows(2)
-		want += " before"
+		if c.topic == topic {
+			s.awaitRows(2)
+			want += " before bad after"
+		} else {
+			s.awaitRows(1)
+			want += " before after" + map[bool]string{false: " bad"}[c.topic == compacted]
+		}
 		if c.topic == compacted {
 			s.exec(fixes[2])
 		} else {
 			s.exec(strings.NewReplacer("TOPIC", topic, "VALUE", "bad").Replace(fixes[1]))
-			want += " bad"
 		}
-		want += " after"
+		s.awaitRows(0)
 	}
 	s.expect(topic, want[1:])
 }
@@ -180,7 +188,7 @@ func TestReceiptOutlivesItsRelay(t *testing.T) {
 	s := newSite(t)
 	s.createOutbox()
 	topic := s.createTopic("orders", 1)
-	s.exec(`CREATE RULE keep AS ON DELETE TO outbox DO INSTEAD NOTHING`)
+	s.exec(`CREATE RULE keep AS ON DELETE TO outbox WHERE old.value = 'b' DO INSTEAD NOTHING`)
 	s.insert(topic, "a", "b")
 	relay := s.launch()
 	relay.await("DELETE has left it")
@@ -207,38 +215,6 @@ func TestReceiptOutlivesItsRelay(t *testing.T) {
 	s.expect(topic, "a b c d e f")
 }
 
-// A receipt must stay the last one until a failover can no longer bring its rows back.
-func TestRelayWaitsForTheSynchronousStandby(t *testing.T) {
-	s := newSite(t)
-	s.createOutbox()
-	topic := s.createTopic("orders", 1)
-	standby := func(name string) {
-		s.exec(`ALTER SYSTEM SET synchronous_standby_names = '` + name + `'`)
-		s.crash()
-		s.start()
-	}
-	waiting := func(other int) (pid int) {
-		return s.number(`SELECT pid FROM pg_stat_activity
-			WHERE wait_event = 'SyncRep' AND pid <> $1`, other)
-	}
-	standby("absent")
-	s.insert(topic, "a")
-	relay := s.launch()
-	first := waiting(0)
-	s.insert(topic, "b")
-	s.exec(`SELECT pg_terminate_backend($1)`, first)
-	second := waiting(first)
-	if n := len(s.read(topic, 1)); n != 1 {
-		t.Errorf("%d rows were sent", n)
-	}
-	relay.signal(syscall.SIGTERM)
-	relay.await("has to finish the last round")
-	s.exec(`SELECT pg_terminate_backend($1)`, second)
-	standby("")
-	s.launch()
-	s.expect(topic, "a b")
-}
-
 func TestUnreadableRowIsNamed(t *testing.T) {
 	s := newSite(t)
 	topic := s.createTopic("orders", 1)
@@ -249,7 +225,7 @@ func TestUnreadableRowIsNamed(t *testing.T) {
 	_, err = old.Exec(s.run(0, "--print-table") + `INSERT INTO outbox (topic, value)
 		SELECT '` + topic + `', unnest(ARRAY['€', chr(129), 'c'])`)
 	must(t, err)
-	_, err = old.Exec(s.launch("--database", "dbname=old").await(`row 2 .*(DELETE.*)`)[1])
+	_, err = old.Exec(s.launch("--database", "dbname=old").await(`Row 2 .*(DELETE.*)`)[1])
 	must(t, err)
 	if r := s.read(topic, 2); string(r[0].Value) != "€" || string(r[1].Value) != "c" {
 		t.Errorf("the values are %q and %q", r[0].Value, r[1].Value)
@@ -350,8 +326,9 @@ func TestSecuredBrokerNamesMissingRights(t *testing.T) {
 	s.insert(open, strings.Fields("a b c d e")...)
 	s.insert(closed, "x")
 	s.insert(open, "f")
-	s.launch().await("Row 6 holds up .* may not write to topic")
-	s.awaitRows(2)
+	s.createOutbox("--dead-letters")
+	s.launch("--dead-letters").await("Row 6 holds up .* may not write to topic[^;]*;\n")
+	s.awaitRows(1)
 	allow("Write", "--topic", closed)
 	s.expect(open, "a b c d e f")
 	s.expect(closed, "x")

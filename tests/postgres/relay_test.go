@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -140,7 +141,7 @@ func start(t testing.TB, cmd *exec.Cmd) *process {
 	p.kill = sync.OnceFunc(func() {
 		cmd.Process.Kill()
 		<-p.done
-		if t.Failed() {
+		if t.Failed() && !slices.Contains(cmd.Args, "--print-table") {
 			t.Logf("%v:\n%s", cmd.Args, &p.log)
 		}
 	})

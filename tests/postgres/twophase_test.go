@@ -39,13 +39,17 @@ type shop struct {
 type shopConn struct {
 	net.Conn
 	shop *shop
+	own  *atomic.Bool
 }
 
 func (c shopConn) Write(b []byte) (n int, err error) {
 	if c.shop.cutOff.Load() {
 		return 0, io.ErrClosedPipe
 	}
-	if bytes.HasSuffix(b, []byte("commit\x00")) {
+	if bytes.Contains(b, []byte("begin")) { // The library's own transactions name their isolation.
+		c.own.Store(bytes.Contains(b, []byte("read committed")))
+	}
+	if bytes.HasSuffix(b, []byte("commit\x00")) && !c.own.Load() {
 		if hook := c.shop.atCommit.Swap(nil); hook != nil {
 			if err := (*hook)(func() { n, _ = c.Conn.Write(b) }); err != nil {
 				c.Close()
@@ -66,7 +70,7 @@ func newShop(t *testing.T) *shop {
 	must(t, err)
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		return shopConn{conn, s}, err
+		return shopConn{conn, s, new(atomic.Bool)}, err
 	}
 	s.database = stdlib.OpenDB(*config)
 	t.Cleanup(func() { s.database.Close() })

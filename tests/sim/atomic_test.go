@@ -45,6 +45,7 @@ type shop struct {
 type instance struct {
 	*shop
 	worker *worker
+	sql    *database // the shop's, or a copy
 	ctx    context.Context
 	kill   context.CancelFunc
 }
@@ -57,9 +58,8 @@ func (w *workloads) startShop() bool {
 		}
 	}
 	ctx, stop := context.WithCancel(w.ctx)
-	s := &shop{workloads: w, faultsEnd: time.Now().Add(faultTime), stop: stop, db: &database{
-		locks: map[string]chan struct{}{}, versions: map[string]int{},
-	}}
+	s := &shop{workloads: w, faultsEnd: time.Now().Add(faultTime), stop: stop}
+	s.db = newDatabase("aaaaaaaaaaaa")
 	w.shop = s
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // of package twophase
 	for _, name := range []string{"application-a", "application-b", "relay-a", "relay-b"} {
@@ -72,7 +72,7 @@ func (w *workloads) startShop() bool {
 		worker := w.newWorker(name)
 		w.running.Go(func() {
 			for sleep(ctx, upTo(worker.rng, time.Second)) {
-				in := &instance{shop: s, worker: worker}
+				in := &instance{shop: s, worker: worker, sql: s.db}
 				in.ctx, in.kill = context.WithCancel(ctx)
 				w.running.Go(func() {
 					defer in.kill()
@@ -86,13 +86,36 @@ func (w *workloads) startShop() bool {
 		worker := w.newWorker(fmt.Sprint("inserter-", i))
 		w.spawn(func() { s.insertRows(worker) })
 	}
+	failovers := w.newWorker("failover")
+	w.running.Go(func() {
+		for sleep(ctx, upTo(failovers.rng, 8*time.Second)) && !passed(s.faultsEnd) {
+			w.trace.notef("the database fails over")
+			s.db.failOver()
+		}
+	})
+	staging := &instance{shop: s, worker: w.newWorker("staging")}
+	staging.ctx, staging.kill = context.WithCancel(ctx)
+	w.running.Go(staging.runOnCopy)
 	return true
+}
+
+// runOnCopy runs an idle instance on a dump of the database.
+func (in *instance) runOnCopy() {
+	defer in.kill()
+	sleep(in.ctx, in.upTo(5*time.Second))
+	in.sql = in.db.dump()
+	database := sql.OpenDB(in)
+	defer database.Close()
+	if db := in.open(database); db != nil {
+		<-in.ctx.Done()
+		db.Close()
+	}
 }
 
 // insertRows commits in another order than it draws ids.
 func (s *shop) insertRows(w *worker) {
 	for w.pace(time.Second) {
-		tx := &transaction{database: s.db}
+		tx := s.db.begin()
 		account := fmt.Sprint(w.rng.IntN(accounts))
 		if index, err := tx.raise(w.ctx, relayedTopic, account); err == nil {
 			tx.insert(outbox.Row{
@@ -101,6 +124,7 @@ func (s *shop) insertRows(w *worker) {
 			}, oneIn(w.rng, 2))
 			sleep(w.ctx, upTo(w.rng, 300*time.Millisecond))
 			tx.commit()
+			s.db.locked(func() { s.db.inserting-- })
 		}
 	}
 }
@@ -185,15 +209,23 @@ func (s *shop) deliverLate(id string) {
 	}
 }
 
-func (in *instance) runApplication() {
-	database := sql.OpenDB(in)
-	defer database.Close()
+// open returns nil after an error.
+func (in *instance) open(database *sql.DB) *twophase.DB {
 	var opts []kgo.Opt
 	in.db.locked(func() { opts = in.worker.clientOptions() })
 	db, err := twophase.Open(in.ctx, database, "shop",
 		append(opts, kgo.WithContext(in.ctx), kgo.Dialer(in.dial))...)
 	if err != nil {
 		in.trace.notef("%s: Open: %v", in.worker.name, err)
+	}
+	return db
+}
+
+func (in *instance) runApplication() {
+	database := sql.OpenDB(in)
+	defer database.Close()
+	db := in.open(database)
+	if db == nil {
 		return
 	}
 	defer db.Close()
@@ -243,7 +275,7 @@ func (in *instance) runRelay() {
 	})
 	defer client.Close()
 	err := client.Outbox(in.ctx, relay.Options{
-		Open: func(context.Context) (outbox.Table, error) { return &outboxSession{in}, nil },
+		Open: in.openOutbox,
 		Dial: in.dial, ReceiptsTopic: receiptsTopic, PollInterval: 200 * time.Millisecond,
 		Counters: new(outbox.Counters),
 		Notef: func(format string, args ...any) {

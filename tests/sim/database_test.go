@@ -27,6 +27,40 @@ type database struct {
 	lastID    int64
 	inserting int            // transactions that have drawn an id
 	relay     *outboxSession // has the table's lock
+	kept      map[int64]outbox.Row
+
+	origin string // as package twophase computes it
+	// A failover raises the timeline, which ends all transactions and the relays' sessions.
+	timeline    int
+	unconfirmed []func() // undo the outbox's commits that the standby may lack, in reverse order
+}
+
+// failOver promotes a standby. It lacks the commits that nobody has waited for, and the rows of the
+// writers that have not committed yet.
+func (d *database) failOver() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, undo := range slices.Backward(d.unconfirmed) {
+		undo()
+	}
+	d.unconfirmed = nil
+	d.timeline++
+	d.relay = nil
+	d.writers = slices.DeleteFunc(d.writers, func(w *writerRow) bool { return w.epoch == -1 })
+}
+
+// dump returns another database with the present rows of package twophase.
+func (d *database) dump() *database {
+	copied := newDatabase("bbbbbbbbbbbb")
+	d.locked(func() { copied.writers = slices.Clone(d.writers) })
+	return copied
+}
+
+func newDatabase(origin string) *database {
+	return &database{
+		locks: map[string]chan struct{}{}, versions: map[string]int{},
+		kept: map[int64]outbox.Row{}, origin: origin,
+	}
 }
 
 // An accountChange raises the version of an account.
@@ -37,9 +71,9 @@ type accountChange struct {
 }
 
 type writerRow struct {
-	id     string
-	epoch  int64
-	closed bool
+	id, cluster string
+	epoch       int64
+	closed      bool
 }
 
 func (d *database) locked(f func()) {
@@ -53,6 +87,13 @@ type transaction struct {
 	*database
 	held    []chan struct{}
 	effects []func()
+	began   int // the timeline
+}
+
+func (d *database) begin() *transaction {
+	t := &transaction{database: d}
+	d.locked(func() { t.began = d.timeline })
+	return t
 }
 
 func (t *transaction) lock(ctx context.Context, row string) error {
@@ -72,13 +113,16 @@ func (t *transaction) lock(ctx context.Context, row string) error {
 	}
 }
 
-func (t *transaction) commit() {
+// commit reports false if a failover has ended the transaction.
+func (t *transaction) commit() (ok bool) {
 	t.locked(func() {
-		for _, effect := range t.effects {
-			effect()
+		ok = t.began == t.timeline
+		for i := 0; ok && i < len(t.effects); i++ {
+			t.effects[i]()
 		}
 	})
 	t.rollback()
+	return ok
 }
 
 func (t *transaction) rollback() {
@@ -103,66 +147,14 @@ func (t *transaction) raise(ctx context.Context, topic, account string) (index i
 	t.effects = append(t.effects, func() {
 		t.versions[topic+account] = c.version
 		c.committed = true
+		if topic == relayedTopic {
+			t.unconfirmed = append(t.unconfirmed, func() {
+				t.versions[topic+account]--
+				c.committed = false
+			})
+		}
 	})
 	return index, nil
-}
-
-// insert draws an id now, and adds the row to the outbox at the commit.
-func (t *transaction) insert(row outbox.Row, restartIDs bool) {
-	t.locked(func() {
-		if restartIDs && len(t.rows) == 0 && t.inserting == 0 {
-			t.lastID = 0
-		}
-		t.lastID++
-		t.inserting++
-		row.ID = t.lastID
-		row.Created = time.Now().UnixMicro()
-	})
-	t.effects = append(t.effects, func() {
-		t.rows = append(t.rows, row)
-		t.inserting--
-		slices.SortFunc(t.rows, func(a, b outbox.Row) int { return cmp.Compare(a.ID, b.ID) })
-	})
-}
-
-// An outboxSession is an outbox.Table.
-type outboxSession struct{ *instance }
-
-func (s *outboxSession) ID() string { return "table" }
-
-// TryLock sometimes grants the lock to a second relay, which fencing must make harmless.
-func (s *outboxSession) TryLock(context.Context) (granted bool, err error) {
-	steal := s.fault(10)
-	err = s.exchange(func() {
-		s.db.locked(func() {
-			granted = s.db.relay == nil || s.db.relay.ctx.Err() != nil || steal
-			if granted {
-				s.db.relay = s
-			}
-		})
-	})
-	return granted && err == nil, err
-}
-
-func (s *outboxSession) Read(_ context.Context, limit int) (rows []outbox.Row, _ bool, err error) {
-	err = s.exchange(func() {
-		s.db.locked(func() { rows = slices.Clone(s.db.rows[:min(limit, len(s.db.rows))]) })
-	})
-	return rows, false, err
-}
-
-func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) error {
-	return s.exchange(func() {
-		s.db.locked(func() { s.db.rows = slices.DeleteFunc(s.db.rows, r.Has) })
-	})
-}
-
-func (s *outboxSession) Close() {
-	s.db.locked(func() {
-		if s.db.relay == s {
-			s.db.relay = nil
-		}
-	})
 }
 
 // A sqlSession is a driver.Conn that recognizes the statements of package twophase.
@@ -182,8 +174,8 @@ func (in *instance) Driver() driver.Driver { return nil }
 func (s *sqlSession) IsValid() bool        { return !s.broken }
 func (s *sqlSession) Close() error         { return s.Rollback() }
 
-func (s *sqlSession) Begin() (driver.Tx, error) {
-	s.tx = &transaction{database: s.db}
+func (s *sqlSession) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) {
+	s.tx = s.sql.begin()
 	s.writer = ""
 	return s, nil
 }
@@ -200,7 +192,7 @@ func (s *sqlSession) Rollback() error {
 func (s *sqlSession) Commit() error {
 	s.deliverLate(s.writer)
 	tx := s.tx
-	if s.fault(20) {
+	if s.writer != "" && s.fault(20) {
 		s.tx = nil
 		s.broken = true
 		s.running.Go(func() {
@@ -210,7 +202,11 @@ func (s *sqlSession) Commit() error {
 		return errDisconnected
 	}
 	defer s.Rollback()
-	err := s.exchange(s.tx.commit)
+	ok := false
+	err := s.exchange(func() { ok = tx.commit() })
+	if !ok {
+		err = errDisconnected
+	}
 	s.broken = err != nil
 	return err
 }
@@ -232,7 +228,7 @@ func (s *sqlSession) QueryContext(
 	var result sqlRows
 	var failed error
 	err := s.exchange(func() {
-		tx := cmp.Or(s.tx, &transaction{database: s.db})
+		tx := cmp.Or(s.tx, s.sql.begin())
 		result, failed = s.execute(ctx, tx, query, args)
 		if tx != s.tx {
 			tx.commit()
@@ -251,14 +247,16 @@ func (s *sqlSession) execute(
 ) (result sqlRows, err error) {
 	switch {
 	case strings.HasPrefix(query, "SELECT relnamespace"):
-		return sqlRows{{"writers"}}, nil
+		return sqlRows{{"writers", "'writers'", true}}, nil
+	case strings.HasPrefix(query, "SELECT left(encode"):
+		return sqlRows{{tx.origin}}, nil
 	case query == "RAISE":
 		index, err := tx.raise(ctx, atomicTopic, args[0].(string))
 		return sqlRows{{int64(index)}}, err
-	case strings.HasPrefix(query, "SELECT id, epoch, closed"):
+	case strings.HasPrefix(query, "SELECT id, cluster_id"):
 		tx.locked(func() {
 			for _, w := range tx.writers {
-				result = append(result, []driver.Value{w.id, w.epoch, w.closed, false})
+				result = append(result, []driver.Value{w.id, w.cluster, w.epoch, w.closed, false})
 			}
 		})
 		return result, nil
@@ -276,18 +274,20 @@ func (s *sqlSession) execute(
 			exists = true
 		}
 	})
-	switch verb, _, _ := strings.Cut(query, " "); {
-	case verb == "INSERT":
+	switch {
+	case strings.Contains(query, "SET epoch = $2"):
+		row.epoch = args[1].(int64)
+		row.closed = row.closed || !exists
+		s.writer = row.id
+		result = sqlRows{{row.closed, tx.origin, false, nil, nil}}
+	case strings.HasPrefix(query, "INSERT"):
 		row.closed = strings.Contains(query, "SET closed = true")
 		if !exists {
+			row.cluster = args[2].(string)
 			row.epoch = args[3].(int64)
 		}
-	case verb == "UPDATE" && (!exists || row.closed && strings.Contains(query, "NOT closed")):
-		return nil, nil
-	case verb == "UPDATE":
-		row.epoch = args[1].(int64)
-		s.writer = row.id
-	case verb == "DELETE":
+		result = sqlRows{{row.epoch, tx.origin, nil}}
+	case strings.HasPrefix(query, "DELETE"):
 		deleted = true
 	default:
 		s.failf("the database does not know the statement %s", query)
@@ -298,7 +298,7 @@ func (s *sqlSession) execute(
 			tx.writers = append(tx.writers, &row)
 		}
 	})
-	return sqlRows{{row.epoch, nil}}, nil
+	return result, nil
 }
 
 type sqlRows [][]driver.Value
@@ -344,5 +344,5 @@ func (d *database) check(logs map[topicPartition][]entry) error {
 			return fmt.Errorf("%s has version %d and %d records", key, version, seen[key])
 		}
 	}
-	return nil
+	return d.checkKept()
 }

@@ -47,7 +47,9 @@
 //
 // With "database", two instances of package twophase and two outbox relays share a model of
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
-// without a response, both relays get the lock, and InitProducerId arrives late.
+// without a response, both relays get the lock, and InitProducerId arrives late. The database fails
+// over to a standby that lacks commits, and a third instance runs on a dump. The relays keep their
+// rows (outbox_test.go), and those must be in the order of the records.
 //
 // # A mirror
 //

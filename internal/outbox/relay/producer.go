@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,9 @@ import (
 // key of a receipt is the transactional id.
 const startKey = ""
 
+// parkedKey is the key of the last receipt of a database, once another uses its transactional id.
+func parkedKey(id, origin string) string { return id + " @" + origin }
+
 // ensureReceiptsTopic creates the topic, or checks that it keeps a receipt for any length of time.
 func ensureReceiptsTopic(ctx context.Context, c *kclient.Client, name string) error {
 	err := c.Retry(ctx, func() error {
@@ -34,7 +38,9 @@ func ensureReceiptsTopic(ctx context.Context, c *kclient.Client, name string) er
 		for _, replicas := range []int16{3, -1} { // Kafka's default is 1, also in a cluster
 			err = survey.CreateTopic(ctx, c.Nodes(), name, 1, replicas, map[string]string{
 				"cleanup.policy": "compact", "segment.bytes": "16777216",
-				"delete.retention.ms": "600000", // each round leaves a marker
+				"delete.retention.ms": "600000", // Each round leaves a marker.
+				// The older receipts name the rows that return after a failover.
+				"min.compaction.lag.ms": "600000",
 			})
 			if !errors.Is(err, kerr.InvalidReplicationFactor) {
 				break
@@ -70,6 +76,7 @@ type outboxProducer struct {
 	kclient.Transactor
 	kclient.RuleBook
 	id, receipts string
+	lastOffset   int64 // of its last record in the topic of the receipts
 }
 
 // openProducer fences the earlier producers of id, and returns once their transaction has ended.
@@ -94,15 +101,20 @@ func openProducer(
 }
 
 func (p *outboxProducer) commitRows(
-	ctx context.Context, records []*kgo.Record, receipt outbox.Receipt,
+	ctx context.Context, records []*kgo.Record, key string, receipt outbox.Receipt,
 ) error {
 	value, _ := json.Marshal(receipt)
-	last := &kgo.Record{Topic: p.receipts, Key: []byte(p.id), Value: value}
+	last := &kgo.Record{Topic: p.receipts, Key: []byte(key), Value: value}
 	return p.commitRecords(ctx, append(slices.Clip(records), last))
 }
 
-// commitRecords writes one transaction. It prefers the error of a rejected record, which makes
-// others fail too.
+// A receiptError is the rejection of a receipt, for which no row is to blame.
+type receiptError struct{ error }
+
+func (e receiptError) Unwrap() error { return e.error }
+
+// commitRecords writes one transaction, whose last record is in the topic of the receipts. It
+// prefers the error of a rejected record, which makes others fail too.
 func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Record) error {
 	p.Open = true
 	results := make(chan error, len(records))
@@ -130,13 +142,19 @@ func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Recor
 		return first
 	})
 	for i := 0; err != nil && i < len(records); i++ {
-		if !written[i].Load() {
-			return fmt.Errorf("writing to %s: %w", records[i].Topic, err)
+		if written[i].Load() {
+			continue
 		}
+		err = fmt.Errorf("writing to %s: %w", records[i].Topic, err)
+		if records[i].Topic == p.receipts {
+			return receiptError{err}
+		}
+		return err
 	}
 	if err != nil {
 		return err
 	}
+	p.lastOffset = records[len(records)-1].Offset
 	return p.Commit(ctx)
 }
 
@@ -144,23 +162,69 @@ func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Recor
 // transaction version 2, it would commit a part of this producer's next transaction.
 func (p *outboxProducer) mayEndAgain() bool { return p.EndTxnRequests.Load() > 1 }
 
-// lastReceipt returns the last committed receipt of the transactional id, or an empty one.
+// checkEnded returns an error unless the producer may begin another transaction.
+func (p *outboxProducer) checkEnded() error {
+	if p.mayEndAgain() {
+		return errors.New("a commit had to be repeated")
+	}
+	return nil
+}
+
+// clusterID returns the cluster id of the brokers.
+func (p *outboxProducer) clusterID(ctx context.Context) (string, error) {
+	m, err := survey.Metadata(ctx, p.Cluster, []string{})
+	if err != nil {
+		return "", err
+	}
+	return *cmp.Or(m.ClusterID, new("")), nil
+}
+
+// isIntact reports whether the brokers have the given cluster id, and still reach the producer's
+// last record.
+func (p *outboxProducer) isIntact(ctx context.Context, cluster string) (bool, error) {
+	if id, err := p.clusterID(ctx); err != nil || id != cluster {
+		return false, err
+	}
+	const latest = -1
+	first := survey.TopicPartition{Topic: p.receipts}
+	ends, failed,
+		err := survey.ListOffsets(ctx, p.Client, []survey.TopicPartition{first}, latest, 0)
+	if errors.Is(failed[first], kerr.UnknownTopicOrPartition) {
+		return false, nil
+	}
+	return ends[first] > p.lastOffset, cmp.Or(err, failed[first])
+}
+
+// A storedReceipt is the result of a search for the last receipt.
+type storedReceipt struct {
+	outbox.Receipt
+	found bool
+	time  time.Time // of its record
+}
+
+// lastReceipt returns the last committed receipt of the transactional id.
 //
 // It reads up to a record that it has just committed, because a deposed leader may report an end
 // of the log that is before the receipt.
-func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt outbox.Receipt, err error) {
+func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt storedReceipt, err error) {
 	start := &kgo.Record{Topic: p.receipts, Key: []byte(startKey), Value: []byte(p.id)}
-	err = p.commitRecords(ctx, []*kgo.Record{start})
-	if err == nil && p.mayEndAgain() {
-		err = errors.New("a commit had to be repeated")
-	}
-	var value []byte
-	for back, from := int64(16), start.Offset; err == nil && value == nil && from > 0; back *= 32 {
+	err = cmp.Or(p.commitRecords(ctx, []*kgo.Record{start}), p.checkEnded())
+	var last *kgo.Record
+	for back, from := int64(16), start.Offset; err == nil && last == nil && from > 0; back *= 32 {
 		from = max(start.Offset-back, 0)
-		value, err = p.findReceipt(ctx, from, start.Offset)
+		err = p.readReceipts(ctx, from, func(r *kgo.Record) error {
+			if string(r.Key) == p.id {
+				last = r
+			}
+			return nil
+		})
 	}
-	if err == nil && value != nil && json.Unmarshal(value, &receipt) != nil {
-		err = fmt.Errorf("the last record with the key %q is not a receipt", p.id)
+	if err == nil && last != nil && last.Value != nil {
+		receipt.found = true
+		receipt.time = last.Timestamp
+		if !decodeReceipt(last.Value, &receipt.Receipt) {
+			err = fmt.Errorf("the last record with the key %q is not a receipt", p.id)
+		}
 	}
 	if err != nil {
 		return receipt, fmt.Errorf("finding the last receipt in %s: %w", p.receipts, err)
@@ -168,8 +232,28 @@ func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt outbox.Receip
 	return receipt, nil
 }
 
-// findReceipt returns the last value of the transactional id in a range of offsets, or nil.
-func (p *outboxProducer) findReceipt(ctx context.Context, from, to int64) (last []byte, err error) {
+func decodeReceipt(value []byte, to *outbox.Receipt) (ok bool) {
+	return json.Unmarshal(value, to) == nil && len(to.IDs) == len(to.Created)
+}
+
+// eachReceipt visits the receipts of the transactional id that the topic still has, including the
+// parked ones.
+func (p *outboxProducer) eachReceipt(ctx context.Context, visit func(outbox.Receipt) error) error {
+	return p.readReceipts(ctx, 0, func(r *kgo.Record) error {
+		var receipt outbox.Receipt
+		key := string(r.Key)
+		if key != p.id && !strings.HasPrefix(key, parkedKey(p.id, "")) ||
+			!decodeReceipt(r.Value, &receipt) {
+			return nil
+		}
+		return visit(receipt)
+	})
+}
+
+// readReceipts visits the committed records from an offset up to the producer's last one.
+func (p *outboxProducer) readReceipts(
+	ctx context.Context, from int64, visit func(*kgo.Record) error,
+) error {
 	k, err := p.Settings.OpenRecords(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 			p.receipts: {0: kgo.NewOffset().At(from)},
@@ -177,21 +261,28 @@ func (p *outboxProducer) findReceipt(ctx context.Context, from, to int64) (last 
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(time.Second))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer k.Shutdown()
-	for read := from - 1; read < to && err == nil; {
+	for read := from - 1; read < p.lastOffset; {
+		var fetches kgo.Fetches
 		// The transaction of another table's relay may be in the way until it times out.
-		err = k.Within(ctx, 2*kclient.TransactionTimeout, func(ctx context.Context) error {
-			fetches := k.PollFetches(ctx)
-			for r := range fetches.RecordsAll() {
-				read = r.Offset
-				if !r.Attrs.IsControl() && string(r.Key) == p.id {
-					last = r.Value
-				}
-			}
+		err := k.Within(ctx, 2*kclient.TransactionTimeout, func(ctx context.Context) error {
+			fetches = k.PollFetches(ctx)
 			return fetches.Err()
 		})
+		if err != nil {
+			return err
+		}
+		for r := range fetches.RecordsAll() {
+			read = r.Offset
+			if r.Attrs.IsControl() {
+				continue
+			}
+			if err := visit(r); err != nil {
+				return err
+			}
+		}
 	}
-	return last, err
+	return nil
 }

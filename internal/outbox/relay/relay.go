@@ -17,9 +17,10 @@ import (
 
 // The outbox relay
 //
-// A round reads the first rows of the table, commits their records together with a receipt that
-// names them, and deletes them. The commit is the commit point. Before its first round, and after
-// any error, a relay fences the earlier ones, reads the last receipt and repeats that deletion.
+// A round reads the first rows of the table, waits until they are durable, commits their records
+// together with a receipt that names them, and deletes them. The commit is the commit point. Before
+// its first round, and after any error, a relay recovers: it fences the earlier relays, reads the
+// last receipt and repeats that deletion.
 //
 // Fencing alone makes this exact. The table's lock only keeps two relays from fencing each other in
 // turn.
@@ -31,7 +32,6 @@ const (
 
 	busyPause     = 5 * time.Millisecond // between two rounds, unless rows are left
 	standbyPause  = 500 * time.Millisecond
-	badRowPause   = 2 * time.Second
 	maxRetryPause = 2 * time.Second
 )
 
@@ -45,6 +45,8 @@ type Options struct {
 	ReceiptsTopic   string
 	TransactionalID string        // "" derives it from the table
 	PollInterval    time.Duration // of an empty table
+	// Resend sends all kept rows again if the brokers have no receipt for them.
+	Resend bool
 
 	Counters *outbox.Counters
 	Notef    func(format string, args ...any)
@@ -61,24 +63,18 @@ type relay struct {
 	said    string        // the last note
 	saidAt  time.Time
 
+	history history
+
 	// Of the current session.
 	table    outbox.Table
 	id       string
 	producer *outboxProducer // nil if the next round must recover first
 	last     outbox.Receipt
 	limit    int // of the rows in the next round
+	holds    holds
 }
 
-// A badRow cannot be sent as it is. The rows after it wait, so that none overtakes it.
-type badRow struct {
-	id            int64
-	problem       error
-	column, value string // a change that may correct it
-}
-
-func (b *badRow) Error() string { return b.problem.Error() }
-
-// Run relays the rows of a table to topics, exactly once and in the order of their ids. When
+// Run relays the rows of a table exactly once, for each topic in the order of their ids. When
 // ctx ends, it finishes the current round, and returns nil if that succeeds. It retries after every
 // error, except that it returns one in its setup before it has started.
 func Run(ctx context.Context, c *kclient.Client, o Options) error {
@@ -135,8 +131,14 @@ func (r *relay) session(ctx context.Context) (err error) {
 		r.Counters.Active.Store(false)
 		r.Counters.Blocked.Store(false)
 	}()
-	r.id = cmp.Or(r.TransactionalID, "outbox-"+r.table.ID())
+	r.id = cmp.Or(r.TransactionalID, "outbox-"+r.table.Identity().ID)
 	r.limit = firstRoundRows
+	r.holds = holds{byTopic: map[string]*hold{}}
+	if r.Counters.Gap.Load() {
+		if err := r.table.ShowGap(ctx); err != nil {
+			return err
+		}
+	}
 	if err := ensureReceiptsTopic(ctx, r.client, r.ReceiptsTopic); err != nil {
 		return err
 	}
@@ -149,30 +151,20 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.started = true
 	r.Counters.Active.Store(true)
 	r.say("Relaying the table %s, with the transactional id %s.", r.Names, r.id)
-	for err == nil {
-		var wait time.Duration
-		wait, err = r.round(context.WithoutCancel(ctx))
-		bad, blocked := errors.AsType[*badRow](err)
-		if blocked {
-			r.say("Row %d holds up the rows after it (%v). %s", bad.id, bad,
-				r.Names.Fix(bad.id, bad.column, bad.value))
-			wait = badRowPause
-			err = nil
-			r.limit = 1
-			if r.producer != nil {
-				r.producer.Forget()
-			}
-		} else if err == nil && r.Counters.Blocked.Load() {
-			r.say("Rows are relayed again.")
+	if warning := r.table.Identity().Warning; warning != "" {
+		r.Notef("%s", warning)
+	}
+	for {
+		wait, err := r.round(ctx)
+		if err != nil {
+			return err
 		}
-		r.Counters.Blocked.Store(blocked)
-		if err == nil {
-			r.backoff = 0
-			sleep.For(ctx, wait)
-			err = ctx.Err()
+		r.backoff = 0
+		sleep.For(ctx, wait)
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
 	}
-	return err
 }
 
 func (r *relay) lock(ctx context.Context) error {
@@ -182,6 +174,7 @@ func (r *relay) lock(ctx context.Context) error {
 		}
 		r.started = true
 		r.inDoubt = false
+		r.history.deleted = 0 // The other relay may number the rows in another way.
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
 		}
@@ -191,22 +184,9 @@ func (r *relay) lock(ctx context.Context) error {
 	}
 }
 
-// recover fences all other relays, and finishes the last round that any has committed.
-func (r *relay) recover(ctx context.Context) (err error) {
-	r.producer, err = openProducer(ctx, r.client, r.id, r.ReceiptsTopic)
-	if err != nil {
-		return err
-	}
-	r.last, err = r.producer.lastReceipt(ctx)
-	if err != nil {
-		return err
-	}
-	return r.deleteRows(ctx)
-}
-
 func (r *relay) deleteRows(ctx context.Context) (err error) {
 	if len(r.last.IDs) > 0 {
-		err = r.table.Delete(ctx, r.last)
+		_, err = r.table.Delete(ctx, r.last)
 	}
 	r.inDoubt = err != nil
 	return err
@@ -220,21 +200,69 @@ func (r *relay) closeProducer() {
 }
 
 // round relays one batch of the oldest rows, and returns how long to wait before the next round.
+// The end of ctx interrupts only a recovery.
 func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
+	if err := r.watch(ctx); err != nil {
+		return 0, err
+	}
 	if r.producer == nil {
 		if err := r.recover(ctx); err != nil {
 			return 0, err
 		}
 	}
-	rows, cut, err := r.table.Read(ctx, r.limit)
-	if err != nil || len(rows) == 0 {
-		return r.PollInterval, err
+	ctx = context.WithoutCancel(ctx)
+	if h := r.holds.due(time.Now()); h != nil {
+		return 0, r.retry(ctx, h)
+	}
+	began := time.Now()
+	rows, cut, err := r.table.Read(ctx, outbox.Selection{Limit: r.limit, Except: r.holds.topics()})
+	if len(rows) == 0 && err == nil {
+		if r.Counters.Blocked.Load() { // Each read passes over all rows that are held up.
+			return min(max(r.PollInterval, 4*time.Since(began)), retryInterval), nil
+		}
+		return r.PollInterval, nil
+	}
+	sent := 0
+	if err == nil {
+		sent, err = r.send(ctx, rows)
+	}
+	if bad := asBadRow(err); bad != nil {
+		return r.holds.add(bad, time.Now()), nil
+	}
+	if sent == 0 {
+		return 0, err
+	}
+	if !cut && sent == len(rows) && sent < r.limit {
+		wait = min(busyPause, r.PollInterval)
+	}
+	if cut || sent < len(rows) {
+		r.limit = sent
+	}
+	r.limit = min(2*r.limit, maxRoundRows)
+	return wait, err
+}
+
+// send relays the rows before the first bad one, and returns their number. The error is a *badRow
+// only if the first row is bad.
+func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
+	for _, row := range rows {
+		if r.last.Has(row) {
+			return 0, fmt.Errorf("row %d was sent, but DELETE has left it in the table %s: drop "+
+				"the trigger or rule that keeps it", row.ID, r.Names)
+		}
 	}
 	records, receipt, err := r.convert(ctx, rows)
 	if len(records) == 0 {
 		return 0, err
 	}
-	err = r.producer.commitRows(ctx, records, receipt)
+	if exists, err := r.table.Confirm(ctx, rows[0].ID); !exists {
+		return 0, err
+	}
+	if err := r.checkDoubt(ctx, rows[0].ID); err != nil {
+		return 0, err
+	}
+	receipt.Sent = r.history.sent + int64(len(records))
+	err = r.commit(ctx, records, receipt)
 	r.inDoubt = !isRejection(err)
 	if isRejection(err) {
 		// A broker rejects whole batches, so the rounds shrink until the row at fault is alone.
@@ -249,18 +277,26 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 		return 0, err
 	}
 	r.Counters.Rows.Add(int64(len(records)))
-	r.last = receipt
 	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}
-	if !cut && len(rows) < r.limit {
-		wait = min(busyPause, r.PollInterval)
+	if err := r.deleteRows(ctx); err != nil {
+		return 0, err
 	}
-	if cut {
-		r.limit = len(rows)
+	r.history.deleted = receipt.Sent
+	return len(records), nil
+}
+
+// commit writes records with their receipt, which becomes the last one.
+func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbox.Receipt) error {
+	receipt.Origin = r.table.Identity().Origin
+	receipt.Cluster = r.history.cluster
+	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {
+		return err
 	}
-	r.limit = min(2*r.limit, maxRoundRows)
-	return wait, r.deleteRows(ctx)
+	r.last = receipt
+	r.history.sent = receipt.Sent
+	return nil
 }
 
 // convert returns the records of the rows before the first that has an error.
@@ -268,11 +304,7 @@ func (r *relay) convert(
 	ctx context.Context, rows []outbox.Row,
 ) (records []*kgo.Record, receipt outbox.Receipt, err error) {
 	for _, row := range rows {
-		if r.last.Has(row) {
-			return nil, receipt, fmt.Errorf("row %d was sent, but DELETE has left it in the table "+
-				"%s: drop the trigger or rule that keeps it", row.ID, r.Names)
-		}
-		record, err := r.producer.record(ctx, row)
+		record, err := r.producer.record(ctx, r.Names.Table(), row)
 		if err != nil {
 			return records, receipt, err
 		}

@@ -18,24 +18,31 @@ import (
 	"oncelog/internal/prose"
 )
 
-// idHeader has the id of a record's row, by which a consumer can recognize a row that the database
-// has brought back in a failover.
-const idHeader = "id"
+const (
+	idHeader = "id"
+	// rowHeader names a record's row for ever. An id alone returns after a failover or a TRUNCATE.
+	rowHeader = "outbox.row"
+)
 
-// record converts a row. The error is a *badRow if the row is at fault.
-func (p *outboxProducer) record(ctx context.Context, row outbox.Row) (*kgo.Record, error) {
+// record converts a row of a table. The error is a *badRow if only the row's topic is affected.
+func (p *outboxProducer) record(
+	ctx context.Context, table string, row outbox.Row,
+) (*kgo.Record, error) {
 	topic := string(row.Topic)
-	bad := func(column, value string, problem error) (*kgo.Record, error) {
-		return nil, &badRow{row.ID, problem, column, value}
+	bad := func(f fault, column, value string, problem error) (*kgo.Record, error) {
+		return nil, &badRow{row, f, problem, column, value}
 	}
 	rules, err := p.Rules(ctx, topic)
 	switch {
-	case kclient.IsAny(err, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed):
-		return bad(outbox.Topic, "'TOPIC'", kclient.PlainError(err))
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return bad(missingTopic, outbox.Topic, "'TOPIC'", kclient.PlainError(err))
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return bad(notPermitted, outbox.Topic, "'TOPIC'", kclient.PlainError(err))
 	case err != nil:
 		return nil, err
 	case topic == p.receipts:
-		return bad(outbox.Topic, "'TOPIC'", fmt.Errorf("topic %q has the relay's receipts", topic))
+		return bad(badContent, outbox.Topic, "'TOPIC'",
+			fmt.Errorf("topic %q has the relay's receipts", topic))
 	}
 	r := &kgo.Record{Topic: rules.Name, Partition: -1, Key: row.Key, Value: row.Value}
 	r.Timestamp = time.Now() // retention would count the time that the row has waited
@@ -43,31 +50,35 @@ func (p *outboxProducer) record(ctx context.Context, row outbox.Row) (*kgo.Recor
 		n, err := strconv.ParseUint(string(row.Partition), 10, 31)
 		r.Partition = int32(n)
 		if err != nil || r.Partition >= rules.Partitions {
-			return bad(outbox.Partition, "NULL", fmt.Errorf(
+			return bad(missingPartition, outbox.Partition, "NULL", fmt.Errorf(
 				"topic %q has no partition %q, only 0 to %d", topic, row.Partition,
 				rules.Partitions-1))
 		}
 	}
-	r.Headers, err = headersOf(row)
+	r.Headers, err = headersOf(table, row)
 	if err != nil {
-		return bad(outbox.Headers, "NULL", err)
+		return bad(badContent, outbox.Headers, "NULL", err)
 	}
 	if kclient.RecordSize(r) > kclient.MaxRecordBytes {
-		return bad(outbox.Value, "'VALUE'", fmt.Errorf("it exceeds the relay's limit of %s",
-			prose.Bytes(kclient.MaxRecordBytes)))
+		return bad(badContent, outbox.Value, "'VALUE'",
+			fmt.Errorf("it exceeds the relay's limit of %s",
+				prose.Bytes(kclient.MaxRecordBytes)))
 	}
 	err = rules.Check(r)
 	if err != nil && r.Key == nil && rules.NeedsKey {
-		return bad(outbox.Key, "'KEY'", err)
+		return bad(badContent, outbox.Key, "'KEY'", err)
+	}
+	if err != nil && rules.Assumed {
+		return bad(notPermitted, "", "", err)
 	}
 	if err != nil {
-		return bad(outbox.Value, "'VALUE'", err)
+		return bad(badContent, outbox.Value, "'VALUE'", err)
 	}
 	return r, nil
 }
 
 // headersOf returns the headers by name. A value that is not a string keeps its JSON.
-func headersOf(row outbox.Row) (headers []kgo.RecordHeader, err error) {
+func headersOf(table string, row outbox.Row) (headers []kgo.RecordHeader, err error) {
 	var fields map[string]json.RawMessage
 	switch {
 	case len(row.Headers) > kclient.DefaultBatchBytes:
@@ -87,6 +98,10 @@ func headersOf(row outbox.Row) (headers []kgo.RecordHeader, err error) {
 		}
 		headers = append(headers, h)
 	}
+	if fields[rowHeader] == nil {
+		name := fmt.Appendf(nil, "%s:%d:%d", table, row.ID, row.Created)
+		headers = append(headers, kgo.RecordHeader{Key: rowHeader, Value: name})
+	}
 	return headers, nil
 }
 
@@ -97,14 +112,19 @@ func isRejection(err error) bool {
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.PolicyViolation)
 }
 
-func rejectedRow(row outbox.Row, err error) *badRow {
+// rejectedRow explains the rejection of a round with one row.
+func rejectedRow(row outbox.Row, err error) error {
 	switch {
+	case errors.As(err, new(receiptError)):
+		return err
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		err = fmt.Errorf("this user may not write to topic %q", row.Topic)
+		return &badRow{row, notPermitted, err, outbox.Topic, "'TOPIC'"}
+	case errors.Is(err, kerr.PolicyViolation):
+		return &badRow{row: row, fault: notPermitted, problem: err}
 	case errors.Is(err, kerr.InvalidTopicException):
 		err = fmt.Errorf("topic %q is internal", row.Topic)
-	default:
-		return &badRow{row.ID, err, outbox.Value, "'VALUE'"}
+		return &badRow{row, badContent, err, outbox.Topic, "'TOPIC'"}
 	}
-	return &badRow{row.ID, err, outbox.Topic, "'TOPIC'"}
+	return &badRow{row, badContent, err, outbox.Value, "'VALUE'"}
 }

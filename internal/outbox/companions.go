@@ -1,0 +1,172 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ExpireRows is the most that one call of Archive.Expire deletes.
+const ExpireRows = 2000
+
+// A companion is a table beside the outbox. Its columns do not depend on the outbox's, so that a
+// migration need not change it.
+type companion struct {
+	suffix, flag string
+	rights       []string
+	columns      [][2]string // names and definitions
+}
+
+var (
+	sentTable = companion{"_sent", "--keep 1d", []string{"SELECT", "INSERT", "DELETE"}, [][2]string{
+		{"number", "bigint PRIMARY KEY"}, {"id", "bigint NOT NULL"},
+		{"created_at", "timestamptz NOT NULL"}, {"topic", "text"}, {"key", "bytea"},
+		{"value", "bytea"}, {"partition", "text"}, {"headers", "text"},
+		{"sent_at", "timestamptz NOT NULL"},
+	}}
+	deadTable = companion{"_dead", "--dead-letters", []string{"INSERT"}, [][2]string{
+		{"id", "bigint NOT NULL"}, {"failed_at", "timestamptz NOT NULL"},
+		{"problem", "text NOT NULL"}, {"content", "json NOT NULL"},
+	}}
+)
+
+func (o Options) companions() (list []companion) {
+	if o.Keep > 0 {
+		list = append(list, sentTable)
+	}
+	if o.DeadLetters {
+		list = append(list, deadTable)
+	}
+	return list
+}
+
+// of returns the companion's name in SQL.
+func (c companion) of(n Names) string {
+	n.table = n.Table() + c.suffix
+	return n.String()
+}
+
+func (c companion) names() string {
+	var names []string
+	for _, column := range c.columns {
+		names = append(names, column[0])
+	}
+	return strings.Join(names, ", ")
+}
+
+func (c companion) create(n Names) string {
+	var lines []string
+	for _, column := range c.columns {
+		lines = append(lines, "    "+column[0]+" "+column[1])
+	}
+	return "CREATE TABLE IF NOT EXISTS " + c.of(n) + " (\n" + strings.Join(lines, ",\n") + "\n);\n"
+}
+
+// SentTable returns the name in SQL of the table that keeps the sent rows.
+func (n Names) SentTable() string { return sentTable.of(n) }
+
+// DeadTable returns the name in SQL of the table that takes the bad rows.
+func (n Names) DeadTable() string { return deadTable.of(n) }
+
+func (s *session) inspectCompanions(ctx context.Context) error {
+	for _, c := range s.options.companions() {
+		name := c.of(s.Names)
+		rows, err := s.query(ctx, `SELECT quote_ident(current_user), relpersistence = 'p',
+			(SELECT bool_and(has_table_privilege(c.oid, r)) FROM unnest($2::text[]) r)
+				AND NOT row_security_active(c.oid),
+			$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid)
+			FROM pg_class c WHERE oid = to_regclass($1)`,
+			name, "{"+strings.Join(c.rights, ",")+"}", "{"+c.names()+"}")
+		problem := ""
+		switch {
+		case err != nil:
+			return err
+		case len(rows) == 0:
+			problem = `does not exist. Fix: pipe "oncelog outbox --print-table ` + c.flag +
+				`" into psql, with the same --table`
+		case rows[0][3] != "t":
+			problem = "is not the relay's table. Fix: rename it"
+		case rows[0][1] != "t":
+			problem = "loses its rows in a crash. Fix: ALTER TABLE " + name + " SET LOGGED;"
+		case rows[0][2] != "t":
+			problem = fmt.Sprintf("is not accessible. Fix: GRANT %s ON %s TO %s;",
+				strings.Join(c.rights, ", "), name, rows[0][0])
+		default:
+			continue
+		}
+		return SetupError("table " + name + " " + problem)
+	}
+	return nil
+}
+
+// keeping extends a deletion, so that it moves its rows to the table of sent rows. The expression
+// number gives each row its place there. A copy of the database may have that number already.
+func (s *session) keeping(deletion, number string) string {
+	fields := s.fields
+	fields[createdField] = "(" + fields[createdField] + ")"
+	if s.createdType != timestamptz {
+		fields[createdField] += " AT TIME ZONE 'UTC'" // This keeps the microseconds since 2000.
+	}
+	for _, i := range []int{keyField, valueField} {
+		if !s.binary[i] {
+			fields[i] = "convert_to(" + fields[i] + ", pg_client_encoding())"
+		}
+	}
+	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, now()) "+
+		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT DO NOTHING",
+		deletion, number, strings.Join(fields[:], ", "), s.SentTable(), sentTable.names())
+}
+
+func (s *session) Archive() Archive {
+	if s.options.Keep == 0 {
+		return nil
+	}
+	return archive{s}
+}
+
+// An archive is the table of sent rows.
+type archive struct{ s *session }
+
+func (a archive) After(ctx context.Context, number int64, limit int) ([]Row, error) {
+	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, key, value,
+		partition, headers, number FROM %s WHERE number > %d ORDER BY number LIMIT %d`,
+		a.s.SentTable(), number, limit), nil)
+	return rows, err
+}
+
+func (a archive) NumberAt(ctx context.Context, t time.Time) (int64, error) {
+	rows, err := a.s.query(ctx, "SELECT coalesce(max(number), 0) FROM "+a.s.SentTable()+
+		" WHERE sent_at <= $1", t.UTC().Format(time.RFC3339Nano))
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(rows[0][0], 10, 64)
+}
+
+// Expire takes the earlier of two clocks, so that one clock that jumps ahead deletes nothing.
+func (a archive) Expire(ctx context.Context) (int64, error) {
+	return a.s.change(ctx, fmt.Sprintf(`DELETE FROM %[1]s WHERE number = ANY(ARRAY(
+			SELECT number FROM %[1]s ORDER BY number LIMIT %[2]d))
+		AND sent_at < least(now(), to_timestamp(%[3]d)) - interval '1 ms' * %[4]d
+		AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)`,
+		a.s.SentTable(), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
+}
+
+func (s *session) MoveToDeadLetters(
+	ctx context.Context, q Selection, problem string,
+) (int64, error) {
+	if !s.options.DeadLetters {
+		return 0, nil
+	}
+	clauses, args := s.clauses(q)
+	// The server's encoding may lack a character of the problem.
+	quoted := strconv.QuoteToASCII(problem)
+	args = append(args, []byte(strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)))
+	return s.change(ctx, fmt.Sprintf(`WITH deleted AS (
+			DELETE FROM %[1]s d WHERE %[2]s = ANY(ARRAY(SELECT t.%[2]s %[3]s))
+			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*))
+		INSERT INTO %[5]s (%[6]s) TABLE deleted`, s.qualified, s.column(ID), clauses, len(args),
+		s.DeadTable(), deadTable.names()), args...)
+}

@@ -1,0 +1,163 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
+)
+
+const (
+	retryInterval = 2 * time.Second
+	// missingTime is how long a topic or a partition must be missing before its rows are moved.
+	// Someone may be about to create it, and a broker's metadata may lag.
+	missingTime = 5 * time.Second
+	// maxHolds bounds the topics that are held up. The next bad row holds up all topics.
+	maxHolds = 1000
+)
+
+// A fault says what is wrong with a row.
+type fault int
+
+const (
+	badContent fault = iota
+	missingPartition
+	missingTopic
+	// notPermitted means that rights or limits are in the way. The row may well be good, so it is
+	// never moved, and nobody is told to discard it.
+	notPermitted
+)
+
+// A badRow cannot be sent as it is.
+type badRow struct {
+	row     outbox.Row
+	fault   fault
+	problem error
+	// The column and the value are a change that may correct the row. They may be empty.
+	column, value string
+}
+
+func (b *badRow) Error() string { return b.problem.Error() }
+
+// asBadRow returns the row that an error blames, or nil.
+func asBadRow(err error) *badRow {
+	if e, ok := errors.AsType[*outbox.UnreadableError](err); ok {
+		return &badRow{e.Row, badContent, e, outbox.Value, "'VALUE'"}
+	}
+	bad, _ := errors.AsType[*badRow](err)
+	return bad
+}
+
+// A hold keeps the later rows of a topic from overtaking a bad row.
+type hold struct {
+	topic      string
+	id         int64
+	since, due time.Time
+	// rejected means that the last attempt has closed the producer, so the next has a new one.
+	rejected bool
+	said     string // the last note
+	saidAt   time.Time
+}
+
+// holds has the topics that are held up.
+type holds struct {
+	byTopic map[string]*hold
+	// resume is the earliest time of the next retry, so that retries leave time for other topics.
+	resume time.Time
+}
+
+// add holds up a row's topic, and returns how long to wait. The first retry is due at once, and
+// only its failure blames the row: what the relay knew about the topic may be outdated.
+func (s *holds) add(bad *badRow, now time.Time) (wait time.Duration) {
+	if len(s.byTopic) >= maxHolds {
+		return retryInterval / 10
+	}
+	topic := string(bad.row.Topic)
+	s.byTopic[topic] = &hold{topic: topic, id: bad.row.ID, since: now, due: now,
+		rejected: isRejection(bad.problem)}
+	return 0
+}
+
+func (s *holds) topics() []string { return slices.Sorted(maps.Keys(s.byTopic)) }
+
+// due returns the hold whose retry is most overdue, or nil.
+func (s *holds) due(now time.Time) (first *hold) {
+	if now.Before(s.resume) {
+		return nil
+	}
+	for _, h := range s.byTopic {
+		if !now.Before(h.due) && (first == nil || h.due.Before(first.due)) {
+			first = h
+		}
+	}
+	return first
+}
+
+// retry sends a held row alone. The hold ends if the row is sent, moved, deleted or readdressed.
+func (r *relay) retry(ctx context.Context, h *hold) error {
+	began := time.Now()
+	defer func() {
+		r.holds.resume = time.Now().Add(3 * time.Since(began))
+		r.Counters.Blocked.Store(len(r.holds.byTopic) > 0)
+	}()
+	r.producer.Forget()
+	selection := outbox.Selection{Limit: 1, Only: []string{h.topic}, ID: &h.id}
+	rows, _, err := r.table.Read(ctx, selection)
+	if len(rows) > 0 {
+		_, err = r.send(ctx, rows)
+	}
+	bad := asBadRow(err)
+	if bad == nil {
+		if err == nil && h.said != "" {
+			r.Notef("Row %d no longer holds up its topic.", h.id)
+		}
+		delete(r.holds.byTopic, h.topic)
+		return err
+	}
+	// A producer keeps the size limit that a topic had at first.
+	outdated := isRejection(bad.problem) && !h.rejected
+	h.rejected = isRejection(bad.problem)
+	if outdated {
+		return nil
+	}
+	h.due = time.Now().Add(retryInterval)
+	if bad.fault == badContent || bad.fault != notPermitted && began.Sub(h.since) >= missingTime {
+		if bad.fault == missingTopic {
+			selection = outbox.Selection{Limit: maxRoundRows, Only: selection.Only}
+		}
+		moved, err := r.table.MoveToDeadLetters(ctx, selection, bad.Error())
+		if err != nil {
+			return err
+		}
+		if moved > 0 {
+			r.Counters.DeadLetters.Add(moved)
+			r.Notef("Moved %s to the table %s, from the id %d on (%v).",
+				prose.Count(moved, "row"), r.Names.DeadTable(), h.id, bad)
+			delete(r.holds.byTopic, h.topic)
+			return nil
+		}
+	}
+	if text := r.advice(bad); text != h.said || time.Since(h.saidAt) > time.Minute {
+		h.said = text
+		h.saidAt = time.Now()
+		r.Notef("%s", text)
+	}
+	return nil
+}
+
+func (r *relay) advice(bad *badRow) string {
+	id := bad.row.ID
+	text := fmt.Sprintf("Row %d holds up the later rows of its topic (%v).", id, bad)
+	if bad.column != "" {
+		text += " To correct the row: " + r.Names.Correction(id, bad.column, bad.value)
+	}
+	if bad.fault != notPermitted {
+		text += " To discard it: " + r.Names.Deletion(id)
+	}
+	return text
+}

@@ -1,0 +1,297 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
+)
+
+// Either side may have gone back in time
+//
+// If the database has, rows return that were sent. The older receipts name them until they are
+// compacted, so a recovery deletes them again.
+//
+// If the brokers have, their last receipt is an old one. The receipts number the rows, so the
+// relay sends the kept rows with higher numbers again. A row keeps its number, so a later restore
+// from any backup finds its position too.
+
+// watchInterval is how often a relay checks that the brokers still have its last receipt.
+const watchInterval = 2 * time.Second
+
+// history is what a relay knows about both sides. It outlasts a session.
+type history struct {
+	sent    int64  // the number of the last row; the next round continues it
+	deleted int64  // the number of the last row that this process has sent and deleted
+	cluster string // of the brokers, at the last recovery
+	// doubt is the last receipt of another cluster, until the next id shows whether rows followed
+	// it. It may be nil.
+	doubt *storedReceipt
+
+	searched search // the last one
+	reported string // the last gap
+	watched  time.Time
+	expiring bool // the archive may have more rows that have expired
+}
+
+// A search for rows that have returned is named by its reasons.
+type search struct {
+	from, to    string // origins
+	id, created int64  // of the table's first row
+}
+
+// recover fences all other relays, finishes the last round that any has committed, and repairs
+// what either side has lost.
+func (r *relay) recover(ctx context.Context) (err error) {
+	r.producer, err = openProducer(ctx, r.client, r.id, r.ReceiptsTopic)
+	if err != nil {
+		return err
+	}
+	last, err := r.producer.lastReceipt(ctx)
+	if err != nil {
+		return err
+	}
+	r.history.cluster, err = r.producer.clusterID(ctx)
+	if err != nil {
+		return err
+	}
+	r.last = last.Receipt
+	if err := r.deleteRows(ctx); err != nil {
+		return err
+	}
+	if err := r.deleteReturned(ctx, last); err != nil {
+		return err
+	}
+	if err := r.resend(ctx, last); err != nil {
+		return err
+	}
+	if !last.found && r.last.Origin == "" { // A backup from now on says where the relay was.
+		err = r.commit(ctx, nil, outbox.Receipt{Sent: r.history.sent})
+	}
+	return cmp.Or(err, r.producer.checkEnded())
+}
+
+// deleteReturned deletes the rows of all receipts, if the database may lack earlier deletions.
+func (r *relay) deleteReturned(ctx context.Context, last storedReceipt) error {
+	this := search{from: last.Origin, to: r.table.Identity().Origin}
+	moved := this.from != "" && this.from != this.to
+	rows, _, err := r.table.Read(ctx, outbox.Selection{Limit: 1})
+	if err != nil && asBadRow(err) == nil {
+		return err
+	}
+	// Otherwise a row precedes the last receipt only if it has committed late, or is held up.
+	early := len(rows) > 0 && len(last.IDs) > 0 && rows[0].ID < last.IDs[0]
+	if len(rows) > 0 {
+		this.id = rows[0].ID
+		this.created = rows[0].Created
+	}
+	if moved {
+		// If the other database is still in use, its relay needs this receipt.
+		err := r.producer.commitRows(ctx, nil, parkedKey(r.id, last.Origin), last.Receipt)
+		if err := cmp.Or(err, r.producer.checkEnded()); err != nil {
+			return err
+		}
+	}
+	if !moved && !early || this == r.history.searched {
+		return nil
+	}
+	if moved {
+		r.Notef("The last receipt is from the database %s, and this is %s: a failover, a restore "+
+			"or a copy. If both are in use, give each its own --transactional-id.",
+			this.from, this.to)
+	}
+	returned := int64(0)
+	err = r.producer.eachReceipt(ctx, func(old outbox.Receipt) error {
+		if len(rows) == 0 || len(old.IDs) == 0 || slices.Max(old.IDs) < this.id {
+			return nil
+		}
+		n, err := r.table.Delete(ctx, old)
+		returned += n
+		return err
+	})
+	if returned > 0 {
+		r.Notef("The database has gone back in time. It had %s that were sent already, which are "+
+			"deleted now. Records may also have been sent for rows that it has lost.",
+			prose.Count(returned, "row"))
+	}
+	if err == nil {
+		r.history.searched = this
+	}
+	return err
+}
+
+// resend sends the kept rows that follow the last receipt, and reports the rows that are neither on
+// the brokers nor kept.
+func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
+	h := &r.history
+	h.sent = last.Sent
+	archive := r.table.Archive()
+	resent := int64(0)
+	if archive != nil {
+		h.sent, err = r.position(ctx, archive, last)
+		if err == nil {
+			resent, err = r.resendKept(ctx, archive)
+		}
+	}
+	switch {
+	case err != nil:
+		return err
+	case h.deleted > h.sent && (last.Origin != "" || !last.found):
+		err = r.reportLost(ctx, h.deleted-h.sent)
+	case last.Cluster != "" && last.Cluster != h.cluster && h.deleted == 0 && resent == 0 &&
+		len(last.IDs) > 0:
+		h.doubt = &last
+		r.say("The brokers have a new cluster id, as after a restore or a mirror's promotion.")
+		var next int64
+		var known bool
+		next, known, err = r.table.NextID(ctx)
+		if known {
+			err = r.checkDoubt(ctx, next)
+		}
+	}
+	h.sent = max(h.sent, h.deleted)
+	return err
+}
+
+// position returns the number of the last kept row that the brokers have.
+func (r *relay) position(
+	ctx context.Context, archive outbox.Archive, last storedReceipt,
+) (int64, error) {
+	if last.found && last.Origin == "" { // A receipt of v0.5.0 has no number.
+		return archive.NumberAt(ctx, last.time)
+	}
+	rows, err := archive.After(ctx, last.Sent-1, 1)
+	if err != nil || len(rows) == 0 {
+		return last.Sent, err
+	}
+	switch first := rows[0]; {
+	case last.found && (first.Number > last.Sent || len(last.IDs) == 0 || last.Has(first)):
+		return last.Sent, nil
+	case r.Resend:
+		rows, err = archive.After(ctx, math.MinInt64, 1)
+		if err != nil || len(rows) == 0 {
+			return last.Sent, err
+		}
+		return rows[0].Number - 1, nil
+	}
+	return 0, outbox.SetupError(fmt.Sprintf("the brokers have no receipt for the rows in the "+
+		"table %s, under the transactional id %s. If they have lost those records, start the "+
+		"relay once with --resend. If they have them, pass the earlier --transactional-id, or: "+
+		"TRUNCATE %[1]s;", r.Names.SentTable(), r.id))
+}
+
+// resendKept sends the kept rows after history.sent, and returns their number.
+func (r *relay) resendKept(ctx context.Context, archive outbox.Archive) (total int64, _ error) {
+	for limit := firstRoundRows; ; {
+		rows, err := archive.After(ctx, r.history.sent, limit)
+		if err != nil || len(rows) == 0 {
+			if err == nil && total > 0 {
+				r.Notef("Sent %s again.", prose.Count(total, "row"))
+			}
+			return total, err
+		}
+		r.say("The brokers have lost records, as after a restore. The rows in the table %s are "+
+			"sent again.", r.Names.SentTable())
+		if lost := rows[0].Number - 1 - r.history.sent; lost > 0 {
+			if err := r.reportLost(ctx, lost); err != nil {
+				return total, err
+			}
+		}
+		records, receipt, err := r.convert(ctx, leadingRun(rows))
+		if len(records) == 0 {
+			return total, r.keptRowError(rows[0], err)
+		}
+		receipt.Sent = rows[len(records)-1].Number
+		if err := r.commit(ctx, records, receipt); err != nil {
+			return total, fmt.Errorf("sending the table %s again, from the number %d on: %w",
+				r.Names.SentTable(), rows[0].Number, err)
+		}
+		r.Counters.Resent.Add(int64(len(records)))
+		total += int64(len(records))
+		limit = min(2*len(records), maxRoundRows)
+		if err := r.producer.checkEnded(); err != nil {
+			return total, err
+		}
+	}
+}
+
+// leadingRun returns the first rows that fit in one receipt: their ids ascend, and their numbers
+// have no hole.
+func leadingRun(rows []outbox.Row) []outbox.Row {
+	for i := 1; i < len(rows); i++ {
+		if rows[i].ID <= rows[i-1].ID || rows[i].Number != rows[i-1].Number+1 {
+			return rows[:i]
+		}
+	}
+	return rows
+}
+
+func (r *relay) keptRowError(row outbox.Row, err error) error {
+	if asBadRow(err) == nil {
+		return err
+	}
+	return fmt.Errorf("a kept row cannot be sent again (%v). Set up its topic as it was, or give "+
+		"up that topic's rows: DELETE FROM %s WHERE topic = (SELECT topic FROM %[2]s WHERE "+
+		"number = %d);", err, r.Names.SentTable(), row.Number)
+}
+
+// checkDoubt reports a gap if ids were used between the receipt of another cluster and next. Such
+// ids may also belong to transactions that were rolled back.
+func (r *relay) checkDoubt(ctx context.Context, next int64) error {
+	last := r.history.doubt
+	r.history.doubt = nil
+	if last == nil || next <= slices.Max(last.IDs)+1 {
+		return nil
+	}
+	return r.reportGap(ctx, fmt.Sprintf("The brokers may have lost the records of the rows %d to "+
+		"%d: their last receipt is from %s, and the table has none of those rows.",
+		slices.Max(last.IDs)+1, next-1, last.time.UTC().Format(time.RFC3339)))
+}
+
+func (r *relay) reportLost(ctx context.Context, rows int64) error {
+	return r.reportGap(ctx, fmt.Sprintf("The brokers have lost the records of %s, which are no "+
+		"longer in the database. They follow the first %d rows that were sent.",
+		prose.Count(rows, "row"), r.history.sent))
+}
+
+func (r *relay) reportGap(ctx context.Context, text string) error {
+	if text != r.history.reported {
+		r.history.reported = text
+		r.Notef("%s Have the application write them again. With a --keep that reaches back to the "+
+			"backup, the relay would send them again.", text)
+	}
+	if r.Counters.Gap.Swap(true) {
+		return nil
+	}
+	return r.table.ShowGap(ctx)
+}
+
+// watch starts a recovery if the brokers have gone back in time, which an idle relay would not
+// notice otherwise. Kept rows expire only while the brokers are known to have them.
+func (r *relay) watch(ctx context.Context) error {
+	h := &r.history
+	if r.producer == nil {
+		return nil
+	}
+	if time.Since(h.watched) >= watchInterval {
+		asking, cancel := context.WithTimeout(ctx, watchInterval)
+		defer cancel()
+		intact, err := r.producer.isIntact(asking, h.cluster)
+		h.watched = time.Now()
+		if err == nil && !intact {
+			r.closeProducer()
+		}
+		h.expiring = err == nil && intact
+	}
+	if archive := r.table.Archive(); archive != nil && h.expiring {
+		n, err := archive.Expire(ctx)
+		h.expiring = n == outbox.ExpireRows
+		return err
+	}
+	return nil
+}

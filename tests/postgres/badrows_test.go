@@ -1,0 +1,75 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/tests/brokertest"
+)
+
+func TestBadRowsMoveToTheDeadLetters(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	if out := s.run(1, "--dead-letters"); !strings.Contains(out, "--print-table --dead-letters") {
+		t.Error(out)
+	}
+	s.createOutbox("--dead-letters")
+	s.exec(`ALTER TABLE outbox ADD tenant int DEFAULT 7; CREATE USER relay;
+		GRANT SELECT, DELETE ON outbox TO relay; GRANT INSERT ON outbox_dead TO relay`)
+	topic := s.createTopic("orders", 1, "max.message.bytes=10000")
+	large := strings.Repeat("x", 25<<20)
+	s.insert(topic, "a", large, "b", strings.Repeat("y", 10000), "c")
+	s.insert(topic+"s", "d", "e")
+	s.launch("--dead-letters", "--database", "user=relay").await("Moved 2 rows .* no topic")
+	s.awaitRows(0)
+	whole := s.number(`SELECT count(*) FROM outbox_dead WHERE content->>'tenant' = '7'
+		AND length(content->>'value') IN (1, 10000, $1)`, len(large))
+	if whole != 4 {
+		t.Errorf("%d rows are whole", whole)
+	}
+	// The manual has this statement.
+	s.exec(`WITH back AS (DELETE FROM outbox_dead WHERE content->>'topic' = $1 RETURNING *)
+		INSERT INTO outbox (topic, key, value, partition, headers)
+		SELECT $2, key, value, partition, headers
+		FROM back, json_populate_record(NULL::outbox, content) ORDER BY back.id`, topic+"s", topic)
+	s.expect(topic, "a b c d e")
+}
+
+func TestRaisedLimitIsNoticedBeforeARowIsBlamed(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	topic := s.createTopic("orders", 1, "max.message.bytes=1000")
+	relay := s.launch("--dead-letters")
+	s.insert(topic, "a")
+	s.awaitRows(0)
+	_, err := kadm.NewClient(s.client()).AlterTopicConfigs(t.Context(),
+		[]kadm.AlterConfig{{Name: "max.message.bytes", Value: new("100000")}}, topic)
+	must(t, err)
+	large := strings.Repeat("x", 5000)
+	s.insert(topic, large)
+	s.awaitRows(0)
+	if out := relay.log.String(); strings.Contains(out, "Moved") || strings.Contains(out, "Row") {
+		t.Fatal(out)
+	}
+	s.expect(topic, "a "+large)
+}
+
+func TestLimitOfTheBrokerBlamesNoRow(t *testing.T) {
+	brokertest.NeedOwn(t)
+	s := newSite(t, "max.producer.ids=1")
+	s.createOutbox("--dead-letters")
+	topic := s.createTopic("orders", 1)
+	r := &kgo.Record{Topic: topic, Value: []byte("other")}
+	must(t, s.client().ProduceSync(t.Context(), r).FirstErr())
+	s.insert(topic, "a")
+	relay := s.launch("--dead-letters")
+	s.expect(topic, "other a") // The marker of the refused transaction admits the producer.
+	if out := relay.log.String(); strings.Contains(out, "DELETE") {
+		t.Error(out)
+	}
+}

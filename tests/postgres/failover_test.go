@@ -1,0 +1,202 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"database/sql"
+	"errors"
+	"io"
+	"log/slog"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+	"oncelog/twophase"
+)
+
+// warnings has what package twophase has logged in all tests.
+var warnings testenv.LogBuffer
+
+func captureWarnings() { slog.SetDefault(slog.New(slog.NewTextHandler(&warnings, nil))) }
+
+// awaitWarning returns the first line with a text that concerns a writer.
+func (s *shop) awaitWarning(text, id string) (line string) {
+	s.Helper()
+	re := regexp.MustCompile(".*" + text + ".*" + regexp.QuoteMeta(id) + ".*")
+	testenv.WaitFor(s, patience, text, func() bool {
+		line = re.FindString(warnings.String())
+		return line != ""
+	})
+	return line
+}
+
+func (s *shop) connect(url string) *sql.DB {
+	database, err := sql.Open("pgx", url)
+	must(s, err)
+	s.Cleanup(func() { database.Close() })
+	return database
+}
+
+func (s *shop) onlyWriter() (id string) {
+	must(s, s.server.QueryRow(`SELECT id FROM twophase_writers`).Scan(&id))
+	return id
+}
+
+// vanishInCommit cuts an instance off from the database once its commit is sent.
+func (s *shop) vanishInCommit(db *twophase.DB) {
+	s.onCommit(func(send func()) error {
+		send()
+		s.cutOff.Store(true)
+		return io.EOF
+	})
+	if err := s.raise(db); !errors.Is(err, twophase.ErrUnknown) {
+		s.Fatal(err)
+	}
+}
+
+func TestCopyFromADumpDecidesOnlyAfterATakeover(t *testing.T) {
+	for name, takeover := range map[string]bool{"beside": false, "instead": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			db := s.open()
+			must(t, s.raise(db))
+			id := s.onlyWriter()
+			s.database = s.connect(s.server.copyByDump("staging"))
+			s.open()
+			s.vanishInCommit(db)
+			line := s.awaitWarning("another database decides", id)
+			if !takeover {
+				s.database = s.server.DB
+				s.open()
+				s.expect(2)
+				return
+			}
+			_, quoted, _ := strings.Cut(line, "statement=")
+			statement, err := strconv.Unquote(quoted)
+			must(t, err)
+			s.server = &server{DB: s.database, t: t}
+			s.server.exec(statement)
+			s.expect(1)
+		})
+	}
+}
+
+func TestWriterThatIsLostInAFailoverIsSettled(t *testing.T) {
+	s := newShop(t)
+	must(t, s.open().Close())
+	standby := s.server.startStandby()
+	standby.crash()
+	db := s.open()
+	id := s.onlyWriter()
+	s.vanishInCommit(db)
+	s.server.failOver(standby)
+	s.server = standby
+	s.database = standby.DB
+	s.open()
+	s.expect(0)
+	s.awaitWarning("database does not know", id)
+}
+
+func TestLostCommitsAreNoticed(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	s.server.exec(`UPDATE twophase_writers SET epoch = epoch - 1`)
+	s.awaitWarning("database has lost commits", s.onlyWriter())
+	s.server.exec(`UPDATE twophase_writers SET epoch = epoch + 2`)
+	s.awaitWarning("brokers lack committed", s.onlyWriter())
+}
+
+// A restore or a mirror's promotion gives the brokers another cluster id.
+func TestWriterOfAnotherClusterIDIsSettled(t *testing.T) {
+	s := newShop(t)
+	s.vanishInCommit(s.open())
+	s.server.exec(`UPDATE twophase_writers SET cluster_id = 'earlier'`)
+	s.database = s.server.DB
+	s.open()
+	s.expect(1)
+}
+
+func TestWriterOfAnEarlierReleaseIsSettled(t *testing.T) {
+	s := newShop(t)
+	must(t, s.open().Close())
+	const id = "shop-ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	writer, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()), kgo.TransactionalID(id),
+		kgo.TransactionTimeout(math.MaxInt32*time.Millisecond))
+	must(t, err)
+	defer writer.Close()
+	r, err := raise(t.Context(), s.server, 0)
+	must(t, err)
+	must(t, writer.BeginTransaction())
+	must(t, writer.ProduceSync(t.Context(), r).FirstErr())
+	s.server.exec(`INSERT INTO twophase_writers VALUES ($1, 'shop', '', $2, true)`,
+		id, r.ProducerEpoch)
+	s.open()
+	s.expect(1)
+}
+
+func TestCancelledWaitForTheStandbyCommitsNoRecord(t *testing.T) {
+	s := newShop(t)
+	standby := s.server.startStandby()
+	s.server.requireStandby()
+	db := s.open()
+	must(t, s.raise(db))
+	standby.crash()
+	result := make(chan error)
+	go func() { result <- s.raise(db) }()
+	s.server.exec(`SELECT pg_sleep(0.2), pg_cancel_backend($1)`, s.server.awaitStandbyWait(0))
+	if err := <-result; !errors.Is(err, twophase.ErrUnknown) {
+		t.Error(err)
+	}
+	s.server.failOver(standby)
+	s.server = standby
+	s.database = standby.DB
+	s.open()
+	s.expect(1)
+}
+
+func TestOwnStatementsAddNoConflicts(t *testing.T) {
+	s := newShop(t)
+	must(t, s.open().Close())
+	s.server.exec(`CREATE TABLE orders (n int); CREATE USER shop;
+		GRANT INSERT ON orders TO shop;
+		GRANT SELECT, INSERT, UPDATE, DELETE ON twophase_writers TO shop;
+		ALTER ROLE shop SET default_transaction_isolation = serializable;
+		ALTER ROLE shop SET statement_timeout = '5s'`)
+	s.database = s.connect(strings.Replace(s.server.url, "postgres@", "shop@", 1))
+	db := s.open()
+	for range 20 {
+		var calls sync.WaitGroup
+		for range 8 {
+			calls.Go(func() {
+				err := db.Do(t.Context(), func(tx *twophase.Tx) error {
+					tx.Produce(&kgo.Record{Topic: topic})
+					_, err := tx.ExecContext(t.Context(), `INSERT INTO orders VALUES (1)`)
+					return err
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		s.server.exec(`VACUUM ANALYZE twophase_writers`)
+	}
+}
+
+func TestLibraryWorksThroughAPooler(t *testing.T) {
+	s := newShop(t)
+	s.database = s.connect(s.server.startPooler("transaction") + "&default_query_exec_mode=exec")
+	db := s.open()
+	for range 3 {
+		must(t, s.raise(db))
+	}
+	s.expect(3)
+}

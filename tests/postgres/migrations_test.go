@@ -1,0 +1,130 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"cmp"
+	"database/sql"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"oncelog/tests/brokertest"
+)
+
+func TestRowIsReadAsTheTableIsNow(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	s.exec(`ALTER TABLE outbox DROP key; CREATE DOMAIN raw AS bytea; CREATE DOMAIN name2 AS raw`)
+	topic := s.createTopic("orders", 1)
+	relay := s.launch()
+	relay.await("Relaying")
+	for i, migration := range []string{
+		`ALTER TABLE outbox ADD key text`,
+		`ALTER TABLE outbox ALTER key TYPE name2 USING key::bytea`,
+		`DROP TABLE outbox;` + s.run(0, "--print-table"),
+	} {
+		s.exec(migration + `; INSERT INTO outbox (topic, key) VALUES ('` + topic + `', '7')`)
+		if key := s.read(topic, i+1)[i].Key; string(key) != "7" {
+			t.Errorf("after %s, the key is %q", migration, key)
+		}
+		s.awaitRows(0)
+	}
+	s.exec(`DROP TABLE outbox;` + s.run(0, "--print-table"))
+	s.run(0, "status")
+
+	s.exec(`ALTER TABLE outbox RENAME key TO id2;
+		INSERT INTO outbox (topic, id2) VALUES ('` + topic + `', '7')`)
+	relay.await("restart the relay with --column key=id2")
+	s.exec(`ALTER TABLE outbox RENAME id2 TO key; ALTER TABLE outbox DROP value, ADD value oid;
+		UPDATE outbox SET value = lo_from_bytea(0, 'shipped')`)
+	s.exec(relay.await(`large objects.* (ALTER TABLE .*;)`)[1])
+	if r := s.read(topic, 4)[3]; string(r.Key) != "7" || string(r.Value) != "shipped" {
+		t.Errorf("the record is %q: %q", r.Key, r.Value)
+	}
+}
+
+func TestPartitionsAndSequencesAreInspected(t *testing.T) {
+	s := newSite(t)
+	s.exec(`CREATE TABLE outbox (id bigserial PRIMARY KEY, created_at timestamptz NOT NULL,
+			topic text, value text) PARTITION BY HASH (id);
+		CREATE UNLOGGED TABLE part PARTITION OF outbox FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+		ALTER SEQUENCE outbox_id_seq INCREMENT 50`)
+	s.exec(regexp.MustCompile(`ALTER TABLE part .*;`).FindString(s.run(1)))
+	s.launch().await("skips ids")
+}
+
+func TestRelayNeedsOnlyTheDocumentedRights(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--keep", "1h")
+	topic := s.createTopic("orders", 1)
+	s.exec(`CREATE USER relay; GRANT SELECT, DELETE ON outbox TO relay;
+		GRANT SELECT, INSERT, DELETE ON outbox_sent TO relay;
+		REVOKE EXECUTE ON FUNCTION lo_create, lo_creat FROM PUBLIC;
+		ALTER ROLE relay SET statement_timeout = 1;
+		ALTER ROLE relay SET default_transaction_isolation = serializable;
+		CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql
+			AS 'BEGIN PERFORM pg_sleep(0.01); RETURN NULL; END';
+		CREATE TRIGGER slow AFTER DELETE ON outbox EXECUTE FUNCTION slow()`)
+	for _, args := range [][]string{nil, nil, {"--keep", "1h"}} {
+		relay := s.launch(append(args, "--database", "user=relay")...)
+		s.insert(topic, "a")
+		s.awaitRows(0)
+		relay.stop()
+		if out := relay.log.String(); strings.Contains(out, "error") {
+			t.Error(out)
+		}
+	}
+}
+
+func TestPoolerThatDropsTheSettingsIsRefused(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	all := strings.Fields(`synchronous_commit default_transaction_isolation idle_session_timeout
+		tcp_user_timeout statement_timeout lock_timeout client_min_messages enable_seqscan
+		enable_sort jit`)
+	for want, url := range map[string]string{
+		"unsupported startup": s.startPooler("transaction"),
+		"has dropped":         s.startPooler("statement", all...),
+	} {
+		out := s.run(1, "--database", url)
+		if !strings.Contains(out, want) || !strings.Contains(out, "without a pooler") {
+			t.Error(out)
+		}
+	}
+	s.launch().await("Relaying")
+}
+
+func TestFirstExampleOfTheManual(t *testing.T) {
+	brokertest.NeedOwn(t)
+	s := newSite(t)
+	s.exec(`CREATE DATABASE shop`)
+	s.exec(`CREATE USER shop; CREATE USER relay`)
+	manual, err := os.ReadFile("../../docs/databases.md")
+	must(t, err)
+	block := func(language string) string {
+		re := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
+		return re.FindStringSubmatch(string(manual))[1]
+	}
+	must(t, os.Symlink(brokertest.Binary(t), filepath.Join(s.dir, "oncelog")))
+	script := strings.NewReplacer("PGHOST=db", "", "PGUSER=relay ", "exec env PGUSER=relay ").
+		Replace(block("sh"))
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Env = append(s.oncelog().Env, "PGUSER=nobody",
+		"PATH="+s.dir+":"+filepath.Dir(program("psql"))+":"+cmp.Or(os.Getenv("PATH"), "/bin"))
+	start(t, cmd).await("Relaying")
+
+	url := strings.Replace(s.url, "/postgres?", "/shop?", 1)
+	owner, err := sql.Open("pgx", url)
+	must(t, err)
+	defer owner.Close()
+	_, err = owner.Exec(`CREATE TABLE orders (id int, state text); GRANT ALL ON orders TO shop;
+		SET ROLE shop;` + block("sql"))
+	must(t, err)
+	if r := s.read("orders", 1)[0]; string(r.Key) != "7" {
+		t.Errorf("the key is %q", r.Key)
+	}
+}

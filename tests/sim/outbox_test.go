@@ -1,0 +1,189 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oncelog/internal/outbox"
+)
+
+// insert draws an id now, and adds the row to the outbox at the commit. Nobody waits for that
+// commit.
+func (t *transaction) insert(row outbox.Row, restartIDs bool) {
+	t.locked(func() {
+		// TRUNCATE would wait for the standby.
+		if restartIDs && len(t.rows) == 0 && t.inserting == 0 {
+			t.lastID = 0
+			t.unconfirmed = nil
+		}
+		t.lastID++
+		t.inserting++
+		row.ID = t.lastID
+		row.Created = time.Now().UnixMicro()
+	})
+	t.effects = append(t.effects, func() {
+		t.addRows(row)
+		t.unconfirmed = append(t.unconfirmed, func() {
+			t.rows = slices.DeleteFunc(t.rows, func(r outbox.Row) bool { return r.ID == row.ID })
+		})
+	})
+}
+
+func (d *database) addRows(rows ...outbox.Row) {
+	d.rows = append(d.rows, rows...)
+	slices.SortFunc(d.rows, func(a, b outbox.Row) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// An outboxSession is an outbox.Table, and its outbox.Archive.
+type outboxSession struct {
+	*instance
+	timeline int
+}
+
+func (in *instance) openOutbox(context.Context) (outbox.Table, error) {
+	s := &outboxSession{instance: in}
+	in.db.locked(func() { s.timeline = in.db.timeline })
+	return s, nil
+}
+
+// run executes a statement, unless a failover has ended the session.
+func (s *outboxSession) run(statement func(*database)) error {
+	var ended error
+	err := s.exchange(func() {
+		s.db.locked(func() {
+			if s.timeline == s.db.timeline {
+				statement(s.db)
+			} else {
+				ended = errDisconnected
+			}
+		})
+	})
+	return cmp.Or(err, ended)
+}
+
+func (s *outboxSession) Identity() outbox.Identity {
+	return outbox.Identity{ID: "table", Origin: fmt.Sprint(s.timeline)}
+}
+
+// TryLock sometimes grants the lock to a second relay, which fencing must make harmless.
+func (s *outboxSession) TryLock(context.Context) (granted bool, err error) {
+	steal := s.fault(10)
+	err = s.run(func(d *database) {
+		granted = d.relay == nil || d.relay.ctx.Err() != nil || steal
+		if granted {
+			d.relay = s
+		}
+	})
+	return granted && err == nil, err
+}
+
+func (s *outboxSession) Read(
+	_ context.Context, q outbox.Selection,
+) (rows []outbox.Row, _ bool, err error) {
+	err = s.run(func(d *database) {
+		for _, row := range d.rows {
+			if len(rows) < q.Limit && (q.ID == nil || *q.ID == row.ID) &&
+				!slices.Contains(q.Except, string(row.Topic)) {
+				rows = append(rows, row)
+			}
+		}
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	return rows, false, nil
+}
+
+func (s *outboxSession) Confirm(_ context.Context, id int64) (exists bool, err error) {
+	err = s.run(func(d *database) {
+		exists = slices.ContainsFunc(d.rows, func(row outbox.Row) bool { return row.ID == id })
+		if exists {
+			d.unconfirmed = nil
+		}
+	})
+	return exists && err == nil, err
+}
+
+func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) (n int64, err error) {
+	err = s.run(func(d *database) {
+		for _, row := range d.rows {
+			if !r.Has(row) {
+				continue
+			}
+			n++
+			row.Number = r.Sent - int64(len(r.IDs)-1-slices.Index(r.IDs, row.ID))
+			d.kept[row.Number] = row
+			d.unconfirmed = append(d.unconfirmed, func() {
+				delete(d.kept, row.Number)
+				d.addRows(row)
+			})
+		}
+		d.rows = slices.DeleteFunc(d.rows, r.Has)
+	})
+	return n, err
+}
+
+// MoveToDeadLetters fails the run, because all rows are good. A topic may still seem to be missing.
+func (s *outboxSession) MoveToDeadLetters(
+	_ context.Context, _ outbox.Selection, problem string,
+) (int64, error) {
+	s.failf("%s gives up a good row: %s", s.worker.name, problem)
+	return 0, nil
+}
+
+func (s *outboxSession) ShowGap(context.Context) error {
+	s.failf("%s reports a gap, although the brokers have lost nothing", s.worker.name)
+	return nil
+}
+
+func (s *outboxSession) NextID(context.Context) (int64, bool, error) { return 0, false, nil }
+func (s *outboxSession) Archive() outbox.Archive                     { return s }
+func (s *outboxSession) Expire(context.Context) (int64, error)       { return 0, nil }
+
+func (s *outboxSession) NumberAt(context.Context, time.Time) (int64, error) { return 0, nil }
+
+func (s *outboxSession) After(
+	_ context.Context, number int64, limit int,
+) (rows []outbox.Row, err error) {
+	err = s.run(func(d *database) {
+		for _, n := range slices.Sorted(maps.Keys(d.kept)) {
+			if n > number && len(rows) < limit {
+				rows = append(rows, d.kept[n])
+			}
+		}
+	})
+	return rows, err
+}
+
+func (s *outboxSession) Close() {
+	s.db.locked(func() {
+		if s.db.relay == s {
+			s.db.relay = nil
+		}
+	})
+}
+
+// checkKept returns an error unless the kept rows would repeat all records in their order.
+func (d *database) checkKept() error {
+	versions := map[string]int{}
+	for i, number := range slices.Sorted(maps.Keys(d.kept)) {
+		var headers struct{ ID int }
+		_ = json.Unmarshal(d.kept[number].Headers, &headers) // The inserter has written them.
+		c := d.changes[headers.ID]
+		versions[c.account]++
+		if number != int64(i+1) || c.version != versions[c.account] {
+			return fmt.Errorf("kept row %d has the number %d and the change %+v", i+1, number, *c)
+		}
+	}
+	for account := range accounts {
+		if key := fmt.Sprint(account); versions[key] != d.versions[relayedTopic+key] {
+			return fmt.Errorf("only %d rows of account %s are kept", versions[key], key)
+		}
+	}
+	return nil
+}

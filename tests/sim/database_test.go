@@ -49,10 +49,15 @@ func (d *database) failOver() {
 	d.writers = slices.DeleteFunc(d.writers, func(w *writerRow) bool { return w.epoch == -1 })
 }
 
-// dump returns another database with the present rows of package twophase.
+// dump returns another database with the present rows of package twophase. They are closed, as
+// they would be after an hour without their writers.
 func (d *database) dump() *database {
 	copied := newDatabase("bbbbbbbbbbbb")
-	d.locked(func() { copied.writers = slices.Clone(d.writers) })
+	d.locked(func() {
+		for _, w := range d.writers {
+			copied.writers = append(copied.writers, &writerRow{w.id, w.cluster, w.epoch, true})
+		}
+	})
 	return copied
 }
 

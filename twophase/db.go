@@ -121,7 +121,9 @@ func (db *DB) Close() error {
 	defer db.admin.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
-	return errors.Join(db.dropIdle(ctx, 0), (&sweeper{DB: db}).sweep(ctx))
+	// Listing asks every broker, and only finds the writers of other instances.
+	last := &sweeper{DB: db, listedAt: time.Now()}
+	return errors.Join(db.dropIdle(ctx, 0), last.sweep(ctx))
 }
 
 // Do calls fn, and then commits its statements and records together. If fn fails or panics, nothing

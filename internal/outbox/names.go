@@ -103,8 +103,8 @@ func (n Names) define(c column) string {
 		strings.ReplaceAll(c.constraint, "COLUMN", n.column(c.role))
 }
 
-// CreateTables returns the statements that create the table, and those that the options need.
-func (n Names) CreateTables(o Options) string {
+// CreateTable returns the statement that creates the table.
+func (n Names) CreateTable() string {
 	text := "CREATE TABLE IF NOT EXISTS " + n.String() + " (\n"
 	for i, c := range columns {
 		text += "    " + n.define(c)
@@ -117,11 +117,22 @@ func (n Names) CreateTables(o Options) string {
 		text += "\n"
 	}
 	// Truncation would lock the writers out after most runs of autovacuum.
-	text += ") WITH (autovacuum_vacuum_scale_factor = 0, vacuum_truncate = off);\n"
+	return text + ") WITH (autovacuum_vacuum_scale_factor = 0, vacuum_truncate = off);\n"
+}
+
+// CreateTables returns the statements that create the table, and those that the options need.
+func (n Names) CreateTables(o Options) string {
+	text := n.CreateTable()
 	for _, c := range o.companions() {
 		text += c.create(n)
 	}
 	return text
+}
+
+// Fix returns advice with the statements that correct a row and that discard it.
+func (n Names) Fix(id int64, role, value string) string {
+	return "To correct the row: " + n.Correction(id, role, value) +
+		" To discard it: " + n.Deletion(id)
 }
 
 // Correction returns the statement that changes a column of a row.

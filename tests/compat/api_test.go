@@ -29,6 +29,19 @@ var exceptions = map[string]string{
 		"to func(" + tables + "Span, func(key string, value []byte) bool) error": onlyInPlan,
 	"oncelog/cluster.RepairAdvice" + adviceChange:           adviceInErrors,
 	"oncelog/cluster/raftstore.RepairAdvice" + adviceChange: adviceInErrors,
+
+	outbox + "Table.Archive: added":           onlyInOpen,
+	outbox + "Table.Confirm: added":           onlyInOpen,
+	outbox + "Table.ID: removed":              onlyInOpen,
+	outbox + "Table.Identity: added":          onlyInOpen,
+	outbox + "Table.MoveToDeadLetters: added": onlyInOpen,
+	outbox + "Table.NextID: added":            onlyInOpen,
+	outbox + "Table.ShowGap: added":           onlyInOpen,
+	outbox + "Table.Delete: changed from func(context.Context, " + outbox + "Receipt) error " +
+		"to func(context.Context, " + outbox + "Receipt) (int64, error)": onlyInOpen,
+	outbox + "Table.Read: changed from func(context.Context, int) ([]" + outbox +
+		"Row, bool, error) to func(context.Context, " + outbox + "Selection) ([]" + outbox +
+		"Row, bool, error)": onlyInOpen,
 }
 
 const (
@@ -43,6 +56,12 @@ const (
 	tables     = "oncelog/topology/internal/table."
 	onlyInPlan = "Only Topology.Plan exposes it, whose type was always documented to change, and " +
 		"no other module can obtain or implement a Table."
+)
+
+const (
+	outbox     = "oncelog/internal/outbox."
+	onlyInOpen = "Only the type of OutboxOptions.Open exposes it, and no other module can obtain " +
+		"or implement a Table."
 )
 
 func TestAPI(t *testing.T) {

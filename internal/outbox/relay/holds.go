@@ -153,10 +153,12 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 func (r *relay) advice(bad *badRow) string {
 	id := bad.row.ID
 	text := fmt.Sprintf("Row %d holds up the later rows of its topic (%v).", id, bad)
-	if bad.column != "" {
+	switch mayDiscard := bad.fault != notPermitted; {
+	case bad.column != "" && mayDiscard:
+		text += " " + r.Names.Fix(id, bad.column, bad.value)
+	case bad.column != "":
 		text += " To correct the row: " + r.Names.Correction(id, bad.column, bad.value)
-	}
-	if bad.fault != notPermitted {
+	case mayDiscard:
 		text += " To discard it: " + r.Names.Deletion(id)
 	}
 	return text

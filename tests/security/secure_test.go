@@ -38,7 +38,7 @@ type site struct {
 func newSite(t *testing.T) *site {
 	t.Parallel()
 	s := &site{T: t, dir: t.TempDir(), stop: func() {}}
-	s.check(os.Symlink(brokertest.Binary(t), filepath.Join(s.dir, "broker")))
+	s.check(os.Symlink(brokertest.Binary(t), filepath.Join(s.dir, "oncelog")))
 	s.env = append(os.Environ(), "PATH="+s.dir+":"+os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0",
 		"KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", "KAFKA_HTTP_LISTENER=127.0.0.1:0",
 		"KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1", "KAFKA_TRANSACTION_STATE_LOG_NUM_PARTITIONS=1")
@@ -81,7 +81,7 @@ func (s *site) run(script, want string) string {
 func (s *site) restart() {
 	s.Helper()
 	s.stop()
-	cmd := s.command("exec broker")
+	cmd := s.command("exec oncelog")
 	stderr, err := cmd.StderrPipe()
 	s.check(err)
 	s.check(cmd.Start())
@@ -105,7 +105,7 @@ func (s *site) awaitReady() {
 
 func (s *site) apply(want string) {
 	s.Helper()
-	s.run("broker secure apply", want)
+	s.run("oncelog secure apply", want)
 	s.awaitReady()
 }
 
@@ -126,16 +126,16 @@ func (s *site) tls() *tls.Config {
 
 func TestSecureNewDirectory(t *testing.T) {
 	s := newSite(t)
-	printed := s.run("broker secure", "Secured.")
+	printed := s.run("oncelog secure", "Secured.")
 	password := strings.TrimSpace(s.run("cat data/secure/admin.password", ""))
 	if strings.Contains(printed, password) {
 		t.Error("the admin's password was printed")
 	}
-	s.run("broker user add alice; broker allow alice read,write orders; broker secure", "")
+	s.run("oncelog user add alice; oncelog allow alice read,write orders; oncelog secure", "")
 	s.restart()
-	s.run("broker secure status", "Secured and running")
-	s.run("broker health --set http.listener="+s.address("https"), "ready")
-	s.run("broker health --set listeners=PLAINTEXT://"+s.address("SASL_SSL"), "ready")
+	s.run("oncelog secure status", "Secured and running")
+	s.run("oncelog health --set http.listener="+s.address("https"), "ready")
+	s.run("oncelog health --set listeners=PLAINTEXT://"+s.address("SASL_SSL"), "ready")
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: s.tls()}}
 	defer client.CloseIdleConnections()
 	for user, want := range map[string]int{"": 401, "admin:" + password + "@": 200} {
@@ -148,51 +148,51 @@ func TestSecureNewDirectory(t *testing.T) {
 	}
 
 	const alice = " --command-config c/alice.properties --topic orders"
-	const consume = "broker kafka-console-consumer --from-beginning --max-messages 1" + alice
-	s.run("! broker kafka-broker-api-versions --bootstrap-server "+s.address("SASL_SSL"), "")
-	s.run(`printf %s 'a "b\c;#=' | broker user passwd alice --password-stdin --out c`, "")
-	s.run("echo hello | broker kafka-console-producer"+alice, "")
+	const consume = "oncelog kafka-console-consumer --from-beginning --max-messages 1" + alice
+	s.run("! oncelog kafka-broker-api-versions --bootstrap-server "+s.address("SASL_SSL"), "")
+	s.run(`printf %s 'a "b\c;#=' | oncelog user passwd alice --password-stdin --out c`, "")
+	s.run("echo hello | oncelog kafka-console-producer"+alice, "")
 	s.run(consume+" --group alice-1", "hello")
 	s.run("! "+consume+" --group other", "GroupAuthorization")
-	s.run("! broker why alice read orders --group other", "may not read group:other")
-	s.run("! broker user list --command-config c/alice.properties", "uthoriz")
-	s.run("cp data/secure/broker.key old; broker secure renew; ! cmp old data/secure/broker.key",
+	s.run("! oncelog why alice read orders --group other", "may not read group:other")
+	s.run("! oncelog user list --command-config c/alice.properties", "uthoriz")
+	s.run("cp data/secure/broker.key old; oncelog secure renew; ! cmp old data/secure/broker.key",
 		"")
-	s.run("broker kafka-topics --list --command-config data/secure/admin.conf", "orders")
-	s.run("broker revoke alice read orders; ! "+consume, "TopicAuthorization")
-	s.run("broker user remove alice; ! "+consume, "SaslAuthentication")
+	s.run("oncelog kafka-topics --list --command-config data/secure/admin.conf", "orders")
+	s.run("oncelog revoke alice read orders; ! "+consume, "TopicAuthorization")
+	s.run("oncelog user remove alice; ! "+consume, "SaslAuthentication")
 
-	const list = "broker user list --command-config data/secure/admin.properties"
-	s.run("broker user passwd admin; "+list, "")
-	s.run("rm data/secure/admin.*; ! broker user list", "user passwd admin")
-	s.run("broker user passwd admin", "secure apply")
+	const list = "oncelog user list --command-config data/secure/admin.properties"
+	s.run("oncelog user passwd admin; "+list, "")
+	s.run("rm data/secure/admin.*; ! oncelog user list", "user passwd admin")
+	s.run("oncelog user passwd admin", "secure apply")
 	s.apply("Secured and running")
 	s.run(list, "admin")
 	s.stop()
-	s.run("broker check data", "")
+	s.run("oncelog check data", "")
 }
 
 func TestCommandsInAnotherDirectoryDoNotClaimSuccess(t *testing.T) {
 	s := newSite(t)
-	s.run("mkdir stale; cd stale; broker secure; ! broker secure apply", "no broker runs on")
+	s.run("mkdir stale; cd stale; oncelog secure; ! oncelog secure apply", "no broker runs on")
 	s.restart()
 	s.env = append(s.env, "KAFKA_LISTENERS=PLAINTEXT://"+s.address("PLAINTEXT"))
-	s.run("mkdir new; cd new; ! broker secure; test ! -e data", "is in use")
-	s.run("cd new; unset KAFKA_LISTENERS; ! broker secure --listen 127.0.0.1:0", "but one runs on")
+	s.run("mkdir new; cd new; ! oncelog secure; test ! -e data", "is in use")
+	s.run("cd new; unset KAFKA_LISTENERS; ! oncelog secure --listen 127.0.0.1:0", "but one runs on")
 	for _, command := range []string{"secure status", "user add alice", "deny alice all t"} {
-		s.run("cd stale; ! broker "+command, "is in use")
+		s.run("cd stale; ! oncelog "+command, "is in use")
 	}
-	s.run(`echo "log.dirs=$PWD/other" >file; ! broker secure file`, "is in use")
-	s.run(`cd stale; broker user add alice --set "log.dirs=$PWD/data"`, "The password of alice")
+	s.run(`echo "log.dirs=$PWD/other" >file; ! oncelog secure file`, "is in use")
+	s.run(`cd stale; oncelog user add alice --set "log.dirs=$PWD/data"`, "The password of alice")
 }
 
 func TestSecureWithOwnCertificate(t *testing.T) {
 	s := newSite(t)
-	s.run("broker secure --set log.dirs=other", "")
-	s.run("broker secure --cert other/secure/broker.key --ca other/secure/ca.pem --host localhost",
+	s.run("oncelog secure --set log.dirs=other", "")
+	s.run("oncelog secure --cert other/secure/broker.key --ca other/secure/ca.pem --host localhost",
 		"")
 	s.restart()
-	s.run("broker user add bob --format java >bob; broker kafka-cluster list-endpoints -c bob",
+	s.run("oncelog user add bob --format java >bob; oncelog kafka-cluster list-endpoints -c bob",
 		"localhost")
 }
 
@@ -201,23 +201,23 @@ func TestSecureRemovesWhatWasStoredWhileOpen(t *testing.T) {
 	s.env = append(s.env, "KAFKA_DELEGATION_TOKEN_SECRET_KEY=k")
 	s.restart()
 	const admin = " --command-config data/secure/admin.properties"
-	alter := "broker kafka-configs --alter --bootstrap-server " + s.address("PLAINTEXT")
+	alter := "oncelog kafka-configs --alter --bootstrap-server " + s.address("PLAINTEXT")
 	s.run(alter+" --broker 1 --add-config log.retention.ms=99999999,"+
 		"ssl.enabled.protocols=TLSv1.2,listener.name.http.sasl.enabled.mechanisms=PLAIN", "")
 	for _, step := range []string{"--keep-open", "close --force"} {
 		s.run(alter+" --user admin --add-config 'SCRAM-SHA-512=[password=x]'", "")
 		s.run(alter+" --user early --add-config 'SCRAM-SHA-512=[password=x]'", "")
-		s.run("broker secure "+step, "")
+		s.run("oncelog secure "+step, "")
 		s.apply("\nearly\n")
-		kept := s.run("broker kafka-configs --describe --broker 1"+admin, "log.retention.ms")
+		kept := s.run("oncelog kafka-configs --describe --broker 1"+admin, "log.retention.ms")
 		if strings.Contains(kept, ".enabled.") {
 			t.Errorf("after %s: %s", step, kept)
 		}
-		s.run("broker kafka-delegation-tokens --describe"+admin, "tokens : 0")
-		s.run("broker kafka-delegation-tokens --create --max-life-time-period -1"+admin, "")
+		s.run("oncelog kafka-delegation-tokens --describe"+admin, "tokens : 0")
+		s.run("oncelog kafka-delegation-tokens --create --max-life-time-period -1"+admin, "")
 	}
 	s.restart()
-	s.run("broker kafka-delegation-tokens --describe"+admin, "tokens : 1")
+	s.run("oncelog kafka-delegation-tokens --describe"+admin, "tokens : 1")
 }
 
 func TestSecureSettingsWorkWithKcat(t *testing.T) {
@@ -225,13 +225,13 @@ func TestSecureSettingsWorkWithKcat(t *testing.T) {
 		t.Skip(err)
 	}
 	s := newSite(t)
-	s.run("broker secure", "")
+	s.run("oncelog secure", "")
 	s.restart()
-	s.run(`printf %s "a 'b\c;#=" >pw; broker user add al --password-stdin --out . <pw`, "")
-	s.run("broker allow al read,write orders", "")
+	s.run(`printf %s "a 'b\c;#=" >pw; oncelog user add al --password-stdin --out . <pw`, "")
+	s.run("oncelog allow al read,write orders", "")
 	s.run("echo hello | kcat -F al.conf -P -t orders -X transactional.id=al-1", "")
 	s.run("kcat -F al.conf -X auto.offset.reset=earliest -c 1 -G al orders", "hello")
-	s.run("broker user passwd al --password-stdin --format kcat <pw | sh", `topic "orders"`)
+	s.run("oncelog user passwd al --password-stdin --format kcat <pw | sh", `topic "orders"`)
 }
 
 // A siteWriter commits numbered records, one per transaction, and tolerates no error.
@@ -293,17 +293,17 @@ func TestSecureUpgradeFailsNoClient(t *testing.T) {
 	w := &siteWriter{site: s, commits: make(chan struct{}), done: make(chan error, 1)}
 	w.start(kgo.SeedBrokers(open))
 
-	s.run("broker secure --keep-open --listen "+s.address("http"), "secure apply")
-	s.run("broker health --set listeners=PLAINTEXT://"+open, "ready")
-	s.run("! broker secure apply", "address already in use")
-	s.run("broker secure --listen 127.0.0.1:0; ! broker secure close", "is not applied")
+	s.run("oncelog secure --keep-open --listen "+s.address("http"), "secure apply")
+	s.run("oncelog health --set listeners=PLAINTEXT://"+open, "ready")
+	s.run("! oncelog secure apply", "address already in use")
+	s.run("oncelog secure --listen 127.0.0.1:0; ! oncelog secure close", "is not applied")
 	s.apply("STILL OPEN")
 	w.progress()
-	s.run("echo pw | broker user add billing --password-stdin; broker allow billing "+
+	s.run("echo pw | oncelog user add billing --password-stdin; oncelog allow billing "+
 		"read,write orders",
 		"")
-	s.run(`until broker secure status | grep '127.0.0.1.*"app"'; do :; done`, "")
-	s.run("! broker secure close", `client "app"`)
+	s.run(`until oncelog secure status | grep '127.0.0.1.*"app"'; do :; done`, "")
+	s.run("! oncelog secure close", `client "app"`)
 	w.finish()
 
 	login := []kgo.Opt{
@@ -311,11 +311,11 @@ func TestSecureUpgradeFailsNoClient(t *testing.T) {
 		kgo.SASL(scram.Auth{User: "billing", Pass: "pw"}.AsSha512Mechanism()),
 	}
 	w.start(login...)
-	s.run("broker secure close --force; ! broker secure status", "STILL OPEN")
-	s.run("broker health --set http.listener="+s.address("http"), "ready")
+	s.run("oncelog secure close --force; ! oncelog secure status", "STILL OPEN")
+	s.run("oncelog health --set http.listener="+s.address("http"), "ready")
 	s.apply("Secured and running")
 	w.finish()
-	s.run("broker secure status; ! broker why ANONYMOUS read orders", "may not")
+	s.run("oncelog secure status; ! oncelog why ANONYMOUS read orders", "may not")
 	if strings.Contains(s.ready, open) || !strings.Contains(s.ready, "locked=true") {
 		t.Error(s.ready)
 	}
@@ -342,23 +342,24 @@ func TestSecureUpgradeFailsNoClient(t *testing.T) {
 // for users and rights still act as the admin.
 func TestProfileOfANewUser(t *testing.T) {
 	s := newSite(t)
-	s.run("broker secure", "Secured.")
+	s.run("oncelog secure", "Secured.")
 	s.restart()
 	s.env = append(s.env, "ONCELOG_PROFILE_DIR="+filepath.Join(s.dir, "profiles"))
-	s.run("broker topic create orders && broker kafka-topics --list", "\norders\n")
+	s.run("oncelog topic create orders && oncelog kafka-topics --list", "\norders\n")
 	const client = "unset KAFKA_LISTENERS; "
-	s.run(client+"broker user add alice | broker profile add alice -", "now use the profile alice")
-	s.run(client+"broker topic list", "There are no topics.")
-	s.run(client+"! broker why alice read orders --json", `"allowed": false`)
-	s.run(client+"broker allow alice read orders", "takes precedence over the profile")
-	s.run(client+"broker user list --json", `"allow alice read orders"`)
-	s.run(client+"broker secure status --json", `"closed": true`)
-	s.run(client+"broker topic describe orders", "has 1 partition")
-	s.run(client+"! broker topic describe order", "did you mean orders?")
-	s.run(client+"! broker topic delete orders", "TOPIC_AUTHORIZATION_FAILED")
-	s.run(client+"! broker user list --profile alice", "Cluster authorization failed")
-	s.run(client+"echo secret | broker user add bob --password-stdin && echo secret | "+
-		"broker profile add bob --user bob --ca data/secure/ca.pem -b "+s.address("SASL_SSL")+
-		" && cd / && broker topic list --profile bob", "There are no topics.")
-	s.run("broker topic delete orders", "Deleted") // a node's settings are in the environment
+	s.run(client+"oncelog user add alice | oncelog profile add alice -",
+		"now use the profile alice")
+	s.run(client+"oncelog topic list", "There are no topics.")
+	s.run(client+"! oncelog why alice read orders --json", `"allowed": false`)
+	s.run(client+"oncelog allow alice read orders", "takes precedence over the profile")
+	s.run(client+"oncelog user list --json", `"allow alice read orders"`)
+	s.run(client+"oncelog secure status --json", `"closed": true`)
+	s.run(client+"oncelog topic describe orders", "has 1 partition")
+	s.run(client+"! oncelog topic describe order", "did you mean orders?")
+	s.run(client+"! oncelog topic delete orders", "TOPIC_AUTHORIZATION_FAILED")
+	s.run(client+"! oncelog user list --profile alice", "Cluster authorization failed")
+	s.run(client+"echo secret | oncelog user add bob --password-stdin && echo secret | "+
+		"oncelog profile add bob --user bob --ca data/secure/ca.pem -b "+s.address("SASL_SSL")+
+		" && cd / && oncelog topic list --profile bob", "There are no topics.")
+	s.run("oncelog topic delete orders", "Deleted") // a node's settings are in the environment
 }

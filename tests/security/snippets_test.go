@@ -22,9 +22,9 @@ func (s *site) addOddUser(format string) string {
 	}
 	s.check(os.WriteFile(filepath.Join(s.dir, "pw"),
 		fmt.Appendf(nil, "\ufeff%s\r\n", password), 0o600))
-	s.run("broker secure; broker allow a@b write orders", "")
+	s.run("oncelog secure; oncelog allow a@b write orders", "")
 	s.restart()
-	return s.run("broker user add a@b --password-stdin <pw --format "+format, "")
+	return s.run("oncelog user add a@b --password-stdin <pw --format "+format, "")
 }
 
 const franzProgram = `package main
@@ -63,8 +63,8 @@ func TestPrintedGoCodeConnects(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	const admin = " --topic orders --command-config data/secure/admin.properties"
-	s.run("broker kafka-topics --create"+admin+"; ./main", "")
-	s.run("broker kafka-console-consumer --partition 0 --offset 0 --max-messages 1"+admin, "hello")
+	s.run("oncelog kafka-topics --create"+admin+"; ./main", "")
+	s.run("oncelog kafka-console-consumer --partition 0 --offset 0 --max-messages 1"+admin, "hello")
 }
 
 func TestPrintedCommandsConnect(t *testing.T) {
@@ -73,17 +73,17 @@ func TestPrintedCommandsConnect(t *testing.T) {
 	}
 	s := newSite(t)
 	s.run(s.addOddUser("kcat"), "1 brokers")
-	_, commands, _ := strings.Cut(s.run("broker secure", ""), "complete files\n")
+	_, commands, _ := strings.Cut(s.run("oncelog secure", ""), "complete files\n")
 	commands, _, _ = strings.Cut(commands, "\n\n")
 	s.run(commands, "1 brokers")
 }
 
 func TestCommandsWorkWhileACertificateIsPending(t *testing.T) {
 	s := newSite(t)
-	s.run("broker secure; broker secure --set log.dirs=other", "")
+	s.run("oncelog secure; oncelog secure --set log.dirs=other", "")
 	s.restart()
-	s.run("broker secure --cert other/secure/broker.key --ca other/secure/ca.key", "secure apply")
-	s.run("broker user add al --out .", "")
+	s.run("oncelog secure --cert other/secure/broker.key --ca other/secure/ca.key", "secure apply")
+	s.run("oncelog user add al --out .", "")
 	s.apply("Secured and running")
-	s.run("broker kafka-topics --list --command-config data/secure/admin.conf", "")
+	s.run("oncelog kafka-topics --list --command-config data/secure/admin.conf", "")
 }

@@ -103,6 +103,8 @@ func (e *edit) replay(rec record) error {
 		return e.replayRestart(rec)
 	case partitionChangeRecord:
 		return e.replayPartitionChange(rec)
+	case epochRecord:
+		return e.replayEpoch(rec)
 	case clearELRRecord:
 		return e.replayClearELR(rec)
 	case legacyRecord:

@@ -53,7 +53,7 @@ func (d *decider) requireBucketLevel() ([]record, error) {
 	return raiseLevel(quorum.BucketLevel, d.below(quorum.BucketLevel))
 }
 
-// requireHistoryLevel is like requireLevel, for the first catalog.
+// requireHistoryLevel is like requireLevel, for the first catalog or epochRecord.
 func (d *decider) requireHistoryLevel() ([]record, error) {
 	if d.im.level >= quorum.HistoryLevel || !d.clustered {
 		return nil, nil

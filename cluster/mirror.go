@@ -21,10 +21,6 @@ import (
 // MirrorSamples is the topic in which a mirror keeps its own state.
 const MirrorSamples = "__mirror_samples"
 
-// mirrorEpochLead is how far a mirror's leader epochs start above those of its source. Clients
-// ignore metadata with an older epoch, and partitions the markers of an older coordinator.
-const mirrorEpochLead = 100_000
-
 // A MirrorPhase is a stage in the life of a cluster that begins as the copy of another. Each
 // follows the previous one.
 type MirrorPhase int8
@@ -47,7 +43,7 @@ type Mirror struct {
 	// local.
 	Access []byte `json:"access,omitempty"`
 
-	// From Sealing on.
+	// Cuts and FirstProducerID are set from Sealing on.
 	Cuts            map[string][]MirrorCut `json:"cuts,omitempty"` // by topic name and partition
 	Plan            json.RawMessage        `json:"plan,omitempty"` // opaque to this package
 	FirstProducerID int64                  `json:"firstProducerId,omitempty"`
@@ -261,11 +257,16 @@ func (d *decider) mirrorTopic(t *MirroredTopic, growth *growth) (records []recor
 		}
 	}
 	if old != nil {
+		raised, err := d.regainLead(old, t.Epochs)
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, raised...)
 		records = append(records,
 			d.replaceConfig(kmsg.ConfigResourceTypeTopic, t.Name, t.Configs)...)
 	}
 	for i, epoch := range t.Epochs[len(t.Epochs)-len(added):] {
-		added[i].LeaderEpoch = min(max(epoch, 0), math.MaxInt32/2) + mirrorEpochLead
+		added[i].LeaderEpoch = leadingEpoch(epoch)
 	}
 	return records, nil
 }

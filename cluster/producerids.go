@@ -55,8 +55,8 @@ func (d *decider) allocateProducerIDs(
 // back.
 //
 // The ids follow the clock at a sixteenth of its microseconds. Repairs, restores and promotions use
-// the microseconds themselves, and a mirror rejects larger ids, so a clock may be centuries ahead
-// without harm. Above that rate, the ids take a leap that depends on the time.
+// the microseconds themselves, so a clock may be centuries ahead without harm. Above that rate, the
+// ids take a leap that depends on the time.
 func unusedProducerID(next int64, now time.Time) int64 {
 	const (
 		minLeap = 1 << 20

@@ -27,7 +27,7 @@ func TestRunsFromOneCopyShareNoProducerID(t *testing.T) {
 			t.Errorf("%s: %d and %d follow %d", name, first, second, c.next)
 		}
 		if limit := today.UnixMicro(); first+issued >= limit {
-			t.Errorf("%s: a mirror rejects %d, which is not below %d", name, first, limit)
+			t.Errorf("%s: %d is not below the clock's %d", name, first, limit)
 		}
 	}
 	if id := unusedProducerID(math.MaxInt64-5, today); id != math.MaxInt64 {

@@ -41,6 +41,7 @@ const (
 	keyBucket     recordKey = 10005
 	keyRemoteLog  recordKey = 10006
 	keyRestores   recordKey = 10007
+	keyEpoch      recordKey = 10008
 )
 
 // The payload versions that are not 0.
@@ -113,6 +114,8 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = readJSON[Bucket](r, "bucket:")
 	case keyRestores:
 		rec = readJSON[restores](r, "restores:")
+	case keyEpoch:
+		rec = epochRecord{r.ID(), r.Int32(), r.Int32()}
 	case keyRemoteLog:
 		rec = r.remoteLog()
 	default:

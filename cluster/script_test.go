@@ -325,6 +325,8 @@ func (s *script) formatRecord(r record) string {
 	case partitionChangeRecord:
 		t := s.im.TopicByID(r.topicID)
 		return fmt.Sprintf("%s-%d %s", t.Name, r.index, describePartition(&t.Partitions[r.index]))
+	case epochRecord:
+		return fmt.Sprintf("%s-%d epoch %d", s.im.TopicByID(r.topicID).Name, r.index, r.leaderEpoch)
 	case clearELRRecord:
 		return "clear elr of " + r.topic
 	case restartRecord:

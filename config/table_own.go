@@ -46,6 +46,7 @@ var ownTable = []Def{
 		Own: true, Use: Used, Doc: "Maximum number of topics; internal topics are always created."},
 	{Name: "max.transactional.ids", Type: Long, Default: "10000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of transactional ids that this broker coordinates."},
 	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},
+	{Name: "mirror.deleted.topic.retention.ms", Type: Long, Default: "86400000", check: between(0, 3153600000000), Scope: ClusterWide, Own: true, Use: Used, Doc: "How long a mirror keeps a topic that its source has deleted."},
 	{Name: "mirror.source.config", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "File with the client properties of a cluster to mirror; the mirror must begin empty, and accepts no writes until it is promoted."},
 	{Name: "remote.log.storage.key.file", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "File with keys of 32 bytes, one on each line, of which the first encrypts what is written to the bucket; it is read again while the node runs."},
 	{Name: "remote.log.storage.url", Type: String, check: bucketURL, ReadOnly: true, Own: true, Use: Used, Doc: "Bucket for backups and tiered storage: s3://BUCKET/PREFIX, or file:/DIRECTORY for a directory that all nodes share."},

@@ -38,6 +38,7 @@ const AcceptOldCopyFile = "accept-old-copy"
 // The files of a partition directory that package log does not manage.
 const (
 	MetadataFile     = "partition.metadata"
+	ReplacementFile  = "replacement" // ours; the next copy of a mirror's log
 	LeaderEpochsFile = "leader-epoch-checkpoint"
 	ExtWindow        = ".window"         // ours; Kafka ignores it
 	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline

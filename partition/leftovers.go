@@ -25,13 +25,17 @@ type leftovers struct {
 
 // removeLater removes a renamed directory after a delay. If the broker stops first, the next start
 // removes it. The rename is synced first, or a power failure could leave a partial partition under
-// the old name. A directory with tiered records is held instead; see held.go.
+// the old name. A directory with tiered records is held instead (held.go), and that of a mirror is
+// set aside (setaside.go).
 func (s *LogDir) removeLater(dir string, delayMs int64) {
 	topic, index, _, _ := logdir.ParseDirName(filepath.Base(dir))
 	key := logdir.Key{Topic: topic, Index: index}
 	held := isHeld(filepath.Base(dir))
-	if held {
+	aside := hasMark(filepath.Base(dir), asideMark)
+	if held || aside {
 		delayMs = 0
+	}
+	if held {
 		s.copies.holding.Add(1)
 	}
 	change := s.env.dirSync.changed()
@@ -58,6 +62,8 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 		if err == nil && held {
 			err = s.finishHold(dir)
 			s.copies.holding.Add(-1)
+		} else if err == nil && aside {
+			err = s.setAside(dir, key)
 		} else if err == nil {
 			err = s.env.fsys.RemoveAll(dir)
 		}

@@ -218,11 +218,15 @@ func (s *LogDir) SetBrokerConfig(cfg *config.Broker) {
 func (s *LogDir) Delete(topic string, index int32) error {
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	s.removeCopiesOf(topic, index)
-	if p := s.Get(topic, index); p != nil {
-		return s.retire(p, logdir.DeleteSuffix)
+	p := s.Get(topic, index)
+	if p == nil || !p.mirror.copies.Load() {
+		s.removeCopiesOf(topic, index)
 	}
-	return nil
+	if p == nil {
+		return nil
+	}
+	p.mirror.aside.Store(s.setsAside(p))
+	return s.retire(p, logdir.DeleteSuffix)
 }
 
 // Stray retires a replica that is not in the cluster metadata. It renames the directory and keeps
@@ -247,6 +251,8 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 	renamed := filepath.Join(s.dir, p.suffixedName(suffix))
 	if suffix == logdir.DeleteSuffix && p.hasTiered() {
 		renamed = filepath.Join(s.dir, heldName(p, heldMark, suffix))
+	} else if p.mirror.aside.Load() {
+		renamed = filepath.Join(s.dir, asideName(p))
 	}
 	p.view.close(fmt.Errorf("%s was removed: %w", p.key, kerr.UnknownTopicOrPartition))
 	if p.log != nil {

@@ -26,6 +26,9 @@ type mirrorState struct {
 	// keepFrom bounds compaction if config.Topic.Mirrored is set. It only grows.
 	keepFrom atomic.Int64
 	copies   atomic.Bool // see SetCopy
+	released atomic.Bool // see Release
+	aside    atomic.Bool // the replica is deleted, and its records are set aside
+	staged   atomic.Bool // the directory may have files of a Replacement
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }
@@ -80,14 +83,15 @@ func (m Mirror) KeepFrom(offset int64) {
 	}
 }
 
-// Trim raises the leader's log start offset, at most to the high watermark.
+// Trim raises the leader's log start offset, at most to the high watermark. It does nothing once
+// the promotion is complete.
 func (m Mirror) Trim(offset int64) (err error) {
 	p := m.p
 	defer p.failOnPanic(&err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o, err := p.view.checkLeader(-1)
-	if err != nil || !p.mirror.at(o.LeaderEpoch) {
+	if err != nil || !p.mirror.copies.Load() {
 		return err
 	}
 	return p.trimLocked(min(offset, o.HW))
@@ -110,6 +114,19 @@ func (m Mirror) History() History {
 	return History{
 		p.horizon.Since(0).Horizon, p.producers.txnEnd, compacted || p.cfg.Load().CleanupCompact,
 	}
+}
+
+// InSyncStart returns the lowest log start offset of the in-sync replicas, as their leader knows
+// it.
+func (m Mirror) InSyncStart() (int64, error) {
+	r, err := m.p.Leader().Replication(nil)
+	low := m.p.Offsets().Start
+	for _, f := range r.Followers {
+		if f.InISR {
+			low = min(low, f.Start)
+		}
+	}
+	return low, err
 }
 
 // Empty reports whether the log has no batch.

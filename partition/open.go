@@ -102,6 +102,7 @@ func (p *Partition) openDerivedState(r log.Report, rec *recovery) error {
 		resumed = -1
 	}
 	p.mu.dir = dirState{change: p.env.dirSync.changed(), created: true, durable: p.log.End() > 0}
+	p.mirror.staged.Store(slices.ContainsFunc(r.Others, isReplacementFile))
 	cleaned, _ := p.cleaning.checkpoint()
 	return errors.Join(
 		p.horizon.Load(slices.Contains(r.Others, logdir.HorizonFile), min(cleaned, p.log.End())),

@@ -34,8 +34,8 @@ type rescued struct {
 func stem(name string) string { return name[:strings.LastIndexByte(name, '.')] }
 
 // installCopy durably renames a staged copy. If staged is "", an earlier attempt has renamed it,
-// but may not have synced that.
-func (s *LogDir) installCopy(staged, path string) error {
+// but may not have synced that. A copy in logdir.TruncatedDir expires after lifetime.
+func (s *LogDir) installCopy(staged, path string, lifetime time.Duration) error {
 	fsys := s.env.fsys
 	parent := filepath.Dir(path)
 	doubtful := filepath.Base(parent) == logdir.TruncatedDir
@@ -50,7 +50,7 @@ func (s *LogDir) installCopy(staged, path string) error {
 			return err
 		}
 		if doubtful {
-			s.expireCopy(path, doubtfulLifetime)
+			s.expireCopy(path, lifetime)
 		} else {
 			s.copies.addStray(path)
 		}
@@ -96,7 +96,8 @@ func (s *LogDir) noteCopies(name string) {
 	entries, _ := s.env.fsys.ReadDir(path) // After an error, they stay until the next start.
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && logdir.IsTruncatedName(e.Name()) {
-			age := max(0, time.Since(info.ModTime()))
+			// The time may be in the future; see setAside.
+			age := max(time.Since(info.ModTime()), min(0, doubtfulLifetime-s.asideLifetime()))
 			s.expireCopy(filepath.Join(path, e.Name()), max(0, doubtfulLifetime-age))
 		}
 	}

@@ -123,6 +123,9 @@ func (r *Reconciler) applyMirror(
 	p := &t.Partitions[index]
 	cuts := m.Cuts[t.Name]
 	replica.SetCopy(m.Phase == cluster.Copying || m.Phase == cluster.Sealing)
+	if m.Phase == cluster.Promoted {
+		_ = replica.DropReplacement() // After an error, the next start tries again.
+	}
 	switch inSync := slices.Contains(p.ISR, r.nodeID); {
 	case t.Name == cluster.MirrorSamples:
 	case m.Phase == cluster.Copying:

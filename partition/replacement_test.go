@@ -1,0 +1,147 @@
+package partition
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// leadMirror opens t-0, and leads it at a mirrored epoch.
+func leadMirror(t *testing.T, fsys vfs.FS, epoch int32) *Partition {
+	t.Helper()
+	cfg := *smallSegments(t)
+	cfg.Mirrored = true
+	p, err := open(t, fsys, &cfg).Create("t", protocol.UUID{1}, 0, &cfg, start)
+	must(t, err)
+	p.Mirror().Mark(epoch)
+	p.Mirror().SetCopy(true)
+	mustLead(t, p, epoch)
+	return p
+}
+
+func appendMirrored(t *testing.T, p *Partition, epoch int32, batches []byte) {
+	t.Helper()
+	f := p.Mirror().Follower(epoch)
+	_, err := f.Position()
+	must(t, err)
+	mustCopy(t, f, batches, 0)
+	must(t, p.Sync())
+}
+
+func baseOffsets(t *testing.T, p *Partition) (bases []int64) {
+	t.Helper()
+	for b, err := range p.log.Batches(p.log.Start()) {
+		must(t, err)
+		bases = append(bases, b.Header().BaseOffset)
+	}
+	return bases
+}
+
+// After a power failure at any step, the next leader has the whole old log or the whole new one.
+func TestReplacementIsAtomic(t *testing.T) {
+	old := []int64{0, 2, 4, 6}
+	next := []int64{2, 20, 22, 24}
+	disk := vfs.NewMem()
+	rng := rand.New(rand.NewPCG(1, 2))
+	var mu sync.Mutex
+	var crashes []*vfs.Mem
+	p := leadMirror(t, vfs.Inject(disk, func(op vfs.Op) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if crashes != nil && op.Kind.Changes() {
+			crashes = append(crashes, disk.CrashClone(rng), disk.CrashClone(rng), disk.Clone())
+		}
+		return nil
+	}), 5)
+	appendMirrored(t, p, 5, batchesAt(t, 1, old...))
+	mu.Lock()
+	crashes = []*vfs.Mem{disk.CrashClone(rng)}
+	mu.Unlock()
+	r := p.Mirror().NewReplacement(5, 0, 20)
+	must(t, r.Append(batchesAt(t, 1, next[:2]...), 20))
+	must(t, r.Append(batchesAt(t, 1, next[2:]...), 0))
+	must(t, r.Commit())
+	must(t, p.Mirror().Replace(t.Context(), 5))
+	must(t, p.Mirror().ExpireReplacement())
+	mu.Lock()
+	all := append(crashes, disk.CrashClone(rng))
+	crashes = nil
+	mu.Unlock()
+	replaced := 0
+	for i, crashed := range all {
+		p := leadMirror(t, crashed, 6)
+		must(t, p.Mirror().Replace(t.Context(), 6))
+		must(t, p.Mirror().ExpireReplacement())
+		switch got := baseOffsets(t, p); {
+		case slices.Equal(got, next):
+			replaced++
+		case !slices.Equal(got, old) || i == len(all)-1:
+			t.Fatalf("crash %d leaves the batches %v", i, got)
+		}
+		entries, err := crashed.ReadDir(p.dir)
+		must(t, err)
+		for _, e := range entries {
+			if isReplacementFile(e.Name()) {
+				t.Errorf("crash %d leaves %s", i, e.Name())
+			}
+		}
+	}
+	if replaced < 10 || replaced == len(all) {
+		t.Errorf("%d of %d crashes end with the new log", replaced, len(all))
+	}
+}
+
+func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
+	p := leadMirror(t, vfs.NewMem(), 5)
+	r := p.Mirror().NewReplacement(5, 0, 20)
+	must(t, r.Append(batchesAt(t, 1, 20), 20))
+	p.Mirror().Mark(6)
+	mustLead(t, p, 6)
+	for _, err := range []error{r.Append(batchesAt(t, 1, 22), 0), r.Commit()} {
+		if !errors.Is(err, kerr.FencedLeaderEpoch) {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestDeletedCopyIsSetAsideForTheGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		wantCopies := func(after time.Duration, want int) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			entries, _ := disk.ReadDir("/data/" + logdir.TruncatedDir)
+			if len(entries) != want {
+				t.Fatalf("%d copies, want %d", len(entries), want)
+			}
+		}
+		remove := func(release bool) {
+			p := leadMirror(t, disk, 5)
+			appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+			if release {
+				p.Mirror().Release()
+			}
+			must(t, p.env.dir.Delete("t", 0))
+			time.Sleep(time.Hour)
+			must(t, p.env.dir.Close())
+		}
+		remove(false)
+		remove(true)
+		remove(false)
+		open(t, disk, smallSegments(t))
+		wantCopies(20*time.Hour, 2)
+		wantCopies(2*time.Hour, 1)
+		wantCopies(2*time.Hour, 0)
+	})
+}

@@ -1,0 +1,52 @@
+package partition
+
+import (
+	"path/filepath"
+	"strings"
+	"time"
+
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// A mirror must remove a topic early if its source reuses the name. The records then stay in
+// logdir.TruncatedDir for mirror.deleted.topic.retention.ms. The replica's directory first gets a
+// -delete name whose id begins with asideMark, and is moved where it would otherwise be removed.
+
+const asideMark = "aside"
+
+// Release lets a deletion remove the records at once, although they are a mirror's copy.
+func (m Mirror) Release() { m.p.mirror.released.Store(true) }
+
+func (s *LogDir) asideLifetime() time.Duration {
+	return millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
+}
+
+// setsAside reports whether the deletion of a replica keeps its records.
+func (s *LogDir) setsAside(p *Partition) bool {
+	return p.mirror.copies.Load() && !p.mirror.released.Load() && s.asideLifetime() > 0 &&
+		(p.log == nil || p.log.Size() > 0)
+}
+
+func asideName(p *Partition) string {
+	name := p.suffixedName(logdir.DeleteSuffix)
+	id := strings.LastIndexByte(name, '.') + 1
+	return name[:id] + asideMark + name[id+len(asideMark):]
+}
+
+// setAside moves a -delete directory to logdir.TruncatedDir.
+func (s *LogDir) setAside(dir string, key logdir.Key) error {
+	name := logdir.TruncatedName(key.Topic, key.Index, protocol.NewUUID())
+	path := filepath.Join(s.dir, logdir.TruncatedDir, name)
+	lifetime := s.asideLifetime()
+	// A later start derives the end of the lifetime from this time.
+	if err := s.env.fsys.SetModTime(dir, time.Now().Add(lifetime-doubtfulLifetime)); err != nil {
+		return err
+	}
+	if err := s.installCopy(dir, path, lifetime); err != nil {
+		return err
+	}
+	s.env.loggerFor(key).Info("kept the records of a topic that the mirror's source has deleted",
+		"dir", path, "expires", lifetime)
+	return nil
+}

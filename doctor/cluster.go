@@ -109,6 +109,9 @@ func judgeMirror(v reporter, m *report.Mirror) {
 	for _, note := range m.Weaker {
 		v.add(Warning, note.String(), "See docs/migration.md#when-the-copy-stops")
 	}
+	for _, note := range m.Deleted {
+		v.add(Warning, note.String()+".", "See docs/migration.md#deleted-topics")
+	}
 	if m.LostOffsets > 0 {
 		v.add(Warning, survey.MirrorLoss(m), "Raise the source's retention.")
 	}

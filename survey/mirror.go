@@ -56,6 +56,9 @@ func MirrorSummary(m *report.Mirror) []string {
 	for _, note := range m.NotCopied {
 		lines = append(lines, "Not copied: "+note.String()+".")
 	}
+	for _, note := range m.Deleted {
+		lines = append(lines, note.String()+".")
+	}
 	return append(lines, texts(m.Weaker)...)
 }
 
@@ -88,7 +91,33 @@ func PromotionSummary(p *report.Promotion) []string {
 	if p.Phase == report.MirrorPromoting {
 		return []string{"Its promotion is decided, and ends once every partition has been sealed."}
 	}
-	return []string{text}
+	lines := []string{text}
+	if p.KeptOffsets > 0 {
+		lines = append(lines, fmt.Sprintf("%s %s outside transactions.",
+			tense("Kept", "It would keep"), prose.Count(p.KeptOffsets, "later offset")))
+	}
+	for _, note := range p.Deleted {
+		lines = append(lines, note.String()+".")
+	}
+	return lines
+}
+
+// PromotionWarnings returns what a promotion has found that needs the attention of its user.
+func PromotionWarnings(p *report.Promotion) (lines []string) {
+	var topics []string
+	for _, note := range p.Written {
+		topics = append(topics, cmp.Or(note.Topic, "a topic that you may not describe"))
+	}
+	const advice = " What clients write there is lost to this cluster, so stop the source."
+	if topics != nil {
+		lines = append(lines, "The source still takes writes: "+prose.Abridge(topics)+"."+advice)
+	} else if p.SourceAnswers {
+		lines = append(lines, "The source still answers, and takes writes."+advice)
+	}
+	if p.SourceAnswers && p.Phase == report.MirrorCopying {
+		lines = append(lines, `Without --force, the promotion loses nothing.`)
+	}
+	return lines
 }
 
 // MirrorProblems returns what is wrong with a mirror or its promotion.

@@ -41,7 +41,8 @@ groups, producers and open transactions then continue here. Nothing is lost.
 
 If the source is gone, --force truncates the logs to the latest consistent
 point. There each transaction is whole or absent, together with its offsets.
-Transactional producers must be restarted.
+Transactional producers must be restarted. The command refuses a point that
+has stood still while transactions were copied, and says what it would remove.
 
 Examples:
     oncelog mirror promote --dry-run
@@ -115,6 +116,8 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&how.Force, "force", false, "do without the source, and lose its latest records")
 	fs.BoolVar(&how.KeepAll, "keep-all", false,
 		"with --force, keep every record although transactions may be torn")
+	fs.BoolVar(&how.AcceptLoss, "accept-loss", false,
+		"with --force, return to a consistent point that has stood still")
 	fs.BoolVar(&how.DryRun, "dry-run", false, "only print the plan")
 	still := durationFlag(fs, "still", time.Second,
 		"the source must not have changed for this `DURATION` (default 1s)")
@@ -129,6 +132,8 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected only flags")
 		case how.KeepAll && !how.Force:
 			return p.usageError("--keep-all needs --force")
+		case how.AcceptLoss && (!how.Force || how.KeepAll):
+			return p.usageError("--accept-loss needs --force, and excludes --keep-all")
 		case *still < 0 || *timeout <= *still && !how.Force:
 			return p.usageError("--timeout must be longer than --still, which cannot be negative")
 		case how.DryRun && !given(fs, "timeout"):
@@ -146,6 +151,7 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil && result.Phase == "" {
 				return err
 			}
+			printLines(p.stderr, "Warning: ", survey.PromotionWarnings(&result))
 			return errors.Join(err, p.show(*asJSON, result, func(w io.Writer) {
 				if err == nil {
 					printLines(w, "", survey.PromotionSummary(&result))
@@ -185,6 +191,7 @@ func (p *process) confirmPromotion(
 		}
 		if len(plan.Waiting) == 0 {
 			printLines(p.stderr, "", survey.PromotionSummary(&plan))
+			printLines(p.stderr, "Warning: ", survey.PromotionWarnings(&plan))
 		}
 	}
 	return t.confirm(p, "Promote the mirror? That cannot be undone.")

@@ -41,7 +41,8 @@ type Mirror struct {
 
 	Problems  []MirrorNote `json:"problems"`
 	NotCopied []MirrorNote `json:"notCopied"`
-	Weaker    []MirrorNote `json:"weaker"` // the guarantees that this source does not allow
+	Weaker    []MirrorNote `json:"weaker"`  // the guarantees that this source does not allow
+	Deleted   []MirrorNote `json:"deleted"` // the topics that the source has deleted lately
 
 	Promotion *Promotion `json:"promotion,omitempty"`
 }
@@ -71,7 +72,9 @@ func (n MirrorNote) String() string {
 type Promote struct {
 	Force   bool `json:"force,omitempty"`   // do without the source
 	KeepAll bool `json:"keepAll,omitempty"` // with Force: do without a consistent point
-	DryRun  bool `json:"dryRun,omitempty"`
+	// AcceptLoss lets Force return to a consistent point that has stood still.
+	AcceptLoss bool `json:"acceptLoss,omitempty"`
+	DryRun     bool `json:"dryRun,omitempty"`
 	// StillMillis is how long the source must have been unchanged, unless Force is set.
 	StillMillis int64 `json:"stillMs,omitempty"`
 }
@@ -82,16 +85,23 @@ type Promotion struct {
 	Waiting []MirrorNote `json:"waiting,omitempty"` // why the attempt has not completed it
 	Time    time.Time    `json:"time,omitzero"`     // of the decision
 	Weaker  []MirrorNote `json:"weaker,omitempty"`
+	// Deleted has the topics that the source has deleted, and that the mirror still had.
+	Deleted []MirrorNote `json:"deleted,omitempty"`
+	// LowerSettings has the settings of brokers that keep less here than on the source.
+	LowerSettings []MirrorNote `json:"lowerSettings,omitempty"`
+	Late          []MirrorNote `json:"late,omitempty"` // written on the source since
 
 	// After a cutover.
-	OpenTransactions int          `json:"openTransactions"`
-	Groups           int          `json:"groups"`
-	Late             []MirrorNote `json:"late,omitempty"` // written on the source since
+	OpenTransactions int `json:"openTransactions"`
+	Groups           int `json:"groups"`
 
 	// After a forced promotion. Without a Cut, transactions may be torn.
-	Forced         bool      `json:"forced"`
-	Cut            time.Time `json:"cut,omitzero"`
-	RemovedOffsets int64     `json:"removedOffsets"`
-	Completed      int       `json:"completed"` // transactions
-	Aborted        int       `json:"aborted"`
+	Forced         bool         `json:"forced"`
+	Cut            time.Time    `json:"cut,omitzero"`
+	RemovedOffsets int64        `json:"removedOffsets"`
+	KeptOffsets    int64        `json:"keptOffsets"` // after the Cut, and outside transactions
+	Completed      int          `json:"completed"`   // transactions
+	Aborted        int          `json:"aborted"`
+	SourceAnswers  bool         `json:"sourceAnswers,omitempty"`
+	Written        []MirrorNote `json:"written,omitempty"` // on the source, just before
 }

@@ -1,7 +1,11 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -59,13 +63,86 @@ func TestForceNeedsACut(t *testing.T) {
 func TestDeletionAfterTheCutIsNotCopied(t *testing.T) {
 	source, mirror := startPair(t)
 	source.rewrite(withoutEnds)
-	source.trimOrders(2)
+	source.trimOrders(1)
 	source.run("produce orders <c", 0)
 	mirror.await("mirror", 1, "no high watermark")
 	mirror.wantOrders("a", "b", "c")
-	mirror.run("mirror promote --force --dry-run", 0, "That would remove 1 later offset")
-	mirror.run("mirror promote --force", 0, "Removed 1 later offset")
-	mirror.wantOrders("a", "b")
+	mirror.run("mirror promote --force --dry-run", 0, "It would keep 1 later offset")
+	mirror.run("mirror promote --force", 0, "Removed 0 later offsets", "Kept 1 later offset")
+	mirror.wantOrders("a", "b", "c")
+}
+
+func TestCutoverAdoptsTheLastDeletion(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 1)
+	source.run("topic create orders", 0)
+	source.run("produce orders <a <b <c", 0)
+	mirror := startOncelog(t, 3, mirrorOf(t, source.direct))
+	mirror.awaitCut(1)
+	source.trimOrders(2)
+	mirror.run("mirror promote --still 0s", 0, "without loss")
+	for _, n := range mirror.cluster.Nodes { // Each replica leads in turn.
+		mirror.run("consume orders", 0, "^c\n$")
+		n.Stop()
+		n.Restart()
+	}
+}
+
+func TestDeletedTopicIsKept(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("produce orders --transaction <c", 0)
+	mirror.wantOrders("a", "b", "c")
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 1, "orders: the source has deleted it, and the mirror keeps it until",
+		"Problem: the source has deleted all its topics")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "has deleted all its topics")
+	source.createTopics(1, "later")
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.awaitCutAfter(time.Now())
+	mirror.run("doctor", brokertest.AnyCode, "orders: the source has deleted it")
+	mirror.run("mirror promote --dry-run", 0, "orders: .* so the promotion removes it")
+	mirror.run("mirror promote --force", 0, "orders: the source has deleted it, and it stays here")
+	mirror.wantOrders("a", "b", "c")
+}
+
+// setAside returns the directories in which a node keeps the files of removed topics.
+func (s *site) setAside() []string {
+	dirs, _ := filepath.Glob(filepath.Join(s.dirs[0], ".truncated", "*"))
+	return dirs
+}
+
+func TestFilesOfARemovedTopicAreKept(t *testing.T) {
+	source, mirror := startPair(t)
+	for _, line := range []string{
+		"topic create doomed", "produce doomed --transaction <kept",
+		"kafka-topics --delete --topic orders", "topic create orders", "produce orders <new",
+	} {
+		source.run(line, 0)
+		if line == "produce doomed --transaction <kept" {
+			mirror.await("consume doomed", 0, "kept")
+		}
+	}
+	mirror.wantOrders("new")
+	mirror.run("mirror", 0, "orders: the source has replaced it .* .truncated")
+	source.run("kafka-topics --delete --topic doomed", 0)
+	mirror.run("mirror promote", 0, "without loss", "doomed: .* the promotion removes it")
+	mirror.run("kafka-topics --list", 0, "^(__.*\n)*orders\n$")
+	testenv.Eventually(t, timeout, func() error {
+		if dirs := mirror.setAside(); len(dirs) != 2 {
+			return fmt.Errorf("the node keeps %q", dirs)
+		}
+		return nil
+	})
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	var records []byte
+	for _, dir := range mirror.setAside() {
+		records = append(records, slices.Concat(readLog(t, dir)...)...)
+	}
+	if !bytes.Contains(records, []byte("kept")) || len(mirror.setAside()) != 2 {
+		t.Errorf("%q have %q", mirror.setAside(), records)
+	}
 }
 
 func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
@@ -98,6 +175,30 @@ func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
 				release()
 			}
 		})
+	})
+}
+
+func TestOldCopyStaysUntilTheNewOneIsComplete(t *testing.T) {
+	lagCompacted(t, func(source, mirror *site) func() {
+		source.pointAt(nil)
+		return func() {
+			mirror.await("mirror", 1, "cannot be copied")
+			source.rewrite(func(resp kmsg.Response) { // The logs seem to go on.
+				if r, ok := resp.(*kmsg.FetchResponse); ok {
+					for _, topic := range r.Topics {
+						for i := range topic.Partitions {
+							topic.Partitions[i].HighWatermark++
+						}
+					}
+				}
+			})
+			mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
+			source.pointAt(nil)
+			mirror.await("mirror", 1, "cannot be copied")
+			mirror.run("consume state", 0, "^value\n$")
+			mirror.run("mirror promote --force --dry-run", 0, "It would be truncated")
+			source.pointAt(source)
+		}
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"io"
 	"net"
 	"net/http"
@@ -102,6 +101,8 @@ func TestTopicsAndSettingsFollowTheSource(t *testing.T) {
 	}
 	source.trimOrders(1)
 	mirror.await("consume replaced", 0, "^new\n$")
+	mirror.run("kafka-configs --alter --entity-type brokers --entity-default --add-config "+
+		"mirror.deleted.topic.retention.ms=0", 0)
 	mirror.awaitCut(2)
 	mirror.await("kafka-configs --describe --client etl", 0, "^$")
 	mirror.wantOrders("b")
@@ -314,7 +315,7 @@ func TestSourceDiverges(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all --dry-run", 0, "would be .* may be torn")
 	mirror.wantOrders("a", "b", "c")
 	mirror.run("mirror promote --force", 0, "Truncated at")
-	mirror.await("consume orders", 0, "^a\nb\n(c\n)?$")
+	mirror.wantOrders("a", "b", "c")
 }
 
 func TestBadBatchStopsItsPartition(t *testing.T) {
@@ -322,9 +323,8 @@ func TestBadBatchStopsItsPartition(t *testing.T) {
 		"offset 2 has message format 0 or 1": func(b []byte) { b[16] = 1 },
 		"damaged batch at offset 2":          func(b []byte) { b[len(b)-1]++ },
 		"offset 2 has the producer id": func(b []byte) {
-			binary.BigEndian.PutUint64(b[43:], uint64(time.Now().Add(time.Hour).UnixMicro()))
-			crc := crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli))
-			binary.BigEndian.PutUint32(b[17:], crc)
+			binary.BigEndian.PutUint64(b[43:], 1<<62)
+			updateCRC(b)
 		},
 	} {
 		t.Run(want, func(t *testing.T) {

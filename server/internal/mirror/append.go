@@ -12,18 +12,16 @@ import (
 	"oncelog/protocol"
 )
 
-// minRetention is the least time for which a copy relies on the source to keep a tombstone.
-const minRetention = 500 * time.Millisecond
+// maxProducerID leaves room for the ids of a promoted cluster.
+const maxProducerID = 1 << 62
 
 // A stopError is a reason why a partition cannot be copied any further.
 type stopError struct{ error }
 
 func stopf(format string, args ...any) error { return stopError{fmt.Errorf(format, args...)} }
 
-func diverged(offset int64) error {
-	return stopf("the source no longer has what was copied below offset %d, as after an unclean "+
-		"election; the mirror keeps its records", offset)
-}
+// A sourceError is an error code of the source for one partition.
+type sourceError struct{ error }
 
 // apply appends the source's response for a partition.
 func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) error {
@@ -32,70 +30,102 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 	case p.ErrorCode == kerr.TopicAuthorizationFailed.Code:
 		return stopf("the login lacks READ on this topic of the source")
 	case p.ErrorCode != 0:
-		return fmt.Errorf("the source responds at offset %d: %w",
-			x.end, kerr.ErrorForCode(p.ErrorCode))
+		return sourceError{fmt.Errorf("the source responds at offset %d: %w",
+			x.end, kerr.ErrorForCode(p.ErrorCode))}
 	case end >= x.end && compacted && !x.unchecked: // a replica may lack an epoch that is compacted
 		x.unchecked = true
 		return nil
 	case end >= 0:
-		return diverged(x.end)
+		return f.afterComparing(x, false, errDiffers)
+	case x.comparison != nil:
+		return f.compare(x, p, now)
 	}
-	n, gapEnd, err := inspect(p.RecordBatches, x.end, x.lastEpoch, x.epoch, now)
-	if n > 0 {
-		err = f.append(x, p.RecordBatches[:n], gapEnd, p.LogStartOffset, now)
+	found, err := inspect(p.RecordBatches, x.end, x.lastEpoch, x.epoch)
+	if found.bytes > 0 {
+		err = f.append(x, p.RecordBatches[:found.bytes], found, p.LogStartOffset, now)
 	}
-	if err != nil {
-		return err
+	if errors.Is(err, errDiffers) {
+		return f.afterComparing(x, false, err)
 	}
+	if err == nil {
+		f.noteResponse(x, p, now)
+	}
+	return err
+}
+
+// noteResponse records that the source has responded for a copy that it still has.
+func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) {
 	x.atEnd = x.end >= p.HighWatermark
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	x.sourceStart = p.LogStartOffset
 	x.sourceEnd = p.HighWatermark
-	x.problem = ""
-	x.stopped = false
+	x.heard = now
+	// The end of a comparison does not show that the next batch can be copied.
+	if x.atEnd || x.advanced {
+		x.problem = ""
+		x.stopped = false
+	}
 	if x.atEnd {
+		f.noteCaughtUpLocked(x, now)
+	}
+}
+
+func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
+	x.heard = now
+	switch {
+	case x.isOutdated():
+	case x.staged != nil:
+		x.stagedCurrent = f.asked
+		x.ready = true
+		f.copier.noteInstallable()
+	default:
 		x.caughtUp = now
 		x.current = f.asked
 		x.horizon = -1
 	}
-	return nil
 }
 
-// inspect returns the size of the batches that may continue a log, and the offset after the last
-// record that compaction has removed from them, or 0. The error says why it has stopped, unless the
-// rest is a partial batch. The partition verifies the CRCs.
-func inspect(
-	records []byte, end int64, lastEpoch, localEpoch int32, now time.Time,
-) (n int, gapEnd int64, err error) {
-	for rest := records; len(rest) > 0; n = len(records) - len(rest) {
-		var b protocol.Batch
-		b, rest, err = protocol.SplitBatch(rest)
+// An inspection describes the leading batches of a response that may continue a log.
+type inspection struct {
+	bytes       int
+	gapEnd      int64 // after the last record that compaction has removed from them, or 0
+	maxProducer int64
+}
+
+// inspect stops at the first batch that cannot be copied. The error says why, unless that is a
+// partial batch. The partition verifies the CRCs.
+func inspect(records []byte, end int64, lastEpoch, localEpoch int32) (found inspection, _ error) {
+	for rest := records; len(rest) > 0; found.bytes = len(records) - len(rest) {
+		b, after, err := protocol.SplitBatch(rest)
+		rest = after
 		switch {
 		case errors.Is(err, protocol.ErrShort):
-			return n, gapEnd, nil
+			return found, nil
 		case errors.Is(err, protocol.ErrMagic):
-			return n, gapEnd, stopf("offset %d has message format 0 or 1, which cannot be copied: "+
-				"delete those records on the source", end)
+			return found, stopf("offset %d has message format 0 or 1, which cannot be copied: "+
+				"produce the records that you need again, and delete the old ones on the source "+
+				"(a compacted topic needs cleanup.policy=compact,delete for that)", end)
 		case err != nil:
-			return n, gapEnd, stopf("the source sends a damaged batch at offset %d: %w", end, err)
+			return found, stopf("the source sends a damaged batch at offset %d: %w", end, err)
 		}
 		switch h := b.Header(); {
-		case h.ProducerID >= firstProducerID(now):
-			return n, gapEnd, stopf("offset %d has the producer id %d, which this cluster may "+
-				"issue", h.BaseOffset, h.ProducerID)
+		case h.ProducerID >= maxProducerID:
+			return found, stopf("offset %d has the producer id %d, above which too few remain",
+				h.BaseOffset, h.ProducerID)
 		case h.LeaderEpoch >= localEpoch:
-			return n, gapEnd, stopf("offset %d has the leader epoch %d, which is not below the "+
-				"mirror's", h.BaseOffset, h.LeaderEpoch)
+			return found, fmt.Errorf("offset %d has the leader epoch %d, and the mirror has not "+
+				"raised its own above that yet", h.BaseOffset, h.LeaderEpoch)
 		case h.LeaderEpoch >= 0 && h.LeaderEpoch < lastEpoch:
-			return n, gapEnd, diverged(end)
+			return found, errDiffers
 		default:
-			gapEnd = max(gapEnd, gapIn(&h, end))
+			found.gapEnd = max(found.gapEnd, gapIn(&h, end))
+			found.maxProducer = max(found.maxProducer, h.ProducerID)
 			end = h.LastOffset() + 1
 			lastEpoch = max(lastEpoch, h.LeaderEpoch)
 		}
 	}
-	return n, gapEnd, nil
+	return found, nil
 }
 
 // gapIn returns an offset after the records that are missing in or before a batch which should
@@ -110,15 +140,43 @@ func gapIn(h *protocol.BatchHeader, next int64) int64 {
 	return 0
 }
 
-// firstProducerID returns the lowest id of a cluster that is promoted now. No source has issued as
-// many, and one that was promoted or repaired earlier stays below it too.
-func firstProducerID(now time.Time) int64 { return now.UnixMicro() }
-
-func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now time.Time) error {
+// append appends batches to the log, or to its new copy.
+func (f *fetcher) append(
+	x *slot, batches []byte, found inspection, sourceStart int64, now time.Time,
+) (err error) {
 	// The budget's advice is not for a mirror.
 	if f.copier.admitCopy(x.replica, len(batches)) != nil {
 		return fmt.Errorf("the disk of node %d is full: give it more room", f.link.node.NodeID)
 	}
+	for old := f.copier.maxProducer.Load(); old < found.maxProducer; {
+		f.copier.maxProducer.CompareAndSwap(old, found.maxProducer)
+		old = f.copier.maxProducer.Load()
+	}
+	x.writing.Lock()
+	defer x.writing.Unlock()
+	switch {
+	case x.isOutdated():
+		return errInstalling
+	case x.staged != nil:
+		err = f.stageLocked(x, batches, found.gapEnd, now)
+	default:
+		err = f.extendLocked(x, batches, found.gapEnd, sourceStart, now)
+	}
+	if errors.Is(err, kerr.CorruptMessage) {
+		return stopf("the source sends a damaged batch at offset %d", firstDamaged(batches, x.end))
+	}
+	if err == nil {
+		x.unchecked = false
+		x.advanced = true
+		f.copier.metrics.bytes.Add(float64(len(batches)))
+	}
+	return err
+}
+
+// extendLocked appends batches to the log, unless they show that it must be copied again.
+func (f *fetcher) extendLocked(
+	x *slot, batches []byte, gapEnd, sourceStart int64, now time.Time,
+) error {
 	f.copier.mu.Lock()
 	if x.replica.Offsets().Start == x.end {
 		x.current = f.asked
@@ -134,21 +192,16 @@ func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
 		}
-		return f.recopy(x, sourceStart, gapEnd, now)
+		f.beginRecopyLocked(x, sourceStart, gapEnd)
+		return nil
 	}
 	got := partition.Fetched{Records: batches, Removals: protocol.Removals{Horizon: horizon}}
 	end, err := x.follower.Append(got, now)
-	if errors.Is(err, kerr.CorruptMessage) {
-		return stopf("the source sends a damaged batch at offset %d", firstDamaged(batches, x.end))
+	if err == nil {
+		x.end = end
+		x.lastEpoch = partition.LastEpoch(x.replica).Epoch
 	}
-	if err != nil {
-		return err
-	}
-	x.end = end
-	x.lastEpoch = partition.LastEpoch(x.replica).Epoch
-	x.unchecked = false
-	f.copier.metrics.bytes.Add(float64(len(batches)))
-	return nil
+	return err
 }
 
 // firstDamaged returns the offset after the leading batches whose CRCs are right.
@@ -163,42 +216,17 @@ func firstDamaged(batches []byte, offset int64) int64 {
 	}
 }
 
-// mayMissRemovals reports whether the source may have removed a tombstone or a marker for records
-// that were copied. It keeps those for delete.retention.ms from the start of a compaction, of which
-// half is left for that compaction and for the clocks.
-func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bool {
-	cfg := x.replica.Config()
-	for _, t := range append(known, f.link.node.Image().Mirror().Began) {
-		if age := now.Sub(t); age < minRetention || age.Milliseconds() < cfg.DeleteRetentionMs/2 {
-			return false
-		}
-	}
-	return cfg.CleanupCompact
-}
-
-func (f *fetcher) recopy(x *slot, start, horizon int64, now time.Time) error {
-	if err := x.follower.Recopy(max(start, 0), horizon, now); err != nil {
-		return err
-	}
-	f.link.log.Warn("copying a compacted partition again, because it has lagged for too long",
-		"topic", x.replica.Topic(), "partition", x.replica.Index(), "end", x.end)
-	x.end = max(start, 0)
-	x.lastEpoch = -1
-	f.copier.mu.Lock()
-	defer f.copier.mu.Unlock()
-	repeated := x.horizon >= 0 && !x.current.IsZero()
-	x.current = now
-	x.horizon = max(x.horizon, horizon)
-	if repeated {
-		return stopf("it cannot be copied within half of its delete.retention.ms: " +
-			"raise that on the source")
-	}
-	return nil
-}
-
 // skipTo restarts a log at the source's start, if that is why its end is out of range.
 func (f *fetcher) skipTo(x *slot, start int64, now time.Time) error {
-	if start <= x.end {
+	x.writing.Lock()
+	defer x.writing.Unlock()
+	switch {
+	case x.isOutdated():
+		return errInstalling
+	case x.staged != nil:
+		x.abandonLocked()
+		return errBeginsAgain
+	case start <= x.end:
 		return diverged(x.end)
 	}
 	if err := x.follower.Restart(start, now); err != nil {

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,11 +26,13 @@ var (
 	Change = control.Command(report.OpMirror)
 )
 
-// A call is the request of [Call]. The director sends Poll, Scan and Seal. It receives Status and
-// Promote.
+// A call is the request of [Call]. The director sends Poll, Scan, Offsets and Seal. It receives
+// Status and Promote.
 type call struct {
 	Poll *poll `json:"poll,omitempty"`
 	Scan *scan `json:"scan,omitempty"`
+	// The offsets that the source reports, to be compared with the copies.
+	Offsets []groupOffset `json:"offsets,omitempty"`
 	// The index of an image with the ends of the logs.
 	Seal    int64           `json:"seal,omitempty"`
 	Status  bool            `json:"status,omitempty"`
@@ -43,15 +44,28 @@ type poll struct {
 	Floor    offsets   `json:"floor,omitempty"` // see ledger.limits
 	Starts   offsets   `json:"starts,omitempty"`
 	Complete time.Time `json:"complete"` // see copier.complete
+	// Hold postpones the replacement of logs, which would lose the consistent point.
+	Hold bool `json:"hold,omitempty"`
+	// Round, unless it is 0 or has been sent before, makes every partition compare its end.
+	Round int64 `json:"round,omitempty"`
+	// Expired has the ids of deleted topics whose files need not be kept.
+	Expired []string `json:"expired,omitempty"`
+	// Final is set for a promotion, which needs all producer ids.
+	Final bool `json:"final,omitempty"`
+	// Point has the ends of the consistent point, to find state.Plain.
+	Point offsets `json:"point,omitempty"`
 }
 
 // An answer has the fields for its kind of call.
 type answer struct {
-	States   []*state `json:"states,omitempty"`
-	Problem  string   `json:"problem,omitempty"` // of the node's link to the source
-	Lost     int64    `json:"lost,omitempty"`
-	Excerpts []*txnRanges
-	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
+	States  []*state `json:"states,omitempty"`
+	Problem string   `json:"problem,omitempty"` // of the node's link to the source
+	Lost    int64    `json:"lost,omitempty"`
+	// The highest id that the node has seen.
+	MaxProducer int64            `json:"maxProducer,omitempty"`
+	Settings    map[string]int64 `json:"settings,omitempty"` // see keepingSettings
+	Excerpts    []*txnRanges
+	Failure     *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 
 	Status    *report.Mirror    `json:"status,omitempty"`
 	Promotion *report.Promotion `json:"promotion,omitempty"`
@@ -73,6 +87,20 @@ type state struct {
 	Open    []*run        `json:"open,omitempty"`
 	Sealed  bool          `json:"sealed,omitempty"`
 
+	// An earlier release leaves these out.
+	Start      int64         `json:"logStart,omitempty"` // the log start offset
+	Silence    time.Duration `json:"silence,omitempty"`  // since progress.heard
+	Compared   int64         `json:"compared,omitempty"` // see progress, also for the next four
+	Diverged   bool          `json:"diverged,omitempty"`
+	Proven     bool          `json:"proven,omitempty"`
+	Ready      bool          `json:"ready,omitempty"`
+	Installing bool          `json:"installing,omitempty"`
+	// Plain is where the records outside transactions end that follow poll.Point. Reading means
+	// that the search for it has not ended.
+	Plain        int64     `json:"plain,omitempty"`
+	Reading      bool      `json:"reading,omitempty"`
+	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
+
 	node int32 // the leader; set by collect
 }
 
@@ -84,7 +112,9 @@ var errNoDirector = handler.WithMessage(kerr.LeaderNotAvailable,
 func (m *Mirror) Answer(ctx context.Context, _ *network.Request, c call) (a answer, err error) {
 	switch d := m.director.Load(); {
 	case c.Poll != nil:
-		m.poll(c.Poll, &a)
+		m.poll(ctx, c.Poll, &a)
+	case c.Offsets != nil:
+		m.compareOffsets(ctx, c.Offsets, &a)
 	case c.Scan != nil:
 		m.scan(ctx, c.Scan, &a)
 	case c.Seal > 0:
@@ -111,66 +141,6 @@ func (m *Mirror) callDirector(ctx context.Context, c call) (answer, error) {
 	return answer{}, errNoDirector
 }
 
-func (m *Mirror) poll(p *poll, a *answer) {
-	im := m.link.node.Image()
-	c := m.copier
-	if im.Mirror().Phase != cluster.Copying {
-		return
-	}
-	c.mu.Lock()
-	a.Problem = c.problem
-	a.Lost = m.copier.lost.Load()
-	if p.Complete.After(c.complete) {
-		c.complete = p.Complete
-	}
-	c.mu.Unlock()
-	for replica := range m.link.replicas.All() {
-		if floor := p.Floor.of(keyOf(replica.TopicID(), replica.Index())); floor > 0 {
-			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
-		}
-	}
-	m.link.eachLed(im, func(_ *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
-		s := &state{Key: k, Lag: time.Since(im.Mirror().Began)}
-		c.mu.Lock()
-		if copy := c.copies[k]; copy != nil && copy.epoch == epoch {
-			s.SourceStart = copy.sourceStart
-			s.SourceEnd = copy.sourceEnd
-			s.Lag = c.lagLocked(copy)
-			s.Reached = copy.horizon < 0
-			s.Problem = copy.problem
-			s.Stopped = copy.stopped
-		}
-		c.mu.Unlock()
-		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 {
-			_ = replica.Mirror().Trim(start) // the next poll repeats it
-		}
-		o := replica.Offsets()
-		s.HW = o.HW
-		s.End = o.End
-		s.Intact = max(o.Start, replica.Mirror().History().Horizon)
-		if open, err := openProducers(replica); err == nil {
-			for _, p := range open {
-				s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
-			}
-			a.States = append(a.States, s)
-		}
-	})
-}
-
-// openProducers returns the producers with an open transaction.
-func openProducers(replica *partition.Partition) (open []partition.ProducerState, err error) {
-	if n, _ := replica.OpenTransactions(time.Now()); n == 0 {
-		return nil, replica.Err()
-	}
-	all, err := replica.Producers()
-	for _, p := range all {
-		if p.TxnStartOffset >= 0 {
-			open = append(open, p)
-		}
-	}
-	return open, err
-}
-
 // scan lists in States the partitions that it has read.
 func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
@@ -191,61 +161,4 @@ func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
 			a.Excerpts = append(a.Excerpts, e)
 		}
 	})
-}
-
-// seal completes the logs that the reconciler has truncated, and reports which are done.
-func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
-	for applied, changed := m.link.applied(); applied < index; applied, changed = m.link.applied() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
-	}
-	m.sealing.Lock()
-	defer m.sealing.Unlock()
-	im := m.link.node.Image()
-	mirror := im.Mirror()
-	plan := planOf(im)
-	if mirror.Phase != cluster.Sealing {
-		return
-	}
-	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
-		var err error
-		if ends := mirror.Cuts[t.Name]; int(k.Index) >= len(ends) {
-			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), plan.Offsets)
-		} else if plan.Forced {
-			err = endTransactions(replica, epoch, ends[k.Index].Commit, mirror.FirstProducerID)
-		}
-		a.States = append(a.States,
-			&state{Key: k, Sealed: err == nil && replica.Mirror().Settled(epoch)})
-	})
-}
-
-// endTransactions writes a marker for each open transaction of the source. Its higher epoch fences
-// the producer.
-func endTransactions(
-	replica *partition.Partition, epoch int32, commit []int64, firstOwn int64,
-) error {
-	replica.Offsets() // loads the producers
-	open, err := openProducers(replica)
-	kept := map[int64]bool{}
-	for _, producer := range commit {
-		kept[producer] = true
-	}
-	for _, p := range open {
-		// IDs from firstOwn on were issued after the promotion. A delayed call must not end their
-		// transactions.
-		if err == nil && p.ProducerID < firstOwn {
-			_, err = replica.WriteMarker(partition.MarkerRequest{
-				ProducerID: p.ProducerID, Epoch: min(p.Epoch, math.MaxInt16-1) + 1,
-				CoordinatorEpoch: max(p.CoordinatorEpoch, 0), Commit: kept[p.ProducerID],
-				ExpectEpoch: epoch, Now: time.Now(),
-			})
-		}
-	}
-	if err == nil && open != nil {
-		return replica.Sync() // no coordinator would repeat the markers
-	}
-	return err
 }

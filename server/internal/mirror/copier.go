@@ -21,17 +21,21 @@ const (
 // A copier copies the partitions that this node leads. It has a fetcher for each broker of the
 // source that leads some of them.
 type copier struct {
-	link      *link
-	admitCopy func(p *partition.Partition, bytes int) error
-	metrics   metrics
-	lost      atomic.Int64  // offsets that the source has deleted before they were copied
-	stale     chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
+	link        *link
+	admitCopy   func(p *partition.Partition, bytes int) error
+	metrics     metrics
+	lost        atomic.Int64  // offsets that the source has deleted before they were copied
+	maxProducer atomic.Int64  // the highest producer id that this process has copied
+	round       atomic.Int64  // the last comparison that the director has asked for
+	installable chan struct{} // capacity 1; see install
+	stale       chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
 
 	mu     sync.Mutex
 	copies map[key]*progress
 	// complete is a time as of which the director has found everything copied. It is zero before
 	// its first call.
 	complete time.Time
+	hold     bool   // see poll.Hold
 	problem  string // why the layout is unknown
 }
 
@@ -41,7 +45,22 @@ type progress struct {
 	replica *partition.Partition
 	epoch   int32
 
+	// writing serializes the changes of the log and of the next two fields. It is acquired before
+	// copier.mu. Two fetchers may share a copy while its leader on the source changes.
+	writing     sync.Mutex
+	replacement atomic.Pointer[partition.Replacement] // nil unless the log is copied again
+	installing  atomic.Bool                           // the replacement is becoming the log
+
 	// Guarded by copier.mu.
+	heard    time.Time // when the source last responded, after a comparison
+	compared int64     // the round of the last comparison
+	// diverged means that the source has lost records of the copy. proven means that the source has
+	// had the copy's last batch since.
+	diverged, proven       bool
+	ready                  bool      // the replacement has caught up
+	installErr             error     // of the last attempt to replace the log
+	stagedCurrent          time.Time // like current, for the replacement
+	plain                  span      // see Mirror.findPlain
 	sourceStart, sourceEnd int64
 	caughtUp               time.Time // when it last had every record, or else when it began
 	// current is when it was last caught up or empty. Later tombstones are the first that it can
@@ -68,6 +87,7 @@ func (c *copier) run(ctx context.Context) {
 	defer c.assign(new(layout))      // the partitions are no longer copied
 	layouts := make(chan *layout, 1) // the sender blocks
 	running.Go(func() { c.watchLayout(ctx, layouts) })
+	running.Go(func() { c.install(ctx) })
 	fetchers := map[string]*fetcher{}
 	for l := new(layout); ctx.Err() == nil; {
 		_, applied := c.link.applied()
@@ -145,13 +165,18 @@ func (c *copier) assign(l *layout) map[string][]target {
 	targets := map[string][]target{}
 	copies := make(map[key]*progress, len(c.copies))
 	im := c.link.node.Image()
+	remembered := c.link.memory()
 	c.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
-		if im.Mirror().Phase != cluster.Copying {
+		if im.Mirror().Phase != cluster.Copying || remembered.keeps(k.Topic) {
 			return
 		}
 		p := c.copies[k]
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
+			if replica.Mirror().HasReplacement() {
+				p.installing.Store(true)
+				c.noteInstallable()
+			}
 		}
 		copies[k] = p
 		if from := l.topics[t.Name]; from.id != t.ID || int(k.Index) >= len(from.leaders) {

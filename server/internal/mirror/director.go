@@ -16,19 +16,12 @@ import (
 	"oncelog/protocol/report"
 )
 
-const (
-	// The intervals are longer for a source that is slow to describe.
-	sampleInterval   = time.Second
-	settingsInterval = 5 * time.Second
-	// sampleTimeout is when a sample that is not copied gives way to a newer one.
-	sampleTimeout = time.Minute
-)
-
 // A director samples the source, has its settings copied, and promotes the mirror. It lives for one
 // leader epoch of cluster.MirrorSamples.
 type director struct {
 	link *link
 	term
+	began     time.Time
 	ctx       context.Context // ends with the term
 	interrupt atomic.Pointer[context.CancelFunc]
 
@@ -42,12 +35,20 @@ type director struct {
 	last                   *sample
 	still                  time.Time
 	offsetsStill           time.Time // likewise for the offsets of the inventory
-	sampleDue, settingsDue time.Time
+	schedule               schedule
 	sampleErr, settingsErr error
 
-	needsStable bool // see kmsg.OffsetFetchRequest.RequireStable
+	needsStable bool  // see kmsg.OffsetFetchRequest.RequireStable
+	maxProducer int64 // the highest id that a node has reported
+	// asked is when the director has last asked for a comparison, which names the round. It is zero
+	// once a promotion has used the result.
+	asked time.Time
+	// unwatched has the ends of the source's logs when they were first read after a forced
+	// promotion.
+	unwatched offsets
 
 	// For the status and the metrics.
+	hold      atomic.Bool // see poll.Hold
 	view      atomic.Pointer[view]
 	sealWaits atomic.Pointer[[]report.MirrorNote]
 	problems  atomic.Int64
@@ -55,13 +56,14 @@ type director struct {
 
 // direct runs the director of a term until ctx is done.
 func (m *Mirror) direct(ctx context.Context, t term) {
-	d := &director{link: m.link, term: t, ctx: ctx, turn: make(chan struct{}, 1)}
+	d := &director{link: m.link, term: t, began: time.Now(), ctx: ctx, turn: make(chan struct{}, 1)}
 	d.inventory = new(inventory)
 	for d.load(ctx) != nil {
 		if !sleep.For(ctx, time.Second) {
 			return
 		}
 	}
+	d.hold.Store(d.ledger.Cut != nil)
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
@@ -88,54 +90,55 @@ func (d *director) round(ctx context.Context) time.Duration {
 		return d.watch(ctx)
 	}
 	polled := d.record(ctx)
+	d.rememberDivergences(ctx, polled)
 	d.summarize(polled)
-	if began := time.Now(); !began.Before(d.settingsDue) {
+	if began := time.Now(); d.schedule.copiesSettings(began) {
 		d.settingsErr = d.copySettings(ctx)
-		d.settingsDue = began.Add(max(settingsInterval, min(20*time.Since(began), time.Minute)))
-		if d.settingsErr != nil {
-			d.settingsDue = time.Now().Add(sampleInterval)
-		}
+		d.schedule.afterSettings(began, time.Now(), d.settingsErr)
 		d.publish()
 	}
-	if began := time.Now(); d.settingsErr == nil && !began.Before(d.sampleDue) &&
-		(d.next == nil || began.Sub(d.next.Time) > sampleTimeout) {
-		s, err := d.sample(ctx, asConsumer, polled.trimmed())
+	if began := time.Now(); d.schedule.samples(began) {
+		s, err := d.sample(ctx, polled.trimmed())
 		if err == nil {
 			d.next = s
 			d.nextOffsets = d.inventory.offsets
-			d.sampleDue = began.Add(max(sampleInterval, 2*time.Since(began)))
-		} else {
-			d.sampleDue = time.Now().Add(sampleInterval / 4)
 		}
 		d.sampleErr = err
+		d.schedule.afterSample(began, time.Now(), err)
 		d.publish()
 	}
-	if d.next != nil {
-		return min(max(time.Since(d.next.Time)/2, 50*time.Millisecond), sampleInterval)
+	return d.schedule.wait(time.Now())
+}
+
+// rememberDivergences makes the stop of a diverged partition outlast its leader.
+func (d *director) rememberDivergences(ctx context.Context, polled *nodeStates) {
+	change := cluster.MirrorChange{Next: polled.im.Mirror()}
+	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies())
+	if changed && change.Next.Phase == cluster.Copying {
+		change.Next.Plan = next.encode()
+		if _, err := d.link.change(ctx, change); err == nil { // The next round repeats it.
+			d.link.log.Info("the stops for divergence have changed", "topics", len(next.Diverged))
+		}
 	}
-	if d.settingsErr != nil {
-		return sampleInterval
-	}
-	return min(time.Until(d.sampleDue), sampleInterval)
 }
 
 // sample reads the ends of the source's logs, and the starts of the trimmed topics. The mirror must
 // have every topic of the source.
-func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sample, error) {
+func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := d.compareTopics(l); err != nil {
 		if time.Since(d.inventory.time) > sampleInterval/2 {
-			d.settingsDue = time.Time{}
+			d.schedule.hastenSettings()
 		}
 		return nil, err
 	}
 	// The start in a fetch may be a follower's, which leaves out the tier. This asks the leaders.
 	starts := offsets{}
 	trimmed = slices.DeleteFunc(trimmed, func(t string) bool { return l.topics[t].leaders == nil })
-	if err := d.link.source.readOffsets(ctx, l, trimmed, as, earliest, starts); err != nil {
+	if err := d.link.source.readOffsets(ctx, l, trimmed, asConsumer, earliest, starts); err != nil {
 		return nil, err
 	}
 	s := &sample{Time: time.Now(), Starts: starts, Ends: offsets{}}
@@ -156,7 +159,7 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 		}
 	}
 	for i, names := range [][]string{log, internal, data, log} {
-		if err := d.link.source.readOffsets(ctx, l, names, as, latest, s.Ends); err != nil {
+		if err := d.link.source.readOffsets(ctx, l, names, asConsumer, latest, s.Ends); err != nil {
 			return nil, err
 		}
 		if i == 0 {
@@ -174,19 +177,23 @@ func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sam
 	return s, d.checkGrowth(s)
 }
 
-// compareTopics returns an error unless the mirror has exactly the topics of l.
+// compareTopics returns an error unless the mirror has exactly the topics of l, apart from those
+// that it keeps after their deletion.
 func (d *director) compareTopics(l *layout) error {
 	im := d.link.node.Image()
+	remembered := d.link.memoryOf(im.Mirror())
 	for t := range im.Topics() {
-		if _, listed := l.topics[t.Name]; !listed && t.Name != cluster.MirrorSamples {
-			return topicError{t.Name, -1, errors.New("the source does not list it")}
+		_, listed := l.topics[t.Name]
+		if listed == remembered.keeps(keyOf(t.ID, 0).Topic) && t.Name != cluster.MirrorSamples {
+			return topicError{t.Name, -1, errors.New("the source has added or removed it")}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
 		from := l.topics[name]
 		t := im.Topic(name)
 		if !d.inventory.hidden[name] &&
-			(t == nil || t.ID != from.id || len(t.Partitions) != len(from.leaders)) {
+			(t == nil || t.ID != from.id || len(t.Partitions) != len(from.leaders) ||
+				t.NeedsHigherEpochs(from.epochs)) {
 			return topicError{name, -1, errors.New("it is not set up on the mirror yet")}
 		}
 	}
@@ -196,74 +203,63 @@ func (d *director) compareTopics(l *layout) error {
 // checkGrowth returns an error if a partition of the source has shrunk.
 func (d *director) checkGrowth(s *sample) (err error) {
 	eachPartition(d.link.node.Image(), func(t *cluster.Topic, k key) {
-		if before := d.ledger.Sample; before != nil && s.Ends.of(k) < before.Ends.of(k) {
+		if before := d.ledger.Sample; before != nil && s.Ends.has(k) &&
+			s.Ends.of(k) < before.Ends.of(k) {
 			err = topicError{t.Name, k.Index, diverged(before.Ends.of(k))}
 		}
 	})
 	return err
 }
 
-// A nodeStates holds the merged answers of the brokers to one call.
-type nodeStates struct {
-	im     *cluster.Image
-	states map[key]*state
-	nodes  map[int32]*answer // a node that has failed has only a Problem
-}
-
-// unless returns a note about each topic with partitions whose leader has not answered, or whose
-// state is not ok.
-func (c *nodeStates) unless(ok func(*state) bool, text string) []report.MirrorNote {
-	var list notes
-	eachPartition(c.im, func(t *cluster.Topic, k key) {
-		switch s := c.states[k]; {
-		case s == nil:
-			list.add(t.Name, k.Index, "it has no leader on the mirror")
-		case !ok(s) && s.Problem != "":
-			list.add(t.Name, k.Index, s.Problem)
-		case !ok(s):
-			list.add(t.Name, k.Index, text)
-		}
-	})
-	return list
-}
-
-func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
-	return c.unless(func(p *state) bool { return !p.Stopped && p.HW >= s.Ends.of(p.Key) },
-		"it is not copied and replicated yet")
-}
-
-func (c *nodeStates) open() (open []*txnRanges) {
-	eachPartition(c.im, func(_ *cluster.Topic, k key) {
-		if s := c.states[k]; s != nil && s.Open != nil {
-			open = append(open, &txnRanges{Key: k, Runs: s.Open})
-		}
-	})
-	return open
-}
-
-// trimmed returns the topics with a log that seems to start above 0 on the source.
-func (c *nodeStates) trimmed() (names []string) {
-	eachPartition(c.im, func(t *cluster.Topic, k key) {
-		if s := c.states[k]; s != nil && s.SourceStart > 0 {
-			names = append(names, t.Name)
-		}
-	})
-	return slices.Compact(names)
-}
-
-func (d *director) pollAll(ctx context.Context, l *ledger) *nodeStates {
-	p := &poll{Complete: d.link.node.Image().Mirror().Began}
+// newPoll returns a poll with the limits of a ledger.
+func (d *director) newPoll(l *ledger) *poll {
+	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: d.hold.Load()}
 	p.Floor, p.Starts = l.limits()
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 	}
-	return d.link.collect(ctx, call{Poll: p}, pollTimeout)
+	return p
+}
+
+// pollAll sends a poll to the brokers. The caller has the turn.
+func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
+	timeout := pollTimeout
+	if p.Final {
+		timeout += scanTimeout
+	}
+	polled := d.link.collect(ctx, call{Poll: p}, timeout)
+	for _, a := range polled.nodes {
+		d.maxProducer = max(d.maxProducer, d.ledger.MaxProducer, a.MaxProducer)
+	}
+	return polled
+}
+
+// noteStall stores that records are copied while the ledger stands still. A forced promotion would
+// remove them.
+func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
+	heard := polled.heard()
+	if d.ledger.Cut == nil || heard.Sub(d.ledger.lastHeard()) < graceTime {
+		return
+	}
+	next := *d.ledger
+	next.Heard = heard
+	next.MaxProducer = d.maxProducer
+	if d.store(ctx, &next) == nil {
+		d.ledger = &next
+	}
 }
 
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
-	polled := d.pollAll(ctx, d.ledger)
+	polled := d.pollAll(ctx, d.newPoll(d.ledger))
+	if d.next != nil {
+		d.hold.Store(d.ledger.Cut != nil && polled.lags(d.next))
+	} else if d.settingsErr != nil || d.sampleErr != nil {
+		// With a live source that allows no sample, a new copy would wait for ever.
+		d.hold.Store(d.ledger.Cut != nil && time.Since(polled.heard()) > pollTimeout)
+	}
 	if d.next == nil || polled.lacks(d.next) != nil {
+		d.noteStall(ctx, polled)
 		return polled
 	}
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
@@ -295,6 +291,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	}
 	next.Groups = d.inventory.groups
 	next.Offsets = d.nextOffsets
+	next.MaxProducer = d.maxProducer
 	if d.weaker(next) != nil {
 		next.Cut = nil
 		next.NoCut = "the source hides its internal topics"
@@ -302,6 +299,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	if err := d.store(ctx, next); err == nil {
 		d.ledger = next
 		d.next = nil
+		d.schedule.afterRecord()
 		d.publish()
 	}
 	return polled

@@ -5,26 +5,31 @@
 // # Copying
 //
 // The local leader of each partition fetches from the source's leader, and the local followers
-// replicate as usual (copier.go, fetcher.go, append.go; partition/mirror.go). One broker directs
-// the mirror: the leader of cluster.MirrorSamples. It has the controller copy topics, settings and
-// ACLs (settings.go), and calls the other brokers (calls.go). Each change names the version of
-// cluster.Mirror that it was made for, so a deposed director cannot undo its successor's.
+// replicate as usual (copier.go, fetcher.go, append.go; partition/mirror.go). Before it appends, it
+// compares the end of its log with the source (verify.go, compare.go). A compacted log that may
+// have missed tombstones is copied again beside the old one (recopy.go).
+//
+// One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
+// topics, settings and ACLs (settings.go, access.go, deleted.go), and calls the other brokers
+// (calls.go, poll.go). Divergences and deleted topics are remembered in the metadata (memory.go).
+// Each change names the version of cluster.Mirror that it was made for, so a deposed director
+// cannot undo its successor's.
 //
 // # Samples and consistent points
 //
 // Partitions are copied independently, so one may hold a commit marker while another lacks that
 // transaction's records. Each second, the director takes a sample of the source's high watermarks
-// (director.go). Once the mirror has committed it, the leaders read what lies between it and the
-// previous one (txnranges.go). The ledger matches those records and markers with the commits of the
-// transaction log (ledger.go), and finds a consistent point between the two samples at which every
-// transaction is whole or absent (point.go). Both steps are pure. The director appends each ledger
-// to cluster.MirrorSamples, and takes the next sample only after that.
+// (director.go, schedule.go). Once the mirror has committed it, the leaders read what lies between
+// it and the previous one (txnranges.go). The ledger matches those records and markers with the
+// commits of the transaction log (ledger.go), and finds a consistent point between the two samples
+// at which every transaction is whole or absent (point.go). Both steps are pure. The director
+// appends each ledger to cluster.MirrorSamples, and takes the next sample only after that.
 //
 // # Promotion
 //
-// A cutover waits until the source stands still and is wholly copied. Its consistent point is that
-// state. A forced promotion takes the ledger's consistent point, and empties the transaction log.
-// Either way (promote.go):
+// A cutover waits until the source stands still, and compares the mirror with it (cutover.go). Its
+// consistent point is that state. A forced promotion takes the ledger's consistent point, and
+// empties the transaction log (forced.go). Either way (promote.go, seal.go):
 //
 //  1. One metadata entry holds the consistent point and raises the leader epochs. This is the
 //     commit point.
@@ -44,8 +49,8 @@
 //
 // # Concurrency
 //
-// A node has one goroutine that starts and stops the others: two for the copier, one per fetcher,
+// A node has one goroutine that starts and stops the others: three for the copier, one per fetcher,
 // and one for the director. director.turn is held across calls to other nodes, which it exists to
-// serialize. Mirror.sealing and copier.mu are acquired before the locks of a partition. The other
-// locks are leaves.
+// serialize. Mirror.sealing, offsetTables, progress.writing and copier.mu are acquired in this
+// order, before the locks of a partition. The other locks are leaves.
 package mirror

@@ -54,6 +54,7 @@ type fetcher struct {
 	nextRetry    time.Time // of any slot; zero if none waits
 	asked        time.Time // when the last request was sent; its response may be that old
 	noted        time.Time // when idle slots were last noted as caught up
+	round        int64     // the last comparison that the director has asked for
 	turn         int
 	behind       int // the partitions for which the last response had more
 }
@@ -71,6 +72,11 @@ type slot struct {
 	follower  *partition.Follower // nil until the position is known
 	end       int64
 	lastEpoch int32 // of the last batch
+	// staged takes the appends instead of the log, unless it is nil. end is then its end.
+	staged       *partition.Replacement
+	comparison   *comparison // nil once the source is known to have what was copied
+	compareBytes int64       // limits the next response of the comparison
+	advanced     bool        // a batch was appended since the comparison
 	// unchecked omits lastEpoch from requests, until the next batch shows whether the logs differ.
 	unchecked bool
 	atEnd     bool      // the last response had nothing beyond end
@@ -135,12 +141,16 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		f.conn.close()
 		f.doubted = false
 		f.opened = time.Now()
-		f.sessionEpoch = 0
+		f.restartAll()
 		f.conn, err = f.link.source.connect(ctx, f.address)
 		if err != nil {
 			return err
 		}
 		f.conn.reuse = true
+	}
+	if round := f.copier.round.Load(); round != f.round {
+		f.round = round
+		f.restartAll()
 	}
 	f.asked = time.Now()
 	req := f.request(f.asked)
@@ -199,7 +209,7 @@ func (f *fetcher) applyAll(resp *kmsg.FetchResponse, now time.Time) (outOfRange 
 	f.behind = 0
 	for _, x := range applied {
 		f.finish(x, x.err, now)
-		if x.err == nil && !x.atEnd {
+		if x.err == nil && !x.atEnd && x.comparison == nil {
 			f.behind++
 		}
 		x.applied = false
@@ -239,7 +249,11 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 		p.CurrentLeaderEpoch = x.sourceEpoch
 		p.PartitionMaxBytes = req.MaxBytes / int32(min(max(f.behind, 1), sharers))
 		p.FetchOffset = x.end
-		if !x.unchecked {
+		if x.comparison != nil {
+			p.FetchOffset = x.comparison.offset()
+			p.PartitionMaxBytes = int32(min(int64(req.MaxBytes), x.compareBytes))
+		}
+		if !x.unchecked && p.FetchOffset == x.end {
 			p.LastFetchedEpoch = x.lastEpoch
 		}
 		t := &req.Topics[len(req.Topics)-1]
@@ -252,12 +266,7 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 // resume reports whether a partition is to be fetched, and finds its position if necessary.
 func (f *fetcher) resume(x *slot, now time.Time) bool {
 	if x.follower == nil && !now.Before(x.retryAt) {
-		follower := x.replica.Mirror().Follower(x.epoch)
-		at, err := follower.Position()
-		if err == nil {
-			x.follower = follower
-			x.end = at.End
-			x.lastEpoch = at.LastEpoch
+		if err := f.locate(x); err == nil {
 			x.retryAt = time.Time{}
 		} else {
 			f.finish(x, err, now)
@@ -272,7 +281,9 @@ func (f *fetcher) resume(x *slot, now time.Time) bool {
 // finish records the outcome of a partition. After an error it leaves the session for a while.
 func (f *fetcher) finish(x *slot, err error, now time.Time) {
 	if err == nil {
-		x.failing = time.Time{}
+		if x.atEnd || x.advanced { // A comparison that succeeds does not end a failure.
+			x.failing = time.Time{}
+		}
 		f.moved = append(f.moved, x)
 		return
 	}
@@ -285,7 +296,7 @@ func (f *fetcher) finish(x *slot, err error, now time.Time) {
 	f.sessionEpoch = 0
 	if errors.As(err, new(stopError)) {
 		x.retryAt = now.Add(graceTime)
-	} else {
+	} else if errors.As(err, new(sourceError)) {
 		f.doubted = f.doubted || min(now.Sub(x.failing), now.Sub(f.opened)) > maxRefresh
 		f.copier.refresh()
 	}
@@ -297,7 +308,7 @@ func (f *fetcher) report(x *slot, since time.Time, err error) {
 	stopped := errors.As(err, new(stopError))
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
-	if !stopped && (x.stopped || time.Since(since) < graceTime) {
+	if !stopped && (x.stopped || err == errInstalling || time.Since(since) < graceTime) {
 		return
 	}
 	if stopped && !x.stopped {
@@ -306,6 +317,10 @@ func (f *fetcher) report(x *slot, since time.Time, err error) {
 	}
 	x.problem = err.Error()
 	x.stopped = stopped
+	if errors.As(err, new(divergence)) {
+		x.diverged = true
+		x.proven = false
+	}
 }
 
 // noteIdle notes that the partitions which an incremental response has left out are caught up.
@@ -314,12 +329,16 @@ func (f *fetcher) noteIdle(now time.Time) {
 		return
 	}
 	f.noted = now
+	for _, x := range f.slots {
+		if x.follower != nil && x.isOutdated() {
+			f.finish(x, errInstalling, now)
+		}
+	}
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	for _, x := range f.slots {
 		if x.atEnd {
-			x.caughtUp = now
-			x.current = f.asked
+			f.noteCaughtUpLocked(x, now)
 		}
 	}
 }
@@ -337,19 +356,35 @@ func (f *fetcher) realign(ctx context.Context, slots []*slot) error {
 	if err != nil {
 		return err
 	}
-	now := time.Now()
+	starts := map[*slot]kmsg.ListOffsetsResponseTopicPartition{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			x := f.byID[slotKey{name: t.Topic, index: p.Partition}]
-			if x == nil || x.follower == nil {
-				continue
-			}
-			err := kerr.ErrorForCode(p.ErrorCode)
-			if err == nil {
-				err = f.skipTo(x, p.Offset, now)
-			}
-			f.finish(x, err, now)
+			starts[f.byID[slotKey{name: t.Topic, index: p.Partition}]] = p
+		}
+	}
+	now := time.Now()
+	for _, x := range slots {
+		if start, listed := starts[x]; !listed {
+			f.finish(x, errors.New("the source does not report its start"), now)
+		} else if x.follower != nil {
+			f.finish(x, f.alignWith(x, start, now), now)
 		}
 	}
 	return nil
+}
+
+// alignWith takes the source's start for a partition whose fetch was out of range.
+func (f *fetcher) alignWith(
+	x *slot, start kmsg.ListOffsetsResponseTopicPartition, now time.Time,
+) error {
+	if err := kerr.ErrorForCode(start.ErrorCode); err != nil {
+		return sourceError{err}
+	}
+	if x.comparison == nil {
+		return f.skipTo(x, start.Offset, now)
+	}
+	done, err := x.comparison.outOfRange(start.Offset)
+	// An incremental response would leave out a partition that is idle.
+	f.sessionEpoch = 0
+	return f.afterComparing(x, done, err)
 }

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"testing"
-	"time"
 
 	"oncelog/cluster"
 	"oncelog/protocol"
@@ -19,7 +18,13 @@ func FuzzBatches(f *testing.F) {
 	}
 	f.Add(append([]byte(batch), batch[:30]...))
 	f.Fuzz(func(t *testing.T, records []byte) {
-		n, _, _ := inspect(records, 0, -1, 100_000, time.Unix(1<<31, 0))
+		found, _ := inspect(records, 0, -1, 100_000)
+		n := found.bytes
+		_, _ = newComparison(0, 1, batchesOf(batch)).step(records, 1)
+		table := &offsetTable{
+			committed: map[offsetKey]storedOffset{},
+			pending:   map[int64]map[offsetKey]storedOffset{},
+		}
 		s := &scanner{im: new(cluster.Image)}
 		e := new(txnRanges)
 		for rest := records[:n]; len(rest) > 0; {
@@ -29,6 +34,7 @@ func FuzzBatches(f *testing.F) {
 			if err != nil {
 				t.Fatalf("a part of a batch is accepted: %v", err)
 			}
+			_ = table.apply(b)
 			_ = s.addRun(e, map[int64]*run{}, b, true)
 			_ = s.addEvents(e, map[string]event{}, b, 0)
 		}

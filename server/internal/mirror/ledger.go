@@ -72,6 +72,17 @@ type ledger struct {
 	Transactional bool // the source has had transactions
 	Groups        int
 	Offsets       []groupOffset // as of Sample, if the source hides them
+	MaxProducer   int64         `json:",omitempty"` // the highest id that was copied
+	// Heard is a time after Sample at which records were still copied, if the next one is overdue.
+	Heard time.Time `json:",omitzero"`
+}
+
+// lastHeard returns the latest known time at which records were copied. Sample must not be nil.
+func (l *ledger) lastHeard() time.Time {
+	if l.Heard.After(l.Sample.Time) {
+		return l.Heard
+	}
+	return l.Sample.Time
 }
 
 // restart returns the ledger that begins anew at a sample.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,8 +16,8 @@ import (
 	"oncelog/server/internal/handler"
 )
 
-// A link is a node's access to the source, to its own replicas and to the other nodes. It is
-// immutable.
+// A link is a node's access to the source, to its own replicas and to the other nodes. It is safe
+// for concurrent use.
 type link struct {
 	node     *handler.Node
 	source   *source
@@ -24,6 +25,8 @@ type link struct {
 	applied  func() (int64, <-chan struct{}) // see Options.Applied
 	control  control.Client
 	log      *slog.Logger
+
+	decoded atomic.Pointer[memory] // the last result of memory
 }
 
 // change has the controller apply a change to the version in c.Next. It returns the reasons for the
@@ -73,7 +76,9 @@ func (l *link) eachLed(
 func (l *link) collect(ctx context.Context, c call, timeout time.Duration) *nodeStates {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	all := &nodeStates{im: l.node.Image(), states: map[key]*state{}, nodes: map[int32]*answer{}}
+	all := &nodeStates{
+		im: l.node.Image(), asked: time.Now(), states: map[key]*state{}, nodes: map[int32]*answer{},
+	}
 	brokers := control.LiveBrokers(all.im)
 	for _, r := range control.ToBrokers[answer](ctx, l.control, brokers, Call, c) {
 		if r.Err != nil {

@@ -42,7 +42,8 @@ type Mirror struct {
 
 	director atomic.Pointer[director] // nil unless this node directs
 	problem  atomic.Pointer[string]   // why there is no director, if this node knows
-	sealing  sync.Mutex               // serializes seal
+	tables   offsetTables
+	sealing  sync.Mutex // serializes seal
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -57,7 +58,10 @@ func (m *Mirror) Init(o Options) {
 			image: o.Node.Image, nodeID: o.Node.NodeID, idle: map[string]*conn{},
 		},
 	}
-	m.copier = &copier{link: m.link, admitCopy: o.AdmitCopy, stale: make(chan struct{}, 1)}
+	m.copier = &copier{
+		link: m.link, admitCopy: o.AdmitCopy, hold: true,
+		stale: make(chan struct{}, 1), installable: make(chan struct{}, 1),
+	}
 	m.copier.metrics.register(m, o.Registerer)
 }
 
@@ -123,6 +127,9 @@ func (m *Mirror) run(ctx context.Context) {
 			retry = time.After(time.Second) // a replica also moves without a new image
 		} else if phase == cluster.Promoted {
 			m.link.source.closeIdle(nil)
+		}
+		if phase > cluster.Copying {
+			m.tables.clear()
 		}
 		if phase == cluster.Copying && samples == nil && time.Since(tried) >= minRefresh {
 			tried = time.Now()

@@ -1,7 +1,10 @@
 package mirror
 
 import (
+	"bytes"
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,7 +32,7 @@ type groupOffset struct {
 }
 
 // listGroups returns the address of each group's coordinator. A broker that fails matters only if
-// the offsets depend on it.
+// the offsets or a cutover depend on it.
 func (c *settingsCopy) listGroups() (map[string]string, error) {
 	groups := map[string]string{}
 	needed := c.link.node.Image().Topic(cluster.ConsumerOffsets) == nil
@@ -49,42 +52,125 @@ func (c *settingsCopy) listGroups() (map[string]string, error) {
 			groups[g.Group] = addresses[i]
 		}
 	}
-	if _, listed := c.layout.topics[cluster.ConsumerOffsets]; err != nil && needed &&
-		(!listed || c.previous.hidden[cluster.ConsumerOffsets]) {
+	if _, listed := c.layout.topics[cluster.ConsumerOffsets]; err != nil &&
+		(c.needsStable || needed && (!listed || c.previous.hidden[cluster.ConsumerOffsets])) {
 		return nil, fmt.Errorf("its groups cannot be listed: %w", err)
 	}
 	return groups, nil
 }
 
 func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
-	for _, group := range slices.Sorted(maps.Keys(groups)) {
-		resp, err := ask[*kmsg.OffsetFetchResponse](c.ctx, c.link.source, groups[group],
-			&kmsg.OffsetFetchRequest{Group: group, RequireStable: c.needsStable})
-		if err != nil {
-			return err
+	found, err := c.link.source.fetchOffsets(c.ctx, groups, c.needsStable)
+	c.found.offsets = found.offsets
+	c.found.unstable = found.unstable
+	if found.denied {
+		c.lacksRight("the offsets of some groups", kerr.GroupAuthorizationFailed.Code,
+			"DESCRIBE on them")
+	}
+	return err
+}
+
+// fetchedOffsets are the results of OffsetFetch.
+type fetchedOffsets struct {
+	offsets  []groupOffset
+	unstable bool // some are left out, because a transaction has pending ones
+	denied   bool // likewise, because the login may not describe their groups
+}
+
+// fetchOffsets returns the offsets of groups in the order of their names. coordinators has the
+// address for each group.
+func (s *source) fetchOffsets(
+	ctx context.Context, coordinators map[string]string, stable bool,
+) (all fetchedOffsets, _ error) {
+	groups := map[string][]string{}
+	for group, address := range coordinators {
+		groups[address] = append(groups[address], group)
+	}
+	addresses := slices.Sorted(maps.Keys(groups))
+	results := make([]fetchedOffsets, len(addresses))
+	err := each(addresses, func(address string) error {
+		for left := groups[address]; len(left) > 0; {
+			n, err := s.fetchSome(ctx, address, left[:min(len(left), maxDescribed)], stable,
+				&results[slices.Index(addresses, address)])
+			if err != nil {
+				return err
+			}
+			left = left[n:]
 		}
-		switch err := kerr.ErrorForCode(resp.ErrorCode); err {
+		return nil
+	})
+	for _, r := range results {
+		all.offsets = append(all.offsets, r.offsets...)
+		all.unstable = all.unstable || r.unstable
+		all.denied = all.denied || r.denied
+	}
+	slices.SortFunc(all.offsets, func(a, b groupOffset) int {
+		return cmp.Or(bytes.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Partition, b.Partition))
+	})
+	return all, err
+}
+
+// fetchSome adds the offsets of the first n groups to found. Before version 8, n is 1.
+func (s *source) fetchSome(
+	ctx context.Context, address string, groups []string, stable bool, found *fetchedOffsets,
+) (n int, _ error) {
+	req := &kmsg.OffsetFetchRequest{Group: groups[0], RequireStable: stable}
+	for _, group := range groups {
+		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: group})
+	}
+	resp, err := ask[*kmsg.OffsetFetchResponse](ctx, s, address, req)
+	if err != nil {
+		return 0, err
+	}
+	if req.Version < 8 {
+		groups = groups[:1]
+		resp.Groups = []kmsg.OffsetFetchResponseGroup{soleGroup(groups[0], resp)}
+	}
+	if len(resp.Groups) != len(groups) {
+		return 0, errors.New("it leaves out the offsets of a group")
+	}
+	for _, g := range resp.Groups {
+		switch err := kerr.ErrorForCode(g.ErrorCode); err {
 		case nil, kerr.GroupIDNotFound: // a share group has none
+			found.add(g)
 		case kerr.GroupAuthorizationFailed:
-			c.lacksRight("the offsets of some groups", resp.ErrorCode, "DESCRIBE on them")
+			found.denied = true
 		default:
-			c.link.source.drop(groups[group])
-			return fmt.Errorf("the offsets of a group cannot be read: %w", err)
+			s.drop(address)
+			return 0, fmt.Errorf("the offsets of a group cannot be read: %w", err)
 		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode != 0 {
-					c.found.unstable = true
-				} else if p.Offset >= 0 {
-					c.found.offsets = append(c.found.offsets, groupOffset{
-						[]byte(group), t.Topic, p.Partition, p.Offset, p.LeaderEpoch,
-						[]byte(*cmp.Or(p.Metadata, new(""))),
-					})
-				}
+	}
+	return len(groups), nil
+}
+
+// soleGroup returns a response of version 7 in the form of the later ones.
+func soleGroup(name string, resp *kmsg.OffsetFetchResponse) kmsg.OffsetFetchResponseGroup {
+	g := kmsg.OffsetFetchResponseGroup{Group: name, ErrorCode: resp.ErrorCode}
+	for _, t := range resp.Topics {
+		topic := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions,
+				kmsg.OffsetFetchResponseGroupTopicPartition(p))
+		}
+		g.Topics = append(g.Topics, topic)
+	}
+	return g
+}
+
+func (f *fetchedOffsets) add(g kmsg.OffsetFetchResponseGroup) {
+	for _, t := range g.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				f.unstable = true
+			} else if p.Offset >= 0 {
+				f.offsets = append(f.offsets, groupOffset{
+					[]byte(g.Group), t.Topic, p.Partition, p.Offset, p.LeaderEpoch,
+					[]byte(*cmp.Or(p.Metadata, new(""))),
+				})
 			}
 		}
 	}
-	return nil
 }
 
 // appendOffsets appends the offsets that belong to a partition of __consumer_offsets, one record

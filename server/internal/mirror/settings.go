@@ -17,14 +17,13 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
-	"oncelog/internal/prose"
-	"oncelog/security"
 )
 
 const (
 	// maxChangePartitions bounds the partitions that one metadata entry adds, unless one topic has
 	// more.
 	maxChangePartitions = 10_000
+	maxTopicName        = 249
 	maxDescribed        = 500 // resources in one DescribeConfigs
 
 	// anyTopic is a name that only an ACL for all topics covers. A source lists no topic that
@@ -38,9 +37,11 @@ var internalTopics = []string{
 
 // An inventory is what the last copy of the settings has found. It is immutable afterwards.
 type inventory struct {
-	time      time.Time
-	groups    int
-	acls      int
+	time         time.Time
+	groups       int
+	coordinators map[string]string // the address of each group's coordinator
+	// The login may not read the ACLs, which may hide a topic from it.
+	blind     bool
 	hidden    map[string]bool // the internal topics that cannot be copied
 	offsets   []groupOffset   // if the source hides their topic
 	unstable  bool            // a transaction has pending ones
@@ -69,14 +70,10 @@ func (d *director) copySettings(ctx context.Context) error {
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
+	err = c.followDeletions(time.Since(d.began))
 	change := cluster.MirrorChange{Next: d.link.node.Image().Mirror()}
+	old := change.Next
 	change.Next.SourceID = l.clusterID
-	change.Delete, err = c.deletedTopics()
-	if err == nil && change.Delete != nil {
-		_, err = d.link.change(ctx, change)
-		change.Next = d.link.node.Image().Mirror()
-		change.Delete = nil
-	}
 	if err == nil {
 		err = c.findHidden()
 	}
@@ -92,7 +89,11 @@ func (d *director) copySettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if old := d.link.node.Image().Mirror(); len(change.Topics)+len(change.Groups) > 0 ||
+	next := *d.link.memoryOf(old)
+	known := next.Settings
+	next.Settings = c.brokerSettings(known)
+	change.Next.Plan = next.encode()
+	if len(change.Topics)+len(change.Groups) > 0 || !maps.Equal(known, next.Settings) ||
 		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) ||
 		d.link.node.Image().LacksCopiedACL() {
 		refused, err := d.link.change(ctx, change)
@@ -129,46 +130,6 @@ func (c *settingsCopy) lookUp(
 	return found, nil
 }
 
-// deletedTopics returns the local topics that every broker of the source has deleted or replaced.
-func (c *settingsCopy) deletedTopics() (ids [][16]byte, err error) {
-	var names []string
-	im := c.link.node.Image()
-	for t := range im.Topics() {
-		if t.Name != cluster.MirrorSamples && c.layout.topics[t.Name].id != t.ID {
-			names = append(names, t.Name)
-		}
-	}
-	for _, address := range c.layout.addresses() {
-		if len(names) == 0 {
-			break
-		}
-		found, err := c.lookUp(address, names)
-		if err != nil {
-			return nil, err
-		}
-		names = slices.DeleteFunc(names, func(name string) bool {
-			t, listed := found[name]
-			if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
-				c.found.problems.add(name, -1, "the login may no longer describe it; it is kept")
-			}
-			return !listed || t.ErrorCode != kerr.UnknownTopicOrPartition.Code &&
-				(t.ErrorCode != 0 || t.TopicID == im.Topic(name).ID)
-		})
-	}
-	for _, name := range names {
-		ids = append(ids, im.Topic(name).ID)
-		if cluster.IsInternal(name) {
-			return nil, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
-				"anew; the mirror keeps all topics", name)
-		}
-	}
-	if len(ids) > 0 && len(ids) == im.NumTopics()-1 { // The remaining topic is the mirror's own.
-		return nil, errors.New("it has none of the copied topics, so it may have been set up " +
-			"anew; the mirror keeps them")
-	}
-	return ids, nil
-}
-
 // findHidden finds the internal topics that the source does not show, and counts its groups.
 func (c *settingsCopy) findHidden() error {
 	groups, err := c.listGroups()
@@ -197,6 +158,7 @@ func (c *settingsCopy) findHidden() error {
 					t.AuthorizedOperations&needed != needed)
 	}
 	c.found.groups = len(groups)
+	c.found.coordinators = groups
 	if c.found.hidden[cluster.ConsumerOffsets] {
 		return c.fetchOffsets(groups)
 	}
@@ -261,7 +223,8 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 				added += len(from.epochs)
 				c.link.placeInternal(&t)
 			} else if old.ID != from.id ||
-				len(old.Partitions) >= len(from.epochs) && maps.Equal(own, t.Configs) {
+				len(old.Partitions) >= len(from.epochs) && maps.Equal(own, t.Configs) &&
+					!old.NeedsHigherEpochs(from.epochs) {
 				return
 			}
 			changed = append(changed, t)
@@ -348,135 +311,6 @@ func (c *settingsCopy) lacksRight(what string, code int16, right string) {
 		reason = "the login lacks " + right
 	}
 	c.found.notCopied.add("", -1, what+": "+reason)
-}
-
-// access returns the encoded ACLs and quotas. What cannot be read stays as it was copied.
-func (c *settingsCopy) access(copied []byte) ([]byte, error) {
-	a, err := cluster.DecodeAccess(copied)
-	if err == nil {
-		err = c.readACLs(&a)
-	}
-	if err == nil {
-		err = c.readQuotas(&a)
-	}
-	if err == nil {
-		err = c.noteUsers()
-	}
-	c.found.acls = len(a.ACLs)
-	if len(a.ACLs) > 0 && !c.link.node.Config().AuthorizerEnabled() {
-		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
-			"has one")
-	}
-	if a.Empty() {
-		return nil, err
-	}
-	return a.Encode(), err
-}
-
-func (c *settingsCopy) readACLs(a *cluster.Access) error {
-	resp, err := ask[*kmsg.DescribeACLsResponse](c.ctx, c.link.source, c.layout.from,
-		&kmsg.DescribeACLsRequest{
-			ResourceType:        kmsg.ACLResourceTypeAny,
-			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
-			Operation:           kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
-		})
-	switch {
-	case err != nil:
-		return err
-	case resp.ErrorCode == kerr.SecurityDisabled.Code:
-		return nil
-	case resp.ErrorCode != 0:
-		c.lacksRight("the ACLs", resp.ErrorCode, "DESCRIBE on the cluster")
-		return nil
-	}
-	byText := map[string]security.ACL{}
-	for _, r := range resp.Resources {
-		for _, e := range r.ACLs {
-			acl := security.ACL{
-				Resource: security.Resource{Type: r.ResourceType, Name: r.ResourceName},
-				Pattern:  r.ResourcePatternType, Principal: e.Principal, Host: e.Host,
-				Operation: e.Operation, Permission: e.PermissionType,
-			}
-			if err := (cluster.Access{ACLs: []security.ACL{acl}}).Check(); err != nil {
-				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v", err))
-			} else {
-				byText[acl.String()] = acl
-			}
-		}
-	}
-	a.ACLs = nil
-	for _, text := range slices.Sorted(maps.Keys(byText)) {
-		a.ACLs = append(a.ACLs, byText[text])
-	}
-	return nil
-}
-
-func (c *settingsCopy) readQuotas(a *cluster.Access) error {
-	resp, err := ask[*kmsg.DescribeClientQuotasResponse](c.ctx, c.link.source, c.layout.from,
-		new(kmsg.DescribeClientQuotasRequest))
-	if err != nil && !errors.Is(err, errTooOld) {
-		return err
-	}
-	if err != nil {
-		return nil
-	}
-	if resp.ErrorCode != 0 {
-		c.lacksRight("the quotas", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
-		return nil
-	}
-	byText := map[string]*cluster.ClientQuota{}
-	for _, e := range resp.Entries {
-		q := &cluster.ClientQuota{Limits: map[string]float64{}}
-		text := ""
-		slices.SortFunc(e.Entity, func(a, b kmsg.DescribeClientQuotasResponseEntryEntity) int {
-			return cmp.Compare(a.Type, b.Type)
-		})
-		for _, part := range e.Entity {
-			q.Entity = append(q.Entity, cluster.QuotaPart{Type: part.Type, Name: part.Name})
-			text += fmt.Sprintf("%q%q", part.Type, *cmp.Or(part.Name, new("")))
-		}
-		for _, v := range e.Values {
-			if v.Value > 0 && !math.IsInf(v.Value, 0) {
-				q.Limits[v.Key] = v.Value
-			}
-		}
-		if err := (cluster.Access{Quotas: []*cluster.ClientQuota{q}}).Check(); err != nil {
-			c.found.notCopied.add("", -1, fmt.Sprintf("a quota: %.300v", err))
-		} else if len(q.Limits) > 0 {
-			byText[text] = q
-		}
-	}
-	a.Quotas = nil
-	for _, text := range slices.Sorted(maps.Keys(byText)) {
-		a.Quotas = append(a.Quotas, byText[text])
-	}
-	return nil
-}
-
-// noteUsers notes the SCRAM users that the mirror lacks. No API reveals their credentials.
-func (c *settingsCopy) noteUsers() error {
-	resp,
-		err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c.ctx, c.link.source, c.layout.from,
-		new(kmsg.DescribeUserSCRAMCredentialsRequest))
-	if errors.Is(err, errTooOld) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	missing := map[string]bool{}
-	for _, r := range resp.Results {
-		missing[r.User] = true
-	}
-	for u := range c.link.node.Image().ScramUsers() {
-		delete(missing, u.Name)
-	}
-	if len(missing) > 0 {
-		c.found.notCopied.add("", -1, fmt.Sprintf(`the passwords of %s (%.500s). Add them with `+
-			`"oncelog user add"`, prose.Count(len(missing), "user"),
-			prose.Abridge(slices.Sorted(maps.Keys(missing)))))
-	}
-	return nil
 }
 
 // placeInternal gives an internal topic the replicas and the minimum of this cluster.

@@ -314,18 +314,21 @@ const (
 	asDebugger = -2
 )
 
-// readOffsets reads the ends or the starts of the named topics into ends.
+// readOffsets reads the ends or the starts of the named topics into ends. After an error, those
+// that it could not read are -1.
 func (s *source) readOffsets(
 	ctx context.Context, l *layout, names []string, as int32, timestamp int64, ends offsets,
 ) error {
 	requests := map[string]*kmsg.ListOffsetsRequest{}
+	var unled error
 	for _, name := range names {
 		t := l.topics[name]
 		ends[t.id.String()] = slices.Repeat([]int64{-1}, len(t.leaders))
 		for i, leader := range t.leaders {
 			address := l.brokers[leader]
 			if address == "" {
-				return topicError{name, int32(i), errors.New("it has no leader on the source")}
+				unled = topicError{name, int32(i), errors.New("it has no leader on the source")}
+				continue
 			}
 			if requests[address] == nil {
 				requests[address] = &kmsg.ListOffsetsRequest{ReplicaID: as}
@@ -338,28 +341,38 @@ func (s *source) readOffsets(
 		if err != nil {
 			return err
 		}
+		var failed error
 		for _, rt := range resp.Topics {
 			t := l.topics[rt.Topic]
 			found := ends[t.id.String()]
 			for _, p := range rt.Partitions {
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					s.drop(address)
-					return topicError{rt.Topic, p.Partition, err}
-				}
-				if uint(p.Partition) < uint(len(found)) &&
+					failed = cmp.Or[error](failed, topicError{rt.Topic, p.Partition, err})
+				} else if uint(p.Partition) < uint(len(found)) &&
 					l.brokers[t.leaders[p.Partition]] == address {
 					found[p.Partition] = p.Offset
 				}
 			}
 		}
-		return nil
+		if failed != nil {
+			s.drop(address)
+		}
+		return failed
 	})
+	err = cmp.Or(unled, err)
 	for _, name := range names {
 		if i := slices.Index(ends[l.topics[name].id.String()], -1); i >= 0 && err == nil {
 			err = topicError{name, int32(i), errors.New("the source reports no high watermark")}
 		}
 	}
 	return err
+}
+
+// knownEnds returns the high watermarks of the named topics, with -1 for each that is unknown.
+func (s *source) knownEnds(ctx context.Context, l *layout, names []string) offsets {
+	ends := offsets{}
+	_ = s.readOffsets(ctx, l, names, asConsumer, latest, ends)
+	return ends
 }
 
 // The timestamps of ListOffsets.

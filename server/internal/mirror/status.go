@@ -99,7 +99,8 @@ func (l *ledger) whyNoPoint() string {
 }
 
 func (d *director) status(ctx context.Context) *report.Mirror {
-	return d.summarize(d.pollAll(ctx, d.view.Load().ledger))
+	return d.summarize(d.link.collect(ctx, call{Poll: d.newPoll(d.view.Load().ledger)},
+		pollTimeout))
 }
 
 // summarize returns the status after a poll, and updates the metrics.
@@ -114,15 +115,25 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		return s
 	}
 	s.Groups = v.inventory.groups
-	s.ACLs = v.inventory.acls
-	s.NotCopied = v.inventory.notCopied
+	access, _ := cluster.DecodeAccess(polled.im.Mirror().Access) // The controller has checked it.
+	s.ACLs = len(access.ACLs)
+	remembered := d.link.memoryOf(polled.im.Mirror())
+	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered.Settings))
+	grace := d.link.node.Duration(graceSetting)
+	s.Deleted = remembered.deletions(func(t deletion) string {
+		if t.Replaced {
+			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
+		}
+		return "the source has deleted it, and the mirror keeps it until " +
+			minuteOf(t.Time.Add(grace))
+	})
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups
 	}
 	s.Weaker = v.inventory.weaker(v.ledger, polled.im)
 	s.NoCut = v.ledger.whyNoPoint()
 	if v.inventory.hidden[cluster.ShareGroupState] {
-		s.NotCopied = append(slices.Clip(s.NotCopied),
+		s.NotCopied = append(s.NotCopied,
 			report.MirrorNote{Text: "the state of share groups: the source hides it"})
 	}
 	if c := v.ledger.Cut; c != nil {
@@ -191,14 +202,19 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*rep
 			s.Problems = notes{noteOf(err)}
 		}
 	}
-	for _, list := range []*[]report.MirrorNote{&s.Problems, &s.NotCopied, &s.Weaker} {
+	for _, list := range []*[]report.MirrorNote{&s.Problems, &s.NotCopied, &s.Weaker, &s.Deleted} {
 		*list = m.visible(r, *list)
 	}
-	if p := s.Promotion; p != nil {
-		p.Waiting = m.visible(r, p.Waiting)
-		p.Late = m.visible(r, p.Late)
+	if s.Promotion != nil {
+		m.hideTopics(r, s.Promotion)
 	}
 	return s, nil
+}
+
+func (m *Mirror) hideTopics(r *network.Request, p *report.Promotion) {
+	for _, list := range []*[]report.MirrorNote{&p.Waiting, &p.Late, &p.Deleted, &p.Written} {
+		*list = m.visible(r, *list)
+	}
 }
 
 // visible returns a copy of notes without the names of the topics that a client may not describe.
@@ -246,7 +262,7 @@ func (x *metrics) register(m *Mirror, registerer prometheus.Registerer) {
 			"How far a forced promotion would go back, or the mirror's age without a consistent "+
 				"point; only on the node that directs it.", ofDirector((*director).pointAge)),
 		gauge("oncelog_mirror_late_partitions",
-			"Partitions of the source that were written in the ten minutes after a cutover.",
+			"Partitions of the source that were written in the ten minutes after a promotion.",
 			func() float64 {
 				p := planOf(m.link.node.Image())
 				if m.director.Load() == nil || time.Since(p.Time) > watchTime {

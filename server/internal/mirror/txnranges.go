@@ -216,11 +216,15 @@ func (s *scanner) addRun(e *txnRanges, open map[int64]*run, b protocol.Batch, of
 	})
 }
 
-// commitsOffset reports whether a record of a group is a committed offset. Those have the key
-// versions 0 and 1, and every version of their value begins with the offset.
-func commitsOffset(rec protocol.Record) bool {
-	return len(rec.Value) >= 10 && len(rec.Key) >= 2 && binary.BigEndian.Uint16(rec.Key) <= 1
+// hasOffsetKey reports whether a record of a group concerns a committed offset. Those have the key
+// versions 0 and 1.
+func hasOffsetKey(rec protocol.Record) bool {
+	return len(rec.Key) >= 2 && binary.BigEndian.Uint16(rec.Key) <= 1
 }
+
+// commitsOffset reports whether a record of a group is a committed offset. Every version of its
+// value begins with the offset.
+func commitsOffset(rec protocol.Record) bool { return len(rec.Value) >= 10 && hasOffsetKey(rec) }
 
 // addEvents adds the records from an offset on to e, and keeps track of the earlier ones.
 func (s *scanner) addEvents(

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,11 +12,11 @@ import (
 	"oncelog/protocol"
 )
 
-// watchTime is how long the source is watched after a cutover.
+// watchTime is how long the source is watched after a promotion.
 const watchTime = 10 * time.Minute
 
 // watch records the partitions of the source that a forgotten client has written to since the
-// cutover. In the end it removes what only a mirror needs, and with that the director.
+// promotion. In the end it removes what only a mirror needs, and with that the director.
 func (d *director) watch(ctx context.Context) time.Duration {
 	im := d.link.node.Image()
 	change := cluster.MirrorChange{Next: im.Mirror()}
@@ -26,13 +25,13 @@ func (d *director) watch(ctx context.Context) time.Duration {
 	if t == nil {
 		return settingsInterval
 	}
-	if p.Forced || time.Since(p.Time) > watchTime {
+	if time.Since(p.Time) > watchTime {
 		if !inSync(im) {
 			return settingsInterval // a replica that is away may still have to truncate its log
 		}
 		change.Delete = [][16]byte{t.ID}
 		change.Next.Cuts = nil
-	} else if late := d.findLate(ctx, change.Next.Cuts); late.partitions() >
+	} else if late := d.findLate(ctx, p.Forced, change.Next.Cuts); late.partitions() >
 		notes(p.Late).partitions() {
 		d.link.log.Error(
 			"the source has been written since the promotion; those records are not here",
@@ -58,25 +57,26 @@ func inSync(im *cluster.Image) bool {
 // findLate ignores errors, because the source may have been shut down. It also ignores markers: the
 // source aborts the transactions that have continued here.
 func (d *director) findLate(
-	ctx context.Context, promoted map[string][]cluster.MirrorCut,
+	ctx context.Context, forced bool, promoted map[string][]cluster.MirrorCut,
 ) (late notes) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return nil
 	}
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), func(name string) bool {
-		return cluster.IsInternal(name) &&
-			(name != cluster.ConsumerOffsets || d.inventory.hidden[name])
-	})
-	ends := offsets{}
-	_ = d.link.source.readOffsets(ctx, l, names, asConsumer, latest, ends)
+	names := d.writable(l)
+	ends := d.link.source.knownEnds(ctx, l, names)
+	if forced {
+		d.unwatched = firstKnown(d.unwatched, ends)
+	}
 	for _, name := range names {
 		t := l.topics[name]
 		for i, end := range ends[t.id.String()] {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = int32(i)
 			p.PartitionMaxBytes = 1 << 20
-			if i < len(promoted[name]) {
+			if forced {
+				p.FetchOffset = d.unwatched[t.id.String()][i]
+			} else if i < len(promoted[name]) {
 				p.FetchOffset = promoted[name][i].End
 			}
 			if end <= p.FetchOffset {
@@ -94,6 +94,21 @@ func (d *director) findLate(
 		}
 	}
 	return late
+}
+
+// firstKnown returns earlier, with the later ends where it has none. A forced promotion has given
+// up the records below those.
+func firstKnown(earlier, later offsets) offsets {
+	result := offsets{}
+	for topic, ends := range later {
+		result[topic] = slices.Clone(ends)
+		for i := range min(len(ends), len(earlier[topic])) {
+			if earlier[topic][i] >= 0 {
+				result[topic][i] = earlier[topic][i]
+			}
+		}
+	}
+	return result
 }
 
 // hasData reports whether batches have records of a client. In the topic of groups, those are the

@@ -1,0 +1,181 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/internal/prose"
+	"oncelog/security"
+)
+
+// access returns the encoded ACLs and quotas. What cannot be read stays as it was copied.
+func (c *settingsCopy) access(copied []byte) ([]byte, error) {
+	a, err := cluster.DecodeAccess(copied)
+	if err == nil {
+		err = c.readACLs(&a)
+	}
+	if err == nil {
+		err = c.findDenied(a.ACLs)
+	}
+	if err == nil {
+		err = c.readQuotas(&a)
+	}
+	if err == nil {
+		err = c.noteUsers()
+	}
+	if len(a.ACLs) > 0 && !c.link.node.Config().AuthorizerEnabled() {
+		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
+			"has one")
+	}
+	if a.Empty() {
+		return nil, err
+	}
+	return a.Encode(), err
+}
+
+func (c *settingsCopy) readACLs(a *cluster.Access) error {
+	resp, err := ask[*kmsg.DescribeACLsResponse](c.ctx, c.link.source, c.layout.from,
+		&kmsg.DescribeACLsRequest{
+			ResourceType:        kmsg.ACLResourceTypeAny,
+			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+			Operation:           kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+		})
+	switch {
+	case err != nil:
+		return err
+	case resp.ErrorCode == kerr.SecurityDisabled.Code:
+		return nil
+	case resp.ErrorCode != 0:
+		c.found.blind = true
+		c.lacksRight("the ACLs", resp.ErrorCode, "DESCRIBE on the cluster")
+		return nil
+	}
+	byText := map[string]security.ACL{}
+	for _, r := range resp.Resources {
+		for _, e := range r.ACLs {
+			acl := security.ACL{
+				Resource: security.Resource{Type: r.ResourceType, Name: r.ResourceName},
+				Pattern:  r.ResourcePatternType, Principal: e.Principal, Host: e.Host,
+				Operation: e.Operation, Permission: e.PermissionType,
+			}
+			if err := (cluster.Access{ACLs: []security.ACL{acl}}).Check(); err != nil {
+				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v", err))
+			} else {
+				byText[acl.String()] = acl
+			}
+		}
+	}
+	a.ACLs = nil
+	for _, text := range slices.Sorted(maps.Keys(byText)) {
+		a.ACLs = append(a.ACLs, byText[text])
+	}
+	return nil
+}
+
+// findDenied notes the topics that an ACL hides from the login. A source neither lists those nor
+// says whether they exist. Only the source knows the login's principal and host, so this asks it
+// about each name that an ACL has.
+func (c *settingsCopy) findDenied(acls []security.ACL) error {
+	shown := map[string]string{} // by the name to ask for
+	for _, acl := range acls {
+		name := acl.Resource.Name
+		_, listed := c.layout.topics[name]
+		switch {
+		case acl.Resource.Type != kmsg.ACLResourceTypeTopic:
+		case acl.Pattern == kmsg.ACLResourcePatternTypePrefixed:
+			shown[name+anyTopic[:min(len(anyTopic), max(maxTopicName-len(name), 0))]] = name + "*"
+		case !listed && name != "*" && name != cluster.MirrorSamples && !cluster.IsInternal(name) &&
+			c.link.node.Image().Topic(name) == nil:
+			shown[name] = name
+		}
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(shown)), maxDescribed) {
+		found, err := c.lookUp(c.layout.from, names)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if found[name].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				c.found.problems.add(shown[name], -1, "an ACL of the source hides it from the "+
+					"login, so it is not copied: allow the login READ and DESCRIBE_CONFIGS on it")
+			}
+		}
+	}
+	return nil
+}
+
+func (c *settingsCopy) readQuotas(a *cluster.Access) error {
+	resp, err := ask[*kmsg.DescribeClientQuotasResponse](c.ctx, c.link.source, c.layout.from,
+		new(kmsg.DescribeClientQuotasRequest))
+	if err != nil && !errors.Is(err, errTooOld) {
+		return err
+	}
+	if err != nil {
+		return nil
+	}
+	if resp.ErrorCode != 0 {
+		c.lacksRight("the quotas", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
+		return nil
+	}
+	byText := map[string]*cluster.ClientQuota{}
+	for _, e := range resp.Entries {
+		q := &cluster.ClientQuota{Limits: map[string]float64{}}
+		text := ""
+		slices.SortFunc(e.Entity, func(a, b kmsg.DescribeClientQuotasResponseEntryEntity) int {
+			return cmp.Compare(a.Type, b.Type)
+		})
+		for _, part := range e.Entity {
+			q.Entity = append(q.Entity, cluster.QuotaPart{Type: part.Type, Name: part.Name})
+			text += fmt.Sprintf("%q%q", part.Type, *cmp.Or(part.Name, new("")))
+		}
+		for _, v := range e.Values {
+			if v.Value > 0 && !math.IsInf(v.Value, 0) {
+				q.Limits[v.Key] = v.Value
+			}
+		}
+		if err := (cluster.Access{Quotas: []*cluster.ClientQuota{q}}).Check(); err != nil {
+			c.found.notCopied.add("", -1, fmt.Sprintf("a quota: %.300v", err))
+		} else if len(q.Limits) > 0 {
+			byText[text] = q
+		}
+	}
+	a.Quotas = nil
+	for _, text := range slices.Sorted(maps.Keys(byText)) {
+		a.Quotas = append(a.Quotas, byText[text])
+	}
+	return nil
+}
+
+// noteUsers notes the SCRAM users that the mirror lacks. No API reveals their credentials.
+func (c *settingsCopy) noteUsers() error {
+	resp,
+		err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c.ctx, c.link.source, c.layout.from,
+		new(kmsg.DescribeUserSCRAMCredentialsRequest))
+	if errors.Is(err, errTooOld) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	missing := map[string]bool{}
+	for _, r := range resp.Results {
+		missing[r.User] = true
+	}
+	for u := range c.link.node.Image().ScramUsers() {
+		delete(missing, u.Name)
+	}
+	if len(missing) > 0 {
+		c.found.notCopied.add("", -1, fmt.Sprintf(`the passwords of %s (%.500s). Add them with `+
+			`"oncelog user add"`, prose.Count(len(missing), "user"),
+			prose.Abridge(slices.Sorted(maps.Keys(missing)))))
+	}
+	return nil
+}

@@ -1,0 +1,295 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/internal/sleep"
+	"oncelog/protocol/report"
+)
+
+// A cutover is one attempt to promote a mirror without loss. It waits for a state of the source
+// that has lasted, and compares the mirror with it. The source's coordinators go on writing, for
+// example when a transaction times out. So that state is the consistent point.
+type cutover struct {
+	director *director
+	ctx      context.Context
+	still    time.Duration
+
+	// The results of the checks so far.
+	sample *sample
+	polled *nodeStates
+	plan   plan
+}
+
+func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, decision, error) {
+	c := &cutover{director: d, ctx: ctx, still: time.Duration(how.StillMillis) * time.Millisecond}
+	for _, check := range []func() notes{
+		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkTransactions, c.compareOffsets,
+		c.compareBounds,
+	} {
+		c.plan.Waiting = check()
+		if c.plan.Waiting != nil {
+			return c.plan, decision{}, nil
+		}
+	}
+	d.asked = time.Time{}
+	return c.plan, c.decide(), nil
+}
+
+func (c *cutover) awaitStill() (waiting notes) {
+	d := c.director
+	c.sample, waiting = d.awaitStill(c.ctx, c.still)
+	c.plan.Weaker = d.weaker(d.ledger)
+	return waiting
+}
+
+// compareSettings copies the topics, their settings and the ACLs once more.
+func (c *cutover) compareSettings() notes {
+	d := c.director
+	d.needsStable = true
+	d.settingsErr = d.copySettings(c.ctx)
+	d.needsStable = false
+	switch {
+	case d.settingsErr != nil:
+		return notes{noteOf(d.settingsErr)}
+	case d.inventory.problems != nil:
+		return d.inventory.problems
+	case d.inventory.blind:
+		return notes{{Text: "the source's ACLs may hide a topic from the login, which cannot " +
+			"read them: allow it DESCRIBE on the cluster"}}
+	case d.inventory.time.Sub(d.offsetsStill) < c.still && d.inventory.offsets != nil:
+		return notes{{Text: "a group still commits offsets"}}
+	}
+	return nil
+}
+
+// comparingPoll returns a poll that asks for a comparison since the source has stood still.
+func (d *director) comparingPoll() *poll {
+	if d.asked.Before(d.still) {
+		d.asked = time.Now()
+	}
+	p := d.newPoll(d.ledger)
+	p.Round = d.asked.UnixNano()
+	return p
+}
+
+// awaitCopies waits until each partition has the sample, and has compared its end with the source.
+func (c *cutover) awaitCopies() (waiting notes) {
+	d := c.director
+	for began := time.Now(); ; {
+		p := d.comparingPoll()
+		c.polled = d.pollAll(c.ctx, p)
+		waiting = c.polled.lacks(c.sample)
+		if waiting == nil {
+			waiting = c.polled.unless(func(s *state) bool {
+				return s.Reached && s.Lag <= time.Since(d.still)
+			}, "it has not heard from the source")
+		}
+		if waiting == nil {
+			waiting = c.polled.unless(func(s *state) bool { return s.Compared == p.Round },
+				"it has not been compared with the source; a node of v0.5.0 must be upgraded first")
+		}
+		if waiting == nil {
+			p.Final = true
+			c.polled = d.pollAll(c.ctx, p)
+			return c.polled.lacks(c.sample)
+		}
+		if time.Since(began) > attemptTime || !sleep.For(c.ctx, pollInterval) {
+			return waiting
+		}
+	}
+}
+
+func (c *cutover) checkTransactions() notes {
+	d := c.director
+	open := c.polled.open()
+	c.plan.OpenTransactions = producersIn(open)
+	c.plan.Weaker = d.weaker(&ledger{Transactional: d.ledger.Transactional || open != nil})
+	if c.plan.Weaker != nil && (open != nil || d.inventory.unstable) {
+		return notes{{Text: "a transaction is open, which cannot continue here"}}
+	}
+	return nil
+}
+
+// compareOffsets checks that the groups will have the offsets that the source reports, and that
+// none of those expires here at once.
+func (c *cutover) compareOffsets() (waiting notes) {
+	d := c.director
+	if d.inventory.hidden[cluster.ConsumerOffsets] {
+		return nil // The promotion writes the reported ones.
+	}
+	source, err := d.link.source.fetchOffsets(c.ctx, d.inventory.coordinators, true)
+	if err != nil {
+		return notes{noteOf(err)}
+	}
+	if source.offsets == nil {
+		return nil
+	}
+	compared := d.link.collect(c.ctx, call{Offsets: source.offsets}, scanTimeout+pollTimeout)
+	if compared.im.Topic(cluster.ConsumerOffsets) == nil {
+		return notes{{Topic: cluster.ConsumerOffsets, Text: "it is not set up on the mirror yet"}}
+	}
+	own, _ := c.polled.lowestSetting(offsetsRetention)
+	theirs := d.link.memory().Settings[offsetsRetention]
+	return offsetProblems(compared.copies(), own, theirs, time.Now())
+}
+
+// offsetProblems judges the answers to call.Offsets. own and source are the retentions in minutes.
+func offsetProblems(copies []copyState, own, source int64, now time.Time) (list notes) {
+	for _, c := range copies {
+		switch {
+		case c.topic != cluster.ConsumerOffsets:
+		case c.state == nil:
+			list.add(c.topic, c.key.Index, leaderless)
+		case c.Problem != "":
+			list.add(c.topic, c.key.Index, c.Problem)
+		case own < source && !c.OldestCommit.IsZero() &&
+			now.Sub(c.OldestCommit).Minutes() >= float64(own):
+			list.add("", -1, fmt.Sprintf("the offsets of an idle group would expire at once: set "+
+				"%s=%d on every node, as on the source", offsetsRetention, source))
+		}
+	}
+	return list
+}
+
+// compareBounds checks that the source's logs still end at the sample, and reads their starts. A
+// partition with too few replicas accepts records with acks=1 while its high watermark stands.
+func (c *cutover) compareBounds() (waiting notes) {
+	d := c.director
+	again, err := d.readBounds(c.ctx)
+	if err != nil {
+		return notes{noteOf(err)}
+	}
+	waiting = d.written(c.sample, again,
+		"it has later records on the source, perhaps uncommitted ones")
+	if waiting == nil {
+		c.plan.Starts, waiting = compareLogs(c.polled.copies(), again, d.link.memory())
+	}
+	return waiting
+}
+
+// readBounds returns the starts and the log end offsets of the source.
+func (d *director) readBounds(ctx context.Context) (*sample, error) {
+	source := d.link.source
+	l, err := source.describe(ctx)
+	if err == nil {
+		err = d.compareTopics(l)
+	}
+	if err != nil {
+		return nil, err
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)),
+		func(name string) bool { return d.inventory.hidden[name] })
+	s := &sample{Starts: offsets{}, Ends: offsets{}}
+	err = source.readOffsets(ctx, l, names, asConsumer, earliest, s.Starts)
+	if err == nil {
+		err = source.readOffsets(ctx, l, names, asDebugger, latest, s.Ends)
+	}
+	if err == nil {
+		err = source.confirm(ctx, l)
+	}
+	return s, err
+}
+
+// compareLogs compares the offsets of the copies with those of a sample. It returns the starts that
+// the copies have yet to adopt, and the differences that cannot be removed.
+func compareLogs(copies []copyState, s *sample, m *memory) (starts []position, list notes) {
+	for _, c := range copies {
+		start := s.Starts.of(c.key)
+		switch {
+		case m.keeps(c.key.Topic):
+		case !s.Ends.has(c.key) || !s.Starts.has(c.key):
+			list.add(c.topic, c.key.Index, "the source has added or removed it")
+		case c.End > s.Ends.of(c.key):
+			list.add(c.topic, c.key.Index, diverged(c.End).Error())
+		case c.Start > start:
+			list.add(c.topic, c.key.Index, fmt.Sprintf("the source has records again that it had "+
+				`deleted: delete those below offset %d there, as with "oncelog topic trim", or `+
+				"start a new mirror", c.Start))
+		case c.Start < start:
+			starts = append(starts, position{c.key, start})
+		}
+	}
+	return starts, list
+}
+
+// decide completes the plan. The topics that the source has deleted go, because a consumer of a
+// pattern would read them again.
+func (c *cutover) decide() decision {
+	d := c.director
+	remembered := d.link.memoryOf(c.polled.im.Mirror())
+	result := decision{im: c.polled.im, ends: map[string][]cluster.MirrorCut{}}
+	dropped := map[string]bool{}
+	for _, p := range c.polled.copies() {
+		if remembered.keeps(p.key.Topic) {
+			dropped[p.key.Topic] = true
+			continue
+		}
+		result.ends[p.topic] = append(result.ends[p.topic],
+			cluster.MirrorCut{End: c.sample.Ends.of(p.key)})
+	}
+	result.drop = slices.Sorted(maps.Keys(dropped))
+	until := time.Now().Add(d.link.node.Duration(graceSetting))
+	c.plan.Deleted = remembered.deletions(func(t deletion) string {
+		if t.Replaced {
+			return ""
+		}
+		return "the source has deleted it, so the promotion removes it; " + asideText(until)
+	})
+	c.plan.Groups = d.inventory.groups
+	c.plan.Offsets = d.inventory.offsets
+	c.plan.LowerSettings = c.polled.lowerSettings(remembered.Settings)
+	return result
+}
+
+// awaitStill returns a sample that the source has had for the given time, or why there is none.
+func (d *director) awaitStill(
+	ctx context.Context, still time.Duration,
+) (s *sample, waiting []report.MirrorNote) {
+	waiting = notes{{Text: "the source has not stood still for long enough"}}
+	for began := time.Now(); time.Since(began) < attemptTime; {
+		before := d.last
+		asked := time.Now()
+		if d.inventory.time.IsZero() || d.schedule.settingsDue.IsZero() {
+			d.settingsErr = d.copySettings(ctx)
+			d.schedule.afterSettings(asked, time.Now(), d.settingsErr)
+			if d.settingsErr != nil {
+				d.schedule.hastenSettings()
+				return nil, notes{noteOf(d.settingsErr)}
+			}
+		}
+		s, err := d.sample(ctx, nil)
+		d.sampleErr = err
+		if err != nil && d.inventory.problems != nil {
+			waiting = d.inventory.problems
+		} else if err != nil {
+			waiting = notes{noteOf(err)}
+		} else if s.Time.Sub(d.still) >= still {
+			return s, nil
+		} else if written := d.written(before, s, "it is still written"); written != nil {
+			waiting = written
+		} else if s.Time.Sub(d.still) >= still/2 && d.asked.Before(d.still) {
+			d.pollAll(ctx, d.comparingPoll()) // The comparison then adds nothing to the pause.
+		}
+		if !sleep.For(ctx, max(5*pollInterval, time.Since(asked))) {
+			break
+		}
+	}
+	return nil, waiting
+}
+
+// written returns the partitions that differ between two samples, of which the first may be nil.
+func (d *director) written(before, after *sample, text string) (list notes) {
+	eachPartition(d.link.node.Image(), func(t *cluster.Topic, k key) {
+		if before != nil && after.Ends.has(k) &&
+			(before.Ends.of(k) != after.Ends.of(k) || !before.Ends.has(k)) {
+			list.add(t.Name, k.Index, text)
+		}
+	})
+	return list
+}

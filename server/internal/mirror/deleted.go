@@ -1,0 +1,193 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
+)
+
+const graceSetting = "mirror.deleted.topic.retention.ms"
+
+// A localTopic is a topic of the mirror, and what the source says about it.
+type localTopic struct {
+	name, id string
+	listed   bool // the source has it
+	gone     bool // every broker of the source has deleted or replaced it
+}
+
+// A removal is the decision about the topics that the source has deleted.
+type removal struct {
+	deleted  map[string]deletion // see memory
+	replaced []string            // the ids of the topics to remove while their files are kept
+	expired  []string            // the ids of the topics to remove with their files
+}
+
+// collisionKey is equal for two names that a cluster cannot have both.
+func collisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }
+
+// planRemoval decides what to keep. wanted has the collision keys of the source's topics. A
+// deletion expires if it is not after the given time.
+func planRemoval(
+	topics []localTopic, wanted map[string]bool, known map[string]deletion, now, expiry time.Time,
+) (removal, error) {
+	r := removal{deleted: map[string]deletion{}}
+	for id, d := range known {
+		if d.Replaced && d.Time.After(expiry) {
+			r.deleted[id] = d
+		}
+	}
+	gone := 0
+	for _, t := range topics {
+		d, kept := known[t.id]
+		if !kept {
+			d = deletion{Name: t.name, Time: now}
+		}
+		if t.gone {
+			gone++
+		}
+		delete(r.deleted, t.id)
+		switch {
+		case t.listed, !t.gone && !kept:
+		case t.gone && cluster.IsInternal(t.name):
+			return r, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
+				"anew; the mirror keeps all topics", t.name)
+		case t.gone && !d.Time.After(expiry):
+			r.expired = append(r.expired, t.id)
+		case t.gone && wanted[collisionKey(t.name)]:
+			r.replaced = append(r.replaced, t.id)
+			r.deleted[t.id] = deletion{d.Name, now, true}
+		default:
+			r.deleted[t.id] = deletion{d.Name, d.Time, false}
+		}
+	}
+	if gone > 0 && gone == len(topics) {
+		return r, errors.New("it has none of the copied topics, so it may have been set up " +
+			"anew; the mirror keeps them")
+	}
+	return r, nil
+}
+
+// findDeleted returns the mirror's topics. It asks every broker about those that are not listed.
+func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
+	var names []string
+	im := c.link.node.Image()
+	for t := range im.Topics() {
+		if t.Name == cluster.MirrorSamples {
+			continue
+		}
+		listed := c.layout.topics[t.Name].id == t.ID
+		topics = append(topics, localTopic{name: t.Name, id: keyOf(t.ID, 0).Topic, listed: listed})
+		if !listed {
+			names = append(names, t.Name)
+		}
+	}
+	for _, address := range c.layout.addresses() {
+		if len(names) == 0 {
+			break
+		}
+		found, err := c.lookUp(address, names)
+		if err != nil {
+			return nil, err
+		}
+		names = slices.DeleteFunc(names, func(name string) bool {
+			t, listed := found[name]
+			if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				c.found.problems.add(name, -1, "the login may no longer describe it; it is kept")
+			}
+			return !listed || t.ErrorCode != kerr.UnknownTopicOrPartition.Code &&
+				(t.ErrorCode != 0 || t.TopicID == im.Topic(name).ID)
+		})
+	}
+	slices.Sort(names)
+	for i := range topics {
+		_, topics[i].gone = slices.BinarySearch(names, topics[i].name)
+	}
+	return topics, nil
+}
+
+// followDeletions remembers the topics that the source has deleted, and removes those that are due.
+func (c *settingsCopy) followDeletions(directing time.Duration) error {
+	topics, err := c.findDeleted()
+	if err != nil {
+		return err
+	}
+	wanted := map[string]bool{}
+	for name := range c.layout.topics {
+		wanted[collisionKey(name)] = true
+	}
+	grace := c.link.node.Duration(graceSetting)
+	now := time.Now().UTC()
+	expiry := now.Add(-grace)
+	if directing < min(grace, time.Hour) { // The node may have started with a wrong clock.
+		expiry = time.Time{}
+	}
+	change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
+	next := *c.link.memoryOf(change.Next)
+	r, err := planRemoval(topics, wanted, next.Deleted, now, expiry)
+	if err != nil {
+		return err
+	}
+	if hasOnlyDeleted(topics, r.deleted) {
+		c.found.problems.add("", -1, "the source has deleted all its topics; if that is a "+
+			`mistake, "oncelog mirror promote --force" serves the copies that are kept`)
+	}
+	change.Delete = parseIDs(slices.Concat(r.replaced, r.expired))
+	if change.Delete == nil && maps.Equal(next.Deleted, r.deleted) {
+		return nil
+	}
+	if r.expired != nil {
+		c.link.collect(c.ctx, call{Poll: &poll{Hold: true, Expired: r.expired}}, pollTimeout)
+	}
+	next.Deleted = r.deleted
+	change.Next.Plan = next.encode()
+	_, err = c.link.change(c.ctx, change)
+	return err
+}
+
+// hasOnlyDeleted reports whether the mirror keeps deleted topics, and has no others of clients.
+func hasOnlyDeleted(topics []localTopic, deleted map[string]deletion) (keeps bool) {
+	for _, t := range topics {
+		d, isDeleted := deleted[t.id]
+		if d.Replaced || !t.gone && !isDeleted && !cluster.IsInternal(t.name) {
+			return false
+		}
+		keeps = keeps || isDeleted
+	}
+	return keeps
+}
+
+func parseIDs(texts []string) (ids [][16]byte) {
+	for _, text := range texts {
+		id, _ := protocol.ParseUUID(text) // A zero id names no topic.
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// deletions describes the deleted topics, each with the text for its kind. An empty text leaves
+// that kind out.
+func (m *memory) deletions(text func(deletion) string) (list notes) {
+	for _, d := range slices.SortedFunc(maps.Values(m.Deleted), func(a, b deletion) int {
+		return strings.Compare(a.Name, b.Name)
+	}) {
+		if text := text(d); text != "" {
+			list.add(d.Name, -1, text)
+		}
+	}
+	return list
+}
+
+// asideText says where the files of a removed topic are.
+func asideText(until time.Time) string {
+	return "its files stay in .truncated in the log directories until " + minuteOf(until)
+}
+
+func minuteOf(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }

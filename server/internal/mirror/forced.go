@@ -1,0 +1,205 @@
+package mirror
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/internal/prose"
+	"oncelog/internal/sleep"
+	"oncelog/protocol/report"
+)
+
+const (
+	// probeTime bounds the look at the source before a forced promotion, and probePause is the time
+	// between its two readings.
+	probeTime  = 1500 * time.Millisecond
+	probePause = 500 * time.Millisecond
+	// maxPointLag is how long records may have been copied after the consistent point, before a
+	// forced promotion needs consent to remove them.
+	maxPointLag = 10 * time.Second
+)
+
+const keepAllAdvice = ` "--force --keep-all" keeps every record and aborts what is open, which ` +
+	`may tear transactions.`
+
+// planForced uses what the mirror has.
+func (d *director) planForced(ctx context.Context, how report.Promote) (plan, decision, error) {
+	answers, written := d.probe(ctx)
+	d.record(ctx)
+	request := d.newPoll(d.ledger)
+	request.Final = true
+	request.Hold = true
+	if d.ledger.Cut != nil && !how.KeepAll {
+		request.Point = d.ledger.Cut.Ends
+	}
+	polled := d.pollAll(ctx, request)
+	if polled.im.Mirror().SourceID == "" {
+		return plan{}, decision{},
+			refusef("The mirror has never reached its source, and has nothing.")
+	}
+	remembered := d.link.memoryOf(polled.im.Mirror())
+	f := &forcing{how: how, ledger: d.ledger, memory: remembered, heard: polled.heard()}
+	ends, err := f.decide(polled.copies())
+	p := f.plan
+	p.Weaker = d.weaker(d.ledger)
+	p.SourceAnswers = answers
+	p.Written = written
+	p.LowerSettings = polled.lowerSettings(remembered.Settings)
+	return p, decision{im: polled.im, ends: ends}, err
+}
+
+// probe reports whether the source responds, and which partitions are written there.
+func (d *director) probe(ctx context.Context) (answers bool, written notes) {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	l, err := d.link.source.describe(ctx)
+	if err != nil {
+		return false, nil
+	}
+	names := d.writable(l)
+	before := d.link.source.knownEnds(ctx, l, names)
+	sleep.For(ctx, probePause)
+	after := d.link.source.knownEnds(ctx, l, names)
+	for _, name := range names {
+		id := l.topics[name].id.String()
+		for i, end := range after[id] {
+			if k := (key{id, int32(i)}); before.has(k) && before.of(k) >= 0 && end > before.of(k) {
+				written.add(name, k.Index, "it is still written on the source")
+			}
+		}
+	}
+	return true, written
+}
+
+// writable returns the topics of the source that clients write to.
+func (d *director) writable(l *layout) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), func(name string) bool {
+		return cluster.IsInternal(name) &&
+			(name != cluster.ConsumerOffsets || d.inventory.hidden[name])
+	})
+}
+
+// A forcing decides where the logs end in a forced promotion. It is pure.
+type forcing struct {
+	how    report.Promote
+	ledger *ledger
+	memory *memory
+	heard  time.Time // see nodeStates.heard
+
+	// The results.
+	plan    plan
+	removed []string // the topics that lose records
+	stopped bool     // a partition is not copied any more
+	broken  bool     // a log no longer has its part of the consistent point
+}
+
+func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCut, _ error) {
+	p := &f.plan
+	p.Forced = true
+	p.Offsets = f.ledger.Offsets
+	p.Waiting = unsettled(copies)
+	point := f.ledger.Cut
+	if p.Waiting != nil {
+		return nil, nil
+	}
+	if point == nil && !f.how.KeepAll {
+		return nil, refusef("There is no consistent point, because %s.%s", f.ledger.whyNoPoint(),
+			keepAllAdvice)
+	}
+	commits := map[key][]int64{}
+	if f.how.KeepAll {
+		p.Aborted = producersIn(openIn(copies))
+	} else {
+		p.Cut = point.Time
+		p.Completed = point.Completed
+		p.Aborted = point.Aborted
+		for _, at := range point.Commit {
+			commits[at.Key] = append(commits[at.Key], at.Offset)
+		}
+	}
+	ends = map[string][]cluster.MirrorCut{}
+	for _, c := range copies {
+		f.stopped = f.stopped || c.Stopped
+		ends[c.topic] = append(ends[c.topic],
+			cluster.MirrorCut{End: f.endOf(c), Commit: commits[c.key]})
+	}
+	p.Deleted = f.memory.deletions(func(t deletion) string {
+		if t.Replaced {
+			return ""
+		}
+		return "the source has deleted it, and it stays here"
+	})
+	return ends, f.refusal()
+}
+
+// unsettled returns the partitions whose ends cannot be decided yet.
+func unsettled(copies []copyState) (list notes) {
+	for _, c := range copies {
+		switch {
+		case c.state == nil:
+			list.add(c.topic, c.key.Index, leaderless)
+		case c.Installing:
+			list.add(c.topic, c.key.Index, errInstalling.Error())
+		case c.Reading:
+			list.add(c.topic, c.key.Index, "its records after the consistent point are being read")
+		}
+	}
+	return list
+}
+
+func (f *forcing) endOf(c copyState) int64 {
+	point := f.ledger.Cut
+	switch {
+	case c.topic == cluster.TransactionState: // its producers must begin anew
+		return 0
+	case f.how.KeepAll && c.HW < c.Intact: // copied anew: later records replace earlier ones
+		return max(c.HW, c.End)
+	case f.how.KeepAll, f.memory.keeps(c.key.Topic) && !point.Ends.has(c.key):
+		return c.HW // Every replica that may be elected has this much.
+	}
+	end := point.Ends.of(c.key)
+	switch {
+	case point.Ends.has(c.key) && end < c.Intact:
+		f.broken = true
+	case end > c.HW:
+		f.plan.Waiting = notes{{Topic: c.topic, Partitions: []int32{c.key.Index},
+			Text: "it lacks records below the consistent point; if that lasts, only " +
+				"--keep-all can promote"}}
+	case !cluster.IsInternal(c.topic):
+		first := max(end, min(c.Intact, c.HW))
+		// No group's offset is beyond the point, so later records outside transactions can stay.
+		if c.Plain > first {
+			f.plan.KeptOffsets += c.Plain - first
+			first = c.Plain
+			end = c.Plain
+		}
+		f.plan.RemovedOffsets += c.HW - first
+		if c.HW > first {
+			f.removed = append(f.removed, c.topic)
+		}
+	}
+	return end
+}
+
+// refusal returns why the promotion would lose more than its user expects, or nil.
+func (f *forcing) refusal() error {
+	if f.broken {
+		return refusef("The consistent point is lost: since then, a partition has been copied "+
+			"anew, or has skipped records that the source had deleted.%s", keepAllAdvice)
+	}
+	if f.plan.RemovedOffsets == 0 || f.how.AcceptLoss || f.plan.Waiting != nil {
+		return nil
+	}
+	lag := max(f.ledger.lastHeard().Sub(f.plan.Cut), f.heard.Sub(f.plan.Cut))
+	if lag <= maxPointLag && !f.stopped {
+		return nil
+	}
+	return refusef("The consistent point has stood still while records were copied for %s. "+
+		"The promotion would remove %s of %s from the first transaction after that point on. "+
+		`"--force --accept-loss" does that.%s`, lag.Round(time.Second),
+		prose.Count(f.plan.RemovedOffsets, "offset"),
+		prose.Count(len(slices.Compact(f.removed)), "topic"), keepAllAdvice)
+}

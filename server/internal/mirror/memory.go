@@ -1,0 +1,86 @@
+package mirror
+
+import (
+	"encoding/json"
+	"maps"
+	"time"
+
+	"oncelog/cluster"
+)
+
+// A memory is what a mirror must know of its source's past, whichever node leads or directs. Until
+// the promotion it takes the place of the plan in the metadata, where v0.5.0 preserves it. It is
+// immutable.
+type memory struct {
+	// Diverged has the ends of the copies that the source has lost records of, by topic id and
+	// partition.
+	Diverged map[string]map[int32]int64 `json:"diverged,omitempty"`
+	Deleted  map[string]deletion        `json:"deletedTopics,omitempty"`  // by topic id
+	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
+
+	version int64 // of the cluster.Mirror
+}
+
+// A deletion is a topic that the source has deleted within the grace period.
+type deletion struct {
+	Name string    `json:"name"`
+	Time time.Time `json:"time"`
+	// Replaced means that another topic has needed the name, so only the files are kept.
+	Replaced bool `json:"replaced,omitempty"`
+}
+
+// memory returns the memory of the current image. It is empty from the promotion on.
+func (l *link) memory() *memory { return l.memoryOf(l.node.Image().Mirror()) }
+
+func (l *link) memoryOf(state cluster.Mirror) *memory {
+	m := l.decoded.Load()
+	if m != nil && m.version == state.Version {
+		return m
+	}
+	m = &memory{version: state.Version}
+	if state.Phase == cluster.Copying {
+		_ = json.Unmarshal(state.Plan, m) // There is none at first.
+	}
+	l.decoded.Store(m)
+	return m
+}
+
+func (m *memory) encode() json.RawMessage {
+	data, _ := json.Marshal(m) // Every field can be encoded.
+	return data
+}
+
+// keeps reports whether the mirror has a topic although the source has deleted it.
+func (m *memory) keeps(topicID string) bool {
+	d, deleted := m.Deleted[topicID]
+	return deleted && !d.Replaced
+}
+
+func (m *memory) divergedAt(k key) (end int64, ok bool) {
+	end, ok = m.Diverged[k.Topic][k.Index]
+	return end, ok
+}
+
+// withDivergences returns the memory after a poll of all partitions, and whether it differs.
+func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
+	next := *m
+	next.Diverged = map[string]map[int32]int64{}
+	for _, c := range copies {
+		end, lasts := m.divergedAt(c.key)
+		switch {
+		case c.state == nil:
+		case c.Diverged && !lasts:
+			end = c.End
+			lasts = true
+		case c.Proven:
+			lasts = false
+		}
+		if lasts && next.Diverged[c.key.Topic] == nil {
+			next.Diverged[c.key.Topic] = map[int32]int64{}
+		}
+		if lasts {
+			next.Diverged[c.key.Topic][c.key.Index] = end
+		}
+	}
+	return &next, !maps.EqualFunc(m.Diverged, next.Diverged, maps.Equal)
+}

@@ -1,0 +1,102 @@
+package mirror
+
+import (
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/protocol/report"
+)
+
+const leaderless = "it has no leader on the mirror"
+
+// A nodeStates holds the merged answers of the brokers to one call.
+type nodeStates struct {
+	im     *cluster.Image
+	asked  time.Time
+	states map[key]*state
+	nodes  map[int32]*answer // a node that has failed has only a Problem
+}
+
+// unless returns a note about each topic with partitions whose leader has not answered, or whose
+// state is not ok.
+func (c *nodeStates) unless(ok func(*state) bool, text string) []report.MirrorNote {
+	var list notes
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		switch s := c.states[k]; {
+		case s == nil:
+			list.add(t.Name, k.Index, leaderless)
+		case !ok(s) && s.Problem != "":
+			list.add(t.Name, k.Index, s.Problem)
+		case !ok(s):
+			list.add(t.Name, k.Index, text)
+		}
+	})
+	return list
+}
+
+// lacks returns the partitions that do not have a sample. One that has not heard from the source
+// since then may have other records at those offsets.
+func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
+	age := c.asked.Sub(s.Time)
+	return c.unless(func(p *state) bool {
+		return !p.Stopped && p.HW >= s.Ends.of(p.Key) && p.Silence <= max(age, 0)
+	}, "it is not copied and replicated yet")
+}
+
+// lags reports whether a partition is still on its way to a sample.
+func (c *nodeStates) lags(s *sample) bool {
+	for _, p := range c.states {
+		if p.Problem == "" && !p.Ready && p.HW < s.Ends.of(p.Key) {
+			return true
+		}
+	}
+	return false
+}
+
+// heard returns when the source has last responded for any partition, or zero.
+func (c *nodeStates) heard() (last time.Time) {
+	for _, p := range c.states {
+		if at := c.asked.Add(-p.Silence); p.Silence > 0 && at.After(last) {
+			last = at
+		}
+	}
+	return last
+}
+
+// A copyState is a partition with its state, which is nil if no leader has answered.
+type copyState struct {
+	topic string
+	key   key
+	*state
+}
+
+// copies returns the partitions in the order of their topics and indexes.
+func (c *nodeStates) copies() (list []copyState) {
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		list = append(list, copyState{t.Name, k, c.states[k]})
+	})
+	return list
+}
+
+func (c *nodeStates) open() []*txnRanges { return openIn(c.copies()) }
+
+// openIn returns the runs that are open.
+func openIn(copies []copyState) (open []*txnRanges) {
+	for _, c := range copies {
+		if c.state != nil && c.Open != nil {
+			open = append(open, &txnRanges{Key: c.key, Runs: c.Open})
+		}
+	}
+	return open
+}
+
+// trimmed returns the topics with a log that seems to start above 0 on the source.
+func (c *nodeStates) trimmed() (names []string) {
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		if s := c.states[k]; s != nil && s.SourceStart > 0 {
+			names = append(names, t.Name)
+		}
+	})
+	return slices.Compact(names)
+}

@@ -1,0 +1,198 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/partition"
+)
+
+// poll applies the director's limits, and reports the states of the partitions that this node
+// leads.
+func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
+	im := m.link.node.Image()
+	if im.Mirror().Phase != cluster.Copying {
+		return
+	}
+	a.Problem = m.copier.obey(p)
+	a.Lost = m.copier.lost.Load()
+	a.MaxProducer = m.copier.maxProducer.Load()
+	a.Settings = m.link.ownSettings()
+	m.limitReplicas(p)
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+	defer cancel()
+	remembered := m.link.memoryOf(im.Mirror())
+	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 {
+			_ = replica.Mirror().Trim(start) // the next poll repeats it
+		}
+		s := m.copier.stateOf(k, epoch, im.Mirror().Began)
+		o := replica.Offsets()
+		s.Start = o.Start
+		s.HW = o.HW
+		s.End = o.End
+		s.Intact = max(o.Start, replica.Mirror().History().Horizon)
+		open, err := openProducers(replica)
+		for _, p := range open {
+			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
+		}
+		remembered.amend(s, m.copier.round.Load())
+		if p.Point != nil && !t.Internal {
+			m.findPlain(ctx, replica, p.Point.of(k), s)
+		}
+		if err == nil && p.Final {
+			err = raiseToProducers(&a.MaxProducer, replica)
+		}
+		if err == nil {
+			a.States = append(a.States, s)
+		}
+	})
+}
+
+// obey takes the parts of a poll that concern the fetchers, and returns the copier's problem.
+func (c *copier) obey(p *poll) (problem string) {
+	if p.Round != 0 {
+		c.round.Store(p.Round)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.Complete.After(c.complete) {
+		c.complete = p.Complete
+	}
+	if c.hold && !p.Hold {
+		c.noteInstallable()
+	}
+	c.hold = p.Hold
+	return c.problem
+}
+
+// limitReplicas applies a poll to leaders and followers alike.
+func (m *Mirror) limitReplicas(p *poll) {
+	for replica := range m.link.replicas.All() {
+		k := keyOf(replica.TopicID(), replica.Index())
+		if floor := p.Floor.of(k); floor > 0 {
+			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
+		}
+		if slices.Contains(p.Expired, k.Topic) {
+			replica.Mirror().Release()
+		}
+		if replica.Mirror().HasReplacement() {
+			expireReplacement(replica, m.copier.progressOf(k))
+		}
+	}
+}
+
+// progressOf returns nil unless this node copies a partition.
+func (c *copier) progressOf(k key) *progress {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copies[k]
+}
+
+// stateOf returns what the fetchers know of a partition. began is when the mirror did.
+func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
+	s := &state{Key: k, Lag: time.Since(began), Silence: time.Since(began)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.copies[k]
+	if p == nil || p.epoch != epoch {
+		return s
+	}
+	s.SourceStart = p.sourceStart
+	s.SourceEnd = p.sourceEnd
+	s.Lag = c.lagLocked(p)
+	if !p.heard.IsZero() {
+		s.Silence = time.Since(p.heard)
+	}
+	s.Reached = p.horizon < 0
+	s.Problem = p.problem
+	s.Stopped = p.stopped
+	s.Compared = p.compared
+	s.Diverged = p.diverged
+	s.Proven = p.proven
+	s.Ready = p.ready
+	s.Installing = p.installing.Load() && p.installErr == nil
+	if p.installErr != nil {
+		s.Problem = fmt.Sprint("its new copy cannot replace it: ", p.installErr)
+	}
+	return s
+}
+
+// amend applies the memory to a state. Nothing waits for a topic that the source has deleted.
+func (m *memory) amend(s *state, round int64) {
+	if m.keeps(s.Key.Topic) {
+		*s = state{
+			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
+			Compared: round,
+		}
+	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
+		s.Stopped = true
+		s.Problem = diverged(end).Error()
+	}
+}
+
+func raiseToProducers(highest *int64, replica *partition.Partition) error {
+	all, err := replica.Producers()
+	for _, p := range all {
+		*highest = max(*highest, p.ProducerID)
+	}
+	return err
+}
+
+// openProducers returns the producers with an open transaction.
+func openProducers(replica *partition.Partition) (open []partition.ProducerState, err error) {
+	if n, _ := replica.OpenTransactions(time.Now()); n == 0 {
+		return nil, replica.Err()
+	}
+	all, err := replica.Producers()
+	for _, p := range all {
+		if p.TxnStartOffset >= 0 {
+			open = append(open, p)
+		}
+	}
+	return open, err
+}
+
+// A span is the offsets in [from, to).
+type span struct{ from, to int64 }
+
+// findPlain sets s.Plain to the first offset from the given one on that belongs to a transaction or
+// is missing. If ctx ends first, the next call continues.
+func (m *Mirror) findPlain(
+	ctx context.Context, replica *partition.Partition, from int64, s *state,
+) {
+	if replica.Mirror().History().TxnEnd <= from {
+		s.Plain = s.HW
+		return
+	}
+	p := m.copier.progressOf(s.Key)
+	read := span{from, max(from, s.Start)}
+	m.copier.mu.Lock()
+	if p != nil && p.plain.from == from {
+		read.to = max(read.to, p.plain.to)
+	}
+	m.copier.mu.Unlock()
+	for b, err := range replica.Batches(min(read.to, s.HW)) {
+		if err != nil {
+			break
+		}
+		h := b.Header()
+		if h.LastOffset() >= s.HW || h.Transactional() || gapIn(&h, read.to) > 0 {
+			break
+		}
+		read.to = h.LastOffset() + 1
+		s.Reading = ctx.Err() != nil && p != nil
+		if s.Reading {
+			break
+		}
+	}
+	s.Plain = read.to
+	m.copier.mu.Lock()
+	defer m.copier.mu.Unlock()
+	if p != nil {
+		p.plain = read
+	}
+}

@@ -1,0 +1,63 @@
+package mirror
+
+import "time"
+
+const (
+	// The intervals are longer for a source that is slow to describe.
+	sampleInterval   = time.Second
+	settingsInterval = 5 * time.Second
+	// sampleTimeout is when a sample that is not copied gives way to a newer one.
+	sampleTimeout = time.Minute
+	minRoundPause = 50 * time.Millisecond
+)
+
+// A schedule decides what a round of the director does. It is pure.
+type schedule struct {
+	settingsDue, sampleDue time.Time
+	settingsFailed         bool
+	pending                time.Time // of the sample that is not copied yet; zero without one
+}
+
+func (s *schedule) copiesSettings(now time.Time) bool { return !now.Before(s.settingsDue) }
+
+// hastenSettings makes the settings due, because the source has other topics.
+func (s *schedule) hastenSettings() { s.settingsDue = time.Time{} }
+
+// afterSettings spends at most a twentieth of the time on the settings, unless they take seconds.
+func (s *schedule) afterSettings(began, now time.Time, err error) {
+	s.settingsFailed = err != nil
+	s.settingsDue = began.Add(max(settingsInterval, min(20*now.Sub(began), time.Minute)))
+	if err != nil {
+		s.settingsDue = now.Add(sampleInterval)
+	}
+}
+
+// samples reports whether a sample is due. The ledger needs each one to begin after the previous
+// one was copied.
+func (s *schedule) samples(now time.Time) bool {
+	return !s.settingsFailed && !now.Before(s.sampleDue) &&
+		(s.pending.IsZero() || now.Sub(s.pending) > sampleTimeout)
+}
+
+func (s *schedule) afterSample(began, now time.Time, err error) {
+	if err != nil {
+		s.sampleDue = now.Add(sampleInterval / 4)
+		return
+	}
+	s.pending = now
+	s.sampleDue = began.Add(max(sampleInterval, 2*now.Sub(began)))
+}
+
+// afterRecord notes that the ledger has the pending sample.
+func (s *schedule) afterRecord() { s.pending = time.Time{} }
+
+// wait returns the time until the next round.
+func (s *schedule) wait(now time.Time) time.Duration {
+	switch {
+	case !s.pending.IsZero():
+		return min(max(now.Sub(s.pending)/2, minRoundPause), sampleInterval)
+	case s.settingsFailed:
+		return sampleInterval
+	}
+	return min(s.sampleDue.Sub(now), sampleInterval)
+}

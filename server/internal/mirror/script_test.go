@@ -1,0 +1,208 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"oncelog/protocol/report"
+)
+
+// TestScripts runs testdata against the pure decisions. Run it with -rewrite to update the expected
+// output, and review the diff.
+func TestScripts(t *testing.T) {
+	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
+		s := &script{now: scriptStart, memory: new(memory)}
+		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string {
+			commands := map[string]func(args) string{
+				"round": s.round, "topics": s.topics, "poll": s.poll, "force": s.force,
+				"cutover": s.cutover, "offsets": s.offsets,
+			}
+			a := args{t, td}
+			s.now = s.now.Add(a.duration("after"))
+			return commands[td.Cmd](a)
+		})
+	})
+}
+
+var scriptStart = time.Date(2027, 1, 8, 9, 0, 0, 0, time.UTC)
+
+type args struct {
+	t *testing.T
+	*datadriven.TestData
+}
+
+func (a args) text(key string) (value string) {
+	a.MaybeScanArgs(a.t, key, &value)
+	return value
+}
+
+func (a args) number(key string) (value int64) {
+	a.MaybeScanArgs(a.t, key, &value)
+	return value
+}
+
+func (a args) duration(key string) time.Duration {
+	d, _ := time.ParseDuration(a.text(key)) // It is 0 if the argument is absent.
+	return d
+}
+
+// lines returns each line of the input as a command, which is the name and the id of a topic.
+func (a args) lines() (all []args) {
+	for line := range strings.Lines(a.Input) {
+		name, rest, err := datadriven.ParseLine(line)
+		if err != nil {
+			a.t.Fatal(err)
+		}
+		all = append(all, args{a.t, &datadriven.TestData{Cmd: name, CmdArgs: rest}})
+	}
+	return all
+}
+
+// A script holds the state of a director.
+type script struct {
+	now      time.Time
+	schedule schedule
+	memory   *memory
+}
+
+// round does what is due. The arguments say what takes time or fails, and whether the pending
+// sample is copied.
+func (s *script) round(a args) (out string) {
+	outcome := func(task string) (time.Time, time.Time, error) {
+		began := s.now
+		s.now = s.now.Add(a.duration(task + "-takes"))
+		out += task + "\n"
+		if a.text("fails") == task {
+			return began, s.now, errors.New("failed")
+		}
+		return began, s.now, nil
+	}
+	if a.HasArg("copied") {
+		s.schedule.afterRecord()
+	}
+	if a.HasArg("other-topics") {
+		s.schedule.hastenSettings()
+	}
+	if s.schedule.copiesSettings(s.now) {
+		s.schedule.afterSettings(outcome("settings"))
+	}
+	if s.schedule.samples(s.now) {
+		s.schedule.afterSample(outcome("sample"))
+	}
+	return out + fmt.Sprint("wait ", s.schedule.wait(s.now))
+}
+
+// topics takes the mirror's topics, each listed, gone or neither. The grace period is a day.
+func (s *script) topics(a args) (out string) {
+	var topics []localTopic
+	for _, l := range a.lines() {
+		topics = append(topics, localTopic{l.Cmd, l.Cmd, l.HasArg("listed"), l.HasArg("gone")})
+	}
+	wanted := map[string]bool{collisionKey(a.text("new")): true}
+	r, err := planRemoval(topics, wanted, s.memory.Deleted, s.now, s.now.Add(-24*time.Hour))
+	if err != nil {
+		return err.Error()
+	}
+	s.memory.Deleted = r.deleted
+	for _, id := range slices.Sorted(maps.Keys(r.deleted)) {
+		d := r.deleted[id]
+		out += fmt.Sprintf("%s: deleted %v ago, kept=%t\n", id, s.now.Sub(d.Time),
+			s.memory.keeps(id))
+	}
+	return out + fmt.Sprintf("replaced=%v expired=%v all=%t", r.replaced, r.expired,
+		hasOnlyDeleted(topics, r.deleted))
+}
+
+// copies reads the state of partition 0 of each topic. The end is the high watermark by default.
+func (s *script) copies(a args) (copies []copyState) {
+	for _, l := range a.lines() {
+		c := copyState{topic: l.Cmd, key: key{Topic: l.Cmd}}
+		if !l.HasArg("leaderless") {
+			c.state = &state{
+				Key: c.key, Start: l.number("start"), HW: l.number("hw"), Plain: l.number("plain"),
+				End: max(l.number("end"), l.number("hw")), Problem: l.text("problem"),
+				Intact: max(l.number("horizon"), l.number("start")), Stopped: l.HasArg("stopped"),
+				Diverged: l.HasArg("diverged"), Proven: l.HasArg("proven"),
+				Installing: l.HasArg("installing"), Reading: l.HasArg("reading"),
+			}
+			if l.HasArg("oldest") {
+				c.OldestCommit = s.now.Add(-l.duration("oldest"))
+			}
+			s.memory.amend(c.state, 0)
+		}
+		copies = append(copies, c)
+	}
+	return copies
+}
+
+// column returns the offsets that the lines have for an argument.
+func (a args) column(name string) offsets {
+	o := offsets{}
+	for _, l := range a.lines() {
+		if l.HasArg(name) {
+			o[l.Cmd] = []int64{l.number(name)}
+		}
+	}
+	return o
+}
+
+func describeNotes(list []report.MirrorNote) (out string) {
+	for _, note := range list {
+		out += note.String() + "\n"
+	}
+	return out
+}
+
+func (s *script) poll(a args) string {
+	copies := s.copies(a)
+	var stopped []string
+	for _, c := range copies {
+		if c.state != nil && c.Stopped {
+			stopped = append(stopped, c.topic)
+		}
+	}
+	next, changed := s.memory.withDivergences(copies)
+	s.memory = next
+	return fmt.Sprintf("stopped=%v changed=%t %s", stopped, changed, next.encode())
+}
+
+// force takes the consistent point from the lines. It is as old as the ledger's sample.
+func (s *script) force(a args) (out string) {
+	l := &ledger{Sample: &sample{Time: s.now}, Heard: s.now.Add(a.duration("stored-heard"))}
+	if !a.HasArg("no-point") {
+		l.Cut = &consistentPoint{Time: s.now, Ends: a.column("point")}
+	}
+	f := &forcing{
+		how:    report.Promote{KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss")},
+		ledger: l, memory: s.memory, heard: s.now.Add(a.duration("heard")),
+	}
+	ends, err := f.decide(s.copies(a))
+	if err != nil {
+		return "refused: " + err.Error()
+	}
+	if f.plan.Waiting != nil {
+		return "waits: " + describeNotes(f.plan.Waiting)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(ends)) {
+		out += fmt.Sprintf("%s ends at %d\n", topic, ends[topic][0].End)
+	}
+	return out + describeNotes(f.plan.Deleted) +
+		fmt.Sprintf("removed=%d kept=%d", f.plan.RemovedOffsets, f.plan.KeptOffsets)
+}
+
+func (s *script) cutover(a args) string {
+	source := &sample{Starts: a.column("source-start"), Ends: a.column("source-end")}
+	starts, waiting := compareLogs(s.copies(a), source, s.memory)
+	return describeNotes(waiting) + fmt.Sprint("starts: ", starts)
+}
+
+func (s *script) offsets(a args) string {
+	return describeNotes(offsetProblems(s.copies(a), a.number("own"), a.number("source"), s.now))
+}

@@ -1,0 +1,138 @@
+package mirror
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/brokertest"
+)
+
+const lostRecords = "orders-0: the source no longer has what was copied below offset 3"
+
+// keepDisk stops the source, and copies its directory. putBack stops it, and restores the copy.
+func (s *site) keepDisk() (putBack func()) {
+	n := s.cluster.Nodes[0]
+	n.Stop()
+	kept := filepath.Join(s.t.TempDir(), "kept")
+	must(s.t, os.CopyFS(kept, os.DirFS(n.Dir())))
+	n.Restart()
+	return func() {
+		n.Stop()
+		must(s.t, os.RemoveAll(n.Dir()))
+		must(s.t, os.CopyFS(n.Dir(), os.DirFS(kept)))
+		n.Restart()
+	}
+}
+
+// The mirror is away until the source has as many records again, in the same leader epoch.
+func TestSourceIsPutBack(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("produce orders <undone", 0)
+	mirror.wantOrders("a", "b", "undone")
+	source.pointAt(nil)
+	undo := source.keepDisk()
+	putBack()
+	source.run("produce orders <x", 0)
+	source.run("produce orders <y <z", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1, lostRecords)
+
+	// Neither the end of the evidence nor a restart ends the stop.
+	source.trimOrders(4)
+	mirror.cluster.Nodes[0].WaitLog("the stops for divergence have changed")
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.cluster.Nodes[0].WaitLog("the copy of a partition has stopped")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, lostRecords)
+	mirror.wantOrders("a", "b", "undone")
+
+	undo()
+	source.run("produce orders <c", 0)
+	mirror.wantOrders("a", "b", "undone", "c")
+	mirror.run("mirror promote", 0, "without loss")
+}
+
+// updateCRC corrects the checksum of a single batch.
+func updateCRC(b []byte) {
+	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// changeValues makes the source's batches differ from those that were copied.
+func changeValues(resp kmsg.Response) {
+	r, ok := resp.(*kmsg.FetchResponse)
+	for i := 0; ok && i < len(r.Topics); i++ {
+		for _, p := range r.Topics[i].Partitions {
+			if b := p.RecordBatches; len(b) > 0 {
+				b[len(b)-2]++
+				updateCRC(b)
+			}
+		}
+	}
+}
+
+func TestCutoverComparesTheTailsAgain(t *testing.T) {
+	source, mirror := startPair(t)
+	var differs atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		if differs.Load() {
+			changeValues(resp)
+		}
+	})
+	mirror.await("mirror promote --dry-run", 0)
+	differs.Store(true) // The connections stay.
+	mirror.run("mirror promote --still 0s --timeout 3s", 1, "no longer has what was copied")
+}
+
+func TestRepairedSource(t *testing.T) {
+	source, mirror := startPair(t)
+	n := source.cluster.Nodes[0]
+	for _, value := range []string{"c", "d"} {
+		n.Stop()
+		must(t, os.RemoveAll(filepath.Join(n.Dir(), "raft")))
+		out, err := exec.Command(brokertest.Binary(t), "repair", "--set", "log.dirs="+n.Dir(),
+			"--set", "node.id=1").CombinedOutput()
+		if err != nil {
+			t.Fatalf("repair: %v\n%s", err, out)
+		}
+		n.Restart()
+		source.run("produce orders --transaction <"+value, 0)
+		mirror.await("consume orders", 0, value+"\n$")
+	}
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("produce orders --transaction <e", 0)
+	mirror.wantOrders("a", "b", "c", "d", "e")
+}
+
+func TestProducerIDsAheadOfTheClock(t *testing.T) {
+	source, mirror := startPair(t)
+	ahead := time.Now().Add(1000 * time.Hour).UnixMicro()
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.FetchResponse); ok && len(r.Topics) > 0 {
+			if b := r.Topics[0].Partitions[0].RecordBatches; len(b) > 0 && b[7] == 2 {
+				binary.BigEndian.PutUint64(b[43:], uint64(ahead))
+				updateCRC(b)
+			}
+		}
+	})
+	source.run("produce orders <c", 0)
+	mirror.wantOrders("a", "b", "c")
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.run("mirror promote", 0, "without loss")
+	id, _, err := mirror.client().ProducerID(t.Context())
+	if err != nil || id <= ahead {
+		t.Errorf("the first producer id is %d, and %d was copied: %v", id, ahead, err)
+	}
+}

@@ -1,0 +1,152 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/workload"
+)
+
+const resetGroup = "kafka-consumer-groups --group g --topic orders --reset-offsets --execute " +
+	"--to-offset "
+
+func TestDeniedTopicPreventsACutover(t *testing.T) {
+	t.Parallel()
+	const (
+		deny = "kafka-acls --force --deny-principal User:ANONYMOUS --operation Describe "
+	)
+	source := startSource(t, 1, "allow.everyone.if.no.acl.found=true",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	source.createTopics(1, "orders", "salaries", "hr-files", "secrets")
+	source.run("produce salaries <high", 0)
+	hiding := []string{
+		deny + "--topic salaries ", deny + "--topic hr- --resource-pattern-type prefixed ",
+		"kafka-acls --force --allow-principal User:other --operation Read --topic secrets ",
+	}
+	for _, acl := range hiding {
+		source.run(acl+"--add", 0)
+	}
+	source.await("kafka-topics --list", 0, "^orders\n$")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	const hides = ": an ACL of the source hides it"
+	mirror.await("mirror", 1, "salaries"+hides, `hr-\*`+hides, "secrets"+hides)
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, hides)
+	for _, acl := range hiding {
+		source.run(acl+"--remove", 0)
+	}
+	source.run("kafka-acls --add --allow-principal User:* --deny-principal User:other "+
+		"--operation All --topic absent", 0)
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("consume salaries", 0, "^high\n$")
+}
+
+func TestUnreadableACLsPreventACutover(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeACLsResponse); ok {
+			r.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+		}
+	})
+	mirror.await("mirror promote --dry-run", 1, "allow it DESCRIBE on the cluster")
+}
+
+func TestCutoverComparesTheOffsetsOfGroups(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run(resetGroup+"1", 0)
+	for _, version := range []int16{7, 8} {
+		source.rewrite(func(resp kmsg.Response) {
+			switch r := resp.(type) {
+			case *kmsg.ApiVersionsResponse:
+				for i, api := range r.ApiKeys {
+					if api.ApiKey == kmsg.OffsetFetch.Int16() {
+						r.ApiKeys[i].MaxVersion = version
+					}
+				}
+			case *kmsg.OffsetFetchResponse:
+				if version == 7 {
+					r.Topics[0].Partitions[0].Offset = 7
+				} else {
+					r.Groups[0].Topics[0].Partitions[0].Offset = 8
+				}
+			}
+		})
+		mirror.await("mirror promote --dry-run", 1,
+			fmt.Sprintf(`it lacks the offset %d that the source reports for the group "g"`,
+				version))
+	}
+	source.pointAt(source)
+	mirror.run("mirror promote", 0, "without loss")
+}
+
+func TestLowerSettingsAreNamed(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startSource(t, 1, "offsets.retention.minutes=525600",
+		"transaction.max.timeout.ms=60000"))
+	const named = "Not copied: the setting offsets.retention.minutes=525600. It is 10080 here"
+	if out := mirror.await("mirror", 0, named); strings.Contains(out, "transaction.max") {
+		t.Errorf("a higher value is named: %s", out)
+	}
+	source.killAll()
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.await("mirror promote --force", 0, named)
+}
+
+func TestStoppedPartitionCostsNoOtherRecords(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "bad", "paid")
+	mirror.awaitCut(3)
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.FetchResponse)
+		for i := 0; ok && i < len(r.Topics); i++ {
+			if b := r.Topics[i].Partitions[0].RecordBatches; bytes.Contains(b, []byte("damage")) {
+				b[len(b)-1]++
+			}
+		}
+	})
+	source.run("produce bad <damage", 0)
+	mirror.await("mirror", 1, "bad-0: .*damaged batch")
+	source.run("produce orders <c <d", 0)
+	source.run("produce paid --transaction <x <y", 0)
+	mirror.wantOrders("a", "b", "c", "d")
+	mirror.await("consume paid", 0, "^x\ny\n$")
+	mirror.await("mirror promote --force --dry-run", 1, "would remove 3 offsets of 1 topic")
+
+	// The refusal outlasts the processes that have seen the stop.
+	mirror.await("mirror promote --force --dry-run", 1, `copied for (1[6-9]|[2-9]\d)s`)
+	source.killAll()
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.await("mirror promote --force", 1, "would remove 3 offsets of 1 topic", "--accept-loss")
+	mirror.run("mirror promote --force --accept-loss", 0, "Removed 3 later offsets",
+		"Kept 2 later offsets")
+	mirror.wantOrders("a", "b", "c", "d")
+	mirror.run("consume paid", 0, "^$")
+}
+
+func TestForceSaysThatTheSourceTakesWrites(t *testing.T) {
+	source, mirror := startPair(t)
+	mirror.run("mirror promote --force --dry-run", 0, "Warning: The source still answers")
+	ctx, stop := context.WithCancel(t.Context())
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer stop()
+	cl := source.client(kgo.DefaultProduceTopic("orders"))
+	writing.Go(func() {
+		for cl.ProduceSync(ctx, kgo.StringRecord("c")).FirstErr() == nil {
+			workload.Wait(ctx, 10*time.Millisecond)
+		}
+	})
+	mirror.await("consume orders -n 3", 0, "c\n$")
+	mirror.run("mirror promote --force", 0, "Warning: The source still takes writes: orders")
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+}

@@ -47,6 +47,9 @@ type takeover struct {
 	faults    sync.WaitGroup
 	pause     atomic.Int64 // see workload.ChainOptions
 	filling   context.CancelFunc
+
+	wentBack   time.Time // to which the source was put back, or zero
+	lastChecks []func()  // of the promoted mirror
 }
 
 func (w *workloads) runMirror() {
@@ -151,11 +154,17 @@ func (x *takeover) takeOver() bool {
 		x.faults.Wait()
 		x.eventually("a recent cut is known", x.checkCut)
 	}
-	if dies {
+	quiet := dies && calm && oneIn(x.rng, 2)
+	switch {
+	case quiet && x.on["tombstones"]:
+		x.interruptRecopy()
+	case quiet:
+		pick(x.rng, x.putSourceBack, x.putSourceBack, x.dropTopic)()
+	case dies:
 		x.hurry()
 	}
 	x.filling()
-	if calm && oneIn(x.rng, 2) { // faults hit the promotion
+	if calm && !quiet && oneIn(x.rng, 2) { // faults hit the promotion
 		x.faults.Go(func() { (&nemesis{sim: x.sim, rng: x.stream(4)}).run(4 * time.Second) })
 	}
 	var p report.Promotion
@@ -171,11 +180,17 @@ func (x *takeover) takeOver() bool {
 	if x.ctx.Err() != nil || p.Phase != report.MirrorPromoted {
 		return false
 	}
+	for _, check := range x.lastChecks {
+		check()
+	}
 	if p.Forced && p.Cut.IsZero() { // transactions may be torn
 		x.chain.Close()
 		return x.settleReplicas()
 	}
 	if p.Forced {
+		if !x.wentBack.IsZero() && x.wentBack.Before(p.Cut) {
+			p.Cut = x.wentBack
+		}
 		return x.settleChain(workload.Loss{From: p.Cut, To: promoted}) && x.settleReplicas()
 	}
 	return x.settleChain(workload.Loss{}) && x.settleReplicas() && x.compareWithSource()
@@ -237,6 +252,10 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	}
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second))) // the mirror compacts meanwhile
 	p, refusal := x.promote(report.Promote{Force: true})
+	if strings.Contains(fmt.Sprint(refusal), "--accept-loss") {
+		x.trace.notef("the promotion is refused: %v", refusal)
+		p, refusal = x.promote(report.Promote{Force: true, AcceptLoss: true})
+	}
 	hasCut = hasCut && !(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "point is lost"))
 	if refusal != nil && !hasCut {
 		x.trace.notef("the promotion is refused: %v", refusal)
@@ -253,25 +272,38 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	return p
 }
 
+// A refusedPromotion is the error of an attempt that need not be repeated.
+type refusedPromotion struct{ error }
+
+func (x *takeover) attempt(ctx context.Context, how report.Promote) (p report.Promotion, _ error) {
+	resp, err := request[*kmsg.UnregisterBrokerResponse](ctx, x.operator, x.anyBroker(x.rng),
+		report.Command{Op: report.OpPromote, Promote: how}.Request())
+	err = failure(resp, err)
+	if err == kerr.InvalidRequest {
+		return p, refusedPromotion{errors.New(*resp.ErrorMessage)}
+	}
+	if err == nil {
+		err = report.ReadResult(resp, &p)
+	}
+	return p, err
+}
+
 // promote repeats its attempts while faults last, and for maxWait afterwards.
 func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal error) {
-	attempt := func() error {
+	attempt := func() (err error) {
 		ctx, cancel := context.WithTimeout(x.ctx, 10*time.Second)
 		defer cancel()
-		resp, err := request[*kmsg.UnregisterBrokerResponse](ctx, x.operator, x.anyBroker(x.rng),
-			report.Command{Op: report.OpPromote, Promote: how}.Request())
-		err = failure(resp, err)
-		if err == kerr.InvalidRequest {
-			refusal = errors.New(*resp.ErrorMessage)
+		p, err = x.attempt(ctx, how)
+		if errors.As(err, new(refusedPromotion)) {
+			refusal = err
 			return nil
-		}
-		p = report.Promotion{}
-		if err == nil {
-			err = report.ReadResult(resp, &p)
 		}
 		x.trace.notef("promote: %+v, %v", p, err)
 		if err == nil && p.Phase != report.MirrorPromoted {
 			err = fmt.Errorf("%v", p.Waiting)
+		}
+		if strings.Contains(fmt.Sprint(err), "records again that it had deleted") {
+			x.repeatDeletions() // A crash of the source has undone one.
 		}
 		if x.on["tombstones"] && strings.Contains(fmt.Sprint(err), "only --keep-all can") {
 			// The source has died while a log was copied anew.

@@ -75,6 +75,7 @@ type sim struct {
 	over        atomic.Bool // nodes stay down
 	cycledLost  atomic.Bool // see lossInCycled
 	cloned      atomic.Bool // a clone has been started
+	recopies    atomic.Bool // the mirror has begun to copy a compacted log again
 	skipped     atomic.Bool // the mirror has, because the source had deleted records
 	noDeletions atomic.Bool // the admin deletes no records
 	trap        atomic.Pointer[trap]

@@ -60,7 +60,8 @@ func (x *takeover) startSource() bool {
 	if !s.startNodes() {
 		return false
 	}
-	for _, topic := range append(workload.ChainTopics(), keyedTopic, trimmedTopic) {
+	for _, topic := range append(workload.ChainTopics(), keyedTopic, trimmedTopic, erasTopic,
+		droppedTopic) {
 		create := func() error { return s.createTopic(topic, s.firstBroker()) }
 		if !s.eventually("a topic is created", create) {
 			return false
@@ -104,9 +105,14 @@ func (x *takeover) fill(ctx context.Context) {
 }
 
 func (x *takeover) write(ctx context.Context, tp topicPartition, rng *rand.Rand) (int64, error) {
-	r := protocol.Record{
+	return x.writeRecord(ctx, tp, protocol.Record{
 		Key: fmt.Append(nil, rng.IntN(8)), Value: pick(rng, nil, fmt.Append(nil, rng.Int())),
-	}
+	})
+}
+
+func (x *takeover) writeRecord(
+	ctx context.Context, tp topicPartition, r protocol.Record,
+) (int64, error) {
 	p := partitionOf(x.source.image(), tp)
 	if p == nil || p.Leader < 0 {
 		return 0, kerr.LeaderNotAvailable
@@ -116,15 +122,32 @@ func (x *takeover) write(ctx context.Context, tp topicPartition, rng *rand.Rand)
 	return produceAt(ctx, x.operator, int(p.Leader), produceRequest(tp, nil, x.now(), r))
 }
 
-// replaceSource sets up the dead source anew: with its addresses and its cluster id, but no data.
-func (x *takeover) replaceSource() {
-	x.trace.notef("the source returns empty")
-	x.net.add(rule{ // a dial that began before the clients moved would reach it
+func (x *takeover) repeatDeletions() {
+	s := x.source
+	for index := range int32(partitions) {
+		tp := topicPartition{trimmedTopic, index}
+		var offset int64
+		s.history.locked(func() { offset = s.history.deleted[tp] })
+		if p := partitionOf(s.image(), tp); p.Leader >= 0 {
+			_ = s.trim(int(p.Leader), tp, offset)
+		}
+	}
+}
+
+// isolateSource keeps the clients from the source, even a dial that began before they moved.
+func (x *takeover) isolateSource() {
+	x.net.add(rule{
 		matches: func(r route) bool {
 			return r.dialer >= clientHost && (onSource(r.from) || onSource(r.to))
 		},
 		stall: true, until: time.Now().Add(forever),
 	})
+}
+
+// replaceSource sets up the dead source anew: with its addresses and its cluster id, but no data.
+func (x *takeover) replaceSource() {
+	x.trace.notef("the source returns empty")
+	x.isolateSource()
 	x.successor = x.sourceCluster("successor")
 	x.successor.settings = append(x.successor.settings, "cluster.id="+x.source.image().ClusterID)
 	if x.successor.startNodes() {

@@ -66,6 +66,8 @@ func (w logWriter) Write(line []byte) (int, error) {
 		n.sim.cycledLost.Store(true)
 	} else if bytes.Contains(text, []byte("deleted records before they were copied")) {
 		n.sim.skipped.Store(true)
+	} else if bytes.Contains(text, []byte("copying a compacted partition again")) {
+		n.sim.recopies.Store(true)
 	}
 	if bytes.Contains(text, []byte("panic")) && reportsPanic.Match(text) {
 		n.sim.failf("node %d: %s", n.id, text)

@@ -1,0 +1,197 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
+	"oncelog/protocol/report"
+)
+
+// These are the last things that happen to a source before a forced promotion. Each needs a mirror
+// that has caught up, and no other faults.
+
+const (
+	erasTopic    = "eras"    // its values name the source's histories
+	droppedTopic = "dropped" // the source deletes it
+)
+
+// writeToAll writes a value to each partition of a topic of the source, the given number of times.
+func (x *takeover) writeToAll(topic, value string, times int) bool {
+	for i := range int32(partitions * times) {
+		tp := topicPartition{topic, i % partitions}
+		if !x.source.eventually("a record is written", func() error {
+			_, err := x.writeRecord(x.ctx, tp, protocol.Record{Value: []byte(value)})
+			return err
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+// copied returns the records that the mirror's leader has of a partition.
+func (x *takeover) copied(tp topicPartition) (values []string, end int64) {
+	p := partitionOf(x.image(), tp)
+	if p == nil || p.Leader < 0 {
+		return nil, 0
+	}
+	batches, _ := x.readLog(x.node(p.Leader).process.Load().disk, tp)
+	for _, b := range batches {
+		for records := b.Records(1 << 20); records.Next(); {
+			values = append(values, string(records.Record().Value))
+		}
+		end = b.Header().LastOffset() + 1
+	}
+	return values, end
+}
+
+func (x *takeover) awaitCopied(topic, value string) bool {
+	return x.eventually("a record is copied", func() error {
+		for index := range int32(partitions) {
+			if values,
+				_ := x.copied(topicPartition{topic, index}); !slices.Contains(values, value) {
+				return fmt.Errorf("%s-%d lacks %q", topic, index, value)
+			}
+		}
+		return nil
+	})
+}
+
+// mustKeep makes the run fail unless the promoted mirror has all that it now has of a topic.
+func (x *takeover) mustKeep(topic string) {
+	ends := map[topicPartition]int64{}
+	for index := range int32(partitions) {
+		tp := topicPartition{topic, index}
+		_, ends[tp] = x.copied(tp)
+	}
+	sleep(x.ctx, 2*time.Second) // for the followers
+	x.lastChecks = append(x.lastChecks, func() {
+		for index := range int32(partitions) {
+			tp := topicPartition{topic, index}
+			if _, end := x.copied(tp); end < ends[tp] {
+				x.failf("%v ends at %d, and has had %d", tp, end, ends[tp])
+			}
+		}
+	})
+}
+
+// dropTopic deletes a topic of the source.
+func (x *takeover) dropTopic() {
+	s := x.source
+	if !x.writeToAll(droppedTopic, "last", 1) || !x.awaitCopied(droppedTopic, "last") {
+		return
+	}
+	x.mustKeep(droppedTopic)
+	x.trace.notef("the source deletes a topic")
+	_, _ = ask[*kmsg.DeleteTopicsResponse](s, s.firstBroker(), &kmsg.DeleteTopicsRequest{
+		Version: 5, TimeoutMillis: 1000, TopicNames: []string{droppedTopic},
+	})
+	sleep(x.ctx, upTo(x.rng, 6*time.Second))
+}
+
+// interruptRecopy cuts the link for long, and returns soon after the mirror has begun to copy a
+// compacted log again.
+func (x *takeover) interruptRecopy() {
+	const outage = 8 * time.Second
+	x.mustKeep(keyedTopic)
+	x.trace.notef("fault: the link is cut for %v", outage)
+	x.recopies.Store(false)
+	x.net.add(rule{matches: onLink, stall: true, until: time.Now().Add(outage)})
+	sleep(x.ctx, outage)
+	for end := time.Now().Add(outage); !x.recopies.Load() && !passed(end); {
+		if !sleep(x.ctx, time.Millisecond) {
+			return
+		}
+	}
+	sleep(x.ctx, upTo(x.rng, pick(x.rng, time.Millisecond, time.Second)))
+}
+
+// restartSource ends all processes of the source. The next ones get the given disks, if any, whose
+// metadata has the image im.
+func (x *takeover) restartSource(disks []*remains, im *cluster.Image) bool {
+	s := x.source
+	for i, n := range s.nodes() {
+		how := ending{downtime: s.downFor(time.Second)}
+		if disks != nil {
+			how.putBack = disks[i]
+			n.wentBack.Store(true)
+		}
+		n.process.Load().end(how)
+	}
+	if disks != nil {
+		s.newest.Store(im)
+		s.raft.mu.Lock()
+		clear(s.raft.entries) // The terms repeat too.
+		s.raft.mu.Unlock()
+	}
+	sleep(x.ctx, time.Second)
+	return s.awaitWhole("the source has restarted")
+}
+
+// putSourceBack gives the whole source its disks of some seconds ago, so its offsets and leader
+// epochs repeat. No client of the chain reaches it from then on.
+func (x *takeover) putSourceBack() {
+	s := x.source
+	x.filling()
+	x.wentBack = time.Now()
+	im := s.image()
+	var disks []*remains
+	for _, n := range s.nodes() {
+		disks = append(disks, n.process.Load().snapshot())
+	}
+	if !x.restartSource(nil, nil) || !x.writeToAll(erasTopic, "undone", 2) ||
+		!x.awaitCopied(erasTopic, "undone") {
+		return
+	}
+	x.trace.notef("the source is put back")
+	x.isolateSource()
+	away := oneIn(x.rng, 2) // The mirror never sees the shorter logs.
+	if away {
+		x.net.add(rule{matches: onLink, stall: true, until: time.Now().Add(12 * time.Second)})
+	}
+	if !x.restartSource(disks, im) || !x.writeToAll(erasTopic, "new", 4) {
+		return
+	}
+	x.eventually("the mirror has stopped", func() error {
+		m, err := x.status()
+		if err == nil && !slices.ContainsFunc(m.Problems, func(n report.MirrorNote) bool {
+			return n.Topic == erasTopic && len(n.Partitions) > 0
+		}) {
+			return fmt.Errorf("its problems are %v", m.Problems)
+		}
+		return err
+	})
+	if oneIn(x.rng, 2) { // The stop outlasts both the differing records and the mirror's processes.
+		for index := range int32(partitions) {
+			tp := topicPartition{erasTopic, index}
+			_ = s.trim(int(partitionOf(s.image(), tp).Leader), tp, 3)
+		}
+		sleep(x.ctx, 8*time.Second)
+		for _, n := range x.nodes() {
+			n.process.Load().end(ending{downtime: x.downFor(time.Second)})
+		}
+	}
+	sleep(x.ctx, 8*time.Second)
+	x.checkEras()
+}
+
+// checkEras fails if the mirror has continued one history with the other, or would cut over.
+func (x *takeover) checkEras() {
+	for index := range int32(partitions) {
+		tp := topicPartition{erasTopic, index}
+		if values, _ := x.copied(tp); slices.Contains(values, "new") {
+			x.failf("%v has records of the source's second history: %q", tp, values)
+		}
+	}
+	ctx, cancel := context.WithTimeout(x.ctx, 20*time.Second)
+	defer cancel()
+	if p, err := x.attempt(ctx, report.Promote{DryRun: true}); err == nil && len(p.Waiting) == 0 {
+		x.failf("a cutover would succeed, although the source has gone back")
+	}
+}

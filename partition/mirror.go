@@ -129,6 +129,9 @@ func (m Mirror) InSyncStart() (int64, error) {
 	return low, err
 }
 
+// Damaged reports whether the replica is offline because it has lost records.
+func (m Mirror) Damaged() bool { return m.p.damaged }
+
 // Empty reports whether the log has no batch.
 func (m Mirror) Empty() bool { return LastEpoch(m.p).Epoch < 0 }
 

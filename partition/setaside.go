@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"time"
@@ -49,4 +51,27 @@ func (s *LogDir) setAside(dir string, key logdir.Key) error {
 	s.env.loggerFor(key).Info("kept the records of a topic that the mirror's source has deleted",
 		"dir", path, "expires", lifetime)
 	return nil
+}
+
+// SetAside copies the batches from an offset up to the last Position to logdir.TruncatedDir. A full
+// disk skips the copy.
+func (f *Follower) SetAside(from int64) (err error) {
+	p := f.p
+	defer p.failOnPanic(&err)
+	dir := p.env.dir
+	// The name is the same when the call is repeated.
+	id := sha256.Sum256(fmt.Append(nil, p.id, from, f.end))
+	r := &rescue{
+		f: f, from: max(from, p.log.Start()),
+		name: logdir.TruncatedName(p.key.Topic, p.key.Index, [16]byte(id[:])),
+	}
+	defer r.discard()
+	err = r.stage()
+	if err == nil {
+		err = dir.installCopy(r.staged, r.path(), doubtfulLifetime)
+	}
+	if isNoSpace(err) {
+		return nil
+	}
+	return err
 }

@@ -115,7 +115,11 @@ func PromotionWarnings(p *report.Promotion) (lines []string) {
 		lines = append(lines, "The source still answers, and takes writes."+advice)
 	}
 	if p.SourceAnswers && p.Phase == report.MirrorCopying {
-		lines = append(lines, `Without --force, the promotion loses nothing.`)
+		lines = append(lines, `A promotion without --force waits for the source's last records.`)
+	}
+	if p.Uncompared {
+		lines = append(lines, "What v0.5.0 has copied was compared only at its end. If the source "+
+			"was put back from a snapshot in that time, the records may differ: keep the source.")
 	}
 	return lines
 }

@@ -92,8 +92,9 @@ type Promotion struct {
 	Late          []MirrorNote `json:"late,omitempty"` // written on the source since
 
 	// After a cutover.
-	OpenTransactions int `json:"openTransactions"`
-	Groups           int `json:"groups"`
+	Uncompared       bool `json:"uncompared,omitempty"` // v0.5.0 has copied a part of the logs
+	OpenTransactions int  `json:"openTransactions"`
+	Groups           int  `json:"groups"`
 
 	// After a forced promotion. Without a Cut, transactions may be torn.
 	Forced         bool         `json:"forced"`

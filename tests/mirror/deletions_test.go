@@ -102,7 +102,7 @@ func TestDeletedTopicIsKept(t *testing.T) {
 	mirror.awaitCutAfter(time.Now())
 	mirror.run("doctor", brokertest.AnyCode, "orders: the source has deleted it")
 	mirror.run("mirror promote --dry-run", 0, "orders: .* so the promotion removes it")
-	mirror.run("mirror promote --force", 0, "orders: the source has deleted it, and it stays here")
+	mirror.run("mirror promote --force", 0, "orders: the source has deleted it; it stays here")
 	mirror.wantOrders("a", "b", "c")
 }
 

@@ -1,17 +1,21 @@
 package mirror
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -48,7 +52,7 @@ func TestSourceIsPutBack(t *testing.T) {
 
 	// Neither the end of the evidence nor a restart ends the stop.
 	source.trimOrders(4)
-	mirror.cluster.Nodes[0].WaitLog("the stops for divergence have changed")
+	mirror.cluster.Nodes[0].WaitLog("the lasting stops have changed")
 	mirror.cluster.Kill()
 	mirror.cluster.Start()
 	mirror.cluster.Nodes[0].AllowErrors()
@@ -135,4 +139,81 @@ func TestProducerIDsAheadOfTheClock(t *testing.T) {
 	if err != nil || id <= ahead {
 		t.Errorf("the first producer id is %d, and %d was copied: %v", id, ahead, err)
 	}
+}
+
+func TestSourceIsPutBackBelowAnEmptyCopy(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("produce orders <undone", 0)
+	source.trimOrders(3)
+	mirror.await("consume orders", 0, "^$")
+	mirror.await("mirror promote --dry-run", 0)
+	source.pointAt(nil)
+	putBack()
+	source.run("produce orders <x <y", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1,
+		"orders-0: the source has records below offset 3, where the copy starts")
+}
+
+func TestSourceIsPutBackAndCompacted(t *testing.T) {
+	source, mirror := startPair(t, "log.cleaner.backoff.ms=50")
+	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
+	write := func(cl *kgo.Client, value string) {
+		r := &kgo.Record{Topic: "state", Key: []byte(value), Value: []byte(value)}
+		must(t, cl.ProduceSync(t.Context(), r).FirstErr())
+	}
+	write(source.client(), "old")
+	putBack := source.keepDisk()
+	write(source.client(), "undone")
+	mirror.await("consume state", 0, "^old\nundone\n$")
+	source.pointAt(nil)
+	putBack()
+	cl := source.client(kgo.DisableIdempotentWrite())
+	testenv.Eventually(t, timeout, func() error {
+		write(cl, "new")
+		_, err := source.try("consume state --from 1 -n 1 --json", 0, `"offset": ?([2-9]|\d\d)`)
+		return err
+	})
+	source.pointAt(source)
+	mirror.await("consume state", 0, "^old\n(new\n)+$")
+	kept := mirror.setAside()
+	if len(kept) != 1 || !bytes.Contains(slices.Concat(readLog(t, kept[0])...), []byte("undone")) {
+		t.Errorf("the records that only the mirror had are not in %q", kept)
+	}
+}
+
+func TestTopicThatTheSourceHasLostIsNotReplaced(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("topic create pay", 0)
+	source.run("produce pay <only", 0)
+	source.run("produce orders <undone", 0)
+	mirror.awaitCutAfter(time.Now())
+	source.pointAt(nil)
+	putBack()
+	source.run("topic create pay", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1, lostRecords, "pay: the source no longer has it")
+	mirror.run("mirror promote --still 0s --timeout 6s", 1)
+	mirror.run("mirror promote --force", 0)
+	mirror.run("consume pay", 0, "^only\n$")
+}
+
+func TestAcceptedLossOnTheMirrorPreventsACutover(t *testing.T) {
+	_, mirror := startPair(t)
+	n := mirror.cluster.Nodes[0]
+	dir := filepath.Join(n.Dir(), "orders-0")
+	n.Stop()
+	must(t, os.Truncate(filepath.Join(dir, "00000000000000000000.log"), 0))
+	n.Restart()
+	n.AllowErrors()
+	const lost = "orders-0: the mirror's only replica has lost records"
+	mirror.await("mirror", 1, lost)
+	n.Stop()
+	must(t, os.Remove(filepath.Join(dir, "damage.txt")))
+	n.Restart()
+	n.AllowErrors()
+	mirror.await("mirror promote --dry-run", 1, lost)
 }

@@ -150,3 +150,29 @@ func TestForceSaysThatTheSourceTakesWrites(t *testing.T) {
 	mirror.run("mirror promote --force", 0, "Warning: The source still takes writes: orders")
 	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
 }
+
+func TestDefaultOfOneNodeDeletesNothing(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 1)
+	source.run("topic create orders", 0)
+	mirror := newOncelog(t, 3, mirrorOf(t, source.direct))
+	// Whichever node directs, one of the settings differs only on another.
+	mirror.cluster.Nodes[0].Set("log.retention.ms=1")
+	mirror.cluster.Nodes[1].Set("log.retention.bytes=1")
+	mirror.cluster.Start()
+	mirror.run("mirror promote", 0)
+	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=604800000",
+		"retention.bytes=-1")
+}
+
+func TestDeniedGroupPreventsACutover(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "allow.everyone.if.no.acl.found=true",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	source.run("topic create orders", 0)
+	source.run(resetGroup+"0", 0)
+	source.run("kafka-acls --add --deny-principal User:* --operation All --group g "+
+		"--topic __consumer_offsets", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	mirror.await("mirror promote --dry-run", 1, `the offsets of 1 group are not copied \(g\)`)
+}

@@ -256,7 +256,8 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 		x.trace.notef("the promotion is refused: %v", refusal)
 		p, refusal = x.promote(report.Promote{Force: true, AcceptLoss: true})
 	}
-	hasCut = hasCut && !(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "point is lost"))
+	hasCut = hasCut && x.recopies.Load() == 0 &&
+		!(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "point is lost"))
 	if refusal != nil && !hasCut {
 		x.trace.notef("the promotion is refused: %v", refusal)
 		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true})
@@ -302,10 +303,10 @@ func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal erro
 		if err == nil && p.Phase != report.MirrorPromoted {
 			err = fmt.Errorf("%v", p.Waiting)
 		}
-		if strings.Contains(fmt.Sprint(err), "records again that it had deleted") {
+		if strings.Contains(fmt.Sprint(err), "where the copy starts") {
 			x.repeatDeletions() // A crash of the source has undone one.
 		}
-		if x.on["tombstones"] && strings.Contains(fmt.Sprint(err), "only --keep-all can") {
+		if x.recopies.Load() > 0 && strings.Contains(fmt.Sprint(err), "only --keep-all can") {
 			// The source has died while a log was copied anew.
 			refusal = err
 			err = nil

@@ -69,15 +69,15 @@ type sim struct {
 	ctx         context.Context // ends the clients; canceled early by a violation
 	cancel      context.CancelFunc
 	machines    sync.WaitGroup
-	unrepeated  []int       // the hosts whose requests the network does not duplicate
-	healthy     bool        // every fault has ended
-	returned    bool        // to the cut of a forced promotion
-	over        atomic.Bool // nodes stay down
-	cycledLost  atomic.Bool // see lossInCycled
-	cloned      atomic.Bool // a clone has been started
-	recopies    atomic.Bool // the mirror has begun to copy a compacted log again
-	skipped     atomic.Bool // the mirror has, because the source had deleted records
-	noDeletions atomic.Bool // the admin deletes no records
+	unrepeated  []int        // the hosts whose requests the network does not duplicate
+	healthy     bool         // every fault has ended
+	returned    bool         // to the cut of a forced promotion
+	over        atomic.Bool  // nodes stay down
+	cycledLost  atomic.Bool  // see lossInCycled
+	cloned      atomic.Bool  // a clone has been started
+	recopies    atomic.Int64 // the compacted logs that the mirror has begun to copy again
+	skipped     atomic.Bool  // the mirror has, because the source had deleted records
+	noDeletions atomic.Bool  // the admin deletes no records
 	trap        atomic.Pointer[trap]
 	groups      atomic.Pointer[workload.Groups]
 	started     atomic.Pointer[[]*node]       // see addNode

@@ -101,10 +101,10 @@ func (x *takeover) interruptRecopy() {
 	const outage = 8 * time.Second
 	x.mustKeep(keyedTopic)
 	x.trace.notef("fault: the link is cut for %v", outage)
-	x.recopies.Store(false)
+	before := x.recopies.Load()
 	x.net.add(rule{matches: onLink, stall: true, until: time.Now().Add(outage)})
 	sleep(x.ctx, outage)
-	for end := time.Now().Add(outage); !x.recopies.Load() && !passed(end); {
+	for end := time.Now().Add(outage); x.recopies.Load() == before && !passed(end); {
 		if !sleep(x.ctx, time.Millisecond) {
 			return
 		}

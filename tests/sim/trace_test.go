@@ -67,7 +67,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 	} else if bytes.Contains(text, []byte("deleted records before they were copied")) {
 		n.sim.skipped.Store(true)
 	} else if bytes.Contains(text, []byte("copying a compacted partition again")) {
-		n.sim.recopies.Store(true)
+		n.sim.recopies.Add(1)
 	}
 	if bytes.Contains(text, []byte("panic")) && reportsPanic.Match(text) {
 		n.sim.failf("node %d: %s", n.id, text)

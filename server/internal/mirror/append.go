@@ -40,6 +40,9 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 	case x.comparison != nil:
 		return f.compare(x, p, now)
 	}
+	if err := x.checkStart(p.LogStartOffset); err != nil {
+		return err
+	}
 	found, err := inspect(p.RecordBatches, x.end, x.lastEpoch, x.epoch)
 	if found.bytes > 0 {
 		err = f.append(x, p.RecordBatches[:found.bytes], found, p.LogStartOffset, now)

@@ -87,3 +87,34 @@ func (c *nodeStates) lowerSettings(source map[string]int64) (list notes) {
 	}
 	return list
 }
+
+// keepingDefaults are the settings of topics by which a node's default can delete records.
+var keepingDefaults = []string{
+	"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes",
+	"retention.ms",
+}
+
+// ownDefaults returns this node's values of keepingDefaults.
+func (l *link) ownDefaults() map[string]string {
+	values := map[string]string{}
+	for _, name := range keepingDefaults {
+		own, _ := l.node.Config().DescribeTopic(name, nil)
+		values[name] = own.Value
+	}
+	return values
+}
+
+// unevenDefaults returns those of keepingDefaults that differ between the nodes.
+func (c *nodeStates) unevenDefaults() map[string]bool {
+	seen := map[string]string{}
+	uneven := map[string]bool{}
+	for _, a := range c.nodes {
+		for name, value := range a.Defaults {
+			if other, has := seen[name]; has && other != value {
+				uneven[name] = true
+			}
+			seen[name] = value
+		}
+	}
+	return uneven
+}

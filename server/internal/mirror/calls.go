@@ -62,8 +62,10 @@ type answer struct {
 	Problem string   `json:"problem,omitempty"` // of the node's link to the source
 	Lost    int64    `json:"lost,omitempty"`
 	// The highest id that the node has seen.
-	MaxProducer int64            `json:"maxProducer,omitempty"`
-	Settings    map[string]int64 `json:"settings,omitempty"` // see keepingSettings
+	MaxProducer int64             `json:"maxProducer,omitempty"`
+	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
+	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
+	Damaged     []key             `json:"damaged,omitempty"`  // see memory
 	Excerpts    []*txnRanges
 	Failure     *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 

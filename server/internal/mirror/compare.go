@@ -123,10 +123,15 @@ func (c *comparison) outOfRange(start int64) (done bool, err error) {
 		return false, errDiffers
 	}
 	c.short = false
-	c.start = start
+	c.raiseStart(start)
+	return start >= c.to, nil
+}
+
+// raiseStart leaves out the offsets that the source has deleted.
+func (c *comparison) raiseStart(start int64) {
+	c.start = max(c.start, start)
 	c.from = max(c.from, start)
 	c.next = max(c.next, start)
-	return start >= c.to, nil
 }
 
 // sameBatch reports whether two batches can result from the compaction of one.

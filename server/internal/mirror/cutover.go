@@ -51,6 +51,11 @@ func (c *cutover) awaitStill() (waiting notes) {
 // compareSettings copies the topics, their settings and the ACLs once more.
 func (c *cutover) compareSettings() notes {
 	d := c.director
+	polled := d.pollAll(c.ctx, d.comparingPoll()) // It finds the defaults that differ.
+	d.rememberStops(c.ctx, polled)
+	if damage := d.link.memory().damage(polled.im); damage != nil {
+		return damage
+	}
 	d.needsStable = true
 	d.settingsErr = d.copySettings(c.ctx)
 	d.needsStable = false
@@ -208,9 +213,7 @@ func compareLogs(copies []copyState, s *sample, m *memory) (starts []position, l
 		case c.End > s.Ends.of(c.key):
 			list.add(c.topic, c.key.Index, diverged(c.End).Error())
 		case c.Start > start:
-			list.add(c.topic, c.key.Index, fmt.Sprintf("the source has records again that it had "+
-				`deleted: delete those below offset %d there, as with "oncelog topic trim", or `+
-				"start a new mirror", c.Start))
+			list.add(c.topic, c.key.Index, earlierStart(c.Start))
 		case c.Start < start:
 			starts = append(starts, position{c.key, start})
 		}
@@ -241,6 +244,7 @@ func (c *cutover) decide() decision {
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
+	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups
 	c.plan.Offsets = d.inventory.offsets
 	c.plan.LowerSettings = c.polled.lowerSettings(remembered.Settings)

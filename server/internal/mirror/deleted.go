@@ -33,37 +33,49 @@ type removal struct {
 // collisionKey is equal for two names that a cluster cannot have both.
 func collisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
-// planRemoval decides what to keep. wanted has the collision keys of the source's topics. A
-// deletion expires if it is not after the given time.
-func planRemoval(
-	topics []localTopic, wanted map[string]bool, known map[string]deletion, now, expiry time.Time,
-) (removal, error) {
+// settleTime is how long a deletion must be known before its topic is replaced. A source that was
+// put back has shown its divergences by then.
+const settleTime = 2 * time.Second
+
+// A deletionContext is what a decision about deleted topics depends on.
+type deletionContext struct {
+	known    map[string]deletion // see memory
+	wanted   map[string]bool     // the collision keys of the source's topics
+	point    offsets             // the ends of the consistent point
+	diverged bool                // the source may have lost the topics, and not deleted them
+	now      time.Time
+	expiry   time.Time // a deletion expires if it is not after this time
+}
+
+// plan decides what to keep.
+func (c deletionContext) plan(topics []localTopic) (removal, error) {
 	r := removal{deleted: map[string]deletion{}}
-	for id, d := range known {
-		if d.Replaced && d.Time.After(expiry) {
+	for id, d := range c.known {
+		if d.Replaced && d.Time.After(c.expiry) {
 			r.deleted[id] = d
 		}
 	}
 	gone := 0
 	for _, t := range topics {
-		d, kept := known[t.id]
+		d, kept := c.known[t.id]
 		if !kept {
-			d = deletion{Name: t.name, Time: now}
+			d = deletion{Name: t.name, Time: c.now}
 		}
 		if t.gone {
 			gone++
 		}
 		delete(r.deleted, t.id)
+		removable := t.gone && !c.diverged && c.now.Sub(d.Time).Abs() >= settleTime
 		switch {
 		case t.listed, !t.gone && !kept:
 		case t.gone && cluster.IsInternal(t.name):
 			return r, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
 				"anew; the mirror keeps all topics", t.name)
-		case t.gone && !d.Time.After(expiry):
+		case removable && !d.Time.After(c.expiry) && c.point[t.id] == nil:
 			r.expired = append(r.expired, t.id)
-		case t.gone && wanted[collisionKey(t.name)]:
+		case removable && c.wanted[collisionKey(t.name)]:
 			r.replaced = append(r.replaced, t.id)
-			r.deleted[t.id] = deletion{d.Name, now, true}
+			r.deleted[t.id] = deletion{d.Name, c.now, true}
 		default:
 			r.deleted[t.id] = deletion{d.Name, d.Time, false}
 		}
@@ -114,7 +126,7 @@ func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
 }
 
 // followDeletions remembers the topics that the source has deleted, and removes those that are due.
-func (c *settingsCopy) followDeletions(directing time.Duration) error {
+func (c *settingsCopy) followDeletions(directing time.Duration, point *consistentPoint) error {
 	topics, err := c.findDeleted()
 	if err != nil {
 		return err
@@ -131,7 +143,14 @@ func (c *settingsCopy) followDeletions(directing time.Duration) error {
 	}
 	change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
 	next := *c.link.memoryOf(change.Next)
-	r, err := planRemoval(topics, wanted, next.Deleted, now, expiry)
+	circumstances := deletionContext{
+		known: next.Deleted, wanted: wanted, diverged: len(next.Diverged) > 0, now: now,
+		expiry: expiry,
+	}
+	if point != nil {
+		circumstances.point = point.Ends
+	}
+	r, err := circumstances.plan(topics)
 	if err != nil {
 		return err
 	}

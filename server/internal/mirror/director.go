@@ -38,8 +38,9 @@ type director struct {
 	schedule               schedule
 	sampleErr, settingsErr error
 
-	needsStable bool  // see kmsg.OffsetFetchRequest.RequireStable
-	maxProducer int64 // the highest id that a node has reported
+	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
+	uneven      map[string]bool // see nodeStates.unevenDefaults
+	maxProducer int64           // the highest id that a node has reported
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
 	// once a promotion has used the result.
 	asked time.Time
@@ -90,7 +91,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 		return d.watch(ctx)
 	}
 	polled := d.record(ctx)
-	d.rememberDivergences(ctx, polled)
+	d.rememberStops(ctx, polled)
 	d.summarize(polled)
 	if began := time.Now(); d.schedule.copiesSettings(began) {
 		d.settingsErr = d.copySettings(ctx)
@@ -110,14 +111,17 @@ func (d *director) round(ctx context.Context) time.Duration {
 	return d.schedule.wait(time.Now())
 }
 
-// rememberDivergences makes the stop of a diverged partition outlast its leader.
-func (d *director) rememberDivergences(ctx context.Context, polled *nodeStates) {
+// rememberStops makes a divergence or a loss of records outlast the leader that has found it.
+func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
 	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies())
+	for _, a := range polled.nodes {
+		changed = next.addDamage(a.Damaged) || changed
+	}
 	if changed && change.Next.Phase == cluster.Copying {
 		change.Next.Plan = next.encode()
 		if _, err := d.link.change(ctx, change); err == nil { // The next round repeats it.
-			d.link.log.Info("the stops for divergence have changed", "topics", len(next.Diverged))
+			d.link.log.Info("the lasting stops have changed", "topics", len(next.Diverged))
 		}
 	}
 }
@@ -191,6 +195,10 @@ func (d *director) compareTopics(l *layout) error {
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
 		from := l.topics[name]
 		t := im.Topic(name)
+		if t != nil && t.ID == from.id && len(t.Partitions) > len(from.leaders) {
+			return topicError{name, -1, errors.New("the source has fewer partitions of it than " +
+				"before, as after a restore; the mirror keeps its records")}
+		}
 		if !d.inventory.hidden[name] &&
 			(t == nil || t.ID != from.id || len(t.Partitions) != len(from.leaders) ||
 				t.NeedsHigherEpochs(from.epochs)) {
@@ -228,6 +236,9 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 		timeout += scanTimeout
 	}
 	polled := d.link.collect(ctx, call{Poll: p}, timeout)
+	if len(polled.nodes) > 0 {
+		d.uneven = polled.unevenDefaults()
+	}
 	for _, a := range polled.nodes {
 		d.maxProducer = max(d.maxProducer, d.ledger.MaxProducer, a.MaxProducer)
 	}

@@ -73,10 +73,13 @@ type slot struct {
 	end       int64
 	lastEpoch int32 // of the last batch
 	// staged takes the appends instead of the log, unless it is nil. end is then its end.
-	staged       *partition.Replacement
-	comparison   *comparison // nil once the source is known to have what was copied
-	compareBytes int64       // limits the next response of the comparison
-	advanced     bool        // a batch was appended since the comparison
+	staged         *partition.Replacement
+	comparison     *comparison // nil once the source is known to have what was copied
+	comparesStaged bool        // the log is compared, so a difference concerns staged
+	// The start of a log whose history is not known to be the source's, or 0.
+	doubtedBelow int64
+	compareBytes int64 // limits the next response of the comparison
+	advanced     bool  // a batch was appended since the comparison
 	// unchecked omits lastEpoch from requests, until the next batch shows whether the logs differ.
 	unchecked bool
 	atEnd     bool      // the last response had nothing beyond end

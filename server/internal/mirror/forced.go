@@ -2,8 +2,10 @@ package mirror
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"oncelog/cluster"
@@ -90,10 +92,12 @@ type forcing struct {
 	heard  time.Time // see nodeStates.heard
 
 	// The results.
-	plan    plan
-	removed []string // the topics that lose records
-	stopped bool     // a partition is not copied any more
-	broken  bool     // a log no longer has its part of the consistent point
+	plan     plan
+	removed  []string // the topics that lose records
+	regroups bool     // the topic of the groups loses records
+	missing  int      // the topics of the consistent point that the mirror has removed
+	stopped  bool     // a partition is not copied any more
+	broken   bool     // a log no longer has its part of the consistent point
 }
 
 func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCut, _ error) {
@@ -126,13 +130,25 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		ends[c.topic] = append(ends[c.topic],
 			cluster.MirrorCut{End: f.endOf(c), Commit: commits[c.key]})
 	}
+	if !f.how.KeepAll {
+		f.missing = countMissing(point.Ends, copies)
+	}
 	p.Deleted = f.memory.deletions(func(t deletion) string {
 		if t.Replaced {
-			return ""
+			return "the source has replaced it with a new topic"
 		}
-		return "the source has deleted it, and it stays here"
+		return "the source has deleted it; it stays here, but its groups may have " +
+			"lost their offsets"
 	})
 	return ends, f.refusal()
+}
+
+func countMissing(point offsets, copies []copyState) int {
+	missing := maps.Clone(point)
+	for _, c := range copies {
+		delete(missing, c.key.Topic)
+	}
+	return len(missing)
 }
 
 // unsettled returns the partitions whose ends cannot be decided yet.
@@ -168,7 +184,9 @@ func (f *forcing) endOf(c copyState) int64 {
 		f.plan.Waiting = notes{{Topic: c.topic, Partitions: []int32{c.key.Index},
 			Text: "it lacks records below the consistent point; if that lasts, only " +
 				"--keep-all can promote"}}
-	case !cluster.IsInternal(c.topic):
+	case cluster.IsInternal(c.topic):
+		f.regroups = f.regroups || c.topic == cluster.ConsumerOffsets && c.HW > end
+	default:
 		first := max(end, min(c.Intact, c.HW))
 		// No group's offset is beyond the point, so later records outside transactions can stay.
 		if c.Plain > first {
@@ -190,16 +208,29 @@ func (f *forcing) refusal() error {
 		return refusef("The consistent point is lost: since then, a partition has been copied "+
 			"anew, or has skipped records that the source had deleted.%s", keepAllAdvice)
 	}
-	if f.plan.RemovedOffsets == 0 || f.how.AcceptLoss || f.plan.Waiting != nil {
+	if f.how.AcceptLoss || f.how.KeepAll || f.plan.Waiting != nil {
 		return nil
 	}
+	const advice = ` "--force --accept-loss" does that.` + keepAllAdvice
+	if f.missing > 0 {
+		return refusef("The source has replaced %s since the consistent point. The promotion "+
+			"would return to that point without the old records.%s",
+			prose.Count(f.missing, "topic"),
+			advice)
+	}
+	var losses []string
+	if f.plan.RemovedOffsets > 0 {
+		losses = append(losses, fmt.Sprintf("remove %s of %s from the first transaction after "+
+			"that point on", prose.Count(f.plan.RemovedOffsets, "offset"),
+			prose.Count(len(slices.Compact(f.removed)), "topic")))
+	}
+	if f.regroups {
+		losses = append(losses, "return the groups to their offsets at that point")
+	}
 	lag := max(f.ledger.lastHeard().Sub(f.plan.Cut), f.heard.Sub(f.plan.Cut))
-	if lag <= maxPointLag && !f.stopped {
+	if losses == nil || lag <= maxPointLag && !f.stopped {
 		return nil
 	}
 	return refusef("The consistent point has stood still while records were copied for %s. "+
-		"The promotion would remove %s of %s from the first transaction after that point on. "+
-		`"--force --accept-loss" does that.%s`, lag.Round(time.Second),
-		prose.Count(f.plan.RemovedOffsets, "offset"),
-		prose.Count(len(slices.Compact(f.removed)), "topic"), keepAllAdvice)
+		"The promotion would %s.%s", lag.Round(time.Second), strings.Join(losses, ", and "), advice)
 }

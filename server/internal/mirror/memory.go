@@ -3,6 +3,7 @@ package mirror
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"time"
 
 	"oncelog/cluster"
@@ -17,6 +18,10 @@ type memory struct {
 	Diverged map[string]map[int32]int64 `json:"diverged,omitempty"`
 	Deleted  map[string]deletion        `json:"deletedTopics,omitempty"`  // by topic id
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
+	// Damaged has the partitions whose only replica has lost records.
+	Damaged []key `json:"damaged,omitempty"`
+	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
+	Inherited bool `json:"inherited,omitempty"`
 
 	version int64 // of the cluster.Mirror
 }
@@ -40,6 +45,7 @@ func (l *link) memoryOf(state cluster.Mirror) *memory {
 	m = &memory{version: state.Version}
 	if state.Phase == cluster.Copying {
 		_ = json.Unmarshal(state.Plan, m) // There is none at first.
+		m.Inherited = m.Inherited || state.Plan == nil && state.SourceID != ""
 	}
 	l.decoded.Store(m)
 	return m
@@ -83,4 +89,26 @@ func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
 		}
 	}
 	return &next, !maps.EqualFunc(m.Diverged, next.Diverged, maps.Equal)
+}
+
+// addDamage adds partitions to a memory that is not shared yet, and reports whether any was new.
+func (m *memory) addDamage(damaged []key) (added bool) {
+	for _, k := range damaged {
+		if !slices.Contains(m.Damaged, k) {
+			m.Damaged = append(slices.Clip(m.Damaged), k)
+			added = true
+		}
+	}
+	return added
+}
+
+// damage describes the damaged partitions that the source still has.
+func (m *memory) damage(im *cluster.Image) (list notes) {
+	for _, k := range m.Damaged {
+		if t := im.TopicByID(parseIDs([]string{k.Topic})[0]); t != nil && !m.keeps(k.Topic) {
+			list.add(t.Name, k.Index, "the mirror's only replica has lost records, so a cutover "+
+				"needs a new mirror")
+		}
+	}
+	return list
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/prose"
 	"oncelog/partition"
 	"oncelog/protocol"
 )
@@ -63,9 +64,12 @@ func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
 	found, err := c.link.source.fetchOffsets(c.ctx, groups, c.needsStable)
 	c.found.offsets = found.offsets
 	c.found.unstable = found.unstable
-	if found.denied {
-		c.lacksRight("the offsets of some groups", kerr.GroupAuthorizationFailed.Code,
-			"DESCRIBE on them")
+	if found.denied != nil {
+		slices.Sort(found.denied)
+		c.found.problems.add("", -1,
+			fmt.Sprintf("the offsets of %s are not copied (%.500s): allow "+
+				"the login DESCRIBE on all groups", prose.Count(len(found.denied), "group"),
+				prose.Abridge(found.denied)))
 	}
 	return err
 }
@@ -73,8 +77,8 @@ func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
 // fetchedOffsets are the results of OffsetFetch.
 type fetchedOffsets struct {
 	offsets  []groupOffset
-	unstable bool // some are left out, because a transaction has pending ones
-	denied   bool // likewise, because the login may not describe their groups
+	unstable bool     // some are left out, because a transaction has pending ones
+	denied   []string // the groups that the login may not describe
 }
 
 // fetchOffsets returns the offsets of groups in the order of their names. coordinators has the
@@ -102,7 +106,7 @@ func (s *source) fetchOffsets(
 	for _, r := range results {
 		all.offsets = append(all.offsets, r.offsets...)
 		all.unstable = all.unstable || r.unstable
-		all.denied = all.denied || r.denied
+		all.denied = append(all.denied, r.denied...)
 	}
 	slices.SortFunc(all.offsets, func(a, b groupOffset) int {
 		return cmp.Or(bytes.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
@@ -135,7 +139,7 @@ func (s *source) fetchSome(
 		case nil, kerr.GroupIDNotFound: // a share group has none
 			found.add(g)
 		case kerr.GroupAuthorizationFailed:
-			found.denied = true
+			found.denied = append(found.denied, g.Group)
 		default:
 			s.drop(address)
 			return 0, fmt.Errorf("the offsets of a group cannot be read: %w", err)

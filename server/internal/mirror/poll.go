@@ -8,6 +8,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/partition"
+	"oncelog/server/internal/handler"
 )
 
 // poll applies the director's limits, and reports the states of the partitions that this node
@@ -21,6 +22,8 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Lost = m.copier.lost.Load()
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
+	a.Defaults = m.link.ownDefaults()
+	a.Damaged = m.findDamaged(im)
 	m.limitReplicas(p)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
@@ -83,6 +86,22 @@ func (m *Mirror) limitReplicas(p *poll) {
 			expireReplacement(replica, m.copier.progressOf(k))
 		}
 	}
+}
+
+// findDamaged returns the partitions that have lost records, and have no other replica. An operator
+// may accept that loss, and the copy would go on with a gap.
+func (m *Mirror) findDamaged(im *cluster.Image) (damaged []key) {
+	for replica := range m.link.replicas.All() {
+		if !replica.Mirror().Damaged() || replica.Topic() == cluster.MirrorSamples {
+			continue
+		}
+		t := im.TopicByID(replica.TopicID())
+		if handler.HasPartition(t, replica.Index()) &&
+			len(t.Partitions[replica.Index()].Replicas) == 1 {
+			damaged = append(damaged, keyOf(t.ID, replica.Index()))
+		}
+	}
+	return damaged
 }
 
 // progressOf returns nil unless this node copies a partition.

@@ -35,11 +35,12 @@ func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bo
 
 // beginRecopyLocked makes the next fetch begin a new copy at the source's start.
 func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64) {
-	f.link.log.Warn("copying a compacted partition again, because it has lagged for too long",
+	f.link.log.Warn("copying a compacted partition again, because the source has compacted its end",
 		"topic", x.replica.Topic(), "partition", x.replica.Index(), "end", x.end)
 	x.end = max(start, 0)
 	x.lastEpoch = -1
 	x.atEnd = false
+	x.comparesStaged = true
 	x.staged = x.replica.Mirror().NewReplacement(x.epoch, x.end, horizon)
 	x.replacement.Store(x.staged)
 	f.copier.mu.Lock()
@@ -80,6 +81,7 @@ func (x *slot) abandon(cause error) error {
 func (x *slot) abandonLocked() {
 	x.replacement.CompareAndSwap(x.staged, nil)
 	x.staged = nil
+	x.comparesStaged = false
 }
 
 // isOutdated reports whether the slot's position is not that of the copy which takes the appends.

@@ -106,7 +106,10 @@ func (s *script) topics(a args) (out string) {
 		topics = append(topics, localTopic{l.Cmd, l.Cmd, l.HasArg("listed"), l.HasArg("gone")})
 	}
 	wanted := map[string]bool{collisionKey(a.text("new")): true}
-	r, err := planRemoval(topics, wanted, s.memory.Deleted, s.now, s.now.Add(-24*time.Hour))
+	r, err := deletionContext{
+		known: s.memory.Deleted, wanted: wanted, point: a.column("point"), now: s.now,
+		diverged: a.HasArg("diverged"), expiry: s.now.Add(-24 * time.Hour),
+	}.plan(topics)
 	if err != nil {
 		return err.Error()
 	}
@@ -178,6 +181,9 @@ func (s *script) force(a args) (out string) {
 	l := &ledger{Sample: &sample{Time: s.now}, Heard: s.now.Add(a.duration("stored-heard"))}
 	if !a.HasArg("no-point") {
 		l.Cut = &consistentPoint{Time: s.now, Ends: a.column("point")}
+	}
+	if a.HasArg("replaced") {
+		l.Cut.Ends[a.text("replaced")] = []int64{1}
 	}
 	f := &forcing{
 		how:    report.Promote{KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss")},

@@ -52,8 +52,9 @@ type inventory struct {
 // A settingsCopy is one pass over the source's topics, groups, ACLs and quotas.
 type settingsCopy struct {
 	link        *link
-	previous    *inventory // of the last pass; may be nil
-	needsStable bool       // see director
+	previous    *inventory      // of the last pass; may be nil
+	needsStable bool            // see director
+	uneven      map[string]bool // see nodeStates.unevenDefaults
 	ctx         context.Context
 	layout      *layout
 	found       inventory
@@ -66,11 +67,12 @@ func (d *director) copySettings(ctx context.Context) error {
 		return err
 	}
 	c := &settingsCopy{
-		link: d.link, previous: d.inventory, needsStable: d.needsStable, ctx: ctx, layout: l,
+		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
+		ctx: ctx, layout: l,
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
-	err = c.followDeletions(time.Since(d.began))
+	err = c.followDeletions(time.Since(d.began), d.ledger.Cut)
 	change := cluster.MirrorChange{Next: d.link.node.Image().Mirror()}
 	old := change.Next
 	change.Next.SourceID = l.clusterID
@@ -233,10 +235,14 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 }
 
 // topicConfigs returns the overrides that give a topic its settings on the source. A default that
-// differs becomes one too, unless it concerns only this cluster's disks and elections.
+// differs on any node becomes one too, unless it concerns only this cluster's disks and elections.
 func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map[string]string {
 	values := map[string]string{}
+	copied := c.link.node.Image().Config(kmsg.ConfigResourceTypeTopic, r.ResourceName)
 	for _, e := range r.Configs {
+		// The node whose default has made the override necessary may be down.
+		_, wasCopied := copied[e.Name]
+		pinned := c.uneven[e.Name] || wasCopied && slices.Contains(keepingDefaults, e.Name)
 		own, known := c.link.node.Config().DescribeTopic(e.Name, nil)
 		family, _, _ := strings.Cut(e.Name, ".")
 		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
@@ -246,7 +252,7 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 			c.found.notCopied.add(r.ResourceName, -1, "its tiered storage, so all its records "+
 				"need room on this cluster's disks. Turn that on after the promotion")
 		case family == "remote", family == "local":
-		case !explicit && (!known || own.Value == *e.Value ||
+		case !explicit && (!known || own.Value == *e.Value && !pinned ||
 			slices.Contains([]string{"flush", "file", "preallocate", "unclean"}, family)):
 		case !known || config.CheckTopic(e.Name, *e.Value) != nil:
 			c.found.notCopied.add(r.ResourceName, -1,

@@ -124,6 +124,10 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		if t.Replaced {
 			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
 		}
+		if len(remembered.Diverged) > 0 {
+			return "the source no longer has it, and the mirror keeps it while a partition " +
+				"has diverged"
+		}
 		return "the source has deleted it, and the mirror keeps it until " +
 			minuteOf(t.Time.Add(grace))
 	})
@@ -140,7 +144,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		s.Cut = c.Time
 		s.CutAgeMillis = time.Since(c.Time).Milliseconds()
 	}
-	problems := slices.Clone(v.inventory.problems)
+	problems := slices.Concat(v.inventory.problems, remembered.damage(polled.im))
 	if stale := v.ledger.Sample == nil || time.Since(v.ledger.Sample.Time) > graceTime; stale &&
 		v.settingsErr != nil {
 		problems = append(problems, noteOf(v.settingsErr))
@@ -159,7 +163,10 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		// That problem is reported once.
 		return p.Problem == "" || !p.Stopped && v.settingsErr != nil
 	}, "") {
-		if len(problems) < maxNotes {
+		if len(problems) < maxNotes &&
+			!slices.ContainsFunc(problems, func(n report.MirrorNote) bool {
+				return n.String() == note.String()
+			}) {
 			problems = append(problems, note)
 		}
 	}

@@ -46,40 +46,24 @@ func (f *fetcher) locate(x *slot) error {
 	if err != nil {
 		return err
 	}
-	start := x.replica.Offsets().Start
-	own := batchesFrom(x.replica.Batches)
+	x.follower = follower
 	x.staged = x.replacement.Load()
-	if x.staged != nil && x.staged.Last() == nil {
-		x.abandonLocked()
-	}
-	if x.staged != nil {
-		last := x.staged.Last()
-		start = last.Header().BaseOffset
-		at.End = x.staged.End()
-		at.LastEpoch = last.Header().LeaderEpoch
-		own = func(int64) iter.Seq2[protocol.Batch, error] {
-			return func(yield func(protocol.Batch, error) bool) { yield(last, nil) }
-		}
-	}
 	x.end = at.End
 	x.lastEpoch = at.LastEpoch
 	x.advanced = false
-	x.comparison = newComparison(start, at.End, own)
-	if x.comparison == nil {
-		err = f.concludeComparison(x)
-	} else {
-		err = x.sizeComparison()
-	}
-	if err == nil {
-		x.follower = follower
-	}
-	return err
+	x.doubtedBelow = x.replica.Offsets().Start
+	x.comparesStaged = false
+	return f.beginLocked(x, newComparison(x.doubtedBelow, x.end, x.replica.Batches))
 }
 
-// sizeComparison limits the first response to the batch that it should hold.
-func (x *slot) sizeComparison() error {
-	x.compareBytes = 1
-	for b, err := range x.comparison.own(x.end - 1) {
+// beginLocked begins a comparison, which is nil if there is nothing to compare.
+func (f *fetcher) beginLocked(x *slot, c *comparison) error {
+	x.comparison = c
+	if c == nil {
+		return f.concludeLocked(x)
+	}
+	x.compareBytes = 1 // The first response is limited to the batch that it should hold.
+	for b, err := range c.own(x.end - 1) {
 		x.compareBytes += int64(len(b))
 		return err
 	}
@@ -88,10 +72,14 @@ func (x *slot) sizeComparison() error {
 
 // compare applies the response to a fetch of a comparison.
 func (f *fetcher) compare(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) error {
+	x.comparison.raiseStart(p.LogStartOffset)
 	done, err := x.comparison.step(p.RecordBatches, p.HighWatermark)
 	x.compareBytes = min(4*x.compareBytes, maxResponseBytes)
 	err = f.afterComparing(x, done, err)
-	if done && err == nil {
+	if err == nil {
+		err = x.checkStart(p.LogStartOffset)
+	}
+	if x.comparison == nil && err == nil {
 		f.noteResponse(x, p, now)
 	}
 	return err
@@ -100,23 +88,65 @@ func (f *fetcher) compare(x *slot, p *kmsg.FetchResponseTopicPartition, now time
 // afterComparing takes the outcome of a step of a comparison.
 func (f *fetcher) afterComparing(x *slot, done bool, err error) error {
 	switch {
-	case x.staged != nil && (errors.Is(err, errDiffers) || done && !x.comparison.proves()):
+	case x.comparesStaged && (errors.Is(err, errDiffers) || done && !x.comparison.proves()):
 		return x.abandon(errBeginsAgain)
 	case errors.Is(err, errDiffers):
 		return diverged(x.end)
 	case err != nil:
 		return fmt.Errorf("it cannot be compared with the source: %w", err)
 	case done:
-		return f.concludeComparison(x)
+		x.writing.Lock()
+		defer x.writing.Unlock()
+		return f.concludeLocked(x)
 	}
 	return nil
 }
 
-// concludeComparison ends a comparison that has found no difference. That is not enough after a
-// divergence, because the source may have deleted the records that differed.
-func (f *fetcher) concludeComparison(x *slot) error {
-	proven := x.comparison.proves()
+// concludeLocked ends a comparison that has found no difference. If the log is being copied again,
+// the comparison of the new copy follows.
+func (f *fetcher) concludeLocked(x *slot) error {
+	c := x.comparison
 	x.comparison = nil
+	if x.isOutdated() {
+		return errInstalling
+	}
+	if x.comparesStaged {
+		return nil
+	}
+	if err := f.noteCompared(x, c.proves()); err != nil {
+		return err
+	}
+	if c.proves() {
+		x.doubtedBelow = 0
+	}
+	if x.staged != nil && x.staged.Last() == nil {
+		x.abandonLocked()
+	}
+	if x.staged != nil {
+		last := x.staged.Last()
+		x.comparesStaged = true
+		x.end = x.staged.End()
+		x.lastEpoch = last.Header().LeaderEpoch
+		return f.beginLocked(x, newComparison(last.Header().BaseOffset, x.end,
+			func(int64) iter.Seq2[protocol.Batch, error] {
+				return func(yield func(protocol.Batch, error) bool) { yield(last, nil) }
+			}))
+	}
+	if c == nil || c.proves() || c.start >= c.end {
+		return nil
+	}
+	// The source has compacted the last batches away, or else others at their offsets. Only a new
+	// copy is sure to equal the source, and only the mirror may have the old batches.
+	if err := x.follower.SetAside(c.matched); err != nil {
+		return err
+	}
+	f.beginRecopyLocked(x, c.start, x.end+1)
+	return nil
+}
+
+// noteCompared records that a log does not differ from the source's. That is not enough after a
+// divergence, because the source may have deleted the records that differed.
+func (f *fetcher) noteCompared(x *slot, proven bool) error {
 	_, remembered := f.link.memory().divergedAt(keyOf(x.replica.TopicID(), x.replica.Index()))
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
@@ -127,4 +157,23 @@ func (f *fetcher) concludeComparison(x *slot) error {
 	x.proven = x.proven || proven
 	x.compared = f.round
 	return nil
+}
+
+// checkStart returns an error if the source has records below a copy that could not be compared.
+// They may be new ones at old offsets.
+func (x *slot) checkStart(sourceStart int64) error {
+	if x.comparison != nil || x.staged != nil {
+		return nil
+	}
+	if sourceStart >= 0 && sourceStart < x.doubtedBelow {
+		return stopf("%s", earlierStart(x.doubtedBelow))
+	}
+	x.doubtedBelow = 0
+	return nil
+}
+
+func earlierStart(start int64) string {
+	return fmt.Sprintf("the source has records below offset %d, where the copy starts. It was put "+
+		"back in time, or a crash has undone a deletion. If those records are needed, start a new "+
+		"mirror; otherwise delete them on the source", start)
 }

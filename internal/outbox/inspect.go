@@ -43,10 +43,11 @@ type shape struct {
 const describeTable = `SELECT c.oid,
 	concat(current_database(), '.', nspname, '.', relname, '-', system_identifier),
 	relkind IN ('r', 'p'),
-	(WITH RECURSIVE parts (oid) AS (
-			SELECT c.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = parts.oid)
-		SELECT min(p.oid::regclass::text) FROM parts JOIN pg_class p USING (oid)
-		WHERE p.relpersistence <> 'p'),
+	(WITH RECURSIVE parts (part) AS (SELECT c.oid UNION
+			SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = part))
+			FROM parts)
+		SELECT min(part::regclass::text) FROM parts
+		WHERE (SELECT p.relpersistence FROM pg_class p WHERE p.oid = part) <> 'p'),
 	row_security_active(c.oid),
 	has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'DELETE'),
 	format('%I.%I', nspname, relname),
@@ -59,10 +60,13 @@ const describeTable = `SELECT c.oid,
 // An identity's sequence depends on its column, whereas a default depends on its sequence. One with
 // a cache hands out ids that do not follow the order of time across sessions. A domain may be based
 // on another domain.
+//
+// The subquery around $1 hides its value, or else the server would plan each call anew.
 const describeColumns = `SELECT attname,
 	(WITH RECURSIVE types (oid, base) AS (
 			SELECT oid, typbasetype FROM pg_type WHERE oid = atttypid
-			UNION ALL SELECT t.oid, typbasetype FROM pg_type t JOIN types ON t.oid = base)
+			UNION ALL SELECT base, (SELECT typbasetype FROM pg_type t WHERE t.oid = base)
+			FROM types WHERE base <> 0)
 		SELECT format_type(oid, NULL) FROM types WHERE base = 0),
 	attnotnull,
 	EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisunique AND indisvalid
@@ -72,10 +76,10 @@ const describeColumns = `SELECT attname,
 	FROM pg_attribute LEFT JOIN LATERAL (SELECT * FROM pg_sequence WHERE seqrelid = ANY(ARRAY(
 		SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'
 			AND refclassid = 'pg_class'::regclass AND refobjid = attrelid AND refobjsubid = attnum
-		UNION ALL SELECT refobjid FROM pg_depend JOIN pg_attrdef d ON d.oid = objid
-			WHERE classid = 'pg_attrdef'::regclass AND adrelid = attrelid AND adnum = attnum))
+		UNION ALL SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass
+			AND objid = (SELECT oid FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum)))
 		OFFSET 0) s ON true
-	WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`
+	WHERE attrelid = (SELECT $1::oid) AND attnum > 0 AND NOT attisdropped`
 
 func (s *session) setupError(problem, fix string, args ...any) error {
 	return SetupError(fmt.Sprintf("table %s %s. Fix: %s", s.Names, problem,

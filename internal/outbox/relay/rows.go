@@ -77,16 +77,49 @@ func (p *outboxProducer) record(
 	return r, nil
 }
 
-// headersOf returns the headers by name. A value that is not a string keeps its JSON.
-func headersOf(table string, row outbox.Row) (headers []kgo.RecordHeader, err error) {
-	var fields map[string]json.RawMessage
-	switch {
-	case len(row.Headers) > kclient.DefaultBatchBytes:
+// headersOf returns a row's own headers between the relay's two. An own header replaces the relay's
+// of the same name.
+func headersOf(table string, row outbox.Row) ([]kgo.RecordHeader, error) {
+	own, err := parseHeaders(row.Headers)
+	if err != nil {
+		return nil, err
+	}
+	lacks := func(name string) bool {
+		return !slices.ContainsFunc(own, func(h kgo.RecordHeader) bool { return h.Key == name })
+	}
+	name, id := rowName(table, row)
+	headers := make([]kgo.RecordHeader, 0, len(own)+2)
+	if lacks(idHeader) {
+		headers = append(headers, kgo.RecordHeader{Key: idHeader, Value: id})
+	}
+	headers = append(headers, own...)
+	if lacks(rowHeader) {
+		headers = append(headers, kgo.RecordHeader{Key: rowHeader, Value: name})
+	}
+	return headers, nil
+}
+
+// rowName returns TABLE:ID:CREATED, and the part of it that is the id.
+func rowName(table string, row outbox.Row) (name, id []byte) {
+	name = make([]byte, 0, len(table)+2*len(":-9223372036854775808"))
+	name = append(name, table...)
+	name = strconv.AppendInt(append(name, ':'), row.ID, 10)
+	id = slices.Clip(name[len(table)+1:])
+	return strconv.AppendInt(append(name, ':'), row.Created, 10), id
+}
+
+// parseHeaders returns the members of a JSON object by name. A value that is not a string keeps its
+// JSON.
+func parseHeaders(object []byte) (headers []kgo.RecordHeader, err error) {
+	if object == nil {
+		return nil, nil
+	}
+	if len(object) > kclient.DefaultBatchBytes {
 		return nil, fmt.Errorf("its headers have more than %d bytes", kclient.DefaultBatchBytes)
-	case row.Headers != nil && json.Unmarshal(row.Headers, &fields) != nil:
+	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(object, &fields) != nil {
 		return nil, errors.New("its headers are not a JSON object")
-	case fields[idHeader] == nil:
-		headers = []kgo.RecordHeader{{Key: idHeader, Value: strconv.AppendInt(nil, row.ID, 10)}}
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		h := kgo.RecordHeader{Key: name, Value: fields[name]}
@@ -97,10 +130,6 @@ func headersOf(table string, row outbox.Row) (headers []kgo.RecordHeader, err er
 			h.Value = []byte(text)
 		}
 		headers = append(headers, h)
-	}
-	if fields[rowHeader] == nil {
-		name := fmt.Appendf(nil, "%s:%d:%d", table, row.ID, row.Created)
-		headers = append(headers, kgo.RecordHeader{Key: rowHeader, Value: name})
 	}
 	return headers, nil
 }

@@ -209,6 +209,10 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 	case payload && kind == "bytea":
 		to.fields[i] = fmt.Sprintf("substr(%s, 1, %d)", name, MaxFieldBytes)
 		to.binary[i] = true
+	case payload && (kind == "text" || kind == "character varying"):
+		// The length in bytes is stored, whereas left decodes each character.
+		to.fields[i] = fmt.Sprintf("CASE WHEN octet_length(%s::text) <= %d THEN %[1]s::text "+
+			"ELSE left(%[1]s::text, %[2]d) END", name, MaxFieldBytes)
 	case c.role != ID && c.role != Created:
 		to.fields[i] = fmt.Sprintf("left(%s::text, %d)", name, MaxFieldBytes)
 	case c.role == ID && (kind != "bigint" && kind != "integer" || sequence == ""),

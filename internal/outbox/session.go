@@ -215,9 +215,11 @@ func (s *session) Confirm(ctx context.Context, id int64) (exists bool, err error
 func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	// A join on the pairs would be planned as a nested loop. This is a binary search.
 	position := fmt.Sprintf("width_bucket(%s::bigint, $1::bigint[])", s.column(ID))
-	sql := fmt.Sprintf("DELETE FROM %s WHERE %s = ANY($1::bigint[]) AND %s = ($2::%s[])[%s] "+
+	// The subquery hides the ids from the planner, which would make an estimate for each.
+	const ids = "(SELECT $1::bigint[])::bigint[]"
+	sql := fmt.Sprintf("DELETE FROM %s WHERE %s = ANY(%s) AND %s = ($2::%s[])[%s] "+
 		"AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)",
-		s.qualified, s.column(ID), s.fields[createdField], s.createdType, position)
+		s.qualified, s.column(ID), ids, s.fields[createdField], s.createdType, position)
 	if s.options.Keep > 0 && r.Sent > 0 {
 		sql = s.keeping(sql, fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position))
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // ExpireRows is the most that one call of Archive.Expire deletes.
-const ExpireRows = 2000
+const ExpireRows = 4000
 
 // A companion is a table beside the outbox. Its columns do not depend on the outbox's, so that a
 // migration need not change it.

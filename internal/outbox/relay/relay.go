@@ -26,7 +26,9 @@ import (
 // turn.
 
 const (
-	maxRoundRows = 1000
+	// maxRoundRows spreads the checks of a round over many rows. It is below outbox.ExpireRows, so
+	// that the kept rows expire faster than they arrive.
+	maxRoundRows = 2000
 	// firstRoundRows is low, because the database sends whole rounds even if their rows are huge.
 	firstRoundRows = 16
 

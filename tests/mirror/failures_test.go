@@ -24,6 +24,7 @@ import (
 	"oncelog/internal/testenv"
 	"oncelog/protocol"
 	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
 )
 
 // startPair returns a source whose topic orders has two records, and a mirror that has copied them
@@ -417,4 +418,24 @@ func TestMoveWaitsForUncommittedRecords(t *testing.T) {
 	source.cluster.Node(2).Restart()
 	mirror.run("mirror promote", 0)
 	mirror.wantOrders("a")
+}
+
+// A source with tiered records responds in this way while its bucket is unavailable.
+func TestSourceSendsNoRecords(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.FetchResponse)
+		if ok && len(r.Topics) > 0 {
+			if p := &r.Topics[0].Partitions[0]; len(p.RecordBatches) > 0 &&
+				p.RecordBatches[7] == 2 {
+				p.RecordBatches = nil
+				workload.Wait(t.Context(), 100*time.Millisecond)
+			}
+		}
+	})
+	source.run("produce orders <c", 0)
+	mirror.await("mirror", 1, "orders-0: the source sends none of its records from offset 2 on")
+	source.pointAt(source)
+	mirror.wantOrders("a", "b", "c")
+	mirror.awaitCut(1)
 }

@@ -76,6 +76,7 @@ func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now
 
 func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 	x.heard = now
+	x.fed = now
 	switch {
 	case x.isOutdated():
 	case x.staged != nil:
@@ -171,6 +172,7 @@ func (f *fetcher) append(
 	if err == nil {
 		x.unchecked = false
 		x.advanced = true
+		x.fed = now
 		f.copier.metrics.bytes.Add(float64(len(batches)))
 	}
 	return err

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -24,6 +25,8 @@ const (
 	// graceTime is how long a failure that may end by itself is not reported. A partition that has
 	// stopped is tried again at that interval.
 	graceTime = 5 * time.Second
+	// starveTime is how long a copy may get no records from a source that has some.
+	starveTime = 20 * time.Second
 	// Up to sharers partitions that are behind share a response. An append of largeAppend bytes
 	// gets a goroutine.
 	sharers     = 4
@@ -84,6 +87,7 @@ type slot struct {
 	unchecked bool
 	atEnd     bool      // the last response had nothing beyond end
 	failing   time.Time // since when; zero if it is not
+	fed       time.Time // when it last got records, had them all, or found its position
 	retryAt   time.Time // zero unless it is out of the session
 
 	// Of the response that is being applied, which might list it twice.
@@ -271,6 +275,7 @@ func (f *fetcher) resume(x *slot, now time.Time) bool {
 	if x.follower == nil && !now.Before(x.retryAt) {
 		if err := f.locate(x); err == nil {
 			x.retryAt = time.Time{}
+			x.fed = now
 		} else {
 			f.finish(x, err, now)
 		}
@@ -326,7 +331,8 @@ func (f *fetcher) report(x *slot, since time.Time, err error) {
 	}
 }
 
-// noteIdle notes that the partitions which an incremental response has left out are caught up.
+// noteIdle notes that the partitions which an incremental response has left out are caught up, or
+// starve.
 func (f *fetcher) noteIdle(now time.Time) {
 	if now.Sub(f.noted) < pollTime/2 {
 		return
@@ -342,6 +348,10 @@ func (f *fetcher) noteIdle(now time.Time) {
 	for _, x := range f.slots {
 		if x.atEnd {
 			f.noteCaughtUpLocked(x, now)
+		} else if x.follower != nil && !x.stopped && now.Sub(x.fed) > starveTime {
+			x.advanced = false
+			x.problem = fmt.Sprintf("the source sends none of its records from offset %d on; if "+
+				"they are tiered, its bucket may be unavailable", x.end)
 		}
 	}
 }

@@ -31,8 +31,11 @@ const offsetSyntax = `([+-])([01]\d|2[0-3])(?::?([0-5]\d))?`
 
 var (
 	isoSeparator = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[Tt](\d)`)
-	// dateAndHour matches the output of date +%F-%H, which would pass for a date and an offset.
-	dateAndHour = regexp.MustCompile(`^\d{4}-\d\d-\d\d-\d`)
+	// clockOrOffset matches an offset that could be the next part of the clock, as in the output of
+	// date +%F-%H or date +%FT%H-%M. A URL has a plus sign for a space.
+	clockOrOffset = regexp.MustCompile(`\d{4}-\d\d-\d\d(?:` +
+		`(?:[Tt\s]+\d\d?)?\s*-\d|` + // after the date or the hour
+		`(?:\s*\+|[Tt\s]+\d\d?:\d\d-)\d\d(?:\s|$))`) // without minutes of its own
 	// attachedZone matches a date or a clock that is followed directly by a zone.
 	attachedZone = regexp.MustCompile(
 		`^(\d{4}-\d\d-\d\d|\d\d?(?::[\d:.,]+)?)([Zz]|` + offsetSyntax + `)$`)
@@ -131,7 +134,7 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 		}
 	}
 	switch {
-	case err != nil, dateAndHour.MatchString(text):
+	case err != nil, clockOrOffset.MatchString(text):
 		return time.Time{}, false, ErrNotTime
 	case offset != nil && isUTC && !withZone(t, offset).Equal(t):
 		return time.Time{}, false, errors.New("the time has two zones: keep only one")

@@ -45,7 +45,7 @@ var (
 	gmtOffset = regexp.MustCompile(` GMT([+-]\d{4})$`)
 	namesUTC  = regexp.MustCompile(`^:?(?:Etc/)?(?:(?:UTC|GMT)0?)?$`)
 	// zoneSuffix matches the name that Java and JavaScript print after an offset.
-	zoneSuffix = regexp.MustCompile(`(Z|[+-]\d\d:?\d\d)(?:\[[\w/+-]+\]| \([^()]+\))$`)
+	zoneSuffix = regexp.MustCompile(`(Z|[+-]\d\d:?\d\d)(?:\[[\w/+-]+\]| \(([^()]+)\))$`)
 	zoneName   = regexp.MustCompile(`^(?:[A-Z]{1,5}|ChST)$`)
 )
 
@@ -136,7 +136,7 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 	switch {
 	case err != nil, clockOrOffset.MatchString(text):
 		return time.Time{}, false, ErrNotTime
-	case offset != nil && isUTC && !withZone(t, offset).Equal(t):
+	case offset != nil && name != "" && !isNameOf(withZone(t, offset), name, local):
 		return time.Time{}, false, errors.New("the time has two zones: keep only one")
 	case offset != nil:
 		return withZone(t, offset), true, nil
@@ -157,6 +157,7 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 // cutZone removes the first offset and the first name of a zone from a time, wherever they stand.
 // It separates the other fields by single spaces.
 func cutZone(text string) (rest string, offset *time.Location, name string) {
+	suffix := zoneSuffix.FindStringSubmatch(text)
 	text = gmtOffset.ReplaceAllString(zoneSuffix.ReplaceAllString(text, "$1"), " $1")
 	var fields, kept []string
 	for field := range strings.FieldsSeq(isoSeparator.ReplaceAllString(text, "$1 $2")) {
@@ -178,6 +179,9 @@ func cutZone(text string) (rest string, offset *time.Location, name string) {
 		default:
 			kept = append(kept, field)
 		}
+	}
+	if name == "" && suffix != nil && zoneName.MatchString(suffix[2]) {
+		name = suffix[2]
 	}
 	return strings.Join(kept, " "), offset, name
 }

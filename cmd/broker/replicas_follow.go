@@ -21,6 +21,8 @@ const (
 	lastPoll  = time.Second
 	// followTimeout is how long polls may fail, as while the bootstrap node restarts.
 	followTimeout = time.Minute
+	// adviceAfter is how long a stall lasts before advice is printed. Many end by themselves.
+	adviceAfter = 2 * time.Second
 )
 
 // follow waits for the reassignments of the chosen topics, and then checks that those in want have
@@ -64,13 +66,7 @@ func (r *replicasRun) await(ctx context.Context) error {
 	bar := newProgress(r.stderr, "Moving")
 	defer bar.clear()
 	watch := survey.MoveWatch{Topics: r.options.Topics}
-	said := map[string]time.Time{} // when each reason was last true
-	say := func(reason, line string) {
-		if time.Since(said[reason]) > followTimeout {
-			printLine(bar, "%s", line)
-		}
-		said[reason] = time.Now()
-	}
+	said := notices{}
 	answered := time.Now()
 	for poll := firstPoll; ; poll = min(poll*3/2, lastPoll) {
 		switch moves, err := watch.Sample(ctx, r.cluster); {
@@ -81,20 +77,50 @@ func (r *replicasRun) await(ctx context.Context) error {
 		case err == nil:
 			answered = time.Now()
 			for _, w := range moves.Waits() {
-				if w.Stalled {
-					say(w.Reason, w.String()+" "+w.Remedy)
-				} else {
-					say(w.Reason, w.String())
+				if line := said.about(w, answered); line != "" {
+					printLine(bar, "%s", line)
 				}
 			}
 			bar.status(moves.Summary())
 		case errors.Is(err, kerr.ClusterAuthorizationFailed), time.Since(answered) > followTimeout:
 			return fmt.Errorf("the reassignments go on, and %s follows them: %w", r.again(), err)
 		default:
-			say("", "Still trying: "+err.Error())
+			if said.due("", 0, time.Now()) {
+				printLine(bar, "Still trying: %s", err.Error())
+			}
 		}
 		sleep.For(ctx, poll)
 	}
+}
+
+// notices remembers the reasons for waits, so that each is printed once while it lasts.
+type notices map[string]notice
+
+type notice struct {
+	since, last time.Time // when the reason was true
+	printed     bool
+}
+
+// due notes that a reason is true, and reports whether to print it now that it has lasted so long.
+func (all notices) due(reason string, after time.Duration, now time.Time) bool {
+	n := all[reason]
+	if now.Sub(n.last) > followTimeout {
+		n = notice{since: now}
+	}
+	due := !n.printed && now.Sub(n.since) >= after
+	all[reason] = notice{n.since, now, n.printed || due}
+	return due
+}
+
+// about returns what to print about a wait, or "".
+func (all notices) about(w survey.Wait, now time.Time) string {
+	switch {
+	case w.Stalled && all.due(w.Reason, adviceAfter, now):
+		return w.String() + " " + w.Remedy
+	case !w.Stalled && all.due(w.Reason, 0, now):
+		return w.String()
+	}
+	return ""
 }
 
 // missed returns the partitions whose reassignment somebody else has cancelled or replaced.

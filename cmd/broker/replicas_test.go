@@ -3,7 +3,9 @@ package main
 import (
 	"os"
 	"testing"
+	"time"
 
+	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
 
@@ -64,4 +66,18 @@ func TestReplicasCommand(t *testing.T) {
 		{"replicas --all --rebalance --dry-run", 0, "because of balancer.exclude: pinned."},
 		{"replicas pinned --rebalance --dry-run", 0, "pinned-"},
 	})
+}
+
+func TestOnlyALastingStallGetsAdvice(t *testing.T) {
+	stall := survey.Wait{Reason: "full", Partitions: []string{"t-0"}, Remedy: "Act.", Stalled: true}
+	said := notices{}
+	for second, want := range []string{"", "", "Full: t-0. Act.", ""} {
+		if got := said.about(stall, time.Unix(int64(second), 0)); got != want {
+			t.Errorf("after %d s: got %q, want %q", second, got, want)
+		}
+	}
+	slow := survey.Wait{Reason: "throttled", Partitions: []string{"t-0"}, Remedy: "Act."}
+	if got := said.about(slow, time.Unix(4, 0)); got != "Throttled: t-0." {
+		t.Error(got)
+	}
 }

@@ -14,7 +14,8 @@
 // records, because markers take offsets that no consumer commits. history.go is what a node
 // records of the last hour, history_trend.go judges it, and groups_progress.go applies that to
 // groups. verify*.go compare replicas. moves.go starts and lists reassignments, moves_plan.go
-// and the pure moves_planner.go plan them, and moves_progress.go finds out how far they are and why
-// they wait. quorum.go describes and changes the voters. records_tier.go finds out whether the
-// bucket is why a read has failed. The other files are named after their subject.
+// and the pure moves_planner.go plan them within moves_limits.go, and moves_progress.go finds out
+// how far they are and why they wait. quorum.go describes and changes the voters. records_tier.go
+// finds out whether the bucket is why a read has failed. The other files are named after their
+// subject.
 package survey

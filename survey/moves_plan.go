@@ -32,23 +32,6 @@ type PlanOptions struct {
 	excluded map[string]bool // the topics with balancer.exclude
 }
 
-// A diskLimit says how far a plan may fill a node. The zero value has no limit.
-type diskLimit struct {
-	percent    int64 // balancer.max.disk.percent
-	budgeted   bool
-	budgetRoom int64 // the bytes that the node can take before its budget deletes segments
-}
-
-func diskLimitOf(usage report.DiskUsage) diskLimit {
-	const defaultPercent = 85 // A node of v0.5.0 does not report its own.
-	l := diskLimit{percent: cmp.Or(usage.BalancerMaxPercent, defaultPercent)}
-	for _, d := range usage.Disks {
-		l.budgeted = l.budgeted || d.Stage != report.StageOff
-		l.budgetRoom += max(d.TargetBytes-d.UsedBytes, 0)
-	}
-	return l
-}
-
 // A ReplicaPlan is a set of reassignments that have not started yet.
 type ReplicaPlan struct {
 	Changes []ReplicaChange `json:"changes"` // sorted
@@ -83,18 +66,20 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 		return nil, err
 	}
 	all := o.placements(topics, moves)
-	led := map[int32][]TopicPartition{}
+	measured := map[int32][]TopicPartition{}
 	for _, n := range nodes {
 		if !n.Fenced {
-			led[n.ID] = nil
+			measured[n.ID] = nil
 		}
 	}
 	for _, p := range all {
-		if _, up := led[p.leader]; up {
-			led[p.leader] = append(led[p.leader], p.TopicPartition)
+		for _, id := range append(without(p.replicas, p.isr), p.leader) {
+			if _, up := measured[id]; up {
+				measured[id] = append(measured[id], p.TopicPartition)
+			}
 		}
 	}
-	dirs, silent := LogDirsOf(ctx, c, led)
+	dirs, silent := LogDirsOf(ctx, c, measured)
 	for _, s := range silent {
 		if o.Nodes == nil || slices.Contains(o.Nodes, s.Node) {
 			return nil, fmt.Errorf("node %d does not answer: %w", s.Node, s.Err)

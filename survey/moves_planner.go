@@ -20,6 +20,7 @@ const unlimited = math.MaxInt64 / 2
 func (o PlanOptions) plan(
 	nodes []Node, dirs map[int32]LogDirs, all []placement, moves map[TopicPartition]Reassignment,
 ) (*ReplicaPlan, error) {
+	o.limits, dirs = afterCopies(o.limits, dirs, all)
 	if o.Rebalance { // Otherwise the selected topics would make up for the imbalance of the others.
 		all = slices.DeleteFunc(slices.Clone(all), func(p placement) bool { return p.factor == 0 })
 	}
@@ -41,8 +42,8 @@ func (o PlanOptions) plan(
 		if m, ok := moves[p.TopicPartition]; ok {
 			change.From = m.From()
 		}
-		for _, id := range without(without(to, change.From), p.isr) {
-			change.Bytes += p.bytes
+		change.Bytes = p.bytes * int64(len(without(without(to, change.From), p.isr)))
+		for _, id := range without(without(to, p.replicas), p.isr) {
 			growth[id] += p.bytes
 		}
 		plan.Changes = append(plan.Changes, change)

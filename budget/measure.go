@@ -95,18 +95,28 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 	return volumes, nil
 }
 
-// Limit returns the size of the disks, and the size to which the logs can grow before a disk is
-// fuller than maxPercent, or its budget deletes segments.
+// cordoned reports whether no directory of v gets new replicas.
+func (v *volume) cordoned(cfg *config.Broker) bool {
+	return !slices.ContainsFunc(v.dirs,
+		func(dir *partition.LogDir) bool { return !cfg.Cordons(dir.Path()) })
+}
+
+// Limit returns the size of the disks, and the size to which new replicas can grow the logs before
+// the disks are fuller than maxPercent, or a budget deletes segments. The controller chooses their
+// directories without regard to size, so they must fit the budget of each uncordoned disk.
 func (k *Keeper) Limit(maxPercent int64) (capacity, limit int64, err error) {
 	cfg, b, set := k.current()
 	volumes, err := k.measure(cfg, b)
+	var used int64
 	for _, v := range volumes {
-		room := v.Used + v.Free - percent(v.Total, 100-maxPercent)
-		if set {
-			room = min(room, percent(v.Budget, targetPercent))
-		}
 		capacity += v.Total
-		limit += max(room, 0)
+		used += v.Used
+		limit += max(v.Used+v.Free-percent(v.Total, 100-maxPercent), 0)
+	}
+	for _, v := range volumes {
+		if set && !v.cordoned(cfg) {
+			limit = min(limit, used-v.Used+v.Target())
+		}
 	}
 	return capacity, limit, err
 }

@@ -38,7 +38,7 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	for _, v := range volumes {
 		d := report.Disk{
 			Stage: report.StageOff, TotalBytes: v.Total, FreeBytes: v.Free, UsedBytes: v.Used,
-			Next: []report.DiskSegment{},
+			Next: []report.DiskSegment{}, Cordoned: v.cordoned(cfg),
 		}
 		for _, dir := range v.dirs {
 			d.Dirs = append(d.Dirs, dir.Path())

@@ -319,6 +319,25 @@ func TestBudgetIsDividedAmongDisks(t *testing.T) {
 	})
 }
 
+// The disks have 4 and 12 MiB of the budget, and delete at 90% of that.
+func TestLimitIsThatOfTheFullestDiskThatGetsReplicas(t *testing.T) {
+	for cordoned, want := range map[string]int64{"": 3, "/a": 3, "/a,/c": 10} {
+		synctest.Test(t, func(t *testing.T) {
+			o := memoryStorage(t, "log.dirs=/a,/b,/c", "log.disk.budget=16MiB",
+				"cordoned.log.dirs="+cordoned)
+			o.FS = twoDisks{o.FS}
+			o.Listen = listenInMemory
+			s := startServerWith(t, o)
+			if _, limit, err := s.budget.Limit(85); err != nil || limit>>20 != want {
+				t.Errorf("with %q cordoned: %d bytes, %v", cordoned, limit, err)
+			}
+			if usage, _ := s.budget.Report(""); usage.Disks[0].Cordoned != (want == 10) {
+				t.Errorf("with %q cordoned: %+v", cordoned, usage)
+			}
+		})
+	}
+}
+
 // Node 3 has a smaller disk than the leader.
 func startUnevenCluster(t *testing.T, topicConfigs ...string) (*testCluster, *partition.Partition) {
 	c := newCluster(t, 3, "log.disk.budget=50%", "auto.leader.rebalance.enable=false",

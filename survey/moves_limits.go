@@ -2,7 +2,9 @@ package survey
 
 import (
 	"cmp"
+	"fmt"
 
+	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )
 
@@ -11,16 +13,35 @@ type diskLimit struct {
 	percent    int64 // balancer.max.disk.percent
 	budgeted   bool
 	budgetRoom int64 // the bytes that the node can take before its budget deletes segments
+	disks      int   // that have a budget and get new replicas
 }
 
 func diskLimitOf(usage report.DiskUsage) diskLimit {
 	const defaultPercent = 85 // A node of v0.5.0 does not report its own.
-	l := diskLimit{percent: cmp.Or(usage.BalancerMaxPercent, defaultPercent)}
+	l := diskLimit{percent: cmp.Or(usage.BalancerMaxPercent, defaultPercent), budgetRoom: unlimited}
 	for _, d := range usage.Disks {
-		l.budgeted = l.budgeted || d.Stage != report.StageOff
-		l.budgetRoom += max(d.TargetBytes-d.UsedBytes, 0)
+		// The controller chooses directories without regard to size, so any disk may get it all.
+		if d.Stage != report.StageOff && !d.Cordoned {
+			l.budgeted = true
+			l.budgetRoom = min(l.budgetRoom, max(d.TargetBytes-d.UsedBytes, 0))
+			l.disks++
+		}
 	}
 	return l
+}
+
+// check returns an error if copies of that many bytes do not fit within the budget of a node.
+func (l diskLimit) check(node int32, bytes int64) error {
+	if !l.budgeted || bytes <= l.budgetRoom {
+		return nil
+	}
+	where := ""
+	if l.disks > 1 {
+		where = " on its fullest disk, which may get them all"
+	}
+	return fmt.Errorf("node %d would get %s, but its log.disk.budget deletes records after %s "+
+		"more%s: raise that budget, or accept the deletions with --exceed-budget",
+		node, prose.Bytes(bytes), prose.Bytes(l.budgetRoom), where)
 }
 
 // afterCopies returns the limits and the directories as they will be once every replica has caught

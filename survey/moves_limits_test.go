@@ -54,3 +54,21 @@ func TestPlanCountsTheCopiesInProgress(t *testing.T) {
 	dirs[2] = LogDirs{FreeBytes: 169, Replicas: copied}
 	wantOutcome(t, PlanOptions{Nodes: []int32{2}}, dirs, all, "has only 99 B free")
 }
+
+func TestCopiesMustFitOnEachDiskThatMayGetThem(t *testing.T) {
+	oneOpen := diskLimitOf(report.DiskUsage{Disks: []report.Disk{
+		{Stage: report.StageOK, Cordoned: true}, {Stage: report.StageOK, TargetBytes: 100},
+	}})
+	for _, c := range []struct {
+		limit diskLimit
+		want  string
+	}{
+		{budgetOf(60, 60), "after 60 B more on its fullest disk"},
+		{budgetOf(500, 99), "after 99 B more on its fullest disk"},
+		{budgetOf(100, 100), "t-0 [2]"},
+		{oneOpen, "t-0 [2]"},
+	} {
+		o := PlanOptions{Nodes: []int32{2}, limits: map[int32]diskLimit{2: c.limit}}
+		wantOutcome(t, o, threeDirs(), placed("t", 1, 1, 1), c.want)
+	}
+}

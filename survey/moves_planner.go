@@ -54,10 +54,8 @@ func (o PlanOptions) plan(
 			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
 				prose.Bytes(growth[n.ID]), prose.Bytes(free))
 		}
-		if l := o.limits[n.ID]; l.budgeted && growth[n.ID] > l.budgetRoom && !o.ExceedBudget {
-			return nil, fmt.Errorf("node %d would get %s, but its log.disk.budget deletes records "+
-				"after %s more: raise that budget, or accept the deletions with --exceed-budget",
-				n.ID, prose.Bytes(growth[n.ID]), prose.Bytes(l.budgetRoom))
+		if err := o.limits[n.ID].check(n.ID, growth[n.ID]); err != nil && !o.ExceedBudget {
+			return nil, err
 		}
 	}
 	plan.Notes = append(o.diskNotes(input.Nodes, dirs, growth), o.pinnedNotes(all)...)

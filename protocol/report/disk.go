@@ -29,6 +29,8 @@ type DiskUsage struct {
 // A Disk is a file system that holds log directories.
 type Disk struct {
 	Dirs []string `json:"dirs"`
+	// Cordoned means that none of Dirs gets new replicas. It is false from v0.5.0.
+	Cordoned bool `json:"cordoned,omitempty"`
 	// Stage is the stage that applies once all due segments that are not held have been deleted.
 	Stage       string `json:"stage"`
 	TotalBytes  int64  `json:"totalBytes"`

@@ -2,7 +2,11 @@ package survey
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
@@ -14,6 +18,8 @@ type diskLimit struct {
 	budgeted   bool
 	budgetRoom int64 // the bytes that the node can take before its budget deletes segments
 	disks      int   // that have a budget and get new replicas
+	// failure is why the room is unknown, or "". Such a node counts as having a full budget.
+	failure string
 }
 
 func diskLimitOf(usage report.DiskUsage) diskLimit {
@@ -30,34 +36,45 @@ func diskLimitOf(usage report.DiskUsage) diskLimit {
 	return l
 }
 
-// check returns an error if copies of that many bytes do not fit within the budget of a node.
-func (l diskLimit) check(node int32, bytes int64) error {
-	if !l.budgeted || bytes <= l.budgetRoom {
-		return nil
+// readLimits asks the nodes for their limits. A node whose report fails may have a budget.
+func (o *PlanOptions) readLimits(ctx context.Context, c Cluster) error {
+	usages, silent, err := Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
+	if err != nil && silent == nil {
+		return err
 	}
-	where := ""
-	if l.disks > 1 {
-		where = " on its fullest disk, which may get them all"
+	o.limits = map[int32]diskLimit{}
+	for id, usage := range usages {
+		o.limits[id] = diskLimitOf(usage)
 	}
-	return fmt.Errorf("node %d would get %s, but its log.disk.budget deletes records after %s "+
-		"more%s: raise that budget, or accept the deletions with --exceed-budget",
-		node, prose.Bytes(bytes), prose.Bytes(l.budgetRoom), where)
+	for _, s := range silent {
+		if s.Err != errFenced && !errors.Is(s.Err, report.ErrUnsupported) &&
+			!errors.Is(s.Err, kerr.UnsupportedVersion) {
+			o.limits[s.Node] = diskLimit{budgeted: true, failure: s.Reason}
+		}
+	}
+	return nil
 }
 
 // afterCopies returns the limits and the directories as they will be once every replica has caught
 // up, including those of the reassignments in progress.
-func afterCopies(
-	limits map[int32]diskLimit, dirs map[int32]LogDirs, all []placement,
+func (o PlanOptions) afterCopies(
+	dirs map[int32]LogDirs, all []placement,
 ) (map[int32]diskLimit, map[int32]LogDirs) {
 	missing := map[int32]int64{}
+	unknown := map[int32]bool{}
 	for _, p := range all {
 		for _, id := range without(p.replicas, p.isr) {
 			missing[id] += max(p.bytes-dirs[id].Replicas[p.TopicPartition].Bytes, 0)
+			unknown[id] = unknown[id] || o.unmeasured[p.TopicPartition]
 		}
 	}
 	laterLimits := map[int32]diskLimit{}
-	for id, l := range limits {
+	for id, l := range o.limits {
 		l.budgetRoom = max(l.budgetRoom-missing[id], 0)
+		if unknown[id] && l.budgeted {
+			l.budgetRoom = 0
+			l.failure = cmp.Or(l.failure, "it copies a partition of unknown size")
+		}
 		laterLimits[id] = l
 	}
 	laterDirs := map[int32]LogDirs{}
@@ -68,4 +85,41 @@ func afterCopies(
 		laterDirs[id] = d
 	}
 	return laterLimits, laterDirs
+}
+
+// A hazard is a way in which a disk budget may harm the result of a plan.
+type hazard struct{ what, remedy string }
+
+func (h hazard) Error() string {
+	return h.what + ": " + h.remedy + ", or accept that with --exceed-budget"
+}
+
+// hazardsOf returns the hazards of giving p other replicas, apart from the sum of the copies.
+func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
+	for _, id := range without(without(to, p.replicas), p.isr) {
+		if o.unmeasured[p.TopicPartition] && o.limits[id].budgeted {
+			what := fmt.Sprintf("node %d has not told the size of %s, which may not fit within "+
+				"the log.disk.budget of node %d", p.leader, p.TopicPartition, id)
+			hazards = append(hazards, hazard{what, "try again"})
+		}
+	}
+	return hazards
+}
+
+// overflow returns a hazard if copies of that many bytes may not fit within the budget of a node.
+func (o PlanOptions) overflow(node int32, bytes int64) []hazard {
+	l := o.limits[node]
+	if !l.budgeted || bytes <= l.budgetRoom {
+		return nil
+	}
+	gets := fmt.Sprintf("node %d would get %s, but ", node, prose.Bytes(bytes))
+	if l.failure != "" {
+		what := "the room within its log.disk.budget is unknown (" + l.failure + ")"
+		return []hazard{{gets + what, "try again"}}
+	}
+	what := "its log.disk.budget deletes records after " + prose.Bytes(l.budgetRoom) + " more"
+	if l.disks > 1 {
+		what += " on its fullest disk, which may get them all"
+	}
+	return []hazard{{gets + what, "raise that budget"}}
 }

@@ -30,6 +30,8 @@ type PlanOptions struct {
 	// PlanReplicas sets these from the cluster's settings. Apache Kafka has none of them.
 	limits   map[int32]diskLimit
 	excluded map[string]bool // the topics with balancer.exclude
+	// unmeasured has the partitions whose leader has not told their size.
+	unmeasured map[TopicPartition]bool
 }
 
 // A ReplicaPlan is a set of reassignments that have not started yet.
@@ -85,8 +87,16 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 			return nil, fmt.Errorf("node %d does not answer: %w", s.Node, s.Err)
 		}
 	}
+	o.unmeasured = map[TopicPartition]bool{}
 	for i, p := range all {
-		all[i].bytes = dirs[p.leader].Replicas[p.TopicPartition].Bytes
+		stored, ok := dirs[p.leader].Replicas[p.TopicPartition]
+		all[i].bytes = stored.Bytes
+		if !ok && p.leader >= 0 {
+			o.unmeasured[p.TopicPartition] = true
+		}
+	}
+	if err := o.readLimits(ctx, c); err != nil {
+		return nil, err
 	}
 	up := slices.Sorted(maps.Keys(dirs))
 	o.readBalancerSettings(ctx, c, topics)
@@ -100,11 +110,6 @@ func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, 
 // readBalancerSettings ignores errors, because a user who may reassign need not be allowed to read
 // settings. A topic that the user has named is never excluded.
 func (o *PlanOptions) readBalancerSettings(ctx context.Context, c Cluster, topics []Topic) {
-	usages, _, _ := Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
-	o.limits = map[int32]diskLimit{}
-	for id, usage := range usages {
-		o.limits[id] = diskLimitOf(usage)
-	}
 	if !o.Rebalance || o.Topics != nil {
 		return
 	}

@@ -20,7 +20,7 @@ const unlimited = math.MaxInt64 / 2
 func (o PlanOptions) plan(
 	nodes []Node, dirs map[int32]LogDirs, all []placement, moves map[TopicPartition]Reassignment,
 ) (*ReplicaPlan, error) {
-	o.limits, dirs = afterCopies(o.limits, dirs, all)
+	o.limits, dirs = o.afterCopies(dirs, all)
 	if o.Rebalance { // Otherwise the selected topics would make up for the imbalance of the others.
 		all = slices.DeleteFunc(slices.Clone(all), func(p placement) bool { return p.factor == 0 })
 	}
@@ -32,6 +32,7 @@ func (o PlanOptions) plan(
 	planned, _ := balance.Plan(input) // checkFactor has ruled out every wait.
 	slices.SortFunc(planned, func(a, b balance.Move) int { return a.Partition - b.Partition })
 	growth := map[int32]int64{}
+	var hazards []hazard
 	for _, move := range planned {
 		p := all[move.Partition]
 		to := move.Target
@@ -46,6 +47,7 @@ func (o PlanOptions) plan(
 		for _, id := range without(without(to, p.replicas), p.isr) {
 			growth[id] += p.bytes
 		}
+		hazards = append(hazards, o.hazardsOf(p, to)...)
 		plan.Changes = append(plan.Changes, change)
 		plan.Bytes += change.Bytes
 	}
@@ -54,9 +56,10 @@ func (o PlanOptions) plan(
 			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
 				prose.Bytes(growth[n.ID]), prose.Bytes(free))
 		}
-		if err := o.limits[n.ID].check(n.ID, growth[n.ID]); err != nil && !o.ExceedBudget {
-			return nil, err
-		}
+		hazards = append(hazards, o.overflow(n.ID, growth[n.ID])...)
+	}
+	if hazards != nil && !o.ExceedBudget {
+		return nil, hazards[0]
 	}
 	plan.Notes = append(o.diskNotes(input.Nodes, dirs, growth), o.pinnedNotes(all)...)
 	return plan, nil
@@ -81,7 +84,9 @@ func (o PlanOptions) diskNotes(
 	for _, n := range nodes {
 		l := o.limits[n.ID]
 		limit := fmt.Sprintf("%s=%d", maxDiskSetting, cmp.Or(l.percent, 100))
-		if l.budgeted && l.budgetRoom <= l.roomOnDisk(dirs[n.ID]) {
+		if l.failure != "" {
+			limit = "the log.disk.budget that it may have (" + l.failure + ")"
+		} else if l.budgeted && l.budgetRoom <= l.roomOnDisk(dirs[n.ID]) {
 			limit = "its log.disk.budget"
 		}
 		switch grows := growth[n.ID] > 0; {

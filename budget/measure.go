@@ -101,24 +101,33 @@ func (v *volume) cordoned(cfg *config.Broker) bool {
 		func(dir *partition.LogDir) bool { return !cfg.Cordons(dir.Path()) })
 }
 
-// Limit returns the size of the disks, and the size to which new replicas can grow the logs before
-// the disks are fuller than maxPercent, or a budget deletes segments. The controller chooses their
-// directories without regard to size, so they must fit the budget of each uncordoned disk.
-func (k *Keeper) Limit(maxPercent int64) (capacity, limit int64, err error) {
+// Extent describes all disks of a node to the balancer.
+type Extent struct {
+	Capacity int64 // 0 if the disks cannot be measured
+	Used     int64 // by the logs
+	// Limit is the size to which new replicas can grow the logs. The controller chooses their
+	// directories without regard to size, so they must fit the budget of each uncordoned disk.
+	Limit    int64
+	Budgeted bool
+}
+
+// Extent measures the disks, which new replicas may fill to maxPercent. After an error, only
+// Budgeted is set.
+func (k *Keeper) Extent(maxPercent int64) (Extent, error) {
 	cfg, b, set := k.current()
 	volumes, err := k.measure(cfg, b)
-	var used int64
+	e := Extent{Budgeted: set}
 	for _, v := range volumes {
-		capacity += v.Total
-		used += v.Used
-		limit += max(v.Used+v.Free-percent(v.Total, 100-maxPercent), 0)
+		e.Capacity += v.Total
+		e.Used += v.Used
+		e.Limit += max(v.Used+v.Free-percent(v.Total, 100-maxPercent), 0)
 	}
 	for _, v := range volumes {
 		if set && !v.cordoned(cfg) {
-			limit = min(limit, used-v.Used+v.Target())
+			e.Limit = min(e.Limit, e.Used-v.Used+v.Target())
 		}
 	}
-	return capacity, limit, err
+	return e, err
 }
 
 // A fileKey identifies a segment with its contents. An append changes it.

@@ -27,7 +27,7 @@ const (
 // balancer is what a manager remembers for its plans.
 type balancer struct {
 	loads       map[int32]*Load
-	sizes       map[partitionID]PartitionLoad
+	sizes       map[partitionID]reportedSize
 	awaySince   map[int32]time.Time
 	failedSince map[replicaID]time.Time
 	started     map[partitionID]startedReassignment
@@ -57,7 +57,7 @@ type startedReassignment struct {
 
 func newBalancer() balancer {
 	return balancer{
-		loads: map[int32]*Load{}, sizes: map[partitionID]PartitionLoad{},
+		loads: map[int32]*Load{}, sizes: map[partitionID]reportedSize{},
 		started: map[partitionID]startedReassignment{}, cancelledAt: map[partitionID]time.Time{},
 	}
 }
@@ -99,7 +99,7 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 	maps.DeleteFunc(m.cancelledAt, func(_ partitionID, at time.Time) bool {
 		return now.Sub(at) > hold
 	})
-	bytes := map[int32]int64{}
+	held := map[int32]assigned{}
 	busy := map[int32]int{}
 	failed := map[replicaID]time.Time{}
 	after := millis(cfg, rebuildAfter)
@@ -115,9 +115,10 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 				Topic: int32(len(s.topics)), Replicas: p.target(), Leader: p.Leader,
 				Bytes: m.sizes[id].Bytes, Rate: m.sizes[id].Rate, Moving: p.Moving(),
 				Internal: IsInternal(t.Name), Pinned: excluded, ISR: p.ISR, ELR: p.ELR,
+				Unmeasured: m.stale(m.sizes[id].at),
 			}
 			for _, r := range p.Replicas {
-				bytes[r] += in.Bytes
+				held[r] = held[r].with(r, p, in)
 				if !slices.Contains(p.ISR, r) && im.Offline(p, r) {
 					since := orNow(m.failedSince[replicaID{id, r}], now)
 					failed[replicaID{id, r}] = since
@@ -145,7 +146,7 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 		s.topics = append(s.topics, t)
 	}
 	m.failedSince = failed
-	m.addNodesLocked(s, cfg, managed, bytes, busy)
+	m.addNodesLocked(s, cfg, managed, held, busy)
 	if wait := im.intentions.Reassigned.Add(hold).Sub(now); wait > 0 && s.hold == "" {
 		s.hold = fmt.Sprintf("for %v after an operator's reassignment", wait.Round(time.Second))
 	}
@@ -163,21 +164,21 @@ func (m *manager) takeLoadsLocked(im *Image) {
 	m.loadsMu.Unlock()
 	for id, l := range fresh {
 		for _, p := range l.Partitions {
-			m.sizes[partitionID{p.TopicID, p.Index}] = p
+			m.sizes[partitionID{p.TopicID, p.Index}] = reportedSize{p, m.loadedAt[id]}
 		}
-		m.loads[id] = &Load{Capacity: l.Capacity, Limit: l.Limit, Pace: l.Pace}
+		m.loads[id] = &Load{Capacity: l.Capacity, Limit: l.Limit, Pace: l.Pace, Usage: l.Usage}
 	}
 	if len(m.sizes) > im.NumPartitions() {
 		maps.DeleteFunc(m.sizes,
-			func(id partitionID, _ PartitionLoad) bool { return im.TopicByID(id.topicID) == nil })
+			func(id partitionID, _ reportedSize) bool { return im.TopicByID(id.topicID) == nil })
 	}
 }
 
-// addNodesLocked adds the brokers, and the ids in bytes that only partitions name.
+// addNodesLocked adds the brokers, and the ids in held that only partitions name.
 func (m *manager) addNodesLocked(
-	s *survey, cfg *config.Broker, managed bool, bytes map[int32]int64, busy map[int32]int,
+	s *survey, cfg *config.Broker, managed bool, held map[int32]assigned, busy map[int32]int,
 ) {
-	ids := slices.Collect(maps.Keys(bytes))
+	ids := slices.Collect(maps.Keys(held))
 	away := map[int32]time.Time{}
 	now := time.Now()
 	heartbeat := millis(cfg, "broker.heartbeat.interval.ms")
@@ -188,7 +189,7 @@ func (m *manager) addNodesLocked(
 	for _, id := range ids {
 		b := s.im.Broker(id)
 		load := m.loads[id]
-		_, holds := bytes[id]
+		_, holds := held[id]
 		n := balance.Node{
 			ID: id, Away: b == nil || !b.active() || m.c.member.IsSuspect(id), Busy: busy[id],
 			Cordoned: b == nil || load == nil || s.im.closed(b),
@@ -198,8 +199,7 @@ func (m *manager) addNodesLocked(
 			n.Rack = b.rack()
 		}
 		if load != nil {
-			n.Capacity = load.Capacity
-			n.Room = load.Limit - bytes[id]
+			m.setRoom(&n, load, held[id], now)
 		}
 		if n.Away {
 			away[id] = orNow(m.awaySince[id], now)
@@ -214,7 +214,7 @@ func (m *manager) addNodesLocked(
 			s.hold = fmt.Sprintf("until node %d reports the size of its disks", id)
 			s.early = s.early || load == nil &&
 				now.Sub(m.began) < 3*heartbeat
-		case m.loadedAt[id].Before(m.awakeSince) && m.awakeSince.Sub(m.began) > heartbeat:
+		case m.stale(m.loadedAt[id]) && m.awakeSince.Sub(m.began) > heartbeat:
 			s.hold = fmt.Sprintf("until node %d reports the size of its partitions", id)
 			s.early = s.early || now.Sub(m.awakeSince) < 3*heartbeat
 		}

@@ -43,6 +43,7 @@
 // active controller's manager (manager.go) works towards them on its own goroutine: balancer.go
 // surveys the image and the brokers' loads for package balance, and proposes its reassignments,
 // each of which is decided again. Its timers are in memory, so a new controller starts them anew.
+// room.go tells from the loads what a broker may still get.
 // recover.go revives a cluster from one stopped member. Neither gives up a node whose addresses
 // answer (silence.go).
 //

@@ -6,7 +6,10 @@ import (
 	"oncelog/internal/flex"
 )
 
-const loadTag = featuresTag + 2
+const (
+	loadTag  = featuresTag + 2
+	usageTag = featuresTag + 5
+)
 
 // A Load is what a broker tells the balancer, in a tagged field of some heartbeats.
 type Load struct {
@@ -14,6 +17,13 @@ type Load struct {
 	Limit      int64 // the bytes to which its replicas may grow by reassignments
 	Pace       int64 // the bytes per second to which it limits copies, or 0
 	Partitions []PartitionLoad
+	Usage      *Usage // nil from v0.5.0
+}
+
+// A Usage describes all replicas of a broker. It has a tagged field of its own.
+type Usage struct {
+	Bytes    int64
+	Budgeted bool // the broker has a disk budget
 }
 
 // A PartitionLoad describes a partition that the broker leads.
@@ -36,6 +46,31 @@ func (l *Load) Put(req *kmsg.BrokerHeartbeatRequest) {
 		w.Uvarint(int(p.Rate))
 	}
 	req.UnknownTags.Set(loadTag, w.Buf)
+	if l.Usage != nil {
+		req.UnknownTags.Set(usageTag, l.Usage.encode())
+	}
+}
+
+func (u *Usage) encode() []byte {
+	var w flex.Writer
+	w.Int64(u.Bytes)
+	w.Bool(u.Budgeted)
+	return w.Buf
+}
+
+// usageOf returns the usage in a heartbeat, or nil. A later release may append fields.
+func usageOf(req *kmsg.BrokerHeartbeatRequest) (u *Usage) {
+	req.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag != usageTag {
+			return
+		}
+		r := flex.Reader{Src: value}
+		u = &Usage{Bytes: min(max(r.Int64(), 0), 1<<60), Budgeted: r.Bool()}
+		if r.Err != nil {
+			u = nil
+		}
+	})
+	return u
 }
 
 // loadOf returns the load in a heartbeat, or nil.
@@ -47,6 +82,7 @@ func loadOf(req *kmsg.BrokerHeartbeatRequest) (l *Load) {
 		}
 		r := flex.Reader{Src: value}
 		l = &Load{Capacity: max(r.Int64(), 0), Limit: max(r.Int64(), 0), Pace: r.Int64()}
+		l.Usage = usageOf(req)
 		for len(r.Src) > 0 && r.Err == nil {
 			l.Partitions = append(l.Partitions, PartitionLoad{
 				r.ID(), r.Int32(), int64(min(r.Uvarint(), limit)), int64(min(r.Uvarint(), limit)),

@@ -200,6 +200,8 @@ func explainCause(cause balance.Cause, node int32) (why, remedy string) {
 	case balance.NoRoom:
 		return "no other node has room within balancer.max.disk.percent and log.disk.budget",
 			"Add a node or a disk, or delete data."
+	case balance.NoSize:
+		return "the nodes have not yet reported the sizes that a copy depends on", ""
 	case balance.TooManyAway:
 		return "more than a third of the nodes are away",
 			fmt.Sprintf(`Start them, or run "oncelog node remove %d".`, node)

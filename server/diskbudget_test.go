@@ -328,8 +328,8 @@ func TestLimitIsThatOfTheFullestDiskThatGetsReplicas(t *testing.T) {
 			o.FS = twoDisks{o.FS}
 			o.Listen = listenInMemory
 			s := startServerWith(t, o)
-			if _, limit, err := s.budget.Limit(85); err != nil || limit>>20 != want {
-				t.Errorf("with %q cordoned: %d bytes, %v", cordoned, limit, err)
+			if e, err := s.budget.Extent(85); err != nil || e.Limit>>20 != want {
+				t.Errorf("with %q cordoned: %+v, %v", cordoned, e, err)
 			}
 			if usage, _ := s.budget.Report(""); usage.Disks[0].Cordoned != (want == 10) {
 				t.Errorf("with %q cordoned: %+v", cordoned, usage)

@@ -77,12 +77,14 @@ func (m *meter) stop() {
 }
 
 func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
-	l := &cluster.Load{Pace: m.pacer.Limit()}
 	im := m.Image()
 	now := time.Now()
-	var err error
-	l.Capacity, l.Limit, err = m.budget.Limit(m.Config().Int("balancer.max.disk.percent"))
-	if err != nil {
+	e, err := m.budget.Extent(m.Config().Int("balancer.max.disk.percent"))
+	l := &cluster.Load{
+		Capacity: e.Capacity, Limit: e.Limit, Pace: m.pacer.Limit(),
+		Usage: &cluster.Usage{Bytes: e.Used, Budgeted: e.Budgeted},
+	}
+	if err != nil && !e.Budgeted {
 		l.Limit = math.MaxInt64 >> 1 // only balancing needs to know
 	}
 	seconds := now.Sub(m.measured).Seconds()

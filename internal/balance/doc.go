@@ -20,6 +20,8 @@
 //     never reassigned. So no plan discards a last copy.
 //   - A node gets no replica while it is away, cordoned or draining. Only an operator's plan fills
 //     a node beyond its Room.
+//   - An unknown size is not zero. A copy waits until its size and its node's Room are known,
+//     unless the node has TakesUnmeasured.
 //   - Plans end. Each reassignment for goals 3 to 5 lowers a sum of squares, and raises no sum of
 //     an earlier goal. The sums are over replicas per rack, bytes beyond the tolerance, replicas
 //     per topic, replicas, and traffic.

@@ -45,6 +45,9 @@ type Node struct {
 	Room     int64 // the bytes that it may still get, after the copies in progress
 	Reserve  int64 // the free bytes beyond Room, which only an operator's plan may use
 	Busy     int   // the slots that those take
+
+	Unmeasured      bool // Room may be too large
+	TakesUnmeasured bool // the node gets copies even if its Room or their size is unknown
 }
 
 // A Partition is the state of one partition. During a reassignment, Replicas is the target.
@@ -57,6 +60,8 @@ type Partition struct {
 	Factor   int // the minimum number of replicas, as far as there are nodes
 	Bytes    int64
 	Rate     int64 // bytes per second
+
+	Unmeasured bool // Bytes may be far too small
 
 	Leader    int32 // -1 if there is none
 	Moving    bool
@@ -99,6 +104,7 @@ const (
 	NoLeader    Cause = "no-leader"
 	NoNode      Cause = "no-node"
 	NoRoom      Cause = "no-room"
+	NoSize      Cause = "no-size"
 	TooManyAway Cause = "too-many-away"
 	Cancelled   Cause = "cancelled"
 )
@@ -285,7 +291,15 @@ func (pl *planner) put(p *placement, i int, to *node, why Reason) bool {
 	return true
 }
 
-func (p *placement) fits(n *node) bool { return p.Bytes == 0 || p.Bytes <= n.Room }
+// fits reports whether n may get a copy of p.
+func (p *placement) fits(n *node) bool {
+	return p.measuredFor(n) && (p.Bytes == 0 || p.Bytes <= n.Room)
+}
+
+// measuredFor reports whether enough is known to tell whether p fits on n.
+func (p *placement) measuredFor(n *node) bool {
+	return n.TakesUnmeasured || !p.Unmeasured && (p.Bytes == 0 || !n.Unmeasured)
+}
 
 // inRack returns the number of replicas in the rack of n, apart from the one at position i.
 func (p *placement) inRack(n *node, i int) (count int) {
@@ -306,8 +320,12 @@ func (pl *planner) successor(p *placement, i int) (best *node, cause Cause) {
 	for _, n := range pl.open {
 		switch {
 		case slices.Contains(p.on, n) || slices.Contains(p.Replicas, n.ID):
+		case !p.measuredFor(n):
+			cause = NoSize
 		case !p.fits(n):
-			cause = NoRoom
+			if cause != NoSize {
+				cause = NoRoom
+			}
 		case best == nil || cmp.Or(cmp.Compare(p.inRack(n, i), p.inRack(best, i)),
 			cmp.Compare(n.ofTopic, best.ofTopic), cmp.Compare(n.fullness(), best.fullness()),
 			cmp.Compare(n.replicas, best.replicas)) < 0:
@@ -367,8 +385,8 @@ func (pl *planner) protects(p *placement, i int) bool {
 	if !slices.Contains(p.ELR, p.on[i].ID) {
 		return false
 	}
-	to, _ := pl.successor(p, i)
-	return to != nil || slices.ContainsFunc(p.on, func(n *node) bool {
+	to, cause := pl.successor(p, i)
+	return to != nil || cause == NoSize || slices.ContainsFunc(p.on, func(n *node) bool {
 		stuck := n.Lost || slices.Contains(p.Failed, n.ID) && slices.Contains(p.ELR, n.ID)
 		return !stuck && !slices.Contains(p.ISR, n.ID)
 	})
@@ -376,7 +394,7 @@ func (pl *planner) protects(p *placement, i int) bool {
 
 func (p *placement) movable() bool {
 	return !p.Fixed && !p.stays && !p.Pinned && !p.Cancelled && !p.Moving && p.Leader >= 0 &&
-		len(p.Failed) == 0
+		len(p.Failed) == 0 && !p.Unmeasured
 }
 
 // spreadOverRacks pursues goal 3. It keeps the preferred leader if it can.

@@ -85,6 +85,7 @@ func (c *Cluster) parse(f fields) {
 				Lost:     f.has("lost"),
 				Cordoned: f.has("cordoned"), Draining: f.has("draining"),
 				Capacity: f.number("capacity", 1000) * gib, Room: f.number("room", 1000) * gib,
+				Unmeasured: f.has("unmeasured"), TakesUnmeasured: f.has("takes-unmeasured"),
 			})
 		}
 		return
@@ -101,6 +102,7 @@ func (c *Cluster) parse(f fields) {
 			Rate: f.number("rate", 0), Leader: leader, Moving: f.has("moving"),
 			Internal: f.has("internal"),
 			Pinned:   f.has("pinned"), ISR: ids(f.text("isr")), ELR: ids(f.text("elr")),
+			Unmeasured: f.has("unmeasured"),
 		})
 	}
 }

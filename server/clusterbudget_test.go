@@ -1,0 +1,65 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol/report"
+)
+
+// setBudget gives a running node a disk budget.
+func (c *testCluster) setBudget(id int32, budget string) {
+	c.t.Helper()
+	c.client(id).alter(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), "log.disk.budget="+budget,
+		"log.disk.budget.min.age.ms=0")
+	c.await("the budget", func() bool {
+		usage, _ := c.nodes[id].budget.Report("")
+		return usage.Budget == budget
+	})
+}
+
+// The next controller first hears from the partition's only node while that does not lead it.
+func TestDrainAwaitsTheSizeAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(1, 2, 3)
+		source := c.controller()
+		c.createTopic("t", [][]int32{{source}})
+		c.client(source).fill("t", 18<<20)
+		for _, id := range others(source) {
+			c.setBudget(id, "16MiB")
+		}
+		if err := c.command(report.NodeDraining, source); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitWait("no other node has room")
+		c.stop(source)
+		time.Sleep(10 * time.Second)
+		c.start(source)
+		time.Sleep(2 * time.Minute)
+		equal(t, "replicas", fmt.Sprint(c.partition("t", 0).Replicas), fmt.Sprint([]int32{source}))
+		target := others(source)[0]
+		c.setBudget(target, "1GiB")
+		c.awaitReplicas("t", target)
+	})
+}
+
+// The controller dies with the leadership of one partition and the only copy of another.
+func TestRebuildOntoABudgetOutlivesTheController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, append(slices.Clone(managed), "log.disk.budget=1GiB")...)
+		c.start(1, 2, 3)
+		lost := c.controller()
+		left := others(lost)
+		c.createTopic("t", [][]int32{{lost, left[0]}}, "balancer.exclude=true")
+		c.createTopic("gone", [][]int32{{lost}}, "balancer.exclude=true")
+		c.client(lost).fill("t", 1<<20)
+		c.kill(lost)
+		c.awaitReplicas("t", slices.Sorted(slices.Values(left))...)
+	})
+}

@@ -109,6 +109,7 @@ type Extent struct {
 	// directories without regard to size, so they must fit the budget of each uncordoned disk.
 	Limit    int64
 	Budgeted bool
+	AtBudget bool // a disk has reached the stage Reclaiming
 }
 
 // Extent measures the disks, which new replicas may fill to maxPercent. After an error, only
@@ -120,6 +121,7 @@ func (k *Keeper) Extent(maxPercent int64) (Extent, error) {
 	for _, v := range volumes {
 		e.Capacity += v.Total
 		e.Used += v.Used
+		e.AtBudget = e.AtBudget || set && v.Stage() >= Reclaiming
 		e.Limit += max(v.Used+v.Free-percent(v.Total, 100-maxPercent), 0)
 	}
 	for _, v := range volumes {

@@ -38,7 +38,7 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	for _, v := range volumes {
 		d := report.Disk{
 			Stage: report.StageOff, TotalBytes: v.Total, FreeBytes: v.Free, UsedBytes: v.Used,
-			Next: []report.DiskSegment{}, Cordoned: v.cordoned(cfg),
+			Next: []report.DiskSegment{}, Cordoned: v.cordoned(cfg), Trimmed: trimmed(v.Logs),
 		}
 		for _, dir := range v.dirs {
 			d.Dirs = append(d.Dirs, dir.Path())
@@ -62,6 +62,20 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 		r.Disks = append(r.Disks, d)
 	}
 	return r, nil
+}
+
+// trimmed returns [report.Disk.Trimmed].
+func trimmed(logs []*Log) map[string][]int32 {
+	found := map[string][]int32{}
+	for _, l := range logs {
+		if l.replica.Space().Trimmed() {
+			found[l.Topic] = append(found[l.Topic], l.Partition)
+		}
+	}
+	for _, partitions := range found {
+		slices.Sort(partitions)
+	}
+	return found
 }
 
 // flaw returns why producers will be limited before a segment is deleted, or "".

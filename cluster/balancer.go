@@ -100,6 +100,7 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 		return now.Sub(at) > hold
 	})
 	held := map[int32]assigned{}
+	trimmed := m.trimmed()
 	busy := map[int32]int{}
 	failed := map[replicaID]time.Time{}
 	after := millis(cfg, rebuildAfter)
@@ -115,7 +116,7 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 				Topic: int32(len(s.topics)), Replicas: p.target(), Leader: p.Leader,
 				Bytes: m.sizes[id].Bytes, Rate: m.sizes[id].Rate, Moving: p.Moving(),
 				Internal: IsInternal(t.Name), Pinned: excluded, ISR: p.ISR, ELR: p.ELR,
-				Unmeasured: m.stale(m.sizes[id].at),
+				Unmeasured: m.stale(m.sizes[id].at), Trimmed: trimmed[id], Kept: IsInternal(t.Name),
 			}
 			for _, r := range p.Replicas {
 				held[r] = held[r].with(r, p, in)

@@ -24,6 +24,14 @@ type Load struct {
 type Usage struct {
 	Bytes    int64
 	Budgeted bool // the broker has a disk budget
+	AtBudget bool // that budget deletes records, or soon will
+	Trimmed  []TrimmedReplica
+}
+
+// A TrimmedReplica is a follower whose log starts later than that of its leader.
+type TrimmedReplica struct {
+	TopicID [16]byte
+	Index   int32
 }
 
 // A PartitionLoad describes a partition that the broker leads.
@@ -55,6 +63,12 @@ func (u *Usage) encode() []byte {
 	var w flex.Writer
 	w.Int64(u.Bytes)
 	w.Bool(u.Budgeted)
+	w.Bool(u.AtBudget)
+	w.Count(len(u.Trimmed))
+	for _, p := range u.Trimmed {
+		w.ID(p.TopicID)
+		w.Int32(p.Index)
+	}
 	return w.Buf
 }
 
@@ -65,7 +79,10 @@ func usageOf(req *kmsg.BrokerHeartbeatRequest) (u *Usage) {
 			return
 		}
 		r := flex.Reader{Src: value}
-		u = &Usage{Bytes: min(max(r.Int64(), 0), 1<<60), Budgeted: r.Bool()}
+		u = &Usage{Bytes: min(max(r.Int64(), 0), 1<<60), Budgeted: r.Bool(), AtBudget: r.Bool()}
+		for range r.Count(16 + 4) {
+			u.Trimmed = append(u.Trimmed, TrimmedReplica{r.ID(), r.Int32()})
+		}
 		if r.Err != nil {
 			u = nil
 		}

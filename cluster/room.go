@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -48,10 +49,26 @@ func (b *balancer) setRoom(n *balance.Node, load *Load, a assigned, now time.Tim
 	if load.Usage == nil {
 		// The size of a partition without a leader is never reported, so this wait has an end.
 		n.Unmeasured = n.Unmeasured || a.unmeasured && patient
+		n.AtBudget = a.bytes >= load.Limit/5*4 // The limit may be a budget.
 		return
 	}
 	if a.unmeasured {
 		n.Room = min(n.Room, load.Limit-load.Usage.Bytes-a.adding)
 	}
 	n.TakesUnmeasured = !load.Usage.Budgeted && !patient
+	n.AtBudget = load.Usage.AtBudget
+}
+
+// trimmed returns the nodes whose replica of a partition starts later than that of its leader.
+func (b *balancer) trimmed() map[partitionID][]int32 {
+	nodes := map[partitionID][]int32{}
+	for _, node := range slices.Sorted(maps.Keys(b.loads)) {
+		if usage := b.loads[node].Usage; usage != nil {
+			for _, p := range usage.Trimmed {
+				id := partitionID{p.TopicID, p.Index}
+				nodes[id] = append(nodes[id], node)
+			}
+		}
+	}
+	return nodes
 }

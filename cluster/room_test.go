@@ -27,6 +27,7 @@ func TestRoomNeverCountsAnUnknownSizeAsZero(t *testing.T) {
 		"v0.5.0":          {nil, assigned{bytes: 70}, 0, balance.Node{Room: 30}},
 		"v0.5.0, unknown": {nil, partly, 0, balance.Node{Room: 70, Unmeasured: true}},
 		"v0.5.0, later":   {nil, partly, sizePatience, balance.Node{Room: 70}},
+		"v0.5.0, full":    {nil, assigned{bytes: 80}, 0, balance.Node{Room: 20, AtBudget: true}},
 		"no budget, later": {
 			&Usage{Bytes: 60}, partly, sizePatience, balance.Node{Room: 30, TakesUnmeasured: true},
 		},
@@ -45,7 +46,7 @@ func TestRoomNeverCountsAnUnknownSizeAsZero(t *testing.T) {
 }
 
 func TestLoadTravelsWithAndWithoutUsage(t *testing.T) {
-	for _, usage := range []*Usage{nil, {Bytes: 5, Budgeted: true}} {
+	for _, usage := range []*Usage{nil, {5, true, true, []TrimmedReplica{{Index: 6}}}} {
 		sent := &Load{1, 2, 3, []PartitionLoad{{Index: 4}}, usage}
 		var req kmsg.BrokerHeartbeatRequest
 		sent.Put(&req)

@@ -48,6 +48,20 @@ func (s Space) Dir() *LogDir { return s.p.env.dir }
 // Config returns the topic's settings.
 func (s Space) Config() *config.Topic { return s.p.cfg.Load() }
 
+// Trimmed reports whether a follower has deleted records that its leader still has. If it leads,
+// the other replicas delete them too. Records in a tier do not count, nor do compacted ones.
+func (s Space) Trimmed() bool {
+	p := s.p
+	if cfg := s.Config(); cfg.Tiered || !cfg.CleanupDelete || p.Offsets().Start == 0 {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.view.Lock()
+	defer p.view.Unlock()
+	return !p.view.leading && p.view.offsets.Start > p.mu.following.leaderStart
+}
+
 // A Footprint is a consistent snapshot of a replica's segments.
 type Footprint struct {
 	Offsets

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/protocol/report"
 )
 
@@ -61,5 +62,52 @@ func TestRebuildOntoABudgetOutlivesTheController(t *testing.T) {
 		c.client(lost).fill("t", 1<<20)
 		c.kill(lost)
 		c.awaitReplicas("t", slices.Sorted(slices.Values(left))...)
+	})
+}
+
+// The budget of node 3 trims its replica of t-0, and is raised before the balancer begins.
+func TestBalancerLetsNoTrimmedReplicaLead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(1, 2, 3)
+		c.setBudget(3, "16MiB")
+		c.createTopic("t", [][]int32{{1, 3, 2}, {1, 3, 2}, {1, 3, 2}})
+		c.client(1).fill("t", 18<<20)
+		c.setBudget(3, "1GiB")
+		for id, want := range map[int32]string{1: "map[]", 2: "map[]", 3: "map[t:[0]]"} {
+			equal(t, "trimmed", fmt.Sprint(c.client(id).disk("").Trimmed), want)
+		}
+		c.client(1).alter(kmsg.ConfigResourceTypeBroker, "", "balancer.enable=true")
+		c.await("node 3 to lead", func() bool {
+			return slices.ContainsFunc(c.image().Topic("t").Partitions,
+				func(p cluster.Partition) bool { return p.Leader == 3 })
+		})
+		time.Sleep(time.Minute)
+		if p := c.partition("t", 0); p.Replicas[0] == 3 ||
+			c.nodes[1].replicas.Get("t", 0).Offsets().Start != 0 {
+			t.Errorf("%+v", p)
+		}
+	})
+}
+
+// A follower forgets its leader's start in a restart, and learns it again without a write.
+func TestReplicaThatStartsWithItsLeaderIsNotTrimmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(1, 2, 3)
+		c.setBudget(1, "16MiB")
+		c.createTopic("t", [][]int32{{1, 2, 3}})
+		c.client(1).fill("t", 18<<20)
+		for _, restarted := range []int32{3, 1} {
+			c.stop(restarted)
+			c.start(restarted)
+			c.awaitFullISR("t")
+			time.Sleep(5 * time.Second)
+			for id, n := range c.nodes {
+				if p := n.replicas.Get("t", 0); p.Offsets().Start == 0 || p.Space().Trimmed() {
+					t.Errorf("node %d after the restart of %d: %+v", id, restarted, p.Offsets())
+				}
+			}
+		}
 	})
 }

@@ -82,7 +82,7 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 	e, err := m.budget.Extent(m.Config().Int("balancer.max.disk.percent"))
 	l := &cluster.Load{
 		Capacity: e.Capacity, Limit: e.Limit, Pace: m.pacer.Limit(),
-		Usage: &cluster.Usage{Bytes: e.Used, Budgeted: e.Budgeted},
+		Usage: &cluster.Usage{Bytes: e.Used, Budgeted: e.Budgeted, AtBudget: e.AtBudget},
 	}
 	if err != nil && !e.Budgeted {
 		l.Limit = math.MaxInt64 >> 1 // only balancing needs to know
@@ -90,6 +90,10 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 	seconds := now.Sub(m.measured).Seconds()
 	led := map[*partition.Partition]traffic{}
 	for p := range replicas.All() {
+		if p.Space().Trimmed() {
+			l.Usage.Trimmed = append(l.Usage.Trimmed,
+				cluster.TrimmedReplica{TopicID: p.TopicID(), Index: p.Index()})
+		}
 		t := im.TopicByID(p.TopicID())
 		if t == nil || int(p.Index()) >= len(t.Partitions) ||
 			t.Partitions[p.Index()].Leader != m.NodeID {

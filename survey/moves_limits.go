@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/balance"
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )
@@ -20,12 +21,27 @@ type diskLimit struct {
 	disks      int   // that have a budget and get new replicas
 	// failure is why the room is unknown, or "". Such a node counts as having a full budget.
 	failure string
+
+	atBudget bool                    // the budget deletes records, or soon will
+	trimmed  map[TopicPartition]bool // the replicas that start later than their leader
+	kept     map[string]bool         // whether the budget never deletes from a topic that it has
 }
 
 func diskLimitOf(usage report.DiskUsage) diskLimit {
 	const defaultPercent = 85 // A node of v0.5.0 does not report its own.
 	l := diskLimit{percent: cmp.Or(usage.BalancerMaxPercent, defaultPercent), budgetRoom: unlimited}
+	l.trimmed = map[TopicPartition]bool{}
+	l.kept = map[string]bool{}
 	for _, d := range usage.Disks {
+		l.atBudget = l.atBudget || d.Stage != report.StageOff && d.Stage != report.StageOK
+		for topic, indexes := range d.Trimmed {
+			for _, index := range indexes {
+				l.trimmed[TopicPartition{topic, index}] = true
+			}
+		}
+		for _, t := range d.Topics {
+			l.kept[t.Name] = t.Kept != ""
+		}
 		// The controller chooses directories without regard to size, so any disk may get it all.
 		if d.Stage != report.StageOff && !d.Cordoned {
 			l.budgeted = true
@@ -49,7 +65,7 @@ func (o *PlanOptions) readLimits(ctx context.Context, c Cluster) error {
 	for _, s := range silent {
 		if s.Err != errFenced && !errors.Is(s.Err, report.ErrUnsupported) &&
 			!errors.Is(s.Err, kerr.UnsupportedVersion) {
-			o.limits[s.Node] = diskLimit{budgeted: true, failure: s.Reason}
+			o.limits[s.Node] = diskLimit{budgeted: true, atBudget: true, failure: s.Reason}
 		}
 	}
 	return nil
@@ -87,6 +103,27 @@ func (o PlanOptions) afterCopies(
 	return laterLimits, laterDirs
 }
 
+// keeps reports whether no budget deletes from a topic.
+func (o PlanOptions) keeps(topic string) bool {
+	for _, l := range o.limits {
+		if l.kept[topic] {
+			return true
+		}
+	}
+	return false
+}
+
+// withLosses returns what the planner needs to tell the replicas of p that should not lead.
+func (o PlanOptions) withLosses(in balance.Partition, p placement) balance.Partition {
+	for _, id := range p.replicas {
+		if o.limits[id].trimmed[p.TopicPartition] {
+			in.Trimmed = append(in.Trimmed, id)
+		}
+	}
+	in.Kept = o.keeps(p.Topic)
+	return in
+}
+
 // A hazard is a way in which a disk budget may harm the result of a plan.
 type hazard struct{ what, remedy string }
 
@@ -103,7 +140,22 @@ func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
 			hazards = append(hazards, hazard{what, "try again"})
 		}
 	}
-	return hazards
+	in := o.withLosses(balance.Partition{Replicas: p.replicas, Leader: p.leader}, p)
+	l := o.limits[to[0]]
+	led := fmt.Sprintf("%s would be led by node %d, ", p.TopicPartition, to[0])
+	const remedy = "keep a replica on another node"
+	switch loss := in.LossIfLedBy(&balance.Node{ID: to[0], AtBudget: l.atBudget}); {
+	case loss == balance.LossAlready:
+		what := "which has deleted its oldest records, so they would be lost"
+		return append(hazards, hazard{led + what, remedy})
+	case loss == balance.NoLoss || len(without(to, p.replicas)) > 0: // A new copy is complete.
+		return hazards
+	case l.failure != "":
+		what := "whose log.disk.budget may have deleted records (" + l.failure + ")"
+		return append(hazards, hazard{led + what, "try again"})
+	}
+	what := "which is at its log.disk.budget, so its oldest records may be lost"
+	return append(hazards, hazard{led + what, remedy})
 }
 
 // overflow returns a hazard if copies of that many bytes may not fit within the budget of a node.

@@ -72,3 +72,48 @@ func TestCopiesMustFitOnEachDiskThatMayGetThem(t *testing.T) {
 		wantOutcome(t, o, threeDirs(), placed("t", 1, 1, 1), c.want)
 	}
 }
+
+// A change that copies nothing can lose records too. Node 1 leads, and node 2 is the danger.
+func TestPlanLetsNoTrimmedReplicaLead(t *testing.T) {
+	limitsOf := func(d report.Disk) map[int32]diskLimit {
+		return map[int32]diskLimit{2: diskLimitOf(report.DiskUsage{Disks: []report.Disk{d}})}
+	}
+	led := func(factor int) (all []placement) {
+		for i := range int32(3) {
+			p := placed("t", 1, factor, 1, 2, 3)[0]
+			p.Partition = i
+			all = append(all, p)
+		}
+		return all
+	}
+	for why, d := range map[string]report.Disk{
+		"has deleted its oldest": {
+			Stage: report.StageOff, Trimmed: map[string][]int32{"t": {0, 1, 2}},
+		},
+		"is at its log.disk.budget": {Stage: report.StageReclaiming},
+	} {
+		limits := limitsOf(d)
+		rebalance := PlanOptions{Rebalance: true, limits: limits}
+		_, after := applied(t, rebalance, racked("   "), threeDirs(), led(3))
+		if got := loads(after); got != "[1:3 2:3 3:3] [1:2 3:1]" {
+			t.Errorf("node 2 %s: %s", why, got)
+		}
+		rebalance.ExceedBudget = true
+		_, after = applied(t, rebalance, racked("   "), threeDirs(), led(3))
+		if got := loads(after); got != "[1:3 2:3 3:3] [1:1 2:1 3:1]" {
+			t.Errorf("node 2 %s, with consent: %s", why, got)
+		}
+		shrink := PlanOptions{Nodes: []int32{2, 3}, limits: limits}
+		wantOutcome(t, shrink, threeDirs(), led(1), "t-0 [3] t-1 [3] t-2 [3]")
+		wantOutcome(t, shrink, threeDirs(), led(2), "t-0 [3 2] t-1 [3 2] t-2 [3 2]")
+		shrink.Nodes = []int32{2}
+		wantOutcome(t, shrink, threeDirs(), led(1), "t-0 would be led by node 2, which "+why)
+		shrink.ExceedBudget = true
+		wantOutcome(t, shrink, threeDirs(), led(1), "t-0 [2]")
+	}
+	exempt := report.Disk{
+		Stage: report.StageSlowing, Topics: []report.DiskTopic{{Name: "t", Kept: "exempt"}},
+	}
+	shrink := PlanOptions{Nodes: []int32{2}, limits: limitsOf(exempt)}
+	wantOutcome(t, shrink, threeDirs(), led(1), "t-0 [2]")
+}

@@ -61,7 +61,8 @@ func (o PlanOptions) plan(
 	if hazards != nil && !o.ExceedBudget {
 		return nil, hazards[0]
 	}
-	plan.Notes = append(o.diskNotes(input.Nodes, dirs, growth), o.pinnedNotes(all)...)
+	plan.Notes = slices.Concat(o.diskNotes(input.Nodes, dirs, growth), o.leaderNotes(input.Nodes),
+		o.pinnedNotes(all))
 	return plan, nil
 }
 
@@ -96,6 +97,17 @@ func (o PlanOptions) diskNotes(
 		case !grows && n.Room <= 0 && !n.Draining && o.Rebalance:
 			notes = append(notes,
 				fmt.Sprintf("Node %d gets no more data, because of %s.", n.ID, limit))
+		}
+	}
+	return notes
+}
+
+// leaderNotes names the nodes to which a rebalance gives fewer leaderships than to the others.
+func (o PlanOptions) leaderNotes(nodes []balance.Node) (notes []string) {
+	for _, n := range nodes {
+		if o.Rebalance && n.AtBudget && o.limits[n.ID].failure == "" {
+			notes = append(notes, fmt.Sprintf("Node %d is at its log.disk.budget, so it becomes "+
+				"the leader of no partition from which that budget deletes.", n.ID))
 		}
 	}
 	return notes
@@ -157,12 +169,16 @@ func (o PlanOptions) plannerInput(
 		if err := checkFactor(p, allowed); changes && err != nil {
 			return input, err
 		}
-		input.Partitions = append(input.Partitions, balance.Partition{
+		in := balance.Partition{
 			Topic: topic, Replicas: p.replicas, ISR: p.isr, Leader: p.leader, Factor: p.factor,
 			Bytes: p.bytes, Internal: strings.HasPrefix(p.Topic, "__"), Fixed: !changes,
 			// Balancing could take away the only replicas that are in sync.
 			Pinned: o.excluded[p.Topic] || len(without(p.replicas, p.isr)) > 0,
-		})
+		}
+		if !o.ExceedBudget {
+			in = o.withLosses(in, p)
+		}
+		input.Partitions = append(input.Partitions, in)
 	}
 	return input, nil
 }
@@ -181,7 +197,7 @@ func (o PlanOptions) allowedNodes(nodes []Node, dirs map[int32]LogDirs) ([]balan
 		l := o.limits[n.ID]
 		node := balance.Node{
 			ID: n.ID, Away: n.Fenced, Cordoned: d.Cordoned, Capacity: d.TotalBytes,
-			Room: l.roomOnDisk(d),
+			Room: l.roomOnDisk(d), AtBudget: l.atBudget && !o.ExceedBudget,
 		}
 		free := diskLimit{}.roomOnDisk(d)
 		if l.budgeted {

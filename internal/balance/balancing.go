@@ -196,7 +196,7 @@ func (pl *planner) balanceLeaders() {
 			p := &pl.partitions[j]
 			best := 0
 			for i, n := range p.on {
-				if led[n] < led[p.on[best]] && !n.Draining && !n.Away {
+				if led[n] < led[p.on[best]] && !n.Draining && !n.Away && p.loss(n) == NoLoss {
 					best = i
 				}
 			}

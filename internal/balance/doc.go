@@ -22,10 +22,12 @@
 //     a node beyond its Room.
 //   - An unknown size is not zero. A copy waits until its size and its node's Room are known,
 //     unless the node has TakesUnmeasured.
+//   - A reassignment prefers a leader with a [Loss] only if each live replica has one, and never
+//     for goal 5.
 //   - Plans end. Each reassignment for goals 3 to 5 lowers a sum of squares, and raises no sum of
 //     an earlier goal. The sums are over replicas per rack, bytes beyond the tolerance, replicas
 //     per topic, replicas, and traffic.
 //
-// plan.go has goals 1 to 3, balancing.go goals 4 and 5, requested.go an operator's plans, and
-// voters.go the voters.
+// plan.go has goals 1 to 3, balancing.go goals 4 and 5, requested.go an operator's plans, loss.go
+// the replicas that should not lead, and voters.go the voters.
 package balance

@@ -48,6 +48,7 @@ type Node struct {
 
 	Unmeasured      bool // Room may be too large
 	TakesUnmeasured bool // the node gets copies even if its Room or their size is unknown
+	AtBudget        bool // its disk budget deletes records, or soon will
 }
 
 // A Partition is the state of one partition. During a reassignment, Replicas is the target.
@@ -61,7 +62,9 @@ type Partition struct {
 	Bytes    int64
 	Rate     int64 // bytes per second
 
-	Unmeasured bool // Bytes may be far too small
+	Unmeasured bool    // Bytes may be far too small
+	Trimmed    []int32 // the replicas that start later than the leader
+	Kept       bool    // no disk budget deletes its records
 
 	Leader    int32 // -1 if there is none
 	Moving    bool
@@ -421,6 +424,7 @@ func (pl *planner) moves() (moves []Move) {
 			if p.reason != why {
 				continue
 			}
+			p.preferComplete()
 			target := make([]int32, len(p.on))
 			for j, n := range p.on {
 				target[j] = n.ID

@@ -86,11 +86,12 @@ func (c *Cluster) parse(f fields) {
 				Cordoned: f.has("cordoned"), Draining: f.has("draining"),
 				Capacity: f.number("capacity", 1000) * gib, Room: f.number("room", 1000) * gib,
 				Unmeasured: f.has("unmeasured"), TakesUnmeasured: f.has("takes-unmeasured"),
+				AtBudget: f.has("at-budget"),
 			})
 		}
 		return
 	}
-	leader := ids(f[1])[0]
+	leader := int32(f.number("leader", int64(ids(f[1])[0])))
 	if f.has("leaderless") {
 		leader = -1
 	}
@@ -102,7 +103,7 @@ func (c *Cluster) parse(f fields) {
 			Rate: f.number("rate", 0), Leader: leader, Moving: f.has("moving"),
 			Internal: f.has("internal"),
 			Pinned:   f.has("pinned"), ISR: ids(f.text("isr")), ELR: ids(f.text("elr")),
-			Unmeasured: f.has("unmeasured"),
+			Unmeasured: f.has("unmeasured"), Trimmed: ids(f.text("trimmed")), Kept: f.has("kept"),
 		})
 	}
 }

@@ -131,6 +131,19 @@ func (h hazard) Error() string {
 	return h.what + ": " + h.remedy + ", or accept that with --exceed-budget"
 }
 
+// hazardNotes describes the first hazards of a plan that is made nevertheless.
+func hazardNotes(hazards []hazard) (notes []string) {
+	const shown = 5
+	for _, h := range hazards[:min(len(hazards), shown)] {
+		notes = append(notes, "With this plan, "+h.what+".")
+	}
+	if more := len(hazards) - shown; more > 0 {
+		notes = append(notes, fmt.Sprintf("The plan has %s of this kind.",
+			prose.Count(more, "further risk")))
+	}
+	return notes
+}
+
 // hazardsOf returns the hazards of giving p other replicas, apart from the sum of the copies.
 func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
 	for _, id := range without(without(to, p.replicas), p.isr) {

@@ -26,6 +26,9 @@ type PlanOptions struct {
 	IgnoreRacks bool
 	// ExceedBudget allows changes after which a node's disk budget deletes records.
 	ExceedBudget bool
+	// WarnOfBudget plans as without ExceedBudget, but has a note for each such change instead of an
+	// error. It suits a plan that is only printed.
+	WarnOfBudget bool
 
 	// PlanReplicas sets these from the cluster's settings. Apache Kafka has none of them.
 	limits   map[int32]diskLimit

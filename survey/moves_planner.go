@@ -58,11 +58,11 @@ func (o PlanOptions) plan(
 		}
 		hazards = append(hazards, o.overflow(n.ID, growth[n.ID])...)
 	}
-	if hazards != nil && !o.ExceedBudget {
+	if hazards != nil && !o.ExceedBudget && !o.WarnOfBudget {
 		return nil, hazards[0]
 	}
 	plan.Notes = slices.Concat(o.diskNotes(input.Nodes, dirs, growth), o.leaderNotes(input.Nodes),
-		o.pinnedNotes(all))
+		o.pinnedNotes(all), hazardNotes(hazards))
 	return plan, nil
 }
 

@@ -185,7 +185,9 @@ func (r *reassigner) current(ctx context.Context, topics []string) (assignment, 
 }
 
 func (r *reassigner) generate(ctx context.Context) error {
-	o := survey.PlanOptions{Rebalance: true, IgnoreRacks: r.has("disable-rack-aware")}
+	o := survey.PlanOptions{
+		Rebalance: true, IgnoreRacks: r.has("disable-rack-aware"), WarnOfBudget: true,
+	}
 	var err error
 	o.Nodes, err = parseIDs(r.value("broker-list"), ",")
 	if err != nil {

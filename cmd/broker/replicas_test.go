@@ -81,3 +81,27 @@ func TestOnlyALastingStallGetsAdvice(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestGenerateWarnsWhereReplicasRefuses(t *testing.T) {
+	c := surveytest.StartThree(t)
+	env := []string{"ONCELOG_BOOTSTRAP_SERVER=" + c.Addrs[0]}
+	runSteps(t, env, []step{
+		{"kafka-topics --create --topic orders --replica-assignment 1", 0, "Created"},
+		{"kafka-configs --alter --broker 2 --add-config log.disk.budget=16MiB", 0, "Completed"},
+	})
+	w := surveytest.NewWriter(t, c, "")
+	w.ValueBytes = 512 << 10
+	for range 32 {
+		w.Write(ordersZero, 1)
+	}
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{"topics": `{"version":1,"topics":[{"topic":"orders"}]}`})
+	const generate = "kafka-reassign-partitions --generate --topics-to-move-json-file topics " +
+		"--broker-list 2"
+	runSteps(t, env, []step{
+		{"replicas orders --nodes 2", 1, "its log.disk.budget deletes records after"},
+		{generate, 0, `"replicas":[2]`},
+		{generate, 0, "Warning: With this plan, node 2 would get 16.0 MiB, but its log.disk"},
+		{generate, 0, "!--exceed-budget"},
+	})
+}

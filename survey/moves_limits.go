@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -24,7 +25,8 @@ type diskLimit struct {
 
 	atBudget bool                    // the budget deletes records, or soon will
 	trimmed  map[TopicPartition]bool // the replicas that start later than their leader
-	kept     map[string]bool         // whether the budget never deletes from a topic that it has
+	kept     map[string]bool         // the topics from which the budget never deletes
+	deletes  bool                    // the node has other topics too
 }
 
 func diskLimitOf(usage report.DiskUsage) diskLimit {
@@ -41,7 +43,9 @@ func diskLimitOf(usage report.DiskUsage) diskLimit {
 		}
 		for _, t := range d.Topics {
 			l.kept[t.Name] = t.Kept != ""
+			l.deletes = l.deletes || t.Kept == ""
 		}
+		l.deletes = l.deletes || d.MoreTopics > 0
 		// The controller chooses directories without regard to size, so any disk may get it all.
 		if d.Stage != report.StageOff && !d.Cordoned {
 			l.budgeted = true
@@ -171,8 +175,9 @@ func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
 	return append(hazards, hazard{led + what, remedy})
 }
 
-// overflow returns a hazard if copies of that many bytes may not fit within the budget of a node.
-func (o PlanOptions) overflow(node int32, bytes int64) []hazard {
+// overflow returns a hazard if the copies of some changes, which have that many bytes, may not fit
+// within the budget of a node.
+func (o PlanOptions) overflow(node int32, bytes int64, changes []ReplicaChange) []hazard {
 	l := o.limits[node]
 	if !l.budgeted || bytes <= l.budgetRoom {
 		return nil
@@ -182,7 +187,13 @@ func (o PlanOptions) overflow(node int32, bytes int64) []hazard {
 		what := "the room within its log.disk.budget is unknown (" + l.failure + ")"
 		return []hazard{{gets + what, "try again"}}
 	}
-	what := "its log.disk.budget deletes records after " + prose.Bytes(l.budgetRoom) + " more"
+	effect := "may delete from none of its topics, and soon limits producers and copies"
+	if l.deletes || slices.ContainsFunc(changes, func(c ReplicaChange) bool {
+		return slices.Contains(c.To, node) && !o.keeps(c.Topic)
+	}) {
+		effect = "deletes records"
+	}
+	what := fmt.Sprintf("its log.disk.budget %s after %s more", effect, prose.Bytes(l.budgetRoom))
 	if l.disks > 1 {
 		what += " on its fullest disk, which may get them all"
 	}

@@ -117,3 +117,23 @@ func TestPlanLetsNoTrimmedReplicaLead(t *testing.T) {
 	shrink := PlanOptions{Nodes: []int32{2}, limits: limitsOf(exempt)}
 	wantOutcome(t, shrink, threeDirs(), led(1), "t-0 [2]")
 }
+
+// Node 1 has t, which moves to node 2.
+func TestRefusalSpeaksOfDeletionsOnlyIfThereCanBeAny(t *testing.T) {
+	holding := func(topics ...report.DiskTopic) diskLimit {
+		d := report.Disk{Stage: report.StageOK, TargetBytes: 10, Topics: topics}
+		return diskLimitOf(report.DiskUsage{Disks: []report.Disk{d}})
+	}
+	exempt := holding(report.DiskTopic{Name: "t", Kept: "disk.budget.exempt=true"})
+	for _, c := range []struct {
+		one, two diskLimit
+		want     string
+	}{
+		{exempt, holding(), "may delete from none of its topics, and soon limits producers"},
+		{exempt, holding(report.DiskTopic{Name: "other"}), "deletes records after 10 B"},
+		{holding(report.DiskTopic{Name: "t"}), holding(), "deletes records after 10 B"},
+	} {
+		o := PlanOptions{Nodes: []int32{2}, limits: map[int32]diskLimit{1: c.one, 2: c.two}}
+		wantOutcome(t, o, threeDirs(), placed("t", 1, 1, 1), c.want)
+	}
+}

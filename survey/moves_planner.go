@@ -56,7 +56,7 @@ func (o PlanOptions) plan(
 			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
 				prose.Bytes(growth[n.ID]), prose.Bytes(free))
 		}
-		hazards = append(hazards, o.overflow(n.ID, growth[n.ID])...)
+		hazards = append(hazards, o.overflow(n.ID, growth[n.ID], plan.Changes)...)
 	}
 	if hazards != nil && !o.ExceedBudget && !o.WarnOfBudget {
 		return nil, hazards[0]

@@ -183,7 +183,7 @@ func (n *node) checkAlarm(line string) {
 	switch {
 	case has("disk is an old copy") && !n.wentBack.Load(),
 		// The repeated hello of a dead process is refused like a clone's, which stops nobody.
-		has("refused a copy") && !s.cloned.Load() && !s.on["duplicate"],
+		has("refused a copy") && !s.cloned.Load() && !s.on["duplicate"] && !s.getsDuplicates,
 		has("gone back in time") && !n.wentBack.Load(),
 		has("refused a node that has metadata"), has("refused a node of another cluster"),
 		has("the leader lacks committed records") && !has("topic="+cycledTopic) &&

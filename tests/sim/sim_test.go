@@ -66,27 +66,28 @@ type sim struct {
 	overrides []string   // of the settings of its nodes
 	restored  *remains   // if not nil, what the first node starts with
 
-	ctx         context.Context // ends the clients; canceled early by a violation
-	cancel      context.CancelFunc
-	machines    sync.WaitGroup
-	unrepeated  []int        // the hosts whose requests the network does not duplicate
-	healthy     bool         // every fault has ended
-	returned    bool         // to the cut of a forced promotion
-	over        atomic.Bool  // nodes stay down
-	cycledLost  atomic.Bool  // see lossInCycled
-	cloned      atomic.Bool  // a clone has been started
-	recopies    atomic.Int64 // the compacted logs that the mirror has begun to copy again
-	skipped     atomic.Bool  // the mirror has, because the source had deleted records
-	noDeletions atomic.Bool  // the admin deletes no records
-	trap        atomic.Pointer[trap]
-	groups      atomic.Pointer[workload.Groups]
-	started     atomic.Pointer[[]*node]       // see addNode
-	newest      atomic.Pointer[cluster.Image] // see watchImages
-	resting     atomic.Int32                  // while positive, the operator changes nothing
-	history     history
-	raft        raftHistory
-	raftDirs    atomic.Int32
-	aged        atomic.Int64 // see now
+	ctx            context.Context // ends the clients; canceled early by a violation
+	cancel         context.CancelFunc
+	machines       sync.WaitGroup
+	unrepeated     []int        // the hosts whose requests the network does not duplicate
+	healthy        bool         // every fault has ended
+	returned       bool         // to the cut of a forced promotion
+	over           atomic.Bool  // nodes stay down
+	cycledLost     atomic.Bool  // see lossInCycled
+	cloned         atomic.Bool  // a clone has been started
+	getsDuplicates bool         // from the faults of another cluster on the same network
+	recopies       atomic.Int64 // the compacted logs that the mirror has begun to copy again
+	skipped        atomic.Bool  // the mirror has, because the source had deleted records
+	noDeletions    atomic.Bool  // the admin deletes no records
+	trap           atomic.Pointer[trap]
+	groups         atomic.Pointer[workload.Groups]
+	started        atomic.Pointer[[]*node]       // see addNode
+	newest         atomic.Pointer[cluster.Image] // see watchImages
+	resting        atomic.Int32                  // while positive, the operator changes nothing
+	history        history
+	raft           raftHistory
+	raftDirs       atomic.Int32
+	aged           atomic.Int64 // see now
 }
 
 func newSim(seed uint64, tempDir string, trace *trace) *sim {

@@ -27,6 +27,7 @@ func (x *takeover) sourceCluster(name string) *sim {
 	s.configure(x.namedStream("source"))
 	// The mirror's affects both clusters. With more at once, duplicates of duplicates multiply.
 	s.on["duplicate"] = false
+	s.getsDuplicates = x.on["duplicate"]
 	if err := os.Mkdir(s.tempDir, 0o700); err != nil {
 		panic(err)
 	}

@@ -51,14 +51,14 @@ type row struct {
 
 // open finds or creates the table.
 func (t *table) open(ctx context.Context) error {
-	var literal string
+	var literal, user string
 	var mayIdentify bool
 	find := func() error {
 		return t.db.QueryRowContext(ctx, `SELECT relnamespace::regnamespace || '.twophase_writers',
 			quote_literal(relnamespace::regnamespace || '.twophase_writers'),
-			has_function_privilege('pg_control_system()', 'EXECUTE')
+			has_function_privilege('pg_control_system()', 'EXECUTE'), quote_ident(current_user)
 			FROM pg_class WHERE oid = to_regclass('twophase_writers')`,
-		).Scan(&t.name, &literal, &mayIdentify)
+		).Scan(&t.name, &literal, &mayIdentify, &user)
 	}
 	err := find()
 	if errors.Is(err, sql.ErrNoRows) {
@@ -71,14 +71,18 @@ func (t *table) open(ctx context.Context) error {
 				createTable)
 		}
 	}
-	server := "''"
-	if mayIdentify {
-		server = "(SELECT system_identifier FROM pg_control_system())"
+	if err != nil {
+		return err
 	}
-	t.origin = fmt.Sprintf(`left(encode(sha256(concat_ws('/', %s, %s::regclass::oid,
+	if !mayIdentify { // Two servers that have loaded a dump may have the same OIDs.
+		return fmt.Errorf("the database cannot be told from a copy of it; have a superuser run: "+
+			"GRANT EXECUTE ON FUNCTION pg_control_system TO %s;", user)
+	}
+	t.origin = fmt.Sprintf(`left(encode(sha256(concat_ws('/',
+		(SELECT system_identifier FROM pg_control_system()), %s::regclass::oid,
 		(SELECT oid FROM pg_database WHERE datname = current_database()))::bytea), 'hex'), %d)`,
-		server, literal, originLength)
-	return err
+		literal, originLength)
+	return nil
 }
 
 // alone runs the library's own statements in a transaction. Its isolation is READ COMMITTED, so

@@ -162,6 +162,21 @@ func TestCancelledWaitForTheStandbyCommitsNoRecord(t *testing.T) {
 	s.expect(1)
 }
 
+func TestOpenRefusesADatabaseThatItCannotIdentify(t *testing.T) {
+	s := newShop(t)
+	s.server.exec(`CREATE USER "Shop"; GRANT CREATE ON SCHEMA public TO "Shop";
+		REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC`)
+	s.database = s.connect(strings.Replace(s.server.url, "postgres@", "Shop@", 1))
+	db, err := twophase.Open(t.Context(), s.database, "shop", kgo.SeedBrokers(s.broker.Addr()))
+	if err == nil {
+		db.Close()
+		t.Fatal("Open has succeeded")
+	}
+	_, statement, _ := strings.Cut(err.Error(), "run: ")
+	s.server.exec(statement)
+	s.open()
+}
+
 func TestOwnStatementsAddNoConflicts(t *testing.T) {
 	s := newShop(t)
 	must(t, s.open().Close())

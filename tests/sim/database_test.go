@@ -252,7 +252,7 @@ func (s *sqlSession) execute(
 ) (result sqlRows, err error) {
 	switch {
 	case strings.HasPrefix(query, "SELECT relnamespace"):
-		return sqlRows{{"writers", "'writers'", true}}, nil
+		return sqlRows{{"writers", "'writers'", true, "shop"}}, nil
 	case strings.HasPrefix(query, "SELECT left(encode"):
 		return sqlRows{{tx.origin}}, nil
 	case query == "RAISE":

@@ -8,7 +8,7 @@ import (
 )
 
 // A transactional id is APPLICATION-ORIGIN.RANDOM. The origin names the database that decides for
-// the writer. An id of v0.5.0 is APPLICATION-RANDOM, and any database with its row decides for it.
+// the writer. An id of v0.5.0 is APPLICATION-RANDOM, and the database that wrote its row decides.
 // Nobody else's application can have such an id, because the parts after the name have no hyphen.
 
 const (
@@ -60,7 +60,7 @@ type view struct {
 // decides reports whether the table holds the decisions of a writer.
 func (v *view) decides(id string) bool {
 	origin := originOf(v.application, id)
-	_, hasRow := v.rows[id]
+	r, hasRow := v.rows[id]
 	_, takenOver := v.rows[takeoverID(v.application, origin, v.origin)]
-	return origin == v.origin || origin == noOrigin && hasRow || takenOver
+	return origin == v.origin || origin == noOrigin && hasRow && !r.loaded || takenOver
 }

@@ -21,6 +21,10 @@ const (
 		THEN set_config('synchronous_commit', 'on', true) END`
 	// limited ends the session of a writer that vanishes while it locks its row.
 	limited = `set_config('idle_in_transaction_session_timeout', '15s', true)`
+	// loaded holds for a row that is no younger than the primary key, which a dump adds after the
+	// rows. The age of a very old key may have wrapped around.
+	loaded = `EXISTS (SELECT FROM pg_constraint k WHERE conrelid = w.tableoid AND contype = 'p'
+		AND age(k.xmin) BETWEEN 0 AND age(w.xmin))`
 
 	noEpoch      int16 = -1 // the writer has not committed yet
 	unknownEpoch int16 = -2 // its row had been removed, or cannot be read
@@ -47,6 +51,7 @@ type row struct {
 	id, cluster     string
 	epoch           int16
 	closed, expired bool
+	loaded          bool // It has come from a dump, and has not been updated since.
 }
 
 // open finds or creates the table.
@@ -180,15 +185,16 @@ func (t *table) rows(ctx context.Context) (all []row, origin string, err error) 
 			return err
 		}
 		rows, err := tx.QueryContext(ctx, `SELECT id, cluster_id, epoch, closed,
-			updated < now() - `+rowLifetime+` FROM `+t.name+` WHERE application = $1`,
-			t.application)
+			updated < now() - `+rowLifetime+`, `+loaded+`
+			FROM `+t.name+` w WHERE application = $1`, t.application)
 		if err != nil {
 			return err
 		}
 		defer rows.Close()
 		for rows.Next() {
 			var r row
-			if err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired); err != nil {
+			err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired, &r.loaded)
+			if err != nil {
 				return err
 			}
 			all = append(all, r)

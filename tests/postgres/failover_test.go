@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"io"
@@ -124,20 +125,42 @@ func TestWriterOfAnotherClusterIDIsSettled(t *testing.T) {
 	s.expect(1)
 }
 
-func TestWriterOfAnEarlierReleaseIsSettled(t *testing.T) {
-	s := newShop(t)
-	must(t, s.open().Close())
-	const id = "shop-ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+// earlierWriter returns a producer with an id of v0.5.0, whose row is closed.
+func (s *shop) earlierWriter() (writer *kgo.Client, id string) {
+	must(s, s.open().Close())
+	id = "shop-" + rand.Text()[:26]
 	writer, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()), kgo.TransactionalID(id),
 		kgo.TransactionTimeout(math.MaxInt32*time.Millisecond))
-	must(t, err)
-	defer writer.Close()
-	r, err := raise(t.Context(), s.server, 0)
-	must(t, err)
-	must(t, writer.BeginTransaction())
-	must(t, writer.ProduceSync(t.Context(), r).FirstErr())
-	s.server.exec(`INSERT INTO twophase_writers VALUES ($1, 'shop', '', $2, true)`,
-		id, r.ProducerEpoch)
+	must(s, err)
+	s.Cleanup(writer.Close)
+	s.server.exec(`INSERT INTO twophase_writers VALUES ($1, 'shop', '', -1, true)`, id)
+	return writer, id
+}
+
+// leaveOpen commits in the database, but not on the broker.
+func (s *shop) leaveOpen(writer *kgo.Client, id string) {
+	r, err := raise(s.Context(), s.server, 0)
+	must(s, err)
+	must(s, writer.BeginTransaction())
+	must(s, writer.ProduceSync(s.Context(), r).FirstErr())
+	s.server.exec(`UPDATE twophase_writers SET epoch = $2 WHERE id = $1`, id, r.ProducerEpoch)
+}
+
+func TestWriterOfAnEarlierReleaseIsSettled(t *testing.T) {
+	s := newShop(t)
+	s.leaveOpen(s.earlierWriter())
+	s.open()
+	s.expect(1)
+}
+
+func TestCopyFromADumpLeavesAWriterOfAnEarlierRelease(t *testing.T) {
+	s := newShop(t)
+	writer, id := s.earlierWriter()
+	s.database = s.connect(s.server.copyByDump("staging"))
+	s.leaveOpen(writer, id)
+	s.open()
+	s.awaitWarning("another database decides", id)
+	s.database = s.server.DB
 	s.open()
 	s.expect(1)
 }

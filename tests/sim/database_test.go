@@ -261,7 +261,8 @@ func (s *sqlSession) execute(
 	case strings.HasPrefix(query, "SELECT id, cluster_id"):
 		tx.locked(func() {
 			for _, w := range tx.writers {
-				result = append(result, []driver.Value{w.id, w.cluster, w.epoch, w.closed, false})
+				result = append(result,
+					[]driver.Value{w.id, w.cluster, w.epoch, w.closed, false, false})
 			}
 		})
 		return result, nil

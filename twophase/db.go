@@ -19,13 +19,12 @@ const (
 	stepTimeout = 10 * time.Second // of one exchange with the brokers or the database
 	maxWriters  = 64               // unless the sql.DB limits its connections
 	maxIdle     = 10 * time.Minute // of a writer in the pool; far below rowLifetime
-	// slowCommit is the time after which somebody may have cancelled a commit's wait for a standby.
-	slowCommit = 100 * time.Millisecond
 )
 
 var (
-	// ErrUnknown means that the database did not say whether it has committed. The records follow
-	// the rows in either case, so the caller can find out by reading those.
+	// ErrUnknown means that the database did not say whether it has committed, or that its
+	// synchronous standbys may lack the commit. The records follow the rows in either case, so the
+	// caller can find out by reading those.
 	ErrUnknown = errors.New("twophase: the outcome of the commit is unknown")
 	// ErrRecordsLost means that the rows have committed, but the records never will: an operator
 	// has aborted their transaction, or the brokers have lost it.
@@ -170,9 +169,8 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 		}
 		return fmt.Errorf("twophase: producing: %w", err)
 	}
-	began := time.Now()
 	err = tx.sql.Commit()
-	if err == nil && replicated && (ctx.Err() != nil || time.Since(began) > slowCommit) {
+	if err == nil && replicated {
 		// PostgreSQL reports a cancelled wait only with a warning, which database/sql drops.
 		err = db.confirm(ctx, w)
 	}

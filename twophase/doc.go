@@ -30,6 +30,8 @@
 //     that a deposed coordinator has not described. EndTxn names its transaction.
 //   - For the same reason, a writer is retired once an InitProducerId has gone unanswered: the
 //     request may still arrive.
+//   - A commit that succeeds may have had its wait for the standbys cancelled. So a second commit
+//     confirms step 3, and closing a row is confirmed in the same way; see table.confirmed.
 //   - A closed row stays for an hour, because a late Produce can still open a transaction.
 //   - A writer is retired before its epochs run out, so its producer id never changes.
 //

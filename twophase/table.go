@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"time"
 )
 
 const (
@@ -21,6 +22,15 @@ const (
 		THEN set_config('synchronous_commit', 'on', true) END`
 	// limited ends the session of a writer that vanishes while it locks its row.
 	limited = `set_config('idle_in_transaction_session_timeout', '15s', true)`
+	// standbys is the number of connected standbys, or -1 if commits wait for none. Only a
+	// privileged user can see what they have received.
+	standbys = `CASE WHEN current_setting('synchronous_standby_names') = '' THEN -1
+		ELSE (SELECT count(*) FROM pg_stat_get_wal_senders()) END`
+	// flushed is like durable, but never waits until a standby has applied the commit.
+	flushed = `set_config('synchronous_commit', 'on', true)`
+	// slowCommit is above the round trip to a distant standby, and below the time after which a
+	// watchdog cancels a statement.
+	slowCommit = 500 * time.Millisecond
 	// loaded holds for a row that is no younger than the primary key, which a dump adds after the
 	// rows. The age of a very old key may have wrapped around.
 	loaded = `EXISTS (SELECT FROM pg_constraint k WHERE conrelid = w.tableoid AND contype = 'p'
@@ -105,6 +115,29 @@ func (t *table) alone(ctx context.Context, statements func(*sql.Tx) error) error
 	return cmp.Or(tx.Commit(), ctx.Err())
 }
 
+// confirmed repeats a write until the synchronous standbys have it, and so all earlier commits. The
+// write selects flushed, and returns the value of standbys.
+//
+// A commit whose wait is cancelled succeeds, with a warning that database/sql drops. So a commit
+// counts only if a standby was connected, and it was too fast for a watchdog.
+func (t *table) confirmed(ctx context.Context, write func(*sql.Tx) (int, error)) error {
+	for again := false; ; again = true {
+		var connected int
+		var written time.Time
+		err := t.alone(ctx, func(tx *sql.Tx) (err error) {
+			connected, err = write(tx)
+			written = time.Now()
+			return err
+		})
+		if err != nil && again {
+			return fmt.Errorf("no synchronous standby has confirmed a commit in time: %w", err)
+		}
+		if err != nil || connected < 0 || connected > 0 && time.Since(written) < slowCommit {
+			return err
+		}
+	}
+}
+
 func (t *table) currentOrigin(ctx context.Context) (origin string, err error) {
 	err = t.db.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&origin)
 	return origin, err
@@ -145,10 +178,12 @@ func (t *table) store(ctx context.Context, tx *sql.Tx, w *writer) (replicated bo
 
 // confirm returns once the standbys have all earlier commits.
 func (t *table) confirm(ctx context.Context, w *writer) error {
-	return t.alone(ctx, func(tx *sql.Tx) error {
+	return t.confirmed(ctx, func(tx *sql.Tx) (connected int, err error) {
 		// After a failover to a standby that lacks the commit, the row has an earlier epoch.
-		return tx.QueryRowContext(ctx, `UPDATE `+t.name+` SET updated = now()
-			WHERE id = $1 AND epoch = $2 RETURNING `+durable, w.id, w.epoch).Scan(new(any))
+		err = tx.QueryRowContext(ctx, `UPDATE `+t.name+` SET updated = now()
+			WHERE id = $1 AND epoch = $2 RETURNING `+standbys+`, `+flushed,
+			w.id, w.epoch).Scan(&connected, new(any))
+		return connected, err
 	})
 }
 
@@ -156,17 +191,17 @@ func (t *table) confirm(ctx context.Context, w *writer) error {
 // transaction is still aborted if its writer was paused for hours, or was lost in a failover. It
 // fails unless the table has the given origin.
 func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch int16, err error) {
-	err = t.alone(ctx, func(tx *sql.Tx) error {
+	err = t.confirmed(ctx, func(tx *sql.Tx) (connected int, err error) {
 		var found string
-		err := tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
+		err = tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
 			(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, true)
 			ON CONFLICT (id) DO UPDATE SET closed = true, updated = now()
-			RETURNING w.epoch, `+t.origin+`, `+durable,
-			id, t.application, cluster, unknownEpoch).Scan(&epoch, &found, new(any))
+			RETURNING w.epoch, `+t.origin+`, `+standbys+`, `+flushed,
+			id, t.application, cluster, unknownEpoch).Scan(&epoch, &found, &connected, new(any))
 		if err == nil && found != origin {
-			return errOtherDatabase
+			err = errOtherDatabase
 		}
-		return err
+		return connected, err
 	})
 	return epoch, err
 }

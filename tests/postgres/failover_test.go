@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -198,6 +199,67 @@ func TestOpenRefusesADatabaseThatItCannotIdentify(t *testing.T) {
 	_, statement, _ := strings.Cut(err.Error(), "run: ")
 	s.server.exec(statement)
 	s.open()
+}
+
+// cancelWaits cancels each wait for a standby that has lasted some time, until stop is called.
+func (s *server) cancelWaits(after string) (stop func()) {
+	var stopped atomic.Bool
+	var watchdog sync.WaitGroup
+	watchdog.Go(func() {
+		for !stopped.Load() {
+			s.Exec(`SELECT pg_sleep(0.01), count(pg_cancel_backend(pid)) FROM pg_stat_activity
+				WHERE wait_event = 'SyncRep' AND now() - query_start > $1::text::interval`, after)
+		}
+	})
+	return func() {
+		stopped.Store(true)
+		watchdog.Wait()
+	}
+}
+
+// The watchdog also cancels the waits that would confirm the commit, and those of the sweeper.
+func TestWatchdogThatCancelsEveryWaitCommitsNoRecord(t *testing.T) {
+	for name, after := range map[string]string{"no standby": "0", "another standby": "600ms"} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			db := s.open()
+			must(t, s.raise(db))
+			s.expect(1)
+			standby := s.server.startStandby()
+			if name == "no standby" {
+				standby.crash()
+			}
+			s.server.exec(`ALTER SYSTEM SET synchronous_standby_names = 'absent'`)
+			s.server.exec(`CHECKPOINT`)
+			s.server.crash()
+			s.server.start()
+			if name != "no standby" {
+				s.server.number(`SELECT pid FROM pg_stat_replication`)
+			}
+			s.database.SetMaxIdleConns(0) // The restart has broken them.
+			defer s.server.cancelWaits(after)()
+			if err := s.raise(db); !errors.Is(err, twophase.ErrUnknown) {
+				t.Error(err)
+			}
+			if db.Close() == nil {
+				t.Error("the last sweep has succeeded")
+			}
+			if got := bumps(t, s.broker.Addr()); got != 1 {
+				t.Errorf("%d transactions have ended, want 1", got)
+			}
+		})
+	}
+}
+
+func TestOrdinaryUserCommitsWithASynchronousStandby(t *testing.T) {
+	s := newShop(t)
+	s.server.exec(`CREATE USER shop; GRANT CREATE ON SCHEMA public TO shop;
+		GRANT ALL ON ALL TABLES IN SCHEMA public TO shop`)
+	s.server.startStandby()
+	s.server.requireStandby()
+	s.database = s.connect(strings.Replace(s.server.url, "postgres@", "shop@", 1))
+	must(t, s.raise(s.open()))
+	s.expect(1)
 }
 
 func TestOwnStatementsAddNoConflicts(t *testing.T) {

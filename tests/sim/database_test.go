@@ -292,7 +292,7 @@ func (s *sqlSession) execute(
 			row.cluster = args[2].(string)
 			row.epoch = args[3].(int64)
 		}
-		result = sqlRows{{row.epoch, tx.origin, nil}}
+		result = sqlRows{{row.epoch, tx.origin, int64(-1), nil}}
 	case strings.HasPrefix(query, "DELETE"):
 		deleted = true
 	default:

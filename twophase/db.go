@@ -283,7 +283,7 @@ func (db *DB) dropIdle(ctx context.Context, age time.Duration) (err error) {
 	db.mu.Unlock()
 	for _, w := range old {
 		w.close()
-		err = cmp.Or(err, db.table.remove(ctx, w.id))
+		err = cmp.Or(err, db.table.end(ctx, w.id, w.stored))
 	}
 	return err
 }

@@ -24,6 +24,9 @@
 // A writer's id names its database. An instance on a copy of that database sees the same rows, but
 // never settles the writer unless an operator has declared the copy its successor.
 //
+// When a writer ends, its row becomes a mark, which stays as long as the brokers know its id. So
+// each side has evidence of the other's commits, and a periodic audit compares them.
+//
 // # Non-obvious
 //
 //   - Settling never sends InitProducerId. That would abort whichever transaction is open, also one

@@ -1,7 +1,11 @@
 package twophase
 
 import (
+	"cmp"
+	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +22,15 @@ const (
 		"restore; their rows remain"
 )
 
+// Audits are further apart if there are many writers, so that their cost stays the same.
+const (
+	auditInterval          = 5 * time.Second
+	auditIntervalPerWriter = 10 * time.Millisecond
+)
+
+// A loss is a warning about a writer.
+type loss struct{ message, id string }
+
 // warn logs a message at most once a minute.
 func (s *sweeper) warn(message string, args ...any) {
 	if s.warned == nil {
@@ -29,32 +42,97 @@ func (s *sweeper) warn(message string, args ...any) {
 	}
 }
 
-// compare warns if one side lacks a commit that the other had before. The brokers commit after the
-// database, so the rows are compared with the states of the previous sweep.
-func (s *sweeper) compare(v *view, states map[string]state) {
-	committed := map[string]int16{}
-	for id, t := range states {
-		r, hasRow := v.rows[id]
-		if !v.decides(id) {
-			continue
-		}
-		if epoch, ok := s.committed[id]; ok && hasRow && r.epoch < epoch && !r.closed {
-			s.warn(databaseLost, "transactional_id", id)
-		}
-		if hasRow && !r.closed && lacksCommit(r, t) {
-			s.warn(brokersLost, "transactional_id", id)
-		}
-		if t.State == "CompleteCommit" {
-			committed[id] = t.ProducerEpoch - 1
+// audit compares all writers that either side knows, if that is due. It warns once of each loss,
+// and removes the marks that the brokers have forgotten.
+func (s *sweeper) audit(ctx context.Context) error {
+	if time.Now().Before(s.auditAt) {
+		return nil
+	}
+	if s.auditAt.IsZero() {
+		ctx = context.WithoutCancel(ctx) // A program that ends at once must notice a loss too.
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	var ids []string
+	defer func() {
+		s.auditAt = time.Now().Add(auditInterval + time.Duration(len(ids))*auditIntervalPerWriter)
+	}()
+	before, err := s.table.read(ctx, markSuffix)
+	if err != nil {
+		return err
+	}
+	cluster, err := clusterID(ctx, s.admin)
+	if err != nil {
+		return err
+	}
+	ids, listErr := s.list(ctx, "CompleteCommit", "CompleteAbort")
+	for id := range before.rows {
+		if originOf(before.application, id) != "" {
+			ids = append(ids, id)
 		}
 	}
-	s.committed = committed
+	states, describeErr := s.states(ctx, ids)
+	after, err := s.table.read(ctx, markSuffix)
+	if err != nil {
+		return err
+	}
+	s.report(losses(before, after, states, cluster))
+	var forgotten []string
+	for id, r := range before.rows {
+		if r.mark && r.old && states[id].ErrorCode == kerr.TransactionalIDNotFound.Code {
+			forgotten = append(forgotten, id)
+		}
+	}
+	if len(forgotten) > 0 {
+		err = s.table.remove(ctx, forgotten)
+	}
+	return cmp.Or(listErr, describeErr, err)
+}
+
+// report warns of the losses that the previous audit has not found.
+func (s *sweeper) report(found []loss) {
+	reported := map[loss]bool{}
+	for _, l := range found {
+		reported[l] = true
+		if !s.reported[l] {
+			s.warn(l.message, "transactional_id", l.id)
+		}
+	}
+	s.reported = reported
+}
+
+// losses returns the commits that one side lacks. Each side is compared with what the other had
+// earlier, so the table is read before and after the states.
+func losses(before, after *view, states map[string]state, cluster string) (found []loss) {
+	// A database that is restored from a dump has the rows of an earlier origin.
+	origins := map[string]bool{after.origin: true}
+	for id := range after.rows {
+		origins[originOf(after.application, id)] = true
+	}
+	for _, id := range slices.Sorted(maps.Keys(states)) {
+		t := states[id]
+		r, hasRow := before.rows[id]
+		// Closing updates a row, which then no longer tells when its writer was used.
+		r.old = r.old || r.closed && !r.mark && r.cluster == cluster
+		if hasRow && before.decides(id) && lacksCommit(r, t) {
+			found = append(found, loss{brokersLost, id})
+		}
+		origin := originOf(after.application, id)
+		r, hasRow = after.rows[id]
+		behind := hasRow && t.State == "CompleteCommit" && r.epoch < t.ProducerEpoch-1
+		// A writer of v0.5.0 leaves no mark.
+		missing := !hasRow && origin != noOrigin && strings.HasPrefix(t.State, "Complete")
+		if origins[origin] && (behind || missing) {
+			found = append(found, loss{databaseLost, id})
+		}
+	}
+	return found
 }
 
 // lacksCommit reports whether a coordinator has not seen the transaction that a row has stored.
 func lacksCommit(r row, t state) bool {
 	if t.ErrorCode == kerr.TransactionalIDNotFound.Code {
-		return r.epoch >= 0 && !r.expired // An id that is unused for days is forgotten.
+		return r.epoch >= 0 && !r.old
 	}
 	pending := t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare")
 	return t.ProducerEpoch < r.epoch-1 || t.ProducerEpoch <= r.epoch && !pending

@@ -3,6 +3,7 @@ package twophase
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -48,16 +49,16 @@ type sweeper struct {
 
 	listed   []string // the application's ids that had an open transaction at listedAt
 	listedAt time.Time
-	// committed has the epoch of each writer's last commit, as the previous sweep has seen it on
-	// the brokers.
-	committed map[string]int16
-	warned    map[string]time.Time // by message; see warn
+
+	auditAt  time.Time            // of the next audit
+	reported map[loss]bool        // what the last audit has found
+	warned   map[string]time.Time // by message; see warn
 }
 
 func (s *sweeper) run(ctx context.Context) {
 	var logged time.Time
 	for {
-		err := s.sweep(ctx)
+		err := errors.Join(s.audit(ctx), s.sweep(ctx))
 		if err != nil && ctx.Err() == nil && time.Since(logged) > time.Minute {
 			logged = time.Now()
 			slog.Warn("twophase cannot check for unfinished transactions, and keeps trying",
@@ -114,7 +115,7 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		case !finished(r, described):
 		case r.expired && r.closed:
 			s.quiet[id] = true
-			start(func(ctx context.Context) error { return s.remove(ctx, r) })
+			start(func(ctx context.Context) error { return s.end(ctx, r, described) })
 		case r.closed:
 			s.quiet[id] = true
 		case r.expired:
@@ -125,18 +126,17 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		}
 	}
 	s.open = open
-	s.compare(v, states)
 	start(func(ctx context.Context) error { return s.dropIdle(ctx, maxIdle) })
 	return cmp.Or(work.Wait(), err)
 }
 
-// remove deletes a row unless it belongs to other brokers, where its transaction may be open.
-func (s *sweeper) remove(ctx context.Context, r row) error {
+// end makes a row a mark unless it belongs to other brokers, where its transaction may be open.
+func (s *sweeper) end(ctx context.Context, r row, t state) error {
 	cluster, err := clusterID(ctx, s.admin)
 	if err != nil || cluster != r.cluster {
 		return err
 	}
-	return s.table.remove(ctx, r.id)
+	return s.table.end(ctx, r.id, time.UnixMilli(t.StartTimestamp))
 }
 
 // finished reports whether the transaction that a row has stored has ended. A new coordinator may
@@ -146,29 +146,32 @@ func finished(r row, t state) bool {
 		t.ProducerEpoch > r.epoch && !strings.HasPrefix(t.State, "Prepare")
 }
 
-// describe reads the table, and then the states of the writers to check. It leaves out the writers
-// whose coordinator has not answered.
+// describe reads the table, and then the states of the writers to check.
 func (s *sweeper) describe(ctx context.Context) (*view, map[string]state, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	rows, origin, err := s.table.rows(ctx)
+	v, err := s.table.read(ctx, "")
 	if err != nil {
 		return nil, nil, err
 	}
 	if time.Since(s.listedAt) >= listInterval {
 		s.listedAt = time.Now()
-		s.listed, err = s.listOpen(ctx)
+		s.listed, err = s.list(ctx, "Ongoing") // A failover may have lost their rows.
 	}
-	v := &view{s.table.application, origin, map[string]row{}}
 	ids := slices.Clone(s.listed)
-	for _, r := range rows {
-		v.rows[r.id] = r
-		if !s.quiet[r.id] && originOf(v.application, r.id) != "" {
-			ids = append(ids, r.id)
+	for id := range v.rows {
+		if !s.quiet[id] && originOf(v.application, id) != "" {
+			ids = append(ids, id)
 		}
 	}
+	states, describeErr := s.states(ctx, ids)
+	return v, states, cmp.Or(describeErr, err)
+}
+
+// states leaves out the writers whose coordinator has not answered.
+func (s *sweeper) states(ctx context.Context, ids []string) (_ map[string]state, err error) {
 	if len(ids) == 0 {
-		return v, nil, err
+		return nil, nil
 	}
 	slices.Sort(ids)
 	req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: slices.Compact(ids)}
@@ -186,16 +189,15 @@ func (s *sweeper) describe(ctx context.Context) (*view, map[string]state, error)
 			}
 		}
 	}
-	return v, states, err
+	return states, err
 }
 
-// listOpen returns the application's ids with an open transaction. A failover may have lost their
-// rows.
-func (s *sweeper) listOpen(ctx context.Context) (ids []string, err error) {
+// list returns the application's ids that are in one of the states.
+func (s *sweeper) list(ctx context.Context, states ...string) (ids []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout) // One broker may hang.
 	defer cancel()
 	req := kmsg.NewPtrListTransactionsRequest()
-	req.StateFilters = []string{"Ongoing"}
+	req.StateFilters = states
 	for _, shard := range s.admin.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			err = shard.Err
@@ -224,7 +226,7 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 	if err != nil {
 		return err
 	}
-	if !hasRow {
+	if !hasRow && stored == unknownEpoch {
 		slog.Warn("twophase aborts a transaction whose writer the database does not know, as "+
 			"after a failover", "application", v.application, "transactional_id", t.TransactionalID)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -16,6 +17,11 @@ const (
 )`
 	// rowLifetime is how long an unused row stays open, and then how long it stays closed.
 	rowLifetime = `interval '1 hour'`
+	// remembered is how long the brokers surely know an unused id. Their default is seven days.
+	remembered = `interval '6 days'`
+	// markSuffix follows the application in the row of a writer that has ended. Sweeps skip such a
+	// mark, which stays until the brokers have forgotten the writer.
+	markSuffix = " (ended)"
 	// durable makes the commit wait for the disk and the synchronous standbys, whatever the
 	// session's setting.
 	durable = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
@@ -62,6 +68,8 @@ type row struct {
 	epoch           int16
 	closed, expired bool
 	loaded          bool // It has come from a dump, and has not been updated since.
+	mark            bool
+	old             bool // The brokers may have forgotten the writer.
 }
 
 // open finds or creates the table.
@@ -206,35 +214,48 @@ func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch in
 	return epoch, err
 }
 
-func (t *table) remove(ctx context.Context, id string) error {
+// end turns a writer's row into a mark.
+func (t *table) end(ctx context.Context, id string, used time.Time) error {
 	return t.alone(ctx, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE id = $1`, id)
+		_, err := tx.ExecContext(ctx, `UPDATE `+t.name+` SET application = $2, closed = true,
+			updated = $3 WHERE id = $1`, id, t.application+markSuffix, used)
 		return err
 	})
 }
 
-// rows returns the rows of all instances of the application, and the origin of the table.
-func (t *table) rows(ctx context.Context) (all []row, origin string, err error) {
-	err = t.alone(ctx, func(tx *sql.Tx) error {
-		if err := tx.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&origin); err != nil {
+func (t *table) remove(ctx context.Context, ids []string) error {
+	list, _ := json.Marshal(ids) // Not every driver takes an array.
+	return t.alone(ctx, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+`
+			WHERE id IN (SELECT json_array_elements_text($1::text::json))`, string(list))
+		return err
+	})
+}
+
+// read returns the rows of all instances of the application, and with markSuffix also the marks.
+func (t *table) read(ctx context.Context, suffix string) (*view, error) {
+	v := &view{application: t.application, rows: map[string]row{}}
+	return v, t.alone(ctx, func(tx *sql.Tx) error {
+		if err := tx.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&v.origin); err != nil {
 			return err
 		}
 		rows, err := tx.QueryContext(ctx, `SELECT id, cluster_id, epoch, closed,
-			updated < now() - `+rowLifetime+`, `+loaded+`
-			FROM `+t.name+` w WHERE application = $1`, t.application)
+			updated < now() - `+rowLifetime+`, `+loaded+`,
+			application <> $1, updated < now() - `+remembered+`
+			FROM `+t.name+` w WHERE application IN ($1, $2)`, t.application, t.application+suffix)
 		if err != nil {
 			return err
 		}
 		defer rows.Close()
 		for rows.Next() {
 			var r row
-			err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired, &r.loaded)
+			err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired, &r.loaded,
+				&r.mark, &r.old)
 			if err != nil {
 				return err
 			}
-			all = append(all, r)
+			v.rows[r.id] = r
 		}
 		return rows.Err()
 	})
-	return all, origin, err
 }

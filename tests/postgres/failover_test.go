@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
+	"oncelog/testbroker"
 	"oncelog/twophase"
 )
 
@@ -47,7 +48,7 @@ func (s *shop) connect(url string) *sql.DB {
 }
 
 func (s *shop) onlyWriter() (id string) {
-	must(s, s.server.QueryRow(`SELECT id FROM twophase_writers`).Scan(&id))
+	must(s, s.server.QueryRow(`SELECT id FROM `+writerRows).Scan(&id))
 	return id
 }
 
@@ -114,6 +115,69 @@ func TestLostCommitsAreNoticed(t *testing.T) {
 	s.awaitWarning("database has lost commits", s.onlyWriter())
 	s.server.exec(`UPDATE twophase_writers SET epoch = epoch + 2`)
 	s.awaitWarning("brokers lack committed", s.onlyWriter())
+}
+
+func TestRestoreOfTheBrokersIsNoticedAfterACleanStop(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	must(t, db.Close())
+	s.server.exec(`UPDATE twophase_writers SET updated = now() - interval '2 days'`)
+	s.broker = testbroker.New(t, testbroker.Settings(withTwoPhase))
+	s.open()
+	s.awaitWarning("brokers lack committed", id)
+}
+
+func TestRestoreOfTheDatabaseToBeforeAWriterIsNoticed(t *testing.T) {
+	for _, backup := range []string{"physical", "dump"} {
+		t.Run(backup, func(t *testing.T) {
+			s := newShop(t)
+			must(t, s.open().Close())
+			var restored *sql.DB
+			var standby *server
+			if backup == "dump" {
+				restored = s.connect(s.server.copyByDump("restored"))
+			} else {
+				standby = s.server.startStandby()
+				standby.crash()
+				restored = standby.DB
+			}
+			db := s.open()
+			must(t, s.raise(db))
+			id := s.onlyWriter()
+			must(t, db.Close())
+			if standby != nil {
+				s.server.failOver(standby)
+			}
+			s.database = restored
+			s.open()
+			s.awaitWarning("database has lost commits", id)
+		})
+	}
+}
+
+func TestMarkStaysUntilTheBrokersHaveForgottenItsWriter(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	must(t, db.Close())
+	forgotten := id[:len(id)-26] + rand.Text()[:26]
+	s.server.exec(`INSERT INTO twophase_writers
+		SELECT $1, application, cluster_id, epoch, closed FROM twophase_writers`, forgotten)
+	s.server.exec(`UPDATE twophase_writers SET updated = now() - interval '8 days'`)
+	s.open()
+	const count = `SELECT count(*) FROM twophase_writers WHERE id = $1`
+	testenv.WaitFor(t, patience, "the removal", func() bool {
+		return s.server.number(count, forgotten) == 0
+	})
+	if s.server.number(count, id) != 1 {
+		t.Error("the mark of a known writer is gone")
+	}
+	if log := warnings.String(); strings.Contains(log, id) || strings.Contains(log, forgotten) {
+		t.Error(log)
+	}
 }
 
 // A restore or a mirror's promotion gives the brokers another cluster id.

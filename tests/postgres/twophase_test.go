@@ -96,7 +96,10 @@ func (s *shop) expect(versions int) {
 	}
 }
 
-func (s *shop) writers() int { return s.server.number(`SELECT count(*) FROM twophase_writers`) }
+// writerRows leaves out the marks of the writers that have ended.
+const writerRows = `twophase_writers WHERE application = 'shop'`
+
+func (s *shop) writers() int { return s.server.number(`SELECT count(*) FROM ` + writerRows) }
 
 func TestFailedCallWritesNothingAndKeepsItsWriter(t *testing.T) {
 	s := newShop(t)
@@ -226,7 +229,7 @@ func TestRowsOfVanishedWritersExpire(t *testing.T) {
 	for _, left := range []string{"NOT closed", "closed"} {
 		s.server.exec(`UPDATE twophase_writers SET updated = now() - interval '1 day'`)
 		testenv.WaitFor(t, patience, "no writer that is "+left, func() bool {
-			return s.server.number(`SELECT count(*) FROM twophase_writers WHERE `+left) == 0
+			return s.server.number(`SELECT count(*) FROM `+writerRows+` AND `+left) == 0
 		})
 	}
 	if s.raise(db) == nil {

@@ -55,7 +55,9 @@ func (d *database) dump() *database {
 	copied := newDatabase("bbbbbbbbbbbb")
 	d.locked(func() {
 		for _, w := range d.writers {
-			copied.writers = append(copied.writers, &writerRow{w.id, w.cluster, w.epoch, true})
+			row := *w
+			row.closed = true
+			copied.writers = append(copied.writers, &row)
 		}
 	})
 	return copied
@@ -76,9 +78,9 @@ type accountChange struct {
 }
 
 type writerRow struct {
-	id, cluster string
-	epoch       int64
-	closed      bool
+	id, cluster  string
+	epoch        int64
+	closed, mark bool
 }
 
 func (d *database) locked(f func()) {
@@ -261,8 +263,11 @@ func (s *sqlSession) execute(
 	case strings.HasPrefix(query, "SELECT id, cluster_id"):
 		tx.locked(func() {
 			for _, w := range tx.writers {
-				result = append(result,
-					[]driver.Value{w.id, w.cluster, w.epoch, w.closed, false, false})
+				if !w.mark || args[0] != args[1] {
+					result = append(result, []driver.Value{
+						w.id, w.cluster, w.epoch, w.closed, false, false, w.mark, false,
+					})
+				}
 			}
 		})
 		return result, nil
@@ -273,7 +278,6 @@ func (s *sqlSession) execute(
 	}
 	same := func(w *writerRow) bool { return w.id == row.id }
 	exists := false
-	deleted := false
 	tx.locked(func() {
 		if i := slices.IndexFunc(tx.writers, same); i >= 0 {
 			row = *tx.writers[i]
@@ -293,16 +297,17 @@ func (s *sqlSession) execute(
 			row.epoch = args[3].(int64)
 		}
 		result = sqlRows{{row.epoch, tx.origin, int64(-1), nil}}
-	case strings.HasPrefix(query, "DELETE"):
-		deleted = true
+	case strings.Contains(query, "SET application = $2"):
+		if !exists {
+			return nil, nil
+		}
+		row.closed = true
+		row.mark = true
 	default:
 		s.failf("the database does not know the statement %s", query)
 	}
 	tx.effects = append(tx.effects, func() {
-		tx.writers = slices.DeleteFunc(tx.writers, same)
-		if !deleted {
-			tx.writers = append(tx.writers, &row)
-		}
+		tx.writers = append(slices.DeleteFunc(tx.writers, same), &row)
 	})
 	return result, nil
 }

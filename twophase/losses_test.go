@@ -1,0 +1,53 @@
+package twophase
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+func TestOnlyALostCommitIsReported(t *testing.T) {
+	const origin = "aaaaaaaaaaaa"
+	own := newID("shop", origin)
+	committed := state{State: "CompleteCommit", ProducerEpoch: 6}
+	unknown := state{ErrorCode: kerr.TransactionalIDNotFound.Code}
+	mark := func(epoch int16) *row { return &row{epoch: epoch, closed: true, mark: true} }
+	for _, c := range []struct {
+		name, id      string
+		before, after *row
+		state         state
+		want          string
+	}{
+		{"both agree", own, mark(5), mark(5), committed, ""},
+		{"a commit between the reads", own, &row{epoch: 4}, &row{epoch: 6}, committed, ""},
+		{"a new writer", own, nil, &row{epoch: 5}, committed, ""},
+		{"the brokers are behind", own, mark(6), mark(6), committed, brokersLost},
+		{"the brokers lack the writer", own, mark(5), mark(5), unknown, brokersLost},
+		{"it has never committed", own, mark(noEpoch), mark(noEpoch), unknown, ""},
+		{"its id has expired", own, &row{old: true}, &row{old: true}, unknown, ""},
+		{"closed after its id expired", own, &row{closed: true}, &row{}, unknown, ""},
+		{"closed on other brokers", own, &row{closed: true, cluster: "x"}, &row{}, unknown,
+			brokersLost},
+		{"the database is behind", own, mark(4), mark(4), committed, databaseLost},
+		{"the database lacks the writer", own, nil, nil, committed, databaseLost},
+		{"another database's writer", newID("shop", "bbbbbbbbbbbb"), nil, nil, committed, ""},
+		{"v0.5.0", "shop-ABCDEFGHIJKLMNOPQRSTUVWXYZ", nil, nil, committed, ""},
+	} {
+		table := func(r *row) *view {
+			v := &view{"shop", origin, map[string]row{"shop-ZYXWVUTSRQPONMLKJIHGFEDCBA": {}}}
+			if r != nil {
+				v.rows[c.id] = *r
+			}
+			return v
+		}
+		var want []loss
+		if c.want != "" {
+			want = []loss{{c.want, c.id}}
+		}
+		got := losses(table(c.before), table(c.after), map[string]state{c.id: c.state}, "")
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %v", c.name, got)
+		}
+	}
+}

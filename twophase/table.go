@@ -48,7 +48,7 @@ const (
 
 var (
 	errSettled = errors.New("the producer has stalled, and another instance has taken it over, " +
-		"or the database has lost its row")
+		"or the database has lost its commits")
 	errOtherDatabase = errors.New("the connection now leads to another database")
 )
 
@@ -163,15 +163,18 @@ func (t *table) add(ctx context.Context, id, cluster string) error {
 // store sets a writer's epoch, and locks its row until tx ends. It reports whether the commit will
 // wait for a standby. After an error, tx must be rolled back.
 //
+// It refuses a row that has lost a commit, because the audit needs that evidence.
+//
 // An UPDATE would scan the table, and so conflict with every other serializable transaction.
 func (t *table) store(ctx context.Context, tx *sql.Tx, w *writer) (replicated bool, err error) {
 	var closed bool
 	var origin string
 	err = tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
 		(id, application, cluster_id, epoch, closed) VALUES ($1, '', '', $2, true)
-		ON CONFLICT (id) DO UPDATE SET epoch = $2, updated = now()
+		ON CONFLICT (id) DO UPDATE SET epoch = $2, updated = now(),
+		closed = w.closed OR w.epoch < $3
 		RETURNING w.closed, `+t.origin+`, current_setting('synchronous_standby_names') <> '',
-		`+durable+`, `+limited, w.id, w.epoch,
+		`+durable+`, `+limited, w.id, w.epoch, w.committed,
 	).Scan(&closed, &origin, &replicated, new(any), new(any))
 	switch {
 	case err != nil:

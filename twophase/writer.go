@@ -33,6 +33,7 @@ type writer struct {
 
 	producerID int64
 	epoch      int16     // of its next transaction
+	committed  int16     // the epoch of its last commit
 	stored     time.Time // about when its row was last updated
 	retired    bool
 }
@@ -66,6 +67,7 @@ func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 	}
 	for {
 		w := &writer{id: newID(db.table.application, origin), origin: origin, stored: time.Now()}
+		w.committed = noEpoch
 		w.client, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.TransactionalID(w.id),
 			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits))...)
 		if err != nil {
@@ -162,10 +164,11 @@ func (w *writer) end(ctx context.Context, how kgo.TransactionEndTry) error {
 	if err != nil || id != w.producerID || epoch <= w.epoch || w.inits.Load() != 0 {
 		return errUnsound
 	}
-	w.epoch = epoch
-	w.retired = epoch > lastEpoch
 	if how == kgo.TryCommit {
+		w.committed = w.epoch
 		w.stored = time.Now()
 	}
+	w.epoch = epoch
+	w.retired = epoch > lastEpoch
 	return nil
 }

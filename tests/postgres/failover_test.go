@@ -117,6 +117,20 @@ func TestLostCommitsAreNoticed(t *testing.T) {
 	s.awaitWarning("brokers lack committed", s.onlyWriter())
 }
 
+func TestNextCommitDoesNotHideALostOne(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	s.server.exec(`UPDATE twophase_writers SET epoch = epoch - 1`)
+	if s.raise(db) == nil {
+		t.Fatal("the writer has overwritten its row")
+	}
+	must(t, s.raise(db))
+	s.awaitWarning("database has lost commits", id)
+	s.expect(2)
+}
+
 func TestRestoreOfTheBrokersIsNoticedAfterACleanStop(t *testing.T) {
 	s := newShop(t)
 	db := s.open()

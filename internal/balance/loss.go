@@ -21,7 +21,8 @@ func (p *Partition) LossIfLedBy(n *Node) Loss {
 	switch {
 	case n.ID == p.Leader:
 		return NoLoss
-	case slices.Contains(p.Trimmed, n.ID) && slices.Contains(p.Replicas, n.ID):
+	case slices.Contains(p.Trimmed, n.ID) &&
+		(slices.Contains(p.Replicas, n.ID) || slices.Contains(p.ISR, n.ID)):
 		return LossAlready
 	case n.AtBudget && !p.Kept:
 		return LossLater
@@ -33,7 +34,22 @@ func (p *placement) loss(n *node) Loss { return p.LossIfLedBy(&n.Node) }
 
 // byLoss orders replicas by their fitness to lead, the best first.
 func (p *placement) byLoss(a, b *node) int {
-	return cmp.Or(first(!a.Away, !b.Away), cmp.Compare(p.loss(a), p.loss(b)))
+	return cmp.Or(first(!a.Away, !b.Away), cmp.Compare(p.unfitness(a), p.unfitness(b)))
+}
+
+// unfitness ranks a replica that is out of sync after one that only risks a later loss, because it
+// may have failed.
+func (p *placement) unfitness(n *node) int {
+	rank := 2 * int(p.loss(n))
+	lags := len(p.ISR) > 0 && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.ISR, n.ID)
+	if lags && p.risksLoss() {
+		rank = max(rank, 2*int(LossLater)+1)
+	}
+	return rank
+}
+
+func (p *placement) risksLoss() bool {
+	return slices.ContainsFunc(p.on, func(n *node) bool { return p.loss(n) != NoLoss })
 }
 
 // preferComplete replaces a preferred leader that risks records, if another replica is better.

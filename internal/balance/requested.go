@@ -69,7 +69,7 @@ func (pl *planner) necessarySuccessor(p *placement, i int) (*node, Cause) {
 // leastNeeded returns the position of the replica to drop first. A reassignment cannot complete
 // while its target has a node that is away, so such a replica goes first, provided that other nodes
 // can replace all replicas that must leave. Next is a replica that must leave anyway. The leader
-// stays if it can, then the replicas without a Loss, and then the ISR, which need not catch up.
+// stays if it can, then the ISR, which need not catch up, and then the replicas without a Loss.
 func (pl *planner) leastNeeded(p *placement) int {
 	leaves := func(n *node) bool { return n.Draining || n.Cordoned }
 	spare := 0
@@ -90,8 +90,8 @@ func (pl *planner) leastNeeded(p *placement) int {
 		b := p.on[best]
 		order := cmp.Or(first(blocks(a), blocks(b)), first(leaves(a), leaves(b)),
 			first(a.Away, b.Away), first(a.ID != p.Leader, b.ID != p.Leader),
-			cmp.Compare(p.loss(b), p.loss(a)),
-			first(lags(a), lags(b)), cmp.Compare(p.inRack(b, best), p.inRack(a, i)),
+			first(lags(a), lags(b)), cmp.Compare(p.loss(b), p.loss(a)),
+			cmp.Compare(p.inRack(b, best), p.inRack(a, i)),
 			cmp.Compare(b.ofTopic, a.ofTopic), cmp.Compare(b.fullness(), a.fullness()),
 			cmp.Compare(b.replicas, a.replicas))
 		if order < 0 {

@@ -3,6 +3,7 @@ package budget
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"time"
@@ -24,6 +25,7 @@ type volume struct {
 	dirs     []*partition.LogDir
 	appended []int64 // to each of dirs, before the measurement
 	room     roomHistory
+	next     bool // set by markNext
 }
 
 // A roomHistory smooths a disk's room: an increase applies immediately, and a decrease only after
@@ -101,12 +103,39 @@ func (v *volume) cordoned(cfg *config.Broker) bool {
 		func(dir *partition.LogDir) bool { return !cfg.Cordons(dir.Path()) })
 }
 
+// markNext finds the disks that may get the next new replica. The controller chooses the uncordoned
+// directory with the fewest replicas, without regard to size.
+func markNext(volumes []*volume, cfg *config.Broker) {
+	counts := map[*partition.LogDir]int{}
+	for _, v := range volumes {
+		for _, l := range v.Logs {
+			counts[l.replica.Space().Dir()]++
+		}
+	}
+	fewest := func(v *volume) int {
+		n := math.MaxInt
+		for _, dir := range v.dirs {
+			if !cfg.Cordons(dir.Path()) {
+				n = min(n, counts[dir])
+			}
+		}
+		return n
+	}
+	lowest := math.MaxInt
+	for _, v := range volumes {
+		lowest = min(lowest, fewest(v))
+	}
+	for _, v := range volumes {
+		v.next = lowest < math.MaxInt && fewest(v) == lowest
+	}
+}
+
 // Extent describes all disks of a node to the balancer.
 type Extent struct {
 	Capacity int64 // 0 if the disks cannot be measured
 	Used     int64 // by the logs
-	// Limit is the size to which new replicas can grow the logs. The controller chooses their
-	// directories without regard to size, so they must fit the budget of each uncordoned disk.
+	// Limit is the size to which new replicas can grow the logs. They must fit the budget of each
+	// disk that may get the next one.
 	Limit    int64
 	Budgeted bool
 	AtBudget bool // a disk has reached the stage Reclaiming
@@ -124,8 +153,9 @@ func (k *Keeper) Extent(maxPercent int64) (Extent, error) {
 		e.AtBudget = e.AtBudget || set && v.Stage() >= Reclaiming
 		e.Limit += max(v.Used+v.Free-percent(v.Total, 100-maxPercent), 0)
 	}
+	markNext(volumes, cfg)
 	for _, v := range volumes {
-		if set && !v.cordoned(cfg) {
+		if set && v.next {
 			e.Limit = min(e.Limit, e.Used-v.Used+v.Target())
 		}
 	}

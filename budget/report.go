@@ -32,13 +32,14 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
+	markNext(volumes, cfg)
 	shown := cmp.Or(k.shown.Load(), new(writeTimes))
 	seen := writeTimes{}
 	defer k.shown.Store(&seen)
 	for _, v := range volumes {
 		d := report.Disk{
 			Stage: report.StageOff, TotalBytes: v.Total, FreeBytes: v.Free, UsedBytes: v.Used,
-			Next: []report.DiskSegment{}, Cordoned: v.cordoned(cfg), Trimmed: trimmed(v.Logs),
+			Next: []report.DiskSegment{}, Cordoned: v.cordoned(cfg), Later: !v.next,
 		}
 		for _, dir := range v.dirs {
 			d.Dirs = append(d.Dirs, dir.Path())
@@ -47,6 +48,7 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 		if b != (config.DiskBudget{}) {
 			k.inspect(v, func(*Log) bool { return true }, *shown, seen)
 			p = Decide(&v.Disk)
+			d.Trimmed = trimmed(v.Logs)
 			d.Stage = p.After.Stage().String()
 			d.BudgetBytes = v.Budget
 			d.LimitBytes = v.Limit()

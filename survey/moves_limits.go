@@ -19,7 +19,9 @@ type diskLimit struct {
 	percent    int64 // balancer.max.disk.percent
 	budgeted   bool
 	budgetRoom int64 // the bytes that the node can take before its budget deletes segments
-	disks      int   // that have a budget and get new replicas
+	// leastRoom is like budgetRoom, for several copies, which may go to any disk.
+	leastRoom int64
+	disks     int // that have a budget and get new replicas
 	// failure is why the room is unknown, or "". Such a node counts as having a full budget.
 	failure string
 
@@ -32,6 +34,7 @@ type diskLimit struct {
 func diskLimitOf(usage report.DiskUsage) diskLimit {
 	const defaultPercent = 85 // A node of v0.5.0 does not report its own.
 	l := diskLimit{percent: cmp.Or(usage.BalancerMaxPercent, defaultPercent), budgetRoom: unlimited}
+	l.leastRoom = unlimited
 	l.trimmed = map[TopicPartition]bool{}
 	l.kept = map[string]bool{}
 	for _, d := range usage.Disks {
@@ -46,11 +49,14 @@ func diskLimitOf(usage report.DiskUsage) diskLimit {
 			l.deletes = l.deletes || t.Kept == ""
 		}
 		l.deletes = l.deletes || d.MoreTopics > 0
-		// The controller chooses directories without regard to size, so any disk may get it all.
+		// The controller chooses directories without regard to size.
 		if d.Stage != report.StageOff && !d.Cordoned {
 			l.budgeted = true
-			l.budgetRoom = min(l.budgetRoom, max(d.TargetBytes-d.UsedBytes, 0))
+			l.leastRoom = min(l.leastRoom, max(d.TargetBytes-d.UsedBytes, 0))
 			l.disks++
+			if !d.Later {
+				l.budgetRoom = min(l.budgetRoom, max(d.TargetBytes-d.UsedBytes, 0))
+			}
 		}
 	}
 	return l
@@ -91,6 +97,7 @@ func (o PlanOptions) afterCopies(
 	laterLimits := map[int32]diskLimit{}
 	for id, l := range o.limits {
 		l.budgetRoom = max(l.budgetRoom-missing[id], 0)
+		l.leastRoom = max(l.leastRoom-missing[id], 0)
 		if unknown[id] && l.budgeted {
 			l.budgetRoom = 0
 			l.failure = cmp.Or(l.failure, "it copies a partition of unknown size")
@@ -117,9 +124,14 @@ func (o PlanOptions) keeps(topic string) bool {
 	return false
 }
 
+// present returns the replicas of p, with those in sync that a reassignment is removing.
+func (p placement) present() []int32 {
+	return slices.Concat(p.replicas, without(p.isr, p.replicas))
+}
+
 // withLosses returns what the planner needs to tell the replicas of p that should not lead.
 func (o PlanOptions) withLosses(in balance.Partition, p placement) balance.Partition {
-	for _, id := range p.replicas {
+	for _, id := range p.present() {
 		if o.limits[id].trimmed[p.TopicPartition] {
 			in.Trimmed = append(in.Trimmed, id)
 		}
@@ -157,7 +169,7 @@ func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
 			hazards = append(hazards, hazard{what, "try again"})
 		}
 	}
-	in := o.withLosses(balance.Partition{Replicas: p.replicas, Leader: p.leader}, p)
+	in := o.withLosses(balance.Partition{Replicas: p.present(), Leader: p.leader}, p)
 	l := o.limits[to[0]]
 	led := fmt.Sprintf("%s would be led by node %d, ", p.TopicPartition, to[0])
 	const remedy = "keep a replica on another node"
@@ -165,7 +177,7 @@ func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
 	case loss == balance.LossAlready:
 		what := "which has deleted its oldest records, so they would be lost"
 		return append(hazards, hazard{led + what, remedy})
-	case loss == balance.NoLoss || len(without(to, p.replicas)) > 0: // A new copy is complete.
+	case loss == balance.NoLoss || len(without(to, p.present())) > 0: // A new copy is complete.
 		return hazards
 	case l.failure != "":
 		what := "whose log.disk.budget may have deleted records (" + l.failure + ")"
@@ -179,6 +191,15 @@ func (o PlanOptions) hazardsOf(p placement, to []int32) (hazards []hazard) {
 // within the budget of a node.
 func (o PlanOptions) overflow(node int32, bytes int64, changes []ReplicaChange) []hazard {
 	l := o.limits[node]
+	copies := 0
+	for _, c := range changes {
+		if slices.Contains(c.To, node) && !slices.Contains(c.From, node) {
+			copies++
+		}
+	}
+	if copies > 1 && l.disks > 1 {
+		l.budgetRoom = min(l.budgetRoom, l.leastRoom)
+	}
 	if !l.budgeted || bytes <= l.budgetRoom {
 		return nil
 	}
@@ -195,7 +216,8 @@ func (o PlanOptions) overflow(node int32, bytes int64, changes []ReplicaChange) 
 	}
 	what := fmt.Sprintf("its log.disk.budget %s after %s more", effect, prose.Bytes(l.budgetRoom))
 	if l.disks > 1 {
-		what += " on its fullest disk, which may get them all"
+		return []hazard{{gets + what + " on its fullest disk that may get them",
+			"raise that budget, cordon the directories of that disk"}}
 	}
 	return []hazard{{gets + what, "raise that budget"}}
 }

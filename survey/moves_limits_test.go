@@ -137,3 +137,30 @@ func TestRefusalSpeaksOfDeletionsOnlyIfThereCanBeAny(t *testing.T) {
 		wantOutcome(t, o, threeDirs(), placed("t", 1, 1, 1), c.want)
 	}
 }
+
+func TestOneCopyNeedsRoomOnlyOnTheDiskThatGetsIt(t *testing.T) {
+	o := PlanOptions{Nodes: []int32{2}, limits: map[int32]diskLimit{
+		2: diskLimitOf(report.DiskUsage{Disks: []report.Disk{
+			{Stage: report.StageOK, Later: true}, {Stage: report.StageOK, TargetBytes: 200},
+		}}),
+	}}
+	wantOutcome(t, o, threeDirs(), placed("t", 1, 1, 1), "t-0 [2]")
+	wantOutcome(t, o, threeDirs(), placed("t", 2, 1, 1), "after 0 B more on its fullest disk")
+}
+
+func TestPlanKeepsAReplicaInSyncBeforeOneThatHasFailed(t *testing.T) {
+	all := placed("t", 1, 2, 1, 2, 3)
+	all[0].isr = []int32{1, 3}
+	o := PlanOptions{limits: map[int32]diskLimit{3: {atBudget: true}}}
+	wantOutcome(t, o, threeDirs(), all, "t-0 [1 3]")
+}
+
+// A reassignment is about to replace node 2 with node 3.
+func TestTrimmedReplicaThatIsBeingRemovedIsNoNewCopy(t *testing.T) {
+	all := placed("t", 1, 1, 1, 3)
+	all[0].isr = []int32{1, 2}
+	o := PlanOptions{Nodes: []int32{2}, limits: map[int32]diskLimit{
+		2: {trimmed: map[TopicPartition]bool{all[0].TopicPartition: true}},
+	}}
+	wantOutcome(t, o, threeDirs(), all, "has deleted its oldest records")
+}

@@ -31,6 +31,8 @@ type Disk struct {
 	Dirs []string `json:"dirs"`
 	// Cordoned means that none of Dirs gets new replicas. It is false from v0.5.0.
 	Cordoned bool `json:"cordoned,omitempty"`
+	// Later means that the next new replica goes to another disk. It is false from v0.5.0.
+	Later bool `json:"later,omitempty"`
 	// Stage is the stage that applies once all due segments that are not held have been deleted.
 	Stage       string `json:"stage"`
 	TotalBytes  int64  `json:"totalBytes"`
@@ -50,8 +52,8 @@ type Disk struct {
 	MoreTopics int           `json:"moreTopics"` // not listed
 	Next       []DiskSegment `json:"next"`       // in the order of deletion
 	MoreNext   int           `json:"moreNext"`   // not listed
-	// Trimmed lists, by topic, the partitions whose replica starts later than the leader. It
-	// is empty from v0.5.0.
+	// Trimmed lists, by topic, the partitions whose replica starts later than the leader. It is
+	// empty without a budget, and from v0.5.0.
 	Trimmed map[string][]int32 `json:"trimmed,omitempty"`
 }
 

@@ -115,7 +115,8 @@ var inBinary = []int16{1}
 
 // clauses returns the end of a SELECT statement for a selection, with its binary arguments.
 func (s *session) clauses(q Selection) (sql string, args [][]byte) {
-	topic := "coalesce(" + s.fields[topicField] + ", '')"
+	// The column's own collation may take the names of two topics for equal.
+	topic := "coalesce(" + s.fields[topicField] + `, '') COLLATE "C"`
 	where := "true"
 	switch {
 	case q.Only != nil:

@@ -73,3 +73,18 @@ func TestLimitOfTheBrokerBlamesNoRow(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestTopicsDifferWhateverTheCollation(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	s.exec(`CREATE COLLATION folded (provider = icu, locale = 'und-u-ks-level2',
+			deterministic = false);
+		ALTER TABLE outbox ALTER topic TYPE text COLLATE folded`)
+	topic := s.createTopic("orders", 1)
+	s.insert(strings.ToUpper(topic), "bad")
+	s.insert(topic, "a", "b")
+	if moved := s.launch("--dead-letters").await(`Moved (\d+)`)[1]; moved != "1" {
+		t.Fatalf("%s rows were moved", moved)
+	}
+	s.expect(topic, "a b")
+}

@@ -77,26 +77,19 @@ func (p *outboxProducer) record(
 	return r, nil
 }
 
-// headersOf returns a row's own headers between the relay's two. An own header replaces the relay's
-// of the same name.
+// headersOf returns a row's own headers between the relay's two. An own id replaces the relay's.
 func headersOf(table string, row outbox.Row) ([]kgo.RecordHeader, error) {
 	own, err := parseHeaders(row.Headers)
 	if err != nil {
 		return nil, err
 	}
-	lacks := func(name string) bool {
-		return !slices.ContainsFunc(own, func(h kgo.RecordHeader) bool { return h.Key == name })
-	}
 	name, id := rowName(table, row)
 	headers := make([]kgo.RecordHeader, 0, len(own)+2)
-	if lacks(idHeader) {
+	if !slices.ContainsFunc(own, func(h kgo.RecordHeader) bool { return h.Key == idHeader }) {
 		headers = append(headers, kgo.RecordHeader{Key: idHeader, Value: id})
 	}
 	headers = append(headers, own...)
-	if lacks(rowHeader) {
-		headers = append(headers, kgo.RecordHeader{Key: rowHeader, Value: name})
-	}
-	return headers, nil
+	return append(headers, kgo.RecordHeader{Key: rowHeader, Value: name}), nil
 }
 
 // rowName returns TABLE:ID:CREATED, and the part of it that is the id.

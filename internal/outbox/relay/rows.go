@@ -130,7 +130,7 @@ func parseHeaders(object []byte) (headers []kgo.RecordHeader, err error) {
 // isRejection reports whether a broker has refused records for their content or their topic.
 func isRejection(err error) bool {
 	return kclient.IsAny(err, kerr.TopicAuthorizationFailed, kerr.InvalidTopicException,
-		kerr.InvalidRecord,
+		kerr.InvalidRecord, kerr.InvalidTimestamp,
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.PolicyViolation)
 }
 
@@ -142,7 +142,7 @@ func rejectedRow(row outbox.Row, err error) error {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		err = fmt.Errorf("this user may not write to topic %q", row.Topic)
 		return &badRow{row, notPermitted, err, outbox.Topic, "'TOPIC'"}
-	case errors.Is(err, kerr.PolicyViolation):
+	case kclient.IsAny(err, kerr.PolicyViolation, kerr.InvalidTimestamp):
 		return &badRow{row: row, fault: notPermitted, problem: err}
 	case errors.Is(err, kerr.InvalidTopicException):
 		err = fmt.Errorf("topic %q is internal", row.Topic)

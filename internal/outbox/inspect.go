@@ -63,11 +63,12 @@ const describeTable = `SELECT c.oid,
 //
 // The subquery around $1 hides its value, or else the server would plan each call anew.
 const describeColumns = `SELECT attname,
-	(WITH RECURSIVE types (oid, base) AS (
-			SELECT oid, typbasetype FROM pg_type WHERE oid = atttypid
-			UNION ALL SELECT base, (SELECT typbasetype FROM pg_type t WHERE t.oid = base)
+	(WITH RECURSIVE types (oid, base, modifier) AS (
+			SELECT oid, typbasetype, atttypmod FROM pg_type WHERE oid = atttypid
+			UNION ALL SELECT base, (SELECT typbasetype FROM pg_type t WHERE t.oid = base),
+				(SELECT typtypmod FROM pg_type t WHERE t.oid = types.oid)
 			FROM types WHERE base <> 0)
-		SELECT format_type(oid, NULL) FROM types WHERE base = 0),
+		SELECT concat(modifier, ' ', format_type(oid, NULL)) FROM types WHERE base = 0),
 	attnotnull,
 	EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisunique AND indisvalid
 		AND indnkeyatts = 1 AND indkey[0] = attnum AND indpred IS NULL),
@@ -192,7 +193,7 @@ func (s *session) inspectTable(ctx context.Context) (shape, error) {
 func (s *session) inspectColumn(to *shape, i int, described []string) error {
 	c := columns[i]
 	name := s.column(c.role)
-	kind := described[1]
+	modifier, kind, _ := strings.Cut(described[1], " ")
 	notNull := described[2] == "t"
 	unique := described[3] == "t"
 	sequence := described[4]
@@ -224,6 +225,10 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 	case !notNull:
 		return s.setupError("allows NULL in "+name,
 			"ALTER TABLE %s ALTER %s SET NOT NULL;", s.Names, name)
+	case c.role == Created && slices.Contains([]string{"0", "1", "2"}, modifier):
+		// A new row could have both the id and the time of a sent one, and be deleted unsent.
+		return s.setupError("rounds "+name+" to more than a millisecond",
+			"ALTER TABLE %s ALTER %s TYPE %s;", s.Names, name, kind)
 	case c.role == ID && !unique:
 		return s.setupError("has no unique index on "+name+
 			" alone (a table that is partitioned by another column cannot be relayed)",

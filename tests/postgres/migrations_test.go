@@ -128,3 +128,14 @@ func TestFirstExampleOfTheManual(t *testing.T) {
 		t.Errorf("the key is %q", r.Key)
 	}
 }
+
+func TestCoarseCreationTimeIsRefused(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	s.exec(`CREATE DOMAIN seconds AS timestamp(0); CREATE DOMAIN moment AS seconds`)
+	for _, kind := range []string{"timestamptz(0)", "timestamp(2)", "moment"} {
+		s.exec(`ALTER TABLE outbox ALTER created_at TYPE ` + kind)
+		s.exec(s.launch().await(`rounds created_at .* (ALTER TABLE .*;)`)[1])
+	}
+	s.launch().await("Relaying")
+}

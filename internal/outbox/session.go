@@ -161,7 +161,6 @@ func (s *session) readRows(
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	result := s.conn.ExecParams(ctx, sql, args, nil, inBinary, inBinary)
-	number := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
 	for size := 0; !cut && result.NextRow(); cut = size >= ReadBytes {
 		v := result.Values()
 		if len(v[0]) != 8 || len(v[1]) != 8 || len(v[7]) != 8 { // A constraint has been dropped.
@@ -177,6 +176,24 @@ func (s *session) readRows(
 	_, err = result.Close() // This discards the other rows.
 	return rows, cut, s.wrap(err)
 }
+
+func (s *session) List(ctx context.Context, first, last int64) (list Receipt, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	result := s.conn.ExecParams(ctx, fmt.Sprintf(`SELECT %s, %s FROM %s t
+		WHERE t.%s BETWEEN %d AND %d ORDER BY t.%[4]s LIMIT %[7]d`, s.fields[idField],
+		s.fields[createdField], s.qualified, s.column(ID), first, last, ListRows),
+		nil, nil, nil, inBinary)
+	for result.NextRow() {
+		if v := result.Values(); len(v[0]) == 8 && len(v[1]) == 8 {
+			list.Add(Row{ID: number(v[0]), Created: number(v[1])})
+		}
+	}
+	_, err = result.Close()
+	return list, s.wrap(err)
+}
+
+func number(field []byte) int64 { return int64(binary.BigEndian.Uint64(field)) }
 
 // unreadable returns the error for the first row of a selection.
 func (s *session) unreadable(ctx context.Context, q Selection, cause error) error {

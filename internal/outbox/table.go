@@ -11,6 +11,8 @@ const (
 	MaxFieldBytes = 20 << 20
 	// ReadBytes is the size after which Read returns no further row.
 	ReadBytes = 4 << 20
+	// ListRows is the most that one call of List returns.
+	ListRows = 500_000
 )
 
 // A Table is a session on an outbox table. It is owned by one goroutine. After an error it must
@@ -22,6 +24,8 @@ type Table interface {
 	// Read returns the first rows by id, and whether it has stopped at ReadBytes. It fails if the
 	// table's definition has changed. The session stays usable after an *UnreadableError.
 	Read(context.Context, Selection) (rows []Row, cut bool, err error)
+	// List names the first rows in a range of ids, whatever their content.
+	List(ctx context.Context, first, last int64) (Receipt, error)
 	// Confirm waits until all that the session has read or deleted is on the disk and on the
 	// synchronous standbys. It needs a row for that, and reports false if that row is gone.
 	Confirm(ctx context.Context, id int64) (bool, error)
@@ -92,6 +96,8 @@ type Receipt struct {
 	Sent    int64  `json:"sent,omitempty"`
 	Origin  string `json:"origin,omitempty"`  // of the database
 	Cluster string `json:"cluster,omitempty"` // the cluster id of the brokers
+	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
+	Highest int64 `json:"highest,omitempty"`
 }
 
 // Add appends a row, whose id must be the highest so far.

@@ -34,6 +34,7 @@ var exceptions = map[string]string{
 	outbox + "Table.Confirm: added":           onlyInOpen,
 	outbox + "Table.ID: removed":              onlyInOpen,
 	outbox + "Table.Identity: added":          onlyInOpen,
+	outbox + "Table.List: added":              onlyInOpen,
 	outbox + "Table.MoveToDeadLetters: added": onlyInOpen,
 	outbox + "Table.NextID: added":            onlyInOpen,
 	outbox + "Table.ShowGap: added":           onlyInOpen,

@@ -99,6 +99,19 @@ func (s *outboxSession) Read(
 	return rows, false, nil
 }
 
+func (s *outboxSession) List(
+	_ context.Context, first, last int64,
+) (list outbox.Receipt, err error) {
+	err = s.run(func(d *database) {
+		for _, row := range d.rows {
+			if first <= row.ID && row.ID <= last {
+				list.Add(row)
+			}
+		}
+	})
+	return list, err
+}
+
 func (s *outboxSession) Confirm(_ context.Context, id int64) (exists bool, err error) {
 	err = s.run(func(d *database) {
 		exists = slices.ContainsFunc(d.rows, func(row outbox.Row) bool { return row.ID == id })

@@ -28,6 +28,9 @@ const startKey = ""
 // parkedKey is the key of the last receipt of a database, once another uses its transactional id.
 func parkedKey(id, origin string) string { return id + " @" + origin }
 
+// isKeyOf reports whether a key has receipts of a transactional id, which may be parked.
+func isKeyOf(id, key string) bool { return key == id || strings.HasPrefix(key, parkedKey(id, "")) }
+
 // ensureReceiptsTopic creates the topic, or checks that it keeps a receipt for any length of time.
 func ensureReceiptsTopic(ctx context.Context, c *kclient.Client, name string) error {
 	err := c.Retry(ctx, func() error {
@@ -234,20 +237,6 @@ func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt storedReceipt
 
 func decodeReceipt(value []byte, to *outbox.Receipt) (ok bool) {
 	return json.Unmarshal(value, to) == nil && len(to.IDs) == len(to.Created)
-}
-
-// eachReceipt visits the receipts of the transactional id that the topic still has, including the
-// parked ones.
-func (p *outboxProducer) eachReceipt(ctx context.Context, visit func(outbox.Receipt) error) error {
-	return p.readReceipts(ctx, 0, func(r *kgo.Record) error {
-		var receipt outbox.Receipt
-		key := string(r.Key)
-		if key != p.id && !strings.HasPrefix(key, parkedKey(p.id, "")) ||
-			!decodeReceipt(r.Value, &receipt) {
-			return nil
-		}
-		return visit(receipt)
-	})
 }
 
 // readReceipts visits the committed records from an offset up to the producer's last one.

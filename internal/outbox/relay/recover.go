@@ -33,16 +33,9 @@ type history struct {
 	// it. It may be nil.
 	doubt *storedReceipt
 
-	searched search // the last one
 	reported string // the last gap
 	watched  time.Time
 	expiring bool // the archive may have more rows that have expired
-}
-
-// A search for rows that have returned is named by its reasons.
-type search struct {
-	from, to    string // origins
-	id, created int64  // of the table's first row
 }
 
 // recover fences all other relays, finishes the last round that any has committed, and repairs
@@ -64,7 +57,10 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err := r.deleteRows(ctx); err != nil {
 		return err
 	}
-	if err := r.deleteReturned(ctx, last); err != nil {
+	if err := r.park(ctx, last); err != nil {
+		return err
+	}
+	if err := r.deleteReturned(ctx); err != nil {
 		return err
 	}
 	if err := r.resend(ctx, last); err != nil {
@@ -76,53 +72,16 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	return cmp.Or(err, r.producer.checkEnded())
 }
 
-// deleteReturned deletes the rows of all receipts, if the database may lack earlier deletions.
-func (r *relay) deleteReturned(ctx context.Context, last storedReceipt) error {
-	this := search{from: last.Origin, to: r.table.Identity().Origin}
-	moved := this.from != "" && this.from != this.to
-	rows, _, err := r.table.Read(ctx, outbox.Selection{Limit: 1})
-	if err != nil && asBadRow(err) == nil {
-		return err
-	}
-	// Otherwise a row precedes the last receipt only if it has committed late, or is held up.
-	early := len(rows) > 0 && len(last.IDs) > 0 && rows[0].ID < last.IDs[0]
-	if len(rows) > 0 {
-		this.id = rows[0].ID
-		this.created = rows[0].Created
-	}
-	if moved {
-		// If the other database is still in use, its relay needs this receipt.
-		err := r.producer.commitRows(ctx, nil, parkedKey(r.id, last.Origin), last.Receipt)
-		if err := cmp.Or(err, r.producer.checkEnded()); err != nil {
-			return err
-		}
-	}
-	if !moved && !early || this == r.history.searched {
+// park copies a receipt of another origin. If that database is still in use, its relay needs it.
+func (r *relay) park(ctx context.Context, last storedReceipt) error {
+	origin := r.table.Identity().Origin
+	if last.Origin == "" || last.Origin == origin {
 		return nil
 	}
-	if moved {
-		r.Notef("The last receipt is from the database %s, and this is %s: a failover, a restore "+
-			"or a copy. If both are in use, give each its own --transactional-id.",
-			this.from, this.to)
-	}
-	returned := int64(0)
-	err = r.producer.eachReceipt(ctx, func(old outbox.Receipt) error {
-		if len(rows) == 0 || len(old.IDs) == 0 || slices.Max(old.IDs) < this.id {
-			return nil
-		}
-		n, err := r.table.Delete(ctx, old)
-		returned += n
-		return err
-	})
-	if returned > 0 {
-		r.Notef("The database has gone back in time. It had %s that were sent already, which are "+
-			"deleted now. Records may also have been sent for rows that it has lost.",
-			prose.Count(returned, "row"))
-	}
-	if err == nil {
-		r.history.searched = this
-	}
-	return err
+	r.say("The last receipt is from the database %s, and this is %s: a failover, a restore "+
+		"or a copy. If both are in use, give each its own --transactional-id.", last.Origin, origin)
+	err := r.producer.commitRows(ctx, nil, parkedKey(r.id, last.Origin), last.Receipt)
+	return cmp.Or(err, r.producer.checkEnded())
 }
 
 // resend sends the kept rows that follow the last receipt, and reports the rows that are neither on

@@ -74,6 +74,7 @@ type relay struct {
 	last     outbox.Receipt
 	limit    int // of the rows in the next round
 	holds    holds
+	searched bool // for rows that have returned
 }
 
 // Run relays the rows of a table exactly once, for each topic in the order of their ids. When
@@ -135,6 +136,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	}()
 	r.id = cmp.Or(r.TransactionalID, "outbox-"+r.table.Identity().ID)
 	r.limit = firstRoundRows
+	r.searched = false
 	r.holds = holds{byTopic: map[string]*hold{}}
 	if r.Counters.Gap.Load() {
 		if err := r.table.ShowGap(ctx); err != nil {
@@ -293,6 +295,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbox.Receipt) error {
 	receipt.Origin = r.table.Identity().Origin
 	receipt.Cluster = r.history.cluster
+	receipt.Highest = highest(r.last.Highest, receipt.IDs)
 	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {
 		return err
 	}

@@ -1,0 +1,100 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
+)
+
+// keepAliveInterval is well below the time after which the database ends an idle session.
+const keepAliveInterval = 5 * time.Second
+
+// deleteReturned deletes the rows that any receipt names. Each session does so once, because the
+// database may have gone back in time before it, without any other sign.
+func (r *relay) deleteReturned(ctx context.Context) error {
+	if r.searched && r.last.Highest != 0 {
+		return nil
+	}
+	returned := int64(0)
+	for first := int64(math.MinInt64); ; {
+		rows, err := r.table.List(ctx, first, cmp.Or(r.last.Highest, math.MaxInt64))
+		if err != nil {
+			return err
+		}
+		if len(rows.IDs) == 0 && r.last.Highest != 0 {
+			break
+		}
+		n, err := r.search(ctx, rows)
+		if err != nil {
+			return err
+		}
+		returned += n
+		if len(rows.IDs) < outbox.ListRows {
+			break
+		}
+		first = slices.Max(rows.IDs) + 1
+	}
+	if returned > 0 {
+		r.Notef("The database has gone back in time. It had %s that were sent already, which are "+
+			"deleted now. Records may also have been sent for rows that it has lost.",
+			prose.Count(returned, "row"))
+	}
+	r.searched = true
+	return nil
+}
+
+// search deletes those of the rows that a receipt names, and returns their number. It also learns
+// the highest id, which a receipt of v0.5.0 lacks.
+func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64, err error) {
+	err = r.scan(ctx, func(record *kgo.Record) error {
+		var old outbox.Receipt
+		if !isKeyOf(r.id, string(record.Key)) || !decodeReceipt(record.Value, &old) {
+			return nil
+		}
+		r.last.Highest = highest(r.last.Highest, old.IDs)
+		if !namesAny(old, rows) {
+			return nil
+		}
+		n, err := r.table.Delete(ctx, old)
+		deleted += n
+		return err
+	})
+	return deleted, err
+}
+
+func namesAny(receipt, rows outbox.Receipt) bool {
+	for i, id := range receipt.IDs {
+		if rows.Has(outbox.Row{ID: id, Created: receipt.Created[i]}) {
+			return true
+		}
+	}
+	return false
+}
+
+func highest(earlier int64, ascending []int64) int64 {
+	if len(ascending) == 0 {
+		return earlier
+	}
+	return max(earlier, ascending[len(ascending)-1])
+}
+
+// scan visits all records in the topic of the receipts, and keeps the session alive meanwhile.
+func (r *relay) scan(ctx context.Context, visit func(*kgo.Record) error) error {
+	used := time.Now()
+	return r.producer.readReceipts(ctx, 0, func(record *kgo.Record) error {
+		if time.Since(used) >= keepAliveInterval {
+			used = time.Now()
+			if _, err := r.table.List(ctx, 0, 0); err != nil {
+				return err
+			}
+		}
+		return visit(record)
+	})
+}

@@ -1,0 +1,51 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// snapshot copies the server's disk, and returns the function that puts the copy back.
+func (s *server) snapshot() (putBack func()) {
+	copied := filepath.Join(s.t.TempDir(), "copy")
+	s.exec(`CHECKPOINT`)
+	s.crash()
+	must(s.t, exec.Command("cp", "-a", s.dir, copied).Run())
+	s.start()
+	return func() {
+		s.crash()
+		must(s.t, os.RemoveAll(s.dir))
+		must(s.t, exec.Command("cp", "-a", copied, s.dir).Run())
+		s.start()
+	}
+}
+
+// The first row is the same before and after the snapshot is put back.
+func TestRowsThatReturnBehindAHeldRowAreNotSentAgain(t *testing.T) {
+	for name, released := range map[string]bool{"held": false, "released": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			old := strings.Repeat("old ", 40) // They take two rounds.
+			s.insert(s.prefix+"late", "x")
+			s.insert(topic, strings.Fields(old)...)
+			putBack := s.snapshot()
+			relay := s.launch()
+			s.awaitRows(1)
+			if released {
+				s.createTopic("late", 1)
+				s.awaitRows(0)
+			}
+			relay.stop()
+			s.launch().await("Relaying")
+			putBack()
+			s.expect(topic, strings.TrimSpace(old))
+		})
+	}
+}

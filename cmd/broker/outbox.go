@@ -71,6 +71,10 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		"keep sent rows for this `DURATION`, in case the brokers are restored")
 	fs.BoolVar(&o.Resend, "resend", false,
 		"send all kept rows again if the brokers have no receipt for them")
+	fs.StringVar(&o.TakeOver, "take-over", "",
+		"the table continues the receipts that a refusal calls `NAME`")
+	fs.StringVar(&o.UnrelatedTo, "unrelated-to", "",
+		"the table does not continue the receipts that a refusal calls `NAME`")
 	fs.BoolVar(&tables.DeadLetters, "dead-letters", false, "move bad rows to a table of their own")
 	metrics := fs.String("metrics", "", "serve /metrics at `HOST:PORT`")
 	durationVar(fs, &o.PollInterval, "poll-interval", 20*time.Millisecond,
@@ -86,6 +90,8 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 				"database with --database")
 		case tables.Keep < 0 || o.Resend && tables.Keep == 0:
 			return p.usageError("--resend needs --keep, and --keep a positive duration")
+		case o.TakeOver != "" && o.TakeOver == o.UnrelatedTo:
+			return p.usageError("--take-over and --unrelated-to contradict each other")
 		case *printTable:
 			fmt.Fprint(p.stdout, table.names.CreateTables(tables))
 			return 0

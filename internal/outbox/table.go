@@ -58,7 +58,8 @@ type Archive interface {
 type Identity struct {
 	// ID has the names of the table and the identifier of its server, which a clone shares.
 	ID string
-	// Origin differs after a failover, and in a copy that was promoted or made from a dump.
+	// Origin is SERVER/DATABASE/TIMELINE. A failover changes only the last part, which may be
+	// missing.
 	Origin  string
 	Warning string // about the table's definition; may be empty
 }
@@ -98,6 +99,8 @@ type Receipt struct {
 	Cluster string `json:"cluster,omitempty"` // the cluster id of the brokers
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
+	// Previous is the transactional id whose receipts were taken over, if any.
+	Previous string `json:"previous,omitempty"`
 }
 
 // Add appends a row, whose id must be the highest so far.

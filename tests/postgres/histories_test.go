@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"bytes"
 	"os"
 	"strings"
 	"syscall"
@@ -81,13 +82,71 @@ func TestCopyKeepsTheReceiptOfItsOriginal(t *testing.T) {
 	relay.kill()
 	s.exec(`DROP RULE keep ON outbox`)
 
-	copied := s.launch("--transactional-id", s.prefix, "--database", url)
+	copied := s.answer("--take-over", "--transactional-id", s.prefix, "--database", url)
 	must(t, s.command("psql", url, "-c",
 		"INSERT INTO outbox (topic, value) VALUES ('"+topic+"', 'staged')").Run())
 	s.read(topic, 3)
 	copied.stop()
-	s.launch("--transactional-id", s.prefix)
+	s.answer("--take-over", "--transactional-id", s.prefix)
 	s.expect(topic, "a b staged")
+}
+
+// answer expects a relay to refuse, and launches another with one of the flags that it names.
+func (s *site) answer(flag string, args ...string) *process {
+	s.t.Helper()
+	refused := s.launch(args...)
+	name := refused.await(flag + ` ([\w/]+)|Relaying`)[1]
+	if name == "" {
+		s.t.Fatalf("the relay does not ask for %s", flag)
+	}
+	refused.kill()
+	return s.launch(append(args, flag, name)...)
+}
+
+func TestCopyFromADumpDoesNotDecideForItsOriginal(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	relay := s.launch("--transactional-id", s.prefix)
+	relay.await("Relaying")
+	relay.stop()
+	s.insert(topic, "real")
+	url := s.copyByDump("staging")
+	must(t, s.command("psql", url, "-c", "UPDATE outbox SET value = 'scrubbed'").Run())
+	out := s.run(1, "--transactional-id", s.prefix, "--database", url, "--take-over", "1/1")
+	if !strings.Contains(out, "--take-over") {
+		t.Error(out)
+	}
+	s.launch("--transactional-id", s.prefix)
+	s.expect(topic, "real")
+}
+
+func TestDumpOnAnotherServerNeedsADecision(t *testing.T) {
+	for flag, copies := range map[string]int{"--take-over": 1, "--unrelated-to": 2} {
+		t.Run(flag[2:], func(t *testing.T) {
+			brokertest.NeedOwn(t)
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			old := strings.Repeat("old ", 40) // They take two rounds.
+			s.insert(topic, strings.Fields(old)...)
+			dump, err := s.command("pg_dump", s.url).Output()
+			must(t, err)
+			relay := s.launch()
+			s.awaitRows(0)
+			relay.stop()
+
+			s.server = startServer(t)
+			load := s.command("psql", "-Xq", "-v", "ON_ERROR_STOP=1", s.url)
+			load.Stdin = bytes.NewReader(dump)
+			must(t, load.Run())
+			relay = s.answer(flag)
+			s.awaitRows(0)
+			relay.stop()
+			s.launch().await("Relaying")
+			s.expect(topic, strings.TrimSpace(strings.Repeat(old, copies)))
+		})
+	}
 }
 
 // A restorable is a site whose broker can go back in time.

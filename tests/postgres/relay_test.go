@@ -150,6 +150,14 @@ func start(t testing.TB, cmd *exec.Cmd) *process {
 }
 
 func (s *site) launch(args ...string) *process {
+	// An external broker has the receipts of other sites, about which the relay would ask.
+	if brokertest.External() != "" && !slices.Contains(args, "status") {
+		id := s.prefix
+		if i := slices.Index(args, "--table"); i >= 0 {
+			id += args[i+1]
+		}
+		args = append([]string{"--transactional-id", id}, args...)
+	}
 	return start(s.t, s.oncelog(append([]string{"outbox"}, args...)...))
 }
 

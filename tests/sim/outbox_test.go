@@ -67,7 +67,7 @@ func (s *outboxSession) run(statement func(*database)) error {
 }
 
 func (s *outboxSession) Identity() outbox.Identity {
-	return outbox.Identity{ID: "table", Origin: fmt.Sprint(s.timeline)}
+	return outbox.Identity{ID: "table", Origin: fmt.Sprint("1/1/", s.timeline)}
 }
 
 // TryLock sometimes grants the lock to a second relay, which fencing must make harmless.

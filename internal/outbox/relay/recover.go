@@ -53,11 +53,12 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.last = last.Receipt
-	if err := r.deleteRows(ctx); err != nil {
+	last, err = r.adopt(ctx, last)
+	if err != nil {
 		return err
 	}
-	if err := r.park(ctx, last); err != nil {
+	r.last = last.Receipt
+	if err := r.deleteRows(ctx); err != nil {
 		return err
 	}
 	if err := r.deleteReturned(ctx); err != nil {
@@ -69,18 +70,6 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if !last.found && r.last.Origin == "" { // A backup from now on says where the relay was.
 		err = r.commit(ctx, nil, outbox.Receipt{Sent: r.history.sent})
 	}
-	return cmp.Or(err, r.producer.checkEnded())
-}
-
-// park copies a receipt of another origin. If that database is still in use, its relay needs it.
-func (r *relay) park(ctx context.Context, last storedReceipt) error {
-	origin := r.table.Identity().Origin
-	if last.Origin == "" || last.Origin == origin {
-		return nil
-	}
-	r.say("The last receipt is from the database %s, and this is %s: a failover, a restore "+
-		"or a copy. If both are in use, give each its own --transactional-id.", last.Origin, origin)
-	err := r.producer.commitRows(ctx, nil, parkedKey(r.id, last.Origin), last.Receipt)
 	return cmp.Or(err, r.producer.checkEnded())
 }
 

@@ -49,6 +49,9 @@ type Options struct {
 	PollInterval    time.Duration // of an empty table
 	// Resend sends all kept rows again if the brokers have no receipt for them.
 	Resend bool
+	// TakeOver and UnrelatedTo answer a refusal that asks whether the table continues a receipt.
+	// Each is the name that the refusal gives, so it cannot answer a later one by accident.
+	TakeOver, UnrelatedTo string
 
 	Counters *outbox.Counters
 	Notef    func(format string, args ...any)
@@ -134,7 +137,11 @@ func (r *relay) session(ctx context.Context) (err error) {
 		r.Counters.Active.Store(false)
 		r.Counters.Blocked.Store(false)
 	}()
-	r.id = cmp.Or(r.TransactionalID, "outbox-"+r.table.Identity().ID)
+	id := cmp.Or(r.TransactionalID, "outbox-"+r.table.Identity().ID)
+	if id != r.id { // What the relay knows concerns other receipts.
+		r.id = id
+		r.history = history{}
+	}
 	r.limit = firstRoundRows
 	r.searched = false
 	r.holds = holds{byTopic: map[string]*hold{}}
@@ -295,6 +302,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbox.Receipt) error {
 	receipt.Origin = r.table.Identity().Origin
 	receipt.Cluster = r.history.cluster
+	receipt.Previous = r.last.Previous
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)
 	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {
 		return err

@@ -55,7 +55,9 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64, err error) {
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		var old outbox.Receipt
-		if !isKeyOf(r.id, string(record.Key)) || !decodeReceipt(record.Value, &old) {
+		key := string(record.Key)
+		own := isKeyOf(r.id, key) || r.last.Previous != "" && isKeyOf(r.last.Previous, key)
+		if !own || !decodeReceipt(record.Value, &old) {
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)

@@ -7,8 +7,9 @@
 //     so a cursor would skip rows.
 //   - A read also shows commits that a crash or a failover would undo. So Confirm precedes each
 //     receipt. That also makes the previous deletion durable before its receipt is replaced.
-//   - The table's definition is checked after each read, because a migration may come at any time.
-//     Those statements use subqueries, because joins are planned as scans of whole catalogs.
+//   - The table's definition is checked after each read and within each deletion, because a
+//     migration may come at any time. Those statements use subqueries, because joins are planned
+//     as scans of whole catalogs.
 //   - An id can return after TRUNCATE or a restore, so a row is named by its creation time too.
 //   - A hot standby grants advisory locks and shows deleted rows, so only a primary is accepted.
 //   - The session's settings are startup parameters. A pooler rejects or drops those, whereas SET

@@ -34,6 +34,7 @@ type shape struct {
 	binary      [numFields]bool
 	numbers     [numFields]string // of the columns in the catalog; "" for a missing one
 	createdType string
+	versions    string // of all columns, as columnVersions selects them
 	sequence    string // its OID
 	warning     string
 }
@@ -73,14 +74,19 @@ const describeColumns = `SELECT attname,
 	EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisunique AND indisvalid
 		AND indnkeyatts = 1 AND indkey[0] = attnum AND indpred IS NULL),
 	seqrelid::regclass, seqcache > 1 OR seqincrement < 0 OR seqcycle, attnum, seqrelid,
-	seqincrement > 1 AND attidentity <> 'a'
+	seqincrement > 1 AND attidentity <> 'a', pg_attribute.xmin
 	FROM pg_attribute LEFT JOIN LATERAL (SELECT * FROM pg_sequence WHERE seqrelid = ANY(ARRAY(
 		SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'
 			AND refclassid = 'pg_class'::regclass AND refobjid = attrelid AND refobjsubid = attnum
 		UNION ALL SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass
 			AND objid = (SELECT oid FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum)))
 		OFFSET 0) s ON true
-	WHERE attrelid = (SELECT $1::oid) AND attnum > 0 AND NOT attisdropped`
+	WHERE attrelid = (SELECT $1::oid) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`
+
+// columnVersions changes with each migration of a column, even one that is reverted. A statement
+// takes its snapshot after its locks, so one on the table sees the definition that it works with.
+const columnVersions = `(SELECT string_agg(xmin || ' ', '' ORDER BY attnum) FROM pg_attribute
+	WHERE attrelid = to_regclass($3::text) AND attnum > 0 AND NOT attisdropped)`
 
 func (s *session) setupError(problem, fix string, args ...any) error {
 	return SetupError(fmt.Sprintf("table %s %s. Fix: %s", s.Names, problem,
@@ -124,6 +130,9 @@ func (s *session) inspect(ctx context.Context, earlier *shape) (shape, error) {
 	rows, err := s.query(ctx, describeColumns, found.oid)
 	if err != nil {
 		return found, err
+	}
+	for _, row := range rows {
+		found.versions += row[9] + " "
 	}
 	for i, c := range columns {
 		at := slices.IndexFunc(rows, func(row []string) bool { return row[0] == s.name(c.role) })

@@ -236,6 +236,7 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	// The subquery hides the ids from the planner, which would make an estimate for each.
 	const ids = "(SELECT $1::bigint[])::bigint[]"
 	sql := fmt.Sprintf("DELETE FROM %s WHERE %s = ANY(%s) AND %s = ($2::%s[])[%s] "+
+		"AND "+columnVersions+" = $4::text "+
 		"AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)",
 		s.qualified, s.column(ID), ids, s.fields[createdField], s.createdType, position)
 	if s.options.Keep > 0 && r.Sent > 0 {
@@ -245,7 +246,12 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	if s.createdType == timestamptz {
 		createdOID = timestamptzOID
 	}
-	return s.change(ctx, sql, array(bigintOID, r.IDs), array(createdOID, r.Created))
+	n, err := s.change(ctx, sql, array(bigintOID, r.IDs), array(createdOID, r.Created),
+		[]byte(s.qualified), []byte(s.versions))
+	if err == nil && n < int64(len(r.IDs)) {
+		err = s.checkShape(ctx)
+	}
+	return n, err
 }
 
 func (s *session) NextID(ctx context.Context) (id int64, known bool, err error) {

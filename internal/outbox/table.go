@@ -30,7 +30,7 @@ type Table interface {
 	// synchronous standbys. It needs a row for that, and reports false if that row is gone.
 	Confirm(ctx context.Context, id int64) (bool, error)
 	// Delete removes the rows of a receipt that still exist, and returns their number. It moves
-	// them to the archive if there is one.
+	// them to the archive if there is one. It fails if the table's definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
 	// number.

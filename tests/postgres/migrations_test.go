@@ -139,3 +139,38 @@ func TestCoarseCreationTimeIsRefused(t *testing.T) {
 	}
 	s.launch().await("Relaying")
 }
+
+// migrateInRound runs a migration after a round has read a row, and before it deletes that. A
+// trigger stops the round in its confirmation, which the migration then waits for.
+func (s *site) migrateInRound(topic, value, migration string) {
+	s.exec(`CREATE OR REPLACE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql
+			AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
+		CREATE OR REPLACE TRIGGER pause AFTER DELETE ON outbox EXECUTE FUNCTION pause()`)
+	pause, err := s.Begin()
+	must(s.t, err)
+	_, err = pause.Exec(`SELECT pg_advisory_xact_lock(1)`)
+	must(s.t, err)
+	s.exec(`INSERT INTO outbox (topic, value, created_at)
+		VALUES ($1, $2, '2027-01-01 12:00:00.123456Z')`, topic, value)
+	s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'advisory'`)
+	migrated := make(chan error, 1)
+	go func() {
+		_, err := s.Exec(migration)
+		migrated <- err
+	}()
+	s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'relation'`)
+	must(s.t, pause.Rollback())
+	must(s.t, <-migrated)
+}
+
+func TestRowIsKeptAsTheTableIsAtItsDeletion(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--keep", "1h")
+	topic := s.createTopic("orders", 1)
+	s.launch("--keep", "1h").await("Relaying")
+	s.migrateInRound(topic, "a", `ALTER TABLE outbox ALTER value TYPE bytea USING value::bytea`)
+	s.awaitRows(0)
+	if s.number(`SELECT count(*) FROM outbox_sent WHERE value = 'a'`) != 1 {
+		t.Error("the kept row has another value")
+	}
+}

@@ -34,6 +34,7 @@ type shape struct {
 	binary      [numFields]bool
 	numbers     [numFields]string // of the columns in the catalog; "" for a missing one
 	createdType string
+	times       string // see Identity.Times
 	versions    string // of all columns, as columnVersions selects them
 	sequence    string // its OID
 	warning     string
@@ -257,6 +258,7 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 		// A conversion between the two types would depend on the session's time zone.
 		to.fields[i] = name + "::" + kind
 		to.createdType = kind
+		to.times = to.oid + "/" + described[6] + "/" + described[9]
 	}
 	return nil
 }

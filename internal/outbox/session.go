@@ -98,7 +98,9 @@ func (s *session) wrap(err error) error {
 	return nil
 }
 
-func (s *session) Identity() Identity { return Identity{s.id, s.origin, s.warning} }
+func (s *session) Identity() Identity {
+	return Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
+}
 
 // TryLock does not wait, because a waiting statement would keep vacuum from removing rows.
 func (s *session) TryLock(ctx context.Context) (bool, error) {

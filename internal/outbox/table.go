@@ -60,7 +60,10 @@ type Identity struct {
 	ID string
 	// Origin is SERVER/DATABASE/TIMELINE. A failover changes only the last part, which may be
 	// missing.
-	Origin  string
+	Origin string
+	// Times is TABLE/COLUMN/VERSION. The last parts differ after a migration that may have changed
+	// the creation times of the rows.
+	Times   string
 	Warning string // about the table's definition; may be empty
 }
 
@@ -97,6 +100,7 @@ type Receipt struct {
 	Sent    int64  `json:"sent,omitempty"`
 	Origin  string `json:"origin,omitempty"`  // of the database
 	Cluster string `json:"cluster,omitempty"` // the cluster id of the brokers
+	Times   string `json:"times,omitempty"`   // of the table's Identity
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
 	// Previous is the transactional id whose receipts were taken over, if any.

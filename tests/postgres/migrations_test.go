@@ -174,3 +174,31 @@ func TestRowIsKeptAsTheTableIsAtItsDeletion(t *testing.T) {
 		t.Error("the kept row has another value")
 	}
 }
+
+func TestRoundedCreationTimeSendsNoRowTwice(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--keep", "1h")
+	topic := s.createTopic("orders", 1)
+	s.launch("--keep", "1h").await("Relaying")
+	s.migrateInRound(topic, "a", `ALTER TABLE outbox ALTER created_at TYPE timestamptz(3)`)
+	s.expect(topic, "a")
+}
+
+func TestChangedCreationTimeNeedsADecision(t *testing.T) {
+	const shift = `ALTER TABLE outbox ALTER created_at TYPE timestamp
+		USING created_at AT TIME ZONE 'Asia/Tokyo'`
+	for flag, want := range map[string]string{"--take-over": "a", "--unrelated-to": "a a"} {
+		t.Run(flag[2:], func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			relay := s.launch()
+			relay.await("Relaying")
+			s.migrateInRound(topic, "a", shift)
+			relay.await("another creation time")
+			relay.kill()
+			s.answer(flag)
+			s.expect(topic, want)
+		})
+	}
+}

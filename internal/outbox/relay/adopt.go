@@ -35,6 +35,9 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	if err != nil {
 		return last, err
 	}
+	if databaseOf(last.Origin) != databaseOf(identity.Origin) {
+		last.Times = ""
+	}
 	if last.Origin != "" { // A receipt of v0.5.0 is known by the lack of it.
 		last.Origin = identity.Origin
 	}

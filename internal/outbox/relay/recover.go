@@ -118,7 +118,8 @@ func (r *relay) position(
 		return last.Sent, err
 	}
 	switch first := rows[0]; {
-	case last.found && (first.Number > last.Sent || len(last.IDs) == 0 || last.Has(first)):
+	case last.found && (first.Number > last.Sent || len(last.IDs) == 0 || last.Has(first)),
+		r.isMigrated(last.Receipt) && slices.Contains(last.IDs, first.ID):
 		return last.Sent, nil
 	case r.Resend:
 		rows, err = archive.After(ctx, math.MinInt64, 1)

@@ -301,6 +301,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 // commit writes records with their receipt, which becomes the last one.
 func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbox.Receipt) error {
 	receipt.Origin = r.table.Identity().Origin
+	receipt.Times = r.table.Identity().Times
 	receipt.Cluster = r.history.cluster
 	receipt.Previous = r.last.Previous
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)

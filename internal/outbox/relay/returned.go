@@ -3,8 +3,10 @@ package relay
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,6 +17,10 @@ import (
 
 // keepAliveInterval is well below the time after which the database ends an idle session.
 const keepAliveInterval = 5 * time.Second
+
+// roundingMicros bounds what a migration to the coarsest accepted type does to a creation time. No
+// other row can get a sent row's id within that time.
+const roundingMicros = 1000
 
 // deleteReturned deletes the rows that any receipt names. Each session does so once, because the
 // database may have gone back in time before it, without any other sign.
@@ -30,6 +36,9 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 		}
 		if len(rows.IDs) == 0 && r.last.Highest != 0 {
 			break
+		}
+		if err := r.deleteMigrated(ctx, rows); err != nil {
+			return err
 		}
 		n, err := r.search(ctx, rows)
 		if err != nil {
@@ -61,6 +70,9 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)
+		if r.isMigrated(old) {
+			old, _ = retime(old, rows, roundingMicros)
+		}
 		if !namesAny(old, rows) {
 			return nil
 		}
@@ -69,6 +81,56 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 		return err
 	})
 	return deleted, err
+}
+
+// isMigrated reports whether the table's creation times may have changed since a receipt.
+func (r *relay) isMigrated(receipt outbox.Receipt) bool {
+	now := r.table.Identity()
+	table, _, _ := strings.Cut(now.Times, "/")
+	return receipt.Times != now.Times && strings.HasPrefix(receipt.Times, table+"/") &&
+		databaseOf(receipt.Origin) == databaseOf(now.Origin)
+}
+
+// deleteMigrated deletes the rows of the last receipt whose times a migration has changed. If that
+// was more than rounding, they may also be new rows with the same ids.
+func (r *relay) deleteMigrated(ctx context.Context, rows outbox.Receipt) error {
+	if !r.isMigrated(r.last) {
+		return nil
+	}
+	tolerance := uint64(roundingMicros)
+	if r.TakeOver == r.last.Times {
+		tolerance = math.MaxUint64
+	}
+	retimed, others := retime(r.last, rows, tolerance)
+	if len(others) > 0 && r.UnrelatedTo != r.last.Times {
+		return outbox.SetupError(fmt.Sprintf("table %s has %s with the id of a sent row but "+
+			"another creation time, from the id %d on, and that column was migrated. If the "+
+			"migration has changed the times, start the relay with --take-over %s, which deletes "+
+			"them. If the ids have started again, start it with --unrelated-to %[4]s, which "+
+			"sends them", r.Names, prose.Count(len(others), "row"), others[0], r.last.Times))
+	}
+	_, err := r.table.Delete(ctx, retimed)
+	return err
+}
+
+// retime gives a receipt the times that its ids have in rows, if they are within a tolerance. It
+// also returns the ids whose times are not.
+func retime(receipt, rows outbox.Receipt, tolerance uint64) (_ outbox.Receipt, others []int64) {
+	receipt.Created = slices.Clone(receipt.Created)
+	for i, id := range receipt.IDs {
+		at, found := slices.BinarySearch(rows.IDs, id)
+		if !found {
+			continue
+		}
+		was := receipt.Created[i]
+		is := rows.Created[at]
+		if uint64(max(was, is)-min(was, is)) <= tolerance {
+			receipt.Created[i] = is
+		} else {
+			others = append(others, id)
+		}
+	}
+	return receipt, others
 }
 
 func namesAny(receipt, rows outbox.Receipt) bool {

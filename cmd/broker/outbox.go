@@ -75,6 +75,14 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		"the table continues the receipts that a refusal calls `NAME`")
 	fs.StringVar(&o.UnrelatedTo, "unrelated-to", "",
 		"the table does not continue the receipts that a refusal calls `NAME`")
+	fs.Func("dropped", "the table has lost the optional `COLUMN` on purpose; repeatable",
+		func(column string) error {
+			if column != outbox.Key && column != outbox.Partition && column != outbox.Headers {
+				return errors.New("expected key, partition or headers")
+			}
+			o.Dropped = append(o.Dropped, column)
+			return nil
+		})
 	fs.BoolVar(&tables.DeadLetters, "dead-letters", false, "move bad rows to a table of their own")
 	metrics := fs.String("metrics", "", "serve /metrics at `HOST:PORT`")
 	durationVar(fs, &o.PollInterval, "poll-interval", 20*time.Millisecond,

@@ -99,7 +99,13 @@ func (s *session) wrap(err error) error {
 }
 
 func (s *session) Identity() Identity {
-	return Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
+	identity := Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
+	for i, c := range columns {
+		if c.optional && s.numbers[i] != "" {
+			identity.Columns = append(identity.Columns, c.role)
+		}
+	}
+	return identity
 }
 
 // TryLock does not wait, because a waiting statement would keep vacuum from removing rows.

@@ -64,7 +64,8 @@ type Identity struct {
 	// Times is TABLE/COLUMN/VERSION. The last parts differ after a migration that may have changed
 	// the creation times of the rows.
 	Times   string
-	Warning string // about the table's definition; may be empty
+	Columns []string // the optional ones that the table has, by their default names
+	Warning string   // about the table's definition; may be empty
 }
 
 // A Selection chooses the first rows by id. A NULL topic counts as "".
@@ -97,10 +98,11 @@ type Receipt struct {
 	// A receipt of v0.5.0 lacks these fields.
 
 	// Sent counts the rows of all receipts so far. So it is the number of this receipt's last row.
-	Sent    int64  `json:"sent,omitempty"`
-	Origin  string `json:"origin,omitempty"`  // of the database
-	Cluster string `json:"cluster,omitempty"` // the cluster id of the brokers
-	Times   string `json:"times,omitempty"`   // of the table's Identity
+	Sent    int64    `json:"sent,omitempty"`
+	Origin  string   `json:"origin,omitempty"`  // of the database
+	Cluster string   `json:"cluster,omitempty"` // the cluster id of the brokers
+	Times   string   `json:"times,omitempty"`   // of the table's Identity
+	Columns []string `json:"columns,omitempty"` // the same
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
 	// Previous is the transactional id whose receipts were taken over, if any.

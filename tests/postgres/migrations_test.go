@@ -202,3 +202,25 @@ func TestChangedCreationTimeNeedsADecision(t *testing.T) {
 		})
 	}
 }
+
+func TestVanishedColumnNeedsADecision(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	relay := s.launch()
+	relay.await("Relaying")
+	relay.stop()
+	s.insert(topic, "a")
+	s.exec(`ALTER TABLE outbox RENAME key TO msg_key`)
+	s.launch().await("--column key=NAME.* --dropped key")
+	relay = s.launch("--column", "key=msg_key")
+	if key := s.read(topic, 1)[0].Key; string(key) != "k" {
+		t.Errorf("the key is %q", key)
+	}
+	relay.stop()
+	for _, args := range [][]string{{"--dropped", "key"}, nil} {
+		relay = s.launch(args...)
+		relay.await("Relaying")
+		relay.stop()
+	}
+}

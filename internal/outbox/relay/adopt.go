@@ -30,6 +30,9 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 			"another --transactional-id", r.id, from, databaseOf(identity.Origin)))
 	}
 	if err == nil {
+		err = r.checkColumns(last.Columns, identity.Columns)
+	}
+	if err == nil {
 		err = r.park(ctx, last)
 	}
 	if err != nil {
@@ -40,12 +43,25 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	}
 	if last.Origin != "" { // A receipt of v0.5.0 is known by the lack of it.
 		last.Origin = identity.Origin
+		last.Columns = identity.Columns
 	}
 	if reflect.DeepEqual(last.Receipt, stored.Receipt) {
 		return last, nil
 	}
 	err = r.producer.commitRows(ctx, nil, r.id, last.Receipt)
 	return last, cmp.Or(err, r.producer.checkEnded())
+}
+
+// checkColumns refuses if a column has vanished, because it may only have another name.
+func (r *relay) checkColumns(before, now []string) error {
+	for _, column := range before {
+		if !slices.Contains(now, column) && !slices.Contains(r.Dropped, column) {
+			return outbox.SetupError(fmt.Sprintf("table %s no longer has the column %s. If it "+
+				"has another name, start the relay with --column %[2]s=NAME. To send the records "+
+				"without it, start the relay with --dropped %[2]s", r.Names, column))
+		}
+	}
+	return nil
 }
 
 // databaseOf returns an origin without its timeline.

@@ -52,6 +52,8 @@ type Options struct {
 	// TakeOver and UnrelatedTo answer a refusal that asks whether the table continues a receipt.
 	// Each is the name that the refusal gives, so it cannot answer a later one by accident.
 	TakeOver, UnrelatedTo string
+	// Dropped has the optional columns that the table may have lost since the last receipt.
+	Dropped []string
 
 	Counters *outbox.Counters
 	Notef    func(format string, args ...any)
@@ -300,8 +302,10 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 
 // commit writes records with their receipt, which becomes the last one.
 func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbox.Receipt) error {
-	receipt.Origin = r.table.Identity().Origin
-	receipt.Times = r.table.Identity().Times
+	identity := r.table.Identity()
+	receipt.Origin = identity.Origin
+	receipt.Times = identity.Times
+	receipt.Columns = identity.Columns
 	receipt.Cluster = r.history.cluster
 	receipt.Previous = r.last.Previous
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)

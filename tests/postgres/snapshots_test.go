@@ -49,3 +49,36 @@ func TestRowsThatReturnBehindAHeldRowAreNotSentAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestGapIsReportedByARelayThatHasSentNothing(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("a")
+	relay.stop()
+	s.broker.Stop()
+	copied := filepath.Join(t.TempDir(), "copy")
+	must(t, exec.Command("cp", "-a", s.broker.Dir(), copied).Run())
+	s.broker.Restart()
+	relay = s.launch()
+	s.relay("b", "c")
+	relay.stop()
+	relay = s.launch()
+	relay.await("Relaying")
+	s.broker.Stop()
+	must(t, os.RemoveAll(s.broker.Dir()))
+	must(t, os.Rename(copied, s.broker.Dir()))
+	s.broker.Restart()
+	relay.await("have lost the records of 2 rows")
+}
+
+func TestResendReportsTheRowsThatHaveExpired(t *testing.T) {
+	s := newRestorable(t)
+	s.succeed("backup", "now")
+	relay := s.launch("--keep", "1h")
+	s.relay("a", "b", "c")
+	relay.stop()
+	s.exec(`DELETE FROM outbox_sent WHERE value < 'c'`)
+	s.restore()
+	s.launch("--keep", "1h", "--resend").await("have lost the records of 2 rows")
+	s.expect(s.topic, "c")
+}

@@ -27,7 +27,7 @@ const watchInterval = 2 * time.Second
 // history is what a relay knows about both sides. It outlasts a session.
 type history struct {
 	sent    int64  // the number of the last row; the next round continues it
-	deleted int64  // the number of the last row that this process has sent and deleted
+	deleted int64  // the number of the last row that is known to be sent and deleted
 	cluster string // of the brokers, at the last recovery
 	// doubt is the last receipt of another cluster, until the next id shows whether rows followed
 	// it. It may be nil.
@@ -102,8 +102,12 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 			err = r.checkDoubt(ctx, next)
 		}
 	}
+	if err != nil {
+		return err
+	}
 	h.sent = max(h.sent, h.deleted)
-	return err
+	h.deleted = h.sent
+	return nil
 }
 
 // position returns the number of the last kept row that the brokers have.
@@ -121,6 +125,8 @@ func (r *relay) position(
 	case last.found && (first.Number > last.Sent || len(last.IDs) == 0 || last.Has(first)),
 		r.isMigrated(last.Receipt) && slices.Contains(last.IDs, first.ID):
 		return last.Sent, nil
+	case r.Resend && !last.found:
+		return 0, nil // The first rows may have expired.
 	case r.Resend:
 		rows, err = archive.After(ctx, math.MinInt64, 1)
 		if err != nil || len(rows) == 0 {

@@ -263,10 +263,8 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 }
 
 func (s *session) NextID(ctx context.Context) (id int64, known bool, err error) {
-	rows, err := s.query(ctx, fmt.Sprintf(`SELECT coalesce(min(%s)::bigint, CASE
-		WHEN has_sequence_privilege($1::oid, 'SELECT, USAGE')
-		THEN pg_sequence_last_value($1::oid) + 1 END) FROM %s`, s.column(ID), s.qualified),
-		s.sequence)
+	rows, err := s.query(ctx, `SELECT CASE WHEN has_sequence_privilege($1::oid, 'SELECT, USAGE')
+		THEN pg_sequence_last_value($1::oid) + 1 END`, s.sequence)
 	if err != nil || rows[0][0] == "" {
 		return 0, false, err
 	}

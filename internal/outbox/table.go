@@ -35,7 +35,7 @@ type Table interface {
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
 	// number.
 	MoveToDeadLetters(ctx context.Context, q Selection, problem string) (int64, error)
-	// NextID returns the id of the first row, or else the next id if the user may see that.
+	// NextID returns the id of the next row to be inserted, if the user may see that.
 	NextID(context.Context) (id int64, known bool, err error)
 	// ShowGap sets Backlog.Gap until the session ends.
 	ShowGap(context.Context) error
@@ -105,8 +105,17 @@ type Receipt struct {
 	Columns []string `json:"columns,omitempty"` // the same
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
+	// Newest is the sent row that was inserted last. Unlike Highest, it follows ids that start
+	// again.
+	Newest RowName `json:"newest,omitzero"`
 	// Previous is the transactional id whose receipts were taken over, if any.
 	Previous string `json:"previous,omitempty"`
+}
+
+// A RowName is a row's id and its creation time. The time is 0 if only the id is known.
+type RowName struct {
+	ID      int64 `json:"id"`
+	Created int64 `json:"created,omitempty"`
 }
 
 // Add appends a row, whose id must be the highest so far.

@@ -82,3 +82,33 @@ func TestResendReportsTheRowsThatHaveExpired(t *testing.T) {
 	s.launch("--keep", "1h", "--resend").await("have lost the records of 2 rows")
 	s.expect(s.topic, "c")
 }
+
+func TestGapIsReportedBesideHeldRowsAndAfterAFirstReceipt(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after []string // the topics of the rows around the backup
+		want          string
+	}{
+		"first":      {nil, []string{"orders", "orders"}, "1 to 2: .* lacks 2 rows"},
+		"held":       {[]string{"bad", "orders"}, []string{"orders"}, "3 to 3: .* lacks 1 row"},
+		"held later": {[]string{"orders"}, []string{"bad", "orders"}, "2 to 3: .* lacks 1 row"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRestorable(t)
+			write := func(topics []string) {
+				for _, topic := range topics {
+					s.insert(topic, "a")
+				}
+				s.number(`SELECT 1 WHERE NOT EXISTS (SELECT FROM outbox WHERE topic = 'orders')`)
+			}
+			relay := s.launch()
+			relay.await("Relaying")
+			write(c.before)
+			s.succeed("backup", "now")
+			write(c.after)
+			relay.stop()
+			s.restore()
+			s.launch().await("may have lost the records of the rows " + c.want)
+			s.run(1, "status")
+		})
+	}
+}

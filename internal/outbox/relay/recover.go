@@ -29,9 +29,7 @@ type history struct {
 	sent    int64  // the number of the last row; the next round continues it
 	deleted int64  // the number of the last row that is known to be sent and deleted
 	cluster string // of the brokers, at the last recovery
-	// doubt is the last receipt of another cluster, until the next id shows whether rows followed
-	// it. It may be nil.
-	doubt *storedReceipt
+	doubt   *doubt // may be nil
 
 	reported string // the last gap
 	watched  time.Time
@@ -68,7 +66,7 @@ func (r *relay) recover(ctx context.Context) (err error) {
 		return err
 	}
 	if !last.found && r.last.Origin == "" { // A backup from now on says where the relay was.
-		err = r.commit(ctx, nil, outbox.Receipt{Sent: r.history.sent})
+		err = r.commitStart(ctx)
 	}
 	return cmp.Or(err, r.producer.checkEnded())
 }
@@ -91,16 +89,9 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 		return err
 	case h.deleted > h.sent && (last.Origin != "" || !last.found):
 		err = r.reportLost(ctx, h.deleted-h.sent)
-	case last.Cluster != "" && last.Cluster != h.cluster && h.deleted == 0 && resent == 0 &&
-		len(last.IDs) > 0:
-		h.doubt = &last
+	case last.Cluster != "" && last.Cluster != h.cluster && h.deleted == 0 && resent == 0:
+		h.doubt = &doubt{after: last.Newest.ID, since: last.time}
 		r.say("The brokers have a new cluster id, as after a restore or a mirror's promotion.")
-		var next int64
-		var known bool
-		next, known, err = r.table.NextID(ctx)
-		if known {
-			err = r.checkDoubt(ctx, next)
-		}
 	}
 	if err != nil {
 		return err
@@ -193,37 +184,6 @@ func (r *relay) keptRowError(row outbox.Row, err error) error {
 	return fmt.Errorf("a kept row cannot be sent again (%v). Set up its topic as it was, or give "+
 		"up that topic's rows: DELETE FROM %s WHERE topic = (SELECT topic FROM %[2]s WHERE "+
 		"number = %d);", err, r.Names.SentTable(), row.Number)
-}
-
-// checkDoubt reports a gap if ids were used between the receipt of another cluster and next. Such
-// ids may also belong to transactions that were rolled back.
-func (r *relay) checkDoubt(ctx context.Context, next int64) error {
-	last := r.history.doubt
-	r.history.doubt = nil
-	if last == nil || next <= slices.Max(last.IDs)+1 {
-		return nil
-	}
-	return r.reportGap(ctx, fmt.Sprintf("The brokers may have lost the records of the rows %d to "+
-		"%d: their last receipt is from %s, and the table has none of those rows.",
-		slices.Max(last.IDs)+1, next-1, last.time.UTC().Format(time.RFC3339)))
-}
-
-func (r *relay) reportLost(ctx context.Context, rows int64) error {
-	return r.reportGap(ctx, fmt.Sprintf("The brokers have lost the records of %s, which are no "+
-		"longer in the database. They follow the first %d rows that were sent.",
-		prose.Count(rows, "row"), r.history.sent))
-}
-
-func (r *relay) reportGap(ctx context.Context, text string) error {
-	if text != r.history.reported {
-		r.history.reported = text
-		r.Notef("%s Have the application write them again. With a --keep that reaches back to the "+
-			"backup, the relay would send them again.", text)
-	}
-	if r.Counters.Gap.Swap(true) {
-		return nil
-	}
-	return r.table.ShowGap(ctx)
 }
 
 // watch starts a recovery if the brokers have gone back in time, which an idle relay would not

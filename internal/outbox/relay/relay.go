@@ -31,6 +31,8 @@ const (
 	maxRoundRows = 2000
 	// firstRoundRows is low, because the database sends whole rounds even if their rows are huge.
 	firstRoundRows = 16
+	// maxSkewMicros allows for a writer that pauses between drawing an id and reading the clock.
+	maxSkewMicros = 1_000_000
 
 	busyPause     = 5 * time.Millisecond // between two rounds, unless rows are left
 	standbyPause  = 500 * time.Millisecond
@@ -80,6 +82,9 @@ type relay struct {
 	limit    int // of the rows in the next round
 	holds    holds
 	searched bool // for rows that have returned
+	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
+	// first round is sent, because a restore of the database ends the session.
+	skewMicros uint64
 }
 
 // Run relays the rows of a table exactly once, for each topic in the order of their ids. When
@@ -146,6 +151,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	}
 	r.limit = firstRoundRows
 	r.searched = false
+	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}}
 	if r.Counters.Gap.Load() {
 		if err := r.table.ShowGap(ctx); err != nil {
@@ -230,6 +236,9 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 	began := time.Now()
 	rows, cut, err := r.table.Read(ctx, outbox.Selection{Limit: r.limit, Except: r.holds.topics()})
 	if len(rows) == 0 && err == nil {
+		if err := r.checkDoubtAtRest(ctx); err != nil {
+			return 0, err
+		}
 		if r.Counters.Blocked.Load() { // Each read passes over all rows that are held up.
 			return min(max(r.PollInterval, 4*time.Since(began)), retryInterval), nil
 		}
@@ -271,7 +280,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if exists, err := r.table.Confirm(ctx, rows[0].ID); !exists {
 		return 0, err
 	}
-	if err := r.checkDoubt(ctx, rows[0].ID); err != nil {
+	if err := r.checkDoubtBefore(ctx, rows[:len(records)]); err != nil {
 		return 0, err
 	}
 	receipt.Sent = r.history.sent + int64(len(records))
@@ -290,6 +299,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 		return 0, err
 	}
 	r.Counters.Rows.Add(int64(len(records)))
+	r.skewMicros = maxSkewMicros
 	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}
@@ -307,6 +317,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Times = identity.Times
 	receipt.Columns = identity.Columns
 	receipt.Cluster = r.history.cluster
+	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)
 	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {

@@ -1,0 +1,126 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
+)
+
+// A doubt arises from a last receipt of another cluster. It lasts until the ids show whether rows
+// followed that receipt.
+type doubt struct {
+	after int64     // No row up to this id is lost.
+	since time.Time // of the receipt
+	asked bool      // the sequence
+}
+
+// commitStart writes the first receipt, so that a backup from now on says where the relay was.
+func (r *relay) commitStart(ctx context.Context) error {
+	next, known, err := r.table.NextID(ctx)
+	if err != nil {
+		return err
+	}
+	rows, _, err := r.table.Read(ctx, outbox.Selection{Limit: 1})
+	switch bad := asBadRow(err); {
+	case bad != nil:
+		r.last.Newest.ID = bad.row.ID - 1
+	case err != nil:
+		return err
+	case len(rows) > 0:
+		r.last.Newest.ID = rows[0].ID - 1
+	case known:
+		r.last.Newest.ID = next - 1
+	}
+	return r.commit(ctx, nil, outbox.Receipt{Sent: r.history.sent})
+}
+
+// newestAfter returns the newest row once those of a receipt are sent, and whether their ids have
+// started again: a row that has only committed late is older than the rows with higher ids.
+func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, restarted bool) {
+	newest = r.last.Newest
+	for i, id := range receipt.IDs {
+		created := receipt.Created[i]
+		reused := id <= newest.ID && newest.Created != 0 && created > newest.Created &&
+			uint64(created-newest.Created) > r.skewMicros
+		if id > newest.ID || reused {
+			newest = outbox.RowName{ID: id, Created: created}
+		}
+		restarted = restarted || reused
+	}
+	return newest, restarted
+}
+
+// checkDoubtBefore judges the doubt by rows that are about to be sent. A row that was held up does
+// not end it, because later rows may have overtaken that one.
+func (r *relay) checkDoubtBefore(ctx context.Context, rows []outbox.Row) error {
+	d := r.history.doubt
+	if d == nil {
+		return nil
+	}
+	i := slices.IndexFunc(rows, func(row outbox.Row) bool { return row.ID > d.after })
+	if i < 0 {
+		return nil
+	}
+	lost, err := r.checkIDs(ctx, rows[i].ID)
+	if err != nil {
+		return err
+	}
+	d.after = rows[i].ID
+	if lost || r.holds.byTopic[string(rows[i].Topic)] == nil {
+		r.history.doubt = nil
+	}
+	return nil
+}
+
+// checkDoubtAtRest judges the doubt by the sequence, when there is no row to send.
+func (r *relay) checkDoubtAtRest(ctx context.Context) error {
+	d := r.history.doubt
+	if d == nil || d.asked {
+		return nil
+	}
+	next, known, err := r.table.NextID(ctx)
+	if known {
+		_, err = r.checkIDs(ctx, next)
+	}
+	d.asked = err == nil
+	if known && err == nil {
+		r.history.doubt = nil
+	}
+	return err
+}
+
+// checkIDs reports a gap if the table lacks one of the ids in doubt before next. Such ids may also
+// belong to transactions that were rolled back.
+func (r *relay) checkIDs(ctx context.Context, next int64) (lost bool, err error) {
+	d := r.history.doubt
+	waiting, err := r.table.List(ctx, d.after+1, next-1)
+	missing := next - 1 - d.after - int64(len(waiting.IDs))
+	if err != nil || missing <= 0 {
+		return false, err
+	}
+	return true, r.reportGap(ctx, fmt.Sprintf("The brokers may have lost the records of the rows "+
+		"%d to %d: their last receipt is from %s, and the table lacks %s of those.", d.after+1,
+		next-1, d.since.UTC().Format(time.RFC3339), prose.Count(missing, "row")))
+}
+
+func (r *relay) reportLost(ctx context.Context, rows int64) error {
+	return r.reportGap(ctx, fmt.Sprintf("The brokers have lost the records of %s, which are no "+
+		"longer in the database. They follow the first %d rows that were sent.",
+		prose.Count(rows, "row"), r.history.sent))
+}
+
+func (r *relay) reportGap(ctx context.Context, text string) error {
+	if text != r.history.reported {
+		r.history.reported = text
+		r.Notef("%s Have the application write them again. With a --keep that reaches back to the "+
+			"backup, the relay would send them again.", text)
+	}
+	if r.Counters.Gap.Swap(true) {
+		return nil
+	}
+	return r.table.ShowGap(ctx)
+}

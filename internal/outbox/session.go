@@ -217,24 +217,32 @@ func (s *session) unreadable(ctx context.Context, q Selection, cause error) erro
 
 // Confirm commits a transaction that has written to the log but changes nothing. Only such a commit
 // waits for the disk and the standbys, and a deletion that is undone needs no further right.
-func (s *session) Confirm(ctx context.Context, id int64) (exists bool, err error) {
+func (s *session) Confirm(ctx context.Context, id int64) (transaction int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	row := fmt.Sprintf("FROM %s WHERE %s = %d", s.qualified, s.column(ID), id)
 	s.waitCancelled = false
 	results, err := s.conn.Exec(ctx, "BEGIN; SAVEPOINT s; DELETE "+row+"; SELECT "+row+
-		"; ROLLBACK TO s; COMMIT").ReadAll()
+		"; ROLLBACK TO s; SELECT pg_current_xact_id(); COMMIT").ReadAll()
 	switch {
 	case pgconn.Timeout(err), s.waitCancelled:
-		return false, s.wrap(fmt.Errorf("row %d is not sent yet, because a synchronous standby "+
+		return 0, s.wrap(fmt.Errorf("row %d is not sent yet, because a synchronous standby "+
 			"may lack it, or another transaction locks it", id))
 	case err != nil:
-		return false, s.wrap(err)
+		return 0, s.wrap(err)
 	case len(results[3].Rows) > 0:
-		return false, s.wrap(fmt.Errorf("DELETE does not remove row %d: drop the trigger or rule "+
+		return 0, s.wrap(fmt.Errorf("DELETE does not remove row %d: drop the trigger or rule "+
 			"that keeps it", id))
+	case results[2].CommandTag.RowsAffected() == 0:
+		return 0, nil
 	}
-	return results[2].CommandTag.RowsAffected() > 0, nil
+	return strconv.ParseInt(string(results[5].Rows[0][0]), 10, 64)
+}
+
+func (s *session) Reaches(ctx context.Context, transaction int64) (bool, error) {
+	rows, err := s.query(ctx, "SELECT pg_snapshot_xmax(pg_current_snapshot()) > $1::xid8",
+		strconv.FormatInt(transaction, 10))
+	return err == nil && rows[0][0] == "t", err
 }
 
 // Delete commits without waiting, because the next call of Confirm makes it durable.

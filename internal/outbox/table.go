@@ -27,8 +27,10 @@ type Table interface {
 	// List names the first rows in a range of ids, whatever their content.
 	List(ctx context.Context, first, last int64) (Receipt, error)
 	// Confirm waits until all that the session has read or deleted is on the disk and on the
-	// synchronous standbys. It needs a row for that, and reports false if that row is gone.
-	Confirm(ctx context.Context, id int64) (bool, error)
+	// synchronous standbys. It needs a row for that, and returns 0 if that row is gone.
+	Confirm(ctx context.Context, id int64) (transaction int64, err error)
+	// Reaches reports whether the database's history is as long as when Confirm gave a transaction.
+	Reaches(ctx context.Context, transaction int64) (bool, error)
 	// Delete removes the rows of a receipt that still exist, and returns their number. It moves
 	// them to the archive if there is one. It fails if the table's definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
@@ -107,7 +109,8 @@ type Receipt struct {
 	Highest int64 `json:"highest,omitempty"`
 	// Newest is the sent row that was inserted last. Unlike Highest, it follows ids that start
 	// again.
-	Newest RowName `json:"newest,omitzero"`
+	Newest      RowName `json:"newest,omitzero"`
+	Transaction int64   `json:"transaction,omitempty"` // that has confirmed the rows
 	// Previous is the transactional id whose receipts were taken over, if any.
 	Previous string `json:"previous,omitempty"`
 }

@@ -112,3 +112,20 @@ func TestGapIsReportedBesideHeldRowsAndAfterAFirstReceipt(t *testing.T) {
 		})
 	}
 }
+
+func TestSnapshotWithAnEmptyTableIsNoticed(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	putBack := s.snapshot()
+	relay := s.launch()
+	s.insert(topic, "a", "b")
+	s.awaitRows(0)
+	if out := relay.log.String(); strings.Contains(out, "restore") {
+		t.Error(out)
+	}
+	putBack()
+	relay.await("The database has lost commits")
+	s.expect(topic, "a b")
+	relay.await("uses ids again")
+}

@@ -112,15 +112,21 @@ func (s *outboxSession) List(
 	return list, err
 }
 
-func (s *outboxSession) Confirm(_ context.Context, id int64) (exists bool, err error) {
+func (s *outboxSession) Confirm(_ context.Context, id int64) (transaction int64, err error) {
 	err = s.run(func(d *database) {
-		exists = slices.ContainsFunc(d.rows, func(row outbox.Row) bool { return row.ID == id })
-		if exists {
+		if slices.ContainsFunc(d.rows, func(row outbox.Row) bool { return row.ID == id }) {
 			d.unconfirmed = nil
+			transaction = 1
 		}
 	})
-	return exists && err == nil, err
+	if err != nil {
+		return 0, err
+	}
+	return transaction, nil
 }
+
+// Reaches is always true, because a failover keeps all that was confirmed.
+func (s *outboxSession) Reaches(context.Context, int64) (bool, error) { return true, nil }
 
 func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) (n int64, err error) {
 	err = s.run(func(d *database) {

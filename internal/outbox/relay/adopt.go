@@ -40,6 +40,7 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	}
 	if databaseOf(last.Origin) != databaseOf(identity.Origin) {
 		last.Times = ""
+		last.Transaction = 0
 	}
 	if last.Origin != "" { // A receipt of v0.5.0 is known by the lack of it.
 		last.Origin = identity.Origin

@@ -55,6 +55,9 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := r.checkHistory(ctx, last.Transaction); err != nil {
+		return err
+	}
 	r.last = last.Receipt
 	if err := r.deleteRows(ctx); err != nil {
 		return err
@@ -69,6 +72,20 @@ func (r *relay) recover(ctx context.Context) (err error) {
 		err = r.commitStart(ctx)
 	}
 	return cmp.Or(err, r.producer.checkEnded())
+}
+
+// checkHistory says so if the database has lost a transaction that was durable. One that has been
+// busy since shows that only by its rows.
+func (r *relay) checkHistory(ctx context.Context, transaction int64) error {
+	if transaction == 0 {
+		return nil
+	}
+	reaches, err := r.table.Reaches(ctx, transaction)
+	if err == nil && !reaches {
+		r.say("The database has lost commits, as after a restore or a failover. Records may have " +
+			"been sent for rows that it no longer knows, and their ids may be used again.")
+	}
+	return err
 }
 
 // resend sends the kept rows that follow the last receipt, and reports the rows that are neither on

@@ -277,8 +277,14 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if len(records) == 0 {
 		return 0, err
 	}
-	if exists, err := r.table.Confirm(ctx, rows[0].ID); !exists {
+	receipt.Transaction, err = r.table.Confirm(ctx, rows[0].ID)
+	if receipt.Transaction == 0 {
 		return 0, err
+	}
+	if _, restarted := r.newestAfter(receipt); restarted {
+		r.say("The table %s uses ids again that were sent already, as after a restore of the "+
+			"database or TRUNCATE RESTART IDENTITY. The header id repeats, but %s does not.",
+			r.Names, rowHeader)
 	}
 	if err := r.checkDoubtBefore(ctx, rows[:len(records)]); err != nil {
 		return 0, err

@@ -114,6 +114,7 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		o.Names = table.names
 		o.Open = db.Open
+		o.ShowRefusal = db.ShowRefusal
 		if *metrics != "" {
 			stop, err := p.serveMetrics(*metrics, outbox.Metrics(o.Counters, db.Backlog))
 			if err != nil {
@@ -182,6 +183,9 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 		switch {
 		case *asJSON:
 			err = p.printJSON(b)
+		case b.Refused:
+			printLine(p.stdout, "%s A relay is running, but refuses to go on: its log has the "+
+				"cause and the fix.", text)
 		case !b.Relayed:
 			printLine(p.stdout, "%s No relay is running, or none can reach the brokers.", text)
 		case b.Gap:
@@ -192,7 +196,7 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 		default:
 			printLine(p.stdout, "%s A relay is running.", text)
 		}
-		if err == nil && (stalled || !b.Relayed || b.Gap) {
+		if err == nil && (stalled || !b.Relayed || b.Refused || b.Gap) {
 			err = errUnhealthy
 		}
 		return p.exit(err)
@@ -206,7 +210,7 @@ func awaitRelay(db *outbox.Database) (outbox.Backlog, error) {
 	defer cancel()
 	for {
 		b, err := db.Backlog(context.Background())
-		if err != nil || b.Relayed || !sleep.For(ctx, 250*time.Millisecond) {
+		if err != nil || b.Relayed && !b.Refused || !sleep.For(ctx, 250*time.Millisecond) {
 			return b, err
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // maxCounted is the largest backlog that is counted. A larger backlog is estimated from the range
@@ -17,6 +19,21 @@ type Backlog struct {
 	FirstID    *int64  `json:"firstId"`
 	Relayed    bool    `json:"relayRunning"` // a relay has the table's lock
 	Gap        bool    `json:"gap"`          // a relay reports that the brokers have lost rows
+	Refused    bool    `json:"refused"`      // a relay waits for a person to fix its setup
+}
+
+// ShowRefusal sets Backlog.Refused until withdraw is called, or for the 30 s that an idle session
+// lasts. It does nothing if the database cannot be reached.
+func (d *Database) ShowRefusal(ctx context.Context) (withdraw func()) {
+	conn, err := pgconn.ConnectConfig(ctx, d.config.Copy())
+	if err != nil {
+		return func() {}
+	}
+	s := &session{Names: d.names, conn: conn}
+	// The relay's log has the refusal in any case.
+	_, _ = s.query(ctx, "SELECT pg_advisory_lock_shared("+refusalClass+
+		", to_regclass($1)::oid::int)", s.String())
+	return s.Close
 }
 
 // Backlog measures the table, in a session of its own.
@@ -31,7 +48,8 @@ func (d *Database) Backlog(ctx context.Context) (b Backlog, err error) {
 			WHERE locktype = 'advisory' AND objid = $1 AND datname = current_database())
 		SELECT CASE WHEN n < %[4]s THEN n ELSE (SELECT max(%[2]s) - min(%[2]s) + 1 FROM %[1]s) END,
 		least(greatest(extract(epoch FROM clock_timestamp()) - created, 0), 1e9), first,
-		`+lockClass+` IN (TABLE locks), `+gapClass+` IN (TABLE locks)
+		`+lockClass+` IN (TABLE locks), `+gapClass+` IN (TABLE locks),
+		`+refusalClass+` IN (TABLE locks)
 		FROM (SELECT count(*) FROM (SELECT FROM %[1]s LIMIT %[4]s) r) c (n)
 		LEFT JOIN (SELECT t.%[2]s, extract(epoch FROM t.%[3]s::timestamptz) FROM %[1]s t
 			ORDER BY 1 LIMIT 1) f (first, created) ON true`,
@@ -46,5 +64,6 @@ func (d *Database) Backlog(ctx context.Context) (b Backlog, err error) {
 	}
 	b.Relayed = rows[0][3] == "t"
 	b.Gap = rows[0][4] == "t"
+	b.Refused = rows[0][5] == "t"
 	return b, nil
 }

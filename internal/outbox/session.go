@@ -20,8 +20,9 @@ const (
 	inspectInterval = time.Second
 
 	// These are the first keys of the advisory locks. The second key is the table's OID.
-	lockClass = "1869968482" // "outb"
-	gapClass  = "1869968487" // "outg"
+	lockClass    = "1869968482" // "outb"
+	gapClass     = "1869968487" // "outg"
+	refusalClass = "1869968498" // "outr"
 
 	bigintOID      = 20
 	textOID        = 25

@@ -224,3 +224,20 @@ func TestVanishedColumnNeedsADecision(t *testing.T) {
 		relay.stop()
 	}
 }
+
+func TestStatusNamesARelayThatRefuses(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	relay := s.launch()
+	relay.await("Relaying")
+	s.exec(`ALTER TABLE outbox RENAME key TO msg_key`)
+	relay.await("has renamed")
+	if out := s.run(1, "status"); !strings.Contains(out, "A relay is running, but refuses") {
+		t.Error(out)
+	}
+	s.exec(`ALTER TABLE outbox RENAME msg_key TO key`)
+	s.insert(topic, "a")
+	s.awaitRows(0)
+	s.run(0, "status")
+}

@@ -43,6 +43,8 @@ const (
 type Options struct {
 	Names outbox.Names
 	Open  func(context.Context) (outbox.Table, error)
+	// ShowRefusal, if not nil, tells "outbox status" that the relay waits for a person.
+	ShowRefusal func(context.Context) (withdraw func())
 	// Dial, if not nil, opens the connections to the brokers.
 	Dial kclient.DialFunc
 
@@ -66,11 +68,12 @@ type relay struct {
 	Options
 	client *kclient.Client
 
-	started bool          // the relay has relayed or stood by, so errors are no longer final
-	inDoubt bool          // rows of its last commit may still be in the table
-	backoff time.Duration // after the next error
-	said    string        // the last note
-	saidAt  time.Time
+	started  bool          // the relay has relayed or stood by, so errors are no longer final
+	inDoubt  bool          // rows of its last commit may still be in the table
+	backoff  time.Duration // after the next error
+	said     string        // the last note
+	saidAt   time.Time
+	withdraw func() // the refusal that is shown; may be nil
 
 	history history
 
@@ -98,10 +101,19 @@ func Run(ctx context.Context, c *kclient.Client, o Options) error {
 	r.client.Timeout = min(r.client.Timeout, kclient.TransactionTimeout/2)
 	r.client.Backoff = min(r.client.Backoff, 20*time.Millisecond) // for the last round's markers
 	r.client.OnSlow = func(err error) { r.Notef("Still trying: %v", err) }
+	defer r.withdrawRefusal()
 	for {
 		err := r.session(ctx)
-		if !r.started && (errors.As(err, new(outbox.SetupError)) || isDenial(err)) {
+		refused := errors.As(err, new(outbox.SetupError))
+		switch {
+		case !r.started && (refused || isDenial(err)):
 			return err
+		case refused && r.ShowRefusal != nil:
+			renewed := r.ShowRefusal(ctx)
+			r.withdrawRefusal()
+			r.withdraw = renewed
+		default:
+			r.withdrawRefusal()
 		}
 		if ctx.Err() == nil {
 			r.Counters.Failures.Add(1)
@@ -114,6 +126,13 @@ func Run(ctx context.Context, c *kclient.Client, o Options) error {
 		case stopped:
 			return nil
 		}
+	}
+}
+
+func (r *relay) withdrawRefusal() {
+	if r.withdraw != nil {
+		r.withdraw()
+		r.withdraw = nil
 	}
 }
 
@@ -168,6 +187,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 		return err
 	}
 	r.started = true
+	r.withdrawRefusal()
 	r.Counters.Active.Store(true)
 	r.say("Relaying the table %s, with the transactional id %s.", r.Names, r.id)
 	if warning := r.table.Identity().Warning; warning != "" {
@@ -193,6 +213,7 @@ func (r *relay) lock(ctx context.Context) error {
 		}
 		r.started = true
 		r.inDoubt = false
+		r.withdrawRefusal()
 		r.history.deleted = 0 // The other relay may number the rows in another way.
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)

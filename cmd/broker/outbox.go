@@ -151,8 +151,9 @@ func outboxStatusCommand() command {
 		name:    "outbox status",
 		usage:   "[flags]",
 		summary: "show how many rows wait in an outbox table, and for how long",
-		details: `It asks only the database. The exit code is 1 if no relay has the table, if the
-first row has waited for a minute, or if the brokers have lost rows.`,
+		details: `It asks only the database. The exit code is 1 if no relay has the table, if a
+relay refuses it, if the first row has waited for a minute, or if the brokers
+lack rows that were sent.`,
 		setup: setupOutboxStatus,
 	}
 }
@@ -191,12 +192,15 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 		case b.Gap:
 			printLine(p.stdout, "%s The brokers have lost rows that were sent: see the relay's "+
 				"log. Restart the relay to clear this report.", text)
+		case b.Debt:
+			printLine(p.stdout, "%s Kept rows of a topic wait to be sent again after a restore, "+
+				"and hold up that topic: see the relay's log.", text)
 		case stalled:
 			printLine(p.stdout, "%s The relay is stalled or behind: see its log.", text)
 		default:
 			printLine(p.stdout, "%s A relay is running.", text)
 		}
-		if err == nil && (stalled || !b.Relayed || b.Refused || b.Gap) {
+		if err == nil && (stalled || !b.Relayed || b.Refused || b.Gap || b.Debt) {
 			err = errUnhealthy
 		}
 		return p.exit(err)

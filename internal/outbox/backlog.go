@@ -20,6 +20,7 @@ type Backlog struct {
 	Relayed    bool    `json:"relayRunning"` // a relay has the table's lock
 	Gap        bool    `json:"gap"`          // a relay reports that the brokers have lost rows
 	Refused    bool    `json:"refused"`      // a relay waits for a person to fix its setup
+	Debt       bool    `json:"keptRowsWait"` // a topic still lacks its kept rows
 }
 
 // ShowRefusal sets Backlog.Refused until withdraw is called, or for the 30 s that an idle session
@@ -49,7 +50,7 @@ func (d *Database) Backlog(ctx context.Context) (b Backlog, err error) {
 		SELECT CASE WHEN n < %[4]s THEN n ELSE (SELECT max(%[2]s) - min(%[2]s) + 1 FROM %[1]s) END,
 		least(greatest(extract(epoch FROM clock_timestamp()) - created, 0), 1e9), first,
 		`+lockClass+` IN (TABLE locks), `+gapClass+` IN (TABLE locks),
-		`+refusalClass+` IN (TABLE locks)
+		`+refusalClass+` IN (TABLE locks), `+debtClass+` IN (TABLE locks)
 		FROM (SELECT count(*) FROM (SELECT FROM %[1]s LIMIT %[4]s) r) c (n)
 		LEFT JOIN (SELECT t.%[2]s, extract(epoch FROM t.%[3]s::timestamptz) FROM %[1]s t
 			ORDER BY 1 LIMIT 1) f (first, created) ON true`,
@@ -65,5 +66,6 @@ func (d *Database) Backlog(ctx context.Context) (b Backlog, err error) {
 	b.Relayed = rows[0][3] == "t"
 	b.Gap = rows[0][4] == "t"
 	b.Refused = rows[0][5] == "t"
+	b.Debt = rows[0][6] == "t"
 	return b, nil
 }

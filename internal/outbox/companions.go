@@ -130,9 +130,19 @@ func (s *session) Archive() Archive {
 type archive struct{ s *session }
 
 func (a archive) After(ctx context.Context, number int64, limit int) ([]Row, error) {
+	return a.read(ctx, fmt.Sprintf("number > %d", number), limit)
+}
+
+func (a archive) OfTopic(
+	ctx context.Context, topic string, number int64, limit int,
+) ([]Row, error) {
+	return a.read(ctx, fmt.Sprintf("number > %d AND topic = $1", number), limit, []byte(topic))
+}
+
+func (a archive) read(ctx context.Context, where string, limit int, args ...[]byte) ([]Row, error) {
 	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, key, value,
-		partition, headers, number FROM %s WHERE number > %d ORDER BY number LIMIT %d`,
-		a.s.SentTable(), number, limit), nil)
+		partition, headers, number FROM %s WHERE %s ORDER BY number LIMIT %d`,
+		a.s.SentTable(), where, limit), args)
 	return rows, err
 }
 

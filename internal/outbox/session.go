@@ -23,6 +23,7 @@ const (
 	lockClass    = "1869968482" // "outb"
 	gapClass     = "1869968487" // "outg"
 	refusalClass = "1869968498" // "outr"
+	debtClass    = "1869968484" // "outd"
 
 	bigintOID      = 20
 	textOID        = 25
@@ -40,6 +41,7 @@ type session struct {
 	prepared map[string]string // the name of each statement
 
 	inspected     time.Time
+	showsDebt     bool
 	waitCancelled bool // a commit has stopped waiting for the synchronous standbys
 }
 
@@ -117,6 +119,19 @@ func (s *session) TryLock(ctx context.Context) (bool, error) {
 
 func (s *session) ShowGap(ctx context.Context) error {
 	_, err := s.query(ctx, "SELECT pg_advisory_lock_shared("+gapClass+", $1::oid::int)", s.oid)
+	return err
+}
+
+func (s *session) ShowDebt(ctx context.Context, owes bool) error {
+	if owes == s.showsDebt {
+		return nil
+	}
+	s.showsDebt = owes
+	function := "pg_advisory_unlock_shared"
+	if owes {
+		function = "pg_advisory_lock_shared"
+	}
+	_, err := s.query(ctx, "SELECT "+function+"("+debtClass+", $1::oid::int)", s.oid)
 	return err
 }
 

@@ -41,6 +41,8 @@ type Table interface {
 	NextID(context.Context) (id int64, known bool, err error)
 	// ShowGap sets Backlog.Gap until the session ends.
 	ShowGap(context.Context) error
+	// ShowDebt sets or clears Backlog.Debt for this session. It is free if nothing changes.
+	ShowDebt(ctx context.Context, owes bool) error
 	// Archive returns the table of sent rows, or nil.
 	Archive() Archive
 	Close()
@@ -50,6 +52,8 @@ type Table interface {
 type Archive interface {
 	// After returns the first rows with a higher number.
 	After(ctx context.Context, number int64, limit int) ([]Row, error)
+	// OfTopic is like After, for the rows of one topic.
+	OfTopic(ctx context.Context, topic string, number int64, limit int) ([]Row, error)
 	// NumberAt returns the number of the last row that was sent by a time, or 0.
 	NumberAt(context.Context, time.Time) (int64, error)
 	// Expire deletes the first rows that are old enough, and returns their number.
@@ -111,6 +115,8 @@ type Receipt struct {
 	// again.
 	Newest      RowName `json:"newest,omitzero"`
 	Transaction int64   `json:"transaction,omitempty"` // that has confirmed the rows
+	// Debts has the topics that lack kept rows, each with the number that those rows follow.
+	Debts map[string]int64 `json:"debts,omitempty"`
 	// Previous is the transactional id whose receipts were taken over, if any.
 	Previous string `json:"previous,omitempty"`
 }

@@ -38,6 +38,7 @@ var exceptions = map[string]string{
 	outbox + "Table.MoveToDeadLetters: added": onlyInOpen,
 	outbox + "Table.NextID: added":            onlyInOpen,
 	outbox + "Table.Reaches: added":           onlyInOpen,
+	outbox + "Table.ShowDebt: added":          onlyInOpen,
 	outbox + "Table.ShowGap: added":           onlyInOpen,
 	outbox + "Table.Delete: changed from func(context.Context, " + outbox + "Receipt) error " +
 		"to func(context.Context, " + outbox + "Receipt) (int64, error)": onlyInOpen,

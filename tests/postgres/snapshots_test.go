@@ -129,3 +129,39 @@ func TestSnapshotWithAnEmptyTableIsNoticed(t *testing.T) {
 	s.expect(topic, "a b")
 	relay.await("uses ids again")
 }
+
+func TestKeptRowHoldsUpOnlyItsTopic(t *testing.T) {
+	s := newRestorable(t)
+	small := s.createTopic("small", 1, "max.message.bytes=1000")
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	relay.stop()
+	s.succeed("backup", "now")
+	s.succeed("topic", "set", small, "max.message.bytes=100000")
+	lost := s.createTopic("lost", 1)
+	large := strings.Repeat("x", 5000)
+	s.insert(lost, "x", "y")
+	s.insert(small, "u", large, "v")
+	relay = s.launch("--keep", "1h")
+	s.relay("b")
+	relay.stop()
+	s.restore()
+
+	s.insert(lost, "z")
+	s.insert(small, "w")
+	relay = s.launch("--keep", "1h")
+	relay.await("A kept row cannot be sent again.*no topic")
+	s.expect(s.topic, "a b")
+	s.awaitRows(2)
+	if out := s.run(1, "status"); !strings.Contains(out, "Kept rows of a topic wait") {
+		t.Error(out)
+	}
+	relay.stop()
+	s.launch().await("start the relay with --keep")
+	relay = s.launch("--keep", "1h")
+	s.exec(relay.await(`A kept row .* bytes.* (DELETE .*;)`)[1])
+	s.createTopic("lost", 1)
+	s.expect(lost, "x y z")
+	s.expect(small, "u w")
+	s.run(0, "status")
+}

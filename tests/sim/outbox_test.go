@@ -160,6 +160,17 @@ func (s *outboxSession) ShowGap(context.Context) error {
 	return nil
 }
 
+func (s *outboxSession) ShowDebt(_ context.Context, owes bool) error {
+	if owes {
+		s.failf("%s owes kept rows, although the brokers have lost nothing", s.worker.name)
+	}
+	return nil
+}
+
+func (s *outboxSession) OfTopic(context.Context, string, int64, int) ([]outbox.Row, error) {
+	return nil, nil
+}
+
 func (s *outboxSession) NextID(context.Context) (int64, bool, error) { return 0, false, nil }
 func (s *outboxSession) Archive() outbox.Archive                     { return s }
 func (s *outboxSession) Expire(context.Context) (int64, error)       { return 0, nil }

@@ -1,6 +1,8 @@
 // Package relay copies the rows of an outbox table to Kafka exactly once, for the command "outbox".
+// Package outbox is its database.
+//
 // relay.go has its loop, rows.go turns rows into records, and producer.go commits them together
-// with a receipt. holds.go deals with bad rows, recover.go with a side that has gone back in time,
-// and returned.go with sent rows that are still in the table. adopt.go decides whether a receipt
-// is the table's, and gaps.go finds lost rows. Package outbox is its database.
+// with a receipt. holds.go deals with bad rows. recover.go repairs a side that has gone back in
+// time: adopt.go decides whether a receipt is the table's, returned.go deletes sent rows that are
+// still in the table, gaps.go finds lost rows, and debts.go has the kept rows that must wait.
 package relay

@@ -101,10 +101,7 @@ func (s *holds) due(now time.Time) (first *hold) {
 // retry sends a held row alone. The hold ends if the row is sent, moved, deleted or readdressed.
 func (r *relay) retry(ctx context.Context, h *hold) error {
 	began := time.Now()
-	defer func() {
-		r.holds.resume = time.Now().Add(3 * time.Since(began))
-		r.Counters.Blocked.Store(len(r.holds.byTopic) > 0)
-	}()
+	defer r.endRetry(began)
 	r.producer.Forget()
 	selection := outbox.Selection{Limit: 1, Only: []string{h.topic}, ID: &h.id}
 	rows, _, err := r.table.Read(ctx, selection)
@@ -148,6 +145,11 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 		r.Notef("%s", text)
 	}
 	return nil
+}
+
+func (r *relay) endRetry(began time.Time) {
+	r.holds.resume = time.Now().Add(3 * time.Since(began))
+	r.Counters.Blocked.Store(len(r.holds.byTopic) > 0 || len(r.last.Debts) > 0)
 }
 
 func (r *relay) advice(bad *badRow) string {

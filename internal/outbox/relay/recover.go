@@ -30,6 +30,8 @@ type history struct {
 	deleted int64  // the number of the last row that is known to be sent and deleted
 	cluster string // of the brokers, at the last recovery
 	doubt   *doubt // may be nil
+	// rejected has the topics of a batch of kept rows that a broker has rejected.
+	rejected map[string]bool
 
 	reported string // the last gap
 	watched  time.Time
@@ -94,6 +96,10 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	h := &r.history
 	h.sent = last.Sent
 	archive := r.table.Archive()
+	if archive == nil && len(last.Debts) > 0 {
+		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
+			"start the relay with --keep", r.Names.SentTable()))
+	}
 	resent := int64(0)
 	if archive != nil {
 		h.sent, err = r.position(ctx, archive, last)
@@ -115,6 +121,7 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	}
 	h.sent = max(h.sent, h.deleted)
 	h.deleted = h.sent
+	h.rejected = nil
 	return nil
 }
 
@@ -148,7 +155,8 @@ func (r *relay) position(
 		"TRUNCATE %[1]s;", r.Names.SentTable(), r.id))
 }
 
-// resendKept sends the kept rows after history.sent, and returns their number.
+// resendKept sends the kept rows after history.sent, and returns the number of those that have not
+// become debts.
 func (r *relay) resendKept(ctx context.Context, archive outbox.Archive) (total int64, _ error) {
 	for limit := firstRoundRows; ; {
 		rows, err := archive.After(ctx, r.history.sent, limit)
@@ -165,18 +173,17 @@ func (r *relay) resendKept(ctx context.Context, archive outbox.Archive) (total i
 				return total, err
 			}
 		}
-		records, receipt, err := r.convert(ctx, leadingRun(rows))
-		if len(records) == 0 {
-			return total, r.keptRowError(rows[0], err)
+		rows = leadingRun(rows)
+		records, receipt, err := r.convertKept(ctx, rows)
+		if err != nil {
+			return total, err
 		}
-		receipt.Sent = rows[len(records)-1].Number
 		if err := r.commit(ctx, records, receipt); err != nil {
-			return total, fmt.Errorf("sending the table %s again, from the number %d on: %w",
-				r.Names.SentTable(), rows[0].Number, err)
+			return total, r.resendError(records, err)
 		}
 		r.Counters.Resent.Add(int64(len(records)))
 		total += int64(len(records))
-		limit = min(2*len(records), maxRoundRows)
+		limit = min(2*len(rows), maxRoundRows)
 		if err := r.producer.checkEnded(); err != nil {
 			return total, err
 		}
@@ -192,15 +199,6 @@ func leadingRun(rows []outbox.Row) []outbox.Row {
 		}
 	}
 	return rows
-}
-
-func (r *relay) keptRowError(row outbox.Row, err error) error {
-	if asBadRow(err) == nil {
-		return err
-	}
-	return fmt.Errorf("a kept row cannot be sent again (%v). Set up its topic as it was, or give "+
-		"up that topic's rows: DELETE FROM %s WHERE topic = (SELECT topic FROM %[2]s WHERE "+
-		"number = %d);", err, r.Names.SentTable(), row.Number)
 }
 
 // watch starts a recovery if the brokers have gone back in time, which an idle relay would not
@@ -220,7 +218,7 @@ func (r *relay) watch(ctx context.Context) error {
 		}
 		h.expiring = err == nil && intact
 	}
-	if archive := r.table.Archive(); archive != nil && h.expiring {
+	if archive := r.table.Archive(); archive != nil && h.expiring && len(r.last.Debts) == 0 {
 		n, err := archive.Expire(ctx)
 		h.expiring = n == outbox.ExpireRows
 		return err

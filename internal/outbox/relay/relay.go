@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -84,7 +86,8 @@ type relay struct {
 	last     outbox.Receipt
 	limit    int // of the rows in the next round
 	holds    holds
-	searched bool // for rows that have returned
+	payments map[string]*payment // by topic
+	searched bool                // for rows that have returned
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -169,6 +172,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 		r.history = history{}
 	}
 	r.limit = firstRoundRows
+	r.payments = map[string]*payment{}
 	r.searched = false
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}}
@@ -251,11 +255,18 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 		}
 	}
 	ctx = context.WithoutCancel(ctx)
+	if err := r.table.ShowDebt(ctx, len(r.last.Debts) > 0); err != nil {
+		return 0, err
+	}
+	if p := r.duePayment(time.Now()); p != nil {
+		return 0, r.pay(ctx, p)
+	}
 	if h := r.holds.due(time.Now()); h != nil {
 		return 0, r.retry(ctx, h)
 	}
 	began := time.Now()
-	rows, cut, err := r.table.Read(ctx, outbox.Selection{Limit: r.limit, Except: r.holds.topics()})
+	held := slices.AppendSeq(r.holds.topics(), maps.Keys(r.last.Debts))
+	rows, cut, err := r.table.Read(ctx, outbox.Selection{Limit: r.limit, Except: held})
 	if len(rows) == 0 && err == nil {
 		if err := r.checkDoubtAtRest(ctx); err != nil {
 			return 0, err
@@ -346,6 +357,9 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous
+	if receipt.Debts == nil {
+		receipt.Debts = r.last.Debts
+	}
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)
 	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {
 		return err

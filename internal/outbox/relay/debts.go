@@ -1,0 +1,145 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/outbox"
+)
+
+// Debts
+//
+// A restore may also lose a topic, or the setting that let it take a kept row. The relay then
+// passes over that topic's kept rows, and each receipt says where they begin. Until that debt is
+// paid, the topic's new rows wait, and no kept row expires. A payment commits together with the
+// receipt that lowers the debt, so it is as exact as a round.
+
+// A payment is the session's effort to send the kept rows of one topic.
+type payment struct {
+	topic  string
+	limit  int // of the rows in the next attempt
+	due    time.Time
+	saidAt time.Time
+}
+
+// convertKept returns the records of the kept rows that can be sent, and a receipt for all of them.
+func (r *relay) convertKept(
+	ctx context.Context, rows []outbox.Row,
+) (records []*kgo.Record, receipt outbox.Receipt, _ error) {
+	receipt.Debts = map[string]int64{}
+	maps.Copy(receipt.Debts, r.last.Debts)
+	for _, row := range rows {
+		receipt.Add(row)
+		receipt.Sent = row.Number
+		topic := string(row.Topic)
+		if _, owed := receipt.Debts[topic]; owed {
+			continue
+		}
+		record, err := r.producer.record(ctx, r.Names.Table(), row)
+		switch {
+		case asBadRow(err) != nil, r.history.rejected[topic]:
+			receipt.Debts[topic] = row.Number - 1
+		case err != nil:
+			return nil, receipt, err
+		default:
+			records = append(records, record)
+		}
+	}
+	return records, receipt, nil
+}
+
+// resendError explains a failed commit of kept rows. A rejection does not say which topic is at
+// fault, so the next recovery makes a debt of each.
+func (r *relay) resendError(records []*kgo.Record, err error) error {
+	text := "sending the table " + r.Names.SentTable() + " again"
+	if !isRejection(err) || errors.As(err, new(receiptError)) {
+		return fmt.Errorf("%s: %w", text, err)
+	}
+	r.history.rejected = map[string]bool{}
+	for _, record := range records {
+		r.history.rejected[record.Topic] = true
+	}
+	return errors.New(text + ": " + err.Error()) // A wrapped denial would end a new relay.
+}
+
+// duePayment returns the payment that is most overdue, or nil.
+func (r *relay) duePayment(now time.Time) (first *payment) {
+	for topic := range r.last.Debts {
+		delete(r.holds.byTopic, topic) // Its retry would overtake the kept rows.
+		p := r.payments[topic]
+		if p == nil {
+			p = &payment{topic: topic, limit: firstRoundRows}
+			r.payments[topic] = p
+		}
+		if !now.Before(p.due) && (first == nil || p.due.Before(first.due)) {
+			first = p
+		}
+	}
+	if now.Before(r.holds.resume) {
+		return nil
+	}
+	return first
+}
+
+// pay sends the next kept rows of a topic, and ends its debt if there are none.
+func (r *relay) pay(ctx context.Context, p *payment) error {
+	defer r.endRetry(time.Now())
+	r.producer.Forget()
+	rows, err := r.table.Archive().OfTopic(ctx, p.topic, r.last.Debts[p.topic], p.limit)
+	if err != nil {
+		return err
+	}
+	records, _, err := r.convert(ctx, rows)
+	if len(records) == 0 && err != nil {
+		return r.postpone(p, err)
+	}
+	receipt := r.last
+	receipt.Debts = maps.Clone(receipt.Debts)
+	delete(receipt.Debts, p.topic)
+	if len(records) > 0 {
+		receipt.Debts[p.topic] = rows[len(records)-1].Number
+	}
+	err = r.producer.commitRows(ctx, records, r.id, receipt)
+	if isRejection(err) || r.producer.mayEndAgain() {
+		r.closeProducer()
+	}
+	switch {
+	case isRejection(err) && len(records) > 1:
+		p.limit = len(records) / 2
+		return nil
+	case isRejection(err) && len(records) == 1:
+		return r.postpone(p, rejectedRow(rows[0], err))
+	case err != nil:
+		return err
+	}
+	r.last = receipt
+	r.Counters.Resent.Add(int64(len(records)))
+	p.limit = min(2*p.limit, maxRoundRows)
+	if len(records) == 0 {
+		delete(r.payments, p.topic)
+		r.Notef("The kept rows of topic %q no longer hold it up.", p.topic)
+	}
+	return nil
+}
+
+// postpone puts off a payment whose first row is bad. It returns any other error.
+func (r *relay) postpone(p *payment, err error) error {
+	bad := asBadRow(err)
+	if bad == nil {
+		return err
+	}
+	p.due = time.Now().Add(retryInterval)
+	if time.Since(p.saidAt) > time.Minute {
+		p.saidAt = time.Now()
+		r.Notef("A kept row cannot be sent again, and holds up its topic (%v). Set up the topic "+
+			"as it was, or give up its rows: DELETE FROM %s WHERE number >= %d AND topic = "+
+			"(SELECT topic FROM %[2]s WHERE number = %[3]d);", bad, r.Names.SentTable(),
+			bad.row.Number)
+	}
+	return nil
+}

@@ -235,10 +235,6 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 	case !notNull:
 		return s.setupError("allows NULL in "+name,
 			"ALTER TABLE %s ALTER %s SET NOT NULL;", s.Names, name)
-	case c.role == Created && slices.Contains([]string{"0", "1", "2"}, modifier):
-		// A new row could have both the id and the time of a sent one, and be deleted unsent.
-		return s.setupError("rounds "+name+" to more than a millisecond",
-			"ALTER TABLE %s ALTER %s TYPE %s;", s.Names, name, kind)
 	case c.role == ID && !unique:
 		return s.setupError("has no unique index on "+name+
 			" alone (a table that is partitioned by another column cannot be relayed)",
@@ -259,6 +255,13 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 		to.fields[i] = name + "::" + kind
 		to.createdType = kind
 		to.times = to.oid + "/" + described[6] + "/" + described[9]
+		// Tables of v0.5.0 may have such a column, and must go on working.
+		if slices.Contains([]string{"0", "1", "2"}, modifier) {
+			to.warning = strings.TrimSpace(fmt.Sprintf("%s The table rounds %s to more than a "+
+				"millisecond. If its ids start again, a new row may pass for a sent one, and be "+
+				"deleted unsent. Fix: ALTER TABLE %s ALTER %[2]s TYPE %[4]s;",
+				to.warning, name, s.Names, kind))
+		}
 	}
 	return nil
 }

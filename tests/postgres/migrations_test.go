@@ -129,15 +129,18 @@ func TestFirstExampleOfTheManual(t *testing.T) {
 	}
 }
 
-func TestCoarseCreationTimeIsRefused(t *testing.T) {
+func TestCoarseCreationTimeIsReported(t *testing.T) {
 	s := newSite(t)
 	s.createOutbox()
 	s.exec(`CREATE DOMAIN seconds AS timestamp(0); CREATE DOMAIN moment AS seconds`)
 	for _, kind := range []string{"timestamptz(0)", "timestamp(2)", "moment"} {
 		s.exec(`ALTER TABLE outbox ALTER created_at TYPE ` + kind)
-		s.exec(s.launch().await(`rounds created_at .* (ALTER TABLE .*;)`)[1])
+		relay := s.launch()
+		fix := relay.await(`rounds created_at .* (ALTER TABLE .*;)`)[1]
+		relay.await("Relaying")
+		relay.stop()
+		s.exec(fix)
 	}
-	s.launch().await("Relaying")
 }
 
 // migrateInRound runs a migration after a round has read a row, and before it deletes that. A

@@ -144,40 +144,43 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		s.Cut = c.Time
 		s.CutAgeMillis = time.Since(c.Time).Milliseconds()
 	}
+	for _, a := range polled.nodes {
+		s.LostOffsets += a.Lost
+	}
+	for _, p := range polled.states {
+		s.LagMillis = max(s.LagMillis, p.Lag.Milliseconds())
+		s.LagOffsets += max(p.SourceEnd-p.HW, 0)
+	}
+	s.Problems = v.problems(polled, remembered)
+	if d.problems.Swap(int64(len(s.Problems))) == 0 && len(s.Problems) > 0 {
+		d.link.log.Warn("the mirror has a problem", "first", s.Problems[0].String())
+	}
+	return s
+}
+
+// problems returns what keeps the mirror from copying, with each cause once.
+func (v *view) problems(polled *nodeStates, remembered *memory) notes {
 	problems := slices.Concat(v.inventory.problems, remembered.damage(polled.im))
-	if stale := v.ledger.Sample == nil || time.Since(v.ledger.Sample.Time) > graceTime; stale &&
-		v.settingsErr != nil {
+	stale := v.ledger.Sample == nil || time.Since(v.ledger.Sample.Time) > graceTime
+	if stale && v.settingsErr != nil {
 		problems = append(problems, noteOf(v.settingsErr))
 	} else if stale && v.sampleErr != nil && problems == nil {
 		problems = append(problems, noteOf(v.sampleErr))
 	}
 	for _, id := range slices.Sorted(maps.Keys(polled.nodes)) {
-		a := polled.nodes[id]
-		s.LostOffsets += a.Lost
-		if a.Problem != "" && v.settingsErr == nil && v.sampleErr == nil {
+		if a := polled.nodes[id]; a.Problem != "" && v.settingsErr == nil && v.sampleErr == nil {
 			problems.add("", -1, fmt.Sprintf("node %d: %s", id, a.Problem))
 		}
 	}
 	for _, note := range polled.unless(func(p *state) bool {
-		s.LagMillis = max(s.LagMillis, p.Lag.Milliseconds())
-		// That problem is reported once.
 		return p.Problem == "" || !p.Stopped && v.settingsErr != nil
 	}, "") {
-		if len(problems) < maxNotes &&
-			!slices.ContainsFunc(problems, func(n report.MirrorNote) bool {
-				return n.String() == note.String()
-			}) {
+		repeats := func(n report.MirrorNote) bool { return n.String() == note.String() }
+		if len(problems) < maxNotes && !slices.ContainsFunc(problems, repeats) {
 			problems = append(problems, note)
 		}
 	}
-	for _, p := range polled.states {
-		s.LagOffsets += max(p.SourceEnd-p.HW, 0)
-	}
-	s.Problems = problems
-	if d.problems.Swap(int64(len(problems))) == 0 && len(problems) > 0 {
-		d.link.log.Warn("the mirror has a problem", "first", problems[0].String())
-	}
-	return s
+	return problems
 }
 
 // outline returns the part of the status that is in the metadata.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,9 +26,13 @@ import (
 const (
 	atomicTopic   = "atomic"  // is written by package twophase
 	relayedTopic  = "relayed" // is written by the outbox relay
+	resentTopic   = "resent"  // takes the kept rows that the relay sends again
 	receiptsTopic = "receipts"
 	accounts      = 6
 )
+
+// shopTopics have a record for each change of the database.
+var shopTopics = []string{atomicTopic, relayedTopic, resentTopic}
 
 // A shop is the workload of the option "database": two instances of an application that uses
 // package twophase, and an outbox with three writers and two relays.
@@ -39,6 +44,8 @@ type shop struct {
 	busy      atomic.Int32       // calls of Do
 	done      atomic.Int64       // when the latest successful call of Do began
 	late      sync.Map           // a function that delivers an InitProducerId, by transactional id
+
+	restore brokerRestore
 }
 
 // An instance is a process. It crashes and pauses around its exchanges with the database.
@@ -51,7 +58,7 @@ type instance struct {
 }
 
 func (w *workloads) startShop() bool {
-	for _, topic := range []string{atomicTopic, relayedTopic, receiptsTopic} {
+	for _, topic := range append(slices.Clip(shopTopics), receiptsTopic) {
 		create := func() error { return w.createTopic(topic, w.firstBroker()) }
 		if !w.eventually("a topic is created", create) {
 			return false
@@ -60,6 +67,7 @@ func (w *workloads) startShop() bool {
 	ctx, stop := context.WithCancel(w.ctx)
 	s := &shop{workloads: w, faultsEnd: time.Now().Add(faultTime), stop: stop}
 	s.db = newDatabase("aaaaaaaaaaaa")
+	s.restore.worker = w.newWorker("restorer")
 	w.shop = s
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // of package twophase
 	for _, name := range []string{"application-a", "application-b", "relay-a", "relay-b"} {
@@ -268,6 +276,9 @@ func (in *instance) raise(db *twophase.DB) {
 }
 
 func (in *instance) runRelay() {
+	if !in.admitRelay() {
+		return
+	}
 	var seeds []string
 	in.db.locked(func() { seeds = in.worker.seeds() })
 	client, _ := adminclient.New(map[string]string{
@@ -304,8 +315,16 @@ func (s *shop) resume(calm time.Time) {
 	})
 }
 
-// drain waits until the outbox is empty and no transaction is open, and ends the instances.
+// drain has the relays send all rows, and some of them again. Then it ends the instances.
 func (s *shop) drain() {
+	s.awaitIdle()
+	s.restoreBrokers()
+	s.awaitIdle()
+	s.stop()
+}
+
+// awaitIdle waits until the outbox is empty and no transaction is open.
+func (s *shop) awaitIdle() {
 	s.patiently("the database's transactions are finished", func() (err error) {
 		s.db.locked(func() {
 			if n := len(s.db.rows); n > 0 || s.busy.Load() > 0 {
@@ -317,5 +336,4 @@ func (s *shop) drain() {
 		}
 		return err
 	})
-	s.stop()
 }

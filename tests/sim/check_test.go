@@ -39,7 +39,7 @@ func (w *workloads) checkLogs() {
 			for _, r := range w.readers {
 				err = cmp.Or(err, r.check(r.read[tp], logs[tp]))
 			}
-		} else if err == nil && (tp.topic == atomicTopic || tp.topic == relayedTopic) {
+		} else if err == nil && slices.Contains(shopTopics, tp.topic) {
 			shopLogs[tp], err = entriesOf(batches)
 		}
 		if err != nil {

@@ -28,6 +28,8 @@ type database struct {
 	inserting int            // transactions that have drawn an id
 	relay     *outboxSession // has the table's lock
 	kept      map[int64]outbox.Row
+	// restoredTo is the number of the last kept row that a restore of the brokers has left.
+	restoredTo int64
 
 	origin string // as package twophase computes it
 	// A failover raises the timeline, which ends all transactions and the relays' sessions.
@@ -341,7 +343,7 @@ func (d *database) check(logs map[topicPartition][]entry) error {
 		for _, e := range log {
 			c := d.changes[e.write]
 			key := c.topic + c.account
-			if e.visible {
+			if e.visible && tp.topic != resentTopic {
 				seen[key]++
 				if !c.committed || c.version != seen[key] {
 					return fmt.Errorf("%v has %+v at offset %d, as record %d of that account",
@@ -355,5 +357,8 @@ func (d *database) check(logs map[topicPartition][]entry) error {
 			return fmt.Errorf("%s has version %d and %d records", key, version, seen[key])
 		}
 	}
-	return d.checkKept()
+	if err := d.checkKept(); err != nil {
+		return err
+	}
+	return d.checkResent(logs)
 }

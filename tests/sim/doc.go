@@ -49,7 +49,8 @@
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
 // without a response, both relays get the lock, and InitProducerId arrives late. The database fails
 // over to a standby that lacks commits, and a third instance runs on a dump. The relays keep their
-// rows (outbox_test.go), and those must be in the order of the records.
+// rows (outbox_test.go), and those must be in the order of the records. At the end the brokers seem
+// to be restored, and relays that crash send the kept rows again (resend_test.go).
 //
 // # A mirror
 //

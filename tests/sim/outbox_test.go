@@ -156,13 +156,13 @@ func (s *outboxSession) MoveToDeadLetters(
 }
 
 func (s *outboxSession) ShowGap(context.Context) error {
-	s.failf("%s reports a gap, although the brokers have lost nothing", s.worker.name)
+	s.failf("%s reports a gap, although all rows are kept", s.worker.name)
 	return nil
 }
 
 func (s *outboxSession) ShowDebt(_ context.Context, owes bool) error {
 	if owes {
-		s.failf("%s owes kept rows, although the brokers have lost nothing", s.worker.name)
+		s.failf("%s owes kept rows, although all are good", s.worker.name)
 	}
 	return nil
 }
@@ -183,8 +183,13 @@ func (s *outboxSession) After(
 	err = s.run(func(d *database) {
 		for _, n := range slices.Sorted(maps.Keys(d.kept)) {
 			if n > number && len(rows) < limit {
-				rows = append(rows, d.kept[n])
+				row := d.kept[n]
+				row.Topic = []byte(resentTopic)
+				rows = append(rows, row)
 			}
+		}
+		if limit > 1 { // A relay reads a single row to find its position.
+			s.noteResending(rows)
 		}
 	})
 	return rows, err
@@ -198,13 +203,18 @@ func (s *outboxSession) Close() {
 	})
 }
 
+// changeOf returns the index of the change that a row announces.
+func changeOf(row outbox.Row) int {
+	var headers struct{ ID int }
+	_ = json.Unmarshal(row.Headers, &headers) // The inserter has written them.
+	return headers.ID
+}
+
 // checkKept returns an error unless the kept rows would repeat all records in their order.
 func (d *database) checkKept() error {
 	versions := map[string]int{}
 	for i, number := range slices.Sorted(maps.Keys(d.kept)) {
-		var headers struct{ ID int }
-		_ = json.Unmarshal(d.kept[number].Headers, &headers) // The inserter has written them.
-		c := d.changes[headers.ID]
+		c := d.changes[changeOf(d.kept[number])]
 		versions[c.account]++
 		if number != int64(i+1) || c.version != versions[c.account] {
 			return fmt.Errorf("kept row %d has the number %d and the change %+v", i+1, number, *c)

@@ -1,0 +1,116 @@
+package sim
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/outbox"
+)
+
+// A brokerRestore shows the outbox relays an earlier receipt, as a restore of the brokers does. The
+// kept rows go to a topic of their own, where the checks can tell them from the first records. The
+// database's lock guards the fields.
+type brokerRestore struct {
+	worker  *worker
+	relays  []*instance
+	paused  bool // no relay may start
+	crashes int  // that the relays have yet to suffer while they send rows again
+	done    bool // a relay has found no more rows to send again
+}
+
+// admitRelay reports whether a relay may start.
+func (in *instance) admitRelay() (admitted bool) {
+	in.db.locked(func() {
+		in.restore.relays = append(in.restore.relays, in)
+		admitted = !in.restore.paused
+	})
+	return admitted
+}
+
+// restoreBrokers goes back to a random kept row, and waits until the later ones are sent again.
+func (s *shop) restoreBrokers() {
+	r := &s.restore
+	var receipt outbox.Receipt
+	s.db.locked(func() {
+		r.paused = true
+		for _, relay := range r.relays {
+			relay.kill()
+		}
+		receipt.Origin = fmt.Sprint("1/1/", s.db.timeline)
+		receipt.Sent = r.worker.rng.Int64N(int64(len(s.db.kept)) + 1)
+		if receipt.Sent > 0 {
+			receipt.Add(s.db.kept[receipt.Sent])
+		}
+		s.db.restoredTo = receipt.Sent
+	})
+	s.trace.notef("the brokers go back to the kept row %d", receipt.Sent)
+	value, _ := json.Marshal(receipt)
+	client := r.worker.newClient()
+	defer client.Close()
+	s.eventually("an earlier receipt is written", func() error {
+		record := &kgo.Record{Topic: receiptsTopic, Key: []byte("outbox-table"), Value: value}
+		return client.ProduceSync(s.ctx, record).FirstErr()
+	})
+	s.db.locked(func() {
+		r.paused = false
+		r.crashes = 3
+		r.done = false
+	})
+	s.patiently("the kept rows are sent again", func() (err error) {
+		s.db.locked(func() {
+			if !r.done {
+				err = errors.New("no relay has reached their end")
+			}
+		})
+		return err
+	})
+}
+
+// noteResending may crash a relay that has just read kept rows. The caller has the database's lock.
+func (in *instance) noteResending(rows []outbox.Row) {
+	r := &in.restore
+	if in.ctx.Err() != nil {
+		return
+	}
+	r.done = len(rows) == 0
+	if len(rows) > 1 && r.crashes > 0 && oneIn(in.worker.rng, 2) {
+		r.crashes--
+		in.trace.notef("%s will crash", in.worker.name)
+		time.AfterFunc(upTo(in.worker.rng, 100*time.Millisecond), in.kill)
+	}
+}
+
+// checkResent returns an error unless the visible records are the kept rows that the restore has
+// lost, in the order of each account.
+func (d *database) checkResent(logs map[topicPartition][]entry) error {
+	lost := map[string][]int{}
+	for number := d.restoredTo + 1; number <= int64(len(d.kept)); number++ {
+		index := changeOf(d.kept[number])
+		account := d.changes[index].account
+		lost[account] = append(lost[account], index)
+	}
+	for partition := range int32(partitions) {
+		tp := topicPartition{resentTopic, partition}
+		for _, e := range logs[tp] {
+			if !e.visible {
+				continue
+			}
+			c := d.changes[e.write]
+			if len(lost[c.account]) == 0 || lost[c.account][0] != e.write {
+				return fmt.Errorf("%v has %+v at offset %d, which is not the next lost row",
+					tp, *c, e.offset)
+			}
+			lost[c.account] = lost[c.account][1:]
+		}
+	}
+	for account := range accounts {
+		if n := len(lost[fmt.Sprint(account)]); n > 0 {
+			return fmt.Errorf("%d lost rows of account %d were not sent again", n, account)
+		}
+	}
+	return nil
+}

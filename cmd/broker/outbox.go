@@ -191,7 +191,7 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 			printLine(p.stdout, "%s No relay is running, or none can reach the brokers.", text)
 		case b.Gap:
 			printLine(p.stdout, "%s The brokers have lost rows that were sent: see the relay's "+
-				"log. Restart the relay to clear this report.", text)
+				"log. To clear this report, restart the relay once it has sent another row.", text)
 		case b.Debt:
 			printLine(p.stdout, "%s Kept rows of a topic wait to be sent again after a restore, "+
 				"and hold up that topic: see the relay's log.", text)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // snapshot copies the server's disk, and returns the function that puts the copy back.
@@ -164,4 +166,38 @@ func TestKeptRowHoldsUpOnlyItsTopic(t *testing.T) {
 	s.expect(lost, "x y z")
 	s.expect(small, "u w")
 	s.run(0, "status")
+}
+
+// A relay of v0.5.0 has sent row 1 before the backup, and rows 2 and 3 after it.
+func TestGapBehindAnEarlierReleaseIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		receipt bool
+		args    []string
+		want    string
+	}{
+		"kept":       {true, []string{"--keep", "1h"}, "2 to 3: their last receipt"},
+		"not kept":   {true, nil, "2 to 4: their last receipt"},
+		"no receipt": {false, []string{"--keep", "1h", "--resend"}, "1 to 3: they have no receipt"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRestorable(t)
+			receipts := s.createTopic("receipts", 1, "cleanup.policy=compact")
+			sendAsOld := func(receipt string) {
+				r := &kgo.Record{Topic: receipts, Key: []byte("relay"), Value: []byte(receipt)}
+				must(t, s.client().ProduceSync(t.Context(), r).FirstErr())
+			}
+			if c.receipt {
+				sendAsOld(`{"ids":[1],"created":[1]}`)
+			}
+			s.succeed("backup", "now")
+			sendAsOld(`{"ids":[2,3],"created":[2,3]}`)
+			s.exec(`ALTER TABLE outbox ALTER id RESTART 4`)
+			relay := s.launch(append(c.args,
+				"--receipts-topic", receipts, "--transactional-id", "relay")...)
+			s.relay("d")
+			s.restore()
+			relay.await("may have lost the records of the rows " + c.want)
+			s.run(1, "status")
+		})
+	}
 }

@@ -10,11 +10,11 @@ import (
 	"oncelog/internal/prose"
 )
 
-// A doubt arises from a last receipt of another cluster. It lasts until the ids show whether rows
-// followed that receipt.
+// A doubt arises from a last receipt of another cluster, or from one without a number. It lasts
+// until the ids show whether rows followed that receipt.
 type doubt struct {
 	after int64     // No row up to this id is lost.
-	since time.Time // of the receipt
+	since time.Time // of the receipt; zero if there is none
 	asked bool      // the sequence
 }
 
@@ -54,6 +54,19 @@ func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, rest
 	return newest, restarted
 }
 
+// checkGapBefore reports the rows that are missing before a kept row that is sent again.
+func (r *relay) checkGapBefore(ctx context.Context, kept outbox.Row, last storedReceipt) error {
+	if lost := kept.Number - 1 - r.history.sent; lost > 0 {
+		return r.reportLost(ctx, lost)
+	}
+	if kept.Number > 1 || last.Origin != "" {
+		return nil
+	}
+	// The numbers begin here, but v0.5.0 may have sent earlier rows.
+	_, err := r.checkIDs(ctx, &doubt{after: highest(0, last.IDs), since: last.time}, kept.ID)
+	return err
+}
+
 // checkDoubtBefore judges the doubt by rows that are about to be sent. A row that was held up does
 // not end it, because later rows may have overtaken that one.
 func (r *relay) checkDoubtBefore(ctx context.Context, rows []outbox.Row) error {
@@ -65,7 +78,7 @@ func (r *relay) checkDoubtBefore(ctx context.Context, rows []outbox.Row) error {
 	if i < 0 {
 		return nil
 	}
-	lost, err := r.checkIDs(ctx, rows[i].ID)
+	lost, err := r.checkIDs(ctx, d, rows[i].ID)
 	if err != nil {
 		return err
 	}
@@ -84,7 +97,7 @@ func (r *relay) checkDoubtAtRest(ctx context.Context) error {
 	}
 	next, known, err := r.table.NextID(ctx)
 	if known {
-		_, err = r.checkIDs(ctx, next)
+		_, err = r.checkIDs(ctx, d, next)
 	}
 	d.asked = err == nil
 	if known && err == nil {
@@ -95,16 +108,19 @@ func (r *relay) checkDoubtAtRest(ctx context.Context) error {
 
 // checkIDs reports a gap if the table lacks one of the ids in doubt before next. Such ids may also
 // belong to transactions that were rolled back.
-func (r *relay) checkIDs(ctx context.Context, next int64) (lost bool, err error) {
-	d := r.history.doubt
+func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, err error) {
 	waiting, err := r.table.List(ctx, d.after+1, next-1)
 	missing := next - 1 - d.after - int64(len(waiting.IDs))
 	if err != nil || missing <= 0 {
 		return false, err
 	}
+	receipt := "they have no receipt"
+	if !d.since.IsZero() {
+		receipt = "their last receipt is from " + d.since.UTC().Format(time.RFC3339)
+	}
 	return true, r.reportGap(ctx, fmt.Sprintf("The brokers may have lost the records of the rows "+
-		"%d to %d: their last receipt is from %s, and the table lacks %s of those.", d.after+1,
-		next-1, d.since.UTC().Format(time.RFC3339), prose.Count(missing, "row")))
+		"%d to %d: %s, and the table lacks %s of those.", d.after+1, next-1, receipt,
+		prose.Count(missing, "row")))
 }
 
 func (r *relay) reportLost(ctx context.Context, rows int64) error {

@@ -205,6 +205,9 @@ type storedReceipt struct {
 	time  time.Time // of its record
 }
 
+// isOld reports whether v0.5.0 has written the receipt, which then has no number.
+func (s storedReceipt) isOld() bool { return s.found && s.Origin == "" }
+
 // lastReceipt returns the last committed receipt of the transactional id.
 //
 // It reads up to a record that it has just committed, because a deposed leader may report an end

@@ -28,6 +28,7 @@ const watchInterval = 2 * time.Second
 type history struct {
 	sent    int64  // the number of the last row; the next round continues it
 	deleted int64  // the number of the last row that is known to be sent and deleted
+	highest int64  // the highest id that the relay has committed
 	cluster string // of the brokers, at the last recovery
 	doubt   *doubt // may be nil
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
@@ -104,17 +105,20 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	if archive != nil {
 		h.sent, err = r.position(ctx, archive, last)
 		if err == nil {
-			resent, err = r.resendKept(ctx, archive)
+			resent, err = r.resendKept(ctx, archive, last)
 		}
 	}
 	switch {
 	case err != nil:
 		return err
-	case h.deleted > h.sent && (last.Origin != "" || !last.found):
+	case h.deleted > h.sent && !last.isOld():
 		err = r.reportLost(ctx, h.deleted-h.sent)
 	case last.Cluster != "" && last.Cluster != h.cluster && h.deleted == 0 && resent == 0:
 		h.doubt = &doubt{after: last.Newest.ID, since: last.time}
 		r.say("The brokers have a new cluster id, as after a restore or a mirror's promotion.")
+	case last.isOld() && highest(0, last.IDs) < h.highest && resent == 0:
+		// Either the brokers have gone back, or a relay of v0.5.0 has sent a row that was late.
+		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
 	}
 	if err != nil {
 		return err
@@ -129,7 +133,7 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 func (r *relay) position(
 	ctx context.Context, archive outbox.Archive, last storedReceipt,
 ) (int64, error) {
-	if last.found && last.Origin == "" { // A receipt of v0.5.0 has no number.
+	if last.isOld() {
 		return archive.NumberAt(ctx, last.time)
 	}
 	rows, err := archive.After(ctx, last.Sent-1, 1)
@@ -157,7 +161,9 @@ func (r *relay) position(
 
 // resendKept sends the kept rows after history.sent, and returns the number of those that have not
 // become debts.
-func (r *relay) resendKept(ctx context.Context, archive outbox.Archive) (total int64, _ error) {
+func (r *relay) resendKept(
+	ctx context.Context, archive outbox.Archive, last storedReceipt,
+) (total int64, _ error) {
 	for limit := firstRoundRows; ; {
 		rows, err := archive.After(ctx, r.history.sent, limit)
 		if err != nil || len(rows) == 0 {
@@ -168,10 +174,8 @@ func (r *relay) resendKept(ctx context.Context, archive outbox.Archive) (total i
 		}
 		r.say("The brokers have lost records, as after a restore. The rows in the table %s are "+
 			"sent again.", r.Names.SentTable())
-		if lost := rows[0].Number - 1 - r.history.sent; lost > 0 {
-			if err := r.reportLost(ctx, lost); err != nil {
-				return total, err
-			}
+		if err := r.checkGapBefore(ctx, rows[0], last); err != nil {
+			return total, err
 		}
 		rows = leadingRun(rows)
 		records, receipt, err := r.convertKept(ctx, rows)

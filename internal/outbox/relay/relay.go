@@ -366,6 +366,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	}
 	r.last = receipt
 	r.history.sent = receipt.Sent
+	r.history.highest = receipt.Highest
 	return nil
 }
 

@@ -244,3 +244,25 @@ func TestStatusNamesARelayThatRefuses(t *testing.T) {
 	s.awaitRows(0)
 	s.run(0, "status")
 }
+
+func TestRenamedTableContinuesItsReceipts(t *testing.T) {
+	brokertest.NeedOwn(t)
+	s := newSite(t)
+	s.createOutbox("--keep", "1h")
+	topic := s.createTopic("orders", 1)
+	relay := s.launch("--keep", "1h")
+	relay.await("Relaying")
+	s.migrateInRound(topic, "a",
+		`ALTER TABLE outbox RENAME TO events; ALTER TABLE outbox_sent RENAME TO events_sent`)
+	relay.await("does not exist")
+	relay.kill()
+
+	s.exec(`INSERT INTO events (topic, value) VALUES ($1, 'b')`, topic)
+	relay = s.launch("--keep", "1h", "--table", "events")
+	s.number(`SELECT 1 WHERE NOT EXISTS (TABLE events)`)
+	relay.stop()
+
+	s.exec(`ALTER TABLE events RENAME TO outbox; ALTER TABLE events_sent RENAME TO outbox_sent`)
+	s.launch("--keep", "1h")
+	s.expect(topic, "a b")
+}

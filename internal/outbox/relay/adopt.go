@@ -18,7 +18,10 @@ import (
 // if only an operator can tell. It precedes every deletion.
 func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedReceipt, err error) {
 	identity := r.table.Identity()
-	last = stored
+	last, err = r.followRename(ctx, stored)
+	if err != nil {
+		return last, err
+	}
 	from := databaseOf(last.Origin)
 	switch {
 	case !last.found && r.TransactionalID == "":

@@ -208,16 +208,19 @@ type storedReceipt struct {
 // isOld reports whether v0.5.0 has written the receipt, which then has no number.
 func (s storedReceipt) isOld() bool { return s.found && s.Origin == "" }
 
-// lastReceipt returns the last committed receipt of the transactional id.
-//
-// It reads up to a record that it has just committed, because a deposed leader may report an end
-// of the log that is before the receipt.
-func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt storedReceipt, err error) {
+// markEnd commits a record up to which readReceipts then reads. A deposed leader may report an end
+// of the log that is before the last receipt.
+func (p *outboxProducer) markEnd(ctx context.Context) error {
 	start := &kgo.Record{Topic: p.receipts, Key: []byte(startKey), Value: []byte(p.id)}
-	err = cmp.Or(p.commitRecords(ctx, []*kgo.Record{start}), p.checkEnded())
+	return cmp.Or(p.commitRecords(ctx, []*kgo.Record{start}), p.checkEnded())
+}
+
+// lastReceipt returns the last committed receipt of the transactional id.
+func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt storedReceipt, err error) {
+	err = p.markEnd(ctx)
 	var last *kgo.Record
-	for back, from := int64(16), start.Offset; err == nil && last == nil && from > 0; back *= 32 {
-		from = max(start.Offset-back, 0)
+	for back, from := int64(16), p.lastOffset; err == nil && last == nil && from > 0; back *= 32 {
+		from = max(p.lastOffset-back, 0)
 		err = p.readReceipts(ctx, from, func(r *kgo.Record) error {
 			if string(r.Key) == p.id {
 				last = r

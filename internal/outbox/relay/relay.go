@@ -36,6 +36,8 @@ const (
 	// maxSkewMicros allows for a writer that pauses between drawing an id and reading the clock.
 	maxSkewMicros = 1_000_000
 
+	defaultIDPrefix = "outbox-" // of a transactional id
+
 	busyPause     = 5 * time.Millisecond // between two rounds, unless rows are left
 	standbyPause  = 500 * time.Millisecond
 	maxRetryPause = 2 * time.Second
@@ -166,7 +168,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 		r.Counters.Active.Store(false)
 		r.Counters.Blocked.Store(false)
 	}()
-	id := cmp.Or(r.TransactionalID, "outbox-"+r.table.Identity().ID)
+	id := cmp.Or(r.TransactionalID, defaultIDPrefix+r.table.Identity().ID)
 	if id != r.id { // What the relay knows concerns other receipts.
 		r.id = id
 		r.history = history{}

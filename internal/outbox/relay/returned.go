@@ -85,9 +85,14 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 
 // isMigrated reports whether the table's creation times may have changed since a receipt.
 func (r *relay) isMigrated(receipt outbox.Receipt) bool {
+	return receipt.Times != r.table.Identity().Times && r.isOfTable(receipt)
+}
+
+// isOfTable reports whether a receipt has the OIDs of the table and of its database.
+func (r *relay) isOfTable(receipt outbox.Receipt) bool {
 	now := r.table.Identity()
 	table, _, _ := strings.Cut(now.Times, "/")
-	return receipt.Times != now.Times && strings.HasPrefix(receipt.Times, table+"/") &&
+	return strings.HasPrefix(receipt.Times, table+"/") &&
 		databaseOf(receipt.Origin) == databaseOf(now.Origin)
 }
 

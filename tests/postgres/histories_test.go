@@ -149,6 +149,27 @@ func TestDumpOnAnotherServerNeedsADecision(t *testing.T) {
 	}
 }
 
+func TestKeptRowsMoveWithADump(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	s.succeed("backup", "now")
+	s.relay("b")
+	relay.stop()
+	dump, err := s.command("pg_dump", s.url).Output()
+	must(t, err)
+	s.server = startServer(t)
+	load := s.command("psql", "-Xq", "-v", "ON_ERROR_STOP=1", s.url)
+	load.Stdin = bytes.NewReader(dump)
+	must(t, load.Run())
+
+	relay = s.answer("--take-over", "--keep", "1h")
+	s.relay("c")
+	s.restore() // The brokers have only the receipt of the first server again.
+	relay.await("Sent 2 rows again")
+	s.expect(s.topic, "a b c")
+}
+
 // A restorable is a site whose broker can go back in time.
 type restorable struct {
 	*site

@@ -29,6 +29,7 @@ var (
 	deadTable = companion{"_dead", "--dead-letters", []string{"INSERT"}, [][2]string{
 		{"id", "bigint NOT NULL"}, {"failed_at", "timestamptz NOT NULL"},
 		{"problem", "text NOT NULL"}, {"content", "json NOT NULL"},
+		{"tombstone", "boolean NOT NULL"}, // The content has null also for the JSON value null.
 	}}
 )
 
@@ -176,7 +177,7 @@ func (s *session) MoveToDeadLetters(
 	args = append(args, []byte(strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)))
 	return s.change(ctx, fmt.Sprintf(`WITH deleted AS (
 			DELETE FROM %[1]s d WHERE %[2]s = ANY(ARRAY(SELECT t.%[2]s %[3]s))
-			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*))
+			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*), %[7]s IS NULL)
 		INSERT INTO %[5]s (%[6]s) TABLE deleted`, s.qualified, s.column(ID), clauses, len(args),
-		s.DeadTable(), deadTable.names()), args...)
+		s.DeadTable(), deadTable.names(), s.column(Value)), args...)
 }

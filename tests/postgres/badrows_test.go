@@ -40,6 +40,21 @@ func TestBadRowsMoveToTheDeadLetters(t *testing.T) {
 	s.expect(topic, "a b c d e")
 }
 
+func TestDeadLetterTellsJSONNullFromATombstone(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	s.exec(`ALTER TABLE outbox ALTER value TYPE jsonb USING NULL`)
+	topic := s.createTopic("orders", 1)
+	s.exec(`INSERT INTO outbox (topic, value) VALUES ('odrers', 'null'), ('odrers', NULL)`)
+	s.launch("--dead-letters").await("Moved 2 rows")
+	s.exec(`INSERT INTO outbox (topic, value)
+		SELECT $1, CASE WHEN NOT tombstone THEN content->'value' END FROM outbox_dead ORDER BY id`,
+		topic)
+	if r := s.read(topic, 2); string(r[0].Value) != "null" || r[1].Value != nil {
+		t.Errorf("the values are %q and %q", r[0].Value, r[1].Value)
+	}
+}
+
 func TestRaisedLimitIsNoticedBeforeARowIsBlamed(t *testing.T) {
 	s := newSite(t)
 	s.createOutbox("--dead-letters")

@@ -44,11 +44,12 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 		for _, dir := range v.dirs {
 			d.Dirs = append(d.Dirs, dir.Path())
 		}
+		budgeted := b != (config.DiskBudget{})
+		d.Trimmed = trimmed(v.Logs, budgeted)
 		var p Plan
-		if b != (config.DiskBudget{}) {
+		if budgeted {
 			k.inspect(v, func(*Log) bool { return true }, *shown, seen)
 			p = Decide(&v.Disk)
-			d.Trimmed = trimmed(v.Logs)
 			d.Stage = p.After.Stage().String()
 			d.BudgetBytes = v.Budget
 			d.LimitBytes = v.Limit()
@@ -67,10 +68,10 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 }
 
 // trimmed returns [report.Disk.Trimmed].
-func trimmed(logs []*Log) map[string][]int32 {
+func trimmed(logs []*Log, budgeted bool) map[string][]int32 {
 	found := map[string][]int32{}
 	for _, l := range logs {
-		if l.replica.Space().Trimmed() {
+		if l.replica.Space().Trimmed(budgeted) {
 			found[l.Topic] = append(found[l.Topic], l.Partition)
 		}
 	}

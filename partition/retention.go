@@ -63,6 +63,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		return nil
 	}
 	base := segments[n-1].Next
+	p.noteExpiryLocked(base)
 	removed, err := p.removeBeforeLocked(base)
 	for _, r := range removed {
 		p.unlinkLater(r)

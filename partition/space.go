@@ -48,18 +48,34 @@ func (s Space) Dir() *LogDir { return s.p.env.dir }
 // Config returns the topic's settings.
 func (s Space) Config() *config.Topic { return s.p.cfg.Load() }
 
-// Trimmed reports whether a follower has deleted records that its leader still has. If it leads,
-// the other replicas delete them too. Records in a tier do not count, nor do compacted ones.
-func (s Space) Trimmed() bool {
+// Trimmed reports whether a disk budget has deleted records of a follower that its leader still
+// has. If it leads, the other replicas delete them too. Records in a tier do not count. budgeted
+// says whether the node has a budget, which is the only evidence about an earlier process.
+func (s Space) Trimmed(budgeted bool) bool {
 	p := s.p
-	if cfg := s.Config(); cfg.Tiered || !cfg.CleanupDelete || p.Offsets().Start == 0 {
+	if p.Offsets().Start == 0 {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.view.Lock()
 	defer p.view.Unlock()
-	return !p.view.leading && p.view.offsets.Start > p.mu.following.leaderStart
+	f := &p.mu.following
+	start := p.view.offsets.Start
+	if p.view.leading || s.Config().Tiered || start <= f.leaderStart {
+		return false
+	}
+	return f.trimmedTo > f.leaderStart ||
+		budgeted && s.Config().CleanupDelete && start > f.expiredTo
+}
+
+// noteExpiryLocked precedes a removal of the records below next by retention. Replicas apply that
+// at different times, so it does not count as trimming.
+func (p *Partition) noteExpiryLocked(next int64) {
+	f := &p.mu.following
+	if p.log.Start() <= max(f.leaderStart, f.expiredTo) {
+		f.expiredTo = next
+	}
 }
 
 // A Footprint is a consistent snapshot of a replica's segments.
@@ -153,6 +169,11 @@ func (s Space) Delete(
 		if cfg := s.Config(); f.Expired+f.Copied == 0 &&
 			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
 			return nil
+		}
+		if f.Expired+f.Copied == 0 {
+			s.p.mu.following.trimmedTo = next
+		} else {
+			s.p.noteExpiryLocked(next)
 		}
 		removed, err = s.p.removeBeforeLocked(next)
 		return err

@@ -90,6 +90,20 @@ func TestBalancerLetsNoTrimmedReplicaLead(t *testing.T) {
 	})
 }
 
+func TestTrimmedReplicaStaysSoWhateverTheSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(1, 2, 3)
+		c.setBudget(3, "16MiB")
+		c.createTopic("t", [][]int32{{1, 3}})
+		c.client(1).fill("t", 18<<20)
+		c.setBudget(3, "")
+		c.client(1).alter(kmsg.ConfigResourceTypeTopic, "t", "cleanup.policy=compact")
+		time.Sleep(time.Second)
+		equal(t, "trimmed", fmt.Sprint(c.client(3).disk("").Trimmed), "map[t:[0]]")
+	})
+}
+
 // A follower forgets its leader's start in a restart, and learns it again without a write.
 func TestReplicaThatStartsWithItsLeaderIsNotTrimmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -104,7 +118,7 @@ func TestReplicaThatStartsWithItsLeaderIsNotTrimmed(t *testing.T) {
 			c.awaitFullISR("t")
 			time.Sleep(5 * time.Second)
 			for id, n := range c.nodes {
-				if p := n.replicas.Get("t", 0); p.Offsets().Start == 0 || p.Space().Trimmed() {
+				if p := n.replicas.Get("t", 0); p.Offsets().Start == 0 || p.Space().Trimmed(true) {
 					t.Errorf("node %d after the restart of %d: %+v", id, restarted, p.Offsets())
 				}
 			}

@@ -90,7 +90,7 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 	seconds := now.Sub(m.measured).Seconds()
 	led := map[*partition.Partition]traffic{}
 	for p := range replicas.All() {
-		if e.Budgeted && p.Space().Trimmed() { // Otherwise only its retention is ahead.
+		if p.Space().Trimmed(e.Budgeted) {
 			l.Usage.Trimmed = append(l.Usage.Trimmed,
 				cluster.TrimmedReplica{TopicID: p.TopicID(), Index: p.Index()})
 		}

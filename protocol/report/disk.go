@@ -52,8 +52,8 @@ type Disk struct {
 	MoreTopics int           `json:"moreTopics"` // not listed
 	Next       []DiskSegment `json:"next"`       // in the order of deletion
 	MoreNext   int           `json:"moreNext"`   // not listed
-	// Trimmed lists, by topic, the partitions whose replica starts later than the leader. It is
-	// empty without a budget, and from v0.5.0.
+	// Trimmed lists, by topic, the partitions whose replica a budget has trimmed to a later start
+	// than the leader's. It is empty from v0.5.0.
 	Trimmed map[string][]int32 `json:"trimmed,omitempty"`
 }
 

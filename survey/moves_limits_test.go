@@ -106,6 +106,8 @@ func TestPlanLetsNoTrimmedReplicaLead(t *testing.T) {
 		shrink := PlanOptions{Nodes: []int32{2, 3}, limits: limits}
 		wantOutcome(t, shrink, threeDirs(), led(1), "t-0 [3] t-1 [3] t-2 [3]")
 		wantOutcome(t, shrink, threeDirs(), led(2), "t-0 [3 2] t-1 [3 2] t-2 [3 2]")
+		lower := PlanOptions{Factor: 1, Nodes: []int32{1, 2}, Rebalance: true, limits: limits}
+		wantOutcome(t, lower, threeDirs(), led(1), "t-0 [1] t-1 [1] t-2 [1]")
 		shrink.Nodes = []int32{2}
 		wantOutcome(t, shrink, threeDirs(), led(1), "t-0 would be led by node 2, which "+why)
 		shrink.ExceedBudget = true

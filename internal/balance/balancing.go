@@ -66,10 +66,14 @@ func (pl *planner) balanceReplicas(balancingDisks bool) {
 	}
 }
 
-// accepts reports whether the replica at position i may move to n without harm to goal 3.
+// accepts reports whether the replica at position i may move to n without harm to goal 3. A replica
+// that the plan has dropped may return, unless it risks records.
 func (p *placement) accepts(n *node, i int) bool {
-	return !slices.Contains(p.on, n) && (p.fits(n) || slices.Contains(p.Replicas, n.ID)) &&
-		p.inRack(n, i) <= p.inRack(p.on[i], i)
+	suits := p.fits(n)
+	if slices.Contains(p.Replicas, n.ID) {
+		suits = p.loss(n) == NoLoss
+	}
+	return suits && !slices.Contains(p.on, n) && p.inRack(n, i) <= p.inRack(p.on[i], i)
 }
 
 // before reports whether n needs a replica of the topic more than other, which may be nil.

@@ -137,6 +137,7 @@ type Extent struct {
 	// Limit is the size to which new replicas can grow the logs. They must fit the budget of each
 	// disk that may get the next one.
 	Limit    int64
+	Headroom int64 // beyond Limit, until a budget slows producers
 	Budgeted bool
 	AtBudget bool // a disk has reached the stage Reclaiming
 }
@@ -154,11 +155,14 @@ func (k *Keeper) Extent(maxPercent int64) (Extent, error) {
 		e.Limit += max(v.Used+v.Free-percent(v.Total, 100-maxPercent), 0)
 	}
 	markNext(volumes, cfg)
+	highest := e.Limit
 	for _, v := range volumes {
 		if set && v.next {
 			e.Limit = min(e.Limit, e.Used-v.Used+v.Target())
+			highest = min(highest, e.Used-v.Used+percent(v.Limit(), slowPercent))
 		}
 	}
+	e.Headroom = max(highest-e.Limit, 0)
 	return e, err
 }
 

@@ -26,6 +26,7 @@ type Usage struct {
 	Budgeted bool // the broker has a disk budget
 	AtBudget bool // that budget deletes records, or soon will
 	Trimmed  []TrimmedReplica
+	Headroom int64 // the bytes beyond Load.Limit that a rebuild may use
 }
 
 // A TrimmedReplica is a follower whose log starts later than that of its leader.
@@ -69,6 +70,7 @@ func (u *Usage) encode() []byte {
 		w.ID(p.TopicID)
 		w.Int32(p.Index)
 	}
+	w.Int64(u.Headroom)
 	return w.Buf
 }
 
@@ -83,6 +85,7 @@ func usageOf(req *kmsg.BrokerHeartbeatRequest) (u *Usage) {
 		for range r.Count(16 + 4) {
 			u.Trimmed = append(u.Trimmed, TrimmedReplica{r.ID(), r.Int32()})
 		}
+		u.Headroom = min(max(r.Int64(), 0), 1<<60)
 		if r.Err != nil {
 			u = nil
 		}

@@ -57,6 +57,7 @@ func (b *balancer) setRoom(n *balance.Node, load *Load, a assigned, now time.Tim
 	}
 	n.TakesUnmeasured = !load.Usage.Budgeted && !patient
 	n.AtBudget = load.Usage.AtBudget
+	n.Headroom = load.Usage.Headroom
 }
 
 // trimmed returns the nodes whose replica of a partition starts later than that of its leader.

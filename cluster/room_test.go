@@ -46,7 +46,7 @@ func TestRoomNeverCountsAnUnknownSizeAsZero(t *testing.T) {
 }
 
 func TestLoadTravelsWithAndWithoutUsage(t *testing.T) {
-	for _, usage := range []*Usage{nil, {5, true, true, []TrimmedReplica{{Index: 6}}}} {
+	for _, usage := range []*Usage{nil, {5, true, true, []TrimmedReplica{{Index: 6}}, 7}} {
 		sent := &Load{1, 2, 3, []PartitionLoad{{Index: 4}}, usage}
 		var req kmsg.BrokerHeartbeatRequest
 		sent.Put(&req)

@@ -65,6 +65,22 @@ func TestRebuildOntoABudgetOutlivesTheController(t *testing.T) {
 	})
 }
 
+// The budgets keep both remaining nodes just below 90%.
+func TestRebuildFitsOntoNodesThatAreAtTheirBudgets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, managed...)
+		c.start(1, 2, 3)
+		c.createTopic("logs", [][]int32{{1, 2}}, "balancer.exclude=true")
+		c.createTopic("t", [][]int32{{1, 3}}, "balancer.exclude=true", "disk.budget.exempt=true")
+		c.setBudget(1, "64MiB")
+		c.setBudget(2, "64MiB")
+		c.client(1).fill("t", 2<<20)
+		c.client(1).fill("logs", 66<<20)
+		c.kill(3)
+		c.awaitReplicas("t", 1, 2)
+	})
+}
+
 // The budget of node 3 trims its replica of t-0, and is raised before the balancer begins.
 func TestBalancerLetsNoTrimmedReplicaLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -82,7 +82,9 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 	e, err := m.budget.Extent(m.Config().Int("balancer.max.disk.percent"))
 	l := &cluster.Load{
 		Capacity: e.Capacity, Limit: e.Limit, Pace: m.pacer.Limit(),
-		Usage: &cluster.Usage{Bytes: e.Used, Budgeted: e.Budgeted, AtBudget: e.AtBudget},
+		Usage: &cluster.Usage{
+			Bytes: e.Used, Budgeted: e.Budgeted, AtBudget: e.AtBudget, Headroom: e.Headroom,
+		},
 	}
 	if err != nil && !e.Budgeted {
 		l.Limit = math.MaxInt64 >> 1 // only balancing needs to know

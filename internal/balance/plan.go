@@ -43,6 +43,7 @@ type Node struct {
 	Draining bool
 	Capacity int64 // of its disks; at least 1 if Balance is set
 	Room     int64 // the bytes that it may still get, after the copies in progress
+	Headroom int64 // the bytes beyond Room that a rebuild may use if no node has room
 	Reserve  int64 // the free bytes beyond Room, which only an operator's plan may use
 	Busy     int   // the slots that those take
 
@@ -142,6 +143,7 @@ type placement struct {
 	recopy []int32
 	reason Reason
 	stays  bool // it has a cordoned replica for which no node has room
+	urgent bool // its next copy may use the headroom
 }
 
 type planner struct {
@@ -296,7 +298,11 @@ func (pl *planner) put(p *placement, i int, to *node, why Reason) bool {
 
 // fits reports whether n may get a copy of p.
 func (p *placement) fits(n *node) bool {
-	return p.measuredFor(n) && (p.Bytes == 0 || p.Bytes <= n.Room)
+	room := n.Room
+	if p.urgent {
+		room += n.Headroom
+	}
+	return p.measuredFor(n) && (p.Bytes == 0 || p.Bytes <= room)
 }
 
 // measuredFor reports whether enough is known to tell whether p fits on n.
@@ -343,31 +349,14 @@ func (n *node) fullness() float64 { return float64(n.bytes) / float64(max(n.Capa
 // repair pursues goals 1 and 2.
 func (pl *planner) repair(p *placement, paused bool) {
 	for i, n := range p.on {
-		why := Rebuild
-		failed := slices.Contains(p.Failed, n.ID)
-		switch {
-		case n.Draining && p.Cancelled && !n.Lost:
-			pl.waits = append(pl.waits, Wait{p.index, n.ID, Drain, Cancelled})
-			continue
-		case n.Draining:
-			why = Drain
-		case !n.Lost && !failed:
-			continue
-		case paused:
-			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, TooManyAway})
-			continue
-		case slices.Contains(p.Faulty, n.ID): // a restart would begin that repair anew
-		case failed && n.open() && p.fits(n) && p.Leader >= 0 && !pl.protects(p, i):
-			if pl.reserve(p, n) {
-				p.recopy = append(p.recopy, n.ID)
-				p.reason = why
-				n.Room -= p.Bytes
-			}
-			continue
+		why, cause := pl.replace(p, i, paused)
+		// A budget keeps a busy node just below its Room, so the rebuild would wait for ever.
+		if (cause == NoRoom || cause == NoNode) && (n.Lost || slices.Contains(p.Failed, n.ID)) {
+			p.urgent = true
+			why, cause = pl.replace(p, i, paused)
+			p.urgent = false
 		}
-		if to, cause := pl.necessarySuccessor(p, i); to != nil {
-			pl.put(p, i, to, why)
-		} else {
+		if cause != "" {
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, cause})
 		}
 	}
@@ -380,6 +369,38 @@ func (pl *planner) repair(p *placement, paused bool) {
 			return
 		}
 	}
+}
+
+// replace rebuilds or moves the replica at position i of p if it needs that. It returns a cause if
+// that is impossible.
+func (pl *planner) replace(p *placement, i int, paused bool) (why Reason, _ Cause) {
+	n := p.on[i]
+	why = Rebuild
+	failed := slices.Contains(p.Failed, n.ID)
+	switch {
+	case n.Draining && p.Cancelled && !n.Lost:
+		return Drain, Cancelled
+	case n.Draining:
+		why = Drain
+	case !n.Lost && !failed:
+		return why, ""
+	case paused:
+		return why, TooManyAway
+	case slices.Contains(p.Faulty, n.ID): // a restart would begin that repair anew
+	case failed && n.open() && p.fits(n) && p.Leader >= 0 && !pl.protects(p, i):
+		if pl.reserve(p, n) {
+			p.recopy = append(p.recopy, n.ID)
+			p.reason = why
+			n.Room -= p.Bytes
+		}
+		return why, ""
+	}
+	to, cause := pl.necessarySuccessor(p, i)
+	if to == nil {
+		return why, cause
+	}
+	pl.put(p, i, to, why)
+	return why, ""
 }
 
 // protects reports whether the failed replica at position i of p must not be overwritten. One in

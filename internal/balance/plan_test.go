@@ -86,7 +86,7 @@ func (c *Cluster) parse(f fields) {
 				Cordoned: f.has("cordoned"), Draining: f.has("draining"),
 				Capacity: f.number("capacity", 1000) * gib, Room: f.number("room", 1000) * gib,
 				Unmeasured: f.has("unmeasured"), TakesUnmeasured: f.has("takes-unmeasured"),
-				AtBudget: f.has("at-budget"),
+				AtBudget: f.has("at-budget"), Headroom: f.number("headroom", 0) * gib,
 			})
 		}
 		return

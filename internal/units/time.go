@@ -134,8 +134,11 @@ func parseDate(text string, local *time.Location) (t time.Time, zoned bool, err 
 		}
 	}
 	switch {
-	case err != nil, clockOrOffset.MatchString(text):
+	case err != nil:
 		return time.Time{}, false, ErrNotTime
+	case clockOrOffset.MatchString(text):
+		return time.Time{}, false, errors.New("the time is ambiguous, because its end may be a " +
+			"zone or a part of the clock: write both in full, as in 2027-01-02T00:00-05:00")
 	case offset != nil && name != "" && !isNameOf(withZone(t, offset), name, local):
 		return time.Time{}, false, errors.New("the time has two zones: keep only one")
 	case offset != nil:

@@ -44,6 +44,8 @@ type Topic struct {
 	RollEarly bool
 	// Mirrored, which the server sets likewise, limits compaction; see partition.Mirror.
 	Mirrored bool
+	// The limits of a mirror's source, while RetentionMs and RetentionBytes are -1 on the mirror.
+	SourceRetentionMs, SourceRetentionBytes int64
 }
 
 // Topic resolves the settings of a topic with the given overrides. It ignores invalid and unknown

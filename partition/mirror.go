@@ -29,6 +29,8 @@ type mirrorState struct {
 	released atomic.Bool // see Release
 	aside    atomic.Bool // the replica is deleted, and its records are set aside
 	staged   atomic.Bool // the directory may have files of a Replacement
+
+	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }

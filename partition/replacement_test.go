@@ -114,6 +114,47 @@ func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
 	}
 }
 
+func TestSegmentsThatTheSourceDeletesEarlyAreSetAside(t *testing.T) {
+	for name, c := range map[string]struct {
+		millis, bytes int64
+		want          int
+	}{"for ever": {-1, -1, maxAsideCopies}, "by age": {1000, -1, 0}, "by size": {-1, 0, 0}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := vfs.NewMem()
+				p := leadMirror(t, disk, 5)
+				cfg := *p.Config()
+				cfg.CleanupDelete = true
+				cfg.RetentionMs = -1
+				cfg.SourceRetentionMs = c.millis
+				cfg.SourceRetentionBytes = c.bytes
+				p.cfg.Store(&cfg)
+				for end := int64(0); end < 20; end += 2 {
+					appendMirrored(t, p, 5, batchesAt(t, 1, end))
+					must(t, p.Space().Roll(end, start))
+					must(t, p.Mirror().Trim(end+2))
+					must(t, p.applyRetention(start.Add(time.Hour)))
+					time.Sleep(time.Minute)
+				}
+				kept := "/data/" + logdir.TruncatedDir
+				entries, _ := disk.ReadDir(kept)
+				if len(entries) != c.want {
+					t.Fatalf("%d copies, want %d", len(entries), c.want)
+				}
+				for _, e := range entries {
+					if files, _ := disk.ReadDir(kept + "/" + e.Name()); len(files) != 2 {
+						t.Errorf("%s has %v, want a segment and the topic id", e.Name(), files)
+					}
+				}
+				time.Sleep(25 * time.Hour)
+				if entries, _ := disk.ReadDir(kept); len(entries) > 0 {
+					t.Errorf("%d copies have not expired", len(entries))
+				}
+			})
+		})
+	}
+}
+
 func TestDeletedCopyIsSetAsideForTheGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()

@@ -116,6 +116,13 @@ func (s *LogDir) expireCopy(path string, delay time.Duration) {
 	s.env.scheduler.After(delay, func(time.Time) { s.removeCopy(key, path) })
 }
 
+// countCopiesOf returns the number of a partition's copies in logdir.TruncatedDir.
+func (s *LogDir) countCopiesOf(k logdir.Key) int {
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	return len(s.copies.doubtful[stem(logdir.TruncatedName(k.Topic, k.Index, [16]byte{}))])
+}
+
 // removeCopiesOf removes the copies of a deleted partition from logdir.TruncatedDir.
 func (s *LogDir) removeCopiesOf(topic string, index int32) {
 	key := stem(logdir.TruncatedName(topic, index, [16]byte{}))

@@ -64,7 +64,11 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	base := segments[n-1].Next
 	p.noteExpiryLocked(base)
+	unexpired := p.unexpiredLocked(segments, n, now)
 	removed, err := p.removeBeforeLocked(base)
+	if unexpired && len(removed) > 0 {
+		p.keepUnexpired(removed)
+	}
 	for _, r := range removed {
 		p.unlinkLater(r)
 	}

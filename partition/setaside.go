@@ -48,7 +48,7 @@ func (s *LogDir) setAside(dir string, key logdir.Key) error {
 	if err := s.installCopy(dir, path, lifetime); err != nil {
 		return err
 	}
-	s.env.loggerFor(key).Info("kept the records of a topic that the mirror's source has deleted",
+	s.env.loggerFor(key).Info("kept records that the mirror's source has deleted",
 		"dir", path, "expires", lifetime)
 	return nil
 }

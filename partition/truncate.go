@@ -214,7 +214,12 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		p.epochs.set(known)
 		return err
 	}
+	segments := p.log.Segments()
+	unexpired := offset > p.log.End() && p.unexpiredLocked(segments, len(segments), now)
 	removed, err := p.log.ResetTo(offset, now)
+	if err == nil && unexpired {
+		p.keepUnexpired(removed)
+	}
 	if err == nil {
 		err = p.hold(held)
 	}

@@ -42,7 +42,7 @@ type Mirror struct {
 	Problems  []MirrorNote `json:"problems"`
 	NotCopied []MirrorNote `json:"notCopied"`
 	Weaker    []MirrorNote `json:"weaker"`  // the guarantees that this source does not allow
-	Deleted   []MirrorNote `json:"deleted"` // the topics that the source has deleted lately
+	Deleted   []MirrorNote `json:"deleted"` // the topics and records that the source has deleted
 
 	Promotion *Promotion `json:"promotion,omitempty"`
 }

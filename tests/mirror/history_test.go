@@ -217,3 +217,17 @@ func TestAcceptedLossOnTheMirrorPreventsACutover(t *testing.T) {
 	n.AllowErrors()
 	mirror.await("mirror promote --dry-run", 1, lost)
 }
+
+// The source starts beyond the end of the copy, as after the loss of its first segments.
+func TestRecordsThatTheSourceLosesAtItsStartAreKept(t *testing.T) {
+	source, mirror := startPair(t)
+	source.pointAt(nil)
+	source.run("produce orders <missed <c", 0)
+	source.trimOrders(3)
+	source.pointAt(source)
+	mirror.wantOrders("c")
+	mirror.await("mirror", 0, "orders-0: the source has deleted records before .* .truncated")
+	if kept := mirror.setAside(); len(kept) != 1 || len(readLog(t, kept[0])) == 0 {
+		t.Errorf("the records are not in %q", kept)
+	}
+}

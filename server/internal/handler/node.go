@@ -103,6 +103,8 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 		cfg = new(*cfg)
 		cfg.Mirrored = true
 		if n.Mirroring() { // A mirror follows the source's log start offset instead.
+			cfg.SourceRetentionMs = cfg.RetentionMs
+			cfg.SourceRetentionBytes = cfg.RetentionBytes
 			cfg.RetentionMs = -1
 			cfg.RetentionBytes = -1
 		}

@@ -101,6 +101,7 @@ type state struct {
 	// that the search for it has not ended.
 	Plain        int64     `json:"plain,omitempty"`
 	Reading      bool      `json:"reading,omitempty"`
+	Unexpired    time.Time `json:"unexpired,omitzero"`    // see partition.Mirror.UnexpiredUntil
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 
 	node int32 // the leader; set by collect

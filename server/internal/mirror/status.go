@@ -119,18 +119,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	s.ACLs = len(access.ACLs)
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered.Settings))
-	grace := d.link.node.Duration(graceSetting)
-	s.Deleted = remembered.deletions(func(t deletion) string {
-		if t.Replaced {
-			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
-		}
-		if len(remembered.Diverged) > 0 {
-			return "the source no longer has it, and the mirror keeps it while a partition " +
-				"has diverged"
-		}
-		return "the source has deleted it, and the mirror keeps it until " +
-			minuteOf(t.Time.Add(grace))
-	})
+	s.Deleted = deletedOnSource(polled, remembered, d.link.node.Duration(graceSetting))
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups
 	}
@@ -156,6 +145,28 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		d.link.log.Warn("the mirror has a problem", "first", s.Problems[0].String())
 	}
 	return s
+}
+
+// deletedOnSource returns what the mirror keeps although its source no longer has it.
+func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration) notes {
+	list := remembered.deletions(func(t deletion) string {
+		if t.Replaced {
+			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
+		}
+		if len(remembered.Diverged) > 0 {
+			return "the source no longer has it, and the mirror keeps it while a partition " +
+				"has diverged"
+		}
+		return "the source has deleted it, and the mirror keeps it until " +
+			minuteOf(t.Time.Add(grace))
+	})
+	for _, c := range polled.copies() {
+		if c.state != nil && !c.Unexpired.IsZero() {
+			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
+				"retention has ended; "+asideText(c.Unexpired))
+		}
+	}
+	return list
 }
 
 // problems returns what keeps the mirror from copying, with each cause once.

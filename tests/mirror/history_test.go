@@ -231,3 +231,15 @@ func TestRecordsThatTheSourceLosesAtItsStartAreKept(t *testing.T) {
 		t.Errorf("the records are not in %q", kept)
 	}
 }
+
+func TestSourceThatIsPutBackDoesNotShortenTheRetention(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("topic set orders retention.ms=-1", 0)
+	source.run("produce orders <undone", 0)
+	mirror.await("kafka-topics --describe --topic orders", 0, "retention.ms=-1")
+	mirror.wantOrders("a", "b", "undone")
+	putBack()
+	mirror.await("mirror", 1, lostRecords, "orders: its new retention .* is not copied")
+	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=-1")
+}

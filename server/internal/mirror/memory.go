@@ -67,6 +67,22 @@ func (m *memory) divergedAt(k key) (end int64, ok bool) {
 	return end, ok
 }
 
+// hasDiverged reports whether the source has lost records of a partition that it still has.
+func (m *memory) hasDiverged(c copyState) bool {
+	_, remembered := m.divergedAt(c.key)
+	return !m.keeps(c.key.Topic) && (remembered || c.state != nil && c.Diverged)
+}
+
+// diverges reports whether the source has lost records of a topic that it has not deleted since.
+func (m *memory) diverges() bool {
+	for topic := range m.Diverged {
+		if !m.keeps(topic) {
+			return true
+		}
+	}
+	return false
+}
+
 // withDivergences returns the memory after a poll of all partitions, and whether it differs.
 func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
 	next := *m

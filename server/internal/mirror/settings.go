@@ -83,6 +83,9 @@ func (d *director) copySettings(ctx context.Context) error {
 		change.Topics, err = c.changedTopics()
 	}
 	if err == nil {
+		change.Topics = d.withoutDoubtfulLimits(c, change.Topics)
+	}
+	if err == nil {
 		change.Groups, err = c.changedGroups()
 	}
 	if err == nil {
@@ -92,6 +95,11 @@ func (d *director) copySettings(ctx context.Context) error {
 		return err
 	}
 	next := *d.link.memoryOf(old)
+	if next.diverges() && !slices.Equal(old.Access, change.Next.Access) {
+		change.Next.Access = old.Access
+		c.found.notCopied.add("", -1, "changes of ACLs and quotas, while a partition has diverged")
+	}
+	d.link.logRemovedACLs(old.Access, change.Next.Access)
 	known := next.Settings
 	next.Settings = c.brokerSettings(known)
 	change.Next.Plan = next.encode()

@@ -1,0 +1,107 @@
+package mirror
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/internal/sleep"
+)
+
+// A source that was put back has its earlier settings too. They may compact or delete records that
+// only the mirror still has. So the mirror changes one of keepingDefaults only while nothing has
+// diverged, and once the topic has been compared since the setting was read.
+
+// withoutDoubtfulLimits returns the changes with the mirror's own values where those must stay.
+func (d *director) withoutDoubtfulLimits(
+	c *settingsCopy, changes []cluster.MirroredTopic,
+) []cluster.MirroredTopic {
+	im := d.link.node.Image()
+	own := func(name string) map[string]string {
+		return im.Config(kmsg.ConfigResourceTypeTopic, name)
+	}
+	limited := map[string]bool{}
+	for _, t := range changes {
+		if im.Topic(t.Name) != nil && !maps.Equal(t.Configs, withLimits(t.Configs, own(t.Name))) {
+			limited[t.Name] = true
+		}
+	}
+	if len(limited) == 0 {
+		return changes
+	}
+	var doubted map[string]bool
+	for read := time.Now(); sleep.For(c.ctx, pollTime); {
+		polled := d.pollAll(c.ctx, d.newPoll(d.ledger))
+		var diverged bool
+		doubted, diverged = uncompared(polled.copies(), limited, polled.asked.Sub(read),
+			d.link.memory())
+		if len(doubted) == 0 || diverged || time.Since(read) > attemptTime {
+			break
+		}
+	}
+	for i, t := range changes {
+		switch {
+		case doubted[t.Name], limited[t.Name] && doubted == nil:
+			changes[i].Configs = withLimits(t.Configs, own(t.Name))
+			c.found.problems.add(t.Name, -1, "its new retention or cleanup policy is not copied "+
+				"until the source is known to have all records that were copied")
+		case limited[t.Name]:
+			d.link.log.Info("the source has changed how long a topic keeps records",
+				"topic", t.Name, "before", withLimits(nil, own(t.Name)),
+				"after", withLimits(nil, t.Configs))
+		}
+	}
+	return changes
+}
+
+// withLimits returns settings with the values that another set has for keepingDefaults.
+func withLimits(settings, from map[string]string) map[string]string {
+	result := map[string]string{}
+	maps.Copy(result, settings)
+	for _, name := range keepingDefaults {
+		delete(result, name)
+		if value, set := from[name]; set {
+			result[name] = value
+		}
+	}
+	return result
+}
+
+// uncompared returns those of the topics with a partition for which the source has not responded
+// within age. After a divergence of any partition, it returns all of them.
+func uncompared(
+	copies []copyState, topics map[string]bool, age time.Duration, m *memory,
+) (_ map[string]bool, diverged bool) {
+	found := map[string]bool{}
+	for _, c := range copies {
+		if m.hasDiverged(c) {
+			return topics, true
+		}
+		if topics[c.topic] && (c.state == nil || c.Silence > age) {
+			found[c.topic] = true
+		}
+	}
+	return found, false
+}
+
+// logRemovedACLs leaves a record of the ACLs that a change removes. A source that has lost its
+// metadata cannot be told from one whose operator has removed them.
+func (l *link) logRemovedACLs(before, after []byte) {
+	if slices.Equal(before, after) {
+		return
+	}
+	was, _ := cluster.DecodeAccess(before) // The mirror has encoded both.
+	is, _ := cluster.DecodeAccess(after)
+	stays := map[string]bool{}
+	for _, acl := range is.ACLs {
+		stays[acl.String()] = true
+	}
+	for _, acl := range was.ACLs {
+		if !stays[acl.String()] {
+			l.log.Info("the source no longer has an ACL", "acl", acl.String())
+		}
+	}
+}

@@ -243,3 +243,25 @@ func TestSourceThatIsPutBackDoesNotShortenTheRetention(t *testing.T) {
 	mirror.await("mirror", 1, lostRecords, "orders: its new retention .* is not copied")
 	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=-1")
 }
+
+func TestDivergenceEndsWithItsTopic(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("topic create reused", 0)
+	source.run("topic create other", 0)
+	putBack := source.keepDisk()
+	source.run("topic create pay", 0)
+	source.run("produce pay <only", 0)
+	source.run("produce orders <undone", 0)
+	mirror.awaitCutAfter(time.Now())
+	putBack()
+	mirror.await("mirror", 1, lostRecords, "pay: the source no longer has it")
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 0, "pay: the source may have lost it")
+	source.run("kafka-topics --delete --topic reused", 0)
+	source.run("topic create reused", 0)
+	source.run("produce reused <new", 0)
+	mirror.await("consume reused", 0, "^new\n$")
+	mirror.run("mirror promote", 0, "without loss", "pay: .* so it stays here")
+	mirror.run("consume pay", 0, "^only\n$")
+	mirror.wantOrders("a", "b", "undone")
+}

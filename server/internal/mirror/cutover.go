@@ -229,18 +229,23 @@ func (c *cutover) decide() decision {
 	result := decision{im: c.polled.im, ends: map[string][]cluster.MirrorCut{}}
 	dropped := map[string]bool{}
 	for _, p := range c.polled.copies() {
-		if remembered.keeps(p.key.Topic) {
+		end := c.sample.Ends.of(p.key)
+		if remembered.Deleted[p.key.Topic].Doubtful {
+			end = p.HW
+		} else if remembered.keeps(p.key.Topic) {
 			dropped[p.key.Topic] = true
 			continue
 		}
-		result.ends[p.topic] = append(result.ends[p.topic],
-			cluster.MirrorCut{End: c.sample.Ends.of(p.key)})
+		result.ends[p.topic] = append(result.ends[p.topic], cluster.MirrorCut{End: end})
 	}
 	result.drop = slices.Sorted(maps.Keys(dropped))
 	until := time.Now().Add(d.link.node.Duration(graceSetting))
 	c.plan.Deleted = remembered.deletions(func(t deletion) string {
 		if t.Replaced {
 			return ""
+		}
+		if t.Doubtful {
+			return doubtfulText
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})

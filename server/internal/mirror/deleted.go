@@ -37,6 +37,11 @@ func collisionKey(name string) string { return strings.ReplaceAll(name, ".", "_"
 // put back has shown its divergences by then.
 const settleTime = 2 * time.Second
 
+// doubtTime is how long after a deletion a divergence still casts doubt on it.
+const doubtTime = 2 * time.Minute
+
+const doubtfulText = "the source may have lost it, as in a restore, so it stays here"
+
 // A deletionContext is what a decision about deleted topics depends on.
 type deletionContext struct {
 	known    map[string]deletion // see memory
@@ -61,6 +66,7 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		if !kept {
 			d = deletion{Name: t.name, Time: c.now}
 		}
+		d.Doubtful = d.Doubtful || c.diverged && c.now.Sub(d.Time) < doubtTime
 		if t.gone {
 			gone++
 		}
@@ -71,13 +77,13 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		case t.gone && cluster.IsInternal(t.name):
 			return r, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
 				"anew; the mirror keeps all topics", t.name)
-		case removable && !d.Time.After(c.expiry) && c.point[t.id] == nil:
+		case removable && !d.Doubtful && !d.Time.After(c.expiry) && c.point[t.id] == nil:
 			r.expired = append(r.expired, t.id)
 		case removable && c.wanted[collisionKey(t.name)]:
 			r.replaced = append(r.replaced, t.id)
-			r.deleted[t.id] = deletion{d.Name, c.now, true}
+			r.deleted[t.id] = deletion{Name: d.Name, Time: c.now, Replaced: true}
 		default:
-			r.deleted[t.id] = deletion{d.Name, d.Time, false}
+			r.deleted[t.id] = deletion{Name: d.Name, Time: d.Time, Doubtful: d.Doubtful}
 		}
 	}
 	if gone > 0 && gone == len(topics) {
@@ -144,7 +150,7 @@ func (c *settingsCopy) followDeletions(directing time.Duration, point *consisten
 	change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
 	next := *c.link.memoryOf(change.Next)
 	circumstances := deletionContext{
-		known: next.Deleted, wanted: wanted, diverged: len(next.Diverged) > 0, now: now,
+		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: now,
 		expiry: expiry,
 	}
 	if point != nil {

@@ -32,6 +32,9 @@ type deletion struct {
 	Time time.Time `json:"time"`
 	// Replaced means that another topic has needed the name, so only the files are kept.
 	Replaced bool `json:"replaced,omitempty"`
+	// Doubtful means that it was missing during a divergence, so the source may have lost it. Such
+	// a topic does not expire, and outlasts a cutover.
+	Doubtful bool `json:"doubtful,omitempty"`
 }
 
 // memory returns the memory of the current image. It is empty from the promotion on.

@@ -116,8 +116,12 @@ func (s *script) topics(a args) (out string) {
 	s.memory.Deleted = r.deleted
 	for _, id := range slices.Sorted(maps.Keys(r.deleted)) {
 		d := r.deleted[id]
-		out += fmt.Sprintf("%s: deleted %v ago, kept=%t\n", id, s.now.Sub(d.Time),
+		out += fmt.Sprintf("%s: deleted %v ago, kept=%t", id, s.now.Sub(d.Time),
 			s.memory.keeps(id))
+		if d.Doubtful {
+			out += ", doubtful"
+		}
+		out += "\n"
 	}
 	return out + fmt.Sprintf("replaced=%v expired=%v all=%t", r.replaced, r.expired,
 		hasOnlyDeleted(topics, r.deleted))

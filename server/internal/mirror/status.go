@@ -153,7 +153,10 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 		if t.Replaced {
 			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
 		}
-		if len(remembered.Diverged) > 0 {
+		if t.Doubtful && !remembered.diverges() {
+			return doubtfulText
+		}
+		if remembered.diverges() {
 			return "the source no longer has it, and the mirror keeps it while a partition " +
 				"has diverged"
 		}

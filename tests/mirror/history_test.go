@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -264,4 +265,29 @@ func TestDivergenceEndsWithItsTopic(t *testing.T) {
 	mirror.run("mirror promote", 0, "without loss", "pay: .* so it stays here")
 	mirror.run("consume pay", 0, "^only\n$")
 	mirror.wantOrders("a", "b", "undone")
+}
+
+func TestTombstoneIsPurgedWhileTheMirrorIsAway(t *testing.T) {
+	source, mirror := startPair(t, "log.cleaner.backoff.ms=50")
+	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
+	cl := source.client(kgo.DisableIdempotentWrite())
+	write := func(key string, value []byte) {
+		r := &kgo.Record{Topic: "state", Key: []byte(key), Value: value}
+		must(t, cl.ProduceSync(t.Context(), r).FirstErr())
+	}
+	write("deleted", []byte("secret"))
+	write("kept", []byte("kept"))
+	mirror.awaitCutAfter(time.Now())
+	mirror.cluster.Kill()
+	source.run("topic set state delete.retention.ms=1", 0)
+	write("deleted", nil)
+	testenv.WaitFor(t, timeout, "the removal of the tombstone", func() bool {
+		write("filler", []byte("filler"))
+		return !strings.Contains(source.run("consume state --keys", 0), "deleted")
+	})
+	source.run("topic set state --reset delete.retention.ms", 0)
+	mirror.cluster.Start()
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("consume state", 0, "^kept\n(filler\n)+$")
 }

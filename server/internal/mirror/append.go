@@ -193,7 +193,8 @@ func (f *fetcher) extendLocked(
 	current := x.current
 	complete := f.copier.complete
 	f.copier.mu.Unlock()
-	if gapEnd > 0 && f.mayMissRemovals(x, now, current, complete) {
+	if gapEnd > 0 && (f.mayMissRemovals(x, now, current, complete) ||
+		f.hasLostSight(x, now, current, complete)) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
 		}

@@ -33,6 +33,17 @@ func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bo
 	return cfg.CleanupCompact
 }
 
+// hasLostSight reports whether a compacted copy was last caught up before this connection. The
+// source may have had a lower delete.retention.ms meanwhile. A first copy is exempt, because each
+// failure of the link would begin it again.
+func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time) bool {
+	if !x.replica.Config().CleanupCompact || complete.Equal(f.link.node.Image().Mirror().Began) {
+		return false
+	}
+	recent := func(t time.Time) bool { return !t.Before(f.opened) || now.Sub(t) < minRetention }
+	return !recent(current) && !recent(complete)
+}
+
 // beginRecopyLocked makes the next fetch begin a new copy at the source's start.
 func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64) {
 	f.link.log.Warn("copying a compacted partition again, because the source has compacted its end",

@@ -112,10 +112,13 @@ func PromotionWarnings(p *report.Promotion) (lines []string) {
 	if topics != nil {
 		lines = append(lines, "The source still takes writes: "+prose.Abridge(topics)+"."+advice)
 	} else if p.SourceAnswers {
-		lines = append(lines, "The source still answers, and takes writes."+advice)
+		lines = append(lines, "The source still answers, and may take writes."+advice)
 	}
 	if p.SourceAnswers && p.Phase == report.MirrorCopying {
 		lines = append(lines, `A promotion without --force waits for the source's last records.`)
+	}
+	for _, note := range p.Damaged {
+		lines = append(lines, note.String()+".")
 	}
 	if p.Uncompared {
 		lines = append(lines, "What v0.5.0 has copied was compared only at its end. If the source "+

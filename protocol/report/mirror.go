@@ -105,4 +105,5 @@ type Promotion struct {
 	Aborted        int          `json:"aborted"`
 	SourceAnswers  bool         `json:"sourceAnswers,omitempty"`
 	Written        []MirrorNote `json:"written,omitempty"` // on the source, just before
+	Damaged        []MirrorNote `json:"damaged,omitempty"` // the mirror itself has lost records
 }

@@ -208,15 +208,20 @@ func TestAcceptedLossOnTheMirrorPreventsACutover(t *testing.T) {
 	dir := filepath.Join(n.Dir(), "orders-0")
 	n.Stop()
 	must(t, os.Truncate(filepath.Join(dir, "00000000000000000000.log"), 0))
+	samples := filepath.Join(n.Dir(), "__mirror_samples-0") // Without them, no node directs.
+	must(t, os.Truncate(filepath.Join(samples, "00000000000000000000.log"), 0))
 	n.Restart()
 	n.AllowErrors()
 	const lost = "orders-0: the mirror's only replica has lost records"
-	mirror.await("mirror", 1, lost)
+	n.WaitLog("the mirror has lost records")
 	n.Stop()
 	must(t, os.Remove(filepath.Join(dir, "damage.txt")))
+	must(t, os.Remove(filepath.Join(samples, "damage.txt")))
 	n.Restart()
 	n.AllowErrors()
+	mirror.await("mirror", 1, lost)
 	mirror.await("mirror promote --dry-run", 1, lost)
+	mirror.await("mirror promote --force --keep-all", 0, "Warning: "+lost)
 }
 
 // The source starts beyond the end of the copy, as after the loss of its first segments.

@@ -65,7 +65,6 @@ type answer struct {
 	MaxProducer int64             `json:"maxProducer,omitempty"`
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
-	Damaged     []key             `json:"damaged,omitempty"`  // see memory
 	Excerpts    []*txnRanges
 	Failure     *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 

@@ -111,13 +111,10 @@ func (d *director) round(ctx context.Context) time.Duration {
 	return d.schedule.wait(time.Now())
 }
 
-// rememberStops makes a divergence or a loss of records outlast the leader that has found it.
+// rememberStops makes a divergence outlast the leader that has found it.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
 	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies())
-	for _, a := range polled.nodes {
-		changed = next.addDamage(a.Damaged) || changed
-	}
 	if changed && change.Next.Phase == cluster.Copying {
 		change.Next.Plan = next.encode()
 		if _, err := d.link.change(ctx, change); err == nil { // The next round repeats it.

@@ -47,6 +47,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	ends, err := f.decide(polled.copies())
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
+	p.Damaged = remembered.damage(polled.im)
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered.Settings)

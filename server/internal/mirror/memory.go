@@ -126,7 +126,8 @@ func (m *memory) damage(im *cluster.Image) (list notes) {
 	for _, k := range m.Damaged {
 		if t := im.TopicByID(parseIDs([]string{k.Topic})[0]); t != nil && !m.keeps(k.Topic) {
 			list.add(t.Name, k.Index, "the mirror's only replica has lost records, so a cutover "+
-				"needs a new mirror")
+				"needs a new mirror; --force works once you have accepted the loss as its "+
+				"node's log says")
 		}
 	}
 	return list

@@ -116,7 +116,7 @@ func (m *Mirror) Stop() {
 
 func (m *Mirror) run(ctx context.Context) {
 	var copying, directing task
-	var tried time.Time
+	var tried, inspected time.Time
 	for ctx.Err() == nil {
 		_, applied := m.link.applied()
 		im := m.link.node.Image()
@@ -134,6 +134,10 @@ func (m *Mirror) run(ctx context.Context) {
 		if phase == cluster.Copying && samples == nil && time.Since(tried) >= minRefresh {
 			tried = time.Now()
 			m.createSamples(ctx, im)
+		}
+		if phase == cluster.Copying && time.Since(inspected) >= time.Second {
+			inspected = time.Now()
+			m.rememberDamage(ctx, im)
 		}
 		var role any
 		if phase == cluster.Copying {

@@ -23,7 +23,6 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
-	a.Damaged = m.findDamaged(im)
 	m.limitReplicas(p)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
@@ -85,6 +84,19 @@ func (m *Mirror) limitReplicas(p *poll) {
 		}
 		if replica.Mirror().HasReplacement() {
 			expireReplacement(replica, m.copier.progressOf(k))
+		}
+	}
+}
+
+// rememberDamage stores this node's losses in the metadata. It needs no director, because the same
+// fault may have damaged cluster.MirrorSamples.
+func (m *Mirror) rememberDamage(ctx context.Context, im *cluster.Image) {
+	change := cluster.MirrorChange{Next: im.Mirror()}
+	next := *m.link.memoryOf(change.Next)
+	if next.addDamage(m.findDamaged(im)) {
+		change.Next.Plan = next.encode()
+		if _, err := m.link.change(ctx, change); err == nil { // The next call repeats it.
+			m.link.log.Error("the mirror has lost records", "partitions", len(next.Damaged))
 		}
 	}
 }

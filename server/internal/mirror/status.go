@@ -236,7 +236,9 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*rep
 }
 
 func (m *Mirror) hideTopics(r *network.Request, p *report.Promotion) {
-	for _, list := range []*[]report.MirrorNote{&p.Waiting, &p.Late, &p.Deleted, &p.Written} {
+	for _, list := range []*[]report.MirrorNote{
+		&p.Waiting, &p.Late, &p.Deleted, &p.Written, &p.Damaged,
+	} {
 		*list = m.visible(r, *list)
 	}
 }

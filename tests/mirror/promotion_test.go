@@ -151,6 +151,15 @@ func TestForceSaysThatTheSourceTakesWrites(t *testing.T) {
 	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
 }
 
+func TestWritesBehindABrokenLinkAreReportedAfterForce(t *testing.T) {
+	source, mirror := startPair(t)
+	source.pointAt(nil)
+	mirror.run("mirror promote --force", 0)
+	source.run("produce orders <late", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+}
+
 func TestDefaultOfOneNodeDeletesNothing(t *testing.T) {
 	takeTurn(t)
 	source := startOncelog(t, 1)

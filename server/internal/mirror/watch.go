@@ -31,7 +31,7 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		}
 		change.Delete = [][16]byte{t.ID}
 		change.Next.Cuts = nil
-	} else if late := d.findLate(ctx, p.Forced, change.Next.Cuts); late.partitions() >
+	} else if late := d.findLate(ctx, &p, change.Next.Cuts); late.partitions() >
 		notes(p.Late).partitions() {
 		d.link.log.Error(
 			"the source has been written since the promotion; those records are not here",
@@ -57,7 +57,7 @@ func inSync(im *cluster.Image) bool {
 // findLate ignores errors, because the source may have been shut down. It also ignores markers: the
 // source aborts the transactions that have continued here.
 func (d *director) findLate(
-	ctx context.Context, forced bool, promoted map[string][]cluster.MirrorCut,
+	ctx context.Context, done *plan, promoted map[string][]cluster.MirrorCut,
 ) (late notes) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
@@ -65,8 +65,11 @@ func (d *director) findLate(
 	}
 	names := d.writable(l)
 	ends := d.link.source.knownEnds(ctx, l, names)
-	if forced {
+	// Only their timestamps reveal the records that were written before the first reading.
+	stamped := offsets{}
+	if done.Forced {
 		d.unwatched = firstKnown(d.unwatched, ends)
+		_ = d.link.source.readOffsets(ctx, l, names, asConsumer, done.Time.UnixMilli(), stamped)
 	}
 	for _, name := range names {
 		t := l.topics[name]
@@ -74,10 +77,11 @@ func (d *director) findLate(
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = int32(i)
 			p.PartitionMaxBytes = 1 << 20
-			if forced {
-				p.FetchOffset = d.unwatched[t.id.String()][i]
-			} else if i < len(promoted[name]) {
+			if i < len(promoted[name]) {
 				p.FetchOffset = promoted[name][i].End
+			}
+			if k := keyOf(t.id, int32(i)); done.Forced {
+				p.FetchOffset = firstLate(p.FetchOffset, d.unwatched.of(k), stamped.of(k))
 			}
 			if end <= p.FetchOffset {
 				continue
@@ -94,6 +98,15 @@ func (d *director) findLate(
 		}
 	}
 	return late
+}
+
+// firstLate returns where the records begin that were written after a forced promotion. stamped is
+// the first offset with a later timestamp, or -1.
+func firstLate(promotedEnd, firstReading, stamped int64) int64 {
+	if stamped < 0 {
+		return firstReading
+	}
+	return min(firstReading, max(stamped, promotedEnd))
 }
 
 // firstKnown returns earlier, with the later ends where it has none. A forced promotion has given

@@ -95,7 +95,7 @@ type forcing struct {
 	// The results.
 	plan     plan
 	removed  []string // the topics that lose records
-	regroups bool     // the topic of the groups loses records
+	regroups bool     // a topic of the groups or share groups loses records
 	missing  int      // the topics of the consistent point that the mirror has removed
 	stopped  bool     // a partition is not copied any more
 	broken   bool     // a log no longer has its part of the consistent point
@@ -186,7 +186,7 @@ func (f *forcing) endOf(c copyState) int64 {
 			Text: "it lacks records below the consistent point; if that lasts, only " +
 				"--keep-all can promote"}}
 	case cluster.IsInternal(c.topic):
-		f.regroups = f.regroups || c.topic == cluster.ConsumerOffsets && c.HW > end
+		f.regroups = f.regroups || c.HW > end
 	default:
 		first := max(end, min(c.Intact, c.HW))
 		// No group's offset is beyond the point, so later records outside transactions can stay.

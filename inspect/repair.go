@@ -31,7 +31,7 @@ const lostEpochs = 100_000
 // maxMissingPartitions bounds the empty partitions that the number in a directory's name may imply.
 const maxMissingPartitions = 100_000
 
-// RepairOptions configure Repair. All fields but DryRun, Progress and History are required.
+// RepairOptions configure Repair. Config, MetadataDir and Tell are required.
 type RepairOptions struct {
 	Config      *config.Broker
 	MetadataDir string
@@ -39,6 +39,7 @@ type RepairOptions struct {
 	Tell        func(line string)       // receives the report
 	Progress    func(done, total int64) // bytes read of the current log directory
 	History     string                  // of the bucket, if that has several of this cluster
+	KeepAll     bool                    // make a mirror whose state is lost an ordinary cluster
 }
 
 // repairer holds the state of one repair.
@@ -172,6 +173,12 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 		r.o.Tell("every metadata entry was recovered, nothing is lost")
 	} else if err := r.replaceLost(ctx); err != nil {
 		return err
+	}
+	if r.topics[cluster.MirrorSamples] != nil && im.Mirror().Phase == cluster.NoMirror &&
+		!r.o.KeepAll {
+		return errors.New("this node was a mirror, and cannot become one again: start a new " +
+			"mirror with empty log directories. If its source is lost too, --keep-all makes it " +
+			"an ordinary cluster with every copied record, which may tear transactions")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
 		r.adoption.Topics = append(r.adoption.Topics, *r.topics[name])

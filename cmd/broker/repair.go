@@ -32,6 +32,8 @@ func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
 	f.define(fs)
 	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be done")
 	fs.StringVar(&o.History, "history", "", "take the bucket's history with this `NAME`")
+	fs.BoolVar(&o.KeepAll, "keep-all", false,
+		"turn a mirror whose state is lost into a cluster; transactions may be torn")
 	return func(args []string) int {
 		if len(args) > 0 {
 			return p.usageError(

@@ -296,3 +296,16 @@ func TestTombstoneIsPurgedWhileTheMirrorIsAway(t *testing.T) {
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("consume state", 0, "^kept\n(filler\n)+$")
 }
+
+func TestRepairOfAMirrorNeedsConsent(t *testing.T) {
+	_, mirror := startPair(t)
+	n := mirror.cluster.Nodes[0]
+	n.Stop()
+	must(t, os.RemoveAll(filepath.Join(n.Dir(), "raft")))
+	args := []string{"repair", "--set", "log.dirs=" + n.Dir(), "--set", "node.id=1"}
+	out, err := exec.Command(brokertest.Binary(t), args...).CombinedOutput()
+	if err == nil || !bytes.Contains(out, []byte("may tear transactions")) {
+		t.Fatalf("repair: %v\n%s", err, out)
+	}
+	must(t, exec.Command(brokertest.Binary(t), append(args, "--keep-all")...).Run())
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/tests/brokertest"
 	"oncelog/tests/workload"
 )
 
@@ -172,6 +173,21 @@ func TestDefaultOfOneNodeDeletesNothing(t *testing.T) {
 	mirror.run("mirror promote", 0)
 	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=604800000",
 		"retention.bytes=-1")
+}
+
+func TestDefaultOfOneSourceBrokerKeepsItsRecords(t *testing.T) {
+	takeTurn(t)
+	source := newOncelog(t, 3)
+	source.cluster.Nodes[1].Set("log.retention.hours=9999")
+	source.cluster.Start()
+	source.run("topic create orders", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	mirror.awaitCut(1)
+	source.cluster.Nodes[1].Stop()
+	source.run("topic create later", 0)
+	mirror.await("kafka-topics --describe --topic later", 0, "retention.ms=35996400000")
+	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=35996400000")
+	mirror.await("mirror", brokertest.AnyCode, "the default retention.ms=35996400000")
 }
 
 func TestDeniedGroupPreventsACutover(t *testing.T) {

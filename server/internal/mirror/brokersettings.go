@@ -30,15 +30,15 @@ func (l *link) ownSettings() map[string]int64 {
 	return values
 }
 
-// brokerSettings returns the source's highest values of keepingSettings. If no broker tells them,
-// it returns the known ones.
-func (c *settingsCopy) brokerSettings(known map[string]int64) map[string]int64 {
+// describeBrokers returns those settings of the source's brokers that keep data, by broker.
+// complete is false if a broker has not answered.
+func (c *settingsCopy) describeBrokers() (told map[int32]map[string]string, complete bool) {
 	ids := slices.Sorted(maps.Keys(c.layout.brokers))
 	results := make([]kmsg.DescribeConfigsResponseResource, len(ids))
 	err := each(ids, func(id int32) error {
 		req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
 			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id),
-			ConfigNames: slices.Sorted(maps.Keys(keepingSettings)),
+			ConfigNames: append(slices.Sorted(maps.Keys(keepingSettings)), defaultSettings...),
 		}}}
 		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.link.source, c.layout.brokers[id],
 			req)
@@ -47,21 +47,35 @@ func (c *settingsCopy) brokerSettings(known map[string]int64) map[string]int64 {
 		}
 		return err
 	})
-	values := map[string]int64{}
-	for _, r := range results {
+	told = map[int32]map[string]string{}
+	for i, r := range results {
 		if r.ErrorCode != 0 {
 			c.lacksRight("the settings of brokers, such as "+offsetsRetention, r.ErrorCode,
 				"DESCRIBE_CONFIGS on the cluster")
 		}
+		values := map[string]string{}
 		for _, e := range r.Configs {
-			if keepingSettings[e.Name] != "" && e.Value != nil {
-				n, _ := strconv.ParseInt(*e.Value, 10, 64) // Another text counts as 0.
-				values[e.Name] = max(values[e.Name], n)
+			if e.Value != nil {
+				values[e.Name] = *e.Value
 			}
 		}
+		if len(values) > 0 {
+			told[ids[i]] = values
+		}
 	}
-	if len(values) == 0 || err != nil && known != nil {
-		return known
+	return told, err == nil
+}
+
+// highestSettings returns the highest values of keepingSettings.
+func highestSettings(brokers map[int32]map[string]string) map[string]int64 {
+	values := map[string]int64{}
+	for _, told := range brokers {
+		for name, text := range told {
+			if keepingSettings[name] != "" {
+				n, _ := strconv.ParseInt(text, 10, 64) // Another text counts as 0.
+				values[name] = max(values[name], n)
+			}
+		}
 	}
 	return values
 }
@@ -78,7 +92,9 @@ func (c *nodeStates) lowestSetting(name string) (lowest int64, known bool) {
 }
 
 // lowerSettings names the settings that keep less on a node of the mirror than on the source.
-func (c *nodeStates) lowerSettings(source map[string]int64) (list notes) {
+func (c *nodeStates) lowerSettings(m *memory) notes {
+	list := c.lowerDefaults(m.Defaults)
+	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {
 			list.add("", -1, fmt.Sprintf("the setting %s=%d. It is %d here, so %s. Set it on "+
@@ -86,35 +102,4 @@ func (c *nodeStates) lowerSettings(source map[string]int64) (list notes) {
 		}
 	}
 	return list
-}
-
-// keepingDefaults are the settings of topics by which a node's default can delete records.
-var keepingDefaults = []string{
-	"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes",
-	"retention.ms",
-}
-
-// ownDefaults returns this node's values of keepingDefaults.
-func (l *link) ownDefaults() map[string]string {
-	values := map[string]string{}
-	for _, name := range keepingDefaults {
-		own, _ := l.node.Config().DescribeTopic(name, nil)
-		values[name] = own.Value
-	}
-	return values
-}
-
-// unevenDefaults returns those of keepingDefaults that differ between the nodes.
-func (c *nodeStates) unevenDefaults() map[string]bool {
-	seen := map[string]string{}
-	uneven := map[string]bool{}
-	for _, a := range c.nodes {
-		for name, value := range a.Defaults {
-			if other, has := seen[name]; has && other != value {
-				uneven[name] = true
-			}
-			seen[name] = value
-		}
-	}
-	return uneven
 }

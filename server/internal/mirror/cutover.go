@@ -252,7 +252,7 @@ func (c *cutover) decide() decision {
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups
 	c.plan.Offsets = d.inventory.offsets
-	c.plan.LowerSettings = c.polled.lowerSettings(remembered.Settings)
+	c.plan.LowerSettings = c.polled.lowerSettings(remembered)
 	return result
 }
 

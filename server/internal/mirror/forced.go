@@ -50,7 +50,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Damaged = remembered.damage(polled.im)
 	p.SourceAnswers = answers
 	p.Written = written
-	p.LowerSettings = polled.lowerSettings(remembered.Settings)
+	p.LowerSettings = polled.lowerSettings(remembered)
 	return p, decision{im: polled.im, ends: ends}, err
 }
 

@@ -18,6 +18,7 @@ type memory struct {
 	Diverged map[string]map[int32]int64 `json:"diverged,omitempty"`
 	Deleted  map[string]deletion        `json:"deletedTopics,omitempty"`  // by topic id
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
+	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.

@@ -57,6 +57,7 @@ type settingsCopy struct {
 	uneven      map[string]bool // see nodeStates.unevenDefaults
 	ctx         context.Context
 	layout      *layout
+	defaults    sourceDefaults
 	found       inventory
 }
 
@@ -76,6 +77,9 @@ func (d *director) copySettings(ctx context.Context) error {
 	change := cluster.MirrorChange{Next: d.link.node.Image().Mirror()}
 	old := change.Next
 	change.Next.SourceID = l.clusterID
+	known := d.link.memoryOf(old)
+	brokers, complete := c.describeBrokers()
+	c.defaults = known.Defaults.with(brokers)
 	if err == nil {
 		err = c.findHidden()
 	}
@@ -94,16 +98,20 @@ func (d *director) copySettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next := *d.link.memoryOf(old)
+	next := *known
 	if next.diverges() && !slices.Equal(old.Access, change.Next.Access) {
 		change.Next.Access = old.Access
 		c.found.notCopied.add("", -1, "changes of ACLs and quotas, while a partition has diverged")
 	}
 	d.link.logRemovedACLs(old.Access, change.Next.Access)
-	known := next.Settings
-	next.Settings = c.brokerSettings(known)
+	next.Defaults = c.defaults
+	if settings := highestSettings(brokers); len(settings) > 0 &&
+		(complete || known.Settings == nil) {
+		next.Settings = settings
+	}
 	change.Next.Plan = next.encode()
-	if len(change.Topics)+len(change.Groups) > 0 || !maps.Equal(known, next.Settings) ||
+	if len(change.Topics)+len(change.Groups) > 0 || !maps.Equal(known.Settings, next.Settings) ||
+		!maps.EqualFunc(known.Defaults, next.Defaults, maps.Equal) ||
 		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) ||
 		d.link.node.Image().LacksCopiedACL() {
 		refused, err := d.link.change(ctx, change)
@@ -254,6 +262,9 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 		own, known := c.link.node.Config().DescribeTopic(e.Name, nil)
 		family, _, _ := strings.Cut(e.Name, ".")
 		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
+		if most, uneven := c.defaults.keepingMost(e.Name); uneven && !explicit {
+			e.Value = &most
+		}
 		switch {
 		case e.Value == nil, cluster.IsLocalSetting(e.Name):
 		case e.Name == "remote.storage.enable" && *e.Value == "true":

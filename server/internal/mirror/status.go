@@ -118,7 +118,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	access, _ := cluster.DecodeAccess(polled.im.Mirror().Access) // The controller has checked it.
 	s.ACLs = len(access.ACLs)
 	remembered := d.link.memoryOf(polled.im.Mirror())
-	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered.Settings))
+	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered))
 	s.Deleted = deletedOnSource(polled, remembered, d.link.node.Duration(graceSetting))
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups

@@ -1,0 +1,145 @@
+package mirror
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A broker describes a topic with its own defaults, and applies those to its own replicas. So where
+// the source's brokers differ, a topic gets the default that keeps most.
+
+// keepingDefaults are the settings of topics by which a node's default can delete records.
+var keepingDefaults = []string{
+	"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes",
+	"retention.ms",
+}
+
+// ownDefaults returns this node's values of keepingDefaults.
+func (l *link) ownDefaults() map[string]string {
+	values := map[string]string{}
+	for _, name := range keepingDefaults {
+		own, _ := l.node.Config().DescribeTopic(name, nil)
+		values[name] = own.Value
+	}
+	return values
+}
+
+// unevenDefaults returns those of keepingDefaults that differ between the nodes.
+func (c *nodeStates) unevenDefaults() map[string]bool {
+	seen := map[string]string{}
+	uneven := map[string]bool{}
+	for _, a := range c.nodes {
+		for name, value := range a.Defaults {
+			if other, has := seen[name]; has && other != value {
+				uneven[name] = true
+			}
+			seen[name] = value
+		}
+	}
+	return uneven
+}
+
+const cleanerSetting = "log.cleaner.enable"
+
+// defaultSettings are the settings of brokers from which defaultsOf derives its result.
+var defaultSettings = []string{
+	cleanerSetting, "log.cleaner.delete.retention.ms", "log.cleaner.min.compaction.lag.ms",
+	"log.cleanup.policy", "log.retention.bytes", "log.retention.hours", "log.retention.minutes",
+	"log.retention.ms",
+}
+
+// defaultsOf returns a broker's values of keepingDefaults and of cleanerSetting.
+func defaultsOf(told map[string]string) map[string]string {
+	values := map[string]string{
+		cleanerSetting:          told[cleanerSetting],
+		"cleanup.policy":        told["log.cleanup.policy"],
+		"delete.retention.ms":   told["log.cleaner.delete.retention.ms"],
+		"min.compaction.lag.ms": told["log.cleaner.min.compaction.lag.ms"],
+		"retention.bytes":       told["log.retention.bytes"],
+	}
+	for _, unit := range []struct { // The finest unit has precedence.
+		name   string
+		millis int64
+	}{{"hours", 3_600_000}, {"minutes", 60_000}, {"ms", 1}} {
+		if n, err := strconv.ParseInt(told["log.retention."+unit.name], 10, 64); err == nil {
+			values["retention.ms"] = fmt.Sprint(max(n*unit.millis, -1))
+		}
+	}
+	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
+	return values
+}
+
+// sourceDefaults has the result of defaultsOf for each broker that the source has ever had. One that
+// is down may be the one that keeps most.
+type sourceDefaults map[int32]map[string]string
+
+// with returns the defaults after some brokers have told their settings.
+func (s sourceDefaults) with(brokers map[int32]map[string]string) sourceDefaults {
+	next := sourceDefaults{}
+	maps.Copy(next, s)
+	for id, told := range brokers {
+		next[id] = defaultsOf(told)
+	}
+	return next
+}
+
+// keepingMost returns the value of a default that keeps most, and whether the brokers differ.
+func (s sourceDefaults) keepingMost(name string) (most string, uneven bool) {
+	var values []string
+	for _, id := range slices.Sorted(maps.Keys(s)) {
+		if value, told := s[id][name]; told {
+			values = append(values, value)
+		}
+	}
+	if len(values) == 0 {
+		return "", false
+	}
+	most = values[0]
+	for _, value := range values {
+		most = keepingMore(name, most, value)
+	}
+	return most, len(slices.Compact(values)) > 1
+}
+
+// keepingMore returns a value of a default that keeps all that either of two values keeps.
+func keepingMore(name, a, b string) string {
+	switch name {
+	case cleanerSetting:
+		return min(a, b) // "false" comes first.
+	case "cleanup.policy":
+		policies := func(list string) []string {
+			return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+		}
+		return strings.Join(slices.DeleteFunc(policies(a),
+			func(policy string) bool { return !slices.Contains(policies(b), policy) }), ",")
+	}
+	x, _ := strconv.ParseInt(a, 10, 64) // Another text counts as 0.
+	y, _ := strconv.ParseInt(b, 10, 64)
+	if x < 0 || y >= 0 && x >= y {
+		return a
+	}
+	return b
+}
+
+// lowerDefaults names the defaults that keep less on a node of the mirror than on the source.
+func (c *nodeStates) lowerDefaults(source sourceDefaults) (list notes) {
+	for _, name := range keepingDefaults {
+		theirs, uneven := source.keepingMost(name)
+		for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+			own, told := c.nodes[id].Defaults[name]
+			if told && (theirs != "" || uneven) &&
+				keepingMore(name, own, theirs) != keepingMore(name, own, own) {
+				list.add("", -1, fmt.Sprintf("the default %s=%s. It is %s here, so new topics "+
+					"keep less. Set it on every node", name, theirs, own))
+			}
+		}
+	}
+	if enabled, _ := source.keepingMost(cleanerSetting); enabled == "false" {
+		list.add("", -1, "the setting "+cleanerSetting+"=false. Unless every node has it, the "+
+			"mirror compacts records that the source keeps")
+	}
+	return list
+}

@@ -387,6 +387,16 @@ func TestHidingSourceWithAnIdleProducer(t *testing.T) {
 	mirror.wantOrders("a", "b", "c")
 }
 
+func TestHiddenShareGroupPreventsACutover(t *testing.T) {
+	source := startHiding(t)
+	source.run("kafka-share-groups --group jobs --topic orders --reset-offsets --to-earliest "+
+		"--execute", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote --dry-run", 1, `share groups \(jobs\)`)
+	source.run("kafka-share-groups --group jobs --delete", 0)
+	mirror.run("mirror promote", 0, "without loss")
+}
+
 func TestSourceHidesItsInternalTopics(t *testing.T) {
 	source := startHiding(t)
 	cl := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))

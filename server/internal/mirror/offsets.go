@@ -51,6 +51,9 @@ func (c *settingsCopy) listGroups() (map[string]string, error) {
 	for i, list := range lists {
 		for _, g := range list {
 			groups[g.Group] = addresses[i]
+			if g.ProtocolType == "share" {
+				c.shareGroups = append(c.shareGroups, g.Group)
+			}
 		}
 	}
 	if _, listed := c.layout.topics[cluster.ConsumerOffsets]; err != nil &&

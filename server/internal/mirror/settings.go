@@ -17,6 +17,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/prose"
 )
 
 const (
@@ -58,6 +59,7 @@ type settingsCopy struct {
 	ctx         context.Context
 	layout      *layout
 	defaults    sourceDefaults
+	shareGroups []string
 	found       inventory
 }
 
@@ -174,6 +176,13 @@ func (c *settingsCopy) findHidden() error {
 				t.ErrorCode != 0 && inUse[name] ||
 				t.ErrorCode == 0 && t.AuthorizedOperations != math.MinInt32 &&
 					t.AuthorizedOperations&needed != needed)
+	}
+	if c.shareGroups != nil &&
+		(c.found.hidden[cluster.ShareGroupState] || c.found.hidden[cluster.ConsumerOffsets]) {
+		slices.Sort(c.shareGroups)
+		c.found.problems.add("", -1, fmt.Sprintf("the source hides the state of its share groups "+
+			"(%.500s), so they would skip their waiting records: allow the login the internal "+
+			"topics, or let those groups finish and delete them", prose.Abridge(c.shareGroups)))
 	}
 	c.found.groups = len(groups)
 	c.found.coordinators = groups

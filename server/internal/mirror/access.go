@@ -7,12 +7,14 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
+	"oncelog/protocol"
 	"oncelog/security"
 )
 
@@ -90,6 +92,7 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 		_, listed := c.layout.topics[name]
 		switch {
 		case acl.Resource.Type != kmsg.ACLResourceTypeTopic:
+		case strings.Trim(name, ".") != "" && protocol.CheckTopicName(name) != nil: // No topic matches.
 		case acl.Pattern == kmsg.ACLResourcePatternTypePrefixed:
 			shown[name+anyTopic[:min(len(anyTopic), max(maxTopicName-len(name), 0))]] = name + "*"
 		case !listed && name != "*" && name != cluster.MirrorSamples && !cluster.IsInternal(name) &&
@@ -105,7 +108,8 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 		for _, name := range names {
 			if found[name].ErrorCode == kerr.TopicAuthorizationFailed.Code {
 				c.found.problems.add(shown[name], -1, "an ACL of the source hides it from the "+
-					"login, so it is not copied: allow the login READ and DESCRIBE_CONFIGS on it")
+					"login, so it is not copied: allow the login READ and DESCRIBE_CONFIGS on it, "+
+					"and remove any ACL that denies them")
 			}
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -96,6 +98,33 @@ func TestCutoverComparesTheTailsAgain(t *testing.T) {
 	mirror.await("mirror promote --dry-run", 0)
 	differs.Store(true) // The connections stay.
 	mirror.run("mirror promote --still 0s --timeout 3s", 1, "no longer has what was copied")
+}
+
+func TestBadPartitionOfTheSourceRepeatsNoComparison(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("topic create bad", 0)
+	mirror.awaitCut(2)
+	var comparisons atomic.Int32
+	topics, err := kadm.NewClient(source.client()).ListTopics(t.Context(), "bad")
+	must(t, err)
+	broken := topics["bad"].ID
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.FetchResponse)
+		for i := 0; ok && i < len(r.Topics); i++ {
+			for j, p := range r.Topics[i].Partitions {
+				if r.Topics[i].TopicID == broken {
+					r.Topics[i].Partitions[j].ErrorCode = kerr.KafkaStorageError.Code
+				} else if len(p.RecordBatches) > 0 {
+					comparisons.Add(1)
+				}
+			}
+		}
+	})
+	source.run("produce bad <a", 0)
+	mirror.await("mirror", 1, "bad-0: .*KAFKA_STORAGE_ERROR")
+	if n := comparisons.Load(); n > 0 {
+		t.Errorf("the good partition was fetched %d more times", n)
+	}
 }
 
 func TestRepairedSource(t *testing.T) {

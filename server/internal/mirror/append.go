@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,6 +23,16 @@ func stopf(format string, args ...any) error { return stopError{fmt.Errorf(forma
 
 // A sourceError is an error code of the source for one partition.
 type sourceError struct{ error }
+
+// suggestsOtherBroker reports whether a new connection may end the error.
+func (e sourceError) suggestsOtherBroker() bool {
+	code, _ := errors.AsType[*kerr.Error](e.error)
+	return slices.Contains([]*kerr.Error{
+		kerr.NotLeaderForPartition, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch,
+		kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InconsistentTopicID,
+		kerr.ReplicaNotAvailable,
+	}, code)
+}
 
 // apply appends the source's response for a partition.
 func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) error {

@@ -22,6 +22,9 @@ const (
 	// A failure is retried after a quarter of the time that it has lasted, within these bounds.
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = time.Second
+	// Each new connection fetches the last batch of every partition. So one that keeps breaking
+	// after its comparisons is retried less often.
+	maxRepeatBackoff = time.Minute
 	// graceTime is how long a failure that may end by itself is not reported. A partition that has
 	// stopped is tried again at that interval.
 	graceTime = 5 * time.Second
@@ -58,6 +61,7 @@ type fetcher struct {
 	asked        time.Time // when the last request was sent; its response may be that old
 	noted        time.Time // when idle slots were last noted as caught up
 	round        int64     // the last comparison that the director has asked for
+	compares     bool      // the last request has a partition that is being compared
 	turn         int
 	behind       int // the partitions for which the last response had more
 }
@@ -97,6 +101,7 @@ type slot struct {
 
 func (f *fetcher) run(ctx context.Context) {
 	defer func() { f.conn.close() }()
+	compared := false // the last fetch that succeeded had a comparison
 	for failing := (time.Time{}); ctx.Err() == nil; {
 		select {
 		case list := <-f.targets:
@@ -105,7 +110,10 @@ func (f *fetcher) run(ctx context.Context) {
 		}
 		err := f.fetch(ctx)
 		if err == nil || ctx.Err() != nil {
-			failing = time.Time{}
+			if !f.compares { // A comparison that succeeds does not end a failure.
+				failing = time.Time{}
+			}
+			compared = f.compares
 			continue
 		}
 		if failing.IsZero() {
@@ -117,7 +125,12 @@ func (f *fetcher) run(ctx context.Context) {
 			x.atEnd = false
 			f.report(x, failing, err)
 		}
-		sleep.For(ctx, backoff(failing))
+		wait := backoff(failing)
+		if compared {
+			wait = max(wait, min(time.Since(failing)/4, maxRepeatBackoff))
+		}
+		compared = false
+		sleep.For(ctx, wait)
 	}
 }
 
@@ -237,6 +250,7 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 	req.MaxBytes = int32(min(f.link.node.Limit("replica.fetch.response.max.bytes"),
 		maxResponseBytes/2))
 	listed := f.moved
+	f.compares = false
 	if f.sessionEpoch == 0 && len(f.slots) > 0 {
 		// Without a session, the first partitions could starve the others.
 		f.turn = (f.turn + 1) % len(f.slots)
@@ -257,6 +271,7 @@ func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
 		p.PartitionMaxBytes = req.MaxBytes / int32(min(max(f.behind, 1), sharers))
 		p.FetchOffset = x.end
 		if x.comparison != nil {
+			f.compares = true
 			p.FetchOffset = x.comparison.offset()
 			p.PartitionMaxBytes = int32(min(int64(req.MaxBytes), x.compareBytes))
 		}
@@ -304,8 +319,9 @@ func (f *fetcher) finish(x *slot, err error, now time.Time) {
 	f.sessionEpoch = 0
 	if errors.As(err, new(stopError)) {
 		x.retryAt = now.Add(graceTime)
-	} else if errors.As(err, new(sourceError)) {
-		f.doubted = f.doubted || min(now.Sub(x.failing), now.Sub(f.opened)) > maxRefresh
+	} else if failure, ok := errors.AsType[sourceError](err); ok {
+		f.doubted = f.doubted || failure.suggestsOtherBroker() &&
+			min(now.Sub(x.failing), now.Sub(f.opened)) > maxRefresh
 		f.copier.refresh()
 	}
 	f.report(x, x.failing, err)

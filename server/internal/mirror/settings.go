@@ -123,6 +123,10 @@ func (d *director) copySettings(ctx context.Context) error {
 		for _, name := range slices.Sorted(maps.Keys(refused)) {
 			c.found.problems.add(name, -1, "it cannot be set up on the mirror: "+refused[name])
 		}
+		if len(refused) > 0 && len(next.Deleted) > 0 {
+			c.found.problems.add("", -1, "the deleted topics that the mirror keeps count against "+
+				"its limits: raise those, or lower "+graceSetting)
+		}
 	}
 	if !reflect.DeepEqual(d.inventory.offsets, c.found.offsets) {
 		d.offsetsStill = time.Now()

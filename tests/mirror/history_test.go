@@ -105,12 +105,13 @@ func TestBadPartitionOfTheSourceRepeatsNoComparison(t *testing.T) {
 	source.run("topic create bad", 0)
 	mirror.awaitCut(2)
 	var comparisons atomic.Int32
+	var fails atomic.Bool
 	topics, err := kadm.NewClient(source.client()).ListTopics(t.Context(), "bad")
 	must(t, err)
 	broken := topics["bad"].ID
 	source.rewrite(func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.FetchResponse)
-		for i := 0; ok && i < len(r.Topics); i++ {
+		for i := 0; ok && fails.Load() && i < len(r.Topics); i++ {
 			for j, p := range r.Topics[i].Partitions {
 				if r.Topics[i].TopicID == broken {
 					r.Topics[i].Partitions[j].ErrorCode = kerr.KafkaStorageError.Code
@@ -120,6 +121,8 @@ func TestBadPartitionOfTheSourceRepeatsNoComparison(t *testing.T) {
 			}
 		}
 	})
+	mirror.awaitCutAfter(time.Now()) // The new connections have compared the partitions.
+	fails.Store(true)
 	source.run("produce bad <a", 0)
 	mirror.await("mirror", 1, "bad-0: .*KAFKA_STORAGE_ERROR")
 	if n := comparisons.Load(); n > 0 {

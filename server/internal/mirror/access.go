@@ -92,7 +92,8 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 		_, listed := c.layout.topics[name]
 		switch {
 		case acl.Resource.Type != kmsg.ACLResourceTypeTopic:
-		case strings.Trim(name, ".") != "" && protocol.CheckTopicName(name) != nil: // No topic matches.
+		case strings.Trim(name, ".") != "" && protocol.CheckTopicName(name) != nil:
+			// No topic can match the ACL.
 		case acl.Pattern == kmsg.ACLResourcePatternTypePrefixed:
 			shown[name+anyTopic[:min(len(anyTopic), max(maxTopicName-len(name), 0))]] = name + "*"
 		case !listed && name != "*" && name != cluster.MirrorSamples && !cluster.IsInternal(name) &&

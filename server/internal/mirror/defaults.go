@@ -72,8 +72,8 @@ func defaultsOf(told map[string]string) map[string]string {
 	return values
 }
 
-// sourceDefaults has the result of defaultsOf for each broker that the source has ever had. One that
-// is down may be the one that keeps most.
+// sourceDefaults has the result of defaultsOf for each broker that the source has ever had. A
+// broker that is down may be the one that keeps most.
 type sourceDefaults map[int32]map[string]string
 
 // with returns the defaults after some brokers have told their settings.

@@ -75,13 +75,13 @@ type row struct {
 // open finds or creates the table.
 func (t *table) open(ctx context.Context) error {
 	var literal, user string
-	var mayIdentify bool
+	var mayIdentify, logged bool
 	find := func() error {
 		return t.db.QueryRowContext(ctx, `SELECT relnamespace::regnamespace || '.twophase_writers',
 			quote_literal(relnamespace::regnamespace || '.twophase_writers'),
-			has_function_privilege('pg_control_system()', 'EXECUTE'), quote_ident(current_user)
-			FROM pg_class WHERE oid = to_regclass('twophase_writers')`,
-		).Scan(&t.name, &literal, &mayIdentify, &user)
+			has_function_privilege('pg_control_system()', 'EXECUTE'), quote_ident(current_user),
+			relpersistence = 'p' FROM pg_class WHERE oid = to_regclass('twophase_writers')`,
+		).Scan(&t.name, &literal, &mayIdentify, &user, &logged)
 	}
 	err := find()
 	if errors.Is(err, sql.ErrNoRows) {
@@ -96,6 +96,10 @@ func (t *table) open(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if !logged {
+		return fmt.Errorf("a crash of the database would lose the decisions; have the table's "+
+			"owner run: ALTER TABLE %s SET LOGGED;", t.name)
 	}
 	if !mayIdentify { // Two servers that have loaded a dump may have the same OIDs.
 		return fmt.Errorf("the database cannot be told from a copy of it; have a superuser run: "+

@@ -287,3 +287,13 @@ func bumps(t *testing.T, broker string) (sum int16) {
 	}
 	return sum
 }
+
+func TestOpenRefusesAnUnloggedTable(t *testing.T) {
+	s := newShop(t)
+	must(t, s.open().Close())
+	s.server.exec(`ALTER TABLE twophase_writers SET UNLOGGED`)
+	_, err := twophase.Open(t.Context(), s.database, "shop", kgo.SeedBrokers(s.broker.Addr()))
+	if err == nil || !strings.Contains(err.Error(), "SET LOGGED") {
+		t.Error(err)
+	}
+}

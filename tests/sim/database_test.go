@@ -256,7 +256,7 @@ func (s *sqlSession) execute(
 ) (result sqlRows, err error) {
 	switch {
 	case strings.HasPrefix(query, "SELECT relnamespace"):
-		return sqlRows{{"writers", "'writers'", true, "shop"}}, nil
+		return sqlRows{{"writers", "'writers'", true, "shop", true}}, nil
 	case strings.HasPrefix(query, "SELECT left(encode"):
 		return sqlRows{{tx.origin}}, nil
 	case query == "RAISE":

@@ -167,6 +167,8 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 		if w.end(ctx, kgo.TryAbort) != nil {
 			db.abandon(ctx, w)
 		}
+		// A client keeps the id of a topic that was deleted and created again.
+		w.retired = w.retired || errors.Is(err, kerr.UnknownTopicID)
 		return fmt.Errorf("twophase: producing: %w", err)
 	}
 	err = tx.sql.Commit()

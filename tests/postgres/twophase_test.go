@@ -297,3 +297,22 @@ func TestOpenRefusesAnUnloggedTable(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestTopicThatIsCreatedAgainFailsOneCall(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()))
+	must(t, err)
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	topics, err := admin.ListTopics(t.Context(), topic)
+	must(t, err)
+	_, err = admin.DeleteTopic(t.Context(), topic)
+	must(t, err)
+	_, err = admin.CreateTopic(t.Context(), int32(len(topics[topic].Partitions)), -1, nil, topic)
+	must(t, err)
+	if s.raise(db) != nil {
+		must(t, s.raise(db))
+	}
+}

@@ -20,6 +20,8 @@ const (
 		"restore; their records remain"
 	brokersLost = "twophase finds that the brokers lack committed transactions, as after a " +
 		"restore; their rows remain"
+	recordsAborted = "twophase finds a transaction that was aborted although its rows have " +
+		"committed, by an operator or by an instance on a clone of the database"
 )
 
 // Audits are further apart if there are many writers, so that their cost stays the same.
@@ -117,6 +119,9 @@ func losses(before, after *view, states map[string]state, cluster string) (found
 		if hasRow && before.decides(id) && lacksCommit(r, t) {
 			found = append(found, loss{brokersLost, id})
 		}
+		if hasRow && before.decides(id) && wasAborted(r, t) {
+			found = append(found, loss{recordsAborted, id})
+		}
 		origin := originOf(after.application, id)
 		r, hasRow = after.rows[id]
 		behind := hasRow && t.State == "CompleteCommit" && r.epoch < t.ProducerEpoch-1
@@ -136,4 +141,9 @@ func lacksCommit(r row, t state) bool {
 	}
 	pending := t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare")
 	return t.ProducerEpoch < r.epoch-1 || t.ProducerEpoch <= r.epoch && !pending
+}
+
+// wasAborted reports whether the transaction that a row has stored has ended with an abort.
+func wasAborted(r row, t state) bool {
+	return r.epoch >= 0 && t.State == "CompleteAbort" && t.ProducerEpoch == r.epoch+1
 }

@@ -11,6 +11,7 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 	const origin = "aaaaaaaaaaaa"
 	own := newID("shop", origin)
 	committed := state{State: "CompleteCommit", ProducerEpoch: 6}
+	aborted := state{State: "CompleteAbort", ProducerEpoch: 6}
 	unknown := state{ErrorCode: kerr.TransactionalIDNotFound.Code}
 	mark := func(epoch int16) *row { return &row{epoch: epoch, closed: true, mark: true} }
 	for _, c := range []struct {
@@ -23,6 +24,8 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 		{"a commit between the reads", own, &row{epoch: 4}, &row{epoch: 6}, committed, ""},
 		{"a new writer", own, nil, &row{epoch: 5}, committed, ""},
 		{"the brokers are behind", own, mark(6), mark(6), committed, brokersLost},
+		{"its commit was aborted", own, mark(5), mark(5), aborted, recordsAborted},
+		{"the next transaction was aborted", own, mark(4), mark(4), aborted, ""},
 		{"the brokers lack the writer", own, mark(5), mark(5), unknown, brokersLost},
 		{"it has never committed", own, mark(noEpoch), mark(noEpoch), unknown, ""},
 		{"its id has expired", own, &row{old: true}, &row{old: true}, unknown, ""},

@@ -79,6 +79,7 @@ func Open(ctx context.Context, database *sql.DB, name string, opts ...kgo.Opt) (
 	}
 	ctx, db.stop = context.WithCancel(context.WithoutCancel(ctx))
 	db.sweeping.Go(func() { (&sweeper{DB: db}).run(ctx) })
+	db.sweeping.Go(func() { (&sweeper{DB: db}).runAudits(ctx) })
 	return db, nil
 }
 

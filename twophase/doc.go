@@ -39,6 +39,6 @@
 //   - A writer is retired before its epochs run out, so its producer id never changes.
 //
 // db.go has Do and the pool, writer.go the steps on the broker, table.go those in the database, and
-// sweep.go the DB's one goroutine, which settles writers. origin.go says which database decides,
-// and losses.go notices a side that has gone back in time.
+// sweep.go the goroutine that settles writers. origin.go says which database decides, and the
+// goroutine of losses.go notices a side that has gone back in time.
 package twophase

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/sleep"
 )
 
 // The warnings about a side that has gone back in time, or has been replaced.
@@ -28,6 +30,7 @@ const (
 const (
 	auditInterval          = 5 * time.Second
 	auditIntervalPerWriter = 10 * time.Millisecond
+	auditTimeout           = 2 * time.Minute
 )
 
 // A loss is a warning about a writer.
@@ -44,28 +47,32 @@ func (s *sweeper) warn(message string, args ...any) {
 	}
 }
 
-// audit compares all writers that either side knows, if that is due. It warns once of each loss,
-// and removes the marks that the brokers have forgotten.
-func (s *sweeper) audit(ctx context.Context) error {
-	if time.Now().Before(s.auditAt) {
-		return nil
+// runAudits audits until ctx is done. It has a goroutine of its own, because an audit of many
+// writers must not delay the sweeps.
+func (s *sweeper) runAudits(ctx context.Context) {
+	// A program that ends at once must notice a loss too, but must not wait long for that.
+	_, _ = s.audit(context.WithoutCancel(ctx), settleTimeout) // The next audit reports an error.
+	for wait := auditInterval; sleep.For(ctx, wait); {
+		writers, err := s.audit(ctx, auditTimeout)
+		if err != nil && ctx.Err() == nil {
+			s.warn("twophase cannot check for lost commits, and keeps trying", "error", err)
+		}
+		wait = auditInterval + time.Duration(writers)*auditIntervalPerWriter
 	}
-	if s.auditAt.IsZero() {
-		ctx = context.WithoutCancel(ctx) // A program that ends at once must notice a loss too.
-	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+}
+
+// audit compares all writers that either side knows, and returns their number. It warns once of
+// each loss, and removes the marks that the brokers have forgotten.
+func (s *sweeper) audit(ctx context.Context, timeout time.Duration) (writers int, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var ids []string
-	defer func() {
-		s.auditAt = time.Now().Add(auditInterval + time.Duration(len(ids))*auditIntervalPerWriter)
-	}()
 	before, err := s.table.read(ctx, markSuffix)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	cluster, err := clusterID(ctx, s.admin)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	ids, listErr := s.list(ctx, "CompleteCommit", "CompleteAbort")
 	for id := range before.rows {
@@ -76,7 +83,7 @@ func (s *sweeper) audit(ctx context.Context) error {
 	states, describeErr := s.states(ctx, ids)
 	after, err := s.table.read(ctx, markSuffix)
 	if err != nil {
-		return err
+		return len(ids), err
 	}
 	s.report(losses(before, after, states, cluster))
 	var forgotten []string
@@ -88,7 +95,7 @@ func (s *sweeper) audit(ctx context.Context) error {
 	if len(forgotten) > 0 {
 		err = s.table.remove(ctx, forgotten)
 	}
-	return cmp.Or(listErr, describeErr, err)
+	return len(ids), cmp.Or(listErr, describeErr, err)
 }
 
 // report warns of the losses that the previous audit has not found.

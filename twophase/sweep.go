@@ -3,7 +3,6 @@ package twophase
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -50,7 +49,6 @@ type sweeper struct {
 	listed   []string // the application's ids that had an open transaction at listedAt
 	listedAt time.Time
 
-	auditAt  time.Time            // of the next audit
 	reported map[loss]bool        // what the last audit has found
 	warned   map[string]time.Time // by message; see warn
 }
@@ -58,7 +56,7 @@ type sweeper struct {
 func (s *sweeper) run(ctx context.Context) {
 	var logged time.Time
 	for {
-		err := errors.Join(s.audit(ctx), s.sweep(ctx))
+		err := s.sweep(ctx)
 		if err != nil && ctx.Err() == nil && time.Since(logged) > time.Minute {
 			logged = time.Now()
 			slog.Warn("twophase cannot check for unfinished transactions, and keeps trying",

@@ -178,7 +178,7 @@ topology/internal/kafka -> topology/internal/lane
 topology/internal/lane  -> topology/internal/table topology/internal/codec
 topology/internal/table ->
 topology/internal/codec ->
-twophase           ->
+twophase           -> internal/sleep
 `
 
 // outside does the same for the directories that are not part of the broker. An entry that ends in

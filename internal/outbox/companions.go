@@ -71,9 +71,17 @@ func (n Names) SentTable() string { return sentTable.of(n) }
 // DeadTable returns the name in SQL of the table that takes the bad rows.
 func (n Names) DeadTable() string { return deadTable.of(n) }
 
+// nameOf returns a companion's name in the outbox's own schema. The search path may lead to the
+// companion of another outbox.
+func (s *session) nameOf(c companion) string {
+	n := s.Names
+	n.schema = s.namespace
+	return c.of(n)
+}
+
 func (s *session) inspectCompanions(ctx context.Context) error {
 	for _, c := range s.options.companions() {
-		name := c.of(s.Names)
+		name := s.nameOf(c)
 		rows, err := s.query(ctx, `SELECT quote_ident(current_user), relpersistence = 'p',
 			(SELECT bool_and(has_table_privilege(c.oid, r)) FROM unnest($2::text[]) r)
 				AND NOT row_security_active(c.oid),
@@ -117,7 +125,7 @@ func (s *session) keeping(deletion, number string) string {
 	}
 	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, now()) "+
 		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT DO NOTHING",
-		deletion, number, strings.Join(fields[:], ", "), s.SentTable(), sentTable.names())
+		deletion, number, strings.Join(fields[:], ", "), s.nameOf(sentTable), sentTable.names())
 }
 
 func (s *session) Archive() Archive {
@@ -143,12 +151,12 @@ func (a archive) OfTopic(
 func (a archive) read(ctx context.Context, where string, limit int, args ...[]byte) ([]Row, error) {
 	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, key, value,
 		partition, headers, number FROM %s WHERE %s ORDER BY number LIMIT %d`,
-		a.s.SentTable(), where, limit), args)
+		a.s.nameOf(sentTable), where, limit), args)
 	return rows, err
 }
 
 func (a archive) NumberAt(ctx context.Context, t time.Time) (int64, error) {
-	rows, err := a.s.query(ctx, "SELECT coalesce(max(number), 0) FROM "+a.s.SentTable()+
+	rows, err := a.s.query(ctx, "SELECT coalesce(max(number), 0) FROM "+a.s.nameOf(sentTable)+
 		" WHERE sent_at <= $1", t.UTC().Format(time.RFC3339Nano))
 	if err != nil {
 		return 0, err
@@ -162,7 +170,7 @@ func (a archive) Expire(ctx context.Context) (int64, error) {
 			SELECT number FROM %[1]s ORDER BY number LIMIT %[2]d))
 		AND sent_at < least(now(), to_timestamp(%[3]d)) - interval '1 ms' * %[4]d
 		AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)`,
-		a.s.SentTable(), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
+		a.s.nameOf(sentTable), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
 }
 
 func (s *session) MoveToDeadLetters(
@@ -179,5 +187,5 @@ func (s *session) MoveToDeadLetters(
 			DELETE FROM %[1]s d WHERE %[2]s = ANY(ARRAY(SELECT t.%[2]s %[3]s))
 			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*), %[7]s IS NULL)
 		INSERT INTO %[5]s (%[6]s) TABLE deleted`, s.qualified, s.column(ID), clauses, len(args),
-		s.DeadTable(), deadTable.names(), s.column(Value)), args...)
+		s.nameOf(deadTable), deadTable.names(), s.column(Value)), args...)
 }

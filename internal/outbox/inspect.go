@@ -27,6 +27,7 @@ const (
 type shape struct {
 	id, oid   string
 	qualified string // its name in SQL, with the schema
+	namespace string // its schema
 	database  string // the server's system identifier and the database's OID
 	process   string // A pooler may run each statement in another process.
 
@@ -55,7 +56,7 @@ const describeTable = `SELECT c.oid,
 	format('%I.%I', nspname, relname),
 	concat(system_identifier, '/',
 		(SELECT oid FROM pg_database WHERE datname = current_database())),
-	pg_backend_pid()
+	pg_backend_pid(), nspname
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, pg_control_system()
 	WHERE c.oid = to_regclass($1)`
 
@@ -196,6 +197,7 @@ func (s *session) inspectTable(ctx context.Context) (shape, error) {
 	}
 	return shape{
 		oid: table[0], id: table[1], qualified: table[6], database: table[7], process: table[8],
+		namespace: table[9],
 	}, err
 }
 

@@ -266,3 +266,13 @@ func TestRenamedTableContinuesItsReceipts(t *testing.T) {
 	s.launch("--keep", "1h")
 	s.expect(topic, "a b")
 }
+
+func TestKeptRowsOfAnotherSchemaAreNotUsed(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--keep", "1h")
+	s.exec(`CREATE SCHEMA postgres`) // It comes first in the search path.
+	s.createOutbox()
+	if out := s.run(1, "--keep", "1h"); !strings.Contains(out, `outbox_sent does not exist`) {
+		t.Error(out)
+	}
+}

@@ -150,7 +150,7 @@ func (a archive) OfTopic(
 
 func (a archive) read(ctx context.Context, where string, limit int, args ...[]byte) ([]Row, error) {
 	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, key, value,
-		partition, headers, number FROM %s WHERE %s ORDER BY number LIMIT %d`,
+		partition, headers, number, 0::bigint FROM %s WHERE %s ORDER BY number LIMIT %d`,
 		a.s.nameOf(sentTable), where, limit), args)
 	return rows, err
 }

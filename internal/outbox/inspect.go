@@ -2,6 +2,8 @@ package outbox
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,6 +41,20 @@ type shape struct {
 	versions    string // of all columns, as columnVersions selects them
 	sequence    string // its OID
 	warning     string
+	display     string // the settings that the text of a field depends on
+}
+
+// hash returns the expression for Row.Hash.
+func (s *shape) hash() string {
+	return "hash_record(ROW(" + strings.Join(s.fields[topicField:], ", ") + "))::bigint"
+}
+
+// digest returns Identity.Shape.
+func (s *shape) digest() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{
+		s.database, s.oid, s.versions, s.display, s.hash(),
+	}))
+	return hex.EncodeToString(sum[:6])
 }
 
 // The system identifier tells servers apart whose databases have the same name. Their physical
@@ -56,7 +72,9 @@ const describeTable = `SELECT c.oid,
 	format('%I.%I', nspname, relname),
 	concat(system_identifier, '/',
 		(SELECT oid FROM pg_database WHERE datname = current_database())),
-	pg_backend_pid(), nspname
+	pg_backend_pid(), nspname,
+	concat(current_setting('TimeZone'), current_setting('DateStyle'),
+		current_setting('IntervalStyle'), current_setting('extra_float_digits'))
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, pg_control_system()
 	WHERE c.oid = to_regclass($1)`
 
@@ -197,7 +215,7 @@ func (s *session) inspectTable(ctx context.Context) (shape, error) {
 	}
 	return shape{
 		oid: table[0], id: table[1], qualified: table[6], database: table[7], process: table[8],
-		namespace: table[9],
+		namespace: table[9], display: table[10],
 	}, err
 }
 

@@ -103,6 +103,7 @@ func (s *session) wrap(err error) error {
 
 func (s *session) Identity() Identity {
 	identity := Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
+	identity.Shape = s.digest()
 	for i, c := range columns {
 		if c.optional && s.numbers[i] != "" {
 			identity.Columns = append(identity.Columns, c.role)
@@ -160,7 +161,7 @@ func (s *session) clauses(q Selection) (sql string, args [][]byte) {
 func (s *session) Read(ctx context.Context, q Selection) (rows []Row, cut bool, err error) {
 	clauses, args := s.clauses(q)
 	rows, cut, err = s.readRows(ctx,
-		"SELECT "+strings.Join(s.fields[:], ", ")+", 0::bigint "+clauses, args)
+		"SELECT "+strings.Join(s.fields[:], ", ")+", 0::bigint, "+s.hash()+" "+clauses, args)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(e.Code, "22") {
 		// This data exception means that the next row has a character that UTF-8 lacks.
 		if len(rows) == 0 {
@@ -193,7 +194,7 @@ func (s *session) readRows(
 		}
 		rows = append(rows, Row{
 			number(v[0]), number(v[1]), bytes.Clone(v[2]), bytes.Clone(v[3]), bytes.Clone(v[4]),
-			bytes.Clone(v[5]), bytes.Clone(v[6]), number(v[7]),
+			bytes.Clone(v[5]), bytes.Clone(v[6]), number(v[7]), number(v[8]),
 		})
 		size += len(v[3]) + len(v[4]) + len(v[6])
 	}
@@ -224,7 +225,7 @@ func (s *session) unreadable(ctx context.Context, q Selection, cause error) erro
 	q.Limit = 1
 	clauses, args := s.clauses(q)
 	rows, _, err := s.readRows(ctx, "SELECT "+strings.Join(s.fields[:topicField+1], ", ")+
-		", NULL, NULL, NULL, NULL, 0::bigint "+clauses, args)
+		", NULL, NULL, NULL, NULL, 0::bigint, 0::bigint "+clauses, args)
 	if len(rows) == 0 {
 		return cmp.Or(err, s.wrap(cause))
 	}
@@ -271,15 +272,22 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 		"AND "+columnVersions+" = $4::text "+
 		"AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)",
 		s.qualified, s.column(ID), ids, s.fields[createdField], s.createdType, position)
-	if s.options.Keep > 0 && r.Sent > 0 {
-		sql = s.keeping(sql, fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position))
-	}
 	createdOID := uint32(timestampOID)
 	if s.createdType == timestamptz {
 		createdOID = timestamptzOID
 	}
-	n, err := s.change(ctx, sql, array(bigintOID, r.IDs), array(createdOID, r.Created),
-		[]byte(s.qualified), []byte(s.versions))
+	args := [][]byte{
+		array(bigintOID, r.IDs), array(createdOID, r.Created), []byte(s.qualified),
+		[]byte(s.versions),
+	}
+	if r.Shape == s.digest() && len(r.Hashes) == len(r.IDs) {
+		sql += fmt.Sprintf(" AND %s = ($5::bigint[])[%s]", s.hash(), position)
+		args = append(args, array(bigintOID, r.Hashes))
+	}
+	if s.options.Keep > 0 && r.Sent > 0 {
+		sql = s.keeping(sql, fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position))
+	}
+	n, err := s.change(ctx, sql, args...)
 	if err == nil && n < int64(len(r.IDs)) {
 		err = s.checkShape(ctx)
 	}

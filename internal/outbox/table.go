@@ -31,8 +31,9 @@ type Table interface {
 	Confirm(ctx context.Context, id int64) (transaction int64, err error)
 	// Reaches reports whether the database's history is as long as when Confirm gave a transaction.
 	Reaches(ctx context.Context, transaction int64) (bool, error)
-	// Delete removes the rows of a receipt that still exist, and returns their number. It moves
-	// them to the archive if there is one. It fails if the table's definition has changed.
+	// Delete removes the rows of a receipt that still exist and have not been updated, and returns
+	// their number. It moves them to the archive if there is one. It fails if the table's
+	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
 	// number.
@@ -69,7 +70,9 @@ type Identity struct {
 	Origin string
 	// Times is TABLE/COLUMN/VERSION. The last parts differ after a migration that may have changed
 	// the creation times of the rows.
-	Times   string
+	Times string
+	// Shape differs whenever Row.Hash may differ for a row that nobody has updated.
+	Shape   string
 	Columns []string // the optional ones that the table has, by their default names
 	Warning string   // about the table's definition; may be empty
 }
@@ -86,6 +89,7 @@ type Row struct {
 	ID, Created                           int64 // Created is in microseconds since 2000
 	Topic, Key, Value, Partition, Headers []byte
 	Number                                int64 // in the archive; see Receipt.Sent
+	Hash                                  int64 // of the fields; 0 in the archive
 }
 
 // An UnreadableError concerns the first row of a selection. Row has only its id and its topic.
@@ -109,6 +113,8 @@ type Receipt struct {
 	Cluster string   `json:"cluster,omitempty"` // the cluster id of the brokers
 	Times   string   `json:"times,omitempty"`   // of the table's Identity
 	Columns []string `json:"columns,omitempty"` // the same
+	Hashes  []int64  `json:"hashes,omitempty"`  // of the same rows; see Identity.Shape
+	Shape   string   `json:"shape,omitempty"`
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
 	// Newest is the sent row that was inserted last. Unlike Highest, it follows ids that start
@@ -137,6 +143,12 @@ func (r *Receipt) Add(row Row) {
 func (r Receipt) Has(row Row) bool {
 	i, found := slices.BinarySearch(r.IDs, row.ID)
 	return found && i < len(r.Created) && r.Created[i] == row.Created
+}
+
+// HasContent is like Has, but is false for a row that has been updated since.
+func (r Receipt) HasContent(row Row) bool {
+	i, _ := slices.BinarySearch(r.IDs, row.ID)
+	return r.Has(row) && (len(r.Hashes) != len(r.IDs) || r.Hashes[i] == row.Hash)
 }
 
 // A SetupError is a problem that lasts until a person fixes it. It says how.

@@ -276,3 +276,24 @@ func TestKeptRowsOfAnotherSchemaAreNotUsed(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestRowThatIsUpdatedInItsRoundIsSentAgain(t *testing.T) {
+	for column, want := range map[string]string{"value": "old new", "note": "old"} {
+		t.Run(column, func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox("--keep", "1h")
+			s.exec(`ALTER TABLE outbox ADD note text`)
+			topic := s.createTopic("orders", 1)
+			s.insert(topic, "old")
+			update, err := s.Begin()
+			must(t, err)
+			_, err = update.Exec(`UPDATE outbox SET ` + column + ` = 'new'`)
+			must(t, err)
+			s.launch("--keep", "1h")
+			s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'`)
+			must(t, update.Commit())
+			s.awaitRows(0)
+			s.expect(topic, want)
+		})
+	}
+}

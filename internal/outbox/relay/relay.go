@@ -302,7 +302,7 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 // only if the first row is bad.
 func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	for _, row := range rows {
-		if r.last.Has(row) {
+		if r.last.HasContent(row) {
 			return 0, fmt.Errorf("row %d was sent, but DELETE has left it in the table %s: drop "+
 				"the trigger or rule that keeps it", row.ID, r.Names)
 		}
@@ -355,6 +355,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	identity := r.table.Identity()
 	receipt.Origin = identity.Origin
 	receipt.Times = identity.Times
+	receipt.Shape = identity.Shape
 	receipt.Columns = identity.Columns
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
@@ -383,6 +384,7 @@ func (r *relay) convert(
 		}
 		records = append(records, record)
 		receipt.Add(row)
+		receipt.Hashes = append(receipt.Hashes, row.Hash)
 	}
 	return records, receipt, nil
 }

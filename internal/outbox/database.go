@@ -19,7 +19,8 @@ const connectTimeout = 5 * time.Second // for each host
 // sessionSettings has each value as the server displays it.
 var sessionSettings = map[string]string{
 	"synchronous_commit": "on", "default_transaction_isolation": "read committed",
-	"client_encoding": "UTF8",
+	"client_encoding":       "UTF8",
+	"quote_all_identifiers": "off", // It would change the names of the types.
 	// The lock of a relay that is frozen or cut off is released.
 	"idle_session_timeout": "30s", "tcp_user_timeout": "30000",
 	// The relay has its own timeout, and a role's limits are meant for the application.

@@ -65,6 +65,7 @@ func TestRelayNeedsOnlyTheDocumentedRights(t *testing.T) {
 		GRANT SELECT, INSERT, DELETE ON outbox_sent TO relay;
 		REVOKE EXECUTE ON FUNCTION lo_create, lo_creat FROM PUBLIC;
 		ALTER ROLE relay SET statement_timeout = 1;
+		ALTER ROLE relay SET quote_all_identifiers = on;
 		ALTER ROLE relay SET default_transaction_isolation = serializable;
 		CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql
 			AS 'BEGIN PERFORM pg_sleep(0.01); RETURN NULL; END';
@@ -85,7 +86,7 @@ func TestPoolerThatDropsTheSettingsIsRefused(t *testing.T) {
 	s.createOutbox()
 	all := strings.Fields(`synchronous_commit default_transaction_isolation idle_session_timeout
 		tcp_user_timeout statement_timeout lock_timeout client_min_messages enable_seqscan
-		enable_sort jit`)
+		enable_sort jit quote_all_identifiers`)
 	for want, url := range map[string]string{
 		"unsupported startup": s.startPooler("transaction"),
 		"has dropped":         s.startPooler("statement", all...),

@@ -65,12 +65,12 @@ func NewDatabase(connection string, names Names, o Options) (*Database, error) {
 		return nil, fmt.Errorf("%w: %s", errAddress, text)
 	}
 	// The server or the resolver would quote such a part too.
-	for name := range config.RuntimeParams {
+	for name, value := range config.RuntimeParams {
 		if strings.ContainsAny(name, ":/@") {
 			return nil, fmt.Errorf("%w: a URL begins with postgres://", errAddress)
 		}
-		if strings.HasPrefix(name, "keepalives") || name == "fallback_application_name" {
-			delete(config.RuntimeParams, name) // of libpq itself; Go enables keep-alives
+		if isIgnorable(name, value) {
+			delete(config.RuntimeParams, name)
 		}
 	}
 	if strings.Contains(config.Host, "@") && config.Host[0] != '/' {
@@ -82,6 +82,13 @@ func NewDatabase(connection string, names Names, o Options) (*Database, error) {
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	return &Database{config: config, names: names, options: o}, nil
+}
+
+// isIgnorable reports whether a keyword is for libpq itself, and asks for nothing that is lacking.
+// Go enables keep-alives.
+func isIgnorable(name, value string) bool {
+	return strings.HasPrefix(name, "keepalives") || name == "fallback_application_name" ||
+		name == "sslcompression" || name == "gssencmode" && value != "require"
 }
 
 // Open connects, and checks that the table can be relayed exactly.

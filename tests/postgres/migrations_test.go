@@ -71,7 +71,7 @@ func TestRelayNeedsOnlyTheDocumentedRights(t *testing.T) {
 			AS 'BEGIN PERFORM pg_sleep(0.01); RETURN NULL; END';
 		CREATE TRIGGER slow AFTER DELETE ON outbox EXECUTE FUNCTION slow()`)
 	for _, args := range [][]string{nil, nil, {"--keep", "1h"}} {
-		relay := s.launch(append(args, "--database", "user=relay")...)
+		relay := s.launch(append(args, "--database", "user=relay gssencmode=disable")...)
 		s.insert(topic, "a")
 		s.awaitRows(0)
 		relay.stop()

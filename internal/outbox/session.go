@@ -288,6 +288,11 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 		sql = s.keeping(sql, fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position))
 	}
 	n, err := s.change(ctx, sql, args...)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "23503" {
+		return 0, s.setupError("has a sent row that a foreign key keeps from being deleted",
+			"ALTER TABLE %s.%s DROP CONSTRAINT %s;",
+			quote(e.SchemaName), quote(e.TableName), quote(e.ConstraintName))
+	}
 	if err == nil && n < int64(len(r.IDs)) {
 		err = s.checkShape(ctx)
 	}

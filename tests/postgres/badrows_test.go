@@ -103,3 +103,13 @@ func TestTopicsDifferWhateverTheCollation(t *testing.T) {
 	}
 	s.expect(topic, "a b")
 }
+
+func TestForeignKeyThatKeepsARowIsNamed(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	s.insert(topic, "a", "b")
+	s.exec(`CREATE TABLE audit (sent bigint REFERENCES outbox); INSERT INTO audit VALUES (2)`)
+	s.exec(s.launch().await(`foreign key .* (ALTER TABLE .*;)`)[1])
+	s.expect(topic, "a b")
+}

@@ -46,9 +46,9 @@ func (b *RuleBook) BatchBytes(topic string) int32 {
 	return DefaultBatchBytes
 }
 
-// Forget makes the next lookups see changes of the topics.
-func (b *RuleBook) Forget() {
-	b.Topics.Clear()
+// Forget makes the next lookup see changes of a topic.
+func (b *RuleBook) Forget(topic string) {
+	b.Topics.Delete(topic)
 	b.latest = nil
 }
 

@@ -89,7 +89,7 @@ func (r *relay) duePayment(now time.Time) (first *payment) {
 // pay sends the next kept rows of a topic, and ends its debt if there are none.
 func (r *relay) pay(ctx context.Context, p *payment) error {
 	defer r.endRetry(time.Now())
-	r.producer.Forget()
+	r.producer.Forget(p.topic)
 	rows, err := r.table.Archive().OfTopic(ctx, p.topic, r.last.Debts[p.topic], p.limit)
 	if err != nil {
 		return err

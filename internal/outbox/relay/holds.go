@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	retryInterval = 2 * time.Second
+	retryInterval    = 2 * time.Second
+	maxRejectedPause = time.Minute
 	// missingTime is how long a topic or a partition must be missing before its rows are moved.
 	// Someone may be about to create it, and a broker's metadata may lag.
 	missingTime = 5 * time.Second
@@ -102,7 +103,7 @@ func (s *holds) due(now time.Time) (first *hold) {
 func (r *relay) retry(ctx context.Context, h *hold) error {
 	began := time.Now()
 	defer r.endRetry(began)
-	r.producer.Forget()
+	r.producer.Forget(h.topic)
 	selection := outbox.Selection{Limit: 1, Only: []string{h.topic}, ID: &h.id}
 	rows, _, err := r.table.Read(ctx, selection)
 	if len(rows) > 0 {
@@ -123,6 +124,9 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 		return nil
 	}
 	h.due = time.Now().Add(retryInterval)
+	if h.rejected { // Each attempt costs a recovery.
+		h.due = h.due.Add(min(time.Since(h.since)/4, maxRejectedPause))
+	}
 	if bad.fault == badContent || bad.fault != notPermitted && began.Sub(h.since) >= missingTime {
 		if bad.fault == missingTopic {
 			selection = outbox.Selection{Limit: maxRoundRows, Only: selection.Only}

@@ -151,8 +151,9 @@ func (s *session) clauses(q Selection) (sql string, args [][]byte) {
 		where = topic + " <> ALL($1)"
 		args = [][]byte{textArray(q.Except)}
 	}
-	if q.ID != nil {
-		where += fmt.Sprintf(" AND t.%s = %d", s.column(ID), *q.ID)
+	if q.IDs != nil {
+		args = append(args, array(bigintOID, q.IDs))
+		where += fmt.Sprintf(" AND t.%s = ANY($%d::bigint[])", s.column(ID), len(args))
 	}
 	return fmt.Sprintf("FROM %s t WHERE %s ORDER BY t.%s LIMIT %d",
 		s.qualified, where, s.column(ID), q.Limit), args

@@ -81,7 +81,7 @@ type Identity struct {
 type Selection struct {
 	Limit        int
 	Only, Except []string // topics; at most one of the lists is set
-	ID           *int64
+	IDs          []int64  // nil for any
 }
 
 // A Row has the columns as bytes or as text. NULL is nil.

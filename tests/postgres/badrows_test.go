@@ -113,3 +113,17 @@ func TestForeignKeyThatKeepsARowIsNamed(t *testing.T) {
 	s.exec(s.launch().await(`foreign key .* (ALTER TABLE .*;)`)[1])
 	s.expect(topic, "a b")
 }
+
+func TestManyBadRowsMoveTogether(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	topic := s.createTopic("orders", 1)
+	s.exec(`INSERT INTO outbox (topic, value, partition)
+		SELECT $1, 'a', CASE WHEN n % 500 > 0 THEN 9 END FROM generate_series(1, 1000) n`, topic)
+	relay := s.launch("--dead-letters")
+	s.expect(topic, "a a")
+	dead := s.number(`SELECT count(*) FROM outbox_dead`)
+	if moves := strings.Count(relay.log.String(), "Moved"); dead != 998 || moves > 20 {
+		t.Errorf("%d rows took %d moves", dead, moves)
+	}
+}

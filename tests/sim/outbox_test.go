@@ -87,7 +87,7 @@ func (s *outboxSession) Read(
 ) (rows []outbox.Row, _ bool, err error) {
 	err = s.run(func(d *database) {
 		for _, row := range d.rows {
-			if len(rows) < q.Limit && (q.ID == nil || *q.ID == row.ID) &&
+			if len(rows) < q.Limit && (q.IDs == nil || slices.Contains(q.IDs, row.ID)) &&
 				!slices.Contains(q.Except, string(row.Topic)) {
 				rows = append(rows, row)
 			}

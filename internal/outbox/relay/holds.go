@@ -70,6 +70,9 @@ type holds struct {
 	byTopic map[string]*hold
 	// resume is the earliest time of the next retry, so that retries leave time for other topics.
 	resume time.Time
+	// missing has the problems of partitions that have not appeared within missingTime.
+	missing   map[string]bool
+	lastMoved int // the rows that the last move has taken along
 }
 
 // add holds up a row's topic, and returns how long to wait. The first retry is due at once, and
@@ -104,7 +107,7 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	began := time.Now()
 	defer r.endRetry(began)
 	r.producer.Forget(h.topic)
-	selection := outbox.Selection{Limit: 1, Only: []string{h.topic}, ID: &h.id}
+	selection := outbox.Selection{Limit: 1, Only: []string{h.topic}, IDs: []int64{h.id}}
 	rows, _, err := r.table.Read(ctx, selection)
 	if len(rows) > 0 {
 		_, err = r.send(ctx, rows)
@@ -127,11 +130,8 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	if h.rejected { // Each attempt costs a recovery.
 		h.due = h.due.Add(min(time.Since(h.since)/4, maxRejectedPause))
 	}
-	if bad.fault == badContent || bad.fault != notPermitted && began.Sub(h.since) >= missingTime {
-		if bad.fault == missingTopic {
-			selection = outbox.Selection{Limit: maxRoundRows, Only: selection.Only}
-		}
-		moved, err := r.table.MoveToDeadLetters(ctx, selection, bad.Error())
+	if r.holds.mayMove(h, bad, began) {
+		moved, err := r.move(ctx, bad)
 		if err != nil {
 			return err
 		}
@@ -149,6 +149,51 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 		r.Notef("%s", text)
 	}
 	return nil
+}
+
+// mayMove reports whether a bad row is not expected to become good.
+func (s *holds) mayMove(h *hold, bad *badRow, now time.Time) bool {
+	if bad.fault == badContent || bad.fault == notPermitted {
+		return bad.fault == badContent
+	}
+	waited := now.Sub(h.since) >= missingTime
+	if waited && bad.fault == missingPartition && len(s.missing) < maxHolds {
+		s.missing[bad.Error()] = true
+	}
+	return waited || s.missing[bad.Error()]
+}
+
+// move moves a bad row to the dead letters, together with the next rows of its topic if they have
+// the same problem. It returns their number.
+func (r *relay) move(ctx context.Context, bad *badRow) (int64, error) {
+	q := outbox.Selection{Limit: maxRoundRows, Only: []string{string(bad.row.Topic)}}
+	if bad.fault == missingTopic {
+		return r.table.MoveToDeadLetters(ctx, q, bad.Error())
+	}
+	q.IDs = []int64{bad.row.ID}
+	moved, err := r.table.MoveToDeadLetters(ctx, q, bad.Error())
+	if moved == 0 || r.producer == nil {
+		return moved, err
+	}
+	q.Limit = min(max(firstRoundRows, 2*r.holds.lastMoved), maxRoundRows)
+	q.IDs = nil
+	rows, _, err := r.table.Read(ctx, q)
+	if err != nil && asBadRow(err) == nil {
+		return moved, err
+	}
+	for _, row := range rows {
+		_, err := r.producer.record(ctx, r.Names.Table(), row)
+		if next := asBadRow(err); next == nil || next.Error() != bad.Error() {
+			break
+		}
+		q.IDs = append(q.IDs, row.ID)
+	}
+	r.holds.lastMoved = len(q.IDs)
+	if q.IDs == nil {
+		return moved, nil
+	}
+	more, err := r.table.MoveToDeadLetters(ctx, q, bad.Error())
+	return moved + more, err
 }
 
 func (r *relay) endRetry(began time.Time) {

@@ -177,7 +177,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.payments = map[string]*payment{}
 	r.searched = false
 	r.skewMicros = 0
-	r.holds = holds{byTopic: map[string]*hold{}}
+	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
 	if r.Counters.Gap.Load() {
 		if err := r.table.ShowGap(ctx); err != nil {
 			return err

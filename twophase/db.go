@@ -78,8 +78,14 @@ func Open(ctx context.Context, database *sql.DB, name string, opts ...kgo.Opt) (
 		return nil, fmt.Errorf("twophase: %w", err)
 	}
 	ctx, db.stop = context.WithCancel(context.WithoutCancel(ctx))
-	db.sweeping.Go(func() { (&sweeper{DB: db}).run(ctx) })
-	db.sweeping.Go(func() { (&sweeper{DB: db}).runAudits(ctx) })
+	db.sweeping.Go(func() {
+		// The first audit precedes the sweeps, which change its evidence. It also completes in a
+		// program that ends at once. The next audit reports its error.
+		auditor := &sweeper{DB: db}
+		_, _ = auditor.audit(context.WithoutCancel(ctx), settleTimeout)
+		db.sweeping.Go(func() { auditor.runAudits(ctx) })
+		(&sweeper{DB: db}).run(ctx)
+	})
 	return db, nil
 }
 

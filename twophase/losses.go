@@ -50,8 +50,6 @@ func (s *sweeper) warn(message string, args ...any) {
 // runAudits audits until ctx is done. It has a goroutine of its own, because an audit of many
 // writers must not delay the sweeps.
 func (s *sweeper) runAudits(ctx context.Context) {
-	// A program that ends at once must notice a loss too, but must not wait long for that.
-	_, _ = s.audit(context.WithoutCancel(ctx), settleTimeout) // The next audit reports an error.
 	for wait := auditInterval; sleep.For(ctx, wait); {
 		writers, err := s.audit(ctx, auditTimeout)
 		if err != nil && ctx.Err() == nil {

@@ -154,7 +154,7 @@ internal/kclient   -> internal/prose internal/sleep protocol security survey int
                       internal/request
 internal/lines     ->
 internal/outbox/relay -> internal/admin/produce internal/kclient internal/outbox internal/prose
-                      internal/sleep survey
+                      internal/request internal/sleep protocol survey
 internal/loglevel  ->
 internal/loglimit  ->
 internal/objstore  -> internal/vfs

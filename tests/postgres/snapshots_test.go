@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -57,19 +58,13 @@ func TestGapIsReportedByARelayThatHasSentNothing(t *testing.T) {
 	relay := s.launch()
 	s.relay("a")
 	relay.stop()
-	s.broker.Stop()
-	copied := filepath.Join(t.TempDir(), "copy")
-	must(t, exec.Command("cp", "-a", s.broker.Dir(), copied).Run())
-	s.broker.Restart()
+	putBack := s.keepDisk()
 	relay = s.launch()
 	s.relay("b", "c")
 	relay.stop()
 	relay = s.launch()
 	relay.await("Relaying")
-	s.broker.Stop()
-	must(t, os.RemoveAll(s.broker.Dir()))
-	must(t, os.Rename(copied, s.broker.Dir()))
-	s.broker.Restart()
+	putBack()
 	relay.await("have lost the records of 2 rows")
 }
 
@@ -200,4 +195,35 @@ func TestGapBehindAnEarlierReleaseIsReported(t *testing.T) {
 			s.run(1, "status")
 		})
 	}
+}
+
+// keepDisk copies the broker's directory, and returns the function that puts the copy back.
+func (s *restorable) keepDisk() (putBack func()) {
+	s.broker.Stop()
+	copied := filepath.Join(s.t.TempDir(), "copy")
+	must(s.t, exec.Command("cp", "-a", s.broker.Dir(), copied).Run())
+	s.broker.Restart()
+	return func() {
+		s.broker.Stop()
+		must(s.t, os.RemoveAll(s.broker.Dir()))
+		must(s.t, os.Rename(copied, s.broker.Dir()))
+		s.broker.Restart()
+	}
+}
+
+func TestIdleRelayNoticesARollbackBehindOtherReceipts(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b")
+	relay.signal(syscall.SIGSTOP)
+	putBack()
+	client := s.client(kgo.DefaultProduceTopic("outbox.receipts"))
+	for range 30 {
+		must(t, client.ProduceSync(t.Context(), kgo.KeyStringRecord("other", "{}")).FirstErr())
+	}
+	relay.signal(syscall.SIGCONT)
+	relay.await("Sent 1 row again")
+	s.expect(s.topic, "a b")
 }

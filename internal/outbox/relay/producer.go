@@ -79,7 +79,7 @@ type outboxProducer struct {
 	kclient.Transactor
 	kclient.RuleBook
 	id, receipts string
-	lastOffset   int64 // of its last record in the topic of the receipts
+	last         bookmark // its last record in the topic of the receipts
 }
 
 // openProducer fences the earlier producers of id, and returns once their transaction has ended.
@@ -157,7 +157,8 @@ func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Recor
 	if err != nil {
 		return err
 	}
-	p.lastOffset = records[len(records)-1].Offset
+	last := records[len(records)-1]
+	p.last = bookmark{last.Offset, last.ProducerID, last.ProducerEpoch}
 	return p.Commit(ctx)
 }
 
@@ -174,28 +175,12 @@ func (p *outboxProducer) checkEnded() error {
 }
 
 // clusterID returns the cluster id of the brokers.
-func (p *outboxProducer) clusterID(ctx context.Context) (string, error) {
-	m, err := survey.Metadata(ctx, p.Cluster, []string{})
+func clusterID(ctx context.Context, c survey.Cluster) (string, error) {
+	m, err := survey.Metadata(ctx, c, []string{})
 	if err != nil {
 		return "", err
 	}
 	return *cmp.Or(m.ClusterID, new("")), nil
-}
-
-// isIntact reports whether the brokers have the given cluster id, and still reach the producer's
-// last record.
-func (p *outboxProducer) isIntact(ctx context.Context, cluster string) (bool, error) {
-	if id, err := p.clusterID(ctx); err != nil || id != cluster {
-		return false, err
-	}
-	const latest = -1
-	first := survey.TopicPartition{Topic: p.receipts}
-	ends, failed,
-		err := survey.ListOffsets(ctx, p.Client, []survey.TopicPartition{first}, latest, 0)
-	if errors.Is(failed[first], kerr.UnknownTopicOrPartition) {
-		return false, nil
-	}
-	return ends[first] > p.lastOffset, cmp.Or(err, failed[first])
 }
 
 // A storedReceipt is the result of a search for the last receipt.
@@ -219,8 +204,8 @@ func (p *outboxProducer) markEnd(ctx context.Context) error {
 func (p *outboxProducer) lastReceipt(ctx context.Context) (receipt storedReceipt, err error) {
 	err = p.markEnd(ctx)
 	var last *kgo.Record
-	for back, from := int64(16), p.lastOffset; err == nil && last == nil && from > 0; back *= 32 {
-		from = max(p.lastOffset-back, 0)
+	for back, from := int64(16), p.last.offset; err == nil && last == nil && from > 0; back *= 32 {
+		from = max(p.last.offset-back, 0)
 		err = p.readReceipts(ctx, from, func(r *kgo.Record) error {
 			if string(r.Key) == p.id {
 				last = r
@@ -259,7 +244,7 @@ func (p *outboxProducer) readReceipts(
 		return err
 	}
 	defer k.Shutdown()
-	for read := from - 1; read < p.lastOffset; {
+	for read := from - 1; read < p.last.offset; {
 		var fetches kgo.Fetches
 		// The transaction of another table's relay may be in the way until it times out.
 		err := k.Within(ctx, 2*kclient.TransactionTimeout, func(ctx context.Context) error {

@@ -50,7 +50,7 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.history.cluster, err = r.producer.clusterID(ctx)
+	r.history.cluster, err = clusterID(ctx, r.client.Nodes())
 	if err != nil {
 		return err
 	}
@@ -213,14 +213,12 @@ func (r *relay) watch(ctx context.Context) error {
 		return nil
 	}
 	if time.Since(h.watched) >= watchInterval {
-		asking, cancel := context.WithTimeout(ctx, watchInterval)
-		defer cancel()
-		intact, err := r.producer.isIntact(asking, h.cluster)
+		found, err := r.find(ctx, r.producer.last)
 		h.watched = time.Now()
-		if err == nil && !intact {
+		h.expiring = err == nil && found == present
+		if err == nil && found != present || err == errEmpty {
 			r.closeProducer()
 		}
-		h.expiring = err == nil && intact
 	}
 	if archive := r.table.Archive(); archive != nil && h.expiring && len(r.last.Debts) == 0 {
 		n, err := archive.Expire(ctx)

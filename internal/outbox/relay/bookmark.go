@@ -1,0 +1,81 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/request"
+	"oncelog/protocol"
+	"oncelog/survey"
+)
+
+// A bookmark names a record in the topic of the receipts. Its offset alone proves nothing, because
+// the relays of other tables fill the topic again after a restore.
+type bookmark struct {
+	offset, producerID int64
+	epoch              int16
+}
+
+// A presence says whether the brokers have a record.
+type presence int
+
+const (
+	present presence = iota
+	compacted
+	lost
+)
+
+// find looks for a record that the cluster of the last recovery has committed.
+func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
+	ctx, cancel := context.WithTimeout(ctx, watchInterval)
+	defer cancel()
+	nodes := r.client.Nodes()
+	m, err := survey.Metadata(ctx, nodes, []string{r.ReceiptsTopic})
+	if err != nil || len(m.Topics) != 1 {
+		return lost, cmp.Or(err, errNoAnswer)
+	}
+	topic := m.Topics[0]
+	if *cmp.Or(m.ClusterID, new("")) != r.history.cluster ||
+		topic.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+		return lost, nil
+	}
+	for _, p := range topic.Partitions {
+		if p.Partition != 0 || p.Leader < 0 {
+			continue
+		}
+		req := request.Fetch(1, false)
+		request.AddPartition(req, r.ReceiptsTopic, 0, b.offset, 1)
+		resp, err := req.RequestWith(ctx, survey.At(nodes, p.Leader))
+		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return lost, cmp.Or(err, errNoAnswer)
+		}
+		row := resp.Topics[0].Partitions[0]
+		return b.presenceIn(row.RecordBatches, kerr.ErrorForCode(row.ErrorCode))
+	}
+	return lost, errNoAnswer
+}
+
+var errNoAnswer = errors.New("the brokers do not show the receipts")
+
+// presenceIn judges the result of a fetch at the bookmark.
+func (b bookmark) presenceIn(batches []byte, fetchErr error) (presence, error) {
+	if fetchErr == kerr.OffsetOutOfRange {
+		return lost, nil
+	}
+	batch, _, err := protocol.SplitBatch(batches)
+	if fetchErr != nil || err != nil { // A new leader may have a low high watermark.
+		return lost, cmp.Or(fetchErr, errEmpty)
+	}
+	switch h := batch.Header(); {
+	case h.BaseOffset > b.offset:
+		return compacted, nil
+	case h.ProducerID == b.producerID && h.ProducerEpoch == b.epoch && !h.Control():
+		return present, nil
+	}
+	return lost, nil
+}
+
+var errEmpty = errors.New("the receipts end before the relay's last record")

@@ -227,3 +227,20 @@ func TestIdleRelayNoticesARollbackBehindOtherReceipts(t *testing.T) {
 	relay.await("Sent 1 row again")
 	s.expect(s.topic, "a b")
 }
+
+func TestRelayThatStandsByReportsTheLossOfItsRows(t *testing.T) {
+	s := newRestorable(t)
+	first := s.launch()
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b")
+	second := s.launch()
+	second.await("Standing by")
+	first.signal(syscall.SIGSTOP)
+	putBack()
+	s.exec(`SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'`)
+	second.await("Relaying")
+	first.signal(syscall.SIGCONT)
+	first.await("have lost the records of the last rows")
+	s.run(1, "status")
+}

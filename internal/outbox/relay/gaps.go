@@ -123,6 +123,26 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 		prose.Count(missing, "row")))
 }
 
+// checkLastReceipt reports a gap if the brokers have lost a receipt of a relay that now stands by.
+// The relay that has taken over cannot know of that receipt.
+func (r *relay) checkLastReceipt(ctx context.Context) error {
+	h := &r.history
+	if h.receipt == nil || r.table.Archive() != nil || time.Since(h.watched) < watchInterval {
+		return nil
+	}
+	found, err := r.find(ctx, *h.receipt)
+	h.watched = time.Now()
+	if err != nil || found == present { // The next call tries again.
+		return nil
+	}
+	h.receipt = nil
+	if found == compacted {
+		return nil
+	}
+	return r.reportGap(ctx, "The brokers have lost the records of the last rows that this relay "+
+		"has sent, which are no longer in the database.")
+}
+
 func (r *relay) reportLost(ctx context.Context, rows int64) error {
 	return r.reportGap(ctx, fmt.Sprintf("The brokers have lost the records of %s, which are no "+
 		"longer in the database. They follow the first %d rows that were sent.",

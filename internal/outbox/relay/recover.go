@@ -30,6 +30,8 @@ type history struct {
 	deleted int64  // the number of the last row that is known to be sent and deleted
 	highest int64  // the highest id that the relay has committed
 	cluster string // of the brokers, at the last recovery
+	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
+	receipt *bookmark
 	doubt   *doubt // may be nil
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
@@ -126,6 +128,9 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	h.sent = max(h.sent, h.deleted)
 	h.deleted = h.sent
 	h.rejected = nil
+	if h.sent > last.Sent {
+		h.receipt = nil // Its loss has been dealt with.
+	}
 	return nil
 }
 

@@ -224,6 +224,9 @@ func (r *relay) lock(ctx context.Context) error {
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
 		}
+		if err := r.checkLastReceipt(ctx); err != nil {
+			return err
+		}
 		if !sleep.For(ctx, standbyPause) {
 			return ctx.Err()
 		}
@@ -340,6 +343,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	}
 	r.Counters.Rows.Add(int64(len(records)))
 	r.skewMicros = maxSkewMicros
+	r.history.receipt = new(r.producer.last)
 	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}

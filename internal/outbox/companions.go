@@ -165,7 +165,10 @@ func (a archive) NumberAt(ctx context.Context, t time.Time) (int64, error) {
 }
 
 // Expire takes the earlier of two clocks, so that one clock that jumps ahead deletes nothing.
-func (a archive) Expire(ctx context.Context) (int64, error) {
+func (a archive) Expire(ctx context.Context, resent time.Time) (int64, error) {
+	if time.Since(resent) < a.s.options.Keep {
+		return 0, nil
+	}
 	return a.s.change(ctx, fmt.Sprintf(`DELETE FROM %[1]s WHERE number = ANY(ARRAY(
 			SELECT number FROM %[1]s ORDER BY number LIMIT %[2]d))
 		AND sent_at < least(now(), to_timestamp(%[3]d)) - interval '1 ms' * %[4]d

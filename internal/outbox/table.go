@@ -57,8 +57,9 @@ type Archive interface {
 	OfTopic(ctx context.Context, topic string, number int64, limit int) ([]Row, error)
 	// NumberAt returns the number of the last row that was sent by a time, or 0.
 	NumberAt(context.Context, time.Time) (int64, error)
-	// Expire deletes the first rows that are old enough, and returns their number.
-	Expire(context.Context) (int64, error)
+	// Expire deletes the first rows that are old enough, and returns their number. No row counts as
+	// older than resent.
+	Expire(ctx context.Context, resent time.Time) (int64, error)
 }
 
 // An Identity names a table and its history.
@@ -123,6 +124,8 @@ type Receipt struct {
 	Transaction int64   `json:"transaction,omitempty"` // that has confirmed the rows
 	// Debts has the topics that lack kept rows, each with the number that those rows follow.
 	Debts map[string]int64 `json:"debts,omitempty"`
+	// Resent is when kept rows were last sent again. A backup before that time lacks them.
+	Resent time.Time `json:"resent,omitzero"`
 	// Previous is the transactional id whose receipts were taken over, if any.
 	Previous string `json:"previous,omitempty"`
 }

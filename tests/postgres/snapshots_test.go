@@ -244,3 +244,21 @@ func TestRelayThatStandsByReportsTheLossOfItsRows(t *testing.T) {
 	first.await("have lost the records of the last rows")
 	s.run(1, "status")
 }
+
+func TestRowsThatWereSentAgainAreKeptAnew(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	s.succeed("backup", "now")
+	s.relay("b")
+	relay.stop()
+	s.exec(`UPDATE outbox_sent SET sent_at = now() - interval '2h'`)
+	for range 2 {
+		s.restore()
+		relay = s.launch("--keep", "1h")
+		relay.await("Sent 1 row again")
+		s.relay("new") // Each round begins with the expiry.
+		relay.stop()
+		s.exec(`DELETE FROM outbox_sent WHERE value = 'new'`)
+	}
+}

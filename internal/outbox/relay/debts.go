@@ -31,6 +31,7 @@ type payment struct {
 func (r *relay) convertKept(
 	ctx context.Context, rows []outbox.Row,
 ) (records []*kgo.Record, receipt outbox.Receipt, _ error) {
+	receipt.Resent = time.Now().UTC()
 	receipt.Debts = map[string]int64{}
 	maps.Copy(receipt.Debts, r.last.Debts)
 	for _, row := range rows {
@@ -99,6 +100,7 @@ func (r *relay) pay(ctx context.Context, p *payment) error {
 		return r.postpone(p, err)
 	}
 	receipt := r.last
+	receipt.Resent = time.Now().UTC()
 	receipt.Debts = maps.Clone(receipt.Debts)
 	delete(receipt.Debts, p.topic)
 	if len(records) > 0 {

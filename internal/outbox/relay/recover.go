@@ -226,7 +226,7 @@ func (r *relay) watch(ctx context.Context) error {
 		}
 	}
 	if archive := r.table.Archive(); archive != nil && h.expiring && len(r.last.Debts) == 0 {
-		n, err := archive.Expire(ctx)
+		n, err := archive.Expire(ctx, r.last.Resent)
 		h.expiring = n == outbox.ExpireRows
 		return err
 	}

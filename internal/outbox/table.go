@@ -128,6 +128,8 @@ type Receipt struct {
 	Resent time.Time `json:"resent,omitzero"`
 	// Previous is the transactional id whose receipts were taken over, if any.
 	Previous string `json:"previous,omitempty"`
+	// Successor is the transactional id that has taken this receipt over, if any.
+	Successor string `json:"successor,omitempty"`
 }
 
 // A RowName is a row's id and its creation time. The time is 0 if only the id is known.

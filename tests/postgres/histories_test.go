@@ -4,6 +4,7 @@ package postgres
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"strings"
 	"syscall"
@@ -147,6 +148,28 @@ func TestDumpOnAnotherServerNeedsADecision(t *testing.T) {
 			s.expect(topic, strings.TrimSpace(strings.Repeat(old, copies)))
 		})
 	}
+}
+
+// The copy has another name, and sends rows that also wait in the original.
+func TestMoveThatIsUndoneNeedsADecision(t *testing.T) {
+	brokertest.NeedOwn(t)
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	s.insert(topic, "a")
+	url := s.copyByDump("moved")
+	relay := s.launch()
+	s.awaitRows(0)
+	relay.stop()
+	const insert = `INSERT INTO outbox (topic, value, created_at) VALUES ('%s', 'b', '2027-01-01')`
+	s.exec(fmt.Sprintf(insert, topic))
+	must(t, s.command("psql", url, "-c", fmt.Sprintf(insert, topic)).Run())
+
+	moved := s.answer("--take-over", "--database", url)
+	s.read(topic, 2)
+	moved.stop()
+	s.answer("--take-over")
+	s.expect(topic, "a b")
 }
 
 func TestKeptRowsMoveWithADump(t *testing.T) {

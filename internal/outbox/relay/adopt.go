@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
 )
@@ -24,8 +21,8 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	}
 	from := databaseOf(last.Origin)
 	switch {
-	case !last.found && r.TransactionalID == "":
-		last, err = r.predecessor(ctx)
+	case (!last.found || last.Successor != "") && r.TransactionalID == "":
+		last, err = r.succeed(ctx, last)
 	case from != "" && from != databaseOf(identity.Origin) && from != r.TakeOver:
 		err = outbox.SetupError(fmt.Sprintf("the transactional id %s has a receipt from the "+
 			"database %s, and this is %s. If this database replaces that one, and that one's "+
@@ -73,39 +70,6 @@ func databaseOf(origin string) string {
 	parts := strings.Split(origin, "/")
 	return strings.Join(parts[:min(len(parts), 2)], "/")
 }
-
-// predecessor returns the last receipt of the same table on another server, if this one continues
-// it. The default transactional ids of the two differ only in the system identifier at their end.
-func (r *relay) predecessor(ctx context.Context) (storedReceipt, error) {
-	prefix := strings.TrimRight(r.id, digits)
-	byServer := map[string]storedReceipt{}
-	err := r.scan(ctx, func(record *kgo.Record) error {
-		server, ok := strings.CutPrefix(string(record.Key), prefix)
-		if !ok || server == "" || strings.Trim(server, digits) != "" {
-			return nil
-		}
-		last := storedReceipt{found: true, time: record.Timestamp}
-		delete(byServer, server)
-		if decodeReceipt(record.Value, &last.Receipt) {
-			last.Previous = string(record.Key)
-			byServer[server] = last
-		}
-		return nil
-	})
-	if err != nil || len(byServer) == 0 || byServer[r.TakeOver].found ||
-		byServer[r.UnrelatedTo].found {
-		return byServer[r.TakeOver], err
-	}
-	servers := slices.SortedFunc(maps.Keys(byServer),
-		func(a, b string) int { return byServer[b].time.Compare(byServer[a].time) })
-	return storedReceipt{}, outbox.SetupError(fmt.Sprintf("the brokers have receipts for a table "+
-		"and a database of the same names on another server (system identifier %s). If the table "+
-		"%s continues that one, as after a dump or pg_upgrade, start the relay with --take-over "+
-		"%s, so that no row is sent twice. If it is another table, start the relay with "+
-		"--unrelated-to %[3]s", strings.Join(servers, " or "), r.Names, servers[0]))
-}
-
-const digits = "0123456789"
 
 // park copies a receipt of another origin. If that database is still in use, its relay needs it.
 func (r *relay) park(ctx context.Context, last storedReceipt) error {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -27,6 +28,10 @@ const startKey = ""
 
 // parkedKey is the key of the last receipt of a database, once another uses its transactional id.
 func parkedKey(id, origin string) string { return id + " @" + origin }
+
+func isParked(key string) bool { return parkedSuffix.MatchString(key) }
+
+var parkedSuffix = regexp.MustCompile(` @[\d/A-F]+$`)
 
 // isKeyOf reports whether a key has receipts of a transactional id, which may be parked.
 func isKeyOf(id, key string) bool { return key == id || strings.HasPrefix(key, parkedKey(id, "")) }

@@ -29,15 +29,11 @@ func (r *relay) followRename(ctx context.Context, stored storedReceipt) (storedR
 	if !last.found || err != nil {
 		return stored, err
 	}
-	// A relay with the earlier id may still commit, until it is fenced.
-	earlier, err := openProducer(ctx, r.client, last.Previous, r.ReceiptsTopic)
+	earlier, err := r.fence(ctx, last.Previous)
 	if err != nil {
 		return stored, err
 	}
 	earlier.Shutdown()
-	if err := r.producer.markEnd(ctx); err != nil {
-		return stored, err
-	}
 	r.say("The table has been renamed, and continues the receipts of %s.", last.Previous)
 	return r.receiptUnderAnotherName(ctx)
 }

@@ -298,3 +298,28 @@ func TestRowThatIsUpdatedInItsRoundIsSentAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestRebuiltTableSendsNoRowTwice(t *testing.T) {
+	for name, id := range map[string]string{"same ids": "id", "other ids": "id + 100"} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			relay := s.launch()
+			relay.await("Relaying")
+			s.migrateInRound(topic, "a", `LOCK outbox;
+				CREATE TABLE fresh (LIKE outbox INCLUDING ALL);
+				ALTER TABLE fresh ALTER created_at TYPE timestamptz(3), ALTER id RESTART 200;
+				INSERT INTO fresh (id, created_at, topic, value) OVERRIDING SYSTEM VALUE
+					SELECT `+id+`, created_at, topic, value FROM outbox;
+				DROP TABLE outbox; ALTER TABLE fresh RENAME TO outbox`)
+			if name == "other ids" {
+				answer := relay.await(`from the id 101 on .* --unrelated-to (\S+)`)[1]
+				relay.kill()
+				s.exec(`DELETE FROM outbox`)
+				s.launch("--unrelated-to", answer)
+			}
+			s.expect(topic, "a")
+		})
+	}
+}

@@ -28,6 +28,9 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 	if r.searched && r.last.Highest != 0 {
 		return nil
 	}
+	if err := r.checkRebuilt(ctx); err != nil {
+		return err
+	}
 	returned := int64(0)
 	for first := int64(math.MinInt64); ; {
 		rows, err := r.table.List(ctx, first, cmp.Or(r.last.Highest, math.MaxInt64))
@@ -70,7 +73,7 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)
-		if r.isMigrated(old) {
+		if r.isMigrated(old) || r.isRebuilt(old) {
 			old, _ = retime(old, rows, roundingMicros)
 		}
 		if !namesAny(old, rows) {
@@ -94,6 +97,43 @@ func (r *relay) isOfTable(receipt outbox.Receipt) bool {
 	table, _, _ := strings.Cut(now.Times, "/")
 	return strings.HasPrefix(receipt.Times, table+"/") &&
 		databaseOf(receipt.Origin) == databaseOf(now.Origin)
+}
+
+// isRebuilt reports whether another table of the same database has replaced that of a receipt.
+func (r *relay) isRebuilt(receipt outbox.Receipt) bool {
+	return receipt.Times != "" && !r.isOfTable(receipt) &&
+		databaseOf(receipt.Origin) == databaseOf(r.table.Identity().Origin)
+}
+
+// checkRebuilt refuses if the rows of the last receipt may have been copied to a new table under
+// other ids. Only their creation times show that, which unsent rows may share.
+func (r *relay) checkRebuilt(ctx context.Context) error {
+	if !r.isRebuilt(r.last) || r.UnrelatedTo == r.last.Times {
+		return nil
+	}
+	rows, err := r.table.List(ctx, math.MinInt64, math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	if retimed, _ := retime(r.last, rows, roundingMicros); namesAny(retimed, rows) {
+		return nil // The ids were kept.
+	}
+	times := slices.Sorted(slices.Values(r.last.Created))
+	var suspects []int64
+	for i, created := range rows.Created {
+		at, _ := slices.BinarySearch(times, created-roundingMicros)
+		if at < len(times) && times[at] <= created+roundingMicros {
+			suspects = append(suspects, rows.IDs[i])
+		}
+	}
+	if len(suspects) < max(len(times), 1) {
+		return nil
+	}
+	return outbox.SetupError(fmt.Sprintf("table %s was created again, and its rows from the id %d "+
+		"on have the creation times of the last %s that were sent, with the ids %d to %d. Delete "+
+		"those that are copies of them, and start the relay with --unrelated-to %s", r.Names,
+		suspects[0], prose.Count(len(times), "row"), r.last.IDs[0], slices.Max(r.last.IDs),
+		r.last.Times))
 }
 
 // deleteMigrated deletes the rows of the last receipt whose times a migration has changed. If that

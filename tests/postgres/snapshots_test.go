@@ -262,3 +262,11 @@ func TestRowsThatWereSentAgainAreKeptAnew(t *testing.T) {
 		s.exec(`DELETE FROM outbox_sent WHERE value = 'new'`)
 	}
 }
+
+func TestFirstStartNamesTheIDsWithoutAReceipt(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	s.insert("orders", "a", "b")
+	s.exec(`DELETE FROM outbox`)
+	s.launch().await("no receipt for the ids up to 2")
+}

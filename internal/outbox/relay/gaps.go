@@ -35,6 +35,10 @@ func (r *relay) commitStart(ctx context.Context) error {
 	case known:
 		r.last.Newest.ID = next - 1
 	}
+	if r.last.Newest.ID > 0 && !r.Counters.Gap.Load() {
+		r.Notef("The brokers have no receipt for the ids up to %d of the table %s. If those rows "+
+			"were sent, the brokers may have lost their records.", r.last.Newest.ID, r.Names)
+	}
 	return r.commit(ctx, nil, outbox.Receipt{Sent: r.history.sent})
 }
 

@@ -44,10 +44,9 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 		for _, dir := range v.dirs {
 			d.Dirs = append(d.Dirs, dir.Path())
 		}
-		budgeted := b != (config.DiskBudget{})
-		d.Trimmed = trimmed(v.Logs, budgeted)
+		d.Trimmed = trimmed(v.Logs)
 		var p Plan
-		if budgeted {
+		if b != (config.DiskBudget{}) {
 			k.inspect(v, func(*Log) bool { return true }, *shown, seen)
 			p = Decide(&v.Disk)
 			d.Stage = p.After.Stage().String()
@@ -68,10 +67,10 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 }
 
 // trimmed returns [report.Disk.Trimmed].
-func trimmed(logs []*Log, budgeted bool) map[string][]int32 {
+func trimmed(logs []*Log) map[string][]int32 {
 	found := map[string][]int32{}
 	for _, l := range logs {
-		if l.replica.Space().Trimmed(budgeted) {
+		if l.replica.Space().Trimmed() {
 			found[l.Topic] = append(found[l.Topic], l.Partition)
 		}
 	}

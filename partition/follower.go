@@ -39,9 +39,6 @@ type followerState struct {
 	// leaderStart is the log start offset of the last response. watchedFrom is that of the first
 	// one since which the responses were prompt.
 	leaderStart, watchedFrom int64
-	// trimmedTo is the end of the last segment that a disk budget has deleted before its time.
-	// Retention alone explains a log start up to expiredTo. Both cover only this process.
-	trimmedTo, expiredTo int64
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.

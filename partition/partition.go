@@ -44,6 +44,7 @@ type Partition struct {
 	}
 	repairScheduled atomic.Bool
 	successor       atomic.Bool // see SetSuccessor
+	trimmed         atomic.Bool // see logdir.TrimmedFile
 	openedEmpty     atomic.Bool // a crash may have reset the log; see restartIfBare
 }
 

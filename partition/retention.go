@@ -63,7 +63,6 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		return nil
 	}
 	base := segments[n-1].Next
-	p.noteExpiryLocked(base)
 	unexpired := p.unexpiredLocked(segments, n, now)
 	removed, err := p.removeBeforeLocked(base)
 	if unexpired && len(removed) > 0 {

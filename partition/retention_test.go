@@ -272,8 +272,8 @@ func TestRetentionOfAFollowerIsNoTrimming(t *testing.T) {
 	r := openReplica(t, vfs.NewMem(), smallSegments(t, "retention.ms", "1000"))
 	mustCopy(t, follow(t, r.Partition, 1), batchesAt(t, 1, 0, 2), 4)
 	must(t, r.applyRetention(start.Add(time.Hour)))
-	if r.Offsets().Start != 4 || r.Space().Trimmed(true) {
-		t.Errorf("trimmed: %t, at %+v", r.Space().Trimmed(true), r.Offsets())
+	if r.Offsets().Start != 4 || r.Space().Trimmed() {
+		t.Errorf("trimmed: %t, at %+v", r.Space().Trimmed(), r.Offsets())
 	}
 }
 

@@ -2,11 +2,14 @@ package partition
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"oncelog/config"
+	"oncelog/internal/vfs"
 	"oncelog/log"
+	"oncelog/logdir"
 )
 
 // UrgentDirtyRatio is the least dirty ratio at which [Space.Compact] has an effect.
@@ -48,34 +51,33 @@ func (s Space) Dir() *LogDir { return s.p.env.dir }
 // Config returns the topic's settings.
 func (s Space) Config() *config.Topic { return s.p.cfg.Load() }
 
-// Trimmed reports whether a disk budget has deleted records of a follower that its leader still
-// has. If it leads, the other replicas delete them too. Records in a tier do not count. budgeted
-// says whether the node has a budget, which is the only evidence about an earlier process.
-func (s Space) Trimmed(budgeted bool) bool {
+// Trimmed reports whether a follower starts later than its leader, and a disk budget has deleted
+// from it. If it leads, the other replicas delete those records too. Retention alone does not
+// count, because replicas apply it at different times. Nor do records in a tier.
+func (s Space) Trimmed() bool {
 	p := s.p
-	if p.Offsets().Start == 0 {
+	if !p.trimmed.Load() || s.Config().Tiered {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.view.Lock()
 	defer p.view.Unlock()
-	f := &p.mu.following
-	start := p.view.offsets.Start
-	if p.view.leading || s.Config().Tiered || start <= f.leaderStart {
-		return false
-	}
-	return f.trimmedTo > f.leaderStart ||
-		budgeted && s.Config().CleanupDelete && start > f.expiredTo
+	return !p.view.leading && p.view.offsets.Start > p.mu.following.leaderStart
 }
 
-// noteExpiryLocked precedes a removal of the records below next by retention. Replicas apply that
-// at different times, so it does not count as trimming.
-func (p *Partition) noteExpiryLocked(next int64) {
-	f := &p.mu.following
-	if p.log.Start() <= max(f.leaderStart, f.expiredTo) {
-		f.expiredTo = next
+// markTrimmedLocked precedes a deletion of records that retention would keep. On a full disk the
+// deletion must go ahead, and the next one writes the file.
+func (p *Partition) markTrimmedLocked() error {
+	p.trimmed.Store(true)
+	name := filepath.Join(p.dir, logdir.TrimmedFile)
+	if _, err := p.env.fsys.Stat(name); err == nil {
+		return nil
 	}
+	if err := vfs.WriteFileAtomic(p.env.fsys, name, nil); err != nil && !isNoSpace(err) {
+		return p.storageErrorLocked(err)
+	}
+	return nil
 }
 
 // A Footprint is a consistent snapshot of a replica's segments.
@@ -171,9 +173,9 @@ func (s Space) Delete(
 			return nil
 		}
 		if f.Expired+f.Copied == 0 {
-			s.p.mu.following.trimmedTo = next
-		} else {
-			s.p.noteExpiryLocked(next)
+			if err := s.p.markTrimmedLocked(); err != nil {
+				return err
+			}
 		}
 		removed, err = s.p.removeBeforeLocked(next)
 		return err

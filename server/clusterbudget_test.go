@@ -115,7 +115,9 @@ func TestTrimmedReplicaStaysSoWhateverTheSettings(t *testing.T) {
 		c.client(1).fill("t", 18<<20)
 		c.setBudget(3, "")
 		c.client(1).alter(kmsg.ConfigResourceTypeTopic, "t", "cleanup.policy=compact")
-		time.Sleep(time.Second)
+		c.stop(3)
+		c.start(3)
+		c.awaitFullISR("t")
 		equal(t, "trimmed", fmt.Sprint(c.client(3).disk("").Trimmed), "map[t:[0]]")
 	})
 }
@@ -134,7 +136,7 @@ func TestReplicaThatStartsWithItsLeaderIsNotTrimmed(t *testing.T) {
 			c.awaitFullISR("t")
 			time.Sleep(5 * time.Second)
 			for id, n := range c.nodes {
-				if p := n.replicas.Get("t", 0); p.Offsets().Start == 0 || p.Space().Trimmed(true) {
+				if p := n.replicas.Get("t", 0); p.Offsets().Start == 0 || p.Space().Trimmed() {
 					t.Errorf("node %d after the restart of %d: %+v", id, restarted, p.Offsets())
 				}
 			}

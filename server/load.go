@@ -92,7 +92,7 @@ func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
 	seconds := now.Sub(m.measured).Seconds()
 	led := map[*partition.Partition]traffic{}
 	for p := range replicas.All() {
-		if p.Space().Trimmed(e.Budgeted) {
+		if p.Space().Trimmed() {
 			l.Usage.Trimmed = append(l.Usage.Trimmed,
 				cluster.TrimmedReplica{TopicID: p.TopicID(), Index: p.Index()})
 		}

@@ -137,7 +137,7 @@ type Extent struct {
 	// Limit is the size to which new replicas can grow the logs. They must fit the budget of each
 	// disk that may get the next one.
 	Limit    int64
-	Headroom int64 // beyond Limit, until a budget slows producers
+	Headroom int64 // beyond Limit, up to the whole budget
 	Budgeted bool
 	AtBudget bool // a disk has reached the stage Reclaiming
 }
@@ -159,7 +159,7 @@ func (k *Keeper) Extent(maxPercent int64) (Extent, error) {
 	for _, v := range volumes {
 		if set && v.next {
 			e.Limit = min(e.Limit, e.Used-v.Used+v.Target())
-			highest = min(highest, e.Used-v.Used+percent(v.Limit(), slowPercent))
+			highest = min(highest, e.Used-v.Used+v.Limit())
 		}
 	}
 	e.Headroom = max(highest-e.Limit, 0)

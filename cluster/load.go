@@ -26,7 +26,7 @@ type Usage struct {
 	Budgeted bool // the broker has a disk budget
 	AtBudget bool // that budget deletes records, or soon will
 	Trimmed  []TrimmedReplica
-	Headroom int64 // the bytes beyond Load.Limit that a rebuild may use
+	Headroom int64 // the bytes beyond Load.Limit for lost or missing replicas
 }
 
 // A TrimmedReplica is a follower whose log starts later than that of its leader.

@@ -200,8 +200,8 @@ func explainCause(cause balance.Cause, node int32) (why, remedy string) {
 	case balance.NoRoom:
 		return "no other node has room within balancer.max.disk.percent and log.disk.budget",
 			"Add a node, raise a budget, cordon the directories of a full disk, or delete data. " +
-				`To let a budget delete old records for the copies, run "oncelog replicas --all ` +
-				`--nodes IDS --exceed-budget" with the nodes that stay.`
+				`To let a budget delete old records for the copies, make them with "oncelog ` +
+				`replicas TOPIC FACTOR --nodes IDS --exceed-budget" and the nodes that stay.`
 	case balance.NoSize:
 		return "the nodes have not yet reported the sizes that a copy depends on", ""
 	case balance.TooManyAway:

@@ -74,7 +74,7 @@ func TestRebuildFitsOntoNodesThatAreAtTheirBudgets(t *testing.T) {
 		c.createTopic("t", [][]int32{{1, 3}}, "balancer.exclude=true", "disk.budget.exempt=true")
 		c.setBudget(1, "64MiB")
 		c.setBudget(2, "64MiB")
-		c.client(1).fill("t", 2<<20)
+		c.client(1).fill("t", 5<<20)
 		c.client(1).fill("logs", 66<<20)
 		c.kill(3)
 		c.awaitReplicas("t", 1, 2)

@@ -43,7 +43,7 @@ type Node struct {
 	Draining bool
 	Capacity int64 // of its disks; at least 1 if Balance is set
 	Room     int64 // the bytes that it may still get, after the copies in progress
-	Headroom int64 // the bytes beyond Room that a rebuild may use if no node has room
+	Headroom int64 // the bytes beyond Room for a lost or missing replica, if no node has room
 	Reserve  int64 // the free bytes beyond Room, which only an operator's plan may use
 	Busy     int   // the slots that those take
 
@@ -362,6 +362,11 @@ func (pl *planner) repair(p *placement, paused bool) {
 	}
 	for !p.Moving && !p.Cancelled && len(p.on) < p.Factor {
 		to, cause := pl.necessarySuccessor(p, len(p.on))
+		if to == nil && cause == NoRoom {
+			p.urgent = true
+			to, cause = pl.successor(p, len(p.on))
+			p.urgent = false
+		}
 		if to == nil && cause == NoRoom {
 			pl.waits = append(pl.waits, Wait{p.index, -1, Factor, cause})
 		}

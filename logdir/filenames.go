@@ -43,7 +43,7 @@ const (
 	ExtWindow        = ".window"         // ours; Kafka ignores it
 	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline
 	HorizonFile      = "removal-horizon" // ours; see Horizon
-	TrimmedFile      = "trimmed"         // ours; a disk budget has deleted records before their time
+	TrimmedFile      = "trimmed"         // ours; a disk budget has deleted records early
 	badSuffix        = ".bad"            // marks an unreadable file that was replaced
 	tmpSuffix        = ".tmp"
 )

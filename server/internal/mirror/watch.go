@@ -80,7 +80,8 @@ func (d *director) findLate(
 			if i < len(promoted[name]) {
 				p.FetchOffset = promoted[name][i].End
 			}
-			if k := keyOf(t.id, int32(i)); done.Forced {
+			if done.Forced {
+				k := keyOf(t.id, int32(i))
 				p.FetchOffset = firstLate(p.FetchOffset, d.unwatched.of(k), stamped.of(k))
 			}
 			if end <= p.FetchOffset {

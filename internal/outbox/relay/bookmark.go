@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/request"
 	"oncelog/protocol"
-	"oncelog/survey"
 )
 
 // A bookmark names a record in the topic of the receipts. Its offset alone proves nothing, because
@@ -32,10 +32,9 @@ const (
 func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
 	ctx, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
-	nodes := r.client.Nodes()
-	m, err := survey.Metadata(ctx, nodes, []string{r.ReceiptsTopic})
-	if err != nil || len(m.Topics) != 1 {
-		return lost, cmp.Or(err, errNoAnswer)
+	m, err := r.client.Metadata(ctx, kclient.NamedTopics(r.ReceiptsTopic))
+	if err != nil {
+		return lost, err
 	}
 	topic := m.Topics[0]
 	if *cmp.Or(m.ClusterID, new("")) != r.history.cluster ||
@@ -48,7 +47,7 @@ func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
 		}
 		req := request.Fetch(1, false)
 		request.AddPartition(req, r.ReceiptsTopic, 0, b.offset, 1)
-		resp, err := req.RequestWith(ctx, survey.At(nodes, p.Leader))
+		resp, err := req.RequestWith(ctx, r.client.At(r.client.Brokers[p.Leader]))
 		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			return lost, cmp.Or(err, errNoAnswer)
 		}

@@ -280,6 +280,11 @@ func TestSourceThatIsPutBackDoesNotShortenTheRetention(t *testing.T) {
 	putBack()
 	mirror.await("mirror", 1, lostRecords, "orders: its new retention .* is not copied")
 	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=-1")
+
+	source.run("topic create later retention.ms=1000", 0)
+	mirror.await("kafka-topics --describe --topic later", 0, "retention.ms=1000")
+	source.run("topic set later retention.ms=2000", 0)
+	mirror.await("kafka-topics --describe --topic later", 0, "retention.ms=2000")
 }
 
 func TestDivergenceEndsWithItsTopic(t *testing.T) {

@@ -12,21 +12,24 @@ import (
 )
 
 // A source that was put back has its earlier settings too. They may compact or delete records that
-// only the mirror still has. So the mirror changes one of keepingDefaults only while nothing has
+// only the mirror still has. So the mirror takes a setting that keeps less only while nothing has
 // diverged, and once the topic has been compared since the setting was read.
 
-// withoutDoubtfulLimits returns the changes with the mirror's own values where those must stay.
+// withoutDoubtfulLimits returns the changes with values that keep no less than the mirror's own,
+// where those must stay.
 func (d *director) withoutDoubtfulLimits(
 	c *settingsCopy, changes []cluster.MirroredTopic,
 ) []cluster.MirroredTopic {
 	im := d.link.node.Image()
-	own := func(name string) map[string]string {
-		return im.Config(kmsg.ConfigResourceTypeTopic, name)
-	}
+	defaults := d.link.ownDefaults()
 	limited := map[string]bool{}
+	cautious := map[string]map[string]string{}
 	for _, t := range changes {
-		if im.Topic(t.Name) != nil && !maps.Equal(t.Configs, withLimits(t.Configs, own(t.Name))) {
+		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		safe := keepingBoth(t.Configs, own, defaults)
+		if im.Topic(t.Name) != nil && !maps.Equal(t.Configs, safe) {
 			limited[t.Name] = true
+			cautious[t.Name] = safe
 		}
 	}
 	if len(limited) == 0 {
@@ -45,26 +48,32 @@ func (d *director) withoutDoubtfulLimits(
 	for i, t := range changes {
 		switch {
 		case doubted[t.Name], limited[t.Name] && doubted == nil:
-			changes[i].Configs = withLimits(t.Configs, own(t.Name))
+			changes[i].Configs = cautious[t.Name]
 			c.found.problems.add(t.Name, -1, "its new retention or cleanup policy is not copied "+
 				"until the source is known to have all records that were copied")
 		case limited[t.Name]:
-			d.link.log.Info("the source has changed how long a topic keeps records",
-				"topic", t.Name, "before", withLimits(nil, own(t.Name)),
-				"after", withLimits(nil, t.Configs))
+			d.link.log.Info("the source keeps less of a topic than before", "topic", t.Name,
+				"before", im.Config(kmsg.ConfigResourceTypeTopic, t.Name), "after", t.Configs)
 		}
 	}
 	return changes
 }
 
-// withLimits returns settings with the values that another set has for keepingDefaults.
-func withLimits(settings, from map[string]string) map[string]string {
-	result := map[string]string{}
-	maps.Copy(result, settings)
+// keepingBoth returns the source's settings, changed to keep all that the mirror's own keep. It
+// leaves delete.retention.ms alone, which removes no value and on which the fetchers rely.
+func keepingBoth(source, own, defaults map[string]string) map[string]string {
+	effective := func(settings map[string]string, name string) string {
+		if value, set := settings[name]; set {
+			return value
+		}
+		return defaults[name]
+	}
+	result := maps.Clone(source)
 	for _, name := range keepingDefaults {
-		delete(result, name)
-		if value, set := from[name]; set {
-			result[name] = value
+		theirs := effective(source, name)
+		both := keepingMore(name, theirs, effective(own, name))
+		if name != "delete.retention.ms" && both != keepingMore(name, theirs, theirs) {
+			result[name] = both
 		}
 	}
 	return result

@@ -90,13 +90,28 @@ func (m Mirror) KeepFrom(offset int64) {
 func (m Mirror) Trim(offset int64) (err error) {
 	p := m.p
 	defer p.failOnPanic(&err)
+	now := p.env.clock.At(time.Now())
+	unexpired, err := m.trim(offset, now)
+	if unexpired && err == nil { // The next periodic check may come after the promotion.
+		return p.applyRetention(now)
+	}
+	return err
+}
+
+func (m Mirror) trim(offset int64, now time.Time) (unexpired bool, _ error) {
+	p := m.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o, err := p.view.checkLeader(-1)
-	if err != nil || !p.mirror.copies.Load() {
-		return err
+	offset = min(offset, o.HW)
+	if err != nil || !p.mirror.copies.Load() || offset <= p.log.Start() {
+		return false, err
 	}
-	return p.trimLocked(min(offset, o.HW))
+	unexpired = p.trimsUnexpiredLocked(offset, now)
+	if err := p.trimLocked(offset); err != nil || !unexpired {
+		return false, err
+	}
+	return true, p.prepareUnexpiredLocked(now)
 }
 
 // History describes a log without reading it.

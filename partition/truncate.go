@@ -215,9 +215,10 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		return err
 	}
 	segments := p.log.Segments()
-	unexpired := offset > p.log.End() && p.unexpiredLocked(segments, len(segments), now)
+	unexpired := (f.leads || offset > p.log.End()) &&
+		p.unexpiredLocked(segments, len(segments), now)
 	removed, err := p.log.ResetTo(offset, now)
-	if err == nil && unexpired {
+	if err == nil && unexpired && len(removed) > 0 {
 		p.keepUnexpired(removed)
 	}
 	if err == nil {

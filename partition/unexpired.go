@@ -20,7 +20,8 @@ const (
 	minFreeFraction = 4 // at least a quarter of the disk stays free
 )
 
-// UnexpiredUntil returns when the last segments expire that this process has set aside, or zero.
+// UnexpiredUntil returns the end of the grace period for the last records that this process has
+// kept, or zero.
 func (m Mirror) UnexpiredUntil() time.Time {
 	if until := m.p.mirror.unexpiredUntil.Load(); until != nil && time.Now().Before(*until) {
 		return *until
@@ -46,12 +47,58 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 	return err != nil || cfg.SourceRetentionMs < 0 || age <= cfg.SourceRetentionMs
 }
 
+// trimsUnexpiredLocked is like unexpiredLocked for a start that may be within a segment. Only the
+// first record shows whether the part before that start has expired.
+func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
+	segments := p.log.Segments()
+	whole := countBefore(segments, offset)
+	if whole > 0 && segments[whole-1].Next > p.log.Start() {
+		return p.unexpiredLocked(segments, whole, now)
+	}
+	cfg := p.cfg.Load()
+	if !p.unexpiredLocked(segments, min(whole+1, len(segments)), now) ||
+		cfg.CleanupDelete && cfg.SourceRetentionBytes >= 0 {
+		return false
+	}
+	for b, err := range p.log.Batches(p.log.Start()) {
+		return err != nil || !cfg.CleanupDelete || cfg.SourceRetentionMs < 0 ||
+			now.UnixMilli()-b.Header().MaxTimestamp <= cfg.SourceRetentionMs
+	}
+	return false
+}
+
+// prepareUnexpiredLocked follows a trim of such records. Those within a segment stay in its file.
+// A log that is now empty is rolled, so that its last segment can be set aside.
+func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
+	dir := p.env.dir
+	if dir.countCopiesOf(p.key) >= maxAsideCopies {
+		return nil
+	}
+	p.mirror.unexpiredUntil.Store(new(time.Now().Add(dir.asideLifetime())))
+	if p.log.Start() < p.log.End() {
+		return nil
+	}
+	if err := p.loadProducersLocked(); err != nil {
+		return err
+	}
+	if err := p.rollLocked(now); err != nil {
+		return p.storageErrorLocked(err)
+	}
+	p.syncs.request()
+	return nil
+}
+
 // keepUnexpired moves the records of removed segments to logdir.TruncatedDir, if there is room. The
 // caller still unlinks the segments. A crash before the move loses the records.
 func (p *Partition) keepUnexpired(removed []log.Removed) {
 	dir := p.env.dir
 	total, usable, err := p.env.fsys.Usage(dir.dir)
+	for _, r := range removed {
+		usable -= r.Size // A new copy of the log may need as much.
+	}
 	if err != nil || usable < total/minFreeFraction || dir.countCopiesOf(p.key) >= maxAsideCopies {
+		p.logger().Info("there is no room to keep records that the mirror's source has deleted",
+			"end", removed[len(removed)-1].Next)
 		return
 	}
 	staged := filepath.Join(dir.dir, p.suffixedName(supersededSuffix))

@@ -212,7 +212,9 @@ func TestSourceIsPutBackAndCompacted(t *testing.T) {
 	source.pointAt(source)
 	mirror.await("consume state", 0, "^old\n(new\n)+$")
 	kept := mirror.setAside()
-	if len(kept) != 1 || !bytes.Contains(slices.Concat(readLog(t, kept[0])...), []byte("undone")) {
+	if !slices.ContainsFunc(kept, func(dir string) bool {
+		return bytes.Contains(slices.Concat(readLog(t, dir)...), []byte("undone"))
+	}) {
 		t.Errorf("the records that only the mirror had are not in %q", kept)
 	}
 }
@@ -332,6 +334,7 @@ func TestTombstoneIsPurgedWhileTheMirrorIsAway(t *testing.T) {
 	mirror.cluster.Start()
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("consume state", 0, "^kept\n(filler\n)+$")
+	testenv.WaitFor(t, timeout, "the old log", func() bool { return len(mirror.setAside()) > 0 })
 }
 
 func TestRepairOfAMirrorNeedsConsent(t *testing.T) {
@@ -345,4 +348,13 @@ func TestRepairOfAMirrorNeedsConsent(t *testing.T) {
 		t.Fatalf("repair: %v\n%s", err, out)
 	}
 	must(t, exec.Command(brokertest.Binary(t), append(args, "--keep-all")...).Run())
+}
+
+func TestRecordsThatTheSourceTrimsAreSetAsideAtOnce(t *testing.T) {
+	source, mirror := startPair(t)
+	source.trimOrders(1)
+	mirror.await("mirror", 0, "orders-0: the source has deleted records before")
+	source.trimOrders(2)
+	mirror.run("mirror promote", 0, "without loss")
+	testenv.WaitFor(t, timeout, "the segment", func() bool { return len(mirror.setAside()) == 1 })
 }

@@ -166,7 +166,8 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 	for _, c := range polled.copies() {
 		if c.state != nil && !c.Unexpired.IsZero() {
 			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
-				"retention has ended; "+asideText(c.Unexpired))
+				"retention has ended; their files stay in .truncated or in the partition's "+
+				"directory until "+minuteOf(c.Unexpired))
 		}
 	}
 	return list

@@ -300,6 +300,13 @@ func TestDivergenceEndsWithItsTopic(t *testing.T) {
 	mirror.awaitCutAfter(time.Now())
 	putBack()
 	mirror.await("mirror", 1, lostRecords, "pay: the source no longer has it")
+	cl := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("other"))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
+	source.run("produce other <behind", 0)
+	mirror.await("consume other --uncommitted", 0, "behind")
+	source.run("kafka-topics --delete --topic other", 0)
+	mirror.await("mirror", 1, "other: the source no longer has it")
 	source.run("kafka-topics --delete --topic orders", 0)
 	mirror.await("mirror", 0, "pay: the source may have lost it")
 	source.run("kafka-topics --delete --topic reused", 0)
@@ -308,6 +315,7 @@ func TestDivergenceEndsWithItsTopic(t *testing.T) {
 	mirror.await("consume reused", 0, "^new\n$")
 	mirror.run("mirror promote", 0, "without loss", "pay: .* so it stays here")
 	mirror.run("consume pay", 0, "^only\n$")
+	mirror.run("consume other", 0, "^behind\n$")
 	mirror.wantOrders("a", "b", "undone")
 }
 

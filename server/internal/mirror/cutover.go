@@ -232,6 +232,7 @@ func (c *cutover) decide() decision {
 		end := c.sample.Ends.of(p.key)
 		if remembered.Deleted[p.key.Topic].Doubtful {
 			end = p.HW
+			c.plan.Doubtful = slices.Compact(append(c.plan.Doubtful, p.topic))
 		} else if remembered.keeps(p.key.Topic) {
 			dropped[p.key.Topic] = true
 			continue
@@ -245,7 +246,7 @@ func (c *cutover) decide() decision {
 			return ""
 		}
 		if t.Doubtful {
-			return doubtfulText
+			return doubtfulText + ", and its open transactions are aborted"
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})

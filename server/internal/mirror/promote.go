@@ -26,8 +26,9 @@ const (
 // A plan is the part of a promotion that only this package reads.
 type plan struct {
 	report.Promotion
-	Offsets []groupOffset `json:"offsets,omitempty"` // see offsets.go
-	Starts  []position    `json:"starts,omitempty"`  // of the logs that begin later on the source
+	Offsets  []groupOffset `json:"offsets,omitempty"`  // see offsets.go
+	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
+	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
 }
 
 func planOf(im *cluster.Image) (p plan) {

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"oncelog/cluster"
@@ -34,7 +35,7 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 		var err error
 		if ends := mirror.Cuts[t.Name]; int(k.Index) >= len(ends) {
 			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), plan.Offsets)
-		} else if plan.Forced {
+		} else if plan.Forced || slices.Contains(plan.Doubtful, t.Name) {
 			err = endTransactions(replica, epoch, ends[k.Index].Commit, mirror.FirstProducerID)
 		}
 		sealed := err == nil && replica.Mirror().Settled(epoch) && startsAt(replica, starts[k])

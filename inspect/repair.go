@@ -176,9 +176,9 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 	}
 	if r.topics[cluster.MirrorSamples] != nil && im.Mirror().Phase == cluster.NoMirror &&
 		!r.o.KeepAll {
-		return errors.New("this node was a mirror, and cannot become one again: start a new " +
-			"mirror with empty log directories. If its source is lost too, --keep-all makes it " +
-			"an ordinary cluster with every copied record, which may tear transactions")
+		return errors.New("this node was a mirror. If it has been promoted, pass --keep-all, " +
+			"which loses nothing. If not, that flag makes it an ordinary cluster with every " +
+			"copied record, which may tear transactions, so prefer a new mirror of the source")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
 		r.adoption.Topics = append(r.adoption.Topics, *r.topics[name])

@@ -114,6 +114,20 @@ func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
 	}
 }
 
+// The new copy lacks records because of later ones, which the next leader does not have.
+func TestNewCopyIsDiscardedIfItsLeaderEndsBelowItsHorizon(t *testing.T) {
+	p := leadMirror(t, vfs.NewMem(), 5)
+	f := p.Mirror().Follower(5)
+	_, err := f.Position()
+	must(t, err)
+	must(t, f.Recopy(0, 6, start))
+	appendMirrored(t, p, 5, batchesAt(t, 1, 0, 4))
+	must(t, follow(t, p, 6).Truncate(4, start))
+	if end := p.Offsets().End; end != 0 {
+		t.Errorf("the log ends at %d", end)
+	}
+}
+
 func TestSegmentsThatTheSourceDeletesEarlyAreSetAside(t *testing.T) {
 	for name, c := range map[string]struct {
 		millis, bytes int64

@@ -43,13 +43,18 @@ func (f *Follower) DivergedInGap(leader EpochEnd, gap int64, now time.Time) erro
 		gap = f.end - (leader.EndOffset + gap) // no record after that gap is known as committed
 	}
 	gap = max(gap, 0)
-	start := f.p.log.Start()
-	if offset >= 0 && offset < min(f.end, max(start, f.p.mirroredHorizon())) {
-		return f.truncateKeeping(offset, f.end-gap, true, func() error {
-			return f.restartLocked(f.recopyFrom(min(offset, start)), now)
-		})
+	if offset >= 0 && offset < min(f.end, f.p.log.Start()) {
+		return f.discard(offset, f.end-gap, now)
 	}
 	return f.truncate(offset, f.end-gap, now)
+}
+
+// discard empties a log that is of no use if it ends at offset, so that it is copied again.
+func (f *Follower) discard(offset, gap int64, now time.Time) error {
+	from := min(offset, f.p.log.Start())
+	return f.truncateKeeping(offset, gap, true, func() error {
+		return f.restartLocked(f.recopyFrom(from), now)
+	})
 }
 
 // DropUnmatched restarts the log at leaderStart, the leader's log start offset, if it ends there or
@@ -82,6 +87,9 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 	if offset < 0 || offset >= f.end {
 		return fmt.Errorf("truncation to %d, the log ends at %d: %w",
 			offset, f.end, kerr.OffsetOutOfRange)
+	}
+	if offset < f.p.mirroredHorizon() {
+		return f.discard(offset, gap, now)
 	}
 	return f.truncateKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
 		return f.removeFromLocked(offset, now)

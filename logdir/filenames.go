@@ -43,7 +43,7 @@ const (
 	ExtWindow        = ".window"         // ours; Kafka ignores it
 	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline
 	HorizonFile      = "removal-horizon" // ours; see Horizon
-	TrimmedFile      = "trimmed"         // ours; a disk budget has deleted records early
+	TrimmedFile      = "trimmed"         // ours; how far a disk budget has deleted
 	badSuffix        = ".bad"            // marks an unreadable file that was replaced
 	tmpSuffix        = ".tmp"
 )

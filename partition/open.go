@@ -103,7 +103,9 @@ func (p *Partition) openDerivedState(r log.Report, rec *recovery) error {
 	}
 	p.mu.dir = dirState{change: p.env.dirSync.changed(), created: true, durable: p.log.End() > 0}
 	p.mirror.staged.Store(slices.ContainsFunc(r.Others, isReplacementFile))
-	p.trimmed.Store(slices.Contains(r.Others, logdir.TrimmedFile))
+	if slices.Contains(r.Others, logdir.TrimmedFile) {
+		p.loadTrimmed()
+	}
 	cleaned, _ := p.cleaning.checkpoint()
 	return errors.Join(
 		p.horizon.Load(slices.Contains(r.Others, logdir.HorizonFile), min(cleaned, p.log.End())),

@@ -43,9 +43,9 @@ type Partition struct {
 		replayBytes int64
 	}
 	repairScheduled atomic.Bool
-	successor       atomic.Bool // see SetSuccessor
-	trimmed         atomic.Bool // see logdir.TrimmedFile
-	openedEmpty     atomic.Bool // a crash may have reset the log; see restartIfBare
+	successor       atomic.Bool  // see SetSuccessor
+	trimmedTo       atomic.Int64 // see logdir.TrimmedFile
+	openedEmpty     atomic.Bool  // a crash may have reset the log; see restartIfBare
 }
 
 // newPartition returns a partition without a log.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/config"
 	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
@@ -274,6 +275,39 @@ func TestRetentionOfAFollowerIsNoTrimming(t *testing.T) {
 	must(t, r.applyRetention(start.Add(time.Hour)))
 	if r.Offsets().Start != 4 || r.Space().Trimmed() {
 		t.Errorf("trimmed: %t, at %+v", r.Space().Trimmed(), r.Offsets())
+	}
+}
+
+func TestTrimmedUntilTheLeaderOrTheTierHasCaughtUp(t *testing.T) {
+	cfg := *smallSegments(t)
+	r := openReplica(t, vfs.NewMem(), &cfg)
+	f := follow(t, r.Partition, 1)
+	mustCopy(t, f, batchesAt(t, 1, 0), 2)
+	must(t, r.Space().Roll(0, start))
+	mustCopy(t, f, batchesAt(t, 1, 2), 4)
+	_, err := r.Space().Delete(0, 2, func(*config.Topic) bool { return true }, start)
+	must(t, err)
+	want := func(trimmed bool, when string) {
+		t.Helper()
+		if r.Space().Trimmed() != trimmed {
+			t.Errorf("%s, trimmed is not %t", when, trimmed)
+		}
+	}
+	want(true, "at first")
+	tiered := cfg
+	tiered.Tiered = true
+	r.cfg.Store(&tiered)
+	r.env.tier = fixedTier{}
+	want(true, "with an empty tier")
+	r.env.tier = fixedTier{TierRange: TierRange{End: 2}}
+	want(false, "with the records in the tier")
+	r.cfg.Store(&cfg)
+	_, err = f.Append(Fetched{HW: 4, LogStart: 2}, start)
+	must(t, err)
+	must(t, r.applyRetention(start.AddDate(1, 0, 0)))
+	want(false, "after the leader's deletion and its own retention")
+	if r.Offsets().Start != 4 || !isReplicaFile(logdir.TrimmedFile) {
+		t.Errorf("the log starts at %d, or a move would drop the mark", r.Offsets().Start)
 	}
 }
 

@@ -2,8 +2,12 @@ package partition
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"oncelog/config"
@@ -51,33 +55,49 @@ func (s Space) Dir() *LogDir { return s.p.env.dir }
 // Config returns the topic's settings.
 func (s Space) Config() *config.Topic { return s.p.cfg.Load() }
 
-// Trimmed reports whether a follower starts later than its leader, and a disk budget has deleted
-// from it. If it leads, the other replicas delete those records too. Retention alone does not
-// count, because replicas apply it at different times. Nor do records in a tier.
+// Trimmed reports whether a disk budget has deleted records of a follower that its leader still
+// has, and the tier lacks. If it leads, the other replicas delete them too. Retention does not
+// count, because replicas apply it at different times.
 func (s Space) Trimmed() bool {
 	p := s.p
-	if !p.trimmed.Load() || s.Config().Tiered {
+	trimmedTo := p.trimmedTo.Load()
+	if trimmedTo == 0 {
 		return false
 	}
+	elsewhere := p.tierRange().End
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.view.Lock()
 	defer p.view.Unlock()
-	return !p.view.leading && p.view.offsets.Start > p.mu.following.leaderStart
+	return !p.view.leading &&
+		min(trimmedTo, p.view.offsets.Start) > max(p.mu.following.leaderStart, elsewhere)
 }
 
-// markTrimmedLocked precedes a deletion of records that retention would keep. On a full disk the
-// deletion must go ahead, and the next one writes the file.
-func (p *Partition) markTrimmedLocked() error {
-	p.trimmed.Store(true)
-	name := filepath.Join(p.dir, logdir.TrimmedFile)
-	if _, err := p.env.fsys.Stat(name); err == nil {
-		return nil
+// markTrimmedLocked precedes a deletion of records below end that retention would keep. On a full
+// disk the deletion must go ahead. The file is not synced, because that would hold up appends.
+func (p *Partition) markTrimmedLocked(end int64) error {
+	p.trimmedTo.Store(end)
+	file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, logdir.TrimmedFile),
+		os.O_WRONLY|os.O_CREATE, 0o644)
+	if err == nil {
+		_, err = file.WriteAt(fmt.Appendf(nil, "%020d\n", end), 0)
+		err = errors.Join(err, file.Close())
 	}
-	if err := vfs.WriteFileAtomic(p.env.fsys, name, nil); err != nil && !isNoSpace(err) {
+	if err != nil && !isNoSpace(err) {
 		return p.storageErrorLocked(err)
 	}
 	return nil
+}
+
+// loadTrimmed reads logdir.TrimmedFile. If that is damaged, any deleted record may be trimmed.
+func (p *Partition) loadTrimmed() {
+	const maxBytes = 64
+	data, _ := vfs.ReadFile(p.env.fsys, filepath.Join(p.dir, logdir.TrimmedFile), maxBytes)
+	end, err := strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64)
+	if err != nil {
+		end = p.log.Start()
+	}
+	p.trimmedTo.Store(end)
 }
 
 // A Footprint is a consistent snapshot of a replica's segments.
@@ -173,7 +193,7 @@ func (s Space) Delete(
 			return nil
 		}
 		if f.Expired+f.Copied == 0 {
-			if err := s.p.markTrimmedLocked(); err != nil {
+			if err := s.p.markTrimmedLocked(next); err != nil {
 				return err
 			}
 		}

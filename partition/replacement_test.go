@@ -117,6 +117,7 @@ func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
 // The new copy lacks records because of later ones, which the next leader does not have.
 func TestNewCopyIsDiscardedIfItsLeaderEndsBelowItsHorizon(t *testing.T) {
 	p := leadMirror(t, vfs.NewMem(), 5)
+	appendMirrored(t, p, 5, batchesAt(t, 1, 0))
 	f := p.Mirror().Follower(5)
 	_, err := f.Position()
 	must(t, err)
@@ -135,6 +136,7 @@ func TestSegmentsThatTheSourceDeletesEarlyAreSetAside(t *testing.T) {
 	}{"for ever": {-1, -1, maxAsideCopies}, "by age": {1000, -1, 0}, "by size": {-1, 0, 0}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(time.Until(start.Add(time.Hour)))
 				disk := vfs.NewMem()
 				p := leadMirror(t, disk, 5)
 				cfg := *p.Config()

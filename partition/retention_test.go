@@ -279,7 +279,7 @@ func TestRetentionOfAFollowerIsNoTrimming(t *testing.T) {
 }
 
 func TestTrimmedUntilTheLeaderOrTheTierHasCaughtUp(t *testing.T) {
-	cfg := *smallSegments(t)
+	cfg := *smallSegments(t, "retention.ms", "86400000")
 	r := openReplica(t, vfs.NewMem(), &cfg)
 	f := follow(t, r.Partition, 1)
 	mustCopy(t, f, batchesAt(t, 1, 0), 2)

@@ -36,6 +36,7 @@ type shape struct {
 	fields      [numFields]string // the select list of a Row
 	binary      [numFields]bool
 	numbers     [numFields]string // of the columns in the catalog; "" for a missing one
+	kinds       string            // the types of the columns that are sent
 	createdType string
 	times       string // see Identity.Times
 	versions    string // of all columns, as columnVersions selects them
@@ -46,14 +47,18 @@ type shape struct {
 
 // hash returns the expression for Row.Hash.
 func (s *shape) hash() string {
-	return "hash_record(ROW(" + strings.Join(s.fields[topicField:], ", ") + "))::bigint"
+	fields := s.fields
+	for i := range fields {
+		if !s.binary[i] { // The column's own collation may ignore an update.
+			fields[i] += ` COLLATE "C"`
+		}
+	}
+	return "hash_record(ROW(" + strings.Join(fields[topicField:], ", ") + "))::bigint"
 }
 
 // digest returns Identity.Shape.
 func (s *shape) digest() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{
-		s.database, s.oid, s.versions, s.display, s.hash(),
-	}))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{s.hash(), s.kinds, s.display}))
 	return hex.EncodeToString(sum[:6])
 }
 
@@ -74,7 +79,8 @@ const describeTable = `SELECT c.oid,
 		(SELECT oid FROM pg_database WHERE datname = current_database())),
 	pg_backend_pid(), nspname,
 	concat(current_setting('TimeZone'), current_setting('DateStyle'),
-		current_setting('IntervalStyle'), current_setting('extra_float_digits'))
+		current_setting('IntervalStyle'), current_setting('extra_float_digits'),
+		current_setting('server_encoding'))
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, pg_control_system()
 	WHERE c.oid = to_regclass($1)`
 
@@ -230,6 +236,9 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 	disorderly := described[5] == "t"
 	payload := c.role == Key || c.role == Value
 	to.numbers[i] = described[6]
+	if i >= topicField {
+		to.kinds += kind + ","
+	}
 	switch {
 	case c.role == Topic || c.role == Partition:
 		to.fields[i] = "left(" + name + "::text, 300)"

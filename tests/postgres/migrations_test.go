@@ -292,7 +292,14 @@ func TestRowThatIsUpdatedInItsRoundIsSentAgain(t *testing.T) {
 			must(t, err)
 			s.launch("--keep", "1h")
 			s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'`)
+			migrated := make(chan error, 1)
+			go func() {
+				_, err := s.Exec(`ALTER TABLE outbox ADD later text`)
+				migrated <- err
+			}()
+			s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'relation'`)
 			must(t, update.Commit())
+			must(t, <-migrated)
 			s.awaitRows(0)
 			s.expect(topic, want)
 		})

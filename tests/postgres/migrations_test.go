@@ -330,3 +330,21 @@ func TestRebuiltTableSendsNoRowTwice(t *testing.T) {
 		})
 	}
 }
+
+// The rows of one statement share their time, and the new ids are those of sent rows.
+func TestRebuiltTableKeepsItsUnsentRows(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	s.exec(`INSERT INTO outbox (topic, value, created_at)
+		SELECT CASE WHEN n % 2 = 0 THEN $1 ELSE $2 END, n, now() FROM generate_series(1, 8) n`,
+		topic, s.prefix+"late")
+	relay := s.launch()
+	s.awaitRows(4)
+	s.exec(`LOCK outbox; CREATE TABLE fresh (LIKE outbox INCLUDING ALL);
+		INSERT INTO fresh (created_at, topic, value)
+			SELECT created_at + '1 microsecond', topic, value FROM outbox ORDER BY id;
+		DROP TABLE outbox; ALTER TABLE fresh RENAME TO outbox`)
+	relay.await("has changed")
+	s.expect(s.createTopic("late", 1), "1 3 5 7")
+}

@@ -147,7 +147,8 @@ func (r *relay) position(
 	}
 	switch first := rows[0]; {
 	case last.found && (first.Number > last.Sent || len(last.IDs) == 0 || last.Has(first)),
-		r.isMigrated(last.Receipt) && slices.Contains(last.IDs, first.ID):
+		(r.isMigrated(last.Receipt) || r.isRebuilt(last.Receipt)) &&
+			slices.Contains(last.IDs, first.ID):
 		return last.Sent, nil
 	case r.Resend && !last.found:
 		return 0, nil // The first rows may have expired.

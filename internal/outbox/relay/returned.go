@@ -65,6 +65,7 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 // search deletes those of the rows that a receipt names, and returns their number. It also learns
 // the highest id, which a receipt of v0.5.0 lacks.
 func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64, err error) {
+	var naming []outbox.Receipt
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		var old outbox.Receipt
 		key := string(record.Key)
@@ -73,17 +74,43 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)
-		if r.isMigrated(old) || r.isRebuilt(old) {
+		// A new table may have drawn the ids again, so only the content identifies its rows.
+		hashed := len(old.Hashes) > 0 && old.Shape == r.table.Identity().Shape
+		if r.isMigrated(old) || r.isRebuilt(old) && hashed {
 			old, _ = retime(old, rows, roundingMicros)
 		}
-		if !namesAny(old, rows) {
-			return nil
+		if namesAny(old, rows) {
+			naming = append(naming, old)
 		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, old := range onlyNewest(naming) {
 		n, err := r.table.Delete(ctx, old)
 		deleted += n
-		return err
-	})
-	return deleted, err
+		if err != nil {
+			return deleted, err
+		}
+	}
+	return deleted, nil
+}
+
+// onlyNewest changes receipts so that only the last one for each row matches it. A row that was
+// updated to an earlier content must be sent again.
+func onlyNewest(receipts []outbox.Receipt) []outbox.Receipt {
+	named := map[outbox.RowName]bool{}
+	for _, receipt := range slices.Backward(receipts) {
+		for i, id := range receipt.IDs {
+			name := outbox.RowName{ID: id, Created: receipt.Created[i]}
+			if named[name] {
+				receipt.Created[i] = math.MinInt64
+			}
+			named[name] = true
+		}
+	}
+	return receipts
 }
 
 // isMigrated reports whether the table's creation times may have changed since a receipt.
@@ -108,15 +135,19 @@ func (r *relay) isRebuilt(receipt outbox.Receipt) bool {
 // checkRebuilt refuses if the rows of the last receipt may have been copied to a new table under
 // other ids. Only their creation times show that, which unsent rows may share.
 func (r *relay) checkRebuilt(ctx context.Context) error {
-	if !r.isRebuilt(r.last) || r.UnrelatedTo == r.last.Times {
+	finished := r.history.deleted > 0 && r.history.deleted == r.last.Sent
+	if !r.isRebuilt(r.last) || finished || r.UnrelatedTo == r.last.Times {
 		return nil
 	}
 	rows, err := r.table.List(ctx, math.MinInt64, math.MaxInt64)
 	if err != nil {
 		return err
 	}
-	if retimed, _ := retime(r.last, rows, roundingMicros); namesAny(retimed, rows) {
-		return nil // The ids were kept.
+	retimed, _ := retime(r.last, rows, roundingMicros)
+	if namesAny(retimed, rows) && r.last.Shape == r.table.Identity().Shape {
+		if n, err := r.table.Delete(ctx, retimed); n == int64(len(retimed.IDs)) || err != nil {
+			return err // The ids were kept.
+		}
 	}
 	times := slices.Sorted(slices.Values(r.last.Created))
 	var suspects []int64

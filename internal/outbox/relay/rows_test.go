@@ -28,3 +28,16 @@ func TestRefusedTimestampHoldsUpItsTopicAndBlamesNoRow(t *testing.T) {
 		t.Errorf("the bad row is %#v", bad)
 	}
 }
+
+func TestOnlyTheLastReceiptOfARowMatchesIt(t *testing.T) {
+	row := outbox.Row{ID: 1, Created: 5}
+	other := outbox.Row{ID: 2, Created: 6}
+	receipts := make([]outbox.Receipt, 2)
+	receipts[0].Add(row)
+	receipts[0].Add(other)
+	receipts[1].Add(row)
+	got := onlyNewest(receipts)
+	if got[0].Has(row) || !got[0].Has(other) || !got[1].Has(row) {
+		t.Errorf("%+v", got)
+	}
+}

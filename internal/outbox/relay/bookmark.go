@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/kclient"
 	"oncelog/internal/request"
@@ -28,8 +29,8 @@ const (
 	lost
 )
 
-// find looks for a record that the cluster of the last recovery has committed.
-func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
+// find looks for a record that was committed. Unless cluster is "", the brokers must have that id.
+func (r *relay) find(ctx context.Context, b bookmark, cluster string) (presence, error) {
 	ctx, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
 	m, err := r.client.Metadata(ctx, kclient.NamedTopics(r.ReceiptsTopic))
@@ -37,7 +38,7 @@ func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
 		return lost, err
 	}
 	topic := m.Topics[0]
-	if *cmp.Or(m.ClusterID, new("")) != r.history.cluster ||
+	if cluster != "" && *cmp.Or(m.ClusterID, new("")) != cluster ||
 		topic.ErrorCode == kerr.UnknownTopicOrPartition.Code {
 		return lost, nil
 	}
@@ -45,14 +46,13 @@ func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
 		if p.Partition != 0 || p.Leader < 0 {
 			continue
 		}
-		req := request.Fetch(1, false)
+		req := request.Fetch(1, true)
 		request.AddPartition(req, r.ReceiptsTopic, 0, b.offset, 1)
 		resp, err := req.RequestWith(ctx, r.client.At(r.client.Brokers[p.Leader]))
 		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			return lost, cmp.Or(err, errNoAnswer)
 		}
-		row := resp.Topics[0].Partitions[0]
-		return b.presenceIn(row.RecordBatches, kerr.ErrorForCode(row.ErrorCode))
+		return b.presenceIn(&resp.Topics[0].Partitions[0])
 	}
 	return lost, errNoAnswer
 }
@@ -60,13 +60,22 @@ func (r *relay) find(ctx context.Context, b bookmark) (presence, error) {
 var errNoAnswer = errors.New("the brokers do not show the receipts")
 
 // presenceIn judges the result of a fetch at the bookmark.
-func (b bookmark) presenceIn(batches []byte, fetchErr error) (presence, error) {
-	if fetchErr == kerr.OffsetOutOfRange {
+func (b bookmark) presenceIn(p *kmsg.FetchResponseTopicPartition) (presence, error) {
+	batch, _, err := protocol.SplitBatch(p.RecordBatches)
+	switch {
+	case p.ErrorCode == kerr.OffsetOutOfRange.Code:
 		return lost, nil
+	case p.ErrorCode != 0:
+		return lost, kerr.ErrorForCode(p.ErrorCode)
+	case p.HighWatermark <= b.offset: // A new leader may have a low one.
+		return lost, errEmpty
+	case err != nil: // A transaction is open.
+		return lost, errNoAnswer
 	}
-	batch, _, err := protocol.SplitBatch(batches)
-	if fetchErr != nil || err != nil { // A new leader may have a low high watermark.
-		return lost, cmp.Or(fetchErr, errEmpty)
+	for _, aborted := range p.AbortedTransactions {
+		if aborted.ProducerID == b.producerID && aborted.FirstOffset <= b.offset {
+			return lost, nil
+		}
 	}
 	switch h := batch.Header(); {
 	case h.BaseOffset > b.offset:

@@ -131,10 +131,10 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 // The relay that has taken over cannot know of that receipt.
 func (r *relay) checkLastReceipt(ctx context.Context) error {
 	h := &r.history
-	if h.receipt == nil || r.table.Archive() != nil || time.Since(h.watched) < watchInterval {
+	if h.receipt == nil || time.Since(h.watched) < watchInterval {
 		return nil
 	}
-	found, err := r.find(ctx, *h.receipt)
+	found, err := r.find(ctx, *h.receipt, "")
 	h.watched = time.Now()
 	if err != nil || found == present { // The next call tries again.
 		return nil
@@ -142,6 +142,12 @@ func (r *relay) checkLastReceipt(ctx context.Context) error {
 	h.receipt = nil
 	if found == compacted {
 		return nil
+	}
+	if archive := r.table.Archive(); archive != nil {
+		kept, err := archive.After(ctx, h.sent-1, 1)
+		if err != nil || len(kept) > 0 { // The other relay sends them again, or finds the gap.
+			return err
+		}
 	}
 	return r.reportGap(ctx, "The brokers have lost the records of the last rows that this relay "+
 		"has sent, which are no longer in the database.")

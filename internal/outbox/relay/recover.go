@@ -219,7 +219,7 @@ func (r *relay) watch(ctx context.Context) error {
 		return nil
 	}
 	if time.Since(h.watched) >= watchInterval {
-		found, err := r.find(ctx, r.producer.last)
+		found, err := r.find(ctx, r.producer.last, h.cluster)
 		h.watched = time.Now()
 		h.expiring = err == nil && found == present
 		if err == nil && found != present || err == errEmpty {

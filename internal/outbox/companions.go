@@ -114,10 +114,7 @@ func (s *session) inspectCompanions(ctx context.Context) error {
 // number gives each row its place there. A copy of the database may have that number already.
 func (s *session) keeping(deletion, number string) string {
 	fields := s.fields
-	fields[createdField] = "(" + fields[createdField] + ")"
-	if s.createdType != timestamptz {
-		fields[createdField] += " AT TIME ZONE 'UTC'" // This keeps the microseconds since 2000.
-	}
+	fields[createdField] = s.keptTime()
 	for _, i := range []int{keyField, valueField} {
 		if !s.binary[i] {
 			fields[i] = "convert_to(" + fields[i] + ", pg_client_encoding())"
@@ -126,6 +123,22 @@ func (s *session) keeping(deletion, number string) string {
 	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, now()) "+
 		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT DO NOTHING",
 		deletion, number, strings.Join(fields[:], ", "), s.nameOf(sentTable), sentTable.names())
+}
+
+// reserving returns a statement that gives the numbers of rows that were updated to entries without
+// a topic. A hole in the numbers would count as a lost row.
+func (s *session) reserving(where, number string) string {
+	return fmt.Sprintf("INSERT INTO %s (number, id, created_at, sent_at) "+
+		"SELECT %s, %s, %s, now() FROM %s WHERE %s ON CONFLICT DO NOTHING",
+		s.nameOf(sentTable), number, s.fields[idField], s.keptTime(), s.qualified, where)
+}
+
+// keptTime returns the expression for created_at that keeps its microseconds since 2000.
+func (s *session) keptTime() string {
+	if s.createdType != timestamptz {
+		return "(" + s.fields[createdField] + ") AT TIME ZONE 'UTC'"
+	}
+	return s.fields[createdField]
 }
 
 func (s *session) Archive() Archive {

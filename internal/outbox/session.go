@@ -285,8 +285,9 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 		sql += fmt.Sprintf(" AND %s = ($5::bigint[])[%s]", s.hash(), position)
 		args = append(args, array(bigintOID, r.Hashes))
 	}
+	number := fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position)
 	if s.options.Keep > 0 && r.Sent > 0 {
-		sql = s.keeping(sql, fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position))
+		sql = s.keeping(sql, number)
 	}
 	n, err := s.change(ctx, sql, args...)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "23503" {
@@ -296,6 +297,11 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	}
 	if err == nil && n < int64(len(r.IDs)) {
 		err = s.checkShape(ctx)
+	}
+	if err == nil && n < int64(len(r.IDs)) && s.options.Keep > 0 && r.Sent > 0 {
+		updated := fmt.Sprintf("%s = ANY($1::bigint[]) AND %s = ($2::%s[])[%s]",
+			s.column(ID), s.fields[createdField], s.createdType, position)
+		_, err = s.change(ctx, s.reserving(updated, number), args[:2]...)
 	}
 	return n, err
 }

@@ -270,3 +270,24 @@ func TestFirstStartNamesTheIDsWithoutAReceipt(t *testing.T) {
 	s.exec(`DELETE FROM outbox`)
 	s.launch().await("no receipt for the ids up to 2")
 }
+
+func TestUpdatedRowLeavesNoGap(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	relay.stop()
+	s.succeed("backup", "now")
+	s.insert(s.topic, "old")
+	update, err := s.Begin()
+	must(t, err)
+	_, err = update.Exec(`UPDATE outbox SET value = 'new'`)
+	must(t, err)
+	relay = s.launch("--keep", "1h")
+	s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'`)
+	must(t, update.Commit())
+	s.awaitRows(0)
+	s.restore()
+	relay.await("Sent 1 row again")
+	s.expect(s.topic, "a new")
+	s.run(0, "status")
+}

@@ -38,7 +38,7 @@ func (r *relay) convertKept(
 		receipt.Add(row)
 		receipt.Sent = row.Number
 		topic := string(row.Topic)
-		if _, owed := receipt.Debts[topic]; owed {
+		if _, owed := receipt.Debts[topic]; owed || row.Topic == nil { // A later entry has its update.
 			continue
 		}
 		record, err := r.producer.record(ctx, r.Names.Table(), row)

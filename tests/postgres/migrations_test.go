@@ -348,3 +348,24 @@ func TestRebuiltTableKeepsItsUnsentRows(t *testing.T) {
 	relay.await("has changed")
 	s.expect(s.createTopic("late", 1), "1 3 5 7")
 }
+
+func TestRenameThatIsUndoneSendsNoRowTwice(t *testing.T) {
+	brokertest.NeedOwn(t)
+	s := newSite(t)
+	s.exec(s.run(0, "--print-table", "--table", "events"))
+	topic := s.createTopic("orders", 1)
+	relay := s.launch("--table", "events")
+	relay.await("Relaying")
+	relay.stop()
+	s.exec(`ALTER TABLE events RENAME TO outbox`)
+	relay = s.launch()
+	relay.await("Relaying")
+	s.migrateInRound(topic, "a", `ALTER TABLE outbox RENAME TO events`)
+	relay.await("does not exist")
+	relay.kill()
+	s.exec(`INSERT INTO events (topic, value) VALUES ($1, 'b')`, topic)
+	s.launch("--table", "events")
+	if r := s.read(topic, 2)[1]; string(r.Value) != "b" {
+		t.Errorf("the second value is %q", r.Value)
+	}
+}

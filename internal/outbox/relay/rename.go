@@ -14,18 +14,10 @@ func (r *relay) followRename(ctx context.Context, stored storedReceipt) (storedR
 	if r.TransactionalID != "" {
 		return stored, nil
 	}
-	if stored.found {
-		// After a rename was undone, the stored receipt is behind the kept rows.
-		archive := r.table.Archive()
-		if archive == nil || stored.isOld() {
-			return stored, nil
-		}
-		later, err := archive.After(ctx, stored.Sent, 1)
-		if len(later) == 0 {
-			return stored, err
-		}
+	if stored.found && stored.Successor == "" && r.isOfTable(stored.Receipt) || stored.isOld() {
+		return stored, nil
 	}
-	last, err := r.receiptUnderAnotherName(ctx)
+	last, _, err := r.receiptUnderAnotherName(ctx)
 	if !last.found || err != nil {
 		return stored, err
 	}
@@ -33,26 +25,43 @@ func (r *relay) followRename(ctx context.Context, stored storedReceipt) (storedR
 	if err != nil {
 		return stored, err
 	}
-	earlier.Shutdown()
+	defer earlier.Shutdown()
+	last, reused, err := r.receiptUnderAnotherName(ctx)
+	if !last.found || err != nil {
+		return stored, err
+	}
 	r.say("The table has been renamed, and continues the receipts of %s.", last.Previous)
-	return r.receiptUnderAnotherName(ctx)
+	last.Successor = ""
+	if reused {
+		return last, nil
+	}
+	return last, r.markSucceeded(ctx, earlier, last)
 }
 
-// receiptUnderAnotherName returns the table's last receipt if that has another default id.
-func (r *relay) receiptUnderAnotherName(ctx context.Context) (last storedReceipt, err error) {
+// receiptUnderAnotherName returns the table's last receipt if that has another default id, and
+// whether another table has used that id since.
+func (r *relay) receiptUnderAnotherName(
+	ctx context.Context,
+) (last storedReceipt, reused bool, err error) {
 	server := "-" + r.id[len(strings.TrimRight(r.id, digits)):]
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		key := string(record.Key)
 		found := storedReceipt{found: true, time: record.Timestamp}
+		if !strings.HasPrefix(key, defaultIDPrefix) || !strings.HasSuffix(key, server) ||
+			!decodeReceipt(record.Value, &found.Receipt) {
+			return nil
+		}
 		switch {
+		case !r.isOfTable(found.Receipt):
+			reused = reused || key == last.Previous
 		case key == r.id:
 			last = storedReceipt{}
-		case strings.HasPrefix(key, defaultIDPrefix) && strings.HasSuffix(key, server) &&
-			decodeReceipt(record.Value, &found.Receipt) && r.isOfTable(found.Receipt):
+		default:
 			last = found
 			last.Previous = key
+			reused = false
 		}
 		return nil
 	})
-	return last, err
+	return last, reused, err
 }

@@ -35,11 +35,18 @@ func (r *relay) succeed(ctx context.Context, own storedReceipt) (storedReceipt, 
 		return own, err
 	}
 	last.Successor = ""
+	return last, r.markSucceeded(ctx, earlier, last)
+}
+
+// markSucceeded notes under the earlier id that this relay continues its receipt.
+func (r *relay) markSucceeded(
+	ctx context.Context, earlier *outboxProducer, last storedReceipt,
+) error {
 	marked := last.Receipt
 	marked.Previous = ""
 	marked.Successor = r.id
-	err = earlier.commitRows(ctx, nil, last.Previous, marked)
-	return last, cmp.Or(err, earlier.checkEnded())
+	err := earlier.commitRows(ctx, nil, last.Previous, marked)
+	return cmp.Or(err, earlier.checkEnded())
 }
 
 // fence ends the transactions of another id, so that the next scan has its last receipt.

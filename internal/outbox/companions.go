@@ -189,6 +189,7 @@ func (a archive) Expire(ctx context.Context, resent time.Time) (int64, error) {
 		a.s.nameOf(sentTable), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
 }
 
+// MoveToDeadLetters checks the topic again, because it may have waited for a correction.
 func (s *session) MoveToDeadLetters(
 	ctx context.Context, q Selection, problem string,
 ) (int64, error) {
@@ -201,7 +202,8 @@ func (s *session) MoveToDeadLetters(
 	args = append(args, []byte(strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)))
 	return s.change(ctx, fmt.Sprintf(`WITH deleted AS (
 			DELETE FROM %[1]s d WHERE %[2]s = ANY(ARRAY(SELECT t.%[2]s %[3]s))
+				AND %[8]s = ANY($1)
 			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*), %[7]s IS NULL)
 		INSERT INTO %[5]s (%[6]s) TABLE deleted`, s.qualified, s.column(ID), clauses, len(args),
-		s.nameOf(deadTable), deadTable.names(), s.column(Value)), args...)
+		s.nameOf(deadTable), deadTable.names(), s.column(Value), s.topic()), args...)
 }

@@ -138,10 +138,15 @@ func (s *session) ShowDebt(ctx context.Context, owes bool) error {
 
 var inBinary = []int16{1}
 
+// topic returns the expression for a row's topic. The column's own collation may take the names of
+// two topics for equal.
+func (s *session) topic() string {
+	return "coalesce(" + s.fields[topicField] + `, '') COLLATE "C"`
+}
+
 // clauses returns the end of a SELECT statement for a selection, with its binary arguments.
 func (s *session) clauses(q Selection) (sql string, args [][]byte) {
-	// The column's own collation may take the names of two topics for equal.
-	topic := "coalesce(" + s.fields[topicField] + `, '') COLLATE "C"`
+	topic := s.topic()
 	where := "true"
 	switch {
 	case q.Only != nil:

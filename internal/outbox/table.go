@@ -36,7 +36,7 @@ type Table interface {
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
-	// number.
+	// number. The selection must have Only.
 	MoveToDeadLetters(ctx context.Context, q Selection, problem string) (int64, error)
 	// NextID returns the id of the next row to be inserted, if the user may see that.
 	NextID(context.Context) (id int64, known bool, err error)

@@ -127,3 +127,18 @@ func TestManyBadRowsMoveTogether(t *testing.T) {
 		t.Errorf("%d rows took %d moves", dead, moves)
 	}
 }
+
+func TestCorrectedRowIsNotMoved(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	topic := s.createTopic("orders", 1)
+	s.insert("odrers", "a")
+	correction, err := s.Begin()
+	must(t, err)
+	_, err = correction.Exec(`UPDATE outbox SET topic = $1`, topic)
+	must(t, err)
+	s.launch("--dead-letters")
+	s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'`)
+	must(t, correction.Commit())
+	s.expect(topic, "a")
+}

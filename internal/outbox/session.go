@@ -95,6 +95,11 @@ func (s *session) change(ctx context.Context, sql string, args ...[]byte) (int64
 }
 
 func (s *session) wrap(err error) error {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "23503" {
+		return s.setupError("has a row that a foreign key keeps from being deleted",
+			"ALTER TABLE %s.%s DROP CONSTRAINT %s;",
+			quote(e.SchemaName), quote(e.TableName), quote(e.ConstraintName))
+	}
 	if err != nil {
 		return fmt.Errorf("table %s: %w", s.Names, err)
 	}
@@ -295,11 +300,6 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 		sql = s.keeping(sql, number)
 	}
 	n, err := s.change(ctx, sql, args...)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "23503" {
-		return 0, s.setupError("has a sent row that a foreign key keeps from being deleted",
-			"ALTER TABLE %s.%s DROP CONSTRAINT %s;",
-			quote(e.SchemaName), quote(e.TableName), quote(e.ConstraintName))
-	}
 	if err == nil && n < int64(len(r.IDs)) {
 		err = s.checkShape(ctx)
 	}

@@ -110,7 +110,11 @@ func TestForeignKeyThatKeepsARowIsNamed(t *testing.T) {
 	topic := s.createTopic("orders", 1)
 	s.insert(topic, "a", "b")
 	s.exec(`CREATE TABLE audit (sent bigint REFERENCES outbox); INSERT INTO audit VALUES (2)`)
-	s.exec(s.launch().await(`foreign key .* (ALTER TABLE .*;)`)[1])
+	s.exec(`CREATE TABLE other (sent bigint REFERENCES outbox); INSERT INTO other VALUES (1)`)
+	relay := s.launch()
+	for _, table := range []string{"other", "audit"} { // The first row meets its key earlier.
+		s.exec(relay.await(`foreign key .* (ALTER TABLE \S*` + table + `.*;)`)[1])
+	}
 	s.expect(topic, "a b")
 }
 

@@ -38,7 +38,8 @@ func (r *relay) convertKept(
 		receipt.Add(row)
 		receipt.Sent = row.Number
 		topic := string(row.Topic)
-		if _, owed := receipt.Debts[topic]; owed || row.Topic == nil { // A later entry has its update.
+		// An entry without a topic stands for a row whose update has a later entry.
+		if _, owed := receipt.Debts[topic]; owed || row.Topic == nil {
 			continue
 		}
 		record, err := r.producer.record(ctx, r.Names.Table(), row)

@@ -311,6 +311,36 @@ func TestTrimmedUntilTheLeaderOrTheTierHasCaughtUp(t *testing.T) {
 	}
 }
 
+func TestTrimmedOnceTheTierIsTurnedOff(t *testing.T) {
+	cfg := *smallSegments(t)
+	tiered := cfg
+	tiered.Tiered = true
+	tiered.LocalRetentionMs = -1
+	tiered.LocalRetentionBytes = -1
+	r := openReplica(t, vfs.NewMem(), &tiered)
+	r.env.tier = fixedTier{TierRange: TierRange{End: 2}}
+	f := follow(t, r.Partition, 1)
+	mustCopy(t, f, batchesAt(t, 1, 0), 2)
+	must(t, r.Space().Roll(0, start))
+	mustCopy(t, f, batchesAt(t, 1, 2), 4)
+	must(t, r.Sync())
+	deleted, err := r.Space().Delete(0, 2, nil, start)
+	if !deleted || err != nil || r.Space().Trimmed() {
+		t.Fatalf("deleted: %t, %v; trimmed: %t", deleted, err, r.Space().Trimmed())
+	}
+	r.cfg.Store(&cfg)
+	if !r.Space().Trimmed() {
+		t.Error("without the tier, the replica does not count as trimmed")
+	}
+
+	name := "/data/t-0/" + logdir.TrimmedFile
+	overwrite(t, r.disk, name, nil)
+	r.loadTrimmed()
+	if data, _ := vfs.ReadFile(r.disk, name, 64); string(data) != "00000000000000000002\n" {
+		t.Errorf("an empty file has become %q", data)
+	}
+}
+
 // epochsTier is a fixedTier that knows its leader epochs.
 type epochsTier struct {
 	fixedTier

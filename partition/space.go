@@ -76,17 +76,21 @@ func (s Space) Trimmed() bool {
 // markTrimmedLocked precedes a deletion of records below end that retention would keep. On a full
 // disk the deletion must go ahead. The file is not synced, because that would hold up appends.
 func (p *Partition) markTrimmedLocked(end int64) error {
-	p.trimmedTo.Store(end)
-	file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, logdir.TrimmedFile),
-		os.O_WRONLY|os.O_CREATE, 0o644)
-	if err == nil {
-		_, err = file.WriteAt(fmt.Appendf(nil, "%020d\n", end), 0)
-		err = errors.Join(err, file.Close())
-	}
-	if err != nil && !isNoSpace(err) {
+	if err := p.saveTrimmed(end); err != nil && !isNoSpace(err) {
 		return p.storageErrorLocked(err)
 	}
 	return nil
+}
+
+func (p *Partition) saveTrimmed(end int64) error {
+	p.trimmedTo.Store(end)
+	file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, logdir.TrimmedFile),
+		os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteAt(fmt.Appendf(nil, "%020d\n", end), 0)
+	return errors.Join(err, file.Close())
 }
 
 // loadTrimmed reads logdir.TrimmedFile. If that is damaged, any deleted record may be trimmed.
@@ -95,7 +99,8 @@ func (p *Partition) loadTrimmed() {
 	data, _ := vfs.ReadFile(p.env.fsys, filepath.Join(p.dir, logdir.TrimmedFile), maxBytes)
 	end, err := strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64)
 	if err != nil {
-		end = p.log.Start()
+		_ = p.saveTrimmed(p.log.Start()) // After an error, the next start guesses again.
+		return
 	}
 	p.trimmedTo.Store(end)
 }
@@ -192,7 +197,7 @@ func (s Space) Delete(
 			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
 			return nil
 		}
-		if f.Expired+f.Copied == 0 {
+		if f.Expired == 0 { // The tier may be turned off later.
 			if err := s.p.markTrimmedLocked(next); err != nil {
 				return err
 			}

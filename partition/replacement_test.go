@@ -129,6 +129,33 @@ func TestNewCopyIsDiscardedIfItsLeaderEndsBelowItsHorizon(t *testing.T) {
 	}
 }
 
+func TestOldLogsLeaveRoomForADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := leadMirror(t, vfs.NewMem(), 5)
+		cfg := *p.Config()
+		cfg.SourceRetentionMs = -1
+		cfg.SourceRetentionBytes = -1
+		p.cfg.Store(&cfg)
+		for range maxAsideCopies {
+			appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+			f := p.Mirror().Follower(5)
+			_, err := f.Position()
+			must(t, err)
+			must(t, f.Recopy(0, 0, start))
+			time.Sleep(time.Minute)
+		}
+		if until := p.Mirror().UnexpiredUntil(); !until.IsZero() {
+			t.Errorf("a new copy counts as a deletion until %v", until)
+		}
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+		must(t, p.Mirror().Trim(2))
+		time.Sleep(time.Minute)
+		if n := p.env.dir.countCopiesOf(p.key); n != maxOldLogs+1 {
+			t.Errorf("there are %d copies", n)
+		}
+	})
+}
+
 func TestSegmentsThatTheSourceDeletesEarlyAreSetAside(t *testing.T) {
 	for name, c := range map[string]struct {
 		millis, bytes int64

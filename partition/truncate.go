@@ -223,11 +223,15 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		return err
 	}
 	segments := p.log.Segments()
-	unexpired := (f.leads || offset > p.log.End()) &&
-		p.unexpiredLocked(segments, len(segments), now)
+	skips := offset > p.log.End()
+	unexpired := (f.leads || skips) && p.unexpiredLocked(segments, len(segments), now)
 	removed, err := p.log.ResetTo(offset, now)
-	if err == nil && unexpired && len(removed) > 0 {
+	switch {
+	case err != nil, !unexpired, len(removed) == 0:
+	case skips:
 		p.keepUnexpired(removed)
+	default:
+		p.keepOldLog(removed)
 	}
 	if err == nil {
 		err = p.hold(held)

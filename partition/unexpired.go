@@ -18,6 +18,8 @@ import (
 const (
 	maxAsideCopies  = 4 // of one partition
 	minFreeFraction = 4 // at least a quarter of the disk stays free
+	// maxOldLogs leaves copies for deletions, however often a log is copied again.
+	maxOldLogs = 2
 )
 
 // UnexpiredUntil returns the end of the grace period for the last records that this process has
@@ -43,8 +45,11 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 	case cfg.SourceRetentionBytes >= 0 && totalSize(segments[n:]) >= cfg.SourceRetentionBytes:
 		return false
 	}
-	age, err := ageMillis(p.log, segments[n-1], TierRange{}, now)
-	return err != nil || cfg.SourceRetentionMs < 0 || age <= cfg.SourceRetentionMs
+	// Retention stops at the first segment that has not expired.
+	return slices.ContainsFunc(segments[:n], func(s log.Segment) bool {
+		age, err := ageMillis(p.log, s, TierRange{}, now)
+		return err != nil || cfg.SourceRetentionMs < 0 || age <= cfg.SourceRetentionMs
+	})
 }
 
 // trimsUnexpiredLocked is like unexpiredLocked for a start that may be within a segment. Only the
@@ -71,7 +76,7 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 // A log that is now empty is rolled, so that its last segment can be set aside.
 func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	dir := p.env.dir
-	if dir.countCopiesOf(p.key) >= maxAsideCopies {
+	if !p.hasRoomAside(maxAsideCopies, 0) {
 		return nil
 	}
 	p.mirror.unexpiredUntil.Store(new(time.Now().Add(dir.asideLifetime())))
@@ -88,19 +93,42 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	return nil
 }
 
-// keepUnexpired moves the records of removed segments to logdir.TruncatedDir, if there is room. The
-// caller still unlinks the segments. A crash before the move loses the records.
-func (p *Partition) keepUnexpired(removed []log.Removed) {
+// hasRoomAside reports whether the partition may get another copy, if it needs bytes itself.
+func (p *Partition) hasRoomAside(maxCopies int, bytes int64) bool {
 	dir := p.env.dir
 	total, usable, err := p.env.fsys.Usage(dir.dir)
-	for _, r := range removed {
-		usable -= r.Size // A new copy of the log may need as much.
-	}
-	if err != nil || usable < total/minFreeFraction || dir.countCopiesOf(p.key) >= maxAsideCopies {
+	return err == nil && usable-bytes >= total/minFreeFraction &&
+		dir.countCopiesOf(p.key) < maxCopies
+}
+
+// keepUnexpired keeps the records of removed segments, if there is room.
+func (p *Partition) keepUnexpired(removed []log.Removed) {
+	if !p.hasRoomAside(maxAsideCopies, 0) {
+		p.mirror.unexpiredUntil.Store(nil)
 		p.logger().Info("there is no room to keep records that the mirror's source has deleted",
 			"end", removed[len(removed)-1].Next)
 		return
 	}
+	p.mirror.unexpiredUntil.Store(new(time.Now().Add(p.env.dir.asideLifetime())))
+	p.moveAside(removed)
+}
+
+// keepOldLog keeps the segments that a new copy replaces, if there is room for both. The source may
+// have lost some of their records.
+func (p *Partition) keepOldLog(removed []log.Removed) {
+	size := int64(0)
+	for _, r := range removed {
+		size += r.Size
+	}
+	if p.hasRoomAside(maxOldLogs, size) {
+		p.moveAside(removed)
+	}
+}
+
+// moveAside moves the records of removed segments to logdir.TruncatedDir. The caller still unlinks
+// the segments. A crash before the move loses the records.
+func (p *Partition) moveAside(removed []log.Removed) {
+	dir := p.env.dir
 	staged := filepath.Join(dir.dir, p.suffixedName(supersededSuffix))
 	if err := p.stageRemoved(staged, removed); err != nil {
 		p.logger().Warn("cannot keep the records that the mirror's source has deleted", "err", err)
@@ -116,9 +144,7 @@ func (p *Partition) keepUnexpired(removed []log.Removed) {
 		if err != nil {
 			p.logger().Warn("cannot keep the records that the mirror's source has deleted",
 				"err", err)
-			return
 		}
-		p.mirror.unexpiredUntil.Store(new(time.Now().Add(dir.asideLifetime())))
 	})
 }
 

@@ -205,7 +205,7 @@ func (f *fetcher) extendLocked(
 	complete := f.copier.complete
 	f.copier.mu.Unlock()
 	if gapEnd > 0 && (f.mayMissRemovals(x, now, current, complete) ||
-		f.hasLostSight(now, current, complete, horizon < 0)) {
+		f.hasLostSight(x, now, current, complete, horizon < 0)) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
 		}

@@ -59,6 +59,8 @@ type fetcher struct {
 	sessionEpoch int32     // 0 if the next request lists all partitions
 	nextRetry    time.Time // of any slot; zero if none waits
 	asked        time.Time // when the last request was sent; its response may be that old
+	answered     time.Time // when the last response arrived
+	woken        time.Time // when a response last followed a long silence
 	noted        time.Time // when idle slots were last noted as caught up
 	round        int64     // the last comparison that the director has asked for
 	compares     bool      // the last request has a partition that is being compared
@@ -92,6 +94,7 @@ type slot struct {
 	atEnd     bool      // the last response had nothing beyond end
 	failing   time.Time // since when; zero if it is not
 	fed       time.Time // when it last got records, had them all, or found its position
+	located   time.Time // when it last found its position
 	retryAt   time.Time // zero unless it is out of the session
 
 	// Of the response that is being applied, which might list it twice.
@@ -191,6 +194,10 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		f.sessionEpoch = 0
 	}
 	now := time.Now()
+	if !f.answered.IsZero() && now.Sub(f.answered) > starveTime {
+		f.woken = now
+	}
+	f.answered = now
 	outOfRange := f.applyAll(resp, now)
 	if resp.ThrottleMillis > 0 { // the response is empty, and the broker reads no request meanwhile
 		sleep.For(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute))
@@ -291,6 +298,7 @@ func (f *fetcher) resume(x *slot, now time.Time) bool {
 		if err := f.locate(x); err == nil {
 			x.retryAt = time.Time{}
 			x.fed = now
+			x.located = now
 		} else {
 			f.finish(x, err, now)
 		}

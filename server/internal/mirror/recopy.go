@@ -33,15 +33,16 @@ func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bo
 	return cfg.CleanupCompact
 }
 
-// hasLostSight reports whether a copy was last caught up before this connection. The source may
-// have had another policy or a lower delete.retention.ms meanwhile. A copy that has begun in this
-// leader epoch and never caught up is exempt, because each failure of the link would begin it
-// again.
-func (f *fetcher) hasLostSight(now, current, complete time.Time, caughtUp bool) bool {
-	if !caughtUp && !current.IsZero() {
+// hasLostSight reports whether a compacted copy was last caught up before an interruption. The
+// source may have had a lower delete.retention.ms meanwhile. A copy that has begun in this leader
+// epoch and never caught up is exempt, because each failure of the link would begin it again.
+func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time, caughtUp bool) bool {
+	if !x.replica.Config().CleanupCompact || !caughtUp && !current.IsZero() {
 		return false
 	}
-	recent := func(t time.Time) bool { return !t.Before(f.opened) || now.Sub(t) < minRetention }
+	recent := func(t time.Time) bool {
+		return !t.Before(x.located) && !t.Before(f.woken) || now.Sub(t) < minRetention
+	}
 	return !recent(current) && !recent(complete)
 }
 

@@ -118,7 +118,25 @@ func (c *cutover) checkTransactions() notes {
 	if c.plan.Weaker != nil && (open != nil || d.inventory.unstable) {
 		return notes{{Text: "a transaction is open, which cannot continue here"}}
 	}
-	return nil
+	return splitTransactions(c.polled.copies(), d.link.memory())
+}
+
+// splitTransactions returns the doubtful topics with a transaction that is also open in a topic of
+// the source. The promotion would abort only a part of it.
+func splitTransactions(copies []copyState, m *memory) (list notes) {
+	continuing := map[int64]bool{}
+	for _, e := range openIn(copies) {
+		for _, r := range e.Runs {
+			continuing[r.Producer] = true
+		}
+	}
+	for _, c := range copies {
+		if m.Deleted[c.key.Topic].Doubtful &&
+			slices.ContainsFunc(c.Orphans, func(r *run) bool { return continuing[r.Producer] }) {
+			list.add(c.topic, c.key.Index, "a transaction that has written to it is still open")
+		}
+	}
+	return list
 }
 
 // compareOffsets checks that the groups will have the offsets that the source reports, and that

@@ -158,7 +158,7 @@ func (m *memory) amend(s *state, round int64) {
 	if m.keeps(s.Key.Topic) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
-			Compared: round,
+			Compared: round, Orphans: s.Open,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
 		s.Stopped = true

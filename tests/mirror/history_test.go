@@ -317,7 +317,7 @@ func TestDivergenceEndsWithItsTopic(t *testing.T) {
 	source.run("produce reused <new", 0)
 	mirror.await("consume reused", 0, "^new\n$")
 	mirror.await("mirror promote --dry-run", 1, "other-0: a transaction .* is still open")
-	source.run("produce third --transactional-id shop <fences", 0)
+	source.run("produce third --transaction --transactional-id shop <fences", 0)
 	mirror.run("mirror promote", 0, "without loss", "pay: .* so it stays here")
 	mirror.run("consume pay", 0, "^only\n$")
 	mirror.run("consume other", 0, "^behind\n$")

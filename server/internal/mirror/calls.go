@@ -100,7 +100,7 @@ type state struct {
 	// that the search for it has not ended.
 	Plain        int64     `json:"plain,omitempty"`
 	Reading      bool      `json:"reading,omitempty"`
-	Orphans      []*run    `json:"orphans,omitempty"`     // like Open, in a topic that the source has deleted
+	Orphans      []*run    `json:"orphans,omitempty"`     // like Open, in a deleted topic
 	Unexpired    time.Time `json:"unexpired,omitzero"`    // see partition.Mirror.UnexpiredUntil
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 

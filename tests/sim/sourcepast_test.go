@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -158,17 +159,19 @@ func (x *takeover) putSourceBack() {
 	if !x.restartSource(disks, im) || !x.writeToAll(erasTopic, "new", 4) {
 		return
 	}
+	var stopped []int32
 	x.eventually("the mirror has stopped", func() error {
 		m, err := x.status()
 		if err == nil && !slices.ContainsFunc(m.Problems, func(n report.MirrorNote) bool {
-			return n.Topic == erasTopic && len(n.Partitions) > 0
+			stopped = n.Partitions
+			return n.Topic == erasTopic && strings.Contains(n.Text, "no longer has what")
 		}) {
 			return fmt.Errorf("its problems are %v", m.Problems)
 		}
 		return err
 	})
 	if oneIn(x.rng, 2) { // The stop outlasts both the differing records and the mirror's processes.
-		for index := range int32(partitions) {
+		for _, index := range stopped { // The others need their records for the comparison.
 			tp := topicPartition{erasTopic, index}
 			_ = s.trim(int(partitionOf(s.image(), tp).Leader), tp, 3)
 		}

@@ -133,6 +133,21 @@ func (s *session) reserving(where, number string) string {
 		s.nameOf(sentTable), number, s.fields[idField], s.keptTime(), s.qualified, where)
 }
 
+// unreserve undoes reserving before a deletion is repeated. A row that was updated back to the
+// content that was sent needs its number.
+func (s *session) unreserve(ctx context.Context, r Receipt) error {
+	repeated := s.highestSent == 0 || r.Sent <= s.highestSent
+	s.highestSent = max(s.highestSent, r.Sent)
+	if !repeated || s.options.Keep == 0 {
+		return nil
+	}
+	_, err := s.change(ctx, fmt.Sprintf(`DELETE FROM %s k WHERE topic IS NULL
+		AND number > %d AND number <= %d AND EXISTS (SELECT FROM %s t WHERE t.%s = k.id)
+		AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)`,
+		s.nameOf(sentTable), r.Sent-int64(len(r.IDs)), r.Sent, s.qualified, s.column(ID)))
+	return err
+}
+
 // keptTime returns the expression for created_at that keeps its microseconds since 2000.
 func (s *session) keptTime() string {
 	if s.createdType != timestamptz {

@@ -42,7 +42,8 @@ type session struct {
 
 	inspected     time.Time
 	showsDebt     bool
-	waitCancelled bool // a commit has stopped waiting for the synchronous standbys
+	highestSent   int64 // of the receipts that Delete has got
+	waitCancelled bool  // a commit has stopped waiting for the synchronous standbys
 }
 
 // query returns the rows of a small result as text. NULL is "".
@@ -298,6 +299,9 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	number := fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position)
 	if s.options.Keep > 0 && r.Sent > 0 {
 		sql = s.keeping(sql, number)
+	}
+	if err := s.unreserve(ctx, r); err != nil {
+		return 0, err
 	}
 	n, err := s.change(ctx, sql, args...)
 	if err == nil && n < int64(len(r.IDs)) {

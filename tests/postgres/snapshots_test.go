@@ -291,3 +291,34 @@ func TestUpdatedRowLeavesNoGap(t *testing.T) {
 	s.expect(s.topic, "a new")
 	s.run(0, "status")
 }
+
+// The last row was updated in its round, and the relay has stopped before the next.
+func TestRestoreDeletesNoUpdateThatWaits(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	s.succeed("backup", "now")
+	s.relay("old")
+	relay.stop()
+	s.exec(`INSERT INTO outbox (id, created_at, topic, value) OVERRIDING SYSTEM VALUE
+			SELECT id, created_at, topic, 'new' FROM outbox_sent WHERE number = 2;
+		UPDATE outbox_sent SET topic = NULL, value = NULL WHERE number = 2`)
+	s.restore()
+	s.launch("--keep", "1h")
+	s.expect(s.topic, "a new")
+}
+
+func TestRowThatIsUpdatedBackIsKept(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	relay.stop()
+	s.exec(`INSERT INTO outbox (id, created_at, topic, key, value) OVERRIDING SYSTEM VALUE
+			SELECT id, created_at, topic, 'k', 'a' FROM outbox_sent;
+		UPDATE outbox_sent SET topic = NULL, value = NULL`)
+	s.launch("--keep", "1h")
+	s.awaitRows(0)
+	if s.number(`SELECT count(*) FROM outbox_sent WHERE value = 'a' AND number = 1`) != 1 {
+		t.Error("the row is not kept")
+	}
+}

@@ -35,10 +35,12 @@ func (r *relay) convertKept(
 	receipt.Debts = map[string]int64{}
 	maps.Copy(receipt.Debts, r.last.Debts)
 	for _, row := range rows {
+		if row.Topic == nil { // The receipt must not name a row whose update may still wait.
+			row.Created = 0
+		}
 		receipt.Add(row)
 		receipt.Sent = row.Number
 		topic := string(row.Topic)
-		// An entry without a topic stands for a row whose update has a later entry.
 		if _, owed := receipt.Debts[topic]; owed || row.Topic == nil {
 			continue
 		}

@@ -147,6 +147,7 @@ func (r *relay) position(
 	}
 	switch first := rows[0]; {
 	case last.found && (first.Number > last.Sent || len(last.IDs) == 0 || last.Has(first)),
+		last.found && first.Topic == nil && slices.Contains(last.IDs, first.ID),
 		(r.isMigrated(last.Receipt) || r.isRebuilt(last.Receipt)) &&
 			slices.Contains(last.IDs, first.ID):
 		return last.Sent, nil

@@ -263,7 +263,12 @@ func TestRenamedTableContinuesItsReceipts(t *testing.T) {
 	s.number(`SELECT 1 WHERE NOT EXISTS (TABLE events)`)
 	relay.stop()
 
-	s.exec(`ALTER TABLE events RENAME TO outbox; ALTER TABLE events_sent RENAME TO outbox_sent`)
+	s.createOutbox("--keep", "1h") // Another table has the old name for a while.
+	relay = s.launch("--keep", "1h")
+	relay.await("Relaying")
+	relay.stop()
+	s.exec(`DROP TABLE outbox, outbox_sent;
+		ALTER TABLE events RENAME TO outbox; ALTER TABLE events_sent RENAME TO outbox_sent`)
 	s.launch("--keep", "1h")
 	s.expect(topic, "a b")
 }

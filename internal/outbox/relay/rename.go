@@ -44,6 +44,7 @@ func (r *relay) receiptUnderAnotherName(
 	ctx context.Context,
 ) (last storedReceipt, reused bool, err error) {
 	server := "-" + r.id[len(strings.TrimRight(r.id, digits)):]
+	origin := r.table.Identity().Origin
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		key := string(record.Key)
 		found := storedReceipt{found: true, time: record.Timestamp}
@@ -54,9 +55,9 @@ func (r *relay) receiptUnderAnotherName(
 		switch {
 		case !r.isOfTable(found.Receipt):
 			reused = reused || key == last.Previous
-		case key == r.id:
+		case key == r.id && found.Successor == "":
 			last = storedReceipt{}
-		default:
+		case key != r.id && found.Origin == origin: // A promoted clone has another timeline.
 			last = found
 			last.Previous = key
 			reused = false

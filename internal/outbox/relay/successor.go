@@ -20,7 +20,9 @@ const digits = "0123456789"
 // otherwise its own. It marks the other's receipt, so that a relay there asks before it goes on.
 func (r *relay) succeed(ctx context.Context, own storedReceipt) (storedReceipt, error) {
 	successor := own.Successor
-	own.Successor = ""
+	if !r.isRebuilt(own.Receipt) { // The mark is for the renamed table, which may return.
+		own.Successor = ""
+	}
 	last, err := r.predecessor(ctx, successor)
 	if !last.found || err != nil {
 		return own, err

@@ -338,6 +338,12 @@ func TestRebuiltTableSendsNoRowTwice(t *testing.T) {
 
 // The rows of one statement share their time, and the new ids are those of sent rows.
 func TestRebuiltTableKeepsItsUnsentRows(t *testing.T) {
+	for _, keyType := range []string{"text", "varchar"} {
+		t.Run(keyType, func(t *testing.T) { rebuildWithUnsentRows(t, keyType) })
+	}
+}
+
+func rebuildWithUnsentRows(t *testing.T, keyType string) {
 	s := newSite(t)
 	s.createOutbox()
 	topic := s.createTopic("orders", 1)
@@ -347,10 +353,13 @@ func TestRebuiltTableKeepsItsUnsentRows(t *testing.T) {
 	relay := s.launch()
 	s.awaitRows(4)
 	s.exec(`LOCK outbox; CREATE TABLE fresh (LIKE outbox INCLUDING ALL);
+		ALTER TABLE fresh ALTER key TYPE ` + keyType + `;
 		INSERT INTO fresh (created_at, topic, value)
-			SELECT created_at + '1 microsecond', topic, value FROM outbox ORDER BY id;
+			SELECT created_at, topic, value FROM outbox ORDER BY id;
 		DROP TABLE outbox; ALTER TABLE fresh RENAME TO outbox`)
-	relay.await("has changed")
+	answer := relay.await(`--unrelated-to (\S+)`)[1]
+	relay.kill()
+	s.launch("--unrelated-to", answer)
 	s.expect(s.createTopic("late", 1), "1 3 5 7")
 }
 

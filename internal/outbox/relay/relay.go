@@ -234,7 +234,7 @@ func (r *relay) lock(ctx context.Context) error {
 }
 
 func (r *relay) deleteRows(ctx context.Context) (err error) {
-	if len(r.last.IDs) > 0 {
+	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
 		_, err = r.table.Delete(ctx, r.last)
 	}
 	r.inDoubt = err != nil
@@ -305,7 +305,7 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 // only if the first row is bad.
 func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	for _, row := range rows {
-		if r.last.HasContent(row) {
+		if r.last.HasContent(row) && r.mayDeleteBy(r.last) {
 			return 0, fmt.Errorf("row %d was sent, but DELETE has left it in the table %s: drop "+
 				"the trigger or rule that keeps it", row.ID, r.Names)
 		}

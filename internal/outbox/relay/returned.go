@@ -74,9 +74,10 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)
-		// A new table may have drawn the ids again, so only the content identifies its rows.
-		hashed := len(old.Hashes) > 0 && old.Shape == r.table.Identity().Shape
-		if r.isMigrated(old) || r.isRebuilt(old) && hashed {
+		if !r.mayDeleteBy(old) {
+			return nil
+		}
+		if r.isMigrated(old) || r.isRebuilt(old) {
 			old, _ = retime(old, rows, roundingMicros)
 		}
 		if namesAny(old, rows) {
@@ -132,11 +133,17 @@ func (r *relay) isRebuilt(receipt outbox.Receipt) bool {
 		databaseOf(receipt.Origin) == databaseOf(r.table.Identity().Origin)
 }
 
+// mayDeleteBy reports whether a receipt can identify rows of the table. A new table may have drawn
+// the ids again, so that needs the hashes.
+func (r *relay) mayDeleteBy(receipt outbox.Receipt) bool {
+	return !r.isRebuilt(receipt) ||
+		len(receipt.Hashes) > 0 && receipt.Shape == r.table.Identity().Shape
+}
+
 // checkRebuilt refuses if the rows of the last receipt may have been copied to a new table under
 // other ids. Only their creation times show that, which unsent rows may share.
 func (r *relay) checkRebuilt(ctx context.Context) error {
-	finished := r.history.deleted > 0 && r.history.deleted == r.last.Sent
-	if !r.isRebuilt(r.last) || finished || r.UnrelatedTo == r.last.Times {
+	if !r.isRebuilt(r.last) || r.UnrelatedTo == r.last.Times {
 		return nil
 	}
 	rows, err := r.table.List(ctx, math.MinInt64, math.MaxInt64)
@@ -144,7 +151,7 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 		return err
 	}
 	retimed, _ := retime(r.last, rows, roundingMicros)
-	if namesAny(retimed, rows) && r.last.Shape == r.table.Identity().Shape {
+	if namesAny(retimed, rows) && r.mayDeleteBy(r.last) {
 		if n, err := r.table.Delete(ctx, retimed); n == int64(len(retimed.IDs)) || err != nil {
 			return err // The ids were kept.
 		}

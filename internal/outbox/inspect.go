@@ -236,8 +236,12 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 	disorderly := described[5] == "t"
 	payload := c.role == Key || c.role == Value
 	to.numbers[i] = described[6]
-	if i >= topicField {
-		to.kinds += kind + ","
+	switch {
+	case i < topicField:
+	case kind == "text", kind == "character varying": // Their length does not change a text.
+		to.kinds += "text,"
+	default:
+		to.kinds += described[1] + ","
 	}
 	switch {
 	case c.role == Topic || c.role == Partition:

@@ -15,10 +15,12 @@ import (
 )
 
 const (
-	// probeTime bounds the look at the source before a forced promotion, and probePause is the time
-	// between its two readings.
-	probeTime  = 1500 * time.Millisecond
-	probePause = 500 * time.Millisecond
+	// probeTime is how long a forced promotion waits for the source to respond. If it does, up to
+	// probeReadings readings follow the first, probePause apart and within readingTime.
+	probeTime     = 1500 * time.Millisecond
+	readingTime   = 5 * time.Second
+	probeReadings = 3
+	probePause    = 500 * time.Millisecond
 	// maxPointLag is how long records may have been copied after the consistent point, before a
 	// forced promotion needs consent to remove them.
 	maxPointLag = 10 * time.Second
@@ -56,21 +58,25 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 
 // probe reports whether the source responds, and which partitions are written there.
 func (d *director) probe(ctx context.Context) (answers bool, written notes) {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	describing, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	l, err := d.link.source.describe(ctx)
+	l, err := d.link.source.describe(describing)
 	if err != nil {
 		return false, nil
 	}
+	ctx, cancel = context.WithTimeout(ctx, readingTime)
+	defer cancel()
 	names := d.writable(l)
 	before := d.link.source.knownEnds(ctx, l, names)
-	sleep.For(ctx, probePause)
-	after := d.link.source.knownEnds(ctx, l, names)
-	for _, name := range names {
-		id := l.topics[name].id.String()
-		for i, end := range after[id] {
-			if k := (key{id, int32(i)}); before.has(k) && before.of(k) >= 0 && end > before.of(k) {
-				written.add(name, k.Index, "it is still written on the source")
+	for n := 0; n < probeReadings && written == nil && sleep.For(ctx, probePause); n++ {
+		after := d.link.source.knownEnds(ctx, l, names)
+		for _, name := range names {
+			id := l.topics[name].id.String()
+			for i, end := range after[id] {
+				k := key{id, int32(i)}
+				if before.has(k) && before.of(k) >= 0 && end > before.of(k) {
+					written.add(name, k.Index, "it is still written on the source")
+				}
 			}
 		}
 	}

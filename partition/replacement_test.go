@@ -156,6 +156,40 @@ func TestOldLogsLeaveRoomForADeletion(t *testing.T) {
 	})
 }
 
+func TestCopiesOnAFullerDiskTakeATenthOfItsFreeSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		cfg := *p.Config()
+		cfg.SourceRetentionMs = -1
+		cfg.SourceRetentionBytes = -1
+		p.cfg.Store(&cfg)
+		const others = 1 << 20
+		must(t, vfs.WriteFileAtomic(disk, "/other", make([]byte, others)))
+		trim := func(free int64, want int) {
+			t.Helper()
+			end := p.Offsets().End
+			appendMirrored(t, p, 5, batchesAt(t, 1, end))
+			total, usable, err := disk.Usage("/")
+			must(t, err)
+			disk.SetCapacity(total - usable + free)
+			must(t, p.Mirror().Trim(end+2))
+			time.Sleep(time.Minute)
+			if n := p.env.dir.countCopiesOf(p.key); n != want {
+				t.Errorf("with %d free bytes there are %d copies, want %d", free, n, want)
+			}
+		}
+		trim(others/10, 1)
+		size := p.env.dir.bytesOfCopies()
+		trim(14*size, 1)
+		trim(30*size, 2)
+		time.Sleep(25 * time.Hour)
+		if bytes := p.env.dir.bytesOfCopies(); size == 0 || bytes != 0 {
+			t.Errorf("a copy has %d bytes, and the expired ones have %d", size, bytes)
+		}
+	})
+}
+
 func TestSegmentsThatTheSourceDeletesEarlyAreSetAside(t *testing.T) {
 	for name, c := range map[string]struct {
 		millis, bytes int64

@@ -26,8 +26,15 @@ type rescued struct {
 
 	mu       sync.Mutex // guards the fields below, and is a leaf
 	strays   []string   // paths; an operator may have removed them since
-	doubtful map[string][]string
+	doubtful map[string][]doubtfulCopy
+	bytes    int64    // of all copies in doubtful
 	held     []string // see held.go
+}
+
+// A doubtfulCopy is a directory in logdir.TruncatedDir.
+type doubtfulCopy struct {
+	path  string
+	bytes int64
 }
 
 // stem returns the part of a copy's name that identifies its partition. It is the key of doubtful.
@@ -107,12 +114,20 @@ func (s *LogDir) noteCopies(name string) {
 func (s *LogDir) expireCopy(path string, delay time.Duration) {
 	c := &s.copies
 	key := stem(filepath.Base(path))
+	added := doubtfulCopy{path: path}
+	files, _ := s.env.fsys.ReadDir(path) // After an error, the copy counts as empty.
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			added.bytes += info.Size()
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.doubtful == nil {
-		c.doubtful = map[string][]string{}
+		c.doubtful = map[string][]doubtfulCopy{}
 	}
-	c.doubtful[key] = append(c.doubtful[key], path)
+	c.doubtful[key] = append(c.doubtful[key], added)
+	c.bytes += added.bytes
 	s.env.scheduler.After(delay, func(time.Time) { s.removeCopy(key, path) })
 }
 
@@ -123,20 +138,31 @@ func (s *LogDir) countCopiesOf(k logdir.Key) int {
 	return len(s.copies.doubtful[stem(logdir.TruncatedName(k.Topic, k.Index, [16]byte{}))])
 }
 
+// bytesOfCopies returns the size of all copies in logdir.TruncatedDir.
+func (s *LogDir) bytesOfCopies() int64 {
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	return s.copies.bytes
+}
+
 // removeCopiesOf removes the copies of a deleted partition from logdir.TruncatedDir.
 func (s *LogDir) removeCopiesOf(topic string, index int32) {
 	key := stem(logdir.TruncatedName(topic, index, [16]byte{}))
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
-	for _, path := range s.copies.doubtful[key] {
-		s.env.scheduler.After(0, func(time.Time) { s.removeCopy(key, path) })
+	for _, d := range s.copies.doubtful[key] {
+		s.env.scheduler.After(0, func(time.Time) { s.removeCopy(key, d.path) })
 	}
 }
 
 func (s *LogDir) removeCopy(key, path string) {
 	c := &s.copies
 	c.mu.Lock()
-	c.doubtful[key] = slices.DeleteFunc(c.doubtful[key], func(p string) bool { return p == path })
+	i := slices.IndexFunc(c.doubtful[key], func(d doubtfulCopy) bool { return d.path == path })
+	if i >= 0 {
+		c.bytes -= c.doubtful[key][i].bytes
+		c.doubtful[key] = slices.Delete(c.doubtful[key], i, i+1)
+	}
 	if len(c.doubtful[key]) == 0 {
 		delete(c.doubtful, key)
 	}

@@ -16,8 +16,11 @@ import (
 // Some topics are trimmed all the time, such as the repartition topics of Kafka Streams. Their
 // segments must not fill the disk.
 const (
-	maxAsideCopies  = 4 // of one partition
-	minFreeFraction = 4 // at least a quarter of the disk stays free
+	maxAsideCopies = 4 // of one partition
+	// Copies are kept while a quarter of the disk stays free. On a fuller disk, all copies together
+	// may take a tenth of the free space.
+	minFreeFraction  = 4
+	maxAsideFraction = 10
 	// maxOldLogs leaves copies for deletions, however often a log is copied again.
 	maxOldLogs = 2
 )
@@ -76,7 +79,9 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 // A log that is now empty is rolled, so that its last segment can be set aside.
 func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	dir := p.env.dir
-	if !p.hasRoomAside(maxAsideCopies, 0) {
+	segments := p.log.Segments()
+	size := totalSize(segments[:min(countBefore(segments, p.log.Start())+1, len(segments))])
+	if !p.hasRoomAside(maxAsideCopies, size, 0) {
 		return nil
 	}
 	p.mirror.unexpiredUntil.Store(new(time.Now().Add(dir.asideLifetime())))
@@ -93,17 +98,28 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	return nil
 }
 
-// hasRoomAside reports whether the partition may get another copy, if it needs bytes itself.
-func (p *Partition) hasRoomAside(maxCopies int, bytes int64) bool {
+// hasRoomAside reports whether the partition may get another copy of a size, if its log is about to
+// grow by some bytes.
+func (p *Partition) hasRoomAside(maxCopies int, size, growth int64) bool {
 	dir := p.env.dir
 	total, usable, err := p.env.fsys.Usage(dir.dir)
-	return err == nil && usable-bytes >= total/minFreeFraction &&
-		dir.countCopiesOf(p.key) < maxCopies
+	if err != nil || dir.countCopiesOf(p.key) >= maxCopies {
+		return false
+	}
+	free := usable - growth
+	return free >= total/minFreeFraction || dir.bytesOfCopies()+size <= free/maxAsideFraction
+}
+
+func removedSize(removed []log.Removed) (size int64) {
+	for _, r := range removed {
+		size += r.Size
+	}
+	return size
 }
 
 // keepUnexpired keeps the records of removed segments, if there is room.
 func (p *Partition) keepUnexpired(removed []log.Removed) {
-	if !p.hasRoomAside(maxAsideCopies, 0) {
+	if !p.hasRoomAside(maxAsideCopies, removedSize(removed), 0) {
 		p.mirror.unexpiredUntil.Store(nil)
 		p.logger().Info("there is no room to keep records that the mirror's source has deleted",
 			"end", removed[len(removed)-1].Next)
@@ -116,11 +132,8 @@ func (p *Partition) keepUnexpired(removed []log.Removed) {
 // keepOldLog keeps the segments that a new copy replaces, if there is room for both. The source may
 // have lost some of their records.
 func (p *Partition) keepOldLog(removed []log.Removed) {
-	size := int64(0)
-	for _, r := range removed {
-		size += r.Size
-	}
-	if p.hasRoomAside(maxOldLogs, size) {
+	size := removedSize(removed)
+	if p.hasRoomAside(maxOldLogs, size, size) {
 		p.moveAside(removed)
 	}
 }

@@ -312,11 +312,16 @@ func TestTrimmedUntilTheLeaderOrTheTierHasCaughtUp(t *testing.T) {
 }
 
 func TestTrimmedOnceTheTierIsTurnedOff(t *testing.T) {
+	t.Run("within local retention", func(t *testing.T) { testTrimmedWithoutTier(t, -1) })
+	t.Run("past local retention", func(t *testing.T) { testTrimmedWithoutTier(t, 0) })
+}
+
+func testTrimmedWithoutTier(t *testing.T, localRetentionBytes int64) {
 	cfg := *smallSegments(t)
 	tiered := cfg
 	tiered.Tiered = true
 	tiered.LocalRetentionMs = -1
-	tiered.LocalRetentionBytes = -1
+	tiered.LocalRetentionBytes = localRetentionBytes
 	r := openReplica(t, vfs.NewMem(), &tiered)
 	r.env.tier = fixedTier{TierRange: TierRange{End: 2}}
 	f := follow(t, r.Partition, 1)

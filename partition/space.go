@@ -197,7 +197,8 @@ func (s Space) Delete(
 			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
 			return nil
 		}
-		if f.Expired == 0 { // The tier may be turned off later.
+		// The tier may be turned off later, and local retention then no longer applies.
+		if f.Expired == 0 || s.Config().Tiered {
 			if err := s.p.markTrimmedLocked(next); err != nil {
 				return err
 			}

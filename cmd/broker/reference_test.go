@@ -18,15 +18,62 @@ func TestCommandsPage(t *testing.T) {
 	p := &process{}
 	shared := p.sharedFlags(all)
 	index := docstest.Header("Command", "Purpose")
+	var sections [][]command
 	for _, c := range all {
+		i := slices.IndexFunc(sections, func(s []command) bool { return p.isVariant(c, s[0]) })
+		if i >= 0 {
+			sections[i] = append(sections[i], c)
+			continue
+		}
+		sections = append(sections, []command{c})
 		index += docstest.Row(commandLink(c.name), c.summary)
 	}
-	page := index + "\n## Common flags\n" + flagTable(shared)
+	page := index + "\n## Common flags\n" + flagTable(shared) + "\n"
+	for _, set := range flagSets {
+		page += fmt.Sprintf("- *%s* stands for %s.\n", set.name, docstest.Code(set.flags...))
+	}
 	firstUse := map[string]string{}
-	for _, c := range all {
-		page += p.commandSection(c, shared, firstUse)
+	for _, section := range sections {
+		page += p.commandSection(section, shared, firstUse)
 	}
 	docstest.Section(t, "../../docs/commands.md", "commands", page)
+}
+
+// flagSets name the common flags that commands take together. A set precedes its subsets.
+var flagSets = []struct {
+	name  string
+	flags []string
+}{
+	{"connection", []string{
+		"--bootstrap-server", "--command-config", "--config", "--override", "--profile", "--set",
+	}},
+	{"server", []string{
+		"--config", "--log-format", "--log-level", "--override", "--ready-fd", "--set",
+	}},
+	{"settings", []string{"--config", "--override", "--set"}},
+}
+
+func commonFlagsLine(flags []string) string {
+	var terms []string
+	for _, set := range flagSets {
+		rest := slices.DeleteFunc(slices.Clone(flags),
+			func(name string) bool { return slices.Contains(set.flags, name) })
+		if len(rest)+len(set.flags) == len(flags) {
+			terms = append(terms, "*"+set.name+"*")
+			flags = rest
+		}
+	}
+	if len(flags) > 0 {
+		terms = append(terms, docstest.Code(flags...))
+	}
+	return "\n[Common flags](#common-flags): " + strings.Join(terms, ", ") + ".\n"
+}
+
+// isVariant reports whether c has the flags and the notes of first, and so shares its section.
+func (p *process) isVariant(c, first command) bool {
+	sameNotes := c.details != "" && c.details == first.details ||
+		c.details == `See "oncelog help `+first.name+`".`
+	return sameNotes && slices.Equal(p.flagHelps(c), p.flagHelps(first))
 }
 
 func commandLink(name string) string {
@@ -45,18 +92,27 @@ func flagTable(flags []flagHelp) string {
 	return table
 }
 
-// commandSection leaves out the long paragraphs that an earlier section has. firstUse maps each
+// commandSection describes a command and its variants. It leaves out the syntax of times, which the
+// page states once, and the long paragraphs that an earlier section has. firstUse maps each
 // paragraph to the command of that section.
-func (p *process) commandSection(c command, shared []flagHelp, firstUse map[string]string) string {
-	text := fmt.Sprintf("\n## %s\n\n`%s`\n\n%s\n", c.name,
-		strings.TrimSpace("oncelog "+c.name+" "+c.usage), c.sentence())
+func (p *process) commandSection(
+	variants []command, shared []flagHelp, firstUse map[string]string,
+) string {
+	c := variants[0]
+	text := "\n## " + c.name + "\n"
+	for _, v := range variants {
+		text += fmt.Sprintf("\n`%s`: %s.\n",
+			strings.TrimSpace("oncelog "+v.name+" "+v.usage), v.summary)
+	}
 	own, common := p.splitFlags(c, shared)
 	text += flagTable(own)
 	if len(common) > 0 {
-		text += "\n[Common flags](#common-flags): " + docstest.Code(common...) + ".\n"
+		text += commonFlagsLine(common)
 	}
 	var paragraphs, earlier []string
-	for paragraph := range strings.SplitSeq(c.details, "\n\n") {
+	details := strings.ReplaceAll(c.details, "\n"+timeDetails, "")
+	for paragraph := range strings.SplitSeq(strings.TrimPrefix(details, timeDetails), "\n\n") {
+		paragraph = strings.Trim(paragraph, "\n")
 		if name := firstUse[paragraph]; name != "" && len(paragraph) > 200 {
 			earlier = append(earlier, commandLink(name))
 		} else if paragraph != "" {

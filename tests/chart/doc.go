@@ -7,4 +7,7 @@
 // scheduler, the kubelet and DNS: each pod gets a loopback address and directories for its volumes,
 // and its command, variables and files are rewritten to them. Of the image, only its defaults take
 // part.
+//
+// Under transactions, the test scales to 1, 3, 5 and 3 replicas, updates, rolls back, evicts a pod
+// and loses a volume. It also empties pod 0 after a scale-up, a scale-down and a new installation.
 package chart

@@ -284,7 +284,7 @@ func TestBacklogIsVisibleWhileTheBrokersAreDown(t *testing.T) {
 	s.insert(topic, "a")
 	s.awaitRows(0)
 	check(scrape(), "relayed_rows_total 1", "outbox_active 1", "backlog_rows 0", "age_seconds 0")
-	for _, file := range []string{"packaging/alerts.yaml", "docs/databases.md"} {
+	for _, file := range []string{"packaging/alerts.yaml", "docs/databases-reference.md"} {
 		text, err := os.ReadFile("../../" + file)
 		must(t, err)
 		for _, name := range regexp.MustCompile(`oncelog_outbox_\w+`).FindAll(text, -1) {

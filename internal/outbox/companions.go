@@ -204,7 +204,8 @@ func (a archive) Expire(ctx context.Context, resent time.Time) (int64, error) {
 		a.s.nameOf(sentTable), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
 }
 
-// MoveToDeadLetters checks the topic again, because it may have waited for a correction.
+// MoveToDeadLetters checks the topic and the hash again, because it may have waited for a
+// correction.
 func (s *session) MoveToDeadLetters(
 	ctx context.Context, q Selection, problem string,
 ) (int64, error) {
@@ -212,13 +213,18 @@ func (s *session) MoveToDeadLetters(
 		return 0, nil
 	}
 	clauses, args := s.clauses(q)
+	unchanged := s.topic() + " = ANY($1)"
+	if q.Hashes != nil {
+		args = append(args, array(bigintOID, q.Hashes))
+		unchanged += fmt.Sprintf(" AND %s = ANY($%d::bigint[])", s.hash(), len(args))
+	}
 	// The server's encoding may lack a character of the problem.
 	quoted := strconv.QuoteToASCII(problem)
 	args = append(args, []byte(strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)))
 	return s.change(ctx, fmt.Sprintf(`WITH deleted AS (
 			DELETE FROM %[1]s d WHERE %[2]s = ANY(ARRAY(SELECT t.%[2]s %[3]s))
-				AND %[8]s = ANY($1)
+				AND %[8]s
 			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*), %[7]s IS NULL)
 		INSERT INTO %[5]s (%[6]s) TABLE deleted`, s.qualified, s.column(ID), clauses, len(args),
-		s.nameOf(deadTable), deadTable.names(), s.column(Value), s.topic()), args...)
+		s.nameOf(deadTable), deadTable.names(), s.column(Value), unchanged), args...)
 }

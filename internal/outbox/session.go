@@ -315,6 +315,26 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	return n, err
 }
 
+// Changed asks the statistics, which outlast a rewrite of the table, whereas a row's xmin does not.
+func (s *session) Changed(ctx context.Context, r Receipt) (ids []int64, updated bool, err error) {
+	rows, err := s.query(ctx, fmt.Sprintf(`SELECT %[1]s, (SELECT
+			sum(pg_stat_get_tuples_updated(part)) > 0
+			FROM (SELECT $3::oid UNION SELECT relid FROM pg_partition_tree($3::oid)) p (part))
+		FROM %[2]s WHERE %[1]s = ANY($1::bigint[])
+			AND %[3]s <> ($2::bigint[])[width_bucket(%[1]s::bigint, $1::bigint[])] ORDER BY 1`,
+		s.column(ID), s.qualified, s.hash()), arrayText(r.IDs), arrayText(r.Hashes), s.oid)
+	for _, row := range rows {
+		id, _ := strconv.ParseInt(row[0], 10, 64)
+		ids = append(ids, id)
+		updated = row[1] == "t"
+	}
+	return ids, updated, err
+}
+
+func arrayText(values []int64) string {
+	return strings.NewReplacer("[", "{", " ", ",", "]", "}").Replace(fmt.Sprint(values))
+}
+
 func (s *session) NextID(ctx context.Context) (id int64, known bool, err error) {
 	rows, err := s.query(ctx, `SELECT CASE WHEN has_sequence_privilege($1::oid, 'SELECT, USAGE')
 		THEN pg_sequence_last_value($1::oid) + 1 END`, s.sequence)

@@ -35,6 +35,9 @@ type Table interface {
 	// their number. It moves them to the archive if there is one. It fails if the table's
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
+	// Changed returns the ids of a receipt whose rows have other hashes now, whatever its Shape,
+	// and whether anybody is known to have updated a row of the table.
+	Changed(context.Context, Receipt) (ids []int64, updated bool, err error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
 	// number. The selection must have Only.
 	MoveToDeadLetters(ctx context.Context, q Selection, problem string) (int64, error)
@@ -83,6 +86,7 @@ type Selection struct {
 	Limit        int
 	Only, Except []string // topics; at most one of the lists is set
 	IDs          []int64  // nil for any
+	Hashes       []int64  // only for MoveToDeadLetters; nil for any
 }
 
 // A Row has the columns as bytes or as text. NULL is nil.

@@ -133,16 +133,21 @@ func TestManyBadRowsMoveTogether(t *testing.T) {
 }
 
 func TestCorrectedRowIsNotMoved(t *testing.T) {
-	s := newSite(t)
-	s.createOutbox("--dead-letters")
-	topic := s.createTopic("orders", 1)
-	s.insert("odrers", "a")
-	correction, err := s.Begin()
-	must(t, err)
-	_, err = correction.Exec(`UPDATE outbox SET topic = $1`, topic)
-	must(t, err)
-	s.launch("--dead-letters")
-	s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'`)
-	must(t, correction.Commit())
-	s.expect(topic, "a")
+	for _, fault := range []string{`topic = 'odrers'`, `partition = 7`} {
+		t.Run(strings.Fields(fault)[0], func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox("--dead-letters")
+			topic := s.createTopic("orders", 1)
+			s.insert(topic, "a")
+			s.exec(`UPDATE outbox SET ` + fault)
+			correction, err := s.Begin()
+			must(t, err)
+			_, err = correction.Exec(`UPDATE outbox SET topic = $1, partition = 0`, topic)
+			must(t, err)
+			s.launch("--dead-letters")
+			s.number(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'`)
+			must(t, correction.Commit())
+			s.expect(topic, "a")
+		})
+	}
 }

@@ -383,3 +383,35 @@ func TestRenameThatIsUndoneSendsNoRowTwice(t *testing.T) {
 		t.Errorf("the second value is %q", r.Value)
 	}
 }
+
+func TestUpdateJustBeforeAMigrationIsNotDeleted(t *testing.T) {
+	const update = `UPDATE outbox SET value = '2'; `
+	const retype = `ALTER TABLE outbox ALTER value TYPE jsonb USING value::jsonb`
+	for name, c := range map[string]struct{ migration, answer, want string }{
+		"only inserts": {retype, "", "1e1"},
+		"updated":      {update + retype, "--unrelated-to", "1e1 2"},
+		"not updated":  {retype, "--take-over", "1e1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			if c.answer != "" {
+				s.insert(topic, "0")
+				s.exec(update + `DELETE FROM outbox; SELECT pg_stat_force_next_flush()`)
+				s.number(`SELECT 1 FROM pg_stat_user_tables WHERE n_tup_upd > 0`)
+			}
+			relay := s.launch()
+			relay.await("Relaying")
+			s.migrateInRound(topic, "1e1", `LOCK outbox; `+c.migration)
+			if c.answer != "" {
+				answer := relay.await(`1 row with another content .* ` + c.answer + ` (\w+)`)[1]
+				relay.kill()
+				s.launch(c.answer, answer)
+			}
+			s.awaitRows(0)
+			s.exec(`ALTER TABLE outbox ALTER value TYPE text`)
+			s.expect(topic, c.want)
+		})
+	}
+}

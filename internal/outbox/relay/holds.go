@@ -171,12 +171,16 @@ func (r *relay) move(ctx context.Context, bad *badRow) (int64, error) {
 		return r.table.MoveToDeadLetters(ctx, q, bad.Error())
 	}
 	q.IDs = []int64{bad.row.ID}
+	if bad.row.Hash != 0 { // An unreadable row has none.
+		q.Hashes = []int64{bad.row.Hash}
+	}
 	moved, err := r.table.MoveToDeadLetters(ctx, q, bad.Error())
 	if moved == 0 || r.producer == nil {
 		return moved, err
 	}
 	q.Limit = min(max(firstRoundRows, 2*r.holds.lastMoved), maxRoundRows)
 	q.IDs = nil
+	q.Hashes = nil
 	rows, _, err := r.table.Read(ctx, q)
 	if err != nil && asBadRow(err) == nil {
 		return moved, err
@@ -187,6 +191,7 @@ func (r *relay) move(ctx context.Context, bad *badRow) (int64, error) {
 			break
 		}
 		q.IDs = append(q.IDs, row.ID)
+		q.Hashes = append(q.Hashes, row.Hash)
 	}
 	r.holds.lastMoved = len(q.IDs)
 	if q.IDs == nil {

@@ -90,6 +90,8 @@ type relay struct {
 	holds    holds
 	payments map[string]*payment // by topic
 	searched bool                // for rows that have returned
+	// sameShape is an earlier Identity.Shape whose hashes still count, or "".
+	sameShape string
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -176,6 +178,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
 	r.searched = false
+	r.sameShape = ""
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
 	if r.Counters.Gap.Load() {

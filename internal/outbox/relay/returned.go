@@ -74,6 +74,9 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)
+		if old.Sent == r.last.Sent { // Older ones may have rows that the migration has changed.
+			old = r.reshaped(old)
+		}
 		if !r.mayDeleteBy(old) {
 			return nil
 		}

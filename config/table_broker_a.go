@@ -45,7 +45,7 @@ var brokerTableA = []Def{
 	{Name: "controller.socket.timeout.ms", Type: Int, Default: "30000", ReadOnly: true, Doc: "How long a request from a controller to a broker may take."},
 	{Name: "cordoned.log.dirs", Type: List, check: listOf(), Scope: PerBroker, Use: Used, Doc: "Log directories that get no new replicas, or * for all."},
 	{Name: "create.topic.policy.class.name", Type: Class, NullDefault: true, ReadOnly: true, Doc: "Java class that would validate new topics."},
-	{Name: "default.replication.factor", Type: Int, Default: "1", ReadOnly: true, Use: Used, Doc: "Replication factor of topics that are created without one. The default is 3 with three or more voters."},
+	{Name: "default.replication.factor", Type: Int, Default: "1", ReadOnly: true, Use: Used, Doc: "Replication factor of topics that are created without one. The default is 3 with three or more brokers."},
 	{Name: "delegation.token.expiry.check.interval.ms", Type: Long, Default: "3600000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "How often to check for expired delegation tokens."},
 	{Name: "delegation.token.expiry.time.ms", Type: Long, Default: "86400000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Lifetime of a delegation token until it must be renewed."},
 	{Name: "delegation.token.max.lifetime.ms", Type: Long, Default: "604800000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Age at which a delegation token can no longer be renewed."},

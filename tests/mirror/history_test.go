@@ -324,14 +324,10 @@ func TestDivergenceEndsWithItsTopic(t *testing.T) {
 	mirror.wantOrders("a", "b", "undone")
 }
 
-func TestTombstoneIsPurgedWhileTheMirrorIsAway(t *testing.T) { testPurgedTombstone(t, "compact") }
-
-func TestTopicIsCompactedOnlyWhileTheMirrorIsAway(t *testing.T) { testPurgedTombstone(t, "delete") }
-
-func testPurgedTombstone(t *testing.T, policy string) {
+func TestTombstoneIsPurgedWhileTheMirrorIsAway(t *testing.T) {
 	source, mirror := startPair(t, "log.cleaner.backoff.ms=50")
-	source.run("kafka-topics --create --topic state --config cleanup.policy="+policy+
-		" --config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
+	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
 	cl := source.client(kgo.DisableIdempotentWrite())
 	write := func(key string, value []byte) {
 		r := &kgo.Record{Topic: "state", Key: []byte(key), Value: value}
@@ -341,13 +337,13 @@ func testPurgedTombstone(t *testing.T, policy string) {
 	write("kept", []byte("kept"))
 	mirror.awaitCutAfter(time.Now())
 	mirror.cluster.Kill()
-	source.run("topic set state cleanup.policy=compact delete.retention.ms=1", 0)
+	source.run("topic set state delete.retention.ms=1", 0)
 	write("deleted", nil)
 	testenv.WaitFor(t, timeout, "the removal of the tombstone", func() bool {
 		write("filler", []byte("filler"))
 		return !strings.Contains(source.run("consume state --keys", 0), "deleted")
 	})
-	source.run("topic set state --reset delete.retention.ms cleanup.policy="+policy, 0)
+	source.run("topic set state --reset delete.retention.ms", 0)
 	mirror.cluster.Start()
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("consume state", 0, "^kept\n(filler\n)+$")

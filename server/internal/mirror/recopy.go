@@ -33,12 +33,11 @@ func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bo
 	return cfg.CleanupCompact
 }
 
-// hasLostSight reports whether a copy was last caught up before an interruption. The source may
-// have had another cleanup.policy or a lower delete.retention.ms meanwhile. A copy that has begun
-// in this leader epoch and never caught up is exempt, because each failure of the link would begin
-// it again.
+// hasLostSight reports whether a compacted copy was last caught up before an interruption. The
+// source may have had a lower delete.retention.ms meanwhile. A copy that has begun in this leader
+// epoch and never caught up is exempt, because each failure of the link would begin it again.
 func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time, caughtUp bool) bool {
-	if !caughtUp && !current.IsZero() {
+	if !x.replica.Config().CleanupCompact || !caughtUp && !current.IsZero() {
 		return false
 	}
 	recent := func(t time.Time) bool {

@@ -258,6 +258,29 @@ func TestAcceptedLossOnTheMirrorPreventsACutover(t *testing.T) {
 	mirror.await("mirror promote --force --keep-all", 0, "Warning: "+lost)
 }
 
+func TestPlainLogIsKeptIfTheSourceLosesASegment(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("topic set orders segment.ms=1", 0)
+	source.run("produce orders <lost", 0)
+	mirror.wantOrders("a", "b", "lost")
+	source.pointAt(nil)
+	source.run("produce orders <later", 0)
+	n := source.cluster.Nodes[0]
+	dir := filepath.Join(n.Dir(), "orders-0")
+	n.Stop()
+	must(t, os.Remove(filepath.Join(dir, "00000000000000000002.log")))
+	n.Restart()
+	n.AllowErrors()
+	n.WaitLog("partition is offline")
+	n.Stop()
+	must(t, os.Remove(filepath.Join(dir, "damage.txt")))
+	n.Restart()
+	n.AllowErrors()
+	source.pointAt(source)
+	mirror.await("mirror", 1, lostRecords)
+	mirror.wantOrders("a", "b", "lost")
+}
+
 // The source starts beyond the end of the copy, as after the loss of its first segments.
 func TestRecordsThatTheSourceLosesAtItsStartAreKept(t *testing.T) {
 	source, mirror := startPair(t)

@@ -102,6 +102,7 @@ type state struct {
 	Reading      bool      `json:"reading,omitempty"`
 	Orphans      []*run    `json:"orphans,omitempty"`     // like Open, in a deleted topic
 	Unexpired    time.Time `json:"unexpired,omitzero"`    // see partition.Mirror.UnexpiredUntil
+	Unkept       time.Time `json:"unkept,omitzero"`       // see partition.Mirror.UnkeptAt
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 
 	node int32 // the leader; set by collect

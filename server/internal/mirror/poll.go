@@ -37,6 +37,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.HW = o.HW
 		s.End = o.End
 		s.Unexpired = replica.Mirror().UnexpiredUntil()
+		s.Unkept = replica.Mirror().UnkeptAt()
 		s.Intact = max(o.Start, replica.Mirror().History().Horizon)
 		open, err := openProducers(replica)
 		for _, p := range open {

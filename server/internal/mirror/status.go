@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -168,6 +169,11 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
 				"retention has ended; their files stay in .truncated or in the partition's "+
 				"directory until "+minuteOf(c.Unexpired))
+		}
+		// Kafka Streams trims its repartition topics all the time.
+		if c.state != nil && !c.Unkept.IsZero() && !strings.HasSuffix(c.topic, "-repartition") {
+			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
+				"retention has ended, and the mirror had no room to keep them")
 		}
 	}
 	return list

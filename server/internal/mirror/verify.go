@@ -113,6 +113,10 @@ func (f *fetcher) concludeLocked(x *slot) error {
 	if x.comparesStaged {
 		return nil
 	}
+	inGap := c != nil && !c.proves() && c.start < c.end
+	if inGap && !x.replica.Config().CleanupCompact { // Then only a loss leaves a gap.
+		return diverged(x.end)
+	}
 	if err := f.noteCompared(x, c.proves()); err != nil {
 		return err
 	}
@@ -132,7 +136,7 @@ func (f *fetcher) concludeLocked(x *slot) error {
 				return func(yield func(protocol.Batch, error) bool) { yield(last, nil) }
 			}))
 	}
-	if c == nil || c.proves() || c.start >= c.end {
+	if !inGap {
 		return nil
 	}
 	// The source has compacted the last batches away, or else others at their offsets. Only a new

@@ -31,6 +31,7 @@ type mirrorState struct {
 	staged   atomic.Bool // the directory may have files of a Replacement
 
 	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
+	unkeptAt       atomic.Pointer[time.Time] // see UnkeptAt
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }

@@ -129,6 +129,38 @@ func TestNewCopyIsDiscardedIfItsLeaderEndsBelowItsHorizon(t *testing.T) {
 	}
 }
 
+func wantAside(t *testing.T, p *Partition, kind asideKind, want int) {
+	t.Helper()
+	if n := p.env.dir.countCopiesOf(p.key, kind); n != want {
+		t.Errorf("there are %d copies of the kind %s, want %d", n, kind, want)
+	}
+}
+
+func TestNewCopyWithALaterStartCountsAsADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		cfg := *p.Config()
+		cfg.SourceRetentionMs = -1
+		cfg.SourceRetentionBytes = -1
+		p.cfg.Store(&cfg)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
+		f := p.Mirror().Follower(5)
+		_, err := f.Position()
+		must(t, err)
+		must(t, f.Recopy(2, 5, start))
+		time.Sleep(time.Minute)
+		wantAside(t, p, deletedRecords, 1)
+		if p.Mirror().UnexpiredUntil().IsZero() {
+			t.Error("the deletion is not reported")
+		}
+
+		p.env.dir.removeCopiesOf("t", 0) // A later topic of that name is deleted.
+		time.Sleep(time.Minute)
+		wantAside(t, p, deletedRecords, 1)
+	})
+}
+
 func TestOldLogsLeaveRoomForADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := leadMirror(t, vfs.NewMem(), 5)
@@ -136,7 +168,7 @@ func TestOldLogsLeaveRoomForADeletion(t *testing.T) {
 		cfg.SourceRetentionMs = -1
 		cfg.SourceRetentionBytes = -1
 		p.cfg.Store(&cfg)
-		for range maxAsideCopies {
+		for range maxAsideCopies + 1 {
 			appendMirrored(t, p, 5, batchesAt(t, 1, 0))
 			f := p.Mirror().Follower(5)
 			_, err := f.Position()
@@ -150,9 +182,8 @@ func TestOldLogsLeaveRoomForADeletion(t *testing.T) {
 		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
 		must(t, p.Mirror().Trim(2))
 		time.Sleep(time.Minute)
-		if n := p.env.dir.countCopiesOf(p.key); n != maxOldLogs+1 {
-			t.Errorf("there are %d copies", n)
-		}
+		wantAside(t, p, oldLog, maxAsideCopies)
+		wantAside(t, p, deletedRecords, 1)
 	})
 }
 
@@ -174,14 +205,17 @@ func TestCopiesOnAFullerDiskTakeATenthOfItsFreeSpace(t *testing.T) {
 			must(t, err)
 			disk.SetCapacity(total - usable + free)
 			must(t, p.Mirror().Trim(end+2))
+			must(t, p.Space().Roll(end, start))
+			must(t, p.applyRetention(start))
 			time.Sleep(time.Minute)
-			if n := p.env.dir.countCopiesOf(p.key); n != want {
-				t.Errorf("with %d free bytes there are %d copies, want %d", free, n, want)
-			}
+			wantAside(t, p, deletedRecords, want)
 		}
 		trim(others/10, 1)
 		size := p.env.dir.bytesOfCopies()
 		trim(14*size, 1)
+		if p.Mirror().UnkeptAt().IsZero() {
+			t.Error("the lack of room is not reported")
+		}
 		trim(30*size, 2)
 		time.Sleep(25 * time.Hour)
 		if bytes := p.env.dir.bytesOfCopies(); size == 0 || bytes != 0 {

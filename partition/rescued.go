@@ -40,6 +40,9 @@ type doubtfulCopy struct {
 // stem returns the part of a copy's name that identifies its partition. It is the key of doubtful.
 func stem(name string) string { return name[:strings.LastIndexByte(name, '.')] }
 
+// idOf returns the rest of a copy's name or path, which begins with its id.
+func idOf(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
+
 // installCopy durably renames a staged copy. If staged is "", an earlier attempt has renamed it,
 // but may not have synced that. A copy in logdir.TruncatedDir expires after lifetime.
 func (s *LogDir) installCopy(staged, path string, lifetime time.Duration) error {
@@ -131,11 +134,16 @@ func (s *LogDir) expireCopy(path string, delay time.Duration) {
 	s.env.scheduler.After(delay, func(time.Time) { s.removeCopy(key, path) })
 }
 
-// countCopiesOf returns the number of a partition's copies in logdir.TruncatedDir.
-func (s *LogDir) countCopiesOf(k logdir.Key) int {
+// countCopiesOf returns the number of a partition's copies of one kind in logdir.TruncatedDir.
+func (s *LogDir) countCopiesOf(k logdir.Key, kind asideKind) (n int) {
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
-	return len(s.copies.doubtful[stem(logdir.TruncatedName(k.Topic, k.Index, [16]byte{}))])
+	for _, d := range s.copies.doubtful[stem(logdir.TruncatedName(k.Topic, k.Index, [16]byte{}))] {
+		if strings.HasPrefix(idOf(d.path), string(kind)) {
+			n++
+		}
+	}
+	return n
 }
 
 // bytesOfCopies returns the size of all copies in logdir.TruncatedDir.
@@ -145,13 +153,16 @@ func (s *LogDir) bytesOfCopies() int64 {
 	return s.copies.bytes
 }
 
-// removeCopiesOf removes the copies of a deleted partition from logdir.TruncatedDir.
+// removeCopiesOf removes the copies of a deleted partition from logdir.TruncatedDir, except for
+// those that have an asideKind.
 func (s *LogDir) removeCopiesOf(topic string, index int32) {
 	key := stem(logdir.TruncatedName(topic, index, [16]byte{}))
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
 	for _, d := range s.copies.doubtful[key] {
-		s.env.scheduler.After(0, func(time.Time) { s.removeCopy(key, d.path) })
+		if !strings.HasPrefix(idOf(d.path), asidePrefix) {
+			s.env.scheduler.After(0, func(time.Time) { s.removeCopy(key, d.path) })
+		}
 	}
 }
 

@@ -66,7 +66,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	unexpired := p.unexpiredLocked(segments, n, now)
 	removed, err := p.removeBeforeLocked(base)
 	if unexpired && len(removed) > 0 {
-		p.keepUnexpired(removed)
+		p.keepAside(removed, deletedRecords)
 	}
 	for _, r := range removed {
 		p.unlinkLater(r)

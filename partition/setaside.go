@@ -17,6 +17,18 @@ import (
 
 const asideMark = "aside"
 
+// An asideKind begins the id in the name of a copy that a mirror has set aside. Such a copy stays
+// for its whole lifetime, because a later topic may have the same name.
+type asideKind string
+
+const (
+	asidePrefix = "a51de"
+
+	replacedTopic  asideKind = asidePrefix + "0"
+	deletedRecords asideKind = asidePrefix + "1"
+	oldLog         asideKind = asidePrefix + "2" // of a partition that was copied again
+)
+
 // Release lets a deletion remove the records at once, although they are a mirror's copy.
 func (m Mirror) Release() { m.p.mirror.released.Store(true) }
 
@@ -37,8 +49,9 @@ func asideName(p *Partition) string {
 }
 
 // setAside moves a -delete directory to logdir.TruncatedDir.
-func (s *LogDir) setAside(dir string, key logdir.Key) error {
+func (s *LogDir) setAside(dir string, key logdir.Key, kind asideKind) error {
 	name := logdir.TruncatedName(key.Topic, key.Index, protocol.NewUUID())
+	name = stem(name) + "." + string(kind) + idOf(name)[len(kind):]
 	path := filepath.Join(s.dir, logdir.TruncatedDir, name)
 	lifetime := s.asideLifetime()
 	// A later start derives the end of the lifetime from this time.

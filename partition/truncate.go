@@ -225,13 +225,13 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 	segments := p.log.Segments()
 	skips := offset > p.log.End()
 	unexpired := (f.leads || skips) && p.unexpiredLocked(segments, len(segments), now)
+	kind := oldLog // The source may have lost some of its records.
+	if skips || unexpired && offset > start && p.trimsUnexpiredLocked(offset, now) {
+		kind = deletedRecords
+	}
 	removed, err := p.log.ResetTo(offset, now)
-	switch {
-	case err != nil, !unexpired, len(removed) == 0:
-	case skips:
-		p.keepUnexpired(removed)
-	default:
-		p.keepOldLog(removed)
+	if err == nil && unexpired && len(removed) > 0 {
+		p.keepAside(removed, kind)
 	}
 	if err == nil {
 		err = p.hold(held)

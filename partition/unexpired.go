@@ -16,13 +16,11 @@ import (
 // Some topics are trimmed all the time, such as the repartition topics of Kafka Streams. Their
 // segments must not fill the disk.
 const (
-	maxAsideCopies = 4 // of one partition
+	maxAsideCopies = 4 // of one partition and kind
 	// Copies are kept while a quarter of the disk stays free. On a fuller disk, all copies together
 	// may take a tenth of the free space.
 	minFreeFraction  = 4
 	maxAsideFraction = 10
-	// maxOldLogs leaves copies for deletions, however often a log is copied again.
-	maxOldLogs = 2
 )
 
 // UnexpiredUntil returns the end of the grace period for the last records that this process has
@@ -30,6 +28,16 @@ const (
 func (m Mirror) UnexpiredUntil() time.Time {
 	if until := m.p.mirror.unexpiredUntil.Load(); until != nil && time.Now().Before(*until) {
 		return *until
+	}
+	return time.Time{}
+}
+
+// UnkeptAt returns when this process last had no room for such records. It is zero if that is
+// longer ago than the grace period.
+func (m Mirror) UnkeptAt() time.Time {
+	at := m.p.mirror.unkeptAt.Load()
+	if at != nil && time.Since(*at) < m.p.env.dir.asideLifetime() {
+		return *at
 	}
 	return time.Time{}
 }
@@ -81,7 +89,7 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	dir := p.env.dir
 	segments := p.log.Segments()
 	size := totalSize(segments[:min(countBefore(segments, p.log.Start())+1, len(segments))])
-	if !p.hasRoomAside(maxAsideCopies, size, 0) {
+	if !p.hasRoomAside(deletedRecords, size) {
 		return nil
 	}
 	p.mirror.unexpiredUntil.Store(new(time.Now().Add(dir.asideLifetime())))
@@ -98,49 +106,45 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	return nil
 }
 
-// hasRoomAside reports whether the partition may get another copy of a size, if its log is about to
-// grow by some bytes.
-func (p *Partition) hasRoomAside(maxCopies int, size, growth int64) bool {
+// hasRoomAside reports whether the partition may get another copy of a size. A log that is being
+// replaced needs room for its new copy first.
+func (p *Partition) hasRoomAside(kind asideKind, size int64) bool {
 	dir := p.env.dir
-	total, usable, err := p.env.fsys.Usage(dir.dir)
-	if err != nil || dir.countCopiesOf(p.key) >= maxCopies {
+	total, free, err := p.env.fsys.Usage(dir.dir)
+	if err != nil || dir.countCopiesOf(p.key, kind) >= maxAsideCopies {
 		return false
 	}
-	free := usable - growth
+	if info, err := p.env.fsys.Stat(filepath.Join(p.dir, logdir.ReplacementFile)); err == nil {
+		free -= info.Size()
+	}
 	return free >= total/minFreeFraction || dir.bytesOfCopies()+size <= free/maxAsideFraction
 }
 
-func removedSize(removed []log.Removed) (size int64) {
+// keepAside moves the records of removed segments to logdir.TruncatedDir, if there is room. The
+// caller still unlinks the segments. A crash before the move loses the records.
+func (p *Partition) keepAside(removed []log.Removed, kind asideKind) {
+	size := int64(0)
 	for _, r := range removed {
 		size += r.Size
 	}
-	return size
-}
-
-// keepUnexpired keeps the records of removed segments, if there is room.
-func (p *Partition) keepUnexpired(removed []log.Removed) {
-	if !p.hasRoomAside(maxAsideCopies, removedSize(removed), 0) {
+	now := time.Now()
+	switch hasRoom := p.hasRoomAside(kind, size); {
+	case hasRoom && kind == deletedRecords:
+		p.mirror.unexpiredUntil.Store(new(now.Add(p.env.dir.asideLifetime())))
+		p.moveAside(removed, kind)
+	case hasRoom:
+		p.moveAside(removed, kind)
+	case kind == deletedRecords:
 		p.mirror.unexpiredUntil.Store(nil)
+		p.mirror.unkeptAt.Store(&now)
 		p.logger().Info("there is no room to keep records that the mirror's source has deleted",
 			"end", removed[len(removed)-1].Next)
-		return
-	}
-	p.mirror.unexpiredUntil.Store(new(time.Now().Add(p.env.dir.asideLifetime())))
-	p.moveAside(removed)
-}
-
-// keepOldLog keeps the segments that a new copy replaces, if there is room for both. The source may
-// have lost some of their records.
-func (p *Partition) keepOldLog(removed []log.Removed) {
-	size := removedSize(removed)
-	if p.hasRoomAside(maxOldLogs, size, size) {
-		p.moveAside(removed)
+	default:
+		p.logger().Warn("there is no room to keep the log that a new copy replaces")
 	}
 }
 
-// moveAside moves the records of removed segments to logdir.TruncatedDir. The caller still unlinks
-// the segments. A crash before the move loses the records.
-func (p *Partition) moveAside(removed []log.Removed) {
+func (p *Partition) moveAside(removed []log.Removed, kind asideKind) {
 	dir := p.env.dir
 	staged := filepath.Join(dir.dir, p.suffixedName(supersededSuffix))
 	if err := p.stageRemoved(staged, removed); err != nil {
@@ -152,7 +156,7 @@ func (p *Partition) moveAside(removed []log.Removed) {
 			err = p.env.fsys.SyncDir(staged)
 		}
 		if err == nil {
-			err = dir.setAside(staged, p.key)
+			err = dir.setAside(staged, p.key, kind)
 		}
 		if err != nil {
 			p.logger().Warn("cannot keep the records that the mirror's source has deleted",

@@ -71,6 +71,25 @@ func TestRowsThatReturnInAFailoverAreNotSentAgain(t *testing.T) {
 	}
 }
 
+func TestRenameAndFailoverNeedADecision(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	s.insert(topic, "a")
+	s.exec(`ALTER TABLE outbox RENAME TO events`)
+	standby := s.startStandby()
+	standby.crash()
+	relay := s.launch("--table", "events")
+	s.read(topic, 1)
+	relay.stop()
+	s.failOver(standby)
+	s.server = standby
+	s.exec(`ALTER TABLE events RENAME TO outbox`)
+	answer := s.launch().await(`another timeline .* --take-over ([\w/]+)`)[1]
+	s.launch("--take-over", answer)
+	s.expect(topic, "a")
+}
+
 func TestCopyKeepsTheReceiptOfItsOriginal(t *testing.T) {
 	s := newSite(t)
 	s.createOutbox()

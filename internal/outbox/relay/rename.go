@@ -2,7 +2,10 @@ package relay
 
 import (
 	"context"
+	"fmt"
 	"strings"
+
+	"oncelog/internal/outbox"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -20,6 +23,14 @@ func (r *relay) followRename(ctx context.Context, stored storedReceipt) (storedR
 	last, _, err := r.receiptUnderAnotherName(ctx)
 	if !last.found || err != nil {
 		return stored, err
+	}
+	if last.Origin != r.table.Identity().Origin && last.Previous != stored.Successor &&
+		last.Origin != r.TakeOver {
+		return stored, outbox.SetupError(fmt.Sprintf("the brokers have receipts for the table %s "+
+			"under another name, from another timeline of its database. If the table continues "+
+			"those, as after a rename and a failover, start the relay with --take-over %s. If it "+
+			"is in a clone of that database, start the relay with --unrelated-to %[2]s",
+			r.Names, last.Origin))
 	}
 	earlier, err := r.fence(ctx, last.Previous)
 	if err != nil {
@@ -44,7 +55,6 @@ func (r *relay) receiptUnderAnotherName(
 	ctx context.Context,
 ) (last storedReceipt, reused bool, err error) {
 	server := "-" + r.id[len(strings.TrimRight(r.id, digits)):]
-	origin := r.table.Identity().Origin
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		key := string(record.Key)
 		found := storedReceipt{found: true, time: record.Timestamp}
@@ -57,7 +67,7 @@ func (r *relay) receiptUnderAnotherName(
 			reused = reused || key == last.Previous
 		case key == r.id && found.Successor == "":
 			last = storedReceipt{}
-		case key != r.id && found.Origin == origin: // A promoted clone has another timeline.
+		case key != r.id && found.Origin != r.UnrelatedTo:
 			last = found
 			last.Previous = key
 			reused = false

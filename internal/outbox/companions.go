@@ -141,10 +141,12 @@ func (s *session) unreserve(ctx context.Context, r Receipt) error {
 	if !repeated || s.options.Keep == 0 {
 		return nil
 	}
-	_, err := s.change(ctx, fmt.Sprintf(`DELETE FROM %s k WHERE topic IS NULL
-		AND number > %d AND number <= %d AND EXISTS (SELECT FROM %s t WHERE t.%s = k.id)
+	named, args := s.named(r)
+	_, err := s.change(ctx, fmt.Sprintf(`DELETE FROM %s WHERE topic IS NULL
+		AND number > %d AND number <= %d AND id = ANY(ARRAY(SELECT t.%s FROM %s t WHERE %s))
 		AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)`,
-		s.nameOf(sentTable), r.Sent-int64(len(r.IDs)), r.Sent, s.qualified, s.column(ID)))
+		s.nameOf(sentTable), r.Sent-int64(len(r.IDs)), r.Sent, s.column(ID), s.qualified, named),
+		args...)
 	return err
 }
 

@@ -274,29 +274,36 @@ func (s *session) Reaches(ctx context.Context, transaction int64) (bool, error) 
 	return err == nil && rows[0][0] == "t", err
 }
 
-// Delete commits without waiting, because the next call of Confirm makes it durable.
-func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
-	// A join on the pairs would be planned as a nested loop. This is a binary search.
-	position := fmt.Sprintf("width_bucket(%s::bigint, $1::bigint[])", s.column(ID))
-	// The subquery hides the ids from the planner, which would make an estimate for each.
-	const ids = "(SELECT $1::bigint[])::bigint[]"
-	sql := fmt.Sprintf("DELETE FROM %s WHERE %s = ANY(%s) AND %s = ($2::%s[])[%s] "+
-		"AND "+columnVersions+" = $4::text "+
-		"AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)",
-		s.qualified, s.column(ID), ids, s.fields[createdField], s.createdType, position)
+// position returns the expression for a row's place in the array $1 of ascending ids. It is a
+// binary search, whereas a join would be planned as a nested loop.
+func (s *session) position() string {
+	return fmt.Sprintf("width_bucket(%s::bigint, $1::bigint[])", s.column(ID))
+}
+
+// named returns the condition for the ids and times of a receipt, with its two arguments.
+func (s *session) named(r Receipt) (where string, args [][]byte) {
 	createdOID := uint32(timestampOID)
 	if s.createdType == timestamptz {
 		createdOID = timestamptzOID
 	}
-	args := [][]byte{
-		array(bigintOID, r.IDs), array(createdOID, r.Created), []byte(s.qualified),
-		[]byte(s.versions),
-	}
-	if r.Shape == s.digest() && len(r.Hashes) == len(r.IDs) {
-		sql += fmt.Sprintf(" AND %s = ($5::bigint[])[%s]", s.hash(), position)
+	// The subquery hides the ids from the planner, which would make an estimate for each.
+	where = fmt.Sprintf("%s = ANY((SELECT $1::bigint[])::bigint[]) AND %s = ($2::%s[])[%s]",
+		s.column(ID), s.fields[createdField], s.createdType, s.position())
+	return where, [][]byte{array(bigintOID, r.IDs), array(createdOID, r.Created)}
+}
+
+// Delete commits without waiting, because the next call of Confirm makes it durable.
+func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
+	named, args := s.named(r)
+	sql := fmt.Sprintf("DELETE FROM %s WHERE %s AND "+columnVersions+" = $4::text "+
+		"AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)",
+		s.qualified, named)
+	args = append(args, []byte(s.qualified), []byte(s.versions))
+	if len(r.Hashes) == len(r.IDs) {
+		sql += fmt.Sprintf(" AND %s = ($5::bigint[])[%s]", s.hash(), s.position())
 		args = append(args, array(bigintOID, r.Hashes))
 	}
-	number := fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), position)
+	number := fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), s.position())
 	if s.options.Keep > 0 && r.Sent > 0 {
 		sql = s.keeping(sql, number)
 	}
@@ -308,31 +315,15 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 		err = s.checkShape(ctx)
 	}
 	if err == nil && n < int64(len(r.IDs)) && s.options.Keep > 0 && r.Sent > 0 {
-		updated := fmt.Sprintf("%s = ANY($1::bigint[]) AND %s = ($2::%s[])[%s]",
-			s.column(ID), s.fields[createdField], s.createdType, position)
-		_, err = s.change(ctx, s.reserving(updated, number), args[:2]...)
+		_, err = s.change(ctx, s.reserving(named, number), args[:2]...)
 	}
 	return n, err
 }
 
-// Changed asks the statistics, which outlast a rewrite of the table, whereas a row's xmin does not.
-func (s *session) Changed(ctx context.Context, r Receipt) (ids []int64, updated bool, err error) {
-	rows, err := s.query(ctx, fmt.Sprintf(`SELECT %[1]s, (SELECT
-			sum(pg_stat_get_tuples_updated(part)) > 0
-			FROM (SELECT $3::oid UNION SELECT relid FROM pg_partition_tree($3::oid)) p (part))
-		FROM %[2]s WHERE %[1]s = ANY($1::bigint[])
-			AND %[3]s <> ($2::bigint[])[width_bucket(%[1]s::bigint, $1::bigint[])] ORDER BY 1`,
-		s.column(ID), s.qualified, s.hash()), arrayText(r.IDs), arrayText(r.Hashes), s.oid)
-	for _, row := range rows {
-		id, _ := strconv.ParseInt(row[0], 10, 64)
-		ids = append(ids, id)
-		updated = row[1] == "t"
-	}
-	return ids, updated, err
-}
-
-func arrayText(values []int64) string {
-	return strings.NewReplacer("[", "{", " ", ",", "]", "}").Replace(fmt.Sprint(values))
+func (s *session) CountChanged(ctx context.Context, r Receipt) (int64, error) {
+	named, args := s.named(r)
+	return s.change(ctx, fmt.Sprintf("SELECT FROM %s WHERE %s AND %s <> ($3::bigint[])[%s]",
+		s.qualified, named, s.hash(), s.position()), append(args, array(bigintOID, r.Hashes))...)
 }
 
 func (s *session) NextID(ctx context.Context) (id int64, known bool, err error) {

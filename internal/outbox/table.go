@@ -31,13 +31,12 @@ type Table interface {
 	Confirm(ctx context.Context, id int64) (transaction int64, err error)
 	// Reaches reports whether the database's history is as long as when Confirm gave a transaction.
 	Reaches(ctx context.Context, transaction int64) (bool, error)
-	// Delete removes the rows of a receipt that still exist and have not been updated, and returns
+	// Delete removes the rows of a receipt that still exist and have the same hashes, and returns
 	// their number. It moves them to the archive if there is one. It fails if the table's
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
-	// Changed returns the ids of a receipt whose rows have other hashes now, whatever its Shape,
-	// and whether anybody is known to have updated a row of the table.
-	Changed(context.Context, Receipt) (ids []int64, updated bool, err error)
+	// CountChanged returns the number of a receipt's rows that have other hashes now.
+	CountChanged(context.Context, Receipt) (int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
 	// number. The selection must have Only.
 	MoveToDeadLetters(ctx context.Context, q Selection, problem string) (int64, error)

@@ -384,34 +384,41 @@ func TestRenameThatIsUndoneSendsNoRowTwice(t *testing.T) {
 	}
 }
 
-func TestUpdateJustBeforeAMigrationIsNotDeleted(t *testing.T) {
-	const update = `UPDATE outbox SET value = '2'; `
+func TestContentThatAMigrationChangesNeedsADecision(t *testing.T) {
 	const retype = `ALTER TABLE outbox ALTER value TYPE jsonb USING value::jsonb`
+	const retime = `, ALTER created_at TYPE timestamptz USING created_at + interval '1h'`
 	for name, c := range map[string]struct{ migration, answer, want string }{
-		"only inserts": {retype, "", "1e1"},
-		"updated":      {update + retype, "--unrelated-to", "1e1 2"},
-		"not updated":  {retype, "--take-over", "1e1"},
+		"updated":       {`UPDATE outbox SET value = '2'; ` + retype, "--unrelated-to", "1e1 2"},
+		"not updated":   {retype, "--take-over", "1e1"},
+		"and its times": {retype + retime, "--take-over", "1e1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
 			s.createOutbox()
 			topic := s.createTopic("orders", 1)
-			if c.answer != "" {
-				s.insert(topic, "0")
-				s.exec(update + `DELETE FROM outbox; SELECT pg_stat_force_next_flush()`)
-				s.number(`SELECT 1 FROM pg_stat_user_tables WHERE n_tup_upd > 0`)
-			}
 			relay := s.launch()
 			relay.await("Relaying")
 			s.migrateInRound(topic, "1e1", `LOCK outbox; `+c.migration)
-			if c.answer != "" {
-				answer := relay.await(`1 row with another content .* ` + c.answer + ` (\w+)`)[1]
-				relay.kill()
-				s.launch(c.answer, answer)
-			}
+			answer := relay.await(`1 row with .* ` + c.answer + ` (\S+),`)[1]
+			relay.kill()
+			s.launch(c.answer, answer)
 			s.awaitRows(0)
 			s.exec(`ALTER TABLE outbox ALTER value TYPE text`)
 			s.expect(topic, c.want)
 		})
 	}
+}
+
+func TestOlderReceiptDeletesNoUpdateAfterAMigration(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	relay := s.launch()
+	relay.await("Relaying")
+	s.migrateInRound(topic, "a", `LOCK outbox; UPDATE outbox SET topic = 'missing'`)
+	relay.await("holds up")
+	s.expect(topic, "a")
+	s.exec(`ALTER TABLE outbox ALTER key TYPE bytea USING key::bytea`)
+	relay.await(`1 row with another content`)
+	s.awaitRows(1)
 }

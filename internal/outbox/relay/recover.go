@@ -64,9 +64,6 @@ func (r *relay) recover(ctx context.Context) (err error) {
 		return err
 	}
 	r.last = last.Receipt
-	if err := r.checkRetyped(ctx); err != nil {
-		return err
-	}
 	if err := r.deleteRows(ctx); err != nil {
 		return err
 	}

@@ -90,8 +90,6 @@ type relay struct {
 	holds    holds
 	payments map[string]*payment // by topic
 	searched bool                // for rows that have returned
-	// sameShape is an earlier Identity.Shape whose hashes still count, or "".
-	sameShape string
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -178,7 +176,6 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
 	r.searched = false
-	r.sameShape = ""
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
 	if r.Counters.Gap.Load() {
@@ -238,7 +235,7 @@ func (r *relay) lock(ctx context.Context) error {
 
 func (r *relay) deleteRows(ctx context.Context) (err error) {
 	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
-		_, err = r.table.Delete(ctx, r.last)
+		_, err = r.delete(ctx, r.last)
 	}
 	r.inDoubt = err != nil
 	return err

@@ -74,9 +74,6 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)
-		if old.Sent == r.last.Sent { // Older ones may have rows that the migration has changed.
-			old = r.reshaped(old)
-		}
 		if !r.mayDeleteBy(old) {
 			return nil
 		}
@@ -92,7 +89,7 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 		return 0, err
 	}
 	for _, old := range onlyNewest(naming) {
-		n, err := r.table.Delete(ctx, old)
+		n, err := r.delete(ctx, old)
 		deleted += n
 		if err != nil {
 			return deleted, err
@@ -146,7 +143,7 @@ func (r *relay) mayDeleteBy(receipt outbox.Receipt) bool {
 // checkRebuilt refuses if the rows of the last receipt may have been copied to a new table under
 // other ids. Only their creation times show that, which unsent rows may share.
 func (r *relay) checkRebuilt(ctx context.Context) error {
-	if !r.isRebuilt(r.last) || r.UnrelatedTo == r.last.Times {
+	if !r.isRebuilt(r.last) || r.UnrelatedTo == r.migrationName() {
 		return nil
 	}
 	rows, err := r.table.List(ctx, math.MinInt64, math.MaxInt64)
@@ -155,7 +152,7 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 	}
 	retimed, _ := retime(r.last, rows, roundingMicros)
 	if namesAny(retimed, rows) && r.mayDeleteBy(r.last) {
-		if n, err := r.table.Delete(ctx, retimed); n == int64(len(retimed.IDs)) || err != nil {
+		if n, err := r.delete(ctx, retimed); n == int64(len(retimed.IDs)) || err != nil {
 			return err // The ids were kept.
 		}
 	}
@@ -174,7 +171,7 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 		"on have the creation times of the last %s that were sent, with the ids %d to %d. Delete "+
 		"those that are copies of them, and start the relay with --unrelated-to %s", r.Names,
 		suspects[0], prose.Count(len(times), "row"), r.last.IDs[0], slices.Max(r.last.IDs),
-		r.last.Times))
+		r.migrationName()))
 }
 
 // deleteMigrated deletes the rows of the last receipt whose times a migration has changed. If that
@@ -184,18 +181,19 @@ func (r *relay) deleteMigrated(ctx context.Context, rows outbox.Receipt) error {
 		return nil
 	}
 	tolerance := uint64(roundingMicros)
-	if r.TakeOver == r.last.Times {
+	if r.TakeOver == r.migrationName() {
 		tolerance = math.MaxUint64
 	}
 	retimed, others := retime(r.last, rows, tolerance)
-	if len(others) > 0 && r.UnrelatedTo != r.last.Times {
+	if len(others) > 0 && r.UnrelatedTo != r.migrationName() {
 		return outbox.SetupError(fmt.Sprintf("table %s has %s with the id of a sent row but "+
 			"another creation time, from the id %d on, and that column was migrated. If the "+
 			"migration has changed the times, start the relay with --take-over %s, which deletes "+
 			"them. If the ids have started again, start it with --unrelated-to %[4]s, which "+
-			"sends them", r.Names, prose.Count(len(others), "row"), others[0], r.last.Times))
+			"sends them", r.Names, prose.Count(len(others), "row"), others[0],
+			r.migrationName()))
 	}
-	_, err := r.table.Delete(ctx, retimed)
+	_, err := r.delete(ctx, retimed)
 	return err
 }
 

@@ -8,38 +8,33 @@ import (
 	"oncelog/internal/prose"
 )
 
-// A migration of a sent column may change the hashes of rows that nobody has updated. So a receipt
-// from before it names rows only by their ids and times, and would delete an update unsent.
-
-// checkRetyped lets the hashes of the last receipt count again if the migration has left them
-// alone. Otherwise it refuses, unless the application only inserts.
-func (r *relay) checkRetyped(ctx context.Context) error {
-	earlier := r.last.Shape
-	if len(r.last.Hashes) == 0 || earlier == r.table.Identity().Shape || r.isRebuilt(r.last) {
-		return nil
-	}
-	changed, updated, err := r.table.Changed(ctx, r.last)
+// delete deletes the rows of a receipt whose hashes are the same. Another hash shows an update,
+// unless a migration may have changed it. Only an operator can tell those apart.
+func (r *relay) delete(ctx context.Context, receipt outbox.Receipt) (int64, error) {
 	switch {
-	case err != nil:
+	case len(receipt.Hashes) == 0, receipt.Shape == r.table.Identity().Shape:
+	case r.UnrelatedTo == r.migrationName():
+	case r.TakeOver == r.migrationName():
+		receipt.Hashes = nil
+	default:
+		if err := r.checkUnchanged(ctx, receipt); err != nil {
+			return 0, err
+		}
+	}
+	return r.table.Delete(ctx, receipt)
+}
+
+func (r *relay) checkUnchanged(ctx context.Context, receipt outbox.Receipt) error {
+	changed, err := r.table.CountChanged(ctx, receipt)
+	if changed == 0 || err != nil {
 		return err
-	case len(changed) == 0, r.UnrelatedTo == earlier:
-		r.sameShape = earlier
-		r.last = r.reshaped(r.last)
-		return nil
-	case !updated, r.TakeOver == earlier:
-		return nil
 	}
 	return outbox.SetupError(fmt.Sprintf("table %s was migrated, and has %s with another content "+
-		"than was sent, from the id %d on. If only the migration has changed them, start the "+
-		"relay with --take-over %s, which deletes them. If they were updated, start it with "+
-		"--unrelated-to %[4]s, which sends them again",
-		r.Names, prose.Count(len(changed), "row"), changed[0], earlier))
+		"than was sent, among the ids %d to %d. If only the migration has changed them, start "+
+		"the relay with --take-over %s, which deletes them. If they were updated, start it with "+
+		"--unrelated-to %[5]s, which sends them again", r.Names, prose.Count(changed, "row"),
+		receipt.IDs[0], highest(0, receipt.IDs), r.migrationName()))
 }
 
-// reshaped gives a receipt the table's shape if its hashes still count.
-func (r *relay) reshaped(receipt outbox.Receipt) outbox.Receipt {
-	if receipt.Shape != "" && receipt.Shape == r.sameShape && !r.isRebuilt(receipt) {
-		receipt.Shape = r.table.Identity().Shape
-	}
-	return receipt
-}
+// migrationName is the name in all refusals about one migration, so that one flag answers them.
+func (r *relay) migrationName() string { return r.last.Times + "/" + r.table.Identity().Shape }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,10 +72,19 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		"keep sent rows for this `DURATION`, in case the brokers are restored")
 	fs.BoolVar(&o.Resend, "resend", false,
 		"send all kept rows again if the brokers have no receipt for them")
-	fs.StringVar(&o.TakeOver, "take-over", "",
-		"the table continues the receipts that a refusal calls `NAME`")
-	fs.StringVar(&o.UnrelatedTo, "unrelated-to", "",
-		"the table does not continue the receipts that a refusal calls `NAME`")
+	answer := func(to *[]string) func(string) error {
+		return func(name string) error {
+			if name != "" { // A service's variable may be empty.
+				*to = append(*to, name)
+			}
+			return nil
+		}
+	}
+	fs.Func("take-over", "the table continues the receipts that a refusal calls `NAME`; repeatable",
+		answer(&o.TakeOver))
+	fs.Func("unrelated-to",
+		"the table does not continue the receipts that a refusal calls `NAME`; repeatable",
+		answer(&o.UnrelatedTo))
 	fs.Func("dropped", "the table has lost the optional `COLUMN` on purpose; repeatable",
 		func(column string) error {
 			if column != outbox.Key && column != outbox.Partition && column != outbox.Headers {
@@ -98,7 +108,8 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 				"database with --database")
 		case tables.Keep < 0 || o.Resend && tables.Keep == 0:
 			return p.usageError("--resend needs --keep, and --keep a positive duration")
-		case o.TakeOver != "" && o.TakeOver == o.UnrelatedTo:
+		case slices.ContainsFunc(o.TakeOver,
+			func(name string) bool { return slices.Contains(o.UnrelatedTo, name) }):
 			return p.usageError("--take-over and --unrelated-to contradict each other")
 		case *printTable:
 			fmt.Fprint(p.stdout, table.names.CreateTables(tables))

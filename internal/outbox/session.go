@@ -320,10 +320,21 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	return n, err
 }
 
-func (s *session) CountChanged(ctx context.Context, r Receipt) (int64, error) {
+func (s *session) Changed(ctx context.Context, r Receipt) (map[int64]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
 	named, args := s.named(r)
-	return s.change(ctx, fmt.Sprintf("SELECT FROM %s WHERE %s AND %s <> ($3::bigint[])[%s]",
-		s.qualified, named, s.hash(), s.position()), append(args, array(bigintOID, r.Hashes))...)
+	result := s.conn.ExecParams(ctx,
+		fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s AND %[2]s <> ($3::bigint[])[%[5]s]",
+			s.fields[idField], s.hash(), s.qualified, named, s.position()),
+		append(args, array(bigintOID, r.Hashes)), nil, inBinary, inBinary)
+	hashes := map[int64]int64{}
+	for result.NextRow() {
+		v := result.Values()
+		hashes[number(v[0])] = number(v[1])
+	}
+	_, err := result.Close()
+	return hashes, s.wrap(err)
 }
 
 func (s *session) NextID(ctx context.Context) (id int64, known bool, err error) {

@@ -35,8 +35,8 @@ type Table interface {
 	// their number. It moves them to the archive if there is one. It fails if the table's
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
-	// CountChanged returns the number of a receipt's rows that have other hashes now.
-	CountChanged(context.Context, Receipt) (int64, error)
+	// Changed returns the present hashes of a receipt's rows by id, where those differ.
+	Changed(context.Context, Receipt) (map[int64]int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
 	// number. The selection must have Only.
 	MoveToDeadLetters(ctx context.Context, q Selection, problem string) (int64, error)

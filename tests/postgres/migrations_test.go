@@ -384,13 +384,25 @@ func TestRenameThatIsUndoneSendsNoRowTwice(t *testing.T) {
 	}
 }
 
+// Each answer applies only to its own question.
 func TestContentThatAMigrationChangesNeedsADecision(t *testing.T) {
-	const retype = `ALTER TABLE outbox ALTER value TYPE jsonb USING value::jsonb`
-	const retime = `, ALTER created_at TYPE timestamptz USING created_at + interval '1h'`
-	for name, c := range map[string]struct{ migration, answer, want string }{
-		"updated":       {`UPDATE outbox SET value = '2'; ` + retype, "--unrelated-to", "1e1 2"},
-		"not updated":   {retype, "--take-over", "1e1"},
-		"and its times": {retype + retime, "--take-over", "1e1"},
+	const (
+		update  = `UPDATE outbox SET value = '2'; `
+		retype  = `ALTER TABLE outbox ALTER value TYPE jsonb USING value::jsonb`
+		retime  = `, ALTER created_at TYPE timestamptz USING created_at + interval '1h'`
+		times   = `another creation time.* (--take-over) ([\w/]+)`
+		deletes = `1 row with another content .* (--take-over) (\w+)`
+		resends = `1 row with another content .* (--unrelated-to) (\w+)`
+	)
+	for name, c := range map[string]struct {
+		migration string
+		questions []string
+		want      string
+	}{
+		"updated":             {update + retype, []string{resends}, "1e1 2"},
+		"not updated":         {retype, []string{deletes}, "1e1"},
+		"retimed":             {retype + retime, []string{times, deletes}, "1e1"},
+		"updated and retimed": {update + retype + retime, []string{times, resends}, "1e1 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
@@ -399,9 +411,12 @@ func TestContentThatAMigrationChangesNeedsADecision(t *testing.T) {
 			relay := s.launch()
 			relay.await("Relaying")
 			s.migrateInRound(topic, "1e1", `LOCK outbox; `+c.migration)
-			answer := relay.await(`1 row with .* ` + c.answer + ` (\S+),`)[1]
-			relay.kill()
-			s.launch(c.answer, answer)
+			var answers []string
+			for _, question := range c.questions {
+				answers = append(answers, relay.await(question)[1:]...)
+				relay.kill()
+				relay = s.launch(answers...)
+			}
 			s.awaitRows(0)
 			s.exec(`ALTER TABLE outbox ALTER value TYPE text`)
 			s.expect(topic, c.want)

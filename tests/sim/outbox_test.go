@@ -174,8 +174,8 @@ func (s *outboxSession) OfTopic(context.Context, string, int64, int) ([]outbox.R
 func (s *outboxSession) NextID(context.Context) (int64, bool, error) { return 0, false, nil }
 func (s *outboxSession) Archive() outbox.Archive                     { return s }
 
-func (s *outboxSession) CountChanged(context.Context, outbox.Receipt) (int64, error) {
-	return 0, nil // The table is never migrated.
+func (s *outboxSession) Changed(context.Context, outbox.Receipt) (map[int64]int64, error) {
+	return nil, nil // The table is never migrated.
 }
 
 func (s *outboxSession) Expire(context.Context, time.Time) (int64, error) { return 0, nil }

@@ -23,7 +23,7 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	switch {
 	case (!last.found || last.Successor != "") && r.TransactionalID == "":
 		last, err = r.succeed(ctx, last)
-	case from != "" && from != databaseOf(identity.Origin) && from != r.TakeOver:
+	case from != "" && from != databaseOf(identity.Origin) && !r.takesOver(from):
 		err = outbox.SetupError(fmt.Sprintf("the transactional id %s has a receipt from the "+
 			"database %s, and this is %s. If this database replaces that one, and that one's "+
 			"rows were the real ones, start the relay with --take-over %[2]s. Otherwise give it "+

@@ -59,7 +59,7 @@ type Options struct {
 	Resend bool
 	// TakeOver and UnrelatedTo answer a refusal that asks whether the table continues a receipt.
 	// Each is the name that the refusal gives, so it cannot answer a later one by accident.
-	TakeOver, UnrelatedTo string
+	TakeOver, UnrelatedTo []string
 	// Dropped has the optional columns that the table may have lost since the last receipt.
 	Dropped []string
 
@@ -90,6 +90,7 @@ type relay struct {
 	holds    holds
 	payments map[string]*payment // by topic
 	searched bool                // for rows that have returned
+	updated  map[int64]bool      // the ids of the changed rows that an operator wants sent again
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -134,6 +135,18 @@ func Run(ctx context.Context, c *kclient.Client, o Options) error {
 	}
 }
 
+func (r *relay) takesOver(name string) bool   { return slices.Contains(r.TakeOver, name) }
+func (r *relay) isUnrelated(name string) bool { return slices.Contains(r.UnrelatedTo, name) }
+
+// ask returns a refusal that TakeOver or UnrelatedTo can answer. A start may need several answers.
+func (r *relay) ask(format string, args ...any) error {
+	text := fmt.Sprintf(format, args...)
+	if len(r.TakeOver)+len(r.UnrelatedTo) > 0 {
+		text += ". Keep the answers that you have passed already"
+	}
+	return outbox.SetupError(text)
+}
+
 func (r *relay) withdrawRefusal() {
 	if r.withdraw != nil {
 		r.withdraw()
@@ -176,6 +189,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
 	r.searched = false
+	r.updated = map[int64]bool{}
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
 	if r.Counters.Gap.Load() {

@@ -2,10 +2,7 @@ package relay
 
 import (
 	"context"
-	"fmt"
 	"strings"
-
-	"oncelog/internal/outbox"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -24,13 +21,12 @@ func (r *relay) followRename(ctx context.Context, stored storedReceipt) (storedR
 	if !last.found || err != nil {
 		return stored, err
 	}
-	if last.Origin != r.table.Identity().Origin && last.Previous != stored.Successor &&
-		last.Origin != r.TakeOver {
-		return stored, outbox.SetupError(fmt.Sprintf("the brokers have receipts for the table %s "+
-			"under another name, from another timeline of its database. If the table continues "+
-			"those, as after a rename and a failover, start the relay with --take-over %s. If it "+
-			"is in a clone of that database, start the relay with --unrelated-to %[2]s",
-			r.Names, last.Origin))
+	if database := databaseOf(last.Origin); last.Origin != r.table.Identity().Origin &&
+		last.Previous != stored.Successor && !r.takesOver(database) {
+		return stored, r.ask("the brokers have receipts for the table %s under another name, "+
+			"from another timeline of its database. If the table continues those, as after a "+
+			"rename and a failover, start the relay with --take-over %s. If it is in a clone of "+
+			"that database, start the relay with --unrelated-to %[2]s", r.Names, database)
 	}
 	earlier, err := r.fence(ctx, last.Previous)
 	if err != nil {
@@ -55,6 +51,7 @@ func (r *relay) receiptUnderAnotherName(
 	ctx context.Context,
 ) (last storedReceipt, reused bool, err error) {
 	server := "-" + r.id[len(strings.TrimRight(r.id, digits)):]
+	origin := r.table.Identity().Origin
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		key := string(record.Key)
 		found := storedReceipt{found: true, time: record.Timestamp}
@@ -67,7 +64,7 @@ func (r *relay) receiptUnderAnotherName(
 			reused = reused || key == last.Previous
 		case key == r.id && found.Successor == "":
 			last = storedReceipt{}
-		case key != r.id && found.Origin != r.UnrelatedTo:
+		case key != r.id && (found.Origin == origin || !r.isUnrelated(databaseOf(origin))):
 			last = found
 			last.Previous = key
 			reused = false

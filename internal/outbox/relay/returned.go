@@ -3,7 +3,6 @@ package relay
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -64,9 +63,9 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 
 // search deletes those of the rows that a receipt names, and returns their number. It also learns
 // the highest id, which a receipt of v0.5.0 lacks.
-func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64, err error) {
+func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) {
 	var naming []outbox.Receipt
-	err = r.scan(ctx, func(record *kgo.Record) error {
+	err := r.scan(ctx, func(record *kgo.Record) error {
 		var old outbox.Receipt
 		key := string(record.Key)
 		own := isKeyOf(r.id, key) || r.last.Previous != "" && isKeyOf(r.last.Previous, key)
@@ -88,14 +87,7 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (deleted int64,
 	if err != nil {
 		return 0, err
 	}
-	for _, old := range onlyNewest(naming) {
-		n, err := r.delete(ctx, old)
-		deleted += n
-		if err != nil {
-			return deleted, err
-		}
-	}
-	return deleted, nil
+	return r.delete(ctx, onlyNewest(naming)...)
 }
 
 // onlyNewest changes receipts so that only the last one for each row matches it. A row that was
@@ -143,7 +135,7 @@ func (r *relay) mayDeleteBy(receipt outbox.Receipt) bool {
 // checkRebuilt refuses if the rows of the last receipt may have been copied to a new table under
 // other ids. Only their creation times show that, which unsent rows may share.
 func (r *relay) checkRebuilt(ctx context.Context) error {
-	if !r.isRebuilt(r.last) || r.UnrelatedTo == r.migrationName() {
+	if !r.isRebuilt(r.last) || r.isUnrelated(r.last.Times) {
 		return nil
 	}
 	rows, err := r.table.List(ctx, math.MinInt64, math.MaxInt64)
@@ -167,11 +159,11 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 	if len(suspects) < max(len(times), 1) {
 		return nil
 	}
-	return outbox.SetupError(fmt.Sprintf("table %s was created again, and its rows from the id %d "+
+	return r.ask("table %s was created again, and its rows from the id %d "+
 		"on have the creation times of the last %s that were sent, with the ids %d to %d. Delete "+
 		"those that are copies of them, and start the relay with --unrelated-to %s", r.Names,
 		suspects[0], prose.Count(len(times), "row"), r.last.IDs[0], slices.Max(r.last.IDs),
-		r.migrationName()))
+		r.last.Times)
 }
 
 // deleteMigrated deletes the rows of the last receipt whose times a migration has changed. If that
@@ -181,17 +173,16 @@ func (r *relay) deleteMigrated(ctx context.Context, rows outbox.Receipt) error {
 		return nil
 	}
 	tolerance := uint64(roundingMicros)
-	if r.TakeOver == r.migrationName() {
+	if r.takesOver(r.last.Times) {
 		tolerance = math.MaxUint64
 	}
 	retimed, others := retime(r.last, rows, tolerance)
-	if len(others) > 0 && r.UnrelatedTo != r.migrationName() {
-		return outbox.SetupError(fmt.Sprintf("table %s has %s with the id of a sent row but "+
+	if len(others) > 0 && !r.isUnrelated(r.last.Times) {
+		return r.ask("table %s has %s with the id of a sent row but "+
 			"another creation time, from the id %d on, and that column was migrated. If the "+
 			"migration has changed the times, start the relay with --take-over %s, which deletes "+
 			"them. If the ids have started again, start it with --unrelated-to %[4]s, which "+
-			"sends them", r.Names, prose.Count(len(others), "row"), others[0],
-			r.migrationName()))
+			"sends them", r.Names, prose.Count(len(others), "row"), others[0], r.last.Times)
 	}
 	_, err := r.delete(ctx, retimed)
 	return err

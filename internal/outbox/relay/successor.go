@@ -3,15 +3,12 @@ package relay
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"oncelog/internal/outbox"
 )
 
 const digits = "0123456789"
@@ -68,16 +65,22 @@ func (r *relay) fence(ctx context.Context, id string) (*outboxProducer, error) {
 // original. It refuses if there are candidates but no answer.
 func (r *relay) predecessor(ctx context.Context, successor string) (storedReceipt, error) {
 	byName, err := r.candidates(ctx, successor)
-	if err != nil || len(byName) == 0 || byName[r.TakeOver].found || byName[r.UnrelatedTo].found {
-		return byName[r.TakeOver], err
+	if err != nil || len(byName) == 0 {
+		return storedReceipt{}, err
 	}
 	names := slices.SortedFunc(maps.Keys(byName),
 		func(a, b string) int { return byName[b].time.Compare(byName[a].time) })
-	return storedReceipt{}, outbox.SetupError(fmt.Sprintf("the brokers have receipts for a table "+
+	if i := slices.IndexFunc(names, r.takesOver); i >= 0 {
+		return byName[names[i]], nil
+	}
+	if slices.ContainsFunc(names, r.isUnrelated) {
+		return storedReceipt{}, nil
+	}
+	return storedReceipt{}, r.ask("the brokers have receipts for a table "+
 		"of the same name or with the same rows in another database (%s). If the table %s "+
 		"continues that one, as after a dump or pg_upgrade, start the relay with --take-over %s, "+
 		"so that no row is sent twice. If it is another table, start the relay with "+
-		"--unrelated-to %[3]s", strings.Join(names, " or "), r.Names, names[0]))
+		"--unrelated-to %[3]s", strings.Join(names, " or "), r.Names, names[0])
 }
 
 // candidates returns the last receipts of the tables that this one may be a copy of. A table with

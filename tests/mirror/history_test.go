@@ -277,8 +277,30 @@ func TestPlainLogIsKeptIfTheSourceLosesASegment(t *testing.T) {
 	n.Restart()
 	n.AllowErrors()
 	source.pointAt(source)
-	mirror.await("mirror", 1, lostRecords)
+	mirror.await("mirror", 1, "lacks the last batch that was copied")
 	mirror.wantOrders("a", "b", "lost")
+}
+
+func TestCompactionThatBeginsInAnOutageIsFollowed(t *testing.T) {
+	source, mirror := startPair(t, "log.cleaner.backoff.ms=50")
+	source.run("topic create state segment.ms=1 min.cleanable.dirty.ratio=0", 0)
+	cl := source.client(kgo.DisableIdempotentWrite())
+	write := func(value string) {
+		r := &kgo.Record{Topic: "state", Key: []byte("key"), Value: []byte(value)}
+		must(t, cl.ProduceSync(t.Context(), r).FirstErr())
+	}
+	write("old")
+	mirror.awaitCutAfter(time.Now())
+	mirror.cluster.Kill()
+	source.run("topic set state cleanup.policy=compact", 0)
+	testenv.WaitFor(t, timeout, "the compaction", func() bool {
+		write("new")
+		return !strings.Contains(source.run("consume state", 0), "old")
+	})
+	mirror.cluster.Start()
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("consume state", 0, "^(new\n)+$")
 }
 
 // The source starts beyond the end of the copy, as after the loss of its first segments.

@@ -89,7 +89,7 @@ func uncompared(
 		if m.hasDiverged(c) {
 			return topics, true
 		}
-		if topics[c.topic] && (c.state == nil || c.Silence > age) {
+		if topics[c.topic] && (c.state == nil || c.Silence > age && c.Problem != errGap.Error()) {
 			found[c.topic] = true
 		}
 	}

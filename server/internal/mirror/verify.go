@@ -25,6 +25,11 @@ func diverged(offset int64) error {
 		"%d, as after an unclean election or a restore; the mirror keeps its records", offset)}}
 }
 
+// errGap is no divergence, because each comparison finds it again. So the source's cleanup.policy
+// is still copied, and ends the stop if it explains the gap.
+var errGap = stopf("the source lacks the last batch that was copied, although the topic is not " +
+	"compacted; the mirror keeps its records")
+
 // restartAll makes every partition find its position, and so compare it.
 func (f *fetcher) restartAll() {
 	f.sessionEpoch = 0
@@ -114,8 +119,8 @@ func (f *fetcher) concludeLocked(x *slot) error {
 		return nil
 	}
 	inGap := c != nil && !c.proves() && c.start < c.end
-	if inGap && !x.replica.Config().CleanupCompact { // Then only a loss leaves a gap.
-		return diverged(x.end)
+	if inGap && !x.replica.Mirror().History().Compacted {
+		return errGap
 	}
 	if err := f.noteCompared(x, c.proves()); err != nil {
 		return err

@@ -36,10 +36,18 @@ func (s *LogDir) asideLifetime() time.Duration {
 	return millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
 }
 
-// setsAside reports whether the deletion of a replica keeps its records.
+// setsAside reports whether the deletion of a replica keeps its records. Only the first copy needs
+// no room, because a job may replace a topic again and again.
 func (s *LogDir) setsAside(p *Partition) bool {
-	return p.mirror.copies.Load() && !p.mirror.released.Load() && s.asideLifetime() > 0 &&
-		(p.log == nil || p.log.Size() > 0)
+	if !p.mirror.copies.Load() || p.mirror.released.Load() || s.asideLifetime() == 0 ||
+		p.log != nil && p.log.Size() == 0 {
+		return false
+	}
+	if s.countCopiesOf(p.key, replacedTopic) == 0 || p.hasRoomAside(replacedTopic, p.Size()) {
+		return true
+	}
+	p.logger().Warn("there is no room to keep another topic that the mirror's source has replaced")
+	return false
 }
 
 func asideName(p *Partition) string {

@@ -161,7 +161,8 @@ func (f *fetcher) append(
 ) (err error) {
 	// The budget's advice is not for a mirror.
 	if f.copier.admitCopy(x.replica, len(batches)) != nil {
-		return fmt.Errorf("the disk of node %d is full: give it more room", f.link.node.NodeID)
+		return fmt.Errorf("the disk of node %d is full: give it more room, or remove what you do "+
+			"not need from .truncated in its log directories", f.link.node.NodeID)
 	}
 	for old := f.copier.maxProducer.Load(); old < found.maxProducer; {
 		f.copier.maxProducer.CompareAndSwap(old, found.maxProducer)

@@ -152,7 +152,8 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration) notes {
 	list := remembered.deletions(func(t deletion) string {
 		if t.Replaced {
-			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
+			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace)) +
+				", unless earlier topics of that name have taken the room"
 		}
 		if t.Doubtful && !remembered.diverges() {
 			return doubtfulText

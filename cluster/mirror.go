@@ -102,6 +102,14 @@ type MirrorChange struct {
 	Delete   [][16]byte // topic ids; a change with any has no Topics
 	Topics   []MirroredTopic
 	Groups   map[string]map[string]string // the complete settings of the groups that differ
+	// Leaders are ignored unless they are in sync and active.
+	Leaders []MirrorLeader `json:",omitempty"`
+}
+
+// A MirrorLeader is a node that should lead a partition, because it has a better copy in reserve.
+type MirrorLeader struct {
+	TopicID     [16]byte
+	Index, Node int32
 }
 
 // A MirroredTopic is a topic that is missing or differs.
@@ -153,6 +161,9 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 	if old.Phase == Copying {
 		records = append(records, d.mirrorSettings(c, refused)...)
 	}
+	if old.Phase == Copying && next.Phase == Copying && len(c.Topics)+len(c.Delete) == 0 {
+		records = append(records, d.mirrorLeaders(c.Leaders)...)
+	}
 	if old.Phase == Copying && next.Phase == Sealing {
 		if len(c.Delete) > 0 || len(refused) > 0 {
 			return nil, reject(kerr.InvalidRequest, "The topics cannot be set up: %v", refused)
@@ -170,6 +181,22 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 		return nil, nil
 	}
 	return append(records, next), nil
+}
+
+func (d *decider) mirrorLeaders(leaders []MirrorLeader) (records []record) {
+	for _, l := range leaders {
+		t := d.im.TopicByID(l.TopicID)
+		b := d.im.Broker(l.Node)
+		if t == nil || uint(l.Index) >= uint(len(t.Partitions)) || b == nil || !b.active() {
+			continue
+		}
+		if p := &t.Partitions[l.Index]; p.Leader != l.Node && slices.Contains(p.ISR, l.Node) {
+			records = append(records, partitionChangeRecord{
+				topicID: t.ID, index: l.Index, leader: l.Node, recovery: sameRecovery,
+			})
+		}
+	}
+	return records
 }
 
 // endMirroredEpochs raises the leader epochs of the copied topics, and notes the old epochs in

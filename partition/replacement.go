@@ -30,6 +30,9 @@ import (
 //  3. The removal horizon is raised. This is the commit point.
 //  4. The log is emptied, and filled from the file. After a crash, this step is repeated.
 //  5. The file is removed once the in-sync replicas have all its records.
+//
+// The followers discard their logs in step 4. If the leader fails then, only its file has all
+// records, so a forced promotion makes that replica the leader again.
 
 const (
 	partialReplacement = logdir.ReplacementFile + ".tmp"
@@ -192,6 +195,16 @@ func (m Mirror) openReplacement() (file vfs.File, h replacementHeader, err error
 		return nil, h, cmp.Or(err, file.Close())
 	}
 	return file, h, nil
+}
+
+// ReplacementEnd returns the end of a committed Replacement, or 0.
+func (m Mirror) ReplacementEnd() int64 {
+	file, h, _ := m.openReplacement() // A file that cannot be read is of no use.
+	if file == nil {
+		return 0
+	}
+	defer file.Close()
+	return h.End
 }
 
 // Replace performs step 4, if it is due. The replica must lead at the mirrored epoch. If the file

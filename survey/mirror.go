@@ -79,7 +79,7 @@ func PromotionSummary(p *report.Promotion) []string {
 		prose.Count(p.OpenTransactions, "open transaction"), prose.Count(p.Groups, "group"),
 		tense("continue", "would continue"))
 	if p.Forced && p.Cut.IsZero() {
-		text = fmt.Sprintf("%s with every copied record, and %s %s. Transactions may be torn.",
+		text = fmt.Sprintf("%s with every record that it has, and %s %s. Transactions may be torn.",
 			promoted, tense("aborted", "abort"), prose.Count(p.Aborted, "transaction"))
 	} else if p.Forced {
 		text = fmt.Sprintf("%s at %s. %s %s, %s %s and %s %d.",

@@ -117,7 +117,7 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&how.KeepAll, "keep-all", false,
 		"with --force, keep every record although transactions may be torn")
 	fs.BoolVar(&how.AcceptLoss, "accept-loss", false,
-		"with --force, return to a consistent point that has stood still")
+		"with --force, accept the loss that a refusal has named")
 	fs.BoolVar(&how.DryRun, "dry-run", false, "only print the plan")
 	still := durationFlag(fs, "still", time.Second,
 		"the source must not have changed for this `DURATION` (default 1s)")
@@ -132,8 +132,8 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected only flags")
 		case how.KeepAll && !how.Force:
 			return p.usageError("--keep-all needs --force")
-		case how.AcceptLoss && (!how.Force || how.KeepAll):
-			return p.usageError("--accept-loss needs --force, and excludes --keep-all")
+		case how.AcceptLoss && !how.Force:
+			return p.usageError("--accept-loss needs --force")
 		case *still < 0 || *timeout <= *still && !how.Force:
 			return p.usageError("--timeout must be longer than --still, which cannot be negative")
 		case how.DryRun && !given(fs, "timeout"):

@@ -260,7 +260,7 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 		!(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "point is lost"))
 	if refusal != nil && !hasCut {
 		x.trace.notef("the promotion is refused: %v", refusal)
-		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true})
+		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true, AcceptLoss: true})
 	}
 	if refusal != nil && (hasCut || x.image().Mirror().SourceID != "") {
 		x.failf("the promotion is refused: %v", refusal)

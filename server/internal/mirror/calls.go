@@ -66,7 +66,9 @@ type answer struct {
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Excerpts    []*txnRanges
-	Failure     *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
+	// Reserves has the ends of the committed new copies on this node, for a poll that is Final.
+	Reserves []position         `json:"reserves,omitempty"`
+	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 
 	Status    *report.Mirror    `json:"status,omitempty"`
 	Promotion *report.Promotion `json:"promotion,omitempty"`
@@ -96,6 +98,7 @@ type state struct {
 	Proven     bool          `json:"proven,omitempty"`
 	Ready      bool          `json:"ready,omitempty"`
 	Installing bool          `json:"installing,omitempty"`
+	Compacted  bool          `json:"compacted,omitempty"` // see partition.History
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.
 	Plain        int64     `json:"plain,omitempty"`

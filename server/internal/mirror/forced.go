@@ -44,6 +44,13 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return plan{}, decision{},
 			refusef("The mirror has never reached its source, and has nothing.")
 	}
+	var waiting notes
+	if !how.KeepAll || !how.AcceptLoss {
+		waiting = d.electHolders(ctx, polled)
+	}
+	if waiting != nil {
+		return plan{Promotion: report.Promotion{Forced: true, Waiting: waiting}}, decision{}, nil
+	}
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	f := &forcing{how: how, ledger: d.ledger, memory: remembered, heard: polled.heard()}
 	ends, err := f.decide(polled.copies())
@@ -116,6 +123,9 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	if p.Waiting != nil {
 		return nil, nil
 	}
+	if err := f.checkWhole(copies); err != nil {
+		return nil, err
+	}
 	if point == nil && !f.how.KeepAll {
 		return nil, refusef("There is no consistent point, because %s.%s", f.ledger.whyNoPoint(),
 			keepAllAdvice)
@@ -148,6 +158,27 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 			"lost their offsets"
 	})
 	return ends, f.refusal()
+}
+
+// checkWhole refuses if a partition has only a part of its new copy.
+func (f *forcing) checkWhole(copies []copyState) error {
+	if !f.how.KeepAll || f.how.AcceptLoss {
+		return nil // Without KeepAll, such a log also lacks the consistent point.
+	}
+	partitions := 0
+	lacking := int64(0)
+	for _, c := range copies {
+		if n := f.ledger.lacking(c); n > 0 {
+			partitions++
+			lacking += n
+		}
+	}
+	if partitions == 0 {
+		return nil
+	}
+	return refusef("The mirror lacks %s that it had copied, in %s. If a node has failed while it "+
+		`replaced a log, start that node. Otherwise "--force --keep-all --accept-loss" goes on `+
+		"without them.", prose.Count(lacking, "offset"), prose.Count(partitions, "partition"))
 }
 
 func countMissing(point offsets, copies []copyState) int {

@@ -24,6 +24,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
 	m.limitReplicas(p)
+	if p.Final {
+		a.Reserves = m.reserves()
+	}
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	remembered := m.link.memoryOf(im.Mirror())
@@ -38,7 +41,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.End = o.End
 		s.Unexpired = replica.Mirror().UnexpiredUntil()
 		s.Unkept = replica.Mirror().UnkeptAt()
-		s.Intact = max(o.Start, replica.Mirror().History().Horizon)
+		history := replica.Mirror().History()
+		s.Intact = max(o.Start, history.Horizon)
+		s.Compacted = history.Compacted
 		open, err := openProducers(replica)
 		for _, p := range open {
 			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))

@@ -138,6 +138,7 @@ func (s *script) copies(a args) (copies []copyState) {
 				Intact: max(l.number("horizon"), l.number("start")), Stopped: l.HasArg("stopped"),
 				Diverged: l.HasArg("diverged"), Proven: l.HasArg("proven"),
 				Installing: l.HasArg("installing"), Reading: l.HasArg("reading"),
+				Compacted: l.HasArg("horizon"),
 			}
 			if l.HasArg("oldest") {
 				c.OldestCommit = s.now.Add(-l.duration("oldest"))
@@ -183,6 +184,7 @@ func (s *script) poll(a args) string {
 // force takes the consistent point from the lines. It is as old as the ledger's sample.
 func (s *script) force(a args) (out string) {
 	l := &ledger{Sample: &sample{Time: s.now}, Heard: s.now.Add(a.duration("stored-heard"))}
+	l.Sample.Ends = a.column("sampled")
 	if !a.HasArg("no-point") {
 		l.Cut = &consistentPoint{Time: s.now, Ends: a.column("point")}
 	}
@@ -192,6 +194,13 @@ func (s *script) force(a args) (out string) {
 	f := &forcing{
 		how:    report.Promote{KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss")},
 		ledger: l, memory: s.memory, heard: s.now.Add(a.duration("heard")),
+	}
+	holder := &answer{}
+	for topic, ends := range a.column("reserve") {
+		holder.Reserves = append(holder.Reserves, position{key{Topic: topic}, ends[0]})
+	}
+	if _, waiting := chooseHolders(s.copies(a), map[int32]*answer{2: holder}, l); waiting != nil {
+		return "waits: " + describeNotes(waiting)
 	}
 	ends, err := f.decide(s.copies(a))
 	if err != nil {

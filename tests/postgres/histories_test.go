@@ -85,7 +85,7 @@ func TestRenameAndFailoverNeedADecision(t *testing.T) {
 	s.failOver(standby)
 	s.server = standby
 	s.exec(`ALTER TABLE events RENAME TO outbox`)
-	answer := s.launch().await(`another timeline .* --take-over ([\w/]+)`)[1]
+	answer := s.launch().await(`another timeline .* --take-over (\S+)\. `)[1]
 	s.launch("--take-over", answer)
 	s.expect(topic, "a")
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"oncelog/internal/prose"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -21,12 +23,12 @@ func (r *relay) followRename(ctx context.Context, stored storedReceipt) (storedR
 	if !last.found || err != nil {
 		return stored, err
 	}
-	if database := databaseOf(last.Origin); last.Origin != r.table.Identity().Origin &&
-		last.Previous != stored.Successor && !r.takesOver(database) {
+	if last.Origin != r.table.Identity().Origin && last.Previous != stored.Successor &&
+		!r.takesOver(last.Previous) {
 		return stored, r.ask("the brokers have receipts for the table %s under another name, "+
-			"from another timeline of its database. If the table continues those, as after a "+
-			"rename and a failover, start the relay with --take-over %s. If it is in a clone of "+
-			"that database, start the relay with --unrelated-to %[2]s", r.Names, database)
+			"from another timeline of its database. If this database has replaced that one, as "+
+			"in a failover, start the relay with --take-over %s. If one is a clone of the other, "+
+			"start the relay with --unrelated-to %[2]s", r.Names, prose.Word(last.Previous))
 	}
 	earlier, err := r.fence(ctx, last.Previous)
 	if err != nil {
@@ -64,7 +66,9 @@ func (r *relay) receiptUnderAnotherName(
 			reused = reused || key == last.Previous
 		case key == r.id && found.Successor == "":
 			last = storedReceipt{}
-		case key != r.id && (found.Origin == origin || !r.isUnrelated(databaseOf(origin))):
+		case key == r.id:
+		// A promoted clone has another timeline.
+		case found.Origin == origin, last.Origin != origin && !r.isUnrelated(key):
 			last = found
 			last.Previous = key
 			reused = false

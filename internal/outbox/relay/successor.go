@@ -121,5 +121,10 @@ func (r *relay) candidates(
 		}
 		return nil
 	})
+	for name, last := range maps.Clone(byName) {
+		if byName[names[last.Successor]].found && last.Successor != "" {
+			delete(byName, name) // Its successor has the later receipts.
+		}
+	}
 	return byName, err
 }

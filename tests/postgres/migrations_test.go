@@ -384,25 +384,24 @@ func TestRenameThatIsUndoneSendsNoRowTwice(t *testing.T) {
 	}
 }
 
-// Each answer applies only to its own question.
 func TestContentThatAMigrationChangesNeedsADecision(t *testing.T) {
 	const (
 		update  = `UPDATE outbox SET value = '2'; `
 		retype  = `ALTER TABLE outbox ALTER value TYPE jsonb USING value::jsonb`
 		retime  = `, ALTER created_at TYPE timestamptz USING created_at + interval '1h'`
-		times   = `another creation time.* (--take-over) ([\w/]+)`
-		deletes = `1 row with another content .* (--take-over) (\w+)`
-		resends = `1 row with another content .* (--unrelated-to) (\w+)`
+		rebuild = `CREATE TABLE fresh (LIKE outbox INCLUDING ALL);
+			INSERT INTO fresh OVERRIDING SYSTEM VALUE TABLE outbox;
+			ALTER TABLE fresh ALTER id RESTART 9;
+			DROP TABLE outbox; ALTER TABLE fresh RENAME TO outbox; `
 	)
 	for name, c := range map[string]struct {
-		migration string
-		questions []string
-		want      string
+		migration, answer, want string
 	}{
-		"updated":             {update + retype, []string{resends}, "1e1 2"},
-		"not updated":         {retype, []string{deletes}, "1e1"},
-		"retimed":             {retype + retime, []string{times, deletes}, "1e1"},
-		"updated and retimed": {update + retype + retime, []string{times, resends}, "1e1 2"},
+		"updated":             {update + retype, "--unrelated-to", "1e1 2"},
+		"not updated":         {retype, "--take-over", "1e1"},
+		"rebuilt":             {rebuild + retype, "--take-over", "1e1"},
+		"retimed":             {retype + retime, "--take-over", "1e1"},
+		"updated and retimed": {update + retype + retime, "--unrelated-to", "1e1 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
@@ -411,12 +410,9 @@ func TestContentThatAMigrationChangesNeedsADecision(t *testing.T) {
 			relay := s.launch()
 			relay.await("Relaying")
 			s.migrateInRound(topic, "1e1", `LOCK outbox; `+c.migration)
-			var answers []string
-			for _, question := range c.questions {
-				answers = append(answers, relay.await(question)[1:]...)
-				relay.kill()
-				relay = s.launch(answers...)
-			}
+			answer := relay.await(`1 row .* another content, .* ` + c.answer + ` (\w+)`)[1]
+			relay.kill()
+			s.launch(c.answer, answer)
 			s.awaitRows(0)
 			s.exec(`ALTER TABLE outbox ALTER value TYPE text`)
 			s.expect(topic, c.want)
@@ -434,6 +430,34 @@ func TestOlderReceiptDeletesNoUpdateAfterAMigration(t *testing.T) {
 	relay.await("holds up")
 	s.expect(topic, "a")
 	s.exec(`ALTER TABLE outbox ALTER key TYPE bytea USING key::bytea`)
-	relay.await(`1 row with another content`)
+	relay.await(`1 row .* another content`)
 	s.awaitRows(1)
+}
+
+// The rows of several rounds return with other times, and a new row has one of their ids.
+func TestRestoreThatUndoesAMigrationSendsNoRowTwice(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	old := strings.Repeat("old ", 40)
+	s.insert(topic, strings.Fields(old)...)
+	backup := s.startStandby()
+	backup.crash()
+	s.insert(topic, "lost")
+	s.exec(`ALTER TABLE outbox ALTER created_at TYPE timestamptz USING created_at + interval '1h'`)
+	relay := s.launch()
+	s.awaitRows(0)
+	relay.stop()
+	s.failOver(backup)
+	s.server = backup
+	s.exec(`INSERT INTO outbox (id, topic, value) OVERRIDING SYSTEM VALUE VALUES (41, $1, 'new');`,
+		topic)
+	s.exec(`ALTER TABLE outbox ALTER id RESTART 42`)
+	var answers []string
+	for _, rows := range []string{"24 rows", "16 rows"} {
+		question := rows + ` .* another creation time, .* (--take-over) (\w+)`
+		answers = append(answers, s.launch(answers...).await(question)[1:]...)
+	}
+	s.launch(answers...)
+	s.expect(topic, old+"lost new")
 }

@@ -36,7 +36,7 @@ func (r *relay) convertKept(
 	maps.Copy(receipt.Debts, r.last.Debts)
 	for _, row := range rows {
 		if row.Topic == nil { // The receipt must not name a row whose update may still wait.
-			row.Created = 0
+			row.Created = superseded
 		}
 		receipt.Add(row)
 		receipt.Sent = row.Number

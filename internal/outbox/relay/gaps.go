@@ -48,6 +48,9 @@ func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, rest
 	newest = r.last.Newest
 	for i, id := range receipt.IDs {
 		created := receipt.Created[i]
+		if created == superseded {
+			created = 0 // Only the id is known.
+		}
 		reused := id <= newest.ID && newest.Created != 0 && created > newest.Created &&
 			uint64(created-newest.Created) > r.skewMicros
 		if id > newest.ID || reused {

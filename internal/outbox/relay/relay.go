@@ -90,7 +90,7 @@ type relay struct {
 	holds    holds
 	payments map[string]*payment // by topic
 	searched bool                // for rows that have returned
-	updated  map[int64]bool      // the ids of the changed rows that an operator wants sent again
+	unsent   map[int64]bool      // the ids of the ambiguous rows that an operator wants sent
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -189,7 +189,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
 	r.searched = false
-	r.updated = map[int64]bool{}
+	r.unsent = map[int64]bool{}
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
 	if r.Counters.Gap.Load() {
@@ -249,7 +249,7 @@ func (r *relay) lock(ctx context.Context) error {
 
 func (r *relay) deleteRows(ctx context.Context) (err error) {
 	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
-		_, err = r.delete(ctx, r.last)
+		_, err = r.delete(ctx, outbox.Receipt{}, r.last)
 	}
 	r.inDoubt = err != nil
 	return err

@@ -21,6 +21,11 @@ const keepAliveInterval = 5 * time.Second
 // other row can get a sent row's id within that time.
 const roundingMicros = 1000
 
+const (
+	anyDifference = math.MaxUint64 // as a tolerance
+	superseded    = math.MinInt64  // as a creation time, which no row has
+)
+
 // deleteReturned deletes the rows that any receipt names. Each session does so once, because the
 // database may have gone back in time before it, without any other sign.
 func (r *relay) deleteReturned(ctx context.Context) error {
@@ -28,6 +33,9 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 		return nil
 	}
 	if err := r.checkRebuilt(ctx); err != nil {
+		return err
+	}
+	if err := r.deleteMigrated(ctx); err != nil {
 		return err
 	}
 	returned := int64(0)
@@ -38,9 +46,6 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 		}
 		if len(rows.IDs) == 0 && r.last.Highest != 0 {
 			break
-		}
-		if err := r.deleteMigrated(ctx, rows); err != nil {
-			return err
 		}
 		n, err := r.search(ctx, rows)
 		if err != nil {
@@ -77,9 +82,10 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) 
 			return nil
 		}
 		if r.isMigrated(old) || r.isRebuilt(old) {
-			old, _ = retime(old, rows, roundingMicros)
+			old = retime(old, rows, roundingMicros)
 		}
-		if namesAny(old, rows) {
+		if namesAny(old, rows) ||
+			r.isMigrated(old) && namesAny(retime(old, rows, anyDifference), rows) {
 			naming = append(naming, old)
 		}
 		return nil
@@ -87,7 +93,7 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) 
 	if err != nil {
 		return 0, err
 	}
-	return r.delete(ctx, onlyNewest(naming)...)
+	return r.delete(ctx, rows, onlyNewest(naming)...)
 }
 
 // onlyNewest changes receipts so that only the last one for each row matches it. A row that was
@@ -98,7 +104,7 @@ func onlyNewest(receipts []outbox.Receipt) []outbox.Receipt {
 		for i, id := range receipt.IDs {
 			name := outbox.RowName{ID: id, Created: receipt.Created[i]}
 			if named[name] {
-				receipt.Created[i] = math.MinInt64
+				receipt.Created[i] = superseded
 			}
 			named[name] = true
 		}
@@ -128,8 +134,7 @@ func (r *relay) isRebuilt(receipt outbox.Receipt) bool {
 // mayDeleteBy reports whether a receipt can identify rows of the table. A new table may have drawn
 // the ids again, so that needs the hashes.
 func (r *relay) mayDeleteBy(receipt outbox.Receipt) bool {
-	return !r.isRebuilt(receipt) ||
-		len(receipt.Hashes) > 0 && receipt.Shape == r.table.Identity().Shape
+	return !r.isRebuilt(receipt) || len(receipt.Hashes) > 0
 }
 
 // checkRebuilt refuses if the rows of the last receipt may have been copied to a new table under
@@ -142,9 +147,10 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	retimed, _ := retime(r.last, rows, roundingMicros)
+	retimed := retime(r.last, rows, roundingMicros)
 	if namesAny(retimed, rows) && r.mayDeleteBy(r.last) {
-		if n, err := r.delete(ctx, retimed); n == int64(len(retimed.IDs)) || err != nil {
+		n, err := r.delete(ctx, rows, retimed)
+		if n == int64(len(retimed.IDs)) || err != nil {
 			return err // The ids were kept.
 		}
 	}
@@ -166,31 +172,21 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 		r.last.Times)
 }
 
-// deleteMigrated deletes the rows of the last receipt whose times a migration has changed. If that
-// was more than rounding, they may also be new rows with the same ids.
-func (r *relay) deleteMigrated(ctx context.Context, rows outbox.Receipt) error {
-	if !r.isMigrated(r.last) {
+// deleteMigrated deletes the rows of the last receipt whose times a migration has changed. They do
+// not show that the database has gone back in time.
+func (r *relay) deleteMigrated(ctx context.Context) error {
+	if !r.isMigrated(r.last) || len(r.last.IDs) == 0 {
 		return nil
 	}
-	tolerance := uint64(roundingMicros)
-	if r.takesOver(r.last.Times) {
-		tolerance = math.MaxUint64
+	rows, err := r.table.List(ctx, r.last.IDs[0], highest(0, r.last.IDs))
+	if err == nil {
+		_, err = r.delete(ctx, rows, retime(r.last, rows, roundingMicros))
 	}
-	retimed, others := retime(r.last, rows, tolerance)
-	if len(others) > 0 && !r.isUnrelated(r.last.Times) {
-		return r.ask("table %s has %s with the id of a sent row but "+
-			"another creation time, from the id %d on, and that column was migrated. If the "+
-			"migration has changed the times, start the relay with --take-over %s, which deletes "+
-			"them. If the ids have started again, start it with --unrelated-to %[4]s, which "+
-			"sends them", r.Names, prose.Count(len(others), "row"), others[0], r.last.Times)
-	}
-	_, err := r.delete(ctx, retimed)
 	return err
 }
 
-// retime gives a receipt the times that its ids have in rows, if they are within a tolerance. It
-// also returns the ids whose times are not.
-func retime(receipt, rows outbox.Receipt, tolerance uint64) (_ outbox.Receipt, others []int64) {
+// retime gives a receipt the times that its ids have in rows, if they are within a tolerance.
+func retime(receipt, rows outbox.Receipt, tolerance uint64) outbox.Receipt {
 	receipt.Created = slices.Clone(receipt.Created)
 	for i, id := range receipt.IDs {
 		at, found := slices.BinarySearch(rows.IDs, id)
@@ -201,11 +197,9 @@ func retime(receipt, rows outbox.Receipt, tolerance uint64) (_ outbox.Receipt, o
 		is := rows.Created[at]
 		if uint64(max(was, is)-min(was, is)) <= tolerance {
 			receipt.Created[i] = is
-		} else {
-			others = append(others, id)
 		}
 	}
-	return receipt, others
+	return receipt
 }
 
 func namesAny(receipt, rows outbox.Receipt) bool {

@@ -30,6 +30,7 @@ type mirrorState struct {
 	aside    atomic.Bool // the replica is deleted, and its records are set aside
 	staged   atomic.Bool // the directory may have files of a Replacement
 
+	retained       atomic.Bool               // see Retain
 	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
 	unkeptAt       atomic.Pointer[time.Time] // see UnkeptAt
 }

@@ -70,9 +70,8 @@ func (r *Replacement) End() int64 { return r.header.End }
 // Last returns the last batch, or nil. It is immutable.
 func (r *Replacement) Last() protocol.Batch { return r.last }
 
-// Append performs step 1. gapEnd is the offset after the last record that the batches lack, or 0.
-// After an error, the Replacement is unusable.
-func (r *Replacement) Append(batches []byte, gapEnd int64) error {
+// Append performs step 1. After an error, the Replacement is unusable.
+func (r *Replacement) Append(batches []byte) error {
 	var last protocol.Batch
 	for rest := batches; len(rest) > 0; {
 		var err error
@@ -94,7 +93,8 @@ func (r *Replacement) Append(batches []byte, gapEnd int64) error {
 	r.size += int64(len(batches))
 	r.last = slices.Clone(last)
 	r.header.End = last.Header().LastOffset() + 1
-	r.header.Horizon = max(r.header.Horizon, gapEnd)
+	// The followers learn the horizon, so each replica knows whether it has the whole copy.
+	r.header.Horizon = max(r.header.Horizon, r.header.End)
 	return nil
 }
 

@@ -68,8 +68,8 @@ func TestReplacementIsAtomic(t *testing.T) {
 	crashes = []*vfs.Mem{disk.CrashClone(rng)}
 	mu.Unlock()
 	r := p.Mirror().NewReplacement(5, 0, 20)
-	must(t, r.Append(batchesAt(t, 1, next[:2]...), 20))
-	must(t, r.Append(batchesAt(t, 1, next[2:]...), 0))
+	must(t, r.Append(batchesAt(t, 1, next[:2]...)))
+	must(t, r.Append(batchesAt(t, 1, next[2:]...)))
 	must(t, r.Commit())
 	must(t, p.Mirror().Replace(t.Context(), 5))
 	must(t, p.Mirror().ExpireReplacement())
@@ -104,10 +104,10 @@ func TestReplacementIsAtomic(t *testing.T) {
 func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
 	p := leadMirror(t, vfs.NewMem(), 5)
 	r := p.Mirror().NewReplacement(5, 0, 20)
-	must(t, r.Append(batchesAt(t, 1, 20), 20))
+	must(t, r.Append(batchesAt(t, 1, 20)))
 	p.Mirror().Mark(6)
 	mustLead(t, p, 6)
-	for _, err := range []error{r.Append(batchesAt(t, 1, 22), 0), r.Commit()} {
+	for _, err := range []error{r.Append(batchesAt(t, 1, 22)), r.Commit()} {
 		if !errors.Is(err, kerr.FencedLeaderEpoch) {
 			t.Errorf("got %v", err)
 		}

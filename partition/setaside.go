@@ -32,6 +32,9 @@ const (
 // Release lets a deletion remove the records at once, although they are a mirror's copy.
 func (m Mirror) Release() { m.p.mirror.released.Store(true) }
 
+// Retain makes a deletion keep the records even without room. A promotion needs no more space.
+func (m Mirror) Retain() { m.p.mirror.retained.Store(true) }
+
 func (s *LogDir) asideLifetime() time.Duration {
 	return millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
 }
@@ -43,7 +46,8 @@ func (s *LogDir) setsAside(p *Partition) bool {
 		p.log != nil && p.log.Size() == 0 {
 		return false
 	}
-	if s.countCopiesOf(p.key, replacedTopic) == 0 || p.hasRoomAside(replacedTopic, p.Size()) {
+	if p.mirror.retained.Load() || s.countCopiesOf(p.key, replacedTopic) == 0 ||
+		p.hasRoomAside(replacedTopic, p.Size()) {
 		return true
 	}
 	p.logger().Warn("there is no room to keep another topic that the mirror's source has replaced")

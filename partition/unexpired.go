@@ -111,7 +111,7 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 func (p *Partition) hasRoomAside(kind asideKind, size int64) bool {
 	dir := p.env.dir
 	total, free, err := p.env.fsys.Usage(dir.dir)
-	if err != nil || dir.countCopiesOf(p.key, kind) >= maxAsideCopies {
+	if err != nil || kind != replacedTopic && dir.countCopiesOf(p.key, kind) >= maxAsideCopies {
 		return false
 	}
 	if info, err := p.env.fsys.Stat(filepath.Join(p.dir, logdir.ReplacementFile)); err == nil {

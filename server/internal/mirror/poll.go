@@ -85,6 +85,9 @@ func (m *Mirror) limitReplicas(p *poll) {
 		if floor := p.Floor.of(k); floor > 0 {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}
+		if p.Final {
+			replica.Mirror().Retain()
+		}
 		if slices.Contains(p.Expired, k.Topic) {
 			replica.Mirror().Release()
 		}
@@ -164,7 +167,7 @@ func (m *memory) amend(s *state, round int64) {
 	if m.keeps(s.Key.Topic) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
-			Compared: round, Orphans: s.Open,
+			Compared: round, Orphans: s.Open, Compacted: s.Compacted,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
 		s.Stopped = true

@@ -74,7 +74,7 @@ func (f *fetcher) stageLocked(x *slot, batches []byte, gapEnd int64, now time.Ti
 		return stopf("it cannot be copied within half of its delete.retention.ms: " +
 			"raise that on the source")
 	}
-	if err := x.staged.Append(batches, gapEnd); err != nil {
+	if err := x.staged.Append(batches); err != nil {
 		x.abandonLocked()
 		return err
 	}

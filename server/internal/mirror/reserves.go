@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"oncelog/cluster"
+	"oncelog/protocol/report"
 )
 
 // A leader may fail while it replaces its log with a new copy. Its successor then has only a part
@@ -26,12 +27,17 @@ func (m *Mirror) reserves() (ends []position) {
 	return ends
 }
 
-// lacking returns how many offsets a log lacks that it had before it was copied anew.
+// lacking returns how many offsets a log lacks of its new copy, which ends at the horizon. A
+// follower that has only emptied its log does not know that horizon yet.
 func (l *ledger) lacking(c copyState) int64 {
-	if l.Sample == nil || c.state == nil || !c.Compacted {
+	if c.state == nil || !c.Compacted {
 		return 0
 	}
-	return max(l.Sample.Ends.of(c.key)-max(c.HW, c.End), 0)
+	whole := c.Intact
+	if l.Sample != nil {
+		whole = max(whole, l.Sample.Ends.of(c.key))
+	}
+	return max(whole-max(c.HW, c.End), 0)
 }
 
 // chooseHolders returns the nodes whose reserves have records that the leaders lack, with a note
@@ -53,7 +59,8 @@ func chooseHolders(
 	}
 	for _, c := range copies {
 		r := best[c.key]
-		if l.lacking(c) > 0 && r.end > c.End && !c.Installing {
+		if c.state != nil && (l.lacking(c) > 0 || c.Start == c.End) && r.end > c.End &&
+			!c.Installing {
 			leaders = append(leaders, cluster.MirrorLeader{
 				TopicID: parseIDs([]string{c.key.Topic})[0], Index: c.key.Index, Node: r.node,
 			})
@@ -65,11 +72,16 @@ func chooseHolders(
 }
 
 // electHolders has the nodes with reserves lead the partitions that lack records, and returns those
-// partitions.
-func (d *director) electHolders(ctx context.Context, polled *nodeStates) (waiting notes) {
+// partitions. An operator may do without them.
+func (d *director) electHolders(
+	ctx context.Context, polled *nodeStates, how report.Promote,
+) (waiting notes) {
+	if how.KeepAll && how.AcceptLoss {
+		return nil
+	}
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
 	change.Leaders, waiting = chooseHolders(polled.copies(), polled.nodes, d.ledger)
-	if waiting != nil {
+	if waiting != nil && !how.DryRun {
 		_, _ = d.link.change(ctx, change) // The next attempt repeats it.
 	}
 	return waiting

@@ -287,7 +287,7 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 		// A conversion between the two types would depend on the session's time zone.
 		to.fields[i] = name + "::" + kind
 		to.createdType = kind
-		to.times = to.oid + "/" + described[6] + "/" + described[9]
+		to.times = to.oid + "." + to.numbers[idField] + "/" + described[6] + "/" + described[9]
 		// Tables of v0.5.0 may have such a column, and must go on working.
 		if slices.Contains([]string{"0", "1", "2"}, modifier) {
 			to.warning = strings.TrimSpace(fmt.Sprintf("%s The table rounds %s to more than a "+

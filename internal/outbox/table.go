@@ -71,8 +71,8 @@ type Identity struct {
 	// Origin is SERVER/DATABASE/TIMELINE. A failover changes only the last part, which may be
 	// missing.
 	Origin string
-	// Times is TABLE/COLUMN/VERSION. The last parts differ after a migration that may have changed
-	// the creation times of the rows.
+	// Times is TABLE.ID/COLUMN/VERSION, where ID is the number of that column. The last parts
+	// differ after a migration that may have changed the creation times of the rows.
 	Times string
 	// Shape differs whenever Row.Hash may differ for a row that nobody has updated.
 	Shape   string
@@ -131,6 +131,8 @@ type Receipt struct {
 	Resent time.Time `json:"resent,omitzero"`
 	// Previous is the transactional id whose receipts were taken over, if any.
 	Previous string `json:"previous,omitempty"`
+	// Earlier has the last few ids that Previous has taken over in turn.
+	Earlier []string `json:"earlier,omitempty"`
 	// Successor is the transactional id that has taken this receipt over, if any.
 	Successor string `json:"successor,omitempty"`
 }
@@ -145,6 +147,15 @@ type RowName struct {
 func (r *Receipt) Add(row Row) {
 	r.IDs = append(r.IDs, row.ID)
 	r.Created = append(r.Created, row.Created)
+}
+
+// TakeOver makes the last receipt of a transactional id the first of its successor.
+func (r *Receipt) TakeOver(id string) {
+	const maxEarlier = 8
+	if r.Previous != "" {
+		r.Earlier = append(slices.Clip(r.Earlier[max(len(r.Earlier)+1-maxEarlier, 0):]), r.Previous)
+	}
+	r.Previous = id
 }
 
 // Has reports whether the receipt names the row.

@@ -461,3 +461,24 @@ func TestRestoreThatUndoesAMigrationSendsNoRowTwice(t *testing.T) {
 	s.launch(answers...)
 	s.expect(topic, old+"lost new")
 }
+
+func TestOtherTimesOrIDsOfASentRowNeedADecision(t *testing.T) {
+	for question, migration := range map[string]string{
+		"another creation time": `CREATE TABLE fresh (LIKE outbox INCLUDING ALL);
+			INSERT INTO fresh OVERRIDING SYSTEM VALUE TABLE outbox;
+			UPDATE fresh SET created_at = created_at + interval '1h';
+			DROP TABLE outbox; ALTER TABLE fresh RENAME TO outbox`,
+		"numbered again": `ALTER TABLE outbox DROP id,
+			ADD id bigint GENERATED ALWAYS AS IDENTITY (START 9) PRIMARY KEY`,
+	} {
+		t.Run(question, func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			relay := s.launch()
+			relay.await("Relaying")
+			s.migrateInRound(topic, "a", `LOCK outbox; `+migration)
+			relay.await(question)
+		})
+	}
+}

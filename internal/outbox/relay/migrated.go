@@ -14,7 +14,7 @@ import (
 // A receipt names a row by its id, its creation time and the hash of its content. Another time
 // shows a new row with an old id, and another hash an update, unless a migration may have changed
 // them. Only an operator can tell those apart. The name of each question is a digest of its rows,
-// so an answer never applies to other rows, or to a later update.
+// so an answer never deletes other rows, or a later update.
 
 // A difference says how a row differs from its receipt.
 type difference int
@@ -54,7 +54,8 @@ func (r *relay) delete(
 	if err != nil {
 		return 0, err
 	}
-	for _, receipt := range receipts {
+	// If several receipts have an id, the last one gives the row its number.
+	for _, receipt := range slices.Backward(receipts) {
 		n, err := r.table.Delete(ctx, amend(receipt, sent))
 		deleted += n
 		if err != nil {
@@ -68,11 +69,9 @@ func (r *relay) delete(
 func (r *relay) findAmbiguous(
 	ctx context.Context, receipt, listed outbox.Receipt, to map[difference]ambiguity,
 ) (err error) {
-	retimed := receipt
-	if r.isMigrated(receipt) {
-		retimed = retime(receipt, listed, anyDifference)
-	}
+	retimed := r.retime(receipt, listed, anyDifference)
 	reshaped := receipt.Shape != r.table.Identity().Shape
+	rebuilt := r.isRebuilt(receipt)
 	var hashes map[int64]int64
 	if len(receipt.Hashes) > 0 && (reshaped || !slices.Equal(retimed.Created, receipt.Created)) {
 		hashes, err = r.table.Changed(ctx, retimed)
@@ -88,7 +87,9 @@ func (r *relay) findAmbiguous(
 		} else if i < len(receipt.Hashes) {
 			hash = receipt.Hashes[i]
 		}
-		if d == 0 || changed && !reshaped || r.unsent[id] || receipt.Created[i] == superseded {
+		isNew := d == otherTime|otherContent && rebuilt
+		if d == 0 || changed && !reshaped || isNew || r.unsent[id] ||
+			receipt.Created[i] == superseded {
 			continue
 		}
 		if to[d] == nil {
@@ -104,12 +105,13 @@ func (r *relay) resolve(found map[difference]ambiguity) (ambiguity, error) {
 	sent := ambiguity{}
 	for _, d := range slices.Sorted(maps.Keys(found)) {
 		rows := found[d]
-		name := fmt.Sprintf("%.6x", sha256.Sum256(fmt.Append(nil, d, rows))) // fmt sorts the keys.
 		ids := slices.Sorted(maps.Keys(rows))
+		all := digest(d, rows)
+		first := digest(d, ids[0], rows[ids[0]]) // The application may go on drawing old ids.
 		switch {
-		case r.takesOver(name):
+		case r.takesOver(all):
 			maps.Copy(sent, rows)
-		case r.isUnrelated(name):
+		case r.isUnrelated(first):
 			for _, id := range ids {
 				r.unsent[id] = true
 			}
@@ -117,11 +119,16 @@ func (r *relay) resolve(found map[difference]ambiguity) (ambiguity, error) {
 			return nil, r.ask("table %s was migrated, and has %s with the id of a sent row but "+
 				"%s, among the ids %d to %d. If only the migration has changed them, start the "+
 				"relay with --take-over %s, which deletes them. If %s, start it with "+
-				"--unrelated-to %[6]s, which sends them", r.Names, prose.Count(len(ids), "row"),
-				questions[d].what, ids[0], ids[len(ids)-1], name, questions[d].cause)
+				"--unrelated-to %s, which sends them", r.Names, prose.Count(len(ids), "row"),
+				questions[d].what, ids[0], ids[len(ids)-1], all, questions[d].cause, first)
 		}
 	}
 	return sent, nil
+}
+
+// digest returns a short name for values. Package fmt sorts the keys of maps.
+func digest(values ...any) string {
+	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Append(nil, values...)))
 }
 
 // amend returns a receipt that names the present versions of some rows.

@@ -378,6 +378,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous
+	receipt.Earlier = r.last.Earlier
 	receipt.Resent = cmp.Or(receipt.Resent, r.last.Resent)
 	if receipt.Debts == nil {
 		receipt.Debts = r.last.Debts

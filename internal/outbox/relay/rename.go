@@ -70,7 +70,7 @@ func (r *relay) receiptUnderAnotherName(
 		// A promoted clone has another timeline.
 		case found.Origin == origin, last.Origin != origin && !r.isUnrelated(key):
 			last = found
-			last.Previous = key
+			last.TakeOver(key)
 			reused = false
 		}
 		return nil

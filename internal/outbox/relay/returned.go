@@ -23,7 +23,8 @@ const roundingMicros = 1000
 
 const (
 	anyDifference = math.MaxUint64 // as a tolerance
-	superseded    = math.MinInt64  // as a creation time, which no row has
+	// superseded is a creation time that no row has, in 4714 BC. A row may have -infinity.
+	superseded = -211_813_487_999_999_999
 )
 
 // deleteReturned deletes the rows that any receipt names. Each session does so once, because the
@@ -70,10 +71,12 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 // the highest id, which a receipt of v0.5.0 lacks.
 func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) {
 	var naming []outbox.Receipt
+	ids := append([]string{r.id, r.last.Previous}, r.last.Earlier...)
 	err := r.scan(ctx, func(record *kgo.Record) error {
 		var old outbox.Receipt
 		key := string(record.Key)
-		own := isKeyOf(r.id, key) || r.last.Previous != "" && isKeyOf(r.last.Previous, key)
+		own := slices.ContainsFunc(ids,
+			func(id string) bool { return id != "" && isKeyOf(id, key) })
 		if !own || !decodeReceipt(record.Value, &old) {
 			return nil
 		}
@@ -81,11 +84,8 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) 
 		if !r.mayDeleteBy(old) {
 			return nil
 		}
-		if r.isMigrated(old) || r.isRebuilt(old) {
-			old = retime(old, rows, roundingMicros)
-		}
-		if namesAny(old, rows) ||
-			r.isMigrated(old) && namesAny(retime(old, rows, anyDifference), rows) {
+		old = r.retime(old, rows, roundingMicros)
+		if namesAny(r.retime(old, rows, anyDifference), rows) {
 			naming = append(naming, old)
 		}
 		return nil
@@ -125,7 +125,8 @@ func (r *relay) isOfTable(receipt outbox.Receipt) bool {
 		databaseOf(receipt.Origin) == databaseOf(now.Origin)
 }
 
-// isRebuilt reports whether another table of the same database has replaced that of a receipt.
+// isRebuilt reports whether another table of the same database has replaced that of a receipt, or
+// another column has replaced its ids.
 func (r *relay) isRebuilt(receipt outbox.Receipt) bool {
 	return receipt.Times != "" && !r.isOfTable(receipt) &&
 		databaseOf(receipt.Origin) == databaseOf(r.table.Identity().Origin)
@@ -147,7 +148,7 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	retimed := retime(r.last, rows, roundingMicros)
+	retimed := r.retime(r.last, rows, roundingMicros)
 	if namesAny(retimed, rows) && r.mayDeleteBy(r.last) {
 		n, err := r.delete(ctx, rows, retimed)
 		if n == int64(len(retimed.IDs)) || err != nil {
@@ -165,7 +166,7 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 	if len(suspects) < max(len(times), 1) {
 		return nil
 	}
-	return r.ask("table %s was created again, and its rows from the id %d "+
+	return r.ask("table %s was created or numbered again, and its rows from the id %d "+
 		"on have the creation times of the last %s that were sent, with the ids %d to %d. Delete "+
 		"those that are copies of them, and start the relay with --unrelated-to %s", r.Names,
 		suspects[0], prose.Count(len(times), "row"), r.last.IDs[0], slices.Max(r.last.IDs),
@@ -180,13 +181,18 @@ func (r *relay) deleteMigrated(ctx context.Context) error {
 	}
 	rows, err := r.table.List(ctx, r.last.IDs[0], highest(0, r.last.IDs))
 	if err == nil {
-		_, err = r.delete(ctx, rows, retime(r.last, rows, roundingMicros))
+		_, err = r.delete(ctx, rows, r.retime(r.last, rows, roundingMicros))
 	}
 	return err
 }
 
-// retime gives a receipt the times that its ids have in rows, if they are within a tolerance.
-func retime(receipt, rows outbox.Receipt, tolerance uint64) outbox.Receipt {
+// retime gives a receipt the times that its ids have in rows, if they are within a tolerance and a
+// migration may have changed them.
+func (r *relay) retime(receipt, rows outbox.Receipt, tolerance uint64) outbox.Receipt {
+	migrated := r.isMigrated(receipt)
+	if !migrated && !r.isRebuilt(receipt) {
+		return receipt
+	}
 	receipt.Created = slices.Clone(receipt.Created)
 	for i, id := range receipt.IDs {
 		at, found := slices.BinarySearch(rows.IDs, id)
@@ -195,11 +201,19 @@ func retime(receipt, rows outbox.Receipt, tolerance uint64) outbox.Receipt {
 		}
 		was := receipt.Created[i]
 		is := rows.Created[at]
-		if uint64(max(was, is)-min(was, is)) <= tolerance {
+		shift := uint64(max(was, is) - min(was, is))
+		if shift <= tolerance && (migrated || isZoneShift(shift)) {
 			receipt.Created[i] = is
 		}
 	}
 	return receipt
+}
+
+// isZoneShift reports whether a copy to another type may have shifted a time by so much. With any
+// other shift, the row of a new table is new.
+func isZoneShift(micros uint64) bool {
+	const quarterHour = uint64(15 * time.Minute / time.Microsecond)
+	return (micros+roundingMicros)%quarterHour <= 2*roundingMicros
 }
 
 func namesAny(receipt, rows outbox.Receipt) bool {

@@ -116,7 +116,7 @@ func (r *relay) candidates(
 			names[key] = from
 		}
 		if names[key] != "" {
-			last.Previous = key
+			last.TakeOver(key)
 			byName[names[key]] = last
 		}
 		return nil

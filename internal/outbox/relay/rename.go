@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"oncelog/internal/prose"
-
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/prose"
 )
 
 // followRename returns the table's last receipt, which is the stored one unless the table, its

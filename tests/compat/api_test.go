@@ -31,6 +31,7 @@ var exceptions = map[string]string{
 	"oncelog/cluster/raftstore.RepairAdvice" + adviceChange: adviceInErrors,
 
 	outbox + "Table.Archive: added":           onlyInOpen,
+	outbox + "Table.Changed: added":           onlyInOpen,
 	outbox + "Table.Confirm: added":           onlyInOpen,
 	outbox + "Table.ID: removed":              onlyInOpen,
 	outbox + "Table.Identity: added":          onlyInOpen,

@@ -333,8 +333,9 @@ func TestBudgetRemovesNoSegmentWhoseObjectIsGone(t *testing.T) {
 	must(t, l.alter("local.retention.bytes=-2"))
 	for i, key := range keys {
 		l.write(l.cl, string(key))
-		if i == 1 {
-			l.awaitOffset(latestTiered, 0)
+		if i == 1 { // The budget may close the second segment too.
+			testenv.WaitFor(t, timeout, "the tier",
+				func() bool { return l.offset(latestTiered) >= 0 })
 			s.deleteObject(tieredPieces(t, s.url)[0])
 		}
 	}

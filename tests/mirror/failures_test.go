@@ -274,7 +274,7 @@ func TestUnreachableOrForeignSource(t *testing.T) {
 	mirror.await("mirror", 1, "it belongs to cluster")
 	mirror.cluster.Kill()
 	mirror.cluster.Start()
-	mirror.await("mirror", 1, `It is (\d\d|[5-9])\.\d s behind`)
+	mirror.await("mirror", 1, `It is ((\d\d|[5-9])\.\d s|\d+m\d+s) behind`)
 	mirror.wantPage("/metrics", `mirror_lag_seconds [1-9]`, `mirror_cut_age_seconds (\d\d|[5-9])`)
 	mirror.wantOrders("a", "b")
 	source.pointAt(source)

@@ -56,7 +56,7 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 	}
 	found, err := inspect(p.RecordBatches, x.end, x.lastEpoch, x.epoch)
 	if found.bytes > 0 {
-		err = f.append(x, p.RecordBatches[:found.bytes], found, p.LogStartOffset, now)
+		err = f.append(x, p, found, now)
 	}
 	if errors.Is(err, errDiffers) {
 		return f.afterComparing(x, false, err)
@@ -155,10 +155,11 @@ func gapIn(h *protocol.BatchHeader, next int64) int64 {
 	return 0
 }
 
-// append appends batches to the log, or to its new copy.
+// append appends the inspected batches of a response to the log, or to its new copy.
 func (f *fetcher) append(
-	x *slot, batches []byte, found inspection, sourceStart int64, now time.Time,
+	x *slot, p *kmsg.FetchResponseTopicPartition, found inspection, now time.Time,
 ) (err error) {
+	batches := p.RecordBatches[:found.bytes]
 	// The budget's advice is not for a mirror.
 	if f.copier.admitCopy(x.replica, len(batches)) != nil {
 		return fmt.Errorf("the disk of node %d is full: give it more room, or remove what you do "+
@@ -176,7 +177,7 @@ func (f *fetcher) append(
 	case x.staged != nil:
 		err = f.stageLocked(x, batches, found.gapEnd, now)
 	default:
-		err = f.extendLocked(x, batches, found.gapEnd, sourceStart, now)
+		err = f.extendLocked(x, p, found, now)
 	}
 	if errors.Is(err, kerr.CorruptMessage) {
 		return stopf("the source sends a damaged batch at offset %d", firstDamaged(batches, x.end))
@@ -192,14 +193,16 @@ func (f *fetcher) append(
 
 // extendLocked appends batches to the log, unless they show that it must be copied again.
 func (f *fetcher) extendLocked(
-	x *slot, batches []byte, gapEnd, sourceStart int64, now time.Time,
+	x *slot, p *kmsg.FetchResponseTopicPartition, found inspection, now time.Time,
 ) error {
+	gapEnd := found.gapEnd
 	f.copier.mu.Lock()
 	if x.replica.Offsets().Start == x.end {
 		x.current = f.asked
 	}
-	if x.horizon >= 0 && f.mayMissRemovals(x, now, f.copier.complete) {
-		x.horizon = max(x.horizon, gapEnd)
+	begunHere := !x.current.IsZero() && x.replica.Config().CleanupCompact
+	if gapEnd > 0 && x.horizon >= 0 && (begunHere || f.mayMissRemovals(x, now, f.copier.complete)) {
+		x.horizon = max(x.horizon, gapEnd, p.HighWatermark)
 	}
 	horizon := x.horizon
 	current := x.current
@@ -210,10 +213,13 @@ func (f *fetcher) extendLocked(
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
 		}
-		f.beginRecopyLocked(x, sourceStart, gapEnd)
+		f.beginRecopyLocked(x, p.LogStartOffset, gapEnd)
 		return nil
 	}
-	got := partition.Fetched{Records: batches, Removals: protocol.Removals{Horizon: horizon}}
+	got := partition.Fetched{
+		Records:  p.RecordBatches[:found.bytes],
+		Removals: protocol.Removals{Horizon: horizon},
+	}
 	end, err := x.follower.Append(got, now)
 	if err == nil {
 		x.end = end

@@ -66,8 +66,9 @@ type progress struct {
 	// current is when it was last caught up or empty. Later tombstones are the first that it can
 	// miss. It is zero if that is unknown.
 	current time.Time
-	// horizon is the end of the last gap in a log that is copied anew, and -1 once it has caught
-	// up. A follower may have older records, whose tombstones were in that gap.
+	// horizon is the source's end at the last gap in a log that is copied anew, and -1 once the log
+	// has caught up. Any record below the horizon may be the reason for the gap, so a shorter log
+	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
 	problem string
 	stopped bool // the problem does not end by itself, and the log may differ from the source's

@@ -157,7 +157,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	return ends, f.refusal()
 }
 
-// checkWhole refuses if a partition has only a part of its new copy.
+// checkWhole refuses if a compacted partition has only a part of its first or new copy.
 func (f *forcing) checkWhole(copies []copyState) error {
 	if !f.how.KeepAll || f.how.AcceptLoss {
 		return nil // Without KeepAll, such a log also lacks the consistent point.
@@ -173,9 +173,10 @@ func (f *forcing) checkWhole(copies []copyState) error {
 	if partitions == 0 {
 		return nil
 	}
-	return refusef("The mirror lacks %s that it had copied, in %s. If a node has failed while it "+
-		`replaced a log, start that node. Otherwise "--force --keep-all --accept-loss" goes on `+
-		"without them.", prose.Count(lacking, "offset"), prose.Count(partitions, "partition"))
+	return refusef("The mirror lacks %s, in %s, so keys may be missing. If a node has failed "+
+		`while it replaced a log, start that node. Otherwise "--force --keep-all --accept-loss" `+
+		"goes on without those offsets.", prose.Count(lacking, "offset"),
+		prose.Count(partitions, "compacted partition"))
 }
 
 func countMissing(point offsets, copies []copyState) int {

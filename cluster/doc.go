@@ -53,14 +53,9 @@
 // # On disk
 //
 // Package raftstore stores and verifies raft's log and snapshots. This package defines their
-// content. A snapshot has the same format as an entry, with the image's index in place of the term:
-//
-//	entry:  | version u8 = 2 | term uvarint | number of records uvarint | records |
-//	record: | length uvarint | frame version = 1 | type | version | payload |
-//
-// After its length, a record has the bytes that it has in KRaft's metadata log. An unknown version,
-// type or tag stops the state machine, because skipping it would leave the metadata incomplete.
-// legacy.go reads entries of version 1.
+// content, which formats.md in this directory specifies. A record has the bytes that it has in
+// KRaft's metadata log. An unknown version, type or tag stops the state machine, because skipping
+// it would leave the metadata incomplete. legacy.go reads entries of version 1.
 //
 // [Open] restores the newest intact snapshot and replays the later entries. The result is either
 // the complete metadata or a [DamageError], which [Salvage] and [Rebuild] resolve.

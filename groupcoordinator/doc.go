@@ -20,26 +20,8 @@
 //
 // # Records
 //
-// Every key begins with its type, an int16. This package writes:
-//
-//	type  key                              value
-//	1     group, topic, partition int32    OffsetCommit v4, or v1 if it has a retention time
-//	2     group                            GroupMetadata v3
-//
-//	OffsetCommit v4                     GroupMetadata v3
-//	┌──────────────────┬─────────────┐  ┌───────────────────────┬──────────────────────────────┐
-//	│ version          │ int16       │  │ version               │ int16                        │
-//	│ offset           │ int64       │  │ protocolType          │ string                       │
-//	│ leaderEpoch      │ int32       │  │ generation            │ int32                        │
-//	│ metadata         │ compact str │  │ protocol, leader      │ nullable strings             │
-//	│ commitTimestamp  │ int64 (ms)  │  │ currentStateTimestamp │ int64 (ms)                   │
-//	│ tag 0: topic id  │ uuid        │  │ members               │ array of {id, instance,      │
-//	└──────────────────┴─────────────┘  │                       │ client id and host, timeouts,│
-//	                                    │                       │ subscription, assignment}    │
-//	                                    └───────────────────────┴──────────────────────────────┘
-//
-// It reads all versions of both values, and the legacy key type 0. docs/formats.md has the records
-// of the other protocols.
+// formats.md in this directory specifies the records that the package writes. It reads all versions
+// of the values of offsets and classic groups.
 //
 // # Consumer, share and streams groups
 //

@@ -21,9 +21,12 @@
 //	                 offsetDelta int32, timestamp int64, coordinatorEpoch int32,
 //	                 currentTxnFirstOffset int64
 //
-// It holds only the newest batch of each producer, and no append time. `<offset>.window` is an
-// Oncelog extension that Kafka ignores. It holds each producer's whole deduplication window and
-// last append time:
+// The entries are sorted by producer id. lastSequence, lastOffset and offsetDelta describe the
+// producer's newest batch, and are -1, -1 and 0 if the log has only markers of that producer. The
+// last two fields are -1 if absent.
+//
+// `<offset>.window` is an Oncelog extension that Kafka ignores. It holds each producer's whole
+// deduplication window and last append time, and is omitted if there are no producers:
 //
 //	+-------------------+----------------+---------------------+-------------+---------+
 //	| version int16 (1) | CRC-32C uint32 | snapshot CRC uint32 | count int32 | windows |

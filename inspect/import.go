@@ -29,7 +29,8 @@ import (
 //     were shut down cleanly too.
 //  4. Rename each partition into place. With Copy, make a durable copy first and rename that.
 //  5. Add all topics, users and ACLs to the metadata atomically. This is the commit point.
-//  6. Mark Kafka's metadata as superseded, and remove the journal.
+//  6. Mark Kafka's metadata as superseded, and remove the journal. If raft/ is lost later, a new
+//     import then restricts access as a repair does.
 //
 // An error before the commit point rolls back step 4. After a crash, the journal prevents the
 // broker from starting, and the next import repeats steps 3 to 6, which are idempotent.

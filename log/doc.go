@@ -15,18 +15,7 @@
 //	00000000000000000000.index       sparse: offset -> position in the .log
 //	00000000000000000000.timeindex   sparse: timestamp -> offset
 //
-// All integers are big-endian. A batch in the .log (see [protocol.Batch]):
-//
-//	0        8        12       16      17        21           23           27
-//	+--------+--------+--------+-------+---------+------------+------------+
-//	| base   | length | leader | magic | CRC-32C | attributes | last offset|
-//	| offset | (-12)  | epoch  | (2)   | of 21.. |            | delta      |
-//	+--------+--------+--------+-------+---------+------------+------------+
-//	27          35          43         51         53         57       61
-//	+-----------+-----------+----------+----------+----------+--------+---------
-//	| base      | max       | producer | producer | base     | record | records
-//	| timestamp | timestamp | id       | epoch    | sequence | count  |
-//	+-----------+-----------+----------+----------+----------+--------+---------
+// All integers are big-endian. Package protocol specifies the batches, which have no padding.
 //
 // An .index entry holds the last offset of a batch and the position where the batch starts. A
 // .timeindex entry holds the greatest timestamp so far and the last offset of its batch:
@@ -38,7 +27,8 @@
 //
 // Both indexes ascend. A batch gets an entry if more than index.interval.bytes were appended since
 // the last entry or since the segment was opened. The time index gets an entry only if the
-// timestamp increased, and a final one when a roll or Close seals the segment.
+// timestamp increased, and a final one when a roll or Close seals the segment. The first batch of a
+// segment gets no entry, and a segment with only negative timestamps has an empty time index.
 //
 // Kafka preallocates and maps the indexes of the active segment. This package keeps up to 512
 // recent entries per index in memory and never preallocates. Index files are created on their first
@@ -95,10 +85,21 @@
 //
 // # Roll
 //
+// A batch needs a new segment in these cases:
+//
+//   - It would exceed segment.bytes, or its last offset is more than 2^31-1 above the base offset.
+//   - Its max timestamp exceeds that of the segment's first batch by more than segment.ms, less a
+//     random jitter of up to segment.jitter.ms.
+//   - An index is full. The offset index holds segment.index.bytes/8 entries, and the time index
+//     segment.index.bytes/12-1.
+//
+// The steps are:
+//
 //  1. Seal the old segment's indexes. Sync them if nothing was appended since Open, because the
 //     checkpointed recovery point may then equal the log end.
 //  2. Sync the directory if a .log was created, renamed or removed since its last sync.
-//  3. Create the new .log and publish the segment list. This is the commit point.
+//  3. Create the new .log at the log end offset, also if the next batch comes after a gap, and
+//     publish the segment list. This is the commit point.
 //
 // Because of step 2, only the newest .log can be missing after a crash. The old segment need not be
 // durable before the new one is written, because Open detects gaps. A log that may have gaps is

@@ -15,7 +15,8 @@
 //	    partition.metadata             topic ID
 //	    leader-epoch-checkpoint        first offset of each leader epoch
 //
-// All but the boot marker have Kafka's formats; see docs/formats.md. Checkpoints are text:
+// All but the boot marker have Kafka's formats. docs/formats.md lists every file. Checkpoints are
+// text:
 //
 //	0
 //	<number of lines that follow>

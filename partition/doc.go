@@ -66,6 +66,10 @@
 // recoveryPointFlusher runs it often enough to honor log.recovery.max.bytes. It first writes out
 // most of the data, one partition at a time, so that no append waits for a long fsync.
 //
+// Compaction: Before its first compaction, a log is added to cleaner-offset-checkpoint, so that
+// recovery accepts gaps in it. Before a new segment replaces the old ones, the removal horizon is
+// written, and so is each snapshot with an open transaction whose marker is being removed.
+//
 // Leader epochs: Batches carry their epoch, so leader-epoch-checkpoint may lag. It is made durable
 // before the recovery point passes the start of an epoch, and at shutdown.
 //

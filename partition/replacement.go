@@ -41,7 +41,7 @@ const (
 
 func isReplacementFile(name string) bool { return strings.HasPrefix(name, logdir.ReplacementFile) }
 
-// A replacementHeader precedes the batches in the file.
+// A replacementHeader precedes the batches in the file, as three big-endian int64 values.
 type replacementHeader struct {
 	Start, End int64
 	Horizon    int64 // the removal horizon of the new log

@@ -27,6 +27,17 @@
 //	key, value  length varint, -1 for null | bytes
 //	headers     count varint | { key (not null) | value }
 //
+// The codecs are 0 none, 1 gzip, 2 snappy, 3 lz4 and 4 zstd. Unknown attribute bits are preserved.
+// Sequence numbers wrap from 2^31-1 to 0. With log append time, each record's timestamp is the max
+// timestamp. Otherwise it is relative to the base timestamp, even if that is a delete horizon.
+//
+// Compaction keeps the last offset delta, even if it removes the last record. It can reduce a batch
+// to its header, with no records, no codec and a base timestamp of -1.
+//
+// Before an append, the broker sets the base offset and the leader epoch in place. If it must also
+// correct bit 3 or the max timestamp, it recomputes the CRC. The rest is stored as sent, unless
+// compression.type requires another codec.
+//
 // Invariant: a Batch returned by SplitBatch or AppendBatch is at least BatchHeaderLen long, and its
 // length field matches the slice.
 //

@@ -17,9 +17,17 @@
 //	          tag 0: complete count
 //	batch     first offset | last offset | delivery state int8 | delivery count int16
 //
-// A write appends an update with only its own batches, and every so often a snapshot instead. The
-// topic is not compacted. The machine prunes it below the oldest snapshot that is still needed, and
-// rewrites the snapshots of idle keys, which would otherwise prevent that.
+// The delivery states are 0 available, 2 acknowledged, 3 archiving and 4 archived. The start offset
+// is -1 until it is known. A key maps to a partition by Java's String.hashCode of
+// "group:topic id:partition", with the id in URL-safe base64.
+//
+// A write appends an update with only its own batches. Where batches overlap, the higher delivery
+// count wins, and then the higher state. After
+// share.coordinator.snapshot.update.records.per.snapshot updates, the write is a snapshot instead.
+//
+// The topic must not be compacted or limited by retention. Every five minutes, the machine syncs it
+// and prunes it below the oldest snapshot that is still needed. It first rewrites the snapshots of
+// idle keys, which would otherwise prevent that.
 //
 // # Invariants
 //

@@ -23,10 +23,14 @@
 // Records use Kafka's TransactionLogKey version 0 and TransactionLogValue version 1 (version 0 if
 // transaction.version is 0). Oncelog adds one tagged field, which Kafka skips: tag 100 holds
 // lastProducerEpoch, so that a retried InitProducerId is recognized after a restart. The tag is
-// omitted when its value is -1.
+// omitted when its value is -1. An id maps to a partition as a group does in __consumer_offsets, by
+// Java's String.hashCode.
 //
+//	key:      version int16 | transactionalId string
 //	value v1: version int16 | producerId int64 | producerEpoch int16 | timeoutMillis int32
 //	        | state int8 | topics | lastUpdateMillis int64 | startMillis int64 | tags
+//	state:    0 Empty, 1 Ongoing, 2 PrepareCommit, 3 PrepareAbort, 4 CompleteCommit,
+//	          5 CompleteAbort
 //	topics:   compact array of {name compact string, partitions compact array of int32, tags};
 //	          null in state Empty
 //	tags:     0 previousProducerId int64 (-1) | 1 nextProducerId int64 (-1)

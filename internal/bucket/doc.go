@@ -1,5 +1,5 @@
 // Package bucket defines what a cluster keeps in its bucket, deletes what is no longer needed, and
-// restores a node from the bucket alone. docs/formats.md lists the objects, which are immutable.
+// restores a node from the bucket alone. formats.md lists the objects, which are immutable.
 //
 // # Histories
 //

@@ -1,5 +1,6 @@
 // Package outbox is the database's side of the command "outbox": a PostgreSQL table whose rows
 // become records. internal/outbox/relay/relay.go has the relay, and docs/databases.md is the guide.
+// formats.md specifies the receipts.
 //
 // # Non-obvious
 //

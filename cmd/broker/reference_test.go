@@ -32,9 +32,8 @@ func TestCommandsPage(t *testing.T) {
 	for _, set := range flagSets {
 		page += fmt.Sprintf("- *%s* stands for %s.\n", set.name, docstest.Code(set.flags...))
 	}
-	firstUse := map[string]string{}
 	for _, section := range sections {
-		page += p.commandSection(section, shared, firstUse)
+		page += p.commandSection(section, shared)
 	}
 	docstest.Section(t, "../../docs/commands.md", "commands", page)
 }
@@ -66,7 +65,7 @@ func commonFlagsLine(flags []string) string {
 	if len(flags) > 0 {
 		terms = append(terms, docstest.Code(flags...))
 	}
-	return "\n[Common flags](#common-flags): " + strings.Join(terms, ", ") + ".\n"
+	return "\nCommon flags: " + strings.Join(terms, ", ") + ".\n"
 }
 
 // isVariant reports whether c has the flags and the notes of first, and so shares its section.
@@ -92,40 +91,17 @@ func flagTable(flags []flagHelp) string {
 	return table
 }
 
-// commandSection describes a command and its variants. It leaves out the syntax of times, which the
-// page states once, and the long paragraphs that an earlier section has. firstUse maps each
-// paragraph to the command of that section.
-func (p *process) commandSection(
-	variants []command, shared []flagHelp, firstUse map[string]string,
-) string {
-	c := variants[0]
-	text := "\n## " + c.name + "\n"
+// commandSection lists a command's variants and flags. The notes and examples are in its help.
+func (p *process) commandSection(variants []command, shared []flagHelp) string {
+	text := "\n## " + variants[0].name + "\n"
 	for _, v := range variants {
 		text += fmt.Sprintf("\n`%s`: %s.\n",
 			strings.TrimSpace("oncelog "+v.name+" "+v.usage), v.summary)
 	}
-	own, common := p.splitFlags(c, shared)
+	own, common := p.splitFlags(variants[0], shared)
 	text += flagTable(own)
 	if len(common) > 0 {
 		text += commonFlagsLine(common)
-	}
-	var paragraphs, earlier []string
-	details := strings.ReplaceAll(c.details, "\n"+timeDetails, "")
-	for paragraph := range strings.SplitSeq(strings.TrimPrefix(details, timeDetails), "\n\n") {
-		paragraph = strings.Trim(paragraph, "\n")
-		if name := firstUse[paragraph]; name != "" && len(paragraph) > 200 {
-			earlier = append(earlier, commandLink(name))
-		} else if paragraph != "" {
-			firstUse[paragraph] = c.name
-			paragraphs = append(paragraphs, paragraph)
-		}
-	}
-	if paragraphs != nil {
-		text += "\n```text\n" + strings.Join(paragraphs, "\n\n") + "\n```\n"
-	}
-	if earlier != nil {
-		text += "\nThe general notes of " + strings.Join(slices.Compact(earlier), " and ") +
-			" apply here too.\n"
 	}
 	return text
 }

@@ -93,13 +93,15 @@
 //   - An index is full. The offset index holds segment.index.bytes/8 entries, and the time index
 //     segment.index.bytes/12-1.
 //
-// The steps are:
+// If the first batch has no timestamp, the age counts from the segment's creation. An empty segment
+// rolls only for the offset. The owner may roll earlier, as partition/roll.go does for internal
+// topics. The steps are:
 //
 //  1. Seal the old segment's indexes. Sync them if nothing was appended since Open, because the
 //     checkpointed recovery point may then equal the log end.
 //  2. Sync the directory if a .log was created, renamed or removed since its last sync.
-//  3. Create the new .log at the log end offset, also if the next batch comes after a gap, and
-//     publish the segment list. This is the commit point.
+//  3. Create the new .log and publish the segment list. This is the commit point. The segment
+//     starts at the log end, even before a gap, unless the batch's relative offset would overflow.
 //
 // Because of step 2, only the newest .log can be missing after a crash. The old segment need not be
 // durable before the new one is written, because Open detects gaps. A log that may have gaps is

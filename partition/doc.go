@@ -47,7 +47,8 @@
 //
 // Deletion: The directory gets the suffix -delete and is removed after file.delete.delay.ms. The
 // rename is durable before any file is removed. After a power failure the partition is either
-// intact or is removed by the next start.
+// intact or is removed by the next start. The commit point is the metadata entry that deletes the
+// topic, so a directory that was not yet renamed becomes a stray.
 //
 // Append: A written batch survives a process crash, and a synced one a power failure. Like Kafka,
 // the default settings rely on replication instead of fsync. With flush.messages=1, the high

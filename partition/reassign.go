@@ -14,9 +14,10 @@ import (
 // most of its records on disk, and a fresh copy may have none. So the copy is synced before any
 // fetch that can admit it to the ISR: one at or above the leader's high watermark.
 //
-// The commit point is the metadata entry that drops the old replica. A node that starts with such a
-// replica deletes it once its metadata includes its own new registration. It keeps the directory as
-// a stray if the partition has no complete replica, or if the log is newer than the metadata.
+// The commit point is the metadata entry that drops the old replica. A node that starts with a
+// dropped replica deletes it once its metadata includes its own new registration. Package reconcile
+// keeps the directory as a stray if the partition has no complete replica, if the log is newer than
+// the metadata, and after a recovery.
 
 // SetSuccessor sets whether other replicas may be deleted when this one joins the ISR.
 func (p *Partition) SetSuccessor(successor bool) { p.successor.Store(successor) }

@@ -22,14 +22,15 @@
 //	57  4  record count
 //	61  …  records            compressed together if there is a codec
 //
-//	record      length varint | attributes int8 | timestamp delta varlong |
+//	record      length varint | attributes int8 (0) | timestamp delta varlong |
 //	            offset delta varint | key | value | headers
 //	key, value  length varint, -1 for null | bytes
-//	headers     count varint | { key (not null) | value }
+//	headers     count varint | { key (UTF-8, not null) | value }
 //
-// The codecs are 0 none, 1 gzip, 2 snappy, 3 lz4 and 4 zstd. Unknown attribute bits are preserved.
-// Sequence numbers wrap from 2^31-1 to 0. With log append time, each record's timestamp is the max
-// timestamp. Otherwise it is relative to the base timestamp, even if that is a delete horizon.
+// The codecs are 0 none, 1 gzip, 2 snappy, 3 lz4 and 4 zstd. An append preserves unknown attribute
+// bits, and compaction clears them in a batch that it rewrites. Sequence numbers wrap from 2^31-1
+// to 0. With log append time, each record's timestamp is the max timestamp. Otherwise it is
+// relative to the base timestamp, even if that is a delete horizon.
 //
 // Compaction keeps the last offset delta, even if it removes the last record. It can reduce a batch
 // to its header, with no records, no codec and a base timestamp of -1.

@@ -8,7 +8,7 @@
 // # Records
 //
 // The formats are Kafka's. A key is an int16 type and the share partition. A value is the int16
-// version 0 and a flexible struct.
+// version 0 and a flexible struct, in the encoding of groupcoordinator/formats.md.
 //
 //	key       type | group string | topic id | partition int32
 //	snapshot  type 0: snapshot epoch | state epoch | leader epoch | start offset | create time |
@@ -17,17 +17,20 @@
 //	          tag 0: complete count
 //	batch     first offset | last offset | delivery state int8 | delivery count int16
 //
-// The delivery states are 0 available, 2 acknowledged, 3 archiving and 4 archived. The start offset
-// is -1 until it is known. A key maps to a partition by Java's String.hashCode of
-// "group:topic id:partition", with the id in URL-safe base64.
+// Epochs and the complete count are int32, and offsets and times int64. The complete count is the
+// number of finished records from the start offset on. The delivery states are 0 available, 2
+// acknowledged, 3 archiving and 4 archived. The start offset is -1 until it is known. A key maps to
+// a partition by Java's String.hashCode of "group:topic id:partition", with the id in URL-safe
+// base64.
 //
 // A write appends an update with only its own batches. Where batches overlap, the higher delivery
 // count wins, and then the higher state. After
 // share.coordinator.snapshot.update.records.per.snapshot updates, the write is a snapshot instead.
 //
-// The topic must not be compacted or limited by retention. Every five minutes, the machine syncs it
-// and prunes it below the oldest snapshot that is still needed. It first rewrites the snapshots of
-// idle keys, which would otherwise prevent that.
+// The topic must not be compacted or limited by retention. Every PruneInterval, the machine has its
+// partition synced, and pruned below the oldest snapshot that is still needed. Every ColdInterval,
+// it rewrites the snapshots of idle keys, which would otherwise prevent the pruning. Both intervals
+// are five minutes by default.
 //
 // # Invariants
 //

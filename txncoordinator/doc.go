@@ -24,7 +24,8 @@
 // transaction.version is 0). Oncelog adds one tagged field, which Kafka skips: tag 100 holds
 // lastProducerEpoch, so that a retried InitProducerId is recognized after a restart. The tag is
 // omitted when its value is -1. An id maps to a partition as a group does in __consumer_offsets, by
-// Java's String.hashCode.
+// Java's String.hashCode. The topic is compacted. groupcoordinator/formats.md has the encoding of
+// strings, arrays and tags.
 //
 //	key:      version int16 | transactionalId string
 //	value v1: version int16 | producerId int64 | producerEpoch int16 | timeoutMillis int32

@@ -30,7 +30,8 @@
 //  6. Upload what the last backup lacks, in packs (copier.go, copyjob.go, packer.go).
 //
 // The director then writes the catalog, which is the commit point. That fails if another backup or
-// a full catalog was written since step 1.
+// a full catalog was written since step 1. internal/bucket/formats.md has the steps for the
+// catalog.
 //
 // # Restores of topics
 //

@@ -230,12 +230,19 @@ func (a *faultScript) electUncleanly() {
 // keeps reports whether a power loss would leave a copy of a truncated record.
 func (s *sim) keeps(disk *vfs.Mem, tp topicPartition, offset int64) bool {
 	disk = disk.CrashClone(s.stream(uint64(time.Now().UnixNano())))
+	return s.hasCopy(disk, tp, offset, logdir.IsTruncatedName)
+}
+
+// hasCopy reports whether a directory of the partition, whose name must match, holds an offset.
+func (s *sim) hasCopy(
+	disk *vfs.Mem, tp topicPartition, offset int64, matches func(name string) bool,
+) bool {
 	for _, dir := range s.logDirs() {
 		for _, parent := range []string{dir, path.Join(dir, logdir.TruncatedDir)} {
 			entries, _ := disk.ReadDir(parent)
 			for _, e := range entries {
 				name := e.Name()
-				if logdir.IsTruncatedName(name) && strings.HasPrefix(name, tp.String()+".") &&
+				if matches(name) && strings.HasPrefix(name, tp.String()+".") &&
 					holds(disk, path.Join(parent, name), offset) {
 					return true
 				}

@@ -58,7 +58,7 @@
 // the faults below and a workload.Chain runs on the source, which also compacts and trims topics
 // (source_test.go). Then the clients move, or the source dies, may return empty, and the promotion
 // is forced. Only that may lose acknowledged records: those after its cut. Before it dies, the
-// source may be put back in time, delete a topic, or have a compacted log copied again
+// source may be put back in time, delete or replace a topic, or have a compacted log copied again
 // (sourcepast_test.go).
 //
 // # A bucket

@@ -159,7 +159,7 @@ func (x *takeover) takeOver() bool {
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:
-		pick(x.rng, x.putSourceBack, x.putSourceBack, x.dropTopic)()
+		pick(x.rng, x.putSourceBack, x.putSourceBack, x.dropTopic, x.replaceTopic)()
 	case dies:
 		x.hurry()
 	}

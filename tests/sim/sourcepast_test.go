@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/logdir"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
 )
@@ -19,7 +22,7 @@ import (
 
 const (
 	erasTopic    = "eras"    // its values name the source's histories
-	droppedTopic = "dropped" // the source deletes it
+	droppedTopic = "dropped" // the source deletes or replaces it
 )
 
 // writeToAll writes a value to each partition of a topic of the source, the given number of times.
@@ -84,16 +87,69 @@ func (x *takeover) mustKeep(topic string) {
 
 // dropTopic deletes a topic of the source.
 func (x *takeover) dropTopic() {
-	s := x.source
 	if !x.writeToAll(droppedTopic, "last", 1) || !x.awaitCopied(droppedTopic, "last") {
 		return
 	}
 	x.mustKeep(droppedTopic)
-	x.trace.notef("the source deletes a topic")
-	_, _ = ask[*kmsg.DeleteTopicsResponse](s, s.firstBroker(), &kmsg.DeleteTopicsRequest{
-		Version: 5, TimeoutMillis: 1000, TopicNames: []string{droppedTopic},
-	})
+	x.deleteDropped()
 	sleep(x.ctx, upTo(x.rng, 6*time.Second))
+}
+
+func (x *takeover) deleteDropped() {
+	s := x.source
+	x.trace.notef("the source deletes a topic")
+	s.eventually("the topic is deleted", func() error {
+		if s.image().Topic(droppedTopic) == nil {
+			return nil
+		}
+		_, err := ask[*kmsg.DeleteTopicsResponse](s, s.firstBroker(), &kmsg.DeleteTopicsRequest{
+			Version: 5, TimeoutMillis: 1000, TopicNames: []string{droppedTopic},
+		})
+		return cmp.Or(err, errors.New("it still exists"))
+	})
+}
+
+// replaceTopic deletes a topic of the source and creates another of that name. A node of the mirror
+// is killed at about the time at which it removes the first topic.
+func (x *takeover) replaceTopic() {
+	s := x.source
+	if !x.writeToAll(droppedTopic, "first", 1) || !x.awaitCopied(droppedTopic, "first") {
+		return
+	}
+	sleep(x.ctx, 2*time.Second) // for the followers
+	old := x.image().Topic(droppedTopic)
+	x.deleteDropped()
+	create := func() error { return s.createTopic(droppedTopic, s.firstBroker()) }
+	if !s.eventually("the topic is created again", create) {
+		return
+	}
+	for end := time.Now().Add(maxWait); x.image().TopicByID(old.ID) != nil && !passed(end); {
+		if !sleep(x.ctx, time.Millisecond) {
+			return
+		}
+	}
+	sleep(x.ctx, upTo(x.rng, pick(x.rng, 5*time.Millisecond, 2*time.Second)))
+	pick(x.rng, x.nodes()...).process.Load().end(ending{downtime: x.downFor(time.Second)})
+	if !x.writeToAll(droppedTopic, "second", 1) || !x.awaitCopied(droppedTopic, "second") {
+		return
+	}
+	x.lastChecks = append(x.lastChecks, func() {
+		x.eventually("the first topic is set aside", func() error { return x.checkSetAside(old) })
+	})
+}
+
+// checkSetAside returns an error unless each replica of a removed topic has kept its first record.
+func (x *takeover) checkSetAside(t *cluster.Topic) error {
+	isStray := func(name string) bool { return strings.HasSuffix(name, logdir.StraySuffix) }
+	for index, p := range t.Partitions {
+		tp := topicPartition{t.Name, int32(index)}
+		for _, id := range p.Replicas {
+			if !x.hasCopy(x.node(id).process.Load().disk, tp, 0, isStray) {
+				return fmt.Errorf("node %d has no copy of %v", id, tp)
+			}
+		}
+	}
+	return nil
 }
 
 // interruptRecopy cuts the link for long, and returns soon after the mirror has begun to copy a

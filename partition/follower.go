@@ -203,7 +203,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	if err == nil && len(run.batches) > 0 {
 		p.env.flusher.admit()
 		var missed bool
-		missed, err = f.missedRemovals(r.Removals)
+		missed, err = f.missedRemovals(r.Removals, r.HW)
 		if missed {
 			p.logger().Info("copying the log again because the leader has compacted past its end",
 				"end", f.end, "horizon", r.Removals.Horizon)

@@ -64,7 +64,7 @@ func (v *view) catchingUpBelow(offset int64, now time.Time) bool {
 
 // missedRemovals reports whether the replica may hold records whose tombstone or marker the leader
 // has removed.
-func (f *Follower) missedRemovals(r protocol.Removals) (bool, error) {
+func (f *Follower) missedRemovals(r protocol.Removals, leaderHW int64) (bool, error) {
 	p := f.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,6 +79,11 @@ func (f *Follower) missedRemovals(r protocol.Removals) (bool, error) {
 		p.mu.following.source = source
 		return false, nil
 	}
-	horizon := max(r.Horizon, p.mirroredHorizon())
+	horizon := r.Horizon
+	// A promotion may end a log below its horizon. A replica that has all of that log must keep it,
+	// because it is in sync. It adopts the leader's horizon with the next append.
+	if p.mirror.at(f.epoch) || f.end < leaderHW {
+		horizon = max(horizon, p.mirroredHorizon())
+	}
 	return f.end < horizon && (!source.valid || source != p.mu.following.source), nil
 }

@@ -297,3 +297,23 @@ func TestDeletedCopyIsSetAsideForTheGracePeriod(t *testing.T) {
 		wantCopies(2*time.Hour, 0)
 	})
 }
+
+// A promotion has ended the log below its horizon. Only a replica that is behind starts again.
+func TestPromotedFollowerKeepsALogThatEndsBelowItsHorizon(t *testing.T) {
+	for leaderHW, want := range map[int64]int64{6: 8, 8: 0} {
+		p := leadMirror(t, vfs.NewMem(), 5)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+		f := p.Mirror().Follower(5)
+		_, err := f.Position()
+		must(t, err)
+		must(t, f.Recopy(0, 20, start))
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0, 4))
+		end, err := follow(t, p, 6).Append(Fetched{
+			Records: batchesAt(t, 6, 6), HW: leaderHW,
+			Removals: protocol.Removals{Horizon: 6, Version: 1},
+		}, start)
+		if end != want || err != nil {
+			t.Errorf("with a high watermark of %d, the log ends at %d: %v", leaderHW, end, err)
+		}
+	}
+}

@@ -192,7 +192,8 @@ func unsettled(copies []copyState) (list notes) {
 	for _, c := range copies {
 		switch {
 		case c.state == nil:
-			list.add(c.topic, c.key.Index, leaderless)
+			list.add(c.topic, c.key.Index, leaderless+`; start its node, or give its records up `+
+				`with "oncelog cluster replace ID --force" and an empty node with that id`)
 		case c.Installing:
 			list.add(c.topic, c.key.Index, errInstalling.Error())
 		case c.Reading:
@@ -223,7 +224,7 @@ func (f *forcing) endOf(c copyState) int64 {
 	case cluster.IsInternal(c.topic):
 		f.regroups = f.regroups || c.HW > end
 	default:
-		first := max(end, min(c.Intact, c.HW))
+		first := max(end, min(c.Start, c.HW))
 		// No group's offset is beyond the point, so later records outside transactions can stay.
 		if c.Plain > first {
 			f.plan.KeptOffsets += c.Plain - first

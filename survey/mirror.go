@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"oncelog/internal/prose"
@@ -117,7 +118,7 @@ func PromotionWarnings(p *report.Promotion) (lines []string) {
 	if p.SourceAnswers && p.Phase == report.MirrorCopying {
 		lines = append(lines, `A promotion without --force waits for the source's last records.`)
 	}
-	for _, note := range p.Damaged {
+	for _, note := range slices.Concat(p.Damaged, p.Denied) {
 		lines = append(lines, note.String()+".")
 	}
 	if p.Uncompared {

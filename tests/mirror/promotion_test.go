@@ -41,6 +41,7 @@ func TestDeniedTopicPreventsACutover(t *testing.T) {
 	const hides = ": an ACL of the source hides it"
 	mirror.await("mirror", 1, "salaries"+hides, `hr-\*`+hides, "secrets"+hides)
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, hides)
+	mirror.await("mirror promote --force --keep-all --dry-run", 0, "salaries: .* missing here")
 	for _, acl := range hiding {
 		source.run(acl+"--remove", 0)
 	}

@@ -108,6 +108,7 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 		}
 		for _, name := range names {
 			if found[name].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				c.denied = append(c.denied, shown[name])
 				c.found.problems.add(shown[name], -1, "an ACL of the source hides it from the "+
 					"login, so it is not copied: allow the login READ and DESCRIBE_CONFIGS on it, "+
 					"and remove any ACL that denies them")

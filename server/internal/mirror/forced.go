@@ -54,6 +54,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
 	p.Damaged = remembered.damage(polled.im)
+	p.Denied = remembered.denials()
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)

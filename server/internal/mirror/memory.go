@@ -21,6 +21,8 @@ type memory struct {
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
+	// Denied has the topics and prefixes that an ACL of the source hides from the login.
+	Denied []string `json:"deniedTopics,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 
@@ -130,6 +132,14 @@ func (m *memory) damage(im *cluster.Image) (list notes) {
 				"needs a new mirror; --force works once you have accepted the loss as its "+
 				"node's log says")
 		}
+	}
+	return list
+}
+
+// denials describes the topics that were not copied, because an ACL hid them.
+func (m *memory) denials() (list notes) {
+	for _, name := range m.Denied {
+		list.add(name, -1, "an ACL of the source hides it, so it is missing here")
 	}
 	return list
 }

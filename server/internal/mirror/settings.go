@@ -60,6 +60,7 @@ type settingsCopy struct {
 	layout      *layout
 	defaults    sourceDefaults
 	shareGroups []string
+	denied      []string // see memory.Denied
 	found       inventory
 }
 
@@ -107,6 +108,9 @@ func (d *director) copySettings(ctx context.Context) error {
 	}
 	d.link.logRemovedACLs(old.Access, change.Next.Access)
 	next.Defaults = c.defaults
+	if !c.found.blind {
+		next.Denied = c.denied
+	}
 	if settings := highestSettings(brokers); len(settings) > 0 &&
 		(complete || known.Settings == nil) {
 		next.Settings = settings
@@ -114,6 +118,7 @@ func (d *director) copySettings(ctx context.Context) error {
 	change.Next.Plan = next.encode()
 	if len(change.Topics)+len(change.Groups) > 0 || !maps.Equal(known.Settings, next.Settings) ||
 		!maps.EqualFunc(known.Defaults, next.Defaults, maps.Equal) ||
+		!slices.Equal(known.Denied, next.Denied) ||
 		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) ||
 		d.link.node.Image().LacksCopiedACL() {
 		refused, err := d.link.change(ctx, change)

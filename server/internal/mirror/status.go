@@ -245,7 +245,7 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*rep
 
 func (m *Mirror) hideTopics(r *network.Request, p *report.Promotion) {
 	for _, list := range []*[]report.MirrorNote{
-		&p.Waiting, &p.Late, &p.Deleted, &p.Written, &p.Damaged,
+		&p.Waiting, &p.Late, &p.Deleted, &p.Written, &p.Damaged, &p.Denied,
 	} {
 		*list = m.visible(r, *list)
 	}

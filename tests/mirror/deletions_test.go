@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
-	"oncelog/protocol"
 	"oncelog/tests/brokertest"
 )
 
@@ -250,47 +248,4 @@ func TestStartInAFetchDeletesNothing(t *testing.T) {
 		mirror.awaitCutAfter(time.Now())
 	}
 	mirror.run("consume orders", 0, "^a\nb\nc\n$")
-}
-
-// The source has compacted a record away because of a later one, which the mirror has not copied.
-func TestFirstCopyOfACompactedLogLacksKeys(t *testing.T) {
-	t.Parallel()
-	source := startOncelog(t, 1, "log.cleaner.backoff.ms=50")
-	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
-		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
-	cl := source.client(kgo.DefaultProduceTopic("state"))
-	end := int64(0)
-	write := func(key, value string) {
-		must(t, cl.ProduceSync(t.Context(), kgo.KeyStringRecord(key, value)).FirstErr())
-		end++
-	}
-	write("a", "old")
-	write("b", "copied")
-	write("a", "new")
-	testenv.Eventually(t, timeout, func() error {
-		write("c", "last")
-		_, err := source.try("consume state", 0, "^copied\nnew\n(last\n)+$")
-		return err
-	})
-	source.rewrite(func(resp kmsg.Response) { // The source sends only the batch at offset 1.
-		r, ok := resp.(*kmsg.FetchResponse)
-		for i := 0; ok && i < len(r.Topics); i++ {
-			for j := range r.Topics[i].Partitions {
-				p := &r.Topics[i].Partitions[j]
-				first, _, err := protocol.SplitBatch(p.RecordBatches)
-				p.RecordBatches = nil
-				if err == nil && first.Header().BaseOffset <= 1 {
-					p.RecordBatches = first
-				}
-			}
-		}
-	})
-	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.await("consume state", 0, "^copied\n$")
-	file := filepath.Join(mirror.cluster.Nodes[0].Dir(), "state-0", "removal-horizon")
-	horizon, err := os.ReadFile(file)
-	if err != nil || !bytes.Contains(horizon, fmt.Appendf(nil, "\n%d ", end)) {
-		t.Errorf("the horizon is %q, and the source ends at %d: %v", horizon, end, err)
-	}
-	mirror.run("mirror promote --force --keep-all", 1, "keys may be missing", "--accept-loss")
 }

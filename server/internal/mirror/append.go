@@ -34,15 +34,22 @@ func (e sourceError) suggestsOtherBroker() bool {
 	}, code)
 }
 
+// responseError describes the error code in the response to a fetch at offset.
+func responseError(code int16, offset int64) error {
+	if code == kerr.TopicAuthorizationFailed.Code {
+		return stopf("the login lacks READ on this topic of the source")
+	}
+	return sourceError{
+		fmt.Errorf("the source responds at offset %d: %w", offset, kerr.ErrorForCode(code)),
+	}
+}
+
 // apply appends the source's response for a partition.
 func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) error {
 	compacted := x.replica.Config().CleanupCompact
 	switch end := p.DivergingEpoch.EndOffset; {
-	case p.ErrorCode == kerr.TopicAuthorizationFailed.Code:
-		return stopf("the login lacks READ on this topic of the source")
 	case p.ErrorCode != 0:
-		return sourceError{fmt.Errorf("the source responds at offset %d: %w",
-			x.end, kerr.ErrorForCode(p.ErrorCode))}
+		return responseError(p.ErrorCode, x.end)
 	case end >= x.end && compacted && !x.unchecked: // a replica may lack an epoch that is compacted
 		x.unchecked = true
 		return nil
@@ -179,6 +186,8 @@ func (f *fetcher) append(
 	default:
 		err = f.extendLocked(x, p, found, now)
 	}
+	// After an error too, some batches may be in the log.
+	f.noteGap(x, p.HighWatermark, found.gapEnd > 0)
 	if errors.Is(err, kerr.CorruptMessage) {
 		return stopf("the source sends a damaged batch at offset %d", firstDamaged(batches, x.end))
 	}
@@ -213,7 +222,7 @@ func (f *fetcher) extendLocked(
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
 		}
-		f.beginRecopyLocked(x, p.LogStartOffset, gapEnd)
+		f.beginRecopyLocked(x, p.LogStartOffset, gapEnd, compactedEnd)
 		return nil
 	}
 	got := partition.Fetched{

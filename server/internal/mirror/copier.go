@@ -70,8 +70,12 @@ type progress struct {
 	// has caught up. Any record below the horizon may be the reason for the gap, so a shorter log
 	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
-	problem string
-	stopped bool // the problem does not end by itself, and the log may differ from the source's
+	witness witness
+	// unfounded means that the source may have lost the records that are the reason for a gap. It
+	// lasts until a new copy replaces the log.
+	unfounded bool
+	problem   string
+	stopped   bool // the problem does not end by itself, and the log may differ from the source's
 }
 
 // A target is a partition and its leader on the source.

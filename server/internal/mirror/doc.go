@@ -7,7 +7,8 @@
 // The local leader of each partition fetches from the source's leader, and the local followers
 // replicate as usual (copier.go, fetcher.go, append.go; partition/mirror.go). Before it appends, it
 // compares the end of its log with the source (verify.go, compare.go). A compacted log that may
-// have missed tombstones is copied again beside the old one (recopy.go).
+// have missed tombstones is copied again beside the old one (recopy.go). So is one whose gaps are
+// due to records that the source has lost before they were copied (witness.go).
 //
 // One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
 // topics, settings and ACLs (settings.go, access.go, deleted.go), and calls the other brokers

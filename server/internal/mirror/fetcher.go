@@ -44,6 +44,9 @@ type fetcher struct {
 	address string
 	targets chan []target // capacity 1; holds the latest list
 
+	// witnessed has at least the slots that need a witness. It is guarded by copier.mu.
+	witnessed map[*slot]bool
+
 	// Owned by the copier's goroutine.
 	assigned []target
 	stop     context.CancelFunc
@@ -156,6 +159,12 @@ func (f *fetcher) adopt(list []target) {
 		f.byID[k] = x
 		f.byID[slotKey{name: t.replica.Topic(), index: k.index}] = x
 	}
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	f.witnessed = map[*slot]bool{}
+	for _, x := range f.slots {
+		f.witnessed[x] = true
+	}
 }
 
 // fetch sends one request and applies its response. An error concerns all partitions.
@@ -176,6 +185,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		f.restartAll()
 	}
 	f.asked = time.Now()
+	if err := f.fetchWitnesses(ctx, f.asked); err != nil {
+		return err
+	}
 	req := f.request(f.asked)
 	if f.sessionEpoch == 0 && len(req.Topics) == 0 {
 		sleep.For(ctx, min(time.Until(f.nextRetry), pollTime))

@@ -46,9 +46,12 @@ func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time, caught
 	return !recent(current) && !recent(complete)
 }
 
-// beginRecopyLocked makes the next fetch begin a new copy at the source's start.
-func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64) {
-	f.link.log.Warn("copying a compacted partition again, because the source has compacted its end",
+const compactedEnd = "has compacted its end"
+
+// beginRecopyLocked makes the next fetch begin a new copy at the source's start. why says what the
+// source has done.
+func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64, why string) {
+	f.link.log.Warn("copying a compacted partition again, because the source "+why,
 		"topic", x.replica.Topic(), "partition", x.replica.Index(), "end", x.end)
 	x.end = max(start, 0)
 	x.lastEpoch = -1
@@ -172,6 +175,7 @@ func (c *copier) commitReplacement(p *progress) error {
 	defer c.mu.Unlock()
 	p.current = p.stagedCurrent
 	p.horizon = max(p.horizon, 0)
+	p.unfounded = false
 	return nil
 }
 

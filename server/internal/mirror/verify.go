@@ -142,6 +142,9 @@ func (f *fetcher) concludeLocked(x *slot) error {
 			}))
 	}
 	if !inGap {
+		if c != nil && f.isUnfounded(x) {
+			f.beginRecopyLocked(x, c.start, x.end+1, "may have lost uncopied records")
+		}
 		return nil
 	}
 	// The source has compacted the last batches away, or else others at their offsets. Only a new
@@ -149,7 +152,7 @@ func (f *fetcher) concludeLocked(x *slot) error {
 	if err := x.follower.SetAside(c.matched); err != nil {
 		return err
 	}
-	f.beginRecopyLocked(x, c.start, x.end+1)
+	f.beginRecopyLocked(x, c.start, x.end+1, compactedEnd)
 	return nil
 }
 

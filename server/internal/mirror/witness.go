@@ -1,0 +1,177 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/request"
+	"oncelog/protocol"
+)
+
+// A gap in a compacted log is due to later records, which a copy that lags does not have yet. If
+// the source is put back meanwhile, it loses those records and has the gap's records again. The
+// comparison of the copy's last batch cannot show that. So such a copy also remembers the source's
+// last batch, its witness. If the source no longer has the witness, the log is copied again.
+
+const (
+	// witnessInterval is how often a witness is renewed, so that compaction does not reach it.
+	witnessInterval = time.Second
+	witnessBytes    = 1 << 20 // for each partition; a response always has its first batch
+)
+
+var errNoWitness = errors.New("the source does not send its last batch")
+
+// A witness is the evidence for the gaps of a copy. Its zero value means that no gap needs any. Its
+// methods are pure.
+type witness struct {
+	until  int64  // the source's end at the last gap; the copy needs no witness from there on
+	offset int64  // within the batch
+	header []byte // of the batch, including its CRC; nil until the source has sent it
+	taken  time.Time
+}
+
+// afterAppend takes the new end of the copy, and the source's end if the batches had a gap.
+func (w *witness) afterAppend(end, sourceEnd int64, gap bool) {
+	if gap {
+		w.until = max(w.until, sourceEnd)
+	}
+	if end >= w.until {
+		*w = witness{}
+	}
+}
+
+func (w *witness) isDue(now time.Time) bool {
+	return w.until > 0 && now.Sub(w.taken) >= witnessInterval
+}
+
+// renew takes the response to a fetch at offset. Without a batch, the earlier witness stays.
+func (w *witness) renew(offset int64, p *kmsg.FetchResponseTopicPartition, now time.Time) {
+	if header := firstHeader(p); header != nil && w.until > 0 {
+		w.offset = offset
+		w.header = bytes.Clone(header)
+		w.taken = now
+	}
+}
+
+// isIn reports whether the response to a fetch at the witness's offset has its batch. p is nil if
+// the response lacks the partition. An error means that the response shows neither.
+func (w *witness) isIn(p *kmsg.FetchResponseTopicPartition) (bool, error) {
+	switch {
+	case w.header == nil:
+		return false, nil
+	case p == nil:
+		return false, errNoWitness
+	case p.ErrorCode == kerr.OffsetOutOfRange.Code:
+		return false, nil
+	case p.ErrorCode != 0:
+		return false, responseError(p.ErrorCode, w.offset)
+	case p.HighWatermark <= w.offset:
+		return false, nil
+	case firstHeader(p) == nil:
+		return false, errNoWitness
+	}
+	return bytes.Equal(firstHeader(p), w.header), nil
+}
+
+// firstHeader returns the header of a response's first batch, which may be partial, or nil.
+func firstHeader(p *kmsg.FetchResponseTopicPartition) []byte {
+	if p == nil || p.ErrorCode != 0 || len(p.RecordBatches) < protocol.BatchHeaderLen {
+		return nil
+	}
+	return p.RecordBatches[:protocol.BatchHeaderLen]
+}
+
+// noteGap updates the witness after an append, whose batches may have had a gap.
+func (f *fetcher) noteGap(x *slot, sourceEnd int64, gap bool) {
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	x.witness.afterAppend(x.end, sourceEnd, gap)
+	if x.witness.until > 0 {
+		f.witnessed[x] = true
+	}
+}
+
+// fetchWitnesses checks the witnesses of the partitions that are about to find their positions, and
+// renews those of the other partitions. It uses the connection that has shown the gaps.
+func (f *fetcher) fetchWitnesses(ctx context.Context, now time.Time) error {
+	asked := f.dueWitnesses(now)
+	if len(asked) == 0 {
+		return nil
+	}
+	req := request.Fetch(maxResponseBytes/2, false)
+	for x, offset := range asked {
+		request.AddPartition(req, x.replica.Topic(), x.replica.Index(), offset, witnessBytes)
+		t := &req.Topics[len(req.Topics)-1]
+		t.TopicID = x.replica.TopicID()
+		t.Partitions[len(t.Partitions)-1].CurrentLeaderEpoch = x.sourceEpoch
+	}
+	resp, err := req.RequestWith(ctx, f.conn)
+	if err != nil {
+		return err
+	}
+	responses := map[*slot]*kmsg.FetchResponseTopicPartition{}
+	for _, t := range resp.Topics {
+		for i, p := range t.Partitions {
+			responses[f.byID[slotKey{t.TopicID, t.Topic, p.Partition}]] = &t.Partitions[i]
+		}
+	}
+	for x, offset := range asked {
+		if err := f.applyWitness(x, offset, responses[x], now); err != nil {
+			f.finish(x, err, now)
+		}
+	}
+	return nil
+}
+
+// dueWitnesses returns the offset to fetch for each partition whose witness needs a response.
+func (f *fetcher) dueWitnesses(now time.Time) map[*slot]int64 {
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	asked := map[*slot]int64{}
+	for x := range f.witnessed {
+		switch {
+		case x.witness.until == 0:
+			delete(f.witnessed, x)
+		case x.follower == nil && !now.Before(x.retryAt):
+			asked[x] = x.witness.offset
+		case x.follower != nil && x.witness.isDue(now):
+			asked[x] = max(x.sourceEnd, x.witness.until) - 1
+		}
+	}
+	return asked
+}
+
+func (f *fetcher) applyWitness(
+	x *slot, offset int64, p *kmsg.FetchResponseTopicPartition, now time.Time,
+) error {
+	x.writing.Lock()
+	defer x.writing.Unlock()
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	if x.follower != nil {
+		x.witness.renew(offset, p, now)
+		return nil
+	}
+	if x.witness.until == 0 { // Another fetcher has caught up.
+		return nil
+	}
+	found, err := x.witness.isIn(p)
+	if err == nil && !found {
+		x.witness = witness{}
+		x.unfounded = true
+		x.ready = false
+		x.replacement.Store(nil) // Its gaps are in doubt too.
+	}
+	return err
+}
+
+func (f *fetcher) isUnfounded(x *slot) bool {
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	return x.unfounded
+}

@@ -219,7 +219,8 @@ func (m Mirror) Replace(ctx context.Context, epoch int32) error {
 	if file != nil {
 		defer file.Close()
 	}
-	if file != nil && at.End < h.End {
+	// The old log may end where the new copy does, but never at the horizon.
+	if file != nil && at.End < h.Horizon {
 		err = f.refill(ctx, bufio.NewReaderSize(file, rescueBuffer), h)
 	}
 	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, io.ErrUnexpectedEOF) ||

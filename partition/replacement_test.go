@@ -317,3 +317,15 @@ func TestPromotedFollowerKeepsALogThatEndsBelowItsHorizon(t *testing.T) {
 		}
 	}
 }
+
+func TestNewCopyReplacesALogWithTheSameEnd(t *testing.T) {
+	p := leadMirror(t, vfs.NewMem(), 5)
+	appendMirrored(t, p, 5, batchesAt(t, 1, 2))
+	r := p.Mirror().NewReplacement(5, 0, 5)
+	must(t, r.Append(batchesAt(t, 1, 0, 2)))
+	must(t, r.Commit())
+	must(t, p.Mirror().Replace(t.Context(), 5))
+	if got := baseOffsets(t, p); !slices.Equal(got, []int64{0, 2}) {
+		t.Errorf("the log has batches at %v", got)
+	}
+}

@@ -59,6 +59,7 @@ func TestUnreadableACLsPreventACutover(t *testing.T) {
 		}
 	})
 	mirror.await("mirror promote --dry-run", 1, "allow it DESCRIBE on the cluster")
+	mirror.await("mirror promote --force --dry-run", 0, "Topics may be missing")
 }
 
 func TestCutoverComparesTheOffsetsOfGroups(t *testing.T) {

@@ -160,13 +160,15 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 
 // checkWhole refuses if a compacted partition has only a part of its first or new copy.
 func (f *forcing) checkWhole(copies []copyState) error {
-	if !f.how.KeepAll || f.how.AcceptLoss {
-		return nil // Without KeepAll, such a log also lacks the consistent point.
+	point := f.ledger.Cut
+	if f.how.AcceptLoss || point == nil && !f.how.KeepAll {
+		return nil
 	}
 	partitions := 0
 	lacking := int64(0)
 	for _, c := range copies {
-		if n := f.ledger.lacking(c); n > 0 {
+		// Without KeepAll, such a log breaks the consistent point if that has the partition.
+		if n := f.ledger.lacking(c); n > 0 && (f.how.KeepAll || !point.Ends.has(c.key)) {
 			partitions++
 			lacking += n
 		}
@@ -175,8 +177,8 @@ func (f *forcing) checkWhole(copies []copyState) error {
 		return nil
 	}
 	return refusef("The mirror lacks %s, in %s, so keys may be missing. If a node has failed "+
-		`while it replaced a log, start that node. Otherwise "--force --keep-all --accept-loss" `+
-		"goes on without those offsets.", prose.Count(lacking, "offset"),
+		"while it replaced a log, start that node. Otherwise add --accept-loss to go on without "+
+		"those offsets.", prose.Count(lacking, "offset"),
 		prose.Count(partitions, "compacted partition"))
 }
 

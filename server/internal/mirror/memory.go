@@ -29,6 +29,9 @@ type memory struct {
 	version int64 // of the cluster.Mirror
 }
 
+// allTopics stands in memory.Denied for topics whose names are unknown.
+const allTopics = "*"
+
 // A deletion is a topic that the source has deleted within the grace period.
 type deletion struct {
 	Name string    `json:"name"`
@@ -139,7 +142,12 @@ func (m *memory) damage(im *cluster.Image) (list notes) {
 // denials describes the topics that were not copied, because an ACL hid them.
 func (m *memory) denials() (list notes) {
 	for _, name := range m.Denied {
-		list.add(name, -1, "an ACL of the source hides it, so it is missing here")
+		if name == allTopics {
+			list.add("", -1, "Topics may be missing, because the login may not see all topics or "+
+				"ACLs of the source")
+		} else {
+			list.add(name, -1, "an ACL of the source hides it, so it is missing here")
+		}
 	}
 	return list
 }

@@ -108,8 +108,9 @@ func (d *director) copySettings(ctx context.Context) error {
 	}
 	d.link.logRemovedACLs(old.Access, change.Next.Access)
 	next.Defaults = c.defaults
-	if !c.found.blind {
-		next.Denied = c.denied
+	next.Denied = c.denied
+	if c.found.blind {
+		next.Denied = []string{allTopics}
 	}
 	if settings := highestSettings(brokers); len(settings) > 0 &&
 		(complete || known.Settings == nil) {
@@ -174,6 +175,7 @@ func (c *settingsCopy) findHidden() error {
 		return err
 	}
 	if found[anyTopic].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+		c.denied = append(c.denied, allTopics)
 		c.found.problems.add("", -1, "the login may not see every topic: allow it READ and "+
 			"DESCRIBE_CONFIGS on the topic *")
 	}

@@ -211,12 +211,18 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	}
 	f.answered = now
 	outOfRange := f.applyAll(resp, now)
-	if resp.ThrottleMillis > 0 { // the response is empty, and the broker reads no request meanwhile
-		sleep.For(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute))
-	} else {
+	if resp.ThrottleMillis <= 0 { // Otherwise the response is empty.
 		f.noteIdle(now)
 	}
+	awaitThrottle(ctx, resp)
 	return f.realign(ctx, outOfRange)
+}
+
+// awaitThrottle waits for as long as the broker reads no request, because of a quota.
+func awaitThrottle(ctx context.Context, resp *kmsg.FetchResponse) {
+	if resp.ThrottleMillis > 0 {
+		sleep.For(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute))
+	}
 }
 
 // applyAll applies a response, except to the partitions that are out of range. Large appends run

@@ -32,11 +32,16 @@ type witness struct {
 	until  int64  // the source's end at the last gap; the copy needs no witness from there on
 	offset int64  // within the batch
 	header []byte // of the batch, including its CRC; nil until the source has sent it
+	epoch  int32  // of the source's leader, when it has sent the batch
 	taken  time.Time
+	// advanced means that the copy has grown since. Otherwise a renewal could use up a quota, and
+	// starve the copy.
+	advanced bool
 }
 
 // afterAppend takes the new end of the copy, and the source's end if the batches had a gap.
 func (w *witness) afterAppend(end, sourceEnd int64, gap bool) {
+	w.advanced = true
 	if gap {
 		w.until = max(w.until, sourceEnd)
 	}
@@ -45,24 +50,34 @@ func (w *witness) afterAppend(end, sourceEnd int64, gap bool) {
 	}
 }
 
-func (w *witness) isDue(now time.Time) bool {
-	return w.until > 0 && now.Sub(w.taken) >= witnessInterval
+// isDue reports whether the batch at offset, the source's last, is to become the witness.
+func (w *witness) isDue(offset int64, now time.Time) bool {
+	if w.header == nil {
+		return w.until > 0
+	}
+	return w.advanced && offset != w.offset && now.Sub(w.taken) >= witnessInterval
 }
 
 // renew takes the response to a fetch at offset. Without a batch, the earlier witness stays.
-func (w *witness) renew(offset int64, p *kmsg.FetchResponseTopicPartition, now time.Time) {
+func (w *witness) renew(
+	offset int64, epoch int32, p *kmsg.FetchResponseTopicPartition, now time.Time,
+) {
 	if header := firstHeader(p); header != nil && w.until > 0 {
-		w.offset = offset
-		w.header = bytes.Clone(header)
-		w.taken = now
+		*w = witness{
+			until: w.until, offset: offset, header: bytes.Clone(header), epoch: epoch, taken: now,
+		}
 	}
 }
 
 // isIn reports whether the response to a fetch at the witness's offset has its batch. p is nil if
 // the response lacks the partition. An error means that the response shows neither.
-func (w *witness) isIn(p *kmsg.FetchResponseTopicPartition) (bool, error) {
+func (w *witness) isIn(p *kmsg.FetchResponseTopicPartition, epoch int32) (bool, error) {
 	switch {
 	case w.header == nil:
+		return false, nil
+	case w.offset < w.until-1 && epoch != w.epoch:
+		// The batch is older than the last gap, so the source may have been put back in between.
+		// It would then have restarted in another epoch.
 		return false, nil
 	case p == nil:
 		return false, errNoWitness
@@ -125,6 +140,7 @@ func (f *fetcher) fetchWitnesses(ctx context.Context, now time.Time) error {
 			f.finish(x, err, now)
 		}
 	}
+	awaitThrottle(ctx, resp)
 	return nil
 }
 
@@ -134,13 +150,14 @@ func (f *fetcher) dueWitnesses(now time.Time) map[*slot]int64 {
 	defer f.copier.mu.Unlock()
 	asked := map[*slot]int64{}
 	for x := range f.witnessed {
+		last := max(x.sourceEnd, x.witness.until) - 1
 		switch {
 		case x.witness.until == 0:
 			delete(f.witnessed, x)
 		case x.follower == nil && !now.Before(x.retryAt):
 			asked[x] = x.witness.offset
-		case x.follower != nil && x.witness.isDue(now):
-			asked[x] = max(x.sourceEnd, x.witness.until) - 1
+		case x.follower != nil && x.witness.isDue(last, now):
+			asked[x] = last
 		}
 	}
 	return asked
@@ -154,13 +171,13 @@ func (f *fetcher) applyWitness(
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	if x.follower != nil {
-		x.witness.renew(offset, p, now)
+		x.witness.renew(offset, x.sourceEpoch, p, now)
 		return nil
 	}
 	if x.witness.until == 0 { // Another fetcher has caught up.
 		return nil
 	}
-	found, err := x.witness.isIn(p)
+	found, err := x.witness.isIn(p, x.sourceEpoch)
 	if err == nil && !found {
 		x.witness = witness{}
 		x.unfounded = true

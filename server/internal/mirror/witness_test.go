@@ -13,24 +13,39 @@ import (
 
 func TestWitnessLastsUntilTheCopyHasTheReasonsForItsGaps(t *testing.T) {
 	now := time.Unix(1000, 0)
+	later := now.Add(witnessInterval)
 	var w witness
 	w.afterAppend(10, 100, false)
-	if w.isDue(now) {
+	if w.isDue(99, now) {
 		t.Error("a copy without a gap needs a witness")
 	}
 	w.afterAppend(20, 100, true)
-	w.renew(99, nil, now)
-	if !w.isDue(now) {
+	w.renew(99, 0, nil, now)
+	if !w.isDue(99, now) {
 		t.Error("a response without a batch is a witness")
 	}
-	w.renew(99, &kmsg.FetchResponseTopicPartition{RecordBatches: make([]byte, 70)}, now)
+	w.renew(99, 0, &kmsg.FetchResponseTopicPartition{RecordBatches: make([]byte, 70)}, now)
+	if w.isDue(199, later) {
+		t.Error("the witness is renewed although the copy stands still")
+	}
 	w.afterAppend(99, 200, false)
-	if w.isDue(now) || !w.isDue(now.Add(witnessInterval)) {
-		t.Errorf("the witness is not renewed after its interval: %+v", w)
+	if w.isDue(199, now) || w.isDue(99, later) || !w.isDue(199, later) {
+		t.Errorf("the witness must be renewed after its interval, with another batch: %+v", w)
 	}
 	w.afterAppend(100, 200, false)
-	if w.isDue(now.Add(time.Hour)) {
+	if w.isDue(199, later) {
 		t.Errorf("the witness outlasts its gaps: %+v", w)
+	}
+}
+
+func TestWitnessFromBeforeTheLastGapCountsOnlyInItsEpoch(t *testing.T) {
+	header := make([]byte, protocol.BatchHeaderLen)
+	p := &kmsg.FetchResponseTopicPartition{HighWatermark: 20, RecordBatches: header}
+	w := witness{until: 20, offset: 9, header: header, epoch: 3}
+	for epoch, want := range map[int32]bool{3: true, 4: false} {
+		if found, err := w.isIn(p, epoch); found != want || err != nil {
+			t.Errorf("in epoch %d: got %t, %v", epoch, found, err)
+		}
 	}
 }
 
@@ -53,7 +68,7 @@ func TestWitnessIsInAResponse(t *testing.T) {
 		"no leader":   {header, &response{ErrorCode: kerr.FencedLeaderEpoch.Code}, false, true},
 	} {
 		w := witness{until: 10, offset: 9, header: c.header}
-		if found, err := w.isIn(c.response); found != c.found || (err != nil) != c.unknown {
+		if found, err := w.isIn(c.response, 1); found != c.found || (err != nil) != c.unknown {
 			t.Errorf("%s: got %t, %v", name, found, err)
 		}
 	}

@@ -19,9 +19,10 @@ import (
 // A gapped source has the compacted topic "state", whose offset 0 is removed because of offset 3.
 type gapped struct {
 	*site
-	putBack   func() // returns the source to its first three records
-	end       int64
-	witnesses atomic.Int64 // the responses that have begun with the last batch
+	putBack func() // returns the source to its first three records
+	end     int64
+	// witnessed counts the fetch responses from the first that has begun with the last batch.
+	witnessed atomic.Int64
 }
 
 func startGapped(t *testing.T) *gapped {
@@ -53,8 +54,12 @@ func (g *gapped) write(key, value string) {
 // withhold lets a copy of the topic get only the batch at offset 1.
 func (g *gapped) withhold() {
 	last := g.end - 1
+	g.witnessed.Store(0)
 	g.rewrite(func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.FetchResponse)
+		if ok && g.witnessed.Load() > 0 {
+			g.witnessed.Add(1)
+		}
 		for i := 0; ok && i < len(r.Topics); i++ {
 			for j := range r.Topics[i].Partitions {
 				p := &r.Topics[i].Partitions[j]
@@ -62,7 +67,7 @@ func (g *gapped) withhold() {
 				switch {
 				case err != nil:
 				case first.Header().BaseOffset == last:
-					g.witnesses.Add(1)
+					g.witnessed.Add(1)
 				case first.Header().BaseOffset == 1:
 					p.RecordBatches = first
 				default:
@@ -73,10 +78,10 @@ func (g *gapped) withhold() {
 	})
 }
 
-func (g *gapped) awaitWitnesses(n int64) {
-	n += g.witnesses.Load()
+// awaitWitness returns once the mirror has fetched the last batch, and has gone on.
+func (g *gapped) awaitWitness() {
 	testenv.WaitFor(g.t, timeout, "the mirror to fetch the last batch", func() bool {
-		return g.witnesses.Load() >= n
+		return g.witnessed.Load() >= 5
 	})
 }
 
@@ -103,20 +108,39 @@ func TestFirstCopyOfACompactedLogLacksKeys(t *testing.T) {
 func TestSourceIsPutBackBehindAGap(t *testing.T) {
 	source := startGapped(t)
 	mirror := source.startLagging()
-	source.awaitWitnesses(2)
+	source.awaitWitness()
 	source.pointAt(nil)
 	source.withhold()
-	source.awaitWitnesses(3)
+	source.awaitWitness()
 	if log := mirror.cluster.Nodes[0].Log(); strings.Contains(log, "partition again") {
 		t.Errorf("a new connection has begun a new copy:\n%s", log)
 	}
 
+	source.putBackAndCutOver(mirror)
+}
+
+// The restart loses the witness, but the metadata remembers the gap.
+func TestMirrorRestartsBehindAGap(t *testing.T) {
+	source := startGapped(t)
+	mirror := source.startLagging()
+	n := mirror.cluster.Nodes[0]
+	testenv.WaitFor(t, timeout, "the gap to be in the metadata", func() bool {
+		metadata, _ := os.ReadFile(filepath.Join(n.Dir(), "raft", "metadata.db"))
+		return bytes.Contains(metadata, []byte(`"gapped"`))
+	})
 	source.pointAt(nil)
-	source.putBack()
-	for i := range source.end - 3 {
-		source.write(fmt.Sprint(i), "other")
+	n.Stop()
+	n.Restart()
+	source.putBackAndCutOver(mirror)
+}
+
+func (g *gapped) putBackAndCutOver(mirror *site) {
+	g.pointAt(nil)
+	g.putBack()
+	for i := range g.end - 3 {
+		g.write(fmt.Sprint(i), "other")
 	}
-	source.pointAt(source.site)
+	g.pointAt(g.site)
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^old\ncopied\nkept\n(other\n)+$")
 }

@@ -71,11 +71,13 @@ type progress struct {
 	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
 	witness witness
-	// unfounded means that the source may have lost the records that are the reason for a gap. It
-	// lasts until a new copy replaces the log.
-	unfounded bool
-	problem   string
-	stopped   bool // the problem does not end by itself, and the log may differ from the source's
+	// While the log ends below unfoundedBelow, it may have a gap whose reason the source has lost.
+	// It then takes no appends, and is replaced with a new copy.
+	unfoundedBelow int64
+	problem        string
+	// stopped means that the problem does not end by itself, and the log may differ from the
+	// source's.
+	stopped bool
 }
 
 // A target is a partition and its leader on the source.
@@ -178,6 +180,7 @@ func (c *copier) assign(l *layout) map[string][]target {
 		p := c.copies[k]
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
+			p.unfoundedBelow = remembered.Gapped[k.Topic][k.Index]
 			if replica.Mirror().HasReplacement() {
 				p.installing.Store(true)
 				c.noteInstallable()

@@ -175,7 +175,7 @@ func (c *copier) commitReplacement(p *progress) error {
 	defer c.mu.Unlock()
 	p.current = p.stagedCurrent
 	p.horizon = max(p.horizon, 0)
-	p.unfounded = false
+	p.unfoundedBelow = 0
 	return nil
 }
 

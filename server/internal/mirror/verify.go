@@ -142,7 +142,7 @@ func (f *fetcher) concludeLocked(x *slot) error {
 			}))
 	}
 	if !inGap {
-		if c != nil && f.isUnfounded(x) {
+		if f.needsNewCopy(x, c == nil) {
 			f.beginRecopyLocked(x, c.start, x.end+1, "may have lost uncopied records")
 		}
 		return nil

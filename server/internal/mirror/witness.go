@@ -17,6 +17,7 @@ import (
 // the source is put back meanwhile, it loses those records and has the gap's records again. The
 // comparison of the copy's last batch cannot show that. So such a copy also remembers the source's
 // last batch, its witness. If the source no longer has the witness, the log is copied again.
+// Only the leader has the witness, so its successor copies the log again too; see memory.Gapped.
 
 const (
 	// witnessInterval is how often a witness is renewed, so that compaction does not reach it.
@@ -180,15 +181,19 @@ func (f *fetcher) applyWitness(
 	found, err := x.witness.isIn(p, x.sourceEpoch)
 	if err == nil && !found {
 		x.witness = witness{}
-		x.unfounded = true
+		x.unfoundedBelow = x.replica.Offsets().End + 1
 		x.ready = false
 		x.replacement.Store(nil) // Its gaps are in doubt too.
 	}
 	return err
 }
 
-func (f *fetcher) isUnfounded(x *slot) bool {
+// needsNewCopy reports whether a log may have gaps that the source lacks. An empty log has none.
+func (f *fetcher) needsNewCopy(x *slot, empty bool) bool {
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
-	return x.unfounded
+	if empty {
+		x.unfoundedBelow = 0
+	}
+	return x.end < x.unfoundedBelow
 }

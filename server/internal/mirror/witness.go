@@ -33,7 +33,6 @@ type witness struct {
 	until  int64  // the source's end at the last gap; the copy needs no witness from there on
 	offset int64  // within the batch
 	header []byte // of the batch, including its CRC; nil until the source has sent it
-	epoch  int32  // of the source's leader, when it has sent the batch
 	taken  time.Time
 	// advanced means that the copy has grown since. Otherwise a renewal could use up a quota, and
 	// starve the copy.
@@ -60,25 +59,22 @@ func (w *witness) isDue(offset int64, now time.Time) bool {
 }
 
 // renew takes the response to a fetch at offset. Without a batch, the earlier witness stays.
-func (w *witness) renew(
-	offset int64, epoch int32, p *kmsg.FetchResponseTopicPartition, now time.Time,
-) {
+func (w *witness) renew(offset int64, p *kmsg.FetchResponseTopicPartition, now time.Time) {
 	if header := firstHeader(p); header != nil && w.until > 0 {
-		*w = witness{
-			until: w.until, offset: offset, header: bytes.Clone(header), epoch: epoch, taken: now,
-		}
+		*w = witness{until: w.until, offset: offset, header: bytes.Clone(header), taken: now}
 	}
 }
 
 // isIn reports whether the response to a fetch at the witness's offset has its batch. p is nil if
-// the response lacks the partition. An error means that the response shows neither.
+// the response lacks the partition, and epoch is that of the source's leader. An error means that
+// the response does not tell.
 func (w *witness) isIn(p *kmsg.FetchResponseTopicPartition, epoch int32) (bool, error) {
 	switch {
 	case w.header == nil:
 		return false, nil
-	case w.offset < w.until-1 && epoch != w.epoch:
+	case w.offset < w.until-1 && epoch != protocol.Batch(w.header).Header().LeaderEpoch:
 		// The batch is older than the last gap, so the source may have been put back in between.
-		// It would then have restarted in another epoch.
+		// It would then have restarted in a later epoch than that of the batch.
 		return false, nil
 	case p == nil:
 		return false, errNoWitness
@@ -172,7 +168,7 @@ func (f *fetcher) applyWitness(
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	if x.follower != nil {
-		x.witness.renew(offset, x.sourceEpoch, p, now)
+		x.witness.renew(offset, p, now)
 		return nil
 	}
 	if x.witness.until == 0 { // Another fetcher has caught up.

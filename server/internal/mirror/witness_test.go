@@ -20,11 +20,11 @@ func TestWitnessLastsUntilTheCopyHasTheReasonsForItsGaps(t *testing.T) {
 		t.Error("a copy without a gap needs a witness")
 	}
 	w.afterAppend(20, 100, true)
-	w.renew(99, 0, nil, now)
+	w.renew(99, nil, now)
 	if !w.isDue(99, now) {
 		t.Error("a response without a batch is a witness")
 	}
-	w.renew(99, 0, &kmsg.FetchResponseTopicPartition{RecordBatches: make([]byte, 70)}, now)
+	w.renew(99, &kmsg.FetchResponseTopicPartition{RecordBatches: make([]byte, 70)}, now)
 	if w.isDue(199, later) {
 		t.Error("the witness is renewed although the copy stands still")
 	}
@@ -41,8 +41,8 @@ func TestWitnessLastsUntilTheCopyHasTheReasonsForItsGaps(t *testing.T) {
 func TestWitnessFromBeforeTheLastGapCountsOnlyInItsEpoch(t *testing.T) {
 	header := make([]byte, protocol.BatchHeaderLen)
 	p := &kmsg.FetchResponseTopicPartition{HighWatermark: 20, RecordBatches: header}
-	w := witness{until: 20, offset: 9, header: header, epoch: 3}
-	for epoch, want := range map[int32]bool{3: true, 4: false} {
+	w := witness{until: 20, offset: 9, header: header}
+	for epoch, want := range map[int32]bool{0: true, 1: false} {
 		if found, err := w.isIn(p, epoch); found != want || err != nil {
 			t.Errorf("in epoch %d: got %t, %v", epoch, found, err)
 		}

@@ -201,6 +201,10 @@ func (f *Follower) Recopy(start, horizon int64, now time.Time) error {
 		if err := f.p.horizon.BeginRemoval(horizon); err != nil {
 			return err
 		}
-		return f.restartLocked(start, now)
+		if err := f.restartLocked(start, now); err != nil {
+			return err
+		}
+		// The old log may have had a higher horizon, from a source that was put back since.
+		return f.p.horizon.Extend(start, horizon)
 	})
 }

@@ -3,11 +3,13 @@ package mirror
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,21 +28,32 @@ type gapped struct {
 }
 
 func startGapped(t *testing.T) *gapped {
-	t.Parallel()
-	g := &gapped{site: startOncelog(t, 1, "log.cleaner.backoff.ms=50")}
-	g.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
-		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
+	g := startCompacting(t)
 	g.write("a", "old")
 	g.write("b", "copied")
 	g.write("c", "kept")
 	g.putBack = g.keepDisk()
 	g.write("a", "new")
-	testenv.Eventually(t, timeout, func() error {
+	g.compactTo("copied\nkept\nnew\n")
+	return g
+}
+
+// startCompacting returns a source whose topic is still empty.
+func startCompacting(t *testing.T) *gapped {
+	t.Parallel()
+	g := &gapped{site: startOncelog(t, 1, "log.cleaner.backoff.ms=50")}
+	g.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
+	return g
+}
+
+// compactTo writes another key until only the given values precede it.
+func (g *gapped) compactTo(values string) {
+	testenv.Eventually(g.t, timeout, func() error {
 		g.write("d", "last")
-		_, err := g.try("consume state", 0, "^copied\nkept\nnew\n(last\n)+$")
+		_, err := g.try("consume state", 0, "^"+values+"(last\n)+$")
 		return err
 	})
-	return g
 }
 
 func (g *gapped) write(key, value string) {
@@ -116,31 +129,62 @@ func TestSourceIsPutBackBehindAGap(t *testing.T) {
 		t.Errorf("a new connection has begun a new copy:\n%s", log)
 	}
 
-	source.putBackAndCutOver(mirror)
+	source.putBackAndCutOver(mirror, source.end-3)
 }
 
-// The restart loses the witness, but the metadata remembers the gap.
+// The restart loses the witness, but the log still ends below its horizon.
 func TestMirrorRestartsBehindAGap(t *testing.T) {
 	source := startGapped(t)
 	mirror := source.startLagging()
 	n := mirror.cluster.Nodes[0]
-	testenv.WaitFor(t, timeout, "the gap to be in the metadata", func() bool {
-		metadata, _ := os.ReadFile(filepath.Join(n.Dir(), "raft", "metadata.db"))
-		return bytes.Contains(metadata, []byte(`"gapped"`))
-	})
 	source.pointAt(nil)
 	n.Stop()
 	n.Restart()
-	source.putBackAndCutOver(mirror)
+	source.putBackAndCutOver(mirror, 1) // The source stays below that horizon.
 }
 
-func (g *gapped) putBackAndCutOver(mirror *site) {
+func (g *gapped) putBackAndCutOver(mirror *site, others int64) {
 	g.pointAt(nil)
 	g.putBack()
-	for i := range g.end - 3 {
+	for i := range others {
 		g.write(fmt.Sprint(i), "other")
 	}
 	g.pointAt(g.site)
+	mirror.await("mirror promote --dry-run", 0)
+	mirror.awaitCutAfter(time.Now())
+	mirror.run("mirror promote --force --dry-run", 0, "It would be truncated")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^old\ncopied\nkept\n(other\n)+$")
+}
+
+// The copy has caught up once, and its connection lasts. It must stay a state that the source had.
+func TestLaggingLogTakesNoGapWithoutItsReason(t *testing.T) {
+	source := startCompacting(t)
+	source.write("a", "old")
+	var limit atomic.Int64 // of the offsets that the source sends
+	limit.Store(1)
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.FetchResponse)
+		for i := 0; ok && i < len(r.Topics); i++ {
+			for j := range r.Topics[i].Partitions {
+				p := &r.Topics[i].Partitions[j]
+				first, _, err := protocol.SplitBatch(p.RecordBatches)
+				p.RecordBatches = nil
+				if err == nil && first.Header().BaseOffset < limit.Load() {
+					p.RecordBatches = first
+				}
+			}
+		}
+	})
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.awaitCut(1)
+	source.write("n", "first")
+	source.write("b", "between")
+	source.write("n", "second")
+	source.compactTo("old\nbetween\nsecond\n")
+	limit.Store(3)
+	mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
+	mirror.run("consume state", 0, "^old\n$")
+	limit.Store(math.MaxInt64)
+	mirror.await("consume state", 0, "^old\nbetween\nsecond\n(last\n)+$")
 }

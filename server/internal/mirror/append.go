@@ -111,6 +111,7 @@ func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 // An inspection describes the leading batches of a response that may continue a log.
 type inspection struct {
 	bytes       int
+	end         int64 // after the last of them
 	gapEnd      int64 // after the last record that compaction has removed from them, or 0
 	maxProducer int64
 }
@@ -144,6 +145,7 @@ func inspect(records []byte, end int64, lastEpoch, localEpoch int32) (found insp
 			found.gapEnd = max(found.gapEnd, gapIn(&h, end))
 			found.maxProducer = max(found.maxProducer, h.ProducerID)
 			end = h.LastOffset() + 1
+			found.end = end
 			lastEpoch = max(lastEpoch, h.LeaderEpoch)
 		}
 	}
@@ -208,16 +210,19 @@ func (f *fetcher) extendLocked(
 	f.copier.mu.Lock()
 	if x.replica.Offsets().Start == x.end {
 		x.current = f.asked
+		x.vouched = true
 	}
-	begunHere := !x.current.IsZero() && x.replica.Config().CleanupCompact
-	if gapEnd > 0 && x.horizon >= 0 && (begunHere || f.mayMissRemovals(x, now, f.copier.complete)) {
+	compacted := x.replica.Config().CleanupCompact
+	begunHere := x.horizon >= 0 && !x.current.IsZero()
+	if gapEnd > 0 && compacted && begunHere {
 		x.horizon = max(x.horizon, gapEnd, p.HighWatermark)
 	}
 	horizon := x.horizon
 	current := x.current
 	complete := f.copier.complete
 	f.copier.mu.Unlock()
-	if gapEnd > 0 && (f.mayMissRemovals(x, now, current, complete) ||
+	lacksReason := compacted && !begunHere && found.end < p.HighWatermark // witness.go says why.
+	if gapEnd > 0 && (lacksReason || f.mayMissRemovals(x, now, current, complete) ||
 		f.hasLostSight(x, now, current, complete, horizon < 0)) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")

@@ -99,8 +99,6 @@ type state struct {
 	Ready      bool          `json:"ready,omitempty"`
 	Installing bool          `json:"installing,omitempty"`
 	Compacted  bool          `json:"compacted,omitempty"` // see partition.History
-	// GapsUntil is the end at which the copy has the reasons for all its gaps, or 0 if it has them.
-	GapsUntil int64 `json:"gapsUntil,omitempty"`
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.
 	Plain        int64     `json:"plain,omitempty"`

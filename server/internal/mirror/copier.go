@@ -71,13 +71,10 @@ type progress struct {
 	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
 	witness witness
-	// While the log ends below unfoundedBelow, it may have a gap whose reason the source has lost.
-	// It then takes no appends, and is replaced with a new copy.
-	unfoundedBelow int64
-	problem        string
-	// stopped means that the problem does not end by itself, and the log may differ from the
-	// source's.
-	stopped bool
+	// vouched means that the witness covers the gaps of the log, and not only those of a new copy.
+	vouched bool
+	problem string
+	stopped bool // the problem does not end by itself, and the log may differ from the source's
 }
 
 // A target is a partition and its leader on the source.
@@ -180,7 +177,6 @@ func (c *copier) assign(l *layout) map[string][]target {
 		p := c.copies[k]
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
-			p.unfoundedBelow = remembered.Gapped[k.Topic][k.Index]
 			if replica.Mirror().HasReplacement() {
 				p.installing.Store(true)
 				c.noteInstallable()

@@ -111,16 +111,13 @@ func (d *director) round(ctx context.Context) time.Duration {
 	return d.schedule.wait(time.Now())
 }
 
-// rememberStops makes a divergence, and the doubt about a gap, outlast the partition's leader.
+// rememberStops makes a divergence outlast the leader that has found it.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
-	copies := polled.copies()
-	next, stopsChanged := d.link.memoryOf(change.Next).withDivergences(copies)
-	next, gapsChanged := next.withGaps(copies)
-	if (stopsChanged || gapsChanged) && change.Next.Phase == cluster.Copying {
+	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies())
+	if changed && change.Next.Phase == cluster.Copying {
 		change.Next.Plan = next.encode()
-		_, err := d.link.change(ctx, change) // The next round repeats it.
-		if err == nil && stopsChanged {
+		if _, err := d.link.change(ctx, change); err == nil { // The next round repeats it.
 			d.link.log.Info("the lasting stops have changed", "topics", len(next.Diverged))
 		}
 	}

@@ -21,9 +21,6 @@ type memory struct {
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
-	// Gapped has the copies with gaps whose reasons they lack. Each has the end at which it
-	// has those reasons. A new leader with a shorter log has no witness, and copies the log again.
-	Gapped map[string]map[int32]int64 `json:"gapped,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
 	Denied []string `json:"deniedTopics,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
@@ -117,26 +114,6 @@ func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
 		}
 	}
 	return &next, !maps.EqualFunc(m.Diverged, next.Diverged, maps.Equal)
-}
-
-// withGaps returns the memory after a poll of all partitions, and whether it differs. An offset is
-// raised only once the copy has reached it, so a busy source does not cause a change in each poll.
-func (m *memory) withGaps(copies []copyState) (_ *memory, changed bool) {
-	next := *m
-	next.Gapped = map[string]map[int32]int64{}
-	for _, c := range copies {
-		until := m.Gapped[c.key.Topic][c.key.Index]
-		if c.state != nil && (until <= c.End || c.Reached && c.GapsUntil == 0) {
-			until = c.GapsUntil
-		}
-		if until > 0 && next.Gapped[c.key.Topic] == nil {
-			next.Gapped[c.key.Topic] = map[int32]int64{}
-		}
-		if until > 0 {
-			next.Gapped[c.key.Topic][c.key.Index] = until
-		}
-	}
-	return &next, !maps.EqualFunc(m.Gapped, next.Gapped, maps.Equal)
 }
 
 // addDamage adds partitions to a memory that is not shared yet, and reports whether any was new.

@@ -149,10 +149,6 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 		s.Silence = time.Since(p.heard)
 	}
 	s.Reached = p.horizon < 0
-	s.GapsUntil = p.witness.until
-	if p.replica.Offsets().End < p.unfoundedBelow {
-		s.GapsUntil = p.unfoundedBelow
-	}
 	s.Problem = p.problem
 	s.Stopped = p.stopped
 	s.Compared = p.compared

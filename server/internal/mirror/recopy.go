@@ -61,6 +61,7 @@ func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64, why string) {
 	x.replacement.Store(x.staged)
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
+	x.vouched = false
 	x.ready = false
 }
 
@@ -174,8 +175,8 @@ func (c *copier) commitReplacement(p *progress) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.current = p.stagedCurrent
-	p.horizon = max(p.horizon, 0)
-	p.unfoundedBelow = 0
+	p.horizon = 0 // The new copy has a horizon of its own, which may be lower.
+	p.vouched = true
 	return nil
 }
 

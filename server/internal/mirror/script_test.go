@@ -138,8 +138,7 @@ func (s *script) copies(a args) (copies []copyState) {
 				Intact: max(l.number("horizon"), l.number("start")), Stopped: l.HasArg("stopped"),
 				Diverged: l.HasArg("diverged"), Proven: l.HasArg("proven"),
 				Installing: l.HasArg("installing"), Reading: l.HasArg("reading"),
-				Compacted: l.HasArg("horizon"), GapsUntil: l.number("gaps"),
-				Reached: l.HasArg("reached"),
+				Compacted: l.HasArg("horizon"),
 			}
 			if l.HasArg("oldest") {
 				c.OldestCommit = s.now.Add(-l.duration("oldest"))
@@ -178,9 +177,8 @@ func (s *script) poll(a args) string {
 		}
 	}
 	next, changed := s.memory.withDivergences(copies)
-	next, gapsChanged := next.withGaps(copies)
 	s.memory = next
-	return fmt.Sprintf("stopped=%v changed=%t %s", stopped, changed || gapsChanged, next.encode())
+	return fmt.Sprintf("stopped=%v changed=%t %s", stopped, changed, next.encode())
 }
 
 // force takes the consistent point from the lines. It is as old as the ledger's sample.

@@ -142,7 +142,7 @@ func (f *fetcher) concludeLocked(x *slot) error {
 			}))
 	}
 	if !inGap {
-		if f.needsNewCopy(x, c == nil) {
+		if c != nil && f.hasDoubtfulGaps(x) {
 			f.beginRecopyLocked(x, c.start, x.end+1, "may have lost uncopied records")
 		}
 		return nil

@@ -13,11 +13,16 @@ import (
 	"oncelog/protocol"
 )
 
-// A gap in a compacted log is due to later records, which a copy that lags does not have yet. If
-// the source is put back meanwhile, it loses those records and has the gap's records again. The
-// comparison of the copy's last batch cannot show that. So such a copy also remembers the source's
-// last batch, its witness. If the source no longer has the witness, the log is copied again.
-// Only the leader has the witness, so its successor copies the log again too; see memory.Gapped.
+// A gap in a compacted log is due to later records. If the source is put back before those records
+// are copied, it loses them and has the gap's records again. The comparison of the copy's last
+// batch cannot show that. These rules keep the mirror from lacking both:
+//
+//   - A log takes a gap only together with all later records. Otherwise it is copied again.
+//   - The exception is a log that has begun in this leader epoch. It first raises its removal
+//     horizon to the source's end, so every replica knows for good that a shorter log lacks keys.
+//   - For such a log, and for a new copy, the leader remembers the source's last batch, its
+//     witness. It checks the witness whenever it compares the log.
+//   - A log that ends below its horizon and has no witness is copied again.
 
 const (
 	// witnessInterval is how often a witness is renewed, so that compaction does not reach it.
@@ -177,19 +182,17 @@ func (f *fetcher) applyWitness(
 	found, err := x.witness.isIn(p, x.sourceEpoch)
 	if err == nil && !found {
 		x.witness = witness{}
-		x.unfoundedBelow = x.replica.Offsets().End + 1
+		x.vouched = false
 		x.ready = false
-		x.replacement.Store(nil) // Its gaps are in doubt too.
+		x.replacement.Store(nil) // A new copy begins again.
 	}
 	return err
 }
 
-// needsNewCopy reports whether a log may have gaps that the source lacks. An empty log has none.
-func (f *fetcher) needsNewCopy(x *slot, empty bool) bool {
+// hasDoubtfulGaps reports whether a log has gaps whose reasons the source may have lost.
+func (f *fetcher) hasDoubtfulGaps(x *slot) bool {
+	horizon := x.replica.Mirror().History().Horizon
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
-	if empty {
-		x.unfoundedBelow = 0
-	}
-	return x.end < x.unfoundedBelow
+	return x.end < horizon && !x.vouched
 }

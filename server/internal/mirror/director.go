@@ -264,7 +264,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		d.hold.Store(d.ledger.Cut != nil && polled.lags(d.next))
 	} else if d.settingsErr != nil || d.sampleErr != nil {
 		// With a live source that allows no sample, a new copy would wait for ever.
-		d.hold.Store(d.ledger.Cut != nil && time.Since(polled.heard()) > pollTimeout)
+		d.hold.Store(d.ledger.Cut != nil && polled.isSilent())
 	}
 	if d.next == nil || polled.lacks(d.next) != nil {
 		d.noteStall(ctx, polled)

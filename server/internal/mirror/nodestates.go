@@ -44,15 +44,19 @@ func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
 	}, "it is not copied and replicated yet")
 }
 
-// lags reports whether a partition is still on its way to a sample.
+// lags reports whether a partition is still on its way to a sample. Without the source, the
+// mirror counts as lagging, because no consistent point would follow the install of a new copy.
 func (c *nodeStates) lags(s *sample) bool {
 	for _, p := range c.states {
 		if p.Problem == "" && !p.Ready && p.HW < s.Ends.of(p.Key) {
 			return true
 		}
 	}
-	return false
+	return c.isSilent()
 }
+
+// isSilent reports whether the source has not responded lately, for any partition.
+func (c *nodeStates) isSilent() bool { return c.asked.Sub(c.heard()) > pollTimeout }
 
 // heard returns when the source has last responded for any partition, or zero.
 func (c *nodeStates) heard() (last time.Time) {

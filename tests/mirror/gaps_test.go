@@ -23,6 +23,7 @@ type gapped struct {
 	*site
 	putBack func() // returns the source to its first three records
 	end     int64
+	limit   int64 // see withhold
 	// witnessed counts the fetch responses from the first that has begun with the last batch.
 	witnessed atomic.Int64
 }
@@ -41,7 +42,7 @@ func startGapped(t *testing.T) *gapped {
 // startCompacting returns a source whose topic is still empty.
 func startCompacting(t *testing.T) *gapped {
 	t.Parallel()
-	g := &gapped{site: startOncelog(t, 1, "log.cleaner.backoff.ms=50")}
+	g := &gapped{site: startOncelog(t, 1, "log.cleaner.backoff.ms=50"), limit: 2}
 	g.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
 		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
 	return g
@@ -64,7 +65,7 @@ func (g *gapped) write(key, value string) {
 	g.end++
 }
 
-// withhold lets a copy of the topic get only the batch at offset 1.
+// withhold lets a copy of the topic get only the offsets below limit.
 func (g *gapped) withhold() {
 	last := g.end - 1
 	g.witnessed.Store(0)
@@ -81,7 +82,7 @@ func (g *gapped) withhold() {
 				case err != nil:
 				case first.Header().BaseOffset == last:
 					g.witnessed.Add(1)
-				case first.Header().BaseOffset == 1:
+				case first.Header().BaseOffset < g.limit:
 					p.RecordBatches = first
 				default:
 					p.RecordBatches = nil
@@ -135,6 +136,7 @@ func TestSourceIsPutBackBehindAGap(t *testing.T) {
 // The restart loses the witness, but the log still ends below its horizon.
 func TestMirrorRestartsBehindAGap(t *testing.T) {
 	source := startGapped(t)
+	source.run("topic set state cleanup.policy=delete", 0) // The gap stays.
 	mirror := source.startLagging()
 	n := mirror.cluster.Nodes[0]
 	source.pointAt(nil)
@@ -187,4 +189,20 @@ func TestLaggingLogTakesNoGapWithoutItsReason(t *testing.T) {
 	mirror.run("consume state", 0, "^old\n$")
 	limit.Store(math.MaxInt64)
 	mirror.await("consume state", 0, "^old\nbetween\nsecond\n(last\n)+$")
+}
+
+func TestNewCopyWaitsUntilItIsLongerThanTheLog(t *testing.T) {
+	source := startGapped(t)
+	source.limit = 3
+	source.withhold()
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "^copied\nkept\n$")
+	source.pointAt(nil)
+	source.putBack()
+	source.pointAt(source.site)
+	mirror.await("mirror", 1, "state-0: its new copy must be longer")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "state-0")
+	source.write("e", "other")
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.await("consume state", 0, "^old\ncopied\nkept\nother\n$")
 }

@@ -97,6 +97,11 @@ func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 	x.fed = now
 	switch {
 	case x.isOutdated():
+	case x.staged != nil && x.end <= x.replica.Offsets().End:
+		// The followers would not notice the new copy, because they would get no batch.
+		x.stagedCurrent = f.asked
+		x.problem = "its new copy must be longer than the old one, to replace it on all nodes: " +
+			"write a record to this partition of the source"
 	case x.staged != nil:
 		x.stagedCurrent = f.asked
 		x.ready = true
@@ -114,6 +119,12 @@ type inspection struct {
 	end         int64 // after the last of them
 	gapEnd      int64 // after the last record that compaction has removed from them, or 0
 	maxProducer int64
+}
+
+// lacksReason reports whether the batches have a gap, which may be due to later records of the
+// source. The cleanup.policy does not matter, because it may have changed since the compaction.
+func (found inspection) lacksReason(p *kmsg.FetchResponseTopicPartition) bool {
+	return found.gapEnd > 0 && found.end < p.HighWatermark
 }
 
 // inspect stops at the first batch that cannot be copied. The error says why, unless that is a
@@ -184,7 +195,7 @@ func (f *fetcher) append(
 	case x.isOutdated():
 		return errInstalling
 	case x.staged != nil:
-		err = f.stageLocked(x, batches, found.gapEnd, now)
+		err = f.stageLocked(x, p, found, now)
 	default:
 		err = f.extendLocked(x, p, found, now)
 	}
@@ -212,17 +223,16 @@ func (f *fetcher) extendLocked(
 		x.current = f.asked
 		x.vouched = true
 	}
-	compacted := x.replica.Config().CleanupCompact
 	begunHere := x.horizon >= 0 && !x.current.IsZero()
-	if gapEnd > 0 && compacted && begunHere {
+	if gapEnd > 0 && begunHere {
 		x.horizon = max(x.horizon, gapEnd, p.HighWatermark)
 	}
 	horizon := x.horizon
 	current := x.current
 	complete := f.copier.complete
 	f.copier.mu.Unlock()
-	lacksReason := compacted && !begunHere && found.end < p.HighWatermark // witness.go says why.
-	if gapEnd > 0 && (lacksReason || f.mayMissRemovals(x, now, current, complete) ||
+	if gapEnd > 0 && (found.lacksReason(p) && !begunHere ||
+		f.mayMissRemovals(x, now, current, complete) ||
 		f.hasLostSight(x, now, current, complete, horizon < 0)) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/partition"
 )
 
@@ -66,19 +68,22 @@ func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64, why string) {
 }
 
 // stageLocked appends to the new copy.
-func (f *fetcher) stageLocked(x *slot, batches []byte, gapEnd int64, now time.Time) error {
+func (f *fetcher) stageLocked(
+	x *slot, p *kmsg.FetchResponseTopicPartition, found inspection, now time.Time,
+) error {
 	f.copier.mu.Lock()
+	x.ready = x.ready && !found.lacksReason(p) // A copy that waits must then catch up again.
 	if x.staged.Last() == nil {
 		x.stagedCurrent = f.asked
 	}
 	current := x.stagedCurrent
 	f.copier.mu.Unlock()
-	if gapEnd > 0 && x.staged.Last() != nil && f.mayMissRemovals(x, now, current) {
+	if found.gapEnd > 0 && x.staged.Last() != nil && f.mayMissRemovals(x, now, current) {
 		x.abandonLocked()
 		return stopf("it cannot be copied within half of its delete.retention.ms: " +
 			"raise that on the source")
 	}
-	if err := x.staged.Append(batches); err != nil {
+	if err := x.staged.Append(p.RecordBatches[:found.bytes]); err != nil {
 		x.abandonLocked()
 		return err
 	}

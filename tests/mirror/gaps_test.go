@@ -159,25 +159,55 @@ func (g *gapped) putBackAndCutOver(mirror *site, others int64) {
 	mirror.await("consume state", 0, "^old\ncopied\nkept\n(other\n)+$")
 }
 
-// The copy has caught up once, and its connection lasts. It must stay a state that the source had.
-func TestLaggingLogTakesNoGapWithoutItsReason(t *testing.T) {
-	source := startCompacting(t)
-	source.write("a", "old")
-	var limit atomic.Int64 // of the offsets that the source sends
-	limit.Store(1)
-	source.rewrite(func(resp kmsg.Response) {
+// limitOffsets makes the source send only the batches below a limit, which may be changed.
+func (g *gapped) limitOffsets(first int64) *atomic.Int64 {
+	limit := new(atomic.Int64)
+	limit.Store(first)
+	g.rewrite(func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		for i := 0; ok && i < len(r.Topics); i++ {
 			for j := range r.Topics[i].Partitions {
 				p := &r.Topics[i].Partitions[j]
-				first, _, err := protocol.SplitBatch(p.RecordBatches)
-				p.RecordBatches = nil
-				if err == nil && first.Header().BaseOffset < limit.Load() {
-					p.RecordBatches = first
+				size := 0
+				for {
+					b, _, err := protocol.SplitBatch(p.RecordBatches[size:])
+					if err != nil || b.Header().BaseOffset >= limit.Load() {
+						break
+					}
+					size += len(b)
 				}
+				p.RecordBatches = p.RecordBatches[:size]
 			}
 		}
 	})
+	return limit
+}
+
+// The source compacts a topic only for a while, during its first copy.
+func TestTombstoneIsPurgedFromATopicThatIsNoLongerCompacted(t *testing.T) {
+	source := startCompacting(t)
+	source.run("topic set state cleanup.policy=delete delete.retention.ms=1", 0)
+	source.write("gone", "value")
+	source.write("b", "kept")
+	limit := source.limitOffsets(1)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "^value\n$")
+	source.run("topic set state cleanup.policy=compact", 0)
+	tombstone := &kgo.Record{Topic: "state", Key: []byte("gone")}
+	cl := source.client(kgo.DisableIdempotentWrite())
+	must(t, cl.ProduceSync(t.Context(), tombstone).FirstErr())
+	source.compactTo("kept\n")
+	source.run("topic set state cleanup.policy=delete max.message.bytes=77777", 0)
+	mirror.await("kafka-topics --describe --topic state", 0, "cleanup.policy=delete", "77777")
+	limit.Store(math.MaxInt64)
+	mirror.await("consume state", 0, "^kept\n(last\n)+$")
+}
+
+// The copy has caught up once, and its connection lasts. It must stay a state that the source had.
+func TestLaggingLogTakesNoGapWithoutItsReason(t *testing.T) {
+	source := startCompacting(t)
+	source.write("a", "old")
+	limit := source.limitOffsets(1)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.awaitCut(1)
 	source.write("n", "first")

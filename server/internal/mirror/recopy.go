@@ -24,7 +24,8 @@ var (
 
 // mayMissRemovals reports whether the source may have removed a tombstone or a marker for records
 // that were copied. It keeps those for delete.retention.ms from the start of a compaction, of which
-// half is left for that compaction and for the clocks.
+// half is left for that compaction and for the clocks. The caller has seen a gap, which shows a
+// compaction whatever the cleanup.policy is now.
 func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bool {
 	cfg := x.replica.Config()
 	for _, t := range append(known, f.link.node.Image().Mirror().Began) {
@@ -32,14 +33,14 @@ func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bo
 			return false
 		}
 	}
-	return cfg.CleanupCompact
+	return true
 }
 
 // hasLostSight reports whether a compacted copy was last caught up before an interruption. The
 // source may have had a lower delete.retention.ms meanwhile. A copy that has begun in this leader
 // epoch and never caught up is exempt, because each failure of the link would begin it again.
 func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time, caughtUp bool) bool {
-	if !x.replica.Config().CleanupCompact || !caughtUp && !current.IsZero() {
+	if !caughtUp && !current.IsZero() {
 		return false
 	}
 	recent := func(t time.Time) bool {

@@ -30,11 +30,11 @@ func (m *Mirror) reserves() (ends []position) {
 // lacking returns how many offsets a log lacks of its new copy, which ends at the horizon. A
 // follower that has only emptied its log does not know that horizon yet.
 func (l *ledger) lacking(c copyState) int64 {
-	if c.state == nil || !c.Compacted {
+	if c.state == nil {
 		return 0
 	}
 	whole := c.Intact
-	if l.Sample != nil {
+	if l.Sample != nil && c.Compacted {
 		whole = max(whole, l.Sample.Ends.of(c.key))
 	}
 	return max(whole-max(c.HW, c.End), 0)

@@ -138,7 +138,7 @@ func (s *script) copies(a args) (copies []copyState) {
 				Intact: max(l.number("horizon"), l.number("start")), Stopped: l.HasArg("stopped"),
 				Diverged: l.HasArg("diverged"), Proven: l.HasArg("proven"),
 				Installing: l.HasArg("installing"), Reading: l.HasArg("reading"),
-				Compacted: l.HasArg("horizon"),
+				Compacted: l.HasArg("horizon") && !l.HasArg("formerly"),
 			}
 			if l.HasArg("oldest") {
 				c.OldestCommit = s.now.Add(-l.duration("oldest"))

@@ -51,6 +51,10 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	f := &forcing{how: how, ledger: d.ledger, memory: remembered, heard: polled.heard()}
 	ends, err := f.decide(polled.copies())
+	if f.installs {
+		request.Hold = false
+		d.pollAll(ctx, request)
+	}
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
 	p.Damaged = remembered.damage(polled.im)
@@ -109,6 +113,7 @@ type forcing struct {
 	regroups bool     // a topic of the groups or share groups loses records
 	missing  int      // the topics of the consistent point that the mirror has removed
 	stopped  bool     // a partition is not copied any more
+	installs bool     // the new copies that are held must first replace their logs
 	broken   bool     // a log no longer has its part of the consistent point
 }
 
@@ -155,7 +160,25 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		return "the source has deleted it; it stays here, but its groups may have " +
 			"lost their offsets"
 	})
-	return ends, f.refusal()
+	if err := f.refusal(); err != nil {
+		return nil, err
+	}
+	if f.how.KeepAll && !f.how.DryRun {
+		p.Waiting = held(copies)
+		f.installs = p.Waiting != nil
+	}
+	return ends, nil
+}
+
+// held returns the partitions whose new copies are complete, and wait so that the consistent point
+// stays. Such a copy has more records than the old log.
+func held(copies []copyState) (list notes) {
+	for _, c := range copies {
+		if c.Ready {
+			list.add(c.topic, c.key.Index, errInstalling.Error())
+		}
+	}
+	return list
 }
 
 // checkWhole refuses if a compacted partition has only a part of its first or new copy.

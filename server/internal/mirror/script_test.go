@@ -137,7 +137,8 @@ func (s *script) copies(a args) (copies []copyState) {
 				End: max(l.number("end"), l.number("hw")), Problem: l.text("problem"),
 				Intact: max(l.number("horizon"), l.number("start")), Stopped: l.HasArg("stopped"),
 				Diverged: l.HasArg("diverged"), Proven: l.HasArg("proven"),
-				Installing: l.HasArg("installing"), Reading: l.HasArg("reading"),
+				Ready: l.HasArg("ready"), Installing: l.HasArg("installing"),
+				Reading:   l.HasArg("reading"),
 				Compacted: l.HasArg("horizon") && !l.HasArg("formerly"),
 			}
 			if l.HasArg("oldest") {

@@ -35,6 +35,7 @@ type director struct {
 	last                   *sample
 	still                  time.Time
 	offsetsStill           time.Time // likewise for the offsets of the inventory
+	silent                 time.Time // when a poll last found the source silent
 	schedule               schedule
 	sampleErr, settingsErr error
 
@@ -260,8 +261,12 @@ func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
+	if polled.isSilent() {
+		d.silent = polled.asked
+	}
 	if d.next != nil {
-		d.hold.Store(d.ledger.Cut != nil && polled.lags(d.next))
+		afterOutage := polled.asked.Sub(d.silent) < starveTime
+		d.hold.Store(d.ledger.Cut != nil && polled.lags(d.next, afterOutage))
 	} else if d.settingsErr != nil || d.sampleErr != nil {
 		// With a live source that allows no sample, a new copy would wait for ever.
 		d.hold.Store(d.ledger.Cut != nil && polled.isSilent())

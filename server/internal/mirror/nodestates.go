@@ -46,9 +46,11 @@ func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
 
 // lags reports whether a partition is still on its way to a sample. Without the source, the
 // mirror counts as lagging, because no consistent point would follow the install of a new copy.
-func (c *nodeStates) lags(s *sample) bool {
+// Just after an outage, the problem of a partition may still be that outage.
+func (c *nodeStates) lags(s *sample, afterOutage bool) bool {
 	for _, p := range c.states {
-		if p.Problem == "" && !p.Ready && p.HW < s.Ends.of(p.Key) {
+		advances := p.Problem == "" || afterOutage && !p.Stopped
+		if advances && !p.Ready && p.HW < s.Ends.of(p.Key) {
 			return true
 		}
 	}

@@ -13,8 +13,11 @@ func TestMirrorLagsWhileItsSourceIsSilent(t *testing.T) {
 		polled := nodeStates{asked: time.Unix(1000, 0), states: map[key]*state{
 			k: {Key: k, HW: 5, Problem: "refused", Silence: silence},
 		}}
-		if got := polled.lags(s); got != want {
+		if got := polled.lags(s, false); got != want {
 			t.Errorf("after a silence of %v: got %t", silence, got)
+		}
+		if !polled.lags(s, true) {
+			t.Errorf("after a silence of %v, the problem of an outage ends the hold", silence)
 		}
 	}
 }

@@ -44,6 +44,7 @@ var brokerSettings = []string{
 	"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1",
 	"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=1",
 	"transaction.state.log.min.isr=1",
+	"log.retention.ms=-1", // Some tests have records from 1970.
 }
 
 func startBroker(t testing.TB, more ...string) *brokertest.Broker {

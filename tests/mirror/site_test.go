@@ -37,7 +37,11 @@ func isKafka40() bool {
 }
 
 func TestMain(m *testing.M) {
-	flag.Set("test.parallel", "64") // turns is the limit
+	parallel := "64" // Most tests only wait, and turns limits the others.
+	if brokertest.Race {
+		parallel = "16" // An idle pair of brokers then takes several times the processor time.
+	}
+	flag.Set("test.parallel", parallel)
 	flag.Parse()
 	os.Exit(brokertest.Main(m.Run))
 }

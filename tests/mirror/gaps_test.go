@@ -183,7 +183,7 @@ func (g *gapped) limitOffsets(first int64) *atomic.Int64 {
 	return limit
 }
 
-// The source compacts a topic only for a while, during its first copy.
+// During a first copy, the source compacts a topic and purges its tombstones only for a while.
 func TestTombstoneIsPurgedFromATopicThatIsNoLongerCompacted(t *testing.T) {
 	source := startCompacting(t)
 	source.run("topic set state cleanup.policy=delete delete.retention.ms=1", 0)
@@ -197,8 +197,8 @@ func TestTombstoneIsPurgedFromATopicThatIsNoLongerCompacted(t *testing.T) {
 	cl := source.client(kgo.DisableIdempotentWrite())
 	must(t, cl.ProduceSync(t.Context(), tombstone).FirstErr())
 	source.compactTo("kept\n")
-	source.run("topic set state cleanup.policy=delete max.message.bytes=77777", 0)
-	mirror.await("kafka-topics --describe --topic state", 0, "cleanup.policy=delete", "77777")
+	source.run("topic set state cleanup.policy=delete delete.retention.ms=77777777", 0)
+	mirror.await("kafka-topics --describe --topic state", 0, "cleanup.policy=delete", "77777777")
 	limit.Store(math.MaxInt64)
 	mirror.await("consume state", 0, "^kept\n(last\n)+$")
 }

@@ -104,12 +104,14 @@ func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 			"write a record to this partition of the source"
 	case x.staged != nil:
 		x.stagedCurrent = f.asked
+		x.resetRetention()
 		x.ready = true
 		f.copier.noteInstallable()
 	default:
 		x.caughtUp = now
 		x.current = f.asked
 		x.horizon = -1
+		x.resetRetention()
 	}
 }
 

@@ -71,6 +71,8 @@ type progress struct {
 	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
 	witness witness
+	// lowestRetention is the lowest delete.retention.ms since the copy has begun or caught up.
+	lowestRetention atomic.Int64
 	// vouched means that the witness covers the gaps of the log, and not only those of a new copy.
 	vouched bool
 	problem string
@@ -177,11 +179,13 @@ func (c *copier) assign(l *layout) map[string][]target {
 		p := c.copies[k]
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
+			p.resetRetention()
 			if replica.Mirror().HasReplacement() {
 				p.installing.Store(true)
 				c.noteInstallable()
 			}
 		}
+		p.noteRetention()
 		copies[k] = p
 		if from := l.topics[t.Name]; from.id != t.ID || int(k.Index) >= len(from.leaders) {
 			c.refresh()

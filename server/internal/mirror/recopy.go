@@ -27,13 +27,30 @@ var (
 // half is left for that compaction and for the clocks. The caller has seen a gap, which shows a
 // compaction whatever the cleanup.policy is now.
 func (f *fetcher) mayMissRemovals(x *slot, now time.Time, known ...time.Time) bool {
-	cfg := x.replica.Config()
+	retention := x.noteRetention()
 	for _, t := range append(known, f.link.node.Image().Mirror().Began) {
-		if age := now.Sub(t); age < minRetention || age.Milliseconds() < cfg.DeleteRetentionMs/2 {
+		if age := now.Sub(t); age < minRetention || age.Milliseconds() < retention/2 {
 			return false
 		}
 	}
 	return true
+}
+
+// noteRetention returns the lowest delete.retention.ms that counts for the copy. An operator may
+// lower the setting only for a while, to purge tombstones.
+func (p *progress) noteRetention() int64 {
+	for {
+		old := p.lowestRetention.Load()
+		lowest := min(old, p.replica.Config().DeleteRetentionMs)
+		if p.lowestRetention.CompareAndSwap(old, lowest) {
+			return lowest
+		}
+	}
+}
+
+// resetRetention forgets the earlier values, because the copy cannot have missed a removal.
+func (p *progress) resetRetention() {
+	p.lowestRetention.Store(p.replica.Config().DeleteRetentionMs)
 }
 
 // hasLostSight reports whether a compacted copy was last caught up before an interruption. The
@@ -64,6 +81,7 @@ func (f *fetcher) beginRecopyLocked(x *slot, start, horizon int64, why string) {
 	x.replacement.Store(x.staged)
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
+	x.resetRetention()
 	x.vouched = false
 	x.ready = false
 }

@@ -422,8 +422,10 @@ func TestDirectoryThatHangs(t *testing.T) {
 	l := newTieredLog(t, s.Addrs()...)
 	l.fill()
 	for _, key := range keys(t, s.url, bucket.ExtPiece) {
-		name := filepath.Join(dir, key)
-		must(t, errors.Join(os.Remove(name), syscall.Mkfifo(name, 0o600)))
+		// The rename leaves no moment at which the node's own check would miss the object.
+		pipe := filepath.Join(t.TempDir(), "pipe")
+		must(t, syscall.Mkfifo(pipe, 0o600))
+		must(t, os.Rename(pipe, filepath.Join(dir, key)))
 	}
 	if n, err := l.fetch(0, 1); n != 0 || err != nil {
 		t.Errorf("%d bytes from a tier that hangs: %v", n, err)

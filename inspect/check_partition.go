@@ -143,6 +143,8 @@ func (p *partitionCheck) classify(entries []fs.DirEntry) {
 			name == logdir.HorizonFile, name == logdir.TrimmedFile:
 		case name == logdir.DamageFile:
 			p.reportf(Error, name, "%s", strings.TrimSpace(string(p.readFile(name))))
+		case strings.HasPrefix(name, logdir.ReplacementFile):
+			p.reportf(Note, name, "a mirror's new copy of this log, not checked")
 		case e.IsDir(), !ok && !strings.HasSuffix(name, ".tmp"):
 			p.reportf(Note, name, "unknown file, ignored")
 		case !ok, strings.HasSuffix(ext, ".tmp"):

@@ -108,9 +108,9 @@
 // Deletion for the disk budget (space.go) is retention with file.delete.delay.ms=0. truncate.go,
 // removals.go, move.go and reassign.go describe a follower's truncation, compaction while a
 // follower is away, and moves between log directories and between nodes. writebehind.go writes a
-// log back while it grows. mirror.go, replacement.go and setaside.go let a leader copy another
-// cluster. tier.go, tail.go, guard.go, held.go and copy.go are the replica's part in tiered storage
-// and backups.
+// log back while it grows. mirror.go, replacement.go and install.go let a leader copy another
+// cluster, and setaside.go, unexpired.go and unused.go keep what that copy gives up. tier.go,
+// tail.go, guard.go, held.go and copy.go are the replica's part in tiered storage and backups.
 //
 // # Source files
 //

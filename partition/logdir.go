@@ -225,7 +225,7 @@ func (s *LogDir) Delete(topic string, index int32) error {
 	if p == nil {
 		return nil
 	}
-	p.mirror.aside.Store(s.setsAside(p))
+	p.mirror.aside.Store(p.setsAside())
 	return s.retire(p, logdir.DeleteSuffix)
 }
 
@@ -259,6 +259,10 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 		p.log.Abandon()
 	}
 	p.mu.Unlock()
+	if p.Mirror().HasReplacement() && p.setAsideReplacements() != nil &&
+		suffix == logdir.DeleteSuffix {
+		renamed = filepath.Join(s.dir, asideName(p)) // The files stay with the whole directory.
+	}
 	p.syncMu.Unlock()
 	if err := s.env.fsys.Rename(p.dir, renamed); err != nil && !isNotExist(err) {
 		return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)

@@ -29,6 +29,8 @@ type mirrorState struct {
 	released atomic.Bool // see Release
 	aside    atomic.Bool // the replica is deleted, and its records are set aside
 	staged   atomic.Bool // the directory may have files of a Replacement
+	// readyFor is the log end offset in the name of the ready copy, or nil.
+	readyFor atomic.Pointer[int64]
 
 	retained       atomic.Bool               // see Retain
 	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil

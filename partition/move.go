@@ -337,7 +337,8 @@ func isReplicaFile(name string) bool {
 		return ok
 	}
 	return name == logdir.MetadataFile || name == logdir.LeaderEpochsFile ||
-		name == logdir.HorizonFile || name == logdir.TrimmedFile
+		name == logdir.HorizonFile || name == logdir.TrimmedFile ||
+		isReplacementFile(name) && name != partialReplacement
 }
 
 // copyFile copies a file if it has changed. For an append-only file it copies only the new bytes.

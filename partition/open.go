@@ -102,7 +102,7 @@ func (p *Partition) openDerivedState(r log.Report, rec *recovery) error {
 		resumed = -1
 	}
 	p.mu.dir = dirState{change: p.env.dirSync.changed(), created: true, durable: p.log.End() > 0}
-	p.mirror.staged.Store(slices.ContainsFunc(r.Others, isReplacementFile))
+	p.mirror.noteReplacements(r.Others)
 	if slices.Contains(r.Others, logdir.TrimmedFile) {
 		p.loadTrimmed()
 	}

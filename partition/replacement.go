@@ -11,9 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -26,43 +25,71 @@ import (
 // the leader keeps the old log until it has the whole new one:
 //
 //  1. The batches are written to a temporary file in the partition's directory.
-//  2. The file gets its header, and is durably renamed to logdir.ReplacementFile.
-//  3. The removal horizon is raised. This is the commit point.
+//  2. The file gets its header, and is durably renamed to "replacement.<end of the log>". The copy
+//     is now ready. It takes further batches, but no gap, so it stays whole if a crash shortens it.
+//  3. The file is verified, the removal horizon is raised, and the file is durably renamed to
+//     logdir.ReplacementFile. This is the commit point (install.go).
 //  4. The log is emptied, and filled from the file. After a crash, this step is repeated.
 //  5. The file is removed once the in-sync replicas have all its records.
 //
-// The followers discard their logs in step 4. If the leader fails then, only its file has all
-// records, so a forced promotion makes that replica the leader again.
+// From step 2 on, the file may have records that no log has. So a forced promotion makes its
+// replica the leader again, and a file that will not become the log is set aside (unused.go).
 
 const (
-	partialReplacement = logdir.ReplacementFile + ".tmp"
-	replacementChunk   = 1 << 20 // the bytes of one append in step 4
+	readyPrefix        = logdir.ReplacementFile + "."
+	partialReplacement = readyPrefix + "tmp"
 )
 
 func isReplacementFile(name string) bool { return strings.HasPrefix(name, logdir.ReplacementFile) }
 
+func readyName(logEnd int64) string { return readyPrefix + strconv.FormatInt(logEnd, 10) }
+
+// noteReplacements takes the names of the files that a start has found.
+func (s *mirrorState) noteReplacements(names []string) {
+	s.staged.Store(slices.ContainsFunc(names, isReplacementFile))
+	for _, name := range names {
+		logEnd, err := strconv.ParseInt(strings.TrimPrefix(name, readyPrefix), 10, 64)
+		if err == nil && name == readyName(logEnd) {
+			s.readyFor.Store(&logEnd)
+		}
+	}
+}
+
 // A replacementHeader precedes the batches in the file, as three big-endian int64 values.
 type replacementHeader struct {
-	Start, End int64
-	Horizon    int64 // the removal horizon of the new log
+	Start int64
+	End   int64 // before step 3, a crash may leave more or fewer batches
+	// Horizon is End as of step 2, and again of step 3. A shorter copy lacks keys. The followers
+	// learn it as the removal horizon, so each replica knows whether it has the whole copy.
+	Horizon int64
 }
 
 const replacementHeaderSize = 24
 
-// A Replacement is the next copy of a mirrored log. The caller serializes the calls, and has at
-// most one for each leader epoch.
+func (h replacementHeader) writeTo(file vfs.File) error {
+	return binary.Write(io.NewOffsetWriter(file, 0), binary.BigEndian, h)
+}
+
+// A Replacement is the next copy of a mirrored log. The caller serializes the calls. It uses at
+// most one Replacement that is ready, and one that is not.
 type Replacement struct {
 	f      *Follower // for its leader epoch
+	name   string    // of the file
 	header replacementHeader
 	size   int64 // of the file
 	last   protocol.Batch
 }
 
-// NewReplacement begins a copy at start. horizon must be above the end of the log.
-func (m Mirror) NewReplacement(epoch int32, start, horizon int64) *Replacement {
-	header := replacementHeader{Start: start, End: start, Horizon: horizon}
-	return &Replacement{f: m.Follower(epoch), header: header, size: replacementHeaderSize}
+// NewReplacement begins a copy at start.
+func (m Mirror) NewReplacement(epoch int32, start int64) *Replacement {
+	return &Replacement{
+		f: m.Follower(epoch), name: partialReplacement, size: replacementHeaderSize,
+		header: replacementHeader{Start: start, End: start},
+	}
 }
+
+// Start returns the log start offset of the copy.
+func (r *Replacement) Start() int64 { return r.header.Start }
 
 // End returns the offset after the last batch.
 func (r *Replacement) End() int64 { return r.header.End }
@@ -70,7 +97,7 @@ func (r *Replacement) End() int64 { return r.header.End }
 // Last returns the last batch, or nil. It is immutable.
 func (r *Replacement) Last() protocol.Batch { return r.last }
 
-// Append performs step 1. After an error, the Replacement is unusable.
+// Append adds batches to the copy. After an error, the copy has its earlier end.
 func (r *Replacement) Append(batches []byte) error {
 	var last protocol.Batch
 	for rest := batches; len(rest) > 0; {
@@ -83,23 +110,26 @@ func (r *Replacement) Append(batches []byte) error {
 			return fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
 		}
 	}
-	file, err := r.writeAt(batches, r.size)
+	if last == nil {
+		return nil
+	}
+	header := r.header
+	header.End = last.Header().LastOffset() + 1
+	file, err := r.write(header, batches)
 	if err == nil {
 		err = file.Close()
 	}
-	if err != nil || last == nil {
+	if err != nil {
 		return err
 	}
 	r.size += int64(len(batches))
 	r.last = slices.Clone(last)
-	r.header.End = last.Header().LastOffset() + 1
-	// The followers learn the horizon, so each replica knows whether it has the whole copy.
-	r.header.Horizon = max(r.header.Horizon, r.header.End)
+	r.header = header
 	return nil
 }
 
-// writeAt writes to the temporary file, and returns it for the caller to close.
-func (r *Replacement) writeAt(data []byte, at int64) (file vfs.File, err error) {
+// write appends batches and replaces the header. It returns the file for the caller to close.
+func (r *Replacement) write(header replacementHeader, batches []byte) (file vfs.File, err error) {
 	p := r.f.p
 	flags := os.O_WRONLY
 	if r.last == nil {
@@ -107,16 +137,35 @@ func (r *Replacement) writeAt(data []byte, at int64) (file vfs.File, err error) 
 	}
 	err = r.whileLeading(func() error {
 		p.mirror.staged.Store(true)
-		file, err = p.env.fsys.OpenFile(filepath.Join(p.dir, partialReplacement), flags, 0o644)
+		file, err = p.env.fsys.OpenFile(filepath.Join(p.dir, r.name), flags, 0o644)
 		if err != nil {
 			return err
 		}
-		if _, err := file.WriteAt(data, at); err != nil {
-			return errors.Join(err, file.Close())
+		_, err = file.WriteAt(batches, r.size)
+		if err == nil {
+			err = header.writeTo(file)
+		}
+		if err != nil {
+			return errors.Join(err, file.Truncate(r.size), file.Close())
 		}
 		return nil
 	})
 	return file, err
+}
+
+// sync makes the batches durable, and then a header that requires all of them.
+func (r *Replacement) sync() error {
+	for _, horizon := range []int64{r.header.Horizon, r.header.End} {
+		r.header.Horizon = horizon
+		file, err := r.write(r.header, nil)
+		if err == nil {
+			err = cmp.Or(file.Sync(), file.Close())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // whileLeading calls f unless the files may belong to the Replacement of a later leader epoch.
@@ -145,45 +194,39 @@ func (p *Partition) inOwnDirectory(f func() error) error {
 	return f()
 }
 
-// Commit performs steps 2 and 3. After it has succeeded, the caller must call [Mirror.Replace].
-func (r *Replacement) Commit() error {
+// Complete performs step 2. The copy must be longer than the log, and overwrites an earlier ready
+// copy. After an error, both Replacements are unusable, and [Mirror.LoadReady] finds the ready one.
+func (r *Replacement) Complete() error {
 	p := r.f.p
-	fsys := p.env.fsys
-	// Step 4 must not run out of room, because the old log is gone by then.
-	needed := r.size - p.Size() + rescueReserve
-	if _, usable, err := fsys.Usage(p.env.dir.dir); err == nil && usable < needed {
-		return fmt.Errorf("%d bytes must be free: %w", needed, syscall.ENOSPC)
-	}
-	header, _ := binary.Append(nil, binary.BigEndian, r.header) // The type has a fixed size.
-	file, err := r.writeAt(header, 0)
-	if err != nil {
+	if err := r.sync(); err != nil {
 		return err
 	}
-	err = cmp.Or(file.Sync(), file.Close())
-	if err != nil {
-		return err
-	}
+	logEnd := p.Offsets().End
 	return r.whileLeading(func() error {
-		err := fsys.Rename(filepath.Join(p.dir, partialReplacement),
-			filepath.Join(p.dir, logdir.ReplacementFile))
-		if err == nil {
-			err = fsys.SyncDir(p.dir)
-		}
-		if err != nil {
-			return err
-		}
-		defer p.horizon.EndRemoval()
-		return p.horizon.BeginRemoval(r.header.Horizon)
+		readyFor := cmp.Or(p.mirror.readyFor.Load(), &logEnd)
+		return r.rename(readyName(*readyFor), readyFor)
 	})
+}
+
+// rename renames the file durably, and sets mirrorState.readyFor. The caller holds syncMu.
+func (r *Replacement) rename(name string, readyFor *int64) error {
+	p := r.f.p
+	err := p.env.fsys.Rename(filepath.Join(p.dir, r.name), filepath.Join(p.dir, name))
+	if err != nil {
+		return err
+	}
+	r.name = name
+	p.mirror.readyFor.Store(readyFor)
+	return p.env.fsys.SyncDir(p.dir)
 }
 
 // HasReplacement reports whether the replica may have the files of a Replacement. It does no I/O.
 func (m Mirror) HasReplacement() bool { return m.p.mirror.staged.Load() }
 
-// openReplacement returns the file of a committed Replacement, or nil.
-func (m Mirror) openReplacement() (file vfs.File, h replacementHeader, err error) {
-	p := m.p
-	file, err = p.env.fsys.OpenFile(filepath.Join(p.dir, logdir.ReplacementFile), os.O_RDONLY, 0)
+// openReplacement returns a file after its header, or nil if the file does not exist. A file that
+// is too short has the zero header.
+func (p *Partition) openReplacement(name string) (file vfs.File, h replacementHeader, err error) {
+	file, err = p.env.fsys.OpenFile(filepath.Join(p.dir, name), os.O_RDONLY, 0)
 	if isNotExist(err) {
 		return nil, h, nil
 	}
@@ -191,119 +234,109 @@ func (m Mirror) openReplacement() (file vfs.File, h replacementHeader, err error
 		return nil, h, err
 	}
 	err = binary.Read(file, binary.BigEndian, &h)
-	if err != nil || p.horizon.Since(0).Horizon < h.Horizon {
-		return nil, h, cmp.Or(err, file.Close())
+	if err != nil && !isDamage(err) {
+		return nil, h, errors.Join(err, file.Close())
 	}
 	return file, h, nil
 }
 
-// ReplacementEnd returns the end of a committed Replacement, or 0.
-func (m Mirror) ReplacementEnd() int64 {
-	file, h, _ := m.openReplacement() // A file that cannot be read is of no use.
-	if file == nil {
-		return 0
-	}
-	defer file.Close()
-	return h.End
-}
-
-// Replace performs step 4, if it is due. The replica must lead at the mirrored epoch. If the file
-// is damaged, the log keeps the batches before the damage, and the file is removed.
-func (m Mirror) Replace(ctx context.Context, epoch int32) error {
-	f := m.Follower(epoch)
-	at, err := f.Position()
-	if err != nil {
-		return err
-	}
-	file, h, err := m.openReplacement()
-	if file != nil {
-		defer file.Close()
-	}
-	// The old log may end where the new copy does, but never at the horizon.
-	if file != nil && at.End < h.Horizon {
-		err = f.refill(ctx, bufio.NewReaderSize(file, rescueBuffer), h)
-	}
-	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, io.EOF) {
-		m.p.logger().Warn("the new copy of the log is damaged", "err", err)
-		return m.DropReplacement()
-	}
-	return err
-}
-
-func (f *Follower) refill(ctx context.Context, from *bufio.Reader, h replacementHeader) error {
-	err := f.Recopy(h.Start, h.Horizon, time.Now())
-	var chunk []byte
-	for err == nil && f.end < h.End {
-		chunk, err = readBatches(from, chunk[:0])
-		if err == nil {
-			_, err = f.Append(Fetched{Records: chunk}, time.Now())
-		}
-		err = cmp.Or(err, ctx.Err())
-	}
-	if err != nil {
-		return err
-	}
-	return f.sync()
-}
-
-// readBatches appends at least one batch, and stops after replacementChunk bytes.
-func readBatches(from *bufio.Reader, chunk []byte) ([]byte, error) {
-	for len(chunk) < replacementChunk {
-		head, err := from.Peek(protocol.BatchHeaderLen)
-		if err == io.EOF && len(chunk) > 0 {
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
-		size, err := protocol.BatchSize(head)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
-		}
-		for size > 0 { // The buffer grows only as data arrives, because the size may be damaged.
-			part, err := from.Peek(min(size, rescueBuffer))
-			if err != nil {
-				return nil, err
-			}
-			chunk = append(chunk, part...)
-			size -= len(part)
-			_, _ = from.Discard(len(part)) // The bytes are in the buffer.
-		}
-	}
-	return chunk, nil
-}
-
-// ExpireReplacement performs step 5, if it is due. It also removes the files of a Replacement that
-// was never committed, so none may be in progress.
-func (m Mirror) ExpireReplacement() error {
-	if !m.HasReplacement() {
-		return nil
-	}
-	file, h, err := m.openReplacement()
+// replacementHeaderOf returns the zero header if the file does not exist.
+func (p *Partition) replacementHeaderOf(name string) (replacementHeader, error) {
+	file, h, err := p.openReplacement(name)
 	if file != nil {
 		err = file.Close()
 	}
-	if err != nil || file != nil && m.p.Offsets().HW < h.End {
-		return err
-	}
-	if err := m.p.Tier().Sync(min(h.End, m.p.Offsets().End)); err != nil {
-		return err
-	}
-	return m.DropReplacement()
+	return h, err
 }
 
-// DropReplacement removes the files of a Replacement.
-func (m Mirror) DropReplacement() error {
-	p := m.p
-	if !m.HasReplacement() {
-		return nil
+// ReadyEnd returns the end of the ready copy, or 0.
+func (m Mirror) ReadyEnd() int64 {
+	readyFor := m.p.mirror.readyFor.Load()
+	if readyFor == nil {
+		return 0
 	}
-	return p.inOwnDirectory(func() error {
-		err := errors.Join(
-			removeIfExists(p.env.fsys, filepath.Join(p.dir, partialReplacement)),
-			removeIfExists(p.env.fsys, filepath.Join(p.dir, logdir.ReplacementFile)))
-		p.mirror.staged.Store(err != nil)
+	h, _ := m.p.replacementHeaderOf(readyName(*readyFor)) // An unreadable file is of no use.
+	return h.End
+}
+
+// LoadReady verifies the ready copy and returns it, or nil. The replica must lead at the mirrored
+// epoch. A copy that is damaged below its horizon is set aside.
+func (m Mirror) LoadReady(ctx context.Context, epoch int32) (*Replacement, error) {
+	p := m.p
+	readyFor := p.mirror.readyFor.Load()
+	if readyFor == nil {
+		return nil, nil
+	}
+	r := m.NewReplacement(epoch, 0)
+	r.name = readyName(*readyFor)
+	if err := r.scan(ctx); err != nil {
+		return nil, err
+	}
+	if r.header.End < r.header.Horizon || r.last == nil || r.header.End <= p.Offsets().End {
+		p.logger().Warn("the new copy of the log is damaged", "offset", r.header.End)
+		return nil, r.SetAside()
+	}
+	file, err := r.write(r.header, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = r.whileLeading(func() error { return file.Truncate(r.size) })
+	return r, cmp.Or(err, file.Close())
+}
+
+// scan reads the header, and the batches up to the first that is torn or does not belong there.
+func (r *Replacement) scan(ctx context.Context) error {
+	file, header, err := r.f.p.openReplacement(r.name)
+	if file == nil {
 		return err
-	})
+	}
+	defer file.Close()
+	r.header = header
+	r.header.End = 0
+	from := bufio.NewReaderSize(file, rescueBuffer)
+	for b := protocol.Batch(nil); ctx.Err() == nil; b, r.last = r.last, b {
+		b, err = appendNextBatch(b[:0], from)
+		if err != nil && !isDamage(err) {
+			return err
+		}
+		if err != nil || b.CheckCRC() != nil {
+			return nil
+		}
+		h := b.Header()
+		if next := r.header.End; h.BaseOffset < next || h.LastOffset() < header.Start ||
+			h.BaseOffset > next && h.BaseOffset >= header.Horizon {
+			return nil
+		}
+		r.size += int64(len(b))
+		r.header.End = h.LastOffset() + 1
+	}
+	return ctx.Err()
+}
+
+// isDamage reports whether an error means that a file has wrong or too few bytes.
+func isDamage(err error) bool {
+	return errors.Is(err, kerr.CorruptMessage) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, io.EOF)
+}
+
+// appendNextBatch reads a batch, and appends it to buf. It does not check the CRC.
+func appendNextBatch(buf []byte, from *bufio.Reader) ([]byte, error) {
+	head, err := from.Peek(protocol.BatchHeaderLen)
+	if err != nil {
+		return nil, err
+	}
+	size, err := protocol.BatchSize(head)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
+	}
+	for size > 0 { // The buffer grows only as data arrives, because the size may be damaged.
+		part, err := from.Peek(min(size, rescueBuffer))
+		if err != nil {
+			return nil, err
+		}
+		buf = append(buf, part...)
+		size -= len(part)
+		_, _ = from.Discard(len(part)) // The bytes are in the buffer.
+	}
+	return buf, nil
 }

@@ -1,15 +1,9 @@
 package partition
 
 import (
-	"errors"
-	"math/rand/v2"
-	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
@@ -45,73 +39,6 @@ func baseOffsets(t *testing.T, p *Partition) (bases []int64) {
 		bases = append(bases, b.Header().BaseOffset)
 	}
 	return bases
-}
-
-// After a power failure at any step, the next leader has the whole old log or the whole new one.
-func TestReplacementIsAtomic(t *testing.T) {
-	old := []int64{0, 2, 4, 6}
-	next := []int64{2, 20, 22, 24}
-	disk := vfs.NewMem()
-	rng := rand.New(rand.NewPCG(1, 2))
-	var mu sync.Mutex
-	var crashes []*vfs.Mem
-	p := leadMirror(t, vfs.Inject(disk, func(op vfs.Op) error {
-		mu.Lock()
-		defer mu.Unlock()
-		if crashes != nil && op.Kind.Changes() {
-			crashes = append(crashes, disk.CrashClone(rng), disk.CrashClone(rng), disk.Clone())
-		}
-		return nil
-	}), 5)
-	appendMirrored(t, p, 5, batchesAt(t, 1, old...))
-	mu.Lock()
-	crashes = []*vfs.Mem{disk.CrashClone(rng)}
-	mu.Unlock()
-	r := p.Mirror().NewReplacement(5, 0, 20)
-	must(t, r.Append(batchesAt(t, 1, next[:2]...)))
-	must(t, r.Append(batchesAt(t, 1, next[2:]...)))
-	must(t, r.Commit())
-	must(t, p.Mirror().Replace(t.Context(), 5))
-	must(t, p.Mirror().ExpireReplacement())
-	mu.Lock()
-	all := append(crashes, disk.CrashClone(rng))
-	crashes = nil
-	mu.Unlock()
-	replaced := 0
-	for i, crashed := range all {
-		p := leadMirror(t, crashed, 6)
-		must(t, p.Mirror().Replace(t.Context(), 6))
-		must(t, p.Mirror().ExpireReplacement())
-		switch got := baseOffsets(t, p); {
-		case slices.Equal(got, next):
-			replaced++
-		case !slices.Equal(got, old) || i == len(all)-1:
-			t.Fatalf("crash %d leaves the batches %v", i, got)
-		}
-		entries, err := crashed.ReadDir(p.dir)
-		must(t, err)
-		for _, e := range entries {
-			if isReplacementFile(e.Name()) {
-				t.Errorf("crash %d leaves %s", i, e.Name())
-			}
-		}
-	}
-	if replaced < 10 || replaced == len(all) {
-		t.Errorf("%d of %d crashes end with the new log", replaced, len(all))
-	}
-}
-
-func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
-	p := leadMirror(t, vfs.NewMem(), 5)
-	r := p.Mirror().NewReplacement(5, 0, 20)
-	must(t, r.Append(batchesAt(t, 1, 20)))
-	p.Mirror().Mark(6)
-	mustLead(t, p, 6)
-	for _, err := range []error{r.Append(batchesAt(t, 1, 22)), r.Commit()} {
-		if !errors.Is(err, kerr.FencedLeaderEpoch) {
-			t.Errorf("got %v", err)
-		}
-	}
 }
 
 // The new copy lacks records because of later ones, which the next leader does not have.
@@ -315,17 +242,5 @@ func TestPromotedFollowerKeepsALogThatEndsBelowItsHorizon(t *testing.T) {
 		if end != want || err != nil {
 			t.Errorf("with a high watermark of %d, the log ends at %d: %v", leaderHW, end, err)
 		}
-	}
-}
-
-func TestNewCopyReplacesALogWithTheSameEnd(t *testing.T) {
-	p := leadMirror(t, vfs.NewMem(), 5)
-	appendMirrored(t, p, 5, batchesAt(t, 1, 2))
-	r := p.Mirror().NewReplacement(5, 0, 5)
-	must(t, r.Append(batchesAt(t, 1, 0, 2)))
-	must(t, r.Commit())
-	must(t, p.Mirror().Replace(t.Context(), 5))
-	if got := baseOffsets(t, p); !slices.Equal(got, []int64{0, 2}) {
-		t.Errorf("the log has batches at %v", got)
 	}
 }

@@ -109,6 +109,9 @@ func (s *LogDir) noteCopies(name string) {
 			// The time may be in the future; see setAside.
 			age := max(time.Since(info.ModTime()), min(0, doubtfulLifetime-s.asideLifetime()))
 			s.expireCopy(filepath.Join(path, e.Name()), max(0, doubtfulLifetime-age))
+			if hasMark(e.Name(), string(unusedCopy)) {
+				s.unpackLater(filepath.Join(path, e.Name()))
+			}
 		}
 	}
 }

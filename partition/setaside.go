@@ -27,6 +27,7 @@ const (
 	replacedTopic  asideKind = asidePrefix + "0"
 	deletedRecords asideKind = asidePrefix + "1"
 	oldLog         asideKind = asidePrefix + "2" // of a partition that was copied again
+	unusedCopy     asideKind = asidePrefix + "3" // a new copy that has not replaced its log
 )
 
 // Release lets a deletion remove the records at once, although they are a mirror's copy.
@@ -39,18 +40,24 @@ func (s *LogDir) asideLifetime() time.Duration {
 	return millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
 }
 
-// setsAside reports whether the deletion of a replica keeps its records. Only the first copy needs
-// no room, because a job may replace a topic again and again.
-func (s *LogDir) setsAside(p *Partition) bool {
-	if !p.mirror.copies.Load() || p.mirror.released.Load() || s.asideLifetime() == 0 ||
-		p.log != nil && p.log.Size() == 0 {
+// setsAside reports whether the deletion of a replica keeps its records.
+func (p *Partition) setsAside() bool {
+	return p.mirror.copies.Load() && (p.log == nil || p.log.Size() > 0) &&
+		p.mayKeep(replacedTopic, p.Size())
+}
+
+// mayKeep reports whether a whole log is to be set aside. Only the first of its kind needs no room,
+// because a job may replace a topic again and again.
+func (p *Partition) mayKeep(kind asideKind, size int64) bool {
+	dir := p.env.dir
+	if p.mirror.released.Load() || dir.asideLifetime() == 0 {
 		return false
 	}
-	if p.mirror.retained.Load() || s.countCopiesOf(p.key, replacedTopic) == 0 ||
-		p.hasRoomAside(replacedTopic, p.Size()) {
+	if p.mirror.retained.Load() || dir.countCopiesOf(p.key, kind) == 0 ||
+		p.fitsAside(size) {
 		return true
 	}
-	p.logger().Warn("there is no room to keep another topic that the mirror's source has replaced")
+	p.logger().Warn("there is no room to keep another log that the mirror's source has replaced")
 	return false
 }
 
@@ -60,14 +67,23 @@ func asideName(p *Partition) string {
 	return name[:id] + asideMark + name[id+len(asideMark):]
 }
 
-// setAside moves a -delete directory to logdir.TruncatedDir.
-func (s *LogDir) setAside(dir string, key logdir.Key, kind asideKind) error {
+// asidePath returns a new path in logdir.TruncatedDir.
+func (s *LogDir) asidePath(key logdir.Key, kind asideKind) string {
 	name := logdir.TruncatedName(key.Topic, key.Index, protocol.NewUUID())
 	name = stem(name) + "." + string(kind) + idOf(name)[len(kind):]
-	path := filepath.Join(s.dir, logdir.TruncatedDir, name)
+	return filepath.Join(s.dir, logdir.TruncatedDir, name)
+}
+
+// beginAsideLifetime sets the time from which a later start derives the end of a copy's lifetime.
+func (s *LogDir) beginAsideLifetime(dir string) error {
+	return s.env.fsys.SetModTime(dir, time.Now().Add(s.asideLifetime()-doubtfulLifetime))
+}
+
+// setAside moves a -delete directory to logdir.TruncatedDir.
+func (s *LogDir) setAside(dir string, key logdir.Key, kind asideKind) error {
+	path := s.asidePath(key, kind)
 	lifetime := s.asideLifetime()
-	// A later start derives the end of the lifetime from this time.
-	if err := s.env.fsys.SetModTime(dir, time.Now().Add(lifetime-doubtfulLifetime)); err != nil {
+	if err := s.beginAsideLifetime(dir); err != nil {
 		return err
 	}
 	if err := s.installCopy(dir, path, lifetime); err != nil {

@@ -106,12 +106,17 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	return nil
 }
 
-// hasRoomAside reports whether the partition may get another copy of a size. A log that is being
-// replaced needs room for its new copy first.
+// hasRoomAside reports whether the partition may get another copy of a kind and size.
 func (p *Partition) hasRoomAside(kind asideKind, size int64) bool {
+	return p.env.dir.countCopiesOf(p.key, kind) < maxAsideCopies && p.fitsAside(size)
+}
+
+// fitsAside reports whether the disk has room for a copy. A log that is being replaced needs room
+// for its new copy first.
+func (p *Partition) fitsAside(size int64) bool {
 	dir := p.env.dir
 	total, free, err := p.env.fsys.Usage(dir.dir)
-	if err != nil || kind != replacedTopic && dir.countCopiesOf(p.key, kind) >= maxAsideCopies {
+	if err != nil {
 		return false
 	}
 	if info, err := p.env.fsys.Stat(filepath.Join(p.dir, logdir.ReplacementFile)); err == nil {

@@ -57,7 +57,7 @@ func MirrorSummary(m *report.Mirror) []string {
 	for _, note := range m.NotCopied {
 		lines = append(lines, "Not copied: "+note.String()+".")
 	}
-	for _, note := range m.Deleted {
+	for _, note := range slices.Concat(m.Deleted, m.Held) {
 		lines = append(lines, note.String()+".")
 	}
 	return append(lines, texts(m.Weaker)...)

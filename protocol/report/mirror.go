@@ -43,6 +43,7 @@ type Mirror struct {
 	NotCopied []MirrorNote `json:"notCopied"`
 	Weaker    []MirrorNote `json:"weaker"`  // the guarantees that this source does not allow
 	Deleted   []MirrorNote `json:"deleted"` // the topics and records that the source has deleted
+	Held      []MirrorNote `json:"held"`    // the new copies that have not replaced their logs
 
 	Promotion *Promotion `json:"promotion,omitempty"`
 }

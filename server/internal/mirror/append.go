@@ -68,15 +68,20 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 	if errors.Is(err, errDiffers) {
 		return f.afterComparing(x, false, err)
 	}
-	if err == nil {
-		f.noteResponse(x, p, now)
+	if err != nil {
+		return err
 	}
-	return err
+	return f.noteResponse(x, p, now)
 }
 
 // noteResponse records that the source has responded for a copy that it still has.
-func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) {
+func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) error {
 	x.atEnd = x.end >= p.HighWatermark
+	if x.atEnd && x.isPartial() {
+		if err := f.complete(x); err != nil {
+			return err
+		}
+	}
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	x.sourceStart = p.LogStartOffset
@@ -90,6 +95,7 @@ func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now
 	if x.atEnd {
 		f.noteCaughtUpLocked(x, now)
 	}
+	return nil
 }
 
 func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
@@ -97,21 +103,17 @@ func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 	x.fed = now
 	switch {
 	case x.isOutdated():
-	case x.staged != nil && x.end <= x.replica.Offsets().End:
-		// The followers would not notice the new copy, because they would get no batch.
-		x.stagedCurrent = f.asked
+	case x.isPartial():
 		x.problem = "its new copy must be longer than the old one, to replace it on all nodes: " +
 			"write a record to this partition of the source"
 	case x.staged != nil:
-		x.stagedCurrent = f.asked
-		x.resetRetention()
-		x.ready = true
-		f.copier.noteInstallable()
+		x.readyCurrent = f.asked
+		x.readyRetention.reset(x.progress)
 	default:
 		x.caughtUp = now
 		x.current = f.asked
 		x.horizon = -1
-		x.resetRetention()
+		x.retention.reset(x.progress)
 	}
 }
 
@@ -234,12 +236,12 @@ func (f *fetcher) extendLocked(
 	complete := f.copier.complete
 	f.copier.mu.Unlock()
 	if gapEnd > 0 && (found.lacksReason(p) && !begunHere ||
-		f.mayMissRemovals(x, now, current, complete) ||
+		f.mayMissRemovals(x.retention.note(x.progress), now, current, complete) ||
 		f.hasLostSight(x, now, current, complete, horizon < 0)) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")
 		}
-		f.beginRecopyLocked(x, p.LogStartOffset, gapEnd, compactedEnd)
+		f.beginRecopyLocked(x, p.LogStartOffset, compactedEnd)
 		return nil
 	}
 	got := partition.Fetched{
@@ -273,11 +275,18 @@ func (f *fetcher) skipTo(x *slot, start int64, now time.Time) error {
 	switch {
 	case x.isOutdated():
 		return errInstalling
-	case x.staged != nil:
+	case x.isPartial():
 		x.abandonLocked()
 		return errBeginsAgain
 	case start <= x.end:
 		return diverged(x.end)
+	case x.staged != nil:
+		if err := x.staged.SetAside(); err != nil {
+			f.copier.reload(x.progress)
+			return err
+		}
+		x.staged = nil
+		x.useLocked(nil)
 	}
 	if err := x.follower.Restart(start, now); err != nil {
 		return err

@@ -44,8 +44,10 @@ type poll struct {
 	Floor    offsets   `json:"floor,omitempty"` // see ledger.limits
 	Starts   offsets   `json:"starts,omitempty"`
 	Complete time.Time `json:"complete"` // see copier.complete
-	// Hold postpones the replacement of logs, which would lose the consistent point.
-	Hold bool `json:"hold,omitempty"`
+	// Hold means that only the ready copies in Install replace their logs. A director of v0.5.0
+	// knows no ready copies, and leaves it out.
+	Hold    bool  `json:"hold,omitempty"`
+	Install []key `json:"install,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.
 	Round int64 `json:"round,omitempty"`
 	// Expired has the ids of deleted topics whose files need not be kept.
@@ -66,6 +68,7 @@ type answer struct {
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Excerpts    []*txnRanges
+	Ready       []position `json:"ready,omitempty"` // the ends of ready copies, also on followers
 	// Reserves has the ends of the committed new copies on this node, for a poll that is Final.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
@@ -93,11 +96,12 @@ type state struct {
 	// An earlier release leaves these out.
 	Start      int64         `json:"logStart,omitempty"` // the log start offset
 	Silence    time.Duration `json:"silence,omitempty"`  // since progress.heard
-	Compared   int64         `json:"compared,omitempty"` // see progress, also for the next four
+	Compared   int64         `json:"compared,omitempty"` // see progress, also for the next three
 	Diverged   bool          `json:"diverged,omitempty"`
 	Proven     bool          `json:"proven,omitempty"`
-	Ready      bool          `json:"ready,omitempty"`
 	Installing bool          `json:"installing,omitempty"`
+	Stuck      bool          `json:"stuck,omitempty"`     // the ready copy cannot be installed
+	ReadyEnd   int64         `json:"readyEnd,omitempty"`  // of the ready copy, or 0
 	Compacted  bool          `json:"compacted,omitempty"` // see partition.History
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.

@@ -35,7 +35,6 @@ type copier struct {
 	// complete is a time as of which the director has found everything copied. It is zero before
 	// its first call.
 	complete time.Time
-	hold     bool   // see poll.Hold
 	problem  string // why the layout is unknown
 }
 
@@ -45,11 +44,17 @@ type progress struct {
 	replica *partition.Partition
 	epoch   int32
 
-	// writing serializes the changes of the log and of the next two fields. It is acquired before
+	// writing serializes the changes of the log and of the next four fields. It is acquired before
 	// copier.mu. Two fetchers may share a copy while its leader on the source changes.
-	writing     sync.Mutex
-	replacement atomic.Pointer[partition.Replacement] // nil unless the log is copied again
-	installing  atomic.Bool                           // the replacement is becoming the log
+	writing sync.Mutex
+	// replacement takes the appends instead of the log. It is a partial copy, or else equals ready.
+	replacement, ready atomic.Pointer[partition.Replacement]
+	readyUnproven      bool // the source has lacked the last batch of ready
+	partialBegan       time.Time
+
+	installing atomic.Bool // copier.install has the log and its new copies
+	// These belong to the log, to its ready copy and to its partial copy.
+	retention, readyRetention, partialRetention lowestRetention
 
 	// Guarded by copier.mu.
 	heard    time.Time // when the source last responded, after a comparison
@@ -57,9 +62,9 @@ type progress struct {
 	// diverged means that the source has lost records of the copy. proven means that the source has
 	// had the copy's last batch since.
 	diverged, proven       bool
-	ready                  bool      // the replacement has caught up
+	released               bool      // the director wants the ready copy installed
 	installErr             error     // of the last attempt to replace the log
-	stagedCurrent          time.Time // like current, for the replacement
+	readyCurrent           time.Time // like current, for the ready copy
 	plain                  span      // see Mirror.findPlain
 	sourceStart, sourceEnd int64
 	caughtUp               time.Time // when it last had every record, or else when it began
@@ -71,8 +76,6 @@ type progress struct {
 	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
 	witness witness
-	// lowestRetention is the lowest delete.retention.ms since the copy has begun or caught up.
-	lowestRetention atomic.Int64
 	// vouched means that the witness covers the gaps of the log, and not only those of a new copy.
 	vouched bool
 	problem string
@@ -173,20 +176,29 @@ func (c *copier) assign(l *layout) map[string][]target {
 	im := c.link.node.Image()
 	remembered := c.link.memory()
 	c.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
-		if im.Mirror().Phase != cluster.Copying || remembered.keeps(k.Topic) {
+		deleted := remembered.keeps(k.Topic)
+		if im.Mirror().Phase != cluster.Copying || deleted && !replica.Mirror().HasReplacement() {
 			return
 		}
 		p := c.copies[k]
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
-			p.resetRetention()
+			p.retention.reset(p)
+			p.readyRetention.reset(p)
 			if replica.Mirror().HasReplacement() {
-				p.installing.Store(true)
-				c.noteInstallable()
+				c.reload(p)
 			}
 		}
-		p.noteRetention()
+		p.retention.note(p)
+		p.readyRetention.note(p)
+		p.partialRetention.note(p)
 		copies[k] = p
+		if deleted { // A ready copy still becomes the log, and a partial copy is given up.
+			if p.replacement.Load() != p.ready.Load() {
+				c.reload(p)
+			}
+			return
+		}
 		if from := l.topics[t.Name]; from.id != t.ID || int(k.Index) >= len(from.leaders) {
 			c.refresh()
 		} else if address := l.brokers[from.leaders[k.Index]]; address == "" {

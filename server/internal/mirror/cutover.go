@@ -29,8 +29,8 @@ type cutover struct {
 func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, decision, error) {
 	c := &cutover{director: d, ctx: ctx, still: time.Duration(how.StillMillis) * time.Millisecond}
 	for _, check := range []func() notes{
-		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkTransactions, c.compareOffsets,
-		c.compareBounds,
+		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
+		c.compareOffsets, c.compareBounds,
 	} {
 		c.plan.Waiting = check()
 		if c.plan.Waiting != nil {
@@ -108,6 +108,14 @@ func (c *cutover) awaitCopies() (waiting notes) {
 			return waiting
 		}
 	}
+}
+
+// checkInstalls waits for the new copies of the doubtful topics, which no sample has.
+func (c *cutover) checkInstalls() notes {
+	deleted := c.director.link.memory().Deleted
+	return c.polled.unless(func(s *state) bool {
+		return !deleted[s.Key.Topic].Doubtful || s.ReadyEnd == 0 && !s.Installing && s.HW == s.End
+	}, errInstalling.Error())
 }
 
 func (c *cutover) checkTransactions() notes {

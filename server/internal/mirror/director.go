@@ -35,7 +35,7 @@ type director struct {
 	last                   *sample
 	still                  time.Time
 	offsetsStill           time.Time // likewise for the offsets of the inventory
-	silent                 time.Time // when a poll last found the source silent
+	hold                   hold
 	schedule               schedule
 	sampleErr, settingsErr error
 
@@ -50,7 +50,6 @@ type director struct {
 	unwatched offsets
 
 	// For the status and the metrics.
-	hold      atomic.Bool // see poll.Hold
 	view      atomic.Pointer[view]
 	sealWaits atomic.Pointer[[]report.MirrorNote]
 	problems  atomic.Int64
@@ -65,7 +64,6 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 			return
 		}
 	}
-	d.hold.Store(d.ledger.Cut != nil)
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
@@ -93,6 +91,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 	}
 	polled := d.record(ctx)
 	d.rememberStops(ctx, polled)
+	d.release(ctx, polled)
 	d.summarize(polled)
 	if began := time.Now(); d.schedule.copiesSettings(began) {
 		d.settingsErr = d.copySettings(ctx)
@@ -219,7 +218,7 @@ func (d *director) checkGrowth(s *sample) (err error) {
 
 // newPoll returns a poll with the limits of a ledger.
 func (d *director) newPoll(l *ledger) *poll {
-	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: d.hold.Load()}
+	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: true}
 	p.Floor, p.Starts = l.limits()
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
@@ -247,11 +246,15 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 // remove them.
 func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
 	heard := polled.heard()
-	if d.ledger.Cut == nil || heard.Sub(d.ledger.lastHeard()) < graceTime {
+	ready, added := d.ledger.Ready.with(polled.nodes)
+	if d.ledger.Cut == nil || heard.Sub(d.ledger.lastHeard()) < graceTime && !added {
 		return
 	}
 	next := *d.ledger
-	next.Heard = heard
+	if heard.After(next.Heard) {
+		next.Heard = heard
+	}
+	next.Ready = ready
 	next.MaxProducer = d.maxProducer
 	if d.store(ctx, &next) == nil {
 		d.ledger = &next
@@ -261,16 +264,6 @@ func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
-	if polled.isSilent() {
-		d.silent = polled.asked
-	}
-	if d.next != nil {
-		afterOutage := polled.asked.Sub(d.silent) < starveTime
-		d.hold.Store(d.ledger.Cut != nil && polled.lags(d.next, afterOutage))
-	} else if d.settingsErr != nil || d.sampleErr != nil {
-		// With a live source that allows no sample, a new copy would wait for ever.
-		d.hold.Store(d.ledger.Cut != nil && polled.isSilent())
-	}
 	if d.next == nil || polled.lacks(d.next) != nil {
 		d.noteStall(ctx, polled)
 		return polled

@@ -7,8 +7,9 @@
 // The local leader of each partition fetches from the source's leader, and the local followers
 // replicate as usual (copier.go, fetcher.go, append.go; partition/mirror.go). Before it appends, it
 // compares the end of its log with the source (verify.go, compare.go). A compacted log that may
-// have missed tombstones is copied again beside the old one (recopy.go). So is one whose gaps are
-// due to records that the source has lost before they were copied (witness.go).
+// have missed tombstones is copied again beside the old one (tombstones.go, recopy.go). So is one
+// whose gaps are due to records that the source has lost before they were copied (witness.go). The
+// director decides when such a copy replaces the log (hold.go, install.go, reserves.go).
 //
 // One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
 // topics, settings and ACLs (settings.go, access.go, deleted.go), and calls the other brokers
@@ -46,6 +47,8 @@
 //     compaction and deletion.
 //   - No replica compacts or deletes at or above the floor of a committed ledger, because the
 //     consistent point may remove the records that would justify it.
+//   - While a leader has a ready copy, its log takes no appends. That copy ends as the log, or is
+//     set aside, unless a later copy has all its history.
 //   - Every producer id that was copied is below those that the promoted cluster issues.
 //
 // # Concurrency

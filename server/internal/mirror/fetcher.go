@@ -85,9 +85,9 @@ type slot struct {
 	end       int64
 	lastEpoch int32 // of the last batch
 	// staged takes the appends instead of the log, unless it is nil. end is then its end.
-	staged         *partition.Replacement
-	comparison     *comparison // nil once the source is known to have what was copied
-	comparesStaged bool        // the log is compared, so a difference concerns staged
+	staged          *partition.Replacement
+	comparison      *comparison // nil once the source is known to have what was copied
+	comparesPartial bool        // a difference concerns only the partial copy
 	// The start of a log whose history is not known to be the source's, or 0.
 	doubtedBelow int64
 	compareBytes int64 // limits the next response of the comparison

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -35,7 +36,6 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	d.record(ctx)
 	request := d.newPoll(d.ledger)
 	request.Final = true
-	request.Hold = true
 	if d.ledger.Cut != nil && !how.KeepAll {
 		request.Point = d.ledger.Cut.Ends
 	}
@@ -44,17 +44,15 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return plan{}, decision{},
 			refusef("The mirror has never reached its source, and has nothing.")
 	}
-	waiting := d.electHolders(ctx, polled, how)
+	waiting := d.electHolders(ctx, polled, polled.copies(), how)
 	if waiting != nil {
 		return plan{Promotion: report.Promotion{Forced: true, Waiting: waiting}}, decision{}, nil
 	}
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	f := &forcing{how: how, ledger: d.ledger, memory: remembered, heard: polled.heard()}
+	f.ready, _ = d.ledger.Ready.with(polled.nodes)
 	ends, err := f.decide(polled.copies())
-	if f.installs {
-		request.Hold = false
-		d.pollAll(ctx, request)
-	}
+	d.install(ctx, f.installs)
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
 	p.Damaged = remembered.damage(polled.im)
@@ -106,6 +104,7 @@ type forcing struct {
 	ledger *ledger
 	memory *memory
 	heard  time.Time // see nodeStates.heard
+	ready  readyEnds // on any node
 
 	// The results.
 	plan     plan
@@ -113,7 +112,8 @@ type forcing struct {
 	regroups bool     // a topic of the groups or share groups loses records
 	missing  int      // the topics of the consistent point that the mirror has removed
 	stopped  bool     // a partition is not copied any more
-	installs bool     // the new copies that are held must first replace their logs
+	unused   int64    // the offsets that only ready copies have
+	installs []key    // the ready copies that must first replace their logs
 	broken   bool     // a log no longer has its part of the consistent point
 }
 
@@ -147,6 +147,9 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	ends = map[string][]cluster.MirrorCut{}
 	for _, c := range copies {
 		f.stopped = f.stopped || c.Stopped
+		if !f.how.KeepAll && c.topic != cluster.TransactionState {
+			f.unused += max(f.ready.of(c.key)-c.HW, 0)
+		}
 		ends[c.topic] = append(ends[c.topic],
 			cluster.MirrorCut{End: f.endOf(c), Commit: commits[c.key]})
 	}
@@ -163,22 +166,28 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	if err := f.refusal(); err != nil {
 		return nil, err
 	}
+	p.RemovedOffsets += f.unused
 	if f.how.KeepAll && !f.how.DryRun {
-		p.Waiting = held(copies)
-		f.installs = p.Waiting != nil
+		f.installReady(copies)
 	}
 	return ends, nil
 }
 
-// held returns the partitions whose new copies are complete, and wait so that the consistent point
-// stays. Such a copy has more records than the old log.
-func held(copies []copyState) (list notes) {
+// installReady makes the promotion wait for the ready copies, which are longer than their logs.
+func (f *forcing) installReady(copies []copyState) {
+	var waiting notes
 	for _, c := range copies {
-		if c.Ready {
-			list.add(c.topic, c.key.Index, errInstalling.Error())
+		switch {
+		case c.ReadyEnd == 0:
+		case !c.Stuck:
+			waiting.add(c.topic, c.key.Index, errInstalling.Error())
+			f.installs = append(f.installs, c.key)
+		case !f.how.AcceptLoss:
+			waiting.add(c.topic, c.key.Index, cmp.Or(c.Problem, "its new copy needs more room")+
+				"; --accept-loss goes on with the old log")
 		}
 	}
-	return list
+	f.plan.Waiting = waiting
 }
 
 // checkWhole refuses if a compacted partition has only a part of its first or new copy.
@@ -190,8 +199,7 @@ func (f *forcing) checkWhole(copies []copyState) error {
 	partitions := 0
 	lacking := int64(0)
 	for _, c := range copies {
-		// Without KeepAll, such a log breaks the consistent point if that has the partition.
-		if n := f.ledger.lacking(c); n > 0 && (f.how.KeepAll || !point.Ends.has(c.key)) {
+		if n := f.lacking(c); n > 0 {
 			partitions++
 			lacking += n
 		}
@@ -199,10 +207,22 @@ func (f *forcing) checkWhole(copies []copyState) error {
 	if partitions == 0 {
 		return nil
 	}
-	return refusef("The mirror lacks %s, in %s, so keys may be missing. If a node has failed "+
-		"while it replaced a log, start that node. Otherwise add --accept-loss to go on without "+
+	return refusef("The mirror lacks %s, in %s, so keys may be missing. If a node with a new "+
+		"copy of a log has failed, start that node. Otherwise add --accept-loss to go on without "+
 		"those offsets.", prose.Count(lacking, "offset"),
 		prose.Count(partitions, "compacted partition"))
+}
+
+func (f *forcing) lacking(c copyState) int64 {
+	switch {
+	case f.how.KeepAll && c.ReadyEnd > 0:
+		return f.ready.of(c.key) - c.ReadyEnd
+	case f.how.KeepAll:
+		return max(f.ledger.lacking(c), f.ready.of(c.key)-max(c.HW, c.End))
+	case f.ledger.Cut.Ends.has(c.key):
+		return 0 // A log that lacks keys breaks the consistent point.
+	}
+	return f.ledger.lacking(c)
 }
 
 func countMissing(point offsets, copies []copyState) int {
@@ -231,17 +251,18 @@ func unsettled(copies []copyState) (list notes) {
 
 func (f *forcing) endOf(c copyState) int64 {
 	point := f.ledger.Cut
+	whole := f.how.KeepAll || f.memory.keeps(c.key.Topic) && !point.Ends.has(c.key)
 	switch {
 	case c.topic == cluster.TransactionState: // its producers must begin anew
 		return 0
-	case f.how.KeepAll && c.HW < c.Intact: // copied anew: later records replace earlier ones
+	case whole && c.HW < c.Intact: // copied anew: later records replace earlier ones
 		return max(c.HW, c.End)
-	case f.how.KeepAll, f.memory.keeps(c.key.Topic) && !point.Ends.has(c.key):
+	case whole:
 		return c.HW // Every replica that may be elected has this much.
 	}
 	end := point.Ends.of(c.key)
 	switch {
-	case point.Ends.has(c.key) && end < c.Intact:
+	case point.isBrokenBy(c):
 		f.broken = true
 	case end > c.HW:
 		f.plan.Waiting = notes{{Topic: c.topic, Partitions: []int32{c.key.Index},
@@ -287,11 +308,15 @@ func (f *forcing) refusal() error {
 			"that point on", prose.Count(f.plan.RemovedOffsets, "offset"),
 			prose.Count(len(slices.Compact(f.removed)), "topic")))
 	}
+	if f.unused > 0 {
+		losses = append(losses, "leave out "+prose.Count(f.unused, "offset")+
+			" in new copies of compacted partitions")
+	}
 	if f.regroups {
 		losses = append(losses, "return the groups to their offsets at that point")
 	}
 	lag := max(f.ledger.lastHeard().Sub(f.plan.Cut), f.heard.Sub(f.plan.Cut))
-	if losses == nil || lag <= maxPointLag && !f.stopped {
+	if losses == nil || lag <= maxPointLag && !f.stopped && f.unused == 0 {
 		return nil
 	}
 	return refusef("The consistent point has stood still while records were copied for %s. "+

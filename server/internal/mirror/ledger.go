@@ -75,6 +75,8 @@ type ledger struct {
 	MaxProducer   int64         `json:",omitempty"` // the highest id that was copied
 	// Heard is a time after Sample at which records were still copied, if the next one is overdue.
 	Heard time.Time `json:",omitzero"`
+	// Ready has the copies that were held since Sample. Their nodes may be down at a promotion.
+	Ready readyEnds `json:",omitempty"`
 }
 
 // lastHeard returns the latest known time at which records were copied. Sample must not be nil.

@@ -101,7 +101,7 @@ func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
 		switch {
 		case c.state == nil:
 		case c.Diverged && !lasts:
-			end = c.End
+			end = max(c.End, c.ReadyEnd)
 			lasts = true
 		case c.Proven:
 			lasts = false

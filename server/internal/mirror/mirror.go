@@ -59,7 +59,7 @@ func (m *Mirror) Init(o Options) {
 		},
 	}
 	m.copier = &copier{
-		link: m.link, admitCopy: o.AdmitCopy, hold: true,
+		link: m.link, admitCopy: o.AdmitCopy,
 		stale: make(chan struct{}, 1), installable: make(chan struct{}, 1),
 	}
 	m.copier.metrics.register(m, o.Registerer)

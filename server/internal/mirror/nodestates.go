@@ -35,30 +35,17 @@ func (c *nodeStates) unless(ok func(*state) bool, text string) []report.MirrorNo
 	return list
 }
 
-// lacks returns the partitions that do not have a sample. One that has not heard from the source
-// since then may have other records at those offsets.
+// lacks returns the partitions that do not have a sample.
 func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
-	age := c.asked.Sub(s.Time)
-	return c.unless(func(p *state) bool {
-		return !p.Stopped && p.HW >= s.Ends.of(p.Key) && p.Silence <= max(age, 0)
-	}, "it is not copied and replicated yet")
+	return c.unless(func(p *state) bool { return p.has(s, p.HW, c.asked) },
+		"it is not copied and replicated yet")
 }
 
-// lags reports whether a partition is still on its way to a sample. Without the source, the
-// mirror counts as lagging, because no consistent point would follow the install of a new copy.
-// Just after an outage, the problem of a partition may still be that outage.
-func (c *nodeStates) lags(s *sample, afterOutage bool) bool {
-	for _, p := range c.states {
-		advances := p.Problem == "" || afterOutage && !p.Stopped
-		if advances && !p.Ready && p.HW < s.Ends.of(p.Key) {
-			return true
-		}
-	}
-	return c.isSilent()
+// has reports whether a copy with the given end had a sample when it was asked. A copy that has not
+// heard from the source since the sample may have other records at those offsets.
+func (p *state) has(s *sample, end int64, asked time.Time) bool {
+	return !p.Stopped && end >= s.Ends.of(p.Key) && p.Silence <= max(asked.Sub(s.Time), 0)
 }
-
-// isSilent reports whether the source has not responded lately, for any partition.
-func (c *nodeStates) isSilent() bool { return c.asked.Sub(c.heard()) > pollTimeout }
 
 // heard returns when the source has last responded for any partition, or zero.
 func (c *nodeStates) heard() (last time.Time) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"oncelog/cluster"
 )
 
 // A consistentPoint is an end for each log at which no transaction is torn. It is immutable.
@@ -16,6 +18,12 @@ type consistentPoint struct {
 	// The others are aborted.
 	Commit             []position // the offset is the producer id
 	Completed, Aborted int        // numbers of producers
+}
+
+// isBrokenBy reports whether a log can no longer be truncated to the point.
+func (p *consistentPoint) isBrokenBy(c copyState) bool {
+	// A forced promotion empties the transaction log.
+	return c.topic != cluster.TransactionState && p.Ends.has(c.key) && p.Ends.of(c.key) < c.Intact
 }
 
 // A pointFinder raises the offsets of a sample until these rules hold:

@@ -24,8 +24,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
 	m.limitReplicas(p)
+	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
 	if p.Final {
-		a.Reserves = m.reserves()
+		a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
 	}
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
@@ -39,6 +40,10 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Start = o.Start
 		s.HW = o.HW
 		s.End = o.End
+		s.ReadyEnd = replica.Mirror().ReadyEnd()
+		if err := replica.Mirror().CheckRoom(); err != nil {
+			s.setStuck(err)
+		}
 		s.Unexpired = replica.Mirror().UnexpiredUntil()
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
@@ -71,10 +76,14 @@ func (c *copier) obey(p *poll) (problem string) {
 	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}
-	if c.hold && !p.Hold {
-		c.noteInstallable()
+	for _, k := range p.Install {
+		c.releaseLocked(c.copies[k])
 	}
-	c.hold = p.Hold
+	if !p.Hold {
+		for _, each := range c.copies {
+			c.releaseLocked(each)
+		}
+	}
 	return c.problem
 }
 
@@ -154,12 +163,16 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 	s.Compared = p.compared
 	s.Diverged = p.diverged
 	s.Proven = p.proven
-	s.Ready = p.ready
 	s.Installing = p.installing.Load() && p.installErr == nil
 	if p.installErr != nil {
-		s.Problem = fmt.Sprint("its new copy cannot replace it: ", p.installErr)
+		s.setStuck(p.installErr)
 	}
 	return s
+}
+
+func (s *state) setStuck(cause error) {
+	s.Stuck = true
+	s.Problem = fmt.Sprint("its new copy cannot replace it: ", cause)
 }
 
 // amend applies the memory to a state. Nothing waits for a topic that the source has deleted.
@@ -168,6 +181,7 @@ func (m *memory) amend(s *state, round int64) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
 			Compared: round, Orphans: s.Open, Compacted: s.Compacted,
+			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
 		s.Stopped = true

@@ -7,20 +7,22 @@ import (
 	"slices"
 
 	"oncelog/cluster"
+	"oncelog/partition"
 	"oncelog/protocol/report"
 )
 
 // A leader may fail while it replaces its log with a new copy. Its successor then has only a part
 // of that copy, and gets the rest from the source. Without the source, the rest is only in the file
-// of the former leader, its reserve.
+// of the former leader, its reserve. A ready copy on a former leader is a reserve too, for a
+// promotion that keeps all records.
 
-// reserves returns the ends of the committed new copies that this node has.
-func (m *Mirror) reserves() (ends []position) {
+// newCopies returns the ends that endOf finds among the new copies on this node.
+func (m *Mirror) newCopies(endOf func(partition.Mirror) int64) (ends []position) {
 	for replica := range m.link.replicas.All() {
 		if !replica.Mirror().HasReplacement() {
 			continue
 		}
-		if end := replica.Mirror().ReplacementEnd(); end > 0 {
+		if end := endOf(replica.Mirror()); end > 0 {
 			ends = append(ends, position{keyOf(replica.TopicID(), replica.Index()), end})
 		}
 	}
@@ -40,27 +42,44 @@ func (l *ledger) lacking(c copyState) int64 {
 	return max(whole-max(c.HW, c.End), 0)
 }
 
-// chooseHolders returns the nodes whose reserves have records that the leaders lack, with a note
-// for each partition. It is pure.
-func chooseHolders(
-	copies []copyState, nodes map[int32]*answer, l *ledger,
-) (leaders []cluster.MirrorLeader, waiting notes) {
-	type reserve struct {
-		node int32
-		end  int64
-	}
+// A reserve is a new copy on a node.
+type reserve struct {
+	node int32
+	end  int64
+}
+
+// longest returns the longest reserve of each partition, among those that list finds.
+func longest(nodes map[int32]*answer, list func(*answer) []position) map[key]reserve {
 	best := map[key]reserve{}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		for _, at := range nodes[id].Reserves {
+		for _, at := range list(nodes[id]) {
 			if at.Offset > best[at.Key].end {
 				best[at.Key] = reserve{id, at.Offset}
 			}
 		}
 	}
+	return best
+}
+
+// chooseHolders returns the nodes whose reserves have records that the leaders lack, with a note
+// for each partition. It is pure.
+func chooseHolders(
+	copies []copyState, nodes map[int32]*answer, l *ledger, how report.Promote,
+) (leaders []cluster.MirrorLeader, waiting notes) {
+	committed := longest(nodes, func(a *answer) []position { return a.Reserves })
+	ready := longest(nodes, func(a *answer) []position { return a.Ready })
 	for _, c := range copies {
-		r := best[c.key]
-		if c.state != nil && (l.lacking(c) > 0 || c.Start == c.End) && r.end > c.End &&
-			!c.Installing {
+		if c.state == nil || c.Installing {
+			continue
+		}
+		var r reserve
+		if l.lacking(c) > 0 || c.Start == c.End {
+			r = committed[c.key]
+		}
+		if how.KeepAll && ready[c.key].end > r.end {
+			r = ready[c.key]
+		}
+		if r.end > max(c.End, c.ReadyEnd) {
 			leaders = append(leaders, cluster.MirrorLeader{
 				TopicID: parseIDs([]string{c.key.Topic})[0], Index: c.key.Index, Node: r.node,
 			})
@@ -74,13 +93,13 @@ func chooseHolders(
 // electHolders has the nodes with reserves lead the partitions that lack records, and returns those
 // partitions. An operator may do without them.
 func (d *director) electHolders(
-	ctx context.Context, polled *nodeStates, how report.Promote,
+	ctx context.Context, polled *nodeStates, copies []copyState, how report.Promote,
 ) (waiting notes) {
 	if how.KeepAll && how.AcceptLoss {
 		return nil
 	}
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
-	change.Leaders, waiting = chooseHolders(polled.copies(), polled.nodes, d.ledger)
+	change.Leaders, waiting = chooseHolders(copies, polled.nodes, d.ledger, how)
 	if waiting != nil && !how.DryRun {
 		_, _ = d.link.change(ctx, change) // The next attempt repeats it.
 	}

@@ -48,7 +48,7 @@ func (s *schedule) afterSample(began, now time.Time, err error) {
 	s.sampleDue = began.Add(max(sampleInterval, 2*now.Sub(began)))
 }
 
-// afterRecord notes that the ledger has the pending sample.
+// afterRecord notes that the ledger has the pending sample, or will not need it.
 func (s *schedule) afterRecord() { s.pending = time.Time{} }
 
 // wait returns the time until the next round.

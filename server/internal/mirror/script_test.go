@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,7 +23,7 @@ func TestScripts(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string {
 			commands := map[string]func(args) string{
 				"round": s.round, "topics": s.topics, "poll": s.poll, "force": s.force,
-				"cutover": s.cutover, "offsets": s.offsets,
+				"cutover": s.cutover, "offsets": s.offsets, "release": s.release,
 			}
 			a := args{t, td}
 			s.now = s.now.Add(a.duration("after"))
@@ -69,6 +70,7 @@ func (a args) lines() (all []args) {
 type script struct {
 	now      time.Time
 	schedule schedule
+	hold     hold
 	memory   *memory
 }
 
@@ -137,8 +139,10 @@ func (s *script) copies(a args) (copies []copyState) {
 				End: max(l.number("end"), l.number("hw")), Problem: l.text("problem"),
 				Intact: max(l.number("horizon"), l.number("start")), Stopped: l.HasArg("stopped"),
 				Diverged: l.HasArg("diverged"), Proven: l.HasArg("proven"),
-				Ready: l.HasArg("ready"), Installing: l.HasArg("installing"),
-				Reading:   l.HasArg("reading"),
+				ReadyEnd: l.number("ready"), Installing: l.HasArg("installing"),
+				Reading: l.HasArg("reading"), Stuck: l.HasArg("stuck"),
+				Silence:   max(l.duration("silence"), time.Millisecond),
+				SourceEnd: cmp.Or(l.number("source-end"), l.number("sampled")),
 				Compacted: l.HasArg("horizon") && !l.HasArg("formerly"),
 			}
 			if l.HasArg("oldest") {
@@ -160,6 +164,13 @@ func (a args) column(name string) offsets {
 		}
 	}
 	return o
+}
+
+func (a args) positions(name string) (list []position) {
+	for topic, ends := range a.column(name) {
+		list = append(list, position{key{Topic: topic}, ends[0]})
+	}
+	return list
 }
 
 func describeNotes(list []report.MirrorNote) (out string) {
@@ -196,11 +207,13 @@ func (s *script) force(a args) (out string) {
 		how:    report.Promote{KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss")},
 		ledger: l, memory: s.memory, heard: s.now.Add(a.duration("heard")),
 	}
-	holder := &answer{}
-	for topic, ends := range a.column("reserve") {
-		holder.Reserves = append(holder.Reserves, position{key{Topic: topic}, ends[0]})
+	nodes := map[int32]*answer{
+		1: {Ready: a.positions("ready")},
+		2: {Reserves: a.positions("reserve"), Ready: a.positions("follower-ready")},
 	}
-	if _, waiting := chooseHolders(s.copies(a), map[int32]*answer{2: holder}, l); waiting != nil {
+	l.Ready, _ = l.Ready.with(map[int32]*answer{3: {Ready: a.positions("stored-ready")}})
+	f.ready, _ = l.Ready.with(nodes)
+	if _, waiting := chooseHolders(s.copies(a), nodes, l, f.how); waiting != nil {
 		return "waits: " + describeNotes(waiting)
 	}
 	ends, err := f.decide(s.copies(a))
@@ -225,4 +238,22 @@ func (s *script) cutover(a args) string {
 
 func (s *script) offsets(a args) string {
 	return describeNotes(offsetProblems(s.copies(a), a.number("own"), a.number("source"), s.now))
+}
+
+// release takes the consistent point and the pending sample from the lines.
+func (s *script) release(a args) string {
+	var point *consistentPoint
+	if !a.HasArg("no-point") {
+		point = &consistentPoint{Ends: a.column("point")}
+	}
+	var next *sample
+	if a.HasArg("sample-age") {
+		next = &sample{Time: s.now.Add(-a.duration("sample-age")), Ends: a.column("sampled")}
+	}
+	keys, resample := s.hold.step(point, next, s.copies(a), s.now)
+	var topics []string
+	for _, k := range keys {
+		topics = append(topics, k.Topic)
+	}
+	return fmt.Sprintf("install=%v resample=%t", topics, resample)
 }

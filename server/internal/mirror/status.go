@@ -121,6 +121,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered))
 	s.Deleted = deletedOnSource(polled, remembered, d.link.node.Duration(graceSetting))
+	s.Held = heldCopies(polled)
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups
 	}
@@ -146,6 +147,18 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		d.link.log.Warn("the mirror has a problem", "first", s.Problems[0].String())
 	}
 	return s
+}
+
+// heldCopies returns the partitions whose ready copies are not in their logs yet.
+func heldCopies(polled *nodeStates) (list notes) {
+	ready, _ := readyEnds{}.with(polled.nodes)
+	for _, c := range polled.copies() {
+		if ready.of(c.key) > 0 {
+			list.add(c.topic, c.key.Index, "a complete new copy replaces its log once all "+
+				"partitions have caught up, so that the consistent point stays")
+		}
+	}
+	return list
 }
 
 // deletedOnSource returns what the mirror keeps although its source no longer has it.
@@ -234,7 +247,9 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*rep
 			s.Problems = notes{noteOf(err)}
 		}
 	}
-	for _, list := range []*[]report.MirrorNote{&s.Problems, &s.NotCopied, &s.Weaker, &s.Deleted} {
+	for _, list := range []*[]report.MirrorNote{
+		&s.Problems, &s.NotCopied, &s.Weaker, &s.Deleted, &s.Held,
+	} {
 		*list = m.visible(r, *list)
 	}
 	if s.Promotion != nil {

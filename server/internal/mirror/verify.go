@@ -3,12 +3,11 @@ package mirror
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/protocol"
+	"oncelog/partition"
 )
 
 // A fetcher compares the end of a copy with the source before it appends: on each new connection,
@@ -57,8 +56,18 @@ func (f *fetcher) locate(x *slot) error {
 	x.lastEpoch = at.LastEpoch
 	x.advanced = false
 	x.doubtedBelow = x.replica.Offsets().Start
-	x.comparesStaged = false
+	x.comparesPartial = false
+	if ready := x.ready.Load(); ready != nil {
+		return f.compareNewCopyLocked(x, ready)
+	}
 	return f.beginLocked(x, newComparison(x.doubtedBelow, x.end, x.replica.Batches))
+}
+
+// compareNewCopyLocked moves the slot to the end of a new copy, and begins to compare that.
+func (f *fetcher) compareNewCopyLocked(x *slot, r *partition.Replacement) error {
+	x.end = r.End()
+	x.lastEpoch = r.Last().Header().LeaderEpoch
+	return f.beginLocked(x, newComparisonOfLast(r.Start(), r.Last()))
 }
 
 // beginLocked begins a comparison, which is nil if there is nothing to compare.
@@ -85,7 +94,7 @@ func (f *fetcher) compare(x *slot, p *kmsg.FetchResponseTopicPartition, now time
 		err = x.checkStart(p.LogStartOffset)
 	}
 	if x.comparison == nil && err == nil {
-		f.noteResponse(x, p, now)
+		return f.noteResponse(x, p, now)
 	}
 	return err
 }
@@ -93,7 +102,7 @@ func (f *fetcher) compare(x *slot, p *kmsg.FetchResponseTopicPartition, now time
 // afterComparing takes the outcome of a step of a comparison.
 func (f *fetcher) afterComparing(x *slot, done bool, err error) error {
 	switch {
-	case x.comparesStaged && (errors.Is(err, errDiffers) || done && !x.comparison.proves()):
+	case x.comparesPartial && (errors.Is(err, errDiffers) || done && !x.comparison.proves()):
 		return x.abandon(errBeginsAgain)
 	case errors.Is(err, errDiffers):
 		return diverged(x.end)
@@ -115,7 +124,7 @@ func (f *fetcher) concludeLocked(x *slot) error {
 	if x.isOutdated() {
 		return errInstalling
 	}
-	if x.comparesStaged {
+	if x.comparesPartial {
 		return nil
 	}
 	inGap := c != nil && !c.proves() && c.start < c.end
@@ -131,35 +140,33 @@ func (f *fetcher) concludeLocked(x *slot) error {
 	if x.staged != nil && x.staged.Last() == nil {
 		x.abandonLocked()
 	}
-	if x.staged != nil {
-		last := x.staged.Last()
-		x.comparesStaged = true
-		x.end = x.staged.End()
-		x.lastEpoch = last.Header().LeaderEpoch
-		return f.beginLocked(x, newComparison(last.Header().BaseOffset, x.end,
-			func(int64) iter.Seq2[protocol.Batch, error] {
-				return func(yield func(protocol.Batch, error) bool) { yield(last, nil) }
-			}))
-	}
-	if !inGap {
-		if c != nil && f.hasDoubtfulGaps(x) {
-			f.beginRecopyLocked(x, c.start, x.end+1, "may have lost uncopied records")
+	x.readyUnproven = x.readyUnproven || !c.proves()
+	switch {
+	case x.isPartial():
+		x.comparesPartial = true
+		return f.compareNewCopyLocked(x, x.staged)
+	case inGap:
+		// The source has compacted the last batches away, or else others at their offsets. Only a
+		// new copy is sure to equal the source, and only the mirror may have the old batches.
+		if x.staged == nil {
+			if err := x.follower.SetAside(c.matched); err != nil {
+				return err
+			}
 		}
-		return nil
+		f.beginRecopyLocked(x, c.start, compactedEnd)
+	case c != nil && x.staged == nil && f.hasDoubtfulGaps(x):
+		f.beginRecopyLocked(x, c.start, "may have lost uncopied records")
 	}
-	// The source has compacted the last batches away, or else others at their offsets. Only a new
-	// copy is sure to equal the source, and only the mirror may have the old batches.
-	if err := x.follower.SetAside(c.matched); err != nil {
-		return err
-	}
-	f.beginRecopyLocked(x, c.start, x.end+1, compactedEnd)
 	return nil
 }
 
 // noteCompared records that a log does not differ from the source's. That is not enough after a
 // divergence, because the source may have deleted the records that differed.
 func (f *fetcher) noteCompared(x *slot, proven bool) error {
-	_, remembered := f.link.memory().divergedAt(keyOf(x.replica.TopicID(), x.replica.Index()))
+	end, remembered := f.link.memory().divergedAt(keyOf(x.replica.TopicID(), x.replica.Index()))
+	if remembered && x.end < end { // Another replica has the records that the source has lost.
+		return diverged(end)
+	}
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	if !proven && (x.diverged || remembered && !x.proven) {

@@ -183,8 +183,7 @@ func (f *fetcher) applyWitness(
 	if err == nil && !found {
 		x.witness = witness{}
 		x.vouched = false
-		x.ready = false
-		x.replacement.Store(nil) // A new copy begins again.
+		x.replacement.Store(x.ready.Load()) // A partial copy begins again.
 	}
 	return err
 }

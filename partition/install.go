@@ -1,0 +1,175 @@
+package partition
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// These are the steps 3 to 5 of replacement.go, in which a ready copy becomes the log.
+
+const replacementChunk = 1 << 20 // the bytes of one append in step 4
+
+// CheckRoom returns an error if the ready copy could run out of room in step 4. The old log would
+// be gone by then.
+func (m Mirror) CheckRoom() error {
+	p := m.p
+	readyFor := p.mirror.readyFor.Load()
+	if readyFor == nil {
+		return nil
+	}
+	info, err := p.env.fsys.Stat(filepath.Join(p.dir, readyName(*readyFor)))
+	if err != nil {
+		return nil // LoadReady reports it.
+	}
+	needed := info.Size() - p.Size() + rescueReserve
+	if _, usable, err := p.env.fsys.Usage(p.env.dir.dir); err == nil && usable < needed {
+		return fmt.Errorf("%d bytes must be free: %w", needed, syscall.ENOSPC)
+	}
+	return nil
+}
+
+// Commit performs step 3 for a copy that [Mirror.LoadReady] has just returned. The caller must then
+// call [Mirror.Replace], also after an error.
+func (r *Replacement) Commit() error {
+	p := r.f.p
+	if err := p.Mirror().CheckRoom(); err != nil {
+		return err
+	}
+	if err := r.sync(); err != nil {
+		return err
+	}
+	return r.whileLeading(func() error {
+		defer p.horizon.EndRemoval()
+		if err := p.horizon.BeginRemoval(r.header.Horizon); err != nil {
+			return err
+		}
+		return r.rename(logdir.ReplacementFile, nil)
+	})
+}
+
+// awaits reports whether the log is to be filled from a committed copy. The horizon is lower again
+// if the replica has since followed a leader with the old log.
+func (p *Partition) awaits(h replacementHeader) bool {
+	return p.horizon.Since(0).Horizon >= h.Horizon
+}
+
+// ReplacementEnd returns the end of a committed Replacement, or 0.
+func (m Mirror) ReplacementEnd() int64 {
+	h, _ := m.p.replacementHeaderOf(logdir.ReplacementFile) // An unreadable file is of no use.
+	if !m.p.awaits(h) {
+		return 0
+	}
+	return h.End
+}
+
+// Replace performs step 4, if it is due. The replica must lead at the mirrored epoch. If the file
+// is damaged, the log keeps the batches before the damage, and the file is set aside.
+func (m Mirror) Replace(ctx context.Context, epoch int32) error {
+	p := m.p
+	f := m.Follower(epoch)
+	at, err := f.Position()
+	if err != nil {
+		return err
+	}
+	file, h, err := p.openReplacement(logdir.ReplacementFile)
+	if file == nil {
+		return err
+	}
+	if p.awaits(h) && at.End < h.End {
+		err = f.refill(ctx, bufio.NewReaderSize(file, rescueBuffer), h)
+	}
+	err = cmp.Or(err, file.Close())
+	if isDamage(err) {
+		p.logger().Warn("the new copy of the log is damaged", "err", err)
+		return p.inOwnDirectory(func() error { return p.setAsideUnused(logdir.ReplacementFile) })
+	}
+	return err
+}
+
+func (f *Follower) refill(ctx context.Context, from *bufio.Reader, h replacementHeader) error {
+	err := f.Recopy(h.Start, h.Horizon, time.Now())
+	var chunk []byte
+	for err == nil && f.end < h.End {
+		size := len(chunk)
+		chunk, err = appendNextBatch(chunk, from)
+		if err == nil && (len(chunk) >= replacementChunk ||
+			protocol.Batch(chunk[size:]).Header().LastOffset()+1 >= h.End) {
+			_, err = f.Append(Fetched{Records: chunk}, time.Now())
+			chunk = chunk[:0]
+		}
+		err = cmp.Or(err, ctx.Err())
+	}
+	if err != nil {
+		return err
+	}
+	return f.sync()
+}
+
+// ExpireReplacement performs step 5 if it is due, and sets aside the copies that the log has done
+// without. It removes a copy that is not ready, so no Replacement may be in use.
+func (m Mirror) ExpireReplacement() error {
+	p := m.p
+	if !m.HasReplacement() {
+		return nil
+	}
+	o := p.Offsets()
+	if err := p.Tier().Sync(min(m.ReplacementEnd(), o.HW)); err != nil {
+		return err
+	}
+	return p.inOwnDirectory(func() error {
+		stays, err := p.expireCommitted(o.HW)
+		err = cmp.Or(err, p.expireReady(o.End),
+			removeIfExists(p.env.fsys, filepath.Join(p.dir, partialReplacement)))
+		p.mirror.staged.Store(err != nil || stays || p.mirror.readyFor.Load() != nil)
+		return err
+	})
+}
+
+// expireCommitted reports whether the file of a committed copy is still needed. The caller holds
+// syncMu.
+func (p *Partition) expireCommitted(highWatermark int64) (stays bool, _ error) {
+	h, err := p.replacementHeaderOf(logdir.ReplacementFile)
+	switch {
+	case err != nil:
+		return true, err
+	case !p.awaits(h):
+		return false, p.setAsideUnused(logdir.ReplacementFile)
+	case highWatermark < h.End:
+		return true, nil
+	}
+	return false, removeIfExists(p.env.fsys, filepath.Join(p.dir, logdir.ReplacementFile))
+}
+
+// expireReady sets the ready copy aside if another leader has continued the log, perhaps with
+// another history of the source. The copy is still better than a shorter log that lacks keys. The
+// caller holds syncMu.
+func (p *Partition) expireReady(logEnd int64) error {
+	readyFor := p.mirror.readyFor.Load()
+	if readyFor == nil || logEnd <= *readyFor ||
+		logEnd < min(p.horizon.Since(0).Horizon, p.Mirror().ReadyEnd()) {
+		return nil
+	}
+	return p.setAsideReady()
+}
+
+// DropReplacement ends all Replacements after a promotion. It keeps the copies whose records the
+// log may lack.
+func (m Mirror) DropReplacement() error {
+	p := m.p
+	if !m.HasReplacement() {
+		return nil
+	}
+	m.Retain()
+	if err := m.ExpireReplacement(); err != nil {
+		return err
+	}
+	return p.inOwnDirectory(p.setAsideReplacements)
+}

@@ -1,0 +1,218 @@
+package partition
+
+import (
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/vfs"
+	"oncelog/log"
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// A crashRecorder keeps what a crash would leave before each change of a disk.
+type crashRecorder struct {
+	disk *vfs.Mem
+
+	mu      sync.Mutex
+	rng     *rand.Rand
+	crashes []*vfs.Mem // nil while it does not record
+}
+
+func newCrashRecorder() (*crashRecorder, vfs.FS) {
+	c := &crashRecorder{disk: vfs.NewMem(), rng: rand.New(rand.NewPCG(1, 2))}
+	return c, vfs.Inject(c.disk, func(op vfs.Op) error {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.crashes != nil && op.Kind.Changes() {
+			c.crashes = append(c.crashes,
+				c.disk.CrashClone(c.rng), c.disk.CrashClone(c.rng), c.disk.Clone())
+		}
+		return nil
+	})
+}
+
+// during returns the crashes during f, and last a power failure after it.
+func (c *crashRecorder) during(f func()) []*vfs.Mem {
+	c.mu.Lock()
+	c.crashes = []*vfs.Mem{}
+	c.mu.Unlock()
+	f()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := append(c.crashes, c.disk.CrashClone(c.rng))
+	c.crashes = nil
+	return all
+}
+
+func mustComplete(t *testing.T, p *Partition, bases ...int64) *Replacement {
+	t.Helper()
+	r := p.Mirror().NewReplacement(5, 0)
+	for _, base := range bases {
+		must(t, r.Append(batchesAt(t, 1, base)))
+	}
+	must(t, r.Complete())
+	return r
+}
+
+// mustInstall performs all steps that are due for the files of a leader.
+func mustInstall(t *testing.T, p *Partition, epoch int32) {
+	t.Helper()
+	must(t, p.Mirror().ExpireReplacement())
+	r, err := p.Mirror().LoadReady(t.Context(), epoch)
+	must(t, err)
+	if r != nil {
+		must(t, r.Commit())
+	}
+	must(t, p.Mirror().Replace(t.Context(), epoch))
+	must(t, p.Mirror().ExpireReplacement())
+	entries, err := p.env.fsys.ReadDir(p.dir)
+	must(t, err)
+	for _, e := range entries {
+		if isReplacementFile(e.Name()) {
+			t.Errorf("%s is left", e.Name())
+		}
+	}
+}
+
+// After a power failure at any step, the next leader has the whole old log or a whole new one. It
+// has a new one as soon as that was ready.
+func TestReplacementIsAtomic(t *testing.T) {
+	old := []int64{0, 2, 4, 6}
+	first := []int64{2, 20}
+	second := []int64{20, 30}
+	longer := []int64{20, 30, 32}
+	recorder, fsys := newCrashRecorder()
+	p := leadMirror(t, fsys, 5)
+	appendMirrored(t, p, 5, batchesAt(t, 1, old...))
+	var r *Replacement
+	for i, step := range []struct {
+		do            func()
+		before, after []int64
+	}{
+		{func() { mustComplete(t, p, first...) }, old, first},
+		{func() { r = mustComplete(t, p, second...) }, first, second},
+		{func() {
+			must(t, r.Append(batchesAt(t, 1, 32)))
+			mustInstall(t, p, 5)
+		}, second, longer},
+	} {
+		crashes := recorder.during(step.do)
+		for n, crashed := range crashes {
+			p := leadMirror(t, crashed, 6)
+			mustInstall(t, p, 6)
+			got := baseOffsets(t, p)
+			if !slices.Equal(got, step.after) &&
+				(!slices.Equal(got, step.before) || n == len(crashes)-1) {
+				t.Fatalf("crash %d of step %d leaves the batches %v", n, i, got)
+			}
+		}
+	}
+}
+
+func TestReplacementOfAnEarlierEpochWritesNothing(t *testing.T) {
+	p := leadMirror(t, vfs.NewMem(), 5)
+	r := mustComplete(t, p, 20)
+	p.Mirror().Mark(6)
+	mustLead(t, p, 6)
+	for _, err := range []error{
+		r.Append(batchesAt(t, 1, 22)), r.Complete(), r.Commit(), r.SetAside(),
+	} {
+		if !errors.Is(err, kerr.FencedLeaderEpoch) {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+// wantUnused waits in a bubble, and checks the batches in the segments of each unused copy.
+func wantUnused(t *testing.T, fsys vfs.FS, want ...int64) {
+	t.Helper()
+	time.Sleep(time.Minute)
+	root := filepath.Join("/data", logdir.TruncatedDir)
+	copies, _ := fsys.ReadDir(root)
+	found := false
+	for _, dir := range copies {
+		files, err := fsys.ReadDir(filepath.Join(root, dir.Name()))
+		must(t, err)
+		var got []int64
+		for _, f := range files {
+			if !hasMark(dir.Name(), string(unusedCopy)) || filepath.Ext(f.Name()) != log.ExtLog {
+				continue
+			}
+			data, err := vfs.ReadFile(fsys, filepath.Join(root, dir.Name(), f.Name()), 1<<20)
+			must(t, err)
+			for b, rest, err := protocol.SplitBatch(data); err == nil; {
+				got = append(got, b.Header().BaseOffset)
+				b, rest, err = protocol.SplitBatch(rest)
+			}
+		}
+		found = found || got != nil
+		if got != nil && !slices.Equal(got, want) {
+			t.Fatalf("%s has the batches %v, want %v", dir.Name(), got, want)
+		}
+	}
+	if !found {
+		t.Fatalf("no copy is kept among %v", copies)
+	}
+}
+
+func TestUnusedCopyIsSetAside(t *testing.T) {
+	for name, end := range map[string]func(*testing.T, *Partition){
+		"promotion": func(t *testing.T, p *Partition) { must(t, p.Mirror().DropReplacement()) },
+		"deletion":  func(t *testing.T, p *Partition) { must(t, p.env.dir.Delete("t", 0)) },
+		"another leader": func(t *testing.T, p *Partition) {
+			mustCopy(t, follow(t, p, 6), batchesAt(t, 1, 2), 4)
+			must(t, p.Mirror().ExpireReplacement())
+		},
+		"damage": func(t *testing.T, p *Partition) {
+			file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, readyName(2)), os.O_WRONLY, 0)
+			must(t, err)
+			_, err = file.WriteAt([]byte("rot"), replacementHeaderSize+protocol.BatchHeaderLen)
+			must(t, errors.Join(err, file.Close()))
+			mustInstall(t, p, 5)
+			if got := baseOffsets(t, p); !slices.Equal(got, []int64{0}) {
+				t.Errorf("the log has the batches %v", got)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := vfs.NewMem()
+				p := leadMirror(t, disk, 5)
+				appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+				mustComplete(t, p, 10, 20)
+				end(t, p)
+				wantUnused(t, disk, 10, 20)
+				time.Sleep(24 * time.Hour)
+				wantAside(t, p, unusedCopy, 0)
+			})
+		})
+	}
+}
+
+// The offsets need three segments.
+func TestUnusedCopySurvivesEveryCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bases := []int64{10, 20, 1 << 32, 1 << 33, 1<<33 + 2}
+		recorder, fsys := newCrashRecorder()
+		p := leadMirror(t, fsys, 5)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+		mustComplete(t, p, bases...)
+		for _, crashed := range recorder.during(func() {
+			must(t, p.Mirror().DropReplacement())
+			time.Sleep(time.Second)
+		}) {
+			must(t, leadMirror(t, crashed, 6).Mirror().DropReplacement())
+			wantUnused(t, crashed, bases...)
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package mirror
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A gap may have held a tombstone or a marker for records that were copied before. These rules
+// decide whether the source can have removed one already.
+
+// minRetention is the least time for which a copy relies on the source to keep a tombstone.
+const minRetention = 500 * time.Millisecond
+
+// A lowestRetention is the lowest delete.retention.ms since a copy has begun or caught up. An
+// operator may lower the setting only for a while, to purge tombstones.
+type lowestRetention struct{ millis atomic.Int64 }
+
+func (r *lowestRetention) note(p *progress) int64 {
+	for {
+		old := r.millis.Load()
+		lowest := min(old, p.replica.Config().DeleteRetentionMs)
+		if r.millis.CompareAndSwap(old, lowest) {
+			return lowest
+		}
+	}
+}
+
+// reset forgets the earlier values, because the copy cannot have missed a removal.
+func (r *lowestRetention) reset(p *progress) {
+	r.millis.Store(p.replica.Config().DeleteRetentionMs)
+}
+
+// mayMissRemovals reports whether the source may have removed a tombstone or a marker for records
+// that were copied. It keeps those for delete.retention.ms from the start of a compaction, of which
+// half is left for that compaction and for the clocks. The caller has seen a gap, which shows a
+// compaction whatever the cleanup.policy is now.
+func (f *fetcher) mayMissRemovals(retentionMillis int64, now time.Time, known ...time.Time) bool {
+	for _, t := range append(known, f.link.node.Image().Mirror().Began) {
+		if age := now.Sub(t); age < minRetention || age.Milliseconds() < retentionMillis/2 {
+			return false
+		}
+	}
+	return true
+}
+
+// hasLostSight reports whether a compacted copy was last caught up before an interruption. The
+// source may have had a lower delete.retention.ms meanwhile. A copy that has begun in this leader
+// epoch and never caught up is exempt, because each failure of the link would begin it again.
+func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time, caughtUp bool) bool {
+	if !caughtUp && !current.IsZero() {
+		return false
+	}
+	recent := func(t time.Time) bool {
+		return !t.Before(x.located) && !t.Before(f.woken) || now.Sub(t) < minRetention
+	}
+	return !recent(current) && !recent(complete)
+}

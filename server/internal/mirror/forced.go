@@ -65,6 +65,9 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 
 // probe reports whether the source responds, and which partitions are written there.
 func (d *director) probe(ctx context.Context) (answers bool, written notes) {
+	// A source that hangs must leave time for the promotion itself.
+	ctx, cancel := context.WithTimeout(ctx, d.link.node.RequestTimeout()/2)
+	defer cancel()
 	describing, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
 	l, err := d.link.source.describe(describing)

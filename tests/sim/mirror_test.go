@@ -29,9 +29,15 @@ const (
 
 // limitToMirror keeps the options that need neither the other workloads nor the operator.
 func (s *sim) limitToMirror() {
-	kept := []string{"mirror", "flush", "compaction", "tombstones", "snapshots", "long-polls"}
+	kept := []string{
+		"mirror", "flush", "compaction", "tombstones", "snapshots", "long-polls", "new-copies",
+	}
 	for _, o := range options() {
 		s.on[o.name] = s.on[o.name] && (o.inject != nil || slices.Contains(kept, o.name))
+	}
+	if s.on["new-copies"] { // Its copies take longer than tombstones would stay.
+		s.on["compaction"] = true
+		s.on["tombstones"] = false
 	}
 	s.size = cmp.Or(*nodesFlag, pick(s.namedStream(fmt.Sprint("size ", s.first)), 3, 3, 3, 1))
 }
@@ -49,6 +55,7 @@ type takeover struct {
 	filling   context.CancelFunc
 
 	wentBack   time.Time // to which the source was put back, or zero
+	keepAll    bool      // in the first attempt of a forced promotion
 	lastChecks []func()  // of the promoted mirror
 }
 
@@ -142,8 +149,9 @@ func (x *takeover) hurry() {
 
 // takeOver reports whether the promoted mirror has settled.
 func (x *takeover) takeOver() bool {
-	dies := !oneIn(x.rng, 3)
-	calm := oneIn(x.rng, 2)
+	recopies := x.on["new-copies"]
+	dies := !oneIn(x.rng, 3) || recopies
+	calm := oneIn(x.rng, 2) || recopies
 	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
 	known := !oneIn(x.rng, 6) && x.eventually("a cut is known", x.checkCut)
 	x.faults.Go(func() { (&nemesis{sim: x.source, rng: x.stream(3)}).run(mirrorFaultTime) })
@@ -154,8 +162,10 @@ func (x *takeover) takeOver() bool {
 		x.faults.Wait()
 		x.eventually("a recent cut is known", x.checkCut)
 	}
-	quiet := dies && calm && oneIn(x.rng, 2)
+	quiet := dies && calm && oneIn(x.rng, 2) || recopies
 	switch {
+	case recopies:
+		pick(x.rng, x.holdCopy, x.holdCopy, x.putBackBehindGap)()
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:
@@ -251,10 +261,10 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 		x.replaceSource()
 	}
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second))) // the mirror compacts meanwhile
-	p, refusal := x.promote(report.Promote{Force: true})
+	p, refusal := x.promote(report.Promote{Force: true, KeepAll: x.keepAll})
 	if strings.Contains(fmt.Sprint(refusal), "--accept-loss") {
 		x.trace.notef("the promotion is refused: %v", refusal)
-		p, refusal = x.promote(report.Promote{Force: true, AcceptLoss: true})
+		p, refusal = x.promote(report.Promote{Force: true, KeepAll: x.keepAll, AcceptLoss: true})
 	}
 	hasCut = hasCut && x.recopies.Load() == 0 &&
 		!(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "point is lost"))

@@ -57,6 +57,7 @@ func options() []option {
 		{"rollback", 30, nil},      // so do the old disks of an only voter, or of all nodes
 		{"topology", 25, nil},      // and a topology on a node that goes back
 		{"mirror", 12, nil},        // and the move from a second cluster, or its death
+		{"new-copies", 4, nil},     // with "mirror"; see newcopies_test.go
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -131,6 +132,7 @@ func (s *sim) chooseOptions() {
 	}
 	s.on["lost-majority"] = false
 	s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer")
+	s.on["new-copies"] = s.on["new-copies"] && s.on["mirror"]
 	if s.on["mirror"] {
 		s.limitToMirror()
 	}

@@ -123,11 +123,7 @@ func (x *takeover) replaceTopic() {
 	if !s.eventually("the topic is created again", create) {
 		return
 	}
-	for end := time.Now().Add(maxWait); x.image().TopicByID(old.ID) != nil && !passed(end); {
-		if !sleep(x.ctx, time.Millisecond) {
-			return
-		}
-	}
+	x.awaitMoment(maxWait, func() bool { return x.image().TopicByID(old.ID) == nil })
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, 5*time.Millisecond, 2*time.Second)))
 	pick(x.rng, x.nodes()...).process.Load().end(ending{downtime: x.downFor(time.Second)})
 	if !x.writeToAll(droppedTopic, "second", 1) || !x.awaitCopied(droppedTopic, "second") {
@@ -157,16 +153,21 @@ func (x *takeover) checkSetAside(t *cluster.Topic) error {
 func (x *takeover) interruptRecopy() {
 	const outage = 8 * time.Second
 	x.mustKeep(keyedTopic)
-	x.trace.notef("fault: the link is cut for %v", outage)
 	before := x.recopies.Load()
-	x.net.add(rule{matches: onLink, stall: true, until: time.Now().Add(outage)})
+	x.cutLink(outage)
 	sleep(x.ctx, outage)
-	for end := time.Now().Add(outage); x.recopies.Load() == before && !passed(end); {
+	x.awaitMoment(outage, func() bool { return x.recopies.Load() > before })
+	sleep(x.ctx, upTo(x.rng, pick(x.rng, time.Millisecond, time.Second)))
+}
+
+// awaitMoment returns within a millisecond after a condition has become true, or after limit.
+func (x *takeover) awaitMoment(limit time.Duration, reached func() bool) {
+	end := time.Now().Add(limit)
+	for !reached() && !passed(end) {
 		if !sleep(x.ctx, time.Millisecond) {
 			return
 		}
 	}
-	sleep(x.ctx, upTo(x.rng, pick(x.rng, time.Millisecond, time.Second)))
 }
 
 // restartSource ends all processes of the source. The next ones get the given disks, if any, whose
@@ -191,17 +192,22 @@ func (x *takeover) restartSource(disks []*remains, im *cluster.Image) bool {
 	return s.awaitWhole("the source has restarted")
 }
 
+// snapshotSource returns the arguments with which restartSource will return to this moment.
+func (x *takeover) snapshotSource() (disks []*remains, im *cluster.Image) {
+	x.wentBack = time.Now()
+	im = x.source.image()
+	for _, n := range x.source.nodes() {
+		disks = append(disks, n.process.Load().snapshot())
+	}
+	return disks, im
+}
+
 // putSourceBack gives the whole source its disks of some seconds ago, so its offsets and leader
 // epochs repeat. No client of the chain reaches it from then on.
 func (x *takeover) putSourceBack() {
 	s := x.source
 	x.filling()
-	x.wentBack = time.Now()
-	im := s.image()
-	var disks []*remains
-	for _, n := range s.nodes() {
-		disks = append(disks, n.process.Load().snapshot())
-	}
+	disks, im := x.snapshotSource()
 	if !x.restartSource(nil, nil) || !x.writeToAll(erasTopic, "undone", 2) ||
 		!x.awaitCopied(erasTopic, "undone") {
 		return

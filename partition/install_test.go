@@ -88,8 +88,7 @@ func mustInstall(t *testing.T, p *Partition, epoch int32) {
 // has a new one as soon as that was ready.
 func TestReplacementIsAtomic(t *testing.T) {
 	old := []int64{0, 2, 4, 6}
-	first := []int64{2, 20}
-	second := []int64{20, 30}
+	ready := []int64{20, 30}
 	longer := []int64{20, 30, 32}
 	recorder, fsys := newCrashRecorder()
 	p := leadMirror(t, fsys, 5)
@@ -99,12 +98,11 @@ func TestReplacementIsAtomic(t *testing.T) {
 		do            func()
 		before, after []int64
 	}{
-		{func() { mustComplete(t, p, first...) }, old, first},
-		{func() { r = mustComplete(t, p, second...) }, first, second},
+		{func() { r = mustComplete(t, p, ready...) }, old, ready},
 		{func() {
 			must(t, r.Append(batchesAt(t, 1, 32)))
 			mustInstall(t, p, 5)
-		}, second, longer},
+		}, ready, longer},
 	} {
 		crashes := recorder.during(step.do)
 		for n, crashed := range crashes {
@@ -165,6 +163,53 @@ func wantUnused(t *testing.T, fsys vfs.FS, want ...int64) {
 	}
 }
 
+// damageReady changes a record of the batch at a position.
+func damageReady(t *testing.T, p *Partition, position int64) {
+	name := filepath.Join(p.dir, readyName(p.Offsets().End))
+	file, err := p.env.fsys.OpenFile(name, os.O_WRONLY, 0)
+	must(t, err)
+	_, err = file.WriteAt([]byte("rot"), position+protocol.BatchHeaderLen)
+	must(t, errors.Join(err, file.Close()))
+}
+
+func TestBatchesBehindDamageInAReadyCopyAreSetAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		r := mustComplete(t, p, 10)
+		position := r.size
+		must(t, r.Append(batchesAt(t, 1, 12, 14)))
+		damageReady(t, p, position)
+		mustInstall(t, p, 5)
+		if got := baseOffsets(t, p); !slices.Equal(got, []int64{10}) {
+			t.Errorf("the log has the batches %v", got)
+		}
+		wantUnused(t, disk, 12, 14)
+	})
+}
+
+func TestReplacementFindsEachOffset(t *testing.T) {
+	var bases []int64
+	for i := range int64(3000) {
+		bases = append(bases, 1+3*i) // Each batch has two offsets, and follows a gap.
+	}
+	r := mustComplete(t, leadMirror(t, vfs.NewMem(), 5), bases...)
+	if len(r.index) < 3 {
+		t.Fatalf("the index has %d entries", len(r.index))
+	}
+	for offset := int64(0); offset < r.End(); offset += 13 {
+		got := int64(-1)
+		for b, err := range r.Batches()(offset) {
+			must(t, err)
+			got = b.Header().BaseOffset
+			break
+		}
+		if got != bases[offset/3] {
+			t.Fatalf("offset %d leads to the batch %d", offset, got)
+		}
+	}
+}
+
 func TestUnusedCopyIsSetAside(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *Partition){
 		"promotion": func(t *testing.T, p *Partition) { must(t, p.Mirror().DropReplacement()) },
@@ -173,11 +218,9 @@ func TestUnusedCopyIsSetAside(t *testing.T) {
 			mustCopy(t, follow(t, p, 6), batchesAt(t, 1, 2), 4)
 			must(t, p.Mirror().ExpireReplacement())
 		},
+		"later copy": func(t *testing.T, p *Partition) { mustComplete(t, p, 20, 30) },
 		"damage": func(t *testing.T, p *Partition) {
-			file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, readyName(2)), os.O_WRONLY, 0)
-			must(t, err)
-			_, err = file.WriteAt([]byte("rot"), replacementHeaderSize+protocol.BatchHeaderLen)
-			must(t, errors.Join(err, file.Close()))
+			damageReady(t, p, replacementHeaderSize)
 			mustInstall(t, p, 5)
 			if got := baseOffsets(t, p); !slices.Equal(got, []int64{0}) {
 				t.Errorf("the log has the batches %v", got)

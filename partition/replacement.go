@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -78,7 +80,11 @@ type Replacement struct {
 	header replacementHeader
 	size   int64 // of the file
 	last   protocol.Batch
+	index  []batchPosition // of a batch in about each rescueBuffer bytes
 }
+
+// A batchPosition is the place of a batch in the file of a Replacement.
+type batchPosition struct{ position, base int64 }
 
 // NewReplacement begins a copy at start.
 func (m Mirror) NewReplacement(epoch int32, start int64) *Replacement {
@@ -122,10 +128,58 @@ func (r *Replacement) Append(batches []byte) error {
 	if err != nil {
 		return err
 	}
-	r.size += int64(len(batches))
+	for rest := batches; len(rest) > 0; {
+		last, rest, _ = protocol.SplitBatch(rest) // It has succeeded above.
+		r.advance(last)
+	}
 	r.last = slices.Clone(last)
-	r.header = header
 	return nil
+}
+
+// advance takes the next batch of the file.
+func (r *Replacement) advance(b protocol.Batch) {
+	h := b.Header()
+	if n := len(r.index); n == 0 || r.size-r.index[n-1].position >= rescueBuffer {
+		r.index = append(r.index, batchPosition{r.size, h.BaseOffset})
+	}
+	r.size += int64(len(b))
+	r.header.End = h.LastOffset() + 1
+}
+
+// Batches returns a function like [Partition.Batches] for the batches that the copy has now. The
+// copy must not be empty. The function may be called during later appends.
+func (r *Replacement) Batches() func(offset int64) iter.Seq2[protocol.Batch, error] {
+	snapshot := *r
+	return func(offset int64) iter.Seq2[protocol.Batch, error] {
+		return func(yield func(protocol.Batch, error) bool) {
+			if err := snapshot.read(offset, yield); err != nil {
+				yield(nil, err)
+			}
+		}
+	}
+}
+
+func (r *Replacement) read(offset int64, yield func(protocol.Batch, error) bool) error {
+	p := r.f.p
+	if offset >= r.last.Header().BaseOffset && offset < r.header.End {
+		yield(r.last, nil)
+		return nil
+	}
+	file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, r.name), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	after := sort.Search(len(r.index), func(i int) bool { return r.index[i].base > offset })
+	position := r.index[max(after-1, 0)].position
+	from := bufio.NewReaderSize(restOf(file, position), rescueBuffer)
+	for b := protocol.Batch(nil); position < r.size; position += int64(len(b)) {
+		b, err = appendNextBatch(b[:0], from)
+		if err != nil || b.Header().LastOffset() >= offset && !yield(b, b.CheckCRC()) {
+			break
+		}
+	}
+	return err
 }
 
 // write appends batches and replaces the header. It returns the file for the caller to close.
@@ -194,8 +248,9 @@ func (p *Partition) inOwnDirectory(f func() error) error {
 	return f()
 }
 
-// Complete performs step 2. The copy must be longer than the log, and overwrites an earlier ready
-// copy. After an error, both Replacements are unusable, and [Mirror.LoadReady] finds the ready one.
+// Complete performs step 2. The copy must be longer than the log. An earlier ready copy is set
+// aside, because the source may have lost some of its records. After an error, both Replacements
+// are unusable, and [Mirror.LoadReady] finds the one that is ready.
 func (r *Replacement) Complete() error {
 	p := r.f.p
 	if err := r.sync(); err != nil {
@@ -203,8 +258,10 @@ func (r *Replacement) Complete() error {
 	}
 	logEnd := p.Offsets().End
 	return r.whileLeading(func() error {
-		readyFor := cmp.Or(p.mirror.readyFor.Load(), &logEnd)
-		return r.rename(readyName(*readyFor), readyFor)
+		if err := p.setAsideReady(); err != nil {
+			return err
+		}
+		return r.rename(readyName(logEnd), &logEnd)
 	})
 }
 
@@ -260,7 +317,8 @@ func (m Mirror) ReadyEnd() int64 {
 }
 
 // LoadReady verifies the ready copy and returns it, or nil. The replica must lead at the mirrored
-// epoch. A copy that is damaged below its horizon is set aside.
+// epoch. A copy that is damaged below its horizon is set aside. Of one that is damaged later, only
+// the rest is. No other Replacement may be in use.
 func (m Mirror) LoadReady(ctx context.Context, epoch int32) (*Replacement, error) {
 	p := m.p
 	readyFor := p.mirror.readyFor.Load()
@@ -276,12 +334,10 @@ func (m Mirror) LoadReady(ctx context.Context, epoch int32) (*Replacement, error
 		p.logger().Warn("the new copy of the log is damaged", "offset", r.header.End)
 		return nil, r.SetAside()
 	}
-	file, err := r.write(r.header, nil)
-	if err != nil {
+	if err := r.whileLeading(r.setAsideRest); err != nil {
 		return nil, err
 	}
-	err = r.whileLeading(func() error { return file.Truncate(r.size) })
-	return r, cmp.Or(err, file.Close())
+	return r, nil
 }
 
 // scan reads the header, and the batches up to the first that is torn or does not belong there.
@@ -307,8 +363,7 @@ func (r *Replacement) scan(ctx context.Context) error {
 			h.BaseOffset > next && h.BaseOffset >= header.Horizon {
 			return nil
 		}
-		r.size += int64(len(b))
-		r.header.End = h.LastOffset() + 1
+		r.advance(b)
 	}
 	return ctx.Err()
 }

@@ -29,6 +29,30 @@ const unpackedBytes = 16 << 20
 // unusable.
 func (r *Replacement) SetAside() error { return r.whileLeading(r.f.p.setAsideReady) }
 
+// setAsideRest truncates the file after the batches that scan has found. The rest may be a torn
+// append, or intact batches behind a damaged one. The caller holds syncMu.
+func (r *Replacement) setAsideRest() error {
+	p := r.f.p
+	file, err := p.env.fsys.OpenFile(filepath.Join(p.dir, r.name), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	info, err := file.Stat()
+	if err == nil && info.Size() > r.size {
+		p.logger().Warn("the new copy of the log is torn or damaged", "offset", r.header.End)
+		// The bytes before the rest take the place of a header.
+		rest := restOf(file, r.size-replacementHeaderSize)
+		err = writeSynced(p.env.fsys, filepath.Join(p.dir, partialReplacement), os.O_TRUNC, rest)
+		if err == nil {
+			err = p.setAsideUnused(partialReplacement)
+		}
+	}
+	if err == nil {
+		err = cmp.Or(r.header.writeTo(file), file.Truncate(r.size))
+	}
+	return cmp.Or(err, file.Close())
+}
+
 // setAsideReplacements sets aside the ready and the committed copy. The caller holds syncMu.
 func (p *Partition) setAsideReplacements() error {
 	return cmp.Or(p.setAsideReady(), p.setAsideUnused(logdir.ReplacementFile))
@@ -100,11 +124,9 @@ func (p *Partition) createAside(path string) error {
 type unpacking struct {
 	logDir   *LogDir
 	path     string
-	segments []packedSegment // the ones that are found and not written yet
+	segments []batchPosition // the ones that are found and not written yet
 	next     int64           // the position of the next segment, or 0 once all are found
 }
-
-type packedSegment struct{ position, base int64 }
 
 // unpackLater performs step 2, unless that is complete.
 func (s *LogDir) unpackLater(path string) {
@@ -146,7 +168,7 @@ func (u *unpacking) step() error {
 // findSegment leaves all bytes from a damaged batch on to the last segment.
 func (u *unpacking) findSegment(file vfs.File) (err error) {
 	from := bufio.NewReaderSize(restOf(file, u.next), rescueBuffer)
-	found := packedSegment{position: u.next}
+	found := batchPosition{position: u.next}
 	size := int64(0)
 	for b := protocol.Batch(nil); size < unpackedBytes; size += int64(len(b)) {
 		b, err = appendNextBatch(b[:0], from)
@@ -176,12 +198,7 @@ func (u *unpacking) moveLastSegment(file vfs.File) error {
 	fsys := u.logDir.env.fsys
 	last := u.segments[len(u.segments)-1]
 	name := filepath.Join(u.path, log.FileName(last.base, log.ExtLog))
-	segment, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(segment, restOf(file, last.position))
-	err = cmp.Or(err, segment.Sync(), segment.Close(), fsys.SyncDir(u.path))
+	err := cmp.Or(writeSynced(fsys, name, 0, restOf(file, last.position)), fsys.SyncDir(u.path))
 	if err == nil {
 		err = file.Truncate(last.position)
 	}
@@ -194,4 +211,14 @@ func (u *unpacking) moveLastSegment(file vfs.File) error {
 
 func restOf(file vfs.File, position int64) io.Reader {
 	return io.NewSectionReader(file, position, math.MaxInt64-position)
+}
+
+// writeSynced creates or overwrites a file. flags are added to those of the open.
+func writeSynced(fsys vfs.FS, name string, flags int, from io.Reader) error {
+	file, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE|flags, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, from)
+	return cmp.Or(err, file.Sync(), file.Close())
 }

@@ -157,3 +157,20 @@ func TestPromotionWaitsForTheNodeWithAHeldCopy(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all", 0)
 	mirror.run("consume state", 0, heldValues)
 }
+
+// Compaction has removed the batch at which the held copy ends, so only an earlier one differs.
+func TestSourceIsPutBackAndCompactedBehindAHeldCopy(t *testing.T) {
+	mirror := startHolding(t, 1)
+	mirror.holder().AllowErrors()
+	source := mirror.source
+	source.pointAt(nil)
+	source.putBack()
+	source.write("x", "one")
+	source.write("y", "two")
+	for range source.end {
+		source.write("z", "three")
+	}
+	source.compactTo("old\none\ntwo\nthree\n")
+	source.pointAt(source.site)
+	mirror.await("mirror", 1, "state-0: the source no longer has what was copied")
+}

@@ -24,7 +24,6 @@ type batchesFrom func(offset int64) iter.Seq2[protocol.Batch, error]
 type comparison struct {
 	start, end int64 // of the offsets that both may have
 	own        batchesFrom
-	lastOnly   bool // own has only the last batch
 
 	next int64 // the offset of the next fetch
 	// The current stride covers the offsets in [from, to).
@@ -44,16 +43,6 @@ func newComparison(start, end int64, own batchesFrom) *comparison {
 		return nil
 	}
 	return &comparison{start: start, end: end, own: own, next: end - 1, from: end - 1, to: end}
-}
-
-// newComparisonOfLast is like newComparison for a copy of which only the last batch is at hand.
-func newComparisonOfLast(start int64, last protocol.Batch) *comparison {
-	end := last.Header().LastOffset() + 1
-	c := newComparison(min(start, end-1), end, func(int64) iter.Seq2[protocol.Batch, error] {
-		return func(yield func(protocol.Batch, error) bool) { yield(last, nil) }
-	})
-	c.lastOnly = true
-	return c
 }
 
 // proves reports whether the source has the very last batch of the copy.
@@ -89,7 +78,7 @@ func (c *comparison) step(records []byte, highWatermark int64) (done bool, err e
 			return false, err
 		}
 	}
-	if c.matched > 0 || c.from <= c.start || c.lastOnly {
+	if c.matched > 0 || c.from <= c.start {
 		return true, nil
 	}
 	c.to = c.from

@@ -44,12 +44,11 @@ type progress struct {
 	replica *partition.Partition
 	epoch   int32
 
-	// writing serializes the changes of the log and of the next four fields. It is acquired before
+	// writing serializes the changes of the log and of the next three fields. It is acquired before
 	// copier.mu. Two fetchers may share a copy while its leader on the source changes.
 	writing sync.Mutex
 	// replacement takes the appends instead of the log. It is a partial copy, or else equals ready.
 	replacement, ready atomic.Pointer[partition.Replacement]
-	readyUnproven      bool // the source has lacked the last batch of ready
 	partialBegan       time.Time
 
 	installing atomic.Bool // copier.install has the log and its new copies

@@ -48,7 +48,7 @@
 //   - No replica compacts or deletes at or above the floor of a committed ledger, because the
 //     consistent point may remove the records that would justify it.
 //   - While a leader has a ready copy, its log takes no appends. That copy ends as the log, or is
-//     set aside, unless a later copy has all its history.
+//     set aside.
 //   - Every producer id that was copied is below those that the promoted cluster issues.
 //
 // # Concurrency

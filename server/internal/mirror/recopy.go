@@ -68,7 +68,7 @@ func (f *fetcher) stageLocked(
 }
 
 // complete makes a partial copy that has caught up ready, unless it is too short.
-func (f *fetcher) complete(x *slot) (err error) {
+func (f *fetcher) complete(x *slot) error {
 	x.writing.Lock()
 	defer x.writing.Unlock()
 	earlier := x.ready.Load()
@@ -77,21 +77,14 @@ func (f *fetcher) complete(x *slot) (err error) {
 		return errInstalling
 	case x.staged.Last() == nil, x.end <= x.replica.Offsets().End:
 		return nil // The followers would not notice the new copy, because they would get no batch.
-	case earlier == nil:
-	case x.end < earlier.End():
+	case earlier != nil && x.end < earlier.End():
 		return nil
-	case x.readyUnproven, earlier.Start() < x.staged.Start():
-		err = earlier.SetAside()
 	}
-	if err == nil {
-		err = x.staged.Complete()
-	}
-	if err != nil {
+	if err := x.staged.Complete(); err != nil {
 		f.copier.reload(x.progress)
 		return err
 	}
 	x.ready.Store(x.staged)
-	x.readyUnproven = false
 	x.comparesPartial = false
 	return nil
 }

@@ -58,16 +58,17 @@ func (f *fetcher) locate(x *slot) error {
 	x.doubtedBelow = x.replica.Offsets().Start
 	x.comparesPartial = false
 	if ready := x.ready.Load(); ready != nil {
-		return f.compareNewCopyLocked(x, ready)
+		return f.compareNewCopyLocked(x, ready, ready.Start())
 	}
 	return f.beginLocked(x, newComparison(x.doubtedBelow, x.end, x.replica.Batches))
 }
 
-// compareNewCopyLocked moves the slot to the end of a new copy, and begins to compare that.
-func (f *fetcher) compareNewCopyLocked(x *slot, r *partition.Replacement) error {
+// compareNewCopyLocked moves the slot to the end of a new copy, and begins to compare the offsets
+// from the given one on.
+func (f *fetcher) compareNewCopyLocked(x *slot, r *partition.Replacement, from int64) error {
 	x.end = r.End()
 	x.lastEpoch = r.Last().Header().LeaderEpoch
-	return f.beginLocked(x, newComparisonOfLast(r.Start(), r.Last()))
+	return f.beginLocked(x, newComparison(from, x.end, r.Batches()))
 }
 
 // beginLocked begins a comparison, which is nil if there is nothing to compare.
@@ -140,11 +141,10 @@ func (f *fetcher) concludeLocked(x *slot) error {
 	if x.staged != nil && x.staged.Last() == nil {
 		x.abandonLocked()
 	}
-	x.readyUnproven = x.readyUnproven || !c.proves()
 	switch {
 	case x.isPartial():
 		x.comparesPartial = true
-		return f.compareNewCopyLocked(x, x.staged)
+		return f.compareNewCopyLocked(x, x.staged, x.staged.End()-1)
 	case inGap:
 		// The source has compacted the last batches away, or else others at their offsets. Only a
 		// new copy is sure to equal the source, and only the mirror may have the old batches.

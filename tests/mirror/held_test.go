@@ -174,3 +174,30 @@ func TestSourceIsPutBackAndCompactedBehindAHeldCopy(t *testing.T) {
 	source.pointAt(source.site)
 	mirror.await("mirror", 1, "state-0: the source no longer has what was copied")
 }
+
+func TestHeldCopyOfADeletedTopicIsRememberedWithoutItsNode(t *testing.T) {
+	mirror := startHolding(t, 3)
+	mirror.source.run("kafka-topics --delete --topic state", 0)
+	mirror.await("mirror", 1, "state: the source has deleted it", heldNote)
+	holder := mirror.holder()
+	holder.Stop()
+	mirror.lags.Store(false)
+	mirror.awaitCutAfter(time.Now())
+	mirror.run("mirror promote --force --keep-all", 1, "start that node")
+	holder.Restart()
+	mirror.await("consume state", 0, heldValues)
+}
+
+func TestNodeWithAHeldCopyLeadsAgain(t *testing.T) {
+	mirror := startHolding(t, 3)
+	mirror.source.pointAt(nil)
+	holder := mirror.holder()
+	holder.Stop()
+	holder.Restart()
+	holder.AllowErrors()
+	mirror.source.putBack()
+	mirror.source.pointAt(mirror.source.site)
+	mirror.await("mirror", 1, "state-0: the source no longer has what was copied")
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.run("consume state", 0, heldValues)
+}

@@ -110,11 +110,14 @@ func (c *cutover) awaitCopies() (waiting notes) {
 	}
 }
 
-// checkInstalls waits for the new copies of the doubtful topics, which no sample has.
+// checkInstalls waits for the new copies that have more than the source. They belong to a doubtful
+// topic, or their node will find a divergence once it leads.
 func (c *cutover) checkInstalls() notes {
-	deleted := c.director.link.memory().Deleted
+	remembered := c.director.link.memory()
+	ready, _ := readyEnds{}.with(c.polled.nodes)
 	return c.polled.unless(func(s *state) bool {
-		return !deleted[s.Key.Topic].Doubtful || s.ReadyEnd == 0 && !s.Installing && s.HW == s.End
+		dropped := remembered.keeps(s.Key.Topic) && !remembered.Deleted[s.Key.Topic].Doubtful
+		return dropped || !s.Installing && s.HW >= max(ready.of(s.Key), min(s.End, s.Intact))
 	}, errInstalling.Error())
 }
 

@@ -114,7 +114,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 // rememberStops makes a divergence outlast the leader that has found it.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
-	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies())
+	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies(), polled.mayHold)
 	if changed && change.Next.Phase == cluster.Copying {
 		change.Next.Plan = next.encode()
 		if _, err := d.link.change(ctx, change); err == nil { // The next round repeats it.
@@ -246,8 +246,8 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 // remove them.
 func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
 	heard := polled.heard()
-	ready, added := d.ledger.Ready.with(polled.nodes)
-	if d.ledger.Cut == nil || heard.Sub(d.ledger.lastHeard()) < graceTime && !added {
+	ready, raised := d.ledger.Ready.with(polled.nodes)
+	if d.ledger.Cut == nil || heard.Sub(d.ledger.lastHeard()) < graceTime && !raised {
 		return
 	}
 	next := *d.ledger
@@ -295,6 +295,8 @@ func (d *director) record(ctx context.Context) *nodeStates {
 			next = old.advance(d.next, ranges)
 		}
 	}
+	ready, _ := d.ledger.Ready.with(polled.nodes)
+	next.Ready = ready.ofDeleted(d.link.memory())
 	next.Groups = d.inventory.groups
 	next.Offsets = d.nextOffsets
 	next.MaxProducer = d.maxProducer

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"maps"
-	"slices"
 	"time"
 
 	"oncelog/protocol/report"
@@ -64,19 +63,14 @@ func (h *hold) step(
 
 // release has the ready copies installed that need not be held.
 func (d *director) release(ctx context.Context, polled *nodeStates) {
-	copies := polled.copies()
-	install, resample := d.hold.step(d.ledger.Cut, d.next, copies, polled.asked)
+	install, resample := d.hold.step(d.ledger.Cut, d.next, polled.copies(), polled.asked)
 	if resample {
 		d.next = nil
 		d.schedule.afterRecord()
 	}
 	d.install(ctx, install)
-	// No other leader can copy the records that the source has deleted or lost.
-	remembered := d.link.memoryOf(polled.im.Mirror())
-	copies = slices.DeleteFunc(copies, func(c copyState) bool {
-		return !remembered.keeps(c.key.Topic) && !remembered.hasDiverged(c)
-	})
-	d.electHolders(ctx, polled, copies, report.Promote{KeepAll: true})
+	// Another leader would copy the log again, and not notice what the source has lost.
+	d.electHolders(ctx, polled, report.Promote{KeepAll: true})
 }
 
 func (d *director) install(ctx context.Context, keys []key) {
@@ -92,9 +86,9 @@ type readyEnds map[string]map[int32]int64
 
 func (r readyEnds) of(k key) int64 { return r[k.Topic][k.Index] }
 
-// with returns the higher ends of r and of the copies that the nodes report, and whether r lacks
-// one of their partitions.
-func (r readyEnds) with(nodes map[int32]*answer) (next readyEnds, added bool) {
+// with returns the higher ends of r and of the copies that the nodes report, and whether they
+// differ from r.
+func (r readyEnds) with(nodes map[int32]*answer) (next readyEnds, raised bool) {
 	next = readyEnds{}
 	for topic, ends := range r {
 		next[topic] = maps.Clone(ends)
@@ -104,9 +98,17 @@ func (r readyEnds) with(nodes map[int32]*answer) (next readyEnds, added bool) {
 			if next[at.Key.Topic] == nil {
 				next[at.Key.Topic] = map[int32]int64{}
 			}
-			added = added || r.of(at.Key) == 0
+			raised = raised || r.of(at.Key) < at.Offset
 			next[at.Key.Topic][at.Key.Index] = max(next.of(at.Key), at.Offset)
 		}
 	}
-	return next, added
+	return next, raised
+}
+
+// ofDeleted returns the ends in the topics that the source has deleted. No sample has those topics,
+// so a later ledger does not show that their logs have the records.
+func (r readyEnds) ofDeleted(m *memory) readyEnds {
+	kept := maps.Clone(r)
+	maps.DeleteFunc(kept, func(topic string, _ map[int32]int64) bool { return !m.keeps(topic) })
+	return kept
 }

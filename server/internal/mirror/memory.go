@@ -93,7 +93,10 @@ func (m *memory) diverges() bool {
 }
 
 // withDivergences returns the memory after a poll of all partitions, and whether it differs.
-func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
+// mayHold reports whether any replica of a partition may have a ready copy.
+func (m *memory) withDivergences(
+	copies []copyState, mayHold func(key) bool,
+) (_ *memory, changed bool) {
 	next := *m
 	next.Diverged = map[string]map[int32]int64{}
 	for _, c := range copies {
@@ -105,6 +108,8 @@ func (m *memory) withDivergences(copies []copyState) (_ *memory, changed bool) {
 			lasts = true
 		case c.Proven:
 			lasts = false
+		case lasts && end > c.End && !mayHold(c.key):
+			end = c.End // No replica could compare the later records any more.
 		}
 		if lasts && next.Diverged[c.key.Topic] == nil {
 			next.Diverged[c.key.Topic] = map[int32]int64{}

@@ -47,6 +47,20 @@ func (p *state) has(s *sample, end int64, asked time.Time) bool {
 	return !p.Stopped && end >= s.Ends.of(p.Key) && p.Silence <= max(asked.Sub(s.Time), 0)
 }
 
+// partition returns the metadata of a partition that c.im has.
+func (c *nodeStates) partition(k key) *cluster.Partition {
+	return &c.im.TopicByID(parseIDs([]string{k.Topic})[0]).Partitions[k.Index]
+}
+
+// mayHold reports whether a replica has a ready copy, or has not answered a poll.
+func (c *nodeStates) mayHold(k key) bool {
+	return slices.ContainsFunc(c.partition(k).Replicas, func(id int32) bool {
+		a := c.nodes[id]
+		return a == nil || a.Settings == nil ||
+			slices.ContainsFunc(a.Ready, func(at position) bool { return at.Key == k })
+	})
+}
+
 // heard returns when the source has last responded for any partition, or zero.
 func (c *nodeStates) heard() (last time.Time) {
 	for _, p := range c.states {

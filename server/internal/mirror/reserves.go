@@ -13,8 +13,7 @@ import (
 
 // A leader may fail while it replaces its log with a new copy. Its successor then has only a part
 // of that copy, and gets the rest from the source. Without the source, the rest is only in the file
-// of the former leader, its reserve. A ready copy on a former leader is a reserve too, for a
-// promotion that keeps all records.
+// of the former leader, its reserve. A ready copy on a former leader is a reserve too.
 
 // newCopies returns the ends that endOf finds among the new copies on this node.
 func (m *Mirror) newCopies(endOf func(partition.Mirror) int64) (ends []position) {
@@ -91,17 +90,19 @@ func chooseHolders(
 }
 
 // electHolders has the nodes with reserves lead the partitions that lack records, and returns those
-// partitions. An operator may do without them.
+// partitions. That removes no record, so a dry run does it too. An operator may do without the
+// nodes that are not in sync.
 func (d *director) electHolders(
-	ctx context.Context, polled *nodeStates, copies []copyState, how report.Promote,
+	ctx context.Context, polled *nodeStates, how report.Promote,
 ) (waiting notes) {
-	if how.KeepAll && how.AcceptLoss {
-		return nil
-	}
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
-	change.Leaders, waiting = chooseHolders(copies, polled.nodes, d.ledger, how)
-	if waiting != nil && !how.DryRun {
+	change.Leaders, waiting = chooseHolders(polled.copies(), polled.nodes, d.ledger, how)
+	if slices.ContainsFunc(change.Leaders, func(l cluster.MirrorLeader) bool {
+		return slices.Contains(polled.partition(keyOf(l.TopicID, l.Index)).ISR, l.Node)
+	}) {
 		_, _ = d.link.change(ctx, change) // The next attempt repeats it.
+	} else if how.KeepAll && how.AcceptLoss {
+		return nil
 	}
 	return waiting
 }

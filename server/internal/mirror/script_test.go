@@ -188,7 +188,7 @@ func (s *script) poll(a args) string {
 			stopped = append(stopped, c.topic)
 		}
 	}
-	next, changed := s.memory.withDivergences(copies)
+	next, changed := s.memory.withDivergences(copies, func(key) bool { return a.HasArg("held") })
 	s.memory = next
 	return fmt.Sprintf("stopped=%v changed=%t %s", stopped, changed, next.encode())
 }

@@ -236,3 +236,25 @@ func TestNewCopyWaitsUntilItIsLongerThanTheLog(t *testing.T) {
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^old\ncopied\nkept\nother\n$")
 }
+
+// The mirror never sees the lower delete.retention.ms.
+func TestTombstoneIsPurgedInAnOutageDuringAFirstCopy(t *testing.T) {
+	source := startCompacting(t)
+	source.write("gone", "value")
+	source.write("b", "kept")
+	source.write("c", "later")
+	source.limitOffsets(2)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "^value\nkept\n$")
+	source.pointAt(nil)
+	source.run("topic set state delete.retention.ms=1", 0)
+	tombstone := &kgo.Record{Topic: "state", Key: []byte("gone")}
+	cl := source.client(kgo.DisableIdempotentWrite())
+	must(t, cl.ProduceSync(t.Context(), tombstone).FirstErr())
+	source.compactTo("kept\nlater\n")
+	source.run("topic set state --reset delete.retention.ms", 0)
+	mirror.await("mirror", 1, "the source cannot be copied")
+	source.pointAt(source.site)
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("consume state", 0, "^kept\nlater\n(last\n)+$")
+}

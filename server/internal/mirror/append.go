@@ -46,6 +46,7 @@ func responseError(code int16, offset int64) error {
 
 // apply appends the source's response for a partition.
 func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.Time) error {
+	f.noteOutage(x, now)
 	compacted := x.replica.Config().CleanupCompact
 	switch end := p.DivergingEpoch.EndOffset; {
 	case p.ErrorCode != 0:
@@ -113,6 +114,7 @@ func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 		x.caughtUp = now
 		x.current = f.asked
 		x.horizon = -1
+		x.outages = outages{}
 		x.retention.reset(x.progress)
 	}
 }

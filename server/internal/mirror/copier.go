@@ -75,6 +75,7 @@ type progress struct {
 	// lacks keys. A follower may also have older records, whose tombstones were in the gap.
 	horizon int64
 	witness witness
+	outages outages // since the log has last caught up
 	// vouched means that the witness covers the gaps of the log, and not only those of a new copy.
 	vouched bool
 	problem string

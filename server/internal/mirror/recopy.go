@@ -50,7 +50,7 @@ func (f *fetcher) stageLocked(
 		x.partialBegan = f.asked
 		x.partialRetention.reset(x.progress)
 	case found.gapEnd == 0:
-	case !x.isPartial():
+	case !x.isPartial(), f.restartsAfterOutage(x, x.partialBegan):
 		f.beginRecopyLocked(x, p.LogStartOffset, compactedEnd)
 		return nil
 	case f.mayMissRemovals(x.partialRetention.note(x.progress), now, x.partialBegan):

@@ -44,14 +44,52 @@ func (f *fetcher) mayMissRemovals(retentionMillis int64, now time.Time, known ..
 }
 
 // hasLostSight reports whether a compacted copy was last caught up before an interruption. The
-// source may have had a lower delete.retention.ms meanwhile. A copy that has begun in this leader
-// epoch and never caught up is exempt, because each failure of the link would begin it again.
+// source may have had a lower delete.retention.ms meanwhile.
 func (f *fetcher) hasLostSight(x *slot, now, current, complete time.Time, caughtUp bool) bool {
 	if !caughtUp && !current.IsZero() {
-		return false
+		return f.restartsAfterOutage(x, current)
 	}
 	recent := func(t time.Time) bool {
 		return !t.Before(x.located) && !t.Before(f.woken) || now.Sub(t) < minRetention
 	}
 	return !recent(current) && !recent(complete)
+}
+
+// outages decides the same for a copy that has never caught up. Such a copy has gaps anyway, and
+// would never end if each outage began it again. So each time, it tolerates outages that are eight
+// times as long. Its methods are pure.
+type outages struct {
+	last     time.Time // the start of the last outage that was too long
+	restarts int
+}
+
+// note takes the time between two responses that a new connection or a silence has separated.
+func (o *outages) note(from, to time.Time) {
+	if to.Sub(from) > minRetention<<min(3*o.restarts, 30) {
+		o.last = from
+	}
+}
+
+// restart reports whether a copy must begin again at a gap, and counts that.
+func (o *outages) restart(began time.Time) bool {
+	if began.After(o.last) {
+		return false
+	}
+	o.restarts++
+	return true
+}
+
+// noteOutage is called for each response, before it is applied.
+func (f *fetcher) noteOutage(x *slot, now time.Time) {
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	if x.heard.Before(x.located) || x.heard.Before(f.woken) {
+		x.outages.note(x.heard, now)
+	}
+}
+
+func (f *fetcher) restartsAfterOutage(x *slot, began time.Time) bool {
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	return x.outages.restart(began)
 }

@@ -126,10 +126,8 @@ func (s *shop) insertRows(w *worker) {
 		tx := s.db.begin()
 		account := fmt.Sprint(w.rng.IntN(accounts))
 		if index, err := tx.raise(w.ctx, relayedTopic, account); err == nil {
-			tx.insert(outbox.Row{
-				Topic: []byte(relayedTopic), Key: []byte(account),
-				Headers: fmt.Appendf(nil, `{"id": %d}`, index),
-			}, oneIn(w.rng, 2))
+			row := outbox.Row{Topic: []byte(relayedTopic), Key: []byte(account)}
+			tx.insert(withContent(row, index), oneIn(w.rng, 2))
 			sleep(w.ctx, upTo(w.rng, 300*time.Millisecond))
 			tx.commit()
 			s.db.locked(func() { s.db.inserting-- })

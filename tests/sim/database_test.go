@@ -20,14 +20,15 @@ type database struct {
 	mu       sync.Mutex
 	locks    map[string]chan struct{} // capacity 1; full while the row is locked
 	versions map[string]int           // of the accounts
-	changes  []*accountChange         // a header of a record holds its index
+	changes  []*accountChange         // by content; a header of a record holds that index
 	writers  []*writerRow             // the table of package twophase
 
 	rows      []outbox.Row // by id
 	lastID    int64
-	inserting int            // transactions that have drawn an id
-	relay     *outboxSession // has the table's lock
-	kept      map[int64]outbox.Row
+	inserting int                  // transactions that have drawn an id
+	relay     *outboxSession       // has the table's lock
+	holders   int                  // open sessions that were granted that lock
+	kept      map[int64]outbox.Row // by number; one without a topic only reserves it
 	// restoredTo is the number of the last kept row that a restore of the brokers has left.
 	restoredTo int64
 
@@ -77,6 +78,21 @@ type accountChange struct {
 	topic, account string
 	version        int
 	committed      bool
+	contents       []int // that it has had, as indexes of changes; an update of its row adds one
+}
+
+// allows reports whether the records have some of the contents in their order, and end with the
+// last one.
+func (c *accountChange) allows(records []int) bool {
+	left := c.contents
+	for _, content := range records {
+		i := slices.Index(left, content)
+		if i < 0 {
+			return false
+		}
+		left = left[i+1:]
+	}
+	return records[len(records)-1] == c.contents[len(c.contents)-1]
 }
 
 type writerRow struct {
@@ -151,6 +167,7 @@ func (t *transaction) raise(ctx context.Context, topic, account string) (index i
 	t.locked(func() {
 		c.version = t.versions[topic+account] + 1
 		index = len(t.changes)
+		c.contents = []int{index}
 		t.changes = append(t.changes, c)
 	})
 	t.effects = append(t.effects, func() {
@@ -337,19 +354,34 @@ func (r *sqlRows) Next(row []driver.Value) error {
 var errDisconnected = errors.New("the connection to the database is lost")
 
 // check returns an error unless the visible records are the committed changes, in their order.
+// Only an update may add a record to the first one of a change.
 func (d *database) check(logs map[topicPartition][]entry) error {
 	seen := map[string]int{}
+	sent := map[*accountChange][]int{}
+	relayed := map[string][]int{}
 	for tp, log := range logs {
 		for _, e := range log {
+			if !e.visible || tp.topic == resentTopic {
+				continue
+			}
 			c := d.changes[e.write]
 			key := c.topic + c.account
-			if e.visible && tp.topic != resentTopic {
+			if sent[c] == nil {
 				seen[key]++
 				if !c.committed || c.version != seen[key] {
-					return fmt.Errorf("%v has %+v at offset %d, as record %d of that account",
+					return fmt.Errorf("%v has %+v at offset %d, as change %d of that account",
 						tp, *c, e.offset, seen[key])
 				}
 			}
+			sent[c] = append(sent[c], e.write)
+			if tp.topic == relayedTopic {
+				relayed[c.account] = append(relayed[c.account], e.write)
+			}
+		}
+	}
+	for _, c := range d.changes {
+		if sent[c] != nil && !c.allows(sent[c]) {
+			return fmt.Errorf("%+v was sent with the contents %v", *c, sent[c])
 		}
 	}
 	for key, version := range d.versions {
@@ -357,7 +389,7 @@ func (d *database) check(logs map[topicPartition][]entry) error {
 			return fmt.Errorf("%s has version %d and %d records", key, version, seen[key])
 		}
 	}
-	if err := d.checkKept(); err != nil {
+	if err := d.checkKept(relayed); err != nil {
 		return err
 	}
 	return d.checkResent(logs)

@@ -48,9 +48,12 @@
 // With "database", two instances of package twophase and two outbox relays share a model of
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
 // without a response, both relays get the lock, and InitProducerId arrives late. The database fails
-// over to a standby that lacks commits, and a third instance runs on a dump. The relays keep their
-// rows (outbox_test.go), and those must be in the order of the records. At the end the brokers seem
-// to be restored, and relays that crash send the kept rows again (resend_test.go).
+// over to a standby that lacks commits, and a third instance runs on a dump. Between any two
+// statements of a relay a waiting row may be updated, and while only one relay has the lock, also
+// back to its previous content (outbox_test.go). A row's records must follow the order of its
+// contents, and end with the last. The relays keep their rows, and those must be in the order of
+// the records. At the end the brokers seem to be restored, and relays that crash send the kept rows
+// again (resend_test.go).
 //
 // # A mirror
 //

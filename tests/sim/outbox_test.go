@@ -39,10 +39,42 @@ func (d *database) addRows(rows ...outbox.Row) {
 	slices.SortFunc(d.rows, func(a, b outbox.Row) int { return cmp.Compare(a.ID, b.ID) })
 }
 
+// updateRow gives a waiting row a new content or its previous one. Nobody waits for that commit.
+// The caller has the database's lock.
+func (in *instance) updateRow() {
+	d := in.db
+	if len(d.rows) == 0 {
+		return
+	}
+	row := d.rows[in.worker.rng.IntN(len(d.rows))]
+	c := d.changes[changeOf(row)]
+	before := c.contents
+	content := len(d.changes)
+	// Only the table's lock keeps a fenced relay from deleting a row that is updated back.
+	if len(before) > 1 && d.holders <= 1 && oneIn(in.worker.rng, 2) {
+		content = before[len(before)-2]
+	} else {
+		d.changes = append(d.changes, c)
+	}
+	c.contents = append(before, content)
+	in.trace.notef("row %d is updated, and has had the contents %v", row.ID, c.contents)
+	d.replaceRow(withContent(row, content))
+	d.unconfirmed = append(d.unconfirmed, func() {
+		c.contents = before
+		d.replaceRow(row)
+	})
+}
+
+func (d *database) replaceRow(row outbox.Row) {
+	i := slices.IndexFunc(d.rows, func(r outbox.Row) bool { return r.ID == row.ID })
+	d.rows[i] = row
+}
+
 // An outboxSession is an outbox.Table, and its outbox.Archive.
 type outboxSession struct {
 	*instance
 	timeline int
+	isHolder bool
 }
 
 func (in *instance) openOutbox(context.Context) (outbox.Table, error) {
@@ -51,8 +83,12 @@ func (in *instance) openOutbox(context.Context) (outbox.Table, error) {
 	return s, nil
 }
 
-// run executes a statement, unless a failover has ended the session.
+// run executes a statement, unless a failover has ended the session. An update may precede any
+// statement, so it meets each step of a round and of a recovery.
 func (s *outboxSession) run(statement func(*database)) error {
+	if s.fault(4) {
+		s.db.locked(s.updateRow)
+	}
 	var ended error
 	err := s.exchange(func() {
 		s.db.locked(func() {
@@ -77,6 +113,8 @@ func (s *outboxSession) TryLock(context.Context) (granted bool, err error) {
 		granted = d.relay == nil || d.relay.ctx.Err() != nil || steal
 		if granted {
 			d.relay = s
+			d.holders++
+			s.isHolder = true
 		}
 	})
 	return granted && err == nil, err
@@ -128,23 +166,37 @@ func (s *outboxSession) Confirm(_ context.Context, id int64) (transaction int64,
 // Reaches is always true, because a failover keeps all that was confirmed.
 func (s *outboxSession) Reaches(context.Context, int64) (bool, error) { return true, nil }
 
+// Delete leaves a row that was updated, and reserves its number among the kept rows.
 func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) (n int64, err error) {
 	err = s.run(func(d *database) {
 		for _, row := range d.rows {
 			if !r.Has(row) {
 				continue
 			}
-			n++
-			row.Number = r.Sent - int64(len(r.IDs)-1-slices.Index(r.IDs, row.ID))
-			d.kept[row.Number] = row
-			d.unconfirmed = append(d.unconfirmed, func() {
-				delete(d.kept, row.Number)
-				d.addRows(row)
-			})
+			kept := row
+			kept.Number = r.Sent - int64(len(r.IDs)-1-slices.Index(r.IDs, row.ID))
+			if r.HasContent(row) {
+				n++
+				d.unconfirmed = append(d.unconfirmed, func() { d.addRows(row) })
+			} else {
+				kept.Topic = nil
+			}
+			d.keep(kept)
 		}
-		d.rows = slices.DeleteFunc(d.rows, r.Has)
+		d.rows = slices.DeleteFunc(d.rows, r.HasContent)
 	})
 	return n, err
+}
+
+func (d *database) keep(row outbox.Row) {
+	before, existed := d.kept[row.Number]
+	d.kept[row.Number] = row
+	d.unconfirmed = append(d.unconfirmed, func() {
+		delete(d.kept, row.Number)
+		if existed {
+			d.kept[row.Number] = before
+		}
+	})
 }
 
 // MoveToDeadLetters fails the run, because all rows are good. A topic may still seem to be missing.
@@ -175,7 +227,7 @@ func (s *outboxSession) NextID(context.Context) (int64, bool, error) { return 0,
 func (s *outboxSession) Archive() outbox.Archive                     { return s }
 
 func (s *outboxSession) Changed(context.Context, outbox.Receipt) (map[int64]int64, error) {
-	return nil, nil // The table is never migrated.
+	return nil, nil // A relay asks only after a migration, and there is none.
 }
 
 func (s *outboxSession) Expire(context.Context, time.Time) (int64, error) { return 0, nil }
@@ -189,7 +241,9 @@ func (s *outboxSession) After(
 		for _, n := range slices.Sorted(maps.Keys(d.kept)) {
 			if n > number && len(rows) < limit {
 				row := d.kept[n]
-				row.Topic = []byte(resentTopic)
+				if row.Topic != nil {
+					row.Topic = []byte(resentTopic)
+				}
 				rows = append(rows, row)
 			}
 		}
@@ -202,32 +256,51 @@ func (s *outboxSession) After(
 
 func (s *outboxSession) Close() {
 	s.db.locked(func() {
+		if s.isHolder {
+			s.db.holders--
+		}
 		if s.db.relay == s {
 			s.db.relay = nil
 		}
 	})
 }
 
+// withContent returns the row as it announces the change with that index.
+func withContent(row outbox.Row, index int) outbox.Row {
+	row.Headers = fmt.Appendf(nil, `{"id": %d}`, index)
+	row.Hash = int64(index) + 1
+	return row
+}
+
 // changeOf returns the index of the change that a row announces.
 func changeOf(row outbox.Row) int {
 	var headers struct{ ID int }
-	_ = json.Unmarshal(row.Headers, &headers) // The inserter has written them.
+	_ = json.Unmarshal(row.Headers, &headers) // They come from withContent.
 	return headers.ID
 }
 
-// checkKept returns an error unless the kept rows would repeat all records in their order.
-func (d *database) checkKept() error {
-	versions := map[string]int{}
+// checkKept returns an error unless the kept rows match the records of each account in their
+// order. The last record of a row is kept, and an earlier one only has its number reserved.
+func (d *database) checkKept(records map[string][]int) error {
 	for i, number := range slices.Sorted(maps.Keys(d.kept)) {
-		c := d.changes[changeOf(d.kept[number])]
-		versions[c.account]++
-		if number != int64(i+1) || c.version != versions[c.account] {
+		row := d.kept[number]
+		c := d.changes[changeOf(row)]
+		sameRow := func(content int) bool { return d.changes[content] == c }
+		left := records[c.account]
+		if number != int64(i+1) || len(left) == 0 || !sameRow(left[0]) {
 			return fmt.Errorf("kept row %d has the number %d and the change %+v", i+1, number, *c)
 		}
+		reserved := row.Topic == nil
+		outdated := slices.ContainsFunc(left[1:], sameRow)
+		if reserved != outdated || !reserved && changeOf(row) != left[0] {
+			return fmt.Errorf("kept row %d has the topic %q and the content %d, for the content "+
+				"%d of %+v", number, row.Topic, changeOf(row), left[0], *c)
+		}
+		records[c.account] = left[1:]
 	}
 	for account := range accounts {
-		if key := fmt.Sprint(account); versions[key] != d.versions[relayedTopic+key] {
-			return fmt.Errorf("only %d rows of account %s are kept", versions[key], key)
+		if n := len(records[fmt.Sprint(account)]); n > 0 {
+			return fmt.Errorf("%d records of account %d have no kept row", n, account)
 		}
 	}
 	return nil

@@ -89,6 +89,9 @@ func (in *instance) noteResending(rows []outbox.Row) {
 func (d *database) checkResent(logs map[topicPartition][]entry) error {
 	lost := map[string][]int{}
 	for number := d.restoredTo + 1; number <= int64(len(d.kept)); number++ {
+		if d.kept[number].Topic == nil {
+			continue
+		}
 		index := changeOf(d.kept[number])
 		account := d.changes[index].account
 		lost[account] = append(lost[account], index)

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -52,6 +53,46 @@ func TestDeadLetterTellsJSONNullFromATombstone(t *testing.T) {
 		topic)
 	if r := s.read(topic, 2); string(r[0].Value) != "null" || r[1].Value != nil {
 		t.Errorf("the values are %q and %q", r[0].Value, r[1].Value)
+	}
+}
+
+// The manual's last statement for dead letters returns rows unchanged, also with the escapes that
+// the type json accepts and its operators refuse.
+func TestDeadLettersReturnWithAnyEscape(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	s.exec(`ALTER TABLE outbox ALTER value TYPE json USING NULL`)
+	topic := s.createTopic("orders", 1)
+	values := []string{`{"\u0000": "\u0000"}`, `"\ud800"`, `"\\u0000 \/u \\/ \"\u00e9"`, `null`}
+	s.exec(`INSERT INTO outbox (topic, key, value, partition, headers)
+		SELECT 'odrers', chr(1) || '\u\/', unnest($1::text[])::json, 0, '{"h": "\u0001"}'`, values)
+	s.exec(`INSERT INTO outbox (topic, value) VALUES ('odrers', NULL), ('other', '"\u0000"')`)
+	rowsOf := func(topic string) (rows string) {
+		must(t, s.QueryRow(`SELECT array_agg((key, value, partition, headers) ORDER BY id)::text
+			FROM outbox WHERE topic = $1`, topic).Scan(&rows))
+		return rows
+	}
+	want := rowsOf("odrers")
+	relay := s.launch("--dead-letters")
+	s.awaitRows(0)
+	relay.stop()
+
+	manual, err := os.ReadFile("../../docs/databases-reference.md")
+	must(t, err)
+	_, section, _ := strings.Cut(string(manual), "\n## Dead letters\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	blocks := strings.Split(section, "```sql")
+	statement, _, _ := strings.Cut(blocks[len(blocks)-1], "```")
+	s.exec(strings.Replace(statement, "orders", topic, 1))
+	if got := rowsOf(topic); got != want {
+		t.Fatalf("the rows are %s, want %s", got, want)
+	}
+	s.launch()
+	records := s.read(topic, len(values))
+	for i, value := range values {
+		if string(records[i].Value) != value {
+			t.Errorf("record %d has %s, want %s", i, records[i].Value, value)
+		}
 	}
 }
 

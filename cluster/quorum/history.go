@@ -311,10 +311,23 @@ func (m *Member) stuckOn() *gap {
 	if g == nil || m.Leader() >= 0 || !m.HasMajority() {
 		return nil
 	}
-	for _, id := range m.config().voters {
-		if s, err := m.watched(id); err == nil && id != m.self.NodeID && s.Gap == nil {
+	// Each status is read once, so a voter whose watch fails meanwhile counts only with its gap.
+	c := m.config()
+	stuck := 0
+	for _, id := range c.voters {
+		n, _ := c.node(id)
+		s, err := m.watched(id)
+		switch {
+		case id == m.self.NodeID:
+			stuck++
+		case err == nil && s.Gap == nil:
 			return nil
+		case err == nil && s.Directory == n.directory:
+			stuck++
 		}
+	}
+	if len(c.voters) > 0 && stuck <= len(c.voters)/2 {
+		return nil
 	}
 	return g
 }

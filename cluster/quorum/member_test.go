@@ -166,3 +166,40 @@ func TestStatusHasNoGapThatIsClosed(t *testing.T) {
 		}
 	})
 }
+
+// The watches of a node that was paused fail while it looks for the reason of its wait. A voter
+// without a gap is no proof that a disk has gone back, whenever it stops answering.
+func TestLaggingVoterIsNotStuckWhileAWatchFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := openAlone(t, raft.NewInmemStore())
+		g := &gap{Holder: 3, Entry: idOf(&raft.Log{Index: 2, Term: 2})}
+		m.memory.noteGap(g)
+		p := m.peer(3)
+		report := func(g *gap, err error) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			p.last.Directory = protocol.UUID{3}
+			p.last.Gap = g
+			p.err = err
+		}
+		var done atomic.Bool
+		go func() {
+			for !done.Load() {
+				report(nil, nil)
+				report(nil, syscall.ETIMEDOUT)
+			}
+		}()
+		for range 100_000 {
+			if m.stuckOn() != nil {
+				t.Error("the voter is stuck, although no other has a gap")
+				break
+			}
+		}
+		done.Store(true)
+		synctest.Wait()
+		report(g, nil)
+		if m.stuckOn() == nil {
+			t.Error("the voter is not stuck, although a majority has a gap")
+		}
+	})
+}

@@ -4,9 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"oncelog/logdir"
@@ -29,11 +27,7 @@ func (m Mirror) CheckRoom() error {
 	if err != nil {
 		return nil // LoadReady reports it.
 	}
-	needed := info.Size() - p.Size() + rescueReserve
-	if _, usable, err := p.env.fsys.Usage(p.env.dir.dir); err == nil && usable < needed {
-		return fmt.Errorf("%d bytes must be free: %w", needed, syscall.ENOSPC)
-	}
-	return nil
+	return p.env.dir.checkFree(info.Size() - p.Size())
 }
 
 // Commit performs step 3 for a copy that [Mirror.LoadReady] has just returned. The caller must then
@@ -167,7 +161,6 @@ func (m Mirror) DropReplacement() error {
 	if !m.HasReplacement() {
 		return nil
 	}
-	m.Retain()
 	if err := m.ExpireReplacement(); err != nil {
 		return err
 	}

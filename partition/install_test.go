@@ -259,3 +259,28 @@ func TestUnusedCopySurvivesEveryCrash(t *testing.T) {
 		}
 	})
 }
+
+// leaveFree fills most of a disk, so that copies get only a tenth of the given bytes.
+func leaveFree(t *testing.T, disk *vfs.Mem, free int64) {
+	disk.SetCapacity(1 << 30)
+	must(t, vfs.WriteFileAtomic(disk, "/other", make([]byte, 8*rescueReserve)))
+	total, usable, err := disk.Usage("/")
+	must(t, err)
+	disk.SetCapacity(total - usable + free)
+}
+
+func TestUnusedCopyNeedsNoRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		must(t, mustComplete(t, p, 10, 20).SetAside())
+		time.Sleep(time.Minute)
+		mustComplete(t, p, 10, 20)
+		leaveFree(t, disk, 0)
+		must(t, p.env.dir.Delete("t", 0))
+		time.Sleep(time.Minute)
+		wantAside(t, p, unusedCopy, 2)
+		leaveFree(t, disk, 2*rescueReserve)
+		wantUnused(t, disk, 10, 20)
+	})
+}

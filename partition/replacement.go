@@ -258,7 +258,7 @@ func (r *Replacement) Complete() error {
 	}
 	logEnd := p.Offsets().End
 	return r.whileLeading(func() error {
-		if err := p.setAsideReady(); err != nil {
+		if err := p.supersedeReady(); err != nil {
 			return err
 		}
 		return r.rename(readyName(logEnd), &logEnd)

@@ -139,8 +139,8 @@ func (r *rescue) stage() error {
 		return err
 	}
 	// Otherwise each retry would fill the disk, and fail the appends of other partitions.
-	if _, usable, err := fsys.Usage(dir); err == nil && usable < size+rescueReserve {
-		return fmt.Errorf("%d bytes must be free: %w", size+rescueReserve, syscall.ENOSPC)
+	if err := p.env.dir.checkFree(size); err != nil {
+		return err
 	}
 	r.staged = filepath.Join(dir, p.suffixedName(supersededSuffix))
 	if err := fsys.MkdirAll(r.staged, 0o755); err != nil {
@@ -156,6 +156,14 @@ func (r *rescue) stage() error {
 		return err
 	}
 	return fsys.SyncDir(r.staged)
+}
+
+// checkFree returns ENOSPC unless the disk has room for size bytes and rescueReserve.
+func (s *LogDir) checkFree(size int64) error {
+	if _, usable, err := s.env.fsys.Usage(s.dir); err == nil && usable < size+rescueReserve {
+		return fmt.Errorf("%d bytes must be free: %w", size+rescueReserve, syscall.ENOSPC)
+	}
+	return nil
 }
 
 // writeSegments splits the batches as the log does, so each file is within a segment's limits.

@@ -46,11 +46,15 @@ func (p *Partition) setsAside() bool {
 		p.mayKeep(replacedTopic, p.Size())
 }
 
+func (p *Partition) keepsAside() bool {
+	return !p.mirror.released.Load() && p.env.dir.asideLifetime() > 0
+}
+
 // mayKeep reports whether a whole log is to be set aside. Only the first of its kind needs no room,
 // because a job may replace a topic again and again.
 func (p *Partition) mayKeep(kind asideKind, size int64) bool {
 	dir := p.env.dir
-	if p.mirror.released.Load() || dir.asideLifetime() == 0 {
+	if !p.keepsAside() {
 		return false
 	}
 	if p.mirror.retained.Load() || dir.countCopiesOf(p.key, kind) == 0 ||

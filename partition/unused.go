@@ -70,19 +70,34 @@ func (p *Partition) setAsideReady() error {
 	return nil
 }
 
+// supersedeReady is like setAsideReady, but needs room, because it may happen again and again.
+func (p *Partition) supersedeReady() error {
+	readyFor := p.mirror.readyFor.Load()
+	if readyFor == nil {
+		return nil
+	}
+	file := filepath.Join(p.dir, readyName(*readyFor))
+	if info, err := p.env.fsys.Stat(file); err == nil && !p.mayKeep(unusedCopy, info.Size()) {
+		if err := p.env.fsys.Remove(file); err != nil {
+			return err
+		}
+	}
+	return p.setAsideReady()
+}
+
 // setAsideUnused performs step 1 if the file exists. The caller holds syncMu.
 func (p *Partition) setAsideUnused(name string) error {
 	fsys := p.env.fsys
 	dir := p.env.dir
 	file := filepath.Join(p.dir, name)
-	info, err := fsys.Stat(file)
+	_, err := fsys.Stat(file)
 	if isNotExist(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if !p.mayKeep(unusedCopy, info.Size()) {
+	if !p.keepsAside() {
 		return fsys.Remove(file)
 	}
 	path := dir.asidePath(p.key, unusedCopy)
@@ -107,11 +122,15 @@ func (p *Partition) createAside(path string) error {
 	dir.copies.dirMu.Lock()
 	err := fsys.MkdirAll(path, 0o755)
 	dir.copies.dirMu.Unlock()
-	if err == nil {
-		err = logdir.WriteTopicID(fsys, path, p.id)
+	if err != nil {
+		return err
 	}
+	err = logdir.WriteTopicID(fsys, path, p.id)
 	if err == nil {
 		err = logdir.SyncTopicID(fsys, path, p.id)
+	}
+	if isNoSpace(err) { // The records can be read without the id.
+		err = removeIfExists(fsys, filepath.Join(path, logdir.MetadataFile))
 	}
 	if err != nil {
 		return err
@@ -198,7 +217,14 @@ func (u *unpacking) moveLastSegment(file vfs.File) error {
 	fsys := u.logDir.env.fsys
 	last := u.segments[len(u.segments)-1]
 	name := filepath.Join(u.path, log.FileName(last.base, log.ExtLog))
-	err := cmp.Or(writeSynced(fsys, name, 0, restOf(file, last.position)), fsys.SyncDir(u.path))
+	info, err := file.Stat()
+	if err == nil { // The logs need the room more.
+		err = u.logDir.checkFree(2 * (info.Size() - last.position))
+	}
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(writeSynced(fsys, name, 0, restOf(file, last.position)), fsys.SyncDir(u.path))
 	if err == nil {
 		err = file.Truncate(last.position)
 	}

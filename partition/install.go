@@ -115,11 +115,13 @@ func (m Mirror) ExpireReplacement() error {
 		return nil
 	}
 	o := p.Offsets()
-	if err := p.Tier().Sync(min(m.ReplacementEnd(), o.HW)); err != nil {
+	whole := max(m.ReplacementEnd(), p.horizon.Since(0).Horizon, o.Start+1)
+	if err := p.Tier().Sync(min(whole, o.HW)); err != nil {
 		return err
 	}
 	return p.inOwnDirectory(func() error {
 		stays, err := p.expireCommitted(o.HW)
+		stays = !p.expireInterim() || stays
 		err = cmp.Or(err, p.expireReady(o.End),
 			removeIfExists(p.env.fsys, filepath.Join(p.dir, partialReplacement)))
 		p.mirror.staged.Store(err != nil || stays || p.mirror.readyFor.Load() != nil)
@@ -140,6 +142,21 @@ func (p *Partition) expireCommitted(highWatermark int64) (stays bool, _ error) {
 		return true, nil
 	}
 	return false, removeIfExists(p.env.fsys, filepath.Join(p.dir, logdir.ReplacementFile))
+}
+
+// expireInterim removes a follower's old log if the new one is whole and durable, and reports
+// whether that is so. After a promotion, the old log may be all that is left.
+func (p *Partition) expireInterim() (whole bool) {
+	durable := p.log.Durable()
+	if durable <= p.log.Start() || durable < p.horizon.Since(0).Horizon || !p.mirror.copies.Load() {
+		return false
+	}
+	p.env.scheduler.After(0, func(time.Time) { // It follows the task that has moved the old log.
+		p.env.dir.removeCopiesIf(p.key, func(path string) bool {
+			return hasMark(path, string(interimLog))
+		})
+	})
+	return true
 }
 
 // expireReady sets the ready copy aside if another leader has continued the log, perhaps with
@@ -164,5 +181,7 @@ func (m Mirror) DropReplacement() error {
 	if err := m.ExpireReplacement(); err != nil {
 		return err
 	}
-	return p.inOwnDirectory(p.setAsideReplacements)
+	err := p.inOwnDirectory(p.setAsideReplacements)
+	p.mirror.staged.Store(err != nil)
+	return err
 }

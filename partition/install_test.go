@@ -284,3 +284,32 @@ func TestUnusedCopyNeedsNoRoom(t *testing.T) {
 		wantUnused(t, disk, 10, 20)
 	})
 }
+
+func TestFollowerKeepsItsOldLogUntilTheNewOneIsWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := leadMirror(t, vfs.NewMem(), 5)
+		cfg := *p.Config()
+		cfg.CleanupDelete = false
+		p.cfg.Store(&cfg)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+		p.Mirror().Mark(6)
+		f := follow(t, p, 6)
+		for round := range maxAsideCopies + 1 {
+			end := int64(10 * (round + 1))
+			fetch := func(base int64) {
+				_, err := f.Append(Fetched{
+					Records: batchesAt(t, 1, base), HW: end,
+					Removals: protocol.Removals{Horizon: end, Version: end},
+				}, start)
+				must(t, errors.Join(err, p.Mirror().ExpireReplacement()))
+				time.Sleep(time.Minute)
+			}
+			fetch(end - 4) // The log restarts.
+			fetch(end - 4)
+			wantAside(t, p, oldLog, min(round+1, maxAsideCopies))
+			wantAside(t, p, interimLog, round/maxAsideCopies)
+			fetch(end - 2)
+			wantAside(t, p, interimLog, 0)
+		}
+	})
+}

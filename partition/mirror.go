@@ -28,7 +28,7 @@ type mirrorState struct {
 	copies   atomic.Bool // see SetCopy
 	released atomic.Bool // see Release
 	aside    atomic.Bool // the replica is deleted, and its records are set aside
-	staged   atomic.Bool // the directory may have files of a Replacement
+	staged   atomic.Bool // the directory may have files of a Replacement, or an interimLog
 	// readyFor is the log end offset in the name of the ready copy, or nil.
 	readyFor atomic.Pointer[int64]
 

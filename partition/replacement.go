@@ -34,6 +34,8 @@ import (
 //  4. The log is emptied, and filled from the file. After a crash, this step is repeated.
 //  5. The file is removed once the in-sync replicas have all its records.
 //
+// The followers empty their logs in step 4 too. Like the leader, they set the old log aside.
+//
 // From step 2 on, the file may have records that no log has. So a forced promotion makes its
 // replica the leader again, and a file that will not become the log is set aside (unused.go).
 

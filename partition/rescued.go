@@ -159,11 +159,16 @@ func (s *LogDir) bytesOfCopies() int64 {
 // removeCopiesOf removes the copies of a deleted partition from logdir.TruncatedDir, except for
 // those that have an asideKind.
 func (s *LogDir) removeCopiesOf(topic string, index int32) {
-	key := stem(logdir.TruncatedName(topic, index, [16]byte{}))
+	s.removeCopiesIf(logdir.Key{Topic: topic, Index: index},
+		func(path string) bool { return !hasMark(path, asidePrefix) })
+}
+
+func (s *LogDir) removeCopiesIf(k logdir.Key, matches func(path string) bool) {
+	key := stem(logdir.TruncatedName(k.Topic, k.Index, [16]byte{}))
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
 	for _, d := range s.copies.doubtful[key] {
-		if !strings.HasPrefix(idOf(d.path), asidePrefix) {
+		if matches(d.path) {
 			s.env.scheduler.After(0, func(time.Time) { s.removeCopy(key, d.path) })
 		}
 	}

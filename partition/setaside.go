@@ -28,6 +28,8 @@ const (
 	deletedRecords asideKind = asidePrefix + "1"
 	oldLog         asideKind = asidePrefix + "2" // of a partition that was copied again
 	unusedCopy     asideKind = asidePrefix + "3" // a new copy that has not replaced its log
+	// An interimLog is a follower's oldLog that has room only until the new log is whole.
+	interimLog asideKind = asidePrefix + "4"
 )
 
 // Release lets a deletion remove the records at once, although they are a mirror's copy.

@@ -224,10 +224,15 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 	}
 	segments := p.log.Segments()
 	skips := offset > p.log.End()
-	unexpired := (f.leads || skips) && p.unexpiredLocked(segments, len(segments), now)
+	// All followers of a mirror restart at once, so the leader's disk would be the only copy.
+	whole := p.log.End() >= p.mirroredHorizon()
+	unexpired := (f.leads || skips || whole) && p.unexpiredLocked(segments, len(segments), now)
 	kind := oldLog // The source may have lost some of its records.
 	if skips || unexpired && offset > start && p.trimsUnexpiredLocked(offset, now) {
 		kind = deletedRecords
+	}
+	if unexpired && !f.leads && !skips && !p.hasRoomAside(kind, p.log.Size()) {
+		kind = interimLog
 	}
 	removed, err := p.log.ResetTo(offset, now)
 	if err == nil && unexpired && len(removed) > 0 {

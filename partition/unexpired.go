@@ -134,6 +134,9 @@ func (p *Partition) keepAside(removed []log.Removed, kind asideKind) {
 	}
 	now := time.Now()
 	switch hasRoom := p.hasRoomAside(kind, size); {
+	case kind == interimLog && p.env.dir.checkFree(size) == nil: // The new log is about as large.
+		p.mirror.staged.Store(true)
+		p.moveAside(removed, kind)
 	case hasRoom && kind == deletedRecords:
 		p.mirror.unexpiredUntil.Store(new(now.Add(p.env.dir.asideLifetime())))
 		p.moveAside(removed, kind)

@@ -212,8 +212,8 @@ func (f *forcing) checkWhole(copies []copyState) error {
 	}
 	return refusef("The mirror lacks %s, in %s, so keys may be missing. If a node with a new "+
 		"copy of a log has failed, start that node. Otherwise add --accept-loss to go on without "+
-		"those offsets.", prose.Count(lacking, "offset"),
-		prose.Count(partitions, "compacted partition"))
+		"those offsets; a log that was replaced is in .truncated in the log directories.",
+		prose.Count(lacking, "offset"), prose.Count(partitions, "compacted partition"))
 }
 
 func (f *forcing) lacking(c copyState) int64 {

@@ -41,11 +41,12 @@ func (r *Replacement) Commit() error {
 		return err
 	}
 	return r.whileLeading(func() error {
+		p.mirror.filled.Store(false)
 		defer p.horizon.EndRemoval()
 		if err := p.horizon.BeginRemoval(r.header.Horizon); err != nil {
 			return err
 		}
-		return r.rename(logdir.ReplacementFile, nil)
+		return p.renameReplacement(r.name, logdir.ReplacementFile, nil)
 	})
 }
 
@@ -104,6 +105,9 @@ func (f *Follower) refill(ctx context.Context, from *bufio.Reader, h replacement
 	if err != nil {
 		return err
 	}
+	f.p.mu.Lock()
+	f.p.mirror.filled.Store(f.checkLocked() == nil)
+	f.p.mu.Unlock()
 	return f.sync()
 }
 
@@ -136,10 +140,15 @@ func (p *Partition) expireCommitted(highWatermark int64) (stays bool, _ error) {
 	switch {
 	case err != nil:
 		return true, err
+	case !p.awaits(h) && highWatermark < h.End && p.mirror.readyFor.Load() == nil:
+		// The install was undone, so the copy is ready again, for any shorter log.
+		return false, p.renameReplacement(logdir.ReplacementFile, readyName(h.End-1), new(h.End-1))
 	case !p.awaits(h):
 		return false, p.setAsideUnused(logdir.ReplacementFile)
 	case highWatermark < h.End:
 		return true, nil
+	case !p.mirror.filled.Load(): // The log may have reached that end with another history.
+		return false, p.setAsideUnused(logdir.ReplacementFile)
 	}
 	return false, removeIfExists(p.env.fsys, filepath.Join(p.dir, logdir.ReplacementFile))
 }

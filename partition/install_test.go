@@ -218,6 +218,17 @@ func TestUnusedCopyIsSetAside(t *testing.T) {
 			mustCopy(t, follow(t, p, 6), batchesAt(t, 1, 2), 4)
 			must(t, p.Mirror().ExpireReplacement())
 		},
+		"another history": func(t *testing.T, p *Partition) {
+			r, err := p.Mirror().LoadReady(t.Context(), 5)
+			must(t, errors.Join(err, r.Commit()))
+			f := follow(t, p, 6)
+			must(t, f.Restart(0, start))
+			_, err = f.Append(Fetched{
+				Records: batchesAt(t, 1, 30), HW: 32,
+				Removals: protocol.Removals{Horizon: 32, Version: 1},
+			}, start)
+			must(t, errors.Join(err, p.Mirror().ExpireReplacement()))
+		},
 		"later copy": func(t *testing.T, p *Partition) { mustComplete(t, p, 20, 30) },
 		"damage": func(t *testing.T, p *Partition) {
 			damageReady(t, p, replacementHeaderSize)
@@ -312,4 +323,33 @@ func TestFollowerKeepsItsOldLogUntilTheNewOneIsWhole(t *testing.T) {
 			wantAside(t, p, interimLog, 0)
 		}
 	})
+}
+
+// The follower fetches while its leader's log is still empty.
+func TestFollowerKeepsItsOldLogWhileTheLeaderRefills(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := leadMirror(t, vfs.NewMem(), 5)
+		cfg := *p.Config()
+		cfg.CleanupDelete = false
+		cfg.CleanupCompact = true
+		p.cfg.Store(&cfg)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
+		p.Mirror().Mark(6)
+		must(t, follow(t, p, 6).Truncate(0, start))
+		time.Sleep(time.Minute)
+		wantAside(t, p, oldLog, 1)
+	})
+}
+
+func TestCommittedCopyIsReadyAgainAfterALeaderWithTheOldLog(t *testing.T) {
+	p := leadMirror(t, vfs.NewMem(), 5)
+	must(t, mustComplete(t, p, 10, 20).Commit())
+	mustCopy(t, follow(t, p, 6), batchesAt(t, 1, 0), 2)
+	must(t, p.Mirror().ExpireReplacement())
+	p.Mirror().Mark(7)
+	mustLead(t, p, 7)
+	mustInstall(t, p, 7)
+	if got := baseOffsets(t, p); !slices.Equal(got, []int64{10, 20}) {
+		t.Errorf("the log has the batches %v", got)
+	}
 }

@@ -29,6 +29,7 @@ type mirrorState struct {
 	released atomic.Bool // see Release
 	aside    atomic.Bool // the replica is deleted, and its records are set aside
 	staged   atomic.Bool // the directory may have files of a Replacement, or an interimLog
+	filled   atomic.Bool // the log was filled from the committed copy, and not truncated since
 	// readyFor is the log end offset in the name of the ready copy, or nil.
 	readyFor atomic.Pointer[int64]
 

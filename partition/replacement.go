@@ -263,18 +263,16 @@ func (r *Replacement) Complete() error {
 		if err := p.supersedeReady(); err != nil {
 			return err
 		}
-		return r.rename(readyName(logEnd), &logEnd)
+		r.name = readyName(logEnd)
+		return p.renameReplacement(partialReplacement, r.name, &logEnd)
 	})
 }
 
-// rename renames the file durably, and sets mirrorState.readyFor. The caller holds syncMu.
-func (r *Replacement) rename(name string, readyFor *int64) error {
-	p := r.f.p
-	err := p.env.fsys.Rename(filepath.Join(p.dir, r.name), filepath.Join(p.dir, name))
-	if err != nil {
+// renameReplacement renames a file durably, and sets mirrorState.readyFor. The caller holds syncMu.
+func (p *Partition) renameReplacement(from, to string, readyFor *int64) error {
+	if err := p.env.fsys.Rename(filepath.Join(p.dir, from), filepath.Join(p.dir, to)); err != nil {
 		return err
 	}
-	r.name = name
 	p.mirror.readyFor.Store(readyFor)
 	return p.env.fsys.SyncDir(p.dir)
 }

@@ -88,12 +88,19 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 		return fmt.Errorf("truncation to %d, the log ends at %d: %w",
 			offset, f.end, kerr.OffsetOutOfRange)
 	}
-	if offset < f.p.mirroredHorizon() {
+	if offset < f.p.mirroredHorizon() || f.leaderRefills(offset) {
 		return f.discard(offset, gap, now)
 	}
 	return f.truncateKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
 		return f.removeFromLocked(offset, now)
 	})
+}
+
+// leaderRefills reports whether a mirror's leader, whose log diverges at offset, may be installing
+// a new copy. The old log must then be set aside whole.
+func (f *Follower) leaderRefills(offset int64) bool {
+	p := f.p
+	return p.mirror.at(f.epoch) && offset < p.view.highWatermark() && p.Mirror().History().Compacted
 }
 
 func (f *Follower) removeFromLocked(offset int64, now time.Time) error {
@@ -142,6 +149,7 @@ func (f *Follower) whileTruncating(committed bool, remove func() error) (err err
 	// Pending writes come first, so that a full disk fails the call before anything has changed.
 	err = errors.Join(p.producers.txns.flush(), p.log.Quiesce())
 	if err == nil {
+		p.mirror.filled.Store(false)
 		err = remove()
 	}
 	if err != nil {

@@ -201,3 +201,13 @@ func TestNodeWithAHeldCopyLeadsAgain(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
 	mirror.run("consume state", 0, heldValues)
 }
+
+func TestHeldCopyIsRememberedBeyondASourceThatIsPutBack(t *testing.T) {
+	mirror := startHolding(t, 3)
+	mirror.source.pointAt(nil)
+	mirror.holder().Stop()
+	mirror.source.putBack()
+	mirror.source.pointAt(mirror.source.site)
+	mirror.awaitCutAfter(time.Now())
+	mirror.run("mirror promote --force --keep-all", 1, "start that node")
+}

@@ -69,7 +69,7 @@ type answer struct {
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Excerpts    []*txnRanges
 	Ready       []position `json:"ready,omitempty"` // the ends of ready copies, also on followers
-	// Reserves has the ends of the committed new copies on this node, for a poll that is Final.
+	// Reserves has the ends of the committed new copies on this node.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 

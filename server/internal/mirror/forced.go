@@ -124,7 +124,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	p := &f.plan
 	p.Forced = true
 	p.Offsets = f.ledger.Offsets
-	p.Waiting = unsettled(copies)
+	p.Waiting = f.unsettled(copies)
 	point := f.ledger.Cut
 	if p.Waiting != nil {
 		return nil, nil
@@ -180,14 +180,9 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 func (f *forcing) installReady(copies []copyState) {
 	var waiting notes
 	for _, c := range copies {
-		switch {
-		case c.ReadyEnd == 0:
-		case !c.Stuck:
+		if c.ReadyEnd > 0 && !c.Stuck {
 			waiting.add(c.topic, c.key.Index, errInstalling.Error())
 			f.installs = append(f.installs, c.key)
-		case !f.how.AcceptLoss:
-			waiting.add(c.topic, c.key.Index, cmp.Or(c.Problem, "its new copy needs more room")+
-				"; --accept-loss goes on with the old log")
 		}
 	}
 	f.plan.Waiting = waiting
@@ -237,7 +232,7 @@ func countMissing(point offsets, copies []copyState) int {
 }
 
 // unsettled returns the partitions whose ends cannot be decided yet.
-func unsettled(copies []copyState) (list notes) {
+func (f *forcing) unsettled(copies []copyState) (list notes) {
 	for _, c := range copies {
 		switch {
 		case c.state == nil:
@@ -245,6 +240,9 @@ func unsettled(copies []copyState) (list notes) {
 				`with "oncelog cluster replace ID --force" and an empty node with that id`)
 		case c.Installing:
 			list.add(c.topic, c.key.Index, errInstalling.Error())
+		case c.Stuck && !f.how.AcceptLoss && (f.how.KeepAll || c.ReadyEnd == 0):
+			list.add(c.topic, c.key.Index, cmp.Or(c.Problem, "its new copy needs more room")+
+				"; --accept-loss goes on without that copy")
 		case c.Reading:
 			list.add(c.topic, c.key.Index, "its records after the consistent point are being read")
 		}

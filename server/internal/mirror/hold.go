@@ -70,7 +70,7 @@ func (d *director) release(ctx context.Context, polled *nodeStates) {
 	}
 	d.install(ctx, install)
 	// Another leader would copy the log again, and not notice what the source has lost.
-	d.electHolders(ctx, polled, report.Promote{KeepAll: true})
+	d.electHolders(ctx, polled, report.Promote{})
 }
 
 func (d *director) install(ctx context.Context, keys []key) {
@@ -86,6 +86,13 @@ type readyEnds map[string]map[int32]int64
 
 func (r readyEnds) of(k key) int64 { return r[k.Topic][k.Index] }
 
+func (r readyEnds) raise(k key, end int64) {
+	if r[k.Topic] == nil {
+		r[k.Topic] = map[int32]int64{}
+	}
+	r[k.Topic][k.Index] = max(r.of(k), end)
+}
+
 // with returns the higher ends of r and of the copies that the nodes report, and whether they
 // differ from r.
 func (r readyEnds) with(nodes map[int32]*answer) (next readyEnds, raised bool) {
@@ -95,20 +102,23 @@ func (r readyEnds) with(nodes map[int32]*answer) (next readyEnds, raised bool) {
 	}
 	for _, a := range nodes {
 		for _, at := range a.Ready {
-			if next[at.Key.Topic] == nil {
-				next[at.Key.Topic] = map[int32]int64{}
-			}
 			raised = raised || r.of(at.Key) < at.Offset
-			next[at.Key.Topic][at.Key.Index] = max(next.of(at.Key), at.Offset)
+			next.raise(at.Key, at.Offset)
 		}
 	}
 	return next, raised
 }
 
-// ofDeleted returns the ends in the topics that the source has deleted. No sample has those topics,
-// so a later ledger does not show that their logs have the records.
-func (r readyEnds) ofDeleted(m *memory) readyEnds {
-	kept := maps.Clone(r)
-	maps.DeleteFunc(kept, func(topic string, _ map[int32]int64) bool { return !m.keeps(topic) })
-	return kept
+// beyond returns the ends that the logs have not reached. A sample does not cover those if the
+// source has deleted their topics, or was put back.
+func (r readyEnds) beyond(states map[key]*state) readyEnds {
+	next := readyEnds{}
+	for topic, ends := range r {
+		for index, end := range ends {
+			if s := states[key{topic, index}]; s != nil && s.HW < end {
+				next.raise(s.Key, end)
+			}
+		}
+	}
+	return next
 }

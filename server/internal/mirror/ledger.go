@@ -75,7 +75,7 @@ type ledger struct {
 	MaxProducer   int64         `json:",omitempty"` // the highest id that was copied
 	// Heard is a time after Sample at which records were still copied, if the next one is overdue.
 	Heard time.Time `json:",omitzero"`
-	// Ready has the copies that were held since Sample. Their nodes may be down at a promotion.
+	// Ready has the copies that have more than their logs. Their nodes may be down.
 	Ready readyEnds `json:",omitempty"`
 }
 

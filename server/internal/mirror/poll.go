@@ -25,9 +25,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Defaults = m.link.ownDefaults()
 	m.limitReplicas(p)
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
-	if p.Final {
-		a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
-	}
+	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	remembered := m.link.memoryOf(im.Mirror())

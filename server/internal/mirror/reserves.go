@@ -61,7 +61,7 @@ func longest(nodes map[int32]*answer, list func(*answer) []position) map[key]res
 }
 
 // chooseHolders returns the nodes whose reserves have records that the leaders lack, with a note
-// for each partition. It is pure.
+// for each partition. how is zero outside a promotion. It is pure.
 func chooseHolders(
 	copies []copyState, nodes map[int32]*answer, l *ledger, how report.Promote,
 ) (leaders []cluster.MirrorLeader, waiting notes) {
@@ -72,13 +72,14 @@ func chooseHolders(
 			continue
 		}
 		var r reserve
-		if l.lacking(c) > 0 || c.Start == c.End {
+		// A committed copy replaces the log at once, even one that has the consistent point.
+		if how.KeepAll || l.lacking(c) > 0 || c.Start == c.End {
 			r = committed[c.key]
 		}
-		if how.KeepAll && ready[c.key].end > r.end {
+		if (how.KeepAll || !how.Force) && ready[c.key].end > r.end {
 			r = ready[c.key]
 		}
-		if r.end > max(c.End, c.ReadyEnd) {
+		if r.end > max(c.End, c.ReadyEnd) && (r.node != c.node || !c.Stuck) {
 			leaders = append(leaders, cluster.MirrorLeader{
 				TopicID: parseIDs([]string{c.key.Topic})[0], Index: c.key.Index, Node: r.node,
 			})

@@ -142,6 +142,7 @@ func (s *script) copies(a args) (copies []copyState) {
 				ReadyEnd: l.number("ready"), Installing: l.HasArg("installing"),
 				Reading: l.HasArg("reading"), Stuck: l.HasArg("stuck"),
 				Silence:   max(l.duration("silence"), time.Millisecond),
+				node:      int32(l.number("leader")),
 				SourceEnd: cmp.Or(l.number("source-end"), l.number("sampled")),
 				Compacted: l.HasArg("horizon") && !l.HasArg("formerly"),
 			}
@@ -204,7 +205,9 @@ func (s *script) force(a args) (out string) {
 		l.Cut.Ends[a.text("replaced")] = []int64{1}
 	}
 	f := &forcing{
-		how:    report.Promote{KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss")},
+		how: report.Promote{
+			Force: true, KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss"),
+		},
 		ledger: l, memory: s.memory, heard: s.now.Add(a.duration("heard")),
 	}
 	nodes := map[int32]*answer{

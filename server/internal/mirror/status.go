@@ -208,7 +208,7 @@ func (v *view) problems(polled *nodeStates, remembered *memory) notes {
 		}
 	}
 	for _, note := range polled.unless(func(p *state) bool {
-		return p.Problem == "" || !p.Stopped && v.settingsErr != nil
+		return p.Problem == "" || !p.Stopped && !p.Stuck && v.settingsErr != nil
 	}, "") {
 		repeats := func(n report.MirrorNote) bool { return n.String() == note.String() }
 		if len(problems) < maxNotes && !slices.ContainsFunc(problems, repeats) {

@@ -165,7 +165,7 @@ func (x *takeover) takeOver() bool {
 	quiet := dies && calm && oneIn(x.rng, 2) || recopies
 	switch {
 	case recopies:
-		pick(x.rng, x.holdCopy, x.holdCopy, x.putBackBehindGap)()
+		pick(x.rng, x.holdCopy, x.holdCopy, x.failInInstall, x.putBackBehindGap)()
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -91,6 +92,10 @@ func (x *takeover) holdCopy() {
 	x.awaitWhole("the mirror has restarted")
 	x.eventually("the point has stayed", x.checkPoint)
 	x.keepAll = oneIn(x.rng, 2)
+	x.mustHold(last)
+}
+
+func (x *takeover) mustHold(last int64) {
 	x.lastChecks = append(x.lastChecks, func() {
 		x.eventually("the held copy is kept", func() error { return x.checkHeld(last) })
 	})
@@ -110,19 +115,52 @@ func (x *takeover) checkHeld(offset int64) error {
 	return fmt.Errorf("offset %d of %v is lost", offset, recopied)
 }
 
-// hasNewCopy reports whether a node has begun to write a new copy.
-func (x *takeover) hasNewCopy() bool {
-	for _, n := range x.nodes() {
-		for _, dir := range x.logDirs() {
-			entries, _ := n.process.Load().disk.ReadDir(path.Join(dir, recopied.String()))
-			for _, e := range entries {
-				if strings.HasPrefix(e.Name(), logdir.ReplacementFile) {
-					return true
+// awaitFile returns the first node whose partition gets one of the files, or nil.
+func (x *takeover) awaitFile(matches func(name string) bool) (holder *node) {
+	isFile := func(e fs.DirEntry) bool { return matches(e.Name()) }
+	x.awaitMoment(maxWait, func() bool {
+		for _, n := range x.nodes() {
+			for _, dir := range x.logDirs() {
+				entries, _ := n.process.Load().disk.ReadDir(path.Join(dir, recopied.String()))
+				if slices.ContainsFunc(entries, isFile) {
+					holder = n
 				}
 			}
 		}
+		return holder != nil
+	})
+	return holder
+}
+
+// failInInstall ends a leader and the link soon after the commit of a new copy. The other nodes
+// must still have a record of the old log, and the promotion all records of the new one.
+func (x *takeover) failInInstall() {
+	x.filling()
+	x.keepAll = true
+	old := x.writeKey("stays", "old")
+	sleep(x.ctx, 6*time.Second) // for the mirror
+	last := x.overwrite("hot", x.cutLink(8*time.Second))
+	holder := x.awaitFile(func(name string) bool { return name == logdir.ReplacementFile })
+	if holder == nil {
+		x.failf("no new copy is installed")
+		return
 	}
-	return false
+	sleep(x.ctx, upTo(x.rng, pick(x.rng, 5*time.Millisecond, 50*time.Millisecond, time.Second/4)))
+	x.cutLink(forever)
+	holder.process.Load().end(ending{downtime: x.downFor(4 * time.Second)})
+	sleep(x.ctx, 3*time.Second)
+	for _, n := range x.nodes() {
+		disk := n.process.Load().disk
+		batches, _ := x.readLog(disk, recopied)
+		isOld := func(b protocol.Batch) bool { return b.Header().BaseOffset == old }
+		if n != holder && !slices.ContainsFunc(batches, isOld) &&
+			!x.hasCopy(disk, recopied, old, logdir.IsTruncatedName) {
+			x.failf("node %d has lost offset %d of %v", n.id, old, recopied)
+		}
+	}
+	sleep(x.ctx, 2*time.Second)
+	x.awaitWhole("the mirror has restarted")
+	x.mustHold(last)
 }
 
 // putBackBehindGap puts the source back while a new copy has the gap of a key, and perhaps not the
@@ -139,7 +177,7 @@ func (x *takeover) putBackBehindGap() {
 	disks, im := x.snapshotSource()
 	x.overwrite("undone", x.cutLink(8*time.Second))
 	x.net.add(rule{matches: onLink, until: time.Now().Add(maxWait), distance: time.Second / 20})
-	x.awaitMoment(maxWait, x.hasNewCopy)
+	x.awaitFile(func(name string) bool { return strings.HasPrefix(name, logdir.ReplacementFile) })
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, time.Second/2, 4*time.Second)))
 	heals := x.cutLink(12 * time.Second)
 	x.trace.notef("the source is put back")

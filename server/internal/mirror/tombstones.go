@@ -83,7 +83,7 @@ func (o *outages) restart(began time.Time) bool {
 func (f *fetcher) noteOutage(x *slot, now time.Time) {
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
-	if x.heard.Before(x.located) || x.heard.Before(f.woken) {
+	if x.heard.Before(f.opened) || x.heard.Before(f.woken) {
 		x.outages.note(x.heard, now)
 	}
 }

@@ -222,6 +222,9 @@ func (x *takeover) checkCut() error {
 	if strings.Contains(m.NoCut, "cannot be matched") {
 		x.pause.Store(int64(4 * time.Second))
 	}
+	if strings.Contains(fmt.Sprint(m.Problems), "where the copy starts") {
+		x.repeatDeletions() // The status asks for that, after a crash of the source has undone one.
+	}
 	if err == nil && (m.Cut.IsZero() || m.CutAgeMillis > 3000 || len(m.Problems) > 0) {
 		return fmt.Errorf("%+v", m)
 	}

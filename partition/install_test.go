@@ -327,18 +327,21 @@ func TestFollowerKeepsItsOldLogUntilTheNewOneIsWhole(t *testing.T) {
 
 // The follower fetches while its leader's log is still empty.
 func TestFollowerKeepsItsOldLogWhileTheLeaderRefills(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := leadMirror(t, vfs.NewMem(), 5)
-		cfg := *p.Config()
-		cfg.CleanupDelete = false
-		cfg.CleanupCompact = true
-		p.cfg.Store(&cfg)
-		appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
-		p.Mirror().Mark(6)
-		must(t, follow(t, p, 6).Truncate(0, start))
-		time.Sleep(time.Minute)
-		wantAside(t, p, oldLog, 1)
-	})
+	for internal, kind := range map[bool]asideKind{false: oldLog, true: interimLog} {
+		synctest.Test(t, func(t *testing.T) {
+			p := leadMirror(t, vfs.NewMem(), 5)
+			cfg := *p.Config()
+			cfg.CleanupDelete = false
+			cfg.CleanupCompact = true
+			cfg.RollEarly = internal
+			p.cfg.Store(&cfg)
+			appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
+			p.Mirror().Mark(6)
+			must(t, follow(t, p, 6).Truncate(0, start))
+			time.Sleep(time.Minute)
+			wantAside(t, p, kind, 1)
+		})
+	}
 }
 
 func TestCommittedCopyIsReadyAgainAfterALeaderWithTheOldLog(t *testing.T) {

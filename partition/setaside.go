@@ -28,7 +28,7 @@ const (
 	deletedRecords asideKind = asidePrefix + "1"
 	oldLog         asideKind = asidePrefix + "2" // of a partition that was copied again
 	unusedCopy     asideKind = asidePrefix + "3" // a new copy that has not replaced its log
-	// An interimLog is a follower's oldLog that has room only until the new log is whole.
+	// An interimLog is a follower's old log that stays only until the new log is whole.
 	interimLog asideKind = asidePrefix + "4"
 )
 

@@ -230,20 +230,9 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		p.epochs.set(known)
 		return err
 	}
-	segments := p.log.Segments()
-	skips := offset > p.log.End()
-	// All followers of a mirror restart at once, so the leader's disk would be the only copy.
-	whole := p.log.End() >= p.mirroredHorizon()
-	unexpired := (f.leads || skips || whole) && p.unexpiredLocked(segments, len(segments), now)
-	kind := oldLog // The source may have lost some of its records.
-	if skips || unexpired && offset > start && p.trimsUnexpiredLocked(offset, now) {
-		kind = deletedRecords
-	}
-	if unexpired && !f.leads && !skips && !p.hasRoomAside(kind, p.log.Size()) {
-		kind = interimLog
-	}
+	kind := f.restartKindLocked(offset, now)
 	removed, err := p.log.ResetTo(offset, now)
-	if err == nil && unexpired && len(removed) > 0 {
+	if err == nil && kind != "" && len(removed) > 0 {
 		p.keepAside(removed, kind)
 	}
 	if err == nil {

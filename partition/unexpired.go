@@ -83,6 +83,32 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 	return false
 }
 
+// restartKindLocked returns as what a log is set aside if it restarts at offset, or "".
+func (f *Follower) restartKindLocked(offset int64, now time.Time) (kind asideKind) {
+	p := f.p
+	segments := p.log.Segments()
+	skips := offset > p.log.End()
+	switch {
+	case !p.unexpiredLocked(segments, len(segments), now):
+	case skips, offset > p.log.Start() && p.trimsUnexpiredLocked(offset, now):
+		kind = deletedRecords
+	default:
+		kind = oldLog // The source may have lost some of its records.
+	}
+	switch {
+	case f.leads, skips:
+		return kind
+	case !p.mirror.at(f.epoch), !p.keepsAside(), p.log.Size() == 0:
+		return ""
+	case p.log.End() < p.mirroredHorizon(): // It is only a part of a new copy.
+		return ""
+	case kind == "", !p.hasRoomAside(kind, p.log.Size()):
+		// All followers restart at once, so the leader's disk would have the only copy.
+		return interimLog
+	}
+	return kind
+}
+
 // prepareUnexpiredLocked follows a trim of such records. Those within a segment stay in its file.
 // A log that is now empty is rolled, so that its last segment can be set aside.
 func (p *Partition) prepareUnexpiredLocked(now time.Time) error {

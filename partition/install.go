@@ -140,9 +140,6 @@ func (p *Partition) expireCommitted(highWatermark int64) (stays bool, _ error) {
 	switch {
 	case err != nil:
 		return true, err
-	case !p.awaits(h) && highWatermark < h.End && p.mirror.readyFor.Load() == nil:
-		// The install was undone, so the copy is ready again, for any shorter log.
-		return false, p.renameReplacement(logdir.ReplacementFile, readyName(h.End-1), new(h.End-1))
 	case !p.awaits(h):
 		return false, p.setAsideUnused(logdir.ReplacementFile)
 	case highWatermark < h.End:

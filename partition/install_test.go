@@ -229,6 +229,14 @@ func TestUnusedCopyIsSetAside(t *testing.T) {
 			}, start)
 			must(t, errors.Join(err, p.Mirror().ExpireReplacement()))
 		},
+		"shorter history": func(t *testing.T, p *Partition) {
+			r, err := p.Mirror().LoadReady(t.Context(), 5)
+			must(t, errors.Join(err, r.Commit()))
+			f := follow(t, p, 6)
+			must(t, f.Restart(0, start))
+			mustCopy(t, f, batchesAt(t, 1, 0, 2), 4)
+			must(t, p.Mirror().ExpireReplacement())
+		},
 		"later copy": func(t *testing.T, p *Partition) { mustComplete(t, p, 20, 30) },
 		"damage": func(t *testing.T, p *Partition) {
 			damageReady(t, p, replacementHeaderSize)
@@ -341,18 +349,5 @@ func TestFollowerKeepsItsOldLogWhileTheLeaderRefills(t *testing.T) {
 			time.Sleep(time.Minute)
 			wantAside(t, p, kind, 1)
 		})
-	}
-}
-
-func TestCommittedCopyIsReadyAgainAfterALeaderWithTheOldLog(t *testing.T) {
-	p := leadMirror(t, vfs.NewMem(), 5)
-	must(t, mustComplete(t, p, 10, 20).Commit())
-	mustCopy(t, follow(t, p, 6), batchesAt(t, 1, 0), 2)
-	must(t, p.Mirror().ExpireReplacement())
-	p.Mirror().Mark(7)
-	mustLead(t, p, 7)
-	mustInstall(t, p, 7)
-	if got := baseOffsets(t, p); !slices.Equal(got, []int64{10, 20}) {
-		t.Errorf("the log has the batches %v", got)
 	}
 }

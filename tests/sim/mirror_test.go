@@ -56,6 +56,7 @@ type takeover struct {
 
 	wentBack   time.Time // to which the source was put back, or zero
 	keepAll    bool      // in the first attempt of a forced promotion
+	consented  bool      // that attempt was refused, and repeated with --accept-loss
 	lastChecks []func()  // of the promoted mirror
 }
 
@@ -266,6 +267,7 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second))) // the mirror compacts meanwhile
 	p, refusal := x.promote(report.Promote{Force: true, KeepAll: x.keepAll})
 	if strings.Contains(fmt.Sprint(refusal), "--accept-loss") {
+		x.consented = true
 		x.trace.notef("the promotion is refused: %v", refusal)
 		p, refusal = x.promote(report.Promote{Force: true, KeepAll: x.keepAll, AcceptLoss: true})
 	}

@@ -92,23 +92,25 @@ func (x *takeover) holdCopy() {
 	x.awaitWhole("the mirror has restarted")
 	x.eventually("the point has stayed", x.checkPoint)
 	x.keepAll = oneIn(x.rng, 2)
-	x.mustHold(last)
+	x.mustHold(last, func() bool { return !x.keepAll })
 }
 
-func (x *takeover) mustHold(last int64) {
+func (x *takeover) mustHold(last int64, maySetAside func() bool) {
 	x.lastChecks = append(x.lastChecks, func() {
-		x.eventually("the held copy is kept", func() error { return x.checkHeld(last) })
+		x.eventually("the held copy is kept", func() error {
+			return x.checkHeld(last, maySetAside())
+		})
 	})
 }
 
 // checkHeld returns an error unless the promoted mirror has an offset where it belongs.
-func (x *takeover) checkHeld(offset int64) error {
+func (x *takeover) checkHeld(offset int64, maySetAside bool) error {
 	if _, end := x.copied(recopied); end > offset {
 		return nil
 	}
 	for _, n := range x.nodes() {
 		disk := n.process.Load().disk
-		if !x.keepAll && x.hasCopy(disk, recopied, offset, logdir.IsTruncatedName) {
+		if maySetAside && x.hasCopy(disk, recopied, offset, logdir.IsTruncatedName) {
 			return nil
 		}
 	}
@@ -133,7 +135,8 @@ func (x *takeover) awaitFile(matches func(name string) bool) (holder *node) {
 }
 
 // failInInstall ends a leader and the link soon after the commit of a new copy. The other nodes
-// must still have a record of the old log, and the promotion all records of the new one.
+// must still have a record of the old log. The promotion must keep the new copy, or need consent to
+// set it aside.
 func (x *takeover) failInInstall() {
 	x.filling()
 	x.keepAll = true
@@ -160,7 +163,7 @@ func (x *takeover) failInInstall() {
 	}
 	sleep(x.ctx, 2*time.Second)
 	x.awaitWhole("the mirror has restarted")
-	x.mustHold(last)
+	x.mustHold(last, func() bool { return x.consented })
 }
 
 // putBackBehindGap puts the source back while a new copy has the gap of a key, and perhaps not the

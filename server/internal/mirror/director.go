@@ -296,7 +296,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		}
 	}
 	ready, _ := d.ledger.Ready.with(polled.nodes)
-	next.Ready = ready.beyond(polled.states)
+	next.Ready = ready.beyond(polled)
 	next.Groups = d.inventory.groups
 	next.Offsets = d.nextOffsets
 	next.MaxProducer = d.maxProducer

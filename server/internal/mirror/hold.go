@@ -109,13 +109,14 @@ func (r readyEnds) with(nodes map[int32]*answer) (next readyEnds, raised bool) {
 	return next, raised
 }
 
-// beyond returns the ends that the logs have not reached. A sample does not cover those if the
-// source has deleted their topics, or was put back.
-func (r readyEnds) beyond(states map[key]*state) readyEnds {
+// beyond returns the ends that the logs have not reached, and that a replica may still have. A
+// sample does not cover those if the source has deleted their topics, or was put back.
+func (r readyEnds) beyond(polled *nodeStates) readyEnds {
 	next := readyEnds{}
 	for topic, ends := range r {
 		for index, end := range ends {
-			if s := states[key{topic, index}]; s != nil && s.HW < end {
+			s := polled.states[key{topic, index}]
+			if s != nil && s.HW < end && polled.mayHold(s.Key) {
 				next.raise(s.Key, end)
 			}
 		}

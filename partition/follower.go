@@ -189,6 +189,8 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		f.leaderHW = r.HW
 		if err == nil {
 			err = f.syncHistory() // here it delays only the replicas that catch up
+		} else if isNoSpace(err) && !f.leads {
+			p.Mirror().RemoveInterim() // The leader is sending the log that needs the room.
 		}
 	}()
 	if err := f.DropUnmatched(r.LogStart, now); err != nil {

@@ -157,12 +157,19 @@ func (p *Partition) expireInterim() (whole bool) {
 	if durable <= p.log.Start() || durable < p.horizon.Since(0).Horizon || !p.mirror.copies.Load() {
 		return false
 	}
+	p.Mirror().RemoveInterim()
+	return true
+}
+
+// RemoveInterim removes the old log that a follower keeps until its new log is whole. It does not
+// block.
+func (m Mirror) RemoveInterim() {
+	p := m.p
 	p.env.scheduler.After(0, func(time.Time) { // It follows the task that has moved the old log.
 		p.env.dir.removeCopiesIf(p.key, func(path string) bool {
 			return hasMark(path, string(interimLog))
 		})
 	})
-	return true
 }
 
 // expireReady sets the ready copy aside if another leader has continued the log, perhaps with

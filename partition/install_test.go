@@ -351,3 +351,22 @@ func TestFollowerKeepsItsOldLogWhileTheLeaderRefills(t *testing.T) {
 		})
 	}
 }
+
+func TestInterimLogGivesWayToTheNewLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+		p.Mirror().Mark(6)
+		f := follow(t, p, 6)
+		must(t, f.Restart(0, start))
+		time.Sleep(time.Minute)
+		wantAside(t, p, interimLog, 1)
+		leaveFree(t, disk, 0)
+		if _, err := f.Append(Fetched{Records: batchesAt(t, 1, 0)}, start); !isNoSpace(err) {
+			t.Fatalf("got %v", err)
+		}
+		time.Sleep(time.Minute)
+		wantAside(t, p, interimLog, 0)
+	})
+}

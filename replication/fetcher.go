@@ -362,6 +362,7 @@ func (u *update) apply(now time.Time) {
 		refused = u.admit(u.slot.assignment.p, len(got.Records))
 		if refused != nil {
 			got.Records = nil // the offsets still apply, and may let the replica shrink
+			u.slot.assignment.p.Mirror().RemoveInterim()
 		}
 	}
 	u.slot.follower.SetDelayed(u.delayed)

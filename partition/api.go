@@ -134,6 +134,8 @@ type ReadRequest struct {
 	CurrentLeaderEpoch int32 // negative for any
 	LastFetchedEpoch   int32 // negative for none
 	AnyReplica         bool  // allow reading from a follower (consumers since Fetch v11)
+
+	LastBatch protocol.Fingerprint // of a mirror's follower; may be zero
 }
 
 // ReadResult is the result of a read. The caller must release Slice, even if it is empty.

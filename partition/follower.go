@@ -53,6 +53,8 @@ func (f *Follower) SetDelayed(delayed bool) { f.delayed = delayed }
 type Position struct {
 	Start, End int64
 	LastEpoch  int32 // of the last batch; -1 if there is none
+
+	LastBatch protocol.Fingerprint // zero unless the leader must compare it
 }
 
 // Fetched is the leader's response for a partition whose log does not diverge.
@@ -100,6 +102,7 @@ func (f *Follower) Position() (Position, error) {
 		at.End = p.log.End()
 		at.LastEpoch = p.epochs.get().at(at.End - 1)
 		f.end = at.End
+		at.LastBatch = f.lastFingerprintLocked()
 	}
 	p.mu.Unlock()
 	if err == nil && p.openedEmpty.Load() {

@@ -13,7 +13,7 @@ import (
 
 // In a mirrored leader epoch, the leader appends the batches of another cluster instead of those of
 // clients. They keep that cluster's epochs, which are lower, so the local epoch never enters the
-// log. The followers replicate as usual.
+// log. The followers replicate as usual, apart from fingerprint.go.
 //
 // A consumer may arrive from the other cluster with a position that the mirror has not reached. So
 // in such an epoch, neither the log nor its last epoch has an end that a consumer can exceed.
@@ -23,6 +23,8 @@ var errMirrored = fmt.Errorf("the partition is a mirror: %w", kerr.NotEnoughRepl
 
 type mirrorState struct {
 	until atomic.Int32 // the leader epochs below it are mirrored
+	// cutAt is the last leader epoch, plus 1, at which Cut has found only mirrored batches.
+	cutAt atomic.Int32
 	// keepFrom bounds compaction if config.Topic.Mirrored is set. It only grows.
 	keepFrom atomic.Int64
 	copies   atomic.Bool // see SetCopy
@@ -169,8 +171,12 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 	}
 	f := NewFollower(p, epoch)
 	at, err := f.Position()
-	if err != nil || at.End <= end || at.LastEpoch > lastMirrored {
+	if err != nil || at.LastEpoch > lastMirrored {
 		return err
+	}
+	p.mirror.cutAt.Store(epoch + 1)
+	if at.End <= end {
+		return nil
 	}
 	if end > p.log.Start() { // no follower could reach an end that is not that of a batch
 		from, to, err := log.Gap(p.log, end-1)

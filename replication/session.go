@@ -248,6 +248,7 @@ func appendPartition(req *kmsg.FetchRequest, x *slot, maxBytes int32) {
 	p.CurrentLeaderEpoch = x.assignment.epoch
 	p.FetchOffset = x.sent.End
 	p.LastFetchedEpoch = x.sent.LastEpoch
+	protocol.SetFingerprint(&p, x.sent.LastBatch)
 	p.LogStartOffset = x.sent.Start
 	p.PartitionMaxBytes = maxBytes
 	req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, p)

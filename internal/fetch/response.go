@@ -8,6 +8,7 @@ import (
 
 	"oncelog/log"
 	"oncelog/partition"
+	"oncelog/protocol"
 )
 
 // A Target holds the request parameters of one partition.
@@ -20,6 +21,8 @@ type Target struct {
 	LogStart           int64 // the follower's log start offset
 	CurrentLeaderEpoch int32 // the leader epoch known to the client; negative matches any
 	LastFetchedEpoch   int32 // the epoch of the client's last record; negative if none
+
+	LastBatch protocol.Fingerprint // goes with LastFetchedEpoch
 }
 
 // An Entry is one partition of a fetch and its result.
@@ -123,6 +126,7 @@ func targetOf(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPartition) Tar
 		Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition,
 		MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset,
 		CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
+		LastBatch: protocol.FingerprintIn(p),
 	}
 }
 

@@ -170,7 +170,7 @@ func (x *takeover) takeOver() bool {
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:
-		pick(x.rng, x.putSourceBack, x.putSourceBack, x.dropTopic, x.replaceTopic)()
+		pick(x.rng, x.putSourceBack, x.putSourceBack, x.forkReplicas, x.dropTopic, x.replaceTopic)()
 	case dies:
 		x.hurry()
 	}

@@ -246,6 +246,31 @@ func (x *takeover) putSourceBack() {
 	x.checkEras()
 }
 
+// forkReplicas lets only one node copy some records, and the others those that the source has at
+// the same offsets after it was put back. The replicas must be equal in the end.
+func (x *takeover) forkReplicas() {
+	x.filling()
+	x.keepAll = true
+	disks, im := x.snapshotSource()
+	if !x.restartSource(nil, nil) || !x.eventually("a recent cut is known", x.checkCut) {
+		return
+	}
+	leader := x.node(partitionOf(x.image(), topicPartition{erasTopic, 0}).Leader)
+	x.net.add(rule{
+		matches: func(r route) bool { return r.touches(leader.id) && !onLink(r) },
+		stall:   true, until: time.Now().Add(4 * time.Second),
+	})
+	x.writeToAll(erasTopic, "undone", 2)
+	sleep(x.ctx, time.Second/4)
+	x.net.reset(leader.id)
+	leader.process.Load().end(ending{downtime: x.downFor(15 * time.Second)})
+	x.trace.notef("the source is put back")
+	x.isolateSource()
+	if x.restartSource(disks, im) && x.writeToAll(erasTopic, "new", 4) {
+		sleep(x.ctx, pick(x.rng, 5*time.Second, 20*time.Second)) // The node may miss the promotion.
+	}
+}
+
 // checkEras fails if the mirror has continued one history with the other, or would cut over.
 func (x *takeover) checkEras() {
 	for index := range int32(partitions) {

@@ -280,6 +280,7 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) (epoch int
 			Isolation:          f.params.isolation,
 			CurrentLeaderEpoch: e.CurrentLeaderEpoch,
 			LastFetchedEpoch:   e.LastFetchedEpoch,
+			LastBatch:          e.LastBatch,
 			AnyReplica:         f.params.anyReplica,
 		})
 	}

@@ -1,9 +1,6 @@
 package partition
 
-import (
-	"oncelog/log"
-	"oncelog/protocol"
-)
+import "oncelog/protocol"
 
 // Mirrored batches have the source's leader epochs, which a source that is put back uses again. So
 // two leaders of a mirror may copy different batches with the same offset and epoch. Until it has
@@ -11,11 +8,11 @@ import (
 // truncates one batch after another while those differ.
 
 // lastFingerprintLocked returns zero unless the last batch is mirrored, and has not been matched.
-func (f *Follower) lastFingerprintLocked() (none protocol.Fingerprint) {
+func (f *Follower) lastFingerprintLocked() protocol.Fingerprint {
 	p := f.p
 	mirrored := p.mirror.copies.Load() || p.mirror.cutAt.Load() == f.epoch+1
 	if !mirrored || f.leads || p.mu.following.matched == f.epoch+1 || f.end == p.log.Start() {
-		return none
+		return 0
 	}
 	for b, err := range p.log.Batches(f.end - 1) {
 		if err != nil {
@@ -23,30 +20,32 @@ func (f *Follower) lastFingerprintLocked() (none protocol.Fingerprint) {
 		}
 		return protocol.FingerprintOf(b.Header())
 	}
-	return none
+	return 0
 }
 
 // divergingInBatch returns where a follower truncates if its last batch is not this log's, or nil.
-func (p *Partition) divergingInBatch(r *ReadRequest, o Offsets) (*EpochEnd, error) {
-	if r.LastBatch == (protocol.Fingerprint{}) || r.Offset <= p.log.Start() || r.Offset > o.End {
-		return nil, nil
+// Compaction may be the cause, so the offsets of a compacted log count as a ReadResult.Gap.
+func (p *Partition) divergingInBatch(r *ReadRequest, o Offsets) (_ *EpochEnd, gap int64, _ error) {
+	start := p.log.Start()
+	if r.LastBatch == 0 || r.Offset <= start || r.Offset > o.End {
+		return nil, 0, nil
 	}
 	for b, err := range p.log.Batches(r.Offset - 1) {
 		if err != nil {
-			return nil, p.readError(err)
+			return nil, 0, p.readError(err)
 		}
-		switch h := b.Header(); {
-		case h.BaseOffset < r.Offset && r.LastBatch.Differs(protocol.FingerprintOf(h)):
-			return &EpochEnd{r.LastFetchedEpoch, h.BaseOffset}, nil
-		case h.BaseOffset >= r.Offset && r.Offset < o.HW:
-			// The records in a gap cannot be compared, and their replica is not in sync.
-			from, _, err := log.Gap(p.log, r.Offset-1)
-			if err != nil {
-				return nil, p.readError(err)
+		h := b.Header()
+		if h.LastOffset() == r.Offset-1 && protocol.FingerprintOf(h) == r.LastBatch {
+			break
+		}
+		end := min(h.BaseOffset, r.Offset-1)
+		if _, compacted := p.cleaning.checkpoint(); compacted {
+			if r.Offset < o.HW { // The follower is not in sync, and no earlier batch may be left.
+				end = start
 			}
-			return &EpochEnd{r.LastFetchedEpoch, from}, nil
+			gap = r.Offset - end
 		}
-		break
+		return &EpochEnd{r.LastFetchedEpoch, end}, gap, nil
 	}
-	return nil, nil
+	return nil, 0, nil
 }

@@ -37,3 +37,17 @@ func TestMirrorsFollowerTruncatesAnotherHistoryOfTheSource(t *testing.T) {
 		}
 	}
 }
+
+// A batch that compaction has rewritten proves nothing, and is no lost record either.
+func TestMirrorsFollowerCopiesACompactedLogThatItCannotCompare(t *testing.T) {
+	leader := leadMirror(t, vfs.NewMem(), 6)
+	appendMirrored(t, leader, 6, batchesAt(t, 1, 0, 4, 6))
+	res, err := leader.Read(ReadRequest{
+		Offset: 6, Isolation: ReadLogEnd, CurrentLeaderEpoch: 6, LastFetchedEpoch: 1, LastBatch: 1,
+	})
+	must(t, err)
+	res.Slice.Release()
+	if res.Diverging == nil || res.Diverging.EndOffset != 0 || res.Gap != 6 {
+		t.Errorf("it diverges at %v, with a gap of %d", res.Diverging, res.Gap)
+	}
+}

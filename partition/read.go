@@ -67,15 +67,15 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
 			res.Diverging, err = p.divergingInGap(r, o)
 		}
-		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
-			res.Diverging, err = p.divergingInBatch(r, o)
-		}
 		if res.Diverging != nil && r.Isolation == ReadLogEnd {
 			res.Gap, err = p.gapBefore(r.Offset, o)
 			if err == nil && res.Gap == 0 && res.Diverging.EndOffset < r.Offset {
 				res.Gap, err = p.gapBefore(res.Diverging.EndOffset, o)
 				res.Gap = -res.Gap
 			}
+		}
+		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
+			res.Diverging, res.Gap, err = p.divergingInBatch(r, o)
 		}
 		if err != nil || res.Diverging != nil {
 			return res, err

@@ -62,6 +62,7 @@ type progress struct {
 	// had the copy's last batch since.
 	diverged, proven       bool
 	released               bool      // the director wants the ready copy installed
+	installed              time.Time // when the last pause for copier.install has ended
 	installErr             error     // of the last attempt to replace the log
 	readyCurrent           time.Time // like current, for the ready copy
 	plain                  span      // see Mirror.findPlain

@@ -251,9 +251,7 @@ func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
 		return
 	}
 	next := *d.ledger
-	if heard.After(next.Heard) {
-		next.Heard = heard
-	}
+	next.Heard = latestOf(next.Heard, heard)
 	next.Ready = ready
 	next.MaxProducer = d.maxProducer
 	if d.store(ctx, &next) == nil {

@@ -77,6 +77,7 @@ func (c *copier) installOne(ctx context.Context, p *progress) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.useLocked(ready)
+	p.installed = time.Now()
 	p.installErr = err
 	p.installing.Store(err != nil)
 	return err

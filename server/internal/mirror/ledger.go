@@ -80,12 +80,7 @@ type ledger struct {
 }
 
 // lastHeard returns the latest known time at which records were copied. Sample must not be nil.
-func (l *ledger) lastHeard() time.Time {
-	if l.Heard.After(l.Sample.Time) {
-		return l.Heard
-	}
-	return l.Sample.Time
-}
+func (l *ledger) lastHeard() time.Time { return latestOf(l.Heard, l.Sample.Time) }
 
 // restart returns the ledger that begins anew at a sample.
 func (l *ledger) restart(next *sample, open []*txnRanges, reason string) *ledger {

@@ -85,6 +85,8 @@ func (f *fetcher) noteOutage(x *slot, now time.Time) {
 	defer f.copier.mu.Unlock()
 	if x.heard.Before(f.opened) || x.heard.Before(f.woken) {
 		x.outages.note(x.heard, now)
+	} else if x.heard.Before(x.located) { // The error may have hidden the topic's settings too.
+		x.outages.note(latestOf(x.heard, x.installed), now)
 	}
 }
 
@@ -92,4 +94,11 @@ func (f *fetcher) restartsAfterOutage(x *slot, began time.Time) bool {
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	return x.outages.restart(began)
+}
+
+func latestOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

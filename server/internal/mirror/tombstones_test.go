@@ -25,3 +25,16 @@ func TestCopyEndsOverALinkThatKeepsFailing(t *testing.T) {
 		t.Errorf("got %v, want %v", restarts, want)
 	}
 }
+
+func TestErrorOfAPartitionIsAnOutageAndAnInstallIsNone(t *testing.T) {
+	now := scriptStart.Add(time.Minute)
+	for installed, want := range map[time.Time]bool{{}: true, now: false} {
+		f := &fetcher{copier: new(copier)}
+		x := &slot{located: now}
+		x.progress = &progress{heard: scriptStart, installed: installed}
+		f.noteOutage(x, now)
+		if got := f.restartsAfterOutage(x, scriptStart); got != want {
+			t.Errorf("after an install at %v: got %t", installed, got)
+		}
+	}
+}

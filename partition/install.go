@@ -151,10 +151,10 @@ func (p *Partition) expireCommitted(highWatermark int64) (stays bool, _ error) {
 }
 
 // expireInterim removes a follower's old log if the new one is whole and durable, and reports
-// whether that is so. After a promotion, the old log may be all that is left.
+// whether that is so.
 func (p *Partition) expireInterim() (whole bool) {
 	durable := p.log.Durable()
-	if durable <= p.log.Start() || durable < p.horizon.Since(0).Horizon || !p.mirror.copies.Load() {
+	if durable <= p.log.Start() || durable < p.horizon.Since(0).Horizon {
 		return false
 	}
 	p.Mirror().RemoveInterim()
@@ -162,9 +162,12 @@ func (p *Partition) expireInterim() (whole bool) {
 }
 
 // RemoveInterim removes the old log that a follower keeps until its new log is whole. It does not
-// block.
+// block. After a promotion it does nothing, because the old log may be all that is left.
 func (m Mirror) RemoveInterim() {
 	p := m.p
+	if !p.mirror.copies.Load() {
+		return
+	}
 	p.env.scheduler.After(0, func(time.Time) { // It follows the task that has moved the old log.
 		p.env.dir.removeCopiesIf(p.key, func(path string) bool {
 			return hasMark(path, string(interimLog))

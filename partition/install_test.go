@@ -360,6 +360,9 @@ func TestInterimLogGivesWayToTheNewLog(t *testing.T) {
 		p.Mirror().Mark(6)
 		f := follow(t, p, 6)
 		must(t, f.Restart(0, start))
+		p.Mirror().SetCopy(false) // A promoted cluster keeps it.
+		p.Mirror().RemoveInterim()
+		p.Mirror().SetCopy(true)
 		time.Sleep(time.Minute)
 		wantAside(t, p, interimLog, 1)
 		leaveFree(t, disk, 0)

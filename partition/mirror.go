@@ -63,8 +63,8 @@ func (p *Partition) Mirror() Mirror { return Mirror{p} }
 // one.
 func (m Mirror) Mark(epoch int32) { m.p.mirror.until.Store(epoch + 1) }
 
-// SetCopy sets whether the records are still those of the source, which holds them all. A
-// truncation then loses nothing.
+// SetCopy sets whether the records are still those of the source. A truncation then raises no
+// alert.
 func (m Mirror) SetCopy(copies bool) { m.p.mirror.copies.Store(copies) }
 
 // Follower returns the Follower through which the leader of a mirrored epoch appends. It uses only

@@ -91,9 +91,22 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 	if offset < f.p.mirroredHorizon() || f.leaderRefills(offset) {
 		return f.discard(offset, gap, now)
 	}
+	if f.mayHaveCommittedMirrored(offset) { // The source may not have those records any more.
+		if err := f.SetAside(offset); err != nil {
+			return err
+		}
+	}
 	return f.truncateKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
 		return f.removeFromLocked(offset, now)
 	})
+}
+
+// mayHaveCommittedMirrored reports whether a mirror may have committed the record at offset.
+func (f *Follower) mayHaveCommittedMirrored(offset int64) bool {
+	p := f.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mirror.at(f.epoch) && offset < max(p.view.highWatermark(), p.mu.following.loadedEnd)
 }
 
 // leaderRefills reports whether a mirror's leader, whose log diverges at offset, may be installing

@@ -188,7 +188,7 @@ func (f *forcing) installReady(copies []copyState) {
 	f.plan.Waiting = waiting
 }
 
-// checkWhole refuses if a compacted partition has only a part of its first or new copy.
+// checkWhole refuses if a log has less than the mirror had, or only a part of a compacted copy.
 func (f *forcing) checkWhole(copies []copyState) error {
 	point := f.ledger.Cut
 	if f.how.AcceptLoss || point == nil && !f.how.KeepAll {
@@ -205,10 +205,10 @@ func (f *forcing) checkWhole(copies []copyState) error {
 	if partitions == 0 {
 		return nil
 	}
-	return refusef("The mirror lacks %s, in %s, so keys may be missing. If a node with a new "+
-		"copy of a log has failed, start that node. Otherwise add --accept-loss to go on without "+
-		"those offsets; a log that was replaced is in .truncated in the log directories.",
-		prose.Count(lacking, "offset"), prose.Count(partitions, "compacted partition"))
+	return refusef("The mirror lacks %s, in %s, so records or keys may be missing. If a node has "+
+		"failed, start that node. Otherwise add --accept-loss to go on without those offsets, "+
+		"and look for them in .truncated in the log directories.",
+		prose.Count(lacking, "offset"), prose.Count(partitions, "partition"))
 }
 
 func (f *forcing) lacking(c copyState) int64 {

@@ -46,7 +46,6 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
-		s.Compacted = history.Compacted
 		open, err := openProducers(replica)
 		for _, p := range open {
 			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
@@ -178,7 +177,7 @@ func (m *memory) amend(s *state, round int64) {
 	if m.keeps(s.Key.Topic) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
-			Compared: round, Orphans: s.Open, Compacted: s.Compacted,
+			Compared: round, Orphans: s.Open,
 			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {

@@ -28,14 +28,14 @@ func (m *Mirror) newCopies(endOf func(partition.Mirror) int64) (ends []position)
 	return ends
 }
 
-// lacking returns how many offsets a log lacks of its new copy, which ends at the horizon. A
-// follower that has only emptied its log does not know that horizon yet.
+// lacking returns how many offsets a log lacks of its new copy, which ends at the horizon, or of
+// the last sample. Its replica may have just emptied it, or have won an unclean election.
 func (l *ledger) lacking(c copyState) int64 {
 	if c.state == nil {
 		return 0
 	}
 	whole := c.Intact
-	if l.Sample != nil && c.Compacted {
+	if l.Sample != nil {
 		whole = max(whole, l.Sample.Ends.of(c.key))
 	}
 	return max(whole-max(c.HW, c.End), 0)

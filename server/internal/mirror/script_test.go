@@ -144,7 +144,6 @@ func (s *script) copies(a args) (copies []copyState) {
 				Silence:   max(l.duration("silence"), time.Millisecond),
 				node:      int32(l.number("leader")),
 				SourceEnd: cmp.Or(l.number("source-end"), l.number("sampled")),
-				Compacted: l.HasArg("horizon") && !l.HasArg("formerly"),
 			}
 			if l.HasArg("oldest") {
 				c.OldestCommit = s.now.Add(-l.duration("oldest"))

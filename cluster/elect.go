@@ -90,6 +90,11 @@ func (e *elector) config(t *Topic) *config.Topic {
 		}
 		e.topic = t
 		e.settings = e.defaults.Topic(overrides)
+		// The setting comes from the source. A mirror has no writers whose waiting it would end.
+		if e.settings.UncleanLeaderElection && e.im.Mirroring() {
+			e.settings = new(*e.settings)
+			e.settings.UncleanLeaderElection = false
+		}
 	}
 	return e.settings
 }

@@ -7,14 +7,21 @@ import "oncelog/protocol"
 // matched a leader's log, a follower therefore sends the fingerprint of its last batch too. It
 // truncates one batch after another while those differ.
 
-// lastFingerprintLocked returns zero unless the last batch is mirrored, and has not been matched.
-func (f *Follower) lastFingerprintLocked() protocol.Fingerprint {
+// unmatchedBatchLocked returns zero unless the last batch is mirrored, and has not been matched.
+func (f *Follower) unmatchedBatchLocked() protocol.Fingerprint {
 	p := f.p
 	mirrored := p.mirror.copies.Load() || p.mirror.cutAt.Load() == f.epoch+1
-	if !mirrored || f.leads || p.mu.following.matched == f.epoch+1 || f.end == p.log.Start() {
+	if !mirrored || f.leads || p.mu.following.matched == f.epoch+1 {
 		return 0
 	}
-	for b, err := range p.log.Batches(f.end - 1) {
+	return f.lastFingerprint()
+}
+
+func (f *Follower) lastFingerprint() protocol.Fingerprint {
+	if f.end <= f.p.log.Start() {
+		return 0
+	}
+	for b, err := range f.p.log.Batches(f.end - 1) {
 		if err != nil {
 			break // A later read reports the damage.
 		}

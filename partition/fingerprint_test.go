@@ -51,11 +51,3 @@ func TestMirrorsFollowerCopiesACompactedLogThatItCannotCompare(t *testing.T) {
 		t.Errorf("it diverges at %v, with a gap of %d", res.Diverging, res.Gap)
 	}
 }
-
-func TestUncleanElectionInAMirrorSetsRecordsAside(t *testing.T) {
-	p := leadMirror(t, vfs.NewMem(), 5)
-	appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
-	p.Mirror().Mark(6)
-	must(t, follow(t, p, 6).Truncate(2, start))
-	wantAside(t, p, "", 1)
-}

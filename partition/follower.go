@@ -102,7 +102,7 @@ func (f *Follower) Position() (Position, error) {
 		at.End = p.log.End()
 		at.LastEpoch = p.epochs.get().at(at.End - 1)
 		f.end = at.End
-		at.LastBatch = f.lastFingerprintLocked()
+		at.LastBatch = f.unmatchedBatchLocked()
 	}
 	p.mu.Unlock()
 	if err == nil && p.openedEmpty.Load() {

@@ -348,6 +348,7 @@ func TestFollowerKeepsItsOldLogWhileTheLeaderRefills(t *testing.T) {
 			must(t, follow(t, p, 6).Truncate(0, start))
 			time.Sleep(time.Minute)
 			wantAside(t, p, kind, 1)
+			wantAside(t, p, "", 2) // The leader is new, so it may lack those records for good.
 		})
 	}
 }

@@ -187,6 +187,11 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 			end = from
 		}
 	}
+	if !p.mirror.copies.Load() { // The promotion has not seen this replica.
+		if err := f.SetAside(end); err != nil {
+			return err
+		}
+	}
 	return f.whileTruncating(end < p.view.highWatermark(),
 		func() error { return f.removeFromLocked(end, now) })
 }

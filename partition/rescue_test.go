@@ -104,9 +104,18 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 		"prefix of a tier": {align(TierRange{0, 50, 2}), none, none},
 		"tier's own tail":  {align(TierRange{0, 36, 2}), none, none},
 		"another history":  {align(TierRange{0, 20, 2}), 4, none},
-		"promotion": {
-			func(f *Follower) error { return f.p.Mirror().Cut(10, 1, 3, start) }, none, none,
+		"promotion": {func(f *Follower) error {
+			f.p.Mirror().SetCopy(true)
+			return f.p.Mirror().Cut(10, 1, 3, start)
+		}, none, none},
+		"return after a promotion": {
+			func(f *Follower) error { return f.p.Mirror().Cut(10, 1, 3, start) }, none, 10,
 		},
+		"mirror's new leader": {func(f *Follower) error {
+			f.p.Mirror().SetCopy(true)
+			f.p.Mirror().Mark(2)
+			return f.Truncate(10, start)
+		}, none, 10},
 		"mirror": {func(f *Follower) error {
 			f.p.Mirror().SetCopy(true)
 			return f.Truncate(10, start)

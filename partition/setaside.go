@@ -107,7 +107,7 @@ func (f *Follower) SetAside(from int64) (err error) {
 	defer p.failOnPanic(&err)
 	dir := p.env.dir
 	// The name is the same when the call is repeated.
-	id := sha256.Sum256(fmt.Append(nil, p.id, from, f.end))
+	id := sha256.Sum256(fmt.Append(nil, p.id, from, f.end, f.lastFingerprint()))
 	r := &rescue{
 		f: f, from: max(from, p.log.Start()),
 		name: logdir.TruncatedName(p.key.Topic, p.key.Index, [16]byte(id[:])),

@@ -88,25 +88,34 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 		return fmt.Errorf("truncation to %d, the log ends at %d: %w",
 			offset, f.end, kerr.OffsetOutOfRange)
 	}
-	if offset < f.p.mirroredHorizon() || f.leaderRefills(offset) {
-		return f.discard(offset, gap, now)
-	}
-	if f.mayHaveCommittedMirrored(offset) { // The source may not have those records any more.
+	if offset < gap && f.mayLoseMirrored(offset) {
 		if err := f.SetAside(offset); err != nil {
 			return err
 		}
+	}
+	if offset < f.p.mirroredHorizon() || f.leaderRefills(offset) {
+		return f.discard(offset, gap, now)
 	}
 	return f.truncateKeeping(offset, gap, offset < f.p.view.highWatermark(), func() error {
 		return f.removeFromLocked(offset, now)
 	})
 }
 
-// mayHaveCommittedMirrored reports whether a mirror may have committed the record at offset.
-func (f *Follower) mayHaveCommittedMirrored(offset int64) bool {
+// mayLoseMirrored reports whether a mirror's follower may truncate committed records that its
+// leader has never had. The source may not have them any more.
+func (f *Follower) mayLoseMirrored(offset int64) bool {
 	p := f.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mirror.at(f.epoch) && offset < max(p.view.highWatermark(), p.mu.following.loadedEnd)
+	state := &p.mu.following
+	switch {
+	case offset >= max(p.view.highWatermark(), state.loadedEnd):
+		return false
+	case p.mirror.at(f.epoch): // A leader that had them is installing a new copy.
+		return state.matched != f.epoch+1
+	}
+	// A promotion has counted what it removes only if the replica has followed the last leader.
+	return p.mirror.copies.Load() && state.matched < f.epoch
 }
 
 // leaderRefills reports whether a mirror's leader, whose log diverges at offset, may be installing

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,7 +26,8 @@ type gapped struct {
 	end     int64
 	limit   int64 // see withhold
 	// witnessed counts the fetch responses from the first that has begun with the last batch.
-	witnessed atomic.Int64
+	witnessed     atomic.Int64
+	hidesSettings atomic.Bool // see limitOffsets
 }
 
 func startGapped(t *testing.T) *gapped {
@@ -164,6 +166,10 @@ func (g *gapped) limitOffsets(first int64) *atomic.Int64 {
 	limit := new(atomic.Int64)
 	limit.Store(first)
 	g.rewrite(func(resp kmsg.Response) {
+		described, ok := resp.(*kmsg.DescribeConfigsResponse)
+		if ok && g.hidesSettings.Load() && described.Resources[0].ResourceName == "state" {
+			described.Resources[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
+		}
 		r, ok := resp.(*kmsg.FetchResponse)
 		for i := 0; ok && i < len(r.Topics); i++ {
 			for j := range r.Topics[i].Partitions {
@@ -237,24 +243,37 @@ func TestNewCopyWaitsUntilItIsLongerThanTheLog(t *testing.T) {
 	mirror.await("consume state", 0, "^old\ncopied\nkept\nother\n$")
 }
 
-// The mirror never sees the lower delete.retention.ms.
 func TestTombstoneIsPurgedInAnOutageDuringAFirstCopy(t *testing.T) {
+	purgeUnseen(t, "the source cannot be copied",
+		func(g *gapped) { g.pointAt(nil) }, func(g *gapped) { g.pointAt(g.site) })
+}
+
+func TestTombstoneIsPurgedWhileTheSettingsAreDenied(t *testing.T) {
+	purgeUnseen(t, "lacks DESCRIBE_CONFIGS", func(g *gapped) { g.hidesSettings.Store(true) },
+		func(g *gapped) { g.hidesSettings.Store(false) })
+}
+
+// purgeUnseen lowers delete.retention.ms during a first copy, between the calls of hide and show.
+func purgeUnseen(t *testing.T, problem string, hide, show func(*gapped)) {
 	source := startCompacting(t)
 	source.write("gone", "value")
 	source.write("b", "kept")
 	source.write("c", "later")
-	source.limitOffsets(2)
+	limit := source.limitOffsets(2)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("consume state", 0, "^value\nkept\n$")
-	source.pointAt(nil)
+	hide(source)
+	mirror.await("mirror", 1, problem)
 	source.run("topic set state delete.retention.ms=1", 0)
 	tombstone := &kgo.Record{Topic: "state", Key: []byte("gone")}
 	cl := source.client(kgo.DisableIdempotentWrite())
 	must(t, cl.ProduceSync(t.Context(), tombstone).FirstErr())
 	source.compactTo("kept\nlater\n")
 	source.run("topic set state --reset delete.retention.ms", 0)
-	mirror.await("mirror", 1, "the source cannot be copied")
-	source.pointAt(source.site)
+	show(source)
+	source.run("topic set state segment.ms=2", 0)
+	mirror.await("kafka-topics --describe --topic state", 0, "segment.ms=2")
+	limit.Store(math.MaxInt64)
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("consume state", 0, "^kept\nlater\n(last\n)+$")
 }

@@ -52,6 +52,8 @@ type poll struct {
 	Round int64 `json:"round,omitempty"`
 	// Expired has the ids of deleted topics whose files need not be kept.
 	Expired []string `json:"expired,omitempty"`
+	// Unread has the ids of the topics whose delete.retention.ms is unknown, and may be 0.
+	Unread []string `json:"unread,omitempty"`
 	// Final is set for a promotion, which needs all producer ids.
 	Final bool `json:"final,omitempty"`
 	// Point has the ends of the consistent point, to find state.Plain.

@@ -73,6 +73,7 @@ func (c *copier) obey(p *poll) (problem string) {
 	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}
+	c.distrustRetentionLocked(p.Unread)
 	for _, k := range p.Install {
 		c.releaseLocked(c.copies[k])
 	}

@@ -46,6 +46,7 @@ type inventory struct {
 	hidden    map[string]bool // the internal topics that cannot be copied
 	offsets   []groupOffset   // if the source hides their topic
 	unstable  bool            // a transaction has pending ones
+	unread    []string        // the ids of the topics whose settings the login may not read
 	problems  notes
 	notCopied notes
 }
@@ -247,6 +248,7 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 			from, listed := c.layout.topics[name]
 			if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 				c.found.problems.add(name, -1, "the login lacks DESCRIBE_CONFIGS on it")
+				c.found.unread = append(c.found.unread, from.id.String())
 			}
 			if !listed || r.ErrorCode != 0 || added >= maxChangePartitions {
 				return

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -28,6 +29,21 @@ func (r *lowestRetention) note(p *progress) int64 {
 // reset forgets the earlier values, because the copy cannot have missed a removal.
 func (r *lowestRetention) reset(p *progress) {
 	r.millis.Store(p.replica.Config().DeleteRetentionMs)
+}
+
+// distrustRetentionLocked makes the copies of some topics expect a removal in their next gap.
+func (c *copier) distrustRetentionLocked(topicIDs []string) {
+	if len(topicIDs) == 0 {
+		return
+	}
+	sorted := slices.Sorted(slices.Values(topicIDs))
+	for k, p := range c.copies {
+		if _, found := slices.BinarySearch(sorted, k.Topic); found {
+			p.retention.millis.Store(0)
+			p.readyRetention.millis.Store(0)
+			p.partialRetention.millis.Store(0)
+		}
+	}
 }
 
 // mayMissRemovals reports whether the source may have removed a tombstone or a marker for records

@@ -223,7 +223,8 @@ func TestFullBackupAsksTheFollowers(t *testing.T) {
 	l := newKeptLog(s, 1)
 	l.moveTo(s, 2, 1)
 	s.flipBits()
-	s.run("backup now --full", 0)
+	// The command also reports the damage if the janitor reads an object before its follower does.
+	s.run("backup now --full", brokertest.AnyCode, "Wrote the backup")
 	s.await("backup verify", 0)
 }
 

@@ -160,7 +160,8 @@ func (m Mirror) Damaged() bool { return m.p.damaged }
 func (m Mirror) Empty() bool { return LastEpoch(m.p).Epoch < 0 }
 
 // Cut truncates the log to end before the replica leads or follows at epoch. A log with a batch of
-// an epoch above lastMirrored has been truncated already.
+// an epoch above lastMirrored has been truncated already. The removed records of clients are set
+// aside.
 func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 	p := m.p
 	if _, err := p.view.checkLeader(epoch); err == nil {
@@ -190,6 +191,10 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 	if !p.mirror.copies.Load() { // The promotion has not seen this replica.
 		if err := f.SetAside(end); err != nil {
 			return err
+		}
+	} else if p.keepsAside() && !p.cfg.Load().RollEarly {
+		if err := f.SetAside(end); err != nil { // Damage there must not stop the promotion.
+			p.logger().Warn("cannot keep the records that the promotion removes", "err", err)
 		}
 	}
 	return f.whileTruncating(end < p.view.highWatermark(),

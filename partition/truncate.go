@@ -101,15 +101,15 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 	})
 }
 
-// mayLoseMirrored reports whether a mirror's follower may truncate committed records that its
-// leader has never had. The source may not have them any more.
+// mayLoseMirrored reports whether a mirror's follower may truncate records that its leader has
+// never had. The source has committed them, also above the high watermark, and may be gone.
 func (f *Follower) mayLoseMirrored(offset int64) bool {
 	p := f.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	state := &p.mu.following
 	switch {
-	case offset >= max(p.view.highWatermark(), state.loadedEnd):
+	case offset >= f.end:
 		return false
 	case p.mirror.at(f.epoch): // A leader that had them is installing a new copy.
 		return state.matched != f.epoch+1

@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -29,4 +31,31 @@ func TestSourcesSettingElectsNoIncompleteReplica(t *testing.T) {
 	mirror.await("cluster", 1, "(?i)offline")
 	complete.Restart()
 	mirror.wantOrders("only")
+}
+
+// One of the two replicas is away, so the leader copies records that it cannot commit.
+func TestPromotionKeepsRecordsAboveTheHighWatermark(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 1)
+	source.createTopics(3, "orders")
+	mirror := startOncelog(t, 3, mirrorOf(t, source.clients()),
+		"default.replication.factor=2", "min.insync.replicas=2")
+	mirror.awaitCut(1)
+	admin := kadm.NewClient(mirror.client())
+	topics, err := admin.ListTopicsWithInternal(t.Context(), "orders", "__mirror_samples")
+	must(t, err)
+	away := mirror.cluster.Nodes[slices.IndexFunc([]int32{1, 2, 3}, func(id int32) bool {
+		return !slices.Contains(topics["__mirror_samples"].Partitions[0].Replicas, id)
+	})]
+	away.Stop()
+	for partition := range 3 {
+		source.run(fmt.Sprintf("produce orders --partition %d <plain", partition), 0)
+	}
+	mirror.await("mirror promote --force --dry-run", 0, "It would keep 3 later offsets")
+	mirror.await("mirror", 1, "too few of its replicas on the mirror are in sync")
+	source.killAll()
+	mirror.run("mirror promote --force --timeout 3s", 1, "too few of its replicas have confirmed")
+	away.Restart()
+	mirror.await("mirror promote --force", 0, "Kept 3 later offsets")
+	mirror.wantOrders("plain", "plain", "plain")
 }

@@ -116,6 +116,10 @@ type state struct {
 	node int32 // the leader; set by collect
 }
 
+// end returns the log end offset. The source has committed all of it, even if too few replicas
+// of the mirror are in sync to raise the high watermark.
+func (s *state) end() int64 { return max(s.HW, s.End) }
+
 var errNoDirector = handler.WithMessage(kerr.LeaderNotAvailable,
 	"No node directs the mirror, because %s has no leader with enough replicas.",
 	cluster.MirrorSamples)

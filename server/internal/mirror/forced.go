@@ -151,7 +151,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	for _, c := range copies {
 		f.stopped = f.stopped || c.Stopped
 		if !f.how.KeepAll && c.topic != cluster.TransactionState {
-			f.unused += max(f.ready.of(c.key)-c.HW, 0)
+			f.unused += max(f.ready.of(c.key)-c.end(), 0)
 		}
 		ends[c.topic] = append(ends[c.topic],
 			cluster.MirrorCut{End: f.endOf(c), Commit: commits[c.key]})
@@ -216,7 +216,7 @@ func (f *forcing) lacking(c copyState) int64 {
 	case f.how.KeepAll && c.ReadyEnd > 0:
 		return f.ready.of(c.key) - c.ReadyEnd
 	case f.how.KeepAll:
-		return max(f.ledger.lacking(c), f.ready.of(c.key)-max(c.HW, c.End))
+		return max(f.ledger.lacking(c), f.ready.of(c.key)-c.end())
 	case f.ledger.Cut.Ends.has(c.key):
 		return 0 // A log that lacks keys breaks the consistent point.
 	}
@@ -256,10 +256,8 @@ func (f *forcing) endOf(c copyState) int64 {
 	switch {
 	case c.topic == cluster.TransactionState: // its producers must begin anew
 		return 0
-	case whole && c.HW < c.Intact: // copied anew: later records replace earlier ones
-		return max(c.HW, c.End)
 	case whole:
-		return c.HW // Every replica that may be elected has this much.
+		return c.end()
 	}
 	end := point.Ends.of(c.key)
 	switch {
@@ -270,17 +268,17 @@ func (f *forcing) endOf(c copyState) int64 {
 			Text: "it lacks records below the consistent point; if that lasts, only " +
 				"--keep-all can promote"}}
 	case cluster.IsInternal(c.topic):
-		f.regroups = f.regroups || c.HW > end
+		f.regroups = f.regroups || c.end() > end
 	default:
-		first := max(end, min(c.Start, c.HW))
+		first := max(end, min(c.Start, c.end()))
 		// No group's offset is beyond the point, so later records outside transactions can stay.
 		if c.Plain > first {
 			f.plan.KeptOffsets += c.Plain - first
 			first = c.Plain
 			end = c.Plain
 		}
-		f.plan.RemovedOffsets += c.HW - first
-		if c.HW > first {
+		f.plan.RemovedOffsets += c.end() - first
+		if c.end() > first {
 			f.removed = append(f.removed, c.topic)
 		}
 	}

@@ -39,6 +39,10 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.HW = o.HW
 		s.End = o.End
 		s.ReadyEnd = replica.Mirror().ReadyEnd()
+		if o.HW < o.End && s.Problem == "" && lacksReplicas(&t.Partitions[k.Index], replica) {
+			s.Problem = "too few of its replicas on the mirror are in sync, so the consistent " +
+				"point stands still and no promotion can end: start their nodes"
+		}
 		if err := replica.Mirror().CheckRoom(); err != nil {
 			s.setStuck(err)
 		}
@@ -61,6 +65,10 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
+}
+
+func lacksReplicas(p *cluster.Partition, replica *partition.Partition) bool {
+	return len(p.ISR) < min(len(p.Replicas), int(replica.Config().MinInsyncReplicas))
 }
 
 // obey takes the parts of a poll that concern the fetchers, and returns the copier's problem.
@@ -218,7 +226,7 @@ func (m *Mirror) findPlain(
 	ctx context.Context, replica *partition.Partition, from int64, s *state,
 ) {
 	if replica.Mirror().History().TxnEnd <= from {
-		s.Plain = s.HW
+		s.Plain = s.End
 		return
 	}
 	p := m.copier.progressOf(s.Key)
@@ -228,12 +236,12 @@ func (m *Mirror) findPlain(
 		read.to = max(read.to, p.plain.to)
 	}
 	m.copier.mu.Unlock()
-	for b, err := range replica.Batches(min(read.to, s.HW)) {
+	for b, err := range replica.Batches(min(read.to, s.End)) {
 		if err != nil {
 			break
 		}
 		h := b.Header()
-		if h.LastOffset() >= s.HW || h.Transactional() || gapIn(&h, read.to) > 0 {
+		if h.LastOffset() >= s.End || h.Transactional() || gapIn(&h, read.to) > 0 {
 			break
 		}
 		read.to = h.LastOffset() + 1

@@ -38,7 +38,7 @@ func (l *ledger) lacking(c copyState) int64 {
 	if l.Sample != nil {
 		whole = max(whole, l.Sample.Ends.of(c.key))
 	}
-	return max(whole-max(c.HW, c.End), 0)
+	return max(whole-c.end(), 0)
 }
 
 // A reserve is a new copy on a node.

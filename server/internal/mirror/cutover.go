@@ -173,7 +173,8 @@ func (c *cutover) compareOffsets() (waiting notes) {
 	return offsetProblems(compared.copies(), own, theirs, time.Now())
 }
 
-// offsetProblems judges the answers to call.Offsets. own and source are the retentions in minutes.
+// offsetProblems judges the answers to call.Offsets. own and source are the retentions in minutes;
+// source is 0 if it is unknown.
 func offsetProblems(copies []copyState, own, source int64, now time.Time) (list notes) {
 	for _, c := range copies {
 		switch {
@@ -182,8 +183,12 @@ func offsetProblems(copies []copyState, own, source int64, now time.Time) (list 
 			list.add(c.topic, c.key.Index, leaderless)
 		case c.Problem != "":
 			list.add(c.topic, c.key.Index, c.Problem)
-		case own < source && !c.OldestCommit.IsZero() &&
-			now.Sub(c.OldestCommit).Minutes() >= float64(own):
+		case c.OldestCommit.IsZero(), now.Sub(c.OldestCommit).Minutes() < float64(own):
+		case source == 0:
+			list.add("", -1, "the offsets of an idle group would expire at once: raise "+
+				offsetsRetention+" on every node, or allow the login DESCRIBE_CONFIGS on the "+
+				"cluster, so that it can read the source's value")
+		case own < source:
 			list.add("", -1, fmt.Sprintf("the offsets of an idle group would expire at once: set "+
 				"%s=%d on every node, as on the source", offsetsRetention, source))
 		}

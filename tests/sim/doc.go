@@ -61,7 +61,7 @@
 // the faults below and a workload.Chain runs on the source, which also compacts and trims topics
 // (source_test.go). Then the clients move, or the source dies, may return empty, and the promotion
 // is forced. Only that may lose acknowledged records: those after its cut. Before it dies, the
-// source may be put back in time, delete or replace a topic, or have a compacted log copied again
+// source may be put back in time, delete, replace or restore a topic, or have a log copied again
 // (sourcepast_test.go). With "new-copies", the mirror restarts while it holds or installs such a
 // copy, or the source is put back behind the copy's gaps (newcopies_test.go).
 //

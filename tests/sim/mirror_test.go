@@ -170,7 +170,8 @@ func (x *takeover) takeOver() bool {
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:
-		pick(x.rng, x.putSourceBack, x.putSourceBack, x.forkReplicas, x.dropTopic, x.replaceTopic)()
+		pick(x.rng, x.putSourceBack, x.putSourceBack, x.forkReplicas, x.dropTopic, x.replaceTopic,
+			x.undoDeletion)()
 	case dies:
 		x.hurry()
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
@@ -93,6 +94,35 @@ func (x *takeover) dropTopic() {
 	x.mustKeep(droppedTopic)
 	x.deleteDropped()
 	sleep(x.ctx, upTo(x.rng, 6*time.Second))
+}
+
+// undoDeletion deletes a topic with a transaction, and later puts the source back to undo that.
+func (x *takeover) undoDeletion() {
+	x.filling()
+	cl, err := kgo.NewClient(append(x.clientFor("undone", false),
+		kgo.SeedBrokers(x.source.addresses()...), kgo.TransactionalID("undone"))...)
+	if err != nil {
+		panic(err)
+	}
+	committed := x.source.eventually("a transaction commits", func() error {
+		record := &kgo.Record{Topic: droppedTopic, Value: []byte("committed")}
+		return cmp.Or(cl.BeginTransaction(), cl.ProduceSync(x.ctx, record).FirstErr(),
+			cl.EndTransaction(x.ctx, kgo.TryCommit))
+	})
+	cl.Close()
+	if !committed || !x.writeToAll(droppedTopic, "last", 1) ||
+		!x.awaitCopied(droppedTopic, "last") {
+		return
+	}
+	x.mustKeep(droppedTopic)
+	disks, im := x.snapshotSource()
+	x.deleteDropped()
+	sleep(x.ctx, 6*time.Second)
+	x.trace.notef("the source is put back")
+	x.isolateSource()
+	if x.restartSource(disks, im) {
+		sleep(x.ctx, upTo(x.rng, 8*time.Second))
+	}
 }
 
 func (x *takeover) deleteDropped() {

@@ -101,6 +101,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 	if began := time.Now(); d.schedule.samples(began) {
 		s, err := d.sample(ctx, polled.trimmed())
 		if err == nil {
+			s.Kept, err = polled.endsBeside(s)
+		}
+		if err == nil {
 			d.next = s
 			d.nextOffsets = d.inventory.offsets
 		}
@@ -268,7 +271,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		return polled
 	}
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
-	if old := d.ledger; old.Sample != nil {
+	if old := d.ledger; old.Sample != nil && !old.Sample.regains(d.next) {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
 		scanned := d.link.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
 		var ranges []*txnRanges

@@ -34,10 +34,15 @@ const keepAllAdvice = ` "--force --keep-all" keeps every record and aborts what 
 func (d *director) planForced(ctx context.Context, how report.Promote) (plan, decision, error) {
 	answers, written := d.probe(ctx)
 	d.record(ctx)
+	im := d.link.node.Image()
+	l := *d.ledger
+	l.Cut = l.Cut.withReturned(d.link.memoryOf(im.Mirror()), func(topic string) bool {
+		return im.TopicByID(parseIDs([]string{topic})[0]) != nil
+	})
 	request := d.newPoll(d.ledger)
 	request.Final = true
-	if d.ledger.Cut != nil && !how.KeepAll {
-		request.Point = d.ledger.Cut.Ends
+	if l.Cut != nil && !how.KeepAll {
+		request.Point = l.Cut.Ends
 	}
 	polled := d.pollAll(ctx, request)
 	if polled.im.Mirror().SourceID == "" {
@@ -49,7 +54,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return plan{Promotion: report.Promotion{Forced: true, Waiting: waiting}}, decision{}, nil
 	}
 	remembered := d.link.memoryOf(polled.im.Mirror())
-	f := &forcing{how: how, ledger: d.ledger, memory: remembered, heard: polled.heard()}
+	f := &forcing{how: how, ledger: &l, memory: remembered, heard: polled.heard()}
 	f.ready, _ = d.ledger.Ready.with(polled.nodes)
 	ends, err := f.decide(polled.copies())
 	d.install(ctx, f.installs)

@@ -21,11 +21,24 @@ type sample struct {
 	Before   []int64  // the first pass
 	Ends     offsets  // the others
 	Starts   offsets  // of the source's logs, as they were before the first pass
+	// Kept has the mirror's own ends of the topics that the source has deleted. Such a topic
+	// returns if the source is put back, and its records are then older than the sample.
+	Kept offsets `json:",omitempty"`
 }
 
 // precedes reports whether an offset in the transaction log is below the first pass.
 func (s *sample) precedes(shard int32, offset int64) bool {
 	return offset != none && int(shard) < len(s.Before) && offset < s.Before[shard]
+}
+
+// regains reports whether a later sample has a topic that the source had deleted.
+func (s *sample) regains(next *sample) bool {
+	for topic := range s.Kept {
+		if next.Ends[topic] != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // A commit is a transaction that has a PrepareCommit record.
@@ -110,6 +123,7 @@ func (l *ledger) limits() (floor, starts offsets) {
 		floor[topic] = slices.Clone(ends)
 		if l.Cut != nil && topic != l.Sample.Log {
 			// The consistent point is never beyond the sample.
+			copy(floor[topic], l.Cut.Kept[topic])
 			copy(floor[topic], l.Cut.Ends[topic])
 		}
 	}

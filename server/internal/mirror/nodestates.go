@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -45,6 +46,21 @@ func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
 // heard from the source since the sample may have other records at those offsets.
 func (p *state) has(s *sample, end int64, asked time.Time) bool {
 	return !p.Stopped && end >= s.Ends.of(p.Key) && p.Silence <= max(asked.Sub(s.Time), 0)
+}
+
+// endsBeside returns the high watermarks of the topics that a sample lacks.
+func (c *nodeStates) endsBeside(s *sample) (ends offsets, err error) {
+	ends = offsets{}
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		switch state := c.states[k]; {
+		case s.Ends[k.Topic] != nil:
+		case state == nil:
+			err = topicError{t.Name, k.Index, errors.New(leaderless)}
+		default:
+			ends[k.Topic] = append(ends[k.Topic], state.HW)
+		}
+	})
+	return ends, err
 }
 
 // partition returns the metadata of a partition that c.im has.

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ type consistentPoint struct {
 	Time     time.Time // nothing before it is lost
 	Ends     offsets
 	Starts   offsets    // see sample
+	Kept     offsets    `json:",omitempty"` // see sample
 	Unstable []position // the start of each run that is open at the consistent point
 	// Commit has the runs that are open at the consistent point and belong to kept transactions.
 	// The others are aborted.
@@ -24,6 +26,22 @@ type consistentPoint struct {
 func (p *consistentPoint) isBrokenBy(c copyState) bool {
 	// A forced promotion empties the transaction log.
 	return c.topic != cluster.TransactionState && p.Ends.has(c.key) && p.Ends.of(c.key) < c.Intact
+}
+
+// withReturned returns the point with the deleted topics that the source has again. Without an end,
+// a topic would count as newer than the point. p may be nil.
+func (p *consistentPoint) withReturned(m *memory, exists func(id string) bool) *consistentPoint {
+	if p == nil {
+		return nil
+	}
+	next := *p
+	next.Ends = maps.Clone(p.Ends)
+	for topic, ends := range p.Kept {
+		if exists(topic) && !m.keeps(topic) {
+			next.Ends[topic] = ends
+		}
+	}
+	return &next
 }
 
 // A pointFinder raises the offsets of a sample until these rules hold:
@@ -113,7 +131,9 @@ func (c *pointFinder) consume(offsets []position) {
 // saves records outside transactions, among them the output of a group that has committed below the
 // consistent point.
 func (c *pointFinder) result() *consistentPoint {
-	result := &consistentPoint{Time: c.from.Time, Ends: offsets{}, Starts: c.from.Starts}
+	result := &consistentPoint{
+		Time: c.from.Time, Ends: offsets{}, Starts: c.from.Starts, Kept: c.to.Kept,
+	}
 	completed := map[int64]bool{}
 	aborted := map[int64]bool{}
 	for topic, ends := range c.to.Ends {

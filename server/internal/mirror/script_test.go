@@ -198,7 +198,8 @@ func (s *script) force(a args) (out string) {
 	l := &ledger{Sample: &sample{Time: s.now}, Heard: s.now.Add(a.duration("stored-heard"))}
 	l.Sample.Ends = a.column("sampled")
 	if !a.HasArg("no-point") {
-		l.Cut = &consistentPoint{Time: s.now, Ends: a.column("point")}
+		l.Cut = &consistentPoint{Time: s.now, Ends: a.column("point"), Kept: a.column("kept")}
+		l.Cut = l.Cut.withReturned(s.memory, func(string) bool { return true })
 	}
 	if a.HasArg("replaced") {
 		l.Cut.Ends[a.text("replaced")] = []int64{1}

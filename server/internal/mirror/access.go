@@ -20,7 +20,8 @@ import (
 
 // access returns the encoded ACLs and quotas. What cannot be read stays as it was copied.
 func (c *settingsCopy) access(copied []byte) ([]byte, error) {
-	a, err := cluster.DecodeAccess(copied)
+	old, err := cluster.DecodeAccess(copied)
+	a := old
 	if err == nil {
 		err = c.readACLs(&a)
 	}
@@ -32,6 +33,9 @@ func (c *settingsCopy) access(copied []byte) ([]byte, error) {
 	}
 	if err == nil {
 		err = c.noteUsers()
+	}
+	if err == nil {
+		a, err = c.restrict(old, a)
 	}
 	if len(a.ACLs) > 0 && !c.link.node.Config().AuthorizerEnabled() {
 		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
@@ -60,7 +64,7 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 		c.lacksRight("the ACLs", resp.ErrorCode, "DESCRIBE on the cluster")
 		return nil
 	}
-	byText := map[string]security.ACL{}
+	a.ACLs = nil
 	for _, r := range resp.Resources {
 		for _, e := range r.ACLs {
 			acl := security.ACL{
@@ -71,13 +75,9 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 			if err := (cluster.Access{ACLs: []security.ACL{acl}}).Check(); err != nil {
 				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v", err))
 			} else {
-				byText[acl.String()] = acl
+				a.ACLs = append(a.ACLs, acl)
 			}
 		}
-	}
-	a.ACLs = nil
-	for _, text := range slices.Sorted(maps.Keys(byText)) {
-		a.ACLs = append(a.ACLs, byText[text])
 	}
 	return nil
 }

@@ -159,6 +159,11 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
 	next := &change.Next
 	if result.drop != nil {
+		var names []string
+		for _, id := range parseIDs(result.drop) {
+			names = append(names, result.im.TopicByID(id).Name)
+		}
+		next.Access = withoutDenialsOf(names, next.Access, d.inventory.acls)
 		removal := cluster.MirrorChange{Next: *next, Delete: parseIDs(result.drop)}
 		if _, err := d.link.change(ctx, removal); err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/prose"
+	"oncelog/security"
 )
 
 const (
@@ -47,6 +48,8 @@ type inventory struct {
 	offsets   []groupOffset   // if the source hides their topic
 	unstable  bool            // a transaction has pending ones
 	unread    []string        // the ids of the topics whose settings the login may not read
+	acls      []security.ACL  // the source's own
+	putBack   bool            // the source had lost records or partitions
 	problems  notes
 	notCopied notes
 }
@@ -77,69 +80,71 @@ func (d *director) copySettings(ctx context.Context) error {
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
-	err = c.followDeletions(time.Since(d.began), d.ledger.Cut)
-	change := cluster.MirrorChange{Next: d.link.node.Image().Mirror()}
-	old := change.Next
-	change.Next.SourceID = l.clusterID
-	known := d.link.memoryOf(old)
-	brokers, complete := c.describeBrokers()
-	c.defaults = known.Defaults.with(brokers)
-	if err == nil {
-		err = c.findHidden()
+	if err := c.followDeletions(time.Since(d.began), d.ledger.Cut); err != nil {
+		return err
 	}
-	if err == nil {
-		change.Topics, err = c.changedTopics()
-	}
-	if err == nil {
-		change.Topics = d.withoutDoubtfulLimits(c, change.Topics)
-	}
-	if err == nil {
-		change.Groups, err = c.changedGroups()
-	}
-	if err == nil {
-		change.Next.Access, err = c.access(change.Next.Access)
-	}
+	old := d.link.node.Image().Mirror()
+	change, err := d.readSettings(c, old)
 	if err != nil {
 		return err
 	}
-	next := *known
-	if next.diverges() && !slices.Equal(old.Access, change.Next.Access) {
-		change.Next.Access = old.Access
-		c.found.notCopied.add("", -1, "changes of ACLs and quotas, while a partition has diverged")
-	}
-	d.link.logRemovedACLs(old.Access, change.Next.Access)
-	next.Defaults = c.defaults
-	next.Denied = c.denied
-	if c.found.blind {
-		next.Denied = []string{allTopics}
-	}
-	if settings := highestSettings(brokers); len(settings) > 0 &&
-		(complete || known.Settings == nil) {
-		next.Settings = settings
-	}
-	change.Next.Plan = next.encode()
-	if len(change.Topics)+len(change.Groups) > 0 || !maps.Equal(known.Settings, next.Settings) ||
-		!maps.EqualFunc(known.Defaults, next.Defaults, maps.Equal) ||
-		!slices.Equal(known.Denied, next.Denied) ||
-		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) ||
+	if len(change.Topics)+len(change.Groups) > 0 || !reflect.DeepEqual(old, change.Next) ||
 		d.link.node.Image().LacksCopiedACL() {
+		d.link.logRemovedACLs(old.Access, change.Next.Access)
 		refused, err := d.link.change(ctx, change)
 		if err != nil {
 			return err
 		}
-		for _, name := range slices.Sorted(maps.Keys(refused)) {
-			c.found.problems.add(name, -1, "it cannot be set up on the mirror: "+refused[name])
-		}
-		if len(refused) > 0 && len(next.Deleted) > 0 {
-			c.found.problems.add("", -1, "the deleted topics that the mirror keeps count against "+
-				"its limits: raise those, or lower "+graceSetting)
-		}
+		c.noteRefusals(refused)
 	}
 	if !reflect.DeepEqual(d.inventory.offsets, c.found.offsets) {
 		d.offsetsStill = time.Now()
 	}
 	d.inventory = &c.found
 	return nil
+}
+
+// readSettings returns the change that follows a state of the mirror.
+func (d *director) readSettings(
+	c *settingsCopy, old cluster.Mirror,
+) (change cluster.MirrorChange, err error) {
+	change.Next = old
+	change.Next.SourceID = c.layout.clusterID
+	next := *d.link.memoryOf(old)
+	brokers, complete := c.describeBrokers()
+	c.defaults = next.Defaults.with(brokers)
+	err = c.findHidden()
+	if err == nil {
+		change.Topics, err = c.changedTopics()
+	}
+	if err == nil {
+		change.Topics = d.withoutDoubtfulLimits(c, change.Topics)
+		change.Groups, err = c.changedGroups()
+	}
+	if err == nil {
+		change.Next.Access, err = c.access(old.Access)
+	}
+	next.Defaults = c.defaults
+	next.Denied = c.denied
+	if c.found.blind {
+		next.Denied = []string{allTopics}
+	}
+	if settings := highestSettings(brokers); len(settings) > 0 &&
+		(complete || next.Settings == nil) {
+		next.Settings = settings
+	}
+	change.Next.Plan = next.encode()
+	return change, err
+}
+
+func (c *settingsCopy) noteRefusals(refused map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(refused)) {
+		c.found.problems.add(name, -1, "it cannot be set up on the mirror: "+refused[name])
+	}
+	if len(refused) > 0 && len(c.link.memory().Deleted) > 0 {
+		c.found.problems.add("", -1, "the deleted topics that the mirror keeps count against "+
+			"its limits: raise those, or lower "+graceSetting)
+	}
 }
 
 // lookUp asks a broker for topics by name, which tells a missing topic from a hidden one.

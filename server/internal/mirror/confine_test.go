@@ -1,0 +1,77 @@
+package mirror
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/security"
+)
+
+// aclsOf reads words such as "+bob:shop.*", which allow or deny a user to read topics.
+func aclsOf(text string) (acls []security.ACL) {
+	for _, word := range strings.Fields(text) {
+		user, topic, _ := strings.Cut(word[1:], ":")
+		a := denial(security.ACL{
+			Principal: "User:" + user, Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
+		}, topic)
+		if prefix, ok := strings.CutSuffix(topic, "*"); ok && prefix != "" {
+			a.Resource.Name = prefix
+			a.Pattern = kmsg.ACLResourcePatternTypePrefixed
+		}
+		if word[0] == '+' {
+			a.Permission = kmsg.ACLPermissionTypeAllow
+		}
+		acls = append(acls, a)
+	}
+	return acls
+}
+
+func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
+	const pay = "shop.pay"
+	kept := aclChange{unlisted: []string{pay}}
+	frozen := aclChange{frozen: true}
+	added := aclChange{frozen: true, added: []string{pay}}
+	for name, c := range map[string]struct {
+		aclChange
+		copied, source, earlier string
+		readers                 string // of pay
+	}{
+		"a listed topic":      {aclChange{}, "+bob:shop.* -bob:shop.pay", "+bob:shop.*", "", "bob"},
+		"a denial is removed": {kept, "+*:shop.* -bob:shop.p*", "+*:shop.*", "", "ann"},
+		"a right is added":    {kept, "+ann:shop.pay", "+ann:shop.* +bob:*", "", "ann"},
+		"a right is removed":  {kept, "+ann:* +bob:*", "+ann:*", "", "ann"},
+		"the last ACL is removed": {
+			aclChange{unlisted: []string{pay}, opensEmpty: true}, "+ann:shop.pay", "", "", "",
+		},
+		"an earlier source lacks a right": {frozen, "+ann:* +bob:*", "+ann:*", "", "ann bob"},
+		"an earlier source has a right":   {frozen, "+ann:*", "+ann:* +bob:*", "", "ann"},
+
+		"a later denial": {frozen, "+*:*", "+*:* -bob:shop.*", "", "ann"},
+		"a revocation":   {frozen, "+ann:* +bob:*", "+ann:*", "+ann:* +bob:*", "ann"},
+		"a new topic":    {added, "+ann:* +bob:shop.*", "+ann:* +bob:shop.x", "", "ann"},
+		"unknown ACLs":   {added, "+ann:* +bob:shop.*", "", "", ""},
+	} {
+		change := c.aclChange
+		change.copied = aclsOf(c.copied)
+		change.source = aclsOf(c.source)
+		change.earlier = aclsOf(c.earlier)
+		for pass := range 2 {
+			change.copied = change.next()
+			change.added = nil
+			authorizer := security.Authorizer{AllowIfNoACL: change.opensEmpty}
+			var readers []string
+			for _, user := range []string{"ann", "bob"} {
+				if authorizer.Authorize(aclSetOf(change.copied),
+					security.Subject{Principal: "User:" + user}, kmsg.ACLOperationRead,
+					topicResource(pay)).Allowed {
+					readers = append(readers, user)
+				}
+			}
+			if got := strings.Join(readers, " "); got != c.readers {
+				t.Errorf("%s, pass %d: the readers are %q, want %q", name, pass, got, c.readers)
+			}
+		}
+	}
+}

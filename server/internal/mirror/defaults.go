@@ -1,11 +1,16 @@
 package mirror
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
 )
 
 // A broker describes a topic with its own defaults, and applies those to its own replicas. So where
@@ -76,12 +81,17 @@ func defaultsOf(told map[string]string) map[string]string {
 // broker that is down may be the one that keeps most.
 type sourceDefaults map[int32]map[string]string
 
+// anyBroker has the defaults that the source has given its topics, if the login may not read the
+// settings of brokers.
+const anyBroker = -1
+
 // with returns the defaults after some brokers have told their settings.
 func (s sourceDefaults) with(brokers map[int32]map[string]string) sourceDefaults {
 	next := sourceDefaults{}
 	maps.Copy(next, s)
 	for id, told := range brokers {
 		next[id] = defaultsOf(told)
+		delete(next, anyBroker)
 	}
 	return next
 }
@@ -124,14 +134,16 @@ func keepingMore(name, a, b string) string {
 	return b
 }
 
+// keepsLess reports whether the value a of a default removes records that b keeps.
+func keepsLess(name, a, b string) bool { return keepingMore(name, a, b) != keepingMore(name, a, a) }
+
 // lowerDefaults names the defaults that keep less on a node of the mirror than on the source.
 func (c *nodeStates) lowerDefaults(source sourceDefaults) (list notes) {
-	for _, name := range keepingDefaults {
-		theirs, uneven := source.keepingMost(name)
+	lost := c.lostDefaults(source)
+	for _, name := range slices.Sorted(maps.Keys(lost)) {
+		theirs := lost[name]
 		for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
-			own, told := c.nodes[id].Defaults[name]
-			if told && (theirs != "" || uneven) &&
-				keepingMore(name, own, theirs) != keepingMore(name, own, own) {
+			if own, told := c.nodes[id].Defaults[name]; told && keepsLess(name, own, theirs) {
 				list.add("", -1, fmt.Sprintf("the default %s=%s. It is %s here, so new topics "+
 					"keep less. Set it on every node", name, theirs, own))
 			}
@@ -142,4 +154,44 @@ func (c *nodeStates) lowerDefaults(source sourceDefaults) (list notes) {
 			"mirror compacts records that the source keeps")
 	}
 	return list
+}
+
+// lostDefaults returns the source's values of the defaults that keep less on a node of the mirror.
+func (c *nodeStates) lostDefaults(source sourceDefaults) map[string]string {
+	lost := map[string]string{}
+	for _, name := range keepingDefaults {
+		theirs, uneven := source.keepingMost(name)
+		for _, a := range c.nodes {
+			own, told := a.Defaults[name]
+			if told && (theirs != "" || uneven) && keepsLess(name, own, theirs) {
+				lost[name] = theirs
+			}
+		}
+	}
+	return lost
+}
+
+// pinDefaults makes those defaults settings of each topic. It does not need the source, because a
+// node may restart without a setting after the source is gone.
+func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
+	im := d.link.node.Image()
+	lost := polled.lostDefaults(d.link.memoryOf(im.Mirror()).Defaults)
+	if len(lost) == 0 {
+		return nil
+	}
+	change := cluster.MirrorChange{Next: im.Mirror()}
+	for t := range im.Topics() {
+		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		pinned := maps.Clone(lost)
+		maps.Copy(pinned, own)
+		if len(pinned) > len(own) && t.Name != cluster.MirrorSamples {
+			change.Topics = append(change.Topics,
+				cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: pinned})
+		}
+	}
+	if change.Topics == nil {
+		return nil
+	}
+	_, err := d.link.change(ctx, change)
+	return err
 }

@@ -91,6 +91,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 	}
 	polled := d.record(ctx)
 	d.rememberStops(ctx, polled)
+	_ = d.pinDefaults(ctx, polled) // The next round repeats it.
 	d.release(ctx, polled)
 	d.summarize(polled)
 	if began := time.Now(); d.schedule.copiesSettings(began) {

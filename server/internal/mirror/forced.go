@@ -33,7 +33,9 @@ const keepAllAdvice = ` "--force --keep-all" keeps every record and aborts what 
 // planForced uses what the mirror has.
 func (d *director) planForced(ctx context.Context, how report.Promote) (plan, decision, error) {
 	answers, written := d.probe(ctx)
-	d.record(ctx)
+	if err := d.pinDefaults(ctx, d.record(ctx)); err != nil {
+		return plan{}, decision{}, err
+	}
 	im := d.link.node.Image()
 	l := *d.ledger
 	l.Cut = l.Cut.withReturned(d.link.memoryOf(im.Mirror()), func(topic string) bool {

@@ -56,16 +56,17 @@ type inventory struct {
 
 // A settingsCopy is one pass over the source's topics, groups, ACLs and quotas.
 type settingsCopy struct {
-	link        *link
-	previous    *inventory      // of the last pass; may be nil
-	needsStable bool            // see director
-	uneven      map[string]bool // see nodeStates.unevenDefaults
-	ctx         context.Context
-	layout      *layout
-	defaults    sourceDefaults
-	shareGroups []string
-	denied      []string // see memory.Denied
-	found       inventory
+	link          *link
+	previous      *inventory      // of the last pass; may be nil
+	needsStable   bool            // see director
+	uneven        map[string]bool // see nodeStates.unevenDefaults
+	ctx           context.Context
+	layout        *layout
+	defaults      sourceDefaults
+	topicDefaults map[string]string // see anyBroker
+	shareGroups   []string
+	denied        []string // see memory.Denied
+	found         inventory
 }
 
 // copySettings brings the metadata in line with the source's.
@@ -76,7 +77,7 @@ func (d *director) copySettings(ctx context.Context) error {
 	}
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
-		ctx: ctx, layout: l,
+		ctx: ctx, layout: l, topicDefaults: map[string]string{},
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
@@ -123,6 +124,10 @@ func (d *director) readSettings(
 	}
 	if err == nil {
 		change.Next.Access, err = c.access(old.Access)
+	}
+	if _, inferred := c.defaults[anyBroker]; len(c.topicDefaults) > 0 &&
+		(inferred || len(c.defaults) == 0) {
+		c.defaults[anyBroker] = c.topicDefaults
 	}
 	next.Defaults = c.defaults
 	next.Denied = c.denied
@@ -289,6 +294,9 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 		own, known := c.link.node.Config().DescribeTopic(e.Name, nil)
 		family, _, _ := strings.Cut(e.Name, ".")
 		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
+		if !explicit && e.Value != nil && slices.Contains(keepingDefaults, e.Name) {
+			c.topicDefaults[e.Name] = *e.Value
+		}
 		if most, uneven := c.defaults.keepingMost(e.Name); uneven && !explicit {
 			e.Value = &most
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/config"
 	"oncelog/log"
 )
 
@@ -38,6 +39,7 @@ type mirrorState struct {
 	retained       atomic.Bool               // see Retain
 	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
 	unkeptAt       atomic.Pointer[time.Time] // see UnkeptAt
+	compactsAfter  atomic.Pointer[time.Time] // see postponeCompactionLocked
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }
@@ -92,6 +94,26 @@ func (m Mirror) KeepFrom(offset int64) {
 	}
 }
 
+// postponeCompactionLocked gives settings that compact more the grace period of a deletion, because
+// they may be a mistake that the source undoes.
+func (p *Partition) postponeCompactionLocked(old, next *config.Topic) {
+	if old != nil && old.Mirrored && p.mirror.copies.Load() && p.log.Size() > 0 &&
+		next.CleanupCompact &&
+		(!old.CleanupCompact || next.MinCompactionLagMs < old.MinCompactionLagMs) {
+		now := p.env.clock.At(time.Now())
+		p.mirror.compactsAfter.Store(new(now.Add(p.env.dir.asideLifetime())))
+	}
+}
+
+// compactionDelay returns how long that still lasts. A promotion ends it.
+func (s *mirrorState) compactionDelay(now time.Time) time.Duration {
+	after := s.compactsAfter.Load()
+	if after == nil || !s.copies.Load() {
+		return 0
+	}
+	return max(after.Sub(now), 0)
+}
+
 // Trim raises the leader's log start offset, at most to the high watermark. It does nothing once
 // the promotion is complete.
 func (m Mirror) Trim(offset int64) (err error) {
@@ -125,7 +147,8 @@ func (m Mirror) trim(offset int64, now time.Time) (unexpired bool, _ error) {
 type History struct {
 	Horizon   int64 // the removal horizon; see removals.go
 	TxnEnd    int64 // no batch at or above it belongs to a transaction
-	Compacted bool  // the log may lack records
+	Compacted bool  // the log may lack records, now or later
+	HasGaps   bool  // the log has been compacted, here or on the source
 }
 
 // History returns the history of the replica's log.
@@ -136,7 +159,8 @@ func (m Mirror) History() History {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return History{
-		p.horizon.Since(0).Horizon, p.producers.txnEnd, compacted || p.cfg.Load().CleanupCompact,
+		Horizon: p.horizon.Since(0).Horizon, TxnEnd: p.producers.txnEnd,
+		Compacted: compacted || p.cfg.Load().CleanupCompact, HasGaps: compacted,
 	}
 }
 

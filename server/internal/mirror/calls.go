@@ -102,8 +102,10 @@ type state struct {
 	Diverged   bool          `json:"diverged,omitempty"`
 	Proven     bool          `json:"proven,omitempty"`
 	Installing bool          `json:"installing,omitempty"`
-	Stuck      bool          `json:"stuck,omitempty"`    // the ready copy cannot be installed
-	ReadyEnd   int64         `json:"readyEnd,omitempty"` // of the ready copy, or 0
+	Stuck      bool          `json:"stuck,omitempty"`     // the ready copy cannot be installed
+	ReadyEnd   int64         `json:"readyEnd,omitempty"`  // of the ready copy, or 0
+	HasGaps    bool          `json:"gaps,omitempty"`      // see partition.History.HasGaps
+	Recopying  bool          `json:"recopying,omitempty"` // a new copy is due, or is incomplete
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.
 	Plain        int64     `json:"plain,omitempty"`

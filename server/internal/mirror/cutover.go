@@ -117,7 +117,8 @@ func (c *cutover) checkInstalls() notes {
 	ready, _ := readyEnds{}.with(c.polled.nodes)
 	return c.polled.unless(func(s *state) bool {
 		dropped := remembered.keeps(s.Key.Topic) && !remembered.Deleted[s.Key.Topic].Doubtful
-		return dropped || !s.Installing && s.HW >= max(ready.of(s.Key), min(s.End, s.Intact))
+		return dropped ||
+			!s.Installing && !s.Recopying && s.HW >= max(ready.of(s.Key), min(s.End, s.Intact))
 	}, errInstalling.Error())
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -59,14 +60,15 @@ type fetcher struct {
 	byID         map[slotKey]*slot
 	moved        []*slot // since the last request
 	session      int32
-	sessionEpoch int32     // 0 if the next request lists all partitions
-	nextRetry    time.Time // of any slot; zero if none waits
-	asked        time.Time // when the last request was sent; its response may be that old
-	answered     time.Time // when the last response arrived
-	woken        time.Time // when a response last followed a long silence
-	noted        time.Time // when idle slots were last noted as caught up
-	round        int64     // the last comparison that the director has asked for
-	compares     bool      // the last request has a partition that is being compared
+	sessionEpoch int32       // 0 if the next request lists all partitions
+	nextRetry    time.Time   // of any slot; zero if none waits
+	asked        time.Time   // when the last request was sent; its response may be that old
+	answered     time.Time   // when the last response arrived
+	woken        time.Time   // when a response last followed a long silence
+	noted        time.Time   // when idle slots were last noted as caught up
+	round        int64       // the last comparison that the director has asked for
+	thinned      thinnedLogs // as of the last comparisons
+	compares     bool        // the last request has a partition that is being compared
 	turn         int
 	behind       int // the partitions for which the last response had more
 }
@@ -182,6 +184,10 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	}
 	if round := f.copier.round.Load(); round != f.round {
 		f.round = round
+		f.restartAll()
+	}
+	if thinned := f.link.memory().Thinned; !maps.EqualFunc(thinned, f.thinned, maps.Equal) {
+		f.thinned = thinned
 		f.restartAll()
 	}
 	f.asked = time.Now()

@@ -19,6 +19,7 @@ type memory struct {
 	Deleted  map[string]deletion        `json:"deletedTopics,omitempty"`  // by topic id
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
+	Thinned  thinnedLogs                `json:"thinned,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.

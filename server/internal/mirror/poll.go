@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -50,6 +51,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
+		s.HasGaps = history.HasGaps
 		open, err := openProducers(replica)
 		for _, p := range open {
 			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
@@ -169,6 +171,7 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 	s.Compared = p.compared
 	s.Diverged = p.diverged
 	s.Proven = p.proven
+	s.Recopying = p.replacement.Load() != p.ready.Load()
 	s.Installing = p.installing.Load() && p.installErr == nil
 	if p.installErr != nil {
 		s.setStuck(p.installErr)
@@ -192,6 +195,9 @@ func (m *memory) amend(s *state, round int64) {
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
 		s.Stopped = true
 		s.Problem = diverged(end).Error()
+	} else if m.Thinned.has(s.Key, s.Intact) && s.Start < s.end() {
+		s.Recopying = true
+		s.Problem = cmp.Or(s.Problem, thinnedText)
 	}
 }
 

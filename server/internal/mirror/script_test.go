@@ -24,6 +24,7 @@ func TestScripts(t *testing.T) {
 			commands := map[string]func(args) string{
 				"round": s.round, "topics": s.topics, "poll": s.poll, "force": s.force,
 				"cutover": s.cutover, "offsets": s.offsets, "release": s.release,
+				"thin": s.thin,
 			}
 			a := args{t, td}
 			s.now = s.now.Add(a.duration("after"))
@@ -142,6 +143,7 @@ func (s *script) copies(a args) (copies []copyState) {
 				ReadyEnd: l.number("ready"), Installing: l.HasArg("installing"),
 				Reading: l.HasArg("reading"), Stuck: l.HasArg("stuck"),
 				Silence:   max(l.duration("silence"), time.Millisecond),
+				HasGaps:   l.HasArg("gaps"),
 				node:      int32(l.number("leader")),
 				SourceEnd: cmp.Or(l.number("source-end"), l.number("sampled")),
 			}
@@ -259,4 +261,11 @@ func (s *script) release(a args) string {
 		topics = append(topics, k.Topic)
 	}
 	return fmt.Sprintf("install=%v resample=%t", topics, resample)
+}
+
+// thin polls the logs. The settings of the topic in the argument relaxed begin to keep more.
+func (s *script) thin(a args) string {
+	s.memory.Thinned = s.memory.Thinned.after(s.copies(a), []string{a.text("relaxed")},
+		a.column("sampled"))
+	return fmt.Sprint(s.memory.Thinned)
 }

@@ -120,6 +120,7 @@ func (d *director) readSettings(
 	}
 	if err == nil {
 		change.Topics = d.withoutDoubtfulLimits(c, change.Topics)
+		next.Thinned = d.findThinned(c.ctx, next.Thinned, change.Topics)
 		change.Groups, err = c.changedGroups()
 	}
 	if err == nil {

@@ -156,6 +156,8 @@ func (f *fetcher) concludeLocked(x *slot) error {
 		f.beginRecopyLocked(x, c.start, compactedEnd)
 	case c != nil && x.staged == nil && f.hasDoubtfulGaps(x):
 		f.beginRecopyLocked(x, c.start, "may have lost uncopied records")
+	case c != nil && x.staged == nil && f.isThinned(x):
+		f.beginRecopyLocked(x, c.start, "now keeps more of it")
 	}
 	return nil
 }

@@ -1,0 +1,105 @@
+package mirror
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// These tests undo a mistake on the source, or lose a setting of the mirror.
+
+func TestDeletedTopicReturnsWithItsSource(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "other")
+	source.run("produce orders --transaction <c", 0)
+	putBack := source.keepDisk()
+	source.run("produce orders --transaction <d", 0)
+	mirror.wantOrders("a", "b", "c", "d")
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 0, "orders: the source has deleted it")
+	mirror.awaitCutAfter(time.Now())
+	putBack()
+	mirror.await("mirror", 1, "orders-0: the source no longer has what was copied")
+	source.killAll()
+	mirror.run("mirror promote --force --accept-loss", 0, "Removed 0 later offsets")
+	mirror.wantOrders("a", "b", "c", "d")
+}
+
+func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
+	g := startCompacting(t)
+	g.run("topic set state cleanup.policy=delete", 0)
+	g.write("a", "old")
+	g.write("a", "new")
+	g.write("d", "last")
+	g.run("topic create witness cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
+	mirror.awaitCut(2)
+	g.run("topic set state cleanup.policy=compact", 0)
+	mirror.await("topic describe state", 0, `cleanup.policy\W+compact`)
+	for _, value := range []string{"x", "y", "z"} { // The cleaner gets to this topic later.
+		g.run("produce witness --key k <"+value, 0)
+	}
+	mirror.await("consume witness", 0, "^y\nz\n$")
+	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.await("consume state", 0, "^new\nlast\n$")
+}
+
+func TestLogIsCopiedAgainIfTheSourceStopsCompactingIt(t *testing.T) {
+	g := startCompacting(t)
+	g.run("topic set state cleanup.policy=delete", 0)
+	g.write("a", "old")
+	g.write("a", "new")
+	g.write("d", "last")
+	putBack := g.keepDisk()
+	g.run("topic set state cleanup.policy=compact", 0)
+	g.await("consume state", 0, "^new\nlast\n$")
+	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()))
+	mirror.await("consume state", 0, "^new\nlast\n$")
+	putBack()
+	mirror.await("mirror", 1, "state-0: .*write a record")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "state-0")
+	mirror.run("mirror promote --force", 1, "has stopped compacting")
+	g.write("e", "later")
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("consume state", 0, "^old\nnew\nlast\nlater\n$")
+}
+
+func TestTopicsKeepADefaultThatTheMirrorLoses(t *testing.T) {
+	t.Parallel()
+	const forever = "log.retention.ms=-1"
+	source := startOncelog(t, 1, forever)
+	source.run("topic create orders", 0)
+	mirror := newOncelog(t, 1, mirrorOf(t, source.clients()), forever)
+	mirror.cluster.Start()
+	mirror.awaitCut(1)
+	source.killAll()
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Set("log.retention.ms=60000")
+	mirror.cluster.Nodes[0].Restart()
+	mirror.run("mirror promote --force", 0)
+	mirror.run("topic describe orders", 0, `retention.ms\W+(-1|forever|unlimited)`)
+}
+
+func TestDeletedTopicKeepsItsDenial(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true",
+	}
+	const denial = " --deny-principal User:bob --operation Read --topic pay"
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders", "pay")
+	source.run("kafka-acls --add --allow-principal User:* --operation All --topic *", 0)
+	source.run("kafka-acls --add"+denial, 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.awaitCut(2)
+	source.run("kafka-topics --delete --topic pay", 0)
+	source.run("kafka-acls --remove --force"+denial, 0)
+	source.run("kafka-acls --add --allow-principal User:ann --operation Read --topic orders", 0)
+	mirror.await("kafka-acls --list", 0, "User:ann", "User:bob.*DENY")
+	mirror.run("mirror promote", 0, "without loss")
+	if out := mirror.run("kafka-acls --list", 0); strings.Contains(out, "bob") {
+		t.Errorf("the denial has outlasted its topic:\n%s", out)
+	}
+}

@@ -103,3 +103,25 @@ func TestDeletedTopicKeepsItsDenial(t *testing.T) {
 		t.Errorf("the denial has outlasted its topic:\n%s", out)
 	}
 }
+
+func TestRightThatReturnsWithTheSourceIsNotCopied(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	const right = " --allow-principal User:bob --operation Read --topic orders"
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders")
+	source.run("kafka-acls --add"+right, 0)
+	putBack := source.keepDisk()
+	source.run("kafka-acls --remove --force"+right, 0)
+	source.run("produce orders <secret", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.wantOrders("secret")
+	mirror.cluster.Nodes[0].Stop()
+	putBack()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror", 1, "Not copied: ACLs that allow more", " 0 ACLs")
+}

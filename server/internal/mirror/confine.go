@@ -13,18 +13,16 @@ import (
 )
 
 // The source's ACLs suit the source's topics. The mirror also has topics that the source has
-// deleted, and keeps its ACLs while those of the source may be outdated. Neither may let a user
-// read records that the source has never allowed them. So the mirror adds denials of its own.
+// deleted, and records that a restore has undone together with later ACLs. Neither may let a user
+// read records that the source has never allowed them.
 
 // An aclChange is what the mirror's next ACLs depend on. Its methods are pure.
 type aclChange struct {
 	copied []security.ACL
-	source []security.ACL // nil if it is unknown
-	// frozen means that the source's ACLs are unknown, or may be from an earlier time.
-	frozen bool
-	// earlier has the source's ACLs of the last pass, if those were frozen too. What it has
-	// removed since then is no effect of a restore.
-	earlier []security.ACL
+	source []security.ACL
+	// doubted means that the source's ACLs may be from an earlier time. The mirror then allows only
+	// what both they and its own allow. If blind is set too, they are unknown.
+	doubted, blind bool
 
 	unlisted   []string // the topics that only the mirror has
 	added      []string // the topics that only the source has
@@ -32,15 +30,39 @@ type aclChange struct {
 }
 
 func (c aclChange) next() []security.ACL {
-	if !c.frozen {
+	if !c.doubted {
 		return sortedACLs(c.source, c.confine(c.unlisted, c.source, c.copied))
 	}
-	revoked := slices.DeleteFunc(without(c.earlier, c.source),
-		func(a security.ACL) bool { return !allows(a) })
-	denials := slices.DeleteFunc(slices.Clone(c.source), allows)
-	acls := append(without(c.copied, revoked), denials...)
-	return sortedACLs(acls, c.confine(c.unlisted, acls, c.copied),
-		c.confine(c.added, acls, c.source))
+	if c.blind {
+		return sortedACLs(c.copied, c.confine(c.added, c.copied, nil))
+	}
+	both := slices.Concat(c.copied, c.source)
+	ofOne := setOf(slices.Concat(without(c.copied, c.source), without(c.source, c.copied)))
+	acls := slices.DeleteFunc(slices.Clone(both),
+		func(a security.ACL) bool { return allows(a) && ofOne[a] })
+	if !c.opensEmpty {
+		return sortedACLs(acls)
+	}
+	// Without any ACL, a resource would be open.
+	named := map[security.ACL]bool{}
+	for _, a := range acls {
+		named[placeholder(a)] = true
+	}
+	for _, a := range both {
+		if !named[placeholder(a)] {
+			acls = append(acls, placeholder(a))
+		}
+	}
+	return sortedACLs(acls)
+}
+
+// placeholder returns an ACL without effect for the resources of a.
+func placeholder(a security.ACL) security.ACL {
+	a.Principal = "User:oncelog-mirror"
+	a.Host = security.Wildcard
+	a.Operation = kmsg.ACLOperationAll
+	a.Permission = kmsg.ACLPermissionTypeDeny
+	return a
 }
 
 // confine returns the denials with which acls allow no more on some topics than limit does.
@@ -70,13 +92,10 @@ func (c aclChange) confine(topics []string, acls, limit []security.ACL) (denials
 	if !c.opensEmpty {
 		return denials
 	}
-	everything := security.ACL{
-		Principal: security.AnyUser, Host: security.Wildcard, Operation: kmsg.ACLOperationAll,
-	}
 	next := aclSetOf(slices.Concat(acls, denials))
 	for _, topic := range topics {
 		if hasACL(permitted, topic) && !hasACL(next, topic) {
-			denials = append(denials, denial(everything, topic))
+			denials = append(denials, denial(placeholder(security.ACL{}), topic))
 		}
 	}
 	return denials
@@ -150,30 +169,48 @@ func sortedACLs(lists ...[]security.ACL) (sorted []security.ACL) {
 	return sorted
 }
 
-// restrict returns what the mirror takes of the ACLs and quotas that it has read.
+// restrict returns what the mirror takes of the ACLs and quotas that it has just read.
 func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, error) {
-	im := c.link.node.Image()
-	c.found.putBack = c.link.memory().diverges() || hasFewerPartitions(c.layout, im)
+	change, err := c.describeChange(copied.ACLs, read.ACLs)
+	if err != nil {
+		return read, err
+	}
+	trusting := cluster.Access{ACLs: change.next(), Quotas: read.Quotas}
+	change.doubted = true
+	cautious := cluster.Access{ACLs: change.next(), Quotas: copied.Quotas}
+	if c.found.blind {
+		cautious.Quotas = read.Quotas
+		return cautious, nil
+	}
+	// A source that was put back shows that only in a comparison, which may not have ended yet.
+	if bytes.Equal(trusting.Encode(), cautious.Encode()) ||
+		!hasFewerPartitions(c.layout, c.link.node.Image()) && c.hasAllRecords() {
+		return trusting, nil
+	}
+	c.found.notCopied.add("", -1, "ACLs that allow more, and changes of quotas, until the source "+
+		"is known to have all records that were copied. Only the rights that both clusters "+
+		"have granted hold here; the log has those that were removed")
+	return cautious, nil
+}
+
+func (c *settingsCopy) describeChange(copied, read []security.ACL) (_ aclChange, err error) {
 	change := aclChange{
-		copied: copied.ACLs, frozen: c.found.putBack || c.found.blind,
+		copied: copied, blind: c.found.blind,
 		opensEmpty: c.link.node.Config().Bool("allow.everyone.if.no.acl.found"),
 	}
 	if !c.found.blind {
-		change.source = read.ACLs
-		c.found.acls = read.ACLs
-	}
-	if c.previous.putBack && !c.found.blind {
-		change.earlier = c.previous.acls
+		change.source = read
+		c.found.acls = read
 	}
 	current := c.layout
 	if !maps.Equal(setOf(change.source), setOf(c.previous.acls)) {
 		// A topic may have been deleted together with its ACLs, since the layout was read.
-		var err error
 		current, err = c.link.source.describe(c.ctx)
 		if err != nil {
-			return read, err
+			return change, err
 		}
 	}
+	im := c.link.node.Image()
 	for t := range im.Topics() {
 		if current.topics[t.Name].id != t.ID && t.Name != cluster.MirrorSamples {
 			change.unlisted = append(change.unlisted, t.Name)
@@ -184,16 +221,7 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 			change.added = append(change.added, name)
 		}
 	}
-	next := cluster.Access{ACLs: change.next(), Quotas: read.Quotas}
-	if c.found.putBack {
-		next.Quotas = copied.Quotas
-		read.ACLs = sortedACLs(read.ACLs)
-		if !bytes.Equal(next.Encode(), read.Encode()) {
-			c.found.notCopied.add("", -1, "changes of ACLs that allow more, and of quotas, while "+
-				"a partition has diverged")
-		}
-	}
-	return next, nil
+	return change, nil
 }
 
 func hasFewerPartitions(source *layout, im *cluster.Image) bool {

@@ -31,32 +31,32 @@ func aclsOf(text string) (acls []security.ACL) {
 func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 	const pay = "shop.pay"
 	kept := aclChange{unlisted: []string{pay}}
-	frozen := aclChange{frozen: true}
-	added := aclChange{frozen: true, added: []string{pay}}
+	doubted := aclChange{doubted: true}
+	doubtedOpen := aclChange{doubted: true, opensEmpty: true}
+	blind := aclChange{doubted: true, blind: true, added: []string{pay}}
 	for name, c := range map[string]struct {
 		aclChange
-		copied, source, earlier string
-		readers                 string // of pay
+		copied, source string
+		readers        string // of pay
 	}{
-		"a listed topic":      {aclChange{}, "+bob:shop.* -bob:shop.pay", "+bob:shop.*", "", "bob"},
-		"a denial is removed": {kept, "+*:shop.* -bob:shop.p*", "+*:shop.*", "", "ann"},
-		"a right is added":    {kept, "+ann:shop.pay", "+ann:shop.* +bob:*", "", "ann"},
-		"a right is removed":  {kept, "+ann:* +bob:*", "+ann:*", "", "ann"},
+		"a listed topic":      {aclChange{}, "+bob:shop.* -bob:shop.pay", "+bob:shop.*", "bob"},
+		"a denial is removed": {kept, "+*:shop.* -bob:shop.p*", "+*:shop.*", "ann"},
+		"a right is added":    {kept, "+ann:shop.pay", "+ann:shop.* +bob:*", "ann"},
+		"a right is removed":  {kept, "+ann:* +bob:*", "+ann:*", "ann"},
 		"the last ACL is removed": {
-			aclChange{unlisted: []string{pay}, opensEmpty: true}, "+ann:shop.pay", "", "", "",
+			aclChange{unlisted: []string{pay}, opensEmpty: true}, "+ann:shop.pay", "", "",
 		},
-		"an earlier source lacks a right": {frozen, "+ann:* +bob:*", "+ann:*", "", "ann bob"},
-		"an earlier source has a right":   {frozen, "+ann:*", "+ann:* +bob:*", "", "ann"},
-
-		"a later denial": {frozen, "+*:*", "+*:* -bob:shop.*", "", "ann"},
-		"a revocation":   {frozen, "+ann:* +bob:*", "+ann:*", "+ann:* +bob:*", "ann"},
-		"a new topic":    {added, "+ann:* +bob:shop.*", "+ann:* +bob:shop.x", "", "ann"},
-		"unknown ACLs":   {added, "+ann:* +bob:shop.*", "", "", ""},
+		"a right returns":   {doubted, "+ann:*", "+ann:* +bob:*", "ann"},
+		"a denial vanishes": {doubted, "+*:* -bob:shop.*", "+*:*", "ann"},
+		"a later denial":    {doubted, "+*:*", "+*:* -bob:shop.*", "ann"},
+		"a revocation":      {doubted, "+ann:* +bob:*", "+ann:*", "ann"},
+		"another reader":    {doubtedOpen, "+ann:shop.pay", "+eve:shop.pay", ""},
+		"a first reader":    {doubtedOpen, "", "+ann:shop.*", ""},
+		"unknown ACLs":      {blind, "+ann:* +bob:shop.*", "", ""},
 	} {
 		change := c.aclChange
 		change.copied = aclsOf(c.copied)
 		change.source = aclsOf(c.source)
-		change.earlier = aclsOf(c.earlier)
 		for pass := range 2 {
 			change.copied = change.next()
 			change.added = nil

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -35,19 +36,10 @@ func (d *director) withoutDoubtfulLimits(
 	if len(limited) == 0 {
 		return changes
 	}
-	var doubted map[string]bool
-	for read := time.Now(); sleep.For(c.ctx, pollTime); {
-		polled := d.pollAll(c.ctx, d.newPoll(d.ledger))
-		var diverged bool
-		doubted, diverged = uncompared(polled.copies(), limited, polled.asked.Sub(read),
-			d.link.memory())
-		if len(doubted) == 0 || diverged || time.Since(read) > attemptTime {
-			break
-		}
-	}
+	doubted := d.awaitComparisons(c.ctx, func(topic string) bool { return limited[topic] })
 	for i, t := range changes {
 		switch {
-		case doubted[t.Name], limited[t.Name] && doubted == nil:
+		case doubted[t.Name], limited[t.Name] && c.ctx.Err() != nil:
 			changes[i].Configs = cautious[t.Name]
 			c.found.problems.add(t.Name, -1, "its new retention or cleanup policy is not copied "+
 				"until the source is known to have all records that were copied")
@@ -79,21 +71,37 @@ func keepingBoth(source, own, defaults map[string]string) map[string]string {
 	return result
 }
 
-// uncompared returns those of the topics with a partition for which the source has not responded
+// awaitComparisons waits briefly for the source to respond for the partitions of some topics. It
+// returns the result of uncompared, which means nothing if ctx is done.
+func (d *director) awaitComparisons(
+	ctx context.Context, among func(topic string) bool,
+) (doubted map[string]bool) {
+	for read := time.Now(); d.link.node.Image().NumTopics() > 1 && sleep.For(ctx, pollTime); {
+		polled := d.pollAll(ctx, d.newPoll(d.ledger))
+		var diverged bool
+		doubted, diverged = uncompared(polled.copies(), among, polled.asked.Sub(read),
+			d.link.memory())
+		if len(doubted) == 0 || diverged || time.Since(read) > attemptTime {
+			break
+		}
+	}
+	return doubted
+}
+
+// uncompared returns those of some topics with a partition for which the source has not responded
 // within age. After a divergence of any partition, it returns all of them.
 func uncompared(
-	copies []copyState, topics map[string]bool, age time.Duration, m *memory,
+	copies []copyState, among func(string) bool, age time.Duration, m *memory,
 ) (_ map[string]bool, diverged bool) {
 	found := map[string]bool{}
+	diverged = slices.ContainsFunc(copies, m.hasDiverged)
 	for _, c := range copies {
-		if m.hasDiverged(c) {
-			return topics, true
-		}
-		if topics[c.topic] && (c.state == nil || c.Silence > age && c.Problem != errGap.Error()) {
+		if among(c.topic) &&
+			(diverged || c.state == nil || c.Silence > age && c.Problem != errGap.Error()) {
 			found[c.topic] = true
 		}
 	}
-	return found, false
+	return found, diverged
 }
 
 // logRemovedACLs leaves a record of the ACLs that a change removes. A source that has lost its
@@ -110,7 +118,7 @@ func (l *link) logRemovedACLs(before, after []byte) {
 	}
 	for _, acl := range was.ACLs {
 		if !stays[acl.String()] {
-			l.log.Info("the source no longer has an ACL", "acl", acl.String())
+			l.log.Info("removed an ACL that was copied", "acl", acl.String())
 		}
 	}
 }

@@ -49,7 +49,6 @@ type inventory struct {
 	unstable  bool            // a transaction has pending ones
 	unread    []string        // the ids of the topics whose settings the login may not read
 	acls      []security.ACL  // the source's own
-	putBack   bool            // the source had lost records or partitions
 	problems  notes
 	notCopied notes
 }
@@ -64,6 +63,8 @@ type settingsCopy struct {
 	layout        *layout
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
+	// hasAllRecords reports whether every partition is compared from now on without a divergence.
+	hasAllRecords func() bool
 	shareGroups   []string
 	denied        []string // see memory.Denied
 	found         inventory
@@ -78,6 +79,10 @@ func (d *director) copySettings(ctx context.Context) error {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, layout: l, topicDefaults: map[string]string{},
+	}
+	c.hasAllRecords = func() bool {
+		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
+		return len(doubted) == 0 && ctx.Err() == nil
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}

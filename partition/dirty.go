@@ -42,9 +42,6 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 	if p.log == nil || p.Err() != nil || !cfg.CleanupCompact || p.cleaning.excluded.Load() > 0 {
 		return d, 0, nil
 	}
-	if delay := p.mirror.compactionDelay(now); delay > 0 {
-		return d, delay, nil
-	}
 	truncations := p.log.Truncations()
 	defer func() {
 		d.truncations = truncations

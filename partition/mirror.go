@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"oncelog/config"
 	"oncelog/log"
 )
 
@@ -39,7 +38,6 @@ type mirrorState struct {
 	retained       atomic.Bool               // see Retain
 	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
 	unkeptAt       atomic.Pointer[time.Time] // see UnkeptAt
-	compactsAfter  atomic.Pointer[time.Time] // see postponeCompactionLocked
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }
@@ -92,26 +90,6 @@ func (m Mirror) KeepFrom(offset int64) {
 		(offset == math.MaxInt64 || floorBase(p.log, offset) > old) {
 		p.env.cleaner.enqueue(p)
 	}
-}
-
-// postponeCompactionLocked gives settings that compact more the grace period of a deletion, because
-// they may be a mistake that the source undoes.
-func (p *Partition) postponeCompactionLocked(old, next *config.Topic) {
-	if old != nil && old.Mirrored && p.mirror.copies.Load() && p.log.Size() > 0 &&
-		next.CleanupCompact &&
-		(!old.CleanupCompact || next.MinCompactionLagMs < old.MinCompactionLagMs) {
-		now := p.env.clock.At(time.Now())
-		p.mirror.compactsAfter.Store(new(now.Add(p.env.dir.asideLifetime())))
-	}
-}
-
-// compactionDelay returns how long that still lasts. A promotion ends it.
-func (s *mirrorState) compactionDelay(now time.Time) time.Duration {
-	after := s.compactsAfter.Load()
-	if after == nil || !s.copies.Load() {
-		return 0
-	}
-	return max(after.Sub(now), 0)
 }
 
 // Trim raises the leader's log start offset, at most to the high watermark. It does nothing once

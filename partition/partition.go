@@ -145,7 +145,6 @@ func (p *Partition) setConfig(cfg *config.Topic) {
 		_ = p.trimLocked(p.declinedStartLocked()) // trimLocked fails the replica if it must.
 	}
 	p.log.SetSettings(segmentSettings(cfg))
-	p.postponeCompactionLocked(old, cfg)
 	if cfg.CleanupCompact {
 		p.env.cleaner.enqueue(p)
 	}

@@ -35,12 +35,15 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
 	mirror.awaitCut(2)
 	g.run("topic set state cleanup.policy=compact", 0)
-	mirror.await("topic describe state", 0, `cleanup.policy\W+compact`)
+	mirror.await("mirror", 0, "state: the source has begun to compact more of it")
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
 	for _, value := range []string{"x", "y", "z"} { // The cleaner gets to this topic later.
 		g.run("produce witness --key k <"+value, 0)
 	}
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
+	mirror.run("mirror promote --force --dry-run", 0, "state: .* keeps those records here")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^new\nlast\n$")
 }

@@ -262,6 +262,10 @@ func (c *cutover) decide() decision {
 	d := c.director
 	remembered := d.link.memoryOf(c.polled.im.Mirror())
 	result := decision{im: c.polled.im, ends: map[string][]cluster.MirrorCut{}}
+	for _, t := range d.inventory.postponed {
+		result.topics = append(result.topics,
+			cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: t.Configs})
+	}
 	dropped := map[string]bool{}
 	for _, p := range c.polled.copies() {
 		end := c.sample.Ends.of(p.key)

@@ -62,6 +62,9 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	d.install(ctx, f.installs)
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
+	p.Deleted = append(p.Deleted, remembered.postponements(polled.im, func(time.Time) string {
+		return "it keeps those records here until you lower its " + lagSetting
+	})...)
 	p.Damaged = remembered.damage(polled.im)
 	p.Denied = remembered.denials()
 	p.SourceAnswers = answers

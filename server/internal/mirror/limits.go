@@ -54,16 +54,10 @@ func (d *director) withoutDoubtfulLimits(
 // keepingBoth returns the source's settings, changed to keep all that the mirror's own keep. It
 // leaves delete.retention.ms alone, which removes no value and on which the fetchers rely.
 func keepingBoth(source, own, defaults map[string]string) map[string]string {
-	effective := func(settings map[string]string, name string) string {
-		if value, set := settings[name]; set {
-			return value
-		}
-		return defaults[name]
-	}
 	result := maps.Clone(source)
 	for _, name := range keepingDefaults {
-		theirs := effective(source, name)
-		both := keepingMore(name, theirs, effective(own, name))
+		theirs := effective(source, defaults)[name]
+		both := keepingMore(name, theirs, effective(own, defaults)[name])
 		if name != "delete.retention.ms" && both != keepingMore(name, theirs, theirs) {
 			result[name] = both
 		}

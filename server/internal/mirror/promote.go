@@ -128,9 +128,10 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 
 // A decision is the ends of the logs after a promotion, with the image that they were made for.
 type decision struct {
-	im   *cluster.Image
-	ends map[string][]cluster.MirrorCut
-	drop []string // the ids of the topics to remove first
+	im     *cluster.Image
+	ends   map[string][]cluster.MirrorCut
+	drop   []string                // the ids of the topics to remove first
+	topics []cluster.MirroredTopic // whose settings change
 }
 
 func producersIn(open []*txnRanges) int {
@@ -156,7 +157,7 @@ func firstProducerID(now time.Time, highestCopied int64) int64 {
 // decide commits a promotion.
 func (d *director) decide(ctx context.Context, p plan, result decision) (err error) {
 	p.Time = time.Now().UTC()
-	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
+	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch, Topics: result.topics}
 	next := &change.Next
 	if result.drop != nil {
 		var names []string

@@ -44,11 +44,12 @@ type inventory struct {
 	coordinators map[string]string // the address of each group's coordinator
 	// The login may not read the ACLs, which may hide a topic from it.
 	blind     bool
-	hidden    map[string]bool // the internal topics that cannot be copied
-	offsets   []groupOffset   // if the source hides their topic
-	unstable  bool            // a transaction has pending ones
-	unread    []string        // the ids of the topics whose settings the login may not read
-	acls      []security.ACL  // the source's own
+	hidden    map[string]bool         // the internal topics that cannot be copied
+	offsets   []groupOffset           // if the source hides their topic
+	unstable  bool                    // a transaction has pending ones
+	unread    []string                // the ids of the topics whose settings the login may not read
+	acls      []security.ACL          // the source's own
+	postponed []cluster.MirroredTopic // with the settings that the source has
 	problems  notes
 	notCopied notes
 }
@@ -65,6 +66,7 @@ type settingsCopy struct {
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
 	hasAllRecords func() bool
+	postponed     map[string]time.Time // see memory
 	shareGroups   []string
 	denied        []string // see memory.Denied
 	found         inventory
@@ -79,6 +81,7 @@ func (d *director) copySettings(ctx context.Context) error {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, layout: l, topicDefaults: map[string]string{},
+		postponed: map[string]time.Time{},
 	}
 	c.hasAllRecords = func() bool {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
@@ -136,6 +139,7 @@ func (d *director) readSettings(
 		c.defaults[anyBroker] = c.topicDefaults
 	}
 	next.Defaults = c.defaults
+	next.Postponed = c.postponed
 	next.Denied = c.denied
 	if c.found.blind {
 		next.Denied = []string{allTopics}
@@ -275,6 +279,9 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 			}
 			own := maps.Clone(im.Config(kmsg.ConfigResourceTypeTopic, name))
 			maps.DeleteFunc(own, func(key, _ string) bool { return cluster.IsLocalSetting(key) })
+			if im.TopicByID(from.id) != nil {
+				t.Configs = c.postpone(t, own)
+			}
 			if old := im.Topic(name); old == nil {
 				added += len(from.epochs)
 				c.link.placeInternal(&t)

@@ -120,7 +120,11 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	s.ACLs = len(access.ACLs)
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered))
-	s.Deleted = deletedOnSource(polled, remembered, d.link.node.Duration(graceSetting))
+	grace := d.link.node.Duration(graceSetting)
+	s.Deleted = append(deletedOnSource(polled, remembered, grace),
+		remembered.postponements(polled.im, func(since time.Time) string {
+			return "the mirror does so from " + minuteOf(since.Add(grace)) + ", or a cutover"
+		})...)
 	s.Held = heldCopies(polled)
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,18 +53,6 @@ func (l thinnedLogs) after(copies []copyState, relaxed []string, sampled offsets
 	return next
 }
 
-// compactsLess reports whether the settings after a change keep records that compaction has removed
-// before it.
-func compactsLess(before, after, defaults map[string]string) bool {
-	const policy, lag = "cleanup.policy", "min.compaction.lag.ms"
-	was := maps.Clone(defaults)
-	maps.Copy(was, before)
-	is := maps.Clone(defaults)
-	maps.Copy(is, after)
-	compacts := func(list string) bool { return keepingMore(policy, list, "compact") != "" }
-	return compacts(was[policy]) && (!compacts(is[policy]) || keepsLess(lag, was[lag], is[lag]))
-}
-
 // findThinned returns the logs that are thinned once some topics have changed.
 func (d *director) findThinned(
 	ctx context.Context, known thinnedLogs, changes []cluster.MirroredTopic,
@@ -75,7 +62,8 @@ func (d *director) findThinned(
 	var relaxed []string
 	for _, t := range changes {
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if im.Topic(t.Name) != nil && compactsLess(own, t.Configs, defaults) {
+		if im.Topic(t.Name) != nil &&
+			compactsMore(effective(own, defaults), effective(t.Configs, defaults)) {
 			relaxed = append(relaxed, t.Name)
 		}
 	}

@@ -175,7 +175,8 @@ func (c *nodeStates) lostDefaults(source sourceDefaults) map[string]string {
 // node may restart without a setting after the source is gone.
 func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
 	im := d.link.node.Image()
-	lost := polled.lostDefaults(d.link.memoryOf(im.Mirror()).Defaults)
+	remembered := d.link.memoryOf(im.Mirror())
+	lost := polled.lostDefaults(remembered.Defaults)
 	if len(lost) == 0 {
 		return nil
 	}
@@ -183,6 +184,9 @@ func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
 	for t := range im.Topics() {
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
 		pinned := maps.Clone(lost)
+		if remembered.keeps(keyOf(t.ID, 0).Topic) { // It may never have had the source's defaults.
+			pinned = keepingBoth(lost, nil, d.link.ownDefaults())
+		}
 		maps.Copy(pinned, own)
 		if len(pinned) > len(own) && t.Name != cluster.MirrorSamples {
 			change.Topics = append(change.Topics,
@@ -194,4 +198,21 @@ func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
 	}
 	_, err := d.link.change(ctx, change)
 	return err
+}
+
+// awaitsPins returns a function that reports whether a replica may still have a default of this
+// node that keeps less than the source's. It must not be compacted then.
+func (l *link) awaitsPins(im *cluster.Image) func(topic string) bool {
+	own := &nodeStates{nodes: map[int32]*answer{l.node.NodeID: {Defaults: l.ownDefaults()}}}
+	lost := own.lostDefaults(l.memoryOf(im.Mirror()).Defaults)
+	applied, _ := l.applied()
+	return func(topic string) bool {
+		for name := range lost {
+			_, pinned := im.Config(kmsg.ConfigResourceTypeTopic, topic)[name]
+			if !pinned || applied < im.Index {
+				return true
+			}
+		}
+		return false
+	}
 }

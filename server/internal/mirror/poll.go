@@ -24,7 +24,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
-	m.limitReplicas(p)
+	m.limitReplicas(p, im)
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
 	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
@@ -96,10 +96,11 @@ func (c *copier) obey(p *poll) (problem string) {
 }
 
 // limitReplicas applies a poll to leaders and followers alike.
-func (m *Mirror) limitReplicas(p *poll) {
+func (m *Mirror) limitReplicas(p *poll, im *cluster.Image) {
+	awaitsPins := m.link.awaitsPins(im)
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
-		if floor := p.Floor.of(k); floor > 0 {
+		if floor := p.Floor.of(k); floor > 0 && !awaitsPins(replica.Topic()) {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}
 		if p.Final {

@@ -121,10 +121,10 @@ func TestRightThatReturnsWithTheSourceIsNotCopied(t *testing.T) {
 	source.run("kafka-acls --remove --force"+right, 0)
 	source.run("produce orders <secret", 0)
 	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
-	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.wantOrders("secret")
 	mirror.cluster.Nodes[0].Stop()
 	putBack()
 	mirror.cluster.Nodes[0].Restart()
+	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.await("mirror", 1, "Not copied: ACLs that allow more", " 0 ACLs")
 }

@@ -187,6 +187,7 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 		!hasFewerPartitions(c.layout, c.link.node.Image()) && c.hasAllRecords() {
 		return trusting, nil
 	}
+	c.found.withheld = true
 	c.found.notCopied.add("", -1, "ACLs that allow more, and changes of quotas, until the source "+
 		"is known to have all records that were copied. Only the rights that both clusters "+
 		"have granted hold here; the log has those that were removed")

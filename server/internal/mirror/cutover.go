@@ -67,6 +67,9 @@ func (c *cutover) compareSettings() notes {
 	case d.inventory.blind:
 		return notes{{Text: "the source's ACLs may hide a topic from the login, which cannot " +
 			"read them: allow it DESCRIBE on the cluster"}}
+	case d.inventory.withheld:
+		return append(polled.unless(func(s *state) bool { return !s.Stopped }, ""),
+			report.MirrorNote{Text: "its ACLs and quotas are not copied yet"})
 	case d.inventory.time.Sub(d.offsetsStill) < c.still && d.inventory.offsets != nil:
 		return notes{{Text: "a group still commits offsets"}}
 	}

@@ -66,8 +66,9 @@ func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) 
 	return withoutCompaction(t.Configs, current)
 }
 
-// postponements describes the topics whose compaction is postponed. outcome says what follows.
-func (m *memory) postponements(im *cluster.Image, outcome func(since time.Time) string) (list notes) {
+// postponements describes the topics whose compaction is postponed. outcome takes the time at
+// which that has begun, and says what follows.
+func (m *memory) postponements(im *cluster.Image, outcome func(time.Time) string) (list notes) {
 	for _, id := range slices.Sorted(maps.Keys(m.Postponed)) {
 		if t := im.TopicByID(parseIDs([]string{id})[0]); t != nil {
 			list.add(t.Name, -1, "the source has begun to compact more of it; "+

@@ -157,7 +157,9 @@ func firstProducerID(now time.Time, highestCopied int64) int64 {
 // decide commits a promotion.
 func (d *director) decide(ctx context.Context, p plan, result decision) (err error) {
 	p.Time = time.Now().UTC()
-	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch, Topics: result.topics}
+	change := cluster.MirrorChange{
+		Next: result.im.Mirror(), Director: d.epoch, Topics: result.topics,
+	}
 	next := &change.Next
 	if result.drop != nil {
 		var names []string

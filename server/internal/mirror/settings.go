@@ -50,6 +50,7 @@ type inventory struct {
 	unread    []string                // the ids of the topics whose settings the login may not read
 	acls      []security.ACL          // the source's own
 	postponed []cluster.MirroredTopic // with the settings that the source has
+	withheld  bool                    // some of the source's rights or quotas are not copied yet
 	problems  notes
 	notCopied notes
 }

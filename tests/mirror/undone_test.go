@@ -49,6 +49,14 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 }
 
 func TestLogIsCopiedAgainIfTheSourceStopsCompactingIt(t *testing.T) {
+	restoreUncompacted(t, "compact")
+}
+
+// The mirror sees no change of the settings.
+func TestLogIsCopiedAgainIfTheSourceFillsItsGaps(t *testing.T) { restoreUncompacted(t, "delete") }
+
+// restoreUncompacted puts a source back that has been compacted, and has then got a policy.
+func restoreUncompacted(t *testing.T, policy string) {
 	g := startCompacting(t)
 	g.run("topic set state cleanup.policy=delete", 0)
 	g.write("a", "old")
@@ -57,11 +65,12 @@ func TestLogIsCopiedAgainIfTheSourceStopsCompactingIt(t *testing.T) {
 	putBack := g.keepDisk()
 	g.run("topic set state cleanup.policy=compact", 0)
 	g.await("consume state", 0, "^new\nlast\n$")
+	g.run("topic set state cleanup.policy="+policy, 0)
 	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()))
 	mirror.await("consume state", 0, "^new\nlast\n$")
+	mirror.awaitCut(1)
 	putBack()
-	mirror.await("mirror", 1, "state-0: .*write a record")
-	mirror.run("mirror promote --still 0s --timeout 1s", 1, "state-0")
+	mirror.await("mirror promote --still 0s --timeout 1s", 1, "state-0: .*write a record")
 	mirror.run("mirror promote --force", 1, "has stopped compacting")
 	g.write("e", "later")
 	mirror.run("mirror promote", 0, "without loss")

@@ -54,6 +54,8 @@ type poll struct {
 	Expired []string `json:"expired,omitempty"`
 	// Unread has the ids of the topics whose delete.retention.ms is unknown, and may be 0.
 	Unread []string `json:"unread,omitempty"`
+	// Gapped asks for answer.Gapped among the topics with these names.
+	Gapped []string `json:"gapped,omitempty"`
 	// Final is set for a promotion, which needs all producer ids.
 	Final bool `json:"final,omitempty"`
 	// Point has the ends of the consistent point, to find state.Plain.
@@ -70,7 +72,8 @@ type answer struct {
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Excerpts    []*txnRanges
-	Ready       []position `json:"ready,omitempty"` // the ends of ready copies, also on followers
+	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
+	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers
 	// Reserves has the ends of the committed new copies on this node.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
@@ -104,7 +107,7 @@ type state struct {
 	Installing bool          `json:"installing,omitempty"`
 	Stuck      bool          `json:"stuck,omitempty"`     // the ready copy cannot be installed
 	ReadyEnd   int64         `json:"readyEnd,omitempty"`  // of the ready copy, or 0
-	HasGaps    bool          `json:"gaps,omitempty"`      // see partition.History.HasGaps
+	Gap        *gap          `json:"gap,omitempty"`       // only if the topic is not compacted
 	Recopying  bool          `json:"recopying,omitempty"` // a new copy is due, or is incomplete
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.

@@ -61,11 +61,12 @@ type progress struct {
 	// diverged means that the source has lost records of the copy. proven means that the source has
 	// had the copy's last batch since.
 	diverged, proven       bool
-	released               bool      // the director wants the ready copy installed
-	installed              time.Time // when the last pause for copier.install has ended
-	installErr             error     // of the last attempt to replace the log
-	readyCurrent           time.Time // like current, for the ready copy
-	plain                  span      // see Mirror.findPlain
+	released               bool       // the director wants the ready copy installed
+	installed              time.Time  // when the last pause for copier.install has ended
+	installErr             error      // of the last attempt to replace the log
+	readyCurrent           time.Time  // like current, for the ready copy
+	plain                  span       // see Mirror.findPlain
+	gap                    *gapSearch // the last one; may be nil
 	sourceStart, sourceEnd int64
 	caughtUp               time.Time // when it last had every record, or else when it began
 	// current is when it was last caught up or empty. Later tombstones are the first that it can

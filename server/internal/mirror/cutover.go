@@ -120,6 +120,9 @@ func (c *cutover) checkInstalls() notes {
 	ready, _ := readyEnds{}.with(c.polled.nodes)
 	return c.polled.unless(func(s *state) bool {
 		dropped := remembered.keeps(s.Key.Topic) && !remembered.Deleted[s.Key.Topic].Doubtful
+		// The next copy of the settings checks the gaps of a new copy, before it ends the mark.
+		_, thinned := remembered.Thinned[s.Key.Topic][s.Key.Index]
+		s.Recopying = s.Recopying || thinned && !remembered.keeps(s.Key.Topic)
 		return dropped ||
 			!s.Installing && !s.Recopying && s.HW >= max(ready.of(s.Key), min(s.End, s.Intact))
 	}, errInstalling.Error())

@@ -41,6 +41,8 @@ type director struct {
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
+	hasGaps     bool            // the last poll has found a state.Gap
+	probed      time.Time       // when the source was last asked for those
 	maxProducer int64           // the highest id that a node has reported
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
 	// once a promotion has used the result.
@@ -240,6 +242,10 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	polled := d.link.collect(ctx, call{Poll: p}, timeout)
 	if len(polled.nodes) > 0 {
 		d.uneven = polled.unevenDefaults()
+	}
+	d.hasGaps = false
+	for _, s := range polled.states {
+		d.hasGaps = d.hasGaps || s.Gap != nil
 	}
 	for _, a := range polled.nodes {
 		d.maxProducer = max(d.maxProducer, d.ledger.MaxProducer, a.MaxProducer)

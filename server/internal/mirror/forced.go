@@ -208,7 +208,7 @@ func (f *forcing) checkWhole(copies []copyState) error {
 	lacking := int64(0)
 	for _, c := range copies {
 		installs := f.how.KeepAll && c.ReadyEnd > 0
-		if f.memory.Thinned.has(c.key, c.Intact) && c.Recopying && !installs {
+		if f.memory.Thinned.has(c.key, c.Intact) && !f.memory.keeps(c.key.Topic) && !installs {
 			return refusef("The source has stopped compacting a topic, or compacts it later, and " +
 				"may have records that the mirror has compacted. Wait for the new copy, or add " +
 				"--accept-loss to go on without those records.")

@@ -25,6 +25,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
 	m.limitReplicas(p, im)
+	a.Gapped = m.gappedReplicas(p.Gapped)
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
 	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
@@ -51,7 +52,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
-		s.HasGaps = history.HasGaps
+		if history.HasGaps && !replica.Config().CleanupCompact {
+			s.Gap = m.copier.firstGap(ctx, k, replica, s.Intact)
+		}
 		open, err := openProducers(replica)
 		for _, p := range open {
 			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))

@@ -143,7 +143,6 @@ func (s *script) copies(a args) (copies []copyState) {
 				ReadyEnd: l.number("ready"), Installing: l.HasArg("installing"),
 				Reading: l.HasArg("reading"), Stuck: l.HasArg("stuck"),
 				Silence:   max(l.duration("silence"), time.Millisecond),
-				HasGaps:   l.HasArg("gaps"),
 				node:      int32(l.number("leader")),
 				SourceEnd: cmp.Or(l.number("source-end"), l.number("sampled")),
 			}
@@ -263,9 +262,9 @@ func (s *script) release(a args) string {
 	return fmt.Sprintf("install=%v resample=%t", topics, resample)
 }
 
-// thin polls the logs. The settings of the topic in the argument relaxed begin to keep more.
+// thin polls the logs. The source may have records in the gaps of the topic in the argument filled.
 func (s *script) thin(a args) string {
-	s.memory.Thinned = s.memory.Thinned.after(s.copies(a), []string{a.text("relaxed")},
-		a.column("sampled"))
+	s.memory.Thinned = s.memory.Thinned.after(s.copies(a),
+		func(c copyState) bool { return c.topic == a.text("filled") }, a.column("sampled"))
 	return fmt.Sprint(s.memory.Thinned)
 }

@@ -129,7 +129,9 @@ func (d *director) readSettings(
 	}
 	if err == nil {
 		change.Topics = d.withoutDoubtfulLimits(c, change.Topics)
-		next.Thinned = d.findThinned(c.ctx, next.Thinned, change.Topics)
+		next.Thinned, err = d.findThinned(c, next.Thinned, change.Topics)
+	}
+	if err == nil {
 		change.Groups, err = c.changedGroups()
 	}
 	if err == nil {

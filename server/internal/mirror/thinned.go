@@ -1,8 +1,8 @@
 package mirror
 
 import (
-	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,7 +12,8 @@ import (
 // The gaps of a compacted log are right only under the settings that have made them. If a topic
 // begins to keep more, the source may have records in those gaps: its cleaner was slower than the
 // mirror's, or it was put back. The last batches are equal, so no comparison finds that. Such a log
-// is thinned, and is copied again.
+// is thinned, and is copied again. If the topic is not compacted at all, the director also asks the
+// source for the first gap (gaps.go), because it may have seen no change of the settings.
 
 const thinnedText = "it was compacted, and the source now keeps more of it, so it is copied again"
 
@@ -26,22 +27,24 @@ func (l thinnedLogs) has(k key, intact int64) bool {
 	return found && intact <= mark
 }
 
-// after returns the thinned logs after a poll. The topics in relaxed begin to keep more. sampled
-// has the ends of the last sample.
-func (l thinnedLogs) after(copies []copyState, relaxed []string, sampled offsets) thinnedLogs {
+// after returns the thinned logs after a poll. thins reports whether the source may have records
+// in the gaps of a log. sampled has the ends of the last sample.
+func (l thinnedLogs) after(
+	copies []copyState, thins func(copyState) bool, sampled offsets,
+) thinnedLogs {
 	next := thinnedLogs{}
 	for _, c := range copies {
 		mark, lasts := l[c.key.Topic][c.key.Index]
-		switch isRelaxed := slices.Contains(relaxed, c.topic); {
-		case c.state == nil && isRelaxed:
-			mark = max(mark, sampled.of(c.key))
-			lasts = true
-		case c.state == nil:
-		case isRelaxed && (c.HasGaps || c.ReadyEnd > 0):
-			mark = max(c.end(), c.ReadyEnd, c.Intact)
-			lasts = true
-		default:
+		if c.state != nil {
 			lasts = l.has(c.key, min(c.Intact, c.HW)) && c.Start < mark
+		}
+		// The witness covers a log that ends below its horizon.
+		if !lasts && (c.state == nil || c.end() >= c.Intact) && thins(c) {
+			lasts = true
+			mark = sampled.of(c.key)
+			if c.state != nil {
+				mark = max(c.end(), c.ReadyEnd)
+			}
 		}
 		if lasts && next[c.key.Topic] == nil {
 			next[c.key.Topic] = map[int32]int64{}
@@ -55,26 +58,61 @@ func (l thinnedLogs) after(copies []copyState, relaxed []string, sampled offsets
 
 // findThinned returns the logs that are thinned once some topics have changed.
 func (d *director) findThinned(
-	ctx context.Context, known thinnedLogs, changes []cluster.MirroredTopic,
-) thinnedLogs {
+	c *settingsCopy, known thinnedLogs, changes []cluster.MirroredTopic,
+) (_ thinnedLogs, err error) {
 	im := d.link.node.Image()
 	defaults := d.link.ownDefaults()
-	var relaxed []string
+	request := d.newPoll(d.ledger)
 	for _, t := range changes {
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
 		if im.Topic(t.Name) != nil &&
 			compactsMore(effective(own, defaults), effective(t.Configs, defaults)) {
-			relaxed = append(relaxed, t.Name)
+			request.Gapped = append(request.Gapped, t.Name)
 		}
 	}
-	if len(known)+len(relaxed) == 0 {
-		return nil
+	probes := d.hasGaps && (d.needsStable || len(known) > 0 || time.Since(d.probed) > probeInterval)
+	if len(known)+len(request.Gapped) == 0 && !probes {
+		return nil, nil
 	}
+	polled := d.pollAll(c.ctx, request)
+	d.probed = time.Now()
 	var sampled offsets
 	if d.ledger.Sample != nil {
 		sampled = d.ledger.Sample.Ends
 	}
-	return known.after(d.pollAll(ctx, d.newPoll(d.ledger)).copies(), relaxed, sampled)
+	next := known.after(polled.copies(), func(each copyState) bool {
+		if slices.Contains(request.Gapped, each.topic) {
+			return polled.mayHaveGaps(each.key) || polled.mayHold(each.key)
+		}
+		if each.state == nil || each.Gap == nil || err != nil {
+			return false
+		}
+		var filled bool
+		filled, err = c.isFilled(each)
+		return filled
+	}, sampled)
+	return next, err
+}
+
+// gappedReplicas returns this node's replicas of some topics that have gaps.
+func (m *Mirror) gappedReplicas(topics []string) (gapped []key) {
+	if len(topics) == 0 {
+		return nil
+	}
+	for replica := range m.link.replicas.All() {
+		if slices.Contains(topics, replica.Topic()) && replica.Mirror().History().HasGaps {
+			gapped = append(gapped, keyOf(replica.TopicID(), replica.Index()))
+		}
+	}
+	return gapped
+}
+
+// mayHaveGaps reports whether any replica has gaps, or has not answered a poll that asked for them.
+func (c *nodeStates) mayHaveGaps(k key) bool {
+	return slices.ContainsFunc(c.partition(k).Replicas, func(id int32) bool {
+		a := c.nodes[id]
+		return a == nil || a.Settings == nil || slices.Contains(a.Gapped, k)
+	})
 }
 
 // isThinned reports whether the log of a slot is thinned.

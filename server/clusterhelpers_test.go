@@ -386,7 +386,7 @@ type watchSniffer struct {
 }
 
 func (w *watchSniffer) Write(b []byte) (int, error) {
-	if bytes.HasSuffix(b, fmt.Appendf(nil, `"to":%d}`, w.to)) {
+	if bytes.HasSuffix(b, fmt.Appendf(nil, `"to":%d,"unaware":true}`, w.to)) {
 		w.c.mu.Lock()
 		w.c.watches[w.to] = append(w.c.watches[w.to], w.Conn)
 		w.c.mu.Unlock()

@@ -47,7 +47,7 @@ func (m *Member) challenge(rival *status) {
 		m.mu.Lock()
 		p.challenging = false
 		if both && !older {
-			p.expelled = expulsion{rival.Incarnation, ErrClone}
+			p.expelled = expulsion{incarnation: rival.Incarnation, why: ErrClone, unproven: true}
 		}
 		m.mu.Unlock()
 		if s.Incarnation == rival.Incarnation || errors.Is(err, syscall.ECONNREFUSED) {
@@ -98,6 +98,13 @@ func (m *Member) hasMoved() bool {
 type expulsion struct {
 	incarnation protocol.UUID
 	why         error
+	// unproven means that the process is known only from a call, which may have been delayed until
+	// after a restart of its node.
+	unproven bool
+}
+
+func (e expulsion) concerns(h *hello) bool {
+	return e.incarnation == h.From.Incarnation && !(e.unproven && h.Unaware)
 }
 
 // expel makes a watched process call again, to be refused.
@@ -108,7 +115,7 @@ func (m *Member) expel(s *status, why error, kind DisputeKind) {
 		m.mu.Unlock()
 		return
 	}
-	p.expelled = expulsion{s.Incarnation, why}
+	p.expelled = expulsion{incarnation: s.Incarnation, why: why}
 	calls := slices.Clone(p.calls)
 	m.mu.Unlock()
 	m.noteDispute(kind, s)
@@ -118,9 +125,10 @@ func (m *Member) expel(s *status, why error, kind DisputeKind) {
 }
 
 // expulsionOf returns why a caller must stop, or nil.
-func (m *Member) expulsionOf(caller *status) (why error) {
+func (m *Member) expulsionOf(h *hello) (why error) {
+	caller := &h.From
 	m.mu.Lock()
-	if p := m.peers[caller.NodeID]; p != nil && p.expelled.incarnation == caller.Incarnation {
+	if p := m.peers[caller.NodeID]; p != nil && p.expelled.concerns(h) {
 		why = p.expelled.why
 	}
 	m.mu.Unlock()

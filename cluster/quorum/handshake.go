@@ -48,6 +48,9 @@ type hello struct {
 	Probe bool `json:"probe,omitempty"`
 	// Outdated goes with Probe; see Member.ReportOutdated.
 	Outdated bool `json:"outdated,omitempty"`
+	// Unaware means that the caller has not read a refusal with status.InUse. So it may have
+	// stopped long ago.
+	Unaware bool `json:"unaware,omitempty"`
 }
 
 // A refusal is a peer's reason for closing a stream.
@@ -163,6 +166,7 @@ func (m *Member) open(
 	h.Version = handshakeVersion
 	h.From = m.status()
 	h.From.Seen = m.sightingOf(h.To)
+	h.Unaware = !m.toldInUse.Load()
 	_, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h))
 	if err == nil {
 		err = readMessage(conn, &peer)
@@ -171,6 +175,9 @@ func (m *Member) open(
 		err = errNoAnswer
 	} else if err == nil {
 		err = peer.refused(&h)
+	}
+	if err == nil || peer.InUse {
+		m.toldInUse.Store(peer.InUse)
 	}
 	if err == nil {
 		err = m.checkSighting(peer.Seen)
@@ -281,7 +288,7 @@ func (m *Member) answer(h *hello, denied error) status {
 		own.Retry = true
 		return own
 	}
-	if why := m.expulsionOf(&h.From); why != nil {
+	if why := m.expulsionOf(h); why != nil {
 		return denial(why)
 	}
 	m.examine(h, &own)

@@ -106,6 +106,7 @@ type Member struct {
 	wentBack    atomic.Bool // this process has set or cleared remembered.WentBack
 
 	awaitsOriginal atomic.Bool // callOriginal is running
+	toldInUse      atomic.Bool // see hello.Unaware
 	checked        atomic.Bool // ClearWentBack has been called
 	raft           *raft.Raft
 	transport      *transport

@@ -94,7 +94,7 @@ func (c aclChange) confine(topics []string, acls, limit []security.ACL) (denials
 	}
 	next := aclSetOf(slices.Concat(acls, denials))
 	for _, topic := range topics {
-		if hasACL(permitted, topic) && !hasACL(next, topic) {
+		if (c.blind || hasACL(permitted, topic)) && !hasACL(next, topic) {
 			denials = append(denials, denial(placeholder(security.ACL{}), topic))
 		}
 	}
@@ -194,11 +194,43 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	return cautious, nil
 }
 
-func (c *settingsCopy) describeChange(copied, read []security.ACL) (_ aclChange, err error) {
-	change := aclChange{
-		copied: copied, blind: c.found.blind,
-		opensEmpty: c.link.node.Config().Bool("allow.everyone.if.no.acl.found"),
+// copyRevocations follows a pass that has failed. Records may be copied all the same, so the mirror
+// must not go on with a right that the source has revoked.
+func (c *settingsCopy) copyRevocations() error {
+	im := c.link.node.Image()
+	copies := false
+	for name, from := range c.layout.topics {
+		copies = copies || !cluster.IsInternal(name) && im.TopicByID(from.id) != nil
 	}
+	change := cluster.MirrorChange{Next: im.Mirror()}
+	copied, err := cluster.DecodeAccess(change.Next.Access)
+	if err != nil || !copies {
+		return err
+	}
+	read := copied
+	err = c.readACLs(&read)
+	if err != nil || c.found.blind {
+		return err
+	}
+	read.ACLs = aclChange{
+		copied: copied.ACLs, source: read.ACLs, doubted: true, opensEmpty: c.link.opensEmpty(),
+	}.next()
+	if maps.Equal(setOf(read.ACLs), setOf(copied.ACLs)) {
+		return nil
+	}
+	change.Next.Access = nil
+	if !read.Empty() {
+		change.Next.Access = read.Encode()
+	}
+	c.link.logRemovedACLs(im.Mirror().Access, change.Next.Access)
+	_, err = c.link.change(c.ctx, change)
+	return err
+}
+
+func (l *link) opensEmpty() bool { return l.node.Config().Bool("allow.everyone.if.no.acl.found") }
+
+func (c *settingsCopy) describeChange(copied, read []security.ACL) (_ aclChange, err error) {
+	change := aclChange{copied: copied, blind: c.found.blind, opensEmpty: c.link.opensEmpty()}
 	if !c.found.blind {
 		change.source = read
 		c.found.acls = read

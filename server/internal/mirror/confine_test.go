@@ -34,6 +34,8 @@ func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 	doubted := aclChange{doubted: true}
 	doubtedOpen := aclChange{doubted: true, opensEmpty: true}
 	blind := aclChange{doubted: true, blind: true, added: []string{pay}}
+	blindOpen := blind
+	blindOpen.opensEmpty = true
 	for name, c := range map[string]struct {
 		aclChange
 		copied, source string
@@ -52,6 +54,7 @@ func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 		"a revocation":      {doubted, "+ann:* +bob:*", "+ann:*", "ann"},
 		"another reader":    {doubtedOpen, "+ann:shop.pay", "+eve:shop.pay", ""},
 		"a first reader":    {doubtedOpen, "", "+ann:shop.*", ""},
+		"no known ACL":      {blindOpen, "", "", ""},
 		"unknown ACLs":      {blind, "+ann:* +bob:shop.*", "", ""},
 	} {
 		change := c.aclChange

@@ -74,7 +74,7 @@ type settingsCopy struct {
 }
 
 // copySettings brings the metadata in line with the source's.
-func (d *director) copySettings(ctx context.Context) error {
+func (d *director) copySettings(ctx context.Context) (err error) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
 		return err
@@ -90,6 +90,11 @@ func (d *director) copySettings(ctx context.Context) error {
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
+	defer func() {
+		if err != nil {
+			_ = c.copyRevocations() // The first error is reported, and the next pass repeats both.
+		}
+	}()
 	if err := c.followDeletions(time.Since(d.began), d.ledger.Cut); err != nil {
 		return err
 	}

@@ -136,9 +136,12 @@ func (m Mirror) History() History {
 	_, compacted := p.cleaning.checkpoint()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	horizon := p.horizon.Since(0).Horizon
 	return History{
-		Horizon: p.horizon.Since(0).Horizon, TxnEnd: p.producers.txnEnd,
-		Compacted: compacted || p.cfg.Load().CleanupCompact, HasGaps: compacted,
+		Horizon: horizon, TxnEnd: p.producers.txnEnd,
+		Compacted: compacted || p.cfg.Load().CleanupCompact,
+		// Only the horizon shows the gaps within batches that were copied.
+		HasGaps: compacted || horizon > p.log.Start(),
 	}
 }
 

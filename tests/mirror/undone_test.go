@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"oncelog/internal/testenv"
 )
 
 // These tests undo a mistake on the source, or lose a setting of the mirror.
@@ -35,7 +37,7 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
 	mirror.awaitCut(2)
 	g.run("topic set state cleanup.policy=compact", 0)
-	mirror.await("mirror", 0, "state: the source has begun to compact more of it")
+	mirror.await("mirror", 0, "state: the source has begun to keep less of it")
 	mirror.cluster.Nodes[0].Stop()
 	mirror.cluster.Nodes[0].Restart()
 	for _, value := range []string{"x", "y", "z"} { // The cleaner gets to this topic later.
@@ -43,29 +45,36 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	}
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
-	mirror.run("mirror promote --force --dry-run", 0, "state: .* keeps those records here")
+	mirror.run("mirror promote --force --dry-run", 0, "state: .* its earlier retention")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^new\nlast\n$")
 }
 
 func TestLogIsCopiedAgainIfTheSourceStopsCompactingIt(t *testing.T) {
-	restoreUncompacted(t, "compact")
+	restoreUncompacted(t, "cleanup.policy=delete", "cleanup.policy=compact")
 }
 
 // The mirror sees no change of the settings.
-func TestLogIsCopiedAgainIfTheSourceFillsItsGaps(t *testing.T) { restoreUncompacted(t, "delete") }
+func TestLogIsCopiedAgainIfTheSourceFillsItsGaps(t *testing.T) {
+	restoreUncompacted(t, "cleanup.policy=delete", "cleanup.policy=delete")
+}
 
-// restoreUncompacted puts a source back that has been compacted, and has then got a policy.
-func restoreUncompacted(t *testing.T, policy string) {
+func TestLogIsCopiedAgainIfTheSourceFillsGapsWithinItsCompactionLag(t *testing.T) {
+	restoreUncompacted(t, "min.compaction.lag.ms=86400000", "min.compaction.lag.ms=86400000")
+}
+
+// restoreUncompacted puts a source back to a time with one setting. In between, it has been
+// compacted and has got another setting.
+func restoreUncompacted(t *testing.T, before, after string) {
 	g := startCompacting(t)
-	g.run("topic set state cleanup.policy=delete", 0)
+	g.run("topic set state "+before, 0)
 	g.write("a", "old")
 	g.write("a", "new")
 	g.write("d", "last")
 	putBack := g.keepDisk()
-	g.run("topic set state cleanup.policy=compact", 0)
+	g.run("topic set state cleanup.policy=compact min.compaction.lag.ms=0", 0)
 	g.await("consume state", 0, "^new\nlast\n$")
-	g.run("topic set state cleanup.policy="+policy, 0)
+	g.run("topic set state "+after, 0)
 	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()))
 	mirror.await("consume state", 0, "^new\nlast\n$")
 	mirror.awaitCut(1)
@@ -91,6 +100,74 @@ func TestTopicsKeepADefaultThatTheMirrorLoses(t *testing.T) {
 	mirror.cluster.Nodes[0].Restart()
 	mirror.run("mirror promote --force", 0)
 	mirror.run("topic describe orders", 0, `retention.ms\W+(-1|forever|unlimited)`)
+}
+
+func TestMistakenRetentionWaitsForTheGracePeriod(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, "log.retention.check.interval.ms=50"))
+	source.run("topic set orders retention.ms=1", 0)
+	mirror.await("mirror", 0, "orders: the source has begun to keep less of it",
+		"orders-0: the source has deleted records before")
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("kafka-topics --describe --topic orders", 0, `retention.ms=1\b`)
+	testenv.WaitFor(t, timeout, "the segment", func() bool { return len(mirror.setAside()) == 1 })
+}
+
+func TestChangeOfTheMirrorsDefaultCompactsNothing(t *testing.T) {
+	g := startCompacting(t)
+	g.run("kafka-configs --alter --topic state --delete-config cleanup.policy", 0)
+	g.write("a", "old")
+	g.write("a", "new")
+	g.write("d", "last")
+	g.run("topic create witness cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
+	mirror.awaitCut(2)
+	mirror.awaitCutAfter(time.Now())
+	mirror.run("kafka-configs --alter --entity-type brokers --entity-default --add-config "+
+		"log.cleanup.policy=compact", 0)
+	for _, value := range []string{"x", "y", "z"} { // The cleaner gets to this topic later.
+		g.run("produce witness --key k <"+value, 0)
+	}
+	mirror.await("consume witness", 0, "^y\nz\n$")
+	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
+}
+
+func TestDeletedTopicFollowsNoLaterDefault(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1))
+	source.createTopics(1, "other")
+	mirror.awaitCut(2)
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 0, "orders: the source has deleted it")
+	const lower = "kafka-configs --alter --entity-type brokers --entity-default --add-config " +
+		"log.retention.ms=1"
+	source.run(lower, 0)
+	mirror.await("mirror", 0, "other: the source has begun to keep less of it")
+	mirror.run(lower, 0)
+	mirror.run("mirror promote --force", 0)
+	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=604800000")
+}
+
+func TestRevocationIsCopiedWhileTheSettingsAreNot(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	const right = " --allow-principal User:bob --operation Read --topic orders"
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders", "other")
+	source.run("kafka-acls --add"+right, 0)
+	putBack := source.keepDisk()
+	source.run("produce other --transaction <first", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("consume other", 0, "^first\n$")
+	mirror.await("mirror", 0, " 1 ACL")
+	putBack()
+	mirror.await("mirror", 1, "__transaction_state is not the one")
+	source.run("kafka-acls --remove --force"+right, 0)
+	mirror.await("mirror", 1, " 0 ACLs")
 }
 
 func TestDeletedTopicKeepsItsDenial(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net"
 	"sync/atomic"
 	"time"
@@ -49,6 +50,8 @@ type Node struct {
 	// AwaitAcks returns the Pending of a Produce that waits for replication or an fsync.
 	AwaitAcks func(func(context.Context) kmsg.Response) network.Pending
 	Leaders   Leaders
+	// SourceDefaults returns the defaults for the topics of a mirror that replace this node's.
+	SourceDefaults func(*cluster.Image) map[string]string
 
 	Settings atomic.Pointer[config.Broker]      // read through Config
 	Metadata atomic.Pointer[cluster.Controller] // read through Image; nil until it is open
@@ -89,7 +92,13 @@ func (n *Node) IsBroker(r *network.Request) bool {
 func (n *Node) TopicConfig(topic string) *config.Topic {
 	var overrides map[string]string
 	if n.Synced.Load() {
-		overrides = n.Image().Config(kmsg.ConfigResourceTypeTopic, topic)
+		im := n.Image()
+		overrides = im.Config(kmsg.ConfigResourceTypeTopic, topic)
+		if im.Mirroring() && n.SourceDefaults != nil && topic != cluster.MirrorSamples {
+			own := overrides
+			overrides = n.SourceDefaults(im)
+			maps.Copy(overrides, own)
+		}
 	} else {
 		// Partitions are opened before the metadata is complete. Until the reconciler applies a
 		// topic's own settings, the broker's defaults must neither delete nor compact its records.

@@ -107,7 +107,8 @@ type state struct {
 	Installing bool          `json:"installing,omitempty"`
 	Stuck      bool          `json:"stuck,omitempty"`     // the ready copy cannot be installed
 	ReadyEnd   int64         `json:"readyEnd,omitempty"`  // of the ready copy, or 0
-	Gap        *gap          `json:"gap,omitempty"`       // only if the topic is not compacted
+	Gaps       []gap         `json:"gaps,omitempty"`      // see gapSearch
+	Searching  bool          `json:"searching,omitempty"` // Gaps may be incomplete
 	Recopying  bool          `json:"recopying,omitempty"` // a new copy is due, or is incomplete
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.

@@ -66,7 +66,7 @@ type progress struct {
 	installErr             error      // of the last attempt to replace the log
 	readyCurrent           time.Time  // like current, for the ready copy
 	plain                  span       // see Mirror.findPlain
-	gap                    *gapSearch // the last one; may be nil
+	gaps                   *gapSearch // may be nil; it is replaced, and not changed
 	sourceStart, sourceEnd int64
 	caughtUp               time.Time // when it last had every record, or else when it began
 	// current is when it was last caught up or empty. Later tombstones are the first that it can

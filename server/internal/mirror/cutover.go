@@ -70,6 +70,8 @@ func (c *cutover) compareSettings() notes {
 	case d.inventory.withheld:
 		return append(polled.unless(func(s *state) bool { return !s.Stopped }, ""),
 			report.MirrorNote{Text: "its ACLs and quotas are not copied yet"})
+	case d.inventory.searching != nil:
+		return d.inventory.searching
 	case d.inventory.time.Sub(d.offsetsStill) < c.still && d.inventory.offsets != nil:
 		return notes{{Text: "a group still commits offsets"}}
 	}

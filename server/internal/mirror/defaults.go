@@ -175,19 +175,14 @@ func (c *nodeStates) lostDefaults(source sourceDefaults) map[string]string {
 // node may restart without a setting after the source is gone.
 func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
 	im := d.link.node.Image()
-	remembered := d.link.memoryOf(im.Mirror())
-	lost := polled.lostDefaults(remembered.Defaults)
+	lost := polled.lostDefaults(d.link.memoryOf(im.Mirror()).Defaults)
 	if len(lost) == 0 {
 		return nil
 	}
 	change := cluster.MirrorChange{Next: im.Mirror()}
 	for t := range im.Topics() {
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		pinned := maps.Clone(lost)
-		if remembered.keeps(keyOf(t.ID, 0).Topic) { // It may never have had the source's defaults.
-			pinned = keepingBoth(lost, nil, d.link.ownDefaults())
-		}
-		maps.Copy(pinned, own)
+		pinned := effective(own, lost)
 		if len(pinned) > len(own) && t.Name != cluster.MirrorSamples {
 			change.Topics = append(change.Topics,
 				cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: pinned})
@@ -200,19 +195,27 @@ func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
 	return err
 }
 
-// awaitsPins returns a function that reports whether a replica may still have a default of this
-// node that keeps less than the source's. It must not be compacted then.
-func (l *link) awaitsPins(im *cluster.Image) func(topic string) bool {
+// unpinnedDefaults returns the source's defaults that keep more than this node's. They hold for the
+// replicas at once, so that a change of the node's own removes nothing before pinDefaults has run.
+func (l *link) unpinnedDefaults(im *cluster.Image) map[string]string {
 	own := &nodeStates{nodes: map[int32]*answer{l.node.NodeID: {Defaults: l.ownDefaults()}}}
-	lost := own.lostDefaults(l.memoryOf(im.Mirror()).Defaults)
-	applied, _ := l.applied()
-	return func(topic string) bool {
-		for name := range lost {
-			_, pinned := im.Config(kmsg.ConfigResourceTypeTopic, topic)[name]
-			if !pinned || applied < im.Index {
-				return true
-			}
+	return own.lostDefaults(l.memoryOf(im.Mirror()).Defaults)
+}
+
+// freezeUnread returns the changes that make each default a setting of the topics that the source
+// has not described. No later default of either cluster is meant for them.
+func (c *settingsCopy) freezeUnread(described map[[16]byte]bool) (changes []cluster.MirroredTopic) {
+	im := c.link.node.Image()
+	defaults := effective(c.link.unpinnedDefaults(im), c.link.ownDefaults())
+	for t := range im.Topics() {
+		if described[t.ID] || t.Name == cluster.MirrorSamples {
+			continue
 		}
-		return false
+		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		if frozen := effective(own, defaults); len(frozen) > len(own) {
+			changes = append(changes,
+				cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: frozen})
+		}
 	}
+	return changes
 }

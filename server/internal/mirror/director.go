@@ -41,7 +41,7 @@ type director struct {
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
-	hasGaps     bool            // the last poll has found a state.Gap
+	hasGaps     bool            // the last poll has found state.Gaps
 	probed      time.Time       // when the source was last asked for those
 	maxProducer int64           // the highest id that a node has reported
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
@@ -245,7 +245,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	}
 	d.hasGaps = false
 	for _, s := range polled.states {
-		d.hasGaps = d.hasGaps || s.Gap != nil
+		d.hasGaps = d.hasGaps || s.Gaps != nil
 	}
 	for _, a := range polled.nodes {
 		d.maxProducer = max(d.maxProducer, d.ledger.MaxProducer, a.MaxProducer)

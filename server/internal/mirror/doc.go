@@ -17,6 +17,11 @@
 // Each change names the version of cluster.Mirror that it was made for, so a deposed director
 // cannot undo its successor's.
 //
+// The source's mistakes must not reach the copy at once. Settings that keep less wait for a
+// comparison and a grace period (limits.go, postponed.go), and no default of either cluster changes
+// what a topic keeps (defaults.go). A log whose gaps the source has filled again is copied anew
+// (thinned.go, gaps.go). The copied ACLs never allow more than the source has (confine.go).
+//
 // # Samples and consistent points
 //
 // Partitions are copied independently, so one may hold a commit marker while another lacks that

@@ -1,7 +1,7 @@
 package mirror
 
 import (
-	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,9 +15,8 @@ import (
 const (
 	// probeInterval separates the looks at the gaps on the source, apart from those of a cutover.
 	probeInterval = time.Minute
-	// gapSearchBytes bounds the search for a log's first gap. Compaction begins with the oldest
-	// records, so it is usually at the start.
-	gapSearchBytes = 64 << 20
+	// gapSearchBytes bounds what one poll of a node reads in search of gaps.
+	gapSearchBytes = 32 << 20
 )
 
 // A gap is an offset from which a log lacks records, with the batch that follows there.
@@ -36,51 +35,106 @@ func (g *gap) isFilledBy(h protocol.BatchHeader) bool {
 	return h.BaseOffset >= g.Offset && h.BaseOffset < g.Base && h.NumRecords > 0 && !h.Control()
 }
 
-// A gapSearch is valid while the log has the same start and removal horizon.
+// A gapSearch finds the first and the last gap of a log that the mirror's own cleaner cannot have
+// made. A source that is put back undoes its latest compactions, which may have made either.
 type gapSearch struct {
-	start, intact int64
-	found         *gap // may be nil
+	subject   searchedLog
+	next, end int64
+	found     []gap
 }
 
-// firstGap returns nil if the log has no gap near its start, or if ctx ends first.
-func (c *copier) firstGap(
-	ctx context.Context, k key, replica *partition.Partition, intact int64,
-) *gap {
+// A searchedLog has the properties of a log whose change voids a search.
+type searchedLog struct {
+	horizon int64
+	compact bool
+	lag     int64
+}
+
+// add notes the next batch.
+func (s *gapSearch) add(h protocol.BatchHeader) {
+	if gapIn(&h, s.next) > 0 && h.BaseOffset >= s.next {
+		first := s.found[:min(len(s.found), 1)]
+		s.found = append(slices.Clip(first), gap{s.next, h.BaseOffset, h.NumRecords})
+	}
+	s.next = h.LastOffset() + 1
+}
+
+// beginSearch leaves out the records of a compacted log that are older than its compaction lag.
+func beginSearch(replica *partition.Partition, subject searchedLog) (gapSearch, error) {
+	o := replica.Offsets()
+	s := gapSearch{subject: subject, next: o.Start, end: o.End}
+	if !subject.compact {
+		return s, nil
+	}
+	oldest, err := replica.OffsetFor(0, partition.ReadLogEnd, -1)
+	if err != nil {
+		return s, err
+	}
+	since := max(time.Now().UnixMilli()-subject.lag, 0)
+	young, err := replica.OffsetFor(since, partition.ReadLogEnd, -1)
+	s.end = min(s.end, subject.horizon)
+	if young.Offset < 0 {
+		s.next = s.end
+	} else if young.Offset > oldest.Offset {
+		s.next = young.Offset
+	}
+	return s, err
+}
+
+// searchGaps continues the search in a log, and subtracts the bytes that it reads from budget.
+func (c *copier) searchGaps(
+	k key, replica *partition.Partition, history partition.History, budget *int,
+) (found []gap, unfinished bool) {
+	cfg := replica.Config()
+	subject := searchedLog{history.Horizon, cfg.CleanupCompact, cfg.MinCompactionLagMs}
+	o := replica.Offsets()
 	p := c.progressOf(k)
-	if p == nil || p.installing.Load() {
-		return nil
+	if !history.HasGaps || subject.compact && subject.lag == 0 {
+		return nil, false
 	}
-	search := &gapSearch{start: replica.Offsets().Start, intact: intact}
+	if p == nil || p.installing.Load() || o.End < history.Horizon {
+		return nil, true
+	}
 	c.mu.Lock()
-	last := p.gap
+	last := p.gaps
 	c.mu.Unlock()
-	if last != nil && last.start == search.start && last.intact == intact {
-		return last.found
+	var s gapSearch
+	var err error
+	if last != nil && last.subject == subject {
+		s = *last
+	} else {
+		s, err = beginSearch(replica, subject)
 	}
-	next := search.start
-	size := 0
-	for b, err := range replica.Batches(next) {
-		if err != nil || ctx.Err() != nil {
-			return nil
-		}
-		h := b.Header()
-		size += len(b)
-		if gapIn(&h, next) > 0 && h.BaseOffset >= next {
-			search.found = &gap{next, h.BaseOffset, h.NumRecords}
-		}
-		if search.found != nil || size > gapSearchBytes {
-			break
-		}
-		next = h.LastOffset() + 1
+	if err != nil {
+		return nil, true
 	}
+	s.next = max(s.next, o.Start)
+	s.end = min(s.end, o.End)
+	s.read(replica, budget)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.gap = search
-	return search.found
+	p.gaps = &s
+	trimmed := func(g gap) bool { return g.Offset < o.Start }
+	return slices.DeleteFunc(slices.Clone(s.found), trimmed), s.next < s.end
 }
 
-// isFilled asks the source whether it has records in the gap of a copy.
-func (c *settingsCopy) isFilled(copied copyState) (bool, error) {
+// read stops at an error too, which the next poll meets again.
+func (s *gapSearch) read(replica *partition.Partition, budget *int) {
+	if s.next >= s.end || *budget <= 0 {
+		return
+	}
+	for b, err := range replica.Batches(s.next) {
+		if err != nil || s.next >= s.end || *budget <= 0 {
+			return
+		}
+		s.add(b.Header())
+		*budget -= len(b)
+	}
+	s.next = max(s.next, s.end)
+}
+
+// isFilled asks the source whether it has records in a gap of a copy.
+func (c *settingsCopy) isFilled(copied copyState, g gap) (bool, error) {
 	from := c.layout.topics[copied.topic]
 	index := copied.key.Index
 	if from.id.String() != copied.key.Topic || int(index) >= len(from.leaders) ||
@@ -88,7 +142,7 @@ func (c *settingsCopy) isFilled(copied copyState) (bool, error) {
 		return false, nil
 	}
 	req := request.Fetch(1, false) // The response has its first batch in any case.
-	request.AddPartition(req, copied.topic, index, copied.Gap.Offset, 1)
+	request.AddPartition(req, copied.topic, index, g.Offset, 1)
 	req.Topics[0].TopicID = from.id
 	resp, err := ask[*kmsg.FetchResponse](c.ctx, c.link.source,
 		c.layout.brokers[from.leaders[index]], req)
@@ -101,5 +155,5 @@ func (c *settingsCopy) isFilled(copied copyState) (bool, error) {
 			kerr.TypedErrorForCode(p.ErrorCode).Message)
 	}
 	header := firstHeader(p)
-	return header != nil && copied.Gap.isFilledBy(protocol.Batch(header).Header()), nil
+	return header != nil && g.isFilledBy(protocol.Batch(header).Header()), nil
 }

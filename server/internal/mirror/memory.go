@@ -20,8 +20,8 @@ type memory struct {
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	Thinned  thinnedLogs                `json:"thinned,omitempty"`
-	// Postponed has the time at which a topic has begun to compact more, by its id.
-	Postponed map[string]time.Time `json:"postponed,omitempty"`
+	// Postponed has the topics that the source has begun to keep less of, by their ids.
+	Postponed map[string]postponement `json:"postponed,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.

@@ -58,6 +58,7 @@ func (m *Mirror) Init(o Options) {
 			image: o.Node.Image, nodeID: o.Node.NodeID, idle: map[string]*conn{},
 		},
 	}
+	o.Node.SourceDefaults = m.link.unpinnedDefaults
 	m.copier = &copier{
 		link: m.link, admitCopy: o.AdmitCopy,
 		stale: make(chan struct{}, 1), installable: make(chan struct{}, 1),

@@ -24,13 +24,14 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
-	m.limitReplicas(p, im)
+	m.limitReplicas(p)
 	a.Gapped = m.gappedReplicas(p.Gapped)
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
 	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	remembered := m.link.memoryOf(im.Mirror())
+	searchBytes := gapSearchBytes
 	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 {
 			_ = replica.Mirror().Trim(start) // the next poll repeats it
@@ -52,9 +53,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
-		if history.HasGaps && !replica.Config().CleanupCompact {
-			s.Gap = m.copier.firstGap(ctx, k, replica, s.Intact)
-		}
+		s.Gaps, s.Searching = m.copier.searchGaps(k, replica, history, &searchBytes)
 		open, err := openProducers(replica)
 		for _, p := range open {
 			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
@@ -99,11 +98,10 @@ func (c *copier) obey(p *poll) (problem string) {
 }
 
 // limitReplicas applies a poll to leaders and followers alike.
-func (m *Mirror) limitReplicas(p *poll, im *cluster.Image) {
-	awaitsPins := m.link.awaitsPins(im)
+func (m *Mirror) limitReplicas(p *poll) {
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
-		if floor := p.Floor.of(k); floor > 0 && !awaitsPins(replica.Topic()) {
+		if floor := p.Floor.of(k); floor > 0 {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}
 		if p.Final {

@@ -5,14 +5,16 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"oncelog/cluster"
 )
 
-// Settings that compact more delete records, and may be a mistake that the source undoes. So they
-// get the grace period of a deleted topic. Meanwhile the topic has a compaction lag that keeps all
-// it has kept, which is in the metadata and so holds on every replica and after a forced promotion.
+// Settings that keep less delete records, and may be a mistake that the source undoes. So they get
+// the grace period of a deleted topic. Meanwhile the topic has the source's cleanup policy, with
+// limits that keep all it has kept. They are in the metadata, and so hold on every replica and
+// after a forced promotion.
 
 const (
 	policySetting = "cleanup.policy"
@@ -36,43 +38,72 @@ func compactsMore(a, b map[string]string) bool {
 	return compacts(a) && (!compacts(b) || keepsLess(lagSetting, a[lagSetting], b[lagSetting]))
 }
 
-// withoutCompaction returns the source's settings, changed to compact no more than the mirror's own
-// effective ones.
-func withoutCompaction(source, own map[string]string) map[string]string {
-	result := maps.Clone(source)
-	result[lagSetting] = centuryMillis
-	if compacts(own) {
-		result[lagSetting] = own[lagSetting]
+// retentionLimit returns the effective value of retention.ms or retention.bytes.
+func retentionLimit(values map[string]string, name string) string {
+	if keepingMore(policySetting, values[policySetting], "delete") == "" {
+		return "-1"
 	}
-	result["max.compaction.lag.ms"] = strconv.FormatInt(math.MaxInt64, 10)
-	return result
+	return values[name]
+}
+
+// earlierLimits returns the settings with which the effective settings of the source would remove
+// no more than the mirror's own.
+func earlierLimits(source, own map[string]string) map[string]string {
+	limits := map[string]string{}
+	for _, name := range []string{"retention.bytes", "retention.ms"} {
+		limit := retentionLimit(own, name)
+		if keepsLess(name, retentionLimit(source, name), limit) {
+			limits[name] = limit
+		}
+	}
+	if compactsMore(source, own) {
+		limits[lagSetting] = centuryMillis
+		if compacts(own) {
+			limits[lagSetting] = own[lagSetting]
+		}
+		limits["max.compaction.lag.ms"] = strconv.FormatInt(math.MaxInt64, 10)
+	}
+	return limits
+}
+
+// A postponement is the grace period for settings that keep less. Other values get a new one.
+type postponement struct {
+	Since  time.Time `json:"since"`
+	Values string    `json:"values"` // the source's values of keepingDefaults
 }
 
 // postpone returns the settings that an existing topic gets instead of the source's.
 func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) map[string]string {
 	defaults := c.link.ownDefaults()
-	current := effective(own, defaults)
-	id := keyOf(t.ID, 0).Topic
-	since, begun := c.link.memory().Postponed[id]
-	if !begun {
-		since = time.Now().UTC()
-	}
-	if !compactsMore(effective(t.Configs, defaults), current) ||
-		time.Since(since) >= c.link.node.Duration(graceSetting) {
+	source := effective(t.Configs, defaults)
+	limits := earlierLimits(source, effective(own, defaults))
+	if len(limits) == 0 {
 		return t.Configs
 	}
-	c.postponed[id] = since
+	var values []string
+	for _, name := range keepingDefaults {
+		values = append(values, source[name])
+	}
+	id := keyOf(t.ID, 0).Topic
+	p := c.link.memory().Postponed[id]
+	if text := strings.Join(values, " "); p.Values != text {
+		p = postponement{Since: time.Now().UTC(), Values: text}
+	}
+	if time.Since(p.Since) >= c.link.node.Duration(graceSetting) {
+		return t.Configs
+	}
+	c.postponed[id] = p
 	c.found.postponed = append(c.found.postponed, t)
-	return withoutCompaction(t.Configs, current)
+	return effective(limits, t.Configs)
 }
 
-// postponements describes the topics whose compaction is postponed. outcome takes the time at
-// which that has begun, and says what follows.
+// postponements describes the topics with postponed settings. outcome takes the time at which that
+// has begun, and says what follows.
 func (m *memory) postponements(im *cluster.Image, outcome func(time.Time) string) (list notes) {
 	for _, id := range slices.Sorted(maps.Keys(m.Postponed)) {
 		if t := im.TopicByID(parseIDs([]string{id})[0]); t != nil {
-			list.add(t.Name, -1, "the source has begun to compact more of it; "+
-				outcome(m.Postponed[id]))
+			list.add(t.Name, -1, "the source has begun to keep less of it; "+
+				outcome(m.Postponed[id].Since))
 		}
 	}
 	return list

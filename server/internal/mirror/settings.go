@@ -51,6 +51,7 @@ type inventory struct {
 	acls      []security.ACL          // the source's own
 	postponed []cluster.MirroredTopic // with the settings that the source has
 	withheld  bool                    // some of the source's rights or quotas are not copied yet
+	searching notes                   // the logs whose gaps are not all known
 	problems  notes
 	notCopied notes
 }
@@ -67,7 +68,7 @@ type settingsCopy struct {
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
 	hasAllRecords func() bool
-	postponed     map[string]time.Time // see memory
+	postponed     map[string]postponement // see memory
 	shareGroups   []string
 	denied        []string // see memory.Denied
 	found         inventory
@@ -82,7 +83,7 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, layout: l, topicDefaults: map[string]string{},
-		postponed: map[string]time.Time{},
+		postponed: map[string]postponement{},
 	}
 	c.hasAllRecords = func() bool {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
@@ -270,6 +271,7 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 		func(name string) bool { return c.found.hidden[name] })
 	im := c.link.node.Image()
 	added := 0
+	described := map[[16]byte]bool{}
 	err = c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
 		func(r *kmsg.DescribeConfigsResponseResource) {
 			name := r.ResourceName
@@ -281,6 +283,7 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 			if !listed || r.ErrorCode != 0 || added >= maxChangePartitions {
 				return
 			}
+			described[from.id] = true
 			t := cluster.MirroredTopic{
 				Name: name, ID: from.id, Epochs: from.epochs, Replicas: -1,
 				Configs: c.topicConfigs(r),
@@ -300,7 +303,7 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 			}
 			changed = append(changed, t)
 		})
-	return changed, err
+	return append(changed, c.freezeUnread(described)...), err
 }
 
 // topicConfigs returns the overrides that give a topic its settings on the source. A default that

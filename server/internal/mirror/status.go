@@ -123,7 +123,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	grace := d.link.node.Duration(graceSetting)
 	s.Deleted = append(deletedOnSource(polled, remembered, grace),
 		remembered.postponements(polled.im, func(since time.Time) string {
-			return "the mirror does so from " + minuteOf(since.Add(grace)) + ", or a cutover"
+			return "the mirror follows from " + minuteOf(since.Add(grace)) + ", or a cutover"
 		})...)
 	s.Held = heldCopies(polled)
 	if v.inventory.time.IsZero() {

@@ -12,8 +12,8 @@ import (
 // The gaps of a compacted log are right only under the settings that have made them. If a topic
 // begins to keep more, the source may have records in those gaps: its cleaner was slower than the
 // mirror's, or it was put back. The last batches are equal, so no comparison finds that. Such a log
-// is thinned, and is copied again. If the topic is not compacted at all, the director also asks the
-// source for the first gap (gaps.go), because it may have seen no change of the settings.
+// is thinned, and is copied again. The director also asks the source for gaps that the present
+// settings do not explain (gaps.go), because it may have seen no change of the settings.
 
 const thinnedText = "it was compacted, and the source now keeps more of it, so it is copied again"
 
@@ -70,12 +70,14 @@ func (d *director) findThinned(
 			request.Gapped = append(request.Gapped, t.Name)
 		}
 	}
-	probes := d.hasGaps && (d.needsStable || len(known) > 0 || time.Since(d.probed) > probeInterval)
+	probes := d.needsStable || d.hasGaps && time.Since(d.probed) > probeInterval
 	if len(known)+len(request.Gapped) == 0 && !probes {
 		return nil, nil
 	}
 	polled := d.pollAll(c.ctx, request)
 	d.probed = time.Now()
+	c.found.searching = polled.unless(func(s *state) bool { return !s.Searching },
+		"its gaps have not been compared with the source yet")
 	var sampled offsets
 	if d.ledger.Sample != nil {
 		sampled = d.ledger.Sample.Ends
@@ -84,12 +86,12 @@ func (d *director) findThinned(
 		if slices.Contains(request.Gapped, each.topic) {
 			return polled.mayHaveGaps(each.key) || polled.mayHold(each.key)
 		}
-		if each.state == nil || each.Gap == nil || err != nil {
-			return false
-		}
-		var filled bool
-		filled, err = c.isFilled(each)
-		return filled
+		return each.state != nil && slices.ContainsFunc(each.Gaps, func(g gap) (filled bool) {
+			if err == nil {
+				filled, err = c.isFilled(each, g)
+			}
+			return filled
+		})
 	}, sampled)
 	return next, err
 }

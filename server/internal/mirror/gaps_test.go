@@ -1,0 +1,28 @@
+package mirror
+
+import (
+	"slices"
+	"testing"
+
+	"oncelog/protocol"
+)
+
+func TestSearchFindsTheFirstAndTheLastGap(t *testing.T) {
+	batch := func(base int64, offsets, records int32) protocol.BatchHeader {
+		return protocol.BatchHeader{
+			BaseOffset: base, LastOffsetDelta: offsets - 1, NumRecords: records,
+		}
+	}
+	var s gapSearch
+	for _, h := range []protocol.BatchHeader{
+		batch(0, 2, 2), batch(5, 1, 1), batch(8, 2, 2), batch(10, 5, 0), batch(15, 1, 1),
+	} {
+		s.add(h)
+	}
+	if want := []gap{{2, 5, 1}, {10, 10, 0}}; !slices.Equal(s.found, want) {
+		t.Fatalf("found %v, want %v", s.found, want)
+	}
+	if last := s.found[1]; !last.isFilledBy(batch(10, 5, 5)) || last.isFilledBy(batch(10, 5, 0)) {
+		t.Error("only a batch with more records fills the last gap")
+	}
+}

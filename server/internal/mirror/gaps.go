@@ -24,6 +24,7 @@ type gap struct {
 	Offset  int64 `json:"o"`
 	Base    int64 `json:"b"`
 	Records int32 `json:"n"`
+	End     int64 `json:"e"` // no record at or above it is missing
 }
 
 // isFilledBy reports whether the source's batch at the gap's offset has records that the log lacks.
@@ -32,7 +33,7 @@ func (g *gap) isFilledBy(h protocol.BatchHeader) bool {
 	if h.BaseOffset == g.Base {
 		return h.NumRecords > g.Records
 	}
-	return h.BaseOffset >= g.Offset && h.BaseOffset < g.Base && h.NumRecords > 0 && !h.Control()
+	return h.LastOffset() >= g.Offset && h.BaseOffset < g.Base && h.NumRecords > 0 && !h.Control()
 }
 
 // A gapSearch finds the first and the last gap of a log that the mirror's own cleaner cannot have
@@ -52,9 +53,9 @@ type searchedLog struct {
 
 // add notes the next batch.
 func (s *gapSearch) add(h protocol.BatchHeader) {
-	if gapIn(&h, s.next) > 0 && h.BaseOffset >= s.next {
+	if end := gapIn(&h, s.next); end > 0 {
 		first := s.found[:min(len(s.found), 1)]
-		s.found = append(slices.Clip(first), gap{s.next, h.BaseOffset, h.NumRecords})
+		s.found = append(slices.Clip(first), gap{s.next, h.BaseOffset, h.NumRecords, end})
 	}
 	s.next = h.LastOffset() + 1
 }
@@ -114,8 +115,18 @@ func (c *copier) searchGaps(
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.gaps = &s
-	trimmed := func(g gap) bool { return g.Offset < o.Start }
-	return slices.DeleteFunc(slices.Clone(s.found), trimmed), s.next < s.end
+	return s.gapsFrom(o.Start), s.next < s.end
+}
+
+// gapsFrom returns what is left of the gaps in a log with the given start.
+func (s *gapSearch) gapsFrom(start int64) (left []gap) {
+	for _, g := range s.found {
+		g.Offset = max(g.Offset, start)
+		if g.Offset < g.End {
+			left = append(left, g)
+		}
+	}
+	return left
 }
 
 // read stops at an error too, which the next poll meets again.

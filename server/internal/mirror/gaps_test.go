@@ -19,10 +19,17 @@ func TestSearchFindsTheFirstAndTheLastGap(t *testing.T) {
 	} {
 		s.add(h)
 	}
-	if want := []gap{{2, 5, 1}, {10, 10, 0}}; !slices.Equal(s.found, want) {
+	if want := []gap{{2, 5, 1, 5}, {10, 10, 0, 15}}; !slices.Equal(s.found, want) {
 		t.Fatalf("found %v, want %v", s.found, want)
 	}
 	if last := s.found[1]; !last.isFilledBy(batch(10, 5, 5)) || last.isFilledBy(batch(10, 5, 0)) {
 		t.Error("only a batch with more records fills the last gap")
+	}
+	trimmed := s.gapsFrom(3)
+	if len(trimmed) != 2 || !trimmed[0].isFilledBy(batch(2, 3, 3)) {
+		t.Errorf("a start within a gap and a batch of the source hides it: %v", trimmed)
+	}
+	if left := s.gapsFrom(15); left != nil {
+		t.Errorf("%v are below the start", left)
 	}
 }

@@ -227,6 +227,9 @@ func (d *decider) mirrorSettings(c *MirrorChange, refused map[string]string) (re
 		err := errors.New("another topic has its name or its id")
 		if !names[t.Name] && !ids[t.ID] {
 			more, err = d.mirrorTopic(t, growth)
+			if err != nil {
+				more = d.mirrorConfig(t)
+			}
 		}
 		names[t.Name] = true
 		ids[t.ID] = true
@@ -296,6 +299,17 @@ func (d *decider) mirrorTopic(t *MirroredTopic, growth *growth) (records []recor
 		added[i].LeaderEpoch = leadingEpoch(epoch)
 	}
 	return records, nil
+}
+
+// mirrorConfig returns the records for the settings of a topic whose other changes are refused.
+// The plan in the same change relies on those settings to keep the topic's records.
+func (d *decider) mirrorConfig(t *MirroredTopic) []record {
+	old := d.im.Topic(t.Name)
+	if old == nil || old.ID != t.ID ||
+		d.checkTopicValues(slices.Sorted(maps.Keys(t.Configs)), nil, t.Configs) != nil {
+		return nil
+	}
+	return d.replaceConfig(kmsg.ConfigResourceTypeTopic, t.Name, t.Configs)
 }
 
 // replaceConfig returns the records that give a resource these settings, apart from local ones.

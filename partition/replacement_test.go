@@ -155,7 +155,7 @@ func TestSegmentsThatTheSourceDeletesEarlyAreSetAside(t *testing.T) {
 	for name, c := range map[string]struct {
 		millis, bytes int64
 		want          int
-	}{"for ever": {-1, -1, maxAsideCopies}, "by age": {1000, -1, 0}, "by size": {-1, 0, 0}} {
+	}{"for ever": {-1, -1, 10}, "by age": {1000, -1, 0}, "by size": {-1, 0, 0}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(start.Add(time.Hour)))

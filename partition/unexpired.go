@@ -17,6 +17,9 @@ import (
 // segments must not fill the disk.
 const (
 	maxAsideCopies = 4 // of one partition and kind
+	// maxDeletions takes its place for deleted records, except in repartition topics. Each run of a
+	// retention that is postponed adds one, and must leave room for a mistake.
+	maxDeletions = 2000
 	// Copies are kept while a quarter of the disk stays free. On a fuller disk, all copies together
 	// may take a tenth of the free space.
 	minFreeFraction  = 4
@@ -134,7 +137,11 @@ func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 
 // hasRoomAside reports whether the partition may get another copy of a kind and size.
 func (p *Partition) hasRoomAside(kind asideKind, size int64) bool {
-	return p.env.dir.countCopiesOf(p.key, kind) < maxAsideCopies && p.fitsAside(size)
+	limit := maxAsideCopies
+	if kind == deletedRecords && !strings.HasSuffix(p.key.Topic, "-repartition") {
+		limit = maxDeletions
+	}
+	return p.env.dir.countCopiesOf(p.key, kind) < limit && p.fitsAside(size)
 }
 
 // fitsAside reports whether the disk has room for a copy. A log that is being replaced needs room

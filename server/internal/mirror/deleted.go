@@ -131,8 +131,17 @@ func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
 	return topics, nil
 }
 
+// expiry returns the time up to which a grace period that has begun then is over.
+func (d *director) expiry() time.Time {
+	grace := d.link.node.Duration(graceSetting)
+	if time.Since(d.began) < min(grace, time.Hour) { // Its clock may be wrong after a start.
+		return time.Time{}
+	}
+	return time.Now().Add(-grace)
+}
+
 // followDeletions remembers the topics that the source has deleted, and removes those that are due.
-func (c *settingsCopy) followDeletions(directing time.Duration, point *consistentPoint) error {
+func (c *settingsCopy) followDeletions(point *consistentPoint) error {
 	topics, err := c.findDeleted()
 	if err != nil {
 		return err
@@ -141,17 +150,11 @@ func (c *settingsCopy) followDeletions(directing time.Duration, point *consisten
 	for name := range c.layout.topics {
 		wanted[collisionKey(name)] = true
 	}
-	grace := c.link.node.Duration(graceSetting)
-	now := time.Now().UTC()
-	expiry := now.Add(-grace)
-	if directing < min(grace, time.Hour) { // The node may have started with a wrong clock.
-		expiry = time.Time{}
-	}
 	change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
 	next := *c.link.memoryOf(change.Next)
 	circumstances := deletionContext{
-		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: now,
-		expiry: expiry,
+		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: time.Now().UTC(),
+		expiry: c.expiry,
 	}
 	if point != nil {
 		circumstances.point = point.Ends

@@ -70,13 +70,18 @@ func earlierLimits(source, own map[string]string) map[string]string {
 type postponement struct {
 	Since  time.Time `json:"since"`
 	Values string    `json:"values"` // the source's values of keepingDefaults
+	// Before has the policy and those limits of the topic that the interim ones have replaced.
+	Before map[string]string `json:"before"`
 }
 
 // postpone returns the settings that an existing topic gets instead of the source's.
 func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) map[string]string {
 	defaults := c.link.ownDefaults()
 	source := effective(t.Configs, defaults)
-	limits := earlierLimits(source, effective(own, defaults))
+	id := keyOf(t.ID, 0).Topic
+	p := c.link.memory().Postponed[id]
+	earlier := effective(p.Before, effective(own, defaults))
+	limits := earlierLimits(source, earlier)
 	if len(limits) == 0 {
 		return t.Configs
 	}
@@ -84,14 +89,15 @@ func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) 
 	for _, name := range keepingDefaults {
 		values = append(values, source[name])
 	}
-	id := keyOf(t.ID, 0).Topic
-	p := c.link.memory().Postponed[id]
 	if text := strings.Join(values, " "); p.Values != text {
 		p = postponement{Since: time.Now().UTC(), Values: text}
 	}
-	if time.Since(p.Since) >= c.link.node.Duration(graceSetting) {
+	if !p.Since.After(c.expiry) || c.link.node.Duration(graceSetting) == 0 {
 		return t.Configs
 	}
+	p.Before = maps.Clone(earlier)
+	maps.DeleteFunc(p.Before,
+		func(name, _ string) bool { return name != policySetting && limits[name] == "" })
 	c.postponed[id] = p
 	c.found.postponed = append(c.found.postponed, t)
 	return effective(limits, t.Configs)

@@ -69,6 +69,7 @@ type settingsCopy struct {
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
 	hasAllRecords func() bool
 	postponed     map[string]postponement // see memory
+	expiry        time.Time               // see director.expiry
 	shareGroups   []string
 	denied        []string // see memory.Denied
 	found         inventory
@@ -83,7 +84,7 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, layout: l, topicDefaults: map[string]string{},
-		postponed: map[string]postponement{},
+		postponed: map[string]postponement{}, expiry: d.expiry(),
 	}
 	c.hasAllRecords = func() bool {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
@@ -96,7 +97,7 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 			_ = c.copyRevocations() // The first error is reported, and the next pass repeats both.
 		}
 	}()
-	if err := c.followDeletions(time.Since(d.began), d.ledger.Cut); err != nil {
+	if err := c.followDeletions(d.ledger.Cut); err != nil {
 		return err
 	}
 	old := d.link.node.Image().Mirror()

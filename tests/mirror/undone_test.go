@@ -113,6 +113,44 @@ func TestMistakenRetentionWaitsForTheGracePeriod(t *testing.T) {
 	testenv.WaitFor(t, timeout, "the segment", func() bool { return len(mirror.setAside()) == 1 })
 }
 
+func TestUndoneMistakeLeavesNoInterimSetting(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1))
+	source.run("topic set orders cleanup.policy=compact", 0)
+	mirror.await("kafka-configs --describe --topic orders", 0, "min.compaction.lag.ms")
+	source.run("topic set orders cleanup.policy=delete", 0)
+	out := mirror.await("kafka-configs --describe --topic orders", 0, "cleanup.policy=delete")
+	if strings.Contains(out, "retention.ms=-1") {
+		t.Errorf("the topic has an interim retention:\n%s", out)
+	}
+}
+
+func TestSettingsAreCopiedAlthoughNewPartitionsAreRefused(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "max.partitions=10")
+	mirror.awaitCut(1)
+	source.run("kafka-topics --alter --topic orders --partitions 12", 0)
+	source.run("kafka-configs --alter --entity-type brokers --entity-default --add-config "+
+		"log.cleanup.policy=compact", 0)
+	mirror.await("kafka-configs --describe --topic orders", 0, "cleanup.policy=compact",
+		"min.compaction.lag.ms=3153600000000")
+}
+
+func TestNoTopicIsCopiedToWhereEveryoneMayGrantRights(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true",
+	}
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "pay")
+	source.run("kafka-acls --add --allow-principal User:ann --operation All --cluster", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.await("mirror", 1, "no new topic is copied", " 0 topics")
+}
+
 func TestChangeOfTheMirrorsDefaultCompactsNothing(t *testing.T) {
 	g := startCompacting(t)
 	g.run("kafka-configs --alter --topic state --delete-config cleanup.policy", 0)

@@ -34,7 +34,7 @@ func (c aclChange) next() []security.ACL {
 		return sortedACLs(c.source, c.confine(c.unlisted, c.source, c.copied))
 	}
 	if c.blind {
-		return sortedACLs(c.copied, c.confine(c.added, c.copied, nil))
+		return sortedACLs(c.copied, c.confine(c.added, c.copied, nil), c.suspension())
 	}
 	both := slices.Concat(c.copied, c.source)
 	ofOne := setOf(slices.Concat(without(c.copied, c.source), without(c.source, c.copied)))
@@ -54,6 +54,17 @@ func (c aclChange) next() []security.ACL {
 		}
 	}
 	return sortedACLs(acls)
+}
+
+// suspension returns the ACL that ends all reading while copied rights may have been revoked.
+func (c aclChange) suspension() []security.ACL {
+	if !c.blind || !slices.ContainsFunc(c.copied, allows) && !c.opensEmpty {
+		return nil
+	}
+	everyone := security.ACL{
+		Principal: "User:*", Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
+	}
+	return []security.ACL{denial(everyone, security.Wildcard)}
 }
 
 // placeholder returns an ACL without effect for the resources of a.
@@ -94,7 +105,8 @@ func (c aclChange) confine(topics []string, acls, limit []security.ACL) (denials
 	}
 	next := aclSetOf(slices.Concat(acls, denials))
 	for _, topic := range topics {
-		if (c.blind || hasACL(permitted, topic)) && !hasACL(next, topic) {
+		r := topicResource(topic)
+		if (c.blind || hasACL(permitted, r)) && !hasACL(next, r) {
 			denials = append(denials, denial(placeholder(security.ACL{}), topic))
 		}
 	}
@@ -107,9 +119,13 @@ func topicResource(name string) security.Resource {
 	return security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}
 }
 
-func hasACL(acls *security.ACLSet, topic string) bool {
+var clusterResource = security.Resource{
+	Type: kmsg.ACLResourceTypeCluster, Name: security.ClusterName,
+}
+
+func hasACL(acls *security.ACLSet, r security.Resource) bool {
 	return new(security.Authorizer).Authorize(acls, security.Subject{}, kmsg.ACLOperationRead,
-		topicResource(topic)).Reason != security.NoACL
+		r).Reason != security.NoACL
 }
 
 // denial returns an ACL that denies the principal and the operation of a on one topic.
@@ -179,6 +195,10 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	change.doubted = true
 	cautious := cluster.Access{ACLs: change.next(), Quotas: copied.Quotas}
 	if c.found.blind {
+		if change.suspension() != nil && c.link.node.Config().AuthorizerEnabled() {
+			c.found.problems.add("", -1, "the login cannot read the ACLs, which may have revoked "+
+				"a right, so only super users may read here: allow it DESCRIBE on the cluster")
+		}
 		cautious.Quotas = read.Quotas
 		return cautious, nil
 	}
@@ -209,11 +229,12 @@ func (c *settingsCopy) copyRevocations() error {
 	}
 	read := copied
 	err = c.readACLs(&read)
-	if err != nil || c.found.blind {
+	if err != nil {
 		return err
 	}
 	read.ACLs = aclChange{
-		copied: copied.ACLs, source: read.ACLs, doubted: true, opensEmpty: c.link.opensEmpty(),
+		copied: copied.ACLs, source: read.ACLs, doubted: true, blind: c.found.blind,
+		opensEmpty: c.link.opensEmpty(),
 	}.next()
 	if maps.Equal(setOf(read.ACLs), setOf(copied.ACLs)) {
 		return nil
@@ -227,7 +248,23 @@ func (c *settingsCopy) copyRevocations() error {
 	return err
 }
 
-func (l *link) opensEmpty() bool { return l.node.Config().Bool("allow.everyone.if.no.acl.found") }
+func (l *link) opensEmpty() bool {
+	return l.node.Config().Bool("allow.everyone.if.no.acl.found")
+}
+
+// withoutUnguarded leaves out the new topics if any user could grant themselves the right to read
+// them, although the source guards its ACLs.
+func (c *settingsCopy) withoutUnguarded(changes []cluster.MirroredTopic) []cluster.MirroredTopic {
+	im := c.link.node.Image()
+	if !c.found.blind || !c.link.node.Config().AuthorizerEnabled() || !c.link.opensEmpty() ||
+		hasACL(im.ACLs(), clusterResource) {
+		return changes
+	}
+	c.found.problems.add("", -1, "no new topic is copied, because the login cannot read the ACLs, "+
+		"and everyone may change those of this cluster: allow the login DESCRIBE on the cluster")
+	return slices.DeleteFunc(changes,
+		func(t cluster.MirroredTopic) bool { return im.Topic(t.Name) == nil })
+}
 
 func (c *settingsCopy) describeChange(copied, read []security.ACL) (_ aclChange, err error) {
 	change := aclChange{copied: copied, blind: c.found.blind, opensEmpty: c.link.opensEmpty()}

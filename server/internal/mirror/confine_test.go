@@ -54,6 +54,7 @@ func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 		"a revocation":      {doubted, "+ann:* +bob:*", "+ann:*", "ann"},
 		"another reader":    {doubtedOpen, "+ann:shop.pay", "+eve:shop.pay", ""},
 		"a first reader":    {doubtedOpen, "", "+ann:shop.*", ""},
+		"unseen revocation": {aclChange{doubted: true, blind: true}, "+bob:shop.pay", "", ""},
 		"no known ACL":      {blindOpen, "", "", ""},
 		"unknown ACLs":      {blind, "+ann:* +bob:shop.*", "", ""},
 	} {

@@ -152,7 +152,8 @@ func (m *memory) denials() (list notes) {
 	for _, name := range m.Denied {
 		if name == allTopics {
 			list.add("", -1, "Topics may be missing, because the login may not see all topics or "+
-				"ACLs of the source")
+				"ACLs of the source. If an ACL denies User:* to read all topics, check the other "+
+				"ACLs and remove it")
 		} else {
 			list.add(name, -1, "an ACL of the source hides it, so it is missing here")
 		}

@@ -143,6 +143,7 @@ func (d *director) readSettings(
 	}
 	if err == nil {
 		change.Next.Access, err = c.access(old.Access)
+		change.Topics = c.withoutUnguarded(change.Topics)
 	}
 	if _, inferred := c.defaults[anyBroker]; len(c.topicDefaults) > 0 &&
 		(inferred || len(c.defaults) == 0) {

@@ -107,7 +107,7 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 		"promotion": {func(f *Follower) error {
 			f.p.Mirror().SetCopy(true)
 			return f.p.Mirror().Cut(10, 1, 3, start)
-		}, none, none},
+		}, none, 10},
 		"return after a promotion": {
 			func(f *Follower) error { return f.p.Mirror().Cut(10, 1, 3, start) }, none, 10,
 		},

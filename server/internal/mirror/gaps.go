@@ -39,9 +39,10 @@ func (g *gap) isFilledBy(h protocol.BatchHeader) bool {
 // A gapSearch finds the first and the last gap of a log that the mirror's own cleaner cannot have
 // made. A source that is put back undoes its latest compactions, which may have made either.
 type gapSearch struct {
-	subject   searchedLog
-	next, end int64
-	found     []gap
+	subject    searchedLog
+	next, end  int64
+	found      []gap
+	seeksFirst bool // found has only the last gap
 }
 
 // A searchedLog has the properties of a log whose change voids a search.
@@ -53,11 +54,26 @@ type searchedLog struct {
 
 // add notes the next batch.
 func (s *gapSearch) add(h protocol.BatchHeader) {
-	if end := gapIn(&h, s.next); end > 0 {
-		first := s.found[:min(len(s.found), 1)]
-		s.found = append(slices.Clip(first), gap{s.next, h.BaseOffset, h.NumRecords, end})
-	}
+	g := gap{s.next, h.BaseOffset, h.NumRecords, gapIn(&h, s.next)}
 	s.next = h.LastOffset() + 1
+	switch {
+	case g.End == 0:
+	case s.seeksFirst:
+		s.found = []gap{g, s.found[0]}
+		s.next = s.end
+	default:
+		s.found = append(slices.Clip(s.found[:min(len(s.found), 1)]), g)
+	}
+}
+
+// trim follows the log's start. If that has passed the first gap, the next one takes its place.
+func (s *gapSearch) trim(start int64) {
+	if s.next >= s.end && len(s.found) == 2 && s.found[0].End <= start {
+		*s = gapSearch{
+			subject: s.subject, end: s.found[1].Offset, found: s.found[1:], seeksFirst: true,
+		}
+	}
+	s.next = max(s.next, start)
 }
 
 // beginSearch leaves out the records of a compacted log that are older than its compaction lag.
@@ -109,7 +125,7 @@ func (c *copier) searchGaps(
 	if err != nil {
 		return nil, true
 	}
-	s.next = max(s.next, o.Start)
+	s.trim(o.Start)
 	s.end = min(s.end, o.End)
 	s.read(replica, budget)
 	c.mu.Lock()

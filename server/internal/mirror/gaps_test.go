@@ -25,6 +25,13 @@ func TestSearchFindsTheFirstAndTheLastGap(t *testing.T) {
 	if last := s.found[1]; !last.isFilledBy(batch(10, 5, 5)) || last.isFilledBy(batch(10, 5, 0)) {
 		t.Error("only a batch with more records fills the last gap")
 	}
+	later := s
+	later.trim(5)
+	later.add(batch(5, 1, 1))
+	later.add(batch(8, 2, 2))
+	if want := []gap{{6, 8, 2, 8}, {10, 10, 0, 15}}; !slices.Equal(later.found, want) {
+		t.Errorf("after a trim, found %v, want %v", later.found, want)
+	}
 	trimmed := s.gapsFrom(3)
 	if len(trimmed) != 2 || !trimmed[0].isFilledBy(batch(2, 3, 3)) {
 		t.Errorf("a start within a gap and a batch of the source hides it: %v", trimmed)

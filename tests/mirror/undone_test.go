@@ -149,6 +149,8 @@ func TestNoTopicIsCopiedToWhereEveryoneMayGrantRights(t *testing.T) {
 	source.run("kafka-acls --add --allow-principal User:ann --operation All --cluster", 0)
 	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
 	mirror.await("mirror", 1, "no new topic is copied", " 0 topics")
+	mirror.run("kafka-acls --add --allow-principal User:bob --operation Read --topic pay", 0)
+	mirror.await("mirror", 1, "granted only here: .*User:bob")
 }
 
 func TestChangeOfTheMirrorsDefaultCompactsNothing(t *testing.T) {

@@ -91,9 +91,10 @@ func (c *nodeStates) lowestSetting(name string) (lowest int64, known bool) {
 	return lowest, known
 }
 
-// lowerSettings names the settings that keep less on a node of the mirror than on the source.
+// lowerSettings names the settings that keep less on a node of the mirror than on the source,
+// and the ACLs that allow more.
 func (c *nodeStates) lowerSettings(m *memory) notes {
-	list := c.lowerDefaults(m.Defaults)
+	list := append(c.lowerDefaults(m.Defaults), ownRights(c.im)...)
 	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/prose"
 	"oncelog/security"
 )
 
@@ -30,11 +32,16 @@ type aclChange struct {
 }
 
 func (c aclChange) next() []security.ACL {
+	c.copied = without(c.copied, []security.ACL{suspension}) // It says nothing about the source.
 	if !c.doubted {
 		return sortedACLs(c.source, c.confine(c.unlisted, c.source, c.copied))
 	}
 	if c.blind {
-		return sortedACLs(c.copied, c.confine(c.added, c.copied, nil), c.suspension())
+		denials := c.confine(c.added, c.copied, nil)
+		if c.suspends() {
+			denials = append(denials, suspension)
+		}
+		return sortedACLs(c.copied, denials)
 	}
 	both := slices.Concat(c.copied, c.source)
 	ofOne := setOf(slices.Concat(without(c.copied, c.source), without(c.source, c.copied)))
@@ -56,15 +63,13 @@ func (c aclChange) next() []security.ACL {
 	return sortedACLs(acls)
 }
 
-// suspension returns the ACL that ends all reading while copied rights may have been revoked.
-func (c aclChange) suspension() []security.ACL {
-	if !c.blind || !slices.ContainsFunc(c.copied, allows) && !c.opensEmpty {
-		return nil
-	}
-	everyone := security.ACL{
-		Principal: "User:*", Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
-	}
-	return []security.ACL{denial(everyone, security.Wildcard)}
+// suspension ends all reading while copied rights may have been revoked.
+var suspension = denial(security.ACL{
+	Principal: "User:*", Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
+}, security.Wildcard)
+
+func (c aclChange) suspends() bool {
+	return c.blind && (c.opensEmpty || slices.ContainsFunc(c.copied, allows))
 }
 
 // placeholder returns an ACL without effect for the resources of a.
@@ -195,7 +200,7 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	change.doubted = true
 	cautious := cluster.Access{ACLs: change.next(), Quotas: copied.Quotas}
 	if c.found.blind {
-		if change.suspension() != nil && c.link.node.Config().AuthorizerEnabled() {
+		if change.suspends() && c.link.node.Config().AuthorizerEnabled() {
 			c.found.problems.add("", -1, "the login cannot read the ACLs, which may have revoked "+
 				"a right, so only super users may read here: allow it DESCRIBE on the cluster")
 		}
@@ -315,4 +320,20 @@ func withoutDenialsOf(topics []string, copied []byte, source []security.ACL) []b
 	}
 	a.ACLs = sortedACLs(without(a.ACLs, own))
 	return a.Encode()
+}
+
+// ownRights names the ACLs that allow something and were not copied.
+func ownRights(im *cluster.Image) (list notes) {
+	copied, _ := cluster.DecodeAccess(im.Mirror().Access) // The controller has checked it.
+	var names []string
+	for _, a := range sortedACLs(without(slices.Collect(im.ACLs().All()), copied.ACLs)) {
+		if allows(a) {
+			names = append(names, a.String())
+		}
+	}
+	if names != nil {
+		list.add("", -1, fmt.Sprintf("the absence of some rights, which were granted only here: "+
+			"%.500s", prose.Abridge(names)))
+	}
+	return list
 }

@@ -48,15 +48,16 @@ func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 		"the last ACL is removed": {
 			aclChange{unlisted: []string{pay}, opensEmpty: true}, "+ann:shop.pay", "", "",
 		},
-		"a right returns":   {doubted, "+ann:*", "+ann:* +bob:*", "ann"},
-		"a denial vanishes": {doubted, "+*:* -bob:shop.*", "+*:*", "ann"},
-		"a later denial":    {doubted, "+*:*", "+*:* -bob:shop.*", "ann"},
-		"a revocation":      {doubted, "+ann:* +bob:*", "+ann:*", "ann"},
-		"another reader":    {doubtedOpen, "+ann:shop.pay", "+eve:shop.pay", ""},
-		"a first reader":    {doubtedOpen, "", "+ann:shop.*", ""},
-		"unseen revocation": {aclChange{doubted: true, blind: true}, "+bob:shop.pay", "", ""},
-		"no known ACL":      {blindOpen, "", "", ""},
-		"unknown ACLs":      {blind, "+ann:* +bob:shop.*", "", ""},
+		"a right returns":     {doubted, "+ann:*", "+ann:* +bob:*", "ann"},
+		"a denial vanishes":   {doubted, "+*:* -bob:shop.*", "+*:*", "ann"},
+		"a later denial":      {doubted, "+*:*", "+*:* -bob:shop.*", "ann"},
+		"a revocation":        {doubted, "+ann:* +bob:*", "+ann:*", "ann"},
+		"another reader":      {doubtedOpen, "+ann:shop.pay", "+eve:shop.pay", ""},
+		"a first reader":      {doubtedOpen, "", "+ann:shop.*", ""},
+		"unseen revocation":   {aclChange{doubted: true, blind: true}, "+bob:shop.pay", "", ""},
+		"an ended suspension": {doubted, "+bob:* -*:*", "+bob:*", "bob"},
+		"no known ACL":        {blindOpen, "", "", ""},
+		"unknown ACLs":        {blind, "+ann:* +bob:shop.*", "", ""},
 	} {
 		change := c.aclChange
 		change.copied = aclsOf(c.copied)

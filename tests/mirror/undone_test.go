@@ -45,7 +45,7 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	}
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
-	mirror.run("mirror promote --force --dry-run", 0, "state: .* its earlier retention")
+	mirror.run("mirror promote --force --dry-run", 0, "state: .* keeps more, until")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^new\nlast\n$")
 }
@@ -113,16 +113,16 @@ func TestMistakenRetentionWaitsForTheGracePeriod(t *testing.T) {
 	testenv.WaitFor(t, timeout, "the segment", func() bool { return len(mirror.setAside()) == 1 })
 }
 
-func TestUndoneMistakeLeavesNoInterimSetting(t *testing.T) {
+func TestChangeInTwoStepsWaitsForTheGracePeriodToo(t *testing.T) {
 	t.Parallel()
+	const describe = "kafka-configs --describe --topic orders"
 	source, mirror := mirrorOrders(t, startOncelog(t, 1))
-	source.run("topic set orders cleanup.policy=compact", 0)
-	mirror.await("kafka-configs --describe --topic orders", 0, "min.compaction.lag.ms")
+	source.run("topic set orders cleanup.policy=compact retention.ms=5000", 0)
+	mirror.await(describe, 0, "min.compaction.lag.ms=3153600000000")
 	source.run("topic set orders cleanup.policy=delete", 0)
-	out := mirror.await("kafka-configs --describe --topic orders", 0, "cleanup.policy=delete")
-	if strings.Contains(out, "retention.ms=-1") {
-		t.Errorf("the topic has an interim retention:\n%s", out)
-	}
+	mirror.await(describe, 0, "cleanup.policy=delete", "retention.ms=-1")
+	source.run("topic set orders cleanup.policy=compact", 0)
+	mirror.await(describe, 0, "cleanup.policy=compact", "min.compaction.lag.ms=3153600000000")
 }
 
 func TestSettingsAreCopiedAlthoughNewPartitionsAreRefused(t *testing.T) {

@@ -63,7 +63,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
 	p.Deleted = append(p.Deleted, remembered.postponements(polled.im, func(time.Time) string {
-		return "it has its earlier retention and " + lagSetting + " here, until you change them"
+		return "here its retention or " + lagSetting + " keeps more, until you change that"
 	})...)
 	p.Damaged = remembered.damage(polled.im)
 	p.Denied = remembered.denials()

@@ -14,7 +14,8 @@ import (
 // Settings that keep less delete records, and may be a mistake that the source undoes. So they get
 // the grace period of a deleted topic. Meanwhile the topic has the source's cleanup policy, with
 // limits that keep all it has kept. They are in the metadata, and so hold on every replica and
-// after a forced promotion.
+// after a forced promotion. A return to the earlier policy waits too, because records may have been
+// written for the other one.
 
 const (
 	policySetting = "cleanup.policy"
@@ -70,18 +71,13 @@ func earlierLimits(source, own map[string]string) map[string]string {
 type postponement struct {
 	Since  time.Time `json:"since"`
 	Values string    `json:"values"` // the source's values of keepingDefaults
-	// Before has the policy and those limits of the topic that the interim ones have replaced.
-	Before map[string]string `json:"before"`
 }
 
 // postpone returns the settings that an existing topic gets instead of the source's.
 func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) map[string]string {
 	defaults := c.link.ownDefaults()
 	source := effective(t.Configs, defaults)
-	id := keyOf(t.ID, 0).Topic
-	p := c.link.memory().Postponed[id]
-	earlier := effective(p.Before, effective(own, defaults))
-	limits := earlierLimits(source, earlier)
+	limits := earlierLimits(source, effective(own, defaults))
 	if len(limits) == 0 {
 		return t.Configs
 	}
@@ -89,15 +85,14 @@ func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) 
 	for _, name := range keepingDefaults {
 		values = append(values, source[name])
 	}
+	id := keyOf(t.ID, 0).Topic
+	p := c.link.memory().Postponed[id]
 	if text := strings.Join(values, " "); p.Values != text {
 		p = postponement{Since: time.Now().UTC(), Values: text}
 	}
 	if !p.Since.After(c.expiry) || c.link.node.Duration(graceSetting) == 0 {
 		return t.Configs
 	}
-	p.Before = maps.Clone(earlier)
-	maps.DeleteFunc(p.Before,
-		func(name, _ string) bool { return name != policySetting && limits[name] == "" })
 	c.postponed[id] = p
 	c.found.postponed = append(c.found.postponed, t)
 	return effective(limits, t.Configs)

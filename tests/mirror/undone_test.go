@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/internal/testenv"
 )
 
@@ -170,6 +173,32 @@ func TestChangeOfTheMirrorsDefaultCompactsNothing(t *testing.T) {
 	}
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
+}
+
+func TestTopicWithUnreadableSettingsIsNotCompacted(t *testing.T) {
+	g := startCompacting(t)
+	g.write("d", "first")
+	g.run("topic create witness cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
+	mirror.awaitCut(2)
+	g.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.DescribeConfigsResponse)
+		for i := 0; ok && i < len(r.Resources); i++ {
+			if r.Resources[i].ResourceName == "state" {
+				r.Resources[i].ErrorCode = kerr.TopicAuthorizationFailed.Code
+			}
+		}
+	})
+	mirror.await("mirror", 1, "state: the login lacks DESCRIBE_CONFIGS")
+	g.run("topic set state cleanup.policy=delete", 0)
+	g.write("a", "old")
+	g.write("a", "new")
+	g.write("e", "last")
+	for _, value := range []string{"x", "y", "z"} { // The cleaner gets to this topic later.
+		g.run("produce witness --key k <"+value, 0)
+	}
+	mirror.await("consume witness", 0, "^y\nz\n$")
+	mirror.run("consume state", 0, "^first\nold\nnew\nlast\n$")
 }
 
 func TestDeletedTopicFollowsNoLaterDefault(t *testing.T) {

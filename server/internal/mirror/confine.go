@@ -32,12 +32,12 @@ type aclChange struct {
 }
 
 func (c aclChange) next() []security.ACL {
-	c.copied = without(c.copied, []security.ACL{suspension}) // It says nothing about the source.
 	if !c.doubted {
 		return sortedACLs(c.source, c.confine(c.unlisted, c.source, c.copied))
 	}
 	if c.blind {
-		denials := c.confine(c.added, c.copied, nil)
+		// A new topic must stay closed after the suspension is removed.
+		denials := c.confine(c.added, without(c.copied, []security.ACL{suspension}), nil)
 		if c.suspends() {
 			denials = append(denials, suspension)
 		}
@@ -63,7 +63,9 @@ func (c aclChange) next() []security.ACL {
 	return sortedACLs(acls)
 }
 
-// suspension ends all reading while copied rights may have been revoked.
+// suspension ends all reading while copied rights may have been revoked. Like any copied denial, it
+// stays while the source is doubted, and for the topics that the source has deleted. Nobody can say
+// who was allowed to read their records.
 var suspension = denial(security.ACL{
 	Principal: "User:*", Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
 }, security.Wildcard)
@@ -320,6 +322,27 @@ func withoutDenialsOf(topics []string, copied []byte, source []security.ACL) []b
 	}
 	a.ACLs = sortedACLs(without(a.ACLs, own))
 	return a.Encode()
+}
+
+// suspensions returns the ACLs that are the suspension, or what is left of it for some topics.
+func suspensions(access []byte) (names []string) {
+	copied, _ := cluster.DecodeAccess(access) // The mirror has encoded it.
+	for _, a := range copied.ACLs {
+		if a == denial(suspension, a.Resource.Name) {
+			names = append(names, a.Resource.Name)
+		}
+	}
+	return names
+}
+
+// suspendedRights names those, unless they are the source's own.
+func (m *memory) suspendedRights(im *cluster.Image) (list notes) {
+	if names := suspensions(im.Mirror().Access); m.Suspended && names != nil {
+		list.add("", -1, fmt.Sprintf("the rights to read %.500s, because the login could not "+
+			"read the ACLs for a time. After the promotion, check them and remove the ACLs that "+
+			"deny User:* to read", prose.Abridge(names)))
+	}
+	return list
 }
 
 // ownRights names the ACLs that allow something and were not copied.

@@ -55,7 +55,9 @@ func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 		"another reader":      {doubtedOpen, "+ann:shop.pay", "+eve:shop.pay", ""},
 		"a first reader":      {doubtedOpen, "", "+ann:shop.*", ""},
 		"unseen revocation":   {aclChange{doubted: true, blind: true}, "+bob:shop.pay", "", ""},
-		"an ended suspension": {doubted, "+bob:* -*:*", "+bob:*", "bob"},
+		"suspended, restored": {doubted, "+bob:* -*:*", "+bob:*", ""},
+		"suspended, deleted":  {kept, "+bob:* -*:*", "+bob:*", ""},
+		"suspended, trusted":  {aclChange{}, "+bob:* -*:*", "+bob:*", "bob"},
 		"no known ACL":        {blindOpen, "", "", ""},
 		"unknown ACLs":        {blind, "+ann:* +bob:shop.*", "", ""},
 	} {

@@ -203,13 +203,18 @@ func (l *link) unpinnedDefaults(im *cluster.Image) map[string]string {
 }
 
 // freezeUnread returns the changes that make each default a setting of the topics that the source
-// has not described. No later default of either cluster is meant for them.
+// has not described. No later default of either cluster is meant for them, and their
+// postponements go on.
 func (c *settingsCopy) freezeUnread(described map[[16]byte]bool) (changes []cluster.MirroredTopic) {
 	im := c.link.node.Image()
 	defaults := effective(c.link.unpinnedDefaults(im), c.link.ownDefaults())
 	for t := range im.Topics() {
 		if described[t.ID] || t.Name == cluster.MirrorSamples {
 			continue
+		}
+		id := keyOf(t.ID, 0).Topic
+		if p, lasts := c.link.memory().Postponed[id]; lasts {
+			c.postponed[id] = p
 		}
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
 		if frozen := effective(own, defaults); len(frozen) > len(own) {

@@ -26,6 +26,11 @@ type memory struct {
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
 	Denied []string `json:"deniedTopics,omitempty"`
+	// Suspended means that the mirror has added the suspension, and still has a part of it.
+	Suspended bool `json:"suspended,omitempty"`
+	// Unread has the ids of the topics whose settings the login may not read. They are not
+	// compacted, because the source may have stopped that.
+	Unread []string `json:"unread,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 
@@ -152,8 +157,7 @@ func (m *memory) denials() (list notes) {
 	for _, name := range m.Denied {
 		if name == allTopics {
 			list.add("", -1, "Topics may be missing, because the login may not see all topics or "+
-				"ACLs of the source. If an ACL denies User:* to read all topics, check the other "+
-				"ACLs and remove it")
+				"ACLs of the source")
 		} else {
 			list.add(name, -1, "an ACL of the source hides it, so it is missing here")
 		}

@@ -199,6 +199,8 @@ func TestTopicWithUnreadableSettingsIsNotCompacted(t *testing.T) {
 	}
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^first\nold\nnew\nlast\n$")
+	mirror.run("mirror promote --force", 0, "state: its settings on the source are unknown")
+	mirror.run("kafka-configs --describe --topic state", 0, "min.compaction.lag.ms=3153600000000")
 }
 
 func TestDeletedTopicFollowsNoLaterDefault(t *testing.T) {

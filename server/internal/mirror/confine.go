@@ -239,8 +239,9 @@ func (c *settingsCopy) copyRevocations() error {
 	if err != nil {
 		return err
 	}
+	source := read.ACLs
 	read.ACLs = aclChange{
-		copied: copied.ACLs, source: read.ACLs, doubted: true, blind: c.found.blind,
+		copied: copied.ACLs, source: source, doubted: true, blind: c.found.blind,
 		opensEmpty: c.link.opensEmpty(),
 	}.next()
 	if maps.Equal(setOf(read.ACLs), setOf(copied.ACLs)) {
@@ -250,6 +251,9 @@ func (c *settingsCopy) copyRevocations() error {
 	if !read.Empty() {
 		change.Next.Access = read.Encode()
 	}
+	next := *c.link.memoryOf(im.Mirror())
+	next.noteSuspensions(im.Mirror().Access, change.Next.Access, source)
+	change.Next.Plan = next.encode()
 	c.link.logRemovedACLs(im.Mirror().Access, change.Next.Access)
 	_, err = c.link.change(c.ctx, change)
 	return err
@@ -335,12 +339,21 @@ func suspensions(access []byte) (names []string) {
 	return names
 }
 
-// suspendedRights names those, unless they are the source's own.
-func (m *memory) suspendedRights(im *cluster.Image) (list notes) {
-	if names := suspensions(im.Mirror().Access); m.Suspended && names != nil {
-		list.add("", -1, fmt.Sprintf("the rights to read %.500s, because the login could not "+
-			"read the ACLs for a time. After the promotion, check them and remove the ACLs that "+
-			"deny User:* to read", prose.Abridge(names)))
+// noteSuspensions updates Suspended for a change of the copied ACLs.
+func (m *memory) noteSuspensions(before, after []byte, source []security.ACL) {
+	earlier := suspensions(before)
+	m.Suspended = slices.DeleteFunc(suspensions(after), func(name string) bool {
+		return !slices.Contains(m.Suspended, name) &&
+			(slices.Contains(earlier, name) || slices.Contains(source, denial(suspension, name)))
+	})
+}
+
+// suspendedRights names the topics that the mirror has closed to all readers.
+func (m *memory) suspendedRights() (list notes) {
+	if len(m.Suspended) > 0 {
+		list.add("", -1, fmt.Sprintf("the rights to read %.500s, because it is unknown who was "+
+			"allowed that. After the promotion, check the ACLs and remove those that deny User:* "+
+			"to read exactly that name", prose.Abridge(m.Suspended)))
 	}
 	return list
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/security"
 )
 
@@ -79,6 +80,22 @@ func TestACLsOpenNoTopicThatTheSourceHasNot(t *testing.T) {
 			if got := strings.Join(readers, " "); got != c.readers {
 				t.Errorf("%s, pass %d: the readers are %q, want %q", name, pass, got, c.readers)
 			}
+		}
+	}
+}
+
+func TestOnlyTheMirrorsOwnSuspensionsAreNamed(t *testing.T) {
+	encoded := func(text string) []byte { return cluster.Access{ACLs: aclsOf(text)}.Encode() }
+	const source = "+bob:* -*:pay"
+	var m memory
+	before := encoded("")
+	for _, step := range []struct{ acls, want string }{
+		{source, ""}, {source + " -*:*", "*"}, {source + " -*:gone", "gone"}, {source, ""},
+	} {
+		m.noteSuspensions(before, encoded(step.acls), aclsOf(source))
+		before = encoded(step.acls)
+		if got := strings.Join(m.Suspended, " "); got != step.want {
+			t.Errorf("with %s: %q, want %q", step.acls, got, step.want)
 		}
 	}
 }

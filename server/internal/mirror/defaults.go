@@ -204,7 +204,7 @@ func (l *link) unpinnedDefaults(im *cluster.Image) map[string]string {
 
 // freezeUnread returns the changes that make each default a setting of the topics that the source
 // has not described. No later default of either cluster is meant for them, and their
-// postponements go on.
+// postponements go on. One that is still copied keeps all records, as the source may do.
 func (c *settingsCopy) freezeUnread(described map[[16]byte]bool) (changes []cluster.MirroredTopic) {
 	im := c.link.node.Image()
 	defaults := effective(c.link.unpinnedDefaults(im), c.link.ownDefaults())
@@ -217,7 +217,12 @@ func (c *settingsCopy) freezeUnread(described map[[16]byte]bool) (changes []clus
 			c.postponed[id] = p
 		}
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if frozen := effective(own, defaults); len(frozen) > len(own) {
+		frozen := effective(own, defaults)
+		if slices.Contains(c.found.unread, id) && !t.Internal {
+			frozen = keepingAll(frozen)
+			c.postponed[id] = postponement{}
+		}
+		if !maps.Equal(frozen, own) {
 			changes = append(changes,
 				cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: frozen})
 		}

@@ -26,11 +26,8 @@ type memory struct {
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
 	Denied []string `json:"deniedTopics,omitempty"`
-	// Suspended means that the mirror has added the suspension, and still has a part of it.
-	Suspended bool `json:"suspended,omitempty"`
-	// Unread has the ids of the topics whose settings the login may not read. They are not
-	// compacted, because the source may have stopped that.
-	Unread []string `json:"unread,omitempty"`
+	// Suspended has the topics, or "*", for which the mirror itself denies all reading.
+	Suspended []string `json:"suspended,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 

@@ -99,13 +99,9 @@ func (c *copier) obey(p *poll) (problem string) {
 
 // limitReplicas applies a poll to leaders and followers alike.
 func (m *Mirror) limitReplicas(p *poll) {
-	unread := map[string]bool{}
-	for _, id := range slices.Concat(p.Unread, m.link.memory().Unread) {
-		unread[id] = true
-	}
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
-		if floor := p.Floor.of(k); floor > 0 && !unread[k.Topic] {
+		if floor := p.Floor.of(k); floor > 0 {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}
 		if p.Final {

@@ -67,7 +67,14 @@ func earlierLimits(source, own map[string]string) map[string]string {
 	return limits
 }
 
-// A postponement is the grace period for settings that keep less. Other values get a new one.
+// keepingAll returns settings with limits that remove nothing.
+func keepingAll(values map[string]string) map[string]string {
+	none := map[string]string{policySetting: ""}
+	return effective(earlierLimits(values, none), values)
+}
+
+// A postponement is the grace period for settings that keep less. Other values get a new one. It is
+// zero while the login may not read the settings.
 type postponement struct {
 	Since  time.Time `json:"since"`
 	Values string    `json:"values"` // the source's values of keepingDefaults
@@ -102,7 +109,12 @@ func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) 
 // has begun, and says what follows.
 func (m *memory) postponements(im *cluster.Image, outcome func(time.Time) string) (list notes) {
 	for _, id := range slices.Sorted(maps.Keys(m.Postponed)) {
-		if t := im.TopicByID(parseIDs([]string{id})[0]); t != nil {
+		switch t := im.TopicByID(parseIDs([]string{id})[0]); {
+		case t == nil:
+		case m.Postponed[id].Values == "":
+			list.add(t.Name, -1, "its settings on the source are unknown, so here its retention "+
+				"and "+lagSetting+" keep all records")
+		default:
 			list.add(t.Name, -1, "the source has begun to keep less of it; "+
 				outcome(m.Postponed[id].Since))
 		}

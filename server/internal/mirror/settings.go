@@ -151,8 +151,7 @@ func (d *director) readSettings(
 	}
 	next.Defaults = c.defaults
 	next.Postponed = c.postponed
-	next.Unread = c.found.unread
-	next.Suspended = (next.Suspended || c.found.blind) && suspensions(change.Next.Access) != nil
+	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls)
 	next.Denied = c.denied
 	if c.found.blind {
 		next.Denied = []string{allTopics}

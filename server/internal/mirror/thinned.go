@@ -65,7 +65,7 @@ func (d *director) findThinned(
 	request := d.newPoll(d.ledger)
 	for _, t := range changes {
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if im.Topic(t.Name) != nil &&
+		if im.Topic(t.Name) != nil && !slices.Contains(c.found.unread, keyOf(t.ID, 0).Topic) &&
 			compactsMore(effective(own, defaults), effective(t.Configs, defaults)) {
 			request.Gapped = append(request.Gapped, t.Name)
 		}

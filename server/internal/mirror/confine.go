@@ -252,7 +252,7 @@ func (c *settingsCopy) copyRevocations() error {
 		change.Next.Access = read.Encode()
 	}
 	next := *c.link.memoryOf(im.Mirror())
-	next.noteSuspensions(im.Mirror().Access, change.Next.Access, source)
+	next.noteSuspensions(im.Mirror().Access, change.Next.Access, source, c.found.blind)
 	change.Next.Plan = next.encode()
 	c.link.logRemovedACLs(im.Mirror().Access, change.Next.Access)
 	_, err = c.link.change(c.ctx, change)
@@ -339,8 +339,12 @@ func suspensions(access []byte) (names []string) {
 	return names
 }
 
-// noteSuspensions updates Suspended for a change of the copied ACLs.
-func (m *memory) noteSuspensions(before, after []byte, source []security.ACL) {
+// noteSuspensions updates Suspended for a change of the copied ACLs. Only unknown ACLs begin a
+// suspension. An equal denial may guard a deleted topic, and nobody must be told to remove that.
+func (m *memory) noteSuspensions(before, after []byte, source []security.ACL, blind bool) {
+	if !blind && !slices.Contains(m.Suspended, security.Wildcard) {
+		before = after
+	}
 	earlier := suspensions(before)
 	m.Suspended = slices.DeleteFunc(suspensions(after), func(name string) bool {
 		return !slices.Contains(m.Suspended, name) &&

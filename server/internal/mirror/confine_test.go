@@ -91,8 +91,9 @@ func TestOnlyTheMirrorsOwnSuspensionsAreNamed(t *testing.T) {
 	before := encoded("")
 	for _, step := range []struct{ acls, want string }{
 		{source, ""}, {source + " -*:*", "*"}, {source + " -*:gone", "gone"}, {source, ""},
+		{source + " -*:guarded", ""},
 	} {
-		m.noteSuspensions(before, encoded(step.acls), aclsOf(source))
+		m.noteSuspensions(before, encoded(step.acls), aclsOf(source), step.want == "*")
 		before = encoded(step.acls)
 		if got := strings.Join(m.Suspended, " "); got != step.want {
 			t.Errorf("with %s: %q, want %q", step.acls, got, step.want)

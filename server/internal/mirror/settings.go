@@ -151,7 +151,7 @@ func (d *director) readSettings(
 	}
 	next.Defaults = c.defaults
 	next.Postponed = c.postponed
-	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls)
+	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
 	next.Denied = c.denied
 	if c.found.blind {
 		next.Denied = []string{allTopics}

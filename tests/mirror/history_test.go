@@ -325,7 +325,7 @@ func TestSourceThatIsPutBackDoesNotShortenTheRetention(t *testing.T) {
 	mirror.await("kafka-topics --describe --topic orders", 0, "retention.ms=-1")
 	mirror.wantOrders("a", "b", "undone")
 	putBack()
-	mirror.await("mirror", 1, lostRecords, "orders: the source has begun to keep less of it")
+	mirror.await("mirror", 1, lostRecords, "orders: the source keeps less of it")
 	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=-1")
 
 	source.run("topic create later retention.ms=1000", 0)

@@ -40,7 +40,7 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
 	mirror.awaitCut(2)
 	g.run("topic set state cleanup.policy=compact", 0)
-	mirror.await("mirror", 0, "state: the source has begun to keep less of it")
+	mirror.await("mirror", 0, "state: the source keeps less of it")
 	mirror.cluster.Nodes[0].Stop()
 	mirror.cluster.Nodes[0].Restart()
 	for _, value := range []string{"x", "y", "z"} { // The cleaner gets to this topic later.
@@ -109,7 +109,7 @@ func TestMistakenRetentionWaitsForTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	source, mirror := mirrorOrders(t, startOncelog(t, 1, "log.retention.check.interval.ms=50"))
 	source.run("topic set orders retention.ms=1", 0)
-	mirror.await("mirror", 0, "orders: the source has begun to keep less of it",
+	mirror.await("mirror", 0, "orders: the source keeps less of it",
 		"orders-0: the source has deleted records before")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("kafka-topics --describe --topic orders", 0, `retention.ms=1\b`)
@@ -203,6 +203,16 @@ func TestTopicWithUnreadableSettingsIsNotCompacted(t *testing.T) {
 	mirror.run("kafka-configs --describe --topic state", 0, "min.compaction.lag.ms=3153600000000")
 }
 
+func TestTopicThatTheLoginMayNoLongerDescribeKeepsAllRecords(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1,
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true"))
+	source.run("kafka-acls --add --deny-principal User:* --operation All --topic orders", 0)
+	mirror.await("mirror", 1, "orders: its settings on the source are unknown")
+	mirror.run("kafka-configs --describe --topic orders", 0, "retention.ms=-1")
+}
+
 func TestDeletedTopicFollowsNoLaterDefault(t *testing.T) {
 	t.Parallel()
 	source, mirror := mirrorOrders(t, startOncelog(t, 1))
@@ -213,7 +223,7 @@ func TestDeletedTopicFollowsNoLaterDefault(t *testing.T) {
 	const lower = "kafka-configs --alter --entity-type brokers --entity-default --add-config " +
 		"log.retention.ms=1"
 	source.run(lower, 0)
-	mirror.await("mirror", 0, "other: the source has begun to keep less of it")
+	mirror.await("mirror", 0, "other: the source keeps less of it")
 	mirror.run(lower, 0)
 	mirror.run("mirror promote --force", 0)
 	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=604800000")

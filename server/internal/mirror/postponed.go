@@ -84,18 +84,22 @@ type postponement struct {
 func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) map[string]string {
 	defaults := c.link.ownDefaults()
 	source := effective(t.Configs, defaults)
-	limits := earlierLimits(source, effective(own, defaults))
-	if len(limits) == 0 {
-		return t.Configs
-	}
 	var values []string
 	for _, name := range keepingDefaults {
 		values = append(values, source[name])
 	}
 	id := keyOf(t.ID, 0).Topic
-	p := c.link.memory().Postponed[id]
+	p, lasts := c.link.memory().Postponed[id]
 	if text := strings.Join(values, " "); p.Values != text {
 		p = postponement{Since: time.Now().UTC(), Values: text}
+		if lasts && own[lagSetting] == centuryMillis &&
+			(!compacts(source) || source[lagSetting] != "0") {
+			c.masked = append(c.masked, t.Name)
+		}
+	}
+	limits := earlierLimits(source, effective(own, defaults))
+	if len(limits) == 0 {
+		return t.Configs
 	}
 	if !p.Since.After(c.expiry) || c.link.node.Duration(graceSetting) == 0 {
 		return t.Configs
@@ -115,7 +119,7 @@ func (m *memory) postponements(im *cluster.Image, outcome func(time.Time) string
 			list.add(t.Name, -1, "its settings on the source are unknown, so here its retention "+
 				"and "+lagSetting+" keep all records")
 		default:
-			list.add(t.Name, -1, "the source has begun to keep less of it; "+
+			list.add(t.Name, -1, "the source keeps less of it than the mirror; "+
 				outcome(m.Postponed[id].Since))
 		}
 	}

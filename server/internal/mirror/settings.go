@@ -70,9 +70,11 @@ type settingsCopy struct {
 	hasAllRecords func() bool
 	postponed     map[string]postponement // see memory
 	expiry        time.Time               // see director.expiry
-	shareGroups   []string
-	denied        []string // see memory.Denied
-	found         inventory
+	// masked has the topics that may compact less now, which their interim lag would hide.
+	masked      []string
+	shareGroups []string
+	denied      []string // see memory.Denied
+	found       inventory
 }
 
 // copySettings brings the metadata in line with the source's.

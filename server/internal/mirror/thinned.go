@@ -63,6 +63,7 @@ func (d *director) findThinned(
 	im := d.link.node.Image()
 	defaults := d.link.ownDefaults()
 	request := d.newPoll(d.ledger)
+	request.Gapped = slices.Clone(c.masked)
 	for _, t := range changes {
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
 		if im.Topic(t.Name) != nil && !slices.Contains(c.found.unread, keyOf(t.ID, 0).Topic) &&

@@ -354,10 +354,15 @@ func (m *memory) noteSuspensions(before, after []byte, source []security.ACL, bl
 
 // suspendedRights names the topics that the mirror has closed to all readers.
 func (m *memory) suspendedRights() (list notes) {
-	if len(m.Suspended) > 0 {
-		list.add("", -1, fmt.Sprintf("the rights to read %.500s, because it is unknown who was "+
-			"allowed that. After the promotion, check the ACLs and remove those that deny User:* "+
-			"to read exactly that name", prose.Abridge(m.Suspended)))
+	for _, name := range m.Suspended {
+		if name == security.Wildcard {
+			list.add("", -1, "the rights to read topics, because some may have been revoked. "+
+				"After the promotion, check the ACLs and remove the one that denies User:* to "+
+				"read the topic *")
+		} else {
+			list.add(name, -1, "its readers, who are unknown, so an ACL denies User:* to read it. "+
+				"Without that ACL, users whom the source has refused could read it")
+		}
 	}
 	return list
 }

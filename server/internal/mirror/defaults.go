@@ -213,14 +213,17 @@ func (c *settingsCopy) freezeUnread(described map[[16]byte]bool) (changes []clus
 			continue
 		}
 		id := keyOf(t.ID, 0).Topic
-		if p, lasts := c.link.memory().Postponed[id]; lasts {
-			c.postponed[id] = p
-		}
 		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
 		frozen := effective(own, defaults)
+		p, lasts := c.link.memory().Postponed[id]
+		if lasts {
+			c.postponed[id] = p
+		} else {
+			p.Compaction = compactionOf(frozen)
+		}
 		if slices.Contains(c.found.unread, id) && !t.Internal {
 			frozen = keepingAll(frozen)
-			c.postponed[id] = postponement{}
+			c.postponed[id] = postponement{Compaction: p.Compaction}
 		}
 		if !maps.Equal(frozen, own) {
 			changes = append(changes,

@@ -67,17 +67,23 @@ func earlierLimits(source, own map[string]string) map[string]string {
 	return limits
 }
 
+func compactionOf(values map[string]string) map[string]string {
+	return map[string]string{policySetting: values[policySetting], lagSetting: values[lagSetting]}
+}
+
 // keepingAll returns settings with limits that remove nothing.
 func keepingAll(values map[string]string) map[string]string {
 	none := map[string]string{policySetting: ""}
 	return effective(earlierLimits(values, none), values)
 }
 
-// A postponement is the grace period for settings that keep less. Other values get a new one. It is
-// zero while the login may not read the settings.
+// A postponement is the grace period for settings that keep less. Other values get a new one.
 type postponement struct {
-	Since  time.Time `json:"since"`
-	Values string    `json:"values"` // the source's values of keepingDefaults
+	Since time.Time `json:"since"`
+	// Values has the source's values of keepingDefaults, and is empty while those are unknown.
+	Values string `json:"values"`
+	// Compaction has the source's last known policy and lag, which the interim ones hide.
+	Compaction map[string]string `json:"compaction"`
 }
 
 // postpone returns the settings that an existing topic gets instead of the source's.
@@ -89,22 +95,21 @@ func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) 
 		values = append(values, source[name])
 	}
 	id := keyOf(t.ID, 0).Topic
-	p, lasts := c.link.memory().Postponed[id]
+	p := c.link.memory().Postponed[id]
+	if compactsMore(p.Compaction, source) {
+		c.masked = append(c.masked, t.Name)
+	}
 	if text := strings.Join(values, " "); p.Values != text {
-		p = postponement{Since: time.Now().UTC(), Values: text}
-		if lasts && own[lagSetting] == centuryMillis &&
-			(!compacts(source) || source[lagSetting] != "0") {
-			c.masked = append(c.masked, t.Name)
-		}
+		p = postponement{Since: time.Now().UTC(), Values: text, Compaction: compactionOf(source)}
 	}
 	limits := earlierLimits(source, effective(own, defaults))
 	if len(limits) == 0 {
 		return t.Configs
 	}
+	c.postponed[id] = p // It ends only once the topic has the source's settings.
 	if !p.Since.After(c.expiry) || c.link.node.Duration(graceSetting) == 0 {
 		return t.Configs
 	}
-	c.postponed[id] = p
 	c.found.postponed = append(c.found.postponed, t)
 	return effective(limits, t.Configs)
 }

@@ -160,9 +160,13 @@ func TestTimesThatDependOnTheMachine(t *testing.T) {
 	}
 }
 
-// What Go's own parsers accept keeps its meaning, and nothing that is accepted is negative.
+// What Go's own parsers accept keeps its meaning, and nothing that is accepted is negative. So a
+// time before 1970 yields 1970.
 func FuzzParse(f *testing.F) {
-	for _, text := range []string{"1h30m", "1.5GiB", "2027-01-02T22:05:36.5+01:00"} {
+	for _, text := range []string{
+		"1h30m", "1.5GiB", "2027-01-02T22:05:36.5+01:00", "0000-01-01T0:00:35+02:00",
+		"1970-01-01T00:59:59.9995+01:00",
+	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -179,8 +183,11 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q is shown as %s", text, FormatMillis(millis))
 		}
 		got, err := ParseTime(text, time.Now().UTC())
-		if want, failed := time.Parse(time.RFC3339, text); err == nil && failed == nil &&
-			!got.Equal(want) {
+		want, failed := time.Parse(time.RFC3339, text)
+		if want.Before(time.Unix(0, 0)) {
+			want = time.Unix(0, 0)
+		}
+		if err == nil && failed == nil && !got.Equal(want) {
 			t.Errorf("%q is %v", text, got)
 		}
 	})

@@ -34,6 +34,8 @@ type mirrorState struct {
 	filled   atomic.Bool // the log was filled from the committed copy, and not truncated since
 	// readyFor is the log end offset in the name of the ready copy, or nil.
 	readyFor atomic.Pointer[int64]
+	// promotedAt has the last mirrored epoch and the end that the promotion has given it, or nil.
+	promotedAt atomic.Pointer[EpochEnd]
 
 	retained       atomic.Bool               // see Retain
 	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
@@ -66,6 +68,19 @@ func (m Mirror) Mark(epoch int32) { m.p.mirror.until.Store(epoch + 1) }
 // SetCopy sets whether the records are still those of the source. A truncation then raises no
 // alert.
 func (m Mirror) SetCopy(copies bool) { m.p.mirror.copies.Store(copies) }
+
+// PromotedAt sets where a promotion has ended the mirrored epochs. It must precede SetCopy(false),
+// because a fetch may truncate the later records before Cut does, and they are no loss.
+func (m Mirror) PromotedAt(end EpochEnd) { m.p.mirror.promotedAt.Store(&end) }
+
+// promotedEnd returns the offset from which a promotion has given up the records of this log.
+func (p *Partition) promotedEnd() int64 {
+	at := p.mirror.promotedAt.Load()
+	if at == nil || p.epochs.get().at(p.log.End()-1) > at.Epoch {
+		return math.MaxInt64
+	}
+	return at.EndOffset
+}
 
 // Follower returns the Follower through which the leader of a mirrored epoch appends. It uses only
 // the records and the removal horizon of a response.

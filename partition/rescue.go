@@ -106,7 +106,7 @@ func (f *Follower) planRescue(offset, gap int64) (*rescue, error) {
 			f: f, from: h.BaseOffset,
 			name: logdir.TruncatedName(p.key.Topic, p.key.Index, [16]byte(id[:])),
 		}
-		if max(offset, h.BaseOffset) < min(highWatermark, gap) {
+		if max(offset, h.BaseOffset) < min(highWatermark, gap, p.promotedEnd()) {
 			r.committed = highWatermark
 		}
 		return r, nil

@@ -67,7 +67,7 @@ func withForty(t *testing.T, highWatermark int64) *replicaOnDisk {
 
 // The replica has the offsets 4 to 39, which are committed up to 30.
 func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
-	const none = -1
+	const none = noCopy
 	align := func(tier TierRange) func(*Follower) error {
 		return func(f *Follower) error { return f.p.Tier().Align(tier, 3, start) }
 	}
@@ -76,6 +76,12 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 	}
 	beforeEnd := func(end, gap int64) func(*Follower) error {
 		return func(f *Follower) error { return f.DivergedInGap(EpochEnd{0, end}, -gap, start) }
+	}
+	afterPromotion := func(at EpochEnd) func(*Follower) error {
+		return func(f *Follower) error {
+			f.p.Mirror().PromotedAt(at)
+			return f.Truncate(10, start)
+		}
 	}
 	for name, c := range map[string]struct {
 		cut             func(*Follower) error
@@ -111,6 +117,9 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 		"return after a promotion": {
 			func(f *Follower) error { return f.p.Mirror().Cut(10, 1, 3, start) }, none, 10,
 		},
+		"fetch before the promotion's cut": {afterPromotion(EpochEnd{1, 10}), none, 10},
+		"below the promotion's cut":        {afterPromotion(EpochEnd{1, 12}), 10, none},
+		"written after the promotion":      {afterPromotion(EpochEnd{0, 10}), 10, none},
 		"mirror's new leader": {func(f *Follower) error {
 			f.p.Mirror().SetCopy(true)
 			f.p.Mirror().Mark(2)
@@ -121,29 +130,34 @@ func TestOnlyLostCommittedRecordsRaiseAnAlarm(t *testing.T) {
 			return f.Truncate(10, start)
 		}, none, none},
 	} {
-		t.Run(name, func(t *testing.T) {
-			r := withForty(t, 30)
-			_, err := follow(t, r.Partition, 1).Append(Fetched{HW: 30, LogStart: 4}, start)
-			must(t, err)
-			want := map[int64][][]byte{}
-			for _, from := range []int64{4, 10, 28} {
-				want[from] = [][]byte{logBytes(t, r.Partition, from)}
-			}
-			must(t, c.cut(follow(t, r.Partition, 2)))
-			if o := r.Offsets(); o.Start == 4 && o.End == 40 {
-				t.Error("nothing was removed")
-			}
-			r.wantCopies(t, "/data", want[c.stray]...)
-			r.wantCopies(t, doubtfulDir, want[c.doubtful]...)
-			records := int64(0)
-			if c.stray != none {
-				records = 30 - c.stray
-			}
-			warned := strings.Contains(r.node.logs.String(), "lacks committed records")
-			if got := r.node.copies.records.Load(); got != records || warned != (records > 0) {
-				t.Errorf("counted %d records, want %d; warned: %v", got, records, warned)
-			}
-		})
+		t.Run(name, func(t *testing.T) { checkAlarm(t, c.cut, c.stray, c.doubtful) })
+	}
+}
+
+const noCopy = -1
+
+// checkAlarm truncates a log with 30 committed records, and expects copies from the given offsets.
+func checkAlarm(t *testing.T, cut func(*Follower) error, stray, doubtful int64) {
+	r := withForty(t, 30)
+	_, err := follow(t, r.Partition, 1).Append(Fetched{HW: 30, LogStart: 4}, start)
+	must(t, err)
+	want := map[int64][][]byte{}
+	for _, from := range []int64{4, 10, 28} {
+		want[from] = [][]byte{logBytes(t, r.Partition, from)}
+	}
+	must(t, cut(follow(t, r.Partition, 2)))
+	if o := r.Offsets(); o.Start == 4 && o.End == 40 {
+		t.Error("nothing was removed")
+	}
+	r.wantCopies(t, "/data", want[stray]...)
+	r.wantCopies(t, doubtfulDir, want[doubtful]...)
+	records := int64(0)
+	if stray != noCopy {
+		records = 30 - stray
+	}
+	warned := strings.Contains(r.node.logs.String(), "lacks committed records")
+	if got := r.node.copies.records.Load(); got != records || warned != (records > 0) {
+		t.Errorf("counted %d records, want %d; warned: %v", got, records, warned)
 	}
 }
 

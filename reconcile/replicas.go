@@ -122,6 +122,13 @@ func (r *Reconciler) applyMirror(
 ) error {
 	p := &t.Partitions[index]
 	cuts := m.Cuts[t.Name]
+	// A later topic of the same name has no cut.
+	hasCut := int(index) < len(cuts) && p.LeaderEpoch > cuts[index].Epoch
+	if hasCut {
+		replica.PromotedAt(partition.EpochEnd{
+			Epoch: cuts[index].Epoch, EndOffset: cuts[index].End,
+		})
+	}
 	replica.SetCopy(m.Phase == cluster.Copying || m.Phase == cluster.Sealing)
 	if m.Phase == cluster.Promoted {
 		_ = replica.DropReplacement() // After an error, the next start tries again.
@@ -132,7 +139,7 @@ func (r *Reconciler) applyMirror(
 		replica.Mark(p.LeaderEpoch)
 	case m.Phase == cluster.Promoted && inSync:
 		replica.KeepFrom(math.MaxInt64)
-	case int(index) >= len(cuts) || p.LeaderEpoch <= cuts[index].Epoch: // a later topic
+	case !hasCut:
 	case p.Leader == r.nodeID, m.Phase == cluster.Promoted && !replica.Empty():
 		return replica.Cut(cuts[index].End, cuts[index].Epoch, p.LeaderEpoch, time.Now())
 	}

@@ -1,16 +1,12 @@
 package mirror
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/cluster"
-	"oncelog/internal/prose"
 	"oncelog/security"
 )
 
@@ -63,17 +59,6 @@ func (c aclChange) next() []security.ACL {
 	return sortedACLs(acls)
 }
 
-// suspension ends all reading while copied rights may have been revoked. Like any copied denial, it
-// stays while the source is doubted, and for the topics that the source has deleted. Nobody can say
-// who was allowed to read their records.
-var suspension = denial(security.ACL{
-	Principal: "User:*", Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
-}, security.Wildcard)
-
-func (c aclChange) suspends() bool {
-	return c.blind && (c.opensEmpty || slices.ContainsFunc(c.copied, allows))
-}
-
 // placeholder returns an ACL without effect for the resources of a.
 func placeholder(a security.ACL) security.ACL {
 	a.Principal = "User:oncelog-mirror"
@@ -124,10 +109,6 @@ func allows(a security.ACL) bool { return a.Permission == kmsg.ACLPermissionType
 
 func topicResource(name string) security.Resource {
 	return security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}
-}
-
-var clusterResource = security.Resource{
-	Type: kmsg.ACLResourceTypeCluster, Name: security.ClusterName,
 }
 
 func hasACL(acls *security.ACLSet, r security.Resource) bool {
@@ -190,195 +171,4 @@ func sortedACLs(lists ...[]security.ACL) (sorted []security.ACL) {
 		sorted = append(sorted, byText[text])
 	}
 	return sorted
-}
-
-// restrict returns what the mirror takes of the ACLs and quotas that it has just read.
-func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, error) {
-	change, err := c.describeChange(copied.ACLs, read.ACLs)
-	if err != nil {
-		return read, err
-	}
-	trusting := cluster.Access{ACLs: change.next(), Quotas: read.Quotas}
-	change.doubted = true
-	cautious := cluster.Access{ACLs: change.next(), Quotas: copied.Quotas}
-	if c.found.blind {
-		if change.suspends() && c.link.node.Config().AuthorizerEnabled() {
-			c.found.problems.add("", -1, "the login cannot read the ACLs, which may have revoked "+
-				"a right, so only super users may read here: allow it DESCRIBE on the cluster")
-		}
-		cautious.Quotas = read.Quotas
-		return cautious, nil
-	}
-	// A source that was put back shows that only in a comparison, which may not have ended yet.
-	if bytes.Equal(trusting.Encode(), cautious.Encode()) ||
-		!hasFewerPartitions(c.layout, c.link.node.Image()) && c.hasAllRecords() {
-		return trusting, nil
-	}
-	c.found.withheld = true
-	c.found.notCopied.add("", -1, "ACLs that allow more, and changes of quotas, until the source "+
-		"is known to have all records that were copied. Only the rights that both clusters "+
-		"have granted hold here; the log has those that were removed")
-	return cautious, nil
-}
-
-// copyRevocations follows a pass that has failed. Records may be copied all the same, so the mirror
-// must not go on with a right that the source has revoked.
-func (c *settingsCopy) copyRevocations() error {
-	im := c.link.node.Image()
-	copies := false
-	for name, from := range c.layout.topics {
-		copies = copies || !cluster.IsInternal(name) && im.TopicByID(from.id) != nil
-	}
-	change := cluster.MirrorChange{Next: im.Mirror()}
-	copied, err := cluster.DecodeAccess(change.Next.Access)
-	if err != nil || !copies {
-		return err
-	}
-	read := copied
-	err = c.readACLs(&read)
-	if err != nil {
-		return err
-	}
-	source := read.ACLs
-	read.ACLs = aclChange{
-		copied: copied.ACLs, source: source, doubted: true, blind: c.found.blind,
-		opensEmpty: c.link.opensEmpty(),
-	}.next()
-	if maps.Equal(setOf(read.ACLs), setOf(copied.ACLs)) {
-		return nil
-	}
-	change.Next.Access = nil
-	if !read.Empty() {
-		change.Next.Access = read.Encode()
-	}
-	next := *c.link.memoryOf(im.Mirror())
-	next.noteSuspensions(im.Mirror().Access, change.Next.Access, source, c.found.blind)
-	change.Next.Plan = next.encode()
-	c.link.logRemovedACLs(im.Mirror().Access, change.Next.Access)
-	_, err = c.link.change(c.ctx, change)
-	return err
-}
-
-func (l *link) opensEmpty() bool {
-	return l.node.Config().Bool("allow.everyone.if.no.acl.found")
-}
-
-// withoutUnguarded leaves out the new topics if any user could grant themselves the right to read
-// them, although the source guards its ACLs.
-func (c *settingsCopy) withoutUnguarded(changes []cluster.MirroredTopic) []cluster.MirroredTopic {
-	im := c.link.node.Image()
-	if !c.found.blind || !c.link.node.Config().AuthorizerEnabled() || !c.link.opensEmpty() ||
-		hasACL(im.ACLs(), clusterResource) {
-		return changes
-	}
-	c.found.problems.add("", -1, "no new topic is copied, because the login cannot read the ACLs, "+
-		"and everyone may change those of this cluster: allow the login DESCRIBE on the cluster")
-	return slices.DeleteFunc(changes,
-		func(t cluster.MirroredTopic) bool { return im.Topic(t.Name) == nil })
-}
-
-func (c *settingsCopy) describeChange(copied, read []security.ACL) (_ aclChange, err error) {
-	change := aclChange{copied: copied, blind: c.found.blind, opensEmpty: c.link.opensEmpty()}
-	if !c.found.blind {
-		change.source = read
-		c.found.acls = read
-	}
-	current := c.layout
-	if !maps.Equal(setOf(change.source), setOf(c.previous.acls)) {
-		// A topic may have been deleted together with its ACLs, since the layout was read.
-		current, err = c.link.source.describe(c.ctx)
-		if err != nil {
-			return change, err
-		}
-	}
-	im := c.link.node.Image()
-	for t := range im.Topics() {
-		if current.topics[t.Name].id != t.ID && t.Name != cluster.MirrorSamples {
-			change.unlisted = append(change.unlisted, t.Name)
-		}
-	}
-	for name := range c.layout.topics {
-		if im.Topic(name) == nil && !c.found.hidden[name] {
-			change.added = append(change.added, name)
-		}
-	}
-	return change, nil
-}
-
-func hasFewerPartitions(source *layout, im *cluster.Image) bool {
-	for name, from := range source.topics {
-		t := im.Topic(name)
-		if t != nil && t.ID == from.id && len(from.leaders) < len(t.Partitions) {
-			return true
-		}
-	}
-	return false
-}
-
-// withoutDenialsOf returns the encoded ACLs and quotas without the mirror's own denials for some
-// topics. They would apply to later topics of those names.
-func withoutDenialsOf(topics []string, copied []byte, source []security.ACL) []byte {
-	a, _ := cluster.DecodeAccess(copied) // The controller has checked it.
-	own := slices.DeleteFunc(without(a.ACLs, source),
-		func(acl security.ACL) bool { return !slices.Contains(topics, acl.Resource.Name) })
-	if len(own) == 0 {
-		return copied
-	}
-	a.ACLs = sortedACLs(without(a.ACLs, own))
-	return a.Encode()
-}
-
-// suspensions returns the ACLs that are the suspension, or what is left of it for some topics.
-func suspensions(access []byte) (names []string) {
-	copied, _ := cluster.DecodeAccess(access) // The mirror has encoded it.
-	for _, a := range copied.ACLs {
-		if a == denial(suspension, a.Resource.Name) {
-			names = append(names, a.Resource.Name)
-		}
-	}
-	return names
-}
-
-// noteSuspensions updates Suspended for a change of the copied ACLs. Only unknown ACLs begin a
-// suspension. An equal denial may guard a deleted topic, and nobody must be told to remove that.
-func (m *memory) noteSuspensions(before, after []byte, source []security.ACL, blind bool) {
-	if !blind && !slices.Contains(m.Suspended, security.Wildcard) {
-		before = after
-	}
-	earlier := suspensions(before)
-	m.Suspended = slices.DeleteFunc(suspensions(after), func(name string) bool {
-		return !slices.Contains(m.Suspended, name) &&
-			(slices.Contains(earlier, name) || slices.Contains(source, denial(suspension, name)))
-	})
-}
-
-// suspendedRights names the topics that the mirror has closed to all readers.
-func (m *memory) suspendedRights() (list notes) {
-	for _, name := range m.Suspended {
-		if name == security.Wildcard {
-			list.add("", -1, "the rights to read topics, because some may have been revoked. "+
-				"After the promotion, check the ACLs and remove the one that denies User:* to "+
-				"read the topic *")
-		} else {
-			list.add(name, -1, "its readers, who are unknown, so an ACL denies User:* to read it. "+
-				"Without that ACL, users whom the source has refused could read it")
-		}
-	}
-	return list
-}
-
-// ownRights names the ACLs that allow something and were not copied.
-func ownRights(im *cluster.Image) (list notes) {
-	copied, _ := cluster.DecodeAccess(im.Mirror().Access) // The controller has checked it.
-	var names []string
-	for _, a := range sortedACLs(without(slices.Collect(im.ACLs().All()), copied.ACLs)) {
-		if allows(a) {
-			names = append(names, a.String())
-		}
-	}
-	if names != nil {
-		list.add("", -1, fmt.Sprintf("the absence of some rights, which were granted only here: "+
-			"%.500s", prose.Abridge(names)))
-	}
-	return list
 }

@@ -20,7 +20,8 @@
 // The source's mistakes must not reach the copy at once. Settings that keep less wait for a
 // comparison and a grace period (limits.go, postponed.go), and no default of either cluster changes
 // what a topic keeps (defaults.go). A log whose gaps the source has filled again is copied anew
-// (thinned.go, gaps.go). The copied ACLs never allow more than the source has (confine.go).
+// (thinned.go, gaps.go). The copied ACLs never allow more than the source has (confine.go,
+// rights.go, suspension.go).
 //
 // # Samples and consistent points
 //

@@ -97,22 +97,3 @@ func uncompared(
 	}
 	return found, diverged
 }
-
-// logRemovedACLs leaves a record of the ACLs that a change removes. A source that has lost its
-// metadata cannot be told from one whose operator has removed them.
-func (l *link) logRemovedACLs(before, after []byte) {
-	if slices.Equal(before, after) {
-		return
-	}
-	was, _ := cluster.DecodeAccess(before) // The mirror has encoded both.
-	is, _ := cluster.DecodeAccess(after)
-	stays := map[string]bool{}
-	for _, acl := range is.ACLs {
-		stays[acl.String()] = true
-	}
-	for _, acl := range was.ACLs {
-		if !stays[acl.String()] {
-			l.log.Info("removed an ACL that was copied", "acl", acl.String())
-		}
-	}
-}

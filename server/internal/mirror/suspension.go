@@ -1,0 +1,60 @@
+package mirror
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/security"
+)
+
+// suspension ends all reading while copied rights may have been revoked. Like any copied denial, it
+// stays while the source is doubted, and for the topics that the source has deleted. Nobody can say
+// who was allowed to read their records.
+var suspension = denial(security.ACL{
+	Principal: "User:*", Host: security.Wildcard, Operation: kmsg.ACLOperationRead,
+}, security.Wildcard)
+
+func (c aclChange) suspends() bool {
+	return c.blind && (c.opensEmpty || slices.ContainsFunc(c.copied, allows))
+}
+
+// suspensions returns the ACLs that are the suspension, or what is left of it for some topics.
+func suspensions(access []byte) (names []string) {
+	copied, _ := cluster.DecodeAccess(access) // The mirror has encoded it.
+	for _, a := range copied.ACLs {
+		if a == denial(suspension, a.Resource.Name) {
+			names = append(names, a.Resource.Name)
+		}
+	}
+	return names
+}
+
+// noteSuspensions updates Suspended for a change of the copied ACLs. Only unknown ACLs begin a
+// suspension. An equal denial may guard a deleted topic, and nobody must be told to remove that.
+func (m *memory) noteSuspensions(before, after []byte, source []security.ACL, blind bool) {
+	if !blind && !slices.Contains(m.Suspended, security.Wildcard) {
+		before = after
+	}
+	earlier := suspensions(before)
+	m.Suspended = slices.DeleteFunc(suspensions(after), func(name string) bool {
+		return !slices.Contains(m.Suspended, name) &&
+			(slices.Contains(earlier, name) || slices.Contains(source, denial(suspension, name)))
+	})
+}
+
+// suspendedRights names the topics that the mirror has closed to all readers.
+func (m *memory) suspendedRights() (list notes) {
+	for _, name := range m.Suspended {
+		if name == security.Wildcard {
+			list.add("", -1, "the rights to read topics, because some may have been revoked. "+
+				"After the promotion, check the ACLs and remove the one that denies User:* to "+
+				"read the topic *")
+		} else {
+			list.add(name, -1, "its readers, who are unknown, so an ACL denies User:* to read it. "+
+				"Without that ACL, users whom the source has refused could read it")
+		}
+	}
+	return list
+}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,12 +14,6 @@ import (
 
 // A broker describes a topic with its own defaults, and applies those to its own replicas. So where
 // the source's brokers differ, a topic gets the default that keeps most.
-
-// keepingDefaults are the settings of topics by which a node's default can delete records.
-var keepingDefaults = []string{
-	"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes",
-	"retention.ms",
-}
 
 // ownDefaults returns this node's values of keepingDefaults.
 func (l *link) ownDefaults() map[string]string {
@@ -114,29 +107,6 @@ func (s sourceDefaults) keepingMost(name string) (most string, uneven bool) {
 	return most, len(slices.Compact(values)) > 1
 }
 
-// keepingMore returns a value of a default that keeps all that either of two values keeps.
-func keepingMore(name, a, b string) string {
-	switch name {
-	case cleanerSetting:
-		return min(a, b) // "false" comes first.
-	case "cleanup.policy":
-		policies := func(list string) []string {
-			return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
-		}
-		return strings.Join(slices.DeleteFunc(policies(a),
-			func(policy string) bool { return !slices.Contains(policies(b), policy) }), ",")
-	}
-	x, _ := strconv.ParseInt(a, 10, 64) // Another text counts as 0.
-	y, _ := strconv.ParseInt(b, 10, 64)
-	if x < 0 || y >= 0 && x >= y {
-		return a
-	}
-	return b
-}
-
-// keepsLess reports whether the value a of a default removes records that b keeps.
-func keepsLess(name, a, b string) bool { return keepingMore(name, a, b) != keepingMore(name, a, a) }
-
 // lowerDefaults names the defaults that keep less on a node of the mirror than on the source.
 func (c *nodeStates) lowerDefaults(source sourceDefaults) (list notes) {
 	lost := c.lostDefaults(source)
@@ -200,35 +170,4 @@ func (d *director) pinDefaults(ctx context.Context, polled *nodeStates) error {
 func (l *link) unpinnedDefaults(im *cluster.Image) map[string]string {
 	own := &nodeStates{nodes: map[int32]*answer{l.node.NodeID: {Defaults: l.ownDefaults()}}}
 	return own.lostDefaults(l.memoryOf(im.Mirror()).Defaults)
-}
-
-// freezeUnread returns the changes that make each default a setting of the topics that the source
-// has not described. No later default of either cluster is meant for them, and their
-// postponements go on. One that is still copied keeps all records, as the source may do.
-func (c *settingsCopy) freezeUnread(described map[[16]byte]bool) (changes []cluster.MirroredTopic) {
-	im := c.link.node.Image()
-	defaults := effective(c.link.unpinnedDefaults(im), c.link.ownDefaults())
-	for t := range im.Topics() {
-		if described[t.ID] || t.Name == cluster.MirrorSamples {
-			continue
-		}
-		id := keyOf(t.ID, 0).Topic
-		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		frozen := effective(own, defaults)
-		p, lasts := c.link.memory().Postponed[id]
-		if lasts {
-			c.postponed[id] = p
-		} else {
-			p.Compaction = compactionOf(frozen)
-		}
-		if slices.Contains(c.found.unread, id) && !t.Internal {
-			frozen = keepingAll(frozen)
-			c.postponed[id] = postponement{Compaction: p.Compaction}
-		}
-		if !maps.Equal(frozen, own) {
-			changes = append(changes,
-				cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: frozen})
-		}
-	}
-	return changes
 }

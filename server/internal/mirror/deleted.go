@@ -119,7 +119,7 @@ func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
 			t, listed := found[name]
 			if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 				c.found.problems.add(name, -1, "the login may no longer describe it; it is kept")
-				c.found.unread = append(c.found.unread, keyOf(im.Topic(name).ID, 0).Topic)
+				c.found.unread[keyOf(im.Topic(name).ID, 0).Topic] = true
 			}
 			return !listed || t.ErrorCode != kerr.UnknownTopicOrPartition.Code &&
 				(t.ErrorCode != 0 || t.TopicID == im.Topic(name).ID)

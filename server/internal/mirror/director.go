@@ -238,7 +238,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	if p.Final {
 		timeout += scanTimeout
 	}
-	p.Unread = d.inventory.unread
+	p.Unread = slices.Sorted(maps.Keys(d.inventory.unread))
 	polled := d.link.collect(ctx, call{Poll: p}, timeout)
 	if len(polled.nodes) > 0 {
 		d.uneven = polled.unevenDefaults()

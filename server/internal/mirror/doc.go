@@ -12,16 +12,16 @@
 // director decides when such a copy replaces the log (hold.go, install.go, reserves.go).
 //
 // One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
-// topics, settings and ACLs (settings.go, access.go, deleted.go), and calls the other brokers
-// (calls.go, poll.go). Divergences and deleted topics are remembered in the metadata (memory.go).
-// Each change names the version of cluster.Mirror that it was made for, so a deposed director
-// cannot undo its successor's.
+// topics, settings and ACLs (settings.go, topics.go, access.go, deleted.go), and calls the other
+// brokers (calls.go, poll.go). Divergences and deleted topics are remembered in the metadata
+// (memory.go). Each change names the version of cluster.Mirror that it was made for, so a deposed
+// director cannot undo its successor's.
 //
 // The source's mistakes must not reach the copy at once. Settings that keep less wait for a
-// comparison and a grace period (limits.go, postponed.go), and no default of either cluster changes
-// what a topic keeps (defaults.go). A log whose gaps the source has filled again is copied anew
-// (thinned.go, gaps.go). The copied ACLs never allow more than the source has (confine.go,
-// rights.go, suspension.go).
+// comparison and a grace period (doubts.go, postponed.go, limits.go), and no default of either
+// cluster changes what a topic keeps (defaults.go). A log whose gaps the source has filled again is
+// copied anew (thinned.go, gaps.go). The copied ACLs never allow more than the source has
+// (confine.go, rights.go, suspension.go).
 //
 // # Samples and consistent points
 //

@@ -1,54 +1,98 @@
 package mirror
 
 import (
-	"context"
 	"maps"
+	"math"
 	"slices"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/cluster"
-	"oncelog/internal/sleep"
+	"strconv"
+	"strings"
 )
 
-// A source that was put back has its earlier settings too. They may compact or delete records that
-// only the mirror still has. So the mirror takes a setting that keeps less only while nothing has
-// diverged, and once the topic has been compared since the setting was read.
+// Limits are the settings by which a topic removes records. These pure functions compare them.
 
-// withoutDoubtfulLimits returns the changes with values that keep no less than the mirror's own,
-// where those must stay.
-func (d *director) withoutDoubtfulLimits(
-	c *settingsCopy, changes []cluster.MirroredTopic,
-) []cluster.MirroredTopic {
-	im := d.link.node.Image()
-	defaults := d.link.ownDefaults()
-	limited := map[string]bool{}
-	cautious := map[string]map[string]string{}
-	for _, t := range changes {
-		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		safe := keepingBoth(t.Configs, own, defaults)
-		if im.Topic(t.Name) != nil && !maps.Equal(t.Configs, safe) {
-			limited[t.Name] = true
-			cautious[t.Name] = safe
+const (
+	policySetting = "cleanup.policy"
+	lagSetting    = "min.compaction.lag.ms"
+	centuryMillis = "3153600000000"
+)
+
+// keepingDefaults are the settings of topics by which a node's default can delete records.
+var keepingDefaults = []string{
+	"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes",
+	"retention.ms",
+}
+
+// effective returns a topic's values of keepingDefaults.
+func effective(settings, defaults map[string]string) map[string]string {
+	values := maps.Clone(defaults)
+	maps.Copy(values, settings)
+	return values
+}
+
+// keepingMore returns a value of a default that keeps all that either of two values keeps.
+func keepingMore(name, a, b string) string {
+	switch name {
+	case cleanerSetting:
+		return min(a, b) // "false" comes first.
+	case "cleanup.policy":
+		policies := func(list string) []string {
+			return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+		}
+		return strings.Join(slices.DeleteFunc(policies(a),
+			func(policy string) bool { return !slices.Contains(policies(b), policy) }), ",")
+	}
+	x, _ := strconv.ParseInt(a, 10, 64) // Another text counts as 0.
+	y, _ := strconv.ParseInt(b, 10, 64)
+	if x < 0 || y >= 0 && x >= y {
+		return a
+	}
+	return b
+}
+
+// keepsLess reports whether the value a of a default removes records that b keeps.
+func keepsLess(name, a, b string) bool { return keepingMore(name, a, b) != keepingMore(name, a, a) }
+
+func compacts(values map[string]string) bool {
+	return keepingMore(policySetting, values[policySetting], "compact") != ""
+}
+
+// compactsMore reports whether the effective settings a remove records that b keep.
+func compactsMore(a, b map[string]string) bool {
+	return compacts(a) && (!compacts(b) || keepsLess(lagSetting, a[lagSetting], b[lagSetting]))
+}
+
+// retentionLimit returns the effective value of retention.ms or retention.bytes.
+func retentionLimit(values map[string]string, name string) string {
+	if keepingMore(policySetting, values[policySetting], "delete") == "" {
+		return "-1"
+	}
+	return values[name]
+}
+
+// earlierLimits returns the settings with which the effective settings of the source would remove
+// no more than the mirror's own.
+func earlierLimits(source, own map[string]string) map[string]string {
+	limits := map[string]string{}
+	for _, name := range []string{"retention.bytes", "retention.ms"} {
+		limit := retentionLimit(own, name)
+		if keepsLess(name, retentionLimit(source, name), limit) {
+			limits[name] = limit
 		}
 	}
-	if len(limited) == 0 {
-		return changes
-	}
-	doubted := d.awaitComparisons(c.ctx, func(topic string) bool { return limited[topic] })
-	for i, t := range changes {
-		switch {
-		case doubted[t.Name], limited[t.Name] && c.ctx.Err() != nil:
-			changes[i].Configs = cautious[t.Name]
-			c.found.problems.add(t.Name, -1, "its new retention or cleanup policy is not copied "+
-				"until the source is known to have all records that were copied")
-		case limited[t.Name]:
-			d.link.log.Info("the source keeps less of a topic than before", "topic", t.Name,
-				"before", im.Config(kmsg.ConfigResourceTypeTopic, t.Name), "after", t.Configs)
+	if compactsMore(source, own) {
+		limits[lagSetting] = centuryMillis
+		if compacts(own) {
+			limits[lagSetting] = own[lagSetting]
 		}
+		limits["max.compaction.lag.ms"] = strconv.FormatInt(math.MaxInt64, 10)
 	}
-	return changes
+	return limits
+}
+
+// keepingAll returns settings with limits that remove nothing.
+func keepingAll(values map[string]string) map[string]string {
+	none := map[string]string{policySetting: ""}
+	return effective(earlierLimits(values, none), values)
 }
 
 // keepingBoth returns the source's settings, changed to keep all that the mirror's own keep. It
@@ -63,37 +107,4 @@ func keepingBoth(source, own, defaults map[string]string) map[string]string {
 		}
 	}
 	return result
-}
-
-// awaitComparisons waits briefly for the source to respond for the partitions of some topics. It
-// returns the result of uncompared, which means nothing if ctx is done.
-func (d *director) awaitComparisons(
-	ctx context.Context, among func(topic string) bool,
-) (doubted map[string]bool) {
-	for read := time.Now(); d.link.node.Image().NumTopics() > 1 && sleep.For(ctx, pollTime); {
-		polled := d.pollAll(ctx, d.newPoll(d.ledger))
-		var diverged bool
-		doubted, diverged = uncompared(polled.copies(), among, polled.asked.Sub(read),
-			d.link.memory())
-		if len(doubted) == 0 || diverged || time.Since(read) > attemptTime {
-			break
-		}
-	}
-	return doubted
-}
-
-// uncompared returns those of some topics with a partition for which the source has not responded
-// within age. After a divergence of any partition, it returns all of them.
-func uncompared(
-	copies []copyState, among func(string) bool, age time.Duration, m *memory,
-) (_ map[string]bool, diverged bool) {
-	found := map[string]bool{}
-	diverged = slices.ContainsFunc(copies, m.hasDiverged)
-	for _, c := range copies {
-		if among(c.topic) &&
-			(diverged || c.state == nil || c.Silence > age && c.Problem != errGap.Error()) {
-			found[c.topic] = true
-		}
-	}
-	return found, diverged
 }

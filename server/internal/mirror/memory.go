@@ -21,7 +21,7 @@ type memory struct {
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	Thinned  thinnedLogs                `json:"thinned,omitempty"`
 	// Postponed has the topics that the source has begun to keep less of, by their ids.
-	Postponed map[string]postponement `json:"postponed,omitempty"`
+	Postponed map[string]*postponement `json:"postponed,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.

@@ -2,9 +2,7 @@ package mirror
 
 import (
 	"maps"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,66 +15,6 @@ import (
 // after a forced promotion. A return to the earlier policy waits too, because records may have been
 // written for the other one.
 
-const (
-	policySetting = "cleanup.policy"
-	lagSetting    = "min.compaction.lag.ms"
-	centuryMillis = "3153600000000"
-)
-
-// effective returns a topic's values of keepingDefaults.
-func effective(settings, defaults map[string]string) map[string]string {
-	values := maps.Clone(defaults)
-	maps.Copy(values, settings)
-	return values
-}
-
-func compacts(values map[string]string) bool {
-	return keepingMore(policySetting, values[policySetting], "compact") != ""
-}
-
-// compactsMore reports whether the effective settings a remove records that b keep.
-func compactsMore(a, b map[string]string) bool {
-	return compacts(a) && (!compacts(b) || keepsLess(lagSetting, a[lagSetting], b[lagSetting]))
-}
-
-// retentionLimit returns the effective value of retention.ms or retention.bytes.
-func retentionLimit(values map[string]string, name string) string {
-	if keepingMore(policySetting, values[policySetting], "delete") == "" {
-		return "-1"
-	}
-	return values[name]
-}
-
-// earlierLimits returns the settings with which the effective settings of the source would remove
-// no more than the mirror's own.
-func earlierLimits(source, own map[string]string) map[string]string {
-	limits := map[string]string{}
-	for _, name := range []string{"retention.bytes", "retention.ms"} {
-		limit := retentionLimit(own, name)
-		if keepsLess(name, retentionLimit(source, name), limit) {
-			limits[name] = limit
-		}
-	}
-	if compactsMore(source, own) {
-		limits[lagSetting] = centuryMillis
-		if compacts(own) {
-			limits[lagSetting] = own[lagSetting]
-		}
-		limits["max.compaction.lag.ms"] = strconv.FormatInt(math.MaxInt64, 10)
-	}
-	return limits
-}
-
-func compactionOf(values map[string]string) map[string]string {
-	return map[string]string{policySetting: values[policySetting], lagSetting: values[lagSetting]}
-}
-
-// keepingAll returns settings with limits that remove nothing.
-func keepingAll(values map[string]string) map[string]string {
-	none := map[string]string{policySetting: ""}
-	return effective(earlierLimits(values, none), values)
-}
-
 // A postponement is the grace period for settings that keep less. Other values get a new one.
 type postponement struct {
 	Since time.Time `json:"since"`
@@ -86,32 +24,91 @@ type postponement struct {
 	Compaction map[string]string `json:"compaction"`
 }
 
-// postpone returns the settings that an existing topic gets instead of the source's.
-func (c *settingsCopy) postpone(t cluster.MirroredTopic, own map[string]string) map[string]string {
-	defaults := c.link.ownDefaults()
-	source := effective(t.Configs, defaults)
+func compactionOf(values map[string]string) map[string]string {
+	return map[string]string{policySetting: values[policySetting], lagSetting: values[lagSetting]}
+}
+
+// A limitChange is what the next settings of a copied topic depend on. Its methods are pure, and
+// there is one for each thing that a pass may know about the source's settings.
+type limitChange struct {
+	own       map[string]string // the topic's settings here
+	defaults  map[string]string // the values of keepingDefaults where settings lack them
+	postponed *postponement     // nil if the topic has none
+	now       time.Time
+	expiry    time.Time // see director.expiry
+	noGrace   bool
+}
+
+// A limitPlan is the decision about the settings of a copied topic.
+type limitPlan struct {
+	settings map[string]string
+	// cautious is nil unless settings keep less than the topic's own. It replaces them while the
+	// source is doubted; see doubts.go.
+	cautious  map[string]string
+	postponed *postponement
+	waits     bool // settings keep more than the source's
+	thins     bool // the source may have records in the gaps of its logs; see thinned.go
+}
+
+// follow is the step for a topic whose settings the source has told.
+func (c limitChange) follow(source map[string]string) limitPlan {
+	theirs := effective(source, c.defaults)
+	own := effective(c.own, c.defaults)
+	plan := limitPlan{settings: source}
+	if limits := earlierLimits(theirs, own); len(limits) > 0 {
+		plan.postponed = c.postponementFor(theirs) // It ends once the topic has these values.
+		plan.waits = plan.postponed.Since.After(c.expiry) && !c.noGrace
+		if plan.waits {
+			plan.settings = effective(limits, source)
+		}
+	}
+	if safe := keepingBoth(plan.settings, c.own, c.defaults); !maps.Equal(safe, plan.settings) {
+		plan.cautious = safe
+	}
+	// An interim lag hides that the source has compacted more before.
+	plan.thins = compactsMore(own, effective(plan.settings, c.defaults)) ||
+		c.postponed != nil && compactsMore(c.postponed.Compaction, theirs)
+	return plan
+}
+
+// postponementFor returns the postponement for the source's effective settings.
+func (c limitChange) postponementFor(source map[string]string) *postponement {
 	var values []string
 	for _, name := range keepingDefaults {
 		values = append(values, source[name])
 	}
-	id := keyOf(t.ID, 0).Topic
-	p := c.link.memory().Postponed[id]
-	if compactsMore(p.Compaction, source) {
-		c.masked = append(c.masked, t.Name)
+	text := strings.Join(values, " ")
+	if c.postponed != nil && c.postponed.Values == text {
+		return c.postponed
 	}
-	if text := strings.Join(values, " "); p.Values != text {
-		p = postponement{Since: time.Now().UTC(), Values: text, Compaction: compactionOf(source)}
+	return &postponement{Since: c.now, Values: text, Compaction: compactionOf(source)}
+}
+
+// raise is like follow in a pass that has failed. Records are copied all the same, so the topic
+// takes the limits that keep more. Nothing else changes.
+func (c limitChange) raise(source map[string]string) limitPlan {
+	own := effective(c.own, c.defaults)
+	limits := earlierLimits(own, effective(source, c.defaults))
+	return limitPlan{
+		settings: effective(limits, c.own), postponed: c.postponed, thins: limits[lagSetting] != "",
 	}
-	limits := earlierLimits(source, effective(own, defaults))
-	if len(limits) == 0 {
-		return t.Configs
+}
+
+// freeze is the step for a topic that the source has not described, such as a deleted one. No later
+// default of either cluster is meant for it, so each default becomes a setting.
+func (c limitChange) freeze() limitPlan {
+	return limitPlan{settings: effective(c.own, c.defaults), postponed: c.postponed}
+}
+
+// keepAll is the step for a topic whose settings the login may not read. It is still copied, and
+// the source may keep all its records.
+func (c limitChange) keepAll() limitPlan {
+	own := effective(c.own, c.defaults)
+	unknown := &postponement{Compaction: compactionOf(own)}
+	if c.postponed != nil {
+		unknown.Compaction = c.postponed.Compaction
 	}
-	c.postponed[id] = p // It ends only once the topic has the source's settings.
-	if !p.Since.After(c.expiry) || c.link.node.Duration(graceSetting) == 0 {
-		return t.Configs
-	}
-	c.found.postponed = append(c.found.postponed, t)
-	return effective(limits, t.Configs)
+	return limitPlan{settings: keepingAll(own), postponed: unknown}
 }
 
 // postponements describes the topics with postponed settings. outcome takes the time at which that

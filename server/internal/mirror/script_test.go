@@ -24,7 +24,7 @@ func TestScripts(t *testing.T) {
 			commands := map[string]func(args) string{
 				"round": s.round, "topics": s.topics, "poll": s.poll, "force": s.force,
 				"cutover": s.cutover, "offsets": s.offsets, "release": s.release,
-				"thin": s.thin,
+				"thin": s.thin, "limits": s.limits,
 			}
 			a := args{t, td}
 			s.now = s.now.Add(a.duration("after"))
@@ -73,6 +73,7 @@ type script struct {
 	schedule schedule
 	hold     hold
 	memory   *memory
+	topic    limitChange
 }
 
 // round does what is due. The arguments say what takes time or fails, and whether the pending

@@ -47,7 +47,7 @@ type inventory struct {
 	hidden    map[string]bool         // the internal topics that cannot be copied
 	offsets   []groupOffset           // if the source hides their topic
 	unstable  bool                    // a transaction has pending ones
-	unread    []string                // the ids of the topics whose settings the login may not read
+	unread    map[string]bool         // the ids of the topics whose settings the login may not read
 	acls      []security.ACL          // the source's own
 	postponed []cluster.MirroredTopic // with the settings that the source has
 	withheld  bool                    // some of the source's rights or quotas are not copied yet
@@ -68,13 +68,14 @@ type settingsCopy struct {
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
 	hasAllRecords func() bool
-	postponed     map[string]postponement // see memory
-	expiry        time.Time               // see director.expiry
-	// masked has the topics that may compact less now, which their interim lag would hide.
-	masked      []string
-	shareGroups []string
-	denied      []string // see memory.Denied
-	found       inventory
+	postponed     map[string]*postponement // see memory
+	expiry        time.Time                // see director.expiry
+	ownDefaults   map[string]string
+	cautious      map[string]map[string]string // by topic; see limitPlan
+	thinning      []string                     // the topics whose plans thin their logs
+	shareGroups   []string
+	denied        []string // see memory.Denied
+	found         inventory
 }
 
 // copySettings brings the metadata in line with the source's.
@@ -86,7 +87,8 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, layout: l, topicDefaults: map[string]string{},
-		postponed: map[string]postponement{}, expiry: d.expiry(),
+		postponed: map[string]*postponement{}, expiry: d.expiry(),
+		ownDefaults: d.link.ownDefaults(), cautious: map[string]map[string]string{},
 	}
 	c.hasAllRecords = func() bool {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
@@ -94,6 +96,7 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 	}
 	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
+	c.found.unread = map[string]bool{}
 	defer func() {
 		if err != nil {
 			_ = c.copyRevocations() // The first error is reported, and the next pass repeats both.
@@ -138,7 +141,7 @@ func (d *director) readSettings(
 	}
 	if err == nil {
 		change.Topics = d.withoutDoubtfulLimits(c, change.Topics)
-		next.Thinned, err = d.findThinned(c, next.Thinned, change.Topics)
+		next.Thinned, err = d.findThinned(c, next.Thinned)
 	}
 	if err == nil {
 		change.Groups, err = c.changedGroups()
@@ -270,83 +273,6 @@ func (c *settingsCopy) describeConfigs(
 	return nil
 }
 
-// changedTopics returns the topics that the mirror lacks or has with other settings.
-func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err error) {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.layout.topics)),
-		func(name string) bool { return c.found.hidden[name] })
-	im := c.link.node.Image()
-	added := 0
-	described := map[[16]byte]bool{}
-	err = c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
-		func(r *kmsg.DescribeConfigsResponseResource) {
-			name := r.ResourceName
-			from, listed := c.layout.topics[name]
-			if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
-				c.found.problems.add(name, -1, "the login lacks DESCRIBE_CONFIGS on it")
-				c.found.unread = append(c.found.unread, from.id.String())
-			}
-			if !listed || r.ErrorCode != 0 || added >= maxChangePartitions {
-				return
-			}
-			described[from.id] = true
-			t := cluster.MirroredTopic{
-				Name: name, ID: from.id, Epochs: from.epochs, Replicas: -1,
-				Configs: c.topicConfigs(r),
-			}
-			own := maps.Clone(im.Config(kmsg.ConfigResourceTypeTopic, name))
-			maps.DeleteFunc(own, func(key, _ string) bool { return cluster.IsLocalSetting(key) })
-			if im.TopicByID(from.id) != nil {
-				t.Configs = c.postpone(t, own)
-			}
-			if old := im.Topic(name); old == nil {
-				added += len(from.epochs)
-				c.link.placeInternal(&t)
-			} else if old.ID != from.id ||
-				len(old.Partitions) >= len(from.epochs) && maps.Equal(own, t.Configs) &&
-					!old.NeedsHigherEpochs(from.epochs) {
-				return
-			}
-			changed = append(changed, t)
-		})
-	return append(changed, c.freezeUnread(described)...), err
-}
-
-// topicConfigs returns the overrides that give a topic its settings on the source. A default that
-// differs on any node becomes one too, unless it concerns only this cluster's disks and elections.
-func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map[string]string {
-	values := map[string]string{}
-	copied := c.link.node.Image().Config(kmsg.ConfigResourceTypeTopic, r.ResourceName)
-	for _, e := range r.Configs {
-		// The node whose default has made the override necessary may be down.
-		_, wasCopied := copied[e.Name]
-		pinned := c.uneven[e.Name] || wasCopied && slices.Contains(keepingDefaults, e.Name)
-		own, known := c.link.node.Config().DescribeTopic(e.Name, nil)
-		family, _, _ := strings.Cut(e.Name, ".")
-		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
-		if !explicit && e.Value != nil && slices.Contains(keepingDefaults, e.Name) {
-			c.topicDefaults[e.Name] = *e.Value
-		}
-		if most, uneven := c.defaults.keepingMost(e.Name); uneven && !explicit {
-			e.Value = &most
-		}
-		switch {
-		case e.Value == nil, cluster.IsLocalSetting(e.Name):
-		case e.Name == "remote.storage.enable" && *e.Value == "true":
-			c.found.notCopied.add(r.ResourceName, -1, "its tiered storage, so all its records "+
-				"need room on this cluster's disks. Turn that on after the promotion")
-		case family == "remote", family == "local":
-		case !explicit && (!known || own.Value == *e.Value && !pinned ||
-			slices.Contains([]string{"flush", "file", "preallocate", "unclean"}, family)):
-		case !known || config.CheckTopic(e.Name, *e.Value) != nil:
-			c.found.notCopied.add(r.ResourceName, -1,
-				fmt.Sprintf("the setting %.100s, which Oncelog does not support as it is", e.Name))
-		default:
-			values[e.Name] = *e.Value
-		}
-	}
-	return values
-}
-
 // changedGroups returns the settings of the groups that differ. Kafka lists them from 4.1 on.
 func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 	const kind = kmsg.ConfigResourceTypeGroupConfig
@@ -400,19 +326,4 @@ func (c *settingsCopy) lacksRight(what string, code int16, right string) {
 		reason = "the login lacks " + right
 	}
 	c.found.notCopied.add("", -1, what+": "+reason)
-}
-
-// placeInternal gives an internal topic the replicas and the minimum of this cluster.
-func (l *link) placeInternal(t *cluster.MirroredTopic) {
-	if !cluster.IsInternal(t.Name) {
-		return
-	}
-	own := l.node.InternalTopic(t.Name)
-	for _, c := range own.Configs {
-		if _, set := t.Configs[c.Name]; !set &&
-			(cluster.IsLocalSetting(c.Name) || t.ID == [16]byte{}) {
-			t.Configs[c.Name] = *c.Value
-		}
-	}
-	t.Replicas = own.ReplicationFactor
 }

@@ -3,10 +3,6 @@ package mirror
 import (
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/cluster"
 )
 
 // The gaps of a compacted log are right only under the settings that have made them. If a topic
@@ -56,45 +52,43 @@ func (l thinnedLogs) after(
 	return next
 }
 
-// findThinned returns the logs that are thinned once some topics have changed.
-func (d *director) findThinned(
-	c *settingsCopy, known thinnedLogs, changes []cluster.MirroredTopic,
-) (_ thinnedLogs, err error) {
-	im := d.link.node.Image()
-	defaults := d.link.ownDefaults()
-	request := d.newPoll(d.ledger)
-	request.Gapped = slices.Clone(c.masked)
-	for _, t := range changes {
-		own := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if im.Topic(t.Name) != nil && !slices.Contains(c.found.unread, keyOf(t.ID, 0).Topic) &&
-			compactsMore(effective(own, defaults), effective(t.Configs, defaults)) {
-			request.Gapped = append(request.Gapped, t.Name)
-		}
-	}
+// findThinned returns the logs that are thinned after a pass, which may ask the source for gaps.
+func (d *director) findThinned(c *settingsCopy, known thinnedLogs) (_ thinnedLogs, err error) {
 	probes := d.needsStable || d.hasGaps && time.Since(d.probed) > probeInterval
-	if len(known)+len(request.Gapped) == 0 && !probes {
+	if len(known)+len(c.thinning) == 0 && !probes {
 		return nil, nil
 	}
-	polled := d.pollAll(c.ctx, request)
+	next := d.markThinned(c, known, func(each copyState) bool {
+		return slices.ContainsFunc(each.Gaps, func(g gap) (filled bool) {
+			if err == nil {
+				filled, err = c.isFilled(each, g)
+			}
+			return filled
+		})
+	})
 	d.probed = time.Now()
+	return next, err
+}
+
+// markThinned polls the logs, and adds those with gaps that a plan thins or the source has filled.
+func (d *director) markThinned(
+	c *settingsCopy, known thinnedLogs, isFilled func(copyState) bool,
+) thinnedLogs {
+	request := d.newPoll(d.ledger)
+	request.Gapped = slices.Sorted(slices.Values(c.thinning))
+	polled := d.pollAll(c.ctx, request)
 	c.found.searching = polled.unless(func(s *state) bool { return !s.Searching },
 		"its gaps have not been compared with the source yet")
 	var sampled offsets
 	if d.ledger.Sample != nil {
 		sampled = d.ledger.Sample.Ends
 	}
-	next := known.after(polled.copies(), func(each copyState) bool {
-		if slices.Contains(request.Gapped, each.topic) {
+	return known.after(polled.copies(), func(each copyState) bool {
+		if _, thins := slices.BinarySearch(request.Gapped, each.topic); thins {
 			return polled.mayHaveGaps(each.key) || polled.mayHold(each.key)
 		}
-		return each.state != nil && slices.ContainsFunc(each.Gaps, func(g gap) (filled bool) {
-			if err == nil {
-				filled, err = c.isFilled(each, g)
-			}
-			return filled
-		})
+		return each.state != nil && isFilled(each)
 	}, sampled)
-	return next, err
 }
 
 // gappedReplicas returns this node's replicas of some topics that have gaps.
@@ -102,8 +96,10 @@ func (m *Mirror) gappedReplicas(topics []string) (gapped []key) {
 	if len(topics) == 0 {
 		return nil
 	}
+	topics = slices.Sorted(slices.Values(topics))
 	for replica := range m.link.replicas.All() {
-		if slices.Contains(topics, replica.Topic()) && replica.Mirror().History().HasGaps {
+		_, asked := slices.BinarySearch(topics, replica.Topic())
+		if asked && replica.Mirror().History().HasGaps {
 			gapped = append(gapped, keyOf(replica.TopicID(), replica.Index()))
 		}
 	}

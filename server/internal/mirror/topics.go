@@ -1,0 +1,166 @@
+package mirror
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+)
+
+// changedTopics returns the topics that the mirror lacks or has with other settings.
+func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err error) {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.layout.topics)),
+		func(name string) bool { return c.found.hidden[name] })
+	im := c.link.node.Image()
+	added := 0
+	described := map[[16]byte]bool{}
+	err = c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
+		func(r *kmsg.DescribeConfigsResponseResource) {
+			name := r.ResourceName
+			from, listed := c.layout.topics[name]
+			if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				c.found.problems.add(name, -1, "the login lacks DESCRIBE_CONFIGS on it")
+				c.found.unread[from.id.String()] = true
+			}
+			if !listed || r.ErrorCode != 0 || added >= maxChangePartitions {
+				return
+			}
+			described[from.id] = true
+			t := cluster.MirroredTopic{
+				Name: name, ID: from.id, Epochs: from.epochs, Replicas: -1,
+				Configs: c.topicConfigs(r),
+			}
+			switch old := im.Topic(name); {
+			case old == nil:
+				added += len(from.epochs)
+				c.link.placeInternal(&t)
+				changed = append(changed, t)
+			case old.ID == from.id:
+				if next, differs := c.follow(old, t); differs {
+					changed = append(changed, next)
+				}
+			}
+		})
+	return append(changed, c.freezeUndescribed(described)...), err
+}
+
+// follow returns what a copied topic becomes, given the source's topic.
+func (c *settingsCopy) follow(
+	old *cluster.Topic, source cluster.MirroredTopic,
+) (next cluster.MirroredTopic, differs bool) {
+	change := c.limitChangeOf(old)
+	plan := change.follow(source.Configs)
+	c.note(old, plan)
+	if plan.waits {
+		c.found.postponed = append(c.found.postponed, source)
+	}
+	next = source
+	next.Configs = plan.settings
+	return next, len(old.Partitions) < len(next.Epochs) || old.NeedsHigherEpochs(next.Epochs) ||
+		!maps.Equal(change.own, next.Configs)
+}
+
+// freezeUndescribed returns the changes of the topics that the source has not described.
+func (c *settingsCopy) freezeUndescribed(
+	described map[[16]byte]bool,
+) (changes []cluster.MirroredTopic) {
+	im := c.link.node.Image()
+	defaults := effective(c.link.unpinnedDefaults(im), c.ownDefaults)
+	for t := range im.Topics() {
+		if described[t.ID] || t.Name == cluster.MirrorSamples {
+			continue
+		}
+		change := c.limitChangeOf(t)
+		change.defaults = defaults
+		plan := change.freeze()
+		if c.found.unread[keyOf(t.ID, 0).Topic] && !t.Internal {
+			plan = change.keepAll()
+		}
+		c.note(t, plan)
+		if !maps.Equal(plan.settings, change.own) {
+			changes = append(changes,
+				cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: plan.settings})
+		}
+	}
+	return changes
+}
+
+func (c *settingsCopy) limitChangeOf(t *cluster.Topic) limitChange {
+	own := maps.Clone(c.link.node.Image().Config(kmsg.ConfigResourceTypeTopic, t.Name))
+	maps.DeleteFunc(own, func(name, _ string) bool { return cluster.IsLocalSetting(name) })
+	return limitChange{
+		own: own, defaults: c.ownDefaults, now: c.found.time.UTC(), expiry: c.expiry,
+		postponed: c.link.memory().Postponed[keyOf(t.ID, 0).Topic],
+		noGrace:   c.link.node.Duration(graceSetting) == 0,
+	}
+}
+
+// note keeps those parts of a plan that later steps of the pass need.
+func (c *settingsCopy) note(t *cluster.Topic, plan limitPlan) {
+	if plan.postponed != nil {
+		c.postponed[keyOf(t.ID, 0).Topic] = plan.postponed
+	}
+	if plan.cautious != nil {
+		c.cautious[t.Name] = plan.cautious
+	}
+	if plan.thins {
+		c.thinning = append(c.thinning, t.Name)
+	}
+}
+
+// topicConfigs returns the overrides that give a topic its settings on the source. A default that
+// differs on any node becomes one too, unless it concerns only this cluster's disks and elections.
+func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map[string]string {
+	values := map[string]string{}
+	copied := c.link.node.Image().Config(kmsg.ConfigResourceTypeTopic, r.ResourceName)
+	for _, e := range r.Configs {
+		// The node whose default has made the override necessary may be down.
+		_, wasCopied := copied[e.Name]
+		pinned := c.uneven[e.Name] || wasCopied && slices.Contains(keepingDefaults, e.Name)
+		own, known := c.link.node.Config().DescribeTopic(e.Name, nil)
+		family, _, _ := strings.Cut(e.Name, ".")
+		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
+		if !explicit && e.Value != nil && slices.Contains(keepingDefaults, e.Name) {
+			c.topicDefaults[e.Name] = *e.Value
+		}
+		if most, uneven := c.defaults.keepingMost(e.Name); uneven && !explicit {
+			e.Value = &most
+		}
+		switch {
+		case e.Value == nil, cluster.IsLocalSetting(e.Name):
+		case e.Name == "remote.storage.enable" && *e.Value == "true":
+			c.found.notCopied.add(r.ResourceName, -1, "its tiered storage, so all its records "+
+				"need room on this cluster's disks. Turn that on after the promotion")
+		case family == "remote", family == "local":
+		case !explicit && (!known || own.Value == *e.Value && !pinned ||
+			slices.Contains([]string{"flush", "file", "preallocate", "unclean"}, family)):
+		case !known || config.CheckTopic(e.Name, *e.Value) != nil:
+			c.found.notCopied.add(r.ResourceName, -1,
+				fmt.Sprintf("the setting %.100s, which Oncelog does not support as it is", e.Name))
+		default:
+			values[e.Name] = *e.Value
+		}
+	}
+	return values
+}
+
+// placeInternal gives an internal topic the replicas and the minimum of this cluster.
+func (l *link) placeInternal(t *cluster.MirroredTopic) {
+	if !cluster.IsInternal(t.Name) {
+		return
+	}
+	own := l.node.InternalTopic(t.Name)
+	for _, c := range own.Configs {
+		if _, set := t.Configs[c.Name]; !set &&
+			(cluster.IsLocalSetting(c.Name) || t.ID == [16]byte{}) {
+			t.Configs[c.Name] = *c.Value
+		}
+	}
+	t.Replicas = own.ReplicationFactor
+}

@@ -98,8 +98,9 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 	c.found.hidden = map[string]bool{}
 	c.found.unread = map[string]bool{}
 	defer func() {
-		if err != nil {
-			_ = c.copyRevocations() // The first error is reported, and the next pass repeats both.
+		if err != nil { // The first error is reported, and the next pass repeats all three.
+			_ = c.copyRevocations()
+			_ = d.copyRaisedLimits(c)
 		}
 	}()
 	if err := c.followDeletions(d.ledger.Cut); err != nil {

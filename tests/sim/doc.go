@@ -63,7 +63,8 @@
 // is forced. Only that may lose acknowledged records: those after its cut. Before it dies, the
 // source may be put back in time, delete, replace or restore a topic, or have a log copied again
 // (sourcepast_test.go). With "new-copies", the mirror restarts while it holds or installs such a
-// copy, or the source is put back behind the copy's gaps (newcopies_test.go).
+// copy, or the source is put back behind the copy's gaps (newcopies_test.go). With "limits", the
+// source changes how much it compacts (limits_test.go).
 //
 // # A bucket
 //

@@ -31,11 +31,13 @@ const (
 func (s *sim) limitToMirror() {
 	kept := []string{
 		"mirror", "flush", "compaction", "tombstones", "snapshots", "long-polls", "new-copies",
+		"limits",
 	}
 	for _, o := range options() {
 		s.on[o.name] = s.on[o.name] && (o.inject != nil || slices.Contains(kept, o.name))
 	}
-	if s.on["new-copies"] { // Its copies take longer than tombstones would stay.
+	if s.on["new-copies"] || s.on["limits"] {
+		// Their copies take longer than tombstones would stay.
 		s.on["compaction"] = true
 		s.on["tombstones"] = false
 	}
@@ -54,10 +56,11 @@ type takeover struct {
 	pause     atomic.Int64 // see workload.ChainOptions
 	filling   context.CancelFunc
 
-	wentBack   time.Time // to which the source was put back, or zero
-	keepAll    bool      // in the first attempt of a forced promotion
-	consented  bool      // that attempt was refused, and repeated with --accept-loss
-	lastChecks []func()  // of the promoted mirror
+	idleCleaner bool      // the source compacts nothing
+	wentBack    time.Time // to which the source was put back, or zero
+	keepAll     bool      // in the first attempt of a forced promotion
+	consented   bool      // that attempt was refused, and repeated with --accept-loss
+	lastChecks  []func()  // of the promoted mirror
 }
 
 func (w *workloads) runMirror() {
@@ -150,9 +153,9 @@ func (x *takeover) hurry() {
 
 // takeOver reports whether the promoted mirror has settled.
 func (x *takeover) takeOver() bool {
-	recopies := x.on["new-copies"]
-	dies := !oneIn(x.rng, 3) || recopies
-	calm := oneIn(x.rng, 2) || recopies
+	directed := x.on["new-copies"] || x.on["limits"]
+	dies := !oneIn(x.rng, 3) || directed
+	calm := oneIn(x.rng, 2) || directed
 	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
 	known := !oneIn(x.rng, 6) && x.eventually("a cut is known", x.checkCut)
 	x.faults.Go(func() { (&nemesis{sim: x.source, rng: x.stream(3)}).run(mirrorFaultTime) })
@@ -163,9 +166,13 @@ func (x *takeover) takeOver() bool {
 		x.faults.Wait()
 		x.eventually("a recent cut is known", x.checkCut)
 	}
-	quiet := dies && calm && oneIn(x.rng, 2) || recopies
+	quiet := dies && calm && oneIn(x.rng, 2) || directed
 	switch {
-	case recopies:
+	case x.idleCleaner:
+		x.raiseLag()
+	case x.on["limits"]:
+		x.lowerLag()
+	case x.on["new-copies"]:
 		pick(x.rng, x.holdCopy, x.holdCopy, x.failInInstall, x.putBackBehindGap)()
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()

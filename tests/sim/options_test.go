@@ -58,6 +58,7 @@ func options() []option {
 		{"topology", 25, nil},      // and a topology on a node that goes back
 		{"mirror", 12, nil},        // and the move from a second cluster, or its death
 		{"new-copies", 4, nil},     // with "mirror"; see newcopies_test.go
+		{"limits", 5, nil},         // with "mirror"; see limits_test.go
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -133,6 +134,7 @@ func (s *sim) chooseOptions() {
 	s.on["lost-majority"] = false
 	s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer")
 	s.on["new-copies"] = s.on["new-copies"] && s.on["mirror"]
+	s.on["limits"] = s.on["limits"] && s.on["mirror"] && !s.on["new-copies"]
 	if s.on["mirror"] {
 		s.limitToMirror()
 	}

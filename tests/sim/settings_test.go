@@ -154,6 +154,7 @@ func internal(tp topicPartition) bool { return strings.HasPrefix(tp.topic, "__")
 // compacted reports whether compaction may have removed records.
 func (s *sim) compacted(tp topicPartition) bool {
 	return tp.topic == keyedTopic || tp.topic == rolledTopic || tp.topic == receiptsTopic ||
+		tp.topic == limitedTopic ||
 		internal(tp) && (s.on["compaction"] || s.on["days"] || s.on["budget"])
 }
 

@@ -42,6 +42,10 @@ func (x *takeover) newSource() {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		panic(err)
 	}
+	x.idleCleaner = x.on["limits"] && oneIn(x.rng, 2)
+	if x.idleCleaner {
+		s.settings = append(s.settings, "log.cleaner.enable=false")
+	}
 	x.source = s
 	x.settings = append(x.settings, "mirror.source.config="+file,
 		fmt.Sprint("default.replication.factor=", x.replicas()),

@@ -1,0 +1,120 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// Like the events of sourcepast_test.go, these precede a forced promotion. The source changes how
+// much a compacted topic keeps.
+
+const (
+	limitedTopic = "limited"
+	lagSetting   = "min.compaction.lag.ms"
+	longLag      = "3600000"
+)
+
+var limited = topicPartition{limitedTopic, 0}
+
+// startLimited creates the topic, and writes a value that compaction would remove.
+func (x *takeover) startLimited(lag string) bool {
+	s := x.source
+	x.filling()
+	x.keepAll = true
+	created := s.eventually("a topic is created", func() error {
+		_, err := s.create(s.firstBroker(), limitedTopic, "cleanup.policy=compact",
+			"segment.ms=500", "min.cleanable.dirty.ratio=0", lagSetting+"="+lag)
+		if errors.Is(err, kerr.TopicAlreadyExists) {
+			return nil
+		}
+		return err
+	})
+	return created && x.writeLimited("old") && x.awaitLimited("old", true) && x.writeLimited("new")
+}
+
+func (x *takeover) writeLimited(value string) bool {
+	return x.source.eventually("a record is written", func() error {
+		_, err := x.writeRecord(x.ctx, limited,
+			protocol.Record{Key: []byte("key"), Value: []byte(value)})
+		return err
+	})
+}
+
+func (x *takeover) setLimit(name, value string) bool {
+	s := x.source
+	x.trace.notef("the source sets %s=%s", name, value)
+	return s.eventually("a setting is changed", func() error {
+		return s.setConfig(s.firstBroker(), kmsg.ConfigResourceTypeTopic, limitedTopic, name, value)
+	})
+}
+
+// awaitLimited waits until the mirror has or lacks a value. Meanwhile the log grows and rolls.
+func (x *takeover) awaitLimited(value string, present bool) bool {
+	return x.eventually("the mirror follows the source's settings", func() error {
+		values, _ := x.copied(limited)
+		if slices.Contains(values, value) == present {
+			return nil
+		}
+		x.writeLimited("filler")
+		sleep(x.ctx, time.Second/2)
+		return fmt.Errorf("%v has %q", limited, values)
+	})
+}
+
+// restartSome kills some nodes of the mirror at a random time.
+func (x *takeover) restartSome() {
+	sleep(x.ctx, upTo(x.rng, 3*time.Second))
+	for _, n := range x.nodes() {
+		if oneIn(x.rng, 2) {
+			n.process.Load().end(ending{downtime: x.downFor(time.Second)})
+		}
+	}
+}
+
+// lowerLag has the source compact a topic by mistake. The mirror must keep the old value, also
+// after restarts and after its promotion.
+func (x *takeover) lowerLag() {
+	if !x.startLimited(longLag) || !x.awaitLimited("new", true) || !x.setLimit(lagSetting, "0") {
+		return
+	}
+	x.restartSome()
+	for range 12 {
+		x.writeLimited("filler")
+		sleep(x.ctx, time.Second/2)
+	}
+	// A leader that restarts finds that the source has compacted its end, and copies the log again.
+	setAside := func(n *node) bool {
+		return x.hasCopy(n.process.Load().disk, limited, 0, logdir.IsTruncatedName)
+	}
+	x.lastChecks = append(x.lastChecks, func() {
+		sleep(x.ctx, 2*time.Second) // for the cleaner
+		x.eventually("the postponed compaction has removed nothing", func() error {
+			values, _ := x.copied(limited)
+			if slices.Contains(values, "old") || slices.ContainsFunc(x.nodes(), setAside) {
+				return nil
+			}
+			return fmt.Errorf("%v has only %q", limited, values)
+		})
+	})
+}
+
+// raiseLag needs a source whose cleaner is off. The mirror compacts the topic, until the source
+// keeps more of it. The mirror must then get the old value back.
+func (x *takeover) raiseLag() {
+	if !x.startLimited("0") || !x.awaitLimited("old", false) {
+		return
+	}
+	change := pick(x.rng, [2]string{lagSetting, longLag}, [2]string{"cleanup.policy", "delete"})
+	if x.setLimit(change[0], change[1]) {
+		x.restartSome()
+		x.awaitLimited("old", true)
+	}
+}

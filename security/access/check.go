@@ -75,12 +75,24 @@ func (c check) subject() security.Subject {
 
 // allows reports whether the client has a right, without counting or logging a denial.
 func (c check) allows(op kmsg.ACLOperation, res security.Resource) bool {
-	return c.g.authorizer.Authorize(c.im.ACLs(), c.subject(), op, res).Allowed
+	return c.g.decide(c.im.ACLs(), c.subject(), op, res).Allowed
+}
+
+// decide is the authorizer's decision, except for the topic with a mirror's own state. That topic
+// has offsets of all groups, so it also needs a broker's right.
+func (g *Guard) decide(
+	acls *security.ACLSet, who security.Subject, op kmsg.ACLOperation, res security.Resource,
+) security.Decision {
+	d := g.authorizer.Authorize(acls, who, op, res)
+	if d.Allowed && res == topic(cluster.MirrorSamples) {
+		return g.authorizer.Authorize(acls, who, opClusterAction, Cluster)
+	}
+	return d
 }
 
 // require returns nil if the client has a right. Otherwise it counts and logs the denial.
 func (c check) require(op kmsg.ACLOperation, res security.Resource) *refusal {
-	d := c.g.authorizer.Authorize(c.im.ACLs(), c.subject(), op, res)
+	d := c.g.decide(c.im.ACLs(), c.subject(), op, res)
 	if d.Allowed {
 		if c.g.decisions.enabled(slog.LevelDebug) {
 			c.g.decisions.write(slog.LevelDebug, clientOf(c.r), "access allowed",

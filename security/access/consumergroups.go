@@ -29,7 +29,7 @@ func (g *Guard) TopicFilter(r *network.Request) func(name string) bool {
 	acls := g.image().ACLs()
 	subject := g.check(r, nil).subject()
 	return func(name string) bool {
-		return g.authorizer.Authorize(acls, subject, opDescribe, topic(name)).Allowed
+		return g.decide(acls, subject, opDescribe, topic(name)).Allowed
 	}
 }
 

@@ -108,3 +108,22 @@ func TestACLsHideTheOffsetsAndForbidThePromotion(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all", 1, "needs ALTER on the cluster")
 	mirror.await("mirror", 0, "hides __consumer_offsets")
 }
+
+// The mirror's own topic has the offsets of all groups, if the source hides those.
+func TestRightOnAllTopicsDoesNotShowTheMirrorsState(t *testing.T) {
+	t.Parallel()
+	const allow = "kafka-acls --add --allow-principal User:* --operation "
+	source := startOncelog(t, 1)
+	source.run("topic create orders", 0)
+	source.run("produce orders <a", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()),
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true")
+	mirror.awaitCut(1)
+	mirror.run("consume __mirror_samples", 0, "Sample")
+	mirror.run(allow+"All --topic *", 0)
+	mirror.run(allow+"Describe --cluster", 0)
+	mirror.run("consume __mirror_samples", 1, "__mirror_samples")
+	mirror.run("kafka-topics --list", 0, "^orders\n$")
+	mirror.wantOrders("a")
+}

@@ -1,11 +1,13 @@
 package mirror
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
@@ -114,6 +116,26 @@ func TestMistakenRetentionWaitsForTheGracePeriod(t *testing.T) {
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("kafka-topics --describe --topic orders", 0, `retention.ms=1\b`)
 	testenv.WaitFor(t, timeout, "the segment", func() bool { return len(mirror.setAside()) == 1 })
+}
+
+func TestMistakenPurgeOfTombstonesWaitsForTheGracePeriod(t *testing.T) {
+	g := startCompacting(t)
+	g.write("gone", "value")
+	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()))
+	mirror.awaitCut(1)
+	g.run("topic set state delete.retention.ms=1", 0)
+	mirror.await("mirror", 0, "state: the source keeps less of it")
+	mirror.run("kafka-configs --describe --topic state", 0, "delete.retention.ms=86400000")
+
+	// The fetchers must expect the source's value, by which this tombstone goes unseen.
+	limit := g.limitOffsets(1)
+	tombstone := &kgo.Record{Topic: "state", Key: []byte("gone")}
+	must(t, g.client(kgo.DisableIdempotentWrite()).ProduceSync(t.Context(), tombstone).FirstErr())
+	g.compactTo("")
+	limit.Store(math.MaxInt64)
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("consume state", 0, "^(last\n)+$")
+	mirror.run("kafka-configs --describe --topic state", 0, `delete.retention.ms=1\b`)
 }
 
 func TestChangeInTwoStepsWaitsForTheGracePeriodToo(t *testing.T) {

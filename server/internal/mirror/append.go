@@ -109,13 +109,13 @@ func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 			"write a record to this partition of the source"
 	case x.staged != nil:
 		x.readyCurrent = f.asked
-		x.readyRetention.reset(x.progress)
+		x.readyRetention.reset(f.link.sourceRetention(x.replica))
 	default:
 		x.caughtUp = now
 		x.current = f.asked
 		x.horizon = -1
 		x.outages = outages{}
-		x.retention.reset(x.progress)
+		x.retention.reset(f.link.sourceRetention(x.replica))
 	}
 }
 
@@ -238,7 +238,8 @@ func (f *fetcher) extendLocked(
 	complete := f.copier.complete
 	f.copier.mu.Unlock()
 	if gapEnd > 0 && (found.lacksReason(p) && !begunHere ||
-		f.mayMissRemovals(x.retention.note(x.progress), now, current, complete) ||
+		f.mayMissRemovals(x.retention.note(f.link.sourceRetention(x.replica)), now, current,
+			complete) ||
 		f.hasLostSight(x, now, current, complete, horizon < 0)) {
 		if complete.IsZero() && current.IsZero() {
 			return errors.New("waiting for the node that directs the mirror")

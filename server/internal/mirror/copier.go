@@ -183,17 +183,18 @@ func (c *copier) assign(l *layout) map[string][]target {
 			return
 		}
 		p := c.copies[k]
+		retention := c.link.sourceRetention(replica)
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
-			p.retention.reset(p)
-			p.readyRetention.reset(p)
+			p.retention.reset(retention)
+			p.readyRetention.reset(retention)
 			if replica.Mirror().HasReplacement() {
 				c.reload(p)
 			}
 		}
-		p.retention.note(p)
-		p.readyRetention.note(p)
-		p.partialRetention.note(p)
+		p.retention.note(retention)
+		p.readyRetention.note(retention)
+		p.partialRetention.note(retention)
 		copies[k] = p
 		if deleted { // A ready copy still becomes the log, and a partial copy is given up.
 			if p.replacement.Load() != p.ready.Load() {

@@ -63,7 +63,8 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
 	p.Deleted = append(p.Deleted, remembered.postponements(polled.im, func(time.Time) string {
-		return "here its retention or " + lagSetting + " keeps more, until you change that"
+		return "here its retention, " + tombstoneSetting + " or " + lagSetting +
+			" keeps more, until you change that"
 	})...)
 	p.Damaged = remembered.damage(polled.im)
 	p.Denied = remembered.denials()

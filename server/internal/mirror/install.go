@@ -94,7 +94,7 @@ func (c *copier) commit(ctx context.Context, p *progress) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.current = p.readyCurrent
-	p.retention.millis.Store(p.readyRetention.note(p))
+	p.retention.millis.Store(p.readyRetention.note(c.link.sourceRetention(p.replica)))
 	p.horizon = 0 // The new copy has a horizon of its own, which may be lower.
 	p.vouched = true
 	return nil

@@ -11,9 +11,10 @@ import (
 // Limits are the settings by which a topic removes records. These pure functions compare them.
 
 const (
-	policySetting = "cleanup.policy"
-	lagSetting    = "min.compaction.lag.ms"
-	centuryMillis = "3153600000000"
+	policySetting    = "cleanup.policy"
+	lagSetting       = "min.compaction.lag.ms"
+	tombstoneSetting = "delete.retention.ms"
+	centuryMillis    = "3153600000000"
 )
 
 // keepingDefaults are the settings of topics by which a node's default can delete records.
@@ -61,6 +62,12 @@ func compactsMore(a, b map[string]string) bool {
 	return compacts(a) && (!compacts(b) || keepsLess(lagSetting, a[lagSetting], b[lagSetting]))
 }
 
+// purgesEarlier reports whether the effective settings a remove tombstones before b do.
+func purgesEarlier(a, b map[string]string) bool {
+	return compacts(a) && compacts(b) &&
+		keepsLess(tombstoneSetting, a[tombstoneSetting], b[tombstoneSetting])
+}
+
 // retentionLimit returns the effective value of retention.ms or retention.bytes.
 func retentionLimit(values map[string]string, name string) string {
 	if keepingMore(policySetting, values[policySetting], "delete") == "" {
@@ -79,6 +86,9 @@ func earlierLimits(source, own map[string]string) map[string]string {
 			limits[name] = limit
 		}
 	}
+	if purgesEarlier(source, own) {
+		limits[tombstoneSetting] = own[tombstoneSetting]
+	}
 	if compactsMore(source, own) {
 		limits[lagSetting] = centuryMillis
 		if compacts(own) {
@@ -95,15 +105,15 @@ func keepingAll(values map[string]string) map[string]string {
 	return effective(earlierLimits(values, none), values)
 }
 
-// keepingBoth returns the source's settings, changed to keep all that the mirror's own keep. It
-// leaves delete.retention.ms alone, which removes no value and on which the fetchers rely.
+// keepingBoth returns the source's settings, changed to keep all that the mirror's own keep.
 func keepingBoth(source, own, defaults map[string]string) map[string]string {
 	result := maps.Clone(source)
+	theirs := effective(source, defaults)
+	ours := effective(own, defaults)
 	for _, name := range keepingDefaults {
-		theirs := effective(source, defaults)[name]
-		both := keepingMore(name, theirs, effective(own, defaults)[name])
-		if name != "delete.retention.ms" && both != keepingMore(name, theirs, theirs) {
-			result[name] = both
+		if keepsLess(name, theirs[name], ours[name]) &&
+			(name != tombstoneSetting || purgesEarlier(theirs, ours)) {
+			result[name] = keepingMore(name, theirs[name], ours[name])
 		}
 	}
 	return result

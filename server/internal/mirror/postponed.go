@@ -3,6 +3,7 @@ package mirror
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,6 +23,8 @@ type postponement struct {
 	Values string `json:"values"`
 	// Compaction has the source's last known policy and lag, which the interim ones hide.
 	Compaction map[string]string `json:"compaction"`
+	// TombstoneMillis is the source's delete.retention.ms, and 0 while that is unknown.
+	TombstoneMillis int64 `json:"tombstoneMs,omitempty"`
 }
 
 func compactionOf(values map[string]string) map[string]string {
@@ -81,7 +84,10 @@ func (c limitChange) postponementFor(source map[string]string) *postponement {
 	if c.postponed != nil && c.postponed.Values == text {
 		return c.postponed
 	}
-	return &postponement{Since: c.now, Values: text, Compaction: compactionOf(source)}
+	millis, _ := strconv.ParseInt(source[tombstoneSetting], 10, 64) // Another text counts as 0.
+	return &postponement{
+		Since: c.now, Values: text, Compaction: compactionOf(source), TombstoneMillis: millis,
+	}
 }
 
 // raise is like follow in a pass that has failed. Records are copied all the same, so the topic

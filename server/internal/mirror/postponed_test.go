@@ -75,13 +75,15 @@ func (s *script) limits(a args) string {
 // removals returns the lowest age and size at which settings remove records, for each way to do so.
 func removals(values map[string]string) map[string]int64 {
 	policy := values[policySetting]
+	compacts := strings.Contains(policy, "compact") && values[lagSetting] != centuryMillis
 	lowest := map[string]int64{}
 	for name, applies := range map[string]bool{
 		"retention.ms":    strings.Contains(policy, "delete"),
 		"retention.bytes": strings.Contains(policy, "delete"),
-		lagSetting:        strings.Contains(policy, "compact"),
+		lagSetting:        compacts,
+		tombstoneSetting:  compacts,
 	} {
-		if text := values[name]; applies && text != "-1" && text != centuryMillis {
+		if text := values[name]; applies && text != "-1" {
 			lowest[name], _ = strconv.ParseInt(text, 10, 64)
 		}
 	}
@@ -104,6 +106,7 @@ func randomLimits(rng *rand.Rand) map[string]string {
 		{"", "cleanup.policy=compact", "cleanup.policy=compact", "cleanup.policy=compact,delete"},
 		{"", "retention.ms=7", "retention.ms=-1"},
 		{"", "", "retention.bytes=9"},
+		{"", "", "delete.retention.ms=1"},
 		{"", "min.compaction.lag.ms=10", "min.compaction.lag.ms=20"},
 	} {
 		text += " " + choices[rng.IntN(len(choices))]
@@ -144,6 +147,8 @@ func TestLimitsNeverRemoveRecordsEarly(t *testing.T) {
 				fault = "removes more before it is due"
 			case knows != "unread" && removesMore(after, theirs):
 				fault = "removes more than the source"
+			case knows == "" && compacts(theirs) && !knowsTombstones(after, plan, theirs):
+				fault = "hides from the fetchers how long the source keeps tombstones"
 			case knows == "" && compactsMore(gaps, theirs) && !plan.thins:
 				fault = "keeps gaps that the source may have filled"
 			}
@@ -162,4 +167,11 @@ func TestLimitsNeverRemoveRecordsEarly(t *testing.T) {
 			t.Fatalf("seed %d: the topic ends with %v instead of %v", seed, c.own, source)
 		}
 	}
+}
+
+func knowsTombstones(own map[string]string, plan limitPlan, source map[string]string) bool {
+	if plan.postponed != nil {
+		return fmt.Sprint(plan.postponed.TombstoneMillis) == source[tombstoneSetting]
+	}
+	return own[tombstoneSetting] == source[tombstoneSetting]
 }

@@ -48,12 +48,13 @@ func (f *fetcher) stageLocked(
 		return errors.New("another broker of the source has continued its new copy")
 	case x.staged.Last() == nil:
 		x.partialBegan = f.asked
-		x.partialRetention.reset(x.progress)
+		x.partialRetention.reset(f.link.sourceRetention(x.replica))
 	case found.gapEnd == 0:
 	case !x.isPartial(), f.restartsAfterOutage(x, x.partialBegan):
 		f.beginRecopyLocked(x, p.LogStartOffset, compactedEnd)
 		return nil
-	case f.mayMissRemovals(x.partialRetention.note(x.progress), now, x.partialBegan):
+	case f.mayMissRemovals(x.partialRetention.note(f.link.sourceRetention(x.replica)), now,
+		x.partialBegan):
 		x.abandonLocked()
 		return stopf("it cannot be copied within half of its delete.retention.ms: " +
 			"raise that on the source")

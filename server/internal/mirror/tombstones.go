@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"oncelog/partition"
 )
 
 // A gap may have held a tombstone or a marker for records that were copied before. These rules
@@ -16,10 +18,10 @@ const minRetention = 500 * time.Millisecond
 // operator may lower the setting only for a while, to purge tombstones.
 type lowestRetention struct{ millis atomic.Int64 }
 
-func (r *lowestRetention) note(p *progress) int64 {
+func (r *lowestRetention) note(millis int64) int64 {
 	for {
 		old := r.millis.Load()
-		lowest := min(old, p.replica.Config().DeleteRetentionMs)
+		lowest := min(old, millis)
 		if r.millis.CompareAndSwap(old, lowest) {
 			return lowest
 		}
@@ -27,8 +29,18 @@ func (r *lowestRetention) note(p *progress) int64 {
 }
 
 // reset forgets the earlier values, because the copy cannot have missed a removal.
-func (r *lowestRetention) reset(p *progress) {
-	r.millis.Store(p.replica.Config().DeleteRetentionMs)
+func (r *lowestRetention) reset(millis int64) { r.millis.Store(millis) }
+
+// sourceRetention returns the source's delete.retention.ms. During a postponement, the topic's own
+// may be higher.
+func (l *link) sourceRetention(replica *partition.Partition) int64 {
+	millis := replica.Config().DeleteRetentionMs
+	if postponed := l.memory().Postponed; len(postponed) > 0 {
+		if p := postponed[keyOf(replica.TopicID(), 0).Topic]; p != nil {
+			return min(millis, p.TombstoneMillis)
+		}
+	}
+	return millis
 }
 
 // distrustRetentionLocked makes the copies of some topics expect a removal in their next gap.

@@ -81,6 +81,9 @@ func (x *takeover) startSource() bool {
 		}
 	}
 	distance := pick(x.rng, 0, 0, 5*time.Millisecond, 40*time.Millisecond)
+	if x.on["limits"] { // Over a slow link, the settings are read only once a minute.
+		distance = min(distance, 5*time.Millisecond)
+	}
 	x.net.add(rule{matches: onLink, until: time.Now().Add(forever), distance: distance})
 	x.pause.Store(int64(time.Second))
 	x.chain = workload.StartChain(x.ctx, workload.ChainOptions{

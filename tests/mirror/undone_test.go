@@ -251,48 +251,6 @@ func TestDeletedTopicFollowsNoLaterDefault(t *testing.T) {
 	mirror.run("kafka-topics --describe --topic orders", 0, "retention.ms=604800000")
 }
 
-func TestRevocationIsCopiedWhileTheSettingsAreNot(t *testing.T) {
-	t.Parallel()
-	authorizer := []string{
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users=User:ANONYMOUS",
-	}
-	const right = " --allow-principal User:bob --operation Read --topic orders"
-	source := startOncelog(t, 1, authorizer...)
-	source.createTopics(1, "orders", "other")
-	source.run("kafka-acls --add"+right, 0)
-	putBack := source.keepDisk()
-	source.run("produce other --transaction <first", 0)
-	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
-	mirror.cluster.Nodes[0].AllowErrors()
-	mirror.await("consume other", 0, "^first\n$")
-	mirror.await("mirror", 0, " 1 ACL")
-	putBack()
-	mirror.await("mirror", 1, "__transaction_state is not the one")
-	source.run("kafka-acls --remove --force"+right, 0)
-	mirror.await("mirror", 1, " 0 ACLs")
-}
-
-func TestHigherLimitsAreCopiedWhileTheSettingsAreNot(t *testing.T) {
-	t.Parallel()
-	source := startOncelog(t, 1)
-	source.createTopics(1, "other")
-	source.run("topic create state cleanup.policy=compact,delete retention.ms=3600000", 0)
-	putBack := source.keepDisk()
-	source.run("produce other --transaction <first", 0)
-	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.cluster.Nodes[0].AllowErrors()
-	mirror.await("consume other", 0, "^first\n$")
-	putBack()
-	mirror.await("mirror", 1, "__transaction_state is not the one")
-	source.run("topic set state cleanup.policy=delete retention.ms=7200000 retention.bytes=9", 0)
-	out := mirror.await("kafka-configs --describe --topic state", 0, "retention.ms=7200000",
-		"min.compaction.lag.ms=3153600000000")
-	if strings.Contains(out, "retention.bytes=9") {
-		t.Errorf("a lower limit was copied:\n%s", out)
-	}
-}
-
 func TestDeletedTopicKeepsItsDenial(t *testing.T) {
 	t.Parallel()
 	authorizer := []string{

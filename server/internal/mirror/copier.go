@@ -35,7 +35,8 @@ type copier struct {
 	// complete is a time as of which the director has found everything copied. It is zero before
 	// its first call.
 	complete time.Time
-	problem  string // why the layout is unknown
+	directed time.Time // of the last poll, or else of the start
+	problem  string    // why the layout is unknown
 }
 
 // progress is the state of one copy during a local leader epoch.

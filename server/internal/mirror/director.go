@@ -38,6 +38,8 @@ type director struct {
 	hold                   hold
 	schedule               schedule
 	sampleErr, settingsErr error
+	exposure               exposure
+	heard                  time.Time // see nodeStates.heard; of the last poll
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
@@ -243,6 +245,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	if len(polled.nodes) > 0 {
 		d.uneven = polled.unevenDefaults()
 	}
+	d.heard = polled.heard()
 	d.hasGaps = false
 	for _, s := range polled.states {
 		d.hasGaps = d.hasGaps || s.Gaps != nil

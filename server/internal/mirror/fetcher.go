@@ -171,6 +171,9 @@ func (f *fetcher) adopt(list []target) {
 
 // fetch sends one request and applies its response. An error concerns all partitions.
 func (f *fetcher) fetch(ctx context.Context) (err error) {
+	if err := f.copier.checkDirected(); err != nil {
+		return err
+	}
 	if !f.conn.usable() || f.doubted {
 		f.conn.close()
 		f.doubted = false

@@ -60,7 +60,7 @@ func (m *Mirror) Init(o Options) {
 	}
 	o.Node.SourceDefaults = m.link.unpinnedDefaults
 	m.copier = &copier{
-		link: m.link, admitCopy: o.AdmitCopy,
+		link: m.link, admitCopy: o.AdmitCopy, directed: time.Now(),
 		stale: make(chan struct{}, 1), installable: make(chan struct{}, 1),
 	}
 	m.copier.metrics.register(m, o.Registerer)

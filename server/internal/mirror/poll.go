@@ -82,6 +82,7 @@ func (c *copier) obey(p *poll) (problem string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.directed = time.Now()
 	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}

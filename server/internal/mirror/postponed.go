@@ -90,14 +90,20 @@ func (c limitChange) postponementFor(source map[string]string) *postponement {
 	}
 }
 
-// raise is like follow in a pass that has failed. Records are copied all the same, so the topic
-// takes the limits that keep more. Nothing else changes.
-func (c limitChange) raise(source map[string]string) limitPlan {
+// guard is like follow in a pass that has failed. Records are copied all the same. So if the
+// source keeps more, or the fetchers rely on a value that has changed, the topic keeps all records.
+func (c limitChange) guard(source map[string]string) limitPlan {
 	own := effective(c.own, c.defaults)
-	limits := earlierLimits(own, effective(source, c.defaults))
-	return limitPlan{
-		settings: effective(limits, c.own), postponed: c.postponed, thins: limits[lagSetting] != "",
+	theirs := effective(source, c.defaults)
+	relied := own[tombstoneSetting]
+	if c.postponed != nil {
+		relied = strconv.FormatInt(c.postponed.TombstoneMillis, 10)
 	}
+	if len(earlierLimits(own, theirs)) > 0 ||
+		compacts(theirs) && keepsLess(tombstoneSetting, theirs[tombstoneSetting], relied) {
+		return c.keepAll()
+	}
+	return limitPlan{settings: c.own, postponed: c.postponed}
 }
 
 // freeze is the step for a topic that the source has not described, such as a deleted one. No later
@@ -106,8 +112,8 @@ func (c limitChange) freeze() limitPlan {
 	return limitPlan{settings: effective(c.own, c.defaults), postponed: c.postponed}
 }
 
-// keepAll is the step for a topic whose settings the login may not read. It is still copied, and
-// the source may keep all its records.
+// keepAll is the step for a topic whose settings are unknown. It is still copied, and the source
+// may keep all its records.
 func (c limitChange) keepAll() limitPlan {
 	own := effective(c.own, c.defaults)
 	unknown := &postponement{Compaction: compactionOf(own)}

@@ -43,7 +43,7 @@ func (c *limitChange) pass(
 	c.now = now
 	c.expiry = now.Add(-grace)
 	plan := map[string]limitPlan{
-		"": c.follow(source), "failed": c.raise(source), "unlisted": c.freeze(),
+		"": c.follow(source), "failed": c.guard(source), "unlisted": c.freeze(),
 		"unread": c.keepAll(),
 	}[knows]
 	c.own = plan.settings
@@ -156,7 +156,7 @@ func TestLimitsNeverRemoveRecordsEarly(t *testing.T) {
 				t.Fatalf("seed %d, step %d (%s): %s\nbefore %v\nafter %v\nsource %v\ngaps %v",
 					seed, step, knows, fault, before, after, theirs, gaps)
 			}
-			if plan.thins && knows != "unread" || knows == "" && compactsMore(theirs, gaps) {
+			if knows == "" && (plan.thins || compactsMore(theirs, gaps)) {
 				gaps = theirs
 			}
 		}

@@ -44,44 +44,6 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	return cautious, nil
 }
 
-// copyRevocations follows a pass that has failed. Records may be copied all the same, so the mirror
-// must not go on with a right that the source has revoked.
-func (c *settingsCopy) copyRevocations() error {
-	im := c.link.node.Image()
-	copies := false
-	for name, from := range c.layout.topics {
-		copies = copies || !cluster.IsInternal(name) && im.TopicByID(from.id) != nil
-	}
-	change := cluster.MirrorChange{Next: im.Mirror()}
-	copied, err := cluster.DecodeAccess(change.Next.Access)
-	if err != nil || !copies {
-		return err
-	}
-	read := copied
-	err = c.readACLs(&read)
-	if err != nil {
-		return err
-	}
-	source := read.ACLs
-	read.ACLs = aclChange{
-		copied: copied.ACLs, source: source, doubted: true, blind: c.found.blind,
-		opensEmpty: c.link.opensEmpty(),
-	}.next()
-	if maps.Equal(setOf(read.ACLs), setOf(copied.ACLs)) {
-		return nil
-	}
-	change.Next.Access = nil
-	if !read.Empty() {
-		change.Next.Access = read.Encode()
-	}
-	next := *c.link.memoryOf(im.Mirror())
-	next.noteSuspensions(im.Mirror().Access, change.Next.Access, source, c.found.blind)
-	change.Next.Plan = next.encode()
-	c.link.logRemovedACLs(im.Mirror().Access, change.Next.Access)
-	_, err = c.link.change(c.ctx, change)
-	return err
-}
-
 func (l *link) opensEmpty() bool {
 	return l.node.Config().Bool("allow.everyone.if.no.acl.found")
 }

@@ -63,7 +63,7 @@ type settingsCopy struct {
 	needsStable   bool            // see director
 	uneven        map[string]bool // see nodeStates.unevenDefaults
 	ctx           context.Context
-	layout        *layout
+	layout        *layout // nil if the source has not described itself
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
@@ -79,30 +79,35 @@ type settingsCopy struct {
 }
 
 // copySettings brings the metadata in line with the source's.
-func (d *director) copySettings(ctx context.Context) (err error) {
-	l, err := d.link.source.describe(ctx)
-	if err != nil {
-		return err
-	}
+func (d *director) copySettings(ctx context.Context) error {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
-		ctx: ctx, layout: l, topicDefaults: map[string]string{},
+		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
-		ownDefaults: d.link.ownDefaults(), cautious: map[string]map[string]string{},
+		cautious: map[string]map[string]string{},
 	}
 	c.hasAllRecords = func() bool {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
 		return len(doubted) == 0 && ctx.Err() == nil
 	}
-	c.found.time = time.Now()
 	c.found.hidden = map[string]bool{}
 	c.found.unread = map[string]bool{}
-	defer func() {
-		if err != nil { // The first error is reported, and the next pass repeats all three.
-			_ = c.copyRevocations()
-			_ = d.copyRaisedLimits(c)
-		}
-	}()
+	err := d.copyAll(c)
+	if err == nil {
+		d.exposure = exposure{}
+	} else if ctx.Err() == nil {
+		d.guard(c)
+	}
+	return err
+}
+
+func (d *director) copyAll(c *settingsCopy) error {
+	l, err := d.link.source.describe(c.ctx)
+	if err != nil {
+		return err
+	}
+	c.layout = l
+	c.found.time = time.Now()
 	if err := c.followDeletions(d.ledger.Cut); err != nil {
 		return err
 	}
@@ -114,7 +119,7 @@ func (d *director) copySettings(ctx context.Context) (err error) {
 	if len(change.Topics)+len(change.Groups) > 0 || !reflect.DeepEqual(old, change.Next) ||
 		d.link.node.Image().LacksCopiedACL() {
 		d.link.logRemovedACLs(old.Access, change.Next.Access)
-		refused, err := d.link.change(ctx, change)
+		refused, err := d.link.change(c.ctx, change)
 		if err != nil {
 			return err
 		}
@@ -207,7 +212,8 @@ func (c *settingsCopy) findHidden() error {
 	}
 	// These come before the lookup, because a group or a transactional id implies its topic.
 	inUse := map[string]bool{
-		cluster.ConsumerOffsets: len(groups) > 0, cluster.TransactionState: c.hasUnlistedTxnLog(),
+		cluster.ConsumerOffsets:  len(groups) > 0,
+		cluster.TransactionState: c.hasUnlistedTxnLog(),
 	}
 	found, err := c.lookUp(c.layout.from, slices.Concat(internalTopics, []string{anyTopic}))
 	if err != nil {

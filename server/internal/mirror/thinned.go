@@ -58,37 +58,28 @@ func (d *director) findThinned(c *settingsCopy, known thinnedLogs) (_ thinnedLog
 	if len(known)+len(c.thinning) == 0 && !probes {
 		return nil, nil
 	}
-	next := d.markThinned(c, known, func(each copyState) bool {
-		return slices.ContainsFunc(each.Gaps, func(g gap) (filled bool) {
-			if err == nil {
-				filled, err = c.isFilled(each, g)
-			}
-			return filled
-		})
-	})
-	d.probed = time.Now()
-	return next, err
-}
-
-// markThinned polls the logs, and adds those with gaps that a plan thins or the source has filled.
-func (d *director) markThinned(
-	c *settingsCopy, known thinnedLogs, isFilled func(copyState) bool,
-) thinnedLogs {
 	request := d.newPoll(d.ledger)
 	request.Gapped = slices.Sorted(slices.Values(c.thinning))
 	polled := d.pollAll(c.ctx, request)
+	d.probed = time.Now()
 	c.found.searching = polled.unless(func(s *state) bool { return !s.Searching },
 		"its gaps have not been compared with the source yet")
 	var sampled offsets
 	if d.ledger.Sample != nil {
 		sampled = d.ledger.Sample.Ends
 	}
-	return known.after(polled.copies(), func(each copyState) bool {
+	next := known.after(polled.copies(), func(each copyState) bool {
 		if _, thins := slices.BinarySearch(request.Gapped, each.topic); thins {
 			return polled.mayHaveGaps(each.key) || polled.mayHold(each.key)
 		}
-		return each.state != nil && isFilled(each)
+		return each.state != nil && slices.ContainsFunc(each.Gaps, func(g gap) (filled bool) {
+			if err == nil {
+				filled, err = c.isFilled(each, g)
+			}
+			return filled
+		})
 	}, sampled)
+	return next, err
 }
 
 // gappedReplicas returns this node's replicas of some topics that have gaps.

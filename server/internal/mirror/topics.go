@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -113,55 +112,6 @@ func (c *settingsCopy) note(t *cluster.Topic, plan limitPlan) {
 	if plan.thins {
 		c.thinning = append(c.thinning, t.Name)
 	}
-}
-
-// copyRaisedLimits follows a pass that has failed, like copyRevocations.
-func (d *director) copyRaisedLimits(c *settingsCopy) error {
-	im := c.link.node.Image()
-	var names []string
-	for _, name := range slices.Sorted(maps.Keys(c.layout.topics)) {
-		if im.TopicByID(c.layout.topics[name].id) != nil {
-			names = append(names, name)
-		}
-	}
-	change := cluster.MirrorChange{Next: im.Mirror()}
-	next := *c.link.memoryOf(change.Next)
-	if c.defaults == nil {
-		c.defaults = next.Defaults
-	}
-	c.postponed = map[string]*postponement{}
-	maps.Copy(c.postponed, next.Postponed)
-	c.thinning = nil
-	err := c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
-		func(r *kmsg.DescribeConfigsResponseResource) {
-			t := im.Topic(r.ResourceName)
-			if t == nil {
-				return
-			}
-			limits := c.limitChangeOf(t)
-			var plan limitPlan
-			switch {
-			case r.ErrorCode == 0:
-				plan = limits.raise(c.topicConfigs(r))
-			case r.ErrorCode == kerr.TopicAuthorizationFailed.Code && !t.Internal:
-				plan = limits.keepAll()
-			default:
-				return
-			}
-			c.note(t, plan)
-			if !maps.Equal(plan.settings, limits.own) {
-				change.Topics = append(change.Topics,
-					cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: plan.settings})
-			}
-		})
-	if change.Topics == nil {
-		return err
-	}
-	next.Postponed = c.postponed
-	next.Thinned = d.markThinned(c, next.Thinned, func(copyState) bool { return false })
-	change.Next.Plan = next.encode()
-	_, failed := c.link.change(c.ctx, change)
-	return errors.Join(err, failed)
 }
 
 // topicConfigs returns the overrides that give a topic its settings on the source. A default that

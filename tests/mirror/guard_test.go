@@ -1,0 +1,82 @@
+package mirror
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// In these tests, records are copied while the settings are not.
+
+// The fetchers go on with the layout that they have. A new connection asks for no topic.
+func TestWorstIsAssumedWhileRecordsAreCopiedWithoutTheirRules(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	const suspension = `User:\*.*READ.*DENY`
+	source := startOncelog(t, 1, authorizer...)
+	var fails atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.MetadataResponse); ok && len(r.Topics) > 0 && fails.Load() {
+			r.ClusterID = new("another")
+		}
+	})
+	source.run("topic create state cleanup.policy=compact", 0)
+	source.run("kafka-acls --add --allow-principal User:bob --operation Read --topic state", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	source.run("produce state --key k <value", 0)
+	mirror.await("consume state", 0, "^value\n$")
+	mirror.awaitCut(1)
+	fails.Store(true)
+	mirror.await("kafka-acls --list", 0, suspension)
+	mirror.run("kafka-configs --describe --topic state", 0, "min.compaction.lag.ms=3153600000000")
+	mirror.run("mirror promote --force --keep-all --dry-run", 0,
+		"state: its settings on the source are unknown", "some may have been revoked")
+	fails.Store(false)
+	mirror.await("mirror", 0, " 1 ACL")
+	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("kafka-configs --describe --all --topic state", 0, "min.compaction.lag.ms=0")
+}
+
+func TestRevocationIsCopiedWhileTheSettingsAreNot(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	const right = " --allow-principal User:bob --operation Read --topic orders"
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders", "other")
+	source.run("kafka-acls --add"+right, 0)
+	putBack := source.keepDisk()
+	source.run("produce other --transaction <first", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("consume other", 0, "^first\n$")
+	mirror.await("mirror", 0, " 1 ACL")
+	putBack()
+	mirror.await("mirror", 1, "__transaction_state is not the one")
+	source.run("kafka-acls --remove --force"+right, 0)
+	mirror.await("mirror", 1, " 0 ACLs")
+}
+
+func TestTopicKeepsAllRecordsWhileItsHigherLimitsAreNotCopied(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "other")
+	source.run("topic create state cleanup.policy=compact,delete retention.ms=3600000", 0)
+	putBack := source.keepDisk()
+	source.run("produce other --transaction <first", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("consume other", 0, "^first\n$")
+	putBack()
+	mirror.await("mirror", 1, "__transaction_state is not the one")
+	source.run("topic set state cleanup.policy=delete retention.ms=7200000 retention.bytes=9", 0)
+	mirror.await("kafka-configs --describe --topic state", 0, " retention.ms=-1",
+		"retention.bytes=-1", "min.compaction.lag.ms=3153600000000")
+	mirror.run("mirror promote --force --keep-all --dry-run", 0, "state: its settings .* unknown")
+}

@@ -107,5 +107,5 @@ type Promotion struct {
 	SourceAnswers  bool         `json:"sourceAnswers,omitempty"`
 	Written        []MirrorNote `json:"written,omitempty"` // on the source, just before
 	Damaged        []MirrorNote `json:"damaged,omitempty"` // the mirror itself has lost records
-	Denied         []MirrorNote `json:"denied,omitempty"`  // hidden by an ACL, and so never copied
+	Denied         []MirrorNote `json:"denied,omitempty"`  // what the login could not read
 }

@@ -349,24 +349,26 @@ func TestBadBatchStopsItsPartition(t *testing.T) {
 	}
 }
 
+func hideInternalTopics(resp kmsg.Response) {
+	if r, ok := resp.(*kmsg.MetadataResponse); ok {
+		r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool {
+			return t.IsInternal && len(r.Topics) != 4 // a lookup names four
+		})
+		for i, t := range r.Topics {
+			if t.IsInternal {
+				r.Topics[i] = kmsg.MetadataResponseTopic{
+					Topic: t.Topic, ErrorCode: kerr.UnknownTopicOrPartition.Code,
+				}
+			}
+		}
+	}
+}
+
 // startHiding returns a source that hides its internal topics, with a group at offset 1 of orders.
 func startHiding(t *testing.T) *site {
 	t.Parallel()
 	source := startOncelog(t, 1)
-	source.rewrite(func(resp kmsg.Response) {
-		if r, ok := resp.(*kmsg.MetadataResponse); ok {
-			r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool {
-				return t.IsInternal && len(r.Topics) != 4 // a lookup names four
-			})
-			for i, t := range r.Topics {
-				if t.IsInternal {
-					r.Topics[i] = kmsg.MetadataResponseTopic{
-						Topic: t.Topic, ErrorCode: kerr.UnknownTopicOrPartition.Code,
-					}
-				}
-			}
-		}
-	})
+	source.rewrite(hideInternalTopics)
 	source.run("topic create orders", 0)
 	source.run("produce orders <a <b", 0)
 	source.run("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+

@@ -67,7 +67,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 			" keeps more, until you change that"
 	})...)
 	p.Damaged = remembered.damage(polled.im)
-	p.Denied = remembered.denials()
+	p.Denied = append(remembered.denials(), staleGroups(p.Offsets)...)
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
-	"oncelog/internal/prose"
 	"oncelog/partition"
 	"oncelog/protocol"
 )
@@ -30,6 +29,8 @@ type groupOffset struct {
 	Offset    int64  `json:"o"`
 	Epoch     int32  `json:"e"`
 	Metadata  []byte `json:"m,omitempty"`
+	// Stale means that the source has not confirmed it in the last pass.
+	Stale bool `json:"s,omitempty"`
 }
 
 // listGroups returns the address of each group's coordinator. A broker that fails matters only if
@@ -61,20 +62,6 @@ func (c *settingsCopy) listGroups() (map[string]string, error) {
 		return nil, fmt.Errorf("its groups cannot be listed: %w", err)
 	}
 	return groups, nil
-}
-
-func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
-	found, err := c.link.source.fetchOffsets(c.ctx, groups, c.needsStable)
-	c.found.offsets = found.offsets
-	c.found.unstable = found.unstable
-	if found.denied != nil {
-		slices.Sort(found.denied)
-		c.found.problems.add("", -1,
-			fmt.Sprintf("the offsets of %s are not copied (%.500s): allow "+
-				"the login DESCRIBE on all groups", prose.Count(len(found.denied), "group"),
-				prose.Abridge(found.denied)))
-	}
-	return err
 }
 
 // fetchedOffsets are the results of OffsetFetch.
@@ -111,11 +98,13 @@ func (s *source) fetchOffsets(
 		all.unstable = all.unstable || r.unstable
 		all.denied = append(all.denied, r.denied...)
 	}
-	slices.SortFunc(all.offsets, func(a, b groupOffset) int {
-		return cmp.Or(bytes.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
-			cmp.Compare(a.Partition, b.Partition))
-	})
+	slices.SortFunc(all.offsets, compareGroupOffsets)
 	return all, err
+}
+
+func compareGroupOffsets(a, b groupOffset) int {
+	return cmp.Or(bytes.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
+		cmp.Compare(a.Partition, b.Partition))
 }
 
 // fetchSome adds the offsets of the first n groups to found. Before version 8, n is 1.
@@ -172,8 +161,9 @@ func (f *fetchedOffsets) add(g kmsg.OffsetFetchResponseGroup) {
 				f.unstable = true
 			} else if p.Offset >= 0 {
 				f.offsets = append(f.offsets, groupOffset{
-					[]byte(g.Group), t.Topic, p.Partition, p.Offset, p.LeaderEpoch,
-					[]byte(*cmp.Or(p.Metadata, new(""))),
+					Group: []byte(g.Group), Topic: t.Topic, Partition: p.Partition,
+					Offset: p.Offset, Epoch: p.LeaderEpoch,
+					Metadata: []byte(*cmp.Or(p.Metadata, new(""))),
 				})
 			}
 		}

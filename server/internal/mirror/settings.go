@@ -63,7 +63,8 @@ type settingsCopy struct {
 	needsStable   bool            // see director
 	uneven        map[string]bool // see nodeStates.unevenDefaults
 	ctx           context.Context
-	layout        *layout // nil if the source has not described itself
+	layout        *layout       // nil if the source has not described itself
+	knownOffsets  []groupOffset // see director.knownOffsets
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
@@ -84,7 +85,7 @@ func (d *director) copySettings(ctx context.Context) error {
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
-		cautious: map[string]map[string]string{},
+		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
 	c.hasAllRecords = func() bool {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
@@ -212,7 +213,7 @@ func (c *settingsCopy) findHidden() error {
 	}
 	// These come before the lookup, because a group or a transactional id implies its topic.
 	inUse := map[string]bool{
-		cluster.ConsumerOffsets:  len(groups) > 0,
+		cluster.ConsumerOffsets:  len(groups)+len(c.knownOffsets) > 0,
 		cluster.TransactionState: c.hasUnlistedTxnLog(),
 	}
 	found, err := c.lookUp(c.layout.from, slices.Concat(internalTopics, []string{anyTopic}))

@@ -371,8 +371,7 @@ func startHiding(t *testing.T) *site {
 	source.rewrite(hideInternalTopics)
 	source.run("topic create orders", 0)
 	source.run("produce orders <a <b", 0)
-	source.run("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+
-		"--execute", 0)
+	source.run(setOffset+"1", 0)
 	return source
 }
 

@@ -1,15 +1,18 @@
 package mirror
 
 import (
-	"slices"
 	"sync/atomic"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"oncelog/tests/workload"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In these tests, a source that hides its internal topics stops listing a group.
+// In these tests, a source that hides its internal topics reports the offsets of its groups.
 
 // loseGroups makes a hiding source leave out the group g while the result is set. It then answers
 // FindCoordinator with an error.
@@ -17,20 +20,22 @@ func loseGroups(source *site, refusal *kerr.Error) *atomic.Bool {
 	lost := new(atomic.Bool)
 	source.rewrite(func(resp kmsg.Response) {
 		hideInternalTopics(resp)
-		if !lost.Load() {
-			return
-		}
-		switch r := resp.(type) {
-		case *kmsg.ListGroupsResponse:
-			r.Groups = slices.DeleteFunc(r.Groups,
-				func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == "g" })
-		case *kmsg.FindCoordinatorResponse:
-			for i := range r.Coordinators {
-				r.Coordinators[i].ErrorCode = refusal.Code
-			}
+		if lost.Load() {
+			loseGroup(resp, refusal)
 		}
 	})
 	return lost
+}
+
+func loseGroup(resp kmsg.Response, refusal *kerr.Error) {
+	switch r := resp.(type) {
+	case *kmsg.ListGroupsResponse:
+		r.Groups = nil
+	case *kmsg.FindCoordinatorResponse:
+		for i := range r.Coordinators {
+			r.Coordinators[i].ErrorCode = refusal.Code
+		}
+	}
 }
 
 func TestOffsetsOutlastTheirOfflineCoordinator(t *testing.T) {
@@ -47,11 +52,104 @@ func TestOffsetsOutlastTheirOfflineCoordinator(t *testing.T) {
 
 func TestCutoverWaitsForTheCoordinatorOfAnUnknownGroup(t *testing.T) {
 	source := startHiding(t)
-	source.run("kafka-consumer-groups --group other --topic orders --reset-offsets --to-offset 1 "+
-		"--execute", 0)
-	loseGroups(source, kerr.CoordinatorNotAvailable).Store(true)
+	source.rewrite(func(resp kmsg.Response) {
+		hideInternalTopics(resp)
+		loseGroup(resp, kerr.CoordinatorNotAvailable)
+		r, ok := resp.(*kmsg.MetadataResponse)
+		for i := 0; ok && i < len(r.Topics); i++ {
+			if *r.Topics[i].Topic == "__consumer_offsets" {
+				r.Topics[i].ErrorCode = kerr.TopicAuthorizationFailed.Code
+			}
+		}
+	})
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror promote --still 0s --timeout 1s", 1, "coordinator .* is offline")
+}
+
+const setOffset = "kafka-consumer-groups --group g --topic orders --reset-offsets --execute " +
+	"--to-offset "
+
+// withoutRecordsOf returns a rewriting by which a source refuses the fetches of a topic.
+func withoutRecordsOf(source *site, topic string) func(kmsg.Response) {
+	cl := workload.Brokers(source.direct).NewClient()
+	defer cl.Close()
+	details, err := kadm.NewClient(cl).ListTopicsWithInternal(source.t.Context(), topic)
+	must(source.t, err)
+	return func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.FetchResponse)
+		for i := 0; ok && i < len(r.Topics); i++ {
+			for j := range r.Topics[i].Partitions {
+				p := &r.Topics[i].Partitions[j]
+				if r.Topics[i].TopicID == details[topic].ID {
+					p.ErrorCode = kerr.TopicAuthorizationFailed.Code
+					p.RecordBatches = nil
+				}
+			}
+		}
+	}
+}
+
+// startStalled returns a hiding source and its mirror, which cannot copy the topic other.
+func startStalled(t *testing.T) (source, mirror *site) {
+	source = startHiding(t)
+	source.createTopics(1, "other")
+	mirror = startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume __mirror_samples", 0, `"t":"orders"`)
+	mirror.cluster.Nodes[0].AllowErrors()
+	refuse := withoutRecordsOf(source, "other")
+	source.rewrite(func(resp kmsg.Response) {
+		hideInternalTopics(resp)
+		refuse(resp)
+	})
+	source.run("produce other <stuck", 0)
+	return source, mirror
+}
+
+func TestOffsetsAreCopiedBesideABadPartition(t *testing.T) {
+	source, mirror := startStalled(t)
+	source.run(setOffset+"2", 0)
+	mirror.await("consume __mirror_samples", 0, `"t":"orders","p":0,"o":2`)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +2 `)
+}
+
+func TestOffsetDoesNotApplyToALaterTopic(t *testing.T) {
+	source, mirror := startStalled(t)
+	source.run("kafka-topics --delete --topic orders", 0)
+	source.run("topic create orders", 0)
+	source.run("produce orders <c <d", 0)
+	mirror.await("consume orders", 0, "^c\nd\n$")
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.run("consume orders -g g", 0, "^c\nd\n$")
+}
+
+func TestOffsetsStayUntilTheirTopicIsCopied(t *testing.T) {
+	source := startHiding(t)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume __mirror_samples", 0, `"t":"orders"`)
+	mirror.cluster.Nodes[0].AllowErrors()
+	source.rewrite(withoutRecordsOf(source, "__consumer_offsets"))
+	mirror.await("mirror", 1, "__consumer_offsets.*READ")
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +1 `)
+}
+
+func TestSourceThatIsPutBackLowersNoOffset(t *testing.T) {
+	source := startHiding(t)
+	putBack := source.keepDisk()
+	source.run("produce orders <c", 0)
+	source.run(setOffset+"3", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("consume __mirror_samples", 0, `"t":"orders","p":0,"o":3`)
+	putBack()
+	mirror.await("consume __mirror_samples", 0, `"s":true`)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0, `1 group \(g\) are earlier`)
+	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +3 `)
 }
 
 func TestOffsetsOutlastTheRightToReadThem(t *testing.T) {
@@ -65,7 +163,7 @@ func TestOffsetsOutlastTheRightToReadThem(t *testing.T) {
 	source.killAll()
 	mirror.cluster.Nodes[0].Stop()
 	mirror.cluster.Nodes[0].Restart()
-	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) are those`)
+	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) are earlier`)
 	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +1 `)
 }
 

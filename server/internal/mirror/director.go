@@ -26,11 +26,12 @@ type director struct {
 	interrupt atomic.Pointer[context.CancelFunc]
 
 	// turn has capacity 1. Its holder owns the fields below.
-	turn        chan struct{}
-	ledger      *ledger
-	next        *sample // not copied yet; may be nil
-	nextOffsets []groupOffset
-	inventory   *inventory
+	turn            chan struct{}
+	ledger          *ledger
+	next            *sample // not copied yet; may be nil
+	nextOffsets     []groupOffset
+	nextOffsetsRead time.Time
+	inventory       *inventory
 	// last is the latest sample, and still is when the first one that equals it was complete.
 	last                   *sample
 	still                  time.Time
@@ -111,6 +112,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 		if err == nil {
 			d.next = s
 			d.nextOffsets = d.inventory.offsets
+			d.nextOffsetsRead = d.inventory.time
 		}
 		d.sampleErr = err
 		d.schedule.afterSample(began, time.Now(), err)
@@ -278,6 +280,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
 	if d.next == nil || polled.lacks(d.next) != nil {
 		d.noteStall(ctx, polled)
+		d.storeOffsets(ctx, polled)
 		return polled
 	}
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
@@ -311,6 +314,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	next.Ready = ready.beyond(polled)
 	next.Groups = d.inventory.groups
 	next.Offsets = d.nextOffsets
+	next.OffsetsRead = d.nextOffsetsRead
 	next.MaxProducer = d.maxProducer
 	if d.weaker(next) != nil {
 		next.Cut = nil

@@ -1,6 +1,6 @@
 // Package mirror makes a new cluster a copy of another, the source, and promotes it. The copy has
 // the source's bytes, including the coordinators' topics. So a promotion is a restart: no offset or
-// producer id is translated. Nothing is ever written to the source.
+// producer id is translated. The mirror only reads the source.
 //
 // # Copying
 //

@@ -67,7 +67,8 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 			" keeps more, until you change that"
 	})...)
 	p.Damaged = remembered.damage(polled.im)
-	p.Denied = append(remembered.denials(), staleGroups(p.Offsets)...)
+	p.Offsets = offsetsOfTopics(p.Offsets, polled.im)
+	p.Denied = slices.Concat(remembered.denials(), staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)

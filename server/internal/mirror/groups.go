@@ -37,15 +37,23 @@ func (c *settingsCopy) fetchOffsets(listed map[string]string) error {
 	for _, group := range slices.Concat(denied, located.offline) {
 		unanswered[group] = true
 	}
+	for i, o := range found.offsets {
+		if from, listed := c.layout.topics[o.Topic]; listed {
+			found.offsets[i].TopicID = from.id.String()
+		}
+	}
 	im := c.link.node.Image()
 	c.found.offsets = withStale(found.offsets, c.knownOffsets, func(o groupOffset) bool {
 		t := im.Topic(o.Topic)
-		if t == nil { // The offset must not apply to a later topic of that name.
+		if !o.isOf(t) {
 			return false
 		}
 		// The source also leaves out a topic that the login may not describe.
 		return unanswered[string(o.Group)] || found.unstable || c.found.unread[keyOf(t.ID, 0).Topic]
 	})
+	if err == nil {
+		c.doubtUndone()
+	}
 	c.found.unstable = found.unstable
 	if denied != nil {
 		c.found.problems.add("", -1,
@@ -59,6 +67,54 @@ func (c *settingsCopy) fetchOffsets(listed map[string]string) error {
 			"offsets of its groups are not copied")
 	}
 	return err
+}
+
+// isOf reports whether an offset belongs to a topic, and not to an earlier one of that name.
+func (o groupOffset) isOf(t *cluster.Topic) bool {
+	return t != nil && (o.TopicID == "" || o.TopicID == keyOf(t.ID, 0).Topic)
+}
+
+// offsetsOfTopics leaves out the offsets of topics that the mirror lacks.
+func offsetsOfTopics(offsets []groupOffset, im *cluster.Image) (kept []groupOffset) {
+	for _, o := range offsets {
+		if o.isOf(im.Topic(o.Topic)) {
+			kept = append(kept, o)
+		}
+	}
+	return kept
+}
+
+// doubtUndone handles the offsets that the source has lowered or removed. A restore does that as
+// well as an operator. So they stay during a divergence, and are otherwise logged.
+func (c *settingsCopy) doubtUndone() {
+	var undone []groupOffset
+	topics := map[string]bool{}
+	for _, o := range c.knownOffsets {
+		i, has := slices.BinarySearchFunc(c.found.offsets, o, compareGroupOffsets)
+		if (!has || c.found.offsets[i].Offset < o.Offset) &&
+			c.layout.topics[o.Topic].id.String() == o.TopicID {
+			undone = append(undone, o)
+			topics[o.Topic] = true
+		}
+	}
+	if undone == nil {
+		return
+	}
+	if c.hasAllRecords(func(topic string) bool { return topics[topic] }) {
+		for _, o := range undone {
+			c.link.log.Info("the source has lowered or removed an offset of a group",
+				"group", string(o.Group), "topic", o.Topic, "partition", o.Partition,
+				"before", o.Offset)
+		}
+		return
+	}
+	others := slices.DeleteFunc(c.found.offsets, func(o groupOffset) bool {
+		_, isUndone := slices.BinarySearchFunc(undone, o, compareGroupOffsets)
+		return isUndone
+	})
+	c.found.offsets = withStale(others, undone, func(groupOffset) bool { return true })
+	c.found.problems.add("", -1, "lower offsets of groups are not copied until the source is "+
+		"known to have all records that were copied")
 }
 
 // withStale adds those known offsets to the sorted ones that are missing and unconfirmed.
@@ -85,8 +141,8 @@ func staleGroups(offsets []groupOffset) (list notes) {
 	}
 	names = slices.Compact(names)
 	if names != nil {
-		list.add("", -1, fmt.Sprintf("The offsets of %s (%.500s) are those that the login could "+
-			"last read, so records may be processed again", prose.Count(len(names), "group"),
+		list.add("", -1, fmt.Sprintf("The offsets of %s (%.500s) are earlier ones, which the "+
+			"source has not confirmed", prose.Count(len(names), "group"),
 			prose.Abridge(names)))
 	}
 	return list
@@ -99,8 +155,8 @@ type locatedGroups struct {
 }
 
 // locateUnlisted asks for the coordinators of the known groups that the source does not list. For a
-// cutover, it also asks for every other coordinator, whose groups may be unknown. It asks nothing
-// of a source without groups, which would create __consumer_offsets.
+// cutover, it also asks for every other coordinator, whose groups may be unknown. A source that has
+// never had a group then creates __consumer_offsets, but no other request can tell the two apart.
 func (c *settingsCopy) locateUnlisted(listed map[string]string) (locatedGroups, error) {
 	var names []string
 	for _, o := range c.knownOffsets {
@@ -109,7 +165,7 @@ func (c *settingsCopy) locateUnlisted(listed map[string]string) (locatedGroups, 
 		}
 	}
 	located, err := c.locate(slices.Compact(names))
-	if err != nil || !c.needsStable || len(listed)+len(names) == 0 {
+	if err != nil || !c.needsStable {
 		return located, err
 	}
 	others, err := c.locate(probeGroups())

@@ -84,8 +84,11 @@ type ledger struct {
 
 	Transactional bool // the source has had transactions
 	Groups        int
-	Offsets       []groupOffset // as of Sample, if the source hides them
-	MaxProducer   int64         `json:",omitempty"` // the highest id that was copied
+	MaxProducer   int64 `json:",omitempty"` // the highest id that was copied
+	// Offsets has those of groups, if the source hides their topic. They are as of Sample, or later
+	// if the next one is overdue. OffsetsRead is when the source has reported them.
+	Offsets     []groupOffset
+	OffsetsRead time.Time `json:",omitzero"`
 	// Heard is a time after Sample at which records were still copied, if the next one is overdue.
 	Heard time.Time `json:",omitzero"`
 	// Ready has the copies that have more than their logs. Their nodes may be down.

@@ -19,7 +19,7 @@ import (
 )
 
 // A source that hides __consumer_offsets is asked for the offsets of each group. The promotion then
-// creates that topic, and writes them as its first records.
+// writes them to that topic. It creates the topic, unless the source has just begun to show it.
 
 // A groupOffset is a committed offset.
 type groupOffset struct {
@@ -29,6 +29,8 @@ type groupOffset struct {
 	Offset    int64  `json:"o"`
 	Epoch     int32  `json:"e"`
 	Metadata  []byte `json:"m,omitempty"`
+	// TopicID is empty if the topic is unknown, and in a ledger of v0.5.0.
+	TopicID string `json:"i,omitempty"`
 	// Stale means that the source has not confirmed it in the last pass.
 	Stale bool `json:"s,omitempty"`
 }
@@ -171,9 +173,11 @@ func (f *fetchedOffsets) add(g kmsg.OffsetFetchResponseGroup) {
 }
 
 // appendOffsets appends the offsets that belong to a partition of __consumer_offsets, one record
-// each, after those that it has.
-func appendOffsets(replica *partition.Partition, epoch, partitions int32, all []groupOffset) error {
-	end := replica.Offsets().End
+// each, from the offset first on. It skips those that the log has.
+func appendOffsets(
+	replica *partition.Partition, epoch, partitions int32, first int64, all []groupOffset,
+) error {
+	end := replica.Offsets().End - first
 	now := time.Now()
 	for _, o := range all {
 		if protocol.CoordinatorPartition(string(o.Group), partitions) != replica.Index() {

@@ -33,10 +33,15 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 	}
 	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
 		var err error
-		if ends := mirror.Cuts[t.Name]; int(k.Index) >= len(ends) {
-			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), plan.Offsets)
-		} else if plan.Forced || slices.Contains(plan.Doubtful, t.Name) {
-			err = endTransactions(replica, epoch, ends[k.Index].Commit, mirror.FirstProducerID)
+		var cut cluster.MirrorCut // A topic that the promotion has created has none.
+		if ends := mirror.Cuts[t.Name]; int(k.Index) < len(ends) {
+			cut = ends[k.Index]
+		}
+		if t.Name == cluster.ConsumerOffsets && plan.Offsets != nil {
+			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), cut.End, plan.Offsets)
+		}
+		if err == nil && (plan.Forced || slices.Contains(plan.Doubtful, t.Name)) {
+			err = endTransactions(replica, epoch, cut.Commit, mirror.FirstProducerID)
 		}
 		sealed := err == nil && replica.Mirror().Settled(epoch) && startsAt(replica, starts[k])
 		a.States = append(a.States, &state{Key: k, Sealed: sealed})

@@ -67,8 +67,8 @@ type settingsCopy struct {
 	knownOffsets  []groupOffset // see director.knownOffsets
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
-	// hasAllRecords reports whether every partition is compared from now on without a divergence.
-	hasAllRecords func() bool
+	// hasAllRecords reports whether some topics are compared from now on without a divergence.
+	hasAllRecords func(among func(topic string) bool) bool
 	postponed     map[string]*postponement // see memory
 	expiry        time.Time                // see director.expiry
 	ownDefaults   map[string]string
@@ -87,8 +87,8 @@ func (d *director) copySettings(ctx context.Context) error {
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
-	c.hasAllRecords = func() bool {
-		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
+	c.hasAllRecords = func(among func(string) bool) bool {
+		doubted := d.awaitComparisons(ctx, among)
 		return len(doubted) == 0 && ctx.Err() == nil
 	}
 	c.found.hidden = map[string]bool{}

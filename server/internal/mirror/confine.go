@@ -35,7 +35,7 @@ func (c aclChange) next() []security.ACL {
 		// A new topic must stay closed after the suspension is removed.
 		denials := c.confine(c.added, without(c.copied, []security.ACL{suspension}), nil)
 		if c.suspends() {
-			denials = append(denials, suspension)
+			denials = slices.Concat(denials, []security.ACL{suspension}, c.suspendedAdmins())
 		}
 		return sortedACLs(c.copied, denials)
 	}

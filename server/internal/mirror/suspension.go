@@ -20,6 +20,19 @@ func (c aclChange) suspends() bool {
 	return c.blind && (c.opensEmpty || slices.ContainsFunc(c.copied, allows))
 }
 
+// suspendedAdmins denies each copied right with which a user could remove the suspension.
+func (c aclChange) suspendedAdmins() (denials []security.ACL) {
+	for _, a := range c.copied {
+		if allows(a) && a.Resource.Type == kmsg.ACLResourceTypeCluster &&
+			(a.Operation == kmsg.ACLOperationAlter || a.Operation == kmsg.ACLOperationAll) {
+			a.Operation = kmsg.ACLOperationAlter
+			a.Permission = kmsg.ACLPermissionTypeDeny
+			denials = append(denials, a)
+		}
+	}
+	return denials
+}
+
 // suspensions returns the ACLs that are the suspension, or what is left of it for some topics.
 func suspensions(access []byte) (names []string) {
 	copied, _ := cluster.DecodeAccess(access) // The mirror has encoded it.
@@ -48,9 +61,9 @@ func (m *memory) noteSuspensions(before, after []byte, source []security.ACL, bl
 func (m *memory) suspendedRights() (list notes) {
 	for _, name := range m.Suspended {
 		if name == security.Wildcard {
-			list.add("", -1, "the rights to read topics, because some may have been revoked. "+
-				"After the promotion, check the ACLs and remove the one that denies User:* to "+
-				"read the topic *")
+			list.add("", -1, "the rights to read topics and to alter the cluster, because some "+
+				"may have been revoked. After the promotion, check the ACLs as a super user, and "+
+				"remove the one that denies User:* to read the topic *")
 		} else {
 			list.add(name, -1, "its readers, who are unknown, so an ACL denies User:* to read it. "+
 				"Without that ACL, users whom the source has refused could read it")

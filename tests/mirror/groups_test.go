@@ -175,3 +175,33 @@ func TestOffsetsGoWithTheirGroup(t *testing.T) {
 	mirror.run("mirror promote", 0, "without loss.* 0 groups")
 	mirror.run("kafka-consumer-groups --list", 0, "^$")
 }
+
+func TestOffsetOfAnotherHistoryIsNotCopied(t *testing.T) {
+	source := startHiding(t)
+	putBack := source.keepDisk()
+	source.run("produce orders <c <d", 0)
+	source.run("topic create late", 0)
+	source.run("produce late <x <y", 0)
+	source.run("consume late -g g -n 1", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("consume __mirror_samples", 0, `"t":"late"`, `"t":"orders"`)
+	putBack()
+	source.run("produce orders <other <other <other", 0)
+	source.run(setOffset+"4", 0)
+	mirror.await("consume __mirror_samples", 0, `"s":true`)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.run("consume orders -g g", 0, "^b\nc\nd\n$")
+	mirror.run("consume late -g g", 0, "^y\n$")
+}
+
+func TestCopiedOffsetsReplaceTheReportedOnes(t *testing.T) {
+	source, mirror := startStalled(t)
+	source.rewrite(withoutRecordsOf(source, "other"))
+	source.run(setOffset+"2", 0)
+	mirror.await("consume __mirror_samples --last 1", 0, `"Offsets":null`)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +2 `)
+}

@@ -299,7 +299,12 @@ func (c *cutover) decide() decision {
 	})
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups
-	c.plan.Offsets = d.inventory.offsets
+	c.plan.Offsets = slices.Clone(d.inventory.offsets)
+	for _, o := range d.ledger.Offsets {
+		if remembered.Deleted[o.TopicID].Doubtful {
+			c.plan.Offsets = append(c.plan.Offsets, o)
+		}
+	}
 	c.plan.LowerSettings = c.polled.lowerSettings(remembered)
 	return result
 }

@@ -26,11 +26,12 @@ type director struct {
 	interrupt atomic.Pointer[context.CancelFunc]
 
 	// turn has capacity 1. Its holder owns the fields below.
-	turn            chan struct{}
-	ledger          *ledger
-	next            *sample // not copied yet; may be nil
-	nextOffsets     []groupOffset
-	nextOffsetsRead time.Time
+	turn   chan struct{}
+	ledger *ledger
+	next   *sample // not copied yet; may be nil
+	// sampled is the inventory as of next, and report is one that storeOffsets waits with.
+	sampled, report *inventory
+	taken           time.Time // of the last inventory whose offsets the ledger has
 	inventory       *inventory
 	// last is the latest sample, and still is when the first one that equals it was complete.
 	last                   *sample
@@ -111,8 +112,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 		}
 		if err == nil {
 			d.next = s
-			d.nextOffsets = d.inventory.offsets
-			d.nextOffsetsRead = d.inventory.time
+			d.sampled = d.inventory
 		}
 		d.sampleErr = err
 		d.schedule.afterSample(began, time.Now(), err)
@@ -275,6 +275,8 @@ func (d *director) noteStall(ctx context.Context, polled *nodeStates) {
 	}
 }
 
+const hidesText = "the source hides its internal topics"
+
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
@@ -284,7 +286,9 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		return polled
 	}
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
-	if old := d.ledger; old.Sample != nil && !old.Sample.regains(d.next) {
+	// A topic that was hidden has not been empty at the last sample.
+	shown := d.ledger.NoCut == hidesText && len(d.next.Internal) > len(d.ledger.Sample.Internal)
+	if old := d.ledger; old.Sample != nil && !old.Sample.regains(d.next) && !shown {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
 		scanned := d.link.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
 		var ranges []*txnRanges
@@ -313,15 +317,21 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	ready, _ := d.ledger.Ready.with(polled.nodes)
 	next.Ready = ready.beyond(polled)
 	next.Groups = d.inventory.groups
-	next.Offsets = d.nextOffsets
-	next.OffsetsRead = d.nextOffsetsRead
+	next.Offsets = d.ledger.Offsets
+	next.OffsetsRead = d.ledger.OffsetsRead
+	var undone []groupOffset
+	if d.sampled.time.After(d.taken) {
+		undone = d.takeOffsets(next, d.sampled, polled)
+	}
 	next.MaxProducer = d.maxProducer
 	if d.weaker(next) != nil {
 		next.Cut = nil
-		next.NoCut = "the source hides its internal topics"
+		next.NoCut = hidesText
 	}
 	if err := d.store(ctx, next); err == nil {
 		d.ledger = next
+		d.taken = latestOf(d.taken, d.sampled.time)
+		d.link.logUndone(undone)
 		d.next = nil
 		d.schedule.afterRecord()
 		d.publish()

@@ -67,7 +67,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 			" keeps more, until you change that"
 	})...)
 	p.Damaged = remembered.damage(polled.im)
-	p.Offsets = offsetsOfTopics(p.Offsets, polled.im)
+	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	p.SourceAnswers = answers
 	p.Written = written

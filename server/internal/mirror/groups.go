@@ -18,7 +18,7 @@ import (
 
 // knownOffsets returns the offsets that the mirror has of a source that hides their topic.
 func (d *director) knownOffsets() []groupOffset {
-	if d.inventory.time.IsZero() {
+	if d.inventory.offsets == nil {
 		return d.ledger.Offsets
 	}
 	return d.inventory.offsets
@@ -51,9 +51,6 @@ func (c *settingsCopy) fetchOffsets(listed map[string]string) error {
 		// The source also leaves out a topic that the login may not describe.
 		return unanswered[string(o.Group)] || found.unstable || c.found.unread[keyOf(t.ID, 0).Topic]
 	})
-	if err == nil {
-		c.doubtUndone()
-	}
 	c.found.unstable = found.unstable
 	if denied != nil {
 		c.found.problems.add("", -1,
@@ -72,49 +69,6 @@ func (c *settingsCopy) fetchOffsets(listed map[string]string) error {
 // isOf reports whether an offset belongs to a topic, and not to an earlier one of that name.
 func (o groupOffset) isOf(t *cluster.Topic) bool {
 	return t != nil && (o.TopicID == "" || o.TopicID == keyOf(t.ID, 0).Topic)
-}
-
-// offsetsOfTopics leaves out the offsets of topics that the mirror lacks.
-func offsetsOfTopics(offsets []groupOffset, im *cluster.Image) (kept []groupOffset) {
-	for _, o := range offsets {
-		if o.isOf(im.Topic(o.Topic)) {
-			kept = append(kept, o)
-		}
-	}
-	return kept
-}
-
-// doubtUndone handles the offsets that the source has lowered or removed. A restore does that as
-// well as an operator. So they stay during a divergence, and are otherwise logged.
-func (c *settingsCopy) doubtUndone() {
-	var undone []groupOffset
-	topics := map[string]bool{}
-	for _, o := range c.knownOffsets {
-		i, has := slices.BinarySearchFunc(c.found.offsets, o, compareGroupOffsets)
-		if (!has || c.found.offsets[i].Offset < o.Offset) &&
-			c.layout.topics[o.Topic].id.String() == o.TopicID {
-			undone = append(undone, o)
-			topics[o.Topic] = true
-		}
-	}
-	if undone == nil {
-		return
-	}
-	if c.hasAllRecords(func(topic string) bool { return topics[topic] }) {
-		for _, o := range undone {
-			c.link.log.Info("the source has lowered or removed an offset of a group",
-				"group", string(o.Group), "topic", o.Topic, "partition", o.Partition,
-				"before", o.Offset)
-		}
-		return
-	}
-	others := slices.DeleteFunc(c.found.offsets, func(o groupOffset) bool {
-		_, isUndone := slices.BinarySearchFunc(undone, o, compareGroupOffsets)
-		return isUndone
-	})
-	c.found.offsets = withStale(others, undone, func(groupOffset) bool { return true })
-	c.found.problems.add("", -1, "lower offsets of groups are not copied until the source is "+
-		"known to have all records that were copied")
 }
 
 // withStale adds those known offsets to the sorted ones that are missing and unconfirmed.

@@ -24,7 +24,7 @@ func TestScripts(t *testing.T) {
 			commands := map[string]func(args) string{
 				"round": s.round, "topics": s.topics, "poll": s.poll, "force": s.force,
 				"cutover": s.cutover, "offsets": s.offsets, "release": s.release,
-				"thin": s.thin, "limits": s.limits,
+				"thin": s.thin, "limits": s.limits, "reported": s.reported,
 			}
 			a := args{t, td}
 			s.now = s.now.Add(a.duration("after"))

@@ -50,6 +50,7 @@ type inventory struct {
 	unread    map[string]bool         // the ids of the topics whose settings the login may not read
 	acls      []security.ACL          // the source's own
 	postponed []cluster.MirroredTopic // with the settings that the source has
+	shrunk    bool                    // a topic has fewer partitions than its copy
 	withheld  bool                    // some of the source's rights or quotas are not copied yet
 	searching notes                   // the logs whose gaps are not all known
 	problems  notes
@@ -67,8 +68,8 @@ type settingsCopy struct {
 	knownOffsets  []groupOffset // see director.knownOffsets
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
-	// hasAllRecords reports whether some topics are compared from now on without a divergence.
-	hasAllRecords func(among func(topic string) bool) bool
+	// hasAllRecords reports whether every partition is compared from now on without a divergence.
+	hasAllRecords func() bool
 	postponed     map[string]*postponement // see memory
 	expiry        time.Time                // see director.expiry
 	ownDefaults   map[string]string
@@ -87,8 +88,8 @@ func (d *director) copySettings(ctx context.Context) error {
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
-	c.hasAllRecords = func(among func(string) bool) bool {
-		doubted := d.awaitComparisons(ctx, among)
+	c.hasAllRecords = func() bool {
+		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
 		return len(doubted) == 0 && ctx.Err() == nil
 	}
 	c.found.hidden = map[string]bool{}
@@ -109,6 +110,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 	}
 	c.layout = l
 	c.found.time = time.Now()
+	c.found.shrunk = hasFewerPartitions(l, d.link.node.Image())
 	if err := c.followDeletions(d.ledger.Cut); err != nil {
 		return err
 	}

@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -25,7 +27,7 @@ func TestWorstIsAssumedWhileRecordsAreCopiedWithoutTheirRules(t *testing.T) {
 		}
 	})
 	source.run("topic create state cleanup.policy=compact", 0)
-	source.run("kafka-acls --add --allow-principal User:bob --operation All --cluster", 0)
+	source.run("kafka-acls --add --allow-principal User:bob --operation Alter --cluster", 0)
 	source.run("kafka-acls --add --allow-principal User:bob --operation Read --topic state", 0)
 	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
 	source.run("produce state --key k <value", 0)
@@ -80,4 +82,42 @@ func TestTopicKeepsAllRecordsWhileItsHigherLimitsAreNotCopied(t *testing.T) {
 	mirror.await("kafka-configs --describe --topic state", 0, " retention.ms=-1",
 		"retention.bytes=-1", "min.compaction.lag.ms=3153600000000")
 	mirror.run("mirror promote --force --keep-all --dry-run", 0, "state: its settings .* unknown")
+}
+
+func TestNoRecordIsCopiedWhileARevokedRightCouldReadIt(t *testing.T) {
+	const allowBob = "kafka-acls --add --allow-principal User:bob --operation "
+	for name, c := range map[string]struct{ setting, right string }{
+		"open cluster": {"allow.everyone.if.no.acl.found=true", "Read --group g"},
+		"follower":     {"super.users=User:ANONYMOUS", "All --cluster"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			authorizer := []string{
+				"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+				c.setting,
+			}
+			source := startOncelog(t, 1, authorizer...)
+			var blind atomic.Bool
+			source.rewrite(func(resp kmsg.Response) {
+				if r, ok := resp.(*kmsg.DescribeACLsResponse); ok && blind.Load() {
+					r.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+				}
+			})
+			source.createTopics(1, "orders")
+			source.run(allowBob+c.right, 0)
+			source.run("produce orders <a", 0)
+			mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+			mirror.wantOrders("a")
+			blind.Store(true)
+			mirror.await("mirror", 1, "(orders-0|not describe): the source's ACLs are unknown")
+			source.run("produce orders <b", 0)
+			mirror.await("mirror", 1, "no record is copied")
+			if batches := readLog(t, filepath.Join(mirror.dirs[0], "orders-0")); len(batches) != 1 {
+				t.Errorf("the mirror has %d batches", len(batches))
+			}
+			blind.Store(false)
+			mirror.await("mirror", 0, " 1 ACL")
+			mirror.wantOrders("a", "b")
+		})
+	}
 }

@@ -174,6 +174,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if err := f.copier.checkDirected(); err != nil {
 		return err
 	}
+	if f.link.memory().Paused {
+		return errBypassed
+	}
 	if !f.conn.usable() || f.doubted {
 		f.conn.close()
 		f.doubted = false

@@ -66,6 +66,7 @@ func (d *director) guard(c *settingsCopy) {
 		blind := c.found.blind || !knowsACLs
 		change.Next.Access = c.withoutRevoked(old.Access, acls, blind)
 		next.noteSuspensions(old.Access, change.Next.Access, acls, blind)
+		next.Paused = blind && d.link.isBypassed(change.Next.Access)
 	}
 	if knowsLimits || exceeded {
 		change.Topics = c.guardLimits(limits, knowsLimits)

@@ -28,6 +28,8 @@ type memory struct {
 	Denied []string `json:"deniedTopics,omitempty"`
 	// Suspended has the topics, or "*", for which the mirror itself denies all reading.
 	Suspended []string `json:"suspended,omitempty"`
+	// Paused means that no record is copied, because the suspension cannot be enforced.
+	Paused bool `json:"paused,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 

@@ -25,7 +25,9 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	change.doubted = true
 	cautious := cluster.Access{ACLs: change.next(), Quotas: copied.Quotas}
 	if c.found.blind {
-		if change.suspends() && c.link.node.Config().AuthorizerEnabled() {
+		if c.link.isBypassed(cautious.Encode()) {
+			c.found.problems.add("", -1, "no record is copied, because "+errBypassed.Error())
+		} else if change.suspends() && c.link.node.Config().AuthorizerEnabled() {
 			c.found.problems.add("", -1, "the login cannot read the ACLs, which may have revoked "+
 				"a right, so only super users may read here: allow it DESCRIBE on the cluster")
 		}

@@ -166,6 +166,7 @@ func (d *director) readSettings(
 	next.Defaults = c.defaults
 	next.Postponed = c.postponed
 	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
+	next.Paused = c.found.blind && d.link.isBypassed(change.Next.Access)
 	next.Denied = c.denied
 	if c.found.blind {
 		next.Denied = []string{allTopics}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,17 +21,45 @@ func (c aclChange) suspends() bool {
 	return c.blind && (c.opensEmpty || slices.ContainsFunc(c.copied, allows))
 }
 
-// suspendedAdmins denies each copied right with which a user could remove the suspension.
+// suspendedAdmins denies each copied right with which a user could get around the suspension.
+// CLUSTER_ACTION is left to isBypassed, because the mirror's brokers may need it.
 func (c aclChange) suspendedAdmins() (denials []security.ACL) {
 	for _, a := range c.copied {
-		if allows(a) && a.Resource.Type == kmsg.ACLResourceTypeCluster &&
-			(a.Operation == kmsg.ACLOperationAlter || a.Operation == kmsg.ACLOperationAll) {
-			a.Operation = kmsg.ACLOperationAlter
-			a.Permission = kmsg.ACLPermissionTypeDeny
-			denials = append(denials, a)
+		for _, op := range []kmsg.ACLOperation{
+			kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs,
+		} {
+			if allowsOnCluster(a, op) {
+				denied := a
+				denied.Operation = op
+				denied.Permission = kmsg.ACLPermissionTypeDeny
+				denials = append(denials, denied)
+			}
 		}
 	}
 	return denials
+}
+
+func allowsOnCluster(a security.ACL, op kmsg.ACLOperation) bool {
+	return allows(a) && a.Resource.Type == kmsg.ACLResourceTypeCluster &&
+		(a.Operation == op || a.Operation == kmsg.ACLOperationAll)
+}
+
+var errBypassed = errors.New("the source's ACLs are unknown, and a user whose right on the " +
+	"cluster may have been revoked could read new records here: let the login read the ACLs")
+
+// isBypassed reports whether a user could read in spite of a suspension, as a follower or because
+// everyone may change the ACLs. No denial can prevent that without a risk to the brokers.
+func (l *link) isBypassed(access []byte) bool {
+	cfg := l.node.Config()
+	if !cfg.AuthorizerEnabled() {
+		return false
+	}
+	copied, _ := cluster.DecodeAccess(access) // The mirror has encoded it.
+	return l.opensEmpty() && !hasACL(l.node.Image().ACLs(), clusterResource) ||
+		slices.ContainsFunc(copied.ACLs, func(a security.ACL) bool {
+			return allowsOnCluster(a, kmsg.ACLOperationClusterAction) &&
+				!slices.Contains(cfg.SuperUsers(), a.Principal)
+		})
 }
 
 // suspensions returns the ACLs that are the suspension, or what is left of it for some topics.

@@ -132,6 +132,7 @@ func TestOffsetsStayUntilTheirTopicIsCopied(t *testing.T) {
 	mirror.cluster.Nodes[0].AllowErrors()
 	source.rewrite(withoutRecordsOf(source, "__consumer_offsets"))
 	mirror.await("mirror", 1, "__consumer_offsets.*READ")
+	mirror.await("mirror", 1, `It is (1\d|[2-9]\d)(\.\d)? ?s behind`) // The sample is long overdue.
 	source.killAll()
 	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
 	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +1 `)
@@ -177,6 +178,13 @@ func TestOffsetsGoWithTheirGroup(t *testing.T) {
 }
 
 func TestOffsetOfAnotherHistoryIsNotCopied(t *testing.T) {
+	t.Parallel()
+	t.Run("hidden", func(t *testing.T) { continueAnotherHistory(t, hideInternalTopics) })
+	t.Run("shown", func(t *testing.T) { continueAnotherHistory(t, nil) })
+}
+
+// continueAnotherHistory puts a hiding source back, which from then on has the given rewriting.
+func continueAnotherHistory(t *testing.T, rewrite func(kmsg.Response)) {
 	source := startHiding(t)
 	putBack := source.keepDisk()
 	source.run("produce orders <c <d", 0)
@@ -187,6 +195,7 @@ func TestOffsetOfAnotherHistoryIsNotCopied(t *testing.T) {
 	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.await("consume __mirror_samples", 0, `"t":"late"`, `"t":"orders"`)
 	putBack()
+	source.rewrite(rewrite)
 	source.run("produce orders <other <other <other", 0)
 	source.run(setOffset+"4", 0)
 	mirror.await("consume __mirror_samples", 0, `"s":true`)

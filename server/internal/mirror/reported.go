@@ -60,8 +60,7 @@ func (c offsetChange) next() (next, undone []groupOffset) {
 func (d *director) takeOffsets(
 	next *ledger, found *inventory, polled *nodeStates,
 ) (undone []groupOffset) {
-	if !found.hidden[cluster.ConsumerOffsets] {
-		next.Offsets = nil
+	if d.ledger.Offsets == nil && found.offsets == nil {
 		return nil
 	}
 	im := polled.im
@@ -82,6 +81,9 @@ func (d *director) takeOffsets(
 		isDeleted: func(o groupOffset) bool { return remembered.keeps(copyOf(o).key.Topic) },
 		doubted:   found.shrunk || slices.ContainsFunc(polled.copies(), remembered.hasDiverged),
 	}.next()
+	if !found.hidden[cluster.ConsumerOffsets] { // The copy of the topic has taken their place.
+		return nil
+	}
 	return undone
 }
 
@@ -101,7 +103,7 @@ func (d *director) storeOffsets(ctx context.Context, polled *nodeStates) {
 	}
 	d.report = nil
 	if !found.hidden[cluster.ConsumerOffsets] &&
-		(d.ledger.Offsets == nil || !polled.hasWhole(cluster.ConsumerOffsets)) {
+		(d.ledger.Offsets == nil || !polled.hasWhole(cluster.ConsumerOffsets, found.time)) {
 		return
 	}
 	next := *d.ledger
@@ -113,11 +115,11 @@ func (d *director) storeOffsets(ctx context.Context, polled *nodeStates) {
 	}
 }
 
-// hasWhole reports whether each partition of a topic has all records that the source last had.
-func (c *nodeStates) hasWhole(topic string) bool {
+// hasWhole reports whether each partition of a topic has caught up since a time.
+func (c *nodeStates) hasWhole(topic string, since time.Time) bool {
 	return c.im.Topic(topic) != nil && !slices.ContainsFunc(c.copies(), func(each copyState) bool {
-		return each.topic == topic &&
-			(each.state == nil || each.Silence == 0 || each.HW < each.SourceEnd)
+		return each.topic == topic && (each.state == nil || each.Problem != "" ||
+			!each.heardWithin(c.asked.Sub(since)) || each.HW < each.SourceEnd)
 	})
 }
 

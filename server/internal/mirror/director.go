@@ -40,8 +40,10 @@ type director struct {
 	hold                   hold
 	schedule               schedule
 	sampleErr, settingsErr error
-	exposure               exposure
-	heard                  time.Time // see nodeStates.heard; of the last poll
+	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
+	waited   time.Duration
+	exposure exposure
+	heard    time.Time // see nodeStates.heard; of the last poll
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
@@ -101,8 +103,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 	d.release(ctx, polled)
 	d.summarize(polled)
 	if began := time.Now(); d.schedule.copiesSettings(began) {
+		d.waited = 0
 		d.settingsErr = d.copySettings(ctx)
-		d.schedule.afterSettings(began, time.Now(), d.settingsErr)
+		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.settingsErr)
 		d.publish()
 	}
 	if began := time.Now(); d.schedule.samples(began) {

@@ -45,7 +45,8 @@ func (d *director) withoutDoubtfulLimits(
 func (d *director) awaitComparisons(
 	ctx context.Context, among func(topic string) bool,
 ) (doubted map[string]bool) {
-	for read := time.Now(); d.link.node.Image().NumTopics() > 1 && sleep.For(ctx, pollTime); {
+	read := time.Now()
+	for d.link.node.Image().NumTopics() > 1 && sleep.For(ctx, pollTime) {
 		polled := d.pollAll(ctx, d.newPoll(d.ledger))
 		var diverged bool
 		doubted, diverged = uncompared(polled.copies(), among, polled.asked.Sub(read),
@@ -54,6 +55,7 @@ func (d *director) awaitComparisons(
 			break
 		}
 	}
+	d.waited += time.Since(read)
 	return doubted
 }
 

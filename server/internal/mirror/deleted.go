@@ -48,6 +48,7 @@ type deletionContext struct {
 	wanted   map[string]bool     // the collision keys of the source's topics
 	point    offsets             // the ends of the consistent point
 	diverged bool                // the source may have lost the topics, and not deleted them
+	paused   bool                // see memory
 	now      time.Time
 	expiry   time.Time // a deletion expires if it is not after this time
 }
@@ -66,12 +67,17 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		if !kept {
 			d = deletion{Name: t.name, Time: c.now}
 		}
+		if d.Uncompared && !c.paused { // The comparisons begin only now.
+			d.Time = c.now
+		}
+		d.Uncompared = c.paused && (d.Uncompared || c.now.Sub(d.Time) < doubtTime)
 		d.Doubtful = d.Doubtful || c.diverged && c.now.Sub(d.Time) < doubtTime
 		if t.gone {
 			gone++
 		}
 		delete(r.deleted, t.id)
-		removable := t.gone && !c.diverged && c.now.Sub(d.Time).Abs() >= settleTime
+		removable := t.gone && !c.diverged && !d.Uncompared &&
+			c.now.Sub(d.Time).Abs() >= settleTime
 		switch {
 		case t.listed, !t.gone && !kept:
 		case t.gone && cluster.IsInternal(t.name):
@@ -83,7 +89,8 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			r.replaced = append(r.replaced, t.id)
 			r.deleted[t.id] = deletion{Name: d.Name, Time: c.now, Replaced: true}
 		default:
-			r.deleted[t.id] = deletion{Name: d.Name, Time: d.Time, Doubtful: d.Doubtful}
+			d.Replaced = false
+			r.deleted[t.id] = d
 		}
 	}
 	if gone > 0 && gone == len(topics) {
@@ -155,7 +162,7 @@ func (c *settingsCopy) followDeletions(point *consistentPoint) error {
 	next := *c.link.memoryOf(change.Next)
 	circumstances := deletionContext{
 		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: time.Now().UTC(),
-		expiry: c.expiry,
+		expiry: c.expiry, paused: next.Paused,
 	}
 	if point != nil {
 		circumstances.point = point.Ends

@@ -48,6 +48,8 @@ type deletion struct {
 	// Doubtful means that it was missing during a divergence, so the source may have lost it. Such
 	// a topic does not expire, and outlasts a cutover.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Uncompared means that it has vanished during a pause, in which no divergence can show.
+	Uncompared bool `json:"uncompared,omitempty"`
 }
 
 // memory returns the memory of the current image. It is empty from the promotion on.

@@ -113,6 +113,7 @@ func (s *script) topics(a args) (out string) {
 	r, err := deletionContext{
 		known: s.memory.Deleted, wanted: wanted, point: a.column("point"), now: s.now,
 		diverged: a.HasArg("diverged"), expiry: s.now.Add(-24 * time.Hour),
+		paused: a.HasArg("paused"),
 	}.plan(topics)
 	if err != nil {
 		return err.Error()

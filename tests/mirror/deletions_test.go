@@ -92,6 +92,7 @@ func TestDeletedTopicIsKept(t *testing.T) {
 	source, mirror := startPair(t)
 	source.run("produce orders --transaction <c", 0)
 	mirror.wantOrders("a", "b", "c")
+	mirror.awaitCutAfter(time.Now()) // The transaction log must be copied before the deletion.
 	source.run("kafka-topics --delete --topic orders", 0)
 	mirror.await("mirror", 1, "orders: the source has deleted it, and the mirror keeps it until",
 		"Problem: the source has deleted all its topics")

@@ -22,6 +22,7 @@ func TestDeletedTopicReturnsWithItsSource(t *testing.T) {
 	putBack := source.keepDisk()
 	source.run("produce orders --transaction <d", 0)
 	mirror.wantOrders("a", "b", "c", "d")
+	mirror.awaitCutAfter(time.Now()) // The other topics must be copied before the deletion.
 	source.run("kafka-topics --delete --topic orders", 0)
 	mirror.await("mirror", 0, "orders: the source has deleted it")
 	mirror.awaitCutAfter(time.Now())

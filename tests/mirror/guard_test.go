@@ -28,18 +28,21 @@ func TestWorstIsAssumedWhileRecordsAreCopiedWithoutTheirRules(t *testing.T) {
 	})
 	source.run("topic create state cleanup.policy=compact", 0)
 	source.run("kafka-acls --add --allow-principal User:bob --operation Alter --cluster", 0)
+	source.run("kafka-acls --add --allow-principal User:bob --operation CreateTokens "+
+		"--user-principal User:admin", 0)
 	source.run("kafka-acls --add --allow-principal User:bob --operation Read --topic state", 0)
 	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
 	source.run("produce state --key k <value", 0)
 	mirror.await("consume state", 0, "^value\n$")
 	mirror.awaitCut(1)
 	fails.Store(true)
-	mirror.await("kafka-acls --list", 0, suspension, "User:bob.*ALTER.*DENY")
+	mirror.await("kafka-acls --list", 0, suspension, "User:bob.*ALTER.*DENY",
+		"User:bob.*CREATE_TOKENS.*DENY")
 	mirror.run("kafka-configs --describe --topic state", 0, "min.compaction.lag.ms=3153600000000")
 	mirror.run("mirror promote --force --keep-all --dry-run", 0,
 		"state: its settings on the source are unknown", "some may have been revoked")
 	fails.Store(false)
-	mirror.await("mirror", 0, " 2 ACLs")
+	mirror.await("mirror", 0, " 3 ACLs")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.run("kafka-configs --describe --all --topic state", 0, "min.compaction.lag.ms=0")
 }

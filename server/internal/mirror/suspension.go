@@ -25,6 +25,12 @@ func (c aclChange) suspends() bool {
 // CLUSTER_ACTION is left to isBypassed, because the mirror's brokers may need it.
 func (c aclChange) suspendedAdmins() (denials []security.ACL) {
 	for _, a := range c.copied {
+		if kind := a.Resource.Type; allows(a) && // A token may be that of a super user.
+			(kind == kmsg.ACLResourceTypeUser || kind == kmsg.ACLResourceTypeDelegationToken) {
+			denied := a
+			denied.Permission = kmsg.ACLPermissionTypeDeny
+			denials = append(denials, denied)
+		}
 		for _, op := range []kmsg.ACLOperation{
 			kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs,
 		} {

@@ -26,13 +26,14 @@ var (
 	Change = control.Command(report.OpMirror)
 )
 
-// A call is the request of [Call]. The director sends Poll, Scan, Offsets and Seal. It receives
-// Status and Promote.
+// A call is the request of [Call]. The director sends Poll, Scan, Offsets, Rewind and Seal. It
+// receives Status and Promote.
 type call struct {
 	Poll *poll `json:"poll,omitempty"`
 	Scan *scan `json:"scan,omitempty"`
 	// The offsets that the source reports, to be compared with the copies.
 	Offsets []groupOffset `json:"offsets,omitempty"`
+	Rewind  *rewind       `json:"rewind,omitempty"`
 	// The index of an image with the ends of the logs.
 	Seal    int64           `json:"seal,omitempty"`
 	Status  bool            `json:"status,omitempty"`
@@ -77,6 +78,7 @@ type answer struct {
 	// Reserves has the ends of the committed new copies on this node.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
+	Lowered  []groupOffset      `json:"lowered,omitempty"` // for call.Rewind
 
 	Status    *report.Mirror    `json:"status,omitempty"`
 	Promotion *report.Promotion `json:"promotion,omitempty"`
@@ -137,6 +139,8 @@ func (m *Mirror) Answer(ctx context.Context, _ *network.Request, c call) (a answ
 		m.poll(ctx, c.Poll, &a)
 	case c.Offsets != nil:
 		m.compareOffsets(ctx, c.Offsets, &a)
+	case c.Rewind != nil:
+		m.findAhead(ctx, c.Rewind, &a)
 	case c.Scan != nil:
 		m.scan(ctx, c.Scan, &a)
 	case c.Seal > 0:

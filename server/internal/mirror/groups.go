@@ -87,19 +87,22 @@ func withStale(sorted, known []groupOffset, unconfirmed func(groupOffset) bool) 
 
 // staleGroups names the groups whose offsets the source has not confirmed.
 func staleGroups(offsets []groupOffset) (list notes) {
-	var names []string
-	for _, o := range offsets {
-		if o.Stale {
-			names = append(names, string(o.Group))
-		}
-	}
-	names = slices.Compact(names)
+	names := groupsOf(slices.DeleteFunc(slices.Clone(offsets),
+		func(o groupOffset) bool { return !o.Stale }))
 	if names != nil {
 		list.add("", -1, fmt.Sprintf("The offsets of %s (%.500s) are earlier ones, which the "+
 			"source has not confirmed", prose.Count(len(names), "group"),
 			prose.Abridge(names)))
 	}
 	return list
+}
+
+// groupsOf returns the names of the groups of sorted offsets.
+func groupsOf(offsets []groupOffset) (names []string) {
+	for _, o := range offsets {
+		names = append(names, string(o.Group))
+	}
+	return slices.Compact(names)
 }
 
 // locatedGroups are the results of FindCoordinator.

@@ -28,6 +28,9 @@ type storedOffset struct {
 	at        int64 // the offset of the record
 	offset    int64
 	timestamp int64 // of the commit
+	metadata  string
+	// sampled is the offset that was committed below offsetTable.sampleEnd, or 0.
+	sampled int64
 }
 
 // An offsetTable holds the committed offsets in a partition of __consumer_offsets.
@@ -36,6 +39,7 @@ type offsetTable struct {
 	epoch     int32
 	next      int64 // the records below it are applied
 	horizon   int64 // the removal horizon at the first read
+	sampleEnd int64 // see rewind.Sampled
 	committed map[offsetKey]storedOffset
 	pending   map[int64]map[offsetKey]storedOffset // by producer id
 }
@@ -46,14 +50,16 @@ type offsetTables struct {
 	byIndex    map[int32]*offsetTable
 }
 
-// of returns the table of a replica. The caller holds the lock.
-func (ts *offsetTables) of(replica *partition.Partition, epoch int32) *offsetTable {
+// of returns the table of a replica whose sample ends at read.from, and that has no record from
+// read.to on. The caller holds the lock.
+func (ts *offsetTables) of(replica *partition.Partition, epoch int32, read span) *offsetTable {
 	horizon := replica.Mirror().History().Horizon
 	t := ts.byIndex[replica.Index()]
 	// A marker or a tombstone may have been removed before the table has seen it.
-	if t == nil || t.replica != replica || t.epoch != epoch || horizon > max(t.next, t.horizon) {
+	if t == nil || t.replica != replica || t.epoch != epoch || horizon > max(t.next, t.horizon) ||
+		t.next > read.to || t.sampleEnd != read.from {
 		t = &offsetTable{
-			replica: replica, epoch: epoch, horizon: horizon,
+			replica: replica, epoch: epoch, horizon: horizon, sampleEnd: read.from,
 			committed: map[offsetKey]storedOffset{},
 			pending:   map[int64]map[offsetKey]storedOffset{},
 		}
@@ -71,17 +77,17 @@ func (ts *offsetTables) clear() {
 	ts.byIndex = nil
 }
 
-// catchUp applies the records up to the high watermark.
-func (t *offsetTable) catchUp(ctx context.Context) error {
+// catchUp applies the records below end.
+func (t *offsetTable) catchUp(ctx context.Context, end int64) error {
 	o := t.replica.Offsets()
-	if max(t.next, o.Start) >= o.HW {
+	if max(t.next, o.Start) >= end {
 		return nil
 	}
 	for b, err := range t.replica.Batches(max(t.next, o.Start)) {
 		if err == nil {
 			err = ctx.Err()
 		}
-		if err != nil || b.Header().BaseOffset >= o.HW {
+		if err != nil || b.Header().BaseOffset >= end {
 			return err
 		}
 		if err := t.apply(b); err != nil {
@@ -98,7 +104,7 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		marker, _, err := controlmarkers.Decode(b)
 		for k, o := range t.pending[h.ProducerID] {
 			if marker.Commit && o.at >= t.committed[k].at {
-				t.committed[k] = o
+				t.commit(k, o, h.BaseOffset)
 			}
 		}
 		delete(t.pending, h.ProducerID)
@@ -121,16 +127,29 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		if err := value.ReadFrom(rec.Value); err != nil {
 			return err
 		}
-		into := t.committed
-		if h.Transactional() {
-			if t.pending[h.ProducerID] == nil {
-				t.pending[h.ProducerID] = map[offsetKey]storedOffset{}
-			}
-			into = t.pending[h.ProducerID]
+		o := storedOffset{
+			at: at, offset: value.Offset, timestamp: value.CommitTimestamp,
+			metadata: value.Metadata,
 		}
-		into[k] = storedOffset{at, value.Offset, value.CommitTimestamp}
+		if !h.Transactional() {
+			t.commit(k, o, at)
+			return nil
+		}
+		if t.pending[h.ProducerID] == nil {
+			t.pending[h.ProducerID] = map[offsetKey]storedOffset{}
+		}
+		t.pending[h.ProducerID][k] = o
 		return nil
 	})
+}
+
+// commit applies an offset that takes effect with the record at the given place in the log.
+func (t *offsetTable) commit(k offsetKey, o storedOffset, at int64) {
+	o.sampled = t.committed[k].sampled
+	if at < t.sampleEnd {
+		o.sampled = o.offset
+	}
+	t.committed[k] = o
 }
 
 // compare returns the first of the source's offsets that the table lacks as a problem, and the time
@@ -176,14 +195,19 @@ func (m *Mirror) compareOffsets(ctx context.Context, source []groupOffset, a *an
 		if byIndex[index] == nil {
 			continue
 		}
-		table := m.tables.of(replica, t.Partitions[index].LeaderEpoch)
-		switch err := table.catchUp(ctx); {
-		case err == nil:
-			s.Problem, s.OldestCommit = table.compare(byIndex[index])
-		case ctx.Err() != nil:
-			s.Problem = "its offsets are still being read"
-		default:
-			s.Problem = fmt.Sprint("its offsets cannot be read: ", err)
+		end := replica.Offsets().HW
+		table := m.tables.of(replica, t.Partitions[index].LeaderEpoch, span{to: end})
+		if err := table.catchUp(ctx, end); err != nil {
+			s.Problem = readProblem(ctx, err)
+			continue
 		}
+		s.Problem, s.OldestCommit = table.compare(byIndex[index])
 	}
+}
+
+func readProblem(ctx context.Context, err error) string {
+	if ctx.Err() != nil {
+		return "its offsets are still being read"
+	}
+	return fmt.Sprint("its offsets cannot be read: ", err)
 }

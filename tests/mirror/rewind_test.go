@@ -1,0 +1,51 @@
+package mirror
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// startWithGroup returns a source whose group g has read both records of orders, and its mirror.
+func startWithGroup(t *testing.T) (source, mirror *site) {
+	source = startHiding(t)
+	source.rewrite(func(kmsg.Response) {})
+	source.run(setOffset+"2", 0)
+	mirror = startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("mirror promote --force --dry-run", 0)
+	return source, mirror
+}
+
+// awaitRewind waits until the mirror has copied the latest commit of g.
+func awaitRewind(mirror *site) {
+	mirror.await("mirror promote --force --keep-all --dry-run", 0, `1 group \(g\) go back`)
+}
+
+func TestKeepAllLeavesNoOffsetBeyondItsLog(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	source.rewrite(withoutRecordsOf(source, "orders"))
+	mirror.await("mirror", 1, "orders.*READ")
+	source.run("produce orders <c <d", 0)
+	source.run(setOffset+"4", 0)
+	awaitRewind(mirror)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) go back`)
+	mirror.run("produce orders <x <y <z", 0)
+	mirror.run("consume orders -g g", 0, "^x\ny\nz\n$")
+}
+
+func TestKeepAllTakesNoOffsetFromAnotherHistory(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	putBack := source.keepDisk()
+	source.run("produce orders <c <d <e", 0)
+	mirror.await("consume orders", 0, "e\n$")
+	putBack()
+	mirror.await("mirror", 1, "orders.*no longer has what was copied")
+	source.run("produce orders <x <y", 0)
+	source.run(setOffset+"4", 0)
+	awaitRewind(mirror)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) go back`)
+	mirror.run("consume orders -g g", 0, "^c\nd\ne\n$")
+}

@@ -100,3 +100,12 @@ func TestOnlyTheMirrorsOwnSuspensionsAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestSuspensionDeniesTheTokensThatNoACLGuards(t *testing.T) {
+	acls := aclSetOf(aclChange{doubted: true, blind: true, opensEmpty: true}.next())
+	for _, kind := range tokenResources {
+		if !hasACL(acls, security.Resource{Type: kind, Name: "User:admin"}) {
+			t.Errorf("everyone has the rights on a %v", kind)
+		}
+	}
+}

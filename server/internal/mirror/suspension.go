@@ -21,12 +21,24 @@ func (c aclChange) suspends() bool {
 	return c.blind && (c.opensEmpty || slices.ContainsFunc(c.copied, allows))
 }
 
-// suspendedAdmins denies each copied right with which a user could get around the suspension.
+// tokenResources have the rights to get another user's token, which may be that of a super user.
+var tokenResources = []kmsg.ACLResourceType{
+	kmsg.ACLResourceTypeUser, kmsg.ACLResourceTypeDelegationToken,
+}
+
+// suspendedAdmins denies each right with which a user could get around the suspension.
 // CLUSTER_ACTION is left to isBypassed, because the mirror's brokers may need it.
 func (c aclChange) suspendedAdmins() (denials []security.ACL) {
+	for _, kind := range tokenResources {
+		if c.opensEmpty { // Everyone has the rights on a resource without an ACL.
+			denied := suspension
+			denied.Resource.Type = kind
+			denied.Operation = kmsg.ACLOperationAll
+			denials = append(denials, denied)
+		}
+	}
 	for _, a := range c.copied {
-		if kind := a.Resource.Type; allows(a) && // A token may be that of a super user.
-			(kind == kmsg.ACLResourceTypeUser || kind == kmsg.ACLResourceTypeDelegationToken) {
+		if allows(a) && slices.Contains(tokenResources, a.Resource.Type) {
 			denied := a
 			denied.Permission = kmsg.ACLPermissionTypeDeny
 			denials = append(denials, denied)

@@ -48,5 +48,5 @@
 //
 // Start with operations.go and machine.go. state.go merges states, and maintenance.go snapshots and
 // prunes. persister.go, local.go and remote.go are the client. each.go starts the only goroutines,
-// up to 16 per call.
+// up to 16 per call. rewind.go serves the promotion of a mirror.
 package sharecoordinator

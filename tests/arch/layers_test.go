@@ -45,7 +45,8 @@ server/internal/control -> server/internal/handler network cluster membership se
                       protocol/report
 server/internal/mirror   -> server/internal/handler network cluster partition controlmarkers config
                       protocol protocol/report security internal/prose internal/sleep
-                      server/internal/control internal/connection internal/request
+                      server/internal/control internal/connection internal/request coordinator
+                      sharecoordinator
 server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
                       coordinator cluster partition logdir log controlmarkers config protocol
                       protocol/report internal/bucket internal/objstore internal/prose

@@ -49,3 +49,31 @@ func TestKeepAllTakesNoOffsetFromAnotherHistory(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) go back`)
 	mirror.run("consume orders -g g", 0, "^c\nd\ne\n$")
 }
+
+func TestKeepAllRevivesNoOffsetOfAReplacedTopic(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	source.rewrite(withoutRecordsOf(source, "__consumer_offsets"))
+	mirror.await("mirror", 1, "__consumer_offsets.*READ")
+	source.run("kafka-topics --delete --topic orders", 0)
+	source.run("topic create orders", 0)
+	source.run("produce orders <x", 0)
+	mirror.await("consume orders", 0, "^x\n$")
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
+	mirror.run("consume orders -g g", 0, "^x\n$")
+}
+
+func TestKeepAllLeavesNoShareGroupBeyondItsLog(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	source.rewrite(withoutRecordsOf(source, "orders"))
+	mirror.await("mirror", 1, "orders.*READ")
+	source.run("produce orders <c <d", 0)
+	source.run("kafka-share-groups --group g2 --topic orders --reset-offsets --to-latest --execute",
+		0)
+	mirror.await("mirror promote --force --keep-all --dry-run", 0, `1 group \(g2\) go back`)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all", 0)
+	mirror.run("produce orders <x", 0)
+	mirror.run("kafka-console-share-consumer --topic orders --group g2 --max-messages 3", 0,
+		"a\nb\nx\n")
+}

@@ -33,7 +33,7 @@ type call struct {
 	Scan *scan `json:"scan,omitempty"`
 	// The offsets that the source reports, to be compared with the copies.
 	Offsets []groupOffset `json:"offsets,omitempty"`
-	Rewind  *rewind       `json:"rewind,omitempty"`
+	Rewind  rewind        `json:"rewind,omitempty"`
 	// The index of an image with the ends of the logs.
 	Seal    int64           `json:"seal,omitempty"`
 	Status  bool            `json:"status,omitempty"`
@@ -78,7 +78,9 @@ type answer struct {
 	// Reserves has the ends of the committed new copies on this node.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
-	Lowered  []groupOffset      `json:"lowered,omitempty"` // for call.Rewind
+	// These answer call.Rewind.
+	Lowered []groupOffset `json:"lowered,omitempty"`
+	Shares  []stateRecord `json:"shares,omitempty"`
 
 	Status    *report.Mirror    `json:"status,omitempty"`
 	Promotion *report.Promotion `json:"promotion,omitempty"`

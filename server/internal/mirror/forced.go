@@ -69,7 +69,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Damaged = remembered.damage(polled.im)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), staleGroups(p.Offsets), l.oldOffsets(f.heard))
-	if how.KeepAll && err == nil && p.Waiting == nil && ends[cluster.ConsumerOffsets] != nil {
+	if how.KeepAll && err == nil && p.Waiting == nil {
 		d.rewindGroups(ctx, f.newRewind(polled.copies(), ends), &p, how.AcceptLoss)
 	}
 	p.SourceAnswers = answers
@@ -277,8 +277,6 @@ func (f *forcing) endOf(c copyState) int64 {
 	switch {
 	case c.topic == cluster.TransactionState: // its producers must begin anew
 		return 0
-	case whole && c.topic == cluster.ShareGroupState:
-		return f.endOfShareState(c)
 	case whole:
 		return c.end()
 	}
@@ -306,15 +304,6 @@ func (f *forcing) endOf(c copyState) int64 {
 		}
 	}
 	return end
-}
-
-// endOfShareState returns to the last sample, at which no share group was ahead of its records.
-func (f *forcing) endOfShareState(c copyState) int64 {
-	s := f.ledger.Sample
-	if s == nil || !s.Ends.has(c.key) || s.Ends.of(c.key) < c.Intact {
-		return c.end()
-	}
-	return min(s.Ends.of(c.key), c.end())
 }
 
 // refusal returns why the promotion would lose more than its user expects, or nil.

@@ -177,14 +177,10 @@ func (f *fetchedOffsets) add(g kmsg.OffsetFetchResponseGroup) {
 func appendOffsets(
 	replica *partition.Partition, epoch, partitions int32, first int64, all []groupOffset,
 ) error {
-	end := replica.Offsets().End - first
+	var records []protocol.Record
 	now := time.Now()
 	for _, o := range all {
 		if protocol.CoordinatorPartition(string(o.Group), partitions) != replica.Index() {
-			continue
-		}
-		end--
-		if end >= 0 {
 			continue
 		}
 		key := kmsg.OffsetCommitKey{
@@ -194,9 +190,22 @@ func appendOffsets(
 			Version: 3, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: string(o.Metadata),
 			CommitTimestamp: now.UnixMilli(),
 		}
+		records = append(records,
+			protocol.Record{Key: key.AppendTo(nil), Value: value.AppendTo(nil)})
+	}
+	return appendMissing(replica, epoch, first, records)
+}
+
+// appendMissing appends those records that the log does not have from the offset first on.
+func appendMissing(
+	replica *partition.Partition, epoch int32, first int64, records []protocol.Record,
+) error {
+	present := min(max(replica.Offsets().End-first, 0), int64(len(records)))
+	now := time.Now()
+	for _, record := range records[present:] {
 		b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
 			BaseTimestamp: now.UnixMilli(), ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-		}, []protocol.Record{{Key: key.AppendTo(nil), Value: value.AppendTo(nil)}})
+		}, []protocol.Record{record})
 		if err == nil {
 			_, err = replica.CoordinatorLog(epoch).Append(b, 0, 0, now)
 		}

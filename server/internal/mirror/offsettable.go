@@ -10,8 +10,10 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/controlmarkers"
+	"oncelog/coordinator"
 	"oncelog/partition"
 	"oncelog/protocol"
+	"oncelog/sharecoordinator"
 )
 
 // A source that is not Kafka may list __consumer_offsets and keep offsets elsewhere. So before a
@@ -29,32 +31,36 @@ type storedOffset struct {
 	offset    int64
 	timestamp int64 // of the commit
 	metadata  string
+	topicID   protocol.UUID // zero if the commit has none
 	// sampled is the offset that was committed below offsetTable.sampleEnd, or 0.
 	sampled int64
 }
 
-// An offsetTable holds the committed offsets in a partition of __consumer_offsets.
+// An offsetTable holds the committed offsets in a partition of __consumer_offsets, or the states in
+// one of __share_group_state.
 type offsetTable struct {
 	replica   *partition.Partition
 	epoch     int32
 	next      int64 // the records below it are applied
 	horizon   int64 // the removal horizon at the first read
-	sampleEnd int64 // see rewind.Sampled
+	sampleEnd int64 // see logBounds.Sampled
 	committed map[offsetKey]storedOffset
 	pending   map[int64]map[offsetKey]storedOffset // by producer id
+	shares    *sharecoordinator.Rewinder           // nil for __consumer_offsets
 }
 
 // offsetTables keeps the tables between attempts, so a long log is read only once.
 type offsetTables struct {
 	sync.Mutex // held while a table is read
-	byIndex    map[int32]*offsetTable
+	byKey      map[key]*offsetTable
 }
 
 // of returns the table of a replica whose sample ends at read.from, and that has no record from
 // read.to on. The caller holds the lock.
 func (ts *offsetTables) of(replica *partition.Partition, epoch int32, read span) *offsetTable {
 	horizon := replica.Mirror().History().Horizon
-	t := ts.byIndex[replica.Index()]
+	k := keyOf(replica.TopicID(), replica.Index())
+	t := ts.byKey[k]
 	// A marker or a tombstone may have been removed before the table has seen it.
 	if t == nil || t.replica != replica || t.epoch != epoch || horizon > max(t.next, t.horizon) ||
 		t.next > read.to || t.sampleEnd != read.from {
@@ -63,18 +69,21 @@ func (ts *offsetTables) of(replica *partition.Partition, epoch int32, read span)
 			committed: map[offsetKey]storedOffset{},
 			pending:   map[int64]map[offsetKey]storedOffset{},
 		}
+		if replica.Topic() == cluster.ShareGroupState {
+			t.shares = sharecoordinator.NewRewinder()
+		}
 	}
-	if ts.byIndex == nil {
-		ts.byIndex = map[int32]*offsetTable{}
+	if ts.byKey == nil {
+		ts.byKey = map[key]*offsetTable{}
 	}
-	ts.byIndex[replica.Index()] = t
+	ts.byKey[k] = t
 	return t
 }
 
 func (ts *offsetTables) clear() {
 	ts.Lock()
 	defer ts.Unlock()
-	ts.byIndex = nil
+	ts.byKey = nil
 }
 
 // catchUp applies the records below end.
@@ -111,6 +120,10 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		return err
 	}
 	return eachRecord(b, func(at int64, rec protocol.Record) error {
+		if t.shares != nil {
+			record := coordinator.KeyValue{Key: rec.Key, Value: rec.Value}
+			return t.shares.Replay(at, record, at < t.sampleEnd)
+		}
 		var key kmsg.OffsetCommitKey
 		var value kmsg.OffsetCommitValue
 		if !hasOffsetKey(rec) || key.ReadFrom(rec.Key) != nil {
@@ -129,7 +142,7 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		}
 		o := storedOffset{
 			at: at, offset: value.Offset, timestamp: value.CommitTimestamp,
-			metadata: value.Metadata,
+			metadata: value.Metadata, topicID: value.TopicID,
 		}
 		if !h.Transactional() {
 			t.commit(k, o, at)
@@ -145,7 +158,9 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 
 // commit applies an offset that takes effect with the record at the given place in the log.
 func (t *offsetTable) commit(k offsetKey, o storedOffset, at int64) {
-	o.sampled = t.committed[k].sampled
+	if old := t.committed[k]; old.topicID == o.topicID {
+		o.sampled = old.sampled
+	}
 	if at < t.sampleEnd {
 		o.sampled = o.offset
 	}

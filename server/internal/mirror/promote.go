@@ -27,6 +27,7 @@ const (
 type plan struct {
 	report.Promotion
 	Offsets  []groupOffset `json:"offsets,omitempty"`  // see offsets.go
+	Shares   []stateRecord `json:"shares,omitempty"`   // see rewind.go
 	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
 }
@@ -203,6 +204,7 @@ func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNot
 			p := planOf(all.im)
 			next.Phase = cluster.Promoted
 			p.Offsets = nil
+			p.Shares = nil
 			p.Starts = nil
 			next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
 			if _, err := d.link.change(ctx, cluster.MirrorChange{Next: next}); err != nil {

@@ -146,9 +146,12 @@ func offsetsOfTopics(offsets []groupOffset, im *cluster.Image) (kept []groupOffs
 func withinEnds(offsets []groupOffset, ends map[string][]cluster.MirrorCut) []groupOffset {
 	lowered := slices.Clone(offsets)
 	for i, o := range lowered {
-		cuts := ends[o.Topic]
-		if o.Partition >= 0 && int(o.Partition) < len(cuts) && o.Offset > cuts[o.Partition].End {
-			lowered[i].Offset = cuts[o.Partition].End
+		end := int64(0) // The partition may be added later.
+		if cuts := ends[o.Topic]; o.Partition >= 0 && int(o.Partition) < len(cuts) {
+			end = cuts[o.Partition].End
+		}
+		if o.Offset > end {
+			lowered[i].Offset = end
 			lowered[i].Epoch = -1
 		}
 	}

@@ -3,55 +3,112 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
 	"oncelog/partition"
+	"oncelog/protocol"
+	"oncelog/sharecoordinator"
 )
 
-// Without a consistent point, the copy of __consumer_offsets may be ahead of the other logs. It may
-// also go on beside a stopped partition, with commits for records that the mirror has never seen. A
-// group would skip records with such an offset, so the promotion writes a lower one.
+// Without a consistent point, the copies of the coordinators' topics may be ahead of the other
+// logs. They may also have commits for records that the mirror has never seen, beside a stopped
+// partition or from a history that the source has discarded. A group would skip records with such a
+// commit, so the promotion writes a lower one.
 
-// A rewind asks the leaders of __consumer_offsets for the offsets that must be lowered.
-type rewind struct {
-	Logs map[string][]logBounds `json:"logs"` // by topic name and partition
-	// Sampled has the ends of __consumer_offsets in the last sample that was wholly copied. The
-	// commits below them are for records that the mirror has.
-	Sampled []int64 `json:"sampled,omitempty"`
-}
+// A rewind asks the leaders of the coordinators' topics for the positions that must be lowered. It
+// has the logs after the promotion, by topic name and partition. Its methods are pure.
+type rewind map[string][]logBounds
 
 // logBounds describe a log after the promotion.
 type logBounds struct {
 	Start   int64 `json:"s,omitempty"`
 	End     int64 `json:"e,omitempty"`
 	Stopped bool  `json:"x,omitempty"`
+	// Sampled is the end in the last sample that was wholly copied. The commits below it are for
+	// records that the mirror has.
+	Sampled int64 `json:"t,omitempty"`
 }
 
-// safeOffset returns the offset with which a group skips no record. It is pure.
-func (b logBounds) safeOffset(o storedOffset) int64 {
-	if b.Stopped {
-		return min(o.offset, max(o.sampled, b.Start), b.End)
-	}
-	return min(o.offset, b.End)
+// A stateRecord is a record that the promotion appends to a partition of __share_group_state.
+type stateRecord struct {
+	Index int32  `json:"p"`
+	Group []byte `json:"g"`
+	Key   []byte `json:"k"`
+	Value []byte `json:"v"`
 }
 
-func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.MirrorCut) *rewind {
-	r := &rewind{Logs: map[string][]logBounds{}}
+func hasPositions(topic string) bool {
+	return topic == cluster.ConsumerOffsets || topic == cluster.ShareGroupState
+}
+
+func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
+	r := rewind{}
 	for _, c := range copies {
-		r.Logs[c.topic] = append(r.Logs[c.topic], logBounds{
-			c.Start, ends[c.topic][c.key.Index].End, c.Stopped || f.memory.hasDiverged(c),
-		})
-		if c.topic == cluster.ConsumerOffsets && f.ledger.Sample != nil {
-			r.Sampled = f.ledger.Sample.Ends[c.key.Topic]
+		b := logBounds{
+			Start: c.Start, End: ends[c.topic][c.key.Index].End,
+			Stopped: c.Stopped || f.memory.hasDiverged(c),
 		}
+		if hasPositions(c.topic) && f.ledger.Sample != nil {
+			b.Sampled = f.ledger.Sample.Ends.of(c.key)
+		}
+		r[c.topic] = append(r[c.topic], b)
 	}
 	return r
 }
 
-// rewindGroups adds the lowered offsets to a plan, or else what it waits for.
-func (d *director) rewindGroups(ctx context.Context, r *rewind, p *plan, acceptLoss bool) {
+// limit returns the highest position in a partition at which a group skips no record. commits is
+// the log with the group's position, and sampled is that position as of the sample.
+func (r rewind) limit(topic string, partition int32, commits logBounds, sampled int64) int64 {
+	if partition < 0 || int(partition) >= len(r[topic]) { // It may be added later.
+		return 0
+	}
+	b := r[topic][partition]
+	if b.Stopped || commits.Stopped {
+		return min(max(sampled, b.Start), b.End)
+	}
+	return b.End
+}
+
+// lowerOffsets returns the offsets that must change, with their new values. One that was committed
+// for another topic of the same name is void, and must stay so.
+func (r rewind) lowerOffsets(
+	im *cluster.Image, commits logBounds, committed map[offsetKey]storedOffset,
+) (lowered []groupOffset) {
+	for k, o := range committed {
+		t := im.Topic(k.topic)
+		isVoid := o.topicID != protocol.UUID{} && (t == nil || t.ID != o.topicID)
+		limit := r.limit(k.topic, k.partition, commits, o.sampled)
+		if !isVoid && limit < o.offset {
+			lowered = append(lowered, groupOffset{
+				Group: []byte(k.group), Topic: k.topic, Partition: k.partition, Offset: limit,
+				Epoch: -1, Metadata: []byte(o.metadata),
+			})
+		}
+	}
+	return lowered
+}
+
+func (r rewind) lowerShares(
+	im *cluster.Image, index int32, shares *sharecoordinator.Rewinder,
+) (records []stateRecord) {
+	limit := func(k sharecoordinator.Key, sampled int64) int64 {
+		t := im.TopicByID(k.TopicID)
+		if t == nil {
+			return math.MaxInt64
+		}
+		return r.limit(t.Name, k.Partition, r[cluster.ShareGroupState][index], sampled)
+	}
+	for k, record := range shares.Snapshots(limit) {
+		records = append(records, stateRecord{index, []byte(k.Group), record.Key, record.Value})
+	}
+	return records
+}
+
+// rewindGroups adds the lowered positions to a plan, or else what it waits for.
+func (d *director) rewindGroups(ctx context.Context, r rewind, p *plan, acceptLoss bool) {
 	all := d.link.collect(ctx, call{Rewind: r}, scanTimeout+pollTimeout)
 	var waiting, unchecked notes
 	for _, c := range all.copies() {
@@ -60,7 +117,7 @@ func (d *director) rewindGroups(ctx context.Context, r *rewind, p *plan, acceptL
 			problem = c.Problem
 		}
 		switch {
-		case c.topic != cluster.ConsumerOffsets, problem == "":
+		case !hasPositions(c.topic), problem == "":
 		case c.state != nil && c.Reading:
 			waiting.add(c.topic, c.key.Index, problem)
 		case acceptLoss:
@@ -72,15 +129,21 @@ func (d *director) rewindGroups(ctx context.Context, r *rewind, p *plan, acceptL
 	var lowered []groupOffset
 	for _, a := range all.nodes {
 		lowered = append(lowered, a.Lowered...)
+		p.Shares = append(p.Shares, a.Shares...)
 	}
-	slices.SortFunc(lowered, compareGroupOffsets)
 	p.Waiting = waiting
-	p.Denied = slices.Concat(p.Denied, unchecked, rewoundGroups(lowered))
+	p.Denied = slices.Concat(p.Denied, unchecked, rewoundGroups(lowered, p.Shares))
 	p.Offsets = append(lowered, p.Offsets...) // The later record of an offset counts.
 }
 
-func rewoundGroups(lowered []groupOffset) (list notes) {
-	if names := groupsOf(lowered); names != nil {
+func rewoundGroups(lowered []groupOffset, shares []stateRecord) (list notes) {
+	names := groupsOf(lowered)
+	for _, record := range shares {
+		names = append(names, string(record.Group))
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if names != nil {
 		list.add("", -1, fmt.Sprintf("The offsets of %s (%.500s) go back, because they were "+
 			"committed for records that the mirror may lack", prose.Count(len(names), "group"),
 			prose.Abridge(names)))
@@ -88,47 +151,40 @@ func rewoundGroups(lowered []groupOffset) (list notes) {
 	return list
 }
 
-// findAhead lists in States the partitions of __consumer_offsets that this node leads.
-func (m *Mirror) findAhead(ctx context.Context, r *rewind, a *answer) {
+// findAhead lists in States the partitions of the coordinators' topics that this node leads.
+func (m *Mirror) findAhead(ctx context.Context, r rewind, a *answer) {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	m.tables.Lock()
 	defer m.tables.Unlock()
 	im := m.link.node.Image()
 	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
-		if t.Name != cluster.ConsumerOffsets || int(k.Index) >= len(r.Logs[t.Name]) {
+		if !hasPositions(t.Name) || int(k.Index) >= len(r[t.Name]) {
 			return
 		}
-		read := span{to: r.Logs[t.Name][k.Index].End}
-		if int(k.Index) < len(r.Sampled) {
-			read.from = r.Sampled[k.Index]
-		}
+		commits := r[t.Name][k.Index]
 		s := &state{Key: k}
 		a.States = append(a.States, s)
-		table := m.tables.of(replica, epoch, read)
-		err := table.catchUp(ctx, read.to)
-		if err != nil {
+		table := m.tables.of(replica, epoch, span{commits.Sampled, commits.End})
+		switch err := table.catchUp(ctx, commits.End); {
+		case err != nil:
 			s.Problem = readProblem(ctx, err)
 			s.Reading = ctx.Err() != nil
-			return
+		case table.shares != nil:
+			a.Shares = append(a.Shares, r.lowerShares(im, k.Index, table.shares)...)
+		default:
+			a.Lowered = append(a.Lowered, r.lowerOffsets(im, commits, table.committed)...)
 		}
-		a.Lowered = append(a.Lowered, r.lower(table.committed)...)
 	})
 }
 
-// lower returns the offsets that must change, with their new values. It is pure.
-func (r *rewind) lower(committed map[offsetKey]storedOffset) (lowered []groupOffset) {
-	for k, o := range committed {
-		logs := r.Logs[k.topic]
-		if k.partition < 0 || int(k.partition) >= len(logs) {
-			continue
-		}
-		if safe := logs[k.partition].safeOffset(o); safe < o.offset {
-			lowered = append(lowered, groupOffset{
-				Group: []byte(k.group), Topic: k.topic, Partition: k.partition, Offset: safe,
-				Epoch: -1, Metadata: []byte(o.metadata),
-			})
+// appendShares is like appendOffsets, for a partition of __share_group_state.
+func appendShares(replica *partition.Partition, epoch int32, first int64, all []stateRecord) error {
+	var records []protocol.Record
+	for _, r := range all {
+		if r.Index == replica.Index() {
+			records = append(records, protocol.Record{Key: r.Key, Value: r.Value})
 		}
 	}
-	return lowered
+	return appendMissing(replica, epoch, first, records)
 }

@@ -40,6 +40,9 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 		if t.Name == cluster.ConsumerOffsets && plan.Offsets != nil {
 			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), cut.End, plan.Offsets)
 		}
+		if t.Name == cluster.ShareGroupState && plan.Shares != nil {
+			err = appendShares(replica, epoch, cut.End, plan.Shares)
+		}
 		if err == nil && (plan.Forced || slices.Contains(plan.Doubtful, t.Name)) {
 			err = endTransactions(replica, epoch, cut.Commit, mirror.FirstProducerID)
 		}

@@ -33,6 +33,8 @@ type groupOffset struct {
 	TopicID string `json:"i,omitempty"`
 	// Stale means that the source has not confirmed it in the last pass.
 	Stale bool `json:"s,omitempty"`
+	// Before is the offset that a promotion has lowered to this one, or 0.
+	Before int64 `json:"b,omitempty"`
 }
 
 // listGroups returns the address of each group's coordinator. A broker that fails matters only if

@@ -120,6 +120,7 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 		if err := d.decide(ctx, p, result); err != nil {
 			return nil, err
 		}
+		d.link.logLowered(p.Offsets)
 	}
 	waiting := d.completeSeal(ctx)
 	p := planOf(d.link.node.Image()).Promotion

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
@@ -14,9 +15,10 @@ import (
 )
 
 // Without a consistent point, the copies of the coordinators' topics may be ahead of the other
-// logs. They may also have commits for records that the mirror has never seen, beside a stopped
-// partition or from a history that the source has discarded. A group would skip records with such a
-// commit, so the promotion writes a lower one.
+// logs. The source may also have been put back, and a commit may then be for other records than the
+// mirror has at those offsets. A group would skip records with such a commit, so the promotion
+// writes a lower one. A commit after the last sample counts only if its partition is known to have
+// agreed with the source for as long as the commits were copied.
 
 // A rewind asks the leaders of the coordinators' topics for the positions that must be lowered. It
 // has the logs after the promotion, by topic name and partition. Its methods are pure.
@@ -24,9 +26,11 @@ type rewind map[string][]logBounds
 
 // logBounds describe a log after the promotion.
 type logBounds struct {
-	Start   int64 `json:"s,omitempty"`
-	End     int64 `json:"e,omitempty"`
-	Stopped bool  `json:"x,omitempty"`
+	Start int64 `json:"s,omitempty"`
+	End   int64 `json:"e,omitempty"`
+	// Silence is the time since the log has last agreed with the source. It is 0 if that is
+	// unknown, or if the source has lost records of it since.
+	Silence time.Duration `json:"q,omitempty"`
 	// Sampled is the end in the last sample that was wholly copied. The commits below it are for
 	// records that the mirror has.
 	Sampled int64 `json:"t,omitempty"`
@@ -47,12 +51,13 @@ func hasPositions(topic string) bool {
 func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
 	r := rewind{}
 	for _, c := range copies {
-		b := logBounds{
-			Start: c.Start, End: ends[c.topic][c.key.Index].End,
-			Stopped: c.Stopped || f.memory.hasDiverged(c),
+		b := logBounds{Start: c.Start, End: ends[c.topic][c.key.Index].End}
+		if c.Heard && !f.memory.hasDiverged(c) {
+			b.Silence = max(c.Silence, 1)
 		}
-		if hasPositions(c.topic) && f.ledger.Sample != nil {
-			b.Sampled = f.ledger.Sample.Ends.of(c.key)
+		// A new copy has gaps beyond the sample, and may be of another history.
+		if s := f.ledger.Sample; hasPositions(c.topic) && s != nil && s.Ends.of(c.key) >= c.Intact {
+			b.Sampled = s.Ends.of(c.key)
 		}
 		r[c.topic] = append(r[c.topic], b)
 	}
@@ -66,7 +71,7 @@ func (r rewind) limit(topic string, partition int32, commits logBounds, sampled 
 		return 0
 	}
 	b := r[topic][partition]
-	if b.Stopped || commits.Stopped {
+	if b.Silence == 0 || commits.Silence == 0 || b.Silence > commits.Silence+comparisonTime {
 		return min(max(sampled, b.Start), b.End)
 	}
 	return b.End
@@ -84,7 +89,7 @@ func (r rewind) lowerOffsets(
 		if !isVoid && limit < o.offset {
 			lowered = append(lowered, groupOffset{
 				Group: []byte(k.group), Topic: k.topic, Partition: k.partition, Offset: limit,
-				Epoch: -1, Metadata: []byte(o.metadata),
+				Epoch: -1, Metadata: []byte(o.metadata), Before: o.offset,
 			})
 		}
 	}
@@ -144,11 +149,32 @@ func rewoundGroups(lowered []groupOffset, shares []stateRecord) (list notes) {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if names != nil {
-		list.add("", -1, fmt.Sprintf("The offsets of %s (%.500s) go back, because they were "+
+		list.add("", -1, fmt.Sprintf("The offsets of %s (%.500s) go back%s, because they were "+
 			"committed for records that the mirror may lack", prose.Count(len(names), "group"),
-			prose.Abridge(names)))
+			prose.Abridge(names), howFar(lowered)))
 	}
 	return list
+}
+
+func howFar(lowered []groupOffset) string {
+	total := int64(0)
+	for _, o := range lowered {
+		total += o.Before - o.Offset
+	}
+	if total == 0 {
+		return ""
+	}
+	return " by " + prose.Count(total, "offset") + " in all, which the log lists"
+}
+
+// logLowered leaves the earlier offsets for an operator who knows that they were right.
+func (l *link) logLowered(offsets []groupOffset) {
+	for _, o := range offsets {
+		if o.Before > 0 {
+			l.log.Info("the promotion lowers an offset of a group", "group", string(o.Group),
+				"topic", o.Topic, "partition", o.Partition, "before", o.Before, "after", o.Offset)
+		}
+	}
 }
 
 // findAhead lists in States the partitions of the coordinators' topics that this node leads.

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -76,4 +77,31 @@ func TestKeepAllLeavesNoShareGroupBeyondItsLog(t *testing.T) {
 	mirror.run("produce orders <x", 0)
 	mirror.run("kafka-console-share-consumer --topic orders --group g2 --max-messages 3", 0,
 		"a\nb\nx\n")
+}
+
+// The source has compacted the offsets at which the histories differ, so no divergence shows.
+func TestKeepAllTakesNoOffsetFromAnIncompleteCopy(t *testing.T) {
+	const reset = "kafka-consumer-groups --group g --topic state --reset-offsets --execute " +
+		"--to-offset "
+	source := startCompacting(t)
+	source.write("a", "read")
+	source.run(reset+"1", 0)
+	putBack := source.keepDisk()
+	source.write("b", "unread")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "unread\n$")
+	mirror.awaitCutAfter(time.Now())
+	source.pointAt(nil)
+	putBack()
+	source.write("n", "first")
+	source.write("c", "between")
+	source.write("n", "second")
+	source.compactTo("read\nbetween\nsecond\n")
+	source.run(reset+"4", 0)
+	source.limitOffsets(3)
+	mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
+	awaitRewind(mirror)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) go back`)
+	mirror.run("consume state -g g", 0, "^unread\n$")
 }

@@ -88,6 +88,7 @@ func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now
 	x.sourceStart = p.LogStartOffset
 	x.sourceEnd = p.HighWatermark
 	x.heard = now
+	x.agreed = !x.isPartial()
 	// The end of a comparison does not show that the next batch can be copied.
 	if x.atEnd || x.advanced {
 		x.problem = ""
@@ -101,6 +102,7 @@ func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now
 
 func (f *fetcher) noteCaughtUpLocked(x *slot, now time.Time) {
 	x.heard = now
+	x.agreed = !x.isPartial()
 	x.fed = now
 	switch {
 	case x.isOutdated():

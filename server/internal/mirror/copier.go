@@ -57,8 +57,11 @@ type progress struct {
 	retention, readyRetention, partialRetention lowestRetention
 
 	// Guarded by copier.mu.
-	heard    time.Time // when the source last responded, after a comparison
-	compared int64     // the round of the last comparison
+	heard time.Time // when the source last responded, after a comparison
+	// agreed means that this response has continued the log or its ready copy. A response for a
+	// partial copy says nothing about them.
+	agreed   bool
+	compared int64 // the round of the last comparison
 	// diverged means that the source has lost records of the copy. proven means that the source has
 	// had the copy's last batch since.
 	diverged, proven       bool

@@ -167,7 +167,7 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 	s.Lag = c.lagLocked(p)
 	if !p.heard.IsZero() {
 		s.Silence = time.Since(p.heard)
-		s.Heard = true
+		s.Agreed = p.agreed
 	}
 	s.Reached = p.horizon < 0
 	s.Problem = p.problem
@@ -193,7 +193,7 @@ func (m *memory) amend(s *state, round int64) {
 	if m.keeps(s.Key.Topic) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
-			Compared: round, Orphans: s.Open, Heard: true,
+			Compared: round, Orphans: s.Open, Agreed: true,
 			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {

@@ -34,6 +34,7 @@ func (f *fetcher) beginRecopyLocked(x *slot, start int64, why string) {
 	f.copier.mu.Lock()
 	defer f.copier.mu.Unlock()
 	x.vouched = false
+	x.agreed = false
 }
 
 // isPartial reports whether the slot appends to a new copy that is not ready.

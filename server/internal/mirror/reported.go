@@ -75,7 +75,7 @@ func (d *director) takeOffsets(
 		reported: offsetsOfTopics(found.offsets, im),
 		isCompared: func(o groupOffset) bool {
 			c := copyOf(o)
-			return c.state != nil && !remembered.hasDiverged(c) &&
+			return c.state != nil && c.Agreed && !remembered.hasDiverged(c) &&
 				c.heardWithin(polled.asked.Sub(found.time))
 		},
 		isDeleted: func(o groupOffset) bool { return remembered.keeps(copyOf(o).key.Topic) },

@@ -52,7 +52,7 @@ func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.Mirror
 	r := rewind{}
 	for _, c := range copies {
 		b := logBounds{Start: c.Start, End: ends[c.topic][c.key.Index].End}
-		if c.Heard && !f.memory.hasDiverged(c) {
+		if c.Agreed && !f.memory.hasDiverged(c) {
 			b.Silence = max(c.Silence, 1)
 		}
 		// A new copy has gaps beyond the sample, and may be of another history.

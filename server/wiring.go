@@ -54,7 +54,7 @@ func (s *Server) openCoordinators() {
 	s.controller.Reconciler = s.reconciler
 	s.handlers.mirror.Init(mirror.Options{
 		Node: s.node, Replicas: s.replicas, Dial: s.opts.Dial, Applied: s.reconciler.Progress,
-		Control: s.operations.Client(), AdmitCopy: s.budget.AdmitCopy,
+		Control: s.operations.Client(), AdmitCopy: s.budget.AdmitCopy, DiskUsage: s.budget.Report,
 		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
 	})
 	s.wireHandlers()

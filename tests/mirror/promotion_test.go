@@ -203,3 +203,32 @@ func TestDeniedGroupPreventsACutover(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
 	mirror.await("mirror promote --dry-run", 1, `the offsets of 1 group are not copied \(g\)`)
 }
+
+func TestOpenerAuthorizerIsNamed(t *testing.T) {
+	t.Parallel()
+	const authorizer = "authorizer.class.name=" +
+		"org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	source := startSource(t, 1, authorizer, "super.users=User:ANONYMOUS")
+	source.createTopics(1, "salaries")
+	without := startOncelog(t, 1, mirrorOf(t, source.direct))
+	open := startOncelog(t, 1, mirrorOf(t, source.direct), authorizer,
+		"allow.everyone.if.no.acl.found=true")
+	without.await("mirror", 0, "Not copied: the authorizer: .* everyone may read every topic")
+	open.await("mirror promote --dry-run", 0, "Not copied: the setting allow.everyone")
+}
+
+func TestDiskBudgetThatWouldDeletePreventsACutover(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	cl := source.client(kgo.DefaultProduceTopic("orders"),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 38 {
+		must(t, cl.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 500_000)}).FirstErr())
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "log.disk.budget=20MB")
+	mirror.await("mirror promote --dry-run", 1, "node 1 is so near its log.disk.budget")
+	mirror.run("kafka-configs --alter --entity-type brokers --entity-default "+
+		"--add-config log.disk.budget=40MB", 0)
+	mirror.run("mirror promote", 0, "Not copied: the setting log.disk.budget", "without loss")
+}

@@ -37,10 +37,6 @@ func (c *settingsCopy) access(copied []byte) ([]byte, error) {
 	if err == nil {
 		a, err = c.restrict(old, a)
 	}
-	if len(a.ACLs) > 0 && !c.link.node.Config().AuthorizerEnabled() {
-		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
-			"has one")
-	}
 	if a.Empty() {
 		return nil, err
 	}
@@ -54,10 +50,11 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
 			Operation:           kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 		})
+	c.found.guarded = err == nil && resp.ErrorCode != kerr.SecurityDisabled.Code
 	switch {
 	case err != nil:
 		return err
-	case resp.ErrorCode == kerr.SecurityDisabled.Code:
+	case !c.found.guarded:
 		return nil
 	case resp.ErrorCode != 0:
 		c.found.blind = true

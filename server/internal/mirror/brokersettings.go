@@ -94,7 +94,8 @@ func (c *nodeStates) lowestSetting(name string) (lowest int64, known bool) {
 // lowerSettings names the settings that keep less on a node of the mirror than on the source,
 // and the rights that differ from the source's.
 func (c *nodeStates) lowerSettings(m *memory) notes {
-	list := slices.Concat(c.lowerDefaults(m.Defaults), ownRights(c.im), m.suspendedRights())
+	list := slices.Concat(c.lowerDefaults(m.Defaults), c.ownBudgets(m.Defaults),
+		c.openerSettings(m), ownRights(c.im), m.suspendedRights())
 	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {

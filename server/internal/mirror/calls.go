@@ -72,6 +72,9 @@ type answer struct {
 	MaxProducer int64             `json:"maxProducer,omitempty"`
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
+	Openness    openness          `json:"openness,omitempty"`
+	Budget      string            `json:"budget,omitempty"`     // the node's budgetSetting
+	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll
 	Excerpts    []*txnRanges
 	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
 	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers

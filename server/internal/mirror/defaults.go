@@ -44,14 +44,15 @@ const cleanerSetting = "log.cleaner.enable"
 
 // defaultSettings are the settings of brokers from which defaultsOf derives its result.
 var defaultSettings = []string{
-	cleanerSetting, "log.cleaner.delete.retention.ms", "log.cleaner.min.compaction.lag.ms",
-	"log.cleanup.policy", "log.retention.bytes", "log.retention.hours", "log.retention.minutes",
-	"log.retention.ms",
+	budgetSetting, cleanerSetting, "log.cleaner.delete.retention.ms",
+	"log.cleaner.min.compaction.lag.ms", "log.cleanup.policy", "log.retention.bytes",
+	"log.retention.hours", "log.retention.minutes", "log.retention.ms",
 }
 
-// defaultsOf returns a broker's values of keepingDefaults and of cleanerSetting.
+// defaultsOf returns a broker's values of keepingDefaults, cleanerSetting and budgetSetting.
 func defaultsOf(told map[string]string) map[string]string {
 	values := map[string]string{
+		budgetSetting:           told[budgetSetting],
 		cleanerSetting:          told[cleanerSetting],
 		"cleanup.policy":        told["log.cleanup.policy"],
 		"delete.retention.ms":   told["log.cleaner.delete.retention.ms"],

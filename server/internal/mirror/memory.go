@@ -26,6 +26,8 @@ type memory struct {
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
 	Denied []string `json:"deniedTopics,omitempty"`
+	// Guarded means that the source has had an authorizer.
+	Guarded bool `json:"guarded,omitempty"`
 	// Suspended has the topics, or "*", for which the mirror itself denies all reading.
 	Suspended []string `json:"suspended,omitempty"`
 	// Paused means that no record is copied, because the suspension cannot be enforced.

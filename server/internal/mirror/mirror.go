@@ -14,6 +14,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/partition"
+	"oncelog/protocol/report"
 	"oncelog/server/internal/control"
 	"oncelog/server/internal/handler"
 )
@@ -30,6 +31,7 @@ type Options struct {
 	Applied    func() (int64, <-chan struct{})
 	Control    control.Client
 	AdmitCopy  func(p *partition.Partition, bytes int) error
+	DiskUsage  func(preview string) (report.DiskUsage, error)
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -37,8 +39,9 @@ type Options struct {
 // A Mirror is one broker's part in copying another cluster. In any other cluster it is idle. It is
 // safe for concurrent use.
 type Mirror struct {
-	link   *link
-	copier *copier
+	link      *link
+	copier    *copier
+	diskUsage func(preview string) (report.DiskUsage, error)
 
 	director atomic.Pointer[director] // nil unless this node directs
 	problem  atomic.Pointer[string]   // why there is no director, if this node knows
@@ -58,6 +61,7 @@ func (m *Mirror) Init(o Options) {
 			image: o.Node.Image, nodeID: o.Node.NodeID, idle: map[string]*conn{},
 		},
 	}
+	m.diskUsage = o.DiskUsage
 	o.Node.SourceDefaults = m.link.unpinnedDefaults
 	m.copier = &copier{
 		link: m.link, admitCopy: o.AdmitCopy, directed: time.Now(),

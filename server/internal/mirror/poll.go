@@ -24,6 +24,8 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
+	a.Openness = m.link.ownOpenness()
+	m.describeBudget(p, a)
 	m.limitReplicas(p)
 	a.Gapped = m.gappedReplicas(p.Gapped)
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)

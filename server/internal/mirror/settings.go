@@ -44,6 +44,7 @@ type inventory struct {
 	coordinators map[string]string // the address of each group's coordinator
 	// The login may not read the ACLs, which may hide a topic from it.
 	blind     bool
+	guarded   bool                    // the source has an authorizer
 	hidden    map[string]bool         // the internal topics that cannot be copied
 	offsets   []groupOffset           // if the source hides their topic
 	unstable  bool                    // a transaction has pending ones
@@ -167,6 +168,7 @@ func (d *director) readSettings(
 	next.Postponed = c.postponed
 	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
 	next.Paused = c.found.blind && d.link.isBypassed(change.Next.Access)
+	next.Guarded = next.Guarded || c.found.guarded
 	next.Denied = c.denied
 	if c.found.blind {
 		next.Denied = []string{allTopics}

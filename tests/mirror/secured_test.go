@@ -127,3 +127,13 @@ func TestRightOnAllTopicsDoesNotShowTheMirrorsState(t *testing.T) {
 	mirror.run("kafka-topics --list", 0, "^orders\n$")
 	mirror.wantOrders("a")
 }
+
+func TestUserThatTheSourceHasRemovedIsNamed(t *testing.T) {
+	source, mirror := startPair(t)
+	const eve = "kafka-configs --alter --entity-type users --entity-name eve "
+	for _, s := range []*site{source, mirror} {
+		s.run(eve+"--add-config SCRAM-SHA-512=[password=secret]", 0)
+	}
+	source.run(eve+"--delete-config SCRAM-SHA-512", 0)
+	mirror.await("mirror promote --dry-run", 0, `1 user that only this cluster has \(eve\)`)
+}

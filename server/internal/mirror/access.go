@@ -157,7 +157,10 @@ func (c *settingsCopy) readQuotas(a *cluster.Access) error {
 	return nil
 }
 
-// noteUsers notes the SCRAM users that the mirror lacks. No API reveals their credentials.
+// adminUser is the one that "oncelog secure" creates.
+const adminUser = "admin"
+
+// noteUsers notes the SCRAM users that only one cluster has. No API reveals their credentials.
 func (c *settingsCopy) noteUsers() error {
 	resp,
 		err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c.ctx, c.link.source, c.layout.from,
@@ -172,8 +175,21 @@ func (c *settingsCopy) noteUsers() error {
 	for _, r := range resp.Results {
 		missing[r.User] = true
 	}
+	if resp.ErrorCode != 0 {
+		c.lacksRight("the users", resp.ErrorCode, "DESCRIBE on the cluster")
+		return nil
+	}
+	var own []string
 	for u := range c.link.node.Image().ScramUsers() {
+		if !missing[u.Name] && u.Name != adminUser {
+			own = append(own, u.Name)
+		}
 		delete(missing, u.Name)
+	}
+	if own != nil {
+		c.found.notCopied.add("", -1, fmt.Sprintf(`the absence of %s that only this cluster has `+
+			`(%.500s). If the source has removed one, run "oncelog user remove" here too`,
+			prose.Count(len(own), "user"), prose.Abridge(own)))
 	}
 	if len(missing) > 0 {
 		c.found.notCopied.add("", -1, fmt.Sprintf(`the passwords of %s (%.500s). Add them with `+

@@ -49,11 +49,11 @@ Examples:
     oncelog mirror promote
     oncelog mirror promote --force`,
 		setup: setupMirrorPromote,
-	}}
+	}, mirrorVerifyCommand()}
 }
 
 func setupMirror(p *process, fs *flag.FlagSet) func([]string) int {
-	return setupStatus(p, fs, "promote", survey.DescribeMirror, survey.MirrorSummary,
+	return setupStatus(p, fs, "promote, verify", survey.DescribeMirror, survey.MirrorSummary,
 		survey.MirrorProblems, func(m *report.Mirror) bool { return m.Phase != "" })
 }
 
@@ -179,6 +179,10 @@ func (p *process) confirmPromotion(
 	}
 	for _, note := range m.NotCopied {
 		p.notef("Not copied: %s.", note.String())
+	}
+	if !how.Force {
+		p.notef(`This compares the ends of the logs. Before you stop the source, "oncelog mirror ` +
+			`verify" compares all records.`)
 	}
 	if how.DryRun || !how.Force && len(m.Weaker) == 0 || *t.yes || !p.interactive() {
 		return nil

@@ -8,7 +8,9 @@ import (
 	"oncelog/internal/admin/consume"
 	"oncelog/internal/admin/produce"
 	"oncelog/internal/admin/queue"
+	"oncelog/internal/admin/verify"
 	"oncelog/internal/outbox/relay"
+	"oncelog/protocol/report"
 )
 
 // Bench measures a cluster with loads on a new topic, which it then deletes.
@@ -55,4 +57,12 @@ func (a Admin) Redrive(
 	ctx context.Context, name string, o queue.RedriveOptions, out io.Writer,
 ) error {
 	return queue.Redrive(ctx, a.client, name, o, out)
+}
+
+// VerifyMirror compares the records of this cluster with those of its source.
+func (a Admin) VerifyMirror(
+	ctx context.Context, source Admin, progress func(done, total int64),
+) (report.MirrorComparison, error) {
+	return verify.Run(ctx,
+		verify.Options{Source: source.client, Mirror: a.client, Progress: progress})
 }

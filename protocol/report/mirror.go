@@ -109,3 +109,12 @@ type Promotion struct {
 	Damaged        []MirrorNote `json:"damaged,omitempty"` // the mirror itself has lost records
 	Denied         []MirrorNote `json:"denied,omitempty"`  // what the login could not read
 }
+
+// A MirrorComparison is the outcome of comparing all records of a mirror and its source.
+type MirrorComparison struct {
+	Partitions int   `json:"partitions"`
+	Records    int64 `json:"records"` // that are equal
+	// Later counts the offsets that were not compared, because they are not copied or committed.
+	Later    int64        `json:"laterOffsets"`
+	Problems []MirrorNote `json:"problems"` // the first of each partition
+}

@@ -142,8 +142,10 @@ internal/flex      ->
 internal/cgroup    ->
 internal/java      ->
 internal/admin     -> internal/admin/bench internal/admin/consume internal/admin/produce
+                      internal/admin/verify protocol/report
                       internal/admin/queue internal/kclient internal/outbox/relay protocol security
                       survey survey/health
+internal/admin/verify -> internal/kclient protocol/report survey
 internal/admin/bench -> internal/admin/consume internal/admin/produce internal/kclient
                       internal/prose internal/recordline survey
 internal/admin/consume -> internal/kclient internal/prose internal/recordline internal/sleep

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+
+	"oncelog/config"
+	"oncelog/internal/prose"
+	"oncelog/tools"
+)
+
+func mirrorVerifyCommand() command {
+	return command{
+		name:    "mirror verify",
+		usage:   "[flags] SOURCE",
+		summary: "compare every record of the source with the mirror's",
+		details: `A promotion compares the ends of the logs. This command reads all of both
+clusters, so it also finds a damaged disk, or records that the source has got
+back. Run it before a cutover, while the clients are still running.
+
+SOURCE is a file of client properties, such as that of mirror.source.config. The
+command reads the leaders, and needs READ on all topics of both clusters.
+
+The exit code is 1 if the mirror lacks a committed record, or has another one.
+
+Example:
+    oncelog mirror verify source.properties`,
+		setup: setupMirrorVerify,
+	}
+}
+
+func setupMirrorVerify(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	t.define(fs)
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		if len(args) != 1 {
+			return p.usageError("expected the file with the source's client properties")
+		}
+		source, err := openSource(args[0])
+		if err != nil {
+			return p.exit(err)
+		}
+		defer source.Close()
+		return p.untilSignal(&t, func(ctx context.Context, mirror tools.Admin) error {
+			bar := newProgress(p.stderr, "comparing")
+			r, err := mirror.VerifyMirror(ctx, source, bar.show)
+			bar.clear()
+			if err != nil {
+				return err
+			}
+			err = p.show(*asJSON, r, func(w io.Writer) {
+				printLine(w, "Found %s equal in %s. Left out %s, not copied or committed yet.",
+					prose.Count(r.Records, "record"), prose.Count(r.Partitions, "partition"),
+					prose.Count(r.Later, "later offset"))
+				for _, note := range r.Problems {
+					printLine(w, "Problem: %s", note.String())
+				}
+			})
+			if err == nil && len(r.Problems) > 0 {
+				return errUnhealthy
+			}
+			return err
+		})
+	}
+}
+
+func openSource(file string) (tools.Admin, error) {
+	values, err := config.ReadClientFile(file)
+	if err != nil {
+		return tools.Admin{}, err
+	}
+	if values[bootstrapKey] == "" {
+		return tools.Admin{}, fmt.Errorf("%s lacks %s", file, bootstrapKey)
+	}
+	return tools.NewAdmin(values)
+}

@@ -1,0 +1,138 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"oncelog/internal/kclient"
+	"oncelog/protocol/report"
+	"oncelog/survey"
+)
+
+// Options name both clusters.
+type Options struct {
+	Source, Mirror *kclient.Client
+	Progress       func(done, total int64) // in offsets
+}
+
+// Run compares the topics of the source's clients.
+func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) {
+	r.Problems = []report.MirrorNote{}
+	all, err := plan(ctx, o, &r)
+	if err != nil {
+		return r, err
+	}
+	var done, total int64
+	for _, c := range all {
+		total += c.end - c.start
+	}
+	for _, c := range all {
+		c.progress = func(offset int64) { o.Progress(done+offset-c.start, total) }
+		err := c.run(ctx)
+		if ctx.Err() != nil {
+			return r, ctx.Err()
+		}
+		if err != nil {
+			addProblem(&r, c.source.Partition, err)
+		}
+		done += c.end - c.start
+		r.Partitions++
+		r.Records += c.equal
+		*c = comparison{} // It holds the last responses.
+	}
+	return r, nil
+}
+
+func addProblem(r *report.MirrorComparison, p survey.TopicPartition, problem error) {
+	r.Problems = append(r.Problems, report.MirrorNote{
+		Topic: p.Topic, Partitions: []int32{p.Partition}, Text: problem.Error(),
+	})
+}
+
+// plan returns the comparisons, and notes the partitions that can have none.
+func plan(
+	ctx context.Context, o Options, r *report.MirrorComparison,
+) (all []*comparison, _ error) {
+	theirs, err := o.Source.Metadata(ctx, kclient.AllTopics())
+	if err != nil {
+		return nil, fmt.Errorf("the source: %w", err)
+	}
+	own, err := o.Mirror.Metadata(ctx, kclient.AllTopics())
+	if err != nil {
+		return nil, err
+	}
+	if own.ClusterID != nil && theirs.ClusterID != nil && *own.ClusterID == *theirs.ClusterID &&
+		maps.Equal(o.Source.Brokers, o.Mirror.Brokers) {
+		return nil, errors.New("the file names this cluster, and not its source")
+	}
+	var partitions []survey.TopicPartition
+	for _, t := range theirs.Topics {
+		if !t.IsInternal {
+			partitions = append(partitions, kclient.PartitionsOf(t)...)
+		}
+	}
+	if partitions == nil {
+		return nil, nil
+	}
+	b, err := readBounds(ctx, o, partitions)
+	if err != nil {
+		return nil, err
+	}
+	cluster := o.Source.NewCluster()
+	defer cluster.Close()
+	book := kclient.RuleBook{Cluster: cluster}
+	for _, p := range partitions {
+		rules, err := book.Rules(ctx, p.Topic)
+		if err == nil {
+			err = b.check(p)
+		}
+		if err != nil {
+			addProblem(r, p, err)
+			continue
+		}
+		c := newComparison(o, p)
+		c.compacted = rules.NeedsKey
+		c.start = b.start[p]
+		c.end = max(c.start, min(b.stable[p], b.copied[p]))
+		r.Later += max(b.end[p]-c.end, 0)
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+// bounds has offsets of the source, and the last stable ones of the mirror in copied.
+type bounds struct {
+	start, stable, end, copied map[survey.TopicPartition]int64
+}
+
+func readBounds(
+	ctx context.Context, o Options, partitions []survey.TopicPartition,
+) (b bounds, err error) {
+	b.start, err = o.Source.ListOffsets(ctx, partitions, kclient.Earliest, kclient.ReadUncommitted)
+	if err == nil {
+		b.stable, err = o.Source.ListOffsets(ctx, partitions, kclient.Latest, kclient.ReadCommitted)
+	}
+	if err == nil {
+		b.end, err = o.Source.ListOffsets(ctx, partitions, kclient.Latest, kclient.ReadUncommitted)
+	}
+	if err != nil {
+		return b, fmt.Errorf("the source: %w", err)
+	}
+	b.copied, err = o.Mirror.ListOffsets(ctx, partitions, kclient.Latest, kclient.ReadCommitted)
+	return b, err
+}
+
+func (b *bounds) check(p survey.TopicPartition) error {
+	_, hasStart := b.start[p]
+	_, hasStable := b.stable[p]
+	_, isCopied := b.copied[p]
+	switch {
+	case !hasStart || !hasStable:
+		return errors.New("it has no leader on the source")
+	case !isCopied:
+		return errors.New("the mirror lacks it, or has no leader for it")
+	}
+	return nil
+}

@@ -97,6 +97,11 @@ func PromotionSummary(p *report.Promotion) []string {
 		lines = append(lines, fmt.Sprintf("%s %s outside transactions.",
 			tense("Kept", "It would keep"), prose.Count(p.KeptOffsets, "later offset")))
 	}
+	if !p.SettingsRead.IsZero() {
+		lines = append(lines, fmt.Sprintf("The ACLs and settings are those of %s. Repeat any "+
+			"later change at once, such as a denial or a longer retention.",
+			clockTime(p.SettingsRead)))
+	}
 	for _, note := range p.Deleted {
 		lines = append(lines, note.String()+".")
 	}

@@ -100,6 +100,7 @@ type Promotion struct {
 	// After a forced promotion. Without a Cut, transactions may be torn.
 	Forced         bool         `json:"forced"`
 	Cut            time.Time    `json:"cut,omitzero"`
+	SettingsRead   time.Time    `json:"settingsRead,omitzero"` // and the ACLs, on the source
 	RemovedOffsets int64        `json:"removedOffsets"`
 	KeptOffsets    int64        `json:"keptOffsets"` // after the Cut, and outside transactions
 	Completed      int          `json:"completed"`   // transactions

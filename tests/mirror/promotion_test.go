@@ -101,7 +101,7 @@ func TestLowerSettingsAreNamed(t *testing.T) {
 	source.killAll()
 	mirror.cluster.Kill()
 	mirror.cluster.Start()
-	mirror.await("mirror promote --force", 0, named)
+	mirror.await("mirror promote --force", 0, named, `ACLs and settings are those of \d{4}-`)
 }
 
 func TestStoppedPartitionCostsNoOtherRecords(t *testing.T) {

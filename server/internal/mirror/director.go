@@ -320,6 +320,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	ready, _ := d.ledger.Ready.with(polled.nodes)
 	next.Ready = ready.beyond(polled)
 	next.Groups = d.inventory.groups
+	next.SettingsRead = latestOf(d.ledger.SettingsRead, d.inventory.time)
 	next.Offsets = d.ledger.Offsets
 	next.OffsetsRead = d.ledger.OffsetsRead
 	var undone []groupOffset

@@ -72,6 +72,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		d.rewindGroups(ctx, f.newRewind(polled.copies(), ends), &p, how.AcceptLoss)
 	}
+	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)

@@ -89,6 +89,8 @@ type ledger struct {
 	// if the next one is overdue. OffsetsRead is when the source has reported them.
 	Offsets     []groupOffset
 	OffsetsRead time.Time `json:",omitzero"`
+	// SettingsRead is when the ACLs and settings were last copied before Sample.
+	SettingsRead time.Time `json:",omitzero"`
 	// Heard is a time after Sample at which records were still copied, if the next one is overdue.
 	Heard time.Time `json:",omitzero"`
 	// Ready has the copies that have more than their logs. Their nodes may be down.

@@ -8,6 +8,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/prose"
+	"oncelog/survey"
 	"oncelog/tools"
 )
 
@@ -23,7 +24,7 @@ back. Run it before a cutover, while the clients are still running.
 SOURCE is a file of client properties, such as that of mirror.source.config. The
 command reads the leaders, and needs READ on all topics of both clusters.
 
-The exit code is 1 if the mirror lacks a committed record, or has another one.
+The exit code is 1 if the committed records differ, or the mirror has a problem.
 
 Example:
     oncelog mirror verify source.properties`,
@@ -51,6 +52,12 @@ func setupMirrorVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil {
 				return err
 			}
+			// A mirror that has stopped, or cannot see a topic, lacks what was not compared.
+			status, err := survey.DescribeMirror(ctx, mirror.Cluster())
+			if err != nil {
+				return err
+			}
+			r.Problems = append(r.Problems, status.Problems...)
 			err = p.show(*asJSON, r, func(w io.Writer) {
 				printLine(w, "Found %s equal in %s. Left out %s, not copied or committed yet.",
 					prose.Count(r.Records, "record"), prose.Count(r.Partitions, "partition"),

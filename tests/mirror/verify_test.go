@@ -58,6 +58,12 @@ func TestVerifyFindsOnlyAKeyThatNothingReplaces(t *testing.T) {
 	mirror.await("consume state", 0, "^a\nc\nb\n$")
 	mirror.run(verifyAgainst(source), 0, "Found 3 records equal in 1 partition")
 	mirror.run(verifyAgainst(mirror), 1, "names this cluster")
+
+	source.rewrite(withoutOffset(4))
+	must(t, cl.ProduceSync(t.Context(), &kgo.Record{Key: []byte("c")}).FirstErr())
+	write("d")
+	mirror.await("consume state", 0, "d\n$")
+	mirror.run(verifyAgainst(source), 1, "state-0: the mirror lacks the tombstone at offset 4")
 }
 
 func TestVerifyFindsADamagedBatch(t *testing.T) {
@@ -78,5 +84,19 @@ func TestVerifyFindsADamagedBatch(t *testing.T) {
 	defer file.Close()
 	_, err = file.WriteAt([]byte("damage"), 62)
 	must(t, err)
-	mirror.run(verifyAgainst(source), 1, "orders-0: on the mirror, at offset 0")
+	mirror.run(verifyAgainst(source), 1, "orders-0: on the mirror: .*crc")
+}
+
+func TestVerifyFindsARecordThatOnlyTheMirrorServes(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	for _, value := range []string{"a", "b", "c"} {
+		source.run("produce orders <"+value, 0)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	mirror.await("consume orders", 0, "c\n$")
+	source.rewrite(withoutOffset(1))
+	mirror.run("mirror verify "+writeFile(t, "bootstrap.servers="+source.clients()[0]), 1,
+		"orders-0: the source lacks the record at offset 1")
 }

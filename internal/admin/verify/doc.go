@@ -1,6 +1,7 @@
-// Package verify checks that a mirror has every committed record of its source.
+// Package verify checks that a mirror and its source have the same committed records.
 //
 // It reads both clusters as a client, one partition at a time, up to the end that both have. Each
-// cluster compacts and deletes by itself meanwhile. So a record may be missing if the source no
-// longer has it either, or if its topic is compacted and a later record has its key.
+// cluster compacts and deletes by itself meanwhile. So one may lack a record if the source has
+// deleted it since, or if its topic is compacted and a later record has its key. A tombstone may be
+// missing if no earlier value of its key is left.
 package verify

@@ -35,7 +35,7 @@ func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) 
 			return r, ctx.Err()
 		}
 		if err != nil {
-			addProblem(&r, c.source.Partition, err)
+			addProblem(&r, c.source.log.Partition, err)
 		}
 		done += c.end - c.start
 		r.Partitions++

@@ -141,6 +141,8 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
+		// After a slow pass, the next may be a minute away. Only that pass starts the guard.
+		d.schedule.hastenSettings()
 		return nil, err
 	}
 	if err := d.compareTopics(l); err != nil {

@@ -20,7 +20,7 @@ type schedule struct {
 
 func (s *schedule) copiesSettings(now time.Time) bool { return !now.Before(s.settingsDue) }
 
-// hastenSettings makes the settings due, because the source has other topics.
+// hastenSettings makes the settings due, because the source has other topics or describes none.
 func (s *schedule) hastenSettings() { s.settingsDue = time.Time{} }
 
 // afterSettings spends at most a twentieth of the time on the settings, unless they take seconds.

@@ -9,7 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const offsetsRetention = "offsets.retention.minutes"
+const (
+	offsetsRetention = "offsets.retention.minutes"
+	twoPhaseSetting  = "transaction.two.phase.commit.enable" // true counts as 1
+)
 
 // keepingSettings are the settings of brokers for which a lower value than the source's would drop
 // state or refuse a client. Each has what happens then.
@@ -19,13 +22,21 @@ var keepingSettings = map[string]string{
 	"transactional.id.expiration.ms": "idle transactional producers are forgotten sooner",
 	"transaction.max.timeout.ms":     "producers with a longer timeout are refused",
 	"offset.metadata.max.bytes":      "offsets with longer metadata are refused",
+	twoPhaseSetting:                  "producers of two-phase transactions are refused",
 }
 
 // ownSettings returns this node's values of keepingSettings.
 func (l *link) ownSettings() map[string]int64 {
 	values := map[string]int64{}
 	for name := range keepingSettings {
-		values[name] = l.node.Limit(name)
+		switch {
+		case name != twoPhaseSetting:
+			values[name] = l.node.Limit(name)
+		case l.node.Config().Bool(name):
+			values[name] = 1
+		default:
+			values[name] = 0
+		}
 	}
 	return values
 }
@@ -73,6 +84,9 @@ func highestSettings(brokers map[int32]map[string]string) map[string]int64 {
 		for name, text := range told {
 			if keepingSettings[name] != "" {
 				n, _ := strconv.ParseInt(text, 10, 64) // Another text counts as 0.
+				if text == "true" {
+					n = 1
+				}
 				values[name] = max(values[name], n)
 			}
 		}
@@ -99,8 +113,12 @@ func (c *nodeStates) lowerSettings(m *memory) notes {
 	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {
-			list.add("", -1, fmt.Sprintf("the setting %s=%d. It is %d here, so %s. Set it on "+
-				"every node", name, source[name], own, keepingSettings[name]))
+			values := fmt.Sprintf("%d. It is %d", source[name], own)
+			if name == twoPhaseSetting {
+				values = "true. It is false"
+			}
+			list.add("", -1, fmt.Sprintf("the setting %s=%s here, so %s. Set it on every node",
+				name, values, keepingSettings[name]))
 		}
 	}
 	return list

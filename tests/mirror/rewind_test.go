@@ -105,3 +105,17 @@ func TestKeepAllTakesNoOffsetFromAnIncompleteCopy(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) go back`)
 	mirror.run("consume state -g g", 0, "^unread\n$")
 }
+
+func TestForceNamesALateGroupAndADeletionThatItLacks(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	source.createTopics(1, "bad")
+	mirror.awaitCut(2)
+	source.rewrite(withoutRecordsOf(source, "bad"))
+	mirror.await("mirror", 1, "bad.*READ")
+	source.run("produce bad <x", 0)
+	source.run("topic trim orders --all --yes", 0)
+	source.run("kafka-consumer-groups --group late --topic orders --reset-offsets --execute "+
+		"--to-latest", 0)
+	mirror.await("mirror promote --force --accept-loss --dry-run", 0,
+		`first commit of 1 group \(late\)`, "orders-0: it still has records that the source has")
+}

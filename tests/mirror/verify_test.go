@@ -100,3 +100,16 @@ func TestVerifyFindsARecordThatOnlyTheMirrorServes(t *testing.T) {
 	mirror.run("mirror verify "+writeFile(t, "bootstrap.servers="+source.clients()[0]), 1,
 		"orders-0: the source lacks the record at offset 1")
 }
+
+func TestTransactionWithoutItsMarkerPreventsACutover(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("kafka-topics --create --topic state --config cleanup.policy=compact", 0)
+	source.run("produce state --key a --transaction <committed", 0)
+	source.run("produce state --key b <later", 0)
+	source.rewrite(withoutOffset(1))
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	const hanging = "state-0: a transaction has ended on the source"
+	mirror.await("mirror promote --dry-run", 1, hanging)
+	mirror.await(verifyAgainst(source), 1, hanging)
+}

@@ -87,6 +87,7 @@ func (f *fetcher) noteResponse(x *slot, p *kmsg.FetchResponseTopicPartition, now
 	defer f.copier.mu.Unlock()
 	x.sourceStart = p.LogStartOffset
 	x.sourceEnd = p.HighWatermark
+	x.sourceStable = p.LastStableOffset
 	x.heard = now
 	x.agreed = !x.isPartial()
 	// The end of a comparison does not show that the next batch can be copied.

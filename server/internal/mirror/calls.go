@@ -34,6 +34,7 @@ type call struct {
 	// The offsets that the source reports, to be compared with the copies.
 	Offsets []groupOffset `json:"offsets,omitempty"`
 	Rewind  rewind        `json:"rewind,omitempty"`
+	Late    bool          `json:"late,omitempty"` // with Rewind, asks for offsetTable.lateOffsets
 	// The index of an image with the ends of the logs.
 	Seal    int64           `json:"seal,omitempty"`
 	Status  bool            `json:"status,omitempty"`
@@ -127,7 +128,11 @@ type state struct {
 	Unkept       time.Time `json:"unkept,omitzero"`       // see partition.Mirror.UnkeptAt
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 
-	node int32 // the leader; set by collect
+	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
+	Hanging bool `json:"hanging,omitempty"`
+
+	sourceStable int64 // see progress; only on the leader
+	node         int32 // the leader; set by collect
 }
 
 // end returns the log end offset. The source has committed all of it, even if too few replicas
@@ -146,7 +151,7 @@ func (m *Mirror) Answer(ctx context.Context, _ *network.Request, c call) (a answ
 	case c.Offsets != nil:
 		m.compareOffsets(ctx, c.Offsets, &a)
 	case c.Rewind != nil:
-		m.findAhead(ctx, c.Rewind, &a)
+		m.findAhead(ctx, &c, &a)
 	case c.Scan != nil:
 		m.scan(ctx, c.Scan, &a)
 	case c.Seal > 0:

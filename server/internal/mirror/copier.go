@@ -72,6 +72,7 @@ type progress struct {
 	plain                  span       // see Mirror.findPlain
 	gaps                   *gapSearch // may be nil; it is replaced, and not changed
 	sourceStart, sourceEnd int64
+	sourceStable           int64     // its last stable offset
 	caughtUp               time.Time // when it last had every record, or else when it began
 	// current is when it was last caught up or empty. Later tombstones are the first that it can
 	// miss. It is zero if that is unknown.

@@ -132,6 +132,10 @@ func (c *cutover) checkInstalls() notes {
 
 func (c *cutover) checkTransactions() notes {
 	d := c.director
+	hanging := c.polled.unless(func(s *state) bool { return !s.Hanging }, hangingText)
+	if hanging != nil {
+		return hanging
+	}
 	open := c.polled.open()
 	c.plan.OpenTransactions = producersIn(open)
 	c.plan.Weaker = d.weaker(&ledger{Transactional: d.ledger.Transactional || open != nil})

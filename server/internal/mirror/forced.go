@@ -66,17 +66,31 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return "here its retention, " + tombstoneSetting + " or " + lagSetting +
 			" keeps more, until you change that"
 	})...)
+	p.Deleted = append(p.Deleted, untrimmed(polled.copies())...)
 	p.Damaged = remembered.damage(polled.im)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		d.rewindGroups(ctx, f.newRewind(polled.copies(), ends), &p, how.AcceptLoss)
+	} else if f.regroups && err == nil && p.Waiting == nil {
+		p.Denied = append(p.Denied, d.lateGroups(ctx, polled.copies(), ends)...)
 	}
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)
 	return p, decision{im: polled.im, ends: ends}, err
+}
+
+// untrimmed names the partitions of clients whose copy has not followed a deletion yet.
+func untrimmed(copies []copyState) (list notes) {
+	for _, c := range copies {
+		if c.state != nil && !cluster.IsInternal(c.topic) && c.Start < min(c.SourceStart, c.end()) {
+			list.add(c.topic, c.key.Index, `it still has records that the source has deleted, `+
+				`which its readers get unless you run "oncelog topic trim"`)
+		}
+	}
+	return list
 }
 
 // probe reports whether the source responds, and which partitions are written there.

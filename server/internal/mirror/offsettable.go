@@ -33,7 +33,8 @@ type storedOffset struct {
 	metadata  string
 	topicID   protocol.UUID // zero if the commit has none
 	// sampled is the offset that was committed below offsetTable.sampleEnd, or 0.
-	sampled int64
+	sampled   int64
+	isSampled bool
 }
 
 // An offsetTable holds the committed offsets in a partition of __consumer_offsets, or the states in
@@ -160,9 +161,11 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 func (t *offsetTable) commit(k offsetKey, o storedOffset, at int64) {
 	if old := t.committed[k]; old.topicID == o.topicID {
 		o.sampled = old.sampled
+		o.isSampled = old.isSampled
 	}
 	if at < t.sampleEnd {
 		o.sampled = o.offset
+		o.isSampled = true
 	}
 	t.committed[k] = o
 }

@@ -12,6 +12,10 @@ import (
 	"oncelog/server/internal/handler"
 )
 
+const hangingText = "a transaction has ended on the source, whose log lacks its marker. Here it " +
+	"would hold up consumers: delete its records on the source once they are read, and start " +
+	"a new mirror"
+
 // poll applies the director's limits, and reports the states of the partitions that this node
 // leads.
 func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
@@ -47,6 +51,12 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		if o.HW < o.End && s.Problem == "" && lacksReplicas(&t.Partitions[k.Index], replica) {
 			s.Problem = "too few of its replicas on the mirror are in sync, so the consistent " +
 				"point stands still and no promotion can end: start their nodes"
+		}
+		// The source's stable offset is at least its start, which the copy follows later.
+		s.Hanging = s.Agreed && s.ReadyEnd == 0 && o.HW >= s.SourceEnd &&
+			s.sourceStable > max(o.LSO, s.SourceStart) && s.sourceStable <= o.HW && !s.Stopped
+		if s.Hanging {
+			s.Problem = cmp.Or(s.Problem, hangingText)
 		}
 		if err := replica.Mirror().CheckRoom(); err != nil {
 			s.setStuck(err)
@@ -166,6 +176,7 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 	}
 	s.SourceStart = p.sourceStart
 	s.SourceEnd = p.sourceEnd
+	s.sourceStable = p.sourceStable
 	s.Lag = c.lagLocked(p)
 	if !p.heard.IsZero() {
 		s.Silence = time.Since(p.heard)

@@ -134,7 +134,7 @@ func (m *memory) postponements(im *cluster.Image, outcome func(time.Time) string
 				"and "+lagSetting+" keep all records")
 		default:
 			list.add(t.Name, -1, "the source keeps less of it than the mirror; "+
-				outcome(m.Postponed[id].Since))
+				outcome(m.Postponed[id].Since)+". New readers get the older records too")
 		}
 	}
 	return list

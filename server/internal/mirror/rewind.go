@@ -178,7 +178,8 @@ func (l *link) logLowered(offsets []groupOffset) {
 }
 
 // findAhead lists in States the partitions of the coordinators' topics that this node leads.
-func (m *Mirror) findAhead(ctx context.Context, r rewind, a *answer) {
+func (m *Mirror) findAhead(ctx context.Context, c *call, a *answer) {
+	r := c.Rewind
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	m.tables.Lock()
@@ -196,6 +197,8 @@ func (m *Mirror) findAhead(ctx context.Context, r rewind, a *answer) {
 		case err != nil:
 			s.Problem = readProblem(ctx, err)
 			s.Reading = ctx.Err() != nil
+		case c.Late:
+			a.Lowered = append(a.Lowered, table.lateOffsets()...)
 		case table.shares != nil:
 			a.Shares = append(a.Shares, r.lowerShares(im, k.Index, table.shares)...)
 		default:

@@ -57,3 +57,13 @@ func (r *Rewinder) Snapshots(
 	}
 	return records
 }
+
+// Untrusted returns the share partitions that have a start offset only by the other records.
+func (r *Rewinder) Untrusted() (keys []Key) {
+	for key, e := range r.machine.entries {
+		if start, has := r.trusted[key]; e.StartOffset >= 0 && (!has || start < 0) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}

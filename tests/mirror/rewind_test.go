@@ -116,6 +116,22 @@ func TestForceNamesALateGroupAndADeletionThatItLacks(t *testing.T) {
 	source.run("topic trim orders --all --yes", 0)
 	source.run("kafka-consumer-groups --group late --topic orders --reset-offsets --execute "+
 		"--to-latest", 0)
+	source.run("kafka-share-groups --group late2 --topic orders --reset-offsets --to-latest "+
+		"--execute", 0)
 	mirror.await("mirror promote --force --accept-loss --dry-run", 0,
-		`first commit of 1 group \(late\)`, "orders-0: it still has records that the source has")
+		`first commit of 2 groups \(late.*late2\)`,
+		"orders-0: it still has records that the source has")
+}
+
+func TestSourceThatIsPutBackTakesNoSettingFromAGroup(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	const group = "kafka-configs --entity-type groups --entity-name workers "
+	putBack := source.keepDisk()
+	source.run(group+"--alter --add-config share.auto.offset.reset=earliest", 0)
+	source.run("produce orders <c", 0)
+	mirror.await("consume orders", 0, "c\n$")
+	mirror.await(group+"--describe", 0, "reset=earliest")
+	putBack()
+	mirror.await("mirror", 1, "Not copied: changes of the settings of groups")
+	mirror.run(group+"--describe", 0, "reset=earliest")
 }

@@ -17,12 +17,14 @@ const (
 // keepingSettings are the settings of brokers for which a lower value than the source's would drop
 // state or refuse a client. Each has what happens then.
 var keepingSettings = map[string]string{
-	offsetsRetention:                 "the offsets of idle groups expire sooner",
-	"producer.id.expiration.ms":      "a late retry of a producer is written twice",
-	"transactional.id.expiration.ms": "idle transactional producers are forgotten sooner",
-	"transaction.max.timeout.ms":     "producers with a longer timeout are refused",
-	"offset.metadata.max.bytes":      "offsets with longer metadata are refused",
-	twoPhaseSetting:                  "producers of two-phase transactions are refused",
+	offsetsRetention:                       "the offsets of idle groups expire sooner",
+	"producer.id.expiration.ms":            "a late retry of a producer is written twice",
+	"transactional.id.expiration.ms":       "idle transactional producers are forgotten sooner",
+	"transaction.max.timeout.ms":           "producers with a longer timeout are refused",
+	"offset.metadata.max.bytes":            "offsets with longer metadata are refused",
+	"group.share.delivery.count.limit":     "share groups give up on a record sooner",
+	"group.share.max.delivery.count.limit": "a share group's own higher limit does not count",
+	twoPhaseSetting:                        "producers of two-phase transactions are refused",
 }
 
 // ownSettings returns this node's values of keepingSettings.

@@ -16,15 +16,14 @@ import (
 func (d *director) lateGroups(
 	ctx context.Context, copies []copyState, ends map[string][]cluster.MirrorCut,
 ) (list notes) {
-	var commits []logBounds
+	commits := rewind{}
 	for _, c := range copies {
-		if c.topic == cluster.ConsumerOffsets {
-			commits = append(commits,
+		if hasPositions(c.topic) {
+			commits[c.topic] = append(commits[c.topic],
 				logBounds{End: c.end(), Sampled: ends[c.topic][c.key.Index].End})
 		}
 	}
-	request := call{Rewind: rewind{cluster.ConsumerOffsets: commits}, Late: true}
-	all := d.link.collect(ctx, request, scanTimeout+pollTimeout)
+	all := d.link.collect(ctx, call{Rewind: commits, Late: true}, scanTimeout+pollTimeout)
 	var names []string
 	for _, a := range all.nodes {
 		names = append(names, groupsOf(a.Lowered)...)
@@ -39,7 +38,7 @@ func (d *director) lateGroups(
 			outcome))
 	}
 	if slices.ContainsFunc(all.copies(), func(c copyState) bool {
-		return c.topic == cluster.ConsumerOffsets && (c.state == nil || c.Problem != "")
+		return hasPositions(c.topic) && (c.state == nil || c.Problem != "")
 	}) {
 		list.add("", -1, "Not all groups were checked. One that has first committed after that "+
 			"point begins "+outcome)
@@ -49,12 +48,19 @@ func (d *director) lateGroups(
 
 // lateOffsets returns an offset of each group that lacks some below the sample's end.
 func (t *offsetTable) lateOffsets() (late []groupOffset) {
-	seen := map[string]bool{}
+	groups := map[string]bool{}
 	for k, o := range t.committed {
-		if !o.isSampled && !seen[k.group] {
-			seen[k.group] = true
-			late = append(late, groupOffset{Group: []byte(k.group)})
+		if !o.isSampled {
+			groups[k.group] = true
 		}
+	}
+	if t.shares != nil {
+		for _, k := range t.shares.Untrusted() {
+			groups[k.Group] = true
+		}
+	}
+	for name := range groups {
+		late = append(late, groupOffset{Group: []byte(name)})
 	}
 	return late
 }

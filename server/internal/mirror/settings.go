@@ -155,6 +155,7 @@ func (d *director) readSettings(
 	}
 	if err == nil {
 		change.Groups, err = c.changedGroups()
+		c.withholdGroups(change.Groups)
 	}
 	if err == nil {
 		change.Next.Access, err = c.access(old.Access)
@@ -339,4 +340,20 @@ func (c *settingsCopy) lacksRight(what string, code int16, right string) {
 		reason = "the login lacks " + right
 	}
 	c.found.notCopied.add("", -1, what+": "+reason)
+}
+
+// withholdGroups leaves the groups their present settings while the source may have been put back.
+// Without one of them, a share group could skip records.
+func (c *settingsCopy) withholdGroups(changed map[string]map[string]string) {
+	im := c.link.node.Image()
+	hasOwn := func(group string) bool {
+		return len(im.Config(kmsg.ConfigResourceTypeGroupConfig, group)) > 0
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(changed)), hasOwn) || c.hasAllRecords() {
+		return
+	}
+	maps.DeleteFunc(changed, func(group string, _ map[string]string) bool { return hasOwn(group) })
+	c.found.withheld = true
+	c.found.notCopied.add("", -1, "changes of the settings of groups, until the source is known "+
+		"to have all records that were copied")
 }

@@ -119,7 +119,7 @@ func TestForceNamesALateGroupAndADeletionThatItLacks(t *testing.T) {
 	source.run("kafka-share-groups --group late2 --topic orders --reset-offsets --to-latest "+
 		"--execute", 0)
 	mirror.await("mirror promote --force --accept-loss --dry-run", 0,
-		`first commit of 2 groups \(late.*late2\)`,
+		`2 groups \(late.*late2\) began to read`,
 		"orders-0: it still has records that the source has")
 }
 
@@ -134,4 +134,14 @@ func TestSourceThatIsPutBackTakesNoSettingFromAGroup(t *testing.T) {
 	putBack()
 	mirror.await("mirror", 1, "Not copied: changes of the settings of groups")
 	mirror.run(group+"--describe", 0, "reset=earliest")
+}
+
+func TestForceSaysThatCommitsWereNotCopied(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	source.rewrite(withoutRecordsOf(source, "__consumer_offsets"))
+	mirror.await("mirror", 1, "__consumer_offsets.*READ")
+	source.killAll()
+	mirror.run("mirror promote --force", 1, "return the groups to their offsets")
+	mirror.run("mirror promote --force --accept-loss", 0,
+		"__consumer_offsets.*a group that began since then may skip records")
 }

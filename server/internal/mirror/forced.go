@@ -75,6 +75,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	} else if f.regroups && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, d.lateGroups(ctx, polled.copies(), ends)...)
 	}
+	p.Denied = append(p.Denied, uncopiedCommits(polled.copies())...)
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
 	p.SourceAnswers = answers
 	p.Written = written
@@ -304,7 +305,7 @@ func (f *forcing) endOf(c copyState) int64 {
 			Text: "it lacks records below the consistent point; if that lasts, only " +
 				"--keep-all can promote"}}
 	case cluster.IsInternal(c.topic):
-		f.regroups = f.regroups || c.end() > end
+		f.regroups = f.regroups || c.end() > end || c.Stopped && hasPositions(c.topic)
 	default:
 		first := max(end, min(c.Start, c.end()))
 		// No group's offset is beyond the point, so later records outside transactions can stay.

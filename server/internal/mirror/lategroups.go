@@ -3,7 +3,9 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
@@ -11,6 +13,27 @@ import (
 
 // A group whose first commit follows the consistent point has no offset afterwards. No offset can
 // be given to it: it may have begun anywhere, and its results after the point are removed.
+
+const maySkip = "may skip records: set its offsets before it starts"
+
+// uncopiedCommits names the logs of the groups' positions that have stopped, or have heard from the
+// source much earlier than others. The mirror cannot know the groups that began since.
+func uncopiedCommits(copies []copyState) (list notes) {
+	latest := time.Duration(math.MaxInt64)
+	for _, c := range copies {
+		if c.state != nil && c.Silence > 0 {
+			latest = min(latest, c.Silence)
+		}
+	}
+	for _, c := range copies {
+		if hasPositions(c.topic) && c.state != nil &&
+			(c.Stopped || c.Silence-maxPointLag > latest) {
+			list.add(c.topic, c.key.Index,
+				"its copy has stopped, so a group that began since then "+maySkip)
+		}
+	}
+	return list
+}
 
 // lateGroups names those groups. ends has the logs after the promotion.
 func (d *director) lateGroups(
@@ -30,27 +53,23 @@ func (d *director) lateGroups(
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	const outcome = "where its auto.offset.reset says, and may skip records: set its offsets " +
-		"before it starts"
 	if names != nil {
-		list.add("", -1, fmt.Sprintf("The first commit of %s (%.500s) in some partition follows "+
-			"that point. Each begins %s", prose.Count(len(names), "group"), prose.Abridge(names),
-			outcome))
+		list.add("", -1, fmt.Sprintf("After that point, %s (%.500s) began to read a partition or "+
+			"moved back. Each %s", prose.Count(len(names), "group"), prose.Abridge(names), maySkip))
 	}
 	if slices.ContainsFunc(all.copies(), func(c copyState) bool {
 		return hasPositions(c.topic) && (c.state == nil || c.Problem != "")
 	}) {
-		list.add("", -1, "Not all groups were checked. One that has first committed after that "+
-			"point begins "+outcome)
+		list.add("", -1, "Not all groups were checked. One that began after that point "+maySkip)
 	}
 	return list
 }
 
-// lateOffsets returns an offset of each group that lacks some below the sample's end.
+// lateOffsets returns an offset of each group that has begun or moved back after the sample.
 func (t *offsetTable) lateOffsets() (late []groupOffset) {
 	groups := map[string]bool{}
 	for k, o := range t.committed {
-		if !o.isSampled {
+		if !o.isSampled || o.offset < o.sampled {
 			groups[k.group] = true
 		}
 	}

@@ -137,6 +137,7 @@ internal/connection -> security/sasl security/tlsconfig
 internal/diskwatch -> internal/vfs
 internal/docstest  ->
 internal/enroll    -> protocol
+internal/nodekey   ->
 internal/fetch     -> network partition log protocol
 internal/flex      ->
 internal/cgroup    ->

@@ -24,7 +24,7 @@ type Passwords struct {
 	servers     []*Server
 	hasher      hasher
 	key         []byte
-	verified    cache[[]byte] // by user: a keyed digest of the credential and its password
+	verified    cache[[]byte] // by stored key: a keyed digest of that and its password
 }
 
 // NewPasswords accepts the SCRAM users of credentials and the PLAIN users of servers.
@@ -44,27 +44,29 @@ func (p *Passwords) Check(ctx context.Context, user, password string) (bool, err
 		}
 	}
 	hashes := [...]scramHash{scramHashes[ScramSHA256], scramHashes[ScramSHA512]}
-	var stored [len(hashes)]Credential
-	var digests [len(hashes)][]byte
-	verified, _ := p.verified.get(user)
+	var stored [len(hashes)][]Credential
+	digest := func(c Credential) []byte { return expand(p.key, 32, string(c.StoredKey), password) }
 	for i, hash := range hashes {
-		stored[i] = decoy(p.credentials, hash, user)
+		stored[i] = []Credential{decoy(p.credentials, hash, user)}
 		if c, ok := p.credentials.Scram(user, hash.mechanism); ok {
-			stored[i] = c
+			stored[i] = withPrevious(p.credentials, user, hash.mechanism, c)
 		}
-		digests[i] = expand(p.key, 32, string(stored[i].StoredKey), password)
-		if hmac.Equal(digests[i], verified) {
-			return true, nil
+		for _, c := range stored[i] {
+			if verified, _ := p.verified.get(string(c.StoredKey)); hmac.Equal(digest(c), verified) {
+				return true, nil
+			}
 		}
 	}
 	for i, hash := range hashes {
-		derived, err := p.hasher.derive(ctx, hash, password, stored[i])
+		derived, err := p.hasher.derive(ctx, hash, password, stored[i][0])
 		if err != nil {
 			return false, err
 		}
-		if hmac.Equal(derived.StoredKey, stored[i].StoredKey) {
-			p.verified.put(user, digests[i])
-			return true, nil
+		for _, c := range stored[i] {
+			if hmac.Equal(derived.StoredKey, c.StoredKey) {
+				p.verified.put(string(c.StoredKey), digest(c))
+				return true, nil
+			}
 		}
 	}
 	return false, nil

@@ -54,9 +54,9 @@ type scramServer struct {
 type scramLogin struct {
 	conversation *scram.ServerConversation
 	hash         scramHash
-	credential   Credential
-	transcript   string // the first two messages, as the proof covers them
-	doubled      string // the final message up to the proof, with the client's nonce twice
+	credentials  []Credential // the first is that of the conversation
+	transcript   string       // the first two messages, as the proof covers them
+	doubled      string       // the final message up to the proof, with the client's nonce twice
 	identity     Identity
 	denied       error // if set, the peer got a decoy, and fails with this error at the proof
 }
@@ -84,7 +84,10 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 		} else {
 			l.denied = wrongPassword(name, false)
 		}
-		l.credential = c
+		l.credentials = []Credential{c}
+		if !byToken && l.denied == nil {
+			l.credentials = withPrevious(s.credentials, name, s.hash.mechanism, c)
+		}
 		return c.stored(), nil
 	})
 	if err != nil {
@@ -152,14 +155,38 @@ func (l *scramLogin) finish(_ context.Context, message string) (outcome, error) 
 // verify checks the proof. librdkafka before 2.6.1 repeats its nonce, which the library refuses.
 // That one form is checked here. Its proof still covers the server's nonce, so it cannot be reused.
 func (l *scramLogin) verify(message string) (reply string, valid bool) {
-	encoded, doubled := strings.CutPrefix(message, l.doubled+",p=")
-	if !doubled {
+	if !strings.HasPrefix(message, l.doubled+",p=") {
 		reply, err := l.conversation.Step(message)
-		return reply, err == nil && l.conversation.Valid()
+		if err == nil && l.conversation.Valid() {
+			l.noteProved(l.credentials[0])
+			return reply, true
+		}
+		// The library has checked the nonce and the binding before the proof.
+		if reply != scram.ErrInvalidProof || len(l.credentials) == 1 {
+			return reply, false
+		}
 	}
+	proof := strings.LastIndex(message, ",p=")
+	for _, c := range l.credentials {
+		reply, valid = l.verifyProof(c, message[:proof], message[proof+len(",p="):])
+		if valid {
+			l.noteProved(c)
+			break
+		}
+	}
+	return reply, valid
+}
+
+func (l *scramLogin) noteProved(c Credential) {
+	if !l.identity.Token {
+		l.identity.StoredKey = string(c.StoredKey)
+	}
+}
+
+func (l *scramLogin) verifyProof(c Credential, final, encoded string) (reply string, valid bool) {
 	sign := func(key []byte) []byte {
 		mac := hmac.New(l.hash.new, key)
-		mac.Write([]byte(l.transcript + "," + l.doubled))
+		mac.Write([]byte(l.transcript + "," + final))
 		return mac.Sum(nil)
 	}
 	digest := l.hash.new()
@@ -167,11 +194,11 @@ func (l *scramLogin) verify(message string) (reply string, valid bool) {
 	if err != nil || len(proof) != digest.Size() {
 		return "", false
 	}
-	clientKey := sign(l.credential.StoredKey)
+	clientKey := sign(c.StoredKey)
 	subtle.XORBytes(clientKey, clientKey, proof)
 	digest.Write(clientKey)
-	if !hmac.Equal(digest.Sum(nil), l.credential.StoredKey) {
+	if !hmac.Equal(digest.Sum(nil), c.StoredKey) {
 		return scram.ErrInvalidProof, false
 	}
-	return "v=" + base64.StdEncoding.EncodeToString(sign(l.credential.ServerKey)), true
+	return "v=" + base64.StdEncoding.EncodeToString(sign(c.ServerKey)), true
 }

@@ -57,11 +57,30 @@ type Credentials interface {
 	Seed() []byte
 }
 
+// Overlaps is implemented by Credentials whose users may have two passwords.
+type Overlaps interface {
+	// PreviousScram returns a credential that is still valid. It has the salt and the iterations
+	// of the current one.
+	PreviousScram(user string, mechanism int8) (Credential, bool)
+}
+
+// withPrevious returns a user's current credential, and then any other that is valid.
+func withPrevious(all Credentials, user string, mechanism int8, current Credential) []Credential {
+	if overlaps, ok := all.(Overlaps); ok {
+		if previous, ok := overlaps.PreviousScram(user, mechanism); ok {
+			return []Credential{current, previous}
+		}
+	}
+	return []Credential{current}
+}
+
 // Identity is the result of a login.
 type Identity struct {
 	User   string    // without "User:"
 	Expiry time.Time // zero if the credential does not expire
 	Token  bool      // the credential is a delegation token
+
+	StoredKey string // of the SCRAM password that the user has proved, if any
 }
 
 // Exchange is the server's side of one login. It is not safe for concurrent use.

@@ -101,7 +101,7 @@ func jaas(mechanism, options string) string {
 		strings.ToLower(mechanism), jaasKey, loginModules[mechanism], options)
 }
 
-func serveAll(users *store) *Server {
+func serveAll(users Credentials) *Server {
 	return must(NewServer(load("PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
 		unsecuredKey+"=true", jaas(Plain, `user_pat="s3cret" user_empty=""`)), "L", users, quiet))
 }
@@ -246,10 +246,12 @@ func TestScram(t *testing.T) {
 			`username="a,b=é" password=s3cret2`:               {},
 			`username="a,b=é" password=s3cret tokenauth=true`: {},
 			"username=pat password=s3cret":                    {},
-			"tokenauth=true username=id" + mac:                {"owner", expiry, true},
-			"tokenauth=true username=id password=s3cret":      {},
-			"tokenauth=true username=old" + mac:               {},
-			"username=id" + mac:                               {},
+			"tokenauth=true username=id" + mac: {
+				User: "owner", Expiry: expiry, Token: true,
+			},
+			"tokenauth=true username=id password=s3cret": {},
+			"tokenauth=true username=old" + mac:          {},
+			"username=id" + mac:                          {},
 		} {
 			w := &wire{server: s}
 			message := ""
@@ -257,6 +259,10 @@ func TestScram(t *testing.T) {
 				message = invalid + mechanism
 			}
 			expectError(t, options, w.login(mechanism, options), message)
+			if want.User != "" && !want.Token {
+				stored, _ := users.Scram(want.User, scramHashes[mechanism].mechanism)
+				want.StoredKey = string(stored.StoredKey)
+			}
 			if w.Identity() != want || w.steps != 4 {
 				t.Errorf("%s: %+v after %d messages", options, w.Identity(), w.steps)
 			}

@@ -65,6 +65,8 @@ type conn struct {
 
 	intendedUntil time.Time // end of the last wait that the client asked for; owned by the writer
 
+	credential atomic.Pointer[Credential] // nil unless the login has one
+
 	inflight   atomic.Int32 // exchanges queued or held by the writer
 	unanswered atomic.Int32 // requests decoded, and without a response so far
 	lastActive atomic.Int64 // clock time of the last transfer, or of the start of a write

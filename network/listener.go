@@ -1,6 +1,7 @@
 package network
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 	"strconv"
@@ -25,6 +26,12 @@ type Listener struct {
 	SASL       *SASL          // nil means no login
 	KeepOpen   bool           // a client that speaks plaintext skips TLS and SASL, and is anonymous
 	Enrolls    bool           // see Options.Enroll
+
+	// Anonymous, if not nil, is the credential of the clients that KeepOpen admits.
+	Anonymous Credential
+	// AcceptNode takes the place of SASL if the handshake has chosen an application protocol. A
+	// nil identity lets the peer only open a stream, with an empty principal.
+	AcceptNode func(*tls.Conn) (*Identity, error)
 
 	closeOnce sync.Once
 }

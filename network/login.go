@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net"
 	"strings"
 	"syscall"
+
+	"oncelog/protocol"
 )
 
 var errNotTLS = errors.New(
@@ -34,15 +37,10 @@ func (c *conn) authenticate() error {
 	case serve != nil:
 		c.handOver(serve, &streamConn{Conn: c.socket, buffered: head[sizeLen:]})
 		err = errStopReading
-	case open:
+	case open && c.adopt(l.Anonymous) == nil:
 		c.session.Principal = anonymous
 	default:
-		if l.TLS != nil {
-			err = c.handshakeTLS()
-		}
-		if err == nil && l.SASL != nil {
-			err = c.firstLogin()
-		}
+		err = c.logInByListener()
 	}
 	if !disarm() && err != errStopReading {
 		err = context.Cause(ctx)
@@ -64,6 +62,82 @@ func (c *conn) authenticate() error {
 		c.noteLoginFailure(err)
 	}
 	return errStopReading
+}
+
+func (c *conn) logInByListener() error {
+	l := c.session.Listener
+	c.credential.Store(nil)
+	if l.TLS != nil {
+		if err := c.handshakeTLS(); err != nil {
+			return err
+		}
+		if l.AcceptNode != nil && c.tls.ConnectionState().NegotiatedProtocol != "" {
+			return c.logInNode()
+		}
+	}
+	if l.SASL != nil {
+		return c.firstLogin()
+	}
+	return nil
+}
+
+var errUnknownNode = errors.New("the peer's key is not that of a node of this cluster")
+
+// logInNode serves a stranger within the limits of a login.
+func (c *conn) logInNode() error {
+	c.session.Principal = ""
+	id, err := c.session.Listener.AcceptNode(c.tls.Conn)
+	if err != nil {
+		return err
+	}
+	if id != nil {
+		c.session.Principal = id.Principal
+		return c.adopt(id.Credential)
+	}
+	var magic [sizeLen]byte
+	if _, err := io.ReadFull(c.tls, magic[:]); err != nil {
+		return err
+	}
+	if string(magic[:]) != protocol.StreamMagic || !c.session.Listener.Controller {
+		return errUnknownNode
+	}
+	c.handOver(c.stream, c.tls)
+	return errStopReading
+}
+
+var errWithdrawn = errors.New("the credential has been withdrawn")
+
+// adopt stores a credential before it checks it, so that no withdrawal can miss the connection.
+func (c *conn) adopt(credential Credential) error {
+	if credential == nil {
+		c.credential.Store(nil)
+		return nil
+	}
+	c.credential.Store(&credential)
+	if !credential.Valid() {
+		return errWithdrawn
+	}
+	return nil
+}
+
+// CloseWithdrawn closes the connections whose credentials are no longer valid.
+func (s *Service) CloseWithdrawn() {
+	for _, c := range s.conns.all() {
+		if credential := c.credential.Load(); credential != nil && !(*credential).Valid() {
+			c.close()
+		}
+	}
+}
+
+// Credentials yields the credentials of the open connections, each with the client's address.
+func (s *Service) Credentials() iter.Seq2[Credential, string] {
+	return func(yield func(Credential, string) bool) {
+		for _, c := range s.conns.all() {
+			if credential := c.credential.Load(); credential != nil && !yield(*credential, c.ip) {
+				return
+			}
+		}
+	}
 }
 
 // tlsHandshake is the first byte of a TLS connection. As a frame it would mean 352 MiB.

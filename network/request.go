@@ -29,6 +29,7 @@ type Session struct {
 	Principal       string
 	Mechanism       string // of SASL, if any
 	DelegationToken bool   // the client logged in with a delegation token
+	Forwarder       string // the principal that has forwarded the request, if any
 
 	inProcess, forwarded bool
 	caller               context.Context // of [Service.CallAs]; otherwise nil
@@ -70,6 +71,7 @@ func (r *Request) Forwarded(h protocol.RequestHeader, body kmsg.Request, client 
 	client.LocalAddr = r.Session.LocalAddr
 	client.RemoteAddr = r.Session.RemoteAddr
 	client.forwarded = true
+	client.Forwarder = r.Session.Principal
 	return &Request{
 		Header: h, Body: body, Session: &client,
 		Size: r.Size, Received: r.Received, shared: r.shared,

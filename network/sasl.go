@@ -122,7 +122,10 @@ func (c *conn) logIn(r *Request) error {
 		}
 		if id != nil {
 			c.startSession(id, again)
-			return nil
+			if c.login.LoggedIn != nil {
+				c.login.LoggedIn(id.Credential, c.ip)
+			}
+			return c.adopt(id.Credential)
 		}
 	}
 }

@@ -13,7 +13,9 @@ func TestRequestKeepsTheLoginUnderWhichItWasRead(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		start := func(_ string, again bool) LoginStep {
 			return func(context.Context, []byte) ([]byte, *Identity, *LoginFailure) {
-				return nil, &Identity{"User:a", !again, time.Hour}, nil
+				return nil, &Identity{
+					Principal: "User:a", DelegationToken: !again, Lifetime: time.Hour,
+				}, nil
 			}
 		}
 		sasl := &SASL{Mechanisms: []string{"M"}, MaxFrameBytes: 1 << 10, Start: start}

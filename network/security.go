@@ -34,6 +34,14 @@ type Identity struct {
 	Principal       string
 	DelegationToken bool
 	Lifetime        time.Duration // of the session; 0 means that it does not end
+	Credential      Credential    // may be nil
+}
+
+// A Credential is what a connection has logged in with. Once it is not valid,
+// [Service.CloseWithdrawn] closes the connection.
+type Credential interface {
+	// Valid is called concurrently, and must not block.
+	Valid() bool
 }
 
 // A LoginFailure is a refused login.
@@ -47,6 +55,9 @@ type LoginOptions struct {
 	Timeout      time.Duration // connections.max.login.ms
 	FailureDelay time.Duration // connection.failed.authentication.delay.ms
 	MaxPending   int           // max.unauthenticated.connections
+
+	// LoggedIn, if not nil, is called for each SASL login, with the client's address.
+	LoggedIn func(Credential, string)
 
 	// ErrorResponse returns the response, or nil, that fails a whole request with a code.
 	ErrorResponse func(req kmsg.Request, code int16) kmsg.Response

@@ -99,6 +99,23 @@ func (k *Keyring) First() string {
 	return k.first
 }
 
+// Derive returns a secret for another purpose from each key, and first that of the key which
+// encrypts. That one is nil if no key does.
+func (k *Keyring) Derive(purpose string) [][]byte {
+	secrets := [][]byte{nil}
+	if k == nil {
+		return secrets
+	}
+	for id, key := range k.keys {
+		if id == k.first {
+			secrets[0] = derive(key, purpose)
+		} else {
+			secrets = append(secrets, derive(key, purpose))
+		}
+	}
+	return secrets
+}
+
 // Check returns an error unless k has the key with an id, or that is "".
 func (k *Keyring) Check(id string) error {
 	if id == "" || k != nil && k.keys[id] != nil {

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -152,6 +153,24 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 func WritePrivateFile(fsys FS, name string, data []byte) error {
 	if err := replaceFile(fsys, name, data, 0o640); err != nil {
 		return err
+	}
+	return fsys.SyncDir(filepath.Dir(name))
+}
+
+// WriteFileShared is like WriteFileAtomic, but takes a mode and allows concurrent writers.
+func WriteFileShared(fsys FS, name string, data []byte, mode fs.FileMode) error {
+	temporary := name + "." + rand.Text()[:8] + ".tmp"
+	f, err := fsys.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(data, 0)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = fsys.Rename(temporary, name)
+	}
+	if err != nil {
+		return errors.Join(err, fsys.Remove(temporary))
 	}
 	return fsys.SyncDir(filepath.Dir(name))
 }

@@ -42,6 +42,26 @@ func ReadIdentity(files ...string) (*Identity, error) {
 	return &Identity{chains[0]}, nil
 }
 
+// ParseIdentity is like ReadIdentity, for the contents of one file.
+func ParseIdentity(data []byte) (*Identity, error) {
+	var s store
+	if err := s.decode(data, passwords{}); err != nil {
+		return nil, err
+	}
+	chains, err := s.chains()
+	if err != nil {
+		return nil, err
+	}
+	return &Identity{chains[0]}, nil
+}
+
+// ParseTrusted returns the certificates in the contents of an unencrypted truststore.
+func ParseTrusted(data []byte) ([]*x509.Certificate, error) {
+	s := store{trust: true}
+	err := s.decode(data, passwords{})
+	return s.certs, err
+}
+
 // ReadTrusted returns the certificates of an unencrypted truststore as standard PEM.
 func ReadTrusted(file string) ([]byte, error) {
 	s := store{trust: true}
@@ -91,9 +111,36 @@ func NewAuthority(name string, validity time.Duration) (*Identity, error) {
 func (id *Identity) Issue(
 	subject pkix.Name, hosts []string, validity time.Duration,
 ) (*Identity, error) {
-	if leaf := id.Certificate.Leaf; !leaf.IsCA {
-		return nil, fmt.Errorf("%q is not a certificate authority", subjectOf(leaf))
+	if err := id.checkAuthority(); err != nil {
+		return nil, err
 	}
+	return create(leafTemplate(subject, hosts), id, validity)
+}
+
+// NewSelfSigned is like Issue, without an authority.
+func NewSelfSigned(subject pkix.Name, hosts []string, validity time.Duration) (*Identity, error) {
+	return create(leafTemplate(subject, hosts), nil, validity)
+}
+
+// Certify returns a chain for the key, the subject and the names of another certificate, as PEM.
+func (id *Identity) Certify(request *x509.Certificate, validity time.Duration) ([]byte, error) {
+	if err := id.checkAuthority(); err != nil {
+		return nil, err
+	}
+	template := leafTemplate(request.Subject, request.DNSNames)
+	template.IPAddresses = request.IPAddresses
+	c, err := sign(template, request.PublicKey, id.Certificate, validity)
+	return (&Identity{c}).CertPEM(), err
+}
+
+func (id *Identity) checkAuthority() error {
+	if leaf := id.Certificate.Leaf; !leaf.IsCA {
+		return fmt.Errorf("%q is not a certificate authority", subjectOf(leaf))
+	}
+	return nil
+}
+
+func leafTemplate(subject pkix.Name, hosts []string) *x509.Certificate {
 	template := &x509.Certificate{
 		Subject: subject, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -105,7 +152,7 @@ func (id *Identity) Issue(
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	return create(template, id, validity)
+	return template
 }
 
 // create generates a key and its certificate, which is self-signed if issuer is nil.
@@ -116,28 +163,37 @@ func create(
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
-	template.NotBefore = now.Add(min(validity, 0) - backdating)
-	template.NotAfter = now.Add(validity)
-	template.BasicConstraintsValid = true
 	parent := tls.Certificate{Leaf: template, PrivateKey: key}
 	if issuer != nil {
 		parent = issuer.Certificate
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent.Leaf, key.Public(),
-		parent.PrivateKey)
+	c, err := sign(template, key.Public(), parent, validity)
 	if err != nil {
 		return nil, err
 	}
-	c := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+	c.PrivateKey = key
+	return &Identity{c}, nil
+}
+
+// sign returns the chain of a public key.
+func sign(
+	template *x509.Certificate, public any, parent tls.Certificate, validity time.Duration,
+) (c tls.Certificate, err error) {
+	now := time.Now()
+	template.NotBefore = now.Add(min(validity, 0) - backdating)
+	template.NotAfter = now.Add(validity)
+	template.BasicConstraintsValid = true
+	der, err := x509.CreateCertificate(rand.Reader, template, parent.Leaf, public,
+		parent.PrivateKey)
+	if err != nil {
+		return c, err
+	}
+	c.Certificate = [][]byte{der}
 	if !issuedBy(parent.Leaf, parent.Leaf) {
 		c.Certificate = append(c.Certificate, parent.Certificate...)
 	}
 	c.Leaf, err = x509.ParseCertificate(der)
-	if err != nil {
-		return nil, err
-	}
-	return &Identity{c}, nil
+	return c, err
 }
 
 // CertPEM returns the certificate chain, leaf first.

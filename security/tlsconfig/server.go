@@ -155,6 +155,31 @@ func (s *Server) Update(cfg *config.Broker) error {
 	return err
 }
 
+// Reload reads the files at once. The caller knows that they are complete.
+func (s *Server) Reload() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	snap, err := s.settings.read()
+	if err != nil {
+		return err
+	}
+	s.checked = snap.digest
+	return s.reloadLocked(time.Now())
+}
+
+// Certificates returns the chains that the listener presents, and the authorities that it trusts.
+func (s *Server) Certificates() (all []*x509.Certificate) {
+	m := s.refresh()
+	for _, chain := range m.config.Certificates {
+		for _, der := range chain.Certificate {
+			if c, err := x509.ParseCertificate(der); err == nil {
+				all = append(all, c)
+			}
+		}
+	}
+	return append(all, m.trusted...)
+}
+
 // refresh returns the current material, after rereading the files if that is due.
 func (s *Server) refresh() *material {
 	if !s.mu.TryLock() {

@@ -39,6 +39,8 @@ func belongsToNodes(rec record) bool {
 	switch rec := rec.(type) {
 	case levelRecord, intentions, Mirror, brokerRecord, RemoteLog, Bucket, restores:
 		return true
+	case *Security: // A backup has the one of Image.WithSecurity instead.
+		return rec.Nodes != nil || rec.Shared
 	case featureRecord:
 		return rec.name == KRaftVersion
 	case configRecord:
@@ -50,8 +52,23 @@ func belongsToNodes(rec record) bool {
 // NextProducerID returns an id above all that have been issued.
 func (im *Image) NextProducerID() int64 { return im.nextProducerID }
 
-// DecodeBackup reverses [Image.EncodeBackup] and [Image.EncodeSettings].
-func DecodeBackup(data []byte) (*Image, error) { return decodeSnapshot(data) }
+// DecodeBackup reverses [Image.EncodeBackup] and [Image.EncodeSettings], apart from the policy.
+func DecodeBackup(data []byte) (*Image, error) {
+	im, err := decodeSnapshot(data)
+	if err != nil {
+		return nil, err
+	}
+	return im.WithSecurity(nil), nil
+}
+
+// DecodeSecurity returns the policy in a backup, or nil if its cluster had none. It has no nodes.
+func DecodeSecurity(data []byte) (*Security, error) {
+	im, err := decodeSnapshot(data)
+	if err != nil {
+		return nil, err
+	}
+	return im.security, nil
+}
 
 // Restore creates the metadata of a single node in the empty o.Dir. Topics and producer ids come
 // from a, their tiers from logs, and everything else from a backup.

@@ -115,6 +115,9 @@ func (c *Controller) Unregister(
 		wasVoter, err = c.voting.forget(ctx, req.BrokerID)
 	}
 	if err == nil {
+		err = c.withdrawForgotten(ctx, req.BrokerID)
+	}
+	if err == nil {
 		err = c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
 			if _, err := check(d); err != nil {
 				return nil, err

@@ -13,6 +13,7 @@ import (
 
 	"oncelog/cluster/quorum"
 	"oncelog/internal/prose"
+	"oncelog/protocol"
 	"oncelog/protocol/report"
 )
 
@@ -52,6 +53,12 @@ type Admission struct {
 	Replace    bool `json:"replace"`    // the node may take the ID of a dead node
 	Controller bool `json:"controller"` // the node can become a voter
 	DryRun     bool `json:"dryRun"`
+
+	// Key is the node's own, for a cluster with a Security. With Rekey, the node is a member that
+	// keeps its data.
+	Key       *NodeKey      `json:"key,omitempty"`
+	Rekey     bool          `json:"rekey,omitempty"`
+	Directory protocol.UUID `json:"directory,omitzero"` // with Rekey; zero before its first start
 }
 
 // Admit reserves an ID for a node that joins, and returns the ID.
@@ -130,6 +137,9 @@ func (d *decider) nodeIDs() (ids []int32) {
 		ids = union(ids, []int32{b.ID})
 	}
 	for _, n := range d.im.intentions.Nodes {
+		ids = union(ids, []int32{n.ID})
+	}
+	for _, n := range d.im.Security().Nodes { // Each key belongs to a node that can be removed.
 		ids = union(ids, []int32{n.ID})
 	}
 	for t := range d.im.Topics() {
@@ -230,21 +240,21 @@ func (d *decider) checkLeaving(in intentions, id int32, op string) error {
 	return nil
 }
 
-func (d *decider) provision(p Provision) (records []record, err error) {
+// provision has no effect on a cluster with a policy, whose users no node's start may change.
+func (d *decider) provision(p Provision) ([]record, error) {
+	if d.im.security != nil {
+		return nil, nil
+	}
+	return d.provide(p)
+}
+
+func (d *decider) provide(p Provision) (records []record, err error) {
 	a, err := DecodeAccess(p.Access)
 	if err != nil {
 		return nil, reject(kerr.InvalidRequest, "%v", err)
 	}
 	if p.Revoke != "" {
-		records = d.im.revokeLogins()
-		if in := d.im.intentions; in.Invitations != nil {
-			for _, inv := range in.Invitations {
-				in = in.changeInvitation(inv.ID, func(inv *report.Invitation) {
-					inv.Revoked = true
-				})
-			}
-			records = append(records, in)
-		}
+		records = append(d.im.revokeLogins(), d.im.revokeInvitations()...)
 		if u := treeValue[*ScramUser](d.im.credentials, []byte(p.Revoke)); u != nil {
 			for mechanism := range u.Credentials {
 				records = append(records, credentialRecord{u.Name, mechanism, nil})

@@ -51,7 +51,8 @@ func (c *Controller) runCommand(
 		return 0, c.RevokeInvitation(ctx, cmd.Invitation.ID)
 	case report.OpAdmit:
 		return c.Admit(ctx, Admission{
-			cmd.Node, cmd.Name, cmd.Invitation, cmd.Replace, cmd.Controller, cmd.DryRun,
+			Node: cmd.Node, Address: cmd.Name, Invitation: cmd.Invitation, Replace: cmd.Replace,
+			Controller: cmd.Controller, DryRun: cmd.DryRun,
 		})
 	case report.OpProvision:
 		return 0, c.Provision(ctx, Provision{cmd.Access, cmd.Revoke})

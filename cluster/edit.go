@@ -89,6 +89,10 @@ func (e *edit) replay(rec record) error {
 		e.im.bucket = rec
 	case restores:
 		e.im.restores = rec
+	case *Security:
+		e.im.security = rec
+	case Overlap:
+		e.im.overlaps = e.im.overlaps.with(rec)
 	case RemoteLog:
 		e.replayRemoteLog(rec)
 	case featureRecord:
@@ -313,7 +317,13 @@ func (im *Image) records() []record {
 	for l := range im.RemoteLogs() {
 		rs = append(rs, *l)
 	}
+	if im.security != nil {
+		rs = append(rs, im.security)
+	}
 	rs = append(rs, im.Access().records()...)
+	for _, o := range im.overlaps { // A later credential would end its overlap.
+		rs = append(rs, o)
+	}
 	if im.nextProducerID > 0 {
 		rs = append(rs, producerIDsRecord{-1, -1, im.nextProducerID})
 	}

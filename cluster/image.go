@@ -36,6 +36,8 @@ type Image struct {
 	mirror         Mirror
 	bucket         Bucket
 	restores       restores
+	security       *Security // may be nil
+	overlaps       overlaps
 	remote         *iradix.Tree // topic id and partition -> *RemoteLog
 	features       map[string]int16
 	disabled       []string // sorted names of the features that were set to level 0

@@ -12,7 +12,7 @@ import (
 // A release before level 1 cannot move replicas, and knows only static voters that are brokers. The
 // first operation that needs more writes a level record, which such a release refuses to replay.
 // Until then, a cluster can return to it. Level 2 adds the intentions in the same way, level 3 the
-// bucket, and level 4 its histories.
+// bucket, level 4 its histories, and level 5 the security policy.
 
 // levelRecord raises the level of the metadata.
 type levelRecord struct{ level int16 }
@@ -21,7 +21,7 @@ func (l levelRecord) encode(w *writer) { w.plain(keyLevel, func() { w.Int16(l.le
 
 func (r *reader) level() record {
 	level := r.Int16()
-	if level < 1 || level > quorum.HistoryLevel {
+	if level < 1 || level > quorum.SecurityLevel {
 		r.failNewer("level", level)
 	}
 	return levelRecord{level}

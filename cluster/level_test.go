@@ -26,7 +26,7 @@ func TestTheLevelIsWrittenOnceAllNodesSupportIt(t *testing.T) {
 	if records, err := d.requireLevel(); err != nil || records != nil {
 		t.Errorf("after a snapshot: got %v, %v; want no record", records, err)
 	}
-	if _, _, err := decodeEntry(encodeEntry(1, []record{levelRecord{5}})); err == nil {
+	if _, _, err := decodeEntry(encodeEntry(1, []record{levelRecord{6}})); err == nil {
 		t.Error("the level of a later release was accepted")
 	}
 }

@@ -277,6 +277,7 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 	in := d.im.intentions
 	log := m.c.options.Logger
 	changed := false
+	var removed []int32
 	var holding []report.Wait
 	defer m.holding.Store(&holding)
 	for _, n := range d.members() {
@@ -288,8 +289,10 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 	for _, n := range d.im.intentions.Nodes {
 		member, isMember := d.member(n.ID)
 		holds := n.leaves() && m.holdsSegments(d.im, n)
+		// A node with a key is a super user, so it stays listed until it starts or is removed.
+		isOverdue := d.now.Sub(n.Since) > joinTimeout && d.im.Security().Node(n.ID) == nil
 		switch {
-		case n.State == report.NodeJoining && (isMember || d.now.Sub(n.Since) > joinTimeout):
+		case n.State == report.NodeJoining && (isMember || isOverdue):
 			in = in.with(nodeState{ID: n.ID})
 			changed = true
 		case !n.leaves() || d.im.HoldsReplicas(n.ID):
@@ -306,6 +309,7 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 				disk = unknownDisk
 			}
 			in = in.retire(n.ID, disk)
+			removed = append(removed, n.ID)
 			changed = true
 			if b := d.im.Broker(n.ID); b != nil {
 				records = append(records, removeBrokerRecord{b.ID, b.Epoch})
@@ -315,7 +319,7 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 	if !changed {
 		return nil
 	}
-	return append(records, in)
+	return slices.Concat(records, d.withdraw(removed...), []record{in})
 }
 
 // HoldsReplicas reports whether any replica is assigned to a node.

@@ -76,6 +76,7 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 		Dial: o.Dial, RequestTimeout: timeout("controller.quorum.request.timeout.ms"),
 		Failed: c.fail, Logger: o.Logger, SuspicionTimeout: suspicion, Examine: o.Examine,
 		Dynamic: func() bool { return c.Image().dynamic() }, Prepare: c.prepareChange,
+		Unwanted:   func(id int32) bool { return c.Image().RemovedBeforeStart(id) },
 		Retired:    func(id protocol.UUID) bool { return c.Image().retiredDirectory(id) },
 		Barred:     func(n quorum.Node) bool { return c.Image().retired(n) },
 		Membership: o.Membership, CheckVacant: c.checkVacant,

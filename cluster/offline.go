@@ -1,6 +1,15 @@
 package cluster
 
-import "oncelog/cluster/raftstore"
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/hashicorp/go-hclog"
+
+	"oncelog/cluster/quorum"
+	"oncelog/cluster/raftstore"
+	"oncelog/protocol"
+)
 
 // DamageError reports a damaged or missing file that prevents reading the complete metadata.
 type DamageError = raftstore.DamageError
@@ -28,4 +37,18 @@ func Verify(dir string) (im *Image, warnings []string, err error) {
 		return nil, nil, err
 	}
 	return machine.publisher.image.Load(), warnings, nil
+}
+
+// ReadDirectory returns the id by which the quorum knows the stopped member with the metadata in
+// dir, or zero if that has never started.
+func ReadDirectory(dir string) (id protocol.UUID, _ error) {
+	if found, err := HasMetadata(dir); !found {
+		return id, err
+	}
+	store, err := raftstore.OpenMember(dir, slog.New(slog.DiscardHandler), hclog.NewNullLogger())
+	if err != nil {
+		return id, err
+	}
+	id, err = quorum.StoredDirectory(store)
+	return id, errors.Join(err, store.Close())
 }

@@ -42,6 +42,8 @@ const (
 	keyRemoteLog  recordKey = 10006
 	keyRestores   recordKey = 10007
 	keyEpoch      recordKey = 10008
+	keySecurity   recordKey = 10009
+	keyOverlap    recordKey = 10010
 )
 
 // The payload versions that are not 0.
@@ -114,6 +116,10 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = readJSON[Bucket](r, "bucket:")
 	case keyRestores:
 		rec = readJSON[restores](r, "restores:")
+	case keySecurity:
+		rec = new(readJSON[Security](r, "security:"))
+	case keyOverlap:
+		rec = readJSON[Overlap](r, "overlap:")
 	case keyEpoch:
 		rec = epochRecord{r.ID(), r.Int32(), r.Int32()}
 	case keyRemoteLog:

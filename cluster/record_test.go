@@ -163,6 +163,7 @@ func FuzzEntry(f *testing.F) {
 	for _, r := range sampleRecords() {
 		f.Add(encodeEntry(1, []record{r}))
 	}
+	f.Add(encodeEntry(1, []record{samplePolicy(), Overlap{User: "anna"}}))
 	f.Add([]byte{entryVersion, 1, 0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		term, records, err := decodeEntry(data)

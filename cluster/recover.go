@@ -165,6 +165,14 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 			if !slices.Contains(r.Lost, rec.broker.ID) {
 				records = append(records, rec)
 			}
+		case *Security:
+			next := *rec
+			next.Version += skippedEpochs // A survivor may have cached a later version.
+			if r.Drill {
+				next.Branch = fmt.Sprint(next.Version)
+			}
+			records = append(records, &next)
+			records = append(records, next.withdraw(r.Lost...)...)
 		case topicRecord:
 			rec.partitions = slices.Clone(rec.partitions)
 			for i := range rec.partitions {

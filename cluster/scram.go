@@ -82,6 +82,11 @@ func (r *reader) credential() credentialRecord {
 }
 
 func (e *edit) replayCredential(rec credentialRecord) error {
+	if rec.credential == nil {
+		e.im.overlaps = e.im.overlaps.withoutMechanism(rec.user, rec.mechanism)
+	} else {
+		e.im.overlaps = e.im.overlaps.without(rec.user)
+	}
 	next := &ScramUser{Name: rec.user, Credentials: map[int8]ScramCredential{}}
 	if v, ok := e.credentials.Get([]byte(rec.user)); ok {
 		next.Credentials = maps.Clone(v.(*ScramUser).Credentials)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"encoding/base64"
@@ -100,4 +101,25 @@ func newCredential(mechanism int8, fields map[string]string) (*ScramCredential, 
 		u.SaltedPassword, err = pbkdf2.Key(hash, password, u.Salt, int(u.Iterations), hash().Size())
 	}
 	return deriveCredential(u), err
+}
+
+// NewScramCredential returns the credential of a password for one mechanism and salt.
+func NewScramCredential(mechanism int8, password string, salt []byte) ScramCredential {
+	return ScramCredential{Salt: salt, Iterations: minScramIterations}.of(mechanism, password)
+}
+
+// of returns the credential of another password with the same salt and iterations.
+func (c ScramCredential) of(mechanism int8, password string) ScramCredential {
+	hash := scramHash(mechanism)
+	// Only FIPS mode refuses some salts, and the result then matches no password.
+	salted, _ := pbkdf2.Key(hash, password, c.Salt, int(c.Iterations), hash().Size())
+	return *deriveCredential(&kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		Mechanism: mechanism, Iterations: c.Iterations, Salt: c.Salt, SaltedPassword: salted,
+	})
+}
+
+// HasPassword reports whether a password is the user's by ScramSHA512. It takes milliseconds.
+func (u *ScramUser) HasPassword(password string) bool {
+	c, has := u.Credentials[ScramSHA512]
+	return has && bytes.Equal(c.of(ScramSHA512, password).StoredKey, c.StoredKey)
 }

@@ -138,6 +138,9 @@ func (c *Controller) UnregisterController(
 			err = nil
 		}
 		err = storageError(err)
+		if err == nil {
+			err = c.withdrawForgotten(ctx, id)
+		}
 	}
 	resp := req.ResponseKind().(*kmsg.UnregisterControllerResponse)
 	resp.ErrorMessage = new("")

@@ -24,8 +24,11 @@ const ManagedLevel = 2
 // BucketLevel is the level whose metadata may describe a bucket.
 const BucketLevel = 3
 
-// HistoryLevel is the level of this release, whose bucket has histories.
+// HistoryLevel is the level whose bucket has histories.
 const HistoryLevel = 4
+
+// SecurityLevel is the level of this release, whose metadata may hold a security policy.
+const SecurityLevel = 5
 
 const (
 	handshakeVersion = 1
@@ -51,6 +54,9 @@ type hello struct {
 	// Unaware means that the caller has not read a refusal with status.InUse. So it may have
 	// stopped long ago.
 	Unaware bool `json:"unaware,omitempty"`
+	// Stranger means that the caller does not know the callee's key; see strangers.go.
+	Stranger bool     `json:"stranger,omitempty"`
+	Proofs   [][]byte `json:"proofs,omitempty"` // of From.Applied, for a disk without keys
 }
 
 // A refusal is a peer's reason for closing a stream.
@@ -157,6 +163,9 @@ func (m *Member) open(
 	if err != nil {
 		return nil, peer, err
 	}
+	if s, ok := conn.(Stranger); ok {
+		return nil, peer, m.tellStranger(ctx, s)
+	}
 	conn, err = m.streams.track(conn)
 	if err != nil {
 		return nil, peer, err
@@ -167,6 +176,9 @@ func (m *Member) open(
 	h.From = m.status()
 	h.From.Seen = m.sightingOf(h.To)
 	h.Unaware = !m.toldInUse.Load()
+	if m.opts.Keyless != nil && !m.opts.Keyless() {
+		h.Proofs = m.proofsOf(h.From.Applied)
+	}
 	_, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h))
 	if err == nil {
 		err = readMessage(conn, &peer)
@@ -175,6 +187,9 @@ func (m *Member) open(
 		err = errNoAnswer
 	} else if err == nil {
 		err = peer.refused(&h)
+	}
+	if err == refusal(ErrUnknownKey.Error()) {
+		m.noteStranger(&peer)
 	}
 	if err == nil || peer.InUse {
 		m.toldInUse.Store(peer.InUse)
@@ -196,6 +211,8 @@ func (s *status) refused(h *hello) error {
 	switch {
 	case s.Refusal == "":
 		return nil
+	case s.Refusal == ErrUnknownKey.Error():
+		return refusal(s.Refusal)
 	case s.NodeID >= 0 && s.NodeID != h.To && h.To != anyNode:
 		return misdirection(s.Refusal)
 	case s.NodeID >= 0 && s.Level < Level && !h.From.listed() &&
@@ -265,20 +282,31 @@ func (m *Member) Accept(ctx context.Context, socket net.Conn, denied error) {
 // answer returns this node's status for the sender of h. Raft's first message makes this node join
 // the sender's quorum.
 func (m *Member) answer(h *hello, denied error) status {
-	if denied != nil {
+	if denied != nil && denied != ErrUnknownKey {
 		return denial(denied)
 	}
-	if m.obeys(h.From.GivenUp) {
+	if denied == nil && m.obeys(h.From.GivenUp) {
 		m.noteExpulsion(ErrGivenUp)
 	}
+	if denied == nil && h.Stranger || denied != nil && m.isProven(h) {
+		m.noteStranger(&h.From)
+	}
+	if h.Stranger {
+		return status{identity: identity{NodeID: -1}, Refusal: "the call ends here", Retry: true}
+	}
 	own := m.status()
-	if m.opts.Retired(h.From.Directory) || isGivenUp(own.GivenUp, h.From.Directory) {
+	// A caller with a valid login learns that from the controller, whose image is current.
+	unwanted := denied != nil && m.opts.Unwanted != nil && m.opts.Unwanted(h.From.NodeID)
+	if unwanted || m.opts.Retired(h.From.Directory) || isGivenUp(own.GivenUp, h.From.Directory) {
 		if m.memory.get().Drill {
 			return status{identity: identity{NodeID: -1}, Refusal: "a drill runs here", Retry: true}
 		}
 		removed := denial(ErrRemoved)
 		removed.GivenUp = own.GivenUp
 		return removed
+	}
+	if denied != nil {
+		return m.denyStranger(h, &own)
 	}
 	if h.Probe {
 		m.noteProbe(h, &own)

@@ -80,7 +80,10 @@ func TestJudge(t *testing.T) {
 // Whatever a caller sends, an accepted one has an identity, and the answer can be read back.
 func FuzzHello(f *testing.F) {
 	f.Add(appendMessage(nil,
-		hello{handshakeVersion, testStatus(2), 1, protocol.UUID{1}, false, true, false, false}))
+		hello{
+			Version: handshakeVersion, From: testStatus(2), To: 1, Directory: protocol.UUID{1},
+			Probe: true,
+		}))
 	f.Add(appendMessage(nil, hello{Version: handshakeVersion, From: testStatus(7)}))
 	f.Add([]byte("\xff\xff{"))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -103,7 +103,8 @@ func (m *Member) hasHeardAll() bool {
 	}
 	for _, n := range m.config().nodes {
 		_, err := m.watched(n.ID)
-		awaited := err == errNotDialed || err != nil && m.Address(n.ID) == ""
+		awaited := err == errNotDialed || err != nil && m.Address(n.ID) == "" ||
+			m.opts.Keyless != nil && m.opts.Keyless() && mayRefuse(err)
 		if _, used := err.(inUse); n.ID != m.self.NodeID && (used || awaited && !late) {
 			return false
 		}

@@ -31,6 +31,17 @@ func (id identity) store(s raft.StableStore) error {
 	return s.Set(identityKey, data)
 }
 
+// StoredDirectory returns the [Node.Directory] in a node's store, or zero if it has none.
+func StoredDirectory(s raft.StableStore) (protocol.UUID, error) {
+	var id identity
+	data, _ := s.Get(identityKey) // A missing key is an error.
+	if len(data) == 0 {
+		return id.Directory, nil
+	}
+	err := json.Unmarshal(data, &id)
+	return id.Directory, err
+}
+
 // loadIdentity returns the stored identity, or stores a new one.
 func loadIdentity(o *Options, voters []int32) (id identity, err error) {
 	joined, err := raft.HasExistingState(o.Log, o.Stable, o.Snapshots)

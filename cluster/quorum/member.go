@@ -56,6 +56,8 @@ type Options struct {
 	Prepare func(ctx context.Context, dynamic bool) error
 	// Retired, if not nil, reports whether the node with a [Node.Directory] has been removed.
 	Retired func(directory protocol.UUID) bool
+	// Unwanted, if not nil, reports whether a node with an id was removed before its first start.
+	Unwanted func(id int32) bool
 	// Barred reports whether the leader must not make a node a voter. The default is Retired.
 	Barred func(Node) bool
 	// CheckVacant, if not nil, returns an error if a member may still run, although a node with its
@@ -85,6 +87,11 @@ type Membership struct {
 
 	// Joining is called before the stores first belong to a quorum, and by each later Open.
 	Joining func() error
+	// Secrets, if not nil, returns those that this node shares with its cluster's earlier disks.
+	// Keyless, if not nil, reports whether its own disk knows no keys of nodes; see strangers.go.
+	Secrets func() [][]byte
+	Keyless func() bool
+
 	// DialAddress is like Options.Dial. Probe only opens a TCP connection and closes it.
 	DialAddress func(ctx context.Context, address string) (net.Conn, error)
 	Probe       func(ctx context.Context, address string) error

@@ -199,10 +199,13 @@ func (s *Stopped) Inquire(ctx context.Context, n Node) (Answer, error) {
 		return none, err
 	}
 	defer conn.Close()
+	if stranger, ok := conn.(Stranger); ok {
+		return none, stranger.Why
+	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	// An earlier release takes this for an offer, which it drops.
 	h := hello{Version: handshakeVersion, To: n.ID, Offer: true, Probe: true, From: status{
-		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: HistoryLevel,
+		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: SecurityLevel,
 		Dynamic: true, Address: s.opts.Address, Applied: s.memory.applied(),
 	}}
 	var peer status
@@ -213,7 +216,7 @@ func (s *Stopped) Inquire(ctx context.Context, n Node) (Answer, error) {
 	switch {
 	case err != nil:
 		return none, err
-	case peer.NodeID < 0:
+	case peer.NodeID < 0, peer.Refusal == ErrUnknownKey.Error():
 		return none, refusal(peer.Refusal)
 	case peer.NodeID != n.ID || peer.Directory != n.directory:
 		return none, errors.New("a node with another disk answers there")

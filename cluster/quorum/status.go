@@ -65,7 +65,7 @@ func (m *Member) status() status {
 	s := status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: o.ClusterID(), Leader: m.Leader(),
 		Members: map[int32]protocol.UUID{}, Pulse: m.assessment.Load().pulse,
-		Campaign: m.campaign.Load(), Level: HistoryLevel, Dynamic: c.dynamic || o.Dynamic(),
+		Campaign: m.campaign.Load(), Level: SecurityLevel, Dynamic: c.dynamic || o.Dynamic(),
 		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
 		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
 		BrokerAddress: o.BrokerAddress, Applied: r.Applied, Gap: m.openGap(), WentBack: r.WentBack,

@@ -49,7 +49,7 @@ var commandLineTests = []struct {
 	{args: "help all", stdout: "oncelog secure renew"},
 	{args: "-b host:1", code: 2, stderr: "needs a command"},
 	{args: "topic craete", code: 2, stderr: "did you mean topic create?"},
-	{args: "version --json", stdout: `"dataFormat": 9`},
+	{args: "version --json", stdout: `"dataFormat": 10`},
 	{args: "config check - --json", stdout: `"key": "num.partitions"`},
 	{args: "cluster replace three", code: 2, stderr: `"three" is not a node id`},
 	{args: "cluster --set listeners=PLAINTEXT://:0", code: 1, stderr: "pass --bootstrap-server"},

@@ -20,7 +20,7 @@ var version = "v0.6.0-dev"
 var commit string
 
 // dataFormat is the newest data directory format; see docs/compatibility.md.
-const dataFormat = 9
+const dataFormat = 10
 
 var versionCommand = command{
 	name:    "version",

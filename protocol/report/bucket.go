@@ -16,6 +16,7 @@ const KindBucketCall Kind = "bucket-call"
 const (
 	BackupFull     = "full"      // upload again what is not tiered, even to another bucket
 	BackupTakeOver = "take-over" // the same
+	BackupCatalog  = "catalog"   // no backup: wait until the bucket has the present metadata
 )
 
 // BucketStatus is the state of a cluster's backups and tiers.

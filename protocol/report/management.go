@@ -111,7 +111,7 @@ const (
 	OpRevoke   = "revoke"
 	OpPromote  = "promote" // returns a Promotion; a broker handles it
 	// OpBackup requests a backup, and returns the time after which it begins; a broker handles it.
-	// Name may be BackupFull or BackupTakeOver.
+	// Name may be BackupFull, BackupTakeOver or BackupCatalog.
 	OpBackup = "backup"
 	// OpRestore begins the restore of a topic, and returns a TopicRestore; a broker handles it.
 	OpRestore = "restore"

@@ -138,6 +138,8 @@ internal/diskwatch -> internal/vfs
 internal/docstest  ->
 internal/enroll    -> protocol
 internal/nodekey   ->
+internal/credentials -> cluster security/tlsconfig protocol/report internal/nodekey
+                      internal/objstore internal/sleep internal/vfs
 internal/fetch     -> network partition log protocol
 internal/flex      ->
 internal/cgroup    ->

@@ -152,6 +152,7 @@ func TestSingleOrClusterIsChosenOnce(t *testing.T) {
 	allowed := strings.Fields(`
 		server/server.go server/quorumstate.go cluster/controller.go
 		config cmd/broker doctor/host inspect security/setup server/check.go server/datadirs.go
+		internal/credentials internal/member survey/security.go
 		partition`) // the choice; settings and commands; files that only a cluster needs
 	fset, files := tree(t)
 	for _, f := range files {

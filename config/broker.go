@@ -218,6 +218,14 @@ func (b *Broker) IsSet(name string) bool { return b.get(name).source != Default 
 // Source returns where the value comes from.
 func (b *Broker) Source(name string) Source { return b.get(name).source }
 
+// Static returns the values of the static layer by key. Unlike Describe, it hides no secret.
+func (b *Broker) Static() map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, b.static)
+	maps.Copy(all, b.extra)
+	return all
+}
+
 // Extra returns, sorted, the configured keys that BrokerDefs does not list: listener-prefixed keys,
 // unknown keys, and internal and Oncelog-specific keys that were set dynamically.
 func (b *Broker) Extra() []string {

@@ -38,6 +38,7 @@ type Facts struct {
 	Management   report.Management
 	Mirror       report.Mirror
 	Bucket       report.BucketStatus
+	Security     []report.Security
 	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
 	ControllerOnly bool
 	// Refusal goes with Stopped. It is why the node's directory blocks its start, or "".
@@ -83,6 +84,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	wg.Go(func() { f.askController(ctx, c) })
 	wg.Go(func() { f.Mirror, _ = survey.DescribeMirror(ctx, c) })
 	wg.Go(func() { f.Bucket, _ = survey.DescribeBucket(ctx, c) })
+	wg.Go(func() { f.Security = survey.DescribeSecurity(ctx, c) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {

@@ -37,8 +37,8 @@ type Finding struct {
 // checks are in the order of the output.
 var checks = []string{
 	"nodes", "quorum", "address", "links", "records", "disk", "budget", "fsync", "clock", "files",
-	"cpu", "memory", "versions", "features", "clients", "topics", "moves", "balancer", "mirror",
-	"backup",
+	"cpu", "memory", "versions", "features", "clients", "security", "topics", "moves", "balancer",
+	"mirror", "backup",
 }
 
 // A Result has the findings, the worst first.
@@ -96,6 +96,7 @@ func Judge(f Facts) Result {
 		judgeFeatures(r.on("features", AllNodes), f.Features)
 		judgeClients(r.on("clients", AllNodes), f.Clients)
 	}
+	judgeSecurity(r, f)
 	judgeQuorum(r, f)
 	judgeMoves(r.on("moves", AllNodes), f)
 	judgeBalancer(r.on("balancer", AllNodes), &f.Management)

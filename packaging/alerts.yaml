@@ -225,6 +225,15 @@ groups:
             {{ $value | humanizeDuration }} remain. Then new connections fail.
           runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcertificateexpiring
 
+      - alert: OncelogAuthorityExpiring
+        expr: (oncelog_tls_authority_expiry_timestamp_seconds > 0) - time() < 180 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate authority of {{ $labels.instance }} expires soon"
+          description: >-
+            {{ $value | humanizeDuration }} remain to give every client a new one.
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogauthorityexpiring
+
       - alert: OncelogCertificateNotReloaded
         expr: oncelog_tls_reload_failing == 1
         for: 10m

@@ -177,6 +177,15 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_tls_authority_expiry_timestamp_seconds{job="bad"}', values: 9000000x10}
+      - {series: 'oncelog_tls_authority_expiry_timestamp_seconds{job="good"}', values: 20000000x10}
+      - {series: 'oncelog_tls_authority_expiry_timestamp_seconds{job="none"}', values: 0x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogAuthorityExpiring",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_tls_reload_failing{job="bad"}', values: 1x15}
       - {series: 'oncelog_tls_reload_failing{job="good"}', values: 1 0x14}
     promql_expr_test:

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/nodekey"
 	"oncelog/protocol"
 )
 
@@ -109,6 +110,6 @@ func isRefusal(err error) bool {
 	return op != nil && op.Op == "remote error" || errors.Is(err, errNotAuthorized) ||
 		errors.As(err, new(*tls.CertificateVerificationError)) ||
 		errors.As(err, new(tls.RecordHeaderError)) ||
-		errors.Is(err, kerr.SaslAuthenticationFailed) ||
+		errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, nodekey.ErrRefused) ||
 		errors.Is(err, kerr.UnsupportedSaslMechanism)
 }

@@ -4,15 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/config"
+	"oncelog/internal/credentials"
+	"oncelog/internal/nodekey"
 	"oncelog/protocol"
 	"oncelog/security/login"
 )
@@ -24,6 +29,9 @@ type Dialer struct {
 	ClientID string
 	// Open makes it dial controller listeners in plaintext, whatever their protocol.
 	Open bool
+
+	// Credentials, if not nil, are those of a node that "oncelog secure" has set up.
+	Credentials *credentials.Store
 
 	// ClusterID returns "" while it is unknown. Only connections to a given node require it.
 	ClusterID func() string
@@ -89,11 +97,70 @@ func (d *Dialer) Greet(ctx context.Context, conn net.Conn, id int32) error {
 func (d *Dialer) Connect(
 	ctx context.Context, e cluster.Endpoint,
 ) (conn net.Conn, lifetime time.Duration, err error) {
-	conn, err = d.Dial(ctx, "tcp", net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+	conn, lifetime, err = d.connect(ctx, e)
+	if err != nil && conn != nil {
+		conn.Close()
+		return nil, 0, err
+	}
+	return conn, lifetime, err
+}
+
+// ConnectQuorum is like Connect, for a stream of the quorum. That also serves a node whose key is
+// refused, to tell it why. For a callee whose key is unknown, it may return a quorum.Stranger.
+func (d *Dialer) ConnectQuorum(ctx context.Context, e cluster.Endpoint) (net.Conn, error) {
+	conn, _, err := d.connect(ctx, e)
+	if errors.Is(err, nodekey.ErrRefused) {
+		return conn, nil
+	}
+	if errors.Is(err, nodekey.ErrStranger) && conn != nil {
+		return quorum.Stranger{Conn: conn, Why: err}, nil
+	}
+	// A listener without TLS hangs up. Its disk may be from before the cluster was secured.
+	if c := d.Credentials; c != nil && c.UsesKey() && !c.HasShared() &&
+		(errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+		address := net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))
+		if plain, dialErr := d.Dial(ctx, "tcp", address); dialErr == nil {
+			return quorum.Stranger{Conn: plain, Why: err}, nil
+		}
+	}
+	return conn, err
+}
+
+// connect may also return a connection with nodekey.ErrRefused and nodekey.ErrStranger.
+func (d *Dialer) connect(ctx context.Context, e cluster.Endpoint) (net.Conn, time.Duration, error) {
+	address := net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))
+	conn, err := d.Dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, 0, err
 	}
+	kind := config.Listener{Protocol: e.Protocol}
+	if c := d.Credentials; c != nil && c.UsesKey() && kind.UsesTLS() {
+		conn, err = d.logInWithKey(ctx, conn)
+		unknown := errors.Is(err, nodekey.ErrRefused) || errors.Is(err, nodekey.ErrStranger)
+		if !unknown || !c.HasShared() {
+			return conn, 0, err
+		}
+		// One of the two has no key of its own yet.
+		if conn != nil {
+			conn.Close()
+		}
+		conn, err = d.Dial(ctx, "tcp", address)
+		if err != nil {
+			return nil, 0, err
+		}
+	}
 	return login.Connect(ctx, d.Config(), &e, conn, d.ClientID)
+}
+
+func (d *Dialer) logInWithKey(ctx context.Context, conn net.Conn) (net.Conn, error) {
+	timeout := time.Duration(d.Config().Int("connections.max.login.ms")) * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	secured, err := d.Credentials.Connect(ctx, conn)
+	if secured == nil {
+		return nil, err
+	}
+	return secured, err
 }
 
 // Broker returns the inter-broker endpoint of a registered broker.

@@ -24,7 +24,7 @@ func (m *member) membership() quorum.Membership {
 		ControllerOnly: cfg.ControllerOnly(), Bootstrap: slices.Clone(bootstrap),
 		AutoJoin: cfg.Bool("controller.quorum.auto.join.enable"), Grown: state.Member,
 		Joining: m.noteJoining, DialAddress: m.Peers.ConnectController,
-		Disputes: m.singleBrokers,
+		Disputes: m.singleBrokers, Secrets: m.opts.LaterSecrets, Keyless: m.isKeyless,
 		Probe: func(ctx context.Context, address string) error {
 			conn, err := m.opts.Dial(ctx, "tcp", address)
 			if err == nil {

@@ -20,6 +20,7 @@ func (s *Server) controllerSteps(m *member) []step {
 		{"listeners", s.openListeners, s.closeListeners},
 		{"metadata", s.openMetadata, s.closeMetadata},
 		{"security", s.secureListeners, always(s.closeLogins)},
+		s.custodian.followStep(),
 		{"controller listeners", always(s.serveControllers), s.awaitResponses},
 		m.recallStep(),
 		{"joining the cluster", m.join, nil},
@@ -31,6 +32,7 @@ func (s *Server) controllerSteps(m *member) []step {
 			}
 			return s.controller.CheckRemoved()
 		}, nil},
+		s.custodian.keepStep(),
 		{"users", s.provision, nil},
 		{"dynamic settings", always(func() { following.Go(func() { s.followConfig(ctx) }) }),
 			always(func() {

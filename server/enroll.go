@@ -28,6 +28,8 @@ const callBackTimeout = 5 * time.Second
 type Enrollment struct {
 	// Secrets returns the standing tokens, which allow every operation.
 	Secrets func() []string
+	// JoinSecrets, if not nil, returns those that only allow joining.
+	JoinSecrets func() []string
 	// OpenSecret, if not empty, allows what Secure needs to a caller that knows the cluster's id.
 	OpenSecret func(clusterID string) string
 
@@ -44,6 +46,7 @@ type enroller struct {
 	control    control.Client
 	ready      *atomic.Bool
 	hooks      *Enrollment
+	custodian  *custodian
 	channel    enroll.Server
 }
 
@@ -51,6 +54,7 @@ type enroller struct {
 const (
 	invited = iota
 	standing
+	joiner
 	anyone
 )
 
@@ -60,7 +64,7 @@ func (s *Server) newEnroller() func(context.Context, *network.Session, net.Conn)
 	}
 	e := &enroller{
 		env: s.env, controller: s.controller, control: s.operations.Client(), ready: &s.ready,
-		hooks: s.opts.Enrollment,
+		hooks: s.opts.Enrollment, custodian: s.custodian,
 	}
 	e.channel.Handle = e.handle
 	e.channel.Lookup = func(id string) (enroll.Verifier, error) {
@@ -68,7 +72,9 @@ func (s *Server) newEnroller() func(context.Context, *network.Session, net.Conn)
 		return v, err
 	}
 	return func(ctx context.Context, from *network.Session, conn net.Conn) {
-		if err := e.channel.Serve(ctx, conn); errors.Is(err, enroll.ErrUnknown) {
+		if from.Principal == nodePrincipal && s.custodian.store != nil {
+			e.channel.ServeNode(ctx, conn)
+		} else if err := e.channel.Serve(ctx, conn); errors.Is(err, enroll.ErrUnknown) {
 			s.node.Log.Log(ctx, s.node.Warnings.Level("token "+from.IP.String()),
 				"refused a caller with an unknown token", "from", from.RemoteAddr.String())
 		}
@@ -80,6 +86,13 @@ func (e *enroller) lookup(id string) (v enroll.Verifier, kind int, err error) {
 	for _, secret := range e.hooks.Secrets() {
 		if v := enroll.NewKey(secret).Verifier; v.ID() == id {
 			return v, standing, nil
+		}
+	}
+	if e.hooks.JoinSecrets != nil {
+		for _, secret := range e.hooks.JoinSecrets() {
+			if v := enroll.NewKey(secret).Verifier; v.ID() == id {
+				return v, joiner, nil
+			}
 		}
 	}
 	if secret := e.hooks.OpenSecret(im.ClusterID); secret != "" {
@@ -96,24 +109,38 @@ func (e *enroller) lookup(id string) (v enroll.Verifier, kind int, err error) {
 	return nil, 0, enroll.ErrUnknown
 }
 
+// authorize returns the kind of a caller that may run an operation. A node has the empty id.
+func (e *enroller) authorize(id, op string) (kind int, err error) {
+	if id == "" {
+		return standing, nil
+	}
+	_, kind, err = e.lookup(id)
+	joins := op == enroll.OpLayout || op == enroll.OpJoin
+	switch {
+	case err != nil:
+	case (kind == invited || kind == joiner) && !joins, kind == anyone && joins:
+		err = errors.New("the token does not allow that")
+	case kind == invited:
+		err = e.node.Image().CheckInvitation(id, e.node.Clock.Now())
+	}
+	return kind, err
+}
+
 func (e *enroller) handle(
 	ctx context.Context, from net.Addr, id string, req *enroll.Request,
 ) (resp enroll.Response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, e.node.RequestTimeout())
 	defer cancel()
-	_, kind, err := e.lookup(id)
-	joins := req.Op == enroll.OpLayout || req.Op == enroll.OpJoin
+	kind, err := e.authorize(id, req.Op)
 	resp.Node = e.node.NodeID
 	resp.ClusterID = e.node.Image().ClusterID
 	switch {
 	case err != nil:
-	case kind == invited && !joins, kind == anyone && joins:
-		err = errors.New("the token does not allow that")
 	case req.Op == enroll.OpLayout:
 		resp.Payload, err = e.hooks.Layout()
 		resp.Bucket = e.describeBucket()
 	case req.Op == enroll.OpJoin:
-		if kind == standing {
+		if kind != invited {
 			id = ""
 		}
 		err = e.admit(ctx, id, req, &resp)
@@ -133,6 +160,12 @@ func (e *enroller) handle(
 		}
 	case req.Op == enroll.OpSecure:
 		resp.Payload, err = e.hooks.Secure(req.Payload, e.ready.Load())
+	case req.Op == enroll.OpReport:
+		var r report.Security
+		r, err = e.custodian.report(ctx, nil, "")
+		if err == nil {
+			resp.Payload, err = json.Marshal(r)
+		}
 	default:
 		err = fmt.Errorf("node %d has no operation %.50q: upgrade it", e.node.NodeID, req.Op)
 	}
@@ -169,32 +202,60 @@ func controllerError(ctx context.Context, err error) error {
 
 // requestID asks the controller for the ID of a node that joins.
 func (e *enroller) requestID(ctx context.Context, a cluster.Admission) (int32, error) {
-	id, err := control.ToController[int32](ctx, e.control, adminapi.Admit, a)
+	op := adminapi.Admit
+	if a.Key != nil {
+		op = adminapi.AdmitKey
+	}
+	id, err := control.ToController[int32](ctx, e.control, op, a)
 	if err != nil {
 		return -1, controllerError(ctx, err)
 	}
 	return id, nil
 }
 
-// admit uses the invitation only after everything else has succeeded.
-func (e *enroller) admit(
-	ctx context.Context, invitation string, req *enroll.Request, resp *enroll.Response,
-) (err error) {
+// admissionOf returns the dry run of a request to join.
+func (e *enroller) admissionOf(invitation string, req *enroll.Request) (cluster.Admission, error) {
 	const (
 		maxAddresses = 8
 		maxText      = 300
+		maxKey       = 1 << 10
 	)
+	a := cluster.Admission{
+		Node: req.Node, Replace: req.Replace, Controller: req.Controller, Rekey: req.Rekey,
+		Invitation: report.Invitation{ID: invitation}, DryRun: true, Directory: req.Directory,
+	}
 	tooLong := func(s string) bool { return len(s) > maxText }
+	if !req.Rekey && (len(req.Addresses) == 0 || req.Nonce == "") || len(req.Key) > maxKey ||
+		len(req.Addresses) > maxAddresses || tooLong(req.Nonce) ||
+		slices.ContainsFunc(req.Addresses, tooLong) {
+		return a, errors.New("the request is malformed")
+	}
+	if len(req.Addresses) > 0 {
+		a.Address = req.Addresses[0]
+	}
+	if store := e.custodian.store; store != nil && store.Record() != nil && req.Key != nil {
+		a.Key = new(cluster.NodeKey)
+		if err := json.Unmarshal(req.Key, a.Key); err != nil {
+			return a, err
+		}
+		return a, store.CheckJoiner(a.Key)
+	}
+	if req.Rekey {
+		return a, errors.New("the nodes of this cluster have no keys of their own")
+	}
+	return a, nil
+}
+
+// admit uses the invitation only after everything else has succeeded.
+func (e *enroller) admit(
+	ctx context.Context, invitation string, req *enroll.Request, resp *enroll.Response,
+) error {
 	resp.Node = -1
-	if len(req.Addresses) == 0 || len(req.Addresses) > maxAddresses ||
-		req.Nonce == "" || tooLong(req.Nonce) || slices.ContainsFunc(req.Addresses, tooLong) {
-		return errors.New("the request is malformed")
+	admission, err := e.admissionOf(invitation, req)
+	if err == nil {
+		_, err = e.requestID(ctx, admission)
 	}
-	admission := cluster.Admission{
-		Node: req.Node, Address: req.Addresses[0], Replace: req.Replace,
-		Controller: req.Controller, Invitation: report.Invitation{ID: invitation}, DryRun: true,
-	}
-	if _, err := e.requestID(ctx, admission); err != nil {
+	if err != nil {
 		return err
 	}
 	for _, address := range req.Addresses {
@@ -214,6 +275,23 @@ func (e *enroller) admit(
 	}
 	admission.DryRun = false
 	resp.Node, err = e.requestID(ctx, admission)
+	if err != nil || admission.Key == nil {
+		return err
+	}
+	return e.endorse(ctx, admission.Key, resp)
+}
+
+// endorse gives a node that has just been admitted what it needs to log in.
+func (e *enroller) endorse(ctx context.Context, key *cluster.NodeKey, resp *enroll.Response) error {
+	if err := e.node.Barrier(ctx); err != nil {
+		return controllerError(ctx, err)
+	}
+	chain, record, err := e.custodian.store.Endorse(key.Public)
+	if err != nil {
+		return err
+	}
+	resp.Chain = chain
+	resp.Record, err = json.Marshal(record)
 	return err
 }
 
@@ -231,10 +309,12 @@ func (e *enroller) callBack(ctx context.Context, address, nonce string) error {
 
 // provision has the controller run Options.Provision.
 func (s *Server) provision(ctx context.Context) error {
-	if s.opts.Provision == nil {
+	cmd := s.opts.Provision
+	// The first password is only for a new cluster. An earlier controller would not check that.
+	if cmd == nil || cmd.Revoke == "" && s.node.Image().ScramUser(cluster.AdminUser) != nil {
 		return nil
 	}
 	op := control.FlatCommand(report.OpProvision)
-	_, err := control.ToController[control.None](ctx, s.operations.Client(), op, s.opts.Provision)
+	_, err := control.ToController[control.None](ctx, s.operations.Client(), op, cmd)
 	return err
 }

@@ -79,7 +79,7 @@ func (f *frontend) init(r *role) (err error) {
 		ConnectionRate:  n.Quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
-		Login:           loginOptions(n),
+		Login:           f.loginOptions(),
 		Logger:          f.loggers.Logger(loglevel.Network),
 		Registerer:      o.Registry,
 	})
@@ -107,13 +107,15 @@ func (f *frontend) initContainer() {
 	}
 }
 
-func loginOptions(n *handler.Node) network.LoginOptions {
+func (f *frontend) loginOptions() network.LoginOptions {
+	n := f.node
 	files := vfs.OpenFilesMax() / 4 // the rest is for the logs and for clients that have logged in
 	return network.LoginOptions{
 		Timeout:       n.Duration("connections.max.login.ms"),
 		FailureDelay:  n.Duration("connection.failed.authentication.delay.ms"),
 		MaxPending:    min(int(n.Config().Int("max.unauthenticated.connections")), files),
 		ErrorResponse: handler.ErrorResponse,
+		LoggedIn:      func(c network.Credential, address string) { f.logins.LoggedIn(c, address) },
 	}
 }
 
@@ -127,6 +129,7 @@ func (f *frontend) secure(seed []byte) (err error) {
 		Seed:       seed,
 		Logger:     f.loggers.Logger(loglevel.Network),
 		Registerer: f.opts.Registry,
+		Node:       f.opts.Credentials.Store,
 	})
 	return err
 }

@@ -61,6 +61,7 @@ func (s *Server) memberRole() role {
 			{"log directories", s.dirs.check, nil},
 			{"metadata", s.openMetadata, s.closeMetadata},
 			{"security", s.secureListeners, always(s.closeLogins)},
+			s.custodian.followStep(),
 			{"controller listeners", always(s.serveControllers), s.awaitResponses},
 			m.recallStep(),
 			{"joining the cluster", m.join, nil},
@@ -68,6 +69,7 @@ func (s *Server) memberRole() role {
 			{"responses", nil, s.awaitResponses},
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, always(m.endHeartbeats)},
+			s.custodian.keepStep(),
 			{"users", s.provision, nil},
 			{"mirror", s.beginMirror, nil},
 			{"replication", always(m.startReplication), always(m.stopReplication)},
@@ -95,7 +97,7 @@ func (s *Server) memberRole() role {
 		// The log directories are not open yet.
 		loginSeed: func() []byte { return fmt.Append(nil, m.quorum().Directory()) },
 		acceptVoter: func(ctx context.Context, from *network.Session, conn net.Conn) {
-			m.quorum().Accept(ctx, conn, n.Guard.AdmitVoter(from))
+			m.quorum().Accept(ctx, conn, m.admitVoter(from))
 		},
 		register: func(ctx context.Context, r cluster.Registration) error {
 			return m.register(ctx, r, s.replicas, s.reconciler)
@@ -136,6 +138,13 @@ type member struct {
 }
 
 func (m *member) quorum() *quorum.Member { return m.Metadata.Load().Member() }
+
+func (m *member) admitVoter(from *network.Session) error {
+	if from.Principal == "" {
+		return quorum.ErrUnknownKey
+	}
+	return m.Guard.AdmitVoter(from)
+}
 
 func (m *member) replicaOptions(o *partition.Options) error {
 	stored, err := storedClusterID(o.FS, o.Config)

@@ -53,11 +53,14 @@ func (h *handlers) operations(tiers *tiered.Service) []control.Row {
 		control.Handle(command(report.OpScale), alter, controller, m.Scale, node),
 		control.Handle(command(report.OpInvite), alter, controller, m.Invite, invitation),
 		control.Handle(command(report.OpRevoke), alter, controller, m.Revoke, invitation),
+		control.Handle(control.Command(report.OpPassword), alter, controller, m.ChangePassword,
+			adminapi.AuditPassword),
 
 		control.Handle(mirror.Call, nodes, broker, h.mirror.Answer, nil),
 		control.Handle(tiered.Call, nodes, broker, tiers.Answer, nil),
 
 		control.Handle(adminapi.Admit, nodes, controller, m.Admit, nil),
+		control.Handle(adminapi.AdmitKey, nodes, controller, m.Admit, nil),
 		control.Handle(adminapi.DescribeManagement, nodes, controller, m.Describe, nil),
 		control.Handle(command(report.OpProvision), nodes, controller, m.Provision, nil),
 		control.Handle(mirror.Change, nodes, controller, m.ChangeMirror, nil),
@@ -69,6 +72,7 @@ func (h *handlers) operations(tiers *tiered.Service) []control.Row {
 // it in front of the two APIs that carry operations.
 func (s *Server) addOperations() {
 	s.operations.Add(s.handlers.operations(s.tiers)...)
+	s.operations.Add(s.custodian.operations()...)
 	for kind, source := range s.opts.Reports {
 		s.operations.Add(control.Handle(control.Report(kind), control.Describe, control.OnBroker,
 			s.handlers.reports.From(source), nil))

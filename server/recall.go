@@ -32,6 +32,7 @@ func (m *member) recallStep() step {
 	m.caller.Dial = m.opts.Dial
 	m.caller.ClusterID = func() string { return m.quorum().ClusterID() }
 	m.caller.Secrets = m.opts.SharedSecrets
+	m.caller.LaterSecrets = m.opts.LaterSecrets
 	m.caller.Log = m.Log
 	var following sync.WaitGroup
 	ctx, cancel := context.WithCancel(m.ctx)

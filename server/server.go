@@ -72,8 +72,12 @@ type Options struct {
 	Enrollment *Enrollment
 	// SharedSecrets are known to a secured single node and to the cluster that grows from it, and
 	// to no client. They must be too random to guess. With one of them, that cluster stops a
-	// backup of the single node that runs at a member's address.
+	// backup of the single node that runs at a member's address. LaterSecrets, if not nil, returns
+	// those that the node has now, because a member gets them only after its login.
 	SharedSecrets [][]byte
+	LaterSecrets  func() [][]byte
+	// Credentials are zero unless "oncelog secure" has set the node up.
+	Credentials Credentials
 	// Provision, if not nil, is a command that a member has run before it serves clients.
 	Provision *report.Command
 	// While a running cluster is being secured, KeepOpen lets the listeners also take plaintext,
@@ -93,6 +97,7 @@ type Server struct {
 
 	controller *adminapi.ControllerClient
 	operations *control.Table
+	custodian  *custodian
 	creator    *adminapi.TopicCreator
 	sessions   *fetch.Sessions
 	metrics    *dataapi.Metrics
@@ -175,13 +180,15 @@ func New(o Options) (*Server, error) {
 		Log:  n.Log, Context: e.ctx,
 	}
 	s.operations = control.NewTable(e.ctx, n, s.controller.Link)
+	s.custodian = &custodian{e, &s.frontend, s.operations.Client(), o.Credentials.Store}
 	s.creator = adminapi.NewTopicCreator(n, s.controller)
 	var err error
 	s.tiers, err = tiered.New(tiered.Options{
 		Node: n, Store: o.Bucket, Replicas: func() *partition.LogDirs { return s.replicas },
 		Coordinators: &s.coordinators.Coordinators, Control: s.operations.Client(),
 		AdmitCopy: s.budget.AdmitCopy, EnsureTopic: s.creator.EnsureInternalTopic,
-		Logger: e.loggers.Logger(loglevel.Replicas), Registerer: reg,
+		ForBackup: s.custodian.forBackup,
+		Logger:    e.loggers.Logger(loglevel.Replicas), Registerer: reg,
 	})
 	if err != nil {
 		return nil, err
@@ -224,6 +231,7 @@ func newEnv(o Options) *env {
 	n.Settings.Store(o.Config)
 	n.Peers = handler.NewPeers(n, o.Dial)
 	n.Peers.Dialer.Open = o.DialOpen
+	n.Peers.Dialer.Credentials = o.Credentials.Store
 	e := &env{opts: o, node: n, loggers: loggers, failed: make(chan error, 1)}
 	e.brokerEpoch.Store(-1)
 	e.directoryID.Store(protocol.UUID{})

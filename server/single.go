@@ -40,6 +40,8 @@ func (s *Server) singleRole() role {
 			{"registration", s.register, nil},
 			{"topics", always(s.noteTopics), nil},
 			{"security", s.secureListeners, always(s.closeLogins)},
+			s.custodian.followStep(),
+			s.custodian.keepStep(),
 			{"mirror", s.beginMirror, nil},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			{"create.topics", s.createInitialTopics, nil},

@@ -35,6 +35,9 @@ that file nor the bucket's credentials.
 A directory with refused.txt need not be empty. Once the node is admitted, the
 old contents move to a directory .refused-TIME inside it. Nothing is deleted.
 
+On a member whose key the cluster no longer knows, as after its disk was put
+back, the command replaces that key and keeps the data.
+
 TOKEN may also be a file that holds the token, or - for standard input. The
 setting join.token does the same as this command, but in a refused directory
 only if the node ran alone in the place of a member.
@@ -156,7 +159,11 @@ func (p *process) join(
 	if err != nil {
 		return nil, false, err
 	}
-	if already, err := n.Joined(&t); already || err != nil {
+	already, err := n.Joined(&t)
+	if already && err == nil {
+		err = p.rekey(n, &t)
+	}
+	if already || err != nil {
 		return n, false, err
 	}
 	for _, dir := range append(n.Config.LogDirs(), n.Config.MetadataHome()) {
@@ -170,6 +177,17 @@ func (p *process) join(
 		return err
 	})
 	return n, err == nil, err
+}
+
+// rekey gives a member a new key if it needs one.
+func (p *process) rekey(n *setup.Node, t *enroll.Token) error {
+	return asOwner(n.DataDir(), func() error {
+		replaced, err := n.Rekey(context.Background(), setup.JoinOptions{Token: t})
+		if replaced {
+			p.notef("This node has a new key, and keeps its data.")
+		}
+		return err
+	})
 }
 
 // readToken parses a token, or what a file or standard input holds. That may be all that "invite"

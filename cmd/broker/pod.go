@@ -25,6 +25,8 @@ import (
 const (
 	podRetry = 500 * time.Millisecond // separates a pod's attempts to find its cluster
 	maxPods  = 100
+
+	rekeyTimeout = 10 * time.Second
 )
 
 func podCommand() command {
@@ -139,7 +141,11 @@ func (pd *pod) prepare(ctx context.Context) error {
 	if err := os.WriteFile(mark, []byte(pd.uid), 0o644); err != nil {
 		return err
 	}
-	if joined, err := n.Joined(nil); joined || err != nil {
+	joined, err := n.Joined(nil)
+	if joined {
+		pd.rekey(ctx, n, secret)
+	}
+	if joined || err != nil {
 		return err
 	}
 	for last := ""; ctx.Err() == nil; {
@@ -155,12 +161,39 @@ func (pd *pod) prepare(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// attempt asks the other pods, and joins or founds if it can. Otherwise it returns why it waits.
-func (pd *pod) attempt(ctx context.Context, n *setup.Node, secret string) (waiting, err error) {
+// rekey replaces a key that the cluster refuses, as that of a volume from an earlier time. If it
+// cannot, the node starts with what it has, because the refusing pod may be the one that is behind.
+func (pd *pod) rekey(ctx context.Context, n *setup.Node, secret string) {
+	ctx, cancel := context.WithTimeout(ctx, rekeyTimeout)
+	defer cancel()
+	replicas, _ := pd.replicas() // Without that file, there is nobody to ask.
+	port := strconv.Itoa(int(n.Config.ControllerListeners()[0].Port))
+	o := setup.JoinOptions{Secret: secret}
+	for _, p := range pd.peers(firstPods(replicas), port) {
+		o.Addresses = append(o.Addresses, p.address)
+	}
+	replaced, err := n.Rekey(ctx, o)
+	if err != nil {
+		pd.log.Warn("cannot replace this node's key", "error", err)
+	} else if replaced {
+		pd.log.Info("this node has a new key, and keeps its data")
+	}
+}
+
+func (pd *pod) replicas() (int, error) {
 	text, err := config.ReadText(filepath.Join(pd.dir, "replicas"))
 	replicas, _ := strconv.Atoi(strings.TrimSpace(text))
 	if err != nil || replicas < 1 || replicas > maxPods {
-		return nil, errors.Join(err, fmt.Errorf("%s/replicas must hold 1 to %d", pd.dir, maxPods))
+		return 0, errors.Join(err, fmt.Errorf("%s/replicas must hold 1 to %d", pd.dir, maxPods))
+	}
+	return replicas, nil
+}
+
+// attempt asks the other pods, and joins or founds if it can. Otherwise it returns why it waits.
+func (pd *pod) attempt(ctx context.Context, n *setup.Node, secret string) (waiting, err error) {
+	replicas, err := pd.replicas()
+	if err != nil {
+		return nil, err
 	}
 	controller := n.Config.ControllerListeners()[0]
 	l, err := net.Listen("tcp", controller.Address())

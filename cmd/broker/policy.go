@@ -10,7 +10,7 @@ import (
 // preparePolicy runs before the server is created, which reads the certificate.
 func (n *node) preparePolicy(o *server.Options) error {
 	if n.secured.Policy == nil {
-		return nil
+		return n.secured.CheckUnsecured()
 	}
 	if n.secured.Policy.KeepOpen {
 		n.log.Warn("the plaintext listeners are open to everyone until you run " +
@@ -21,6 +21,14 @@ func (n *node) preparePolicy(o *server.Options) error {
 	o.KeepOpen, o.DialOpen = n.secured.Transition()
 	err := n.secured.Prepare(context.Background(), stoppedStore(n.secured), n.log)
 	o.SharedSecrets = n.secured.SharedSecrets()
+	o.LaterSecrets = n.secured.SharedSecrets
+	o.Credentials.Settled = n.secured.Settled
+	if err == nil {
+		o.Credentials.Store, err = n.secured.Credentials()
+	}
+	if err == nil {
+		o.Credentials.Seed, err = n.secured.Seed()
+	}
 	if err == nil {
 		o.Provision, err = n.secured.Provision(n.log)
 	}
@@ -30,8 +38,8 @@ func (n *node) preparePolicy(o *server.Options) error {
 // enrollment returns how the node answers nodes that join, and "secure" on another node.
 func (n *node) enrollment() *server.Enrollment {
 	return &server.Enrollment{
-		Secrets: n.secured.Secrets, OpenSecret: n.secured.OpenSecret,
-		Layout: n.secured.Layout, Grant: n.secured.Grant,
+		Secrets: n.secured.Secrets, JoinSecrets: n.secured.JoinSecrets,
+		OpenSecret: n.secured.OpenSecret, Layout: n.secured.Layout, Grant: n.secured.Grant,
 		Secure: func(payload []byte, ready bool) ([]byte, error) {
 			n.securing.Lock()
 			defer n.securing.Unlock()
@@ -52,6 +60,9 @@ func (n *node) startServer(ctx context.Context) error {
 	}
 	if err := n.secured.Started(n.server.Addrs()); err != nil {
 		n.log.Warn("cannot record the addresses for local commands", "error", err)
+	}
+	if n.secured.HasMissedClosing() { // Only its HTTP port is still open.
+		n.requestRestart(restartRequest{reason: toApplyPolicy, reply: func(error) {}})
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"oncelog/cluster"
+	"oncelog/internal/bucket"
 	"oncelog/internal/prose"
 	"oncelog/server"
 )
@@ -42,6 +43,7 @@ others with "oncelog invite". Without a terminal, it needs --yes.`,
 type recoverFlags struct {
 	configFlags
 	lost                 []string
+	recoveryKey          string
 	dryRun, moved, drill bool
 	yes, asJSON          *bool
 }
@@ -53,6 +55,7 @@ func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
 	listFlag(fs, &f.lost, "lost", "give up node `ID` even if its addresses are not silent")
 	fs.BoolVar(&f.moved, "moved", false, "this disk has moved here, and takes its cluster's place")
 	fs.BoolVar(&f.drill, "drill", false, "this is a copy: go on alone, and leave the cluster alone")
+	pathFlag(fs, &f.recoveryKey, "recovery-key", recoveryKeyUsage+", if this node lacks it")
 	f.yes = yesFlag(fs)
 	f.asJSON = jsonFlag(fs)
 	return func(args []string) int {
@@ -107,10 +110,27 @@ func (p *process) recoverCluster(f *recoverFlags, recovery cluster.RecoveryOptio
 	}
 	o := server.Options{Config: n.Config, Logger: slog.New(slog.DiscardHandler)}
 	o.KeepOpen, o.DialOpen = n.Transition()
+	recoveryKey, err := readRecoveryKey(f.recoveryKey)
+	if err == nil && n.Policy != nil {
+		o.Credentials.Store, err = n.Credentials()
+	}
+	if err != nil {
+		return err
+	}
+	bucketKeys, _ := bucket.ReadKeys(n.Config) // A start reports the error.
 	confirm := func(r *cluster.Recovery) error { return p.confirmRecovery(f, r) }
+	signs := true
 	err = asOwner(n.DataDir(), func() error {
-		return server.RecoverWith(context.Background(), o, recovery, confirm)
+		err := server.RecoverWith(context.Background(), o, recovery, confirm)
+		if err == nil && n.Policy != nil {
+			signs, err = n.RecoverAuthority(recoveryKey, bucketKeys)
+		}
+		return err
 	})
+	if err == nil && !signs {
+		p.notef(`This node lacks the authority's key. Unless another node has it, put ca.key back, ` +
+			`or run "oncelog secure rotate authority" before a node joins.`)
+	}
 	if err == nil {
 		p.notef("Node %d is now the only voter. Start it.", n.Config.NodeID())
 	}

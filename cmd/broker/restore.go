@@ -34,6 +34,9 @@ cluster id. Transactions that were open are aborted. Tiered records stay in the
 bucket if the node has it for tiered storage too. To finish an interrupted
 restore, run the command again.
 
+The node is secured if "oncelog secure" had set up the old cluster. It keeps the
+old authority if you pass the recovery key, or if the bucket is encrypted.
+
 ` + bucketDetails + `
 
 Examples:
@@ -47,7 +50,7 @@ Examples:
 
 type restoreFlags struct {
 	bucketFlags
-	topic, as                        string
+	topic, as, recoveryKey           string
 	topicSet                         settings
 	download, keepTiered             bool
 	tiers, partial, dryRun, showJSON bool
@@ -77,6 +80,7 @@ func setupRestore(p *process, fs *flag.FlagSet) func([]string) int {
 		"restore the tiered records and the topics, without a backup")
 	fs.UintVar(&f.skipOffsets, "skip-offsets", 0,
 		"leave `N` offsets of each partition unused, so that none names two records")
+	pathFlag(fs, &f.recoveryKey, "recovery-key", recoveryKeyUsage)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only print what would be done")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
@@ -93,6 +97,8 @@ func setupRestore(p *process, fs *flag.FlagSet) func([]string) int {
 		case f.topic != "" && (len(args) > 0 || f.tiers || f.download || f.keepTiered):
 			return p.usageError("--topic reads the cluster's own bucket, so it takes no URL, " +
 				"--tiers, --download or --keep-tiered")
+		case f.topic != "" && f.recoveryKey != "":
+			return p.usageError("--topic needs no --recovery-key")
 		case f.topic != "":
 			return p.restoreTopic(&f, &t)
 		}
@@ -141,6 +147,10 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 		// v0.5.0 deletes what it no longer needs, whoever shares it.
 		KeepTiered: f.keepTiered || f.own && !f.download && !source.IsLegacy(),
 	}
+	security := &restoredSecurity{
+		ctx: ctx, flags: f, backup: source, source: p.source(f.configFlags),
+	}
+	o.Secure = security.plan
 	r, err := bucket.Restore(ctx, o)
 	bar.clear()
 	if errors.Is(err, objstore.ErrMissing) {
@@ -156,7 +166,13 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 	if err != nil {
 		return explainPermission(err, o.Config)
 	}
-	return p.show(f.showJSON, r, func(w io.Writer) { p.printRestored(w, &r, &o) })
+	security.describe(&r)
+	return p.show(f.showJSON, r, func(w io.Writer) {
+		p.printRestored(w, &r, &o)
+		for _, line := range security.outcome() {
+			printLine(w, "%s", line)
+		}
+	})
 }
 
 func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.RestoreOptions) {
@@ -198,7 +214,7 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 		"groups and producers sooner than the old cluster did.")
 	note(r.Expired, "Retention will delete old records of %s soon after the start. To keep them, "+
 		"restore with --topic-set retention.ms=-1.")
-	if r.Users+r.ACLs > 0 && !o.Config.AuthorizerEnabled() {
+	if r.Users+r.ACLs > 0 && !r.Secured && !o.Config.AuthorizerEnabled() {
 		printLine(w, `Certificates and listeners are not part of a backup: run "oncelog secure" `+
 			"before the node serves clients.")
 	}

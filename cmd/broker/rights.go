@@ -165,7 +165,7 @@ func (t *target) withRights(p *process, use func(context.Context, *setup.Rights)
 	if t.node != nil {
 		authorizer = t.node.Authorizer()
 	}
-	rights, err := setup.ReadRights(ctx, store, authorizer, p.stdout)
+	rights, err := setup.ReadRights(ctx, setup.WithOverlap(store, t.overlap), authorizer, p.stdout)
 	switch {
 	case err != nil:
 		return err

@@ -31,6 +31,10 @@ On a running cluster, run it on one node. "secure apply" then secures all nodes,
 one at a time. They keep their ports, which with --keep-open take both kinds of
 clients.
 
+To replace a credential later, see "secure renew", "secure rotate nodes",
+"secure rotate authority", "secure rotate recovery-key", "secure retire" and
+"secure revoke".
+
 Examples:
     oncelog secure
     oncelog secure --listen :9092 --host kafka.example.org
@@ -83,7 +87,8 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 				setup.ShellQuote(f.file))
 		}
 		if !impliesServe(args) {
-			return p.usageError("unexpected %q: use status, apply, close or renew before any flag",
+			return p.usageError("unexpected %q: use status, apply, close, renew, retire, "+
+				"revoke, rotate nodes, rotate authority or rotate recovery-key before any flag",
 				args[0])
 		}
 		s := p.locateOwn(f)
@@ -153,7 +158,7 @@ func secureStatusCommand() command {
 	return command{
 		name:    "secure status",
 		usage:   "[flags] [FILE]",
-		summary: "show the security policy, and who still uses open listeners",
+		summary: "show the policy, and who still uses open ports or old passwords",
 		details: "The exit code is 0 only if the broker is secured and no listener is kept open.",
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			asJSON := jsonFlag(fs)
@@ -207,16 +212,20 @@ func secureRenewCommand() command {
 	return command{
 		name:    "secure renew",
 		usage:   "[flags] [FILE]",
-		summary: "replace the broker's key and certificate",
-		details: `A running broker loads them within seconds, and clients need no change. Each
-start does the same if the certificate is over 410 days old or lacks one of the
-machine's names and addresses.`,
+		summary: "replace the generated certificates",
+		details: `On a running cluster, it replaces that of every node. Clients need no change.
+
+A node does the same by itself when its certificate has passed half of its 820
+days, or lacks one of the machine's names and addresses.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.onSecured(fs, func(_ source, n *setup.Node) error {
-				if err := asOwner(n.DataDir(), n.Renew); err != nil {
-					return err
-				}
-				return n.PrintStatus(p.stdout, "oncelog")
+				return p.rotate(n, func(ctx context.Context) ([]int32, error) {
+					if n.Clustered() && n.Running() && n.Policy.Cert == "" {
+						return n.RenewAll(ctx)
+					}
+					return nil, n.Renew()
+				}, "Not renewed, because they are down or run an earlier release: %s.",
+					"Each node that is up has a new certificate.")
 			})
 		},
 	}
@@ -227,12 +236,13 @@ func secureApplyCommand() command {
 		name:    "secure apply",
 		usage:   "[flags] [FILE]",
 		summary: "apply the security policy to the running broker",
-		details: `The broker reads its settings again and restarts within its process. The Kafka
-ports that stay keep accepting connections, so clients only reconnect. Sending
-SIGUSR2 to the broker does the same.
+		details: `If its policy or its settings have changed, the broker restarts within its
+process. The Kafka ports that stay keep accepting connections, so clients only
+reconnect. SIGUSR2 makes a broker restart so in any case.
 
-In a cluster that was secured as such, it restarts every node that needs it, one
-at a time, and only while all replicas are in sync.`,
+In a cluster, it restarts every node that needs it, one at a time, and only
+while all nodes are up and in sync. After an upgrade from v0.5.0, it gives each
+node a key of its own. No node can return to that release then.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.onSecured(fs, p.apply)
 		},
@@ -259,11 +269,12 @@ func (p *process) apply(s source, n *setup.Node) (err error) {
 	wasOpen := n.WasOpen()
 	broker, running := runningProcess(n)
 	switch {
-	case n.Policy.InPlace && n.Running():
+	case n.Clustered() && n.Running():
 		err = n.Roll(context.Background(), p.notef)
 		if err == nil {
 			running, err = s.load(nil)
 		}
+	case broker != nil && !n.NeedsRestart():
 	case broker != nil:
 		ctx, cancel := context.WithTimeout(context.Background(), 2*stopTimeout)
 		defer cancel()

@@ -37,6 +37,7 @@ type target struct {
 	ownsRights bool  // a secured broker on this machine takes precedence over the profile in use
 
 	timeout   time.Duration // if not 0, limits withAdmin, which then does not retry
+	overlap   time.Duration // for which withRights keeps a replaced password valid
 	heapFloor int           // of untilSignal; 0 for pipeHeapFloor
 
 	// Set by choose.

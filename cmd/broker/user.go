@@ -18,6 +18,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/prose"
+	"oncelog/protocol/report"
 	"oncelog/security/setup"
 )
 
@@ -28,7 +29,9 @@ func userAddCommand() command {
 		summary: "add a user and print settings for clients",
 		details: `The password is random unless you give one, and cannot be shown again. The user
 has no rights until "oncelog allow" grants some.`,
-		setup: setupPassword((*setup.Rights).AddUser),
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			return new(passwordFlags).setup(p, fs, (*setup.Rights).AddUser)
+		},
 	}
 }
 
@@ -37,9 +40,16 @@ func userPasswdCommand() command {
 		name:    "user passwd",
 		usage:   "NAME [flags]",
 		summary: "change a user's password",
-		details: `Open connections stay open. If the password of admin is lost, run this on the
+		details: `With --overlap, the old password stays valid for that long, and "oncelog secure
+status" lists the clients that still use it.
+
+Open connections stay open. If the password of admin is lost, run this on the
 broker's machine, and then "oncelog secure apply".`,
-		setup: setupPassword((*setup.Rights).SetPassword),
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			var f passwordFlags
+			durationVar(fs, &f.overlap, "overlap", 0, "keep the old password valid for `DURATION`")
+			return f.setup(p, fs, (*setup.Rights).SetPassword)
+		},
 	}
 }
 
@@ -104,33 +114,34 @@ type passwordFlags struct {
 	format, out string
 }
 
-func setupPassword(action passwordAction) func(*process, *flag.FlagSet) func([]string) int {
-	return func(p *process, fs *flag.FlagSet) func([]string) int {
-		var f passwordFlags
-		f.define(fs)
-		formats := strings.Join(setup.Formats, ", ")
-		fs.BoolVar(&f.stdin, "password-stdin", false, "read the password from standard input")
-		fs.StringVar(&f.format, "format", "", "print only the settings for `CLIENT`: "+formats)
-		fs.StringVar(&f.out, "out", "", "write the settings to private files in `DIR` instead")
-		return func(args []string) int {
-			switch {
-			case len(args) != 1:
-				return p.usageError("expected one name; give a password with --password-stdin")
-			case f.format != "" && !slices.Contains(setup.Formats, f.format):
-				return p.usageError("--format %q is not one of %s", f.format, formats)
-			case f.format != "" && f.out != "":
-				return p.usageError("use either --format or --out")
-			}
-			if err := f.chooseForRights(p); err != nil {
-				return p.exit(err)
-			}
-			if f.remote() && f.format+f.out != "" {
-				f.announce(p)
-				return p.usageError("--format and --out work only on the broker's machine")
-			}
-			f.out = config.ExpandHome(f.out)
-			return p.exit(f.run(p, action, args[0]))
+func (f *passwordFlags) setup(
+	p *process, fs *flag.FlagSet, action passwordAction,
+) func([]string) int {
+	f.define(fs)
+	formats := strings.Join(setup.Formats, ", ")
+	fs.BoolVar(&f.stdin, "password-stdin", false, "read the password from standard input")
+	fs.StringVar(&f.format, "format", "", "print only the settings for `CLIENT`: "+formats)
+	fs.StringVar(&f.out, "out", "", "write the settings to private files in `DIR` instead")
+	return func(args []string) int {
+		switch {
+		case len(args) != 1:
+			return p.usageError("expected one name; give a password with --password-stdin")
+		case f.format != "" && !slices.Contains(setup.Formats, f.format):
+			return p.usageError("--format %q is not one of %s", f.format, formats)
+		case f.overlap < 0 || f.overlap > report.MaxOverlap:
+			return p.usageError("--overlap is at most a year")
+		case f.format != "" && f.out != "":
+			return p.usageError("use either --format or --out")
 		}
+		if err := f.chooseForRights(p); err != nil {
+			return p.exit(err)
+		}
+		if f.remote() && f.format+f.out != "" {
+			f.announce(p)
+			return p.usageError("--format and --out work only on the broker's machine")
+		}
+		f.out = config.ExpandHome(f.out)
+		return p.exit(f.run(p, action, args[0]))
 	}
 }
 
@@ -151,8 +162,12 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 	case err != nil:
 	case user == setup.Admin && p.command == "user passwd" && !f.remote():
 		err = asOwner(f.node.DataDir(), func() error {
-			return f.node.SetAdminPassword(context.Background(), stoppedStore(f.node), l.Password)
+			return f.node.SetAdminPasswordAfter(context.Background(), stoppedStore(f.node),
+				l.Password, f.overlap)
 		})
+		if err == nil {
+			p.publishCredentials(f.node)
+		}
 	default:
 		err = f.withRights(p, func(ctx context.Context, r *setup.Rights) error {
 			return action(r, ctx, user, l.Password)

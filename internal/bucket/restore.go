@@ -38,6 +38,9 @@ type RestoreOptions struct {
 	// TopicConfigs are set on every topic that is not internal.
 	TopicConfigs map[string]string
 	DryRun       bool
+	// Secure, if not nil, gets the backup's metadata before any change. Its result, if not nil, is
+	// called before the restore is complete, so the node cannot start open.
+	Secure func(metadata []byte) (apply func() error, err error)
 	Watcher
 }
 
@@ -56,6 +59,13 @@ type Restored struct {
 	// Sharing is the new node's history, if records stay tiered.
 	Sharing string `json:"history,omitempty"`
 
+	// The caller sets these, from the result of RestoreOptions.Secure.
+	Secured       bool     `json:"secured"`
+	KeptAuthority bool     `json:"keptAuthority"`
+	KeptAdmin     bool     `json:"keptAdminPassword"`
+	Revived       []string `json:"revivedUsers,omitempty"` // whose passwords had ended
+	RevivedTokens []string `json:"revivedTokens,omitempty"`
+
 	Omitted []string `json:"omittedTopics"` // see Moment
 	Expired []string `json:"expiredTopics"` // retention will soon delete records of them
 	// Local holds the topics that were tiered, which the new node does not allow.
@@ -71,6 +81,7 @@ type restorer struct {
 	RestoreOptions
 	*download
 	image    *cluster.Image // the metadata apart from the topics
+	secure   func() error   // may be nil
 	dirs     []string
 	sessions map[string]*partition.ImportSession
 	adoption cluster.Adoption
@@ -127,7 +138,10 @@ func (r *restorer) open(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.Backup.Key, err)
 	}
-	return nil
+	if r.Secure != nil {
+		r.secure, err = r.Secure(r.snapshot.Metadata)
+	}
+	return err
 }
 
 // finish writes the checkpoints and the metadata, and removes the journal.
@@ -158,6 +172,11 @@ func (r *restorer) finish(ctx context.Context) error {
 	}
 	if err := r.shareTiers(ctx); err != nil {
 		return err
+	}
+	if r.secure != nil {
+		if err := r.secure(); err != nil {
+			return err
+		}
 	}
 	err := cluster.Restore(ctx, cluster.Options{
 		NodeID: int32(r.Config.Int("node.id")), Dir: r.MetadataDir, Stores: r.Stores,

@@ -53,6 +53,10 @@ type Request struct {
 	// Addresses are those of its listeners. Each answers a CallBack with Nonce.
 	Addresses []string `json:"addresses,omitempty"`
 	Nonce     string   `json:"nonce,omitempty"`
+	// Key is the public parts of the node's own key. With Rekey, the node is a member already.
+	Key       json.RawMessage `json:"key,omitempty"`
+	Rekey     bool            `json:"rekey,omitempty"`
+	Directory [16]byte        `json:"directory,omitzero"` // by which the quorum knows that member
 
 	Payload []byte `json:"payload,omitempty"`
 }
@@ -63,6 +67,7 @@ const (
 	OpJoin   = "join"   // returns an id, the addresses of the voters and the secrets
 	OpNodes  = "nodes"  // returns the nodes of the cluster
 	OpSecure = "secure" // applies a security policy, and returns the node's state
+	OpReport = "report" // returns the node's report on its credentials
 )
 
 // A Response is the result of a Request.
@@ -71,6 +76,9 @@ type Response struct {
 	ClusterID string   `json:"clusterId"`
 	Voters    []string `json:"voters,omitempty"`
 	Payload   []byte   `json:"payload,omitempty"`
+	// Record and Chain answer OpJoin if the cluster has pinned the node's key.
+	Record json.RawMessage `json:"record,omitempty"`
+	Chain  [][]byte        `json:"chain,omitempty"`
 	// Bucket answers OpLayout. It is nil if the cluster has no bucket, or the node runs v0.5.0.
 	Bucket *Bucket `json:"bucket,omitempty"`
 }
@@ -98,6 +106,15 @@ func sessionOf(conn *tls.Conn) ([]byte, error) {
 
 // A Client is a connection on which both ends have proved a key. It is owned by one goroutine.
 type Client struct{ conn *tls.Conn }
+
+// NewClient takes ownership of a connection on which both ends have logged in as nodes.
+func NewClient(conn *tls.Conn) (*Client, error) {
+	if _, err := io.WriteString(conn, protocol.EnrollMagic); err != nil {
+		conn.NetConn().Close()
+		return nil, err
+	}
+	return &Client{conn}, nil
+}
 
 // Connect takes ownership of a connection to a node. ctx covers only the call.
 func Connect(ctx context.Context, socket net.Conn, key Key) (*Client, error) {
@@ -217,11 +234,22 @@ var serverConfig = sync.OnceValues(func() (*tls.Config, error) {
 // Serve serves a connection whose magic has been read, until it ends or ctx is done. It closes the
 // connection. The error is why the caller was not accepted.
 func (s *Server) Serve(ctx context.Context, socket net.Conn) error {
+	return s.serve(ctx, socket, func() (net.Conn, string, error) { return s.accept(socket) })
+}
+
+// ServeNode is like Serve, for a caller that has logged in as a node. Handle gets an empty id.
+func (s *Server) ServeNode(ctx context.Context, conn net.Conn) {
+	_ = s.serve(ctx, conn, func() (net.Conn, string, error) { return conn, "", nil }) // always nil
+}
+
+func (s *Server) serve(
+	ctx context.Context, socket net.Conn, accept func() (net.Conn, string, error),
+) error {
 	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	defer socket.Close()
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
-	conn, id, err := s.accept(socket)
+	conn, id, err := accept()
 	for err == nil {
 		var req Request
 		if read(conn, &req) != nil {

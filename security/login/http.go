@@ -61,10 +61,18 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 	h.PagesOnly = !ls.opts.Config.IsSet("http.security.protocol") && ls.requiresIdentity()
 	switch {
 	case l.UsesSASL(), h.PagesOnly && slices.ContainsFunc(ls.sasl, hasPasswords):
-		h.Authenticate = sasl.NewPasswords(ls.credentials, ls.sasl...).Check
-		h.Identify = func(user string, _ *tls.ConnectionState) string { return userPrefix + user }
+		passwords := sasl.NewPasswords(ls.users, ls.sasl...)
+		h.Authenticate = func(ctx context.Context, user, password string) (bool, error) {
+			proved, err := passwords.Check(ctx, user, password)
+			_, valid := ls.users.identify(sasl.Identity{User: user})
+			return proved && (valid == nil || valid()), err
+		}
+		h.Identify = func(user string, _ *tls.ConnectionState) string {
+			principal, _ := ls.users.identify(sasl.Identity{User: user})
+			return principal
+		}
 		h.Authorize = func(user string, _ *tls.ConnectionState, source netip.Addr) bool {
-			return allows(&network.Session{Principal: userPrefix + user, IP: source})
+			return allows(&network.Session{Principal: h.Identify(user, nil), IP: source})
 		}
 	case l.UsesTLS():
 		h.Identify = func(_ string, state *tls.ConnectionState) string {

@@ -2,8 +2,12 @@ package login
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,12 +16,14 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/clock"
+	"oncelog/internal/credentials"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/security/sasl"
 	"oncelog/security/tlsconfig"
 )
 
-// Options configure [Secure]. All but Clock are required.
+// Options configure [Secure]. All but Clock and Node are required.
 type Options struct {
 	Config     *config.Broker // with the dynamic settings
 	Image      func() *cluster.Image
@@ -25,15 +31,17 @@ type Options struct {
 	Seed       []byte       // see sasl.Credentials
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
+	Node       *credentials.Store // of a node that "oncelog secure" has set up
 }
 
 // Listeners holds the TLS and SASL servers of a broker. It is safe for concurrent use.
 type Listeners struct {
-	opts        Options
-	credentials *credentials
-	tls         map[string]*tlsconfig.Server // by listener name
-	sasl        []*sasl.Server
-	http        atomic.Pointer[config.Broker] // the HTTP port's current settings
+	opts  Options
+	users *users
+	tls   map[string]*tlsconfig.Server // by listener name
+	sasl  []*sasl.Server
+	http  atomic.Pointer[config.Broker] // the HTTP port's current settings
+	old   oldLogins
 }
 
 // static returns cfg without its dynamic settings. SASL ignores dynamic settings, because anyone
@@ -44,8 +52,9 @@ func static(cfg *config.Broker) *config.Broker { return cfg.WithDynamic(nil, nil
 func Secure(listeners []*network.Listener, o Options) (*Listeners, error) {
 	ls := &Listeners{
 		opts: o,
-		credentials: &credentials{
-			o.Image, o.Config.String("delegation.token.secret.key"), o.Seed, o.Clock,
+		users: &users{
+			image: o.Image, tokenSecret: o.Config.String("delegation.token.secret.key"),
+			seed: o.Seed, clock: o.Clock, node: o.Node,
 		},
 		tls: map[string]*tlsconfig.Server{},
 	}
@@ -69,6 +78,9 @@ func (ls *Listeners) secure(l *network.Listener) (err error) {
 			return err
 		}
 	}
+	if ls.opts.Node != nil {
+		admitNodes(l, ls.opts.Node)
+	}
 	if kind.UsesSASL() {
 		l.SASL, err = ls.openSASL(l.Name)
 	}
@@ -89,7 +101,7 @@ func (ls *Listeners) openTLS(listener string) (network.TLS, error) {
 
 func (ls *Listeners) openSASL(listener string) (*network.SASL, error) {
 	cfg := static(ls.opts.Config)
-	server, err := sasl.NewServer(cfg, listener, ls.credentials, ls.opts.Logger)
+	server, err := sasl.NewServer(cfg, listener, ls.users, ls.opts.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -108,13 +120,15 @@ func (ls *Listeners) openSASL(listener string) (*network.SASL, error) {
 		Mechanisms:    server.Mechanisms(),
 		MaxFrameBytes: cfg.ForListener(listener).Int("sasl.server.max.receive.size"),
 		Start: func(mechanism string, again bool) network.LoginStep {
-			return attempt{server.Start(mechanism), mechanism, again, reauthMillis[mechanism]}.step
+			exchange := server.Start(mechanism)
+			return attempt{ls.users, exchange, mechanism, again, reauthMillis[mechanism]}.step
 		},
 	}, nil
 }
 
 // An attempt is one login.
 type attempt struct {
+	users        *users
 	exchange     sasl.Exchange
 	mechanism    string
 	again        bool
@@ -128,6 +142,12 @@ func (a attempt) step(
 	if err == nil && !done && a.mechanism == sasl.OAuthBearer {
 		_, _, err = a.exchange.Step(ctx, nil) // its only challenge reports a bad token
 	}
+	id := a.exchange.Identity()
+	principal, valid := a.users.identify(id)
+	if err == nil && done && valid != nil && !valid() {
+		reply = nil
+		err = errors.New("the password has been withdrawn")
+	}
 	if err != nil {
 		return reply, nil, &network.LoginFailure{
 			Message: sasl.Message(err, a.mechanism, a.again),
@@ -137,9 +157,9 @@ func (a attempt) step(
 	if !done {
 		return reply, nil, nil
 	}
-	id := a.exchange.Identity()
 	return reply, &network.Identity{
-		Principal: userPrefix + id.User, DelegationToken: id.Token, Lifetime: a.lifetime(id.Expiry),
+		Principal: principal, DelegationToken: id.Token, Lifetime: a.lifetime(id.Expiry),
+		Credential: &password{id.User, id.StoredKey, time.Now(), a.users.untilEnded(valid)},
 	}, nil
 }
 
@@ -172,6 +192,42 @@ func (ls *Listeners) Update(cfg *config.Broker) {
 			ls.opts.Logger.Error("new TLS settings are not usable; the previous ones remain",
 				"listener", name, "error", err)
 		}
+	}
+}
+
+// Reload makes the listeners read their files, which are known to be complete.
+func (ls *Listeners) Reload() {
+	for _, server := range ls.tls {
+		_ = server.Reload() // The next handshake reads them again, and logs the error.
+	}
+}
+
+// EndSessions withdraws the present logins of clients, once the listeners have a certificate from
+// another authority. A client that does not trust it then fails at once, while that can be undone.
+func (ls *Listeners) EndSessions() {
+	ls.Reload()
+	ls.users.round.Add(1)
+}
+
+// Certificates returns those that the listeners present or trust, each once.
+func (ls *Listeners) Certificates() (all []report.Certificate) {
+	seen := map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(ls.tls)) {
+		for _, c := range ls.tls[name].Certificates() {
+			if !seen[string(c.Raw)] {
+				all = append(all, DescribeCertificate(c, name))
+			}
+			seen[string(c.Raw)] = true
+		}
+	}
+	return all
+}
+
+// DescribeCertificate returns the report on a certificate. listener may be "".
+func DescribeCertificate(c *x509.Certificate, listener string) report.Certificate {
+	return report.Certificate{
+		Subject: c.Subject.String(), Issuer: c.Issuer.String(), Listener: listener,
+		Authority: c.IsCA, NotBefore: c.NotBefore, NotAfter: c.NotAfter,
 	}
 }
 

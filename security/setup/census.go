@@ -133,7 +133,7 @@ func (c *Census) take() (visits []visit) {
 // CheckUnused fails if closing the open listeners may cut off a client.
 func (n *Node) CheckUnused() error {
 	const advice = `see "oncelog secure status", or pass --force`
-	visits, _, err := n.survey()
+	visits, _, err := n.surveyClients()
 	switch {
 	case !n.Policy.KeepOpen:
 		return nil

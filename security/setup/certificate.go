@@ -3,9 +3,8 @@ package setup
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
+	"context"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"net"
@@ -13,14 +12,9 @@ import (
 	"slices"
 	"time"
 
+	"oncelog/internal/credentials"
+	"oncelog/internal/member"
 	"oncelog/security/tlsconfig"
-)
-
-const (
-	day               = 24 * time.Hour
-	authorityValidity = 20 * 365 * day
-	// validity is just below the 825 days that Apple's systems accept from a private authority.
-	validity = 820 * day
 )
 
 // useCertificate adopts the user's own files. A self-signed certificate is its own authority.
@@ -98,8 +92,10 @@ func (n *Node) hosts() []string {
 	name, _ := os.Hostname()
 	http, _, _ := net.SplitHostPort(n.Config.String("http.listener"))
 	controller, _ := n.Config.AdvertisedController()
-	hosts := append([]string{"localhost", "127.0.0.1", "::1", name, http, controller.Host},
-		n.Policy.Hosts...)
+	hosts := []string{"localhost", "127.0.0.1", "::1", name, http, controller.Host}
+	if n.Policy != nil {
+		hosts = append(hosts, n.Policy.Hosts...)
+	}
 	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners(),
 		n.Config.AdvertisedListeners()) {
 		hosts = append(hosts, l.Host)
@@ -110,18 +106,20 @@ func (n *Node) hosts() []string {
 			hosts = append(hosts, a.IP.String())
 		}
 	}
-	return sortedSet(slices.DeleteFunc(hosts, isWildcard))
+	return sortedSet(slices.DeleteFunc(hosts, member.IsWildcard))
 }
 
 // EnsureCertificate renews the generated certificate if it lacks a name or has passed half of its
 // life. Another certificate is only checked.
 func (n *Node) EnsureCertificate() error {
-	keyless := n.exists(caFile) && !n.exists(caKeyFile)
-	if n.Policy.Cert == "" && !keyless {
-		if n.verify(n.hosts(), time.Now().Add(validity/2)) == nil {
-			return nil
+	if n.Policy.Cert == "" {
+		err := n.renew(false)
+		if !errors.Is(err, credentials.ErrNoIssuer) {
+			return err
 		}
-		return n.Renew()
+		if n.record() != nil { // The node asks its cluster.
+			return credentials.New(n.credentialOptions()).EnsurePlaceholder()
+		}
 	}
 	var hosts []string
 	for _, name := range n.listeners {
@@ -133,10 +131,14 @@ func (n *Node) EnsureCertificate() error {
 	return nil
 }
 
-var errOneAuthority = errors.New("the nodes of a cluster cannot change their authority")
+var errOneAuthority = errors.New("the nodes of a cluster with a shared password cannot change " +
+	`their authority: run "oncelog secure apply" and "oncelog secure retire" first`)
 
 // boundToAuthority reports whether other nodes rely on the present one.
-func (n *Node) boundToAuthority() bool { return n.clustered && n.exists(runningFile) }
+func (n *Node) boundToAuthority() bool {
+	record := n.record()
+	return n.clustered && n.exists(runningFile) && (record == nil || record.Shared)
+}
 
 // Renew gives the broker a new key and certificate from the same authority, so clients need no
 // change. It creates the authority if there is none.
@@ -145,27 +147,31 @@ func (n *Node) Renew() error {
 		return fmt.Errorf("the certificate is your own: replace %s, and the broker reloads it",
 			n.Policy.Cert)
 	}
-	if !n.exists(caFile) && !n.exists(caKeyFile) {
-		if n.boundToAuthority() {
-			return fmt.Errorf("%w: copy %s and %s from another node", errOneAuthority, caFile,
-				caKeyFile)
-		}
-		ca, err := tlsconfig.NewAuthority("Oncelog CA "+rand.Text()[:8], authorityValidity)
-		if err == nil {
-			err = n.write(caKeyFile, append(ca.KeyPEM(), ca.CertPEM()...), secret)
-		}
-		if err != nil {
-			return err
-		}
+	err := n.renew(true)
+	if errors.Is(err, credentials.ErrNoIssuer) && n.record() != nil {
+		return fmt.Errorf("%w: start it, and it gets a certificate from its cluster", err)
 	}
-	ca, err := tlsconfig.ReadIdentity(n.path(caKeyFile))
+	if errors.Is(err, credentials.ErrNoIssuer) {
+		return fmt.Errorf("%w: put %s back", err, n.path(caKeyFile))
+	}
+	return err
+}
+
+func (n *Node) renew(anyway bool) error {
+	store, err := credentials.Open(n.credentialOptions())
 	if err != nil {
 		return err
 	}
-	id, err := ca.Issue(pkix.Name{CommonName: "Oncelog broker"}, n.hosts(), validity)
-	err = cmp.Or(err, n.write(caFile, ca.CertPEM(), public))
-	if err != nil {
+	if store.Record() == nil && !n.exists(caFile) && !n.exists(caKeyFile) && n.boundToAuthority() {
+		return fmt.Errorf("the nodes of this cluster rely on their authority: copy %s and %s "+
+			"from another node", caFile, caKeyFile)
+	}
+	if err := store.EnsureAuthority(); err != nil {
 		return err
 	}
-	return n.write(keyFile, append(id.KeyPEM(), id.CertPEM()...), secret)
+	policy, err := store.Policy()
+	if err != nil || !anyway && !store.IsDue(policy) {
+		return err
+	}
+	return store.Renew(context.Background(), policy, nil)
 }

@@ -70,11 +70,18 @@ func (l Login) java() []string {
 	if l.caFile == "" {
 		return lines
 	}
-	trust := "ssl.truststore.location=" + l.caFile
-	if l.ca != nil {
-		trust = "ssl.truststore.certificates=" + strings.TrimSpace(string(l.ca))
+	return append(lines, "ssl.truststore.type=PEM", l.javaTrust())
+}
+
+// JavaTrustFile has the setting with the generated authorities. In a file of properties, the last
+// line of a setting counts.
+const JavaTrustFile = "ca.properties"
+
+func (l Login) javaTrust() string {
+	if l.ca == nil {
+		return config.EscapeProperty("ssl.truststore.location=" + l.caFile)
 	}
-	return append(lines, "ssl.truststore.type=PEM", config.EscapeProperty(trust))
+	return config.EscapeProperty("ssl.truststore.certificates=" + strings.TrimSpace(string(l.ca)))
 }
 
 func (l Login) librdkafka() []string {
@@ -148,24 +155,40 @@ func (l Login) WriteFiles(dir string) error {
 	base, err := filepath.Abs(filepath.Join(dir, l.User))
 	if err == nil && l.caFile != "" {
 		l.caFile = base + "-" + caFile
-		err = replace(vfs.OS, l.caFile, l.ca, public)
+		err = vfs.WriteFileShared(vfs.OS, l.caFile, l.ca, public)
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(replace(vfs.OS, base+".properties", []byte(l.Settings("java")), secret),
-		replace(vfs.OS, base+".conf", []byte(l.Settings("librdkafka")), secret))
+	write := func(suffix, format string) error {
+		return vfs.WriteFileShared(vfs.OS, base+suffix, []byte(l.Settings(format)), secret)
+	}
+	return errors.Join(write(".properties", "java"), write(".conf", "librdkafka"))
 }
 
+// writeClientFiles gives the admin's files the login of this node's commands, unless the node has
+// the admin's current password.
 func (n *Node) writeClientFiles() error {
 	l, err := n.Login(Admin, "")
 	if err == nil && n.Policy.CA != "" {
 		err = n.write(trustFile, l.ca, public)
 	}
-	if err != nil || !n.exists(passwordFile) { // the operator may keep it elsewhere
+	if err == nil && n.Policy.Cert == "" {
+		err = n.write(JavaTrustFile, []byte("\n"+l.javaTrust()+"\n"), public)
+	}
+	if err != nil {
 		return err
 	}
-	l.Password, err = n.password(passwordFile)
+	user, password := n.commandLogin()
+	switch {
+	case user != "" && (!n.exists(passwordFile) || n.live != nil && n.live.outdated):
+		l.User = user
+		l.Password = password
+	case !n.exists(passwordFile): // The operator may keep it elsewhere.
+		return nil
+	default:
+		l.Password, err = n.password(passwordFile)
+	}
 	if err != nil {
 		return err
 	}

@@ -10,18 +10,20 @@
 //	admin.password    the password of the super user
 //	admin.pending     a password that the next start writes to the metadata
 //	admin.properties  admin's settings for Java; admin.conf, for librdkafka
-//	node.password     with which the nodes of a cluster log in to each other
+//	node.password     the password that all nodes share, until it is retired
 //	recall.secret     with which a cluster stops a backup of its first node
 //	closing           exists while some node of the cluster may still be open
 //	running.json      the addresses and settings of the last start
 //	refusal.txt       why the broker did not restart in place
 //	clients.json      who has used the open listeners
 //
+// Package credentials has the other files with keys, and the policy that a cluster has in its
+// metadata.
+//
 // A new policy directory is written to ".secure.new". The commit point is the rename of that
 // directory. Later changes replace single files, policy.json last. A new admin password is written
 // to admin.pending, then to the metadata, and then renamed; a start repeats the last two steps.
 // Nothing but a start changes the listeners, so every command is safe beside a running broker.
-// Sockets hides a restart from clients.
 //
 // A Node is owned by one goroutine. A Census is safe for concurrent use and writes from a timer. It
 // acquires Census.writing before Census.mu.
@@ -29,6 +31,8 @@
 // node.go and policy.go load and save the policy, and certificate.go issues certificates. start.go
 // and handover.go apply the policy at a start or a restart in place. rule.go, rights.go and
 // entries.go manage users and ACLs, and census.go records the clients of open listeners.
-// member.go turns member.json into settings, join.go writes it, and cluster.go secures a cluster.
+// member.go loads what package member defines, and join.go writes it with what grant.go sends.
+// roll.go secures a cluster in the stages of cluster.go, and rotate.go changes its policy. Both
+// reach the nodes through caller.go and callee.go.
 // refused.go keeps a former member from starting alone, and lets it join again.
 package setup

@@ -9,107 +9,20 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"oncelog/config"
+	"oncelog/internal/credentials"
 	"oncelog/internal/enroll"
+	"oncelog/internal/member"
+	"oncelog/internal/nodekey"
 	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/security/tlsconfig"
 )
-
-// A layout is what a member tells a new node before the new node joins. It holds no secret.
-type layout struct {
-	Member                // without what belongs to one node
-	OwnCertificate bool   `json:"ownCertificate,omitempty"`
-	Trust          []byte `json:"trust,omitempty"` // its authority, unless that is public
-
-	bucket *enroll.Bucket // from the response that has brought the layout
-}
-
-// A grant is a policy with the secrets that all nodes of a cluster share.
-type grant struct {
-	Policy Policy            `json:"policy"`
-	Files  map[string][]byte `json:"files"`
-}
-
-// Layout returns the node's answer to enroll.OpLayout.
-func (n *Node) Layout() ([]byte, error) {
-	if err := n.CheckInvite(); err != nil {
-		return nil, err
-	}
-	cfg := n.Config
-	controller, _ := cfg.AdvertisedController()
-	l := layout{Member: Member{
-		Controller:  Port{cfg.ControllerEndpoint().Name, cmp.Or(controller.Port, controllerPort)},
-		InterBroker: cfg.InterBrokerListener(), Settings: map[string]string{},
-	}, OwnCertificate: n.Policy != nil && n.Policy.Cert != ""}
-	if l.OwnCertificate {
-		l.Trust, _ = n.trust() // without it, the new node refuses its own certificate
-	}
-	for _, c := range cfg.Listeners() {
-		l.Listeners = append(l.Listeners, Port{c.Name, c.Port})
-	}
-	if l.Listeners == nil {
-		return nil, errors.New("this node has no broker, and knows no listener of one")
-	}
-	ofOneNode := regexp.MustCompile(`^(node\.id|broker\.(id|rack)|process\.roles|cluster\.id|` +
-		`controller\.(listener|quorum\.(voters|bootstrap|auto))|listener|inter\.broker|` +
-		`(advertised|http|join|test|ssl|sasl|security|principal|authorizer|create)\.)|` +
-		`\.(dirs?|location|config)$`)
-	for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
-		if n.open.IsSet(d.Name) && !d.Sensitive && !ofOneNode.MatchString(d.Name) {
-			l.Settings[d.Name], _ = n.open.Value(d.Name)
-		}
-	}
-	return json.Marshal(l)
-}
-
-// Grant returns the secrets for a node that joins, or nil if the cluster is open.
-func (n *Node) Grant() ([]byte, error) {
-	if err := n.CheckInvite(); err != nil || n.Policy == nil {
-		return nil, err
-	}
-	g, err := n.grant()
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(g)
-}
-
-var sharedFiles = []string{caFile, caKeyFile, trustFile, nodeFile, passwordFile, recallFile}
-
-func (n *Node) grant() (g grant, err error) {
-	g = grant{*n.Policy, map[string][]byte{}}
-	for _, name := range sharedFiles {
-		if n.exists(name) && err == nil {
-			g.Files[name], err = n.read(name)
-		}
-	}
-	return g, err
-}
-
-// adopt makes g the policy of n, which has none. An error leaves n without one.
-func (n *Node) adopt(g *grant) error {
-	p := g.Policy
-	p.Listen = nil
-	p.Advertise = nil
-	p.InPlace = true
-	n.granted = g.Files
-	n.adopted = &p
-	adopted, err := n.reload()
-	n.granted = nil
-	n.adopted = nil
-	if err != nil {
-		return err
-	}
-	return adopted.Save()
-}
 
 // JoinOptions describe a node that joins. Only Addresses and Secret or Token are required.
 type JoinOptions struct {
@@ -143,7 +56,7 @@ func (n *Node) Joined(t *enroll.Token) (bool, error) {
 	case id != "" || n.Member != nil || n.exists(n.store):
 		return false, fmt.Errorf("%s has the data of another cluster (%s): join needs empty "+
 			"directories, such as with --set log.dirs=DIR", n.home, cmp.Or(id, "id unknown"))
-	case n.saved && !n.exists(nodeFile): // otherwise an interrupted join has left it
+	case n.saved && !n.isOfCluster(): // otherwise an interrupted join has left it
 		return false, fmt.Errorf("%s is a policy of its own, and the cluster brings one: remove it",
 			n.Dir)
 	}
@@ -162,18 +75,18 @@ func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 		return nil, err
 	}
 	var asides []string
-	member, err := empty.join(ctx, &o, func() (err error) {
+	joined, err := empty.join(ctx, &o, func() (err error) {
 		asides, err = n.setAside(&o)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	member.SetAside = asides
+	joined.SetAside = asides
 	if refused.RanAlone {
-		member.OwnTopics = refusal.DescribeTopics(n.fsys, asides)
+		joined.OwnTopics = refusal.DescribeTopics(n.fsys, asides)
 	}
-	return member, refusal.Lift(n.fsys, n.home)
+	return joined, refusal.Lift(n.fsys, n.home)
 }
 
 // removePolicy removes what an interrupted join has left.
@@ -200,9 +113,11 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 		return nil, err
 	}
 	req := enroll.Request{
-		Op: enroll.OpJoin, Node: o.NodeID, Replace: o.Replace, Controller: m.has("controller"),
+		Op: enroll.OpJoin, Node: o.NodeID, Replace: o.Replace, Controller: m.Has("controller"),
 		Nonce: rand.Text(),
 	}
+	key := nodekey.New()
+	req.Key, _ = json.Marshal(credentials.PublicParts(key)) // Every field can be encoded.
 	trial := *n
 	trial.Member = m
 	if err := trial.checkBucket(ctx, o, l.bucket); err != nil {
@@ -223,7 +138,7 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 	if err := makeRoom(); err != nil {
 		return nil, err
 	}
-	if err := trial.storeMember(resp.Payload, o); err != nil {
+	if err := trial.storeMember(&resp, key, o); err != nil {
 		return nil, err
 	}
 	return trial.reload()
@@ -233,21 +148,27 @@ func (n *Node) checkBucket(ctx context.Context, o *JoinOptions, b *enroll.Bucket
 	if b == nil || o.CheckBucket == nil {
 		return nil
 	}
-	member, err := n.reloadOpen()
+	open, err := n.reloadOpen()
 	if err != nil {
 		return err
 	}
-	return o.CheckBucket(ctx, member.Config, *b)
+	return o.CheckBucket(ctx, open.Config, *b)
 }
 
-func (n *Node) storeMember(granted []byte, o *JoinOptions) error {
+func (n *Node) storeMember(resp *enroll.Response, key *nodekey.Key, o *JoinOptions) error {
 	if err := vfs.MakeDir(n.fsys, n.home); err != nil {
 		return err
 	}
-	if granted != nil {
+	if resp.Payload != nil {
 		var g grant
-		if err := json.Unmarshal(granted, &g); err != nil {
+		if err := json.Unmarshal(resp.Payload, &g); err != nil {
 			return err
+		}
+		if resp.Record != nil {
+			if err := n.storeKey(key, resp.Chain); err != nil {
+				return err
+			}
+			g.Files[recordFile] = resp.Record
 		}
 		g.Policy.Hosts = o.Names
 		g.Policy.Cert = o.Cert
@@ -263,20 +184,25 @@ func (n *Node) storeMember(granted []byte, o *JoinOptions) error {
 			return err
 		}
 	}
-	return n.writeJSON(filepath.Join(n.home, memberFile), n.Member)
+	return n.writeJSON(filepath.Join(n.home, member.File), n.Member)
+}
+
+func (o *JoinOptions) addresses() []string {
+	if o.Token != nil {
+		return o.Token.Addresses
+	}
+	return o.Addresses
 }
 
 // connect returns a connection to the first node that can admit this one.
 func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, error) {
 	key := enroll.NewKey(o.Secret)
-	addresses := o.Addresses
 	if o.Token != nil {
 		key = o.Token.Key()
-		addresses = o.Token.Addresses
 	}
 	var reasons []string
 	hint := "check the network, and that the node runs"
-	for _, address := range addresses {
+	for _, address := range o.addresses() {
 		client, err := Dial(ctx, address, key)
 		if err == nil {
 			l := new(layout)
@@ -298,14 +224,19 @@ func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, err
 
 // Dial opens the enrollment channel to a node.
 func Dial(ctx context.Context, address string, key enroll.Key) (*enroll.Client, error) {
-	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", address)
-	if op, ok := errors.AsType[*net.OpError](err); ok {
-		return nil, op.Err
-	}
+	conn, err := dialTCP(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	return enroll.Connect(ctx, conn, key)
+}
+
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", address)
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return nil, op.Err
+	}
+	return conn, err
 }
 
 // ask decodes the payload of the response into result.
@@ -359,70 +290,18 @@ func (n *Node) newMember(o *JoinOptions, l *layout, local net.Addr) (*Member, er
 				"--host)", err)
 		}
 	}
-	return m, checkHost(m.Host)
+	return m, member.CheckHost(m.Host)
 }
 
-// answerCallBacks opens the member's ports until stop is called, and adds their addresses to req. A
-// port that the user has not chosen yields to whatever has it.
 func (n *Node) answerCallBacks(req *enroll.Request) (stop func(), err error) {
-	var sockets []net.Listener
-	var answering sync.WaitGroup
-	stop = func() {
-		for _, s := range sockets {
-			s.Close()
-		}
-		answering.Wait()
-	}
-	if err := n.choosePorts(); err != nil {
+	if err := n.Member.ChoosePorts(n.open); err != nil {
 		return nil, err
 	}
-	member, err := n.reloadOpen()
+	open, err := n.reloadOpen()
 	if err != nil {
 		return nil, err
 	}
-	cfg := member.Config
-	inter := cfg.InterBrokerListener()
-	needed := []endpoint{{named(cfg.Listeners(), inter), advertised(cfg, inter)}}
-	if cfg.ControllerOnly() {
-		needed = nil
-	}
-	if public, ok := cfg.AdvertisedController(); ok {
-		needed = append(needed, endpoint{named(cfg.ControllerListeners(), public.Name), public})
-	}
-	for _, e := range needed {
-		socket, err := net.Listen("tcp", e.Address())
-		if err != nil {
-			stop()
-			return nil, err
-		}
-		_, bound := network.SplitAddr(socket.Addr())
-		e.public.Port = cmp.Or(e.public.Port, bound)
-		sockets = append(sockets, socket)
-		req.Addresses = append(req.Addresses, e.public.Address())
-		answering.Go(func() { enroll.AnswerCallBacks(socket, req.Nonce) })
-	}
-	return stop, nil
-}
-
-func (n *Node) choosePorts() error {
-	m := n.Member
-	var open []*Port
-	for i := range m.Listeners {
-		if !n.open.IsGiven("listeners") || i >= len(n.open.Listeners()) {
-			open = append(open, &m.Listeners[i])
-		}
-	}
-	if len(n.open.ControllerListeners()) == 0 {
-		open = append(open, &m.Controller)
-	}
-	for _, p := range open {
-		l, err := m.listenFrom(p)
-		if err != nil {
-			return err
-		}
-		defer l.Close()
-	}
-	return nil
+	return member.AnswerCallBacks(open.Config, req)
 }
 
 // Found makes an empty node the first of a new, secured cluster. authority is a PEM file with the
@@ -431,7 +310,7 @@ func (n *Node) Found(o JoinOptions, authority []byte, password string) error {
 	founder := *n
 	founder.Member = &Member{
 		NodeID: o.NodeID, Host: o.Host, Roles: "broker,controller", Founder: true,
-		Controller: Port{controllerName, controllerPort},
+		Controller: Port{Name: member.ControllerName, Port: member.ControllerPort},
 	}
 	if err := errors.Join(vfs.MakeDir(n.fsys, n.home), n.fsys.RemoveAll(n.Dir)); err != nil {
 		return err
@@ -439,8 +318,14 @@ func (n *Node) Found(o JoinOptions, authority []byte, password string) error {
 	err := founder.adopt(&grant{Policy: Policy{Hosts: o.Names}, Files: map[string][]byte{
 		caKeyFile: authority, passwordFile: []byte(password + "\n"),
 	}})
+	if err == nil {
+		err = founder.draft(o.NodeID, true)
+	}
+	if err == nil {
+		err = n.fsys.Remove(n.path(nodeFile))
+	}
 	if err != nil {
 		return err
 	}
-	return n.writeJSON(filepath.Join(n.home, memberFile), founder.Member)
+	return n.writeJSON(filepath.Join(n.home, member.File), founder.Member)
 }

@@ -6,34 +6,40 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
 
+	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/credentials"
+	"oncelog/internal/member"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 )
 
 // Admin is the name of the super user.
-const Admin = "admin"
+const Admin = cluster.AdminUser
 
 const (
 	policyFile   = "policy.json"
-	caFile       = "ca.pem"
-	caKeyFile    = "ca.key"
+	caFile       = credentials.TrustFile
+	caKeyFile    = credentials.IssuerFile
 	trustFile    = "trust.pem"
-	keyFile      = "broker.key"
-	passwordFile = "admin.password"
+	keyFile      = credentials.CertificateFile
+	passwordFile = credentials.AdminPasswordFile
 	closingFile  = "closing"
 	pendingFile  = "admin.pending"
 	runningFile  = "running.json"
+	settingsFile = "running.sum"
 	refusalFile  = "refusal.txt"
 	clientsFile  = "clients.json"
-	nodeFile     = "node.password"
-	recallFile   = "recall.secret"
+	nodeFile     = credentials.SharedPasswordFile
+	recallFile   = credentials.RecallFile
+	recordFile   = credentials.RecordFile
 
 	public fs.FileMode = 0o644
 	secret fs.FileMode = 0o600
@@ -68,6 +74,7 @@ type Node struct {
 	store     string   // the file of the metadata
 	saved     bool     // Dir exists
 	started   *run     // set in the broker's own process
+	live      *live    // likewise, from Prepare on
 	listeners []string // the client listeners that have the policy's certificate and mechanisms
 }
 
@@ -81,6 +88,7 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 func (n *Node) reload() (*Node, error) {
 	return (&Node{
 		fsys: n.fsys, options: n.options, Member: n.Member, adopted: n.adopted, granted: n.granted,
+		live: n.live,
 	}).load(nil)
 }
 
@@ -101,8 +109,8 @@ func (n *Node) load(change *Change) (*Node, error) {
 		if err := n.findMember(base); err != nil || n.Member == nil {
 			return nil, "", err
 		}
-		settings, err := n.Member.settings(base)
-		return settings, filepath.Join(n.home, memberFile), err
+		settings, err := n.Member.Overrides(base)
+		return settings, filepath.Join(n.home, member.File), err
 	}
 	o.Override = func(base *config.Broker) (map[string]string, string, error) {
 		n.open = base
@@ -117,6 +125,9 @@ func (n *Node) load(change *Change) (*Node, error) {
 		}
 		if err != nil || n.Policy == nil {
 			return nil, "", err
+		}
+		if record := n.record(); record != nil && !record.Open { // This node may have missed that.
+			n.Policy.KeepOpen = false
 		}
 		settings, err := n.overrides(base)
 		return settings, n.Dir, err
@@ -137,8 +148,10 @@ func (n *Node) load(change *Change) (*Node, error) {
 // nodes could not log in to each other.
 func (n *Node) checkCluster(base *config.Broker, change *Change) error {
 	n.clustered = n.Member != nil || base.Clustered() || base.ControllerOnly() ||
-		base.SeeksCluster() && !(n.Used() && n.exists(n.store)) && (!n.saved || n.exists(nodeFile))
-	switch single := n.saved && !n.exists(nodeFile) && n.CheckRemoved() == nil && !n.refused(); {
+		base.SeeksCluster() && !(n.Used() && n.exists(n.store)) && (!n.saved || n.isOfCluster())
+	single := n.saved && !n.isOfCluster() && n.CheckRemoved() == nil && !n.refused() &&
+		n.storedImage() == nil
+	switch {
 	case single && len(base.Voters()) > 1:
 		return fmt.Errorf("%s is the security policy of a single node, but "+
 			"controller.quorum.voters lists several: list only this node, or remove the policy",
@@ -156,6 +169,9 @@ func (n *Node) checkCluster(base *config.Broker, change *Change) error {
 	}
 	return nil
 }
+
+// isOfCluster reports whether the policy directory is that of a cluster's node.
+func (n *Node) isOfCluster() bool { return n.exists(nodeFile) || n.exists(recordFile) }
 
 // find looks for the policy in every data directory, so that their order does not matter.
 func (n *Node) find(base *config.Broker) (err error) {
@@ -236,7 +252,7 @@ func (n *Node) Save() error {
 	if err := vfs.MakeDir(n.fsys, n.DataDir()); err != nil {
 		return err
 	}
-	lock, err := n.fsys.Lock(filepath.Join(n.DataDir(), ".secure.lock"))
+	lock, err := n.lock()
 	if err != nil {
 		return err
 	}
@@ -250,6 +266,11 @@ func (n *Node) Save() error {
 		return err
 	}
 	return n.writeClientFiles()
+}
+
+// lock keeps other commands from changing the policy directory.
+func (n *Node) lock() (io.Closer, error) {
+	return n.fsys.Lock(filepath.Join(n.DataDir(), ".secure.lock"))
 }
 
 func (n *Node) create() error {
@@ -273,7 +294,7 @@ func (n *Node) create() error {
 }
 
 func (n *Node) writeLock() error {
-	for _, name := range sharedFiles {
+	for _, name := range slices.Concat(sharedFiles, []string{keyFile, recordFile, pendingFile}) {
 		mode := map[bool]fs.FileMode{true: public, false: secret}[filepath.Ext(name) == ".pem"]
 		if data := n.granted[name]; data != nil {
 			if err := n.write(name, data, mode); err != nil {
@@ -284,7 +305,7 @@ func (n *Node) writeLock() error {
 	if err := n.EnsureCertificate(); err != nil {
 		return err
 	}
-	if n.clustered {
+	if n.clustered && !n.exists(recordFile) {
 		if err := n.ensureNodePassword(); err != nil {
 			return err
 		}
@@ -347,23 +368,5 @@ func (n *Node) write(name string, data []byte, mode fs.FileMode) error {
 	if old, err := n.read(name); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	return replace(n.fsys, n.path(name), data, mode)
-}
-
-// replace is like vfs.WriteFileAtomic, but takes a mode and allows concurrent writers.
-func replace(fsys vfs.FS, name string, data []byte, mode fs.FileMode) error {
-	temporary := name + "." + rand.Text()[:8] + ".tmp"
-	f, err := fsys.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt(data, 0)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = fsys.Rename(temporary, name)
-	}
-	if err != nil {
-		return errors.Join(err, fsys.Remove(temporary))
-	}
-	return fsys.SyncDir(filepath.Dir(name))
+	return vfs.WriteFileShared(n.fsys, n.path(name), data, mode)
 }

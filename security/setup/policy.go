@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"oncelog/config"
+	"oncelog/internal/credentials"
+	"oncelog/internal/member"
 	"oncelog/security"
 )
 
@@ -64,7 +66,7 @@ func (c *Change) check(n *Node, base *config.Broker) error {
 		return errors.New("the nodes of a cluster keep their addresses and stay secured: leave " +
 			"out --listen, --reset and --keep-open")
 	case old != nil && old.Cert == "" && c.Cert != "" && n.boundToAuthority():
-		return fmt.Errorf("%w: leave out --cert", errOneAuthority)
+		return errOneAuthority
 	case old == nil && (n.clustered && n.hasOwnSecurity() ||
 		base.AuthorizerEnabled() || slices.ContainsFunc(base.Listeners(), isSecure)):
 		return errors.New("the configuration already has an authorizer or a listener with TLS " +
@@ -77,17 +79,9 @@ func (c *Change) check(n *Node, base *config.Broker) error {
 		return errors.New("each --advertise needs a --listen")
 	}
 	for _, host := range c.Hosts {
-		if checkHost(strings.TrimPrefix(host, "*.")) != nil {
-			return checkHost(host)
+		if member.CheckHost(strings.TrimPrefix(host, "*.")) != nil {
+			return member.CheckHost(host)
 		}
-	}
-	return nil
-}
-
-func checkHost(host string) error {
-	name := regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
-	if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !name.MatchString(host) {
-		return fmt.Errorf("--host %q: expected a name or an address, without a port", host)
 	}
 	return nil
 }
@@ -99,7 +93,9 @@ func (c *Change) apply(n *Node, base *config.Broker) (*Policy, error) {
 	p := Policy{InPlace: n.clustered}
 	if n.Policy != nil && !c.Reset {
 		p = *n.Policy
-	} else if n.clustered && n.exists(n.store) {
+	} else if im := n.storedImage(); im != nil { // The node has lost its policy directory.
+		p.InPlace = keepsListeners(im, base)
+	} else if n.clustered && n.exists(n.store) && n.record() == nil {
 		p.Stage = stageSaved
 	}
 	p.KeepOpen = (p.KeepOpen || c.KeepOpen) && !c.Close
@@ -138,28 +134,13 @@ func (p *Policy) addSecuredListeners(base *config.Broker) {
 		taken = append(taken, l)
 		p.Listen = append(p.Listen, l.Address())
 		address := ""
-		l.Host = advertised(base, l.Name).Host
+		l.Host = member.Advertised(base, l.Name).Host
 		if l.Host != "" {
 			address = l.Address()
 		}
 		p.Advertise = append(p.Advertise, address)
 	}
 }
-
-func named(ls []config.Listener, name string) (l config.Listener) {
-	if i := slices.IndexFunc(ls, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
-		l = ls[i]
-	}
-	return l
-}
-
-func advertised(cfg *config.Broker, name string) config.Listener {
-	return named(cfg.AdvertisedListeners(), name)
-}
-
-func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
-
-func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
 func parseAddress(address string) (config.Listener, error) {
 	host, text, _ := net.SplitHostPort(address)
@@ -170,16 +151,10 @@ func parseAddress(address string) (config.Listener, error) {
 	return config.Listener{Host: host, Port: int32(port), Protocol: saslSSL}, nil
 }
 
-// An endpoint is a listener with the address that it advertises, if any.
-type endpoint struct {
-	config.Listener
-	public config.Listener
-}
-
 // clientEndpoints returns the client listeners under the policy. New ones have no name yet.
-func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error) {
+func (p *Policy) clientEndpoints(base *config.Broker) (all []member.Endpoint, err error) {
 	for _, l := range base.Listeners() {
-		e := endpoint{l, advertised(base, l.Name)}
+		e := member.Endpoint{Listener: l, Public: member.Advertised(base, l.Name)}
 		if !isSecure(l) && p.InPlace {
 			e.Protocol = saslSSL
 		} else if !isSecure(l) && !p.KeepOpen {
@@ -194,13 +169,14 @@ func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error
 		all = append(all, e)
 	}
 	for i, address := range p.Listen {
-		var e endpoint
+		var e member.Endpoint
 		e.Listener, err = parseAddress(address)
 		if err == nil && i < len(p.Advertise) && p.Advertise[i] != "" {
-			e.public, err = parseAddress(p.Advertise[i])
-		} else if first := base.AdvertisedListeners(); len(first) == 1 && !isLoopback(e.Host) {
-			e.public = e.Listener
-			e.public.Host = first[0].Host
+			e.Public, err = parseAddress(p.Advertise[i])
+		} else if first := base.AdvertisedListeners(); len(first) == 1 &&
+			!member.IsLoopback(e.Host) {
+			e.Public = e.Listener
+			e.Public.Host = first[0].Host
 		}
 		if err != nil {
 			return nil, err
@@ -212,12 +188,12 @@ func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error
 
 // advertiseHost makes e advertise the policy's first host, unless the user has chosen another or
 // only this machine can connect.
-func (p *Policy) advertiseHost(e *endpoint, base *config.Broker) {
+func (p *Policy) advertiseHost(e *member.Endpoint, base *config.Broker) {
 	i := slices.IndexFunc(p.Hosts, func(h string) bool { return !strings.HasPrefix(h, "*") })
-	chosen := e.public.Host != "" &&
-		(base.IsGiven("advertised.listeners") || !isLoopback(e.public.Host))
-	if i >= 0 && !chosen && !p.InPlace && (p.Cert != "" || !isLoopback(e.Host)) {
-		e.public = config.Listener{Host: p.Hosts[i], Port: cmp.Or(e.public.Port, e.Port)}
+	chosen := e.Public.Host != "" &&
+		(base.IsGiven("advertised.listeners") || !member.IsLoopback(e.Public.Host))
+	if i >= 0 && !chosen && !p.InPlace && (p.Cert != "" || !member.IsLoopback(e.Host)) {
+		e.Public = config.Listener{Host: p.Hosts[i], Port: cmp.Or(e.Public.Port, e.Port)}
 	}
 }
 
@@ -244,17 +220,17 @@ func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
 			n.loginOfNodes(s, e.Name)
 		}
 		if n.Member != nil {
-			n.Member.expose(e, i == 0 && len(n.Policy.Listen) > 0)
+			n.Member.Expose(e, i == 0 && len(n.Policy.Listen) > 0)
 		}
 		if strings.EqualFold(e.Name, base.String("inter.broker.listener.name")) {
 			delete(s, "inter.broker.listener.name")
 		}
 	}
-	listen(s, all)
+	member.SetListeners(s, all)
 	// A node without a controller listener still dials those of the others.
 	name := base.ControllerEndpoint().Name
 	if n.clustered && len(all) == clients {
-		s[protocolMap] += "," + name + ":" + saslSSL
+		s[member.ProtocolMap] += "," + name + ":" + saslSSL
 		n.protect(s, base, name)
 		n.loginOfNodes(s, name)
 	}
@@ -269,9 +245,10 @@ func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
 	return s, nil
 }
 
-func freeName(all []endpoint) string {
+func freeName(all []member.Endpoint) string {
 	name := saslSSL
-	for i := 2; slices.ContainsFunc(all, func(e endpoint) bool { return e.Name == name }); i++ {
+	hasName := func(e member.Endpoint) bool { return e.Name == name }
+	for i := 2; slices.ContainsFunc(all, hasName); i++ {
 		name = fmt.Sprint(saslSSL, i)
 	}
 	return name
@@ -285,7 +262,7 @@ func (n *Node) authorizer(base *config.Broker) map[string]string {
 	if n.Policy.open() {
 		supers = append(supers, security.Anonymous)
 	}
-	if n.clustered {
+	if n.clustered || n.exists(filepath.Join(n.home, credentials.KeyFile)) {
 		supers = append(supers, principal(NodeUser))
 	}
 	return map[string]string{

@@ -3,6 +3,7 @@ package setup
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -12,13 +13,38 @@ import (
 	"oncelog/internal/vfs"
 )
 
-// ensureRecallSecret gives a single node the secret that its snapshots will share with the cluster
-// that it may become.
+// digestPrefix marks a recall secret that is the digest of the first authority's key. A snapshot of
+// v0.5.0 has no other secret, and the cluster may replace that authority.
+const digestPrefix = "sha256:"
+
+// ensureRecallSecret gives a node the secret that its snapshots will share with its cluster.
 func (n *Node) ensureRecallSecret() error {
-	if n.clustered || n.exists(recallFile) {
+	if n.exists(recallFile) || n.exists(recordFile) {
+		return nil
+	}
+	if digest := n.recallSecret(caKeyFile); digest != nil {
+		return n.write(recallFile, fmt.Appendf(nil, "%s%x\n", digestPrefix, digest), secret)
+	}
+	if n.clustered { // Its nodes would each have another.
 		return nil
 	}
 	return n.write(recallFile, []byte(rand.Text()+"\n"), secret)
+}
+
+// recallSecret returns the secret that a file yields, or nil.
+func (n *Node) recallSecret(name string) []byte {
+	data, err := n.read(name)
+	text := strings.TrimSpace(string(data))
+	if err != nil || len(text) < MinSecretLen {
+		return nil
+	}
+	if encoded, isDigest := strings.CutPrefix(text, digestPrefix); isDigest {
+		if digest, err := hex.DecodeString(encoded); err == nil && len(digest) == sha256.Size {
+			return digest
+		}
+	}
+	sum := sha256.Sum256([]byte("oncelog recall " + text))
+	return sum[:]
 }
 
 // SharedSecrets implements server.Options.SharedSecrets. The authority's key serves for a snapshot
@@ -26,11 +52,8 @@ func (n *Node) ensureRecallSecret() error {
 // gets a proof could guess it.
 func (n *Node) SharedSecrets() (secrets [][]byte) {
 	for _, name := range []string{recallFile, caKeyFile} {
-		data, err := n.read(name)
-		text := strings.TrimSpace(string(data))
-		if err == nil && len(text) >= MinSecretLen {
-			sum := sha256.Sum256([]byte("oncelog recall " + text))
-			secrets = append(secrets, sum[:])
+		if found := n.recallSecret(name); found != nil {
+			secrets = append(secrets, found)
 		}
 	}
 	return secrets
@@ -44,7 +67,7 @@ func (n *Node) CheckRefused() error {
 	if err := refusal.Check(n.fsys, n.home); err != nil {
 		return err
 	}
-	if n.clustered || !n.saved || !n.exists(nodeFile) || n.hasMetadata() {
+	if n.clustered || !n.saved || !n.isOfCluster() || n.hasMetadata() {
 		return nil
 	}
 	return fmt.Errorf(`%s belongs to a node of a cluster, but %s has no metadata: bring that `+

@@ -24,7 +24,7 @@ func TestStartAddsASecretThatJoinersGet(t *testing.T) {
 	if len(first) != 1 || !slices.EqualFunc(first, n.SharedSecrets(), slices.Equal) {
 		t.Errorf("it has %d secrets, or a start changes them", len(first))
 	}
-	g, err := n.grant()
+	g, err := n.grant(sharedFiles...)
 	must(t, err)
 	if string(g.Files[recallFile]) != content(t, n, recallFile) {
 		t.Error("a joiner does not get the secret")

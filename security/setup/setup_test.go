@@ -29,6 +29,8 @@ import (
 
 var discard = slog.New(slog.DiscardHandler)
 
+const day = 24 * time.Hour
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -179,7 +181,7 @@ func TestInterruptedSaveLocksWhollyOrNotAtAll(t *testing.T) {
 		files, _ := os.ReadDir(n.Dir)
 		for _, f := range files {
 			if info, _ := f.Info(); info.Mode() != secret && f.Name() != caFile &&
-				f.Name() != policyFile {
+				f.Name() != policyFile && f.Name() != JavaTrustFile {
 				t.Fatalf("%s has mode %v", f.Name(), info.Mode())
 			}
 		}

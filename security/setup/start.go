@@ -1,21 +1,27 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/credentials"
+	"oncelog/internal/member"
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/protocol/report"
@@ -38,16 +44,23 @@ func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) e
 		// If the other process ended now, the server would start without the steps below.
 		return fmt.Errorf("log directory %s is in use: %w", n.logDir, vfs.ErrLocked)
 	}
+	if err := n.mendCredentials(log); err != nil {
+		return err
+	}
+	store, err := credentials.Open(n.credentialOptions())
+	if err != nil {
+		return err
+	}
+	n.live = &live{store: store}
 	if err := n.EnsureCertificate(); err != nil {
 		log.Warn("the certificate needs attention", "error", err)
-	}
-	if n.clustered {
-		_, err := n.password(nodeFile)
-		return err
 	}
 	if err := n.ensureRecallSecret(); err != nil {
 		log.Warn("cannot store the secret by which a cluster would recognize this node's backups",
 			"error", err)
+	}
+	if n.clustered {
+		return n.prepareMember()
 	}
 	if n.closes() {
 		if err := n.revokeLogins(ctx, stopped, log); err != nil {
@@ -60,25 +73,44 @@ func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) e
 	return n.applyPassword(ctx, stopped)
 }
 
+// prepareMember readies a node that may still log in with the shared password.
+func (n *Node) prepareMember() error {
+	if n.record() != nil {
+		return nil
+	}
+	if _, err := n.password(nodeFile); err != nil {
+		return err
+	}
+	if n.Policy.Stage == "" && !n.exists(n.store) && !n.exists(runningFile) {
+		// The node has never been open, so its start revokes nothing.
+		if err := n.writeJSON(runningFile, run{}); err != nil {
+			return err
+		}
+	}
+	return n.live.store.EnsureKey()
+}
+
 // closes reports whether this start is the first with a policy, or the first that ends KeepOpen.
 func (n *Node) closes() bool { return n.WasOpen() && (!n.Policy.open() || !n.exists(runningFile)) }
 
 // Provision returns the rest of Prepare for a clustered node, whose metadata only the controller
 // can change, or nil if there is nothing to do.
 func (n *Node) Provision(log *slog.Logger) (*report.Command, error) {
-	if !n.clustered || !n.closes() && !n.exists(pendingFile) {
+	if !n.clustered || n.record() != nil || !n.closes() && !n.exists(pendingFile) {
 		return nil, nil
+	}
+	cmd := &report.Command{Op: report.OpProvision}
+	if n.closes() {
+		cmd.Revoke = NodeUser
+	}
+	if !n.exists(pendingFile) && !n.exists(passwordFile) { // Another node has the password.
+		return cmd, nil
 	}
 	admin, err := n.admin(log)
 	if err != nil {
 		return nil, err
 	}
-	cmd := &report.Command{
-		Op: report.OpProvision, Access: cluster.Access{Users: []*cluster.ScramUser{admin}}.Encode(),
-	}
-	if n.closes() {
-		cmd.Revoke = NodeUser
-	}
+	cmd.Access = cluster.Access{Users: []*cluster.ScramUser{admin}}.Encode()
 	return cmd, nil
 }
 
@@ -99,7 +131,11 @@ func (n *Node) admin(log *slog.Logger) (*cluster.ScramUser, error) {
 // WasOpen reports whether the last start, if any, admitted everyone.
 func (n *Node) WasOpen() bool {
 	var r run
-	return n.readJSON(runningFile, &r) != nil || r.Policy.open()
+	if err := n.readJSON(runningFile, &r); err != nil {
+		// One node's damaged file must not reset the logins of a cluster.
+		return !n.clustered || errors.Is(err, fs.ErrNotExist)
+	}
+	return r.Policy.open()
 }
 
 // revokeLogins removes the tokens and dynamic settings that anyone could have stored on an open
@@ -124,6 +160,10 @@ func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logg
 
 // Started records the addresses of a secured node that has started.
 func (n *Node) Started(addrs map[string]net.Addr) error {
+	if n.live != nil {
+		n.live.mu.Lock()
+		defer n.live.mu.Unlock()
+	}
 	r := run{Started: time.Now(), SuperUsers: n.Config.SuperUsers(), Policy: *n.Policy}
 	if n.clustered && n.exists(pendingFile) { // see Provision
 		if err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile)); err != nil {
@@ -138,7 +178,7 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 	for _, name := range n.listeners {
 		var local config.Listener
 		local.Host, local.Port = network.SplitAddr(addrs[name])
-		if isWildcard(local.Host) {
+		if member.IsWildcard(local.Host) {
 			local.Host = "127.0.0.1"
 		}
 		l := n.publicAddress(name)
@@ -146,11 +186,31 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 		r.Local = cmp.Or(r.Local, local.Address())
 		r.Public = append(r.Public, l.Address())
 	}
-	if err := n.writeJSON(runningFile, r); err != nil {
+	err := errors.Join(n.write(settingsFile, n.settingsSum(), secret), n.writeJSON(runningFile, r))
+	if err != nil {
 		return err
 	}
 	n.started = &r
 	return n.writeClientFiles()
+}
+
+// settingsSum returns a digest of the node's settings. It leaves out the shared password, which may
+// be retired while the node runs.
+func (n *Node) settingsSum() []byte {
+	sum := sha256.New()
+	values := n.Config.Static()
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !strings.Contains(values[name], NodeUser+`"`) {
+			fmt.Fprintf(sum, "%q=%q", name, values[name])
+		}
+	}
+	return fmt.Appendf(nil, "%x\n", sum.Sum(nil))
+}
+
+// NeedsRestart reports whether a running single node lacks any of its policy or its settings.
+func (n *Node) NeedsRestart() bool {
+	sum, _ := n.read(settingsFile) // An earlier release has none.
+	return !n.inForce(n.run()) || n.exists(pendingFile) || !bytes.Equal(sum, n.settingsSum())
 }
 
 // run returns the record of the current start, or nil unless the broker is running and secured.
@@ -168,8 +228,8 @@ func (n *Node) inForce(r *run) bool {
 }
 
 func (n *Node) publicAddress(listener string) config.Listener {
-	l := cmp.Or(advertised(n.Config, listener), named(n.Config.Listeners(), listener))
-	if isWildcard(l.Host) {
+	l := cmp.Or(member.Advertised(n.Config, listener), member.Named(n.Config.Listeners(), listener))
+	if member.IsWildcard(l.Host) {
 		l.Host, _ = os.Hostname()
 	}
 	return l
@@ -201,6 +261,13 @@ const recoveryAdvice = `run "oncelog user passwd admin" and "oncelog secure appl
 
 var errNotOwner = errors.New("run this as root or as the broker's user")
 
+func explainOwner(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%v: %w", err, errNotOwner)
+	}
+	return err
+}
+
 func (n *Node) password(file string) (string, error) {
 	text, err := config.ReadText(n.path(file)) // an operator may have restored it by hand
 	text = strings.TrimSpace(text)
@@ -209,10 +276,8 @@ func (n *Node) password(file string) (string, error) {
 		err = fmt.Errorf("%s is empty: %s", n.path(file), recoveryAdvice)
 	case errors.Is(err, fs.ErrNotExist):
 		err = fmt.Errorf("%w: %s", err, recoveryAdvice)
-	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("%v: %w", err, errNotOwner)
 	}
-	return text, err
+	return text, explainOwner(err)
 }
 
 // applyPassword sets the admin's password to the pending one.
@@ -222,6 +287,9 @@ func (n *Node) applyPassword(ctx context.Context, s Store) error {
 		return err
 	}
 	if err := s.SetPassword(ctx, Admin, password); err != nil {
+		return err
+	}
+	if err := credentials.New(n.credentialOptions()).DropSingleKey(); err != nil {
 		return err
 	}
 	if err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile)); err != nil {
@@ -235,7 +303,14 @@ var ErrPending = errors.New(`the new password takes effect with "secure apply" o
 
 // SetAdminPassword changes the admin's password. It works without the old one.
 func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password string) error {
-	if n.clustered && n.exists(pendingFile) {
+	return n.SetAdminPasswordAfter(ctx, stopped, password, 0)
+}
+
+// SetAdminPasswordAfter is like SetAdminPassword. The old password stays valid for overlap.
+func (n *Node) SetAdminPasswordAfter(
+	ctx context.Context, stopped Store, password string, overlap time.Duration,
+) error {
+	if n.clustered && n.record() == nil && n.exists(pendingFile) {
 		return errors.New(`the cluster is not secured yet: start it, or run "oncelog secure apply"`)
 	}
 	if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
@@ -244,9 +319,10 @@ func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password str
 	s, err := n.Connect(ctx, stopped)
 	if err == nil {
 		defer s.Close()
-		err = n.applyPassword(ctx, s)
+		err = n.applyPassword(ctx, WithOverlap(s, overlap))
 	}
-	if err != nil && n.clustered { // a later start would not tell the other nodes
+	// A later start would neither tell the other nodes nor keep the old password.
+	if err != nil && (n.clustered || overlap > 0) {
 		return errors.Join(err, n.fsys.Remove(n.path(pendingFile)))
 	}
 	if err != nil {

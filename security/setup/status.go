@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"oncelog/config"
+	"oncelog/internal/member"
+	"oncelog/protocol/report"
+	"oncelog/survey"
 )
 
 // Closed reports whether nobody can use the broker without logging in.
@@ -21,14 +24,19 @@ func (n *Node) Closed() bool {
 // PrintSettings prints the admin's settings. They lack the password, as output often ends in logs.
 func (n *Node) PrintSettings(w io.Writer, program string) error {
 	l, err := n.Login(Admin, "PASSWORD")
+	where := "in " + n.path(passwordFile)
+	user, _ := n.commandLogin()
+	if !n.exists(passwordFile) || user != "" && n.prefersCommandLogin(user) {
+		where = `the one that admin has; "` + program + ` user passwd admin" sets another`
+	}
 	if err == nil {
-		fmt.Fprintf(w, `Client settings; PASSWORD is in %s
+		fmt.Fprintf(w, `Client settings; PASSWORD is %s
 %s
 # The same as complete files
 %s kafka-topics --bootstrap-server %s --command-config %s --list
 kcat -F %s -L
 
-`, n.path(passwordFile), l.Overview(), program, ShellQuote(l.address),
+`, where, l.Overview(), program, ShellQuote(l.address),
 			ShellQuote(n.AdminProperties()), ShellQuote(n.path(Admin+".conf")))
 	}
 	return err
@@ -47,6 +55,8 @@ type Status struct {
 	OpenClients []visit    `json:"openClients"`         // of the listeners that are kept open
 	OpenNodes   []int32    `json:"openNodes,omitempty"` // of a cluster
 	Advice      []string   `json:"advice"`
+
+	Nodes []report.Security `json:"nodes"` // those that run and have answered
 }
 
 type exposure struct {
@@ -57,7 +67,7 @@ type exposure struct {
 // Status returns the policy and the next steps. program is the name of the executable.
 func (n *Node) Status(program string) (Status, error) {
 	id, err := n.identity()
-	visits, open, visitsErr := n.survey()
+	visits, open, visitsErr := n.surveyClients()
 	if !n.clustered {
 		err = cmp.Or(err, visitsErr)
 	}
@@ -87,6 +97,10 @@ func (n *Node) Status(program string) (Status, error) {
 	}
 	if visitsErr != nil {
 		s.Advice = append(s.Advice, fmt.Sprintf("Not all nodes are included: %v.", visitsErr))
+	}
+	s.Nodes = n.surveyCredentials()
+	for _, c := range survey.SecurityConcerns(s.Nodes) {
+		s.Advice = append(s.Advice, c.Text+" "+c.Remedy)
 	}
 	s.Advice = append(s.Advice, n.advice(s.Closed, program)...)
 	return s, nil
@@ -119,6 +133,7 @@ func (n *Node) PrintStatus(out io.Writer, program string) error {
 		}
 		fmt.Fprintln(w)
 	}
+	printCredentials(w, s.Nodes)
 	fmt.Fprintln(w, strings.Join(s.Advice, "\n"))
 	return w.Flush()
 }
@@ -133,7 +148,7 @@ func protection(protocol string) string {
 
 func (n *Node) advice(closed bool, program string) (lines []string) {
 	if !n.clustered && !slices.ContainsFunc(n.Config.Listeners(),
-		func(l config.Listener) bool { return !isLoopback(l.Host) }) {
+		func(l config.Listener) bool { return !member.IsLoopback(l.Host) }) {
 		lines = append(lines,
 			"Only this machine can connect. For others: "+program+
 				" secure --listen :PORT --host NAME")

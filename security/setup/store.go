@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
 	"oncelog/internal/admin"
 	"oncelog/security"
+	"oncelog/survey"
 )
 
 // A Store holds the users and ACLs of a broker.
@@ -56,15 +58,48 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	if r.Local == "" {
 		return nil, errors.New("this node has joined, but is not ready yet: see its log")
 	}
-	s, err := n.logIn(ctx, r, mechanism, Admin, password, err)
-	if err != nil && n.clustered { // another node may have changed the password
-		password, nodeErr := n.password(nodeFile)
-		s, nodeErr = n.logIn(ctx, r, "PLAIN", NodeUser, password, nodeErr)
-		if nodeErr == nil {
-			return s, nil
-		}
+	user, own := n.commandLogin()
+	if user != "" && (err != nil || n.prefersCommandLogin(user)) {
+		return n.logIn(ctx, r, mechanism, user, own, nil)
 	}
-	return s, err
+	s, err := n.logIn(ctx, r, mechanism, Admin, password, err)
+	if err == nil {
+		return s, nil
+	}
+	// Another node may have changed the password.
+	fallbackErr := err
+	if user != "" {
+		s, fallbackErr = n.logIn(ctx, r, mechanism, user, own, nil)
+	} else if n.clustered {
+		shared, readErr := n.password(nodeFile)
+		s, fallbackErr = n.logIn(ctx, r, "PLAIN", NodeUser, shared, readErr)
+	}
+	if fallbackErr == nil {
+		return s, nil
+	}
+	return nil, err
+}
+
+// overlapping is a Store whose passwords stay valid for a while after they are replaced.
+type overlapping struct {
+	Store
+	overlap time.Duration
+}
+
+// WithOverlap returns a store whose SetPassword keeps the old password valid for some time.
+func WithOverlap(s Store, overlap time.Duration) Store {
+	if overlap == 0 {
+		return s
+	}
+	return overlapping{s, overlap}
+}
+
+func (o overlapping) SetPassword(ctx context.Context, user, password string) error {
+	running, ok := o.Store.(admin.Admin)
+	if !ok {
+		return errors.New("the broker is not running: start it to keep the old password valid")
+	}
+	return survey.ChangePassword(ctx, running.Cluster(), user, password, o.overlap)
 }
 
 // logIn connects to the running broker, unless there is an earlier error.

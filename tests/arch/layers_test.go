@@ -17,14 +17,14 @@ cmd/broker         -> schema internal/prose explain internal/recordline server i
                       config protocol internal/spelling internal/vfs security security/ cluster
                       survey protocol/report doctor doctor/host faults internal/enroll
                       internal/outbox internal/bucket internal/objstore internal/sleep
-                      internal/units
+                      internal/units internal/credentials
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
                       protocol/report tracing doctor/host faults internal/prose internal/enroll
-                      internal/bucket internal/objstore internal/refusal
+                      internal/bucket internal/objstore internal/refusal internal/credentials
 server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
                       cluster quota security/access protocol protocol/report internal/fetch
                       internal/vfs replication
@@ -85,10 +85,11 @@ faults             -> network txncoordinator groupcoordinator sharepartition sha
 security/access    -> security network cluster config protocol internal/loglimit
                       groupcoordinator/streamstopology
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
-                      internal/clock
+                      internal/clock internal/credentials protocol/report
 security/setup     -> network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs internal/prose internal/enroll protocol/report
-                      internal/refusal internal/admin
+                      internal/refusal internal/admin internal/credentials internal/nodekey
+                      internal/objstore internal/sleep survey internal/member internal/handover
 security/sasl      -> security/tlsconfig config protocol internal/sleep
 security/tlsconfig -> config
 security           ->
@@ -108,7 +109,8 @@ sharecoordinator   -> coordinator protocol internal/flex
 coordinator        -> controlmarkers protocol internal/clock
 reconcile          -> replication partition logdir cluster config
 membership         -> cluster protocol
-peer               -> security/login cluster config protocol
+peer               -> security/login cluster cluster/quorum config protocol internal/credentials
+                      internal/nodekey
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
                       internal/clock internal/prose internal/balance protocol/report
 internal/balance ->
@@ -137,6 +139,8 @@ internal/connection -> security/sasl security/tlsconfig
 internal/diskwatch -> internal/vfs
 internal/docstest  ->
 internal/enroll    -> protocol
+internal/handover  -> network config internal/vfs
+internal/member    -> network config internal/enroll
 internal/nodekey   ->
 internal/credentials -> cluster security/tlsconfig protocol/report internal/nodekey
                       internal/objstore internal/sleep internal/vfs
@@ -197,11 +201,14 @@ var outside = map[string]string{
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
 	"tests/bucket":    "internal/bucket internal/objstore logdir protocol/report tests/workload",
-	"tests/postgres":  "testbroker twophase",
+	"tests/operations": "protocol/report security/tlsconfig security/setup tests/workload " +
+		"internal/enroll internal/nodekey",
+	"tests/postgres": "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
 		"internal/outbox internal/outbox/relay internal/admin twophase topology topology/flow " +
-		"internal/bucket internal/objstore",
+		"internal/bucket internal/objstore internal/credentials internal/nodekey " +
+		"security/tlsconfig",
 }
 
 // testOnly lists what the tests of a package may import besides.

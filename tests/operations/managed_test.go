@@ -174,7 +174,7 @@ func TestSecureARunningCluster(t *testing.T) {
 	local.run("secure --keep-open", 0, "secure apply")
 	local.run("secure apply", 0, "Node 1 logs in to the others")
 	progress("secure apply")
-	secured, progress := o.startLoadAt(c.Addrs(), "", workload.AdminOf(t, c.Node(1).Dir())...)
+	secured, progress := o.startLoadAt(c.Addrs(), "", workload.AdminOf(t, c.Node(2).Dir())...)
 	other.run("secure status", 1, "127.0.0.1")
 	other.run("secure close", 1, "--force")
 	open.Finish(t)
@@ -219,15 +219,19 @@ func TestSecuredClusterStaysWhole(t *testing.T) {
 
 	late.run("user passwd admin", 1, "only a controller")
 	second.run("user passwd admin", 0)
-	const password = "secure/admin.password"
-	if readFile(t, late.data+"/"+password) != readFile(t, second.data+"/"+password) {
-		t.Error("the nodes have different passwords")
+	if _, err := os.Stat(late.data + "/secure/admin.password"); err == nil {
+		t.Error("another node has got the admin's password")
 	}
+	f.await("user list", 0, "admin")
 	second.run("invite", 0, "olj1-")
 	for _, name := range []string{"ca.pem", "ca.key"} {
 		must(t, os.Remove(filepath.Join(second.data, "secure", name)))
 	}
-	second.run("secure", 1, "cannot change their authority")
+	second.run("secure apply", 0)
+	second.run("secure renew", 0)
+	if second.secureFile("ca.pem") != late.secureFile("ca.pem") {
+		t.Error("a node that has lost the authority's files has another authority")
+	}
 }
 
 func TestJoinWithOwnCertificates(t *testing.T) {

@@ -187,14 +187,12 @@ func TestRecoveryRefusesBesideExpiredCertificates(t *testing.T) {
 	f.fill()
 	stopped := f.machines[2]
 	stopped.broker.stop()
-	for _, m := range f.machines[:2] {
+	for i, m := range f.machines[:2] {
 		m.expects = "TLS certificate has expired"
+		certify(fmt.Sprint(i+1), 3*time.Second)
 	}
-	certify("1", 3*time.Second)
-	certify("2", 3*time.Second)
-	// Until both have expired, the command finds the controller.
-	stopped.await("cluster recover --yes", 1,
-		`node 1 may be running, because 127\.0\.0\.1:\d+ accepts connections.*expired`)
+	f.await("topic list", 1, "expired")
+	stopped.run("cluster recover --yes", 1, "needs no recovery")
 
 	crash(t, f.machines[:2]...)
 	stopped.run("cluster recover --dry-run", 0,

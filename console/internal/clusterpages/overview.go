@@ -134,6 +134,7 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 			o.Bucket = &b
 		}
 	}
+	o.Concerns = append(o.Concerns, securityConcerns(r.Context(), r.Cluster)...)
 	for _, s := range silent {
 		add(nodesPath, "the counts lack node %d: %s", s.Node, s.Reason)
 	}
@@ -181,6 +182,16 @@ func concernsOf(status *health.Status) []concern {
 	}
 	for _, w := range status.Warnings {
 		concerns = append(concerns, concern{Text: w.Text, Page: nodesPath})
+	}
+	return concerns
+}
+
+func securityConcerns(ctx context.Context, c survey.Cluster) (concerns []concern) {
+	for _, each := range survey.SecurityConcerns(survey.DescribeSecurity(ctx, c)) {
+		if !each.Note {
+			concerns = append(concerns,
+				concern{each.Grave, each.Text + " " + each.Remedy, nodesPath})
+		}
 	}
 	return concerns
 }

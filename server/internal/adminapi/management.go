@@ -15,6 +15,7 @@ import (
 var (
 	DescribeManagement = control.FlatCommand(report.OpDescribe)
 	Admit              = control.FlatCommand(report.OpAdmit)
+	AdmitKey           = control.Command("admit-key") // like Admit, with the node's key
 )
 
 // A Management serves the operations that change the cluster's nodes, and the other operations that
@@ -111,6 +112,20 @@ func (h *Management) Provision(
 	ctx context.Context, _ *network.Request, p cluster.Provision,
 ) (control.None, error) {
 	return control.None{}, h.Controller.Provision(ctx, p)
+}
+
+// ChangePassword serves report.OpPassword.
+func (h *Management) ChangePassword(
+	ctx context.Context, _ *network.Request, p report.PasswordChange,
+) ([]report.Salted, error) {
+	return h.Controller.ChangePassword(ctx, p)
+}
+
+// AuditPassword describes a request of report.OpPassword for the audit log.
+func AuditPassword(p report.PasswordChange) control.Audit {
+	return control.Audit{Kind: "user", Name: p.User, Details: []any{
+		"overlapMs", p.OverlapMillis, "dryRun", p.Salted == nil,
+	}}
 }
 
 // ChangeMirror returns the reason for each topic that the controller has refused.

@@ -106,6 +106,5 @@ func (ps *Peers) ConnectController(ctx context.Context, address string) (net.Con
 	if err != nil {
 		return nil, err
 	}
-	conn, _, err := ps.Dialer.Connect(ctx, e)
-	return conn, err
+	return ps.Dialer.ConnectQuorum(ctx, e)
 }

@@ -57,7 +57,9 @@ type Caller struct {
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	ClusterID func() string
 	Secrets   [][]byte
-	Log       *slog.Logger
+	// LaterSecrets, if not nil, takes the place of Secrets for each call.
+	LaterSecrets func() [][]byte
+	Log          *slog.Logger
 
 	running sync.WaitGroup
 	mu      sync.Mutex
@@ -203,7 +205,11 @@ func (c *Caller) exchange(conn io.ReadWriter, node int32) (_ Occupant, clusterID
 		return Member, "", nil
 	}
 	call := Call{ClusterID: c.ClusterID(), NodeID: node}
-	for _, secret := range c.Secrets {
+	secrets := c.Secrets
+	if c.LaterSecrets != nil {
+		secrets = c.LaterSecrets()
+	}
+	for _, secret := range secrets {
 		call.Proofs = append(call.Proofs, call.proof(secret, g.Nonce))
 	}
 	var a answer

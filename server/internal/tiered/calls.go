@@ -38,6 +38,8 @@ type call struct {
 	Full     bool `json:"full,omitempty"`
 	TakeOver bool `json:"takeOver,omitempty"` // only v0.5.0 tells it from Full
 
+	Publish bool `json:"publish,omitempty"` // the present metadata in a catalog, from the director
+
 	Mend   []string `json:"mend,omitempty"`   // the damaged objects of tiers
 	Review bool     `json:"review,omitempty"` // see Tiering.reviewFollowed
 	OnDisk bool     `json:"onDisk,omitempty"` // fails if records are only in a tier
@@ -134,8 +136,7 @@ func (s *Service) Answer(ctx context.Context, _ *network.Request, c call) (answe
 func (s *Service) answer(ctx context.Context, c *call, a *answer) error {
 	switch {
 	case c.Step == 0 && !c.Request && c.Mend == nil && !c.Review &&
-		c.Offsets == nil && c.Restored == nil &&
-		!c.OnDisk:
+		c.Offsets == nil && c.Restored == nil && !c.OnDisk && !c.Publish:
 		a.Status = s.nodeStatus()
 	case s.link.store == nil:
 		return errNoBucket
@@ -149,6 +150,11 @@ func (s *Service) answer(ctx context.Context, c *call, a *answer) error {
 		return commitOffsets(ctx, s.link, s.copier.coordinators, c.Offsets)
 	case c.Restored != nil:
 		a.Restored, _ = s.restorer.progress(*c.Restored)
+	case c.Publish:
+		if err := s.link.node.Barrier(ctx); err != nil {
+			return err
+		}
+		return s.backups.history.update(ctx)
 	case c.Request:
 		a.Requested = s.backups.request(c.Full)
 	case !c.Catalogs:
@@ -161,7 +167,7 @@ func (s *Service) answer(ctx context.Context, c *call, a *answer) error {
 
 // A BackupRequest is the request of report.OpBackup.
 type BackupRequest struct {
-	Kind string `json:"name"` // empty, report.BackupFull or report.BackupTakeOver
+	Kind string `json:"name"` // empty, or a name of report.OpBackup
 }
 
 // Audit describes the request for the audit log.
@@ -175,6 +181,9 @@ func (s *Service) Backup(
 ) (time.Time, error) {
 	takeOver := req.Kind == report.BackupTakeOver
 	c := call{Request: true, TakeOver: takeOver, Full: takeOver || req.Kind == report.BackupFull}
+	if req.Kind == report.BackupCatalog {
+		c = call{Publish: true}
+	}
 	a, err := s.link.call(ctx, directorOf(s.link.node.Image()), c)
 	if errors.Is(err, errNoBucket) {
 		return time.Time{},

@@ -73,7 +73,7 @@ func (r *conductor) findConsistentPoint(
 	if err != nil {
 		return nil, err
 	}
-	s := bucket.NewSnapshot(im, r.link.node.Config(), at)
+	s := bucket.NewSnapshot(r.link.forBackup(im), r.link.node.Config(), at)
 	for t := range im.Topics() {
 		if im.Restoring(t.ID) != nil { // a part of it must not pass for the topic
 			delete(s.Topics, t.ID)

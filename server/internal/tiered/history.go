@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -26,9 +27,10 @@ type historyWriter struct {
 	// beginning of a backup and its own catalog.
 	inBackup atomic.Bool
 
-	writing  semaphore // guards the fields below
-	since    time.Time // when state had its age
-	compared int64     // the index of the last image whose tiers were found in state
+	writing  semaphore         // guards the fields below
+	since    time.Time         // when state had its age
+	compared int64             // the index of the last image whose tiers were found in state
+	policy   *cluster.Security // of that image, as a backup has it
 	// attempted means that a backup has begun since the last full catalog.
 	attempted bool
 }
@@ -98,10 +100,14 @@ func (w *historyWriter) isDue(s *bucket.State) bool {
 		keys != nil && keys.First() != im.Bucket().KeyID {
 		return true
 	}
-	if im.Index != w.compared && s.Tiers.Differs(bucket.SnapshotTiers(im, n.Config(), time.Now())) {
+	im = w.link.forBackup(im)
+	// The policy of a single node is in its files, so it changes without the image.
+	if (im.Index != w.compared || !reflect.DeepEqual(im.Security(), w.policy)) &&
+		s.Tiers.Differs(bucket.SnapshotTiers(im, n.Config(), time.Now())) {
 		return true
 	}
 	w.compared = im.Index
+	w.policy = im.Security()
 	return false
 }
 
@@ -181,7 +187,7 @@ func (w *historyWriter) write(
 	now := time.Now()
 	u := bucket.Update{
 		Number: bucket.CatalogNumber(b.Next) + 1, Backup: backup,
-		Tiers:   bucket.SnapshotTiers(im, l.node.Config(), now),
+		Tiers:   bucket.SnapshotTiers(l.forBackup(im), l.node.Config(), now),
 		Elapsed: now.Sub(w.since), Retention: l.node.Duration(retentionSetting),
 		Abandon: !w.attempted, Oldest: w.oldest.Load(), Suffix: objstore.KeySuffix(b.KeyID),
 	}

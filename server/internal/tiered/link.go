@@ -41,6 +41,7 @@ type link struct {
 	store    objstore.Store // nil without a bucket
 	tasks    tasks
 	problems problems
+	amend    func(*cluster.Image) *cluster.Image // see Options.ForBackup
 
 	keys     atomic.Pointer[objstore.Keyring]
 	checking semaphore
@@ -51,12 +52,20 @@ type link struct {
 func newLink(o Options) *link {
 	l := &link{node: o.Node, control: o.Control, log: o.Logger, checking: make(semaphore, 1)}
 	l.tasks.ctx, l.tasks.cancel = context.WithCancel(context.Background())
+	l.amend = o.ForBackup
 	l.problems.log = o.Logger
 	l.checked.Store(new(bucket.History))
 	return l
 }
 
 func (l *link) history() bucket.History { return bucket.History(l.node.Image().Bucket().History) }
+
+func (l *link) forBackup(im *cluster.Image) *cluster.Image {
+	if l.amend == nil {
+		return im
+	}
+	return l.amend(im)
+}
 
 func (l *link) taskInterval() time.Duration { return l.node.Duration(taskSetting) }
 

@@ -35,8 +35,10 @@ type Options struct {
 	// AdmitCopy fails if the disk has no room. EnsureTopic creates an internal topic.
 	AdmitCopy   func(p *partition.Partition, bytes int) error
 	EnsureTopic func(ctx context.Context, name string) (*cluster.Topic, error)
-	Logger      *slog.Logger
-	Registerer  prometheus.Registerer
+	// ForBackup, if not nil, returns an image with the security policy that a backup has.
+	ForBackup  func(*cluster.Image) *cluster.Image
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
 }
 
 // A Service is one broker's part in tiered storage and backups. Without a bucket it is idle. It is

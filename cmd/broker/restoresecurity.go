@@ -1,0 +1,240 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/internal/bucket"
+	"oncelog/internal/credentials"
+	"oncelog/internal/objstore"
+	"oncelog/internal/prose"
+	"oncelog/security/setup"
+)
+
+const recoveryKeyUsage = "take the authority's key out with the recovery key in `FILE`"
+
+// readRecoveryKey returns nil for the empty name.
+func readRecoveryKey(name string) (*objstore.Keyring, error) {
+	if name == "" {
+		return nil, nil
+	}
+	text, err := config.ReadText(name)
+	if err != nil {
+		return nil, fmt.Errorf("--recovery-key: %w", err)
+	}
+	keys, err := objstore.ParseKeyring(text)
+	if err != nil {
+		return nil, fmt.Errorf("--recovery-key: %s is no file of a recovery key", name)
+	}
+	return keys, nil
+}
+
+// A restoredSecurity secures the node that a restore makes.
+type restoredSecurity struct {
+	ctx    context.Context
+	flags  *restoreFlags
+	backup bucket.Backup
+	source source
+
+	setup.Restoration          // Policy is nil if the node is not secured
+	isLatest          bool     // Policy is known to be the last that the bucket has
+	revived           []string // see bucket.Restored
+	tokens            []string // likewise
+}
+
+// A savedState is the metadata of a backup or of a catalog.
+type savedState struct {
+	image  *cluster.Image
+	policy *cluster.Security // may be nil
+	time   time.Time         // of a catalog
+}
+
+func decodeState(metadata []byte) (s savedState, err error) {
+	s.image, err = cluster.DecodeBackup(metadata)
+	if err == nil {
+		s.policy, err = cluster.DecodeSecurity(metadata)
+	}
+	return s, err
+}
+
+// lastState returns the last catalog of a selection. Its image is nil if that cannot be read.
+func (r *restoredSecurity) lastState(sel bucket.Selection) savedState {
+	last, err := sel.FindLatest(r.ctx, r.flags.store)
+	if err != nil || last.Key == "" {
+		return savedState{}
+	}
+	return r.readState(last.Key)
+}
+
+func (r *restoredSecurity) readState(key string) savedState {
+	catalog, err := bucket.Load(r.ctx, r.flags.store, key, nil)
+	if err != nil || catalog.Tiers == nil {
+		return savedState{}
+	}
+	state, _ := decodeState(catalog.Tiers.Metadata) // The caller checks the image.
+	state.time = catalog.Tiers.Time
+	return state
+}
+
+// isLast reports whether no history of the bucket has gone on after a state. A restored cluster
+// has another id, so any other history may be a successor.
+func (r *restoredSecurity) isLast(s savedState) bool {
+	all, err := bucket.Selection{}.Select(r.ctx, r.flags.store)
+	return err == nil && s.image != nil && !slices.ContainsFunc(all, func(l *bucket.Listing) bool {
+		if l.Last().Key == "" {
+			return false
+		}
+		other := r.readState(l.Last().Key)
+		return other.image == nil || other.time.After(s.time)
+	})
+}
+
+// plan implements bucket.RestoreOptions.Secure.
+func (r *restoredSecurity) plan(metadata []byte) (apply func() error, _ error) {
+	f := r.flags
+	backup, err := decodeState(metadata)
+	if err != nil {
+		return nil, err
+	}
+	if n, err := r.source.load(nil); err != nil || n.Policy == nil && n.CheckInvite() != nil {
+		return nil, err // The node has Kafka's own settings for security.
+	}
+	recoveryKey, err := readRecoveryKey(f.recoveryKey)
+	if err != nil {
+		return nil, err
+	}
+	bucketKeys, _ := bucket.ReadKeys(f.config) // The store was opened with them.
+	latest := r.lastState(bucket.Selection{Cluster: r.backup.History().ClusterID()})
+	own := r.lastState(bucket.Selection{History: r.backup.History().Name()})
+	r.decide(backup, own, latest, recoveryKey, bucketKeys)
+	switch {
+	case recoveryKey != nil && r.Policy == nil:
+		return nil, errors.New(`the bucket has no authority, because its cluster was open or ran ` +
+			`v0.5.0: leave out --recovery-key, and run "oncelog secure" before the node starts`)
+	case recoveryKey != nil && !r.keepsAuthority():
+		return nil, errors.New("the recovery key does not open the cluster's last authority: " +
+			"pass the newest one, or leave out --recovery-key for a new authority")
+	case r.Policy == nil:
+		return nil, nil
+	}
+	return func() error {
+		n, err := r.source.load(new(setup.Change))
+		if err != nil {
+			return err
+		}
+		return n.Restore(r.Restoration)
+	}, nil
+}
+
+// decide takes the authority that the clients have, also for an earlier backup. own is the last
+// state of the backup's history, and latest that of a history which may continue it.
+func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objstore.Keyring) {
+	r.Secrets = credentials.Plaintexts{}
+	for _, s := range []savedState{backup, own, latest} {
+		for _, file := range keys {
+			if s.policy != nil {
+				r.Secrets.Recover(s.policy, file)
+			}
+		}
+	}
+	r.Policy = cmp.Or(latest.policy, own.policy, backup.policy)
+	if r.Policy != nil && !r.keepsAuthority() { // A restore without the key may have come between.
+		r.Policy = cmp.Or(own.policy, backup.policy, r.Policy)
+	}
+	r.isLatest = latest.policy != nil && r.Policy != nil &&
+		bytes.Equal(credentials.Trusted(latest.policy), credentials.Trusted(r.Policy))
+	last := own.image
+	if r.isLatest {
+		last = latest.image
+	}
+	r.isLatest = r.isLatest && r.isLast(latest)
+	for u := range backup.image.ScramUsers() {
+		if last != nil && isRevived(u, backup.image, last) {
+			r.revived = append(r.revived, u.Name)
+		}
+	}
+	for t := range backup.image.DelegationTokens() {
+		if last != nil && last.DelegationToken(t.ID) == nil &&
+			time.Now().UnixMilli() < t.ExpiryMillis {
+			r.tokens = append(r.tokens, t.ID+" of "+t.Owner)
+		}
+	}
+	r.WasOpen = backup.policy == nil || backup.policy.Open
+	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
+		!slices.Contains(r.revived, setup.Admin)
+	r.revived = slices.DeleteFunc(r.revived, func(user string) bool { return user == setup.Admin })
+}
+
+// isRevived reports whether a password that a user has in the backup had ended by the last state.
+func isRevived(u *cluster.ScramUser, backup, last *cluster.Image) bool {
+	o := backup.Overlap(u.Name)
+	return !reflect.DeepEqual(u, last.ScramUser(u.Name)) ||
+		o != nil && time.Now().Before(o.Until) && !reflect.DeepEqual(o, last.Overlap(u.Name))
+}
+
+func (r *restoredSecurity) keepsAuthority() bool {
+	return r.Policy != nil && r.Secrets.HasIssuer(r.Policy)
+}
+
+func (r *restoredSecurity) describe(result *bucket.Restored) {
+	result.Secured = r.Policy != nil
+	result.KeptAuthority = r.keepsAuthority()
+	result.KeptAdmin = r.KeepsAdmin
+	result.Revived = r.revived
+	result.RevivedTokens = r.tokens
+}
+
+// outcome returns the sentences that follow those on the data.
+func (r *restoredSecurity) outcome() (lines []string) {
+	const (
+		hint  = ` For other machines, run "oncelog secure --listen :PORT --host NAME".`
+		fresh = "The node is secured with a new authority and a new password for admin"
+	)
+	switch {
+	case r.Policy == nil:
+	case r.keepsAuthority():
+		lines = append(lines, "The node is secured with the old authority, so clients keep their "+
+			"files if its name stays."+hint)
+	case len(r.Policy.Authorities) == 0:
+		lines = append(lines,
+			fresh+`. Give it your own certificate with "oncelog secure --cert FILE".`)
+	case r.Policy.RecoveryKey != nil:
+		lines = append(lines,
+			fresh+", so clients need new files. To avoid that, restore with --recovery-key."+hint)
+	default:
+		lines = append(lines, fresh+", so clients need new files."+hint)
+	}
+	isStolen := func(a cluster.Secret) bool { return a.Stolen }
+	if r.keepsAuthority() && slices.ContainsFunc(r.Policy.Authorities, isStolen) {
+		lines = append(lines, `A node whose key was revoked may have that authority's key: `+
+			`replace it with "oncelog secure rotate authority".`)
+	}
+	if r.Policy != nil && !r.isLatest {
+		lines = append(lines, `The bucket has a later history or a damaged catalog, so users, `+
+			`tokens and the authority may have changed since. Review "oncelog user list", and `+
+			`run "oncelog secure rotate authority --now" if the authority was stolen.`)
+	}
+	if r.keepsAuthority() && !r.KeepsAdmin {
+		lines = append(lines, "The password of admin in this backup may have ended, or anyone "+
+			"could have set it. A new one is in secure/admin.password.")
+	}
+	if len(r.revived) > 0 {
+		lines = append(lines, fmt.Sprintf(`These users have their passwords of the backup again, `+
+			`which were replaced or removed since: %s. Run "oncelog user passwd" or "oncelog user `+
+			`remove" for each.`, prose.Abridge(r.revived)))
+	}
+	if len(r.tokens) > 0 {
+		lines = append(lines, fmt.Sprintf(`These delegation tokens had ended, and are valid `+
+			`again: %s. Expire them with "oncelog kafka-delegation-tokens".`,
+			prose.Abridge(r.tokens)))
+	}
+	return lines
+}

@@ -134,10 +134,17 @@ type roll struct {
 	*brokertest.Cluster
 	t      *testing.T
 	ctx    context.Context
+	login  []kgo.Opt
 	client *kgo.Client
 }
 
 func startRoll(t *testing.T, binary string, settings ...string) *roll {
+	r := newRoll(t, binary, settings...)
+	r.start()
+	return r
+}
+
+func newRoll(t *testing.T, binary string, settings ...string) *roll {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	t.Cleanup(cancel)
 	r := &roll{t: t, ctx: ctx, Cluster: brokertest.NewCluster(t, 3, workload.GroupSettings()...)}
@@ -148,17 +155,21 @@ func startRoll(t *testing.T, binary string, settings ...string) *roll {
 			"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6",
 			"share.coordinator.state.topic.num.partitions=6")
 	}
-	r.Start()
-	r.client = workload.Brokers(r.Addrs()).NewClient()
-	t.Cleanup(r.client.Close)
 	return r
+}
+
+func (r *roll) start(login ...kgo.Opt) {
+	r.Start()
+	r.login = login
+	r.client = workload.Brokers(r.Addrs()).NewClient(login...)
+	r.t.Cleanup(r.client.Close)
 }
 
 // startLoad blocks until the clients of a new load make progress. With replicas, it has groups of
 // all types.
 func (r *roll) startLoad(prefix string, replicas int16) *workload.Load {
 	l := workload.New(r.ctx, workload.Options{
-		Brokers: r.Addrs(), Prefix: prefix, Strict: true, Replicas: replicas,
+		Brokers: r.Addrs(), Prefix: prefix, Strict: true, Replicas: replicas, Login: r.login,
 		Timeout: 2 * time.Minute, SessionTimeout: 6 * time.Second, Pause: 20 * time.Millisecond,
 	})
 	admin := kadm.NewClient(r.client)

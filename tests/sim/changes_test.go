@@ -46,6 +46,10 @@ func changes() []change {
 		name: "nodes", oneIn: 4, most: 800 * time.Millisecond,
 		critical: []kmsg.Key{kmsg.UnregisterBroker, kmsg.BrokerRegistration},
 		do:       admin.changeNodes, undo: admin.continueRemoval,
+	}, {
+		name: "credentials", oneIn: 5, most: 2 * time.Second,
+		critical: []kmsg.Key{kmsg.Envelope},
+		do:       admin.rotate, check: (*sim).checkCredentials,
 	}}
 }
 

@@ -14,6 +14,7 @@ import (
 	"oncelog/cluster/quorum"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
+	"oncelog/protocol"
 	"oncelog/server"
 )
 
@@ -68,6 +69,9 @@ func (m *nemesis) putBack(n *node) {
 		return
 	}
 	old := n.process.Load().snapshot()
+	if m.keys != nil && oneIn(m.rng, 2) {
+		_ = m.rotateNodes(n) // The old key may also stay valid.
+	}
 	if oneIn(m.rng, 3) {
 		m.restart(n, 0)
 		sleep(m.ctx, 2*time.Second)
@@ -77,18 +81,34 @@ func (m *nemesis) putBack(n *node) {
 	if m.await(func() error { return errors.Join(m.checkHealthy(), m.checkLevel()) }) != nil {
 		return
 	}
+	if m.keys != nil && m.await(m.checkRotated) != nil {
+		return
+	}
 	m.trace.notef("fault: the disks of node %d are put back", n.id)
 	m.lossy = true
 	m.damaged = true
 	n.wentBack.Store(true)
 	down := func() func() { return m.downFor(upTo(m.rng, 3*time.Second)) }
 	all := !oneIn(m.rng, 3)
-	n.process.Load().end(ending{putBack: old, downtime: down()})
+	var directory protocol.UUID
+	if m.keys != nil { // The node serves.
+		directory = n.process.Load().controller().Member().Directory()
+	}
+	hasKey := make(chan struct{})
+	pause := down()
+	n.process.Load().end(ending{putBack: old, downtime: func() {
+		pause()
+		<-hasKey
+	}})
 	for _, other := range m.nodes() {
 		if all && other != n {
 			other.process.Load().end(ending{downtime: down()})
 		}
 	}
+	if m.keys != nil {
+		m.rekey(n, old.disk, directory)
+	}
+	close(hasKey)
 	m.awaitWhole("the ISRs are full after a disk was put back")
 }
 

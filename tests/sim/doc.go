@@ -37,6 +37,10 @@
 // Some are removed between their admission and their first start, and must never serve or vote.
 // With "lost-majority", two of three disks are lost, and the third is recovered (recovery_test.go).
 //
+// With "credentials", the nodes log in with their keys, which the operator rotates, as well as the
+// authority (credentials_test.go). Each node must follow, and no withdrawn key may log in. In the
+// end the cluster is closed while a node is down, and that node must open no port.
+//
 // With "rollback", the only voter of two nodes is put back from a snapshot and recovered from, or
 // both nodes are (rollback_test.go). The voter may first lead a history of its own (fork_test.go).
 //
@@ -105,7 +109,7 @@
 // node becomes suspect.
 //
 // Without flush.messages=1, only one node loses data until the ISRs are full again. With it, any
-// node may lose power at any time. Raft uses its real store, in a temporary directory. The nodes
+// node may lose power at any time. Raft uses its real store, in a temporary directory. The clients
 // use neither TLS nor SASL.
 //
 // # Checks

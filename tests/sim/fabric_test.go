@@ -305,6 +305,9 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 // raftMagic is the first byte of a raft connection. No Kafka frame starts with it.
 const raftMagic = 0xff
 
+// tlsMagic is the first byte of a TLS connection, whose requests no fault can read or repeat.
+const tlsMagic = 0x16
+
 // isOffer reports whether the dialer of a connection only answers on it. A copy of an answer would
 // arrive before its question, and show a dead process as alive.
 func isOffer(greeting []byte) bool { return bytes.Contains(greeting, []byte(`"offer":true`)) }

@@ -19,7 +19,8 @@ import (
 // enrollment is that of a cluster without security.
 var enrollment = &server.Enrollment{
 	Secrets: func() []string { return nil }, OpenSecret: func(string) string { return "" },
-	Grant: func() ([]byte, error) { return nil, nil },
+	Grant:       func() ([]byte, error) { return nil, nil },
+	JoinSecrets: func() []string { return []string{joinSecret} },
 }
 
 func (s *sim) via(node int) survey.Cluster {
@@ -61,19 +62,38 @@ func (n *node) depart() {
 	n.leaving.Store(false)
 }
 
-// join asks for a node's admission as "oncelog join" does, from the node's host.
-func (s *sim) join(via, id int) error {
+// invite returns the key of a token for one node.
+func (s *sim) invite(via int) (enroll.Key, error) {
 	token := enroll.NewToken("", nil)
 	inv := report.Invitation{
 		Verifier: token.Key().Verifier, Uses: 1, Expires: time.Now().Add(time.Hour),
 	}
 	inv.ID = token.Key().Verifier.ID()
 	err := survey.Command(s.ctx, s.via(via), report.Command{Op: report.OpInvite, Invitation: inv})
+	return token.Key(), err
+}
+
+func (s *sim) enroll(
+	ctx context.Context, from *stack, via int, token enroll.Key,
+) (*enroll.Client, error) {
+	port := brokerPort
+	if s.node(int32(via)).has("controller") {
+		port = controllerPort
+	}
+	conn, err := from.dial(ctx, "tcp", hostAddr(via, port).String())
+	if err != nil {
+		return nil, err
+	}
+	return enroll.Connect(ctx, conn, token)
+}
+
+// join asks for a node's admission as "oncelog join" does, from the node's host.
+func (s *sim) join(via, id int) error {
+	token, err := s.invite(via)
 	if err != nil {
 		return err
 	}
 	host := s.net.boot(id)
-	port := brokerPort
 	defer host.exit()
 	req := enroll.Request{
 		Op: enroll.OpJoin, Node: int32(id), Replace: true, Nonce: "nonce",
@@ -85,16 +105,12 @@ func (s *sim) join(via, id int) error {
 		l, _ := host.listen(s.ctx, "tcp", address)
 		s.machines.Go(func() { enroll.AnswerCallBacks(l, "nonce") })
 	}
-	if s.node(int32(via)).has("controller") {
-		port = controllerPort
+	if s.keys != nil {
+		s.keys.offerKey(&req)
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, 3*time.Second)
 	defer cancel()
-	conn, err := host.dial(ctx, "tcp", hostAddr(via, port).String())
-	if err != nil {
-		return err
-	}
-	client, err := enroll.Connect(ctx, conn, token.Key())
+	client, err := s.enroll(ctx, host, via, token)
 	if err != nil {
 		return err
 	}
@@ -102,6 +118,9 @@ func (s *sim) join(via, id int) error {
 	resp, err := client.Call(ctx, req)
 	if err == nil && resp.Node != req.Node {
 		s.failf("node %d is admitted as node %d", id, resp.Node)
+	}
+	if err == nil && s.keys != nil {
+		s.keys.takeGrant(resp)
 	}
 	req.Node = -1
 	req.Addresses = other
@@ -330,4 +349,8 @@ func (m *nemesis) vanish(n *node) {
 		}
 		return cmp.Or(err, fmt.Errorf("it waits: %v", r.Waits))
 	}))
+	// A client waits longer than maxWait for some responses, unless its connection is reset.
+	if n.process.Load().ended.Load() {
+		m.net.boot(n.id).exit()
+	}
 }

@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/faults"
+	"oncelog/internal/credentials"
 	"oncelog/internal/objstore"
 	"oncelog/internal/vfs"
 	"oncelog/network"
@@ -79,14 +79,15 @@ type process struct {
 	stack  *stack
 	faults *faults.Injector // supplies the clock; nil if that never moves
 
-	ctx        context.Context // done once the process has ended
-	cancel     context.CancelFunc
-	server     atomic.Pointer[server.Server]
-	metrics    atomic.Pointer[prometheus.Registry]
-	serving    atomic.Bool
-	sigterm    chan ending // capacity 1; a second signal is dropped
-	paused     period
-	diskFailed atomic.Bool // an operation may have failed
+	ctx         context.Context // done once the process has ended
+	cancel      context.CancelFunc
+	server      atomic.Pointer[server.Server]
+	metrics     atomic.Pointer[prometheus.Registry]
+	credentials atomic.Pointer[credentials.Store]
+	serving     atomic.Bool
+	sigterm     chan ending // capacity 1; a second signal is dropped
+	paused      period
+	diskFailed  atomic.Bool // an operation may have failed
 
 	// If armed is set, the process ends when opsUntilCrash more changes have reached the disk.
 	armed         atomic.Pointer[ending]
@@ -152,6 +153,9 @@ func (s *sim) startNode(n *node) {
 func (n *node) configure(more ...string) { n.config.Store(n.sim.configOf(n.id, more...)) }
 
 func (s *sim) configOf(id int, more ...string) *config.Broker {
+	if s.keys != nil {
+		more = slices.Concat(s.keys.tls, more)
+	}
 	cfg, _, err := config.Load(config.LoadOptions{Set: slices.Concat([]string{
 		fmt.Sprint("node.id=", id),
 		fmt.Sprint("broker.rack=rack", id),
@@ -173,6 +177,9 @@ func (n *node) boot(r remains) {
 		p.faults = faults.New()
 	}
 	p.disk.SetCapacity(0)
+	if n.sim.keys != nil {
+		n.storeGrant(p.disk)
+	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	n.process.Store(p)
 	p.setClock()
@@ -236,6 +243,12 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 	}
 	if s.bucket != nil && p.node.outcome != nil && p.raft.single { // it is another cluster
 		o.Bucket = objstore.Dir{FS: s.bucket.beneath.Clone(), Root: bucketDir}
+	}
+	if s.keys != nil {
+		if err := p.secure(&o); err != nil {
+			p.report("does not start", err)
+			return how, nil
+		}
 	}
 	if p.node.recovers.Load() {
 		p.recover(o)
@@ -301,7 +314,7 @@ func (p *process) watch() (stop func()) {
 func (p *process) report(what string, err error) {
 	switch {
 	case p.ended.Load():
-	case errors.Is(err, server.ErrRemoved) && p.node.dismissed.Load():
+	case isDismissal(err) && p.node.dismissed.Load():
 		p.node.refused.Store(true)
 		p.node.depart()
 	case p.diskFailed.Load():

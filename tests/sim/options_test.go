@@ -128,29 +128,28 @@ func (s *sim) chooseOptions() {
 		s.on = map[string]bool{
 			"lost-majority": true, "balancer": true, "flush": true,
 			"dynamic": s.on["dynamic"], "snapshots": s.on["snapshots"],
+			"credentials": s.on["credentials"],
 		}
 		return
 	}
 	s.on["lost-majority"] = false
-	s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer")
+	s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer") &&
+		!slices.Contains(named, "credentials")
 	s.on["new-copies"] = s.on["new-copies"] && s.on["mirror"]
 	s.on["limits"] = s.on["limits"] && s.on["mirror"] && !s.on["new-copies"]
 	if s.on["mirror"] {
 		s.limitToMirror()
 	}
-	s.on["bucket-fails"] = s.on["bucket-fails"] && s.on["bucket"]
-	s.on["drop-tier"] = s.on["drop-tier"] && s.on["bucket"]
-	s.on["revive"] = s.on["revive"] && s.on["bucket"]
-	s.on["lost-objects"] = s.on["lost-objects"] && s.on["bucket"]
-	s.on["revive"] = s.on["revive"] && !s.on["lost-objects"]
-	s.on["slow-cut"] = s.on["slow-cut"] && s.on["bucket"]
+	s.combineCredentials(named)
+	s.combineBucket()
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]
 	s.on["budget"] = s.on["budget"] && !s.on["balancer"] // a node at its budget takes no replicas
 	// database/sql holds a mutex during statements. With the budget's large records too, a run
 	// would collect garbage, and then not replay alike.
 	s.on["database"] = s.on["database"] && patched && !s.on["budget"]
-	if s.on["nodes"] && *nodesFlag == 0 && oneIn(s.namedStream("grows"), 3) {
+	if s.on["nodes"] && !s.on["credentials"] && *nodesFlag == 0 &&
+		oneIn(s.namedStream("grows"), 3) {
 		s.size = 1
 	}
 	// The checks of the groups rely on the lengths of sessions and locks, and the budget slows
@@ -169,6 +168,16 @@ func (s *sim) chooseOptions() {
 	s.on["moves"] = s.on["moves"] || s.on["moved-proposal"]
 	s.on["compaction"] = s.on["compaction"] || s.on["copied-leader"] || s.on["unsynced-roll"] ||
 		s.on["compacted-tail"]
+}
+
+// combineBucket disables the options that need a bucket, or exclude each other in it.
+func (s *sim) combineBucket() {
+	s.on["bucket-fails"] = s.on["bucket-fails"] && s.on["bucket"]
+	s.on["drop-tier"] = s.on["drop-tier"] && s.on["bucket"]
+	s.on["revive"] = s.on["revive"] && s.on["bucket"]
+	s.on["lost-objects"] = s.on["lost-objects"] && s.on["bucket"]
+	s.on["revive"] = s.on["revive"] && !s.on["lost-objects"]
+	s.on["slow-cut"] = s.on["slow-cut"] && s.on["bucket"]
 }
 
 func (s *sim) enabled() (names []string) {

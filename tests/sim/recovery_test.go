@@ -32,6 +32,10 @@ func (m *nemesis) loseMajority() {
 	}
 	m.eventually("the ISRs are full", m.checkHealthy)
 
+	if m.keys != nil {
+		m.eventually("the voters have the authority's key", m.checkRotated)
+	}
+
 	stopped := make(chan struct{})
 	survivor.process.Load().end(ending{downtime: func() { <-stopped }})
 	var used []int64
@@ -39,6 +43,10 @@ func (m *nemesis) loseMajority() {
 		m.restart(lost[0], 0)
 		sleep(m.ctx, 8*time.Second)
 		used = append(used, m.newProducerID(lost[0]))
+	}
+	if m.keys != nil && oneIn(m.rng, 2) {
+		_ = m.rotateNodes(lost[0]) // The survivor misses it in any case.
+		sleep(m.ctx, time.Second)
 	}
 	epochs := m.image()
 	for _, n := range lost {

@@ -63,6 +63,7 @@ type sim struct {
 	net       *fabric
 	operator  *stack
 	bucket    *simBucket // nil without the option
+	keys      *keyring   // nil without "credentials"
 	overrides []string   // of the settings of its nodes
 	restored  *remains   // if not nil, what the first node starts with
 
@@ -175,6 +176,9 @@ func (s *sim) run() {
 		w.runMirror()
 		return
 	}
+	if s.on["credentials"] {
+		s.foundCredentials()
+	}
 	m := &nemesis{sim: s, rng: s.stream(2)}
 	switch {
 	case !s.startNodes():
@@ -192,6 +196,9 @@ func (s *sim) run() {
 	}
 	s.cancel()
 	w.running.Wait()
+	if s.keys != nil && s.healthy && !s.t.Failed() {
+		s.closeCluster()
+	}
 	s.shutDown()
 	if !s.t.Failed() && s.healthy {
 		w.checkLogs()

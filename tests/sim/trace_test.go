@@ -121,7 +121,7 @@ func (t *trace) decode(packets []packet) (events []event) {
 	for _, p := range packets {
 		s := stream{p.conn, p.route.from == p.route.dialer}
 		b := append(unread[s], p.data...)
-		raft[p.conn] = raft[p.conn] || b[0] == raftMagic
+		raft[p.conn] = raft[p.conn] || b[0] == raftMagic || b[0] == tlsMagic
 		if raft[p.conn] {
 			note(p, fmt.Sprintf("stream %.100q", p.data))
 			continue

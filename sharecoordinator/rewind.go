@@ -11,11 +11,12 @@ import (
 type Rewinder struct {
 	machine Machine
 	trusted map[Key]int64 // the start offsets
+	epochs  map[Key]int32 // their state epochs
 }
 
 // NewRewinder returns a Rewinder that has read nothing.
 func NewRewinder() *Rewinder {
-	return &Rewinder{Machine{entries: map[Key]*entry{}}, map[Key]int64{}}
+	return &Rewinder{Machine{entries: map[Key]*entry{}}, map[Key]int64{}, map[Key]int32{}}
 }
 
 // Replay applies the next record. The trusted records precede all others.
@@ -28,6 +29,7 @@ func (r *Rewinder) Replay(offset int64, record coordinator.KeyValue, trusted boo
 	delete(r.trusted, key)
 	if e := r.machine.entries[key]; e != nil {
 		r.trusted[key] = e.StartOffset
+		r.epochs[key] = e.StateEpoch
 	}
 	return nil
 }
@@ -58,10 +60,11 @@ func (r *Rewinder) Snapshots(
 	return records
 }
 
-// Untrusted returns the share partitions that have a start offset only by the other records.
+// Untrusted returns the share partitions that the other records have begun or reset.
 func (r *Rewinder) Untrusted() (keys []Key) {
 	for key, e := range r.machine.entries {
-		if start, has := r.trusted[key]; e.StartOffset >= 0 && (!has || start < 0) {
+		start, has := r.trusted[key]
+		if e.StartOffset >= 0 && (!has || start < 0 || e.StateEpoch != r.epochs[key]) {
 			keys = append(keys, key)
 		}
 	}

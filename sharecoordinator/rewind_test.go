@@ -36,3 +36,14 @@ func TestRewinderLeavesNoStateFromTheLimitOn(t *testing.T) {
 		}
 	}
 }
+
+func TestResetAfterTheTrustedRecordsIsUntrusted(t *testing.T) {
+	r := NewRewinder()
+	for i, want := range []int{0, 0, 1} {
+		state := State{StateEpoch: int32(i / 2), StartOffset: int64(i)}
+		record := encode(snapshotType, Key{Group: "jobs"}, &value{State: state})
+		if err := r.Replay(int64(i), record, i == 0); err != nil || len(r.Untrusted()) != want {
+			t.Errorf("record %d: %v, %v", i, r.Untrusted(), err)
+		}
+	}
+}

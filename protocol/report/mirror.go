@@ -108,7 +108,7 @@ type Promotion struct {
 	SourceAnswers  bool         `json:"sourceAnswers,omitempty"`
 	Written        []MirrorNote `json:"written,omitempty"` // on the source, just before
 	Damaged        []MirrorNote `json:"damaged,omitempty"` // the mirror itself has lost records
-	Denied         []MirrorNote `json:"denied,omitempty"`  // what the login could not read
+	Denied         []MirrorNote `json:"denied,omitempty"`  // what is unread, or otherwise amiss
 }
 
 // A MirrorComparison is the outcome of comparing all records of a mirror and its source.

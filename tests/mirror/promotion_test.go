@@ -235,3 +235,18 @@ func TestDiskBudgetThatWouldDeletePreventsACutover(t *testing.T) {
 		"--add-config log.disk.budget=40MB", 0)
 	mirror.run("mirror promote", 0, "Not copied: the setting log.disk.budget", "without loss")
 }
+
+func TestSizeLimitDeletesNoKeyThatIsNotCompactedYet(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "log.cleaner.enable=false", "delete.topic.enable=false")
+	source.run("topic create state -p 1 cleanup.policy=compact,delete retention.bytes=100 "+
+		"segment.ms=1", 0)
+	for _, key := range []string{"a", "b", "c", "d"} {
+		source.run("produce state --key "+key+" <"+key, 0)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	const lifted = "state: .* set retention.bytes=100 again"
+	mirror.await("mirror promote --force --dry-run", 0, lifted)
+	mirror.run("mirror promote", 0, lifted, "delete.topic.enable=false. It is true here")
+	mirror.run("kafka-topics --describe --topic state", 0, "retention.bytes=-1")
+}

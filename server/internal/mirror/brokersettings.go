@@ -9,10 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	offsetsRetention = "offsets.retention.minutes"
-	twoPhaseSetting  = "transaction.two.phase.commit.enable" // true counts as 1
-)
+const offsetsRetention = "offsets.retention.minutes"
+
+// keepingSwitches has the value that counts as 1 for each boolean among keepingSettings.
+var keepingSwitches = map[string]bool{
+	"transaction.two.phase.commit.enable": true, "delete.topic.enable": false,
+}
 
 // keepingSettings are the settings of brokers for which a lower value than the source's would drop
 // state or refuse a client. Each has what happens then.
@@ -24,17 +26,18 @@ var keepingSettings = map[string]string{
 	"offset.metadata.max.bytes":            "offsets with longer metadata are refused",
 	"group.share.delivery.count.limit":     "share groups give up on a record sooner",
 	"group.share.max.delivery.count.limit": "a share group's own higher limit does not count",
-	twoPhaseSetting:                        "producers of two-phase transactions are refused",
+	"delete.topic.enable":                  "topics can be deleted",
+	"transaction.two.phase.commit.enable":  "producers of two-phase transactions are refused",
 }
 
 // ownSettings returns this node's values of keepingSettings.
 func (l *link) ownSettings() map[string]int64 {
 	values := map[string]int64{}
 	for name := range keepingSettings {
-		switch {
-		case name != twoPhaseSetting:
+		switch keeps, isSwitch := keepingSwitches[name]; {
+		case !isSwitch:
 			values[name] = l.node.Limit(name)
-		case l.node.Config().Bool(name):
+		case l.node.Config().Bool(name) == keeps:
 			values[name] = 1
 		default:
 			values[name] = 0
@@ -86,7 +89,7 @@ func highestSettings(brokers map[int32]map[string]string) map[string]int64 {
 		for name, text := range told {
 			if keepingSettings[name] != "" {
 				n, _ := strconv.ParseInt(text, 10, 64) // Another text counts as 0.
-				if text == "true" {
+				if keeps, isSwitch := keepingSwitches[name]; isSwitch && text == fmt.Sprint(keeps) {
 					n = 1
 				}
 				values[name] = max(values[name], n)
@@ -116,8 +119,8 @@ func (c *nodeStates) lowerSettings(m *memory) notes {
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {
 			values := fmt.Sprintf("%d. It is %d", source[name], own)
-			if name == twoPhaseSetting {
-				values = "true. It is false"
+			if keeps, isSwitch := keepingSwitches[name]; isSwitch {
+				values = fmt.Sprintf("%t. It is %t", keeps, !keeps)
 			}
 			list.add("", -1, fmt.Sprintf("the setting %s=%s here, so %s. Set it on every node",
 				name, values, keepingSettings[name]))

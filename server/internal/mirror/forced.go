@@ -80,7 +80,9 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)
-	return p, decision{im: polled.im, ends: ends}, err
+	result := decision{im: polled.im, ends: ends}
+	p.Denied = append(p.Denied, d.link.liftSizeLimits(polled, &result)...)
+	return p, result, err
 }
 
 // untrimmed names the partitions of clients whose copy has not followed a deletion yet.

@@ -75,6 +75,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			m.findPlain(ctx, replica, p.Point.of(k), s)
 		}
 		if err == nil && p.Final {
+			s.Bytes = sizeBehindFirst(replica)
 			err = raiseToProducers(&a.MaxProducer, replica)
 		}
 		if err == nil {

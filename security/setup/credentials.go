@@ -74,6 +74,11 @@ func (n *Node) Settled(im *cluster.Image) error {
 	l := n.live
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// The command that is changing the password writes the files itself.
+	pending, err := n.password(pendingFile)
+	if admin := im.ScramUser(Admin); err == nil && admin != nil && admin.HasPassword(pending) {
+		return nil
+	}
 	password, _ := n.password(passwordFile) // writeClientFiles reports the error.
 	if admin := im.ScramUser(Admin); admin != l.admin || password != l.password {
 		l.admin = admin

@@ -54,6 +54,9 @@ func (c *users) identify(id sasl.Identity) (principal string, valid check) {
 	user := id.User
 	switch {
 	case c.node == nil:
+	case id.Token:
+		return userPrefix + user,
+			func() bool { return c.image().DelegationToken(id.TokenID) != nil }
 	case credentials.IsCommandUser(user):
 		return userPrefix + cluster.NodeUser, func() bool {
 			_, valid := c.node.CommandCredential(user)

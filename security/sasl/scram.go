@@ -130,7 +130,7 @@ func (s *scramServer) token(
 		}
 		s.tokens.put(password, derived)
 	}
-	return derived, Identity{User: token.Owner, Expiry: token.Expiry, Token: true}, nil
+	return derived, Identity{User: token.Owner, Expiry: token.Expiry, Token: true, TokenID: id}, nil
 }
 
 // finish answers the client-final message.

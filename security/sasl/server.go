@@ -80,6 +80,7 @@ type Identity struct {
 	Expiry time.Time // zero if the credential does not expire
 	Token  bool      // the credential is a delegation token
 
+	TokenID   string
 	StoredKey string // of the SCRAM password that the user has proved, if any
 }
 

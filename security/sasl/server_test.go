@@ -247,7 +247,7 @@ func TestScram(t *testing.T) {
 			`username="a,b=é" password=s3cret tokenauth=true`: {},
 			"username=pat password=s3cret":                    {},
 			"tokenauth=true username=id" + mac: {
-				User: "owner", Expiry: expiry, Token: true,
+				User: "owner", Expiry: expiry, Token: true, TokenID: "id",
 			},
 			"tokenauth=true username=id password=s3cret": {},
 			"tokenauth=true username=old" + mac:          {},

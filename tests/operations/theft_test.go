@@ -1,12 +1,16 @@
 package operations
 
 import (
+	"encoding/base64"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/workload"
@@ -205,4 +209,26 @@ func TestPolicyOfAnotherClusterIsNotAdopted(t *testing.T) {
 	if got := own.loginsFrom(other.data); got != nil || own.secureFile("ca.pem") != trusted {
 		t.Errorf("the other cluster's files allow %v, or its authority is in use", got)
 	}
+}
+
+func TestConnectionEndsWithItsDelegationToken(t *testing.T) {
+	takeTurn(t)
+	m := newMachine(t, "delegation.token.secret.key=secret")
+	m.run("secure", 0)
+	m.start()
+	admin := workload.Brokers{m.addr}.NewClient(m.login()...)
+	defer admin.Close()
+	token, err := kadm.NewClient(admin).CreateDelegationToken(t.Context(),
+		kadm.CreateDelegationToken{})
+	must(t, err)
+	login := scram.Auth{
+		User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true,
+	}
+	client := workload.Brokers{m.addr}.NewClient(m.login()[0], kgo.RequestRetries(0),
+		kgo.SASL(login.AsSha512Mechanism()))
+	defer client.Close()
+	must(t, client.Ping(t.Context()))
+	_, err = kadm.NewClient(admin).ExpireDelegationToken(t.Context(), token.HMAC, -time.Second)
+	must(t, err)
+	awaitDisconnection(t, client)
 }

@@ -2,6 +2,7 @@ package login
 
 import (
 	"crypto/tls"
+	"time"
 
 	"oncelog/cluster"
 	"oncelog/internal/credentials"
@@ -55,8 +56,10 @@ func (c *users) identify(id sasl.Identity) (principal string, valid check) {
 	switch {
 	case c.node == nil:
 	case id.Token:
-		return userPrefix + user,
-			func() bool { return c.image().DelegationToken(id.TokenID) != nil }
+		return userPrefix + user, func() bool {
+			token, exists := c.Token(id.TokenID)
+			return exists && time.Now().Before(token.Expiry)
+		}
 	case credentials.IsCommandUser(user):
 		return userPrefix + cluster.NodeUser, func() bool {
 			_, valid := c.node.CommandCredential(user)

@@ -74,10 +74,12 @@ func (n *Node) Settled(im *cluster.Image) error {
 	l := n.live
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// The command that is changing the password writes the files itself.
+	// The command that has changed the password may be slower, or may have been interrupted.
 	pending, err := n.password(pendingFile)
 	if admin := im.ScramUser(Admin); err == nil && admin != nil && admin.HasPassword(pending) {
-		return nil
+		if err := n.adoptPassword(); err != nil {
+			return err
+		}
 	}
 	password, _ := n.password(passwordFile) // writeClientFiles reports the error.
 	if admin := im.ScramUser(Admin); admin != l.admin || password != l.password {

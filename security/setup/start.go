@@ -165,10 +165,8 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 		defer n.live.mu.Unlock()
 	}
 	r := run{Started: time.Now(), SuperUsers: n.Config.SuperUsers(), Policy: *n.Policy}
-	if n.clustered && n.exists(pendingFile) { // see Provision
-		if err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile)); err != nil {
-			return err
-		}
+	if err := n.settlePending(); err != nil {
+		return err
 	}
 	if n.clustered && n.Policy.open() {
 		if err := n.write(closingFile, nil, public); err != nil {
@@ -192,6 +190,17 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 	}
 	n.started = &r
 	return n.writeClientFiles()
+}
+
+// settlePending ends the pending password of a member that has started.
+func (n *Node) settlePending() error {
+	switch {
+	case !n.clustered || !n.exists(pendingFile):
+		return nil
+	case n.record() == nil: // Provision has set it.
+		return n.adoptPassword()
+	}
+	return n.fsys.Remove(n.path(pendingFile)) // Settled would have adopted one that is in force.
 }
 
 // settingsSum returns a digest of the node's settings. It leaves out the shared password, which may
@@ -289,10 +298,16 @@ func (n *Node) applyPassword(ctx context.Context, s Store) error {
 	if err := s.SetPassword(ctx, Admin, password); err != nil {
 		return err
 	}
+	return n.adoptPassword()
+}
+
+// adoptPassword follows once the pending password is in force. The node and a command may race.
+func (n *Node) adoptPassword() error {
 	if err := credentials.New(n.credentialOptions()).DropSingleKey(); err != nil {
 		return err
 	}
-	if err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile)); err != nil {
+	err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return n.fsys.SyncDir(n.Dir)

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -228,7 +227,29 @@ func TestConnectionEndsWithItsDelegationToken(t *testing.T) {
 		kgo.SASL(login.AsSha512Mechanism()))
 	defer client.Close()
 	must(t, client.Ping(t.Context()))
-	_, err = kadm.NewClient(admin).ExpireDelegationToken(t.Context(), token.HMAC, -time.Second)
+	_, err = kadm.NewClient(admin).ExpireDelegationToken(t.Context(), token.HMAC, 0)
 	must(t, err)
 	awaitDisconnection(t, client)
+}
+
+func TestInterruptedChangeOfTheAdminsPasswordLeavesTheValidOne(t *testing.T) {
+	takeTurn(t)
+	f := newFleet(t)
+	f.run("secure", 0)
+	m := f.machines[0]
+	m.start()
+	f.invite("")
+	f.await("secure status", 0, "own key")
+	valid := m.secureFile("admin.password")
+	for _, files := range [][2]string{{valid, "never-committed"}, {"replaced", valid}} {
+		m.broker.stop()
+		for i, name := range []string{"admin.password", "admin.pending"} {
+			must(t, os.WriteFile(filepath.Join(m.data, "secure", name), []byte(files[i]), 0o600))
+		}
+		m.start()
+		f.await("secure status", 0, "own key")
+		if got := m.secureFile("admin.password"); got != valid {
+			t.Errorf("the file has %q", got)
+		}
+	}
 }

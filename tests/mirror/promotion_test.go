@@ -250,3 +250,23 @@ func TestSizeLimitDeletesNoKeyThatIsNotCompactedYet(t *testing.T) {
 	mirror.run("mirror promote", 0, lifted, "delete.topic.enable=false. It is true here")
 	mirror.run("kafka-topics --describe --topic state", 0, "retention.bytes=-1")
 }
+
+func TestSizeLimitDoesNotOutlastAPostponedCompaction(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("topic create state retention.bytes=5000000", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.awaitCut(1)
+	if out := mirror.run("mirror promote --force --dry-run", 0); strings.Contains(out, "size") {
+		t.Errorf("a topic that was never compacted loses its limit: %s", out)
+	}
+	source.run("topic set state cleanup.policy=compact,delete", 0)
+	mirror.await("mirror promote --force --dry-run", 0, "set retention.bytes=5000000 again")
+
+	source.run("topic set state cleanup.policy=delete retention.bytes=100 segment.ms=1", 0)
+	mirror.await("kafka-topics --describe --topic state", 0, "segment.ms=1")
+	for range 4 {
+		source.run("produce state <value", 0)
+	}
+	mirror.await("mirror promote --dry-run", 0, "set retention.bytes=100 again")
+}

@@ -13,7 +13,9 @@ import (
 )
 
 // A mirror compacts later than its source, so a compacted log may be above its retention.bytes only
-// here. From the promotion on, retention would delete live keys before the cleaner has run.
+// here. From the promotion on, retention would delete live keys before the cleaner has run. The
+// same holds for a log that clients soon fill, one whose compaction is postponed, and one that only
+// the source has compacted before its policy changed.
 
 const sizeSetting = "retention.bytes"
 
@@ -27,12 +29,29 @@ func sizeBehindFirst(replica *partition.Partition) (size int64) {
 	return size
 }
 
+// noteUncompacted remembers a compaction that the mirror may never repeat. m must not be shared.
+func (m *memory) noteUncompacted(im *cluster.Image) {
+	ids := slices.Clone(m.Uncompacted)
+	for id, p := range m.Postponed {
+		if compacts(p.Compaction) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	m.Uncompacted = slices.DeleteFunc(slices.Compact(ids),
+		func(id string) bool { return im.TopicByID(parseIDs([]string{id})[0]) == nil })
+}
+
 // liftSizeLimits makes a promotion remove the size limit of each such topic, and names the topic.
 func (l *link) liftSizeLimits(polled *nodeStates, result *decision) (list notes) {
+	remembered := l.memoryOf(polled.im.Mirror())
 	largest := map[string]int64{}
+	compacted := map[string]bool{}
 	for _, c := range polled.copies() {
 		if c.state != nil && !cluster.IsInternal(c.topic) {
 			largest[c.topic] = max(largest[c.topic], c.Bytes)
+			compacted[c.topic] = compacted[c.topic] || c.Compacted ||
+				slices.Contains(remembered.Uncompacted, c.key.Topic)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(largest)) {
@@ -44,9 +63,11 @@ func (l *link) liftSizeLimits(polled *nodeStates, result *decision) (list notes)
 			settings = result.topics[i].Configs
 		}
 		cfg := l.node.Config().Topic(settings)
-		if !cfg.CleanupCompact || !cfg.CleanupDelete || cfg.RetentionBytes < 0 ||
-			largest[name] < max(cfg.RetentionBytes, 1) ||
-			slices.Contains(result.drop, keyOf(t.ID, 0).Topic) {
+		id := keyOf(t.ID, 0).Topic
+		staysPostponed := i < 0 && remembered.Postponed[id] != nil
+		limited := cfg.CleanupDelete && cfg.RetentionBytes >= 0 && !slices.Contains(result.drop, id)
+		if !limited || !cfg.CleanupCompact && !compacted[name] ||
+			!staysPostponed && largest[name] < max(cfg.RetentionBytes/2, 1) {
 			continue
 		}
 		lifted := map[string]string{}
@@ -57,8 +78,8 @@ func (l *link) liftSizeLimits(polled *nodeStates, result *decision) (list notes)
 		}
 		result.topics = append(result.topics,
 			cluster.MirroredTopic{Name: name, ID: t.ID, Configs: lifted})
-		list.add(name, -1, fmt.Sprintf("it is not compacted as far as on the source, so its size "+
-			"limit is removed here. Once it has shrunk, set %s=%d again", sizeSetting,
+		list.add(name, -1, fmt.Sprintf("it may not be compacted as far as on the source, so its "+
+			"size limit is removed here. Once it is, set %s=%d again", sizeSetting,
 			cfg.RetentionBytes))
 	}
 	return list

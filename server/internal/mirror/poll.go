@@ -65,6 +65,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
+		s.Compacted = history.Compacted
 		s.Gaps, s.Searching = m.copier.searchGaps(k, replica, history, &searchBytes)
 		open, err := openProducers(replica)
 		for _, p := range open {

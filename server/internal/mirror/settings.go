@@ -167,6 +167,7 @@ func (d *director) readSettings(
 	}
 	next.Defaults = c.defaults
 	next.Postponed = c.postponed
+	next.noteUncompacted(d.link.node.Image())
 	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
 	next.Paused = c.found.blind && d.link.isBypassed(change.Next.Access)
 	next.Guarded = next.Guarded || c.found.guarded

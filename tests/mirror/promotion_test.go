@@ -270,3 +270,20 @@ func TestSizeLimitDoesNotOutlastAPostponedCompaction(t *testing.T) {
 	}
 	mirror.await("mirror promote --dry-run", 0, "set retention.bytes=100 again")
 }
+
+func TestCompactionThatTheMirrorHasMissedIsFound(t *testing.T) {
+	source := startCompacting(t)
+	source.run("topic set state cleanup.policy=delete", 0)
+	for _, value := range []string{"secret", "older", "old", "redacted"} {
+		source.write("a", value+strings.Repeat("x", 1000))
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "redacted")
+	source.pointAt(nil)
+	source.run("topic set state cleanup.policy=compact", 0)
+	source.compactTo("redactedx+\n")
+	source.run("topic set state cleanup.policy=delete retention.bytes=3000", 0)
+	source.pointAt(source.site)
+	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source",
+		"set retention.bytes=3000 again")
+}

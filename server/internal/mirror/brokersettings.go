@@ -114,7 +114,7 @@ func (c *nodeStates) lowestSetting(name string) (lowest int64, known bool) {
 // and the rights that differ from the source's.
 func (c *nodeStates) lowerSettings(m *memory) notes {
 	list := slices.Concat(c.lowerDefaults(m.Defaults), c.ownBudgets(m.Defaults),
-		c.openerSettings(m), ownRights(c.im), m.suspendedRights())
+		c.openerSettings(m), c.uncompactedTopics(m), ownRights(c.im), m.suspendedRights())
 	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {

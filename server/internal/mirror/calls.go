@@ -60,6 +60,7 @@ type poll struct {
 	Gapped []string `json:"gapped,omitempty"`
 	// Final is set for a promotion, which needs all producer ids.
 	Final bool `json:"final,omitempty"`
+	Sizes bool `json:"sizes,omitempty"` // asks for state.Bytes, as Final does
 	// Point has the ends of the consistent point, to find state.Plain.
 	Point offsets `json:"point,omitempty"`
 }
@@ -128,7 +129,7 @@ type state struct {
 	Unkept       time.Time `json:"unkept,omitzero"`       // see partition.Mirror.UnkeptAt
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 
-	Bytes     int64 `json:"bytes,omitempty"`     // see sizeBehindFirst; only for a final poll
+	Bytes     int64 `json:"bytes,omitempty"`     // see sizeBehindFirst
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`

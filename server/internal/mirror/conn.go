@@ -62,7 +62,8 @@ var versions = map[kmsg.Key][2]int16{
 	kmsg.Metadata: {10, 12}, kmsg.Fetch: {12, 13}, kmsg.ListOffsets: {5, 7},
 	kmsg.DescribeConfigs: {1, 4}, kmsg.ListConfigResources: {1, 1}, kmsg.DescribeACLs: {1, 3},
 	kmsg.DescribeClientQuotas: {0, 1}, kmsg.DescribeUserSCRAMCredentials: {0, 0},
-	kmsg.ListGroups: {0, 4}, kmsg.OffsetFetch: {7, 8}, kmsg.ListTransactions: {0, 0},
+	kmsg.DescribeLogDirs: {1, 4},
+	kmsg.ListGroups:      {0, 4}, kmsg.OffsetFetch: {7, 8}, kmsg.ListTransactions: {0, 0},
 	kmsg.FindCoordinator: {3, 4},
 }
 

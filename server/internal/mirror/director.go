@@ -43,6 +43,7 @@ type director struct {
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
 	waited   time.Duration
 	exposure exposure
+	measured time.Time // see findShrunk
 	heard    time.Time // see nodeStates.heard; of the last poll
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable

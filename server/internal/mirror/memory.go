@@ -22,7 +22,7 @@ type memory struct {
 	Thinned  thinnedLogs                `json:"thinned,omitempty"`
 	// Postponed has the topics that the source has begun to keep less of, by their ids.
 	Postponed map[string]*postponement `json:"postponed,omitempty"`
-	// Uncompacted has the ids of the topics that the source has compacted during a postponement.
+	// Uncompacted has the ids of the topics that the source has compacted, and the mirror may not.
 	Uncompacted []string `json:"uncompacted,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`

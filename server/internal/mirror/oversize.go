@@ -19,19 +19,21 @@ import (
 
 const sizeSetting = "retention.bytes"
 
-// sizeBehindFirst returns the size of a log without its oldest segment. Retention removes that
-// segment if the result reaches the limit.
+// sizeBehindFirst returns the size of a log behind the segment with its start. Retention removes
+// that segment if the result reaches the limit.
 func sizeBehindFirst(replica *partition.Partition) (size int64) {
 	f, _ := replica.Space().Footprint(time.Now()) // A replica that is offline reports that itself.
-	for _, s := range f.Segments[min(1, len(f.Segments)):] {
-		size += s.Size
+	for _, s := range f.Segments {
+		if s.Base > f.Start {
+			size += s.Size
+		}
 	}
 	return size
 }
 
 // noteUncompacted remembers a compaction that the mirror may never repeat. m must not be shared.
-func (m *memory) noteUncompacted(im *cluster.Image) {
-	ids := slices.Clone(m.Uncompacted)
+func (m *memory) noteUncompacted(im *cluster.Image, shrunk []string) {
+	ids := slices.Concat(m.Uncompacted, shrunk)
 	for id, p := range m.Postponed {
 		if compacts(p.Compaction) {
 			ids = append(ids, id)

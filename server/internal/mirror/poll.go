@@ -75,8 +75,10 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		if p.Point != nil && !t.Internal {
 			m.findPlain(ctx, replica, p.Point.of(k), s)
 		}
-		if err == nil && p.Final {
+		if p.Final || p.Sizes {
 			s.Bytes = sizeBehindFirst(replica)
+		}
+		if err == nil && p.Final {
 			err = raiseToProducers(&a.MaxProducer, replica)
 		}
 		if err == nil {

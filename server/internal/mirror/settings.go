@@ -77,7 +77,8 @@ type settingsCopy struct {
 	cautious      map[string]map[string]string // by topic; see limitPlan
 	thinning      []string                     // the topics whose plans thin their logs
 	shareGroups   []string
-	denied        []string // see memory.Denied
+	tiered        map[string]bool // on the source, by name
+	denied        []string        // see memory.Denied
 	found         inventory
 }
 
@@ -87,6 +88,7 @@ func (d *director) copySettings(ctx context.Context) error {
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
+		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
 	c.hasAllRecords = func() bool {
@@ -167,7 +169,9 @@ func (d *director) readSettings(
 	}
 	next.Defaults = c.defaults
 	next.Postponed = c.postponed
-	next.noteUncompacted(d.link.node.Image())
+	if err == nil {
+		next.noteUncompacted(d.link.node.Image(), d.findShrunk(c))
+	}
 	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
 	next.Paused = c.found.blind && d.link.isBypassed(change.Next.Access)
 	next.Guarded = next.Guarded || c.found.guarded

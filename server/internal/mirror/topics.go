@@ -135,6 +135,7 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 		switch {
 		case e.Value == nil, cluster.IsLocalSetting(e.Name):
 		case e.Name == "remote.storage.enable" && *e.Value == "true":
+			c.tiered[r.ResourceName] = true
 			c.found.notCopied.add(r.ResourceName, -1, "its tiered storage, so all its records "+
 				"need room on this cluster's disks. Turn that on after the promotion")
 		case family == "remote", family == "local":

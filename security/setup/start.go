@@ -328,6 +328,11 @@ func (n *Node) SetAdminPasswordAfter(
 	if n.clustered && n.record() == nil && n.exists(pendingFile) {
 		return errors.New(`the cluster is not secured yet: start it, or run "oncelog secure apply"`)
 	}
+	lock, err := n.lock()
+	if err != nil {
+		return fmt.Errorf("another command is changing this node's credentials: %w", err)
+	}
+	defer lock.Close()
 	if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
 		return err
 	}

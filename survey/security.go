@@ -180,8 +180,9 @@ func policyConcerns(n report.Security) (all []SecurityConcern) {
 			"Unless oncelog clients lists one that fails, run oncelog secure rotate authority "+
 				"--finish.")
 	case p.Exposed:
-		add(true, "A former node has had the authority's key, and its disk may still have it.",
-			"Unless that disk is erased, run oncelog secure rotate authority.")
+		add(true, "A former node has had the authority's key. Its disk may still have that, "+
+			"and the admin's password.", "Unless that disk is erased, run oncelog user passwd "+
+			"admin, and oncelog secure rotate authority.")
 	}
 	return all
 }

@@ -245,6 +245,7 @@ func TestSizeLimitDeletesNoKeyThatIsNotCompactedYet(t *testing.T) {
 		source.run("produce state --key "+key+" <"+key, 0)
 	}
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.awaitCut(1)
 	const lifted = "state: .* set retention.bytes=100 again"
 	mirror.await("mirror promote --force --dry-run", 0, lifted)
 	mirror.run("mirror promote", 0, lifted, "delete.topic.enable=false. It is true here")
@@ -261,6 +262,7 @@ func TestSizeLimitDoesNotOutlastAPostponedCompaction(t *testing.T) {
 		t.Errorf("a topic that was never compacted loses its limit: %s", out)
 	}
 	source.run("topic set state cleanup.policy=compact,delete", 0)
+	mirror.await("mirror", 0, "state: the source keeps less")
 	mirror.await("mirror promote --force --dry-run", 0, "set retention.bytes=5000000 again")
 
 	source.run("topic set state cleanup.policy=delete retention.bytes=100 segment.ms=1", 0)
@@ -274,16 +276,16 @@ func TestSizeLimitDoesNotOutlastAPostponedCompaction(t *testing.T) {
 func TestCompactionThatTheMirrorHasMissedIsFound(t *testing.T) {
 	source := startCompacting(t)
 	source.run("topic set state cleanup.policy=delete", 0)
-	for _, value := range []string{"secret", "older", "old", "redacted"} {
-		source.write("a", value+strings.Repeat("x", 1000))
+	for _, value := range []string{"secret", "1", "2", "3", "4", "5", "redacted"} {
+		source.write("a", value)
 	}
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("consume state", 0, "redacted")
 	source.pointAt(nil)
 	source.run("topic set state cleanup.policy=compact", 0)
-	source.compactTo("redactedx+\n")
-	source.run("topic set state cleanup.policy=delete retention.bytes=3000", 0)
+	source.compactTo("redacted\n")
+	source.run("topic set state cleanup.policy=delete retention.bytes=300", 0)
 	source.pointAt(source.site)
 	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source",
-		"set retention.bytes=3000 again")
+		"set retention.bytes=300 again")
 }

@@ -17,6 +17,8 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	if !d.needsStable && d.settingsErr == nil && time.Since(d.measured) < probeInterval {
 		return nil
 	}
+	d.measured = time.Now()
+	defer func() { d.waited += time.Since(d.measured) }() // It must not delay the next pass.
 	request := d.newPoll(d.ledger)
 	request.Sizes = true
 	polled := d.pollAll(c.ctx, request)
@@ -27,7 +29,6 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	if len(copies) == 0 {
 		return nil
 	}
-	d.measured = time.Now()
 	sizes := c.sourceSizes(copies)
 	// The sizes come first, so a deletion that has reduced one is seen.
 	var names []string

@@ -53,7 +53,8 @@ func startHolding(t *testing.T, nodes int) *holding {
 func (h *holding) duringOutage(change func()) {
 	h.source.pointAt(nil)
 	change()
-	h.await("mirror", 1, "the source cannot be copied", `It is ([2-9]|\d\d+)\.\d s behind`)
+	h.await("mirror", 1, "the source cannot be copied",
+		`It is (([2-9]|\d\d)\.\d s|\d+m\d+s) behind`)
 	h.source.rewrite(func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		for i := 0; ok && h.lags.Load() && i < len(r.Topics); i++ {

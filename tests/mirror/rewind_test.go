@@ -14,6 +14,7 @@ func startWithGroup(t *testing.T) (source, mirror *site) {
 	source.run(setOffset+"2", 0)
 	mirror = startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(1) // A forced dry run would interrupt the rounds that lead there.
 	mirror.await("mirror promote --force --dry-run", 0)
 	return source, mirror
 }

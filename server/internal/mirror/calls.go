@@ -129,7 +129,8 @@ type state struct {
 	Unkept       time.Time `json:"unkept,omitzero"`       // see partition.Mirror.UnkeptAt
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 
-	Bytes     int64 `json:"bytes,omitempty"`     // see sizeBehindFirst
+	Bytes     int64 `json:"bytes,omitempty"` // see measure, also for the next
+	OwnBytes  int64 `json:"ownBytes,omitempty"`
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`

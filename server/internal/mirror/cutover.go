@@ -30,7 +30,7 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 	c := &cutover{director: d, ctx: ctx, still: time.Duration(how.StillMillis) * time.Millisecond}
 	for _, check := range []func() notes{
 		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
-		c.checkBudgets, c.compareOffsets, c.compareBounds,
+		c.checkMeasured, c.checkBudgets, c.compareOffsets, c.compareBounds,
 	} {
 		c.plan.Waiting = check()
 		if c.plan.Waiting != nil {

@@ -41,10 +41,11 @@ type director struct {
 	schedule               schedule
 	sampleErr, settingsErr error
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
-	waited   time.Duration
-	exposure exposure
-	measured time.Time // see findShrunk
-	heard    time.Time // see nodeStates.heard; of the last poll
+	waited     time.Duration
+	exposure   exposure
+	measured   time.Time // see findShrunk
+	unmeasured bool      // a copy has lagged at that time
+	heard      time.Time // see nodeStates.heard; of the last poll
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults

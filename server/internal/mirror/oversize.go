@@ -19,16 +19,19 @@ import (
 
 const sizeSetting = "retention.bytes"
 
-// sizeBehindFirst returns the size of a log behind the segment with its start. Retention removes
-// that segment if the result reaches the limit.
-func sizeBehindFirst(replica *partition.Partition) (size int64) {
+// measure returns two sizes of a log. Retention removes the segment with the log's start if the
+// size behind that segment reaches the limit. own counts the segments without a deleted record.
+func measure(replica *partition.Partition) (behindFirst, own int64) {
 	f, _ := replica.Space().Footprint(time.Now()) // A replica that is offline reports that itself.
 	for _, s := range f.Segments {
 		if s.Base > f.Start {
-			size += s.Size
+			behindFirst += s.Size
+		}
+		if s.Base >= f.Start {
+			own += s.Size
 		}
 	}
-	return size
+	return behindFirst, own
 }
 
 // noteUncompacted remembers a compaction that the mirror may never repeat. m must not be shared.

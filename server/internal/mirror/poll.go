@@ -76,7 +76,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			m.findPlain(ctx, replica, p.Point.of(k), s)
 		}
 		if p.Final || p.Sizes {
-			s.Bytes = sizeBehindFirst(replica)
+			s.Bytes, s.OwnBytes = measure(replica)
 		}
 		if err == nil && p.Final {
 			err = raiseToProducers(&a.MaxProducer, replica)

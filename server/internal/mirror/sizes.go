@@ -12,9 +12,10 @@ import (
 // logs then have the same offsets, and only their sizes differ.
 
 // findShrunk returns the ids of the topics that are smaller on the source. It looks once in
-// probeInterval, for a cutover, and after a failed pass.
+// probeInterval, for a cutover, after a failed pass, and until the copies have caught up.
 func (d *director) findShrunk(c *settingsCopy) (ids []string) {
-	if !d.needsStable && d.settingsErr == nil && time.Since(d.measured) < probeInterval {
+	if !d.needsStable && !d.unmeasured && d.settingsErr == nil &&
+		time.Since(d.measured) < probeInterval {
 		return nil
 	}
 	d.measured = time.Now()
@@ -22,9 +23,14 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	request := d.newPoll(d.ledger)
 	request.Sizes = true
 	polled := d.pollAll(c.ctx, request)
+	// A copy that lags is smaller for that.
+	d.unmeasured = slices.ContainsFunc(polled.copies(), func(each copyState) bool {
+		return each.state != nil && each.Problem == "" && !each.Compacted &&
+			(!each.Agreed || each.Lag > comparisonTime)
+	})
 	// A compacted copy shrinks by itself, and one that lags behind a deletion is larger for that.
 	copies := slices.DeleteFunc(polled.copies(), func(each copyState) bool {
-		return each.state == nil || each.Bytes == 0 || each.Compacted || !each.Agreed
+		return each.state == nil || each.OwnBytes == 0 || each.Compacted || !each.Agreed
 	})
 	if len(copies) == 0 {
 		return nil
@@ -33,7 +39,7 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	// The sizes come first, so a deletion that has reduced one is seen.
 	var names []string
 	for _, each := range copies {
-		if size, told := sizes[each.key]; told && size < each.Bytes {
+		if size, told := sizes[each.key]; told && size < each.OwnBytes {
 			names = append(names, each.topic)
 		}
 	}
@@ -44,11 +50,20 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	}
 	for _, each := range copies {
 		size, told := sizes[each.key]
-		if told && size < each.Bytes && starts.has(each.key) && starts.of(each.key) <= each.Start {
+		if told && size < each.OwnBytes && starts.has(each.key) &&
+			starts.of(each.key) <= each.Start {
 			ids = append(ids, each.key.Topic)
 		}
 	}
 	return ids
+}
+
+// checkMeasured repeats the attempt if the copies have caught up only after the measurement.
+func (c *cutover) checkMeasured() notes {
+	if c.director.unmeasured {
+		return notes{{Text: "the sizes of its logs have not been compared with the source yet"}}
+	}
+	return nil
 }
 
 // sourceSizes asks the leaders. It leaves out what they do not tell, and the tiered topics, whose

@@ -135,7 +135,7 @@ func setupSecureRevoke(p *process, fs *flag.FlagSet) func([]string) int {
 		r.Node = int32(id)
 		return nil
 	})
-	fs.BoolVar(&r.Force, "force", false, "do so even if the node is running")
+	fs.BoolVar(&r.Force, "force", false, "do so even if the node is running, or has left")
 	return p.onSecured(fs, func(_ source, n *setup.Node) error {
 		if r.Node < 0 {
 			return argumentError{errors.New("expected --node ID")}

@@ -70,8 +70,9 @@ func (r Revocation) check(
 	switch {
 	case r.Node == self:
 		return nil, fmt.Errorf("this is node %d: run this on another node", self)
-	case i < 0 && policy.Node(r.Node) == nil && !policy.Shared:
-		return nil, fmt.Errorf("the cluster has no node %d, so no key of it is valid", r.Node)
+	case i < 0 && policy.Node(r.Node) == nil && !policy.Shared && !r.Force:
+		return nil, fmt.Errorf("the cluster has no node %d, so no key of it is valid: if it has "+
+			"left and its disk is stolen, pass --force to revoke the rest", r.Node)
 	case left <= voters/2:
 		return nil, fmt.Errorf(`without node %d, no majority of the voters would run: start or `+
 			`add others. If it runs on your own machine, "oncelog secure rotate nodes" ends each `+

@@ -35,6 +35,9 @@ func TestRevokedKeyEndsAlthoughItsNodeStays(t *testing.T) {
 	}
 	newMachine(t).run("join "+token+" --no-start", 1, "has been revoked")
 	f.run("secure rotate nodes", 0)
+	token = f.invite("")
+	f.run("secure revoke --node 9 --force", 0)
+	newMachine(t).run("join "+token+" --no-start", 1, "has been revoked")
 
 	stolen.start("join", f.invite(""))
 	f.await("cluster", 0, "is healthy: 3 nodes")

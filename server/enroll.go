@@ -121,7 +121,8 @@ func (e *enroller) authorize(id, op string) (kind int, err error) {
 	case (kind == invited || kind == joiner) && !joins, kind == anyone && joins:
 		err = errors.New("the token does not allow that")
 	case kind == invited:
-		err = e.node.Image().CheckInvitation(id, e.node.Clock.Now())
+		// The controller judges invitations by real time, whatever a test has added to the clock.
+		err = e.node.Image().CheckInvitation(id, time.Now())
 	}
 	return kind, err
 }

@@ -160,6 +160,16 @@ func (m Mirror) History() History {
 	}
 }
 
+// Size returns the bytes of the batches from the log's start on, or -1 if they cannot be read.
+func (m Mirror) Size() int64 {
+	o := m.p.Offsets()
+	n, err := m.p.log.Distance(o.Start, o.End)
+	if err != nil {
+		return -1
+	}
+	return n
+}
+
 // InSyncStart returns the lowest log start offset of the in-sync replicas, as their leader knows
 // it.
 func (m Mirror) InSyncStart() (int64, error) {

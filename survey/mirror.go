@@ -102,6 +102,10 @@ func PromotionSummary(p *report.Promotion) []string {
 			"later change at once, such as a denial or a longer retention.",
 			clockTime(p.SettingsRead)))
 	}
+	if p.Forced {
+		lines = append(lines, "If the source has compacted a topic to erase values, the mirror "+
+			"may still have them: compact that topic here too.")
+	}
 	for _, note := range p.Deleted {
 		lines = append(lines, note.String()+".")
 	}

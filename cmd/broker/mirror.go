@@ -182,7 +182,7 @@ func (p *process) confirmPromotion(
 	}
 	if !how.Force {
 		p.notef(`This compares the ends of the logs. Before you stop the source, "oncelog mirror ` +
-			`verify" compares all records.`)
+			`verify" compares all records, and finds values that only the source has compacted.`)
 	}
 	if how.DryRun || !how.Force && len(m.Weaker) == 0 || *t.yes || !p.interactive() {
 		return nil

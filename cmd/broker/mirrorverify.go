@@ -5,6 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 
 	"oncelog/config"
 	"oncelog/internal/prose"
@@ -62,6 +64,10 @@ func setupMirrorVerify(p *process, fs *flag.FlagSet) func([]string) int {
 				printLine(w, "Found %s equal in %s. Left out %s, not copied or committed yet.",
 					prose.Count(r.Records, "record"), prose.Count(r.Partitions, "partition"),
 					prose.Count(r.Later, "later offset"))
+				for _, topic := range slices.Sorted(maps.Keys(r.Uncompacted)) {
+					printLine(w, "%s: the mirror still has %s that the source has compacted.",
+						topic, prose.Count(r.Uncompacted[topic], "earlier value"))
+				}
 				for _, note := range r.Problems {
 					printLine(w, "Problem: %s", note.String())
 				}

@@ -118,4 +118,6 @@ type MirrorComparison struct {
 	// Later counts the offsets that were not compared, because they are not copied or committed.
 	Later    int64        `json:"laterOffsets"`
 	Problems []MirrorNote `json:"problems"` // the first of each partition
+	// Uncompacted counts by topic the earlier records of keys that only the source has compacted.
+	Uncompacted map[string]int64 `json:"uncompacted,omitempty"`
 }

@@ -272,36 +272,3 @@ func TestSizeLimitDoesNotOutlastAPostponedCompaction(t *testing.T) {
 	}
 	mirror.await("mirror promote --dry-run", 0, "set retention.bytes=100 again")
 }
-
-func TestCompactionThatTheMirrorHasMissedIsFound(t *testing.T) {
-	source := startCompacting(t)
-	source.run("topic set state cleanup.policy=delete", 0)
-	for _, value := range []string{"secret", "1", "2", "3", "4", "5", "redacted"} {
-		source.write("a", value)
-	}
-	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.await("consume state", 0, "redacted")
-	source.pointAt(nil)
-	source.run("topic set state cleanup.policy=compact", 0)
-	source.compactTo("redacted\n")
-	source.run("topic set state cleanup.policy=delete retention.bytes=300", 0)
-	source.pointAt(source.site)
-	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source",
-		"set retention.bytes=300 again")
-}
-
-func TestMissedCompactionIsFoundInALogOfOneSegment(t *testing.T) {
-	source := startCompacting(t)
-	source.run("topic set state cleanup.policy=delete segment.ms=3600000", 0)
-	for _, value := range []string{"secret", "1", "2", "3", "redacted"} {
-		source.write("a", value)
-	}
-	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.await("consume state", 0, "redacted")
-	source.pointAt(nil)
-	source.run("topic set state cleanup.policy=compact segment.ms=1", 0)
-	source.compactTo("redacted\n")
-	source.run("topic set state cleanup.policy=delete segment.ms=3600000", 0)
-	source.pointAt(source.site)
-	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source")
-}

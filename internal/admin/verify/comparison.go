@@ -24,6 +24,7 @@ type side struct {
 	// values and tombstones have the offsets that only this side has, by a hash of their keys,
 	// until a later record explains them.
 	values, tombstones map[uint64]int64
+	surplus            int64 // the values that only this side has had
 }
 
 func newSide(name string, c *kclient.Client, p survey.TopicPartition) *side {
@@ -144,6 +145,7 @@ func (c *comparison) noteUnmatched(ctx context.Context, r *kgo.Record, has, othe
 		has.tombstones[c.keyOf(r)] = r.Offset
 	default:
 		has.values[c.keyOf(r)] = r.Offset
+		has.surplus++
 	}
 	return nil
 }

@@ -20,6 +20,7 @@ type Options struct {
 // Run compares the topics of the source's clients.
 func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) {
 	r.Problems = []report.MirrorNote{}
+	r.Uncompacted = map[string]int64{}
 	all, err := plan(ctx, o, &r)
 	if err != nil {
 		return r, err
@@ -40,6 +41,9 @@ func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) 
 		done += c.end - c.start
 		r.Partitions++
 		r.Records += c.equal
+		if c.mirror.surplus > 0 {
+			r.Uncompacted[c.source.log.Partition.Topic] += c.mirror.surplus
+		}
 		*c = comparison{} // It holds the last responses.
 	}
 	return r, nil

@@ -301,7 +301,7 @@ func (c *cutover) decide() decision {
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
-	c.plan.Denied = d.link.liftSizeLimits(c.polled, &result)
+	c.plan.Denied = d.liftSizeLimits(c.polled, &result)
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups
 	c.plan.Offsets = slices.Clone(d.inventory.offsets)

@@ -41,11 +41,10 @@ type director struct {
 	schedule               schedule
 	sampleErr, settingsErr error
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
-	waited     time.Duration
-	exposure   exposure
-	measured   time.Time // see findShrunk
-	unmeasured bool      // a copy has lagged at that time
-	heard      time.Time // see nodeStates.heard; of the last poll
+	waited      time.Duration
+	exposure    exposure
+	measurement measurement
+	heard       time.Time // see nodeStates.heard; of the last poll
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults

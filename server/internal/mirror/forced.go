@@ -81,7 +81,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)
 	result := decision{im: polled.im, ends: ends}
-	p.Denied = append(p.Denied, d.link.liftSizeLimits(polled, &result)...)
+	p.Denied = append(p.Denied, d.liftSizeLimits(polled, &result)...)
 	return p, result, err
 }
 

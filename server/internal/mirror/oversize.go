@@ -15,23 +15,20 @@ import (
 // A mirror compacts later than its source, so a compacted log may be above its retention.bytes only
 // here. From the promotion on, retention would delete live keys before the cleaner has run. The
 // same holds for a log that clients soon fill, one whose compaction is postponed, and one that only
-// the source has compacted before its policy changed.
+// the source has compacted before its policy changed. An unmeasured log may be such a one.
 
 const sizeSetting = "retention.bytes"
 
 // measure returns two sizes of a log. Retention removes the segment with the log's start if the
-// size behind that segment reaches the limit. own counts the segments without a deleted record.
+// size behind that segment reaches the limit. own counts the batches from the start on.
 func measure(replica *partition.Partition) (behindFirst, own int64) {
 	f, _ := replica.Space().Footprint(time.Now()) // A replica that is offline reports that itself.
 	for _, s := range f.Segments {
 		if s.Base > f.Start {
 			behindFirst += s.Size
 		}
-		if s.Base >= f.Start {
-			own += s.Size
-		}
 	}
-	return behindFirst, own
+	return behindFirst, replica.Mirror().Size()
 }
 
 // noteUncompacted remembers a compaction that the mirror may never repeat. m must not be shared.
@@ -48,7 +45,9 @@ func (m *memory) noteUncompacted(im *cluster.Image, shrunk []string) {
 }
 
 // liftSizeLimits makes a promotion remove the size limit of each such topic, and names the topic.
-func (l *link) liftSizeLimits(polled *nodeStates, result *decision) (list notes) {
+func (d *director) liftSizeLimits(polled *nodeStates, result *decision) (list notes) {
+	l := d.link
+	heard := polled.heard()
 	remembered := l.memoryOf(polled.im.Mirror())
 	largest := map[string]int64{}
 	compacted := map[string]bool{}
@@ -71,8 +70,21 @@ func (l *link) liftSizeLimits(polled *nodeStates, result *decision) (list notes)
 		id := keyOf(t.ID, 0).Topic
 		staysPostponed := i < 0 && remembered.Postponed[id] != nil
 		limited := cfg.CleanupDelete && cfg.RetentionBytes >= 0 && !slices.Contains(result.drop, id)
-		if !limited || !cfg.CleanupCompact && !compacted[name] ||
-			!staysPostponed && largest[name] < max(cfg.RetentionBytes/2, 1) {
+		if !limited {
+			continue
+		}
+		isNear := largest[name] >= max(cfg.RetentionBytes/2, 1)
+		// The source's retention keeps no log that large, so the log is smaller there by now.
+		isBeyond := largest[name]-cfg.RetentionBytes > int64(cfg.SegmentBytes)
+		var advice string
+		switch {
+		case (cfg.CleanupCompact || compacted[name]) && (isNear || staysPostponed):
+			advice = "it may not be compacted as far as on the source, so its size limit is " +
+				"removed here. Once it is"
+		case isNear && !d.measurement.proves(id, heard), isBeyond:
+			advice = "the source may keep its oldest records in less room, so its size limit is " +
+				"removed here. If they may go"
+		default:
 			continue
 		}
 		lifted := map[string]string{}
@@ -83,8 +95,7 @@ func (l *link) liftSizeLimits(polled *nodeStates, result *decision) (list notes)
 		}
 		result.topics = append(result.topics,
 			cluster.MirroredTopic{Name: name, ID: t.ID, Configs: lifted})
-		list.add(name, -1, fmt.Sprintf("it may not be compacted as far as on the source, so its "+
-			"size limit is removed here. Once it is, set %s=%d again", sizeSetting,
+		list.add(name, -1, fmt.Sprintf("%s, set %s=%d again", advice, sizeSetting,
 			cfg.RetentionBytes))
 	}
 	return list

@@ -101,6 +101,7 @@ func (d *director) copySettings(ctx context.Context) error {
 	if err == nil {
 		d.exposure = exposure{}
 	} else if ctx.Err() == nil {
+		d.measurement.failed = cmp.Or(d.measurement.failed, time.Now())
 		d.guard(c)
 	}
 	return err

@@ -11,56 +11,89 @@ import (
 // The source may have compacted a topic while the mirror saw neither that nor the setting. Both
 // logs then have the same offsets, and only their sizes differ.
 
+// A measurement is the last comparison of the sizes.
+type measurement struct {
+	time    time.Time
+	repeats bool            // a copy has lagged, so the next pass measures again
+	whole   map[string]bool // the ids of the topics that are known to be no smaller on the source
+	failed  time.Time       // the first pass that has failed since; zero if there is none
+}
+
+// proves reports whether a topic is known not to be compacted on the source. heard is when the
+// source has last responded: what was copied after an outage has not been measured.
+func (m measurement) proves(topicID string, heard time.Time) bool {
+	return m.whole[topicID] && (m.failed.IsZero() || !heard.After(m.failed))
+}
+
 // findShrunk returns the ids of the topics that are smaller on the source. It looks once in
 // probeInterval, for a cutover, after a failed pass, and until the copies have caught up.
 func (d *director) findShrunk(c *settingsCopy) (ids []string) {
-	if !d.needsStable && !d.unmeasured && d.settingsErr == nil &&
-		time.Since(d.measured) < probeInterval {
+	last := d.measurement
+	if !d.needsStable && !last.repeats && last.failed.IsZero() &&
+		time.Since(last.time) < probeInterval {
 		return nil
 	}
-	d.measured = time.Now()
-	defer func() { d.waited += time.Since(d.measured) }() // It must not delay the next pass.
+	began := time.Now()
+	defer func() { d.waited += time.Since(began) }() // It must not delay the next pass.
 	request := d.newPoll(d.ledger)
 	request.Sizes = true
-	polled := d.pollAll(c.ctx, request)
-	// A copy that lags is smaller for that.
-	d.unmeasured = slices.ContainsFunc(polled.copies(), func(each copyState) bool {
-		return each.state != nil && each.Problem == "" && !each.Compacted &&
-			(!each.Agreed || each.Lag > comparisonTime)
-	})
-	// A compacted copy shrinks by itself, and one that lags behind a deletion is larger for that.
-	copies := slices.DeleteFunc(polled.copies(), func(each copyState) bool {
-		return each.state == nil || each.OwnBytes == 0 || each.Compacted || !each.Agreed
-	})
-	if len(copies) == 0 {
-		return nil
-	}
-	sizes := c.sourceSizes(copies)
+	copies := d.pollAll(c.ctx, request).copies()
+	sizes := c.sourceSizes(slices.DeleteFunc(slices.Clone(copies),
+		func(each copyState) bool { return !each.isMeasurable() || each.OwnBytes == 0 }))
 	// The sizes come first, so a deletion that has reduced one is seen.
 	var names []string
 	for _, each := range copies {
-		if size, told := sizes[each.key]; told && size < each.OwnBytes {
+		if size, told := sizes[each.key]; told && each.isMeasurable() && size < each.OwnBytes {
 			names = append(names, each.topic)
 		}
 	}
 	starts := offsets{}
 	names = slices.Compact(names)
 	if c.link.source.readOffsets(c.ctx, c.layout, names, asConsumer, earliest, starts) != nil {
-		return nil
+		starts = nil
 	}
-	for _, each := range copies {
-		size, told := sizes[each.key]
-		if told && size < each.OwnBytes && starts.has(each.key) &&
-			starts.of(each.key) <= each.Start {
-			ids = append(ids, each.key.Topic)
-		}
+	d.measurement, ids = compareSizes(copies, sizes, starts)
+	d.measurement.time = began
+	if c.ctx.Err() != nil { // A promotion has interrupted the pass, and needs a whole result.
+		d.measurement = last
 	}
 	return ids
 }
 
+// isMeasurable reports whether a copy has the source's bytes, unless the source has compacted them.
+// A compacted copy shrinks by itself.
+func (c copyState) isMeasurable() bool { return c.state != nil && c.Agreed && !c.Compacted }
+
+// compareSizes judges what the source has told. It has the starts of the logs that are smaller.
+func compareSizes(
+	copies []copyState, sizes map[key]int64, starts offsets,
+) (m measurement, shrunk []string) {
+	m.whole = map[string]bool{}
+	for _, c := range copies {
+		size, told := sizes[c.key]
+		whole := false
+		switch {
+		case c.state == nil, c.Compacted, c.OwnBytes < 0:
+		case c.Agreed && told && size < c.OwnBytes:
+			// A copy that lags behind a deletion is larger for that.
+			if starts.has(c.key) && starts.of(c.key) <= c.Start {
+				shrunk = append(shrunk, c.key.Topic)
+			} else {
+				m.repeats = m.repeats || c.Problem == ""
+			}
+		case !c.Agreed || c.Lag > comparisonTime: // It is smaller for that.
+			m.repeats = m.repeats || c.Problem == ""
+		default:
+			whole = told || c.OwnBytes == 0
+		}
+		m.whole[c.key.Topic] = whole && (c.key.Index == 0 || m.whole[c.key.Topic])
+	}
+	return m, shrunk
+}
+
 // checkMeasured repeats the attempt if the copies have caught up only after the measurement.
 func (c *cutover) checkMeasured() notes {
-	if c.director.unmeasured {
+	if c.director.measurement.repeats {
 		return notes{{Text: "the sizes of its logs have not been compared with the source yet"}}
 	}
 	return nil

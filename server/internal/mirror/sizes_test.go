@@ -1,0 +1,46 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSizeCountsOnlyIfItProvesSomething(t *testing.T) {
+	const untold = -1
+	for name, c := range map[string]struct {
+		state                  *state
+		size, start            int64
+		whole, shrunk, repeats bool
+	}{
+		"equal":      {state: &state{Agreed: true, OwnBytes: 9}, size: 9, whole: true},
+		"empty":      {state: &state{Agreed: true}, size: untold, whole: true},
+		"untold":     {state: &state{Agreed: true, OwnBytes: 9}, size: untold},
+		"unreadable": {state: &state{Agreed: true, OwnBytes: -1}, size: 9},
+		"leaderless": {size: 9},
+		"smaller":    {state: &state{Agreed: true, OwnBytes: 9}, size: 8, shrunk: true},
+		"deleted":    {state: &state{Agreed: true, OwnBytes: 9}, size: 8, start: 1, repeats: true},
+		"lagging":    {state: &state{Agreed: true, Lag: time.Hour}, size: 9, repeats: true},
+	} {
+		first := copyState{key: key{"id", 0}, state: c.state}
+		second := copyState{key: key{"id", 1}, state: &state{Agreed: true}}
+		sizes := map[key]int64{}
+		if c.size != untold {
+			sizes[first.key] = c.size
+		}
+		m, shrunk := compareSizes([]copyState{first, second}, sizes, offsets{"id": {c.start, 0}})
+		if m.whole["id"] != c.whole || (shrunk != nil) != c.shrunk || m.repeats != c.repeats {
+			t.Errorf("%s: got %+v and %v", name, m, shrunk)
+		}
+	}
+}
+
+func TestMeasurementOutlastsAnOutageOnlyWhileNothingIsCopied(t *testing.T) {
+	failed := time.Unix(100, 0)
+	m := measurement{whole: map[string]bool{"id": true}, failed: failed}
+	if !m.proves("id", failed.Add(-time.Second)) {
+		t.Error("the loss of the source has voided the measurement")
+	}
+	if m.proves("id", failed.Add(time.Second)) {
+		t.Error("records that were copied after an outage count as measured")
+	}
+}

@@ -1,0 +1,99 @@
+package mirror
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestCompactionThatTheMirrorHasMissedIsFound(t *testing.T) {
+	source := startCompacting(t)
+	source.run("topic set state cleanup.policy=delete", 0)
+	for _, value := range []string{"secret", "1", "2", "3", "4", "5", "redacted"} {
+		source.write("a", value)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "redacted")
+	source.pointAt(nil)
+	source.run("topic set state cleanup.policy=compact", 0)
+	source.compactTo("redacted\n")
+	source.run("topic set state cleanup.policy=delete retention.bytes=300", 0)
+	source.pointAt(source.site)
+	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source",
+		"set retention.bytes=300 again")
+}
+
+func TestMissedCompactionIsFoundInALogOfOneSegment(t *testing.T) {
+	source := startCompacting(t)
+	source.run("topic set state cleanup.policy=delete segment.ms=3600000", 0)
+	for _, value := range []string{"secret", "1", "2", "3", "redacted"} {
+		source.write("a", value)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "redacted")
+	source.pointAt(nil)
+	source.run("topic set state cleanup.policy=compact segment.ms=1", 0)
+	source.compactTo("redacted\n")
+	source.run("topic set state cleanup.policy=delete segment.ms=3600000", 0)
+	source.pointAt(source.site)
+	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source")
+}
+
+func TestMissedCompactionIsFoundInATrimmedLog(t *testing.T) {
+	source := startCompacting(t)
+	source.run("topic set state cleanup.policy=delete segment.ms=3600000", 0)
+	for _, value := range []string{"old", strings.Repeat("secret", 200), "redacted"} {
+		source.write("a", value)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "redacted")
+	source.run("topic trim state --before 1 -y", 0)
+	mirror.await("consume state", 0, "^secret")
+	source.pointAt(nil)
+	source.run("topic set state cleanup.policy=compact segment.ms=1", 0)
+	source.compactTo("redacted\n")
+	source.run("topic set state cleanup.policy=delete segment.ms=3600000", 0)
+	source.pointAt(source.site)
+	mirror.await("mirror promote --dry-run", 0, "state: its compaction on the source")
+}
+
+func TestSizeLimitStaysOnlyIfTheSourceTellsTheSize(t *testing.T) {
+	source := startCompacting(t)
+	source.run("topic set state cleanup.policy=delete retention.bytes=300", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	for i := range 4 { // Each gets its own segment of 70 bytes.
+		source.write("a", "x")
+		mirror.await("consume state", 0, fmt.Sprintf("^(x\n){%d}$", i+1))
+	}
+	mirror.awaitCut(1)
+	if out := mirror.await("mirror promote --dry-run", 0); strings.Contains(out, "size limit") {
+		t.Errorf("a topic with the source's size loses its limit: %s", out)
+	}
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok {
+			r.Dirs = nil
+		}
+	})
+	mirror.await("mirror promote --dry-run", 0, "less room.* set retention.bytes=300 again")
+	source.killAll()
+	mirror.run("mirror promote --force", 0, "less room", "may still have them")
+	mirror.run("kafka-topics --describe --topic state", 0, "retention.bytes=-1")
+}
+
+func TestVerifyCountsValuesThatOnlyTheSourceHasCompacted(t *testing.T) {
+	const year = "topic set state min.compaction.lag.ms=31536000000"
+	source := startCompacting(t)
+	source.run(year, 0)
+	source.write("a", "secret")
+	source.write("a", "redacted")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume state", 0, "redacted")
+	source.pointAt(nil)
+	source.run("topic set state min.compaction.lag.ms=0", 0)
+	source.compactTo("redacted\n")
+	source.run(year, 0)
+	source.pointAt(source.site)
+	mirror.await(verifyAgainst(source.site), 0, "state: the mirror still has .* earlier value")
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,26 +25,32 @@ const (
 
 var limited = topicPartition{limitedTopic, 0}
 
-// startLimited creates the topic, and writes a value that compaction would remove.
-func (x *takeover) startLimited(lag string) bool {
+func (x *takeover) createLimited(settings ...string) bool {
 	s := x.source
 	x.filling()
 	x.keepAll = true
-	created := s.eventually("a topic is created", func() error {
-		_, err := s.create(s.firstBroker(), limitedTopic, "cleanup.policy=compact",
-			"segment.ms=500", "min.cleanable.dirty.ratio=0", lagSetting+"="+lag)
+	settings = append(settings, "segment.ms=500", "min.cleanable.dirty.ratio=0")
+	return s.eventually("a topic is created", func() error {
+		_, err := s.create(s.firstBroker(), limitedTopic, settings...)
 		if errors.Is(err, kerr.TopicAlreadyExists) {
 			return nil
 		}
 		return err
 	})
+}
+
+// startLimited creates the topic, and writes a value that compaction would remove.
+func (x *takeover) startLimited(lag string) bool {
+	created := x.createLimited("cleanup.policy=compact", lagSetting+"="+lag)
 	return created && x.writeLimited("old") && x.awaitLimited("old", true) && x.writeLimited("new")
 }
 
-func (x *takeover) writeLimited(value string) bool {
+func (x *takeover) writeLimited(value string) bool { return x.writeKeyed("key", value) }
+
+func (x *takeover) writeKeyed(key, value string) bool {
 	return x.source.eventually("a record is written", func() error {
 		_, err := x.writeRecord(x.ctx, limited,
-			protocol.Record{Key: []byte("key"), Value: []byte(value)})
+			protocol.Record{Key: []byte(key), Value: []byte(value)})
 		return err
 	})
 }
@@ -117,4 +124,45 @@ func (x *takeover) raiseLag() {
 		x.restartSome()
 		x.awaitLimited("old", true)
 	}
+}
+
+// compactUnseen has the source compact a topic while the link is down, and then fill it again. Only
+// the copy is above the size limit then. Retention must not delete the first key from it.
+func (x *takeover) compactUnseen() {
+	fill := func() {
+		for range 10 {
+			x.writeLimited(strings.Repeat("x", 500))
+			sleep(x.ctx, time.Second/2)
+		}
+	}
+	if !x.createLimited("retention.bytes=9500") || !x.writeKeyed("first", "kept") {
+		return
+	}
+	fill()
+	if !x.writeLimited("before") || !x.awaitLimited("before", true) {
+		return
+	}
+	x.net.add(rule{matches: onLink, stall: true, until: time.Now().Add(8 * time.Second)})
+	x.setLimit("cleanup.policy", "compact")
+	sleep(x.ctx, 4*time.Second)
+	x.setLimit("cleanup.policy", "delete")
+	fill()
+	x.restartSome()
+	if !x.writeLimited("after") || !x.awaitLimited("after", true) {
+		return
+	}
+	leader := x.source.node(partitionOf(x.source.image(), limited).Leader)
+	batches, _ := x.source.readLog(leader.process.Load().disk, limited)
+	if len(batches) == 0 || batches[0].Header().BaseOffset > 0 {
+		return // The source has deleted the key itself.
+	}
+	x.lastChecks = append(x.lastChecks, func() {
+		sleep(x.ctx, 3*time.Second) // for retention
+		x.eventually("retention has removed no key that the source keeps", func() error {
+			if values, _ := x.copied(limited); !slices.Contains(values, "kept") {
+				return fmt.Errorf("%v has only %.20q", limited, values)
+			}
+			return nil
+		})
+	})
 }

@@ -172,7 +172,7 @@ func (x *takeover) takeOver() bool {
 	case x.idleCleaner:
 		x.raiseLag()
 	case x.on["limits"]:
-		x.lowerLag()
+		pick(x.namedStream("limits"), x.lowerLag, x.lowerLag, x.compactUnseen)()
 	case x.on["new-copies"]:
 		pick(x.rng, x.holdCopy, x.holdCopy, x.failInInstall, x.putBackBehindGap)()
 	case quiet && x.on["tombstones"]:

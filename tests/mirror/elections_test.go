@@ -48,8 +48,13 @@ func TestPromotionKeepsRecordsAboveTheHighWatermark(t *testing.T) {
 		return !slices.Contains(topics["__mirror_samples"].Partitions[0].Replicas, id)
 	})]
 	away.Stop()
-	for partition := range 3 {
-		source.run(fmt.Sprintf("produce orders --partition %d <plain", partition), 0)
+	// The first record holds the consistent point, which could otherwise pass another one.
+	partitions := topics["orders"].Partitions.Sorted()
+	first := slices.IndexFunc(partitions, func(p kadm.PartitionDetail) bool {
+		return slices.Contains(p.Replicas, away.ID())
+	})
+	for i := range 3 {
+		source.run(fmt.Sprintf("produce orders --partition %d <plain", (first+i)%3), 0)
 	}
 	mirror.await("mirror promote --force --dry-run", 0, "It would keep 3 later offsets")
 	mirror.await("mirror", 1, "too few of its replicas on the mirror are in sync")

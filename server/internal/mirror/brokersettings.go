@@ -54,7 +54,8 @@ func (c *settingsCopy) describeBrokers() (told map[int32]map[string]string, comp
 	err := each(ids, func(id int32) error {
 		req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
 			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id),
-			ConfigNames: append(slices.Sorted(maps.Keys(keepingSettings)), defaultSettings...),
+			ConfigNames: slices.Concat(slices.Sorted(maps.Keys(keepingSettings)), defaultSettings,
+				namingSettings),
 		}}}
 		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.link.source, c.layout.brokers[id],
 			req)

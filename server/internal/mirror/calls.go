@@ -75,6 +75,7 @@ type answer struct {
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Openness    openness          `json:"openness,omitempty"`
+	Naming      map[string]string `json:"naming,omitempty"`     // see namingSettings
 	Budget      string            `json:"budget,omitempty"`     // the node's budgetSetting
 	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll
 	Excerpts    []*txnRanges

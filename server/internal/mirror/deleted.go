@@ -125,7 +125,8 @@ func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
 		names = slices.DeleteFunc(names, func(name string) bool {
 			t, listed := found[name]
 			if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
-				c.found.problems.add(name, -1, "the login may no longer describe it; it is kept")
+				c.found.problems.add(name, -1, "the login may no longer describe it; it is kept, "+
+					"without the records that the source has got since")
 				c.found.unread[keyOf(im.Topic(name).ID, 0).Topic] = true
 			}
 			return !listed || t.ErrorCode != kerr.UnknownTopicOrPartition.Code &&

@@ -108,6 +108,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 		d.settingsErr = d.copySettings(ctx)
 		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.settingsErr)
 		d.publish()
+		if d.settingsErr == nil {
+			d.rememberProblems(ctx, polled)
+		}
 	}
 	if began := time.Now(); d.schedule.samples(began) {
 		s, err := d.sample(ctx, polled.trimmed())

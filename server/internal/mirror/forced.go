@@ -69,7 +69,8 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Deleted = append(p.Deleted, untrimmed(polled.copies())...)
 	p.Damaged = remembered.damage(polled.im)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
-	p.Denied = slices.Concat(remembered.denials(), staleGroups(p.Offsets), l.oldOffsets(f.heard))
+	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),
+		staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		d.rewindGroups(ctx, f.newRewind(polled.copies(), ends), &p, how.AcceptLoss)
 	} else if f.regroups && err == nil && p.Waiting == nil {

@@ -34,6 +34,11 @@ type memory struct {
 	Suspended []string `json:"suspended,omitempty"`
 	// Paused means that no record is copied, because the suspension cannot be enforced.
 	Paused bool `json:"paused,omitempty"`
+	// Problems and NotCopied are those of the last pass; see lastknown.go.
+	Problems  notes `json:"problems,omitempty"`
+	NotCopied notes `json:"notCopied,omitempty"`
+	// Naming has the source's values of namingSettings.
+	Naming map[string]string `json:"naming,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 

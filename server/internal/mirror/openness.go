@@ -1,8 +1,11 @@
 package mirror
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+
+	"oncelog/config"
 )
 
 // An openness is a reason why a node may admit users that the copied ACLs do not.
@@ -38,6 +41,54 @@ func (c *nodeStates) openerSettings(m *memory) (list notes) {
 		list.add("", -1, "the setting allow.everyone.if.no.acl.found, which the source does not "+
 			"tell. It is true here, so everyone may read a topic without an ACL. Remove it unless "+
 			"the source has it too")
+	}
+	if m.Guarded {
+		list = append(list, c.otherNaming(m)...)
+		list.add("", -1, "how users log in: this cluster keeps its own passwords, authorities and "+
+			"rules for names. Repeat here each change of those on the source")
+	}
+	return list
+}
+
+// namingSettings turn a login into the principal that the ACLs name.
+var namingSettings = []string{
+	"principal.builder.class", "sasl.kerberos.principal.to.local.rules",
+	"sasl.oauthbearer.sub.claim.name", "ssl.principal.mapping.rules",
+}
+
+func (l *link) ownNaming() map[string]string {
+	values := map[string]string{}
+	for _, name := range namingSettings {
+		values[name] = l.node.Config().String(name)
+	}
+	return values
+}
+
+// namingOf returns for each of namingSettings a value other than the default, if a broker has one.
+func namingOf(brokers map[int32]map[string]string) map[string]string {
+	values := map[string]string{}
+	for _, name := range namingSettings {
+		def, _ := config.BrokerDef(name)
+		for _, id := range slices.Sorted(maps.Keys(brokers)) {
+			value, told := brokers[id][name]
+			if told && (value != def.Default || values[name] == "") {
+				values[name] = value
+			}
+		}
+	}
+	return values
+}
+
+// otherNaming names the settings with which a user may escape a copied denial.
+func (c *nodeStates) otherNaming(m *memory) (list notes) {
+	for _, name := range slices.Sorted(maps.Keys(m.Naming)) {
+		for _, a := range c.nodes {
+			if own, told := a.Naming[name]; told && own != m.Naming[name] {
+				list.add("", -1, fmt.Sprintf("the setting %s=%.500s. Without it users have other "+
+					"names here, and escape the ACLs that deny them. Set it on every node", name,
+					m.Naming[name]))
+			}
+		}
 	}
 	return list
 }

@@ -29,6 +29,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()
 	a.Openness = m.link.ownOpenness()
+	a.Naming = m.link.ownNaming()
 	m.describeBudget(p, a)
 	m.limitReplicas(p)
 	a.Gapped = m.gappedReplicas(p.Gapped)
@@ -58,6 +59,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		if s.Hanging {
 			s.Problem = cmp.Or(s.Problem, hangingText)
 		}
+		if s.lacksStart() {
+			s.Problem = cmp.Or(s.Problem, earlierStart(s.Start))
+		}
 		if err := replica.Mirror().CheckRoom(); err != nil {
 			s.setStuck(err)
 		}
@@ -85,6 +89,11 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
+}
+
+// lacksStart reports whether the source has got records back that the copy begins after.
+func (s *state) lacksStart() bool {
+	return s.Agreed && s.SourceEnd > 0 && s.SourceStart < s.Start && !s.Recopying && s.ReadyEnd == 0
 }
 
 func lacksReplicas(p *cluster.Partition, replica *partition.Partition) bool {

@@ -184,6 +184,9 @@ func (d *director) readSettings(
 		(complete || next.Settings == nil) {
 		next.Settings = settings
 	}
+	if len(brokers) > 0 && (complete || next.Naming == nil) {
+		next.Naming = namingOf(brokers)
+	}
 	change.Next.Plan = next.encode()
 	return change, err
 }

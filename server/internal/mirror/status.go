@@ -128,6 +128,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	s.Held = heldCopies(polled)
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups
+		s.NotCopied = slices.Concat(remembered.NotCopied, s.NotCopied)
 	}
 	s.Weaker = v.inventory.weaker(v.ledger, polled.im)
 	s.NoCut = v.ledger.whyNoPoint()

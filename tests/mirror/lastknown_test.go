@@ -1,0 +1,62 @@
+package mirror
+
+import "testing"
+
+const authorizerSetting = "authorizer.class.name=" +
+	"org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+// loseSource ends the source, and restarts the mirror, which then knows only what it has stored.
+func loseSource(source, mirror *site) {
+	source.killAll()
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+}
+
+func TestRecordsThatReturnBelowTheCopyAreReported(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("topic create orders", 0)
+	source.run("produce orders <a", 0)
+	source.run("produce orders <b", 0)
+	putBack := source.keepDisk()
+	source.run("topic trim orders --before 1 -y", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume orders", 0, "^b\n$")
+	putBack()
+	source.run("produce orders <c", 0)
+	mirror.await("consume orders", 0, "^b\nc\n$")
+	const earlier = "orders.*records below offset 1, where the copy starts"
+	mirror.await("mirror", 1, earlier)
+	mirror.await("mirror promote --force --dry-run", 0, earlier)
+	loseSource(source, mirror)
+	mirror.await("mirror promote --force", 0, earlier)
+}
+
+func TestTopicThatReturnsHiddenIsNamedAfterTheSourceIsLost(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t,
+		startOncelog(t, 1, authorizerSetting, "allow.everyone.if.no.acl.found=true"))
+	source.run("topic create other", 0)
+	mirror.awaitCut(2)
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", 0, "orders: the source has deleted it")
+	source.run("kafka-acls --add --deny-principal User:ANONYMOUS --operation All --topic orders", 0)
+	const hidden = "orders: when the source last answered: .* without the records"
+	mirror.await("mirror promote --force --dry-run", 0, hidden)
+	loseSource(source, mirror)
+	mirror.await("mirror promote --force", 0, hidden)
+}
+
+func TestWhatDecidesAboutLoginsIsNamedAfterTheSourceIsLost(t *testing.T) {
+	t.Parallel()
+	const open = "allow.everyone.if.no.acl.found=true"
+	source := startOncelog(t, 1, authorizerSetting, open,
+		"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/")
+	source.run("topic create orders", 0)
+	source.run("kafka-configs --alter --user carol --add-config SCRAM-SHA-256=[password=secret]", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), authorizerSetting, open)
+	mirror.awaitCut(1)
+	loseSource(source, mirror)
+	mirror.await("mirror promote --force", 0, "ssl.principal.mapping.rules=RULE",
+		"keeps its own passwords", `passwords of 1 user \(carol\)`)
+}

@@ -60,3 +60,11 @@ func TestWhatDecidesAboutLoginsIsNamedAfterTheSourceIsLost(t *testing.T) {
 	mirror.await("mirror promote --force", 0, "ssl.principal.mapping.rules=RULE",
 		"keeps its own passwords", `passwords of 1 user \(carol\)`)
 }
+
+func TestSettingsThatSuspendDeletionAreNamed(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "log.cleaner.threads=0", "log.retention.check.interval.ms=9000000")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote --dry-run", 0, "log.cleaner.threads=0",
+		"log.retention.check.interval.ms=9000000")
+}

@@ -26,6 +26,10 @@ var keepingSettings = map[string]string{
 	"offset.metadata.max.bytes":            "offsets with longer metadata are refused",
 	"group.share.delivery.count.limit":     "share groups give up on a record sooner",
 	"group.share.max.delivery.count.limit": "a share group's own higher limit does not count",
+	"log.retention.check.interval.ms":      "expired records are deleted sooner",
+	"log.initial.task.delay.ms":            "expired records are deleted sooner after a start",
+	"log.cleaner.backoff.ms":               "logs are compacted sooner",
+	"offsets.retention.check.interval.ms":  "expired offsets are deleted sooner",
 	"delete.topic.enable":                  "topics can be deleted",
 	"transaction.two.phase.commit.enable":  "producers of two-phase transactions are refused",
 }
@@ -116,6 +120,7 @@ func (c *nodeStates) lowestSetting(name string) (lowest int64, known bool) {
 func (c *nodeStates) lowerSettings(m *memory) notes {
 	list := slices.Concat(c.lowerDefaults(m.Defaults), c.ownBudgets(m.Defaults),
 		c.openerSettings(m), c.uncompactedTopics(m), ownRights(c.im), m.suspendedRights())
+	var lower notes
 	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {
@@ -123,9 +128,9 @@ func (c *nodeStates) lowerSettings(m *memory) notes {
 			if keeps, isSwitch := keepingSwitches[name]; isSwitch {
 				values = fmt.Sprintf("%t. It is %t", keeps, !keeps)
 			}
-			list.add("", -1, fmt.Sprintf("the setting %s=%s here, so %s. Set it on every node",
+			lower.add("", -1, fmt.Sprintf("the setting %s=%s here, so %s. Set it on every node",
 				name, values, keepingSettings[name]))
 		}
 	}
-	return list
+	return append(list, lower...)
 }

@@ -88,7 +88,8 @@ func (l *login) open(ctx context.Context, socket net.Conn, address string) (*con
 	}
 	c.close()
 	if session.APIs == nil {
-		return nil, fmt.Errorf("it does not respond as a %s listener: %w", l.Protocol, err)
+		return nil, fmt.Errorf("it is down, or does not respond as a %s listener: %w",
+			l.Protocol, err)
 	}
 	return nil, fmt.Errorf("the login has failed: %w", err)
 }

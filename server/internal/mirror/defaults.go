@@ -46,7 +46,7 @@ const cleanerSetting = "log.cleaner.enable"
 var defaultSettings = []string{
 	budgetSetting, cleanerSetting, "log.cleaner.delete.retention.ms",
 	"log.cleaner.min.compaction.lag.ms", "log.cleanup.policy", "log.retention.bytes",
-	"log.retention.hours", "log.retention.minutes", "log.retention.ms",
+	"log.retention.hours", "log.retention.minutes", "log.retention.ms", "log.cleaner.threads",
 }
 
 // defaultsOf returns a broker's values of keepingDefaults, cleanerSetting and budgetSetting.
@@ -66,6 +66,9 @@ func defaultsOf(told map[string]string) map[string]string {
 		if n, err := strconv.ParseInt(told["log.retention."+unit.name], 10, 64); err == nil {
 			values["retention.ms"] = fmt.Sprint(max(n*unit.millis, -1))
 		}
+	}
+	if told["log.cleaner.threads"] == "0" {
+		values[cleanerSetting] = "false"
 	}
 	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
 	return values
@@ -121,8 +124,8 @@ func (c *nodeStates) lowerDefaults(source sourceDefaults) (list notes) {
 		}
 	}
 	if enabled, _ := source.keepingMost(cleanerSetting); enabled == "false" {
-		list.add("", -1, "the setting "+cleanerSetting+"=false. Unless every node has it, the "+
-			"mirror compacts records that the source keeps")
+		list.add("", -1, "the setting "+cleanerSetting+"=false, or log.cleaner.threads=0. "+
+			"Unless every node has it, the mirror compacts records that the source keeps")
 	}
 	return list
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"time"
 
 	"oncelog/cluster"
 )
@@ -11,7 +12,7 @@ import (
 // Most problems show only while the source answers. A forced promotion comes later, and perhaps
 // under another director, so the metadata has those of the last pass.
 
-// maxRemembered bounds each list of notes in the metadata.
+// maxRemembered bounds the notes about topics in each list of the metadata.
 const maxRemembered = 20
 
 // rememberProblems follows a pass that has succeeded. polled has preceded that pass.
@@ -38,13 +39,14 @@ func (c *nodeStates) lastingProblems() (list notes) {
 	return list
 }
 
-// bounded returns the first notes, without their partitions.
+// bounded returns the notes to remember, without their partitions.
 func bounded(all notes) (list notes) {
-	for _, note := range all[:min(len(all), maxRemembered)] {
-		list.add(note.Topic, -1, note.Text)
-	}
-	if len(all) > maxRemembered {
-		list.add("", -1, "it has had more notes than these")
+	for i, note := range all {
+		if note.Topic == "" || i < maxRemembered {
+			list.add(note.Topic, -1, note.Text)
+		} else {
+			list.add("", -1, moreNotes)
+		}
 	}
 	return list
 }
@@ -57,4 +59,15 @@ func (m *memory) lastProblems() (list notes) {
 		}
 	}
 	return list
+}
+
+// copiedUntil returns the time to which a forced promotion would return, or zero.
+func (l *ledger) copiedUntil() time.Time {
+	switch {
+	case l.Cut != nil:
+		return l.Cut.Time
+	case l.Sample != nil:
+		return l.Sample.Time
+	}
+	return time.Time{}
 }

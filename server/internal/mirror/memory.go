@@ -28,6 +28,8 @@ type memory struct {
 	Damaged []key `json:"damaged,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
 	Denied []string `json:"deniedTopics,omitempty"`
+	// Shown has since when each former entry of Denied is visible, while the ledger is older.
+	Shown map[string]time.Time `json:"shownTopics,omitempty"`
 	// Guarded means that the source has had an authorizer.
 	Guarded bool `json:"guarded,omitempty"`
 	// Suspended has the topics, or "*", for which the mirror itself denies all reading.
@@ -162,6 +164,21 @@ func (m *memory) damage(im *cluster.Image) (list notes) {
 	return list
 }
 
+// noteDenials replaces Denied in a memory that is not shared yet. The mirror has all that it could
+// see at the time copied. A topic that has become visible since is still missing in part.
+func (m *memory) noteDenials(denied []string, now, copied time.Time) {
+	shown := map[string]time.Time{}
+	maps.Copy(shown, m.Shown)
+	for _, name := range m.Denied {
+		shown[name] = now
+	}
+	maps.DeleteFunc(shown, func(name string, since time.Time) bool {
+		return slices.Contains(denied, name) || copied.After(since)
+	})
+	m.Denied = denied
+	m.Shown = shown
+}
+
 // denials describes the topics that were not copied, because an ACL hid them.
 func (m *memory) denials() (list notes) {
 	for _, name := range m.Denied {
@@ -170,6 +187,15 @@ func (m *memory) denials() (list notes) {
 				"ACLs of the source")
 		} else {
 			list.add(name, -1, "an ACL of the source hides it, so it is missing here")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Shown)) {
+		if name == allTopics {
+			list.add("", -1, "Topics may lack records from before the consistent point, because "+
+				"the login could not see all topics or ACLs of the source then")
+		} else {
+			list.add(name, -1, "an ACL of the source still hid it at the consistent point, so "+
+				"it may lack earlier records too")
 		}
 	}
 	return list

@@ -176,9 +176,11 @@ func (d *director) readSettings(
 	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
 	next.Paused = c.found.blind && d.link.isBypassed(change.Next.Access)
 	next.Guarded = next.Guarded || c.found.guarded
-	next.Denied = c.denied
 	if c.found.blind {
-		next.Denied = []string{allTopics}
+		c.denied = []string{allTopics}
+	}
+	if err == nil {
+		next.noteDenials(c.denied, time.Now(), d.ledger.copiedUntil())
 	}
 	if settings := highestSettings(brokers); len(settings) > 0 &&
 		(complete || next.Settings == nil) {

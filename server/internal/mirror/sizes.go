@@ -73,7 +73,7 @@ func compareSizes(
 		size, told := sizes[c.key]
 		whole := false
 		switch {
-		case c.state == nil, c.Compacted, c.OwnBytes < 0:
+		case c.state == nil, c.Compacted, c.OwnBytes < 0, c.Stopped:
 		case c.Agreed && told && size < c.OwnBytes:
 			// A copy that lags behind a deletion is larger for that.
 			if starts.has(c.key) && starts.of(c.key) <= c.Start {
@@ -140,7 +140,7 @@ func (c *settingsCopy) sourceSizes(copies []copyState) map[key]int64 {
 func (c *nodeStates) uncompactedTopics(m *memory) (list notes) {
 	for _, each := range c.copies() {
 		if each.key.Index == 0 && each.state != nil && !each.Compacted &&
-			slices.Contains(m.Uncompacted, each.key.Topic) {
+			m.Diverged[each.key.Topic] == nil && slices.Contains(m.Uncompacted, each.key.Topic) {
 			list.add(each.topic, -1, "its compaction on the source. The mirror keeps the earlier "+
 				"records, which its readers get, unless you start a new mirror")
 		}

@@ -17,8 +17,11 @@ import (
 	"oncelog/server/internal/handler"
 )
 
-// maxNotes bounds a list of notes.
+// maxNotes bounds the notes about topics in a list. Those about the whole mirror have as much room
+// again, so that no number of topics hides one.
 const maxNotes = 100
+
+const moreNotes = "there are more notes than this list can hold"
 
 // notes is a list in which the partitions of a topic share a note.
 type notes []report.MirrorNote
@@ -28,7 +31,8 @@ func (l *notes) add(topic string, index int32, text string) {
 	i := slices.IndexFunc(*l, func(n report.MirrorNote) bool {
 		return n.Topic == topic && n.Text == text
 	})
-	if i < 0 && len(*l) >= maxNotes {
+	if i < 0 && text != moreNotes && (topic != "" && len(*l) >= maxNotes || len(*l) >= 2*maxNotes) {
+		l.add("", -1, moreNotes)
 		return
 	}
 	if i < 0 {

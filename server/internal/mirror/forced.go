@@ -76,6 +76,9 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	} else if f.regroups && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, d.lateGroups(ctx, polled.copies(), ends)...)
 	}
+	if f.missing > 0 && err == nil && p.Waiting == nil {
+		d.rewindGroups(ctx, f.rewindReplaced(polled.copies(), ends), &p, how.AcceptLoss)
+	}
 	p.Denied = append(p.Denied, uncopiedCommits(polled.copies())...)
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
 	p.SourceAnswers = answers

@@ -32,6 +32,8 @@ type memory struct {
 	Shown map[string]time.Time `json:"shownTopics,omitempty"`
 	// Guarded means that the source has had an authorizer.
 	Guarded bool `json:"guarded,omitempty"`
+	// Secured means that the mirror has reached the source with TLS or a login.
+	Secured bool `json:"secured,omitempty"`
 	// Suspended has the topics, or "*", for which the mirror itself denies all reading.
 	Suspended []string `json:"suspended,omitempty"`
 	// Paused means that no record is copied, because the suspension cannot be enforced.

@@ -44,8 +44,11 @@ func (c *nodeStates) openerSettings(m *memory) (list notes) {
 	}
 	if m.Guarded {
 		list = append(list, c.otherNaming(m)...)
-		list.add("", -1, "how users log in: this cluster keeps its own passwords, authorities and "+
-			"rules for names. Repeat here each change of those on the source")
+	}
+	if m.Guarded || m.Secured {
+		list.add("", -1, "who may log in: this cluster keeps its own passwords, listeners, "+
+			"authorities and super.users. Make sure that they admit nobody whom the source "+
+			"refuses, and repeat each change of those")
 	}
 	return list
 }

@@ -64,6 +64,25 @@ func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.Mirror
 	return r
 }
 
+// rewindReplaced is the rewind for a consistent point whose topics the source has replaced since.
+// The point has their groups' offsets. Up to Kafka 4.0 those have no topic id, so they would count
+// for the new topics.
+func (f *forcing) rewindReplaced(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
+	r := rewind{}
+	for _, c := range copies {
+		b := logBounds{End: math.MaxInt64, Silence: 1}
+		_, wasHidden := f.memory.Shown[c.topic]
+		switch {
+		case hasPositions(c.topic):
+			b.End = ends[c.topic][c.key.Index].End
+		case f.ledger.Cut.Ends[c.key.Topic] == nil && !f.memory.keeps(c.key.Topic) && !wasHidden:
+			b.End = c.Start
+		}
+		r[c.topic] = append(r[c.topic], b)
+	}
+	return r
+}
+
 // limit returns the highest position in a partition at which a group skips no record. commits is
 // the log with the group's position, and sampled is that position as of the sample.
 func (r rewind) limit(topic string, partition int32, commits logBounds, sampled int64) int64 {

@@ -29,3 +29,18 @@ func TestLimitOfAGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetsOfAReplacedTopicDoNotCountForItsSuccessor(t *testing.T) {
+	point := &consistentPoint{Ends: offsets{"kept": {7}}}
+	f := &forcing{ledger: &ledger{Cut: point}, memory: new(memory)}
+	r := f.rewindReplaced([]copyState{
+		{"same", key{"kept", 0}, new(state)},
+		{"replaced", key{"new", 0}, &state{Start: 2, End: 150}},
+	}, nil)
+	commits := logBounds{Silence: 1}
+	same := r.limit("same", 0, commits, 0)
+	replaced := r.limit("replaced", 0, commits, 0)
+	if same < 7 || replaced != 2 {
+		t.Errorf("the limits are %d and %d", same, replaced)
+	}
+}

@@ -176,6 +176,7 @@ func (d *director) readSettings(
 	next.noteSuspensions(old.Access, change.Next.Access, c.found.acls, c.found.blind)
 	next.Paused = c.found.blind && d.link.isBypassed(change.Next.Access)
 	next.Guarded = next.Guarded || c.found.guarded
+	next.Secured = next.Secured || d.link.source.isSecured()
 	if c.found.blind {
 		c.denied = []string{allTopics}
 	}

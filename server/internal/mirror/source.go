@@ -48,6 +48,12 @@ func (s *source) currentLogin() (l *login, err error) {
 	return s.login, err
 }
 
+// isSecured reports whether the source is reached with TLS or a login.
+func (s *source) isSecured() bool {
+	l, err := s.currentLogin()
+	return err == nil && (l.TLS != nil || l.SASL != nil)
+}
+
 // connect returns a connection that the caller owns. An address may lead elsewhere, above all while
 // the clients' address moves, so it checks which cluster has answered.
 func (s *source) connect(ctx context.Context, address string) (c *conn, err error) {

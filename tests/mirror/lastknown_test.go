@@ -68,3 +68,11 @@ func TestSettingsThatSuspendDeletionAreNamed(t *testing.T) {
 	mirror.await("mirror promote --dry-run", 0, "log.cleaner.threads=0",
 		"log.retention.check.interval.ms=9000000")
 }
+
+func TestStatusSaysThatTheACLsAreOld(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t,
+		startOncelog(t, 1, authorizerSetting, "allow.everyone.if.no.acl.found=true"))
+	source.killAll()
+	mirror.await("mirror", 1, "Not copied: changes of the ACLs since")
+}

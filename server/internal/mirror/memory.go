@@ -185,8 +185,8 @@ func (m *memory) noteDenials(denied []string, now, copied time.Time) {
 func (m *memory) denials() (list notes) {
 	for _, name := range m.Denied {
 		if name == allTopics {
-			list.add("", -1, "Topics may be missing, because the login may not see all topics or "+
-				"ACLs of the source")
+			list.add("", -1, "Topics may be missing, and so may the offsets of groups, because "+
+				"the login may not see all topics or ACLs of the source")
 		} else {
 			list.add(name, -1, "an ACL of the source hides it, so it is missing here")
 		}

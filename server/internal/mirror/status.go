@@ -140,6 +140,16 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		s.NotCopied = append(s.NotCopied,
 			report.MirrorNote{Text: "the state of share groups: the source hides it"})
 	}
+	if v.inventory.blind && v.inventory.hidden[cluster.ConsumerOffsets] {
+		s.NotCopied = append(s.NotCopied, report.MirrorNote{Text: "the offsets of the groups " +
+			"that the login may not describe, because the source does not list those groups"})
+	}
+	read := latestOf(v.ledger.SettingsRead, v.inventory.time)
+	if remembered.Guarded && !read.IsZero() && time.Since(read) > maxExposure {
+		s.NotCopied = append(s.NotCopied, report.MirrorNote{Text: "changes of the ACLs since " +
+			read.UTC().Format(time.DateTime) + " UTC. A user who has lost a right since then " +
+			"still has it here, also for later records"})
+	}
 	if c := v.ledger.Cut; c != nil {
 		s.Cut = c.Time
 		s.CutAgeMillis = time.Since(c.Time).Milliseconds()

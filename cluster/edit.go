@@ -93,6 +93,8 @@ func (e *edit) replay(rec record) error {
 		e.im.security = rec
 	case Overlap:
 		e.im.overlaps = e.im.overlaps.with(rec)
+	case sharedSettings:
+		e.im.settings = rec
 	case RemoteLog:
 		e.replayRemoteLog(rec)
 	case featureRecord:
@@ -307,6 +309,9 @@ func (im *Image) records() []record {
 				kmsg.ConfigResourceType(int8(k[0])), string(k[1:]), key, new(values[key]),
 			})
 		}
+	}
+	if len(im.settings) > 0 {
+		rs = append(rs, im.settings)
 	}
 	if len(im.restores) > 0 {
 		rs = append(rs, im.restores)

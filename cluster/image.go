@@ -38,6 +38,7 @@ type Image struct {
 	restores       restores
 	security       *Security // may be nil
 	overlaps       overlaps
+	settings       sharedSettings
 	remote         *iradix.Tree // topic id and partition -> *RemoteLog
 	features       map[string]int16
 	disabled       []string // sorted names of the features that were set to level 0

@@ -44,6 +44,7 @@ const (
 	keyEpoch      recordKey = 10008
 	keySecurity   recordKey = 10009
 	keyOverlap    recordKey = 10010
+	keySettings   recordKey = 10011
 )
 
 // The payload versions that are not 0.
@@ -120,6 +121,8 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = new(readJSON[Security](r, "security:"))
 	case keyOverlap:
 		rec = readJSON[Overlap](r, "overlap:")
+	case keySettings:
+		rec = readJSON[sharedSettings](r, "settings:")
 	case keyEpoch:
 		rec = epochRecord{r.ID(), r.Int32(), r.Int32()}
 	case keyRemoteLog:

@@ -46,6 +46,26 @@ func Salvage(dir string) (im *Image, complete bool, err error) {
 	return im, complete && im.ClusterID != "", nil
 }
 
+// HasHadTopic reports whether the metadata of a stopped node has ever had a topic of clients. It is
+// also true if the log no longer tells. It modifies no file.
+func HasHadTopic(dir string) (bool, error) {
+	machine := newFSM()
+	commands, complete, err := raftstore.Salvage(dir, machine)
+	if err != nil || !complete || machine.publisher.image.Load().ClusterID != "" {
+		return true, err
+	}
+	for _, l := range commands {
+		_, records, err := decodeEntry(l.Data)
+		if err != nil || slices.ContainsFunc(records, func(rec record) bool {
+			t, isTopic := rec.(topicRecord)
+			return isTopic && !IsInternal(t.name)
+		}) {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
 // Rebuild replaces the metadata in o.Dir. Topics come from a, and everything else from salvaged,
 // except brokers, which register again. It returns the directory that now holds the old files. An
 // interrupted Rebuild can be run again.

@@ -20,6 +20,9 @@ type LoadOptions struct {
 	Set   []string  // key=value, as given on the command line
 	Stdin io.Reader // if not nil, the contents of the file "-"
 
+	// Shared, if not nil, is like Override, but applies first. It returns the settings that a
+	// cluster has for all its nodes. Only the command line takes precedence over those.
+	Shared func(*Broker) (settings map[string]string, origin string, err error)
 	// Override, if not nil, receives the configuration from the sources above and returns settings
 	// that take precedence, or nil. An empty value unsets a key that has no listener prefix.
 	Override func(*Broker) (settings map[string]string, origin string, err error)

@@ -6,7 +6,7 @@ import "strings"
 // The report describes only the final settings.
 func (l *loader) resolveWithOverride() (*Broker, error) {
 	report := l.report
-	b, err := l.resolve()
+	b, err := l.resolveWithShared()
 	for i, override := range []func(*Broker) (map[string]string, string, error){
 		l.options.Membership, l.options.Override,
 	} {
@@ -34,6 +34,28 @@ func (l *loader) resolveWithOverride() (*Broker, error) {
 		}
 	}
 	return b, err
+}
+
+func (l *loader) resolveWithShared() (*Broker, error) {
+	report := l.report
+	b, err := l.resolve()
+	if err != nil || l.options.Shared == nil {
+		return b, err
+	}
+	settings, origin, err := l.options.Shared(b)
+	if err != nil {
+		return nil, err
+	}
+	if len(settings) == 0 {
+		return b, nil
+	}
+	for key, value := range settings {
+		if l.entries[key].rank < fromCommandLine {
+			l.entries[key] = entry{value: value, origin: origin, rank: fromEnv}
+		}
+	}
+	l.report = report
+	return l.resolve()
 }
 
 // IsFixed reports whether listeners ignore dynamic values of a key, with or without a prefix. With

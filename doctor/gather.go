@@ -39,6 +39,7 @@ type Facts struct {
 	Mirror       report.Mirror
 	Bucket       report.BucketStatus
 	Security     []report.Security
+	Settings     report.Settings
 	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
 	ControllerOnly bool
 	// Refusal goes with Stopped. It is why the node's directory blocks its start, or "".
@@ -84,6 +85,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	wg.Go(func() { f.askController(ctx, c) })
 	wg.Go(func() { f.Mirror, _ = survey.DescribeMirror(ctx, c) })
 	wg.Go(func() { f.Bucket, _ = survey.DescribeBucket(ctx, c) })
+	wg.Go(func() { f.Settings, _, _ = survey.DescribeSettings(ctx, c, "") })
 	wg.Go(func() { f.Security = survey.DescribeSecurity(ctx, c) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {

@@ -37,8 +37,8 @@ type Finding struct {
 // checks are in the order of the output.
 var checks = []string{
 	"nodes", "quorum", "address", "links", "records", "disk", "budget", "fsync", "clock", "files",
-	"cpu", "memory", "versions", "features", "clients", "security", "topics", "moves", "balancer",
-	"mirror", "backup",
+	"cpu", "memory", "versions", "settings", "features", "clients", "security", "topics", "moves",
+	"balancer", "mirror", "backup",
 }
 
 // A Result has the findings, the worst first.
@@ -93,6 +93,7 @@ func Judge(f Facts) Result {
 	}
 	if !f.Stopped {
 		judgeVersions(r.on("versions", AllNodes), f.Nodes)
+		judgeSettings(r, &f.Settings)
 		judgeFeatures(r.on("features", AllNodes), f.Features)
 		judgeClients(r.on("clients", AllNodes), f.Clients)
 	}

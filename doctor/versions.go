@@ -25,7 +25,8 @@ func judgeVersions(v reporter, nodes []Node) {
 	}
 	if len(each) > 1 {
 		v.add(Warning, "The releases differ: "+strings.Join(each, "; ")+".",
-			"Finish the upgrade, one node at a time. New features wait for the last node.")
+			"Install the same release everywhere, and run oncelog cluster restart. New features "+
+				"wait for the last node.")
 	} else if len(nodes) > 0 {
 		v.ok("The release is " + nodes[0].Version + ".")
 	}

@@ -32,6 +32,7 @@ func (s *Server) controllerSteps(m *member) []step {
 			}
 			return s.controller.CheckRemoved()
 		}, nil},
+		s.settingsStep(),
 		s.custodian.keepStep(),
 		{"users", s.provision, nil},
 		{"dynamic settings", always(func() { following.Go(func() { s.followConfig(ctx) }) }),

@@ -57,11 +57,11 @@ func (c *custodian) operations() []control.Row {
 }
 
 // background returns a step that runs f from the end of start until the node stops.
-func (c *custodian) background(
+func (e *env) background(
 	name string, start func(context.Context) error, f func(context.Context),
 ) step {
 	var running sync.WaitGroup
-	ctx, cancel := context.WithCancel(c.ctx)
+	ctx, cancel := context.WithCancel(e.ctx)
 	return step{
 		name,
 		func(starting context.Context) error {

@@ -14,6 +14,7 @@ import (
 	"oncelog/internal/bucket"
 	"oncelog/internal/enroll"
 	"oncelog/internal/loglevel"
+	"oncelog/internal/shared"
 	"oncelog/network"
 	"oncelog/protocol/report"
 	"oncelog/server/internal/adminapi"
@@ -140,6 +141,7 @@ func (e *enroller) handle(
 	case req.Op == enroll.OpLayout:
 		resp.Payload, err = e.hooks.Layout()
 		resp.Bucket = e.describeBucket()
+		resp.Settings = e.node.Image().SharedSettings()
 	case req.Op == enroll.OpJoin:
 		if kind != invited {
 			id = ""
@@ -175,9 +177,27 @@ func (e *enroller) handle(
 
 // describeBucket returns nil if this node has no bucket.
 func (e *enroller) describeBucket() *enroll.Bucket {
-	if e.node.Config().String("remote.log.storage.url") == "" {
+	if e.node.Config().String(shared.BucketURL) == "" &&
+		e.node.Image().SharedSettings()[shared.BucketURL] == "" {
 		return nil
 	}
+	secrets, _ := e.bucketSecrets() // The admission reports the error.
+	return &enroll.Bucket{
+		Dir: e.bucketDir(), KeyID: e.node.Image().Bucket().KeyID, HasSecrets: secrets != nil,
+	}
+}
+
+// bucketSecrets returns nil if the node has none, or if anyone could have invited the new node.
+func (e *enroller) bucketSecrets() ([]byte, error) {
+	secrets, err := shared.ReadSecrets(e.opts.FS, e.opts.Config.MetadataHome())
+	if err != nil || secrets == (shared.Secrets{}) || !e.isClosed() {
+		return nil, err
+	}
+	return json.Marshal(secrets)
+}
+
+// bucketDir returns the directory to which the cluster has last written, or "".
+func (e *env) bucketDir() string {
 	im := e.node.Image()
 	b := im.Bucket()
 	var written bucket.History
@@ -189,7 +209,7 @@ func (e *enroller) describeBucket() *enroll.Bucket {
 	case b.Confirmed != "" && (b.History == "" || bucket.History(b.History).IsLegacy()):
 		written = bucket.LegacyHistory(im.ClusterID)
 	}
-	return &enroll.Bucket{Dir: written.Name(), KeyID: b.KeyID}
+	return written.Name()
 }
 
 // controllerError explains a timeout on the way to the controller, and returns any other error
@@ -269,6 +289,10 @@ func (e *enroller) admit(
 	if err != nil {
 		return err
 	}
+	secrets, err := e.bucketSecrets()
+	if err != nil {
+		return err
+	}
 	for _, n := range e.controller.Quorum().Nodes {
 		if n.Voter && n.Address != "" {
 			resp.Voters = append(resp.Voters, n.Address)
@@ -276,8 +300,12 @@ func (e *enroller) admit(
 	}
 	admission.DryRun = false
 	resp.Node, err = e.requestID(ctx, admission)
-	if err != nil || admission.Key == nil {
+	if err != nil {
 		return err
+	}
+	resp.BucketSecrets = secrets
+	if admission.Key == nil {
+		return nil
 	}
 	return e.endorse(ctx, admission.Key, resp)
 }

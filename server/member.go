@@ -51,10 +51,7 @@ func (s *Server) memberRole() role {
 	n.Suspect = func(id int32) bool { return m.quorum().IsSuspect(id) }
 	n.Voters = adminapi.Controllers
 	n.AwaitAcks = network.LongPoll // the fetches that end the wait need request memory too
-	n.Peers.Failed = m.watchdog.Redial
-	n.Peers.Dialer.ClusterID = func() string { return m.quorum().ClusterID() }
-	n.Peers.Dialer.Address = func(id int32) string { return m.quorum().Address(id) }
-	n.Peers.Dialer.Failed = func(id int32, address string) { m.quorum().DialFailed(id, address) }
+	m.connectPeers()
 	r := role{
 		steps: []step{
 			{"listeners", s.openListeners, s.closeListeners},
@@ -69,6 +66,7 @@ func (s *Server) memberRole() role {
 			{"responses", nil, s.awaitResponses},
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, always(m.endHeartbeats)},
+			s.settingsStep(),
 			s.custodian.keepStep(),
 			{"users", s.provision, nil},
 			{"mirror", s.beginMirror, nil},
@@ -135,6 +133,14 @@ type member struct {
 	followers  *replication.Followers
 	refusal    atomic.Pointer[error]                // why a node that serves is not ready yet
 	lifecycle  atomic.Pointer[membership.Lifecycle] // nil until the broker has registered
+}
+
+// connectPeers lets the quorum and the watchdog see the dials to other nodes.
+func (m *member) connectPeers() {
+	m.Peers.Failed = m.watchdog.Redial
+	m.Peers.Dialer.ClusterID = func() string { return m.quorum().ClusterID() }
+	m.Peers.Dialer.Address = func(id int32) string { return m.quorum().Address(id) }
+	m.Peers.Dialer.Failed = func(id int32, address string) { m.quorum().DialFailed(id, address) }
 }
 
 func (m *member) quorum() *quorum.Member { return m.Metadata.Load().Member() }

@@ -73,6 +73,7 @@ func (h *handlers) operations(tiers *tiered.Service) []control.Row {
 func (s *Server) addOperations() {
 	s.operations.Add(s.handlers.operations(s.tiers)...)
 	s.operations.Add(s.custodian.operations()...)
+	s.operations.Add(s.upkeep.Operations()...)
 	for kind, source := range s.opts.Reports {
 		s.operations.Add(control.Handle(control.Report(kind), control.Describe, control.OnBroker,
 			s.handlers.reports.From(source), nil))

@@ -36,6 +36,7 @@ import (
 	"oncelog/server/internal/handler"
 	"oncelog/server/internal/recall"
 	"oncelog/server/internal/tiered"
+	"oncelog/server/internal/upkeep"
 	"oncelog/telemetry"
 )
 
@@ -68,6 +69,9 @@ type Options struct {
 	// block, and may be called again until then.
 	Restart func(next *config.Broker) error
 
+	// Process is nil if the server is a part of another program.
+	Process *Process
+
 	// Enrollment, if not nil, lets nodes with a token join a member's cluster.
 	Enrollment *Enrollment
 	// SharedSecrets are known to a secured single node and to the cluster that grows from it, and
@@ -98,6 +102,7 @@ type Server struct {
 	controller *adminapi.ControllerClient
 	operations *control.Table
 	custodian  *custodian
+	upkeep     *upkeep.Service
 	creator    *adminapi.TopicCreator
 	sessions   *fetch.Sessions
 	metrics    *dataapi.Metrics
@@ -181,6 +186,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.operations = control.NewTable(e.ctx, n, s.controller.Link)
 	s.custodian = &custodian{e, &s.frontend, s.operations.Client(), o.Credentials.Store}
+	s.upkeep = s.newUpkeep()
 	s.creator = adminapi.NewTopicCreator(n, s.controller)
 	var err error
 	s.tiers, err = tiered.New(tiered.Options{

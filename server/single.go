@@ -38,6 +38,7 @@ func (s *Server) singleRole() role {
 			{"responses", nil, s.awaitResponses},
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, nil},
+			s.settingsStep(),
 			{"topics", always(s.noteTopics), nil},
 			{"security", s.secureListeners, always(s.closeLogins)},
 			s.custodian.followStep(),

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
@@ -34,7 +33,7 @@ func command(ctx context.Context, c Cluster, cmd report.Command, result any) err
 		return report.ReadResult(resp, result)
 	case resp.ErrorCode == kerr.BrokerIDNotRegistered.Code &&
 		report.ReadResult(resp, new(json.RawMessage)) != nil:
-		return errors.New("the cluster runs Apache Kafka or an earlier release of Oncelog")
+		return ErrEarlierRelease
 	case resp.ErrorCode == kerr.InvalidRequest.Code && resp.ErrorMessage != nil,
 		resp.ErrorCode == kerr.BrokerIDNotRegistered.Code && resp.ErrorMessage != nil:
 		return errors.New(*resp.ErrorMessage)
@@ -46,21 +45,8 @@ func command(ctx context.Context, c Cluster, cmd report.Command, result any) err
 
 // SetManaged sets balancer.enable for the whole cluster.
 func SetManaged(ctx context.Context, c Cluster, on bool) error {
-	req := &kmsg.IncrementalAlterConfigsRequest{Version: 1}
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "balancer.enable", Value: new(strconv.FormatBool(on))},
-		},
-	}}
-	resp, err := req.RequestWith(ctx, At(c, AnyNode))
-	if err != nil {
-		return err
-	}
-	if len(resp.Resources) != 1 {
-		return errors.New("the broker's response is incomplete")
-	}
-	return CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	return SetDefaults(ctx, c, map[string]*string{"balancer.enable": new(strconv.FormatBool(on))},
+		false)
 }
 
 // Activity returns what the balancer is doing, as a phrase.

@@ -37,7 +37,9 @@ type RestoreOptions struct {
 	SkipOffsets int32
 	// TopicConfigs are set on every topic that is not internal.
 	TopicConfigs map[string]string
-	DryRun       bool
+	// Shared replaces the settings that the old cluster had for all nodes. Config has them too.
+	Shared map[string]string
+	DryRun bool
 	// Secure, if not nil, gets the backup's metadata before any change. Its result, if not nil, is
 	// called before the restore is complete, so the node cannot start open.
 	Secure func(metadata []byte) (apply func() error, err error)
@@ -181,7 +183,7 @@ func (r *restorer) finish(ctx context.Context) error {
 	err := cluster.Restore(ctx, cluster.Options{
 		NodeID: int32(r.Config.Int("node.id")), Dir: r.MetadataDir, Stores: r.Stores,
 		Config: r.Config, Logger: slog.New(slog.DiscardHandler),
-	}, r.image, r.adoption, nil)
+	}, r.image.WithSharedSettings(r.Shared), r.adoption, nil)
 	if err == nil {
 		err = r.FS.Remove(r.journalName())
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/partition"
@@ -24,6 +25,12 @@ type journal struct {
 }
 
 func (r *restorer) journalName() string { return filepath.Join(r.dirs[0], JournalFile) }
+
+// IsInterrupted reports whether the directories of a node have an unfinished restore.
+func IsInterrupted(fsys vfs.FS, cfg *config.Broker) bool {
+	_, err := fsys.Stat(filepath.Join(cfg.LogDirs()[0], JournalFile))
+	return err == nil
+}
 
 // checkDirs returns the journal of an unfinished restore. Without one, the directories must be
 // unused.

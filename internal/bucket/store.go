@@ -10,25 +10,48 @@ import (
 	"oncelog/config"
 	"oncelog/internal/objstore"
 	"oncelog/internal/objstore/s3"
+	"oncelog/internal/shared"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 )
 
 // Open returns the store at a URL. It makes no request.
-func Open(u objstore.URL) (objstore.Store, error) {
+func Open(u objstore.URL) (objstore.Store, error) { return OpenAs(u, nil) }
+
+// OpenAs is like Open, with a login as for s3.OpenAs.
+func OpenAs(u objstore.URL, login func() (objstore.Login, error)) (objstore.Store, error) {
 	if u.Dir != "" {
 		return objstore.Dir{FS: vfs.OS, Root: u.Dir}, nil
 	}
-	return s3.Open(u)
+	return s3.OpenAs(u, login)
 }
 
-// OpenWithKeys is like Open, with the keys that the settings name. It also returns those.
+// StoredLogin returns the login for OpenAs that a node has in its directory.
+func StoredLogin(cfg *config.Broker) func() (objstore.Login, error) {
+	return func() (objstore.Login, error) {
+		s, err := shared.ReadSecrets(vfs.OS, cfg.MetadataHome())
+		return s.Login, err
+	}
+}
+
+// OpenWithKeys is like Open, with the keys and the login of a node. It also returns the keys.
 func OpenWithKeys(u objstore.URL, cfg *config.Broker) (objstore.Store, *objstore.Keyring, error) {
-	keys, err := ReadKeys(cfg)
+	secrets, err := shared.ReadSecrets(vfs.OS, cfg.MetadataHome())
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := Open(u)
+	return OpenWithSecrets(u, cfg, secrets)
+}
+
+// OpenWithSecrets is like OpenWithKeys, with other secrets than those in the node's directory.
+func OpenWithSecrets(
+	u objstore.URL, cfg *config.Broker, secrets shared.Secrets,
+) (objstore.Store, *objstore.Keyring, error) {
+	keys, err := KeysOf(cfg, secrets)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := OpenAs(u, func() (objstore.Login, error) { return secrets.Login, nil })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -55,12 +78,25 @@ func ClusterOf(cfg *config.Broker) string {
 	return p.ClusterID
 }
 
-// ReadKeys returns the keys of the file that the settings name, or nil if they name none.
+// ReadKeys returns the keys of the file that the settings name, or else those in the node's
+// directory, or nil.
 func ReadKeys(cfg *config.Broker) (*objstore.Keyring, error) {
-	const setting = "remote.log.storage.key.file"
+	secrets, err := shared.ReadSecrets(vfs.OS, cfg.MetadataHome())
+	if err != nil {
+		return nil, err
+	}
+	return KeysOf(cfg, secrets)
+}
+
+// KeysOf is like ReadKeys, with other secrets than those in the node's directory.
+func KeysOf(cfg *config.Broker, secrets shared.Secrets) (*objstore.Keyring, error) {
+	const setting = shared.KeyFile
 	name := cfg.String(setting)
-	if name == "" {
+	if name == "" && secrets.Keys == "" {
 		return nil, nil
+	}
+	if name == "" {
+		return objstore.ParseKeyring(secrets.Keys)
 	}
 	text, err := config.ReadText(name)
 	if err != nil {

@@ -81,12 +81,18 @@ type Response struct {
 	Chain  [][]byte        `json:"chain,omitempty"`
 	// Bucket answers OpLayout. It is nil if the cluster has no bucket, or the node runs v0.5.0.
 	Bucket *Bucket `json:"bucket,omitempty"`
+	// Settings answer OpLayout, and BucketSecrets OpJoin; see package shared.
+	Settings      map[string]string `json:"settings,omitempty"`
+	BucketSecrets []byte            `json:"bucketSecrets,omitempty"`
 }
 
-// A Bucket says how a new node recognizes the cluster's bucket. It holds no secret.
+// A Bucket says how a new node recognizes the cluster's bucket. It travels without a secret.
 type Bucket struct {
 	Dir   string `json:"dir,omitempty"`   // of the cluster; "" if it has written nothing yet
 	KeyID string `json:"keyId,omitempty"` // of the key that encrypts the uploads, or ""
+	// HasSecrets means that the admission brings a login or keys. The new node then sets Secrets.
+	HasSecrets bool   `json:"hasSecrets,omitempty"`
+	Secrets    []byte `json:"-"`
 }
 
 type reply struct {

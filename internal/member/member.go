@@ -28,6 +28,8 @@ type Member struct {
 	Host      string `json:"host"` // under which other machines reach it
 	Rack      string `json:"rack,omitempty"`
 	Roles     string `json:"roles"`
+	// OverruledID is the node.id that the settings of a package give every machine.
+	OverruledID *int32 `json:"overruledId,omitempty"`
 	// Founder means that the node forms the cluster if it has no metadata.
 	Founder bool `json:"founder,omitempty"`
 
@@ -113,7 +115,9 @@ func (m *Member) endpoints(base *config.Broker) (all []Endpoint) {
 
 // Overrides returns the settings that make base the member.
 func (m *Member) Overrides(base *config.Broker) (map[string]string, error) {
-	if id := base.Int("node.id"); base.IsGiven("node.id") && id != int64(m.NodeID) {
+	id := base.Int("node.id")
+	isOverruled := m.OverruledID != nil && id == int64(*m.OverruledID)
+	if base.IsGiven("node.id") && id != int64(m.NodeID) && !isOverruled {
 		return nil, fmt.Errorf("node.id is %d, but this directory has joined its cluster as "+
 			"node %d",
 			id, m.NodeID)

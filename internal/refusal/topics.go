@@ -29,6 +29,14 @@ func DescribeTopics(fsys vfs.FS, dirs []string) string {
 		prose.Count(len(topics), "topic"), prose.Abridge(topics), strings.Join(places, " and "))
 }
 
+// Topics returns the topic of each partition in dirs.
+func Topics(fsys vfs.FS, dirs []string) (topics []string) {
+	for _, dir := range dirs {
+		topics = append(topics, topicsIn(fsys, dir)...)
+	}
+	return topics
+}
+
 // topicsIn returns the topic of each partition in dir.
 func topicsIn(fsys vfs.FS, dir string) (topics []string) {
 	entries, _ := fsys.ReadDir(dir) // the refusal matters more than this detail

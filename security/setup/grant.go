@@ -5,12 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"regexp"
 	"slices"
 
 	"oncelog/config"
 	"oncelog/internal/enroll"
 	"oncelog/internal/member"
+	"oncelog/internal/shared"
 )
 
 // A layout is what a member tells a new node before the new node joins. It holds no secret.
@@ -19,7 +19,9 @@ type layout struct {
 	OwnCertificate bool   `json:"ownCertificate,omitempty"`
 	Trust          []byte `json:"trust,omitempty"` // its authority, unless that is public
 
-	bucket *enroll.Bucket // from the response that has brought the layout
+	// From the response that has brought the layout.
+	bucket *enroll.Bucket
+	shared map[string]string
 }
 
 // A grant is a policy with the files that another node needs for it.
@@ -51,12 +53,9 @@ func (n *Node) Layout() ([]byte, error) {
 	if l.Listeners == nil {
 		return nil, errors.New("this node has no broker, and knows no listener of one")
 	}
-	ofOneNode := regexp.MustCompile(`^(node\.id|broker\.(id|rack)|process\.roles|cluster\.id|` +
-		`controller\.(listener|quorum\.(voters|bootstrap|auto))|listener|inter\.broker|` +
-		`(advertised|http|join|test|ssl|sasl|security|principal|authorizer|create)\.)|` +
-		`\.(dirs?|location|config)$`)
 	for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
-		if n.open.IsSet(d.Name) && !d.Sensitive && !ofOneNode.MatchString(d.Name) {
+		_, isShared := n.Shared[d.Name] // The new node follows later changes of those.
+		if n.open.IsSet(d.Name) && !d.Sensitive && !shared.IsOfOneNode(d.Name) && !isShared {
 			l.Settings[d.Name], _ = n.open.Value(d.Name)
 		}
 	}

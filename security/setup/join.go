@@ -19,6 +19,7 @@ import (
 	"oncelog/internal/member"
 	"oncelog/internal/nodekey"
 	"oncelog/internal/refusal"
+	"oncelog/internal/shared"
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/security/tlsconfig"
@@ -37,9 +38,14 @@ type JoinOptions struct {
 	Cert, Key         string   // for a cluster with the user's own authority
 	Names             []string // for its certificate, besides Host
 	OwnSettings       bool     // the node takes no settings from the cluster
+	// SetAside treats the node like a refused one, once the cluster has admitted it.
+	SetAside bool
+	// OverruleID means that node.id in the settings is not the user's choice.
+	OverruleID bool
 
 	// CheckBucket, unless nil, receives the settings that the member would have, if the cluster
-	// describes a bucket. An error ends the join before the cluster is asked to admit the node.
+	// describes a bucket. An error ends the join before the cluster is asked to admit the node, or
+	// before the node stores anything if the admission brings the bucket's secrets.
 	CheckBucket func(context.Context, *config.Broker, enroll.Bucket) error
 }
 
@@ -67,7 +73,7 @@ func (n *Node) Joined(t *enroll.Token) (bool, error) {
 // the cluster has admitted it. The commit point is the member file, or the end of the refusal.
 func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 	refused := refusal.Read(n.fsys, n.home)
-	if refused == nil {
+	if refused == nil && !o.SetAside {
 		return n.join(ctx, &o, n.removePolicy)
 	}
 	empty, err := n.asEmpty(&o)
@@ -83,7 +89,7 @@ func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
 		return nil, err
 	}
 	joined.SetAside = asides
-	if refused.RanAlone {
+	if refused != nil && refused.RanAlone {
 		joined.OwnTopics = refusal.DescribeTopics(n.fsys, asides)
 	}
 	return joined, refusal.Lift(n.fsys, n.home)
@@ -120,8 +126,12 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 	req.Key, _ = json.Marshal(credentials.PublicParts(key)) // Every field can be encoded.
 	trial := *n
 	trial.Member = m
-	if err := trial.checkBucket(ctx, o, l.bucket); err != nil {
-		return nil, err
+	trial.Shared = l.shared
+	trial.sharesGiven = true
+	if l.bucket != nil && !l.bucket.HasSecrets {
+		if err := trial.checkBucket(ctx, o, l.bucket); err != nil {
+			return nil, err
+		}
 	}
 	stop, err := trial.answerCallBacks(&req)
 	if err != nil {
@@ -131,6 +141,13 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 	stop()
 	if err != nil {
 		return nil, err
+	}
+	// The cluster has only reserved an id, which a repeated join gets again.
+	if l.bucket != nil && l.bucket.HasSecrets {
+		l.bucket.Secrets = resp.BucketSecrets
+		if err := trial.checkBucket(ctx, o, l.bucket); err != nil {
+			return nil, err
+		}
 	}
 	m.NodeID = resp.Node
 	m.ClusterID = resp.ClusterID
@@ -145,7 +162,7 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 }
 
 func (n *Node) checkBucket(ctx context.Context, o *JoinOptions, b *enroll.Bucket) error {
-	if b == nil || o.CheckBucket == nil {
+	if o.CheckBucket == nil {
 		return nil
 	}
 	open, err := n.reloadOpen()
@@ -157,6 +174,9 @@ func (n *Node) checkBucket(ctx context.Context, o *JoinOptions, b *enroll.Bucket
 
 func (n *Node) storeMember(resp *enroll.Response, key *nodekey.Key, o *JoinOptions) error {
 	if err := vfs.MakeDir(n.fsys, n.home); err != nil {
+		return err
+	}
+	if err := n.storeShared(resp.BucketSecrets); err != nil {
 		return err
 	}
 	if resp.Payload != nil {
@@ -187,6 +207,17 @@ func (n *Node) storeMember(resp *enroll.Response, key *nodekey.Key, o *JoinOptio
 	return n.writeJSON(filepath.Join(n.home, member.File), n.Member)
 }
 
+func (n *Node) storeShared(encoded []byte) error {
+	var secrets shared.Secrets
+	if encoded != nil {
+		if err := json.Unmarshal(encoded, &secrets); err != nil {
+			return err
+		}
+	}
+	return errors.Join(shared.WriteSettings(n.fsys, n.home, n.Shared),
+		shared.WriteSecrets(n.fsys, n.home, secrets))
+}
+
 func (o *JoinOptions) addresses() []string {
 	if o.Token != nil {
 		return o.Token.Addresses
@@ -210,6 +241,7 @@ func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, err
 			resp, err = ask(ctx, client, enroll.Request{Op: enroll.OpLayout}, l)
 			if err == nil {
 				l.bucket = resp.Bucket
+				l.shared = resp.Settings
 				return client, l, nil
 			}
 			client.Close()
@@ -262,7 +294,9 @@ func (n *Node) newMember(o *JoinOptions, l *layout, local net.Addr) (*Member, er
 	m.Host = cmp.Or(o.Host, m.Host)
 	m.Rack = cmp.Or(o.Rack, cfg.String("broker.rack"))
 	m.Roles = cmp.Or(o.Roles, cfg.String("process.roles"), "broker,controller")
-	if o.NodeID < 0 && cfg.IsGiven("node.id") {
+	if o.OverruleID && cfg.IsGiven("node.id") {
+		m.OverruledID = new(cfg.NodeID())
+	} else if o.NodeID < 0 && cfg.IsGiven("node.id") {
 		o.NodeID = int32(cfg.Int("node.id"))
 	}
 	m.NodeID = max(o.NodeID, 0)

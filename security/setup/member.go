@@ -11,6 +11,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/credentials"
 	"oncelog/internal/member"
+	"oncelog/internal/shared"
 	"oncelog/logdir"
 )
 
@@ -115,7 +116,8 @@ func (n *Node) MarkRemoved() error {
 
 // Leave is like MarkRemoved, and also deletes the node's copies of the cluster's secrets.
 func (n *Node) Leave() error {
-	err := cmp.Or(n.MarkRemoved(), credentials.New(n.credentialOptions()).Erase())
+	err := cmp.Or(n.MarkRemoved(), credentials.New(n.credentialOptions()).Erase(),
+		shared.WriteSecrets(n.fsys, n.home, shared.Secrets{}))
 	for _, name := range []string{
 		nodeFile, keyFile, passwordFile, Admin + ".properties", Admin + ".conf", recallFile,
 		recordFile,

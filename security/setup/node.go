@@ -17,6 +17,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/credentials"
 	"oncelog/internal/member"
+	"oncelog/internal/shared"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 )
@@ -59,7 +60,11 @@ type Node struct {
 	// OwnTopics describes the topics in them if the node ran alone, and is otherwise empty.
 	OwnTopics string
 
+	// Shared has the settings that the node has taken from its cluster.
+	Shared map[string]string
+
 	options       config.LoadOptions
+	sharesGiven   bool           // Shared does not come from the directory
 	open          *config.Broker // without the policy
 	home          string         // absolute path of the metadata's directory
 	clustered     bool
@@ -84,11 +89,16 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 	return (&Node{fsys: vfs.OS, options: o}).load(change)
 }
 
+// LoadWithShared is like Load without a change, for other settings of the cluster.
+func LoadWithShared(o config.LoadOptions, values map[string]string) (*Node, error) {
+	return (&Node{fsys: vfs.OS, options: o, Shared: values, sharesGiven: true}).load(nil)
+}
+
 // reload returns the node as Load does now, but with the Member and the adopted policy of n.
 func (n *Node) reload() (*Node, error) {
 	return (&Node{
 		fsys: n.fsys, options: n.options, Member: n.Member, adopted: n.adopted, granted: n.granted,
-		live: n.live,
+		live: n.live, Shared: n.Shared, sharesGiven: n.sharesGiven,
 	}).load(nil)
 }
 
@@ -96,6 +106,7 @@ func (n *Node) reload() (*Node, error) {
 func (n *Node) reloadOpen() (*Node, error) {
 	open, err := (&Node{
 		fsys: n.fsys, options: n.options, Member: n.Member, ignoresPolicy: true,
+		Shared: n.Shared, sharesGiven: n.sharesGiven,
 	}).load(nil)
 	if err != nil {
 		return nil, err
@@ -105,6 +116,12 @@ func (n *Node) reloadOpen() (*Node, error) {
 
 func (n *Node) load(change *Change) (*Node, error) {
 	o := n.options
+	o.Shared = func(base *config.Broker) (_ map[string]string, _ string, err error) {
+		if !n.sharesGiven {
+			n.Shared, err = shared.ReadSettings(n.fsys, base.MetadataHome())
+		}
+		return shared.For(base, n.Shared), shared.Origin, err
+	}
 	o.Membership = func(base *config.Broker) (map[string]string, string, error) {
 		if err := n.findMember(base); err != nil || n.Member == nil {
 			return nil, "", err

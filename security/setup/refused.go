@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -106,6 +107,13 @@ func (n *Node) asEmpty(o *JoinOptions) (*Node, error) {
 // setAside moves the contents of a refused node's directories, except for the files that the user
 // has named.
 func (n *Node) setAside(o *JoinOptions) ([]string, error) {
+	if !n.refused() { // No crash may leave a part of a node that starts.
+		reason := errors.New(`its contents were being set aside: run "oncelog join" or "oncelog ` +
+			`restore" again`)
+		if err := refusal.Write(n.fsys, n.home, &refusal.Error{Reason: reason}); err != nil {
+			return nil, err
+		}
+	}
 	dirs, err := absolute(n.Config.LogDirs()...)
 	if err != nil {
 		return nil, err
@@ -121,6 +129,15 @@ func (n *Node) setAside(o *JoinOptions) ([]string, error) {
 		return nil, err
 	}
 	return refusal.SetAside(n.fsys, n.home, dirs, keep)
+}
+
+// MakeEmpty moves the contents of a stopped node's directories aside, and returns where to.
+func (n *Node) MakeEmpty() ([]string, error) {
+	asides, err := n.setAside(new(JoinOptions))
+	if err != nil {
+		return nil, err
+	}
+	return asides, refusal.Lift(n.fsys, n.home)
 }
 
 // absolute leaves out empty names.

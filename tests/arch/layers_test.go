@@ -17,7 +17,8 @@ cmd/broker         -> schema internal/prose explain internal/recordline server i
                       config protocol internal/spelling internal/vfs security security/ cluster
                       survey protocol/report doctor doctor/host faults internal/enroll
                       internal/outbox internal/bucket internal/objstore internal/sleep
-                      internal/units internal/credentials
+                      internal/units internal/credentials internal/shared internal/refusal
+                      internal/admin/rolling internal/objstore/s3
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
@@ -25,6 +26,7 @@ server             -> activity budget
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
                       protocol/report tracing doctor/host faults internal/prose internal/enroll
                       internal/bucket internal/objstore internal/refusal internal/credentials
+                      internal/shared
 server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
                       cluster quota security/access protocol protocol/report internal/fetch
                       internal/vfs replication
@@ -51,6 +53,9 @@ server/internal/tiered   -> server/internal/handler network txncoordinator group
                       coordinator cluster partition logdir log controlmarkers config protocol
                       protocol/report internal/bucket internal/objstore internal/prose
                       internal/sleep server/internal/control
+server/internal/upkeep -> server/internal/handler server/internal/control network cluster config
+                      security/access protocol/report internal/bucket internal/objstore
+                      internal/shared internal/vfs
 server/internal/recall -> protocol internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
@@ -90,6 +95,7 @@ security/setup     -> network cluster logdir security security/tlsconfig config 
                       internal/spelling internal/vfs internal/prose internal/enroll protocol/report
                       internal/refusal internal/admin internal/credentials internal/nodekey
                       internal/objstore internal/sleep survey internal/member internal/handover
+                      internal/shared
 security/sasl      -> security/tlsconfig config protocol internal/sleep
 security/tlsconfig -> config
 security           ->
@@ -112,7 +118,7 @@ membership         -> cluster protocol
 peer               -> security/login cluster cluster/quorum config protocol internal/credentials
                       internal/nodekey
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
-                      internal/clock internal/prose internal/balance protocol/report
+                      internal/clock internal/prose internal/balance protocol/report internal/shared
 internal/balance ->
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs internal/sysmon
@@ -133,7 +139,7 @@ protocol           ->
 protocol/report    ->
 internal/bucket    -> cluster partition logdir log controlmarkers config protocol internal/flex
                       protocol/report
-                      internal/objstore internal/objstore/s3 internal/vfs
+                      internal/objstore internal/objstore/s3 internal/vfs internal/shared
 internal/clock     ->
 internal/connection -> security/sasl security/tlsconfig
 internal/diskwatch -> internal/vfs
@@ -142,6 +148,8 @@ internal/enroll    -> protocol
 internal/handover  -> network config internal/vfs
 internal/member    -> network config internal/enroll
 internal/nodekey   ->
+internal/shared    -> config internal/objstore internal/spelling internal/vfs
+internal/admin/rolling -> survey protocol/report internal/prose internal/sleep
 internal/credentials -> cluster security/tlsconfig protocol/report internal/nodekey
                       internal/objstore internal/sleep internal/vfs
 internal/fetch     -> network partition log protocol

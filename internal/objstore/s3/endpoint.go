@@ -1,7 +1,9 @@
 package s3
 
 import (
+	"cmp"
 	"fmt"
+	"net/url"
 	"os"
 	"strings"
 
@@ -38,4 +40,28 @@ func findEndpoint(u *objstore.URL) (variable string, err error) {
 func malformed(variable string, err error) error {
 	return fmt.Errorf("%s %w: correct it, or set %s=true if the bucket is at Amazon",
 		variable, err, ignoreVariable)
+}
+
+// WithEndpoint returns a URL with the server and the region that this process finds in its
+// environment, so that it means the same on another machine.
+func WithEndpoint(text string) string {
+	u, err := objstore.ParseURL(text)
+	if err != nil || u.Dir != "" {
+		return text
+	}
+	variable, err := findEndpoint(&u)
+	if err != nil || variable == "" {
+		return text
+	}
+	parsed, _ := url.Parse(strings.TrimSpace(text)) // ParseURL has done that.
+	added := "endpoint=" + strings.TrimSuffix(strings.TrimSpace(os.Getenv(variable)), "/")
+	if region := regionVariable(); u.Region == "" && region != "" {
+		added += "&region=" + url.QueryEscape(region)
+	}
+	parsed.RawQuery = strings.TrimPrefix(parsed.RawQuery+"&"+added, "&")
+	return parsed.String()
+}
+
+func regionVariable() string {
+	return strings.TrimSpace(cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")))
 }

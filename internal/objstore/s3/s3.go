@@ -46,18 +46,25 @@ type Store struct {
 
 // Open returns the store at u. It makes no request. A malformed variable fails the calls of the
 // store and not Open, so that a node still starts and serves its local logs.
-func Open(u objstore.URL) (*Store, error) {
+func Open(u objstore.URL) (*Store, error) { return OpenAs(u, nil) }
+
+// OpenAs is like Open. Unless the result of login is zero, it replaces the login of the
+// environment. login may be nil, and is called again after a refusal.
+func OpenAs(u objstore.URL, login func() (objstore.Login, error)) (*Store, error) {
 	var provider credentials.Provider = new(credentials.FileAWSCredentials)
 	if u.Instance {
 		provider = new(credentials.IAM)
 	} else if os.Getenv("AWS_ACCESS_KEY_ID") != "" {
 		provider = new(credentials.EnvAWS)
 	}
-	s := &Store{url: u, login: credentials.New(checkedProvider{provider, u.Instance})}
+	provider = checkedProvider{provider, u.Instance}
+	if login != nil && !u.Instance {
+		provider = &givenProvider{Provider: provider, login: login}
+	}
+	s := &Store{url: u, login: credentials.New(provider)}
 	s.variable, s.unusable = findEndpoint(&s.url)
 	if s.variable != "" && u.Region == "" { // the variables belong together
-		u.Region = strings.TrimSpace(cmp.Or(os.Getenv("AWS_REGION"),
-			os.Getenv("AWS_DEFAULT_REGION")))
+		u.Region = regionVariable()
 	}
 	s.transport = &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: dial, MaxIdleConnsPerHost: 32,
@@ -112,6 +119,29 @@ func (p checkedProvider) RetrieveWithCredContext(
 	}
 	return v, nil
 }
+
+// A givenProvider prefers a login to that of its Provider. Its caller serializes the calls.
+type givenProvider struct {
+	credentials.Provider
+	login func() (objstore.Login, error)
+	inUse bool
+}
+
+func (p *givenProvider) RetrieveWithCredContext(
+	c *credentials.CredContext,
+) (credentials.Value, error) {
+	l, err := p.login()
+	p.inUse = err == nil && l.ID != ""
+	if err == nil && !p.inUse {
+		return p.Provider.RetrieveWithCredContext(c)
+	}
+	return credentials.Value{
+		AccessKeyID: l.ID, SecretAccessKey: l.Secret, SessionToken: l.Token,
+		SignerType: credentials.SignatureV4,
+	}, err
+}
+
+func (p *givenProvider) IsExpired() bool { return !p.inUse && p.Provider.IsExpired() }
 
 func dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: stallTimeout / 3}).DialContext(ctx, network, address)

@@ -26,7 +26,8 @@ type Failer interface {
 }
 
 // ToBroker runs an operation on a broker. If the broker is this node, the request and the result
-// are not copied. A broker that cannot be reached yields kerr.BrokerNotAvailable.
+// are not copied. A broker that cannot be reached yields kerr.BrokerNotAvailable. An
+// operation for OnNode also reaches a node that is only a controller.
 func ToBroker[Result any](
 	ctx context.Context, c Client, broker int32, op Operation, request any,
 ) (result Result, err error) {
@@ -48,7 +49,12 @@ func (c Client) send(ctx context.Context, broker int32, op Operation, request, r
 	if err != nil {
 		return err
 	}
-	resp, err := c.table.node.Peers.Request(ctx, broker, req)
+	n := c.table.node
+	exchange := n.Peers.Request
+	if c.table.rows[op.id].Where == OnNode && n.Image().Broker(broker) == nil {
+		exchange = n.Peers.RequestVoter
+	}
+	resp, err := exchange(ctx, broker, req)
 	if err != nil {
 		coded := handler.MessageError{Code: kerr.BrokerNotAvailable, Message: err.Error()}
 		return &callError{coded, err}

@@ -39,6 +39,8 @@ const (
 	// OnController runs on the active controller. The node that receives the call authorizes and
 	// audits it, and then forwards it.
 	OnController
+	// OnNode is like OnBroker, and also runs on a node that is only a controller.
+	OnNode
 )
 
 // An Audit is what the audit log says about a request, besides its caller, its command and its
@@ -174,7 +176,7 @@ func (t *Table) admit(r *network.Request, c call) (Row, error) {
 	case !known:
 		return row, handler.WithMessage(kerr.UnsupportedVersion,
 			"node %d has no %v: upgrade it", t.node.NodeID, c.id)
-	case row.Where == OnBroker && r.Session.IsForwarded(): // An earlier release lacks the row.
+	case row.Where != OnController && r.Session.IsForwarded(): // An earlier release lacks the row.
 		return row, handler.WithMessage(kerr.UnsupportedVersion,
 			"the broker that you have asked has no %v: upgrade it", c.id)
 	case row.Where == OnBroker && t.node.Config().ControllerOnly():
@@ -216,7 +218,7 @@ func (t *Table) route(r *network.Request, row Row, request any) kmsg.Response {
 		result, err := row.run(ctx, r, request)
 		return respond(r.Body, result, err)
 	}
-	if row.Where == OnBroker || r.Session.IsForwarded() {
+	if row.Where != OnController || r.Session.IsForwarded() {
 		return here()
 	}
 	return t.atController(ctx, handler.SenderOf(r), r.Body, here)

@@ -74,7 +74,7 @@ func New(o Options) (*Service, error) {
 	if text := o.Node.Config().String(urlSetting); text != "" && store == nil {
 		u, err := objstore.ParseURL(text)
 		if err == nil {
-			store, err = bucket.Open(u)
+			store, err = bucket.OpenAs(u, bucket.StoredLogin(o.Node.Config()))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %v", urlSetting, err)

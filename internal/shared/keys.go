@@ -1,0 +1,83 @@
+package shared
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"oncelog/config"
+	"oncelog/internal/spelling"
+)
+
+// The settings of the bucket.
+const (
+	BucketURL = "remote.log.storage.url"
+	KeyFile   = "remote.log.storage.key.file"
+	Tiering   = "remote.log.storage.system.enable"
+)
+
+// Origin names the source of a setting that the cluster has.
+const Origin = "the cluster"
+
+var (
+	ofOneNode = regexp.MustCompile(`^(node\.id|broker\.(id|rack)|process\.roles|cluster\.id|` +
+		`controller\.(listener|quorum\.(voters|bootstrap|auto))|listener|inter\.broker|` +
+		`(advertised|http|join|test|ssl|sasl|security|principal|authorizer|create)\.)|` +
+		`\.(dirs?|location|config)$`)
+	// With these, whoever may alter the cluster could read a node's files or admit others.
+	ofOperator = regexp.MustCompile(
+		`^(super\.users$|allow\.everyone|config\.providers|early\.start|saved\.)|\.file$`)
+)
+
+// IsOfOneNode reports whether a setting describes one machine, or its security.
+func IsOfOneNode(key string) bool { return ofOneNode.MatchString(key) }
+
+// IsDynamic reports whether all nodes take a new value of a setting while they run.
+func IsDynamic(key string) bool {
+	def, _ := config.BrokerDef(key)
+	return def.Name == key && def.Scope == config.ClusterWide && !IsOfOneNode(key)
+}
+
+// CheckKey returns why a cluster cannot have one value of a setting for all nodes, or nil.
+func CheckKey(key string) error {
+	def, known := config.BrokerDef(key)
+	switch {
+	case !known:
+		var names []string
+		for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
+			names = append(names, d.Name)
+		}
+		return fmt.Errorf("unknown setting %.100q%s", key, spelling.Hint(key, names))
+	case def.Sensitive:
+		return fmt.Errorf("%.100s is a secret, which backups would hold: put it in each node's "+
+			"file", key)
+	case IsOfOneNode(key) || ofOperator.MatchString(key):
+		return fmt.Errorf("%.100s belongs to one machine or to its security: put it in each "+
+			"node's file", key)
+	}
+	return nil
+}
+
+// Check is like CheckKey, and also checks a value.
+func Check(key, value string) error {
+	if err := CheckKey(key); err != nil {
+		return err
+	}
+	if def, _ := config.BrokerDef(key); def.Use != config.Used {
+		return fmt.Errorf("%s has no effect in Oncelog, which accepts it only in files", key)
+	}
+	return config.CheckBroker(key, value)
+}
+
+// For returns the settings that a node takes from its cluster. A node whose own URL is empty keeps
+// away from the bucket, as a copy for a drill must.
+func For(own *config.Broker, values map[string]string) map[string]string {
+	if !own.IsGiven(BucketURL) || own.String(BucketURL) != "" {
+		return values
+	}
+	values = maps.Clone(values)
+	delete(values, BucketURL)
+	delete(values, Tiering)
+	return values
+}

@@ -1,0 +1,107 @@
+package upkeep
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster"
+	"oncelog/internal/shared"
+	"oncelog/network"
+	"oncelog/protocol/report"
+	"oncelog/server/internal/control"
+)
+
+func auditChange(c report.SettingsChange) control.Audit {
+	return control.Audit{Details: []any{
+		"set", slices.Sorted(maps.Keys(c.Set)), "unset", c.Unset, "dryRun", c.DryRun,
+	}}
+}
+
+// Change serves report.OpSettings.
+func (s *Service) Change(
+	ctx context.Context, _ *network.Request, c report.SettingsChange,
+) (control.None, error) {
+	if _, sets := c.Set[shared.BucketURL]; sets {
+		return control.None{}, refusef(`A bucket must be tested first: run "oncelog backup setup".`)
+	}
+	return control.None{}, s.change(ctx, c)
+}
+
+func (s *Service) change(ctx context.Context, c report.SettingsChange) error {
+	if err := s.o.Node.Barrier(ctx); err != nil {
+		return refusef("The cluster has no controller: a majority of its voters must be running.")
+	}
+	base := s.o.Node.Image().SharedSettings()
+	next := map[string]string{}
+	maps.Copy(next, base)
+	for _, key := range c.Unset {
+		delete(next, key)
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.Set)) {
+		if err := shared.Check(key, c.Set[key]); err != nil {
+			return refusef("%v", err)
+		}
+		next[key] = c.Set[key]
+	}
+	trying, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	for _, reply := range control.ToBrokers[control.None](trying, s.o.Control, s.nodeIDs(), tryNode,
+		next) {
+		// A node that is down checks the settings at its start.
+		if reply.Err != nil && !errors.Is(reply.Err, kerr.BrokerNotAvailable) {
+			return refusef("Nothing has changed, because node %d refuses that: %s", reply.Broker,
+				textOf(reply.Err))
+		}
+	}
+	if c.DryRun {
+		return nil
+	}
+	_, err := control.ToController[control.None](ctx, s.o.Control, commitSettings,
+		cluster.SettingsChange{Base: base, Next: next})
+	return err
+}
+
+// try returns why this node must not start with some shared settings.
+func (s *Service) try(_ context.Context, values map[string]string) (control.None, error) {
+	if s.o.Process == nil {
+		return control.None{}, errEmbedded
+	}
+	for key := range values {
+		if err := shared.CheckKey(key); err != nil {
+			return control.None{}, refusef("%v", err)
+		}
+	}
+	next, err := s.o.Process.Load(values)
+	if err != nil {
+		return control.None{}, refusef("%v", err)
+	}
+	url := values[shared.BucketURL]
+	if url != s.o.Node.Image().SharedSettings()[shared.BucketURL] && url != "" &&
+		url != next.String(shared.BucketURL) {
+		return control.None{}, refusef("its command line sets %s, or its settings turn it off",
+			shared.BucketURL)
+	}
+	now := s.o.Static
+	if hasTiers(s.o.Node.Image()) && (now.Bool(shared.Tiering) && !next.Bool(shared.Tiering) ||
+		now.String(shared.BucketURL) != "" && next.String(shared.BucketURL) == "") {
+		return control.None{}, refusef("some topics have records that only the bucket holds")
+	}
+	return control.None{}, nil
+}
+
+func hasTiers(im *cluster.Image) bool {
+	for range im.RemoteLogs() {
+		return true
+	}
+	return false
+}
+
+func (s *Service) commit(
+	ctx context.Context, _ *network.Request, c cluster.SettingsChange,
+) (control.None, error) {
+	return control.None{}, s.o.Node.Metadata.Load().ChangeSettings(ctx, c)
+}

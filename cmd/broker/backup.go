@@ -23,16 +23,15 @@ func backupCommands() []command {
 		summary: "show the last backup, and what is tiered",
 		details: `A cluster with remote.log.storage.url writes a backup to that bucket every
 backup.interval.ms, while it runs. Each transaction is whole or absent in it.
-See also "backup now", "backup list", "backup verify" and "restore".
+See "backup setup", "backup now", "backup list", "backup verify" and "restore".
 
 The exit code is 1 if there is a problem, or no bucket.
 
 Examples:
-    oncelog serve --set remote.log.storage.url=file:/mnt/backup \
-        --set backup.interval.ms=60000
+    oncelog backup setup file:/mnt/backup
     oncelog backup`,
 		setup: setupBackup,
-	}, {
+	}, backupSetupCommand(), {
 		name:    "backup now",
 		usage:   "[flags]",
 		summary: "write a backup, and wait for it",
@@ -78,7 +77,7 @@ shares stay too.
 }
 
 func setupBackup(p *process, fs *flag.FlagSet) func([]string) int {
-	return setupStatus(p, fs, "now, list, verify, remove or prune", survey.DescribeBucket,
+	return setupStatus(p, fs, "setup, now, list, verify, remove or prune", survey.DescribeBucket,
 		survey.BucketSummary,
 		survey.BucketProblems, func(b *report.BucketStatus) bool { return b.URL != "" })
 }

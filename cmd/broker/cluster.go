@@ -15,6 +15,7 @@ func clusterCommands() []command {
 	return []command{
 		clusterCommand(),
 		clusterStatusCommand(),
+		clusterRestartCommand(),
 		clusterReplaceCommand(),
 		clusterElectCommand(),
 		clusterVerifyCommand(),
@@ -60,8 +61,8 @@ func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if !impliesServe(args) {
-			return p.usageError("unexpected %q: use status, replace, elect, verify, add-voter, "+
-				"remove-voter, balance, scale, recover, or a FILE", args[0])
+			return p.usageError("unexpected %q: use status, restart, replace, elect, verify, "+
+				"add-voter, remove-voter, balance, scale, recover, or a FILE", args[0])
 		}
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)

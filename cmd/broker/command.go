@@ -53,7 +53,7 @@ func commands() []command {
 		profileListCommand(),
 		profileRemoveCommand(),
 		serveCommand,
-		healthCommand,
+		healthCommand(),
 		doctorCommand(),
 		diskCommand(),
 		inviteCommand(),
@@ -80,8 +80,11 @@ func commands() []command {
 		verbOf(queueCommand(), "list", "[flags]", "list the share groups"),
 		verbOf(queueCommand(), "describe", "NAME [flags]", "count the records of a share group"),
 		queueRedriveCommand(),
-		configCheckCommand,
-		configGetCommand,
+		configCheckCommand(),
+		configGetCommand(),
+		configSetCommand(),
+		configUnsetCommand(),
+		configDiffCommand(),
 		secureCommand(),
 		secureStatusCommand(),
 		secureApplyCommand(),
@@ -100,9 +103,9 @@ func commands() []command {
 		denyCommand(),
 		revokeCommand(),
 		whyCommand(),
-		importCommand,
+		importCommand(),
 		checkCommand,
-		repairCommand,
+		repairCommand(),
 		dumpCommand,
 		toolsCommand(),
 		completionCommand(),
@@ -130,6 +133,12 @@ func (p *process) run(args []string) int {
 			return p.fail(1, err)
 		}
 		return 0
+	}
+	if slices.Equal(args, []string{upgradeCommand}) {
+		return p.afterUpgrade()
+	}
+	if slices.Equal(args, []string{awaitTurnCommand}) {
+		return p.awaitTurn()
 	}
 	if impliesServe(args) {
 		return p.execute(serveCommand, args)
@@ -178,7 +187,8 @@ func isHelp(arg string) bool {
 // of a command.
 func impliesServe(args []string) bool {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
-		return len(args) == 0 || args[0] != decoderCommand && !isConnectionFlag(args[0])
+		hidden := []string{decoderCommand, upgradeCommand, awaitTurnCommand}
+		return len(args) == 0 || !slices.Contains(hidden, args[0]) && !isConnectionFlag(args[0])
 	}
 	if slices.Contains(commandWords(), strings.TrimSuffix(args[0], ".sh")) ||
 		synonyms[args[0]] != "" {

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"oncelog/config"
-	"oncelog/internal/spelling"
 	"oncelog/server"
 )
 
@@ -57,62 +56,66 @@ func (f *configFlags) takeFile(args []string) error {
 
 // loadConfig returns the configuration that a broker would run with.
 func (p *process) loadConfig(f configFlags) (*config.Broker, config.Report, error) {
-	n, err := p.source(f).load(nil)
+	n, err := p.locateFiles(f).load(nil)
 	if err != nil {
 		return nil, config.Report{}, err
 	}
 	return n.Config, n.Report, nil
 }
 
-var configCheckCommand = command{
-	name:    "config check",
-	usage:   "[flags] [FILE|-]",
-	summary: "show the effective settings and their sources",
-	details: `It reads the file, environment and flags like serve, but starts nothing.
+func configCheckCommand() command {
+	return command{
+		name:    "config check",
+		usage:   "[flags] [FILE|-]",
+		summary: "show the effective settings and their sources",
+		details: `It reads the file, environment and flags like serve, but starts nothing.
 Warnings go to standard error. The exit code is 1 if serve would reject the
 settings or find them in conflict with the data. The broker may be running.
 Settings that were altered at run time are not shown.`,
-	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
-		var f configFlags
-		f.define(fs)
-		all := fs.Bool("all", false, "show all defaults too")
-		asJSON := jsonFlag(fs)
-		return func(args []string) int {
-			if err := f.takeFile(args); err != nil {
-				return p.usageError("%v", err)
-			}
-			cfg, report, err := p.loadConfig(f)
-			if err == nil {
-				err = cfg.Supported()
-			}
-			if err == nil {
-				warnings := slog.NewTextHandler(p.stderr,
-					&slog.HandlerOptions{Level: slog.LevelWarn})
-				_, schemaErr := newSchemas(cfg, nil)
-				err = cmp.Or(server.Check(context.Background(), cfg, slog.New(warnings)), schemaErr)
-			}
-			if err != nil {
-				return p.fail(1, err)
-			}
-			for _, dir := range cfg.LogDirs() {
-				if err := checkWritable(dir); err != nil { // the broker may run as another user
-					report.Warnings = append(report.Warnings,
-						fmt.Sprintf("this user cannot write to %s: %v", dir, err))
-				}
-			}
-			defaults := []string{"listeners", "http.listener"}
-			if *all {
-				defaults = brokerKeys()
-			} else if !cfg.IsSet("log.dirs") {
-				defaults = append(defaults, "log.dir")
-			}
-			if *asJSON {
-				return p.exit(p.printJSON(configResult(cfg.Explain(defaults...), report)))
-			}
-			p.printConfig(cfg.Explain(defaults...), report)
-			return 0
+		setup: setupConfigCheck,
+	}
+}
+
+func setupConfigCheck(p *process, fs *flag.FlagSet) func([]string) int {
+	var f configFlags
+	f.define(fs)
+	all := fs.Bool("all", false, "show all defaults too")
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		if err := f.takeFile(args); err != nil {
+			return p.usageError("%v", err)
 		}
-	},
+		cfg, report, err := p.loadConfig(f)
+		if err == nil {
+			err = cfg.Supported()
+		}
+		if err == nil {
+			warnings := slog.NewTextHandler(p.stderr,
+				&slog.HandlerOptions{Level: slog.LevelWarn})
+			_, schemaErr := newSchemas(cfg, nil)
+			err = cmp.Or(server.Check(context.Background(), cfg, slog.New(warnings)), schemaErr)
+		}
+		if err != nil {
+			return p.fail(1, err)
+		}
+		for _, dir := range cfg.LogDirs() {
+			if err := checkWritable(dir); err != nil { // the broker may run as another user
+				report.Warnings = append(report.Warnings,
+					fmt.Sprintf("this user cannot write to %s: %v", dir, err))
+			}
+		}
+		defaults := []string{"listeners", "http.listener"}
+		if *all {
+			defaults = brokerKeys()
+		} else if !cfg.IsSet("log.dirs") {
+			defaults = append(defaults, "log.dir")
+		}
+		if *asJSON {
+			return p.exit(p.printJSON(configResult(cfg.Explain(defaults...), report)))
+		}
+		p.printConfig(cfg.Explain(defaults...), report)
+		return 0
+	}
 }
 
 func configResult(settings []config.Explanation, report config.Report) any {
@@ -143,40 +146,4 @@ func (p *process) printConfig(settings []config.Explanation, report config.Repor
 	for _, w := range report.Warnings {
 		fmt.Fprintln(p.stderr, "warning:", w)
 	}
-}
-
-var configGetCommand = command{
-	name:    "config get",
-	usage:   "KEY [flags] [FILE]",
-	summary: "print the effective value of one setting",
-	details: "It accepts the command line of serve. Secrets are not printed.",
-	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
-		var f serveFlags
-		f.define(p, fs)
-		return func(args []string) int {
-			if len(args) == 0 {
-				return p.usageError("expected the name of a setting")
-			}
-			key := args[0]
-			if _, ok := config.BrokerDef(key); !ok {
-				return p.usageError("unknown setting %q%s", key, spelling.Hint(key, brokerKeys()))
-			}
-			if err := f.takeFile(args[1:]); err != nil {
-				return p.usageError("%v", err)
-			}
-			cfg, _, err := p.loadConfig(f.configFlags)
-			if err != nil {
-				return p.fail(1, err)
-			}
-			if key == "log.dirs" && !cfg.IsSet(key) {
-				key = "log.dir"
-			}
-			for _, s := range cfg.Explain(key) {
-				if s.Key == key {
-					fmt.Fprintln(p.stdout, s.Value)
-				}
-			}
-			return 0
-		}
-	},
 }

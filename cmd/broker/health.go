@@ -24,19 +24,22 @@ import (
 
 const healthTimeout = 5 * time.Second
 
-var healthCommand = command{
-	name:    "health",
-	usage:   "[flags] [URL|FILE]",
-	summary: "check whether a running broker is ready",
-	details: `The exit code is 0 if the broker is ready. Without a URL, pass the same file,
-environment and flags as to serve. The command requests /readyz from
+func healthCommand() command {
+	return command{
+		name:    "health",
+		usage:   "[flags] [URL|FILE]",
+		summary: "check whether a running broker is ready",
+		details: `The exit code is 0 if the broker is ready. Without a URL, it finds the node of
+this machine, or takes the same file, environment and flags as serve.
+The command requests /readyz from
 http.listener. If the HTTP port is unknown or may belong to another broker, it
 probes the Kafka listener instead. For a whole cluster, use "oncelog cluster".`,
-	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
-		var f serveFlags
-		f.define(p, fs)
-		return func(args []string) int { return p.health(f.configFlags, args) }
-	},
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			var f serveFlags
+			f.define(p, fs)
+			return func(args []string) int { return p.health(f.configFlags, args) }
+		},
+	}
 }
 
 // probe checks whether a broker is ready and returns the status text to print.
@@ -80,7 +83,7 @@ func (p *process) health(f configFlags, args []string) int {
 
 // findProbe returns the probe for the broker that these settings would start.
 func (p *process) findProbe(f configFlags) (probe, error) {
-	s := p.source(f)
+	s := p.quiet().locateFiles(f)
 	n, err := s.load(nil)
 	var cfg *config.Broker
 	switch {
@@ -119,14 +122,23 @@ func (p *process) findProbe(f configFlags) (probe, error) {
 		return overHTTP, nil
 	case listener.Port == 0:
 		return nil, errors.New("no fixed port is configured: pass the URL from the ready line")
-	case !hasHTTP || cfg.IsGiven("listeners") || f.file != "":
+	case n != nil && isUnreadable(n):
+		// This user cannot know whether the broker is secured.
+		return func(ctx context.Context) (string, error) {
+			status, err := probeKafka(cfg, false)(ctx)
+			if err != nil {
+				return probeKafka(cfg, true)(ctx)
+			}
+			return status, nil
+		}, nil
+	case !hasHTTP || cfg.IsGiven("listeners") || s.File != "":
 		// Another broker on this host may hold the default HTTP port.
-		return probeKafka(cfg), nil
+		return probeKafka(cfg, listener.UsesTLS()), nil
 	}
 	return func(ctx context.Context) (string, error) {
 		status, err := overHTTP(ctx)
 		if err != nil && !errors.Is(err, errNotReady) {
-			return probeKafka(cfg)(ctx)
+			return probeKafka(cfg, listener.UsesTLS())(ctx)
 		}
 		return status, err
 	}, nil
@@ -187,7 +199,7 @@ func probeHTTP(address string, client *http.Client) probe {
 
 // probeKafka returns a probe that sends ApiVersions or begins a TLS handshake. A response implies
 // readiness, because the broker serves no connection earlier.
-func probeKafka(cfg *config.Broker) probe {
+func probeKafka(cfg *config.Broker, usesTLS bool) probe {
 	l := cfg.FirstListener()
 	address := dialable(l.Address())
 	return func(ctx context.Context) (string, error) {
@@ -196,7 +208,7 @@ func probeKafka(cfg *config.Broker) probe {
 			return "", err
 		}
 		defer conn.Close()
-		if l.UsesTLS() {
+		if usesTLS {
 			err = awaitCertificate(ctx, conn)
 		} else {
 			client := protocol.NewClient(conn, setup.ProbeID)

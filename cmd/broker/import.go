@@ -14,11 +14,12 @@ import (
 	"oncelog/server"
 )
 
-var importCommand = command{
-	name:    "import",
-	usage:   "[flags] DIR...",
-	summary: "import partitions that Apache Kafka wrote",
-	details: `The broker must be a stopped single node; its settings are read as for serve.
+func importCommand() command {
+	return command{
+		name:    "import",
+		usage:   "[flags] DIR...",
+		summary: "import partitions that Apache Kafka wrote",
+		details: `The broker must be a stopped single node; its settings are read as for serve.
 DIR is a Kafka log directory or that of one partition, including a -stray one.
 Partitions that are already in one of log.dirs stay in place; the others go to
 the first of log.dirs.
@@ -30,7 +31,8 @@ the command again.
 
 The first import of a whole log directory with Kafka's metadata log also takes
 over its SCRAM users, ACLs, delegation tokens and quotas.`,
-	setup: setupImport,
+		setup: setupImport,
+	}
 }
 
 func setupImport(p *process, fs *flag.FlagSet) func([]string) int {
@@ -62,7 +64,12 @@ func setupImport(p *process, fs *flag.FlagSet) func([]string) int {
 			key, value, _ := strings.Cut(s, "=")
 			o.TopicConfigs[key] = value
 		}
-		return p.runImport(o)
+		code := 0
+		err = p.asServiceUser(f, o.Config, func() error {
+			code = p.runImport(o)
+			return nil
+		})
+		return max(code, p.exit(err))
 	}
 }
 

@@ -28,9 +28,12 @@ directory, which must be empty. From then on, start it with "oncelog" and the
 same directory. Nothing is changed unless the cluster admits the node and can
 reach it. Its ports are those of the other nodes, or the next free ones.
 
+On a machine with the package, run it with sudo. It makes the service a node and
+starts it, unless the service has ever had a topic. For a second broker beside
+the service, pass --set log.dirs=DIR.
+
 If the cluster has a bucket, this machine must find the cluster's directory in
-it, and have the key file if the bucket is encrypted. The token carries neither
-that file nor the bucket's credentials.
+it. It gets the login and the keys that "backup setup" was given.
 
 A directory with refused.txt need not be empty. Once the node is admitted, the
 old contents move to a directory .refused-TIME inside it. Nothing is deleted.
@@ -76,26 +79,33 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 		if err := f.takeFile(args[1:]); err != nil {
 			return p.usageError("%v", err)
 		}
-		s := p.source(f.configFlags)
-		if *noStart {
-			s = p.locateOwn(f.configFlags)
-			adoptBucketVariables(s.Env)
+		s := p.locateFiles(f.configFlags)
+		isService := p.isInstalled(s)
+		if isService && len(f.set) > 0 {
+			return p.usageError("the service would lack the settings of --set: put them in %s",
+				installedConfig)
 		}
+		if !isService && *noStart {
+			s = p.locateOwn(f.configFlags)
+		}
+		adoptBucketVariables(s.Env)
 		o.CheckBucket = checkBucket
 		if *noCheck {
 			o.CheckBucket = checkKeyFile
 		}
-		n, joined, err := p.join(s, args[0], o)
+		join := p.join
+		if isService {
+			join = p.joinAsService
+		}
+		n, joined, err := join(s, args[0], o)
 		if err != nil {
 			return p.fail(1, err)
 		}
-		if joined && n.SetAside != nil {
-			printLine(p.stderr, "The old contents are now in %s. Delete that when you no longer "+
-				"need them.", strings.Join(n.SetAside, " and "))
+		if joined {
+			p.noteSetAside(n)
 		}
-		if joined && n.OwnTopics != "" {
-			printLine(p.stderr, `While this node ran alone, %s. To read them, run "oncelog dump `+
-				`--print-data-log" on the .log files.`, n.OwnTopics)
+		if isService {
+			return p.exit(p.finishServiceJoin(n, joined, *noStart))
 		}
 		if joined {
 			with := map[bool]string{true: "certificate and "}[n.Policy != nil]
@@ -109,6 +119,17 @@ func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
 			return 0
 		}
 		return p.fail(1, p.execServe(f))
+	}
+}
+
+func (p *process) noteSetAside(n *setup.Node) {
+	if n.SetAside != nil {
+		printLine(p.stderr, "The old contents are now in %s. Delete that when you no longer "+
+			"need them.", strings.Join(n.SetAside, " and "))
+	}
+	if n.OwnTopics != "" {
+		printLine(p.stderr, `While this node ran alone, %s. To read them, run "oncelog dump `+
+			`--print-data-log" on the .log files.`, n.OwnTopics)
 	}
 }
 
@@ -159,7 +180,10 @@ func (p *process) join(
 	if err != nil {
 		return nil, false, err
 	}
-	already, err := n.Joined(&t)
+	already := false
+	if !o.SetAside {
+		already, err = n.Joined(&t)
+	}
 	if already && err == nil {
 		err = p.rekey(n, &t)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"oncelog/internal/bucket"
 	"oncelog/internal/enroll"
 	"oncelog/internal/objstore"
+	"oncelog/internal/shared"
 )
 
 const (
@@ -26,13 +28,19 @@ const (
 )
 
 // checkKeyFile returns an error if a node with these settings would not start for lack of its keys.
-func checkKeyFile(_ context.Context, cfg *config.Broker, _ enroll.Bucket) error {
-	_, err := readJoinersKeys(cfg)
+func checkKeyFile(_ context.Context, cfg *config.Broker, b enroll.Bucket) error {
+	_, err := readJoinersKeys(cfg, b)
 	return err
 }
 
-func readJoinersKeys(cfg *config.Broker) (*objstore.Keyring, error) {
-	keys, err := bucket.ReadKeys(cfg)
+// secretsOf returns what the admission has brought.
+func secretsOf(b enroll.Bucket) (s shared.Secrets) {
+	_ = json.Unmarshal(b.Secrets, &s) // There may be none.
+	return s
+}
+
+func readJoinersKeys(cfg *config.Broker, b enroll.Bucket) (*objstore.Keyring, error) {
+	keys, err := bucket.KeysOf(cfg, secretsOf(b))
 	if err != nil {
 		return nil, fmt.Errorf("this machine lacks the keys of the cluster's bucket: %w; %s",
 			err, copyKeyFile)
@@ -43,7 +51,7 @@ func readJoinersKeys(cfg *config.Broker) (*objstore.Keyring, error) {
 // checkBucket returns an error unless a node with these settings can use the cluster's bucket. It
 // writes nothing.
 func checkBucket(ctx context.Context, cfg *config.Broker, b enroll.Bucket) error {
-	keys, err := readJoinersKeys(cfg)
+	keys, err := readJoinersKeys(cfg, b)
 	if err != nil || cfg.ControllerOnly() {
 		return err
 	}
@@ -55,7 +63,7 @@ func checkBucket(ctx context.Context, cfg *config.Broker, b enroll.Bucket) error
 		return errors.New("the cluster has a bucket, but this machine's settings turn it off: " +
 			"remove " + bucketURLSetting + " from them")
 	}
-	dirs, err := listBucket(ctx, cfg.String(bucketURLSetting))
+	dirs, err := listBucket(ctx, cfg.String(bucketURLSetting), secretsOf(b).Login)
 	if err == nil && b.Dir != "" && !slices.Contains(dirs, b.Dir) {
 		err = fmt.Errorf("%s lacks the cluster's directory %s: mount the bucket, or correct %s",
 			cfg.String(bucketURLSetting), b.Dir, bucketURLSetting)
@@ -68,12 +76,12 @@ func checkBucket(ctx context.Context, cfg *config.Broker, b enroll.Bucket) error
 }
 
 // listBucket returns the top-level directories of the bucket at a URL.
-func listBucket(ctx context.Context, url string) ([]string, error) {
+func listBucket(ctx context.Context, url string, login objstore.Login) ([]string, error) {
 	u, err := objstore.ParseURL(url)
 	if err != nil {
 		return nil, err
 	}
-	store, err := bucket.Open(u)
+	store, err := bucket.OpenAs(u, func() (objstore.Login, error) { return login, nil })
 	if err != nil {
 		return nil, err
 	}
@@ -102,13 +110,11 @@ func listBucket(ctx context.Context, url string) ([]string, error) {
 var bucketVariable = regexp.MustCompile(`^(AWS_\w+|SSL_CERT_(FILE|DIR)|(?i:(HTTPS?|NO)_PROXY))$`)
 
 // adoptBucketVariables gives this process the variables with which a service reaches its bucket.
-// The lines of systemd's environment file may have spaces and quotes.
 func adoptBucketVariables(env []string) {
 	for _, line := range env {
 		name, value, _ := strings.Cut(line, "=")
-		name = strings.TrimSpace(name)
 		if bucketVariable.MatchString(name) {
-			_ = os.Setenv(name, strings.Trim(strings.TrimSpace(value), `"'`)) // the name is valid
+			_ = os.Setenv(name, value) // the name is valid
 		}
 	}
 }

@@ -26,12 +26,14 @@ var storageUUIDCommand = command{
 	},
 }
 
-var storageFormatCommand = command{
-	name:    "kafka-storage format",
-	usage:   "-t ID -c FILE [flags]",
-	summary: "format the log directories with a cluster id",
-	details: "This step is optional: serve formats new directories with cluster.id.",
-	setup:   setupStorageFormat,
+func storageFormatCommand() command {
+	return command{
+		name:    "kafka-storage format",
+		usage:   "-t ID -c FILE [flags]",
+		summary: "format the log directories with a cluster id",
+		details: "This step is optional: serve formats new directories with cluster.id.",
+		setup:   setupStorageFormat,
+	}
 }
 
 func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {

@@ -18,12 +18,6 @@ import (
 	"oncelog/server"
 )
 
-// The files of the systemd service.
-const (
-	installedConfig      = "/etc/oncelog/server.properties"
-	installedEnvironment = "/etc/oncelog/environment"
-)
-
 // A source holds the flags, environment and directory that a broker's settings come from.
 type source struct {
 	config.LoadOptions
@@ -51,6 +45,17 @@ func (p *process) source(f configFlags) source {
 
 // load returns the node that a broker would run as, after the change if that is not nil.
 func (s source) load(change *setup.Change) (*setup.Node, error) {
+	return s.loadBy(func() (*setup.Node, error) { return setup.Load(s.LoadOptions, change) })
+}
+
+// loadWithShared is like load, for other settings of the cluster than the node has stored.
+func (s source) loadWithShared(values map[string]string) (*setup.Node, error) {
+	return s.loadBy(func() (*setup.Node, error) {
+		return setup.LoadWithShared(s.LoadOptions, values)
+	})
+}
+
+func (s source) loadBy(read func() (*setup.Node, error)) (*setup.Node, error) {
 	if s.dir != "" {
 		if back, err := os.Getwd(); err == nil {
 			defer os.Chdir(back)
@@ -59,7 +64,7 @@ func (s source) load(change *setup.Change) (*setup.Node, error) {
 			return nil, err
 		}
 	}
-	n, err := setup.Load(s.LoadOptions, change)
+	n, err := read()
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +116,16 @@ func (p *process) locateOwn(f configFlags) source {
 	return p.search(f, func(*setup.Node) bool { return p.getenv("ONCELOG_DEFAULTS") != "" })
 }
 
+// locateFiles is like locateOwn, for a command that works on settings and files. Its own variables
+// count, so it takes no settings from a running broker.
+func (p *process) locateFiles(f configFlags) source {
+	_, err := os.Stat(installedConfig)
+	if err != nil || !p.installed || !p.isInstalled(p.locateOwn(f)) {
+		return p.source(f)
+	}
+	return p.installedSource(f)
+}
+
 // locateServing is like locateOwn, for a command that needs a running broker. It also selects the
 // only one that runs, unless the default address belongs to something else, such as a container.
 func (p *process) locateServing(f configFlags) source {
@@ -140,38 +155,47 @@ func (p *process) locateServing(f configFlags) source {
 
 func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source {
 	own := p.source(f)
-	if f.file != "" || slices.ContainsFunc(f.set,
-		func(s string) bool { return !strings.HasPrefix(s, "log.dir") }) {
+	if f.file != "" && p.isInstalled(own) {
+		return p.installedSource(f)
+	}
+	if f.file != "" {
 		return own
 	}
 	n, err := own.load(nil)
 	if err != nil {
 		return own
 	}
+	// A running broker would not have the other settings of this command.
 	var others []source
-	for _, s := range runningSources() {
-		if s.node.Is(n) {
-			return s // The command may have further flags.
-		}
-		if eligible(s.node) {
-			others = append(others, s)
+	isOther := func(s string) bool { return !strings.HasPrefix(s, "log.dir") }
+	if !slices.ContainsFunc(f.set, isOther) {
+		for _, s := range runningSources() {
+			if s.node.Is(n) {
+				return s // The command may have further flags.
+			}
+			if eligible(s.node) {
+				others = append(others, s)
+			}
 		}
 	}
-	if n.Policy != nil || n.Used() || n.Config.IsGiven("log.dirs") || n.Config.IsGiven("log.dir") ||
-		p.getenv("ONCELOG_CONFIG") != "" {
+	if n.Policy != nil || n.Used() || p.getenv("ONCELOG_CONFIG") != "" ||
+		slices.ContainsFunc([]string{"log.dirs", "log.dir"}, n.Config.IsGiven) {
 		return own
 	}
-	if len(others) == 1 {
+	if len(others) == 1 && !p.isInstalled(others[0]) {
 		fmt.Fprintf(p.stderr, "Using the broker that runs on %s.\n", others[0].node.DataDir())
 		return others[0]
 	}
-	if _, err := os.Stat(installedConfig); !os.IsNotExist(err) && p.installed {
-		fmt.Fprintf(p.stderr, "Using %s.\n", installedConfig)
-		variables, _ := os.ReadFile(installedEnvironment)
-		own.File = installedConfig
-		own.Env = slices.Concat(own.Env, strings.Split(string(variables), "\n"))
+	namesAnother := slices.ContainsFunc(f.set,
+		func(s string) bool { return strings.HasPrefix(s, "listeners=") })
+	if _, err := os.Stat(installedConfig); os.IsNotExist(err) || !p.installed || namesAnother {
+		return own
 	}
-	return own
+	fmt.Fprintf(p.stderr, "Using %s.\n", installedConfig)
+	if len(others) == 1 {
+		return others[0]
+	}
+	return p.installedSource(f)
 }
 
 // runningSources returns the sources of the brokers that run this executable.

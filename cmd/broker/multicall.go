@@ -29,7 +29,8 @@ func scriptCommands() []command {
 	dumpLog := dumpCommand
 	dumpLog.name = "kafka-dump-log"
 	return []command{
-		dumpLog, serverStartCommand, serverStopCommand(), storageFormatCommand, storageUUIDCommand,
+		dumpLog, serverStartCommand, serverStopCommand(), storageFormatCommand(),
+		storageUUIDCommand,
 	}
 }
 

@@ -65,7 +65,7 @@ type node struct {
 
 func newNode(
 	secured *setup.Node, sockets *setup.Sockets, logger *slog.Logger,
-	progress func(done, total int64),
+	progress func(done, total int64), processOf func(*node) *server.Process,
 ) (*node, error) {
 	cfg := secured.Config
 	n := &node{
@@ -81,7 +81,7 @@ func newNode(
 	o := server.Options{
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
 		Listen: sockets.Listen, Faults: n.faults, Reports: n.history.Reports(),
-		Restart: n.restartAsMember, Enrollment: n.enrollment(),
+		Restart: n.restartAsMember, Enrollment: n.enrollment(), Process: processOf(n),
 	}
 	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {

@@ -9,11 +9,12 @@ import (
 	"oncelog/server"
 )
 
-var repairCommand = command{
-	name:    "repair",
-	usage:   "[flags]",
-	summary: "rebuild damaged or lost metadata",
-	details: `The broker must be stopped; its settings are read as for serve. The metadata is
+func repairCommand() command {
+	return command{
+		name:    "repair",
+		usage:   "[flags]",
+		summary: "rebuild damaged or lost metadata",
+		details: `The broker must be stopped; its settings are read as for serve. The metadata is
 rebuilt from its readable parts, the partitions and the bucket, which has the
 tiers and the last settings. Records, transactions and group offsets are not
 modified, and the damaged files are kept.
@@ -23,7 +24,8 @@ lost setting deletes no records, and prints each topic's last known settings.
 It then also expires delegation tokens and, with ACLs, admits only super.users.
 
 For a node of a cluster, use "oncelog cluster replace" instead.`,
-	setup: setupRepair,
+		setup: setupRepair,
+	}
 }
 
 func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
@@ -48,7 +50,8 @@ func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
 		o.MetadataDir = server.MetadataDir(o.Config)
 		o.Progress = bar.show
 		o.Tell = printLine
-		err = inspect.Repair(context.Background(), vfs.OS, o)
+		err = p.asServiceUser(f, o.Config,
+			func() error { return inspect.Repair(context.Background(), vfs.OS, o) })
 		bar.clear()
 		if err != nil {
 			return p.fail(1, explainPermission(err, o.Config))

@@ -23,6 +23,7 @@ type restartReason int
 const (
 	toApplyPolicy restartReason = iota // read the settings and the security policy again
 	toAdmitNode                        // another node wants to join this single node
+	toRunProgram                       // the process ends, and the installed program starts
 )
 
 // requestRestart reports whether the request was queued. Its sender must ask again otherwise.
@@ -62,6 +63,11 @@ func (n *node) restartForPolicy() error {
 
 // prepareRestart sets the successor of n, or returns why there is none.
 func (s *service) prepareRestart(n *node, r restartRequest) (err error) {
+	if r.reason == toRunProgram {
+		s.log.Info("stopping for a restart, as a command has asked")
+		s.handsOver = true
+		return nil
+	}
 	var next *setup.Node
 	var sockets *setup.Sockets
 	if r.reason == toAdmitNode {

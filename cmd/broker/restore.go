@@ -1,21 +1,16 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"math"
 	"strings"
 
 	"oncelog/internal/bucket"
-	"oncelog/internal/objstore"
 	"oncelog/internal/prose"
-	"oncelog/internal/vfs"
 	"oncelog/protocol/report"
-	"oncelog/server"
 )
 
 func restoreCommand() command {
@@ -32,7 +27,11 @@ Otherwise the command makes a single node, whose directories must be empty. It
 gets the topics, groups, settings, users and ACLs of the backup, and a new
 cluster id. Transactions that were open are aborted. Tiered records stay in the
 bucket if the node has it for tiered storage too. To finish an interrupted
-restore, run the command again.
+restore, run the command again. A bucket of "backup setup" becomes the node's,
+with the login and the keys of this command, so backups go on.
+
+On a machine with the package, run it with sudo. It restores the service and
+starts it, unless the service has ever had a topic.
 
 The node is secured if "oncelog secure" had set up the old cluster. It keeps the
 old authority if you pass the recovery key, or if the bucket is encrypted.
@@ -42,6 +41,7 @@ old authority if you pass the recovery key, or if the bucket is encrypted.
 Examples:
     oncelog restore --topic orders
     oncelog restore --topic orders --as orders-old --at 2h
+    oncelog restore s3://logs/prod --login s3.env --key-file bucket.key
     oncelog restore --config server.properties
     oncelog restore file:/mnt/backup --set log.dirs=data --at 2027-01-08T09:13Z`,
 		setup: setupRestore,
@@ -53,6 +53,7 @@ type restoreFlags struct {
 	topic, as, recoveryKey           string
 	topicSet                         settings
 	download, keepTiered             bool
+	noBucket, noStart                bool
 	tiers, partial, dryRun, showJSON bool
 	skipOffsets                      uint
 }
@@ -81,6 +82,9 @@ func setupRestore(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.UintVar(&f.skipOffsets, "skip-offsets", 0,
 		"leave `N` offsets of each partition unused, so that none names two records")
 	pathFlag(fs, &f.recoveryKey, "recovery-key", recoveryKeyUsage)
+	fs.BoolVar(&f.noBucket, "no-bucket", false,
+		"do not make this the node's bucket, although it was that of \"backup setup\"")
+	fs.BoolVar(&f.noStart, "no-start", false, "leave the service of the package stopped")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only print what would be done")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
@@ -125,54 +129,6 @@ func (f *restoreFlags) findSource(ctx context.Context) (bucket.Backup, error) {
 		err = errors.New("the bucket has no catalog: check its URL")
 	}
 	return bucket.Backup{Key: last.Key}, err
-}
-
-func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
-	if f.config.Clustered() || f.config.ControllerOnly() {
-		return errors.New("these settings are those of a cluster's node: restore " +
-			`into a single node, and add others with "invite" and "join"`)
-	}
-	if f.keepTiered && !f.own {
-		return errors.New("--keep-tiered needs this bucket as remote.log.storage.url of the node")
-	}
-	source, err := f.findSource(ctx)
-	if err != nil {
-		return err
-	}
-	bar, _ := p.beginChange("restoring")
-	o := bucket.RestoreOptions{
-		Config: f.config, MetadataDir: server.MetadataDir(f.config), FS: vfs.OS, Store: f.store,
-		Backup: source, Tiers: f.tiers, KeyID: f.keyID, Partial: f.partial, DryRun: f.dryRun,
-		SkipOffsets: int32(f.skipOffsets), TopicConfigs: f.topicConfigs(), Watcher: bar.watcher(),
-		// v0.5.0 deletes what it no longer needs, whoever shares it.
-		KeepTiered: f.keepTiered || f.own && !f.download && !source.IsLegacy(),
-	}
-	security := &restoredSecurity{
-		ctx: ctx, flags: f, backup: source, source: p.source(f.configFlags),
-	}
-	o.Secure = security.plan
-	r, err := bucket.Restore(ctx, o)
-	bar.clear()
-	if errors.Is(err, objstore.ErrMissing) {
-		err = cmp.Or(source.CheckExpiry(ctx, f.store), err)
-	}
-	describes := bucket.DescribesBackup(objstore.DamagedKey(err))
-	if describes && !f.tiers {
-		return bucket.AdviseOnCatalog(ctx, f.store, err)
-	}
-	if objstore.IsLasting(err) && !f.partial {
-		return fmt.Errorf("%w; --partial restores the rest, and lists what is lost", err)
-	}
-	if err != nil {
-		return explainPermission(err, o.Config)
-	}
-	security.describe(&r)
-	return p.show(f.showJSON, r, func(w io.Writer) {
-		p.printRestored(w, &r, &o)
-		for _, line := range security.outcome() {
-			printLine(w, "%s", line)
-		}
-	})
 }
 
 func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.RestoreOptions) {

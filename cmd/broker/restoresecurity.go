@@ -43,6 +43,8 @@ type restoredSecurity struct {
 	flags  *restoreFlags
 	backup bucket.Backup
 	source source
+	// recoveryKey may be nil. It is read before the command takes the user of a service.
+	recoveryKey *objstore.Keyring
 
 	setup.Restoration          // Policy is nil if the node is not secured
 	isLatest          bool     // Policy is known to be the last that the bucket has
@@ -107,14 +109,10 @@ func (r *restoredSecurity) plan(metadata []byte) (apply func() error, _ error) {
 	if n, err := r.source.load(nil); err != nil || n.Policy == nil && n.CheckInvite() != nil {
 		return nil, err // The node has Kafka's own settings for security.
 	}
-	recoveryKey, err := readRecoveryKey(f.recoveryKey)
-	if err != nil {
-		return nil, err
-	}
-	bucketKeys, _ := bucket.ReadKeys(f.config) // The store was opened with them.
+	recoveryKey := r.recoveryKey
 	latest := r.lastState(bucket.Selection{Cluster: r.backup.History().ClusterID()})
 	own := r.lastState(bucket.Selection{History: r.backup.History().Name()})
-	r.decide(backup, own, latest, recoveryKey, bucketKeys)
+	r.decide(backup, own, latest, recoveryKey, f.keys)
 	switch {
 	case recoveryKey != nil && r.Policy == nil:
 		return nil, errors.New(`the bucket has no authority, because its cluster was open or ran ` +

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"oncelog/config"
@@ -298,6 +300,13 @@ func (p *process) apply(s source, n *setup.Node) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if wasOpen && len(running.Shared) > 0 {
+		fmt.Fprintln(p.stdout, "Review these settings; anyone can set some on an open broker:")
+		for _, key := range slices.Sorted(maps.Keys(running.Shared)) {
+			printLine(p.stdout, "  %s=%s", key, running.Shared[key])
+		}
+		fmt.Fprintln(p.stdout)
 	}
 	return running.PrintStatus(p.stdout, "oncelog")
 }

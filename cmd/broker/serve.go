@@ -79,6 +79,9 @@ func (p *process) serve(f serveFlags, args []string) int {
 	if err != nil {
 		return p.usageError("%v", err)
 	}
+	if p.getenv(restartedVariable) != "" {
+		f.readyFD = ""
+	}
 	parent, err := newSupervisor(p.getenv("NOTIFY_SOCKET"), f.readyFD)
 	if err != nil {
 		return p.usageError("%v", err)
@@ -90,7 +93,7 @@ func (p *process) serve(f serveFlags, args []string) int {
 	slog.SetDefault(log.Logger)
 	s := service{
 		source: p.source(f.configFlags), log: log, parent: parent, signals: p.stopSignals(),
-		next: n,
+		program: findProgram(), next: n,
 	}
 	err = prepareFirstStart(n.Config)
 	if err == nil {
@@ -106,6 +109,9 @@ func (p *process) serve(f serveFlags, args []string) int {
 	}
 	if err != nil {
 		return p.fail(1, explainPermission(err, n.Config))
+	}
+	if s.handsOver && len(s.signals) == 0 {
+		return p.startProgram(s.program)
 	}
 	return 0
 }
@@ -152,6 +158,9 @@ type service struct {
 	parent  supervisor
 	signals chan os.Signal // to stop
 	apply   chan os.Signal // capacity 1, because one restart serves all pending signals
+	program program
+
+	handsOver bool // the installed program starts once the node has stopped
 
 	// What the next node starts with; next is nil if there is none.
 	next    *setup.Node
@@ -178,7 +187,7 @@ func (s *service) runNode() error {
 	start := time.Now()
 	log := s.log
 	log.report(s.next.Report)
-	n, err := newNode(s.next, s.sockets, log.Logger, log.loading.show)
+	n, err := newNode(s.next, s.sockets, log.Logger, log.loading.show, s.processOf)
 	s.next = nil
 	if err != nil {
 		return err
@@ -196,9 +205,13 @@ func (s *service) runNode() error {
 	} else if errors.Is(err, errInterrupted) {
 		log.Info("stopping during startup")
 		err = nil
+	} else if errors.Is(err, server.ErrNewSettings) {
+		log.Info("starting again, because the cluster has newer settings")
+		s.sockets = new(setup.Sockets)
+		s.next, err = (&process{env: s.source.Env}).loadToServe(s.source, log.Logger)
 	}
 	close(n.stopping)
-	if s.next == nil {
+	if s.next == nil && !s.handsOver {
 		go exitOnSecondSignal(s.signals, log.Logger)
 	}
 	return errors.Join(err, stopAll(started))

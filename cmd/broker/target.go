@@ -183,6 +183,9 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 		switch {
 		case err != nil && pending:
 			err = fmt.Errorf("with %s: %w", t.origin, err)
+		case err != nil && t.node != nil && isUnreadable(t.node):
+			err = fmt.Errorf("%w; if the broker is secured, run this with sudo, or use a profile",
+				err)
 		case err != nil && t.node != nil && !t.node.Running() &&
 			strings.HasSuffix(err.Error(), syscall.ECONNREFUSED.Error()):
 			err = fmt.Errorf(`%w: start a broker with "oncelog serve", or name one with `+

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"oncelog/internal/shared"
+	"oncelog/protocol/report"
+	"oncelog/survey"
+	"oncelog/tools"
+)
+
+func configSetCommand() command {
+	return command{
+		name:    "config set",
+		usage:   "KEY=VALUE... [flags]",
+		summary: "change settings on all nodes",
+		details: `The cluster keeps the value, so nodes that are down or join later get it too. It
+takes precedence over a node's file and environment, but not over --set. Every
+running node checks the result first. The command says which settings wait for
+"oncelog cluster restart".
+
+Secrets, listeners, directories and the settings for security stay in each
+node's file. A bucket has its own command, "oncelog backup setup". The user
+needs ALTER_CONFIGS on the cluster, and ALTER for a setting with a restart.
+
+Examples:
+    oncelog config set log.retention.ms=259200000
+    oncelog config set auto.create.topics.enable=false num.partitions=3`,
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			return p.setupConfigChange(fs, parseAssignments)
+		},
+	}
+}
+
+func configUnsetCommand() command {
+	return command{
+		name:    "config unset",
+		usage:   "KEY... [flags]",
+		summary: "return settings to the value in each node's file, or to the default",
+		details: `It undoes "oncelog config set".`,
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			return p.setupConfigChange(fs, parseKeys)
+		},
+	}
+}
+
+// settingChanges have nil for a setting to remove.
+type settingChanges map[string]*string
+
+func parseAssignments(args []string) (settingChanges, error) {
+	if len(args) == 2 && !strings.Contains(args[0], "=") {
+		args = []string{args[0] + "=" + args[1]}
+	}
+	changes := settingChanges{}
+	for _, arg := range args {
+		key, value, found := strings.Cut(arg, "=")
+		key = strings.TrimSpace(key)
+		if err := shared.CheckKey(key); err != nil {
+			return nil, err
+		}
+		if !found || changes[key] != nil {
+			return nil, fmt.Errorf("expected %s=VALUE, once", key)
+		}
+		if err := shared.Check(key, value); err != nil {
+			return nil, err
+		}
+		changes[key] = &value
+	}
+	return changes, nil
+}
+
+func parseKeys(args []string) (settingChanges, error) {
+	changes := settingChanges{}
+	for _, key := range args {
+		if err := shared.CheckKey(key); err != nil {
+			return nil, err
+		}
+		changes[key] = nil
+	}
+	return changes, nil
+}
+
+func (p *process) setupConfigChange(
+	fs *flag.FlagSet, parse func([]string) (settingChanges, error),
+) func([]string) int {
+	var t target
+	t.define(fs)
+	dryRun := fs.Bool("dry-run", false, "only check")
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		if len(args) == 0 {
+			return p.usageError("expected a setting")
+		}
+		changes, err := parse(args)
+		if err != nil {
+			return p.usageError("%v", err)
+		}
+		t.changes = !*dryRun
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			c := admin.Cluster()
+			if err := changes.apply(ctx, c, true); err != nil {
+				return err
+			}
+			if *dryRun {
+				return p.show(*asJSON, map[string]any{"valid": true},
+					func(w io.Writer) { printLine(w, "The nodes would accept that.") })
+			}
+			if err := changes.apply(ctx, c, false); err != nil {
+				return err
+			}
+			return p.printOutcome(ctx, c, changes, *asJSON)
+		}))
+	}
+}
+
+func (changes settingChanges) apply(ctx context.Context, c survey.Cluster, dryRun bool) error {
+	dynamic := settingChanges{}
+	atStart := report.SettingsChange{Set: map[string]string{}, DryRun: dryRun}
+	for key, value := range changes {
+		switch {
+		case shared.IsDynamic(key):
+			dynamic[key] = value
+		case value == nil:
+			atStart.Unset = append(atStart.Unset, key)
+		default:
+			atStart.Set[key] = *value
+		}
+	}
+	if len(dynamic) < len(changes) {
+		_, broker, err := survey.DescribeSettings(ctx, c, "")
+		if err == nil {
+			err = survey.Send(ctx, c, broker, report.OpSettings, atStart, nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(dynamic) == 0 {
+		return nil
+	}
+	return survey.SetDefaults(ctx, c, dynamic, dryRun)
+}
+
+// printOutcome says what the nodes have now. It does not infer that from the change.
+func (p *process) printOutcome(
+	ctx context.Context, c survey.Cluster, changes settingChanges, asJSON bool,
+) error {
+	var lines []string
+	values := []survey.SettingValues{}
+	waiting := []string{}
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		s, _, err := survey.DescribeSettings(ctx, c, key)
+		if err != nil {
+			lines = append(lines,
+				fmt.Sprintf("%s has changed, but the nodes do not tell: %v", key, err))
+			continue
+		}
+		d := survey.ValuesOf(&s, key, "")
+		values = append(values, d)
+		pending := survey.PendingRestarts(onlyKeys(s, key))
+		switch {
+		case pending != nil:
+			waiting = append(waiting, key)
+			lines = append(lines, pending...)
+		case len(d.Values) == 1 && (changes[key] == nil || d.Values[0].Origin == shared.Origin):
+			lines = append(lines, fmt.Sprintf("%s=%s is in force.", key, d.Values[0].Value))
+		default:
+			lines = append(lines, d.String()+".")
+		}
+		for _, problem := range nodeProblems(&s) {
+			if !slices.Contains(lines, problem) {
+				lines = append(lines, problem)
+			}
+		}
+	}
+	if len(waiting) > 0 {
+		lines = append(lines, `Run "oncelog cluster restart".`)
+	}
+	return p.show(asJSON, map[string]any{"settings": values, "needRestart": waiting},
+		func(w io.Writer) { printLines(w, "", lines) })
+}

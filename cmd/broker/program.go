@@ -1,0 +1,131 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+
+	"oncelog/config"
+	"oncelog/server"
+)
+
+const (
+	// restartStatusVariable is set by the unit, whose systemd starts the service again after that
+	// exit code. So a restart also applies a new unit and environment file.
+	restartStatusVariable = "ONCELOG_RESTART_STATUS"
+	restartStatus         = 75
+	// restartedVariable tells a process that its predecessor has used up --ready-fd.
+	restartedVariable = "ONCELOG_RESTARTED"
+)
+
+// A program is the file that this process was started from. An upgrade replaces it.
+type program struct {
+	path    string
+	running os.FileInfo // nil if the file is unknown
+}
+
+func findProgram() program {
+	path, err := os.Executable()
+	if err != nil {
+		return program{}
+	}
+	info, _ := os.Stat(path) // run reports a missing file.
+	return program{path, info}
+}
+
+// run returns the output of the installed program, or its last line of errors.
+func (g program) run(ctx context.Context, env []string, args ...string) ([]byte, error) {
+	var problems bytes.Buffer
+	cmd := exec.CommandContext(ctx, g.path, args...)
+	cmd.Args[0] = "broker" // It must use no other settings than those that it gets.
+	cmd.Env = env
+	cmd.Stderr = &problems
+	out, err := cmd.Output()
+	lines := strings.Split(strings.TrimSpace(problems.String()), "\n")
+	if last := lines[len(lines)-1]; err != nil && last != "" {
+		return nil, errors.New(strings.TrimPrefix(last, "oncelog: config check: "))
+	}
+	return out, err
+}
+
+// installedVersion returns "" unless the file has been replaced.
+func (g program) installedVersion(ctx context.Context) string {
+	info, err := os.Stat(g.path)
+	if err != nil || os.SameFile(info, g.running) {
+		return ""
+	}
+	var described struct{ Version string }
+	out, err := g.run(ctx, nil, "version", "--json")
+	if err != nil || json.Unmarshal(out, &described) != nil || described.Version == "" {
+		return "unknown"
+	}
+	return described.Version
+}
+
+func isSupervised(env []string) bool {
+	return (&process{env: env}).getenv(restartStatusVariable) == fmt.Sprint(restartStatus)
+}
+
+// nextSource returns where the settings come from after a restart of the process.
+func (s *service) nextSource() source {
+	next := s.source
+	if isSupervised(next.Env) && next.File == installedConfig {
+		next.Env = slices.Concat(next.Env, readEnvironment(installedEnvironment))
+	}
+	return next
+}
+
+// processOf returns the process as the server of n sees it.
+func (s *service) processOf(n *node) *server.Process {
+	return &server.Process{
+		Shared: n.secured.Shared, Installed: s.program.installedVersion, Check: s.checkProgram,
+		Load: func(values map[string]string) (*config.Broker, error) {
+			if !s.source.repeatable() {
+				return nil, errUnrepeatable
+			}
+			next, err := s.nextSource().loadWithShared(values)
+			if err == nil {
+				next, err = next.InForce()
+			}
+			if err != nil {
+				return nil, err
+			}
+			return next.Config, next.Config.Supported()
+		},
+		Restart: func() error {
+			if !n.requestRestart(restartRequest{reason: toRunProgram, reply: func(error) {}}) {
+				return errors.New("it is restarting already")
+			}
+			return nil
+		},
+	}
+}
+
+func (s *service) checkProgram(ctx context.Context) error {
+	next := s.nextSource()
+	if !next.repeatable() {
+		return errUnrepeatable
+	}
+	f := configFlags{file: next.File, set: next.Set}
+	_, err := s.program.run(ctx, next.Env, append([]string{"config", "check"}, f.args()...)...)
+	return err
+}
+
+// startProgram hands over to the installed program, after the node has stopped.
+func (p *process) startProgram(g program) int {
+	if isSupervised(p.env) {
+		return restartStatus
+	}
+	env := p.env
+	if p.getenv(restartedVariable) == "" {
+		env = append(slices.Clip(env), restartedVariable+"=true")
+	}
+	return p.fail(1, fmt.Errorf("cannot start %s: %w", g.path, syscall.Exec(g.path, os.Args, env)))
+}

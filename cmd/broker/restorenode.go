@@ -1,0 +1,222 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"oncelog/config"
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+	"oncelog/internal/objstore/s3"
+	"oncelog/internal/shared"
+	"oncelog/internal/vfs"
+	"oncelog/server"
+)
+
+// A nodeRestore is one run of "restore" without --topic.
+type nodeRestore struct {
+	*process
+	flags    *restoreFlags
+	security *restoredSecurity
+	shared   map[string]string // the new node's settings for its cluster
+	adopts   bool              // those have the bucket
+}
+
+func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
+	if f.config.Clustered() || f.config.ControllerOnly() {
+		return errors.New("these settings are those of a cluster's node: restore " +
+			`into a single node, and add others with "invite" and "join"`)
+	}
+	backup, err := f.findSource(ctx)
+	if err != nil {
+		return err
+	}
+	r := &nodeRestore{process: p, flags: f}
+	r.security = &restoredSecurity{ctx: ctx, flags: f, backup: backup, source: f.source}
+	r.security.recoveryKey, err = readRecoveryKey(f.recoveryKey)
+	if err == nil {
+		err = r.takeSettings()
+	}
+	if err != nil {
+		return err
+	}
+	if f.keepTiered && !f.own {
+		return errors.New("--keep-tiered needs this bucket as remote.log.storage.url of the node")
+	}
+	if p.isInstalled(f.source) {
+		return r.restoreService(ctx)
+	}
+	return r.restore(ctx, f.config, f.dryRun)
+}
+
+// takeSettings gives the node the settings that the old cluster had for all its nodes. Their bucket
+// is the one that is being read, because the old one may be gone.
+func (r *nodeRestore) takeSettings() error {
+	f := r.flags
+	if im := r.security.readState(r.security.backup.Key).image; im != nil {
+		r.shared = maps.Clone(im.SharedSettings())
+	}
+	n, err := f.source.loadWithShared(nil)
+	if err != nil {
+		return err
+	}
+	r.adopts = r.shared[shared.BucketURL] != "" && !f.noBucket &&
+		!n.Config.IsGiven(shared.BucketURL)
+	if r.adopts {
+		r.shared[shared.BucketURL] = s3.WithEndpoint(f.url)
+		f.own = true
+	} else {
+		delete(r.shared, shared.BucketURL)
+	}
+	if !r.adopts && n.Config.String(shared.BucketURL) == "" {
+		delete(r.shared, shared.Tiering)
+	}
+	// The next start would lack a key file that only this command line names.
+	if name := n.Config.String(shared.KeyFile); r.adopts && name != "" &&
+		slices.Contains(f.set, shared.KeyFile+"="+name) {
+		f.secrets.Keys, err = config.ReadText(name)
+	}
+	if err == nil {
+		n, err = f.source.loadWithShared(r.shared)
+	}
+	if err == nil {
+		f.config = n.Config
+	}
+	return err
+}
+
+// restoreService replaces the node of the installed service, if that has never been used.
+func (r *nodeRestore) restoreService(ctx context.Context) error {
+	f := r.flags
+	n, err := f.source.load(nil)
+	if err != nil {
+		return err
+	}
+	replaces := !bucket.IsInterrupted(vfs.OS, f.config) && (n.Used() || n.Policy != nil)
+	if replaces {
+		if err := checkNoPartitions(n); err != nil {
+			return err
+		}
+		// The service stops only for a backup that can be restored.
+		if err := r.rehearse(ctx); err != nil || f.dryRun {
+			return err
+		}
+	}
+	if f.dryRun {
+		return r.restore(ctx, f.config, true)
+	}
+	undo, err := r.stopService(n)
+	if err != nil {
+		return err
+	}
+	if replaces {
+		if err := checkNeverUsed(n); err != nil {
+			undo()
+			return err
+		}
+	}
+	err = asOwner(n.DataDir(), func() (err error) {
+		if replaces {
+			n.SetAside, err = n.MakeEmpty()
+			r.noteSetAside(n)
+		}
+		if err != nil {
+			return err
+		}
+		return r.restore(ctx, f.config, false)
+	})
+	if err != nil {
+		return fmt.Errorf("%w; the service stays stopped", err)
+	}
+	if f.noStart {
+		return nil
+	}
+	return r.startService()
+}
+
+// rehearse is a dry run with directories that do not exist. It prints only if that was asked for.
+func (r *nodeRestore) rehearse(ctx context.Context) error {
+	f := r.flags
+	s := f.source
+	nowhere := filepath.Join(f.config.LogDirs()[0], ".rehearsal")
+	s.Set = append(slices.Clip(s.Set), "log.dirs="+nowhere, "metadata.log.dir="+nowhere)
+	n, err := s.loadWithShared(r.shared)
+	if err != nil {
+		return err
+	}
+	trial := *r
+	trial.security = new(*r.security)
+	trial.security.source = s
+	if !f.dryRun {
+		trial.process = r.quiet()
+		trial.stdout = io.Discard
+	}
+	return trial.restore(ctx, n.Config, true)
+}
+
+func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bool) error {
+	f := r.flags
+	source := r.security.backup
+	bar, _ := r.beginChange("restoring")
+	o := bucket.RestoreOptions{
+		Config: cfg, MetadataDir: server.MetadataDir(cfg), FS: vfs.OS, Store: f.store,
+		Backup: source, Tiers: f.tiers, KeyID: f.keyID, Partial: f.partial, DryRun: dryRun,
+		SkipOffsets: int32(f.skipOffsets), TopicConfigs: f.topicConfigs(), Watcher: bar.watcher(),
+		Shared: r.shared, Secure: r.plan,
+		// v0.5.0 deletes what it no longer needs, whoever shares it.
+		KeepTiered: f.keepTiered || f.own && !f.download && !source.IsLegacy(),
+	}
+	result, err := bucket.Restore(ctx, o)
+	bar.clear()
+	if err != nil {
+		return r.explain(ctx, err)
+	}
+	r.security.describe(&result)
+	o.Config = f.config
+	return r.show(f.showJSON, result, func(w io.Writer) {
+		r.printRestored(w, &result, &o)
+		printLines(w, "", r.security.outcome())
+		if r.adopts {
+			printLine(w, "The node's own backups go to %s.", r.shared[shared.BucketURL])
+		} else if f.config.String(shared.BucketURL) == "" {
+			printLine(w, `The node has no bucket. For backups, run "oncelog backup setup".`)
+		}
+	})
+}
+
+// plan implements bucket.RestoreOptions.Secure. It also stores what the node needs for its start.
+func (r *nodeRestore) plan(metadata []byte) (func() error, error) {
+	secure, err := r.security.plan(metadata)
+	return func() error {
+		f := r.flags
+		home := f.config.MetadataHome()
+		err := shared.WriteSettings(vfs.OS, home, r.shared)
+		if err == nil && f.own {
+			err = shared.WriteSecrets(vfs.OS, home, f.secrets)
+		}
+		if err != nil || secure == nil {
+			return err
+		}
+		return secure()
+	}, err
+}
+
+func (r *nodeRestore) explain(ctx context.Context, err error) error {
+	f := r.flags
+	if errors.Is(err, objstore.ErrMissing) {
+		err = cmp.Or(r.security.backup.CheckExpiry(ctx, f.store), err)
+	}
+	if bucket.DescribesBackup(objstore.DamagedKey(err)) && !f.tiers {
+		return bucket.AdviseOnCatalog(ctx, f.store, err)
+	}
+	if objstore.IsLasting(err) && !f.partial {
+		return fmt.Errorf("%w; --partial restores the rest, and lists what is lost", err)
+	}
+	return explainPermission(err, f.config)
+}

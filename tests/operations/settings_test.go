@@ -1,0 +1,121 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func (m *machine) addSetting(line string) {
+	must(m.t, os.WriteFile(m.file, []byte(readFile(m.t, m.file)+"\n"+line), 0o600))
+}
+
+func TestSettingsReachEveryNode(t *testing.T) {
+	takeTurn(t)
+	f := startFleet(t, 3)
+	f.awaitRest(3, 3, 0)
+	ask := connect(t, f.machines[0].addr)
+	f.run("config diff", 0, "the same settings")
+	f.run("config set log.retention.ms=86400000", 0, "log.retention.ms=86400000 is in force")
+	f.run("config set group.min.session.timeout.ms=2000000", 1,
+		"node 1 refuses that: .*greater than")
+	f.run("config set num.partitions=zero", 2, "zero")
+	f.run("config set listeners=PLAINTEXT://:1", 2, "belongs to one machine")
+	f.run("config set super.users=User:eve", 2, "belongs to one machine")
+	f.run("config set remote.log.storage.url=file:/tmp", 1, "backup setup")
+
+	down := f.machines[2]
+	down.broker.stop()
+	f.run("config set auto.create.topics.enable=false", 0,
+		"A restart of nodes 1,2 applies auto.create.topics.enable=false", "Node 3 has not answered")
+	f.await("cluster restart", 1, "no node was restarted: node 3 is down")
+	down.start()
+	down.broker.awaitLine("because the cluster has newer settings")
+	f.await("config diff", 1, `"true" on nodes 1,2 \(default\), and "false" on node 3`)
+	f.run("doctor --json", 0, "A restart of nodes 1,2 applies")
+	f.await("cluster restart --needed", 0, "Node 1 is back", "Node 2 is back", "Restarted 2 nodes")
+	ask.run("config get auto.create.topics.enable", 0, "^false\n$")
+
+	f.grow(4, "--open")
+	f.await("config diff", 0, "the same settings")
+	f.run("config unset auto.create.topics.enable", 0, "nodes 1,2,3,4 applies .*enable=true")
+}
+
+func TestRestartChecksEveryNodeBeforeTheFirstStops(t *testing.T) {
+	takeTurn(t)
+	f := startFleet(t, 2)
+	controller := newMachine(t)
+	controller.start("join", f.invite("--open"), "--roles", "controller")
+	f.awaitRest(3, 3, 0)
+	good := readFile(t, controller.file)
+	controller.addSetting("num.partitions=zero")
+	f.run("config diff", 1, "Node 3 would not start again: .*num.partitions=zero")
+	f.run("cluster restart", 1, "no node was restarted: node 3 cannot restart: .*num.partitions")
+	if log := readFile(t, f.machines[1].broker.log); strings.Contains(log, "stopping") {
+		t.Errorf("a node has stopped: %s", log)
+	}
+	must(t, os.WriteFile(controller.file, []byte(good), 0o600))
+	f.run("cluster restart 7", 1, "has no node 7")
+	f.run("cluster restart", 0, "Node 3 is back", "Restarted 3 nodes")
+}
+
+func TestSingleNodeRestartsWithItsNewSettings(t *testing.T) {
+	takeTurn(t)
+	f := newFleet(t)
+	f.run("secure", 0)
+	f.machines[0].start()
+	f.run("config set slow.request.ms=900", 0, "A restart of node 1 applies slow.request.ms=900")
+	f.run("cluster restart", 0, "Node 1 is back .* a new slow.request.ms")
+	f.run("config check", 0, "slow.request.ms=900 +# the cluster")
+	f.run("config get slow.request.ms --set slow.request.ms=7", 0, "^7\n$")
+	f.run("cluster restart --needed", 0, "No node needs")
+}
+
+func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
+	takeTurn(t)
+	bucket := t.TempDir()
+	keys := filepath.Join(t.TempDir(), "keys")
+	must(t, os.WriteFile(keys, []byte(strings.Repeat("ab", 32)), 0o600))
+	must(t, os.WriteFile(keys+".other", []byte(strings.Repeat("cd", 32)), 0o600))
+	f := newFleet(t)
+	f.run("secure", 0)
+	f.machines[0].start()
+	f.run("topic create orders --partitions 1", 0)
+	f.write("paid")
+	f.grow(2, "")
+	f.await("config set log.retention.hours=9000", 0)
+	f.await("backup setup file:"+bucket+"/absent", 1, "Nothing has changed.*Node 1, 2: .*mount it")
+	// Each process finds its own directory there.
+	f.run("backup setup file:/proc/self/cwd --dry-run", 1, "does not see what node")
+	f.run("backup setup file:"+bucket+" --key-file "+keys, 0, "works from nodes 1,2",
+		"Wrote the backup", "every 5m")
+	f.run("backup setup file:"+bucket+" --key-file "+keys+".other", 1, "lacks a key of earlier")
+	f.run("backup setup file:"+t.TempDir(), 1, "lacks the cluster's directory .*--new")
+	f.grow(3, "")
+	f.await("backup now", 0)
+	f.machines[2].run("backup verify", 0)
+	crash(t, f.machines...)
+
+	drill := newMachine(t)
+	drill.run("restore file:"+bucket+" --no-bucket --key-file "+keys, 0, "has no bucket")
+	if _, err := os.Stat(filepath.Join(drill.data, "bucket.json")); err == nil {
+		t.Error("a node without a bucket has stored its keys")
+	}
+
+	m := newMachine(t)
+	m.run("restore file:"+bucket+" --key-file "+keys, 0, "own backups go to file:")
+	m.start()
+	m.await("consume orders", 0, "^paid\n")
+	m.run("config get log.retention.hours", 0, "^9000\n$")
+	m.await("backup now", 0)
+}
+
+func TestOpenClusterHandsOutNoSecrets(t *testing.T) {
+	takeTurn(t)
+	keys := filepath.Join(t.TempDir(), "keys")
+	must(t, os.WriteFile(keys, []byte(strings.Repeat("ab", 32)), 0o600))
+	f := newFleet(t)
+	f.machines[0].start()
+	f.run("backup setup file:"+t.TempDir()+" --key-file "+keys, 1, "Secure it first")
+}

@@ -12,7 +12,7 @@ import (
 func TestInstallationDoesNotWaitForVoters(t *testing.T) {
 	dir := t.TempDir()
 	for name, body := range map[string]string{
-		"getent": "", "systemctl": "", "deb-systemd-helper": "",
+		"getent": "", "install": "", "systemctl": "", "deb-systemd-helper": "",
 		"deb-systemd-invoke": "exec tail -f /dev/null",
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+body+"\n"), 0o700))

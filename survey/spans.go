@@ -27,6 +27,9 @@ type SpanQuery struct {
 	Until     *Destination // nil for the end
 }
 
+// Offset returns the offset that d names, if it is one.
+func (d Destination) Offset() (offset int64, ok bool) { return d.value, d.kind == toOffset }
+
 // Spans returns the ranges of a query, sorted by partition. As in Kafka's read_committed consumers,
 // a range from "latest" begins at the last stable offset.
 func Spans(ctx context.Context, c Cluster, q SpanQuery) (spans []Span, err error) {

@@ -52,7 +52,7 @@ func TestConsumeUnderstandsTransactions(t *testing.T) {
 		{"-n 2", "0- 1c", ""},
 		{"--from -1h", "0- 1c 2c", held},
 		{"--until -1d", "", "--until is 20"},
-		{"--from 99", "", ""},
+		{"--from 99", "", "t-0 ends at 9."},
 		{"--aborted", "4a", held},
 		{"--uncommitted", "0- 1c 2c 4a 5o 7c", ""},
 		{"--uncommitted --last 3 -n 2", "4a 5o", ""},
@@ -88,6 +88,28 @@ func TestConsumeCreatesNoTopic(t *testing.T) {
 	u.run("", "consume orders --from soon", 2, "an age such as -10m")
 	u.run("", "consume orders -f --until 3", 2, "--until and --follow exclude each other")
 	u.prints("consume orders", "")
+}
+
+func TestConsumeRemarksOnAnOffsetOutsideTheLog(t *testing.T) {
+	u := newUser(t, 2, "t")
+	u.run("a\nb\nc", "produce t -p 0", 0, "")
+	u.run("", "topic trim t --partition 0 --before 2", 0, "")
+	for _, c := range []struct{ flags, want, note string }{
+		{"--from 20270101", "", "--from 20270101 is an offset beyond the end of the log: " +
+			"t-0 ends at 3, t-1 ends at 0. For the date, write 2027-01-01T00:00:00Z."},
+		{"--from 1798761600", "", "For the Unix time, write 2027-01-01T00:00:00Z."},
+		{"--from 1798761600500", "", "For the Unix time, write 2027-01-01T00:00:00.5Z."},
+		{"--from 2", "c\n", "the log: t-1 ends at 0.\n"},
+		{"-p 0 --from 4 --uncommitted", "", "t-0 ends at 3.\n"},
+		{"-p 0 --until 4", "c\n", "--until 4 is an offset beyond the end"},
+		{"-p 0 --from 1", "c\n", "before the start of the log: t-0 starts at 2."},
+		{"-p 0 --from 3", "", ""},
+		{"-p 0 --from 0 --until 3", "c\n", ""},
+	} {
+		if got := u.run("", "consume t "+c.flags, 0, c.note); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.flags, got, c.want)
+		}
+	}
 }
 
 func sortedLines(text string) string {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/kclient"
+	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
 	"oncelog/protocol"
 	"oncelog/survey"
@@ -113,6 +115,10 @@ func readTopic(ctx context.Context, c *kclient.Client, cluster survey.Cluster, o
 	if err != nil {
 		return err
 	}
+	r.noteOutside("--from", o.From, spans)
+	if o.Until != nil {
+		r.noteOutside("--until", *o.Until, spans)
+	}
 	for _, s := range spans {
 		r.add(s)
 	}
@@ -129,6 +135,48 @@ func readTopic(ctx context.Context, c *kclient.Client, cluster survey.Cluster, o
 		return nil
 	}
 	return err
+}
+
+// noteOutside remarks on an offset that a log does not have. The nearest offset is used instead,
+// which would hide a mistake such as a date without hyphens.
+func (r *topicReader) noteOutside(flag string, d survey.Destination, spans []survey.Span) {
+	offset, ok := d.Offset()
+	if !ok || offset == 0 { // People write 0 for the start, wherever that is.
+		return
+	}
+	var ends, starts []string
+	for _, s := range spans {
+		if offset > s.End {
+			ends = append(ends, fmt.Sprintf("%s ends at %d", s.TopicPartition, s.End))
+		} else if offset < s.Start {
+			starts = append(starts, fmt.Sprintf("%s starts at %d", s.TopicPartition, s.Start))
+		}
+	}
+	if ends != nil {
+		r.Notef("%s %d is an offset beyond the end of the log: %s.%s",
+			flag, offset, prose.Abridge(ends), timeHint(offset))
+	}
+	if starts != nil {
+		r.Notef("%s %d is an offset before the start of the log: %s.",
+			flag, offset, prose.Abridge(starts))
+	}
+}
+
+// timeHint returns a sentence about a number that may be meant as a time, or "".
+func timeHint(number int64) string {
+	digits := strconv.FormatInt(number, 10)
+	if date, err := time.Parse("20060102", digits); err == nil {
+		return fmt.Sprintf(" For the date, write %s.", date.Format(time.RFC3339))
+	}
+	switch len(digits) {
+	case 10:
+		return fmt.Sprintf(" For the Unix time, write %s.",
+			time.Unix(number, 0).UTC().Format(time.RFC3339))
+	case 13:
+		return fmt.Sprintf(" For the Unix time, write %s.",
+			time.UnixMilli(number).UTC().Format(time.RFC3339Nano))
+	}
+	return ""
 }
 
 func (r *topicReader) add(s survey.Span) *cursor {

@@ -37,7 +37,8 @@ Examples:
     oncelog consume orders --last 10
     oncelog consume orders --from -10m --follow --where 'status=paid' --json
     oncelog consume orders --aborted --verbose
-    oncelog consume orders --group billing -n 100`,
+    oncelog consume orders --group billing -n 100
+    oncelog consume images --whole --last 1 > logo.png`,
 		setup: setupConsume,
 	}
 }
@@ -75,6 +76,7 @@ func (p *process) defineConsume(fs *flag.FlagSet, o *tools.ConsumeOptions, out *
 	fs.BoolVar(&out.keys, "keys", false, "print the key and a tab before each value")
 	fs.BoolVar(&out.verbose, "verbose", false, "print place, time, transaction, key and headers")
 	fs.BoolVar(&out.raw, "raw", false, "decode nothing, and hide no bookkeeping of a topology")
+	fs.BoolVar(&out.whole, "whole", false, "write only the bytes of one value, without a newline")
 	for short, long := range map[string]string{
 		"f": "follow", "p": "partition", "g": "group", "v": "verbose",
 	} {
@@ -98,12 +100,19 @@ func setupConsume(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected a topic")
 		}
 		if err := exclusive(fs, "from last", "until follow", "group partition",
-			"group uncommitted aborted table", "json keys verbose", "raw key-format",
-			"raw value-format"); err != nil {
+			"group uncommitted aborted table", "json keys verbose whole", "raw key-format",
+			"raw value-format", "whole key-format", "whole value-format"); err != nil {
 			return p.usageError("%v", err)
+		}
+		if out.whole && max(*count, *last) > 1 {
+			return p.usageError("--whole writes one value; for several, use --json")
 		}
 		o.Last = *last
 		out.limit = *count
+		if out.whole {
+			out.raw = true
+			out.limit = 1
+		}
 		out.commits = o.Group != ""
 		o.Topics = slices.Compact(slices.Sorted(slices.Values(args)))
 		wholeLog := !slices.ContainsFunc(
@@ -147,7 +156,9 @@ func consume(
 	signal.Notify(pipe, syscall.SIGPIPE)
 	defer signal.Stop(pipe)
 	err = admin.Consume(ctx, o)
-	if errors.Is(err, syscall.EPIPE) || o.Follow && errors.Is(err, context.Canceled) {
+	// A script must be able to tell a missing value from an empty value.
+	missing := out.whole && out.printed == 0
+	if errors.Is(err, syscall.EPIPE) || o.Follow && errors.Is(err, context.Canceled) && !missing {
 		return nil
 	}
 	if err == nil && out.undecided > 0 {
@@ -158,6 +169,9 @@ func consume(
 		if err == nil && out.read > out.undecided && !c.Seen {
 			o.Notef("No record has the field %q.", c.Field)
 		}
+	}
+	if err == nil && missing {
+		return errors.New("no record was found, so there is no value to write")
 	}
 	return err
 }

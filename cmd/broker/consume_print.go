@@ -22,6 +22,7 @@ const maxTableBytes = 1 << 30
 // A recordPrinter selects and prints the records of consume.
 type recordPrinter struct {
 	json, keys, verbose, raw bool
+	whole                    bool // the output is one value and nothing else
 	table                    bool // records are collected in latest until printTable
 	commits                  bool // a record that is skipped is lost to a group
 	limit                    int  // none unless positive
@@ -76,6 +77,10 @@ func (w *recordPrinter) print(ctx context.Context, records []recordline.Record) 
 		if !matches {
 			continue
 		}
+		if w.whole && r.Value == nil {
+			return w.flush(i+1, fmt.Errorf("the value of %s-%d at offset %d is null, so there "+
+				"is nothing to write", r.Topic, r.Partition, r.Offset))
+		}
 		w.printed++
 		if w.write(r) != nil || w.printed == w.limit {
 			return w.flush(i+1, io.EOF)
@@ -119,6 +124,9 @@ func (w *recordPrinter) flush(used int, result error) (int, error) {
 func (w *recordPrinter) write(r *recordline.Record) (err error) {
 	line := w.out.AvailableBuffer()
 	switch {
+	case w.whole:
+		_, err = w.out.Write(r.Value)
+		return err
 	case w.json:
 		_, err = w.out.Write(recordline.Append(line, r))
 		return err

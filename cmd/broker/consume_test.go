@@ -112,6 +112,26 @@ func TestConsumeRemarksOnAnOffsetOutsideTheLog(t *testing.T) {
 	}
 }
 
+func TestConsumeWritesExactlyOneValue(t *testing.T) {
+	u := newUser(t, 1, "t")
+	u.run("", "consume t --whole", 1, "no record was found")
+	values := []string{"\x89PNG\r\n\x1a\n\x00\xff", "\x08\x01", "a line\n"}
+	for i, value := range values {
+		u.run(value, fmt.Sprint("produce t --whole --key k", i), 0, "")
+	}
+	for i, value := range values {
+		u.prints(fmt.Sprint("consume t --whole --from ", i), value)
+		u.prints(fmt.Sprint("consume t --whole --table --where @key=k", i), value)
+		u.prints("consume t --whole --group g -n 1", value)
+	}
+	u.run(`{"value":""}`, "produce t --json", 0, "")
+	u.prints("consume t --whole --last 1", "")
+	u.run(`{"key":"k0","value":null}`, "produce t --json", 0, "")
+	u.run("", "consume t --whole --last 1", 1, "t-0 at offset 4 is null")
+	u.run("", "consume t --whole -n 2", 2, "--whole writes one value")
+	u.run("", "consume t --whole --keys", 2, "exclude each other")
+}
+
 func sortedLines(text string) string {
 	return strings.Join(slices.Sorted(strings.SplitSeq(strings.TrimSpace(text), "\n")), " ")
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -170,6 +172,37 @@ func TestProduceOptions(t *testing.T) {
 	if topics, err := survey.ListTopics(t.Context(), u.Cluster); err != nil || len(topics) != 1 {
 		t.Errorf("%v, %v", topics, err)
 	}
+}
+
+func TestTheSizeLimitAppliesAfterCompression(t *testing.T) {
+	u := newUser(t, 1, "t")
+	noise := func(size int) string {
+		data := make([]byte, size*3/4)
+		rand.Read(data)
+		return base64.StdEncoding.EncodeToString(data) + "\n"
+	}
+	large := "[" + strings.Repeat(`{"status":"paid"},`, 12_000) + "0]\n"
+	var small strings.Builder // Together these lines exceed the limit even after compression.
+	for range 400 {
+		small.WriteString(noise(1000))
+	}
+	// One line is half noise, so it fits only in a batch of its own.
+	mixed := small.String() + large + noise(80_000) + noise(70_000)[:70_000] + large[:100_000] +
+		"\n" + small.String() + large + large
+	for _, codec := range []string{"gzip", "snappy", "lz4", "zstd"} {
+		for i, c := range []struct{ flags, input, want string }{
+			{"--whole", large, large + "\n"}, {"--raw", mixed, mixed},
+			{"--raw --transaction -k key -H a=b", mixed, mixed},
+		} {
+			topic := fmt.Sprint(codec, i)
+			u.run("", "topic create "+topic+" -p 1 max.message.bytes=100000", 0, "")
+			u.run(c.input, "produce "+topic+" --compression "+codec+" "+c.flags, 0, "")
+			u.prints("consume "+topic, c.want)
+		}
+	}
+	u.run(large, "produce gzip0", 1, "allows 100000; --compression may make it fit")
+	u.run("a\n"+noise(200_000), "produce gzip0 --compression gzip", 1,
+		"stopped after 1 record: line 2: after compression, the record needs")
 }
 
 func TestATransactionWithABadLineCommitsNothing(t *testing.T) {

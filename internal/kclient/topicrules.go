@@ -82,16 +82,24 @@ func (b *RuleBook) Rules(ctx context.Context, topic string) (*TopicRules, error)
 
 // Check returns why the topic would reject a record, or nil.
 func (t *TopicRules) Check(r *kgo.Record) error {
-	switch size := RecordSize(r) + BatchOverhead; {
-	case r.Partition >= t.Partitions:
-		return fmt.Errorf("topic %q has no partition %d, only %s; "+
-			"choose another with --partition, or by key with --partition any",
-			t.Name, r.Partition, prose.Count(int(t.Partitions), "partition"))
+	return t.CheckWithSize(r, RecordSize(r)+BatchOverhead)
+}
+
+// Fits reports whether the topic takes a batch of so many bytes.
+func (t *TopicRules) Fits(size int) bool { return size <= t.maxBytes }
+
+// CheckWithSize is like Check for a record whose batch has a known size.
+func (t *TopicRules) CheckWithSize(r *kgo.Record, size int) error {
+	switch {
 	case size > t.maxBytes && t.Assumed:
 		return fmt.Errorf("the record needs %d bytes%s", size, t.Assumption())
 	case size > t.maxBytes:
 		return fmt.Errorf("the record needs %d bytes, but max.message.bytes of topic %q allows %d",
 			size, t.Name, t.maxBytes)
+	case r.Partition >= t.Partitions:
+		return fmt.Errorf("topic %q has no partition %d, only %s; "+
+			"choose another with --partition, or by key with --partition any",
+			t.Name, r.Partition, prose.Count(int(t.Partitions), "partition"))
 	case max(r.Timestamp.Unix(), -r.Timestamp.Unix()) >= math.MaxInt64/int64(time.Second):
 		return errors.New("the time is not between the years 1678 and 2262") // franz-go's range
 	case r.Key == nil && t.NeedsKey:

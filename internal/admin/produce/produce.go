@@ -83,6 +83,13 @@ type topicWriter struct {
 	cancel  context.CancelCauseFunc // stops reading the input
 	expiry  *time.Timer             // of the transaction; nil before its first record
 
+	settings   *kclient.Client
+	disconnect func()         // ends records and its watchers
+	compressor kgo.Compressor // nil for none
+	// unflushed has the bytes of each topic since the last flush. It is nil while franz-go limits
+	// the batches, which is faster.
+	unflushed map[*kclient.TopicRules]int
+
 	arena   []byte                   // free space for the bytes of records
 	slab    []sentRecord             // free records
 	promise func(*kgo.Record, error) // settle, which would be allocated for each record
@@ -113,20 +120,14 @@ func Run(
 	if err := w.open(ctx, c); err != nil {
 		return Result{}, err
 	}
-	var watchdog sync.WaitGroup
-	watchdog.Go(func() { w.records.StopWhenStalled(w.records.Settings.RetryTimeout, &w.acked) })
-	defer watchdog.Wait()
-	defer w.records.Shutdown()
-	defer context.AfterFunc(w.records.Lifetime,
-		func() { cancel(context.Cause(w.records.Lifetime)) })()
+	defer func() { w.disconnect() }()
 	lines := &lineReader{Options: o}
 	err := lines.read(ctx, input, func(r *recordline.Record) error {
 		return w.send(ctx, r, lines.number)
 	})
 	err = cmp.Or(context.Cause(ctx), err)
 	if err == nil {
-		_ = w.records.Flush(ctx)
-		err = context.Cause(ctx)
+		err = w.flush(ctx)
 	}
 	if ctx.Err() != nil && o.Transaction {
 		w.await(kclient.CloseTimeout, w.records.AbortBufferedRecords)
@@ -153,6 +154,10 @@ func (w *topicWriter) open(ctx context.Context, settings *kclient.Client) (err e
 		return fmt.Errorf("the compression %q is none of %s",
 			w.Compression, strings.Join(slices.Sorted(maps.Keys(kclient.Codecs)), ", "))
 	}
+	w.compressor, err = kgo.DefaultCompressor(codec())
+	if err != nil {
+		return err
+	}
 	if w.Topic != "" {
 		_, err = w.Rules(ctx, w.Topic)
 	} else {
@@ -161,31 +166,61 @@ func (w *topicWriter) open(ctx context.Context, settings *kclient.Client) (err e
 	if err != nil {
 		return err
 	}
+	w.settings = settings.Fork()
+	w.settings.RetryTimeout = max(settings.RetryTimeout, DeliveryTimeout)
+	w.settings.OnSlow = func(err error) { w.Notef("Still trying: %v", err) }
+	if !w.Transaction {
+		return w.connect()
+	}
+	w.TransactionalID = cmp.Or(w.TransactionalID, settings.RandomName("produce"))
+	if w.compressor != nil { // A transaction cannot change its client when a large record comes.
+		w.unflushed = map[*kclient.TopicRules]int{}
+	}
+	if err := w.connect(); err != nil {
+		return err
+	}
+	err = w.records.FenceAndBegin(ctx)
+	if err != nil {
+		w.disconnect()
+	}
+	return err
+}
+
+// connect opens w.records. It ends the previous client, which must have no records left.
+func (w *topicWriter) connect() error {
 	opts := []kgo.Opt{
-		kgo.RecordPartitioner(Partitioner{}), kgo.ProducerBatchCompression(codec()),
+		kgo.RecordPartitioner(Partitioner{}),
+		kgo.ProducerBatchCompression(kclient.Codecs[cmp.Or(w.Compression, "none")]()),
 		kgo.MaxBufferedRecords(50_000), kgo.MaxBufferedBytes(2 * kclient.MaxRecordBytes),
 		kgo.ProducerLinger(5 * time.Millisecond), kgo.StopProducerOnDataLossDetected(),
 		// The timeout counts from a record's own time, which may be long ago.
 		kgo.RecordDeliveryTimeout(0),
 		kgo.ProducerBatchMaxBytesFn(w.BatchBytes),
 	}
+	if w.unflushed != nil {
+		opts = append(opts, kgo.ProducerBatchMaxBytes(2*kclient.MaxRecordBytes))
+	}
 	if w.Transaction {
-		w.TransactionalID = cmp.Or(w.TransactionalID, settings.RandomName("produce"))
 		opts = append(opts,
 			kgo.TransactionalID(w.TransactionalID), kgo.TransactionTimeout(w.Timeout))
 	}
-	settings = settings.Fork()
-	settings.RetryTimeout = max(settings.RetryTimeout, DeliveryTimeout)
-	settings.OnSlow = func(err error) { w.Notef("Still trying: %v", err) }
-	w.records, err = settings.OpenRecords(opts...)
-	if err != nil || !w.Transaction {
+	k, err := w.settings.OpenRecords(opts...)
+	if err != nil {
 		return err
 	}
-	err = w.records.FenceAndBegin(ctx)
-	if err != nil {
-		w.records.Shutdown()
+	if w.records != nil {
+		w.disconnect()
 	}
-	return err
+	var watchdog sync.WaitGroup
+	watchdog.Go(func() { k.StopWhenStalled(w.settings.RetryTimeout, &w.acked) })
+	detach := context.AfterFunc(k.Lifetime, func() { w.cancel(context.Cause(k.Lifetime)) })
+	w.records = k
+	w.disconnect = func() {
+		detach()
+		k.Shutdown()
+		watchdog.Wait()
+	}
+	return nil
 }
 
 var errRejected = errors.New("a record has failed")
@@ -215,7 +250,7 @@ func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) 
 	for _, h := range r.Headers {
 		rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: h.Key, Value: w.clone(h.Value)})
 	}
-	if err := rules.Check(rec); err != nil {
+	if err := w.admit(ctx, rules, rec); err != nil {
 		return err
 	}
 	w.sent++

@@ -117,13 +117,15 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 		return shown
 	}
 	c := parts[plans[bundles[0]][0].part].Codec
-	deadline := c.dir.shorten(c.pool.deadline()).Add(-local)
+	left := c.pool.allow()
+	// The local time is bounded, because on a busy machine most of it was spent waiting.
+	left.processor = c.dir.shorten(left.processor) - min(local, maxLocalTime)
 	for _, b := range bundles {
 		var jobs []job
 		for _, p := range plans[b] {
 			jobs = append(jobs, p.job)
 		}
-		c.pool.run(ctx, deadline, b, jobs, func(i int, o outcome, err error) {
+		c.pool.run(ctx, left, b, jobs, func(i int, o outcome, err error) {
 			s, err := plans[b][i].result(o, err)
 			finish(plans[b][i].part, s, err)
 		})

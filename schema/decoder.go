@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
@@ -22,7 +23,14 @@ type request struct {
 	Documents   []document // left out if the decoder has the bundle
 	Jobs        []job
 	MemoryLimit uint64
-	TimeLimit   time.Duration
+	StepLimit   time.Duration // of processor time, for the bundle and for each job
+	TimeLimit   time.Duration // of processor time, for all steps
+}
+
+// An answer is the result of one step.
+type answer[T any] struct {
+	Result T
+	Used   time.Duration // the decoder's processor time since it has started
 }
 
 type reply struct {
@@ -54,11 +62,12 @@ func (s sender) send(value any) error {
 // The exit codes of a decoder at its limits.
 const (
 	exitMemory = 10
-	exitTime   = 11
+	exitStep   = 11
+	exitTime   = 12
 )
 
 // ServeDecoder is the main function of a decoder process; see [Options.DecoderArg]. It returns
-// when in ends. It exits the process if a request takes too much memory.
+// when in ends. It exits the process if a request takes too much memory or processor time.
 func ServeDecoder(in io.Reader, out io.Writer) error {
 	os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux kills it before the broker
 	debug.SetGCPercent(400)                                     // the memory limit bounds the heap
@@ -75,11 +84,12 @@ func ServeDecoder(in io.Reader, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		stop := watch(req, answers)
+		endStep, stop := watch(req, answers)
 		c, r := d.load(req)
-		err = replies.send(r)
+		err = replies.send(answer[reply]{r, endStep()})
 		for i := 0; i < len(req.Jobs) && err == nil; i++ {
-			err = replies.send(c.run(req.Jobs[i]))
+			o := c.run(req.Jobs[i])
+			err = replies.send(answer[outcome]{o, endStep()})
 		}
 		stop()
 		err = cmp.Or(err, answers.flush())
@@ -134,14 +144,16 @@ func (d decoder) load(req request) (c *compiled, r reply) {
 	return c, r
 }
 
-// watch exits the process once it has more memory than the limit. The runtime counts an allocation
-// before its pages are touched, so even a huge one is seen in time. The library enforces the time
-// limit; the limit here ends a decoder that has outlived its broker.
-func watch(req request, answers *lockedWriter) (stop func()) {
+// watch exits the process once it exceeds a limit of the request. The runtime counts an allocation
+// before its pages are touched, so even a huge one is seen in time. endStep begins the next step,
+// and returns the processor time.
+func watch(req request, answers *lockedWriter) (endStep func() time.Duration, stop func()) {
 	debug.SetMemoryLimit(int64(req.MemoryLimit) * 3 / 4) // so that garbage is not what exceeds it
 	const interval = 5 * time.Millisecond
 	done := make(chan struct{})
-	start := time.Now()
+	start := processorTime()
+	var stepStart atomic.Int64
+	stepStart.Store(int64(start))
 	go func() {
 		ticker := time.NewTicker(interval)
 		defer ticker.Stop()
@@ -153,14 +165,22 @@ func watch(req request, answers *lockedWriter) (stop func()) {
 			}
 			answers.flush()
 			total := readBytes("/memory/classes/total:bytes")
-			if total-readBytes("/memory/classes/heap/released:bytes") > req.MemoryLimit {
+			switch now := processorTime(); {
+			case total-readBytes("/memory/classes/heap/released:bytes") > req.MemoryLimit:
 				os.Exit(exitMemory)
-			} else if time.Since(start) > req.TimeLimit {
+			case now-time.Duration(stepStart.Load()) > req.StepLimit:
+				os.Exit(exitStep)
+			case now-start > req.TimeLimit:
 				os.Exit(exitTime)
 			}
 		}
 	}()
-	return func() { close(done) }
+	endStep = func() time.Duration {
+		now := processorTime()
+		stepStart.Store(int64(now))
+		return now
+	}
+	return endStep, func() { close(done) }
 }
 
 func readBytes(metric string) uint64 {

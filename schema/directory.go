@@ -55,18 +55,18 @@ func (d *directory) sources() []*source {
 	return r.snapshot()
 }
 
-// shorten moves deadline up if the caller may already have waited for the current scan.
-func (d *directory) shorten(deadline time.Time) time.Time {
+// shorten reduces a limit on time if the caller may already have waited for the current scan.
+func (d *directory) shorten(limit time.Duration) time.Duration {
 	const spare = 150 * time.Millisecond
 	if d == nil {
-		return deadline
+		return limit
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if r := d.current; r != nil && time.Since(r.deadline) < spare/3 {
-		return r.deadline.Add(spare)
+		return time.Until(r.deadline) + spare
 	}
-	return deadline
+	return limit
 }
 
 func (r *dirScan) snapshot() []*source {
@@ -90,7 +90,8 @@ func (d *directory) refresh() *dirScan {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &dirScan{
-		stamp: stamp, deadline: d.pool.deadline(), cancel: cancel, done: make(chan struct{}),
+		stamp: stamp, deadline: time.Now().Add(d.pool.allow().processor),
+		cancel: cancel, done: make(chan struct{}),
 	}
 	for _, name := range names {
 		r.files = append(r.files, &source{File: File{Name: name, Problem: unread}})
@@ -121,7 +122,7 @@ func (d *directory) read(ctx context.Context, r *dirScan, names []string) {
 	}
 	// Callers stop waiting for the scan at its deadline, so it may block until a decoder is free.
 	load := func(s source, needed []document) *source {
-		return d.pool.load(ctx, time.Now().Add(idleTimeout), s, needed)
+		return d.pool.load(ctx, &allowance{idleTimeout, time.Now().Add(idleTimeout)}, s, needed)
 	}
 	var all []*source
 	for i := 0; i < len(names) && ctx.Err() == nil; i++ {

@@ -9,8 +9,9 @@
 //
 //   - No record, schema or upload selects an address or a path. Only the registry's URL is fetched,
 //     without redirects, and imports resolve only to files that the library has listed.
-//   - Schemas are parsed and applied only in decoder processes, which have limits on time and
-//     memory (pool.go, decoder.go). The library holds a schema as bytes, with a bounded summary.
+//   - Schemas are parsed and applied only in decoder processes, which have limits on processor
+//     time and memory (pool.go, decoder.go). The library holds a schema as bytes, with a bounded
+//     summary.
 //   - Encoding the shown text gives the same bytes, if they are as Java writes them. So Avro and
 //     Protobuf's wire format are converted here: libraries lose the branch of a union and the
 //     order of a map. Parsing and linking a .proto file is left to libraries.

@@ -89,7 +89,7 @@ func (c *Codec) encodeWith(ctx context.Context, b *bundle, j job) (data []byte, 
 	if b.documents[0].Kind == jsonKind {
 		return j.Data, checkJSON(j.Data)
 	}
-	c.pool.run(ctx, c.pool.deadline(), b, []job{j}, func(_ int, o outcome, failed error) {
+	c.pool.run(ctx, c.pool.allow(), b, []job{j}, func(_ int, o outcome, failed error) {
 		data = o.Data
 		err = failed
 		if o.Problem != "" {

@@ -6,7 +6,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 )
 
 // File describes a schema file.
@@ -28,9 +27,9 @@ type source struct {
 }
 
 // load compiles s with the documents that it needs, and returns the result.
-func (p *pool) load(ctx context.Context, deadline time.Time, s source, needed []document) *source {
+func (p *pool) load(ctx context.Context, left *allowance, s source, needed []document) *source {
 	s.bundle = newBundle(slices.Concat([]document{s.document}, needed)...)
-	sum, err := p.summarize(ctx, deadline, s.bundle)
+	sum, err := p.summarize(ctx, left, s.bundle)
 	s.retry = err != nil
 	if s.retry {
 		sum.Problem = problem(err)

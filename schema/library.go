@@ -121,8 +121,8 @@ func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 			maxNameBytes)
 	}
 	ctx := context.Background()
-	deadline := l.pool.deadline()
-	s := l.pool.load(ctx, deadline, source{
+	left := l.pool.allow()
+	s := l.pool.load(ctx, left, source{
 		File: File{Name: name, Uploaded: true}, owner: owner,
 		document: newDocument(name, "", slices.Clone(data)),
 	}, nil)
@@ -135,7 +135,7 @@ func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 			return s.replaces(other) || other.bundle == nil || other.retry
 		})
 		if needed := newCatalog(others).needed(s); len(needed) > 0 {
-			s = l.pool.load(ctx, deadline, *s, needed)
+			s = l.pool.load(ctx, left, *s, needed)
 		}
 	}
 	if s.Problem != "" {

@@ -25,9 +25,13 @@ const (
 	minMemory = 64 << 20
 	maxMemory = 256 << 20
 
-	stepLimit   = 1500 * time.Millisecond // for one schema, key or value
-	pageLimit   = 1800 * time.Millisecond // for all that one caller waits for
-	idleTimeout = time.Minute             // ends a decoder
+	// These limits count a decoder's processor time, so a busy machine takes the same schemas as an
+	// idle machine.
+	stepLimit = 1500 * time.Millisecond // for one schema, key or value
+	pageLimit = 1800 * time.Millisecond // for all that one caller waits for
+
+	waitLimit   = 20 * time.Second // ends the wait for a decoder that gets no processor
+	idleTimeout = time.Minute      // ends a decoder
 )
 
 var errBusy = errors.New("there was no time left to decode this; try again")
@@ -39,6 +43,7 @@ type pool struct {
 	memory func() uint64
 	step   time.Duration
 	page   time.Duration
+	wait   time.Duration
 	ended  *prometheus.CounterVec
 	slots  chan struct{} // has an element for each decoder in use; callers wait when it is full
 
@@ -49,7 +54,8 @@ type pool struct {
 
 func newPool(arg string) *pool {
 	return &pool{
-		arg: arg, step: stepLimit, page: pageLimit, slots: make(chan struct{}, maxDecoders),
+		arg: arg, step: stepLimit, page: pageLimit, wait: waitLimit,
+		slots: make(chan struct{}, maxDecoders),
 		memory: sync.OnceValue(func() uint64 {
 			return uint64(min(max(cgroup.MemoryLimit(os.DirFS("/"))/8, minMemory), maxMemory))
 		}),
@@ -60,33 +66,39 @@ func newPool(arg string) *pool {
 	}
 }
 
-// deadline returns the end of the time for a caller that starts now.
-func (p *pool) deadline() time.Time {
+// An allowance is the time that one caller has left. It is owned by one goroutine.
+type allowance struct {
+	processor time.Duration
+	deadline  time.Time
+}
+
+// allow returns the allowance of a caller that starts now.
+func (p *pool) allow() *allowance {
 	if p == nil {
-		return time.Now().Add(pageLimit)
+		return &allowance{pageLimit, time.Now().Add(waitLimit)}
 	}
-	return time.Now().Add(p.page)
+	return &allowance{p.page, time.Now().Add(p.wait)}
 }
 
 // summarize compiles a bundle.
-func (p *pool) summarize(ctx context.Context, deadline time.Time, b *bundle) (summary, error) {
+func (p *pool) summarize(ctx context.Context, left *allowance, b *bundle) (summary, error) {
 	if p == nil {
 		return b.local().summary, nil
 	}
-	s, _, err := p.attempt(ctx, deadline, b, nil)
+	s, _, err := p.attempt(ctx, left, b, nil)
 	return s, err
 }
 
 // run calls done for each job in turn. Its error reports an invalid schema or an exceeded limit.
 func (p *pool) run(
-	ctx context.Context, deadline time.Time, b *bundle, jobs []job, done func(int, outcome, error),
+	ctx context.Context, left *allowance, b *bundle, jobs []job, done func(int, outcome, error),
 ) {
 	for next := 0; next < len(jobs); {
 		var s summary
 		var outcomes []outcome
 		var err error
 		if p != nil {
-			s, outcomes, err = p.attempt(ctx, deadline, b, jobs[next:])
+			s, outcomes, err = p.attempt(ctx, left, b, jobs[next:])
 		} else {
 			s = b.local().summary
 			outcomes = []outcome{b.local().run(jobs[next])}
@@ -108,14 +120,14 @@ func (p *pool) run(
 
 // attempt returns the outcomes up to the first job that fails with an error.
 func (p *pool) attempt(
-	ctx context.Context, deadline time.Time, b *bundle, jobs []job,
+	ctx context.Context, left *allowance, b *bundle, jobs []job,
 ) (summary, []outcome, error) {
 	if err := b.exceeded.Load(); err != nil && time.Since(err.at) < idleTimeout {
 		return summary{}, nil, err
 	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := context.WithDeadline(ctx, left.deadline)
 	defer cancel()
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || left.processor <= 0 {
 		return summary{}, nil, errBusy
 	}
 	select {
@@ -124,12 +136,12 @@ func (p *pool) attempt(
 	case <-ctx.Done():
 		return summary{}, nil, errBusy
 	}
-	c, err := p.send(deadline, b, jobs)
+	c, err := p.send(left, b, jobs)
 	if err != nil {
 		return summary{}, nil, err
 	}
-	var r reply
-	if err := p.receive(c, deadline, &r); err != nil {
+	r, err := receive[reply](p, c, left)
+	if err != nil {
 		if limit, ok := errors.AsType[*limitError](err); ok {
 			b.exceeded.Store(limit)
 		}
@@ -141,7 +153,8 @@ func (p *pool) attempt(
 	c.bundles[b.digest] = true
 	outcomes := make([]outcome, len(jobs))
 	for i := range jobs {
-		if err := p.receive(c, deadline, &outcomes[i]); err != nil {
+		outcomes[i], err = receive[outcome](p, c, left)
+		if err != nil {
 			return r.Summary, outcomes[:i], err
 		}
 	}
@@ -150,7 +163,7 @@ func (p *pool) attempt(
 }
 
 // send passes the jobs to an idle decoder, or else to a new one.
-func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error) {
+func (p *pool) send(left *allowance, b *bundle, jobs []job) (*process, error) {
 	for {
 		c := p.take(nil)
 		err := error(nil)
@@ -160,11 +173,14 @@ func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error)
 				return nil, fmt.Errorf("cannot start the decoder process: %w", err)
 			}
 		}
-		req := request{Bundle: b.digest, Jobs: jobs, MemoryLimit: p.memory(), TimeLimit: 2 * p.page}
+		req := request{
+			Bundle: b.digest, Jobs: jobs, MemoryLimit: p.memory(),
+			StepLimit: p.step, TimeLimit: left.processor,
+		}
 		if !c.bundles[b.digest] || jobs == nil {
 			req.Documents = b.documents
 		}
-		c.in.SetWriteDeadline(deadline)
+		c.in.SetWriteDeadline(left.deadline)
 		err = c.requests.send(req)
 		if !errors.Is(err, syscall.EPIPE) || len(c.bundles) == 0 {
 			return c, nil // receive reports a failure
@@ -173,28 +189,38 @@ func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error)
 	}
 }
 
-// receive reads the result of the next step. After an error the decoder has ended.
-func (p *pool) receive(c *process, deadline time.Time, result any) error {
-	wait := min(p.step, time.Until(deadline))
-	until := time.Now().Add(wait)
-	c.out.SetReadDeadline(until)
-	err := c.replies.Decode(result)
-	if err == nil {
-		return nil
+// receive reads the result of the next step, and deducts its time. After an error the decoder has
+// ended.
+func receive[T any](p *pool, c *process, left *allowance) (T, error) {
+	var a answer[T]
+	c.out.SetReadDeadline(left.deadline)
+	if err := c.replies.Decode(&a); err != nil {
+		return a.Result, p.explainEnd(c, left)
 	}
+	c.charge(left, a.Used)
+	return a.Result, nil
+}
+
+// explainEnd ends a decoder that has not answered, and returns the reason.
+func (p *pool) explainEnd(c *process, left *allowance) error {
 	limit := &limitError{at: time.Now()}
-	switch state := c.end(); {
-	case state.ExitCode() == exitMemory:
+	state := c.end()
+	if state != nil {
+		c.charge(left, state.UserTime()+state.SystemTime())
+	}
+	switch code := state.ExitCode(); {
+	case code == exitMemory:
 		limit.reason = "memory"
 		limit.text = fmt.Sprintf("decoding needs more than %d MiB of memory", p.memory()>>20)
-	case limit.at.Before(until): // the codec hides the cause
+	case code == exitStep:
+		limit.reason = "time"
+		limit.text = fmt.Sprintf("decoding takes more than %v of processor time", p.step)
+	case code == exitTime, !limit.at.Before(left.deadline): // The schema may not be at fault.
+		left.processor = 0
+		return errBusy
+	default: // The codec hides the cause.
 		limit.reason = "crash"
 		limit.text = fmt.Sprintf("the decoder failed (%v); it may have lacked memory", state)
-	case wait < p.step:
-		return errBusy
-	default:
-		limit.reason = "time"
-		limit.text = fmt.Sprintf("decoding takes more than %v", p.step)
 	}
 	p.ended.WithLabelValues(limit.reason).Inc()
 	return limit
@@ -253,6 +279,13 @@ type process struct {
 	replies  *codec.Decoder
 	bundles  map[digest]bool // the bundles that the decoder has
 	timer    *time.Timer     // runs while it is idle
+	used     time.Duration   // the processor time that callers were charged for
+}
+
+// charge deducts what the decoder has used since the last call, given its total processor time.
+func (c *process) charge(left *allowance, total time.Duration) {
+	left.processor -= max(total-c.used, 0)
+	c.used = total
 }
 
 func start(arg string) (_ *process, err error) {

@@ -40,6 +40,7 @@ func isolated(t testing.TB, o Options) *Library {
 	l := must(NewLibrary(o))
 	l.pool.step = time.Minute
 	l.pool.page = 2 * time.Minute
+	l.pool.wait = 2 * time.Minute
 	l.pool.memory = func() uint64 { return minMemory }
 	t.Cleanup(l.Close)
 	return l
@@ -93,11 +94,11 @@ func TestSchemaPastTheMemoryLimitHarmsNoOther(t *testing.T) {
 
 func TestDecoderThatHangsOrCrashesGivesAReason(t *testing.T) {
 	for mode, want := range map[string]string{
-		"hanging-decoder": "takes more than 10ms", "crashing-decoder": "failed (exit status 2)",
+		"hanging-decoder": errBusy.Error(), "crashing-decoder": "failed (exit status 2)",
 	} {
 		l := isolated(t, Options{DecoderArg: mode})
 		if mode == "hanging-decoder" {
-			l.pool.step = 10 * time.Millisecond
+			l.pool.wait = 10 * time.Millisecond
 		}
 		if _, err := l.Upload("", "s", []byte(`"int"`)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", mode, err)
@@ -105,9 +106,44 @@ func TestDecoderThatHangsOrCrashesGivesAReason(t *testing.T) {
 	}
 }
 
+// protoOf returns an ordinary schema with so many messages.
+func protoOf(messages int) []byte {
+	text := []byte(`syntax = "proto3";`)
+	for i := range messages {
+		text = fmt.Appendf(text, "\nmessage M%d { string id = 1; int64 amount = 2; "+
+			"repeated string tags = 3; M%d other = 4; }", i, i/2)
+	}
+	return text
+}
+
+func TestSchemaPastTheProcessorTimeIsRefused(t *testing.T) {
+	l := isolated(t, Options{})
+	l.pool.memory = func() uint64 { return 1 << 30 }
+	l.pool.step = time.Millisecond
+	const want = "decoding takes more than 1ms of processor time"
+	if _, err := l.Upload("", "s.proto", protoOf(5000)); fmt.Sprint(err) != want {
+		t.Errorf("one step: %v", err)
+	}
+	l.pool.step = time.Minute
+	l.pool.page = time.Millisecond
+	if _, err := l.Upload("", "s.proto", protoOf(5000)); fmt.Sprint(err) != errBusy.Error() {
+		t.Errorf("all steps: %v", err)
+	}
+}
+
+func TestStepsUseUpTheAllowance(t *testing.T) {
+	l := isolated(t, Options{})
+	left := l.pool.allow()
+	b := newBundle(newDocument("s.proto", "", protoOf(500)))
+	_, err := l.pool.summarize(t.Context(), left, b)
+	if used := l.pool.page - left.processor; err != nil || used < time.Millisecond {
+		t.Errorf("%v used, %v", used, err)
+	}
+}
+
 func TestPartsOfAPageShareOneTimeLimit(t *testing.T) {
 	l := isolated(t, Options{DecoderArg: "hanging-decoder"})
-	l.pool.page = 10 * time.Millisecond
+	l.pool.wait = 10 * time.Millisecond
 	data := bytes.Repeat([]byte{8, 1}, maxLocalBytes)
 	part := Part{Codec: must(l.Codec("", Protobuf)), Data: data, Limit: 5}
 	for _, s := range ShowAll(t.Context(), []Part{part, part, part}) {

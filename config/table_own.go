@@ -53,6 +53,8 @@ var ownTable = []Def{
 	{Name: "sasl.oauthbearer.allow.unsecured", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Accept unsigned OAUTHBEARER tokens, with which anyone can claim any name."},
 	{Name: "sasl.oauthbearer.required.scope", Type: List, check: listOf(), ReadOnly: true,
 		Own: true, Use: Used, Doc: "Scopes that an OAUTHBEARER token must all have."},
+	{Name: "saved.replication.throttled.rates", Type: String, Scope: PerBroker, Own: true,
+		Use: Used, Doc: "The rates that replicas --throttle will put back; only that command sets it."},
 	{Name: "slow.request.ms", Type: Int, Default: "500", check: atLeast(0), ReadOnly: true, Own: true, Use: Used, Doc: "Duration at which a request is counted and traced as slow, excluding the wait of a long poll or a rebalance."},
 	{Name: "ssl.keystore.key.location", Type: String, Scope: PerBroker, Own: true, Use: Used,
 		Doc: "PEM file with the private key, if ssl.keystore.location has only the certificates."},

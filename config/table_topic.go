@@ -54,6 +54,8 @@ var topicTable = []Def{
 	{Name: "balancer.exclude", Type: Boolean, Default: "false", Own: true, Use: Used, Doc: "Exclude this topic from balancing; the balancer still rebuilds and drains its replicas."},
 	{Name: "balancer.min.replication.factor", Type: Int, NullDefault: true, check: between(1, 100),
 		Own: true, Use: Used, Doc: "Overrides the broker setting of this name."},
+	{Name: "saved.replication.throttled.replicas", Type: String, Own: true, Use: Used,
+		Doc: "The lists that replicas --throttle will put back; only that command sets it."},
 	{Name: "disk.budget.exempt", Type: Boolean, Default: "false", Own: true, Use: Used,
 		Doc: "Keep log.disk.budget from deleting records of this topic."},
 }

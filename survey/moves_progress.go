@@ -94,7 +94,8 @@ var remedies = map[string]string{
 	waitNoProgress:  `See its log, and check its links to the leaders with "oncelog doctor".`,
 }
 
-const throttleRemedy = `To raise it, run "oncelog replicas --all --throttle RATE".`
+const throttleRemedy = `To raise it, run "oncelog replicas --all --throttle RATE". ` +
+	`"--throttle off" removes it.`
 
 // Waits groups the reassignments that are held back by their reasons.
 func (m Moves) Waits() (waits []Wait) {
@@ -117,6 +118,9 @@ type reassignmentSample struct {
 	rows  map[TopicPartition]kmsg.MetadataResponseTopicPartition
 	nodes map[int32]*movingNode // the nodes that have answered
 	lists settings              // of throttled replicas, by topic
+	// paced means that the nodes' rates apply to every added replica, in place of the adaptive
+	// throttle. It is looked up only if a node has a rate.
+	paced bool
 }
 
 type movingNode struct {
@@ -211,7 +215,22 @@ func sampleReassignments(
 			rates := nodeSettings(ctx, c, id, nil, leaderRate, followerRate)
 			return &movingNode{dirs, rates, overBudget(ctx, c, id)}, nil
 		})
+	for _, n := range s.nodes {
+		if limitOf(n.rates[leaderRate]) != unthrottled ||
+			limitOf(n.rates[followerRate]) != unthrottled {
+			s.paced = isPaced(ctx, c)
+			break
+		}
+	}
 	return s, err
+}
+
+// isPaced reports whether the cluster is managed or drains a node.
+func isPaced(ctx context.Context, c Cluster) bool {
+	m, _ := Report[report.Management](ctx, c, AnyNode, report.KindManagement, "")
+	return m.Managed || slices.ContainsFunc(m.Nodes, func(n report.ManagedNode) bool {
+		return n.State == report.NodeDraining || n.State == report.NodeRemoving
+	})
 }
 
 func overBudget(ctx context.Context, c Cluster, node int32) bool {
@@ -381,14 +400,25 @@ func (j waitJudge) why(p TopicPartition, id int32) (waits, reason string) {
 	}
 	send := throttleOf(from.rates[leaderRate], j.lists[p.Topic][leaderList], p, leader)
 	receive := throttleOf(to.rates[followerRate], j.lists[p.Topic][followerList], p, id)
+	origin := "" // It names a rate that applies although no list has the replica.
+	if j.paced && slices.Contains(j.moves[p].Adding, id) {
+		listed := min(send, receive)
+		send = limitOf(from.rates[leaderRate])
+		receive = limitOf(to.rates[followerRate])
+		if receive < listed && receive <= send {
+			origin = fmt.Sprintf(" (%s of node %d)", followerRate, id)
+		} else if send < listed {
+			origin = fmt.Sprintf(" (%s of node %d)", leaderRate, leader)
+		}
+	}
 	switch limit := min(send, receive); {
 	case limit == 0:
-		return waitPaused, "paused by a throttle of 0"
+		return waitPaused, "paused by a throttle of 0" + origin
 	case j.perSecond(j.out[leader].written) >= send, j.perSecond(j.in[id].written) >= receive:
 		return waitBelowInflow,
-			"producers write faster than the throttle of " + prose.Bytes(limit) + "/s"
+			"producers write faster than the throttle of " + prose.Bytes(limit) + "/s" + origin
 	case limit != unthrottled:
-		return waitThrottled, "throttled to " + prose.Bytes(limit) + "/s"
+		return waitThrottled, "throttled to " + prose.Bytes(limit) + "/s" + origin
 	case j.window >= stallWindow && j.in[id].idle():
 		return waitNoProgress, fmt.Sprintf("node %d copies nothing", id)
 	}

@@ -116,14 +116,22 @@ func writeSettings(
 func writeRates(
 	ctx context.Context, c Cluster, nodes []int32, values map[string]string,
 ) (away []Silence, err error) {
-	work := map[int32]string{}
+	work := map[int32]map[string]string{}
 	for _, id := range nodes {
-		work[id] = fmt.Sprint(id)
+		work[id] = values
 	}
-	_, away = Each(ctx, work, func(ctx context.Context, id int32, name string) (any, error) {
-		return nil, writeSettings(ctx, At(c, id), kmsg.ConfigResourceTypeBroker,
-			settings{name: values})
-	})
+	return writeEachNode(ctx, c, work)
+}
+
+// writeEachNode is like writeRates, with different values for each node.
+func writeEachNode(
+	ctx context.Context, c Cluster, work map[int32]map[string]string,
+) (away []Silence, err error) {
+	_, away = Each(ctx, work,
+		func(ctx context.Context, id int32, values map[string]string) (any, error) {
+			return nil, writeSettings(ctx, At(c, id), kmsg.ConfigResourceTypeBroker,
+				settings{fmt.Sprint(id): values})
+		})
 	for _, s := range away {
 		if errors.As(s.Err, new(codeError)) {
 			return nil, s.Err
@@ -138,9 +146,18 @@ func writeRates(
 func ThrottleMoves(
 	ctx context.Context, c Cluster, moves map[TopicPartition]Reassignment, bytesPerSecond int64,
 ) ([]Silence, error) {
+	lists, nodes := listsFor(moves)
+	if err := writeSettings(ctx, At(c, AnyNode), kmsg.ConfigResourceTypeTopic, lists); err != nil {
+		return nil, err
+	}
+	rate := fmt.Sprint(bytesPerSecond)
+	return writeRates(ctx, c, nodes, map[string]string{leaderRate: rate, followerRate: rate})
+}
+
+// listsFor returns the lists of throttled replicas for reassignments, and the nodes in them.
+func listsFor(moves map[TopicPartition]Reassignment) (lists settings, nodes []int32) {
 	senders := map[string][]string{}
 	receivers := map[string][]string{}
-	var nodes []int32
 	for _, p := range sortedPartitions(moves) {
 		for _, id := range moves[p].Replicas {
 			list := senders
@@ -151,18 +168,14 @@ func ThrottleMoves(
 			nodes = append(nodes, id)
 		}
 	}
-	lists := settings{}
+	lists = settings{}
 	for topic := range senders {
 		lists[topic] = map[string]string{
 			leaderList:   strings.Join(slices.Sorted(slices.Values(senders[topic])), ","),
 			followerList: strings.Join(slices.Sorted(slices.Values(receivers[topic])), ","),
 		}
 	}
-	if err := writeSettings(ctx, At(c, AnyNode), kmsg.ConfigResourceTypeTopic, lists); err != nil {
-		return nil, err
-	}
-	rate := fmt.Sprint(bytesPerSecond)
-	return writeRates(ctx, c, nodes, map[string]string{leaderRate: rate, followerRate: rate})
+	return lists, nodes
 }
 
 // ThrottleLogDirs is like [ThrottleMoves] for the moves between the directories of each node.
@@ -198,19 +211,11 @@ func (t Throttles) Remove(ctx context.Context, c Cluster) ([]Silence, error) {
 
 // FindThrottles returns the throttles that none of the reassignments uses. A list of "*" and a rate
 // for all nodes count as permanent settings, and so do the nodes' rates while there is such a list.
-// A rate has no effect without a list, so it returns nodes only together with topics.
+// It returns nodes only together with topics; see [RemoveUnlistedRates] for rates without a list.
 func FindThrottles(
 	ctx context.Context, c Cluster, moves map[TopicPartition]Reassignment,
 ) (t Throttles, err error) {
-	topics, err := ListTopics(ctx, c)
-	if err != nil {
-		return t, err
-	}
-	var names []string
-	for _, topic := range topics {
-		names = append(names, topic.Name)
-	}
-	lists, err := topicSettings(ctx, c, names, leaderList, followerList)
+	lists, err := allLists(ctx, c)
 	if err != nil {
 		return t, err
 	}
@@ -223,10 +228,10 @@ func FindThrottles(
 			busyNodes[id] = true
 		}
 	}
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(lists)) {
 		if list := lists[name]; list[leaderList] == "*" || list[followerList] == "*" {
 			permanent = true
-		} else if list != nil && !busyTopics[name] {
+		} else if list[leaderList]+list[followerList] != "" && !busyTopics[name] {
 			t.Topics = append(t.Topics, name)
 		}
 	}
@@ -246,8 +251,16 @@ func FindThrottles(
 func throttleOf(rate, list string, p TopicPartition, node int32) int64 {
 	entry := fmt.Sprintf(",%d:%d,", p.Partition, node)
 	list = strings.ReplaceAll(list, " ", "")
+	if list != "*" && !strings.Contains(","+list+",", entry) {
+		return unthrottled
+	}
+	return limitOf(rate)
+}
+
+// limitOf returns the value of a rate's setting, or unthrottled.
+func limitOf(rate string) int64 {
 	limit, err := strconv.ParseInt(rate, 10, 64)
-	if err != nil || list != "*" && !strings.Contains(","+list+",", entry) {
+	if err != nil {
 		return unthrottled
 	}
 	return limit

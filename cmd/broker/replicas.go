@@ -29,8 +29,9 @@ preferred leaders are spread over racks and nodes. Fenced and cordoned nodes get
 no new replicas. --rebalance plans as the balancer does.
 
 Without N, --nodes or --rebalance, it follows the reassignments in progress.
-Interrupting the command leaves them running. A throttle is removed by the run
-that sees them end. The exit code is 1 if a partition was not moved as planned.
+Interrupting the command leaves them running. The run that sees them end removes
+the throttle, and puts back the settings that it had replaced. The exit code is
+1 if a partition was not moved as planned.
 
 Examples:
     oncelog replicas orders 3 --throttle 50MB
@@ -48,8 +49,9 @@ const throttleOff = -1
 // A replicasRun is one run of the command "replicas".
 type replicasRun struct {
 	*process
-	target  target
-	cluster survey.Cluster
+	target    target
+	cluster   survey.Cluster
+	temporary survey.TemporaryThrottle
 
 	options                        survey.PlanOptions
 	throttle                       int64 // bytes a second, or throttleOff; 0 changes nothing
@@ -169,6 +171,9 @@ func (r *replicasRun) run(ctx context.Context, admin tools.Admin) (err error) {
 	if !r.dryRun {
 		err = r.change(ctx)
 	}
+	if err != nil && r.throttle > 0 {
+		r.abandonThrottle(ctx)
+	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted, but the reassignments go on: follow them with %s, or "+
 			"add --cancel",
@@ -259,12 +264,7 @@ func (r *replicasRun) change(ctx context.Context) error {
 		targets[c.TopicPartition] = c.To
 		moves[c.TopicPartition] = survey.NewReassignment(c.TopicPartition, c.From, c.To)
 	}
-	if r.throttle == throttleOff {
-		err = r.unthrottle(ctx, others)
-	} else if r.throttle > 0 {
-		err = r.warnOfAway(survey.ThrottleMoves(ctx, r.cluster, moves, r.throttle))
-	}
-	if err != nil {
+	if err := r.applyThrottle(ctx, moves, others); err != nil {
 		return err
 	}
 	refused, err := survey.Reassign(ctx, r.cluster, targets, survey.ReassignOptions{})
@@ -285,32 +285,7 @@ func (r *replicasRun) change(ctx context.Context) error {
 	} else if err := r.follow(ctx, moves); err != nil || r.result.Moves != nil {
 		return err
 	}
-	moves, err = survey.ListMoves(ctx, r.cluster)
-	if err != nil {
-		return err
-	}
-	return r.unthrottle(ctx, moves)
-}
-
-// unthrottle removes the throttles of the chosen topics, except what the given reassignments need.
-func (r *replicasRun) unthrottle(ctx context.Context, keep reassignments) error {
-	t, err := survey.FindThrottles(ctx, r.cluster, keep)
-	t.Topics = slices.DeleteFunc(t.Topics, func(topic string) bool { return !r.selects(topic) })
-	if err != nil || len(t.Topics) == 0 {
-		return err
-	}
-	if err := r.warnOfAway(t.Remove(ctx, r.cluster)); err != nil {
-		return fmt.Errorf("removing the throttle: %w", err)
-	}
-	printLine(r.out, "Removed the throttle.")
-	return nil
-}
-
-func (r *replicasRun) warnOfAway(away []survey.Silence, err error) error {
-	for _, s := range away {
-		r.notef("The throttle of node %d is unchanged: %s.", s.Node, s.Reason)
-	}
-	return err
+	return r.endThrottle(ctx)
 }
 
 // printFailures prints the first few. The JSON has all.

@@ -1,10 +1,15 @@
 package main
 
 import (
+	"bytes"
+	"fmt"
 	"os"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
@@ -66,6 +71,128 @@ func TestReplicasCommand(t *testing.T) {
 		{"replicas --all --rebalance --dry-run", 0, "because of balancer.exclude: pinned."},
 		{"replicas pinned --rebalance --dry-run", 0, "pinned-"},
 	})
+}
+
+const (
+	bothRates = "leader.replication.throttled.rate=%d,follower.replication.throttled.rate=%[1]d"
+	bothLists = "leader.replication.throttled.replicas=* " +
+		"follower.replication.throttled.replicas=*"
+)
+
+// setRates gives a node its own rates.
+func (u terminalUser) setRates(node, rate int) {
+	u.Helper()
+	line := fmt.Sprintf("kafka-configs --alter --broker %d --add-config ", node)
+	runSteps(u.T, u.env(), []step{{line + fmt.Sprintf(bothRates, rate), 0, "Completed"}})
+}
+
+func (u terminalUser) env() []string { return []string{"ONCELOG_BOOTSTRAP_SERVER=" + u.Addrs[0]} }
+
+// throttles returns the settings of all topics and nodes that have to do with a throttle.
+func (u terminalUser) throttles() string {
+	var out bytes.Buffer
+	for _, kind := range []string{"topics", "brokers"} {
+		p := &process{env: u.env(), stdout: &out, stderr: &out}
+		if p.run([]string{"kafka-configs", "--describe", "--entity-type", kind}) != 0 {
+			u.Fatal(&out)
+		}
+	}
+	setting := regexp.MustCompile(`(?m)^ +\S*throttled\S*`)
+	return strings.Join(setting.FindAllString(out.String(), -1), "\n")
+}
+
+func (u terminalUser) awaitThrottles(when, want string) {
+	u.Helper()
+	testenv.Eventually(u.T, 10*time.Second, func() error {
+		if got := u.throttles(); got != want {
+			return fmt.Errorf("%s, the settings are\n%s\nwant\n%s", when, got, want)
+		}
+		return nil
+	})
+}
+
+// newSlowTopic creates a topic on node 1 that takes long to copy at 1 kB a second.
+func (u terminalUser) newSlowTopic(name string) {
+	u.Helper()
+	u.run("", "topic create "+name+" -p 1 -r 1", 0, "")
+	u.run("", "replicas "+name+" --nodes 1", 0, "")
+	u.run(strings.Repeat(strings.Repeat("x", 99_999)+"\n", 60), "produce "+name, 0, "")
+}
+
+func TestAThrottlePutsBackWhatItHasChanged(t *testing.T) {
+	u := terminalUser{t, surveytest.StartThree(t)}
+	u.run("", "topic create audit -r 1 "+bothLists, 0, "")
+	u.newSlowTopic("orders")
+	u.run("", "topic set orders leader.replication.throttled.replicas=0:1", 0, "")
+	u.newSlowTopic("other")
+	u.setRates(1, 20_000_000)
+	u.setRates(2, 30_000_000)
+	var before string
+	testenv.Eventually(t, 10*time.Second, func() error {
+		before = u.throttles()
+		if n := strings.Count(before, "="); n != 7 {
+			return fmt.Errorf("%d settings: %s", n, before)
+		}
+		return nil
+	})
+	const (
+		putBack = "put back the earlier settings"
+		slowly  = " 3 --throttle 1kB --no-wait"
+	)
+	for _, steps := range [][]step{
+		{{"replicas audit 3 --throttle 1MB", 0, putBack}},
+		{{"replicas orders 1 --throttle 1MB", 0, "No partition needs"}},
+		{
+			{"replicas orders" + slowly, 0, "Throttled to 1000 B/s"},
+			{"replicas orders --cancel", 0, putBack},
+		},
+		{
+			{"replicas orders" + slowly, 0, "Moving"}, {"replicas other" + slowly, 0, "Moving"},
+			{"replicas orders --cancel", 0, putBack},
+			{"replicas other --no-wait", 0, "Throttled to 1000 B/s"},
+			{"topic delete other --yes", 0, "Deleted"}, {"replicas --all", 0, putBack},
+		},
+		{{"replicas orders" + slowly, 0, "Moving"}, {"replicas orders --throttle 1GB", 0, putBack}},
+	} {
+		runSteps(t, u.env(), steps)
+		u.awaitThrottles(fmt.Sprint("after ", steps), before)
+	}
+
+	// The run that has set the throttle sees the end, after another run has changed the rate.
+	u.newSlowTopic("raised")
+	first := u.start(nil, "replicas raised 3 --throttle 1kB")
+	u.await(&first.stderr, "Throttled to 1000 B/s")
+	u.run("", "replicas raised --throttle 2kB --no-wait", 0, "")
+	_, err := survey.Reassign(t.Context(), u.Cluster,
+		map[survey.TopicPartition][]int32{{Topic: "raised"}: nil}, survey.ReassignOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	u.wait(first, 1, "did not change as requested")
+	u.awaitThrottles("after two runs", before)
+
+	u.newSlowTopic("late")
+	runSteps(t, u.env(), []step{{"replicas late" + slowly, 0, "Moving"}})
+	u.setRates(2, 40_000_000)
+	runSteps(t, u.env(), []step{
+		{"kafka-configs --describe --broker 2", 0, "rate=40000000"},
+		{"replicas late --cancel", 0, putBack},
+	})
+	u.awaitThrottles("after a change by hand", strings.ReplaceAll(before, "=3", "=4"))
+}
+
+func TestARateWithoutAListIsNamedAndRemoved(t *testing.T) {
+	u := terminalUser{t, surveytest.StartThree(t)}
+	u.newSlowTopic("orders")
+	u.setRates(2, 1000)
+	runSteps(t, u.env(), []step{
+		{"cluster balance on", 0, ""},
+		{"replicas orders 3 --no-wait", 0, "Moving"},
+		{"cluster", 0, "Throttled to 1000 B/s (follower.replication.throttled.rate of node 2)"},
+		{"replicas orders --throttle off", 0, "Removed the rates of the nodes 2."},
+		{"replicas orders --throttle off", 0, "Found no throttle"},
+	})
+	u.awaitThrottles("after off", "")
 }
 
 func TestOnlyALastingStallGetsAdvice(t *testing.T) {

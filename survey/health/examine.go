@@ -185,7 +185,9 @@ func isDegraded(p partitionState) bool { return p.LeaderID < 0 || len(p.ISR) < l
 // readConfigs leaves out the topics whose configs the user may not read.
 func (s *responses) readConfigs(ctx context.Context, c kmsg.Requestor, brokers int) error {
 	const minISR = "min.insync.replicas"
+	const saved = "saved.replication.throttled.replicas" // "replicas --throttle" has set it
 	keys := []string{
+		saved,
 		minISR, "leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
 	}
 	s.minISR = map[string]int{}
@@ -213,6 +215,8 @@ func (s *responses) readConfigs(ctx context.Context, c kmsg.Requestor, brokers i
 				value := orEmpty(entry.Value)
 				if entry.Name == minISR {
 					s.minISR[r.ResourceName], _ = strconv.Atoi(value)
+				} else if entry.Name == saved && value != "" {
+					s.throttled[r.ResourceName] = true
 				} else if value != "" {
 					lists = append(lists, value)
 				}

@@ -158,6 +158,10 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 	if err == nil && f.out != "" {
 		err = l.PrepareDir(f.out)
 	}
+	var unlisted error
+	if err == nil && !f.remote() { // This must come before the admin's password changes.
+		l, unlisted = f.node.WithBrokers(context.Background(), l)
+	}
 	switch {
 	case err != nil:
 	case user == setup.Admin && p.command == "user passwd" && !f.remote():
@@ -177,6 +181,10 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 		defer fmt.Fprintf(p.stderr, "\nNote: %v.\n", err)
 	} else if err != nil {
 		return err
+	}
+	if unlisted != nil {
+		p.notef("The settings name only this node, so add others to bootstrap.servers: %v",
+			unlisted)
 	}
 	return f.deliver(p, l)
 }

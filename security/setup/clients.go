@@ -25,12 +25,12 @@ var Formats = []string{"java", "librdkafka", "kcat", "franz-go"}
 type Login struct {
 	User, Password string
 
-	address string
+	address string // the bootstrap servers, with commas
 	caFile  string // "" for a public authority
 	ca      []byte
 }
 
-// Login returns the login of a user.
+// Login returns the login of a user at this node. [Node.WithBrokers] adds other brokers.
 func (n *Node) Login(user, password string) (l Login, err error) {
 	l = Login{User: user, Password: password, address: n.addresses()[0]}
 	l.ca, err = n.trust()
@@ -104,8 +104,9 @@ func (l Login) franz() []string {
 			"if err != nil {\n\tlog.Fatal(err)\n}",
 			"roots := x509.NewCertPool()", "roots.AppendCertsFromPEM(ca)")
 	}
+	seeds := strings.ReplaceAll(strconv.Quote(l.address), ",", `", "`)
 	return append(lines,
-		"client, err := kgo.NewClient(kgo.SeedBrokers("+strconv.Quote(l.address)+"),",
+		"client, err := kgo.NewClient(kgo.SeedBrokers("+seeds+"),",
 		"\t"+dial+",",
 		fmt.Sprintf("\tkgo.SASL(scram.Auth{User: %q, Pass: %q}.AsSha512Mechanism()))",
 			l.User, l.Password))

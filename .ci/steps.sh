@@ -200,12 +200,22 @@ step_browser() { # only the long form follows every link
     limit 10m env ONCELOG_BROKER="$binary" SKIP="$(size '^TestBrowser$' '')" tests/console/run
 }
 
-step_alerts() { # unpacks promtool, because installing its package would start a Prometheus
+unpack_prometheus() { # installing its package would start a Prometheus
+  [ ! -x "$work/prometheus/usr/bin/promtool" ] || return 0
   (cd "$work" && { apt-get download -qq prometheus ||
     { apt-get update -qq && apt-get download -qq prometheus; }; } &&
-    dpkg -x prometheus_*.deb prometheus) || return
-  "$work/prometheus/usr/bin/promtool" check rules packaging/alerts.yaml &&
+    dpkg -x prometheus_*.deb prometheus)
+}
+
+step_alerts() {
+  unpack_prometheus &&
+    "$work/prometheus/usr/bin/promtool" check rules packaging/alerts.yaml &&
     "$work/prometheus/usr/bin/promtool" test rules packaging/alerts_test.yaml
+}
+
+step_prometheus() {
+  unpack_prometheus && limit 15m env PROMETHEUS="$work/prometheus/usr/bin/prometheus" \
+    go test -count=1 -tags prometheus ./tests/operations -run Prometheus
 }
 
 step_postgres() { # RUNLEVEL keeps the package from starting a server

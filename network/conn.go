@@ -57,8 +57,9 @@ type conn struct {
 	yield      yieldPolicy
 	tls        *batchingConn // nil on a plaintext connection
 	sasl       saslSession
-	failed     bool         // a failed login has been counted
-	preAuth    *pendingConn // nil after the login, or if none is required
+	failed     bool          // a failed login has been counted
+	silence    *silenceWatch // nil unless the latest request has asked for it
+	preAuth    *pendingConn  // nil after the login, or if none is required
 
 	// out is owned by the reader while inflight is zero, and by the writer otherwise.
 	out FrameWriter
@@ -116,6 +117,7 @@ func (c *conn) run() {
 	defer in.free()
 	c.frames.in = in.b[:readBufferSize]
 	err := c.readLoop()
+	c.endSilence()
 	if err != errDisconnect {
 		c.flushIfOwner()
 	}
@@ -195,6 +197,7 @@ func (c *conn) readLoop() (err error) {
 
 // serve takes one frame through the stages, until its response is encoded or queued.
 func (c *conn) serve(fr frame) error {
+	c.endSilence()
 	r := c.newRequest(len(fr.bytes()))
 	if c.raw != nil {
 		c.scheduler.noteRequest(r.Received.Sub(c.clock.start))

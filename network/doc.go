@@ -45,6 +45,6 @@
 // # Files
 //
 // Start with handler.go and conn.go. service.go, listener.go and connset.go manage the lifecycle;
-// login.go, sasl.go and pending.go authenticate; frame.go and mute.go read; framewriter.go and
-// records.go write; scheduler.go tunes the Go scheduler.
+// login.go, sasl.go and pending.go authenticate; frame.go, mute.go and silence.go read;
+// framewriter.go and records.go write; scheduler.go tunes the Go scheduler.
 package network

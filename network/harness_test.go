@@ -133,6 +133,12 @@ func (h *harness) Handle(r *Request) Pending {
 		fallthrough
 	case "block":
 		return Respond(wait(r.Context()))
+	case "close if silent":
+		calls := 0
+		r.CloseIfSilent(time.Second, func() bool {
+			calls++
+			return calls == 3
+		})
 	case "mute":
 		r.Mute(time.Minute)
 		r.Mute(time.Second)

@@ -15,16 +15,20 @@ import (
 //
 // Version notes: v2 adds PRODUCER_FENCED (previously INVALID_PRODUCER_EPOCH), v3 flexible encoding,
 // and v4 TRANSACTION_ABORTABLE.
+//
+// Where we differ: the connection of a stalled librdkafka is closed; see wakeIfStalled.
 
 func (h *Handler) AddOffsetsToTxn(
-	_ *network.Request, req *kmsg.AddOffsetsToTxnRequest,
+	r *network.Request, req *kmsg.AddOffsetsToTxnRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
+	groupPartition := h.GroupPartition(req.Group)
+	h.wakeIfStalled(r, req.TransactionalID, groupPartition)
 	call := h.submitAdd(txncoordinator.AddPartitions{
 		TransactionalID: req.TransactionalID,
 		Producer:        txncoordinator.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: txncoordinator.Partitions{{
-			Name: cluster.ConsumerOffsets, Partitions: []int32{h.GroupPartition(req.Group)},
+			Name: cluster.ConsumerOffsets, Partitions: []int32{groupPartition},
 		}},
 		Wait: completionWait,
 	})

@@ -6,5 +6,6 @@
 // Verifications and markers between nodes carry topic IDs. A lagging node could otherwise write a
 // marker to a deleted topic, and leave the transaction open in a new topic of the same name.
 //
-// [ProducerIDs] has one goroutine while it prefetches a block. All locks are leaves.
+// [ProducerIDs] has one goroutine while it prefetches a block. stall.go runs on the timers of
+// connections. All locks are leaves.
 package txnapi

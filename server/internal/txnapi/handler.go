@@ -27,6 +27,8 @@ type Handler struct {
 	Host        *Host
 	ProducerIDs *ProducerIDs
 	Replicas    *partition.LogDirs
+
+	wakeUps wakeUps
 }
 
 // txnShard returns the local shard that owns a transactional ID.

@@ -99,3 +99,6 @@ func (b *Broker) Explain(also ...string) []Explanation {
 // IsGiven reports whether the file, the environment or the command line set the key. Unlike IsSet
 // it is false for a startup default.
 func (b *Broker) IsGiven(name string) bool { return b.entries[name].rank > fromDefaults }
+
+// Origin returns where a static value was set, such as a file and line, or "" if it is not set.
+func (b *Broker) Origin(name string) string { return b.entries[name].origin }

@@ -26,6 +26,7 @@ type handlers struct {
 	telemetry  adminapi.Telemetry
 	versions   adminapi.Versions
 	reports    adminapi.NodeReports
+	process    adminapi.Process
 	management adminapi.Management
 	mirror     mirror.Mirror
 }

@@ -34,6 +34,7 @@ func (h *handlers) operations(tiers *tiered.Service) []control.Row {
 		control.Handle(query(report.KindHost), describe, broker, h.reports.Host, nil),
 		control.Handle(query(report.KindManagement), describe, broker, m.Report, nil),
 		control.Handle(query(report.KindMirror), describe, broker, h.mirror.Status, nil),
+		control.Handle(query(report.KindNode), describe, control.OnNode, h.process.Report, nil),
 		control.Handle(query(report.KindSuspects), describe, broker, h.reports.Suspects, nil),
 		control.Handle(query(report.KindTimeout), describe, broker, h.txns.ReportTimeout, nil),
 		control.Handle(query(report.KindTraffic), describe, broker, h.reports.Traffic, nil),

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,6 +30,7 @@ func (s *Server) wireAdminHandlers() {
 	h.management = adminapi.Management{
 		Node: n, Controller: s.controller, Control: s.operations.Client(),
 	}
+	h.process = adminapi.Process{Node: n, Version: s.opts.Version, Started: time.Now()}
 	h.versions = adminapi.Versions{Node: n, Advertised: s.apis.advertised}
 	relay := &adminapi.Relay{Node: n, Network: s.network, Serves: s.apis.serves, Ready: &s.ready}
 	h.voter = adminapi.Voter{Forwarded: s.apis.forwarded, Relay: relay}

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -128,6 +129,22 @@ func roughly(d time.Duration) string {
 		return two(time.Hour, "h", time.Minute, "min")
 	}
 	return two(day, "d", time.Hour, "h")
+}
+
+// InWords repeats a setting's large number of milliseconds or bytes in larger units, or is nil.
+func InWords(name, value string) g.Node {
+	n, err := strconv.ParseInt(value, 10, 64)
+	isRetention := strings.HasPrefix(strings.TrimPrefix(name, "log."), "retention.")
+	switch {
+	case err != nil:
+	case n == math.MaxInt64, n == -1 && isRetention:
+		return g.Text("no limit")
+	case strings.HasSuffix(name, ".ms") && n >= 1000 && n < math.MaxInt64/int64(time.Millisecond):
+		return Duration(time.Duration(n) * time.Millisecond)
+	case strings.HasSuffix(name, ".bytes") && n >= 1024:
+		return Bytes(n)
+	}
+	return nil
 }
 
 // Time shows t in UTC, or a dash if it is zero.

@@ -112,6 +112,9 @@ const (
 	UnderReplicated = "under-replicated"
 )
 
+const noController = "there is no controller, which needs a majority of the voters; this view " +
+	"may be old"
+
 func (p PartitionStatus) name() string { return fmt.Sprint(p.Topic, "-", p.Partition) }
 
 func (s *responses) diagnose() *Status {
@@ -123,8 +126,7 @@ func (s *responses) diagnose() *Status {
 	if s.quorumErr == nil {
 		status.Controller = s.quorum.Leader
 	} else {
-		status.Problems = append(status.Problems,
-			"there is no controller, which needs a majority of the voters; this view may be old")
+		status.Problems = append(status.Problems, noController)
 	}
 	nodes := s.nodes()
 	for _, p := range slices.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {

@@ -69,19 +69,9 @@ type probe struct {
 // Examine returns the health of a cluster. It fails only if the first node cannot describe the
 // cluster; any other that does not answer is part of the result.
 func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
-	req := kmsg.NewDescribeClusterRequest()
-	req.Version = 2
-	req.IncludeFencedBrokers = true
-	resp, err := req.RequestWith(ctx, survey.At(cluster, survey.AnyNode))
+	s, cluster, err := readBrokers(ctx, cluster)
 	if err != nil {
 		return nil, err
-	}
-	if err := survey.CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return nil, err
-	}
-	s := &responses{clusterID: resp.ClusterID, brokers: resp.Brokers, probes: map[int32]*probe{}}
-	if len(s.brokers) > 1 {
-		cluster, s.suspects = survey.AvoidSuspects(ctx, cluster)
 	}
 	c := survey.At(cluster, survey.AnyNode)
 	if err := s.readPartitions(ctx, c); err != nil {
@@ -94,19 +84,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var probing sync.WaitGroup
-	for _, b := range s.brokers {
-		if b.IsFenced {
-			continue
-		}
-		p := new(probe)
-		s.probes[b.NodeID] = p
-		probing.Go(func() {
-			p.err = p.ask(limited, survey.At(cluster, b.NodeID), s.degradedOn(b.NodeID))
-			if p.err != nil && limited.Err() != nil {
-				p.err = limited.Err()
-			}
-		})
-	}
+	s.probeBrokers(limited, cluster, &probing)
 	probing.Go(func() {
 		s.readMoves(limited, cluster)
 		if len(s.moving) > 0 {
@@ -121,6 +99,44 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 		return nil, fmt.Errorf("the user needs the right to describe the cluster: %w", s.quorumErr)
 	}
 	return s.diagnose(), ctx.Err()
+}
+
+// readBrokers lists the brokers. It also returns a Cluster that avoids the suspects among them.
+func readBrokers(ctx context.Context, cluster survey.Cluster) (*responses, survey.Cluster, error) {
+	req := kmsg.NewDescribeClusterRequest()
+	req.Version = 2
+	req.IncludeFencedBrokers = true
+	resp, err := req.RequestWith(ctx, survey.At(cluster, survey.AnyNode))
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := survey.CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return nil, nil, err
+	}
+	s := &responses{clusterID: resp.ClusterID, brokers: resp.Brokers, probes: map[int32]*probe{}}
+	if len(s.brokers) > 1 {
+		cluster, s.suspects = survey.AvoidSuspects(ctx, cluster)
+	}
+	return s, cluster, nil
+}
+
+// probeBrokers starts to ask the unfenced brokers.
+func (s *responses) probeBrokers(
+	ctx context.Context, cluster survey.Cluster, probing *sync.WaitGroup,
+) {
+	for _, b := range s.brokers {
+		if b.IsFenced {
+			continue
+		}
+		p := new(probe)
+		s.probes[b.NodeID] = p
+		probing.Go(func() {
+			p.err = p.ask(ctx, survey.At(cluster, b.NodeID), s.degradedOn(b.NodeID))
+			if p.err != nil && ctx.Err() != nil {
+				p.err = ctx.Err()
+			}
+		})
+	}
 }
 
 // readPartitions describes all partitions, page by page.

@@ -2,6 +2,7 @@ package clusterpages
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
@@ -20,6 +21,7 @@ type nodes struct {
 	*health.Status
 	Troubled ui.List[health.PartitionStatus] `json:"troubledPartitions"`
 	Moves    *moves                          `json:"moves,omitempty"`
+	Versions map[int32]string                `json:"versions"` // of the nodes that have answered
 }
 
 func loadNodes(r *ui.Request) (nodes, error) {
@@ -35,7 +37,22 @@ func loadNodes(r *ui.Request) (nodes, error) {
 			"state": func(a, b health.PartitionStatus) int { return cmp.Compare(a.State, b.State) },
 		},
 		Default: "state",
-	}), firstMoves(status.Moves)}, nil
+	}), firstMoves(status.Moves), loadVersions(r, status.Nodes)}, nil
+}
+
+func loadVersions(r *ui.Request, nodes []health.NodeStatus) map[int32]string {
+	up := map[int32]bool{}
+	for _, n := range nodes {
+		if n.State == health.Up {
+			up[n.ID] = true
+		}
+	}
+	versions, _ := survey.Each(r.Context(), up,
+		func(ctx context.Context, node int32, _ bool) (string, error) {
+			process, err := survey.DescribeProcess(ctx, r.Cluster, node)
+			return process.Version, err
+		})
+	return versions
 }
 
 func renderNodes(r *ui.Request, n nodes) ui.View {
@@ -56,7 +73,7 @@ func renderNodes(r *ui.Request, n nodes) ui.View {
 			g.Map(n.Warnings, func(w health.Warning) g.Node {
 				return ui.Notice(ui.Warn, g.Text(ui.Sentence(w.Text)+" "+w.Remedy))
 			}),
-			nodeTable(n.Controller).Of(n.Nodes),
+			nodeTable(n.Controller, n.Versions).Of(n.Nodes),
 			h.P(h.Small(g.Text("Preferred is what a node leads in a balanced cluster. " +
 				"Metadata lag counts the entries that it is behind the controller."))),
 			renderBalancer(n.Balancer),
@@ -82,7 +99,7 @@ func toneOf(state string) ui.Tone {
 	return ui.Bad
 }
 
-func nodeTable(controller int32) ui.Table[health.NodeStatus] {
+func nodeTable(controller int32, versions map[int32]string) ui.Table[health.NodeStatus] {
 	type node = health.NodeStatus
 	number := func(title string, of func(node) int64) ui.Column[node] {
 		return ui.Column[node]{
@@ -90,11 +107,10 @@ func nodeTable(controller int32) ui.Table[health.NodeStatus] {
 		}
 	}
 	return ui.Table[node]{Label: "Nodes", Columns: []ui.Column[node]{
-		{Title: "Node", Cell: func(n node) g.Node { return g.Textf("%d", n.ID) }},
-		{Title: "State", Cell: func(n node) g.Node {
-			return ui.Row(ui.Badge(toneOf(n.State), n.State),
-				g.If(n.Intention != "", ui.Badge(ui.Warn, n.Intention)),
-				g.If(n.ID == controller, ui.Badge(ui.Info, "active controller")))
+		{Title: "Node", Cell: func(n node) g.Node { return nodeLink(n.ID) }},
+		{Title: "State", Cell: func(n node) g.Node { return nodeBadges(n, n.ID == controller) }},
+		{Title: "Version", Cell: func(n node) g.Node {
+			return ui.Name(cmp.Or(versions[n.ID], "–"))
 		}},
 		{Title: "Roles", Cell: func(n node) g.Node { return g.Text(n.Roles) }},
 		{Title: "Quorum", Cell: func(n node) g.Node { return g.Text(cmp.Or(n.Quorum, "–")) }},

@@ -19,9 +19,13 @@ import (
 )
 
 const (
-	nodesPath   = "/ui/nodes"
-	backupsPath = "/ui/backups"
-	trafficPath = "/ui/traffic"
+	nodesPath    = "/ui/nodes"
+	nodePath     = "/ui/nodes/view"
+	replicasPath = "/ui/nodes/replicas"
+	settingsPath = "/ui/nodes/settings"
+	diskPath     = "/ui/disk"
+	backupsPath  = "/ui/backups"
+	trafficPath  = "/ui/traffic"
 
 	// longOpen is the age from which a transaction is reported: the clients' default timeout.
 	longOpen = time.Minute
@@ -36,6 +40,9 @@ func Register(s *ui.Site) {
 	ui.Get(s, ui.Root, loadOverview, renderOverview)
 	ui.Get(s, trafficPath, loadTraffic, nil)
 	ui.Get(s, nodesPath, loadNodes, renderNodes)
+	ui.Get(s, nodePath, loadNode, renderNode)
+	ui.Get(s, replicasPath, loadReplicas, renderReplicas)
+	ui.Get(s, settingsPath, loadSettings, renderSettings)
 	ui.Post(s, nodesPath+"/elect", electPreferred)
 }
 
@@ -148,7 +155,7 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 	}
 	for _, d := range o.Disks {
 		if d.FreeBytes < d.TotalBytes/100*lowDiskPercent {
-			add("/ui/disk", "node %d has less than %d%% of its disk left for %s",
+			add(diskPath, "node %d has less than %d%% of its disk left for %s",
 				d.Node, lowDiskPercent, d.Dir)
 		}
 	}
@@ -239,7 +246,7 @@ func budgetConcerns(ctx context.Context, node int32, c survey.Cluster) (concerns
 	for _, d := range usage.Disks {
 		if d.Stage == report.StageSlowing || d.Stage == report.StageRefusing {
 			concerns = append(concerns, concern{true, fmt.Sprintf(
-				"node %d is %s producers to keep its disk budget", node, d.Stage), "/ui/disk"})
+				"node %d is %s producers to keep its disk budget", node, d.Stage), diskPath})
 		}
 	}
 	return concerns
@@ -309,7 +316,7 @@ func verdict(concerns []concern) g.Node {
 }
 
 var diskTable = ui.Table[disk]{Label: "Log directories", Columns: []ui.Column[disk]{
-	{Title: "Node", Cell: func(d disk) g.Node { return g.Textf("%d", d.Node) }},
+	{Title: "Node", Cell: func(d disk) g.Node { return nodeLink(d.Node) }},
 	{Title: "Log directory", Cell: func(d disk) g.Node { return ui.Name(d.Dir) }},
 	{Title: "Volume in use", Cell: func(d disk) g.Node {
 		return ui.Meter("Volume in use", d.TotalBytes-d.FreeBytes, d.TotalBytes)

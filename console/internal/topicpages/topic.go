@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -265,7 +264,7 @@ func renderSettings(r *ui.Request, page settingsPage) ui.View {
 			return g.Group{ui.Name(s.Name), h.Div(h.Class("aside"), ui.Muted(s.Doc))}
 		}},
 		{Title: "Value", Cell: func(s setting) g.Node {
-			return g.Group{ui.Name(s.Value), h.Div(h.Class("muted"), inWords(s))}
+			return g.Group{ui.Name(s.Value), h.Div(h.Class("muted"), ui.InWords(s.Name, s.Value))}
 		}},
 		{Title: "Source", Cell: func(s setting) g.Node {
 			if s.Source != survey.SetOnTopic {
@@ -287,21 +286,6 @@ func renderSettings(r *ui.Request, page settingsPage) ui.View {
 		table.Columns = slices.Delete(table.Columns, 3, 4)
 	}
 	return page.view(r, table.Paged(r, page.Settings))
-}
-
-// inWords repeats a large number of milliseconds or bytes in larger units.
-func inWords(s survey.Setting) g.Node {
-	n, err := strconv.ParseInt(s.Value, 10, 64)
-	switch {
-	case err != nil:
-	case n == math.MaxInt64, n == -1 && strings.HasPrefix(s.Name, "retention."):
-		return g.Text("no limit")
-	case strings.HasSuffix(s.Name, ".ms") && n >= 1000 && n < math.MaxInt64/int64(time.Millisecond):
-		return ui.Duration(time.Duration(n) * time.Millisecond)
-	case strings.HasSuffix(s.Name, ".bytes") && n >= 1024:
-		return ui.Bytes(n)
-	}
-	return nil
 }
 
 func setSetting(r *ui.Request) (ui.Done, error) {

@@ -11,6 +11,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/network"
 	"oncelog/protocol/report"
+	"oncelog/server/internal/handler"
 )
 
 // linkTimeout limits the check of another node, so that the report arrives before its caller's own
@@ -24,7 +25,7 @@ func (h *NodeReports) Host(
 	im := h.Image()
 	links := make(chan []report.HostLink, 1)
 	go func() { links <- h.checkLinks(ctx, im) }()
-	r := h.Prober.Describe(ctx, h.Config(), h.listeners(req, im))
+	r := h.Prober.Describe(ctx, h.Config(), listenersOf(h.Node, req, im))
 	r.Stranded = h.Stranded()
 	r.ClusterID = im.ClusterID
 	r.Version = cmp.Or(h.Version, "devel")
@@ -34,8 +35,10 @@ func (h *NodeReports) Host(
 	return r, nil
 }
 
-// listeners returns the listeners with the addresses that they advertise to the sender of r.
-func (h *NodeReports) listeners(r *network.Request, im *cluster.Image) (all []report.HostListener) {
+// listenersOf returns the listeners with the addresses that they advertise to the sender of r.
+func listenersOf(
+	h *handler.Node, r *network.Request, im *cluster.Image,
+) (all []report.HostListener) {
 	self := im.Broker(h.NodeID)
 	for _, l := range h.Listeners {
 		for i := 0; self != nil && i < len(self.Endpoints); i++ {

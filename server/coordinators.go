@@ -34,6 +34,7 @@ type coordinators struct {
 	producerIDs *txnapi.ProducerIDs
 	markers     txnapi.MarkerWriter
 	sender      *txncoordinator.Sender
+	txnMetrics  *txncoordinator.Metrics
 
 	persister       *sharecoordinator.Persister // reaches the share coordinators of all nodes
 	sharePartitions *sharepartition.Host
@@ -144,6 +145,7 @@ func (c *coordinators) openTransactions(r *role, replicas *partition.LogDirs) {
 	c.producerIDs.First = func() int64 { return n.Image().FirstProducerID() }
 	c.markers = txnapi.MarkerWriter{Node: n, Replicas: replicas, Coordinators: &c.Coordinators}
 	metrics := txncoordinator.NewMetrics(reg)
+	c.txnMetrics = metrics
 	c.sender = txncoordinator.NewSender(txncoordinator.SenderOptions{
 		NodeID:  n.NodeID,
 		Leader:  c.markers.Destination,

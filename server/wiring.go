@@ -94,7 +94,7 @@ func (s *Server) wireHandlers() {
 	h.reports = adminapi.NodeReports{
 		Node: n, Network: s.network, Tracker: s.tracker, Prober: &host.Prober{FS: s.opts.FS},
 		Budget: s.budget, Counters: s.metrics.Traffic, Latency: s.latency, Version: s.opts.Version,
-		Stranded: s.monitor.Stranded,
+		Stranded: s.monitor.Stranded, Completed: c.txnMetrics.Completed, Started: time.Now(),
 	}
 }
 

@@ -124,6 +124,13 @@ type Silence struct {
 	Err    error  `json:"-"`
 }
 
+// MergeSilences returns the first Silence of each node in lists, sorted by ID.
+func MergeSilences(lists ...[]Silence) []Silence {
+	all := slices.Concat(lists...)
+	slices.SortStableFunc(all, func(a, b Silence) int { return cmp.Compare(a.Node, b.Node) })
+	return slices.CompactFunc(all, func(a, b Silence) bool { return a.Node == b.Node })
+}
+
 // Each calls ask concurrently for each node of work, with that node's share of it. It returns the
 // answers, and the nodes that failed, sorted by ID.
 func Each[W, T any](

@@ -101,14 +101,14 @@ func (t Transaction) AwaitsOwner() bool { return t.IsOngoing() && !t.HasTimeout(
 const AbortWarning = "This transaction is part of a two-phase commit. If a database or a " +
 	"checkpoint has committed the other part, an abort loses its records."
 
-// Phase returns the state as one lower-case word.
-func (t Transaction) Phase() string {
-	return cmp.Or(map[string]string{
-		"Empty": "idle", "Ongoing": "open", "PrepareCommit": "committing",
-		"PrepareAbort": "aborting", "PrepareEpochFence": "aborting",
-		"CompleteCommit": "committed", "CompleteAbort": "aborted",
-	}[t.State], t.State)
+var phases = map[string]string{
+	"Empty": "idle", "Ongoing": "open", "PrepareCommit": "committing",
+	"PrepareAbort": "aborting", "PrepareEpochFence": "aborting",
+	"CompleteCommit": "committed", "CompleteAbort": "aborted",
 }
+
+// Phase returns the state as one lower-case word.
+func (t Transaction) Phase() string { return cmp.Or(phases[t.State], t.State) }
 
 func (t Transaction) includes(p TopicPartition) bool {
 	_, found := slices.BinarySearchFunc(t.Partitions, p, TopicPartition.Compare)
@@ -132,11 +132,7 @@ func ListTransactions(
 	if err != nil {
 		return all, err
 	}
-	all.Silent = slices.Concat(silent, unlisted)
-	slices.SortStableFunc(all.Silent, func(a, b Silence) int {
-		return cmp.Compare(a.Node, b.Node)
-	})
-	all.Silent = slices.CompactFunc(all.Silent, func(a, b Silence) bool { return a.Node == b.Node })
+	all.Silent = MergeSilences(silent, unlisted)
 	all.Blocked = judge(ctx, c, all.Blocked, open)
 	for _, t := range open {
 		if t.IsOpen() && (len(partitions) == 0 || slices.ContainsFunc(partitions, t.includes)) {

@@ -2,6 +2,7 @@ package txncoordinator
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -40,6 +41,20 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		r.MustRegister(ended, m.completion, m.markersQueued, m.markersFailed)
 	}
 	return m
+}
+
+// Completed returns the numbers of transactions that the node has committed and aborted.
+func (m *Metrics) Completed() (commits, aborts int64) {
+	if m == nil {
+		return 0, 0
+	}
+	return valueOf(m.commits), valueOf(m.aborts)
+}
+
+func valueOf(c prometheus.Counter) int64 {
+	var metric dto.Metric
+	_ = c.Write(&metric) // Writing a counter cannot fail.
+	return int64(metric.GetCounter().GetValue())
 }
 
 func (m *Metrics) completed(state kmsg.TransactionState, millis int64) {

@@ -22,6 +22,15 @@ type Traffic struct {
 	FetchErrors   int64  `json:"fetchErrors"`
 
 	ProduceLatency []Bucket `json:"produceLatency"`
+
+	Transactions *EndedTransactions `json:"transactions,omitempty"` // nil from v0.5.0
+}
+
+// EndedTransactions counts the transactions that a node's coordinators have completed.
+type EndedTransactions struct {
+	SinceMillis int64 `json:"sinceMs"` // when both were 0, on the node's clock
+	Commits     int64 `json:"commits"`
+	Aborts      int64 `json:"aborts"`
 }
 
 // A Bucket counts the requests that took at most Seconds.

@@ -25,7 +25,7 @@ const (
 	settingsPath = "/ui/nodes/settings"
 	diskPath     = "/ui/disk"
 	backupsPath  = "/ui/backups"
-	trafficPath  = "/ui/traffic"
+	trafficPath  = ui.TrafficPath
 
 	// longOpen is the age from which a transaction is reported: the clients' default timeout.
 	longOpen = time.Minute

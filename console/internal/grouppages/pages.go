@@ -22,6 +22,7 @@ const (
 	redrivePath       = "/ui/groups/redrive"
 	transactionsPath  = "/ui/transactions"
 	transactionPath   = "/ui/transactions/view"
+	idsPath           = "/ui/transactions/ids"
 	abortPath         = "/ui/transactions/abort"
 	abortHangingPath  = "/ui/transactions/abort-hanging"
 )
@@ -43,6 +44,7 @@ func Register(s *ui.Site, counter *survey.Counter) {
 	ui.Post(s, redrivePath, redrive)
 	ui.Get(s, transactionsPath, p.loadTransactions, p.transactionsView)
 	ui.Get(s, transactionPath, p.loadTransaction, p.transactionView)
+	ui.Get(s, idsPath, loadIDs, p.idsView)
 	ui.Post(s, abortPath, abort)
 	ui.Post(s, abortHangingPath, abortHanging)
 }
@@ -61,6 +63,10 @@ func (p pages) topicLink(topic string) g.Node {
 
 func (p pages) partitionLink(tp survey.TopicPartition) g.Node {
 	return p.link(tp.String(), "/ui/topics/view", "name", tp.Topic)
+}
+
+func (p pages) nodeLink(id int32) g.Node {
+	return p.link("Node "+itoa(id), "/ui/nodes/view", "id", itoa(id))
 }
 
 func (p pages) explainButton(kind, name, text string) g.Node {

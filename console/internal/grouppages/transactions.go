@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -14,11 +15,25 @@ import (
 	"oncelog/survey"
 )
 
-func (p pages) loadTransactions(r *ui.Request) (survey.Transactions, error) {
-	return survey.ListTransactions(r.Context(), r.Cluster, p.counter)
+type transactionsPage struct {
+	survey.Transactions
+	Rates *survey.TransactionRates `json:"rates,omitempty"` // needs DESCRIBE on the cluster
 }
 
-func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View {
+func (p pages) loadTransactions(r *ui.Request) (page transactionsPage, err error) {
+	var measuring sync.WaitGroup // An unresponsive node then delays the page only once.
+	measuring.Go(func() {
+		if rates, err := survey.MeasureTransactions(r.Context(), r.Cluster); err == nil {
+			page.Rates = &rates
+		}
+	})
+	page.Transactions, err = survey.ListTransactions(r.Context(), r.Cluster, p.counter)
+	measuring.Wait()
+	return page, err
+}
+
+func (p pages) transactionsView(r *ui.Request, page transactionsPage) ui.View {
+	all := page.Transactions
 	var waiting survey.Count
 	for _, b := range all.Blocked {
 		waiting = waiting.Plus(b.Waiting)
@@ -28,21 +43,26 @@ func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View 
 		oldest = millis(all.Open[0].AgeMillis)
 	}
 	return ui.View{
-		Title: "Transactions",
-		Lead: g.Text("A read_committed consumer stops at the first record of an open " +
-			"transaction, the last stable offset. " + abortEffect),
+		Title:   "Transactions",
 		Actions: ui.Button(r.With(), "Refresh"),
 		Body: g.Group{
+			transactionTabs(r),
 			ui.Silences(all.Silent),
-			ui.Stats(ui.Stat("Open", ui.Number(len(all.Open))),
+			ui.Stats(rateStats(page.Rates),
+				ui.Stat("Open", ui.Number(len(all.Open))),
 				ui.Stat("Oldest", ui.Duration(oldest)),
 				ui.Stat("Hanging", ui.Number(all.Hanging())),
 				ui.Stat("Records waiting", records(waiting), g.If(len(all.Blocked) > 0,
 					ui.Muted(" in "+ui.Count(len(all.Blocked), "partition"))))),
+			rateGaps(page),
 			p.hangingSection(r, all.Blocked),
-			ui.Section("Open transactions", p.openTable(r, all.Open)),
+			ui.Section("Open transactions",
+				h.P(ui.Muted("A read_committed consumer stops at the first record of an open "+
+					"transaction, the last stable offset. "+abortEffect)),
+				p.openTable(r, all.Open)),
 			g.If(len(all.Blocked) > 0, ui.Section("Who holds the last stable offset back",
 				p.blockedTable(r, all.Blocked), estimateNote(waiting.Estimated))),
+			p.rateChart(page.Rates),
 			ui.Section("Look up a transactional id", r.Query(transactionPath, "Show",
 				ui.Field{Name: "name", Label: "Transactional id", Required: true})),
 		},
@@ -250,7 +270,7 @@ func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.Vie
 		g.If(t.IsOngoing() && t.HasTimeout(),
 			ui.Fact("Times out", r.Ago(t.Started.Add(millis(t.TimeoutMillis))))),
 		ui.Fact("Producer", g.Textf("%d, epoch %d", t.ProducerID, t.ProducerEpoch)),
-		ui.Fact("Coordinator", g.Textf("node %d", t.Coordinator)),
+		ui.Fact("Coordinator", p.nodeLink(t.Coordinator)),
 		ui.Fact("Owner", p.owner(t.Owner)),
 	}
 	if o := t.Owner; o != nil {

@@ -1,4 +1,4 @@
-// Draws the overview's charts from the nodes' counters. It starts with their history, and polls only
+// Draws a page's charts from the nodes' counters. It starts with their history, and polls only
 // while the page is visible.
 "use strict";
 (() => {
@@ -24,6 +24,9 @@
       const a = old[id], seconds = (b.timeMs - a?.timeMs) / 1000;
       if (!(seconds > 0) || COUNTERS.some((key) => b[key] < a[key])) continue;
       for (const key of COUNTERS) point[key] = (point[key] ?? 0) + (b[key] - a[key]) / seconds;
+      for (const key of a.transactions && b.transactions ? ["commits", "aborts"] : []) { // not v0.5.0
+        point[key] = (point[key] ?? 0) + Math.max(b.transactions[key] - a.transactions[key], 0) / seconds;
+      }
       produces += b.produces - a.produces;
       b.produceLatency.forEach(({ seconds, count }, i) =>
         buckets.set(seconds, (buckets.get(seconds) ?? 0) + count - a.produceLatency[i].count));

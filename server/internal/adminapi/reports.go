@@ -30,6 +30,9 @@ type NodeReports struct {
 	Latency  []prometheus.Observer // by API key
 	Version  string
 	Stranded func() string // see report.Host
+
+	Completed func() (commits, aborts int64) // of transactions
+	Started   time.Time                      // when Completed was 0
 }
 
 // Disk returns report.KindDisk.
@@ -94,6 +97,10 @@ func (h *NodeReports) Traffic(context.Context, *network.Request, string) (report
 	t.TimeMillis = time.Now().UnixMilli()
 	t.Connections = h.Network.Stats().Connections
 	t.BudgetTight = h.Budget.Tight()
+	commits, aborts := h.Completed()
+	t.Transactions = &report.EndedTransactions{
+		SinceMillis: h.Started.UnixMilli(), Commits: commits, Aborts: aborts,
+	}
 	for key, observer := range h.Latency {
 		var metric dto.Metric
 		if series, ok := observer.(prometheus.Metric); !ok || series.Write(&metric) != nil {

@@ -28,6 +28,8 @@ type Topic struct {
 	// if it is unknown for any partition, and so is Bytes.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"` // on the leaders; needs DESCRIBE on the cluster
+	// Cleanup is set by [AddCleanups].
+	Cleanup *Cleanup `json:"cleanup,omitempty"`
 
 	id    [16]byte
 	rows  []kmsg.MetadataResponseTopicPartition

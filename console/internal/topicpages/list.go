@@ -101,11 +101,12 @@ func loadList(r *ui.Request) (page listPage, err error) {
 	if !measureAll {
 		_, page.Silent = survey.MeasureTopics(r.Context(), r.Cluster, page.Topics.Items)
 	}
-	return page, nil
+	return page, survey.AddCleanups(r.Context(), r.Cluster, page.Topics.Items)
 }
 
 const recordsNote = "Records counts offsets, so it includes transaction markers and what " +
-	"compaction has removed. Size is that of one replica."
+	"compaction has removed. Size is that of one replica. A size under Retention applies to " +
+	"each partition. Tier is the size in the bucket."
 
 func renderList(r *ui.Request, page listPage) ui.View {
 	type topic = survey.Topic
@@ -124,6 +125,9 @@ func renderList(r *ui.Request, page listPage) ui.View {
 				Cell: func(t topic) g.Node { return ui.Number(t.Records) }},
 			{Title: "Size", Sort: "size", Numeric: true,
 				Cell: func(t topic) g.Node { return ui.Bytes(t.Bytes) }},
+			cleanupColumn("Retention", retention),
+			cleanupColumn("Compaction", compaction),
+			cleanupColumn("Tier", tier),
 		},
 	}
 	internal := h.A(h.Href(r.With("internal", "true", "page", "")),

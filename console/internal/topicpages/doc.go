@@ -5,7 +5,7 @@
 //
 // The server keeps nothing between requests. The position of a search or a live tail is in the
 // address of its next page, so it is valid on every node and after a restart. The browser remembers
-// the formats.
+// the formats and the view.
 //
 // records.go loads a page of records and recordlist.go shows it. search.go selects records by the
 // text that needle.go matches. states.go has the states of transactions, which an open page polls.

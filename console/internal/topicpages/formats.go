@@ -10,7 +10,7 @@ import (
 )
 
 // rememberParam marks formats that the user has chosen in a form. Those in a link apply only to its
-// page.
+// page. With the value viewParam, it marks the chosen view instead.
 const rememberParam = "remember"
 
 // formats are the choices for the keys and values of a topic.
@@ -46,7 +46,7 @@ func (p pages) formats(r *ui.Request) formats {
 		choose(r.Param("keys"), remembered[0]), choose(r.Param("values"), remembered[1]), options,
 	}
 	switch {
-	case !r.Checked(rememberParam):
+	case !r.Checked(rememberParam), r.Param(rememberParam) == viewParam:
 	case f.keys == schema.Auto && f.values == schema.Auto:
 		r.Prefer(preference)
 	default:

@@ -49,8 +49,8 @@ func (page recordsPage) form(r *ui.Request) g.Node {
 		})
 	}
 	fields = append(append(fields, partitionField(r)), page.formats.fields()...)
-	return r.Query(topicURL(recordsPath, page.Topic.Name, params(r, "live")...), "Show", append(
-		fields,
+	target := topicURL(recordsPath, page.Topic.Name, params(r, "live", viewParam)...)
+	return r.Query(target, "Show", append(fields,
 		ui.Field{Name: "markers", Label: "Markers", Type: "checkbox", Value: r.Param("markers")},
 	)...)
 }
@@ -108,7 +108,8 @@ func (page recordsPage) toolbar(r *ui.Request) g.Node {
 	}
 	return h.Div(h.Class("toolbar"),
 		h.Div(h.ID("progress"), h.Role("status"), page.progress()),
-		ui.Row(resume, ui.Button(moved(r, "live", "true", "from", ""), "Live tail"),
+		ui.Row(resume, page.viewButton(r),
+			ui.Button(moved(r, "live", "true", "from", ""), "Live tail"),
 			ui.Button(page.exportURL(r), "Export")))
 }
 
@@ -154,7 +155,7 @@ func (page recordsPage) tailToolbar(r *ui.Request) g.Node {
 			h.NoScript(ui.Muted("Without JavaScript, this page reloads every five seconds."),
 				h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
 		ui.Row(h.Button(h.ID("pause"), h.Type("button"), h.Class("scripted"), g.Text("Pause")),
-			ui.Button(moved(r, "live", ""), "End the tail")),
+			page.viewButton(r), ui.Button(moved(r, "live", ""), "End the tail")),
 		g.If(page.Skipped > 0, h.Template(h.ID("skipped"),
 			g.Text("The tail skipped "+ui.Count(int(page.Skipped), "offset")+" here. "),
 			h.A(h.Href(page.Older), g.Text("Show them")))))
@@ -198,7 +199,8 @@ func (page recordsPage) table(r *ui.Request) g.Node {
 			return g.Group{cell(rec, rec.Value, inValues), page.headers(rec), page.excerpt(rec)}
 		}},
 	}}
-	return h.Div(h.Class("records"), table.Of(page.Records))
+	return h.Div(h.Class("records"), g.If(page.compact, h.Data("compact", "")),
+		table.Of(page.Records))
 }
 
 func firstLines(s schema.Shown) schema.Shown {
@@ -218,18 +220,25 @@ func (page recordsPage) headers(rec record) g.Node {
 		g.If(rec.MoreHeaders > 0, h.Span(g.Textf("and %d more", rec.MoreHeaders)))))
 }
 
-// excerpt shows why a search has found a record, unless its row has a mark.
+// excerpt shows why a search has found a record, unless its row has a mark. The compact view
+// may cut a mark off, so it shows the excerpt in place of the value.
 func (page recordsPage) excerpt(rec record) g.Node {
 	marked := func(s schema.Shown, scope string) bool {
 		return page.search.within(scope).find(s.Text, 1) != nil
 	}
-	if rec.Found == nil || marked(firstLines(rec.Key), inKeys) ||
-		marked(firstLines(rec.Value), inValues) || slices.ContainsFunc(rec.Headers,
-		func(hd header) bool { return marked(hd.Value, inHeaders) }) {
+	if rec.Found == nil || marked(firstLines(rec.Key), inKeys) {
 		return nil
 	}
+	if !page.compact && (marked(firstLines(rec.Value), inValues) || slices.ContainsFunc(rec.Headers,
+		func(hd header) bool { return marked(hd.Value, inHeaders) })) {
+		return nil
+	}
+	text := rec.Found.Excerpt
+	if page.compact {
+		text = startNearMatch(text, page.search.needle)
+	}
 	return h.Div(h.Class("data excerpt"), ui.Muted("Found in the "+rec.Found.In+": "),
-		h.Code(paint(schema.Shown{Text: rec.Found.Excerpt}, page.search.needle)))
+		h.Code(paint(schema.Shown{Text: text}, page.search.needle)))
 }
 
 // empty returns what stands in for a table without records.

@@ -40,6 +40,7 @@ type recordsPage struct {
 	formats formats
 	search  search
 	live    bool
+	compact bool
 }
 
 // progress sums up a search over its pages. The link to the next page carries it.
@@ -73,6 +74,10 @@ func (p pages) loadRecords(r *ui.Request) (page recordsPage, err error) {
 	}
 	page.formats = p.formats(r)
 	page.live = r.Checked("live")
+	page.compact, err = isCompact(r)
+	if err != nil {
+		return page, err
+	}
 	err = p.readPage(r, &page)
 	if err != nil && !r.WantsJSON() {
 		page.Error = err.Error()

@@ -21,15 +21,19 @@ const invoice = `{"invoice":9007199254740993,"status":"paid","total":19.90,"gift
 	`"note":null,"customer":{"name":"Zo\u00eb <b>","address":{"city":"Lund","zip":"221 00"}},` +
 	`"items":[%s{"sku":"last-item","count":1}]}`
 
-// records.js prints the name of an event, and waits for a line that says that it has happened.
 func TestBrowserRecords(t *testing.T) {
 	s := &stage{t: t, Broker: brokertest.StartIn(t, t.TempDir(),
 		"http.listener="+brokertest.FreeAddr(t))}
 	s.admin = kadm.NewClient(s.client("admin"))
 	s.createTopics(3, "orders")
 	s.createTopics(1, "large", "live", "copies")
-	events := s.recordEvents()
-	cmd := exec.CommandContext(t.Context(), "node", "records.js", s.URL())
+	s.script("records.js", s.recordEvents())
+}
+
+// script runs a script that prints the name of an event, and waits for a line that says that it has
+// happened.
+func (s *stage) script(name string, events map[string]func()) {
+	cmd := exec.CommandContext(s.t.Context(), "node", name, s.URL())
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	s.check(err)

@@ -76,3 +76,38 @@ func TestStatusSaysThatTheACLsAreOld(t *testing.T) {
 	source.killAll()
 	mirror.await("mirror", 1, "Not copied: changes of the ACLs since")
 }
+
+func TestSourceThatIsAMirrorIsReportedUntilItsPromotion(t *testing.T) {
+	t.Parallel()
+	_, middle := mirrorOrders(t, startOncelog(t, 1))
+	last := startOncelog(t, 1, mirrorOf(t, middle.clients()))
+	last.await("mirror promote --dry-run", 1, "the source is itself a mirror")
+	last.await("mirror promote --force --keep-all --dry-run", 0, "the source is itself a mirror")
+	middle.run("mirror promote", 0)
+	last.run("mirror promote", 0, "without loss")
+}
+
+func TestTopicWithTheNameOfTheSamplesPreventsACutover(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1))
+	source.run("topic create __mirror_samples", 0)
+	mirror.await("mirror promote --dry-run", 1, "needs that name for itself")
+}
+
+func TestRightOnAPrefixIsNotTakenForAllTopics(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, authorizerSetting, "allow.everyone.if.no.acl.found=true")
+	source.run("topic create 0-raw", 0)
+	const allow = "kafka-acls --add --operation All --allow-principal User:"
+	source.run(allow+"ANONYMOUS --topic 0 --resource-pattern-type prefixed", 0)
+	source.run(allow+"other --topic *", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 1, `\*: an ACL of the source hides it`)
+}
+
+func TestEmptyDefaultPolicyIsKept(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, "log.cleanup.policy="))
+	loseSource(source, mirror)
+	mirror.await("mirror promote --force", 0, "the default cleanup.policy=")
+}

@@ -98,6 +98,9 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 			shown[name] = name
 		}
 	}
+	if name := unnamedTopic(acls); name != anyTopic && name != "" {
+		shown[name] = allTopics
+	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(shown)), maxDescribed) {
 		found, err := c.lookUp(c.layout.from, names)
 		if err != nil {
@@ -113,6 +116,20 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 		}
 	}
 	return nil
+}
+
+// unnamedTopic returns a name that only an ACL for all topics covers, or "" if there is none.
+func unnamedTopic(acls []security.ACL) string {
+	for _, first := range "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ._-" {
+		name := string(first) + anyTopic[1:]
+		if !slices.ContainsFunc(acls, func(acl security.ACL) bool {
+			return acl.Resource.Type == kmsg.ACLResourceTypeTopic &&
+				strings.HasPrefix(name, acl.Resource.Name)
+		}) {
+			return name
+		}
+	}
+	return ""
 }
 
 func (c *settingsCopy) readQuotas(a *cluster.Access) error {

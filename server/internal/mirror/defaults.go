@@ -54,7 +54,6 @@ func defaultsOf(told map[string]string) map[string]string {
 	values := map[string]string{
 		budgetSetting:           told[budgetSetting],
 		cleanerSetting:          told[cleanerSetting],
-		"cleanup.policy":        told["log.cleanup.policy"],
 		"delete.retention.ms":   told["log.cleaner.delete.retention.ms"],
 		"min.compaction.lag.ms": told["log.cleaner.min.compaction.lag.ms"],
 		"retention.bytes":       told["log.retention.bytes"],
@@ -71,6 +70,9 @@ func defaultsOf(told map[string]string) map[string]string {
 		values[cleanerSetting] = "false"
 	}
 	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
+	if policy, has := told["log.cleanup.policy"]; has { // An empty one keeps all records.
+		values[policySetting] = policy
+	}
 	return values
 }
 
@@ -91,6 +93,15 @@ func (s sourceDefaults) with(brokers map[int32]map[string]string) sourceDefaults
 		delete(next, anyBroker)
 	}
 	return next
+}
+
+func (s sourceDefaults) has(name string) bool {
+	for _, values := range s {
+		if _, told := values[name]; told {
+			return true
+		}
+	}
+	return false
 }
 
 // keepingMost returns the value of a default that keeps most, and whether the brokers differ.
@@ -134,10 +145,10 @@ func (c *nodeStates) lowerDefaults(source sourceDefaults) (list notes) {
 func (c *nodeStates) lostDefaults(source sourceDefaults) map[string]string {
 	lost := map[string]string{}
 	for _, name := range keepingDefaults {
-		theirs, uneven := source.keepingMost(name)
+		theirs, _ := source.keepingMost(name)
 		for _, a := range c.nodes {
 			own, told := a.Defaults[name]
-			if told && (theirs != "" || uneven) && keepsLess(name, own, theirs) {
+			if told && source.has(name) && keepsLess(name, own, theirs) {
 				lost[name] = theirs
 			}
 		}

@@ -148,6 +148,7 @@ func (d *director) readSettings(
 	next := *d.link.memoryOf(old)
 	brokers, complete := c.describeBrokers()
 	c.defaults = next.Defaults.with(brokers)
+	c.noteChain()
 	err = c.findHidden()
 	if err == nil {
 		change.Topics, err = c.changedTopics()

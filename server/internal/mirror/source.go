@@ -169,10 +169,11 @@ func (s *source) closeIdle(except []string) {
 
 // A layout is the source's metadata as one broker has it. It is immutable.
 type layout struct {
-	from      string // that broker's address
-	clusterID string
-	brokers   map[int32]string // addresses
-	topics    map[string]sourceTopic
+	hasSamples bool   // topics leaves out cluster.MirrorSamples
+	from       string // that broker's address
+	clusterID  string
+	brokers    map[int32]string // addresses
+	topics     map[string]sourceTopic
 }
 
 type sourceTopic struct {
@@ -264,7 +265,10 @@ func parseLayout(resp *kmsg.MetadataResponse) (*layout, error) {
 	for _, t := range resp.Topics {
 		n := len(t.Partitions)
 		switch {
-		case t.Topic == nil || *t.Topic == cluster.MirrorSamples || n == 0:
+		case t.Topic == nil || n == 0:
+			continue
+		case *t.Topic == cluster.MirrorSamples:
+			l.hasSamples = true
 			continue
 		case t.TopicID == [16]byte{}:
 			return nil, fmt.Errorf("its topics have no ids: %w, also as "+

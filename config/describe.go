@@ -1,6 +1,9 @@
 package config
 
-import "strconv"
+import (
+	"strconv"
+	"strings"
+)
 
 func formatInt(n int64) string { return strconv.FormatInt(n, 10) }
 
@@ -144,4 +147,17 @@ func (b *Broker) describe(d *Def, overrides map[string]string, own Source) (Entr
 		e.Source = e.Synonyms[0].Source
 	}
 	return e, true
+}
+
+// InMillis returns the key in milliseconds that replaces a key in hours or minutes, and the length
+// of that unit. It returns "" for any other key.
+func InMillis(name string) (key string, millis int64) {
+	for key, units := range fallbackUnits {
+		for _, u := range units {
+			if u.name == name && u.millis > 1 && strings.HasSuffix(key, ".ms") {
+				return key, u.millis
+			}
+		}
+	}
+	return "", 0
 }

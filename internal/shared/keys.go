@@ -5,6 +5,8 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"oncelog/config"
 	"oncelog/internal/spelling"
@@ -67,7 +69,29 @@ func Check(key, value string) error {
 	if def, _ := config.BrokerDef(key); def.Use != config.Used {
 		return fmt.Errorf("%s has no effect in Oncelog, which accepts it only in files", key)
 	}
-	return config.CheckBroker(key, value)
+	if err := config.CheckBroker(key, value); err != nil {
+		return err
+	}
+	n, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64) // Only numbers count below.
+	if finer, millis := config.InMillis(key); finer != "" {
+		return fmt.Errorf("%s would prevail wherever it is set, so set that: %[1]s=%d", finer,
+			max(n*millis, -1))
+	}
+	if least, limited := floors[key]; limited && n >= 0 && n < least {
+		return fmt.Errorf("%s=%d could lock out the command that undoes it: set at least %d", key,
+			n, least)
+	}
+	return nil
+}
+
+// floors keep the nodes able to take requests. A node's own file may go below them.
+var floors = map[string]int64{
+	"socket.request.max.bytes": 1 << 20, "queued.max.request.bytes": 1 << 20,
+	"request.timeout.ms": 1000, "connections.max.idle.ms": 1000, "connections.max.login.ms": 1000,
+	"broker.session.timeout.ms": 1000, "initial.broker.registration.timeout.ms": 1000,
+	"controller.quorum.election.timeout.ms": 100, "controller.quorum.fetch.timeout.ms": 100,
+	"max.connections": 100, "max.connections.per.ip": 20, "max.unauthenticated.connections": 20,
+	"max.connection.creation.rate": 5,
 }
 
 // For returns the settings that a node takes from its cluster. A node whose own URL is empty keeps

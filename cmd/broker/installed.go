@@ -6,7 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"oncelog/cluster"
@@ -35,9 +38,27 @@ func (p *process) isInstalled(s source) bool {
 func (p *process) installedSource(f configFlags) source {
 	s := p.source(f)
 	s.File = installedConfig
-	s.Env = slices.Concat(s.Env, readEnvironment(installedEnvironment))
+	s.Env = slices.Concat(s.Env, unitEnvironment(), readEnvironment(installedEnvironment))
 	return s
 }
+
+// unitEnvironment returns the variables that an administrator has added to the unit.
+func unitEnvironment() (env []string) {
+	if changes, _ := filepath.Glob("/etc/systemd/system/" + installedUnit + "*"); changes == nil {
+		return nil
+	}
+	out, _ := exec.Command("systemctl", "show", "--value", "--property", "Environment",
+		installedUnit).Output() // Without systemd there are none.
+	for _, word := range unitWord.FindAllString(string(out), -1) {
+		if plain, err := strconv.Unquote(word); err == nil {
+			word = plain
+		}
+		env = append(env, word)
+	}
+	return env
+}
+
+var unitWord = regexp.MustCompile(`"(\\.|[^"\\])*"|\S+`)
 
 // readEnvironment returns the variables in a file of systemd, whose lines may have spaces, quotes
 // and comments. A file that cannot be read has none.
@@ -76,6 +97,11 @@ func systemctl(args ...string) error {
 func controlsService() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil && os.Geteuid() == 0 && systemctl("cat", installedUnit) == nil
+}
+
+func errOtherNode(n *setup.Node) error {
+	return fmt.Errorf(`the service does not run on %s: see "systemctl cat oncelog", and keep `+
+		`log.dirs in %s`, n.DataDir(), installedConfig)
 }
 
 // errUsed is for a directory that join and restore leave alone.
@@ -122,6 +148,9 @@ func (p *process) stopService(n *setup.Node) (undo func(), err error) {
 	undo = func() {}
 	if controlsService() {
 		if systemctl("is-active", "--quiet", installedUnit) == nil {
+			if !n.Running() {
+				return nil, errOtherNode(n)
+			}
 			undo = func() { _ = systemctl("start", "--no-block", installedUnit) }
 		}
 		if err := systemctl("stop", installedUnit); err != nil {
@@ -143,12 +172,16 @@ func (p *process) asServiceUser(flags configFlags, cfg *config.Broker, f func() 
 	return asOwner(cfg.MetadataHome(), f)
 }
 
-// startService returns once the node serves clients.
-func (p *process) startService() error {
+// startService returns once the service runs n, and serves clients.
+func (p *process) startService(n *setup.Node) error {
 	if !controlsService() {
 		p.notef(`Start the service with "sudo systemctl start oncelog".`)
 		return nil
 	}
 	p.notef("Starting the service. Its log is in \"journalctl -u oncelog\".")
-	return systemctl("start", installedUnit)
+	err := systemctl("start", installedUnit)
+	if err == nil && !n.Running() {
+		return errOtherNode(n)
+	}
+	return err
 }

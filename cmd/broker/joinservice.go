@@ -61,5 +61,5 @@ func (p *process) finishServiceJoin(n *setup.Node, joined, noStart bool) error {
 	if noStart {
 		return nil
 	}
-	return p.startService()
+	return p.startService(n)
 }

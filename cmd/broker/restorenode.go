@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -98,13 +99,17 @@ func (r *nodeRestore) restoreService(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.checkServiceLogin(n.DataDir()); err != nil {
+		return err
+	}
 	replaces := !bucket.IsInterrupted(vfs.OS, f.config) && (n.Used() || n.Policy != nil)
 	if replaces {
 		if err := checkNoPartitions(n); err != nil {
 			return err
 		}
 		// The service stops only for a backup that can be restored.
-		if err := r.rehearse(ctx); err != nil || f.dryRun {
+		err := asOwner(n.DataDir(), func() error { return r.rehearse(ctx) })
+		if err != nil || f.dryRun {
 			return err
 		}
 	}
@@ -137,7 +142,25 @@ func (r *nodeRestore) restoreService(ctx context.Context) error {
 	if f.noStart {
 		return nil
 	}
-	return r.startService()
+	return r.startService(n)
+}
+
+// checkServiceLogin refuses a login that only this command has, if the service needs the bucket.
+func (r *nodeRestore) checkServiceLogin(home string) error {
+	f := r.flags
+	u, _ := objstore.ParseURL(f.url) // The store was opened with it.
+	if !f.own || u.Dir != "" || u.Instance || f.secrets.Login.ID != "" {
+		return nil
+	}
+	env := slices.Concat(unitEnvironment(), readEnvironment(installedEnvironment))
+	service := &process{env: env}
+	_, err := os.Stat(filepath.Join(home, ".aws", "credentials"))
+	if err == nil ||
+		service.getenv("AWS_ACCESS_KEY_ID")+service.getenv("AWS_SHARED_CREDENTIALS_FILE") != "" {
+		return nil
+	}
+	return errors.New("the service would lack the bucket's login: put it in a file, and " +
+		"pass that with --login")
 }
 
 // rehearse is a dry run with directories that do not exist. It prints only if that was asked for.

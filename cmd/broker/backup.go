@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -108,15 +109,18 @@ func setupBackupNow(p *process, fs *flag.FlagSet) func([]string) int {
 			err = p.show(*asJSON, b, func(w io.Writer) {
 				printLine(w, "Wrote the backup %s to %s.", bucket.FormatTime(b.LastPoint), b.URL)
 			})
-			for _, problem := range b.Problems {
-				if err == nil && problem.Kind == report.BucketDamaged &&
-					problem.What != report.CannotRestore {
-					err = fmt.Errorf("the backup may be incomplete: %s", problem)
-				}
-			}
-			return err
+			return cmp.Or(err, checkComplete(&b))
 		})
 	}
+}
+
+func checkComplete(b *report.BucketStatus) error {
+	for _, problem := range b.Problems {
+		if problem.Kind == report.BucketDamaged && problem.What != report.CannotRestore {
+			return fmt.Errorf("the backup may be incomplete: %s", problem)
+		}
+	}
+	return nil
 }
 
 // awaitBackup requests a backup, also from the successor of the node that was to make it.

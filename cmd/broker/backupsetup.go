@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,6 +55,7 @@ type bucketSetup struct {
 	request  report.BucketSetup
 	interval time.Duration // negative to keep the cluster's
 	asJSON   *bool
+	isFull   bool // the first backup must not rely on earlier ones
 }
 
 func setupBackupSetup(p *process, fs *flag.FlagSet) func([]string) int {
@@ -122,6 +124,7 @@ func (b *bucketSetup) run(ctx context.Context, c survey.Cluster) error {
 	if b.request.DryRun {
 		return b.show(*b.asJSON, trial, func(io.Writer) {})
 	}
+	b.isFull = b.request.New || trial.Moves
 	status, err := b.begin(ctx, c, &before)
 	if err != nil {
 		return fmt.Errorf("%w; the bucket is set, so run this again to finish", err)
@@ -165,8 +168,9 @@ func (b *bucketSetup) begin(
 		return status, err
 	}
 	kind := ""
-	if b.request.New {
+	if b.isFull {
 		kind = report.BackupFull
 	}
-	return b.awaitBackup(ctx, c, kind)
+	status, err = b.awaitBackup(ctx, c, kind)
+	return status, cmp.Or(err, checkComplete(&status))
 }

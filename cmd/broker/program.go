@@ -6,13 +6,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"oncelog/config"
+	"oncelog/internal/refusal"
+	"oncelog/internal/vfs"
+	"oncelog/security/setup"
 	"oncelog/server"
 )
 
@@ -73,13 +78,70 @@ func isSupervised(env []string) bool {
 	return (&process{env: env}).getenv(restartStatusVariable) == fmt.Sprint(restartStatus)
 }
 
-// nextSource returns where the settings come from after a restart of the process.
-func (s *service) nextSource() source {
-	next := s.source
-	if isSupervised(next.Env) && next.File == installedConfig {
-		next.Env = slices.Concat(next.Env, readEnvironment(installedEnvironment))
+// An environmentFile is that of the service, as it was when the process started.
+type environmentFile struct {
+	variables []string
+	changed   time.Time // zero if there is no file
+}
+
+func readEnvironmentFile() (e environmentFile) {
+	if info, err := os.Stat(installedEnvironment); err == nil {
+		e.changed = info.ModTime()
 	}
-	return next
+	e.variables = readEnvironment(installedEnvironment)
+	return e
+}
+
+// nextSource returns where the settings come from after a restart of the process.
+func (s *service) nextSource() (source, error) {
+	next := s.source
+	if !next.repeatable() {
+		return next, errUnrepeatable
+	}
+	if !isSupervised(next.Env) || next.File != installedConfig {
+		return next, nil
+	}
+	now := readEnvironmentFile()
+	if now.changed.Equal(s.environment.changed) {
+		return next, nil
+	}
+	if _, err := config.ReadText(installedEnvironment); errors.Is(err, fs.ErrPermission) {
+		return next, fmt.Errorf(`%s has changed, and only root can check it: run "chgrp oncelog" `+
+			`and "chmod 640" on it, or restart this node with systemctl`, installedEnvironment)
+	}
+	kept := slices.DeleteFunc(slices.Clone(next.Env),
+		func(variable string) bool { return slices.Contains(s.environment.variables, variable) })
+	next.Env = slices.Concat(kept, now.variables)
+	return next, nil
+}
+
+// loadNext returns the settings after a restart, unless those make another node of the process.
+func (s *service) loadNext(n *setup.Node, values map[string]string) (*config.Broker, error) {
+	from, err := s.nextSource()
+	if err != nil {
+		return nil, err
+	}
+	next, err := from.loadWithShared(values)
+	if err == nil {
+		next, err = next.InForce()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !next.Is(n) || next.Config.MetadataHome() != n.Config.MetadataHome() ||
+		next.Config.NodeID() != n.Config.NodeID() || n.Clustered() && !next.Clustered() ||
+		n.Policy != nil && next.Policy == nil {
+		return nil, fmt.Errorf("with its present settings and files it would start as another "+
+			"node, from %s. To move its data, stop it, move all of %s, and start it",
+			next.Config.MetadataHome(), n.Config.MetadataHome())
+	}
+	for _, dir := range n.Config.LogDirs() {
+		if !slices.Contains(next.Config.LogDirs(), dir) &&
+			refusal.Topics(vfs.OS, []string{dir}) != nil {
+			return nil, fmt.Errorf("its log.dirs lack %s: move the partitions there first", dir)
+		}
+	}
+	return next.Config, next.Config.Supported()
 }
 
 // processOf returns the process as the server of n sees it.
@@ -87,17 +149,7 @@ func (s *service) processOf(n *node) *server.Process {
 	return &server.Process{
 		Shared: n.secured.Shared, Installed: s.program.installedVersion, Check: s.checkProgram,
 		Load: func(values map[string]string) (*config.Broker, error) {
-			if !s.source.repeatable() {
-				return nil, errUnrepeatable
-			}
-			next, err := s.nextSource().loadWithShared(values)
-			if err == nil {
-				next, err = next.InForce()
-			}
-			if err != nil {
-				return nil, err
-			}
-			return next.Config, next.Config.Supported()
+			return s.loadNext(n.secured, values)
 		},
 		Restart: func() error {
 			if !n.requestRestart(restartRequest{reason: toRunProgram, reply: func(error) {}}) {
@@ -109,12 +161,12 @@ func (s *service) processOf(n *node) *server.Process {
 }
 
 func (s *service) checkProgram(ctx context.Context) error {
-	next := s.nextSource()
-	if !next.repeatable() {
-		return errUnrepeatable
+	next, err := s.nextSource()
+	if err != nil {
+		return err
 	}
 	f := configFlags{file: next.File, set: next.Set}
-	_, err := s.program.run(ctx, next.Env, append([]string{"config", "check"}, f.args()...)...)
+	_, err = s.program.run(ctx, next.Env, append([]string{"config", "check"}, f.args()...)...)
 	return err
 }
 

@@ -93,7 +93,7 @@ func (p *process) serve(f serveFlags, args []string) int {
 	slog.SetDefault(log.Logger)
 	s := service{
 		source: p.source(f.configFlags), log: log, parent: parent, signals: p.stopSignals(),
-		program: findProgram(), next: n,
+		program: findProgram(), environment: readEnvironmentFile(), next: n,
 	}
 	err = prepareFirstStart(n.Config)
 	if err == nil {
@@ -153,12 +153,13 @@ func (p *process) stopSignals() chan os.Signal {
 
 // A service runs the process's nodes, one after another.
 type service struct {
-	source  source
-	log     *brokerLog
-	parent  supervisor
-	signals chan os.Signal // to stop
-	apply   chan os.Signal // capacity 1, because one restart serves all pending signals
-	program program
+	source      source
+	log         *brokerLog
+	parent      supervisor
+	signals     chan os.Signal // to stop
+	apply       chan os.Signal // capacity 1, because one restart serves all pending signals
+	program     program
+	environment environmentFile
 
 	handsOver bool // the installed program starts once the node has stopped
 

@@ -103,4 +103,5 @@ type BucketSetup struct {
 type BucketTrial struct {
 	Nodes        []int32 `json:"nodes"`
 	CannotDelete []int32 `json:"cannotDelete,omitempty"`
+	Moves        bool    `json:"moves,omitempty"` // the cluster has had another bucket
 }

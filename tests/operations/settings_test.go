@@ -22,6 +22,8 @@ func TestSettingsReachEveryNode(t *testing.T) {
 		"node 1 refuses that: .*greater than")
 	f.run("config set num.partitions=zero", 2, "zero")
 	f.run("config set listeners=PLAINTEXT://:1", 2, "belongs to one machine")
+	f.run("config set log.retention.hours=2", 2, "log.retention.ms=7200000")
+	f.run("config set socket.request.max.bytes=100", 2, "could lock out")
 	f.run("config set super.users=User:eve", 2, "belongs to one machine")
 	f.run("config set remote.log.storage.url=file:/tmp", 1, "backup setup")
 
@@ -56,6 +58,9 @@ func TestRestartChecksEveryNodeBeforeTheFirstStops(t *testing.T) {
 		t.Errorf("a node has stopped: %s", log)
 	}
 	must(t, os.WriteFile(controller.file, []byte(good), 0o600))
+	controller.addSetting("log.dirs=" + t.TempDir())
+	f.run("cluster restart", 1, "node 3 cannot restart: .*as another node")
+	must(t, os.WriteFile(controller.file, []byte(good), 0o600))
 	f.run("cluster restart 7", 1, "has no node 7")
 	f.run("cluster restart", 0, "Node 3 is back", "Restarted 3 nodes")
 }
@@ -84,7 +89,7 @@ func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
 	f.run("topic create orders --partitions 1", 0)
 	f.write("paid")
 	f.grow(2, "")
-	f.await("config set log.retention.hours=9000", 0)
+	f.await("config set producer.id.expiration.check.interval.ms=9000", 0)
 	f.await("backup setup file:"+bucket+"/absent", 1, "Nothing has changed.*Node 1, 2: .*mount it")
 	// Each process finds its own directory there.
 	f.run("backup setup file:/proc/self/cwd --dry-run", 1, "does not see what node")
@@ -107,7 +112,7 @@ func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
 	m.run("restore file:"+bucket+" --key-file "+keys, 0, "own backups go to file:")
 	m.start()
 	m.await("consume orders", 0, "^paid\n")
-	m.run("config get log.retention.hours", 0, "^9000\n$")
+	m.run("config get producer.id.expiration.check.interval.ms", 0, "^9000\n$")
 	m.await("backup now", 0)
 }
 
@@ -118,4 +123,24 @@ func TestOpenClusterHandsOutNoSecrets(t *testing.T) {
 	f := newFleet(t)
 	f.machines[0].start()
 	f.run("backup setup file:"+t.TempDir()+" --key-file "+keys, 1, "Secure it first")
+}
+
+func TestTieredTopicsKeepTheirBucket(t *testing.T) {
+	takeTurn(t)
+	old := t.TempDir()
+	next := t.TempDir()
+	f := newFleet(t)
+	f.machines[0].start()
+	f.run("backup setup --interval 0 file:"+old, 0)
+	must(t, os.CopyFS(next, os.DirFS(old)))
+	f.run("topic create orders remote.storage.enable=true", 0)
+	f.run("config unset remote.log.storage.url remote.log.storage.system.enable", 1,
+		"which tiered topics need")
+	f.run("backup setup file:"+next, 1, "Topics are being tiered")
+	f.run("topic set orders remote.log.copy.disable=true", 0)
+	f.run("backup now", 0)
+	f.run("backup setup file:"+next, 1, "may lack tiered records: it lacks")
+	whole := t.TempDir()
+	must(t, os.CopyFS(whole, os.DirFS(old)))
+	f.run("backup setup file:"+whole, 0, "Wrote the backup .* to file:"+whole)
 }

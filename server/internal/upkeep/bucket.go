@@ -46,9 +46,9 @@ func (s *Service) SetUpBucket(
 		return trial, err
 	}
 	im := s.o.Node.Image()
-	if b.New && hasTiers(im) {
-		return trial, refusef("Some topics have records that only the present bucket holds: copy " +
-			"its objects to the new bucket, and leave out --new.")
+	trial.Moves, err = s.checkMove(ctx, &p)
+	if err != nil {
+		return trial, err
 	}
 	if !b.New {
 		p.Dir = s.o.BucketDir()

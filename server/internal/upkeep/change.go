@@ -5,8 +5,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/internal/shared"
@@ -86,18 +88,30 @@ func (s *Service) try(_ context.Context, values map[string]string) (control.None
 			shared.BucketURL)
 	}
 	now := s.o.Static
-	if hasTiers(s.o.Node.Image()) && (now.Bool(shared.Tiering) && !next.Bool(shared.Tiering) ||
-		now.String(shared.BucketURL) != "" && next.String(shared.BucketURL) == "") {
-		return control.None{}, refusef("some topics have records that only the bucket holds")
+	losesBucket := now.Bool(shared.Tiering) && !next.Bool(shared.Tiering) ||
+		now.String(shared.BucketURL) != "" && next.String(shared.BucketURL) == ""
+	if tiered, _ := tieredTopics(s.o.Node.Image()); tiered > 0 && losesBucket {
+		return control.None{}, refusef("it would lack the bucket, which tiered topics need")
 	}
 	return control.None{}, nil
 }
 
-func hasTiers(im *cluster.Image) bool {
-	for range im.RemoteLogs() {
-		return true
+// tieredTopics counts the topics that have or may get records in the bucket, and those of them that
+// still copy.
+func tieredTopics(im *cluster.Image) (tiered, copying int) {
+	for t := range im.Topics() {
+		settings := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		isOn := func(key string) bool {
+			return strings.EqualFold(strings.TrimSpace(settings[key]), "true")
+		}
+		if isOn("remote.storage.enable") {
+			tiered++
+		}
+		if isOn("remote.storage.enable") && !isOn("remote.log.copy.disable") {
+			copying++
+		}
 	}
-	return false
+	return tiered, copying
 }
 
 func (s *Service) commit(

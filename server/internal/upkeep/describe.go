@@ -130,11 +130,14 @@ func compare(now, next *config.Broker, key string) (list []report.Setting) {
 			s.Origin = "a dynamic setting of this node"
 		}
 		if later[name] != s.Value {
-			s.Next = new(later[name])
+			s.Next = new(conceal(later[name]))
 		}
 		if name == key || s.Next != nil || now.IsSet(name) {
+			s.Value = conceal(s.Value)
 			list = append(list, s)
 		}
 	}
 	return list
 }
+
+func conceal(value string) string { return report.NodeSetting{Value: value}.Concealed().Value }

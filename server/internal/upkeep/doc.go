@@ -6,7 +6,7 @@
 // shared). A node that has started with an outdated copy starts again before it serves or deletes
 // anything. A change is committed only after every running node has loaded it for a trial
 // (change.go), and a bucket only after every broker has written to it and read the others' objects
-// (bucket.go, probe.go).
+// (bucket.go, probe.go, move.go).
 //
 // A node restarts only if its installed program accepts its settings (restart.go). The command
 // decides when that is safe, and a lease at the controller keeps two commands apart.

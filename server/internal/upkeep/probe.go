@@ -90,9 +90,7 @@ func (s *Service) runStep(ctx context.Context, p *probe) error {
 	if err != nil {
 		return err
 	}
-	if closer, ok := store.(io.Closer); ok {
-		defer closer.Close()
-	}
+	defer closeStore(store)
 	// The first key names the object's content, so the nodes must have the same one.
 	keys, err := bucket.KeysOf(cfg, secrets)
 	if err != nil {

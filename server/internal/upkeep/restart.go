@@ -75,7 +75,11 @@ func (s *Service) restart(ctx context.Context, r report.Restart) (control.None, 
 	if !r.Started.Equal(s.started) {
 		return control.None{}, nil
 	}
-	err := s.copy()
+	_, err := s.try(ctx, known(s.o.Node.Image().SharedSettings()))
+	if err != nil {
+		return control.None{}, err
+	}
+	err = s.copy()
 	if err == nil {
 		err = p.Check(ctx)
 	}

@@ -105,6 +105,17 @@ func TestRightOnAPrefixIsNotTakenForAllTopics(t *testing.T) {
 	mirror.await("mirror", 1, `\*: an ACL of the source hides it`)
 }
 
+func TestRightOnALongerPrefixIsNotTakenForAShorterOne(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, authorizerSetting, "allow.everyone.if.no.acl.found=true")
+	const allow = "kafka-acls --add --operation All --resource-pattern-type prefixed " +
+		"--allow-principal User:"
+	source.run(allow+"ANONYMOUS --topic shop-0", 0)
+	source.run(allow+"other --topic shop-", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 1, `shop-\*: an ACL of the source hides it`)
+}
+
 func TestEmptyDefaultPolicyIsKept(t *testing.T) {
 	t.Parallel()
 	source, mirror := mirrorOrders(t, startOncelog(t, 1, "log.cleanup.policy="))

@@ -92,13 +92,13 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 		case strings.Trim(name, ".") != "" && protocol.CheckTopicName(name) != nil:
 			// No topic can match the ACL.
 		case acl.Pattern == kmsg.ACLResourcePatternTypePrefixed:
-			shown[name+anyTopic[:min(len(anyTopic), max(maxTopicName-len(name), 0))]] = name + "*"
+			shown[unnamedTopic(name, acls)] = name + "*"
 		case !listed && name != "*" && name != cluster.MirrorSamples && !cluster.IsInternal(name) &&
 			c.link.node.Image().Topic(name) == nil:
 			shown[name] = name
 		}
 	}
-	if name := unnamedTopic(acls); name != anyTopic && name != "" {
+	if name := unnamedTopic("", acls); name != anyTopic && name != "" {
 		shown[name] = allTopics
 	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(shown)), maxDescribed) {
@@ -118,18 +118,22 @@ func (c *settingsCopy) findDenied(acls []security.ACL) error {
 	return nil
 }
 
-// unnamedTopic returns a name that only an ACL for all topics covers, or "" if there is none.
-func unnamedTopic(acls []security.ACL) string {
+// unnamedTopic returns a name with the prefix that no narrower ACL covers. If those cover every
+// longer name, it returns the prefix.
+func unnamedTopic(prefix string, acls []security.ACL) string {
 	for _, first := range "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ._-" {
-		name := string(first) + anyTopic[1:]
+		name := prefix + string(first) + anyTopic[1:]
+		name = name[:min(len(name), maxTopicName)]
 		if !slices.ContainsFunc(acls, func(acl security.ACL) bool {
-			return acl.Resource.Type == kmsg.ACLResourceTypeTopic &&
-				strings.HasPrefix(name, acl.Resource.Name)
+			r := acl.Resource
+			isPrefix := acl.Pattern == kmsg.ACLResourcePatternTypePrefixed
+			return r.Type == kmsg.ACLResourceTypeTopic && len(r.Name) > len(prefix) &&
+				(r.Name == name || isPrefix && strings.HasPrefix(name, r.Name))
 		}) {
 			return name
 		}
 	}
-	return ""
+	return prefix
 }
 
 func (c *settingsCopy) readQuotas(a *cluster.Access) error {

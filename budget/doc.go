@@ -12,6 +12,8 @@
 //	 95%  producers are throttled
 //	100%  producers are refused
 //
+// Deleted topics that can be undeleted go before all that; see [Keeper.Crowded].
+//
 // # Invariants
 //
 //   - Before its retention ends, a segment is deleted only if it is the first of its log, ends by

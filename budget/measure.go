@@ -24,6 +24,7 @@ type volume struct {
 	Disk
 	dirs     []*partition.LogDir
 	appended []int64 // to each of dirs, before the measurement
+	kept     int64   // by the replicas of deleted topics
 	room     roomHistory
 	next     bool // set by markNext
 }
@@ -76,6 +77,7 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 		}
 		v.dirs = append(v.dirs, dir)
 		v.appended = append(v.appended, dir.Appended())
+		v.kept += dir.KeptBytes()
 		v.Cleaners += cfg.Int("log.cleaner.threads")
 		for p := range dir.All() {
 			l := &Log{
@@ -90,11 +92,35 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 		if a := k.admissionOf(v.dirs[0]); a != nil {
 			v.room = a.room
 		}
-		v.room = v.room.with(v.Room(), now)
+		// Deleted topics are given up first, so they cause no deletion of segments.
+		v.room = v.room.with(v.withoutKept().Room(), now)
 		v.Budget = Share(b, v.Total, all)
 		v.LastingRoom = v.room.lasting
 	}
 	return volumes, nil
+}
+
+// withoutKept returns the state of the disk once its deleted topics are given up.
+func (v *volume) withoutKept() Space {
+	s := v.Space
+	s.Free += v.kept
+	return s
+}
+
+// Crowded returns the log directories whose disks have no room for deleted topics. With a budget,
+// those count as usage, and must not bring it to the stage Reclaiming. Without one, they must not
+// take the reserve.
+func (k *Keeper) Crowded() (dirs []*partition.LogDir) {
+	cfg, b, set := k.current()
+	volumes, _ := k.measure(cfg, b) // Without a measurement, nothing is given up.
+	for _, v := range volumes {
+		s := v.Space
+		s.Used += v.kept
+		if v.kept > 0 && (s.Free < s.reserve() || set && s.Stage() >= Reclaiming) {
+			dirs = append(dirs, v.dirs...)
+		}
+	}
+	return dirs
 }
 
 // cordoned reports whether no directory of v gets new replicas.

@@ -37,7 +37,7 @@ func (im *Image) EncodeSettings() []byte {
 
 func belongsToNodes(rec record) bool {
 	switch rec := rec.(type) {
-	case levelRecord, intentions, Mirror, brokerRecord, RemoteLog, Bucket, restores:
+	case levelRecord, intentions, Mirror, brokerRecord, RemoteLog, Bucket, restores, deletedRecord:
 		return true
 	case *Security: // A backup has the one of Image.WithSecurity instead.
 		return rec.Nodes != nil || rec.Shared

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol/report"
 )
 
 // DeleteTopics handles a DeleteTopics request.
@@ -68,7 +70,7 @@ func (d *decider) deleteTopics(
 	if req.TimeoutMillis <= 0 && slices.ContainsFunc(entries, listedOnce) {
 		return failDeleteTopics(req, kerr.RequestTimedOut), nil
 	}
-	var records []record
+	deleter := deleter{d: d}
 	done := map[topicRef]bool{} // has a result
 	for _, e := range entries {
 		if hasNameOrID(e) && done[refOf(e)] {
@@ -88,13 +90,16 @@ func (d *decider) deleteTopics(
 			err = d.takeMutations(len(t.Partitions))
 		}
 		if err == nil {
-			records = append(records, removeTopicRecord{t.ID})
+			deletion := deleter.remove(t)
+			if report.AsksForDeletions(req) {
+				report.PutDeletion(&result, deletion)
+			}
 		}
 		result.ErrorCode, result.ErrorMessage = codeAndMessage(err)
 		resp.Topics = append(resp.Topics, result)
 		done[refOf(e)] = true
 	}
-	return resp, records
+	return resp, deleter.records
 }
 
 // resolveDeletion returns the topic that e refers to. It returns both a topic and an error if the

@@ -64,7 +64,8 @@
 //
 //   - An image depends only on the entries up to its Index. Replaying its snapshot yields the same
 //     image.
-//   - Topic ids are never reused. A name is free once its topic is deleted.
+//   - Topic ids are never reused. A name is free once its topic is deleted. An undeleted topic has
+//     its old id, and higher epochs; see deleted.go.
 //   - All producer ids below the image's next id are allocated. A block is committed before any of
 //     its ids is used. A new controller skips the ids that a lost history may have issued.
 //   - A restarted broker never leads a partition in a leader epoch from before its restart.

@@ -89,6 +89,8 @@ func (e *edit) replay(rec record) error {
 		e.im.bucket = rec
 	case restores:
 		e.im.restores = rec
+	case deletedRecord:
+		e.im.deletions.replay(rec)
 	case *Security:
 		e.im.security = rec
 	case Overlap:
@@ -229,6 +231,7 @@ func (e *edit) replayTopic(rec topicRecord) error {
 	if key := collisionKey(rec.name); key != nil {
 		e.collisions.Insert(key, rec.name)
 	}
+	e.im.deletions.remove(rec.id)
 	e.im.partitions += len(rec.partitions)
 	return nil
 }
@@ -247,6 +250,7 @@ func (e *edit) replayRemoveTopic(rec removeTopicRecord) error {
 	e.configs.Delete(configKey(kmsg.ConfigResourceTypeTopic, t.Name))
 	e.removeRemoteLogs(t)
 	e.removeRestore(t.ID)
+	e.im.deletions.forgetUndeleted(t.ID)
 	e.im.partitions -= len(t.Partitions)
 	return nil
 }
@@ -316,6 +320,7 @@ func (im *Image) records() []record {
 	if len(im.restores) > 0 {
 		rs = append(rs, im.restores)
 	}
+	rs = append(rs, im.deletions.records()...)
 	if im.bucket != (Bucket{}) {
 		rs = append(rs, im.bucket)
 	}

@@ -36,6 +36,7 @@ type Image struct {
 	mirror         Mirror
 	bucket         Bucket
 	restores       restores
+	deletions      deletions
 	security       *Security // may be nil
 	overlaps       overlaps
 	settings       sharedSettings
@@ -288,6 +289,7 @@ func emptyImage() *Image {
 		tokens:       iradix.New(),
 		aclsByID:     iradix.New(),
 		remote:       iradix.New(),
+		deletions:    deletions{iradix.New(), iradix.New(), iradix.New()},
 		acls:         new(security.ACLSet),
 		features:     map[string]int16{},
 	}

@@ -45,6 +45,7 @@ const (
 	keySecurity   recordKey = 10009
 	keyOverlap    recordKey = 10010
 	keySettings   recordKey = 10011
+	keyDeleted    recordKey = 10012
 )
 
 // The payload versions that are not 0.
@@ -123,6 +124,8 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = readJSON[Overlap](r, "overlap:")
 	case keySettings:
 		rec = readJSON[sharedSettings](r, "settings:")
+	case keyDeleted:
+		rec = readJSON[deletedRecord](r, "deleted topic:")
 	case keyEpoch:
 		rec = epochRecord{r.ID(), r.Int32(), r.Int32()}
 	case keyRemoteLog:

@@ -16,6 +16,7 @@ var ownTable = []Def{
 	{Name: "connections.max.login.ms", Type: Int, Default: "30000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},
 	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at startup unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
 	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "Separator between the entries of create.topics, in addition to white space."},
+	{Name: "deleted.topic.retention.ms", Type: Long, Default: "0", check: between(0, 3153600000000), Scope: ClusterWide, Own: true, Use: Used, Doc: "How long a topic that is deleted from now on can be undeleted; 0 makes deletions final."},
 	{Name: "http.console.enable", Type: Boolean, Default: "true", ReadOnly: true, Own: true, Use: Used, Doc: "Whether the HTTP port serves the console under /ui/; metrics and probes do not depend on it."},
 	{Name: "http.console.login.link.enable", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Whether a broker without logins logs one-time links that open the console through a forwarded port; true in the image."},
 	{Name: "http.console.schema.dir", Type: String, ReadOnly: true, Own: true, Use: Used,

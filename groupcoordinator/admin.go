@@ -137,7 +137,7 @@ func (m *Machine) DeleteGroup(to coordinator.Token, id string) coordinator.Outpu
 		again := func(time.Time) coordinator.Output { return m.DeleteGroup(to, id) }
 		return g.deleteWithState(to, again)
 	}
-	records := m.groups[id].offsetTombstones(func(string) bool { return true }, [16]byte{})
+	records := m.groups[id].offsetTombstones(func(string) bool { return true }, nil)
 	m.metrics.deleted(len(records))
 	return appendInBatches(append(records, m.groups[id].tombstones()...), to, row)
 }

@@ -183,7 +183,7 @@ func (g *group) fetch(
 	if g == nil {
 		return row
 	}
-	if requireStable && g.hasPending(tp) {
+	if requireStable && (g.hasPending(tp) || g.pendingElsewhere(tp)) {
 		row.ErrorCode = kerr.UnstableOffsetCommit.Code
 		return row
 	}

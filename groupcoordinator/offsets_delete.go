@@ -69,13 +69,13 @@ func (o *offsetTable) hasOffset(tp topicPartition) bool {
 }
 
 // offsetTombstones returns tombstones for the committed and pending offsets of the wanted topics.
-// It spares a partition that has an offset for the topic ID keep, unless that is zero.
+// It spares a partition that has an offset whose topic ID satisfies keep, which may be nil.
 func (g *group) offsetTombstones(
-	wanted func(topic string) bool, keep [16]byte,
+	wanted func(topic string) bool, keep func(id [16]byte) bool,
 ) []coordinator.KeyValue {
 	found := map[topicPartition]bool{} // true if it is spared
 	note := func(tp topicPartition, id [16]byte) {
-		found[tp] = found[tp] || id == keep && keep != [16]byte{}
+		found[tp] = found[tp] || keep != nil && keep(id)
 	}
 	for topic, partitions := range g.offsets {
 		if wanted(topic) {
@@ -101,16 +101,18 @@ func (g *group) offsetTombstones(
 }
 
 // ForgetTopic deletes the offsets of a deleted topic from every group, and replies with nil. If the
-// topic has been recreated, successor is the new topic's ID, and offsets for that one stay.
+// topic has been recreated, successor is the new topic's ID, and offsets for that one stay. So do
+// those that await an undelete.
 func (m *Machine) ForgetTopic(
 	to coordinator.Token, topic string, successor [16]byte,
 ) coordinator.Output {
 	isDeleted := func(t string) bool { return t == topic }
+	stays := func(id [16]byte) bool { return id == successor && id != [16]byte{} || m.follows(id) }
 	var records, shares []coordinator.KeyValue
 	for _, id := range sortedKeys(m.groups) {
-		records = append(records, m.groups[id].offsetTombstones(isDeleted, successor)...)
+		records = append(records, m.groups[id].offsetTombstones(isDeleted, stays)...)
 		if g, ok := findModern[*shareGroup](m.groups, id); ok {
-			shares = append(shares, g.forgetTopic(topic, successor)...)
+			shares = append(shares, g.forgetTopic(topic, stays)...)
 		}
 	}
 	m.metrics.deleted(len(records))

@@ -59,7 +59,7 @@ func (s *sweeper) expire(g *group, now time.Time, room *int, out *coordinator.Ou
 	}
 	all := len(g.pending) == 0
 	for _, topic := range sortedKeys(g.offsets) {
-		if g.subscribedTo(topic) {
+		if g.subscribedTo(topic) || s.env.awaitsUndelete(topic) {
 			all = false
 			continue
 		}

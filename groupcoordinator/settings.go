@@ -42,6 +42,8 @@ type Options struct {
 	View func() View
 	// TopicID returns the id of a topic, or zero. If it is nil, offsets apply by name alone.
 	TopicID func(name string) [16]byte
+	// Undeletions, if set, needs TopicID. It returns nil while no topic is or was kept.
+	Undeletions func() Undeletions
 	// Persister holds the state of share partitions. Only share groups need it.
 	Persister SharePersister
 	Logger    *slog.Logger // defaults to slog.Default()

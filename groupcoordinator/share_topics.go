@@ -129,12 +129,12 @@ func (g *shareGroup) topicsChange(t shareTopics) []coordinator.KeyValue {
 	return nil
 }
 
-// forgetTopic returns the record that drops a deleted topic, if the group lists it. successor is
-// the id of a new topic with that name. The share coordinators delete the state themselves.
-func (g *shareGroup) forgetTopic(name string, successor [16]byte) []coordinator.KeyValue {
+// forgetTopic returns the record that drops a deleted topic, if the group lists it. stays spares
+// other topics of that name. The share coordinators delete the state themselves.
+func (g *shareGroup) forgetTopic(name string, stays func([16]byte) bool) []coordinator.KeyValue {
 	t := g.topics.clone()
 	for _, id := range t.ids() {
-		if listed, _ := t.name(id); listed == name && id != successor {
+		if listed, _ := t.name(id); listed == name && !stays(id) {
 			t.forget(id)
 		}
 	}

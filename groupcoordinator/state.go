@@ -30,6 +30,7 @@ type env struct {
 	admitTasks func(more int64) bool // may be nil
 	view       func() View
 	topicID    func(string) [16]byte // may be nil
+	undeleted  func() Undeletions    // may be nil
 	persister  SharePersister
 	log        *slog.Logger
 	metrics    *Metrics
@@ -57,7 +58,7 @@ func New(partition, epoch int32, o Options) *Machine {
 	m := &Machine{partition: partition, env: env{
 		settings: o.Settings, newUUID: o.NewUUID, hasRoom: o.Admit, admitTasks: o.AdmitTasks,
 		view: o.View, topicID: o.TopicID, persister: o.Persister, metrics: o.Metrics,
-		log: cmp.Or(o.Logger, slog.Default()),
+		undeleted: o.Undeletions, log: cmp.Or(o.Logger, slog.Default()),
 	}}
 	if m.hasRoom == nil {
 		m.hasRoom = func(string) bool { return true }

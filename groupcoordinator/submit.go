@@ -58,7 +58,9 @@ func SubmitOffsetCommit(
 	s *Shard, r *kmsg.OffsetCommitRequest,
 ) coordinator.Call[*kmsg.OffsetCommitResponse] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.OffsetCommit(now, to, r)
+		return m.afterMoves(now, to, r.Group, "", func(now time.Time) coordinator.Output {
+			return m.OffsetCommit(now, to, r)
+		})
 	}
 	return coordinator.Submit[*kmsg.OffsetCommitResponse](s, op)
 }
@@ -68,7 +70,9 @@ func SubmitTxnOffsetCommit(
 	s *Shard, r *kmsg.TxnOffsetCommitRequest, guard any,
 ) coordinator.Call[*kmsg.TxnOffsetCommitResponse] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.TxnOffsetCommit(now, to, r, guard)
+		return m.afterMoves(now, to, r.Group, "", func(now time.Time) coordinator.Output {
+			return m.TxnOffsetCommit(now, to, r, guard)
+		})
 	}
 	return coordinator.Submit[*kmsg.TxnOffsetCommitResponse](s, op)
 }
@@ -77,8 +81,10 @@ func SubmitTxnOffsetCommit(
 func SubmitOffsetFetch(
 	s *Shard, r *kmsg.OffsetFetchRequestGroup, requireStable bool,
 ) coordinator.Call[*kmsg.OffsetFetchResponseGroup] {
-	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
-		return m.OffsetFetch(to, r, requireStable)
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.afterMoves(now, to, r.Group, "", func(time.Time) coordinator.Output {
+			return m.OffsetFetch(to, r, requireStable)
+		})
 	}
 	return coordinator.Submit[*kmsg.OffsetFetchResponseGroup](s, op)
 }
@@ -87,8 +93,10 @@ func SubmitOffsetFetch(
 func SubmitOffsetDelete(
 	s *Shard, r *kmsg.OffsetDeleteRequest,
 ) coordinator.Call[*kmsg.OffsetDeleteResponse] {
-	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
-		return m.OffsetDelete(to, r)
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.afterMoves(now, to, r.Group, "", func(time.Time) coordinator.Output {
+			return m.OffsetDelete(to, r)
+		})
 	}
 	return coordinator.Submit[*kmsg.OffsetDeleteResponse](s, op)
 }
@@ -126,8 +134,10 @@ func SubmitDeleteGroup(s *Shard, id string) coordinator.Call[*kmsg.DeleteGroupsR
 func SubmitForgetTopic(
 	s *Shard, topic string, idOf func(topic string) [16]byte,
 ) coordinator.Call[struct{}] {
-	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
-		return m.ForgetTopic(to, topic, idOf(topic))
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.moveAll(now, topic, func(time.Time) coordinator.Output {
+			return m.ForgetTopic(to, topic, idOf(topic))
+		})
 	}
 	return coordinator.Submit[struct{}](s, op)
 }

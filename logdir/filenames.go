@@ -21,6 +21,7 @@ const (
 	BootFile            = ".boot"               // the boot marker up to v0.5.0
 	SecureDir           = "secure"              // ours; Kafka refuses to start beside it
 	TruncatedDir        = ".truncated"          // ours; see TruncatedName
+	DeletedDir          = ".deleted"            // ours; replicas that can be undeleted
 	probeFile           = ".probe"              // ours; see Probe
 	lostAndFound        = "lost+found"
 	KafkaMetadataDir    = "__cluster_metadata-0" // Kafka's metadata log
@@ -44,6 +45,7 @@ const (
 	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline
 	HorizonFile      = "removal-horizon" // ours; see Horizon
 	TrimmedFile      = "trimmed"         // ours; how far a disk budget has deleted
+	KeptFile         = "deleted.json"    // ours; the replica belongs in DeletedDir
 	badSuffix        = ".bad"            // marks an unreadable file that was replaced
 	tmpSuffix        = ".tmp"
 )

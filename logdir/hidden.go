@@ -42,5 +42,6 @@ func IsPartitionDir(fsys vfs.FS, dir string, e fs.DirEntry) bool {
 
 // IsForeignDir is like IsHiddenDir, but only for a directory that no broker has made, such as .zfs.
 func IsForeignDir(fsys vfs.FS, dir, name string) bool {
-	return name != TruncatedDir && !isStaged(name) && IsHiddenDir(fsys, dir, name)
+	return name != TruncatedDir && name != DeletedDir && !isStaged(name) &&
+		IsHiddenDir(fsys, dir, name)
 }

@@ -61,6 +61,8 @@ type AppendRequest struct {
 	// Lazy lets the batch wait a few milliseconds for others, with which the followers receive it.
 	Lazy bool
 	Now  time.Time
+
+	ending bool // see EndTransactions
 }
 
 // Appended is the result of an append. After an error, only LogStart and LeaderEpoch are valid.

@@ -113,7 +113,7 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	o, err := p.view.checkLeader(op.req.ExpectEpoch)
 	if err == nil && p.mirror.at(o.LeaderEpoch) {
 		err = errMirrored
-	} else if err == nil && p.restoring.Load() {
+	} else if err == nil && p.restoring.Load() && !op.req.ending {
 		err = errRestoringWrite
 	} else if err == nil {
 		err = p.loadProducersLocked()

@@ -182,6 +182,9 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 	removed := map[logdir.Key]bool{}
 	outdated := false
+	for _, k := range s.Kept() { // So far, these are only the ones whose move was interrupted.
+		removed[logdir.Key{Topic: k.Topic, Index: k.Index}] = true
+	}
 	for _, name := range deleted {
 		topic, index, _, _ := logdir.ParseDirName(name)
 		if !strings.HasSuffix(name, supersededSuffix) {

@@ -50,6 +50,8 @@
 // intact or is removed by the next start. The commit point is the metadata entry that deletes the
 // topic, so a directory that was not yet renamed becomes a stray.
 //
+// kept.go keeps the replicas of a topic that can be undeleted, and revive.go opens them again.
+//
 // Append: A written batch survives a process crash, and a synced one a power failure. Like Kafka,
 // the default settings rely on replication instead of fsync. With flush.messages=1, the high
 // watermark and every acknowledgement wait for the sync. With a larger value, only the append that

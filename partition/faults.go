@@ -85,6 +85,7 @@ func (h *health) storageErrorLocked(err error) error {
 	if !isNoSpace(err) || h.log.Failed() != nil {
 		return h.fail(err)
 	}
+	h.env.dir.kept.lastFull.Store(time.Now().UnixNano())
 	if !h.noSpaceLogged {
 		h.noSpaceLogged = true
 		h.logger().Error("no space left, rejecting appends", "err", err)

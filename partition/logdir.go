@@ -93,6 +93,7 @@ type LogDir struct {
 	integrity     atomic.Pointer[logdir.Integrity] // as found by the start
 	leftovers     leftovers
 	copies        rescued
+	kept          keptReplicas
 	// marked is what the boot marker holds, or nil until the marker has been written.
 	marked    atomic.Pointer[logdir.Integrity]
 	lossOnce  sync.Once                        // see markLost

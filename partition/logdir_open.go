@@ -112,6 +112,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 type loadEntry struct {
 	logdir.Key
 	task *loadTask
+	kept *keptState // set for a replica of an undeleted topic
 }
 
 // load reads the checkpoints and loads all partitions.
@@ -146,13 +147,18 @@ func (s *LogDir) load(o Options, now time.Time) error {
 		entries[i].task = loading.addTask(work)
 	}
 	background.ForEach(slices.Values(entries), s.workers(), func(e loadEntry) {
-		s.loadPartition(e, topicConfig(e.Topic), initial, now)
+		if !s.noteKept(filepath.Join(s.dir, e.String())) {
+			s.loadPartition(e, topicConfig(e.Topic), initial, now)
+		}
 		e.task.advance(e.task.remaining)
 	})
 	loading.count(s)
 	s.markRemoved(initial)
 	s.checkLosses(initial, leftovers)
 	s.manifests = nil // free the memory
+	if err := s.loadKept(); err != nil {
+		return err
+	}
 	for _, dir := range leftovers {
 		s.removeLater(filepath.Join(s.dir, dir), o.Config.Int("log.segment.delete.delay.ms"))
 	}
@@ -227,11 +233,17 @@ func (s *LogDir) loadPartition(
 	if err == nil {
 		p.damaged, err = checkDamage(p.env.fsys, p.dir)
 	}
+	clean := s.clean
+	manifest := s.manifestOf(e.Key)
+	if e.kept != nil {
+		clean = true
+		manifest = e.kept.manifest()
+	}
 	if err == nil {
 		err = p.openWithManifest(log.Recovery{
-			Clean: s.clean, RecoveryPoint: initial.recovery[e.Key], LogStart: initial.start[e.Key],
+			Clean: clean, RecoveryPoint: initial.recovery[e.Key], LogStart: initial.start[e.Key],
 			AllowGaps: cfg.CleanupCompact || compacted, BeforeCut: s.markLost,
-		}, s.manifestOf(e.Key), initial.highWatermark[e.Key], initial.aborts[e.Key], e.task, now)
+		}, manifest, initial.highWatermark[e.Key], initial.aborts[e.Key], e.task, now)
 	}
 	if err != nil {
 		p.retryLoad = isNoSpace(err)

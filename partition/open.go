@@ -163,10 +163,13 @@ func recoveredFrom(r log.Report) (base int64, ok bool) {
 }
 
 // close syncs and closes the partition. It reports false if the next start must recover it.
-func (p *Partition) close() (clean bool, err error) {
+func (p *Partition) close() (clean bool, err error) { return p.closeWith(errClosed) }
+
+// closeWith is like close. The partition's users get the error cause.
+func (p *Partition) closeWith(cause error) (clean bool, err error) {
 	defer p.failOnPanic(&err)
 	p.mu.Lock()
-	usable := p.view.close(errClosed)
+	usable := p.view.close(cause)
 	if p.log == nil || !usable {
 		p.mu.Unlock()
 		return false, nil

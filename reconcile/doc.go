@@ -12,6 +12,7 @@
 //     that has been added since. See reassign.go.
 //   - A mirror loads no coordinator, which would expire transactions and groups. At its promotion,
 //     a leader truncates its log before it leads.
+//   - No empty replica is created while a kept one of an undeleted topic waits. See deleted.go.
 //   - Images may be skipped. Only the difference between two of them counts.
 //
 // A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf. It has one goroutine, and up

@@ -41,6 +41,7 @@ type Reconciler struct {
 	image   *cluster.Image  // the last image applied, except for the topics in failed
 	failed  map[string]bool // topics to retry after a storage error
 	repairs map[replicaID]*repair
+	stuck   map[replicaID]bool // see reviveReplicas
 
 	mu      sync.Mutex
 	applied int64            // index of image
@@ -76,6 +77,8 @@ type Hooks struct {
 	Assign        func([]cluster.Placement) error // records the directories of replicas
 	// Cordon, if not nil, reports the cordoned log directories when the image has others.
 	Cordon func(dirs [][16]byte)
+	// DeletionsEnded, if not nil, is called when deleted topics have been undeleted or purged.
+	DeletionsEnded func(purged [][16]byte)
 }
 
 // New returns a reconciler for a single node. It does nothing until Start.
@@ -93,7 +96,9 @@ func New(
 // Start applies the current image and then follows changes until Stop is called.
 func (r *Reconciler) Start() {
 	im := r.images.Image()
+	r.keepMissed(im)
 	r.removeStrays(im)
+	r.stuck = r.reviveReplicas(im)
 	if found := r.misplaced(im); len(found) > 0 {
 		r.log.Info("replicas have changed log directories", slog.Int("replicas", len(found)))
 		if err := r.hooks.Assign(found); err != nil {
@@ -161,6 +166,7 @@ func (r *Reconciler) apply(im *cluster.Image) {
 	r.applyConfigs(old, im, delta.Configs)
 	slices.Sort(delta.Topics)
 	r.applyTopics(old, im, slices.Compact(delta.Topics))
+	r.announceUndeletions(old, im)
 	r.markApplied(im)
 }
 
@@ -314,7 +320,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 		}
 		now := im.Topic(name)
 		if before != nil && (now == nil || now.ID != before.ID) {
-			r.removeTopic(before, recovered)
+			r.removeTopic(im, before, recovered)
 			deleted = append(deleted, name)
 			before = nil
 		}
@@ -343,30 +349,36 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	if len(deleted) > 0 {
 		r.hooks.TopicsDeleted(deleted)
 	}
+	if old == nil || old == im || im.DeletedChanged(old) {
+		r.stuck = r.reviveReplicas(im)
+	}
 	r.applyReplicas(im, work)
 	for _, w := range left { // last, because it may wait for the disk
 		r.release(w.topic, w.index, recovered)
 	}
 }
 
-// removeTopic deletes the replicas of a topic, or keeps them as strays.
-func (r *Reconciler) removeTopic(t *cluster.Topic, keep bool) {
+// removeTopic deletes the replicas of a topic that im lacks, unless it can be undeleted. After a
+// recovery, it keeps them as strays.
+func (r *Reconciler) removeTopic(im *cluster.Image, t *cluster.Topic, recovered bool) {
+	var held []int32
 	for i := range t.Partitions {
-		p := &t.Partitions[i]
 		if !r.holds(t.Name, t, i) {
 			continue
 		}
+		held = append(held, int32(i))
 		if t.Internal {
-			r.hooks.Unload(t.Name, int32(i), p.LeaderEpoch)
+			r.hooks.Unload(t.Name, int32(i), t.Partitions[i].LeaderEpoch)
 		}
 		if replica := r.replicas.Get(t.Name, int32(i)); replica != nil {
 			r.roles.forget(replica)
-			if keep {
-				r.markStray(replica)
-				continue
-			}
 		}
-		if err := r.replicas.Delete(t.Name, int32(i)); err != nil {
+	}
+	r.keepReplicas(im, t.Name, t.ID, !recovered)
+	for _, i := range held {
+		if replica := r.replicas.Get(t.Name, i); replica != nil && recovered {
+			r.markStray(replica)
+		} else if err := r.replicas.Delete(t.Name, i); err != nil {
 			r.log.Error("replica cannot be deleted", "topic", t.Name, "partition", i, "error", err)
 		}
 	}

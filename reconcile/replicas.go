@@ -74,6 +74,9 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 	index := w.index
 	p := &t.Partitions[index]
 	replica := r.replicas.Get(t.Name, index)
+	if r.stuck[replicaID{t.ID, index}] { // An empty replica would take the place of the records.
+		return nil, errNotRevived
+	}
 	if r.elsewhere(replica, p) && !r.online(replica) && r.dispensable(p) {
 		r.roles.forget(replica)
 		_ = r.replicas.Release(t.Name, index, false) // a later start retires what remains
@@ -99,17 +102,26 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 	if r.complete(p) {
 		replica.Tier().MarkComplete()
 	}
-	replica.SetRestoring(im.Restoring(t.ID) != nil)
+	undeleted := im.Undeleted(t.ID)
+	if undeleted == nil {
+		replica.SetRestoring(im.Restoring(t.ID) != nil)
+	}
 	if err := r.applyMirror(im.Mirror(), t, index, replica.Mirror()); err != nil {
 		return replica, err
 	}
 	if p.Leader != r.nodeID {
+		if undeleted != nil {
+			defer replica.SetRestoring(false) // leadUndeleted may have failed.
+		}
 		return replica, r.roles.resign(replica, p)
 	}
 	l := im.RemoteLog(t.ID, index)
 	tier := partition.TierRange{Start: l.Start, End: l.End, LastEpoch: l.LastEpoch}
 	if err := replica.Tier().Align(tier, p.LeaderEpoch, time.Now()); err != nil {
 		return replica, err
+	}
+	if undeleted != nil {
+		return replica, r.leadUndeleted(undeleted, replica, p)
 	}
 	return replica, r.roles.lead(replica, p)
 }

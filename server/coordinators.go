@@ -35,6 +35,8 @@ type coordinators struct {
 	markers     txnapi.MarkerWriter
 	sender      *txncoordinator.Sender
 	txnMetrics  *txncoordinator.Metrics
+	keepOutcome func(int32, *txncoordinator.Markers, txncoordinator.Partitions) func(
+		context.Context) error
 
 	persister       *sharecoordinator.Persister // reaches the share coordinators of all nodes
 	sharePartitions *sharepartition.Host
@@ -78,6 +80,15 @@ func (c *coordinators) forgetTopics(names []string) {
 	}
 }
 
+// followUndeletions gives undeleted topics their offsets back, and forgets purged topics.
+func (c *coordinators) followUndeletions(purged [][16]byte) {
+	c.forgetTopics(nil)
+	shards, _ := c.Groups.Shards()
+	for _, shard := range shards {
+		groupcoordinator.FollowUndeletions(shard, purged)
+	}
+}
+
 // codec returns the compression codec that a setting names, or none if it is invalid.
 func (c *coordinators) codec(key string) protocol.Codec {
 	if codec := protocol.Codec(int8(c.node.Config().Int(key))); codec.Valid() {
@@ -108,6 +119,8 @@ func (c *coordinators) openGroups(r *role) {
 		View:      func() groupcoordinator.View { return groupapi.ViewOf(n) },
 		Logger:    log,
 		Metrics:   groupcoordinator.NewMetrics(reg),
+
+		Undeletions: func() groupcoordinator.Undeletions { return groupapi.UndeletionsOf(n) },
 	}
 	effects := groupcoordinator.NewBackground(int(cfg.Int("group.coordinator.background.threads")))
 	host := coordinator.NewHost(coordinator.Options[*groupcoordinator.Machine]{
@@ -166,7 +179,8 @@ func (c *coordinators) openTransactions(r *role, replicas *partition.LogDirs) {
 			_, epoch := n.LeaderOf(topic, index)
 			return epoch
 		},
-		TopicID: n.TopicID,
+		TopicID:     n.TopicID,
+		KeepOutcome: c.keepOutcome,
 	})
 	var admit func(id string) bool
 	host := coordinator.NewHost(coordinator.Options[*txncoordinator.Machine]{

@@ -76,7 +76,7 @@ func (s *Server) memberRole() role {
 			{"brokers for create.topics", m.awaitBrokers, nil},
 			{"unfencing", m.unfence, nil},
 			{"create.topics", s.createInitialTopics, nil},
-			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
+			{"disk budget", always(s.startBudget), always(s.stopBudget)},
 			{"bucket", always(s.tiers.Start), s.tiers.Stop},
 			{"connections", always(s.serve), s.stopServing},
 			{"copying", always(s.startMirror), always(s.stopMirror)},

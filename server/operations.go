@@ -8,6 +8,7 @@ import (
 	"oncelog/server/internal/control"
 	"oncelog/server/internal/mirror"
 	"oncelog/server/internal/tiered"
+	"oncelog/server/internal/undelete"
 )
 
 // operations returns a row for each of Oncelog's own operations. A row is the operation, who may
@@ -69,10 +70,31 @@ func (h *handlers) operations(tiers *tiered.Service) []control.Row {
 	}
 }
 
+// deletedOperations returns the rows for the topics that can be undeleted.
+func deletedOperations(d *undelete.Service) []control.Row {
+	const (
+		broker     = control.OnBroker
+		controller = control.OnController
+	)
+	return []control.Row{
+		control.Handle(control.Report(report.KindDeletedTopics), control.Describe, broker, d.List,
+			nil),
+		control.Handle(control.Command(report.OpUndelete), control.Alter, broker, d.Undelete,
+			undelete.AuditUndelete),
+		control.Handle(control.Command(report.OpPurge), control.Alter, broker, d.Purge,
+			undelete.AuditPurge),
+		control.Handle(undelete.Poll, control.Nodes, broker, d.Answer, nil),
+		control.Handle(undelete.Apply, control.Nodes, controller, d.Apply, nil),
+		control.Handle(undelete.ApplyPurge, control.Nodes, controller, d.ApplyPurge, nil),
+		control.Handle(undelete.RecordOutcome, control.Nodes, controller, d.RecordOutcome, nil),
+	}
+}
+
 // addOperations fills the table with the server's own operations and with Options.Reports, and puts
 // it in front of the two APIs that carry operations.
 func (s *Server) addOperations() {
 	s.operations.Add(s.handlers.operations(s.tiers)...)
+	s.operations.Add(deletedOperations(s.deleted)...)
 	s.operations.Add(s.custodian.operations()...)
 	s.operations.Add(s.upkeep.Operations()...)
 	for kind, source := range s.opts.Reports {

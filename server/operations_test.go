@@ -164,7 +164,8 @@ func TestOperationWithoutARowIsRefused(t *testing.T) {
 func TestEachOperationHasOneRow(t *testing.T) {
 	s, _ := startGuarded(t)
 	listed := len(s.handlers.operations(s.tiers)) + len(s.custodian.operations()) +
-		len(s.upkeep.Operations())
+		len(s.upkeep.Operations()) +
+		len(deletedOperations(s.deleted))
 	if served := len(sortedRows(s)); listed != served {
 		t.Errorf("%d rows serve %d operations", listed, served)
 	}

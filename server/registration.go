@@ -55,6 +55,7 @@ func (m *member) register(
 			slog.String("dirs", strings.Join(m.Config().LogDirs(), ",")))
 		r.PreviousEpoch = cluster.EpochAfterLoss
 		found.Pending = [16]byte{}
+		replicas.NoteOldCopy()
 	}
 	var last logdir.Registration
 	if b := im.Broker(m.NodeID); b != nil {
@@ -81,7 +82,7 @@ func (m *member) register(
 		},
 		Pending: found.Pending,
 		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
-			return logEnd(replicas.GetByID(topicID, index))
+			return logEndIn(replicas, topicID, index)
 		},
 		Holding: func() bool { return !m.Image().Leaves(m.NodeID) || replicas.Holding() },
 		Load:    func() *cluster.Load { return m.meter.report.Swap(nil) },
@@ -150,6 +151,21 @@ func checkUnaccepted(
 			strings.Join(paths, " and "), verdict, err, strings.Join(consents, " and "))
 	}
 	return nil
+}
+
+// logEndIn is like logEnd. The replica of an undeleted topic may still be closed.
+func logEndIn(replicas *partition.LogDirs, topicID [16]byte, index int32) cluster.LogEnd {
+	if p := replicas.GetByID(topicID, index); p != nil {
+		return logEnd(p)
+	}
+	for _, k := range replicas.Kept() {
+		if k.TopicID == topicID && k.Index == index && !k.Removing {
+			return cluster.LogEnd{Epoch: k.LastEpoch, Offset: k.End, Lineage: cluster.Lineage{
+				CommittedEpoch: -1, PreviousEpoch: -1,
+			}}
+		}
+	}
+	return logEnd(replicas.GetByID(topicID, index)) // It may have been opened meanwhile.
 }
 
 // logEnd returns the end of a replica's log. A missing replica has an empty one.

@@ -199,6 +199,7 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.deleted = s.newUndeleter()
 	s.sessions = fetch.NewSessions(int(cfg.Int("max.incremental.fetch.session.cache.slots")))
 	s.metrics = dataapi.NewMetrics(reg, s.sessions)
 	s.handlers.telemetry = adminapi.Telemetry{

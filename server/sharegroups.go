@@ -21,7 +21,11 @@ func (c *coordinators) openShareState(replicas *partition.LogDirs, creator *admi
 	n := c.node
 	log := c.loggers.Logger(loglevel.Groups)
 	partitions := func(id [16]byte) int32 {
-		if t := n.Image().TopicByID(id); t != nil {
+		im := n.Image()
+		if t := im.TopicByID(id); t != nil {
+			return int32(len(t.Partitions))
+		}
+		if t := im.DeletedTopic(id); t != nil { // Its state stays for an undelete.
 			return int32(len(t.Partitions))
 		}
 		return 0

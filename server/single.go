@@ -46,7 +46,7 @@ func (s *Server) singleRole() role {
 			{"mirror", s.beginMirror, nil},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			{"create.topics", s.createInitialTopics, nil},
-			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
+			{"disk budget", always(s.startBudget), always(s.stopBudget)},
 			{"bucket", always(s.tiers.Start), s.tiers.Stop},
 			{"connections", always(s.serve), s.stopServing},
 			{"copying", always(s.startMirror), always(s.stopMirror)},

@@ -9,6 +9,7 @@ import (
 	"oncelog/internal/loglevel"
 	"oncelog/partition"
 	"oncelog/server/internal/tiered"
+	"oncelog/server/internal/undelete"
 )
 
 // storage holds the log directories and their disk budget.
@@ -17,6 +18,7 @@ type storage struct {
 	dirs     dataDirs
 	budget   *budget.Keeper
 	tiers    *tiered.Service
+	deleted  *undelete.Service
 	replicas *partition.LogDirs // nil until open
 }
 
@@ -69,4 +71,27 @@ func (s *storage) open(r *role) (err error) {
 	return err
 }
 
+// startBudget begins to free space: that of deleted topics, and then that of old segments.
+func (s *storage) startBudget() {
+	s.deleted.Start()
+	s.budget.Start()
+}
+
+func (s *storage) stopBudget() {
+	s.budget.Stop()
+	s.deleted.Stop()
+}
+
 func (s *storage) closeReplicas(context.Context) error { return s.replicas.Close() }
+
+func (s *Server) newUndeleter() *undelete.Service {
+	return undelete.New(undelete.Options{
+		Node: s.node, Control: s.operations.Client(), Coordinators: &s.coordinators.Coordinators,
+		Replicas: func() *partition.LogDirs { return s.replicas },
+		AwaitApplied: func(ctx context.Context, index int64) error {
+			return s.reconciler.Await(ctx, index)
+		},
+		Crowded: s.budget.Crowded,
+		Logger:  s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
+	})
+}

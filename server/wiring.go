@@ -40,6 +40,7 @@ func (s *Server) wireAdminHandlers() {
 // wires the remaining handlers.
 func (s *Server) openCoordinators() {
 	c := &s.coordinators
+	c.keepOutcome = s.deleted.KeepOutcome
 	c.open(&s.role, s.replicas, s.creator, s.Request)
 	s.reconciler = reconcile.New(s.node.NodeID, s.controller, s.replicas, reconcile.Hooks{
 		Load:   c.Load,
@@ -48,10 +49,11 @@ func (s *Server) openCoordinators() {
 			s.metrics.ForgetTopics(names)
 			c.forgetTopics(names)
 		},
-		SetConfig:   s.setConfig,
-		TopicConfig: s.node.TopicConfig,
-		Assign:      s.assignDirectories,
-		Cordon:      s.role.reportCordons,
+		DeletionsEnded: c.followUndeletions,
+		SetConfig:      s.setConfig,
+		TopicConfig:    s.node.TopicConfig,
+		Assign:         s.assignDirectories,
+		Cordon:         s.role.reportCordons,
 	}, s.loggers.Logger(loglevel.StateChanges))
 	s.controller.Reconciler = s.reconciler
 	s.handlers.mirror.Init(mirror.Options{

@@ -110,6 +110,9 @@
 // topic's id when it adds or verifies a partition, and the coordinator accepts only the id in its
 // own metadata. From then on it knows that topic or a later one, and its markers carry the id.
 //
+// A deleted topic may be undeleted later, with the transactions that were open in it. So a
+// transaction that lists its name completes only after [SenderOptions.KeepOutcome].
+//
 // # Differences from Kafka
 //
 // Kafka responds to EndTxn when the Prepare record is committed, and rejects requests with

@@ -237,8 +237,8 @@ func (m *Machine) markersOf(id string, prepared *metadata) *Markers {
 	}
 }
 
-// mayBeOvertaken reports whether a partition may already hold the producer's next transaction.
-func (m *Markers) mayBeOvertaken() bool {
+// MayBeOvertaken reports whether a partition may already hold the producer's next transaction.
+func (m *Markers) MayBeOvertaken() bool {
 	return m.Resent && m.TransactionVersion >= controlmarkers.TransactionV2 &&
 		m.Producer.Epoch < math.MaxInt16
 }

@@ -136,3 +136,22 @@ func SubmitAwaitingOwners(s *Shard) coordinator.Call[map[string]time.Time] {
 	}
 	return coordinator.Submit[map[string]time.Time](s, op)
 }
+
+// SubmitOpenIn returns the transactional ids whose transactions may still need a marker in a topic,
+// by producer id.
+func SubmitOpenIn(s *Shard, topic string) coordinator.Call[map[int64]string] {
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		open := map[int64]string{}
+		for _, t := range m.txns {
+			partitions := t.partitions
+			if t.marked {
+				partitions = t.continued
+			}
+			if _, listed := slices.BinarySearchFunc(partitions, topic, byName); listed {
+				open[t.producerID] = t.id
+			}
+		}
+		return to.Reply(open)
+	}
+	return coordinator.Submit[map[int64]string](s, op)
+}

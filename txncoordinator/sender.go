@@ -51,6 +51,9 @@ type SenderOptions struct {
 	Remote func(
 		ctx context.Context, broker int32, req *kmsg.WriteTxnMarkersRequest,
 	) (*kmsg.WriteTxnMarkersResponse, error)
+	// KeepOutcome, if set, is called before partitions count as marked. If one of them may be of a
+	// topic that can be undeleted, it returns a function that stores the outcome for that topic.
+	KeepOutcome func(shard int32, m *Markers, partitions Partitions) func(context.Context) error
 	// Changed returns a channel that is closed when the cluster metadata changes.
 	Changed func() <-chan struct{}
 	Logger  *slog.Logger // defaults to slog.Default()
@@ -314,7 +317,7 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 				code == kerr.UnsupportedVersion.Code:
 				done = done.with(t.Name, partition)
 				continue
-			case code == kerr.InvalidProducerEpoch.Code && b.markers.mayBeOvertaken():
+			case code == kerr.InvalidProducerEpoch.Code && b.markers.MayBeOvertaken():
 				overtaken = overtaken.with(t.Name, partition)
 				continue
 			case code == kerr.InvalidProducerEpoch.Code && b.markers.Producer.Epoch < math.MaxInt16:
@@ -355,6 +358,24 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 
 // acknowledge notifies the machine that partitions have their marker or no longer exist.
 func (s *Sender) acknowledge(b markerBatch, partitions Partitions) {
+	var keep func(context.Context) error
+	if s.opts.KeepOutcome != nil {
+		keep = s.opts.KeepOutcome(b.shard.Partition, b.markers, partitions)
+	}
+	if keep == nil {
+		s.marked(b, partitions)
+		return
+	}
+	s.spawn(func() {
+		if err := keep(s.ctx); err != nil {
+			s.scheduleRetry(b, partitions, nil)
+			return
+		}
+		s.marked(b, partitions)
+	})
+}
+
+func (s *Sender) marked(b markerBatch, partitions Partitions) {
 	s.opts.Metrics.pending(-partitions.Len())
 	b.shard.Tell(func(m *Machine, now time.Time) coordinator.Output {
 		return m.Marked(now, b.markers, partitions)

@@ -56,6 +56,9 @@ server/internal/tiered   -> server/internal/handler network txncoordinator group
 server/internal/upkeep -> server/internal/handler server/internal/control network cluster config
                       security/access protocol/report internal/bucket internal/objstore
                       internal/shared internal/vfs
+server/internal/undelete -> server/internal/handler network txncoordinator cluster partition
+                      controlmarkers protocol protocol/report internal/sleep
+                      server/internal/control
 server/internal/recall -> protocol internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch

@@ -13,7 +13,7 @@ import (
 // "oncelog_", and the last section that matches takes the metric.
 var metricGroups = []struct{ title, pattern, note string }{
 	{"Requests and connections", "request|connections|network|fetch_session|traces|build_info", ""},
-	{"Topics and partitions", "topic|partition|truncated", ""},
+	{"Topics and partitions", "topic|partition|truncated|deleted_topic", ""},
 	{"Transactions", "transaction", ""},
 	{"Groups and coordinators", "group|consumer_group|streams|coordinator|kafka_group",
 		"A node reports the groups that it coordinates."},

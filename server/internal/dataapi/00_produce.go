@@ -322,6 +322,9 @@ func (p *produceOp) verify(ctx context.Context) error {
 		e.guard = cmp.Or(guard, e.guard)
 		if errs[i] != nil {
 			e.err = txnapi.ProduceError(errs[i], op)
+		} else if p.h.TopicID(e.topic) != e.replica.TopicID() {
+			// The topic is deleted, and would get no outcome for this transaction at an undelete.
+			e.err = kerr.UnknownTopicOrPartition
 		}
 	}
 	return nil

@@ -65,3 +65,27 @@ func (v groupView) Racks(id [16]byte, partition int32) (racks []string) {
 func (v groupView) Config(group string) *config.Group {
 	return v.broker.Group(v.image.Config(kmsg.ConfigResourceTypeGroupConfig, group))
 }
+
+// UndeletionsOf implements groupcoordinator.Options.Undeletions.
+func UndeletionsOf(n *handler.Node) groupcoordinator.Undeletions {
+	if im := n.Image(); im.UsesUndelete() {
+		return undeletions{im}
+	}
+	return nil
+}
+
+type undeletions struct{ image *cluster.Image }
+
+func (u undeletions) Home(id [16]byte) (name string, ok bool) {
+	if u.image.Undeleted(id) != nil {
+		return u.image.TopicByID(id).Name, true
+	}
+	return "", u.image.DeletedTopic(id) != nil
+}
+
+func (u undeletions) LastDeleted(name string) (id [16]byte) {
+	for _, t := range u.image.DeletedNamed(name) {
+		id = t.ID
+	}
+	return id
+}

@@ -156,8 +156,13 @@ func (c *settingsCopy) followDeletions(point *consistentPoint) error {
 		return err
 	}
 	wanted := map[string]bool{}
-	for name := range c.layout.topics {
+	im := c.link.node.Image()
+	for name, listed := range c.layout.topics {
 		wanted[collisionKey(name)] = true
+		// The source may have undeleted a topic under another name, and its id is needed for that.
+		if old := im.TopicByID(listed.id); old != nil {
+			wanted[collisionKey(old.Name)] = true
+		}
 	}
 	change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
 	next := *c.link.memoryOf(change.Next)

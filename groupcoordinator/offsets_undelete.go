@@ -1,0 +1,218 @@
+package groupcoordinator
+
+import (
+	"encoding/base64"
+	"slices"
+	"strings"
+	"time"
+
+	"oncelog/coordinator"
+)
+
+// Offsets are stored under the name of their topic, which a deletion frees at once. So the offsets
+// of a topic that can be undeleted are parked under a name that no topic can have, and move from
+// there to the name that the topic gets back. The topic id in each offset tells where it belongs.
+//
+// A coordinator may miss both events. So every operation on a group's offsets first moves them.
+
+const parkedPrefix = "deleted:"
+
+func parkedName(id [16]byte) string {
+	return parkedPrefix + base64.RawURLEncoding.EncodeToString(id[:])
+}
+
+func isParked(topic string) bool { return strings.HasPrefix(topic, parkedPrefix) }
+
+// Undeletions tells which topics can be undeleted, or have been. It is immutable.
+type Undeletions interface {
+	// Home returns the name of such a topic, which is "" while it is deleted.
+	Home(id [16]byte) (name string, ok bool)
+	// LastDeleted returns the id of the topic that was last deleted under a name, or zero.
+	LastDeleted(name string) [16]byte
+}
+
+// undeletions returns nil in most clusters.
+func (e *env) undeletions() Undeletions {
+	if e.undeleted == nil {
+		return nil
+	}
+	return e.undeleted()
+}
+
+// follows reports whether offsets move with the topic that has an id.
+func (e *env) follows(id [16]byte) (ok bool) {
+	if u := e.undeletions(); u != nil {
+		_, ok = u.Home(id)
+	}
+	return ok
+}
+
+// awaitsUndelete reports whether the offsets under a name are parked for a topic that still exists.
+func (e *env) awaitsUndelete(topic string) bool {
+	if !isParked(topic) {
+		return false
+	}
+	id, err := base64.RawURLEncoding.DecodeString(topic[len(parkedPrefix):])
+	return err == nil && len(id) == 16 && e.follows([16]byte(id))
+}
+
+// pendingElsewhere reports whether an open transaction has an offset for a partition under the name
+// that its topic had before an undelete.
+func (g *group) pendingElsewhere(tp topicPartition) bool {
+	if len(g.pending) == 0 || g.env.undeletions() == nil {
+		return false
+	}
+	id := g.env.topicID(tp.topic)
+	for _, offsets := range g.pending {
+		for other, c := range offsets {
+			if other.partition == tp.partition && c.topicID == id && id != [16]byte{} {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// moveRecords collects one batch of moves.
+type moveRecords struct {
+	group   string
+	records []coordinator.KeyValue
+	size    int
+}
+
+func (m *moveRecords) add(r coordinator.KeyValue) {
+	m.records = append(m.records, r)
+	m.size += recordSize(r)
+}
+
+func (m *moveRecords) put(topic string, partition int32, c commit) {
+	c.expireTime = noTimestamp // A record with an expiry has no topic id.
+	_, r := appendCommit(nil, m.group, topic, partition, &c)
+	m.add(r)
+}
+
+// park returns records that park the offsets whose topic no longer has their name. deleted is a
+// name whose offsets without a topic id are of the topic that was last deleted.
+func (g *group) park(u Undeletions, deleted string) []coordinator.KeyValue {
+	m := moveRecords{group: g.id}
+	written := map[topicPartition]bool{}
+	for topic, partitions := range g.offsets {
+		current := g.env.topicID(topic)
+		for p, c := range partitions {
+			if c.topicID == [16]byte{} && topic == deleted {
+				c.topicID = u.LastDeleted(topic)
+			}
+			if c.topicID == current || isParked(topic) || m.size >= maxBatchBytes {
+				continue
+			}
+			to := topicPartition{parkedName(c.topicID), p}
+			if home, ok := u.Home(c.topicID); !ok || home == topic || written[to] {
+				continue
+			}
+			written[to] = true
+			// A tombstone would drop the pending offset. The move is repeated once that has ended.
+			pending := g.hasPending(topicPartition{topic, p})
+			if _, parked := g.offsets[to.topic][p]; !parked || !pending {
+				m.put(to.topic, p, c)
+			}
+			if !pending {
+				m.add(offsetTombstone(g.id, topic, p))
+			}
+		}
+	}
+	return m.records
+}
+
+// unpark returns records that move parked offsets to their undeleted topic.
+func (g *group) unpark(u Undeletions) []coordinator.KeyValue {
+	m := moveRecords{group: g.id}
+	for topic, partitions := range g.offsets {
+		if !isParked(topic) {
+			continue
+		}
+		for p, c := range partitions {
+			home, _ := u.Home(c.topicID)
+			if home == "" || m.size >= maxBatchBytes {
+				break
+			}
+			if old, ok := g.offsets[home][p]; !ok || old.topicID != c.topicID ||
+				old.commitTime < c.commitTime {
+				m.put(home, p, c)
+			}
+			m.add(offsetTombstone(g.id, topic, p))
+		}
+	}
+	return m.records
+}
+
+// afterMoves moves the offsets of a group, and then runs op. deleted is as for park.
+func (m *Machine) afterMoves(
+	now time.Time, to coordinator.Token, group, deleted string, op coordinator.Step,
+) coordinator.Output {
+	u := m.undeletions()
+	g := m.groups[group]
+	if u == nil || g == nil {
+		return op(now)
+	}
+	// until appends the batches of moves, and then runs next.
+	var until func(moves func() []coordinator.KeyValue, next coordinator.Step) coordinator.Step
+	until = func(moves func() []coordinator.KeyValue, next coordinator.Step) coordinator.Step {
+		return func(now time.Time) (out coordinator.Output) {
+			out.Batch.Records = moves()
+			if len(out.Batch.Records) == 0 {
+				return next(now)
+			}
+			out.Next = []coordinator.Step{until(moves, next)}
+			out.Failed = func(err error) []coordinator.Reply { return to.Fail(err).Replies }
+			return out
+		}
+	}
+	park := func() []coordinator.KeyValue { return g.park(u, deleted) }
+	unpark := func() []coordinator.KeyValue { return g.unpark(u) }
+	return until(park, until(unpark, op))(now)
+}
+
+// moveAll moves the offsets of all groups, and then runs op. deleted is as for park.
+func (m *Machine) moveAll(now time.Time, deleted string, op coordinator.Step) coordinator.Output {
+	if m.undeletions() == nil {
+		return op(now)
+	}
+	var out coordinator.Output
+	nothing := func(time.Time) coordinator.Output { return coordinator.Output{} }
+	for _, id := range sortedKeys(m.groups) {
+		out.Next = append(out.Next, func(now time.Time) coordinator.Output {
+			return m.afterMoves(now, coordinator.Token{}, id, deleted, nothing)
+		})
+	}
+	out.Next = append(out.Next, op)
+	return out
+}
+
+// FollowUndeletions gives the undeleted topics their offsets back in all groups of s, and deletes
+// those of the purged topics.
+func FollowUndeletions(s *Shard, purged [][16]byte) {
+	s.Tell(func(m *Machine, now time.Time) coordinator.Output {
+		return m.moveAll(now, "",
+			func(time.Time) coordinator.Output { return m.forgetPurged(purged) })
+	})
+}
+
+func (m *Machine) forgetPurged(purged [][16]byte) coordinator.Output {
+	var names []string
+	for _, id := range purged {
+		names = append(names, parkedName(id))
+	}
+	isPurged := func(topic string) bool { return slices.Contains(names, topic) }
+	var records []coordinator.KeyValue
+	for _, id := range sortedKeys(m.groups) {
+		records = append(records, m.groups[id].offsetTombstones(isPurged, nil)...)
+		if g, ok := findModern[*shareGroup](m.groups, id); ok {
+			t := g.topics.clone()
+			for _, topic := range purged {
+				t.forget(topic)
+			}
+			records = append(records, g.topicsChange(t)...)
+		}
+	}
+	return appendInBatches(records, coordinator.Token{}, nil)
+}

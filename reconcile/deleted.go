@@ -1,0 +1,136 @@
+package reconcile
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/partition"
+)
+
+// The replicas of a deleted topic are kept while the metadata has a cluster.DeletedTopic for it,
+// and are revived when it has the topic again. Both follow from the topic id alone, so a node that
+// has missed the deletion, the undelete or both needs no other steps.
+
+var errNotRevived = errors.New("the kept replica could not be opened")
+
+// keepReplicas keeps the replicas under a name, if their topic is deleted or has been undeleted
+// under another name. running means that this process has served them until the deletion.
+func (r *Reconciler) keepReplicas(im *cluster.Image, name string, id [16]byte, running bool) {
+	t := im.DeletedTopic(id)
+	if t == nil {
+		if live := im.TopicByID(id); im.Undeleted(id) != nil && live.Name != name {
+			r.replicas.Keep(name, id, 0, func(int32) bool { return true })
+		}
+		return
+	}
+	var witnessed int64
+	if running {
+		witnessed = t.Index
+	}
+	r.replicas.Keep(name, id, witnessed, func(index int32) bool {
+		return int(index) < len(t.Partitions) &&
+			!slices.Contains(t.Partitions[index].Withdrawn, r.nodeID)
+	})
+}
+
+// keepMissed keeps the replicas of the topics that were deleted while the node was down.
+func (r *Reconciler) keepMissed(im *cluster.Image) {
+	if !im.UsesUndelete() {
+		return
+	}
+	done := map[string]bool{}
+	for p := range r.replicas.All() {
+		if !done[p.Topic()] {
+			done[p.Topic()] = true
+			r.keepReplicas(im, p.Topic(), p.TopicID(), false)
+		}
+	}
+}
+
+// reviveReplicas revives the kept replicas that im assigns to this node, and removes those that are
+// of no more use. It returns the replicas that should have been revived, but are still kept.
+func (r *Reconciler) reviveReplicas(im *cluster.Image) (stuck map[replicaID]bool) {
+	wanted := func(t *cluster.Topic, index int32) bool {
+		return t != nil && uint(index) < uint(len(t.Partitions)) &&
+			slices.Contains(t.Partitions[index].Replicas, r.nodeID) &&
+			r.replicas.GetByID(t.ID, index) == nil
+	}
+	done := map[[16]byte]bool{}
+	for _, k := range r.replicas.Kept() {
+		t := im.TopicByID(k.TopicID)
+		if t == nil || done[t.ID] {
+			continue
+		}
+		done[t.ID] = true
+		err := r.replicas.Revive(t.Name, t.ID, r.hooks.TopicConfig(t.Name),
+			func(index int32) bool { return wanted(t, index) }, time.Now())
+		if err != nil {
+			r.log.Error("cannot open the replicas of an undeleted topic",
+				"topic", t.Name, "error", err)
+		}
+	}
+	stuck = map[replicaID]bool{}
+	r.replicas.RemoveKept(func(k *partition.Kept) bool {
+		if wanted(im.TopicByID(k.TopicID), k.Index) {
+			stuck[replicaID{k.TopicID, k.Index}] = true
+			return false
+		}
+		return im.DeletedTopic(k.TopicID) == nil
+	})
+	return stuck
+}
+
+// announceUndeletions calls the hook if a topic of old is no longer deleted in im.
+func (r *Reconciler) announceUndeletions(old, im *cluster.Image) {
+	if r.hooks.DeletionsEnded == nil || !im.DeletedChanged(old) {
+		return
+	}
+	var purged [][16]byte
+	ended := false
+	for t := range old.DeletedTopics() {
+		if im.DeletedTopic(t.ID) != nil {
+			continue
+		}
+		ended = true
+		if im.TopicByID(t.ID) == nil {
+			purged = append(purged, t.ID)
+		}
+	}
+	if ended {
+		r.hooks.DeletionsEnded(purged)
+	}
+}
+
+// leadUndeleted makes a replica of an undeleted topic the leader, and ends the transactions that
+// were open at the deletion. No client may write before that, because the next marker of a producer
+// would end its old transaction too.
+func (r *Reconciler) leadUndeleted(
+	u *cluster.UndeletedTopic, replica *partition.Partition, p *cluster.Partition,
+) error {
+	ending := func(txn partition.OpenTransaction, old bool) (commit, ends bool) {
+		for _, e := range u.Endings {
+			if e.Partition == replica.Index() && e.ProducerID == txn.ProducerID &&
+				e.FirstOffset == txn.FirstOffset &&
+				(old || txn.FirstOffset < replica.Offsets().Start) {
+				return e.Commit, true
+			}
+		}
+		return false, old
+	}
+	if replica.Offsets().LeaderEpoch != p.LeaderEpoch {
+		replica.SetRestoring(true)
+	}
+	if err := r.roles.lead(replica, p); err != nil {
+		return err
+	}
+	markers, err := replica.PendingMarkers(u.LeaderEpoch, ending)
+	if err == nil {
+		err = replica.EndTransactions(markers, p.LeaderEpoch)
+	}
+	if err == nil {
+		replica.SetRestoring(false)
+	}
+	return err
+}

@@ -381,12 +381,6 @@ func GrowTopic(ctx context.Context, c Cluster, topic string, total int32) error 
 
 // DeleteTopic deletes a topic with its records.
 func DeleteTopic(ctx context.Context, c Cluster, topic string) error {
-	req := &kmsg.DeleteTopicsRequest{
-		Version: 5, TimeoutMillis: changeTimeoutMillis, TopicNames: []string{topic},
-	}
-	resp, err := req.RequestWith(ctx, At(c, AnyNode))
-	if err != nil || len(resp.Topics) != 1 {
-		return cmp.Or(err, errIncomplete)
-	}
-	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	_, err := DeleteTopicUndoably(ctx, c, topic)
+	return err
 }

@@ -43,6 +43,8 @@ func commands() []command {
 		topicGrowCommand(),
 		topicTrimCommand(),
 		topicDeleteCommand(),
+		topicUndeleteCommand(),
+		topicPurgeCommand(),
 		produceCommand(),
 		consumeCommand(),
 		outboxCommand(),

@@ -38,17 +38,25 @@ Example:
 			var t target
 			t.define(fs)
 			internal := fs.Bool("all", false, "also list the broker's internal topics")
+			deleted := fs.Bool("deleted", false, "list the topics that can be undeleted instead")
 			asJSON := jsonFlag(fs)
 			return func(args []string) int {
 				pattern := append(args, "*")[0]
 				if _, err := path.Match(pattern, ""); err != nil || len(args) > 1 {
 					return p.usageError("expected one pattern, such as 'shop.*', in quotes")
 				}
+				matches := func(name string) bool {
+					ok, _ := path.Match(pattern, name)
+					return ok
+				}
 				hidden := func(t survey.Topic) bool {
-					matches, _ := path.Match(pattern, t.Name)
-					return !matches || t.Internal && !*internal && !strings.HasPrefix(pattern, "_")
+					return !matches(t.Name) ||
+						t.Internal && !*internal && !strings.HasPrefix(pattern, "_")
 				}
 				return t.onCluster(p, func(ctx context.Context, c survey.Cluster) error {
+					if *deleted {
+						return p.listDeletedTopics(ctx, c, matches, *asJSON)
+					}
 					topics, err := survey.ListTopics(ctx, c)
 					if err != nil {
 						return err

@@ -15,6 +15,7 @@ import (
 
 	"oncelog/internal/prose"
 	"oncelog/internal/units"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -135,7 +136,8 @@ func topicDeleteCommand() command {
 		usage:   "NAME... [flags]",
 		summary: "delete topics with their records",
 		details: `If a name is unknown, nothing is deleted. On a terminal it shows what the topics
-hold and who reads them, and asks.`,
+hold and who reads them, and asks. It says until when "oncelog topic undelete"
+can bring each topic back; "oncelog topic purge" erases it before that.`,
 		setup: setupTopicDelete,
 	}
 }
@@ -164,8 +166,8 @@ func setupTopicDelete(p *process, fs *flag.FlagSet) func([]string) int {
 					printLine(p.stderr, "%s", describeLoss(ctx, c, topic))
 				}
 			}
-			if len(names) > 0 {
-				err = t.confirm(p, "Delete %s for good?", prose.Abridge(names))
+			if len(names) > 0 && !*t.yes {
+				err = t.confirm(p, "Delete %s%s?", prose.Abridge(names), forGood(ctx, c, names))
 			}
 			if err != nil {
 				return err
@@ -173,6 +175,16 @@ func setupTopicDelete(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.deleteTopics(ctx, c, names, *asJSON)
 		})
 	}
+}
+
+// forGood returns the words for a question, unless the topics are expected to be kept.
+func forGood(ctx context.Context, c survey.Cluster, names []string) string {
+	list, _ := survey.ListDeletedTopics(ctx, c) // After an error, the question assumes the worst.
+	tiered := func(name string) bool { return survey.TieredBytes(ctx, c, name) > 0 }
+	if list.RetentionMillis > 0 && !slices.ContainsFunc(names, tiered) {
+		return ""
+	}
+	return " for good"
 }
 
 func describeLoss(ctx context.Context, c survey.Cluster, t survey.Topic) string {
@@ -193,21 +205,33 @@ func describeLoss(ctx context.Context, c survey.Cluster, t survey.Topic) string 
 func (p *process) deleteTopics(
 	ctx context.Context, c survey.Cluster, names []string, asJSON bool,
 ) (err error) {
+	deletions := map[string]report.Deletion{}
 	for i, name := range names {
-		err = survey.DeleteTopic(ctx, c, name)
+		var deletion report.Deletion
+		deletion, err = survey.DeleteTopicUndoably(ctx, c, name)
 		if err != nil {
 			names = names[:i]
 			err = fmt.Errorf("%s: %w", name, err)
 			break
 		}
+		deletions[name] = deletion
 		survey.AwaitTopic(ctx, c, name, 0)
 	}
-	return cmp.Or(err, p.show(asJSON, map[string]any{"deleted": names}, func(w io.Writer) {
+	result := map[string]any{"deleted": names, "undelete": deletions}
+	return cmp.Or(err, p.show(asJSON, result, func(w io.Writer) {
 		if len(names) == 0 && err == nil {
 			printLine(w, "There is nothing to delete.")
 		}
 		for _, name := range names {
-			printLine(w, "Deleted the topic %s.", name)
+			printLine(w, "Deleted the topic %s. %s", name, undoText(name, deletions[name]))
 		}
 	}))
+}
+
+func undoText(name string, d report.Deletion) string {
+	if d.Final != "" {
+		return "That is final, because " + d.Final + "."
+	}
+	return fmt.Sprintf(`Until %s, "%s" brings it back.`, deletionTime(d.Until),
+		prose.Command("oncelog", "topic", "undelete", name))
 }

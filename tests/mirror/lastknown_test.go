@@ -122,3 +122,14 @@ func TestEmptyDefaultPolicyIsKept(t *testing.T) {
 	loseSource(source, mirror)
 	mirror.await("mirror promote --force", 0, "the default cleanup.policy=")
 }
+
+func TestTopicThatTheSourceUndeletesUnderAnotherNameIsCopied(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, "deleted.topic.retention.ms=3600000"))
+	source.run("topic create other", 0)
+	mirror.awaitCut(2)
+	want := source.run("consume orders", 0)
+	source.run("topic delete orders -y", 0)
+	source.run("topic undelete orders --as renamed", 0)
+	mirror.await("consume renamed", 0, "^"+want+"$")
+}

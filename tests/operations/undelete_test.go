@@ -1,0 +1,107 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
+)
+
+const keepsDeleted = "deleted.topic.retention.ms=3600000"
+
+func keptReplicas(t *testing.T, n *brokertest.Node) []string {
+	t.Helper()
+	dirs, err := filepath.Glob(filepath.Join(n.Dir(), ".deleted", "*"))
+	must(t, err)
+	return dirs
+}
+
+func TestUndeleteSurvivesFailures(t *testing.T) {
+	takeTurn(t)
+	c, o := startCluster(t, keepsDeleted)
+	o.run("topic set orders retention.ms=2d", 0)
+	o.run("kafka-consumer-groups --group billing --topic orders --reset-offsets --to-offset 2 "+
+		"--execute", 0)
+	producer := workload.Brokers(c.Addrs()).NewClient(kgo.TransactionalID("shop"),
+		kgo.DefaultProduceTopic("orders"))
+	defer producer.Close()
+	must(t, producer.BeginTransaction())
+	must(t, producer.ProduceSync(t.Context(), kgo.StringRecord("committed-late")).FirstErr())
+
+	// Node 3 misses the deletion, and node 1 the undelete.
+	c.Node(3).Kill()
+	o = &operator{t: t, lines: o.lines, args: connect(t, c.Node(2).Addr()).args}
+	o.await("topic delete orders", 0, `"oncelog topic undelete orders" brings it back`)
+	must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+	c.Node(3).Restart()
+	o.awaitHealthy()
+	c.Kill()
+	c.Start()
+	o.awaitHealthy()
+	o.run("topic list", 0, "There are no topics")
+	o.run("topic list --deleted", 0, `orders +\S+ +3 +\d.* KiB|orders +\S+ +3 +\d+ B`)
+	if page := get(t, c.Node(3).URL()+"/metrics"); !strings.Contains(page,
+		"\noncelog_deleted_topics 1\n") {
+		t.Errorf("the metrics lack the deleted topic:\n%s", page)
+	}
+	c.Node(1).Stop()
+	o.await("topic undelete orders", 0, "Undeleted the topic orders, with 3 partitions")
+	o.await("consume orders", 0, "committed-late")
+	o.await("kafka-consumer-groups --group billing --describe", 0, `orders +0 +2 `)
+	o.run("kafka-topics --describe --topic orders", 0, "retention.ms=172800000")
+	c.Node(1).Restart()
+	o.awaitHealthy()
+	o.produce()
+	got := o.run("consume orders", 0)
+	if n := strings.Count(got, "record-"); n != len(o.lines) {
+		t.Errorf("the topic has %d records, want %d", n, len(o.lines))
+	}
+	o.run("cluster verify", 0)
+
+	// A node that misses the purge erases its copy when it returns.
+	o.run("topic delete orders", 0)
+	o.run("topic list --deleted", 0, "orders")
+	c.Node(1).Stop()
+	o.await("topic purge orders", 1, "Purged the topic orders", "node 1 may still have files")
+	if kept := keptReplicas(t, c.Node(2)); kept != nil {
+		t.Errorf("node 2 still has %v", kept)
+	}
+	if kept := keptReplicas(t, c.Node(1)); len(kept) != 3 {
+		t.Errorf("the stopped node has %v", kept)
+	}
+	c.Node(1).Restart()
+	testenv.WaitFor(t, timeout, "node 1 erases its copy",
+		func() bool { return keptReplicas(t, c.Node(1)) == nil })
+}
+
+func TestUndeleteNamesWhatIsGone(t *testing.T) {
+	takeTurn(t)
+	c, o := startCluster(t, keepsDeleted)
+	o.run("kafka-topics --create --topic single --replica-assignment 1,2,3", 0)
+	for _, partition := range []string{"0", "1", "2"} {
+		_, err := o.try("produce single --partition "+partition, "kept-"+partition+"\n", 0)
+		must(t, err)
+	}
+	o.run("topic delete single", 0)
+	o.run("topic list --deleted", 0, "single")
+	c.Node(3).Stop()
+	o = connect(t, c.Node(1).Addr())
+	o.await("topic undelete single", 1, "Partition 2: all its records are missing: .* node 3",
+		"nothing has changed")
+	c.Node(3).Restart()
+	o.await("topic undelete single --dry-run", 0, "This would undelete")
+	must(t, os.RemoveAll(keptReplicas(t, c.Node(2))[0]))
+	c.Node(2).Stop()
+	c.Node(2).Restart()
+	o.awaitHealthy()
+	o.run("topic list --deleted", 0, "1 partition incomplete")
+	o.run("topic undelete single", 1, "Partition 1: all its records are missing: .* node 2")
+	o.run("topic undelete single --partial", 0, "Partition 1: all", "Undeleted")
+	o.await("consume single", 0, "kept-0", "kept-2")
+}

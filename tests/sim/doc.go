@@ -21,6 +21,10 @@
 // retention, DeleteRecords, the disk budget, topic recreation, config changes, directory moves,
 // elections, the other group types, transactions of version 1 and raft snapshots.
 //
+// With "undelete", a topic is deleted inside transactions, a successor may take its name, and it is
+// undeleted (undelete_test.go). It must have each acknowledged record with its transaction's
+// outcome, its settings and its group's offset.
+//
 // # Changes
 //
 // During all faults, an operator changes the cluster (changes_test.go): moves, cancellations, new

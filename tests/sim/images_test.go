@@ -152,7 +152,15 @@ func (c imageStep) checkUnregistered() {
 
 // checkCordons checks that no replica is placed in a cordoned directory.
 func (c imageStep) checkCordons() {
+	var kept []int32 // An undeleted replica stays where it was.
+	if t := c.old.DeletedTopic(c.im.Topic(c.tp.topic).ID); t != nil {
+		p := &t.Partitions[c.tp.partition]
+		kept = slices.Concat(p.Replicas, p.Complete, p.Compared)
+	}
 	for _, id := range c.is.Replicas {
+		if slices.Contains(kept, id) {
+			continue
+		}
 		cordoned := func(im *cluster.Image) bool {
 			b := im.Broker(id)
 			return b != nil && slices.Contains(b.Cordoned, c.is.Directory(id))
@@ -228,7 +236,7 @@ func (p *process) checkRemoval(name string) {
 	topic, index, suffix, ok := logdir.ParseDirName(path.Base(name))
 	im := s.image()
 	tp := topicPartition{topic, index}
-	if !ok || suffix != "" || topic == cycledTopic || im == nil {
+	if !ok || suffix != "" || isRecreated(topic) || im == nil {
 		return
 	}
 	if c := p.controller(); c != nil && c.Image().Index > im.Index {

@@ -99,7 +99,7 @@ func (s *sim) requestMoves(via int, topic string, targets map[int32][]int32) err
 			code = resp.Topics[0].Partitions[i].ErrorCode
 		}
 		switch {
-		case topic == cycledTopic, code == kerr.InvalidReplicaAssignment.Code:
+		case isRecreated(topic), code == kerr.InvalidReplicaAssignment.Code:
 		case code == 0, code == kerr.NoReassignmentInProgress.Code:
 			h.targets[tp] = p.Replicas
 		default:

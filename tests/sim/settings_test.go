@@ -88,6 +88,9 @@ func (s *sim) configure(rng *rand.Rand) {
 	if s.on["bucket"] {
 		s.configureBucket(set)
 	}
+	if s.on["undelete"] {
+		set("deleted.topic.retention.ms", time.Hour.Milliseconds())
+	}
 	if s.on["flush"] {
 		set("log.flush.interval.messages", 1)
 	}

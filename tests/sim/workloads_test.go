@@ -110,6 +110,9 @@ func (w *workloads) start() bool {
 	if w.on["revive"] {
 		w.spawn(w.reviveTopic)
 	}
+	if w.on["undelete"] {
+		w.spawn(w.undoDeletions)
+	}
 	if w.on["drop-tier"] {
 		w.spawn(admin{w, w.namedStream("admin drop-tier")}.dropTier)
 	}

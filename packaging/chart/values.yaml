@@ -15,6 +15,7 @@ storage:
 clusterDomain: cluster.local
 
 # Broker settings, such as "log.retention.hours: 48". A change restarts the pods one by one.
+# A new installation has "deleted.topic.retention.ms: 86400000" unless you set it here.
 settings: {}
 
 # A secret with the keys ca.crt, ca.key, admin-password and join-secret. By default the chart makes

@@ -97,6 +97,10 @@ func TestReplicasIsAllThatOneChanges(t *testing.T) {
 		helm(upgrade + fmt.Sprint("--set replicas=", n))
 		settle(n)
 	}
+	manifest, err := k.helm("get manifest " + release)
+	if err != nil || !strings.Contains(manifest, "deleted.topic.retention.ms=86400000") {
+		t.Errorf("an upgrade has dropped the setting of a new installation: %v\n%s", err, manifest)
+	}
 	if n := strings.Count(k.log(release+"-0"), "msg=ready"); n != 1 {
 		t.Errorf("pod 0 has started %d times", n)
 	}

@@ -23,9 +23,19 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{/* toJson prints large numbers without an exponent, and escapes as a properties file does. */}}
+{{- /* Only a new installation keeps deleted topics. Its ConfigMap remembers that. */}}
+{{- define "oncelog.keepsDeleted" -}}
+{{- $now := lookup "v1" "ConfigMap" .Release.Namespace (include "oncelog.name" .) }}
+{{- if or .Release.IsInstall (dig "data" "keeps-deleted-topics" "" $now) }}true{{ end }}
+{{- end }}
+
 {{- define "oncelog.properties" -}}
 balancer.enable=true
 balancer.min.replication.factor=3
+{{- $chosen := hasKey (default dict .Values.settings) "deleted.topic.retention.ms" }}
+{{- if and (include "oncelog.keepsDeleted" .) (not $chosen) }}
+deleted.topic.retention.ms=86400000
+{{- end }}
 {{- range $key, $value := .Values.settings }}
 {{ $key }}={{ toJson $value | trimPrefix "\"" | trimSuffix "\"" }}
 {{- end }}

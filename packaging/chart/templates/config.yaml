@@ -6,6 +6,7 @@ metadata:
   labels: {{- include "oncelog.labels" . | nindent 4 }}
 data:
   replicas: {{ .Values.replicas | quote }}
+  keeps-deleted-topics: {{ include "oncelog.keepsDeleted" . | quote }}
   server.properties: | {{- include "oncelog.properties" . | nindent 4 }}
 {{- if not .Values.existingSecret }}
 ---

@@ -319,6 +319,11 @@ func (s *shop) drain() {
 	s.restoreBrokers()
 	s.awaitIdle()
 	s.stop()
+	// A relay that was just starting leaves a transaction, whose timeout is as long as maxWait.
+	s.patiently("the transactions of the stopped relays end", func() error {
+		_, err := s.stableEnds()
+		return err
+	})
 }
 
 // awaitIdle waits until the outbox is empty and no transaction is open.

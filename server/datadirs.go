@@ -14,6 +14,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/bucket"
 	"oncelog/internal/prose"
+	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/partition"
@@ -69,12 +70,11 @@ func (d dataDirs) check(context.Context) error {
 				return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: "+
 					"take its topics over with \"oncelog import %s\"", dir, prose.Word(dir))
 			}
-			if logdir.IsPartitionDir(d.fs, dir, e) && orphaned == nil {
-				orphaned = fmt.Errorf("%s holds partitions, but %s is missing or empty: check "+
-					"log.dirs and metadata.log.dir; if the file is lost%s",
-					dir, filepath.Join(MetadataDir(d.cfg), "metadata.db"),
-					lostMetadataAdvice(d.cfg))
-			}
+		}
+		if orphaned == nil && refusal.Topics(d.fs, []string{dir}) != nil {
+			orphaned = fmt.Errorf("%s holds partitions, but %s is missing or empty: check "+
+				"log.dirs and metadata.log.dir; if the file is lost%s",
+				dir, filepath.Join(MetadataDir(d.cfg), "metadata.db"), lostMetadataAdvice(d.cfg))
 		}
 	}
 	return orphaned

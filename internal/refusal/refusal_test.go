@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 )
 
 func must(t *testing.T, err error) {
@@ -139,5 +140,14 @@ func TestOnlyPartitionsCountAsTopics(t *testing.T) {
 	}
 	if got := DescribeTopics(disk, []string{"/e"}); got != "" {
 		t.Error(got)
+	}
+}
+
+func TestDeletedTopicsCountAsTopics(t *testing.T) {
+	disk := vfs.NewMem()
+	name := logdir.SuffixedName("orders", 0, logdir.StraySuffix)
+	must(t, put(disk, filepath.Join("/d", logdir.DeletedDir, name, logdir.KeptFile), "{}"))
+	if got := Topics(disk, []string{"/d"}); !slices.Equal(got, []string{"orders"}) {
+		t.Errorf("got %q", got)
 	}
 }

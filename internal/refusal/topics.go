@@ -1,6 +1,7 @@
 package refusal
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -37,12 +38,18 @@ func Topics(fsys vfs.FS, dirs []string) (topics []string) {
 	return topics
 }
 
-// topicsIn returns the topic of each partition in dir.
+// topicsIn returns the topic of each partition in dir, also of those that can be undeleted.
 func topicsIn(fsys vfs.FS, dir string) (topics []string) {
 	entries, _ := fsys.ReadDir(dir) // the refusal matters more than this detail
 	for _, e := range entries {
 		if logdir.IsPartitionDir(fsys, dir, e) && !logdir.IsOtherDir(e.Name()) {
 			topic, _, _, _ := logdir.ParseDirName(e.Name())
+			topics = append(topics, topic)
+		}
+	}
+	kept, _ := fsys.ReadDir(filepath.Join(dir, logdir.DeletedDir))
+	for _, e := range kept {
+		if topic, _, _, ok := logdir.ParseDirName(e.Name()); ok {
 			topics = append(topics, topic)
 		}
 	}

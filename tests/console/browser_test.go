@@ -62,6 +62,16 @@ func TestBrowserMendsACluster(t *testing.T) {
 	s.await("/ui/transactions", hanging, false)
 }
 
+func TestBrowserUndeletesAndPurges(t *testing.T) {
+	s := &stage{t: t, Broker: brokertest.Start(t, "deleted.topic.retention.ms=3600000")}
+	s.admin = kadm.NewClient(s.client("admin"))
+	s.createTopics(3, "orders", "payments")
+	_, err := s.admin.DeleteTopics(t.Context(), "orders", "payments")
+	s.check(err)
+	crawl(t, s.URL(), "/ui/topics/deleted")
+	s.await("/ui/topics/deleted", "payments", false)
+}
+
 // leaveHanging writes a transactional batch to partition 0 without telling the coordinator.
 func (s *stage) leaveHanging(id, topic string) {
 	versions := kversion.Stable()

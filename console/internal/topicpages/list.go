@@ -29,6 +29,7 @@ const (
 	groupsPath     = "/ui/topics/groups"
 	settingsPath   = "/ui/topics/settings"
 	producePath    = "/ui/topics/produce"
+	deletedPath    = "/ui/topics/deleted"
 	schemasPath    = "/ui/topics/schemas"
 )
 
@@ -52,8 +53,11 @@ func Register(s *ui.Site, schemas *schema.Library) {
 	ui.Get(s, settingsPath, loadSettings, renderSettings)
 	ui.Get(s, producePath, p.loadProduce, renderProduce)
 	ui.Get(s, schemasPath, p.loadSchemas, renderSchemas)
+	ui.Get(s, deletedPath, loadDeleted, renderDeleted)
 	ui.Post(s, listPath+"/create", create)
 	ui.Post(s, listPath+"/delete", deleteTopic)
+	ui.Post(s, deletedPath+"/undelete", undelete)
+	ui.Post(s, deletedPath+"/purge", purge)
 	ui.Post(s, partitionsPath+"/add", addPartitions)
 	ui.Post(s, settingsPath+"/set", setSetting)
 	ui.Post(s, settingsPath+"/reset", resetSetting)
@@ -139,7 +143,7 @@ func renderList(r *ui.Request, page listPage) ui.View {
 	return ui.View{
 		Title: "Topics",
 		Actions: g.Group{
-			ui.Button(schemasPath, "Schemas"),
+			ui.Button(deletedPath, "Deleted topics"), ui.Button(schemasPath, "Schemas"),
 			r.Dialog(listPath+"/create", "Create topic",
 				ui.Field{Name: "name", Label: "Name", Required: true,
 					Hint: "Letters, digits, dots, dashes and underscores."},

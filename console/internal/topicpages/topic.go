@@ -47,7 +47,7 @@ func (hd head) view(r *ui.Request, body ...g.Node) ui.View {
 	if !t.Internal {
 		tabs = append(tabs, tab("Produce", producePath))
 		actions = append(actions, r.Confirm(topicURL(listPath+"/delete", t.Name), "Delete topic",
-			"This deletes "+t.Name+" and all its records permanently.",
+			"This deletes "+t.Name+" and all its records. That may be final.",
 			ui.Field{Name: "confirm", Label: "Type the topic's name", Required: true}))
 	}
 	return ui.View{
@@ -85,8 +85,12 @@ func deleteTopic(r *ui.Request) (ui.Done, error) {
 	if strings.TrimSpace(r.Param("confirm")) != t.Name {
 		return ui.Done{}, invalid("nothing was deleted; to confirm, type %s", t.Name)
 	}
-	return ui.Done{Message: "Deleted the topic " + t.Name + ".", Next: listPath},
-		survey.DeleteTopic(r.Context(), r.Cluster, t.Name)
+	deletion, err := survey.DeleteTopicUndoably(r.Context(), r.Cluster, t.Name)
+	message := "Deleted the topic " + t.Name + "."
+	if deletion.Final == "" {
+		message += ` You can undelete it under "Deleted topics".`
+	}
+	return ui.Done{Message: message, Next: listPath}, err
 }
 
 type partition = survey.PartitionState

@@ -35,16 +35,7 @@ func (c command) sentence() string { return strings.ToUpper(c.summary[:1]) + c.s
 
 // commands returns the program's own commands in the order in which help lists them.
 func commands() []command {
-	return slices.Concat([]command{
-		topicCreateCommand(),
-		topicListCommand(),
-		topicDescribeCommand(),
-		topicSetCommand(),
-		topicGrowCommand(),
-		topicTrimCommand(),
-		topicDeleteCommand(),
-		topicUndeleteCommand(),
-		topicPurgeCommand(),
+	return slices.Concat(topicCommands(), []command{
 		produceCommand(),
 		consumeCommand(),
 		outboxCommand(),

@@ -14,6 +14,20 @@ import (
 	"oncelog/tools"
 )
 
+func topicCommands() []command {
+	return []command{
+		topicCreateCommand(),
+		topicListCommand(),
+		topicDescribeCommand(),
+		topicSetCommand(),
+		topicGrowCommand(),
+		topicTrimCommand(),
+		topicDeleteCommand(),
+		topicUndeleteCommand(),
+		topicPurgeCommand(),
+	}
+}
+
 // onCluster runs use with the chosen cluster, and returns the exit code.
 func (t *target) onCluster(p *process, use func(context.Context, survey.Cluster) error) int {
 	return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {

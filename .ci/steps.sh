@@ -288,6 +288,10 @@ step_dist() {
   fi
 }
 
+step_story() {
+  as_root && conda rclone rclone && limit 30m tests/story/run
+}
+
 jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
 
 # Java 21 comes last in PATH. Maven must run on the machine's Java, which trusts the machine's

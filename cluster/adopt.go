@@ -107,7 +107,7 @@ func (d *decider) adoptTopic(t *AdoptedTopic) ([]record, error) {
 	for i, p := range t.Partitions {
 		partitions[i] = Partition{
 			Leader:      d.nodeID,
-			LeaderEpoch: p.LeaderEpoch,
+			LeaderEpoch: max(p.LeaderEpoch, d.im.leastEpoch(t.ID)),
 			Replicas:    []int32{d.nodeID},
 			ISR:         []int32{d.nodeID},
 			Directories: [][16]byte{p.Directory},

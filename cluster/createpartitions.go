@@ -116,7 +116,7 @@ func (d *decider) addPartitions(t *kmsg.CreatePartitionsRequestTopic) (record, e
 		if err != nil {
 			return nil, err
 		}
-		return partitionsRecord{topic.ID, int32(first), partitions}, nil
+		return d.im.added(topic, partitions), nil
 	}
 	if n != len(t.Assignment) {
 		return nil, reject(kerr.InvalidReplicaAssignment,
@@ -131,7 +131,14 @@ func (d *decider) addPartitions(t *kmsg.CreatePartitionsRequestTopic) (record, e
 		}
 		partitions[i] = p
 	}
-	return partitionsRecord{topic.ID, int32(first), partitions}, nil
+	return d.im.added(topic, partitions), nil
+}
+
+func (im *Image) added(t *Topic, partitions []Partition) record {
+	for i := range partitions {
+		partitions[i].LeaderEpoch = im.leastEpoch(t.ID)
+	}
+	return partitionsRecord{t.ID, int32(len(t.Partitions)), partitions}
 }
 
 func createPartitionsResult(name string, err error) kmsg.CreatePartitionsResponseTopic {

@@ -43,7 +43,20 @@ type Ending struct {
 
 // Undeleted returns nil unless a topic has been undeleted.
 func (im *Image) Undeleted(id [16]byte) *UndeletedTopic {
-	return treeValue[*UndeletedTopic](im.deletions.undeleted, id[:])
+	u := treeValue[*UndeletedTopic](im.deletions.undeleted, id[:])
+	if u == nil || im.TopicByID(id) == nil { // A repair may have left the topic out.
+		return nil
+	}
+	return u
+}
+
+// leastEpoch returns the lowest leader epoch that a partition of a topic may get. With a lower one,
+// its transactions would count as open at the topic's deletion, and be aborted.
+func (im *Image) leastEpoch(id [16]byte) int32 {
+	if u := treeValue[*UndeletedTopic](im.deletions.undeleted, id[:]); u != nil {
+		return u.LeaderEpoch
+	}
+	return 0
 }
 
 // A KeptCopy is what a broker reports of its intact replica of a deleted topic.

@@ -126,6 +126,10 @@ func (r *Reconciler) leadUndeleted(
 		return err
 	}
 	markers, err := replica.PendingMarkers(u.LeaderEpoch, ending)
+	if len(markers) > 0 {
+		r.log.Info("ending transactions that were open when the topic was deleted",
+			"topic", replica.Topic(), "partition", replica.Index(), "transactions", len(markers))
+	}
 	if err == nil {
 		err = replica.EndTransactions(markers, p.LeaderEpoch)
 	}

@@ -239,3 +239,24 @@ func TestUndeleteKeepsOffsetsOfTransactionsAndShareGroups(t *testing.T) {
 		{shares + "--describe --bootstrap-server $1", 0, "queue old 0 9"},
 	}, "$1", c.Addrs[0])
 }
+
+func TestPartitionAddedAfterAnUndeleteBeginsAtItsEpoch(t *testing.T) {
+	c := surveytest.Start(t, keepsDeleted)
+	env := []string{"ONCELOG_BOOTSTRAP_SERVER=" + c.Addrs[0]}
+	surveytest.NewTopics(t, c, 1, "orders")
+	runSteps(t, env, []step{
+		{"topic delete orders", 0, "Deleted"},
+		{"topic undelete orders", 0, "Undeleted"},
+		{"topic grow orders -p 2", 0, "2"},
+	})
+	resp, err := c.Request(t.Context(), 1, &kmsg.MetadataRequest{
+		Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	partitions := resp.(*kmsg.MetadataResponse).Topics[0].Partitions
+	if old, added := partitions[0].LeaderEpoch, partitions[1].LeaderEpoch; added != old {
+		t.Errorf("the added partition has the epoch %d, and the undelete %d", added, old)
+	}
+}

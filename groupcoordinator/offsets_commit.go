@@ -32,6 +32,13 @@ func (m *Machine) commitOffsets(
 			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
 		}
 	}
+	for i := 0; m.undeletions() != nil && i < len(r.Topics); i++ {
+		t := &r.Topics[i]
+		for _, p := range t.Partitions {
+			tp := topicPartition{t.Topic, p.Partition}
+			err = cmp.Or(err, m.checkSuccessor(r.Group, -1, tp, t.TopicID))
+		}
+	}
 	batch := commitBatch{group: r.Group, err: err, maxMetadata: int(m.settings.MetadataMaxBytes)}
 	batch.preallocate(r)
 	c := commit{commitTime: millis(now), expireTime: noTimestamp}
@@ -80,6 +87,13 @@ func (m *Machine) TxnOffsetCommit(
 	for i := 0; fence != nil && i < len(r.Topics); i++ {
 		for _, p := range r.Topics[i].Partitions {
 			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
+		}
+	}
+	for i := 0; m.undeletions() != nil && i < len(r.Topics); i++ {
+		t := &r.Topics[i]
+		for _, p := range t.Partitions {
+			tp := topicPartition{t.Topic, p.Partition}
+			err = cmp.Or(err, m.checkSuccessor(r.Group, r.ProducerID, tp, t.TopicID))
 		}
 	}
 	if err == kerr.StaleMemberEpoch && r.Version < 6 {

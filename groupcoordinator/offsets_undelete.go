@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"oncelog/coordinator"
 )
 
@@ -27,8 +29,6 @@ func isParked(topic string) bool { return strings.HasPrefix(topic, parkedPrefix)
 type Undeletions interface {
 	// Home returns the name of such a topic, which is "" while it is deleted.
 	Home(id [16]byte) (name string, ok bool)
-	// LastDeleted returns the id of the topic that was last deleted under a name, or zero.
-	LastDeleted(name string) [16]byte
 }
 
 // undeletions returns nil in most clusters.
@@ -73,6 +73,24 @@ func (g *group) pendingElsewhere(tp topicPartition) bool {
 	return false
 }
 
+// checkSuccessor delays a commit while another producer's open transaction has an offset under the
+// same name for a topic that can be undeleted. The commit would supersede that offset.
+func (m *Machine) checkSuccessor(
+	group string, producer int64, tp topicPartition, id [16]byte,
+) *kerr.Error {
+	g := m.groups[group]
+	if g == nil {
+		return nil
+	}
+	for other, offsets := range g.pending {
+		if c := offsets[tp]; c != nil && other != producer && c.topicID != id &&
+			m.follows(c.topicID) {
+			return kerr.CoordinatorLoadInProgress
+		}
+	}
+	return nil
+}
+
 // moveRecords collects one batch of moves.
 type moveRecords struct {
 	group   string
@@ -91,16 +109,19 @@ func (m *moveRecords) put(topic string, partition int32, c commit) {
 	m.add(r)
 }
 
-// park returns records that park the offsets whose topic no longer has their name. deleted is a
-// name whose offsets without a topic id are of the topic that was last deleted.
-func (g *group) park(u Undeletions, deleted string) []coordinator.KeyValue {
+// deletedIDs has the ids of the topics that have just lost their names.
+type deletedIDs map[string][16]byte
+
+// park returns records that park the offsets whose topic no longer has their name. deleted tells
+// the topic of an offset without a topic id.
+func (g *group) park(u Undeletions, deleted deletedIDs) []coordinator.KeyValue {
 	m := moveRecords{group: g.id}
 	written := map[topicPartition]bool{}
 	for topic, partitions := range g.offsets {
 		current := g.env.topicID(topic)
 		for p, c := range partitions {
-			if c.topicID == [16]byte{} && topic == deleted {
-				c.topicID = u.LastDeleted(topic)
+			if c.topicID == [16]byte{} {
+				c.topicID = deleted[topic]
 			}
 			if c.topicID == current || isParked(topic) || m.size >= maxBatchBytes {
 				continue
@@ -147,7 +168,7 @@ func (g *group) unpark(u Undeletions) []coordinator.KeyValue {
 
 // afterMoves moves the offsets of a group, and then runs op. deleted is as for park.
 func (m *Machine) afterMoves(
-	now time.Time, to coordinator.Token, group, deleted string, op coordinator.Step,
+	now time.Time, to coordinator.Token, group string, deleted deletedIDs, op coordinator.Step,
 ) coordinator.Output {
 	u := m.undeletions()
 	g := m.groups[group]
@@ -173,12 +194,13 @@ func (m *Machine) afterMoves(
 }
 
 // moveAll moves the offsets of all groups, and then runs op. deleted is as for park.
-func (m *Machine) moveAll(now time.Time, deleted string, op coordinator.Step) coordinator.Output {
+func (m *Machine) moveAll(
+	now time.Time, deleted deletedIDs, op coordinator.Step,
+) coordinator.Output {
 	if m.undeletions() == nil {
 		return op(now)
 	}
 	var out coordinator.Output
-	nothing := func(time.Time) coordinator.Output { return coordinator.Output{} }
 	for _, id := range sortedKeys(m.groups) {
 		out.Next = append(out.Next, func(now time.Time) coordinator.Output {
 			return m.afterMoves(now, coordinator.Token{}, id, deleted, nothing)
@@ -188,11 +210,21 @@ func (m *Machine) moveAll(now time.Time, deleted string, op coordinator.Step) co
 	return out
 }
 
+func nothing(time.Time) coordinator.Output { return coordinator.Output{} }
+
+// ParkOffsets keeps the offsets of topics that can be undeleted, in all groups of s. kept has their
+// ids by name. It must precede [SubmitForgetTopic] for these names.
+func ParkOffsets(s *Shard, kept map[string][16]byte) {
+	s.Tell(func(m *Machine, now time.Time) coordinator.Output {
+		return m.moveAll(now, kept, nothing)
+	})
+}
+
 // FollowUndeletions gives the undeleted topics their offsets back in all groups of s, and deletes
 // those of the purged topics.
 func FollowUndeletions(s *Shard, purged [][16]byte) {
 	s.Tell(func(m *Machine, now time.Time) coordinator.Output {
-		return m.moveAll(now, "",
+		return m.moveAll(now, nil,
 			func(time.Time) coordinator.Output { return m.forgetPurged(purged) })
 	})
 }

@@ -58,7 +58,7 @@ func SubmitOffsetCommit(
 	s *Shard, r *kmsg.OffsetCommitRequest,
 ) coordinator.Call[*kmsg.OffsetCommitResponse] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.afterMoves(now, to, r.Group, "", func(now time.Time) coordinator.Output {
+		return m.afterMoves(now, to, r.Group, nil, func(now time.Time) coordinator.Output {
 			return m.OffsetCommit(now, to, r)
 		})
 	}
@@ -70,7 +70,7 @@ func SubmitTxnOffsetCommit(
 	s *Shard, r *kmsg.TxnOffsetCommitRequest, guard any,
 ) coordinator.Call[*kmsg.TxnOffsetCommitResponse] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.afterMoves(now, to, r.Group, "", func(now time.Time) coordinator.Output {
+		return m.afterMoves(now, to, r.Group, nil, func(now time.Time) coordinator.Output {
 			return m.TxnOffsetCommit(now, to, r, guard)
 		})
 	}
@@ -82,7 +82,7 @@ func SubmitOffsetFetch(
 	s *Shard, r *kmsg.OffsetFetchRequestGroup, requireStable bool,
 ) coordinator.Call[*kmsg.OffsetFetchResponseGroup] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.afterMoves(now, to, r.Group, "", func(time.Time) coordinator.Output {
+		return m.afterMoves(now, to, r.Group, nil, func(time.Time) coordinator.Output {
 			return m.OffsetFetch(to, r, requireStable)
 		})
 	}
@@ -94,7 +94,7 @@ func SubmitOffsetDelete(
 	s *Shard, r *kmsg.OffsetDeleteRequest,
 ) coordinator.Call[*kmsg.OffsetDeleteResponse] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.afterMoves(now, to, r.Group, "", func(time.Time) coordinator.Output {
+		return m.afterMoves(now, to, r.Group, nil, func(time.Time) coordinator.Output {
 			return m.OffsetDelete(to, r)
 		})
 	}
@@ -134,10 +134,8 @@ func SubmitDeleteGroup(s *Shard, id string) coordinator.Call[*kmsg.DeleteGroupsR
 func SubmitForgetTopic(
 	s *Shard, topic string, idOf func(topic string) [16]byte,
 ) coordinator.Call[struct{}] {
-	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return m.moveAll(now, topic, func(time.Time) coordinator.Output {
-			return m.ForgetTopic(to, topic, idOf(topic))
-		})
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		return m.ForgetTopic(to, topic, idOf(topic))
 	}
 	return coordinator.Submit[struct{}](s, op)
 }

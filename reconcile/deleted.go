@@ -82,6 +82,19 @@ func (r *Reconciler) reviveReplicas(im *cluster.Image) (stuck map[replicaID]bool
 	return stuck
 }
 
+// announceKept calls the hook for those topics of old with the names that are not gone for good.
+func (r *Reconciler) announceKept(old, im *cluster.Image, names []string) {
+	kept := map[string][16]byte{}
+	for _, name := range names {
+		if id := old.Topic(name).ID; im.DeletedTopic(id) != nil || im.Undeleted(id) != nil {
+			kept[name] = id
+		}
+	}
+	if len(kept) > 0 && r.hooks.TopicsKept != nil {
+		r.hooks.TopicsKept(kept)
+	}
+}
+
 // announceUndeletions calls the hook if a topic of old is no longer deleted in im.
 func (r *Reconciler) announceUndeletions(old, im *cluster.Image) {
 	if r.hooks.DeletionsEnded == nil || !im.DeletedChanged(old) {

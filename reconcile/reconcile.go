@@ -77,6 +77,9 @@ type Hooks struct {
 	Assign        func([]cluster.Placement) error // records the directories of replicas
 	// Cordon, if not nil, reports the cordoned log directories when the image has others.
 	Cordon func(dirs [][16]byte)
+	// TopicsKept, if not nil, precedes TopicsDeleted. It gets the ids of the topics that can be
+	// undeleted or have been, by their former names.
+	TopicsKept func(ids map[string][16]byte)
 	// DeletionsEnded, if not nil, is called when deleted topics have been undeleted or purged.
 	DeletionsEnded func(purged [][16]byte)
 }
@@ -347,6 +350,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 		}
 	}
 	if len(deleted) > 0 {
+		r.announceKept(old, im, deleted)
 		r.hooks.TopicsDeleted(deleted)
 	}
 	if old == nil || old == im || im.DeletedChanged(old) {

@@ -80,6 +80,13 @@ func (c *coordinators) forgetTopics(names []string) {
 	}
 }
 
+func (c *coordinators) parkOffsets(kept map[string][16]byte) {
+	shards, _ := c.Groups.Shards()
+	for _, shard := range shards {
+		groupcoordinator.ParkOffsets(shard, kept)
+	}
+}
+
 // followUndeletions gives undeleted topics their offsets back, and forgets purged topics.
 func (c *coordinators) followUndeletions(purged [][16]byte) {
 	c.forgetTopics(nil)

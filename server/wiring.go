@@ -49,6 +49,7 @@ func (s *Server) openCoordinators() {
 			s.metrics.ForgetTopics(names)
 			c.forgetTopics(names)
 		},
+		TopicsKept:     c.parkOffsets,
 		DeletionsEnded: c.followUndeletions,
 		SetConfig:      s.setConfig,
 		TopicConfig:    s.node.TopicConfig,

@@ -232,6 +232,6 @@ func undoText(name string, d report.Deletion) string {
 	if d.Final != "" {
 		return "That is final, because " + d.Final + "."
 	}
-	return fmt.Sprintf(`Until %s, "%s" brings it back.`, deletionTime(d.Until),
-		prose.Command("oncelog", "topic", "undelete", name))
+	return fmt.Sprintf(`Until %s, "%s" brings it back, unless a disk needs the space.`,
+		deletionTime(d.Until), prose.Command("oncelog", "topic", "undelete", name))
 }

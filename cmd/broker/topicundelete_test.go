@@ -37,7 +37,7 @@ func TestUndeleteCommands(t *testing.T) {
 	surveytest.NewWriter(t, c, "").Write(ordersZero, 3)
 	surveytest.Commit(t, c, "billing", ordersZero, 2)
 	runSteps(t, env, []step{
-		{"topic delete orders", 0, `UTC, "oncelog topic undelete orders" brings it back.`},
+		{"topic delete orders", 0, `UTC, "oncelog topic undelete orders" brings it back, unless`},
 		{"topic list", 0, "There are no topics."},
 		{"groups describe billing --json", anyCode, "!orders"},
 		{"topic list --deleted", 0, "EXPIRES NOTE orders"},
@@ -226,12 +226,15 @@ func TestUndeleteKeepsOffsetsOfTransactionsAndShareGroups(t *testing.T) {
 		return r.(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 	})
 	runSteps(t, env, []step{{"topic delete orders", 0, "Deleted"}})
+	surveytest.NewTopics(t, c, 1, "orders")
+	if err := commitWithExpiry(t, c, 0); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+		t.Errorf("a commit that would supersede the transaction's offset returns %v", err)
+	}
 	request(&kmsg.EndTxnRequest{
 		Version: 5, TransactionalID: "app", ProducerID: app.ProducerID,
 		ProducerEpoch: app.ProducerEpoch, Commit: true,
 	}, func(r kmsg.Response) int16 { return r.(*kmsg.EndTxnResponse).ErrorCode })
 	surveytest.AwaitEnd(t, c, "app")
-	surveytest.NewTopics(t, c, 1, "orders")
 	surveytest.Commit(t, c, "billing", ordersZero, 0)
 	runSteps(t, env, []step{
 		{"topic undelete orders --as old", 0, "Undeleted"},
@@ -259,4 +262,18 @@ func TestPartitionAddedAfterAnUndeleteBeginsAtItsEpoch(t *testing.T) {
 	if old, added := partitions[0].LeaderEpoch, partitions[1].LeaderEpoch; added != old {
 		t.Errorf("the added partition has the epoch %d, and the undelete %d", added, old)
 	}
+}
+
+// commitWithExpiry commits an offset of billing that is stored without a topic id.
+func commitWithExpiry(t *testing.T, c survey.Cluster, offset int64) error {
+	resp, err := c.Request(t.Context(), 1, &kmsg.OffsetCommitRequest{
+		Version: 2, Group: "billing", Generation: -1, RetentionTimeMillis: 3600000,
+		Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}},
+		}},
+	})
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }

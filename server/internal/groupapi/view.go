@@ -82,10 +82,3 @@ func (u undeletions) Home(id [16]byte) (name string, ok bool) {
 	}
 	return "", u.image.DeletedTopic(id) != nil
 }
-
-func (u undeletions) LastDeleted(name string) (id [16]byte) {
-	for _, t := range u.image.DeletedNamed(name) {
-		id = t.ID
-	}
-	return id
-}

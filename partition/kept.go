@@ -167,6 +167,9 @@ func (d *LogDirs) NoteOldCopy() {
 			doubtful := *k
 			doubtful.Doubtful = true
 			s.kept.replace(k, &doubtful)
+			if k.Index >= 0 && !k.Removing { // The next start no longer sees an old copy.
+				s.env.reportError(doubtful.write(s.env.fsys, k.path))
+			}
 		}
 	}
 }
@@ -237,8 +240,12 @@ func (p *Partition) seal(witnessed int64) (*Kept, error) {
 		return nil, errors.Join(err, p.Err())
 	}
 	p.describeClosed(&k.keptState)
-	data, _ := json.Marshal(k.keptState) // The state has only numbers and text.
-	return k, vfs.WriteFileAtomic(p.env.fsys, filepath.Join(p.dir, logdir.KeptFile), data)
+	return k, k.write(p.env.fsys, p.dir)
+}
+
+func (k *keptState) write(fsys vfs.FS, dir string) error {
+	data, _ := json.Marshal(k) // The state has only numbers and text.
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, logdir.KeptFile), data)
 }
 
 func (p *Partition) describeClosed(k *keptState) {

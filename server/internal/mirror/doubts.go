@@ -60,17 +60,22 @@ func (d *director) awaitComparisons(
 }
 
 // uncompared returns those of some topics with a partition for which the source has not responded
-// within age. After a divergence of any partition, it returns all of them.
+// within age, or whose old log is still served. After a divergence of any partition, it returns all
+// of them.
 func uncompared(
 	copies []copyState, among func(string) bool, age time.Duration, m *memory,
 ) (_ map[string]bool, diverged bool) {
 	found := map[string]bool{}
 	diverged = slices.ContainsFunc(copies, m.hasDiverged)
 	for _, c := range copies {
-		if among(c.topic) &&
-			(diverged || c.state == nil || c.Silence > age && c.Problem != errGap.Error()) {
+		if among(c.topic) && (diverged || c.state == nil || c.isReplaced() ||
+			c.Silence > age && c.Problem != errGap.Error()) {
 			found[c.topic] = true
 		}
 	}
 	return found, diverged
 }
+
+// isReplaced reports whether a new copy is to replace a log. The responses for that copy prove
+// nothing about the log, which may have records that a restore of the source has undone.
+func (s *state) isReplaced() bool { return s.Recopying || s.ReadyEnd > 0 || s.Installing }

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -141,7 +142,8 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) error {
 			c := admin.Cluster()
-			if err := p.confirmPromotion(ctx, &t, c, how); err != nil {
+			caveats := &caveats{p: p, shown: map[string]bool{}}
+			if err := p.confirmPromotion(ctx, &t, c, how, caveats); err != nil {
 				return err
 			}
 			result, err := p.promote(ctx, c, how, time.Now().Add(*timeout))
@@ -151,6 +153,8 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil && result.Phase == "" {
 				return err
 			}
+			// The status lacks these while no node directs the mirror, and before its first pass.
+			caveats.print(result.Weaker, slices.Concat(result.NotCopied, result.LowerSettings))
 			printLines(p.stderr, "Warning: ", survey.PromotionWarnings(&result))
 			return errors.Join(err, p.show(*asJSON, result, func(w io.Writer) {
 				if err == nil {
@@ -161,9 +165,28 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 }
 
+// caveats prints each note about a promotion once.
+type caveats struct {
+	p     *process
+	shown map[string]bool
+}
+
+func (c *caveats) print(weaker, notCopied []report.MirrorNote) {
+	once := func(format string, notes []report.MirrorNote) {
+		for _, note := range notes {
+			if !c.shown[note.String()] {
+				c.shown[note.String()] = true
+				c.p.notef(format, note.String())
+			}
+		}
+	}
+	once("%s", weaker)
+	once("Not copied: %s.", notCopied)
+}
+
 // confirmPromotion states what will be lost or weaker, before anything changes.
 func (p *process) confirmPromotion(
-	ctx context.Context, t *target, c survey.Cluster, how report.Promote,
+	ctx context.Context, t *target, c survey.Cluster, how report.Promote, caveats *caveats,
 ) error {
 	m, err := survey.DescribeMirror(ctx, c)
 	if err == nil && m.Phase == report.MirrorPromoted {
@@ -174,12 +197,7 @@ func (p *process) confirmPromotion(
 	if err != nil || m.Phase != report.MirrorCopying {
 		return err
 	}
-	for _, note := range m.Weaker {
-		p.notef("%s", note.String())
-	}
-	for _, note := range m.NotCopied {
-		p.notef("Not copied: %s.", note.String())
-	}
+	caveats.print(m.Weaker, m.NotCopied)
 	if !how.Force {
 		p.notef(`This compares the ends of the logs. Before you stop the source, "oncelog mirror ` +
 			`verify" compares all records, and finds values that only the source has compacted.`)
@@ -194,6 +212,7 @@ func (p *process) confirmPromotion(
 			return err
 		}
 		if len(plan.Waiting) == 0 {
+			caveats.print(plan.Weaker, slices.Concat(plan.NotCopied, plan.LowerSettings))
 			printLines(p.stderr, "", survey.PromotionSummary(&plan))
 			printLines(p.stderr, "Warning: ", survey.PromotionWarnings(&plan))
 		}

@@ -90,7 +90,8 @@ type Promotion struct {
 	Deleted []MirrorNote `json:"deleted,omitempty"`
 	// LowerSettings has the settings of brokers that keep less here than on the source.
 	LowerSettings []MirrorNote `json:"lowerSettings,omitempty"`
-	Late          []MirrorNote `json:"late,omitempty"` // written on the source since
+	NotCopied     []MirrorNote `json:"notCopied,omitempty"` // apart from LowerSettings
+	Late          []MirrorNote `json:"late,omitempty"`      // written on the source since
 
 	// After a cutover.
 	Uncompared       bool `json:"uncompared,omitempty"` // v0.5.0 has copied a part of the logs

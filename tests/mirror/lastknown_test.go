@@ -1,6 +1,9 @@
 package mirror
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 const authorizerSetting = "authorizer.class.name=" +
 	"org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -132,4 +135,14 @@ func TestTopicThatTheSourceUndeletesUnderAnotherNameIsCopied(t *testing.T) {
 	source.run("topic delete orders -y", 0)
 	source.run("topic undelete orders --as renamed", 0)
 	mirror.await("consume renamed", 0, "^"+want+"$")
+}
+
+func TestPromotionOfANewMirrorNamesLowerSettings(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "offsets.retention.minutes=525600")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	out := mirror.run("mirror promote", 0, "Not copied: the setting offsets.retention.minutes=")
+	if n := strings.Count(out, "offsets.retention.minutes="); n != 1 {
+		t.Errorf("the setting is named %d times: %s", n, out)
+	}
 }

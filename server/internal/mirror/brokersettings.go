@@ -14,6 +14,7 @@ const offsetsRetention = "offsets.retention.minutes"
 // keepingSwitches has the value that counts as 1 for each boolean among keepingSettings.
 var keepingSwitches = map[string]bool{
 	"transaction.two.phase.commit.enable": true, "delete.topic.enable": false,
+	"unclean.leader.election.enable": false,
 }
 
 // keepingSettings are the settings of brokers for which a lower value than the source's would drop
@@ -30,6 +31,7 @@ var keepingSettings = map[string]string{
 	"log.initial.task.delay.ms":            "expired records are deleted sooner after a start",
 	"log.cleaner.backoff.ms":               "logs are compacted sooner",
 	"offsets.retention.check.interval.ms":  "expired offsets are deleted sooner",
+	"unclean.leader.election.enable":       "an election may lose acknowledged records",
 	"delete.topic.enable":                  "topics can be deleted",
 	"transaction.two.phase.commit.enable":  "producers of two-phase transactions are refused",
 }

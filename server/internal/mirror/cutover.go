@@ -311,6 +311,7 @@ func (c *cutover) decide() decision {
 		}
 	}
 	c.plan.LowerSettings = c.polled.lowerSettings(remembered)
+	c.plan.NotCopied = d.lastNotCopied(remembered)
 	return result
 }
 

@@ -84,6 +84,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.SourceAnswers = answers
 	p.Written = written
 	p.LowerSettings = polled.lowerSettings(remembered)
+	p.NotCopied = d.lastNotCopied(remembered)
 	result := decision{im: polled.im, ends: ends}
 	p.Denied = append(p.Denied, d.liftSizeLimits(polled, &result)...)
 	return p, result, err
@@ -200,8 +201,8 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		if t.Replaced {
 			return "the source has replaced it with a new topic"
 		}
-		return "the source has deleted it; it stays here, but its groups may have " +
-			"lost their offsets"
+		return "the source has deleted it; it stays here, but lacks what was not copied by " +
+			"then, and its groups may have lost their offsets"
 	})
 	if err := f.refusal(); err != nil {
 		return nil, err

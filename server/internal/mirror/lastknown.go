@@ -28,6 +28,14 @@ func (d *director) rememberProblems(ctx context.Context, polled *nodeStates) {
 	}
 }
 
+// lastNotCopied returns what the last pass has left out, even if another director has made it.
+func (d *director) lastNotCopied(m *memory) notes {
+	if d.inventory.time.IsZero() {
+		return m.NotCopied
+	}
+	return bounded(d.inventory.notCopied)
+}
+
 // lastingProblems leaves out what a copy that has heard from the source a moment ago may overcome.
 func (c *nodeStates) lastingProblems() (list notes) {
 	for _, each := range c.copies() {

@@ -279,7 +279,8 @@ func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (*rep
 
 func (m *Mirror) hideTopics(r *network.Request, p *report.Promotion) {
 	for _, list := range []*[]report.MirrorNote{
-		&p.Waiting, &p.Late, &p.Deleted, &p.Written, &p.Damaged, &p.Denied,
+		&p.Waiting, &p.Late, &p.Deleted, &p.Written, &p.Damaged, &p.Denied, &p.NotCopied,
+		&p.LowerSettings, &p.Weaker,
 	} {
 		*list = m.visible(r, *list)
 	}

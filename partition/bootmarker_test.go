@@ -140,3 +140,44 @@ func TestLossSurvivesAKillAtAnyStep(t *testing.T) {
 		})
 	}
 }
+
+// An I/O error shows no loss, and hides none from the start that can read the replica.
+func TestReplicaThatCannotBeLoadedCountsAsAnUncleanStop(t *testing.T) {
+	const segment = "/a/t-0/00000000000000000000.log"
+	open := func(disk vfs.FS) *LogDirs {
+		d, err := OpenLogDirs(Options{
+			FS: disk, NodeID: 1, Config: clusteredConfig(t), BrokerEpoch: func() int64 { return 7 },
+		}, []string{"/a"}, start)
+		must(t, err)
+		return d
+	}
+	for _, lost := range []bool{false, true} {
+		disk := vfs.NewMem()
+		d := open(disk)
+		d.Registered(7)
+		mustCopy(t, follow(t, createIn(t, d, 0), 1), batchesAt(t, 1, 0, 2), 4)
+		must(t, d.Close())
+		if lost {
+			must(t, writeFile(disk, segment, nil))
+		}
+		d = open(vfs.Inject(disk, func(op vfs.Op) error {
+			if op.Name == segment {
+				return syscall.EIO
+			}
+			return nil
+		}))
+		if p := d.Get("t", 0); p.Err() == nil {
+			t.Fatal("the replica is online")
+		}
+		if got := d.Integrity(); !lost && got.Lost || got.Epoch != -1 {
+			t.Errorf("after an I/O error: %+v", got)
+		}
+		d.Registered(9)
+		_ = d.Close() // It may report the offline replica.
+		d = open(disk)
+		if got := d.Integrity(); got.Lost != lost {
+			t.Errorf("after the next start: %+v, want lost %t", got, lost)
+		}
+		must(t, d.Close())
+	}
+}

@@ -197,6 +197,9 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 			case reached == 0, p != nil && p.retryLoad:
 			case p == nil && removed[k]:
 				outdated = true
+			case p != nil && p.log == nil && !p.damaged && !p.id.IsZero():
+				// An I/O error shows no loss. The checkpoints keep the offsets for the next start.
+				s.markUnverified()
 			case p == nil || p.log == nil || p.log.End() < reached:
 				// The other partitions have logged why.
 				if p == nil && s.brokerConfig().Clustered() {
@@ -224,6 +227,12 @@ func (s *LogDir) markLost() {
 		s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: true, Last: last})
 		_ = s.markBoot(*s.integrity.Load())
 	})
+}
+
+// markUnverified makes the last stop count as unclean, so that no replica is elected unseen.
+func (s *LogDir) markUnverified() {
+	found := s.integrity.Load()
+	s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: found.Lost, Last: found.Last})
 }
 
 // markBoot writes the boot marker, and logs an error.

@@ -11,7 +11,8 @@ import "slices"
 func (p *Partition) isContested() bool { return slices.Contains(p.Directories, ContestedDirectory) }
 
 // settleContest returns the assignment that ends the contest of p, or nil while a report is
-// missing. An operator's election does not wait for the brokers that are down.
+// missing. An operator's election does not wait for the brokers that are down, or for the replicas
+// that cannot be read.
 func (e *elector) settleContest(id partitionID, p *Partition, kind election) *assignment {
 	own := int64(-1)
 	other := int64(-1)
@@ -23,6 +24,9 @@ func (e *elector) settleContest(id partitionID, p *Partition, kind election) *as
 		report, ok := e.d.sessions.find(b).logs.ends[id]
 		switch {
 		case !ok || report.leaderEpoch != p.LeaderEpoch:
+			return nil
+		case report.end.Offset == UnknownOffset && kind != uncleanLeader &&
+			(!p.Withdrawn(replica) || p.Directory(replica) == ContestedDirectory):
 			return nil
 		case p.Directory(replica) == ContestedDirectory:
 			other = max(other, report.end.Offset)

@@ -16,7 +16,8 @@ import (
 // partitions without a leader end, in a tagged field of its heartbeats.
 //
 // The comparison waits for the last known ELR, whose members were complete until they stopped, and
-// for every replica that runs. With an empty last known ELR, it waits for all replicas.
+// for every replica that runs. With an empty last known ELR, it waits for all replicas. A
+// replica that cannot be read is awaited as if its broker were down, since it may have the most.
 
 const (
 	logEndsTag = featuresTag + 1
@@ -25,10 +26,14 @@ const (
 	lineagesTag = featuresTag + 3
 )
 
+// UnknownOffset is the Offset of a replica that is offline, although no record is known to be lost.
+// Earlier releases ignore that replica, as they do a damaged one.
+const UnknownOffset = -2
+
 // A LogEnd is the position of a replica's last record.
 type LogEnd struct {
 	Epoch  int32 // of the last batch; -1 if there is none
-	Offset int64 // the log end offset; -1 if the replica is offline
+	Offset int64 // the log end offset; -1 if the replica is damaged, or UnknownOffset
 	Lineage
 }
 
@@ -171,6 +176,8 @@ type contest struct {
 	// sources are the replicas that may stand for the committed records. A replica that is being
 	// added, for example, may have any part of them. Another entrant must cover the best source.
 	sources []int32
+	// patient makes the comparison wait for the sources that cannot be read.
+	patient bool
 }
 
 // contestFor returns the rules for p. An unclean election waits for no stopped broker, and an
@@ -183,11 +190,14 @@ func (e *elector) contestFor(p *Partition, cfg *config.Topic, w changeRequest) c
 	running := union(available, filter(p.Replicas, e.d.runsBroker))
 	switch {
 	case cfg.UncleanLeaderElection:
-		return contest{running, union(union(p.ELR, p.LastKnownELR), p.original())}
+		sources := union(union(p.ELR, p.LastKnownELR), p.original())
+		return contest{entrants: running, sources: sources}
 	case len(p.LastKnownELR) > 0:
-		return contest{union(running, p.LastKnownELR), p.LastKnownELR}
+		return contest{
+			entrants: union(running, p.LastKnownELR), sources: p.LastKnownELR, patient: true,
+		}
 	}
-	return contest{union(running, p.Replicas), p.original()}
+	return contest{entrants: union(running, p.Replicas), sources: p.original(), patient: true}
 }
 
 // runsBroker reports whether a broker's process answers, even if it has not registered yet.
@@ -215,6 +225,12 @@ func (e *elector) longestLog(id partitionID, p *Partition, w changeRequest, c co
 		default:
 			ends[replica] = report.end
 		}
+	}
+	unreadable := func(id int32) bool {
+		return !p.Withdrawn(id) && (e.im.Offline(p, id) || ends[id].Offset == UnknownOffset)
+	}
+	if c.patient && slices.ContainsFunc(c.sources, unreadable) {
+		return noLeader
 	}
 	isSource := func(id int32) bool { return slices.Contains(c.sources, id) }
 	winner := longestOf(filter(c.entrants, isSource), ends)

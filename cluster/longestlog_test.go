@@ -60,3 +60,28 @@ func TestAddedReplicaWinsOnlyBesideAnOriginal(t *testing.T) {
 		}
 	}
 }
+
+func TestContestWaitsForAReplicaThatCannotBeRead(t *testing.T) {
+	for _, unreadable := range []int32{1, 2} {
+		d := decider{im: new(Image), sessions: &sessions{byBroker: map[int32]*session{}}}
+		p := &Partition{
+			Replicas: []int32{1, 2}, Directories: [][16]byte{{}, ContestedDirectory},
+			Leader: noLeader,
+		}
+		for _, id := range p.Replicas {
+			end := at(3, 10)
+			if id == unreadable {
+				end = at(-1, UnknownOffset)
+			}
+			b := &Broker{ID: id}
+			d.im.brokers = withBroker(d.im.brokers, id, b)
+			d.sessions.of(b).logs.ends = map[partitionID]logReport{{}: {end: end}}
+		}
+		if d.elector().settleContest(partitionID{}, p, anyLeader) != nil {
+			t.Errorf("the contest has ended without replica %d", unreadable)
+		}
+		if d.elector().settleContest(partitionID{}, p, uncleanLeader) == nil {
+			t.Errorf("an operator's election waits for replica %d", unreadable)
+		}
+	}
+}

@@ -64,6 +64,9 @@ func (h *health) Err() error {
 	return h.view.err
 }
 
+// Damaged reports whether the replica is offline because records are corrupt or missing.
+func (h *health) Damaged() bool { return h.damaged || errors.Is(h.Err(), log.ErrCorrupt) }
+
 // fail takes the partition offline permanently and logs the first cause. It returns the error that
 // all further calls return.
 func (h *health) fail(cause error, attrs ...any) error {

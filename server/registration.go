@@ -82,7 +82,7 @@ func (m *member) register(
 		},
 		Pending: found.Pending,
 		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
-			return logEndIn(replicas, topicID, index)
+			return logEndIn(replicas, m.Image().TopicByID(topicID), topicID, index)
 		},
 		Holding: func() bool { return !m.Image().Leaves(m.NodeID) || replicas.Holding() },
 		Load:    func() *cluster.Load { return m.meter.report.Swap(nil) },
@@ -153,8 +153,16 @@ func checkUnaccepted(
 	return nil
 }
 
-// logEndIn is like logEnd. The replica of an undeleted topic may still be closed.
-func logEndIn(replicas *partition.LogDirs, topicID [16]byte, index int32) cluster.LogEnd {
+// logEndIn is like logEnd. t may be nil. The replica of an undeleted topic may still be closed.
+func logEndIn(
+	replicas *partition.LogDirs, t *cluster.Topic, topicID [16]byte, index int32,
+) cluster.LogEnd {
+	// A replica whose topic id cannot be read is known only by its name.
+	if t != nil {
+		if p := replicas.Get(t.Name, index); p != nil && p.TopicID() == ([16]byte{}) {
+			return logEnd(p)
+		}
+	}
 	if p := replicas.GetByID(topicID, index); p != nil {
 		return logEnd(p)
 	}
@@ -173,8 +181,10 @@ func logEnd(p *partition.Partition) cluster.LogEnd {
 	switch {
 	case p == nil:
 		return cluster.LogEnd{Epoch: -1}
-	case p.Err() != nil:
+	case p.Damaged():
 		return cluster.LogEnd{Epoch: -1, Offset: -1}
+	case p.Err() != nil:
+		return cluster.LogEnd{Epoch: -1, Offset: cluster.UnknownOffset}
 	}
 	offsets := p.Offsets()
 	last := partition.EpochBefore(p, offsets.End)

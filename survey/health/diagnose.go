@@ -338,6 +338,11 @@ func (s *responses) explain(p survey.TopicPartition, nodes nodeSet) PartitionSta
 		}
 		status.Causes = append(status.Causes, cause)
 	}
+	if status.hasRunningReplica() && len(status.Eligible) == 0 {
+		status.Awaited = append(status.Awaited, status.unreadableSources()...)
+		slices.Sort(status.Awaited)
+		status.Awaited = slices.Compact(status.Awaited)
+	}
 	return status
 }
 

@@ -54,6 +54,17 @@ func (p PartitionStatus) hasRunningReplica() bool {
 	return slices.ContainsFunc(p.Causes, func(c Cause) bool { return c.Reason == reasonNoLeader })
 }
 
+// unreadableSources returns the nodes whose replica has failed, and may have the longest log.
+func (p PartitionStatus) unreadableSources() (ids []int32) {
+	for _, c := range p.Causes {
+		source := len(p.LastKnown) == 0 || slices.Contains(p.LastKnown, c.Node)
+		if source && c.Reason == reasonStorage {
+			ids = append(ids, c.Node)
+		}
+	}
+	return ids
+}
+
 // Names returns those of the partitions.
 func (e *Election) Names() []string {
 	return mapSlice(e.Partitions,

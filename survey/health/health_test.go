@@ -270,3 +270,14 @@ func TestWarningsNameTopicsThatNeedEveryNode(t *testing.T) {
 		t.Errorf("a single node has %+v", got)
 	}
 }
+
+func TestStatusNamesAnAwaitedReplicaThatCannotBeRead(t *testing.T) {
+	s := threeNodes()
+	s.add(partitionState{LeaderID: -1, Replicas: ids(1, 3), LastKnownELR: ids(3)})
+	s.probes[3].ends = map[survey.TopicPartition]int64{key("t", 0): storageFailed}
+	for _, want := range []string{"it waits for node 3", "oncelog cluster elect"} {
+		if got := printed(s); !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}

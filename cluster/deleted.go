@@ -27,7 +27,8 @@ const DeletedRetention = "deleted.topic.retention.ms"
 const (
 	// maxDeletedTopics bounds the metadata of a cluster that creates and deletes topics all day.
 	maxDeletedTopics = 10000
-	// maxOutcomes bounds the outcomes of one topic. The transactions that it concerns end first.
+	// maxOutcomes bounds the outcomes of one topic. Only a transaction that began before the
+	// deletion, or under an earlier coordinator, has one.
 	maxOutcomes = 10000
 )
 

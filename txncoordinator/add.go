@@ -19,6 +19,8 @@ type AddPartitions struct {
 	Wait            time.Duration // how long to wait for a completing transaction
 	// Provisional means that the caller is the partitions' leader, and accepts a [Provisional].
 	Provisional bool
+	// MetadataIndex is that of the image in which the topics were looked up, or a lower one.
+	MetadataIndex int64
 }
 
 // A Provisional is the result of an add whose record may not be committed. It is no failure: the
@@ -34,6 +36,9 @@ func (m *Machine) AddPartitions(
 	now time.Time, to coordinator.Token, r AddPartitions,
 ) coordinator.Output {
 	t := m.txns[r.TransactionalID]
+	if t != nil {
+		t.metadataIndex = min(t.metadataIndex, r.MetadataIndex)
+	}
 	switch {
 	case t == nil:
 		return to.Fail(kerr.InvalidProducerIDMapping)
@@ -59,6 +64,7 @@ func (m *Machine) AddPartitions(
 	next.partitions = t.partitions.union(r.Partitions)
 	if t.state != Ongoing {
 		next.startMillis = now.UnixMilli()
+		t.metadataIndex = r.MetadataIndex
 	}
 	t.reserved = t.reserved.minus(r.Partitions)
 	out := m.transition(t, next, now)
@@ -92,6 +98,7 @@ func (m *Machine) addProvisionally(
 ) (out coordinator.Output) {
 	if t.deferred {
 		reserved := t.partitions.minus(r.Partitions)
+		t.metadataIndex = r.MetadataIndex
 		out = m.completeAndBegin(t, t.partitions, now)
 		out.Failed = failCaller(to)
 		out.Next = []coordinator.Step{func(time.Time) coordinator.Output {

@@ -64,7 +64,7 @@ func (c *clockHarness) apply(out coordinator.Output) {
 
 func (c *clockHarness) add(partition int32) {
 	c.apply(c.m.AddPartitions(c.now, noCaller, AddPartitions{
-		"a", Producer{1, 0}, Partitions{{"t", []int32{partition}}}, 2, 0, false,
+		"a", Producer{1, 0}, Partitions{{"t", []int32{partition}}}, 2, 0, false, 0,
 	}))
 }
 

@@ -224,6 +224,8 @@ type Markers struct {
 	TransactionVersion int16
 	Partitions         Partitions
 	Resent             bool // an earlier coordinator may have written them
+	// MetadataIndex tells that the transaction has no records in a topic that was deleted by then.
+	MetadataIndex int64
 }
 
 func (m *Machine) markersOf(id string, prepared *metadata) *Markers {
@@ -234,6 +236,7 @@ func (m *Machine) markersOf(id string, prepared *metadata) *Markers {
 		CoordinatorEpoch:   m.opts.CoordinatorEpoch,
 		TransactionVersion: prepared.clientVersion,
 		Partitions:         prepared.partitions,
+		MetadataIndex:      m.txns[id].metadataIndex,
 	}
 }
 

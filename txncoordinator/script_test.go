@@ -180,7 +180,7 @@ func (h *harness) request(t *testing.T, d *datadriven.TestData) string {
 			return m.InitProducerID(now, to, InitProducerID{a.id, a.timeout, a.producer, a.wait})
 		case "add":
 			return m.AddPartitions(now, to, AddPartitions{
-				a.id, a.producer, a.partitions, a.version, a.wait, d.HasArg("provisional"),
+				a.id, a.producer, a.partitions, a.version, a.wait, d.HasArg("provisional"), 0,
 			})
 		case "verify":
 			return m.Verify(now, to, Verify{a.id, a.producer, a.partitions})

@@ -63,6 +63,8 @@ type metadata struct {
 type txn struct {
 	metadata
 	id string
+	// metadataIndex is at most the AddPartitions.MetadataIndex of each add of the transaction.
+	metadataIndex int64
 	// unmarked holds the partitions of a completing transaction that still need a marker.
 	unmarked Partitions
 	marked   bool // the transaction needs no marker, and only its Complete record is missing

@@ -277,3 +277,38 @@ func commitWithExpiry(t *testing.T, c survey.Cluster, offset int64) error {
 	}
 	return kerr.ErrorForCode(resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }
+
+func TestSuccessorsTransactionsLeaveNoOutcomes(t *testing.T) {
+	c := surveytest.Start(t, keepsDeleted)
+	env := []string{"ONCELOG_BOOTSTRAP_SERVER=" + c.Addrs[0]}
+	surveytest.NewTopics(t, c, 1, "orders")
+	open := surveytest.NewWriter(t, c, "open")
+	open.Write(ordersZero, 1)
+	runSteps(t, env, []step{{"topic delete orders", 0, "Deleted"}})
+	surveytest.NewTopics(t, c, 1, "orders")
+	entries := func() int64 {
+		resp, err := c.Request(t.Context(), 1, &kmsg.DescribeQuorumRequest{
+			Topics: []kmsg.DescribeQuorumRequestTopic{{
+				Topic:      "__cluster_metadata",
+				Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
+			}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0].HighWatermark
+	}
+	commit := func(w *surveytest.Writer, id string) (added int64) {
+		before := entries()
+		if err := w.Commit(); err != nil {
+			t.Fatal(err)
+		}
+		surveytest.AwaitEnd(t, c, id)
+		return entries() - before
+	}
+	later := surveytest.NewWriter(t, c, "later")
+	later.Write(ordersZero, 1)
+	if later, open := commit(later, "later"), commit(open, "open"); later != 0 || open != 1 {
+		t.Errorf("the later transaction has written %d entries, and the open one %d", later, open)
+	}
+}

@@ -164,6 +164,7 @@ func (h *Handler) addPartitionsOfClient(
 		Producer:        txncoordinator.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions:      topics.set(),
 		Wait:            completionWait,
+		MetadataIndex:   h.Image().Index, // A verification precedes the first record.
 	})
 	return call.Respond(func(_ txncoordinator.Partitions, err error) kmsg.Response {
 		code := fencedCode(h.CodeOf(err), req.Version, 2)
@@ -210,6 +211,7 @@ func (h *Handler) addPartitionsOfBroker(
 				TransactionalID: id, Producer: producer, Partitions: topics.set(),
 				ClientVersion: controlmarkers.TransactionV2,
 				Provisional:   protocol.AcceptsProvisional(&t),
+				MetadataIndex: im.Index,
 			})
 		}
 	}

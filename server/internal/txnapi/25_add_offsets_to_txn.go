@@ -30,7 +30,7 @@ func (h *Handler) AddOffsetsToTxn(
 		Partitions: txncoordinator.Partitions{{
 			Name: cluster.ConsumerOffsets, Partitions: []int32{groupPartition},
 		}},
-		Wait: completionWait,
+		Wait: completionWait, MetadataIndex: h.Image().Index,
 	})
 	return call.Respond(func(_ txncoordinator.Partitions, err error) kmsg.Response {
 		resp.ErrorCode = fencedCode(h.CodeOf(err), req.Version, 2)

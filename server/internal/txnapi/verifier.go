@@ -174,6 +174,8 @@ func (v *Verifier) callLocal(
 			TransactionalID: c.TransactionalID, Producer: producer, Partitions: set,
 			ClientVersion: controlmarkers.TransactionV2, Provisional: true,
 			Wait: min(completionWait, time.Until(c.Deadline)),
+			// The leader checks the topic's id once more after this call.
+			MetadataIndex: v.Image().Index,
 		}).Await(ctx)
 }
 

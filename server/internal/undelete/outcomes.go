@@ -26,7 +26,7 @@ func (s *Service) KeepOutcome(
 	var reports []cluster.OutcomeReport
 	for _, listed := range partitions {
 		for _, t := range im.DeletedNamed(listed.Name) {
-			if t.Needs(outcome) {
+			if m.MetadataIndex < t.Index && t.Needs(outcome) {
 				reports = append(reports, cluster.OutcomeReport{
 					TopicID: t.ID, Index: t.Index, Outcome: outcome,
 					Shard: shard, CoordinatorEpoch: m.CoordinatorEpoch,

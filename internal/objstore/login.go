@@ -32,7 +32,7 @@ func ParseLogin(text string) (l Login, err error) {
 	}
 	if l.ID == "" || l.Secret == "" {
 		return Login{}, errors.New("expected the lines AWS_ACCESS_KEY_ID=... and " +
-			"AWS_SECRET_ACCESS_KEY=...")
+			"AWS_SECRET_ACCESS_KEY=... in it")
 	}
 	return l, nil
 }

@@ -46,7 +46,7 @@ type keptState struct {
 	Topic   string        `json:"topic"`
 	TopicID protocol.UUID `json:"topicId"`
 	Index   int32         `json:"partition"`
-	// Witnessed is the argument of LogDirs.Keep. Doubtful means that it is 0, and that the start
+	// Witnessed is that of a Keeping. Doubtful means that it is 0, and that the start
 	// had found records missing in the log directory, or the directory to be an old copy.
 	Witnessed int64 `json:"witnessed,omitempty"`
 	Doubtful  bool  `json:"doubtful,omitempty"`
@@ -174,29 +174,47 @@ func (d *LogDirs) NoteOldCopy() {
 	}
 }
 
-// Keep closes the replicas of a deleted topic that want selects, and keeps their files for Revive.
-// It blocks until their records are durable. witnessed is stored for Kept.
-func (d *LogDirs) Keep(topic string, id [16]byte, witnessed int64, want func(index int32) bool) {
+// A Keeping selects replicas of a deleted topic.
+type Keeping struct {
+	Topic     string
+	TopicID   [16]byte
+	Witnessed int64 // is stored for Kept
+	Want      func(index int32) bool
+}
+
+// Keep closes replicas, and keeps their files for Revive. It blocks until their records are
+// durable. Each call rewrites the checkpoints, so it takes many topics.
+func (d *LogDirs) Keep(topics []Keeping) {
 	d.placementMu.RLock()
 	defer d.placementMu.RUnlock()
 	for s := range d.usable() {
-		s.keep(topic, id, witnessed, want)
+		s.keep(topics)
 	}
 }
 
-func (s *LogDir) keep(topic string, id protocol.UUID, witnessed int64, want func(int32) bool) {
+func (s *LogDir) keep(topics []Keeping) {
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	s.mu.RLock()
-	replicas := slices.Clone(s.mu.topics[topic])
-	s.mu.RUnlock()
-	replicas = slices.DeleteFunc(replicas,
-		func(p *Partition) bool { return p.id != id || !want(p.key.Index) })
+	var replicas []*Partition
+	var witnessed []int64
+	position := map[*Partition]int{}
+	for _, t := range topics {
+		s.mu.RLock()
+		named := slices.Clone(s.mu.topics[t.Topic])
+		s.mu.RUnlock()
+		for _, p := range named {
+			if p.id == t.TopicID && t.Want(p.key.Index) {
+				position[p] = len(replicas)
+				replicas = append(replicas, p)
+				witnessed = append(witnessed, t.Witnessed)
+			}
+		}
+	}
 	kept := make([]*Kept, len(replicas))
 	errs := make([]error, len(replicas))
 	background.ForEach(slices.Values(replicas), maxConcurrentSyncs, func(p *Partition) {
-		i := slices.Index(replicas, p)
-		kept[i], errs[i] = p.seal(witnessed)
+		i := position[p]
+		kept[i], errs[i] = p.seal(witnessed[i])
 	})
 	for i, p := range replicas {
 		if errs[i] == nil {

@@ -15,24 +15,27 @@ import (
 
 var errNotRevived = errors.New("the kept replica could not be opened")
 
-// keepReplicas keeps the replicas under a name, if their topic is deleted or has been undeleted
-// under another name. running means that this process has served them until the deletion.
-func (r *Reconciler) keepReplicas(im *cluster.Image, name string, id [16]byte, running bool) {
+// keeping selects the replicas under a name, if their topic is deleted or has been undeleted under
+// another name. running means that this process has served them until the deletion.
+func (r *Reconciler) keeping(
+	im *cluster.Image, name string, id [16]byte, running bool,
+) []partition.Keeping {
+	k := partition.Keeping{Topic: name, TopicID: id, Want: func(int32) bool { return true }}
 	t := im.DeletedTopic(id)
 	if t == nil {
-		if live := im.TopicByID(id); im.Undeleted(id) != nil && live.Name != name {
-			r.replicas.Keep(name, id, 0, func(int32) bool { return true })
+		if im.Undeleted(id) == nil || im.TopicByID(id).Name == name {
+			return nil
 		}
-		return
+		return []partition.Keeping{k}
 	}
-	var witnessed int64
 	if running {
-		witnessed = t.Index
+		k.Witnessed = t.Index
 	}
-	r.replicas.Keep(name, id, witnessed, func(index int32) bool {
+	k.Want = func(index int32) bool {
 		return int(index) < len(t.Partitions) &&
 			!slices.Contains(t.Partitions[index].Withdrawn, r.nodeID)
-	})
+	}
+	return []partition.Keeping{k}
 }
 
 // keepMissed keeps the replicas of the topics that were deleted while the node was down.
@@ -41,12 +44,14 @@ func (r *Reconciler) keepMissed(im *cluster.Image) {
 		return
 	}
 	done := map[string]bool{}
+	var keep []partition.Keeping
 	for p := range r.replicas.All() {
 		if !done[p.Topic()] {
 			done[p.Topic()] = true
-			r.keepReplicas(im, p.Topic(), p.TopicID(), false)
+			keep = append(keep, r.keeping(im, p.Topic(), p.TopicID(), false)...)
 		}
 	}
+	r.replicas.Keep(keep)
 }
 
 // reviveReplicas revives the kept replicas that im assigns to this node, and removes those that are

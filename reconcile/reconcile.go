@@ -311,11 +311,11 @@ func (r *Reconciler) brokerChanged(old, im *cluster.Image) bool {
 // applyTopics reconciles the replicas of the named topics. names must be sorted. It skips the
 // partitions that have not changed since old, unless old is im or in another phase of a mirror.
 func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
-	var deleted []string
 	var work, left []replicaWork
 	skips := old != nil && old != im && old.Mirror().Phase == im.Mirror().Phase
 	// What a recovered image lacks may be of another history, in which nobody has deleted it.
 	recovered := old != nil && im.RecoveredSince(old)
+	deleted := r.removeTopics(old, im, names, recovered)
 	for _, name := range names {
 		var before *cluster.Topic
 		if old != nil {
@@ -323,8 +323,6 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 		}
 		now := im.Topic(name)
 		if before != nil && (now == nil || now.ID != before.ID) {
-			r.removeTopic(im, before, recovered)
-			deleted = append(deleted, name)
 			before = nil
 		}
 		if now == nil {
@@ -362,15 +360,46 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	}
 }
 
-// removeTopic deletes the replicas of a topic that im lacks, unless it can be undeleted. After a
-// recovery, it keeps them as strays.
-func (r *Reconciler) removeTopic(im *cluster.Image, t *cluster.Topic, recovered bool) {
-	var held []int32
+// removeTopics deletes the replicas of those named topics of old that im lacks, unless they can be
+// undeleted. After a recovery, it keeps them as strays. It returns the names of these topics.
+func (r *Reconciler) removeTopics(
+	old, im *cluster.Image, names []string, recovered bool,
+) (deleted []string) {
+	if old == nil {
+		return nil
+	}
+	var held []replicaWork
+	var keep []partition.Keeping
+	for _, name := range names {
+		t := old.Topic(name)
+		if now := im.Topic(name); t == nil || now != nil && now.ID == t.ID {
+			continue
+		}
+		deleted = append(deleted, name)
+		held = append(held, r.stopReplicas(t)...)
+		keep = append(keep, r.keeping(im, name, t.ID, !recovered)...)
+	}
+	if keep != nil {
+		r.replicas.Keep(keep)
+	}
+	for _, w := range held {
+		if replica := r.replicas.Get(w.topic.Name, w.index); replica != nil && recovered {
+			r.markStray(replica)
+		} else if err := r.replicas.Delete(w.topic.Name, w.index); err != nil {
+			r.log.Error("replica cannot be deleted",
+				"topic", w.topic.Name, "partition", w.index, "error", err)
+		}
+	}
+	return deleted
+}
+
+// stopReplicas ends the roles of this node's replicas of t, and returns those.
+func (r *Reconciler) stopReplicas(t *cluster.Topic) (held []replicaWork) {
 	for i := range t.Partitions {
 		if !r.holds(t.Name, t, i) {
 			continue
 		}
-		held = append(held, int32(i))
+		held = append(held, replicaWork{topic: t, index: int32(i)})
 		if t.Internal {
 			r.hooks.Unload(t.Name, int32(i), t.Partitions[i].LeaderEpoch)
 		}
@@ -378,14 +407,7 @@ func (r *Reconciler) removeTopic(im *cluster.Image, t *cluster.Topic, recovered 
 			r.roles.forget(replica)
 		}
 	}
-	r.keepReplicas(im, t.Name, t.ID, !recovered)
-	for _, i := range held {
-		if replica := r.replicas.Get(t.Name, i); replica != nil && recovered {
-			r.markStray(replica)
-		} else if err := r.replicas.Delete(t.Name, i); err != nil {
-			r.log.Error("replica cannot be deleted", "topic", t.Name, "partition", i, "error", err)
-		}
-	}
+	return held
 }
 
 // misplaced returns the replicas whose log directory differs from the one in the metadata. If an

@@ -29,6 +29,8 @@ func isParked(topic string) bool { return strings.HasPrefix(topic, parkedPrefix)
 type Undeletions interface {
 	// Home returns the name of such a topic, which is "" while it is deleted.
 	Home(id [16]byte) (name string, ok bool)
+	// Index identifies the state of the metadata.
+	Index() int64
 }
 
 // undeletions returns nil in most clusters.
@@ -81,6 +83,9 @@ func (m *Machine) checkSuccessor(
 	g := m.groups[group]
 	if g == nil {
 		return nil
+	}
+	if id != m.topicID(tp.topic) { // The topic has been deleted since the request arrived.
+		g.placedAt = 0
 	}
 	for other, offsets := range g.pending {
 		if c := offsets[tp]; c != nil && other != producer && c.topicID != id &&
@@ -172,7 +177,7 @@ func (m *Machine) afterMoves(
 ) coordinator.Output {
 	u := m.undeletions()
 	g := m.groups[group]
-	if u == nil || g == nil {
+	if u == nil || g == nil || g.placedAt == u.Index() && deleted == nil {
 		return op(now)
 	}
 	// until appends the batches of moves, and then runs next.
@@ -190,7 +195,14 @@ func (m *Machine) afterMoves(
 	}
 	park := func() []coordinator.KeyValue { return g.park(u, deleted) }
 	unpark := func() []coordinator.KeyValue { return g.unpark(u) }
-	return until(park, until(unpark, op))(now)
+	hadPending := len(g.pending) > 0 // A pending offset moves after its transaction.
+	g.placedAt = 0
+	return until(park, until(unpark, func(now time.Time) coordinator.Output {
+		if !hadPending && len(g.pending) == 0 {
+			g.placedAt = u.Index()
+		}
+		return op(now)
+	}))(now)
 }
 
 // moveAll moves the offsets of all groups, and then runs op. deleted is as for park.

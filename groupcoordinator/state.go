@@ -95,6 +95,8 @@ type groupBase struct {
 	env    *env
 	id     string
 	events []report.GroupEvent // soft state: the latest changes of membership
+	// placedAt is soft state: the Undeletions.Index at which no offset had to move, or 0.
+	placedAt int64
 }
 
 type topicPartition struct {

@@ -82,3 +82,5 @@ func (u undeletions) Home(id [16]byte) (name string, ok bool) {
 	}
 	return "", u.image.DeletedTopic(id) != nil
 }
+
+func (u undeletions) Index() int64 { return u.image.Index }

@@ -1,7 +1,9 @@
 package undelete
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -85,34 +87,50 @@ func (s *Service) run(ctx context.Context) {
 	}
 }
 
-// giveUp purges the oldest deleted topic with records on a disk that is crowded, or that a write
-// has found full since a time. It reports whether it has purged one.
-func (s *Service) giveUp(ctx context.Context, im *cluster.Image, since time.Time) bool {
+// giveUp purges deleted topics with records on a disk that is crowded, or that a write has found
+// full since a time. It reports whether it has purged one.
+func (s *Service) giveUp(ctx context.Context, im *cluster.Image, since time.Time) (purged bool) {
 	crowded := s.opts.Crowded()
-	var oldest *cluster.DeletedTopic
-	var dir *partition.LogDir
+	sizes := map[*cluster.DeletedTopic]int64{}
 	for _, k := range s.opts.Replicas().Kept() {
 		t := im.DeletedTopic(k.TopicID)
 		pressed := slices.Contains(crowded, k.Dir) || k.Dir.FullSince(since)
-		if t != nil && pressed && k.Bytes() > 0 && (oldest == nil || t.Index < oldest.Index) {
-			oldest = t
-			dir = k.Dir
+		if t != nil && pressed && k.Bytes() > 0 {
+			sizes[t] += k.Bytes()
 		}
-	}
-	if oldest == nil {
-		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.node.RequestTimeout())
 	defer cancel()
-	log := s.opts.Logger.With("topic", oldest.Name, "id", oldest.ID, "dir", dir.Path())
-	err := s.purge(ctx, cluster.PurgeOrder{TopicID: oldest.ID, Index: oldest.Index})
-	if err != nil {
-		log.Debug("cannot give up a deleted topic", "err", err)
-		return false
+	for _, t := range victims(sizes) {
+		log := s.opts.Logger.With("topic", t.Name, "id", t.ID, "bytes", sizes[t])
+		if err := s.purge(ctx, cluster.PurgeOrder{TopicID: t.ID, Index: t.Index}); err != nil {
+			log.Debug("cannot give up a deleted topic", "err", err)
+			break
+		}
+		purged = true
+		s.metrics.givenUp.Inc()
+		log.Warn("gave up a deleted topic, because the disk needs the space")
 	}
-	s.metrics.givenUp.Inc()
-	log.Warn("gave up a deleted topic, because the disk needs the space")
-	return true
+	return purged
+}
+
+// victims returns the oldest topics that free a share of all bytes, so that a few rounds make room.
+// It spares the topics that are far below the average size, and so would free almost nothing.
+func victims(sizes map[*cluster.DeletedTopic]int64) (chosen []*cluster.DeletedTopic) {
+	const share = 20
+	var total, freed int64
+	for _, size := range sizes {
+		total += size
+	}
+	for _, t := range slices.SortedFunc(maps.Keys(sizes), func(a, b *cluster.DeletedTopic) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Name, b.Name))
+	}) {
+		if freed <= total/share && sizes[t] >= total/int64(len(sizes))/share {
+			chosen = append(chosen, t)
+			freed += sizes[t]
+		}
+	}
+	return chosen
 }
 
 // expire purges the topics whose time is over. Every broker tries, and the controller decides.

@@ -112,9 +112,24 @@ func (u *undoer) use() {
 	if oneIn(u.rng, 2) {
 		u.transact(u.id, func() {})
 	}
+	if oneIn(u.rng, 4) {
+		u.grow()
+	}
 	offset := int64(u.next())
 	u.offsets = append(u.offsets, offset)
 	u.hasOne = u.commitOffset(u.id, offset) == nil || u.hasOne
+}
+
+// grow adds a partition. A long transaction follows, during which its leader may change.
+func (u *undoer) grow() {
+	if t := u.image().TopicByID(u.id); t != nil && len(t.Partitions) < 2*partitions {
+		_, _ = ask[*kmsg.CreatePartitionsResponse](u.sim, u.via(), &kmsg.CreatePartitionsRequest{
+			Version: 3, TimeoutMillis: 1000, Topics: []kmsg.CreatePartitionsRequestTopic{
+				{Topic: t.Name, Count: int32(len(t.Partitions) + 1)},
+			},
+		})
+	}
+	u.transact(u.id, func() { u.pause(3 * time.Second) })
 }
 
 // write appends to the topic that has the name now, and notes the record if f is not nil.
@@ -124,6 +139,9 @@ func (u *undoer) write(partition int32, in *producer, f *fate) error {
 	t, err := u.topic(ctx, u.operator, u.via(), u.name)
 	if err != nil {
 		return err
+	}
+	if partition < 0 { // The last one may have been added after an undelete.
+		partition = int32(len(t.Partitions) - 1)
 	}
 	if (t.TopicID == u.id) != (f != nil) || t.Partitions[partition].Leader < 0 {
 		return errors.New("the node has another topic of that name, or no leader")
@@ -182,8 +200,8 @@ func (u *undoer) transact(id [16]byte, meanwhile func()) {
 	if id != u.id {
 		noted = nil
 	}
-	first := u.rng.Int32N(partitions)
-	err := errors.Join(u.write(first, in, noted), u.write((first+1)%partitions, in, noted))
+	first := u.rng.Int32N(partitions - 1)
+	err := errors.Join(u.write(first, in, noted), u.write(-1, in, noted))
 	meanwhile()
 	if oneIn(u.rng, 8) {
 		return // It times out, or the next producer fences it.

@@ -183,6 +183,9 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 		switch {
 		case err != nil && pending:
 			err = fmt.Errorf("with %s: %w", t.origin, err)
+		case err != nil && t.serverGiven && strings.Contains(err.Error(), "--command-config") &&
+			p.hasSecuredNode(t.configFlags):
+			err = fmt.Errorf("%w; leave out -b to use this machine's node", err)
 		case err != nil && t.node != nil && isUnreadable(t.node):
 			err = fmt.Errorf("%w; if the broker is secured, run this with sudo, or use a profile",
 				err)
@@ -212,6 +215,12 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 	err = use(ctx, admin)
 	p.noteRestores(ctx, admin.Cluster(), err)
 	return err
+}
+
+// hasSecuredNode reports whether this machine has a node that is secured, or may be.
+func (p *process) hasSecuredNode(f configFlags) bool {
+	n, err := p.quiet().locateServing(f).load(nil)
+	return err == nil && (n.Policy != nil || isUnreadable(n))
 }
 
 // untilSignal runs a command that may take long, and returns its exit code. SIGINT or SIGTERM

@@ -6,10 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"oncelog/cluster"
@@ -25,6 +22,7 @@ const (
 	installedConfig      = "/etc/oncelog/server.properties"
 	installedEnvironment = "/etc/oncelog/environment"
 	installedUnit        = "oncelog.service"
+	installedUser        = "oncelog"
 )
 
 // isInstalled reports whether s has the settings of the service.
@@ -38,44 +36,22 @@ func (p *process) isInstalled(s source) bool {
 func (p *process) installedSource(f configFlags) source {
 	s := p.source(f)
 	s.File = installedConfig
-	s.Env = slices.Concat(s.Env, unitEnvironment(), readEnvironment(installedEnvironment))
+	s.unit = readUnit()
+	s.Env = slices.Concat(s.Env, s.unit.variables)
 	return s
 }
 
-// unitEnvironment returns the variables that an administrator has added to the unit.
-func unitEnvironment() (env []string) {
-	if changes, _ := filepath.Glob("/etc/systemd/system/" + installedUnit + "*"); changes == nil {
-		return nil
+// serviceRuns reports whether this machine's service runs or starts.
+func (p *process) serviceRuns() bool {
+	if _, err := os.Stat(installedConfig); err != nil || !p.installed {
+		return false
 	}
-	out, _ := exec.Command("systemctl", "show", "--value", "--property", "Environment",
-		installedUnit).Output() // Without systemd there are none.
-	for _, word := range unitWord.FindAllString(string(out), -1) {
-		if plain, err := strconv.Unquote(word); err == nil {
-			word = plain
-		}
-		env = append(env, word)
+	s := p.installedSource(configFlags{})
+	if s.unit.active {
+		return true
 	}
-	return env
-}
-
-var unitWord = regexp.MustCompile(`"(\\.|[^"\\])*"|\S+`)
-
-// readEnvironment returns the variables in a file of systemd, whose lines may have spaces, quotes
-// and comments. A file that cannot be read has none.
-func readEnvironment(name string) (env []string) {
-	text, _ := config.ReadText(name)
-	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {
-		key, value, found := strings.Cut(strings.TrimSpace(line), "=")
-		value = strings.TrimSpace(value)
-		if last := len(value) - 1; last > 0 && strings.Contains(`"'`, value[:1]) &&
-			value[last] == value[0] {
-			value = value[1:last]
-		}
-		if found && !strings.ContainsAny(key, "#;") {
-			env = append(env, strings.TrimSpace(key)+"="+value)
-		}
-	}
-	return env
+	n, err := s.load(nil)
+	return err == nil && n.Running()
 }
 
 // isUnreadable reports whether this user cannot see if a node has a policy.
@@ -95,8 +71,7 @@ func systemctl(args ...string) error {
 
 // controlsService reports whether this process can stop and start the service.
 func controlsService() bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil && os.Geteuid() == 0 && systemctl("cat", installedUnit) == nil
+	return hasSystemd() && os.Geteuid() == 0 && systemctl("cat", installedUnit) == nil
 }
 
 func errOtherNode(n *setup.Node) error {

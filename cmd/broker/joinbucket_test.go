@@ -57,15 +57,11 @@ func TestJoinAdoptsOnlyTheServicesBucketVariables(t *testing.T) {
 	for name := range want {
 		t.Setenv(name, "own")
 	}
-	file := filepath.Join(t.TempDir(), "environment")
 	text := strings.Join([]string{
 		"AWS_ACCESS_KEY_ID=own", "AWS_ACCESS_KEY_ID=service", "",
 		" AWS_SECRET_ACCESS_KEY = \"a/b=\"\r", "#AWS_PROFILE=old", "ONCELOG_LOG_FORMAT=json",
 	}, "\n")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	adoptBucketVariables(readEnvironment(file))
+	adoptBucketVariables(parseEnvironment("environment", []byte(text)).variables)
 	for name, value := range want {
 		if got := os.Getenv(name); got != value {
 			t.Errorf("%s is %q, want %q", name, got, value)

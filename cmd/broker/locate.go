@@ -23,6 +23,9 @@ type source struct {
 	config.LoadOptions
 	dir string // the working directory; "" for this process's
 
+	unit    unit  // set by installedSource
+	refusal error // why nothing may be loaded
+
 	// Set by runningSources.
 	node *setup.Node
 	pid  int
@@ -56,6 +59,9 @@ func (s source) loadWithShared(values map[string]string) (*setup.Node, error) {
 }
 
 func (s source) loadBy(read func() (*setup.Node, error)) (*setup.Node, error) {
+	if s.refusal != nil {
+		return nil, s.refusal
+	}
 	if s.dir != "" {
 		if back, err := os.Getwd(); err == nil {
 			defer os.Chdir(back)
@@ -105,7 +111,8 @@ func foreignBootstrap(cfg *config.Broker) string {
 }
 
 // locate finds the broker that a command means: the one that the flags, the environment or ./data
-// describe, or else the only secured one that is running, or else the installed one.
+// describe, or else the only secured one that is running, or else the installed one. A running
+// service takes precedence over a ./data that no broker uses.
 func (p *process) locate(f configFlags) source {
 	return p.search(f, func(n *setup.Node) bool { return n.Policy != nil })
 }
@@ -123,7 +130,12 @@ func (p *process) locateFiles(f configFlags) source {
 	if err != nil || !p.installed || !p.isInstalled(p.locateOwn(f)) {
 		return p.source(f)
 	}
-	return p.installedSource(f)
+	s := p.installedSource(f)
+	s.refusal = s.unit.loss
+	if p.command == "config check" {
+		s.refusal = s.unit.flaw
+	}
+	return s
 }
 
 // locateServing is like locateOwn, for a command that needs a running broker. It also selects the
@@ -178,8 +190,11 @@ func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source 
 			}
 		}
 	}
-	if n.Policy != nil || n.Used() || p.getenv("ONCELOG_CONFIG") != "" ||
+	if p.getenv("ONCELOG_CONFIG") != "" ||
 		slices.ContainsFunc([]string{"log.dirs", "log.dir"}, n.Config.IsGiven) {
+		return own
+	}
+	if (n.Policy != nil || n.Used()) && (n.Running() || !p.serviceRuns()) {
 		return own
 	}
 	if len(others) == 1 && !p.isInstalled(others[0]) {

@@ -2,17 +2,16 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"oncelog/config"
 	"oncelog/internal/refusal"
@@ -78,41 +77,29 @@ func isSupervised(env []string) bool {
 	return (&process{env: env}).getenv(restartStatusVariable) == fmt.Sprint(restartStatus)
 }
 
-// An environmentFile is that of the service, as it was when the process started.
-type environmentFile struct {
-	variables []string
-	changed   time.Time // zero if there is no file
-}
-
-func readEnvironmentFile() (e environmentFile) {
-	if info, err := os.Stat(installedEnvironment); err == nil {
-		e.changed = info.ModTime()
-	}
-	e.variables = readEnvironment(installedEnvironment)
-	return e
+// runsAsService reports whether this process, with the settings of s, is the installed service.
+func runsAsService(s source) bool {
+	groups, _ := os.ReadFile("/proc/self/cgroup") // Only Linux has it, and systemd.
+	return isSupervised(s.Env) && (s.File == installedConfig ||
+		bytes.Contains(groups, []byte("/system.slice/"+installedUnit+"\n")))
 }
 
 // nextSource returns where the settings come from after a restart of the process.
-func (s *service) nextSource() (source, error) {
-	next := s.source
+func (s *service) nextSource() (next source, err error) {
+	next = s.source
 	if !next.repeatable() {
 		return next, errUnrepeatable
 	}
-	if !isSupervised(next.Env) || next.File != installedConfig {
+	if !runsAsService(next) {
 		return next, nil
 	}
-	now := readEnvironmentFile()
-	if now.changed.Equal(s.environment.changed) {
-		return next, nil
+	shown := ""
+	if s.source.unit.shown { // Only descriptions of the same kind can be compared.
+		shown = showUnit()
 	}
-	if _, err := config.ReadText(installedEnvironment); errors.Is(err, fs.ErrPermission) {
-		return next, fmt.Errorf(`%s has changed, and only root can check it: run "chgrp oncelog" `+
-			`and "chmod 640" on it, or restart this node with systemctl`, installedEnvironment)
-	}
-	kept := slices.DeleteFunc(slices.Clone(next.Env),
-		func(variable string) bool { return slices.Contains(s.environment.variables, variable) })
-	next.Env = slices.Concat(kept, now.variables)
-	return next, nil
+	next.unit = newUnit(shown, findDropIns())
+	next.Env, err = s.source.unit.nextEnvironment(next.Env, next.unit)
+	return next, err
 }
 
 // loadNext returns the settings after a restart, unless those make another node of the process.
@@ -162,7 +149,7 @@ func (s *service) processOf(n *node) *server.Process {
 
 func (s *service) checkProgram(ctx context.Context) error {
 	next, err := s.nextSource()
-	if err != nil {
+	if err := cmp.Or(err, next.unit.flaw); err != nil {
 		return err
 	}
 	f := configFlags{file: next.File, set: next.Set}

@@ -152,8 +152,7 @@ func (r *nodeRestore) checkServiceLogin(home string) error {
 	if !f.own || u.Dir != "" || u.Instance || f.secrets.Login.ID != "" {
 		return nil
 	}
-	env := slices.Concat(unitEnvironment(), readEnvironment(installedEnvironment))
-	service := &process{env: env}
+	service := &process{env: readUnit().variables}
 	_, err := os.Stat(filepath.Join(home, ".aws", "credentials"))
 	if err == nil ||
 		service.getenv("AWS_ACCESS_KEY_ID")+service.getenv("AWS_SHARED_CREDENTIALS_FILE") != "" {

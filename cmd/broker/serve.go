@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -86,14 +87,22 @@ func (p *process) serve(f serveFlags, args []string) int {
 	if err != nil {
 		return p.usageError("%v", err)
 	}
-	n, err := p.loadToServe(p.source(f.configFlags), log.Logger)
+	from := p.source(f.configFlags)
+	if runsAsService(from) {
+		from.unit = readUnit()
+		from.refusal = from.unit.loss
+	}
+	n, err := p.loadToServe(from, log.Logger)
 	if err != nil {
 		return p.fail(1, err)
 	}
+	if from.unit.flaw != nil {
+		log.Warn("the service's variables need a correction", slog.Any("error", from.unit.flaw))
+	}
 	slog.SetDefault(log.Logger)
 	s := service{
-		source: p.source(f.configFlags), log: log, parent: parent, signals: p.stopSignals(),
-		program: findProgram(), environment: readEnvironmentFile(), next: n,
+		source: from, log: log, parent: parent, signals: p.stopSignals(),
+		program: findProgram(), next: n,
 	}
 	err = prepareFirstStart(n.Config)
 	if err == nil {
@@ -119,6 +128,10 @@ func (p *process) serve(f serveFlags, args []string) int {
 // loadToServe returns the node of s as it starts.
 func (p *process) loadToServe(s source, log *slog.Logger) (*setup.Node, error) {
 	n, err := s.load(nil)
+	if err == nil && !isSupervised(s.Env) { // A unit chooses its user.
+		err = becomeServiceUser(append(slices.Clone(n.Config.LogDirs()), n.Config.MetadataHome()),
+			log)
+	}
 	if err == nil {
 		err = n.CheckRemoved()
 	}
@@ -153,13 +166,12 @@ func (p *process) stopSignals() chan os.Signal {
 
 // A service runs the process's nodes, one after another.
 type service struct {
-	source      source
-	log         *brokerLog
-	parent      supervisor
-	signals     chan os.Signal // to stop
-	apply       chan os.Signal // capacity 1, because one restart serves all pending signals
-	program     program
-	environment environmentFile
+	source  source
+	log     *brokerLog
+	parent  supervisor
+	signals chan os.Signal // to stop
+	apply   chan os.Signal // capacity 1, because one restart serves all pending signals
+	program program
 
 	handsOver bool // the installed program starts once the node has stopped
 

@@ -14,7 +14,7 @@ import (
 // The package runs these after an upgrade. Help does not list them.
 const (
 	// upgradeCommand exits with 0 if the service must wait for "cluster restart" by itself, with
-	// exitNeedsHelp if it needs awaitTurnCommand for that, and with 1 if it is no cluster's node.
+	// exitNeedsHelp if it needs awaitTurnCommand for that, and with 1 if it is a single node.
 	upgradeCommand   = "--after-upgrade"
 	awaitTurnCommand = "--await-turn"
 	exitNeedsHelp    = 3
@@ -25,13 +25,19 @@ func (p *process) serviceTarget() *target {
 }
 
 func (p *process) afterUpgrade() int {
-	n, err := p.installedSource(configFlags{}).load(nil)
+	s := p.installedSource(configFlags{})
+	s.refusal = s.unit.loss
+	n, err := s.load(nil)
 	if err != nil {
 		// The running node is better than one that does not start.
 		p.notef("The new release would not start: %v", err)
 		return 0
 	}
-	if !n.Clustered() || !n.Running() {
+	if !n.Running() {
+		p.notef("The service may be a cluster's node: %v.", errOtherNode(n))
+		return 0
+	}
+	if !n.Clustered() {
 		return 1
 	}
 	err = p.serviceTarget().withAdmin(p, func(ctx context.Context, admin tools.Admin) error {

@@ -22,7 +22,7 @@ func importCommand() command {
 		details: `The broker must be a stopped single node; its settings are read as for serve.
 DIR is a Kafka log directory or that of one partition, including a -stray one.
 Partitions that are already in one of log.dirs stay in place; the others go to
-the first of log.dirs.
+the first of log.dirs. A new directory gets the owner and the mode of DIR.
 
 Topics keep their names, ids, offsets, transactions and producers. They also
 keep their settings if Kafka's metadata log is present. All data is verified
@@ -86,8 +86,12 @@ func (p *process) runImport(o inspect.ImportOptions) int {
 	bar, printLine := p.beginChange("importing")
 	o.Progress = bar.show
 	o.Tell = printLine
-	done, err := inspect.Import(context.Background(), vfs.OS, o)
-	bar.clear()
+	var done inspect.Imported
+	err := p.importPrivately(o, func() (err error) {
+		defer bar.clear()
+		done, err = inspect.Import(context.Background(), vfs.OS, o)
+		return err
+	})
 	if err != nil {
 		return p.fail(1, explainPermission(err, o.Config))
 	}

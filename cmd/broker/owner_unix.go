@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -46,4 +47,33 @@ func checkWritable(dir string) error {
 		return checkWritable(parent)
 	}
 	return err
+}
+
+func ownerOf(info fs.FileInfo) (uid, gid int) {
+	st := info.Sys().(*syscall.Stat_t)
+	return int(st.Uid), int(st.Gid)
+}
+
+// chownTree gives away a directory that only root can enter, and so changes that one last. It
+// leaves out a file with several names, which may belong to something else.
+func chownTree(dir string, uid, gid int) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	err = fs.WalkDir(root.FS(), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || name == "." {
+			return err
+		}
+		info, err := root.Lstat(name)
+		if err != nil || !info.IsDir() && info.Sys().(*syscall.Stat_t).Nlink > 1 {
+			return err
+		}
+		return root.Lchown(name, uid, gid)
+	})
+	if err != nil {
+		return err
+	}
+	return root.Lchown(".", uid, gid)
 }

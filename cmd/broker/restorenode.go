@@ -194,7 +194,7 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 		// v0.5.0 deletes what it no longer needs, whoever shares it.
 		KeepTiered: f.keepTiered || f.own && !f.download && !source.IsLegacy(),
 	}
-	result, err := bucket.Restore(ctx, o)
+	result, err := restorePrivately(ctx, o)
 	bar.clear()
 	if err != nil {
 		return r.explain(ctx, err)
@@ -210,6 +210,21 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 			printLine(w, `The node has no bucket. For backups, run "oncelog backup setup".`)
 		}
 	})
+}
+
+// restorePrivately closes new directories to other users, as the package does with its own.
+func restorePrivately(ctx context.Context, o bucket.RestoreOptions) (r bucket.Restored, _ error) {
+	if o.DryRun {
+		return bucket.Restore(ctx, o)
+	}
+	made, err := makeNewDirs(o.Config, 0o750)
+	if err == nil {
+		r, err = bucket.Restore(ctx, o)
+	}
+	if err != nil {
+		removeEmpty(made)
+	}
+	return r, err
 }
 
 // plan implements bucket.RestoreOptions.Secure. It also stores what the node needs for its start.

@@ -122,7 +122,7 @@ func (k *Keyring) Check(id string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: it is encrypted with the key %.16s, so add that to the file that "+
-		"remote.log.storage.key.file names", ErrLasting, id)
+		"--key-file or remote.log.storage.key.file names", ErrLasting, id)
 }
 
 // KeySuffix returns what ends the name of an object that the key with an id encrypts. The id ""

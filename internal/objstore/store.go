@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,33 @@ func MakeDir(s Store, dir string) error {
 		return d.MakeDir(dir)
 	}
 	return nil
+}
+
+// Sizes returns the size of each object below a directory. A store with a method of this name takes
+// them from its listing.
+func Sizes(ctx context.Context, s Store, dir string) (map[string]int64, error) {
+	type sizer interface {
+		Sizes(ctx context.Context, dir string) (map[string]int64, error)
+	}
+	if s, ok := s.(sizer); ok {
+		return s.Sizes(ctx, dir)
+	}
+	sizes := map[string]int64{}
+	for key, err := range s.List(ctx, dir) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		r, size, err := s.Get(ctx, key, 0, -1)
+		if errors.Is(err, ErrMissing) { // It was deleted after the listing.
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		r.Close()
+		sizes[key] = size
+	}
+	return sizes, nil
 }
 
 // ListAfter is like Store.List, for the keys that are greater than after. A store with a method of

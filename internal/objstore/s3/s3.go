@@ -289,11 +289,12 @@ func (s *Store) ListAfter(ctx context.Context, dir, after string) iter.Seq2[stri
 			run = run[:0]
 			return true
 		}
-		for key, err := range s.list(ctx, o) {
+		for object, err := range s.list(ctx, o) {
 			if err != nil {
 				yield("", err)
 				return
 			}
+			key := object.key
 			if key <= after { // not every server knows StartAfter
 				continue
 			}
@@ -306,34 +307,53 @@ func (s *Store) ListAfter(ctx context.Context, dir, after string) iter.Seq2[stri
 	}
 }
 
-func (s *Store) list(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
+// Sizes serves objstore.Sizes.
+func (s *Store) Sizes(ctx context.Context, dir string) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	o := minio.ListObjectsOptions{Prefix: s.url.Prefix + dir, Recursive: true}
+	for object, err := range s.list(ctx, o) {
+		if err != nil {
+			return nil, err
+		}
+		sizes[object.key] = object.size
+	}
+	return sizes, nil
+}
+
+// An entry is an object or a directory in a listing.
+type entry struct {
+	key  string
+	size int64
+}
+
+func (s *Store) list(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[entry, error] {
+	return func(yield func(entry, error) bool) {
 		if s.unusable != nil {
-			yield("", s.unusable)
+			yield(entry{}, s.unusable)
 			return
 		}
 		for object := range s.client.ListObjectsIter(ctx, s.url.Bucket, o) {
 			if object.Err != nil {
-				yield("", s.explain(object.Err, o.Prefix))
+				yield(entry{}, s.explain(object.Err, o.Prefix))
 				return
 			}
-			if !yield(strings.TrimPrefix(object.Key, s.url.Prefix), nil) {
+			if !yield(entry{strings.TrimPrefix(object.Key, s.url.Prefix), object.Size}, nil) {
 				return
 			}
 		}
 		if ctx.Err() != nil { // minio-go then ends the listing without an error
-			yield("", ctx.Err())
+			yield(entry{}, ctx.Err())
 		}
 	}
 }
 
 // Dirs implements objstore.Store.
 func (s *Store) Dirs(ctx context.Context) (names []string, err error) {
-	for key, err := range s.list(ctx, minio.ListObjectsOptions{Prefix: s.url.Prefix}) {
+	for object, err := range s.list(ctx, minio.ListObjectsOptions{Prefix: s.url.Prefix}) {
 		if err != nil {
 			return nil, err
 		}
-		if name, ok := strings.CutSuffix(key, "/"); ok {
+		if name, ok := strings.CutSuffix(object.key, "/"); ok {
 			names = append(names, name)
 		}
 	}

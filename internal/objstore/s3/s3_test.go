@@ -190,6 +190,19 @@ func TestUnorderedListingIsSorted(t *testing.T) {
 	})
 }
 
+func TestSizesComeFromTheListing(t *testing.T) {
+	setKey(t)
+	serve(t, "", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<ListBucketResult><Contents><Key>prod/a/1</Key><Size>7</Size></Contents>",
+			"</ListBucketResult>")
+	}, func(t *testing.T, s *Store) {
+		sizes, err := objstore.Sizes(t.Context(), s, "a/")
+		if err != nil || len(sizes) != 1 || sizes["a/1"] != 7 {
+			t.Error(sizes, err)
+		}
+	})
+}
+
 func TestServerThatHangs(t *testing.T) {
 	setKey(t)
 	serve(t, "", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },

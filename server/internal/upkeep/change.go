@@ -78,6 +78,10 @@ func (s *Service) try(_ context.Context, values map[string]string) (control.None
 		}
 	}
 	next, err := s.o.Process.Load(values)
+	if err != nil && s.lacksOnlyBucket(values) {
+		return control.None{}, refusef(`tiered storage needs the bucket: run "oncelog config `+
+			`unset %s %s"`, shared.BucketURL, shared.Tiering)
+	}
 	if err != nil {
 		return control.None{}, refusef("%v", err)
 	}
@@ -94,6 +98,18 @@ func (s *Service) try(_ context.Context, values map[string]string) (control.None
 		return control.None{}, refusef("it would lack the bucket, which tiered topics need")
 	}
 	return control.None{}, nil
+}
+
+// lacksOnlyBucket reports whether some settings drop the cluster's bucket, and would be valid
+// without tiered storage.
+func (s *Service) lacksOnlyBucket(values map[string]string) bool {
+	if values[shared.BucketURL] != "" || s.o.Node.Image().SharedSettings()[shared.BucketURL] == "" {
+		return false
+	}
+	values = maps.Clone(values)
+	delete(values, shared.Tiering)
+	_, err := s.o.Process.Load(values)
+	return err == nil
 }
 
 // tieredTopics counts the topics that have or may get records in the bucket, and those of them that

@@ -61,20 +61,26 @@ func (s *Service) compareBuckets(ctx context.Context, old, next objstore.URL, p 
 	return err
 }
 
+// checkCopied compares sizes too, because an interrupted copy leaves a part of an object.
 func checkCopied(ctx context.Context, from, to objstore.Store, dir string) error {
-	copied := map[string]bool{}
-	for key, err := range to.List(ctx, dir) {
-		if err != nil {
-			return err
-		}
-		copied[key] = true
+	if dir == probeDir {
+		return nil
 	}
-	for key, err := range from.List(ctx, dir) {
-		if err != nil {
-			return err
-		}
-		if !copied[key] && dir != probeDir {
+	copied, err := objstore.Sizes(ctx, to, dir)
+	if err != nil {
+		return err
+	}
+	originals, err := objstore.Sizes(ctx, from, dir)
+	if err != nil {
+		return err
+	}
+	for key, want := range originals {
+		size, found := copied[key]
+		if !found {
 			return fmt.Errorf("it lacks %s", key)
+		}
+		if size != want {
+			return fmt.Errorf("its %s has %d bytes instead of %d", key, size, want)
 		}
 	}
 	return nil

@@ -7,8 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
+	"os/user"
 	"regexp"
 	"slices"
+	"strconv"
+	"syscall"
 	"time"
 
 	"oncelog/internal/bucket"
@@ -99,11 +104,29 @@ func (s *Service) runStep(ctx context.Context, p *probe) error {
 	content := []byte(p.ID + keys.First())
 	switch p.Step {
 	case stepWrite:
-		return s.write(ctx, store, p, content)
+		return explainDir(s.write(ctx, store, p, content), u.Dir)
 	case stepRead:
-		return read(ctx, store, p, content)
+		return explainDir(read(ctx, store, p, content), u.Dir)
 	}
 	return store.Delete(ctx, p.key(s.o.Node.NodeID))
+}
+
+// explainDir adds the remedy to an error of a bucket in a directory. dir is empty for any other.
+func explainDir(err error, dir string) error {
+	switch {
+	case dir == "":
+	case errors.Is(err, fs.ErrPermission):
+		name := strconv.Itoa(os.Geteuid())
+		if u, err := user.LookupId(name); err == nil {
+			name = u.Username
+		}
+		return fmt.Errorf(`%w: the node runs as the user %s, so give it %q with "chown -R `+
+			`%[2]s", and let it enter the directories above`, err, name, dir)
+	case errors.Is(err, syscall.EROFS):
+		return fmt.Errorf("%w: choose a writable mount; the packaged service cannot write below "+
+			"/usr, /etc or /boot", err)
+	}
+	return err
 }
 
 // nextSecrets returns what the node would store. No key that it has used may get lost.

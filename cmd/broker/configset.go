@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"oncelog/internal/shared"
@@ -29,8 +30,10 @@ Secrets, listeners, directories and the settings for security stay in each
 node's file. A bucket has its own command, "oncelog backup setup". The user
 needs ALTER_CONFIGS on the cluster, and ALTER for a setting with a restart.
 
+` + unitDetails + `
+
 Examples:
-    oncelog config set log.retention.ms=259200000
+    oncelog config set log.retention.ms=3d
     oncelog config set auto.create.topics.enable=false num.partitions=3`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.setupConfigChange(fs, parseAssignments)
@@ -66,6 +69,10 @@ func parseAssignments(args []string) (settingChanges, error) {
 		}
 		if !found || changes[key] != nil {
 			return nil, fmt.Errorf("expected %s=VALUE, once", key)
+		}
+		value, err := convertUnits(key, strings.TrimSpace(value))
+		if err != nil {
+			return nil, err
 		}
 		if err := shared.Check(key, value); err != nil {
 			return nil, err
@@ -147,6 +154,17 @@ func (changes settingChanges) apply(ctx context.Context, c survey.Cluster, dryRu
 	return survey.SetDefaults(ctx, c, dynamic, dryRun)
 }
 
+// isCapped reports whether a number of replicas is 1, although a greater one was set.
+func isCapped(d survey.SettingValues, set *string) bool {
+	if set == nil || len(d.Values) != 1 || d.Values[0].Value != "1" {
+		return false
+	}
+	n, _ := strconv.Atoi(*set) // Only a number counts.
+	return n > 1 && !strings.HasPrefix(d.Values[0].Origin, "command line") &&
+		(strings.HasSuffix(d.Key, ".replication.factor") || strings.HasSuffix(d.Key, ".min.isr") ||
+			d.Key == "min.insync.replicas")
+}
+
 // printOutcome says what the nodes have now. It does not infer that from the change.
 func (p *process) printOutcome(
 	ctx context.Context, c survey.Cluster, changes settingChanges, asJSON bool,
@@ -168,6 +186,11 @@ func (p *process) printOutcome(
 		case pending != nil:
 			waiting = append(waiting, key)
 			lines = append(lines, pending...)
+		case changes[key] == nil && len(d.Values) == 1 && d.Values[0].Value == "":
+			lines = append(lines, key+" is no longer set.")
+		case len(s.Nodes) == 1 && isCapped(d, changes[key]):
+			lines = append(lines, fmt.Sprintf("%s=%s is stored, and applies once there are "+
+				"enough brokers. A single node uses 1.", key, *changes[key]))
 		case len(d.Values) == 1 && (changes[key] == nil || d.Values[0].Origin == shared.Origin):
 			lines = append(lines, fmt.Sprintf("%s=%s is in force.", key, d.Values[0].Value))
 		default:

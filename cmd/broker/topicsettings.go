@@ -31,30 +31,42 @@ func parseTopicSettings(args []string) (map[string]string, error) {
 		if _, twice := settings[key]; twice {
 			return nil, fmt.Errorf("%.100s is given twice", key)
 		}
-		var n int64
-		switch _, err := strconv.ParseInt(value, 10, 64); {
-		case err == nil:
-		case isRetention(key) && value == "unlimited":
-			value = "-1"
-		case strings.HasSuffix(key, ".ms"):
-			n, err = units.ParseMillis(value)
-			if err != nil {
-				return nil, fmt.Errorf("%.100s: expected a number or a duration such as 7d", arg)
-			}
-			value = strconv.FormatInt(n, 10)
-		case strings.HasSuffix(key, ".bytes"):
-			n, err = units.ParseSize(value)
-			if err != nil {
-				return nil, fmt.Errorf("%.100s: expected a number or a size such as 1GiB", arg)
-			}
-			value = strconv.FormatInt(n, 10)
+		value, err := convertUnits(key, value)
+		if err != nil {
+			return nil, err
 		}
 		settings[key] = value
 	}
 	return settings, nil
 }
 
-func isRetention(key string) bool { return key == "retention.ms" || key == "retention.bytes" }
+// convertUnits returns the value of a setting as a number, if it is a duration or a size.
+func convertUnits(key, value string) (string, error) {
+	arg := key + "=" + value
+	switch _, err := strconv.ParseInt(value, 10, 64); {
+	case err == nil:
+	case isRetention(key) && value == "unlimited":
+		return "-1", nil
+	case strings.HasSuffix(key, ".ms"):
+		n, err := units.ParseMillis(value)
+		if err != nil {
+			return "", fmt.Errorf("%.100s: expected a number or a duration such as 7d", arg)
+		}
+		return strconv.FormatInt(n, 10), nil
+	case strings.HasSuffix(key, ".bytes"):
+		n, err := units.ParseSize(value)
+		if err != nil {
+			return "", fmt.Errorf("%.100s: expected a number or a size such as 1GiB", arg)
+		}
+		return strconv.FormatInt(n, 10), nil
+	}
+	return value, nil
+}
+
+func isRetention(key string) bool {
+	key = strings.TrimPrefix(key, "log.")
+	return key == "retention.ms" || key == "retention.bytes"
+}
 
 // settingText returns a value, followed by its meaning in larger units if it has any.
 func settingText(key, value string) string {

@@ -77,6 +77,21 @@ func TestSingleNodeRestartsWithItsNewSettings(t *testing.T) {
 	f.run("cluster restart --needed", 0, "No node needs")
 }
 
+func TestConfigSetReadsUnitsAndTellsTheOutcome(t *testing.T) {
+	takeTurn(t)
+	f := newFleet(t)
+	f.machines[0].start()
+	f.run("config set log.retention.ms=7d log.segment.bytes=64MiB log.retention.bytes=unlimited", 0,
+		"log.retention.ms=604800000 is", "log.segment.bytes=67108864 is", "retention.bytes=-1 is")
+	f.run("config set deleted.topic.retention.ms=2d", 0, "retention.ms=172800000")
+	f.run("config set log.retention.ms=soon", 2, "a duration such as 7d")
+	f.run("config unset log.retention.ms log.disk.budget", 0, "log.retention.ms is no longer set",
+		"log.disk.budget is no longer set")
+	f.run("config set default.replication.factor=2", 0, "factor=2 is stored, and applies once")
+	f.grow(2, "--open")
+	f.await("config get default.replication.factor", 0, "^2\n$")
+}
+
 func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
 	takeTurn(t)
 	bucket := t.TempDir()
@@ -103,6 +118,7 @@ func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
 	crash(t, f.machines...)
 
 	drill := newMachine(t)
+	drill.run("restore file:"+bucket, 1, "encrypted with the key .*--key-file")
 	drill.run("restore file:"+bucket+" --no-bucket --key-file "+keys, 0, "has no bucket")
 	if _, err := os.Stat(filepath.Join(drill.data, "bucket.json")); err == nil {
 		t.Error("a node without a bucket has stored its keys")
@@ -110,6 +126,9 @@ func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
 
 	m := newMachine(t)
 	m.run("restore file:"+bucket+" --key-file "+keys, 0, "own backups go to file:")
+	if info, err := os.Stat(m.data); err != nil || info.Mode()&0o007 != 0 {
+		t.Errorf("other users can enter the restored directory, or: %v", err)
+	}
 	m.start()
 	m.await("consume orders", 0, "^paid\n")
 	m.run("config get producer.id.expiration.check.interval.ms", 0, "^9000\n$")
@@ -133,6 +152,8 @@ func TestTieredTopicsKeepTheirBucket(t *testing.T) {
 	f.machines[0].start()
 	f.run("backup setup --interval 0 file:"+old, 0)
 	must(t, os.CopyFS(next, os.DirFS(old)))
+	f.run("config unset remote.log.storage.url", 1,
+		"config unset remote.log.storage.url remote.log.storage.system.enable")
 	f.run("topic create orders remote.storage.enable=true", 0)
 	f.run("config unset remote.log.storage.url remote.log.storage.system.enable", 1,
 		"which tiered topics need")
@@ -142,5 +163,12 @@ func TestTieredTopicsKeepTheirBucket(t *testing.T) {
 	f.run("backup setup file:"+next, 1, "may lack tiered records: it lacks")
 	whole := t.TempDir()
 	must(t, os.CopyFS(whole, os.DirFS(old)))
+	dirs, err := filepath.Glob(old + "/[^.]*")
+	must(t, err)
+	object := filepath.Join(filepath.Base(dirs[0]), "segment")
+	must(t, os.WriteFile(filepath.Join(old, object), []byte("records"), 0o600))
+	must(t, os.WriteFile(filepath.Join(whole, object), []byte("rec"), 0o600))
+	f.run("backup setup file:"+whole, 1, "segment has 3 bytes instead of 7")
+	must(t, os.WriteFile(filepath.Join(whole, object), []byte("records"), 0o600))
 	f.run("backup setup file:"+whole, 0, "Wrote the backup .* to file:"+whole)
 }

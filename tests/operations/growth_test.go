@@ -72,13 +72,13 @@ func (s *site) awaitReady(ids ...int) {
 	}
 }
 
-// follow runs the commands of a block of the manual.
+// follow runs the commands of a block of the manual against node 1, where its reader types them.
 func (s *site) follow(block []string) {
 	s.t.Helper()
 	ran := false
 	for _, line := range block {
 		if line, ok := strings.CutPrefix(strings.TrimLeft(line, " $"), "oncelog "); ok {
-			(&operator{t: s.t}).run(s.addresses.Replace(line), 0)
+			s.run(s.addresses.Replace(line), 0)
 			ran = true
 		}
 	}

@@ -38,8 +38,9 @@ func (r *Reconciler) keeping(
 	return []partition.Keeping{k}
 }
 
-// keepMissed keeps the replicas of the topics that were deleted while the node was down.
-func (r *Reconciler) keepMissed(im *cluster.Image) {
+// KeepMissed keeps the replicas of the topics that were deleted while the node was down. A member
+// calls it before it registers, because a later start no longer knows that its disk is in doubt.
+func (r *Reconciler) KeepMissed(im *cluster.Image) {
 	if !im.UsesUndelete() {
 		return
 	}

@@ -99,7 +99,7 @@ func New(
 // Start applies the current image and then follows changes until Stop is called.
 func (r *Reconciler) Start() {
 	im := r.images.Image()
-	r.keepMissed(im)
+	r.KeepMissed(im)
 	r.removeStrays(im)
 	r.stuck = r.reviveReplicas(im)
 	if found := r.misplaced(im); len(found) > 0 {

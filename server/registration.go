@@ -57,6 +57,7 @@ func (m *member) register(
 		found.Pending = [16]byte{}
 		replicas.NoteOldCopy()
 	}
+	reconciler.KeepMissed(im)
 	var last logdir.Registration
 	if b := im.Broker(m.NodeID); b != nil {
 		last.Epoch = b.Epoch

@@ -2,6 +2,7 @@ package operations
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -104,4 +105,34 @@ func TestUndeleteNamesWhatIsGone(t *testing.T) {
 	o.run("topic undelete single", 1, "Partition 1: all its records are missing: .* node 2")
 	o.run("topic undelete single --partial", 0, "Partition 1: all", "Undeleted")
 	o.await("consume single", 0, "kept-0", "kept-2")
+}
+
+// The node restarts for the cluster's settings right after it has registered as an old copy.
+func TestUndeleteDoubtsAnOldCopyAfterAnotherStart(t *testing.T) {
+	takeTurn(t)
+	f := startFleet(t, 3)
+	f.await("config set "+keepsDeleted, 0)
+	f.run("topic create orders -p 3 -r 1 balancer.min.replication.factor=1", 0)
+	f.awaitHealthy()
+	m := f.machines[2]
+	write := func() {
+		for _, partition := range []string{"0", "1", "2"} {
+			_, err := f.try("produce orders --partition "+partition, "paid\n", 0)
+			must(t, err)
+		}
+	}
+	write()
+	m.broker.stop()
+	old := filepath.Join(t.TempDir(), "snapshot")
+	must(t, exec.Command("cp", "-a", m.data, old).Run())
+	m.start("serve")
+	f.awaitHealthy()
+	write()
+	f.run("topic delete orders", 0)
+	m.broker.stop()
+	m.putBack(old)
+	f.await("config set num.partitions=4", 0)
+	m.start("serve")
+	f.awaitHealthy()
+	f.run("topic undelete orders", 1, "records from offset 1 on may be missing")
 }

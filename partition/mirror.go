@@ -144,6 +144,17 @@ type History struct {
 	HasGaps   bool  // the log has been compacted, here or on the source
 }
 
+// AbortedAcross returns the aborted transactions that begin before an offset, and reach it.
+func (m Mirror) AbortedAcross(offset int64) (list []AbortedTxn, _ error) {
+	found, err := m.p.collectAborted(nil, offset, offset+1)
+	for _, a := range found {
+		if a.First < offset {
+			list = append(list, AbortedTxn{a.ProducerID, a.First})
+		}
+	}
+	return list, err
+}
+
 // History returns the history of the replica's log.
 func (m Mirror) History() History {
 	p := m.p

@@ -1,8 +1,15 @@
 package mirror
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
 )
 
 const authorizerSetting = "authorizer.class.name=" +
@@ -145,4 +152,35 @@ func TestPromotionOfANewMirrorNamesLowerSettings(t *testing.T) {
 	if n := strings.Count(out, "offsets.retention.minutes="); n != 1 {
 		t.Errorf("the setting is named %d times: %s", n, out)
 	}
+}
+
+func TestCommitMarkerThatTheSourceHasLostPreventsACutover(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("topic create orders segment.ms=1", 0)
+	producer := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+	n := source.cluster.Nodes[0]
+	dir := filepath.Join(n.Dir(), "orders-0")
+	for i, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+		// Old and new timestamps in turn give the first marker a segment of its own.
+		stamp := time.Now().Add(time.Duration(2*i-1) * time.Minute)
+		record := &kgo.Record{Value: []byte("paid"), Timestamp: stamp}
+		must(t, producer.BeginTransaction())
+		must(t, producer.ProduceSync(t.Context(), record).FirstErr())
+		must(t, producer.EndTransaction(t.Context(), end))
+	}
+	testenv.WaitFor(t, time.Minute, "both markers are written",
+		func() bool { return len(readLog(t, dir)) == 4 })
+	n.Stop()
+	must(t, os.Remove(filepath.Join(dir, "00000000000000000001.log")))
+	n.Restart()
+	n.AllowErrors()
+	n.WaitLog("partition is offline")
+	n.Stop()
+	must(t, os.Remove(filepath.Join(dir, "damage.txt")))
+	n.Restart()
+	n.AllowErrors()
+	source.await("consume orders", 0, "^paid\n$")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote --dry-run", 1, "lost the commit marker .* from offset 0")
 }

@@ -27,6 +27,7 @@ var keepingSettings = map[string]string{
 	"offset.metadata.max.bytes":            "offsets with longer metadata are refused",
 	"group.share.delivery.count.limit":     "share groups give up on a record sooner",
 	"group.share.max.delivery.count.limit": "a share group's own higher limit does not count",
+	"deleted.topic.retention.ms":           "deletions of topics are final sooner",
 	"log.retention.check.interval.ms":      "expired records are deleted sooner",
 	"log.initial.task.delay.ms":            "expired records are deleted sooner after a start",
 	"log.cleaner.backoff.ms":               "logs are compacted sooner",

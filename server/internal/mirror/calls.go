@@ -121,6 +121,8 @@ type state struct {
 	Gaps       []gap         `json:"gaps,omitempty"`      // see gapSearch
 	Searching  bool          `json:"searching,omitempty"` // Gaps may be incomplete
 	Recopying  bool          `json:"recopying,omitempty"` // a new copy is due, or is incomplete
+	// Spanning has the aborted transactions that span one of the Gaps; see spanning.go.
+	Spanning []partition.AbortedTxn `json:"spanning,omitempty"`
 	// Plain is where the records outside transactions end that follow poll.Point. Reading means
 	// that the search for it has not ended.
 	Plain        int64     `json:"plain,omitempty"`

@@ -48,6 +48,7 @@ type director struct {
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
+	tornAbort   bool            // the last probe has found a difference; see spanning.go
 	hasGaps     bool            // the last poll has found state.Gaps
 	probed      time.Time       // when the source was last asked for those
 	maxProducer int64           // the highest id that a node has reported

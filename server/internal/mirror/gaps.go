@@ -162,25 +162,36 @@ func (s *gapSearch) read(replica *partition.Partition, budget *int) {
 
 // isFilled asks the source whether it has records in a gap of a copy.
 func (c *settingsCopy) isFilled(copied copyState, g gap) (bool, error) {
+	// The response has its first batch in any case.
+	p, err := c.fetchFirst(copied, g.Offset, request.Fetch(1, false))
+	if p == nil {
+		return false, err
+	}
+	header := firstHeader(p)
+	return header != nil && g.isFilledBy(protocol.Batch(header).Header()), nil
+}
+
+// fetchFirst asks the source for the batch at an offset. It returns nil without an answer.
+func (c *settingsCopy) fetchFirst(
+	copied copyState, offset int64, req *kmsg.FetchRequest,
+) (*kmsg.FetchResponseTopicPartition, error) {
 	from := c.layout.topics[copied.topic]
 	index := copied.key.Index
 	if from.id.String() != copied.key.Topic || int(index) >= len(from.leaders) ||
 		from.leaders[index] < 0 {
-		return false, nil
+		return nil, nil
 	}
-	req := request.Fetch(1, false) // The response has its first batch in any case.
-	request.AddPartition(req, copied.topic, index, g.Offset, 1)
+	request.AddPartition(req, copied.topic, index, offset, 1)
 	req.Topics[0].TopicID = from.id
 	resp, err := ask[*kmsg.FetchResponse](c.ctx, c.link.source,
 		c.layout.brokers[from.leaders[index]], req)
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return false, err
+		return nil, err
 	}
 	p := &resp.Topics[0].Partitions[0]
 	if p.ErrorCode != 0 && p.ErrorCode != kerr.OffsetOutOfRange.Code {
 		c.found.problems.add(copied.topic, index, "its gaps cannot be compared with the source: "+
 			kerr.TypedErrorForCode(p.ErrorCode).Message)
 	}
-	header := firstHeader(p)
-	return header != nil && g.isFilledBy(protocol.Batch(header).Header()), nil
+	return p, nil
 }

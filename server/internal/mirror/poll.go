@@ -71,6 +71,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.Intact = max(o.Start, history.Horizon)
 		s.Compacted = history.Compacted
 		s.Gaps, s.Searching = m.copier.searchGaps(k, replica, history, &searchBytes)
+		s.Spanning = spanning(replica, s.Gaps)
 		open, err := openProducers(replica)
 		for _, p := range open {
 			s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))

@@ -54,7 +54,7 @@ func (l thinnedLogs) after(
 
 // findThinned returns the logs that are thinned after a pass, which may ask the source for gaps.
 func (d *director) findThinned(c *settingsCopy, known thinnedLogs) (_ thinnedLogs, err error) {
-	probes := d.needsStable || d.hasGaps && time.Since(d.probed) > probeInterval
+	probes := d.needsStable || d.tornAbort || d.hasGaps && time.Since(d.probed) > probeInterval
 	if len(known)+len(c.thinning) == 0 && !probes {
 		return nil, nil
 	}
@@ -64,6 +64,7 @@ func (d *director) findThinned(c *settingsCopy, known thinnedLogs) (_ thinnedLog
 	d.probed = time.Now()
 	c.found.searching = polled.unless(func(s *state) bool { return !s.Searching },
 		"its gaps have not been compared with the source yet")
+	d.tornAbort, err = c.compareSpanning(polled.copies())
 	var sampled offsets
 	if d.ledger.Sample != nil {
 		sampled = d.ledger.Sample.Ends

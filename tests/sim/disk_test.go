@@ -56,6 +56,7 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 		p.disk.SetCapacity(0)
 		total, usable, _ := p.disk.Usage(dataDir)
 		if full {
+			p.node.sim.anyDiskWasFull.Store(true)
 			p.disk.SetCapacity(max(1, total-usable+rand.Int64N(int64(max(op.Len, 1)))))
 		}
 		if full && op.Kind == vfs.OpMkdir {

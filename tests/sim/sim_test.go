@@ -50,6 +50,8 @@ func TestSeeds(t *testing.T) {
 
 // A sim is one run.
 type sim struct {
+	anyDiskWasFull atomic.Bool // also by a fault that no option names
+
 	// Set before the first node starts.
 	t         *testing.T
 	seed      uint64

@@ -298,7 +298,7 @@ func (u *undoer) undelete() error {
 		return nil
 	}
 	if im.DeletedTopic(u.id) == nil {
-		if !u.anyOn("budget", "logs-full", "disk-full") {
+		if !u.anyOn("budget", "logs-full", "disk-full") && !u.anyDiskWasFull.Load() {
 			u.failf("the deleted topic %s is gone, although no disk needed the space", u.name)
 		}
 		u.id = [16]byte{}
@@ -323,7 +323,7 @@ func (u *undoer) undelete() error {
 // giveUp purges a topic that has gaps although all faults have ended.
 func (u *undoer) giveUp(gaps []report.Gap) error {
 	if !u.anyOn("logs-full", "disk-full", "writes-fail", "files-fail", "nodes", "replace",
-		"emptied", "put-back", "short-log", "removed-replica") {
+		"emptied", "put-back", "short-log", "removed-replica") && !u.anyDiskWasFull.Load() {
 		u.failf("%s cannot be undeleted, although no fault has destroyed a copy: %v", u.name, gaps)
 	}
 	err := u.purge(u.id)

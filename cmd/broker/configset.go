@@ -22,9 +22,9 @@ func configSetCommand() command {
 		usage:   "KEY=VALUE... [flags]",
 		summary: "change settings on all nodes",
 		details: `The cluster keeps the value, so nodes that are down or join later get it too. It
-takes precedence over a node's file and environment, but not over --set. Every
-running node checks the result first. The command says which settings wait for
-"oncelog cluster restart".
+takes precedence over a node's file and environment, and if the setting is
+dynamic, also over --set. Every running node checks the result first. The
+command says which settings wait for "oncelog cluster restart".
 
 Secrets, listeners, directories and the settings for security stay in each
 node's file. A bucket has its own command, "oncelog backup setup". The user

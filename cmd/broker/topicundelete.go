@@ -187,6 +187,10 @@ func printUndeletion(w io.Writer, req report.UndeleteRequest, u report.Undeletio
 	switch {
 	case u.Applied:
 		printLine(w, "Undeleted the topic %s, with %s.", u.Topic, size)
+		if len(u.Gaps) > 0 {
+			printLine(w, `A group whose offset is beyond a partition's end would skip new `+
+				`records. Before producers write, correct it with "oncelog groups move".`)
+		}
 	case undeleteRefusal(req, u) != nil:
 	case u.Awaited != nil:
 		printLine(w, "This would undelete the topic %s, with %s, after the end of %s.", u.Topic,

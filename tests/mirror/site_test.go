@@ -252,13 +252,18 @@ func (s *site) run(line string, code int, patterns ...string) string {
 	return out
 }
 
+// retries paces the repeated commands of all tests together. Each is a process, and those of dozens
+// of waiting tests would starve the brokers that they wait for.
+var retries = time.Tick(40 * time.Millisecond)
+
 // await repeats a command until it has the exit code and output.
 func (s *site) await(line string, code int, patterns ...string) (out string) {
 	s.t.Helper()
 	testenv.Eventually(s.t, timeout, func() (err error) {
 		out, err = s.try(line, code, patterns...)
 		if err != nil {
-			workload.Wait(s.t.Context(), 100*time.Millisecond) // each attempt is a process
+			workload.Wait(s.t.Context(), 100*time.Millisecond)
+			<-retries
 		}
 		return err
 	})

@@ -55,6 +55,7 @@ func (s *site) launch(id int, lines []string, more ...string) *process {
 	p := launch(s.t, []string{
 		"KAFKA_LOG_DIRS=", "KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=3",
 		"KAFKA_TRANSACTION_STATE_LOG_NUM_PARTITIONS=3", "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0",
+		"KAFKA_BALANCER_MAX_DISK_PERCENT=100", // The machine's disk may be nearly full.
 	}, s.file(id, lines, more...))
 	s.t.Cleanup(func() {
 		if strings.Contains(readFile(s.t, p.log), "level=ERROR") {
@@ -78,7 +79,7 @@ func (s *site) follow(block []string) {
 	ran := false
 	for _, line := range block {
 		if line, ok := strings.CutPrefix(strings.TrimLeft(line, " $"), "oncelog "); ok {
-			s.run(s.addresses.Replace(line), 0)
+			s.t.Logf("oncelog %s\n%s", line, s.run(s.addresses.Replace(line), 0))
 			ran = true
 		}
 	}

@@ -225,6 +225,14 @@ func lagCompacted(t *testing.T, interrupt func(source, mirror *site) (resume fun
 	resume()
 	mirror.await("consume state", 0, "^(last\n)+$")
 	mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
+
+	// The source might as well have lost that key.
+	const named = "state-0: its new copy lacks 1 record that the source has deleted or lost"
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.await("mirror", 0, named)
+	mirror.await("mirror promote --dry-run", 0, named)
+	mirror.await("mirror promote --force", 0, named)
 }
 
 func TestSourceReturnsEmpty(t *testing.T) {

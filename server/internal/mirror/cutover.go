@@ -291,7 +291,8 @@ func (c *cutover) decide() decision {
 		result.ends[p.topic] = append(result.ends[p.topic], cluster.MirrorCut{End: end})
 	}
 	result.drop = slices.Sorted(maps.Keys(dropped))
-	until := time.Now().Add(d.link.node.Duration(graceSetting))
+	grace := d.link.node.Duration(graceSetting)
+	until := time.Now().Add(grace)
 	c.plan.Deleted = remembered.deletions(func(t deletion) string {
 		if t.Replaced {
 			return ""
@@ -301,6 +302,8 @@ func (c *cutover) decide() decision {
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
+	c.plan.Deleted = append(c.plan.Deleted,
+		remembered.Shortfalls.describe(c.polled.copies(), grace, time.Now())...)
 	c.plan.Denied = d.liftSizeLimits(c.polled, &result)
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups

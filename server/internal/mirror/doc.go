@@ -9,7 +9,8 @@
 // compares the end of its log with the source (verify.go, compare.go). A compacted log that may
 // have missed tombstones is copied again beside the old one (tombstones.go, recopy.go). So is one
 // whose gaps are due to records that the source has lost before they were copied (witness.go). The
-// director decides when such a copy replaces the log (hold.go, install.go, reserves.go).
+// director decides when such a copy replaces the log (hold.go, install.go, reserves.go). What the
+// copy lacks of that log is counted first (shortfall.go).
 //
 // One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
 // topics, settings and ACLs (settings.go, topics.go, access.go, deleted.go), and calls the other

@@ -66,7 +66,9 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return "here its retention, " + tombstoneSetting + " or " + lagSetting +
 			" keeps more, until you change that"
 	})...)
-	p.Deleted = append(p.Deleted, untrimmed(polled.copies())...)
+	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
+		remembered.Shortfalls.describe(polled.copies(), d.link.node.Duration(graceSetting),
+			time.Now()))
 	p.Damaged = remembered.damage(polled.im)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),

@@ -88,6 +88,9 @@ func (c *copier) commit(ctx context.Context, p *progress) error {
 	if err != nil || verified == nil {
 		return err
 	}
+	if err := c.rememberShortfall(ctx, p.replica, verified); err != nil {
+		return err
+	}
 	if err := verified.Commit(); err != nil {
 		return err
 	}

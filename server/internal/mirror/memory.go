@@ -20,6 +20,8 @@ type memory struct {
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	Thinned  thinnedLogs                `json:"thinned,omitempty"`
+	// Shortfalls has what new copies lack of the logs that they have replaced.
+	Shortfalls shortfalls `json:"shortfalls,omitempty"`
 	// Postponed has the topics that the source has begun to keep less of, by their ids.
 	Postponed map[string]*postponement `json:"postponed,omitempty"`
 	// Uncompacted has the ids of the topics that the source has compacted, and the mirror may not.

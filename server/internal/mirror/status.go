@@ -209,7 +209,7 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 				"retention has ended, and the mirror had no room to keep them")
 		}
 	}
-	return list
+	return append(list, remembered.Shortfalls.describe(polled.copies(), grace, time.Now())...)
 }
 
 // problems returns what keeps the mirror from copying, with each cause once.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
 )
@@ -183,4 +184,27 @@ func TestCommitMarkerThatTheSourceHasLostPreventsACutover(t *testing.T) {
 	source.await("consume orders", 0, "^paid\n$")
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror promote --dry-run", 1, "lost the commit marker .* from offset 0")
+}
+
+func TestForceNamesWhatARenamedTopicLacks(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, "deleted.topic.retention.ms=3600000"))
+	source.run("topic create other", 0)
+	mirror.awaitCut(2)
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", 0, "orders: the source has deleted it")
+	mirror.awaitCutAfter(time.Now())
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.FetchResponse); ok {
+			for _, topic := range r.Topics {
+				for i := range topic.Partitions {
+					topic.Partitions[i].RecordBatches = nil
+				}
+			}
+		}
+	})
+	source.run("topic undelete orders --as renamed", 0)
+	mirror.await("topic list", 0, "renamed")
+	source.killAll()
+	mirror.await("mirror promote --force --keep-all --dry-run", 1, "The mirror lacks 2 offsets")
 }

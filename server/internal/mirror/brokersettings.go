@@ -1,8 +1,10 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -17,10 +19,14 @@ var keepingSwitches = map[string]bool{
 	"unclean.leader.election.enable": false,
 }
 
+// flushSetting keeps more with a lower value, so keepingSettings has the value's negation.
+const flushSetting = "log.flush.interval.messages"
+
 // keepingSettings are the settings of brokers for which a lower value than the source's would drop
 // state or refuse a client. Each has what happens then.
 var keepingSettings = map[string]string{
 	offsetsRetention:                       "the offsets of idle groups expire sooner",
+	flushSetting:                           "a power failure may lose more acknowledged records",
 	"producer.id.expiration.ms":            "a late retry of a producer is written twice",
 	"transactional.id.expiration.ms":       "idle transactional producers are forgotten sooner",
 	"transaction.max.timeout.ms":           "producers with a longer timeout are refused",
@@ -42,6 +48,8 @@ func (l *link) ownSettings() map[string]int64 {
 	values := map[string]int64{}
 	for name := range keepingSettings {
 		switch keeps, isSwitch := keepingSwitches[name]; {
+		case name == flushSetting:
+			values[name] = -l.node.Limit(name)
 		case !isSwitch:
 			values[name] = l.node.Limit(name)
 		case l.node.Config().Bool(name) == keeps:
@@ -100,7 +108,12 @@ func highestSettings(brokers map[int32]map[string]string) map[string]int64 {
 				if keeps, isSwitch := keepingSwitches[name]; isSwitch && text == fmt.Sprint(keeps) {
 					n = 1
 				}
-				values[name] = max(values[name], n)
+				if name == flushSetting {
+					n = -cmp.Or(n, math.MaxInt64)
+				}
+				if highest, known := values[name]; !known || n > highest {
+					values[name] = n
+				}
 			}
 		}
 	}
@@ -128,7 +141,9 @@ func (c *nodeStates) lowerSettings(m *memory) notes {
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {
 			values := fmt.Sprintf("%d. It is %d", source[name], own)
-			if keeps, isSwitch := keepingSwitches[name]; isSwitch {
+			if name == flushSetting {
+				values = fmt.Sprintf("%d. It is %d", -source[name], -own)
+			} else if keeps, isSwitch := keepingSwitches[name]; isSwitch {
 				values = fmt.Sprintf("%t. It is %t", keeps, !keeps)
 			}
 			lower.add("", -1, fmt.Sprintf("the setting %s=%s here, so %s. Set it on every node",

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// probeTime is how long a forced promotion waits for the source to respond. If it does, up to
-	// probeReadings readings follow the first, probePause apart and within readingTime.
+	// probeTime is how long a forced promotion waits for a source that has long been silent. If the
+	// source responds, up to probeReadings readings follow the first, probePause apart and within
+	// readingTime.
 	probeTime     = 1500 * time.Millisecond
 	readingTime   = 5 * time.Second
 	probeReadings = 3
@@ -108,7 +109,11 @@ func (d *director) probe(ctx context.Context) (answers bool, written notes) {
 	// A source that hangs must leave time for the promotion itself.
 	ctx, cancel := context.WithTimeout(ctx, d.link.node.RequestTimeout()/2)
 	defer cancel()
-	describing, cancel := context.WithTimeout(ctx, probeTime)
+	patience := probeTime
+	if time.Since(d.heard) < readingTime { // It may only pause.
+		patience = readingTime
+	}
+	describing, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	l, err := d.link.source.describe(describing)
 	if err != nil {

@@ -273,3 +273,12 @@ func TestSizeLimitDoesNotOutlastAPostponedCompaction(t *testing.T) {
 	}
 	mirror.await("mirror promote --dry-run", 0, "set retention.bytes=100 again")
 }
+
+func TestWritesToARecreatedTopicAreReportedAfterACutover(t *testing.T) {
+	source, mirror := startPair(t)
+	mirror.await("mirror promote", 0, "without loss")
+	source.run("topic delete orders -y", 0)
+	source.await("topic create orders -p 1", 0)
+	source.run("produce orders <late", 0)
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+}

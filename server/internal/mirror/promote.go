@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,6 +31,8 @@ type plan struct {
 	Shares   []stateRecord `json:"shares,omitempty"`   // see rewind.go
 	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
+	// TopicIDs has the sorted ids of the promoted topics, until the watch of the source ends.
+	TopicIDs []string `json:"topicIds,omitempty"`
 }
 
 func planOf(im *cluster.Image) (p plan) {
@@ -186,6 +189,10 @@ func (d *director) decide(ctx context.Context, p plan, result decision) (err err
 		d.link.placeInternal(&t)
 		change.Topics = append(change.Topics, t)
 	}
+	for t := range result.im.Topics() {
+		p.TopicIDs = append(p.TopicIDs, keyOf(t.ID, 0).Topic)
+	}
+	slices.Sort(p.TopicIDs)
 	next.Plan, err = json.Marshal(p)
 	if err == nil {
 		_, err = d.link.change(ctx, change)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
@@ -31,6 +32,8 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		}
 		change.Delete = [][16]byte{t.ID}
 		change.Next.Cuts = nil
+		p.TopicIDs = nil
+		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
 	} else if late := d.findLate(ctx, &p, change.Next.Cuts); late.partitions() >
 		notes(p.Late).partitions() {
 		d.link.log.Error(
@@ -73,11 +76,14 @@ func (d *director) findLate(
 	}
 	for _, name := range names {
 		t := l.topics[name]
+		// The ends of an earlier topic of that name do not apply. v0.5.0 has stored no ids.
+		_, copied := slices.BinarySearch(done.TopicIDs, t.id.String())
+		copied = copied || done.TopicIDs == nil
 		for i, end := range ends[t.id.String()] {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = int32(i)
 			p.PartitionMaxBytes = 1 << 20
-			if i < len(promoted[name]) {
+			if copied && i < len(promoted[name]) {
 				p.FetchOffset = promoted[name][i].End
 			}
 			if done.Forced {
@@ -92,8 +98,12 @@ func (d *director) findLate(
 				{Topic: name, TopicID: t.id, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 			}
 			resp, err := ask[*kmsg.FetchResponse](ctx, d.link.source, l.brokers[t.leaders[i]], req)
-			if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 &&
-				hasData(resp.Topics[0].Partitions[0].RecordBatches, cluster.IsInternal(name)) {
+			if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+				continue
+			}
+			got := resp.Topics[0].Partitions[0]
+			trimmed := got.ErrorCode == kerr.OffsetOutOfRange.Code
+			if trimmed || hasData(got.RecordBatches, cluster.IsInternal(name)) {
 				late.add(name, int32(i), "it was written on the source after the promotion")
 			}
 		}

@@ -322,8 +322,16 @@ func (u *undoer) undelete() error {
 
 // giveUp purges a topic that has gaps although all faults have ended.
 func (u *undoer) giveUp(gaps []report.Gap) error {
-	if !u.anyOn("logs-full", "disk-full", "writes-fail", "files-fail", "nodes", "replace",
-		"emptied", "put-back", "short-log", "removed-replica") && !u.anyDiskWasFull.Load() {
+	// A power failure may take a new partition's directory. No node can know that it was empty.
+	gaps = slices.DeleteFunc(gaps, func(g report.Gap) bool {
+		return u.on["cut-power"] && strings.Contains(g.Text, "no intact copy") &&
+			!slices.ContainsFunc(u.writes,
+				func(w undoneWrite) bool { return w.partition == g.Partition })
+	})
+	destroys := u.anyOn("logs-full", "disk-full", "writes-fail", "files-fail", "nodes", "replace",
+		"emptied", "put-back", "short-log", "removed-replica", "last-leader-damaged",
+		"copied-leader")
+	if len(gaps) > 0 && !destroys && !u.anyDiskWasFull.Load() {
 		u.failf("%s cannot be undeleted, although no fault has destroyed a copy: %v", u.name, gaps)
 	}
 	err := u.purge(u.id)

@@ -94,6 +94,9 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	if err := r.plan(ctx, nodeID); err != nil {
 		return err
 	}
+	if err := r.rescueDeleted(); err != nil {
+		return err
+	}
 	if o.DryRun {
 		o.Tell(fmt.Sprintf("would rebuild the metadata with %d topics", len(r.topics)))
 		return nil

@@ -30,12 +30,27 @@ func (r *Reconciler) keeping(
 	}
 	if running {
 		k.Witnessed = t.Index
+	} else if r.outlives(name, t) {
+		return nil
 	}
 	k.Want = func(index int32) bool {
 		return int(index) < len(t.Partitions) &&
 			!slices.Contains(t.Partitions[index].Withdrawn, r.nodeID)
 	}
 	return []partition.Keeping{k}
+}
+
+// outlives reports whether a replica was written after the deletion of its topic. Then the metadata
+// has lost an undelete, and a purge would erase records that nobody has deleted.
+func (r *Reconciler) outlives(name string, t *cluster.DeletedTopic) bool {
+	for i, p := range t.Partitions {
+		replica := r.replicas.Get(name, int32(i))
+		if replica != nil && replica.TopicID() == t.ID && replica.Err() == nil &&
+			partition.LastEpoch(replica).Epoch > p.LeaderEpoch {
+			return true
+		}
+	}
+	return false
 }
 
 // KeepMissed keeps the replicas of the topics that were deleted while the node was down. A member

@@ -136,3 +136,54 @@ func TestUndeleteDoubtsAnOldCopyAfterAnotherStart(t *testing.T) {
 	f.awaitHealthy()
 	f.run("topic undelete orders", 1, "records from offset 1 on may be missing")
 }
+
+// startWithDeletedTopic returns a node that has deleted orders, and the directory of its metadata.
+func startWithDeletedTopic(t *testing.T) (m *machine, metadata string) {
+	takeTurn(t)
+	metadata = filepath.Join(t.TempDir(), "metadata")
+	m = newMachine(t, "node.id=1", keepsDeleted, "metadata.log.dir="+metadata)
+	m.start()
+	m.run("topic create orders -p 2", 0)
+	_, err := m.try("produce orders --partition 0", "early\n", 0)
+	must(t, err)
+	m.run("topic delete orders", 0)
+	m.broker.stop()
+	return m, metadata
+}
+
+// wantStray checks that the running node has a record in a stray directory.
+func (m *machine) wantStray(pattern, value string) {
+	m.t.Helper()
+	logs, err := filepath.Glob(filepath.Join(m.data, pattern+".*-stray", "*.log"))
+	must(m.t, err)
+	if len(logs) != 1 || !strings.Contains(readFile(m.t, logs[0]), value) {
+		m.t.Errorf("%s is not in %q", value, logs)
+	}
+}
+
+func TestOlderMetadataPurgesNoUndeletedTopic(t *testing.T) {
+	m, metadata := startWithDeletedTopic(t)
+	old := filepath.Join(t.TempDir(), "snapshot")
+	must(t, exec.Command("cp", "-a", metadata, old).Run())
+	m.start()
+	m.run("topic undelete orders", 0)
+	_, err := m.try("produce orders --partition 1", "later\n", 0)
+	must(t, err)
+	m.broker.stop()
+	must(t, os.RemoveAll(metadata))
+	must(t, os.Rename(old, metadata))
+	m.start()
+	m.broker.awaitLine("marking it as stray")
+	m.run("topic purge orders", 0)
+	m.wantStray("orders-0", "early")
+	m.wantStray("orders-1", "later")
+}
+
+func TestRepairKeepsTheRecordsOfADeletedTopic(t *testing.T) {
+	m, metadata := startWithDeletedTopic(t)
+	must(t, os.RemoveAll(metadata))
+	m.run("repair --dry-run", 0, "orders-0 belongs to a deleted topic")
+	m.run("repair", 0, "orders-0 belongs to a deleted topic")
+	m.start()
+	m.wantStray("orders-0", "early")
+}

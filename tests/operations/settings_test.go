@@ -172,3 +172,14 @@ func TestTieredTopicsKeepTheirBucket(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(whole, object), []byte("records"), 0o600))
 	f.run("backup setup file:"+whole, 0, "Wrote the backup .* to file:"+whole)
 }
+
+func TestTieredTopicsDoNotReturnToTheBucketOfTheFile(t *testing.T) {
+	takeTurn(t)
+	f := newFleet(t, "remote.log.storage.url=file:"+t.TempDir(),
+		"remote.log.storage.system.enable=true")
+	f.machines[0].start()
+	f.run("backup setup --new --interval 0 file:"+t.TempDir(), 0)
+	f.run("topic create orders remote.storage.enable=true", 0)
+	f.run("config unset remote.log.storage.url remote.log.storage.system.enable", 1,
+		"which tiered topics need")
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/objstore"
 	"oncelog/internal/shared"
 	"oncelog/network"
 	"oncelog/protocol/report"
@@ -93,11 +94,18 @@ func (s *Service) try(_ context.Context, values map[string]string) (control.None
 	}
 	now := s.o.Static
 	losesBucket := now.Bool(shared.Tiering) && !next.Bool(shared.Tiering) ||
-		now.String(shared.BucketURL) != "" && next.String(shared.BucketURL) == ""
+		url == "" && leavesBucket(now.String(shared.BucketURL), next.String(shared.BucketURL))
 	if tiered, _ := tieredTopics(s.o.Node.Image()); tiered > 0 && losesBucket {
 		return control.None{}, refusef("it would lack the bucket, which tiered topics need")
 	}
 	return control.None{}, nil
+}
+
+// leavesBucket reports whether a node would have no bucket, or that of its own file instead.
+func leavesBucket(now, next string) bool {
+	from, fromErr := objstore.ParseURL(now)
+	to, toErr := objstore.ParseURL(next)
+	return now != "" && fromErr == nil && (toErr != nil || !from.Same(to))
 }
 
 // lacksOnlyBucket reports whether some settings drop the cluster's bucket, and would be valid

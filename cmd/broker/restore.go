@@ -33,8 +33,9 @@ with the login and the keys of this command, so backups go on.
 On a machine with the package, run it with sudo. It restores the service and
 starts it, unless the service has ever had a topic.
 
-The node is secured if "oncelog secure" had set up the old cluster. It keeps the
-old authority if you pass the recovery key, or if the bucket is encrypted.
+The node is secured if "oncelog secure" had set up the old cluster, or the node
+itself. It keeps the old cluster's authority if you pass the recovery key, or if
+the bucket is encrypted.
 
 ` + bucketDetails + `
 

@@ -102,6 +102,7 @@ func (r *nodeRestore) restoreService(ctx context.Context) error {
 	if err := r.checkServiceLogin(n.DataDir()); err != nil {
 		return err
 	}
+	r.security.replaced = cmp.Or(n.Policy, policyAside(n))
 	replaces := !bucket.IsInterrupted(vfs.OS, f.config) && (n.Used() || n.Policy != nil)
 	if replaces {
 		if err := checkNoPartitions(n); err != nil {

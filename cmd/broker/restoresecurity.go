@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"oncelog/cluster"
@@ -45,6 +49,8 @@ type restoredSecurity struct {
 	source source
 	// recoveryKey may be nil. It is read before the command takes the user of a service.
 	recoveryKey *objstore.Keyring
+	// replaced is the policy that the node had before the restore, or nil.
+	replaced *setup.Policy
 
 	setup.Restoration          // Policy is nil if the node is not secured
 	isLatest          bool     // Policy is known to be the last that the bucket has
@@ -120,6 +126,8 @@ func (r *restoredSecurity) plan(metadata []byte) (apply func() error, _ error) {
 	case recoveryKey != nil && !r.keepsAuthority():
 		return nil, errors.New("the recovery key does not open the cluster's last authority: " +
 			"pass the newest one, or leave out --recovery-key for a new authority")
+	case r.Policy == nil && r.replaced != nil:
+		return r.staySecured, nil
 	case r.Policy == nil:
 		return nil, nil
 	}
@@ -130,6 +138,32 @@ func (r *restoredSecurity) plan(metadata []byte) (apply func() error, _ error) {
 		}
 		return n.Restore(r.Restoration)
 	}, nil
+}
+
+// staySecured gives the node its own policy again, with new keys.
+func (r *restoredSecurity) staySecured() error {
+	n, err := r.source.load(&setup.Change{Policy: *r.replaced})
+	if err != nil {
+		return err
+	}
+	return n.Save()
+}
+
+// policyAside returns the last policy that an earlier attempt has set aside, or nil.
+func policyAside(n *setup.Node) (policy *setup.Policy) {
+	entries, _ := os.ReadDir(n.DataDir()) // The restore reports an unreadable directory.
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), ".refused-") {
+			continue
+		}
+		name := filepath.Join(n.DataDir(), e.Name(), filepath.Base(n.Dir), "policy.json")
+		data, err := os.ReadFile(name)
+		if err == nil {
+			policy = new(setup.Policy)
+			_ = json.Unmarshal(data, policy) // The zero policy is secure too.
+		}
+	}
+	return policy
 }
 
 // decide takes the authority that the clients have, also for an earlier backup. own is the last
@@ -183,7 +217,7 @@ func (r *restoredSecurity) keepsAuthority() bool {
 }
 
 func (r *restoredSecurity) describe(result *bucket.Restored) {
-	result.Secured = r.Policy != nil
+	result.Secured = r.Policy != nil || r.replaced != nil
 	result.KeptAuthority = r.keepsAuthority()
 	result.KeptAdmin = r.KeepsAdmin
 	result.Revived = r.revived
@@ -197,6 +231,9 @@ func (r *restoredSecurity) outcome() (lines []string) {
 		fresh = "The node is secured with a new authority and a new password for admin"
 	)
 	switch {
+	case r.Policy == nil && r.replaced != nil:
+		lines = append(lines, "The node stays secured, although the backup's cluster was not. "+
+			"Its keys and the password of admin are new, so clients need new files.")
 	case r.Policy == nil:
 	case r.keepsAuthority():
 		lines = append(lines, "The node is secured with the old authority, so clients keep their "+

@@ -149,6 +149,10 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 			return nil, err
 		}
 	}
+	if resp.Payload == nil && n.saved && !n.isOfCluster() && !n.refused() {
+		return nil, fmt.Errorf("this machine is secured, and would be open in that cluster: run "+
+			`"oncelog secure" there first, or remove %s`, n.Dir)
+	}
 	m.NodeID = resp.Node
 	m.ClusterID = resp.ClusterID
 	m.Bootstrap = resp.Voters

@@ -167,7 +167,7 @@ func (n *Node) checkCluster(base *config.Broker, change *Change) error {
 	n.clustered = n.Member != nil || base.Clustered() || base.ControllerOnly() ||
 		base.SeeksCluster() && !(n.Used() && n.exists(n.store)) && (!n.saved || n.isOfCluster())
 	single := n.saved && !n.isOfCluster() && n.CheckRemoved() == nil && !n.refused() &&
-		n.storedImage() == nil
+		!n.ignoresPolicy && n.storedImage() == nil
 	switch {
 	case single && len(base.Voters()) > 1:
 		return fmt.Errorf("%s is the security policy of a single node, but "+

@@ -75,6 +75,37 @@ drop_ins() {
   expect 1 'unit has changed.*systemctl restart' on 1 oncelog cluster restart
 }
 
+secured_first() {
+  local url=file:/mnt/bucket
+  chapter 'machines that are secured before a restore or a join'
+  boot 2
+  boot 3
+  install_on 2 new
+  install_on 3 new
+  on 2 sh -c 'install -d -o oncelog /mnt/bucket && oncelog topic create t &&
+    echo paid | oncelog produce t' &>>commands.log
+  say 2 'Wrote the backup' backup setup "$url"
+  say 3 '' secure --listen :9092 --host 10.0.0.3
+  say 3 '' secure apply
+  on 2 sh -c 'echo listeners=PLAINTEXT://10.0.0.2:9092 >>/etc/oncelog/server.properties'
+  on 2 systemctl restart oncelog
+  say 2 olj1- invite --open --host 10.0.0.2
+  expect 1 'would be open in that cluster' on 3 oncelog join \
+    "$(grep -o 'olj1-[^ ]*' commands.log | tail -1)"
+  say 3 'stays secured' restore "$url" --no-bucket
+  say 3 paid consume t
+  expect 1 'secured broker' on 2 oncelog topic list -b 10.0.0.3:9092
+
+  destroy 2
+  boot 2
+  install_on 2 new
+  say 2 '' secure --listen :9092 --host 10.0.0.2
+  say 2 '' secure apply
+  invite 3
+  say 2 'as node 2' join "$token"
+  say 2 paid consume t
+}
+
 case_service() {
   mkdir shared
   new_network
@@ -83,4 +114,5 @@ case_service() {
   flawed_variables
   by_hand
   drop_ins
+  secured_first
 }

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"oncelog/tests/brokertest"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -123,4 +125,29 @@ func TestNoRecordIsCopiedWhileARevokedRightCouldReadIt(t *testing.T) {
 			mirror.wantOrders("a", "b")
 		})
 	}
+}
+
+func TestNewReaderWaitsForTheDeletionThatPrecededItsRight(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders", "bad")
+	source.run("produce orders <first", 0)
+	source.run("produce orders <secret", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.awaitCut(2)
+	source.rewrite(withoutOffset(0)) // No sample with the first record of bad is ever copied.
+	source.run("produce bad <x", 0)
+	mirror.await("mirror --json", brokertest.AnyCode, `"cutAgeMs": ?[4-9]\d{3}`)
+	source.run("topic trim orders --all --yes", 0)
+	source.run("kafka-acls --add --allow-principal User:bob --operation Read --topic orders", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: its new readers")
+	mirror.run("kafka-acls --list", 0, "User:bob.*DENY")
+
+	source.rewrite(nil)
+	mirror.await("mirror", 0, " 1 ACL")
+	mirror.run("consume orders", 0, "^$")
 }

@@ -22,7 +22,7 @@ type aclChange struct {
 	// what both they and its own allow. If blind is set too, they are unknown.
 	doubted, blind bool
 
-	unlisted   []string // the topics that only the mirror has
+	unlisted   []string // the topics that only the mirror has, wholly or in part
 	added      []string // the topics that only the source has
 	opensEmpty bool     // allow.everyone.if.no.acl.found
 }

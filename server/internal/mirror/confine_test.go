@@ -109,3 +109,22 @@ func TestSuspensionDeniesTheTokensThatNoACLGuards(t *testing.T) {
 		}
 	}
 }
+
+func TestLaterTrimDoesNotExtendAPendingOne(t *testing.T) {
+	k := key{"id", 0}
+	beginningAt := func(start int64) []copyState {
+		return []copyState{{"t", k, &state{Start: start, HW: 100, SourceStart: 90}}}
+	}
+	trims, topics := pendingTrims(nil).after(beginningAt(0), offsets{"id": {10}})
+	if len(topics) != 1 {
+		t.Fatalf("before the trim: %v", topics)
+	}
+	trims, topics = trims.after(beginningAt(9), nil)
+	if len(topics) != 1 {
+		t.Fatalf("after a part of the trim: %v", topics)
+	}
+	trims, topics = trims.after(beginningAt(10), nil)
+	if len(topics)+len(trims) != 0 {
+		t.Errorf("after the trim: %v, %v", trims, topics)
+	}
+}

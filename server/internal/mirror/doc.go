@@ -22,8 +22,8 @@
 // comparison and a grace period (doubts.go, postponed.go, limits.go), and no default of either
 // cluster changes what a topic keeps (defaults.go). A log whose gaps the source has filled again is
 // copied anew (thinned.go, gaps.go). The copied ACLs never allow more than the source has
-// (confine.go, rights.go, suspension.go). Both also hold while the settings cannot be copied
-// (guard.go).
+// (confine.go, rights.go, suspension.go, untrimmed.go). Both also hold while the settings cannot be
+// copied (guard.go).
 //
 // # Samples and consistent points
 //

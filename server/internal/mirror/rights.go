@@ -21,6 +21,7 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	if err != nil {
 		return read, err
 	}
+	c.confineUntrimmed(&change)
 	trusting := cluster.Access{ACLs: change.next(), Quotas: read.Quotas}
 	change.doubted = true
 	cautious := cluster.Access{ACLs: change.next(), Quotas: copied.Quotas}
@@ -44,6 +45,23 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 		"is known to have all records that were copied. Only the rights that both clusters "+
 		"have granted hold here; the log has those that were removed")
 	return cautious, nil
+}
+
+// confineUntrimmed gives no new readers to records that the source has deleted.
+func (c *settingsCopy) confineUntrimmed(change *aclChange) {
+	if c.found.blind {
+		c.found.trims = c.previous.trims
+		return
+	}
+	for _, topic := range c.untrimmed(!maps.Equal(setOf(change.source), setOf(c.previous.acls))) {
+		if change.confine([]string{topic}, change.source, change.copied) == nil {
+			continue
+		}
+		change.unlisted = append(change.unlisted, topic)
+		c.found.withheld = true
+		c.found.notCopied.add(topic, -1, "its new readers, until the mirror has deleted the "+
+			"records that the source has; an ACL denies them meanwhile")
+	}
 }
 
 func (l *link) opensEmpty() bool {

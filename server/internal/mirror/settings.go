@@ -44,12 +44,13 @@ type inventory struct {
 	coordinators map[string]string // the address of each group's coordinator
 	// The login may not read the ACLs, which may hide a topic from it.
 	blind     bool
-	guarded   bool                    // the source has an authorizer
-	hidden    map[string]bool         // the internal topics that cannot be copied
-	offsets   []groupOffset           // if the source hides their topic
-	unstable  bool                    // a transaction has pending ones
-	unread    map[string]bool         // the ids of the topics whose settings the login may not read
-	acls      []security.ACL          // the source's own
+	guarded   bool            // the source has an authorizer
+	hidden    map[string]bool // the internal topics that cannot be copied
+	offsets   []groupOffset   // if the source hides their topic
+	unstable  bool            // a transaction has pending ones
+	unread    map[string]bool // the ids of the topics whose settings the login may not read
+	acls      []security.ACL  // the source's own
+	trims     pendingTrims
 	postponed []cluster.MirroredTopic // with the settings that the source has
 	shrunk    bool                    // a topic has fewer partitions than its copy
 	withheld  bool                    // some of the source's rights or quotas are not copied yet
@@ -71,8 +72,9 @@ type settingsCopy struct {
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
 	hasAllRecords func() bool
-	postponed     map[string]*postponement // see memory
-	expiry        time.Time                // see director.expiry
+	untrimmed     func(aclsChanged bool) []string // see director.findUntrimmed
+	postponed     map[string]*postponement        // see memory
+	expiry        time.Time                       // see director.expiry
 	ownDefaults   map[string]string
 	cautious      map[string]map[string]string // by topic; see limitPlan
 	thinning      []string                     // the topics whose plans thin their logs
@@ -95,6 +97,7 @@ func (d *director) copySettings(ctx context.Context) error {
 		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
 		return len(doubted) == 0 && ctx.Err() == nil
 	}
+	c.untrimmed = func(aclsChanged bool) []string { return d.findUntrimmed(c, aclsChanged) }
 	c.found.hidden = map[string]bool{}
 	c.found.unread = map[string]bool{}
 	err := d.copyAll(c)

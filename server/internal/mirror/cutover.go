@@ -302,8 +302,7 @@ func (c *cutover) decide() decision {
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
-	c.plan.Deleted = append(c.plan.Deleted,
-		remembered.Shortfalls.describe(c.polled.copies(), grace, time.Now())...)
+	c.plan.Deleted = append(c.plan.Deleted, recordsAside(c.polled.copies(), remembered, grace)...)
 	c.plan.Denied = d.liftSizeLimits(c.polled, &result)
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups

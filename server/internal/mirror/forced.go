@@ -68,8 +68,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 			" keeps more, until you change that"
 	})...)
 	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
-		remembered.Shortfalls.describe(polled.copies(), d.link.node.Duration(graceSetting),
-			time.Now()))
+		recordsAside(polled.copies(), remembered, d.link.node.Duration(graceSetting)))
 	p.Damaged = remembered.damage(polled.im)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),

@@ -197,7 +197,12 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 		return "the source has deleted it, and the mirror keeps it until " +
 			minuteOf(t.Time.Add(grace))
 	})
-	for _, c := range polled.copies() {
+	return append(list, recordsAside(polled.copies(), remembered, grace)...)
+}
+
+// recordsAside returns the partitions with records that only their old files have.
+func recordsAside(copies []copyState, remembered *memory, grace time.Duration) (list notes) {
+	for _, c := range copies {
 		if c.state != nil && !c.Unexpired.IsZero() {
 			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
 				"retention has ended; their files stay in .truncated or in the partition's "+
@@ -209,7 +214,7 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 				"retention has ended, and the mirror had no room to keep them")
 		}
 	}
-	return append(list, remembered.Shortfalls.describe(polled.copies(), grace, time.Now())...)
+	return append(list, remembered.Shortfalls.describe(copies, grace, time.Now())...)
 }
 
 // problems returns what keeps the mirror from copying, with each cause once.

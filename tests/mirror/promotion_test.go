@@ -282,3 +282,47 @@ func TestWritesToARecreatedTopicAreReportedAfterACutover(t *testing.T) {
 	source.run("produce orders <late", 0)
 	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
 }
+
+// openAcrossCutover promotes a mirror while a producer of the source has an open transaction.
+func openAcrossCutover(t *testing.T) (source, mirror *site, producer *kgo.Client) {
+	source, mirror = startPair(t)
+	source.run("topic set orders segment.ms=1", 0)
+	producer = source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+	must(t, producer.BeginTransaction())
+	must(t, producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
+	mirror.await("mirror promote", 0, "without loss. 1 open transaction")
+	return source, mirror, producer
+}
+
+func TestCommitOnTheSourceIsReportedAfterACutover(t *testing.T) {
+	_, mirror, producer := openAcrossCutover(t)
+	must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+}
+
+func TestWriteBehindAnAbortIsReportedAfterACutover(t *testing.T) {
+	source, mirror, producer := openAcrossCutover(t)
+	must(t, producer.EndTransaction(t.Context(), kgo.TryAbort))
+	source.await("consume orders", 0)
+	late := &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(time.Minute)} // a new segment
+	must(t, source.client().ProduceSync(t.Context(), late).FirstErr())
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+}
+
+// A client may have buffered such records during the outage.
+func TestOldRecordsThatWereNeverCopiedAreReportedAfterForce(t *testing.T) {
+	source, mirror := startPair(t)
+	source.pointAt(nil)
+	source.run("produce orders <buffered", 0)
+	mirror.run("mirror promote --force", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1, "orders-0: .*or too shortly before it to be copied")
+}
+
+func TestPromotionsNameTheRecordsThatAreSetAside(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("topic trim orders --all --yes", 0)
+	const named = "orders-0: the source has deleted records before their retention has ended"
+	mirror.await("mirror promote --dry-run", 0, named)
+	mirror.await("mirror promote --force", 0, named)
+}

@@ -55,9 +55,8 @@ type director struct {
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
 	// once a promotion has used the result.
 	asked time.Time
-	// unwatched has the ends of the source's logs when they were first read after a forced
-	// promotion.
-	unwatched offsets
+	// watched has the offsets of the source below which no late write was found.
+	watched map[key]int64
 
 	// For the status and the metrics.
 	view      atomic.Pointer[view]
@@ -69,6 +68,7 @@ type director struct {
 func (m *Mirror) direct(ctx context.Context, t term) {
 	d := &director{link: m.link, term: t, began: time.Now(), ctx: ctx, turn: make(chan struct{}, 1)}
 	d.inventory = new(inventory)
+	d.watched = map[key]int64{}
 	for d.load(ctx) != nil {
 		if !sleep.For(ctx, time.Second) {
 			return

@@ -197,8 +197,11 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		if !f.how.KeepAll && c.topic != cluster.TransactionState {
 			f.unused += max(f.ready.of(c.key)-c.end(), 0)
 		}
-		ends[c.topic] = append(ends[c.topic],
-			cluster.MirrorCut{End: f.endOf(c), Commit: commits[c.key]})
+		end := f.endOf(c)
+		ends[c.topic] = append(ends[c.topic], cluster.MirrorCut{End: end, Commit: commits[c.key]})
+		if c.end() > end {
+			p.Removed = append(p.Removed, position{c.key, c.end()})
+		}
 	}
 	if !f.how.KeepAll {
 		f.missing = countMissing(point.Ends, copies)

@@ -33,6 +33,8 @@ type plan struct {
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
 	// TopicIDs has the sorted ids of the promoted topics, until the watch of the source ends.
 	TopicIDs []string `json:"topicIds,omitempty"`
+	// Removed has the former ends of the logs that the promotion has truncated, for as long.
+	Removed []position `json:"removedTo,omitempty"`
 }
 
 func planOf(im *cluster.Image) (p plan) {

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/controlmarkers"
+	"oncelog/internal/request"
 	"oncelog/protocol"
 )
 
@@ -33,16 +35,19 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		change.Delete = [][16]byte{t.ID}
 		change.Next.Cuts = nil
 		p.TopicIDs = nil
+		p.Removed = nil
 		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
-	} else if late := d.findLate(ctx, &p, change.Next.Cuts); late.partitions() >
-		notes(p.Late).partitions() {
+	} else {
+		before := notes(p.Late).partitions()
+		late := d.findLate(ctx, &p, change.Next.Cuts)
+		if late.partitions() == before {
+			return settingsInterval
+		}
 		d.link.log.Error(
 			"the source has been written since the promotion; those records are not here",
 			"first", late[0].String(), "partitions", late.partitions())
 		p.Late = late
 		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
-	} else {
-		return settingsInterval
 	}
 	_, _ = d.link.change(ctx, change) // the next round repeats it
 	return sampleInterval
@@ -57,96 +62,102 @@ func inSync(im *cluster.Image) bool {
 	return all
 }
 
-// findLate ignores errors, because the source may have been shut down. It also ignores markers: the
-// source aborts the transactions that have continued here.
+// findLate returns done.Late and the partitions that it has found since. It ignores errors, because
+// the source may have been shut down.
 func (d *director) findLate(
 	ctx context.Context, done *plan, promoted map[string][]cluster.MirrorCut,
-) (late notes) {
+) notes {
+	late := notes(done.Late)
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
-		return nil
+		return late
+	}
+	text := "it was written on the source after the promotion"
+	if done.Forced {
+		text += ", or too shortly before it to be copied"
+	}
+	known := map[key]bool{}
+	for _, note := range late {
+		for _, index := range note.Partitions {
+			known[keyOf(l.topics[note.Topic].id, index)] = true
+		}
+	}
+	removed := map[key]int64{}
+	for _, at := range done.Removed {
+		removed[at.Key] = at.Offset
 	}
 	names := d.writable(l)
 	ends := d.link.source.knownEnds(ctx, l, names)
-	// Only their timestamps reveal the records that were written before the first reading.
-	stamped := offsets{}
-	if done.Forced {
-		d.unwatched = firstKnown(d.unwatched, ends)
-		_ = d.link.source.readOffsets(ctx, l, names, asConsumer, done.Time.UnixMilli(), stamped)
-	}
 	for _, name := range names {
-		t := l.topics[name]
+		id := l.topics[name].id
 		// The ends of an earlier topic of that name do not apply. v0.5.0 has stored no ids.
-		_, copied := slices.BinarySearch(done.TopicIDs, t.id.String())
+		_, copied := slices.BinarySearch(done.TopicIDs, id.String())
 		copied = copied || done.TopicIDs == nil
-		for i, end := range ends[t.id.String()] {
-			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition = int32(i)
-			p.PartitionMaxBytes = 1 << 20
-			if copied && i < len(promoted[name]) {
-				p.FetchOffset = promoted[name][i].End
-			}
-			if done.Forced {
-				k := keyOf(t.id, int32(i))
-				p.FetchOffset = firstLate(p.FetchOffset, d.unwatched.of(k), stamped.of(k))
-			}
-			if end <= p.FetchOffset {
+		for i, end := range ends[id.String()] {
+			k := keyOf(id, int32(i))
+			if end < 0 || known[k] {
 				continue
 			}
-			req := kmsg.NewPtrFetchRequest()
-			req.Topics = []kmsg.FetchRequestTopic{
-				{Topic: name, TopicID: t.id, Partitions: []kmsg.FetchRequestTopicPartition{p}},
+			from, seen := d.watched[k]
+			if !seen && copied && i < len(promoted[name]) {
+				from = max(promoted[name][i].End, removed[k])
 			}
-			resp, err := ask[*kmsg.FetchResponse](ctx, d.link.source, l.brokers[t.leaders[i]], req)
-			if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-				continue
-			}
-			got := resp.Topics[0].Partitions[0]
-			trimmed := got.ErrorCode == kerr.OffsetOutOfRange.Code
-			if trimmed || hasData(got.RecordBatches, cluster.IsInternal(name)) {
-				late.add(name, int32(i), "it was written on the source after the promotion")
+			// A source that has lost records writes at their offsets again.
+			next, found := d.readLate(ctx, l, name, k.Index, span{min(from, end), end})
+			d.watched[k] = next
+			if found {
+				late.add(name, k.Index, text)
 			}
 		}
 	}
 	return late
 }
 
-// firstLate returns where the records begin that were written after a forced promotion. stamped is
-// the first offset with a later timestamp, or -1.
-func firstLate(promotedEnd, firstReading, stamped int64) int64 {
-	if stamped < 0 {
-		return firstReading
-	}
-	return min(firstReading, max(stamped, promotedEnd))
-}
-
-// firstKnown returns earlier, with the later ends where it has none. A forced promotion has given
-// up the records below those.
-func firstKnown(earlier, later offsets) offsets {
-	result := offsets{}
-	for topic, ends := range later {
-		result[topic] = slices.Clone(ends)
-		for i := range min(len(ends), len(earlier[topic])) {
-			if earlier[topic][i] >= 0 {
-				result[topic][i] = earlier[topic][i]
-			}
+// readLate searches offsets of the source for a client's write. It returns where to go on.
+func (d *director) readLate(
+	ctx context.Context, l *layout, name string, index int32, unread span,
+) (next int64, found bool) {
+	t := l.topics[name]
+	for unread.from < unread.to {
+		req := request.Fetch(1<<20, false)
+		request.AddPartition(req, name, index, unread.from, 1<<20)
+		req.Topics[0].TopicID = t.id
+		resp, err := ask[*kmsg.FetchResponse](ctx, d.link.source, l.brokers[t.leaders[index]], req)
+		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			break
 		}
+		got := &resp.Topics[0].Partitions[0]
+		written, end := hasData(got.RecordBatches, cluster.IsInternal(name))
+		if written || got.ErrorCode == kerr.OffsetOutOfRange.Code { // It may be deleted already.
+			return unread.from, true
+		}
+		if end <= unread.from {
+			break
+		}
+		unread.from = end
 	}
-	return result
+	return unread.from, false
 }
 
-// hasData reports whether batches have records of a client. In the topic of groups, those are the
-// commits of offsets.
-func hasData(batches []byte, ofGroups bool) (found bool) {
+// hasData reports whether batches have records or a commit marker of a client, and returns their
+// end. In the topic of groups, only the commits of offsets count as records. An abort is the
+// source's own end of a transaction that has continued here.
+func hasData(batches []byte, ofGroups bool) (found bool, end int64) {
 	for b, rest, err := protocol.SplitBatch(batches); err == nil && !found; {
-		found = !b.Header().Control() && !ofGroups
-		if ofGroups {
+		switch {
+		case b.Header().Control():
+			marker, _, _ := controlmarkers.Decode(b) // Another control batch commits nothing.
+			found = marker.Commit
+		case ofGroups:
 			_ = eachRecord(b, func(_ int64, rec protocol.Record) error {
 				found = found || commitsOffset(rec)
 				return nil
 			})
+		default:
+			found = true
 		}
+		end = b.Header().LastOffset() + 1
 		b, rest, err = protocol.SplitBatch(rest)
 	}
-	return found
+	return found, end
 }

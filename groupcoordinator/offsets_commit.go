@@ -27,16 +27,10 @@ func (m *Machine) commitOffsets(
 	now time.Time, to coordinator.Token, r *kmsg.OffsetCommitRequest, from committer,
 ) coordinator.Output {
 	fence, err := m.checkCommit(now, r.Group, from)
+	fence = m.guardSuccessors(fence, r.Group, -1)
 	for i := 0; fence != nil && i < len(r.Topics); i++ {
 		for _, p := range r.Topics[i].Partitions {
 			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
-		}
-	}
-	for i := 0; m.undeletions() != nil && i < len(r.Topics); i++ {
-		t := &r.Topics[i]
-		for _, p := range t.Partitions {
-			tp := topicPartition{t.Topic, p.Partition}
-			err = cmp.Or(err, m.checkSuccessor(r.Group, -1, tp, t.TopicID))
 		}
 	}
 	batch := commitBatch{group: r.Group, err: err, maxMetadata: int(m.settings.MetadataMaxBytes)}
@@ -84,16 +78,10 @@ func (m *Machine) TxnOffsetCommit(
 		from.generation = r.Generation
 	}
 	fence, err := m.checkCommit(now, r.Group, from)
+	fence = m.guardSuccessors(fence, r.Group, r.ProducerID)
 	for i := 0; fence != nil && i < len(r.Topics); i++ {
 		for _, p := range r.Topics[i].Partitions {
 			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
-		}
-	}
-	for i := 0; m.undeletions() != nil && i < len(r.Topics); i++ {
-		t := &r.Topics[i]
-		for _, p := range t.Partitions {
-			tp := topicPartition{t.Topic, p.Partition}
-			err = cmp.Or(err, m.checkSuccessor(r.Group, r.ProducerID, tp, t.TopicID))
 		}
 	}
 	if err == kerr.StaleMemberEpoch && r.Version < 6 {

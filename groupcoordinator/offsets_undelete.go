@@ -1,6 +1,7 @@
 package groupcoordinator
 
 import (
+	"cmp"
 	"encoding/base64"
 	"slices"
 	"strings"
@@ -75,25 +76,30 @@ func (g *group) pendingElsewhere(tp topicPartition) bool {
 	return false
 }
 
-// checkSuccessor delays a commit while another producer's open transaction has an offset under the
-// same name for a topic that can be undeleted. The commit would supersede that offset.
-func (m *Machine) checkSuccessor(
-	group string, producer int64, tp topicPartition, id [16]byte,
-) *kerr.Error {
+// guardSuccessors extends the fence of a commit, which may be nil. The commit is delayed while
+// another producer's open transaction has an offset under the same name for a topic that can be
+// undeleted, because it would supersede that offset. If the commit's topic has been deleted since
+// the request arrived, the group's offsets are moved again.
+func (m *Machine) guardSuccessors(fence commitFence, group string, producer int64) commitFence {
 	g := m.groups[group]
-	if g == nil {
-		return nil
+	if g == nil || m.undeletions() == nil {
+		return fence
 	}
-	if id != m.topicID(tp.topic) { // The topic has been deleted since the request arrived.
-		g.placedAt = 0
-	}
-	for other, offsets := range g.pending {
-		if c := offsets[tp]; c != nil && other != producer && c.topicID != id &&
-			m.follows(c.topicID) {
-			return kerr.CoordinatorLoadInProgress
+	return func(topic string, id [16]byte, partition int32) (err *kerr.Error) {
+		if fence != nil {
+			err = fence(topic, id, partition)
 		}
+		if id != m.topicID(topic) {
+			g.placedAt = 0
+		}
+		for other, offsets := range g.pending {
+			c := offsets[topicPartition{topic, partition}]
+			if c != nil && other != producer && c.topicID != id && m.follows(c.topicID) {
+				return cmp.Or(err, kerr.CoordinatorLoadInProgress)
+			}
+		}
+		return err
 	}
-	return nil
 }
 
 // moveRecords collects one batch of moves.

@@ -6,8 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
@@ -186,4 +190,33 @@ func TestRepairKeepsTheRecordsOfADeletedTopic(t *testing.T) {
 	m.run("repair", 0, "orders-0 belongs to a deleted topic")
 	m.start()
 	m.wantStray("orders-0", "early")
+}
+
+// A commit with a retention time is stored without a topic id, as are those of old Kafka releases.
+func TestUndeleteKeepsAnOffsetWithoutATopicID(t *testing.T) {
+	takeTurn(t)
+	m := newMachine(t, "node.id=1", keepsDeleted, "offsets.topic.num.partitions=1")
+	m.start()
+	m.run("topic create orders -p 1", 0)
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 4)
+	cl := workload.Brokers{m.addr}.NewClient(kgo.MaxVersions(versions))
+	defer cl.Close()
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = "billing"
+	req.RetentionTimeMillis = time.Hour.Milliseconds()
+	req.Topics = []kmsg.OffsetCommitRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7}}},
+	}
+	resp, err := req.RequestWith(t.Context(), cl)
+	must(t, err)
+	must(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	m.broker.stop()
+	m.start()
+	const describe = "kafka-consumer-groups --group billing --describe"
+	tool := connect(t, m.addr)
+	tool.await(describe, 0, `orders +0 +7 `)
+	m.run("topic delete orders", 0)
+	m.run("topic undelete orders --as renamed", 0)
+	tool.await(describe, 0, `renamed +0 +7 `)
 }

@@ -183,6 +183,21 @@ func TestLargeExpiryContinuesImmediately(t *testing.T) {
 	}
 }
 
+func TestNoRetentionBeginsBeforeRetainedSince(t *testing.T) {
+	h := newHarness(t)
+	since := h.now
+	h.m.retainedSince = func() time.Time { return since }
+	h.m.replayForTest(t, "g", 0)
+	h.m.sweeper.arm(since)
+	end := since.Add(time.Duration(h.m.settings.RetentionMillis) * time.Millisecond)
+	if out := h.m.Tick(end.Add(-time.Hour)); len(out.Batch.Records) > 0 {
+		t.Errorf("within the retention: %d tombstones", len(out.Batch.Records))
+	}
+	if out := h.m.Tick(end); len(out.Batch.Records) == 0 {
+		t.Error("the offset outlasts the retention")
+	}
+}
+
 func (m *Machine) replayForTest(t *testing.T, group string, p int32) {
 	_, kv := appendCommit(nil, group, "topic", p, &commit{expireTime: 1})
 	if err := m.Replay(int64(p), coordinator.Record{Key: kv.Key, Value: kv.Value}); err != nil {

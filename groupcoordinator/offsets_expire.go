@@ -23,10 +23,15 @@ func (s *sweeper) arm(now time.Time) {
 
 // sweep deletes expired offsets, and empty groups without offsets.
 func (s *sweeper) sweep(now time.Time, out *coordinator.Output) {
+	holds := s.env.retainedSince != nil &&
+		now.Sub(s.env.retainedSince()).Milliseconds() < s.env.settings.RetentionMillis
 	room := maxBatchBytes
 	offsets := 0
 	for _, id := range sortedKeys(s.groups) {
 		g := s.groups[id]
+		if holds && len(g.offsets) > 0 {
+			continue
+		}
 		before := len(out.Batch.Records)
 		all := s.expire(g, now, &room, out)
 		offsets += len(out.Batch.Records) - before

@@ -44,6 +44,8 @@ type Options struct {
 	TopicID func(name string) [16]byte
 	// Undeletions, if set, needs TopicID. It returns nil while no topic is or was kept.
 	Undeletions func() Undeletions
+	// RetainedSince, if set, returns a time before which no retention of offsets begins.
+	RetainedSince func() time.Time
 	// Persister holds the state of share partitions. Only share groups need it.
 	Persister SharePersister
 	Logger    *slog.Logger // defaults to slog.Default()

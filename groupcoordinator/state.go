@@ -24,16 +24,17 @@ type Machine struct {
 
 // env holds the settings and services that the groups of a machine share.
 type env struct {
-	settings   Settings
-	newUUID    func() string
-	hasRoom    func(id string) bool
-	admitTasks func(more int64) bool // may be nil
-	view       func() View
-	topicID    func(string) [16]byte // may be nil
-	undeleted  func() Undeletions    // may be nil
-	persister  SharePersister
-	log        *slog.Logger
-	metrics    *Metrics
+	settings      Settings
+	newUUID       func() string
+	hasRoom       func(id string) bool
+	admitTasks    func(more int64) bool // may be nil
+	view          func() View
+	topicID       func(string) [16]byte // may be nil
+	undeleted     func() Undeletions    // may be nil
+	retainedSince func() time.Time      // may be nil
+	persister     SharePersister
+	log           *slog.Logger
+	metrics       *Metrics
 
 	timers timerQueue
 	hashes topicHashes
@@ -58,7 +59,8 @@ func New(partition, epoch int32, o Options) *Machine {
 	m := &Machine{partition: partition, env: env{
 		settings: o.Settings, newUUID: o.NewUUID, hasRoom: o.Admit, admitTasks: o.AdmitTasks,
 		view: o.View, topicID: o.TopicID, persister: o.Persister, metrics: o.Metrics,
-		undeleted: o.Undeletions, log: cmp.Or(o.Logger, slog.Default()),
+		undeleted: o.Undeletions, retainedSince: o.RetainedSince,
+		log: cmp.Or(o.Logger, slog.Default()),
 	}}
 	if m.hasRoom == nil {
 		m.hasRoom = func(string) bool { return true }

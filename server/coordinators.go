@@ -18,6 +18,7 @@ import (
 	"oncelog/server/internal/adminapi"
 	"oncelog/server/internal/groupapi"
 	"oncelog/server/internal/handler"
+	"oncelog/server/internal/mirror"
 	"oncelog/server/internal/shareapi"
 	"oncelog/server/internal/txnapi"
 	"oncelog/sharecoordinator"
@@ -128,6 +129,8 @@ func (c *coordinators) openGroups(r *role) {
 		Metrics:   groupcoordinator.NewMetrics(reg),
 
 		Undeletions: func() groupcoordinator.Undeletions { return groupapi.UndeletionsOf(n) },
+		// No group could commit while a mirror's source was gone.
+		RetainedSince: func() time.Time { return mirror.ForcedAt(n.Image()) },
 	}
 	effects := groupcoordinator.NewBackground(int(cfg.Int("group.coordinator.background.threads")))
 	host := coordinator.NewHost(coordinator.Options[*groupcoordinator.Machine]{

@@ -49,6 +49,15 @@ func planOf(im *cluster.Image) (p plan) {
 	return p
 }
 
+// ForcedAt returns the time of a forced promotion, or zero.
+func ForcedAt(im *cluster.Image) time.Time {
+	p := planOf(im)
+	if !p.Forced {
+		return time.Time{}
+	}
+	return p.Time
+}
+
 // A PromoteRequest is the request of report.OpPromote.
 type PromoteRequest struct {
 	Promote report.Promote `json:"promote"`

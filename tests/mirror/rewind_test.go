@@ -146,3 +146,11 @@ func TestForceSaysThatCommitsWereNotCopied(t *testing.T) {
 	mirror.run("mirror promote --force --accept-loss", 0,
 		"__consumer_offsets.*a group that began since then may skip records")
 }
+
+func TestKeepAllNamesAGroupWhoseOffsetsWereRemovedAtTheEnd(t *testing.T) {
+	source, mirror := startWithGroup(t)
+	source.rewrite(withoutEnds)
+	source.run("kafka-consumer-groups --delete-offsets --group g --topic orders", 0)
+	mirror.await("mirror promote --force --keep-all --dry-run", 0,
+		`has removed offsets of 1 group \(g\)`)
+}

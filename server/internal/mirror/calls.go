@@ -86,6 +86,7 @@ type answer struct {
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 	// These answer call.Rewind.
 	Lowered []groupOffset `json:"lowered,omitempty"`
+	Removed []groupOffset `json:"removed,omitempty"` // see offsetTable.removed
 	Shares  []stateRecord `json:"shares,omitempty"`
 
 	Status    *report.Mirror    `json:"status,omitempty"`

@@ -46,6 +46,7 @@ type offsetTable struct {
 	horizon   int64 // the removal horizon at the first read
 	sampleEnd int64 // see logBounds.Sampled
 	committed map[offsetKey]storedOffset
+	removed   map[offsetKey]storedOffset           // by a tombstone after the sample
 	pending   map[int64]map[offsetKey]storedOffset // by producer id
 	shares    *sharecoordinator.Rewinder           // nil for __consumer_offsets
 }
@@ -68,6 +69,7 @@ func (ts *offsetTables) of(replica *partition.Partition, epoch int32, read span)
 		t = &offsetTable{
 			replica: replica, epoch: epoch, horizon: horizon, sampleEnd: read.from,
 			committed: map[offsetKey]storedOffset{},
+			removed:   map[offsetKey]storedOffset{},
 			pending:   map[int64]map[offsetKey]storedOffset{},
 		}
 		if replica.Topic() == cluster.ShareGroupState {
@@ -132,6 +134,9 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		}
 		k := offsetKey{key.Group, key.Topic, key.Partition}
 		if rec.Value == nil {
+			if o, found := t.committed[k]; found && t.sampleEnd > 0 && at >= t.sampleEnd {
+				t.removed[k] = o
+			}
 			delete(t.committed, k)
 			for _, pending := range t.pending {
 				delete(pending, k)
@@ -168,6 +173,7 @@ func (t *offsetTable) commit(k offsetKey, o storedOffset, at int64) {
 		o.isSampled = true
 	}
 	t.committed[k] = o
+	delete(t.removed, k)
 }
 
 // compare returns the first of the source's offsets that the table lacks as a problem, and the time

@@ -150,14 +150,37 @@ func (d *director) rewindGroups(ctx context.Context, r rewind, p *plan, acceptLo
 			waiting.add(c.topic, c.key.Index, problem+"; --accept-loss goes on without that")
 		}
 	}
-	var lowered []groupOffset
+	var lowered, removed []groupOffset
 	for _, a := range all.nodes {
+		removed = append(removed, a.Removed...)
 		lowered = append(lowered, a.Lowered...)
 		p.Shares = append(p.Shares, a.Shares...)
 	}
 	p.Waiting = waiting
-	p.Denied = slices.Concat(p.Denied, unchecked, rewoundGroups(lowered, p.Shares))
+	p.Denied = slices.Concat(p.Denied, unchecked, rewoundGroups(lowered, p.Shares),
+		groupsWithout(removed))
 	p.Offsets = append(lowered, p.Offsets...) // The later record of an offset counts.
+}
+
+// removedOffsets returns those whose topics the mirror has. The source may have deleted such a
+// topic just before it failed.
+func removedOffsets(im *cluster.Image, removed map[offsetKey]storedOffset) (list []groupOffset) {
+	for k, o := range removed {
+		if t := im.Topic(k.topic); t != nil && (o.topicID == protocol.UUID{} || o.topicID == t.ID) {
+			list = append(list, groupOffset{Group: []byte(k.group)})
+		}
+	}
+	return list
+}
+
+func groupsWithout(removed []groupOffset) (list notes) {
+	slices.SortFunc(removed, compareGroupOffsets)
+	if names := groupsOf(removed); names != nil {
+		list.add("", -1, fmt.Sprintf("At the end, the source has removed offsets of %s (%.500s), "+
+			"perhaps with a topic that stays here. Each %s", prose.Count(len(names), "group"),
+			prose.Abridge(names), maySkip))
+	}
+	return list
 }
 
 func rewoundGroups(lowered []groupOffset, shares []stateRecord) (list notes) {
@@ -222,6 +245,7 @@ func (m *Mirror) findAhead(ctx context.Context, c *call, a *answer) {
 			a.Shares = append(a.Shares, r.lowerShares(im, k.Index, table.shares)...)
 		default:
 			a.Lowered = append(a.Lowered, r.lowerOffsets(im, commits, table.committed)...)
+			a.Removed = append(a.Removed, removedOffsets(im, table.removed)...)
 		}
 	})
 }

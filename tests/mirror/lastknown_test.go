@@ -143,6 +143,9 @@ func TestTopicThatTheSourceUndeletesUnderAnotherNameIsCopied(t *testing.T) {
 	source.run("topic delete orders -y", 0)
 	source.run("topic undelete orders --as renamed", 0)
 	mirror.await("consume renamed", 0, "^"+want+"$")
+	source.run("topic create later", 0) // The pass that copies it decides on the deletions again.
+	mirror.await("topic list", 0, "later")
+	mirror.await("mirror", 0, "orders: the source has replaced it with a new topic; its files")
 }
 
 func TestPromotionOfANewMirrorNamesLowerSettings(t *testing.T) {

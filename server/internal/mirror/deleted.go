@@ -64,6 +64,12 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 	gone := 0
 	for _, t := range topics {
 		d, kept := c.known[t.id]
+		if kept && d.Replaced && d.Name != t.name { // It was undeleted under another name.
+			kept = false
+			if t.listed {
+				continue
+			}
+		}
 		if !kept {
 			d = deletion{Name: t.name, Time: c.now}
 		}

@@ -326,3 +326,11 @@ func TestPromotionsNameTheRecordsThatAreSetAside(t *testing.T) {
 	mirror.await("mirror promote --dry-run", 0, named)
 	mirror.await("mirror promote --force", 0, named)
 }
+
+func TestUnreadableWriteIsReportedAfterACutover(t *testing.T) {
+	source, mirror := startPair(t)
+	mirror.await("mirror promote", 0, "without loss")
+	source.rewrite(withoutRecordsOf(source, "orders"))
+	source.run("produce orders <late", 0)
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+}

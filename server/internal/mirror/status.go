@@ -82,7 +82,8 @@ func (d *director) weaker(l *ledger) notes { return d.inventory.weaker(l, d.link
 func (i *inventory) weaker(l *ledger, im *cluster.Image) (list notes) {
 	if i.hidden[cluster.ConsumerOffsets] {
 		list.add("", -1, "The source hides "+cluster.ConsumerOffsets+", so only the offsets of "+
-			"groups are copied, and their members must join again.")
+			"groups are copied, and their members must join again. A commit on the source after "+
+			"the promotion is not noticed.")
 	}
 	if i.hidden[cluster.TransactionState] ||
 		l.Transactional && im.Topic(cluster.TransactionState) == nil {

@@ -128,7 +128,9 @@ func (d *director) readLate(
 		}
 		got := &resp.Topics[0].Partitions[0]
 		written, end := hasData(got.RecordBatches, cluster.IsInternal(name))
-		if written || got.ErrorCode == kerr.OffsetOutOfRange.Code { // It may be deleted already.
+		// What is deleted or denied cannot be shown to be harmless.
+		if written || got.ErrorCode == kerr.OffsetOutOfRange.Code ||
+			got.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 			return unread.from, true
 		}
 		if end <= unread.from {

@@ -60,6 +60,7 @@ type takeover struct {
 	wentBack    time.Time // to which the source was put back, or zero
 	keepAll     bool      // in the first attempt of a forced promotion
 	consented   bool      // that attempt was refused, and repeated with --accept-loss
+	cut         time.Time // of a forced promotion that has returned to a consistent point
 	lastChecks  []func()  // of the promoted mirror
 }
 
@@ -290,6 +291,7 @@ func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	if refusal != nil && (hasCut || x.image().Mirror().SourceID != "") {
 		x.failf("the promotion is refused: %v", refusal)
 	}
+	x.cut = p.Cut
 	x.trace.notef("the cut is %v old", died.Sub(p.Cut))
 	if restarts {
 		x.chain.Restart()

@@ -75,8 +75,12 @@ func (x *takeover) mustKeep(topic string) {
 		tp := topicPartition{topic, index}
 		_, ends[tp] = x.copied(tp)
 	}
+	had := time.Now()
 	sleep(x.ctx, 2*time.Second) // for the followers
 	x.lastChecks = append(x.lastChecks, func() {
+		if x.consented && !x.cut.IsZero() && x.cut.Before(had) {
+			return // The operator has agreed to go back before those records.
+		}
 		for index := range int32(partitions) {
 			tp := topicPartition{topic, index}
 			if _, end := x.copied(tp); end < ends[tp] {

@@ -31,7 +31,8 @@ restore, run the command again. A bucket of "backup setup" becomes the node's,
 with the login and the keys of this command, so backups go on.
 
 On a machine with the package, run it with sudo. It restores the service and
-starts it, unless the service has ever had a topic.
+starts it, unless the service has ever had a topic. The service stays stopped if
+the output asks for a step before the start.
 
 The node is secured if "oncelog secure" had set up the old cluster, or the node
 itself. It keeps the old cluster's authority if you pass the recovery key, or if
@@ -171,10 +172,15 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 		"groups and producers sooner than the old cluster did.")
 	note(r.Expired, "Retention will delete old records of %s soon after the start. To keep them, "+
 		"restore with --topic-set retention.ms=-1.")
-	if r.Users+r.ACLs > 0 && !r.Secured && !o.Config.AuthorizerEnabled() {
+	if lacksSecurity(r, o) {
 		printLine(w, `Certificates and listeners are not part of a backup: run "oncelog secure" `+
 			"before the node serves clients.")
 	}
+}
+
+// lacksSecurity reports whether nothing enforces the users and ACLs of a restored node.
+func lacksSecurity(r *bucket.Restored, o *bucket.RestoreOptions) bool {
+	return r.Users+r.ACLs > 0 && !r.Secured && !o.Config.AuthorizerEnabled()
 }
 
 func printLosses(w io.Writer, losses []report.Loss) {

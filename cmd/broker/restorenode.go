@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"oncelog/config"
 	"oncelog/internal/bucket"
@@ -27,6 +28,7 @@ type nodeRestore struct {
 	security *restoredSecurity
 	shared   map[string]string // the new node's settings for its cluster
 	adopts   bool              // those have the bucket
+	waits    bool              // the output asks for something before the node starts
 }
 
 func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
@@ -45,6 +47,9 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 		err = r.takeSettings()
 	}
 	if err != nil {
+		return err
+	}
+	if err := r.checkEncryption(ctx); err != nil {
 		return err
 	}
 	if f.keepTiered && !f.own {
@@ -90,6 +95,22 @@ func (r *nodeRestore) takeSettings() error {
 		f.config = n.Config
 	}
 	return err
+}
+
+// checkEncryption refuses to make the node write in clear to a bucket that has been encrypted since
+// the backup.
+func (r *nodeRestore) checkEncryption(ctx context.Context) error {
+	f := r.flags
+	if !f.own || f.keyID != "" {
+		return nil
+	}
+	history := bucket.Selection{History: r.security.backup.History().Name()}
+	last, err := history.FindLatest(ctx, f.store)
+	if err != nil || objstore.KeyID(last.Key) == "" {
+		return err
+	}
+	return errors.New("the bucket has been encrypted since that backup, and the node would write " +
+		"to it in clear: pass --key-file, or --no-bucket")
 }
 
 // restoreService replaces the node of the installed service, if that has never been used.
@@ -141,6 +162,10 @@ func (r *nodeRestore) restoreService(ctx context.Context) error {
 		return fmt.Errorf("%w; the service stays stopped", err)
 	}
 	if f.noStart {
+		return nil
+	}
+	if r.waits {
+		r.notef(`The service stays stopped. After the steps above, run "systemctl start oncelog".`)
 		return nil
 	}
 	return r.startService(n)
@@ -202,6 +227,9 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 	}
 	r.security.describe(&result)
 	o.Config = f.config
+	// Retention is only due to delete what the old cluster would have, unless the backup is old.
+	r.waits = len(result.Shorter) > 0 || r.security.dropsPolicy || lacksSecurity(&result, &o) ||
+		len(result.Expired) > 0 && time.Since(result.Point) > 24*time.Hour
 	return r.show(f.showJSON, result, func(w io.Writer) {
 		r.printRestored(w, &result, &o)
 		printLines(w, "", r.security.outcome())

@@ -51,6 +51,8 @@ type restoredSecurity struct {
 	recoveryKey *objstore.Keyring
 	// replaced is the policy that the node had before the restore, or nil.
 	replaced *setup.Policy
+	// dropsPolicy means that the backup has a policy, and the node Kafka's settings for security.
+	dropsPolicy bool
 
 	setup.Restoration          // Policy is nil if the node is not secured
 	isLatest          bool     // Policy is known to be the last that the bucket has
@@ -113,6 +115,7 @@ func (r *restoredSecurity) plan(metadata []byte) (apply func() error, _ error) {
 		return nil, err
 	}
 	if n, err := r.source.load(nil); err != nil || n.Policy == nil && n.CheckInvite() != nil {
+		r.dropsPolicy = backup.policy != nil
 		return nil, err // The node has Kafka's own settings for security.
 	}
 	recoveryKey := r.recoveryKey
@@ -231,6 +234,10 @@ func (r *restoredSecurity) outcome() (lines []string) {
 		fresh = "The node is secured with a new authority and a new password for admin"
 	)
 	switch {
+	case r.dropsPolicy:
+		lines = append(lines, `Warning: the node is NOT secured as its cluster was, because its `+
+			`settings have an authorizer, TLS or SASL of their own. Before it starts, check that `+
+			`those admit no stranger, or remove them and run "oncelog secure".`)
 	case r.Policy == nil && r.replaced != nil:
 		lines = append(lines, "The node stays secured, although the backup's cluster was not. "+
 			"Its keys and the password of admin are new, so clients need new files.")

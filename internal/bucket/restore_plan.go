@@ -58,7 +58,7 @@ func (r *restorer) plan(ctx context.Context) error {
 		return err
 	}
 	r.place()
-	return nil
+	return r.checkBudget(broker)
 }
 
 // offsetsRetentionAfter returns the minutes that the offsets of a backup need. No group could

@@ -141,7 +141,7 @@ config             -> internal/spelling internal/java internal/objstore internal
 protocol           ->
 protocol/report    ->
 internal/bucket    -> cluster partition logdir log controlmarkers config protocol internal/flex
-                      protocol/report
+                      protocol/report internal/prose
                       internal/objstore internal/objstore/s3 internal/vfs internal/shared
 internal/clock     ->
 internal/connection -> security/sasl security/tlsconfig

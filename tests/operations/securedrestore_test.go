@@ -201,3 +201,49 @@ func (m *machine) clusterID() string {
 	properties := readFile(m.t, filepath.Join(m.data, "meta.properties"))
 	return regexp.MustCompile(`cluster\.id=(.*)`).FindStringSubmatch(properties)[1]
 }
+
+// backUpSecured returns the URL of a bucket with a backup of a running, secured node.
+func backUpSecured(t *testing.T) (f *fleet, url string) {
+	takeTurn(t)
+	url = "file:" + t.TempDir()
+	f = newFleet(t)
+	f.run("secure", 0)
+	f.machines[0].start()
+	f.run("topic create orders --partitions 1", 0)
+	f.write("paid")
+	f.run("backup setup --interval 0 "+url, 0)
+	return f, url
+}
+
+func TestRestoreSaysThatTheNodesOwnSettingsReplaceThePolicy(t *testing.T) {
+	_, url := backUpSecured(t)
+	m := newMachine(t, "allow.everyone.if.no.acl.found=true",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	m.run("restore "+url, 0, "NOT secured as its cluster was")
+}
+
+func TestRestoreOfAnEarlierBackupDoesNotEndTheEncryption(t *testing.T) {
+	f, url := backUpSecured(t)
+	at := " --at " + time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
+	keys := filepath.Join(t.TempDir(), "keys")
+	must(t, os.WriteFile(keys, []byte(strings.Repeat("ab", 32)), 0o600))
+	f.run("backup setup --interval 0 "+url+" --key-file "+keys, 0)
+	m := newMachine(t)
+	m.run("restore "+url+at, 1, "would write to it in clear")
+	m.run("restore --dry-run --no-bucket "+url+at, 0)
+	m.run("restore "+url+at+" --key-file "+keys, 0)
+}
+
+func TestRestoreRefusesWhatTheDiskBudgetWouldDelete(t *testing.T) {
+	f, url := backUpSecured(t)
+	var lines strings.Builder
+	for lines.Len() < 18<<20 {
+		lines.WriteString(strings.Repeat("x", 100_000) + "\n")
+	}
+	_, err := f.try("produce orders --compression none", lines.String(), 0)
+	must(t, err)
+	f.run("backup now", 0)
+	m := newMachine(t, "log.disk.budget=16MiB")
+	m.run("restore "+url, 1, "log.disk.budget=16MiB would delete")
+	m.run("restore "+url+" --topic-set disk.budget.exempt=true", 0)
+}

@@ -84,6 +84,7 @@ secured_first() {
   install_on 3 new
   on 2 sh -c 'install -d -o oncelog /mnt/bucket && oncelog topic create t &&
     echo paid | oncelog produce t' &>>commands.log
+  on 2 sh -c 'echo offsets.retention.minutes=525600 >>/etc/oncelog/server.properties'
   say 2 'Wrote the backup' backup setup "$url"
   say 3 '' secure --listen :9092 --host 10.0.0.3
   say 3 '' secure apply
@@ -92,7 +93,9 @@ secured_first() {
   say 2 olj1- invite --open --host 10.0.0.2
   expect 1 'would be open in that cluster' on 3 oncelog join \
     "$(grep -o 'olj1-[^ ]*' commands.log | tail -1)"
-  say 3 'stays secured' restore "$url" --no-bucket
+  say 3 'stays secured.*stays stopped' restore "$url" --no-bucket
+  expect 3 inactive on 3 systemctl is-active oncelog
+  on 3 systemctl start oncelog
   say 3 paid consume t
   expect 1 'secured broker' on 2 oncelog topic list -b 10.0.0.3:9092
 

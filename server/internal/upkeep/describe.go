@@ -98,14 +98,29 @@ func (s *Service) awaitIndex(ctx context.Context, index int64) {
 }
 
 // valuesOf returns the values of a node, apart from secrets and the settings of single listeners.
-func valuesOf(cfg *config.Broker) map[string]string {
+// Of Kafka's internal settings, it has only those with the given keys.
+func valuesOf(cfg *config.Broker, keys []string) map[string]string {
+	defs := slices.Concat(config.BrokerDefs(), config.OwnDefs())
+	for _, key := range keys {
+		if d, known := config.BrokerDef(key); known && d.Internal && d.Name == key {
+			defs = append(defs, d)
+		}
+	}
 	values := map[string]string{}
-	for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
+	for _, d := range defs {
 		if !d.Sensitive {
 			values[d.Name] = cfg.String(d.Name)
 		}
 	}
 	return values
+}
+
+// keysOf returns the keys that either configuration sets.
+func keysOf(a, b *config.Broker) (keys []string) {
+	for _, e := range slices.Concat(a.Explain(), b.Explain()) {
+		keys = append(keys, e.Key)
+	}
+	return keys
 }
 
 // compare lists the settings that are set in either configuration, and the one with a key.
@@ -114,8 +129,9 @@ func compare(now, next *config.Broker, key string) (list []report.Setting) {
 	for _, e := range now.Explain() {
 		origins[e.Key] = e.Origin
 	}
-	later := valuesOf(next)
-	values := valuesOf(now)
+	keys := append(keysOf(now, next), key)
+	later := valuesOf(next, keys)
+	values := valuesOf(now, keys)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		s := report.Setting{Key: name, Value: values[name]}
 		s.Origin = cmp.Or(origins[name], "default")

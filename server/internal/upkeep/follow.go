@@ -28,7 +28,8 @@ func (s *Service) CatchUp(context.Context) error {
 		return errors.Join(errors.New(`this node cannot apply the cluster's settings; correct its `+
 			`own, or run "oncelog config unset"`), err)
 	}
-	if maps.Equal(valuesOf(next), valuesOf(s.o.Static)) {
+	keys := keysOf(next, s.o.Static)
+	if maps.Equal(valuesOf(next, keys), valuesOf(s.o.Static, keys)) {
 		return nil
 	}
 	return ErrNewSettings

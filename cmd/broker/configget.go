@@ -23,7 +23,7 @@ func configGetCommand() command {
 		summary: "print the effective value of one setting",
 		details: `It asks the running cluster, and notes on standard error where nodes differ or
 wait for a restart. It reads this machine's settings instead if no broker runs,
-if the setting belongs to one machine, or if it gets the command line of serve.
+if the setting belongs to one machine, or if it gets FILE or --set.
 Secrets are not printed.`,
 		setup: setupConfigGet,
 	}
@@ -51,7 +51,9 @@ func setupConfigGet(p *process, fs *flag.FlagSet) func([]string) int {
 		if named && (def.Sensitive || def.Name != key) {
 			return p.usageError("a cluster tells neither secrets nor the settings of one listener")
 		}
-		if named || f.empty() && shared.CheckKey(key) == nil && p.findsBroker(&t) {
+		t.file = f.file
+		if named || len(f.set) == 0 && len(args) == 1 && shared.CheckKey(key) == nil &&
+			p.findsBroker(&t) {
 			err := t.withAdmin(p.quiet(), func(ctx context.Context, admin tools.Admin) error {
 				return p.printClusterValue(ctx, admin.Cluster(), &t, key, *asJSON)
 			})

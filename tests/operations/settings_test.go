@@ -132,6 +132,8 @@ func TestBucketTakesOneCommandAndOutlivesItsCluster(t *testing.T) {
 	m.start()
 	m.await("consume orders", 0, "^paid\n")
 	m.run("config get producer.id.expiration.check.interval.ms", 0, "^9000\n$")
+	m.run("config set log.retention.ms=1000000", 0)
+	m.run("config get log.retention.ms", 0, "^1000000\n$")
 	m.await("backup now", 0)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/prose"
 	"oncelog/internal/refusal"
 	"oncelog/internal/vfs"
 	"oncelog/security/setup"
@@ -39,6 +40,34 @@ func (p *process) installedSource(f configFlags) source {
 	s.unit = readUnit()
 	s.Env = slices.Concat(s.Env, s.unit.variables)
 	return s
+}
+
+// checkServiceHas refuses the settings that only this command has, from --set or from its
+// variables. The command would decide by values that the service lacks. except may differ.
+func (p *process) checkServiceHas(s source, except ...string) error {
+	own, err := s.load(nil)
+	if err != nil {
+		return err
+	}
+	s.Set = nil
+	s.Env = s.unit.variables
+	service, err := s.load(nil)
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
+		mine, _ := own.Config.Value(d.Name)
+		theirs, _ := service.Config.Value(d.Name)
+		if mine != theirs && !slices.Contains(except, d.Name) {
+			keys = append(keys, d.Name)
+		}
+	}
+	if keys == nil {
+		return nil
+	}
+	return fmt.Errorf("the service would lack this command's value of %s: put that in %s",
+		prose.Abridge(keys), installedConfig)
 }
 
 // serviceRuns reports whether this machine's service runs or starts.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+
 	"oncelog/security/setup"
 )
 
@@ -17,7 +19,7 @@ func (p *process) joinAsService(
 	}
 	n, err = s.load(nil)
 	if err == nil {
-		err = n.CheckRemoved()
+		err = cmp.Or(n.CheckRemoved(), p.checkServiceHas(s))
 	}
 	if err != nil {
 		return nil, false, err

@@ -82,6 +82,7 @@ func (r *nodeRestore) takeSettings() error {
 	}
 	if !r.adopts && n.Config.String(shared.BucketURL) == "" {
 		delete(r.shared, shared.Tiering)
+		delete(r.shared, intervalSetting)
 	}
 	// The next start would lack a key file that only this command line names.
 	if name := n.Config.String(shared.KeyFile); r.adopts && name != "" &&
@@ -118,6 +119,13 @@ func (r *nodeRestore) restoreService(ctx context.Context) error {
 	f := r.flags
 	n, err := f.source.load(nil)
 	if err != nil {
+		return err
+	}
+	var stored []string
+	if r.adopts {
+		stored = append(stored, shared.KeyFile) // see takeSettings
+	}
+	if err := r.checkServiceHas(f.source, stored...); err != nil {
 		return err
 	}
 	if err := r.checkServiceLogin(n.DataDir()); err != nil {

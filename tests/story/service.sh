@@ -93,6 +93,8 @@ secured_first() {
   say 2 olj1- invite --open --host 10.0.0.2
   expect 1 'would be open in that cluster' on 3 oncelog join \
     "$(grep -o 'olj1-[^ ]*' commands.log | tail -1)"
+  expect 1 'would lack .* log.retention.ms' on 3 oncelog restore "$url" --set log.retention.ms=-1
+  expect 1 'would lack .* log.retention.ms' on 3 env KAFKA_LOG_RETENTION_MS=-1 oncelog restore "$url"
   say 3 'stays secured.*stays stopped' restore "$url" --no-bucket
   expect 3 inactive on 3 systemctl is-active oncelog
   on 3 systemctl start oncelog

@@ -56,6 +56,13 @@ type MirrorCut struct {
 	Epoch  int32   `json:"epoch"`            // the last mirrored one; the controller sets it
 }
 
+// WithoutMirror returns the image of an ordinary cluster, for a repair.
+func (im *Image) WithoutMirror() *Image {
+	next := *im
+	next.mirror = Mirror{}
+	return &next
+}
+
 // Mirror returns the state of the mirror, which is zero for most clusters.
 func (im *Image) Mirror() Mirror { return im.mirror }
 

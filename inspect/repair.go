@@ -40,6 +40,7 @@ type RepairOptions struct {
 	Progress    func(done, total int64) // bytes read of the current log directory
 	History     string                  // of the bucket, if that has several of this cluster
 	KeepAll     bool                    // make a mirror whose state is lost an ordinary cluster
+	Mirror      bool                    // such a mirror has not been promoted, and stays one
 }
 
 // repairer holds the state of one repair.
@@ -177,14 +178,30 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 	} else if err := r.replaceLost(ctx); err != nil {
 		return err
 	}
-	if r.topics[cluster.MirrorSamples] != nil && im.Mirror().Phase == cluster.NoMirror &&
-		!r.o.KeepAll {
-		return errors.New("this node was a mirror. If it has been promoted, pass --keep-all, " +
-			"which loses nothing. If not, that flag makes it an ordinary cluster with every " +
-			"copied record, which may tear transactions, so prefer a new mirror of the source")
+	if err := r.settleMirror(complete); err != nil {
+		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
 		r.adoption.Topics = append(r.adoption.Topics, *r.topics[name])
+	}
+	return nil
+}
+
+// settleMirror asks the operator whether the lost entries had a promotion. As a mirror, a promoted
+// node would give up what its clients have written.
+func (r *repairer) settleMirror(complete bool) error {
+	phase := r.salvaged.Mirror().Phase
+	const question = "this node was a mirror. If it has been promoted, pass --keep-all, which " +
+		"loses nothing. If not, that flag makes it an ordinary cluster with every copied record, " +
+		"which may tear transactions, so prefer "
+	switch doubtful := phase == cluster.Copying && !complete; {
+	case r.o.KeepAll && doubtful:
+		r.salvaged = r.salvaged.WithoutMirror()
+	case r.o.KeepAll:
+	case doubtful && !r.o.Mirror:
+		return errors.New(question + "--mirror, with which it goes on copying")
+	case phase == cluster.NoMirror && r.topics[cluster.MirrorSamples] != nil:
+		return errors.New(question + "a new mirror of the source")
 	}
 	return nil
 }

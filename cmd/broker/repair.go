@@ -36,7 +36,11 @@ func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.StringVar(&o.History, "history", "", "take the bucket's history with this `NAME`")
 	fs.BoolVar(&o.KeepAll, "keep-all", false,
 		"turn a mirror whose state is lost into a cluster; transactions may be torn")
+	fs.BoolVar(&o.Mirror, "mirror", false, "confirm that a mirror has not been promoted")
 	return func(args []string) int {
+		if o.KeepAll && o.Mirror {
+			return p.usageError("--keep-all and --mirror exclude each other")
+		}
 		if len(args) > 0 {
 			return p.usageError(
 				"unexpected argument %q: specify a directory with --set log.dirs=DIR", args[0])

@@ -408,6 +408,31 @@ func TestRepairOfAMirrorNeedsConsent(t *testing.T) {
 	must(t, exec.Command(brokertest.Binary(t), append(args, "--keep-all")...).Run())
 }
 
+func TestRepairDoesNotUndoAPromotion(t *testing.T) {
+	_, mirror := startPair(t)
+	mirror.await("mirror promote", 0, "without loss")
+	mirror.run("produce orders <later", 0)
+	n := mirror.cluster.Nodes[0]
+	n.Stop()
+	store := filepath.Join(n.Dir(), "raft", "metadata.db")
+	data, err := os.ReadFile(store)
+	must(t, err)
+	// Only the entries of a promotion have that field.
+	damaged := bytes.ReplaceAll(data, []byte("firstProducerId"), []byte("xxxxxxxxxxxxxxx"))
+	must(t, os.WriteFile(store, damaged, 0o600))
+	args := []string{"repair", "--set", "log.dirs=" + n.Dir(), "--set", "node.id=1"}
+	out, err := exec.Command(brokertest.Binary(t), args...).CombinedOutput()
+	if err == nil || !bytes.Contains(out, []byte("prefer --mirror")) {
+		t.Fatalf("repair: %v\n%s", err, out)
+	}
+	must(t, exec.Command(brokertest.Binary(t), append(args, "--mirror", "--dry-run")...).Run())
+	must(t, exec.Command(brokertest.Binary(t), append(args, "--keep-all")...).Run())
+	n.Set("mirror.source.config=")
+	n.Restart()
+	mirror.run("produce orders <last", 0)
+	mirror.wantOrders("a", "b", "later", "last")
+}
+
 func TestRecordsThatTheSourceTrimsAreSetAsideAtOnce(t *testing.T) {
 	source, mirror := startPair(t)
 	source.trimOrders(1)

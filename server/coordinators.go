@@ -129,8 +129,8 @@ func (c *coordinators) openGroups(r *role) {
 		Metrics:   groupcoordinator.NewMetrics(reg),
 
 		Undeletions: func() groupcoordinator.Undeletions { return groupapi.UndeletionsOf(n) },
-		// No group could commit while a mirror's source was gone.
-		RetainedSince: func() time.Time { return mirror.ForcedAt(n.Image()) },
+		// A mirror's source may have been gone for long, or have kept offsets for longer.
+		RetainedSince: func() time.Time { return mirror.PromotedAt(n.Image()) },
 	}
 	effects := groupcoordinator.NewBackground(int(cfg.Int("group.coordinator.background.threads")))
 	host := coordinator.NewHost(coordinator.Options[*groupcoordinator.Machine]{

@@ -164,7 +164,7 @@ func splitTransactions(copies []copyState, m *memory) (list notes) {
 }
 
 // compareOffsets checks that the groups will have the offsets that the source reports, and that
-// none of those expires here at once.
+// none of those is already older than the retention here.
 func (c *cutover) compareOffsets() (waiting notes) {
 	d := c.director
 	if d.inventory.hidden[cluster.ConsumerOffsets] {
@@ -198,11 +198,11 @@ func offsetProblems(copies []copyState, own, source int64, now time.Time) (list 
 			list.add(c.topic, c.key.Index, c.Problem)
 		case c.OldestCommit.IsZero(), now.Sub(c.OldestCommit).Minutes() < float64(own):
 		case source == 0:
-			list.add("", -1, "the offsets of an idle group would expire at once: raise "+
+			list.add("", -1, "the offsets of an idle group may expire sooner: raise "+
 				offsetsRetention+" on every node, or allow the login DESCRIBE_CONFIGS on the "+
 				"cluster, so that it can read the source's value")
 		case own < source:
-			list.add("", -1, fmt.Sprintf("the offsets of an idle group would expire at once: set "+
+			list.add("", -1, fmt.Sprintf("the offsets of an idle group would expire sooner: set "+
 				"%s=%d on every node, as on the source", offsetsRetention, source))
 		}
 	}

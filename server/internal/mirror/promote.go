@@ -49,14 +49,8 @@ func planOf(im *cluster.Image) (p plan) {
 	return p
 }
 
-// ForcedAt returns the time of a forced promotion, or zero.
-func ForcedAt(im *cluster.Image) time.Time {
-	p := planOf(im)
-	if !p.Forced {
-		return time.Time{}
-	}
-	return p.Time
-}
+// PromotedAt returns the time of the promotion, or zero.
+func PromotedAt(im *cluster.Image) time.Time { return planOf(im).Time }
 
 // A PromoteRequest is the request of report.OpPromote.
 type PromoteRequest struct {

@@ -195,6 +195,6 @@ func (x *slot) checkStart(sourceStart int64) error {
 
 func earlierStart(start int64) string {
 	return fmt.Sprintf("the source has records below offset %d, where the copy starts. It was put "+
-		"back in time, or a crash has undone a deletion. If those records are needed, start a new "+
-		"mirror; otherwise delete them on the source", start)
+		"back in time, a crash has undone a deletion, or the mirror has lost a file. If those "+
+		"records are needed, start a new mirror; otherwise delete them on the source", start)
 }

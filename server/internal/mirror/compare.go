@@ -102,13 +102,14 @@ func (c *comparison) compare(theirs protocol.Batch) error {
 		return err
 	}
 	for ours, err := range c.own(from) {
-		switch {
-		case err != nil:
+		if err != nil || ours.Header().BaseOffset > h.LastOffset() { // The copy has compacted it.
 			return err
-		case ours.Header().BaseOffset > h.LastOffset(): // The copy has compacted it.
-		case !sameBatch(ours, theirs):
+		}
+		same, proven := sameBatch(ours, theirs)
+		if !same {
 			return errDiffers
-		default:
+		}
+		if proven {
 			c.matched = h.LastOffset() + 1
 		}
 		break
@@ -134,16 +135,18 @@ func (c *comparison) raiseStart(start int64) {
 	c.next = max(c.next, start)
 }
 
-// sameBatch reports whether two batches can result from the compaction of one.
-func sameBatch(a, b protocol.Batch) bool {
+// sameBatch reports whether two batches can result from the compaction of one. A source that was
+// put back repeats the rest of a header, so only a common record or timestamp proves that they do.
+func sameBatch(a, b protocol.Batch) (same, proven bool) {
 	if bytes.Equal(a, b) {
-		return true
+		return true, true
 	}
 	ha := a.Header()
 	hb := b.Header()
 	if identityOf(&ha) != identityOf(&hb) {
-		return false
+		return false, false
 	}
+	proven = ha.MaxTimestamp == hb.MaxTimestamp // An emptied batch keeps it.
 	ra := a.Records(maxRecordBytes)
 	defer ra.Close()
 	rb := b.Records(maxRecordBytes)
@@ -153,12 +156,15 @@ func sameBatch(a, b protocol.Batch) bool {
 		for more && rb.Record().OffsetDelta < ra.Record().OffsetDelta {
 			more = rb.Next()
 		}
-		if more && rb.Record().OffsetDelta == ra.Record().OffsetDelta &&
-			!sameRecord(&ha, &hb, ra.Record(), rb.Record()) {
-			return false
+		if !more || rb.Record().OffsetDelta != ra.Record().OffsetDelta {
+			continue
 		}
+		if !sameRecord(&ha, &hb, ra.Record(), rb.Record()) {
+			return false, false
+		}
+		proven = true
 	}
-	return ra.Err() == nil && rb.Err() == nil
+	return ra.Err() == nil && rb.Err() == nil, proven
 }
 
 // identityOf returns the fields of a header that compaction keeps.

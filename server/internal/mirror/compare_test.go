@@ -133,3 +133,26 @@ func TestComparison(t *testing.T) {
 		t.Errorf("the seeds reach only %v", outcomes)
 	}
 }
+
+func TestEmptiedBatchOfAnotherTimeProvesNothing(t *testing.T) {
+	at := func(timestamp int64) protocol.Batch {
+		b, err := protocol.AppendBatch(nil, protocol.BatchSpec{BaseTimestamp: timestamp},
+			[]protocol.Record{{Value: []byte("v")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	for timestamp, want := range map[int64]bool{1000: true, 2000: false} {
+		emptied, err := at(timestamp).Filter(nil,
+			protocol.FilterOptions{Keep: func(int) bool { return false }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := newComparison(0, 1, batchesOf(at(1000)))
+		done, err := c.step(emptied, 1)
+		if !done || err != nil || c.proves() != want {
+			t.Errorf("at %d: done %t, %v, proves %t", timestamp, done, err, c.proves())
+		}
+	}
+}

@@ -151,3 +151,26 @@ func TestNewReaderWaitsForTheDeletionThatPrecededItsRight(t *testing.T) {
 	mirror.await("mirror", 0, " 1 ACL")
 	mirror.run("consume orders", 0, "^$")
 }
+
+func TestRemovalOfTheLastACLWaitsForAnEarlierDeletionAfterARestart(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS", "allow.everyone.if.no.acl.found=true",
+	}
+	const right = " --allow-principal User:bob --operation Read --topic orders"
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders", "bad")
+	source.run("kafka-acls --add"+right, 0)
+	source.run("produce orders <first", 0)
+	source.run("produce orders <secret", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.awaitCut(2)
+	mirror.cluster.Nodes[0].Stop()
+	source.rewrite(withoutOffset(0))
+	source.run("produce bad <x", 0)
+	source.run("topic trim orders --all --yes", 0)
+	source.run("kafka-acls --remove --force"+right, 0)
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror", brokertest.AnyCode, "orders: its new readers")
+}

@@ -53,7 +53,10 @@ func (c *settingsCopy) confineUntrimmed(change *aclChange) {
 		c.found.trims = c.previous.trims
 		return
 	}
-	for _, topic := range c.untrimmed(!maps.Equal(setOf(change.source), setOf(c.previous.acls))) {
+	// A new director knows neither the earlier ACLs nor the pending trims.
+	changed := c.previous.time.IsZero() && c.found.guarded ||
+		!maps.Equal(setOf(change.source), setOf(c.previous.acls))
+	for _, topic := range c.untrimmed(changed) {
 		if change.confine([]string{topic}, change.source, change.copied) == nil {
 			continue
 		}

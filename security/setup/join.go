@@ -128,6 +128,11 @@ func (n *Node) join(ctx context.Context, o *JoinOptions, makeRoom func() error) 
 	trial.Member = m
 	trial.Shared = l.shared
 	trial.sharesGiven = true
+	if !o.OwnSettings {
+		if err := trial.checkRetention(l); err != nil {
+			return nil, err
+		}
+	}
 	if l.bucket != nil && !l.bucket.HasSecrets {
 		if err := trial.checkBucket(ctx, o, l.bucket); err != nil {
 			return nil, err

@@ -185,3 +185,17 @@ func TestTieredTopicsDoNotReturnToTheBucketOfTheFile(t *testing.T) {
 	f.run("config unset remote.log.storage.url remote.log.storage.system.enable", 1,
 		"which tiered topics need")
 }
+
+func TestJoinRefusesAMachineThatWouldKeepLess(t *testing.T) {
+	takeTurn(t)
+	f := newFleet(t, "log.retention.hours=-1")
+	f.machines[0].start()
+	join := "join --no-start " + f.invite("--open")
+	for _, setting := range []string{
+		"log.retention.ms=5000", "log.retention.bytes=1000000", "log.cleanup.policy=compact",
+		"offsets.retention.minutes=60",
+	} {
+		newMachine(t, setting).run(join, 1, "would delete what the others keep")
+	}
+	newMachine(t, "log.retention.ms=-1", "offsets.retention.minutes=525600").run(join, 0)
+}

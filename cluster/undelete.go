@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,8 +30,11 @@ import (
 type UndeletedTopic struct {
 	// LeaderEpoch is the first one after the undelete. A transaction that began before it is
 	// aborted, unless it has an ending that commits it.
-	LeaderEpoch int32    `json:"leaderEpoch"`
-	Endings     []Ending `json:"endings,omitempty"`
+	LeaderEpoch int32     `json:"leaderEpoch"`
+	Endings     []Ending  `json:"endings,omitempty"`
+	Time        time.Time `json:"time,omitzero"`
+	// Empty has the partitions that begin anew, because no intact copy was available.
+	Empty []int32 `json:"empty,omitempty"`
 }
 
 // An Ending is the outcome of one transaction in one partition.
@@ -283,7 +287,10 @@ func (d *decider) undelete(o UndeleteOrder) (report.Undeletion, []record, error)
 	if o.DryRun || len(u.Gaps) > 0 && !o.Partial {
 		return u, nil, nil
 	}
-	state := &UndeletedTopic{LeaderEpoch: t.nextEpoch(o.Copies), Endings: endings}
+	state := &UndeletedTopic{
+		LeaderEpoch: t.nextEpoch(o.Copies), Endings: endings,
+		Time: d.now.UTC().Truncate(time.Millisecond),
+	}
 	partitions := make([]Partition, len(t.Partitions))
 	staying := d.im.undrained()
 	for i := range partitions {
@@ -293,6 +300,9 @@ func (d *decider) undelete(o UndeleteOrder) (report.Undeletion, []record, error)
 		}
 		p.LeaderEpoch = state.LeaderEpoch
 		partitions[i] = p
+		if len(plan.Chosen[i]) == 0 {
+			state.Empty = append(state.Empty, int32(i))
+		}
 	}
 	records := []record{topicRecord{o.As, t.ID, partitions}}
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {

@@ -64,7 +64,8 @@ func (s *sweeper) expire(g *group, now time.Time, room *int, out *coordinator.Ou
 	}
 	all := len(g.pending) == 0
 	for _, topic := range sortedKeys(g.offsets) {
-		if g.subscribedTo(topic) || s.env.awaitsUndelete(topic) {
+		if g.subscribedTo(topic) || s.env.awaitsUndelete(topic) ||
+			s.env.hasJustReturned(topic, now) {
 			all = false
 			continue
 		}

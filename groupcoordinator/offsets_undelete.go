@@ -30,6 +30,8 @@ func isParked(topic string) bool { return strings.HasPrefix(topic, parkedPrefix)
 type Undeletions interface {
 	// Home returns the name of such a topic, which is "" while it is deleted.
 	Home(id [16]byte) (name string, ok bool)
+	// UndeletedAt returns when a topic has been undeleted, or zero.
+	UndeletedAt(id [16]byte) time.Time
 	// Index identifies the state of the metadata.
 	Index() int64
 }
@@ -57,6 +59,14 @@ func (e *env) awaitsUndelete(topic string) bool {
 	}
 	id, err := base64.RawURLEncoding.DecodeString(topic[len(parkedPrefix):])
 	return err == nil && len(id) == 16 && e.follows([16]byte(id))
+}
+
+// hasJustReturned reports whether a topic has been undeleted within the retention of offsets. No
+// group could commit while it was deleted.
+func (e *env) hasJustReturned(topic string, now time.Time) bool {
+	u := e.undeletions()
+	return u != nil &&
+		now.Sub(u.UndeletedAt(e.topicID(topic))).Milliseconds() < e.settings.RetentionMillis
 }
 
 // pendingElsewhere reports whether an open transaction has an offset for a partition under the name

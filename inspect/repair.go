@@ -18,6 +18,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/bucket"
 	"oncelog/internal/prose"
+	"oncelog/internal/shared"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -178,6 +179,9 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 	} else if err := r.replaceLost(ctx); err != nil {
 		return err
 	}
+	if !complete {
+		r.keepSettings()
+	}
 	if err := r.settleMirror(complete); err != nil {
 		return err
 	}
@@ -185,6 +189,16 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 		r.adoption.Topics = append(r.adoption.Topics, *r.topics[name])
 	}
 	return nil
+}
+
+// keepSettings takes the cluster's settings from the node's own copy, which is newer than what is
+// left of the metadata. A lost setting must not expire offsets at once either.
+func (r *repairer) keepSettings() {
+	values, err := shared.ReadSettings(r.importer.fsys, r.o.Config.MetadataHome())
+	if err != nil || values == nil {
+		values = r.salvaged.SharedSettings()
+	}
+	r.salvaged = r.salvaged.WithSharedSettings(shared.WithRetentionStart(values, time.Now()))
 }
 
 // settleMirror asks the operator whether the lost entries had a promotion. As a mirror, a promoted

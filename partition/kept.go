@@ -392,6 +392,30 @@ func (d *LogDirs) RemoveKept(match func(*Kept) bool) {
 	}
 }
 
+// StrayKept makes strays of the kept replicas that match.
+func (d *LogDirs) StrayKept(match func(*Kept) bool) {
+	for s := range d.usable() {
+		s.changeMu.Lock()
+		for _, k := range s.Kept() {
+			if !k.Removing && match(k) {
+				s.env.reportError(s.strayKeptLocked(k))
+			}
+		}
+		s.changeMu.Unlock()
+	}
+}
+
+func (s *LogDir) strayKeptLocked(k *Kept) error {
+	stray := filepath.Join(s.dir, logdir.SuffixedName(k.Topic, k.Index, logdir.StraySuffix))
+	if err := s.env.fsys.Rename(k.path, stray); err != nil && !isNotExist(err) {
+		return err
+	}
+	s.kept.replace(k, nil)
+	s.env.loggerFor(k.key()).Warn("the kept replica is damaged, marking it as stray", "dir", stray)
+	return errors.Join(removeIfExists(s.env.fsys, filepath.Join(stray, logdir.KeptFile)),
+		s.syncShelf())
+}
+
 func (s *LogDir) removeKeptLocked(k *Kept) {
 	removing := *k
 	removing.Removing = true

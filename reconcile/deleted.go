@@ -78,6 +78,11 @@ func (r *Reconciler) reviveReplicas(im *cluster.Image) (stuck map[replicaID]bool
 			slices.Contains(t.Partitions[index].Replicas, r.nodeID) &&
 			r.replicas.GetByID(t.ID, index) == nil
 	}
+	// A damaged copy would keep the empty partition that replaces it offline.
+	r.replicas.StrayKept(func(k *partition.Kept) bool {
+		u := im.Undeleted(k.TopicID)
+		return u != nil && slices.Contains(u.Empty, k.Index) && k.Check() != nil
+	})
 	done := map[[16]byte]bool{}
 	for _, k := range r.replicas.Kept() {
 		t := im.TopicByID(k.TopicID)

@@ -130,7 +130,10 @@ func (c *coordinators) openGroups(r *role) {
 
 		Undeletions: func() groupcoordinator.Undeletions { return groupapi.UndeletionsOf(n) },
 		// A mirror's source may have been gone for long, or have kept offsets for longer.
-		RetainedSince: func() time.Time { return mirror.PromotedAt(n.Image()) },
+		RetainedSince: func() time.Time {
+			return time.UnixMilli(max(mirror.PromotedAt(n.Image()).UnixMilli(),
+				cfg.Int("offsets.retention.start.ms")))
+		},
 	}
 	effects := groupcoordinator.NewBackground(int(cfg.Int("group.coordinator.background.threads")))
 	host := coordinator.NewHost(coordinator.Options[*groupcoordinator.Machine]{

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -66,8 +65,9 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 func (r *nodeRestore) takeSettings() error {
 	f := r.flags
 	if im := r.security.readState(r.security.backup.Key).image; im != nil {
-		r.shared = maps.Clone(im.SharedSettings())
+		r.shared = im.SharedSettings()
 	}
+	r.shared = shared.WithRetentionStart(r.shared, time.Now())
 	n, err := f.source.loadWithShared(nil)
 	if err != nil {
 		return err

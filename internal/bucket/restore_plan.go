@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -41,11 +40,8 @@ func (r *restorer) plan(ctx context.Context) error {
 		r.result.Defaults = append(r.result.Defaults, key+"="+defaults[key])
 	}
 	for _, key := range keptSettings {
-		old, err := strconv.ParseInt(s.Defaults[key], 10, 64)
-		if key == "offsets.retention.minutes" && s.Groups > 0 {
-			old = offsetsRetentionAfter(old, time.Since(s.Time))
-		}
-		if err == nil && old > broker.Int(key) {
+		if old, err := strconv.ParseInt(s.Defaults[key], 10, 64); err == nil &&
+			old > broker.Int(key) {
 			r.result.Shorter = append(r.result.Shorter, fmt.Sprint(key, "=", old))
 		}
 	}
@@ -59,15 +55,6 @@ func (r *restorer) plan(ctx context.Context) error {
 	}
 	r.place()
 	return r.checkBudget(broker)
-}
-
-// offsetsRetentionAfter returns the minutes that the offsets of a backup need. No group could
-// commit since the backup, but its age counts for them.
-func offsetsRetentionAfter(minutes int64, age time.Duration) int64 {
-	if elapsed := int64(age.Minutes()); elapsed > minutes/2 {
-		return min(minutes+elapsed, math.MaxInt32)
-	}
-	return minutes
 }
 
 func (r *restorer) planTopic(t *Topic, broker *config.Broker) error {

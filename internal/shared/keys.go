@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"oncelog/config"
 	"oncelog/internal/spelling"
@@ -18,6 +19,17 @@ const (
 	KeyFile   = "remote.log.storage.key.file"
 	Tiering   = "remote.log.storage.system.enable"
 )
+
+// RetentionStart keeps the time in which no group could commit from expiring their offsets.
+const RetentionStart = "offsets.retention.start.ms"
+
+// WithRetentionStart returns a copy of values in which the retention of offsets begins at now.
+func WithRetentionStart(values map[string]string, now time.Time) map[string]string {
+	next := map[string]string{}
+	maps.Copy(next, values)
+	next[RetentionStart] = strconv.FormatInt(now.UnixMilli(), 10)
+	return next
+}
 
 // Origin names the source of a setting that the cluster has.
 const Origin = "the cluster"

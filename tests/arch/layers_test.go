@@ -65,7 +65,7 @@ server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer 
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security internal/prose internal/java internal/refusal
-                      internal/bucket
+                      internal/bucket internal/shared
 console/internal/  -> schema explain security security/setup internal/recordline console/ui survey
                       survey/health protocol protocol/report config doctor internal/admin
                       internal/admin/queue internal/units

@@ -198,19 +198,7 @@ func TestUndeleteKeepsAnOffsetWithoutATopicID(t *testing.T) {
 	m := newMachine(t, "node.id=1", keepsDeleted, "offsets.topic.num.partitions=1")
 	m.start()
 	m.run("topic create orders -p 1", 0)
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 4)
-	cl := workload.Brokers{m.addr}.NewClient(kgo.MaxVersions(versions))
-	defer cl.Close()
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group = "billing"
-	req.RetentionTimeMillis = time.Hour.Milliseconds()
-	req.Topics = []kmsg.OffsetCommitRequestTopic{
-		{Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7}}},
-	}
-	resp, err := req.RequestWith(t.Context(), cl)
-	must(t, err)
-	must(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	m.commitFor(time.Hour)
 	m.broker.stop()
 	m.start()
 	const describe = "kafka-consumer-groups --group billing --describe"
@@ -219,4 +207,80 @@ func TestUndeleteKeepsAnOffsetWithoutATopicID(t *testing.T) {
 	m.run("topic delete orders", 0)
 	m.run("topic undelete orders --as renamed", 0)
 	tool.await(describe, 0, `renamed +0 +7 `)
+}
+
+func TestPartialUndeleteServesThePartitionOfADamagedCopy(t *testing.T) {
+	m, _ := startWithDeletedTopic(t)
+	logs, err := filepath.Glob(filepath.Join(m.data, ".deleted", "orders-0.*", "*.log"))
+	must(t, err)
+	must(t, os.WriteFile(logs[0], []byte("early"), 0o600))
+	m.start()
+	m.run("topic undelete orders --partial", 0, "Partition 0: all its records are missing")
+	_, err = m.try("produce orders --partition 0", "later\n", 0)
+	must(t, err)
+	m.wantStray("orders-0", "early")
+}
+
+// commitFor gives the group billing the offset 7 of orders, with a retention of its own.
+func (m *machine) commitFor(retention time.Duration) {
+	t := m.t
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 4)
+	cl := workload.Brokers{m.addr}.NewClient(kgo.MaxVersions(versions))
+	defer cl.Close()
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = "billing"
+	req.RetentionTimeMillis = retention.Milliseconds()
+	req.Topics = []kmsg.OffsetCommitRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7}}},
+	}
+	resp, err := req.RequestWith(t.Context(), cl)
+	must(t, err)
+	must(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+}
+
+// No group can commit while its topic is deleted, or its cluster is gone.
+func TestRetentionOfOffsetsBeginsAnew(t *testing.T) {
+	for name, bringBack := range map[string]func(m *machine, url string) *machine{
+		"undelete": func(m *machine, _ string) *machine {
+			m.run("topic delete orders", 0)
+			m.run("topic undelete orders", 0)
+			m.broker.stop()
+			return m
+		},
+		"restore": func(m *machine, url string) *machine {
+			m.run("backup setup --interval 0 "+url, 0)
+			restored := newMachine(m.t, "offsets.topic.num.partitions=1")
+			restored.run("restore --no-bucket "+url, 0)
+			return restored
+		},
+		"repair": func(m *machine, _ string) *machine {
+			m.run("config set group.max.size=77", 0)
+			m.broker.stop()
+			must(m.t, os.RemoveAll(filepath.Join(m.data, "raft")))
+			m.run("repair", 0)
+			m.start()
+			m.run("config get group.max.size", 0, "^77\n$")
+			m.broker.stop()
+			return m
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			takeTurn(t)
+			m := newMachine(t, "node.id=1", keepsDeleted, "offsets.topic.num.partitions=1")
+			m.start()
+			m.run("topic create orders -p 1", 0)
+			m.commitFor(time.Millisecond)
+			m = bringBack(m, "file:"+t.TempDir())
+			// A group without offsets goes in the first sweep, which shows that it has run.
+			m.start("--set", "offsets.retention.check.interval.ms=10")
+			tool := connect(t, m.addr)
+			tool.run("topic create other -p 1", 0)
+			const idle = "kafka-consumer-groups --group idle --topic other "
+			tool.await(idle+"--reset-offsets --to-latest --execute", 0)
+			tool.await(idle+"--delete-offsets", 0)
+			tool.await("kafka-consumer-groups --list", 0, "^billing\n$")
+			tool.run("kafka-consumer-groups --group billing --describe", 0, `orders +0 +7 `)
+		})
+	}
 }

@@ -2,6 +2,7 @@ package groupapi
 
 import (
 	"iter"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -75,6 +76,13 @@ func UndeletionsOf(n *handler.Node) groupcoordinator.Undeletions {
 }
 
 type undeletions struct{ image *cluster.Image }
+
+func (u undeletions) UndeletedAt(id [16]byte) time.Time {
+	if t := u.image.Undeleted(id); t != nil {
+		return t.Time
+	}
+	return time.Time{}
+}
 
 func (u undeletions) Home(id [16]byte) (name string, ok bool) {
 	if u.image.Undeleted(id) != nil {

@@ -98,16 +98,13 @@ func New(
 
 // Start applies the current image and then follows changes until Stop is called.
 func (r *Reconciler) Start() {
-	im := r.images.Image()
-	r.KeepMissed(im)
-	r.removeStrays(im)
-	r.stuck = r.reviveReplicas(im)
+	im := r.sortReplicas()
 	if found := r.misplaced(im); len(found) > 0 {
 		r.log.Info("replicas have changed log directories", slog.Int("replicas", len(found)))
 		if err := r.hooks.Assign(found); err != nil {
 			r.log.Error("cannot record replica directories in the metadata", "error", err)
 		}
-		im = r.images.Image()
+		im = r.sortReplicas() // A topic may have been deleted meanwhile.
 	}
 	r.applyConfigs(nil, im, allConfigs(im))
 	r.applyTopics(nil, im, topicNames(im))
@@ -115,6 +112,15 @@ func (r *Reconciler) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
 	r.wg.Go(func() { r.run(ctx) })
+}
+
+// sortReplicas leaves open only the replicas that the current image has, and returns that image.
+func (r *Reconciler) sortReplicas() *cluster.Image {
+	im := r.images.Image()
+	r.KeepMissed(im)
+	r.removeStrays(im)
+	r.stuck = r.reviveReplicas(im)
+	return im
 }
 
 // Stop waits for the current round and starts no other.

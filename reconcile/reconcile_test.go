@@ -394,3 +394,19 @@ func TestReplicaLoadsOnceTheDiskHasSpace(t *testing.T) {
 		c.append("a")
 	})
 }
+
+func TestTopicIsDeletedDuringTheStart(t *testing.T) {
+	c := newReconcileHarness(t, vfs.NewMem(), t.TempDir())
+	defer c.close()
+	c.create("a")
+	c.state()
+	c.r.Stop()
+	hooks := c.r.hooks
+	hooks.Assign = func([]cluster.Placement) error {
+		c.delete("a")
+		return nil
+	}
+	c.r = New(1, c.ctrl, c.replicas, hooks, c.r.log)
+	c.r.Start()
+	c.expect("config map[min.insync.replicas:1] map[]")
+}

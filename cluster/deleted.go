@@ -50,8 +50,8 @@ type DeletedTopic struct {
 type DeletedPartition struct {
 	Replicas    []int32         `json:"replicas"` // the target, during a reassignment
 	Directories []protocol.UUID `json:"directories"`
-	// Complete has the replicas with all committed records. If no replica was known to have them,
-	// Compared has the replicas among which the longest log would have been elected.
+	// Complete has the replicas with all committed records, unless they have crashed. Compared has
+	// the further replicas among which the longest log would then have been elected.
 	Complete []int32 `json:"complete,omitempty"`
 	Compared []int32 `json:"compared,omitempty"`
 	// Withdrawn has the replicas that were about to be copied again. They are not kept.
@@ -253,11 +253,8 @@ func deletedPartition(p *Partition) DeletedPartition {
 	for _, id := range kept.Replicas {
 		kept.Directories = append(kept.Directories, p.Directory(id))
 	}
-	if len(kept.Complete) > 0 {
-		return kept
-	}
 	kept.Compared = p.LastKnownELR
-	if len(kept.Compared) == 0 {
+	if len(kept.Complete)+len(kept.Compared) == 0 {
 		kept.Compared = p.original()
 	}
 	return kept

@@ -154,3 +154,17 @@ func TestUndeleteChoosesTheISR(t *testing.T) {
 		})
 	}
 }
+
+// A replica stays in the ELR until it returns, although it may have lost its tail.
+func TestUndeleteComparesTheLastELRWithThoseThatHaveReturned(t *testing.T) {
+	p := deletedPartition(&Partition{
+		Leader: noLeader, Replicas: []int32{3, 1, 2}, ELR: []int32{3}, LastKnownELR: []int32{1, 2},
+	})
+	chosen, gap := p.choose(9, map[int32]KeptCopy{
+		1: {Broker: 1, End: 5, Witnessed: 9}, 2: {Broker: 2, End: 5, Witnessed: 9},
+		3: {Broker: 3, End: 4},
+	})
+	if len(chosen) != 1 || chosen[0].End != 5 || gap != "" {
+		t.Errorf("got %+v, and the gap %q", chosen, gap)
+	}
+}

@@ -99,7 +99,8 @@ func PromotionSummary(p *report.Promotion) []string {
 	}
 	if !p.SettingsRead.IsZero() {
 		lines = append(lines, fmt.Sprintf("The ACLs and settings are those of %s. Repeat any "+
-			"later change at once, such as a denial or a longer retention.",
+			"later change at once, such as a denial or a longer retention. A new topic that a "+
+			"later ACL has hidden from the mirror is missing.",
 			clockTime(p.SettingsRead)))
 	}
 	if p.Forced {

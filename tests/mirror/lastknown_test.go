@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
 )
 
 const authorizerSetting = "authorizer.class.name=" +
@@ -210,4 +211,38 @@ func TestForceNamesWhatARenamedTopicLacks(t *testing.T) {
 	mirror.await("topic list", 0, "renamed")
 	source.killAll()
 	mirror.await("mirror promote --force --keep-all --dry-run", 1, "The mirror lacks 2 offsets")
+}
+
+func TestForceNamesAnUndeletedTopicThatHasNotCaughtUp(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, "deleted.topic.retention.ms=3600000"))
+	source.run("topic create other", 0)
+	mirror.awaitCut(2)
+	source.rewrite(withoutOffset(2))
+	source.run("produce orders <uncopied", 0)
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
+	mirror.awaitCutAfter(time.Now())
+	source.run("topic undelete orders", 0)
+	mirror.await("mirror --json", brokertest.AnyCode, `"lagOffsets": ?1\b`)
+	source.killAll()
+	mirror.await("mirror promote --force --accept-loss", 0, "orders-0: .*may lack earlier records")
+}
+
+func TestForceTearsNoTransactionOfANewAndDeletedTopic(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(withoutEnds)
+	source.createTopics(1, "brief")
+	cl := source.client(kgo.TransactionalID("bank"))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("debit")},
+		&kgo.Record{Topic: "brief", Value: []byte("credit")}).FirstErr())
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	mirror.await("consume brief", 0, "^credit\n$")
+	source.run("topic delete brief -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "brief: the source has deleted it")
+	source.killAll()
+	mirror.await("mirror promote --force --accept-loss", 0)
+	mirror.wantOrders("a", "b")
+	mirror.run("consume brief", 0, "^$")
 }

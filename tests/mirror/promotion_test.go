@@ -94,10 +94,11 @@ func TestLowerSettingsAreNamed(t *testing.T) {
 	t.Parallel()
 	source, mirror := mirrorOrders(t, startSource(t, 1, "offsets.retention.minutes=525600",
 		"transaction.max.timeout.ms=60000", "transaction.two.phase.commit.enable=true",
-		"group.share.delivery.count.limit=10", "log.flush.interval.messages=5"))
+		"group.share.delivery.count.limit=10", "log.flush.interval.messages=5",
+		"log.flush.interval.ms=70"))
 	mirror.await("mirror", 0, "transaction.two.phase.commit.enable=true. It is false here",
 		"group.share.delivery.count.limit=10. It is 5 here",
-		"log.flush.interval.messages=5. It is 9223372036854775807 here")
+		"log.flush.interval.messages=5. It is 9223372036854775807 here", "log.flush.interval.ms=70")
 	const named = "Not copied: the setting offsets.retention.minutes=525600. It is 10080 here"
 	if out := mirror.await("mirror", 0, named); strings.Contains(out, "transaction.max") {
 		t.Errorf("a higher value is named: %s", out)

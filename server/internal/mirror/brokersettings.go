@@ -1,12 +1,12 @@
 package mirror
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -19,14 +19,24 @@ var keepingSwitches = map[string]bool{
 	"unclean.leader.election.enable": false,
 }
 
-// flushSetting keeps more with a lower value, so keepingSettings has the value's negation.
-const flushSetting = "log.flush.interval.messages"
+// isFlush reports whether a setting keeps more with a lower value. The mirror then compares the
+// negations, and no value counts as the highest.
+func isFlush(name string) bool { return strings.HasPrefix(name, "log.flush.") }
+
+func negatedFlush(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return -math.MaxInt64
+	}
+	return -n
+}
 
 // keepingSettings are the settings of brokers for which a lower value than the source's would drop
 // state or refuse a client. Each has what happens then.
 var keepingSettings = map[string]string{
 	offsetsRetention:                       "the offsets of idle groups expire sooner",
-	flushSetting:                           "a power failure may lose more acknowledged records",
+	"log.flush.interval.messages":          "a power failure may lose more acknowledged records",
+	"log.flush.interval.ms":                "a power failure may lose more acknowledged records",
 	"producer.id.expiration.ms":            "a late retry of a producer is written twice",
 	"transactional.id.expiration.ms":       "idle transactional producers are forgotten sooner",
 	"transaction.max.timeout.ms":           "producers with a longer timeout are refused",
@@ -48,8 +58,8 @@ func (l *link) ownSettings() map[string]int64 {
 	values := map[string]int64{}
 	for name := range keepingSettings {
 		switch keeps, isSwitch := keepingSwitches[name]; {
-		case name == flushSetting:
-			values[name] = -l.node.Limit(name)
+		case isFlush(name):
+			values[name] = negatedFlush(l.node.Config().String(name))
 		case !isSwitch:
 			values[name] = l.node.Limit(name)
 		case l.node.Config().Bool(name) == keeps:
@@ -108,8 +118,8 @@ func highestSettings(brokers map[int32]map[string]string) map[string]int64 {
 				if keeps, isSwitch := keepingSwitches[name]; isSwitch && text == fmt.Sprint(keeps) {
 					n = 1
 				}
-				if name == flushSetting {
-					n = -cmp.Or(n, math.MaxInt64)
+				if isFlush(name) {
+					n = negatedFlush(text)
 				}
 				if highest, known := values[name]; !known || n > highest {
 					values[name] = n
@@ -141,7 +151,7 @@ func (c *nodeStates) lowerSettings(m *memory) notes {
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if own, known := c.lowestSetting(name); known && own < source[name] {
 			values := fmt.Sprintf("%d. It is %d", source[name], own)
-			if name == flushSetting {
+			if isFlush(name) {
 				values = fmt.Sprintf("%d. It is %d", -source[name], -own)
 			} else if keeps, isSwitch := keepingSwitches[name]; isSwitch {
 				values = fmt.Sprintf("%t. It is %t", keeps, !keeps)

@@ -295,7 +295,7 @@ func (c *cutover) decide() decision {
 	until := time.Now().Add(grace)
 	c.plan.Deleted = remembered.deletions(func(t deletion) string {
 		if t.Replaced {
-			return ""
+			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
 		}
 		if t.Doubtful {
 			return doubtfulText + ", and its open transactions are aborted"

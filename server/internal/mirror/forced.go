@@ -3,11 +3,16 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
@@ -81,7 +86,8 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	if f.missing > 0 && err == nil && p.Waiting == nil {
 		d.rewindGroups(ctx, f.rewindReplaced(polled.copies(), ends), &p, how.AcceptLoss)
 	}
-	p.Denied = append(p.Denied, uncopiedCommits(polled.copies())...)
+	p.Denied = slices.Concat(p.Denied, uncopiedCommits(polled.copies()),
+		d.ledger.Cut.uncovered(polled.copies(), remembered))
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
 	p.SourceAnswers = answers
 	p.Written = written
@@ -116,7 +122,7 @@ func (d *director) probe(ctx context.Context) (answers bool, written notes) {
 	defer cancel()
 	l, err := d.link.source.describe(describing)
 	if err != nil {
-		return false, nil
+		return isRefusal(err), nil
 	}
 	ctx, cancel = context.WithTimeout(ctx, readingTime)
 	defer cancel()
@@ -135,6 +141,14 @@ func (d *director) probe(ctx context.Context) (answers bool, written notes) {
 		}
 	}
 	return true, written
+}
+
+// isRefusal reports whether an error shows that the source runs, but has not accepted the mirror.
+func isRefusal(err error) bool {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	op, failed := errors.AsType[*net.OpError](err)
+	return untrusted || failed && op.Op == "remote error" ||
+		errors.Is(err, kerr.SaslAuthenticationFailed)
 }
 
 // writable returns the topics of the source that clients write to.
@@ -305,7 +319,7 @@ func (f *forcing) unsettled(copies []copyState) (list notes) {
 
 func (f *forcing) endOf(c copyState) int64 {
 	point := f.ledger.Cut
-	whole := f.how.KeepAll || f.memory.keeps(c.key.Topic) && !point.Ends.has(c.key)
+	whole := f.how.KeepAll || f.memory.keeps(c.key.Topic) && point.follows(c.key, f.memory)
 	switch {
 	case c.topic == cluster.TransactionState: // its producers must begin anew
 		return 0

@@ -44,6 +44,29 @@ func (p *consistentPoint) withReturned(m *memory, exists func(id string) bool) *
 	return &next
 }
 
+// follows reports whether the point is later than the deletion of a partition. A topic that was
+// both created and deleted after the point is cut like any new one.
+func (p *consistentPoint) follows(k key, m *memory) bool {
+	return !p.Ends.has(k) && (p.Kept[k.Topic] != nil || !m.Deleted[k.Topic].Time.After(p.Time))
+}
+
+// uncovered names the partitions for which the point's time promises nothing: those that it lacks,
+// and that the source may have brought back with earlier records. p may be nil.
+func (p *consistentPoint) uncovered(copies []copyState, m *memory) (list notes) {
+	for _, c := range copies {
+		if p == nil || c.state == nil || p.Ends.has(c.key) || m.keeps(c.key.Topic) ||
+			cluster.IsInternal(c.topic) {
+			continue
+		}
+		returned := p.Kept[c.key.Topic] != nil || m.Deleted[c.key.Topic].Replaced
+		if c.SourceEnd > c.end() || returned && !c.Reached {
+			list.add(c.topic, c.key.Index, "the source has added it or brought it back after "+
+				"the consistent point, and its copy is incomplete, so it may lack earlier records")
+		}
+	}
+	return list
+}
+
 // A pointFinder raises the offsets of a sample until these rules hold:
 //
 //  1. A transaction with a commit marker below the consistent point is kept. All its records are

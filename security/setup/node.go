@@ -127,6 +127,7 @@ func (n *Node) load(change *Change) (*Node, error) {
 			return nil, "", err
 		}
 		settings, err := n.Member.Overrides(base)
+		yieldRetention(settings, base)
 		return settings, filepath.Join(n.home, member.File), err
 	}
 	o.Override = func(base *config.Broker) (map[string]string, string, error) {

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -13,7 +14,7 @@ import (
 // A joining node's own settings take precedence over those that the cluster's nodes have in their
 // files. With a shorter retention, that node would delete records of the partitions that it leads.
 
-// retentionKeys are the settings that decide what a node deletes.
+// retentionKeys decide what a node deletes. The first three are one setting in several units.
 var retentionKeys = []string{
 	"log.retention.ms", "log.retention.minutes", "log.retention.hours", "log.retention.bytes",
 	"log.cleanup.policy", "log.cleaner.delete.retention.ms", "log.cleaner.min.compaction.lag.ms",
@@ -47,6 +48,26 @@ func (n *Node) checkRetention(l *layout) error {
 		}
 	}
 	return nil
+}
+
+// yieldRetention removes the retention that a member has copied at its join, if its own settings
+// have a longer one. A copy in a finer unit would otherwise take precedence. A shorter one must not
+// take effect by an upgrade.
+func yieldRetention(copied map[string]string, own *config.Broker) {
+	keys := retentionKeys[:3]
+	var lines []string
+	for _, key := range keys {
+		if value, found := copied[key]; found {
+			lines = append(lines, key+"="+value)
+		}
+	}
+	if lines == nil || !slices.ContainsFunc(keys, own.IsGiven) {
+		return
+	}
+	cluster, _, err := config.Load(config.LoadOptions{Set: lines})
+	if err == nil && retentionOf(cluster)[0].keepsLess(retentionOf(own)[0].value) {
+		maps.DeleteFunc(copied, func(key, _ string) bool { return slices.Contains(keys, key) })
+	}
 }
 
 // A limit is the effective value of a setting that deletes.

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -198,4 +199,18 @@ func TestJoinRefusesAMachineThatWouldKeepLess(t *testing.T) {
 		newMachine(t, setting).run(join, 1, "would delete what the others keep")
 	}
 	newMachine(t, "log.retention.ms=-1", "offsets.retention.minutes=525600").run(join, 0)
+}
+
+func TestLongerRetentionInAFileReplacesTheOneCopiedAtTheJoin(t *testing.T) {
+	takeTurn(t)
+	f := startFleet(t, 2, "log.retention.ms=20000")
+	m := f.machines[1]
+	file, err := os.OpenFile(m.file, os.O_APPEND|os.O_WRONLY, 0)
+	must(t, err)
+	_, err = file.WriteString("\nlog.retention.hours=8760\n")
+	must(t, errors.Join(err, file.Close()))
+	f.run("config check", 0, "log.retention.ms=20000")
+	if out := m.run("config check", 0); strings.Contains(out, "log.retention.ms=20000") {
+		t.Errorf("the copy is still in force:\n%s", out)
+	}
 }

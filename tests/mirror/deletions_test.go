@@ -55,7 +55,8 @@ func TestForceNeedsACut(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.wantOrders("a", "b")
 	mirror.run("mirror promote --force", 1, "There is no consistent point", "--keep-all")
-	mirror.run("mirror promote --force --keep-all", 0, "may be torn")
+	mirror.run("mirror promote --force --keep-all", 0, "may be torn",
+		"The first copy is not known to be complete")
 	mirror.wantOrders("a", "b")
 }
 

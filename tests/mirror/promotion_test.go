@@ -335,3 +335,16 @@ func TestUnreadableWriteIsReportedAfterACutover(t *testing.T) {
 	source.run("produce orders <late", 0)
 	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
 }
+
+func TestSourceThatReturnsShorterIsReportedAfterForce(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("produce orders <c <d", 0)
+	mirror.wantOrders("a", "b", "c", "d")
+	source.pointAt(nil)
+	mirror.await("mirror promote --force", 0)
+	putBack()
+	source.run("produce orders <late", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1, "orders-0: the source has lost records of it")
+}

@@ -79,6 +79,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
+		p.Denied = append(p.Denied, l.uncopied(polled.copies())...)
 		d.rewindGroups(ctx, f.newRewind(polled.copies(), ends), &p, how.AcceptLoss)
 	} else if f.regroups && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, d.lateGroups(ctx, polled.copies(), ends)...)
@@ -96,6 +97,29 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	result := decision{im: polled.im, ends: ends}
 	p.Denied = append(p.Denied, d.liftSizeLimits(polled, &result)...)
 	return p, result, err
+}
+
+// uncopied says what the logs of clients lack of the source, as far as the mirror knows.
+func (l *ledger) uncopied(copies []copyState) (list notes) {
+	var topics []string
+	lacking := int64(0)
+	for _, c := range copies {
+		if c.state != nil && !cluster.IsInternal(c.topic) && c.SourceEnd > c.end() {
+			topics = append(topics, c.topic)
+			lacking += c.SourceEnd - c.end()
+		}
+	}
+	if lacking > 0 {
+		list.add("", -1, fmt.Sprintf("At least %s of %s had not been copied yet",
+			prose.Count(lacking, "offset"), prose.Count(len(slices.Compact(topics)), "topic")))
+	}
+	if l.Sample == nil {
+		list.add("", -1, "The first copy is not known to be complete, so any record may be missing")
+	} else {
+		list.add("", -1, "Records that the source has got after "+
+			l.Sample.Time.UTC().Format(time.DateTime)+" UTC may be missing")
+	}
+	return list
 }
 
 // untrimmed names the partitions of clients whose copy has not followed a deletion yet.
@@ -302,6 +326,8 @@ func countMissing(point offsets, copies []copyState) int {
 func (f *forcing) unsettled(copies []copyState) (list notes) {
 	for _, c := range copies {
 		switch {
+		case c.state == nil && slices.Contains(f.memory.Damaged, c.key):
+			list.add(c.topic, c.key.Index, leaderless+"; accept its loss as its node's log says")
 		case c.state == nil:
 			list.add(c.topic, c.key.Index, leaderless+`; start its node, or give its records up `+
 				`with "oncelog cluster replace ID --force" and an empty node with that id`)

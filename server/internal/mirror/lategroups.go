@@ -9,6 +9,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/internal/prose"
+	"oncelog/protocol"
 )
 
 // A group whose first commit follows the consistent point has no offset afterwards. No offset can
@@ -69,7 +70,8 @@ func (d *director) lateGroups(
 func (t *offsetTable) lateOffsets() (late []groupOffset) {
 	groups := map[string]bool{}
 	for k, o := range t.committed {
-		if !o.isSampled || o.offset < o.sampled {
+		// A source keeps the offsets of a deleted topic under a name that no topic can have.
+		if (!o.isSampled || o.offset < o.sampled) && protocol.CheckTopicName(k.topic) == nil {
 			groups[k.group] = true
 		}
 	}

@@ -102,7 +102,11 @@ func (d *director) findLate(
 			if !seen && copied && i < len(promoted[name]) {
 				from = max(promoted[name][i].End, removed[k])
 			}
-			// A source that has lost records writes at their offsets again.
+			if end < from && !cluster.IsInternal(name) {
+				late.add(name, k.Index, "the source has lost records of it, and may have taken "+
+					"others at their offsets")
+				continue
+			}
 			next, found := d.readLate(ctx, l, name, k.Index, span{min(from, end), end})
 			d.watched[k] = next
 			if found {

@@ -95,8 +95,15 @@ func (s *Service) try(_ context.Context, values map[string]string) (control.None
 	now := s.o.Static
 	losesBucket := now.Bool(shared.Tiering) && !next.Bool(shared.Tiering) ||
 		url == "" && leavesBucket(now.String(shared.BucketURL), next.String(shared.BucketURL))
-	if tiered, _ := tieredTopics(s.o.Node.Image()); tiered > 0 && losesBucket {
+	tiered, copying := tieredTopics(s.o.Node.Image())
+	if tiered > 0 && losesBucket {
 		return control.None{}, refusef("it would lack the bucket, which tiered topics need")
+	}
+	// A topic may have been tiered since "backup setup" has compared the buckets.
+	pending := url != "" && url == s.o.Node.Image().SharedSettings()[shared.BucketURL]
+	if pending && copying > 0 && leavesBucket(now.String(shared.BucketURL), url) {
+		return control.None{}, refusef(`it would leave the bucket of its tiered topics: run `+
+			`"oncelog backup setup" with %s again`, now.String(shared.BucketURL))
 	}
 	return control.None{}, nil
 }

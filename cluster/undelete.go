@@ -239,12 +239,13 @@ func (t *DeletedTopic) endings(chosen [][]KeptCopy) (all []Ending, gaps []report
 
 // An UndeleteOrder is an operator's request, with the copies that the brokers have reported.
 type UndeleteOrder struct {
-	TopicID protocol.UUID `json:"topicId"`
-	As      string        `json:"as"`
-	Partial bool          `json:"partial,omitempty"`
-	DryRun  bool          `json:"dryRun,omitempty"`
-	Index   int64         `json:"index"` // see DeletedTopic
-	Copies  []KeptCopy    `json:"copies"`
+	TopicID     protocol.UUID `json:"topicId"`
+	As          string        `json:"as"`
+	Partial     bool          `json:"partial,omitempty"`
+	DryRun      bool          `json:"dryRun,omitempty"`
+	Index       int64         `json:"index"` // see DeletedTopic
+	Copies      []KeptCopy    `json:"copies"`
+	KeepRecords bool          `json:"keepRecords,omitempty"` // sets retention.ms to -1
 }
 
 // Undelete brings back a deleted topic, unless that has gaps which the order does not accept.
@@ -283,6 +284,14 @@ func (d *decider) undelete(o UndeleteOrder) (report.Undeletion, []record, error)
 	endings, unknown := t.endings(plan.Chosen)
 	u.Partitions = len(t.Partitions)
 	u.Bytes = plan.Bytes
+	configs := map[string]string{}
+	maps.Copy(configs, t.Configs)
+	if o.KeepRecords {
+		configs["retention.ms"] = "-1"
+	}
+	cfg := d.broker().Topic(configs)
+	u.Expired = u.Bytes > 0 && cfg.CleanupDelete && cfg.RetentionMs >= 0 &&
+		d.now.Sub(t.Deleted).Milliseconds() > cfg.RetentionMs
 	u.Gaps = append(plan.Gaps, unknown...)
 	if o.DryRun || len(u.Gaps) > 0 && !o.Partial {
 		return u, nil, nil
@@ -305,9 +314,9 @@ func (d *decider) undelete(o UndeleteOrder) (report.Undeletion, []record, error)
 		}
 	}
 	records := []record{topicRecord{o.As, t.ID, partitions}}
-	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		records = append(records,
-			configRecord{kmsg.ConfigResourceTypeTopic, o.As, key, new(t.Configs[key])})
+			configRecord{kmsg.ConfigResourceTypeTopic, o.As, key, new(configs[key])})
 	}
 	u.Applied = true
 	return u, append(records, deletedRecord{ID: t.ID, Undeleted: state}), nil

@@ -97,7 +97,7 @@ func (p *process) setupConfigChange(
 	fs *flag.FlagSet, parse func([]string) (settingChanges, error),
 ) func([]string) int {
 	var t target
-	t.define(fs)
+	t.defineDestructive(fs)
 	dryRun := fs.Bool("dry-run", false, "only check")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
@@ -118,12 +118,29 @@ func (p *process) setupConfigChange(
 				return p.show(*asJSON, map[string]any{"valid": true},
 					func(w io.Writer) { printLine(w, "The nodes would accept that.") })
 			}
+			if key := changes.deletingKey(); key != "" {
+				err := t.confirm(p, "A change of %s may delete records of every topic that lacks "+
+					"a value of its own. Continue?", key)
+				if err != nil {
+					return err
+				}
+			}
 			if err := changes.apply(ctx, c, false); err != nil {
 				return err
 			}
 			return p.printOutcome(ctx, c, changes, *asJSON)
 		}))
 	}
+}
+
+// deletingKey returns a changed setting by which the nodes delete records, or "".
+func (changes settingChanges) deletingKey() string {
+	for _, key := range []string{"log.retention.ms", "log.retention.bytes", "log.cleanup.policy"} {
+		if value, changed := changes[key]; changed && (value == nil || *value != "-1") {
+			return key
+		}
+	}
+	return ""
 }
 
 func (changes settingChanges) apply(ctx context.Context, c survey.Cluster, dryRun bool) error {

@@ -115,6 +115,7 @@ func setupTopicUndelete(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.StringVar(&req.As, "as", "", "give the topic the name `NEW`")
 	id := fs.String("id", "", "choose among deleted topics of one name by the `ID`")
 	fs.BoolVar(&req.Partial, "partial", false, "accept the loss that a refusal has named")
+	fs.BoolVar(&req.KeepRecords, "keep-records", false, "give the topic retention.ms=-1")
 	fs.BoolVar(&req.DryRun, "dry-run", false, "only check that the topic can be undeleted")
 	wait := durationFlag(fs, "wait", 2*time.Minute,
 		"wait this `DURATION` for open transactions (default 2m)")
@@ -135,6 +136,9 @@ func setupTopicUndelete(p *process, fs *flag.FlagSet) func([]string) int {
 					deletedChoices(found))
 			}
 			req.ID = found[0].ID
+			if err := checkUnexpired(ctx, c, req); err != nil {
+				return err
+			}
 			u, err := p.undelete(ctx, c, req, *wait)
 			if err != nil {
 				return err
@@ -146,6 +150,17 @@ func setupTopicUndelete(p *process, fs *flag.FlagSet) func([]string) int {
 				undeleteRefusal(req, u))
 		})
 	}
+}
+
+// checkUnexpired refuses an undelete after which retention would erase every record.
+func checkUnexpired(ctx context.Context, c survey.Cluster, req report.UndeleteRequest) error {
+	req.DryRun = true
+	u, err := survey.UndeleteTopic(ctx, c, req)
+	if err != nil || !u.Expired || req.Partial {
+		return err
+	}
+	return errors.New("nothing has changed, because its retention.ms has ended for all its " +
+		"records: keep them with --keep-records, or accept the loss with --partial")
 }
 
 // undelete repeats a request while open transactions stand in its way.

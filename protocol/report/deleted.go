@@ -47,6 +47,8 @@ type UndeleteRequest struct {
 	As      string `json:"as"`                // the topic's name from now on
 	Partial bool   `json:"partial,omitempty"` // gaps are accepted
 	DryRun  bool   `json:"dryRun,omitempty"`
+	// KeepRecords gives the topic retention.ms=-1.
+	KeepRecords bool `json:"keepRecords,omitempty"`
 }
 
 // An Undeletion is the result of OpUndelete. Unless Applied is set, nothing has changed.
@@ -57,6 +59,8 @@ type Undeletion struct {
 	Bytes      int64  `json:"bytes"`
 	Applied    bool   `json:"applied"`
 	Gaps       []Gap  `json:"gaps,omitempty"`
+	// Expired means that the topic has been deleted for longer than its retention.ms.
+	Expired bool `json:"expired,omitempty"`
 	// Awaited has the transactional ids whose transactions in the topic must end first. An empty
 	// id stands for a transaction whose coordinator does not answer.
 	Awaited []string `json:"awaited,omitempty"`

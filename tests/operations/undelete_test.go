@@ -284,3 +284,13 @@ func TestRetentionOfOffsetsBeginsAnew(t *testing.T) {
 		})
 	}
 }
+
+func TestUndeleteRefusesRecordsThatRetentionWouldErase(t *testing.T) {
+	m, _ := startWithDeletedTopic(t)
+	m.start()
+	m.run("config set log.retention.ms=1", 0)
+	m.run("topic undelete orders", 1, "--keep-records")
+	m.run("topic undelete orders --keep-records", 0, "Undeleted")
+	m.run("topic describe orders", 0, `retention.ms +-1`)
+	m.run("consume orders", 0, "^early\n$")
+}

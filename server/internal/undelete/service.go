@@ -134,6 +134,7 @@ func (s *Service) Undelete(
 		return u, err
 	}
 	order := cluster.UndeleteOrder{TopicID: id, As: req.As, Partial: req.Partial}
+	order.KeepRecords = req.KeepRecords
 	var awaited []string
 	if t := im.DeletedTopic(id); t != nil {
 		found := s.poll(ctx, im, pollRequest{Index: im.Index, TopicID: t.ID, Transactions: true})

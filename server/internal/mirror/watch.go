@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -43,9 +44,13 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		if late.partitions() == before {
 			return settingsInterval
 		}
-		d.link.log.Error(
-			"the source has been written since the promotion; those records are not here",
-			"first", late[0].String(), "partitions", late.partitions())
+		level := slog.LevelError
+		text := "the source has been written since the promotion; those records are not here"
+		if p.Forced { // Its operator expects to lack the source's last records.
+			level = slog.LevelWarn
+			text = "the source has records that are not here, or has gone back"
+		}
+		d.link.log.Log(ctx, level, text, "first", late[0].String(), "partitions", late.partitions())
 		p.Late = late
 		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
 	}

@@ -50,8 +50,9 @@ func render(r *ui.Request, s status) ui.View {
 	})
 	if s.URL == "" {
 		view.Body = g.Group{problems, ui.Empty("This cluster has no bucket",
-			h.P(g.Text("Backups and tiered topics need one. Set it on every node, for example:")),
-			ui.Command("remote.log.storage.url=s3://BUCKET/PREFIX"))}
+			h.P(g.Text("Backups and tiered topics need one. This sets "+
+				"remote.log.storage.url on every node:")),
+			ui.Command("oncelog backup setup s3://BUCKET/PREFIX"))}
 		return view
 	}
 	view.Lead = g.Group{g.Text("Bucket "), h.Code(ui.Name(s.URL))}

@@ -187,8 +187,8 @@ func (s *Service) Backup(
 	a, err := s.link.call(ctx, directorOf(s.link.node.Image()), c)
 	if errors.Is(err, errNoBucket) {
 		return time.Time{},
-			handler.WithMessage(kerr.InvalidRequest, "The cluster has no bucket: set %s "+
-				"on every node, to s3://BUCKET or file:/DIRECTORY.", urlSetting)
+			handler.WithMessage(kerr.InvalidRequest, `The cluster has no bucket: run "oncelog `+
+				`backup setup URL", or set %s on every node.`, urlSetting)
 	}
 	if err != nil {
 		return time.Time{},

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 
 	"oncelog/cluster"
@@ -90,20 +92,46 @@ func (n *Node) RotateNodes(ctx context.Context) (down []int32, err error) {
 	if err != nil {
 		return nil, err
 	}
+	generation := int64(0)
 	record, err := n.change(ctx, func(old *cluster.Security) (*cluster.Security, error) {
 		if err := checkOwnKeys(old); err != nil {
 			return nil, err
 		}
 		next := old.Clone()
 		next.Generation++
+		generation = next.Generation
 		return next, nil
 	})
+	if generation > 0 && endsConnection(err) {
+		record, err = n.awaitGeneration(ctx, generation, err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	nodes = slices.DeleteFunc(nodes,
 		func(m report.ManagedNode) bool { return record.Node(m.ID) == nil })
 	return downAmong(nodes), n.awaitNodes(ctx, nodes, record.Version, hasKey)
+}
+
+func endsConnection(err error) bool {
+	_, failed := errors.AsType[*net.OpError](err)
+	return failed || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// awaitGeneration returns the policy once it has a generation, or else cause. This node may replace
+// its key before it answers the change, which ends the connections of the old key.
+func (n *Node) awaitGeneration(
+	ctx context.Context, generation int64, cause error,
+) (record *cluster.Security, err error) {
+	err = poll(ctx, changeTimeout, func(ctx context.Context) error {
+		s, err := n.sendSecure(ctx, n.self(), secureRequest{})
+		record = s.Record
+		if err != nil || record == nil || record.Generation < generation {
+			return cause
+		}
+		return nil
+	})
+	return record, err
 }
 
 func downAmong(nodes []report.ManagedNode) (ids []int32) {

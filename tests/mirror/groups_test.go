@@ -214,3 +214,35 @@ func TestCopiedOffsetsReplaceTheReportedOnes(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all --accept-loss", 0)
 	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +2 `)
 }
+
+// The source leaves out an offset whose topic was deleted after the pass has listed it.
+func TestOffsetOutlastsOneAnswerWithoutIt(t *testing.T) {
+	source := startHiding(t)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume __mirror_samples", 0, `"t":"orders"`)
+	mirror.cluster.Nodes[0].AllowErrors()
+	var answers atomic.Int32
+	source.rewrite(func(resp kmsg.Response) {
+		hideInternalTopics(resp)
+		r, ok := resp.(*kmsg.OffsetFetchResponse)
+		if !ok {
+			return
+		}
+		r.Groups[0].Topics = nil
+		if answers.Add(1) > 1 {
+			r.Groups[0].ErrorCode = kerr.CoordinatorLoadInProgress.Code
+		}
+	})
+	mirror.await("consume __mirror_samples", 0, `"s":true`)
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all", 0, `1 group \(g\) are earlier`)
+	mirror.run("consume orders -g g", 0, "^b\n$")
+}
+
+func TestOffsetGoesAfterTwoAnswersWithoutIt(t *testing.T) {
+	source := startHiding(t)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("consume __mirror_samples", 0, `"t":"orders"`)
+	source.run("kafka-consumer-groups --delete --group g", 0)
+	mirror.await("consume __mirror_samples --last 1", 0, `"Offsets":null`)
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,7 +15,8 @@ import (
 )
 
 // A source does not list a group whose coordinator is offline, or that the login may not describe.
-// So if it hides __consumer_offsets, an offset goes only once its coordinator has answered.
+// So if it hides __consumer_offsets, an offset goes only once its coordinator has answered. That
+// takes two passes, because the topic may have been deleted after the first one has listed it.
 
 // knownOffsets returns the offsets that the mirror has of a source that hides their topic.
 func (d *director) knownOffsets() []groupOffset {
@@ -32,6 +34,7 @@ func (c *settingsCopy) fetchOffsets(listed map[string]string) error {
 	}
 	maps.Copy(located.addresses, listed)
 	found, err := c.link.source.fetchOffsets(c.ctx, located.addresses, c.needsStable)
+	c.found.offsetsRead = time.Now()
 	denied := slices.Sorted(slices.Values(slices.Concat(found.denied, located.denied)))
 	unanswered := map[string]bool{}
 	for _, group := range slices.Concat(denied, located.offline) {
@@ -52,6 +55,9 @@ func (c *settingsCopy) fetchOffsets(listed map[string]string) error {
 		// The source also leaves out a topic that the login may not describe.
 		return unanswered[string(o.Group)] || found.unstable || c.found.unread[keyOf(t.ID, 0).Topic]
 	})
+	if !c.needsStable { // A cutover lists the topics again.
+		c.found.offsets = withMissed(c.found.offsets, offsetsOfTopics(c.knownOffsets, im))
+	}
 	c.found.unstable = found.unstable
 	if denied != nil {
 		c.found.problems.add("", -1,
@@ -84,6 +90,18 @@ func withStale(sorted, known []groupOffset, unconfirmed func(groupOffset) bool) 
 	}
 	slices.SortFunc(all, compareGroupOffsets)
 	return all
+}
+
+// withMissed adds those known offsets to the sorted ones that are missing for the first time.
+func withMissed(sorted, known []groupOffset) []groupOffset {
+	var first []groupOffset
+	for _, o := range known {
+		if !o.missed {
+			o.missed = true
+			first = append(first, o)
+		}
+	}
+	return withStale(sorted, first, func(groupOffset) bool { return true })
 }
 
 // staleGroups names the groups whose offsets the source has not confirmed.

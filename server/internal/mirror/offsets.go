@@ -35,6 +35,8 @@ type groupOffset struct {
 	Stale bool `json:"s,omitempty"`
 	// Before is the offset that a promotion has lowered to this one, or 0.
 	Before int64 `json:"b,omitempty"`
+	// missed means that the group's coordinator has left it out in the last pass.
+	missed bool
 }
 
 // listGroups returns the address of each group's coordinator. A broker that fails matters only if

@@ -76,7 +76,7 @@ func (d *director) takeOffsets(
 		isCompared: func(o groupOffset) bool {
 			c := copyOf(o)
 			return c.state != nil && c.Agreed && !remembered.hasDiverged(c) &&
-				c.heardWithin(polled.asked.Sub(found.time))
+				c.heardWithin(polled.asked.Sub(found.offsetsRead))
 		},
 		isDeleted: func(o groupOffset) bool { return remembered.keeps(copyOf(o).key.Topic) },
 		doubted:   found.shrunk || slices.ContainsFunc(polled.copies(), remembered.hasDiverged),
@@ -98,7 +98,7 @@ func (d *director) storeOffsets(ctx context.Context, polled *nodeStates) {
 		d.report = d.inventory
 	}
 	found := d.report
-	if !found.time.After(d.taken) || polled.asked.Sub(found.time) < comparisonTime {
+	if !found.time.After(d.taken) || polled.asked.Sub(found.offsetsRead) < comparisonTime {
 		return
 	}
 	d.report = nil

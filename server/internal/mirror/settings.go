@@ -41,6 +41,7 @@ var internalTopics = []string{
 // An inventory is what the last copy of the settings has found. It is immutable afterwards.
 type inventory struct {
 	time         time.Time
+	offsetsRead  time.Time // when the source had reported offsets, or else time
 	groups       int
 	coordinators map[string]string // the address of each group's coordinator
 	// The login may not read the ACLs, which may hide a topic from it.
@@ -130,6 +131,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 	}
 	c.layout = l
 	c.found.time = time.Now()
+	c.found.offsetsRead = c.found.time
 	c.found.topics = map[protocol.UUID]bool{}
 	for _, t := range l.topics {
 		c.found.topics[t.id] = true

@@ -37,7 +37,7 @@ func TestRenamedTopicKeepsItsCopy(t *testing.T) {
 	source.run("topic undelete orders --as renamed", 0)
 	mirror.await("topic list", 0, "renamed")
 	source.killAll()
-	mirror.await("mirror promote --force --keep-all", 0, "orders: a rename has given or freed")
+	mirror.await("mirror promote --force --keep-all", 0, "orders: an undelete has given or freed")
 	mirror.run("produce renamed <c", 0)
 	mirror.run("consume renamed", 0, "^a\nb\nc\n$")
 }
@@ -290,4 +290,27 @@ func TestForceKeepsTheRecordsOfTheOnlyTopicAfterItsDeletion(t *testing.T) {
 	mirror.await("mirror", 1, "none of the copied topics")
 	mirror.await("kafka-topics --describe --topic orders", 0, ",retention.ms=-1,")
 	mirror.await("mirror promote --force", 0, "orders: .*here its retention")
+}
+
+// A source reports no offsets of a deleted topic.
+func TestForceNamesAnUndeletedTopicUntilItsOffsetsAreStored(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, undeletable)
+	source.rewrite(hideInternalTopics)
+	source.createTopics(1, "orders", "other")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("mirror", 0, ": 2 topics")
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", 0, "orders: the source has deleted it")
+	source.rewrite(func(resp kmsg.Response) {
+		hideInternalTopics(resp)
+		withoutEnds(resp)
+	})
+	source.run("topic undelete orders", 0)
+	source.run("topic create later", 0) // The pass that copies it has seen the undelete.
+	mirror.await("topic list", 0, "later")
+	source.killAll()
+	mirror.await("mirror promote --force --keep-all", 0,
+		"orders: an undelete has given or freed this name", "first commit to a topic")
 }

@@ -200,9 +200,14 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 			`mistake, "oncelog mirror promote --force" serves the copies that are kept`)
 	}
 	change.Delete = parseIDs(slices.Concat(r.replaced, r.expired))
-	renamed := next.renamesAfter(l.copiedUntil())
+	renamed := next.renamesAfter(l.offsetsCopiedUntil())
+	for _, t := range topics {
+		if _, wasDeleted := next.Deleted[t.id]; wasDeleted && t.listed {
+			renamed[t.name] = circumstances.now
+		}
+	}
 	if change.Delete == nil && maps.Equal(next.Deleted, r.deleted) &&
-		len(renamed) == len(next.Renamed) {
+		maps.Equal(renamed, next.Renamed) {
 		return nil
 	}
 	if r.expired != nil {

@@ -88,7 +88,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		d.rewindGroups(ctx, f.rewindReplaced(polled.copies(), ends), &p, how.AcceptLoss)
 	}
 	p.Denied = slices.Concat(p.Denied, orphaned(polled.copies()),
-		remembered.lateRenames(l.copiedUntil()))
+		remembered.lateRenames(l.offsetsCopiedUntil()))
 	p.Denied = slices.Concat(p.Denied, f.torn, uncopiedCommits(polled.copies()),
 		d.ledger.Cut.uncovered(polled.copies(), remembered))
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
@@ -120,6 +120,10 @@ func (l *ledger) uncopied(copies []copyState) (list notes) {
 	} else {
 		list.add("", -1, "Records that the source has got after "+
 			l.Sample.Time.UTC().Format(time.DateTime)+" UTC may be missing")
+	}
+	if until := l.offsetsCopiedUntil(); !until.IsZero() {
+		list.add("", -1, "A group whose first commit to a topic, or whose topic's undelete, "+
+			"follows "+until.UTC().Format(time.DateTime)+" UTC "+maySkip)
 	}
 	return list
 }

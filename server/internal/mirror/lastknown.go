@@ -79,3 +79,13 @@ func (l *ledger) copiedUntil() time.Time {
 	}
 	return time.Time{}
 }
+
+// offsetsCopiedUntil is like copiedUntil for the offsets of groups. A source that hides their topic
+// is asked for them only with its settings.
+func (l *ledger) offsetsCopiedUntil() time.Time {
+	until := l.copiedUntil()
+	if l.OffsetsRead.Before(until) {
+		return l.OffsetsRead
+	}
+	return until
+}

@@ -20,7 +20,8 @@ type memory struct {
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
 	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
 	Thinned  thinnedLogs                `json:"thinned,omitempty"`
-	// Renamed has when a rename has given or freed each name, until the point is later.
+	// Renamed has when a rename or an undelete has given or freed each name, until the copied
+	// offsets of groups are later.
 	Renamed map[string]time.Time `json:"renamed,omitempty"`
 	// Shortfalls has what new copies lack of the logs that they have replaced.
 	Shortfalls shortfalls `json:"shortfalls,omitempty"`

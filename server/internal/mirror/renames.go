@@ -107,13 +107,13 @@ func renamedText(t deletion) string {
 
 // renamesAfter returns those of Renamed that are not before a time.
 func (m *memory) renamesAfter(copied time.Time) map[string]time.Time {
-	later := maps.Clone(m.Renamed)
+	later := maps.Collect(maps.All(m.Renamed))
 	maps.DeleteFunc(later, func(_ string, t time.Time) bool { return copied.After(t) })
 	return later
 }
 
-// lateRenames names the topics whose offsets may be under other names than the topics. Only an
-// offset with a topic id follows its topic. The mirror has all offsets up to the time copied.
+// lateRenames names the topics whose offsets may be under other names than the topics, or were not
+// reported while the topics were deleted. The mirror has all offsets up to the time copied.
 func (m *memory) lateRenames(copied time.Time) (list notes) {
 	names := slices.Collect(maps.Keys(m.renamesAfter(copied)))
 	for _, d := range m.Deleted {
@@ -123,8 +123,8 @@ func (m *memory) lateRenames(copied time.Time) (list notes) {
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		list.add(name, -1, "a rename has given or freed this name at the end, so a group of an "+
-			"old client may have no offset, or that of another topic")
+		list.add(name, -1, "an undelete has given or freed this name at the end, so a group "+
+			"may have no offset, or that of another topic")
 	}
 	return list
 }

@@ -60,6 +60,7 @@ func (c offsetChange) next() (next, undone []groupOffset) {
 func (d *director) takeOffsets(
 	next *ledger, found *inventory, polled *nodeStates,
 ) (undone []groupOffset) {
+	next.OffsetsRead = found.time
 	if d.ledger.Offsets == nil && found.offsets == nil {
 		return nil
 	}
@@ -69,7 +70,6 @@ func (d *director) takeOffsets(
 		k := keyOf(im.Topic(o.Topic).ID, o.Partition)
 		return copyState{topic: o.Topic, key: k, state: polled.states[k]}
 	}
-	next.OffsetsRead = found.time
 	next.Offsets, undone = offsetChange{
 		stored:   offsetsOfTopics(d.ledger.Offsets, im),
 		reported: offsetsOfTopics(found.offsets, im),

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -35,6 +36,24 @@ type storedOffset struct {
 	// sampled is the offset that was committed below offsetTable.sampleEnd, or 0.
 	sampled   int64
 	isSampled bool
+	// removal is the last tombstone of the key after the sample.
+	removal offsetRemoval
+}
+
+// An offsetRemoval is a tombstone, which a source also writes when it deletes a topic.
+type offsetRemoval struct {
+	timestamp int64 // 0 if there is none
+	sampled   int64 // see storedOffset; of the removed offset
+}
+
+// reuseMillis is how long after a removal the mirror may not know that the topic was deleted.
+const reuseMillis = 10_000
+
+// mayBeOfSuccessor reports whether a commit may be for a new topic under the name of the mirror's.
+// The copy of the old topic would have stopped well before a later commit.
+func (o storedOffset) mayBeOfSuccessor() bool {
+	return o.topicID == protocol.UUID{} && o.removal.timestamp > 0 &&
+		o.timestamp-o.removal.timestamp < reuseMillis
 }
 
 // An offsetTable holds the committed offsets in a partition of __consumer_offsets, or the states in
@@ -135,6 +154,7 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		k := offsetKey{key.Group, key.Topic, key.Partition}
 		if rec.Value == nil {
 			if o, found := t.committed[k]; found && t.sampleEnd > 0 && at >= t.sampleEnd {
+				o.removal = offsetRemoval{timestamp: h.MaxTimestamp, sampled: o.sampled}
 				t.removed[k] = o
 			}
 			delete(t.committed, k)
@@ -164,10 +184,12 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 
 // commit applies an offset that takes effect with the record at the given place in the log.
 func (t *offsetTable) commit(k offsetKey, o storedOffset, at int64) {
-	if old := t.committed[k]; old.topicID == o.topicID {
+	old := t.committed[k]
+	if old.topicID == o.topicID {
 		o.sampled = old.sampled
 		o.isSampled = old.isSampled
 	}
+	o.removal = cmp.Or(t.removed[k].removal, old.removal)
 	if at < t.sampleEnd {
 		o.sampled = o.offset
 		o.isSampled = true

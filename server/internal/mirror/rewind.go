@@ -144,6 +144,9 @@ func (r rewind) lowerOffsets(
 			id = o.topicID.String()
 		}
 		limit := r.limit(name, k.partition, commits, o.sampled)
+		if o.mayBeOfSuccessor() {
+			limit = r.limit(name, k.partition, logBounds{}, o.removal.sampled)
+		}
 		if limit < o.offset {
 			lowered = append(lowered, groupOffset{
 				Group: []byte(k.group), Topic: k.topic, Partition: k.partition, Offset: limit,

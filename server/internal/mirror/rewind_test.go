@@ -3,6 +3,11 @@ package mirror
 import (
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
 )
 
 func TestLimitOfAGroup(t *testing.T) {
@@ -42,5 +47,53 @@ func TestOffsetsOfAReplacedTopicDoNotCountForItsSuccessor(t *testing.T) {
 	replaced := r.limit("replaced", 0, commits, 0)
 	if same < 7 || replaced != 2 {
 		t.Errorf("the limits are %d and %d", same, replaced)
+	}
+}
+
+func TestCommitAfterARemovalMayBeOfAnotherTopic(t *testing.T) {
+	const removed = -1
+	type record struct{ offset, millis int64 }
+	for name, c := range map[string]struct {
+		records []record // The sample ends after the first.
+		want    int64
+	}{
+		"no removal":       {[]record{{4, 1}, {9, 2}}, 9},
+		"a reused name":    {[]record{{4, 1}, {removed, 2}, {8, 3}, {9, 4}}, 4},
+		"a lower commit":   {[]record{{4, 1}, {removed, 2}, {3, 3}}, 3},
+		"two removals":     {[]record{{4, 1}, {removed, 2}, {8, 3}, {removed, 4}, {9, 5}}, 0},
+		"an early removal": {[]record{{4, 1}, {removed, 2}, {8, 3}, {9, 2 + reuseMillis}}, 9},
+	} {
+		table := &offsetTable{
+			sampleEnd: 1,
+			committed: map[offsetKey]storedOffset{}, removed: map[offsetKey]storedOffset{},
+		}
+		key := kmsg.OffsetCommitKey{Version: 1, Group: "g", Topic: "orders"}
+		for at, r := range c.records {
+			rec := protocol.Record{Key: key.AppendTo(nil)}
+			if r.offset != removed {
+				value := kmsg.OffsetCommitValue{
+					Version: 3, Offset: r.offset, CommitTimestamp: r.millis,
+				}
+				rec.Value = value.AppendTo(nil)
+			}
+			b, err := protocol.AppendBatch(nil,
+				protocol.BatchSpec{BaseTimestamp: r.millis, ProducerID: -1}, []protocol.Record{rec})
+			if err == nil {
+				b.SetBase(int64(at), 0)
+				err = table.apply(b)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		agreed := logBounds{End: 30, Silence: time.Second}
+		got := table.committed[offsetKey{"g", "orders", 0}].offset
+		r := rewind{"orders": {agreed}}
+		for _, o := range r.lowerOffsets(new(cluster.Image), agreed, table.committed) {
+			got = o.Offset
+		}
+		if got != c.want {
+			t.Errorf("%s: the group continues at %d, want %d", name, got, c.want)
+		}
 	}
 }

@@ -264,8 +264,11 @@ func (d *decoder) fields(n *yaml.Node, what string, keys ...string) map[string]*
 	return d.known(d.entries(n, what), what, keys)
 }
 
-// narrowing has the keys that limit a right. A template with an unset variable leaves one empty.
-var narrowing = []string{"from", "host", "principal", "exact", "group", "transactionalId"}
+// narrowing has the keys that limit a right or a quota. A template with an unset variable leaves
+// one empty.
+var narrowing = []string{
+	"from", "host", "principal", "exact", "group", "transactionalId", "user", "clientId",
+}
 
 func (d *decoder) known(entries []entry, what string, keys []string) map[string]*yaml.Node {
 	fields := map[string]*yaml.Node{}

@@ -346,9 +346,14 @@ Example:
 			return func([]string) int {
 				return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 					state, err := apply.Read(ctx, admin)
-					if err == nil {
-						_, err = io.WriteString(p.stdout, declare.Export(state))
+					if err != nil {
+						return err
 					}
+					if state.HidesTopics {
+						p.notef(`This user may not describe every topic, so the file lacks the ` +
+							`last line "...", which would let --prune delete the others.`)
+					}
+					_, err = io.WriteString(p.stdout, declare.Export(state))
 					return err
 				}))
 			}

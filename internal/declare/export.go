@@ -68,6 +68,9 @@ func Export(s *State) string {
 	if b.Len() == 0 {
 		b.WriteString("{}\n")
 	}
+	if s.HidesTopics {
+		return b.String() + "# This file lacks the topics that its author may not describe.\n"
+	}
 	return b.String() + "... # This last line tells --prune that the file is complete.\n"
 }
 

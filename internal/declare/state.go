@@ -15,8 +15,10 @@ const tiered = "remote.storage.enable"
 
 // A State is what a cluster has. It may lack the parts that a file does not need.
 type State struct {
-	Topics   map[string]TopicState
-	Settings map[string]string // those that the cluster keeps for all nodes
+	Topics map[string]TopicState
+	// HidesTopics means that there may be topics which the caller may not describe.
+	HidesTopics bool
+	Settings    map[string]string // those that the cluster keeps for all nodes
 	// Users has, for each user, the SCRAM mechanisms whose password is the one that the file names.
 	Users  map[string][]int8
 	ACLs   []security.ACL

@@ -221,3 +221,25 @@ func TestApplyRefusesAMirror(t *testing.T) {
 	mirror := brokertest.StartCluster(t, 1, "mirror.source.config="+file)
 	connect(t, mirror.Addrs()...).pipe("topics: {a: }", "apply -", 1, "this cluster is a mirror")
 }
+
+func TestExportThatLacksHiddenTopicsPrunesNothing(t *testing.T) {
+	takeTurn(t)
+	m := startSecuredMachine(t)
+	m.run("topic create orders", 0)
+	m.run("topic create salaries", 0)
+	m.run("user add ci --password-stdin <secret", 0)
+	m.run("allow ci all cluster:", 0)
+	m.run("allow ci describe,describe-configs orders", 0)
+	ci := m.as("ci", "secret")
+	wantIncomplete := func() {
+		t.Helper()
+		out := ci.run("export", 0, "This user may not describe every topic")
+		file := regexp.MustCompile("This user may not .*\n").ReplaceAllString(out, "")
+		m.pipe(file, "apply - --prune -y", 1, "- topic salaries", "nothing has changed")
+	}
+	wantIncomplete()
+	m.run("allow ci describe,describe-configs *", 0)
+	ci.run("export", 0, "salaries", `(?m)^\.\.\.`)
+	m.run("deny ci all sal*", 0)
+	wantIncomplete()
+}

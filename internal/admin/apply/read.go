@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"oncelog/internal/admin"
 	"oncelog/internal/declare"
 	"oncelog/internal/shared"
+	"oncelog/security"
 	"oncelog/survey"
 )
 
@@ -23,7 +25,36 @@ const topicsPerRead = 1000
 var errIncomplete = errors.New("the broker's response is incomplete")
 
 // Read returns all that a file can describe.
-func Read(ctx context.Context, a admin.Admin) (*declare.State, error) { return read(ctx, a, nil) }
+func Read(ctx context.Context, a admin.Admin) (*declare.State, error) {
+	s, err := read(ctx, a, nil)
+	if err == nil {
+		s.HidesTopics, err = hidesTopics(ctx, a.Cluster(), s.ACLs)
+	}
+	return s, err
+}
+
+// hidesTopics asks for the names in the ACLs, and for a name that only an ACL for all topics
+// covers. A broker refuses a name whether its topic exists or not.
+func hidesTopics(ctx context.Context, c survey.Cluster, acls []security.ACL) (bool, error) {
+	names := []string{rand.Text()}
+	for _, a := range acls {
+		if a.Resource.Type == kmsg.ACLResourceTypeTopic && a.Resource.Name != security.Wildcard {
+			names = append(names, a.Resource.Name)
+		}
+	}
+	for batch := range slices.Chunk(slices.Compact(names), topicsPerRead) {
+		meta, err := survey.Metadata(ctx, c, batch)
+		if err != nil {
+			return false, err
+		}
+		for _, row := range meta.Topics {
+			if row.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
 
 // read returns the parts of the state that a file needs, or all parts if f is nil.
 func read(ctx context.Context, a admin.Admin, f *declare.File) (*declare.State, error) {

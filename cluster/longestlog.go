@@ -35,6 +35,8 @@ type LogEnd struct {
 	Epoch  int32 // of the last batch; -1 if there is none
 	Offset int64 // the log end offset; -1 if the replica is damaged, or UnknownOffset
 	Lineage
+	// Unsynced means that a power loss could shorten the log. It is not sent to the controller.
+	Unsynced bool
 }
 
 // A Lineage tells which shorter logs a log continues.
@@ -95,6 +97,8 @@ func (p *Partition) needsLogEnd(brokerID int32) bool {
 }
 
 // ReportLogEnds adds to a heartbeat the log ends that the controller waits for, according to im.
+// An election may complete a reassignment, which deletes other replicas. So the end of a moving
+// partition is left out until the reconciler has synced its log.
 func ReportLogEnds(
 	req *kmsg.BrokerHeartbeatRequest, im *Image, end func(topicID [16]byte, index int32) LogEnd,
 ) {
@@ -102,8 +106,10 @@ func ReportLogEnds(
 	for t := range im.Topics() {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if p.needsLogEnd(req.BrokerID) {
-				at := end(t.ID, int32(i))
+			if !p.needsLogEnd(req.BrokerID) {
+				continue
+			}
+			if at := end(t.ID, int32(i)); !at.Unsynced || !p.Moving() {
 				w.ID(t.ID)
 				w.Int32(int32(i))
 				w.Int32(p.LeaderEpoch)

@@ -104,8 +104,8 @@ func (s *script) alterPartition(td *datadriven.TestData, id int32) []record {
 	return records
 }
 
-// reportLogs runs "logs id= [end=epoch,offset] [lineage=committed,previous,end] [release=]", a
-// heartbeat in which each of the broker's logs has that end.
+// reportLogs runs "logs id= [end=epoch,offset] [lineage=committed,previous,end] [release=]
+// [unsynced]", a heartbeat in which each of the broker's logs has that end.
 func (s *script) reportLogs(td *datadriven.TestData, id int32) []record {
 	var release string
 	td.MaybeScanArgs(s.t, "release", &release)
@@ -113,7 +113,7 @@ func (s *script) reportLogs(td *datadriven.TestData, id int32) []record {
 	req := &kmsg.BrokerHeartbeatRequest{BrokerID: id}
 	DeclareFeatures(req)
 	ReportLogEnds(req, s.im, func([16]byte, int32) LogEnd {
-		return LogEnd{n[0], int64(n[1]), Lineage{n[2], n[3], int64(n[4])}}
+		return LogEnd{n[0], int64(n[1]), Lineage{n[2], n[3], int64(n[4])}, td.HasArg("unsynced")}
 	})
 	if s.d.sessions == nil {
 		s.d.sessions = &sessions{byBroker: map[int32]*session{}}

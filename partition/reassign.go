@@ -12,7 +12,8 @@ import (
 
 // A reassignment deletes the old replicas as soon as the new ones are in sync. An old replica has
 // most of its records on disk, and a fresh copy may have none. So the copy is synced before any
-// fetch that can admit it to the ISR: one at or above the leader's high watermark.
+// fetch that can admit it to the ISR: one at or above the leader's high watermark. Without a
+// leader, it is synced before it can win the comparison of the logs.
 //
 // The commit point is the metadata entry that drops the old replica. A node that starts with a
 // dropped replica deletes it once its metadata includes its own new registration. Package reconcile

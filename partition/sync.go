@@ -129,6 +129,9 @@ func committable(l *log.Log, cfg *config.Topic) int64 {
 // the partition offline.
 func (p *Partition) Sync() error { return p.sync(false) }
 
+// IsSynced reports whether the whole log is durable.
+func (p *Partition) IsSynced() bool { return p.log.Durable() >= p.log.End() }
+
 // sync implements Sync. If advance is set, it also syncs the active segment's indexes and a
 // producer snapshot, so that recovery can start at the current log end offset.
 func (p *Partition) sync(advance bool) (err error) {

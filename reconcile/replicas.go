@@ -116,7 +116,11 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 		if undeleted != nil {
 			defer replica.SetRestoring(false) // leadUndeleted may have failed.
 		}
-		return replica, r.roles.resign(replica, p)
+		err := r.roles.resign(replica, p)
+		if p.Leader < 0 && p.Moving() && !replica.IsSynced() { // See cluster.ReportLogEnds.
+			_ = replica.Sync() // Afterwards the log is durable, or the replica is offline.
+		}
+		return replica, err
 	}
 	l := im.RemoteLog(t.ID, index)
 	tier := partition.TierRange{Start: l.Start, End: l.End, LastEpoch: l.LastEpoch}

@@ -189,8 +189,11 @@ func logEnd(p *partition.Partition) cluster.LogEnd {
 	}
 	offsets := p.Offsets()
 	last := partition.EpochBefore(p, offsets.End)
-	return cluster.LogEnd{Epoch: last.Epoch, Offset: offsets.End, Lineage: cluster.Lineage{
-		CommittedEpoch: partition.EpochBefore(p, offsets.HW).Epoch,
-		PreviousEpoch:  partition.EpochBefore(p, last.Start).Epoch, PreviousEnd: last.Start,
-	}}
+	return cluster.LogEnd{
+		Epoch: last.Epoch, Offset: offsets.End, Unsynced: !p.IsSynced(),
+		Lineage: cluster.Lineage{
+			CommittedEpoch: partition.EpochBefore(p, offsets.HW).Epoch,
+			PreviousEpoch:  partition.EpochBefore(p, last.Start).Epoch, PreviousEnd: last.Start,
+		},
+	}
 }

@@ -61,9 +61,11 @@ func read(ctx context.Context, a admin.Admin, f *declare.File) (*declare.State, 
 	c := a.Cluster()
 	s := &declare.State{}
 	needs := func(section string) bool { return f == nil || f.Has(section) }
-	// The broker catches up with the controller for this report, so every run begins with it.
-	settings, _, err := survey.DescribeSettings(ctx, c, "")
+	if err := catchUp(ctx, c); err != nil {
+		return nil, err
+	}
 	if needs(declare.Settings) {
+		settings, _, err := survey.DescribeSettings(ctx, c, "")
 		if err == nil {
 			s.Settings, err = readSettings(ctx, c, settings.Shared)
 		}
@@ -90,6 +92,20 @@ func read(ctx context.Context, a admin.Admin, f *declare.File) (*declare.State, 
 		}
 	}
 	return s, nil
+}
+
+// catchUp has the broker read the controller's latest metadata. A broker that is cut off would
+// report an old state, which might match the file. No such request is open to every caller.
+func catchUp(ctx context.Context, c survey.Cluster) error {
+	req := &kmsg.ListPartitionReassignmentsRequest{
+		TimeoutMillis: timeoutMillis, Topics: []kmsg.ListPartitionReassignmentsRequestTopic{},
+	}
+	resp, err := req.RequestWith(ctx, survey.At(c, survey.AnyNode))
+	if err != nil || resp.ErrorCode == 0 || resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+		return err
+	}
+	return fmt.Errorf("the broker has no contact with the controller, so its state may be old: %w",
+		survey.CodeError(resp.ErrorCode, resp.ErrorMessage))
 }
 
 func explainRead(section string, err error) error {

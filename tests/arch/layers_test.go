@@ -228,7 +228,7 @@ var outside = map[string]string{
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
 		"internal/outbox internal/outbox/relay internal/admin twophase topology topology/flow " +
 		"internal/bucket internal/objstore internal/credentials internal/nodekey " +
-		"security/tlsconfig",
+		"security/tlsconfig internal/admin/apply internal/declare",
 }
 
 // testOnly lists what the tests of a package may import besides.

@@ -42,6 +42,7 @@ func (w *workloads) startAdmins() {
 	every("ends", w.on["drop-tier"], 300*time.Millisecond, admin.readTrimmedEnd)
 	every("inspection", w.on["inspection"], 500*time.Millisecond, admin.inspect)
 	every("recreation", w.on["recreation"], 500*time.Millisecond, w.newRecreator().step)
+	every("apply", w.on["apply"], time.Second, newDeclarer().step)
 	w.startChanges()
 }
 

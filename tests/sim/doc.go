@@ -25,6 +25,10 @@
 // undeleted (undelete_test.go). It must have each acknowledged record with its transaction's
 // outcome, its settings and its group's offset.
 //
+// With "apply", an operator applies changing files with --prune, while another replaces their
+// topics (declare_test.go). Only a topic that a plan has shown may be deleted, and a run succeeds
+// only if the cluster matches its file.
+//
 // # Changes
 //
 // During all faults, an operator changes the cluster (changes_test.go): moves, cancellations, new

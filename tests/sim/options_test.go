@@ -32,6 +32,7 @@ func options() []option {
 		{"budget", 12, nil},        // log.disk.budget deletes from trimmedTopic
 		{"recreation", 3, nil},     // of cycledTopic, with group offsets and open transactions
 		{"undelete", 4, nil},       // see undelete_test.go
+		{"apply", 6, nil},          // files with --prune; see declare_test.go
 		{"configs", 3, nil},        // of topics and brokers change
 		{"moves", 4, nil},          // between two log directories
 		{"elections", 4, nil},      // of the preferred leaders

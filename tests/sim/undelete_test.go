@@ -26,7 +26,8 @@ const (
 
 // isRecreated reports whether several topics may have a name during a run.
 func isRecreated(topic string) bool {
-	return topic == cycledTopic || strings.HasPrefix(topic, undoneTopic)
+	return topic == cycledTopic || strings.HasPrefix(topic, undoneTopic) ||
+		strings.HasPrefix(topic, declaredPrefix)
 }
 
 // A fate is what a client knows of a write.

@@ -232,7 +232,7 @@ func TestTopicThatTheSourceHasLostIsNotReplaced(t *testing.T) {
 	source.pointAt(source)
 	mirror.await("mirror", 1, lostRecords, "pay: the source no longer has it")
 	mirror.run("mirror promote --still 0s --timeout 6s", 1)
-	mirror.run("mirror promote --force", 0)
+	mirror.run("mirror promote --force --accept-loss", 0)
 	mirror.run("consume pay", 0, "^only\n$")
 }
 

@@ -208,7 +208,7 @@ func TestGroupSkipsNothingOfATopicWhoseEndWasNeverCopied(t *testing.T) {
 			source.killAll()
 			mirror.await("mirror promote "+how, 0, "billing")
 			mirror.run("produce renamed <e <f <g", 0)
-			mirror.run("consume renamed --group billing", 0, "^e\nf\ng\n$")
+			mirror.run("consume renamed --group billing", 0, "^a\nb\ne\nf\ng\n$")
 		})
 	}
 }
@@ -289,7 +289,8 @@ func TestForceKeepsTheRecordsOfTheOnlyTopicAfterItsDeletion(t *testing.T) {
 	source.run("topic delete orders -y", 0)
 	mirror.await("mirror", 1, "none of the copied topics")
 	mirror.await("kafka-topics --describe --topic orders", 0, ",retention.ms=-1,")
-	mirror.await("mirror promote --force", 0, "orders: .*here its retention")
+	mirror.await("mirror promote --force", 0, "orders: .*here its retention",
+		"last answered: .*none of the copied topics")
 }
 
 // A source reports no offsets of a deleted topic.

@@ -305,7 +305,7 @@ func (c *cutover) decide() decision {
 			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace))
 		}
 		if t.Doubtful {
-			return doubtfulText + ", and its open transactions are aborted"
+			return doubtfulText + ", and its open transactions are aborted" + groupsOfKept
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
@@ -314,11 +314,10 @@ func (c *cutover) decide() decision {
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups
 	c.plan.Offsets = slices.Clone(d.inventory.offsets)
-	for _, o := range d.ledger.Offsets {
-		if remembered.Deleted[o.TopicID].Doubtful {
-			c.plan.Offsets = append(c.plan.Offsets, o)
-		}
-	}
+	doubtful := slices.DeleteFunc(offsetsOfTopics(d.ledger.Offsets, c.polled.im),
+		func(o groupOffset) bool { return !remembered.Deleted[o.TopicID].Doubtful })
+	c.plan.Offsets = append(c.plan.Offsets, withinEnds(doubtful, result.ends)...)
+	c.plan.Denied = append(c.plan.Denied, staleGroups(doubtful)...)
 	c.plan.LowerSettings = c.polled.lowerSettings(remembered)
 	c.plan.NotCopied = d.lastNotCopied(remembered)
 	return result

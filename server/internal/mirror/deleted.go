@@ -44,11 +44,21 @@ const doubtTime = 2 * time.Minute
 
 const doubtfulText = "the source may have lost it, as in a restore, so it stays here"
 
+// witnessTime is how old the last sample with a topic may be when a pass finds its deletion.
+const witnessTime = 15 * time.Second
+
+// groupsOfKept continues the text about a deleted topic that outlasts a promotion.
+const groupsOfKept = ". Its groups may have lost their offsets, so each " + maySkip
+
+// A newSourceError means that the source answers, but lacks what shows that it is still the same.
+type newSourceError struct{ error }
+
 // A deletionContext is what a decision about deleted topics depends on.
 type deletionContext struct {
 	known    map[string]deletion // see memory
 	wanted   map[string]bool     // the collision keys of the source's topics
 	point    offsets             // the ends of the consistent point
+	agreed   offsets             // the ends of a recent sample that no outage has followed
 	diverged bool                // the source may have lost the topics, and not deleted them
 	paused   bool                // see memory
 	now      time.Time
@@ -73,9 +83,10 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			}
 		}
 		if !kept {
-			d = deletion{Name: t.name, Time: c.now}
+			d = deletion{Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil}
 		}
 		d.NewName = t.newName
+		d.Succeeded = t.gone && t.newName == "" && c.wanted[collisionKey(t.name)]
 		if d.Uncompared && !c.paused { // The comparisons begin only now.
 			d.Time = c.now
 		}
@@ -90,8 +101,8 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		switch {
 		case t.listed, !t.gone && !kept:
 		case t.gone && cluster.IsInternal(t.name):
-			return r, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
-				"anew; the mirror keeps all topics", t.name)
+			return r, newSourceError{fmt.Errorf("its %s is not the one that was copied, so it "+
+				"has been set up anew; the mirror keeps all topics", t.name)}
 		case t.newName != "":
 			if removable {
 				r.renamed = append(r.renamed, t)
@@ -109,8 +120,8 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		}
 	}
 	if gone > 0 && gone == len(topics) {
-		return r, errors.New("it has none of the copied topics, so it may have been set up " +
-			"anew; the mirror keeps them")
+		return r, newSourceError{errors.New("it has none of the copied topics, so it may have " +
+			"been set up anew; the mirror keeps them")}
 	}
 	r.renamed = possibleRenames(topics, r.renamed)
 	return r, nil
@@ -186,6 +197,9 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	circumstances := deletionContext{
 		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: time.Now().UTC(),
 		expiry: c.expiry, paused: next.Paused,
+	}
+	if s := l.Sample; s != nil && s.Time.After(c.outage) && time.Since(s.Time) < witnessTime {
+		circumstances.agreed = s.Ends
 	}
 	if l.Cut != nil {
 		circumstances.point = l.Cut.Ends
@@ -278,6 +292,16 @@ func (m *memory) deletions(text func(deletion) string) (list notes) {
 		}
 	}
 	return list
+}
+
+// countSucceeded returns the number of kept topics whose names the source has given to new ones.
+func (m *memory) countSucceeded() (n int) {
+	for _, d := range m.Deleted {
+		if d.Succeeded && !d.Replaced {
+			n++
+		}
+	}
+	return n
 }
 
 // asideText says where the files of a removed topic are.

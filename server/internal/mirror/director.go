@@ -45,6 +45,7 @@ type director struct {
 	exposure    exposure
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
+	outage      time.Time // when the source has last failed to describe itself, or else began
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
@@ -67,6 +68,7 @@ type director struct {
 // direct runs the director of a term until ctx is done.
 func (m *Mirror) direct(ctx context.Context, t term) {
 	d := &director{link: m.link, term: t, began: time.Now(), ctx: ctx, turn: make(chan struct{}, 1)}
+	d.outage = d.began
 	d.inventory = new(inventory)
 	d.watched = map[key]int64{}
 	for d.load(ctx) != nil {
@@ -109,7 +111,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 		d.settingsErr = d.copySettings(ctx)
 		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.settingsErr)
 		d.publish()
-		if d.settingsErr == nil {
+		if d.settingsErr == nil || errors.As(d.settingsErr, new(newSourceError)) {
 			d.rememberProblems(ctx, polled)
 		}
 	}
@@ -146,6 +148,7 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error) {
 	l, err := d.link.source.describe(ctx)
 	if err != nil {
+		d.outage = time.Now()
 		// After a slow pass, the next may be a minute away. Only that pass starts the guard.
 		d.schedule.hastenSettings()
 		return nil, err

@@ -281,8 +281,12 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		if t.Replaced {
 			return "the source has replaced it with a new topic"
 		}
+		if t.Succeeded {
+			return "the source has replaced it with a new topic, of which the mirror has " +
+				"nothing; the old one stays here" + groupsOfKept
+		}
 		return "the source has deleted it; it stays here, but lacks what was not copied by " +
-			"then, and its groups may have lost their offsets"
+			"then" + groupsOfKept
 	})
 	if err := f.refusal(); err != nil {
 		return nil, err
@@ -451,6 +455,10 @@ func (f *forcing) refusal() error {
 	if f.unused > 0 {
 		losses = append(losses, "leave out "+prose.Count(f.unused, "offset")+
 			" in new copies of compacted partitions")
+	}
+	if n := f.memory.countSucceeded(); n > 0 {
+		losses = append(losses, "leave out "+prose.Count(n, "new topic")+
+			" whose name a deleted one holds")
 	}
 	if f.regroups {
 		losses = append(losses, "return the groups to their offsets at that point")

@@ -15,13 +15,18 @@ import (
 // maxRemembered bounds the notes about topics in each list of the metadata.
 const maxRemembered = 20
 
-// rememberProblems follows a pass that has succeeded. polled has preceded that pass.
+// rememberProblems follows a pass that the source has answered. polled has preceded that pass.
 func (d *director) rememberProblems(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: d.link.node.Image().Mirror()}
 	old := d.link.memoryOf(change.Next)
 	next := *old
-	next.Problems = bounded(slices.Concat(d.inventory.problems, polled.lastingProblems()))
-	next.NotCopied = bounded(d.inventory.notCopied)
+	if d.settingsErr == nil {
+		next.Problems = bounded(slices.Concat(d.inventory.problems, polled.lastingProblems()))
+		next.NotCopied = bounded(d.inventory.notCopied)
+	} else {
+		problems := notes{{Text: d.settingsErr.Error()}}
+		next.Problems = bounded(slices.Concat(problems, old.Problems))
+	}
 	if change.Next.Phase == cluster.Copying && !reflect.DeepEqual(&next, old) {
 		change.Next.Plan = next.encode()
 		_, _ = d.link.change(ctx, change) // The next pass repeats it.

@@ -70,6 +70,11 @@ type deletion struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Uncompared means that it has vanished during a pause, in which no divergence can show.
 	Uncompared bool `json:"uncompared,omitempty"`
+	// Witnessed means that the mirror has agreed with the source about it until just before. If
+	// not, the source may have been put back, and its groups may have read other records.
+	Witnessed bool `json:"witnessed,omitempty"`
+	// Succeeded means that a new topic of the source waits for its name.
+	Succeeded bool `json:"succeeded,omitempty"`
 }
 
 // memory returns the memory of the current image. It is empty from the promotion on.
@@ -98,12 +103,6 @@ func (m *memory) encode() json.RawMessage {
 func (m *memory) keeps(topicID string) bool {
 	d, deleted := m.Deleted[topicID]
 	return deleted && !d.Replaced
-}
-
-// keepsDiverged reports whether a kept topic has other records than the source had at the end. The
-// positions of its groups are of that other history.
-func (m *memory) keepsDiverged(topicID string) bool {
-	return m.keeps(topicID) && m.Diverged[topicID] != nil
 }
 
 func (m *memory) divergedAt(k key) (end int64, ok bool) {

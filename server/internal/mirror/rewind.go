@@ -19,6 +19,8 @@ import (
 // mirror has at those offsets. A group would skip records with such a commit, so the promotion
 // writes a lower one. A commit after the last sample counts only if its partition is known to have
 // agreed with the source for as long as the commits were copied.
+//
+// Samples go on without a topic that the source has deleted, and do not vouch for its commits.
 
 // A rewind asks the leaders of the coordinators' topics for the positions that must be lowered. It
 // has the logs after the promotion, by topic name and partition. Its methods are pure.
@@ -34,6 +36,8 @@ type logBounds struct {
 	// Sampled is the end in the last sample that was wholly copied. The commits below it are for
 	// records that the mirror has.
 	Sampled int64 `json:"t,omitempty"`
+	// NeedsID means that a commit without a topic id may be for another topic of that name.
+	NeedsID bool `json:"i,omitempty"`
 }
 
 // A stateRecord is a record that the promotion appends to a partition of __share_group_state.
@@ -48,29 +52,47 @@ func hasPositions(topic string) bool {
 	return topic == cluster.ConsumerOffsets || topic == cluster.ShareGroupState
 }
 
-// hasOtherHistory reports whether the ledger has advanced past a topic's divergence, which it does
-// while the topic is deleted.
-func (f *forcing) hasOtherHistory(topic string) bool {
-	s := f.ledger.Sample
-	return f.memory.keepsDiverged(topic) ||
-		f.memory.Diverged[topic] != nil && s != nil && s.Kept[topic] != nil
+// vouchesFor reports whether the groups' positions in a topic are known to be for the records that
+// the mirror has, unless the topic has diverged after the sample with the given ends.
+func (m *memory) vouchesFor(topic string, sampled, kept offsets) bool {
+	if m.keeps(topic) {
+		return m.Diverged[topic] == nil && (sampled[topic] != nil || m.Deleted[topic].Witnessed)
+	}
+	// The ledger advances past a topic's divergence while the topic is deleted.
+	return m.Diverged[topic] == nil || kept[topic] == nil
+}
+
+// bound limits the positions in a topic that the source has deleted, or has brought back. sampled
+// has the ends of the sample that the commits are trusted up to.
+func (f *forcing) bound(b logBounds, c copyState, sampled offsets) logBounds {
+	var kept offsets
+	if s := f.ledger.Sample; s != nil {
+		kept = s.Kept
+	}
+	if !f.memory.vouchesFor(c.key.Topic, sampled, kept) {
+		b.End = c.Start
+	}
+	b.NeedsID = f.memory.keeps(c.key.Topic) && sampled[c.key.Topic] == nil
+	return b
 }
 
 func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
+	var sampled offsets
+	if s := f.ledger.Sample; s != nil {
+		sampled = s.Ends
+	}
 	r := rewind{}
 	for _, c := range copies {
 		b := logBounds{Start: c.Start, End: ends[c.topic][c.key.Index].End}
-		if c.Agreed && !f.memory.hasDiverged(c) {
+		deletedSince := f.memory.keeps(c.key.Topic) && sampled[c.key.Topic] != nil
+		if c.Agreed && !f.memory.hasDiverged(c) && !deletedSince {
 			b.Silence = max(c.Silence, 1)
 		}
-		if f.hasOtherHistory(c.key.Topic) {
-			b.End = c.Start
-		}
 		// A new copy has gaps beyond the sample, and may be of another history.
-		if s := f.ledger.Sample; hasPositions(c.topic) && s != nil && s.Ends.of(c.key) >= c.Intact {
-			b.Sampled = s.Ends.of(c.key)
+		if hasPositions(c.topic) && sampled.of(c.key) >= c.Intact {
+			b.Sampled = sampled.of(c.key)
 		}
-		r[c.topic] = append(r[c.topic], b)
+		r[c.topic] = append(r[c.topic], f.bound(b, c, sampled))
 	}
 	return r
 }
@@ -79,38 +101,50 @@ func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.Mirror
 // The point has their groups' offsets. Up to Kafka 4.0 those have no topic id, so they would count
 // for the new topics. A topic that is deleted or has returned may end before its groups' offsets.
 func (f *forcing) rewindReplaced(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
+	point := f.ledger.Cut
+	r := rewind{}
+	for _, c := range copies {
+		b := logBounds{Start: c.Start, End: math.MaxInt64, Silence: 1}
+		_, wasHidden := f.memory.Shown[c.topic]
+		switch {
+		case hasPositions(c.topic), f.memory.keeps(c.key.Topic), point.predatesReturn(c, f.memory):
+			b.End = ends[c.topic][c.key.Index].End
+		case point.Ends[c.key.Topic] == nil && !wasHidden:
+			b.End = c.Start
+		}
+		r[c.topic] = append(r[c.topic], f.bound(b, c, point.Ends))
+	}
+	return r
+}
+
+// rewindKept is the rewind for a cutover that keeps topics which the source may have lost. Nothing
+// shows which history their groups have read.
+func rewindKept(copies []copyState, m *memory) rewind {
 	r := rewind{}
 	for _, c := range copies {
 		b := logBounds{End: math.MaxInt64, Silence: 1}
-		_, wasHidden := f.memory.Shown[c.topic]
 		switch {
-		case f.hasOtherHistory(c.key.Topic):
+		case m.keeps(c.key.Topic):
 			b.End = c.Start
-		case hasPositions(c.topic), f.memory.keeps(c.key.Topic),
-			f.ledger.Cut.predatesReturn(c, f.memory):
-			b.End = ends[c.topic][c.key.Index].End
-		case f.ledger.Cut.Ends[c.key.Topic] == nil && !wasHidden:
-			b.End = c.Start
+		case hasPositions(c.topic):
+			b.End = c.end()
 		}
 		r[c.topic] = append(r[c.topic], b)
 	}
 	return r
 }
 
-// rewindKept is the rewind for a cutover that keeps topics which the source may have lost.
-func rewindKept(copies []copyState, m *memory) rewind {
-	r := rewind{}
-	for _, c := range copies {
-		b := logBounds{End: math.MaxInt64, Silence: 1}
-		switch {
-		case m.keepsDiverged(c.key.Topic):
-			b.End = c.Start
-		case hasPositions(c.topic), m.keeps(c.key.Topic):
-			b.End = c.end()
-		}
-		r[c.topic] = append(r[c.topic], b)
+// limitOffset is like limit for a stored offset of a consumer group.
+func (r rewind) limitOffset(
+	topic string, partition int32, commits logBounds, o storedOffset,
+) int64 {
+	switch {
+	case o.topicID == protocol.UUID{} && len(r[topic]) > 0 && r[topic][0].NeedsID:
+		return r.limit(topic, partition, logBounds{}, 0)
+	case o.mayBeOfSuccessor():
+		return r.limit(topic, partition, logBounds{}, o.removal.sampled)
 	}
-	return r
+	return r.limit(topic, partition, commits, o.sampled)
 }
 
 // limit returns the highest position in a partition at which a group skips no record. commits is
@@ -143,10 +177,7 @@ func (r rewind) lowerOffsets(
 			name = t.Name
 			id = o.topicID.String()
 		}
-		limit := r.limit(name, k.partition, commits, o.sampled)
-		if o.mayBeOfSuccessor() {
-			limit = r.limit(name, k.partition, logBounds{}, o.removal.sampled)
-		}
+		limit := r.limitOffset(name, k.partition, commits, o)
 		if limit < o.offset {
 			lowered = append(lowered, groupOffset{
 				Group: []byte(k.group), Topic: k.topic, Partition: k.partition, Offset: limit,

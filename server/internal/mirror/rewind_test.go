@@ -97,3 +97,31 @@ func TestCommitAfterARemovalMayBeOfAnotherTopic(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetsInADeletedTopic(t *testing.T) {
+	withID := storedOffset{offset: 8, sampled: 2, topicID: protocol.UUID{1}}
+	withoutID := storedOffset{offset: 8, sampled: 2}
+	for name, c := range map[string]struct {
+		sampled, witnessed bool
+		offset             storedOffset
+		want               int64
+	}{
+		"deleted after the sample":        {true, false, withoutID, 2},
+		"witnessed":                       {false, true, withID, 10},
+		"witnessed, without a topic id":   {false, true, withoutID, 0},
+		"deleted while the link was down": {false, false, withID, 0},
+	} {
+		s := &sample{Ends: offsets{}}
+		if c.sampled {
+			s.Ends["id"] = []int64{10}
+		}
+		m := &memory{Deleted: map[string]deletion{"id": {Witnessed: c.witnessed}}}
+		kept := copyState{topic: "orders", key: key{"id", 0}, state: &state{Key: key{"id", 0}}}
+		m.amend(kept.state, 0)
+		f := &forcing{ledger: &ledger{Sample: s}, memory: m}
+		r := f.newRewind([]copyState{kept}, map[string][]cluster.MirrorCut{"orders": {{End: 10}}})
+		if got := r.limitOffset("orders", 0, logBounds{Silence: 1}, c.offset); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}

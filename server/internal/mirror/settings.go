@@ -80,6 +80,7 @@ type settingsCopy struct {
 	untrimmed     func(aclsChanged bool) []string // see director.findUntrimmed
 	postponed     map[string]*postponement        // see memory
 	expiry        time.Time                       // see director.expiry
+	outage        time.Time                       // see director
 	ownDefaults   map[string]string
 	cautious      map[string]map[string]string // by topic; see limitPlan
 	thinning      []string                     // the topics whose plans thin their logs
@@ -103,7 +104,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
-		postponed: map[string]*postponement{}, expiry: d.expiry(),
+		postponed: map[string]*postponement{}, expiry: d.expiry(), outage: d.outage,
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
@@ -127,6 +128,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 func (d *director) copyAll(c *settingsCopy) error {
 	l, err := d.link.source.describe(c.ctx)
 	if err != nil {
+		d.outage = time.Now()
 		return err
 	}
 	c.layout = l

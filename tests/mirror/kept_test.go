@@ -1,0 +1,104 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/brokertest"
+)
+
+// In these tests, a promotion serves a topic that the source has deleted.
+
+func TestGroupContinuesInATopicWhoseDeletionWasWitnessed(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+	source.createTopics(1, "other")
+	source.run("consume orders --group billing -n 1", 0)
+	mirror.awaitCutAfter(time.Now())
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
+	mirror.awaitCutAfter(time.Now())
+	source.killAll()
+	mirror.await("mirror promote --force", 0)
+	mirror.run("consume orders --group billing", 0, "^b\n$")
+}
+
+func TestGroupSkipsNothingOfATopicThatWasPutBackAndDeletedUnseen(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"--force", "--force --keep-all"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			source, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+			source.createTopics(1, "other")
+			source.run("consume orders --group billing", 0)
+			putBack := source.keepDisk()
+			source.run("produce orders <lost", 0)
+			mirror.wantOrders("a", "b", "lost")
+			mirror.awaitCutAfter(time.Now())
+			node := mirror.cluster.Nodes[0]
+			node.Stop()
+			putBack()
+			source.run("produce orders <x", 0)
+			source.run("consume orders --group billing", 0, "^x\n$")
+			source.run("topic delete orders -y", 0)
+			node.Restart()
+			node.AllowErrors()
+			mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
+			mirror.awaitCutAfter(time.Now())
+			source.killAll()
+			mirror.await("mirror promote "+how, 0, `1 group \(billing\) go back`)
+			mirror.run("consume orders --group billing", 0, "^a\nb\nlost\n$")
+		})
+	}
+}
+
+// diverge makes a source lose a copied record of the topic bad.
+func diverge(source, mirror *site, rewrite func(kmsg.Response)) {
+	source.createTopics(1, "bad", "other")
+	putBack := source.keepDisk()
+	source.run("produce bad <lost", 0)
+	mirror.await("consume bad", 0, "lost")
+	putBack()
+	source.rewrite(rewrite)
+	mirror.await("mirror", 1, "bad-0: the source no longer has")
+}
+
+func TestCutoverLeavesNoReportedOffsetBeyondADoubtfulTopic(t *testing.T) {
+	source := startHiding(t)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.wantOrders("a", "b")
+	refuse := withoutRecordsOf(source, "orders")
+	stall := func(resp kmsg.Response) {
+		hideInternalTopics(resp)
+		refuse(resp)
+	}
+	source.rewrite(stall)
+	source.run("produce orders <c <d", 0)
+	source.run("consume orders --group late", 0)
+	mirror.await("consume __mirror_samples", 0, `"t":"orders","p":0,"o":4`)
+	diverge(source, mirror, stall)
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: the source no longer has it")
+	source.run("topic delete bad -y", 0)
+	mirror.await("mirror promote", 0, "orders: .*may skip records")
+	mirror.run("produce orders <x", 0)
+	mirror.run("consume orders --group late", 0, "^x\n$")
+}
+
+func TestForceAsksBeforeItLeavesOutASuccessor(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1))
+	source.createTopics(1, "first")
+	mirror.awaitCutAfter(time.Now())
+	diverge(source, mirror, nil)
+	source.run("topic delete orders -y", 0)
+	source.run("topic create orders", 0)
+	source.run("topic create later", 0) // The pass that copies it has seen the successor.
+	mirror.await("topic list", 0, "later")
+	source.killAll()
+	mirror.await("mirror promote --force", 1, "leave out 1 new topic")
+	mirror.run("mirror promote --force --accept-loss", 0, "orders: .*the mirror has nothing")
+}

@@ -258,7 +258,7 @@ func describeRisks(changes []declare.Change) string {
 		case c.Kind == declare.KindPartitions:
 			verb = "moves keys to new partitions in"
 		case c.Kind == declare.KindSetting && c.Risk != "":
-			verb = "may delete records of every topic by"
+			verb = "may delete records by the setting"
 		case c.Risk == "":
 			verb = "removes"
 			c.Name = c.Subject()

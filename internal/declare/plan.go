@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"oncelog/config"
-	"oncelog/internal/setting"
 )
 
 // Options modify a plan.
@@ -109,12 +107,8 @@ func (p *planner) settings() (early, late Step) {
 		}
 	}
 	for _, c := range changes {
-		deletes := setting.DefaultMayDelete(c.Name, c.To)
-		if deletes && c.From != nil {
-			deletes = setting.MayDelete(strings.TrimPrefix(c.Name, "log."), *c.From, c.To)
-		}
-		if deletes {
-			c.Risk = riskRecords + " of every topic without a value of its own"
+		c.Risk = riskOfSetting(c.Name, p.state.Settings[c.Name], c.To)
+		if c.Risk != "" {
 			late = append(late, c)
 		} else {
 			early = append(early, c)

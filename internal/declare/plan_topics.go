@@ -165,6 +165,9 @@ func (p *planner) waitsForDefault(t TopicState, changes []Change, late Step) boo
 	var waits, precedes *Change
 	for _, l := range late {
 		key := strings.TrimPrefix(l.Name, "log.")
+		if !slices.Contains(setting.Cleanup, key) {
+			continue
+		}
 		_, isOwn := t.Own[key]
 		own := slices.IndexFunc(changes, func(c Change) bool { return c.Key == key })
 		meets := slices.IndexFunc(changes, func(c Change) bool {

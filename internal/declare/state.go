@@ -52,11 +52,17 @@ func (s *State) SetAccess(a report.Access) {
 var (
 	// automatic keys are exported, because an operator may have chosen the value.
 	automatic = []string{"balancer.enable", "balancer.min.replication.factor"}
+	// safeguards are exported too. Without them, the removals of the same run would be final.
+	safeguards = []string{"backup.interval.ms", backupRetention, undeleteRetention}
 	// ofCommands are not exported either.
 	ofCommands = []string{shared.BucketURL, shared.Tiering, shared.RetentionStart}
 )
 
-const minInSync = "min.insync.replicas"
+const (
+	minInSync         = "min.insync.replicas"
+	backupRetention   = "backup.retention.ms"
+	undeleteRetention = "deleted.topic.retention.ms"
+)
 
 func isThrottle(key string) bool { return strings.Contains(key, ".replication.throttled.") }
 
@@ -82,7 +88,8 @@ func exports(key, value string) bool {
 
 // prunes keeps min.insync.replicas, which every cluster has from its first start.
 func prunes(key, value string) bool {
-	return exports(key, value) && !slices.Contains(automatic, key) && key != minInSync
+	return exports(key, value) && !slices.Contains(automatic, key) && key != minInSync &&
+		!slices.Contains(safeguards, key)
 }
 
 // conceal hides the login in a URL.

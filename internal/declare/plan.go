@@ -14,6 +14,10 @@ type Options struct {
 	Prune bool // remove what the sections of the file lack
 	// KeepTopics exempts topics from Prune, but not their settings.
 	KeepTopics bool
+	// KeepRecords leaves out the changes that may delete records. If Since is not nil, a setting is
+	// still changed if that file has another value for it.
+	KeepRecords bool
+	Since       *File
 }
 
 // A Plan takes a cluster to the state of a file.
@@ -108,10 +112,10 @@ func (p *planner) settings() (early, late Step) {
 	}
 	for _, c := range changes {
 		c.Risk = riskOfSetting(c.Name, p.state.Settings[c.Name], c.To)
-		if c.Risk != "" {
-			late = append(late, c)
-		} else {
+		if c.Risk == "" {
 			early = append(early, c)
+		} else if !p.withholds(c) {
+			late = append(late, c)
 		}
 	}
 	return early, late

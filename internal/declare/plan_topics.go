@@ -30,7 +30,7 @@ func (p *planner) topics(late Step) (steps topicSteps) {
 			otherFactor = append(otherFactor, name)
 		}
 		steps.grown = append(steps.grown, p.growth(name, want, have)...)
-		changes := p.topicSettings(name, want, have)
+		changes := slices.DeleteFunc(p.topicSettings(name, want, have), p.withholds)
 		if p.waitsForDefault(have, changes, late) {
 			steps.alteredLate = append(steps.alteredLate, changes...)
 		} else {
@@ -38,12 +38,12 @@ func (p *planner) topics(late Step) (steps topicSteps) {
 		}
 	}
 	if otherFactor != nil {
-		p.notef(`The replication factor of %s differs from the file, and stays: "oncelog replicas" `+
-			"changes it.", prose.Abridge(otherFactor))
+		p.notef(`The replication factor of %s differs from the file, and stays: `+
+			`"oncelog replicas" changes it.`, prose.Abridge(otherFactor))
 	}
 	p.checkCollisions(steps.created)
 	p.noteDefaultFactor(steps.created)
-	prune := p.prunes(Topics) && !p.KeepTopics
+	prune := p.prunes(Topics) && !p.KeepTopics && !p.KeepRecords
 	for _, name := range sortedKeys(p.state.Topics) {
 		if _, wanted := p.file.Topics[name]; prune && !wanted && !strings.HasPrefix(name, "__") {
 			steps.deleted = append(steps.deleted, Change{

@@ -44,3 +44,22 @@ func isLowered(key, from string, to *string) bool {
 	after, _ := strconv.ParseInt(*cmp.Or(to, &def.Default), 10, 64)
 	return after < before
 }
+
+// withholds reports whether Options.KeepRecords leaves out a change of a setting, and notes that.
+func (p *planner) withholds(c Change) bool {
+	if !p.KeepRecords || c.Risk == "" ||
+		p.Since != nil && p.Since.valueFor(c) != p.file.valueFor(c) {
+		return false
+	}
+	p.notef("This change is left out: %s", c)
+	return true
+}
+
+// valueFor returns the file's value of the setting that a change is about, or "".
+func (f *File) valueFor(c Change) string {
+	value := f.Settings[c.Name]
+	if c.Kind == KindTopicSetting {
+		value = f.Topics[c.Name].Settings[c.Key]
+	}
+	return *cmp.Or(value.Text, new(""))
+}

@@ -17,8 +17,9 @@ import (
 //	    starts a cluster that has what the input declares
 //	store [topic=NAME]
 //	    stores the input's lines of KEY=VALUE, as Kafka's tools would
-//	plan [prune] [keep-topics] [other-password=USER] [half-password=USER]
-//	    prints the plan for the input, and checks the invariants on a copy of the cluster
+//	plan [prune] [keep-topics] [keep-records] [other-password=USER] [half-password=USER]
+//	    prints the plan for the input, and checks the invariants on a copy of the cluster; a line
+//	    "since:" begins the earlier file
 //	export
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
@@ -98,11 +99,16 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 	if user := argument(d, "half-password"); user != "" {
 		s.Users[user] = mechanisms[:1]
 	}
-	f, err := Decode([]byte(d.Input))
+	text, earlier, _ := strings.Cut(d.Input, "\nsince:\n")
+	f, err := Decode([]byte(text))
 	if err != nil {
 		return "invalid: " + err.Error()
 	}
-	o := Options{Prune: d.HasArg("prune"), KeepTopics: d.HasArg("keep-topics")}
+	o := Options{
+		Prune: d.HasArg("prune"), KeepTopics: d.HasArg("keep-topics"),
+		KeepRecords: d.HasArg("keep-records"),
+	}
+	o.Since, _ = Decode([]byte(earlier)) // It is nil without that line.
 	plan, err := NewPlan(f, s, o)
 	if err != nil {
 		return "refused: " + err.Error()

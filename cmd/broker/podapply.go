@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -21,6 +22,8 @@ const (
 	secretInterval      = 500 * time.Millisecond
 	// maxDeclarationBackoff limits the time between attempts that keep failing.
 	maxDeclarationBackoff = 2 * time.Minute
+
+	appliedSuffix = "applied" // names the record beside the data
 )
 
 var (
@@ -30,14 +33,15 @@ var (
 )
 
 // followDeclaration applies each declaration of the release once, while the broker runs. record is
-// the file with the digest of the last one.
+// the file with its pod.Applied.
 func (s *podSupervisor) followDeclaration(ctx context.Context, record string) {
 	var tried, logged string
 	var due time.Time
 	var backoff time.Duration
 	for ; ctx.Err() == nil; sleep.For(ctx, podRetry) {
 		release, _ := s.node.Observer.Last()
-		if *s.unready.Load() != nil || release.Declared == tried && time.Now().Before(due) {
+		if *s.unready.Load() != nil || release.Replicas == 0 ||
+			release.Declared == tried && time.Now().Before(due) {
 			continue
 		}
 		secrets, err := s.applyDeclaration(ctx, release.Declared, record)
@@ -63,45 +67,76 @@ func (s *podSupervisor) followDeclaration(ctx context.Context, record string) {
 func (s *podSupervisor) applyDeclaration(
 	ctx context.Context, digest, record string,
 ) (secrets int, _ error) {
-	last, _ := os.ReadFile(record) // Without it, the declaration is applied again.
+	var last pod.Applied
+	if data, err := os.ReadFile(record); err != nil || json.Unmarshal(data, &last) != nil {
+		last = pod.Applied{} // The declaration is applied again.
+	}
+	if digest == "" && last.File == nil {
+		return 0, saveApplied(record, pod.NothingApplied())
+	}
 	if digest == "" {
-		return 0, os.RemoveAll(record)
+		return 0, forgetRelease(record, last)
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", digest)
+	isSameRelease := last.Release == digest
 	switch {
-	case err != nil && !errors.Is(err, pod.ErrNoPassword) &&
-		strings.HasPrefix(string(last), digest):
+	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
 	case err != nil:
 		return d.Secrets, err
-	case string(last) == digest+d.Digest:
+	case isSameRelease && last.Digest == d.Digest:
 		return d.Secrets, nil
 	}
-	if strings.HasPrefix(string(last), digest) {
+	runs := d.Runs
+	if isSameRelease {
 		// A change of a secret must not undo what an operator has changed since the release.
-		d.Runs = d.OnlyPasswords()
-	} else {
-		// An attempt that fails halfway must not pass for the earlier declaration after a rollback.
-		err = os.RemoveAll(record)
-	}
-	if err != nil {
+		runs = d.NewPasswords(last)
+	} else if err := forgetRelease(record, last); err != nil {
 		return d.Secrets, err
 	}
-	for _, run := range d.Runs {
-		if err := s.runApply(ctx, run, d.Env); err != nil {
+	flags := []string{"--keep-records"}
+	if last.File != nil {
+		earlier := record + ".json"
+		if err := os.WriteFile(earlier, last.File, 0o600); err != nil {
+			return d.Secrets, err
+		}
+		defer os.Remove(earlier)
+		flags = append(flags, "--since", earlier)
+	}
+	for _, run := range runs {
+		if err := s.runApply(ctx, run, flags, d.Env); err != nil {
 			return d.Secrets, err
 		}
 	}
-	s.log.Info("applied the declaration")
-	return d.Secrets, vfs.WriteFileAtomic(vfs.OS, record, []byte(digest+d.Digest))
+	if runs != nil {
+		s.log.Info("applied the declaration")
+	}
+	return d.Secrets, saveApplied(record, d.Record(digest))
 }
 
-// runApply never deletes a topic. Helm drops or renames some keys of its values, and a rollback
-// brings back an earlier list.
-func (s *podSupervisor) runApply(ctx context.Context, run pod.Run, passwords []string) error {
-	args := []string{"apply", "-", "--yes"}
+func saveApplied(record string, a pod.Applied) error {
+	data, _ := json.Marshal(a) // Its file has been decoded.
+	return vfs.WriteFileAtomic(vfs.OS, record, data)
+}
+
+// forgetRelease keeps an attempt that fails halfway from passing for the earlier declaration after
+// a rollback.
+func forgetRelease(record string, last pod.Applied) error {
+	if last.Release == "" {
+		return nil
+	}
+	last.Release = ""
+	return saveApplied(record, last)
+}
+
+// runApply never deletes a topic, because --keep-records is among the flags. Helm drops or renames
+// some keys of its values, and a rollback brings back an earlier list.
+func (s *podSupervisor) runApply(
+	ctx context.Context, run pod.Run, flags, passwords []string,
+) error {
+	args := append([]string{"apply", "-", "--yes"}, flags...)
 	if run.Prune {
-		args = append(args, "--prune", "--keep-topics")
+		args = append(args, "--prune")
 	}
 	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
 	if err != nil {

@@ -28,20 +28,6 @@ type Run struct {
 	Prune bool
 }
 
-// OnlyPasswords returns the runs that set the users' passwords, and change nothing else.
-func (d Declaration) OnlyPasswords() (runs []Run) {
-	for _, run := range d.Runs {
-		var file struct {
-			Users json.RawMessage `json:"users"`
-		}
-		if json.Unmarshal(run.File, &file) == nil && file.Users != nil {
-			text, _ := json.Marshal(file) // It has just been decoded.
-			runs = append(runs, Run{File: text})
-		}
-	}
-	return runs
-}
-
 // ErrNoPassword is the error for a secret or a key that does not exist.
 var ErrNoPassword = errors.New("nothing is applied, because a password is missing")
 

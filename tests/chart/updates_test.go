@@ -153,6 +153,14 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
 	s.await(logOf(0), "~ user bob(.|\n)*applied the declaration")
 	s.await(inPod(0, "export"), "retention.ms: 30d")
+
+	// Neither another change nor the loss of its record makes pod 0 shorten that retention.
+	const leftOut = "left out: ~ topic orders: retention.ms(.|\n)*applied the declaration"
+	s.helm(base + keep + "7d --set declare.topics.later.partitions=1")
+	s.await(logOf(0), leftOut)
+	s.run("kubectl exec oncelog-0 -- bash -c :>/var/lib/oncelog/data.applied")
+	s.await(logOf(0), leftOut+"(.|\n)*"+leftOut)
+	s.await(inPod(0, "export"), "retention.ms: 30d")
 	s.run("kubectl delete secret bob")
 	s.await(logOf(0), "a password is missing.*secret bob")
 }

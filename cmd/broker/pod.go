@@ -98,7 +98,7 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&pd.restores, "restore", false, "form a new cluster from a backup")
 	listFlag(fs, &pd.restoreArgs, "restore-arg", "an `ARGUMENT` for the command restore")
 	fs.StringVar(&pd.despite, "despite", "",
-		"restore a backup although the history `NAME` has later ones")
+		"restore although these histories, `NAME`,..., may have later backups")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
 		"restore a backup although retention will delete records of it")
 	return func(args []string) int {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"oncelog/internal/enroll"
 	"oncelog/internal/kubernetes"
@@ -170,6 +171,22 @@ func TestEmptyPodAnswersOnlyForItself(t *testing.T) {
 	for i, p := range r.peers {
 		if p.answer != want[i] {
 			t.Errorf("asked for pod %d: got %v, want %v", p.id, p.answer, want[i])
+		}
+	}
+}
+
+func TestRestoreNamesEveryHistoryThatMayContinueItsBackup(t *testing.T) {
+	var backups []listedBackup
+	for hour, history := range []string{"ancestor", "original", "restored", "drill", "original"} {
+		backups = append(backups,
+			listedBackup{History: history, Time: time.Unix(int64(hour+1)*3600, 0)})
+	}
+	for chosen, want := range map[string]string{
+		"original": "[restored]", "restored": "[original]",
+		"of another bucket": "[ancestor original restored]",
+	} {
+		if got := fmt.Sprint(laterHistories(backups, chosen, []string{"drill"})); got != want {
+			t.Errorf("%s: got %s, want %s", chosen, got, want)
 		}
 	}
 }

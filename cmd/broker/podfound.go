@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"oncelog/config"
 	"oncelog/internal/bucket"
@@ -61,12 +63,15 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 	s.Set = slices.Concat(s.Set, own)
 	args := slices.Concat([]string{"restore"}, pd.restoreArgs,
 		(&configFlags{file: s.File, set: s.Set}).args())
+	if n.Config.String(shared.BucketURL) == "" { // Only the values give a pod its bucket.
+		args = slices.Insert(args, 1, "--no-bucket")
+	}
 	_, err := os.Stat(filepath.Join(staging, bucket.JournalFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = os.RemoveAll(staging)
-		if err == nil {
-			err = pd.checkBackup(ctx, args)
-		}
+	}
+	if err == nil { // The values may name another backup than the interrupted attempt had.
+		err = pd.checkBackup(ctx, args)
 	}
 	if err == nil {
 		pd.log.Info("restoring a backup")
@@ -124,22 +129,37 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	var backups []listedBackup
 	flags := configFlags{file: pd.source.File, set: pd.source.Set}
 	err = pd.runRestore(ctx,
-		append([]string{"backup", "list", "--limit=1", "--json"}, flags.args()...), &out)
+		append([]string{"backup", "list", "--limit=0", "--json"}, flags.args()...), &out)
 	if err == nil {
 		err = json.Unmarshal(out.Bytes(), &backups)
 	}
-	if err != nil || len(backups) == 0 {
+	if err != nil {
 		return err
 	}
-	last := slices.MaxFunc(backups, func(a, b listedBackup) int { return a.Time.Compare(b.Time) })
-	isOwn := slices.ContainsFunc(backups,
-		func(b listedBackup) bool { return b.History == r.History })
-	if last.History == r.History || last.History == pd.despite ||
-		isOwn && !last.Time.After(r.Point) {
+	others := laterHistories(backups, r.History, strings.Split(pd.despite, ","))
+	if others == nil {
 		return nil
 	}
-	return fmt.Errorf("the history %s in bucket.url may have later backups: restore that with "+
-		"--history in restore.flags, or set restore.despite to its name", last.History)
+	return fmt.Errorf("other histories in bucket.url may have later backups: restore one with "+
+		"--history in restore.flags, or add %s to restore.despite", strings.Join(others, ","))
+}
+
+// laterHistories returns the histories that have not ended before the chosen one began, apart from
+// those that the user has accepted. The original of a restored cluster may have the newest backup.
+func laterHistories(backups []listedBackup, chosen string, accepted []string) (names []string) {
+	var began time.Time
+	for _, b := range backups {
+		if b.History == chosen && (began.IsZero() || b.Time.Before(began)) {
+			began = b.Time
+		}
+	}
+	for _, b := range backups {
+		if b.History != chosen && b.Time.After(began) && !slices.Contains(accepted, b.History) {
+			names = append(names, b.History)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // runRestore runs the command. Its output goes to the log if out is nil.

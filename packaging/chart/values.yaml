@@ -71,7 +71,7 @@ restore:
   flags: [] # of "oncelog restore", such as --at=2h
   # A secret whose key "key" is the recovery key, with which the clients keep their ca.crt.
   recoveryKeySecret: ""
-  # Go on although the history of this name has later backups in the bucket.
+  # Go on although these histories, separated by commas, may have later backups in the bucket.
   despite: ""
   # Go on although retention will delete records of an old backup.
   acceptExpiry: false

@@ -84,12 +84,16 @@ func (m *manager) describeNodesLocked(im *Image) (nodes []report.ManagedNode) {
 		index[id] = i
 	}
 	fallback := m.config(im).Int(balancerFactor)
+	settings := elector{im: *im, defaults: m.config(im)}
 	for t := range im.Topics() {
 		wanted := min(im.minFactor(t.Name, fallback), len(im.Brokers()))
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if len(p.ISR) == 1 && max(wanted, len(p.Replicas)) > 1 {
-				nodes[index[p.ISR[0]]].Sole++
+			if len(p.ISR) < max(wanted, len(p.Replicas)) &&
+				len(p.ISR) <= p.minISR(settings.config(t)) {
+				for _, id := range p.ISR {
+					nodes[index[id]].Sole++
+				}
 			}
 			for _, id := range p.Replicas {
 				n := &nodes[index[id]]

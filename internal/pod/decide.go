@@ -91,8 +91,8 @@ func Decide(f Facts) (Action, string) {
 			`"oncelog cluster add-voter"`
 	}
 	if self.Sole > 0 {
-		return Wait, `it has the only copy of partitions; "oncelog cluster balance" shows what ` +
-			"their new replicas wait for"
+		return Wait, `partitions need its copy; "oncelog cluster balance" shows what their new ` +
+			"replicas wait for"
 	}
 	return TakeTurn, "the other nodes are in sync"
 }

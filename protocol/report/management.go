@@ -63,7 +63,8 @@ type ManagedNode struct {
 	Bytes    int64  `json:"bytes"`
 	Capacity int64  `json:"capacity"` // of its disks; 0 if unknown
 	Pace     int64  `json:"pace"`     // bytes per second to which it limits copies, or 0
-	// Sole counts the partitions that should have several copies, and have only this node's.
+	// Sole counts the partitions that should have more copies, and take no writes without this
+	// node's.
 	Sole int `json:"sole,omitempty"`
 	// Holding is set while a node that leaves has tiered segments to check.
 	Holding bool `json:"holding,omitempty"`

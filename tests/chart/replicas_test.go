@@ -167,8 +167,22 @@ func TestPodWithTheOnlyCopyWaitsForNewReplicas(t *testing.T) {
 	s.run(inPod(0, "cluster add-voter 1"))
 	s.run(inPod(0, "cluster add-voter 2"))
 	s.run("kubectl delete --wait=false pod oncelog-0")
-	s.await(logOf(0), "it has the only copy")
+	s.await(logOf(0), "partitions need its copy")
 	s.run(inPod(1, "config set balancer.enable=true"))
 	s.settle(3)
 	s.load.Finish(t)
+}
+
+func TestPodWaitsForTheThirdReplicaOfAPartitionThatNeedsTwo(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--wait")
+	s.settle(3)
+	s.run(inPod(0, "config set balancer.enable=false"))
+	s.run(inPod(0, "topic create pair -p 3 --replication-factor 2"))
+	s.run("kubectl delete --wait=false pod oncelog-1")
+	s.await(logOf(1), "partitions need its copy")
+	s.run(inPod(0, "config set balancer.enable=true"))
+	s.await(inPod(0, "topic describe pair --json"), `"isr": ?\[\s*\d,\s*\d,\s*\d`)
+	s.settle(3)
 }

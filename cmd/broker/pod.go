@@ -160,6 +160,10 @@ func (pd *podNode) prepare(ctx context.Context) error {
 		return fmt.Errorf("a pod needs a controller listener, and a join.secret of %d characters",
 			setup.MinSecretLen)
 	}
+	if m := n.Member; m != nil && m.NodeID != pd.id {
+		return fmt.Errorf("this volume belongs to node %d: bind it to the claim of that pod",
+			m.NodeID)
+	}
 	mark := besideData(n, "pod") // the last pod that has started the node
 	last, _ := os.ReadFile(mark)
 	if n.CheckRemoved() != nil && string(last) == pd.uid && !pd.rejoins {

@@ -39,6 +39,8 @@ type podSupervisor struct {
 	alone       string // see noteAlone
 	httpAddress string // of the broker
 
+	tiersChecked bool // owned by watch
+
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas
 	unapplied atomic.Pointer[error] // why pod 0 has not applied the declaration
@@ -262,7 +264,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 		interval := podRetry
 		if err == nil {
 			interval = podInterval
-			err = cmp.Or(pod.CheckPods(release, nodes), s.checkCertificate())
+			err = cmp.Or(pod.CheckPods(release, nodes), s.checkCertificate(), s.checkTiers(limited))
 			warn("this pod is not ready", err)
 			warn("cannot undo the removal of this node", s.node.Stay(limited))
 			if len(nodes) == 1 && s.id == 0 {
@@ -289,6 +291,20 @@ func (s *podSupervisor) checkCertificate() error {
 		return err
 	}
 	return n.EnsureCertificate() // It only checks such a certificate.
+}
+
+// checkTiers stops an update at the first pod if that cannot read the tiered records.
+func (s *podSupervisor) checkTiers(ctx context.Context) error {
+	if s.tiersChecked {
+		return nil
+	}
+	b, err := survey.DescribeBucket(ctx, &s.broker)
+	if err == nil && b.URL == "" && b.TieredTopics > 0 {
+		return errors.New("topics have records in a bucket, but the release has no bucket.url: " +
+			"set it, or roll the release back")
+	}
+	s.tiersChecked = err == nil
+	return nil
 }
 
 func probeHandler(check func(context.Context) error) http.HandlerFunc {

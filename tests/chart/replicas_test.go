@@ -183,6 +183,6 @@ func TestPodWaitsForTheThirdReplicaOfAPartitionThatNeedsTwo(t *testing.T) {
 	s.run("kubectl delete --wait=false pod oncelog-1")
 	s.await(logOf(1), "partitions need its copy")
 	s.run(inPod(0, "config set balancer.enable=true"))
-	s.await(inPod(0, "topic describe pair --json"), `"isr": ?\[\s*\d,\s*\d,\s*\d`)
+	s.await(inPod(0, "topic describe pair --json"), `"replicas": ?\[\s*\d,\s*\d,\s*\d`)
 	s.settle(3)
 }

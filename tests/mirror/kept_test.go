@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -101,4 +102,41 @@ func TestForceAsksBeforeItLeavesOutASuccessor(t *testing.T) {
 	source.killAll()
 	mirror.await("mirror promote --force", 1, "leave out 1 new topic")
 	mirror.run("mirror promote --force --accept-loss", 0, "orders: .*the mirror has nothing")
+}
+
+func TestGroupBeginsAnewInADeletedTopicAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+	source.createTopics(1, "other")
+	source.run("consume orders --group billing -n 1", 0)
+	mirror.awaitCutAfter(time.Now())
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	node.Restart()
+	node.AllowErrors()
+	mirror.awaitCutAfter(time.Now())
+	source.killAll()
+	mirror.await("mirror promote --force", 0, `1 group \(billing\) go back`)
+}
+
+func TestRightThatIsRevokedBeforeTheLastTopicGoesEnds(t *testing.T) {
+	t.Parallel()
+	const right = "--allow-principal User:bob --operation Read --topic orders"
+	source := startOncelog(t, 1, authorizing...)
+	source.createTopics(1, "orders")
+	source.run("kafka-acls --add "+right, 0)
+	mirror := startOncelog(t, 1, append(authorizing, mirrorOf(t, source.clients()))...)
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("kafka-acls --list", 0, "User:bob.*ALLOW")
+	mirror.awaitCutAfter(time.Now())
+	source.run("topic delete orders -y", 0)
+	source.run("kafka-acls --remove --force "+right, 0)
+	testenv.WaitFor(t, timeout, "the end of the right", func() bool {
+		<-retries
+		_, err := mirror.try("kafka-acls --list", 0, "User:bob.*ALLOW")
+		return err != nil
+	})
+	mirror.await("mirror", 1, "none of the copied topics")
 }

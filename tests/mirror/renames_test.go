@@ -222,13 +222,13 @@ func TestForceGivesAnUndeletedTopicItsOffsets(t *testing.T) {
 	source.run("topic delete orders -y", 0)
 	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
 	mirror.awaitCutAfter(time.Now())
-	source.rewrite(withoutRecords)
+	source.rewrite(withoutRecordsOf(source, "__consumer_offsets"))
 	source.run("topic undelete orders", 0)
-	source.run("topic create later", 0) // The pass that copies it has seen the undelete.
-	mirror.await("topic list", 0, "later")
+	source.run("produce orders <c", 0)
+	mirror.wantOrders("a", "b", "c")
 	source.killAll()
 	mirror.await("mirror promote --force --accept-loss", 0)
-	mirror.run("consume orders --group billing", 0, "^b\n$")
+	mirror.run("consume orders --group billing", 0, "^b\nc\n$")
 }
 
 // deleteDiverged deletes the topic renamed, which its group has read in another history.

@@ -59,6 +59,7 @@ type deletionContext struct {
 	wanted   map[string]bool     // the collision keys of the source's topics
 	point    offsets             // the ends of the consistent point
 	agreed   offsets             // the ends of a recent sample that no outage has followed
+	outage   time.Time           // see director
 	diverged bool                // the source may have lost the topics, and not deleted them
 	paused   bool                // see memory
 	now      time.Time
@@ -85,6 +86,7 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		if !kept {
 			d = deletion{Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil}
 		}
+		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
 		d.NewName = t.newName
 		d.Succeeded = t.gone && t.newName == "" && c.wanted[collisionKey(t.name)]
 		if d.Uncompared && !c.paused { // The comparisons begin only now.
@@ -196,7 +198,7 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	next := *c.link.memoryOf(change.Next)
 	circumstances := deletionContext{
 		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: time.Now().UTC(),
-		expiry: c.expiry, paused: next.Paused,
+		expiry: c.expiry, paused: next.Paused, outage: c.outage,
 	}
 	if s := l.Sample; s != nil && s.Time.After(c.outage) && time.Since(s.Time) < witnessTime {
 		circumstances.agreed = s.Ends
@@ -216,7 +218,8 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	change.Delete = parseIDs(slices.Concat(r.replaced, r.expired))
 	renamed := next.renamesAfter(l.offsetsCopiedUntil())
 	for _, t := range topics {
-		if _, wasDeleted := next.Deleted[t.id]; wasDeleted && t.listed {
+		_, wasDeleted := next.Deleted[t.id]
+		if _, isDeleted := r.deleted[t.id]; wasDeleted && !isDeleted && t.listed {
 			renamed[t.name] = circumstances.now
 		}
 	}

@@ -87,7 +87,9 @@ func (c *settingsCopy) readOnlyACLs() (acls []security.ACL, known bool) {
 	if err != nil || c.layout == nil {
 		return nil, false
 	}
-	if !c.sharesTopics() { // Nothing is copied, and the ACLs are not meant for the mirror's topics.
+	// The ACLs of a source that has returned empty are not meant for the mirror's topics. One that
+	// has deleted its last topic may have revoked a right just before.
+	if !c.sharesTopics() && !c.previous.time.After(c.outage) {
 		return read.ACLs, true
 	}
 	err = c.readACLs(&read)

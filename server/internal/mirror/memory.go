@@ -70,8 +70,9 @@ type deletion struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Uncompared means that it has vanished during a pause, in which no divergence can show.
 	Uncompared bool `json:"uncompared,omitempty"`
-	// Witnessed means that the mirror has agreed with the source about it until just before. If
-	// not, the source may have been put back, and its groups may have read other records.
+	// Witnessed means that the mirror has agreed with the source about it until just before, and
+	// that no outage has ended since. If not, the source may have been put back, and its groups may
+	// have read other records.
 	Witnessed bool `json:"witnessed,omitempty"`
 	// Succeeded means that a new topic of the source waits for its name.
 	Succeeded bool `json:"succeeded,omitempty"`

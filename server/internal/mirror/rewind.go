@@ -38,6 +38,8 @@ type logBounds struct {
 	Sampled int64 `json:"t,omitempty"`
 	// NeedsID means that a commit without a topic id may be for another topic of that name.
 	NeedsID bool `json:"i,omitempty"`
+	// Unsampled means that the sample lacks the topic, so the same holds for a commit before it.
+	Unsampled bool `json:"u,omitempty"`
 }
 
 // A stateRecord is a record that the promotion appends to a partition of __share_group_state.
@@ -52,28 +54,38 @@ func hasPositions(topic string) bool {
 	return topic == cluster.ConsumerOffsets || topic == cluster.ShareGroupState
 }
 
-// vouchesFor reports whether the groups' positions in a topic are known to be for the records that
-// the mirror has, unless the topic has diverged after the sample with the given ends.
-func (m *memory) vouchesFor(topic string, sampled, kept offsets) bool {
-	if m.keeps(topic) {
-		return m.Diverged[topic] == nil && (sampled[topic] != nil || m.Deleted[topic].Witnessed)
+// vouchesFor reports whether the groups' positions in a partition are known to be for the records
+// that the mirror has, unless it has diverged after the sample with the given ends.
+func (f *forcing) vouchesFor(c copyState, sampled offsets) bool {
+	topic := c.key.Topic
+	diverged := f.memory.Diverged[topic] != nil
+	if f.memory.keeps(topic) {
+		return !diverged && (sampled[topic] != nil || f.memory.Deleted[topic].Witnessed)
 	}
-	// The ledger advances past a topic's divergence while the topic is deleted.
-	return m.Diverged[topic] == nil || kept[topic] == nil
+	// The ledger has advanced without a comparison while the topic was deleted.
+	hasReturned := f.ledger.Sample != nil && f.ledger.Sample.Kept[topic] != nil
+	return !hasReturned || !diverged && c.Agreed
 }
 
-// bound limits the positions in a topic that the source has deleted, or has brought back. sampled
-// has the ends of the sample that the commits are trusted up to.
+// bound limits the positions in a topic that the source has deleted, replaced or brought back.
+// sampled has the ends of the sample that the commits are trusted up to.
 func (f *forcing) bound(b logBounds, c copyState, sampled offsets) logBounds {
-	var kept offsets
-	if s := f.ledger.Sample; s != nil {
-		kept = s.Kept
-	}
-	if !f.memory.vouchesFor(c.key.Topic, sampled, kept) {
+	if !f.vouchesFor(c, sampled) {
 		b.End = c.Start
 	}
-	b.NeedsID = f.memory.keeps(c.key.Topic) && sampled[c.key.Topic] == nil
+	b.Unsampled = sampled[c.key.Topic] == nil
+	b.NeedsID = b.Unsampled && (f.memory.keeps(c.key.Topic) || f.memory.hasReused(c.topic))
 	return b
+}
+
+// hasReused reports whether another topic is known to have had a name.
+func (m *memory) hasReused(name string) bool {
+	for _, d := range m.Deleted {
+		if d.Replaced && d.Name == name {
+			return true
+		}
+	}
+	return false
 }
 
 func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
@@ -98,7 +110,7 @@ func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.Mirror
 }
 
 // rewindReplaced is the rewind for a consistent point whose topics the source has replaced since.
-// The point has their groups' offsets. Up to Kafka 4.0 those have no topic id, so they would count
+// The point has their groups' offsets. Up to Kafka 4.1 those have no topic id, so they would count
 // for the new topics. A topic that is deleted or has returned may end before its groups' offsets.
 func (f *forcing) rewindReplaced(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
 	point := f.ledger.Cut
@@ -138,8 +150,12 @@ func rewindKept(copies []copyState, m *memory) rewind {
 func (r rewind) limitOffset(
 	topic string, partition int32, commits logBounds, o storedOffset,
 ) int64 {
+	var first logBounds
+	if len(r[topic]) > 0 {
+		first = r[topic][0]
+	}
 	switch {
-	case o.topicID == protocol.UUID{} && len(r[topic]) > 0 && r[topic][0].NeedsID:
+	case o.topicID == protocol.UUID{} && (first.NeedsID || first.Unsampled && o.isSampled):
 		return r.limit(topic, partition, logBounds{}, 0)
 	case o.mayBeOfSuccessor():
 		return r.limit(topic, partition, logBounds{}, o.removal.sampled)

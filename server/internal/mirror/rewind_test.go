@@ -125,3 +125,30 @@ func TestOffsetsInADeletedTopic(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetsInATopicThatTheSampleLacks(t *testing.T) {
+	replaced := map[string]deletion{"old": {Name: "orders", Replaced: true}}
+	for name, c := range map[string]struct {
+		deleted map[string]deletion
+		kept    offsets
+		agreed  bool
+		offset  storedOffset
+		want    int64
+	}{
+		"new":                      {nil, nil, true, storedOffset{}, 10},
+		"committed before it":      {nil, nil, true, storedOffset{isSampled: true}, 0},
+		"a successor":              {replaced, nil, true, storedOffset{}, 0},
+		"a successor, with its id": {replaced, nil, true, storedOffset{topicID: [16]byte{1}}, 10},
+		"returned and compared":    {nil, offsets{"id": {10}}, true, storedOffset{}, 10},
+		"returned, not compared":   {nil, offsets{"id": {10}}, false, storedOffset{sampled: 4}, 0},
+	} {
+		orders := copyState{topic: "orders", key: key{"id", 0}, state: &state{Agreed: c.agreed}}
+		f := &forcing{
+			ledger: &ledger{Sample: &sample{Kept: c.kept}}, memory: &memory{Deleted: c.deleted},
+		}
+		r := f.newRewind([]copyState{orders}, map[string][]cluster.MirrorCut{"orders": {{End: 10}}})
+		if got := r.limitOffset("orders", 0, logBounds{Silence: 1}, c.offset); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}

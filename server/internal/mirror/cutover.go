@@ -332,6 +332,8 @@ func (d *director) awaitStill(
 		before := d.last
 		asked := time.Now()
 		if d.inventory.time.IsZero() || d.schedule.settingsDue.IsZero() {
+			// A deletion hides a divergence that only the partition's leader knows so far.
+			d.rememberStops(ctx, d.pollAll(ctx, d.newPoll(d.ledger)))
 			d.settingsErr = d.copySettings(ctx)
 			d.schedule.afterSettings(asked, time.Now(), d.settingsErr)
 			if d.settingsErr != nil {

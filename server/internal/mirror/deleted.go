@@ -203,6 +203,9 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	if s := l.Sample; s != nil && s.Time.After(c.outage) && time.Since(s.Time) < witnessTime {
 		circumstances.agreed = s.Ends
 	}
+	if s := l.Sample; s != nil && c.shrank.After(s.Time) { // No fetcher may have found it yet.
+		circumstances.diverged = true
+	}
 	if l.Cut != nil {
 		circumstances.point = l.Cut.Ends
 	}

@@ -46,6 +46,7 @@ type director struct {
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
 	outage      time.Time // when the source has last failed to describe itself, or else began
+	shrank      time.Time // when a sample has last had a shorter log than the ledger's
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
@@ -234,6 +235,7 @@ func (d *director) checkGrowth(s *sample) (err error) {
 		if before := d.ledger.Sample; before != nil && s.Ends.has(k) &&
 			s.Ends.of(k) < before.Ends.of(k) {
 			err = topicError{t.Name, k.Index, diverged(before.Ends.of(k))}
+			d.shrank = s.Time
 		}
 	})
 	return err

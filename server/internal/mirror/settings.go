@@ -76,19 +76,19 @@ type settingsCopy struct {
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
-	hasAllRecords func() bool
-	untrimmed     func(aclsChanged bool) []string // see director.findUntrimmed
-	postponed     map[string]*postponement        // see memory
-	expiry        time.Time                       // see director.expiry
-	outage        time.Time                       // see director
-	ownDefaults   map[string]string
-	cautious      map[string]map[string]string // by topic; see limitPlan
-	thinning      []string                     // the topics whose plans thin their logs
-	renames       []localTopic                 // see removal
-	shareGroups   []string
-	tiered        map[string]bool // on the source, by name
-	denied        []string        // see memory.Denied
-	found         inventory
+	hasAllRecords  func() bool
+	untrimmed      func(aclsChanged bool) []string // see director.findUntrimmed
+	postponed      map[string]*postponement        // see memory
+	expiry         time.Time                       // see director.expiry
+	outage, shrank time.Time                       // see director
+	ownDefaults    map[string]string
+	cautious       map[string]map[string]string // by topic; see limitPlan
+	thinning       []string                     // the topics whose plans thin their logs
+	renames        []localTopic                 // see removal
+	shareGroups    []string
+	tiered         map[string]bool // on the source, by name
+	denied         []string        // see memory.Denied
+	found          inventory
 }
 
 // copySettings brings the metadata in line with the source's.
@@ -104,7 +104,8 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	c := &settingsCopy{
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
-		postponed: map[string]*postponement{}, expiry: d.expiry(), outage: d.outage,
+		postponed: map[string]*postponement{}, expiry: d.expiry(),
+		outage: d.outage, shrank: d.shrank,
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}

@@ -356,7 +356,7 @@ func TestDivergenceEndsWithItsTopic(t *testing.T) {
 	source.run("kafka-topics --delete --topic other", 0)
 	mirror.await("mirror", 1, "other: the source no longer has it")
 	source.run("kafka-topics --delete --topic orders", 0)
-	mirror.await("mirror", 0, "pay: the source may have lost it")
+	mirror.await("mirror", 0, "pay: .*may have lost it")
 	source.run("kafka-topics --delete --topic reused", 0)
 	source.run("topic create reused", 0)
 	source.run("produce reused <new", 0)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -133,10 +132,32 @@ func TestRightThatIsRevokedBeforeTheLastTopicGoesEnds(t *testing.T) {
 	mirror.awaitCutAfter(time.Now())
 	source.run("topic delete orders -y", 0)
 	source.run("kafka-acls --remove --force "+right, 0)
-	testenv.WaitFor(t, timeout, "the end of the right", func() bool {
-		<-retries
-		_, err := mirror.try("kafka-acls --list", 0, "User:bob.*ALLOW")
-		return err != nil
-	})
+	mirror.await("kafka-acls --list", 0, `User:\*.*DENY`, "User:bob.*ALLOW")
 	mirror.await("mirror", 1, "none of the copied topics")
+}
+
+func TestTopicThatARestoreHasLostOutlastsACutover(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("topic create pay", 0)
+	source.run("produce pay <only", 0)
+	mirror.await("consume pay", 0, "only")
+	putBack()
+	mirror.await("mirror promote", 0, "pay: .*may have lost it")
+	mirror.run("consume pay", 0, "^only\n$")
+}
+
+func TestCopyGoesOnAfterAShortenedTopicIsReplaced(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "other")
+	putBack := source.keepDisk()
+	source.run("produce orders <undone", 0)
+	mirror.awaitCutAfter(time.Now())
+	putBack()
+	mirror.await("mirror", 1, lostRecords)
+	source.run("topic delete orders -y", 0)
+	source.run("topic create orders", 0)
+	source.run("produce orders <new", 0)
+	mirror.await("mirror promote", 0, "orders: .*may have lost this one")
+	mirror.wantOrders("new")
 }

@@ -261,7 +261,7 @@ func TestGroupOfADivergedAndDeletedTopicSkipsNothing(t *testing.T) {
 func TestGroupOfADivergedAndUndeletedTopicSkipsNothing(t *testing.T) {
 	t.Parallel()
 	source, mirror := deleteDiverged(t)
-	mirror.await("mirror", 0, "renamed: the source may have lost it")
+	mirror.await("mirror", 0, "renamed: .*may have lost it")
 	mirror.awaitCutAfter(time.Now())
 	source.run("topic undelete renamed", 0)
 	mirror.await("mirror", 1, "renamed-0: the source no longer has")

@@ -42,7 +42,7 @@ const settleTime = 2 * time.Second
 // doubtTime is how long after a deletion a divergence still casts doubt on it.
 const doubtTime = 2 * time.Minute
 
-const doubtfulText = "the source may have lost it, as in a restore, so it stays here"
+const doubtfulText = "the source has deleted it, or may have lost it in a restore, so it stays here"
 
 // witnessTime is how old the last sample with a topic may be when a pass finds its deletion.
 const witnessTime = 15 * time.Second
@@ -61,6 +61,7 @@ type deletionContext struct {
 	agreed   offsets             // the ends of a recent sample that no outage has followed
 	outage   time.Time           // see director
 	diverged bool                // the source may have lost the topics, and not deleted them
+	unseen   bool                // it may have been put back, although no copy has diverged
 	paused   bool                // see memory
 	now      time.Time
 	expiry   time.Time // a deletion expires if it is not after this time
@@ -84,11 +85,13 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			}
 		}
 		if !kept {
-			d = deletion{Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil}
+			d = deletion{
+				Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil, Doubtful: c.unseen,
+			}
 		}
 		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
 		d.NewName = t.newName
-		d.Succeeded = t.gone && t.newName == "" && c.wanted[collisionKey(t.name)]
+		d.Succeeded = t.gone && c.wanted[collisionKey(t.name)]
 		if d.Uncompared && !c.paused { // The comparisons begin only now.
 			d.Time = c.now
 		}
@@ -115,7 +118,9 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			r.expired = append(r.expired, t.id)
 		case removable && c.wanted[collisionKey(t.name)]:
 			r.replaced = append(r.replaced, t.id)
-			r.deleted[t.id] = deletion{Name: d.Name, Time: c.now, Replaced: true}
+			r.deleted[t.id] = deletion{
+				Name: d.Name, Time: c.now, Replaced: true, Lost: d.Doubtful,
+			}
 		default:
 			d.Replaced = false
 			r.deleted[t.id] = d
@@ -203,9 +208,8 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	if s := l.Sample; s != nil && s.Time.After(c.outage) && time.Since(s.Time) < witnessTime {
 		circumstances.agreed = s.Ends
 	}
-	if s := l.Sample; s != nil && c.shrank.After(s.Time) { // No fetcher may have found it yet.
-		circumstances.diverged = true
-	}
+	circumstances.unseen = c.outage.After(c.previous.time) ||
+		l.Sample != nil && c.shrank.After(l.Sample.Time)
 	if l.Cut != nil {
 		circumstances.point = l.Cut.Ends
 	}
@@ -308,6 +312,14 @@ func (m *memory) countSucceeded() (n int) {
 		}
 	}
 	return n
+}
+
+// replacedText describes a topic whose name another has got.
+func replacedText(d deletion) string {
+	if d.Lost {
+		return "the source has another topic of this name, and may have lost this one in a restore"
+	}
+	return "the source has replaced it with a new topic"
 }
 
 // asideText says where the files of a removed topic are.

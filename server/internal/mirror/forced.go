@@ -275,11 +275,14 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		f.noteUnscanned(copies)
 	}
 	p.Deleted = f.memory.deletions(func(t deletion) string {
+		if t.NewName != "" && t.Succeeded {
+			return renamedText(t) + ". The mirror lacks the topic that has this name now"
+		}
 		if t.NewName != "" {
 			return renamedText(t)
 		}
 		if t.Replaced {
-			return "the source has replaced it with a new topic"
+			return replacedText(t)
 		}
 		if t.Succeeded {
 			return "the source has replaced it with a new topic, of which the mirror has " +

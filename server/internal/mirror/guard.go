@@ -87,13 +87,17 @@ func (c *settingsCopy) readOnlyACLs() (acls []security.ACL, known bool) {
 	if err != nil || c.layout == nil {
 		return nil, false
 	}
-	// The ACLs of a source that has returned empty are not meant for the mirror's topics. One that
-	// has deleted its last topic may have revoked a right just before.
-	if !c.sharesTopics() && !c.previous.time.After(c.outage) {
-		return read.ACLs, true
-	}
+	copied := read
 	err = c.readACLs(&read)
-	return read.ACLs, err == nil
+	if err != nil || c.sharesTopics() {
+		return read.ACLs, err == nil
+	}
+	// A source that has returned empty must not erase the rights. But it may also have revoked one
+	// and deleted its last topic, so nobody reads while they differ.
+	encoded := copied.Encode()
+	c.found.blind = c.found.blind ||
+		!bytes.Equal(encoded, c.withoutRevoked(encoded, read.ACLs, false))
+	return copied.ACLs, true
 }
 
 // sharesTopics reports whether the source still has a topic of clients that the mirror copies.

@@ -65,9 +65,11 @@ type deletion struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// NewName is that under which the source has undeleted it, if that is another one.
 	NewName string `json:"newName,omitempty"`
-	// Doubtful means that it was missing during a divergence, so the source may have lost it. Such
-	// a topic does not expire, and outlasts a cutover.
+	// Doubtful means that it was missing during a divergence or after an outage, so the source may
+	// have lost it. Such a topic does not expire, and outlasts a cutover.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Lost means that it was doubtful when it was replaced.
+	Lost bool `json:"lost,omitempty"`
 	// Uncompared means that it has vanished during a pause, in which no divergence can show.
 	Uncompared bool `json:"uncompared,omitempty"`
 	// Witnessed means that the mirror has agreed with the source about it until just before, and

@@ -105,7 +105,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
-		outage: d.outage, shrank: d.shrank,
+		shrank:   d.shrank,
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
@@ -133,6 +133,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 		return err
 	}
 	c.layout = l
+	c.outage = latestOf(d.outage, d.link.source.lastBreak())
 	c.found.time = time.Now()
 	c.found.offsetsRead = c.found.time
 	c.found.topics = map[protocol.UUID]bool{}

@@ -34,6 +34,13 @@ type source struct {
 	idle      map[string]*conn
 	addresses []string // of the brokers in the latest layout
 	turn      int
+	broken    time.Time // when a pooled connection has last failed
+}
+
+func (s *source) lastBreak() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.broken
 }
 
 func (s *source) currentLogin() (l *login, err error) {
@@ -127,6 +134,11 @@ func (s *source) request(
 	s.mu.Unlock()
 	if c.usable() {
 		resp, err = c.Request(ctx, req)
+		if c.failed && ctx.Err() == nil { // The broker may have restarted.
+			s.mu.Lock()
+			s.broken = time.Now()
+			s.mu.Unlock()
+		}
 	}
 	if timeout, ok := errors.AsType[net.Error](err); resp == nil && !c.usable() &&
 		!(ok && timeout.Timeout()) {

@@ -185,7 +185,7 @@ func heldCopies(polled *nodeStates) (list notes) {
 func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration) notes {
 	list := remembered.deletions(func(t deletion) string {
 		if t.Replaced {
-			return "the source has replaced it with a new topic; " + asideText(t.Time.Add(grace)) +
+			return replacedText(t) + "; " + asideText(t.Time.Add(grace)) +
 				", unless earlier topics of that name have taken the room"
 		}
 		if t.NewName != "" {

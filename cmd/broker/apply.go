@@ -66,7 +66,7 @@ Examples:
 type applyFlags struct {
 	target
 	declare.Options
-	path, since              string
+	path                     string
 	dryRun, exitCode, asJSON *bool
 }
 
@@ -76,8 +76,6 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&f.Prune, "prune", false, "also remove what the file's sections lack")
 	fs.BoolVar(&f.KeepTopics, "keep-topics", false, "with --prune, delete no topic")
 	fs.BoolVar(&f.KeepRecords, "keep-records", false, "make no change that may delete records")
-	pathFlag(fs, &f.since, "since",
-		"with --keep-records, still change a setting that differs from the earlier `FILE`")
 	f.dryRun = fs.Bool("dry-run", false, "only check, and print what would change")
 	f.exitCode = fs.Bool("exit-code", false, "with --dry-run, exit with 3 if anything differs")
 	f.asJSON = jsonFlag(fs)
@@ -87,11 +85,6 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected one file, or - for standard input")
 		case *f.exitCode && !*f.dryRun:
 			return p.usageError("--exit-code needs --dry-run")
-		case f.since != "" && !f.KeepRecords:
-			return p.usageError("--since needs --keep-records")
-		}
-		if err := f.loadEarlier(); err != nil {
-			return p.fail(exitInvalidFile, fmt.Errorf("--since %s: %w", f.since, err))
 		}
 		f.path = args[0]
 		run, err := f.load(p)
@@ -122,18 +115,6 @@ func (f *applyFlags) locate(err error) error {
 		return fmt.Errorf("standard input, %w", err)
 	}
 	return fmt.Errorf("%s, %w", f.path, err)
-}
-
-// loadEarlier reads the file of --since, if there is one.
-func (f *applyFlags) loadEarlier() error {
-	if f.since == "" {
-		return nil
-	}
-	data, err := readStart(f.since, declare.MaxFileBytes+1)
-	if err == nil {
-		f.Since, err = declare.Decode(data)
-	}
-	return err
 }
 
 // load reads the file and its passwords.

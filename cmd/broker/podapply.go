@@ -22,8 +22,6 @@ const (
 	secretInterval      = 500 * time.Millisecond
 	// maxDeclarationBackoff limits the time between attempts that keep failing.
 	maxDeclarationBackoff = 2 * time.Minute
-
-	appliedSuffix = "applied" // names the record beside the data
 )
 
 var (
@@ -71,11 +69,8 @@ func (s *podSupervisor) applyDeclaration(
 	if data, err := os.ReadFile(record); err != nil || json.Unmarshal(data, &last) != nil {
 		last = pod.Applied{} // The declaration is applied again.
 	}
-	if digest == "" && last.File == nil {
-		return 0, saveApplied(record, pod.NothingApplied())
-	}
 	if digest == "" {
-		return 0, forgetRelease(record, last)
+		return 0, os.RemoveAll(record)
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", digest)
 	isSameRelease := last.Release == digest
@@ -91,52 +86,35 @@ func (s *podSupervisor) applyDeclaration(
 	if isSameRelease {
 		// A change of a secret must not undo what an operator has changed since the release.
 		runs = d.NewPasswords(last)
-	} else if err := forgetRelease(record, last); err != nil {
+	} else {
+		// An attempt that fails halfway must not pass for the earlier declaration after a rollback.
+		err = os.RemoveAll(record)
+	}
+	if err != nil {
 		return d.Secrets, err
 	}
-	flags := []string{"--keep-records"}
-	if last.File != nil {
-		earlier := record + ".json"
-		if err := os.WriteFile(earlier, last.File, 0o600); err != nil {
-			return d.Secrets, err
-		}
-		defer os.Remove(earlier)
-		flags = append(flags, "--since", earlier)
-	}
 	for _, run := range runs {
-		if err := s.runApply(ctx, run, flags, d.Env); err != nil {
+		if err := s.runApply(ctx, run, d.Env); err != nil {
 			return d.Secrets, err
 		}
 	}
 	if runs != nil {
 		s.log.Info("applied the declaration")
 	}
-	return d.Secrets, saveApplied(record, d.Record(digest))
+	data, _ := json.Marshal(d.Record(digest)) // Every field can be encoded.
+	return d.Secrets, vfs.WriteFileAtomic(vfs.OS, record, data)
 }
 
-func saveApplied(record string, a pod.Applied) error {
-	data, _ := json.Marshal(a) // Its file has been decoded.
-	return vfs.WriteFileAtomic(vfs.OS, record, data)
-}
-
-// forgetRelease keeps an attempt that fails halfway from passing for the earlier declaration after
-// a rollback.
-func forgetRelease(record string, last pod.Applied) error {
-	if last.Release == "" {
-		return nil
-	}
-	last.Release = ""
-	return saveApplied(record, last)
-}
-
-// runApply never deletes a topic, because --keep-records is among the flags. Helm drops or renames
-// some keys of its values, and a rollback brings back an earlier list.
-func (s *podSupervisor) runApply(
-	ctx context.Context, run pod.Run, flags, passwords []string,
-) error {
-	args := append([]string{"apply", "-", "--yes"}, flags...)
+// runApply never deletes a topic, and deletes records only on request. Helm drops or renames some
+// keys of its values, and a rollback brings back earlier ones. A retention may also have been
+// raised by hand, or by a restore.
+func (s *podSupervisor) runApply(ctx context.Context, run pod.Run, passwords []string) error {
+	args := []string{"apply", "-", "--yes"}
 	if run.Prune {
-		args = append(args, "--prune")
+		args = append(args, "--prune", "--keep-topics")
+	}
+	if !run.AcceptDeletion {
+		args = append(args, "--keep-records")
 	}
 	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
 	if err != nil {

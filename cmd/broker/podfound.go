@@ -47,10 +47,7 @@ func (pd *podNode) found(ctx context.Context, n *setup.Node) error {
 	if err != nil {
 		return err
 	}
-	if err := n.Found(pd.joinOptions(), authority, password); err != nil {
-		return err
-	}
-	return saveApplied(besideData(n, appliedSuffix), pod.NothingApplied())
+	return n.Found(pd.joinOptions(), authority, password)
 }
 
 // restore makes a member beside the data directory. The commit point is the rename of its

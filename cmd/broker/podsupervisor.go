@@ -70,7 +70,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 		},
 	}
 	s.alone = besideData(n, "alone")
-	s.applied = besideData(n, appliedSuffix)
+	s.applied = besideData(n, "applied")
 	s.unready.Store(new(errors.New("the pod is starting")))
 	s.unapplied.Store(new(error(nil)))
 	l, err := net.Listen("tcp", probe)

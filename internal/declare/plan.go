@@ -13,11 +13,8 @@ import (
 type Options struct {
 	Prune bool // remove what the sections of the file lack
 	// KeepTopics exempts topics from Prune, but not their settings.
-	KeepTopics bool
-	// KeepRecords leaves out the changes that may delete records. If Since is not nil, a setting is
-	// still changed if that file has another value for it.
-	KeepRecords bool
-	Since       *File
+	KeepTopics  bool
+	KeepRecords bool // leave out the changes that may delete records
 }
 
 // A Plan takes a cluster to the state of a file.
@@ -111,7 +108,7 @@ func (p *planner) settings() (early, late Step) {
 		}
 	}
 	for _, c := range changes {
-		c.Risk = riskOfSetting(c.Name, p.state.Settings[c.Name], c.To)
+		c.Risk = p.state.riskOfSetting(c.Name, c.To)
 		if c.Risk == "" {
 			early = append(early, c)
 		} else if !p.withholds(c) {

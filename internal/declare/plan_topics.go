@@ -150,13 +150,6 @@ func (p *planner) topicSettings(name string, want Topic, have TopicState) (chang
 	return changes
 }
 
-// mayDelete adds to the rule of "topic set" the switches that keep records in a bucket, or from the
-// disk budget.
-func mayDelete(key, from string, to *string) bool {
-	protects := key == tiered || key == "disk.budget.exempt"
-	return protects && from == "true" || setting.MayDelete(key, from, to)
-}
-
 // waitsForDefault reports whether a topic's changes must follow those of the defaults. The topic
 // may give up a value for a default that changes late, or a new policy may meet a retention that it
 // inherits. With the old default, the topic could delete records that the file keeps.

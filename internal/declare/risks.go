@@ -2,64 +2,115 @@ package declare
 
 import (
 	"cmp"
+	"math"
+	"slices"
 	"strconv"
-	"strings"
 
 	"oncelog/config"
 	"oncelog/internal/setting"
 )
 
-// riskOfSetting returns the risk of a change of a setting for all nodes, or "". from is "" if the
-// cluster has no value.
-func riskOfSetting(key, from string, to *string) string {
-	switch key {
-	case "log.disk.budget": // A share and a size cannot be compared.
-		if to != nil && *to != "" {
-			return riskRecords + " of the topics that are not exempt"
-		}
-	case "log.disk.budget.min.age.ms":
-		if isLowered(key, from, to) {
-			return riskRecords + " of the topics that are not exempt"
-		}
-	case backupRetention:
-		if isLowered(key, from, to) {
-			return riskRecords + " in old backups"
-		}
-	case undeleteRetention:
-		if isLowered(key, from, to) {
-			return riskRecords + " of deleted topics sooner"
-		}
+const (
+	ofDefaults = " of every topic without a value of its own"
+	ofBudgeted = " of the topics that are not exempt"
+
+	diskBudget       = "log.disk.budget"
+	defaultPolicy    = "log.cleanup.policy"
+	defaultRetention = "log.retention.ms"
+)
+
+// settingRisks has the settings for all nodes that decide how long data stays. Apart from the
+// budget and the policy, a lower number keeps less.
+var settingRisks = map[string]string{
+	defaultPolicy:                       riskRecords + ofDefaults,
+	defaultRetention:                    riskRecords + ofDefaults,
+	"log.retention.bytes":               riskRecords + ofDefaults,
+	"log.cleaner.min.compaction.lag.ms": riskRecords + ofDefaults,
+	"log.cleaner.delete.retention.ms":   riskRecords + ofDefaults,
+	diskBudget:                          riskRecords + ofBudgeted,
+	"log.disk.budget.min.age.ms":        riskRecords + ofBudgeted,
+	backupRetention:                     riskRecords + " in old backups",
+	undeleteRetention:                   riskRecords + " of deleted topics sooner",
+	"offsets.retention.minutes":         "may delete the offsets of idle groups",
+}
+
+// compactionLimits are the settings of a topic that hold compaction back.
+var compactionLimits = []string{"min.compaction.lag.ms", "delete.retention.ms"}
+
+// riskOfSetting returns the risk of a change of a setting for all nodes, or "". A nil value removes
+// the setting, so that each node returns to a value that is unknown here.
+func (s *State) riskOfSetting(key string, to *string) string {
+	if s.IsNew || key == diskBudget && *cmp.Or(to, new("")) == "" {
+		return ""
 	}
-	if setting.DefaultMayDelete(key, to) &&
-		(from == "" || setting.MayDelete(strings.TrimPrefix(key, "log."), from, to)) {
-		return riskRecords + " of every topic without a value of its own"
+	keepsLess := func(from string) bool {
+		if key == defaultPolicy {
+			return from != *to
+		}
+		return key == diskBudget || isLower(*to, from) // A share and a size cannot be compared.
+	}
+	before := s.valuesInForce(key)
+	if to == nil || before == nil && *to != "-1" || slices.ContainsFunc(before, keepsLess) {
+		return settingRisks[key]
 	}
 	return ""
 }
 
-// isLowered compares two numbers of a setting. An absent one is the default.
-func isLowered(key, from string, to *string) bool {
+// valuesInForce returns the values of a setting on the brokers, or nil if any is unknown.
+func (s *State) valuesInForce(key string) (values []string) {
+	if value, isShared := s.Settings[key]; isShared {
+		return []string{value}
+	}
 	def, _ := config.BrokerDef(key)
-	before, _ := strconv.ParseInt(cmp.Or(from, def.Default), 10, 64) // Both have been checked.
-	after, _ := strconv.ParseInt(*cmp.Or(to, &def.Default), 10, 64)
-	return after < before
+	for _, own := range s.NodeSettings {
+		value := cmp.Or(own[key], def.Default)
+		if key == defaultRetention && value == "" {
+			value = retentionMillis(own)
+		}
+		values = append(values, value)
+	}
+	return values
+}
+
+// retentionMillis returns the retention of a node that lacks log.retention.ms.
+func retentionMillis(own map[string]string) string {
+	key := "log.retention.minutes"
+	if own[key] == "" {
+		key = "log.retention.hours"
+	}
+	def, _ := config.BrokerDef(key)
+	n, _ := strconv.ParseInt(cmp.Or(own[key], def.Default), 10, 64) // The node has checked it.
+	_, millis := config.InMillis(key)
+	return strconv.FormatInt(n*millis, 10)
+}
+
+// isLower compares two limits, which are unlimited if they are negative or no numbers.
+func isLower(a, b string) bool {
+	limit := func(text string) int64 {
+		n, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || n < 0 {
+			return math.MaxInt64
+		}
+		return n
+	}
+	return limit(a) < limit(b)
+}
+
+// mayDelete adds to the rule of "topic set" the limits of compaction, and the switches that keep
+// records in a bucket, or from the disk budget.
+func mayDelete(key, from string, to *string) bool {
+	if slices.Contains(compactionLimits, key) {
+		return to == nil || isLower(*to, from)
+	}
+	protects := key == tiered || key == "disk.budget.exempt"
+	return protects && from == "true" || setting.MayDelete(key, from, to)
 }
 
 // withholds reports whether Options.KeepRecords leaves out a change of a setting, and notes that.
 func (p *planner) withholds(c Change) bool {
-	if !p.KeepRecords || c.Risk == "" ||
-		p.Since != nil && p.Since.valueFor(c) != p.file.valueFor(c) {
+	if !p.KeepRecords || c.Risk == "" {
 		return false
 	}
 	p.notef("This change is left out: %s", c)
 	return true
-}
-
-// valueFor returns the file's value of the setting that a change is about, or "".
-func (f *File) valueFor(c Change) string {
-	value := f.Settings[c.Name]
-	if c.Kind == KindTopicSetting {
-		value = f.Topics[c.Name].Settings[c.Key]
-	}
-	return *cmp.Or(value.Text, new(""))
 }

@@ -15,11 +15,10 @@ import (
 //
 //	cluster [open] [allow-if-no-acl] [caller=USER] [super=USER] [node=USER] [max-acls=N]
 //	    starts a cluster that has what the input declares
-//	store [topic=NAME]
-//	    stores the input's lines of KEY=VALUE, as Kafka's tools would
+//	store [topic=NAME] [node]
+//	    stores the input's lines of KEY=VALUE, as Kafka's tools would, or adds a node with them
 //	plan [prune] [keep-topics] [keep-records] [other-password=USER] [half-password=USER]
-//	    prints the plan for the input, and checks the invariants on a copy of the cluster; a line
-//	    "since:" begins the earlier file
+//	    prints the plan for the input, and checks the invariants on a copy of the cluster
 //	export
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
@@ -32,6 +31,10 @@ func TestScripts(t *testing.T) {
 				values := s.Settings
 				if topic := argument(d, "topic"); topic != "" {
 					values = s.Topics[topic].Own
+				}
+				if d.HasArg("node") {
+					values = map[string]string{}
+					s.NodeSettings = append(s.NodeSettings, values)
 				}
 				for line := range strings.Lines(d.Input) {
 					key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -99,8 +102,7 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 	if user := argument(d, "half-password"); user != "" {
 		s.Users[user] = mechanisms[:1]
 	}
-	text, earlier, _ := strings.Cut(d.Input, "\nsince:\n")
-	f, err := Decode([]byte(text))
+	f, err := Decode([]byte(d.Input))
 	if err != nil {
 		return "invalid: " + err.Error()
 	}
@@ -108,7 +110,6 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 		Prune: d.HasArg("prune"), KeepTopics: d.HasArg("keep-topics"),
 		KeepRecords: d.HasArg("keep-records"),
 	}
-	o.Since, _ = Decode([]byte(earlier)) // It is nil without that line.
 	plan, err := NewPlan(f, s, o)
 	if err != nil {
 		return "refused: " + err.Error()

@@ -19,6 +19,9 @@ type State struct {
 	// HidesTopics means that there may be topics which the caller may not describe.
 	HidesTopics bool
 	Settings    map[string]string // those that the cluster keeps for all nodes
+	// NodeSettings has the values of each broker that are no defaults. It is nil unless all answer.
+	NodeSettings []map[string]string
+	IsNew        bool // the cluster has neither a topic nor a backup
 	// Users has, for each user, the SCRAM mechanisms whose password is the one that the file names.
 	Users  map[string][]int8
 	ACLs   []security.ACL

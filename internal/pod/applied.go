@@ -15,29 +15,16 @@ const hashIterations = 4096
 // Applied is pod 0's record of the last declaration, which it keeps on its volume. The zero value
 // means that the pod knows nothing about earlier declarations.
 type Applied struct {
-	// Release is Release.Declared. It is empty while another declaration is applied in part.
-	Release string `json:"release,omitempty"`
-	Digest  string `json:"digest,omitempty"` // see Declaration
-	// File is that of the last run. Only a value that differs from it may delete records.
-	File      json.RawMessage   `json:"file,omitempty"`
+	Release   string            `json:"release,omitempty"` // see Release.Declared
+	Digest    string            `json:"digest,omitempty"`  // see Declaration
 	Salt      string            `json:"salt,omitempty"`
 	Passwords map[string][]byte `json:"passwords,omitempty"` // the hashes, by variable
 }
 
-// NothingApplied is the record of a cluster that is known to have had no declaration.
-func NothingApplied() Applied { return Applied{File: json.RawMessage("{}")} }
-
 // Record returns the record for d, which is the declaration of a release.
 func (d Declaration) Record(release string) Applied {
-	a := NothingApplied()
-	a.Release = release
-	a.Digest = d.Digest
-	if len(d.Runs) > 0 {
-		a.File = d.Runs[len(d.Runs)-1].File
-	}
-	a.Salt = rand.Text()
-	a.Passwords = d.hashPasswords(a.Salt)
-	return a
+	salt := rand.Text()
+	return Applied{release, d.Digest, salt, d.hashPasswords(salt)}
 }
 
 func (d Declaration) hashPasswords(salt string) map[string][]byte {

@@ -27,6 +27,8 @@ settings: {}
 # rights, quotas and settings that a section lacks are removed. No topic is ever deleted.
 declare: {}
 prune: false
+# Also make the changes that may delete records, such as a shorter retention of an existing topic.
+acceptDeletion: false
 
 # A secret with the keys admin-password and join-secret, and with ca.crt and ca.key unless tls has a
 # certificate. By default the pods fill one, which stays after "helm uninstall", as the volumes do.
@@ -68,7 +70,7 @@ bucket:
 restore:
   enabled: false
   url: "" # the default is bucket.url
-  flags: [] # of "oncelog restore", such as --at=2h
+  flags: [] # of "oncelog restore", such as --at=2027-01-08T09:00:00Z
   # A secret whose key "key" is the recovery key, with which the clients keep their ca.crt.
   recoveryKeySecret: ""
   # Go on although these histories, separated by commas, may have later backups in the bucket.

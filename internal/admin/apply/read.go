@@ -15,6 +15,7 @@ import (
 	"oncelog/internal/admin"
 	"oncelog/internal/declare"
 	"oncelog/internal/shared"
+	"oncelog/protocol/report"
 	"oncelog/security"
 	"oncelog/survey"
 )
@@ -72,6 +73,9 @@ func read(ctx context.Context, a admin.Admin, f *declare.File) (*declare.State, 
 		if err != nil {
 			return nil, explainRead(declare.Settings, err)
 		}
+		s.NodeSettings = nodeSettings(settings.Nodes)
+		b, err := survey.DescribeBucket(ctx, c)
+		s.IsNew = err == nil && b.Empty && b.LastPoint.IsZero()
 	}
 	for _, part := range []struct {
 		section  string
@@ -151,6 +155,22 @@ func readSettings(
 		}
 	}
 	return values, survey.CodeError(rows[0].ErrorCode, rows[0].ErrorMessage)
+}
+
+func nodeSettings(nodes []report.NodeSettings) (all []map[string]string) {
+	for _, n := range nodes {
+		if n.Error != "" {
+			return nil
+		}
+		own := map[string]string{}
+		for _, setting := range n.Settings {
+			own[setting.Key] = setting.Value
+		}
+		if n.Broker {
+			all = append(all, own)
+		}
+	}
+	return all
 }
 
 func readTopics(ctx context.Context, c survey.Cluster, f *declare.File, s *declare.State) error {

@@ -25,8 +25,8 @@
     {{- fail (printf "declare.%s is empty, and prune removes no last entry: remove the section, and its entries with oncelog" $section) }}
   {{- end }}
 {{- end }}
-{{- if and (.Values.restore).enabled $declared.topics (contains "-topic-set" (toJson .Values.restore.flags)) }}
-  {{- fail "declare.topics would undo --topic-set in restore.flags, and retention could delete the restored records: leave one out" }}
+{{- if and (.Values.restore).enabled $declared (eq (toString .Values.acceptDeletion) "true") }}
+  {{- fail "acceptDeletion could let retention delete restored records: turn restore.enabled off once the cluster runs" }}
 {{- end }}
 {{- $passwords := dict }}
 {{- range $user, $entry := $declared.users }}
@@ -52,7 +52,7 @@
   {{- end }}
 {{- end }}
 {{- if $declared }}
-  {{- $runs = append $runs (dict "file" $declared "prune" (eq (toString .Values.prune) "true")) }}
+  {{- $runs = append $runs (dict "file" $declared "prune" (eq (toString .Values.prune) "true") "acceptDeletion" (eq (toString .Values.acceptDeletion) "true")) }}
 {{- end }}
 {{- $text := dict "runs" $runs "passwords" $passwords | toJson }}
 {{- /* "kubectl apply" repeats the text, escaped, in an annotation of at most 256 KiB. */}}

@@ -111,6 +111,11 @@ spec:
             - "--external-host={{ $external.host | default (ternary "$(HOST_IP)" "" (eq $external.type "NodePort")) }}"
             {{- end }}
             {{- if $restore.enabled }}
+            {{- range regexFindAll "(^| )--?at[= ][^ ]*" (join " " $restore.flags) -1 }}
+            {{- if not (regexMatch "at[= ][0-9]{4}-" .) }}
+            {{- fail "--at in restore.flags needs a date, because an age would mean another backup at a later restore" }}
+            {{- end }}
+            {{- end }}
             - --restore
             - {{ $restore.url | default $bucket.url | required "restore.enabled needs restore.url or bucket.url" | print "--restore-arg=" | quote }}
             {{- range $restore.flags }}

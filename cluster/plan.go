@@ -64,7 +64,7 @@ func (m *manager) describeNodesLocked(im *Image) (nodes []report.ManagedNode) {
 		n := report.ManagedNode{
 			ID: id, State: im.intentions.node(id).State, Voter: member.Voter,
 			Address: member.Address, Holding: im.intentions.node(id).Holding,
-			Up: m.c.member.Peer(id).Reachable,
+			Up: m.c.member.Peer(id).Reachable, Suspect: m.c.member.IsSuspect(id),
 		}
 		if b := im.Broker(id); b != nil {
 			n.Broker = true

@@ -20,12 +20,17 @@ import (
 	"oncelog/config"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
+	"oncelog/protocol/report"
 	"oncelog/security/setup"
 	"oncelog/survey"
 )
 
-// podInterval separates a running pod's questions to Kubernetes.
-const podInterval = 5 * time.Second
+const (
+	// podInterval separates a running pod's questions to Kubernetes.
+	podInterval = 5 * time.Second
+	// tierCheckTime is how long a node may take to find out that it has another bucket.
+	tierCheckTime = time.Minute
+)
 
 // A podSupervisor runs the broker as its child, so that it can answer Kubernetes' signal to stop.
 // Package pod has the reasons.
@@ -39,7 +44,7 @@ type podSupervisor struct {
 	alone       string // see noteAlone
 	httpAddress string // of the broker
 
-	tiersChecked bool // owned by watch
+	tiersDoubted time.Time // owned by watch; see checkTiers
 
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas
@@ -263,6 +268,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 		nodes, err := survey.Nodes(limited, &s.broker)
 		interval := podRetry
 		if err == nil {
+			s.tiersDoubted = cmp.Or(s.tiersDoubted, time.Now())
 			interval = podInterval
 			err = cmp.Or(pod.CheckPods(release, nodes), s.checkCertificate(), s.checkTiers(limited))
 			warn("this pod is not ready", err)
@@ -293,18 +299,21 @@ func (s *podSupervisor) checkCertificate() error {
 	return n.EnsureCertificate() // It only checks such a certificate.
 }
 
-// checkTiers stops an update at the first pod if that cannot read the tiered records.
+// checkTiers stops an update at the first pod if that cannot read the tiered records. It ends some
+// time after the start, so that a later fault of the bucket makes no pod unready.
 func (s *podSupervisor) checkTiers(ctx context.Context) error {
-	if s.tiersChecked {
+	if time.Since(s.tiersDoubted) > tierCheckTime {
 		return nil
 	}
 	b, err := survey.DescribeBucket(ctx, &s.broker)
-	if err == nil && b.URL == "" && b.TieredTopics > 0 {
-		return errors.New("topics have records in a bucket, but the release has no bucket.url: " +
-			"set it, or roll the release back")
+	isOther := slices.ContainsFunc(b.Problems,
+		func(p report.BucketProblem) bool { return p.Node == s.id && p.OtherBucket })
+	if err != nil || b.TieredTopics == 0 || b.URL != "" && !isOther {
+		return nil
 	}
-	s.tiersChecked = err == nil
-	return nil
+	s.tiersDoubted = time.Now()
+	return errors.New("topics have records in another bucket than bucket.url: correct it, or " +
+		"roll the release back")
 }
 
 func probeHandler(check func(context.Context) error) http.HandlerFunc {

@@ -16,12 +16,16 @@ const (
 	// outageTime is how long a cluster must lack a controller to count as down. An update may be
 	// the cure then.
 	outageTime = time.Minute
+	// replaceTime is how long a StatefulSet may be absent while a tool replaces it by force.
+	replaceTime = 15 * time.Second
 )
 
 // A Release is what Kubernetes has last said about a pod and its StatefulSet. It is immutable.
 type Release struct {
 	Known    bool // the other fields are zero unless Kubernetes has answered
 	Replicas int  // 0 also if the StatefulSet is gone
+	// Absent is since when the StatefulSet does not exist, or zero.
+	Absent time.Time
 	// Deadline is when Kubernetes kills the pod. It is zero unless the pod is being deleted.
 	Deadline time.Time
 	// Flaw is why the pod's successor would refuse its settings, or nil.
@@ -60,6 +64,8 @@ func Decide(f Facts) (Action, string) {
 	r := f.Release
 	self := (&report.Management{Nodes: f.Nodes}).Node(f.Self)
 	switch {
+	case f.Now.Sub(r.Absent) < replaceTime:
+		return Wait, "the StatefulSet is gone, and may be replaced"
 	case r.Known && r.Replicas == 0:
 		return Stop, "the whole cluster stops"
 	case f.Current && r.Deadline.IsZero():
@@ -81,7 +87,7 @@ func Decide(f Facts) (Action, string) {
 	case self == nil || !self.Up && !self.Voter:
 		return Stop, "the node does not serve"
 	}
-	if why := whyNeeded(f.Nodes, f.Self); why != "" {
+	if why := whyNeeded(f.Nodes, self); why != "" {
 		return Wait, why
 	}
 	voters := slices.DeleteFunc(slices.Clone(f.Nodes),
@@ -111,15 +117,19 @@ func decideSurplus(f Facts, self *report.ManagedNode) (Action, string) {
 }
 
 // whyNeeded returns why the other nodes cannot do without one, or "".
-func whyNeeded(nodes []report.ManagedNode, self int32) string {
+func whyNeeded(nodes []report.ManagedNode, self *report.ManagedNode) string {
+	const advice = "; if its pod needs this update, delete that pod"
 	for _, n := range nodes {
-		if n.ID != self && !n.Up && (n.Voter || n.Replicas > 0) {
-			return fmt.Sprintf("node %d is down; if its pod needs this update, delete that pod",
-				n.ID)
+		switch {
+		case n.ID == self.ID, !n.Voter && n.Replicas == 0:
+		case !n.Up:
+			return fmt.Sprintf("node %d is down%s", n.ID, advice)
+		case n.Suspect && !self.Suspect: // Its idle replicas stay in sync, but take no writes.
+			return fmt.Sprintf("node %d is suspect%s", n.ID, advice)
 		}
 	}
 	for _, n := range nodes {
-		if n.ID != self && n.Lagging > 0 {
+		if n.ID != self.ID && n.Lagging > 0 {
 			return fmt.Sprintf("node %d has replicas out of sync", n.ID)
 		}
 	}

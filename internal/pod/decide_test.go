@@ -13,8 +13,8 @@ import (
 	"oncelog/survey"
 )
 
-// nodesOf reads one word for each node: up, down, lagging, removing, observer, or empty for a node
-// that is down and has nothing.
+// nodesOf reads one word for each node: up, down, lagging, suspect, removing, observer, or empty
+// for a node that is down and has nothing.
 func nodesOf(input string) (nodes []report.ManagedNode) {
 	for id, word := range strings.Fields(input) {
 		n := report.ManagedNode{ID: int32(id), Up: true, Voter: id < 3, Replicas: 5}
@@ -23,6 +23,8 @@ func nodesOf(input string) (nodes []report.ManagedNode) {
 			n.Up = false
 		case "lagging":
 			n.Lagging = 1
+		case "suspect":
+			n.Suspect = true
 		case "removing":
 			n.State = report.NodeRemoving
 		case "observer":
@@ -47,6 +49,10 @@ func factsOf(t *testing.T, d *datadriven.TestData) Facts {
 	f.Release.Known = d.MaybeScanArgs(t, "replicas", &f.Release.Replicas)
 	if f.Release.Known && !d.HasArg("not-deleted") {
 		f.Release.Deadline = now.Add(grace)
+	}
+	var absent time.Duration
+	if d.MaybeScanArgs(t, "absent", &absent) {
+		f.Release.Absent = now.Add(-absent)
 	}
 	if d.HasArg("growing") {
 		f.Nodes[0].Sole = 1

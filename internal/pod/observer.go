@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -112,6 +113,10 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		last, _ := o.Last()
 		last.Deadline = own.Metadata.DeletionTimestamp
 		return last, nil
+	}
+	if errors.Is(err, kubernetes.ErrNotFound) {
+		last, _ := o.Last()
+		return Release{Known: true, Absent: cmp.Or(last.Absent, time.Now())}, nil
 	}
 	if err != nil || !set.Metadata.DeletionTimestamp.IsZero() {
 		return Release{Known: true}, err

@@ -87,7 +87,7 @@ func (s *stop) attempt(ctx context.Context) (stops bool, why string) {
 	limited, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
 	// Another surplus pod may ask for the removal of this node too.
-	if action != Stop && f.Release.IsSurplus(s.ID) && !s.IsMarked() {
+	if action != Stop && f.Release.Replicas > 0 && f.Release.IsSurplus(s.ID) && !s.IsMarked() {
 		if err := vfs.WriteFileAtomic(vfs.OS, s.Mark, nil); err != nil {
 			return false, err.Error()
 		}

@@ -92,6 +92,8 @@ type BucketProblem struct {
 	Why   string `json:"why"`
 	// Kind is one of the constants below, or "".
 	Kind string `json:"kind,omitempty"`
+	// OtherBucket means that the node's bucket is not the one that the cluster has used.
+	OtherBucket bool `json:"otherBucket,omitempty"`
 }
 
 // The values of BucketProblem.What.

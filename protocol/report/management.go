@@ -66,6 +66,8 @@ type ManagedNode struct {
 	// Sole counts the partitions that should have more copies, and take no writes without this
 	// node's.
 	Sole int `json:"sole,omitempty"`
+	// Suspect means that its disk or its network fails, although its process runs.
+	Suspect bool `json:"suspect,omitempty"`
 	// Holding is set while a node that leaves has tiered segments to check.
 	Holding bool `json:"holding,omitempty"`
 }

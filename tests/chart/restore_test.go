@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -102,4 +103,22 @@ func TestNewInstallationStartsFromABackup(t *testing.T) {
 	s.run("kubectl delete pvc --all")
 	s.helm(values + "true --set restore.flags={--history=" + backups[0].History + "}")
 	s.await("kubectl logs --previous oncelog-0", "have later backups")
+}
+
+func TestReleaseWithoutTheTieredRecordsIsNotReady(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	secret := rand.Text()
+	url := s.startS3(secret)
+	s.putSecret("s3", map[string][]byte{
+		"AWS_ACCESS_KEY_ID": []byte("test"), "AWS_SECRET_ACCESS_KEY": []byte(secret),
+	})
+	const values = upgrade + "--set replicas=1 --set bucket.loginSecret=s3 " +
+		"--set-literal bucket.url="
+	s.helm(values + url + " --wait")
+	s.run(inPod(0, "topic create orders remote.storage.enable=true"))
+	s.run(inPod(0, "backup now"))
+	s.helm(values + strings.Replace(url, "prod", "prd", 1))
+	s.await(logOf(0), "not ready.*another bucket")
+	s.await("kubectl get statefulset oncelog", "0/1")
 }

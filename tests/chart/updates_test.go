@@ -5,6 +5,7 @@ package chart
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -145,7 +146,7 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.await(logOf(0), "cannot apply the declaration.*retention.ms")
 	s.await("kubectl get statefulset oncelog", "0/1")
 	for _, value := range []string{"3d", "7d"} {
-		s.helm(base + keep + value)
+		s.helm(base + keep + value + " --set acceptDeletion=" + fmt.Sprint(value == "3d"))
 		s.await(inPod(0, "export"), "audit:(.|\n)*retention.ms: "+value)
 	}
 	s.settle(1)
@@ -154,7 +155,7 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.await(logOf(0), "~ user bob(.|\n)*applied the declaration")
 	s.await(inPod(0, "export"), "retention.ms: 30d")
 
-	// Neither another change nor the loss of its record makes pod 0 shorten that retention.
+	// Neither another release nor the loss of its record makes pod 0 shorten that retention.
 	const leftOut = "left out: ~ topic orders: retention.ms(.|\n)*applied the declaration"
 	s.helm(base + keep + "7d --set declare.topics.later.partitions=1")
 	s.await(logOf(0), leftOut)
@@ -210,4 +211,15 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 		t.Error("an upgrade has begun to keep deleted topics")
 	}
 	s.load.Finish(t)
+}
+
+func TestStatefulSetThatIsReplacedByForceStopsOnePodAtATime(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--wait")
+	s.settle(3)
+	manifest := s.run("kubectl get statefulset oncelog -o yaml")
+	s.feed("kubectl replace --force -f -", manifest)
+	s.await("kubectl logs -l statefulset.kubernetes.io/pod-name --tail=-1",
+		"keeps serving.*(is down|restarts first|out of sync)")
 }

@@ -106,7 +106,7 @@ func (ps *problems) current(node int32) (all []report.BucketProblem) {
 func problemOf(node int32, work int, topic string, err error) report.BucketProblem {
 	return report.BucketProblem{
 		Node: node, Topic: topic, What: failures[work], Why: fmt.Sprintf("%.1000v", err),
-		Kind: kindOf(err),
+		Kind: kindOf(err), OtherBucket: errors.Is(err, errOtherBucket),
 	}
 }
 

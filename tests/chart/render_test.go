@@ -95,6 +95,10 @@ func TestRenderedManifests(t *testing.T) {
 	if n := strings.Count(objects["ConfigMap/oncelog-release"], `\"users\"`); n != 1 {
 		t.Error("the user for metrics would make prune remove all other users")
 	}
+	s.wantRefusals(template)
+}
+
+func (s *site) wantRefusals(template string) {
 	const restore = "restore.enabled=true,restore.url=file:/b,"
 	s.run(template + " --set " + restore + "restore.flags={--at=2027-01-08T09:00:00Z}")
 	for flags, text := range map[string]string{

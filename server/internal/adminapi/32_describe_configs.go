@@ -60,6 +60,7 @@ func (h *Handler) DescribeConfigs(
 			topics[rr.ResourceName] = topics[rr.ResourceName] || first
 			err := handler.ErrResponseTooLarge
 			if first || !budget.Exhausted() {
+				d.asked = rr.ConfigNames
 				result.Configs, err = configDescribers[rr.ResourceType](&d, rr.ResourceName)
 				result.Configs = filterConfigs(result.Configs, rr.ConfigNames, req.IncludeSynonyms)
 			}
@@ -119,6 +120,7 @@ type configDescriber struct {
 	im     *cluster.Image
 	cfg    *config.Broker
 	docs   bool
+	asked  []string // the keys that the present resource names
 }
 
 func (d *configDescriber) topic(name string) ([]configResult, error) {
@@ -179,7 +181,16 @@ func (d *configDescriber) brokerOrCluster(name string) ([]configResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.results(append(namesOf(config.BrokerDefs()), d.cfg.Extra()...), d.cfg.Describe), nil
+	names := append(namesOf(config.BrokerDefs()), d.cfg.Extra()...)
+	// Kafka's list lacks Oncelog's own keys, which a mirror asks for by name. Only those that
+	// can be set dynamically are added, because the others may have a login in a URL.
+	for _, key := range d.asked {
+		def, _ := config.BrokerDef(key)
+		if def.Own && def.Scope == config.ClusterWide && !slices.Contains(names, key) {
+			names = append(names, key)
+		}
+	}
+	return d.results(names, d.cfg.Describe), nil
 }
 
 func (d *configDescriber) clusterDefaults() []configResult {

@@ -1,9 +1,14 @@
 package mirror
 
 import (
+	"bytes"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/tests/brokertest"
@@ -160,4 +165,37 @@ func TestCopyGoesOnAfterAShortenedTopicIsReplaced(t *testing.T) {
 	source.run("produce orders <new", 0)
 	mirror.await("mirror promote", 0, "orders: .*may have lost this one")
 	mirror.wantOrders("new")
+	strays, _ := filepath.Glob(filepath.Join(mirror.dirs[0], "orders-0.*-stray"))
+	if len(strays) != 1 ||
+		!bytes.Contains(slices.Concat(readLog(t, strays[0])...), []byte("undone")) {
+		t.Errorf("the records that only the mirror had are not in %q", strays)
+	}
+}
+
+func TestTopicThatIsHiddenAfterARestoreStaysDoubtful(t *testing.T) {
+	source, mirror := startPair(t)
+	putBack := source.keepDisk()
+	source.run("topic create pay", 0)
+	mirror.await("topic list", 0, "pay")
+	var hides atomic.Bool
+	hides.Store(true)
+	source.pointAt(nil)
+	putBack()
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.MetadataResponse)
+		for i := 0; ok && hides.Load() && i < len(r.Topics); i++ {
+			if *r.Topics[i].Topic == "pay" {
+				r.Topics[i].ErrorCode = kerr.TopicAuthorizationFailed.Code
+			}
+		}
+	})
+	mirror.await("mirror", 1, "pay: the login may no longer describe it")
+	hides.Store(false)
+	mirror.await("mirror", 0, "pay: .*may have lost it")
+}
+
+func TestStatusNamesTheSourcesUndelete(t *testing.T) {
+	t.Parallel()
+	_, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+	mirror.await("mirror", 0, "deleted.topic.retention.ms.*final sooner")
 }

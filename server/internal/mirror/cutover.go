@@ -302,7 +302,7 @@ func (c *cutover) decide() decision {
 	until := time.Now().Add(grace)
 	c.plan.Deleted = remembered.deletions(func(t deletion) string {
 		if t.Replaced {
-			return replacedText(t) + "; " + asideText(t.Time.Add(grace))
+			return replacedText(t, "; "+asideText(t.Time.Add(grace)))
 		}
 		if t.Doubtful {
 			return doubtfulText + ", and its open transactions are aborted" + groupsOfKept

@@ -55,14 +55,15 @@ type newSourceError struct{ error }
 
 // A deletionContext is what a decision about deleted topics depends on.
 type deletionContext struct {
-	known    map[string]deletion // see memory
-	wanted   map[string]bool     // the collision keys of the source's topics
-	point    offsets             // the ends of the consistent point
-	agreed   offsets             // the ends of a recent sample that no outage has followed
-	outage   time.Time           // see director
-	diverged bool                // the source may have lost the topics, and not deleted them
-	unseen   bool                // it may have been put back, although no copy has diverged
-	paused   bool                // see memory
+	known    map[string]deletion  // see memory
+	wanted   map[string]bool      // the collision keys of the source's topics
+	point    offsets              // the ends of the consistent point
+	agreed   offsets              // the ends of a recent sample without a later outage
+	outage   time.Time            // see director
+	diverged bool                 // the source may have lost the topics, and not deleted them
+	shrunk   bool                 // it has had fewer records or partitions than the mirror
+	listed   map[string]time.Time // see director
+	paused   bool                 // see memory
 	now      time.Time
 	expiry   time.Time // a deletion expires if it is not after this time
 }
@@ -71,7 +72,7 @@ type deletionContext struct {
 func (c deletionContext) plan(topics []localTopic) (removal, error) {
 	r := removal{deleted: map[string]deletion{}}
 	for id, d := range c.known {
-		if d.Replaced && d.Time.After(c.expiry) {
+		if d.Replaced && (d.Lost || d.Time.After(c.expiry)) {
 			r.deleted[id] = d
 		}
 	}
@@ -86,7 +87,8 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		}
 		if !kept {
 			d = deletion{
-				Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil, Doubtful: c.unseen,
+				Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil,
+				Doubtful: c.shrunk || c.outage.After(c.listed[t.id]),
 			}
 		}
 		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
@@ -208,7 +210,8 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	if s := l.Sample; s != nil && s.Time.After(c.outage) && time.Since(s.Time) < witnessTime {
 		circumstances.agreed = s.Ends
 	}
-	circumstances.unseen = c.outage.After(c.previous.time) ||
+	circumstances.listed = c.listed
+	circumstances.shrunk = c.previous.shrunk ||
 		l.Sample != nil && c.shrank.After(l.Sample.Time)
 	if l.Cut != nil {
 		circumstances.point = l.Cut.Ends
@@ -218,6 +221,7 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 		return err
 	}
 	c.renames = r.renamed
+	c.noteListed()
 	if hasOnlyDeleted(topics, r.deleted) {
 		c.found.problems.add("", -1, "the source has deleted all its topics; if that is a "+
 			`mistake, "oncelog mirror promote --force" serves the copies that are kept`)
@@ -234,7 +238,7 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 		maps.Equal(renamed, next.Renamed) {
 		return nil
 	}
-	if r.expired != nil {
+	if change.Delete != nil { // The poll also tells each replica whether it is the only copy.
 		c.link.collect(c.ctx, call{Poll: &poll{Hold: true, Expired: r.expired}}, pollTimeout)
 	}
 	next.Deleted = r.deleted
@@ -242,6 +246,17 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	change.Next.Plan = next.encode()
 	_, err = c.link.change(c.ctx, change)
 	return err
+}
+
+// noteListed updates director.listed.
+func (c *settingsCopy) noteListed() {
+	im := c.link.node.Image()
+	maps.DeleteFunc(c.listed, func(id string, _ time.Time) bool {
+		return im.TopicByID(parseIDs([]string{id})[0]) == nil
+	})
+	for _, t := range c.layout.topics {
+		c.listed[t.id.String()] = c.found.time
+	}
 }
 
 // stopRetention makes the topics that are gone keep all records. It precedes the record of their
@@ -314,12 +329,15 @@ func (m *memory) countSucceeded() (n int) {
 	return n
 }
 
-// replacedText describes a topic whose name another has got.
-func replacedText(d deletion) string {
+const lostText = "the source has another topic of this name, and may have lost this one in a " +
+	"restore; its files stay in -stray directories until you remove them"
+
+// replacedText describes a topic whose name another has got. files says where those are otherwise.
+func replacedText(d deletion, files string) string {
 	if d.Lost {
-		return "the source has another topic of this name, and may have lost this one in a restore"
+		return lostText
 	}
-	return "the source has replaced it with a new topic"
+	return "the source has replaced it with a new topic" + files
 }
 
 // asideText says where the files of a removed topic are.

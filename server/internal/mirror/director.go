@@ -57,6 +57,8 @@ type director struct {
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
 	// once a promotion has used the result.
 	asked time.Time
+	// listed has when the source has last listed each topic, by its id.
+	listed map[string]time.Time
 	// watched has the offsets of the source below which no late write was found.
 	watched map[key]int64
 
@@ -71,6 +73,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	d := &director{link: m.link, term: t, began: time.Now(), ctx: ctx, turn: make(chan struct{}, 1)}
 	d.outage = d.began
 	d.inventory = new(inventory)
+	d.listed = map[string]time.Time{}
 	d.watched = map[key]int64{}
 	for d.load(ctx) != nil {
 		if !sleep.For(ctx, time.Second) {

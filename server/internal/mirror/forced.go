@@ -282,7 +282,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 			return renamedText(t)
 		}
 		if t.Replaced {
-			return replacedText(t)
+			return replacedText(t, "")
 		}
 		if t.Succeeded {
 			return "the source has replaced it with a new topic, of which the mirror has " +

@@ -68,7 +68,7 @@ type deletion struct {
 	// Doubtful means that it was missing during a divergence or after an outage, so the source may
 	// have lost it. Such a topic does not expire, and outlasts a cutover.
 	Doubtful bool `json:"doubtful,omitempty"`
-	// Lost means that it was doubtful when it was replaced.
+	// Lost means that it was doubtful when it was replaced. Its files and this entry never expire.
 	Lost bool `json:"lost,omitempty"`
 	// Uncompared means that it has vanished during a pause, in which no divergence can show.
 	Uncompared bool `json:"uncompared,omitempty"`

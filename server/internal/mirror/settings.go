@@ -81,6 +81,7 @@ type settingsCopy struct {
 	postponed      map[string]*postponement        // see memory
 	expiry         time.Time                       // see director.expiry
 	outage, shrank time.Time                       // see director
+	listed         map[string]time.Time            // see director
 	ownDefaults    map[string]string
 	cautious       map[string]map[string]string // by topic; see limitPlan
 	thinning       []string                     // the topics whose plans thin their logs
@@ -105,7 +106,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
-		shrank:   d.shrank,
+		shrank: d.shrank, listed: d.listed,
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}

@@ -185,8 +185,8 @@ func heldCopies(polled *nodeStates) (list notes) {
 func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration) notes {
 	list := remembered.deletions(func(t deletion) string {
 		if t.Replaced {
-			return replacedText(t) + "; " + asideText(t.Time.Add(grace)) +
-				", unless earlier topics of that name have taken the room"
+			return replacedText(t, "; "+asideText(t.Time.Add(grace))+
+				", unless earlier topics of that name have taken the room")
 		}
 		if t.NewName != "" {
 			return renamedText(t)

@@ -43,17 +43,40 @@ func (s *State) riskOfSetting(key string, to *string) string {
 	if s.IsNew || key == diskBudget && *cmp.Or(to, new("")) == "" {
 		return ""
 	}
-	keepsLess := func(from string) bool {
-		if key == defaultPolicy {
-			return from != *to
-		}
-		return key == diskBudget || isLower(*to, from) // A share and a size cannot be compared.
-	}
 	before := s.valuesInForce(key)
-	if to == nil || before == nil && *to != "-1" || slices.ContainsFunc(before, keepsLess) {
+	if to == nil || before == nil && *to != "-1" ||
+		slices.ContainsFunc(before, func(from string) bool { return keepsLess(key, from, *to) }) {
 		return settingRisks[key]
 	}
 	return ""
+}
+
+// keepsLess compares two values of a key of settingRisks.
+func keepsLess(key, from, to string) bool {
+	switch key {
+	case defaultPolicy:
+		return to != from
+	case diskBudget: // A share and a size cannot be compared.
+		return to != from && to != ""
+	}
+	return isLower(to, from)
+}
+
+// KeepingLess returns the settings by which a node would keep less data than it does now.
+func KeepingLess(now, next *config.Broker) (keys []string) {
+	value := func(cfg *config.Broker, key string) string {
+		if key == defaultRetention {
+			return strconv.FormatInt(cfg.Topic(nil).RetentionMs, 10)
+		}
+		text, _ := cfg.Value(key)
+		return text
+	}
+	for _, key := range sortedKeys(settingRisks) {
+		if keepsLess(key, value(now, key), value(next, key)) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // valuesInForce returns the values of a setting on the brokers, or nil if any is unknown.
@@ -110,6 +133,11 @@ func mayDelete(key, from string, to *string) bool {
 func (p *planner) withholds(c Change) bool {
 	if !p.KeepRecords || c.Risk == "" {
 		return false
+	}
+	// The change may well keep more, and nobody would apply the file again.
+	if c.Kind == KindSetting && c.To != nil && p.state.valuesInForce(c.Name) == nil {
+		p.refusef(c.Line, "a node does not tell its %s, so the change cannot be judged: try again",
+			c.Name)
 	}
 	p.notef("This change is left out: %s", c)
 	return true

@@ -1,0 +1,31 @@
+package declare
+
+import (
+	"strings"
+	"testing"
+
+	"oncelog/config"
+)
+
+func TestSettingsThatKeepLess(t *testing.T) {
+	load := func(settings string) *config.Broker {
+		cfg, _, err := config.Load(config.LoadOptions{Set: strings.Fields(settings)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cfg
+	}
+	for _, c := range []struct{ now, next, want string }{
+		{"log.retention.hours=2160", "", "log.retention.ms"},
+		{"log.retention.hours=720", "log.retention.ms=2592000000 num.partitions=2", ""},
+		{"", "log.retention.hours=-1", ""},
+		{"log.retention.ms=-1", "log.retention.minutes=600000", "log.retention.ms"},
+		{"log.disk.budget=80%", "log.disk.budget=80%", ""},
+		{"log.disk.budget=80%", "", ""},
+		{"", "log.disk.budget=8% log.cleanup.policy=compact", "log.cleanup.policy log.disk.budget"},
+	} {
+		if got := strings.Join(KeepingLess(load(c.now), load(c.next)), " "); got != c.want {
+			t.Errorf("from %q to %q: got %q, want %q", c.now, c.next, got, c.want)
+		}
+	}
+}

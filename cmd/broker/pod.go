@@ -72,6 +72,7 @@ type podNode struct {
 	secret, certDir         string
 	external, externalHost  string
 	restores, acceptsExpiry bool
+	acceptsLogins           bool
 	restoreArgs             []string
 	despite                 string // see checkLatest
 
@@ -99,6 +100,8 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	listFlag(fs, &pd.restoreArgs, "restore-arg", "an `ARGUMENT` for the command restore")
 	fs.StringVar(&pd.despite, "despite", "",
 		"restore although these histories, `NAME`,..., may have later backups")
+	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
+		"restore a backup although passwords or tokens in it have ended since")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
 		"restore a backup although retention will delete records of it")
 	return func(args []string) int {

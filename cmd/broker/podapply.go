@@ -11,9 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
 	"oncelog/internal/vfs"
+	"oncelog/survey"
 )
 
 const (
@@ -85,7 +88,9 @@ func (s *podSupervisor) applyDeclaration(
 	runs := d.Runs
 	if isSameRelease {
 		// A change of a secret must not undo what an operator has changed since the release.
-		runs = d.NewPasswords(last)
+		var users []string
+		users, err = s.listUsers(ctx)
+		runs = d.NewPasswords(last, users)
 	} else {
 		// An attempt that fails halfway must not pass for the earlier declaration after a rollback.
 		err = os.RemoveAll(record)
@@ -105,6 +110,18 @@ func (s *podSupervisor) applyDeclaration(
 	return d.Secrets, vfs.WriteFileAtomic(vfs.OS, record, data)
 }
 
+func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error) {
+	resp, err := new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(ctx,
+		survey.At(&s.broker, survey.AnyNode))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Results {
+		names = append(names, r.User)
+	}
+	return names, survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
 // runApply never deletes a topic, and deletes records only on request. Helm drops or renames some
 // keys of its values, and a rollback brings back earlier ones. A retention may also have been
 // raised by hand, or by a restore.
@@ -113,7 +130,7 @@ func (s *podSupervisor) runApply(ctx context.Context, run pod.Run, passwords []s
 	if run.Prune {
 		args = append(args, "--prune", "--keep-topics")
 	}
-	if !run.AcceptDeletion {
+	if release, _ := s.node.Observer.Last(); !release.AcceptsDeletion {
 		args = append(args, "--keep-records")
 	}
 	cmd, err := s.command(append(args, s.flags.configFlags.args()...))

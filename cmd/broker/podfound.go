@@ -106,6 +106,10 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	case len(r.Shorter) > 0:
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
+	case len(r.Revived)+len(r.RevivedTokens) > 0 && !pd.acceptsLogins:
+		return fmt.Errorf("passwords or tokens that had ended would work again (%s): set "+
+			"restore.acceptOldLogins, and end them again after the start",
+			prose.Abridge(slices.Concat(r.Revived, r.RevivedTokens)))
 	case isDueToExpire(&r) && !pd.acceptsExpiry:
 		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
 			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",

@@ -68,10 +68,12 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	base := pd.source
 	s.node = pod.Node{
 		ID: pd.id, Cluster: &s.broker, Log: pd.log, Mark: besideData(n, "leaving"),
+		Ready: func(ctx context.Context) error { return s.probe(ctx, "/readyz") },
 		Observer: &pod.Observer{
 			API: &pd.claims.api, Set: pd.claims.set, Name: p.getenv("POD_NAME"), UID: pd.uid,
 			Service: serviceOf(pd.hosts, pd.names), Lookup: pd.lookup,
-			Check: func(settings string) error { return checkSettings(base, settings) },
+			Check:          func(settings string) error { return checkSettings(base, settings) },
+			CheckRetention: func(settings string) error { return checkRetention(base, settings) },
 		},
 	}
 	s.alone = besideData(n, "alone")
@@ -114,17 +116,6 @@ func checkVariables(s source, n *setup.Node) error {
 		return errors.New("a variable changes the pod's log.dirs or metadata.log.dir: remove it")
 	}
 	return nil
-}
-
-// checkSettings returns an error if a node of s would refuse to start with other settings.
-func checkSettings(s source, settings string) error {
-	s.File = "-"
-	s.Stdin = strings.NewReader(settings)
-	n, err := s.load(nil)
-	if err != nil {
-		return err
-	}
-	return n.Config.Supported()
 }
 
 // run returns when the container has to end. ctx ends with the signal.

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
+	"slices"
 	"strings"
 )
 
@@ -39,8 +40,9 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 }
 
 // NewPasswords returns the runs that set the passwords whose secrets have other values than in a
-// record. The passwords that an operator has replaced or removed since stay as they are.
-func (d Declaration) NewPasswords(last Applied) (runs []Run) {
+// record. So the other passwords stay as an operator has set them. It creates no user: users has
+// those that exist.
+func (d Declaration) NewPasswords(last Applied, users []string) (runs []Run) {
 	hashes := d.hashPasswords(last.Salt)
 	for _, run := range d.Runs {
 		var file struct {
@@ -48,8 +50,9 @@ func (d Declaration) NewPasswords(last Applied) (runs []Run) {
 		}
 		_ = json.Unmarshal(run.File, &file) // The release has been applied, so its file is valid.
 		for name, user := range file.Users {
-			if variable := user["passwordEnv"]; bytes.Equal(hashes[variable],
-				last.Passwords[variable]) {
+			variable := user["passwordEnv"]
+			if bytes.Equal(hashes[variable], last.Passwords[variable]) ||
+				!slices.Contains(users, name) {
 				delete(file.Users, name)
 			}
 		}

@@ -28,8 +28,10 @@ type Release struct {
 	Absent time.Time
 	// Deadline is when Kubernetes kills the pod. It is zero unless the pod is being deleted.
 	Deadline time.Time
-	// Flaw is why the pod's successor would refuse its settings, or nil.
+	// Flaw is why the pod's successor would refuse its settings or must not have them, or nil.
 	Flaw error
+	// AcceptsDeletion allows the changes of settings that may delete records.
+	AcceptsDeletion bool
 	// Declared is the digest of the release's declaration, or empty.
 	Declared string
 }
@@ -42,7 +44,9 @@ type Facts struct {
 	// Current means that Release is from after the signal.
 	Current bool
 	Nodes   []report.ManagedNode // nil unless a controller answers
-	Silence time.Duration        // since a controller has last answered, or since the signal
+	// Silence is the time since the signal, or since the node has last known a controller.
+	Silence time.Duration
+	Failure error // why Nodes is nil although the node is ready
 }
 
 // An Action is what a pod does next.
@@ -80,6 +84,8 @@ func Decide(f Facts) (Action, string) {
 	case r.Flaw != nil:
 		return Wait, fmt.Sprintf("the next pod would refuse its settings: %v; correct them, or "+
 			"roll the release back", r.Flaw)
+	case f.Failure != nil:
+		return Wait, fmt.Sprintf("the node serves, but this pod cannot ask it: %v", f.Failure)
 	case f.Nodes == nil && f.Silence >= outageTime:
 		return Stop, "the cluster has no controller, with or without this node"
 	case f.Nodes == nil:

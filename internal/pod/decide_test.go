@@ -57,6 +57,9 @@ func factsOf(t *testing.T, d *datadriven.TestData) Facts {
 	if d.HasArg("growing") {
 		f.Nodes[0].Sole = 1
 	}
+	if d.HasArg("no-login") {
+		f.Failure = errors.New("the certificate has expired")
+	}
 	if d.HasArg("flaw") {
 		f.Release.Flaw = errors.New("a bad value")
 	}

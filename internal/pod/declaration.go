@@ -26,8 +26,6 @@ type Declaration struct {
 type Run struct {
 	File  json.RawMessage
 	Prune bool
-	// AcceptDeletion allows the changes of settings that may delete records.
-	AcceptDeletion bool
 }
 
 // ErrNoPassword is the error for a secret or a key that does not exist.

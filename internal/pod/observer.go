@@ -19,6 +19,8 @@ const (
 	// programAnnotation is a digest of everything else that decides whether settings are valid.
 	programAnnotation  = "oncelog/program"
 	declaredAnnotation = "oncelog/declared"
+	// consentAnnotation is a day. A consent without an end would return with a rollback.
+	consentAnnotation = "oncelog/accept-deletion-until"
 )
 
 type metadata struct {
@@ -36,7 +38,8 @@ type Observer struct {
 	Set, Name, UID string
 	Service        string // the name of the headless service in DNS
 	Lookup         func(ctx context.Context, host string) ([]string, error)
-	Check          func(settings string) error
+	// Check says why a pod would refuse settings, and CheckRetention why they would delete data.
+	Check, CheckRetention func(settings string) error
 
 	resolved atomic.Bool // Service has had an address
 
@@ -128,6 +131,12 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	if next[settingsAnnotation] != now[settingsAnnotation] &&
 		next[programAnnotation] == now[programAnnotation] {
 		r.Flaw = o.Check(next[settingsAnnotation])
+	}
+	day, err := time.Parse(time.DateOnly, set.Metadata.Annotations[consentAnnotation])
+	r.AcceptsDeletion = err == nil && time.Now().Before(day.AddDate(0, 0, 1))
+	if r.Flaw == nil && !r.AcceptsDeletion && next[settingsAnnotation] != "" &&
+		next[settingsAnnotation] != now[settingsAnnotation] {
+		r.Flaw = o.CheckRetention(next[settingsAnnotation])
 	}
 	return r, nil
 }

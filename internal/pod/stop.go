@@ -31,6 +31,8 @@ type Node struct {
 	Observer *Observer
 	Cluster  survey.Cluster
 	Log      *slog.Logger
+	// Ready needs no login. It fails while the node knows no controller.
+	Ready func(context.Context) error
 	// Mark is a file that exists while a scale-down is the reason for the node's removal.
 	Mark string
 }
@@ -71,10 +73,14 @@ func (s *stop) look(ctx context.Context) Facts {
 	if action, _ := Decide(f); action == Stop {
 		return f // A cluster that stops as a whole may not answer.
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	limited, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
-	if m, err := survey.DescribeManagement(ctx, s.Cluster, ""); err == nil {
+	m, err := survey.DescribeManagement(limited, s.Cluster, "")
+	if err == nil {
 		f.Nodes = m.Nodes
+		s.answered = time.Now()
+	} else if s.Ready(ctx) == nil { // The login fails, as with an expired certificate.
+		f.Failure = err
 		s.answered = time.Now()
 	}
 	f.Silence = time.Since(s.answered)

@@ -27,8 +27,10 @@ settings: {}
 # rights, quotas and settings that a section lacks are removed. No topic is ever deleted.
 declare: {}
 prune: false
-# Also make the changes that may delete records, such as a shorter retention of an existing topic.
-acceptDeletion: false
+
+# Up to this day in UTC, such as "2027-01-08", changes of settings or declare may delete records, as
+# a shorter retention does. The end keeps a later rollback from repeating them.
+acceptDeletionUntil: ""
 
 # A secret with the keys admin-password and join-secret, and with ca.crt and ca.key unless tls has a
 # certificate. By default the pods fill one, which stays after "helm uninstall", as the volumes do.
@@ -77,6 +79,8 @@ restore:
   despite: ""
   # Go on although retention will delete records of an old backup.
   acceptExpiry: false
+  # Go on although passwords or tokens that have ended since the backup will work again.
+  acceptOldLogins: false
 
 # These need the Prometheus operator. With existingSecret, that needs the key metrics-password.
 serviceMonitor:

@@ -100,21 +100,22 @@ func TestRenderedManifests(t *testing.T) {
 
 func (s *site) wantRefusals(template string) {
 	const restore = "restore.enabled=true,restore.url=file:/b,"
+	const consent = "acceptDeletionUntil=2027-01-08,declare.topics.a.partitions=1"
 	s.run(template + " --set " + restore + "restore.flags={--at=2027-01-08T09:00:00Z}")
 	for flags, text := range map[string]string{
-		`settings.advertised\.listeners=x`:                            "set external.type",
-		`settings.auto\.create\.topics\.enable=no`:                    "must be true or false",
-		"external.type=NodePort,replicas=5":                           "raise it to the 5 replicas",
-		"external.type=NodePort,tls.secretName=issued":                "set external.host",
-		"external.type=LoadBalancer,external.host=one":                "its own name",
-		"storage.storageClass=fast":                                   "storageClass",
-		"declare.topics.7.partitions=1":                               "quote that name",
-		"declare.rights.a[0].resources[0]=7":                          "quote the name",
-		"env[0].name=KAFKA_LOG_DIRS":                                  "remove it",
-		"prune=true,declare.quotas=":                                  "is empty",
-		restore + "acceptDeletion=true,declare.topics.a.partitions=1": "restored records",
-		restore + "restore.flags={--at=2h}":                           "needs a date",
-		restore + "restore.flags={--at,2h}":                           "needs a date",
+		`settings.advertised\.listeners=x`:             "set external.type",
+		`settings.auto\.create\.topics\.enable=no`:     "must be true or false",
+		"external.type=NodePort,replicas=5":            "raise it to the 5 replicas",
+		"external.type=NodePort,tls.secretName=issued": "set external.host",
+		"external.type=LoadBalancer,external.host=one": "its own name",
+		"storage.storageClass=fast":                    "storageClass",
+		"declare.topics.7.partitions=1":                "quote that name",
+		"declare.rights.a[0].resources[0]=7":           "quote the name",
+		"env[0].name=KAFKA_LOG_DIRS":                   "remove it",
+		"prune=true,declare.quotas=":                   "is empty",
+		restore + consent:                              "restored records",
+		restore + "restore.flags={--at=2h}":            "needs a date",
+		restore + "restore.flags={--at,2h}":            "needs a date",
 
 		"restore.enabled=true":                          "needs restore.url or bucket.url",
 		"declare.users.alice.passwordSecret.key=secret": "needs a name",

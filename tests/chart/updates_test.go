@@ -5,7 +5,6 @@ package chart
 import (
 	"bytes"
 	"flag"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -30,10 +29,10 @@ func TestUpdateWaitsForAPodThatIsDown(t *testing.T) {
 
 	s.run("kubectl set image pod/oncelog-0 oncelog=oncelog:missing")
 	s.await(inPod(1, "cluster"), "exit status 1")
-	s.helm(upgrade + retention + "48")
+	s.helm(upgrade + retention + "480")
 	s.await(logOf(2), "keeps serving.*node 0 is down")
 	s.run("kubectl delete statefulset oncelog --cascade=orphan")
-	s.helm(upgrade + retention + "48")
+	s.helm(upgrade + retention + "480")
 	s.await(logOf(2), "keeps serving.*node 0 is down")
 	s.wantNodesUp(1, 2)
 	s.run("kubectl delete pod oncelog-0")
@@ -145,9 +144,11 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.helm(base + keep + "soon")
 	s.await(logOf(0), "cannot apply the declaration.*retention.ms")
 	s.await("kubectl get statefulset oncelog", "0/1")
-	for _, value := range []string{"3d", "7d"} {
-		s.helm(base + keep + value + " --set acceptDeletion=" + fmt.Sprint(value == "3d"))
-		s.await(inPod(0, "export"), "audit:(.|\n)*retention.ms: "+value)
+	s.helm(base + keep + "3d --set acceptDeletionUntil=2020-01-01")
+	s.await(logOf(0), "left out: ~ topic orders: retention.ms.*3d")
+	for _, value := range []string{"3d --set acceptDeletionUntil=2999-01-01", "7d"} {
+		s.helm(base + keep + value)
+		s.await(inPod(0, "export"), "audit:(.|\n)*retention.ms: "+value[:2])
 	}
 	s.settle(1)
 	s.run(inPod(0, "topic set orders retention.ms=30d"))
@@ -156,7 +157,7 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.await(inPod(0, "export"), "retention.ms: 30d")
 
 	// Neither another release nor the loss of its record makes pod 0 shorten that retention.
-	const leftOut = "left out: ~ topic orders: retention.ms(.|\n)*applied the declaration"
+	const leftOut = "left out: ~ topic orders: retention.ms.*30d(.|\n)*applied the declaration"
 	s.helm(base + keep + "7d --set declare.topics.later.partitions=1")
 	s.await(logOf(0), leftOut)
 	s.run("kubectl exec oncelog-0 -- bash -c :>/var/lib/oncelog/data.applied")
@@ -222,4 +223,15 @@ func TestStatefulSetThatIsReplacedByForceStopsOnePodAtATime(t *testing.T) {
 	s.feed("kubectl replace --force -f -", manifest)
 	s.await("kubectl logs -l statefulset.kubernetes.io/pod-name --tail=-1",
 		"keeps serving.*(is down|restarts first|out of sync)")
+}
+
+func TestShorterRetentionWaitsForConsent(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const base = upgrade + "--set replicas=1 "
+	s.helm(base + `--wait --set settings.log\.retention\.hours=2160`)
+	s.helm(base)
+	s.await(logOf(0), "keeps serving.*log.retention.ms would delete records")
+	s.helm(base + "--wait --set acceptDeletionUntil=2999-01-01")
+	s.await(inPod(0, "config get log.retention.hours"), "168")
 }

@@ -25,8 +25,8 @@
     {{- fail (printf "declare.%s is empty, and prune removes no last entry: remove the section, and its entries with oncelog" $section) }}
   {{- end }}
 {{- end }}
-{{- if and (.Values.restore).enabled $declared (eq (toString .Values.acceptDeletion) "true") }}
-  {{- fail "acceptDeletion could let retention delete restored records: turn restore.enabled off once the cluster runs" }}
+{{- if and (.Values.restore).enabled $declared .Values.acceptDeletionUntil }}
+  {{- fail "acceptDeletionUntil could let retention delete restored records: turn restore.enabled off once the cluster runs" }}
 {{- end }}
 {{- $passwords := dict }}
 {{- range $user, $entry := $declared.users }}
@@ -52,9 +52,10 @@
   {{- end }}
 {{- end }}
 {{- if $declared }}
-  {{- $runs = append $runs (dict "file" $declared "prune" (eq (toString .Values.prune) "true") "acceptDeletion" (eq (toString .Values.acceptDeletion) "true")) }}
+  {{- $runs = append $runs (dict "file" $declared "prune" (eq (toString .Values.prune) "true")) }}
 {{- end }}
-{{- $text := dict "runs" $runs "passwords" $passwords | toJson }}
+{{- /* With the consent in its digest, the changes that were left out are tried again. */}}
+{{- $text := dict "consent" .Values.acceptDeletionUntil "runs" $runs "passwords" $passwords | toJson }}
 {{- /* "kubectl apply" repeats the text, escaped, in an annotation of at most 256 KiB. */}}
 {{- if gt (len $text) 180000 }}
   {{- fail (printf "declare has %d bytes, and a ConfigMap takes 180000: run oncelog apply for a part of it" (len $text)) }}

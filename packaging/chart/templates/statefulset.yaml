@@ -43,10 +43,11 @@ metadata:
   name: {{ $name }}
   namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "oncelog.labels" . | nindent 4 }}
-  {{- with include "oncelog.declaration" . }}
-  annotations: # A declaration counts only once Kubernetes has accepted this object.
+  annotations: # These count only once Kubernetes has accepted this object.
+    oncelog/accept-deletion-until: {{ .Values.acceptDeletionUntil | default "" | quote }}
+    {{- with include "oncelog.declaration" . }}
     oncelog/declared: {{ sha256sum . | quote }}
-  {{- end }}
+    {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}
@@ -126,6 +127,9 @@ spec:
             {{- end }}
             {{- with $restore.despite }}
             - {{ print "--despite=" . | quote }}
+            {{- end }}
+            {{- if $restore.acceptOldLogins }}
+            - --accept-old-logins
             {{- end }}
             {{- if $restore.acceptExpiry }}
             - --accept-expiry

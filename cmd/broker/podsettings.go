@@ -1,0 +1,48 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"oncelog/config"
+	"oncelog/internal/declare"
+	"oncelog/internal/prose"
+)
+
+// loadSettings returns what a node of s would have with another file.
+func loadSettings(s source, settings string) (*config.Broker, error) {
+	s.File = "-"
+	s.Stdin = strings.NewReader(settings)
+	n, err := s.load(nil)
+	if err != nil {
+		return nil, err
+	}
+	return n.Config, nil
+}
+
+// checkSettings returns an error if a node of s would refuse to start with other settings.
+func checkSettings(s source, settings string) error {
+	next, err := loadSettings(s, settings)
+	if err != nil {
+		return err
+	}
+	return next.Supported()
+}
+
+// checkRetention returns an error if a node of s would keep less with other settings. Settings that
+// do not load may be those of another version.
+func checkRetention(s source, settings string) error {
+	now, err := s.load(nil)
+	if err != nil {
+		return nil
+	}
+	next, err := loadSettings(s, settings)
+	if err != nil {
+		return nil
+	}
+	if keys := declare.KeepingLess(now.Config, next); keys != nil {
+		return fmt.Errorf("%s would delete records or offsets, which needs acceptDeletionUntil",
+			prose.Abridge(keys))
+	}
+	return nil
+}

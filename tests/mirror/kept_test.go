@@ -199,3 +199,40 @@ func TestStatusNamesTheSourcesUndelete(t *testing.T) {
 	_, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
 	mirror.await("mirror", 0, "deleted.topic.retention.ms.*final sooner")
 }
+
+func TestGroupSkipsNothingOfATopicThatAnACLHasHidden(t *testing.T) {
+	t.Parallel()
+	const denial = "--deny-principal User:ANONYMOUS --operation All --topic orders"
+	source := startOncelog(t, 1, authorizing[0], "allow.everyone.if.no.acl.found=true")
+	source.createTopics(1, "orders", "other")
+	source.run("produce orders <a <b", 0)
+	source.run("consume orders --group billing", 0)
+	refuse := withoutRecordsOf(source, "orders")
+	source.run("kafka-acls --add "+denial, 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("mirror", 1, "would return to")
+	source.rewrite(refuse)
+	source.run("kafka-acls --remove --force "+denial, 0)
+	mirror.await("topic list", 0, "orders")
+	source.killAll()
+	mirror.await("mirror promote --force --accept-loss", 0, `1 group \(billing\) go back`)
+	mirror.run("produce orders <x", 0)
+	mirror.run("consume orders --group billing", 0, "^x\n$")
+}
+
+func TestCutoverNamesTheLongerCopyOfATopicThatARestoreHasBroughtBack(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "other")
+	putBack := source.keepDisk()
+	source.run("produce orders <undone", 0)
+	mirror.awaitCutAfter(time.Now())
+	mirror.awaitCut(2)
+	source.run("topic create later", 0) // The pass that copies it follows the source's restart.
+	mirror.await("topic list", 0, "later")
+	source.run("topic delete orders -y", 0)
+	source.run("topic create orders", 0)
+	mirror.await("mirror", 0, "orders: the source has replaced it")
+	putBack()
+	mirror.await("mirror promote", 0, "orders: .*its files stay in .truncated")
+}

@@ -79,7 +79,8 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 	gone := 0
 	for _, t := range topics {
 		d, kept := c.known[t.id]
-		if kept && d.Replaced && d.Name != t.name { // It has returned under another name.
+		// It has returned under another name, or perhaps in a restore and with fewer records.
+		if kept && d.Replaced && (d.Name != t.name || c.outage.After(d.Time)) {
 			kept = false
 			if t.listed {
 				continue
@@ -92,6 +93,9 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			}
 		}
 		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
+		// An undelete under another name was under way, and an outage has undone it.
+		d.Doubtful = d.Doubtful ||
+			d.NewName != "" && t.newName == "" && c.outage.After(c.listed[t.id])
 		d.NewName = t.newName
 		d.Succeeded = t.gone && c.wanted[collisionKey(t.name)]
 		if d.Uncompared && !c.paused { // The comparisons begin only now.
@@ -330,7 +334,7 @@ func (m *memory) countSucceeded() (n int) {
 }
 
 const lostText = "the source has another topic of this name, and may have lost this one in a " +
-	"restore; its files stay in -stray directories until you remove them"
+	"restore; any records stay in -stray directories until you remove them"
 
 // replacedText describes a topic whose name another has got. files says where those are otherwise.
 func replacedText(d deletion, files string) string {

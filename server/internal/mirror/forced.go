@@ -217,7 +217,7 @@ type forcing struct {
 	unused   int64    // the offsets that only ready copies have
 	installs []key    // the ready copies that must first replace their logs
 	broken   bool     // a log no longer has its part of the consistent point
-	rewinds  bool     // a topic is deleted, returned or renamed, so groups may be ahead
+	rewinds  bool     // the point does not cover a topic, so its groups may be ahead
 	torn     notes    // the partitions in which the point may tear transactions
 }
 
@@ -271,7 +271,8 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	}
 	if !f.how.KeepAll {
 		f.missing = countMissing(point.Ends, copies)
-		f.rewinds = f.rewinds || len(f.memory.renamesAfter(point.Time)) > 0
+		f.rewinds = f.rewinds || len(f.memory.renamesAfter(point.Time)) > 0 ||
+			len(f.memory.Denied)+len(f.memory.Shown) > 0
 		f.noteUnscanned(copies)
 	}
 	p.Deleted = f.memory.deletions(func(t deletion) string {

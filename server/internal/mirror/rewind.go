@@ -111,17 +111,17 @@ func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.Mirror
 
 // rewindReplaced is the rewind for a consistent point whose topics the source has replaced since.
 // The point has their groups' offsets. Up to Kafka 4.1 those have no topic id, so they would count
-// for the new topics. A topic that is deleted or has returned may end before its groups' offsets.
+// for the new topics. A topic that is deleted, has returned or was hidden may end before its
+// groups' offsets.
 func (f *forcing) rewindReplaced(copies []copyState, ends map[string][]cluster.MirrorCut) rewind {
 	point := f.ledger.Cut
 	r := rewind{}
 	for _, c := range copies {
-		b := logBounds{Start: c.Start, End: math.MaxInt64, Silence: 1}
+		b := logBounds{Start: c.Start, End: ends[c.topic][c.key.Index].End, Silence: 1}
 		_, wasHidden := f.memory.Shown[c.topic]
-		switch {
-		case hasPositions(c.topic), f.memory.keeps(c.key.Topic), point.predatesReturn(c, f.memory):
-			b.End = ends[c.topic][c.key.Index].End
-		case point.Ends[c.key.Topic] == nil && !wasHidden:
+		isOlder := wasHidden || hasPositions(c.topic) || f.memory.keeps(c.key.Topic) ||
+			point.predatesReturn(c, f.memory)
+		if point.Ends[c.key.Topic] == nil && !isOlder {
 			b.End = c.Start
 		}
 		r[c.topic] = append(r[c.topic], f.bound(b, c, point.Ends))

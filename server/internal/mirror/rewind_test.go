@@ -38,15 +38,20 @@ func TestLimitOfAGroup(t *testing.T) {
 func TestOffsetsOfAReplacedTopicDoNotCountForItsSuccessor(t *testing.T) {
 	point := &consistentPoint{Ends: offsets{"kept": {7}}}
 	f := &forcing{ledger: &ledger{Cut: point}, memory: new(memory)}
+	f.memory.Shown = map[string]time.Time{"shown": {}}
 	r := f.rewindReplaced([]copyState{
 		{topic: "same", key: key{"kept", 0}, state: new(state)},
 		{topic: "replaced", key: key{"new", 0}, state: &state{Start: 2, End: 150}},
-	}, nil)
+		{topic: "shown", key: key{"hidden", 0}, state: &state{End: 4}},
+	}, map[string][]cluster.MirrorCut{
+		"same": {{End: 7}}, "replaced": {{End: 150}}, "shown": {{End: 4}},
+	})
 	commits := logBounds{Silence: 1}
 	same := r.limit("same", 0, commits, 0)
 	replaced := r.limit("replaced", 0, commits, 0)
-	if same < 7 || replaced != 2 {
-		t.Errorf("the limits are %d and %d", same, replaced)
+	shown := r.limit("shown", 0, commits, 0)
+	if same != 7 || replaced != 2 || shown != 4 {
+		t.Errorf("the limits are %d, %d and %d", same, replaced, shown)
 	}
 }
 

@@ -38,9 +38,9 @@ func (m Mirror) Release() { m.p.mirror.released.Store(true) }
 // Retain makes a deletion keep the records even without room. A promotion needs no more space.
 func (m Mirror) Retain() { m.p.mirror.retained.Store(true) }
 
-// SetOnlyCopy sets whether the source may have lost the records. A deletion then leaves them in a
-// stray directory, which never expires.
-func (m Mirror) SetOnlyCopy(only bool) { m.p.mirror.onlyCopy.Store(only) }
+// KeepOnlyCopy notes that the source may have lost the records. A deletion before the promotion
+// then leaves them in a stray directory, which never expires.
+func (m Mirror) KeepOnlyCopy() { m.p.mirror.onlyCopy.Store(true) }
 
 func (p *Partition) isOnlyCopy() bool {
 	return p.mirror.copies.Load() && p.mirror.onlyCopy.Load() && (p.log == nil || p.log.Size() > 0)

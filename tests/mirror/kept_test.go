@@ -236,3 +236,28 @@ func TestCutoverNamesTheLongerCopyOfATopicThatARestoreHasBroughtBack(t *testing.
 	putBack()
 	mirror.await("mirror promote", 0, "orders: .*its files stay in .truncated")
 }
+
+func TestTopicThatARestoreLosesDuringItsRenameNeverExpires(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+	putBack := source.keepDisk()
+	source.run("topic create pay", 0)
+	source.run("produce pay <only", 0)
+	mirror.await("consume pay", 0, "only")
+	source.run("topic delete pay -y", 0)
+	source.run("topic undelete pay --as archive", 0)
+	mirror.await("mirror", brokertest.AnyCode, "pay: the source has it as archive")
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	putBack()
+	source.run("topic create pay", 0)
+	node.Restart()
+	node.AllowErrors()
+	// The rename may have preceded the stop. The topic then keeps its new name.
+	mirror.await("mirror promote", 0, "(pay|archive): .*may have lost")
+	kept, _ := filepath.Glob(filepath.Join(mirror.dirs[0], "pay-0.*-stray"))
+	renamed, _ := filepath.Glob(filepath.Join(mirror.dirs[0], "archive-0"))
+	if len(kept)+len(renamed) != 1 {
+		t.Errorf("the only copy is in %q and %q", kept, renamed)
+	}
+}

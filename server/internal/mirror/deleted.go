@@ -80,7 +80,7 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 	for _, t := range topics {
 		d, kept := c.known[t.id]
 		// It has returned under another name, or perhaps in a restore and with fewer records.
-		if kept && d.Replaced && (d.Name != t.name || c.outage.After(d.Time)) {
+		if kept && d.Replaced && (d.Name != t.name || d.Lost || c.outage.After(d.Time)) {
 			kept = false
 			if t.listed {
 				continue
@@ -89,7 +89,7 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 		if !kept {
 			d = deletion{
 				Name: t.name, Time: c.now, Witnessed: c.agreed[t.id] != nil,
-				Doubtful: c.shrunk || c.outage.After(c.listed[t.id]),
+				Doubtful: d.Lost || c.shrunk || c.outage.After(c.listed[t.id]),
 			}
 		}
 		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
@@ -242,14 +242,31 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 		maps.Equal(renamed, next.Renamed) {
 		return nil
 	}
-	if change.Delete != nil { // The poll also tells each replica whether it is the only copy.
-		c.link.collect(c.ctx, call{Poll: &poll{Hold: true, Expired: r.expired}}, pollTimeout)
+	if err := c.prepareReplicas(r); err != nil {
+		return err
 	}
 	next.Deleted = r.deleted
 	next.Renamed = renamed
 	change.Next.Plan = next.encode()
 	_, err = c.link.change(c.ctx, change)
 	return err
+}
+
+// prepareReplicas tells the nodes what to do with the files of the topics that are about to go.
+func (c *settingsCopy) prepareReplicas(r removal) error {
+	lost := slices.DeleteFunc(slices.Clone(r.replaced),
+		func(id string) bool { return !r.deleted[id].Lost })
+	if len(r.expired)+len(lost) == 0 {
+		return nil
+	}
+	p := &poll{Hold: true, Expired: r.expired, Lost: lost}
+	polled := c.link.collect(c.ctx, call{Poll: p}, pollTimeout)
+	for _, id := range slices.Sorted(maps.Keys(polled.nodes)) {
+		if len(lost) > 0 && polled.nodes[id].Settings == nil {
+			return fmt.Errorf("node %d does not confirm that it keeps the files of a topic", id)
+		}
+	}
+	return nil
 }
 
 // noteListed updates director.listed.

@@ -226,9 +226,6 @@ func (s *LogDir) Delete(topic string, index int32) error {
 	if p == nil {
 		return nil
 	}
-	if p.isOnlyCopy() {
-		return s.retire(p, logdir.StraySuffix)
-	}
 	p.mirror.aside.Store(p.setsAside())
 	return s.retire(p, logdir.DeleteSuffix)
 }

@@ -29,7 +29,6 @@ type mirrorState struct {
 	keepFrom atomic.Int64
 	copies   atomic.Bool // see SetCopy
 	released atomic.Bool // see Release
-	onlyCopy atomic.Bool // see KeepOnlyCopy
 	aside    atomic.Bool // the replica is deleted, and its records are set aside
 	staged   atomic.Bool // the directory may have files of a Replacement, or an interimLog
 	filled   atomic.Bool // the log was filled from the committed copy, and not truncated since

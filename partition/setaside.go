@@ -38,14 +38,6 @@ func (m Mirror) Release() { m.p.mirror.released.Store(true) }
 // Retain makes a deletion keep the records even without room. A promotion needs no more space.
 func (m Mirror) Retain() { m.p.mirror.retained.Store(true) }
 
-// KeepOnlyCopy notes that the source may have lost the records. A deletion before the promotion
-// then leaves them in a stray directory, which never expires.
-func (m Mirror) KeepOnlyCopy() { m.p.mirror.onlyCopy.Store(true) }
-
-func (p *Partition) isOnlyCopy() bool {
-	return p.mirror.copies.Load() && p.mirror.onlyCopy.Load() && (p.log == nil || p.log.Size() > 0)
-}
-
 func (s *LogDir) asideLifetime() time.Duration {
 	return millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
 }

@@ -82,6 +82,8 @@ type Hooks struct {
 	TopicsKept func(ids map[string][16]byte)
 	// DeletionsEnded, if not nil, is called when deleted topics have been undeleted or purged.
 	DeletionsEnded func(purged [][16]byte)
+	// HasOnlyCopy, if not nil, reports whether the replicas of a topic outlast it as strays.
+	HasOnlyCopy func(im *cluster.Image, topicID [16]byte) bool
 }
 
 // New returns a reconciler for a single node. It does nothing until Start.
@@ -376,12 +378,15 @@ func (r *Reconciler) removeTopics(
 	}
 	var held []replicaWork
 	var keep []partition.Keeping
+	strays := map[[16]byte]bool{}
+	only := r.hooks.HasOnlyCopy
 	for _, name := range names {
 		t := old.Topic(name)
 		if now := im.Topic(name); t == nil || now != nil && now.ID == t.ID {
 			continue
 		}
 		deleted = append(deleted, name)
+		strays[t.ID] = recovered || only != nil && (only(im, t.ID) || only(old, t.ID))
 		held = append(held, r.stopReplicas(t)...)
 		keep = append(keep, r.keeping(im, name, t.ID, !recovered)...)
 	}
@@ -393,7 +398,7 @@ func (r *Reconciler) removeTopics(
 		if replica == nil && im.TopicByID(w.topic.ID) != nil {
 			continue // It has only been renamed, so the records that it has set aside stay.
 		}
-		if replica != nil && recovered {
+		if replica != nil && strays[w.topic.ID] {
 			r.markStray(replica)
 		} else if err := r.replicas.Delete(w.topic.Name, w.index); err != nil {
 			r.log.Error("replica cannot be deleted",

@@ -51,6 +51,7 @@ func (s *Server) openCoordinators() {
 		},
 		TopicsKept:     c.parkOffsets,
 		DeletionsEnded: c.followUndeletions,
+		HasOnlyCopy:    s.handlers.mirror.HasOnlyCopy,
 		SetConfig:      s.setConfig,
 		TopicConfig:    s.node.TopicConfig,
 		Assign:         s.assignDirectories,

@@ -54,8 +54,6 @@ type poll struct {
 	Round int64 `json:"round,omitempty"`
 	// Expired has the ids of deleted topics whose files need not be kept.
 	Expired []string `json:"expired,omitempty"`
-	// Lost has the ids of deleted topics whose files must never expire.
-	Lost []string `json:"lost,omitempty"`
 	// Unread has the ids of the topics whose delete.retention.ms is unknown, and may be 0.
 	Unread []string `json:"unread,omitempty"`
 	// Gapped asks for answer.Gapped among the topics with these names.

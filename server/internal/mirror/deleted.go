@@ -93,9 +93,10 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			}
 		}
 		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
-		// An undelete under another name was under way, and an outage has undone it.
-		d.Doubtful = d.Doubtful ||
-			d.NewName != "" && t.newName == "" && c.outage.After(c.listed[t.id])
+		// An outage may have undone an undelete under another name. A silent connection also shows
+		// an outage only after the deletion.
+		d.Doubtful = d.Doubtful || c.outage.After(c.listed[t.id]) &&
+			(d.NewName != "" && t.newName == "" || c.outage.Sub(d.Time).Abs() < settleTime)
 		d.NewName = t.newName
 		d.Succeeded = t.gone && c.wanted[collisionKey(t.name)]
 		if d.Uncompared && !c.paused { // The comparisons begin only now.
@@ -242,31 +243,14 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 		maps.Equal(renamed, next.Renamed) {
 		return nil
 	}
-	if err := c.prepareReplicas(r); err != nil {
-		return err
+	if r.expired != nil {
+		c.link.collect(c.ctx, call{Poll: &poll{Hold: true, Expired: r.expired}}, pollTimeout)
 	}
 	next.Deleted = r.deleted
 	next.Renamed = renamed
 	change.Next.Plan = next.encode()
 	_, err = c.link.change(c.ctx, change)
 	return err
-}
-
-// prepareReplicas tells the nodes what to do with the files of the topics that are about to go.
-func (c *settingsCopy) prepareReplicas(r removal) error {
-	lost := slices.DeleteFunc(slices.Clone(r.replaced),
-		func(id string) bool { return !r.deleted[id].Lost })
-	if len(r.expired)+len(lost) == 0 {
-		return nil
-	}
-	p := &poll{Hold: true, Expired: r.expired, Lost: lost}
-	polled := c.link.collect(c.ctx, call{Poll: p}, pollTimeout)
-	for _, id := range slices.Sorted(maps.Keys(polled.nodes)) {
-		if len(lost) > 0 && polled.nodes[id].Settings == nil {
-			return fmt.Errorf("node %d does not confirm that it keeps the files of a topic", id)
-		}
-	}
-	return nil
 }
 
 // noteListed updates director.listed.

@@ -102,6 +102,13 @@ func (m *memory) encode() json.RawMessage {
 	return data
 }
 
+// HasOnlyCopy reports whether the source may have lost a topic that an image still has, or has just
+// removed. The files of such a topic must not expire.
+func (m *Mirror) HasOnlyCopy(im *cluster.Image, topicID [16]byte) bool {
+	d := m.link.memoryOf(im.Mirror()).Deleted[keyOf(topicID, 0).Topic]
+	return d.Doubtful || d.Lost
+}
+
 // keeps reports whether the mirror has a topic although the source has deleted it.
 func (m *memory) keeps(topicID string) bool {
 	d, deleted := m.Deleted[topicID]
@@ -203,7 +210,8 @@ func (m *memory) denials() (list notes) {
 			list.add("", -1, "Topics may be missing, and so may the offsets of groups, because "+
 				"the login may not see all topics or ACLs of the source")
 		} else {
-			list.add(name, -1, "an ACL of the source hides it, so it is missing here")
+			list.add(name, -1, "an ACL of the source hides it, so it is missing here; if you "+
+				"create it, each of its groups "+maySkip)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Shown)) {

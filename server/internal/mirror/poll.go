@@ -126,12 +126,8 @@ func (c *copier) obey(p *poll) (problem string) {
 
 // limitReplicas applies a poll to leaders and followers alike.
 func (m *Mirror) limitReplicas(p *poll) {
-	deleted := m.link.memory().Deleted
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
-		if d := deleted[k.Topic]; d.Doubtful || d.Lost || slices.Contains(p.Lost, k.Topic) {
-			replica.Mirror().KeepOnlyCopy()
-		}
 		if floor := p.Floor.of(k); floor > 0 {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}

@@ -133,8 +133,11 @@ func (s *source) request(
 	delete(s.idle, address)
 	s.mu.Unlock()
 	if c.usable() {
+		began := time.Now()
 		resp, err = c.Request(ctx, req)
-		if c.failed && ctx.Err() == nil { // The broker may have restarted.
+		// The broker may have restarted. If its machine was replaced, the connection is silent
+		// until another has answered.
+		if c.failed && (ctx.Err() == nil || time.Since(began) >= hedgeDelay) {
 			s.mu.Lock()
 			s.broken = time.Now()
 			s.mu.Unlock()

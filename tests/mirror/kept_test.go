@@ -261,3 +261,21 @@ func TestTopicThatARestoreLosesDuringItsRenameNeverExpires(t *testing.T) {
 		t.Errorf("the only copy is in %q and %q", kept, renamed)
 	}
 }
+
+func TestStrayCopyIsNamedAfterItsTopicHasReturnedAndGone(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+	source.createTopics(1, "other")
+	mirror.awaitCut(2)
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	source.run("topic delete orders -y", 0)
+	source.run("topic create orders", 0)
+	node.Restart()
+	node.AllowErrors()
+	mirror.await("mirror", 0, "orders: .*-stray")
+	source.run("topic undelete orders --as old", 0)
+	mirror.await("consume old", 0, "^a\nb\n$")
+	source.run("topic delete old -y", 0)
+	mirror.await("mirror", 0, "old: the source has deleted it", "orders: .*-stray")
+}

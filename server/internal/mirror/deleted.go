@@ -246,6 +246,11 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	if r.expired != nil {
 		c.link.collect(c.ctx, call{Poll: &poll{Hold: true, Expired: r.expired}}, pollTimeout)
 	}
+	for _, id := range r.replaced {
+		if d := r.deleted[id]; d.Lost && !slices.Contains(next.Strays, d.Name) {
+			next.Strays = append(slices.Clip(next.Strays), d.Name)
+		}
+	}
 	next.Deleted = r.deleted
 	next.Renamed = renamed
 	change.Next.Plan = next.encode()
@@ -320,6 +325,9 @@ func (m *memory) deletions(text func(deletion) string) (list notes) {
 		if text := text(d); text != "" {
 			list.add(d.Name, -1, text)
 		}
+	}
+	for _, name := range m.Strays { // Its id may have another entry by now.
+		list.add(name, -1, lostText)
 	}
 	return list
 }

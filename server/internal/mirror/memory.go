@@ -23,6 +23,8 @@ type memory struct {
 	// Renamed has when a rename or an undelete has given or freed each name, until the copied
 	// offsets of groups are later.
 	Renamed map[string]time.Time `json:"renamed,omitempty"`
+	// Strays has the names of the topics that were removed as the only copy; see deletion.Lost.
+	Strays []string `json:"strays,omitempty"`
 	// Shortfalls has what new copies lack of the logs that they have replaced.
 	Shortfalls shortfalls `json:"shortfalls,omitempty"`
 	// Postponed has the topics that the source has begun to keep less of, by their ids.

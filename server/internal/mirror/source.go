@@ -34,7 +34,7 @@ type source struct {
 	idle      map[string]*conn
 	addresses []string // of the brokers in the latest layout
 	turn      int
-	broken    time.Time // when a pooled connection has last failed
+	broken    time.Time // when a pooled connection has last failed, or has had to be replaced
 }
 
 func (s *source) lastBreak() time.Time {
@@ -131,6 +131,9 @@ func (s *source) request(
 	s.mu.Lock()
 	c := s.idle[address]
 	delete(s.idle, address)
+	if c != nil && !c.usable() { // Nothing shows that the same broker still runs.
+		s.broken = time.Now()
+	}
 	s.mu.Unlock()
 	if c.usable() {
 		began := time.Now()
@@ -154,8 +157,12 @@ func (s *source) request(
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.idle[address].close()
-	s.idle[address] = c
+	if c.usable() || ctx.Err() == nil { // A request that was given up says nothing.
+		s.idle[address].close()
+		s.idle[address] = c
+	} else {
+		c.close()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
@@ -168,6 +175,7 @@ func (s *source) drop(address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.idle[address].close()
+	delete(s.idle, address) // It has just answered, so this is no break.
 }
 
 // closeIdle closes the pooled connections, except those to the given addresses.

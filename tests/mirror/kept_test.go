@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -278,4 +280,66 @@ func TestStrayCopyIsNamedAfterItsTopicHasReturnedAndGone(t *testing.T) {
 	mirror.await("consume old", 0, "^a\nb\n$")
 	source.run("topic delete old -y", 0)
 	mirror.await("mirror", 0, "old: the source has deleted it", "orders: .*-stray")
+}
+
+// withoutPay makes the source look as if it had never had the topic pay.
+func withoutPay(resp kmsg.Response) {
+	r, ok := resp.(*kmsg.MetadataResponse)
+	for i := 0; ok && i < len(r.Topics); i++ {
+		if *r.Topics[i].Topic == "pay" {
+			r.Topics[i] = kmsg.MetadataResponseTopic{
+				Topic: new("pay"), ErrorCode: kerr.UnknownTopicOrPartition.Code,
+			}
+		}
+	}
+}
+
+// The mirror closes its connection after each error, so it has none that the restore could break.
+func TestTopicThatAQuickRestoreLosesAmidErrorsIsDoubtful(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("topic create pay", 0)
+	mirror.await("topic list", 0, "pay")
+	var refused atomic.Int64
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok {
+			r.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
+			refused.Add(1)
+		}
+	})
+	testenv.Eventually(t, timeout, func() error {
+		if n := refused.Load(); n < 40 { // This spans a pass over the settings.
+			return fmt.Errorf("only %d requests were refused", n)
+		}
+		return nil
+	})
+	source.rewrite(withoutPay)
+	mirror.await("mirror", brokertest.AnyCode, "pay: .*may have lost it")
+}
+
+func TestEndOfALoginSessionIsNoOutage(t *testing.T) {
+	t.Parallel()
+	const (
+		session = 8 * time.Second
+		module  = "org.apache.kafka.common.security.plain.PlainLoginModule required "
+	)
+	source := startOncelog(t, 1, undeletable,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CLIENT:SASL_PLAINTEXT,"+
+			"CONTROLLER:PLAINTEXT",
+		"listener.name.client.sasl.enabled.mechanisms=PLAIN",
+		"listener.name.client.plain.sasl.jaas.config="+module+`user_mirror="secret";`,
+		fmt.Sprint("connections.max.reauth.ms=", session.Milliseconds()))
+	source.createTopics(1, "orders", "other")
+	source.run("produce orders <a <b", 0)
+	source.run("consume orders --group billing -n 1", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients(),
+		"security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN",
+		"sasl.jaas.config="+module+`username="mirror" password="secret";`))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(2)
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
+	mirror.awaitCutAfter(time.Now().Add(2 * session))
+	source.killAll()
+	mirror.await("mirror promote --force", 0)
+	mirror.run("consume orders --group billing", 0, "^b\n$")
 }

@@ -93,10 +93,9 @@ func (c deletionContext) plan(topics []localTopic) (removal, error) {
 			}
 		}
 		d.Witnessed = d.Witnessed && !c.outage.After(d.Time) // The source answers again.
-		// An outage may have undone an undelete under another name. A silent connection also shows
-		// an outage only after the deletion.
-		d.Doubtful = d.Doubtful || c.outage.After(c.listed[t.id]) &&
-			(d.NewName != "" && t.newName == "" || c.outage.Sub(d.Time).Abs() < settleTime)
+		// An outage may have undone an undelete under another name.
+		d.Doubtful = d.Doubtful ||
+			c.outage.After(c.listed[t.id]) && d.NewName != "" && t.newName == ""
 		d.NewName = t.newName
 		d.Succeeded = t.gone && c.wanted[collisionKey(t.name)]
 		if d.Uncompared && !c.paused { // The comparisons begin only now.
@@ -202,6 +201,7 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	if err := c.stopRetention(topics); err != nil {
 		return err
 	}
+	outage := c.confirm(c.goneAmong(topics))
 	wanted := map[string]bool{}
 	for name := range c.layout.topics {
 		wanted[collisionKey(name)] = true
@@ -210,9 +210,9 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	next := *c.link.memoryOf(change.Next)
 	circumstances := deletionContext{
 		known: next.Deleted, wanted: wanted, diverged: next.diverges(), now: time.Now().UTC(),
-		expiry: c.expiry, paused: next.Paused, outage: c.outage,
+		expiry: c.expiry, paused: next.Paused, outage: outage,
 	}
-	if s := l.Sample; s != nil && s.Time.After(c.outage) && time.Since(s.Time) < witnessTime {
+	if s := l.Sample; s != nil && s.Time.After(outage) && time.Since(s.Time) < witnessTime {
 		circumstances.agreed = s.Ends
 	}
 	circumstances.listed = c.listed
@@ -256,6 +256,17 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	change.Next.Plan = next.encode()
 	_, err = c.link.change(c.ctx, change)
 	return err
+}
+
+// goneAmong returns those of the mirror's topics that the source lacks under their names.
+func (c *settingsCopy) goneAmong(topics []localTopic) (gone []*cluster.Topic) {
+	im := c.link.node.Image()
+	for _, local := range topics {
+		if t := im.Topic(local.name); t != nil && local.gone {
+			gone = append(gone, t)
+		}
+	}
+	return gone
 }
 
 // noteListed updates director.listed.

@@ -45,7 +45,8 @@ type director struct {
 	exposure    exposure
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
-	outage      time.Time // when the source has last failed to describe itself, or else began
+	anchor      *conn     // see anchor.go; may be nil
+	outage      time.Time // when the source has last been out of sight, or else began
 	shrank      time.Time // when a sample has last had a shorter log than the ledger's
 
 	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
@@ -87,6 +88,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 		sleep.For(ctx, wait)
 		d.turn <- (struct{}{})
 		if ctx.Err() != nil {
+			d.anchor.close()
 			return // with the turn, so that no promotion outlives the term
 		}
 		round, interrupt := context.WithCancel(ctx)
@@ -103,6 +105,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 		d.completeSeal(ctx)
 		return minRefresh
 	case cluster.Promoted:
+		d.anchor.close()
 		return d.watch(ctx)
 	}
 	polled := d.record(ctx)
@@ -150,9 +153,8 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 // sample reads the ends of the source's logs, and the starts of the trimmed topics. The mirror must
 // have every topic of the source.
 func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error) {
-	l, err := d.link.source.describe(ctx)
+	l, err := d.describe(ctx)
 	if err != nil {
-		d.outage = time.Now()
 		// After a slow pass, the next may be a minute away. Only that pass starts the guard.
 		d.schedule.hastenSettings()
 		return nil, err

@@ -13,10 +13,10 @@
 // copy lacks of that log is counted first (shortfall.go).
 //
 // One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
-// topics, settings and ACLs (settings.go, topics.go, access.go, deleted.go, renames.go), and calls
-// the other brokers (calls.go, poll.go). Divergences and deleted topics are remembered in the
-// metadata (memory.go). Each change names the version of cluster.Mirror that it was made for, so a
-// deposed director cannot undo its successor's.
+// topics, settings and ACLs (settings.go, topics.go, access.go, deleted.go, anchor.go, renames.go),
+// and calls the other brokers (calls.go, poll.go). Divergences and deleted topics are remembered in
+// the metadata (memory.go). Each change names the version of cluster.Mirror that it was made for,
+// so a deposed director cannot undo its successor's.
 //
 // The source's mistakes must not reach the copy at once. Settings that keep less wait for a
 // comparison and a grace period (doubts.go, postponed.go, limits.go), and no default of either

@@ -76,20 +76,21 @@ type settingsCopy struct {
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
-	hasAllRecords  func() bool
-	untrimmed      func(aclsChanged bool) []string // see director.findUntrimmed
-	postponed      map[string]*postponement        // see memory
-	expiry         time.Time                       // see director.expiry
-	outage, shrank time.Time                       // see director
-	listed         map[string]time.Time            // see director
-	ownDefaults    map[string]string
-	cautious       map[string]map[string]string // by topic; see limitPlan
-	thinning       []string                     // the topics whose plans thin their logs
-	renames        []localTopic                 // see removal
-	shareGroups    []string
-	tiered         map[string]bool // on the source, by name
-	denied         []string        // see memory.Denied
-	found          inventory
+	hasAllRecords func() bool
+	confirm       func([]*cluster.Topic) time.Time // see director.confirmDeletions
+	untrimmed     func(aclsChanged bool) []string  // see director.findUntrimmed
+	postponed     map[string]*postponement         // see memory
+	expiry        time.Time                        // see director.expiry
+	shrank        time.Time                        // see director
+	listed        map[string]time.Time             // see director
+	ownDefaults   map[string]string
+	cautious      map[string]map[string]string // by topic; see limitPlan
+	thinning      []string                     // the topics whose plans thin their logs
+	renames       []localTopic                 // see removal
+	shareGroups   []string
+	tiered        map[string]bool // on the source, by name
+	denied        []string        // see memory.Denied
+	found         inventory
 }
 
 // copySettings brings the metadata in line with the source's.
@@ -106,7 +107,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 		link: d.link, previous: d.inventory, needsStable: d.needsStable, uneven: d.uneven,
 		ctx: ctx, topicDefaults: map[string]string{}, ownDefaults: d.link.ownDefaults(),
 		postponed: map[string]*postponement{}, expiry: d.expiry(),
-		shrank: d.shrank, listed: d.listed,
+		shrank: d.shrank, listed: d.listed, confirm: d.confirmDeletions,
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
@@ -128,13 +129,11 @@ func (d *director) passOverSettings(ctx context.Context) error {
 }
 
 func (d *director) copyAll(c *settingsCopy) error {
-	l, err := d.link.source.describe(c.ctx)
+	l, err := d.describe(c.ctx)
 	if err != nil {
-		d.outage = time.Now()
 		return err
 	}
 	c.layout = l
-	c.outage = latestOf(d.outage, d.link.source.lastBreak())
 	c.found.time = time.Now()
 	c.found.offsetsRead = c.found.time
 	c.found.topics = map[protocol.UUID]bool{}

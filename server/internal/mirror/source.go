@@ -34,13 +34,6 @@ type source struct {
 	idle      map[string]*conn
 	addresses []string // of the brokers in the latest layout
 	turn      int
-	broken    time.Time // when a pooled connection has last failed, or has had to be replaced
-}
-
-func (s *source) lastBreak() time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.broken
 }
 
 func (s *source) currentLogin() (l *login, err error) {
@@ -131,20 +124,9 @@ func (s *source) request(
 	s.mu.Lock()
 	c := s.idle[address]
 	delete(s.idle, address)
-	if c != nil && !c.usable() { // Nothing shows that the same broker still runs.
-		s.broken = time.Now()
-	}
 	s.mu.Unlock()
 	if c.usable() {
-		began := time.Now()
 		resp, err = c.Request(ctx, req)
-		// The broker may have restarted. If its machine was replaced, the connection is silent
-		// until another has answered.
-		if c.failed && (ctx.Err() == nil || time.Since(began) >= hedgeDelay) {
-			s.mu.Lock()
-			s.broken = time.Now()
-			s.mu.Unlock()
-		}
 	}
 	if timeout, ok := errors.AsType[net.Error](err); resp == nil && !c.usable() &&
 		!(ok && timeout.Timeout()) {
@@ -175,7 +157,7 @@ func (s *source) drop(address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.idle[address].close()
-	delete(s.idle, address) // It has just answered, so this is no break.
+	delete(s.idle, address)
 }
 
 // closeIdle closes the pooled connections, except those to the given addresses.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -133,10 +134,8 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 	h := b.Header()
 	if h.Control() {
 		marker, _, err := controlmarkers.Decode(b)
-		for k, o := range t.pending[h.ProducerID] {
-			if marker.Commit && o.at >= t.committed[k].at {
-				t.commit(k, o, h.BaseOffset)
-			}
+		if marker.Commit {
+			t.commitAll(t.pending[h.ProducerID], h.BaseOffset)
 		}
 		delete(t.pending, h.ProducerID)
 		return err
@@ -180,6 +179,26 @@ func (t *offsetTable) apply(b protocol.Batch) error {
 		t.pending[h.ProducerID][k] = o
 		return nil
 	})
+}
+
+// after returns the committed and removed offsets once some producers' transactions have committed.
+func (t *offsetTable) after(producers []int64) *offsetTable {
+	final := &offsetTable{
+		sampleEnd: t.sampleEnd, committed: maps.Clone(t.committed), removed: maps.Clone(t.removed),
+	}
+	for _, id := range producers {
+		final.commitAll(t.pending[id], t.next)
+	}
+	return final
+}
+
+// commitAll applies a transaction's offsets, except those that a later record has replaced.
+func (t *offsetTable) commitAll(pending map[offsetKey]storedOffset, marker int64) {
+	for k, o := range pending {
+		if o.at >= t.committed[k].at {
+			t.commit(k, o, marker)
+		}
+	}
 }
 
 // commit applies an offset that takes effect with the record at the given place in the log.

@@ -40,6 +40,8 @@ type logBounds struct {
 	NeedsID bool `json:"i,omitempty"`
 	// Unsampled means that the sample lacks the topic, so the same holds for a commit before it.
 	Unsampled bool `json:"u,omitempty"`
+	// Completed has the producers whose open transactions the promotion commits.
+	Completed []int64 `json:"c,omitempty"`
 }
 
 // A stateRecord is a record that the promotion appends to a partition of __share_group_state.
@@ -117,7 +119,8 @@ func (f *forcing) rewindReplaced(copies []copyState, ends map[string][]cluster.M
 	point := f.ledger.Cut
 	r := rewind{}
 	for _, c := range copies {
-		b := logBounds{Start: c.Start, End: ends[c.topic][c.key.Index].End, Silence: 1}
+		cut := ends[c.topic][c.key.Index]
+		b := logBounds{Start: c.Start, End: cut.End, Silence: 1, Completed: cut.Commit}
 		_, wasHidden := f.memory.Shown[c.topic]
 		isOlder := wasHidden || hasPositions(c.topic) || f.memory.keeps(c.key.Topic) ||
 			point.predatesReturn(c, f.memory)
@@ -333,8 +336,9 @@ func (m *Mirror) findAhead(ctx context.Context, c *call, a *answer) {
 		case table.shares != nil:
 			a.Shares = append(a.Shares, r.lowerShares(im, k.Index, table.shares)...)
 		default:
-			a.Lowered = append(a.Lowered, r.lowerOffsets(im, commits, table.committed)...)
-			a.Removed = append(a.Removed, removedOffsets(im, table.removed)...)
+			final := table.after(commits.Completed)
+			a.Lowered = append(a.Lowered, r.lowerOffsets(im, commits, final.committed)...)
+			a.Removed = append(a.Removed, removedOffsets(im, final.removed)...)
 		}
 	})
 }

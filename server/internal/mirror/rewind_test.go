@@ -157,3 +157,32 @@ func TestOffsetsInATopicThatTheSampleLacks(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetsThatThePromotionCommitsAreLoweredToo(t *testing.T) {
+	const completed = 7
+	const aborted = 8
+	point := &consistentPoint{Ends: offsets{"offsets": {3}}}
+	f := &forcing{ledger: &ledger{Cut: point}, memory: new(memory)}
+	r := f.rewindReplaced([]copyState{
+		{topic: cluster.ConsumerOffsets, key: key{"offsets", 0}, state: new(state)},
+		{topic: "replaced", key: key{"new", 0}, state: &state{Start: 2, End: 150}},
+	}, map[string][]cluster.MirrorCut{
+		cluster.ConsumerOffsets: {{End: 3, Commit: []int64{completed}}}, "replaced": {{End: 150}},
+	})
+	table := &offsetTable{
+		next:      3,
+		committed: map[offsetKey]storedOffset{}, removed: map[offsetKey]storedOffset{},
+		pending: map[int64]map[offsetKey]storedOffset{
+			completed: {{"kept", "replaced", 0}: {at: 1, offset: 90}},
+			aborted:   {{"dropped", "replaced", 0}: {at: 2, offset: 90}},
+		},
+	}
+	commits := r[cluster.ConsumerOffsets][0]
+	got := r.lowerOffsets(new(cluster.Image), commits, table.after(commits.Completed).committed)
+	if len(got) != 1 || string(got[0].Group) != "kept" || got[0].Offset != 2 {
+		t.Errorf("the lowered offsets are %+v", got)
+	}
+	if len(table.committed) != 0 {
+		t.Error("a plan has changed the table, which the next attempt uses")
+	}
+}

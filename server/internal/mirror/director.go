@@ -135,6 +135,10 @@ func (d *director) round(ctx context.Context) time.Duration {
 		d.schedule.afterSample(began, time.Now(), err)
 		d.publish()
 	}
+	if began := time.Now(); d.schedule.checksTopics(began) {
+		_, _ = d.checkTopics(ctx) // The pass over the settings reports what is wrong.
+		d.schedule.afterCheck(began, time.Now())
+	}
 	return d.schedule.wait(time.Now())
 }
 
@@ -150,9 +154,9 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	}
 }
 
-// sample reads the ends of the source's logs, and the starts of the trimmed topics. The mirror must
-// have every topic of the source.
-func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error) {
+// checkTopics returns the source's layout if the mirror has every topic of it. Otherwise it makes
+// the settings due.
+func (d *director) checkTopics(ctx context.Context) (*layout, error) {
 	l, err := d.describe(ctx)
 	if err != nil {
 		// After a slow pass, the next may be a minute away. Only that pass starts the guard.
@@ -163,6 +167,15 @@ func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error
 		if time.Since(d.inventory.time) > sampleInterval/2 {
 			d.schedule.hastenSettings()
 		}
+		return nil, err
+	}
+	return l, nil
+}
+
+// sample reads the ends of the source's logs, and the starts of the trimmed topics.
+func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error) {
+	l, err := d.checkTopics(ctx)
+	if err != nil {
 		return nil, err
 	}
 	// The start in a fetch may be a follower's, which leaves out the tier. This asks the leaders.

@@ -14,6 +14,7 @@ const (
 // A schedule decides what a round of the director does. It is pure.
 type schedule struct {
 	settingsDue, sampleDue time.Time
+	checkDue               time.Time
 	settingsFailed         bool
 	pending                time.Time // of the sample that is not copied yet; zero without one
 }
@@ -46,6 +47,17 @@ func (s *schedule) afterSample(began, now time.Time, err error) {
 	}
 	s.pending = now
 	s.sampleDue = began.Add(max(sampleInterval, 2*now.Sub(began)))
+	s.afterCheck(began, now)
+}
+
+// checksTopics reports whether the source's topics are compared without a sample. The pending one
+// may wait for a topic that the source has deleted.
+func (s *schedule) checksTopics(now time.Time) bool {
+	return !s.settingsFailed && !s.pending.IsZero() && !now.Before(s.checkDue)
+}
+
+func (s *schedule) afterCheck(began, now time.Time) {
+	s.checkDue = began.Add(max(sampleInterval, 5*now.Sub(began)))
 }
 
 // afterRecord notes that the ledger has the pending sample, or will not need it.

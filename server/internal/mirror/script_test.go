@@ -100,6 +100,10 @@ func (s *script) round(a args) (out string) {
 	if s.schedule.samples(s.now) {
 		s.schedule.afterSample(outcome("sample"))
 	}
+	if s.schedule.checksTopics(s.now) {
+		began, now, _ := outcome("check")
+		s.schedule.afterCheck(began, now)
+	}
 	return out + fmt.Sprint("wait ", s.schedule.wait(s.now))
 }
 

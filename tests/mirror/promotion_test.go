@@ -112,7 +112,7 @@ func TestLowerSettingsAreNamed(t *testing.T) {
 func TestStoppedPartitionCostsNoOtherRecords(t *testing.T) {
 	source, mirror := startPair(t)
 	source.createTopics(1, "bad", "paid")
-	mirror.awaitCut(3)
+	mirror.awaitCutAfter(time.Now())
 	source.rewrite(func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		for i := 0; ok && i < len(r.Topics); i++ {

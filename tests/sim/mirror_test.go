@@ -31,7 +31,7 @@ const (
 func (s *sim) limitToMirror() {
 	kept := []string{
 		"mirror", "flush", "compaction", "tombstones", "snapshots", "long-polls", "new-copies",
-		"limits", "renames",
+		"limits", "renames", "lost-tail",
 	}
 	for _, o := range options() {
 		s.on[o.name] = s.on[o.name] && (o.inject != nil || slices.Contains(kept, o.name))
@@ -154,7 +154,7 @@ func (x *takeover) hurry() {
 
 // takeOver reports whether the promoted mirror has settled.
 func (x *takeover) takeOver() bool {
-	directed := x.on["new-copies"] || x.on["limits"] || x.on["renames"]
+	directed := x.on["new-copies"] || x.on["limits"] || x.on["renames"] || x.on["lost-tail"]
 	dies := !oneIn(x.rng, 3) || directed
 	calm := oneIn(x.rng, 2) || directed
 	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
@@ -178,6 +178,8 @@ func (x *takeover) takeOver() bool {
 		pick(x.rng, x.holdCopy, x.holdCopy, x.failInInstall, x.putBackBehindGap)()
 	case x.on["renames"]:
 		x.renameTopic()
+	case x.on["lost-tail"]:
+		x.loseTail()
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:

@@ -62,6 +62,7 @@ func options() []option {
 		{"new-copies", 4, nil},     // with "mirror"; see newcopies_test.go
 		{"limits", 5, nil},         // with "mirror"; see limits_test.go
 		{"renames", 10, nil},       // with "mirror"; see renameTopic
+		{"lost-tail", 10, nil},     // with "mirror"; see losttail_test.go
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -141,6 +142,7 @@ func (s *sim) chooseOptions() {
 	s.on["new-copies"] = s.on["new-copies"] && s.on["mirror"]
 	s.on["limits"] = s.on["limits"] && s.on["mirror"] && !s.on["new-copies"]
 	s.on["renames"] = s.on["renames"] && s.on["mirror"]
+	s.on["lost-tail"] = s.on["lost-tail"] && s.on["mirror"]
 	if s.on["mirror"] {
 		s.limitToMirror()
 	}

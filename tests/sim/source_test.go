@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -149,10 +150,11 @@ func (x *takeover) repeatDeletions() {
 }
 
 // isolateSource keeps the clients from the source, even a dial that began before they moved.
-func (x *takeover) isolateSource() {
+func (x *takeover) isolateSource(except ...int) {
 	x.net.add(rule{
 		matches: func(r route) bool {
-			return r.dialer >= clientHost && (onSource(r.from) || onSource(r.to))
+			return r.dialer >= clientHost && (onSource(r.from) || onSource(r.to)) &&
+				!slices.Contains(except, r.dialer)
 		},
 		stall: true, until: time.Now().Add(forever),
 	})

@@ -198,6 +198,9 @@ func (f *fetcher) append(
 		f.copier.maxProducer.CompareAndSwap(old, found.maxProducer)
 		old = f.copier.maxProducer.Load()
 	}
+	f.copier.mu.Lock() // No poll may see the records without this.
+	x.resumed = latestOf(x.resumed, latestOf(f.connected, x.adopted))
+	f.copier.mu.Unlock()
 	x.writing.Lock()
 	defer x.writing.Unlock()
 	switch {

@@ -112,6 +112,7 @@ type state struct {
 	// An earlier release leaves these out.
 	Start      int64         `json:"logStart,omitempty"` // the log start offset
 	Silence    time.Duration `json:"silence,omitempty"`  // since progress.heard
+	Unbroken   time.Duration `json:"unbroken,omitempty"` // since progress.resumed
 	Agreed     bool          `json:"agreed,omitempty"`   // see progress
 	Compared   int64         `json:"compared,omitempty"` // see progress, also for the next three
 	Diverged   bool          `json:"diverged,omitempty"`

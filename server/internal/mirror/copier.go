@@ -58,6 +58,9 @@ type progress struct {
 
 	// Guarded by copier.mu.
 	heard time.Time // when the source last responded, after a comparison
+	// resumed is when the copy of the last appended records has begun, on one connection and from
+	// one leader epoch of the source. Before that, the source may have had others at those offsets.
+	resumed time.Time
 	// agreed means that this response has continued the log or its ready copy. A response for a
 	// partial copy says nothing about them.
 	agreed   bool
@@ -191,6 +194,7 @@ func (c *copier) assign(l *layout) map[string][]target {
 		retention := c.link.sourceRetention(replica)
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
+			p.resumed = p.caughtUp // Nothing is known about the connections of an earlier leader.
 			p.retention.reset(retention)
 			p.readyRetention.reset(retention)
 			if replica.Mirror().HasReplacement() {

@@ -282,7 +282,11 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	}
 	d.heard = polled.heard()
 	d.hasGaps = false
+	took := time.Since(polled.asked)
 	for _, s := range polled.states {
+		if s.Unbroken > 0 { // Its node has measured it up to that much later than asked.
+			s.Unbroken = max(s.Unbroken-took, 1)
+		}
 		d.hasGaps = d.hasGaps || s.Gaps != nil
 	}
 	for _, a := range polled.nodes {

@@ -54,8 +54,9 @@ type fetcher struct {
 
 	// Owned by the fetcher's goroutine.
 	conn         *conn
-	opened       time.Time
-	doubted      bool // errors last, so conn may lead to another broker of the source
+	opened       time.Time // when it was dialed
+	connected    time.Time // when it has first responded
+	doubted      bool      // errors last, so conn may lead to another broker of the source
 	slots        []*slot
 	byID         map[slotKey]*slot
 	moved        []*slot // since the last request
@@ -98,6 +99,7 @@ type slot struct {
 	unchecked bool
 	atEnd     bool      // the last response had nothing beyond end
 	failing   time.Time // since when; zero if it is not
+	adopted   time.Time // when the fetcher has got it
 	fed       time.Time // when it last got records, had them all, or found its position
 	located   time.Time // when it last found its position
 	retryAt   time.Time // zero unless it is out of the session
@@ -155,7 +157,7 @@ func (f *fetcher) adopt(list []target) {
 		k := slotKey{id: t.replica.TopicID(), index: t.replica.Index()}
 		x := old[k]
 		if x == nil || x.target != t {
-			x = &slot{target: t}
+			x = &slot{target: t, adopted: time.Now()}
 		}
 		f.slots = append(f.slots, x)
 		f.byID[k] = x
@@ -187,6 +189,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 			return err
 		}
 		f.conn.reuse = true
+		f.connected = time.Now()
 	}
 	if round := f.copier.round.Load(); round != f.round {
 		f.round = round

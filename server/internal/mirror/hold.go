@@ -35,6 +35,7 @@ func (h *hold) step(
 		}
 		broken = broken || point.isBrokenBy(c)
 		complete = complete && !c.Stuck && c.has(next, max(c.HW, c.ReadyEnd), asked)
+		resample = resample || next != nil && c.outdates(next, asked)
 		if next != nil && next.Ends.has(c.key) && c.Silence <= pollTimeout {
 			heard = heard || c.Silence > 0 // It is 0 for a deleted topic.
 			// The source has been put back, or has deleted the topic, since the sample.
@@ -66,7 +67,7 @@ func (d *director) release(ctx context.Context, polled *nodeStates) {
 	install, resample := d.hold.step(d.ledger.Cut, d.next, polled.copies(), polled.asked)
 	if resample {
 		d.next = nil
-		d.schedule.afterRecord()
+		d.schedule.repeatSample()
 	}
 	d.install(ctx, install)
 	// Another leader would copy the log again, and not notice what the source has lost.

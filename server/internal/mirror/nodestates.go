@@ -45,8 +45,17 @@ func (c *nodeStates) lacks(s *sample) []report.MirrorNote {
 // has reports whether a copy with the given end had a sample when it was asked. A copy that has not
 // heard from the source since the sample may have other records at those offsets.
 func (p *state) has(s *sample, end int64, asked time.Time) bool {
-	return !p.Stopped && end >= s.Ends.of(p.Key) && p.Silence <= max(asked.Sub(s.Time), 0)
+	return !p.Stopped && end >= s.Ends.of(p.Key) && p.Silence <= max(asked.Sub(s.Time), 0) &&
+		!p.outdates(s, asked)
 }
+
+// outdates reports whether a copy can never have a sample. The source may have lost the sample's
+// uncopied records and got others, which no comparison shows.
+func (p *state) outdates(s *sample, asked time.Time) bool {
+	return s.Ends.of(p.Key) > 0 && p.resumedWithin(asked.Sub(s.Time))
+}
+
+func (p *state) resumedWithin(age time.Duration) bool { return p.Unbroken > 0 && p.Unbroken < age }
 
 // endsBeside returns the high watermarks of the topics that a sample lacks.
 func (c *nodeStates) endsBeside(s *sample) (ends offsets, err error) {

@@ -49,6 +49,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.HW = o.HW
 		s.End = o.End
 		s.ReadyEnd = replica.Mirror().ReadyEnd()
+		s.Unbroken = m.copier.unbroken(k) // It follows the ends, so that it covers them.
 		if o.HW < o.End && s.Problem == "" && lacksReplicas(&t.Partitions[k.Index], replica) {
 			s.Problem = "too few of its replicas on the mirror are in sync, so the consistent " +
 				"point stands still and no promotion can end: start their nodes"
@@ -177,6 +178,16 @@ func (c *copier) progressOf(k key) *progress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.copies[k]
+}
+
+// unbroken returns state.Unbroken.
+func (c *copier) unbroken(k key) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.copies[k]; p != nil {
+		return max(time.Since(p.resumed), 1)
+	}
+	return 0
 }
 
 // stateOf returns what the fetchers know of a partition. began is when the mirror did.

@@ -75,8 +75,9 @@ func (d *director) takeOffsets(
 		reported: offsetsOfTopics(found.offsets, im),
 		isCompared: func(o groupOffset) bool {
 			c := copyOf(o)
+			age := polled.asked.Sub(found.offsetsRead)
 			return c.state != nil && c.Agreed && !remembered.hasDiverged(c) &&
-				c.heardWithin(polled.asked.Sub(found.offsetsRead))
+				c.heardWithin(age) && !c.resumedWithin(age)
 		},
 		isDeleted: func(o groupOffset) bool { return remembered.keeps(copyOf(o).key.Topic) },
 		doubted:   found.shrunk || slices.ContainsFunc(polled.copies(), remembered.hasDiverged),

@@ -60,8 +60,14 @@ func (s *schedule) afterCheck(began, now time.Time) {
 	s.checkDue = began.Add(max(sampleInterval, 5*now.Sub(began)))
 }
 
-// afterRecord notes that the ledger has the pending sample, or will not need it.
+// afterRecord notes that the ledger has the pending sample.
 func (s *schedule) afterRecord() { s.pending = time.Time{} }
+
+// repeatSample makes another sample take the place of the pending one at once.
+func (s *schedule) repeatSample() {
+	s.pending = time.Time{}
+	s.sampleDue = time.Time{}
+}
 
 // wait returns the time until the next round.
 func (s *schedule) wait(now time.Time) time.Duration {

@@ -154,6 +154,7 @@ func (s *script) copies(a args) (copies []copyState) {
 				ReadyEnd: l.number("ready"), Installing: l.HasArg("installing"),
 				Reading: l.HasArg("reading"), Stuck: l.HasArg("stuck"),
 				Silence:   max(l.duration("silence"), time.Millisecond),
+				Unbroken:  l.duration("unbroken"),
 				node:      int32(l.number("leader")),
 				SourceEnd: cmp.Or(l.number("source-end"), l.number("sampled")),
 			}

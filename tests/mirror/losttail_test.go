@@ -1,0 +1,95 @@
+package mirror
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/testenv"
+)
+
+// The source loses only records that the mirror has not copied, so nothing diverges.
+func TestSampleOfALostTailTearsNoTransaction(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "paid")
+	commit := func(value string) {
+		cl := source.client(kgo.TransactionalID(value))
+		must(t, cl.BeginTransaction())
+		must(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)},
+			&kgo.Record{Topic: "paid", Value: []byte(value)}).FirstErr())
+		must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	}
+	commit("first")
+	putBack := source.keepDisk()
+	mirror.awaitCutAfter(time.Now())
+
+	var gate sampleGate
+	source.rewrite(gate.rewrite)
+	await := func(what string, reached func() bool) {
+		testenv.Eventually(t, timeout, func() error {
+			if !reached() {
+				return fmt.Errorf("the mirror has not %s", what)
+			}
+			return nil
+		})
+	}
+	await("asked for a sample", func() bool { return gate.refused.Load() > 0 })
+	gate.withholds.Store(true)
+	source.run("produce orders <lost <lost <lost", 0)
+	gate.admitted.Store(1)
+	await("taken a sample", func() bool { return gate.admitted.Load() == 0 })
+	layouts := gate.layouts.Load()
+	await("gone on", func() bool { return gate.layouts.Load() > layouts+5 })
+
+	source.pointAt(nil)
+	putBack()
+	commit("second")
+	source.run("produce orders <x <y <z", 0)
+	gate.withholds.Store(false)
+	gate.admitted.Store(1)
+	source.rewrite(gate.rewrite)
+	await("taken a sample", func() bool { return gate.admitted.Load() == 0 })
+	refused := gate.refused.Load()
+	await("recorded it", func() bool { return gate.refused.Load() > refused+1 })
+	source.killAll()
+	mirror.await("mirror promote --force --accept-loss", 0)
+	orders := mirror.run("consume orders", 0, "first")
+	paid := mirror.run("consume paid", 0, "first")
+	if strings.Contains(orders, "second") != strings.Contains(paid, "second") {
+		t.Errorf("a transaction is torn: orders has %q, and paid has %q", orders, paid)
+	}
+}
+
+// A sampleGate lets a number of samples pass, and may withhold all records.
+type sampleGate struct {
+	admitted, refused, layouts atomic.Int64
+	withholds                  atomic.Bool
+}
+
+func (g *sampleGate) rewrite(resp kmsg.Response) {
+	switch r := resp.(type) {
+	case *kmsg.FetchResponse:
+		if g.withholds.Load() {
+			for _, t := range r.Topics {
+				t.Partitions[0].RecordBatches = nil
+			}
+		}
+	case *kmsg.MetadataResponse:
+		g.layouts.Add(1)
+	case *kmsg.ListOffsetsResponse:
+		switch {
+		case r.Topics[0].Topic != "orders":
+		case g.admitted.Load() > 0:
+			g.admitted.Add(-1)
+		default:
+			g.refused.Add(1)
+			r.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
+		}
+	}
+}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"bytes"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -319,7 +320,8 @@ func TestTopicThatAQuickRestoreLosesAmidErrorsIsDoubtful(t *testing.T) {
 func TestEndOfALoginSessionIsNoOutage(t *testing.T) {
 	t.Parallel()
 	const (
-		session = 8 * time.Second
+		// The mirror logs in again during the last quarter, which must outlast a slow round.
+		session = 24 * time.Second
 		module  = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 	)
 	source := startOncelog(t, 1, undeletable,
@@ -338,8 +340,32 @@ func TestEndOfALoginSessionIsNoOutage(t *testing.T) {
 	mirror.awaitCut(2)
 	source.run("topic delete orders -y", 0)
 	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
-	mirror.awaitCutAfter(time.Now().Add(2 * session))
+	mirror.awaitCutAfter(time.Now().Add(session))
 	source.killAll()
 	mirror.await("mirror promote --force", 0)
 	mirror.run("consume orders --group billing", 0, "^b\n$")
+}
+
+// A broker that is cut off from its cluster outlasts the restore, and has never had the topic.
+func TestStaleBrokerDoesNotConfirmADeletion(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	stale := newProxy(t, "")
+	var isCutOff atomic.Bool
+	stale.point(source.backs[0], func(resp kmsg.Response) {
+		withoutPay(resp)
+		if r, ok := resp.(*kmsg.MetadataResponse); ok && !isCutOff.Load() {
+			r.Brokers[0].Port = int32(netip.MustParseAddrPort(stale.addr).Port())
+		}
+	})
+	mirror := startOncelog(t, 1, mirrorOf(t, []string{stale.addr}))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(1)
+	isCutOff.Store(true)
+	source.createTopics(1, "pay")
+	mirror.awaitCut(2)
+	mirror.awaitCutAfter(time.Now())
+	source.rewrite(withoutPay)
+	mirror.await("mirror", brokertest.AnyCode, "pay: .*may have lost it")
 }

@@ -201,7 +201,7 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 	if err := c.stopRetention(topics); err != nil {
 		return err
 	}
-	outage := c.confirm(c.goneAmong(topics))
+	anchored, outage := c.confirm(c.goneAmong(topics))
 	wanted := map[string]bool{}
 	for name := range c.layout.topics {
 		wanted[collisionKey(name)] = true
@@ -226,7 +226,7 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 		return err
 	}
 	c.renames = r.renamed
-	c.noteListed()
+	c.noteListed(anchored)
 	if hasOnlyDeleted(topics, r.deleted) {
 		c.found.problems.add("", -1, "the source has deleted all its topics; if that is a "+
 			`mistake, "oncelog mirror promote --force" serves the copies that are kept`)
@@ -270,13 +270,13 @@ func (c *settingsCopy) goneAmong(topics []localTopic) (gone []*cluster.Topic) {
 }
 
 // noteListed updates director.listed.
-func (c *settingsCopy) noteListed() {
+func (c *settingsCopy) noteListed(anchored listing) {
 	im := c.link.node.Image()
 	maps.DeleteFunc(c.listed, func(id string, _ time.Time) bool {
 		return im.TopicByID(parseIDs([]string{id})[0]) == nil
 	})
-	for _, t := range c.layout.topics {
-		c.listed[t.id.String()] = c.found.time
+	for _, id := range anchored {
+		c.listed[protocol.UUID(id).String()] = c.found.time
 	}
 }
 

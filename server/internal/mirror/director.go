@@ -58,7 +58,7 @@ type director struct {
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
 	// once a promotion has used the result.
 	asked time.Time
-	// listed has when the source has last listed each topic, by its id.
+	// listed has when the anchor has last listed each topic, by its id.
 	listed map[string]time.Time
 	// watched has the offsets of the source below which no late write was found.
 	watched map[key]int64

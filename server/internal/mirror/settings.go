@@ -77,12 +77,11 @@ type settingsCopy struct {
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
 	hasAllRecords func() bool
-	confirm       func([]*cluster.Topic) time.Time // see director.confirmDeletions
-	untrimmed     func(aclsChanged bool) []string  // see director.findUntrimmed
-	postponed     map[string]*postponement         // see memory
-	expiry        time.Time                        // see director.expiry
-	shrank        time.Time                        // see director
-	listed        map[string]time.Time             // see director
+	untrimmed     func(aclsChanged bool) []string // see director.findUntrimmed
+	postponed     map[string]*postponement        // see memory
+	expiry        time.Time                       // see director.expiry
+	shrank        time.Time                       // see director
+	listed        map[string]time.Time            // see director
 	ownDefaults   map[string]string
 	cautious      map[string]map[string]string // by topic; see limitPlan
 	thinning      []string                     // the topics whose plans thin their logs
@@ -91,6 +90,8 @@ type settingsCopy struct {
 	tiered        map[string]bool // on the source, by name
 	denied        []string        // see memory.Denied
 	found         inventory
+
+	confirm func([]*cluster.Topic) (listing, time.Time) // see director.confirmDeletions
 }
 
 // copySettings brings the metadata in line with the source's.

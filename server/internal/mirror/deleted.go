@@ -185,11 +185,8 @@ func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
 
 // expiry returns the time up to which a grace period that has begun then is over.
 func (d *director) expiry() time.Time {
-	grace := d.link.node.Duration(graceSetting)
-	if time.Since(d.began) < min(grace, time.Hour) { // Its clock may be wrong after a start.
-		return time.Time{}
-	}
-	return time.Now().Add(-grace)
+	now := time.Now()
+	return d.graceClock.expiry(now, now.Sub(d.began), d.link.node.Duration(graceSetting))
 }
 
 // followDeletions remembers the topics that the source has deleted, and removes those that are due.

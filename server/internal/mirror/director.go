@@ -43,6 +43,7 @@ type director struct {
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
 	waited      time.Duration
 	exposure    exposure
+	graceClock  graceClock
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil

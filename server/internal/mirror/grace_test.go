@@ -1,0 +1,36 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+)
+
+func TestClockThatJumpsAheadEndsNoGracePeriod(t *testing.T) {
+	const (
+		grace = 24 * time.Hour
+		year  = 365 * grace
+	)
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	var clock graceClock
+	for _, step := range []struct {
+		uptime, ahead time.Duration
+		trusted       bool
+	}{
+		{time.Minute, 0, false},
+		{2 * time.Hour, 0, true},
+		{3 * time.Hour, time.Second, true},
+		{4 * time.Hour, year, false},
+		{27 * time.Hour, year, false},
+		{28 * time.Hour, year, true},
+		{29 * time.Hour, 0, true},
+	} {
+		now := start.Add(step.uptime + step.ahead)
+		var want time.Time
+		if step.trusted {
+			want = now.Add(-grace)
+		}
+		if got := clock.expiry(now, step.uptime, grace); !got.Equal(want) {
+			t.Errorf("after %v, %v ahead: got %v, want %v", step.uptime, step.ahead, got, want)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -20,6 +21,7 @@ import (
 	"oncelog/internal/credentials"
 	"oncelog/internal/objstore"
 	"oncelog/internal/prose"
+	"oncelog/protocol"
 	"oncelog/security/setup"
 )
 
@@ -63,8 +65,9 @@ type restoredSecurity struct {
 // A savedState is the metadata of a backup or of a catalog.
 type savedState struct {
 	image  *cluster.Image
-	policy *cluster.Security // may be nil
-	time   time.Time         // of a catalog
+	policy *cluster.Security               // may be nil
+	time   time.Time                       // of a catalog
+	topics map[protocol.UUID]*bucket.Topic // of a catalog's last backup
 }
 
 func decodeState(metadata []byte) (s savedState, err error) {
@@ -91,20 +94,43 @@ func (r *restoredSecurity) readState(key string) savedState {
 	}
 	state, _ := decodeState(catalog.Tiers.Metadata) // The caller checks the image.
 	state.time = catalog.Tiers.Time
+	if catalog.Backup != nil {
+		state.topics = catalog.Backup.Topics
+	}
 	return state
+}
+
+// lastStates returns the last catalog of each history, or nil if the bucket cannot be listed.
+func (r *restoredSecurity) lastStates() (states []savedState) {
+	all, _ := bucket.Selection{}.Select(r.ctx, r.flags.store)
+	for _, l := range all {
+		if key := l.Last().Key; key != "" {
+			states = append(states, r.readState(key))
+		}
+	}
+	return states
 }
 
 // isLast reports whether no history of the bucket has gone on after a state. A restored cluster
 // has another id, so any other history may be a successor.
-func (r *restoredSecurity) isLast(s savedState) bool {
-	all, err := bucket.Selection{}.Select(r.ctx, r.flags.store)
-	return err == nil && s.image != nil && !slices.ContainsFunc(all, func(l *bucket.Listing) bool {
-		if l.Last().Key == "" {
-			return false
-		}
-		other := r.readState(l.Last().Key)
+func isLast(s savedState, all []savedState) bool {
+	return all != nil && s.image != nil && !slices.ContainsFunc(all, func(other savedState) bool {
 		return other.image == nil || other.time.After(s.time)
 	})
+}
+
+// successors returns the metadata of the clusters that have gone on with the backup's topics after
+// its time. A restore keeps the ids of the topics.
+func (r *restoredSecurity) successors(own savedState, all []savedState) (found []*cluster.Image) {
+	ids := slices.Collect(maps.Keys(own.topics))
+	ids = slices.AppendSeq(ids, maps.Keys(r.readState(r.backup.Key).topics))
+	for _, s := range all {
+		isShared := func(id protocol.UUID) bool { return s.topics[id] != nil }
+		if s.image != nil && s.time.After(r.backup.Time) && slices.ContainsFunc(ids, isShared) {
+			found = append(found, s.image)
+		}
+	}
+	return found
 }
 
 // plan implements bucket.RestoreOptions.Secure.
@@ -190,15 +216,24 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	if r.isLatest {
 		last = latest.image
 	}
-	r.isLatest = r.isLatest && r.isLast(latest)
+	all := r.lastStates()
+	r.isLatest = r.isLatest && isLast(latest, all)
+	var later []*cluster.Image
+	if !r.isLatest {
+		later = r.successors(own, all)
+	}
+	if last != nil {
+		later = append(later, last)
+	}
 	for u := range backup.image.ScramUsers() {
-		if last != nil && isRevived(u, backup.image, last) {
+		hasEnded := func(im *cluster.Image) bool { return isRevived(u, backup.image, im) }
+		if slices.ContainsFunc(later, hasEnded) {
 			r.revived = append(r.revived, u.Name)
 		}
 	}
 	for t := range backup.image.DelegationTokens() {
-		if last != nil && last.DelegationToken(t.ID) == nil &&
-			time.Now().UnixMilli() < t.ExpiryMillis {
+		hasEnded := func(im *cluster.Image) bool { return im.DelegationToken(t.ID) == nil }
+		if slices.ContainsFunc(later, hasEnded) && time.Now().UnixMilli() < t.ExpiryMillis {
 			r.tokens = append(r.tokens, t.ID+" of "+t.Owner)
 		}
 	}

@@ -191,6 +191,22 @@ func TestRestoreBehindALaterHistoryKeepsNoPasswordOfTheAdmin(t *testing.T) {
 		"A new one is in secure/admin.password")
 }
 
+func TestRestoreNamesAUserThatALaterClusterHasRemoved(t *testing.T) {
+	takeTurn(t)
+	lost, m, _ := loseSecuredNode(t, func(*fleet) {}, "num.partitions=1")
+	m.run("restore", 0)
+	m.start()
+	m.await("backup now", 0)
+	again := "restore --dry-run --cluster " + lost.clusterID()
+	if out := m.successor().run(again, 0); strings.Contains(out, "removed since") {
+		t.Errorf("no password has ended:\n%s", out)
+	}
+	m.run("user remove alice", 0)
+	m.await("backup now", 0)
+	crash(t, m)
+	m.successor().run(again, 0, "replaced or removed since: alice\\.")
+}
+
 // successor returns an empty machine with the settings of loseSecuredNode for an encrypted bucket.
 func (m *machine) successor() *machine {
 	lines := strings.Split(readFile(m.t, m.file), "\n")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/declare"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
 	"oncelog/internal/vfs"
@@ -45,7 +47,7 @@ func (s *podSupervisor) followDeclaration(ctx context.Context, record string) {
 			release.Declared == tried && time.Now().Before(due) {
 			continue
 		}
-		secrets, err := s.applyDeclaration(ctx, release.Declared, record)
+		secrets, err := s.applyDeclaration(ctx, release, record)
 		if err == nil || release.Declared != tried {
 			backoff = 0
 		} else {
@@ -66,48 +68,100 @@ func (s *podSupervisor) followDeclaration(ctx context.Context, record string) {
 
 // applyDeclaration returns the number of secrets that it has read.
 func (s *podSupervisor) applyDeclaration(
-	ctx context.Context, digest, record string,
+	ctx context.Context, release pod.Release, record string,
 ) (secrets int, _ error) {
 	var last pod.Applied
 	if data, err := os.ReadFile(record); err != nil || json.Unmarshal(data, &last) != nil {
 		last = pod.Applied{} // The declaration is applied again.
 	}
-	if digest == "" {
+	if release.Declared == "" {
 		return 0, os.RemoveAll(record)
 	}
-	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", digest)
-	isSameRelease := last.Release == digest
+	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", release.Declared)
+	isSameRelease := last.Release == release.Declared
 	switch {
 	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
 	case err != nil:
 		return d.Secrets, err
-	case isSameRelease && last.Digest == d.Digest:
+	case isSameRelease && last.Digest == d.Digest &&
+		!(release.AcceptsDeletion && last.AwaitsConsent()):
 		return d.Secrets, nil
 	}
-	runs := d.Runs
-	if isSameRelease {
-		// A change of a secret must not undo what an operator has changed since the release.
-		var users []string
-		users, err = s.listUsers(ctx)
-		runs = d.NewPasswords(last, users)
-	} else {
-		// An attempt that fails halfway must not pass for the earlier declaration after a rollback.
-		err = os.RemoveAll(record)
+	last = d.Unchanged(last)
+	if !isSameRelease {
+		if err := writeApplied(record, last); err != nil {
+			return d.Secrets, err
+		}
 	}
+	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
 	if err != nil {
 		return d.Secrets, err
 	}
+	return d.Secrets, writeApplied(record, d.Record(release.Declared, runs))
+}
+
+func writeApplied(record string, a pod.Applied) error {
+	data, _ := json.Marshal(a) // Every field can be encoded.
+	return vfs.WriteFileAtomic(vfs.OS, record, data)
+}
+
+// applyPending returns pod.Applied.Runs.
+func (s *podSupervisor) applyPending(
+	ctx context.Context, d pod.Declaration, last pod.Applied, consent bool,
+) (leftOut map[string][]pod.Setting, _ error) {
+	users, err := s.listUsers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leftOut = map[string][]pod.Setting{}
+	for _, run := range d.Runs {
+		leftOut[run.ID] = nil
+		if !consent {
+			leftOut[run.ID] = last.Runs[run.ID]
+		}
+	}
+	flags := []string{"--yes"}
+	if !consent { // A retention may have been raised by hand, or by a restore.
+		flags = append(flags, "--keep-records")
+	}
+	runs := d.Pending(last, users, consent)
 	for _, run := range runs {
-		if err := s.runApply(ctx, run, d.Env); err != nil {
-			return d.Secrets, err
+		err := s.runApply(ctx, run, d.Env, os.Stdout, flags...)
+		if err == nil && !consent && run.ID != "" {
+			leftOut[run.ID], err = s.findLeftOut(ctx, run, d.Env)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	if runs != nil {
 		s.log.Info("applied the declaration")
 	}
-	data, _ := json.Marshal(d.Record(digest)) // Every field can be encoded.
-	return d.Secrets, vfs.WriteFileAtomic(vfs.OS, record, data)
+	return leftOut, nil
+}
+
+// findLeftOut returns the settings that still differ after a run without consent.
+func (s *podSupervisor) findLeftOut(
+	ctx context.Context, run pod.Run, passwords []string,
+) (settings []pod.Setting, _ error) {
+	var out bytes.Buffer
+	var result applyResult
+	if err := s.runApply(ctx, run, passwords, &out, "--dry-run", "--json"); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(out.Bytes(), &result); err != nil {
+		return nil, err
+	}
+	for _, c := range result.Changes {
+		switch c.Kind {
+		case declare.KindTopicSetting:
+			settings = append(settings, pod.Setting{Topic: c.Name, Key: c.Key})
+		case declare.KindSetting:
+			settings = append(settings, pod.Setting{Key: c.Name})
+		}
+	}
+	return settings, nil
 }
 
 func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error) {
@@ -122,16 +176,14 @@ func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error)
 	return names, survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// runApply never deletes a topic, and deletes records only on request. Helm drops or renames some
-// keys of its values, and a rollback brings back earlier ones. A retention may also have been
-// raised by hand, or by a restore.
-func (s *podSupervisor) runApply(ctx context.Context, run pod.Run, passwords []string) error {
-	args := []string{"apply", "-", "--yes"}
+// runApply never deletes a topic. Helm drops or renames some keys of its values, and a rollback
+// brings back earlier ones.
+func (s *podSupervisor) runApply(
+	ctx context.Context, run pod.Run, passwords []string, stdout io.Writer, flags ...string,
+) error {
+	args := append([]string{"apply", "-"}, flags...)
 	if run.Prune {
 		args = append(args, "--prune", "--keep-topics")
-	}
-	if release, _ := s.node.Observer.Last(); !release.AcceptsDeletion {
-		args = append(args, "--keep-records")
 	}
 	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
 	if err != nil {
@@ -140,6 +192,7 @@ func (s *podSupervisor) runApply(ctx context.Context, run pod.Run, passwords []s
 	var stderr bytes.Buffer
 	cmd.Env = slices.Concat(cmd.Env, passwords)
 	cmd.Stdin = bytes.NewReader(run.File)
+	cmd.Stdout = stdout
 	cmd.Stderr = &stderr
 	if err := runUntil(ctx, cmd); err != nil {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(stderr.String()), err)

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -20,12 +21,26 @@ type Applied struct {
 	Digest    string            `json:"digest,omitempty"`  // see Declaration
 	Salt      string            `json:"salt,omitempty"`
 	Passwords map[string][]byte `json:"passwords,omitempty"` // the hashes, by variable
+	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
+	Runs map[string][]Setting `json:"runs,omitempty"`
+}
+
+// A Setting is one of a topic, or of all nodes if Topic is empty.
+type Setting struct {
+	Topic string `json:"topic,omitempty"`
+	Key   string `json:"key"`
+}
+
+// AwaitsConsent reports whether a run has left out a setting.
+func (a Applied) AwaitsConsent() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(a.Runs)),
+		func(leftOut []Setting) bool { return len(leftOut) > 0 })
 }
 
 // Record returns the record for d, which is the declaration of a release.
-func (d Declaration) Record(release string) Applied {
+func (d Declaration) Record(release string, runs map[string][]Setting) Applied {
 	salt := rand.Text()
-	return Applied{release, d.Digest, salt, d.hashPasswords(salt)}
+	return Applied{release, d.Digest, salt, d.hashPasswords(salt), runs}
 }
 
 func (d Declaration) hashPasswords(salt string) map[string][]byte {
@@ -39,27 +54,74 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 	return hashes
 }
 
-// NewPasswords returns the runs that set the passwords whose secrets have other values than in a
-// record. So the other passwords stay as an operator has set them. It creates no user: users has
-// those that exist.
-func (d Declaration) NewPasswords(last Applied, users []string) (runs []Run) {
+// Unchanged returns the part of a record that stays true while d is applied. An attempt that fails
+// halfway must not pass for the earlier declaration after a rollback.
+func (d Declaration) Unchanged(last Applied) Applied {
+	kept := Applied{Salt: last.Salt, Passwords: last.Passwords, Runs: map[string][]Setting{}}
+	for _, run := range d.Runs {
+		if leftOut, done := last.Runs[run.ID]; done {
+			kept.Runs[run.ID] = leftOut
+		}
+	}
+	return kept
+}
+
+// Pending returns what remains to be applied after a record. Of a run that has been applied, those
+// are only its new passwords, and with consent the settings that it has left out. So all else stays
+// as an operator has set it. Such a part has no ID, and sets passwords only for existing users.
+func (d Declaration) Pending(last Applied, users []string, consent bool) (runs []Run) {
 	hashes := d.hashPasswords(last.Salt)
 	for _, run := range d.Runs {
-		var file struct {
-			Users map[string]map[string]string `json:"users"`
+		leftOut, done := last.Runs[run.ID]
+		if !done {
+			runs = append(runs, run)
+			continue
 		}
-		_ = json.Unmarshal(run.File, &file) // The release has been applied, so its file is valid.
-		for name, user := range file.Users {
+		var file partialFile
+		_ = json.Unmarshal(run.File, &file) // The run has been applied, so its file is valid.
+		maps.DeleteFunc(file.Users, func(name string, user map[string]string) bool {
 			variable := user["passwordEnv"]
-			if bytes.Equal(hashes[variable], last.Passwords[variable]) ||
-				!slices.Contains(users, name) {
-				delete(file.Users, name)
-			}
+			return bytes.Equal(hashes[variable], last.Passwords[variable]) ||
+				!slices.Contains(users, name)
+		})
+		if !consent {
+			leftOut = nil
 		}
-		if len(file.Users) > 0 {
+		file.keepSettings(leftOut)
+		if len(file.Users)+len(file.Topics)+len(file.Settings) > 0 {
 			text, _ := json.Marshal(file) // It has just been decoded.
 			runs = append(runs, Run{File: text})
 		}
 	}
 	return runs
+}
+
+// A partialFile has the sections of a run of which a part may be applied again.
+type partialFile struct {
+	Topics   map[string]map[string]json.RawMessage `json:"topics,omitempty"`
+	Settings map[string]json.RawMessage            `json:"settings,omitempty"`
+	Users    map[string]map[string]string          `json:"users,omitempty"`
+}
+
+// keepSettings removes all other settings, and the topics that then have none.
+func (f *partialFile) keepSettings(kept []Setting) {
+	isKept := map[Setting]bool{}
+	for _, s := range kept {
+		isKept[s] = true
+	}
+	filter := func(topic string, settings map[string]json.RawMessage) {
+		maps.DeleteFunc(settings,
+			func(key string, _ json.RawMessage) bool { return !isKept[Setting{topic, key}] })
+	}
+	filter("", f.Settings)
+	for name, topic := range f.Topics {
+		var settings map[string]json.RawMessage
+		_ = json.Unmarshal(topic["settings"], &settings) // A topic may have none.
+		filter(name, settings)
+		if len(settings) == 0 {
+			delete(f.Topics, name)
+			continue
+		}
+		topic["settings"], _ = json.Marshal(settings) // They have just been decoded.
+	}
 }

@@ -8,25 +8,66 @@ import (
 
 func TestOnlyAChangedPasswordIsSetAgain(t *testing.T) {
 	d := Declaration{
-		Runs: []Run{{Prune: true, File: json.RawMessage(`{"topics": {"a": {}}, "users": {
+		Runs: []Run{{ID: "run", Prune: true, File: json.RawMessage(`{"topics": {"a": {}}, "users": {
 			"alice": {"passwordEnv": "A"}, "bob": {"passwordEnv": "B"}, "carol": null}}`)}},
 		Env: []string{"A=first=secret", "B=second-secret"},
 	}
 	users := []string{"alice", "bob"}
-	last := d.Record("release")
+	last := d.Record("release", map[string][]Setting{"run": nil})
 	if stored, _ := json.Marshal(last); strings.Contains(string(stored), "secret") {
 		t.Errorf("the record has a password: %s", stored)
 	}
-	if runs := d.NewPasswords(last, users); runs != nil {
+	if runs := d.Pending(last, users, true); runs != nil {
 		t.Errorf("without a change, it applies %s", runs[0].File)
 	}
 	d.Env[1] = "B=third-secret"
-	runs := d.NewPasswords(last, users)
+	runs := d.Pending(last, users, true)
 	const want = `{"users":{"bob":{"passwordEnv":"B"}}}`
 	if len(runs) != 1 || string(runs[0].File) != want || runs[0].Prune {
 		t.Errorf("got %+v, want %s", runs, want)
 	}
-	if runs := d.NewPasswords(last, users[:1]); runs != nil {
+	if runs := d.Pending(last, users[:1], true); runs != nil {
 		t.Errorf("after bob's removal, it applies %s", runs[0].File)
+	}
+}
+
+func TestConsentAppliesOnlyWhatWasLeftOut(t *testing.T) {
+	d := Declaration{Runs: []Run{{ID: "run", Prune: true, File: json.RawMessage(`{
+		"topics": {
+			"a": {"partitions": 2, "settings": {"retention.ms": "3d", "retention.bytes": 5}},
+			"b": {"settings": {"retention.ms": "7d"}}, "c": null},
+		"settings": {"log.retention.ms": 1, "log.retention.bytes": 2},
+		"users": {"alice": {"passwordEnv": "A"}}, "rights": {"alice": []}}`)}}}
+	last := d.Record("release", map[string][]Setting{
+		"run": {{"a", "retention.ms"}, {"", "log.retention.bytes"}},
+	})
+	if runs := d.Pending(last, nil, false); runs != nil || !last.AwaitsConsent() {
+		t.Errorf("without consent, it applies %d runs", len(runs))
+	}
+	runs := d.Pending(last, nil, true)
+	const want = `{"topics":{"a":{"partitions":2,"settings":{"retention.ms":"3d"}}},` +
+		`"settings":{"log.retention.bytes":2}}`
+	if len(runs) != 1 || string(runs[0].File) != want || runs[0].Prune {
+		t.Errorf("got %+v, want %s", runs, want)
+	}
+}
+
+func TestOnlyAChangedRunIsAppliedAgain(t *testing.T) {
+	declared := func(ids ...string) (d Declaration) {
+		for _, id := range ids {
+			d.Runs = append(d.Runs, Run{ID: id, File: json.RawMessage("{}")})
+		}
+		return d
+	}
+	first := declared("users")
+	last := first.Record("1", map[string][]Setting{"users": nil})
+	second := declared("metrics", "users")
+	runs := second.Pending(second.Unchanged(last), nil, true)
+	if len(runs) != 1 || runs[0].ID != "metrics" {
+		t.Errorf("a new run brings %+v", runs)
+	}
+	failed := declared("other users").Unchanged(last)
+	if runs := first.Pending(failed, nil, false); len(runs) != 1 || runs[0].ID != "users" {
+		t.Errorf("the rollback of a failed release brings %+v", runs)
 	}
 }

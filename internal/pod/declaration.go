@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -24,6 +25,7 @@ type Declaration struct {
 
 // A Run is one run of "oncelog apply".
 type Run struct {
+	ID    string // changes only with the values that the user has declared for it
 	File  json.RawMessage
 	Prune bool
 }
@@ -50,6 +52,9 @@ func ReadDeclaration(
 	}
 	if err := errors.Join(json.Unmarshal(text, &d), json.Unmarshal(text, &sources)); err != nil {
 		return d, err
+	}
+	for i := range d.Runs { // An earlier chart names none.
+		d.Runs[i].ID = cmp.Or(d.Runs[i].ID, fmt.Sprint(digest, i))
 	}
 	// The digest is stored, so it has the versions of the secrets instead of their passwords.
 	sum := sha256.New()

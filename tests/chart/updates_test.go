@@ -163,6 +163,15 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.run("kubectl exec oncelog-0 -- bash -c :>/var/lib/oncelog/data.applied")
 	s.await(logOf(0), leftOut+"(.|\n)*"+leftOut)
 	s.await(inPod(0, "export"), "retention.ms: 30d")
+
+	// A consent is only for what was left out, and no other value repeats the declaration.
+	s.run(inPod(0, "user remove bob"))
+	s.helm(base + keep + "7d --set declare.topics.later.partitions=1 " +
+		"--set acceptDeletionUntil=2999-01-01")
+	s.await(inPod(0, "export"), "retention.ms: 7d")
+	if users := s.run(inPod(0, "user list")); strings.Contains(users, "bob") {
+		t.Errorf("the consent has brought a user back:\n%s", users)
+	}
 	s.run("kubectl delete secret bob")
 	s.await(logOf(0), "a password is missing.*secret bob")
 }

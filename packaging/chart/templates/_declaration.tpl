@@ -44,7 +44,7 @@
 {{- if (.Values.serviceMonitor).enabled }}
   {{- $_ := set $passwords "PASSWORD_METRICS" (dict "name" (include "oncelog.secret" .) "key" "metrics-password") }}
   {{- $metrics := fromYaml `{users: {prometheus: {passwordEnv: PASSWORD_METRICS}}, rights: {prometheus: [{allow: describe, resources: ["cluster:"]}]}}` }}
-  {{- $runs = append $runs (dict "file" $metrics) }}
+  {{- $runs = append $runs (dict "id" "metrics" "file" $metrics) }}
   {{- range $section, $entries := $metrics }}
     {{- with get $declared $section }}
       {{- $_ := merge . $entries }}
@@ -52,10 +52,12 @@
   {{- end }}
 {{- end }}
 {{- if $declared }}
-  {{- $runs = append $runs (dict "file" $declared "prune" (eq (toString .Values.prune) "true")) }}
+  {{- $prune := eq (toString .Values.prune) "true" }}
+  {{- /* No other value may undo what an operator has changed by hand. */}}
+  {{- $id := list .Values.declare $prune | toJson | sha256sum }}
+  {{- $runs = append $runs (dict "id" $id "file" $declared "prune" $prune) }}
 {{- end }}
-{{- /* With the consent in its digest, the changes that were left out are tried again. */}}
-{{- $text := dict "consent" .Values.acceptDeletionUntil "runs" $runs "passwords" $passwords | toJson }}
+{{- $text := dict "runs" $runs "passwords" $passwords | toJson }}
 {{- /* "kubectl apply" repeats the text, escaped, in an annotation of at most 256 KiB. */}}
 {{- if gt (len $text) 180000 }}
   {{- fail (printf "declare has %d bytes, and a ConfigMap takes 180000: run oncelog apply for a part of it" (len $text)) }}

@@ -79,6 +79,8 @@ type podNode struct {
 	// Set by a supervisor.
 	rejoins bool   // a scale-down that has been undone is the only reason for a removal
 	idling  func() // may be nil
+	// checkJoin says why an empty pod must wait. It may be nil.
+	checkJoin func(context.Context, roll) error
 }
 
 func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
@@ -196,6 +198,9 @@ func (pd *podNode) prepare(ctx context.Context) error {
 	if joined || err != nil {
 		return err
 	}
+	if err := os.RemoveAll(besideData(n, limitsSuffix)); err != nil { // It is of an earlier node.
+		return err
+	}
 	for last := ""; ctx.Err() == nil; {
 		waiting, err := pd.attempt(ctx, n, secret)
 		if waiting == nil || err != nil {
@@ -253,8 +258,11 @@ func (pd *podNode) attempt(ctx context.Context, n *setup.Node, secret string) (w
 	r := pd.findPeers(ctx, replicas, strconv.Itoa(int(controller.Port)))
 	r.ask(ctx, secret)
 	members, waiting := r.decide(pd.id)
+	if members != nil && pd.checkJoin != nil {
+		waiting = pd.checkJoin(ctx, r)
+	}
 	switch {
-	case members != nil:
+	case members != nil && waiting == nil:
 		stop() // the cluster calls back on this port
 		o := pd.joinOptions()
 		o.Addresses = members

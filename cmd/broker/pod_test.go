@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/declare"
 	"oncelog/internal/enroll"
 	"oncelog/internal/kubernetes"
 )
@@ -24,7 +25,8 @@ func TestPodFoundsOnlyIfEveryPeerIsEmpty(t *testing.T) {
 	down := errors.New("no such host")
 	answers := func(all ...error) (peers []peer) {
 		for i, answer := range all {
-			peers = append(peers, peer{int32(i + 1), fmt.Sprint("p", i+1), answer})
+			peers = append(peers,
+				peer{id: int32(i + 1), address: fmt.Sprint("p", i+1), answer: answer})
 		}
 		return peers
 	}
@@ -165,7 +167,9 @@ func TestEmptyPodAnswersOnlyForItself(t *testing.T) {
 	}
 	defer answerEmpty(l, 2, secret)()
 	address := l.Addr().String()
-	r := roll{peers: []peer{{anyPod, address, nil}, {2, address, nil}, {1, address, nil}}}
+	r := roll{peers: []peer{
+		{id: anyPod, address: address}, {id: 2, address: address}, {id: 1, address: address},
+	}}
 	r.ask(t.Context(), secret)
 	want := []error{errEmptyPod, errEmptyPod, enroll.Refusal("pod 2 has that address now")}
 	for i, p := range r.peers {
@@ -187,6 +191,33 @@ func TestRestoreNamesEveryHistoryThatMayContinueItsBackup(t *testing.T) {
 	} {
 		if got := fmt.Sprint(laterHistories(backups, chosen, []string{"drill"})); got != want {
 			t.Errorf("%s: got %s, want %s", chosen, got, want)
+		}
+	}
+}
+
+func TestPodComparesItsLimitsWithThoseOfItsVolume(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "data.limits")
+	if last := readLimits(file); last != nil {
+		t.Fatalf("an empty volume has the limits %v", last)
+	}
+	forever := declare.Limits{"log.retention.hours": "-1"}
+	for name, c := range map[string]struct {
+		last, next, shared declare.Limits
+		refused            bool
+	}{
+		"dropped":       {forever, nil, nil, true},
+		"below default": {declare.Limits{}, declare.Limits{"log.retention.ms": "1"}, nil, true},
+		"raised":        {declare.Limits{}, forever, nil, false},
+		"another unit":  {forever, declare.Limits{"log.retention.ms": "-1"}, nil, false},
+		"now shared":    {forever, nil, declare.Limits{"log.retention.ms": "-1"}, false},
+		"unknown":       {declare.Limits{"log.retention.ms": "soon"}, nil, nil, true},
+	} {
+		if err := noteLimits(file, c.last); err != nil {
+			t.Fatal(err)
+		}
+		last := readLimits(file)
+		if err := compareLimits(last, c.next, c.shared); last == nil || c.refused != (err != nil) {
+			t.Errorf("%s: the record is %v, and the result %v", name, last, err)
 		}
 	}
 }

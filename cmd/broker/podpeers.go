@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,8 @@ type peer struct {
 	id      int32 // anyPod for an address of the service
 	address string
 	answer  error // nil from a member, and errEmptyPod from an empty pod
+
+	settings, shared map[string]string // of a member, and of its cluster
 }
 
 // anyPod is what a caller sends that expects no particular pod. It can equal pod 0's number,
@@ -98,20 +101,28 @@ func serviceOf(hosts string, names []string) string {
 // ask sets the answers of the peers.
 func (r roll) ask(ctx context.Context, secret string) {
 	var asking sync.WaitGroup
-	for i, p := range r.peers {
-		asking.Go(func() { r.peers[i].answer = p.probe(ctx, secret) })
+	for i := range r.peers {
+		p := &r.peers[i]
+		asking.Go(func() { p.answer = p.probe(ctx, secret) })
 	}
 	asking.Wait()
 }
 
-// probe returns nil if a member answers at the peer's address.
-func (p peer) probe(ctx context.Context, secret string) error {
+// probe returns nil if a member answers at the peer's address, and then sets its settings.
+func (p *peer) probe(ctx context.Context, secret string) error {
 	client, err := setup.Dial(ctx, p.address, enroll.NewKey(secret))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	_, err = client.Call(ctx, enroll.Request{Op: enroll.OpLayout, Node: p.id})
+	resp, err := client.Call(ctx, enroll.Request{Op: enroll.OpLayout, Node: p.id})
+	if err != nil {
+		return err
+	}
+	var layout setup.Member
+	err = json.Unmarshal(resp.Payload, &layout)
+	p.settings = layout.Settings
+	p.shared = resp.Settings
 	return err
 }
 

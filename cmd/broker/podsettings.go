@@ -30,7 +30,7 @@ func checkSettings(s source, settings string) error {
 }
 
 // checkRetention returns an error if a node of s would keep less with other settings. Settings that
-// do not load may be those of another version.
+// do not load may be those of another version, so the next pod checks them (podlimits.go).
 func checkRetention(s source, settings string) error {
 	now, err := s.load(nil)
 	if err != nil {
@@ -40,7 +40,11 @@ func checkRetention(s source, settings string) error {
 	if err != nil {
 		return nil
 	}
-	if keys := declare.KeepingLess(now.Config, next); keys != nil {
+	return checkKeepsAsMuch(now.Config, next)
+}
+
+func checkKeepsAsMuch(now, next *config.Broker) error {
+	if keys := declare.KeepingLess(now, next); keys != nil {
 		return fmt.Errorf("%s would delete records or offsets, which needs acceptDeletionUntil",
 			prose.Abridge(keys))
 	}

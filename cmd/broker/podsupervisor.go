@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"oncelog/config"
+	"oncelog/internal/declare"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
@@ -43,6 +44,9 @@ type podSupervisor struct {
 	applied     string // see followDeclaration
 	alone       string // see noteAlone
 	httpAddress string // of the broker
+
+	limits     declare.Limits // the pod's own
+	limitsFile string         // see noteLimits
 
 	tiersDoubted time.Time // owned by watch; see checkTiers
 
@@ -78,6 +82,8 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	}
 	s.alone = besideData(n, "alone")
 	s.applied = besideData(n, "applied")
+	s.limitsFile = besideData(n, limitsSuffix)
+	s.checkJoin = s.checkMembers
 	s.unready.Store(new(errors.New("the pod is starting")))
 	s.unapplied.Store(new(error(nil)))
 	l, err := net.Listen("tcp", probe)
@@ -150,7 +156,11 @@ func (s *podSupervisor) prepareOrIdle(ctx context.Context) error {
 	s.rejoins = s.node.IsMarked()
 	s.idling = func() { s.idles.Store(true) }
 	wasRemoved := s.isRemoved()
-	err := s.prepare(ctx)
+	var err error
+	s.limits, err = s.ownLimits()
+	if err == nil {
+		err = s.prepare(ctx)
+	}
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
@@ -162,6 +172,9 @@ func (s *podSupervisor) prepareOrIdle(ctx context.Context) error {
 		return err
 	}
 	if err := s.checkNotOutgrown(ctx, n); err != nil {
+		return err
+	}
+	if err := s.awaitLimits(ctx, n); err != nil {
 		return err
 	}
 	return n.FollowOptions(s.joinOptions())
@@ -267,6 +280,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 			if len(nodes) == 1 && s.id == 0 {
 				warn("cannot record the replicas", noteAlone(s.alone, release.Replicas))
 			}
+			warn("cannot record the retention", noteLimits(s.limitsFile, s.limits))
 			warn("the secret is not up to date", s.keepSecret(limited))
 		}
 		cancel()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"oncelog/config"
 	"oncelog/internal/setting"
@@ -17,16 +18,19 @@ const (
 	diskBudget       = "log.disk.budget"
 	defaultPolicy    = "log.cleanup.policy"
 	defaultRetention = "log.retention.ms"
+	cleanerSwitch    = "log.cleaner.enable"
 )
 
 // settingRisks has the settings for all nodes that decide how long data stays. Apart from the
-// budget and the policy, a lower number keeps less.
+// budget, the policy and the cleaner's switch, a lower number keeps less.
 var settingRisks = map[string]string{
 	defaultPolicy:                       riskRecords + ofDefaults,
 	defaultRetention:                    riskRecords + ofDefaults,
 	"log.retention.bytes":               riskRecords + ofDefaults,
 	"log.cleaner.min.compaction.lag.ms": riskRecords + ofDefaults,
 	"log.cleaner.delete.retention.ms":   riskRecords + ofDefaults,
+	cleanerSwitch:                       riskRecords + " of compacted topics",
+	"mirror.deleted.topic.retention.ms": riskRecords + " that a mirror's source has deleted",
 	diskBudget:                          riskRecords + ofBudgeted,
 	"log.disk.budget.min.age.ms":        riskRecords + ofBudgeted,
 	backupRetention:                     riskRecords + " in old backups",
@@ -56,6 +60,8 @@ func keepsLess(key, from, to string) bool {
 	switch key {
 	case defaultPolicy:
 		return to != from
+	case cleanerSwitch:
+		return strings.EqualFold(from, "false") && !strings.EqualFold(to, "false")
 	case diskBudget: // A share and a size cannot be compared.
 		return to != from && to != ""
 	}

@@ -22,6 +22,8 @@ func TestSettingsThatKeepLess(t *testing.T) {
 		{"log.retention.ms=-1", "log.retention.minutes=600000", "log.retention.ms"},
 		{"log.disk.budget=80%", "log.disk.budget=80%", ""},
 		{"log.disk.budget=80%", "", ""},
+		{"log.cleaner.enable=false", "", "log.cleaner.enable"},
+		{"", "log.cleaner.enable=false", ""},
 		{"", "log.disk.budget=8% log.cleanup.policy=compact", "log.cleanup.policy log.disk.budget"},
 	} {
 		if got := strings.Join(KeepingLess(load(c.now), load(c.next)), " "); got != c.want {

@@ -244,3 +244,28 @@ func TestShorterRetentionWaitsForConsent(t *testing.T) {
 	s.helm(base + "--wait --set acceptDeletionUntil=2999-01-01")
 	s.await(inPod(0, "config get log.retention.hours"), "168")
 }
+
+func TestPodThatStartsChecksItsRetention(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const (
+		base    = upgrade + "--set replicas=1 "
+		forever = "--set env[0].name=KAFKA_LOG_RETENTION_HOURS --set-string env[0].value=-1 "
+		refusal = ".*log.retention.ms would delete records"
+	)
+	s.helm(base + forever + "--wait")
+	s.helm(base) // The pod that stops cannot judge the variables of the next one.
+	s.await(logOf(0), "does not start"+refusal)
+	s.helm("rollback oncelog --wait --timeout 4m")
+
+	// A new pod has no predecessor, and must not join.
+	s.run("kubectl patch statefulset oncelog -p " +
+		`{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}`)
+	s.run("kubectl set env statefulset/oncelog KAFKA_LOG_RETENTION_HOURS-")
+	s.run("kubectl scale statefulset oncelog --replicas 2")
+	s.await(logOf(1), "waiting for the cluster"+refusal)
+	s.await(inPod(0, "cluster"), "1 node")
+	s.run("kubectl annotate --overwrite statefulset oncelog " +
+		"oncelog/accept-deletion-until=2999-01-01")
+	s.await(inPod(0, "cluster"), "2 nodes")
+}

@@ -44,7 +44,7 @@ func (c *settingsCopy) access(copied []byte) ([]byte, error) {
 }
 
 func (c *settingsCopy) readACLs(a *cluster.Access) error {
-	resp, err := ask[*kmsg.DescribeACLsResponse](c.ctx, c.link.source, c.layout.from,
+	resp, err := readRules[*kmsg.DescribeACLsResponse](c,
 		&kmsg.DescribeACLsRequest{
 			ResourceType:        kmsg.ACLResourceTypeAny,
 			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,

@@ -50,7 +50,7 @@ type director struct {
 	outage      time.Time // when the source has last been out of sight, or else began
 	shrank      time.Time // when a sample has last had a shorter log than the ledger's
 
-	needsStable bool            // see kmsg.OffsetFetchRequest.RequireStable
+	needsStable bool            // a cutover makes the pass; see OffsetFetch's RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
 	tornAbort   bool            // the last probe has found a difference; see spanning.go
 	hasGaps     bool            // the last poll has found state.Gaps

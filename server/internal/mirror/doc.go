@@ -19,11 +19,11 @@
 // so a deposed director cannot undo its successor's.
 //
 // The source's mistakes must not reach the copy at once. Settings that keep less wait for a
-// comparison and a grace period (doubts.go, postponed.go, limits.go), and no default of either
-// cluster changes what a topic keeps (defaults.go). A log whose gaps the source has filled again is
-// copied anew (thinned.go, gaps.go). The copied ACLs never allow more than the source has
-// (confine.go, rights.go, suspension.go, untrimmed.go). Both also hold while the settings cannot be
-// copied (guard.go).
+// comparison, for all its brokers, and for a grace period (doubts.go, agreement.go, postponed.go,
+// limits.go). No default of either cluster changes what a topic keeps (defaults.go). A log whose
+// gaps the source has filled again is copied anew (thinned.go, gaps.go). The copied ACLs never
+// allow more than the source has (confine.go, rights.go, suspension.go, untrimmed.go). Both also
+// hold while the settings cannot be copied (guard.go).
 //
 // # Samples and consistent points
 //

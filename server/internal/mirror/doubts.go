@@ -23,12 +23,13 @@ func (d *director) withoutDoubtfulLimits(
 		return changes
 	}
 	limited := func(topic string) bool { return c.cautious[topic] != nil }
+	disagreement := c.checkAgreement(kmsg.DescribeConfigs)
 	doubted := d.awaitComparisons(c.ctx, limited)
 	im := d.link.node.Image()
 	for i, t := range changes {
 		switch {
 		case !limited(t.Name):
-		case doubted[t.Name], c.ctx.Err() != nil:
+		case doubted[t.Name], c.ctx.Err() != nil, disagreement != nil:
 			changes[i].Configs = c.cautious[t.Name]
 			c.found.problems.add(t.Name, -1, "its new retention or cleanup policy is not copied "+
 				"until the source is known to have all records that were copied")

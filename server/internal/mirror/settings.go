@@ -89,6 +89,7 @@ type settingsCopy struct {
 	shareGroups   []string
 	tiered        map[string]bool // on the source, by name
 	denied        []string        // see memory.Denied
+	readings      []reading
 	found         inventory
 
 	confirm func([]*cluster.Topic) (listing, time.Time) // see director.confirmDeletions
@@ -195,6 +196,9 @@ func (d *director) readSettings(
 	if err == nil {
 		change.Next.Access, err = c.access(old.Access)
 		change.Topics = c.withoutUnguarded(change.Topics)
+	}
+	if err == nil && c.needsStable {
+		err = c.checkAgreement(kmsg.DescribeACLs, kmsg.DescribeConfigs)
 	}
 	if _, inferred := c.defaults[anyBroker]; len(c.topicDefaults) > 0 &&
 		(inferred || len(c.defaults) == 0) {
@@ -320,7 +324,7 @@ func (c *settingsCopy) describeConfigs(
 			req.Resources = append(req.Resources,
 				kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
 		}
-		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.link.source, c.layout.from, req)
+		resp, err := readRules[*kmsg.DescribeConfigsResponse](c, req)
 		if err != nil {
 			return err
 		}
@@ -393,7 +397,8 @@ func (c *settingsCopy) withholdGroups(changed map[string]map[string]string) {
 	hasOwn := func(group string) bool {
 		return len(im.Config(kmsg.ConfigResourceTypeGroupConfig, group)) > 0
 	}
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(changed)), hasOwn) || c.hasAllRecords() {
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(changed)), hasOwn) ||
+		c.checkAgreement(kmsg.DescribeConfigs) == nil && c.hasAllRecords() {
 		return
 	}
 	maps.DeleteFunc(changed, func(group string, _ map[string]string) bool { return hasOwn(group) })

@@ -1,0 +1,72 @@
+package mirror
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/brokertest"
+)
+
+// One broker has missed that the retention was raised, and that a right was revoked.
+func TestBrokerWithOldRulesChangesNothing(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 3)
+	source.run("topic create orders retention.ms=-1", 0)
+	const (
+		none = -1
+		next = -2 // the broker that a pass asks next
+	)
+	var stale atomic.Int64
+	stale.Store(none)
+	granted := kmsg.DescribeACLsResponseResource{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders",
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		ACLs: []kmsg.DescribeACLsResponseResourceACL{{
+			Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationRead,
+			PermissionType: kmsg.ACLPermissionTypeAllow,
+		}},
+	}
+	for i, front := range source.fronts {
+		front.point(source.backs[i], func(resp kmsg.Response) {
+			switch r := resp.(type) {
+			case *kmsg.DescribeACLsResponse:
+				r.ErrorCode = 0
+				if stale.Load() == int64(i) {
+					r.Resources = append(r.Resources, granted)
+				}
+			case *kmsg.DescribeConfigsResponse:
+				if r.Resources[0].ResourceType == kmsg.ConfigResourceTypeTopic {
+					stale.CompareAndSwap(next, int64(i))
+				}
+				if stale.Load() == int64(i) {
+					shortenRetention(r, "orders")
+				}
+			}
+		})
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()),
+		"mirror.deleted.topic.retention.ms=0")
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(1)
+	stale.Store(next)
+	mirror.await("mirror", brokertest.AnyCode, " 0 ACLs", "ACLs that allow more",
+		"orders: its new retention .* is not copied")
+	mirror.await("mirror promote --timeout 2s", 1, "brokers report different")
+	stale.Store(none)
+	mirror.await("mirror promote", 0, "without loss")
+	mirror.run("topic describe orders", 0, "retention.ms.*(-1|forever)")
+}
+
+func shortenRetention(resp *kmsg.DescribeConfigsResponse, topic string) {
+	for _, r := range resp.Resources {
+		i := slices.IndexFunc(r.Configs, func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
+			return e.Name == "retention.ms"
+		})
+		if r.ResourceName == topic && i >= 0 {
+			r.Configs[i].Value = new("15000")
+		}
+	}
+}

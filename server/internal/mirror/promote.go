@@ -102,7 +102,12 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 	defer cancel()
 	defer context.AfterFunc(d.ctx, cancel)()
 	if interrupt := d.interrupt.Load(); how.Force && interrupt != nil {
-		(*interrupt)() // the round may be waiting for the source
+		// The round may be waiting for the source. Repeated dry runs must not end every round.
+		var patience time.Duration
+		if how.DryRun {
+			patience = attemptTime
+		}
+		defer time.AfterFunc(patience, *interrupt).Stop()
 	}
 	select {
 	case d.turn <- struct{}{}:

@@ -53,6 +53,13 @@ func (p *proxy) point(target string, rewrite func(kmsg.Response)) {
 	p.rewrite = rewrite
 }
 
+// divert changes the responses of later connections, and leaves the present ones open.
+func (p *proxy) divert(rewrite func(kmsg.Response)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rewrite = rewrite
+}
+
 func (p *proxy) serve(in net.Conn) {
 	defer in.Close()
 	p.mu.Lock()

@@ -21,21 +21,13 @@ func TestBrokerWithOldRulesChangesNothing(t *testing.T) {
 	)
 	var stale atomic.Int64
 	stale.Store(none)
-	granted := kmsg.DescribeACLsResponseResource{
-		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders",
-		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-		ACLs: []kmsg.DescribeACLsResponseResourceACL{{
-			Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationRead,
-			PermissionType: kmsg.ACLPermissionTypeAllow,
-		}},
-	}
 	for i, front := range source.fronts {
 		front.point(source.backs[i], func(resp kmsg.Response) {
 			switch r := resp.(type) {
 			case *kmsg.DescribeACLsResponse:
 				r.ErrorCode = 0
 				if stale.Load() == int64(i) {
-					r.Resources = append(r.Resources, granted)
+					grantOrders(r)
 				}
 			case *kmsg.DescribeConfigsResponse:
 				if r.Resources[0].ResourceType == kmsg.ConfigResourceTypeTopic {
@@ -69,4 +61,17 @@ func shortenRetention(resp *kmsg.DescribeConfigsResponse, topic string) {
 			r.Configs[i].Value = new("15000")
 		}
 	}
+}
+
+func grantOrders(resp *kmsg.DescribeACLsResponse) {
+	granted := kmsg.DescribeACLsResponseResource{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders",
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		ACLs: []kmsg.DescribeACLsResponseResourceACL{{
+			Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationRead,
+			PermissionType: kmsg.ACLPermissionTypeAllow,
+		}},
+	}
+	resp.ErrorCode = 0
+	resp.Resources = append(resp.Resources, granted)
 }

@@ -85,9 +85,11 @@ func (c *cutover) compareSettings() notes {
 	return nil
 }
 
-// comparingPoll returns a poll that asks for a comparison since the source has stood still.
+// comparingPoll returns a poll that asks for a comparison since the source has stood still. From
+// then on, all connections are new, and so lead to where the source's addresses do now.
 func (d *director) comparingPoll() *poll {
 	if d.asked.Before(d.still) {
+		d.link.source.closeIdle(nil)
 		d.asked = time.Now()
 	}
 	p := d.newPoll(d.ledger)

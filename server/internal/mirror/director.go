@@ -126,6 +126,12 @@ func (d *director) round(ctx context.Context) time.Duration {
 	if began := time.Now(); d.schedule.samples(began) {
 		s, err := d.sample(ctx, polled.trimmed())
 		if err == nil {
+			err = polled.checkWithin(s.Ends)
+			if err != nil {
+				d.shrank = s.Time
+			}
+		}
+		if err == nil {
 			s.Kept, err = polled.endsBeside(s)
 		}
 		if err == nil {

@@ -1,7 +1,7 @@
 package mirror
 
 import (
-	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -24,7 +24,7 @@ func (d *director) withoutDoubtfulLimits(
 	}
 	limited := func(topic string) bool { return c.cautious[topic] != nil }
 	disagreement := c.checkAgreement(kmsg.DescribeConfigs)
-	doubted := d.awaitComparisons(c.ctx, limited)
+	doubted := d.awaitComparisons(c, limited)
 	im := d.link.node.Image()
 	for i, t := range changes {
 		switch {
@@ -42,18 +42,26 @@ func (d *director) withoutDoubtfulLimits(
 }
 
 // awaitComparisons waits briefly for the source to respond for the partitions of some topics. It
-// returns the result of uncompared, which means nothing if ctx is done.
+// returns the result of uncompared, which means nothing if c.ctx is done.
 func (d *director) awaitComparisons(
-	ctx context.Context, among func(topic string) bool,
+	c *settingsCopy, among func(topic string) bool,
 ) (doubted map[string]bool) {
 	read := time.Now()
-	for d.link.node.Image().NumTopics() > 1 && sleep.For(ctx, pollTime) {
-		polled := d.pollAll(ctx, d.newPoll(d.ledger))
+	var polled *nodeStates
+	for d.link.node.Image().NumTopics() > 1 && sleep.For(c.ctx, pollTime) {
+		polled = d.pollAll(c.ctx, d.newPoll(d.ledger))
 		var diverged bool
 		doubted, diverged = uncompared(polled.copies(), among, polled.asked.Sub(read),
 			d.link.memory())
 		if len(doubted) == 0 || diverged || time.Since(read) > attemptTime {
 			break
+		}
+	}
+	// The connections that have brought the settings may lead elsewhere than those of the fetchers.
+	names := slices.Sorted(maps.Keys(c.layout.topics))
+	if polled != nil && polled.checkWithin(d.link.source.knownEnds(c.ctx, c.layout, names)) != nil {
+		for _, p := range polled.copies() {
+			doubted[p.topic] = true
 		}
 	}
 	d.waited += time.Since(read)

@@ -179,7 +179,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if f.link.memory().Paused {
 		return errBypassed
 	}
-	if !f.conn.usable() || f.doubted {
+	// An old connection may lead to the original of a copy that has taken over the address.
+	if round := f.copier.round.Load(); !f.conn.usable() || f.doubted || round != f.round {
+		f.round = round
 		f.conn.close()
 		f.doubted = false
 		f.opened = time.Now()
@@ -190,10 +192,6 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		}
 		f.conn.reuse = true
 		f.connected = time.Now()
-	}
-	if round := f.copier.round.Load(); round != f.round {
-		f.round = round
-		f.restartAll()
 	}
 	if thinned := f.link.memory().Thinned; !maps.EqualFunc(thinned, f.thinned, maps.Equal) {
 		f.thinned = thinned

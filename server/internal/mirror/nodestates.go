@@ -57,6 +57,19 @@ func (p *state) outdates(s *sample, asked time.Time) bool {
 
 func (p *state) resumedWithin(age time.Duration) bool { return p.Unbroken > 0 && p.Unbroken < age }
 
+// checkWithin returns an error if a copy was longer than the source's log is later. ends has -1 for
+// an unknown end. The fetchers do not notice that if their connections lead to the original of a
+// copy that the source's addresses now lead to.
+func (c *nodeStates) checkWithin(ends offsets) error {
+	for _, p := range c.copies() {
+		if end := ends.of(p.key); p.state != nil && !p.Stopped && ends.has(p.key) && end >= 0 &&
+			end < p.End {
+			return topicError{p.topic, p.key.Index, diverged(p.End)}
+		}
+	}
+	return nil
+}
+
 // endsBeside returns the high watermarks of the topics that a sample lacks.
 func (c *nodeStates) endsBeside(s *sample) (ends offsets, err error) {
 	ends = offsets{}

@@ -114,7 +114,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
 	c.hasAllRecords = func() bool {
-		doubted := d.awaitComparisons(ctx, func(string) bool { return true })
+		doubted := d.awaitComparisons(c, func(string) bool { return true })
 		return len(doubted) == 0 && ctx.Err() == nil
 	}
 	c.untrimmed = func(aclsChanged bool) []string { return d.findUntrimmed(c, aclsChanged) }

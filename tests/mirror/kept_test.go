@@ -236,6 +236,7 @@ func TestCutoverNamesTheLongerCopyOfATopicThatARestoreHasBroughtBack(t *testing.
 	source.run("topic delete orders -y", 0)
 	source.run("topic create orders", 0)
 	mirror.await("mirror", 0, "orders: the source has replaced it")
+	mirror.awaitCutAfter(time.Now()) // A sample with the old topic would make this a divergence.
 	putBack()
 	mirror.await("mirror promote", 0, "orders: .*its files stay in .truncated")
 }

@@ -1,29 +1,36 @@
 package mirror
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
-// Otherwise a loop of dry runs would let no round end.
-func TestDryRunWaitsForTheDirectorsRound(t *testing.T) {
+func TestDryRunInEveryPassLetsTheSettingsMove(t *testing.T) {
 	source, mirror := startPair(t)
-	var held atomic.Pointer[time.Time]
+	var dryRuns atomic.Int64
 	source.rewrite(func(resp kmsg.Response) {
-		_, isOfPass := resp.(*kmsg.DescribeACLsResponse)
-		if isOfPass && held.CompareAndSwap(nil, new(time.Now())) {
-			<-t.Context().Done()
+		if _, isOfPass := resp.(*kmsg.DescribeACLsResponse); !isOfPass {
+			return
 		}
+		// A dry run that waits for the pass must not make that time out.
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		go func() {
+			defer cancel()
+			dryRuns.Add(1)
+			_, _ = mirror.try("mirror promote --force --dry-run", brokertest.AnyCode)
+		}()
+		<-ctx.Done()
 	})
-	testenv.WaitFor(t, timeout, "a round waits", func() bool { return held.Load() != nil })
-	mirror.run("mirror promote --force --dry-run", brokertest.AnyCode)
-	if waited := time.Since(*held.Load()); waited < 2*time.Second {
-		t.Errorf("the dry run has ended the round after %v", waited)
+	source.createTopics(1, "later")
+	mirror.await("topic list", 0, "later")
+	if dryRuns.Load() == 0 {
+		t.Error("no pass has met a dry run")
 	}
 }

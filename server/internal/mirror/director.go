@@ -24,6 +24,8 @@ type director struct {
 	began     time.Time
 	ctx       context.Context // ends with the term
 	interrupt atomic.Pointer[context.CancelFunc]
+	// interrupted is since when every round has been interrupted, or nil.
+	interrupted atomic.Pointer[time.Time]
 
 	// turn has capacity 1. Its holder owns the fields below.
 	turn   chan struct{}
@@ -95,6 +97,11 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 		round, interrupt := context.WithCancel(ctx)
 		d.interrupt.Store(&interrupt)
 		wait = d.round(round)
+		if round.Err() == nil {
+			d.interrupted.Store(nil)
+		} else {
+			d.interrupted.CompareAndSwap(nil, new(time.Now()))
+		}
 		interrupt()
 	}
 }

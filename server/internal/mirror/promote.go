@@ -20,6 +20,8 @@ import (
 const (
 	// attemptTime bounds each of the waits of one attempt to promote.
 	attemptTime = 2 * time.Second
+	// maxInterruption is how long dry runs may end every round of the director.
+	maxInterruption = 10 * time.Second
 	// pollInterval is the time between the polls of a promotion.
 	pollInterval = 10 * time.Millisecond
 )
@@ -101,13 +103,10 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.ctx, cancel)()
-	if interrupt := d.interrupt.Load(); how.Force && interrupt != nil {
-		// The round may be waiting for the source. Repeated dry runs must not end every round.
-		var patience time.Duration
-		if how.DryRun {
-			patience = attemptTime
-		}
-		defer time.AfterFunc(patience, *interrupt).Stop()
+	since := d.interrupted.Load()
+	yields := how.DryRun && since != nil && time.Since(*since) > maxInterruption
+	if interrupt := d.interrupt.Load(); how.Force && interrupt != nil && !yields {
+		(*interrupt)() // the round may be waiting for the source
 	}
 	select {
 	case d.turn <- struct{}{}:

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/tests/brokertest"
@@ -74,4 +75,45 @@ func grantOrders(resp *kmsg.DescribeACLsResponse) {
 	}
 	resp.ErrorCode = 0
 	resp.Resources = append(resp.Resources, granted)
+}
+
+// Only one broker keeps all records by default, and the login may not read the settings of brokers.
+func TestUnevenDefaultsAreFoundInTheTopics(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 3, "log.retention.ms=-1")
+	source.createTopics(1, "orders")
+	for i, front := range source.fronts {
+		front.point(source.backs[i], func(resp kmsg.Response) {
+			r, ok := resp.(*kmsg.DescribeConfigsResponse)
+			switch {
+			case !ok:
+			case r.Resources[0].ResourceType == kmsg.ConfigResourceTypeBroker:
+				r.Resources[0].ErrorCode = kerr.ClusterAuthorizationFailed.Code
+				r.Resources[0].Configs = nil
+			case i != 1 || len(r.Resources[0].Configs) > 10: // It never has its turn.
+				shortenRetention(r, "orders")
+			}
+		})
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.awaitCut(1)
+	mirror.await("mirror promote", 0, "without loss")
+	mirror.run("topic describe orders", 0, "retention.ms.*(-1|forever)")
+}
+
+func TestCutoverWaitsForABrokerThatLacksTheSettingsOfAGroup(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 3)
+	source.createTopics(1, "orders")
+	source.run("kafka-configs --alter --entity-type groups --entity-name workers "+
+		"--add-config share.auto.offset.reset=earliest", 0)
+	source.fronts[0].point(source.backs[0], func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.ListConfigResourcesResponse); ok {
+			r.ConfigResources = nil
+		}
+	})
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(1)
+	mirror.run("mirror promote --timeout 5s", 1, "brokers report different")
 }

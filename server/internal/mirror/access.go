@@ -137,7 +137,7 @@ func unnamedTopic(prefix string, acls []security.ACL) string {
 }
 
 func (c *settingsCopy) readQuotas(a *cluster.Access) error {
-	resp, err := ask[*kmsg.DescribeClientQuotasResponse](c.ctx, c.link.source, c.layout.from,
+	resp, err := readRules[*kmsg.DescribeClientQuotasResponse](c,
 		new(kmsg.DescribeClientQuotasRequest))
 	if err != nil && !errors.Is(err, errTooOld) {
 		return err

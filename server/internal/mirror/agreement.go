@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,6 +19,12 @@ import (
 
 var errDisagree = errors.New("its brokers report different ACLs or settings, as when one is cut " +
 	"off from the controller")
+
+// The requests that read the ACLs and quotas, and the settings of topics and groups.
+var (
+	accessReads   = []kmsg.Key{kmsg.DescribeACLs, kmsg.DescribeClientQuotas}
+	settingsReads = []kmsg.Key{kmsg.DescribeConfigs, kmsg.ListConfigResources}
+)
 
 // A reading is a request, with the facts of its response that all brokers must share.
 type reading struct {
@@ -35,6 +43,21 @@ func factsOf(resp kmsg.Response) map[string]bool {
 			for _, e := range r.ACLs {
 				add(r.ResourceType, r.ResourceName, r.ResourcePatternType, e.Principal, e.Host,
 					e.Operation, e.PermissionType)
+			}
+		}
+	case *kmsg.ListConfigResourcesResponse:
+		for _, r := range resp.ConfigResources {
+			add(r.Name)
+		}
+	case *kmsg.DescribeClientQuotasResponse:
+		for _, e := range resp.Entries {
+			var entity []string
+			for _, part := range e.Entity {
+				entity = append(entity, part.Type+"="+*cmp.Or(part.Name, new("")))
+			}
+			slices.Sort(entity)
+			for _, v := range e.Values {
+				add(entity, v.Key, v.Value)
 			}
 		}
 	case *kmsg.DescribeConfigsResponse:
@@ -62,13 +85,12 @@ func readRules[Resp kmsg.Response](c *settingsCopy, req kmsg.Request) (Resp, err
 }
 
 func (c *settingsCopy) otherBrokers() []string {
-	return slices.DeleteFunc(c.layout.addresses(), func(address string) bool {
-		return address == c.layout.from || len(c.layout.brokers) == 1
-	})
+	return slices.DeleteFunc(c.layout.addresses(),
+		func(address string) bool { return address == c.layout.from })
 }
 
 // checkAgreement repeats the pass's requests of some kinds at the other brokers.
-func (c *settingsCopy) checkAgreement(kinds ...kmsg.Key) error {
+func (c *settingsCopy) checkAgreement(kinds []kmsg.Key) error {
 	for _, r := range c.readings {
 		if !slices.Contains(kinds, kmsg.Key(r.request.Key())) {
 			continue
@@ -87,10 +109,9 @@ func (c *settingsCopy) checkAgreement(kinds ...kmsg.Key) error {
 	return nil
 }
 
-// cloneRequest returns a request of a reading whose version a connection may set.
+// cloneRequest returns a copy of a request, whose version a connection may set.
 func cloneRequest(req kmsg.Request) kmsg.Request {
-	if acls, ok := req.(*kmsg.DescribeACLsRequest); ok {
-		return new(*acls)
-	}
-	return new(*req.(*kmsg.DescribeConfigsRequest))
+	clone := reflect.New(reflect.TypeOf(req).Elem())
+	clone.Elem().Set(reflect.ValueOf(req).Elem())
+	return clone.Interface().(kmsg.Request)
 }

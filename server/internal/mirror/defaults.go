@@ -95,6 +95,55 @@ func (s sourceDefaults) with(brokers map[int32]map[string]string) sourceDefaults
 	return next
 }
 
+// inferDefaults adds the defaults of the brokers that have not told their settings, as far as the
+// topics show them. A single broker needs no more than anyBroker.
+func (c *settingsCopy) inferDefaults(told map[int32]map[string]string) {
+	if len(c.layout.brokers) == 1 {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.layout.brokers)) {
+		if told[id] != nil {
+			continue
+		}
+		if values := c.defaultsInTopics(c.layout.brokers[id]); len(values) > 0 {
+			merged := maps.Collect(maps.All(c.defaults[id]))
+			maps.Copy(merged, values)
+			c.defaults[id] = merged
+			delete(c.defaults, anyBroker)
+		}
+	}
+}
+
+// defaultsInTopics returns those of keepingDefaults with which a broker describes some topic.
+func (c *settingsCopy) defaultsInTopics(address string) map[string]string {
+	values := map[string]string{}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(c.layout.topics)), maxDescribed) {
+		req := new(kmsg.DescribeConfigsRequest)
+		for _, name := range names {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
+				ConfigNames: keepingDefaults,
+			})
+		}
+		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.link.source, address, req)
+		if err != nil {
+			break // The broker keeps the defaults that it has last had.
+		}
+		for _, r := range resp.Resources {
+			for _, e := range r.Configs {
+				if e.Source != kmsg.ConfigSourceDynamicTopicConfig && e.Value != nil &&
+					slices.Contains(keepingDefaults, e.Name) {
+					values[e.Name] = *e.Value
+				}
+			}
+		}
+		if len(values) == len(keepingDefaults) {
+			break
+		}
+	}
+	return values
+}
+
 func (s sourceDefaults) has(name string) bool {
 	for _, values := range s {
 		if _, told := values[name]; told {

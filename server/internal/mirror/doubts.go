@@ -23,7 +23,7 @@ func (d *director) withoutDoubtfulLimits(
 		return changes
 	}
 	limited := func(topic string) bool { return c.cautious[topic] != nil }
-	disagreement := c.checkAgreement(kmsg.DescribeConfigs)
+	disagreement := c.checkAgreement(settingsReads)
 	doubted := d.awaitComparisons(c, limited)
 	im := d.link.node.Image()
 	for i, t := range changes {

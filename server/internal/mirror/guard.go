@@ -140,6 +140,7 @@ func (c *settingsCopy) readOnlyLimits() (limits map[string]map[string]string, kn
 	if c.defaults == nil {
 		brokers, _ := c.describeBrokers()
 		c.defaults = c.link.memory().Defaults.with(brokers)
+		c.inferDefaults(brokers)
 	}
 	limits = map[string]map[string]string{}
 	err := c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,

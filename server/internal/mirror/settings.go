@@ -180,6 +180,7 @@ func (d *director) readSettings(
 	next := *d.link.memoryOf(old)
 	brokers, complete := c.describeBrokers()
 	c.defaults = next.Defaults.with(brokers)
+	c.inferDefaults(brokers)
 	c.noteChain()
 	err = c.findHidden()
 	if err == nil {
@@ -198,7 +199,7 @@ func (d *director) readSettings(
 		change.Topics = c.withoutUnguarded(change.Topics)
 	}
 	if err == nil && c.needsStable {
-		err = c.checkAgreement(kmsg.DescribeACLs, kmsg.DescribeConfigs)
+		err = c.checkAgreement(slices.Concat(accessReads, settingsReads))
 	}
 	if _, inferred := c.defaults[anyBroker]; len(c.topicDefaults) > 0 &&
 		(inferred || len(c.defaults) == 0) {
@@ -338,7 +339,7 @@ func (c *settingsCopy) describeConfigs(
 // changedGroups returns the settings of the groups that differ. Kafka lists them from 4.1 on.
 func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
 	const kind = kmsg.ConfigResourceTypeGroupConfig
-	resp, err := ask[*kmsg.ListConfigResourcesResponse](c.ctx, c.link.source, c.layout.from,
+	resp, err := readRules[*kmsg.ListConfigResourcesResponse](c,
 		&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}})
 	if errors.Is(err, errTooOld) {
 		return nil, nil
@@ -398,7 +399,7 @@ func (c *settingsCopy) withholdGroups(changed map[string]map[string]string) {
 		return len(im.Config(kmsg.ConfigResourceTypeGroupConfig, group)) > 0
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(changed)), hasOwn) ||
-		c.checkAgreement(kmsg.DescribeConfigs) == nil && c.hasAllRecords() {
+		c.checkAgreement(settingsReads) == nil && c.hasAllRecords() {
 		return
 	}
 	maps.DeleteFunc(changed, func(group string, _ map[string]string) bool { return hasOwn(group) })

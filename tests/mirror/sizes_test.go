@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"oncelog/internal/testenv"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -92,7 +94,12 @@ func TestVerifyCountsValuesThatOnlyTheSourceHasCompacted(t *testing.T) {
 	mirror.await("consume state", 0, "redacted")
 	source.pointAt(nil)
 	source.run("topic set state min.compaction.lag.ms=0", 0)
-	source.compactTo("redacted\n")
+	testenv.Eventually(t, timeout, func() error {
+		// A repeated key would leave a gap, for which the mirror copies the log again.
+		source.write(fmt.Sprint("key", source.end), "last")
+		_, err := source.try("consume state", 0, "^redacted\n")
+		return err
+	})
 	source.run(year, 0)
 	source.pointAt(source.site)
 	mirror.await(verifyAgainst(source.site), 0, "state: the mirror still has .* earlier value")

@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -42,4 +44,30 @@ func TestCutoverComparesWithWhatTheAddressLeadsTo(t *testing.T) {
 	source, mirror := startPair(t)
 	source.fronts[0].divert(func(resp kmsg.Response) { setEnd(resp, 100) })
 	mirror.run("mirror promote --timeout 5s", 1, "orders")
+}
+
+// The logs are equal when the right arrives, so only a new connection keeps later records away.
+func TestRightFromACopyOfTheSourceMovesTheFetchersThere(t *testing.T) {
+	source, mirror := startPair(t)
+	var refuses atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		// An error makes the director's pool connect again.
+		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok && refuses.Swap(false) {
+			r.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
+		}
+	})
+	mirror.awaitCutAfter(time.Now())
+	var fetches atomic.Int64
+	source.fronts[0].divert(func(resp kmsg.Response) {
+		switch r := resp.(type) {
+		case *kmsg.DescribeACLsResponse:
+			grantOrders(r)
+		case *kmsg.FetchResponse:
+			fetches.Add(1)
+		}
+	})
+	refuses.Store(true)
+	mirror.await("mirror", brokertest.AnyCode, " 1 ACL")
+	testenv.WaitFor(t, timeout, "a fetch reaches the copy",
+		func() bool { return fetches.Load() > 0 })
 }

@@ -28,6 +28,10 @@ type cutover struct {
 
 func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, decision, error) {
 	c := &cutover{director: d, ctx: ctx, still: time.Duration(how.StillMillis) * time.Millisecond}
+	if time.Since(d.attempted) > attemptTime { // Only the attempts of one command share a round.
+		d.asked = time.Time{}
+	}
+	defer func() { d.attempted = time.Now() }()
 	for _, check := range []func() notes{
 		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
 		c.checkMeasured, c.checkBudgets, c.compareOffsets, c.compareBounds,
@@ -90,8 +94,16 @@ func (c *cutover) compareSettings() notes {
 func (d *director) comparingPoll() *poll {
 	if d.asked.Before(d.still) {
 		d.link.source.closeIdle(nil)
-		d.asked = time.Now()
+		return d.newRound()
 	}
+	p := d.newPoll(d.ledger)
+	p.Round = d.asked.UnixNano()
+	return p
+}
+
+// newRound returns a poll that makes the fetchers connect again, and so compare their logs.
+func (d *director) newRound() *poll {
+	d.asked = time.Now()
 	p := d.newPoll(d.ledger)
 	p.Round = d.asked.UnixNano()
 	return p

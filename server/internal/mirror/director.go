@@ -60,7 +60,8 @@ type director struct {
 	maxProducer int64           // the highest id that a node has reported
 	// asked is when the director has last asked for a comparison, which names the round. It is zero
 	// once a promotion has used the result.
-	asked time.Time
+	asked     time.Time
+	attempted time.Time // when the last attempt of a cutover has ended
 	// listed has when the anchor has last listed each topic, by its id.
 	listed map[string]time.Time
 	// watched has the offsets of the source below which no late write was found.

@@ -58,6 +58,10 @@ func (d *director) awaitComparisons(
 		}
 	}
 	// The connections that have brought the settings may lead elsewhere than those of the fetchers.
+	// So the fetchers get new ones, and the source must have what the old ones have brought.
+	if polled != nil && len(doubted) == 0 && d.link.source.hasDialedSince(d.asked) {
+		polled = d.pollAll(c.ctx, d.newRound())
+	}
 	names := slices.Sorted(maps.Keys(c.layout.topics))
 	if polled != nil && polled.checkWithin(d.link.source.knownEnds(c.ctx, c.layout, names)) != nil {
 		for _, p := range polled.copies() {

@@ -213,6 +213,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if f.copier.round.Load() != f.round { // The director no longer trusts this connection.
+		return nil
+	}
 	f.session = resp.SessionID
 	f.sessionEpoch = f.sessionEpoch%math.MaxInt32 + 1
 	if f.session == 0 {

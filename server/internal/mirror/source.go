@@ -34,6 +34,7 @@ type source struct {
 	idle      map[string]*conn
 	addresses []string // of the brokers in the latest layout
 	turn      int
+	dialed    time.Time // when the pool has last got a new connection
 }
 
 func (s *source) currentLogin() (l *login, err error) {
@@ -128,6 +129,7 @@ func (s *source) request(
 	if c.usable() {
 		resp, err = c.Request(ctx, req)
 	}
+	var dialed time.Time
 	if timeout, ok := errors.AsType[net.Error](err); resp == nil && !c.usable() &&
 		!(ok && timeout.Timeout()) {
 		c.close()
@@ -135,10 +137,12 @@ func (s *source) request(
 		if err != nil {
 			return nil, err
 		}
+		dialed = time.Now()
 		resp, err = c.Request(ctx, req)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.dialed = latestOf(s.dialed, dialed)
 	if c.usable() || ctx.Err() == nil { // A request that was given up says nothing.
 		s.idle[address].close()
 		s.idle[address] = c
@@ -149,6 +153,12 @@ func (s *source) request(
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	return resp, nil
+}
+
+func (s *source) hasDialedSince(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.dialed.After(t)
 }
 
 // drop closes the pooled connection to an address, which may have led to another broker of the

@@ -197,7 +197,7 @@ func TestRestoreNamesEveryHistoryThatMayContinueItsBackup(t *testing.T) {
 
 func TestPodComparesItsLimitsWithThoseOfItsVolume(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "data.limits")
-	if last := readLimits(file); last != nil {
+	if last := readLimits(file).Limits; last != nil {
 		t.Fatalf("an empty volume has the limits %v", last)
 	}
 	forever := declare.Limits{"log.retention.hours": "-1"}
@@ -212,10 +212,10 @@ func TestPodComparesItsLimitsWithThoseOfItsVolume(t *testing.T) {
 		"now shared":    {forever, nil, declare.Limits{"log.retention.ms": "-1"}, false},
 		"unknown":       {declare.Limits{"log.retention.ms": "soon"}, nil, nil, true},
 	} {
-		if err := noteLimits(file, c.last); err != nil {
+		if err := noteLimits(file, limitsRecord{"uid", c.last}); err != nil {
 			t.Fatal(err)
 		}
-		last := readLimits(file)
+		last := readLimits(file).Limits
 		if err := compareLimits(last, c.next, c.shared); last == nil || c.refused != (err != nil) {
 			t.Errorf("%s: the record is %v, and the result %v", name, last, err)
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
+	"reflect"
 	"strconv"
 
 	"oncelog/internal/declare"
@@ -16,8 +16,8 @@ import (
 
 // One node with a shorter retention deletes records for all. A pod that stops sees only a part of
 // its successor's settings, and some pods have no predecessor. So each pod also checks its own
-// limits before it starts: against those with which its volume has last run, or else against those
-// of the other pods.
+// limits before it starts: against those with which its volume has last run, and against those of
+// the other pods, which may have had a release that this volume has missed.
 
 const limitsSuffix = "limits" // see besideData
 
@@ -30,22 +30,28 @@ func (pd *podNode) ownLimits() (declare.Limits, error) {
 	return declare.LimitsOf(n.Config), nil
 }
 
-// readLimits returns nil unless the volume has a valid record.
-func readLimits(file string) (limits declare.Limits) {
+// A limitsRecord describes the last run of a volume.
+type limitsRecord struct {
+	Pod    string         `json:"pod"` // its UID
+	Limits declare.Limits `json:"limits"`
+}
+
+// readLimits returns a zero record unless the volume has a valid one.
+func readLimits(file string) (r limitsRecord) {
 	data, err := os.ReadFile(file)
-	if err != nil || json.Unmarshal(data, &limits) != nil {
-		return nil
+	if err != nil || json.Unmarshal(data, &r) != nil {
+		return limitsRecord{}
 	}
-	return limits
+	return r
 }
 
 // noteLimits records the limits of a broker that runs. A release whose broker never runs must not
 // stand in the way of its rollback.
-func noteLimits(file string, limits declare.Limits) error {
-	if last := readLimits(file); last != nil && maps.Equal(last, limits) {
+func noteLimits(file string, r limitsRecord) error {
+	if reflect.DeepEqual(readLimits(file), r) {
 		return nil
 	}
-	data, _ := json.Marshal(limits) // It has only strings.
+	data, _ := json.Marshal(r) // It has only strings.
 	return vfs.WriteFileAtomic(vfs.OS, file, data)
 }
 
@@ -94,11 +100,12 @@ func (s *podSupervisor) checkMembers(ctx context.Context, r roll) error {
 	return nil
 }
 
-// awaitLimits returns nil once a member may start with its limits.
+// awaitLimits returns nil once a member may start with its limits. A pod whose container restarts
+// may be one that an update has not reached yet, so it does not ask the others.
 func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node) error {
 	var others roll
 	last := readLimits(s.limitsFile)
-	if last == nil {
+	if last.Pod != s.uid || last.Limits == nil {
 		limited, cancel := context.WithTimeout(ctx, rekeyTimeout)
 		replicas, _ := s.replicas() // Without that file, there is nobody to ask.
 		port := strconv.Itoa(int(n.Config.ControllerListeners()[0].Port))
@@ -108,8 +115,8 @@ func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node) error {
 	}
 	for logged := false; ctx.Err() == nil; sleep.For(ctx, podInterval) {
 		err := s.checkMembers(ctx, others)
-		if last != nil {
-			err = s.checkLimits(ctx, last, n.Shared)
+		if err == nil && last.Limits != nil {
+			err = s.checkLimits(ctx, last.Limits, n.Shared)
 		}
 		if err == nil {
 			return nil

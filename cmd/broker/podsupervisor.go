@@ -280,7 +280,8 @@ func (s *podSupervisor) watch(ctx context.Context) {
 			if len(nodes) == 1 && s.id == 0 {
 				warn("cannot record the replicas", noteAlone(s.alone, release.Replicas))
 			}
-			warn("cannot record the retention", noteLimits(s.limitsFile, s.limits))
+			warn("cannot record the retention",
+				noteLimits(s.limitsFile, limitsRecord{s.uid, s.limits}))
 			warn("the secret is not up to date", s.keepSecret(limited))
 		}
 		cancel()

@@ -19,10 +19,11 @@ const (
 	defaultPolicy    = "log.cleanup.policy"
 	defaultRetention = "log.retention.ms"
 	cleanerSwitch    = "log.cleaner.enable"
+	cleanerThreads   = "log.cleaner.threads"
 )
 
 // settingRisks has the settings for all nodes that decide how long data stays. Apart from the
-// budget, the policy and the cleaner's switch, a lower number keeps less.
+// budget, the policy and those that turn the cleaner on, a lower number keeps less.
 var settingRisks = map[string]string{
 	defaultPolicy:                       riskRecords + ofDefaults,
 	defaultRetention:                    riskRecords + ofDefaults,
@@ -30,6 +31,7 @@ var settingRisks = map[string]string{
 	"log.cleaner.min.compaction.lag.ms": riskRecords + ofDefaults,
 	"log.cleaner.delete.retention.ms":   riskRecords + ofDefaults,
 	cleanerSwitch:                       riskRecords + " of compacted topics",
+	cleanerThreads:                      riskRecords + " of compacted topics",
 	"mirror.deleted.topic.retention.ms": riskRecords + " that a mirror's source has deleted",
 	diskBudget:                          riskRecords + ofBudgeted,
 	"log.disk.budget.min.age.ms":        riskRecords + ofBudgeted,
@@ -48,6 +50,9 @@ func (s *State) riskOfSetting(key string, to *string) string {
 		return ""
 	}
 	before := s.valuesInForce(key)
+	if key == cleanerThreads && before != nil && !slices.Contains(before, "0") {
+		return "" // The cleaner runs already.
+	}
 	if to == nil || before == nil && *to != "-1" ||
 		slices.ContainsFunc(before, func(from string) bool { return keepsLess(key, from, *to) }) {
 		return settingRisks[key]
@@ -62,6 +67,8 @@ func keepsLess(key, from, to string) bool {
 		return to != from
 	case cleanerSwitch:
 		return strings.EqualFold(from, "false") && !strings.EqualFold(to, "false")
+	case cleanerThreads:
+		return from == "0" && to != "0"
 	case diskBudget: // A share and a size cannot be compared.
 		return to != from && to != ""
 	}

@@ -24,6 +24,8 @@ func TestSettingsThatKeepLess(t *testing.T) {
 		{"log.disk.budget=80%", "", ""},
 		{"log.cleaner.enable=false", "", "log.cleaner.enable"},
 		{"", "log.cleaner.enable=false", ""},
+		{"log.cleaner.threads=0", "", "log.cleaner.threads"},
+		{"log.cleaner.threads=4", "", ""},
 		{"", "log.disk.budget=8% log.cleanup.policy=compact", "log.cleanup.policy log.disk.budget"},
 	} {
 		if got := strings.Join(KeepingLess(load(c.now), load(c.next)), " "); got != c.want {

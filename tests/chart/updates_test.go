@@ -180,7 +180,8 @@ func TestRollbackToTheEarlierChart(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
-		"--set replicas=1 " + small)
+		"--set replicas=1 " + small + retention + "2160")
+	s.refused("helm "+upgrade+"--set replicas=1", "earlier chart has the retention")
 	s.run(inPod(0, "topic create orders"))
 	s.feed(inPod(0, "produce orders"), "first\n")
 	s.helm("upgrade oncelog " + chartDir + " --reuse-values --wait --set image.tag=latest")
@@ -268,4 +269,10 @@ func TestPodThatStartsChecksItsRetention(t *testing.T) {
 	s.run("kubectl annotate --overwrite statefulset oncelog " +
 		"oncelog/accept-deletion-until=2999-01-01")
 	s.await(inPod(0, "cluster"), "2 nodes")
+
+	// The volume of pod 1 has only ever had the short retention, but pod 0 still keeps more.
+	s.await("kubectl exec oncelog-1 -- bash -c :</var/lib/oncelog/data.limits", "^$")
+	s.run("kubectl annotate statefulset oncelog oncelog/accept-deletion-until-")
+	s.run("kubectl delete pod oncelog-1 --grace-period=10")
+	s.await(logOf(1), "does not start"+refusal)
 }

@@ -21,6 +21,15 @@
 {{- else if $unready }}
   {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0" }}
 {{- end }}
+{{- /* Their volumes have no record of the retention, and a single pod has nobody to ask. */}}
+{{- with dig "data" "server.properties" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+  {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.minutes|backup\.retention\.ms)=.*$` }}
+  {{- $before := regexFindAll $limit . -1 | sortAlpha | join " " }}
+  {{- $after := regexFindAll $limit (include "oncelog.properties" $) -1 | sortAlpha | join " " }}
+  {{- if and (ne $before $after) (not $.Values.acceptDeletionUntil) }}
+    {{- fail (printf "the earlier chart has the retention %q, and this release %q: keep it in this upgrade, or set acceptDeletionUntil" $before $after) }}
+  {{- end }}
+{{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}
     {{- fail (printf "env: the chart sets what %s stands for; remove it" .name) }}

@@ -110,6 +110,10 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 		return fmt.Errorf("passwords or tokens that had ended would work again (%s): set "+
 			"restore.acceptOldLogins, and end them again after the start",
 			prose.Abridge(slices.Concat(r.Revived, r.RevivedTokens)))
+	case r.LoginsUnknown && !pd.acceptsLogins:
+		return errors.New("the bucket has a damaged catalog or a later history without a backup, " +
+			"so passwords or tokens that have ended may work again: set restore.acceptOldLogins, " +
+			"and review the users after the start")
 	case isDueToExpire(&r) && !pd.acceptsExpiry:
 		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
 			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",

@@ -58,6 +58,7 @@ type restoredSecurity struct {
 
 	setup.Restoration          // Policy is nil if the node is not secured
 	isLatest          bool     // Policy is known to be the last that the bucket has
+	isUnsure          bool     // see bucket.Restored.LoginsUnknown
 	revived           []string // see bucket.Restored
 	tokens            []string // likewise
 }
@@ -131,6 +132,15 @@ func (r *restoredSecurity) successors(own savedState, all []savedState) (found [
 		}
 	}
 	return found
+}
+
+// missesLaterStates reports whether the bucket may have a later state that cannot be read, or of
+// which it is unknown whether it is a successor's. v0.5.0 has written no catalogs.
+func (r *restoredSecurity) missesLaterStates(own savedState, all []savedState) bool {
+	return all == nil && !r.backup.IsLegacy() || slices.ContainsFunc(all, func(s savedState) bool {
+		return s.image == nil ||
+			len(s.topics) == 0 && s.time.After(r.backup.Time) && !s.time.Equal(own.time)
+	})
 }
 
 // plan implements bucket.RestoreOptions.Secure.
@@ -225,18 +235,22 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	if last != nil {
 		later = append(later, last)
 	}
+	hasLogins := false
 	for u := range backup.image.ScramUsers() {
+		hasLogins = hasLogins || u.Name != setup.Admin && u.Name != cluster.NodeUser
 		hasEnded := func(im *cluster.Image) bool { return isRevived(u, backup.image, im) }
 		if slices.ContainsFunc(later, hasEnded) {
 			r.revived = append(r.revived, u.Name)
 		}
 	}
 	for t := range backup.image.DelegationTokens() {
+		hasLogins = true
 		hasEnded := func(im *cluster.Image) bool { return im.DelegationToken(t.ID) == nil }
 		if slices.ContainsFunc(later, hasEnded) && time.Now().UnixMilli() < t.ExpiryMillis {
 			r.tokens = append(r.tokens, t.ID+" of "+t.Owner)
 		}
 	}
+	r.isUnsure = hasLogins && r.missesLaterStates(own, all)
 	r.WasOpen = backup.policy == nil || backup.policy.Open
 	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
 		!slices.Contains(r.revived, setup.Admin)
@@ -260,6 +274,7 @@ func (r *restoredSecurity) describe(result *bucket.Restored) {
 	result.KeptAdmin = r.KeepsAdmin
 	result.Revived = r.revived
 	result.RevivedTokens = r.tokens
+	result.LoginsUnknown = r.isUnsure
 }
 
 // outcome returns the sentences that follow those on the data.

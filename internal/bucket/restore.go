@@ -67,6 +67,8 @@ type Restored struct {
 	KeptAdmin     bool     `json:"keptAdminPassword"`
 	Revived       []string `json:"revivedUsers,omitempty"` // whose passwords had ended
 	RevivedTokens []string `json:"revivedTokens,omitempty"`
+	// LoginsUnknown means that further passwords or tokens may have ended.
+	LoginsUnknown bool `json:"loginsUnknown,omitempty"`
 
 	Omitted []string `json:"omittedTopics"` // see Moment
 	Expired []string `json:"expiredTopics"` // retention will soon delete records of them

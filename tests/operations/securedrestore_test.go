@@ -207,6 +207,19 @@ func TestRestoreNamesAUserThatALaterClusterHasRemoved(t *testing.T) {
 	m.successor().run(again, 0, "replaced or removed since: alice\\.")
 }
 
+func TestRestoreSaysIfALaterHistoryHidesWhichLoginsHaveEnded(t *testing.T) {
+	takeTurn(t)
+	lost, m, _ := loseSecuredNode(t, func(*fleet) {}, "num.partitions=1")
+	again := "restore --dry-run --json --cluster " + lost.clusterID()
+	if out := m.successor().run(again, 0); strings.Contains(out, "loginsUnknown") {
+		t.Errorf("the bucket has nothing else:\n%s", out)
+	}
+	m.run("restore", 0)
+	m.start()
+	m.run("user remove alice", 0)
+	m.successor().await(again, 0, `"loginsUnknown": true|"revivedUsers"`)
+}
+
 // successor returns an empty machine with the settings of loseSecuredNode for an encrypted bucket.
 func (m *machine) successor() *machine {
 	lines := strings.Split(readFile(m.t, m.file), "\n")

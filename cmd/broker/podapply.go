@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -75,6 +76,9 @@ func (s *podSupervisor) applyDeclaration(
 		last = pod.Applied{} // The declaration is applied again.
 	}
 	if release.Declared == "" {
+		if err := s.dropMetrics(ctx, pod.Declaration{}, last); err != nil {
+			return 0, err
+		}
 		return 0, os.RemoveAll(record)
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", release.Declared)
@@ -87,6 +91,9 @@ func (s *podSupervisor) applyDeclaration(
 	case isSameRelease && last.Digest == d.Digest &&
 		!(release.AcceptsDeletion && last.AwaitsConsent()):
 		return d.Secrets, nil
+	}
+	if err := s.dropMetrics(ctx, d, last); err != nil {
+		return d.Secrets, err
 	}
 	last = d.Unchanged(last)
 	if !isSameRelease {
@@ -106,6 +113,25 @@ func writeApplied(record string, a pod.Applied) error {
 	return vfs.WriteFileAtomic(vfs.OS, record, data)
 }
 
+// dropMetrics removes the login of a ServiceMonitor that has been turned off.
+func (s *podSupervisor) dropMetrics(
+	ctx context.Context, d pod.Declaration, last pod.Applied,
+) error {
+	if !d.DropsMetrics(last) {
+		return nil
+	}
+	users, err := s.listUsers(ctx)
+	if err != nil || !slices.Contains(users, pod.MetricsUser) {
+		return err
+	}
+	args := []string{"user", "remove", pod.MetricsUser, "--yes"}
+	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
+	if err != nil {
+		return err
+	}
+	return runUntil(ctx, cmd)
+}
+
 // applyPending returns pod.Applied.Runs.
 func (s *podSupervisor) applyPending(
 	ctx context.Context, d pod.Declaration, last pod.Applied, consent bool,
@@ -119,6 +145,14 @@ func (s *podSupervisor) applyPending(
 		leftOut[run.ID] = nil
 		if !consent {
 			leftOut[run.ID] = last.Runs[run.ID]
+		} else if named := last.Runs[run.ID]; len(named) > 0 {
+			// The consent is not for a value that an operator has set since.
+			now, err := s.findLeftOut(ctx, run, d.Env)
+			if err != nil {
+				return nil, err
+			}
+			last.Runs[run.ID] = slices.DeleteFunc(now,
+				func(setting pod.Setting) bool { return !slices.Contains(named, setting) })
 		}
 	}
 	flags := []string{"--yes"}
@@ -154,11 +188,12 @@ func (s *podSupervisor) findLeftOut(
 		return nil, err
 	}
 	for _, c := range result.Changes {
+		from := *cmp.Or(c.From, new(""))
 		switch c.Kind {
 		case declare.KindTopicSetting:
-			settings = append(settings, pod.Setting{Topic: c.Name, Key: c.Key})
+			settings = append(settings, pod.Setting{Topic: c.Name, Key: c.Key, From: from})
 		case declare.KindSetting:
-			settings = append(settings, pod.Setting{Key: c.Name})
+			settings = append(settings, pod.Setting{Key: c.Name, From: from})
 		}
 	}
 	return settings, nil

@@ -29,6 +29,7 @@ type Applied struct {
 type Setting struct {
 	Topic string `json:"topic,omitempty"`
 	Key   string `json:"key"`
+	From  string `json:"from,omitempty"` // the value that was in force when it was left out
 }
 
 // AwaitsConsent reports whether a run has left out a setting.
@@ -96,6 +97,24 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	return runs
 }
 
+// The chart's run for the login of Prometheus.
+const (
+	metricsRun = "metrics"
+	// MetricsUser is the user that it adds.
+	MetricsUser = "prometheus"
+)
+
+// DropsMetrics reports whether MetricsUser was added by the chart, and is no longer wanted.
+func (d Declaration) DropsMetrics(last Applied) bool {
+	_, added := last.Runs[metricsRun]
+	return added && !slices.ContainsFunc(d.Runs, func(run Run) bool {
+		var file partialFile
+		_ = json.Unmarshal(run.File, &file) // Applying it reports what is wrong.
+		_, declared := file.Users[MetricsUser]
+		return declared
+	})
+}
+
 // A partialFile has the sections of a run of which a part may be applied again.
 type partialFile struct {
 	Topics   map[string]map[string]json.RawMessage `json:"topics,omitempty"`
@@ -107,11 +126,12 @@ type partialFile struct {
 func (f *partialFile) keepSettings(kept []Setting) {
 	isKept := map[Setting]bool{}
 	for _, s := range kept {
-		isKept[s] = true
+		isKept[Setting{Topic: s.Topic, Key: s.Key}] = true
 	}
 	filter := func(topic string, settings map[string]json.RawMessage) {
-		maps.DeleteFunc(settings,
-			func(key string, _ json.RawMessage) bool { return !isKept[Setting{topic, key}] })
+		maps.DeleteFunc(settings, func(key string, _ json.RawMessage) bool {
+			return !isKept[Setting{Topic: topic, Key: key}]
+		})
 	}
 	filter("", f.Settings)
 	for name, topic := range f.Topics {

@@ -39,7 +39,7 @@ func TestConsentAppliesOnlyWhatWasLeftOut(t *testing.T) {
 		"settings": {"log.retention.ms": 1, "log.retention.bytes": 2},
 		"users": {"alice": {"passwordEnv": "A"}}, "rights": {"alice": []}}`)}}}
 	last := d.Record("release", map[string][]Setting{
-		"run": {{"a", "retention.ms"}, {"", "log.retention.bytes"}},
+		"run": {{"a", "retention.ms", "-1"}, {"", "log.retention.bytes", "3"}},
 	})
 	if runs := d.Pending(last, nil, false); runs != nil || !last.AwaitsConsent() {
 		t.Errorf("without consent, it applies %d runs", len(runs))

@@ -105,6 +105,10 @@ func TestOutsideClientUsesALoadBalancerAndPrometheusItsLogin(t *testing.T) {
 	if err != nil || !strings.Contains(string(page), "oncelog_build_info") {
 		t.Errorf("%s, %v: %.200s", resp.Status, err, page)
 	}
+
+	s.feed("kubectl apply -f -", s.run("helm template oncelog "+chartDir+" "+small+
+		"--set replicas=1 --set external.type=LoadBalancer"))
+	s.await(logOf(0), "Removed prometheus")
 }
 
 // issue makes the secret that cert-manager would, and returns its authority.

@@ -5,6 +5,7 @@ package chart
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -275,4 +276,18 @@ func TestPodThatStartsChecksItsRetention(t *testing.T) {
 	s.run("kubectl annotate statefulset oncelog oncelog/accept-deletion-until-")
 	s.run("kubectl delete pod oncelog-1 --grace-period=10")
 	s.await(logOf(1), "does not start"+refusal)
+}
+
+func TestConsentLeavesLaterChangesByHandAlone(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const base = upgrade + "--set replicas=1 " +
+		`--set declare.topics.a.settings.retention\.ms=%[1]s ` +
+		`--set declare.topics.b.settings.retention\.ms=%[1]s `
+	s.helm(fmt.Sprintf(base, "30d") + "--wait")
+	s.helm(fmt.Sprintf(base, "7d"))
+	s.await(logOf(0), "left out: ~ topic b(.|\n)*applied the declaration")
+	s.run(inPod(0, "topic set a retention.ms=90d"))
+	s.helm(fmt.Sprintf(base, "7d") + "--set acceptDeletionUntil=2999-01-01")
+	s.await(inPod(0, "export"), `a:(.|\n)*retention.ms: 90d(.|\n)*b:(.|\n)*retention.ms: 7d`)
 }

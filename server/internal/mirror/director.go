@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,8 +25,7 @@ type director struct {
 	began     time.Time
 	ctx       context.Context // ends with the term
 	interrupt atomic.Pointer[context.CancelFunc]
-	// interrupted is since when every round has been interrupted, or nil.
-	interrupted atomic.Pointer[time.Time]
+	starves   atomic.Bool // no dry run may interrupt the round
 
 	// turn has capacity 1. Its holder owns the fields below.
 	turn   chan struct{}
@@ -88,6 +88,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
+	var interrupted time.Time // since when every round was, while the source responds
 	for wait := time.Duration(0); ; <-d.turn {
 		sleep.For(ctx, wait)
 		d.turn <- (struct{}{})
@@ -98,11 +99,12 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 		round, interrupt := context.WithCancel(ctx)
 		d.interrupt.Store(&interrupt)
 		wait = d.round(round)
-		if round.Err() == nil {
-			d.interrupted.Store(nil)
+		if round.Err() == nil || time.Since(d.heard) > stallTimeout {
+			interrupted = time.Time{}
 		} else {
-			d.interrupted.CompareAndSwap(nil, new(time.Now()))
+			interrupted = cmp.Or(interrupted, time.Now())
 		}
+		d.starves.Store(!interrupted.IsZero() && time.Since(interrupted) > maxInterruption)
 		interrupt()
 	}
 }

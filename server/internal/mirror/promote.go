@@ -103,8 +103,7 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.ctx, cancel)()
-	since := d.interrupted.Load()
-	yields := how.DryRun && since != nil && time.Since(*since) > maxInterruption
+	yields := how.DryRun && d.starves.Load()
 	if interrupt := d.interrupt.Load(); how.Force && interrupt != nil && !yields {
 		(*interrupt)() // the round may be waiting for the source
 	}

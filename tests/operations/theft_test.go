@@ -149,7 +149,19 @@ func TestFirstNodeWithAnOutdatedKeyDoesNotGoOnAlone(t *testing.T) {
 	f.run("secure rotate nodes", 0)
 	first.kill()
 	first.putBack(old[0])
-	first.run("serve", 1, "gone back in time")
+	// It ends if it has elected itself before another node has called it, and waits otherwise.
+	first.expects = "stopping after a fatal error"
+	first.launch("serve")
+	if strings.Contains(first.broker.awaitLine("gone back in time"), "waiting, because") {
+		if strings.Contains(readFile(t, first.broker.log), "msg=ready") {
+			t.Error("the node has opened its ports")
+		}
+		return
+	}
+	err := first.broker.Wait()
+	if first.broker.ProcessState.ExitCode() != 1 {
+		t.Errorf("the node has ended with %v", err)
+	}
 }
 
 func TestOnlyNodeMendsItsCredentials(t *testing.T) {

@@ -349,7 +349,7 @@ func (d *director) awaitStill(
 			// A deletion hides a divergence that only the partition's leader knows so far.
 			d.rememberStops(ctx, d.pollAll(ctx, d.newPoll(d.ledger)))
 			d.settingsErr = d.copySettings(ctx)
-			d.schedule.afterSettings(asked, time.Now(), d.settingsErr)
+			d.schedule.afterSettings(asked, time.Now(), d.inventory.size(), d.settingsErr)
 			if d.settingsErr != nil {
 				d.schedule.hastenSettings()
 				return nil, notes{noteOf(d.settingsErr)}

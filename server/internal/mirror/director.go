@@ -127,7 +127,8 @@ func (d *director) round(ctx context.Context) time.Duration {
 	if began := time.Now(); d.schedule.copiesSettings(began) {
 		d.waited = 0
 		d.settingsErr = d.copySettings(ctx)
-		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.settingsErr)
+		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.inventory.size(),
+			d.settingsErr)
 		d.publish()
 		if d.settingsErr == nil || errors.As(d.settingsErr, new(newSourceError)) {
 			d.rememberProblems(ctx, polled)

@@ -9,6 +9,8 @@ const (
 	// sampleTimeout is when a sample that is not copied gives way to a newer one.
 	sampleTimeout = time.Minute
 	minRoundPause = 50 * time.Millisecond
+	// largeSource is the inventory.size from which a pass over the settings is work for the source.
+	largeSource = 1000
 )
 
 // A schedule decides what a round of the director does. It is pure.
@@ -24,10 +26,16 @@ func (s *schedule) copiesSettings(now time.Time) bool { return !now.Before(s.set
 // hastenSettings makes the settings due, because the source has other topics or describes none.
 func (s *schedule) hastenSettings() { s.settingsDue = time.Time{} }
 
-// afterSettings spends at most a twentieth of the time on the settings, unless they take seconds.
-func (s *schedule) afterSettings(began, now time.Time, err error) {
+// afterSettings spends at most a twentieth of the time on a large source's settings, unless they
+// take seconds. A small source gets half of the time. A slow pass over it has only waited for the
+// network or a busy machine, which is no reason to let ACLs and offsets grow old.
+func (s *schedule) afterSettings(began, now time.Time, size int, err error) {
+	pause := 2 * now.Sub(began)
+	if size >= largeSource {
+		pause = 20 * now.Sub(began)
+	}
 	s.settingsFailed = err != nil
-	s.settingsDue = began.Add(max(settingsInterval, min(20*now.Sub(began), time.Minute)))
+	s.settingsDue = began.Add(max(settingsInterval, min(pause, time.Minute)))
 	if err != nil {
 		s.settingsDue = now.Add(sampleInterval)
 	}

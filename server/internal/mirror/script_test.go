@@ -95,7 +95,12 @@ func (s *script) round(a args) (out string) {
 		s.schedule.hastenSettings()
 	}
 	if s.schedule.copiesSettings(s.now) {
-		s.schedule.afterSettings(outcome("settings"))
+		size := largeSource
+		if a.HasArg("small") {
+			size--
+		}
+		began, now, err := outcome("settings")
+		s.schedule.afterSettings(began, now, size, err)
 	}
 	if s.schedule.samples(s.now) {
 		s.schedule.afterSample(outcome("sample"))

@@ -64,6 +64,9 @@ type inventory struct {
 	notCopied     notes
 }
 
+// size returns the number of things that the source has described.
+func (i *inventory) size() int { return len(i.topics) + i.groups + len(i.offsets) + len(i.acls) }
+
 // A settingsCopy is one pass over the source's topics, groups, ACLs and quotas.
 type settingsCopy struct {
 	link          *link

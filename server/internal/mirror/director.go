@@ -85,6 +85,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 			return
 		}
 	}
+	d.graceClock = resumeClock(d.began, d.ledger.Stored, d.ledger.Watched)
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
@@ -397,7 +398,10 @@ func (d *director) record(ctx context.Context) *nodeStates {
 
 // store commits a ledger, and deletes the earlier ones.
 func (d *director) store(ctx context.Context, l *ledger) error {
-	data, err := json.Marshal(l)
+	stamped := *l
+	stamped.Stored = time.Now()
+	stamped.Watched = d.graceClock.watched(stamped.Stored, stamped.Stored.Sub(d.began))
+	data, err := json.Marshal(&stamped)
 	if err != nil {
 		return err
 	}

@@ -2,25 +2,47 @@ package mirror
 
 import "time"
 
-// maxClockStep is the largest correction of the wall clock that may shorten a grace period.
-const maxClockStep = time.Minute
+const (
+	// maxClockStep is the largest correction of the wall clock that may shorten a grace period.
+	maxClockStep = time.Minute
+	// maxClockGap is the longest time between two directors that counts towards a grace period. A
+	// longer one cannot be told from a jump of the clock.
+	maxClockGap = time.Hour
+)
 
-// A graceClock decides when the wall clock is trusted to end a grace period. It is pure.
+// A graceClock decides when the wall clock is trusted to end a grace period. It is pure. Its
+// methods take the time of the wall clock, and the director's uptime by the monotonic clock.
 type graceClock struct {
-	origin time.Time     // the wall clock's time less the uptime
-	jumped time.Duration // the uptime when origin has last moved, or 0
+	origin time.Time // the wall clock's time less the uptime
+	// steady is the uptime since which origin has not moved ahead. It is negative if an earlier
+	// director has watched the clock too.
+	steady time.Duration
 }
 
-// expiry returns the time up to which a grace period that has begun then is over. It takes the time
-// of the wall clock, and the director's uptime by the monotonic clock.
-func (c *graceClock) expiry(now time.Time, uptime, grace time.Duration) time.Time {
+// resumeClock returns the clock of a director that began at a time. Its predecessor has last read
+// the wall clock at seen, and has then watched it for some time.
+func resumeClock(began, seen time.Time, watched time.Duration) graceClock {
+	c := graceClock{origin: began.Round(0)}
+	if began.Sub(seen) <= maxClockGap {
+		c.steady = -watched
+	}
+	return c
+}
+
+// watched returns for how long the directors have seen the wall clock run without a jump.
+func (c *graceClock) watched(now time.Time, uptime time.Duration) time.Duration {
 	origin := now.Round(0).Add(-uptime)
-	if !c.origin.IsZero() && origin.Sub(c.origin) > maxClockStep {
-		c.jumped = uptime
+	if origin.Sub(c.origin) > maxClockStep {
+		c.steady = uptime
 	}
 	c.origin = origin
-	// The clock may be wrong after a start. After a jump, no earlier deletion has a known age.
-	if uptime < min(grace, time.Hour) || c.jumped > 0 && uptime-c.jumped < grace {
+	return uptime - c.steady
+}
+
+// expiry returns the time up to which a grace period that has begun then is over.
+func (c *graceClock) expiry(now time.Time, uptime, grace time.Duration) time.Time {
+	// No deletion from before a jump has a known age. The wait after a start makes up for a gap.
+	if c.watched(now, uptime) < grace || uptime < min(grace, maxClockGap) {
 		return time.Time{}
 	}
 	return now.Add(-grace)

@@ -11,7 +11,7 @@ func TestClockThatJumpsAheadEndsNoGracePeriod(t *testing.T) {
 		year  = 365 * grace
 	)
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	var clock graceClock
+	clock := resumeClock(start, start, grace)
 	for _, step := range []struct {
 		uptime, ahead time.Duration
 		trusted       bool
@@ -31,6 +31,28 @@ func TestClockThatJumpsAheadEndsNoGracePeriod(t *testing.T) {
 		}
 		if got := clock.expiry(now, step.uptime, grace); !got.Equal(want) {
 			t.Errorf("after %v, %v ahead: got %v, want %v", step.uptime, step.ahead, got, want)
+		}
+	}
+}
+
+func TestNewDirectorContinuesToWatchTheClock(t *testing.T) {
+	const grace = 24 * time.Hour
+	seen := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		name                  string
+		gap, watched, trusted time.Duration
+	}{
+		{"a failover", time.Second, 2 * grace, time.Hour},
+		{"a failover soon after a jump", time.Second, 4 * time.Hour, 20 * time.Hour},
+		{"a jump between two directors", 365 * grace, 2 * grace, grace},
+	} {
+		began := seen.Add(c.gap)
+		clock := resumeClock(began, seen, c.watched)
+		for _, uptime := range []time.Duration{c.trusted - time.Second, c.trusted} {
+			got := clock.expiry(began.Add(uptime), uptime, grace)
+			if got.IsZero() != (uptime < c.trusted) {
+				t.Errorf("%s: the expiry is %v after %v", c.name, got, uptime)
+			}
 		}
 	}
 }

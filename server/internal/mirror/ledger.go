@@ -93,6 +93,9 @@ type ledger struct {
 	SettingsRead time.Time `json:",omitzero"`
 	// Heard is a time after Sample at which records were still copied, if the next one is overdue.
 	Heard time.Time `json:",omitzero"`
+	// Watched is the result of graceClock.watched at the time Stored.
+	Watched time.Duration `json:",omitzero"`
+	Stored  time.Time     `json:",omitzero"`
 	// Ready has the copies that have more than their logs. Their nodes may be down.
 	Ready readyEnds `json:",omitempty"`
 }

@@ -96,10 +96,11 @@ func (s *podSupervisor) applyDeclaration(
 		return d.Secrets, err
 	}
 	last = d.Unchanged(last)
-	if !isSameRelease {
-		if err := writeApplied(record, last); err != nil {
-			return d.Secrets, err
-		}
+	if isSameRelease {
+		last.Release = release.Declared
+	}
+	if err := writeApplied(record, last); err != nil {
+		return d.Secrets, err
 	}
 	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
 	if err != nil {
@@ -161,6 +162,10 @@ func (s *podSupervisor) applyPending(
 	}
 	runs := d.Pending(last, users, consent)
 	for _, run := range runs {
+		for _, name := range run.Removed {
+			s.log.Warn(`a declared user stays removed, unless you run "oncelog user add"`,
+				"user", name)
+		}
 		err := s.runApply(ctx, run, d.Env, os.Stdout, flags...)
 		if err == nil && !consent && run.ID != "" {
 			leftOut[run.ID], err = s.findLeftOut(ctx, run, d.Env)

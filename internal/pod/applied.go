@@ -58,7 +58,11 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 // Unchanged returns the part of a record that stays true while d is applied. An attempt that fails
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
-	kept := Applied{Salt: last.Salt, Passwords: last.Passwords, Runs: map[string][]Setting{}}
+	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}}
+	kept.Passwords = d.hashPasswords(last.Salt)
+	maps.DeleteFunc(kept.Passwords, func(variable string, hash []byte) bool {
+		return !bytes.Equal(hash, last.Passwords[variable])
+	})
 	for _, run := range d.Runs {
 		if leftOut, done := last.Runs[run.ID]; done {
 			kept.Runs[run.ID] = leftOut
@@ -70,20 +74,18 @@ func (d Declaration) Unchanged(last Applied) Applied {
 // Pending returns what remains to be applied after a record. Of a run that has been applied, those
 // are only its new passwords, and with consent the settings that it has left out. So all else stays
 // as an operator has set it. Such a part has no ID, and sets passwords only for existing users.
+// The record must be a result of Unchanged.
 func (d Declaration) Pending(last Applied, users []string, consent bool) (runs []Run) {
-	hashes := d.hashPasswords(last.Salt)
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {
-			runs = append(runs, run)
+			runs = append(runs, last.withoutSetPasswords(run, users))
 			continue
 		}
 		var file partialFile
 		_ = json.Unmarshal(run.File, &file) // The run has been applied, so its file is valid.
 		maps.DeleteFunc(file.Users, func(name string, user map[string]string) bool {
-			variable := user["passwordEnv"]
-			return bytes.Equal(hashes[variable], last.Passwords[variable]) ||
-				!slices.Contains(users, name)
+			return user[passwordKey] == "" || last.hasSet(user) || !slices.Contains(users, name)
 		})
 		if !consent {
 			leftOut = nil
@@ -95,6 +97,36 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 		}
 	}
 	return runs
+}
+
+const passwordKey = "passwordEnv"
+
+func (a Applied) hasSet(user map[string]string) bool {
+	return a.Passwords[user[passwordKey]] != nil
+}
+
+// withoutSetPasswords returns a run that sets no password for a second time. An operator may have
+// replaced that password, or removed its user, because it has leaked.
+func (a Applied) withoutSetPasswords(run Run, existing []string) Run {
+	var sections map[string]json.RawMessage
+	var users map[string]map[string]string
+	if json.Unmarshal(run.File, &sections) != nil ||
+		json.Unmarshal(sections["users"], &users) != nil {
+		return run // It has no users, or applying it reports what is wrong.
+	}
+	for name, user := range users {
+		if !a.hasSet(user) {
+			continue
+		}
+		users[name] = nil
+		if !slices.Contains(existing, name) {
+			delete(users, name)
+			run.Removed = append(run.Removed, name)
+		}
+	}
+	sections["users"], _ = json.Marshal(users) // Both have just been decoded.
+	run.File, _ = json.Marshal(sections)
+	return run
 }
 
 // The chart's run for the login of Prometheus.

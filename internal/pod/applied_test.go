@@ -21,6 +21,7 @@ func TestOnlyAChangedPasswordIsSetAgain(t *testing.T) {
 		t.Errorf("without a change, it applies %s", runs[0].File)
 	}
 	d.Env[1] = "B=third-secret"
+	last = d.Unchanged(last)
 	runs := d.Pending(last, users, true)
 	const want = `{"users":{"bob":{"passwordEnv":"B"}}}`
 	if len(runs) != 1 || string(runs[0].File) != want || runs[0].Prune {
@@ -69,5 +70,24 @@ func TestOnlyAChangedRunIsAppliedAgain(t *testing.T) {
 	failed := declared("other users").Unchanged(last)
 	if runs := first.Pending(failed, nil, false); len(runs) != 1 || runs[0].ID != "users" {
 		t.Errorf("the rollback of a failed release brings %+v", runs)
+	}
+}
+
+func TestChangedRunRevivesNoPassword(t *testing.T) {
+	declared := func(id string, env ...string) Declaration {
+		return Declaration{Env: env, Runs: []Run{{ID: id, File: json.RawMessage(`{"topics":{},
+			"users": {"alice": {"passwordEnv": "A"}, "bob": {"passwordEnv": "B"},
+			"carol": {"passwordEnv": "C"}}}`)}}}
+	}
+	first := declared("first", "A=a", "B=b", "C=c")
+	second := declared("second", "A=a", "B=b", "C=new")
+	failed := second.Unchanged(first.Record("1", map[string][]Setting{"first": nil}))
+	// Bob was removed by hand. The rollback must undo what the failed release may have set.
+	const want = `{"topics":{},"users":{"alice":null,"carol":{"passwordEnv":"C"}}}`
+	for _, d := range []Declaration{second, first} {
+		runs := d.Pending(d.Unchanged(failed), []string{"alice", "carol"}, false)
+		if got := string(runs[0].File); got != want {
+			t.Errorf("the %s release applies %s, want %s", d.Runs[0].ID, got, want)
+		}
 	}
 }

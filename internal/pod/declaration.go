@@ -28,6 +28,8 @@ type Run struct {
 	ID    string // changes only with the values that the user has declared for it
 	File  json.RawMessage
 	Prune bool
+	// Removed has the declared users that File leaves out, because an operator has removed them.
+	Removed []string `json:"-"`
 }
 
 // ErrNoPassword is the error for a secret or a key that does not exist.

@@ -170,8 +170,10 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	s.helm(base + keep + "7d --set declare.topics.later.partitions=1 " +
 		"--set acceptDeletionUntil=2999-01-01")
 	s.await(inPod(0, "export"), "retention.ms: 7d")
+	s.helm(base + keep + "7d --set declare.topics.last.partitions=1")
+	s.await(logOf(0), "topic last(.|\n)*applied the declaration")
 	if users := s.run(inPod(0, "user list")); strings.Contains(users, "bob") {
-		t.Errorf("the consent has brought a user back:\n%s", users)
+		t.Errorf("the consent or a new topic has brought a user back:\n%s", users)
 	}
 	s.run("kubectl delete secret bob")
 	s.await(logOf(0), "a password is missing.*secret bob")

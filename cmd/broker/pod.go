@@ -103,7 +103,7 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.StringVar(&pd.despite, "despite", "",
 		"restore although these histories, `NAME`,..., may have later backups")
 	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
-		"restore a backup although passwords or tokens in it have ended since")
+		"restore a backup although passwords, tokens or rights in it have ended since")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
 		"restore a backup although retention will delete records of it")
 	return func(args []string) int {

@@ -110,6 +110,10 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 		return fmt.Errorf("passwords or tokens that had ended would work again (%s): set "+
 			"restore.acceptOldLogins, and end them again after the start",
 			prose.Abridge(slices.Concat(r.Revived, r.RevivedTokens)))
+	case len(r.RevivedRights) > 0 && !pd.acceptsLogins:
+		return fmt.Errorf("rights that had ended would count again (%s): set "+
+			"restore.acceptOldLogins, and revoke them again after the start",
+			prose.Abridge(r.RevivedRights))
 	case r.LoginsUnknown && !pd.acceptsLogins:
 		return errors.New("the bucket has a damaged catalog or a later history without a backup, " +
 			"so passwords or tokens that have ended may work again: set restore.acceptOldLogins, " +

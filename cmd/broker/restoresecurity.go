@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/bucket"
@@ -60,7 +62,7 @@ type restoredSecurity struct {
 	isLatest          bool     // Policy is known to be the last that the bucket has
 	isUnsure          bool     // see bucket.Restored.LoginsUnknown
 	revived           []string // see bucket.Restored
-	tokens            []string // likewise
+	tokens, rights    []string // likewise
 }
 
 // A savedState is the metadata of a backup or of a catalog.
@@ -250,6 +252,7 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 			r.tokens = append(r.tokens, t.ID+" of "+t.Owner)
 		}
 	}
+	r.rights = revivedRights(backup.image, later)
 	r.isUnsure = hasLogins && r.missesLaterStates(own, all)
 	r.WasOpen = backup.policy == nil || backup.policy.Open
 	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
@@ -264,6 +267,24 @@ func isRevived(u *cluster.ScramUser, backup, last *cluster.Image) bool {
 		o != nil && time.Now().Before(o.Until) && !reflect.DeepEqual(o, last.Overlap(u.Name))
 }
 
+// revivedRights returns the principals for whom a later state lacks a grant of the backup, or has
+// a denial that the backup lacks.
+func revivedRights(backup *cluster.Image, later []*cluster.Image) []string {
+	found := map[string]bool{}
+	addMissing := func(from, in *cluster.Image, permission kmsg.ACLPermissionType) {
+		for acl := range from.ACLs().All() {
+			if acl.Permission == permission && !in.ACLs().Contains(acl) {
+				found[acl.Principal] = true
+			}
+		}
+	}
+	for _, im := range later {
+		addMissing(backup, im, kmsg.ACLPermissionTypeAllow)
+		addMissing(im, backup, kmsg.ACLPermissionTypeDeny)
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
 func (r *restoredSecurity) keepsAuthority() bool {
 	return r.Policy != nil && r.Secrets.HasIssuer(r.Policy)
 }
@@ -274,6 +295,7 @@ func (r *restoredSecurity) describe(result *bucket.Restored) {
 	result.KeptAdmin = r.KeepsAdmin
 	result.Revived = r.revived
 	result.RevivedTokens = r.tokens
+	result.RevivedRights = r.rights
 	result.LoginsUnknown = r.isUnsure
 }
 
@@ -327,6 +349,10 @@ func (r *restoredSecurity) outcome() (lines []string) {
 		lines = append(lines, fmt.Sprintf(`These delegation tokens had ended, and are valid `+
 			`again: %s. Expire them with "oncelog kafka-delegation-tokens".`,
 			prose.Abridge(r.tokens)))
+	}
+	if len(r.rights) > 0 {
+		lines = append(lines, fmt.Sprintf(`These users have rights again that were revoked or `+
+			`denied since: %s. Review "oncelog user list".`, prose.Abridge(r.rights)))
 	}
 	return lines
 }

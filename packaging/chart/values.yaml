@@ -79,7 +79,7 @@ restore:
   despite: ""
   # Go on although retention will delete records of an old backup.
   acceptExpiry: false
-  # Go on although passwords or tokens that have ended since the backup will work again.
+  # Go on although passwords, tokens or rights that have ended since the backup will work again.
   acceptOldLogins: false
 
 # These need the Prometheus operator. With existingSecret, that needs the key metrics-password.

@@ -198,13 +198,15 @@ func TestRestoreNamesAUserThatALaterClusterHasRemoved(t *testing.T) {
 	m.start()
 	m.await("backup now", 0)
 	again := "restore --dry-run --cluster " + lost.clusterID()
-	if out := m.successor().run(again, 0); strings.Contains(out, "removed since") {
-		t.Errorf("no password has ended:\n%s", out)
+	if out := m.successor().run(again, 0); strings.Contains(out, " since: ") {
+		t.Errorf("no password or right has ended:\n%s", out)
 	}
+	m.run("deny bob read orders", 0)
 	m.run("user remove alice", 0)
 	m.await("backup now", 0)
 	crash(t, m)
-	m.successor().run(again, 0, "replaced or removed since: alice\\.")
+	m.successor().run(again, 0, "replaced or removed since: alice\\.",
+		"revoked or denied since: User:alice, User:bob\\.")
 }
 
 func TestRestoreSaysIfALaterHistoryHidesWhichLoginsHaveEnded(t *testing.T) {

@@ -1,6 +1,9 @@
 package mirror
 
 import (
+	"encoding/binary"
+	"hash/crc32"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -70,4 +73,65 @@ func TestRightFromACopyOfTheSourceMovesTheFetchersThere(t *testing.T) {
 	mirror.await("mirror", brokertest.AnyCode, " 1 ACL")
 	testenv.WaitFor(t, timeout, "a fetch reaches the copy",
 		func() bool { return fetches.Load() > 0 })
+}
+
+// changeRecords makes the batches of a fetch differ from those that were copied.
+func changeRecords(r *kmsg.FetchResponse) {
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			if b := p.RecordBatches; len(b) > 0 {
+				b[len(b)-2]++ // This is the last byte of the last value.
+				end := 12 + binary.BigEndian.Uint32(b[8:])
+				binary.BigEndian.PutUint32(b[17:],
+					crc32.Checksum(b[21:end], crc32.MakeTable(crc32.Castagnoli)))
+			}
+		}
+	}
+}
+
+func TestCopyOfTheSourceWithOtherRecordsGrantsNothing(t *testing.T) {
+	source, mirror := startPair(t)
+	var refuses atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok && refuses.Swap(false) {
+			r.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
+		}
+	})
+	mirror.awaitCutAfter(time.Now())
+	mirror.cluster.Nodes[0].AllowErrors()
+	source.fronts[0].divert(func(resp kmsg.Response) {
+		switch r := resp.(type) {
+		case *kmsg.DescribeACLsResponse:
+			grantOrders(r)
+		case *kmsg.FetchResponse:
+			changeRecords(r)
+		}
+	})
+	refuses.Store(true)
+	mirror.await("mirror", 1, "no longer has what was copied", " 0 ACLs", "ACLs that allow more")
+}
+
+func TestRightsComeFromWhereTheRecordsDo(t *testing.T) {
+	source, mirror := startPair(t)
+	var breaks atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		switch r := resp.(type) {
+		case *kmsg.DescribeACLsResponse:
+			grantOrders(r)
+		case *kmsg.FetchResponse:
+			if breaks.Load() {
+				runtime.Goexit() // This closes only the fetcher's connection.
+			}
+		}
+	})
+	mirror.await("mirror", brokertest.AnyCode, " 1 ACL")
+	mirror.awaitCutAfter(time.Now())
+	source.fronts[0].divert(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeACLsResponse); ok {
+			r.ErrorCode = 0
+		}
+	})
+	breaks.Store(true)
+	source.run("produce orders <c", 0)
+	mirror.await("mirror", brokertest.AnyCode, " 0 ACLs")
 }

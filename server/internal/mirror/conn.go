@@ -69,6 +69,7 @@ var versions = map[kmsg.Key][2]int16{
 
 // A conn is a connection to a broker of the source. It is owned by one goroutine at a time.
 type conn struct {
+	dialed         time.Time
 	socket, stream net.Conn // stream may add TLS
 	clientID       string
 	session        connection.Session

@@ -29,7 +29,7 @@ type cutover struct {
 func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, decision, error) {
 	c := &cutover{director: d, ctx: ctx, still: time.Duration(how.StillMillis) * time.Millisecond}
 	if time.Since(d.attempted) > attemptTime { // Only the attempts of one command share a round.
-		d.asked = time.Time{}
+		d.renewed = time.Time{}
 	}
 	defer func() { d.attempted = time.Now() }()
 	for _, check := range []func() notes{
@@ -47,7 +47,7 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 			&c.plan, how.AcceptLoss)
 	}
 	if c.plan.Waiting == nil {
-		d.asked = time.Time{}
+		d.renewed = time.Time{}
 	}
 	return c.plan, result, nil
 }
@@ -87,26 +87,6 @@ func (c *cutover) compareSettings() notes {
 		return notes{{Text: "a group still commits offsets"}}
 	}
 	return nil
-}
-
-// comparingPoll returns a poll that asks for a comparison since the source has stood still. From
-// then on, all connections are new, and so lead to where the source's addresses do now.
-func (d *director) comparingPoll() *poll {
-	if d.asked.Before(d.still) {
-		d.link.source.closeIdle(nil)
-		return d.newRound()
-	}
-	p := d.newPoll(d.ledger)
-	p.Round = d.asked.UnixNano()
-	return p
-}
-
-// newRound returns a poll that makes the fetchers connect again, and so compare their logs.
-func (d *director) newRound() *poll {
-	d.asked = time.Now()
-	p := d.newPoll(d.ledger)
-	p.Round = d.asked.UnixNano()
-	return p
 }
 
 // awaitCopies waits until each partition has the sample, and has compared its end with the source.
@@ -365,7 +345,7 @@ func (d *director) awaitStill(
 			return s, nil
 		} else if written := d.written(before, s, "it is still written"); written != nil {
 			waiting = written
-		} else if s.Time.Sub(d.still) >= still/2 && d.asked.Before(d.still) {
+		} else if s.Time.Sub(d.still) >= still/2 && d.renewed.Before(d.still) {
 			d.pollAll(ctx, d.comparingPoll()) // The comparison then adds nothing to the pause.
 		}
 		if !sleep.For(ctx, max(5*pollInterval, time.Since(asked))) {

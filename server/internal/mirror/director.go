@@ -58,9 +58,10 @@ type director struct {
 	hasGaps     bool            // the last poll has found state.Gaps
 	probed      time.Time       // when the source was last asked for those
 	maxProducer int64           // the highest id that a node has reported
-	// asked is when the director has last asked for a comparison, which names the round. It is zero
-	// once a promotion has used the result.
-	asked     time.Time
+	// asked is when the director has last asked for a comparison, which names the round.
+	asked time.Time
+	// renewed is when a cutover has replaced all connections. It is zero once one has used that.
+	renewed   time.Time
 	attempted time.Time // when the last attempt of a cutover has ended
 	// listed has when the anchor has last listed each topic, by its id.
 	listed map[string]time.Time
@@ -121,11 +122,13 @@ func (d *director) round(ctx context.Context) time.Duration {
 		return d.watch(ctx)
 	}
 	polled := d.record(ctx)
+	d.followFetchers(polled)
 	d.rememberStops(ctx, polled)
 	_ = d.pinDefaults(ctx, polled) // The next round repeats it.
 	d.release(ctx, polled)
 	d.summarize(polled)
 	if began := time.Now(); d.schedule.copiesSettings(began) {
+		d.link.source.renew(d.shrank) // Its connections may lead to another copy.
 		d.waited = 0
 		d.settingsErr = d.copySettings(ctx)
 		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.inventory.size(),

@@ -34,7 +34,8 @@
 // commits of the transaction log (ledger.go), and finds a consistent point between the two samples
 // at which every transaction is whole or absent (point.go). Both steps are pure. The director
 // appends each ledger to cluster.MirrorSamples, and takes the next sample only after that. A sample
-// counts only if its records came over connections that are older than it (nodestates.go).
+// counts only if its records came over connections that are older than it (nodestates.go,
+// connections.go).
 //
 // # Promotion
 //

@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -24,7 +26,16 @@ func (d *director) withoutDoubtfulLimits(
 	}
 	limited := func(topic string) bool { return c.cautious[topic] != nil }
 	disagreement := c.checkAgreement(settingsReads)
-	doubted := d.awaitComparisons(c, limited)
+	wanted := map[string]map[string]string{}
+	for _, t := range changes {
+		if limited(t.Name) {
+			wanted[t.Name] = t.Configs
+		}
+	}
+	doubted := map[string]bool{}
+	if disagreement == nil {
+		doubted = d.awaitComparisons(c, fmt.Sprintf("limits %q", wanted), limited)
+	}
 	im := d.link.node.Image()
 	for i, t := range changes {
 		switch {
@@ -42,28 +53,31 @@ func (d *director) withoutDoubtfulLimits(
 }
 
 // awaitComparisons waits briefly for the source to respond for the partitions of some topics. It
-// returns the result of uncompared, which means nothing if c.ctx is done.
+// returns the result of uncompared, which means nothing if c.ctx is done. wanted describes the
+// change that depends on that.
 func (d *director) awaitComparisons(
-	c *settingsCopy, among func(topic string) bool,
+	c *settingsCopy, wanted string, among func(topic string) bool,
 ) (doubted map[string]bool) {
-	read := time.Now()
-	var polled *nodeStates
-	for d.link.node.Image().NumTopics() > 1 && sleep.For(c.ctx, pollTime) {
-		polled = d.pollAll(c.ctx, d.newPoll(d.ledger))
-		var diverged bool
-		doubted, diverged = uncompared(polled.copies(), among, polled.asked.Sub(read),
-			d.link.memory())
-		if len(doubted) == 0 || diverged || time.Since(read) > attemptTime {
-			break
-		}
+	if d.link.node.Image().NumTopics() <= 1 {
+		return nil
 	}
+	read := time.Now()
+	polled, doubted := d.pollUntilCompared(c.ctx, d.newPoll(d.ledger), among, read)
 	// The connections that have brought the settings may lead elsewhere than those of the fetchers.
-	// So the fetchers get new ones, and the source must have what the old ones have brought.
-	if polled != nil && len(doubted) == 0 && d.link.source.hasDialedSince(d.asked) {
-		polled = d.pollAll(c.ctx, d.newRound())
+	// A slow round goes on for as long as the source wants the same change.
+	inRound := c.previous.awaited[wanted]
+	if len(doubted) == 0 {
+		if !inRound && d.link.source.hasDialedSince(d.asked) {
+			d.asked = time.Now()
+		}
+		inRound = true
+		polled, doubted = d.pollUntilCompared(c.ctx, d.roundPoll(), among, read)
+	}
+	if inRound && len(doubted) > 0 {
+		c.found.awaited[wanted] = true
 	}
 	names := slices.Sorted(maps.Keys(c.layout.topics))
-	if polled != nil && polled.checkWithin(d.link.source.knownEnds(c.ctx, c.layout, names)) != nil {
+	if polled.checkWithin(d.link.source.knownEnds(c.ctx, c.layout, names)) != nil {
 		for _, p := range polled.copies() {
 			doubted[p.topic] = true
 		}
@@ -72,17 +86,32 @@ func (d *director) awaitComparisons(
 	return doubted
 }
 
+// pollUntilCompared repeats a poll until no topic is uncompared since a time, or that is unlikely.
+func (d *director) pollUntilCompared(
+	ctx context.Context, p *poll, among func(string) bool, since time.Time,
+) (*nodeStates, map[string]bool) {
+	for began := time.Now(); ; {
+		polled := d.pollAll(ctx, p)
+		doubted, diverged := uncompared(polled.copies(), among, polled.asked.Sub(since), p.Round,
+			d.link.memory())
+		if len(doubted) == 0 || diverged || time.Since(began) > attemptTime ||
+			!sleep.For(ctx, pollTime) {
+			return polled, doubted
+		}
+	}
+}
+
 // uncompared returns those of some topics with a partition for which the source has not responded
-// within age, or whose old log is still served. After a divergence of any partition, it returns all
-// of them.
+// within age, that has not ended a round other than 0, or whose old log is still served. After a
+// divergence of any partition, it returns all of them.
 func uncompared(
-	copies []copyState, among func(string) bool, age time.Duration, m *memory,
+	copies []copyState, among func(string) bool, age time.Duration, round int64, m *memory,
 ) (_ map[string]bool, diverged bool) {
 	found := map[string]bool{}
 	diverged = slices.ContainsFunc(copies, m.hasDiverged)
 	for _, c := range copies {
 		if among(c.topic) && (diverged || c.state == nil || c.isReplaced() ||
-			c.Silence > age && c.Problem != errGap.Error()) {
+			(c.Silence > age || round != 0 && c.Compared != round) && c.Problem != errGap.Error()) {
 			found[c.topic] = true
 		}
 	}

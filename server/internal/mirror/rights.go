@@ -38,7 +38,7 @@ func (c *settingsCopy) restrict(copied, read cluster.Access) (cluster.Access, er
 	// A source that was put back shows that only in a comparison, which may not have ended yet.
 	if bytes.Equal(trusting.Encode(), cautious.Encode()) ||
 		!hasFewerPartitions(c.layout, c.link.node.Image()) &&
-			c.checkAgreement(accessReads) == nil && c.hasAllRecords() {
+			c.checkAgreement(accessReads) == nil && c.hasAllRecords(string(trusting.Encode())) {
 		return trusting, nil
 	}
 	c.found.withheld = true

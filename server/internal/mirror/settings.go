@@ -59,6 +59,7 @@ type inventory struct {
 	// rereadsStarts means that the pass has renamed topics, or has failed to read their starts.
 	rereadsStarts bool
 	topics        map[protocol.UUID]bool // the ids that the source has listed
+	awaited       map[string]bool        // the changes that wait for the end of a round
 	searching     notes                  // the logs whose gaps are not all known
 	problems      notes
 	notCopied     notes
@@ -79,7 +80,7 @@ type settingsCopy struct {
 	defaults      sourceDefaults
 	topicDefaults map[string]string // see anyBroker
 	// hasAllRecords reports whether every partition is compared from now on without a divergence.
-	hasAllRecords func() bool
+	hasAllRecords func(wanted string) bool
 	untrimmed     func(aclsChanged bool) []string // see director.findUntrimmed
 	postponed     map[string]*postponement        // see memory
 	expiry        time.Time                       // see director.expiry
@@ -116,12 +117,13 @@ func (d *director) passOverSettings(ctx context.Context) error {
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
-	c.hasAllRecords = func() bool {
-		doubted := d.awaitComparisons(c, func(string) bool { return true })
+	c.hasAllRecords = func(wanted string) bool {
+		doubted := d.awaitComparisons(c, wanted, func(string) bool { return true })
 		return len(doubted) == 0 && ctx.Err() == nil
 	}
 	c.untrimmed = func(aclsChanged bool) []string { return d.findUntrimmed(c, aclsChanged) }
 	c.found.hidden = map[string]bool{}
+	c.found.awaited = map[string]bool{}
 	c.found.unread = map[string]bool{}
 	err := d.copyAll(c)
 	if err == nil || errors.Is(err, errRenamed) {
@@ -402,7 +404,8 @@ func (c *settingsCopy) withholdGroups(changed map[string]map[string]string) {
 		return len(im.Config(kmsg.ConfigResourceTypeGroupConfig, group)) > 0
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(changed)), hasOwn) ||
-		c.checkAgreement(settingsReads) == nil && c.hasAllRecords() {
+		c.checkAgreement(settingsReads) == nil &&
+			c.hasAllRecords(fmt.Sprintf("groups %q", changed)) {
 		return
 	}
 	maps.DeleteFunc(changed, func(group string, _ map[string]string) bool { return hasOwn(group) })

@@ -35,6 +35,7 @@ type source struct {
 	addresses []string // of the brokers in the latest layout
 	turn      int
 	dialed    time.Time // when the pool has last got a new connection
+	renewed   time.Time // the pool uses no older connection
 }
 
 func (s *source) currentLogin() (l *login, err error) {
@@ -64,6 +65,7 @@ func (s *source) connect(ctx context.Context, address string) (c *conn, err erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*stallTimeout)
 	defer cancel()
+	began := time.Now()
 	socket, err := s.dial(ctx, "tcp", address)
 	if err == nil {
 		c, err = l.open(ctx, socket, address)
@@ -78,6 +80,7 @@ func (s *source) connect(ctx context.Context, address string) (c *conn, err erro
 		s.login = nil
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
+	c.dialed = began
 	return c, nil
 }
 
@@ -125,6 +128,10 @@ func (s *source) request(
 	s.mu.Lock()
 	c := s.idle[address]
 	delete(s.idle, address)
+	if c != nil && c.dialed.Before(s.renewed) {
+		c.close()
+		c = nil
+	}
 	s.mu.Unlock()
 	if c.usable() {
 		resp, err = c.Request(ctx, req)
@@ -159,6 +166,13 @@ func (s *source) hasDialedSince(t time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.dialed.After(t)
+}
+
+// renew makes the pool replace the connections that it has dialed before a time.
+func (s *source) renew(t time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.renewed = latestOf(s.renewed, t)
 }
 
 // drop closes the pooled connection to an address, which may have led to another broker of the

@@ -1,7 +1,10 @@
 package mirror
 
 import (
+	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -116,4 +119,44 @@ func TestCutoverWaitsForABrokerThatLacksTheSettingsOfAGroup(t *testing.T) {
 	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.awaitCut(1)
 	mirror.run("mirror promote --timeout 5s", 1, "brokers report different")
+}
+
+// The mirror remembers two brokers with short defaults, and the one that is left then keeps all.
+func TestRememberedDefaultsKeepNoLessThanTheSource(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "log.retention.ms=3600000")
+	source.createTopics(1, "orders")
+	var isGone atomic.Bool
+	second := newProxy(t, "")
+	host, port, _ := net.SplitHostPort(second.addr)
+	number, _ := strconv.Atoi(port)
+	rewrite := func(isSecond bool) func(kmsg.Response) {
+		return func(resp kmsg.Response) {
+			switch r := resp.(type) {
+			case *kmsg.MetadataResponse:
+				if !isGone.Load() {
+					r.Brokers = append(r.Brokers,
+						kmsg.MetadataResponseBroker{NodeID: 2, Host: host, Port: int32(number)})
+				}
+			case *kmsg.DescribeConfigsResponse:
+				if r.Resources[0].ResourceType == kmsg.ConfigResourceTypeBroker {
+					r.Resources[0].ErrorCode = kerr.ClusterAuthorizationFailed.Code
+					r.Resources[0].Configs = nil
+				} else if isSecond {
+					shortenRetention(r, "orders")
+				}
+			}
+		}
+	}
+	source.rewrite(rewrite(false))
+	second.point(source.backs[0], rewrite(true))
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "log.retention.ms=-1")
+	mirror.awaitCut(1)
+	isGone.Store(true)
+	source.run("config set log.retention.ms=-1", 0)
+	mirror.await("mirror promote", 0, "without loss")
+	out := mirror.run("kafka-configs --describe --all --topic orders", 0)
+	if !strings.Contains(out, " retention.ms=-1 ") {
+		t.Errorf("the topic keeps less than on the source:\n%s", out)
+	}
 }

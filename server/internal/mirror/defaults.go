@@ -96,9 +96,9 @@ func (s sourceDefaults) with(brokers map[int32]map[string]string) sourceDefaults
 }
 
 // inferDefaults adds the defaults of the brokers that have not told their settings, as far as the
-// topics show them. A single broker needs no more than anyBroker.
+// topics show them. A source that has only ever had one broker needs no more than anyBroker.
 func (c *settingsCopy) inferDefaults(told map[int32]map[string]string) {
-	if len(c.layout.brokers) == 1 {
+	if len(c.layout.brokers) == 1 && (len(c.defaults) == 0 || c.defaults[anyBroker] != nil) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.layout.brokers)) {

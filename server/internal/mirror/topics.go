@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -136,7 +137,8 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 			c.topicDefaults[e.Name] = *e.Value
 		}
 		if most, uneven := c.defaults.keepingMost(e.Name); uneven && !explicit {
-			e.Value = &most
+			// What is remembered of the brokers may be outdated.
+			e.Value = new(keepingMore(e.Name, most, *cmp.Or(e.Value, &most)))
 		}
 		switch {
 		case e.Value == nil, cluster.IsLocalSetting(e.Name):

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -90,7 +89,6 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
-	var interrupted time.Time // since when every round was, while the source responds
 	for wait := time.Duration(0); ; <-d.turn {
 		sleep.For(ctx, wait)
 		d.turn <- (struct{}{})
@@ -100,13 +98,10 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 		}
 		round, interrupt := context.WithCancel(ctx)
 		d.interrupt.Store(&interrupt)
+		d.starves.Store(d.schedule.starves(d.heard))
+		began := time.Now()
 		wait = d.round(round)
-		if round.Err() == nil || time.Since(d.heard) > stallTimeout {
-			interrupted = time.Time{}
-		} else {
-			interrupted = cmp.Or(interrupted, time.Now())
-		}
-		d.starves.Store(!interrupted.IsZero() && time.Since(interrupted) > maxInterruption)
+		d.schedule.afterRound(began, round.Err() != nil)
 		interrupt()
 	}
 }

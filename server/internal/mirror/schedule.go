@@ -1,6 +1,9 @@
 package mirror
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// The intervals are longer for a source that is slow to describe.
@@ -19,6 +22,23 @@ type schedule struct {
 	checkDue               time.Time
 	settingsFailed         bool
 	pending                time.Time // of the sample that is not copied yet; zero without one
+	passed                 time.Time // when the last pass over the settings has ended
+	// interrupted is the start of the first interrupted round since a whole one with a pass.
+	interrupted time.Time
+}
+
+func (s *schedule) afterRound(began time.Time, wasInterrupted bool) {
+	if wasInterrupted {
+		s.interrupted = cmp.Or(s.interrupted, began)
+	} else if !s.passed.Before(began) {
+		s.interrupted = time.Time{}
+	}
+}
+
+// starves reports whether records have been copied for long while dry runs ended the passes. heard
+// is when the source has last responded for any partition.
+func (s *schedule) starves(heard time.Time) bool {
+	return !s.interrupted.IsZero() && heard.Sub(s.interrupted) > maxInterruption
 }
 
 func (s *schedule) copiesSettings(now time.Time) bool { return !now.Before(s.settingsDue) }
@@ -34,6 +54,7 @@ func (s *schedule) afterSettings(began, now time.Time, size int, err error) {
 	if size >= largeSource {
 		pause = 20 * now.Sub(began)
 	}
+	s.passed = now
 	s.settingsFailed = err != nil
 	s.settingsDue = began.Add(max(settingsInterval, min(pause, time.Minute)))
 	if err != nil {

@@ -26,8 +26,9 @@ type gapped struct {
 	end     int64
 	limit   int64 // see withhold
 	// witnessed counts the fetch responses from the first that has begun with the last batch.
-	witnessed     atomic.Int64
-	hidesSettings atomic.Bool // see limitOffsets
+	witnessed       atomic.Int64
+	hidesSettings   atomic.Bool // see limitOffsets
+	hidesCompaction atomic.Bool // the topic seems to have the policy delete
 }
 
 func startGapped(t *testing.T) *gapped {
@@ -170,6 +171,9 @@ func (g *gapped) limitOffsets(first int64) *atomic.Int64 {
 		if ok && g.hidesSettings.Load() && described.Resources[0].ResourceName == "state" {
 			described.Resources[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
 		}
+		if ok && g.hidesCompaction.Load() {
+			setConfig(described, "state", "cleanup.policy", "delete")
+		}
 		r, ok := resp.(*kmsg.FetchResponse)
 		for i := 0; ok && i < len(r.Topics); i++ {
 			for j := range r.Topics[i].Partitions {
@@ -198,6 +202,7 @@ func TestTombstoneIsPurgedFromATopicThatIsNoLongerCompacted(t *testing.T) {
 	limit := source.limitOffsets(1)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("consume state", 0, "^value\n$")
+	source.hidesCompaction.Store(true) // A pass that saw it would postpone the return to delete.
 	source.run("topic set state cleanup.policy=compact", 0)
 	tombstone := &kgo.Record{Topic: "state", Key: []byte("gone")}
 	cl := source.client(kgo.DisableIdempotentWrite())

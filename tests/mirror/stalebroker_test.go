@@ -57,12 +57,16 @@ func TestBrokerWithOldRulesChangesNothing(t *testing.T) {
 }
 
 func shortenRetention(resp *kmsg.DescribeConfigsResponse, topic string) {
+	setConfig(resp, topic, "retention.ms", "15000")
+}
+
+func setConfig(resp *kmsg.DescribeConfigsResponse, topic, name, value string) {
 	for _, r := range resp.Resources {
 		i := slices.IndexFunc(r.Configs, func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
-			return e.Name == "retention.ms"
+			return e.Name == name
 		})
 		if r.ResourceName == topic && i >= 0 {
-			r.Configs[i].Value = new("15000")
+			r.Configs[i].Value = &value
 		}
 	}
 }

@@ -132,6 +132,5 @@ func TestRightsComeFromWhereTheRecordsDo(t *testing.T) {
 		}
 	})
 	breaks.Store(true)
-	source.run("produce orders <c", 0)
 	mirror.await("mirror", brokertest.AnyCode, " 0 ACLs")
 }

@@ -11,11 +11,27 @@ import "time"
 //     That is a round, in which each partition is compared again.
 //   - A cutover replaces all of them.
 
-// followFetchers renews the pool if a newer connection has brought records.
+func (c *copier) noteConnected(t time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.connected = latestOf(c.connected, t)
+}
+
+// connectionAge returns answer.Connected.
+func (c *copier) connectionAge() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.connected.IsZero() {
+		return 0
+	}
+	return max(time.Since(c.connected), 1)
+}
+
+// followFetchers replaces the director's connections that are older than a fetcher's.
 func (d *director) followFetchers(polled *nodeStates) {
-	for _, s := range polled.states {
-		if s.Unbroken > 0 {
-			d.link.source.renew(polled.asked.Add(-s.Unbroken))
+	for _, a := range polled.nodes {
+		if a.Connected > 0 {
+			d.link.source.renew(time.Now().Add(-a.Connected))
 		}
 	}
 }

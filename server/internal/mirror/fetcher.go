@@ -216,6 +216,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if f.copier.round.Load() != f.round { // The director no longer trusts this connection.
 		return nil
 	}
+	if f.answered.Before(f.connected) {
+		f.copier.noteConnected(f.connected)
+	}
 	f.session = resp.SessionID
 	f.sessionEpoch = f.sessionEpoch%math.MaxInt32 + 1
 	if f.session == 0 {

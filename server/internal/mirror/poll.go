@@ -91,6 +91,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
+	a.Connected = m.copier.connectionAge()
 }
 
 // lacksStart reports whether the source has got records back that the copy begins after.

@@ -126,6 +126,48 @@ func (x *takeover) raiseLag() {
 	}
 }
 
+// cutOffBroker has the source keep more, while one of its brokers hears only from the mirror. The
+// mirror has no grace period, and must not return to the setting that this broker still reports.
+func (x *takeover) cutOffBroker() {
+	const (
+		shortLag = "1800000"
+		cutOff   = 50 * time.Second
+	)
+	s := x.source
+	hasLag := func(want string) error {
+		own := x.image().Config(kmsg.ConfigResourceTypeTopic, limitedTopic)
+		if own[lagSetting] != want {
+			return fmt.Errorf("the mirror has the settings %v", own)
+		}
+		return nil
+	}
+	if s.size == 1 || !x.startLimited(shortLag) || !x.awaitLimited("new", true) ||
+		!x.eventually("the grace period is off", func() error {
+			return x.setConfig(x.anyBroker(x.rng), kmsg.ConfigResourceTypeBroker, "",
+				"mirror.deleted.topic.retention.ms", "0")
+		}) {
+		return
+	}
+	stale := s.first + s.size
+	end := time.Now().Add(cutOff)
+	x.trace.notef("node %d of the source is cut off", stale)
+	x.net.add(rule{
+		matches: func(r route) bool { return r.touches(stale) && onSource(r.dialer) },
+		stall:   true, until: end,
+	})
+	if !x.setLimit(lagSetting, longLag) ||
+		!x.eventually("the mirror keeps more", func() error { return hasLag(longLag) }) {
+		return
+	}
+	for !passed(end) && sleep(x.ctx, time.Second/2) {
+		if hasLag(shortLag) == nil {
+			x.failf("the mirror has returned to the setting of node %d", stale)
+			return
+		}
+	}
+	x.eventually("a recent cut is known", x.checkCut)
+}
+
 // compactUnseen has the source compact a topic while the link is down, and then fill it again. Only
 // the copy is above the size limit then. Retention must not delete the first key from it.
 func (x *takeover) compactUnseen() {

@@ -173,7 +173,7 @@ func (x *takeover) takeOver() bool {
 	case x.idleCleaner:
 		x.raiseLag()
 	case x.on["limits"]:
-		pick(x.namedStream("limits"), x.lowerLag, x.lowerLag, x.compactUnseen)()
+		pick(x.namedStream("limits"), x.lowerLag, x.lowerLag, x.compactUnseen, x.cutOffBroker)()
 	case x.on["new-copies"]:
 		pick(x.rng, x.holdCopy, x.holdCopy, x.failInInstall, x.putBackBehindGap)()
 	case x.on["renames"]:

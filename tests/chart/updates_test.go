@@ -198,6 +198,20 @@ func TestRollbackToTheEarlierChart(t *testing.T) {
 	s.await(inPod(0, "consume orders"), "^first\n$")
 }
 
+func TestVolumeOfTheUninstalledEarlierChartNeedsConsent(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const same = "--set replicas=1 " + retention + "2160"
+	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
+		small + same)
+	s.run(inPod(0, "topic create orders"))
+	s.feed(inPod(0, "produce orders"), "first\n")
+	s.uninstall()
+	s.refused("helm "+upgrade+"--set replicas=1", "whose retention is unknown")
+	s.helm(upgrade + same + " --wait --set acceptDeletionUntil=2999-01-01")
+	s.await(inPod(0, "consume orders"), "^first\n$")
+}
+
 func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

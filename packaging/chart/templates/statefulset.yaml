@@ -30,6 +30,13 @@
     {{- fail (printf "the earlier chart has the retention %q, and this release %q: keep it in this upgrade, or set acceptDeletionUntil" $before $after) }}
   {{- end }}
 {{- end }}
+{{- /* An uninstallation of that chart leaves the volumes, and a secret with fewer annotations. */}}
+{{- $marks := dig "metadata" "annotations" dict (lookup "v1" "Secret" .Release.Namespace $name) }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" $name "-0") }}
+{{- $left := and (hasKey $marks "helm.sh/resource-policy") (not (hasKey $marks "argocd.argoproj.io/sync-options")) }}
+{{- if and $left $claim (not $now) (not .Values.acceptDeletionUntil) }}
+  {{- fail "the volumes are those of the earlier chart, whose retention is unknown: give this release the same settings, and set acceptDeletionUntil" }}
+{{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}
     {{- fail (printf "env: the chart sets what %s stands for; remove it" .name) }}

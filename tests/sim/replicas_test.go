@@ -31,6 +31,10 @@ func (s *sim) compareReplicas() (map[topicPartition]view, error) {
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
 			tp := topicPartition{*t.Topic, p.Partition}
+			// On a slow network, an election for the preferred leader may come before its turn.
+			if now := partitionOf(s.image(), tp); now != nil && now.Leader >= 0 {
+				p.Leader = now.Leader
+			}
 			start := int64(0)
 			end, err := s.latest(int(p.Leader), tp, 0)
 			for _, id := range p.Replicas {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/logdir"
 	"oncelog/protocol"
 )
@@ -159,6 +160,14 @@ func (x *takeover) cutOffBroker() {
 		!x.eventually("the mirror keeps more", func() error { return hasLag(longLag) }) {
 		return
 	}
+	// The others no longer list that broker. The director asks it only if they are slow.
+	director := partitionOf(x.image(), topicPartition{cluster.MirrorSamples, 0}).Leader
+	x.net.add(rule{
+		matches: func(r route) bool {
+			return onLink(r) && r.from == int(director) && r.to != stale && r.key == kmsg.Metadata
+		},
+		until: end, distance: 2500 * time.Millisecond,
+	})
 	for !passed(end) && sleep(x.ctx, time.Second/2) {
 		if hasLag(shortLag) == nil {
 			x.failf("the mirror has returned to the setting of node %d", stale)

@@ -173,7 +173,8 @@ func (x *takeover) takeOver() bool {
 	case x.idleCleaner:
 		x.raiseLag()
 	case x.on["limits"]:
-		pick(x.namedStream("limits"), x.lowerLag, x.lowerLag, x.compactUnseen, x.cutOffBroker)()
+		pick(x.namedStream("limits"), x.lowerLag, x.lowerLag, x.compactUnseen, x.cutOffBroker,
+			x.cutOffBroker)()
 	case x.on["new-copies"]:
 		pick(x.rng, x.holdCopy, x.holdCopy, x.failInInstall, x.putBackBehindGap)()
 	case x.on["renames"]:

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -133,4 +134,65 @@ func TestRightsComeFromWhereTheRecordsDo(t *testing.T) {
 	})
 	breaks.Store(true)
 	mirror.await("mirror", brokertest.AnyCode, " 0 ACLs")
+}
+
+// forgetSession makes a broker seem not to know a session whose epoch it has refused.
+func forgetSession(r *kmsg.FetchResponse) {
+	if r.ErrorCode == kerr.InvalidFetchSessionEpoch.Code {
+		r.ErrorCode = kerr.FetchSessionIDNotFound.Code
+	}
+}
+
+// No setting changes, and the logs are equal. Only the session shows that this is another process.
+func TestFetchersFollowTheDirectorToACopyOfTheSource(t *testing.T) {
+	source, mirror := startPair(t)
+	var refuses, hasMoved atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok && refuses.Swap(false) {
+			r.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
+		}
+	})
+	mirror.awaitCutAfter(time.Now())
+	source.fronts[0].divert(func(resp kmsg.Response) {
+		switch r, ok := resp.(*kmsg.FetchResponse); {
+		case ok && r.SessionID != 0:
+			hasMoved.Store(true)
+		case ok && !hasMoved.Load():
+			forgetSession(r)
+		}
+	})
+	refuses.Store(true)
+	testenv.WaitFor(t, timeout, "a fetcher reaches the copy", hasMoved.Load)
+	mirror.awaitCutAfter(time.Now())
+}
+
+func TestSourceWithSessionsForEachConnectionIsMirrored(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.FetchResponse); ok {
+			forgetSession(r)
+		}
+	})
+	mirror.awaitCutAfter(time.Now())
+	mirror.await("mirror promote", 0, "without loss")
+}
+
+// With KAFKA_JARS, this shows that Kafka knows a session on each of its connections.
+func TestOneSourceIsNotTakenForTwo(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	var known atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.FetchResponse)
+		if ok && r.ErrorCode == kerr.InvalidFetchSessionEpoch.Code {
+			known.Store(true)
+		}
+	})
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	testenv.WaitFor(t, timeout, "the source knows the session", known.Load)
+	mirror.await("mirror promote", 0, "without loss")
+	if log := mirror.cluster.Nodes[0].Log(); strings.Contains(log, "two processes") {
+		t.Errorf("the mirror has connected again:\n%s", log)
+	}
 }

@@ -71,7 +71,8 @@ type answer struct {
 	Problem string   `json:"problem,omitempty"` // of the node's link to the source
 	Lost    int64    `json:"lost,omitempty"`
 	// Connected is the age of the node's last connection on which a fetch has succeeded, or 0.
-	Connected time.Duration `json:"connected,omitempty"`
+	Connected time.Duration   `json:"connected,omitempty"`
+	Sessions  []sourceSession `json:"sessions,omitempty"`
 	// The highest id that the node has seen.
 	MaxProducer int64             `json:"maxProducer,omitempty"`
 	Settings    map[string]int64  `json:"settings,omitempty"` // see keepingSettings

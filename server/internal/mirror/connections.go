@@ -3,7 +3,8 @@ package mirror
 import "time"
 
 // An address may move to a copy of the source, while open connections still lead to the original.
-// No response tells the two apart. So the director keeps the connections in step by their age:
+// Most sources let the director detect that (identity.go). For the others, and before it is
+// detected, the director keeps the connections in step by their age:
 //
 //   - Its own follow those of the fetchers. Otherwise it would miss what the copy has revoked, and
 //     take samples of other logs than those that are copied.
@@ -48,9 +49,14 @@ func (d *director) roundPoll() *poll {
 // then on, all connections are new, and so lead to where the source's addresses do now.
 func (d *director) comparingPoll() *poll {
 	if d.renewed.Before(d.still) {
-		d.renewed = time.Now()
-		d.asked = d.renewed
-		d.link.source.renew(d.renewed)
+		d.renewAll()
+		d.renewed = d.asked
 	}
 	return d.roundPoll()
+}
+
+// renewAll replaces the director's connections. The next roundPoll replaces those of the fetchers.
+func (d *director) renewAll() {
+	d.asked = time.Now()
+	d.link.source.renew(d.asked)
 }

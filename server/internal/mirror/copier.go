@@ -37,7 +37,8 @@ type copier struct {
 	complete  time.Time
 	directed  time.Time // of the last poll, or else of the start
 	connected time.Time // see answer.Connected
-	problem   string    // why the layout is unknown
+	sessions  map[sourceSession]bool
+	problem   string // why the layout is unknown
 }
 
 // progress is the state of one copy during a local leader epoch.

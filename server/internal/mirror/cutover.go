@@ -34,7 +34,7 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 	defer func() { d.attempted = time.Now() }()
 	for _, check := range []func() notes{
 		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
-		c.checkMeasured, c.checkBudgets, c.compareOffsets, c.compareBounds,
+		c.checkMeasured, c.checkBudgets, c.compareOffsets, c.compareBounds, c.checkIdentity,
 	} {
 		c.plan.Waiting = check()
 		if c.plan.Waiting != nil {
@@ -224,6 +224,15 @@ func (c *cutover) compareBounds() (waiting notes) {
 		c.plan.Starts, waiting = compareLogs(c.polled.copies(), again, d.link.memory())
 	}
 	return waiting
+}
+
+// checkIdentity checks that the bounds are those of the logs that were compared.
+func (c *cutover) checkIdentity() notes {
+	d := c.director
+	if !d.checkIdentity(c.ctx, d.pollAll(c.ctx, d.roundPoll())) {
+		return notes{{Text: "the source's addresses are not known to lead to one set of brokers"}}
+	}
+	return nil
 }
 
 // readBounds returns the starts and the log end offsets of the source.

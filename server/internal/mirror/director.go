@@ -24,7 +24,7 @@ type director struct {
 	began     time.Time
 	ctx       context.Context // ends with the term
 	interrupt atomic.Pointer[context.CancelFunc]
-	starves   atomic.Bool // no dry run may interrupt the round
+	starves   atomic.Bool // no promotion may interrupt the round
 
 	// turn has capacity 1. Its holder owns the fields below.
 	turn   chan struct{}
@@ -45,6 +45,7 @@ type director struct {
 	waited      time.Duration
 	exposure    exposure
 	graceClock  graceClock
+	identity    identity
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil
@@ -334,6 +335,10 @@ const hidesText = "the source hides its internal topics"
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
+	if !d.checkIdentity(ctx, polled) {
+		d.noteStall(ctx, polled)
+		return polled
+	}
 	if d.next == nil || polled.lacks(d.next) != nil {
 		d.noteStall(ctx, polled)
 		d.storeOffsets(ctx, polled)

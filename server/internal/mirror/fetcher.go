@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -54,6 +55,8 @@ type fetcher struct {
 
 	// Owned by the fetcher's goroutine.
 	conn         *conn
+	connectionID int64 // see sourceSession
+	published    sourceSession
 	opened       time.Time // when it was dialed
 	connected    time.Time // when it has first responded
 	doubted      bool      // errors last, so conn may lead to another broker of the source
@@ -111,6 +114,7 @@ type slot struct {
 
 func (f *fetcher) run(ctx context.Context) {
 	defer func() { f.conn.close() }()
+	defer f.publishSession(false)
 	compared := false // the last fetch that succeeded had a comparison
 	for failing := (time.Time{}); ctx.Err() == nil; {
 		select {
@@ -130,6 +134,7 @@ func (f *fetcher) run(ctx context.Context) {
 			failing = time.Now()
 		}
 		f.sessionEpoch = 0
+		f.publishSession(false)
 		f.copier.refresh()
 		for _, x := range f.slots {
 			x.atEnd = false
@@ -185,6 +190,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		f.conn.close()
 		f.doubted = false
 		f.opened = time.Now()
+		f.connectionID = rand.Int64()
 		f.restartAll()
 		f.conn, err = f.link.source.connect(ctx, f.address)
 		if err != nil {
@@ -202,7 +208,9 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		return err
 	}
 	req := f.request(f.asked)
-	if f.sessionEpoch == 0 && len(req.Topics) == 0 {
+	isIdle := f.sessionEpoch == 0 && len(req.Topics) == 0
+	f.publishSession(!isIdle)
+	if isIdle {
 		sleep.For(ctx, min(time.Until(f.nextRetry), pollTime))
 		return nil
 	}
@@ -224,6 +232,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if f.session == 0 {
 		f.sessionEpoch = 0
 	}
+	f.publishSession(true)
 	now := time.Now()
 	if !f.answered.IsZero() && now.Sub(f.answered) > starveTime {
 		f.woken = now

@@ -92,6 +92,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		}
 	})
 	a.Connected = m.copier.connectionAge()
+	a.Sessions = m.copier.listSessions()
 }
 
 // lacksStart reports whether the source has got records back that the copy begins after.

@@ -150,7 +150,10 @@ func (s *source) request(
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dialed = latestOf(s.dialed, dialed)
-	if c.usable() || ctx.Err() == nil { // A request that was given up says nothing.
+	// The newest connection stays, because the director checks where the pooled one leads.
+	other := s.idle[address]
+	isOlder := other.usable() && c.dialed.Before(other.dialed)
+	if !isOlder && (c.usable() || ctx.Err() == nil) { // A request that was given up says nothing.
 		s.idle[address].close()
 		s.idle[address] = c
 	} else {

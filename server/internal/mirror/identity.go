@@ -1,0 +1,144 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A copy of the source has its cluster id, its topics and its epochs. But a fetch session (KIP-227)
+// has a random id, and exists in one process. A broker refuses a wrong epoch of a session that it
+// knows with another code than an unknown session, and changes neither. So after each new
+// connection, the director asks on its own connections for the sessions of the fetchers.
+
+// maxMismatches is how often in a row the director replaces all connections. A source that still
+// does not know the sessions is taken to keep them for each connection or core.
+const maxMismatches = 5
+
+// replacedSession stands for a session that a fetcher is replacing. No session has this id.
+const replacedSession = 0
+
+// An identity is what a director knows about where its connections lead.
+type identity struct {
+	// checked is when they have last led to the same processes as the connections in fetchers.
+	checked    time.Time
+	fetchers   map[int64]bool // by sourceSession.Connection
+	mismatches int            // since then
+}
+
+// A sourceSession is a fetch session at a broker of the source.
+type sourceSession struct {
+	Address    string `json:"address"`
+	ID         int32  `json:"id"`
+	Connection int64  `json:"connection"` // a random number that names the fetcher's connection
+}
+
+// publishSession tells the director of the fetcher's session, or that it has none in use.
+func (f *fetcher) publishSession(inUse bool) {
+	var s sourceSession
+	if inUse && f.session != 0 {
+		s = sourceSession{f.address, f.session, f.connectionID}
+		if f.sessionEpoch == 0 {
+			s.ID = replacedSession
+		}
+	}
+	if s == f.published {
+		return
+	}
+	f.copier.mu.Lock()
+	defer f.copier.mu.Unlock()
+	delete(f.copier.sessions, f.published)
+	if s.Address != "" {
+		f.copier.sessions[s] = true
+	}
+	f.published = s
+}
+
+func (c *copier) listSessions() []sourceSession {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.sessions))
+}
+
+func (c *nodeStates) sessions() (list []sourceSession) {
+	for _, a := range c.nodes {
+		list = append(list, a.Sessions...)
+	}
+	slices.SortFunc(list, func(a, b sourceSession) int {
+		return cmp.Or(cmp.Compare(a.Address, b.Address), cmp.Compare(a.ID, b.ID))
+	})
+	return list
+}
+
+// checkIdentity reports whether the director reads the same processes as the fetchers do, as far as
+// the source can tell. If it reads others, it replaces all connections, and drops its sample.
+func (d *director) checkIdentity(ctx context.Context, polled *nodeStates) (same bool) {
+	sessions := polled.sessions()
+	isNew := func(s sourceSession) bool { return !d.identity.fetchers[s.Connection] }
+	if d.identity.mismatches >= maxMismatches ||
+		!d.link.source.hasDialedSince(d.identity.checked) && !slices.ContainsFunc(sessions, isNew) {
+		return true
+	}
+	unknown, complete := d.findUnknownSession(ctx, sessions)
+	if unknown == nil {
+		if complete && sessions != nil {
+			d.identity = identity{checked: polled.asked, fetchers: map[int64]bool{}}
+			for _, s := range sessions {
+				d.identity.fetchers[s.Connection] = true
+			}
+		}
+		return complete
+	}
+	// The fetcher may have replaced its session since the poll.
+	if !slices.Contains(d.pollAll(ctx, d.newPoll(d.ledger)).sessions(), *unknown) {
+		return false
+	}
+	d.identity.mismatches++
+	d.link.log.Warn("an address of the source leads to two processes, so the mirror connects again",
+		"address", unknown.Address, "attemptsLeft", maxMismatches-d.identity.mismatches)
+	d.next = nil
+	d.schedule.repeatSample()
+	d.schedule.hastenSettings()
+	d.renewAll()
+	d.pollAll(ctx, d.roundPoll())
+	return false
+}
+
+// findUnknownSession returns a session that the director's connections do not lead to, or nil.
+// complete means that the source has responded for each session.
+func (d *director) findUnknownSession(
+	ctx context.Context, sessions []sourceSession,
+) (unknown *sourceSession, complete bool) {
+	byAddress := map[string][]sourceSession{}
+	for _, s := range sessions {
+		byAddress[s.Address] = append(byAddress[s.Address], s)
+	}
+	var found atomic.Pointer[sourceSession]
+	err := each(slices.Sorted(maps.Keys(byAddress)), func(address string) (failure error) {
+		for _, s := range byAddress[address] {
+			if s.ID == replacedSession {
+				failure = errUnsettled
+				continue
+			}
+			req := kmsg.NewPtrFetchRequest()
+			req.SessionID = s.ID
+			req.SessionEpoch = math.MaxInt32
+			resp, err := ask[*kmsg.FetchResponse](ctx, d.link.source, address, req)
+			if err != nil {
+				return err
+			}
+			if resp.ErrorCode == kerr.FetchSessionIDNotFound.Code {
+				found.Store(&s)
+			}
+		}
+		return failure
+	})
+	return found.Load(), err == nil
+}

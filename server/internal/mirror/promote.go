@@ -20,7 +20,7 @@ import (
 const (
 	// attemptTime bounds each of the waits of one attempt to promote.
 	attemptTime = 2 * time.Second
-	// maxInterruption is how long dry runs may end every round of the director.
+	// maxInterruption is how long forced attempts may end every round of the director.
 	maxInterruption = 10 * time.Second
 	// pollInterval is the time between the polls of a promotion.
 	pollInterval = 10 * time.Millisecond
@@ -103,8 +103,7 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.ctx, cancel)()
-	yields := how.DryRun && d.starves.Load()
-	if interrupt := d.interrupt.Load(); how.Force && interrupt != nil && !yields {
+	if interrupt := d.interrupt.Load(); how.Force && interrupt != nil && !d.starves.Load() {
 		(*interrupt)() // the round may be waiting for the source
 	}
 	select {

@@ -35,8 +35,8 @@ func (s *schedule) afterRound(began time.Time, wasInterrupted bool) {
 	}
 }
 
-// starves reports whether records have been copied for long while dry runs ended the passes. heard
-// is when the source has last responded for any partition.
+// starves reports whether records have been copied for long while attempts at a forced promotion
+// ended the passes. heard is when the source has last responded for any partition.
 func (s *schedule) starves(heard time.Time) bool {
 	return !s.interrupted.IsZero() && heard.Sub(s.interrupted) > maxInterruption
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestDryRunsYieldOnlyWhileRecordsAreCopiedWithoutAPass(t *testing.T) {
+func TestForcedAttemptsYieldOnlyWhileRecordsAreCopiedWithoutAPass(t *testing.T) {
 	var s schedule
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
 	s.afterSettings(at(0), at(6), 1, context.Canceled)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -29,6 +30,33 @@ func TestGroupContinuesInATopicWhoseDeletionWasWitnessed(t *testing.T) {
 	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
 	mirror.awaitCutAfter(time.Now())
 	source.killAll()
+	mirror.await("mirror promote --force", 0)
+	mirror.run("consume orders --group billing", 0, "^b\n$")
+}
+
+func TestSourceThatDiesInAPassLeavesADeletionWitnessed(t *testing.T) {
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startOncelog(t, 1, undeletable))
+	var dies, isDead atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		if isDead.Load() {
+			runtime.Goexit() // This closes the connection.
+		}
+		// The pass looks the topic up, and then asks its anchor.
+		r, ok := resp.(*kmsg.MetadataResponse)
+		if ok && len(r.Topics) == 1 && r.Topics[0].ErrorCode != 0 && dies.Load() {
+			isDead.Store(true)
+		}
+	})
+	source.createTopics(1, "other")
+	mirror.await("topic list", 0, "other")
+	source.run("consume orders --group billing -n 1", 0)
+	mirror.awaitCutAfter(time.Now())
+	source.run("topic delete orders -y", 0)
+	mirror.await("mirror", brokertest.AnyCode, "orders: the source has deleted it")
+	mirror.awaitCutAfter(time.Now())
+	dies.Store(true)
+	mirror.await("mirror", 1, "cannot be copied")
 	mirror.await("mirror promote --force", 0)
 	mirror.run("consume orders --group billing", 0, "^b\n$")
 }

@@ -199,6 +199,11 @@ func (c *settingsCopy) followDeletions(l *ledger) error {
 		return err
 	}
 	anchored, outage := c.confirm(c.goneAmong(topics))
+	if anchored == nil { // An outage casts doubt on a deletion only if the source answers again.
+		if _, err := c.link.source.describe(c.ctx); err != nil {
+			return err
+		}
+	}
 	wanted := map[string]bool{}
 	for name := range c.layout.topics {
 		wanted[collisionKey(name)] = true

@@ -174,7 +174,42 @@ func TestSourceWithSessionsForEachConnectionIsMirrored(t *testing.T) {
 		}
 	})
 	mirror.awaitCutAfter(time.Now())
-	mirror.await("mirror promote", 0, "without loss")
+	mirror.await("mirror", brokertest.AnyCode, unchecked)
+	mirror.await("mirror promote", 0, "without loss", unchecked)
+}
+
+const unchecked = "Not copied: a check that all connections"
+
+// The source has restarted, and the fetcher still waits on a connection that nobody has closed.
+func TestFetcherOnADeadConnectionLeavesTheSessionsChecked(t *testing.T) {
+	source, mirror := startPair(t)
+	var hangs, isWaiting, isBack atomic.Bool
+	source.rewrite(func(resp kmsg.Response) {
+		r, isFetch := resp.(*kmsg.FetchResponse)
+		switch {
+		case !hangs.Load():
+		case isFetch && r.SessionID != 0:
+			isWaiting.Store(true)
+			<-t.Context().Done()
+		case isWaiting.Load():
+			runtime.Goexit() // This closes the director's connections.
+		}
+	})
+	mirror.awaitCutAfter(time.Now())
+	source.fronts[0].divert(func(resp kmsg.Response) {
+		switch r, ok := resp.(*kmsg.FetchResponse); {
+		case ok && r.SessionID != 0:
+			isBack.Store(true)
+		case ok && !isBack.Load():
+			forgetSession(r)
+		}
+	})
+	hangs.Store(true)
+	testenv.WaitFor(t, timeout, "the fetcher has connected again", isBack.Load)
+	mirror.awaitCutAfter(time.Now())
+	if log := mirror.cluster.Nodes[0].Log(); strings.Count(log, "two processes") > 1 {
+		t.Errorf("one dead connection has counted several times:\n%s", log)
+	}
 }
 
 // With KAFKA_JARS, this shows that Kafka knows a session on each of its connections.

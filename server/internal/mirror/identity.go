@@ -19,8 +19,13 @@ import (
 // connection, the director asks on its own connections for the sessions of the fetchers.
 
 // maxMismatches is how often in a row the director replaces all connections. A source that still
-// does not know the sessions is taken to keep them for each connection or core.
+// does not know the sessions is taken to keep them for each connection, core or login. The status
+// then says so, until a later check succeeds.
 const maxMismatches = 5
+
+const uncheckedText = "a check that all connections reach the same brokers: the source does not " +
+	"know the mirror's fetch sessions on other connections. Give all nodes one login, and make " +
+	"sure that no address of the source also leads to a copy of it"
 
 // replacedSession stands for a session that a fetcher is replacing. No session has this id.
 const replacedSession = 0
@@ -30,7 +35,17 @@ type identity struct {
 	// checked is when they have last led to the same processes as the connections in fetchers.
 	checked    time.Time
 	fetchers   map[int64]bool // by sourceSession.Connection
-	mismatches int            // since then
+	mismatches int            // since a check has last succeeded
+}
+
+func (i *identity) isUnchecked() bool { return i.mismatches >= maxMismatches }
+
+func (i *identity) noteChecked(at time.Time, sessions []sourceSession) {
+	i.checked = at
+	i.fetchers = map[int64]bool{}
+	for _, s := range sessions {
+		i.fetchers[s.Connection] = true
+	}
 }
 
 // A sourceSession is a fetch session at a broker of the source.
@@ -38,13 +53,14 @@ type sourceSession struct {
 	Address    string `json:"address"`
 	ID         int32  `json:"id"`
 	Connection int64  `json:"connection"` // a random number that names the fetcher's connection
+	Round      int64  `json:"round"`      // in which that was opened
 }
 
 // publishSession tells the director of the fetcher's session, or that it has none in use.
 func (f *fetcher) publishSession(inUse bool) {
 	var s sourceSession
 	if inUse && f.session != 0 {
-		s = sourceSession{f.address, f.session, f.connectionID}
+		s = sourceSession{f.address, f.session, f.connectionID, f.round}
 		if f.sessionEpoch == 0 {
 			s.ID = replacedSession
 		}
@@ -82,23 +98,27 @@ func (c *nodeStates) sessions() (list []sourceSession) {
 func (d *director) checkIdentity(ctx context.Context, polled *nodeStates) (same bool) {
 	sessions := polled.sessions()
 	isNew := func(s sourceSession) bool { return !d.identity.fetchers[s.Connection] }
-	if d.identity.mismatches >= maxMismatches ||
+	if sessions == nil ||
 		!d.link.source.hasDialedSince(d.identity.checked) && !slices.ContainsFunc(sessions, isNew) {
 		return true
 	}
 	unknown, complete := d.findUnknownSession(ctx, sessions)
-	if unknown == nil {
-		if complete && sessions != nil {
-			d.identity = identity{checked: polled.asked, fetchers: map[int64]bool{}}
-			for _, s := range sessions {
-				d.identity.fetchers[s.Connection] = true
-			}
-		}
-		return complete
-	}
-	// The fetcher may have replaced its session since the poll.
-	if !slices.Contains(d.pollAll(ctx, d.newPoll(d.ledger)).sessions(), *unknown) {
+	switch {
+	case unknown == nil && complete:
+		d.identity.mismatches = 0
+		d.identity.noteChecked(polled.asked, sessions)
+		return true
+	case d.identity.isUnchecked():
+		d.identity.noteChecked(polled.asked, sessions)
+		return true
+	case unknown == nil:
 		return false
+	case d.identity.mismatches > 0 && unknown.Round != d.asked.UnixNano():
+		// That fetcher still waits on its old connection, which says nothing about the source.
+		d.pollAll(ctx, d.roundPoll())
+		return false
+	case !slices.Contains(d.pollAll(ctx, d.newPoll(d.ledger)).sessions(), *unknown):
+		return false // The fetcher has replaced its session since the poll.
 	}
 	d.identity.mismatches++
 	d.link.log.Warn("an address of the source leads to two processes, so the mirror connects again",

@@ -125,6 +125,9 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	c.found.hidden = map[string]bool{}
 	c.found.awaited = map[string]bool{}
 	c.found.unread = map[string]bool{}
+	if d.identity.isUnchecked() {
+		c.found.notCopied.add("", -1, uncheckedText)
+	}
 	err := d.copyAll(c)
 	if err == nil || errors.Is(err, errRenamed) {
 		d.exposure = exposure{}

@@ -126,9 +126,12 @@ func (d *director) round(ctx context.Context) time.Duration {
 	if began := time.Now(); d.schedule.copiesSettings(began) {
 		d.link.source.renew(d.shrank) // Its connections may lead to another copy.
 		d.waited = 0
-		d.settingsErr = d.copySettings(ctx)
-		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.inventory.size(),
-			d.settingsErr)
+		err := d.copySettings(ctx)
+		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.inventory.size(), err)
+		if err != nil && ctx.Err() != nil { // An interruption says nothing about the source.
+			return d.schedule.wait(time.Now())
+		}
+		d.settingsErr = err
 		d.publish()
 		if d.settingsErr == nil || errors.As(d.settingsErr, new(newSourceError)) {
 			d.rememberProblems(ctx, polled)
@@ -149,7 +152,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 			d.next = s
 			d.sampled = d.inventory
 		}
-		d.sampleErr = err
+		if ctx.Err() == nil {
+			d.sampleErr = err
+		}
 		d.schedule.afterSample(began, time.Now(), err)
 		d.publish()
 	}

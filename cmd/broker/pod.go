@@ -198,7 +198,7 @@ func (pd *podNode) prepare(ctx context.Context) error {
 	if joined || err != nil {
 		return err
 	}
-	if err := os.RemoveAll(besideData(n, limitsSuffix)); err != nil { // It is of an earlier node.
+	if err := noteLimits(besideData(n, limitsSuffix), limitsRecord{Pod: pd.uid}); err != nil {
 		return err
 	}
 	for last := ""; ctx.Err() == nil; {

@@ -3,12 +3,15 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strconv"
 
 	"oncelog/internal/declare"
+	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
 	"oncelog/internal/vfs"
 	"oncelog/security/setup"
@@ -30,7 +33,8 @@ func (pd *podNode) ownLimits() (declare.Limits, error) {
 	return declare.LimitsOf(n.Config), nil
 }
 
-// A limitsRecord describes the last run of a volume.
+// A limitsRecord describes the last run of a volume. Limits is nil if its node has never run, and a
+// volume of v0.5.0 has no record.
 type limitsRecord struct {
 	Pod    string         `json:"pod"` // its UID
 	Limits declare.Limits `json:"limits"`
@@ -75,16 +79,35 @@ func (s *podSupervisor) checkLimits(
 	ctx context.Context, other declare.Limits, shared map[string]string,
 ) error {
 	err := compareLimits(other, s.limits, shared)
-	if err == nil {
-		return nil
-	}
-	limited, cancel := context.WithTimeout(ctx, 3*podInterval)
-	defer cancel()
-	_ = s.node.Observer.Refresh(limited) // Without an answer, there is no consent.
-	if release, _ := s.node.Observer.Last(); release.AcceptsDeletion {
+	if err == nil || s.askRelease(ctx).AcceptsDeletion {
 		return nil
 	}
 	return fmt.Errorf("%w; otherwise give the pod the earlier settings", err)
+}
+
+func (s *podSupervisor) askRelease(ctx context.Context) pod.Release {
+	ctx, cancel := context.WithTimeout(ctx, 3*podInterval)
+	defer cancel()
+	_ = s.node.Observer.Refresh(ctx) // Without an answer, there is no consent.
+	release, _ := s.node.Observer.Last()
+	return release
+}
+
+// checkUnrecorded is like checkLimits for a volume without a record. Its limits are known only from
+// a member that has answered, or from helm.
+func (s *podSupervisor) checkUnrecorded(
+	ctx context.Context, others roll, shared map[string]string,
+) error {
+	release := s.askRelease(ctx)
+	switch {
+	case release.EarlierLimits != nil:
+		return s.checkLimits(ctx, release.EarlierLimits, shared)
+	case release.AcceptsDeletion,
+		slices.ContainsFunc(others.peers, func(p peer) bool { return p.answer == nil }):
+		return nil
+	}
+	return errors.New("the volume has no record of its retention, as after v0.5.0: give the pod " +
+		"the earlier settings, and set acceptDeletionUntil")
 }
 
 // checkMembers is like checkLimits for each member that has answered.
@@ -117,6 +140,9 @@ func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node) error {
 		err := s.checkMembers(ctx, others)
 		if err == nil && last.Limits != nil {
 			err = s.checkLimits(ctx, last.Limits, n.Shared)
+		}
+		if err == nil && last.Pod == "" {
+			err = s.checkUnrecorded(ctx, others, n.Shared)
 		}
 		if err == nil {
 			return nil

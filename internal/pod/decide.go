@@ -32,6 +32,8 @@ type Release struct {
 	Flaw error
 	// AcceptsDeletion allows the changes of settings that may delete records.
 	AcceptsDeletion bool
+	// EarlierLimits has the retention of the v0.5.0 chart that helm has replaced, or is nil.
+	EarlierLimits map[string]string
 	// Declared is the digest of the release's declaration, or empty.
 	Declared string
 }

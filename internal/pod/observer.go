@@ -3,6 +3,7 @@ package pod
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"slices"
@@ -19,6 +20,7 @@ const (
 	// programAnnotation is a digest of everything else that decides whether settings are valid.
 	programAnnotation  = "oncelog/program"
 	declaredAnnotation = "oncelog/declared"
+	earlierAnnotation  = "oncelog/earlier-limits"
 	// consentAnnotation is a day. A consent without an end would return with a rollback.
 	consentAnnotation = "oncelog/accept-deletion-until"
 )
@@ -126,6 +128,10 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	}
 	r := Release{Known: true, Replicas: set.Spec.Replicas, Deadline: own.Metadata.DeletionTimestamp}
 	r.Declared = set.Metadata.Annotations[declaredAnnotation]
+	earlier := set.Metadata.Annotations[earlierAnnotation]
+	if json.Unmarshal([]byte(earlier), &r.EarlierLimits) != nil {
+		r.EarlierLimits = nil
+	}
 	now := own.Metadata.Annotations
 	next := set.Spec.Template.Metadata.Annotations
 	if next[settingsAnnotation] != now[settingsAnnotation] &&

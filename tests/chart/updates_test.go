@@ -184,7 +184,8 @@ func TestRollbackToTheEarlierChart(t *testing.T) {
 	s := newSite(t)
 	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
 		"--set replicas=1 " + small + retention + "2160")
-	s.refused("helm "+upgrade+"--set replicas=1", "earlier chart has the retention")
+	s.refused("helm "+upgrade+"--set replicas=1,acceptDeletionUntil=2020-01-01",
+		"earlier chart has the retention")
 	s.run(inPod(0, "topic create orders"))
 	s.feed(inPod(0, "produce orders"), "first\n")
 	s.helm("upgrade oncelog " + chartDir + " --reuse-values --wait --set image.tag=latest")
@@ -207,9 +208,23 @@ func TestVolumeOfTheUninstalledEarlierChartNeedsConsent(t *testing.T) {
 	s.run(inPod(0, "topic create orders"))
 	s.feed(inPod(0, "produce orders"), "first\n")
 	s.uninstall()
-	s.refused("helm "+upgrade+"--set replicas=1", "whose retention is unknown")
+	s.helm(upgrade + same + " --set acceptDeletionUntil=2020-01-01")
+	s.await(logOf(0), "does not start.*no record of its retention")
 	s.helm(upgrade + same + " --wait --set acceptDeletionUntil=2999-01-01")
 	s.await(inPod(0, "consume orders"), "^first\n$")
+}
+
+func TestRetentionOfTheEarlierChartOutlastsAFailedUpgrade(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const same = "--set replicas=1 " + retention + "2160"
+	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
+		small + same)
+	s.helm(upgrade + same + " --set image.tag=missing")
+	s.await("kubectl get pod oncelog-0", "Image")
+	s.helm(upgrade + "--set replicas=1")
+	s.await(logOf(0), "does not start.*log.retention.ms would delete records")
+	s.helm(upgrade + same + " --wait")
 }
 
 func TestUpgradeFromTheEarlierChart(t *testing.T) {

@@ -22,20 +22,21 @@
   {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0" }}
 {{- end }}
 {{- /* Their volumes have no record of the retention, and a single pod has nobody to ask. */}}
+{{- $earlierLimits := dig "metadata" "annotations" "oncelog/earlier-limits" "" $now }}
 {{- with dig "data" "server.properties" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
   {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.minutes|backup\.retention\.ms)=.*$` }}
   {{- $before := regexFindAll $limit . -1 | sortAlpha | join " " }}
   {{- $after := regexFindAll $limit (include "oncelog.properties" $) -1 | sortAlpha | join " " }}
-  {{- if and (ne $before $after) (not $.Values.acceptDeletionUntil) }}
+  {{- $limits := dict }}
+  {{- range regexFindAll $limit . -1 }}
+    {{- $line := splitn "=" 2 . }}
+    {{- $_ := set $limits $line._0 $line._1 }}
+  {{- end }}
+  {{- $earlierLimits = toJson $limits }}
+  {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}
+  {{- if and (ne $before $after) (not $consent) }}
     {{- fail (printf "the earlier chart has the retention %q, and this release %q: keep it in this upgrade, or set acceptDeletionUntil" $before $after) }}
   {{- end }}
-{{- end }}
-{{- /* An uninstallation of that chart leaves the volumes, and a secret with fewer annotations. */}}
-{{- $marks := dig "metadata" "annotations" dict (lookup "v1" "Secret" .Release.Namespace $name) }}
-{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" $name "-0") }}
-{{- $left := and (hasKey $marks "helm.sh/resource-policy") (not (hasKey $marks "argocd.argoproj.io/sync-options")) }}
-{{- if and $left $claim (not $now) (not .Values.acceptDeletionUntil) }}
-  {{- fail "the volumes are those of the earlier chart, whose retention is unknown: give this release the same settings, and set acceptDeletionUntil" }}
 {{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}
@@ -61,6 +62,9 @@ metadata:
   labels: {{- include "oncelog.labels" . | nindent 4 }}
   annotations: # These count only once Kubernetes has accepted this object.
     oncelog/accept-deletion-until: {{ .Values.acceptDeletionUntil | default "" | quote }}
+    {{- with $earlierLimits }}
+    oncelog/earlier-limits: {{ quote . }}
+    {{- end }}
     {{- with include "oncelog.declaration" . }}
     oncelog/declared: {{ sha256sum . | quote }}
     {{- end }}

@@ -82,13 +82,14 @@ func (s *podSupervisor) applyDeclaration(
 		return 0, os.RemoveAll(record)
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", release.Declared)
+	d.SuperUsers = s.superUsers
 	isSameRelease := last.Release == release.Declared
 	switch {
 	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
 	case err != nil:
 		return d.Secrets, err
-	case isSameRelease && last.Digest == d.Digest &&
+	case isSameRelease && last.Digest == d.Digest && !d.PrunesAgain(last) &&
 		!(release.AcceptsDeletion && last.AwaitsConsent()):
 		return d.Secrets, nil
 	}

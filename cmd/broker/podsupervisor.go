@@ -45,6 +45,7 @@ type podSupervisor struct {
 	alone       string // see noteAlone
 	httpAddress string // of the broker
 
+	superUsers []string       // of the pod's file and variables
 	limits     declare.Limits // the pod's own
 	limitsFile string         // see noteLimits
 
@@ -82,6 +83,10 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	}
 	s.alone = besideData(n, "alone")
 	s.applied = besideData(n, "applied")
+	if own, _, err := config.Load(pd.source.LoadOptions); err == nil { // The node has loaded it.
+		s.superUsers = strings.FieldsFunc(own.String("super.users"),
+			func(r rune) bool { return r == ';' })
+	}
 	s.limitsFile = besideData(n, limitsSuffix)
 	s.checkJoin = s.checkMembers
 	s.unready.Store(new(errors.New("the pod is starting")))

@@ -23,6 +23,10 @@ type Applied struct {
 	Passwords map[string][]byte `json:"passwords,omitempty"` // the hashes, by variable
 	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
 	Runs map[string][]Setting `json:"runs,omitempty"`
+	// Metrics means that the login for metrics may have been added, even by an attempt that failed.
+	Metrics bool `json:"metrics,omitempty"`
+	// SuperUsers were those of the pod. Nothing of them is pruned.
+	SuperUsers []string `json:"superUsers,omitempty"`
 }
 
 // A Setting is one of a topic, or of all nodes if Topic is empty.
@@ -41,7 +45,18 @@ func (a Applied) AwaitsConsent() bool {
 // Record returns the record for d, which is the declaration of a release.
 func (d Declaration) Record(release string, runs map[string][]Setting) Applied {
 	salt := rand.Text()
-	return Applied{release, d.Digest, salt, d.hashPasswords(salt), runs}
+	return Applied{
+		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
+		Runs: runs, SuperUsers: d.SuperUsers,
+	}
+}
+
+// PrunesAgain reports whether a run has spared a super user who no longer is one. The pod applies a
+// release before it restarts with the settings of that release.
+func (d Declaration) PrunesAgain(last Applied) bool {
+	return slices.ContainsFunc(d.Runs, func(run Run) bool { return run.Prune }) &&
+		slices.ContainsFunc(last.SuperUsers,
+			func(user string) bool { return !slices.Contains(d.SuperUsers, user) })
 }
 
 func (d Declaration) hashPasswords(salt string) map[string][]byte {
@@ -58,13 +73,14 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 // Unchanged returns the part of a record that stays true while d is applied. An attempt that fails
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
-	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}}
+	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, SuperUsers: d.SuperUsers}
 	kept.Passwords = d.hashPasswords(last.Salt)
 	maps.DeleteFunc(kept.Passwords, func(variable string, hash []byte) bool {
 		return !bytes.Equal(hash, last.Passwords[variable])
 	})
 	for _, run := range d.Runs {
-		if leftOut, done := last.Runs[run.ID]; done {
+		kept.Metrics = kept.Metrics || run.ID == metricsRun
+		if leftOut, done := last.Runs[run.ID]; done && !(run.Prune && d.PrunesAgain(last)) {
 			kept.Runs[run.ID] = leftOut
 		}
 	}
@@ -99,7 +115,10 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	return runs
 }
 
-const passwordKey = "passwordEnv"
+const (
+	passwordKey = "passwordEnv"
+	adminUser   = "admin"
+)
 
 func (a Applied) hasSet(user map[string]string) bool {
 	return a.Passwords[user[passwordKey]] != nil
@@ -124,9 +143,31 @@ func (a Applied) withoutSetPasswords(run Run, existing []string) Run {
 			run.Removed = append(run.Removed, name)
 		}
 	}
+	if len(users) == 0 && run.Prune { // An empty section would prune nobody.
+		users = map[string]map[string]string{adminUser: nil}
+	}
 	sections["users"], _ = json.Marshal(users) // Both have just been decoded.
+	if run.Removed != nil && sections["rights"] != nil {
+		sections["rights"] = withoutGrants(sections["rights"], run.Removed)
+	}
 	run.File, _ = json.Marshal(sections)
 	return run
+}
+
+// withoutGrants leaves some users only their denials. A removed user may still be connected.
+func withoutGrants(section json.RawMessage, users []string) json.RawMessage {
+	var rights map[string][]map[string]json.RawMessage
+	if json.Unmarshal(section, &rights) != nil {
+		return section // Applying it reports what is wrong.
+	}
+	for _, user := range users {
+		if rules, has := rights[user]; has {
+			rights[user] = slices.DeleteFunc(rules,
+				func(rule map[string]json.RawMessage) bool { return rule["allow"] != nil })
+		}
+	}
+	section, _ = json.Marshal(rights) // It has just been decoded.
+	return section
 }
 
 // The chart's run for the login of Prometheus.
@@ -139,7 +180,7 @@ const (
 // DropsMetrics reports whether MetricsUser was added by the chart, and is no longer wanted.
 func (d Declaration) DropsMetrics(last Applied) bool {
 	_, added := last.Runs[metricsRun]
-	return added && !slices.ContainsFunc(d.Runs, func(run Run) bool {
+	return (added || last.Metrics) && !slices.ContainsFunc(d.Runs, func(run Run) bool {
 		var file partialFile
 		_ = json.Unmarshal(run.File, &file) // Applying it reports what is wrong.
 		_, declared := file.Users[MetricsUser]

@@ -91,3 +91,39 @@ func TestChangedRunRevivesNoPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedUserGetsNoGrantAndStopsNoPruning(t *testing.T) {
+	d := Declaration{Env: []string{"A=a"}, Runs: []Run{{ID: "second", Prune: true,
+		File: json.RawMessage(`{"users": {"alice": {"passwordEnv": "A"}},
+			"rights": {"alice": [{"allow": "read"}, {"deny": "all"}], "*": [{"allow": "read"}]}}`),
+	}}}
+	last := d.Unchanged(d.Record("1", map[string][]Setting{"first": nil}))
+	const want = `{"rights":{"*":[{"allow":"read"}],"alice":[{"deny":"all"}]},` +
+		`"users":{"admin":null}}`
+	if got := string(d.Pending(last, []string{"admin", "bob"}, false)[0].File); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestFormerSuperUserIsPruned(t *testing.T) {
+	d := Declaration{
+		Runs:       []Run{{ID: "run", Prune: true, File: json.RawMessage("{}")}},
+		SuperUsers: []string{"User:bob"},
+	}
+	last := d.Record("1", map[string][]Setting{"run": nil})
+	d.SuperUsers = []string{"User:bob", "User:carol"}
+	if runs := d.Pending(d.Unchanged(last), nil, false); runs != nil {
+		t.Error("a further super user repeats the run")
+	}
+	d.SuperUsers = nil
+	if runs := d.Pending(d.Unchanged(last), nil, false); !d.PrunesAgain(last) || len(runs) != 1 {
+		t.Errorf("without its super user, the pod applies %+v", runs)
+	}
+}
+
+func TestRollbackOfAFailedReleaseDropsTheLoginForMetrics(t *testing.T) {
+	failed := Declaration{Runs: []Run{{ID: metricsRun}, {ID: "invalid"}}}.Unchanged(Applied{})
+	if !new(Declaration).DropsMetrics(failed) {
+		t.Error("the login stays")
+	}
+}

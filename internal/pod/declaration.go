@@ -21,6 +21,8 @@ type Declaration struct {
 	Secrets int      `json:"-"` // how many were read
 	// Digest changes with any of these.
 	Digest string `json:"-"`
+	// The caller sets SuperUsers to those of the pod's settings.
+	SuperUsers []string `json:"-"`
 }
 
 // A Run is one run of "oncelog apply".

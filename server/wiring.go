@@ -12,6 +12,7 @@ import (
 	"oncelog/faults"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/protocol"
 	"oncelog/reconcile"
 	"oncelog/security/access"
 	"oncelog/server/internal/adminapi"
@@ -26,7 +27,9 @@ import (
 func (s *Server) wireAdminHandlers() {
 	n := s.node
 	h := &s.handlers
-	h.admin = adminapi.Handler{Node: n, Controller: s.controller, Loggers: s.loggers}
+	h.admin = adminapi.Handler{
+		Node: n, Controller: s.controller, Loggers: s.loggers, ProcessID: protocol.NewUUID(),
+	}
 	h.management = adminapi.Management{
 		Node: n, Controller: s.controller, Control: s.operations.Client(),
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
+	"oncelog/protocol/report"
 	"oncelog/tests/brokertest"
 )
 
@@ -230,4 +231,27 @@ func TestOneSourceIsNotTakenForTwo(t *testing.T) {
 	if log := mirror.cluster.Nodes[0].Log(); strings.Contains(log, "two processes") {
 		t.Errorf("the mirror has connected again:\n%s", log)
 	}
+}
+
+// The copy has the same epochs and metadata offsets. Only its controller's times and id differ.
+func TestOneBrokerOfACopyPreventsACutover(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 3)
+	source.createTopics(3, "orders")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.awaitCutAfter(time.Now())
+	source.fronts[1].point(source.backs[1], func(resp kmsg.Response) {
+		switch r, ok := resp.(*kmsg.DescribeQuorumResponse); {
+		case !ok || r.ErrorCode != 0:
+		case kafkaJars != "":
+			r.Topics[0].Partitions[0].CurrentVoters[0].LastFetchTimestamp -= 60_000
+		case report.ProcessIDOf(r) != "":
+			req := new(kmsg.DescribeQuorumRequest)
+			report.AskForProcessID(req)
+			report.PutProcessID(req, r, "another")
+		}
+	})
+	mirror.await("mirror promote --dry-run --timeout 5s", 1, "different controllers")
+	source.fronts[1].point(source.backs[1], nil)
+	mirror.await("mirror promote", 0, "without loss")
 }

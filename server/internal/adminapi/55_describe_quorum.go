@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
 
@@ -64,6 +65,7 @@ func (h *Handler) quorumResponse(
 	}
 	if valid {
 		resp.Nodes = h.Voters(h.Node, r)
+		report.PutProcessID(req, resp, h.ProcessID.String())
 	}
 	return resp
 }

@@ -14,6 +14,7 @@ type Handler struct {
 	*handler.Node
 	Controller *ControllerClient
 	Loggers    *loglevel.Registry
+	ProcessID  protocol.UUID // see report.AskForProcessID
 }
 
 // A Discovery serves the APIs with which clients find brokers, leaders and coordinators.

@@ -64,7 +64,7 @@ var versions = map[kmsg.Key][2]int16{
 	kmsg.DescribeClientQuotas: {0, 1}, kmsg.DescribeUserSCRAMCredentials: {0, 0},
 	kmsg.DescribeLogDirs: {1, 4},
 	kmsg.ListGroups:      {0, 4}, kmsg.OffsetFetch: {7, 8}, kmsg.ListTransactions: {0, 0},
-	kmsg.FindCoordinator: {3, 4}, kmsg.DescribeCluster: {0, 1},
+	kmsg.FindCoordinator: {3, 4}, kmsg.DescribeCluster: {0, 1}, kmsg.DescribeQuorum: {0, 2},
 }
 
 // A conn is a connection to a broker of the source. It is owned by one goroutine at a time.

@@ -255,6 +255,9 @@ func (d *director) readBounds(ctx context.Context) (*sample, error) {
 	if err == nil {
 		err = source.confirm(ctx, l)
 	}
+	if err == nil {
+		err = d.checkOneQuorum(ctx, l)
+	}
 	return s, err
 }
 

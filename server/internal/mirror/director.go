@@ -45,6 +45,7 @@ type director struct {
 	waited      time.Duration
 	exposure    exposure
 	graceClock  graceClock
+	quorum      quorumCheck
 	identity    identity
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
@@ -233,6 +234,9 @@ func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error
 		}
 	}
 	if err := d.link.source.confirm(ctx, l); err != nil {
+		return nil, err
+	}
+	if err := d.checkOneQuorum(ctx, l); err != nil {
 		return nil, err
 	}
 	if d.last == nil || !slices.Equal(s.Before, s.Ends[s.Log]) ||

@@ -20,6 +20,7 @@ const connectTimeout = 5 * time.Second // for each host
 var sessionSettings = map[string]string{
 	"synchronous_commit": "on", "default_transaction_isolation": "read committed",
 	"client_encoding":       "UTF8",
+	"extra_float_digits":    "1",   // With fewer, the text of a number is rounded.
 	"quote_all_identifiers": "off", // It would change the names of the types.
 	// The lock of a relay that is frozen or cut off is released.
 	"idle_session_timeout": "30s", "tcp_user_timeout": "30000",

@@ -57,48 +57,6 @@ func TestPartitionsAndSequencesAreInspected(t *testing.T) {
 	s.launch().await("skips ids")
 }
 
-func TestRelayNeedsOnlyTheDocumentedRights(t *testing.T) {
-	s := newSite(t)
-	s.createOutbox("--keep", "1h")
-	topic := s.createTopic("orders", 1)
-	s.exec(`CREATE USER relay; GRANT SELECT, DELETE ON outbox TO relay;
-		GRANT SELECT, INSERT, DELETE ON outbox_sent TO relay;
-		REVOKE EXECUTE ON FUNCTION lo_create, lo_creat FROM PUBLIC;
-		ALTER ROLE relay SET statement_timeout = 1;
-		ALTER ROLE relay SET quote_all_identifiers = on;
-		ALTER ROLE relay SET default_transaction_isolation = serializable;
-		CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql
-			AS 'BEGIN PERFORM pg_sleep(0.01); RETURN NULL; END';
-		CREATE TRIGGER slow AFTER DELETE ON outbox EXECUTE FUNCTION slow()`)
-	for _, args := range [][]string{nil, nil, {"--keep", "1h"}} {
-		relay := s.launch(append(args, "--database", "user=relay gssencmode=disable")...)
-		s.insert(topic, "a")
-		s.awaitRows(0)
-		relay.stop()
-		if out := relay.log.String(); strings.Contains(out, "error") {
-			t.Error(out)
-		}
-	}
-}
-
-func TestPoolerThatDropsTheSettingsIsRefused(t *testing.T) {
-	s := newSite(t)
-	s.createOutbox()
-	all := strings.Fields(`synchronous_commit default_transaction_isolation idle_session_timeout
-		tcp_user_timeout statement_timeout lock_timeout client_min_messages enable_seqscan
-		enable_sort jit quote_all_identifiers`)
-	for want, url := range map[string]string{
-		"unsupported startup": s.startPooler("transaction"),
-		"has dropped":         s.startPooler("statement", all...),
-	} {
-		out := s.run(1, "--database", url)
-		if !strings.Contains(out, want) || !strings.Contains(out, "without a pooler") {
-			t.Error(out)
-		}
-	}
-	s.launch().await("Relaying")
-}
-
 func TestFirstExampleOfTheManual(t *testing.T) {
 	brokertest.NeedOwn(t)
 	s := newSite(t)

@@ -252,6 +252,12 @@ func TestOneBrokerOfACopyPreventsACutover(t *testing.T) {
 		}
 	})
 	mirror.await("mirror promote --dry-run --timeout 5s", 1, "different controllers")
+	source.fronts[1].point(source.backs[1], func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeQuorumResponse); ok {
+			r.ErrorCode = kerr.RequestTimedOut.Code
+		}
+	})
+	mirror.run("mirror promote --dry-run --timeout 5s", 1)
 	source.fronts[1].point(source.backs[1], nil)
 	mirror.await("mirror promote", 0, "without loss")
 }

@@ -31,13 +31,17 @@ type quorumState struct {
 	processID string
 }
 
-// A quorumCheck has the times that decide when the director compares the controllers.
-type quorumCheck struct{ passed, unanswered time.Time }
+// A quorumCheck decides when the director compares the controllers.
+type quorumCheck struct {
+	passed, unanswered time.Time
+	differs            bool // in the last comparison
+}
 
-// checkOneQuorum follows each new connection. A source that cannot describe its quorum passes.
+// checkOneQuorum follows each new connection. A source that cannot describe its quorum passes,
+// unless its controllers have differed.
 func (d *director) checkOneQuorum(ctx context.Context, l *layout) error {
 	if len(l.brokers) == 1 || !d.link.source.hasDialedSince(d.quorum.passed) ||
-		time.Since(d.quorum.unanswered) < quorumRetry {
+		!d.quorum.differs && time.Since(d.quorum.unanswered) < quorumRetry {
 		return nil
 	}
 	began := time.Now()
@@ -55,6 +59,9 @@ func (d *director) checkOneQuorum(ctx context.Context, l *layout) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if err != nil && d.quorum.differs {
+			return errTwoQuorums
+		}
 		if err != nil {
 			d.quorum.unanswered = time.Now()
 			return nil
@@ -62,8 +69,9 @@ func (d *director) checkOneQuorum(ctx context.Context, l *layout) error {
 	}
 	first := states[0]
 	last := states[len(states)-1]
-	if slices.ContainsFunc(states,
-		func(s quorumState) bool { return !precedes(first, s) || !precedes(s, last) }) {
+	d.quorum.differs = slices.ContainsFunc(states,
+		func(s quorumState) bool { return !precedes(first, s) || !precedes(s, last) })
+	if d.quorum.differs {
 		return errTwoQuorums
 	}
 	d.quorum.passed = began

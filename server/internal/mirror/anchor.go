@@ -26,7 +26,9 @@ func (d *director) describe(ctx context.Context) (*layout, error) {
 		d.outage = time.Now()
 		l, err = d.link.source.describe(ctx)
 	}
-	if err != nil && ctx.Err() == nil {
+	if err == nil {
+		d.brokers = l.addresses()
+	} else if ctx.Err() == nil {
 		d.outage = time.Now()
 	}
 	return l, err

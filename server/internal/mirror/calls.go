@@ -50,6 +50,8 @@ type poll struct {
 	// knows no ready copies, and leaves it out.
 	Hold    bool  `json:"hold,omitempty"`
 	Install []key `json:"install,omitempty"`
+	// Brokers has the addresses in the director's latest layout; see source.follow.
+	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.
 	Round int64 `json:"round,omitempty"`
 	// Expired has the ids of deleted topics whose files need not be kept.

@@ -50,6 +50,8 @@ type director struct {
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil
+	brokers     []string  // see poll.Brokers
+	passes      int       // over the settings
 	outage      time.Time // when the source has last been out of sight, or else began
 	shrank      time.Time // when a sample has last had a shorter log than the ledger's
 
@@ -126,6 +128,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 	d.summarize(polled)
 	if began := time.Now(); d.schedule.copiesSettings(began) {
 		d.link.source.renew(d.shrank) // Its connections may lead to another copy.
+		// Other layouts take turns too, and could leave every pass to a broker with old ACLs.
+		d.passes++
+		d.link.source.setTurn(d.passes)
 		d.waited = 0
 		err := d.copySettings(ctx)
 		d.schedule.afterSettings(began.Add(d.waited), time.Now(), d.inventory.size(), err)
@@ -302,6 +307,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	if p.Final {
 		timeout += scanTimeout
 	}
+	p.Brokers = d.brokers
 	p.Unread = slices.Sorted(maps.Keys(d.inventory.unread))
 	polled := d.link.collect(ctx, call{Poll: p}, timeout)
 	if len(polled.nodes) > 0 {

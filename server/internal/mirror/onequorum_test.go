@@ -23,3 +23,13 @@ func TestResponsesOfOneControllerOnlyGrow(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeFollowsTheDirectorToOtherBrokers(t *testing.T) {
+	s := &source{addresses: []string{"a:1", "b:1"}}
+	if s.follow(nil) || s.follow([]string{"b:1", "c:1"}) || len(s.addresses) != 2 {
+		t.Errorf("the node has left its cluster for %v", s.addresses)
+	}
+	if !s.follow([]string{"copy:1"}) || s.addresses[0] != "copy:1" {
+		t.Errorf("the node stays with %v", s.addresses)
+	}
+}

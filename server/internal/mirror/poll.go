@@ -24,6 +24,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		return
 	}
 	a.Problem = m.copier.obey(p)
+	if m.link.source.follow(p.Brokers) {
+		m.copier.refresh()
+	}
 	a.Lost = m.copier.lost.Load()
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()

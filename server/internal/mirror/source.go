@@ -270,6 +270,26 @@ func (s *source) adopt(l *layout) {
 	s.addresses = addresses
 }
 
+// follow makes the node ask the director's brokers, if it knows none of them, and reports that. The
+// bootstrap address may have led one of the two to a copy of the source with other addresses.
+func (s *source) follow(brokers []string) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if brokers == nil || slices.ContainsFunc(s.addresses,
+		func(address string) bool { return slices.Contains(brokers, address) }) {
+		return false
+	}
+	s.addresses = brokers
+	return true
+}
+
+// setTurn makes the next layout begin with the broker at an index.
+func (s *source) setTurn(turn int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.turn = turn - 1
+}
+
 func (s *source) describeAt(ctx context.Context, address string) (*layout, error) {
 	resp, err := ask[*kmsg.MetadataResponse](ctx, s, address, new(kmsg.MetadataRequest))
 	if err != nil {

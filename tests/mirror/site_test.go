@@ -37,7 +37,7 @@ func isKafka40() bool {
 }
 
 func TestMain(m *testing.M) {
-	parallel := "64" // Most tests only wait, and turns limits the others.
+	parallel := "28" // Most tests only wait. With more, two cores take seconds for one pass.
 	if brokertest.Race {
 		parallel = "16" // An idle pair of brokers then takes several times the processor time.
 	}

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -227,6 +228,10 @@ func (db *DB) abandon(ctx context.Context, w *writer) int16 {
 		case <-ctx.Done():
 			return unknownEpoch
 		}
+	}
+	// The abort that follows hides this from the audit.
+	if w.committed != noEpoch && stored < w.committed {
+		slog.Warn(databaseLost, "application", db.table.application, "transactional_id", w.id)
 	}
 	select {
 	case db.wake <- struct{}{}:

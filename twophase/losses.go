@@ -68,10 +68,6 @@ func (s *sweeper) audit(ctx context.Context, timeout time.Duration) (writers int
 	if err != nil {
 		return 0, err
 	}
-	cluster, err := clusterID(ctx, s.admin)
-	if err != nil {
-		return 0, err
-	}
 	ids, listErr := s.list(ctx, "CompleteCommit", "CompleteAbort")
 	for id := range before.rows {
 		if originOf(before.application, id) != "" {
@@ -83,7 +79,7 @@ func (s *sweeper) audit(ctx context.Context, timeout time.Duration) (writers int
 	if err != nil {
 		return len(ids), err
 	}
-	s.report(losses(before, after, states, cluster))
+	s.report(losses(before, after, states))
 	var forgotten []string
 	for id, r := range before.rows {
 		if r.mark && r.old && states[id].ErrorCode == kerr.TransactionalIDNotFound.Code {
@@ -110,7 +106,7 @@ func (s *sweeper) report(found []loss) {
 
 // losses returns the commits that one side lacks. Each side is compared with what the other had
 // earlier, so the table is read before and after the states.
-func losses(before, after *view, states map[string]state, cluster string) (found []loss) {
+func losses(before, after *view, states map[string]state) (found []loss) {
 	// A database that is restored from a dump has the rows of an earlier origin.
 	origins := map[string]bool{after.origin: true}
 	for id := range after.rows {
@@ -119,8 +115,6 @@ func losses(before, after *view, states map[string]state, cluster string) (found
 	for _, id := range slices.Sorted(maps.Keys(states)) {
 		t := states[id]
 		r, hasRow := before.rows[id]
-		// Closing updates a row, which then no longer tells when its writer was used.
-		r.old = r.old || r.closed && !r.mark && r.cluster == cluster
 		if hasRow && before.decides(id) && lacksCommit(r, t) {
 			found = append(found, loss{brokersLost, id})
 		}

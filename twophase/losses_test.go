@@ -29,9 +29,8 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 		{"the brokers lack the writer", own, mark(5), mark(5), unknown, brokersLost},
 		{"it has never committed", own, mark(noEpoch), mark(noEpoch), unknown, ""},
 		{"its id has expired", own, &row{old: true}, &row{old: true}, unknown, ""},
-		{"closed after its id expired", own, &row{closed: true}, &row{}, unknown, ""},
-		{"closed on other brokers", own, &row{closed: true, cluster: "x"}, &row{}, unknown,
-			brokersLost},
+		{"closed after its id expired", own, &row{closed: true, old: true}, &row{}, unknown, ""},
+		{"closed in an outage", own, &row{closed: true}, &row{}, unknown, brokersLost},
 		{"the database is behind", own, mark(4), mark(4), committed, databaseLost},
 		{"the database lacks the writer", own, nil, nil, committed, databaseLost},
 		{"another database's writer", newID("shop", "bbbbbbbbbbbb"), nil, nil, committed, ""},
@@ -48,7 +47,7 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 		if c.want != "" {
 			want = []loss{{c.want, c.id}}
 		}
-		got := losses(table(c.before), table(c.after), map[string]state{c.id: c.state}, "")
+		got := losses(table(c.before), table(c.after), map[string]state{c.id: c.state})
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %v", c.name, got)
 		}

@@ -204,13 +204,15 @@ func (t *table) confirm(ctx context.Context, w *writer) error {
 
 // close makes a writer's epoch final, and returns it. It restores a missing row, so that the
 // transaction is still aborted if its writer was paused for hours, or was lost in a failover. It
-// fails unless the table has the given origin.
+// fails unless the table has the given origin. An old row stays old, so that the audit does not
+// take an expired id for a loss.
 func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch int16, err error) {
 	err = t.confirmed(ctx, func(tx *sql.Tx) (connected int, err error) {
 		var found string
 		err = tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
 			(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, true)
-			ON CONFLICT (id) DO UPDATE SET closed = true, updated = now()
+			ON CONFLICT (id) DO UPDATE SET closed = true,
+			updated = CASE WHEN w.updated < now() - `+remembered+` THEN w.updated ELSE now() END
 			RETURNING w.epoch, `+t.origin+`, `+standbys+`, `+flushed,
 			id, t.application, cluster, unknownEpoch).Scan(&epoch, &found, &connected, new(any))
 		if err == nil && found != origin {

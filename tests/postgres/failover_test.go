@@ -131,6 +131,45 @@ func TestNextCommitDoesNotHideALostOne(t *testing.T) {
 	s.expect(2)
 }
 
+func TestAbortedCallDoesNotHideALostCommit(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	s.onCommit(func(func()) error { return io.EOF })
+	// A trigger stands in for the failover that follows the broken commit.
+	s.server.exec(`CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql
+			AS 'BEGIN NEW.epoch = NEW.epoch - 1; RETURN NEW; END';
+		CREATE TRIGGER lose BEFORE UPDATE ON twophase_writers
+			FOR EACH ROW WHEN (NEW.closed AND NOT OLD.closed) EXECUTE FUNCTION lose()`)
+	if s.raise(db) == nil {
+		t.Fatal("a commit that was not sent has succeeded")
+	}
+	s.awaitWarning("database has lost commits", id)
+}
+
+func TestClosedRowShowsARestoreOfTheBrokersUnlessItWasOld(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	must(t, db.Close())
+	recent := id[:len(id)-26] + rand.Text()[:26]
+	old := id[:len(id)-26] + rand.Text()[:26]
+	const add = `INSERT INTO twophase_writers SELECT $1, replace(application, ' (ended)', ''),
+		cluster_id, epoch, $2, now() - $3::interval FROM twophase_writers WHERE id = $4`
+	s.server.exec(add, recent, true, "1 minute", id)
+	s.server.exec(add, old, false, "8 days", id)
+	s.open()
+	s.awaitWarning("brokers lack committed", recent)
+	testenv.WaitFor(t, patience, "the old row's removal", func() bool {
+		return s.server.number(`SELECT count(*) FROM twophase_writers WHERE id = $1`, old) == 0
+	})
+	if log := warnings.String(); strings.Contains(log, old) {
+		t.Error(log)
+	}
+}
+
 func TestRestoreOfTheBrokersIsNoticedAfterACleanStop(t *testing.T) {
 	s := newShop(t)
 	db := s.open()

@@ -256,6 +256,7 @@ func (d *director) readBounds(ctx context.Context) (*sample, error) {
 		err = source.confirm(ctx, l)
 	}
 	if err == nil {
+		d.quorum.unanswered = time.Time{} // An earlier failure is no reason to skip it now.
 		err = d.checkOneQuorum(ctx, l)
 	}
 	return s, err

@@ -144,6 +144,18 @@ func forgetSession(r *kmsg.FetchResponse) {
 	}
 }
 
+// asOtherProcess makes a broker seem to know no session, until a fetcher has arrived there.
+func asOtherProcess(hasArrived *atomic.Bool) func(kmsg.Response) {
+	return func(resp kmsg.Response) {
+		switch r, ok := resp.(*kmsg.FetchResponse); {
+		case ok && r.SessionID != 0:
+			hasArrived.Store(true)
+		case ok && !hasArrived.Load():
+			forgetSession(r)
+		}
+	}
+}
+
 // No setting changes, and the logs are equal. Only the session shows that this is another process.
 func TestFetchersFollowTheDirectorToACopyOfTheSource(t *testing.T) {
 	source, mirror := startPair(t)
@@ -154,14 +166,7 @@ func TestFetchersFollowTheDirectorToACopyOfTheSource(t *testing.T) {
 		}
 	})
 	mirror.awaitCutAfter(time.Now())
-	source.fronts[0].divert(func(resp kmsg.Response) {
-		switch r, ok := resp.(*kmsg.FetchResponse); {
-		case ok && r.SessionID != 0:
-			hasMoved.Store(true)
-		case ok && !hasMoved.Load():
-			forgetSession(r)
-		}
-	})
+	source.fronts[0].divert(asOtherProcess(&hasMoved))
 	refuses.Store(true)
 	testenv.WaitFor(t, timeout, "a fetcher reaches the copy", hasMoved.Load)
 	mirror.awaitCutAfter(time.Now())
@@ -197,14 +202,7 @@ func TestFetcherOnADeadConnectionLeavesTheSessionsChecked(t *testing.T) {
 		}
 	})
 	mirror.awaitCutAfter(time.Now())
-	source.fronts[0].divert(func(resp kmsg.Response) {
-		switch r, ok := resp.(*kmsg.FetchResponse); {
-		case ok && r.SessionID != 0:
-			isBack.Store(true)
-		case ok && !isBack.Load():
-			forgetSession(r)
-		}
-	})
+	source.fronts[0].divert(asOtherProcess(&isBack))
 	hangs.Store(true)
 	testenv.WaitFor(t, timeout, "the fetcher has connected again", isBack.Load)
 	mirror.awaitCutAfter(time.Now())

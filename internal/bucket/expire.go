@@ -118,6 +118,12 @@ func (b Backup) CheckExpiry(ctx context.Context, s objstore.Store) error {
 	return nil
 }
 
+// HasExpired reports whether the full catalog on which s builds has gone by the expiry.
+func (s *State) HasExpired(ctx context.Context, store objstore.Store) (bool, error) {
+	l, err := List(ctx, store, s.History)
+	return err == nil && len(s.Chain) > 0 && l.hasExpired(s.Chain[0]), err
+}
+
 // withCurrent calls read. If that fails because the history's cluster has let a catalog or a legacy
 // backup expire meanwhile, it lists the history into l again, and repeats the call.
 func (l *Listing) withCurrent(ctx context.Context, s objstore.Store, read func() error) error {

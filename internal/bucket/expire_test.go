@@ -42,6 +42,7 @@ func TestExpiryAfterTheListingIsNoDamage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWriter(t, newStore(), "c", "")
 			first := w.backUp(noon, true, addTopic("t", 1))
+			state := w.State
 			change := w.expireAll
 			if !expires {
 				change = func() { must(t, w.store.Delete(t.Context(), first.Key)) }
@@ -62,6 +63,9 @@ func TestExpiryAfterTheListingIsNoDamage(t *testing.T) {
 			err = Backup{first.Key, noon}.CheckExpiry(t.Context(), w.store)
 			if errors.Is(err, ErrExpired) != expires {
 				t.Errorf("the check returns %v", err)
+			}
+			if expired, err := state.HasExpired(t.Context(), w.store); expired != expires {
+				t.Errorf("the state has expired: %v, %v", expired, err)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -214,4 +215,28 @@ func TestBackupsGoOnAfterTheKeyIsLost(t *testing.T) {
 	s.run("backup now", 1, "encrypted with the key.*if it is lost.*backup now --full")
 	s.run("backup now --full", 0)
 	s.run("backup verify --history "+s.history(old), 0, "intact: 1 topic")
+}
+
+// Node 2 directs, then node 1 until all that node 2 has written has expired, and then node 2 again.
+// The test fails if a node logs an error.
+func TestReturningDirectorFindsNoDamage(t *testing.T) {
+	s := startSite(t, 3, "backup.interval.ms=200", "backup.retention.ms=1000")
+	s.run("kafka-topics --create --topic orders", 0)
+	s.run("produce orders <a", 0)
+	for range 3 {
+		s.Nodes[0].Stop()
+		s.await("backup now", 0)
+		s.await("backup", 0, "A sample was last read back")
+		catalogs := keys(t, s.url, bucket.ExtDocument)
+		s.Nodes[0].Restart()
+		testenv.Eventually(t, timeout, func() error {
+			s.await("produce orders <a", 0)
+			for _, key := range keys(t, s.url, bucket.ExtDocument) {
+				if slices.Contains(catalogs, key) {
+					return fmt.Errorf("%s has not expired", key)
+				}
+			}
+			return nil
+		})
+	}
 }

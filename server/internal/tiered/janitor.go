@@ -142,6 +142,13 @@ func (j *janitor) examine(ctx context.Context, state *bucket.State) error {
 	if err != nil {
 		return err
 	}
+	// A node that directs again may still have its earlier state, whose objects are rightly gone.
+	if audit.Damaged != nil {
+		expired, err := state.HasExpired(ctx, l.store)
+		if expired || err != nil {
+			return err
+		}
+	}
 	if j.history.state.Load().History == state.History {
 		j.history.oldest.Store(c.Oldest)
 	}

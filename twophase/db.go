@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -165,12 +166,18 @@ func (db *DB) Do(ctx context.Context, fn func(*Tx) error) error {
 
 func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	epoch := w.epoch
-	replicated, err := db.table.store(ctx, tx.sql, w)
+	stored := countsOf(tx.records)
+	replicated, err := db.table.store(ctx, tx.sql, w, stored)
 	if err != nil {
 		w.retired = isAny(err, errSettled, errOtherDatabase)
 		return fmt.Errorf("twophase: %w", err)
 	}
-	if err := w.prepare(ctx, tx.records); err != nil {
+	err = w.prepare(ctx, tx.records)
+	// The client may have given records its default topic.
+	if produced := countsOf(tx.records); err == nil && !maps.Equal(produced, stored) {
+		_, err = db.table.store(ctx, tx.sql, w, produced)
+	}
+	if err != nil {
 		tx.sql.Rollback()
 		if w.end(ctx, kgo.TryAbort) != nil {
 			db.abandon(ctx, w)
@@ -186,7 +193,7 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	}
 	if err != nil {
 		tx.sql.Rollback()
-		switch stored := db.abandon(ctx, w); stored {
+		switch db.abandon(ctx, w) {
 		case epoch:
 			return nil
 		case unknownEpoch:

@@ -8,7 +8,7 @@
 // A DB has a pool of writers. Each has a transactional id that is never reused, and a row in the
 // table twophase_writers. After the caller's function, Do
 //
-//  1. stores the writer's epoch in that row, unless the row is closed,
+//  1. stores the writer's epoch and the numbers of its records, unless the row is closed,
 //  2. produces the records, and checks that they carry that epoch,
 //  3. commits in the database, which is the commit point, and
 //  4. commits on the broker.
@@ -20,6 +20,9 @@
 // and prevents a later one. Then it commits the open transaction if that has the stored epoch, and
 // otherwise aborts it. Every instance does so for closed rows and for transactions that stay open.
 // It finds those through the rows, and by listing them on the brokers.
+//
+// Brokers that have gone back in time may have only a part of a transaction. So before it commits,
+// an instance counts the records with DescribeProducers, and aborts if some stay missing.
 //
 // A writer's id names its database. An instance on a copy of that database sees the same rows, but
 // never settles the writer unless an operator has declared the copy its successor.
@@ -39,6 +42,6 @@
 //   - A writer is retired before its epochs run out, so its producer id never changes.
 //
 // db.go has Do and the pool, writer.go the steps on the broker, table.go those in the database, and
-// sweep.go the goroutine that settles writers. origin.go says which database decides, and the
-// goroutine of losses.go notices a side that has gone back in time.
+// sweep.go the goroutine that settles writers. counts.go counts their records, origin.go says which
+// database decides, and the goroutine of losses.go notices a side that has gone back in time.
 package twophase

@@ -23,7 +23,7 @@ const (
 	brokersLost = "twophase finds that the brokers lack committed transactions, as after a " +
 		"restore; their rows remain"
 	recordsAborted = "twophase finds a transaction that was aborted although its rows have " +
-		"committed, by an operator or by an instance on a clone of the database"
+		"committed, by an operator, by an instance on a clone of the database, or after a restore"
 )
 
 // Audits are further apart if there are many writers, so that their cost stays the same.

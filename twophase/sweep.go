@@ -46,6 +46,8 @@ type sweeper struct {
 	quiet      map[string]bool
 	quietSince time.Time
 
+	doubts doubts
+
 	listed   []string // the application's ids that had an open transaction at listedAt
 	listedAt time.Time
 
@@ -124,6 +126,7 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		}
 	}
 	s.open = open
+	s.doubts.forget(func(t transaction) bool { return open[t].IsZero() })
 	start(func(ctx context.Context) error { return s.dropIdle(ctx, maxIdle) })
 	return cmp.Or(work.Wait(), err)
 }
@@ -228,12 +231,23 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 		slog.Warn("twophase aborts a transaction whose writer the database does not know, as "+
 			"after a failover", "application", v.application, "transactional_id", t.TransactionalID)
 	}
+	decided := &verdict{}
+	if stored == t.ProducerEpoch {
+		decided, err = s.judge(ctx, transaction{t.TransactionalID, stored})
+		if decided == nil {
+			return err
+		}
+	}
 	resp, err := (&kmsg.EndTxnRequest{
 		TransactionalID: t.TransactionalID, ProducerID: t.ProducerID,
-		ProducerEpoch: t.ProducerEpoch, Commit: stored == t.ProducerEpoch,
+		ProducerEpoch: t.ProducerEpoch, Commit: decided.commit,
 	}).RequestWith(ctx, s.admin)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err == nil && decided.warning != "" {
+		slog.Warn(decided.warning, "application", v.application,
+			"transactional_id", t.TransactionalID, "cause", decided.cause)
 	}
 	if err == nil || isAny(err, kerr.ProducerFenced, kerr.InvalidTxnState,
 		kerr.ConcurrentTransactions) {

@@ -164,21 +164,27 @@ func (t *table) add(ctx context.Context, id, cluster string) error {
 	})
 }
 
-// store sets a writer's epoch, and locks its row until tx ends. It reports whether the commit will
-// wait for a standby. After an error, tx must be rolled back.
+// store sets a writer's epoch and counts, and locks its row until tx ends. It reports whether the
+// commit will wait for a standby. After an error, tx must be rolled back.
 //
 // It refuses a row that has lost a commit, because the audit needs that evidence.
 //
 // An UPDATE would scan the table, and so conflict with every other serializable transaction.
-func (t *table) store(ctx context.Context, tx *sql.Tx, w *writer) (replicated bool, err error) {
+func (t *table) store(
+	ctx context.Context, tx *sql.Tx, w *writer, c counts,
+) (replicated bool, err error) {
 	var closed bool
 	var origin string
-	err = tx.QueryRowContext(ctx, `INSERT INTO `+t.name+` AS w
+	err = tx.QueryRowContext(ctx, `WITH counts AS (INSERT INTO `+t.name+`
+		(id, application, cluster_id, epoch, closed) VALUES ($4, $5, $6, $2, true)
+		ON CONFLICT (id) DO UPDATE SET cluster_id = $6, epoch = $2, updated = now())
+		INSERT INTO `+t.name+` AS w
 		(id, application, cluster_id, epoch, closed) VALUES ($1, '', '', $2, true)
 		ON CONFLICT (id) DO UPDATE SET epoch = $2, updated = now(),
 		closed = w.closed OR w.epoch < $3
 		RETURNING w.closed, `+t.origin+`, current_setting('synchronous_standby_names') <> '',
 		`+durable+`, `+limited, w.id, w.epoch, w.committed,
+		w.id+countsSuffix, t.application+countsSuffix, c.String(),
 	).Scan(&closed, &origin, &replicated, new(any), new(any))
 	switch {
 	case err != nil:
@@ -232,8 +238,13 @@ func (t *table) end(ctx context.Context, id string, used time.Time) error {
 	})
 }
 
+// remove deletes the rows of writers, and their counts.
 func (t *table) remove(ctx context.Context, ids []string) error {
-	list, _ := json.Marshal(ids) // Not every driver takes an array.
+	var all []string
+	for _, id := range ids {
+		all = append(all, id, id+countsSuffix)
+	}
+	list, _ := json.Marshal(all) // Not every driver takes an array.
 	return t.alone(ctx, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+`
 			WHERE id IN (SELECT json_array_elements_text($1::text::json))`, string(list))

@@ -218,14 +218,17 @@ func TestMarkStaysUntilTheBrokersHaveForgottenItsWriter(t *testing.T) {
 	must(t, db.Close())
 	forgotten := id[:len(id)-26] + rand.Text()[:26]
 	s.server.exec(`INSERT INTO twophase_writers
-		SELECT $1, application, cluster_id, epoch, closed FROM twophase_writers`, forgotten)
+		SELECT $1, application, cluster_id, epoch, closed FROM twophase_writers
+		WHERE id = $2`, forgotten, id)
+	s.server.exec(`INSERT INTO twophase_writers VALUES ($1, 'shop (records)', '{}', 0, true)`,
+		forgotten+" (records)")
 	s.server.exec(`UPDATE twophase_writers SET updated = now() - interval '8 days'`)
 	s.open()
-	const count = `SELECT count(*) FROM twophase_writers WHERE id = $1`
+	const count = `SELECT count(*) FROM twophase_writers WHERE starts_with(id, $1)`
 	testenv.WaitFor(t, patience, "the removal", func() bool {
 		return s.server.number(count, forgotten) == 0
 	})
-	if s.server.number(count, id) != 1 {
+	if s.server.number(count, id) != 2 {
 		t.Error("the mark of a known writer is gone")
 	}
 	if log := warnings.String(); strings.Contains(log, id) || strings.Contains(log, forgotten) {
@@ -237,7 +240,7 @@ func TestMarkStaysUntilTheBrokersHaveForgottenItsWriter(t *testing.T) {
 func TestWriterOfAnotherClusterIDIsSettled(t *testing.T) {
 	s := newShop(t)
 	s.vanishInCommit(s.open())
-	s.server.exec(`UPDATE twophase_writers SET cluster_id = 'earlier'`)
+	s.server.exec(`UPDATE twophase_writers SET cluster_id = 'earlier' WHERE application = 'shop'`)
 	s.database = s.server.DB
 	s.open()
 	s.expect(1)

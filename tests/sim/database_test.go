@@ -97,6 +97,7 @@ func (c *accountChange) allows(records []int) bool {
 
 type writerRow struct {
 	id, cluster  string
+	counts       string // of the transaction with that epoch; the library has a second row for it
 	epoch        int64
 	closed, mark bool
 }
@@ -290,6 +291,15 @@ func (s *sqlSession) execute(
 			}
 		})
 		return result, nil
+	case strings.HasPrefix(query, "SELECT cluster_id"):
+		tx.locked(func() {
+			for _, w := range tx.writers {
+				if w.id+" (records)" == args[0] && w.epoch == args[1] {
+					result = sqlRows{{w.counts}}
+				}
+			}
+		})
+		return result, nil
 	}
 	row := writerRow{id: args[0].(string)}
 	if err := tx.lock(ctx, row.id); err != nil {
@@ -306,6 +316,7 @@ func (s *sqlSession) execute(
 	switch {
 	case strings.Contains(query, "SET epoch = $2"):
 		row.epoch = args[1].(int64)
+		row.counts = args[5].(string)
 		row.closed = row.closed || !exists
 		s.writer = row.id
 		result = sqlRows{{row.closed, tx.origin, false, nil, nil}}

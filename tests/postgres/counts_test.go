@@ -1,0 +1,89 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+	"oncelog/testbroker"
+	"oncelog/twophase"
+)
+
+// The writer vanishes with an open transaction in two topics, and another instance settles it.
+func TestRecordsAreCountedBeforeACommit(t *testing.T) {
+	for name, c := range map[string]struct {
+		change         func(*shop, *kadm.Client)
+		state, warning string
+	}{
+		"whole": {change: func(*shop, *kadm.Client) {}, state: "CompleteCommit"},
+		"a record is lost": {func(s *shop, _ *kadm.Client) {
+			s.server.exec(`UPDATE twophase_writers
+				SET cluster_id = replace(cluster_id, '"lines":30', '"lines":31')`)
+		}, "CompleteAbort", "only a part of its records"},
+		"a topic is deleted": {func(s *shop, admin *kadm.Client) {
+			_, err := admin.DeleteTopic(s.Context(), "lines")
+			must(s, err)
+		}, "CompleteCommit", "cannot count"},
+		"reading is forbidden": {func(s *shop, _ *kadm.Client) {
+			s.broker.Inject(testbroker.Fault{
+				API: "DescribeProducers", Error: kerr.TopicAuthorizationFailed,
+				Count: testbroker.Always,
+			})
+		}, "CompleteCommit", "cannot count"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()))
+			must(t, err)
+			defer client.Close()
+			admin := kadm.NewClient(client)
+			_, err = admin.CreateTopic(t.Context(), 3, -1, nil, "lines")
+			must(t, err)
+			db := s.open(kgo.DefaultProduceTopic("lines"),
+				kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+			order := func(tx *twophase.Tx) error {
+				tx.Produce(&kgo.Record{Topic: topic})
+				for range 30 {
+					tx.Produce(new(kgo.Record))
+				}
+				return nil
+			}
+			must(t, db.Do(t.Context(), order))
+			id := s.onlyWriter()
+			s.onCommit(func(send func()) error {
+				send()
+				s.cutOff.Store(true)
+				return io.EOF
+			})
+			if err := db.Do(t.Context(), order); !errors.Is(err, twophase.ErrUnknown) {
+				t.Fatal(err)
+			}
+			c.change(s, admin)
+
+			s.database = s.server.DB
+			s.open()
+			var state string
+			testenv.WaitFor(t, patience, "the end", func() bool {
+				described, _ := admin.DescribeTransactions(t.Context(), id)
+				state = described[id].State
+				return strings.HasPrefix(state, "Complete")
+			})
+			if state != c.state {
+				t.Errorf("the transaction is in the state %s", state)
+			}
+			if c.warning != "" {
+				s.awaitWarning(c.warning, id)
+			} else if strings.Contains(warnings.String(), id) {
+				t.Error(warnings.String())
+			}
+		})
+	}
+}

@@ -1,0 +1,173 @@
+package twophase
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// countsSuffix follows the id and the application in the row that has a writer's counts. A new
+	// column would need the table's owner, and would stop logical subscribers that lack it.
+	countsSuffix = " (records)"
+	// lackingFor is how long records must be missing. Any replica describes its producers, so a
+	// single answer may come from one that has lost the leadership.
+	lackingFor = 15 * time.Second
+
+	recordsLacking = "twophase aborts a transaction although its rows have committed, because " +
+		"the brokers have only a part of its records, as after a restore"
+	recordsUncounted = "twophase commits a transaction whose records it cannot count, so that " +
+		"a restore of the brokers may have removed some"
+)
+
+var errLacking = errors.New("records are missing")
+
+// counts has the number of a transaction's records in each topic.
+type counts map[string]int
+
+func countsOf(records []*kgo.Record) counts {
+	c := counts{}
+	for _, r := range records {
+		c[r.Topic]++
+	}
+	return c
+}
+
+func (c counts) String() string {
+	text, _ := json.Marshal(c)
+	return string(text)
+}
+
+// counts returns those of a closed writer's transaction. A writer of v0.5.0 has none.
+func (t *table) counts(ctx context.Context, tr transaction) (c counts, _ error) {
+	var text string
+	err := t.alone(ctx, func(tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `SELECT cluster_id FROM `+t.name+`
+			WHERE id = $1 AND epoch = $2`, tr.id+countsSuffix, tr.epoch).Scan(&text)
+	})
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c, json.Unmarshal([]byte(text), &c)
+}
+
+// doubts has the time since which each transaction has lacked records or a topic.
+type doubts struct {
+	mu    sync.Mutex
+	since map[transaction]time.Time
+}
+
+// lasts notes a doubt, and reports whether it has lasted for lackingFor.
+func (d *doubts) lasts(t transaction) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.since == nil {
+		d.since = map[transaction]time.Time{}
+	}
+	if d.since[t].IsZero() {
+		d.since[t] = time.Now()
+	}
+	return time.Since(d.since[t]) >= lackingFor
+}
+
+func (d *doubts) forget(drop func(transaction) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.since, func(t transaction, _ time.Time) bool { return drop(t) })
+}
+
+// A verdict says how a transaction ends.
+type verdict struct {
+	commit  bool
+	warning string // to log once the transaction has ended, or ""
+	cause   error  // of the warning
+}
+
+// judge decides on a transaction whose rows have committed. It returns nil while a doubt is young.
+func (s *sweeper) judge(ctx context.Context, t transaction) (*verdict, error) {
+	err := s.compare(ctx, t)
+	switch {
+	case err == nil:
+		return &verdict{commit: true}, nil
+	case !isAny(err, errLacking, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed):
+		s.doubts.forget(func(other transaction) bool { return other == t })
+		return nil, fmt.Errorf("counting the records of %s: %w", t.id, err)
+	case isAny(err, errLacking, kerr.UnknownTopicOrPartition) && !s.doubts.lasts(t):
+		return nil, nil
+	case errors.Is(err, errLacking):
+		return &verdict{warning: recordsLacking, cause: err}, nil
+	}
+	return &verdict{commit: true, warning: recordsUncounted, cause: err}, nil
+}
+
+// compare returns an error unless the brokers have all records of a closed writer's transaction.
+// It goes on after a topic that is gone or forbidden.
+func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) {
+	want, err := s.table.counts(ctx, t)
+	if err != nil || want == nil {
+		return err
+	}
+	// The writer may have added partitions before its row was closed.
+	states, err := s.states(ctx, []string{t.id})
+	if err != nil {
+		return err
+	}
+	for _, topic := range slices.Sorted(maps.Keys(want)) {
+		found, err := s.count(ctx, states[t.id], topic)
+		switch {
+		case errors.Is(err, kerr.TopicAuthorizationFailed):
+			uncounted = errors.Join(uncounted,
+				fmt.Errorf("the user needs READ on the topic %q: %w", topic, err))
+		case errors.Is(err, kerr.UnknownTopicOrPartition):
+			uncounted = errors.Join(uncounted, fmt.Errorf("the topic %q is gone: %w", topic, err))
+		case err != nil:
+			return err
+		case found < want[topic]:
+			return fmt.Errorf("%w: %q has %d of %d", errLacking, topic, found, want[topic])
+		}
+	}
+	return uncounted
+}
+
+// count returns the number of a transaction's records in a topic. Each transaction has its own
+// epoch, whose sequence numbers begin at 0 in each partition.
+func (s *sweeper) count(ctx context.Context, t state, topic string) (found int, _ error) {
+	// The coordinator leaves out a topic that is gone or forbidden. Any partition tells why.
+	asked := kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: []int32{0}}
+	for _, listed := range t.Topics {
+		if listed.Topic == topic {
+			asked.Partitions = listed.Partitions
+		}
+	}
+	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{asked}}
+	resp, err := req.RequestWith(ctx, s.admin)
+	if err != nil {
+		return 0, err
+	}
+	for _, answered := range resp.Topics {
+		for _, partition := range answered.Partitions {
+			if partition.ErrorCode != 0 {
+				return 0, kerr.ErrorForCode(partition.ErrorCode)
+			}
+			for _, p := range partition.ActiveProducers {
+				if p.ProducerID == t.ProducerID && p.ProducerEpoch == int32(t.ProducerEpoch) {
+					found += int(p.LastSequence) + 1
+				}
+			}
+		}
+	}
+	return found, nil
+}

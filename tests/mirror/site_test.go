@@ -273,7 +273,8 @@ func (s *site) await(line string, code int, patterns ...string) (out string) {
 // awaitCut blocks until the mirror has the topics and a recent cut.
 func (s *site) awaitCut(topics int) {
 	s.t.Helper()
-	s.await("mirror", 0, fmt.Sprintf(": %d topics?,", topics), `return to .*, [0-2]\.\d s ago`)
+	s.await("mirror", 0, fmt.Sprintf(": %d topics?,", topics))
+	s.awaitCutAfter(time.Now().Add(-3 * time.Second))
 }
 
 // awaitCutAfter polls at random intervals, so it returns at any phase of the samples.

@@ -3,6 +3,7 @@ package mirror
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"net/netip"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -231,6 +232,19 @@ func TestOneSourceIsNotTakenForTwo(t *testing.T) {
 	}
 }
 
+// asOtherQuorum makes a broker seem to have another controller.
+func asOtherQuorum(resp kmsg.Response) {
+	switch r, ok := resp.(*kmsg.DescribeQuorumResponse); {
+	case !ok || r.ErrorCode != 0:
+	case kafkaJars != "":
+		r.Topics[0].Partitions[0].CurrentVoters[0].LastFetchTimestamp -= 60_000
+	case report.ProcessIDOf(r) != "":
+		req := new(kmsg.DescribeQuorumRequest)
+		report.AskForProcessID(req)
+		report.PutProcessID(req, r, "another")
+	}
+}
+
 // The copy has the same epochs and metadata offsets. Only its controller's times and id differ.
 func TestOneBrokerOfACopyPreventsACutover(t *testing.T) {
 	takeTurn(t)
@@ -238,17 +252,7 @@ func TestOneBrokerOfACopyPreventsACutover(t *testing.T) {
 	source.createTopics(3, "orders")
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.awaitCutAfter(time.Now())
-	source.fronts[1].point(source.backs[1], func(resp kmsg.Response) {
-		switch r, ok := resp.(*kmsg.DescribeQuorumResponse); {
-		case !ok || r.ErrorCode != 0:
-		case kafkaJars != "":
-			r.Topics[0].Partitions[0].CurrentVoters[0].LastFetchTimestamp -= 60_000
-		case report.ProcessIDOf(r) != "":
-			req := new(kmsg.DescribeQuorumRequest)
-			report.AskForProcessID(req)
-			report.PutProcessID(req, r, "another")
-		}
-	})
+	source.fronts[1].point(source.backs[1], asOtherQuorum)
 	mirror.await("mirror promote --dry-run --timeout 5s", 1, "different controllers")
 	source.fronts[1].point(source.backs[1], func(resp kmsg.Response) {
 		if r, ok := resp.(*kmsg.DescribeQuorumResponse); ok {
@@ -257,5 +261,75 @@ func TestOneBrokerOfACopyPreventsACutover(t *testing.T) {
 	})
 	mirror.run("mirror promote --dry-run --timeout 5s", 1)
 	source.fronts[1].point(source.backs[1], nil)
+	mirror.await("mirror promote", 0, "without loss")
+}
+
+// The copy advertises the bootstrap address as its broker's.
+func TestRestartDoesNotMoveTheMirrorToACopy(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	name := newProxy(t, source.backs[0])
+	mirror := startOncelog(t, 1, mirrorOf(t, []string{name.addr}))
+	mirror.awaitCutAfter(time.Now())
+	mirror.cluster.Nodes[0].Stop()
+	var passes atomic.Int64
+	name.point(source.backs[0], func(resp kmsg.Response) {
+		asOtherQuorum(resp)
+		switch r := resp.(type) {
+		case *kmsg.MetadataResponse:
+			r.Brokers[0].Port = int32(netip.MustParseAddrPort(name.addr).Port())
+		case *kmsg.DescribeACLsResponse:
+			passes.Add(1)
+		}
+	})
+	mirror.cluster.Nodes[0].Restart()
+	mirror.awaitCutAfter(time.Now())
+	before := passes.Load()
+	mirror.await("mirror promote --dry-run --timeout 5s", 1, name.addr+".*one is a copy")
+	if passes.Load() != before {
+		t.Error("the mirror reads the settings of the copy")
+	}
+	name.point("", nil)
+	mirror.await("mirror promote", 0, "without loss")
+}
+
+// The original is out of reach for a while, so the mirror does move to the copy.
+func TestFormerBrokerThatStillRunsPreventsACutover(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	name := newProxy(t, source.backs[0])
+	mirror := startOncelog(t, 1, mirrorOf(t, []string{name.addr}))
+	mirror.awaitCutAfter(time.Now())
+	name.point(source.backs[0], func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.MetadataResponse); ok {
+			r.Brokers[0].Port = int32(netip.MustParseAddrPort(name.addr).Port())
+		}
+	})
+	source.pointAt(nil)
+	mirror.awaitCutAfter(time.Now())
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+	source.rewrite(asOtherQuorum)
+	mirror.await("mirror promote --dry-run --timeout 5s", 1,
+		source.fronts[0].addr+".*one is a copy")
+	source.rewrite(nil) // Now it is only another address of the same broker.
+	mirror.await("mirror promote", 0, "without loss")
+}
+
+func TestBrokerWithoutAControllerIsTakenForACopy(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 3)
+	source.createTopics(3, "orders")
+	timeOut := func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeQuorumResponse); ok {
+			r.ErrorCode = kerr.RequestTimedOut.Code
+		}
+	}
+	source.fronts[1].point(source.backs[1], timeOut)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", brokertest.AnyCode, "different controllers")
+	source.rewrite(timeOut) // The source has lost its controllers, and its brokers still serve.
 	mirror.await("mirror promote", 0, "without loss")
 }

@@ -259,6 +259,9 @@ func (d *director) readBounds(ctx context.Context) (*sample, error) {
 		d.quorum.unanswered = time.Time{} // An earlier failure is no reason to skip it now.
 		err = d.checkOneQuorum(ctx, l)
 	}
+	if err == nil {
+		err = d.checkNoCopy(ctx, l)
+	}
 	return s, err
 }
 

@@ -50,7 +50,7 @@ type director struct {
 	measurement measurement
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil
-	brokers     []string  // see poll.Brokers
+	where       whereabouts
 	passes      int       // over the settings
 	outage      time.Time // when the source has last been out of sight, or else began
 	shrank      time.Time // when a sample has last had a shorter log than the ledger's
@@ -90,6 +90,10 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 		}
 	}
 	d.graceClock = resumeClock(d.began, d.ledger.Stored, d.ledger.Watched)
+	d.where = d.ledger.Where
+	if login, err := d.link.source.currentLogin(); err == nil { // The first round reports it.
+		d.where = d.where.from(login.bootstrap)
+	}
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)
@@ -307,7 +311,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	if p.Final {
 		timeout += scanTimeout
 	}
-	p.Brokers = d.brokers
+	p.Brokers = d.where.Brokers
 	p.Unread = slices.Sorted(maps.Keys(d.inventory.unread))
 	polled := d.link.collect(ctx, call{Poll: p}, timeout)
 	if len(polled.nodes) > 0 {
@@ -418,6 +422,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 func (d *director) store(ctx context.Context, l *ledger) error {
 	stamped := *l
 	stamped.Stored = time.Now()
+	stamped.Where = d.where
 	stamped.Watched = d.graceClock.watched(stamped.Stored, stamped.Stored.Sub(d.began))
 	data, err := json.Marshal(&stamped)
 	if err != nil {

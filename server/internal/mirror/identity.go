@@ -97,8 +97,8 @@ func (c *nodeStates) sessions() (list []sourceSession) {
 // the source can tell. If it reads others, it replaces all connections, and drops its sample.
 func (d *director) checkIdentity(ctx context.Context, polled *nodeStates) (same bool) {
 	sessions := polled.sessions()
-	if d.brokers != nil && slices.ContainsFunc(sessions,
-		func(s sourceSession) bool { return !slices.Contains(d.brokers, s.Address) }) {
+	if d.where.Brokers != nil && slices.ContainsFunc(sessions,
+		func(s sourceSession) bool { return !slices.Contains(d.where.Brokers, s.Address) }) {
 		return false // The poll has told that node the director's brokers.
 	}
 	isNew := func(s sourceSession) bool { return !d.identity.fetchers[s.Connection] }

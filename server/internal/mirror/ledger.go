@@ -97,7 +97,8 @@ type ledger struct {
 	Watched time.Duration `json:",omitzero"`
 	Stored  time.Time     `json:",omitzero"`
 	// Ready has the copies that have more than their logs. Their nodes may be down.
-	Ready readyEnds `json:",omitempty"`
+	Ready readyEnds   `json:",omitempty"`
+	Where whereabouts `json:",omitzero"`
 }
 
 // lastHeard returns the latest known time at which records were copied. Sample must not be nil.

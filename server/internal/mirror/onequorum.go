@@ -1,8 +1,10 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -20,11 +22,19 @@ import (
 // and after the others, whose responses must lie in between. An idle Oncelog keeps its offsets, so
 // its controller also names its process.
 
-// quorumRetry is the pause after a source has not described its quorum.
-const quorumRetry = time.Minute
+const (
+	// quorumRetry is the pause after a source has not described its quorum.
+	quorumRetry = time.Minute
+	// otherTimeout is how long a cutover waits for an address that is no broker's.
+	otherTimeout = 2 * time.Second
+	maxFormer    = 64
+)
 
-var errTwoQuorums = errors.New("its brokers report different controllers. That is normal in an " +
-	"election; otherwise the address of a broker leads to a copy of the source")
+var (
+	errTwoQuorums = errors.New("its brokers report different controllers. That is normal in an " +
+		"election; otherwise the address of a broker leads to a copy of the source")
+	errNoQuorum = errors.New("no broker describes its quorum")
+)
 
 type quorumState struct {
 	kmsg.DescribeQuorumResponseTopicPartition
@@ -32,50 +42,114 @@ type quorumState struct {
 }
 
 // A quorumCheck decides when the director compares the controllers.
-type quorumCheck struct {
-	passed, unanswered time.Time
-	differs            bool // in the last comparison
+type quorumCheck struct{ passed, unanswered time.Time }
+
+// whereabouts are the source's addresses. The ledger has them for the next director, whose
+// bootstrap address may lead to a copy.
+type whereabouts struct {
+	Bootstrap []string `json:",omitempty"`
+	Brokers   []string `json:",omitempty"`
+	Former    []string `json:",omitempty"` // of earlier brokers, the latest first
 }
 
-// checkOneQuorum follows each new connection. A source that cannot describe its quorum passes,
-// unless its controllers have differed.
+// with returns the whereabouts after a layout has listed these brokers.
+func (w whereabouts) with(brokers []string) whereabouts {
+	former := slices.DeleteFunc(slices.Concat(w.Brokers, w.Former),
+		func(address string) bool { return slices.Contains(brokers, address) })
+	return whereabouts{w.Bootstrap, brokers, former[:min(len(former), maxFormer)]}
+}
+
+// from returns the whereabouts for a director with a login. An operator who has changed the
+// bootstrap addresses wants the mirror to go where they lead.
+func (w whereabouts) from(bootstrap []string) whereabouts {
+	if !slices.Equal(w.Bootstrap, bootstrap) {
+		w = w.with(nil)
+		w.Bootstrap = bootstrap
+	}
+	return w
+}
+
+// checkOneQuorum follows each new connection. A source that cannot describe its quorum passes.
 func (d *director) checkOneQuorum(ctx context.Context, l *layout) error {
 	if len(l.brokers) == 1 || !d.link.source.hasDialedSince(d.quorum.passed) ||
-		!d.quorum.differs && time.Since(d.quorum.unanswered) < quorumRetry {
+		time.Since(d.quorum.unanswered) < quorumRetry {
 		return nil
 	}
 	began := time.Now()
 	addresses := l.addresses()
-	var mu sync.Mutex
-	var states []quorumState
-	for _, step := range [][]string{addresses[:1], addresses[1:], addresses[:1]} {
-		err := each(step, func(address string) error {
-			state, err := d.link.source.describeQuorum(ctx, address)
-			mu.Lock()
-			defer mu.Unlock()
-			states = append(states, state)
-			return err
-		})
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err != nil && d.quorum.differs {
-			return errTwoQuorums
-		}
-		if err != nil {
-			d.quorum.unanswered = time.Now()
-			return nil
-		}
-	}
-	first := states[0]
-	last := states[len(states)-1]
-	d.quorum.differs = slices.ContainsFunc(states,
-		func(s quorumState) bool { return !precedes(first, s) || !precedes(s, last) })
-	if d.quorum.differs {
+	other, silent, err := d.link.source.findOtherQuorum(ctx, addresses[0], addresses[1:],
+		3*stallTimeout)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(err, errNoQuorum), errors.Is(cmp.Or(err, silent), errTooOld):
+		d.quorum.unanswered = time.Now()
+	case other != "", err != nil, silent != nil: // One controller responds to all or to none.
 		return errTwoQuorums
+	default:
+		d.quorum.passed = began
 	}
-	d.quorum.passed = began
 	return nil
+}
+
+// checkNoCopy returns an error if a bootstrap address or a former broker's leads to a copy of the
+// source. Clients may write to either, and the mirror has only the records of one.
+func (d *director) checkNoCopy(ctx context.Context, l *layout) error {
+	login, err := d.link.source.currentLogin()
+	if err != nil {
+		return err
+	}
+	addresses := l.addresses()
+	others := slices.Concat(login.bootstrap, d.where.Brokers, d.where.Former)
+	others = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(others))),
+		func(address string) bool { return slices.Contains(addresses, address) })
+	if len(others) == 0 {
+		return nil
+	}
+	other, _, err := d.link.source.findOtherQuorum(ctx, addresses[0], others, otherTimeout)
+	if other != "" {
+		return fmt.Errorf("%s and %s have its cluster id but different controllers, so one is a "+
+			"copy of the other: stop the one that you do not want", addresses[0], other)
+	}
+	if errors.Is(err, errNoQuorum) {
+		return ctx.Err()
+	}
+	return err
+}
+
+// findOtherQuorum returns one of the addresses whose controller is not that of reference, or "".
+// silent is the error of an address that has not responded within timeout. err is that of
+// reference, or errNoQuorum if none has responded.
+func (s *source) findOtherQuorum(
+	ctx context.Context, reference string, addresses []string, timeout time.Duration,
+) (other string, silent, err error) {
+	first, err := s.describeQuorum(ctx, reference)
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var mu sync.Mutex
+	states := map[string]quorumState{}
+	silent = each(addresses, func(address string) error {
+		state, err := s.describeQuorum(limited, address)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			states[address] = state
+		}
+		return err
+	})
+	if err != nil && len(states) == 0 {
+		return "", silent, errNoQuorum
+	}
+	if err != nil {
+		return "", silent, err
+	}
+	last, err := s.describeQuorum(ctx, reference)
+	for address, state := range states {
+		if err == nil && (!precedes(first, state) || !precedes(state, last)) {
+			other = max(other, address)
+		}
+	}
+	return other, silent, err
 }
 
 func (s *source) describeQuorum(ctx context.Context, address string) (quorumState, error) {

@@ -21,8 +21,18 @@ var clusterResource = security.Resource{
 }
 
 func isBuiltIn(user string) bool {
-	return user == setup.Admin || user == setup.NodeUser ||
-		strings.HasPrefix(user, setup.NodeUser+"-")
+	return user == setup.Admin || isNodeUser(user)
+}
+
+func isNodeUser(user string) bool {
+	return user == setup.NodeUser || strings.HasPrefix(user, setup.NodeUser+"-")
+}
+
+// mayBeNode reports whether a node seems to log in as a principal. The evidence is a client id,
+// which any client can choose, so it does not count once the nodes have logins of their own.
+func (s *State) mayBeNode(principal string) bool {
+	return slices.Contains(s.Nodes, principal) && !slices.ContainsFunc(s.Nodes,
+		func(node string) bool { return isNodeUser(strings.TrimPrefix(node, userPrefix)) })
 }
 
 // protection returns why a principal's password and rights stay as they are, or "".
@@ -31,7 +41,7 @@ func (p *planner) protection(principal string) string {
 	switch user := strings.TrimPrefix(principal, userPrefix); {
 	case user == setup.Admin:
 		return "is the cluster's administrator"
-	case isBuiltIn(user), slices.Contains(s.Nodes, principal):
+	case isBuiltIn(user), s.mayBeNode(principal):
 		return "is a login of the nodes"
 	case principal == s.Caller.Principal:
 		return "runs this command"

@@ -102,6 +102,9 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 	if user := argument(d, "half-password"); user != "" {
 		s.Users[user] = mechanisms[:1]
 	}
+	if user := argument(d, "node"); user != "" {
+		s.Nodes = append(s.Nodes, userPrefix+user)
+	}
 	f, err := Decode([]byte(d.Input))
 	if err != nil {
 		return "invalid: " + err.Error()

@@ -76,6 +76,11 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&f.Prune, "prune", false, "also remove what the file's sections lack")
 	fs.BoolVar(&f.KeepTopics, "keep-topics", false, "with --prune, delete no topic")
 	fs.BoolVar(&f.KeepRecords, "keep-records", false, "make no change that may delete records")
+	fs.Func("only-revoke", "with --prune, only remove the password and grants of this `USER`",
+		func(user string) error {
+			f.OnlyRevoke = append(f.OnlyRevoke, user)
+			return nil
+		})
 	f.dryRun = fs.Bool("dry-run", false, "only check, and print what would change")
 	f.exitCode = fs.Bool("exit-code", false, "with --dry-run, exit with 3 if anything differs")
 	f.asJSON = jsonFlag(fs)
@@ -85,6 +90,8 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected one file, or - for standard input")
 		case *f.exitCode && !*f.dryRun:
 			return p.usageError("--exit-code needs --dry-run")
+		case f.OnlyRevoke != nil && !f.Prune:
+			return p.usageError("--only-revoke needs --prune")
 		}
 		f.path = args[0]
 		run, err := f.load(p)

@@ -89,7 +89,7 @@ func (s *podSupervisor) applyDeclaration(
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
 	case err != nil:
 		return d.Secrets, err
-	case isSameRelease && last.Digest == d.Digest && !d.PrunesAgain(last) &&
+	case isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&
 		!(release.AcceptsDeletion && last.AwaitsConsent()):
 		return d.Secrets, nil
 	}
@@ -225,6 +225,9 @@ func (s *podSupervisor) runApply(
 	args := append([]string{"apply", "-"}, flags...)
 	if run.Prune {
 		args = append(args, "--prune", "--keep-topics")
+	}
+	for _, user := range run.Revoked {
+		args = append(args, "--only-revoke="+user)
 	}
 	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"oncelog/config"
 )
@@ -15,6 +16,8 @@ type Options struct {
 	// KeepTopics exempts topics from Prune, but not their settings.
 	KeepTopics  bool
 	KeepRecords bool // leave out the changes that may delete records
+	// OnlyRevoke limits a plan to removing the passwords and the grants of these users.
+	OnlyRevoke []string
 }
 
 // A Plan takes a cluster to the state of a file.
@@ -55,17 +58,32 @@ func NewPlan(f *File, s *State, o Options) (Plan, error) {
 	}
 	granted, revoked := p.rights()
 	passwords, removedUsers := p.users()
+	if o.OnlyRevoke != nil {
+		return p.revocations(removedUsers, revoked)
+	}
 	early, late := p.settings()
 	t := p.topics(late)
 	quotas := p.quotas()
+	return p.plan(granted, removedUsers, revoked, early, t.created, t.altered, t.grown, late,
+		t.alteredLate, quotas, passwords, t.deleted)
+}
+
+func (p *planner) plan(steps ...Step) (Plan, error) {
 	if p.err != nil {
 		return Plan{}, p.err
 	}
-	steps := []Step{
-		granted, removedUsers, revoked, early, t.created, t.altered, t.grown, late, t.alteredLate,
-		quotas, passwords, t.deleted,
-	}
 	return Plan{slices.DeleteFunc(steps, func(s Step) bool { return len(s) == 0 }), p.notes}, nil
+}
+
+// revocations returns the plan for OnlyRevoke.
+func (p *planner) revocations(users, rights Step) (Plan, error) {
+	isOther := func(user string) bool {
+		return !slices.Contains(p.OnlyRevoke, strings.TrimPrefix(user, userPrefix))
+	}
+	users = slices.DeleteFunc(users, func(c Change) bool { return isOther(c.Name) })
+	rights = slices.DeleteFunc(rights,
+		func(c Change) bool { return c.ACL.Permission != allow || isOther(c.ACL.Principal) })
+	return p.plan(users, rights)
 }
 
 func (p *planner) notef(format string, args ...any) {

@@ -113,6 +113,9 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 		Prune: d.HasArg("prune"), KeepTopics: d.HasArg("keep-topics"),
 		KeepRecords: d.HasArg("keep-records"),
 	}
+	if user := argument(d, "only-revoke"); user != "" {
+		o.OnlyRevoke = []string{user}
+	}
 	plan, err := NewPlan(f, s, o)
 	if err != nil {
 		return "refused: " + err.Error()

@@ -51,12 +51,15 @@ func (d Declaration) Record(release string, runs map[string][]Setting) Applied {
 	}
 }
 
-// PrunesAgain reports whether a run has spared a super user who no longer is one. The pod applies a
-// release before it restarts with the settings of that release.
-func (d Declaration) PrunesAgain(last Applied) bool {
-	return slices.ContainsFunc(d.Runs, func(run Run) bool { return run.Prune }) &&
-		slices.ContainsFunc(last.SuperUsers,
-			func(user string) bool { return !slices.Contains(d.SuperUsers, user) })
+// FormerSuperUsers returns those that a run has spared, and that no longer are super users. The pod
+// applies a release before it restarts with the settings of that release.
+func (d Declaration) FormerSuperUsers(last Applied) (users []string) {
+	for _, principal := range last.SuperUsers {
+		if !slices.Contains(d.SuperUsers, principal) {
+			users = append(users, strings.TrimPrefix(principal, "User:"))
+		}
+	}
+	return users
 }
 
 func (d Declaration) hashPasswords(salt string) map[string][]byte {
@@ -73,14 +76,16 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 // Unchanged returns the part of a record that stays true while d is applied. An attempt that fails
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
-	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, SuperUsers: d.SuperUsers}
+	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}}
+	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
+		slices.Concat(last.SuperUsers, d.SuperUsers))))
 	kept.Passwords = d.hashPasswords(last.Salt)
 	maps.DeleteFunc(kept.Passwords, func(variable string, hash []byte) bool {
 		return !bytes.Equal(hash, last.Passwords[variable])
 	})
 	for _, run := range d.Runs {
 		kept.Metrics = kept.Metrics || run.ID == metricsRun
-		if leftOut, done := last.Runs[run.ID]; done && !(run.Prune && d.PrunesAgain(last)) {
+		if leftOut, done := last.Runs[run.ID]; done {
 			kept.Runs[run.ID] = leftOut
 		}
 	}
@@ -88,15 +93,19 @@ func (d Declaration) Unchanged(last Applied) Applied {
 }
 
 // Pending returns what remains to be applied after a record. Of a run that has been applied, those
-// are only its new passwords, and with consent the settings that it has left out. So all else stays
-// as an operator has set it. Such a part has no ID, and sets passwords only for existing users.
-// The record must be a result of Unchanged.
+// are only its new passwords, the pruning of former super users, and with consent the settings that
+// it has left out. So all else stays as an operator has set it. Such a part has no ID, and sets
+// passwords only for existing users. The record must be a result of Unchanged.
 func (d Declaration) Pending(last Applied, users []string, consent bool) (runs []Run) {
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {
 			runs = append(runs, last.withoutSetPasswords(run, users))
 			continue
+		}
+		if former := d.FormerSuperUsers(last); run.Prune && former != nil {
+			whole := last.withoutSetPasswords(run, users).File
+			runs = append(runs, Run{File: whole, Prune: true, Revoked: former})
 		}
 		var file partialFile
 		_ = json.Unmarshal(run.File, &file) // The run has been applied, so its file is valid.

@@ -2,6 +2,7 @@ package pod
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -116,7 +117,8 @@ func TestFormerSuperUserIsPruned(t *testing.T) {
 		t.Error("a further super user repeats the run")
 	}
 	d.SuperUsers = nil
-	if runs := d.Pending(d.Unchanged(last), nil, false); !d.PrunesAgain(last) || len(runs) != 1 {
+	runs := d.Pending(d.Unchanged(d.Unchanged(last)), nil, false) // An attempt has failed.
+	if len(runs) != 1 || !slices.Equal(runs[0].Revoked, []string{"bob"}) {
 		t.Errorf("without its super user, the pod applies %+v", runs)
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/sleep"
+	"oncelog/internal/vfs"
 	"oncelog/security/setup"
 )
 
@@ -171,7 +172,7 @@ func (pd *podNode) prepare(ctx context.Context) error {
 	}
 	mark := besideData(n, "pod") // the last pod that has started the node
 	last, _ := os.ReadFile(mark)
-	if n.CheckRemoved() != nil && string(last) == pd.uid && !pd.rejoins {
+	if n.CheckRemoved() != nil && string(last) == pd.uid+markEnd && !pd.rejoins {
 		pd.log.Info("idling, because this node has been removed; to let it join anew, delete " +
 			"the pod")
 		if pd.idling != nil {
@@ -188,7 +189,10 @@ func (pd *podNode) prepare(ctx context.Context) error {
 		}
 		return pd.prepare(ctx)
 	}
-	if err := os.WriteFile(mark, []byte(pd.uid), 0o644); err != nil {
+	if err := dropStaleLimits(besideData(n, limitsSuffix), string(last)); err != nil {
+		return err
+	}
+	if err := vfs.WriteFileAtomic(vfs.OS, mark, []byte(pd.uid+markEnd)); err != nil {
 		return err
 	}
 	joined, err := n.Joined(nil)

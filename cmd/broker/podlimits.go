@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"oncelog/internal/declare"
 	"oncelog/internal/pod"
@@ -57,6 +58,17 @@ func noteLimits(file string, r limitsRecord) error {
 	}
 	data, _ := json.Marshal(r) // It has only strings.
 	return vfs.WriteFileAtomic(vfs.OS, file, data)
+}
+
+// markEnd follows the UID in the mark of the last pod, unless v0.5.0 has written that mark.
+const markEnd = "\n"
+
+// dropStaleLimits removes the record if v0.5.0 has run since, perhaps with a longer retention.
+func dropStaleLimits(file, mark string) error {
+	if strings.HasSuffix(mark, markEnd) || mark == "" || mark == readLimits(file).Pod {
+		return nil
+	}
+	return os.RemoveAll(file)
 }
 
 // compareLimits returns an error if next keeps less than last. shared has the settings of the

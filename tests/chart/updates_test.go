@@ -197,6 +197,11 @@ func TestRollbackToTheEarlierChart(t *testing.T) {
 	})
 	s.helm("rollback oncelog --wait --timeout 4m")
 	s.await(inPod(0, "consume orders"), "^first\n$")
+
+	// The earlier release may have kept more than the volume's record says.
+	s.uninstall()
+	s.helm(upgrade + "--set replicas=1 " + retention + "2160")
+	s.await(logOf(0), "does not start.*no record of its retention")
 }
 
 func TestVolumeOfTheUninstalledEarlierChartNeedsConsent(t *testing.T) {
@@ -321,4 +326,17 @@ func TestConsentLeavesLaterChangesByHandAlone(t *testing.T) {
 	s.run(inPod(0, "topic set a retention.ms=90d"))
 	s.helm(fmt.Sprintf(base, "7d") + "--set acceptDeletionUntil=2999-01-01")
 	s.await(inPod(0, "export"), `a:(.|\n)*retention.ms: 90d(.|\n)*b:(.|\n)*retention.ms: 7d`)
+}
+
+func TestFormerSuperUserIsPrunedAndNothingElse(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const base = upgrade + "--wait --set replicas=1,prune=true " +
+		"--set declare.rights.alice[0].allow=read,declare.rights.alice[0].resources[0]=orders "
+	s.helm(base + `--set settings.super\.users=User:bob`)
+	s.run(inPod(0, "allow bob read wages"))
+	s.run(inPod(0, "deny alice read orders"))
+	s.helm(base)
+	s.await(logOf(0), "- allow bob read wages(.|\n)*applied the declaration")
+	s.await(inPod(0, "export"), "deny")
 }

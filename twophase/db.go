@@ -201,7 +201,8 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 		}
 		return err
 	}
-	err = w.end(context.WithoutCancel(ctx), kgo.TryCommit)
+	err = w.guard.Commit(context.WithoutCancel(ctx),
+		func(ctx context.Context) error { return w.end(ctx, kgo.TryCommit) })
 	if err != nil {
 		db.abandon(ctx, w)
 	}

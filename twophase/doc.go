@@ -22,7 +22,8 @@
 // It finds those through the rows, and by listing them on the brokers.
 //
 // Brokers that have gone back in time may have only a part of a transaction. So before it commits,
-// an instance counts the records with DescribeProducers, and aborts if some stay missing.
+// an instance counts the records with DescribeProducers, and aborts if some stay missing. A writer
+// whose connection fails during a transaction leaves step 4 to such an instance.
 //
 // A writer's id names its database. An instance on a copy of that database sees the same rows, but
 // never settles the writer unless an operator has declared the copy its successor.

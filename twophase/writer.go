@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"oncelog/internal/commitguard"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,6 +32,7 @@ type writer struct {
 	client  *kgo.Client
 	close   func() // idempotent
 	inits   unanswered
+	guard   commitguard.Guard
 
 	producerID int64
 	epoch      int16     // of its next transaction
@@ -69,7 +72,9 @@ func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 		w := &writer{id: newID(db.table.application, origin), origin: origin, stored: time.Now()}
 		w.committed = noEpoch
 		w.client, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.TransactionalID(w.id),
-			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits))...)
+			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits, &w.guard),
+			// Only a connection that stays open shows the guard that a broker has restarted.
+			kgo.ConnIdleTimeout(maxIdle))...)
 		if err != nil {
 			return nil, err
 		}
@@ -123,6 +128,7 @@ func (w *writer) prepare(ctx context.Context, records []*kgo.Record) error {
 	defer cancel()
 	// An idempotent producer ignores the context of a record that it has sent once.
 	stop := context.AfterFunc(ctx, w.close)
+	w.guard.Reset()
 	err := w.client.BeginTransaction()
 	if err == nil {
 		err = w.client.ProduceSync(ctx, records...).FirstErr()

@@ -181,7 +181,7 @@ internal/kclient   -> internal/prose internal/sleep protocol security survey int
 internal/kubernetes -> security/tlsconfig
 internal/lines     ->
 internal/outbox/relay -> internal/admin/produce internal/kclient internal/outbox internal/prose
-                      internal/request internal/sleep protocol survey
+                      internal/request internal/sleep protocol survey internal/commitguard
 internal/loglevel  ->
 internal/loglimit  ->
 internal/objstore  -> internal/vfs
@@ -195,6 +195,7 @@ internal/refusal   -> internal/prose internal/vfs logdir
 internal/request   ->
 internal/setting   -> config internal/prose internal/spelling internal/units
 internal/sleep     ->
+internal/commitguard ->
 internal/units     ->
 internal/spelling  ->
 internal/sysmon    ->
@@ -208,7 +209,7 @@ topology/internal/kafka -> topology/internal/lane
 topology/internal/lane  -> topology/internal/table topology/internal/codec
 topology/internal/table ->
 topology/internal/codec ->
-twophase           -> internal/sleep
+twophase           -> internal/commitguard internal/sleep
 `
 
 // outside does the same for the directories that are not part of the broker. An entry that ends in
@@ -232,7 +233,7 @@ var outside = map[string]string{
 }
 
 // testOnly lists what the tests of a package may import besides.
-var testOnly = map[string]string{"topology": "testbroker"}
+var testOnly = map[string]string{"topology": "testbroker", "internal/commitguard": "testbroker"}
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/admin/produce"
+	"oncelog/internal/commitguard"
 	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 	"oncelog/internal/prose"
@@ -83,6 +84,7 @@ func ensureReceiptsTopic(ctx context.Context, c *kclient.Client, name string) er
 type outboxProducer struct {
 	kclient.Transactor
 	kclient.RuleBook
+	guard        commitguard.Guard
 	id, receipts string
 	last         bookmark // its last record in the topic of the receipts
 }
@@ -94,7 +96,7 @@ func openProducer(
 	p := &outboxProducer{id: id, receipts: receipts}
 	p.Cluster = c.Nodes()
 	t, err := c.OpenTransactor(ctx, id, kgo.RecordPartitioner(produce.Partitioner{}),
-		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.WithHooks(&p.guard),
 		kgo.ManualFlushing(), kgo.ProducerBatchMaxBytesFn(p.BatchBytes))
 	if errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 		return nil,
@@ -125,6 +127,7 @@ func (e receiptError) Unwrap() error { return e.error }
 // prefers the error of a rejected record, which makes others fail too.
 func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Record) error {
 	p.Open = true
+	p.guard.Reset()
 	results := make(chan error, len(records))
 	written := make([]atomic.Bool, len(records))
 	err := p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) (first error) {
@@ -164,7 +167,11 @@ func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Recor
 	}
 	last := records[len(records)-1]
 	p.last = bookmark{last.Offset, last.ProducerID, last.ProducerEpoch}
-	return p.Commit(ctx)
+	p.Open = false // After an error, the next producer ends the transaction.
+	return p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) error {
+		return p.guard.Commit(ctx,
+			func(ctx context.Context) error { return p.End(ctx, kgo.TryCommit) })
+	})
 }
 
 // mayEndAgain reports whether an EndTxn of the last commit may still be on its way. Before

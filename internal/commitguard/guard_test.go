@@ -1,0 +1,63 @@
+package commitguard
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/testbroker"
+)
+
+func TestNoCommitFollowsABrokenConnection(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second, end bool // the requests whose connection breaks
+		want               error
+	}{
+		"none":                    {},
+		"before the first record": {first: true},
+		"between two records":     {second: true, want: ErrInterrupted},
+		"at the commit":           {end: true, want: ErrInterrupted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			broker := testbroker.New(t, testbroker.Topic("orders", 1))
+			cut := func(api string, is bool) {
+				if is {
+					broker.Inject(testbroker.Fault{API: api, Cut: true})
+				}
+			}
+			var g Guard
+			client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.WithHooks(&g),
+				kgo.TransactionalID("id"), kgo.MetadataMinAge(10*time.Millisecond))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer client.Close()
+			err = client.BeginTransaction()
+			for _, breaks := range []bool{c.first, c.second} {
+				cut("Produce", breaks)
+				err = errors.Join(err,
+					client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			cut("EndTxn", c.end)
+			err = g.Commit(t.Context(), func(ctx context.Context) error {
+				return client.EndTransaction(ctx, kgo.TryCommit)
+			})
+			if err != c.want {
+				t.Errorf("the commit returns %v", err)
+			}
+			described, err := kadm.NewClient(client).DescribeTransactions(t.Context(), "id")
+			state := described["id"].State
+			if err != nil || (state == "Ongoing") != (c.want != nil) {
+				t.Errorf("the transaction is in the state %s: %v", state, err)
+			}
+		})
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"oncelog/internal/testenv"
+	"oncelog/testbroker"
 	"oncelog/tests/brokertest"
 )
 
@@ -332,4 +333,21 @@ func TestSecuredBrokerNamesMissingRights(t *testing.T) {
 	allow("Write", "--topic", closed)
 	s.expect(open, "a b c d e f")
 	s.expect(closed, "x")
+}
+
+// Brokers that are back after a broken connection may lack records of the round.
+func TestRoundIsNotCommittedAcrossABrokenConnection(t *testing.T) {
+	t.Parallel()
+	broker := testbroker.New(t)
+	s := &site{server: startServer(t), brokers: []string{broker.Addr()}}
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	relay := s.launch()
+	s.insert(topic, "first")
+	s.awaitRows(0)
+	broker.Inject(testbroker.Fault{API: "EndTxn", Cut: true})
+	s.insert(topic, "second")
+	relay.await("has failed during the transaction")
+	s.awaitRows(0)
+	s.expect(topic, "first second")
 }

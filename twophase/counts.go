@@ -48,12 +48,25 @@ func (c counts) String() string {
 	return string(text)
 }
 
-// counts returns those of a closed writer's transaction. A writer of v0.5.0 has none.
-func (t *table) counts(ctx context.Context, tr transaction) (c counts, _ error) {
+// noteAbort raises the epoch of a writer's counts to the one that it has just aborted. It refuses
+// if the table has lost a commit, because the audit needs that evidence.
+func (t *table) noteAbort(ctx context.Context, w *writer) error {
+	return t.alone(ctx, func(tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `INSERT INTO `+t.name+`
+			(id, application, cluster_id, epoch, closed)
+			SELECT $2, $3, '{}', $4, true FROM `+t.name+` WHERE id = $1 AND epoch >= $5
+			ON CONFLICT (id) DO UPDATE SET epoch = $4, updated = now() RETURNING `+durable,
+			w.id, w.id+countsSuffix, t.application+countsSuffix, w.epoch-1, w.committed,
+		).Scan(new(any))
+	})
+}
+
+// counts returns those of a writer's last commit. A writer of v0.5.0 has none.
+func (t *table) counts(ctx context.Context, id string) (c counts, _ error) {
 	var text string
 	err := t.alone(ctx, func(tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT cluster_id FROM `+t.name+`
-			WHERE id = $1 AND epoch = $2`, tr.id+countsSuffix, tr.epoch).Scan(&text)
+		return tx.QueryRowContext(ctx, `SELECT cluster_id FROM `+t.name+` WHERE id = $1`,
+			id+countsSuffix).Scan(&text)
 	})
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
@@ -116,7 +129,7 @@ func (s *sweeper) judge(ctx context.Context, t transaction) (*verdict, error) {
 // compare returns an error unless the brokers have all records of a closed writer's transaction.
 // It goes on after a topic that is gone or forbidden.
 func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) {
-	want, err := s.table.counts(ctx, t)
+	want, err := s.table.counts(ctx, t.id)
 	if err != nil || want == nil {
 		return err
 	}

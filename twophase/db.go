@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -179,9 +178,7 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	}
 	if err != nil {
 		tx.sql.Rollback()
-		if w.end(ctx, kgo.TryAbort) != nil {
-			db.abandon(ctx, w)
-		}
+		db.abort(ctx, w)
 		// A client keeps the id of a topic that was deleted and created again.
 		w.retired = w.retired || errors.Is(err, kerr.UnknownTopicID)
 		return fmt.Errorf("twophase: producing: %w", err)
@@ -213,6 +210,16 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	return nil
 }
 
+// abort ends w's transaction. The table records that, so that only a lost commit leaves an epoch
+// which the table has not seen.
+func (db *DB) abort(ctx context.Context, w *writer) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	if w.end(ctx, kgo.TryAbort) != nil || db.table.noteAbort(ctx, w) != nil {
+		db.abandon(ctx, w)
+	}
+}
+
 func (db *DB) confirm(ctx context.Context, w *writer) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
@@ -236,10 +243,6 @@ func (db *DB) abandon(ctx context.Context, w *writer) int16 {
 		case <-ctx.Done():
 			return unknownEpoch
 		}
-	}
-	// The abort that follows hides this from the audit.
-	if w.committed != noEpoch && stored < w.committed {
-		slog.Warn(databaseLost, "application", db.table.application, "transactional_id", w.id)
 	}
 	select {
 	case db.wake <- struct{}{}:

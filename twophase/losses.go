@@ -124,6 +124,9 @@ func losses(before, after *view, states map[string]state) (found []loss) {
 		origin := originOf(after.application, id)
 		r, hasRow = after.rows[id]
 		behind := hasRow && t.State == "CompleteCommit" && r.epoch < t.ProducerEpoch-1
+		// The table may lack the aborted epoch, but not the one before. v0.5.0 notes no aborts.
+		behind = behind || hasRow && t.State == "CompleteAbort" && origin != noOrigin &&
+			max(r.epoch, r.used) < t.ProducerEpoch-2
 		// A writer of v0.5.0 leaves no mark.
 		missing := !hasRow && origin != noOrigin && strings.HasPrefix(t.State, "Complete")
 		if origins[origin] && (behind || missing) {

@@ -66,6 +66,7 @@ type table struct {
 type row struct {
 	id, cluster     string
 	epoch           int16
+	used            int16 // the last epoch that its writer has committed or aborted
 	closed, expired bool
 	loaded          bool // It has come from a dump, and has not been updated since.
 	mark            bool
@@ -261,7 +262,8 @@ func (t *table) read(ctx context.Context, suffix string) (*view, error) {
 		}
 		rows, err := tx.QueryContext(ctx, `SELECT id, cluster_id, epoch, closed,
 			updated < now() - `+rowLifetime+`, `+loaded+`,
-			application <> $1, updated < now() - `+remembered+`
+			application <> $1, updated < now() - `+remembered+`,
+			coalesce((SELECT epoch FROM `+t.name+` WHERE id = w.id || '`+countsSuffix+`'), -1)
 			FROM `+t.name+` w WHERE application IN ($1, $2)`, t.application, t.application+suffix)
 		if err != nil {
 			return err
@@ -270,7 +272,7 @@ func (t *table) read(ctx context.Context, suffix string) (*view, error) {
 		for rows.Next() {
 			var r row
 			err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired, &r.loaded,
-				&r.mark, &r.old)
+				&r.mark, &r.old, &r.used)
 			if err != nil {
 				return err
 			}

@@ -87,3 +87,17 @@ func TestRecordsAreCountedBeforeACommit(t *testing.T) {
 		})
 	}
 }
+
+// The changed counts stand for brokers that come back with fewer records.
+func TestWriterDoesNotCommitAcrossABrokenConnection(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	id := s.onlyWriter()
+	s.server.exec(`CREATE FUNCTION more() RETURNS trigger LANGUAGE plpgsql
+			AS $$BEGIN NEW.cluster_id = replace(NEW.cluster_id, ':1', ':2'); RETURN NEW; END$$;
+		CREATE TRIGGER more BEFORE INSERT ON twophase_writers
+			FOR EACH ROW EXECUTE FUNCTION more()`)
+	s.broker.Inject(testbroker.Fault{API: "EndTxn", Cut: true})
+	must(t, s.raise(db))
+	s.awaitWarning("only a part of its records", id)
+}

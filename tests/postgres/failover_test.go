@@ -136,15 +136,16 @@ func TestAbortedCallDoesNotHideALostCommit(t *testing.T) {
 	db := s.open()
 	must(t, s.raise(db))
 	id := s.onlyWriter()
-	s.onCommit(func(func()) error { return io.EOF })
-	// A trigger stands in for the failover that follows the broken commit.
-	s.server.exec(`CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql
-			AS 'BEGIN NEW.epoch = NEW.epoch - 1; RETURN NEW; END';
-		CREATE TRIGGER lose BEFORE UPDATE ON twophase_writers
-			FOR EACH ROW WHEN (NEW.closed AND NOT OLD.closed) EXECUTE FUNCTION lose()`)
-	if s.raise(db) == nil {
-		t.Fatal("a commit that was not sent has succeeded")
+	s.onCommit(func(func()) error {
+		s.cutOff.Store(true) // The failover outlasts the call.
+		return io.EOF
+	})
+	if err := s.raise(db); !errors.Is(err, twophase.ErrUnknown) {
+		t.Fatal(err)
 	}
+	s.server.exec(`UPDATE twophase_writers SET epoch = epoch - 1`)
+	s.database = s.server.DB
+	s.open()
 	s.awaitWarning("database has lost commits", id)
 }
 

@@ -136,6 +136,21 @@ func TestFailedCallWritesNothingAndKeepsItsWriter(t *testing.T) {
 		must(t, s.raise(db))
 	}
 	s.expect(4)
+	for range 3 {
+		err := db.Do(ctx, func(tx *twophase.Tx) error {
+			tx.Produce(&kgo.Record{Topic: topic, Value: make([]byte, 2<<20)})
+			tx.Produce(&kgo.Record{Topic: topic})
+			return nil
+		})
+		if !errors.Is(err, kerr.MessageTooLarge) {
+			t.Error(err)
+		}
+	}
+	id := s.onlyWriter()
+	must(t, s.open().Close()) // It begins with an audit.
+	if strings.Contains(warnings.String(), id) {
+		t.Error(warnings.String())
+	}
 	if s.writers() != 1 {
 		t.Errorf("there are %d writers", s.writers())
 	}

@@ -98,7 +98,7 @@ func (c *accountChange) allows(records []int) bool {
 type writerRow struct {
 	id, cluster  string
 	counts       string // of the transaction with that epoch; the library has a second row for it
-	epoch        int64
+	epoch, used  int64
 	closed, mark bool
 }
 
@@ -285,7 +285,7 @@ func (s *sqlSession) execute(
 			for _, w := range tx.writers {
 				if !w.mark || args[0] != args[1] {
 					result = append(result, []driver.Value{
-						w.id, w.cluster, w.epoch, w.closed, false, false, w.mark, false,
+						w.id, w.cluster, w.epoch, w.closed, false, false, w.mark, false, w.used,
 					})
 				}
 			}
@@ -294,7 +294,7 @@ func (s *sqlSession) execute(
 	case strings.HasPrefix(query, "SELECT cluster_id"):
 		tx.locked(func() {
 			for _, w := range tx.writers {
-				if w.id+" (records)" == args[0] && w.epoch == args[1] {
+				if w.id+" (records)" == args[0] && w.counts != "" {
 					result = sqlRows{{w.counts}}
 				}
 			}
@@ -316,15 +316,23 @@ func (s *sqlSession) execute(
 	switch {
 	case strings.Contains(query, "SET epoch = $2"):
 		row.epoch = args[1].(int64)
+		row.used = row.epoch
 		row.counts = args[5].(string)
 		row.closed = row.closed || !exists
 		s.writer = row.id
 		result = sqlRows{{row.closed, tx.origin, false, nil, nil}}
+	case strings.Contains(query, "SET epoch = $4"):
+		if !exists {
+			return nil, nil
+		}
+		row.used = args[3].(int64)
+		result = sqlRows{{nil}}
 	case strings.HasPrefix(query, "INSERT"):
 		row.closed = strings.Contains(query, "SET closed = true")
 		if !exists {
 			row.cluster = args[2].(string)
 			row.epoch = args[3].(int64)
+			row.used = -1
 		}
 		result = sqlRows{{row.epoch, tx.origin, int64(-1), nil}}
 	case strings.Contains(query, "SET application = $2"):

@@ -308,14 +308,17 @@ func TestFormerBrokerThatStillRunsPreventsACutover(t *testing.T) {
 		}
 	})
 	source.pointAt(nil)
+	mirror.await("mirror", brokertest.AnyCode, "Not copied: what "+source.fronts[0].addr)
 	mirror.awaitCutAfter(time.Now())
 	mirror.cluster.Nodes[0].Stop()
 	mirror.cluster.Nodes[0].Restart()
 	source.rewrite(asOtherQuorum)
 	mirror.await("mirror promote --dry-run --timeout 5s", 1,
 		source.fronts[0].addr+".*one is a copy")
+	source.rewrite(func(kmsg.Response) { <-t.Context().Done() })
+	mirror.run("mirror promote --dry-run --timeout 8s", 1)
 	source.rewrite(nil) // Now it is only another address of the same broker.
-	mirror.await("mirror promote", 0, "without loss")
+	mirror.await("mirror promote", 0, "without loss", "Not copied: what "+source.fronts[0].addr)
 }
 
 func TestBrokerWithoutAControllerIsTakenForACopy(t *testing.T) {

@@ -21,7 +21,7 @@ type listing map[string][16]byte
 
 // describe returns a layout of the source that is younger than the anchor.
 func (d *director) describe(ctx context.Context) (*layout, error) {
-	l, err := d.link.source.describe(ctx)
+	l, err := d.locate(ctx)
 	if err == nil && !d.anchor.usable() && !d.replaceAnchor(ctx, l.from) {
 		d.outage = time.Now()
 		l, err = d.link.source.describe(ctx)

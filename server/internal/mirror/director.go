@@ -51,6 +51,8 @@ type director struct {
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil
 	where       whereabouts
+	unseen      time.Time // since when the known brokers have not responded, or zero
+	copy        sighting
 	passes      int       // over the settings
 	outage      time.Time // when the source has last been out of sight, or else began
 	shrank      time.Time // when a sample has last had a shorter log than the ledger's

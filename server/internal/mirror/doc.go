@@ -35,7 +35,8 @@
 // at which every transaction is whole or absent (point.go). Both steps are pure. The director
 // appends each ledger to cluster.MirrorSamples, and takes the next sample only after that. A sample
 // counts only if its records came over connections that are older than it (nodestates.go,
-// connections.go), and from the same processes of the source (identity.go, onequorum.go).
+// connections.go), and from the same processes of the source (identity.go, onequorum.go,
+// whereabouts.go).
 //
 // # Promotion
 //

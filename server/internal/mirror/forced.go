@@ -163,7 +163,7 @@ func (d *director) probe(ctx context.Context) (answers bool, written notes) {
 	defer cancel()
 	l, err := d.link.source.describe(describing)
 	if err != nil {
-		return isRefusal(err), nil
+		return isRefusal(err) || errors.As(err, new(movedError)), nil
 	}
 	ctx, cancel = context.WithTimeout(ctx, readingTime)
 	defer cancel()

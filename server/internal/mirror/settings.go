@@ -128,6 +128,9 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	if d.identity.isUnchecked() {
 		c.found.notCopied.add("", -1, uncheckedText)
 	}
+	if text := d.where.notCopied(); text != "" {
+		c.found.notCopied.add("", -1, text)
+	}
 	err := d.copyAll(c)
 	if err == nil || errors.Is(err, errRenamed) {
 		d.exposure = exposure{}

@@ -217,7 +217,8 @@ type sourceTopic struct {
 func (l *layout) addresses() []string { return slices.Sorted(maps.Values(l.brokers)) }
 
 // describe returns the layout of the first broker that responds. The brokers take turns, so that
-// one with stale metadata cannot mislead the mirror for long.
+// one with stale metadata cannot mislead the mirror for long. A layout without any known broker may
+// be that of a copy, and only yields a movedError.
 func (s *source) describe(ctx context.Context) (*layout, error) {
 	l, err := s.currentLogin()
 	if err != nil {
@@ -225,6 +226,7 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 	}
 	s.mu.Lock()
 	s.turn++
+	known := s.addresses
 	first := s.turn % max(len(s.addresses), 1)
 	addresses := slices.Concat(s.addresses[first:], s.addresses[:first], l.bootstrap)
 	s.mu.Unlock()
@@ -250,12 +252,15 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 		}
 		select {
 		case r := <-results:
-			if r.err == nil {
+			if r.err == nil && (known == nil || overlap(known, r.layout.addresses())) {
 				s.adopt(r.layout)
 				return r.layout, nil
 			}
 			failed++
 			err = cmp.Or(err, r.err)
+			if r.err == nil {
+				err = movedError{r.layout.addresses()}
+			}
 		case <-time.After(hedgeDelay):
 		}
 	}
@@ -275,8 +280,7 @@ func (s *source) adopt(l *layout) {
 func (s *source) follow(brokers []string) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if brokers == nil || slices.ContainsFunc(s.addresses,
-		func(address string) bool { return slices.Contains(brokers, address) }) {
+	if brokers == nil || overlap(s.addresses, brokers) {
 		return false
 	}
 	s.addresses = brokers

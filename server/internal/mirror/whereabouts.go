@@ -1,0 +1,141 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"oncelog/internal/prose"
+)
+
+// A bootstrap address may come to lead to a copy of the source whose brokers have other addresses.
+// The mirror cannot tell that from a source that has moved. So it stays with the brokers that it
+// knows until they have been out of reach for a while, and then says that it has left them.
+
+const (
+	// moveDelay is how long only unknown brokers must respond before the mirror follows them.
+	moveDelay = 20 * time.Second
+	// otherTimeout is how long a cutover waits for an address that is no broker's.
+	otherTimeout = 2 * time.Second
+	// copyMemory is how long a copy that hangs still prevents a cutover.
+	copyMemory = time.Minute
+	maxFormer  = 64
+)
+
+// A movedError means that only unknown brokers have responded.
+type movedError struct{ brokers []string }
+
+func (e movedError) Error() string {
+	return fmt.Sprintf("its brokers do not respond, and others do at %s; the mirror follows those "+
+		"after %v", prose.Abridge(e.brokers), moveDelay)
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(address string) bool { return slices.Contains(b, address) })
+}
+
+func otherThan(addresses, removed []string) []string {
+	return slices.DeleteFunc(slices.Clone(addresses),
+		func(address string) bool { return slices.Contains(removed, address) })
+}
+
+// whereabouts are the source's addresses. The ledger has them for the next director, whose
+// bootstrap address may lead to a copy.
+type whereabouts struct {
+	Bootstrap []string `json:",omitempty"`
+	Brokers   []string `json:",omitempty"`
+	Former    []string `json:",omitempty"` // of earlier brokers, the latest first
+	// Left has the brokers that were replaced all at once, for the first time at LeftAt.
+	Left   []string  `json:",omitempty"`
+	LeftAt time.Time `json:",omitzero"`
+}
+
+// with returns the whereabouts after a layout has listed these brokers.
+func (w whereabouts) with(brokers []string) whereabouts {
+	former := otherThan(slices.Concat(w.Brokers, w.Former), brokers)
+	w.Brokers = brokers
+	w.Former = former[:min(len(former), maxFormer)]
+	return w
+}
+
+// from returns the whereabouts for a director with a login. An operator who has changed the
+// bootstrap addresses wants the mirror to go where they lead.
+func (w whereabouts) from(bootstrap []string) whereabouts {
+	if !slices.Equal(w.Bootstrap, bootstrap) {
+		w = w.with(nil)
+		w.Bootstrap = bootstrap
+	}
+	return w
+}
+
+// notCopied returns the text for the status about the brokers that the mirror has left, or "".
+func (w whereabouts) notCopied() string {
+	left := otherThan(w.Left, w.Brokers)
+	if len(left) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("what %s may have accepted since about %s. The mirror has lost sight of "+
+		"those brokers, and has followed its bootstrap address to others, which may be a copy",
+		prose.Abridge(left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
+}
+
+// locate is like source.describe, but follows unknown brokers after moveDelay.
+func (d *director) locate(ctx context.Context) (*layout, error) {
+	l, err := d.link.source.describe(ctx)
+	moved, hasMoved := errors.AsType[movedError](err)
+	switch {
+	case err == nil:
+		d.unseen = time.Time{}
+	case ctx.Err() != nil:
+	case d.unseen.IsZero():
+		d.unseen = time.Now()
+	case hasMoved && time.Since(d.unseen) >= moveDelay:
+		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
+			"from", d.where.Brokers, "to", moved.brokers)
+		left := slices.Concat(d.where.Brokers, otherThan(d.where.Left, d.where.Brokers))
+		d.where.Left = left[:min(len(left), maxFormer)]
+		d.where.LeftAt = cmp.Or(d.where.LeftAt, d.unseen)
+		d.where = d.where.with(moved.brokers)
+		d.link.source.follow(moved.brokers)
+		d.unseen = time.Time{}
+		return d.link.source.describe(ctx)
+	}
+	return l, err
+}
+
+// A sighting is an address at which a cutover has found a copy of the source.
+type sighting struct {
+	address string
+	time    time.Time
+}
+
+// checkNoCopy returns an error if a bootstrap address or a former broker's leads to a copy of the
+// source. Clients may write to either, and the mirror has only the records of one.
+func (d *director) checkNoCopy(ctx context.Context, l *layout) error {
+	login, err := d.link.source.currentLogin()
+	if err != nil {
+		return err
+	}
+	addresses := l.addresses()
+	others := slices.Concat(login.bootstrap, d.where.Brokers, d.where.Former)
+	others = otherThan(slices.Compact(slices.Sorted(slices.Values(others))), addresses)
+	if len(others) == 0 {
+		return nil
+	}
+	other, silent, err := d.link.source.findOtherQuorum(ctx, addresses[0], others, otherTimeout)
+	if other != "" {
+		d.copy = sighting{other, time.Now()}
+	}
+	hangs := errors.Is(silent[d.copy.address], context.DeadlineExceeded)
+	if other != "" || hangs && time.Since(d.copy.time) < copyMemory {
+		return fmt.Errorf("%s and %s have its cluster id but different controllers, so one is a "+
+			"copy of the other: stop the one that you do not want", addresses[0], d.copy.address)
+	}
+	if errors.Is(err, errNoQuorum) {
+		return ctx.Err()
+	}
+	return err
+}

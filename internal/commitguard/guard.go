@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,17 +17,17 @@ var ErrInterrupted = errors.New("a connection to the brokers has failed during t
 
 // A Guard is a hook of one client. The zero value is ready for the first transaction.
 type Guard struct {
-	mu           sync.Mutex
-	acknowledged bool   // before that, the brokers have nothing to lose
-	broken       bool   // a connection has failed since then
-	cancel       func() // of the latest commit, or nil
+	mu      sync.Mutex
+	holders []int32 // the brokers that have acknowledged records, and so can lose them
+	broken  bool
+	cancel  func() // of the running commit, or nil
 }
 
 // Reset must precede each transaction.
 func (g *Guard) Reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.acknowledged = false
+	g.holders = g.holders[:0]
 	g.broken = false
 }
 
@@ -35,11 +36,8 @@ func (g *Guard) Reset() {
 func (g *Guard) Commit(ctx context.Context, end func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	g.mu.Lock()
-	broken := g.broken
-	g.cancel = func() { cancel(ErrInterrupted) }
-	g.mu.Unlock()
-	if broken {
+	defer g.setCancel(nil)
+	if g.setCancel(func() { cancel(ErrInterrupted) }) {
 		return ErrInterrupted
 	}
 	err := end(ctx)
@@ -49,33 +47,45 @@ func (g *Guard) Commit(ctx context.Context, end func(context.Context) error) err
 	return err
 }
 
-func (g *Guard) note(acknowledges bool, err error) {
+func (g *Guard) setCancel(cancel func()) (broken bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch {
-	case err == nil:
-		g.acknowledged = g.acknowledged || acknowledges
-	case g.acknowledged:
-		g.broken = true
-		if g.cancel != nil {
-			g.cancel()
-		}
+	g.cancel = cancel
+	return g.broken
+}
+
+// noteFailure ignores seeds, and before the commit all brokers without records. The client asks
+// those for metadata in turn, so one that is out of reach would interrupt every attempt.
+func (g *Guard) noteFailure(broker kgo.BrokerMetadata, err error) {
+	if err == nil || broker.NodeID < 0 {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.broken = g.broken || slices.Contains(g.holders, broker.NodeID)
+	if g.cancel != nil {
+		g.cancel()
 	}
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
-func (g *Guard) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	g.note(false, err)
+func (g *Guard) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	g.noteFailure(b, err)
 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
-func (g *Guard) OnBrokerWrite(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
-	g.note(false, err)
+func (g *Guard) OnBrokerWrite(b kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
+	g.noteFailure(b, err)
 }
 
 // OnBrokerRead implements kgo.HookBrokerRead.
 func (g *Guard) OnBrokerRead(
-	_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error,
+	b kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error,
 ) {
-	g.note(key == kmsg.Produce.Int16(), err)
+	g.noteFailure(b, err)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err == nil && key == kmsg.Produce.Int16() && !slices.Contains(g.holders, b.NodeID) {
+		g.holders = append(g.holders, b.NodeID)
+	}
 }

@@ -3,11 +3,14 @@ package commitguard
 import (
 	"context"
 	"errors"
+	"io"
+	"math"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/testbroker"
 )
@@ -59,5 +62,21 @@ func TestNoCommitFollowsABrokenConnection(t *testing.T) {
 				t.Errorf("the transaction is in the state %s: %v", state, err)
 			}
 		})
+	}
+}
+
+func TestBrokerWithoutRecordsInterruptsOnlyACommit(t *testing.T) {
+	var g Guard
+	fail := func(id int32) { g.OnBrokerConnect(kgo.BrokerMetadata{NodeID: id}, 0, nil, io.EOF) }
+	g.OnBrokerRead(kgo.BrokerMetadata{NodeID: 1}, kmsg.Produce.Int16(), 0, 0, 0, nil)
+	fail(2)
+	for id, want := range map[int32]error{math.MinInt32: nil, 2: ErrInterrupted} {
+		err := g.Commit(t.Context(), func(ctx context.Context) error {
+			fail(id)
+			return ctx.Err()
+		})
+		if err != want {
+			t.Errorf("after a failure of %d, the commit returns %v", id, err)
+		}
 	}
 }

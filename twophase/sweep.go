@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 )
@@ -231,6 +232,10 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 		slog.Warn("twophase aborts a transaction whose writer the database does not know, as "+
 			"after a failover", "application", v.application, "transactional_id", t.TransactionalID)
 	}
+	coordinator, err := s.findCoordinator(ctx, t.TransactionalID)
+	if err != nil {
+		return err
+	}
 	decided := &verdict{}
 	if stored == t.ProducerEpoch {
 		decided, err = s.judge(ctx, transaction{t.TransactionalID, stored})
@@ -241,7 +246,7 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 	resp, err := (&kmsg.EndTxnRequest{
 		TransactionalID: t.TransactionalID, ProducerID: t.ProducerID,
 		ProducerEpoch: t.ProducerEpoch, Commit: decided.commit,
-	}).RequestWith(ctx, s.admin)
+	}).RequestWith(ctx, coordinator)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -254,4 +259,16 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 		return nil
 	}
 	return fmt.Errorf("ending the transaction of %s: %w", t.TransactionalID, err)
+}
+
+// findCoordinator returns a handle that repeats no request. After a broken connection, the records
+// must be counted again.
+func (s *sweeper) findCoordinator(ctx context.Context, id string) (*kgo.Broker, error) {
+	const ofTransaction = 1
+	req := &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction}
+	resp, err := req.RequestWith(ctx, s.admin)
+	if err != nil {
+		return nil, err
+	}
+	return s.admin.Broker(int(resp.NodeID)), kerr.ErrorForCode(resp.ErrorCode)
 }

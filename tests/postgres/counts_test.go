@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -100,4 +101,19 @@ func TestWriterDoesNotCommitAcrossABrokenConnection(t *testing.T) {
 	s.broker.Inject(testbroker.Fault{API: "EndTxn", Cut: true})
 	must(t, s.raise(db))
 	s.awaitWarning("only a part of its records", id)
+}
+
+func TestSweeperCountsAgainAfterABrokenConnection(t *testing.T) {
+	s := newShop(t)
+	s.vanishInCommit(s.open())
+	s.broker.Inject(testbroker.Fault{API: "EndTxn", Cut: true})
+	counts := s.broker.Inject(testbroker.Fault{
+		API: "DescribeProducers", Delay: time.Millisecond, Count: testbroker.Always,
+	})
+	s.database = s.server.DB
+	s.open()
+	s.expect(1)
+	if counts.Hits() < 2 {
+		t.Error("the commit was repeated without a count")
+	}
 }

@@ -273,22 +273,20 @@ func TestRestartDoesNotMoveTheMirrorToACopy(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, []string{name.addr}))
 	mirror.awaitCutAfter(time.Now())
 	mirror.cluster.Nodes[0].Stop()
-	var passes atomic.Int64
+	var reads atomic.Int64
 	name.point(source.backs[0], func(resp kmsg.Response) {
 		asOtherQuorum(resp)
-		switch r := resp.(type) {
-		case *kmsg.MetadataResponse:
-			r.Brokers[0].Port = int32(netip.MustParseAddrPort(name.addr).Port())
-		case *kmsg.DescribeACLsResponse:
-			passes.Add(1)
+		advertise(name.addr)(resp)
+		switch resp.(type) {
+		case *kmsg.DescribeACLsResponse, *kmsg.FetchResponse:
+			reads.Add(1)
 		}
 	})
 	mirror.cluster.Nodes[0].Restart()
 	mirror.awaitCutAfter(time.Now())
-	before := passes.Load()
 	mirror.await("mirror promote --dry-run --timeout 5s", 1, name.addr+".*one is a copy")
-	if passes.Load() != before {
-		t.Error("the mirror reads the settings of the copy")
+	if reads.Load() > 0 {
+		t.Error("the mirror has read from the copy")
 	}
 	name.point("", nil)
 	mirror.await("mirror promote", 0, "without loss")
@@ -302,11 +300,7 @@ func TestFormerBrokerThatStillRunsPreventsACutover(t *testing.T) {
 	name := newProxy(t, source.backs[0])
 	mirror := startOncelog(t, 1, mirrorOf(t, []string{name.addr}))
 	mirror.awaitCutAfter(time.Now())
-	name.point(source.backs[0], func(resp kmsg.Response) {
-		if r, ok := resp.(*kmsg.MetadataResponse); ok {
-			r.Brokers[0].Port = int32(netip.MustParseAddrPort(name.addr).Port())
-		}
-	})
+	name.point(source.backs[0], advertise(name.addr))
 	source.pointAt(nil)
 	mirror.await("mirror", brokertest.AnyCode, "Not copied: what "+source.fronts[0].addr)
 	mirror.awaitCutAfter(time.Now())
@@ -335,4 +329,31 @@ func TestBrokerWithoutAControllerIsTakenForACopy(t *testing.T) {
 	mirror.await("mirror", brokertest.AnyCode, "different controllers")
 	source.rewrite(timeOut) // The source has lost its controllers, and its brokers still serve.
 	mirror.await("mirror promote", 0, "without loss")
+}
+
+// advertise makes the only broker seem to have an address.
+func advertise(address string) func(kmsg.Response) {
+	return func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.MetadataResponse); ok {
+			r.Brokers[0].Port = int32(netip.MustParseAddrPort(address).Port())
+		}
+	}
+}
+
+func TestBootstrapAddressThatHangsIsNamedAndWatched(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	name := newProxy(t, source.backs[0])
+	mirror := startOncelog(t, 1, mirrorOf(t, []string{name.addr}))
+	mirror.awaitCutAfter(time.Now())
+	name.point(source.backs[0], func(kmsg.Response) { <-t.Context().Done() })
+	mirror.await("mirror promote", 0, "Not copied: what "+name.addr+" has")
+
+	// The source returns with another address.
+	mirror.cluster.Nodes[0].AllowErrors()
+	source.pointAt(nil)
+	name.point(source.backs[0], advertise(name.addr))
+	source.run("produce orders <late", 0)
+	mirror.await("mirror", 1, "written on the source after the promotion")
 }

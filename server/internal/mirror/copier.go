@@ -154,6 +154,7 @@ func (c *copier) refresh() {
 // watchLayout sends the source's layouts, or nil after a failure. It spends at most a tenth of its
 // time on them, and less while nothing fails.
 func (c *copier) watchLayout(ctx context.Context, layouts chan<- *layout) {
+	c.link.source.awaitDirector(ctx)
 	for delay := minRefresh; ctx.Err() == nil; {
 		began := time.Now()
 		l, err := c.link.source.describe(ctx)

@@ -329,7 +329,7 @@ func (c *cutover) decide() decision {
 	c.plan.Offsets = append(c.plan.Offsets, withinEnds(doubtful, result.ends)...)
 	c.plan.Denied = append(c.plan.Denied, staleGroups(doubtful)...)
 	c.plan.LowerSettings = c.polled.lowerSettings(remembered)
-	c.plan.NotCopied = d.lastNotCopied(remembered)
+	c.plan.NotCopied = slices.Concat(d.lastNotCopied(remembered), d.uncompared)
 	return result
 }
 

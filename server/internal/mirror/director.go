@@ -53,6 +53,7 @@ type director struct {
 	where       whereabouts
 	unseen      time.Time // since when the known brokers have not responded, or zero
 	copy        sighting
+	uncompared  notes     // the bootstrap addresses that hung in the last attempt of a cutover
 	passes      int       // over the settings
 	outage      time.Time // when the source has last been out of sight, or else began
 	shrank      time.Time // when a sample has last had a shorter log than the ledger's
@@ -96,6 +97,8 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	if login, err := d.link.source.currentLogin(); err == nil { // The first round reports it.
 		d.where = d.where.from(login.bootstrap)
 	}
+	d.link.source.follow(d.where.Brokers)
+	m.copier.refresh()
 	d.publish()
 	m.director.Store(d)
 	defer m.director.CompareAndSwap(d, nil)

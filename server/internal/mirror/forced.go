@@ -161,9 +161,9 @@ func (d *director) probe(ctx context.Context) (answers bool, written notes) {
 	}
 	describing, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	l, err := d.link.source.describe(describing)
+	l, err := d.link.source.describeAny(describing)
 	if err != nil {
-		return isRefusal(err) || errors.As(err, new(movedError)), nil
+		return isRefusal(err), nil
 	}
 	ctx, cancel = context.WithTimeout(ctx, readingTime)
 	defer cancel()

@@ -57,7 +57,8 @@ func (m *Mirror) Init(o Options) {
 	m.link = &link{
 		node: o.Node, replicas: o.Replicas, applied: o.Applied, control: o.Control, log: o.Logger,
 		source: &source{
-			path: strings.TrimSpace(o.Node.Config().String(setting)), dial: o.Dial,
+			directed: make(chan struct{}, 1),
+			path:     strings.TrimSpace(o.Node.Config().String(setting)), dial: o.Dial,
 			image: o.Node.Image, nodeID: o.Node.NodeID, idle: map[string]*conn{},
 		},
 	}

@@ -28,6 +28,8 @@ type source struct {
 	path   string // of the login; "" if the node lacks the setting
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	image  func() *cluster.Image
+	// directed has a value once the director has told its brokers. It holds one, and drops more.
+	directed chan struct{}
 
 	mu        sync.Mutex
 	login     *login // nil after a failure, so that a corrected file needs no restart
@@ -226,7 +228,6 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 	}
 	s.mu.Lock()
 	s.turn++
-	known := s.addresses
 	first := s.turn % max(len(s.addresses), 1)
 	addresses := slices.Concat(s.addresses[first:], s.addresses[:first], l.bootstrap)
 	s.mu.Unlock()
@@ -252,14 +253,13 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 		}
 		select {
 		case r := <-results:
-			if r.err == nil && (known == nil || overlap(known, r.layout.addresses())) {
-				s.adopt(r.layout)
+			if r.err == nil && s.adopt(r.layout) {
 				return r.layout, nil
 			}
 			failed++
 			err = cmp.Or(err, r.err)
 			if r.err == nil {
-				err = movedError{r.layout.addresses()}
+				err = movedError{r.layout}
 			}
 		case <-time.After(hedgeDelay):
 		}
@@ -267,12 +267,19 @@ func (s *source) describe(ctx context.Context) (*layout, error) {
 	return nil, err
 }
 
-func (s *source) adopt(l *layout) {
+// adopt makes the node ask the brokers of l, unless it knows others and none of those.
+func (s *source) adopt(l *layout) (adopted bool) {
 	addresses := l.addresses()
-	s.closeIdle(append(l.addresses(), l.from))
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.addresses = addresses
+	adopted = s.addresses == nil || overlap(s.addresses, addresses)
+	if adopted {
+		s.addresses = addresses
+	}
+	s.mu.Unlock()
+	if adopted {
+		s.closeIdle(append(l.addresses(), l.from))
+	}
+	return adopted
 }
 
 // follow makes the node ask the director's brokers, if it knows none of them, and reports that. The
@@ -280,6 +287,10 @@ func (s *source) adopt(l *layout) {
 func (s *source) follow(brokers []string) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	select {
+	case s.directed <- struct{}{}:
+	default:
+	}
 	if brokers == nil || overlap(s.addresses, brokers) {
 		return false
 	}

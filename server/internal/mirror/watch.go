@@ -73,7 +73,7 @@ func (d *director) findLate(
 	ctx context.Context, done *plan, promoted map[string][]cluster.MirrorCut,
 ) notes {
 	late := notes(done.Late)
-	l, err := d.link.source.describe(ctx)
+	l, err := d.link.source.describeAny(ctx)
 	if err != nil {
 		return late
 	}

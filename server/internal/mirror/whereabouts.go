@@ -22,15 +22,17 @@ const (
 	otherTimeout = 2 * time.Second
 	// copyMemory is how long a copy that hangs still prevents a cutover.
 	copyMemory = time.Minute
-	maxFormer  = 64
+	// directorWait is how long a node that starts waits to be told the brokers.
+	directorWait = 10 * time.Second
+	maxFormer    = 64
 )
 
 // A movedError means that only unknown brokers have responded.
-type movedError struct{ brokers []string }
+type movedError struct{ layout *layout }
 
 func (e movedError) Error() string {
 	return fmt.Sprintf("its brokers do not respond, and others do at %s; the mirror follows those "+
-		"after %v", prose.Abridge(e.brokers), moveDelay)
+		"after %v", prose.Abridge(e.layout.addresses()), moveDelay)
 }
 
 func overlap(a, b []string) bool {
@@ -82,6 +84,25 @@ func (w whereabouts) notCopied() string {
 		prose.Abridge(left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
 }
 
+// awaitDirector keeps a node that has just started from copying what its bootstrap address leads
+// to. A mirror without a director still copies.
+func (s *source) awaitDirector(ctx context.Context) {
+	select {
+	case <-s.directed:
+	case <-time.After(directorWait):
+	case <-ctx.Done():
+	}
+}
+
+// describeAny is like describe, but accepts unknown brokers. Clients may write to those.
+func (s *source) describeAny(ctx context.Context) (*layout, error) {
+	l, err := s.describe(ctx)
+	if moved, hasMoved := errors.AsType[movedError](err); hasMoved {
+		return moved.layout, nil
+	}
+	return l, err
+}
+
 // locate is like source.describe, but follows unknown brokers after moveDelay.
 func (d *director) locate(ctx context.Context) (*layout, error) {
 	l, err := d.link.source.describe(ctx)
@@ -93,13 +114,14 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 	case d.unseen.IsZero():
 		d.unseen = time.Now()
 	case hasMoved && time.Since(d.unseen) >= moveDelay:
+		brokers := moved.layout.addresses()
 		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
-			"from", d.where.Brokers, "to", moved.brokers)
+			"from", d.where.Brokers, "to", brokers)
 		left := slices.Concat(d.where.Brokers, otherThan(d.where.Left, d.where.Brokers))
 		d.where.Left = left[:min(len(left), maxFormer)]
 		d.where.LeftAt = cmp.Or(d.where.LeftAt, d.unseen)
-		d.where = d.where.with(moved.brokers)
-		d.link.source.follow(moved.brokers)
+		d.where = d.where.with(brokers)
+		d.link.source.follow(brokers)
 		d.unseen = time.Time{}
 		return d.link.source.describe(ctx)
 	}
@@ -115,6 +137,7 @@ type sighting struct {
 // checkNoCopy returns an error if a bootstrap address or a former broker's leads to a copy of the
 // source. Clients may write to either, and the mirror has only the records of one.
 func (d *director) checkNoCopy(ctx context.Context, l *layout) error {
+	d.uncompared = nil
 	login, err := d.link.source.currentLogin()
 	if err != nil {
 		return err
@@ -133,6 +156,12 @@ func (d *director) checkNoCopy(ctx context.Context, l *layout) error {
 	if other != "" || hangs && time.Since(d.copy.time) < copyMemory {
 		return fmt.Errorf("%s and %s have its cluster id but different controllers, so one is a "+
 			"copy of the other: stop the one that you do not want", addresses[0], d.copy.address)
+	}
+	for _, address := range login.bootstrap {
+		if errors.Is(silent[address], context.DeadlineExceeded) {
+			d.uncompared.add("", -1, "what "+address+" has, if it leads to a copy of the source: "+
+				"that bootstrap address has not responded")
+		}
 	}
 	if errors.Is(err, errNoQuorum) {
 		return ctx.Err()

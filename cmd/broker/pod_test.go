@@ -212,7 +212,7 @@ func TestPodComparesItsLimitsWithThoseOfItsVolume(t *testing.T) {
 		"now shared":    {forever, nil, declare.Limits{"log.retention.ms": "-1"}, false},
 		"unknown":       {declare.Limits{"log.retention.ms": "soon"}, nil, nil, true},
 	} {
-		if err := noteLimits(file, limitsRecord{"uid", c.last}); err != nil {
+		if err := noteLimits(file, limitsRecord{Pod: "uid", Limits: c.last}); err != nil {
 			t.Fatal(err)
 		}
 		last := readLimits(file).Limits

@@ -34,11 +34,13 @@ func (pd *podNode) ownLimits() (declare.Limits, error) {
 	return declare.LimitsOf(n.Config), nil
 }
 
-// A limitsRecord describes the last run of a volume. Limits is nil if its node has never run, and a
-// volume of v0.5.0 has no record.
+// A limitsRecord describes the last run of a volume. Limits is nil if its node has never run, or
+// has last run v0.5.0.
 type limitsRecord struct {
 	Pod    string         `json:"pod"` // its UID
 	Limits declare.Limits `json:"limits"`
+	// Earlier is the UID of the pod of v0.5.0 that has run last. The other fields are then zero.
+	Earlier string `json:"earlier,omitempty"`
 }
 
 // readLimits returns a zero record unless the volume has a valid one.
@@ -63,12 +65,12 @@ func noteLimits(file string, r limitsRecord) error {
 // markEnd follows the UID in the mark of the last pod, unless v0.5.0 has written that mark.
 const markEnd = "\n"
 
-// dropStaleLimits removes the record if v0.5.0 has run since, perhaps with a longer retention.
+// dropStaleLimits replaces the record if v0.5.0 has run since, perhaps with a longer retention.
 func dropStaleLimits(file, mark string) error {
 	if strings.HasSuffix(mark, markEnd) || mark == "" || mark == readLimits(file).Pod {
 		return nil
 	}
-	return os.RemoveAll(file)
+	return noteLimits(file, limitsRecord{Earlier: mark})
 }
 
 // compareLimits returns an error if next keeps less than last. shared has the settings of the
@@ -106,13 +108,14 @@ func (s *podSupervisor) askRelease(ctx context.Context) pod.Release {
 }
 
 // checkUnrecorded is like checkLimits for a volume without a record. Its limits are known only from
-// a member that has answered, or from helm.
+// a member that has answered, or from helm if that has seen the earlier pod.
 func (s *podSupervisor) checkUnrecorded(
-	ctx context.Context, others roll, shared map[string]string,
+	ctx context.Context, earlier string, others roll, shared map[string]string,
 ) error {
 	release := s.askRelease(ctx)
 	switch {
-	case release.EarlierLimits != nil:
+	case release.EarlierLimits != nil &&
+		(len(release.EarlierPods) == 0 || slices.Contains(release.EarlierPods, earlier)):
 		return s.checkLimits(ctx, release.EarlierLimits, shared)
 	case release.AcceptsDeletion,
 		slices.ContainsFunc(others.peers, func(p peer) bool { return p.answer == nil }):
@@ -154,7 +157,7 @@ func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node) error {
 			err = s.checkLimits(ctx, last.Limits, n.Shared)
 		}
 		if err == nil && last.Pod == "" {
-			err = s.checkUnrecorded(ctx, others, n.Shared)
+			err = s.checkUnrecorded(ctx, last.Earlier, others, n.Shared)
 		}
 		if err == nil {
 			return nil

@@ -286,7 +286,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 				warn("cannot record the replicas", noteAlone(s.alone, release.Replicas))
 			}
 			warn("cannot record the retention",
-				noteLimits(s.limitsFile, limitsRecord{s.uid, s.limits}))
+				noteLimits(s.limitsFile, limitsRecord{Pod: s.uid, Limits: s.limits}))
 			warn("the secret is not up to date", s.keepSecret(limited))
 		}
 		cancel()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,9 +19,10 @@ import (
 const (
 	settingsAnnotation = "oncelog/settings"
 	// programAnnotation is a digest of everything else that decides whether settings are valid.
-	programAnnotation  = "oncelog/program"
-	declaredAnnotation = "oncelog/declared"
-	earlierAnnotation  = "oncelog/earlier-limits"
+	programAnnotation     = "oncelog/program"
+	declaredAnnotation    = "oncelog/declared"
+	earlierAnnotation     = "oncelog/earlier-limits"
+	earlierPodsAnnotation = "oncelog/earlier-pods"
 	// consentAnnotation is a day. A consent without an end would return with a rollback.
 	consentAnnotation = "oncelog/accept-deletion-until"
 )
@@ -132,6 +134,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	if json.Unmarshal([]byte(earlier), &r.EarlierLimits) != nil {
 		r.EarlierLimits = nil
 	}
+	r.EarlierPods = strings.Fields(set.Metadata.Annotations[earlierPodsAnnotation])
 	now := own.Metadata.Annotations
 	next := set.Spec.Template.Metadata.Annotations
 	if next[settingsAnnotation] != now[settingsAnnotation] &&

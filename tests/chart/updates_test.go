@@ -198,9 +198,8 @@ func TestRollbackToTheEarlierChart(t *testing.T) {
 	s.helm("rollback oncelog --wait --timeout 4m")
 	s.await(inPod(0, "consume orders"), "^first\n$")
 
-	// The earlier release may have kept more than the volume's record says.
-	s.uninstall()
-	s.helm(upgrade + "--set replicas=1 " + retention + "2160")
+	// The earlier release may since have kept more than the volume's record or that revision says.
+	s.helm("rollback oncelog 2")
 	s.await(logOf(0), "does not start.*no record of its retention")
 }
 

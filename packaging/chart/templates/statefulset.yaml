@@ -8,11 +8,13 @@
 {{- $now := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $earlier := false }}
 {{- $unready := false }}
+{{- $uids := list }}
 {{- range dig "spec" "replicas" 0 $now | int | until }}
   {{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $name "-" .) }}
   {{- $origin := $pod | default $now.spec.template }}
   {{- if not (dig "metadata" "annotations" "oncelog/settings" "" $origin) }}
     {{- $earlier = true }}
+    {{- $uids = append $uids (dig "metadata" "uid" "" $pod) }}
     {{- $unready = or $unready (not (contains `"ready":true` (dig "status" "containerStatuses" list $pod | toJson))) }}
   {{- end }}
 {{- end }}
@@ -23,6 +25,7 @@
 {{- end }}
 {{- /* Their volumes have no record of the retention, and a single pod has nobody to ask. */}}
 {{- $earlierLimits := dig "metadata" "annotations" "oncelog/earlier-limits" "" $now }}
+{{- $earlierPods := dig "metadata" "annotations" "oncelog/earlier-pods" "" $now }}
 {{- with dig "data" "server.properties" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
   {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.minutes|backup\.retention\.ms)=.*$` }}
   {{- $before := regexFindAll $limit . -1 | sortAlpha | join " " }}
@@ -33,6 +36,7 @@
     {{- $_ := set $limits $line._0 $line._1 }}
   {{- end }}
   {{- $earlierLimits = toJson $limits }}
+  {{- $earlierPods = join " " $uids }}
   {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}
   {{- if and (ne $before $after) (not $consent) }}
     {{- fail (printf "the earlier chart has the retention %q, and this release %q: keep it in this upgrade, or set acceptDeletionUntil" $before $after) }}
@@ -64,6 +68,7 @@ metadata:
     oncelog/accept-deletion-until: {{ .Values.acceptDeletionUntil | default "" | quote }}
     {{- with $earlierLimits }}
     oncelog/earlier-limits: {{ quote . }}
+    oncelog/earlier-pods: {{ quote $earlierPods }} # a rollback may replay both for later pods
     {{- end }}
     {{- with include "oncelog.declaration" . }}
     oncelog/declared: {{ sha256sum . | quote }}

@@ -84,8 +84,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	s.alone = besideData(n, "alone")
 	s.applied = besideData(n, "applied")
 	if own, _, err := config.Load(pd.source.LoadOptions); err == nil { // The node has loaded it.
-		s.superUsers = strings.FieldsFunc(own.String("super.users"),
-			func(r rune) bool { return r == ';' })
+		s.superUsers = own.SuperUsers()
 	}
 	s.limitsFile = besideData(n, limitsSuffix)
 	s.checkJoin = s.checkMembers

@@ -83,6 +83,14 @@ func (p *planner) revocations(users, rights Step) (Plan, error) {
 	users = slices.DeleteFunc(users, func(c Change) bool { return isOther(c.Name) })
 	rights = slices.DeleteFunc(rights,
 		func(c Change) bool { return c.ACL.Permission != allow || isOther(c.ACL.Principal) })
+	p.err = nil // It was about the whole file.
+	after := setOf(p.state.ACLs)
+	for _, c := range rights {
+		after = after.Without(c.ACL)
+	}
+	if len(rights) > 0 {
+		p.checkOpenings(rights, after)
+	}
 	return p.plan(users, rights)
 }
 

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,29 +58,39 @@ type whereabouts struct {
 func (w whereabouts) with(brokers []string) whereabouts {
 	former := otherThan(slices.Concat(w.Brokers, w.Former), brokers)
 	w.Brokers = brokers
+	w.Left = otherThan(w.Left, brokers)
 	w.Former = former[:min(len(former), maxFormer)]
 	return w
 }
 
 // from returns the whereabouts for a director with a login. An operator who has changed the
-// bootstrap addresses wants the mirror to go where they lead.
-func (w whereabouts) from(bootstrap []string) whereabouts {
+// bootstrap addresses wants the mirror to go where they lead. seen is when w was current.
+func (w whereabouts) from(bootstrap []string, seen time.Time) whereabouts {
 	if !slices.Equal(w.Bootstrap, bootstrap) {
-		w = w.with(nil)
+		w = w.leaving(seen).with(nil)
 		w.Bootstrap = bootstrap
 	}
 	return w
 }
 
+// leaving adds the brokers to Left.
+func (w whereabouts) leaving(seen time.Time) whereabouts {
+	if len(w.Left) == 0 {
+		w.LeftAt = seen
+	}
+	left := slices.Concat(w.Brokers, w.Left)
+	w.Left = left[:min(len(left), maxFormer)]
+	return w
+}
+
 // notCopied returns the text for the status about the brokers that the mirror has left, or "".
 func (w whereabouts) notCopied() string {
-	left := otherThan(w.Left, w.Brokers)
-	if len(left) == 0 {
+	if len(w.Left) == 0 || w.Brokers == nil {
 		return ""
 	}
-	return fmt.Sprintf("what %s may have accepted since about %s. The mirror has lost sight of "+
+	return fmt.Sprintf("what %s may have accepted since about %s. The mirror has left "+
 		"those brokers, and has followed its bootstrap address to others, which may be a copy",
-		prose.Abridge(left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
+		prose.Abridge(w.Left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
 }
 
 // awaitDirector keeps a node that has just started from copying what its bootstrap address leads
@@ -110,6 +119,9 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 	switch {
 	case err == nil:
 		d.unseen = time.Time{}
+		if login, err := d.link.source.currentLogin(); err == nil { // It may have been read again.
+			d.where.Bootstrap = login.bootstrap
+		}
 	case ctx.Err() != nil:
 	case d.unseen.IsZero():
 		d.unseen = time.Now()
@@ -117,10 +129,7 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 		brokers := moved.layout.addresses()
 		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
 			"from", d.where.Brokers, "to", brokers)
-		left := slices.Concat(d.where.Brokers, otherThan(d.where.Left, d.where.Brokers))
-		d.where.Left = left[:min(len(left), maxFormer)]
-		d.where.LeftAt = cmp.Or(d.where.LeftAt, d.unseen)
-		d.where = d.where.with(brokers)
+		d.where = d.where.leaving(d.unseen).with(brokers)
 		d.link.source.follow(brokers)
 		d.unseen = time.Time{}
 		return d.link.source.describe(ctx)

@@ -1,0 +1,23 @@
+package mirror
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestBrokersThatAreLeftAreNamed(t *testing.T) {
+	var w whereabouts
+	name := []string{"name:1"}
+	w = w.from(name, time.Time{}).with([]string{"a:1"})
+	if again := w.from(name, time.Now()); again.Brokers == nil || again.notCopied() != "" {
+		t.Errorf("after a restart, the mirror has %+v", again)
+	}
+	changed := w.from([]string{"other:1"}, time.Now())
+	if text := changed.with([]string{"a:1"}).notCopied(); changed.Brokers != nil || text != "" {
+		t.Errorf("with another name of the same brokers, it has %+v and says %q", changed, text)
+	}
+	if text := changed.with([]string{"b:1"}).notCopied(); !strings.Contains(text, "what a:1") {
+		t.Errorf("with other brokers, it says %q", text)
+	}
+}

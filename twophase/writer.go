@@ -72,9 +72,7 @@ func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 		w := &writer{id: newID(db.table.application, origin), origin: origin, stored: time.Now()}
 		w.committed = noEpoch
 		w.client, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.TransactionalID(w.id),
-			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits, &w.guard),
-			// Only a connection that stays open shows the guard that a broker has restarted.
-			kgo.ConnIdleTimeout(maxIdle))...)
+			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits, &w.guard))...)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +126,7 @@ func (w *writer) prepare(ctx context.Context, records []*kgo.Record) error {
 	defer cancel()
 	// An idempotent producer ignores the context of a record that it has sent once.
 	stop := context.AfterFunc(ctx, w.close)
-	w.guard.Reset()
+	w.guard.Begin(ctx, w.client)
 	err := w.client.BeginTransaction()
 	if err == nil {
 		err = w.client.ProduceSync(ctx, records...).FirstErr()

@@ -12,23 +12,41 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+const connectTimeout = 2 * time.Second
+
 // ErrInterrupted means that the transaction may be open or committed.
 var ErrInterrupted = errors.New("a connection to the brokers has failed during the transaction")
 
-// A Guard is a hook of one client. The zero value is ready for the first transaction.
+// A Guard is a hook of one client. That must have its producer id before the first Begin.
 type Guard struct {
 	mu      sync.Mutex
 	holders []int32 // the brokers that have acknowledged records, and so can lose them
-	broken  bool
-	cancel  func() // of the running commit, or nil
+	broken  bool    // a connection to one of them has failed
+	cancel  func()  // of the running commit, or nil
+
+	// Only a connection that is older than the records shows a restart. So the commit needs the one
+	// on which the coordinator has last responded. connected means that none has ended since.
+	coordinator int32
+	connected   bool
 }
 
-// Reset must precede each transaction.
-func (g *Guard) Reset() {
+// Begin must precede each transaction. It connects to the coordinator again if that is necessary.
+func (g *Guard) Begin(ctx context.Context, client *kgo.Client) {
 	g.mu.Lock()
-	defer g.mu.Unlock()
 	g.holders = g.holders[:0]
 	g.broken = false
+	connected := g.connected
+	coordinator := client.Broker(int(g.coordinator))
+	g.mu.Unlock()
+	if connected {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	_, err := coordinator.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.connected = err == nil
 }
 
 // Commit calls end with a context that ends once a connection has failed. The client calls its
@@ -51,7 +69,7 @@ func (g *Guard) setCancel(cancel func()) (broken bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.cancel = cancel
-	return g.broken
+	return g.broken || !g.connected
 }
 
 // noteFailure ignores seeds, and before the commit all brokers without records. The client asks
@@ -63,6 +81,7 @@ func (g *Guard) noteFailure(broker kgo.BrokerMetadata, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.broken = g.broken || slices.Contains(g.holders, broker.NodeID)
+	g.connected = g.connected && broker.NodeID != g.coordinator
 	if g.cancel != nil {
 		g.cancel()
 	}
@@ -71,6 +90,13 @@ func (g *Guard) noteFailure(broker kgo.BrokerMetadata, err error) {
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (g *Guard) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	g.noteFailure(b, err)
+}
+
+// OnBrokerDisconnect implements kgo.HookBrokerDisconnect. The client closes idle connections.
+func (g *Guard) OnBrokerDisconnect(b kgo.BrokerMetadata, _ net.Conn) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.connected = g.connected && b.NodeID != g.coordinator
 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
@@ -85,7 +111,12 @@ func (g *Guard) OnBrokerRead(
 	g.noteFailure(b, err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err == nil && key == kmsg.Produce.Int16() && !slices.Contains(g.holders, b.NodeID) {
+	switch api := kmsg.Key(key); {
+	case err != nil:
+	case api == kmsg.InitProducerID, api == kmsg.EndTxn:
+		g.coordinator = b.NodeID
+		g.connected = true
+	case api == kmsg.Produce && !slices.Contains(g.holders, b.NodeID):
 		g.holders = append(g.holders, b.NodeID)
 	}
 }

@@ -17,13 +17,14 @@ import (
 
 func TestNoCommitFollowsABrokenConnection(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, second, end bool // the requests whose connection breaks
-		want               error
+		earlier, first, second, end bool // the requests whose connection breaks
+		want                        error
 	}{
-		"none":                    {},
-		"before the first record": {first: true},
-		"between two records":     {second: true, want: ErrInterrupted},
-		"at the commit":           {end: true, want: ErrInterrupted},
+		"none":                   {},
+		"before the transaction": {earlier: true},
+		"at the first record":    {first: true, want: ErrInterrupted},
+		"between two records":    {second: true, want: ErrInterrupted},
+		"at the commit":          {end: true, want: ErrInterrupted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -40,7 +41,11 @@ func TestNoCommitFollowsABrokenConnection(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer client.Close()
-			err = client.BeginTransaction()
+			_, _, err = client.ProducerID(t.Context())
+			cut("DescribeTransactions", c.earlier)
+			kadm.NewClient(client).DescribeTransactions(t.Context(), "id")
+			g.Begin(t.Context(), client)
+			err = errors.Join(err, client.BeginTransaction())
 			for _, breaks := range []bool{c.first, c.second} {
 				cut("Produce", breaks)
 				err = errors.Join(err,
@@ -69,6 +74,7 @@ func TestBrokerWithoutRecordsInterruptsOnlyACommit(t *testing.T) {
 	var g Guard
 	fail := func(id int32) { g.OnBrokerConnect(kgo.BrokerMetadata{NodeID: id}, 0, nil, io.EOF) }
 	g.OnBrokerRead(kgo.BrokerMetadata{NodeID: 1}, kmsg.Produce.Int16(), 0, 0, 0, nil)
+	g.OnBrokerRead(kgo.BrokerMetadata{NodeID: 1}, kmsg.InitProducerID.Int16(), 0, 0, 0, nil)
 	fail(2)
 	for id, want := range map[int32]error{math.MinInt32: nil, 2: ErrInterrupted} {
 		err := g.Commit(t.Context(), func(ctx context.Context) error {

@@ -127,10 +127,10 @@ func (e receiptError) Unwrap() error { return e.error }
 // prefers the error of a rejected record, which makes others fail too.
 func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Record) error {
 	p.Open = true
-	p.guard.Reset()
 	results := make(chan error, len(records))
 	written := make([]atomic.Bool, len(records))
 	err := p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) (first error) {
+		p.guard.Begin(ctx, p.Client)
 		if err := p.Begin(ctx); err != nil {
 			return err
 		}

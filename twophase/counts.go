@@ -102,6 +102,36 @@ func (d *doubts) forget(drop func(transaction) bool) {
 	maps.DeleteFunc(d.since, func(t transaction, _ time.Time) bool { return drop(t) })
 }
 
+// failures counts the requests of a client that have failed, by broker.
+type failures struct {
+	mu       sync.Mutex
+	byBroker map[int32]int
+}
+
+// add returns the new count.
+func (f *failures) add(broker int32, err error) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil {
+		f.byBroker[broker]++
+	}
+	return f.byBroker[broker]
+}
+
+func (f *failures) of(broker int32) int { return f.add(broker, nil) }
+
+func (f *failures) OnBrokerWrite(
+	b kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error,
+) {
+	f.add(b.NodeID, err)
+}
+
+func (f *failures) OnBrokerRead(
+	b kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error,
+) {
+	f.add(b.NodeID, err)
+}
+
 // A verdict says how a transaction ends.
 type verdict struct {
 	commit  bool
@@ -109,10 +139,14 @@ type verdict struct {
 	cause   error  // of the warning
 }
 
-// judge decides on a transaction whose rows have committed. It returns nil while a doubt is young.
-func (s *sweeper) judge(ctx context.Context, t transaction) (*verdict, error) {
+// judge decides on a transaction whose rows have committed. It returns nil while a doubt is young,
+// and if the coordinator may have restarted during the count.
+func (s *sweeper) judge(ctx context.Context, t transaction, coordinator int32) (*verdict, error) {
+	before := s.failures.of(coordinator)
 	err := s.compare(ctx, t)
 	switch {
+	case s.failures.of(coordinator) != before:
+		return nil, nil
 	case err == nil:
 		return &verdict{commit: true}, nil
 	case !isAny(err, errLacking, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed):

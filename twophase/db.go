@@ -36,11 +36,12 @@ var (
 
 // A DB runs transactions that span a database and topics. It is safe for concurrent use.
 type DB struct {
-	table *table
-	opts  []kgo.Opt
-	admin *kgo.Client
-	slots chan struct{} // holds a value for each running Do; a full one makes Do wait
-	wake  chan struct{} // of the sweeper; holds one value, and drops more
+	table    *table
+	opts     []kgo.Opt
+	admin    *kgo.Client
+	failures *failures     // of admin
+	slots    chan struct{} // holds a value for each running Do; a full one makes Do wait
+	wake     chan struct{} // of the sweeper; holds one value, and drops more
 
 	stop            context.CancelFunc
 	sweeping, doing sync.WaitGroup
@@ -70,7 +71,8 @@ func Open(ctx context.Context, database *sql.DB, name string, opts ...kgo.Opt) (
 		wake:  make(chan struct{}, 1),
 	}
 	var err error
-	db.admin, err = kgo.NewClient(db.opts...)
+	db.failures = &failures{byBroker: map[int32]int{}}
+	db.admin, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.WithHooks(db.failures))...)
 	if err != nil {
 		return nil, fmt.Errorf("twophase: %w", err)
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 )
@@ -238,7 +237,7 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 	}
 	decided := &verdict{}
 	if stored == t.ProducerEpoch {
-		decided, err = s.judge(ctx, transaction{t.TransactionalID, stored})
+		decided, err = s.judge(ctx, transaction{t.TransactionalID, stored}, coordinator)
 		if decided == nil {
 			return err
 		}
@@ -246,7 +245,7 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 	resp, err := (&kmsg.EndTxnRequest{
 		TransactionalID: t.TransactionalID, ProducerID: t.ProducerID,
 		ProducerEpoch: t.ProducerEpoch, Commit: decided.commit,
-	}).RequestWith(ctx, coordinator)
+	}).RequestWith(ctx, s.admin.Broker(int(coordinator))) // It repeats no request without a count.
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -261,14 +260,12 @@ func (s *sweeper) settle(ctx context.Context, v *view, t state) (err error) {
 	return fmt.Errorf("ending the transaction of %s: %w", t.TransactionalID, err)
 }
 
-// findCoordinator returns a handle that repeats no request. After a broken connection, the records
-// must be counted again.
-func (s *sweeper) findCoordinator(ctx context.Context, id string) (*kgo.Broker, error) {
+func (s *sweeper) findCoordinator(ctx context.Context, id string) (broker int32, _ error) {
 	const ofTransaction = 1
 	req := &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction}
 	resp, err := req.RequestWith(ctx, s.admin)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	return s.admin.Broker(int(resp.NodeID)), kerr.ErrorForCode(resp.ErrorCode)
+	return resp.NodeID, kerr.ErrorForCode(resp.ErrorCode)
 }

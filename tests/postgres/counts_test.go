@@ -104,16 +104,20 @@ func TestWriterDoesNotCommitAcrossABrokenConnection(t *testing.T) {
 }
 
 func TestSweeperCountsAgainAfterABrokenConnection(t *testing.T) {
-	s := newShop(t)
-	s.vanishInCommit(s.open())
-	s.broker.Inject(testbroker.Fault{API: "EndTxn", Cut: true})
-	counts := s.broker.Inject(testbroker.Fault{
-		API: "DescribeProducers", Delay: time.Millisecond, Count: testbroker.Always,
-	})
-	s.database = s.server.DB
-	s.open()
-	s.expect(1)
-	if counts.Hits() < 2 {
-		t.Error("the commit was repeated without a count")
+	for _, api := range []string{"DescribeProducers", "EndTxn"} {
+		t.Run(api, func(t *testing.T) {
+			s := newShop(t)
+			s.vanishInCommit(s.open())
+			s.broker.Inject(testbroker.Fault{API: api, Cut: true})
+			counts := s.broker.Inject(testbroker.Fault{
+				API: "DescribeProducers", Delay: time.Millisecond, Count: testbroker.Always,
+			})
+			s.database = s.server.DB
+			s.open()
+			s.expect(1)
+			if counts.Hits() < 2 {
+				t.Error("the commit has followed a count from before the break")
+			}
+		})
 	}
 }

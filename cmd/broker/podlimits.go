@@ -114,8 +114,7 @@ func (s *podSupervisor) checkUnrecorded(
 ) error {
 	release := s.askRelease(ctx)
 	switch {
-	case release.EarlierLimits != nil &&
-		(len(release.EarlierPods) == 0 || slices.Contains(release.EarlierPods, earlier)):
+	case release.EarlierLimits != nil && slices.Contains(release.EarlierPods, earlier):
 		return s.checkLimits(ctx, release.EarlierLimits, shared)
 	case release.AcceptsDeletion,
 		slices.ContainsFunc(others.peers, func(p peer) bool { return p.answer == nil }):

@@ -34,7 +34,7 @@ type Release struct {
 	AcceptsDeletion bool
 	// EarlierLimits has the retention of the v0.5.0 chart that helm has replaced, or is nil.
 	EarlierLimits map[string]string
-	// EarlierPods has the UIDs of the pods that ran with those limits then, if any did.
+	// EarlierPods has the UIDs of the pods that ran with those limits then.
 	EarlierPods []string
 	// Declared is the digest of the release's declaration, or empty.
 	Declared string

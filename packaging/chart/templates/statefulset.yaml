@@ -21,7 +21,7 @@
 {{- if and $earlier (lt (int .Values.replicas) (dig "spec" "replicas" 0 $now | int)) }}
   {{- fail (printf "the pods of the earlier chart would stop with their replicas: keep replicas=%d in this upgrade" (int $now.spec.replicas)) }}
 {{- else if $unready }}
-  {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0" }}
+  {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0 and set acceptDeletionUntil" }}
 {{- end }}
 {{- /* Their volumes have no record of the retention, and a single pod has nobody to ask. */}}
 {{- $earlierLimits := dig "metadata" "annotations" "oncelog/earlier-limits" "" $now }}

@@ -78,18 +78,22 @@ func (p *planner) plan(steps ...Step) (Plan, error) {
 // revocations returns the plan for OnlyRevoke.
 func (p *planner) revocations(users, rights Step) (Plan, error) {
 	isOther := func(user string) bool {
-		return !slices.Contains(p.OnlyRevoke, strings.TrimPrefix(user, userPrefix))
+		user = strings.TrimPrefix(user, userPrefix)
+		return !slices.Contains(p.OnlyRevoke, user) &&
+			!slices.Contains(p.OnlyRevoke, userPrefix+user)
 	}
 	users = slices.DeleteFunc(users, func(c Change) bool { return isOther(c.Name) })
 	rights = slices.DeleteFunc(rights,
 		func(c Change) bool { return c.ACL.Permission != allow || isOther(c.ACL.Principal) })
 	p.err = nil // It was about the whole file.
-	after := setOf(p.state.ACLs)
+	before := setOf(p.state.ACLs)
+	after := before
 	for _, c := range rights {
 		after = after.Without(c.ACL)
 	}
 	if len(rights) > 0 {
 		p.checkOpenings(rights, after)
+		p.checkCaller(before, after)
 	}
 	return p.plan(users, rights)
 }

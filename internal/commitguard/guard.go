@@ -12,7 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const connectTimeout = 2 * time.Second
+const (
+	connectTimeout = 2 * time.Second
+	// maxIdle is far below the 30 s after which the client replaces an idle connection.
+	maxIdle = 5 * time.Second
+)
 
 // ErrInterrupted means that the transaction may be open or committed.
 var ErrInterrupted = errors.New("a connection to the brokers has failed during the transaction")
@@ -25,17 +29,17 @@ type Guard struct {
 	cancel  func()  // of the running commit, or nil
 
 	// Only a connection that is older than the records shows a restart. So the commit needs the one
-	// on which the coordinator has last responded. connected means that none has ended since.
+	// on which the coordinator has last responded. responded is zero once a connection has failed.
 	coordinator int32
-	connected   bool
+	responded   time.Time
 }
 
-// Begin must precede each transaction. It connects to the coordinator again if that is necessary.
+// Begin must precede each transaction. It makes sure of the connection to the coordinator.
 func (g *Guard) Begin(ctx context.Context, client *kgo.Client) {
 	g.mu.Lock()
 	g.holders = g.holders[:0]
 	g.broken = false
-	connected := g.connected
+	connected := time.Since(g.responded) < maxIdle
 	coordinator := client.Broker(int(g.coordinator))
 	g.mu.Unlock()
 	if connected {
@@ -46,7 +50,10 @@ func (g *Guard) Begin(ctx context.Context, client *kgo.Client) {
 	_, err := coordinator.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.connected = err == nil
+	g.responded = time.Time{}
+	if err == nil {
+		g.responded = time.Now()
+	}
 }
 
 // Commit calls end with a context that ends once a connection has failed. The client calls its
@@ -69,7 +76,7 @@ func (g *Guard) setCancel(cancel func()) (broken bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.cancel = cancel
-	return g.broken || !g.connected
+	return g.broken || g.responded.IsZero()
 }
 
 // noteFailure ignores seeds, and before the commit all brokers without records. The client asks
@@ -81,7 +88,9 @@ func (g *Guard) noteFailure(broker kgo.BrokerMetadata, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.broken = g.broken || slices.Contains(g.holders, broker.NodeID)
-	g.connected = g.connected && broker.NodeID != g.coordinator
+	if broker.NodeID == g.coordinator {
+		g.responded = time.Time{}
+	}
 	if g.cancel != nil {
 		g.cancel()
 	}
@@ -90,13 +99,11 @@ func (g *Guard) noteFailure(broker kgo.BrokerMetadata, err error) {
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (g *Guard) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	g.noteFailure(b, err)
-}
-
-// OnBrokerDisconnect implements kgo.HookBrokerDisconnect. The client closes idle connections.
-func (g *Guard) OnBrokerDisconnect(b kgo.BrokerMetadata, _ net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.connected = g.connected && b.NodeID != g.coordinator
+	if g.cancel != nil && b.NodeID == g.coordinator { // The client has replaced the connection.
+		g.cancel()
+	}
 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
@@ -115,7 +122,7 @@ func (g *Guard) OnBrokerRead(
 	case err != nil:
 	case api == kmsg.InitProducerID, api == kmsg.EndTxn:
 		g.coordinator = b.NodeID
-		g.connected = true
+		g.responded = time.Now()
 	case api == kmsg.Produce && !slices.Contains(g.holders, b.NodeID):
 		g.holders = append(g.holders, b.NodeID)
 	}

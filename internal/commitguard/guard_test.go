@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"math"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/testbroker"
 )
 
@@ -84,5 +87,50 @@ func TestBrokerWithoutRecordsInterruptsOnlyACommit(t *testing.T) {
 		if err != want {
 			t.Errorf("after a failure of %d, the commit returns %v", id, err)
 		}
+	}
+}
+
+// openConnections counts those of a client.
+type openConnections struct{ atomic.Int32 }
+
+func (c *openConnections) OnBrokerConnect(kgo.BrokerMetadata, time.Duration, net.Conn, error) {
+	c.Add(1)
+}
+
+func (c *openConnections) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { c.Add(-1) }
+
+// The client replaces an idle connection without any error.
+func TestNoCommitOpensAConnection(t *testing.T) {
+	broker := testbroker.New(t, testbroker.Topic("orders", 1))
+	var g Guard
+	var open openConnections
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.WithHooks(&g, &open),
+		kgo.TransactionalID("id"), kgo.ConnIdleTimeout(200*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	_, _, err = client.ProducerID(t.Context())
+	g.mu.Lock()
+	g.responded = g.responded.Add(-maxIdle)
+	g.mu.Unlock()
+	began := time.Now()
+	g.Begin(t.Context(), client)
+	g.mu.Lock()
+	if g.responded.Before(began) {
+		t.Error("an idle connection is not renewed before the transaction")
+	}
+	g.mu.Unlock()
+	err = errors.Join(err, client.BeginTransaction(),
+		client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	testenv.WaitFor(t, time.Minute, "no connection", func() bool { return open.Load() == 0 })
+	err = g.Commit(t.Context(), func(ctx context.Context) error {
+		return client.EndTransaction(ctx, kgo.TryCommit)
+	})
+	if err != ErrInterrupted {
+		t.Errorf("the commit returns %v", err)
 	}
 }

@@ -95,7 +95,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	d.graceClock = resumeClock(d.began, d.ledger.Stored, d.ledger.Watched)
 	d.where = d.ledger.Where
 	if login, err := d.link.source.currentLogin(); err == nil { // The first round reports it.
-		d.where = d.where.from(login.bootstrap, d.ledger.Stored)
+		d.where = d.where.from(login.bootstrap, d.lastSampled())
 	}
 	d.link.source.follow(d.where.Brokers)
 	m.copier.refresh()

@@ -112,6 +112,14 @@ func (s *source) describeAny(ctx context.Context) (*layout, error) {
 	return l, err
 }
 
+// lastSampled returns a time up to which the mirror has all that its brokers have accepted.
+func (d *director) lastSampled() time.Time {
+	if d.ledger.Sample == nil {
+		return d.link.node.Image().Mirror().Began
+	}
+	return d.ledger.Sample.Time
+}
+
 // locate is like source.describe, but follows unknown brokers after moveDelay.
 func (d *director) locate(ctx context.Context) (*layout, error) {
 	l, err := d.link.source.describe(ctx)
@@ -129,7 +137,7 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 		brokers := moved.layout.addresses()
 		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
 			"from", d.where.Brokers, "to", brokers)
-		d.where = d.where.leaving(d.unseen).with(brokers)
+		d.where = d.where.leaving(d.lastSampled()).with(brokers)
 		d.link.source.follow(brokers)
 		d.unseen = time.Time{}
 		return d.link.source.describe(ctx)

@@ -224,6 +224,11 @@ func TestRetentionOfTheEarlierChartOutlastsAFailedUpgrade(t *testing.T) {
 	const same = "--set replicas=1 " + retention + "2160"
 	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
 		small + same)
+	// Kubernetes refuses the size, but has accepted the ConfigMap.
+	s.refused("helm upgrade oncelog "+*earlierChart+" --set image.tag=v0.5.0 "+small+
+		"--set replicas=1,storage.size=3Gi", "Forbidden")
+	s.refused("helm "+upgrade+"--set replicas=1", "other settings than its ConfigMap")
+	s.helm("upgrade oncelog " + *earlierChart + " --set image.tag=v0.5.0 " + small + same)
 	s.helm(upgrade + same + " --set image.tag=missing")
 	s.await("kubectl get pod oncelog-0", "Image")
 	s.helm(upgrade + "--set replicas=1")

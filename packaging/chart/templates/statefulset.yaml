@@ -9,19 +9,21 @@
 {{- $earlier := false }}
 {{- $unready := false }}
 {{- $uids := list }}
+{{- $checksums := list }}
 {{- range dig "spec" "replicas" 0 $now | int | until }}
   {{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $name "-" .) }}
   {{- $origin := $pod | default $now.spec.template }}
   {{- if not (dig "metadata" "annotations" "oncelog/settings" "" $origin) }}
     {{- $earlier = true }}
     {{- $uids = append $uids (dig "metadata" "uid" "" $pod) }}
+    {{- $checksums = append $checksums (dig "metadata" "annotations" "checksum/settings" "" $pod) }}
     {{- $unready = or $unready (not (contains `"ready":true` (dig "status" "containerStatuses" list $pod | toJson))) }}
   {{- end }}
 {{- end }}
 {{- if and $earlier (lt (int .Values.replicas) (dig "spec" "replicas" 0 $now | int)) }}
   {{- fail (printf "the pods of the earlier chart would stop with their replicas: keep replicas=%d in this upgrade" (int $now.spec.replicas)) }}
 {{- else if $unready }}
-  {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0 and set acceptDeletionUntil" }}
+  {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0, upgrade with the same retention, and then set acceptDeletionUntil" }}
 {{- end }}
 {{- /* Their volumes have no record of the retention, and a single pod has nobody to ask. */}}
 {{- $earlierLimits := dig "metadata" "annotations" "oncelog/earlier-limits" "" $now }}
@@ -38,7 +40,9 @@
   {{- $earlierLimits = toJson $limits }}
   {{- $earlierPods = join " " $uids }}
   {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}
-  {{- if and (ne $before $after) (not $consent) }}
+  {{- if and (without $checksums (trimSuffix "\n" . | sha256sum)) (not $consent) }}
+    {{- fail "the pods of the earlier chart run with other settings than its ConfigMap has, as after a failed upgrade: roll that back, or complete it" }}
+  {{- else if and (ne $before $after) (not $consent) }}
     {{- fail (printf "the earlier chart has the retention %q, and this release %q: keep it in this upgrade, or set acceptDeletionUntil" $before $after) }}
   {{- end }}
 {{- end }}

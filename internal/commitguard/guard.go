@@ -12,11 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	connectTimeout = 2 * time.Second
-	// maxIdle is far below the 30 s after which the client replaces an idle connection.
-	maxIdle = 5 * time.Second
-)
+const connectTimeout = 2 * time.Second
 
 // ErrInterrupted means that the transaction may be open or committed.
 var ErrInterrupted = errors.New("a connection to the brokers has failed during the transaction")
@@ -32,6 +28,7 @@ type Guard struct {
 	// on which the coordinator has last responded. responded is zero once a connection has failed.
 	coordinator int32
 	responded   time.Time
+	maxIdle     time.Duration // after which any request may replace that connection
 }
 
 // Begin must precede each transaction. It makes sure of the connection to the coordinator.
@@ -39,7 +36,8 @@ func (g *Guard) Begin(ctx context.Context, client *kgo.Client) {
 	g.mu.Lock()
 	g.holders = g.holders[:0]
 	g.broken = false
-	connected := time.Since(g.responded) < maxIdle
+	g.maxIdle, _ = client.OptValue(kgo.ConnIdleTimeout).(time.Duration)
+	connected := time.Since(g.responded) < g.maxIdle/6 // The rest is for the transaction.
 	coordinator := client.Broker(int(g.coordinator))
 	g.mu.Unlock()
 	if connected {
@@ -76,7 +74,7 @@ func (g *Guard) setCancel(cancel func()) (broken bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.cancel = cancel
-	return g.broken || g.responded.IsZero()
+	return g.broken || time.Since(g.responded) >= g.maxIdle
 }
 
 // noteFailure ignores seeds, and before the commit all brokers without records. The client asks

@@ -74,7 +74,7 @@ func TestNoCommitFollowsABrokenConnection(t *testing.T) {
 }
 
 func TestBrokerWithoutRecordsInterruptsOnlyACommit(t *testing.T) {
-	var g Guard
+	g := Guard{maxIdle: time.Hour}
 	fail := func(id int32) { g.OnBrokerConnect(kgo.BrokerMetadata{NodeID: id}, 0, nil, io.EOF) }
 	g.OnBrokerRead(kgo.BrokerMetadata{NodeID: 1}, kmsg.Produce.Int16(), 0, 0, 0, nil)
 	g.OnBrokerRead(kgo.BrokerMetadata{NodeID: 1}, kmsg.InitProducerID.Int16(), 0, 0, 0, nil)
@@ -112,7 +112,7 @@ func TestNoCommitOpensAConnection(t *testing.T) {
 	defer client.Close()
 	_, _, err = client.ProducerID(t.Context())
 	g.mu.Lock()
-	g.responded = g.responded.Add(-maxIdle)
+	g.responded = g.responded.Add(-time.Minute)
 	g.mu.Unlock()
 	began := time.Now()
 	g.Begin(t.Context(), client)
@@ -127,6 +127,12 @@ func TestNoCommitOpensAConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.WaitFor(t, time.Minute, "no connection", func() bool { return open.Load() == 0 })
+	if err := g.Commit(t.Context(), context.Cause); err != ErrInterrupted {
+		t.Errorf("a late commit returns %v", err)
+	}
+	g.mu.Lock()
+	g.maxIdle = time.Hour // The connection may also expire after that check.
+	g.mu.Unlock()
 	err = g.Commit(t.Context(), func(ctx context.Context) error {
 		return client.EndTransaction(ctx, kgo.TryCommit)
 	})

@@ -73,6 +73,12 @@ func (w whereabouts) from(bootstrap []string, seen time.Time) whereabouts {
 	return w
 }
 
+// knows reports whether some of the brokers have been listed together with the source's. A layout
+// lacks those that are down, so two in a row may have none in common.
+func (w whereabouts) knows(brokers []string) bool {
+	return overlap(otherThan(w.Former, w.Left), brokers) && !overlap(w.Left, brokers)
+}
+
 // leaving adds the brokers to Left.
 func (w whereabouts) leaving(seen time.Time) whereabouts {
 	if len(w.Left) == 0 {
@@ -131,6 +137,10 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 			d.where.Bootstrap = login.bootstrap
 		}
 	case ctx.Err() != nil:
+	case hasMoved && d.where.knows(moved.layout.addresses()):
+		d.where = d.where.with(moved.layout.addresses())
+		d.link.source.follow(d.where.Brokers)
+		return d.link.source.describe(ctx)
 	case d.unseen.IsZero():
 		d.unseen = time.Now()
 	case hasMoved && time.Since(d.unseen) >= moveDelay:

@@ -13,6 +13,10 @@ func TestBrokersThatAreLeftAreNamed(t *testing.T) {
 	if again := w.from(name, time.Now()); again.Brokers == nil || again.notCopied() != "" {
 		t.Errorf("after a restart, the mirror has %+v", again)
 	}
+	if !w.with([]string{"a:1", "c:1"}).with([]string{"c:1"}).knows([]string{"a:1"}) ||
+		w.leaving(time.Now()).with([]string{"b:1"}).knows([]string{"a:1"}) {
+		t.Error("a broker that was down is not told from one that was left")
+	}
 	changed := w.from([]string{"other:1"}, time.Now())
 	if text := changed.with([]string{"a:1"}).notCopied(); changed.Brokers != nil || text != "" {
 		t.Errorf("with another name of the same brokers, it has %+v and says %q", changed, text)

@@ -162,7 +162,8 @@ func newSite(t testing.TB, nodes int, url string, more ...string) *site {
 	})
 	settings = append(settings, "group.initial.rebalance.delay.ms=0",
 		fmt.Sprint("default.replication.factor=", nodes), "transaction.state.log.min.isr=1",
-		"share.coordinator.state.topic.min.isr=1")
+		"share.coordinator.state.topic.min.isr=1",
+		"balancer.max.disk.percent=100") // The machine's own disk may be nearly full.
 	for _, topic := range []string{
 		"offsets.topic", "transaction.state.log", "share.coordinator.state.topic",
 	} {

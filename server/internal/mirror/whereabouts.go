@@ -15,7 +15,7 @@ import (
 // knows until they have been out of reach for a while, and then says that it has left them.
 
 const (
-	// moveDelay is how long only unknown brokers must respond before the mirror follows them.
+	// moveDelay is how long the known brokers must be silent before the mirror follows others.
 	moveDelay = 20 * time.Second
 	// otherTimeout is how long a cutover waits for an address that is no broker's.
 	otherTimeout = 2 * time.Second
@@ -76,7 +76,7 @@ func (w whereabouts) from(bootstrap []string, seen time.Time) whereabouts {
 // knows reports whether some of the brokers have been listed together with the source's. A layout
 // lacks those that are down, so two in a row may have none in common.
 func (w whereabouts) knows(brokers []string) bool {
-	return overlap(otherThan(w.Former, w.Left), brokers) && !overlap(w.Left, brokers)
+	return overlap(w.Former, brokers) && !overlap(w.Left, brokers)
 }
 
 // leaving adds the brokers to Left.

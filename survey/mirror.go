@@ -28,8 +28,9 @@ func MirrorSummary(m *report.Mirror) []string {
 	case m.Phase == "":
 		return []string{"This cluster is not a mirror."}
 	case m.Promotion != nil:
-		return append([]string{"This cluster began as a mirror of " + m.Source + "."},
-			PromotionSummary(m.Promotion)...)
+		p := m.Promotion
+		return slices.Concat([]string{"This cluster began as a mirror of " + m.Source + "."},
+			PromotionSummary(p), notCopied(p.NotCopied), notCopied(p.LowerSettings))
 	case m.Source == "":
 		return []string{"This cluster is a mirror that has not reached its source yet."}
 	}
@@ -54,13 +55,18 @@ func MirrorSummary(m *report.Mirror) []string {
 	if m.LostOffsets > 0 {
 		lines = append(lines, MirrorLoss(m))
 	}
-	for _, note := range m.NotCopied {
-		lines = append(lines, "Not copied: "+note.String()+".")
-	}
+	lines = append(lines, notCopied(m.NotCopied)...)
 	for _, note := range slices.Concat(m.Deleted, m.Held) {
 		lines = append(lines, note.String()+".")
 	}
 	return append(lines, texts(m.Weaker)...)
+}
+
+func notCopied(notes []report.MirrorNote) (lines []string) {
+	for _, note := range notes {
+		lines = append(lines, "Not copied: "+note.String()+".")
+	}
+	return lines
 }
 
 // MirrorLoss returns the sentence about a mirror's lost offsets.

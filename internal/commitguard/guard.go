@@ -25,10 +25,12 @@ type Guard struct {
 	cancel  func()  // of the running commit, or nil
 
 	// Only a connection that is older than the records shows a restart. So the commit needs the one
-	// on which the coordinator has last responded. responded is zero once a connection has failed.
+	// on which the coordinator has last responded. responded is zero once that has been replaced.
 	coordinator int32
 	responded   time.Time
 	maxIdle     time.Duration // after which any request may replace that connection
+	reconnected bool          // the next request to the coordinator is a connection's first
+	rerouted    bool          // the client has looked for a coordinator since that has responded
 }
 
 // Begin must precede each transaction. It makes sure of the connection to the coordinator.
@@ -74,7 +76,7 @@ func (g *Guard) setCancel(cancel func()) (broken bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.cancel = cancel
-	return g.broken || time.Since(g.responded) >= g.maxIdle
+	return g.broken || g.rerouted || time.Since(g.responded) >= g.maxIdle
 }
 
 // noteFailure ignores seeds, and before the commit all brokers without records. The client asks
@@ -99,14 +101,35 @@ func (g *Guard) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ net.Con
 	g.noteFailure(b, err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.cancel != nil && b.NodeID == g.coordinator { // The client has replaced the connection.
+	if b.NodeID != g.coordinator {
+		return
+	}
+	g.reconnected = true
+	if g.cancel != nil {
 		g.cancel()
 	}
 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
-func (g *Guard) OnBrokerWrite(b kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
+func (g *Guard) OnBrokerWrite(
+	b kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error,
+) {
 	g.noteFailure(b, err)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if b.NodeID == g.coordinator {
+		if g.reconnected && kmsg.Key(key) != kmsg.Produce { // Records have their own connection.
+			g.responded = time.Time{}
+		}
+		g.reconnected = false
+	}
+	if kmsg.Key(key) != kmsg.FindCoordinator {
+		return
+	}
+	g.rerouted = true
+	if g.cancel != nil {
+		g.cancel()
+	}
 }
 
 // OnBrokerRead implements kgo.HookBrokerRead.
@@ -120,6 +143,7 @@ func (g *Guard) OnBrokerRead(
 	case err != nil:
 	case api == kmsg.InitProducerID, api == kmsg.EndTxn:
 		g.coordinator = b.NodeID
+		g.rerouted = false
 		g.responded = time.Now()
 	case api == kmsg.Produce && !slices.Contains(g.holders, b.NodeID):
 		g.holders = append(g.holders, b.NodeID)

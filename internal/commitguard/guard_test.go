@@ -90,6 +90,53 @@ func TestBrokerWithoutRecordsInterruptsOnlyACommit(t *testing.T) {
 	}
 }
 
+// The client forgets a broker that the metadata no longer lists, without any error.
+func TestCommitTakesNoOtherWay(t *testing.T) {
+	coordinator := kgo.BrokerMetadata{NodeID: 1}
+	other := kgo.BrokerMetadata{NodeID: 2}
+	send := func(g *Guard, b kgo.BrokerMetadata, api kmsg.Key) {
+		g.OnBrokerWrite(b, api.Int16(), 0, 0, 0, nil)
+		g.OnBrokerRead(b, api.Int16(), 0, 0, 0, nil)
+	}
+	for _, c := range []struct {
+		to       kgo.BrokerMetadata
+		connects bool
+		api      kmsg.Key
+		before   error // of a commit after the request
+		during   error // of a commit that the request overlaps
+	}{
+		{coordinator, false, kmsg.Metadata, nil, nil},
+		{coordinator, true, kmsg.Produce, nil, ErrInterrupted},
+		{coordinator, true, kmsg.Metadata, ErrInterrupted, ErrInterrupted},
+		{other, true, kmsg.Metadata, nil, nil},
+		{other, false, kmsg.FindCoordinator, ErrInterrupted, ErrInterrupted},
+	} {
+		request := func(g *Guard) {
+			if c.connects {
+				g.OnBrokerConnect(c.to, 0, nil, nil)
+			}
+			send(g, c.to, c.api)
+		}
+		begin := func() *Guard {
+			g := &Guard{maxIdle: time.Hour}
+			send(g, coordinator, kmsg.FindCoordinator)
+			send(g, coordinator, kmsg.InitProducerID)
+			return g
+		}
+		g := begin()
+		request(g)
+		before := g.Commit(t.Context(), context.Cause)
+		g = begin()
+		during := g.Commit(t.Context(), func(ctx context.Context) error {
+			request(g)
+			return ctx.Err()
+		})
+		if before != c.before || during != c.during {
+			t.Errorf("%+v: got %v and %v", c, before, during)
+		}
+	}
+}
+
 // openConnections counts those of a client.
 type openConnections struct{ atomic.Int32 }
 

@@ -73,10 +73,12 @@ func (w whereabouts) from(bootstrap []string, seen time.Time) whereabouts {
 	return w
 }
 
-// knows reports whether some of the brokers have been listed together with the source's. A layout
-// lacks those that are down, so two in a row may have none in common.
-func (w whereabouts) knows(brokers []string) bool {
-	return overlap(w.Former, brokers) && !overlap(w.Left, brokers)
+// mayFollow reports whether to leave the known brokers, which have been silent since unseen. A
+// layout lacks the brokers that are down, so two in a row may have none in common. The mirror does
+// not wait then, but a copy may run at a former broker's address too.
+func (w whereabouts) mayFollow(brokers []string, unseen, now time.Time) bool {
+	wasListed := overlap(w.Former, brokers) && !overlap(w.Left, brokers)
+	return wasListed || !unseen.IsZero() && now.Sub(unseen) >= moveDelay
 }
 
 // leaving adds the brokers to Left.
@@ -126,7 +128,7 @@ func (d *director) lastSampled() time.Time {
 	return d.ledger.Sample.Time
 }
 
-// locate is like source.describe, but follows unknown brokers after moveDelay.
+// locate is like source.describe, but may follow other brokers.
 func (d *director) locate(ctx context.Context) (*layout, error) {
 	l, err := d.link.source.describe(ctx)
 	moved, hasMoved := errors.AsType[movedError](err)
@@ -137,13 +139,7 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 			d.where.Bootstrap = login.bootstrap
 		}
 	case ctx.Err() != nil:
-	case hasMoved && d.where.knows(moved.layout.addresses()):
-		d.where = d.where.with(moved.layout.addresses())
-		d.link.source.follow(d.where.Brokers)
-		return d.link.source.describe(ctx)
-	case d.unseen.IsZero():
-		d.unseen = time.Now()
-	case hasMoved && time.Since(d.unseen) >= moveDelay:
+	case hasMoved && d.where.mayFollow(moved.layout.addresses(), d.unseen, time.Now()):
 		brokers := moved.layout.addresses()
 		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
 			"from", d.where.Brokers, "to", brokers)
@@ -151,6 +147,8 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 		d.link.source.follow(brokers)
 		d.unseen = time.Time{}
 		return d.link.source.describe(ctx)
+	case d.unseen.IsZero():
+		d.unseen = time.Now()
 	}
 	return l, err
 }

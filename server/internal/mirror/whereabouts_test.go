@@ -13,8 +13,12 @@ func TestBrokersThatAreLeftAreNamed(t *testing.T) {
 	if again := w.from(name, time.Now()); again.Brokers == nil || again.notCopied() != "" {
 		t.Errorf("after a restart, the mirror has %+v", again)
 	}
-	if !w.with([]string{"a:1", "c:1"}).with([]string{"c:1"}).knows([]string{"a:1"}) ||
-		w.leaving(time.Now()).with([]string{"b:1"}).knows([]string{"a:1"}) {
+	now := time.Now()
+	first := []string{"a:1"}
+	wasDown := w.with([]string{"a:1", "c:1"}).with([]string{"c:1"})
+	wasLeft := w.leaving(now).with([]string{"b:1"})
+	if !wasDown.mayFollow(first, time.Time{}, now) || wasLeft.mayFollow(first, time.Time{}, now) ||
+		wasLeft.mayFollow(first, now, now) || !wasLeft.mayFollow(first, now, now.Add(moveDelay)) {
 		t.Error("a broker that was down is not told from one that was left")
 	}
 	changed := w.from([]string{"other:1"}, time.Now())

@@ -227,13 +227,38 @@ func TestRetentionOfTheEarlierChartOutlastsAFailedUpgrade(t *testing.T) {
 	// Kubernetes refuses the size, but has accepted the ConfigMap.
 	s.refused("helm upgrade oncelog "+*earlierChart+" --set image.tag=v0.5.0 "+small+
 		"--set replicas=1,storage.size=3Gi", "Forbidden")
-	s.refused("helm "+upgrade+"--set replicas=1", "other settings than its ConfigMap")
+	s.refused("helm "+upgrade+"--set replicas=1", "unknown. This release has the default retention")
 	s.helm("upgrade oncelog " + *earlierChart + " --set image.tag=v0.5.0 " + small + same)
 	s.helm(upgrade + same + " --set image.tag=missing")
 	s.await("kubectl get pod oncelog-0", "Image")
 	s.helm(upgrade + "--set replicas=1")
 	s.await(logOf(0), "does not start.*log.retention.ms would delete records")
 	s.helm(upgrade + same + " --wait")
+}
+
+func TestConsentDoesNotVouchForTheEarlierConfigMap(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const same = "--set replicas=1 " + retention + "2160"
+	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
+		small + same)
+	s.refused("helm upgrade oncelog "+*earlierChart+" --set image.tag=v0.5.0 "+small+
+		"--set replicas=1,storage.size=3Gi", "Forbidden")
+	s.helm(upgrade + same + " --set image.tag=missing,acceptDeletionUntil=2999-01-01")
+	s.await("kubectl get pod oncelog-0", "Image")
+	s.helm(upgrade + "--set replicas=1")
+	s.await(logOf(0), "does not start.*no record of its retention")
+}
+
+func TestOrphansOfTheEarlierChartAreProtected(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
+		small)
+	s.run("kubectl delete statefulset oncelog --cascade=orphan")
+	s.refused("helm "+upgrade+"--set replicas=1", "keep replicas=3")
+	s.run("kubectl delete pod oncelog-2")
+	s.refused("helm "+upgrade, "would not wait for one that is down")
 }
 
 func TestUpgradeFromTheEarlierChart(t *testing.T) {

@@ -4,48 +4,7 @@
 {{- $bucket := .Values.bucket | default dict -}}
 {{- $restore := .Values.restore | default dict -}}
 {{- $external := .Values.external | default dict -}}
-{{- /* The pods of the chart 0.1.0 stop when they are told to, and its hook is gone. */}}
-{{- $now := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $earlier := false }}
-{{- $unready := false }}
-{{- $uids := list }}
-{{- $checksums := list }}
-{{- range dig "spec" "replicas" 0 $now | int | until }}
-  {{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $name "-" .) }}
-  {{- $origin := $pod | default $now.spec.template }}
-  {{- if not (dig "metadata" "annotations" "oncelog/settings" "" $origin) }}
-    {{- $earlier = true }}
-    {{- $uids = append $uids (dig "metadata" "uid" "" $pod) }}
-    {{- $checksums = append $checksums (dig "metadata" "annotations" "checksum/settings" "" $pod) }}
-    {{- $unready = or $unready (not (contains `"ready":true` (dig "status" "containerStatuses" list $pod | toJson))) }}
-  {{- end }}
-{{- end }}
-{{- if and $earlier (lt (int .Values.replicas) (dig "spec" "replicas" 0 $now | int)) }}
-  {{- fail (printf "the pods of the earlier chart would stop with their replicas: keep replicas=%d in this upgrade" (int $now.spec.replicas)) }}
-{{- else if $unready }}
-  {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or scale the StatefulSet to 0, upgrade with the same retention, and then set acceptDeletionUntil" }}
-{{- end }}
-{{- /* Their volumes have no record of the retention, and a single pod has nobody to ask. */}}
-{{- $earlierLimits := dig "metadata" "annotations" "oncelog/earlier-limits" "" $now }}
-{{- $earlierPods := dig "metadata" "annotations" "oncelog/earlier-pods" "" $now }}
-{{- with dig "data" "server.properties" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
-  {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.minutes|backup\.retention\.ms)=.*$` }}
-  {{- $before := regexFindAll $limit . -1 | sortAlpha | join " " }}
-  {{- $after := regexFindAll $limit (include "oncelog.properties" $) -1 | sortAlpha | join " " }}
-  {{- $limits := dict }}
-  {{- range regexFindAll $limit . -1 }}
-    {{- $line := splitn "=" 2 . }}
-    {{- $_ := set $limits $line._0 $line._1 }}
-  {{- end }}
-  {{- $earlierLimits = toJson $limits }}
-  {{- $earlierPods = join " " $uids }}
-  {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}
-  {{- if and (without $checksums (trimSuffix "\n" . | sha256sum)) (not $consent) }}
-    {{- fail "the pods of the earlier chart run with other settings than its ConfigMap has, as after a failed upgrade: roll that back, or complete it" }}
-  {{- else if and (ne $before $after) (not $consent) }}
-    {{- fail (printf "the earlier chart has the retention %q, and this release %q: keep it in this upgrade, or set acceptDeletionUntil" $before $after) }}
-  {{- end }}
-{{- end }}
+{{- $earlier := include "oncelog.earlier" . | fromJson }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}
     {{- fail (printf "env: the chart sets what %s stands for; remove it" .name) }}
@@ -70,9 +29,9 @@ metadata:
   labels: {{- include "oncelog.labels" . | nindent 4 }}
   annotations: # These count only once Kubernetes has accepted this object.
     oncelog/accept-deletion-until: {{ .Values.acceptDeletionUntil | default "" | quote }}
-    {{- with $earlierLimits }}
+    {{- with $earlier.limits }}
     oncelog/earlier-limits: {{ quote . }}
-    oncelog/earlier-pods: {{ quote $earlierPods }} # a rollback may replay both for later pods
+    oncelog/earlier-pods: {{ quote $earlier.pods }} # a rollback may replay both for later pods
     {{- end }}
     {{- with include "oncelog.declaration" . }}
     oncelog/declared: {{ sha256sum . | quote }}

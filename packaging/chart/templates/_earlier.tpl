@@ -1,0 +1,72 @@
+{{/*
+Refuses an upgrade that the pods of the chart 0.1.0 would not survive: they stop when they are told
+to, and that chart's hook is gone. Returns as JSON what is known of their retention. Their volumes
+have no record of it, and a single pod has nobody to ask.
+*/}}
+{{- define "oncelog.earlier" }}
+{{- $name := include "oncelog.name" . }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $files := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+{{- $template := dig "spec" "template" dict $set }}
+
+{{- /* Pods outlive a StatefulSet that was deleted with --cascade=orphan. */}}
+{{- $count := dig "spec" "replicas" 0 $set | int }}
+{{- if and $files (not $set) }}
+  {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+    {{- $number := trimPrefix (print $name "-") .metadata.name }}
+    {{- if and (ne $number .metadata.name) (regexMatch "^[0-9]+$" $number) }}
+      {{- $count = max $count (add1 (atoi $number)) (atoi (trim (get $files "replicas"))) | int }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- $uids := list }}
+{{- $checksums := compact (list (dig "metadata" "annotations" "checksum/settings" "" $template)) }}
+{{- $unready := false }}
+{{- range until $count }}
+  {{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $name "-" .) }}
+  {{- if not (dig "metadata" "annotations" "oncelog/settings" "" ($pod | default $template)) }}
+    {{- $uids = append $uids (dig "metadata" "uid" "" $pod) }}
+    {{- $checksums = append $checksums (dig "metadata" "annotations" "checksum/settings" "" $pod) }}
+    {{- $unready = or $unready (not (contains `"ready":true` (dig "status" "containerStatuses" list $pod | toJson))) }}
+  {{- end }}
+{{- end }}
+{{- if and $uids (lt (int .Values.replicas) $count) }}
+  {{- fail (printf "the pods of the earlier chart would stop with their replicas: keep replicas=%d in this upgrade" $count) }}
+{{- else if $unready }}
+  {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or stop all, upgrade with the same retention, and then set acceptDeletionUntil" }}
+{{- end }}
+
+{{- $known := dict }}
+{{- range list "limits" "pods" }}
+  {{- $_ := set $known . (dig "metadata" "annotations" (print "oncelog/earlier-" .) "" $set) }}
+{{- end }}
+{{- with get $files "server.properties" }}
+  {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.minutes|backup\.retention\.ms)=.*$` }}
+  {{- $before := regexFindAll $limit . -1 | sortAlpha }}
+  {{- $after := regexFindAll $limit (include "oncelog.properties" $) -1 | sortAlpha }}
+  {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}
+  {{- $known = dict }}
+  {{- /* A pod reads the ConfigMap at each start, so it may run with either side of a failed upgrade. */}}
+  {{- if without $checksums (trimSuffix "\n" . | sha256sum) }}
+    {{- if not $consent }}
+      {{- fail (printf "the earlier chart's pods and ConfigMap differ, as after a failed upgrade, so the retention in use is unknown. This release has %s: if your records may be deleted by that, set acceptDeletionUntil" (include "oncelog.retention" $after)) }}
+    {{- end }}
+  {{- else if and (not (deepEqual $before $after)) (not $consent) }}
+    {{- fail (printf "the earlier chart has %s, and this release %s: put the one that keeps more into the values, and if they still differ, set acceptDeletionUntil" (include "oncelog.retention" $before) (include "oncelog.retention" $after)) }}
+  {{- else }}
+    {{- $limits := dict }}
+    {{- range $before }}
+      {{- $line := splitn "=" 2 . }}
+      {{- $_ := set $limits $line._0 $line._1 }}
+    {{- end }}
+    {{- $known = dict "limits" (toJson $limits) "pods" (join " " $uids) }}
+  {{- end }}
+{{- end }}
+{{- toJson $known }}
+{{- end }}
+
+{{/* Names a list of settings that limit the retention. */}}
+{{- define "oncelog.retention" }}
+{{- if . }}the retention {{ join " " . }}{{ else }}the default retention of 7 days{{ end }}
+{{- end }}

@@ -27,7 +27,7 @@ func (d *director) describe(ctx context.Context) (*layout, error) {
 		l, err = d.link.source.describe(ctx)
 	}
 	if err == nil {
-		d.where = d.where.with(l.addresses())
+		d.noteLayout(l)
 	} else if ctx.Err() == nil {
 		d.outage = time.Now()
 	}

@@ -240,6 +240,7 @@ func (d *director) readBounds(ctx context.Context) (*sample, error) {
 	source := d.link.source
 	l, err := source.describe(ctx)
 	if err == nil {
+		d.noteLayout(l)
 		err = d.compareTopics(l)
 	}
 	if err != nil {

@@ -34,11 +34,12 @@ func (d *director) rememberProblems(ctx context.Context, polled *nodeStates) {
 }
 
 // lastNotCopied returns what the last pass has left out, even if another director has made it.
+// The mirror may have left brokers since that pass.
 func (d *director) lastNotCopied(m *memory) notes {
 	if d.inventory.time.IsZero() {
-		return m.NotCopied
+		return d.withLeft(m.NotCopied)
 	}
-	return bounded(d.inventory.notCopied)
+	return d.withLeft(bounded(d.inventory.notCopied))
 }
 
 // lastingProblems leaves out what a copy that has heard from the source a moment ago may overcome.

@@ -128,9 +128,6 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	if d.identity.isUnchecked() {
 		c.found.notCopied.add("", -1, uncheckedText)
 	}
-	if text := d.where.notCopied(); text != "" {
-		c.found.notCopied.add("", -1, text)
-	}
 	err := d.copyAll(c)
 	if err == nil || errors.Is(err, errRenamed) {
 		d.exposure = exposure{}
@@ -147,6 +144,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 		return err
 	}
 	c.layout = l
+	c.found.notCopied = d.withLeft(c.found.notCopied)
 	c.found.time = time.Now()
 	c.found.offsetsRead = c.found.time
 	c.found.topics = map[protocol.UUID]bool{}

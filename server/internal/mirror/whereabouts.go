@@ -49,16 +49,31 @@ type whereabouts struct {
 	Bootstrap []string `json:",omitempty"`
 	Brokers   []string `json:",omitempty"`
 	Former    []string `json:",omitempty"` // of earlier brokers, the latest first
-	// Left has the brokers that were replaced all at once, for the first time at LeftAt.
+	// Left has the brokers that have not responded since a stranger has described the source, for
+	// the first time at LeftAt.
 	Left   []string  `json:",omitempty"`
 	LeftAt time.Time `json:",omitzero"`
 }
 
-// with returns the whereabouts after a layout has listed these brokers.
+// after returns the whereabouts once an address has listed these brokers. Only a known broker can
+// say that another has gone. That a broker is listed shows nothing, because a copy lists those of
+// its original until it has fenced them. seen is when w was current.
+func (w whereabouts) after(responder string, brokers []string, seen time.Time) whereabouts {
+	isBroker := slices.Contains(brokers, responder)
+	isKnown := isBroker && slices.Contains(w.Brokers, responder)
+	if !isKnown && len(otherThan(brokers, w.Brokers))+len(otherThan(w.Brokers, brokers)) > 0 {
+		w = w.leaving(seen)
+	}
+	if isBroker {
+		w.Left = otherThan(w.Left, []string{responder})
+	}
+	return w.with(brokers)
+}
+
+// with replaces the brokers.
 func (w whereabouts) with(brokers []string) whereabouts {
 	former := otherThan(slices.Concat(w.Brokers, w.Former), brokers)
 	w.Brokers = brokers
-	w.Left = otherThan(w.Left, brokers)
 	w.Former = former[:min(len(former), maxFormer)]
 	return w
 }
@@ -86,19 +101,20 @@ func (w whereabouts) leaving(seen time.Time) whereabouts {
 	if len(w.Left) == 0 {
 		w.LeftAt = seen
 	}
-	left := slices.Concat(w.Brokers, w.Left)
+	left := slices.Concat(w.Brokers, otherThan(w.Left, w.Brokers))
 	w.Left = left[:min(len(left), maxFormer)]
 	return w
 }
 
 // notCopied returns the text for the status about the brokers that the mirror has left, or "".
 func (w whereabouts) notCopied() string {
-	if len(w.Left) == 0 || w.Brokers == nil {
+	left := otherThan(w.Left, w.Brokers) // The others will respond or be fenced soon.
+	if len(left) == 0 || w.Brokers == nil {
 		return ""
 	}
 	return fmt.Sprintf("what %s may have accepted since about %s. The mirror has left "+
 		"those brokers, and has followed its bootstrap address to others, which may be a copy",
-		prose.Abridge(w.Left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
+		prose.Abridge(left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
 }
 
 // awaitDirector keeps a node that has just started from copying what its bootstrap address leads
@@ -128,6 +144,25 @@ func (d *director) lastSampled() time.Time {
 	return d.ledger.Sample.Time
 }
 
+// noteLayout updates the whereabouts.
+func (d *director) noteLayout(l *layout) {
+	before := d.where
+	d.where = before.after(l.from, l.addresses(), d.lastSampled())
+	if len(otherThan(d.where.Left, slices.Concat(before.Left, d.where.Brokers))) > 0 {
+		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
+			"from", before.Brokers, "to", d.where.Brokers)
+	}
+}
+
+// withLeft adds the note about the brokers that the mirror has left, if it has.
+func (d *director) withLeft(list notes) notes {
+	if text := d.where.notCopied(); text != "" {
+		list = slices.Clone(list)
+		list.add("", -1, text)
+	}
+	return list
+}
+
 // locate is like source.describe, but may follow other brokers.
 func (d *director) locate(ctx context.Context) (*layout, error) {
 	l, err := d.link.source.describe(ctx)
@@ -140,11 +175,8 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 		}
 	case ctx.Err() != nil:
 	case hasMoved && d.where.mayFollow(moved.layout.addresses(), d.unseen, time.Now()):
-		brokers := moved.layout.addresses()
-		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
-			"from", d.where.Brokers, "to", brokers)
-		d.where = d.where.leaving(d.lastSampled()).with(brokers)
-		d.link.source.follow(brokers)
+		d.noteLayout(moved.layout)
+		d.link.source.follow(d.where.Brokers)
 		d.unseen = time.Time{}
 		return d.link.source.describe(ctx)
 	case d.unseen.IsZero():

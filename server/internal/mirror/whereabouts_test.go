@@ -29,3 +29,30 @@ func TestBrokersThatAreLeftAreNamed(t *testing.T) {
 		t.Errorf("with other brokers, it says %q", text)
 	}
 }
+
+func TestOnlyAKnownBrokerRetiresAnother(t *testing.T) {
+	// A step is the responder, a colon, and the brokers that it lists.
+	for steps, want := range map[string]string{
+		"name:ab a:a":                 "",
+		"name:ab name:ab a:abc c:bc":  "",
+		"name:ab c:abc a:abc b:abc":   "",
+		"name:ab c:abc b:abc c:bc":    "a",
+		"name:ab name:bc":             "a",
+		"name:ab name:bc c:c":         "a and b",
+		"name:ab name:abc c:c":        "a and b",
+		"name:ab a:c":                 "a and b",
+		"name:ab a:a b:b":             "a",
+		"name:ab a:a b:b a:ab b:b":    "",
+		"name:ab name:b b:b b:ab b:b": "a",
+	} {
+		var w whereabouts
+		for step := range strings.FieldsSeq(steps) {
+			responder, brokers, _ := strings.Cut(step, ":")
+			w = w.after(responder, strings.Split(brokers, ""), time.Time{})
+		}
+		named, _, _ := strings.Cut(strings.TrimPrefix(w.notCopied(), "what "), " may have")
+		if strings.ReplaceAll(named, ", ", " and ") != want {
+			t.Errorf("after %s, the mirror names %q", steps, named)
+		}
+	}
+}

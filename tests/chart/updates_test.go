@@ -250,12 +250,32 @@ func TestConsentDoesNotVouchForTheEarlierConfigMap(t *testing.T) {
 	s.await(logOf(0), "does not start.*no record of its retention")
 }
 
+func TestEarlierPodsThatWereChangedByHand(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
+		small + "--set replicas=1")
+	s.run("kubectl set env statefulset/oncelog KAFKA_LOG_RETENTION_HOURS=-1")
+	s.run("kubectl rollout status statefulset/oncelog --timeout 4m")
+	s.refused("helm "+upgrade+"--set replicas=1", "retention in use is unknown")
+
+	// As on a machine that has died, the container is ready and the pod is not.
+	s.run(`kubectl patch statefulset oncelog -p ` +
+		`{"spec":{"template":{"spec":{"readinessGates":[{"conditionType":"never"}]}}}}`)
+	s.await("kubectl get pod oncelog-0 -o "+
+		"jsonpath={.spec.readinessGates}{.status.containerStatuses[0].ready}", "never.*true")
+	s.refused("helm "+upgrade+"--set replicas=1,acceptDeletionUntil=2999-01-01",
+		"would not wait for one that is down")
+}
+
 func TestOrphansOfTheEarlierChartAreProtected(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
 		small)
 	s.run("kubectl delete statefulset oncelog --cascade=orphan")
+	s.refused("helm "+upgrade+"--set replicas=1", "keep replicas=3")
+	s.helm("uninstall oncelog --cascade orphan")
 	s.refused("helm "+upgrade+"--set replicas=1", "keep replicas=3")
 	s.run("kubectl delete pod oncelog-2")
 	s.refused("helm "+upgrade, "would not wait for one that is down")

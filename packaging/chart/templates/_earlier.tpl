@@ -9,13 +9,14 @@ have no record of it, and a single pod has nobody to ask.
 {{- $files := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
 {{- $template := dig "spec" "template" dict $set }}
 
-{{- /* Pods outlive a StatefulSet that was deleted with --cascade=orphan. */}}
+{{- /* Pods outlive a StatefulSet or a release that was deleted with --cascade=orphan. */}}
 {{- $count := dig "spec" "replicas" 0 $set | int }}
-{{- if and $files (not $set) }}
+{{- if not $set }}
   {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
     {{- $number := trimPrefix (print $name "-") .metadata.name }}
-    {{- if and (ne $number .metadata.name) (regexMatch "^[0-9]+$" $number) }}
-      {{- $count = max $count (add1 (atoi $number)) (atoi (trim (get $files "replicas"))) | int }}
+    {{- $isEarlier := and (dig "metadata" "annotations" "checksum/settings" "" .) (not (dig "metadata" "annotations" "oncelog/settings" "" .)) }}
+    {{- if and $isEarlier (not .metadata.deletionTimestamp) (ne $number .metadata.name) (regexMatch "^[0-9]+$" $number) }}
+      {{- $count = max $count (add1 (atoi $number)) (get $files "replicas" | default $.Values.replicas | int) | int }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -23,12 +24,23 @@ have no record of it, and a single pod has nobody to ask.
 {{- $uids := list }}
 {{- $checksums := compact (list (dig "metadata" "annotations" "checksum/settings" "" $template)) }}
 {{- $unready := false }}
+{{- $variables := false }}
 {{- range until $count }}
   {{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $name "-" .) }}
   {{- if not (dig "metadata" "annotations" "oncelog/settings" "" ($pod | default $template)) }}
     {{- $uids = append $uids (dig "metadata" "uid" "" $pod) }}
     {{- $checksums = append $checksums (dig "metadata" "annotations" "checksum/settings" "" $pod) }}
-    {{- $unready = or $unready (not (contains `"ready":true` (dig "status" "containerStatuses" list $pod | toJson))) }}
+    {{- /* The containers on a machine that has died still count as ready, but not their pod. */}}
+    {{- $ready := false }}
+    {{- range dig "status" "conditions" list $pod }}
+      {{- $ready = or $ready (and (eq .type "Ready") (eq .status "True")) }}
+    {{- end }}
+    {{- $unready = or $unready (not $ready) (not (empty (dig "metadata" "deletionTimestamp" "" $pod))) }}
+    {{- range dig "spec" "containers" list $pod }}
+      {{- if eq .name "oncelog" }}
+        {{- $variables = or $variables (not (empty .envFrom)) (regexMatch `"name":"KAFKA_(CFG_)?(LOG|OFFSETS|BACKUP)_` (toJson .env)) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- if and $uids (lt (int .Values.replicas) $count) }}
@@ -48,9 +60,9 @@ have no record of it, and a single pod has nobody to ask.
   {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}
   {{- $known = dict }}
   {{- /* A pod reads the ConfigMap at each start, so it may run with either side of a failed upgrade. */}}
-  {{- if without $checksums (trimSuffix "\n" . | sha256sum) }}
+  {{- if or $variables (without $checksums (trimSuffix "\n" . | sha256sum)) }}
     {{- if not $consent }}
-      {{- fail (printf "the earlier chart's pods and ConfigMap differ, as after a failed upgrade, so the retention in use is unknown. This release has %s: if your records may be deleted by that, set acceptDeletionUntil" (include "oncelog.retention" $after)) }}
+      {{- fail (printf "the earlier chart's pods differ from its ConfigMap, as after a failed upgrade or with added variables, so the retention in use is unknown. This release has %s, unless its own variables change that: if your records may be deleted by that, set acceptDeletionUntil" (include "oncelog.retention" $after)) }}
     {{- end }}
   {{- else if and (not (deepEqual $before $after)) (not $consent) }}
     {{- fail (printf "the earlier chart has %s, and this release %s: put the one that keeps more into the values, and if they still differ, set acceptDeletionUntil" (include "oncelog.retention" $before) (include "oncelog.retention" $after)) }}
@@ -68,5 +80,7 @@ have no record of it, and a single pod has nobody to ask.
 
 {{/* Names a list of settings that limit the retention. */}}
 {{- define "oncelog.retention" }}
-{{- if . }}the retention {{ join " " . }}{{ else }}the default retention of 7 days{{ end }}
+{{- if regexMatch `(^| )log\.retention\.(ms|minutes|hours)=` (join " " .) }}the retention {{ join " " . }}
+{{- else }}the default retention of 7 days{{ with . }} and {{ join " " . }}{{ end }}
+{{- end }}
 {{- end }}

@@ -49,24 +49,32 @@ type whereabouts struct {
 	Bootstrap []string `json:",omitempty"`
 	Brokers   []string `json:",omitempty"`
 	Former    []string `json:",omitempty"` // of earlier brokers, the latest first
-	// Left has the brokers that have not responded since a stranger has described the source, for
-	// the first time at LeftAt.
-	Left   []string  `json:",omitempty"`
-	LeftAt time.Time `json:",omitzero"`
+	// Unheard has the brokers that have not responded since a stranger has described the source.
+	// Those that are no longer listed move to Left for good: what responds at their addresses later
+	// may belong to a copy. LeftAt is the time before the first of them all.
+	Unheard []string  `json:",omitempty"`
+	Left    []string  `json:",omitempty"`
+	LeftAt  time.Time `json:",omitzero"`
 }
 
 // after returns the whereabouts once an address has listed these brokers. Only a known broker can
 // say that another has gone. That a broker is listed shows nothing, because a copy lists those of
 // its original until it has fenced them. seen is when w was current.
 func (w whereabouts) after(responder string, brokers []string, seen time.Time) whereabouts {
-	isBroker := slices.Contains(brokers, responder)
-	isKnown := isBroker && slices.Contains(w.Brokers, responder)
-	if !isKnown && len(otherThan(brokers, w.Brokers))+len(otherThan(w.Brokers, brokers)) > 0 {
-		w = w.leaving(seen)
+	added := len(otherThan(brokers, w.Brokers)) > 0
+	removed := len(otherThan(w.Brokers, brokers)) > 0
+	// A broker that stops or has lost its controller does not list itself.
+	isBroker := slices.Contains(brokers, responder) || !added
+	if (added || removed) && !(isBroker && slices.Contains(w.Brokers, responder)) {
+		w = w.doubting(seen)
 	}
 	if isBroker {
-		w.Left = otherThan(w.Left, []string{responder})
+		w.Unheard = otherThan(w.Unheard, []string{responder})
 	}
+	left := otherThan(w.Unheard, brokers)
+	w.Unheard = otherThan(w.Unheard, left)
+	left = slices.Concat(w.Left, otherThan(left, w.Left))
+	w.Left = left[:min(len(left), maxFormer)]
 	return w.with(brokers)
 }
 
@@ -82,7 +90,7 @@ func (w whereabouts) with(brokers []string) whereabouts {
 // bootstrap addresses wants the mirror to go where they lead. seen is when w was current.
 func (w whereabouts) from(bootstrap []string, seen time.Time) whereabouts {
 	if !slices.Equal(w.Bootstrap, bootstrap) {
-		w = w.leaving(seen).with(nil)
+		w = w.doubting(seen).with(nil)
 		w.Bootstrap = bootstrap
 	}
 	return w
@@ -96,25 +104,23 @@ func (w whereabouts) mayFollow(brokers []string, unseen, now time.Time) bool {
 	return wasListed || !unseen.IsZero() && now.Sub(unseen) >= moveDelay
 }
 
-// leaving adds the brokers to Left.
-func (w whereabouts) leaving(seen time.Time) whereabouts {
-	if len(w.Left) == 0 {
+// doubting makes all brokers unheard.
+func (w whereabouts) doubting(seen time.Time) whereabouts {
+	if len(w.Left)+len(w.Unheard) == 0 {
 		w.LeftAt = seen
 	}
-	left := slices.Concat(w.Brokers, otherThan(w.Left, w.Brokers))
-	w.Left = left[:min(len(left), maxFormer)]
+	w.Unheard = slices.Concat(w.Brokers, otherThan(w.Unheard, w.Brokers))
 	return w
 }
 
 // notCopied returns the text for the status about the brokers that the mirror has left, or "".
 func (w whereabouts) notCopied() string {
-	left := otherThan(w.Left, w.Brokers) // The others will respond or be fenced soon.
-	if len(left) == 0 || w.Brokers == nil {
+	if len(w.Left) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("what %s may have accepted since about %s. The mirror has left "+
 		"those brokers, and has followed its bootstrap address to others, which may be a copy",
-		prose.Abridge(left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
+		prose.Abridge(w.Left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
 }
 
 // awaitDirector keeps a node that has just started from copying what its bootstrap address leads
@@ -148,7 +154,7 @@ func (d *director) lastSampled() time.Time {
 func (d *director) noteLayout(l *layout) {
 	before := d.where
 	d.where = before.after(l.from, l.addresses(), d.lastSampled())
-	if len(otherThan(d.where.Left, slices.Concat(before.Left, d.where.Brokers))) > 0 {
+	if len(d.where.Left) > len(before.Left) {
 		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
 			"from", before.Brokers, "to", d.where.Brokers)
 	}

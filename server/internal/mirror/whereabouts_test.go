@@ -16,16 +16,18 @@ func TestBrokersThatAreLeftAreNamed(t *testing.T) {
 	now := time.Now()
 	first := []string{"a:1"}
 	wasDown := w.with([]string{"a:1", "c:1"}).with([]string{"c:1"})
-	wasLeft := w.leaving(now).with([]string{"b:1"})
+	wasLeft := w.after("name:1", []string{"b:1"}, now)
 	if !wasDown.mayFollow(first, time.Time{}, now) || wasLeft.mayFollow(first, time.Time{}, now) ||
 		wasLeft.mayFollow(first, now, now) || !wasLeft.mayFollow(first, now, now.Add(moveDelay)) {
 		t.Error("a broker that was down is not told from one that was left")
 	}
 	changed := w.from([]string{"other:1"}, time.Now())
-	if text := changed.with([]string{"a:1"}).notCopied(); changed.Brokers != nil || text != "" {
+	text := changed.after("other:1", first, now).notCopied()
+	if changed.Brokers != nil || text != "" {
 		t.Errorf("with another name of the same brokers, it has %+v and says %q", changed, text)
 	}
-	if text := changed.with([]string{"b:1"}).notCopied(); !strings.Contains(text, "what a:1") {
+	text = changed.after("other:1", []string{"b:1"}, now).notCopied()
+	if !strings.Contains(text, "what a:1") {
 		t.Errorf("with other brokers, it says %q", text)
 	}
 }
@@ -42,7 +44,9 @@ func TestOnlyAKnownBrokerRetiresAnother(t *testing.T) {
 		"name:ab name:abc c:c":        "a and b",
 		"name:ab a:c":                 "a and b",
 		"name:ab a:a b:b":             "a",
-		"name:ab a:a b:b a:ab b:b":    "",
+		"name:ab a:a b:b a:ab b:b":    "a",
+		"name:abc a:bc b:bc":          "",
+		"name:a name:b a:ab":          "a",
 		"name:ab name:b b:b b:ab b:b": "a",
 	} {
 		var w whereabouts

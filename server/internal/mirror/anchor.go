@@ -27,8 +27,9 @@ func (d *director) describe(ctx context.Context) (*layout, error) {
 		l, err = d.link.source.describe(ctx)
 	}
 	if err == nil {
-		d.noteLayout(l)
-	} else if ctx.Err() == nil {
+		err = d.noteLayout(ctx, l)
+	}
+	if err != nil && ctx.Err() == nil {
 		d.outage = time.Now()
 	}
 	return l, err

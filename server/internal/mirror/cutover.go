@@ -240,7 +240,9 @@ func (d *director) readBounds(ctx context.Context) (*sample, error) {
 	source := d.link.source
 	l, err := source.describe(ctx)
 	if err == nil {
-		d.noteLayout(l)
+		err = d.noteLayout(ctx, l)
+	}
+	if err == nil {
 		err = d.compareTopics(l)
 	}
 	if err != nil {

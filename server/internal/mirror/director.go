@@ -53,10 +53,11 @@ type director struct {
 	where       whereabouts
 	unseen      time.Time // since when the known brokers have not responded, or zero
 	copy        sighting
-	uncompared  notes     // the bootstrap addresses that hung in the last attempt of a cutover
-	passes      int       // over the settings
-	outage      time.Time // when the source has last been out of sight, or else began
-	shrank      time.Time // when a sample has last had a shorter log than the ledger's
+	storedWhere whereabouts // as the last ledger has them
+	uncompared  notes       // the bootstrap addresses that hung in the last attempt of a cutover
+	passes      int         // over the settings
+	outage      time.Time   // when the source has last been out of sight, or else began
+	shrank      time.Time   // when a sample has last had a shorter log than the ledger's
 
 	needsStable bool            // a cutover makes the pass; see OffsetFetch's RequireStable
 	uneven      map[string]bool // see nodeStates.unevenDefaults
@@ -94,6 +95,7 @@ func (m *Mirror) direct(ctx context.Context, t term) {
 	}
 	d.graceClock = resumeClock(d.began, d.ledger.Stored, d.ledger.Watched)
 	d.where = d.ledger.Where
+	d.storedWhere = d.where
 	if login, err := d.link.source.currentLogin(); err == nil { // The first round reports it.
 		d.where = d.where.from(login.bootstrap, d.lastSampled())
 	}
@@ -445,10 +447,14 @@ func (d *director) store(ctx context.Context, l *ledger) error {
 	if err == nil {
 		err = d.awaitSamples(ctx, offset+1)
 	}
-	if err == nil && offset%64 == 0 {
+	if err != nil {
+		return err
+	}
+	d.storedWhere = stamped.Where
+	if offset%64 == 0 {
 		_, _ = d.samples.DeleteRecords(offset) // a later call makes up for it
 	}
-	return err
+	return nil
 }
 
 func (d *director) awaitSamples(ctx context.Context, end int64) error {

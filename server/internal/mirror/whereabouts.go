@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -34,13 +35,13 @@ func (e movedError) Error() string {
 		"after %v", prose.Abridge(e.layout.addresses()), moveDelay)
 }
 
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(address string) bool { return slices.Contains(b, address) })
+func overlap[T comparable](a, b []T) bool {
+	return slices.ContainsFunc(a, func(x T) bool { return slices.Contains(b, x) })
 }
 
-func otherThan(addresses, removed []string) []string {
-	return slices.DeleteFunc(slices.Clone(addresses),
-		func(address string) bool { return slices.Contains(removed, address) })
+func otherThan[T comparable](list, removed []T) []T {
+	return slices.DeleteFunc(slices.Clone(list),
+		func(x T) bool { return slices.Contains(removed, x) })
 }
 
 // whereabouts are the source's addresses. The ledger has them for the next director, whose
@@ -49,39 +50,65 @@ type whereabouts struct {
 	Bootstrap []string `json:",omitempty"`
 	Brokers   []string `json:",omitempty"`
 	Former    []string `json:",omitempty"` // of earlier brokers, the latest first
-	// Unheard has the brokers that have not responded since a stranger has described the source.
-	// Those that are no longer listed move to Left for good: what responds at their addresses later
-	// may belong to a copy. LeftAt is the time before the first of them all.
-	Unheard []string  `json:",omitempty"`
-	Left    []string  `json:",omitempty"`
-	LeftAt  time.Time `json:",omitzero"`
+	// Nodes has the id of each of Brokers.
+	Nodes []sourceNode `json:",omitempty"`
+	// Unheard has the brokers that have not responded since a stranger has described the source,
+	// for the first time after UnheardSince.
+	Unheard      []sourceNode `json:",omitempty"`
+	UnheardSince time.Time    `json:",omitzero"`
 }
 
-// after returns the whereabouts once an address has listed these brokers. Only a known broker can
-// say that another has gone. That a broker is listed shows nothing, because a copy lists those of
-// its original until it has fenced them. seen is when w was current.
-func (w whereabouts) after(responder string, brokers []string, seen time.Time) whereabouts {
-	added := len(otherThan(brokers, w.Brokers)) > 0
-	removed := len(otherThan(w.Brokers, brokers)) > 0
-	// A broker that stops or has lost its controller does not list itself.
-	isBroker := slices.Contains(brokers, responder) || !added
-	if (added || removed) && !(isBroker && slices.Contains(w.Brokers, responder)) {
+// A sourceNode is a broker of the source. Another id at its address is another broker.
+type sourceNode struct {
+	ID      int32
+	Address string
+}
+
+func addressesOf(nodes []sourceNode) (addresses []string) {
+	for _, n := range nodes {
+		addresses = append(addresses, n.Address)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(addresses)))
+}
+
+// after returns the whereabouts once an address has given a layout. Only a known broker can say
+// that another has gone. That a broker is listed shows nothing, because a copy lists those of its
+// original until it has fenced them. seen is when w was current.
+func (w whereabouts) after(l *layout, seen time.Time) whereabouts {
+	var nodes []sourceNode
+	for _, id := range slices.Sorted(maps.Keys(l.brokers)) {
+		nodes = append(nodes, sourceNode{id, l.brokers[id]})
+	}
+	added := len(otherThan(nodes, w.Nodes)) > 0
+	removed := len(otherThan(w.Nodes, nodes)) > 0
+	candidates := nodes
+	if !added {
+		candidates = w.Nodes // A broker that stops or has lost its controller does not list itself.
+	}
+	responder := slices.DeleteFunc(slices.Clone(candidates),
+		func(n sourceNode) bool { return n.Address != l.from })
+	if (added || removed) && !overlap(responder, w.Nodes) {
 		w = w.doubting(seen)
 	}
-	if isBroker {
-		w.Unheard = otherThan(w.Unheard, []string{responder})
+	w.Unheard = otherThan(w.Unheard, responder)
+	return w.with(nodes)
+}
+
+// left returns the addresses of the unheard brokers that are not listed. The others will soon
+// respond or be fenced.
+func (w whereabouts) left() []string {
+	if w.Nodes == nil {
+		return nil
 	}
-	left := otherThan(w.Unheard, brokers)
-	w.Unheard = otherThan(w.Unheard, left)
-	left = slices.Concat(w.Left, otherThan(left, w.Left))
-	w.Left = left[:min(len(left), maxFormer)]
-	return w.with(brokers)
+	return addressesOf(otherThan(w.Unheard, w.Nodes))
 }
 
 // with replaces the brokers.
-func (w whereabouts) with(brokers []string) whereabouts {
+func (w whereabouts) with(nodes []sourceNode) whereabouts {
+	brokers := addressesOf(nodes)
 	former := otherThan(slices.Concat(w.Brokers, w.Former), brokers)
 	w.Brokers = brokers
+	w.Nodes = nodes
 	w.Former = former[:min(len(former), maxFormer)]
 	return w
 }
@@ -100,27 +127,28 @@ func (w whereabouts) from(bootstrap []string, seen time.Time) whereabouts {
 // layout lacks the brokers that are down, so two in a row may have none in common. The mirror does
 // not wait then, but a copy may run at a former broker's address too.
 func (w whereabouts) mayFollow(brokers []string, unseen, now time.Time) bool {
-	wasListed := overlap(w.Former, brokers) && !overlap(w.Left, brokers)
+	wasListed := overlap(slices.Concat(w.Brokers, w.Former), brokers) && !overlap(w.left(), brokers)
 	return wasListed || !unseen.IsZero() && now.Sub(unseen) >= moveDelay
 }
 
 // doubting makes all brokers unheard.
 func (w whereabouts) doubting(seen time.Time) whereabouts {
-	if len(w.Left)+len(w.Unheard) == 0 {
-		w.LeftAt = seen
+	if len(w.Unheard) == 0 {
+		w.UnheardSince = seen
 	}
-	w.Unheard = slices.Concat(w.Brokers, otherThan(w.Unheard, w.Brokers))
+	unheard := slices.Concat(w.Nodes, otherThan(w.Unheard, w.Nodes))
+	w.Unheard = unheard[:min(len(unheard), max(len(w.Nodes), maxFormer))]
 	return w
 }
 
 // notCopied returns the text for the status about the brokers that the mirror has left, or "".
 func (w whereabouts) notCopied() string {
-	if len(w.Left) == 0 {
+	if len(w.left()) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("what %s may have accepted since about %s. The mirror has left "+
 		"those brokers, and has followed its bootstrap address to others, which may be a copy",
-		prose.Abridge(w.Left), w.LeftAt.UTC().Format(time.DateTime+" UTC"))
+		prose.Abridge(w.left()), w.UnheardSince.UTC().Format(time.DateTime+" UTC"))
 }
 
 // awaitDirector keeps a node that has just started from copying what its bootstrap address leads
@@ -150,14 +178,19 @@ func (d *director) lastSampled() time.Time {
 	return d.ledger.Sample.Time
 }
 
-// noteLayout updates the whereabouts.
-func (d *director) noteLayout(l *layout) {
+// noteLayout updates the whereabouts. The layout may be used only if it returns nil, because the
+// next director has to know of a new doubt.
+func (d *director) noteLayout(ctx context.Context, l *layout) error {
 	before := d.where
-	d.where = before.after(l.from, l.addresses(), d.lastSampled())
-	if len(d.where.Left) > len(before.Left) {
+	d.where = before.after(l, d.lastSampled())
+	if len(otherThan(d.where.left(), before.left())) > 0 {
 		d.link.log.Warn("the mirror follows its bootstrap address to other brokers",
 			"from", before.Brokers, "to", d.where.Brokers)
 	}
+	if len(otherThan(d.where.Unheard, d.storedWhere.Unheard)) == 0 {
+		return nil
+	}
+	return d.store(ctx, d.ledger)
 }
 
 // withLeft adds the note about the brokers that the mirror has left, if it has.
@@ -181,7 +214,9 @@ func (d *director) locate(ctx context.Context) (*layout, error) {
 		}
 	case ctx.Err() != nil:
 	case hasMoved && d.where.mayFollow(moved.layout.addresses(), d.unseen, time.Now()):
-		d.noteLayout(moved.layout)
+		if err := d.noteLayout(ctx, moved.layout); err != nil {
+			return nil, err
+		}
 		d.link.source.follow(d.where.Brokers)
 		d.unseen = time.Time{}
 		return d.link.source.describe(ctx)

@@ -14,7 +14,7 @@ imagePullSecrets: []
 storage:
   size: 20Gi
   className: ""
-# That of the Kubernetes cluster. The nodes keep the names with which they have joined.
+# That of the Kubernetes cluster. It cannot change: a volume starts only under the name with which it has joined.
 clusterDomain: cluster.local
 
 # Broker settings, such as "log.retention.hours: 48". A change restarts the pods one by one.

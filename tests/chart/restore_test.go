@@ -122,3 +122,13 @@ func TestReleaseWithoutTheTieredRecordsIsNotReady(t *testing.T) {
 	s.await(logOf(0), "not ready.*another bucket")
 	s.await("kubectl get statefulset oncelog", "0/1")
 }
+
+// A node that started from it would send its clients to the original.
+func TestVolumeOfAPodWithAnotherNameIsRefused(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--set replicas=1 --wait")
+	s.helm(upgrade + "--set replicas=1,clusterDomain=elsewhere")
+	s.await(logOf(0), "this volume belongs to the pod oncelog-0."+s.domain())
+	s.helm(upgrade + "--set replicas=1 --wait")
+}

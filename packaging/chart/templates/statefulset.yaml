@@ -5,6 +5,11 @@
 {{- $restore := .Values.restore | default dict -}}
 {{- $external := .Values.external | default dict -}}
 {{- $earlier := include "oncelog.earlier" . | fromJson }}
+{{- range .Values.volumeMounts }}
+  {{- if regexMatch "^/var/lib/oncelog(/data([./].*)?)?$" (clean (print "/" .mountPath)) }}
+    {{- fail (printf "volumeMounts: a mount at %s would hide the node's data; choose another path" .mountPath) }}
+  {{- end }}
+{{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}
     {{- fail (printf "env: the chart sets what %s stands for; remove it" .name) }}

@@ -279,6 +279,7 @@ func TestOrphansOfTheEarlierChartAreProtected(t *testing.T) {
 	s.refused("helm "+upgrade+"--set replicas=1", "keep replicas=3")
 	s.run("kubectl delete pod oncelog-2")
 	s.refused("helm "+upgrade, "would not wait for one that is down")
+	s.refused("helm "+upgrade+"--set replicas=2", "keep replicas=3")
 }
 
 func TestUpgradeFromTheEarlierChart(t *testing.T) {

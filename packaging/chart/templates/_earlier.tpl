@@ -12,12 +12,21 @@ have no record of it, and a single pod has nobody to ask.
 {{- /* Pods outlive a StatefulSet or a release that was deleted with --cascade=orphan. */}}
 {{- $count := dig "spec" "replicas" 0 $set | int }}
 {{- if not $set }}
-  {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
-    {{- $number := trimPrefix (print $name "-") .metadata.name }}
-    {{- $isEarlier := and (dig "metadata" "annotations" "checksum/settings" "" .) (not (dig "metadata" "annotations" "oncelog/settings" "" .)) }}
-    {{- if and $isEarlier (not .metadata.deletionTimestamp) (ne $number .metadata.name) (regexMatch "^[0-9]+$" $number) }}
-      {{- $count = max $count (add1 (atoi $number)) (get $files "replicas" | default $.Values.replicas | int) | int }}
+  {{- $claims := 0 }}
+  {{- $runs := false }}
+  {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+    {{- $number := trimPrefix (print "data-" $name "-") .metadata.name }}
+    {{- if and (ne $number .metadata.name) (regexMatch "^[0-9]+$" $number) }}
+      {{- $claims = max $claims (add1 (atoi $number)) }}
+      {{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $name "-" $number) }}
+      {{- if and $pod (not (dig "metadata" "annotations" "oncelog/settings" "" $pod)) (not $pod.metadata.deletionTimestamp) }}
+        {{- $runs = true }}
+        {{- $count = max $count (add1 (atoi $number)) | int }}
+      {{- end }}
     {{- end }}
+  {{- end }}
+  {{- if $runs }}
+    {{- $count = max $count (get $files "replicas" | default $claims | int) | int }}
   {{- end }}
 {{- end }}
 

@@ -87,6 +87,9 @@ func (w whereabouts) after(l *layout, seen time.Time) whereabouts {
 	}
 	responder := slices.DeleteFunc(slices.Clone(candidates),
 		func(n sourceNode) bool { return n.Address != l.from })
+	if len(responder) > 1 { // The earlier broker at that address is not fenced yet.
+		responder = nil
+	}
 	if (added || removed) && !overlap(responder, w.Nodes) {
 		w = w.doubting(seen)
 	}

@@ -35,6 +35,7 @@ func TestOnlyAKnownBrokerRetiresAnother(t *testing.T) {
 		"name:ab a:c":                "a, b",
 		"name:ab name:b b:ab b:b":    "a",
 		"name:a name:b b:Ab a:Ab":    "a",
+		"name:ab a:Aab a:Aab a:A":    "a, b",
 		"name:ab a:Ab":               "a",
 	} {
 		text := afterLayouts(whereabouts{}, steps).notCopied()

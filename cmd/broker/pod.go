@@ -172,8 +172,8 @@ func (pd *podNode) prepare(ctx context.Context) error {
 	}
 	if m := n.Member; m != nil && m.Host != pd.host(pd.id) {
 		// The node would send its clients to that host, where they can log in too.
-		return fmt.Errorf("this volume belongs to the pod %s: install the chart with that pod's "+
-			"name and namespace, or let an empty volume start from a backup", m.Host)
+		return fmt.Errorf("this volume belongs to the pod %s: give the chart that pod's name, "+
+			"namespace and clusterDomain, or let an empty volume start from a backup", m.Host)
 	}
 	mark := besideData(n, "pod") // the last pod that has started the node
 	last, _ := os.ReadFile(mark)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/config"
 	"oncelog/internal/declare"
 	"oncelog/internal/enroll"
 	"oncelog/internal/kubernetes"
@@ -218,6 +219,29 @@ func TestPodComparesItsLimitsWithThoseOfItsVolume(t *testing.T) {
 		last := readLimits(file).Limits
 		if err := compareLimits(last, c.next, c.shared); last == nil || c.refused != (err != nil) {
 			t.Errorf("%s: the record is %v, and the result %v", name, last, err)
+		}
+	}
+}
+
+func TestNoVariableMovesThePodsData(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "server.properties")
+	const settings = "node.id=0\nlog.dirs=/data\nnum.partitions=${env:PARTS}\n" +
+		"config.providers=env\n" +
+		"config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n"
+	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for variable, refused := range map[string]bool{
+		"KAFKA_LOG_DIRS=/other": true, "KAFKA_CFG_METADATA_LOG_DIR=/other": true,
+		"KAFKA_LOG_DIR=/ignored": false, "KAFKA_NUM_IO_THREADS=1": false,
+	} {
+		env := []string{"PARTS=3", variable}
+		cfg, _, err := config.Load(config.LoadOptions{File: file, Env: env})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkVariables(env, cfg); (err != nil) != refused {
+			t.Errorf("%s: %v", variable, err)
 		}
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
-	"oncelog/security/setup"
 	"oncelog/survey"
 )
 
@@ -64,7 +63,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	if err != nil {
 		return p.fail(1, err)
 	}
-	if err := checkVariables(pd.source, n); err != nil {
+	if err := checkVariables(pd.source.Env, n.Config); err != nil {
 		return p.fail(1, err)
 	}
 	s := &podSupervisor{podNode: pd, process: p, flags: f}
@@ -114,16 +113,12 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 
 // checkVariables refuses the variables that override what the chart relies on. With another
 // directory, a single pod would form a new cluster.
-func checkVariables(s source, n *setup.Node) error {
-	s.Env = slices.DeleteFunc(slices.Clone(s.Env),
-		func(v string) bool { return !strings.HasPrefix(v, "ONCELOG_DEFAULTS=") })
-	own, _, err := config.Load(s.LoadOptions)
-	if err != nil { // The file is complete only with the variables.
-		return nil
-	}
-	if !slices.Equal(own.LogDirs(), n.Config.LogDirs()) ||
-		own.MetadataHome() != n.Config.MetadataHome() {
-		return errors.New("a variable changes the pod's log.dirs or metadata.log.dir: remove it")
+func checkVariables(env []string, cfg *config.Broker) error {
+	for _, key := range []string{"log.dirs", "metadata.log.dir"} {
+		name := cfg.Origin(key)
+		if slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") }) {
+			return fmt.Errorf("the variable %s changes the pod's %s: remove it", name, key)
+		}
 	}
 	return nil
 }

@@ -113,6 +113,8 @@ func (s *site) wantRefusals(template string) {
 		"declare.rights.a[0].resources[0]=7":               "quote the name",
 		"env[0].name=KAFKA_LOG_DIRS":                       "remove it",
 		"volumeMounts[0].mountPath=/var/lib/oncelog/data/": "hide the node's data",
+		"volumes[0].name=data":                             "choose another name",
+		"bucket.url=file:///var/lib/oncelog/backup":        "would be lost with it",
 		"prune=true,declare.quotas=":                       "is empty",
 		restore + consent:                                  "restored records",
 		restore + "restore.flags={--at=2h}":                "needs a date",

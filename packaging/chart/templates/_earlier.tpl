@@ -53,7 +53,7 @@ have no record of it, and a single pod has nobody to ask.
   {{- end }}
 {{- end }}
 {{- if and $uids (lt (int .Values.replicas) $count) }}
-  {{- fail (printf "the pods of the earlier chart would stop with their replicas: keep replicas=%d in this upgrade" $count) }}
+  {{- fail (printf "the pods of the earlier chart would stop with their replicas: keep replicas=%d in this upgrade%s" $count (ternary "" ", or delete the claims of pods that have left the cluster" (not (empty (or $set $files))))) }}
 {{- else if $unready }}
   {{- fail "the pods of the earlier chart would not wait for one that is down: make all ready first, or stop all, upgrade with the same retention, and then set acceptDeletionUntil" }}
 {{- end }}

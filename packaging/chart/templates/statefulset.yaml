@@ -10,6 +10,15 @@
     {{- fail (printf "volumeMounts: a mount at %s would hide the node's data; choose another path" .mountPath) }}
   {{- end }}
 {{- end }}
+{{- /* Kubernetes silently puts the pod's claim in the place of a volume of its name. */}}
+{{- range concat (.Values.volumes | default list) (.Values.volumeMounts | default list) }}
+  {{- if eq (toString .name) "data" }}
+    {{- fail "volumes and volumeMounts: data is the node's own volume; choose another name" }}
+  {{- end }}
+{{- end }}
+{{- if regexMatch "^file:/+var/lib/oncelog([/?]|$)" ($bucket.url | default "") }}
+  {{- fail "bucket.url is on the node's own volume, and would be lost with it: mount another volume" }}
+{{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}
     {{- fail (printf "env: the chart sets what %s stands for; remove it" .name) }}

@@ -322,3 +322,46 @@ func TestRowThatIsUpdatedBackIsKept(t *testing.T) {
 		t.Error("the row is not kept")
 	}
 }
+
+func TestGapIsReportedByAStandbyWhoseActiveRelayHasDied(t *testing.T) {
+	s := newRestorable(t)
+	active := s.launch()
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b", "c")
+	standby := s.launch()
+	standby.await("Standing by")
+	active.signal(syscall.SIGSTOP)
+	putBack()
+	active.kill()
+	standby.await("may have lost the records of the rows 2 to 3")
+	s.run(1, "status")
+}
+
+// Nothing tells this from a rollback, so it is no gap.
+func TestMissingIDsAreLoggedByARelayThatStartsAfterTheLoss(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b", "c")
+	relay.stop()
+	putBack()
+	s.launch().await("lacks 2 rows of the ids 2 to 3.* put back from an earlier copy")
+	s.run(0, "status")
+}
+
+func TestDebtWhoseRowsHaveExpiredIsAGap(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.insert(s.createTopic("lost", 1), "x", "y")
+	s.awaitRows(0)
+	putBack()
+	relay.await("A kept row cannot be sent again")
+	relay.stop()
+	s.exec(`DELETE FROM outbox_sent`)
+	s.launch("--keep", "1h").await(`may lack records of ".*lost"`)
+	s.run(1, "status")
+}

@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
 )
 
 // Debts
@@ -69,6 +73,34 @@ func (r *relay) resendError(records []*kgo.Record, err error) error {
 		r.history.rejected[record.Topic] = true
 	}
 	return errors.New(text + ": " + err.Error()) // A wrapped denial would end a new relay.
+}
+
+// checkDebts reports a gap if the last receipt owes rows that have expired. No row expires during a
+// debt, so the brokers have gone back to a receipt whose debt was paid.
+func (r *relay) checkDebts(ctx context.Context, archive outbox.Archive, last storedReceipt) error {
+	if len(last.Debts) == 0 {
+		return nil
+	}
+	oldest, err := archive.After(ctx, math.MinInt64, 1)
+	if err != nil {
+		return err
+	}
+	expired := last.Sent // the number of the last row that is no longer kept
+	if len(oldest) > 0 {
+		expired = min(expired, oldest[0].Number-1)
+	}
+	var topics []string
+	for _, topic := range slices.Sorted(maps.Keys(last.Debts)) {
+		if last.Debts[topic] < expired {
+			topics = append(topics, strconv.Quote(topic))
+		}
+	}
+	if topics == nil {
+		return nil
+	}
+	return r.reportGap(ctx, fmt.Sprintf("The brokers may lack records of %s, whose rows are no "+
+		"longer in the database. They are among the first %d rows that were sent.",
+		prose.Abridge(topics), expired))
 }
 
 // duePayment returns the payment that is most overdue, or nil.

@@ -6,16 +6,20 @@ import (
 	"slices"
 	"time"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 	"oncelog/internal/prose"
+	"oncelog/survey"
 )
 
-// A doubt arises from a last receipt of another cluster, or from one without a number. It lasts
-// until the ids show whether rows followed that receipt.
+// A doubt arises whenever a relay does not know how many rows were sent. It lasts until the ids
+// show whether rows followed the last receipt.
 type doubt struct {
 	after int64     // No row up to this id is lost.
 	since time.Time // of the receipt; zero if there is none
 	asked bool      // the sequence
+	// slight means that nothing points to a restore, so missing ids were probably rolled back.
+	slight bool
 }
 
 // commitStart writes the first receipt, so that a backup from now on says where the relay was.
@@ -121,6 +125,13 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 	if err != nil || missing <= 0 {
 		return false, err
 	}
+	if d.slight {
+		r.Notef("The table lacks %s of the ids %d to %d, which follow the last receipt. Either "+
+			"they belong to transactions that are open or were rolled back, or the brokers were "+
+			"put back from an earlier copy and have lost their records.",
+			prose.Count(missing, "row"), d.after+1, next-1)
+		return true, nil
+	}
 	receipt := "they have no receipt"
 	if !d.since.IsZero() {
 		receipt = "their last receipt is from " + d.since.UTC().Format(time.RFC3339)
@@ -130,15 +141,30 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 		prose.Count(missing, "row")))
 }
 
+// watchAsStandby keeps the evidence of a restore, which may also end the active relay.
+func (r *relay) watchAsStandby(ctx context.Context) error {
+	h := &r.history
+	if time.Since(h.watched) < watchInterval {
+		return nil
+	}
+	defer func() { h.watched = time.Now() }()
+	asking, cancel := context.WithTimeout(ctx, standbyPause)
+	defer cancel()
+	receipts := survey.TopicPartition{Topic: r.ReceiptsTopic}
+	if end, err := r.client.LogEnd(asking, receipts, kclient.ReadUncommitted); err == nil {
+		h.end = max(h.end, end)
+	}
+	return r.checkLastReceipt(ctx)
+}
+
 // checkLastReceipt reports a gap if the brokers have lost a receipt of a relay that now stands by.
 // The relay that has taken over cannot know of that receipt.
 func (r *relay) checkLastReceipt(ctx context.Context) error {
 	h := &r.history
-	if h.receipt == nil || time.Since(h.watched) < watchInterval {
+	if h.receipt == nil {
 		return nil
 	}
 	found, err := r.find(ctx, *h.receipt, "")
-	h.watched = time.Now()
 	if err != nil || found == present { // The next call tries again.
 		return nil
 	}

@@ -33,6 +33,10 @@ type history struct {
 	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
 	receipt *bookmark
 	doubt   *doubt // may be nil
+	// end is the highest end of the topic of the receipts that the relay has seen, also as a
+	// standby. wentBack is set from a lower end until a recovery has dealt with it.
+	end      int64
+	wentBack bool
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
 
@@ -52,6 +56,8 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	r.history.wentBack = r.history.wentBack || r.producer.last.offset < r.history.end
+	r.history.end = r.producer.last.offset + 1
 	r.history.cluster, err = clusterID(ctx, r.client.Nodes())
 	if err != nil {
 		return err
@@ -107,6 +113,9 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	if archive != nil {
 		h.sent, err = r.position(ctx, archive, last)
 		if err == nil {
+			err = r.checkDebts(ctx, archive, last)
+		}
+		if err == nil {
 			resent, err = r.resendKept(ctx, archive, last)
 		}
 	}
@@ -121,10 +130,16 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	case last.isOld() && highest(0, last.IDs) < h.highest && resent == 0:
 		// Either the brokers have gone back, or a relay of v0.5.0 has sent a row that was late.
 		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
+	case h.deleted > 0, resent > 0, !last.found, last.isOld():
+	case h.wentBack:
+		h.doubt = &doubt{after: last.Newest.ID, since: last.time}
+	case h.doubt == nil:
+		h.doubt = &doubt{after: last.Newest.ID, since: last.time, slight: true}
 	}
 	if err != nil {
 		return err
 	}
+	h.wentBack = false
 	h.sent = max(h.sent, h.deleted)
 	h.deleted = h.sent
 	h.rejected = nil

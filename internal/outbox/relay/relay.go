@@ -238,7 +238,7 @@ func (r *relay) lock(ctx context.Context) error {
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
 		}
-		if err := r.checkLastReceipt(ctx); err != nil {
+		if err := r.watchAsStandby(ctx); err != nil {
 			return err
 		}
 		if !sleep.For(ctx, standbyPause) {

@@ -233,14 +233,15 @@ func TestNoVariableMovesThePodsData(t *testing.T) {
 	}
 	for variable, refused := range map[string]bool{
 		"KAFKA_LOG_DIRS=/other": true, "KAFKA_CFG_METADATA_LOG_DIR=/other": true,
-		"KAFKA_LOG_DIR=/ignored": false, "KAFKA_NUM_IO_THREADS=1": false,
+		"KAFKA_LOG_DIRS=/${env:PARTS}": true,
+		"KAFKA_LOG_DIR=/ignored":       false, "KAFKA_NUM_IO_THREADS=1": false,
 	} {
 		env := []string{"PARTS=3", variable}
 		cfg, _, err := config.Load(config.LoadOptions{File: file, Env: env})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := checkVariables(env, cfg); (err != nil) != refused {
+		if err := checkVariables(file, cfg); (err != nil) != refused {
 			t.Errorf("%s: %v", variable, err)
 		}
 	}

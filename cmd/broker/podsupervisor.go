@@ -63,7 +63,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	if err != nil {
 		return p.fail(1, err)
 	}
-	if err := checkVariables(pd.source.Env, n.Config); err != nil {
+	if err := checkVariables(pd.source.File, n.Config); err != nil {
 		return p.fail(1, err)
 	}
 	s := &podSupervisor{podNode: pd, process: p, flags: f}
@@ -113,11 +113,11 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 
 // checkVariables refuses the variables that override what the chart relies on. With another
 // directory, a single pod would form a new cluster.
-func checkVariables(env []string, cfg *config.Broker) error {
+func checkVariables(file string, cfg *config.Broker) error {
 	for _, key := range []string{"log.dirs", "metadata.log.dir"} {
-		name := cfg.Origin(key)
-		if slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") }) {
-			return fmt.Errorf("the variable %s changes the pod's %s: remove it", name, key)
+		origin := cfg.Origin(key)
+		if origin != "" && !strings.HasPrefix(origin, file) {
+			return fmt.Errorf("%s changes the pod's %s: remove it", origin, key)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@
   {{- end }}
 {{- end }}
 {{- if regexMatch "^file:/+var/lib/oncelog([/?]|$)" ($bucket.url | default "") }}
-  {{- fail "bucket.url is on the node's own volume, and would be lost with it: mount another volume" }}
+  {{- fail "bucket.url is on the node's own volume, and would be lost with it: mount another volume outside /var/lib/oncelog" }}
 {{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}

@@ -365,3 +365,18 @@ func TestDebtWhoseRowsHaveExpiredIsAGap(t *testing.T) {
 	s.launch("--keep", "1h").await(`may lack records of ".*lost"`)
 	s.run(1, "status")
 }
+
+// The first row that the relay finds is older than those that are lost.
+func TestOvertakenRowHidesNoMissingIDs(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.insert("missing", "x")
+	s.insert(s.topic, "b", "c")
+	s.awaitRows(1)
+	relay.stop()
+	putBack()
+	s.exec(`UPDATE outbox SET topic = '` + s.topic + `'`)
+	s.launch().await("lacks 2 rows of the ids 3 to 4")
+}

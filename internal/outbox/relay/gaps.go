@@ -78,27 +78,33 @@ func (r *relay) checkGapBefore(ctx context.Context, kept outbox.Row, last stored
 	return err
 }
 
-// checkDoubtBefore judges the doubt by rows that are about to be sent. A row that was held up does
-// not end it, because later rows may have overtaken that one.
+// checkDoubtBefore judges the doubt by rows that are about to be sent. Only a row that is younger
+// than the recovery ends it, because lost rows may have overtaken an older one.
 func (r *relay) checkDoubtBefore(ctx context.Context, rows []outbox.Row) error {
 	d := r.history.doubt
-	if d == nil {
+	if d == nil || rows[len(rows)-1].ID <= d.after {
 		return nil
 	}
-	i := slices.IndexFunc(rows, func(row outbox.Row) bool { return row.ID > d.after })
-	if i < 0 {
-		return nil
+	recovery := r.recoveredAt.Sub(createdEpoch).Microseconds()
+	i := slices.IndexFunc(rows,
+		func(row outbox.Row) bool { return row.ID > d.after && row.Created > recovery })
+	last := rows[len(rows)-1]
+	if i >= 0 {
+		last = rows[i]
 	}
-	lost, err := r.checkIDs(ctx, d, rows[i].ID)
+	lost, err := r.checkIDs(ctx, d, last.ID)
 	if err != nil {
 		return err
 	}
-	d.after = rows[i].ID
-	if lost || r.holds.byTopic[string(rows[i].Topic)] == nil {
+	d.after = last.ID
+	if lost || i >= 0 && r.holds.byTopic[string(last.Topic)] == nil {
 		r.history.doubt = nil
 	}
 	return nil
 }
+
+// createdEpoch is the zero of outbox.Row.Created.
+var createdEpoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // checkDoubtAtRest judges the doubt by the sequence, when there is no row to send.
 func (r *relay) checkDoubtAtRest(ctx context.Context) error {
@@ -151,8 +157,10 @@ func (r *relay) watchAsStandby(ctx context.Context) error {
 	asking, cancel := context.WithTimeout(ctx, standbyPause)
 	defer cancel()
 	receipts := survey.TopicPartition{Topic: r.ReceiptsTopic}
-	if end, err := r.client.LogEnd(asking, receipts, kclient.ReadUncommitted); err == nil {
-		h.end = max(h.end, end)
+	end, err := r.client.LogEnd(asking, receipts, kclient.ReadUncommitted)
+	if err == nil && end >= h.end {
+		h.end = end
+		h.endSeen = time.Now()
 	}
 	return r.checkLastReceipt(ctx)
 }

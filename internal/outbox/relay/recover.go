@@ -36,6 +36,7 @@ type history struct {
 	// end is the highest end of the topic of the receipts that the relay has seen, also as a
 	// standby. wentBack is set from a lower end until a recovery has dealt with it.
 	end      int64
+	endSeen  time.Time
 	wentBack bool
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
@@ -43,6 +44,14 @@ type history struct {
 	reported string // the last gap
 	watched  time.Time
 	expiring bool // the archive may have more rows that have expired
+}
+
+// noteEnd compares the end of the receipts at a recovery with the last that the relay has seen.
+// Another relay may have repaired the restore since.
+func (h *history) noteEnd(end int64, last storedReceipt) {
+	h.wentBack = h.wentBack || end <= h.end && last.Resent.Before(h.endSeen)
+	h.end = end
+	h.endSeen = time.Now()
 }
 
 // recover fences all other relays, finishes the last round that any has committed, and repairs
@@ -56,8 +65,7 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.history.wentBack = r.history.wentBack || r.producer.last.offset < r.history.end
-	r.history.end = r.producer.last.offset + 1
+	r.history.noteEnd(r.producer.last.offset+1, last)
 	r.history.cluster, err = clusterID(ctx, r.client.Nodes())
 	if err != nil {
 		return err
@@ -130,16 +138,17 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	case last.isOld() && highest(0, last.IDs) < h.highest && resent == 0:
 		// Either the brokers have gone back, or a relay of v0.5.0 has sent a row that was late.
 		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
-	case h.deleted > 0, resent > 0, !last.found, last.isOld():
-	case h.wentBack:
-		h.doubt = &doubt{after: last.Newest.ID, since: last.time}
-	case h.doubt == nil:
-		h.doubt = &doubt{after: last.Newest.ID, since: last.time, slight: true}
+	case r.recovered, resent > 0, !last.found, last.isOld():
+	default: // Another relay may have had the table since the last session.
+		slight := !h.wentBack && (h.doubt == nil || h.doubt.slight)
+		h.doubt = &doubt{after: last.Newest.ID, since: last.time, slight: slight}
 	}
 	if err != nil {
 		return err
 	}
 	h.wentBack = false
+	r.recovered = true
+	r.recoveredAt = time.Now()
 	h.sent = max(h.sent, h.deleted)
 	h.deleted = h.sent
 	h.rejected = nil

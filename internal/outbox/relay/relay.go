@@ -82,15 +82,17 @@ type relay struct {
 	history history
 
 	// Of the current session.
-	table    outbox.Table
-	id       string
-	producer *outboxProducer // nil if the next round must recover first
-	last     outbox.Receipt
-	limit    int // of the rows in the next round
-	holds    holds
-	payments map[string]*payment // by topic
-	searched bool                // for rows that have returned
-	unsent   map[int64]bool      // the ids of the ambiguous rows that an operator wants sent
+	table       outbox.Table
+	id          string
+	producer    *outboxProducer // nil if the next round must recover first
+	last        outbox.Receipt
+	limit       int // of the rows in the next round
+	holds       holds
+	payments    map[string]*payment // by topic
+	searched    bool                // for rows that have returned
+	recovered   bool
+	recoveredAt time.Time      // the last time
+	unsent      map[int64]bool // the ids of the ambiguous rows that an operator wants sent
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -189,6 +191,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
 	r.searched = false
+	r.recovered = false
 	r.unsent = map[int64]bool{}
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}

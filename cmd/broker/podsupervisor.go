@@ -117,7 +117,8 @@ func checkVariables(file string, cfg *config.Broker) error {
 	for _, key := range []string{"log.dirs", "metadata.log.dir"} {
 		origin := cfg.Origin(key)
 		if origin != "" && !strings.HasPrefix(origin, file) {
-			return fmt.Errorf("%s changes the pod's %s: remove it", origin, key)
+			return fmt.Errorf("%s sets the pod's %s, which only the chart may: remove it",
+				origin, key)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ external:
 
 # A bucket for backups and tiered storage.
 bucket:
-  url: "" # s3://BUCKET/PREFIX, or file:/DIRECTORY on a volume that all pods share
+  url: "" # s3://BUCKET/PREFIX, or file:/DIRECTORY on a lasting volume that all pods share
   backupSeconds: 300
   # A secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A web identity needs none.
   loginSecret: ""

@@ -114,7 +114,7 @@ func (s *site) wantRefusals(template string) {
 		"env[0].name=KAFKA_LOG_DIRS":                       "remove it",
 		"volumeMounts[0].mountPath=/var/lib/oncelog/data/": "hide the node's data",
 		"volumes[0].name=data":                             "choose another name",
-		"bucket.url=file:///var/lib/oncelog/backup":        "would be lost with it",
+		"bucket.url=file:///var/lib/oncelog/backup":        "would be lost with",
 		"prune=true,declare.quotas=":                       "is empty",
 		restore + consent:                                  "restored records",
 		restore + "restore.flags={--at=2h}":                "needs a date",
@@ -125,4 +125,8 @@ func (s *site) wantRefusals(template string) {
 	} {
 		s.refused(template+" --set "+flags, text)
 	}
+	const mounted = ` --set settings.remote\.log\.storage\.url=file:/b/c,` +
+		"volumeMounts[0].name=b,volumeMounts[0].mountPath=/b,volumes[0].name=b,volumes[0]."
+	s.run(template + mounted + "persistentVolumeClaim.claimName=shared")
+	s.refused(template+mounted+"emptyDir.sizeLimit=1Gi", "would be lost with")
 }

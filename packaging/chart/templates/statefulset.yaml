@@ -16,8 +16,23 @@
     {{- fail "volumes and volumeMounts: data is the node's own volume; choose another name" }}
   {{- end }}
 {{- end }}
-{{- if regexMatch "^file:/+var/lib/oncelog([/?]|$)" ($bucket.url | default "") }}
-  {{- fail "bucket.url is on the node's own volume, and would be lost with it: mount another volume outside /var/lib/oncelog" }}
+{{- with regexFind `(?m)^remote\.log\.storage\.url=\s*file:[^?\n]*` (include "oncelog.properties" .) }}
+  {{- $directory := print (clean (print "/" (splitn "file:" 2 .)._1 | trim)) "/" }}
+  {{- $innermost := dict "path" "" "name" "" }}
+  {{- range $.Values.volumeMounts }}
+    {{- $path := print (clean (print "/" .mountPath)) "/" }}
+    {{- if and (hasPrefix $path $directory) (gt (len $path) (len $innermost.path)) }}
+      {{- $innermost = dict "path" $path "name" .name }}
+    {{- end }}
+  {{- end }}
+  {{- $lasts := false }}
+  {{- range $.Values.volumes }}
+    {{- $ends := or (hasKey . "emptyDir") (hasKey . "ephemeral") (eq (len .) 1) }}
+    {{- $lasts = or $lasts (and (eq .name $innermost.name) (not $ends)) }}
+  {{- end }}
+  {{- if or (not $lasts) (and (hasPrefix "/var/lib/oncelog/" $directory) (not (hasPrefix "/var/lib/oncelog/" $innermost.path))) }}
+    {{- fail (printf "the bucket in %s would be lost with the pod or its volume: mount a volume there that outlasts both" $directory) }}
+  {{- end }}
 {{- end }}
 {{- range .Values.env }}
   {{- if regexMatch "^KAFKA_(CFG_)?(LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?LISTENERS|NODE_ID|BROKER_ID)$" .name }}

@@ -26,6 +26,10 @@ var (
 		{"value", "bytea"}, {"partition", "text"}, {"headers", "text"},
 		{"sent_at", "timestamptz NOT NULL"},
 	}}
+	// countTable is optional, because the tables of v0.5.0 lack it.
+	countTable = companion{"_count", "", []string{"SELECT", "INSERT", "UPDATE"}, [][2]string{
+		{"transactional_id", "text PRIMARY KEY"}, {"sent", "bigint NOT NULL"},
+	}}
 	deadTable = companion{"_dead", "--dead-letters", []string{"INSERT"}, [][2]string{
 		{"id", "bigint NOT NULL"}, {"failed_at", "timestamptz NOT NULL"},
 		{"problem", "text NOT NULL"}, {"content", "json NOT NULL"},
@@ -79,35 +83,73 @@ func (s *session) nameOf(c companion) string {
 	return c.of(n)
 }
 
-func (s *session) inspectCompanions(ctx context.Context) error {
+func (s *session) inspectCompanions(ctx context.Context) (err error) {
 	for _, c := range s.options.companions() {
-		name := s.nameOf(c)
-		rows, err := s.query(ctx, `SELECT quote_ident(current_user), relpersistence = 'p',
-			(SELECT bool_and(has_table_privilege(c.oid, r)) FROM unnest($2::text[]) r)
-				AND NOT row_security_active(c.oid),
-			$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid)
-			FROM pg_class c WHERE oid = to_regclass($1)`,
-			name, "{"+strings.Join(c.rights, ",")+"}", "{"+c.names()+"}")
-		problem := ""
-		switch {
-		case err != nil:
+		problem, err := s.problemOf(ctx, c)
+		if err != nil {
 			return err
-		case len(rows) == 0:
-			problem = `does not exist. Fix: pipe "oncelog outbox --print-table ` + c.flag +
-				`" into psql, with the same --table`
-		case rows[0][3] != "t":
-			problem = "is not the relay's table. Fix: rename it"
-		case rows[0][1] != "t":
-			problem = "loses its rows in a crash. Fix: ALTER TABLE " + name + " SET LOGGED;"
-		case rows[0][2] != "t":
-			problem = fmt.Sprintf("is not accessible. Fix: GRANT %s ON %s TO %s;",
-				strings.Join(c.rights, ", "), name, rows[0][0])
-		default:
-			continue
 		}
-		return SetupError("table " + name + " " + problem)
+		if problem != "" {
+			return SetupError(problem)
+		}
 	}
-	return nil
+	s.uncounted, err = s.problemOf(ctx, countTable)
+	return err
+}
+
+// problemOf returns why a companion cannot be used and how to fix that, or "".
+func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
+	name := s.nameOf(c)
+	rows, err := s.query(ctx, `SELECT quote_ident(current_user), relpersistence = 'p',
+		(SELECT bool_and(has_table_privilege(c.oid, r)) FROM unnest($2::text[]) r)
+			AND NOT row_security_active(c.oid),
+		$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid)
+		FROM pg_class c WHERE oid = to_regclass($1)`,
+		name, "{"+strings.Join(c.rights, ",")+"}", "{"+c.names()+"}")
+	problem := ""
+	switch {
+	case err != nil:
+		return "", err
+	case len(rows) == 0:
+		problem = `does not exist. Fix: pipe "` +
+			strings.TrimSpace("oncelog outbox --print-table "+c.flag) +
+			`" into psql, with the same --table`
+	case rows[0][3] != "t":
+		problem = "is not the relay's table. Fix: rename it"
+	case rows[0][1] != "t":
+		problem = "loses its rows in a crash. Fix: ALTER TABLE " + name + " SET LOGGED;"
+	case rows[0][2] != "t":
+		problem = fmt.Sprintf("is not accessible. Fix: GRANT %s ON %s TO %s;",
+			strings.Join(c.rights, ", "), name, rows[0][0])
+	default:
+		return "", nil
+	}
+	return "table " + name + " " + problem, nil
+}
+
+func (s *session) Count(ctx context.Context, id string) (int64, error) {
+	if s.uncounted != "" {
+		return 0, nil
+	}
+	rows, err := s.query(ctx, "SELECT coalesce(max(sent), 0) FROM "+s.nameOf(countTable)+
+		" WHERE transactional_id = $1", id)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(rows[0][0], 10, 64)
+}
+
+// counting extends a deletion, so that the count rises exactly when rows leave the table. The
+// parameter with the given number has the transactional id.
+func (s *session) counting(deletion string, parameter int, sent int64) string {
+	with := fmt.Sprintf(`WITH counted AS (INSERT INTO %s AS c (transactional_id, sent)
+		VALUES ($%d::text, %d) ON CONFLICT (transactional_id)
+		DO UPDATE SET sent = greatest(c.sent, excluded.sent))`,
+		s.nameOf(countTable), parameter, sent)
+	if rest, hasWith := strings.CutPrefix(deletion, "WITH "); hasWith {
+		return with + ", " + rest
+	}
+	return with + " " + deletion
 }
 
 // keeping extends a deletion, so that it moves its rows to the table of sent rows. The expression

@@ -122,7 +122,7 @@ func (n Names) CreateTable() string {
 
 // CreateTables returns the statements that create the table, and those that the options need.
 func (n Names) CreateTables(o Options) string {
-	text := n.CreateTable()
+	text := n.CreateTable() + countTable.create(n)
 	for _, c := range o.companions() {
 		text += c.create(n)
 	}

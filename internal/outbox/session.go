@@ -42,8 +42,9 @@ type session struct {
 
 	inspected     time.Time
 	showsDebt     bool
-	highestSent   int64 // of the receipts that Delete has got
-	waitCancelled bool  // a commit has stopped waiting for the synchronous standbys
+	uncounted     string // see Identity.Uncounted
+	highestSent   int64  // of the receipts that Delete has got
+	waitCancelled bool   // a commit has stopped waiting for the synchronous standbys
 }
 
 // query returns the rows of a small result as text. NULL is "".
@@ -110,6 +111,7 @@ func (s *session) wrap(err error) error {
 func (s *session) Identity() Identity {
 	identity := Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
 	identity.Shape = s.digest()
+	identity.Uncounted = s.uncounted
 	for i, c := range columns {
 		if c.optional && s.numbers[i] != "" {
 			identity.Columns = append(identity.Columns, c.role)
@@ -306,6 +308,10 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	number := fmt.Sprintf("%d + %s", r.Sent-int64(len(r.IDs)), s.position())
 	if s.options.Keep > 0 && r.Sent > 0 {
 		sql = s.keeping(sql, number)
+	}
+	if r.CountAs != "" && r.Sent > 0 && s.uncounted == "" {
+		args = append(args, []byte(r.CountAs))
+		sql = s.counting(sql, len(args), r.Sent)
 	}
 	if err := s.unreserve(ctx, r); err != nil {
 		return 0, err

@@ -35,6 +35,8 @@ type Table interface {
 	// their number. It moves them to the archive if there is one. It fails if the table's
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
+	// Count returns the highest Receipt.Sent that Delete has stored for a transactional id, or 0.
+	Count(ctx context.Context, id string) (int64, error)
 	// Changed returns the present hashes of a receipt's rows by id, where those differ.
 	Changed(context.Context, Receipt) (map[int64]int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
@@ -78,6 +80,8 @@ type Identity struct {
 	Shape   string
 	Columns []string // the optional ones that the table has, by their default names
 	Warning string   // about the table's definition; may be empty
+	// Uncounted says why the database cannot count the sent rows. It is empty if it can.
+	Uncounted string
 }
 
 // A Selection chooses the first rows by id. A NULL topic counts as "".
@@ -135,6 +139,9 @@ type Receipt struct {
 	Earlier []string `json:"earlier,omitempty"`
 	// Successor is the transactional id that has taken this receipt over, if any.
 	Successor string `json:"successor,omitempty"`
+
+	// CountAs is the transactional id under which Table.Delete stores Sent, or "".
+	CountAs string `json:"-"`
 }
 
 // A RowName is a row's id and its creation time. The time is 0 if only the id is known.

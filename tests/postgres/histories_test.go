@@ -282,9 +282,11 @@ func TestKeptRowsAreSentAgainAfterARestore(t *testing.T) {
 	}
 }
 
-func TestGapIsReportedWithoutKeptRows(t *testing.T) {
+func TestGapIsReportedWithoutKeptRowsOrACount(t *testing.T) {
 	s := newRestorable(t)
+	s.exec(`DROP TABLE outbox_count`)
 	relay := s.launch()
+	relay.await("may go unnoticed, because the table .*outbox_count does not exist")
 	s.relay("a")
 	s.succeed("backup", "now")
 	s.relay("b", "c")

@@ -91,6 +91,7 @@ func TestGapIsReportedBesideHeldRowsAndAfterAFirstReceipt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newRestorable(t)
+			s.exec(`DROP TABLE outbox_count`) // Only the ids are left to judge by.
 			write := func(topics []string) {
 				for _, topic := range topics {
 					s.insert(topic, "a")
@@ -334,12 +335,11 @@ func TestGapIsReportedByAStandbyWhoseActiveRelayHasDied(t *testing.T) {
 	active.signal(syscall.SIGSTOP)
 	putBack()
 	active.kill()
-	standby.await("may have lost the records of the rows 2 to 3")
+	standby.await("have lost the records of 2 rows")
 	s.run(1, "status")
 }
 
-// Nothing tells this from a rollback, so it is no gap.
-func TestMissingIDsAreLoggedByARelayThatStartsAfterTheLoss(t *testing.T) {
+func TestGapIsReportedByARelayThatStartsAfterTheLoss(t *testing.T) {
 	s := newRestorable(t)
 	relay := s.launch()
 	s.relay("a")
@@ -347,8 +347,8 @@ func TestMissingIDsAreLoggedByARelayThatStartsAfterTheLoss(t *testing.T) {
 	s.relay("b", "c")
 	relay.stop()
 	putBack()
-	s.launch().await("lacks 2 rows of the ids 2 to 3.* put back from an earlier copy")
-	s.run(0, "status")
+	s.launch().await("have lost the records of 2 rows")
+	s.run(1, "status")
 }
 
 func TestDebtWhoseRowsHaveExpiredIsAGap(t *testing.T) {
@@ -367,7 +367,7 @@ func TestDebtWhoseRowsHaveExpiredIsAGap(t *testing.T) {
 }
 
 // The first row that the relay finds is older than those that are lost.
-func TestOvertakenRowHidesNoMissingIDs(t *testing.T) {
+func TestOvertakenRowHidesNoGap(t *testing.T) {
 	s := newRestorable(t)
 	relay := s.launch()
 	s.relay("a")
@@ -378,5 +378,5 @@ func TestOvertakenRowHidesNoMissingIDs(t *testing.T) {
 	relay.stop()
 	putBack()
 	s.exec(`UPDATE outbox SET topic = '` + s.topic + `'`)
-	s.launch().await("lacks 2 rows of the ids 3 to 4")
+	s.launch().await("have lost the records of 2 rows")
 }

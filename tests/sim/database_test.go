@@ -29,6 +29,7 @@ type database struct {
 	relay     *outboxSession       // has the table's lock
 	holders   int                  // open sessions that were granted that lock
 	kept      map[int64]outbox.Row // by number; one without a topic only reserves it
+	counted   int64                // the sent rows
 	// restoredTo is the number of the last kept row that a restore of the brokers has left.
 	restoredTo int64
 

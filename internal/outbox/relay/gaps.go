@@ -6,20 +6,16 @@ import (
 	"slices"
 	"time"
 
-	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 	"oncelog/internal/prose"
-	"oncelog/survey"
 )
 
-// A doubt arises whenever a relay does not know how many rows were sent. It lasts until the ids
-// show whether rows followed the last receipt.
+// A doubt arises from a last receipt of another cluster, or from one without a number. It lasts
+// until the ids show whether rows followed that receipt.
 type doubt struct {
 	after int64     // No row up to this id is lost.
 	since time.Time // of the receipt; zero if there is none
 	asked bool      // the sequence
-	// slight means that nothing points to a restore, so missing ids were probably rolled back.
-	slight bool
 }
 
 // commitStart writes the first receipt, so that a backup from now on says where the relay was.
@@ -78,33 +74,27 @@ func (r *relay) checkGapBefore(ctx context.Context, kept outbox.Row, last stored
 	return err
 }
 
-// checkDoubtBefore judges the doubt by rows that are about to be sent. Only a row that is younger
-// than the recovery ends it, because lost rows may have overtaken an older one.
+// checkDoubtBefore judges the doubt by rows that are about to be sent. A row that was held up does
+// not end it, because later rows may have overtaken that one.
 func (r *relay) checkDoubtBefore(ctx context.Context, rows []outbox.Row) error {
 	d := r.history.doubt
-	if d == nil || rows[len(rows)-1].ID <= d.after {
+	if d == nil {
 		return nil
 	}
-	recovery := r.recoveredAt.Sub(createdEpoch).Microseconds()
-	i := slices.IndexFunc(rows,
-		func(row outbox.Row) bool { return row.ID > d.after && row.Created > recovery })
-	last := rows[len(rows)-1]
-	if i >= 0 {
-		last = rows[i]
+	i := slices.IndexFunc(rows, func(row outbox.Row) bool { return row.ID > d.after })
+	if i < 0 {
+		return nil
 	}
-	lost, err := r.checkIDs(ctx, d, last.ID)
+	lost, err := r.checkIDs(ctx, d, rows[i].ID)
 	if err != nil {
 		return err
 	}
-	d.after = last.ID
-	if lost || i >= 0 && r.holds.byTopic[string(last.Topic)] == nil {
+	d.after = rows[i].ID
+	if lost || r.holds.byTopic[string(rows[i].Topic)] == nil {
 		r.history.doubt = nil
 	}
 	return nil
 }
-
-// createdEpoch is the zero of outbox.Row.Created.
-var createdEpoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // checkDoubtAtRest judges the doubt by the sequence, when there is no row to send.
 func (r *relay) checkDoubtAtRest(ctx context.Context) error {
@@ -131,13 +121,6 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 	if err != nil || missing <= 0 {
 		return false, err
 	}
-	if d.slight {
-		r.Notef("The table lacks %s of the ids %d to %d, which follow the last receipt. Either "+
-			"they belong to transactions that are open or were rolled back, or the brokers were "+
-			"put back from an earlier copy and have lost their records.",
-			prose.Count(missing, "row"), d.after+1, next-1)
-		return true, nil
-	}
 	receipt := "they have no receipt"
 	if !d.since.IsZero() {
 		receipt = "their last receipt is from " + d.since.UTC().Format(time.RFC3339)
@@ -147,32 +130,15 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 		prose.Count(missing, "row")))
 }
 
-// watchAsStandby keeps the evidence of a restore, which may also end the active relay.
-func (r *relay) watchAsStandby(ctx context.Context) error {
-	h := &r.history
-	if time.Since(h.watched) < watchInterval {
-		return nil
-	}
-	defer func() { h.watched = time.Now() }()
-	asking, cancel := context.WithTimeout(ctx, standbyPause)
-	defer cancel()
-	receipts := survey.TopicPartition{Topic: r.ReceiptsTopic}
-	end, err := r.client.LogEnd(asking, receipts, kclient.ReadUncommitted)
-	if err == nil && end >= h.end {
-		h.end = end
-		h.endSeen = time.Now()
-	}
-	return r.checkLastReceipt(ctx)
-}
-
 // checkLastReceipt reports a gap if the brokers have lost a receipt of a relay that now stands by.
 // The relay that has taken over cannot know of that receipt.
 func (r *relay) checkLastReceipt(ctx context.Context) error {
 	h := &r.history
-	if h.receipt == nil {
+	if h.receipt == nil || time.Since(h.watched) < watchInterval {
 		return nil
 	}
 	found, err := r.find(ctx, *h.receipt, "")
+	h.watched = time.Now()
 	if err != nil || found == present { // The next call tries again.
 		return nil
 	}

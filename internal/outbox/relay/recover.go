@@ -19,7 +19,8 @@ import (
 //
 // If the brokers have, their last receipt is an old one. The receipts number the rows, so the
 // relay sends the kept rows with higher numbers again. A row keeps its number, so a later restore
-// from any backup finds its position too.
+// from any backup finds its position too. The database counts the rows as they are deleted, so any
+// relay can say how many are neither on the brokers nor kept.
 
 // watchInterval is how often a relay checks that the brokers still have its last receipt.
 const watchInterval = 2 * time.Second
@@ -33,25 +34,12 @@ type history struct {
 	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
 	receipt *bookmark
 	doubt   *doubt // may be nil
-	// end is the highest end of the topic of the receipts that the relay has seen, also as a
-	// standby. wentBack is set from a lower end until a recovery has dealt with it.
-	end      int64
-	endSeen  time.Time
-	wentBack bool
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
 
 	reported string // the last gap
 	watched  time.Time
 	expiring bool // the archive may have more rows that have expired
-}
-
-// noteEnd compares the end of the receipts at a recovery with the last that the relay has seen.
-// Another relay may have repaired the restore since.
-func (h *history) noteEnd(end int64, last storedReceipt) {
-	h.wentBack = h.wentBack || end <= h.end && last.Resent.Before(h.endSeen)
-	h.end = end
-	h.endSeen = time.Now()
 }
 
 // recover fences all other relays, finishes the last round that any has committed, and repairs
@@ -65,7 +53,6 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.history.noteEnd(r.producer.last.offset+1, last)
 	r.history.cluster, err = clusterID(ctx, r.client.Nodes())
 	if err != nil {
 		return err
@@ -117,6 +104,11 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
 			"start the relay with --keep", r.Names.SentTable()))
 	}
+	counted, err := r.table.Count(ctx, r.id)
+	if err != nil {
+		return err
+	}
+	h.deleted = max(h.deleted, counted)
 	resent := int64(0)
 	if archive != nil {
 		h.sent, err = r.position(ctx, archive, last)
@@ -135,20 +127,13 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	case last.Cluster != "" && last.Cluster != h.cluster && h.deleted == 0 && resent == 0:
 		h.doubt = &doubt{after: last.Newest.ID, since: last.time}
 		r.say("The brokers have a new cluster id, as after a restore or a mirror's promotion.")
-	case last.isOld() && highest(0, last.IDs) < h.highest && resent == 0:
+	case last.isOld() && (highest(0, last.IDs) < h.highest || counted > 0) && resent == 0:
 		// Either the brokers have gone back, or a relay of v0.5.0 has sent a row that was late.
 		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
-	case r.recovered, resent > 0, !last.found, last.isOld():
-	default: // Another relay may have had the table since the last session.
-		slight := !h.wentBack && (h.doubt == nil || h.doubt.slight)
-		h.doubt = &doubt{after: last.Newest.ID, since: last.time, slight: slight}
 	}
 	if err != nil {
 		return err
 	}
-	h.wentBack = false
-	r.recovered = true
-	r.recoveredAt = time.Now()
 	h.sent = max(h.sent, h.deleted)
 	h.deleted = h.sent
 	h.rejected = nil

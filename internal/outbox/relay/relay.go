@@ -82,17 +82,15 @@ type relay struct {
 	history history
 
 	// Of the current session.
-	table       outbox.Table
-	id          string
-	producer    *outboxProducer // nil if the next round must recover first
-	last        outbox.Receipt
-	limit       int // of the rows in the next round
-	holds       holds
-	payments    map[string]*payment // by topic
-	searched    bool                // for rows that have returned
-	recovered   bool
-	recoveredAt time.Time      // the last time
-	unsent      map[int64]bool // the ids of the ambiguous rows that an operator wants sent
+	table    outbox.Table
+	id       string
+	producer *outboxProducer // nil if the next round must recover first
+	last     outbox.Receipt
+	limit    int // of the rows in the next round
+	holds    holds
+	payments map[string]*payment // by topic
+	searched bool                // for rows that have returned
+	unsent   map[int64]bool      // the ids of the ambiguous rows that an operator wants sent
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -191,7 +189,6 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
 	r.searched = false
-	r.recovered = false
 	r.unsent = map[int64]bool{}
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
@@ -215,6 +212,9 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.say("Relaying the table %s, with the transactional id %s.", r.Names, r.id)
 	if warning := r.table.Identity().Warning; warning != "" {
 		r.Notef("%s", warning)
+	}
+	if problem := r.table.Identity().Uncounted; problem != "" {
+		r.Notef("A loss of records on the brokers may go unnoticed, because the %s", problem)
 	}
 	for {
 		wait, err := r.round(ctx)
@@ -241,7 +241,7 @@ func (r *relay) lock(ctx context.Context) error {
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
 		}
-		if err := r.watchAsStandby(ctx); err != nil {
+		if err := r.checkLastReceipt(ctx); err != nil {
 			return err
 		}
 		if !sleep.For(ctx, standbyPause) {
@@ -252,7 +252,9 @@ func (r *relay) lock(ctx context.Context) error {
 
 func (r *relay) deleteRows(ctx context.Context) (err error) {
 	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
-		_, err = r.delete(ctx, outbox.Receipt{}, r.last)
+		last := r.last
+		last.CountAs = r.id
+		_, err = r.delete(ctx, outbox.Receipt{}, last)
 	}
 	r.inDoubt = err != nil
 	return err

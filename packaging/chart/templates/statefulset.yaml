@@ -30,7 +30,10 @@
     {{- $ends := or (hasKey . "emptyDir") (hasKey . "ephemeral") (eq (len .) 1) }}
     {{- $lasts = or $lasts (and (eq .name $innermost.name) (not $ends)) }}
   {{- end }}
-  {{- if or (not $lasts) (and (hasPrefix "/var/lib/oncelog/" $directory) (not (hasPrefix "/var/lib/oncelog/" $innermost.path))) }}
+  {{- /* A release that has the bucket already may need its records, as one of v0.5.0. */}}
+  {{- $running := print (dig "data" "server.properties" "" (lookup "v1" "ConfigMap" $.Release.Namespace $name)) (dig "spec" "template" "metadata" "annotations" "oncelog/settings" "" (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name)) }}
+  {{- if and (not $innermost.name) (hasPrefix "/var/lib/oncelog/" $directory) (has . (splitList "\n" $running)) }}
+  {{- else if or (not $lasts) (and (hasPrefix "/var/lib/oncelog/" $directory) (not (hasPrefix "/var/lib/oncelog/" $innermost.path))) }}
     {{- fail (printf "the bucket in %s would be lost with the pod or its volume: mount a volume there that outlasts both" $directory) }}
   {{- end }}
 {{- end }}

@@ -74,6 +74,9 @@ func New(o Options) (*Service, error) {
 	if text := o.Node.Config().String(urlSetting); text != "" && store == nil {
 		u, err := objstore.ParseURL(text)
 		if err == nil {
+			err = bucket.CheckLasting(u.Dir, o.Node.Config(), false)
+		}
+		if err == nil {
 			store, err = bucket.OpenAs(u, bucket.StoredLogin(o.Node.Config()))
 		}
 		if err != nil {

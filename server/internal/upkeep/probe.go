@@ -88,6 +88,9 @@ func (s *Service) runStep(ctx context.Context, p *probe) error {
 		return nil
 	}
 	u, err := objstore.ParseURL(p.URL)
+	if err == nil {
+		err = bucket.CheckLasting(u.Dir, cfg, p.URL != cfg.String("remote.log.storage.url"))
+	}
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ var (
 	// countTable is optional, because the tables of v0.5.0 lack it.
 	countTable = companion{"_count", "", []string{"SELECT", "INSERT", "UPDATE"}, [][2]string{
 		{"transactional_id", "text PRIMARY KEY"}, {"sent", "bigint NOT NULL"},
+		{"sent_at", "timestamptz NOT NULL"},
 	}}
 	deadTable = companion{"_dead", "--dead-letters", []string{"INSERT"}, [][2]string{
 		{"id", "bigint NOT NULL"}, {"failed_at", "timestamptz NOT NULL"},
@@ -127,25 +128,37 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 	return "table " + name + " " + problem, nil
 }
 
-func (s *session) Count(ctx context.Context, id string) (int64, error) {
+// recheckCount notices that the count's table or the rights on it have been added.
+func (s *session) recheckCount(ctx context.Context) (err error) {
 	if s.uncounted != "" {
-		return 0, nil
+		s.uncounted, err = s.problemOf(ctx, countTable)
 	}
-	rows, err := s.query(ctx, "SELECT coalesce(max(sent), 0) FROM "+s.nameOf(countTable)+
-		" WHERE transactional_id = $1", id)
-	if err != nil {
-		return 0, err
+	return err
+}
+
+func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
+	if err := s.recheckCount(ctx); err != nil || s.uncounted != "" {
+		return nil, err
 	}
-	return strconv.ParseInt(rows[0][0], 10, 64)
+	rows, err := s.query(ctx, "SELECT transactional_id, sent, "+
+		"(extract(epoch FROM sent_at) * 1000)::bigint FROM "+s.nameOf(countTable))
+	counts := map[string]Count{}
+	for _, row := range rows {
+		sent, _ := strconv.ParseInt(row[1], 10, 64) // Both columns are bigints.
+		millis, _ := strconv.ParseInt(row[2], 10, 64)
+		counts[row[0]] = Count{sent, time.UnixMilli(millis)}
+	}
+	return counts, err
 }
 
 // counting extends a deletion, so that the count rises exactly when rows leave the table. The
 // parameter with the given number has the transactional id.
 func (s *session) counting(deletion string, parameter int, sent int64) string {
-	with := fmt.Sprintf(`WITH counted AS (INSERT INTO %s AS c (transactional_id, sent)
-		VALUES ($%d::text, %d) ON CONFLICT (transactional_id)
-		DO UPDATE SET sent = greatest(c.sent, excluded.sent))`,
-		s.nameOf(countTable), parameter, sent)
+	with := fmt.Sprintf(`WITH counted AS (INSERT INTO %s AS c (%s)
+		VALUES ($%d::text, %d, to_timestamp(%d / 1000.0)) ON CONFLICT (transactional_id)
+		DO UPDATE SET sent = excluded.sent, sent_at = excluded.sent_at
+		WHERE c.sent < excluded.sent)`,
+		s.nameOf(countTable), countTable.names(), parameter, sent, time.Now().UnixMilli())
 	if rest, hasWith := strings.CutPrefix(deletion, "WITH "); hasWith {
 		return with + ", " + rest
 	}

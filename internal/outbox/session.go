@@ -309,6 +309,9 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	if s.options.Keep > 0 && r.Sent > 0 {
 		sql = s.keeping(sql, number)
 	}
+	if err := s.recheckCount(ctx); err != nil {
+		return 0, err
+	}
 	if r.CountAs != "" && r.Sent > 0 && s.uncounted == "" {
 		args = append(args, []byte(r.CountAs))
 		sql = s.counting(sql, len(args), r.Sent)

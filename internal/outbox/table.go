@@ -35,8 +35,8 @@ type Table interface {
 	// their number. It moves them to the archive if there is one. It fails if the table's
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
-	// Count returns the highest Receipt.Sent that Delete has stored for a transactional id, or 0.
-	Count(ctx context.Context, id string) (int64, error)
+	// Counts returns what Delete has stored, by transactional id.
+	Counts(context.Context) (map[string]Count, error)
 	// Changed returns the present hashes of a receipt's rows by id, where those differ.
 	Changed(context.Context, Receipt) (map[int64]int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
@@ -51,6 +51,12 @@ type Table interface {
 	// Archive returns the table of sent rows, or nil.
 	Archive() Archive
 	Close()
+}
+
+// A Count is the highest Receipt.Sent whose rows were deleted.
+type Count struct {
+	Sent int64
+	Time time.Time // of that deletion, by the relay's clock
 }
 
 // An Archive holds sent rows in the order of their numbers.

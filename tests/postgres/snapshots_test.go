@@ -380,3 +380,31 @@ func TestOvertakenRowHidesNoGap(t *testing.T) {
 	s.exec(`UPDATE outbox SET topic = '` + s.topic + `'`)
 	s.launch().await("have lost the records of 2 rows")
 }
+
+func TestCountOutlastsAnotherTransactionalID(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b", "c")
+	relay.stop()
+	putBack()
+	s.exec(`ALTER TABLE outbox RENAME TO events; ALTER TABLE outbox_count RENAME TO events_count`)
+	relay = s.launch("--table", "events")
+	relay.await("have lost the records of 2 rows")
+	relay.stop()
+	s.launch("--table", "events", "--transactional-id", "other").
+		await("has sent 3 rows under the transactional id")
+}
+
+func TestRunningRelayNoticesTheTableOfTheCount(t *testing.T) {
+	s := newRestorable(t)
+	s.exec(`DROP TABLE outbox_count`)
+	s.launch().await("may go unnoticed")
+	s.relay("a")
+	s.createOutbox()
+	s.relay("b")
+	if n := s.number(`SELECT sent FROM outbox_count`); n != 2 {
+		t.Errorf("the count is %d", n)
+	}
+}

@@ -25,11 +25,11 @@ type database struct {
 
 	rows      []outbox.Row // by id
 	lastID    int64
-	inserting int                  // transactions that have drawn an id
-	relay     *outboxSession       // has the table's lock
-	holders   int                  // open sessions that were granted that lock
-	kept      map[int64]outbox.Row // by number; one without a topic only reserves it
-	counted   int64                // the sent rows
+	inserting int                     // transactions that have drawn an id
+	relay     *outboxSession          // has the table's lock
+	holders   int                     // open sessions that were granted that lock
+	kept      map[int64]outbox.Row    // by number; one without a topic only reserves it
+	counts    map[string]outbox.Count // the relays share one id
 	// restoredTo is the number of the last kept row that a restore of the brokers has left.
 	restoredTo int64
 

@@ -183,19 +183,19 @@ func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) (n int64, er
 			}
 			d.keep(kept)
 		}
-		if r.CountAs != "" {
-			before := d.counted
-			d.counted = max(before, r.Sent)
-			d.unconfirmed = append(d.unconfirmed, func() { d.counted = before })
+		if r.CountAs != "" && r.Sent > d.counts[r.CountAs].Sent {
+			before := d.counts
+			d.counts = map[string]outbox.Count{r.CountAs: {Sent: r.Sent, Time: time.Now()}}
+			d.unconfirmed = append(d.unconfirmed, func() { d.counts = before })
 		}
 		d.rows = slices.DeleteFunc(d.rows, r.HasContent)
 	})
 	return n, err
 }
 
-func (s *outboxSession) Count(context.Context, string) (sent int64, err error) {
-	err = s.run(func(d *database) { sent = d.counted })
-	return sent, err
+func (s *outboxSession) Counts(context.Context) (counts map[string]outbox.Count, err error) {
+	err = s.run(func(d *database) { counts = maps.Clone(d.counts) })
+	return counts, err
 }
 
 func (d *database) keep(row outbox.Row) {

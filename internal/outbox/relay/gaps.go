@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -59,6 +60,26 @@ func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, rest
 		restarted = restarted || reused
 	}
 	return newest, restarted
+}
+
+// counted returns the database's count of the rows that the last receipt should cover. Receipts
+// that were taken over continue the numbers.
+func (r *relay) counted(ctx context.Context, last storedReceipt) (count outbox.Count, _ error) {
+	counts, err := r.table.Counts(ctx)
+	for _, id := range slices.Concat([]string{r.id, last.Previous}, last.Earlier) {
+		if counts[id].Sent > count.Sent {
+			count = counts[id]
+		}
+	}
+	if last.found || count.Sent > 0 {
+		return count, err
+	}
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		r.Notef("The table %s has sent %s under the transactional id %q, and the brokers have no "+
+			"receipt for them. Unless they went to other brokers, their records are lost.",
+			r.Names, prose.Count(counts[id].Sent, "row"), id)
+	}
+	return count, err
 }
 
 // checkGapBefore reports the rows that are missing before a kept row that is sent again.

@@ -104,11 +104,11 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
 			"start the relay with --keep", r.Names.SentTable()))
 	}
-	counted, err := r.table.Count(ctx, r.id)
+	counted, err := r.counted(ctx, last)
 	if err != nil {
 		return err
 	}
-	h.deleted = max(h.deleted, counted)
+	h.deleted = max(h.deleted, counted.Sent)
 	resent := int64(0)
 	if archive != nil {
 		h.sent, err = r.position(ctx, archive, last)
@@ -124,10 +124,14 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 		return err
 	case h.deleted > h.sent && !last.isOld():
 		err = r.reportLost(ctx, h.deleted-h.sent)
+	case h.deleted > h.sent && last.time.Before(counted.Time):
+		// The receipt of v0.5.0 is older than the count, which lacks what that release has sent.
+		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
+		err = r.reportLost(ctx, h.deleted-h.sent)
 	case last.Cluster != "" && last.Cluster != h.cluster && h.deleted == 0 && resent == 0:
 		h.doubt = &doubt{after: last.Newest.ID, since: last.time}
 		r.say("The brokers have a new cluster id, as after a restore or a mirror's promotion.")
-	case last.isOld() && (highest(0, last.IDs) < h.highest || counted > 0) && resent == 0:
+	case last.isOld() && highest(0, last.IDs) < h.highest && resent == 0:
 		// Either the brokers have gone back, or a relay of v0.5.0 has sent a row that was late.
 		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
 	}

@@ -71,13 +71,19 @@ func (r *relay) counted(ctx context.Context, last storedReceipt) (count outbox.C
 			count = counts[id]
 		}
 	}
-	if last.found || count.Sent > 0 {
-		return count, err
-	}
+	// A count that the receipt does not cover is never passed over in silence.
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		r.Notef("The table %s has sent %s under the transactional id %q, and the brokers have no "+
-			"receipt for them. Unless they went to other brokers, their records are lost.",
-			r.Names, prose.Count(counts[id].Sent, "row"), id)
+		switch sent := counts[id].Sent; {
+		case sent <= last.Sent:
+		case sent > count.Sent:
+			r.say("The table %s has sent %s under the transactional id %q, and this relay's last "+
+				"receipt covers %d. If the brokers were restored or emptied, the others may be "+
+				"lost.", r.Names, prose.Count(sent, "row"), id, last.Sent)
+		case last.isOld() && counts[id] == count:
+			r.say("The last receipt is from v0.5.0, so it does not show whether the brokers have "+
+				"the %s that later releases have sent. If the brokers were restored, those may be "+
+				"lost.", prose.Count(sent, "row"))
+		}
 	}
 	return count, err
 }

@@ -73,6 +73,9 @@ func (c companion) create(n Names) string {
 // SentTable returns the name in SQL of the table that keeps the sent rows.
 func (n Names) SentTable() string { return sentTable.of(n) }
 
+// CountTable returns the name in SQL of the table that counts the sent rows.
+func (n Names) CountTable() string { return countTable.of(n) }
+
 // DeadTable returns the name in SQL of the table that takes the bad rows.
 func (n Names) DeadTable() string { return deadTable.of(n) }
 

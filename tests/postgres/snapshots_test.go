@@ -394,7 +394,7 @@ func TestCountOutlastsAnotherTransactionalID(t *testing.T) {
 	relay.await("have lost the records of 2 rows")
 	relay.stop()
 	s.launch("--table", "events", "--transactional-id", "other").
-		await("has sent 3 rows under the transactional id.*covers 0.*may be lost")
+		await("has also sent 3 rows under the transactional id.*may be lost")
 }
 
 func TestRunningRelayNoticesTheTableOfTheCount(t *testing.T) {

@@ -66,24 +66,21 @@ func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, rest
 // that were taken over continue the numbers.
 func (r *relay) counted(ctx context.Context, last storedReceipt) (count outbox.Count, _ error) {
 	counts, err := r.table.Counts(ctx)
-	for _, id := range slices.Concat([]string{r.id, last.Previous}, last.Earlier) {
-		if counts[id].Sent > count.Sent {
+	continued := slices.Concat([]string{r.id, last.Previous}, last.Earlier)
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		if !slices.Contains(continued, id) { // Its numbers say nothing about this relay's.
+			r.say("The table %s has also sent %s under the transactional id %q, which this relay "+
+				"does not check. If the brokers were restored or emptied, those may be lost. "+
+				"Otherwise delete that id from the table %s.",
+				r.Names, prose.Count(counts[id].Sent, "row"), id, r.Names.CountTable())
+		} else if counts[id].Sent > count.Sent {
 			count = counts[id]
 		}
 	}
-	// A count that the receipt does not cover is never passed over in silence.
-	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		switch sent := counts[id].Sent; {
-		case sent <= last.Sent:
-		case sent > count.Sent:
-			r.say("The table %s has sent %s under the transactional id %q, and this relay's last "+
-				"receipt covers %d. If the brokers were restored or emptied, the others may be "+
-				"lost.", r.Names, prose.Count(sent, "row"), id, last.Sent)
-		case last.isOld() && counts[id] == count:
-			r.say("The last receipt is from v0.5.0, so it does not show whether the brokers have "+
-				"the %s that later releases have sent. If the brokers were restored, those may be "+
-				"lost.", prose.Count(sent, "row"))
-		}
+	if last.isOld() && count.Sent > 0 {
+		r.say("The last receipt is from v0.5.0, so it does not show whether the brokers have the "+
+			"%s that later releases have sent. If the brokers were restored, those may be lost.",
+			prose.Count(count.Sent, "row"))
 	}
 	return count, err
 }

@@ -408,3 +408,17 @@ func TestRunningRelayNoticesTheTableOfTheCount(t *testing.T) {
 		t.Errorf("the count is %d", n)
 	}
 }
+
+// The earlier id's receipt would look like a restore, and the kept rows would be sent twice.
+func TestTransactionalIDThatWasContinuedIsRefused(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	first := relay.await(`with the transactional id (\S+)\.`)[1]
+	s.relay("a")
+	relay.stop()
+	s.exec(`ALTER TABLE outbox RENAME TO events`)
+	relay = s.launch("--table", "events")
+	relay.await("Relaying")
+	relay.stop()
+	s.launch("--table", "events", "--transactional-id", first).await("has been continued as")
+}

@@ -23,6 +23,9 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	switch {
 	case (!last.found || last.Successor != "") && r.TransactionalID == "":
 		last, err = r.succeed(ctx, last)
+	case last.Successor != "": // The successor has sent later rows, and continues the numbers.
+		err = outbox.SetupError(fmt.Sprintf("the transactional id %s has been continued as %s: "+
+			"start the relay without --transactional-id, or with that one", r.id, last.Successor))
 	case from != "" && from != databaseOf(identity.Origin) && !r.takesOver(from):
 		err = outbox.SetupError(fmt.Sprintf("the transactional id %s has a receipt from the "+
 			"database %s, and this is %s. If this database replaces that one, and that one's "+

@@ -35,8 +35,6 @@ type Table interface {
 	// their number. It moves them to the archive if there is one. It fails if the table's
 	// definition has changed.
 	Delete(context.Context, Receipt) (int64, error)
-	// Counts returns what Delete has stored, by transactional id.
-	Counts(context.Context) (map[string]Count, error)
 	// Changed returns the present hashes of a receipt's rows by id, where those differ.
 	Changed(context.Context, Receipt) (map[int64]int64, error)
 	// MoveToDeadLetters moves rows to the dead-letter table if there is one, and returns their
@@ -187,3 +185,12 @@ func (r Receipt) HasContent(row Row) bool {
 type SetupError string
 
 func (e SetupError) Error() string { return string(e) }
+
+// A CountReader is a Table whose Delete counts the rows. It is separate from Table because other
+// programs may implement that.
+type CountReader interface {
+	// Counts returns what Delete has stored, by transactional id.
+	Counts(context.Context) (map[string]Count, error)
+}
+
+var _ CountReader = (*session)(nil)

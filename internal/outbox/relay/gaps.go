@@ -65,7 +65,11 @@ func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, rest
 // counted returns the database's count of the rows that the last receipt should cover. Receipts
 // that were taken over continue the numbers.
 func (r *relay) counted(ctx context.Context, last storedReceipt) (count outbox.Count, _ error) {
-	counts, err := r.table.Counts(ctx)
+	reader, ok := r.table.(outbox.CountReader)
+	if !ok {
+		return count, nil
+	}
+	counts, err := reader.Counts(ctx)
 	continued := slices.Concat([]string{r.id, last.Previous}, last.Earlier)
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
 		if !slices.Contains(continued, id) { // Its numbers say nothing about this relay's.

@@ -193,6 +193,8 @@ func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) (n int64, er
 	return n, err
 }
 
+var _ outbox.CountReader = (*outboxSession)(nil)
+
 func (s *outboxSession) Counts(context.Context) (counts map[string]outbox.Count, err error) {
 	err = s.run(func(d *database) { counts = maps.Clone(d.counts) })
 	return counts, err

@@ -394,7 +394,46 @@ func TestCountOutlastsAnotherTransactionalID(t *testing.T) {
 	relay.await("have lost the records of 2 rows")
 	relay.stop()
 	s.launch("--table", "events", "--transactional-id", "other").
-		await("has also sent 3 rows under the transactional id.*may be lost")
+		await("have lost the records of 2 rows")
+	s.run(1, "status", "--table", "events")
+}
+
+func TestAnotherTransactionalIDAloneIsNoGap(t *testing.T) {
+	s := newRestorable(t)
+	for _, id := range []string{"first", "second", "first"} {
+		relay := s.launch("--transactional-id", id)
+		s.relay(id)
+		s.run(0, "status")
+		relay.stop()
+	}
+	if n := s.number(`SELECT max(sent) FROM outbox_count`); n != 3 {
+		t.Errorf("the count is %d", n)
+	}
+	s.launch("--transactional-id", "second")
+	s.expect(s.topic, "first second first")
+}
+
+// Each restore returns to a time at which the other id was in use.
+func TestGapIsCountedAcrossTransactionalIDs(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--transactional-id", "first")
+	s.relay("a")
+	relay.stop()
+	backToFirst := s.keepDisk()
+	relay = s.launch("--transactional-id", "second")
+	s.relay("b", "c", "d")
+	relay.stop()
+	backToSecond := s.keepDisk()
+
+	backToFirst()
+	relay = s.launch("--transactional-id", "first")
+	relay.await("have lost the records of 3 rows")
+	s.relay("e")
+	relay.stop()
+
+	backToSecond()
+	s.launch("--transactional-id", "second").await("have lost the records of 1 row,")
+	s.run(1, "status")
 }
 
 func TestRunningRelayNoticesTheTableOfTheCount(t *testing.T) {

@@ -4,6 +4,6 @@
 // relay.go has its loop, rows.go turns rows into records, and producer.go commits them together
 // with a receipt. holds.go deals with bad rows. recover.go repairs a side that has gone back in
 // time: adopt.go, rename.go and successor.go decide which receipt is the table's, returned.go and
-// migrated.go deal with sent rows that are still in the table, bookmark.go and gaps.go find lost
-// rows, and debts.go has the kept rows that must wait.
+// migrated.go deal with sent rows that are still in the table, bookmark.go, counts.go and gaps.go
+// find lost rows, and debts.go has the kept rows that must wait.
 package relay

@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -36,7 +35,7 @@ func (r *relay) commitStart(ctx context.Context) error {
 	case known:
 		r.last.Newest.ID = next - 1
 	}
-	if r.last.Newest.ID > 0 && !r.Counters.Gap.Load() {
+	if r.last.Newest.ID > 0 && r.history.sent == 0 && !r.Counters.Gap.Load() {
 		r.Notef("The brokers have no receipt for the ids up to %d of the table %s. If those rows "+
 			"were sent, the brokers may have lost their records.", r.last.Newest.ID, r.Names)
 	}
@@ -60,33 +59,6 @@ func (r *relay) newestAfter(receipt outbox.Receipt) (newest outbox.RowName, rest
 		restarted = restarted || reused
 	}
 	return newest, restarted
-}
-
-// counted returns the database's count of the rows that the last receipt should cover. Receipts
-// that were taken over continue the numbers.
-func (r *relay) counted(ctx context.Context, last storedReceipt) (count outbox.Count, _ error) {
-	reader, ok := r.table.(outbox.CountReader)
-	if !ok {
-		return count, nil
-	}
-	counts, err := reader.Counts(ctx)
-	continued := slices.Concat([]string{r.id, last.Previous}, last.Earlier)
-	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		if !slices.Contains(continued, id) { // Its numbers say nothing about this relay's.
-			r.say("The table %s has also sent %s under the transactional id %q, which this relay "+
-				"does not check. If the brokers were restored or emptied, those may be lost. "+
-				"Otherwise delete that id from the table %s.",
-				r.Names, prose.Count(counts[id].Sent, "row"), id, r.Names.CountTable())
-		} else if counts[id].Sent > count.Sent {
-			count = counts[id]
-		}
-	}
-	if last.isOld() && count.Sent > 0 {
-		r.say("The last receipt is from v0.5.0, so it does not show whether the brokers have the "+
-			"%s that later releases have sent. If the brokers were restored, those may be lost.",
-			prose.Count(count.Sent, "row"))
-	}
-	return count, err
 }
 
 // checkGapBefore reports the rows that are missing before a kept row that is sent again.

@@ -104,27 +104,30 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
 			"start the relay with --keep", r.Names.SentTable()))
 	}
-	counted, err := r.counted(ctx, last)
+	counted, err := r.readTally(ctx, last)
 	if err != nil {
 		return err
 	}
-	h.deleted = max(h.deleted, counted.Sent)
-	resent := int64(0)
+	h.deleted = max(h.deleted, counted.deleted.Sent)
 	if archive != nil {
 		h.sent, err = r.position(ctx, archive, last)
-		if err == nil {
-			err = r.checkDebts(ctx, archive, last)
-		}
-		if err == nil {
-			resent, err = r.resendKept(ctx, archive, last)
-		}
+	}
+	if last.found || !r.Resend {
+		h.sent = max(h.sent, counted.received)
+	}
+	resent := int64(0)
+	if archive != nil && err == nil {
+		err = r.checkDebts(ctx, archive, last)
+	}
+	if archive != nil && err == nil {
+		resent, err = r.resendKept(ctx, archive, last)
 	}
 	switch {
 	case err != nil:
 		return err
 	case h.deleted > h.sent && !last.isOld():
 		err = r.reportLost(ctx, h.deleted-h.sent)
-	case h.deleted > h.sent && last.time.Before(counted.Time):
+	case h.deleted > h.sent && last.time.Before(counted.deleted.Time):
 		// The receipt of v0.5.0 is older than the count, which lacks what that release has sent.
 		h.doubt = &doubt{after: highest(0, last.IDs), since: last.time}
 		err = r.reportLost(ctx, h.deleted-h.sent)
@@ -137,6 +140,11 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if last.isOld() && counted.deleted.Sent > h.sent {
+		r.say("The last receipt is from v0.5.0, so it does not show whether the brokers have the "+
+			"%s that later releases have sent. If the brokers were restored, those may be lost.",
+			prose.Count(counted.deleted.Sent, "row"))
 	}
 	h.sent = max(h.sent, h.deleted)
 	h.deleted = h.sent

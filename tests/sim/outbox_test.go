@@ -220,8 +220,12 @@ func (s *outboxSession) MoveToDeadLetters(
 }
 
 func (s *outboxSession) ShowGap(context.Context) error {
-	s.failf("%s reports a gap, although all rows are kept", s.worker.name)
-	return nil
+	return s.run(func(d *database) {
+		s.restore.gap = true
+		if !d.hasGap() {
+			s.failf("%s reports a gap, although all rows are kept", s.worker.name)
+		}
+	})
 }
 
 func (s *outboxSession) ShowDebt(_ context.Context, owes bool) error {
@@ -251,7 +255,7 @@ func (s *outboxSession) After(
 ) (rows []outbox.Row, err error) {
 	err = s.run(func(d *database) {
 		for _, n := range slices.Sorted(maps.Keys(d.kept)) {
-			if n > number && len(rows) < limit {
+			if n > max(number, d.expiredTo) && len(rows) < limit {
 				row := d.kept[n]
 				if row.Topic != nil {
 					row.Topic = []byte(resentTopic)

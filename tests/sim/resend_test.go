@@ -20,6 +20,7 @@ type brokerRestore struct {
 	paused  bool // no relay may start
 	crashes int  // that the relays have yet to suffer while they send rows again
 	done    bool // a relay has found no more rows to send again
+	gap     bool // a relay has reported lost rows
 }
 
 // admitRelay reports whether a relay may start.
@@ -32,6 +33,7 @@ func (in *instance) admitRelay() (admitted bool) {
 }
 
 // restoreBrokers goes back to a random kept row, and waits until the later ones are sent again.
+// Those may have expired, and then only the database's count shows a new relay the gap.
 func (s *shop) restoreBrokers() {
 	r := &s.restore
 	var receipt outbox.Receipt
@@ -46,6 +48,9 @@ func (s *shop) restoreBrokers() {
 			receipt.Add(s.db.kept[receipt.Sent])
 		}
 		s.db.restoredTo = receipt.Sent
+		if oneIn(r.worker.rng, 4) {
+			s.db.expiredTo = int64(len(s.db.kept))
+		}
 	})
 	s.trace.notef("the brokers go back to the kept row %d", receipt.Sent)
 	value, _ := json.Marshal(receipt)
@@ -64,11 +69,16 @@ func (s *shop) restoreBrokers() {
 		s.db.locked(func() {
 			if !r.done {
 				err = errors.New("no relay has reached their end")
+			} else if s.db.hasGap() && !r.gap {
+				err = errors.New("no relay has reported the rows that have expired")
 			}
 		})
 		return err
 	})
 }
+
+// hasGap reports whether the restore has lost rows that cannot be sent again.
+func (d *database) hasGap() bool { return d.expiredTo > d.restoredTo }
 
 // noteResending may crash a relay that has just read kept rows. The caller has the database's lock.
 func (in *instance) noteResending(rows []outbox.Row) {
@@ -88,7 +98,7 @@ func (in *instance) noteResending(rows []outbox.Row) {
 // lost, in the order of each account.
 func (d *database) checkResent(logs map[topicPartition][]entry) error {
 	lost := map[string][]int{}
-	for number := d.restoredTo + 1; number <= int64(len(d.kept)); number++ {
+	for number := max(d.restoredTo, d.expiredTo) + 1; number <= int64(len(d.kept)); number++ {
 		if d.kept[number].Topic == nil {
 			continue
 		}

@@ -105,6 +105,8 @@ func (s *site) wantRefusals(template string) {
 	for flags, text := range map[string]string{
 		`settings.advertised\.listeners=x`:                 "set external.type",
 		`settings.auto\.create\.topics\.enable=no`:         "must be true or false",
+		"settings.metadata_log_dir=/x":                     "sets metadata_log_dir itself",
+		"settings.kafka_log_retention_hours=2d":            "must be a whole number",
 		"external.type=NodePort,replicas=5":                "raise it to the 5 replicas",
 		"external.type=NodePort,tls.secretName=issued":     "set external.host",
 		"external.type=LoadBalancer,external.host=one":     "its own name",

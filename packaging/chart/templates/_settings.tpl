@@ -33,14 +33,16 @@ log.dirs: /var/lib/oncelog/data
 {{- $own := include "oncelog.ownSettings" . | fromYaml }}
 {{- $types := .Files.Get "setting-types.yaml" | fromYaml }}
 {{- $patterns := dict "a whole number" "^[+-]?[0-9]+$" "a number" "^[+-]?([0-9.]|Infinity)" "true or false" "^(?i:true|false)$" }}
-{{- range $key, $value := .Values.settings }}
+{{- range $written, $value := .Values.settings }}
+  {{- /* The broker also reads a key with other separators, or with the prefix of a variable. */}}
+  {{- $key := regexReplaceAll `^kafka\.(cfg\.)?` (regexReplaceAll "[_-]" $written ".") "" }}
   {{- if or (hasKey $own $key) (has $key (list "node.id" "broker.id" "metadata.log.dir")) }}
-    {{- fail (printf "settings: the chart sets %s itself; remove it%s" $key (ternary ". For clients outside Kubernetes, set external.type" "" (contains "listener" $key))) }}
+    {{- fail (printf "settings: the chart sets %s itself; remove it%s" $written (ternary ". For clients outside Kubernetes, set external.type" "" (contains "listener" $key))) }}
   {{- end }}
   {{- $text := include "oncelog.text" $value | trim }}
   {{- range $type, $keys := $types }}
     {{- if and (has $key $keys) $text (not (contains "${" $text)) (not (regexMatch (get $patterns $type) $text)) }}
-      {{- fail (printf "settings: %s must be %s, not %q" $key $type $text) }}
+      {{- fail (printf "settings: %s must be %s, not %q" $written $type $text) }}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -308,6 +308,10 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	if strings.Contains(s.run("helm get manifest oncelog"), "deleted.topic.retention.ms") {
 		t.Error("an upgrade has begun to keep deleted topics")
 	}
+	grace := s.run("kubectl get pod oncelog-0 -o jsonpath={.spec.terminationGracePeriodSeconds}")
+	if grace != "31536120" {
+		t.Errorf("a pod that is needed stops after %s s", grace)
+	}
 	s.load.Finish(t)
 }
 

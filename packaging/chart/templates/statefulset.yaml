@@ -32,8 +32,9 @@
   {{- end }}
   {{- /* A release that has the bucket already may need its records, as one of v0.5.0. */}}
   {{- $running := print (dig "data" "server.properties" "" (lookup "v1" "ConfigMap" $.Release.Namespace $name)) (dig "spec" "template" "metadata" "annotations" "oncelog/settings" "" (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name)) }}
-  {{- if and (not $innermost.name) (hasPrefix "/var/lib/oncelog/" $directory) (has . (splitList "\n" $running)) }}
-  {{- else if or (not $lasts) (and (hasPrefix "/var/lib/oncelog/" $directory) (not (hasPrefix "/var/lib/oncelog/" $innermost.path))) }}
+  {{- $onOwnVolume := and (hasPrefix "/var/lib/oncelog/" $directory) (not (hasPrefix "/var/lib/oncelog/" $innermost.path)) }}
+  {{- $inUse := and $onOwnVolume (not $innermost.name) (has . (splitList "\n" $running)) }}
+  {{- if and (or (not $lasts) $onOwnVolume) (not $inUse) }}
     {{- fail (printf "the bucket in %s would be lost with the pod or its volume: mount a volume there that outlasts both" $directory) }}
   {{- end }}
 {{- end }}
@@ -86,7 +87,9 @@ spec:
       {{- include "oncelog.pod" . | nindent 6 }}
       serviceAccountName: {{ include "oncelog.account" . }}
       # A pod uses this time only while the cluster cannot spare it.
-      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 120 }}
+      {{- /* --reuse-values keeps the defaults of the chart 0.1.0, whose day was only for its hook. */}}
+      {{- $inherited := and (not (hasKey .Values "platformAssignsIds")) (eq (int .Values.drainSeconds) 86400) }}
+      terminationGracePeriodSeconds: {{ add (ternary 31536000 .Values.drainSeconds $inherited) 120 }}
       {{- $affinity := .Values.affinity | default dict | deepCopy }}
       {{- if .Values.requireSpread }}
       {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "oncelog.selector" . | fromYaml)) }}

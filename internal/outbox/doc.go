@@ -17,6 +17,7 @@
 //     would leak them into the application's sessions.
 //
 // table.go has the types, names.go the statements for people, database.go the connection,
-// session.go the statements of a round, inspect.go the checks of the table, and companions.go the
-// tables of sent and bad rows. backlog.go and metrics.go report. The package starts no goroutine.
+// session.go the statements of a round, inspect.go and replaced.go the checks of the table, and
+// companions.go the tables of sent and bad rows. backlog.go and metrics.go report. The package
+// starts no goroutine.
 package outbox

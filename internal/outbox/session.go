@@ -111,6 +111,7 @@ func (s *session) wrap(err error) error {
 func (s *session) Identity() Identity {
 	identity := Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
 	identity.Shape = s.digest()
+	identity.Numbers = s.sentNumbers()
 	identity.Uncounted = s.uncounted
 	for i, c := range columns {
 		if c.optional && s.numbers[i] != "" {

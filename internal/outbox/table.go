@@ -83,6 +83,7 @@ type Identity struct {
 	// Shape differs whenever Row.Hash may differ for a row that nobody has updated.
 	Shape   string
 	Columns []string // the optional ones that the table has, by their default names
+	Numbers string   // of the columns that are sent, in the catalog
 	Warning string   // about the table's definition; may be empty
 	// Uncounted says why the database cannot count the sent rows. It is empty if it can.
 	Uncounted string
@@ -125,6 +126,7 @@ type Receipt struct {
 	Cluster string   `json:"cluster,omitempty"` // the cluster id of the brokers
 	Times   string   `json:"times,omitempty"`   // of the table's Identity
 	Columns []string `json:"columns,omitempty"` // the same
+	Numbers string   `json:"numbers,omitempty"` // the same
 	Hashes  []int64  `json:"hashes,omitempty"`  // of the same rows; see Identity.Shape
 	Shape   string   `json:"shape,omitempty"`
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.

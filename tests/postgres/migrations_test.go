@@ -440,3 +440,34 @@ func TestOtherTimesOrIDsOfASentRowNeedADecision(t *testing.T) {
 		})
 	}
 }
+
+func TestReplacedColumnIsNotReadUntilItIsFilled(t *testing.T) {
+	for name, definition := range map[string]string{
+		"running": "jsonb", "restarted": "jsonb", "default": "jsonb DEFAULT '{}'",
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			relay := s.launch()
+			relay.await("Relaying")
+			if name == "restarted" {
+				relay.stop()
+			}
+			s.exec(`INSERT INTO outbox (topic, value) VALUES ('` + topic + `', '7');
+				ALTER TABLE outbox RENAME value TO earlier;
+				ALTER TABLE outbox ADD value ` + definition)
+			if name == "restarted" {
+				relay = s.launch()
+			}
+			relay.await(`row 1 has its value only in "?earlier`)
+			s.exec(`UPDATE outbox SET value = earlier::jsonb`)
+			if name == "restarted" {
+				s.launch()
+			}
+			if value := s.read(topic, 1)[0].Value; string(value) != "7" {
+				t.Errorf("the value is %q", value)
+			}
+		})
+	}
+}

@@ -36,6 +36,9 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 		err = r.checkColumns(last.Columns, identity.Columns)
 	}
 	if err == nil {
+		err = r.checkReplaced(ctx, last.Receipt)
+	}
+	if err == nil {
 		err = r.park(ctx, last)
 	}
 	if err != nil {
@@ -48,6 +51,7 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	if last.Origin != "" { // A receipt of v0.5.0 is known by the lack of it.
 		last.Origin = identity.Origin
 		last.Columns = identity.Columns
+		last.Numbers = identity.Numbers
 	}
 	if reflect.DeepEqual(last.Receipt, stored.Receipt) {
 		return last, nil
@@ -66,6 +70,15 @@ func (r *relay) checkColumns(before, now []string) error {
 		}
 	}
 	return nil
+}
+
+// checkReplaced refuses while a column that has taken another's place is not yet filled.
+func (r *relay) checkReplaced(ctx context.Context, last outbox.Receipt) error {
+	checker, ok := r.table.(outbox.ColumnChecker)
+	if !ok || !r.isOfTable(last) {
+		return nil
+	}
+	return checker.CheckReplaced(ctx, last.Numbers)
 }
 
 // databaseOf returns an origin without its timeline.

@@ -380,6 +380,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Times = identity.Times
 	receipt.Shape = identity.Shape
 	receipt.Columns = identity.Columns
+	receipt.Numbers = identity.Numbers
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous

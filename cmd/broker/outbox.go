@@ -71,7 +71,7 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 	durationVar(fs, &tables.Keep, "keep", 0,
 		"keep sent rows for this `DURATION`, in case the brokers are restored")
 	fs.BoolVar(&o.Resend, "resend", false,
-		"send all kept rows again if the brokers have no receipt for them")
+		"send the kept rows again for which the brokers have no receipt")
 	answer := func(to *[]string) func(string) error {
 		return func(name string) error {
 			if name != "" { // A service's variable may be empty.

@@ -29,7 +29,8 @@ var (
 	// countTable is optional, because the tables of v0.5.0 lack it.
 	countTable = companion{"_count", "", []string{"SELECT", "INSERT", "UPDATE"}, [][2]string{
 		{"transactional_id", "text PRIMARY KEY"}, {"sent", "bigint NOT NULL"},
-		{"sent_at", "timestamptz NOT NULL"},
+		{"sent_at", "timestamptz NOT NULL"}, {"runs", "text NOT NULL"},
+		{"written_by", "bigint NOT NULL"},
 	}}
 	deadTable = companion{"_dead", "--dead-letters", []string{"INSERT"}, [][2]string{
 		{"id", "bigint NOT NULL"}, {"failed_at", "timestamptz NOT NULL"},
@@ -129,43 +130,6 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 		return "", nil
 	}
 	return "table " + name + " " + problem, nil
-}
-
-// recheckCount notices that the count's table or the rights on it have been added.
-func (s *session) recheckCount(ctx context.Context) (err error) {
-	if s.uncounted != "" {
-		s.uncounted, err = s.problemOf(ctx, countTable)
-	}
-	return err
-}
-
-func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
-	if err := s.recheckCount(ctx); err != nil || s.uncounted != "" {
-		return nil, err
-	}
-	rows, err := s.query(ctx, "SELECT transactional_id, sent, "+
-		"(extract(epoch FROM sent_at) * 1000)::bigint FROM "+s.nameOf(countTable))
-	counts := map[string]Count{}
-	for _, row := range rows {
-		sent, _ := strconv.ParseInt(row[1], 10, 64) // Both columns are bigints.
-		millis, _ := strconv.ParseInt(row[2], 10, 64)
-		counts[row[0]] = Count{sent, time.UnixMilli(millis)}
-	}
-	return counts, err
-}
-
-// counting extends a deletion, so that the count rises exactly when rows leave the table. The
-// parameter with the given number has the transactional id.
-func (s *session) counting(deletion string, parameter int, sent int64) string {
-	with := fmt.Sprintf(`WITH counted AS (INSERT INTO %s AS c (%s)
-		VALUES ($%d::text, %d, to_timestamp(%d / 1000.0)) ON CONFLICT (transactional_id)
-		DO UPDATE SET sent = excluded.sent, sent_at = excluded.sent_at
-		WHERE c.sent < excluded.sent)`,
-		s.nameOf(countTable), countTable.names(), parameter, sent, time.Now().UnixMilli())
-	if rest, hasWith := strings.CutPrefix(deletion, "WITH "); hasWith {
-		return with + ", " + rest
-	}
-	return with + " " + deletion
 }
 
 // keeping extends a deletion, so that it moves its rows to the table of sent rows. The expression

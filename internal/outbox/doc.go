@@ -18,6 +18,6 @@
 //
 // table.go has the types, names.go the statements for people, database.go the connection,
 // session.go the statements of a round, inspect.go and replaced.go the checks of the table, and
-// companions.go the tables of sent and bad rows. backlog.go and metrics.go report. The package
-// starts no goroutine.
+// companions.go the tables of sent and bad rows. count.go counts the sent rows, and runs.go tells
+// their histories apart. backlog.go and metrics.go report. The package starts no goroutine.
 package outbox

@@ -313,9 +313,8 @@ func (s *session) Delete(ctx context.Context, r Receipt) (int64, error) {
 	if err := s.recheckCount(ctx); err != nil {
 		return 0, err
 	}
-	if r.CountAs != "" && r.Sent > 0 && s.uncounted == "" {
-		args = append(args, []byte(r.CountAs))
-		sql = s.counting(sql, len(args), r.Sent)
+	if r.CountAs != "" && s.uncounted == "" {
+		sql, args = s.counting(sql, args, r)
 	}
 	if err := s.unreserve(ctx, r); err != nil {
 		return 0, err

@@ -55,6 +55,10 @@ type Table interface {
 type Count struct {
 	Sent int64
 	Time time.Time // of that deletion, by the relay's clock
+	Runs Runs      // of that receipt
+	// Loaded is 0 if a relay has written the count in this database. Otherwise it is the
+	// transaction that has, such as the load of a dump.
+	Loaded int64
 }
 
 // An Archive holds sent rows in the order of their numbers.
@@ -122,6 +126,7 @@ type Receipt struct {
 
 	// Sent counts the rows of all receipts so far. So it is the number of this receipt's last row.
 	Sent    int64    `json:"sent,omitempty"`
+	Runs    Runs     `json:"runs,omitempty"`
 	Origin  string   `json:"origin,omitempty"`  // of the database
 	Cluster string   `json:"cluster,omitempty"` // the cluster id of the brokers
 	Times   string   `json:"times,omitempty"`   // of the table's Identity
@@ -146,7 +151,7 @@ type Receipt struct {
 	// Successor is the transactional id that has taken this receipt over, if any.
 	Successor string `json:"successor,omitempty"`
 
-	// CountAs is the transactional id under which Table.Delete stores Sent, or "".
+	// CountAs is the transactional id under which Table.Delete stores Sent and Runs, or "".
 	CountAs string `json:"-"`
 }
 

@@ -185,7 +185,8 @@ func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) (n int64, er
 		}
 		if r.CountAs != "" && r.Sent > d.counts[r.CountAs].Sent {
 			before := d.counts
-			d.counts = map[string]outbox.Count{r.CountAs: {Sent: r.Sent, Time: time.Now()}}
+			count := outbox.Count{Sent: r.Sent, Time: time.Now(), Runs: r.Runs}
+			d.counts = map[string]outbox.Count{r.CountAs: count}
 			d.unconfirmed = append(d.unconfirmed, func() { d.counts = before })
 		}
 		d.rows = slices.DeleteFunc(d.rows, r.HasContent)

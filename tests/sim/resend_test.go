@@ -11,6 +11,8 @@ import (
 	"oncelog/internal/outbox"
 )
 
+const relayID = "outbox-table"
+
 // A brokerRestore shows the outbox relays an earlier receipt, as a restore of the brokers does. The
 // kept rows go to a topic of their own, where the checks can tell them from the first records. The
 // database's lock guards the fields.
@@ -21,6 +23,7 @@ type brokerRestore struct {
 	crashes int  // that the relays have yet to suffer while they send rows again
 	done    bool // a relay has found no more rows to send again
 	gap     bool // a relay has reported lost rows
+	forked  bool // the receipt is of another history
 }
 
 // admitRelay reports whether a relay may start.
@@ -30,6 +33,31 @@ func (in *instance) admitRelay() (admitted bool) {
 		admitted = !in.restore.paused
 	})
 	return admitted
+}
+
+// isResendAdvised reports whether a relay would refuse, and ask for --resend.
+func (in *instance) isResendAdvised() (advised bool) {
+	in.db.locked(func() { advised = in.restore.forked })
+	return advised
+}
+
+// forkLocked returns a receipt of a history that has left the database's after restoredTo, if the
+// database knows the run of that row.
+func (s *shop) forkLocked(receipt outbox.Receipt) outbox.Receipt {
+	var runs outbox.Runs
+	for _, run := range s.db.counts[relayID].Runs {
+		if run.After < receipt.Sent {
+			runs = append(runs, run)
+		}
+	}
+	if runs == nil || receipt.Sent == int64(len(s.db.kept)) {
+		return receipt
+	}
+	s.restore.forked = true
+	return outbox.Receipt{
+		Origin: receipt.Origin, Runs: runs.Begin(outbox.Run{Name: 1, After: receipt.Sent}),
+		Sent: receipt.Sent + 1 + s.restore.worker.rng.Int64N(int64(len(s.db.kept))),
+	}
 }
 
 // restoreBrokers goes back to a random kept row, and waits until the later ones are sent again.
@@ -51,13 +79,17 @@ func (s *shop) restoreBrokers() {
 		if oneIn(r.worker.rng, 4) {
 			s.db.expiredTo = int64(len(s.db.kept))
 		}
+		if oneIn(r.worker.rng, 3) {
+			receipt = s.forkLocked(receipt)
+		}
 	})
-	s.trace.notef("the brokers go back to the kept row %d", receipt.Sent)
+	s.trace.notef("the brokers go back to the kept row %d, with the number %d",
+		s.db.restoredTo, receipt.Sent)
 	value, _ := json.Marshal(receipt)
 	client := r.worker.newClient()
 	defer client.Close()
 	s.eventually("an earlier receipt is written", func() error {
-		record := &kgo.Record{Topic: receiptsTopic, Key: []byte("outbox-table"), Value: value}
+		record := &kgo.Record{Topic: receiptsTopic, Key: []byte(relayID), Value: value}
 		return client.ProduceSync(s.ctx, record).FirstErr()
 	})
 	s.db.locked(func() {

@@ -13,7 +13,9 @@ import (
 
 // adopt returns the receipt that the table continues, and stores it as the table's own. It refuses
 // if only an operator can tell. It precedes every deletion.
-func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedReceipt, err error) {
+func (r *relay) adopt(
+	ctx context.Context, stored storedReceipt, count outbox.Count,
+) (last storedReceipt, err error) {
 	identity := r.table.Identity()
 	last, err = r.followRename(ctx, stored)
 	if err != nil {
@@ -31,6 +33,9 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 			"database %s, and this is %s. If this database replaces that one, and that one's "+
 			"rows were the real ones, start the relay with --take-over %[2]s. Otherwise give it "+
 			"another --transactional-id", r.id, from, databaseOf(identity.Origin)))
+	}
+	if err == nil {
+		err = r.checkLoaded(ctx, stored, count)
 	}
 	if err == nil {
 		err = r.checkColumns(last.Columns, identity.Columns)

@@ -2,6 +2,10 @@ package relay
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -9,43 +13,126 @@ import (
 )
 
 // A tally compares the database's counts with the brokers' receipts. Every relay continues the
-// highest count, whatever its transactional id, so a number names one row of the table.
+// highest count, whatever its transactional id, so a number names one row of the table's history.
 type tally struct {
 	deleted outbox.Count // the highest count
-	// received is the highest number that only a receipt of another transactional id shows, or 0.
+	ids     []string     // that have a count
+
+	// receipt is the one that shows most of that history. It shows the rows up to received.
+	receipt  outbox.Receipt
 	received int64
+	foreign  bool // the receipt has another transactional id
+
+	forked    bool // the relay's last receipt has given counted numbers to other rows
+	overtaken bool // a relay with another transactional id may have run since that receipt
 }
 
-// readTally returns the zero value if the database does not count.
-func (r *relay) readTally(ctx context.Context, last storedReceipt) (t tally, _ error) {
+// counts returns nil if the database does not count.
+func (r *relay) counts(ctx context.Context) (map[string]outbox.Count, error) {
 	reader, ok := r.table.(outbox.CountReader)
 	if !ok {
+		return nil, nil
+	}
+	return reader.Counts(ctx)
+}
+
+// writeCount stores a count under the relay's transactional id, unless a higher one is there.
+func (r *relay) writeCount(ctx context.Context, sent int64, runs outbox.Runs) error {
+	_, err := r.table.Delete(ctx, outbox.Receipt{Sent: sent, Runs: runs, CountAs: r.id})
+	return err
+}
+
+// checkLoaded refuses if a dump has brought the count into a database that passes for that of the
+// last receipt. Servers from one machine image have the same system identifier and OIDs.
+func (r *relay) checkLoaded(ctx context.Context, last storedReceipt, count outbox.Count) error {
+	if count.Loaded == 0 {
+		return nil
+	}
+	database := databaseOf(r.table.Identity().Origin)
+	name := fmt.Sprint(database, "/", count.Loaded)
+	if databaseOf(last.Origin) == database && !r.takesOver(name) {
+		return r.ask("the table %s was loaded from a dump. If it replaces the table that has the "+
+			"receipts of the transactional id %s, and its rows are the real ones, start the "+
+			"relay with --take-over %s. Otherwise give it another --transactional-id",
+			r.Names.CountTable(), r.id, name)
+	}
+	return r.writeCount(ctx, count.Sent, count.Runs)
+}
+
+// readTally must precede the deletion of the last receipt's rows, which raises the count.
+func (r *relay) readTally(
+	ctx context.Context, last outbox.Receipt, counts map[string]outbox.Count,
+) (t tally, err error) {
+	others := map[string]bool{}
+	t.ids = slices.Sorted(maps.Keys(counts))
+	for _, id := range t.ids {
+		if counts[id].Sent > t.deleted.Sent {
+			t.deleted = counts[id]
+		}
+		if id != r.id && counts[id].Sent >= last.Sent {
+			others[id] = true
+		}
+	}
+	t.receipt = last
+	t.received, t.forked = t.shownBy(last)
+	t.overtaken = len(others) > 0
+	if !t.overtaken {
 		return t, nil
 	}
-	counts, err := reader.Counts(ctx)
-	ahead := map[string]int64{} // the counts of other ids that exceed the last receipt
-	for id, count := range counts {
-		if count.Sent > t.deleted.Sent {
-			t.deleted = count
-		}
-		if id != r.id && count.Sent > last.Sent {
-			ahead[id] = count.Sent
-		}
-	}
-	if err != nil || len(ahead) == 0 {
-		return t, err
-	}
 	err = r.scan(ctx, func(record *kgo.Record) error {
-		var receipt outbox.Receipt
-		count, isAhead := ahead[string(record.Key)]
-		if !isAhead || !decodeReceipt(record.Value, &receipt) || r.isRebuilt(receipt) {
+		var other outbox.Receipt
+		if !others[string(record.Key)] || !decodeReceipt(record.Value, &other) ||
+			r.isRebuilt(other) {
 			return nil
 		}
-		// The original of a copied database goes on under its id, beyond the count that was copied.
-		if number := min(receipt.Sent, count); number > last.Sent {
-			t.received = max(t.received, number)
+		number, _ := t.shownBy(other)
+		if !r.isOfTable(other) { // The original of a dump goes on beyond the count that was copied.
+			number = min(number, t.deleted.Sent)
+		}
+		// A later receipt with the same number may have paid debts.
+		if number > t.received || number == t.received && t.foreign {
+			t.receipt = other
+			t.received = number
+			t.foreign = true
 		}
 		return nil
 	})
 	return t, err
+}
+
+// shownBy returns the number up to which a receipt belongs to the database's history, and whether
+// the two go on differently.
+func (t *tally) shownBy(receipt outbox.Receipt) (number int64, forked bool) {
+	shared := outbox.Shared(receipt, t.deleted)
+	if shared < min(receipt.Sent, t.deleted.Sent) {
+		return shared, true
+	}
+	return receipt.Sent, false
+}
+
+// runs returns the runs that the relay continues.
+func (t *tally) runs() outbox.Runs {
+	if t.received > t.deleted.Sent || t.deleted.Runs == nil {
+		return t.receipt.Runs
+	}
+	return t.deleted.Runs
+}
+
+// debts returns those of the receipt. The resending of kept rows covers all after received.
+func (t *tally) debts() map[string]int64 {
+	debts := maps.Clone(t.receipt.Debts)
+	for topic, number := range debts {
+		debts[topic] = min(number, t.received)
+	}
+	return debts
+}
+
+// number gives the next rows their numbers. A new run begins unless the relay continues its own.
+func (h *history) number(receipt *outbox.Receipt, rows int) {
+	receipt.Sent = h.sent + int64(rows)
+	receipt.Runs = h.runs
+	if len(h.runs) == 0 || h.runs[len(h.runs)-1] != h.run || h.sent != h.numbered {
+		h.run = outbox.Run{Name: time.Now().UnixMicro(), After: h.sent}
+		receipt.Runs = h.runs.Begin(h.run)
+	}
 }

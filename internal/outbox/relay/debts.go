@@ -77,7 +77,8 @@ func (r *relay) resendError(records []*kgo.Record, err error) error {
 
 // checkDebts reports a gap if the last receipt owes rows that have expired. No row expires during a
 // debt, so the brokers have gone back to a receipt whose debt was paid.
-func (r *relay) checkDebts(ctx context.Context, archive outbox.Archive, last storedReceipt) error {
+func (r *relay) checkDebts(ctx context.Context, archive outbox.Archive) error {
+	last := r.last
 	if len(last.Debts) == 0 {
 		return nil
 	}
@@ -85,7 +86,7 @@ func (r *relay) checkDebts(ctx context.Context, archive outbox.Archive, last sto
 	if err != nil {
 		return err
 	}
-	expired := last.Sent // the number of the last row that is no longer kept
+	expired := r.history.sent // the number of the last row that is no longer kept
 	if len(oldest) > 0 {
 		expired = min(expired, oldest[0].Number-1)
 	}

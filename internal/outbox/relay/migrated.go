@@ -56,6 +56,10 @@ func (r *relay) delete(
 	}
 	// If several receipts have an id, the last one gives the row its number.
 	for _, receipt := range slices.Backward(receipts) {
+		if r.history.forked { // Its numbers are those of other rows.
+			receipt.Sent = 0
+			receipt.CountAs = ""
+		}
 		n, err := r.table.Delete(ctx, amend(receipt, sent))
 		deleted += n
 		if err != nil {

@@ -21,6 +21,9 @@ import (
 // relay sends the kept rows with higher numbers again. A row keeps its number, so a later restore
 // from any backup finds its position too. The database counts the rows as they are deleted, so any
 // relay can say how many are neither on the brokers nor kept.
+//
+// If both have, numbers are used again. The receipts and the count name the runs of their numbers,
+// so a relay finds where the brokers' history has left the database's.
 
 // watchInterval is how often a relay checks that the brokers still have its last receipt.
 const watchInterval = 2 * time.Second
@@ -31,6 +34,12 @@ type history struct {
 	deleted int64  // the number of the last row that is known to be sent and deleted
 	highest int64  // the highest id that the relay has committed
 	cluster string // of the brokers, at the last recovery
+
+	runs     outbox.Runs // that lead to sent
+	run      outbox.Run  // the last one that the relay has begun
+	numbered int64       // the last number that the relay has given to a row
+	forked   bool        // see tally; only during a recovery
+
 	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
 	receipt *bookmark
 	doubt   *doubt // may be nil
@@ -57,25 +66,38 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	last, err = r.adopt(ctx, last)
+	counts, err := r.counts(ctx)
+	if err != nil {
+		return err
+	}
+	last, err = r.adopt(ctx, last, counts[r.id])
 	if err != nil {
 		return err
 	}
 	if err := r.checkHistory(ctx, last.Transaction); err != nil {
 		return err
 	}
+	counted, err := r.readTally(ctx, last.Receipt, counts)
+	if err != nil {
+		return err
+	}
 	r.last = last.Receipt
+	r.history.forked = counted.forked
 	if err := r.deleteRows(ctx); err != nil {
 		return err
 	}
-	if err := r.deleteReturned(ctx); err != nil {
+	if err := r.deleteReturned(ctx, counted); err != nil {
 		return err
 	}
-	if err := r.resend(ctx, last); err != nil {
+	r.history.forked = false
+	if err := r.resend(ctx, last, counted); err != nil {
 		return err
 	}
 	if !last.found && r.last.Origin == "" { // A backup from now on says where the relay was.
 		err = r.commitStart(ctx)
+	}
+	if _, known := counts[r.id]; err == nil && (!known || counted.overtaken) {
+		err = r.writeCount(ctx, r.history.sent, r.history.runs) // Other ids learn of this one.
 	}
 	return cmp.Or(err, r.producer.checkEnded())
 }
@@ -96,31 +118,29 @@ func (r *relay) checkHistory(ctx context.Context, transaction int64) error {
 
 // resend sends the kept rows that follow the last receipt, and reports the rows that are neither on
 // the brokers nor kept.
-func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
+func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (err error) {
 	h := &r.history
-	h.sent = last.Sent
+	h.sent = counted.received
+	h.runs = counted.runs()
+	if counted.forked {
+		h.deleted = 0 // What the relay remembers may be of either history.
+	}
+	h.deleted = max(h.deleted, counted.deleted.Sent)
+	r.last.Debts = counted.debts()
 	archive := r.table.Archive()
-	if archive == nil && len(last.Debts) > 0 {
+	if archive == nil && len(r.last.Debts) > 0 {
 		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
 			"start the relay with --keep", r.Names.SentTable()))
 	}
-	counted, err := r.readTally(ctx, last)
-	if err != nil {
-		return err
-	}
-	h.deleted = max(h.deleted, counted.deleted.Sent)
-	if archive != nil {
-		h.sent, err = r.position(ctx, archive, last)
-	}
-	if last.found || !r.Resend {
-		h.sent = max(h.sent, counted.received)
-	}
 	resent := int64(0)
-	if archive != nil && err == nil {
-		err = r.checkDebts(ctx, archive, last)
-	}
-	if archive != nil && err == nil {
-		resent, err = r.resendKept(ctx, archive, last)
+	if archive != nil {
+		h.sent, err = r.position(ctx, archive, last, counted)
+		if err == nil {
+			err = r.checkDebts(ctx, archive)
+		}
+		if err == nil {
+			resent, err = r.resendKept(ctx, archive, last)
+		}
 	}
 	switch {
 	case err != nil:
@@ -157,9 +177,14 @@ func (r *relay) resend(ctx context.Context, last storedReceipt) (err error) {
 
 // position returns the number of the last kept row that the brokers have.
 func (r *relay) position(
-	ctx context.Context, archive outbox.Archive, last storedReceipt,
+	ctx context.Context, archive outbox.Archive, last storedReceipt, counted tally,
 ) (int64, error) {
-	if last.isOld() {
+	switch {
+	case counted.forked:
+		return counted.received, r.checkForked(ctx, archive, counted.received)
+	case counted.foreign:
+		return counted.received, nil
+	case last.isOld():
 		return archive.NumberAt(ctx, last.time)
 	}
 	rows, err := archive.After(ctx, last.Sent-1, 1)
@@ -185,6 +210,20 @@ func (r *relay) position(
 		"table %s, under the transactional id %s. If they have lost those records, start the "+
 		"relay once with --resend. If they have them, pass the earlier --transactional-id, or: "+
 		"TRUNCATE %[1]s;", r.Names.SentTable(), r.id))
+}
+
+// checkForked refuses to send kept rows after a fork unasked. A row that was waiting at the fork
+// may have been sent in both histories.
+func (r *relay) checkForked(ctx context.Context, archive outbox.Archive, shared int64) error {
+	rows, err := archive.After(ctx, shared, 1)
+	if err != nil || len(rows) == 0 || r.Resend {
+		return err
+	}
+	return outbox.SetupError(fmt.Sprintf("the brokers and the database have different histories "+
+		"after the sent row %d, as after restores of both. To send the later rows of the table "+
+		"%s, start the relay once with --resend; a row that was waiting at that point may then "+
+		"have two records. To give them up: DELETE FROM %[2]s WHERE number > %[1]d;",
+		shared, r.Names.SentTable()))
 }
 
 // resendKept sends the kept rows after history.sent, and returns the number of those that have not

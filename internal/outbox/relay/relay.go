@@ -345,7 +345,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if err := r.checkDoubtBefore(ctx, rows[:len(records)]); err != nil {
 		return 0, err
 	}
-	receipt.Sent = r.history.sent + int64(len(records))
+	r.history.number(&receipt, len(records))
 	err = r.commit(ctx, records, receipt)
 	r.inDoubt = !isRejection(err)
 	if isRejection(err) {
@@ -360,6 +360,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	r.history.numbered = receipt.Sent
 	r.Counters.Rows.Add(int64(len(records)))
 	r.skewMicros = maxSkewMicros
 	r.history.receipt = new(r.producer.last)
@@ -389,12 +390,16 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	if receipt.Debts == nil {
 		receipt.Debts = r.last.Debts
 	}
+	if receipt.Runs == nil {
+		receipt.Runs = r.history.runs
+	}
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)
 	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {
 		return err
 	}
 	r.last = receipt
 	r.history.sent = receipt.Sent
+	r.history.runs = receipt.Runs
 	r.history.highest = receipt.Highest
 	return nil
 }

@@ -29,7 +29,10 @@ const (
 
 // deleteReturned deletes the rows that any receipt names. Each session does so once, because the
 // database may have gone back in time before it, without any other sign.
-func (r *relay) deleteReturned(ctx context.Context) error {
+func (r *relay) deleteReturned(ctx context.Context, counted tally) error {
+	if counted.overtaken { // Another transactional id may have left a round with higher ids.
+		r.last.Highest = 0
+	}
 	if r.searched && r.last.Highest != 0 {
 		return nil
 	}
@@ -48,7 +51,7 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 		if len(rows.IDs) == 0 && r.last.Highest != 0 {
 			break
 		}
-		n, err := r.search(ctx, rows)
+		n, err := r.search(ctx, rows, counted.ids)
 		if err != nil {
 			return err
 		}
@@ -68,8 +71,9 @@ func (r *relay) deleteReturned(ctx context.Context) error {
 }
 
 // search deletes those of the rows that a receipt names, and returns their number. It also learns
-// the highest id, which a receipt of v0.5.0 lacks.
-func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) {
+// the highest id, which a receipt of v0.5.0 lacks. Counted has the transactional ids that have
+// relayed the table, or the original of which it is a copy.
+func (r *relay) search(ctx context.Context, rows outbox.Receipt, counted []string) (int64, error) {
 	var naming []outbox.Receipt
 	ids := append([]string{r.id, r.last.Previous}, r.last.Earlier...)
 	err := r.scan(ctx, func(record *kgo.Record) error {
@@ -77,7 +81,8 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt) (int64, error) 
 		key := string(record.Key)
 		own := slices.ContainsFunc(ids,
 			func(id string) bool { return id != "" && isKeyOf(id, key) })
-		if !own || !decodeReceipt(record.Value, &old) {
+		if !own && !slices.Contains(counted, key) || !decodeReceipt(record.Value, &old) ||
+			!own && !r.isOfTable(old) {
 			return nil
 		}
 		r.last.Highest = highest(r.last.Highest, old.IDs)

@@ -1,0 +1,134 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// fork sends a, and then b-rows and c-rows in two histories of both sides. It leaves the database
+// in the history of the c-rows, and the brokers in the other.
+func (s *restorable) fork(flags []string, b []string, c ...string) {
+	send := func(values ...string) {
+		relay := s.launch(flags...)
+		s.relay(values...)
+		relay.stop()
+	}
+	send("a")
+	databaseToFork := s.snapshot()
+	brokersToFork := s.keepDisk()
+	send(b...)
+	brokersToB := s.keepDisk()
+	databaseToFork()
+	brokersToFork()
+	send(c...)
+	brokersToB()
+}
+
+func TestKeptRowsOfAnotherHistoryAreSentOnce(t *testing.T) {
+	for name, b := range map[string]string{"longer": "b1 b2 b3", "equal": "b1 b2", "short": "b1"} {
+		t.Run(name, func(t *testing.T) {
+			s := newRestorable(t)
+			s.fork([]string{"--keep", "1h"}, strings.Fields(b), "c1", "c2")
+			if out := s.run(1, "--keep", "1h"); !strings.Contains(out, "after the sent row 1,") {
+				t.Error(out)
+			}
+			for range 2 {
+				relay := s.launch("--keep", "1h", "--resend")
+				relay.await("Relaying")
+				relay.stop()
+			}
+			s.launch("--keep", "1h")
+			s.expect(s.topic, "a "+b+" c1 c2")
+			s.run(0, "status")
+		})
+	}
+}
+
+func TestRowsOfAnotherHistoryAreAGap(t *testing.T) {
+	s := newRestorable(t)
+	s.fork(nil, []string{"b1", "b2", "b3"}, "c1", "c2")
+	for range 2 {
+		relay := s.launch()
+		relay.await("have lost the records of 2 rows")
+		relay.await("Relaying")
+		s.run(1, "status")
+		relay.stop()
+	}
+}
+
+func TestNewTransactionalIDSendsOnlyTheKeptRowsThatAreLost(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b")
+	relay.stop()
+	putBack()
+	s.launch("--keep", "1h", "--transactional-id", "other", "--resend")
+	s.expect(s.topic, "a b")
+}
+
+// The database is as if each relay had been killed between its commit and its deletion.
+func TestAnotherTransactionalIDFinishesTheLastRound(t *testing.T) {
+	for name, flags := range map[string][]string{"plain": nil, "kept": {"--keep", "1h"}} {
+		t.Run(name, func(t *testing.T) {
+			s := newRestorable(t)
+			for i, id := range []string{"first", "second"} {
+				args := append([]string{"--transactional-id", id}, flags...)
+				relay := s.launch(args...)
+				relay.await("Relaying")
+				relay.stop()
+				s.insert(s.topic, id)
+				putBack := s.snapshot()
+				relay = s.launch(args...)
+				s.read(s.topic, i+1)
+				relay.stop()
+				putBack()
+			}
+			s.launch(append(flags, "--transactional-id", "first")...)
+			s.expect(s.topic, "first second")
+			s.run(0, "status")
+		})
+	}
+}
+
+// The copy's server has the system identifier and the database's OID of the original.
+func TestDumpOnAServerFromTheSameImageNeedsADecision(t *testing.T) {
+	s := newSite(t)
+	twin := newServer(t, nil, "pg_basebackup", "-d", s.url, "-c", "fast", "-N")
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	relay := s.launch()
+	s.insert(topic, "a")
+	s.awaitRows(0)
+	relay.stop()
+	s.insert(topic, "b")
+	dump, err := s.command("pg_dump", s.url).Output()
+	must(t, err)
+	load := twin.command("psql", "-Xq", "-v", "ON_ERROR_STOP=1", twin.url)
+	load.Stdin = strings.NewReader(string(dump))
+	must(t, load.Run())
+
+	relay = s.answer("--take-over", "--database", twin.url)
+	relay.await("Relaying")
+	relay.stop()
+	s.launch("--database", twin.url).await("Relaying")
+	if value := s.read(topic, 2)[1].Value; string(value) != "b" {
+		t.Errorf("the second record is %q", value)
+	}
+}
+
+func TestManualSendsTheKeptRowsOfATopicAgain(t *testing.T) {
+	s := newRestorable(t)
+	s.launch("--keep", "1h")
+	s.relay("a", "b")
+	manual, err := os.ReadFile("../../docs/databases-reference.md")
+	must(t, err)
+	statement := regexp.MustCompile(`INSERT INTO outbox .*\n.*\nFROM outbox_sent .*;`).Find(manual)
+	s.exec(strings.NewReplacer("orders", s.topic, "2027", "2000").Replace(string(statement)))
+	s.expect(s.topic, "a b a b")
+}

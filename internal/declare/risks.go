@@ -46,7 +46,7 @@ var compactionLimits = []string{"min.compaction.lag.ms", "delete.retention.ms"}
 // riskOfSetting returns the risk of a change of a setting for all nodes, or "". A nil value removes
 // the setting, so that each node returns to a value that is unknown here.
 func (s *State) riskOfSetting(key string, to *string) string {
-	if s.IsNew || key == diskBudget && *cmp.Or(to, new("")) == "" {
+	if s.IsNew || key == diskBudget && to != nil && *to == "" {
 		return ""
 	}
 	before := s.valuesInForce(key)

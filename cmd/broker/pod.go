@@ -37,7 +37,8 @@ func podCommand() command {
 		summary: "run the broker as a pod of the Helm chart",
 		details: `The node's id is the number at the end of the variable POD_NAME. An empty pod
 joins the others with join.secret, in the place of an earlier disk if there was
-one. Pod 0 forms a secured cluster only if all pods answer and all are empty.
+one. Pod 0 forms a secured cluster only if all pods answer and all are empty,
+and if its bucket has no backups.
 
 If POD_CLAIM_TEMPLATE names the StatefulSet's volume claim template, pod 0 asks
 Kubernetes for the replicas and the claims in POD_NAMESPACE, and a pod must
@@ -102,7 +103,7 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&pd.restores, "restore", false, "form a new cluster from a backup")
 	listFlag(fs, &pd.restoreArgs, "restore-arg", "an `ARGUMENT` for the command restore")
 	fs.StringVar(&pd.despite, "despite", "",
-		"restore although these histories, `NAME`,..., may have later backups")
+		"form a cluster although these histories, `NAME`,..., may have later backups")
 	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
 		"restore a backup although passwords, tokens or rights in it have ended since")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
@@ -284,6 +285,11 @@ func (pd *podNode) attempt(ctx context.Context, n *setup.Node, secret string) (w
 			return nil, nil
 		}
 	case waiting == nil:
+		waiting = pd.checkBucketUnused(ctx, n)
+		if waiting != nil {
+			sleep.For(ctx, bucketRetry)
+			break
+		}
 		pd.log.Info("forming a cluster, because all pods are empty")
 		return nil, pd.found(ctx, n)
 	}

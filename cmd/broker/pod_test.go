@@ -48,6 +48,12 @@ func TestPodFoundsOnlyIfEveryPeerIsEmpty(t *testing.T) {
 		"unknown peers": {
 			0, roll{peers: answers(errEmptyPod), incomplete: down}, "may hold one: no such host",
 		},
+		"two clusters": {
+			0, roll{peers: []peer{{cluster: "a"}, {}, {cluster: "b"}}}, "other pods empty ones",
+		},
+		"one cluster": {
+			0, roll{peers: []peer{{address: "p1", cluster: "a"}, {address: "p2"}}}, "joins [p1 p2]",
+		},
 		"a silent pod": {0, roll{peers: answers(down)}, "start them with empty volumes"},
 		"silent claims": {
 			0, roll{peers: answers(down, errEmptyPod, down), claims: set},

@@ -54,14 +54,17 @@ func (pd *podNode) checkNotOutgrown(ctx context.Context, n *setup.Node) error {
 		}
 		r := roll{peers: pd.peers(ids, port)}
 		r.ask(ctx, n.Config.String("join.secret"))
-		if slices.ContainsFunc(r.peers, func(p peer) bool { return p.answer == nil }) {
+		if err := r.checkOneCluster(pd.id, n.ClusterID()); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(r.peers, func(p peer) bool { return p.cluster != "" }) {
 			return fmt.Errorf("this volume is from a time when the cluster had one node, and "+
 				"other pods have a later state: bring back its newer volume, or run %s",
 				pd.claims.deletion([]int32{pd.id}))
 		}
 		var silent []int32
 		for _, p := range r.peers {
-			isUnknown := recorded && int(p.id) >= seen
+			isUnknown := recorded && int(p.id) >= seen || p.answer == nil
 			if p.answer != errEmptyPod && (isUnknown || time.Since(began) < peerPatience) {
 				silent = append(silent, p.id)
 			}

@@ -134,16 +134,9 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	if err != nil || n.Config.String(shared.BucketURL) == "" {
 		return err
 	}
-	var out bytes.Buffer
-	var backups []listedBackup
-	flags := configFlags{file: pd.source.File, set: pd.source.Set}
-	err = pd.runRestore(ctx,
-		append([]string{"backup", "list", "--limit=0", "--json"}, flags.args()...), &out)
-	if err == nil {
-		err = json.Unmarshal(out.Bytes(), &backups)
-	}
+	backups, err := pd.listBackups(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
 	}
 	others := laterHistories(backups, r.History, strings.Split(pd.despite, ","))
 	if others == nil {
@@ -151,6 +144,23 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	}
 	return fmt.Errorf("other histories in bucket.url may have later backups: restore one with "+
 		"--history in restore.flags, or add %s to restore.despite", strings.Join(others, ","))
+}
+
+// listBackups returns those of the node's own bucket. The command logs why it fails.
+func (pd *podNode) listBackups(ctx context.Context) (backups []listedBackup, _ error) {
+	flags := configFlags{file: pd.source.File, set: pd.source.Set}
+	args := []string{"backup", "list", "--limit=0", "--json"}
+	cmd, err := pd.command(append(args, flags.args()...))
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	cmd.Stdout = &out
+	if err := runUntil(ctx, cmd); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(out.Bytes(), &backups)
+	return backups, err
 }
 
 // laterHistories returns the histories that have not ended before the chosen one began, apart from

@@ -8,7 +8,6 @@ import (
 	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
 	"oncelog/internal/declare"
@@ -138,17 +137,11 @@ func (s *podSupervisor) checkMembers(ctx context.Context, r roll) error {
 }
 
 // awaitLimits returns nil once a member may start with its limits. A pod whose container restarts
-// may be one that an update has not reached yet, so it does not ask the others.
-func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node) error {
-	var others roll
+// may be one that an update has not reached yet, so the others do not count for it.
+func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node, others roll) error {
 	last := readLimits(s.limitsFile)
-	if last.Pod != s.uid || last.Limits == nil {
-		limited, cancel := context.WithTimeout(ctx, rekeyTimeout)
-		replicas, _ := s.replicas() // Without that file, there is nobody to ask.
-		port := strconv.Itoa(int(n.Config.ControllerListeners()[0].Port))
-		others = s.findPeers(limited, replicas, port)
-		others.ask(limited, n.Config.String("join.secret"))
-		cancel()
+	if last.Pod == s.uid && last.Limits != nil {
+		others = roll{}
 	}
 	for logged := false; ctx.Err() == nil; sleep.For(ctx, podInterval) {
 		err := s.checkMembers(ctx, others)

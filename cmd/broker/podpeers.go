@@ -24,6 +24,8 @@ type peer struct {
 	address string
 	answer  error // nil from a member, and errEmptyPod from an empty pod
 
+	node             int32             // of a member
+	cluster          string            // the id of a member's cluster, if it knows that yet
 	settings, shared map[string]string // of a member, and of its cluster
 }
 
@@ -55,7 +57,10 @@ func (r roll) decide(id int32) (members []string, waiting error) {
 			reasons = append(reasons, prose.Sprintf("%s (%v)", p.address, p.answer))
 		}
 	}
+	mixed := r.checkOneCluster(id, "")
 	switch {
+	case mixed != nil:
+		return nil, mixed
 	case members != nil:
 		return members, nil
 	case id != 0 && unproven == nil:
@@ -121,6 +126,8 @@ func (p *peer) probe(ctx context.Context, secret string) error {
 	}
 	var layout setup.Member
 	err = json.Unmarshal(resp.Payload, &layout)
+	p.node = resp.Node
+	p.cluster = resp.ClusterID
 	p.settings = layout.Settings
 	p.shared = resp.Settings
 	return err

@@ -53,6 +53,7 @@ type podSupervisor struct {
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas
 	unapplied atomic.Pointer[error] // why pod 0 has not applied the declaration
+	rival     atomic.Pointer[error] // see watchRivals
 	idles     atomic.Bool           // the node has been removed
 	answered  atomic.Bool           // the present broker has passed a probe
 }
@@ -89,6 +90,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	s.checkJoin = s.checkMembers
 	s.unready.Store(new(errors.New("the pod is starting")))
 	s.unapplied.Store(new(error(nil)))
+	s.rival.Store(new(error(nil)))
 	l, err := net.Listen("tcp", probe)
 	if err != nil {
 		return p.fail(1, err)
@@ -174,7 +176,11 @@ func (s *podSupervisor) prepareOrIdle(ctx context.Context) error {
 	if err := s.checkNotOutgrown(ctx, n); err != nil {
 		return err
 	}
-	if err := s.awaitLimits(ctx, n); err != nil {
+	others, err := s.awaitOneCluster(ctx, n)
+	if err != nil {
+		return err
+	}
+	if err := s.awaitLimits(ctx, n, others); err != nil {
 		return err
 	}
 	return n.FollowOptions(s.joinOptions())
@@ -208,6 +214,13 @@ func (s *podSupervisor) runChild(signaled context.Context) error {
 	running, ended := context.WithCancel(context.Background())
 	var helpers sync.WaitGroup
 	helpers.Go(func() { s.watch(running) })
+	yields := false
+	helpers.Go(func() {
+		yields = s.watchRivals(running)
+		if yields {
+			_ = child.Process.Signal(syscall.SIGTERM) // It may have ended.
+		}
+	})
 	if s.id == 0 {
 		s.unapplied.Store(new(errUnapplied))
 		helpers.Go(func() { s.followDeclaration(running, s.applied) })
@@ -228,6 +241,9 @@ func (s *podSupervisor) runChild(signaled context.Context) error {
 	helpers.Wait()
 	s.broker.close()
 	s.answered.Store(false)
+	if yields {
+		return errRival
+	}
 	if err != nil {
 		return fmt.Errorf("the broker has ended: %w", err)
 	}
@@ -348,7 +364,7 @@ func (s *podSupervisor) checkReady(ctx context.Context) error {
 	if s.idles.Load() { // Otherwise the pod would use up the disruption budget.
 		return nil
 	}
-	if err := cmp.Or(*s.unready.Load(), *s.unapplied.Load()); err != nil {
+	if err := cmp.Or(*s.unready.Load(), *s.unapplied.Load(), *s.rival.Load()); err != nil {
 		return err
 	}
 	return s.probe(ctx, "/readyz?synced")

@@ -76,6 +76,7 @@ restore:
   # A secret whose key "key" is the recovery key, with which the clients keep their ca.crt.
   recoveryKeySecret: ""
   # Go on although these histories, separated by commas, may have later backups in the bucket.
+  # Without "enabled", this lets an empty cluster start beside their backups.
   despite: ""
   # Go on although retention will delete records of an old backup.
   acceptExpiry: false

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -131,4 +132,55 @@ func TestVolumeOfAPodWithAnotherNameIsRefused(t *testing.T) {
 	s.helm(upgrade + "--set replicas=1,clusterDomain=elsewhere")
 	s.await(logOf(0), "this volume belongs to the pod oncelog-0."+s.domain())
 	s.helm(upgrade + "--set replicas=1 --wait")
+}
+
+func TestEmptyPodZeroFoundsNoClusterBesideBackups(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	secret := rand.Text()
+	s.putSecret("s3", map[string][]byte{
+		"AWS_ACCESS_KEY_ID": []byte("test"), "AWS_SECRET_ACCESS_KEY": []byte(secret),
+	})
+	values := upgrade + "--set replicas=1 --set bucket.loginSecret=s3 " +
+		"--set-literal bucket.url=" + s.startS3(secret)
+	s.helm(values + " --wait")
+	s.run(inPod(0, "topic create orders"))
+	s.run(inPod(0, "backup now"))
+	var backups []struct{ History string }
+	must(t, json.Unmarshal([]byte(s.run(inPod(0, "backup list --json"))), &backups))
+	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
+	s.await(logOf(0), "backups of another cluster.*"+backups[0].History)
+	s.helm(values + " --set-literal restore.despite=" + backups[0].History)
+	s.run("kubectl delete pod oncelog-0")
+	s.settle(1)
+}
+
+// bind gives a pod a claim on a volume that has been released.
+func (s *site) bind(number int, volume string) {
+	s.run("kubectl patch pv " + volume + ` --type merge -p {"spec":{"claimRef":{"name":` +
+		fmt.Sprintf(`"data-oncelog-%d","uid":null,"resourceVersion":null}}}`, number))
+	s.feed("kubectl create -f -", fmt.Sprintf(`{apiVersion: v1, kind: PersistentVolumeClaim,
+  metadata: {name: data-oncelog-%d}, spec: {volumeName: %s, accessModes: [ReadWriteOnce],
+  resources: {requests: {storage: 20Gi}}}}`, number, volume))
+}
+
+func TestVolumesOfTwoInstallationsDoNotBothServe(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	volumeOf := func(number int) string {
+		return s.run(fmt.Sprintf("kubectl get pvc data-oncelog-%d -o jsonpath={.spec.volumeName}",
+			number))
+	}
+	s.helm(upgrade + "--wait")
+	s.settle(3)
+	earlier := []string{volumeOf(1), volumeOf(2)}
+	s.uninstall()
+	s.run("kubectl delete pvc --all")
+	s.helm(upgrade + "--wait --set replicas=1")
+	s.bind(1, earlier[0])
+	s.bind(2, earlier[1])
+	s.helm(upgrade)
+	s.await(logOf(1), "does not start.*two installations")
+	s.await(logOf(2), "does not start.*two installations")
+	s.await("kubectl get statefulset oncelog", "1/3")
 }

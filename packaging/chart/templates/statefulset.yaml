@@ -134,6 +134,9 @@ spec:
             - "--external={{ include "oncelog.externalService" . }}"
             - "--external-host={{ $external.host | default (ternary "$(HOST_IP)" "" (eq $external.type "NodePort")) }}"
             {{- end }}
+            {{- with $restore.despite }}
+            - {{ print "--despite=" . | quote }}
+            {{- end }}
             {{- if $restore.enabled }}
             {{- range regexFindAll "(^| )--?at[= ][^ ]*" (join " " $restore.flags) -1 }}
             {{- if not (regexMatch "at[= ][0-9]{4}-" .) }}
@@ -147,9 +150,6 @@ spec:
             {{- end }}
             {{- if $restore.recoveryKeySecret }}
             - --restore-arg=--recovery-key=/etc/oncelog/recovery.key
-            {{- end }}
-            {{- with $restore.despite }}
-            - {{ print "--despite=" . | quote }}
             {{- end }}
             {{- if $restore.acceptOldLogins }}
             - --accept-old-logins

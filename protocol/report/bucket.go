@@ -51,7 +51,7 @@ type BucketStatus struct {
 	Held      []HeldTier      `json:"heldTiers,omitempty"`
 	Kept      []KeptSegments  `json:"keptSegments,omitempty"`
 	Restores  []TopicRestore  `json:"restores,omitempty"` // with the last finished ones
-	// Empty means that the cluster has no topic of its own.
+	// Empty means that the cluster has no topic of its own, not even one that can be undeleted.
 	Empty bool `json:"empty,omitempty"`
 }
 

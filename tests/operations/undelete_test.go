@@ -294,3 +294,9 @@ func TestUndeleteRefusesRecordsThatRetentionWouldErase(t *testing.T) {
 	m.run("topic describe orders", 0, `retention.ms +-1`)
 	m.run("consume orders", 0, "^early\n$")
 }
+
+func TestClusterWithOnlyADeletedTopicIsNotNew(t *testing.T) {
+	m, _ := startWithDeletedTopic(t)
+	m.start()
+	m.pipe("settings: {log.retention.ms: 2s}", "apply - --keep-records", 0, "left out")
+}

@@ -72,6 +72,7 @@ func (s *Service) Status(
 			all.TieredTopics++
 		}
 	}
+	all.Empty = all.Empty && im.NumDeletedTopics() == 0
 	if all.URL == "" && all.TieredTopics == 0 && all.IntervalMillis == 0 {
 		return all, nil
 	}

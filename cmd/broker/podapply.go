@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +19,6 @@ import (
 	"oncelog/internal/declare"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
-	"oncelog/internal/vfs"
 	"oncelog/survey"
 )
 
@@ -36,9 +36,9 @@ var (
 	errUnwatched = errors.New("new passwords are not applied")
 )
 
-// followDeclaration applies each declaration of the release once, while the broker runs. record is
-// the file with its pod.Applied.
-func (s *podSupervisor) followDeclaration(ctx context.Context, record string) {
+// followDeclaration applies each declaration of the release once, while the broker runs.
+func (s *podSupervisor) followDeclaration(ctx context.Context) {
+	record := &pod.Keeper{File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied"}
 	var tried, logged string
 	var due time.Time
 	var backoff time.Duration
@@ -69,17 +69,24 @@ func (s *podSupervisor) followDeclaration(ctx context.Context, record string) {
 
 // applyDeclaration returns the number of secrets that it has read.
 func (s *podSupervisor) applyDeclaration(
-	ctx context.Context, release pod.Release, record string,
+	ctx context.Context, release pod.Release, record *pod.Keeper,
 ) (secrets int, _ error) {
-	var last pod.Applied
-	if data, err := os.ReadFile(record); err != nil || json.Unmarshal(data, &last) != nil {
-		last = pod.Applied{} // The declaration is applied again.
-	}
-	if release.Declared == "" {
-		if err := s.dropMetrics(ctx, pod.Declaration{}, last); err != nil {
+	if record.Cluster == "" {
+		n, err := s.source.load(nil)
+		if err != nil {
 			return 0, err
 		}
-		return 0, os.RemoveAll(record)
+		record.Cluster = n.ClusterID()
+	}
+	if release.Declared == "" {
+		return 0, s.forgetDeclaration(ctx, record)
+	}
+	last, err := record.Read(ctx)
+	if err != nil && record.Local().Release == release.Declared {
+		return 0, fmt.Errorf("%w: %w", errUnwatched, err)
+	}
+	if err != nil {
+		return 0, err
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", release.Declared)
 	d.SuperUsers = s.superUsers
@@ -100,19 +107,26 @@ func (s *podSupervisor) applyDeclaration(
 	if isSameRelease {
 		last.Release = release.Declared
 	}
-	if err := writeApplied(record, last); err != nil {
+	if err := record.Write(ctx, last); err != nil {
 		return d.Secrets, err
 	}
 	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
 	if err != nil {
 		return d.Secrets, err
 	}
-	return d.Secrets, writeApplied(record, d.Record(release.Declared, runs))
+	return d.Secrets, record.Write(ctx, d.Record(release.Declared, runs))
 }
 
-func writeApplied(record string, a pod.Applied) error {
-	data, _ := json.Marshal(a) // Every field can be encoded.
-	return vfs.WriteFileAtomic(vfs.OS, record, data)
+// forgetDeclaration empties the record once a release declares nothing.
+func (s *podSupervisor) forgetDeclaration(ctx context.Context, record *pod.Keeper) error {
+	last := record.Local()
+	if reflect.ValueOf(last).IsZero() {
+		return nil
+	}
+	if err := s.dropMetrics(ctx, pod.Declaration{}, last); err != nil {
+		return err
+	}
+	return record.Write(ctx, pod.Applied{})
 }
 
 // dropMetrics removes the login of a ServiceMonitor that has been turned off.

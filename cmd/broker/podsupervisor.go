@@ -40,7 +40,7 @@ type podSupervisor struct {
 	flags       serveFlags
 	node        pod.Node
 	broker      localBroker
-	applied     string // see followDeclaration
+	applied     string // see pod.Keeper
 	alone       string // see noteAlone
 	httpAddress string // of the broker
 
@@ -223,7 +223,7 @@ func (s *podSupervisor) runChild(signaled context.Context) error {
 	})
 	if s.id == 0 {
 		s.unapplied.Store(new(errUnapplied))
-		helpers.Go(func() { s.followDeclaration(running, s.applied) })
+		helpers.Go(func() { s.followDeclaration(running) })
 	}
 	helpers.Go(func() {
 		select {

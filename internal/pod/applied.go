@@ -14,8 +14,8 @@ import (
 // hashIterations is the least that SCRAM allows. The volume has such hashes of the same passwords.
 const hashIterations = 4096
 
-// Applied is pod 0's record of the last declaration, which it keeps on its volume. The zero value
-// means that the pod knows nothing about earlier declarations.
+// Applied is pod 0's record of the last declaration, which a Keeper stores. The zero value means
+// that the pod knows nothing about earlier declarations.
 type Applied struct {
 	Release   string            `json:"release,omitempty"` // see Release.Declared
 	Digest    string            `json:"digest,omitempty"`  // see Declaration
@@ -66,6 +66,7 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 	hashes := map[string][]byte{}
 	for _, assignment := range d.Env {
 		variable, password, _ := strings.Cut(assignment, "=")
+		password = strings.TrimRight(password, "\r\n") // "oncelog apply" ignores the line end.
 		// The key's length is valid.
 		hashes[variable], _ = pbkdf2.Key(sha256.New, password, []byte(salt+variable),
 			hashIterations, sha256.Size)

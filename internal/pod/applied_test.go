@@ -18,8 +18,9 @@ func TestOnlyAChangedPasswordIsSetAgain(t *testing.T) {
 	if stored, _ := json.Marshal(last); strings.Contains(string(stored), "secret") {
 		t.Errorf("the record has a password: %s", stored)
 	}
-	if runs := d.Pending(last, users, true); runs != nil {
-		t.Errorf("without a change, it applies %s", runs[0].File)
+	d.Env[0] += "\r\n"
+	if runs := d.Pending(d.Unchanged(last), users, true); runs != nil {
+		t.Errorf("with only another line end, it applies %s", runs[0].File)
 	}
 	d.Env[1] = "B=third-secret"
 	last = d.Unchanged(last)

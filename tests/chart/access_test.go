@@ -201,3 +201,20 @@ func TestSecretWithAnotherAuthorityIsNoticed(t *testing.T) {
 	s.await(logOf(0), text)
 	s.await(inPod(0, "doctor --json"), text)
 }
+
+func TestRemovedUserStaysRemovedAfterPodZeroHasLostItsVolume(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set declare.users.bob.passwordSecret.name=bob"
+	s.helm(values)
+	s.settle(3)
+	s.run(inPod(0, "user remove bob"))
+	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
+	s.await(logOf(0), "joined the cluster")
+	s.helm(values + " --set declare.topics.later.partitions=1")
+	s.await(logOf(0), "stays removed(.|\n)*applied the declaration")
+	if users := s.run(inPod(1, "user list")); strings.Contains(users, "bob") {
+		t.Errorf("the user has returned:\n%s", users)
+	}
+}

@@ -10,6 +10,18 @@ data:
   replicas: {{ .Values.replicas | quote }}
   keeps-deleted-topics: {{ include "oncelog.keepsDeleted" . | quote }}
   declaration: {{ include "oncelog.declaration" . | quote }}
+---
+# Pod 0 keeps a copy here of what it has applied, with the hashes of the passwords.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-applied
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {{- include "oncelog.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Delete=false,Prune=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 {{- if not .Values.existingSecret }}
 ---
 # The pods fill this secret, so it is the same each time that it is rendered.

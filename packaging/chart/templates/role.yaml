@@ -45,6 +45,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: {{ uniq . | toJson }}, verbs: [get]}
   {{- end }}
   {{- end }}
+  - {apiGroups: [""], resources: [secrets], resourceNames: ["{{ $name }}-applied"], verbs: [get, patch]}
   {{- if not .Values.existingSecret }}
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote $name }}], verbs: [get, patch]}
   {{- end }}

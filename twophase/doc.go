@@ -26,7 +26,7 @@
 // whose connection fails during a transaction leaves step 4 to such an instance.
 //
 // A writer's id names its database. An instance on a copy of that database sees the same rows, but
-// never settles the writer unless an operator has declared the copy its successor.
+// settles only those of the writer's transactions that an operator has handed over to the copy.
 //
 // When a writer ends, its row becomes a mark, which stays as long as the brokers know its id. So
 // each side has evidence of the other's commits, and a periodic audit compares them.

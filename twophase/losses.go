@@ -115,10 +115,10 @@ func losses(before, after *view, states map[string]state) (found []loss) {
 	for _, id := range slices.Sorted(maps.Keys(states)) {
 		t := states[id]
 		r, hasRow := before.rows[id]
-		if hasRow && before.decides(id) && lacksCommit(r, t) {
+		if hasRow && before.owns(id) && lacksCommit(r, t) {
 			found = append(found, loss{brokersLost, id})
 		}
-		if hasRow && before.decides(id) && wasAborted(r, t) {
+		if hasRow && before.owns(id) && wasAborted(r, t) {
 			found = append(found, loss{recordsAborted, id})
 		}
 		origin := originOf(after.application, id)

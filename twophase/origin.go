@@ -36,19 +36,22 @@ func originOf(application, id string) string {
 	return match[1]
 }
 
-// takeoverID is the id of the row with which an operator lets one database decide for another. It
-// names both, so that a copy of the row has no effect in a third.
-func takeoverID(application, from, to string) string {
-	return application + " from " + from + " to " + to
-}
+// takeoverID is the id of the row with which an operator lets a database decide one transaction of
+// another's writer. It names the database, so that a copy of the row has no effect in a third.
+func takeoverID(id, origin string) string { return id + " to " + origin }
 
-// takeover returns the statement that adds that row.
-func (t *table) takeover(from, to string) string {
+// takeover returns the statement that adds those rows.
+func (t *table) takeover(open []transaction, origin string) string {
 	quote := func(s string) string {
 		return "E'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(s) + "'"
 	}
-	return fmt.Sprintf("INSERT INTO %s VALUES (%s, %s, '', 0, true);",
-		t.name, quote(takeoverID(t.application, from, to)), quote(t.application))
+	var rows []string
+	for _, o := range open {
+		rows = append(rows, fmt.Sprintf("(%s, %s, '', %d, true)",
+			quote(takeoverID(o.id, origin)), quote(t.application), o.epoch))
+	}
+	return fmt.Sprintf("INSERT INTO %s VALUES %s ON CONFLICT (id) DO UPDATE SET epoch = "+
+		"excluded.epoch;", t.name, strings.Join(rows, ", "))
 }
 
 // A view is the table as one sweep has read it.
@@ -57,10 +60,17 @@ type view struct {
 	rows                map[string]row
 }
 
-// decides reports whether the table holds the decisions of a writer.
-func (v *view) decides(id string) bool {
+// owns reports whether the table holds all decisions of a writer. Settling after a takeover writes
+// the writer's row, which then no longer shows that it has come from elsewhere.
+func (v *view) owns(id string) bool {
 	origin := originOf(v.application, id)
 	r, hasRow := v.rows[id]
-	_, takenOver := v.rows[takeoverID(v.application, origin, v.origin)]
-	return origin == v.origin || origin == noOrigin && hasRow && !r.loaded || takenOver
+	_, takenOver := v.rows[takeoverID(id, v.origin)]
+	return origin == v.origin || origin == noOrigin && hasRow && !r.loaded && !takenOver
+}
+
+// decides reports whether the table holds the decision on a transaction.
+func (v *view) decides(t transaction) bool {
+	r, takenOver := v.rows[takeoverID(t.id, v.origin)]
+	return v.owns(t.id) || takenOver && r.epoch == t.epoch
 }

@@ -92,6 +92,7 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		})
 	}
 	open := map[transaction]time.Time{}
+	var foreign []transaction
 	for _, id := range slices.Sorted(maps.Keys(states)) {
 		described := states[id]
 		r, hasRow := v.rows[id]
@@ -103,14 +104,13 @@ func (s *sweeper) sweep(ctx context.Context) error {
 				open[t] = open[t].Add(-max(time.Since(time.UnixMilli(described.StartTimestamp)), 0))
 			}
 			stalled := time.Since(open[t]) >= stalledAfter
-			if v.decides(id) && (r.closed || stalled) {
+			if !v.decides(t) {
+				foreign = append(foreign, t)
+			} else if r.closed || stalled {
 				start(func(ctx context.Context) error { return s.settle(ctx, v, described) })
-			} else if stalled {
-				s.warn(otherDatabase, "transactional_id", id,
-					"statement", s.table.takeover(originOf(v.application, id), v.origin))
 			}
 		case !hasRow:
-		case !v.decides(id):
+		case !v.owns(id):
 			s.quiet[id] = true
 		case !finished(r, described):
 		case r.expired && r.closed:
@@ -126,9 +126,27 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		}
 	}
 	s.open = open
+	s.offerTakeover(v, foreign)
 	s.doubts.forget(func(t transaction) bool { return open[t].IsZero() })
 	start(func(ctx context.Context) error { return s.dropIdle(ctx, maxIdle) })
 	return cmp.Or(work.Wait(), err)
+}
+
+// offerTakeover warns if a transaction that another database decides has stalled. The statement
+// names all open transactions of that database, and no later one.
+func (s *sweeper) offerTakeover(v *view, foreign []transaction) {
+	i := slices.IndexFunc(foreign, func(t transaction) bool {
+		return time.Since(s.open[t]) >= stalledAfter
+	})
+	if i < 0 {
+		delete(s.warned, otherDatabase) // The next one needs another statement.
+		return
+	}
+	id := foreign[i].id
+	foreign = slices.DeleteFunc(foreign, func(t transaction) bool {
+		return originOf(v.application, t.id) != originOf(v.application, id)
+	})
+	s.warn(otherDatabase, "transactional_id", id, "statement", s.table.takeover(foreign, v.origin))
 }
 
 // end makes a row a mark unless it belongs to other brokers, where its transaction may be open.

@@ -39,10 +39,13 @@
 //     request may still arrive.
 //   - A commit that succeeds may have had its wait for the standbys cancelled. So a second commit
 //     confirms step 3, and closing a row is confirmed in the same way; see table.confirmed.
+//   - Servers from one machine image can have the same system identifier and OIDs. So a database's
+//     name is random, and is kept in a row that a dump cannot copy intact.
 //   - A closed row stays for an hour, because a late Produce can still open a transaction.
 //   - A writer is retired before its epochs run out, so its producer id never changes.
 //
 // db.go has Do and the pool, writer.go the steps on the broker, table.go those in the database, and
-// sweep.go the goroutine that settles writers. counts.go counts their records, origin.go says which
-// database decides, and the goroutine of losses.go notices a side that has gone back in time.
+// sweep.go the goroutine that settles writers. counts.go counts their records, marker.go names the
+// database, and origin.go says which database decides. The goroutine of losses.go notices a side
+// that has gone back in time.
 package twophase

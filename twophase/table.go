@@ -57,10 +57,9 @@ type table struct {
 	db          *sql.DB
 	name        string // quoted, with its schema, because a transaction may change search_path
 	application string
-	// origin is an expression for the name of the table's history. A physical standby has the same
-	// name, and a copy from a dump has another. Each decision checks it, because a new connection
-	// may lead elsewhere.
-	origin string
+	// marker names the table's history. A physical standby has the same origin, and a copy from a
+	// dump has another. Each decision checks it, because a new connection may lead elsewhere.
+	marker marker
 }
 
 type row struct {
@@ -106,10 +105,7 @@ func (t *table) open(ctx context.Context) error {
 		return fmt.Errorf("the database cannot be told from a copy of it; have a superuser run: "+
 			"GRANT EXECUTE ON FUNCTION pg_control_system TO %s;", user)
 	}
-	t.origin = fmt.Sprintf(`left(encode(sha256(concat_ws('/',
-		(SELECT system_identifier FROM pg_control_system()), %s::regclass::oid,
-		(SELECT oid FROM pg_database WHERE datname = current_database()))::bytea), 'hex'), %d)`,
-		literal, originLength)
+	t.marker = newMarker(t.name, literal)
 	return nil
 }
 
@@ -151,9 +147,12 @@ func (t *table) confirmed(ctx context.Context, write func(*sql.Tx) (int, error))
 	}
 }
 
-func (t *table) currentOrigin(ctx context.Context) (origin string, err error) {
-	err = t.db.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&origin)
-	return origin, err
+func (t *table) identify(ctx context.Context) (origin, place string, err error) {
+	err = t.alone(ctx, func(tx *sql.Tx) error {
+		origin, place, err = t.marker.identify(ctx, tx)
+		return err
+	})
+	return origin, place, err
 }
 
 func (t *table) add(ctx context.Context, id, cluster string) error {
@@ -170,12 +169,13 @@ func (t *table) add(ctx context.Context, id, cluster string) error {
 //
 // It refuses a row that has lost a commit, because the audit needs that evidence.
 //
-// An UPDATE would scan the table, and so conflict with every other serializable transaction.
+// An UPDATE would scan the table, and so conflict with every other serializable transaction. So
+// would reading the marker, which it therefore does only if the server has changed or restarted.
 func (t *table) store(
 	ctx context.Context, tx *sql.Tx, w *writer, c counts,
 ) (replicated bool, err error) {
 	var closed bool
-	var origin string
+	var place string
 	err = tx.QueryRowContext(ctx, `WITH counts AS (INSERT INTO `+t.name+`
 		(id, application, cluster_id, epoch, closed) VALUES ($4, $5, $6, $2, true)
 		ON CONFLICT (id) DO UPDATE SET cluster_id = $6, epoch = $2, updated = now())
@@ -183,10 +183,15 @@ func (t *table) store(
 		(id, application, cluster_id, epoch, closed) VALUES ($1, '', '', $2, true)
 		ON CONFLICT (id) DO UPDATE SET epoch = $2, updated = now(),
 		closed = w.closed OR w.epoch < $3
-		RETURNING w.closed, `+t.origin+`, current_setting('synchronous_standby_names') <> '',
+		RETURNING w.closed, `+t.marker.place()+`,
+		current_setting('synchronous_standby_names') <> '',
 		`+durable+`, `+limited, w.id, w.epoch, w.committed,
 		w.id+countsSuffix, t.application+countsSuffix, c.String(),
-	).Scan(&closed, &origin, &replicated, new(any), new(any))
+	).Scan(&closed, &place, &replicated, new(any), new(any))
+	origin := w.origin
+	if err == nil && place != w.place {
+		err = tx.QueryRowContext(ctx, `SELECT `+t.marker.origin()).Scan(&origin)
+	}
 	switch {
 	case err != nil:
 		return false, err
@@ -195,6 +200,7 @@ func (t *table) store(
 	case closed:
 		return false, errSettled
 	}
+	w.place = place
 	return replicated, nil
 }
 
@@ -220,7 +226,7 @@ func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch in
 			(id, application, cluster_id, epoch, closed) VALUES ($1, $2, $3, $4, true)
 			ON CONFLICT (id) DO UPDATE SET closed = true,
 			updated = CASE WHEN w.updated < now() - `+remembered+` THEN w.updated ELSE now() END
-			RETURNING w.epoch, `+t.origin+`, `+standbys+`, `+flushed,
+			RETURNING w.epoch, `+t.marker.origin()+`, `+standbys+`, `+flushed,
 			id, t.application, cluster, unknownEpoch).Scan(&epoch, &found, &connected, new(any))
 		if err == nil && found != origin {
 			err = errOtherDatabase
@@ -256,8 +262,9 @@ func (t *table) remove(ctx context.Context, ids []string) error {
 // read returns the rows of all instances of the application, and with markSuffix also the marks.
 func (t *table) read(ctx context.Context, suffix string) (*view, error) {
 	v := &view{application: t.application, rows: map[string]row{}}
-	return v, t.alone(ctx, func(tx *sql.Tx) error {
-		if err := tx.QueryRowContext(ctx, `SELECT `+t.origin).Scan(&v.origin); err != nil {
+	return v, t.alone(ctx, func(tx *sql.Tx) (err error) {
+		v.origin, _, err = t.marker.identify(ctx, tx)
+		if err != nil {
 			return err
 		}
 		rows, err := tx.QueryContext(ctx, `SELECT id, cluster_id, epoch, closed,

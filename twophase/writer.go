@@ -28,6 +28,7 @@ var errUnsound = errors.New("the producer has been initialized again")
 type writer struct {
 	id      string
 	origin  string // of the database
+	place   string // where it has last found that origin; see marker.place
 	cluster string // its id when the writer began
 	client  *kgo.Client
 	close   func() // idempotent
@@ -64,12 +65,13 @@ func (u *unanswered) OnBrokerRead(
 func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	origin, err := db.table.currentOrigin(ctx)
+	origin, place, err := db.table.identify(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for {
 		w := &writer{id: newID(db.table.application, origin), origin: origin, stored: time.Now()}
+		w.place = place
 		w.committed = noEpoch
 		w.client, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.TransactionalID(w.id),
 			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits, &w.guard))...)

@@ -226,8 +226,7 @@ func TestLateInitProducerIDAbortsNothing(t *testing.T) {
 func TestAbortByAnOperatorIsReported(t *testing.T) {
 	s := newShop(t)
 	db := s.open()
-	var id string
-	must(t, s.server.QueryRow(`SELECT id FROM twophase_writers`).Scan(&id))
+	id := s.onlyWriter()
 	s.onCommit(func(send func()) error {
 		s.broker.TimeOutTransaction(id)
 		send()

@@ -35,7 +35,7 @@ type database struct {
 	// expiredTo is the number of the last kept row that the relays no longer see.
 	expiredTo int64
 
-	origin string // as package twophase computes it
+	origin string // as in the marker of package twophase
 	// A failover raises the timeline, which ends all transactions and the relays' sessions.
 	timeline    int
 	unconfirmed []func() // undo the outbox's commits that the standby may lack, in reverse order
@@ -187,6 +187,17 @@ func (t *transaction) raise(ctx context.Context, topic, account string) (index i
 	return index, nil
 }
 
+// place names the running server for package twophase. A failover changes it.
+func (t *transaction) place() string { return fmt.Sprint(t.origin, t.began) }
+
+// marker answers a query for the origin. Only the one without the proof asks for the place too.
+func (t *transaction) marker(query string) sqlRows {
+	if strings.Contains(query, "NOT EXISTS") {
+		return sqlRows{{t.origin}}
+	}
+	return sqlRows{{t.origin, t.place()}}
+}
+
 // A sqlSession is a driver.Conn that recognizes the statements of package twophase.
 type sqlSession struct {
 	*instance
@@ -278,8 +289,8 @@ func (s *sqlSession) execute(
 	switch {
 	case strings.HasPrefix(query, "SELECT relnamespace"):
 		return sqlRows{{"writers", "'writers'", true, "shop", true}}, nil
-	case strings.HasPrefix(query, "SELECT left(encode"):
-		return sqlRows{{tx.origin}}, nil
+	case strings.HasPrefix(query, "SELECT coalesce"):
+		return tx.marker(query), nil
 	case query == "RAISE":
 		index, err := tx.raise(ctx, atomicTopic, args[0].(string))
 		return sqlRows{{int64(index)}}, err
@@ -323,7 +334,7 @@ func (s *sqlSession) execute(
 		row.counts = args[5].(string)
 		row.closed = row.closed || !exists
 		s.writer = row.id
-		result = sqlRows{{row.closed, tx.origin, false, nil, nil}}
+		result = sqlRows{{row.closed, tx.place(), false, nil, nil}}
 	case strings.Contains(query, "SET epoch = $4"):
 		if !exists {
 			return nil, nil

@@ -43,6 +43,8 @@ func (h *handlers) operations(tiers *tiered.Service) []control.Row {
 
 		control.Handle(command(report.OpBackup), alter, broker, tiers.Backup,
 			tiered.BackupRequest.Audit),
+		control.Handle(control.Command(report.OpMirrorVerdict), alter, broker,
+			h.mirror.RememberVerdict, mirror.AuditVerdict),
 		control.Handle(command(report.OpPromote), alter, broker, h.mirror.Promote,
 			mirror.PromoteRequest.Audit),
 		control.Handle(command(report.OpRestore), alter, broker, tiers.Restore,

@@ -3,6 +3,7 @@ package survey
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -20,6 +21,13 @@ func DescribeMirror(ctx context.Context, c Cluster) (report.Mirror, error) {
 func Promote(ctx context.Context, c Cluster, how report.Promote) (p report.Promotion, err error) {
 	err = command(ctx, c, report.Command{Op: report.OpPromote, Promote: how}, &p)
 	return p, err
+}
+
+// SendMirrorVerdict makes a mirror refuse a cutover for the partitions that have failed a
+// comparison, and no longer for the equal ones.
+func SendMirrorVerdict(ctx context.Context, c Cluster, v report.MirrorVerdict) error {
+	payload, _ := json.Marshal(v) // The verdict has only text and numbers.
+	return command(ctx, c, report.Command{Op: report.OpMirrorVerdict, Payload: payload}, nil)
 }
 
 // MirrorSummary returns what a mirror copies and how far it is, as sentences.

@@ -10,6 +10,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/prose"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 	"oncelog/tools"
 )
@@ -25,6 +26,9 @@ back. Run it before a cutover, while the clients are still running.
 
 SOURCE is a file of client properties, such as that of mirror.source.config. The
 command reads the leaders, and needs READ on all topics of both clusters.
+
+A partition that differs prevents a cutover, until a later run finds it equal.
+To tell the mirror either result, the command needs ALTER on the cluster.
 
 The exit code is 1 if the committed records differ, or the mirror has a problem.
 
@@ -54,12 +58,9 @@ func setupMirrorVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil {
 				return err
 			}
-			// A mirror that has stopped, or cannot see a topic, lacks what was not compared.
-			status, err := survey.DescribeMirror(ctx, mirror.Cluster())
-			if err != nil {
+			if err := exchangeProblems(ctx, mirror.Cluster(), &r); err != nil {
 				return err
 			}
-			r.Problems = append(r.Problems, status.Problems...)
 			err = p.show(*asJSON, r, func(w io.Writer) {
 				printLine(w, "Found %s equal in %s. Left out %s, not copied or committed yet.",
 					prose.Count(r.Records, "record"), prose.Count(r.Partitions, "partition"),
@@ -78,6 +79,26 @@ func setupMirrorVerify(p *process, fs *flag.FlagSet) func([]string) int {
 			return err
 		})
 	}
+}
+
+// exchangeProblems tells the mirror the verdict of a comparison, and adds the mirror's problems. A
+// mirror that has stopped, or cannot see a topic, lacks what was not compared.
+func exchangeProblems(ctx context.Context, c survey.Cluster, r *report.MirrorComparison) error {
+	status, err := survey.DescribeMirror(ctx, c)
+	if err != nil {
+		return err
+	}
+	// If all is well, the command needs no right to alter the cluster.
+	if status.Phase == report.MirrorCopying && len(r.Verdict.Failed)+len(status.Problems) > 0 {
+		if err := survey.SendMirrorVerdict(ctx, c, r.Verdict); err != nil {
+			r.Problems = append(r.Problems, report.MirrorNote{
+				Text: fmt.Sprint("a cutover will not know this result: ", err),
+			})
+		}
+		status, err = survey.DescribeMirror(ctx, c)
+	}
+	r.Problems = append(r.Problems, status.Problems...)
+	return err
 }
 
 func openSource(file string) (tools.Admin, error) {

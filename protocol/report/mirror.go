@@ -121,4 +121,18 @@ type MirrorComparison struct {
 	Problems []MirrorNote `json:"problems"` // the first of each partition
 	// Uncompacted counts by topic the earlier records of keys that only the source has compacted.
 	Uncompacted map[string]int64 `json:"uncompacted,omitempty"`
+	// Verdict is for the mirror, which does not see the comparison.
+	Verdict MirrorVerdict `json:"-"`
+}
+
+// OpMirrorVerdict makes a mirror remember the [MirrorVerdict] in the payload. A broker handles it.
+const OpMirrorVerdict = "mirror-verdict"
+
+// A MirrorVerdict has partitions of a [MirrorComparison] by the names of their topics. It leaves
+// out those of which the comparison has learned nothing, as when the source could not be read.
+type MirrorVerdict struct {
+	Source     string             `json:"sourceClusterId"`
+	TookMillis int64              `json:"tookMs"`
+	Equal      map[string][]int32 `json:"equal,omitempty"`
+	Failed     map[string][]int32 `json:"failed,omitempty"` // different or unreadable
 }

@@ -11,6 +11,8 @@ import (
 	"oncelog/protocol"
 )
 
+const needsVerify = `orders-0: its records may differ .*"oncelog mirror verify"`
+
 func verifyAgainst(source *site) string {
 	return "mirror verify " + writeFile(source.t, "bootstrap.servers="+source.direct[0])
 }
@@ -112,4 +114,28 @@ func TestTransactionWithoutItsMarkerPreventsACutover(t *testing.T) {
 	const hanging = "state-0: a transaction has ended on the source"
 	mirror.await("mirror promote --dry-run", 1, hanging)
 	mirror.await(verifyAgainst(source), 1, hanging)
+}
+
+func TestFailedVerifyPreventsACutoverUntilOnePasses(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	for _, value := range []string{"a", "b", "c"} {
+		source.run("produce orders <"+value, 0)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	mirror.await("consume orders", 0, "c\n$")
+	source.rewrite(withoutOffset(1))
+	mirror.run("mirror verify "+writeFile(t, "bootstrap.servers="+source.clients()[0]), 1,
+		"orders-0: the source lacks the record at offset 1")
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror", 1, needsVerify)
+	mirror.await("mirror promote --dry-run", 1, needsVerify)
+
+	other := startOncelog(t, 1)
+	other.createTopics(1, "orders")
+	mirror.run(verifyAgainst(other), 1, "The mirror has another source", needsVerify)
+	mirror.run(verifyAgainst(source), 0, "Found 3 records equal")
+	mirror.await("mirror promote", 0, "Promoted without loss")
 }

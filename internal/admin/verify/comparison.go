@@ -17,6 +17,13 @@ import (
 // maxKeys bounds the memory for the keys that only one cluster has compacted.
 const maxKeys = 10_000_000
 
+const mirrorName = "mirror"
+
+// A finding is a problem that speaks against the mirror's log. Other errors leave that open.
+type finding struct{ error }
+
+func findingf(format string, args ...any) error { return finding{fmt.Errorf(format, args...)} }
+
 // A side is one cluster's log.
 type side struct {
 	name string
@@ -42,14 +49,17 @@ func (s *side) scan(ctx context.Context, from, end int64, visit func(*kgo.Record
 		result = visit(r)
 		return result
 	})
-	if err != nil && result == nil {
-		return fmt.Errorf("on the %s: %w", s.name, err)
+	switch {
+	case err == nil || result != nil:
+		return err
+	case s.name == mirrorName:
+		return findingf("on the %s: %w", s.name, err)
 	}
-	return err
+	return fmt.Errorf("on the %s: %w", s.name, err)
 }
 
 func (s *side) lacks(offset int64) error {
-	return fmt.Errorf("the %s lacks the record at offset %d", s.name, offset)
+	return findingf("the %s lacks the record at offset %d", s.name, offset)
 }
 
 // A comparison reads the offsets of one partition in [start, end).
@@ -66,7 +76,7 @@ type comparison struct {
 
 func newComparison(o Options, p survey.TopicPartition) *comparison {
 	return &comparison{
-		source: newSide("source", o.Source, p), mirror: newSide("mirror", o.Mirror, p),
+		source: newSide("source", o.Source, p), mirror: newSide(mirrorName, o.Mirror, p),
 		seed: maphash.MakeSeed(),
 	}
 }
@@ -112,7 +122,7 @@ func (c *comparison) merge(ctx context.Context) error {
 
 func (c *comparison) match(own, theirs *kgo.Record) error {
 	if !areEqual(own, theirs) {
-		return fmt.Errorf("the mirror has another record at offset %d", own.Offset)
+		return findingf("the mirror has another record at offset %d", own.Offset)
 	}
 	c.equal++
 	c.forget(own)
@@ -195,7 +205,7 @@ func (c *comparison) checkUnmatched(ctx context.Context, has, other *side) error
 	again = newSide(other.name, other.log.Client, other.log.Partition)
 	return again.scan(ctx, c.start, c.end, func(r *kgo.Record) error {
 		if offset, isDeleted := has.tombstones[c.keyOf(r)]; isDeleted && r.Value != nil {
-			return fmt.Errorf("the %s lacks the tombstone at offset %d", other.name, offset)
+			return findingf("the %s lacks the tombstone at offset %d", other.name, offset)
 		}
 		return nil
 	})

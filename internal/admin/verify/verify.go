@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"time"
 
 	"oncelog/internal/kclient"
 	"oncelog/protocol/report"
@@ -21,6 +22,8 @@ type Options struct {
 func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) {
 	r.Problems = []report.MirrorNote{}
 	r.Uncompacted = map[string]int64{}
+	r.Verdict = report.MirrorVerdict{Equal: map[string][]int32{}, Failed: map[string][]int32{}}
+	began := time.Now()
 	all, err := plan(ctx, o, &r)
 	if err != nil {
 		return r, err
@@ -38,6 +41,7 @@ func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) 
 		if err != nil {
 			addProblem(&r, c.source.log.Partition, err)
 		}
+		addVerdict(&r.Verdict, c.source.log.Partition, err)
 		done += c.end - c.start
 		r.Partitions++
 		r.Records += c.equal
@@ -46,7 +50,16 @@ func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) 
 		}
 		*c = comparison{} // It holds the last responses.
 	}
+	r.Verdict.TookMillis = time.Since(began).Milliseconds()
 	return r, nil
+}
+
+func addVerdict(v *report.MirrorVerdict, p survey.TopicPartition, problem error) {
+	if problem == nil {
+		v.Equal[p.Topic] = append(v.Equal[p.Topic], p.Partition)
+	} else if errors.As(problem, new(finding)) {
+		v.Failed[p.Topic] = append(v.Failed[p.Topic], p.Partition)
+	}
 }
 
 func addProblem(r *report.MirrorComparison, p survey.TopicPartition, problem error) {
@@ -70,6 +83,9 @@ func plan(
 	if own.ClusterID != nil && theirs.ClusterID != nil && *own.ClusterID == *theirs.ClusterID &&
 		maps.Equal(o.Source.Brokers, o.Mirror.Brokers) {
 		return nil, errors.New("the file names this cluster, and not its source")
+	}
+	if theirs.ClusterID != nil {
+		r.Verdict.Source = *theirs.ClusterID
 	}
 	var partitions []survey.TopicPartition
 	for _, t := range theirs.Topics {

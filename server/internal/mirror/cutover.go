@@ -35,6 +35,7 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 	for _, check := range []func() notes{
 		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
 		c.checkMeasured, c.checkBudgets, c.compareOffsets, c.compareBounds, c.checkIdentity,
+		c.checkDamage,
 	} {
 		c.plan.Waiting = check()
 		if c.plan.Waiting != nil {
@@ -64,7 +65,7 @@ func (c *cutover) compareSettings() notes {
 	d := c.director
 	polled := d.pollAll(c.ctx, d.comparingPoll()) // It finds the defaults that differ.
 	d.rememberStops(c.ctx, polled)
-	if damage := d.link.memory().damage(polled.im); damage != nil {
+	if damage := d.damage(polled); damage != nil {
 		return damage
 	}
 	d.needsStable = true
@@ -234,6 +235,12 @@ func (c *cutover) checkIdentity() notes {
 	}
 	return nil
 }
+
+// checkDamage checks for damage that was found during the attempt. If the memory changes after the
+// final poll, the controller refuses the promotion.
+func (c *cutover) checkDamage() notes { return c.director.damage(c.polled) }
+
+func (d *director) damage(polled *nodeStates) notes { return d.link.memory().damage(polled.im) }
 
 // readBounds returns the starts and the log end offsets of the source.
 func (d *director) readBounds(ctx context.Context) (*sample, error) {

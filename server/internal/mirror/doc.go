@@ -41,9 +41,11 @@
 // # Promotion
 //
 // A cutover waits until the source stands still, and compares the mirror with it (cutover.go). Its
-// consistent point is that state. A forced promotion takes the ledger's consistent point, and
-// empties the transaction log (forced.go). If it keeps all records instead, it lowers the offsets
-// of groups that are ahead of them (rewind.go). Either way (promote.go, seal.go):
+// consistent point is that state. A failed comparison of all records prevents it (unverified.go).
+//
+// A forced promotion takes the ledger's consistent point, and empties the transaction log
+// (forced.go). If it keeps all records instead, it lowers the offsets of groups that are ahead of
+// them (rewind.go). Either way (promote.go, seal.go):
 //
 //  1. One metadata entry holds the consistent point and raises the leader epochs. This is the
 //     commit point.

@@ -33,6 +33,8 @@ type memory struct {
 	Uncompacted []string `json:"uncompacted,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
+	// Unverified has the partitions that must be compared with the source; see unverified.go.
+	Unverified unverified `json:"unverified,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
 	Denied []string `json:"deniedTopics,omitempty"`
 	// Shown has since when each former entry of Denied is visible, while the ledger is older.
@@ -181,12 +183,13 @@ func (m *memory) addDamage(damaged []key) (added bool) {
 // damage describes the damaged partitions that the source still has.
 func (m *memory) damage(im *cluster.Image) (list notes) {
 	for _, k := range m.Damaged {
-		if t := im.TopicByID(parseIDs([]string{k.Topic})[0]); t != nil && !m.keeps(k.Topic) {
+		if t := topicOf(im, k.Topic); t != nil && !m.keeps(k.Topic) {
 			list.add(t.Name, k.Index, "the mirror's only replica has lost records, so a cutover "+
 				"needs a new mirror; --force works once you have accepted the loss as its "+
 				"node's log says")
 		}
 	}
+	m.describeUnverified(im, &list)
 	return list
 }
 

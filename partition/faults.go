@@ -55,6 +55,7 @@ type health struct {
 	retryLoad, damaged bool
 	noSpaceLogged      bool        // the last write hit a full disk; guarded by Partition.mu
 	unreadable         atomic.Bool // see Unreadable
+	corrupt            atomic.Bool // it is Unreadable because of its bytes
 }
 
 // Err returns an error if the replica is offline, deleted or closed.
@@ -125,6 +126,9 @@ func (h *health) readError(err error) error {
 func (h *health) noteReadError(err error) {
 	damaged := (errors.Is(err, log.ErrCorrupt) || errors.Is(err, protocol.ErrCorrupt)) &&
 		!errors.Is(err, errUndecodable)
+	if damaged && h.Err() == nil {
+		h.corrupt.Store(true)
+	}
 	if (damaged || errors.Is(err, syscall.EIO)) && h.Err() == nil && !h.unreadable.Swap(true) {
 		h.logger().Warn("replica has unreadable records", "err", err)
 		if h.env.onReplicaFailure != nil {

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"sync/atomic"
@@ -196,6 +197,38 @@ func (m Mirror) InSyncStart() (int64, error) {
 
 // Damaged reports whether the replica is offline because it has lost records.
 func (m Mirror) Damaged() bool { return m.p.damaged }
+
+// Corrupt reports whether this process has found records of the replica to be corrupt or missing.
+func (m Mirror) Corrupt() bool { return m.p.Damaged() || m.p.corrupt.Load() }
+
+// Unreadable reports whether the replica has been marked as [Unreadable].
+func (m Mirror) Unreadable() bool { return m.p.unreadable.Load() }
+
+// ReadsWhole reads all batches of a replica without a fault, and reports whether they are intact.
+// Damage marks the replica as Unreadable. So does a gap in a log that cannot have any.
+func (m Mirror) ReadsWhole(ctx context.Context) bool {
+	p := m.p
+	if m.Unreadable() || p.Err() != nil {
+		return false
+	}
+	result := ReadResult{p: p, truncations: p.log.Truncations()}
+	history := m.History()
+	next := p.log.Start()
+	for b, err := range p.Batches(next) {
+		if err != nil || ctx.Err() != nil || m.Unreadable() {
+			return false
+		}
+		h := b.Header()
+		if h.BaseOffset > max(next, p.log.Start()) && !history.Compacted && !history.HasGaps {
+			history = m.History() // A compaction may have begun meanwhile.
+			if !history.Compacted && !history.HasGaps {
+				result.Failed(fmt.Errorf("%w: no batch has offset %d", log.ErrLost, next))
+			}
+		}
+		next = h.LastOffset() + 1
+	}
+	return !result.Truncated() && !m.Unreadable() && p.Err() == nil
+}
 
 // Empty reports whether the log has no batch.
 func (m Mirror) Empty() bool { return LastEpoch(m.p).Epoch < 0 }

@@ -86,6 +86,7 @@ type answer struct {
 	Excerpts    []*txnRanges
 	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
 	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers
+	Faults      []fault    `json:"faults,omitempty"` // also of followers
 	// Reserves has the ends of the committed new copies on this node.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges

@@ -240,7 +240,7 @@ func (c *cutover) checkIdentity() notes {
 // final poll, the controller refuses the promotion.
 func (c *cutover) checkDamage() notes { return c.director.damage(c.polled) }
 
-func (d *director) damage(polled *nodeStates) notes { return d.link.memory().damage(polled.im) }
+func (d *director) damage(polled *nodeStates) notes { return polled.damage(d.link.memory()) }
 
 // readBounds returns the starts and the log end offsets of the source.
 func (d *director) readBounds(ctx context.Context) (*sample, error) {

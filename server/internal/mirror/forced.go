@@ -74,7 +74,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	})...)
 	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
 		recordsAside(polled.copies(), remembered, d.link.node.Duration(graceSetting)))
-	p.Damaged = remembered.damage(polled.im)
+	p.Damaged = polled.damage(remembered)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
@@ -379,6 +379,9 @@ func (f *forcing) unsettled(copies []copyState) (list notes) {
 		switch {
 		case c.state == nil && slices.Contains(f.memory.Damaged, c.key):
 			list.add(c.topic, c.key.Index, leaderless+"; accept its loss as its node's log says")
+		case c.state == nil && f.memory.hasFault(c.key):
+			list.add(c.topic, c.key.Index, leaderless+"; restart the node with its unreadable "+
+				"replica, which then serves its other records until a read meets the damage")
 		case c.state == nil:
 			list.add(c.topic, c.key.Index, leaderless+`; start its node, or give its records up `+
 				`with "oncelog cluster replace ID --force" and an empty node with that id`)

@@ -33,6 +33,8 @@ type memory struct {
 	Uncompacted []string `json:"uncompacted,omitempty"`
 	// Damaged has the partitions whose only replica has lost records.
 	Damaged []key `json:"damaged,omitempty"`
+	// Faults has the replicas in which a read has failed; see faults.go.
+	Faults []fault `json:"faults,omitempty"`
 	// Unverified has the partitions that must be compared with the source; see unverified.go.
 	Unverified unverified `json:"unverified,omitempty"`
 	// Denied has the topics and prefixes that an ACL of the source hides from the login.
@@ -189,6 +191,7 @@ func (m *memory) damage(im *cluster.Image) (list notes) {
 				"node's log says")
 		}
 	}
+	m.describeFaults(im, &list)
 	m.describeUnverified(im, &list)
 	return list
 }

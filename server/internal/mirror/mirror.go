@@ -118,11 +118,12 @@ func (m *Mirror) Start() {
 func (m *Mirror) Stop() {
 	m.stop()
 	m.running.Wait()
+	m.rememberLastDamage()
 	m.link.source.closeIdle(nil)
 }
 
 func (m *Mirror) run(ctx context.Context) {
-	var copying, directing task
+	var copying, rechecking, directing task
 	var tried, inspected time.Time
 	for ctx.Err() == nil {
 		_, applied := m.link.applied()
@@ -151,6 +152,7 @@ func (m *Mirror) run(ctx context.Context) {
 			role = m.copier
 		}
 		copying.ensure(ctx, &m.running, role, m.copier.run)
+		rechecking.ensure(ctx, &m.running, role, m.recheck)
 		role = nil
 		d := m.directorFor(im)
 		if d.samples != nil {

@@ -9,7 +9,6 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/partition"
-	"oncelog/server/internal/handler"
 )
 
 const hangingText = "a transaction has ended on the source, whose log lacks its marker. Here it " +
@@ -94,6 +93,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
+	a.Faults, _ = m.link.findFaults(im)
 	a.Connected = m.copier.connectionAge()
 	a.Sessions = m.copier.listSessions()
 }
@@ -147,35 +147,6 @@ func (m *Mirror) limitReplicas(p *poll) {
 			expireReplacement(replica, m.copier.progressOf(k))
 		}
 	}
-}
-
-// rememberDamage stores this node's losses in the metadata. It needs no director, because the same
-// fault may have damaged cluster.MirrorSamples.
-func (m *Mirror) rememberDamage(ctx context.Context, im *cluster.Image) {
-	change := cluster.MirrorChange{Next: im.Mirror()}
-	next := *m.link.memoryOf(change.Next)
-	if next.addDamage(m.findDamaged(im)) {
-		change.Next.Plan = next.encode()
-		if _, err := m.link.change(ctx, change); err == nil { // The next call repeats it.
-			m.link.log.Error("the mirror has lost records", "partitions", len(next.Damaged))
-		}
-	}
-}
-
-// findDamaged returns the partitions that have lost records, and have no other replica. An operator
-// may accept that loss, and the copy would go on with a gap.
-func (m *Mirror) findDamaged(im *cluster.Image) (damaged []key) {
-	for replica := range m.link.replicas.All() {
-		if !replica.Mirror().Damaged() || replica.Topic() == cluster.MirrorSamples {
-			continue
-		}
-		t := im.TopicByID(replica.TopicID())
-		if handler.HasPartition(t, replica.Index()) &&
-			len(t.Partitions[replica.Index()].Replicas) == 1 {
-			damaged = append(damaged, keyOf(t.ID, replica.Index()))
-		}
-	}
-	return damaged
 }
 
 // progressOf returns nil unless this node copies a partition.

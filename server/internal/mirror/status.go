@@ -223,7 +223,7 @@ func recordsAside(copies []copyState, remembered *memory, grace time.Duration) (
 
 // problems returns what keeps the mirror from copying, with each cause once.
 func (v *view) problems(polled *nodeStates, remembered *memory) notes {
-	problems := slices.Concat(v.inventory.problems, remembered.damage(polled.im))
+	problems := slices.Concat(v.inventory.problems, polled.damage(remembered))
 	stale := v.ledger.Sample == nil || time.Since(v.ledger.Sample.Time) > graceTime
 	if stale && v.settingsErr != nil {
 		problems = append(problems, noteOf(v.settingsErr))

@@ -1,0 +1,137 @@
+package mirror
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
+)
+
+const unreadable = "orders-0: the mirror's only replica has unreadable records"
+
+// startSegmented returns a mirror whose topic orders has a segment for each of three records.
+func startSegmented(t *testing.T, nodes int, settings string) (source, mirror *site) {
+	source = startOncelog(t, 1, "log.cleaner.enable=false")
+	source.run("topic create orders segment.ms=1 "+settings, 0)
+	for _, value := range []string{"first", "second", "third"} {
+		source.run("produce orders --key "+value+" <"+value, 0)
+	}
+	mirror = startOncelog(t, nodes, mirrorOf(t, source.clients()), "log.cleaner.enable=false")
+	for _, n := range mirror.cluster.Nodes {
+		n.AllowErrors()
+	}
+	mirror.wantOrders("first", "second", "third")
+	mirror.await("mirror promote --dry-run", 0)
+	return source, mirror
+}
+
+func middleSegment(n *brokertest.Node) string {
+	return filepath.Join(n.Dir(), "orders-0", "00000000000000000001.log")
+}
+
+// zero overwrites a part of the middle segment in place, and returns what that file has had.
+func zero(t *testing.T, n *brokertest.Node, from, length int) (intact []byte) {
+	intact, err := os.ReadFile(middleSegment(n))
+	must(t, err)
+	file, err := os.OpenFile(middleSegment(n), os.O_WRONLY, 0)
+	must(t, err)
+	defer file.Close()
+	_, err = file.WriteAt(make([]byte, length), int64(from))
+	must(t, err)
+	return intact
+}
+
+func restart(n *brokertest.Node) {
+	n.Restart()
+	n.AllowErrors()
+}
+
+// readUntilOffline makes a consumer meet a malformed batch.
+func readUntilOffline(s *site, n *brokertest.Node) {
+	consumer := startProgram(s.t, brokertest.Binary(s.t), "consume", "orders",
+		"--bootstrap-server", n.Addr())
+	n.WaitLog("partition is offline")
+	must(s.t, consumer.Process.Kill())
+}
+
+// The node stops as soon as the read has failed.
+func TestCorruptionThatAReadFindsOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	source, mirror := startSegmented(t, 1, "")
+	n := mirror.cluster.Nodes[0]
+	intact := zero(t, n, 0, 20)
+	readUntilOffline(mirror, n)
+	n.Stop()
+	restart(n)
+	mirror.await("mirror", 1, unreadable)
+	mirror.await("mirror promote --dry-run", 1, unreadable)
+	mirror.await("mirror promote --force --keep-all --dry-run", 0, "Warning: "+unreadable)
+
+	n.Stop()
+	must(t, os.WriteFile(middleSegment(n), intact, 0o600))
+	restart(n)
+	mirror.await("mirror promote --dry-run", 1, needsVerify)
+	mirror.run(verifyAgainst(source), 0, "Found 3 records equal")
+	mirror.await("mirror promote", 0, "Promoted without loss")
+	mirror.wantOrders("first", "second", "third")
+}
+
+// A gap in a compacted log looks like its compaction.
+func TestRemovalOfACorruptSegmentAllowsNoCutover(t *testing.T) {
+	t.Parallel()
+	source, mirror := startSegmented(t, 1, "cleanup.policy=compact")
+	n := mirror.cluster.Nodes[0]
+	n.Stop() // A recovery then trusts the segments, instead of truncating the log at the gap.
+	restart(n)
+	mirror.await("mirror promote --dry-run", 0)
+	zero(t, n, 0, 20)
+	readUntilOffline(mirror, n)
+	mirror.await("mirror", 1, unreadable)
+	n.WaitLog("the mirror remembers its unreadable replicas")
+	n.Kill()
+	must(t, os.Remove(middleSegment(n)))
+	restart(n)
+	mirror.await("mirror promote --dry-run", 1, needsVerify)
+	mirror.run(verifyAgainst(source), 1, "lacks the record at offset 1", needsVerify)
+}
+
+// A consumer's fetch checks no CRC, so only the command notices this.
+func TestWrongChecksumThatVerifyFindsPreventsACutover(t *testing.T) {
+	t.Parallel()
+	source, mirror := startSegmented(t, 1, "")
+	zero(t, mirror.cluster.Nodes[0], 68, 4)
+	mirror.run(verifyAgainst(source), 1, "orders-0: on the mirror: .*crc")
+	mirror.run("mirror promote --timeout 5s", 1, needsVerify)
+	mirror.await("mirror", 1, unreadable)
+}
+
+// The node restarts before its replica is due to be replaced.
+func TestCorruptReplicaIsReplacedAfterARestart(t *testing.T) {
+	takeTurn(t)
+	_, mirror := startSegmented(t, 3, "")
+	n := leaderOfOrders(mirror)
+	intact := zero(t, n, 0, 20)
+	readUntilOffline(mirror, n)
+	n.Stop()
+	restart(n)
+	testenv.Eventually(t, timeout, func() error {
+		if data, err := os.ReadFile(middleSegment(n)); !bytes.Equal(data, intact) {
+			return fmt.Errorf("node %d lacks the intact segment: %v", n.ID(), err)
+		}
+		return nil
+	})
+	mirror.await("mirror promote", 0, "Promoted without loss")
+	mirror.wantOrders("first", "second", "third")
+}
+
+func leaderOfOrders(s *site) *brokertest.Node {
+	topics, err := kadm.NewClient(s.client()).ListTopics(s.t.Context(), "orders")
+	must(s.t, err)
+	return s.cluster.Node(topics["orders"].Partitions[0].Leader)
+}

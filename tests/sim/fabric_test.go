@@ -26,7 +26,9 @@ const (
 	controllerPort = 9093
 
 	keepAlive  = 15 * time.Second // package net's default
-	maxPackets = 150_000          // several times what a run needs
+	maxPackets = 150_000          // several times what most runs need
+	// idlePackets is what five idle nodes send in a second. A long run may send that in addition.
+	idlePackets = 500
 )
 
 func hostAddr(host, port int) *net.TCPAddr {
@@ -269,7 +271,7 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 	f.packets = append(f.packets, packet{time.Now(), due, c.id, c.route, data})
 	if c.resetAt.IsZero() { // a stream repeats all that follows a loss, which is no loop
 		f.unbroken++
-		if f.unbroken == maxPackets {
+		if f.unbroken == maxPackets+idlePackets*int(time.Since(f.packets[0].sent).Seconds()) {
 			go f.flooded(c.route)
 		}
 	}

@@ -135,3 +135,23 @@ func leaderOfOrders(s *site) *brokertest.Node {
 	must(s.t, err)
 	return s.cluster.Node(topics["orders"].Partitions[0].Leader)
 }
+
+func TestCutoverFindsAWrongChecksumInTheOffsets(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "offsets.topic.num.partitions=1")
+	source.run("topic create orders", 0)
+	source.run("produce orders <first", 0)
+	source.run("consume orders --group billing -n 1", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "offsets.topic.num.partitions=1")
+	n := mirror.cluster.Nodes[0]
+	n.AllowErrors()
+	mirror.await("mirror promote --dry-run", 0)
+	n.Stop()
+	log := filepath.Join(n.Dir(), "__consumer_offsets-0", "00000000000000000000.log")
+	data, err := os.ReadFile(log)
+	must(t, err)
+	data[bytes.Index(data, []byte("billing"))] ^= 1
+	must(t, os.WriteFile(log, data, 0o600))
+	restart(n)
+	mirror.await("mirror promote --dry-run", 1, "__consumer_offsets-0: .*unreadable records")
+}

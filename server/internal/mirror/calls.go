@@ -54,6 +54,8 @@ type poll struct {
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.
 	Round int64 `json:"round,omitempty"`
+	// Reread, unless it is 0 or has been sent before, makes the node read its internal topics.
+	Reread int64 `json:"reread,omitempty"`
 	// Expired has the ids of deleted topics whose files need not be kept.
 	Expired []string `json:"expired,omitempty"`
 	// Unread has the ids of the topics whose delete.retention.ms is unknown, and may be 0.
@@ -87,6 +89,8 @@ type answer struct {
 	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
 	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers
 	Faults      []fault    `json:"faults,omitempty"` // also of followers
+	// Rereading means that Faults does not cover poll.Reread yet.
+	Rereading bool `json:"rereading,omitempty"`
 	// Reserves has the ends of the committed new copies on this node.
 	Reserves []position         `json:"reserves,omitempty"`
 	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges

@@ -30,6 +30,7 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 	c := &cutover{director: d, ctx: ctx, still: time.Duration(how.StillMillis) * time.Millisecond}
 	if time.Since(d.attempted) > attemptTime { // Only the attempts of one command share a round.
 		d.renewed = time.Time{}
+		d.reread = time.Now().UnixNano()
 	}
 	defer func() { d.attempted = time.Now() }()
 	for _, check := range []func() notes{
@@ -95,6 +96,7 @@ func (c *cutover) awaitCopies() (waiting notes) {
 	d := c.director
 	for began := time.Now(); ; {
 		p := d.comparingPoll()
+		p.Reread = d.reread
 		c.polled = d.pollAll(c.ctx, p)
 		waiting = c.polled.lacks(c.sample)
 		if waiting == nil {
@@ -238,7 +240,14 @@ func (c *cutover) checkIdentity() notes {
 
 // checkDamage checks for damage that was found during the attempt. If the memory changes after the
 // final poll, the controller refuses the promotion.
-func (c *cutover) checkDamage() notes { return c.director.damage(c.polled) }
+func (c *cutover) checkDamage() notes {
+	for _, a := range c.polled.nodes {
+		if a.Rereading {
+			return notes{{Text: "the nodes are still checking the internal topics for damage"}}
+		}
+	}
+	return c.director.damage(c.polled)
+}
 
 func (d *director) damage(polled *nodeStates) notes { return polled.damage(d.link.memory()) }
 

@@ -70,6 +70,7 @@ type director struct {
 	// renewed is when a cutover has replaced all connections. It is zero once one has used that.
 	renewed   time.Time
 	attempted time.Time // when the last attempt of a cutover has ended
+	reread    int64     // see poll.Reread; the attempts of one command share it
 	// listed has when the anchor has last listed each topic, by its id.
 	listed map[string]time.Time
 	// watched has the offsets of the source below which no late write was found.

@@ -42,7 +42,8 @@
 //
 // A cutover waits until the source stands still, and compares the mirror with it (cutover.go). Its
 // consistent point is that state. A failed comparison of all records prevents it (unverified.go).
-// So does a replica in which a read has failed, also before a restart (faults.go).
+// So does a replica in which a read has failed, also before a restart (faults.go). The internal
+// topics are read for that (reread.go).
 //
 // A forced promotion takes the ledger's consistent point, and empties the transaction log
 // (forced.go). If it keeps all records instead, it lowers the offsets of groups that are ahead of
@@ -69,8 +70,8 @@
 // # Concurrency
 //
 // A node has one goroutine that starts and stops the others: three for the copier, one per fetcher,
-// one that reads doubtful replicas, and one for the director. director.turn is held across calls to
-// other nodes, which it exists to serialize. Mirror.sealing, offsetTables, progress.writing and
+// two that read replicas for damage, and one for the director. director.turn is held across calls
+// to other nodes, which it exists to serialize. Mirror.sealing, offsetTables, progress.writing and
 // copier.mu are acquired in this order, before the locks of a partition. The other locks are
 // leaves.
 package mirror

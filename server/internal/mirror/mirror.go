@@ -46,6 +46,7 @@ type Mirror struct {
 	director atomic.Pointer[director] // nil unless this node directs
 	problem  atomic.Pointer[string]   // why there is no director, if this node knows
 	tables   offsetTables
+	rereader rereader
 	sealing  sync.Mutex // serializes seal
 
 	stop    context.CancelFunc
@@ -54,6 +55,7 @@ type Mirror struct {
 
 // Init must be called before any other method. The Mirror does nothing until Start.
 func (m *Mirror) Init(o Options) {
+	m.rereader.wake = make(chan struct{}, 1)
 	m.link = &link{
 		node: o.Node, replicas: o.Replicas, applied: o.Applied, control: o.Control, log: o.Logger,
 		source: &source{
@@ -123,7 +125,7 @@ func (m *Mirror) Stop() {
 }
 
 func (m *Mirror) run(ctx context.Context) {
-	var copying, rechecking, directing task
+	var copying, rechecking, rereading, directing task
 	var tried, inspected time.Time
 	for ctx.Err() == nil {
 		_, applied := m.link.applied()
@@ -153,6 +155,7 @@ func (m *Mirror) run(ctx context.Context) {
 		}
 		copying.ensure(ctx, &m.running, role, m.copier.run)
 		rechecking.ensure(ctx, &m.running, role, m.recheck)
+		rereading.ensure(ctx, &m.running, role, m.rereadInternal)
 		role = nil
 		d := m.directorFor(im)
 		if d.samples != nil {

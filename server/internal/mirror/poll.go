@@ -93,7 +93,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
-	a.Faults, _ = m.link.findFaults(im)
+	m.describeFaults(ctx, p, a)
 	a.Connected = m.copier.connectionAge()
 	a.Sessions = m.copier.listSessions()
 }

@@ -30,7 +30,10 @@ const (
 		"a restore of the brokers may have removed some"
 )
 
-var errLacking = errors.New("records are missing")
+var (
+	errLacking = errors.New("records are missing")
+	errExpired = errors.New("retention may have removed its records")
+)
 
 // counts has the number of a transaction's records in each topic.
 type counts map[string]int
@@ -149,7 +152,8 @@ func (s *sweeper) judge(ctx context.Context, t transaction, coordinator int32) (
 		return nil, nil
 	case err == nil:
 		return &verdict{commit: true}, nil
-	case !isAny(err, errLacking, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed):
+	case !isAny(err, errLacking, errExpired, kerr.UnknownTopicOrPartition,
+		kerr.TopicAuthorizationFailed):
 		s.doubts.forget(func(other transaction) bool { return other == t })
 		return nil, fmt.Errorf("counting the records of %s: %w", t.id, err)
 	case isAny(err, errLacking, kerr.UnknownTopicOrPartition) && !s.doubts.lasts(t):
@@ -161,7 +165,7 @@ func (s *sweeper) judge(ctx context.Context, t transaction, coordinator int32) (
 }
 
 // compare returns an error unless the brokers have all records of a closed writer's transaction.
-// It goes on after a topic that is gone or forbidden.
+// It goes on after a topic that is gone, forbidden or expired.
 func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) {
 	want, err := s.table.counts(ctx, t.id)
 	if err != nil || want == nil {
@@ -173,13 +177,18 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 		return err
 	}
 	for _, topic := range slices.Sorted(maps.Keys(want)) {
-		found, err := s.count(ctx, states[t.id], topic)
+		found, unknown, err := s.count(ctx, states[t.id], topic)
+		if err == nil && found < want[topic] {
+			err = s.checkRetained(ctx, states[t.id], topic, unknown)
+		}
 		switch {
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
 			uncounted = errors.Join(uncounted,
 				fmt.Errorf("the user needs READ on the topic %q: %w", topic, err))
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
 			uncounted = errors.Join(uncounted, fmt.Errorf("the topic %q is gone: %w", topic, err))
+		case errors.Is(err, errExpired):
+			uncounted = errors.Join(uncounted, fmt.Errorf("the topic %q: %w", topic, err))
 		case err != nil:
 			return err
 		case found < want[topic]:
@@ -189,32 +198,38 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 	return uncounted
 }
 
-// count returns the number of a transaction's records in a topic. Each transaction has its own
-// epoch, whose sequence numbers begin at 0 in each partition.
-func (s *sweeper) count(ctx context.Context, t state, topic string) (found int, _ error) {
+// count returns the number of a transaction's records in a topic, and its partitions that know
+// nothing of them. Each transaction has its own epoch, whose sequence numbers begin at 0 in each
+// partition.
+func (s *sweeper) count(
+	ctx context.Context, t state, topic string,
+) (found int, unknown []int32, _ error) {
 	// The coordinator leaves out a topic that is gone or forbidden. Any partition tells why.
 	asked := kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: []int32{0}}
 	for _, listed := range t.Topics {
 		if listed.Topic == topic {
 			asked.Partitions = listed.Partitions
+			unknown = slices.Clone(listed.Partitions)
 		}
 	}
 	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{asked}}
 	resp, err := req.RequestWith(ctx, s.admin)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	for _, answered := range resp.Topics {
 		for _, partition := range answered.Partitions {
 			if partition.ErrorCode != 0 {
-				return 0, kerr.ErrorForCode(partition.ErrorCode)
+				return 0, nil, kerr.ErrorForCode(partition.ErrorCode)
 			}
 			for _, p := range partition.ActiveProducers {
 				if p.ProducerID == t.ProducerID && p.ProducerEpoch == int32(t.ProducerEpoch) {
 					found += int(p.LastSequence) + 1
+					unknown = slices.DeleteFunc(unknown,
+						func(index int32) bool { return index == partition.Partition })
 				}
 			}
 		}
 	}
-	return found, nil
+	return found, unknown, nil
 }

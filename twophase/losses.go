@@ -21,7 +21,7 @@ const (
 	databaseLost = "twophase finds that the database has lost commits, as in a failover or a " +
 		"restore; their records remain"
 	brokersLost = "twophase finds that the brokers lack committed transactions, as after a " +
-		"restore; their rows remain"
+		"restore, or have forgotten them in a mirror's forced promotion; their rows remain"
 	recordsAborted = "twophase finds a transaction that was aborted although its rows have " +
 		"committed, by an operator, by an instance on a clone of the database, or after a restore"
 )

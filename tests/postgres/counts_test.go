@@ -19,6 +19,26 @@ import (
 )
 
 // The writer vanishes with an open transaction in two topics, and another instance settles it.
+// replaceLines gives a topic logs that know no producer, as those of a new replica. The first has
+// two records from an hour ago, and begins at start.
+func (s *shop) replaceLines(admin *kadm.Client, start int64) {
+	_, err := admin.DeleteTopic(s.Context(), "lines")
+	must(s, err)
+	_, err = admin.CreateTopic(s.Context(), 3, -1, nil, "lines")
+	must(s, err)
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	must(s, err)
+	defer client.Close()
+	for range 2 {
+		old := &kgo.Record{Topic: "lines", Timestamp: time.Now().Add(-time.Hour)}
+		must(s, client.ProduceSync(s.Context(), old).FirstErr())
+	}
+	_, err = kadm.NewClient(client).DeleteRecords(s.Context(),
+		kadm.Offsets{"lines": {0: {Topic: "lines", At: start}}})
+	must(s, err)
+}
+
 func TestRecordsAreCountedBeforeACommit(t *testing.T) {
 	for name, c := range map[string]struct {
 		change         func(*shop, *kadm.Client)
@@ -32,6 +52,12 @@ func TestRecordsAreCountedBeforeACommit(t *testing.T) {
 		"a topic is deleted": {func(s *shop, admin *kadm.Client) {
 			_, err := admin.DeleteTopic(s.Context(), "lines")
 			must(s, err)
+		}, "CompleteCommit", "cannot count"},
+		"a new log has older records": {func(s *shop, admin *kadm.Client) {
+			s.replaceLines(admin, 1)
+		}, "CompleteAbort", "only a part of its records"},
+		"a new log begins after the records": {func(s *shop, admin *kadm.Client) {
+			s.replaceLines(admin, 2)
 		}, "CompleteCommit", "cannot count"},
 		"reading is forbidden": {func(s *shop, _ *kadm.Client) {
 			s.broker.Inject(testbroker.Fault{

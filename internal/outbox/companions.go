@@ -30,7 +30,7 @@ var (
 	countTable = companion{"_count", "", []string{"SELECT", "INSERT", "UPDATE"}, [][2]string{
 		{"transactional_id", "text PRIMARY KEY"}, {"sent", "bigint NOT NULL"},
 		{"sent_at", "timestamptz NOT NULL"}, {"runs", "text NOT NULL"},
-		{"written_by", "bigint NOT NULL"},
+		{"receipts", "text NOT NULL"}, {"written_by", "bigint NOT NULL"},
 	}}
 	deadTable = companion{"_dead", "--dead-letters", []string{"INSERT"}, [][2]string{
 		{"id", "bigint NOT NULL"}, {"failed_at", "timestamptz NOT NULL"},

@@ -27,10 +27,10 @@ func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
 	}
 	rows, err := s.query(ctx, "SELECT transactional_id, sent, "+
 		"(extract(epoch FROM sent_at) * 1000)::bigint, runs, "+loadedBy+
-		" FROM "+s.nameOf(countTable)+" c")
+		", receipts FROM "+s.nameOf(countTable)+" c")
 	counts := map[string]Count{}
 	for _, row := range rows {
-		var count Count
+		count := Count{Topic: row[5]}
 		count.Sent, _ = strconv.ParseInt(row[1], 10, 64) // All three columns are bigints.
 		count.Loaded, _ = strconv.ParseInt(row[4], 10, 64)
 		millis, _ := strconv.ParseInt(row[2], 10, 64)
@@ -47,15 +47,16 @@ func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
 // the table. It also replaces a count that was loaded.
 func (s *session) counting(deletion string, args [][]byte, r Receipt) (string, [][]byte) {
 	runs, _ := json.Marshal(r.Runs)
-	args = append(args, []byte(r.CountAs), runs)
+	args = append(args, []byte(r.CountAs), runs, []byte(r.Topic))
 	with := fmt.Sprintf(`WITH counted AS (INSERT INTO %s AS c (%s)
-		VALUES ($%d::text, %d, to_timestamp(%d / 1000.0), $%d::text,
+		VALUES ($%d::text, %d, to_timestamp(%d / 1000.0), $%d::text, $%d::text,
 			pg_current_xact_id()::text::bigint)
 		ON CONFLICT (transactional_id) DO UPDATE SET sent = excluded.sent,
-			sent_at = excluded.sent_at, runs = excluded.runs, written_by = excluded.written_by
+			sent_at = excluded.sent_at, runs = excluded.runs, receipts = excluded.receipts,
+			written_by = excluded.written_by
 		WHERE c.sent < excluded.sent OR c.sent = excluded.sent AND %s <> 0)`,
-		s.nameOf(countTable), countTable.names(), len(args)-1, r.Sent, time.Now().UnixMilli(),
-		len(args), loadedBy)
+		s.nameOf(countTable), countTable.names(), len(args)-2, r.Sent, time.Now().UnixMilli(),
+		len(args)-1, len(args), loadedBy)
 	if rest, hasWith := strings.CutPrefix(deletion, "WITH "); hasWith {
 		return with + ", " + rest, args
 	}

@@ -63,7 +63,7 @@ func (s *shape) digest() string {
 }
 
 // The system identifier tells servers apart whose databases have the same name. Their physical
-// standbys share it.
+// standbys share it. The last column is a foreign key that cascades a deletion back to the table.
 const describeTable = `SELECT c.oid,
 	concat(current_database(), '.', nspname, '.', relname, '-', system_identifier),
 	relkind IN ('r', 'p'),
@@ -80,7 +80,14 @@ const describeTable = `SELECT c.oid,
 	pg_backend_pid(), nspname,
 	concat(current_setting('TimeZone'), current_setting('DateStyle'),
 		current_setting('IntervalStyle'), current_setting('extra_float_digits'),
-		current_setting('server_encoding'))
+		current_setting('server_encoding')),
+	(WITH RECURSIVE reached (part, cause) AS (SELECT c.oid, 0::oid
+			UNION SELECT relid::oid, 0::oid FROM pg_partition_tree(c.oid)
+			UNION SELECT step.* FROM reached, LATERAL (SELECT tgconstrrelid, tgconstraint
+				FROM pg_trigger WHERE tgrelid = part
+				AND tgfoid = '"RI_FKey_cascade_del"'::regproc OFFSET 0) step)
+		SELECT min((SELECT conname FROM pg_constraint k WHERE k.oid = cause AND conparentid = 0))
+		FROM reached WHERE part = c.oid)
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, pg_control_system()
 	WHERE c.oid = to_regclass($1)`
 
@@ -216,6 +223,9 @@ func (s *session) inspectTable(ctx context.Context) (shape, error) {
 		err = s.setupError("loses its rows in a crash", "ALTER TABLE %s SET LOGGED;", table[3])
 	case table[4] == "t":
 		err = s.setupError("may hide rows from this user", "ALTER ROLE %s BYPASSRLS;", user)
+	case table[11] != "":
+		err = s.setupError("loses unsent rows when a sent one is deleted",
+			"ALTER TABLE %s DROP CONSTRAINT %s;", s.Names, quote(table[11]))
 	case table[5] != "t":
 		err = s.setupError("is not accessible", "GRANT SELECT, DELETE ON %s TO %s;", s.Names, user)
 	}

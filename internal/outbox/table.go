@@ -53,9 +53,10 @@ type Table interface {
 
 // A Count is the highest Receipt.Sent whose rows were deleted.
 type Count struct {
-	Sent int64
-	Time time.Time // of that deletion, by the relay's clock
-	Runs Runs      // of that receipt
+	Sent  int64
+	Time  time.Time // of that deletion, by the relay's clock
+	Runs  Runs      // of that receipt
+	Topic string    // the same
 	// Loaded is 0 if a relay has written the count in this database. Otherwise it is the
 	// transaction that has, such as the load of a dump.
 	Loaded int64
@@ -153,6 +154,8 @@ type Receipt struct {
 
 	// CountAs is the transactional id under which Table.Delete stores Sent and Runs, or "".
 	CountAs string `json:"-"`
+	// Topic is stored too. It is CLUSTER/ID of the topic that has the receipt.
+	Topic string `json:"-"`
 }
 
 // A RowName is a row's id and its creation time. The time is 0 if only the id is known.

@@ -132,3 +132,52 @@ func TestManualSendsTheKeptRowsOfATopicAgain(t *testing.T) {
 	s.exec(strings.NewReplacer("orders", s.topic, "2027", "2000").Replace(string(statement)))
 	s.expect(s.topic, "a b a b")
 }
+
+func TestDumpUnderAnotherNameNeedsADecision(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("a")
+	relay.stop()
+	s.insert(s.topic, "b")
+	if out := s.run(1, "--database", s.copyByDump("staging")); !strings.Contains(out, "--take") {
+		t.Error(out)
+	}
+	s.launch()
+	s.expect(s.topic, "a b")
+}
+
+func TestReceiptsThatWereRestoredAloneNeedADecision(t *testing.T) {
+	for flag, want := range map[string]string{"--take-over": "a b", "--unrelated-to": "a b b"} {
+		t.Run(flag, func(t *testing.T) {
+			s := newRestorable(t)
+			relay := s.launch("--keep", "1h")
+			s.relay("a")
+			s.succeed("backup", "now")
+			s.relay("b")
+			relay.stop()
+			s.succeed("topic", "delete", "outbox.receipts", "--yes")
+			s.succeed("restore", "--topic", "outbox.receipts")
+			relay = s.answer(flag, "--keep", "1h")
+			relay.await("Relaying")
+			relay.stop()
+			s.launch("--keep", "1h")
+			s.expect(s.topic, want)
+			s.run(0, "status")
+		})
+	}
+}
+
+func TestDeletionThatCascadesToOtherRowsIsRefused(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	s.exec(`CREATE TABLE notes (id bigint PRIMARY KEY REFERENCES outbox ON DELETE CASCADE)`)
+	relay := s.launch()
+	relay.await("Relaying")
+	for _, parent := range []string{"outbox", "notes"} {
+		s.exec(`ALTER TABLE outbox ADD after_` + parent + ` bigint REFERENCES ` + parent +
+			` ON DELETE CASCADE`)
+		s.exec(relay.await(`loses unsent rows.* (ALTER TABLE .*after_` + parent + `.*;)`)[1])
+	}
+	s.insert(s.createTopic("orders", 1), "a")
+	s.awaitRows(0)
+}

@@ -443,7 +443,8 @@ func TestOtherTimesOrIDsOfASentRowNeedADecision(t *testing.T) {
 
 func TestReplacedColumnIsNotReadUntilItIsFilled(t *testing.T) {
 	for name, definition := range map[string]string{
-		"running": "jsonb", "restarted": "jsonb", "default": "jsonb DEFAULT '{}'",
+		"running": "jsonb", "restarted": "jsonb",
+		"rewritten": "jsonb DEFAULT '{}', ALTER partition TYPE bigint",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
@@ -460,7 +461,7 @@ func TestReplacedColumnIsNotReadUntilItIsFilled(t *testing.T) {
 			if name == "restarted" {
 				relay = s.launch()
 			}
-			relay.await(`row 1 has its value only in "?earlier`)
+			relay.await(`row 1 has another value in "?earlier`)
 			s.exec(`UPDATE outbox SET value = earlier::jsonb`)
 			if name == "restarted" {
 				s.launch()

@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -13,9 +14,7 @@ import (
 
 // adopt returns the receipt that the table continues, and stores it as the table's own. It refuses
 // if only an operator can tell. It precedes every deletion.
-func (r *relay) adopt(
-	ctx context.Context, stored storedReceipt, count outbox.Count,
-) (last storedReceipt, err error) {
+func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedReceipt, err error) {
 	identity := r.table.Identity()
 	last, err = r.followRename(ctx, stored)
 	if err != nil {
@@ -35,7 +34,7 @@ func (r *relay) adopt(
 			"another --transactional-id", r.id, from, databaseOf(identity.Origin)))
 	}
 	if err == nil {
-		err = r.checkLoaded(ctx, stored, count)
+		err = r.checkLoaded(ctx, stored, r.counted[r.id])
 	}
 	if err == nil {
 		err = r.checkColumns(last.Columns, identity.Columns)
@@ -80,10 +79,16 @@ func (r *relay) checkColumns(before, now []string) error {
 // checkReplaced refuses while a column that has taken another's place is not yet filled.
 func (r *relay) checkReplaced(ctx context.Context, last outbox.Receipt) error {
 	checker, ok := r.table.(outbox.ColumnChecker)
-	if !ok || !r.isOfTable(last) {
+	name := digest(last.Numbers, r.table.Identity().Numbers)
+	if !ok || !r.isOfTable(last) || r.isUnrelated(name) {
 		return nil
 	}
-	return checker.CheckReplaced(ctx, last.Numbers)
+	err := checker.CheckReplaced(ctx, last.Numbers)
+	if refusal, ok := errors.AsType[outbox.SetupError](err); ok {
+		return r.ask("%s. If the new columns are right in all rows, start the relay with "+
+			"--unrelated-to %s", refusal, name)
+	}
+	return err
 }
 
 // databaseOf returns an origin without its timeline.

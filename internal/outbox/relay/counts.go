@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
 )
 
 // A tally compares the database's counts with the brokers' receipts. Every relay continues the
@@ -38,8 +40,42 @@ func (r *relay) counts(ctx context.Context) (map[string]outbox.Count, error) {
 
 // writeCount stores a count under the relay's transactional id, unless a higher one is there.
 func (r *relay) writeCount(ctx context.Context, sent int64, runs outbox.Runs) error {
-	_, err := r.table.Delete(ctx, outbox.Receipt{Sent: sent, Runs: runs, CountAs: r.id})
+	_, err := r.table.Delete(ctx, r.counting(outbox.Receipt{Sent: sent, Runs: runs}))
 	return err
+}
+
+// counting returns a receipt whose deletion raises the count.
+func (r *relay) counting(receipt outbox.Receipt) outbox.Receipt {
+	receipt.CountAs = r.id
+	receipt.Topic = r.history.cluster + "/" + r.history.topic
+	return receipt
+}
+
+// checkReplacedReceipts asks if the last receipt is an old one in a topic that was restored by
+// itself. It then says nothing about the other topics.
+func (r *relay) checkReplacedReceipts(ctx context.Context, last *storedReceipt, t *tally) error {
+	cluster, topic, _ := strings.Cut(t.deleted.Topic, "/")
+	if cluster != r.history.cluster || topic == r.history.topic || !last.found ||
+		t.received >= t.deleted.Sent || r.Resend {
+		return nil
+	}
+	name := digest(r.history.topic, t.deleted.Sent)
+	switch {
+	case r.isUnrelated(name):
+		return nil
+	case !r.takesOver(name):
+		return r.ask("the topic %s was replaced by an earlier state, which lacks the receipts of "+
+			"%s. If the other topics still have their records, start the relay with --take-over "+
+			"%s. If those were restored too, start it with --unrelated-to %[3]s",
+			r.ReceiptsTopic, prose.Count(t.deleted.Sent-t.received, "row"), name)
+	}
+	r.history.runs = t.runs()
+	if err := r.commit(ctx, nil, outbox.Receipt{Sent: t.deleted.Sent}); err != nil {
+		return err
+	}
+	last.Receipt = r.last
+	*t = tally{deleted: t.deleted, receipt: r.last, received: t.deleted.Sent}
+	return r.producer.checkEnded()
 }
 
 // checkLoaded refuses if a dump has brought the count into a database that passes for that of the
@@ -60,9 +96,8 @@ func (r *relay) checkLoaded(ctx context.Context, last storedReceipt, count outbo
 }
 
 // readTally must precede the deletion of the last receipt's rows, which raises the count.
-func (r *relay) readTally(
-	ctx context.Context, last outbox.Receipt, counts map[string]outbox.Count,
-) (t tally, err error) {
+func (r *relay) readTally(ctx context.Context, last outbox.Receipt) (t tally, err error) {
+	counts := r.counted
 	others := map[string]bool{}
 	t.ids = slices.Sorted(maps.Keys(counts))
 	for _, id := range t.ids {

@@ -186,13 +186,16 @@ func (p *outboxProducer) checkEnded() error {
 	return nil
 }
 
-// clusterID returns the cluster id of the brokers.
-func clusterID(ctx context.Context, c survey.Cluster) (string, error) {
-	m, err := survey.Metadata(ctx, c, []string{})
+// identify returns the cluster id of the brokers, and the id of a topic in hex.
+func identify(ctx context.Context, c survey.Cluster, name string) (cluster, topic string, _ error) {
+	m, err := survey.Metadata(ctx, c, []string{name})
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
-	return *cmp.Or(m.ClusterID, new("")), nil
+	if len(m.Topics) != 1 || m.Topics[0].ErrorCode != 0 {
+		return "", "", errNoAnswer
+	}
+	return *cmp.Or(m.ClusterID, new("")), fmt.Sprintf("%x", m.Topics[0].TopicID), nil
 }
 
 // A storedReceipt is the result of a search for the last receipt.

@@ -34,6 +34,7 @@ type history struct {
 	deleted int64  // the number of the last row that is known to be sent and deleted
 	highest int64  // the highest id that the relay has committed
 	cluster string // of the brokers, at the last recovery
+	topic   string // the id of the receipts' topic there
 
 	runs     outbox.Runs // that lead to sent
 	run      outbox.Run  // the last one that the relay has begun
@@ -62,22 +63,22 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.history.cluster, err = clusterID(ctx, r.client.Nodes())
+	r.history.cluster, r.history.topic, err = identify(ctx, r.client.Nodes(), r.ReceiptsTopic)
 	if err != nil {
 		return err
 	}
-	counts, err := r.counts(ctx)
+	r.counted, err = r.counts(ctx)
 	if err != nil {
 		return err
 	}
-	last, err = r.adopt(ctx, last, counts[r.id])
+	last, err = r.adopt(ctx, last)
 	if err != nil {
 		return err
 	}
 	if err := r.checkHistory(ctx, last.Transaction); err != nil {
 		return err
 	}
-	counted, err := r.readTally(ctx, last.Receipt, counts)
+	counted, err := r.readTally(ctx, last.Receipt)
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	if !last.found && r.last.Origin == "" { // A backup from now on says where the relay was.
 		err = r.commitStart(ctx)
 	}
-	if _, known := counts[r.id]; err == nil && (!known || counted.overtaken) {
+	if _, known := r.counted[r.id]; err == nil && (!known || counted.overtaken) {
 		err = r.writeCount(ctx, r.history.sent, r.history.runs) // Other ids learn of this one.
 	}
 	return cmp.Or(err, r.producer.checkEnded())
@@ -120,6 +121,9 @@ func (r *relay) checkHistory(ctx context.Context, transaction int64) error {
 // the brokers nor kept.
 func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (err error) {
 	h := &r.history
+	if err := r.checkReplacedReceipts(ctx, &last, &counted); err != nil {
+		return err
+	}
 	h.sent = counted.received
 	h.runs = counted.runs()
 	if counted.forked {

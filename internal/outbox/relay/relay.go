@@ -86,7 +86,8 @@ type relay struct {
 	id       string
 	producer *outboxProducer // nil if the next round must recover first
 	last     outbox.Receipt
-	limit    int // of the rows in the next round
+	counted  map[string]outbox.Count // at the start of the last recovery; nil without counts
+	limit    int                     // of the rows in the next round
 	holds    holds
 	payments map[string]*payment // by topic
 	searched bool                // for rows that have returned
@@ -252,9 +253,7 @@ func (r *relay) lock(ctx context.Context) error {
 
 func (r *relay) deleteRows(ctx context.Context) (err error) {
 	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
-		last := r.last
-		last.CountAs = r.id
-		_, err = r.delete(ctx, outbox.Receipt{}, last)
+		_, err = r.delete(ctx, outbox.Receipt{}, r.counting(r.last))
 	}
 	r.inDoubt = err != nil
 	return err

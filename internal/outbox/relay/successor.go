@@ -85,7 +85,8 @@ func (r *relay) predecessor(ctx context.Context, successor string) (storedReceip
 
 // candidates returns the last receipts of the tables that this one may be a copy of. A table with
 // the same names on another server goes by its system identifier, which ends its default id. Any
-// other must be the successor or have sent a row that waits here, and goes by its database.
+// other must be the successor, have a count that a dump has loaded, or have sent a row that waits
+// here, and goes by its database.
 func (r *relay) candidates(
 	ctx context.Context, successor string,
 ) (map[string]storedReceipt, error) {
@@ -100,7 +101,8 @@ func (r *relay) candidates(
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		key := string(record.Key)
 		last := storedReceipt{found: true, time: record.Timestamp}
-		if key == r.id || !strings.HasPrefix(key, defaultIDPrefix) || isParked(key) {
+		isLoaded := r.counted[key].Loaded != 0
+		if key == r.id || !strings.HasPrefix(key, defaultIDPrefix) && !isLoaded || isParked(key) {
 			return nil
 		}
 		delete(byName, names[key])
@@ -112,7 +114,7 @@ func (r *relay) candidates(
 		if sameNames && server != "" && strings.Trim(server, digits) == "" {
 			names[key] = server
 		} else if from != "" && from != own &&
-			(key == successor || namesAny(last.Receipt, waiting)) {
+			(key == successor || isLoaded || namesAny(last.Receipt, waiting)) {
 			names[key] = from
 		}
 		if names[key] != "" {

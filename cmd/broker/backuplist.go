@@ -40,6 +40,7 @@ func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
 	f.define(p, fs)
 	limit := fs.Uint("limit", 20, "list the last `N` backups of a history; 0 for all (default 20)")
+	withBare := fs.Bool("bare", false, "with --json, add a row for each history without a backup")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		return f.use(p, args, func(ctx context.Context) error {
@@ -62,7 +63,13 @@ func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 			if err != nil {
 				return err
 			}
-			err = p.show(*asJSON, rows, func(w io.Writer) { printBackups(w, rows) })
+			encoded := rows
+			for _, name := range bare {
+				if *withBare {
+					encoded = append(encoded, listedBackup{History: name})
+				}
+			}
+			err = p.show(*asJSON, encoded, func(w io.Writer) { printBackups(w, rows) })
 			if all == 0 {
 				p.notef("The bucket has no backup.")
 			} else if all > len(rows) {

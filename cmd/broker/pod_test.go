@@ -252,3 +252,15 @@ func TestNoVariableMovesThePodsData(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAReadableBackupShowsThatAHistoryIsUnused(t *testing.T) {
+	now := time.Now()
+	got := usedHistories([]listedBackup{
+		{History: "empty", Time: now}, {History: "used", Time: now, Topics: 1},
+		{History: "damaged", Time: now, Damage: []string{"short"}}, {History: "bare"},
+		{History: "accepted"},
+	}, []string{"accepted"})
+	if want := []string{"bare", "damaged", "used"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

@@ -104,7 +104,7 @@ func (s *podSupervisor) watchRivals(ctx context.Context) (yields bool) {
 var errRival = errors.New("the node has stopped for a pod of another cluster")
 
 // checkBucketUnused says why an empty pod 0 must not form an empty cluster: its bucket has the
-// backups of one whose volumes may have been lost.
+// records of one whose volumes may have been lost.
 func (pd *podNode) checkBucketUnused(ctx context.Context, n *setup.Node) error {
 	if pd.restores || n.Config.String(shared.BucketURL) == "" {
 		return nil
@@ -114,12 +114,25 @@ func (pd *podNode) checkBucketUnused(ctx context.Context, n *setup.Node) error {
 		return fmt.Errorf("pod 0 forms none, because it cannot tell whether its bucket has "+
 			"backups: %w; after a change of the values, delete this pod", err)
 	}
-	backups = slices.DeleteFunc(backups, func(b listedBackup) bool { return b.Topics == 0 })
-	others := laterHistories(backups, "", strings.Split(pd.despite, ","))
+	others := usedHistories(backups, strings.Split(pd.despite, ","))
 	if others == nil {
 		return nil
 	}
-	return errors.New(prose.Sprintf("pod 0 forms none, because its bucket has the backups of "+
-		"another cluster: set restore.enabled, or to start empty, add %s to restore.despite; then "+
-		"delete this pod", strings.Join(others, ",")))
+	return errors.New(prose.Sprintf("pod 0 forms none, because its bucket has the tiers or "+
+		"backups of another cluster: set restore.enabled, with --tiers in restore.flags if it has "+
+		"no backup, or to start empty, add %s to restore.despite; then delete this pod",
+		strings.Join(others, ",")))
+}
+
+// usedHistories returns the histories that may have records, apart from the accepted ones. Only a
+// backup that can be read shows that there were no topics.
+func usedHistories(backups []listedBackup, accepted []string) (names []string) {
+	for _, b := range backups {
+		isEmpty := b.Topics == 0 && b.Damage == nil && !b.Time.IsZero()
+		if !isEmpty && !slices.Contains(accepted, b.History) {
+			names = append(names, b.History)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -146,10 +146,11 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 		"--history in restore.flags, or add %s to restore.despite", strings.Join(others, ","))
 }
 
-// listBackups returns those of the node's own bucket. The command logs why it fails.
+// listBackups returns those of the node's own bucket, and a row without a time for each history
+// that has none. The command logs why it fails.
 func (pd *podNode) listBackups(ctx context.Context) (backups []listedBackup, _ error) {
 	flags := configFlags{file: pd.source.File, set: pd.source.Set}
-	args := []string{"backup", "list", "--limit=0", "--json"}
+	args := []string{"backup", "list", "--limit=0", "--bare", "--json"}
 	cmd, err := pd.command(append(args, flags.args()...))
 	if err != nil {
 		return nil, err

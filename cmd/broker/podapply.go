@@ -22,6 +22,8 @@ import (
 	"oncelog/survey"
 )
 
+const appliedSuffix = "applied" // see besideData and pod.Keeper
+
 const (
 	// declarationInterval separates the looks at the passwords. Each secret adds secretInterval.
 	declarationInterval = 15 * time.Second
@@ -38,7 +40,7 @@ var (
 
 // followDeclaration applies each declaration of the release once, while the broker runs.
 func (s *podSupervisor) followDeclaration(ctx context.Context) {
-	record := &pod.Keeper{File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied"}
+	record := pod.Keeper{File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied"}
 	var tried, logged string
 	var due time.Time
 	var backoff time.Duration
@@ -69,24 +71,17 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 
 // applyDeclaration returns the number of secrets that it has read.
 func (s *podSupervisor) applyDeclaration(
-	ctx context.Context, release pod.Release, record *pod.Keeper,
+	ctx context.Context, release pod.Release, record pod.Keeper,
 ) (secrets int, _ error) {
-	if record.Cluster == "" {
-		n, err := s.source.load(nil)
-		if err != nil {
-			return 0, err
-		}
-		record.Cluster = n.ClusterID()
-	}
-	if release.Declared == "" {
-		return 0, s.forgetDeclaration(ctx, record)
-	}
 	last, err := record.Read(ctx)
-	if err != nil && record.Local().Release == release.Declared {
+	if err != nil && last.Release == release.Declared {
 		return 0, fmt.Errorf("%w: %w", errUnwatched, err)
 	}
 	if err != nil {
 		return 0, err
+	}
+	if release.Declared == "" {
+		return 0, s.forgetDeclaration(ctx, record, last)
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", release.Declared)
 	d.SuperUsers = s.superUsers
@@ -118,8 +113,9 @@ func (s *podSupervisor) applyDeclaration(
 }
 
 // forgetDeclaration empties the record once a release declares nothing.
-func (s *podSupervisor) forgetDeclaration(ctx context.Context, record *pod.Keeper) error {
-	last := record.Local()
+func (s *podSupervisor) forgetDeclaration(
+	ctx context.Context, record pod.Keeper, last pod.Applied,
+) error {
 	if reflect.ValueOf(last).IsZero() {
 		return nil
 	}

@@ -82,7 +82,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 		},
 	}
 	s.alone = besideData(n, "alone")
-	s.applied = besideData(n, "applied")
+	s.applied = besideData(n, appliedSuffix)
 	if own, _, err := config.Load(pd.source.LoadOptions); err == nil { // The node has loaded it.
 		s.superUsers = own.SuperUsers()
 	}

@@ -210,6 +210,8 @@ func TestRemovedUserStaysRemovedAfterPodZeroHasLostItsVolume(t *testing.T) {
 	s.helm(values)
 	s.settle(3)
 	s.run(inPod(0, "user remove bob"))
+	s.run(`kubectl patch secret oncelog-applied -p {"data":null}`)
+	s.await("kubectl get secret oncelog-applied -o yaml", " record: ")
 	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
 	s.await(logOf(0), "joined the cluster")
 	s.helm(values + " --set declare.topics.later.partitions=1")
@@ -217,4 +219,23 @@ func TestRemovedUserStaysRemovedAfterPodZeroHasLostItsVolume(t *testing.T) {
 	if users := s.run(inPod(1, "user list")); strings.Contains(users, "bob") {
 		t.Errorf("the user has returned:\n%s", users)
 	}
+}
+
+func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set replicas=1,declare.users.bob.passwordSecret.name=bob"
+	s.helm(values)
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
+	s.helm(values + " --set declare.topics.later.partitions=1")
+	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
+	s.await(logOf(0), "~ user bob")
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
+	s.run("kubectl delete pod oncelog-0")
+	s.settle(1)
+	s.await(logOf(0), "topic later")
+	s.await(logOf(0), "~ user bob")
 }

@@ -117,8 +117,11 @@ func (s *podSupervisor) keepSecret(ctx context.Context) error {
 	if s.secret == "" {
 		return checkPublished(s.dir, n)
 	}
-	// Few nodes have the password.
+	// Few nodes have the password. The others put back what they have last seen in the secret.
 	password, _ := os.ReadFile(filepath.Join(n.Dir, credentials.AdminPasswordFile))
+	if len(password) == 0 {
+		password = s.adminPassword
+	}
 	additions := pod.Values{
 		pod.JoinKey: []byte(n.Config.String("join.secret")), pod.AuthorityKey: n.Authority(),
 		pod.AdminKey:        []byte(strings.TrimSpace(string(password))),
@@ -128,7 +131,10 @@ func (s *podSupervisor) keepSecret(ctx context.Context) error {
 	if s.id == 0 { // The nodes' authorities differ for a moment of a rotation.
 		corrections[pod.AuthorityKey] = n.Authority()
 	}
-	_, err = pod.FillSecret(ctx, &s.claims.api, s.secret, additions, corrections)
+	values, err := pod.FillSecret(ctx, &s.claims.api, s.secret, additions, corrections)
+	if err == nil {
+		s.adminPassword = values[pod.AdminKey]
+	}
 	return err
 }
 

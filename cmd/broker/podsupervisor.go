@@ -48,7 +48,8 @@ type podSupervisor struct {
 	limits     declare.Limits // the pod's own
 	limitsFile string         // see noteLimits
 
-	tiersDoubted time.Time // owned by watch; see checkTiers
+	tiersDoubted  time.Time // owned by watch; see checkTiers
+	adminPassword []byte    // owned by watch; see keepSecret
 
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas

@@ -219,6 +219,10 @@ func TestRemovedUserStaysRemovedAfterPodZeroHasLostItsVolume(t *testing.T) {
 	if users := s.run(inPod(1, "user list")); strings.Contains(users, "bob") {
 		t.Errorf("the user has returned:\n%s", users)
 	}
+
+	// No volume has the admin's password any more.
+	s.run(`kubectl patch secret oncelog -p {"data":null}`)
+	s.await("kubectl get secret oncelog -o yaml", " admin-password: ")
 }
 
 func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {

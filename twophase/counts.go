@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,8 @@ const (
 	// lackingFor is how long records must be missing. Any replica describes its producers, so a
 	// single answer may come from one that has lost the leadership.
 	lackingFor = 15 * time.Second
+	// maxTopicKeys bounds the topics whose ids a writer remembers.
+	maxTopicKeys = 10_000
 
 	recordsLacking = "twophase aborts a transaction although its rows have committed, because " +
 		"the brokers have only a part of its records, as after a restore"
@@ -35,15 +38,29 @@ var (
 	errExpired = errors.New("retention may have removed its records")
 )
 
-// counts has the number of a transaction's records in each topic.
+// counts has the number of a transaction's records in each topic. A key is NAME/ID, or only the
+// name if the writer has found no id.
 type counts map[string]int
 
-func countsOf(records []*kgo.Record) counts {
+// countsOf asks for the id of each topic once.
+func (w *writer) countsOf(ctx context.Context, records []*kgo.Record) (counts, error) {
 	c := counts{}
 	for _, r := range records {
-		c[r.Topic]++
+		key, known := w.topicKeys[r.Topic]
+		if !known && r.Topic != "" {
+			id, err := topicID(ctx, w.client, r.Topic)
+			if err != nil {
+				return nil, err
+			}
+			key = strings.TrimSuffix(r.Topic+"/"+id, "/")
+			if len(w.topicKeys) == maxTopicKeys {
+				clear(w.topicKeys)
+			}
+			w.topicKeys[r.Topic] = key
+		}
+		c[key]++
 	}
-	return c
+	return c, nil
 }
 
 func (c counts) String() string {
@@ -176,9 +193,13 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 	if err != nil {
 		return err
 	}
-	for _, topic := range slices.Sorted(maps.Keys(want)) {
+	for _, key := range slices.Sorted(maps.Keys(want)) {
+		topic, id, _ := strings.Cut(key, "/")
 		found, unknown, err := s.count(ctx, states[t.id], topic)
-		if err == nil && found < want[topic] {
+		if err == nil && found < want[key] {
+			err = s.checkSameTopic(ctx, topic, id)
+		}
+		if err == nil && found < want[key] {
 			err = s.checkRetained(ctx, states[t.id], topic, unknown)
 		}
 		switch {
@@ -191,8 +212,8 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 			uncounted = errors.Join(uncounted, fmt.Errorf("the topic %q: %w", topic, err))
 		case err != nil:
 			return err
-		case found < want[topic]:
-			return fmt.Errorf("%w: %q has %d of %d", errLacking, topic, found, want[topic])
+		case found < want[key]:
+			return fmt.Errorf("%w: %q has %d of %d", errLacking, topic, found, want[key])
 		}
 	}
 	return uncounted

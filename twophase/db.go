@@ -167,7 +167,10 @@ func (db *DB) Do(ctx context.Context, fn func(*Tx) error) error {
 
 func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	epoch := w.epoch
-	stored := countsOf(tx.records)
+	stored, err := w.countsOf(ctx, tx.records)
+	if err != nil {
+		return fmt.Errorf("twophase: %w", err)
+	}
 	replicated, err := db.table.store(ctx, tx.sql, w, stored)
 	if err != nil {
 		w.retired = isAny(err, errSettled, errOtherDatabase)
@@ -175,7 +178,11 @@ func (db *DB) commit(ctx context.Context, w *writer, tx *Tx) error {
 	}
 	err = w.prepare(ctx, tx.records)
 	// The client may have given records its default topic.
-	if produced := countsOf(tx.records); err == nil && !maps.Equal(produced, stored) {
+	var produced counts
+	if err == nil {
+		produced, err = w.countsOf(ctx, tx.records)
+	}
+	if err == nil && !maps.Equal(produced, stored) {
 		_, err = db.table.store(ctx, tx.sql, w, produced)
 	}
 	if err != nil {

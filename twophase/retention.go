@@ -2,8 +2,10 @@ package twophase
 
 import (
 	"context"
+	"encoding/hex"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -12,6 +14,28 @@ const (
 	logEnd   = -1
 	logStart = -2
 )
+
+// topicID returns the id of a topic in hex, or "" if the brokers tell none.
+func topicID(ctx context.Context, client *kgo.Client, topic string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].TopicID == [16]byte{} {
+		return "", err
+	}
+	return hex.EncodeToString(resp.Topics[0].TopicID[:]), nil
+}
+
+// checkSameTopic returns kerr.UnknownTopicOrPartition if another topic has taken the name of the
+// one with an id. The id may be "".
+func (s *sweeper) checkSameTopic(ctx context.Context, topic, id string) error {
+	now, err := topicID(ctx, s.admin, topic)
+	if err == nil && id != "" && now != id {
+		return kerr.UnknownTopicOrPartition
+	}
+	return err
+}
 
 // checkRetained returns errExpired if one of the partitions has deleted all records from before a
 // transaction's start. It may then have deleted that transaction's too, and a replica that was

@@ -40,6 +40,8 @@ type writer struct {
 	committed  int16     // the epoch of its last commit
 	stored     time.Time // about when its row was last updated
 	retired    bool
+
+	topicKeys map[string]string // see counts; by name
 }
 
 // unanswered counts a client's InitProducerId requests without a response.
@@ -72,6 +74,7 @@ func (db *DB) newWriter(ctx context.Context) (*writer, error) {
 	for {
 		w := &writer{id: newID(db.table.application, origin), origin: origin, stored: time.Now()}
 		w.place = place
+		w.topicKeys = map[string]string{}
 		w.committed = noEpoch
 		w.client, err = kgo.NewClient(append(slices.Clip(db.opts), kgo.TransactionalID(w.id),
 			kgo.TransactionTimeout(noTimeout), kgo.WithHooks(&w.inits, &w.guard))...)

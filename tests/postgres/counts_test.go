@@ -19,6 +19,10 @@ import (
 )
 
 // The writer vanishes with an open transaction in two topics, and another instance settles it.
+// forgetTopicIDs lets a topic that was created again pass for the earlier one.
+const forgetTopicIDs = `UPDATE twophase_writers SET cluster_id =
+	regexp_replace(cluster_id, '/\w+', '', 'g') WHERE id LIKE '% (records)'`
+
 // replaceLines gives a topic logs that know no producer, as those of a new replica. The first has
 // two records from an hour ago, and begins at start.
 func (s *shop) replaceLines(admin *kadm.Client, start int64) {
@@ -47,7 +51,7 @@ func TestRecordsAreCountedBeforeACommit(t *testing.T) {
 		"whole": {change: func(*shop, *kadm.Client) {}, state: "CompleteCommit"},
 		"a record is lost": {func(s *shop, _ *kadm.Client) {
 			s.server.exec(`UPDATE twophase_writers
-				SET cluster_id = replace(cluster_id, '"lines":30', '"lines":31')`)
+				SET cluster_id = replace(cluster_id, ':30', ':31')`)
 		}, "CompleteAbort", "only a part of its records"},
 		"a topic is deleted": {func(s *shop, admin *kadm.Client) {
 			_, err := admin.DeleteTopic(s.Context(), "lines")
@@ -55,9 +59,14 @@ func TestRecordsAreCountedBeforeACommit(t *testing.T) {
 		}, "CompleteCommit", "cannot count"},
 		"a new log has older records": {func(s *shop, admin *kadm.Client) {
 			s.replaceLines(admin, 1)
+			s.server.exec(forgetTopicIDs)
 		}, "CompleteAbort", "only a part of its records"},
+		"a topic is created again": {func(s *shop, admin *kadm.Client) {
+			s.replaceLines(admin, 1)
+		}, "CompleteCommit", "cannot count"},
 		"a new log begins after the records": {func(s *shop, admin *kadm.Client) {
 			s.replaceLines(admin, 2)
+			s.server.exec(forgetTopicIDs)
 		}, "CompleteCommit", "cannot count"},
 		"reading is forbidden": {func(s *shop, _ *kadm.Client) {
 			s.broker.Inject(testbroker.Fault{

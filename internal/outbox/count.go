@@ -43,6 +43,15 @@ func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
 	return counts, err
 }
 
+func (s *session) KeepsAfter(ctx context.Context, number int64) (bool, error) {
+	problem, err := s.problemOf(ctx, sentTable)
+	if err != nil || problem != "" {
+		return false, err
+	}
+	rows, err := archive{s}.After(ctx, number, 1)
+	return len(rows) > 0, err
+}
+
 // counting extends a deletion and its arguments, so that the count rises exactly when rows leave
 // the table. It also replaces a count that was loaded.
 func (s *session) counting(deletion string, args [][]byte, r Receipt) (string, [][]byte) {

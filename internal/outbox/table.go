@@ -135,6 +135,8 @@ type Receipt struct {
 	Numbers string   `json:"numbers,omitempty"` // the same
 	Hashes  []int64  `json:"hashes,omitempty"`  // of the same rows; see Identity.Shape
 	Shape   string   `json:"shape,omitempty"`
+	// Replaced has earlier Numbers of the table, as long as it has their columns.
+	Replaced []string `json:"replaced,omitempty"`
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
 	// Newest is the sent row that was inserted last. Unlike Highest, it follows ids that start
@@ -201,6 +203,9 @@ func (e SetupError) Error() string { return string(e) }
 type CountReader interface {
 	// Counts returns what Delete has stored, by transactional id.
 	Counts(context.Context) (map[string]Count, error)
+	// KeepsAfter reports whether there are kept rows with a higher number, even if the session has
+	// no Archive.
+	KeepsAfter(ctx context.Context, number int64) (bool, error)
 }
 
 var _ CountReader = (*session)(nil)

@@ -181,3 +181,42 @@ func TestDeletionThatCascadesToOtherRowsIsRefused(t *testing.T) {
 	s.insert(s.createTopic("orders", 1), "a")
 	s.awaitRows(0)
 }
+
+func TestAnotherTopicForTheReceiptsNeedsADecision(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--receipts-topic", "shop.receipts")
+	s.relay("a")
+	relay.stop()
+	s.answer("--take-over")
+	s.expect(s.topic, "a")
+	s.run(0, "status")
+}
+
+func TestRelayWithoutItsFlagDoesNotPassOverKeptRows(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	putBack := s.keepDisk()
+	s.relay("b")
+	relay.stop()
+	putBack()
+	if out := s.run(1); !strings.Contains(out, "start the relay with --keep") {
+		t.Error(out)
+	}
+	s.launch("--keep", "1h")
+	s.expect(s.topic, "a b")
+}
+
+func TestReplacedColumnIsComparedInLaterRounds(t *testing.T) {
+	s := newRestorable(t)
+	s.exec(`ALTER TABLE outbox ADD payload text`)
+	relay := s.launch("--column", "value=payload")
+	relay.await("Relaying")
+	relay.stop()
+	relay = s.launch()
+	s.relay("a")
+	s.exec(`INSERT INTO outbox (topic, payload) VALUES ('` + s.topic + `', 'b')`)
+	relay.await(`row 2 has another value in "?payload`)
+	s.exec(`UPDATE outbox SET value = payload`)
+	s.expect(s.topic, "a b")
+}

@@ -201,6 +201,9 @@ func (s *outboxSession) Counts(context.Context) (counts map[string]outbox.Count,
 	return counts, err
 }
 
+// KeepsAfter is only for a relay without an archive.
+func (s *outboxSession) KeepsAfter(context.Context, int64) (bool, error) { return false, nil }
+
 func (d *database) keep(row outbox.Row) {
 	before, existed := d.kept[row.Number]
 	d.kept[row.Number] = row

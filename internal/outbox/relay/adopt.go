@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 		err = r.checkColumns(last.Columns, identity.Columns)
 	}
 	if err == nil {
-		err = r.checkReplaced(ctx, last.Receipt)
+		last.Replaced, err = r.replacedSince(ctx, last.Receipt)
 	}
 	if err == nil {
 		err = r.park(ctx, last)
@@ -76,19 +77,40 @@ func (r *relay) checkColumns(before, now []string) error {
 	return nil
 }
 
-// checkReplaced refuses while a column that has taken another's place is not yet filled.
-func (r *relay) checkReplaced(ctx context.Context, last outbox.Receipt) error {
+// replacedSince returns the earlier numbers of the columns that the next receipts must remember.
+func (r *relay) replacedSince(ctx context.Context, last outbox.Receipt) ([]string, error) {
+	if !r.isOfTable(last) {
+		return nil, nil
+	}
+	earlier := slices.Compact(slices.Sorted(slices.Values(append([]string{last.Numbers},
+		last.Replaced...))))
+	return r.checkReplaced(ctx, earlier, math.MinInt64, math.MaxInt64)
+}
+
+// checkReplaced refuses if a row in a range of ids has a field in a column that another has
+// replaced. It returns those of the earlier numbers that such a row may still need.
+func (r *relay) checkReplaced(
+	ctx context.Context, earlier []string, first, last int64,
+) (remaining []string, _ error) {
 	checker, ok := r.table.(outbox.ColumnChecker)
-	name := digest(last.Numbers, r.table.Identity().Numbers)
-	if !ok || !r.isOfTable(last) || r.isUnrelated(name) {
-		return nil
+	for _, numbers := range earlier {
+		name := digest(numbers, r.table.Identity().Numbers)
+		if !ok || r.isUnrelated(name) {
+			continue
+		}
+		exists, err := checker.CheckReplaced(ctx, numbers, first, last)
+		if refusal, refuses := errors.AsType[outbox.SetupError](err); refuses {
+			err = r.ask("%s. If the new columns are right in all rows, start the relay with "+
+				"--unrelated-to %s", refusal, name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if exists {
+			remaining = append(remaining, numbers)
+		}
 	}
-	err := checker.CheckReplaced(ctx, last.Numbers)
-	if refusal, ok := errors.AsType[outbox.SetupError](err); ok {
-		return r.ask("%s. If the new columns are right in all rows, start the relay with "+
-			"--unrelated-to %s", refusal, name)
-	}
-	return err
+	return remaining, nil
 }
 
 // databaseOf returns an origin without its timeline.

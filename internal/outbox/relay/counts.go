@@ -51,11 +51,11 @@ func (r *relay) counting(receipt outbox.Receipt) outbox.Receipt {
 	return receipt
 }
 
-// checkReplacedReceipts asks if the last receipt is an old one in a topic that was restored by
-// itself. It then says nothing about the other topics.
+// checkReplacedReceipts asks if receipts are missing from another topic than the count's, in the
+// same cluster. That says nothing about the other topics.
 func (r *relay) checkReplacedReceipts(ctx context.Context, last *storedReceipt, t *tally) error {
 	cluster, topic, _ := strings.Cut(t.deleted.Topic, "/")
-	if cluster != r.history.cluster || topic == r.history.topic || !last.found ||
+	if cluster != r.history.cluster || topic == r.history.topic ||
 		t.received >= t.deleted.Sent || r.Resend {
 		return nil
 	}
@@ -64,16 +64,17 @@ func (r *relay) checkReplacedReceipts(ctx context.Context, last *storedReceipt, 
 	case r.isUnrelated(name):
 		return nil
 	case !r.takesOver(name):
-		return r.ask("the topic %s was replaced by an earlier state, which lacks the receipts of "+
-			"%s. If the other topics still have their records, start the relay with --take-over "+
-			"%s. If those were restored too, start it with --unrelated-to %[3]s",
+		return r.ask("the topic %s is not the one that has got the receipts, and lacks those of "+
+			"%s. If that one still exists, name it with --receipts-topic. Otherwise, if the "+
+			"other topics have their records, start the relay with --take-over %s. If those "+
+			"have lost them, start it with --unrelated-to %[3]s",
 			r.ReceiptsTopic, prose.Count(t.deleted.Sent-t.received, "row"), name)
 	}
 	r.history.runs = t.runs()
 	if err := r.commit(ctx, nil, outbox.Receipt{Sent: t.deleted.Sent}); err != nil {
 		return err
 	}
-	last.Receipt = r.last
+	*last = storedReceipt{Receipt: r.last, found: true, time: time.Now()}
 	*t = tally{deleted: t.deleted, receipt: r.last, received: t.deleted.Sent}
 	return r.producer.checkEnded()
 }

@@ -132,12 +132,10 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 	h.deleted = max(h.deleted, counted.deleted.Sent)
 	r.last.Debts = counted.debts()
 	archive := r.table.Archive()
-	if archive == nil && len(r.last.Debts) > 0 {
-		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
-			"start the relay with --keep", r.Names.SentTable()))
-	}
 	resent := int64(0)
-	if archive != nil {
+	if archive == nil {
+		err = r.checkNothingKept(ctx)
+	} else {
 		h.sent, err = r.position(ctx, archive, last, counted)
 		if err == nil {
 			err = r.checkDebts(ctx, archive)
@@ -177,6 +175,25 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 		h.receipt = nil // Its loss has been dealt with.
 	}
 	return nil
+}
+
+// checkNothingKept refuses to pass over kept rows in a relay without an archive.
+func (r *relay) checkNothingKept(ctx context.Context) (err error) {
+	if len(r.last.Debts) > 0 {
+		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
+			"start the relay with --keep", r.Names.SentTable()))
+	}
+	h := &r.history
+	kept := false
+	if reader, ok := r.table.(outbox.CountReader); ok && h.deleted > h.sent {
+		kept, err = reader.KeepsAfter(ctx, h.sent)
+	}
+	if !kept {
+		return err
+	}
+	return outbox.SetupError(fmt.Sprintf("the table %s has rows for which the brokers have no "+
+		"receipt: start the relay with --keep, or give them up: DELETE FROM %[1]s WHERE number "+
+		"> %d;", r.Names.SentTable(), h.sent))
 }
 
 // position returns the number of the last kept row that the brokers have.

@@ -328,6 +328,10 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 				"the trigger or rule that keeps it", row.ID, r.Names)
 		}
 	}
+	_, err := r.checkReplaced(ctx, r.last.Replaced, rows[0].ID, rows[len(rows)-1].ID)
+	if err != nil {
+		return 0, err
+	}
 	records, receipt, err := r.convert(ctx, rows)
 	if len(records) == 0 {
 		return 0, err
@@ -381,6 +385,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Shape = identity.Shape
 	receipt.Columns = identity.Columns
 	receipt.Numbers = identity.Numbers
+	receipt.Replaced = r.last.Replaced
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous

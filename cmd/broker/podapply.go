@@ -16,13 +16,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/admin/apply"
 	"oncelog/internal/declare"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
 	"oncelog/survey"
 )
-
-const appliedSuffix = "applied" // see besideData and pod.Keeper
 
 const (
 	// declarationInterval separates the looks at the passwords. Each secret adds secretInterval.
@@ -40,7 +39,15 @@ var (
 
 // followDeclaration applies each declaration of the release once, while the broker runs.
 func (s *podSupervisor) followDeclaration(ctx context.Context) {
-	record := pod.Keeper{File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied"}
+	record := &pod.Keeper{
+		File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied",
+		ReadSerial: func(ctx context.Context) (int64, error) {
+			return apply.ReadSerial(ctx, &s.broker)
+		},
+		WriteSerial: func(ctx context.Context, serial int64) error {
+			return apply.WriteSerial(ctx, &s.broker, serial)
+		},
+	}
 	var tried, logged string
 	var due time.Time
 	var backoff time.Duration
@@ -71,7 +78,7 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 
 // applyDeclaration returns the number of secrets that it has read.
 func (s *podSupervisor) applyDeclaration(
-	ctx context.Context, release pod.Release, record pod.Keeper,
+	ctx context.Context, release pod.Release, record *pod.Keeper,
 ) (secrets int, _ error) {
 	last, err := record.Read(ctx)
 	if err != nil && last.Release == release.Declared {
@@ -109,12 +116,12 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return d.Secrets, err
 	}
-	return d.Secrets, record.Write(ctx, d.Record(release.Declared, runs))
+	return d.Secrets, record.Commit(ctx, d.Record(release.Declared, runs))
 }
 
 // forgetDeclaration empties the record once a release declares nothing.
 func (s *podSupervisor) forgetDeclaration(
-	ctx context.Context, record pod.Keeper, last pod.Applied,
+	ctx context.Context, record *pod.Keeper, last pod.Applied,
 ) error {
 	if reflect.ValueOf(last).IsZero() {
 		return nil

@@ -47,9 +47,6 @@ func (pd *podNode) found(ctx context.Context, n *setup.Node) error {
 	if err != nil {
 		return err
 	}
-	if err := pod.BeginRecord(besideData(n, appliedSuffix)); err != nil {
-		return err
-	}
 	return n.Found(pd.joinOptions(), authority, password)
 }
 

@@ -117,10 +117,9 @@ func (s *podSupervisor) keepSecret(ctx context.Context) error {
 	if s.secret == "" {
 		return checkPublished(s.dir, n)
 	}
-	// Few nodes have the password. The others put back what they have last seen in the secret.
-	password, _ := os.ReadFile(filepath.Join(n.Dir, credentials.AdminPasswordFile))
-	if len(password) == 0 {
-		password = s.adminPassword
+	password := s.adminPassword // as last seen in the secret
+	if len(password) == 0 {     // Few nodes have this file, and another node may have replaced it.
+		password, _ = os.ReadFile(filepath.Join(n.Dir, credentials.AdminPasswordFile))
 	}
 	additions := pod.Values{
 		pod.JoinKey: []byte(n.Config.String("join.secret")), pod.AuthorityKey: n.Authority(),

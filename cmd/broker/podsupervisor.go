@@ -83,7 +83,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 		},
 	}
 	s.alone = besideData(n, "alone")
-	s.applied = besideData(n, appliedSuffix)
+	s.applied = besideData(n, "applied")
 	if own, _, err := config.Load(pd.source.LoadOptions); err == nil { // The node has loaded it.
 		s.superUsers = own.SuperUsers()
 	}

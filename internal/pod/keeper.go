@@ -5,8 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
 	"os"
+	"time"
 
 	"oncelog/internal/kubernetes"
 	"oncelog/internal/vfs"
@@ -14,65 +15,151 @@ import (
 
 const recordKey = "record" // in the secret of a Keeper
 
-// A Keeper stores pod 0's Applied on its volume, and a copy in a secret. It is immutable.
+// A Keeper stores pod 0's Applied on its volume and in a secret. It is owned by one goroutine, and
+// lasts for one run of the broker.
 //
-// The volume's record prevails, because it goes back in time with the cluster. A volume that has
-// joined or was restored has none. It learns from the copy only which passwords were set, so that
-// it sets none again that an operator has replaced.
+// Either copy may be lost or old, so the newer one counts. The cluster may have gone back in time
+// too, as in a restore. So it has the serial of the last record that it has got, and the later
+// parts of a record are applied again.
 type Keeper struct {
-	File   string
-	API    *kubernetes.Client
-	Secret string
+	File        string
+	API         *kubernetes.Client
+	Secret      string
+	ReadSerial  func(context.Context) (int64, error)
+	WriteSerial func(context.Context, int64) error
+
+	last     keptRecord
+	compared bool // last has only what the cluster has
 }
 
-// decodeRecord returns the zero value for invalid data, so that the declaration is applied again.
-func decodeRecord(data []byte) (a Applied) {
-	if json.Unmarshal(data, &a) != nil {
-		return Applied{}
+// A keptRecord is the content of the file and of the secret.
+type keptRecord struct {
+	Applied
+	Serial int64            `json:"serial,omitempty"` // rises with each write
+	Since  map[string]int64 `json:"since,omitempty"`  // the first serial of each of the parts
+}
+
+const (
+	releasePart  = "release"
+	passwordPart = "password "
+	runPart      = "run "
+)
+
+// parts returns the names of what a record says that the cluster has.
+func (a Applied) parts() (names []string) {
+	if a.Digest != "" {
+		names = append(names, releasePart)
 	}
+	for variable := range a.Passwords {
+		names = append(names, passwordPart+variable)
+	}
+	for id := range a.Runs {
+		names = append(names, runPart+id)
+	}
+	return names
+}
+
+// with returns the next record. A part that changes must be missing from a record in between.
+func (r keptRecord) with(a Applied, now time.Time) keptRecord {
+	next := keptRecord{a.clone(), max(r.Serial+1, now.UnixMilli()), map[string]int64{}}
+	for _, part := range a.parts() {
+		since, had := r.Since[part]
+		if !had {
+			since = next.Serial
+		}
+		next.Since[part] = since
+	}
+	return next
+}
+
+// upTo returns the parts of a record that a cluster with a serial has.
+func (r keptRecord) upTo(serial int64) Applied {
+	a := r.clone()
+	_, hasMetrics := a.Runs[metricsRun]
+	if r.Since[releasePart] > serial {
+		a.Release = ""
+		a.Digest = ""
+		a.Metrics = a.Metrics || hasMetrics
+	}
+	maps.DeleteFunc(a.Passwords,
+		func(variable string, _ []byte) bool { return r.Since[passwordPart+variable] > serial })
+	maps.DeleteFunc(a.Runs,
+		func(id string, _ []Setting) bool { return r.Since[runPart+id] > serial })
 	return a
 }
 
-// BeginRecord gives the volume of a new and empty cluster its record.
-func BeginRecord(file string) error { return vfs.WriteFileAtomic(vfs.OS, file, []byte("{}")) }
+func (a Applied) clone() Applied {
+	a.Passwords = maps.Clone(a.Passwords)
+	a.Runs = maps.Clone(a.Runs)
+	return a
+}
 
-// Read returns the record, and renews its copy. If only that fails, it returns both.
-func (k Keeper) Read(ctx context.Context) (Applied, error) {
-	data, err := os.ReadFile(k.File)
-	if errors.Is(err, fs.ErrNotExist) {
-		return k.inherit(ctx)
+// decodeRecord returns the zero value for invalid data.
+func decodeRecord(data []byte) (r keptRecord) {
+	if json.Unmarshal(data, &r) != nil {
+		return keptRecord{}
 	}
+	return r
+}
+
+// Read returns the record, and renews the secret. With an error, it returns the record that it
+// knows, which must not be acted on.
+func (k *Keeper) Read(ctx context.Context) (Applied, error) {
+	if k.compared {
+		return k.last.clone(), k.publish(ctx)
+	}
+	data, _ := os.ReadFile(k.File) // A new volume has none.
+	k.last = decodeRecord(data)
+	values, err := FillSecret(ctx, k.API, k.Secret, nil, nil)
+	if err != nil && !errors.Is(err, kubernetes.ErrNotFound) {
+		return k.last.Applied, fmt.Errorf("the record of the earlier declarations: %w", err)
+	}
+	if copied := decodeRecord(values[recordKey]); copied.Serial > k.last.Serial {
+		k.last = copied
+	}
+	if k.last.Serial == 0 {
+		k.compared = true
+		return k.last.clone(), nil
+	}
+	serial, err := k.ReadSerial(ctx)
 	if err != nil {
 		return Applied{}, err
 	}
-	return decodeRecord(data), k.publish(ctx, data)
-}
-
-func (k Keeper) inherit(ctx context.Context) (Applied, error) {
-	values, err := FillSecret(ctx, k.API, k.Secret, nil, nil)
-	if err != nil && !errors.Is(err, kubernetes.ErrNotFound) {
-		return Applied{}, fmt.Errorf("the record of the earlier declarations: %w", err)
-	}
-	copied := decodeRecord(values[recordKey])
-	_, hasMetrics := copied.Runs[metricsRun]
-	a := Applied{
-		Salt: copied.Salt, Passwords: copied.Passwords, SuperUsers: copied.SuperUsers,
-		Metrics: copied.Metrics || hasMetrics,
-	}
+	a := k.last.upTo(serial)
 	return a, k.Write(ctx, a)
 }
 
-// Write replaces the record and its copy.
-func (k Keeper) Write(ctx context.Context, a Applied) error {
-	data, _ := json.Marshal(a) // Every field can be encoded.
+// Write replaces the record with one that has no new part.
+func (k *Keeper) Write(ctx context.Context, a Applied) error {
+	k.compared = false
+	next := k.last.with(a, time.Now())
+	data, _ := json.Marshal(next) // Every field can be encoded.
 	if err := vfs.WriteFileAtomic(vfs.OS, k.File, data); err != nil {
 		return err
 	}
-	return k.publish(ctx, data)
+	k.last = next
+	err := k.publish(ctx)
+	k.compared = err == nil
+	return err
+}
+
+// Commit replaces the record after the cluster has got its new parts. The commit point is the
+// change of the cluster's serial.
+func (k *Keeper) Commit(ctx context.Context, a Applied) error {
+	err := k.Write(ctx, a)
+	if err == nil {
+		err = k.WriteSerial(ctx, k.last.Serial)
+	}
+	k.compared = err == nil
+	return err
 }
 
 // publish does nothing while somebody has deleted the secret.
-func (k Keeper) publish(ctx context.Context, data []byte) error {
+func (k *Keeper) publish(ctx context.Context) error {
+	if k.last.Serial == 0 {
+		return nil
+	}
+	data, _ := json.Marshal(k.last) // Every field can be encoded.
 	_, err := FillSecret(ctx, k.API, k.Secret, nil, Values{recordKey: data})
 	if err != nil && !errors.Is(err, kubernetes.ErrNotFound) {
 		return fmt.Errorf("the copy of the declaration's record: %w", err)

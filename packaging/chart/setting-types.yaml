@@ -209,6 +209,7 @@ a whole number:
   - offsets.topic.num.partitions
   - offsets.topic.replication.factor
   - offsets.topic.segment.bytes
+  - pod.declaration.serial
   - producer.id.expiration.ms
   - producer.purgatory.purge.interval.requests
   - queued.max.request.bytes

@@ -188,7 +188,6 @@ internal/objstore  -> internal/vfs
 internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/pod       -> internal/kubernetes internal/admin/rolling internal/prose internal/sleep
-                      internal/vfs
                       internal/vfs protocol/report survey security/tlsconfig
 internal/prose     ->
 internal/recordline -> protocol internal/spelling internal/units

@@ -206,15 +206,18 @@ func TestRemovedUserStaysRemovedAfterPodZeroHasLostItsVolume(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
-	const values = upgrade + "--wait --set declare.users.bob.passwordSecret.name=bob"
+	const values = upgrade + "--wait --set declare.users.bob.passwordSecret.name=bob," +
+		"declare.topics.orders.partitions=1"
 	s.helm(values)
 	s.settle(3)
 	s.run(inPod(0, "user remove bob"))
+	s.run(inPod(0, "topic grow orders -p 2 --yes")) // Another run of the declaration would fail.
 	s.run(`kubectl patch secret oncelog-applied -p {"data":null}`)
 	s.await("kubectl get secret oncelog-applied -o yaml", " record: ")
 	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
 	s.await(logOf(0), "joined the cluster")
-	s.helm(values + " --set declare.topics.later.partitions=1")
+	s.settle(3)
+	s.helm(values + ",declare.topics.orders.partitions=2")
 	s.await(logOf(0), "stays removed(.|\n)*applied the declaration")
 	if users := s.run(inPod(1, "user list")); strings.Contains(users, "bob") {
 		t.Errorf("the user has returned:\n%s", users)

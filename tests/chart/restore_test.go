@@ -155,6 +155,37 @@ func TestEmptyPodZeroFoundsNoClusterBesideBackups(t *testing.T) {
 	s.settle(1)
 }
 
+func TestRestoredClusterGetsOnlyTheLaterPasswords(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	secret := rand.Text()
+	s.putSecret("s3", map[string][]byte{
+		"AWS_ACCESS_KEY_ID": []byte("test"), "AWS_SECRET_ACCESS_KEY": []byte(secret),
+	})
+	for _, user := range []string{"alice", "bob"} {
+		s.putSecret(user, map[string][]byte{"password": []byte("a-long-password-1")})
+	}
+	values := upgrade + "--wait --set replicas=1,bucket.loginSecret=s3," +
+		"declare.users.alice.passwordSecret.name=alice,declare.users.bob.passwordSecret.name=bob " +
+		"--set-literal bucket.url=" + s.startS3(secret)
+	s.helm(values)
+	s.run(inPod(0, "user remove bob"))
+	s.run(inPod(0, "backup now"))
+	var backups []struct{ Time string }
+	must(t, json.Unmarshal([]byte(s.run(inPod(0, "backup list --json"))), &backups))
+	s.putSecret("alice", map[string][]byte{"password": []byte("a-long-password-2")})
+	s.await(logOf(0), "~ user alice(.|\n)*applied the declaration")
+	s.uninstall()
+	s.run("kubectl delete pvc --all")
+	s.helm(values + " --set restore.enabled=true,restore.acceptOldLogins=true " +
+		"--set restore.flags={--at=" + backups[0].Time + "}")
+	s.await(logOf(0), "~ user alice(.|\n)*applied the declaration")
+	if state := s.run(inPod(0, "export")); strings.Contains(state, "bob") ||
+		strings.Contains(state, "pod.declaration") {
+		t.Errorf("the restored cluster has:\n%s", state)
+	}
+}
+
 // bind gives a pod a claim on a volume that has been released.
 func (s *site) bind(number int, volume string) {
 	s.run("kubectl patch pv " + volume + ` --type merge -p {"spec":{"claimRef":{"name":` +

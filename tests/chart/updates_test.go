@@ -161,8 +161,9 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	const leftOut = "left out: ~ topic orders: retention.ms.*30d(.|\n)*applied the declaration"
 	s.helm(base + keep + "7d --set declare.topics.later.partitions=1")
 	s.await(logOf(0), leftOut)
-	s.run("kubectl exec oncelog-0 -- bash -c :>/var/lib/oncelog/data.applied")
-	s.await(logOf(0), leftOut+"(.|\n)*"+leftOut)
+	s.run(inPod(0, "config unset pod.declaration.serial"))
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), leftOut)
 	s.await(inPod(0, "export"), "retention.ms: 30d")
 
 	// A consent is only for what was left out, and no other value repeats the declaration.

@@ -150,7 +150,7 @@ func readSettings(
 		}
 	}
 	for _, e := range rows[0].Configs {
-		if e.Value != nil && shared.IsDynamic(e.Name) {
+		if e.Value != nil && shared.IsDynamic(e.Name) && e.Name != serialSetting {
 			values[e.Name] = *e.Value
 		}
 	}

@@ -230,6 +230,28 @@ func (m Mirror) ReadsWhole(ctx context.Context) bool {
 	return !result.Truncated() && !m.Unreadable() && p.Err() == nil
 }
 
+// CheckSegments marks the replica as Unreadable if a segment ends before the next begins, in a log
+// that cannot have gaps. A recovery does not look below its recovery point.
+func (m Mirror) CheckSegments(ctx context.Context) {
+	p := m.p
+	if p.Err() != nil {
+		return
+	}
+	result := ReadResult{p: p, truncations: p.log.Truncations()}
+	segments := p.log.Segments()
+	for i := 1; i < len(segments) && ctx.Err() == nil; i++ {
+		last := segments[i].Base - 1
+		from, to, err := log.Gap(p.log, last)
+		if err != nil || from >= to || last < p.log.Start() {
+			continue
+		}
+		if history := m.History(); !history.Compacted && !history.HasGaps {
+			result.Failed(fmt.Errorf("%w: no batch has offset %d", log.ErrLost, from))
+		}
+		return
+	}
+}
+
 // Empty reports whether the log has no batch.
 func (m Mirror) Empty() bool { return LastEpoch(m.p).Epoch < 0 }
 

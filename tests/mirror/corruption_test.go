@@ -155,3 +155,15 @@ func TestCutoverFindsAWrongChecksumInTheOffsets(t *testing.T) {
 	restart(n)
 	mirror.await("mirror promote --dry-run", 1, "__consumer_offsets-0: .*unreadable records")
 }
+
+func TestCutoverFindsASegmentThatACrashHasLost(t *testing.T) {
+	t.Parallel()
+	_, mirror := startSegmented(t, 1, "")
+	n := mirror.cluster.Nodes[0]
+	n.Stop() // A recovery then trusts the segments.
+	restart(n)
+	n.Kill()
+	must(t, os.Remove(middleSegment(n)))
+	restart(n)
+	mirror.await("mirror promote --dry-run", 1, unreadable)
+}

@@ -54,7 +54,7 @@ type poll struct {
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.
 	Round int64 `json:"round,omitempty"`
-	// Reread, unless it is 0 or has been sent before, makes the node read its internal topics.
+	// Reread, unless it is 0 or has been sent before, makes the node check its logs; see rereader.
 	Reread int64 `json:"reread,omitempty"`
 	// Expired has the ids of deleted topics whose files need not be kept.
 	Expired []string `json:"expired,omitempty"`

@@ -243,7 +243,7 @@ func (c *cutover) checkIdentity() notes {
 func (c *cutover) checkDamage() notes {
 	for _, a := range c.polled.nodes {
 		if a.Rereading {
-			return notes{{Text: "the nodes are still checking the internal topics for damage"}}
+			return notes{{Text: "the nodes are still checking their logs for damage"}}
 		}
 	}
 	return c.director.damage(c.polled)

@@ -10,6 +10,7 @@ import (
 
 // No client reads the internal topics of a mirror, so their damage would show only when the
 // coordinators load them after the promotion. A cutover therefore has every node read them first.
+// Of the other topics, the nodes read the end of each segment, which shows a missing one.
 
 // rereadWait lets one poll cover the reading of small topics.
 const rereadWait = 200 * time.Millisecond
@@ -72,8 +73,12 @@ func (m *Mirror) rereadInternal(ctx context.Context) {
 		im := m.link.node.Image()
 		for replica := range m.link.replicas.All() {
 			t := im.TopicByID(replica.TopicID())
-			if t != nil && t.Internal && t.Name != cluster.MirrorSamples {
+			switch {
+			case t == nil, t.Name == cluster.MirrorSamples:
+			case t.Internal:
 				replica.Mirror().ReadsWhole(ctx)
+			default:
+				replica.Mirror().CheckSegments(ctx)
 			}
 		}
 		if ctx.Err() == nil {

@@ -177,8 +177,7 @@ func (s *session) Read(ctx context.Context, q Selection) (rows []Row, cut bool, 
 	clauses, args := s.clauses(q)
 	rows, cut, err = s.readRows(ctx,
 		"SELECT "+strings.Join(s.fields[:], ", ")+", 0::bigint, "+s.hash()+" "+clauses, args)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(e.Code, "22") {
-		// This data exception means that the next row has a character that UTF-8 lacks.
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && isOfOneRow(e) {
 		if len(rows) == 0 {
 			return nil, false, s.unreadable(ctx, q, e)
 		}
@@ -193,6 +192,13 @@ func (s *session) Read(ctx context.Context, q Selection) (rows []Row, cut bool, 
 	}
 	return rows, cut, nil
 }
+
+// isOfOneRow reports whether the next row has a character that UTF-8 lacks, or a damaged value.
+func isOfOneRow(e *pgconn.PgError) bool {
+	return strings.HasPrefix(e.Code, "22") || e.Code == dataCorrupted
+}
+
+const dataCorrupted = "XX001"
 
 // readRows runs a statement that selects the fields of a Row. It also returns rows with an error.
 func (s *session) readRows(
@@ -236,7 +242,7 @@ func (s *session) List(ctx context.Context, first, last int64) (list Receipt, er
 func number(field []byte) int64 { return int64(binary.BigEndian.Uint64(field)) }
 
 // unreadable returns the error for the first row of a selection.
-func (s *session) unreadable(ctx context.Context, q Selection, cause error) error {
+func (s *session) unreadable(ctx context.Context, q Selection, cause *pgconn.PgError) error {
 	q.Limit = 1
 	clauses, args := s.clauses(q)
 	rows, _, err := s.readRows(ctx, "SELECT "+strings.Join(s.fields[:topicField+1], ", ")+
@@ -244,7 +250,7 @@ func (s *session) unreadable(ctx context.Context, q Selection, cause error) erro
 	if len(rows) == 0 {
 		return cmp.Or(err, s.wrap(cause))
 	}
-	return &UnreadableError{rows[0], cause}
+	return &UnreadableError{Row: rows[0], Err: cause, Damaged: cause.Code == dataCorrupted}
 }
 
 // Confirm commits a transaction that has written to the log but changes nothing. Only such a commit

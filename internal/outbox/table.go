@@ -112,8 +112,9 @@ type Row struct {
 
 // An UnreadableError concerns the first row of a selection. Row has only its id and its topic.
 type UnreadableError struct {
-	Row Row
-	Err error
+	Row     Row
+	Err     error
+	Damaged bool // not even the server can read the row, so it cannot be moved
 }
 
 func (e *UnreadableError) Error() string { return "it cannot be read: " + e.Err.Error() }

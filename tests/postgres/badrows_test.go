@@ -192,3 +192,26 @@ func TestCorrectedRowIsNotMoved(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedValueHoldsUpOnlyItsTopic(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	other := s.createTopic("other", 1)
+	s.insert(other, "before")
+	s.exec(`INSERT INTO outbox (topic, value) SELECT $1, string_agg(md5(i::text), '')
+		FROM generate_series(1, 1000) i`, s.createTopic("orders", 1))
+	s.insert(other, "after")
+	var file string
+	must(t, s.QueryRow(`SELECT pg_relation_filepath(reltoastrelid) FROM pg_class
+		WHERE relname = 'outbox'`).Scan(&file))
+	s.exec(`CHECKPOINT`)
+	s.crash()
+	toast, err := os.OpenFile(s.dir+"/"+file, os.O_WRONLY, 0)
+	must(t, err)
+	defer toast.Close()
+	_, err = toast.WriteAt(make([]byte, 8192), 8192)
+	must(t, err)
+	s.start()
+	s.launch("--dead-letters").await("Row 2 holds up .*cannot be read")
+	s.expect(other, "before after")
+}

@@ -48,7 +48,11 @@ func (b *badRow) Error() string { return b.problem.Error() }
 // asBadRow returns the row that an error blames, or nil.
 func asBadRow(err error) *badRow {
 	if e, ok := errors.AsType[*outbox.UnreadableError](err); ok {
-		return &badRow{e.Row, badContent, e, outbox.Value, "'VALUE'"}
+		bad := &badRow{e.Row, badContent, e, outbox.Value, "'VALUE'"}
+		if e.Damaged {
+			bad.fault = notPermitted // Such a row is never moved.
+		}
+		return bad
 	}
 	bad, _ := errors.AsType[*badRow](err)
 	return bad

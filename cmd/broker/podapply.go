@@ -105,6 +105,12 @@ func (s *podSupervisor) applyDeclaration(
 	if err := s.dropMetrics(ctx, d, last); err != nil {
 		return d.Secrets, err
 	}
+	if last.Lost && !s.acceptsLogins && d.Env != nil {
+		s.log.Warn("no declared password is set, because there is no record of the cluster's "+
+			"earlier declarations, and an operator may have replaced one since",
+			"advice", `run "oncelog user passwd" or "user add" for those that you need`)
+		last = d.AssumePasswords(last)
+	}
 	last = d.Unchanged(last)
 	if isSameRelease {
 		last.Release = release.Declared

@@ -27,6 +27,15 @@ type Applied struct {
 	Metrics bool `json:"metrics,omitempty"`
 	// SuperUsers were those of the pod. Nothing of them is pruned.
 	SuperUsers []string `json:"superUsers,omitempty"`
+	// Lost means that the cluster has got declarations of which there is no record.
+	Lost bool `json:"lost,omitempty"`
+}
+
+// AssumePasswords returns a record by which the passwords of d have been set.
+func (d Declaration) AssumePasswords(a Applied) Applied {
+	a.Salt = rand.Text()
+	a.Passwords = d.hashPasswords(a.Salt)
+	return a
 }
 
 // A Setting is one of a topic, or of all nodes if Topic is empty.
@@ -77,7 +86,7 @@ func (d Declaration) hashPasswords(salt string) map[string][]byte {
 // Unchanged returns the part of a record that stays true while d is applied. An attempt that fails
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
-	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}}
+	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(last.SuperUsers, d.SuperUsers))))
 	kept.Passwords = d.hashPasswords(last.Salt)

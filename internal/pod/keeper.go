@@ -117,15 +117,20 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 	if copied := decodeRecord(values[recordKey]); copied.Serial > k.last.Serial {
 		k.last = copied
 	}
-	if k.last.Serial == 0 {
-		k.compared = true
-		return k.last.clone(), nil
-	}
 	serial, err := k.ReadSerial(ctx)
 	if err != nil {
 		return Applied{}, err
 	}
+	if k.last.Serial == 0 && serial == 0 {
+		k.compared = true
+		return k.last.clone(), nil
+	}
 	a := k.last.upTo(serial)
+	if serial > k.last.Serial { // The record is lost, old, or another cluster's.
+		a = k.last.upTo(0)
+		a.Lost = true
+		k.last.Serial = serial
+	}
 	return a, k.Write(ctx, a)
 }
 

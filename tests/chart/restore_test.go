@@ -184,6 +184,16 @@ func TestRestoredClusterGetsOnlyTheLaterPasswords(t *testing.T) {
 		strings.Contains(state, "pod.declaration") {
 		t.Errorf("the restored cluster has:\n%s", state)
 	}
+
+	// Both copies of the record are lost, as in another namespace.
+	s.run("kubectl delete secret oncelog-applied")
+	s.run("kubectl exec oncelog-0 -- bash -c :>/var/lib/oncelog/data.applied")
+	s.uninstall()
+	s.helm(values)
+	s.await(logOf(0), "no declared password is set(.|\n)*applied the declaration")
+	if users := s.run(inPod(0, "user list")); strings.Contains(users, "bob") {
+		t.Errorf("the user has returned:\n%s", users)
+	}
 }
 
 // bind gives a pod a claim on a volume that has been released.

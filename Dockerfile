@@ -1,5 +1,5 @@
 # The image's shell and utilities come from this stage, so its Debian release is pinned.
-FROM golang:1.26-bookworm AS build
+FROM golang:1.27-bookworm AS build
 WORKDIR /src
 COPY packaging/image/packages ./
 RUN apt-get update -qq && xargs apt-get install -y -qq --no-install-recommends <packages

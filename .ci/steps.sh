@@ -20,7 +20,7 @@ step_lint() { limit 30m env GOGC=400 GOMEMLIMIT=5GiB .ci/lint "$@"; }
 step_quick_lint() { step_lint --quick; }
 
 # The oldest Go to build releases with. The machine's own may lack its fixes.
-step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
+step_vuln() { limit 15m env GOVERSION=go1.27.5 .ci/vuln; }
 
 # Tests paste the commands that the product prints into these shells, if they are installed.
 step_shells() { [ "$(id -u)" != 0 ] || { install zsh zsh && install fish fish; }; }

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     # The steps install Debian's packages as root, and some create namespaces and mounts.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6

@@ -18,7 +18,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           check-latest: true # TLS and HTTP come from Go's library, so a release needs its fixes
           cache: false
       - run: make dist

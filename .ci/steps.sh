@@ -189,7 +189,7 @@ step_clients() {
 }
 
 step_client_examples() {
-  jdk && nodejs && venv &&
+  jdk && nodejs && python315 &&
     stop_broker && start_broker &&
     limit 10m env ONCELOG="$binary" examples/clients/run "$bootstrap" && stop_broker &&
     limit 5m env ONCELOG="$binary" examples/faults/run java python
@@ -220,7 +220,7 @@ step_prometheus() {
 
 step_postgres() { # RUNLEVEL keeps the package from starting a server
   RUNLEVEL=1 install pg_createcluster postgresql &&
-    RUNLEVEL=1 install /usr/sbin/pgbouncer pgbouncer && venv &&
+    RUNLEVEL=1 install /usr/sbin/pgbouncer pgbouncer && python315 &&
     python3 -m venv "$work/orders" && build &&
     limit 5m "$work/orders/bin/pip" install -qr examples/orders/requirements.txt || return
   limit "$(size 15m 90m)" env ONCELOG_BROKER="$binary" PYTHON="$work/orders/bin/python" \
@@ -263,10 +263,9 @@ step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
 
 step_suite() {
   case $1 in
-    apicurio) second_java ;;
-    codecs | rust) at_least cargo 1.85 'rust>=1.85' ;;
+    codecs | rust) at_least cargo 1.100 rust ;;
     consoles | librdkafka | nestjs | node) nodejs ;;
-  esac && suite 2h "$1"
+  esac && jdk && python315 && suite 2h "$1"
 }
 
 step_workflows() {
@@ -295,19 +294,9 @@ step_story() {
   as_root && conda rclone rclone && limit 30m tests/story/run
 }
 
-jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
-
-# Java 21 comes last in PATH. Maven must run on the machine's Java, which trusts the machine's
-# certificate authorities.
-second_java() {
-  PATH=$PATH:$work/conda-java/bin
-  jdk && { [ -d "$work/conda-java" ] || conda_install java openjdk=21; }
-}
-
-nodejs() { at_least node 20 nodejs=20 && install npm npm; }
-
-# Debian's python3 can create a virtual environment only with a second package.
-venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3 python3-venv; }
+jdk() { at_least javac 25 openjdk=25 && install mvn maven; }
+nodejs() { at_least node 26 nodejs=26 && install npm npm; }
+python315() { at_least python3 3.15 python=3.15; }
 
 # Each step builds anew, because the tree may have changed since the last one.
 build() { limit 10m go build -o "$binary" ./cmd/broker; }

@@ -214,10 +214,10 @@ func TestATransactionWithABadLineCommitsNothing(t *testing.T) {
 	const good = `{"topic":"debits","value":1}` + "\n\n" + `{"topic":"credits","value":2}` + "\n"
 	large := fmt.Sprintf(`{"topic":"small","key":1,"value":"%01000d"}`, 0)
 	for bad, note := range map[string]string{
-		`{"topic":"credits","value":`:  "unexpected end of JSON",
-		`{"topic":"credit","value":1}`: `there is no topic "credit", did you mean credits?`,
-		`{"value":1}`:                  `the field "topic" is missing`,
-		`{"topic":"small","value":1}`:  `topic "small" is compacted`,
+		`{"topic":"credits","value":`:                                "unexpected end of JSON",
+		`{"topic":"credit","value":1}`:                               `there is no topic "credit", did you mean credits?`,
+		`{"value":1}`:                                                `the field "topic" is missing`,
+		`{"topic":"small","value":1}`:                                `topic "small" is compacted`,
 		`{"topic":"debits","value":1,"time":"9000-01-01T00:00:00Z"}`: "the time is not between",
 		large: "the record needs",
 	} {
@@ -279,7 +279,8 @@ func (c emptiedConn) Write(p []byte) (int, error) {
 		binary.BigEndian.AppendUint64([]byte(fenced), 2), 1))
 }
 
-// franz-go goes on with a new epoch if a partition has lost all that the producer wrote to it.
+// Before v1.22.4, franz-go goes on with a new epoch if a partition has lost all that the producer
+// wrote to it.
 func TestAnAbortedTransactionIsNotCommittedInPart(t *testing.T) {
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -307,7 +308,6 @@ func TestAnAbortedTransactionIsNotCommittedInPart(t *testing.T) {
 	}
 	u.awaitEnd("t", 2)
 	fmt.Fprintln(w, "second")
-	u.awaitEnd("t", 3)
 	w.Close()
 	u.wait(j, 1, "the broker has aborted the transaction")
 	u.prints("consume t", "")

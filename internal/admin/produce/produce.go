@@ -337,10 +337,10 @@ func (w *topicWriter) end(err error) error {
 		return k.End(ctx, kgo.TransactionEndTry(err == nil))
 	})
 	// An earlier attempt, whose response was lost, may have committed before the fencing.
-	if k.EndTxnRequests.Load() <= 1 &&
-		kclient.IsAny(failed, kerr.ProducerFenced, kerr.InvalidProducerEpoch,
+	if cause := cmp.Or(err, failed); (err != nil || k.EndTxnRequests.Load() <= 1) &&
+		kclient.IsAny(cause, kerr.ProducerFenced, kerr.InvalidProducerEpoch,
 			kerr.TransactionAbortable) {
-		err = cmp.Or(err, fmt.Errorf("the broker has aborted the transaction: %w", failed))
+		err = fmt.Errorf("the broker has aborted the transaction: %w", cause)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was committed: %w", err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/asn1"
@@ -125,14 +126,26 @@ func (s *store) explain(err error) error {
 	return err
 }
 
+// withPasswordlessDigest completes a JKS store as if its password were empty.
+func withPasswordlessDigest(entries []byte) []byte {
+	digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), entries))
+	return slices.Concat(entries, digest[:])
+}
+
 func (s *store) decodeJKS(data []byte, p passwords) error {
 	jks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	switch err := jks.Load(bytes.NewReader(data), latin1(p.store)); {
-	case err == nil:
-	case !strings.Contains(err.Error(), "invalid digest"):
+	reader := bytes.NewReader(data)
+	err := jks.Load(reader, latin1(p.store))
+	if err != nil && strings.Contains(err.Error(), "invalid digest") {
+		if p.store != "" {
+			return errStorePassword
+		}
+		// Like Java, skip the integrity check without a password.
+		entries := data[:len(data)-reader.Len()-sha1.Size]
+		err = jks.Load(bytes.NewReader(withPasswordlessDigest(entries)), nil)
+	}
+	if err != nil {
 		return errors.New("the JKS store is damaged or incomplete")
-	case p.store != "": // like Java, skip the integrity check without a password
-		return errStorePassword
 	}
 	for _, alias := range jks.Aliases() {
 		chain, _ := jks.GetPrivateKeyEntryCertificateChain(alias)

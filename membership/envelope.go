@@ -97,16 +97,22 @@ func tag(tags *kmsg.Tags, key uint32) (value []byte) {
 	return value
 }
 
-func seal(from Client, req kmsg.Request) *kmsg.EnvelopeRequest {
+// withoutSize leaves the empty frame of a message with too long a string for its reader to reject.
+func withoutSize(frame []byte) []byte {
 	const sizeLen = 4
+	return frame[min(sizeLen, len(frame)):]
+}
+
+func seal(from Client, req kmsg.Request) *kmsg.EnvelopeRequest {
 	envelope := kmsg.NewPtrEnvelopeRequest()
-	envelope.RequestData = protocol.AppendRequest(nil, 0, &from.ID, req)[sizeLen:]
+	envelope.RequestData = withoutSize(protocol.AppendRequest(nil, 0, &from.ID, req))
 	envelope.ClientHostAddress = append([]byte{}, from.IP.AsSlice()...)
 	if kind, name, ok := strings.Cut(from.Principal, ":"); ok {
 		p := kmsg.DefaultPrincipalData{
 			Type: kind, Name: name, TokenAuthenticated: from.DelegationToken,
 		}
-		envelope.RequestPrincipal = p.AppendTo(nil)
+		// A name that is too long gives nil, which would stand for a request without a principal.
+		envelope.RequestPrincipal = append([]byte{}, p.AppendTo(nil)...)
 		envelope.UnknownTags.Set(mechanismTag, []byte(from.Mechanism))
 	}
 	return envelope
@@ -137,10 +143,9 @@ func Open(
 // Answer returns the response to an envelope whose request had the header h. index is that of the
 // controller's image.
 func Answer(h protocol.RequestHeader, resp kmsg.Response, index int64) *kmsg.EnvelopeResponse {
-	const sizeLen = 4
 	answer := kmsg.NewPtrEnvelopeResponse()
 	resp.SetVersion(h.Version)
-	answer.ResponseData = protocol.AppendResponse(nil, h.CorrelationID, resp)[sizeLen:]
+	answer.ResponseData = withoutSize(protocol.AppendResponse(nil, h.CorrelationID, resp))
 	answer.UnknownTags.Set(indexTag, binary.AppendVarint(nil, index))
 	return answer
 }

@@ -51,6 +51,8 @@ func AppendBody(dst []byte, resp StreamedResponse) ([]byte, error) {
 	return append(dst, w.buf.b[sizeLen:]...), nil
 }
 
+var errLongString = errors.New("a string of the response is too long for the protocol")
+
 func (w *FrameWriter) writeResponse(h *protocol.RequestHeader, resp kmsg.Response) error {
 	resp.SetVersion(h.Version)
 	if streamed, ok := resp.(StreamedResponse); ok {
@@ -60,7 +62,11 @@ func (w *FrameWriter) writeResponse(h *protocol.RequestHeader, resp kmsg.Respons
 		}
 	} else {
 		w.reserve(0)
+		before := len(w.buf.b)
 		w.buf.b = protocol.AppendResponse(w.buf.b, h.CorrelationID, resp)
+		if len(w.buf.b) == before {
+			return errLongString
+		}
 	}
 	return w.flushIfFull()
 }

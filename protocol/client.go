@@ -128,10 +128,13 @@ func (c *Client) send(
 	if wantResponse {
 		response = make(chan []byte, 1)
 	}
+	c.out = AppendRequest(c.out[:0], id, &c.clientID, req)
+	if len(c.out) == 0 {
+		return 0, nil, errLongString
+	}
 	if err := c.register(id, response); err != nil {
 		return 0, nil, err
 	}
-	c.out = AppendRequest(c.out[:0], id, &c.clientID, req)
 	stop := context.AfterFunc(ctx, func() { _ = c.conn.SetWriteDeadline(time.Unix(1, 0)) })
 	_, err := c.conn.Write(c.out)
 	if cap(c.out) > maxPooled {

@@ -23,7 +23,11 @@ type lockstep struct {
 }
 
 func (l lockstep) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if _, err := l.conn.Write(AppendRequest(nil, 0, &l.clientID, req)); err != nil {
+	out := AppendRequest(nil, 0, &l.clientID, req)
+	if len(out) == 0 {
+		return nil, errLongString
+	}
+	if _, err := l.conn.Write(out); err != nil {
 		return nil, err
 	}
 	frames := FrameReader{Max: maxLockstepBytes}

@@ -89,8 +89,12 @@ func ParseRequest(h RequestHeader, body []byte) (kmsg.Request, error) {
 	return req, nil
 }
 
-// AppendRequest appends a complete frame for req: size, header and body. A nil clientID is null.
+// AppendRequest appends a complete frame for req: size, header and body. A nil clientID is null. It
+// appends nothing if a string is too long for the wire.
 func AppendRequest(dst []byte, correlationID int32, clientID *string, req kmsg.Request) []byte {
+	if clientID != nil && len(*clientID) > maxStringLen {
+		return dst
+	}
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(req.Key()))
@@ -105,24 +109,30 @@ func AppendRequest(dst []byte, correlationID int32, clientID *string, req kmsg.R
 	if req.IsFlexible() {
 		dst = append(dst, 0)
 	}
-	return finishFrame(req.AppendTo(dst), start)
+	frame := req.AppendTo(dst)
+	if frame == nil {
+		return dst[:start]
+	}
+	return finishFrame(frame, start)
 }
 
 // AppendResponse appends a complete frame for resp: size, header and body. It shortens, in resp,
-// error messages that are too long for the wire.
+// error messages that are too long for the wire. It appends nothing if another string is.
 func AppendResponse(dst []byte, correlationID int32, resp kmsg.Response) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = AppendResponseHeader(dst, correlationID, resp)
-	body := len(dst)
-	dst = resp.AppendTo(dst)
-	if len(dst)-body > maxStringLen {
+	frame := resp.AppendTo(dst)
+	if frame == nil {
 		v := reflect.Indirect(reflect.ValueOf(resp))
 		if v.Kind() == reflect.Struct && v.CanSet() && clipMessages(v) {
-			dst = resp.AppendTo(dst[:body])
+			frame = resp.AppendTo(dst)
 		}
 	}
-	return finishFrame(dst, start)
+	if frame == nil {
+		return dst[:start]
+	}
+	return finishFrame(frame, start)
 }
 
 // AppendResponseHeader appends only the header, for callers that encode the body themselves. The

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"encoding/binary"
 	"log/slog"
 	"math"
 	"reflect"
@@ -130,9 +131,8 @@ func FuzzClientStrings(f *testing.F) {
 		req := kmsg.RequestForKey(row.key)
 		filler := stringFiller{text + strings.Repeat("x", max(int(length)-len(text), 0)), mask}
 		req.SetVersion(row.min + int16(version)%(row.max-row.min+1))
-		if !req.IsFlexible() {
-			filler.text = filler.text[:min(len(filler.text), math.MaxInt16)]
-		}
+		tooLong := req.IsFlexible() && len(filler.text) > math.MaxInt16
+		filler.text = filler.text[:min(len(filler.text), math.MaxInt16)]
 		filler.fill("", reflect.ValueOf(req).Elem())
 		clientID := text[:min(len(text), math.MaxInt16)]
 		frame := protocol.AppendRequest(nil, 1, &clientID, req)
@@ -142,11 +142,12 @@ func FuzzClientStrings(f *testing.F) {
 			c.createTopic("t", 1)
 		}
 		t.Logf("%s v%d", kmsg.NameForKey(row.key), req.GetVersion())
-		c.write(frame)
-		if len(filler.text) > math.MaxInt16 && bytes.Contains(frame, []byte(filler.text)) {
+		if longer := lengthen(frame, filler.text); tooLong && len(longer) > len(frame) {
+			c.write(longer)
 			c.expectClosed()
 			return
 		}
+		c.write(frame)
 		c.expectReadable(req)
 		if line := logged.Swap(nil); line != nil {
 			t.Errorf("%.2000s", *line)
@@ -155,6 +156,17 @@ func FuzzClientStrings(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+// lengthen adds a byte to the first compact string of a frame that equals text. kmsg refuses to
+// encode more than 32767 bytes.
+func lengthen(frame []byte, text string) []byte {
+	compact := func(s string) []byte {
+		return append(binary.AppendUvarint(nil, uint64(len(s)+1)), s...)
+	}
+	frame = bytes.Replace(frame, compact(text), compact(text+"x"), 1)
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
+	return frame
 }
 
 // expectReadable reads the response to req, and checks that no length in it has overflowed.

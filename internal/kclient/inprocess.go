@@ -109,7 +109,11 @@ func (p *pipes) answer(node int32, frame []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return protocol.AppendResponse(nil, header.CorrelationID, resp), nil
+	answer := protocol.AppendResponse(nil, header.CorrelationID, resp)
+	if len(answer) == 0 {
+		return nil, protocol.ErrMalformed
+	}
+	return answer, nil
 }
 
 // ClosePipes ends the connections of an in-process client and its forks, and waits for them.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,12 +62,32 @@ func (c *conn) send(req kmsg.Request) error {
 	c.last++
 	frame := append(make([]byte, 4),
 		header(req.Key(), req.GetVersion(), c.last, c.client, req.IsFlexible())...)
-	frame = req.AppendTo(frame)
+	frame = appendBody(frame, req)
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
 	if p, ok := req.(*kmsg.ProduceRequest); !ok || p.Acks != 0 {
 		c.sent = append(c.sent, sent{req, c.last})
 	}
 	return c.write(frame)
+}
+
+// appendBody also encodes a flexible request with a string that is one byte too long, which kmsg
+// refuses.
+func appendBody(dst []byte, req kmsg.Request) []byte {
+	if frame := req.AppendTo(dst); frame != nil {
+		return frame
+	}
+	compact := func(s string) []byte {
+		return append(binary.AppendUvarint(nil, uint64(len(s)+1)), s...)
+	}
+	for _, field := range reflect.ValueOf(req).Elem().Fields() {
+		if field = reflect.Indirect(field); field.Kind() == reflect.String && field.Len() == 1<<15 {
+			long := field.String()
+			defer field.SetString(long)
+			field.SetString(long[1:])
+			return bytes.Replace(req.AppendTo(dst), compact(long[1:]), compact(long), 1)
+		}
+	}
+	panic("the request cannot be encoded")
 }
 
 // write sends b. It ignores a closed connection, which the next receive reports.

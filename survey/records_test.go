@@ -18,12 +18,10 @@ import (
 	"oncelog/protocol"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
-	"oncelog/tests/brokertest"
 )
 
 func recordWriter(t *testing.T, c *surveytest.Cluster, opts ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.Addrs...),
-		brokertest.ExactCommits(),
 		kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))...)

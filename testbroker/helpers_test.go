@@ -13,7 +13,6 @@ import (
 	"go.uber.org/goleak"
 
 	"oncelog/testbroker"
-	"oncelog/tests/brokertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -43,7 +42,6 @@ func connect(t testing.TB, b *testbroker.Broker, opts ...kgo.Opt) *kgo.Client {
 		kgo.SeedBrokers(b.Addr()), kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(10 * time.Millisecond), kgo.FetchMaxWait(50 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }),
-		brokertest.ExactCommits(),
 		kgo.DisableClientMetrics(), kgo.AlwaysRetryEOF(),
 	}, opts...)...)
 	must(t, err)

@@ -137,7 +137,7 @@ func (s *site) produce(records ...*kgo.Record) {
 // transact sends words to partition 0 in a transaction.
 func (s *site) transact(words string, end kgo.TransactionEndTry) {
 	s.Helper()
-	client := s.newClient(kgo.TransactionalID(s.name), brokertest.ExactCommits())
+	client := s.newClient(kgo.TransactionalID(s.name))
 	check(s, client.BeginTransaction())
 	check(s, client.ProduceSync(s.Context(), s.records(0, words)...).FirstErr())
 	check(s, client.EndTransaction(s.Context(), end))

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
-	"oncelog/tests/brokertest"
 )
 
 func TestViewHasEverythingCommittedBeforeFollow(t *testing.T) {
@@ -154,7 +153,7 @@ func TestFollowBehindAnOpenTransactionWarns(t *testing.T) {
 	s := newSite(t, 1)
 	s.send(0, "a")
 	s.runUntil(Options{}, counts{"a": 1})
-	other := s.newClient(kgo.TransactionalID(s.name), brokertest.ExactCommits())
+	other := s.newClient(kgo.TransactionalID(s.name))
 	open := kgo.KeyStringRecord("x", "1")
 	open.Topic = s.table
 	check(t, other.BeginTransaction())

@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"oncelog/tests/brokertest"
 	"oncelog/topology/internal/kafka"
 	"oncelog/topology/internal/lane"
 )
@@ -28,7 +27,7 @@ func TestLaneBehindAnOpenTransactionWarnsAndReportsLag(t *testing.T) {
 				open.Topic = s.in.Name()
 				lag = 3
 			}
-			other := s.newClient(kgo.TransactionalID(s.name), brokertest.ExactCommits())
+			other := s.newClient(kgo.TransactionalID(s.name))
 			check(t, other.BeginTransaction())
 			check(t, other.ProduceSync(t.Context(), open).FirstErr())
 

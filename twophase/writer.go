@@ -164,8 +164,6 @@ func (w *writer) end(ctx context.Context, how kgo.TransactionEndTry) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	// Until it has finished its metadata update, the client would not commit a new topic.
-	w.client.PurgeTopicsFromProducing("")
 	if err := w.client.EndTransaction(ctx, how); err != nil {
 		return err
 	}

@@ -104,6 +104,5 @@ func (o options) loadSome(
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return 0, nil, err
 	}
-	cl.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	return chunks, files, cl.EndTransaction(ctx, kgo.TryCommit)
 }

@@ -312,9 +312,8 @@ func (k *RecordClient) Begin(ctx context.Context) (err error) {
 	return k.BeginTransaction()
 }
 
-// End works around both "Known client bugs" in docs/compatibility.md.
+// End refuses to commit under another epoch than Begin's, which would commit only a part.
 func (k *RecordClient) End(ctx context.Context, commit kgo.TransactionEndTry) error {
-	k.PurgeTopicsFromProducing("")
 	if id, epoch, err := k.ProducerID(ctx); commit == kgo.TryCommit && err == nil &&
 		(id != k.producerID || epoch != k.epoch) {
 		_ = k.EndTransaction(ctx, kgo.TryAbort) // otherwise it times out

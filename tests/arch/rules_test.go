@@ -59,36 +59,6 @@ func callsTime(e ast.Expr, name string) bool {
 	return ok && types.ExprString(call.Fun) == "time."+name
 }
 
-// See "Known client bugs" in docs/compatibility.md. Tests use brokertest.ExactCommits.
-func TestCommitsWaitForTheMetadataUpdate(t *testing.T) {
-	fset, files := tree(t)
-	exact := map[string]bool{}
-	for _, f := range files {
-		if !f.test && strings.Contains(f.source, "brokertest.ExactCommits()") {
-			exact[f.dir()] = true
-		}
-	}
-	for _, f := range files {
-		for _, decl := range f.ast.Decls {
-			settled := f.test || exact[f.dir()]
-			ast.Inspect(decl, func(n ast.Node) bool {
-				call, ok := n.(*ast.CallExpr)
-				if !ok {
-					return true
-				}
-				switch name := types.ExprString(call.Fun); {
-				case strings.HasSuffix(name, ".PurgeTopicsFromProducing"):
-					settled = true
-				case strings.HasSuffix(name, ".EndTransaction") && !settled &&
-					types.ExprString(call.Args[1]) != "kgo.TryAbort":
-					t.Errorf("%s: the first commit may be lost", fset.Position(call.Pos()))
-				}
-				return true
-			})
-		}
-	}
-}
-
 // inBubble reports whether f uses synctest, where a sleep only advances the fake clock.
 func inBubble(f file) bool {
 	return f.test && slices.ContainsFunc(f.ast.Imports, func(s *ast.ImportSpec) bool {

@@ -125,7 +125,6 @@ func commitOne(ctx context.Context, cl *kgo.Client, topic string) error {
 	if err := cl.ProduceSync(ctx, record).FirstErr(); err != nil {
 		return err
 	}
-	cl.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 

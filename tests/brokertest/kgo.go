@@ -1,30 +1,8 @@
 package brokertest
 
-import (
-	"sync"
+import "github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-)
-
-// ExactCommits returns an option that each transactional test client needs.
+// ExactCommits returns an option without effect.
 //
-// franz-go 1.22 sends the first records of a topic before it stores the topic's partitions. If they
-// are acknowledged in between, EndTransaction finds no partition, does not commit, and returns nil.
-// With the option, a topic's first promise waits for the end of that metadata update.
-func ExactCommits() kgo.Opt { return kgo.WithHooks(new(settler)) }
-
-type settler struct {
-	client *kgo.Client
-	topics sync.Map
-}
-
-func (s *settler) OnNewClient(c *kgo.Client) { s.client = c }
-
-func (s *settler) OnProduceRecordUnbuffered(r *kgo.Record, err error) {
-	if err != nil || !r.Attrs.IsTransactional() {
-		return
-	}
-	if _, settled := s.topics.LoadOrStore(r.Topic, true); !settled {
-		s.client.PurgeTopicsFromProducing("") // runs between two metadata updates
-	}
-}
+// Deprecated: Since v1.22.4, franz-go needs no help with its first commit to a topic.
+func ExactCommits() kgo.Opt { return kgo.WithHooks() }

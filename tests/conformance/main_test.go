@@ -57,7 +57,6 @@ func sanitize(s string) string {
 func clientOptions(b *brokertest.Broker) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(b.Addr()),
-		brokertest.ExactCommits(),
 		kgo.AlwaysRetryEOF(), // a kill may hit the first request of a connection
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),

@@ -50,7 +50,7 @@ func (s *stage) recordEvents() map[string]func() {
 	ctx := s.t.Context()
 	producer := s.client("checkout", kgo.MetadataMinAge(50*time.Millisecond))
 	payer := s.client("payer", kgo.TransactionalID("payer"), kgo.TransactionTimeout(15*time.Minute),
-		kgo.MetadataMinAge(50*time.Millisecond), brokertest.ExactCommits())
+		kgo.MetadataMinAge(50*time.Millisecond))
 	write := func(topic string, n int, value func(i int) string) {
 		records := make([]*kgo.Record, n)
 		for i := range records {

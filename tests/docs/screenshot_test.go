@@ -28,7 +28,7 @@ func TestScreenshot(t *testing.T) {
 	b := brokertest.Start(t)
 	ctx := t.Context()
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID("checkout-1"),
-		kgo.DefaultProduceTopic("payments"), brokertest.ExactCommits())
+		kgo.DefaultProduceTopic("payments"))
 	must(t, err)
 	defer client.Close()
 	_, err = kadm.NewClient(client).CreateTopic(ctx, 3, 1, nil, "payments")

@@ -87,7 +87,7 @@ func TestUsersNeedAlter(t *testing.T) {
 }
 
 func connect(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), brokertest.ExactCommits(),
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr),
 		kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
 	must(t, err)

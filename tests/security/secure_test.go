@@ -245,7 +245,7 @@ type siteWriter struct {
 
 func (w *siteWriter) start(options ...kgo.Opt) {
 	c, err := kgo.NewClient(append(options, kgo.TransactionalID("billing-1"), kgo.ClientID("app"),
-		kgo.DefaultProduceTopic("orders"), kgo.AllowAutoTopicCreation(), brokertest.ExactCommits(),
+		kgo.DefaultProduceTopic("orders"), kgo.AllowAutoTopicCreation(),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1))...)
 	w.check(err)
 	ctx := w.context()

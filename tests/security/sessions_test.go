@@ -59,8 +59,7 @@ func TestTransactionsOutliveSessions(t *testing.T) {
 		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1")...)}
 	c := b.client(plain.Auth{User: "pat", Pass: "secret"}.AsMechanism(),
 		kgo.DialTLSConfig(&tls.Config{RootCAs: ca.Pool()}), kgo.TransactionalID("x"),
-		kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		brokertest.ExactCommits())
+		kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for pace := time.Tick(50 * time.Millisecond); b.logins("renewed") < 6; <-pace {

@@ -59,7 +59,7 @@ func (p *process) interrupt() {
 
 func newClient(t *testing.T, b *brokertest.Broker, opts ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(
-		append(opts, kgo.SeedBrokers(b.Addr()), brokertest.ExactCommits(), kgo.AlwaysRetryEOF())...)
+		append(opts, kgo.SeedBrokers(b.Addr()), kgo.AlwaysRetryEOF())...)
 	must(t, err)
 	t.Cleanup(client.Close)
 	return client

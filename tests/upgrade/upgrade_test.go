@@ -45,7 +45,7 @@ func start(t *testing.T, dir string) *brokertest.Broker {
 }
 
 func client(t *testing.T, b *brokertest.Broker, opts ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), brokertest.ExactCommits(),
+	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.ProducerLinger(0), kgo.DisableClientMetrics(),
 		kgo.RetryBackoffFn(func(n int) time.Duration {

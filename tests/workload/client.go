@@ -6,8 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"oncelog/tests/brokertest"
 )
 
 // Wait blocks for d or until ctx is done.
@@ -26,7 +24,6 @@ type Brokers []string
 func (b Brokers) clientOptions() []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(b...),
-		brokertest.ExactCommits(),
 		kgo.AlwaysRetryEOF(), // a kill may hit the first request of a connection
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),

@@ -38,8 +38,7 @@ func run(ctx context.Context, bootstrap string) error {
 		if err := producer.ProduceSync(ctx, debit, credit).FirstErr(); err != nil {
 			return err
 		}
-		producer.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
-		end := kgo.TryCommit                  // both records become visible
+		end := kgo.TryCommit // both records become visible
 		if amount > 100 {
 			end = kgo.TryAbort // neither does
 		}

@@ -43,7 +43,6 @@ func attempt(ctx context.Context, broker, order string, charge func()) error {
 	if err != nil {
 		return errors.Join(errAborted, err) // by the next client with this id, or by the timeout
 	}
-	client.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	// After an error here the transaction may have committed, so another attempt could repeat it.
 	return client.EndTransaction(ctx, kgo.TryCommit)
 }

@@ -143,7 +143,6 @@ func (l consumeLoad) runTransactions(
 			return err
 		}
 		end := kgo.TransactionEndTry(l.abortEvery == 0 || (k+1)%l.abortEvery != 0)
-		cl.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 		if err := cl.EndTransaction(ctx, end); err != nil {
 			return err
 		}

@@ -109,7 +109,6 @@ func (l txnLoad) transact(ctx context.Context, cl *kgo.Client, i int) error {
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}
-	cl.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 

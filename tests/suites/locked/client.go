@@ -19,8 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	kscram "github.com/twmb/franz-go/pkg/sasl/scram"
 	"github.com/xdg-go/scram"
-
-	"oncelog/tests/brokertest"
 )
 
 type job struct {
@@ -99,8 +97,7 @@ func (j job) kgoClient(opts ...kgo.Opt) *kgo.Client {
 }
 
 func (j job) runKgo(ctx context.Context) {
-	p := j.kgoClient(kgo.TransactionalID(j.id), kgo.DefaultProduceTopic(j.topic),
-		brokertest.ExactCommits())
+	p := j.kgoClient(kgo.TransactionalID(j.id), kgo.DefaultProduceTopic(j.topic))
 	check(p.Ping(ctx))
 	n := j.write(func(value string, commit bool) {
 		check(p.BeginTransaction())

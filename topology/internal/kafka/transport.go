@@ -40,7 +40,6 @@ type Transport struct {
 	stage   *lane.Stage
 	streams map[string]int32 // topics with a fixed partition count
 	outputs map[string]bool  // topics that prepareOutput has seen
-	settled int              // the size of outputs at the last commit
 }
 
 // NewTransport returns the transport for one session of a lane. Its claim names the instance, or
@@ -131,13 +130,6 @@ func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, e
 	// would commit only the records that were not acknowledged before.
 	if i, e, err := t.client.ProducerID(ctx); err != nil || i != id || e != epoch {
 		return 0, Classify(cmp.Or(err, error(kerr.InvalidProducerEpoch)))
-	}
-	if t.settled < len(t.outputs) {
-		// franz-go 1.22 sends the first records of a topic before it stores the topic's partitions.
-		// EndTransaction would overlook them, and may then return nil without a commit. This call
-		// returns after the metadata update.
-		t.client.PurgeTopicsFromProducing("")
-		t.settled = len(t.outputs)
 	}
 	return last, Classify(t.client.EndTransaction(ctx, kgo.TryCommit))
 }

@@ -146,6 +146,8 @@ type Receipt struct {
 	Transaction int64   `json:"transaction,omitempty"` // that has confirmed the rows
 	// Debts has the topics that lack kept rows, each with the number that those rows follow.
 	Debts map[string]int64 `json:"debts,omitempty"`
+	// Marks say where the records of all receipts so far end in each topic.
+	Marks Marks `json:"marks,omitempty"`
 	// Resent is when kept rows were last sent again. A backup before that time lacks them.
 	Resent time.Time `json:"resent,omitzero"`
 	// Previous is the transactional id whose receipts were taken over, if any.

@@ -3,8 +3,6 @@
 package postgres
 
 import (
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -120,17 +118,6 @@ func TestDumpOnAServerFromTheSameImageNeedsADecision(t *testing.T) {
 	if value := s.read(topic, 2)[1].Value; string(value) != "b" {
 		t.Errorf("the second record is %q", value)
 	}
-}
-
-func TestManualSendsTheKeptRowsOfATopicAgain(t *testing.T) {
-	s := newRestorable(t)
-	s.launch("--keep", "1h")
-	s.relay("a", "b")
-	manual, err := os.ReadFile("../../docs/databases-reference.md")
-	must(t, err)
-	statement := regexp.MustCompile(`INSERT INTO outbox .*\n.*\nFROM outbox_sent .*;`).Find(manual)
-	s.exec(strings.NewReplacer("orders", s.topic, "2027", "2000").Replace(string(statement)))
-	s.expect(s.topic, "a b a b")
 }
 
 func TestDumpUnderAnotherNameNeedsADecision(t *testing.T) {

@@ -32,6 +32,8 @@ type database struct {
 	counts    map[string]outbox.Count // the relays share one id
 	// restoredTo is the number of the last kept row that a restore of the brokers has left.
 	restoredTo int64
+	// onlyPartition, if not nil, is the one partition that the restore has emptied.
+	onlyPartition *int32
 	// expiredTo is the number of the last kept row that the relays no longer see.
 	expiredTo int64
 

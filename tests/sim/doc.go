@@ -65,8 +65,8 @@
 // back to its previous content (outbox_test.go). A row's records must follow the order of its
 // contents, and end with the last. The relays keep their rows, and those must be in the order of
 // the records. At the end the brokers seem to be restored, and relays that crash send the kept rows
-// again, or report the gap if those have expired. The restored receipt may be of another history
-// (resend_test.go).
+// again, or report the gap if those have expired. The restored receipt may be of another history,
+// or may show that only one partition has lost its records (resend_test.go).
 //
 // # A mirror
 //

@@ -233,14 +233,57 @@ func (s *outboxSession) ShowGap(context.Context) error {
 }
 
 func (s *outboxSession) ShowDebt(_ context.Context, owes bool) error {
-	if owes {
-		s.failf("%s owes kept rows, although all are good", s.worker.name)
-	}
+	s.db.locked(func() {
+		if owes && s.db.onlyPartition == nil {
+			s.failf("%s owes kept rows, although all are good", s.worker.name)
+		}
+	})
 	return nil
 }
 
-func (s *outboxSession) OfTopic(context.Context, string, int64, int) ([]outbox.Row, error) {
-	return nil, nil
+func (s *outboxSession) OfTopic(
+	_ context.Context, topic string, number int64, limit int,
+) (rows []outbox.Row, err error) {
+	err = s.run(func(d *database) {
+		if topic != resentTopic {
+			s.failf("%s owes the rows of %s, which has all records", s.worker.name, topic)
+		}
+		rows = slices.DeleteFunc(d.keptAfter(number, len(d.kept)),
+			func(row outbox.Row) bool { return row.Topic == nil })
+		rows = rows[:min(limit, len(rows))]
+		s.noteResending(rows)
+	})
+	return rows, err
+}
+
+var _ outbox.RowFinder = (*outboxSession)(nil)
+
+func (s *outboxSession) LastOf(
+	_ context.Context, _ string, names []outbox.RowName,
+) (last outbox.Row, err error) {
+	err = s.run(func(d *database) {
+		for _, row := range d.keptAfter(0, len(d.kept)) {
+			name := outbox.RowName{ID: row.ID, Created: row.Created}
+			if row.Topic != nil && slices.Contains(names, name) {
+				last = row
+			}
+		}
+	})
+	return last, err
+}
+
+// keptAfter returns the first kept rows with a higher number, addressed to resentTopic.
+func (d *database) keptAfter(number int64, limit int) (rows []outbox.Row) {
+	for _, n := range slices.Sorted(maps.Keys(d.kept)) {
+		if n > max(number, d.expiredTo) && len(rows) < limit {
+			row := d.kept[n]
+			if row.Topic != nil {
+				row.Topic = []byte(resentTopic)
+			}
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 func (s *outboxSession) NextID(context.Context) (int64, bool, error) { return 0, false, nil }
@@ -258,16 +301,9 @@ func (s *outboxSession) After(
 	_ context.Context, number int64, limit int,
 ) (rows []outbox.Row, err error) {
 	err = s.run(func(d *database) {
-		for _, n := range slices.Sorted(maps.Keys(d.kept)) {
-			if n > max(number, d.expiredTo) && len(rows) < limit {
-				row := d.kept[n]
-				if row.Topic != nil {
-					row.Topic = []byte(resentTopic)
-				}
-				rows = append(rows, row)
-			}
-		}
-		if limit > 1 { // A relay reads a single row to find its position.
+		rows = d.keptAfter(number, limit)
+		// A relay reads a single row to find its position.
+		if limit > 1 && d.onlyPartition == nil {
 			s.noteResending(rows)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
+	"oncelog/protocol"
 )
 
 const relayID = "outbox-table"
@@ -60,6 +61,15 @@ func (s *shop) forkLocked(receipt outbox.Receipt) outbox.Receipt {
 	}
 }
 
+// emptyPartitionLocked returns marks by which one partition has lost all of its records.
+func (s *shop) emptyPartitionLocked() outbox.Marks {
+	s.db.onlyPartition = new(s.restore.worker.rng.Int32N(partitions))
+	s.trace.notef("partition %d loses the records of the kept rows", *s.db.onlyPartition)
+	ends := make([]int64, partitions)
+	ends[*s.db.onlyPartition] = 1
+	return outbox.Marks{resentTopic: {ID: "earlier", Ends: ends}}
+}
+
 // restoreBrokers goes back to a random kept row, and waits until the later ones are sent again.
 // Those may have expired, and then only the database's count shows a new relay the gap.
 func (s *shop) restoreBrokers() {
@@ -72,8 +82,16 @@ func (s *shop) restoreBrokers() {
 		}
 		receipt.Origin = fmt.Sprint("1/1/", s.db.timeline)
 		receipt.Sent = r.worker.rng.Int64N(int64(len(s.db.kept)) + 1)
+		partial := oneIn(r.worker.rng, 3)
+		if partial {
+			receipt.Sent = int64(len(s.db.kept))
+		}
 		if receipt.Sent > 0 {
 			receipt.Add(s.db.kept[receipt.Sent])
+		}
+		if partial {
+			receipt.Marks = s.emptyPartitionLocked()
+			return
 		}
 		s.db.restoredTo = receipt.Sent
 		if oneIn(r.worker.rng, 4) {
@@ -132,6 +150,10 @@ func (d *database) checkResent(logs map[topicPartition][]entry) error {
 	lost := map[string][]int{}
 	for number := max(d.restoredTo, d.expiredTo) + 1; number <= int64(len(d.kept)); number++ {
 		if d.kept[number].Topic == nil {
+			continue
+		}
+		partition := protocol.KeyPartition(d.kept[number].Key, partitions)
+		if d.onlyPartition != nil && partition != *d.onlyPartition {
 			continue
 		}
 		index := changeOf(d.kept[number])

@@ -61,7 +61,7 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	if reflect.DeepEqual(last.Receipt, stored.Receipt) {
 		return last, nil
 	}
-	err = r.producer.commitRows(ctx, nil, r.id, last.Receipt)
+	err = r.producer.commitReceipt(ctx, r.id, last.Receipt)
 	return last, cmp.Or(err, r.producer.checkEnded())
 }
 
@@ -127,6 +127,6 @@ func (r *relay) park(ctx context.Context, last storedReceipt) error {
 	}
 	r.say("The last receipt is from the database %s, and this is %s: a failover, a restore "+
 		"or a copy. If both are in use, give each its own --transactional-id.", last.Origin, origin)
-	err := r.producer.commitRows(ctx, nil, parkedKey(r.id, last.Origin), last.Receipt)
+	err := r.producer.commitReceipt(ctx, parkedKey(r.id, last.Origin), last.Receipt)
 	return cmp.Or(err, r.producer.checkEnded())
 }

@@ -163,6 +163,17 @@ func (t *tally) debts() map[string]int64 {
 	return debts
 }
 
+// marks returns those of the receipt. After a fork, their numbers name other rows.
+func (t *tally) marks() outbox.Marks {
+	marks := t.receipt.Marks
+	for topic := range t.receipt.Debts {
+		if t.received < t.receipt.Sent {
+			marks = withoutHas(marks, topic)
+		}
+	}
+	return marks
+}
+
 // number gives the next rows their numbers. A new run begins unless the relay continues its own.
 func (h *history) number(receipt *outbox.Receipt, rows int) {
 	receipt.Sent = h.sent + int64(rows)

@@ -135,14 +135,26 @@ func (r *relay) pay(ctx context.Context, p *payment) error {
 	if len(records) == 0 && err != nil {
 		return r.postpone(p, err)
 	}
+	if lost, err := r.checkTopicsOf(ctx, records); lost || err != nil {
+		return err
+	}
+	rows = rows[:len(records)]
 	receipt := r.last
 	receipt.Resent = time.Now().UTC()
 	receipt.Debts = maps.Clone(receipt.Debts)
-	delete(receipt.Debts, p.topic)
-	if len(records) > 0 {
-		receipt.Debts[p.topic] = rows[len(records)-1].Number
+	if len(rows) > 0 {
+		receipt.Debts[p.topic] = rows[len(rows)-1].Number
+	} else {
+		delete(receipt.Debts, p.topic)
+		receipt.Marks = withoutHas(receipt.Marks, p.topic)
 	}
-	err = r.producer.commitRows(ctx, records, r.id, receipt)
+	var lacking []*kgo.Record
+	for i, record := range records {
+		if mayLack(receipt.Marks[p.topic], record, rows[i].Number) {
+			lacking = append(lacking, record)
+		}
+	}
+	err = r.commitMarked(ctx, lacking, &receipt)
 	if isRejection(err) || r.producer.mayEndAgain() {
 		r.closeProducer()
 	}
@@ -156,7 +168,7 @@ func (r *relay) pay(ctx context.Context, p *payment) error {
 		return err
 	}
 	r.last = receipt
-	r.Counters.Resent.Add(int64(len(records)))
+	r.Counters.Resent.Add(int64(len(lacking)))
 	p.limit = min(2*p.limit, maxRoundRows)
 	if len(records) == 0 {
 		delete(r.payments, p.topic)

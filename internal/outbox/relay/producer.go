@@ -110,12 +110,15 @@ func openProducer(
 	return p, nil
 }
 
-func (p *outboxProducer) commitRows(
-	ctx context.Context, records []*kgo.Record, key string, receipt outbox.Receipt,
+func (p *outboxProducer) commitReceipt(
+	ctx context.Context, key string, receipt outbox.Receipt,
 ) error {
 	value, _ := json.Marshal(receipt)
-	last := &kgo.Record{Topic: p.receipts, Key: []byte(key), Value: value}
-	return p.commitRecords(ctx, append(slices.Clip(records), last))
+	return p.commitAlone(ctx, &kgo.Record{Topic: p.receipts, Key: []byte(key), Value: value})
+}
+
+func (p *outboxProducer) commitAlone(ctx context.Context, record *kgo.Record) error {
+	return p.commitRecords(ctx, nil, func() (*kgo.Record, error) { return record, nil })
 }
 
 // A receiptError is the rejection of a receipt, for which no row is to blame.
@@ -123,17 +126,42 @@ type receiptError struct{ error }
 
 func (e receiptError) Unwrap() error { return e.error }
 
-// commitRecords writes one transaction, whose last record is in the topic of the receipts. It
-// prefers the error of a rejected record, which makes others fail too.
-func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Record) error {
+// commitRecords writes one transaction. Once the records have their offsets, receipt returns its
+// last record, which is in the topic of the receipts.
+func (p *outboxProducer) commitRecords(
+	ctx context.Context, records []*kgo.Record, receipt func() (*kgo.Record, error),
+) error {
 	p.Open = true
+	err := p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) error {
+		p.guard.Begin(ctx, p.Client)
+		return p.Begin(ctx)
+	})
+	if err == nil && len(records) > 0 {
+		err = p.write(ctx, records)
+	}
+	if err != nil {
+		return err
+	}
+	last, err := receipt()
+	if err != nil {
+		return err
+	}
+	if err := p.write(ctx, []*kgo.Record{last}); err != nil {
+		return receiptError{err}
+	}
+	p.last = bookmark{last.Offset, last.ProducerID, last.ProducerEpoch}
+	p.Open = false // After an error, the next producer ends the transaction.
+	return p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) error {
+		return p.guard.Commit(ctx,
+			func(ctx context.Context) error { return p.End(ctx, kgo.TryCommit) })
+	})
+}
+
+// write prefers the error of a rejected record, which makes others fail too.
+func (p *outboxProducer) write(ctx context.Context, records []*kgo.Record) error {
 	results := make(chan error, len(records))
 	written := make([]atomic.Bool, len(records))
 	err := p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) (first error) {
-		p.guard.Begin(ctx, p.Client)
-		if err := p.Begin(ctx); err != nil {
-			return err
-		}
 		for i, r := range records {
 			p.Produce(ctx, r, func(_ *kgo.Record, err error) {
 				written[i].Store(err == nil)
@@ -153,25 +181,11 @@ func (p *outboxProducer) commitRecords(ctx context.Context, records []*kgo.Recor
 		return first
 	})
 	for i := 0; err != nil && i < len(records); i++ {
-		if written[i].Load() {
-			continue
+		if !written[i].Load() {
+			return fmt.Errorf("writing to %s: %w", records[i].Topic, err)
 		}
-		err = fmt.Errorf("writing to %s: %w", records[i].Topic, err)
-		if records[i].Topic == p.receipts {
-			return receiptError{err}
-		}
-		return err
 	}
-	if err != nil {
-		return err
-	}
-	last := records[len(records)-1]
-	p.last = bookmark{last.Offset, last.ProducerID, last.ProducerEpoch}
-	p.Open = false // After an error, the next producer ends the transaction.
-	return p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) error {
-		return p.guard.Commit(ctx,
-			func(ctx context.Context) error { return p.End(ctx, kgo.TryCommit) })
-	})
+	return err
 }
 
 // mayEndAgain reports whether an EndTxn of the last commit may still be on its way. Before
@@ -212,7 +226,7 @@ func (s storedReceipt) isOld() bool { return s.found && s.Origin == "" }
 // of the log that is before the last receipt.
 func (p *outboxProducer) markEnd(ctx context.Context) error {
 	start := &kgo.Record{Topic: p.receipts, Key: []byte(startKey), Value: []byte(p.id)}
-	return cmp.Or(p.commitRecords(ctx, []*kgo.Record{start}), p.checkEnded())
+	return cmp.Or(p.commitAlone(ctx, start), p.checkEnded())
 }
 
 // lastReceipt returns the last committed receipt of the transactional id.

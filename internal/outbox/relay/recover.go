@@ -46,6 +46,9 @@ type history struct {
 	doubt   *doubt // may be nil
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
+	// overwritten has the topics in which a record has got an offset below its mark.
+	overwritten map[string]bool
+	trimmed     bool // a receipt has had no room for all marks
 
 	reported string // the last gap
 	watched  time.Time
@@ -55,6 +58,7 @@ type history struct {
 // recover fences all other relays, finishes the last round that any has committed, and repairs
 // what either side has lost.
 func (r *relay) recover(ctx context.Context) (err error) {
+	r.checked = map[string]checkedTopic{}
 	r.producer, err = openProducer(ctx, r.client, r.id, r.ReceiptsTopic)
 	if err != nil {
 		return err
@@ -131,6 +135,7 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 	}
 	h.deleted = max(h.deleted, counted.deleted.Sent)
 	r.last.Debts = counted.debts()
+	r.last.Marks = counted.marks()
 	archive := r.table.Archive()
 	resent := int64(0)
 	if archive == nil {
@@ -270,6 +275,13 @@ func (r *relay) resendKept(
 		if err != nil {
 			return total, err
 		}
+		lost, err := r.checkTopicsOf(ctx, records)
+		if err != nil {
+			return total, err
+		}
+		if lost {
+			continue // The rows of that topic belong to its debt.
+		}
 		if err := r.commit(ctx, records, receipt); err != nil {
 			return total, r.resendError(records, err)
 		}
@@ -302,11 +314,16 @@ func (r *relay) watch(ctx context.Context) error {
 	}
 	if time.Since(h.watched) >= watchInterval {
 		found, err := r.find(ctx, r.producer.last, h.cluster)
-		h.watched = time.Now()
-		h.expiring = err == nil && found == present
+		h.expiring = false
 		if err == nil && found != present || err == errEmpty {
 			r.closeProducer()
+		} else if err == nil {
+			h.expiring, err = r.watchTopics(ctx)
+			if err != nil {
+				return err
+			}
 		}
+		h.watched = time.Now()
 	}
 	if archive := r.table.Archive(); archive != nil && h.expiring && len(r.last.Debts) == 0 {
 		n, err := archive.Expire(ctx, r.last.Resent)

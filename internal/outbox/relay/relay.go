@@ -89,9 +89,10 @@ type relay struct {
 	counted  map[string]outbox.Count // at the start of the last recovery; nil without counts
 	limit    int                     // of the rows in the next round
 	holds    holds
-	payments map[string]*payment // by topic
-	searched bool                // for rows that have returned
-	unsent   map[int64]bool      // the ids of the ambiguous rows that an operator wants sent
+	payments map[string]*payment     // by topic
+	checked  map[string]checkedTopic // since the last recovery
+	searched bool                    // for rows that have returned
+	unsent   map[int64]bool          // the ids of the ambiguous rows that an operator wants sent
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64
@@ -185,7 +186,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	id := cmp.Or(r.TransactionalID, defaultIDPrefix+r.table.Identity().ID)
 	if id != r.id { // What the relay knows concerns other receipts.
 		r.id = id
-		r.history = history{}
+		r.history = history{overwritten: map[string]bool{}}
 	}
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
@@ -310,7 +311,7 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 		return 0, err
 	}
 	if !cut && sent == len(rows) && sent < r.limit {
-		wait = min(busyPause, r.PollInterval)
+		wait = max(min(busyPause, r.PollInterval), pauseFor(r.last.Marks))
 	}
 	if cut || sent < len(rows) {
 		r.limit = sent
@@ -334,6 +335,9 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	}
 	records, receipt, err := r.convert(ctx, rows)
 	if len(records) == 0 {
+		return 0, err
+	}
+	if lost, err := r.checkTopicsOf(ctx, records); lost || err != nil {
 		return 0, err
 	}
 	receipt.Transaction, err = r.table.Confirm(ctx, rows[0].ID)
@@ -386,6 +390,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Columns = identity.Columns
 	receipt.Numbers = identity.Numbers
 	receipt.Replaced = r.last.Replaced
+	receipt.Marks = r.last.Marks
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous
@@ -398,7 +403,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 		receipt.Runs = r.history.runs
 	}
 	receipt.Highest = highest(r.last.Highest, receipt.IDs)
-	if err := r.producer.commitRows(ctx, records, r.id, receipt); err != nil {
+	if err := r.commitMarked(ctx, records, &receipt); err != nil {
 		return err
 	}
 	r.last = receipt

@@ -44,7 +44,7 @@ func (r *relay) markSucceeded(
 	marked := last.Receipt
 	marked.Previous = ""
 	marked.Successor = r.id
-	err := earlier.commitRows(ctx, nil, last.Previous, marked)
+	err := earlier.commitReceipt(ctx, last.Previous, marked)
 	return cmp.Or(err, earlier.checkEnded())
 }
 

@@ -1,0 +1,129 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
+	"oncelog/protocol"
+)
+
+// markBytesPerSecond paces small rounds, because each receipt repeats the marks of all topics.
+const markBytesPerSecond = 512 << 10
+
+// pauseFor returns the time between two rounds that leave no row.
+func pauseFor(marks outbox.Marks) time.Duration {
+	return time.Duration(marks.Bytes()) * time.Second / markBytesPerSecond
+}
+
+// commitMarked commits records with a receipt, whose marks it moves to those records. Their topics
+// must have been checked.
+func (r *relay) commitMarked(
+	ctx context.Context, records []*kgo.Record, receipt *outbox.Receipt,
+) error {
+	expected := make([]int32, len(records))
+	for i, record := range records {
+		topic, checked := r.checked[record.Topic]
+		if !checked {
+			return fmt.Errorf("topic %q is gone", record.Topic)
+		}
+		expected[i] = partitionOf(record, topic.partitions)
+	}
+	return r.producer.commitRecords(ctx, records, func() (*kgo.Record, error) {
+		marks, err := r.moveMarks(*receipt, records, expected)
+		if err != nil {
+			return nil, err
+		}
+		if dropped := marks.Trim(receipt.Debts); dropped != nil && !r.history.trimmed {
+			r.history.trimmed = true
+			r.Notef("The relay writes to more topics than it can watch. It will not notice the "+
+				"restore of one that it has not written to for long, such as %s.",
+				prose.Abridge(dropped))
+		}
+		receipt.Marks = marks
+		value, _ := json.Marshal(receipt)
+		return &kgo.Record{Topic: r.ReceiptsTopic, Key: []byte(r.id), Value: value}, nil
+	})
+}
+
+// moveMarks returns the marks once records have been written. It fails if one of them has got an
+// offset that an earlier one had, because committing it would hide that loss.
+func (r *relay) moveMarks(
+	receipt outbox.Receipt, records []*kgo.Record, expected []int32,
+) (outbox.Marks, error) {
+	marks := receipt.Marks.Clone()
+	moved := map[string]*outbox.Mark{}
+	for i, record := range records {
+		mark := moved[record.Topic]
+		if mark == nil {
+			mark = new(resized(marks[record.Topic], r.checked[record.Topic], r.history.sent))
+			moved[record.Topic] = mark
+		}
+		for len(mark.Ends) <= int(record.Partition) {
+			mark.Ends = append(mark.Ends, 0)
+			mark.Since = receipt.Sent
+		}
+		if expected[i] >= 0 && expected[i] != record.Partition {
+			mark.Since = receipt.Sent
+		}
+		if record.Offset < 0 {
+			continue // A broker may not know the offset of a batch that it gets again.
+		}
+		if record.Offset < mark.Ends[record.Partition] {
+			r.history.overwritten[record.Topic] = true
+			return nil, fmt.Errorf("topic %q has gone back in time", record.Topic)
+		}
+		mark.Ends[record.Partition] = record.Offset + 1
+		mark.Time = max(mark.Time, record.Timestamp.UnixMilli())
+	}
+	for topic, mark := range moved {
+		marks[topic] = *mark
+	}
+	return marks, nil
+}
+
+// resized returns a copy of a mark for a topic as it is now. sent is the number of the last row.
+func resized(mark outbox.Mark, topic checkedTopic, sent int64) outbox.Mark {
+	mark.ID = topic.id
+	mark.Ends = slices.Clone(mark.Ends)
+	if missing := int(topic.partitions) - len(mark.Ends); missing > 0 {
+		mark.Ends = append(mark.Ends, make([]int64, missing)...)
+		mark.Since = sent
+	}
+	return mark
+}
+
+// partitionOf returns the partition that an unsent record goes to, or -1 if it may go to any.
+func partitionOf(record *kgo.Record, partitions int32) int32 {
+	if record.Partition >= 0 || record.Key == nil {
+		return record.Partition
+	}
+	return protocol.KeyPartition(record.Key, partitions)
+}
+
+// mayLack reports whether the topic of a debt may lack the unsent record of a kept row.
+func mayLack(mark outbox.Mark, record *kgo.Record, number int64) bool {
+	if len(mark.Has) == 0 || number <= mark.Since {
+		return true
+	}
+	partition := partitionOf(record, int32(len(mark.Has)))
+	return partition < 0 || int(partition) >= len(mark.Has) || number > mark.Has[partition]
+}
+
+// withoutHas returns the marks once the debt of a topic is paid.
+func withoutHas(marks outbox.Marks, topic string) outbox.Marks {
+	mark, found := marks[topic]
+	if !found {
+		return marks
+	}
+	mark.Has = nil
+	marks = marks.Clone()
+	marks[topic] = mark
+	return marks
+}

@@ -11,11 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const offsetsRetention = "offsets.retention.minutes"
+const (
+	offsetsRetention = "offsets.retention.minutes"
+	twoPhaseSetting  = "transaction.two.phase.commit.enable"
+)
 
 // keepingSwitches has the value that counts as 1 for each boolean among keepingSettings.
 var keepingSwitches = map[string]bool{
-	"transaction.two.phase.commit.enable": true, "delete.topic.enable": false,
+	twoPhaseSetting: true, "delete.topic.enable": false,
 	"unclean.leader.election.enable": false,
 }
 
@@ -50,7 +53,7 @@ var keepingSettings = map[string]string{
 	"offsets.retention.check.interval.ms":  "expired offsets are deleted sooner",
 	"unclean.leader.election.enable":       "an election may lose acknowledged records",
 	"delete.topic.enable":                  "topics can be deleted",
-	"transaction.two.phase.commit.enable":  "producers of two-phase transactions are refused",
+	twoPhaseSetting:                        "producers of two-phase transactions are refused",
 }
 
 // ownSettings returns this node's values of keepingSettings.

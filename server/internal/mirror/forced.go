@@ -453,6 +453,12 @@ func (f *forcing) refusal() error {
 			"point. The promotion may remove earlier records of it, or tear its transactions.%s",
 			advice)
 	}
+	// Such a transaction may have waited for its owner since long before the point.
+	if f.plan.Aborted > 0 && f.memory.Settings[twoPhaseSetting] == 1 {
+		return refusef("The source allows two-phase commits. The promotion would abort %s, whose "+
+			"owners may have committed elsewhere, as in a database.%s",
+			prose.Count(f.plan.Aborted, "open transaction"), advice)
+	}
 	var losses []string
 	if f.plan.RemovedOffsets > 0 {
 		losses = append(losses, fmt.Sprintf("remove %s of %s from the first transaction after "+

@@ -219,6 +219,12 @@ func (s *script) force(a args) (out string) {
 		l.Cut = &consistentPoint{Time: s.now, Ends: a.column("point"), Kept: a.column("kept")}
 		l.Cut = l.Cut.withReturned(s.memory, func(string) bool { return true })
 	}
+	if a.HasArg("open") {
+		l.Cut.Aborted = 2
+	}
+	if a.HasArg("two-phase") {
+		s.memory.Settings = map[string]int64{twoPhaseSetting: 1}
+	}
 	if a.HasArg("unscanned") {
 		l.Cut.Unscanned = []string{a.text("unscanned")}
 	}

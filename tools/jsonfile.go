@@ -45,7 +45,8 @@ func decodeJSON(text string, into any) error {
 	}
 	err := json.Unmarshal([]byte(text), into)
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
-		at := max(int(e.Offset)-1, 0)
+		_, size := utf8.DecodeLastRuneInString(text[:e.Offset]) // Offset follows the mistake.
+		at := int(e.Offset) - size
 		return fmt.Errorf("%s: %s", placeIn(text, at), syntaxProblem(text, at, e))
 	}
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {

@@ -281,20 +281,24 @@ func (p *process) wantLog(text string) {
 
 // intercept returns client options that call before for each request. It may block, and reports
 // whether the connection breaks in place of the response.
-func intercept(before func(kmsg.Key) (lose bool)) []kgo.Opt {
+func intercept(before func(kmsg.Key) (lose bool)) []kgo.Opt { return interceptWith(io.EOF, before) }
+
+// interceptWith is like intercept, and makes the read of a lost response fail with an error.
+func interceptWith(failure error, before func(kmsg.Key) (lose bool)) []kgo.Opt {
 	return []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
-		return &interceptedConn{Conn: conn, before: before}, nil
+		return &interceptedConn{Conn: conn, before: before, failure: failure}, nil
 	})}
 }
 
 type interceptedConn struct {
 	net.Conn
-	before func(kmsg.Key) bool
-	broken atomic.Bool
+	before  func(kmsg.Key) bool
+	failure error
+	broken  atomic.Bool
 }
 
 func (c *interceptedConn) Write(request []byte) (int, error) {
@@ -307,7 +311,7 @@ func (c *interceptedConn) Write(request []byte) (int, error) {
 func (c *interceptedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.broken.Load() {
-		return 0, io.EOF
+		return 0, c.failure
 	}
 	return n, err
 }

@@ -3,6 +3,7 @@ package topology
 import (
 	"errors"
 	"fmt"
+	"io"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,12 +51,14 @@ func TestInvariant5NoEarlierOwnerCommitsAfterAClaim(t *testing.T) {
 
 // Without retries in the client, the next session must find the outcome in the log.
 func TestLostResponsesRepeatNothing(t *testing.T) {
-	for _, retries := range []int{0, 5} {
-		t.Run(fmt.Sprint("retries=", retries), func(t *testing.T) {
+	// The client repeats a commit after io.EOF, and gives up after an error that it does not know.
+	for _, failure := range []error{io.EOF, errors.New("unknown")} {
+		t.Run(failure.Error(), func(t *testing.T) {
 			s := newSite(t, 1)
 			var lose [kmsg.MaxKey + 1]atomic.Bool
-			client := intercept(func(key kmsg.Key) bool { return lose[key].Swap(false) })
-			p := s.start(Options{Client: append(client, kgo.RequestRetries(retries))}, s.echo)
+			client := interceptWith(failure,
+				func(key kmsg.Key) bool { return lose[key].Swap(false) })
+			p := s.start(Options{Client: client}, s.echo)
 			p.wantLog("lane claimed")
 			for i, key := range []kmsg.Key{kmsg.EndTxn, kmsg.Produce} {
 				lose[key].Store(true)
@@ -66,7 +69,7 @@ func TestLostResponsesRepeatNothing(t *testing.T) {
 			s.send(0, "last")
 			s.wantOutput("EndTxn Produce last")
 			s.wantTable(counts{"EndTxn": 1, "Produce": 1, "last": 1})
-			if retries == 0 {
+			if failure != io.EOF {
 				p.wantLog("commit from offset 0")
 			}
 		})

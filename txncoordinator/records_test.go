@@ -239,7 +239,9 @@ func TestOverlongID(t *testing.T) {
 		if !out.Batch.Empty() || out.Replies[0].Err == nil {
 			t.Errorf("an id of %d bytes is accepted", n)
 		}
-		c.log = append(c.log, coordinator.Record{Key: encodeKey(id), Value: c.log[0].Value})
+		// An earlier release has written this key, whose length has overflowed.
+		key := append([]byte{0, keyVersion, byte(n >> 8), byte(n)}, id...)
+		c.log = append(c.log, coordinator.Record{Key: key, Value: c.log[0].Value})
 		c.restart()
 		if len(c.m.txns) != 1 || c.m.txns["a"].state != Ongoing {
 			t.Errorf("an id of %d bytes changed the state", n)

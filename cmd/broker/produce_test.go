@@ -213,13 +213,14 @@ func TestATransactionWithABadLineCommitsNothing(t *testing.T) {
 	}
 	const good = `{"topic":"debits","value":1}` + "\n\n" + `{"topic":"credits","value":2}` + "\n"
 	large := fmt.Sprintf(`{"topic":"small","key":1,"value":"%01000d"}`, 0)
+	late := `{"topic":"debits","value":1,"time":"9000-01-01T00:00:00Z"}`
 	for bad, note := range map[string]string{
-		`{"topic":"credits","value":`:                                "unexpected end of JSON",
-		`{"topic":"credit","value":1}`:                               `there is no topic "credit", did you mean credits?`,
-		`{"value":1}`:                                                `the field "topic" is missing`,
-		`{"topic":"small","value":1}`:                                `topic "small" is compacted`,
-		`{"topic":"debits","value":1,"time":"9000-01-01T00:00:00Z"}`: "the time is not between",
-		large: "the record needs",
+		`{"topic":"credits","value":`:  "unexpected end of JSON",
+		`{"topic":"credit","value":1}`: `there is no topic "credit", did you mean credits?`,
+		`{"value":1}`:                  `the field "topic" is missing`,
+		`{"topic":"small","value":1}`:  `topic "small" is compacted`,
+		late:                           "the time is not between",
+		large:                          "the record needs",
 	} {
 		j := u.start(strings.NewReader(good+bad+"\n"+good), "produce --transaction")
 		u.wait(j, 1, "nothing was committed: line 4: "+note)

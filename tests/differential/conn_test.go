@@ -80,7 +80,8 @@ func appendBody(dst []byte, req kmsg.Request) []byte {
 		return append(binary.AppendUvarint(nil, uint64(len(s)+1)), s...)
 	}
 	for _, field := range reflect.ValueOf(req).Elem().Fields() {
-		if field = reflect.Indirect(field); field.Kind() == reflect.String && field.Len() == 1<<15 {
+		field = reflect.Indirect(field)
+		if field.Kind() == reflect.String && field.Len() == 1<<15 {
 			long := field.String()
 			defer field.SetString(long)
 			field.SetString(long[1:])

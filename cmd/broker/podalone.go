@@ -14,12 +14,13 @@ import (
 	"oncelog/security/setup"
 )
 
-// A node that runs alone needs nobody's vote. So a copy of its volume from before the cluster grew
-// would serve until the cluster finds it. Such a node asks the pods of all other claims first.
+// The first of one or two nodes needs nobody's vote. So a copy of its volume from before the
+// cluster grew would serve until the cluster finds it. Such a node first asks the pods of all
+// claims that are not those of its nodes.
 //
 // A growth that has failed leaves empty claims, which must not keep the node from starting. So
-// while it is alone, it records the highest number of replicas that it has seen. A claim beyond
-// that has appeared in a time that the volume does not know.
+// while it is the only voter, it records the highest number of replicas that it has seen. A claim
+// beyond that has appeared in a time that the volume does not know.
 
 // peerPatience is longer than DNS usually hides a new pod.
 const peerPatience = 45 * time.Second
@@ -40,7 +41,11 @@ func noteAlone(file string, replicas int) error {
 
 // checkNotOutgrown returns nil once the node may start.
 func (pd *podNode) checkNotOutgrown(ctx context.Context, n *setup.Node) error {
-	if pd.id != 0 || !n.KnowsNoOtherNode() {
+	if pd.id != 0 {
+		return nil
+	}
+	known := n.NodesOfOneVoter()
+	if known == nil {
 		return nil
 	}
 	port := strconv.Itoa(int(n.Config.ControllerListeners()[0].Port))
@@ -52,15 +57,16 @@ func (pd *podNode) checkNotOutgrown(ctx context.Context, n *setup.Node) error {
 			replicas, _ := pd.replicas()
 			ids = firstPods(replicas)
 		}
+		ids = slices.DeleteFunc(ids, func(id int32) bool { return slices.Contains(known, id) })
 		r := roll{peers: pd.peers(ids, port)}
 		r.ask(ctx, n.Config.String("join.secret"))
 		if err := r.checkOneCluster(pd.id, n.ClusterID()); err != nil {
 			return err
 		}
 		if slices.ContainsFunc(r.peers, func(p peer) bool { return p.cluster != "" }) {
-			return fmt.Errorf("this volume is from a time when the cluster had one node, and "+
+			return fmt.Errorf("this volume is from a time when the cluster had %s, and "+
 				"other pods have a later state: bring back its newer volume, or run %s",
-				pd.claims.deletion([]int32{pd.id}))
+				prose.Count(len(known), "node"), pd.claims.deletion([]int32{pd.id}))
 		}
 		var silent []int32
 		for _, p := range r.peers {

@@ -294,7 +294,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 			err = cmp.Or(pod.CheckPods(release, nodes), s.checkCertificate(), s.checkTiers(limited))
 			warn("this pod is not ready", err)
 			warn("cannot undo the removal of this node", s.node.Stay(limited))
-			if len(nodes) == 1 && s.id == 0 {
+			if len(nodes) <= 2 && s.id == 0 {
 				warn("cannot record the replicas", noteAlone(s.alone, release.Replicas))
 			}
 			warn("cannot record the retention",

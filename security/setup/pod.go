@@ -39,10 +39,17 @@ func (n *Node) FollowOptions(o JoinOptions) error {
 	return n.writeJSON(policyFile, p)
 }
 
-// KnowsNoOtherNode reports whether a stopped member has run, and only alone.
-func (n *Node) KnowsNoOtherNode() bool {
+// NodesOfOneVoter returns the nodes that a stopped member knows, if they are too few for more than
+// one voter and no other is joining. Otherwise it returns nil.
+func (n *Node) NodesOfOneVoter() (ids []int32) {
 	im := n.storedImage()
-	return im != nil && len(im.Brokers()) == 1 && len(im.Security().Nodes) <= 1
+	if im == nil || len(im.Brokers()) > 2 || len(im.Security().Nodes) > len(im.Brokers()) {
+		return nil
+	}
+	for _, b := range im.Brokers() {
+		ids = append(ids, b.ID)
+	}
+	return ids
 }
 
 // Authority returns the certificates of the cluster's own authority, or nil if clients see another.

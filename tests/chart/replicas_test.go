@@ -124,20 +124,27 @@ func TestPodWithoutRightsWaitsUntilItIsInterrupted(t *testing.T) {
 }
 
 func TestVolumeFromBeforeTheClusterGrewDoesNotServe(t *testing.T) {
+	for _, nodes := range []int{1, 2} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) { testVolumeFromBeforeGrowth(t, nodes) })
+	}
+}
+
+func testVolumeFromBeforeGrowth(t *testing.T, nodes int) {
 	t.Parallel()
 	s := newSite(t)
-	s.helm(upgrade + "--wait --set replicas=1")
+	replicas := fmt.Sprint("--set replicas=", nodes)
+	s.helm(upgrade + "--wait " + replicas)
 	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
 	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.alone earlier.alone")
 	s.helm(upgrade + "--wait")
 	s.settle(3)
 	shell("cd /var/lib/oncelog; mv data later; mv earlier data; mv earlier.alone data.alone")
 	s.uninstall()
-	s.helm(upgrade + "--set replicas=1")
-	s.await(logOf(0), "may have a later state.*pvc/data-oncelog-1")
+	s.helm(upgrade + replicas)
+	s.await(logOf(0), fmt.Sprint("may have a later state.*pvc/data-oncelog-", nodes))
 	s.helm(upgrade)
 	s.await("kubectl logs --previous oncelog-0",
-		"when the cluster had one node.*pvc/data-oncelog-0")
+		fmt.Sprintf("when the cluster had %d node.*pvc/data-oncelog-0", nodes))
 	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
 	s.await(logOf(0), "joined the cluster")
 	s.settle(3)

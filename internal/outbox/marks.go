@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 )
 
 // maxMarkBytes bounds the part of a receipt that its marks take.
@@ -21,6 +22,8 @@ type Mark struct {
 	Since int64 `json:"since,omitempty"`
 	// Has may be set during the topic's debt. Each partition has its rows up to that number.
 	Has []int64 `json:"has,omitempty"`
+	// HasAny is the same for the rows whose partition is not known.
+	HasAny int64 `json:"hasAny,omitempty"`
 }
 
 // Marks are by topic. Receipts share them, so only a Clone may be changed.
@@ -67,8 +70,11 @@ func (marks Marks) Trim(debts map[string]int64) (dropped []string) {
 // programs may implement that.
 type RowFinder interface {
 	// LastOf returns the kept row of a topic with the highest number among the names. It has only
-	// the id, the creation time and the number, which is 0 if no such row is kept.
+	// the id, the creation time and the number, which is 0 if no such row is kept. It leaves out a
+	// row that was updated while it was sent, because the name may stand for the earlier content.
 	LastOf(ctx context.Context, topic string, names []RowName) (Row, error)
+	// CountBetween returns how many of the numbers after one and up to another are kept.
+	CountBetween(ctx context.Context, after, last int64) (int64, error)
 }
 
 var _ RowFinder = archive{}
@@ -80,12 +86,24 @@ func (a archive) LastOf(ctx context.Context, topic string, names []RowName) (Row
 		created = append(created, name.Created)
 	}
 	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, NULL::bytea,
-		NULL::bytea, NULL::text, NULL::text, number, 0::bigint FROM %s WHERE topic = $1
+		NULL::bytea, NULL::text, NULL::text, number, 0::bigint FROM %s s WHERE topic = $1
 		AND (id, created_at) IN (SELECT * FROM unnest($2::bigint[], $3::timestamptz[]))
+		AND NOT EXISTS (SELECT FROM %[1]s r
+			WHERE r.topic IS NULL AND r.id = s.id AND r.created_at = s.created_at)
 		ORDER BY number DESC LIMIT 1`, a.s.nameOf(sentTable)),
 		[][]byte{[]byte(topic), array(bigintOID, ids), array(timestamptzOID, created)})
 	if err != nil || len(rows) == 0 {
 		return Row{}, err
 	}
 	return rows[0], nil
+}
+
+func (a archive) CountBetween(ctx context.Context, after, last int64) (int64, error) {
+	rows, err := a.s.query(ctx, fmt.Sprintf(
+		"SELECT count(*) FROM %s WHERE number > %d AND number <= %d",
+		a.s.nameOf(sentTable), after, last))
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(rows[0][0], 10, 64)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -35,6 +36,30 @@ func (s *restorable) valuesOf(topic string) []string {
 	return slices.SortedFunc(strings.FieldsSeq(string(out)), func(a, b string) int {
 		return strings.Compare(fmt.Sprintf("%9s", a), fmt.Sprintf("%9s", b))
 	})
+}
+
+func (s *restorable) expectAll(topic, values string) {
+	s.t.Helper()
+	if got := strings.Join(s.valuesOf(topic), " "); got != values {
+		s.t.Errorf("the topic has %s, want %s", got, values)
+	}
+}
+
+// senderTo returns a function that sends a row to a partition.
+func (s *restorable) senderTo(topic string) func(partition int, value string) {
+	return func(partition int, value string) {
+		s.exec(`INSERT INTO outbox (topic, partition, value) VALUES ($1, $2, $3)`,
+			topic, partition, value)
+		s.awaitRows(0)
+	}
+}
+
+// fill writes ten blank records to partition 0, as another producer.
+func (s *restorable) fill(client *kgo.Client, topic string) {
+	for range 10 {
+		record := &kgo.Record{Topic: topic, Value: []byte(" ")}
+		must(s.t, client.ProduceSync(s.t.Context(), record).FirstErr())
+	}
 }
 
 func (s *restorable) restoreTopic(topic string, flags ...string) {
@@ -98,9 +123,7 @@ func TestRestoredTopicGetsItsKeptRowsAgain(t *testing.T) {
 			relay.stop()
 			s.launch("--keep", "1h")
 			s.expect(s.topic, "a")
-			if got := strings.Join(s.valuesOf(topic), " "); got != want {
-				t.Errorf("the topic has %s", got)
-			}
+			s.expectAll(topic, want)
 			s.run(0, "status")
 		})
 	}
@@ -167,11 +190,7 @@ func TestRelayWithoutItsFlagDoesNotGiveUpARestoredTopic(t *testing.T) {
 func TestOnlyThePartitionThatHasGoneBackGetsItsRowsAgain(t *testing.T) {
 	s := newRestorable(t)
 	topic := s.createTopic("wide", 2)
-	send := func(partition int, value string) {
-		s.exec(`INSERT INTO outbox (topic, partition, value) VALUES ($1, $2, $3)`,
-			topic, partition, value)
-		s.awaitRows(0)
-	}
+	send := s.senderTo(topic)
 	relay := s.launch("--keep", "1h")
 	send(0, "1")
 	send(1, "2")
@@ -181,9 +200,7 @@ func TestOnlyThePartitionThatHasGoneBackGetsItsRowsAgain(t *testing.T) {
 	send(0, "5")
 	putBack()
 	relay.await(paid)
-	if got := strings.Join(s.valuesOf(topic), " "); got != "1 2 3 4 5" {
-		t.Errorf("the topic has %s", got)
-	}
+	s.expectAll(topic, "1 2 3 4 5")
 }
 
 func TestRelayAsksForTheRightToReadATopicThatHasLostRecords(t *testing.T) {
@@ -207,4 +224,87 @@ func TestRelayAsksForTheRightToReadATopicThatHasLostRecords(t *testing.T) {
 	s.launch("--keep", "1h").await("Give this user the right read")
 	allow("Read")
 	s.expect(topic, "a")
+}
+
+func TestLossThatOthersFillUpBetweenTwoChecksIsFound(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	putBack := s.keepPartition(s.topic + "-0")
+	s.relay("2")
+	relay.signal(syscall.SIGSTOP)
+	putBack()
+	s.fill(s.client(), s.topic)
+	relay.signal(syscall.SIGCONT)
+	relay.await(paid)
+	s.expectAll(s.topic, "1 2")
+}
+
+func TestOpenTransactionInARestoredTopicHidesNoLoss(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.succeed("backup", "now")
+	s.relay("2")
+	relay.stop()
+	s.restoreTopic(s.topic)
+	client := s.client(kgo.TransactionalID("other"), kgo.TransactionTimeout(5*time.Minute))
+	must(t, client.BeginTransaction())
+	s.fill(client, s.topic)
+	s.launch("--keep", "1h").await(paid)
+	must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+	testenv.WaitFor(t, patience, "the commit", func() bool { return len(s.valuesOf(s.topic)) > 1 })
+	s.expectAll(s.topic, "1 2")
+}
+
+func TestRowsThatWereNotKeptAreAGapInARestoredTopic(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.succeed("backup", "now")
+	relay.stop()
+	relay = s.launch()
+	s.relay("2")
+	relay.stop()
+	relay = s.launch("--keep", "1h")
+	s.relay("3")
+	s.restoreTopic(s.topic)
+	relay.await("may lack more records.* lacks 1[.]")
+	s.expect(s.topic, "1 3")
+	s.run(1, "status")
+}
+
+func TestRestoredTopicGetsTheLastContentOfAnUpdatedRow(t *testing.T) {
+	s := newRestorable(t)
+	s.insert(s.topic, "0", "1")
+	update, err := s.Begin()
+	must(t, err)
+	_, err = update.Exec(`UPDATE outbox SET value = '2' WHERE value = '1'`)
+	must(t, err)
+	relay := s.launch("--keep", "1h")
+	s.read(s.topic, 2)
+	s.succeed("backup", "now")
+	must(t, update.Commit())
+	s.relay("3")
+	s.restoreTopic(s.topic)
+	relay.await(paid)
+	s.expect(s.topic, "0 1 2 3")
+}
+
+func TestBackupOfAPartitionThatHasGoneBackIsMendedToo(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 2)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(1, "0")
+	send(0, "1")
+	putBack := s.keepPartition(topic + "-0")
+	send(0, "2")
+	send(1, "3")
+	relay.stop()
+	putBack()
+	s.succeed("backup", "now")
+	s.restoreTopic(topic)
+	s.launch("--keep", "1h").await(paid)
+	s.expectAll(topic, "0 1 2 3")
 }

@@ -272,6 +272,13 @@ func (s *outboxSession) LastOf(
 	return last, err
 }
 
+func (s *outboxSession) CountBetween(_ context.Context, after, last int64) (n int64, err error) {
+	err = s.run(func(d *database) {
+		n = int64(len(d.keptAfter(after, len(d.kept))) - len(d.keptAfter(last, len(d.kept))))
+	})
+	return n, err
+}
+
 // keptAfter returns the first kept rows with a higher number, addressed to resentTopic.
 func (d *database) keptAfter(number int64, limit int) (rows []outbox.Row) {
 	for _, n := range slices.Sorted(maps.Keys(d.kept)) {

@@ -92,7 +92,7 @@ func (r *relay) checkDebts(ctx context.Context, archive outbox.Archive) error {
 	}
 	var topics []string
 	for _, topic := range slices.Sorted(maps.Keys(last.Debts)) {
-		if last.Debts[topic] < expired {
+		if max(last.Debts[topic], last.Marks[topic].HasAny) < expired {
 			topics = append(topics, strconv.Quote(topic))
 		}
 	}
@@ -135,7 +135,8 @@ func (r *relay) pay(ctx context.Context, p *payment) error {
 	if len(records) == 0 && err != nil {
 		return r.postpone(p, err)
 	}
-	if lost, err := r.checkTopicsOf(ctx, records); lost || err != nil {
+	if wait, err := r.checkTopicsOf(ctx, records); wait || err != nil {
+		p.due = time.Now().Add(retryInterval)
 		return err
 	}
 	rows = rows[:len(records)]

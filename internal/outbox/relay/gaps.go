@@ -163,10 +163,14 @@ func (r *relay) reportLost(ctx context.Context, rows int64) error {
 }
 
 func (r *relay) reportGap(ctx context.Context, text string) error {
+	return r.showGap(ctx, text+" Have the application write them again. With a --keep that "+
+		"reaches back to the backup, the relay would send them again.")
+}
+
+func (r *relay) showGap(ctx context.Context, text string) error {
 	if text != r.history.reported {
 		r.history.reported = text
-		r.Notef("%s Have the application write them again. With a --keep that reaches back to the "+
-			"backup, the relay would send them again.", text)
+		r.Notef("%s", text)
 	}
 	if r.Counters.Gap.Swap(true) {
 		return nil

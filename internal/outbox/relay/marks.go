@@ -109,11 +109,14 @@ func partitionOf(record *kgo.Record, partitions int32) int32 {
 
 // mayLack reports whether the topic of a debt may lack the unsent record of a kept row.
 func mayLack(mark outbox.Mark, record *kgo.Record, number int64) bool {
-	if len(mark.Has) == 0 || number <= mark.Since {
+	if len(mark.Has) == 0 {
 		return true
 	}
 	partition := partitionOf(record, int32(len(mark.Has)))
-	return partition < 0 || int(partition) >= len(mark.Has) || number > mark.Has[partition]
+	if partition < 0 || int(partition) >= len(mark.Has) || number <= mark.Since {
+		return number > mark.HasAny
+	}
+	return number > mark.Has[partition]
 }
 
 // withoutHas returns the marks once the debt of a topic is paid.
@@ -123,6 +126,7 @@ func withoutHas(marks outbox.Marks, topic string) outbox.Marks {
 		return marks
 	}
 	mark.Has = nil
+	mark.HasAny = 0
 	marks = marks.Clone()
 	marks[topic] = mark
 	return marks

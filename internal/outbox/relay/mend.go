@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -15,6 +16,7 @@ import (
 	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 	"oncelog/internal/prose"
+	"oncelog/survey"
 )
 
 const (
@@ -33,6 +35,9 @@ type loss struct {
 	topicView
 	lost []int32
 }
+
+// A readError concerns only the topic that is being mended.
+type readError struct{ error }
 
 // mend makes debts of the lost records, or reports a gap. The next receipt stores the result; until
 // then any relay finds the loss again.
@@ -55,6 +60,10 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 				"relay with --unrelated-to %s", l.name, name)
 		default:
 			err = r.giveUp(ctx, l, name)
+		}
+		if unread, isUnread := errors.AsType[readError](err); isUnread {
+			r.noteUnsure(l.name, unread)
+			continue
 		}
 		if err != nil {
 			return err
@@ -93,62 +102,124 @@ func (r *relay) giveUp(ctx context.Context, l loss, name string) error {
 func (r *relay) owe(
 	ctx context.Context, finder outbox.RowFinder, l loss, mark outbox.Mark,
 ) (outbox.Mark, error) {
-	r.say("Topic %q has lost records, as after a restore. Its rows in the table %s are sent again.",
-		l.name, r.Names.SentTable())
-	// A restored topic has all transactions up to one point, so the rows after its last one are
-	// lost. Otherwise each partition has ended on its own.
-	isPrefix := l.replaces(mark)
-	if isPrefix {
+	restored := l.replaces(mark)
+	if restored {
 		mark = resized(mark, l.checkedTopic, r.history.sent)
 	}
 	has := slices.Repeat([]int64{r.history.sent}, len(mark.Ends))
+	var trimmed []int // the partitions whose last kept row may have been removed on purpose
 	for i := range has {
-		if !isPrefix && !slices.Contains(l.lost, int32(i)) {
+		if !restored && !slices.Contains(l.lost, int32(i)) {
 			continue
 		}
-		var err error
-		has[i], mark.Ends[i], err = r.lastKept(ctx, finder, l, int32(i))
+		start, end, err := r.boundsOf(ctx, l, int32(i))
+		if err != nil {
+			return mark, readError{err}
+		}
+		has[i], mark.Ends[i], err = r.lastKept(ctx, finder, l.partition(int32(i)), start, end)
 		if err != nil {
 			return mark, err
 		}
+		if has[i] == 0 && start > 0 {
+			trimmed = append(trimmed, i)
+		}
 	}
-	after := slices.Min(has)
-	mark.Has = has
-	if isPrefix {
-		after = slices.Max(has)
-		mark.Has = nil
+	rules, err := r.producer.Rules(ctx, l.name)
+	if err != nil {
+		return mark, readError{err}
+	}
+	// A backup has all transactions up to one point. That decides where the records cannot.
+	hasAny := slices.Min(has)
+	if restored {
+		hasAny = slices.Max(has)
+		for i := range has {
+			if rules.NeedsKey || slices.Contains(trimmed, i) {
+				has[i] = hasAny
+			}
+		}
+	}
+	r.say("Topic %q has lost records, as after a restore. Its rows in the table %s are sent again.",
+		l.name, r.Names.SentTable())
+	if slices.ContainsFunc(trimmed, func(i int) bool { return has[i] == 0 }) {
+		r.Notef("Topic %q has none of those rows left, so it may get rows again whose records "+
+			"were deleted from it.", l.name)
+	}
+	if err := r.checkKeptAfter(ctx, finder, l.name, hasAny); err != nil {
+		return mark, err
 	}
 	if earlier, owed := r.last.Debts[l.name]; owed {
-		after = min(after, earlier)
-		mark.Has = nil
+		hasAny = min(hasAny, max(earlier, mark.HasAny))
+		for i := range has {
+			had := earlier
+			if len(mark.Has) == len(has) {
+				had = max(earlier, mark.Has[i])
+			}
+			has[i] = min(has[i], had)
+		}
 	}
+	mark.Has = has
+	mark.HasAny = hasAny
 	debts := map[string]int64{}
 	maps.Copy(debts, r.last.Debts)
-	debts[l.name] = after
+	debts[l.name] = min(slices.Min(has), hasAny)
 	r.last.Debts = debts
-	return mark, r.checkDebts(ctx, r.table.Archive())
+	return mark, nil
 }
 
-// lastKept returns the number of the last kept row whose record a partition has, and the offset
-// after that record. Both are 0 if there is none.
+// checkKeptAfter reports a gap unless all rows after a number are kept. Nothing says which topics
+// the others were for.
+func (r *relay) checkKeptAfter(
+	ctx context.Context, finder outbox.RowFinder, topic string, number int64,
+) error {
+	kept, err := finder.CountBetween(ctx, number, r.history.sent)
+	if missing := r.history.sent - number - kept; err == nil && missing > 0 {
+		return r.showGap(ctx, fmt.Sprintf("Topic %q may lack more records: of the rows after its "+
+			"last one, the table %s lacks %d. Nothing is lost if those were sent before the "+
+			"backup, or to other topics.", topic, r.Names.SentTable(), missing))
+	}
+	return err
+}
+
+func (l loss) partition(index int32) survey.TopicPartition {
+	return kclient.PartitionOf(l.name, index)
+}
+
+// boundsOf returns the offsets of a partition among which the relay's last record is.
+func (r *relay) boundsOf(ctx context.Context, l loss, index int32) (start, end int64, _ error) {
+	if index >= l.partitions {
+		return 0, 0, nil
+	}
+	p := l.partition(index)
+	asked := []survey.TopicPartition{p}
+	leader := r.client.At(r.client.Leader(p))
+	starts, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Earliest, kclient.ReadCommitted)
+	stable, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Latest, kclient.ReadCommitted)
+	end, answered := l.ends[index]
+	mark := r.last.Marks[l.name]
+	switch {
+	case !answered || len(starts) == 0 || len(stable) == 0:
+		return 0, 0, errUnsure
+	case l.replaces(mark): // An open transaction has begun after the restore.
+		return starts[p], stable[p], nil
+	case stable[p] < min(end, mark.Ends[index]):
+		return 0, 0, fmt.Errorf("a transaction is open in %s", p)
+	}
+	return starts[p], min(end, mark.Ends[index]), nil
+}
+
+// lastKept returns the number of the last kept row whose record is between two offsets, and the
+// offset after that record. Both are 0 if there is none.
 func (r *relay) lastKept(
-	ctx context.Context, finder outbox.RowFinder, l loss, partition int32,
+	ctx context.Context, finder outbox.RowFinder, p survey.TopicPartition, start, to int64,
 ) (number, end int64, _ error) {
 	oldest, err := r.table.Archive().After(ctx, math.MinInt64, 1)
 	if err != nil || len(oldest) == 0 {
 		return 0, 0, err
 	}
 	notBefore := time.UnixMicro(epoch.UnixMicro() + oldest[0].Created).Add(-zoneSkew)
-	reader := kclient.LogReader{
-		Client: r.client, Partition: kclient.PartitionOf(l.name, partition),
-		Isolation: kclient.ReadCommitted,
-	}
-	to, answered := l.ends[partition]
-	if !answered && partition < l.partitions {
-		return 0, 0, fmt.Errorf("topic %q: %w", l.name, errUnsure)
-	}
-	for window := int64(firstWindow); to > 0; window = min(32*window, maxWindow) {
-		from := max(to-window, 0)
+	reader := kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
+	for window := int64(firstWindow); to > start; window = min(32*window, maxWindow) {
+		from := max(to-window, start)
 		offsets := map[outbox.RowName]int64{}
 		isOlder := false // than all kept rows
 		err := reader.Scan(ctx, from, to, func(record *kgo.Record) error {
@@ -159,9 +230,9 @@ func (r *relay) lastKept(
 			return nil
 		})
 		if err != nil {
-			return 0, 0, err
+			return 0, 0, readError{err}
 		}
-		row, err := finder.LastOf(ctx, l.name, slices.Collect(maps.Keys(offsets)))
+		row, err := finder.LastOf(ctx, p.Topic, slices.Collect(maps.Keys(offsets)))
 		if err != nil || row.Number == 0 && isOlder {
 			return 0, 0, err
 		}

@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -59,6 +60,7 @@ type history struct {
 // what either side has lost.
 func (r *relay) recover(ctx context.Context) (err error) {
 	r.checked = map[string]checkedTopic{}
+	r.unsure = map[string]bool{}
 	r.producer, err = openProducer(ctx, r.client, r.id, r.ReceiptsTopic)
 	if err != nil {
 		return err
@@ -275,11 +277,14 @@ func (r *relay) resendKept(
 		if err != nil {
 			return total, err
 		}
-		lost, err := r.checkTopicsOf(ctx, records)
+		wait, err := r.checkTopicsOf(ctx, records)
 		if err != nil {
 			return total, err
 		}
-		if lost {
+		if len(r.unsure) > 0 {
+			return total, errors.New("a topic of the kept rows cannot be checked yet")
+		}
+		if wait {
 			continue // The rows of that topic belong to its debt.
 		}
 		if err := r.commit(ctx, records, receipt); err != nil {

@@ -91,6 +91,7 @@ type relay struct {
 	holds    holds
 	payments map[string]*payment     // by topic
 	checked  map[string]checkedTopic // since the last recovery
+	unsure   map[string]bool         // the topics whose check has failed
 	searched bool                    // for rows that have returned
 	unsent   map[int64]bool          // the ids of the ambiguous rows that an operator wants sent
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
@@ -290,6 +291,7 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 	}
 	began := time.Now()
 	held := slices.AppendSeq(r.holds.topics(), maps.Keys(r.last.Debts))
+	held = slices.AppendSeq(held, maps.Keys(r.unsure))
 	rows, cut, err := r.table.Read(ctx, outbox.Selection{Limit: r.limit, Except: held})
 	if len(rows) == 0 && err == nil {
 		if err := r.checkDoubtAtRest(ctx); err != nil {
@@ -337,7 +339,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if len(records) == 0 {
 		return 0, err
 	}
-	if lost, err := r.checkTopicsOf(ctx, records); lost || err != nil {
+	if wait, err := r.checkTopicsOf(ctx, records); wait || err != nil {
 		return 0, err
 	}
 	receipt.Transaction, err = r.table.Confirm(ctx, rows[0].ID)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -30,12 +29,13 @@ import (
 // appendSkew is by how much a broker's clock may differ from the relay's.
 const appendSkew = time.Minute
 
-var errUnsure = errors.New("the brokers do not show whether it has the relay's last records")
+var errUnsure = errors.New("a partition has no leader that answers")
 
 // A checkedTopic has all the records that its mark names.
 type checkedTopic struct {
 	id         string // as in a mark
 	partitions int32
+	epochs     string // of its leaders; a log goes back only with a new one
 }
 
 // A topicView is what the brokers say about a topic.
@@ -56,8 +56,9 @@ func (v topicView) replaces(mark outbox.Mark) bool {
 	return v.id != mark.ID && strings.HasPrefix(mark.ID, cluster+"/")
 }
 
-// checkTopicsOf checks the topics of records, and reports whether one has lost records.
-func (r *relay) checkTopicsOf(ctx context.Context, records []*kgo.Record) (lost bool, _ error) {
+// checkTopicsOf checks the topics of records, and reports whether the records must wait, because
+// one of those topics has lost records or may have.
+func (r *relay) checkTopicsOf(ctx context.Context, records []*kgo.Record) (wait bool, _ error) {
 	var names []string
 	for _, record := range records {
 		_, checked := r.checked[record.Topic]
@@ -66,40 +67,63 @@ func (r *relay) checkTopicsOf(ctx context.Context, records []*kgo.Record) (lost 
 		}
 	}
 	losses, err := r.findLosses(ctx, names)
-	if err != nil {
-		return false, err
+	if err == nil {
+		err = r.mend(ctx, losses)
 	}
-	return len(losses) > 0, r.mend(ctx, losses)
+	isUnsure := func(name string) bool { return r.unsure[name] }
+	return len(losses) > 0 || slices.ContainsFunc(names, isUnsure), err
 }
 
 // watchTopics checks all topics with a mark, and reports whether it could.
 func (r *relay) watchTopics(ctx context.Context) (complete bool, _ error) {
 	briefly, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
-	losses, err := r.findLosses(briefly, slices.Collect(maps.Keys(r.last.Marks)))
-	return err == nil, r.mend(ctx, losses)
+	names := slices.AppendSeq(slices.Collect(maps.Keys(r.last.Marks)), maps.Keys(r.unsure))
+	losses, failed := r.findLosses(briefly, slices.Compact(slices.Sorted(slices.Values(names))))
+	failed = cmp.Or(failed, briefly.Err())
+	err := r.mend(ctx, losses)
+	return failed == nil && len(r.unsure) == 0, err
 }
 
 // findLosses notes the topics that have their last records as checked, and returns the losses of
-// the others. It passes over topics that do not exist, and goes on after an error.
-func (r *relay) findLosses(ctx context.Context, names []string) (losses []loss, failed error) {
-	views, failed := r.view(ctx, names)
-	for _, v := range views {
+// the others. It passes over topics that do not exist.
+func (r *relay) findLosses(ctx context.Context, names []string) (losses []loss, _ error) {
+	views, err := r.view(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		delete(r.unsure, name)
+		v, exists := views[name]
+		if !exists {
+			delete(r.checked, name)
+			continue
+		}
 		partitions, err := r.lostPartitions(ctx, v)
 		if err == nil && partitions != nil {
 			err = r.checkCurrent(ctx, v)
 		}
 		switch {
+		case err != nil && ctx.Err() != nil: // The next write checks it without that limit.
+			delete(r.checked, name)
 		case err != nil:
-			failed = cmp.Or(failed, fmt.Errorf("topic %q: %w", v.name, err))
+			r.noteUnsure(name, err)
 		case partitions != nil:
-			delete(r.checked, v.name)
+			delete(r.checked, name)
 			losses = append(losses, loss{v, partitions})
 		default:
-			r.noteChecked(v, r.last.Marks[v.name])
+			r.noteChecked(v, r.last.Marks[name])
 		}
 	}
-	return losses, failed
+	return losses, nil
+}
+
+// noteUnsure holds up the rows of a topic until a watch has checked it.
+func (r *relay) noteUnsure(topic string, why error) {
+	delete(r.checked, topic)
+	r.unsure[topic] = true
+	r.say("The rows of topic %q wait until the relay can tell whether it has lost records: %v",
+		topic, why)
 }
 
 // noteChecked gives a topic a mark that holds for it. The next receipt stores that.
@@ -118,7 +142,7 @@ func (r *relay) setMark(topic string, mark outbox.Mark) {
 }
 
 // view describes those of the topics that exist.
-func (r *relay) view(ctx context.Context, names []string) ([]topicView, error) {
+func (r *relay) view(ctx context.Context, names []string) (map[string]topicView, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
@@ -132,13 +156,21 @@ func (r *relay) view(ctx context.Context, names []string) ([]topicView, error) {
 		return t.ErrorCode != 0 || len(t.Partitions) == 0
 	})
 	ends := r.endsOf(ctx, kclient.PartitionsOf(m.Topics...))
-	var views []topicView
+	views := map[string]topicView{}
 	for _, t := range m.Topics {
 		id := digest(*cmp.Or(m.ClusterID, new(""))) + "/" + digest(t.TopicID)
-		views = append(views,
-			topicView{checkedTopic{id, int32(len(t.Partitions))}, *t.Topic, t, ends[*t.Topic]})
+		checked := checkedTopic{id, int32(len(t.Partitions)), digest(epochsOf(t))}
+		views[*t.Topic] = topicView{checked, *t.Topic, t, ends[*t.Topic]}
 	}
 	return views, nil
+}
+
+func epochsOf(t kmsg.MetadataResponseTopic) map[int32]int32 {
+	epochs := map[int32]int32{}
+	for _, p := range t.Partitions {
+		epochs[p.Partition] = p.LeaderEpoch
+	}
+	return epochs
 }
 
 // endsOf returns the high watermarks in the topics with a mark, as far as their leaders answer.
@@ -168,7 +200,7 @@ func (r *relay) endsOf(
 func (r *relay) lostPartitions(ctx context.Context, v topicView) (partitions []int32, _ error) {
 	mark := r.last.Marks[v.name]
 	overwritten := r.history.overwritten[v.name]
-	checked := r.checked[v.name].id == v.id && !overwritten
+	checked := r.checked[v.name] == v.checkedTopic && !overwritten
 	var newest sighting
 	for i, marked := range mark.Ends {
 		partition := int32(i)
@@ -218,22 +250,25 @@ func (r *relay) findMarked(
 	ctx context.Context, v topicView, partition int32, mark outbox.Mark,
 ) (sighting, error) {
 	offset := mark.Ends[partition] - 1
-	req := request.Fetch(1, true)
-	request.AddPartition(req, v.name, partition, offset, 1)
-	leader := r.client.Leader(kclient.PartitionOf(v.name, partition))
-	resp, err := req.RequestWith(ctx, r.client.At(leader))
-	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return sighting{}, cmp.Or(err, errUnsure)
-	}
-	found, err := sightingIn(&resp.Topics[0].Partitions[0], offset, mark.Time)
-	if err != nil || found.presence != compacted || !v.replaces(mark) {
+	leader := r.client.At(r.client.Leader(kclient.PartitionOf(v.name, partition)))
+	for _, committed := range []bool{true, false} {
+		req := request.Fetch(1, committed)
+		request.AddPartition(req, v.name, partition, offset, 1)
+		resp, err := req.RequestWith(ctx, leader)
+		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return sighting{}, cmp.Or(err, errUnsure)
+		}
+		p := &resp.Topics[0].Partitions[0]
+		if committed && p.ErrorCode == 0 && p.LastStableOffset <= offset {
+			continue // An open transaction hides the offset.
+		}
+		found, err := sightingIn(p, offset, mark.Time)
+		if found.presence == compacted && v.replaces(mark) {
+			found.presence = lost // What compaction has removed may have followed the restore.
+		}
 		return found, err
 	}
-	rules, err := r.producer.Rules(ctx, v.name)
-	if err == nil && !rules.NeedsKey {
-		found.presence = lost // The hole is from the restore.
-	}
-	return found, err
+	return sighting{}, errUnsure
 }
 
 // sightingIn judges the result of a fetch at the offset of a record that had been written by a
@@ -248,7 +283,8 @@ func sightingIn(p *kmsg.FetchResponseTopicPartition, offset, millis int64) (sigh
 		return found, kerr.ErrorForCode(p.ErrorCode)
 	case p.HighWatermark <= offset: // The log has just been longer.
 		return found, errUnsure
-	case err != nil: // An earlier transaction is open, which no restore leaves.
+	case err != nil: // Compaction has left nothing from there on.
+		found.presence = compacted
 		return found, nil
 	}
 	h := batch.Header()
@@ -274,10 +310,7 @@ func sightingIn(p *kmsg.FetchResponseTopicPartition, offset, millis int64) (sigh
 // checkCurrent returns an error unless most brokers confirm a view, and none knows later leaders.
 // A deposed leader reports an end of the log that is before the last record.
 func (r *relay) checkCurrent(ctx context.Context, v topicView) error {
-	epochs := map[int32]int32{}
-	for _, p := range v.metadata.Partitions {
-		epochs[p.Partition] = p.LeaderEpoch
-	}
+	epochs := epochsOf(v.metadata)
 	isLater := func(p kmsg.MetadataResponseTopicPartition) bool {
 		epoch, known := epochs[p.Partition]
 		return !known || p.LeaderEpoch > epoch

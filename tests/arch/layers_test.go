@@ -168,7 +168,7 @@ internal/admin     -> internal/admin/bench internal/admin/consume internal/admin
                       survey survey/health
 internal/admin/apply -> internal/admin internal/declare internal/shared protocol/report security
                       survey
-internal/admin/verify -> internal/kclient protocol/report survey
+internal/admin/verify -> internal/kclient internal/sleep protocol/report survey
 internal/admin/bench -> internal/admin/consume internal/admin/produce internal/kclient
                       internal/prose internal/recordline survey
 internal/admin/consume -> internal/kclient internal/prose internal/recordline internal/sleep

@@ -66,6 +66,7 @@ func (s *side) lacks(offset int64) error {
 type comparison struct {
 	source, mirror *side
 	start, end     int64
+	had            int64 // the mirror's end when the run began
 	compacted      bool
 	progress       func(offset int64)
 

@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"oncelog/internal/kclient"
+	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
+
+// openPatience is how long a run waits for open transactions.
+const openPatience = 5 * time.Second
 
 // Options name both clusters.
 type Options struct {
@@ -41,7 +46,9 @@ func Run(ctx context.Context, o Options) (r report.MirrorComparison, err error) 
 		if err != nil {
 			addProblem(&r, c.source.log.Partition, err)
 		}
-		addVerdict(&r.Verdict, c.source.log.Partition, err)
+		if err != nil || c.end >= c.had { // The rest may have the damage that asks for this run.
+			addVerdict(&r.Verdict, c.source.log.Partition, err)
+		}
 		done += c.end - c.start
 		r.Partitions++
 		r.Records += c.equal
@@ -96,7 +103,7 @@ func plan(
 	if partitions == nil {
 		return nil, nil
 	}
-	b, err := readBounds(ctx, o, partitions)
+	b, err := awaitBounds(ctx, o, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +123,7 @@ func plan(
 		c.compacted = rules.NeedsKey
 		c.start = b.start[p]
 		c.end = max(c.start, min(b.stable[p], b.copied[p]))
+		c.had = b.had[p]
 		r.Later += max(b.end[p]-c.end, 0)
 		all = append(all, c)
 	}
@@ -125,6 +133,26 @@ func plan(
 // bounds has offsets of the source, and the last stable ones of the mirror in copied.
 type bounds struct {
 	start, stable, end, copied map[survey.TopicPartition]int64
+	had                        map[survey.TopicPartition]int64 // the mirror's first ends
+}
+
+// awaitBounds gives the transactions that are open on the mirror a moment to end.
+func awaitBounds(
+	ctx context.Context, o Options, partitions []survey.TopicPartition,
+) (b bounds, _ error) {
+	had, err := o.Mirror.ListOffsets(ctx, partitions, kclient.Latest, kclient.ReadUncommitted)
+	isOpen := func(p survey.TopicPartition) bool {
+		return b.check(p) == nil && min(b.stable[p], b.copied[p]) < min(had[p], b.end[p])
+	}
+	for began := time.Now(); err == nil; {
+		b, err = readBounds(ctx, o, partitions)
+		if time.Since(began) > openPatience || !slices.ContainsFunc(partitions, isOpen) ||
+			!sleep.For(ctx, openPatience/25) {
+			break
+		}
+	}
+	b.had = had
+	return b, err
 }
 
 func readBounds(

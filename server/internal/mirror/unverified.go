@@ -18,7 +18,7 @@ import (
 // has failed prevents a cutover, until a comparison that began later has found it equal.
 
 const unverifiedText = `its records may differ from the source's, so a cutover needs a run of ` +
-	`"oncelog mirror verify" that finds them equal, or a new mirror`
+	`"oncelog mirror verify" that finds them equal and leaves none out, or a new mirror`
 
 // unverified has since when partitions need a comparison, by topic id and partition.
 type unverified map[string]map[int32]time.Time

@@ -230,8 +230,9 @@ func (m Mirror) ReadsWhole(ctx context.Context) bool {
 	return !result.Truncated() && !m.Unreadable() && p.Err() == nil
 }
 
-// CheckSegments marks the replica as Unreadable if a segment ends before the next begins, in a log
-// that cannot have gaps. A recovery does not look below its recovery point.
+// CheckSegments marks the replica as Unreadable if the end of a segment is damaged, or if it is
+// before the next segment in a log that cannot have gaps. A recovery does not look below its
+// recovery point.
 func (m Mirror) CheckSegments(ctx context.Context) {
 	p := m.p
 	if p.Err() != nil {
@@ -242,7 +243,11 @@ func (m Mirror) CheckSegments(ctx context.Context) {
 	for i := 1; i < len(segments) && ctx.Err() == nil; i++ {
 		last := segments[i].Base - 1
 		from, to, err := log.Gap(p.log, last)
-		if err != nil || from >= to || last < p.log.Start() {
+		if err != nil {
+			result.Failed(err)
+			continue
+		}
+		if from >= to || last < p.log.Start() {
 			continue
 		}
 		if history := m.History(); !history.Compacted && !history.HasGaps {

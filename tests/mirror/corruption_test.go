@@ -6,8 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
@@ -166,4 +168,52 @@ func TestCutoverFindsASegmentThatACrashHasLost(t *testing.T) {
 	must(t, os.Remove(middleSegment(n)))
 	restart(n)
 	mirror.await("mirror promote --dry-run", 1, unreadable)
+}
+
+func TestStandbyFindsASegmentThatACrashHasDamaged(t *testing.T) {
+	for name, damage := range map[string]func(string) error{
+		"missing":   os.Remove,
+		"shortened": func(segment string) error { return os.Truncate(segment, 65) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, mirror := startSegmented(t, 1, "")
+			n := mirror.cluster.Nodes[0]
+			n.Stop() // A recovery then trusts the segments.
+			restart(n)
+			n.Kill()
+			must(t, damage(middleSegment(n)))
+			restart(n)
+			mirror.await("mirror", 1, unreadable)
+		})
+	}
+}
+
+func TestComparisonThatStopsAtAnOpenTransactionAllowsNoCutover(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "log.cleaner.enable=false")
+	source.run("topic create orders segment.ms=1 cleanup.policy=compact", 0)
+	client := source.client(kgo.TransactionalID("shop"), kgo.TransactionTimeout(5*time.Minute))
+	must(t, client.BeginTransaction())
+	first := &kgo.Record{Topic: "orders", Key: []byte("first"), Value: []byte("first")}
+	must(t, client.ProduceSync(t.Context(), first).FirstErr())
+	for _, value := range []string{"second", "third"} {
+		source.run("produce orders --key "+value+" <"+value, 0)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "log.cleaner.enable=false")
+	n := mirror.cluster.Nodes[0]
+	n.AllowErrors()
+	mirror.await("mirror promote --dry-run", 0)
+	n.Stop()
+	restart(n)
+	n.Kill()
+	zero(t, n, 0, 20)
+	restart(n)
+	n.WaitLog("the mirror remembers its unreadable replicas")
+	n.Kill()
+	must(t, os.Remove(middleSegment(n)))
+	restart(n)
+	mirror.await("mirror promote --dry-run", 1, needsVerify)
+	mirror.run(verifyAgainst(source), 1, "Left out 3 later offsets", needsVerify)
+	mirror.await("mirror promote --dry-run", 1, needsVerify)
 }

@@ -23,6 +23,8 @@ type fault struct {
 	Node int32 `json:"node"`
 	// Corrupt means that the bytes were wrong. Otherwise the disk has only returned an error.
 	Corrupt bool `json:"corrupt,omitempty"`
+	// Only means that the partition had no other replica, so any later one is a copy of this one.
+	Only bool `json:"only,omitempty"`
 }
 
 // hasLostRecords reports whether a replica belongs in memory.Damaged.
@@ -58,7 +60,8 @@ func (l *link) findFaults(im *cluster.Image) (faults []fault, lost []key) {
 		case hasLostRecords(replica, p):
 			lost = append(lost, k)
 		default:
-			faults = append(faults, fault{k, l.node.NodeID, corrupt})
+			only := len(p.Replicas)-len(p.Adding) == 1 && !slices.Contains(p.Adding, l.node.NodeID)
+			faults = append(faults, fault{k, l.node.NodeID, corrupt, only})
 		}
 	}
 	return faults, lost
@@ -115,7 +118,7 @@ func (f fault) sameReplica(other fault) bool { return f.Key == other.Key && f.No
 func (m *memory) endFault(im *cluster.Image, f fault, now time.Time) {
 	m.Faults = slices.DeleteFunc(slices.Clone(m.Faults), f.sameReplica)
 	switch p := partitionOf(im, f.Key); {
-	case !f.Corrupt, p == nil, !slices.Equal(p.Replicas, []int32{f.Node}):
+	case !f.Corrupt, p == nil, !f.Only && !slices.Equal(p.Replicas, []int32{f.Node}):
 	case topicOf(im, f.Key.Topic).Internal: // No command compares it.
 		m.addDamage([]key{f.Key})
 	default:
@@ -132,7 +135,7 @@ func (m *memory) describeFaults(im *cluster.Image, list *notes) {
 			continue
 		}
 		name := topicOf(im, f.Key.Topic).Name
-		if len(p.Replicas) == 1 {
+		if len(p.Replicas) == 1 || f.Only {
 			list.add(name, f.Key.Index, "the mirror's only replica has unreadable records, so a "+
 				"cutover needs a new mirror; or repair the disk or the file that its node's log "+
 				"names, and restart that node")
@@ -160,7 +163,9 @@ func (c *nodeStates) damage(remembered *memory) notes {
 // recheck reads this node's replicas that are in doubt, until ctx is done.
 func (m *Mirror) recheck(ctx context.Context) {
 	read := unverified{}
+	checked := map[key]bool{}
 	for sleep.For(ctx, time.Second) {
+		checked = m.checkNewReplicas(ctx, checked)
 		m.recheckFaults(ctx)
 		// A comparison reads only the leader, and the next one may read another.
 		for id, times := range m.link.memory().Unverified {
@@ -174,6 +179,20 @@ func (m *Mirror) recheck(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// checkNewReplicas looks for segments that were lost before this process began, while the source
+// may still have their records. It returns the replicas that are checked by now.
+func (m *Mirror) checkNewReplicas(ctx context.Context, checked map[key]bool) map[key]bool {
+	present := make(map[key]bool, len(checked))
+	for replica := range m.link.replicas.All() {
+		k := keyOf(replica.TopicID(), replica.Index())
+		present[k] = true
+		if !checked[k] {
+			replica.Mirror().CheckSegments(ctx)
+		}
+	}
+	return present
 }
 
 // recheckFaults ends this node's faults whose replicas are readable now, or are gone.

@@ -49,6 +49,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	})
 	request := d.newPoll(d.ledger)
 	request.Final = true
+	request.Reread = time.Now().UnixNano() // Nothing waits for large logs.
 	if l.Cut != nil && !how.KeepAll {
 		request.Point = l.Cut.Ends
 	}
@@ -442,24 +443,39 @@ func (f *forcing) refusal() error {
 		return nil
 	}
 	const advice = ` "--force --accept-loss" does that.` + keepAllAdvice
+	var reasons []string
 	if f.missing > 0 {
-		return refusef("The source has replaced %s since the consistent point. The promotion "+
-			"would return to that point without the old records.%s",
-			prose.Count(f.missing, "topic"),
-			advice)
+		reasons = append(reasons, fmt.Sprintf("The source has replaced %s since the consistent "+
+			"point. The promotion would return to that point without the old records.",
+			prose.Count(f.missing, "topic")))
 	}
 	if f.torn != nil {
-		return refusef("The source has deleted or brought back a topic since the consistent "+
-			"point. The promotion may remove earlier records of it, or tear its transactions.%s",
-			advice)
+		reasons = append(reasons, "The source has deleted or brought back a topic since the "+
+			"consistent point. The promotion may remove earlier records of it, or tear its "+
+			"transactions.")
 	}
-	// Such a transaction may have waited for its owner since long before the point.
-	if f.plan.Aborted > 0 && f.memory.Settings[twoPhaseSetting] == 1 {
-		return refusef("The source allows two-phase commits. The promotion would abort %s, whose "+
-			"owners may have committed elsewhere, as in a database.%s",
-			prose.Count(f.plan.Aborted, "open transaction"), advice)
+	// A prepared transaction may have waited for its owner since long before the point.
+	if f.plan.Aborted > 0 && (f.memory.TwoPhase || f.memory.Settings == nil) {
+		reasons = append(reasons, fmt.Sprintf("The promotion would abort %s. The source may have "+
+			"allowed two-phase commits, whose owners also commit elsewhere, as in a database.",
+			prose.Count(f.plan.Aborted, "open transaction")))
 	}
-	var losses []string
+	losses := strings.Join(f.losses(), ", and ")
+	lag := max(f.ledger.lastHeard().Sub(f.plan.Cut), f.heard.Sub(f.plan.Cut))
+	if losses != "" && (lag > maxPointLag || f.stopped || f.unused > 0) {
+		reasons = append(reasons, fmt.Sprintf("The consistent point has stood still while records "+
+			"were copied for %s. The promotion would %s.", lag.Round(time.Second), losses))
+	} else if losses != "" && reasons != nil {
+		reasons = append(reasons, "It would also "+losses+".")
+	}
+	if reasons == nil {
+		return nil
+	}
+	return refusef("%s%s", strings.Join(reasons, " "), advice)
+}
+
+// losses says what the promotion would do without its refusal.
+func (f *forcing) losses() (losses []string) {
 	if f.plan.RemovedOffsets > 0 {
 		losses = append(losses, fmt.Sprintf("remove %s of %s from the first transaction after "+
 			"that point on", prose.Count(f.plan.RemovedOffsets, "offset"),
@@ -476,10 +492,5 @@ func (f *forcing) refusal() error {
 	if f.regroups {
 		losses = append(losses, "return the groups to their offsets at that point")
 	}
-	lag := max(f.ledger.lastHeard().Sub(f.plan.Cut), f.heard.Sub(f.plan.Cut))
-	if losses == nil || lag <= maxPointLag && !f.stopped && f.unused == 0 {
-		return nil
-	}
-	return refusef("The consistent point has stood still while records were copied for %s. "+
-		"The promotion would %s.%s", lag.Round(time.Second), strings.Join(losses, ", and "), advice)
+	return losses
 }

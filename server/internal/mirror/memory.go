@@ -18,8 +18,10 @@ type memory struct {
 	Diverged map[string]map[int32]int64 `json:"diverged,omitempty"`
 	Deleted  map[string]deletion        `json:"deletedTopics,omitempty"`  // by topic id
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
-	Defaults sourceDefaults             `json:"brokerDefaults,omitempty"`
-	Thinned  thinnedLogs                `json:"thinned,omitempty"`
+	// TwoPhase means that the source has allowed two-phase commits at some time.
+	TwoPhase bool           `json:"twoPhase,omitempty"`
+	Defaults sourceDefaults `json:"brokerDefaults,omitempty"`
+	Thinned  thinnedLogs    `json:"thinned,omitempty"`
 	// Renamed has when a rename or an undelete has given or freed each name, until the copied
 	// offsets of groups are later.
 	Renamed map[string]time.Time `json:"renamed,omitempty"`

@@ -222,8 +222,10 @@ func (s *script) force(a args) (out string) {
 	if a.HasArg("open") {
 		l.Cut.Aborted = 2
 	}
-	if a.HasArg("two-phase") {
-		s.memory.Settings = map[string]int64{twoPhaseSetting: 1}
+	s.memory.TwoPhase = a.HasArg("two-phase")
+	s.memory.Settings = map[string]int64{}
+	if a.HasArg("no-settings") {
+		s.memory.Settings = nil
 	}
 	if a.HasArg("unscanned") {
 		l.Cut.Unscanned = []string{a.text("unscanned")}

@@ -232,6 +232,7 @@ func (d *director) readSettings(
 	if settings := highestSettings(brokers); len(settings) > 0 &&
 		(complete || next.Settings == nil) {
 		next.Settings = settings
+		next.TwoPhase = next.TwoPhase || settings[twoPhaseSetting] == 1
 	}
 	if len(brokers) > 0 && (complete || next.Naming == nil) {
 		next.Naming = namingOf(brokers)

@@ -130,6 +130,10 @@ func (r *relay) checkIDs(ctx context.Context, d *doubt, next int64) (lost bool, 
 		prose.Count(missing, "row")))
 }
 
+// shortFor is how long the receipts must end before a record, until that record counts as lost. A
+// new or a deposed leader shows such an end for less time.
+const shortFor = 30 * time.Second
+
 // checkLastReceipt reports a gap if the brokers have lost a receipt of a relay that now stands by.
 // The relay that has taken over cannot know of that receipt.
 func (r *relay) checkLastReceipt(ctx context.Context) error {
@@ -139,9 +143,17 @@ func (r *relay) checkLastReceipt(ctx context.Context) error {
 	}
 	found, err := r.find(ctx, *h.receipt, "")
 	h.watched = time.Now()
+	if err != errEmpty {
+		h.shortSince = time.Time{}
+	} else if h.shortSince.IsZero() {
+		h.shortSince = time.Now()
+	} else if time.Since(h.shortSince) > shortFor {
+		err = nil
+	}
 	if err != nil || found == present { // The next call tries again.
 		return nil
 	}
+	h.shortSince = time.Time{}
 	h.receipt = nil
 	if found == compacted {
 		return nil

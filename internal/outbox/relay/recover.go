@@ -43,17 +43,19 @@ type history struct {
 	forked   bool        // see tally; only during a recovery
 
 	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
-	receipt *bookmark
-	doubt   *doubt // may be nil
+	receipt    *bookmark
+	shortSince time.Time // the receipts have ended before it; zero if they do not
+	doubt      *doubt    // may be nil
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
 	// overwritten has the topics in which a record has got an offset below its mark.
 	overwritten map[string]bool
 	trimmed     bool // a receipt has had no room for all marks
 
-	reported string // the last gap
-	watched  time.Time
-	expiring bool // the archive may have more rows that have expired
+	reported   string // the last gap
+	watched    time.Time
+	unsureSaid time.Time // when the relay last named a topic that it cannot check
+	expiring   bool      // the archive may have more rows that have expired
 }
 
 // recover fences all other relays, finishes the last round that any has committed, and repairs

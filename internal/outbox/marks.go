@@ -24,6 +24,8 @@ type Mark struct {
 	Has []int64 `json:"has,omitempty"`
 	// HasAny is the same for the rows whose partition is not known.
 	HasAny int64 `json:"hasAny,omitempty"`
+	// HasSince is like Since, for len(Has) partitions.
+	HasSince int64 `json:"hasSince,omitempty"`
 }
 
 // Marks are by topic. Receipts share them, so only a Clone may be changed.
@@ -69,33 +71,35 @@ func (marks Marks) Trim(debts map[string]int64) (dropped []string) {
 // A RowFinder is an Archive that finds rows by name. It is separate from Archive because other
 // programs may implement that.
 type RowFinder interface {
-	// LastOf returns the kept row of a topic with the highest number among the names. It has only
-	// the id, the creation time and the number, which is 0 if no such row is kept. It leaves out a
-	// row that was updated while it was sent, because the name may stand for the earlier content.
-	LastOf(ctx context.Context, topic string, names []RowName) (Row, error)
+	// LastOf returns the kept row of a topic with the highest number among the names, or one with
+	// the number 0. If it was updated while it was sent, an earlier content has the same name.
+	LastOf(ctx context.Context, topic string, names []RowName) (_ Row, updated bool, _ error)
 	// CountBetween returns how many of the numbers after one and up to another are kept.
 	CountBetween(ctx context.Context, after, last int64) (int64, error)
 }
 
 var _ RowFinder = archive{}
 
-func (a archive) LastOf(ctx context.Context, topic string, names []RowName) (Row, error) {
+func (a archive) LastOf(
+	ctx context.Context, topic string, names []RowName,
+) (_ Row, updated bool, _ error) {
 	var ids, created []int64
 	for _, name := range names {
 		ids = append(ids, name.ID)
 		created = append(created, name.Created)
 	}
-	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, NULL::bytea,
-		NULL::bytea, NULL::text, NULL::text, number, 0::bigint FROM %s s WHERE topic = $1
-		AND (id, created_at) IN (SELECT * FROM unnest($2::bigint[], $3::timestamptz[]))
-		AND NOT EXISTS (SELECT FROM %[1]s r
-			WHERE r.topic IS NULL AND r.id = s.id AND r.created_at = s.created_at)
-		ORDER BY number DESC LIMIT 1`, a.s.nameOf(sentTable)),
-		[][]byte{[]byte(topic), array(bigintOID, ids), array(timestamptzOID, created)})
+	rows, err := a.read(ctx, fmt.Sprintf(`number = (SELECT max(number) FROM %s WHERE topic = $1
+		AND (id, created_at) IN (SELECT * FROM unnest($2::bigint[], $3::timestamptz[])))`,
+		a.s.nameOf(sentTable)), 1,
+		[]byte(topic), array(bigintOID, ids), array(timestamptzOID, created))
 	if err != nil || len(rows) == 0 {
-		return Row{}, err
+		return Row{}, false, err
 	}
-	return rows[0], nil
+	row := rows[0]
+	reserved, err := a.read(ctx, fmt.Sprintf("topic IS NULL AND id = %d "+
+		"AND created_at = ANY($1::timestamptz[])", row.ID), 1,
+		array(timestamptzOID, []int64{row.Created}))
+	return row, len(reserved) > 0, err
 }
 
 func (a archive) CountBetween(ctx context.Context, after, last int64) (int64, error) {

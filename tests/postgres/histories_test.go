@@ -220,11 +220,12 @@ type restorable struct {
 	topic  string
 }
 
-func newRestorable(t *testing.T) *restorable {
+func newRestorable(t *testing.T, settings ...string) *restorable {
 	brokertest.NeedOwn(t)
 	t.Parallel()
 	s := &restorable{bucket: "file:" + t.TempDir()}
-	s.broker = brokertest.Start(t, "remote.log.storage.url="+s.bucket, "backup.interval.ms=0")
+	s.broker = brokertest.Start(t,
+		append(settings, "remote.log.storage.url="+s.bucket, "backup.interval.ms=0")...)
 	s.site = &site{server: startServer(t), brokers: []string{s.broker.Addr()}}
 	s.createOutbox("--keep", "1h")
 	s.topic = s.createTopic("orders", 1)

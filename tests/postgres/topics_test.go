@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
@@ -48,7 +50,7 @@ func (s *restorable) expectAll(topic, values string) {
 // senderTo returns a function that sends a row to a partition.
 func (s *restorable) senderTo(topic string) func(partition int, value string) {
 	return func(partition int, value string) {
-		s.exec(`INSERT INTO outbox (topic, partition, value) VALUES ($1, $2, $3)`,
+		s.exec(`INSERT INTO outbox (topic, partition, key, value) VALUES ($1, $2, $3, $3)`,
 			topic, partition, value)
 		s.awaitRows(0)
 	}
@@ -292,19 +294,110 @@ func TestRestoredTopicGetsTheLastContentOfAnUpdatedRow(t *testing.T) {
 }
 
 func TestBackupOfAPartitionThatHasGoneBackIsMendedToo(t *testing.T) {
+	for _, policy := range []string{"delete", "compact"} {
+		t.Run(policy, func(t *testing.T) {
+			s := newRestorable(t)
+			topic := s.createTopic("wide", 2, "cleanup.policy="+policy)
+			send := s.senderTo(topic)
+			relay := s.launch("--keep", "1h")
+			send(1, "0")
+			send(0, "1")
+			putBack := s.keepPartition(topic + "-0")
+			send(0, "2")
+			send(1, "3")
+			relay.stop()
+			putBack()
+			s.succeed("kafka-topics", "--alter", "--topic", topic, "--partitions", "3")
+			s.succeed("backup", "now")
+			s.restoreTopic(topic)
+			s.launch("--keep", "1h").await(paid)
+			s.expectAll(topic, "0 1 2 3")
+		})
+	}
+}
+
+func TestUpdatedRowThatTheBackupHasIsNotSentAgain(t *testing.T) {
+	s := newRestorable(t)
+	s.insert(s.topic, "0", "1")
+	update, err := s.Begin()
+	must(t, err)
+	_, err = update.Exec(`UPDATE outbox SET value = '2' WHERE value = '1'`)
+	must(t, err)
+	relay := s.launch("--keep", "1h")
+	s.read(s.topic, 2)
+	must(t, update.Commit())
+	s.read(s.topic, 3)
+	s.awaitRows(0)
+	s.succeed("backup", "now")
+	s.relay("3")
+	s.restoreTopic(s.topic)
+	relay.await(paid)
+	s.expectAll(s.topic, "0 1 2 3")
+	s.run(0, "status")
+}
+
+func TestOlderTransactionOfAnotherProducerHidesNoLoss(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	putBack := s.keepPartition(s.topic + "-0")
+	s.relay("2")
+	relay.stop()
+	putBack()
+	client := s.client(kgo.TransactionalID("other"))
+	must(t, client.BeginTransaction())
+	for range 10 {
+		record := &kgo.Record{Topic: s.topic, Timestamp: time.Now().Add(-time.Hour)}
+		record.Value = []byte(" ")
+		must(t, client.ProduceSync(t.Context(), record).FirstErr())
+	}
+	must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+	s.launch("--keep", "1h").await(paid)
+	s.expectAll(s.topic, "1 2")
+}
+
+func TestTrimmedRecordsDoNotReturnWithAWholeRestore(t *testing.T) {
 	s := newRestorable(t)
 	topic := s.createTopic("wide", 2)
 	send := s.senderTo(topic)
 	relay := s.launch("--keep", "1h")
-	send(1, "0")
 	send(0, "1")
-	putBack := s.keepPartition(topic + "-0")
-	send(0, "2")
-	send(1, "3")
+	send(1, "2")
 	relay.stop()
-	putBack()
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 1, 1, -1)
+	deleted, err := kadm.NewClient(s.client()).DeleteRecords(t.Context(), offsets)
+	must(t, cmp.Or(err, deleted.Error()))
 	s.succeed("backup", "now")
 	s.restoreTopic(topic)
-	s.launch("--keep", "1h").await(paid)
-	s.expectAll(topic, "0 1 2 3")
+	s.launch("--keep", "1h")
+	send(0, "3")
+	s.expectAll(topic, "1 3")
+}
+
+func TestRelayAsksIfCompactionHidesWhetherARestoreIsWhole(t *testing.T) {
+	s := newRestorable(t, "log.cleaner.backoff.ms=100")
+	topic := s.createTopic("state", 1, "cleanup.policy=compact", "segment.ms=100",
+		"min.cleanable.dirty.ratio=0.01")
+	relay := s.launch("--keep", "1h")
+	s.insert(topic, "old")
+	s.awaitRows(0)
+	relay.stop()
+	client := s.client()
+	testenv.WaitFor(t, patience, "compaction", func() bool {
+		record := &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("new")}
+		must(t, client.ProduceSync(t.Context(), record).FirstErr())
+		return !slices.Contains(s.valuesOf(topic), "old")
+	})
+	s.succeed("backup", "now")
+	s.restoreTopic(topic)
+	relay = s.launch("--keep", "1h")
+	name := relay.await(`compaction hides .* --take-over (\w+)`)[1]
+	relay.kill()
+	s.launch("--keep", "1h", "--take-over", name)
+	s.insert(topic, "next")
+	s.awaitRows(0)
+	if values := s.valuesOf(topic); slices.Contains(values, "old") {
+		t.Errorf("the topic has %s", values)
+	}
 }

@@ -207,7 +207,11 @@ func (r *relay) move(ctx context.Context, bad *badRow) (int64, error) {
 
 func (r *relay) endRetry(began time.Time) {
 	r.holds.resume = time.Now().Add(3 * time.Since(began))
-	r.Counters.Blocked.Store(len(r.holds.byTopic) > 0 || len(r.last.Debts) > 0)
+	r.showBlocked()
+}
+
+func (r *relay) showBlocked() {
+	r.Counters.Blocked.Store(len(r.holds.byTopic)+len(r.last.Debts)+len(r.unsure) > 0)
 }
 
 func (r *relay) advice(bad *badRow) string {

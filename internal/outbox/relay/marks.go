@@ -113,7 +113,8 @@ func mayLack(mark outbox.Mark, record *kgo.Record, number int64) bool {
 		return true
 	}
 	partition := partitionOf(record, int32(len(mark.Has)))
-	if partition < 0 || int(partition) >= len(mark.Has) || number <= mark.Since {
+	if partition < 0 || int(partition) >= len(mark.Has) ||
+		record.Partition < 0 && number <= mark.HasSince {
 		return number > mark.HasAny
 	}
 	return number > mark.Has[partition]
@@ -127,6 +128,7 @@ func withoutHas(marks outbox.Marks, topic string) outbox.Marks {
 	}
 	mark.Has = nil
 	mark.HasAny = 0
+	mark.HasSince = 0
 	marks = marks.Clone()
 	marks[topic] = mark
 	return marks

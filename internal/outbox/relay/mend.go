@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"maps"
 	"math"
 	"slices"
@@ -34,6 +35,8 @@ var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 type loss struct {
 	topicView
 	lost []int32
+	// doubtful means that compaction has removed what would show whether anything is lost.
+	doubtful bool
 }
 
 // A readError concerns only the topic that is being mended.
@@ -52,6 +55,15 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		name := digest(l.id, r.last.Marks[l.name].Ends)
 		var err error
 		switch {
+		case l.doubtful && !keeps:
+			r.say("Topic %q was replaced, and compaction hides whether it has the relay's last "+
+				"records.", l.name)
+		case l.doubtful && r.takesOver(name):
+		case l.doubtful && !r.isUnrelated(name):
+			err = r.ask("topic %q was replaced, and compaction hides whether it has got the "+
+				"relay's records up to %s. If it has, start the relay with --take-over %s. To "+
+				"send the kept rows after its last one again, start it with --unrelated-to %[3]s",
+				l.name, timeOf(mark), name)
 		case keeps && l.isReadable():
 			mark, err = r.owe(ctx, finder, l, mark)
 		case keeps && !r.isUnrelated(name):
@@ -94,8 +106,11 @@ func (r *relay) giveUp(ctx context.Context, l loss, name string) error {
 	}
 	return r.reportGap(ctx, fmt.Sprintf("Topic %q has lost the last records of %s, as after a "+
 		"restore. The relay has written to it until %s.", l.name,
-		prose.Count(len(l.lost), "partition"),
-		time.UnixMilli(r.last.Marks[l.name].Time).UTC().Format(time.RFC3339)))
+		prose.Count(len(l.lost), "partition"), timeOf(r.last.Marks[l.name])))
+}
+
+func timeOf(mark outbox.Mark) string {
+	return time.UnixMilli(mark.Time).UTC().Format(time.RFC3339)
 }
 
 // owe makes a debt of the kept rows that a topic lacks, and returns the mark of those that it has.
@@ -103,6 +118,8 @@ func (r *relay) owe(
 	ctx context.Context, finder outbox.RowFinder, l loss, mark outbox.Mark,
 ) (outbox.Mark, error) {
 	restored := l.replaces(mark)
+	placed := len(mark.Ends) // the partitions among which the keys have chosen
+	since := mark.Since
 	if restored {
 		mark = resized(mark, l.checkedTopic, r.history.sent)
 	}
@@ -124,31 +141,29 @@ func (r *relay) owe(
 			trimmed = append(trimmed, i)
 		}
 	}
-	rules, err := r.producer.Rules(ctx, l.name)
-	if err != nil {
-		return mark, readError{err}
-	}
 	// A backup has all transactions up to one point. That decides where the records cannot.
 	hasAny := slices.Min(has)
 	if restored {
 		hasAny = slices.Max(has)
 		for i := range has {
-			if rules.NeedsKey || slices.Contains(trimmed, i) {
+			if !slices.Contains(l.lost, int32(i)) || slices.Contains(trimmed, i) {
 				has[i] = hasAny
 			}
 		}
 	}
 	r.say("Topic %q has lost records, as after a restore. Its rows in the table %s are sent again.",
 		l.name, r.Names.SentTable())
-	if slices.ContainsFunc(trimmed, func(i int) bool { return has[i] == 0 }) {
-		r.Notef("Topic %q has none of those rows left, so it may get rows again whose records "+
-			"were deleted from it.", l.name)
+	if trimmed != nil {
+		r.Notef("A partition of topic %q has none of those rows left, so it may get rows again "+
+			"whose records were deleted from it.", l.name)
 	}
+	has = has[:placed]
 	if err := r.checkKeptAfter(ctx, finder, l.name, hasAny); err != nil {
 		return mark, err
 	}
 	if earlier, owed := r.last.Debts[l.name]; owed {
 		hasAny = min(hasAny, max(earlier, mark.HasAny))
+		since = max(since, mark.HasSince)
 		for i := range has {
 			had := earlier
 			if len(mark.Has) == len(has) {
@@ -159,6 +174,7 @@ func (r *relay) owe(
 	}
 	mark.Has = has
 	mark.HasAny = hasAny
+	mark.HasSince = since
 	debts := map[string]int64{}
 	maps.Copy(debts, r.last.Debts)
 	debts[l.name] = min(slices.Min(has), hasAny)
@@ -220,11 +236,11 @@ func (r *relay) lastKept(
 	reader := kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
 	for window := int64(firstWindow); to > start; window = min(32*window, maxWindow) {
 		from := max(to-window, start)
-		offsets := map[outbox.RowName]int64{}
+		found := map[outbox.RowName]sentRecord{}
 		isOlder := false // than all kept rows
 		err := reader.Scan(ctx, from, to, func(record *kgo.Record) error {
-			if name, found := nameOf(record); found {
-				offsets[name] = record.Offset
+			if name, named := nameOf(record); named {
+				found[name] = sentRecord{record.Offset, hashOf(record)}
 				isOlder = isOlder || record.Timestamp.Before(notBefore)
 			}
 			return nil
@@ -232,16 +248,57 @@ func (r *relay) lastKept(
 		if err != nil {
 			return 0, 0, readError{err}
 		}
-		row, err := finder.LastOf(ctx, p.Topic, slices.Collect(maps.Keys(offsets)))
-		if err != nil || row.Number == 0 && isOlder {
-			return 0, 0, err
-		}
-		if row.Number != 0 {
-			return row.Number, offsets[outbox.RowName{ID: row.ID, Created: row.Created}] + 1, nil
+		number, end, err := lastAmong(ctx, finder, p.Topic, found)
+		if err != nil || number != 0 || isOlder {
+			return number, end, err
 		}
 		to = from
 	}
 	return 0, 0, nil
+}
+
+// A sentRecord is the last record that names a row.
+type sentRecord struct {
+	offset int64
+	hash   uint64
+}
+
+// lastAmong is like lastKept for some records. It deletes those from found that have a row's
+// earlier content.
+func lastAmong(
+	ctx context.Context, finder outbox.RowFinder, topic string, found map[outbox.RowName]sentRecord,
+) (number, end int64, _ error) {
+	for {
+		row, updated, err := finder.LastOf(ctx, topic, slices.Collect(maps.Keys(found)))
+		if err != nil || row.Number == 0 {
+			return 0, 0, err
+		}
+		name := outbox.RowName{ID: row.ID, Created: row.Created}
+		kept := &kgo.Record{Key: row.Key, Value: row.Value}
+		kept.Headers, _ = headersOf("", row) // They have been sent.
+		if !updated || hashOf(kept) == found[name].hash {
+			return row.Number, found[name].offset + 1, nil
+		}
+		delete(found, name)
+	}
+}
+
+// hashOf covers what a row has put in its record, without the header that names the row.
+func hashOf(record *kgo.Record) uint64 {
+	hash := fnv.New64a()
+	add := func(field []byte) {
+		hash.Write(fmt.Append(nil, len(field), field == nil))
+		hash.Write(field)
+	}
+	add(record.Key)
+	add(record.Value)
+	for _, header := range record.Headers {
+		if header.Key != rowHeader {
+			add([]byte(header.Key))
+			add(header.Value)
+		}
+	}
+	return hash.Sum64()
 }
 
 // nameOf returns the row that a record's header names.

@@ -264,7 +264,8 @@ step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
 step_suite() {
   case $1 in
     codecs | rust) at_least cargo 1.100 rust ;;
-    consoles | librdkafka | nestjs | node) nodejs ;;
+    consoles) nodejs && conda python3.14 python=3.14 ;;
+    librdkafka | nestjs | node) nodejs ;;
   esac && jdk && python315 && suite 2h "$1"
 }
 

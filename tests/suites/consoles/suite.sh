@@ -1,10 +1,10 @@
 # Operators' tools: kafka-console (command line), kafkatop (lag), Kaskade (terminal), kafka-viewer
 #   (web) (1 min)
 # Its parts are kafka-console, kafkatop, kaskade and kafka-viewer, each in a file of that name.
-need python3 node npm kcat jq tmux
-python3 -c 'import venv, ensurepip' 2>/dev/null || need python3-venv
+python=python$(<"$DIR/.python-version") # Kaskade refuses later versions.
+need "$python" node npm kcat jq tmux
 unset PYTHONDONTWRITEBYTECODE # modules are compiled on first use, not at installation
-environment() { python3 -m venv . && bin/pip install -q --no-compile -r "$DIR/requirements.txt"; }
+environment() { "$python" -m venv . && bin/pip install -q --no-compile -r "$DIR/requirements.txt"; }
 build consoles/python environment "$(cksum <"$DIR/requirements.txt")"; PYTHON_BIN=$BUILD/bin
 modules() {
   npm install --prefix . --ignore-scripts --no-audit --no-fund --no-update-notifier "$@"

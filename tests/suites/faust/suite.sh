@@ -1,4 +1,4 @@
-# Faust (faust-streaming 0.15.3): a word count whose table is recovered from its changelog (2 min)
+# Faust (faust-streaming 0.15.6): a word count whose table is recovered from its changelog (2 min)
 # Its parts are the processing guarantees, at_least_once and exactly_once.
 need python3 kcat
 python3 -c 'import venv, ensurepip' 2>/dev/null || need python3-venv

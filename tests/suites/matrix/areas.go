@@ -42,9 +42,9 @@ var clientNames = map[string]map[string]string{
 		"2.8.2": "Java, kafka-clients 2.8.2",
 	},
 	"python": {
-		"kafka_python": "Python, kafka-python 3.0.12",
-		"aio":          "Python, aiokafka 0.14.0",
-		"confluent":    "Python, confluent-kafka 2.16.1",
+		"kafka_python": "Python, kafka-python 3.0.13",
+		"aio":          "Python, aiokafka 0.15.0",
+		"confluent":    "Python, confluent-kafka 2.16.2",
 	},
 	"node": {
 		"kafkajs":      "Node, kafkajs 2.2.4",

@@ -57,7 +57,7 @@ func TestSectionFromResults(t *testing.T) {
 	}
 	for _, want := range []string{
 		"| python | Python clients | 2 of 4 |\n",
-		"| Python, aiokafka 0.14.0 | 1 | – | – | – | 0 of 1 | 1 of 2 | – |",
+		"| Python, aiokafka 0.15.0 | 1 | – | – | – | 0 of 1 | 1 of 2 | – |",
 		"| python | `aio/group_x` | groups are not served yet |",
 		"| python | `aio/txn_lost` | not explained yet |",
 	} {

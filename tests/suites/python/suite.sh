@@ -1,4 +1,4 @@
-# Python: kafka-python 3.0.12, aiokafka 0.14.0, confluent-kafka 2.16.1 (4 min)
+# Python: kafka-python 3.0.13, aiokafka 0.15.0, confluent-kafka 2.16.2 (4 min)
 # Its parts are kafka_python, aio and confluent.
 . "$DIR/build.sh"
 broker main num.partitions=4

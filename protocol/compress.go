@@ -151,7 +151,7 @@ func (e *lz4Encoder) free() {
 	lz4Writers.Put(e)
 }
 
-// zstdWriters has a pool for each of the library's levels.
+// zstdWriters has a pool for each of the library's levels that is used.
 var zstdWriters [zstd.SpeedBestCompression + 1]sync.Pool
 
 type zstdEncoder struct {
@@ -163,7 +163,8 @@ func newZstdEncoder(level int) (encoder, error) {
 	if level == 0 {
 		level = defaultZstdLevel
 	}
-	speed := zstd.EncoderLevelFromZstd(level)
+	// The library's highest level would hold up an append for up to 40 times as long.
+	speed := min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)
 	pool := &zstdWriters[speed]
 	if e, ok := pool.Get().(*zstdEncoder); ok {
 		return e, nil

@@ -31,6 +31,16 @@ func TestLZ4DefaultLevelIsTheFastCompressor(t *testing.T) {
 	}
 }
 
+func TestEveryZstdLevelOfKafkaCompresses(t *testing.T) {
+	content := newBatch(t, CodecNone, events(20)...)
+	for level := -5; level <= 22; level++ {
+		got, err := Compress(nil, content, CodecZstd, level)
+		if err != nil || len(got) >= len(content) {
+			t.Errorf("level %d: %d bytes of %d: %v", level, len(got), len(content), err)
+		}
+	}
+}
+
 func BenchmarkEvents(b *testing.B) {
 	for _, n := range []int{5, 200, 5000} {
 		for _, codec := range allCodecs[1:] {

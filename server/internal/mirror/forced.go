@@ -455,7 +455,7 @@ func (f *forcing) refusal() error {
 			"transactions.")
 	}
 	// A prepared transaction may have waited for its owner since long before the point.
-	if f.plan.Aborted > 0 && (f.memory.TwoPhase || f.memory.Settings == nil) {
+	if f.plan.Aborted > 0 && f.memory.TwoPhase {
 		reasons = append(reasons, fmt.Sprintf("The promotion would abort %s. The source may have "+
 			"allowed two-phase commits, whose owners also commit elsewhere, as in a database.",
 			prose.Count(f.plan.Aborted, "open transaction")))

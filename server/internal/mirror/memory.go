@@ -18,7 +18,8 @@ type memory struct {
 	Diverged map[string]map[int32]int64 `json:"diverged,omitempty"`
 	Deleted  map[string]deletion        `json:"deletedTopics,omitempty"`  // by topic id
 	Settings map[string]int64           `json:"brokerSettings,omitempty"` // see keepingSettings
-	// TwoPhase means that the source has allowed two-phase commits at some time.
+	// TwoPhase means that the source has allowed two-phase commits at some time, or hides its
+	// settings.
 	TwoPhase bool           `json:"twoPhase,omitempty"`
 	Defaults sourceDefaults `json:"brokerDefaults,omitempty"`
 	Thinned  thinnedLogs    `json:"thinned,omitempty"`

@@ -223,10 +223,6 @@ func (s *script) force(a args) (out string) {
 		l.Cut.Aborted = 2
 	}
 	s.memory.TwoPhase = a.HasArg("two-phase")
-	s.memory.Settings = map[string]int64{}
-	if a.HasArg("no-settings") {
-		s.memory.Settings = nil
-	}
 	if a.HasArg("unscanned") {
 		l.Cut.Unscanned = []string{a.text("unscanned")}
 	}

@@ -231,8 +231,10 @@ func (d *director) readSettings(
 	}
 	if settings := highestSettings(brokers); len(settings) > 0 &&
 		(complete || next.Settings == nil) {
+		next.TwoPhase = next.TwoPhase && next.Settings != nil || settings[twoPhaseSetting] == 1
 		next.Settings = settings
-		next.TwoPhase = next.TwoPhase || settings[twoPhaseSetting] == 1
+	} else if complete && next.Settings == nil {
+		next.TwoPhase = true
 	}
 	if len(brokers) > 0 && (complete || next.Naming == nil) {
 		next.Naming = namingOf(brokers)

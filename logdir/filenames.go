@@ -44,6 +44,7 @@ const (
 	ExtWindow        = ".window"         // ours; Kafka ignores it
 	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline
 	HorizonFile      = "removal-horizon" // ours; see Horizon
+	SegmentBasesFile = "segment-bases"   // ours; see SegmentBases
 	TrimmedFile      = "trimmed"         // ours; how far a disk budget has deleted
 	KeptFile         = "deleted.json"    // ours; the replica belongs in DeletedDir
 	badSuffix        = ".bad"            // marks an unreadable file that was replaced

@@ -10,6 +10,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/log"
+	"oncelog/logdir"
 	"oncelog/partition/internal/cleanedtxns"
 	"oncelog/partition/internal/offsetmap"
 	"oncelog/protocol"
@@ -45,6 +46,7 @@ type compaction struct {
 	bufferBytes int
 	keys        *offsetmap.Map
 
+	bases         logdir.SegmentBases // as stored; only in a mirror
 	highWatermark int64
 	last          map[int64]lastRecord // by producer ID
 	txns          *cleanedtxns.Tracker
@@ -91,6 +93,9 @@ func (c *compaction) run() (end int64, err error) {
 		return c.from, err
 	}
 	if err := c.buildMap(); err != nil {
+		return c.from, err
+	}
+	if err := c.loadBases(); err != nil {
 		return c.from, err
 	}
 	end = c.keys.Latest + 1
@@ -248,6 +253,9 @@ func groupSegments(
 func (c *compaction) rewrite(group []log.Segment) error {
 	from := group[0].Base
 	to := group[len(group)-1].Next
+	if err := c.noteRewrite(group); err != nil {
+		return err
+	}
 	aborted, err := c.producers.txns.collect(nil, from, to)
 	if err != nil {
 		return err

@@ -208,7 +208,7 @@ func (m Mirror) Unreadable() bool { return m.p.unreadable.Load() }
 // Damage marks the replica as Unreadable. So does a gap in a log that cannot have any.
 func (m Mirror) ReadsWhole(ctx context.Context) bool {
 	p := m.p
-	if m.Unreadable() || p.Err() != nil {
+	if m.Unreadable() || !m.CheckSegments(ctx) {
 		return false
 	}
 	result := ReadResult{p: p, truncations: p.log.Truncations()}
@@ -230,31 +230,10 @@ func (m Mirror) ReadsWhole(ctx context.Context) bool {
 	return !result.Truncated() && !m.Unreadable() && p.Err() == nil
 }
 
-// CheckSegments marks the replica as Unreadable if the end of a segment is damaged, or if it is
-// before the next segment in a log that cannot have gaps. A recovery does not look below its
-// recovery point.
-func (m Mirror) CheckSegments(ctx context.Context) {
-	p := m.p
-	if p.Err() != nil {
-		return
-	}
-	result := ReadResult{p: p, truncations: p.log.Truncations()}
-	segments := p.log.Segments()
-	for i := 1; i < len(segments) && ctx.Err() == nil; i++ {
-		last := segments[i].Base - 1
-		from, to, err := log.Gap(p.log, last)
-		if err != nil {
-			result.Failed(err)
-			continue
-		}
-		if from >= to || last < p.log.Start() {
-			continue
-		}
-		if history := m.History(); !history.Compacted && !history.HasGaps {
-			result.Failed(fmt.Errorf("%w: no batch has offset %d", log.ErrLost, from))
-		}
-		return
-	}
+// CheckSegments marks the replica as Unreadable if the end of a segment is damaged, or if a segment
+// is missing. It reports whether it has come to a result.
+func (m Mirror) CheckSegments(ctx context.Context) (checked bool) {
+	return m.p.Err() == nil && (m.p.findLostSegment(ctx) == nil || m.Unreadable())
 }
 
 // Empty reports whether the log has no batch.

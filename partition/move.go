@@ -338,6 +338,7 @@ func isReplicaFile(name string) bool {
 	}
 	return name == logdir.MetadataFile || name == logdir.LeaderEpochsFile ||
 		name == logdir.HorizonFile || name == logdir.TrimmedFile ||
+		name == logdir.SegmentBasesFile ||
 		isReplacementFile(name) && name != partialReplacement
 }
 

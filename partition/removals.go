@@ -42,15 +42,20 @@ func (p *Partition) removalsSince(version int64) protocol.Removals {
 	return r
 }
 
-// saveHorizon calls a method that writes the removal horizon. syncMu keeps it from writing into the
-// directory of a successor of the partition.
-func (c *compaction) saveHorizon(save func(int64) error, offset int64) error {
+// saveHorizon calls a method that writes the removal horizon.
+func (c *compaction) saveHorizon(write func(int64) error, offset int64) error {
+	return c.save(func() error { return write(offset) })
+}
+
+// save writes a file. syncMu keeps it from writing into the directory of a successor of the
+// partition.
+func (c *compaction) save(write func() error) error {
 	c.p.syncMu.Lock()
 	defer c.p.syncMu.Unlock()
 	if c.p.Err() != nil {
 		return errStopped
 	}
-	return save(offset)
+	return write()
 }
 
 // catchingUpBelow reports whether a follower is catching up and has not reached offset.

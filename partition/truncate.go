@@ -206,7 +206,8 @@ func (f *Follower) truncateLocked(offset int64, now time.Time) error {
 	removed, err := p.log.TruncateTo(offset, now)
 	if err == nil {
 		err = errors.Join(f.dropSegmentsLocked(removed),
-			p.producers.txns.resumeOrRepair(floorBase(p.log, offset), offset, nil))
+			p.producers.txns.resumeOrRepair(floorBase(p.log, offset), offset, nil),
+			p.noteEndInGap())
 	}
 	p.epochs.truncate(offset)
 	if err == nil && !p.producers.table.Rollback(offset) {

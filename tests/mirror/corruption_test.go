@@ -84,7 +84,6 @@ func TestCorruptionThatAReadFindsOutlastsARestart(t *testing.T) {
 	mirror.wantOrders("first", "second", "third")
 }
 
-// A gap in a compacted log looks like its compaction.
 func TestRemovalOfACorruptSegmentAllowsNoCutover(t *testing.T) {
 	t.Parallel()
 	source, mirror := startSegmented(t, 1, "cleanup.policy=compact")
@@ -99,7 +98,8 @@ func TestRemovalOfACorruptSegmentAllowsNoCutover(t *testing.T) {
 	n.Kill()
 	must(t, os.Remove(middleSegment(n)))
 	restart(n)
-	mirror.await("mirror promote --dry-run", 1, needsVerify)
+	n.WaitLog("no batch has offset 1")
+	mirror.await("mirror promote --dry-run", 1, unreadable)
 	mirror.run(verifyAgainst(source), 1, "lacks the record at offset 1", needsVerify)
 }
 
@@ -177,7 +177,7 @@ func TestStandbyFindsASegmentThatACrashHasDamaged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, mirror := startSegmented(t, 1, "")
+			_, mirror := startSegmented(t, 1, "cleanup.policy=compact")
 			n := mirror.cluster.Nodes[0]
 			n.Stop() // A recovery then trusts the segments.
 			restart(n)
@@ -207,11 +207,11 @@ func TestComparisonThatStopsAtAnOpenTransactionAllowsNoCutover(t *testing.T) {
 	n.Stop()
 	restart(n)
 	n.Kill()
-	zero(t, n, 0, 20)
+	intact := zero(t, n, 0, 20)
 	restart(n)
 	n.WaitLog("the mirror remembers its unreadable replicas")
 	n.Kill()
-	must(t, os.Remove(middleSegment(n)))
+	must(t, os.WriteFile(middleSegment(n), intact, 0o600))
 	restart(n)
 	mirror.await("mirror promote --dry-run", 1, needsVerify)
 	mirror.run(verifyAgainst(source), 1, "Left out 3 later offsets", needsVerify)

@@ -61,6 +61,13 @@ func (h *Horizon) Since(version int64) protocol.Removals {
 	return protocol.Removals{Horizon: h.offset.Load(), Version: version}
 }
 
+// Covered returns the end of the compactions that have started.
+func (h *Horizon) Covered() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.covered
+}
+
 // Cover records that a compaction of the offsets below end is about to start.
 func (h *Horizon) Cover(end int64) error {
 	h.mu.Lock()

@@ -187,10 +187,7 @@ func (m *Mirror) checkNewReplicas(ctx context.Context, checked map[key]bool) map
 	present := make(map[key]bool, len(checked))
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
-		present[k] = true
-		if !checked[k] {
-			replica.Mirror().CheckSegments(ctx)
-		}
+		present[k] = checked[k] || replica.Mirror().CheckSegments(ctx)
 	}
 	return present
 }

@@ -1,0 +1,152 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/log"
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// A compactedMirror copies a compacted log with gaps, and compacts it further.
+type compactedMirror struct {
+	*node
+	t    *testing.T
+	disk *vfs.Mem
+	rng  *rand.Rand
+	p    *Partition
+	f    *Follower
+}
+
+func newCompactedMirror(t *testing.T, seed uint64) *compactedMirror {
+	m := &compactedMirror{t: t, rng: rand.New(rand.NewPCG(seed, 0))}
+	cfg := *compactedTopic(t, 400, "min.cleanable.dirty.ratio", "0")
+	cfg.Mirrored = true
+	m.open(vfs.NewMem(), &cfg)
+	return m
+}
+
+func (m *compactedMirror) open(disk *vfs.Mem, cfg *config.Topic) {
+	m.disk = disk
+	m.node = open(m.t, disk, cfg)
+	var err error
+	m.p, err = m.Create("t", protocol.UUID{1}, 0, cfg, start)
+	must(m.t, err)
+	m.f = follow(m.t, m.p, 1)
+}
+
+// kill starts again from the files as they are, after a change.
+func (m *compactedMirror) kill(change func(*vfs.Mem)) {
+	must(m.t, m.p.Sync())
+	disk := m.disk.Clone()
+	m.Abandon()
+	change(disk)
+	m.open(disk, m.topic)
+}
+
+func (m *compactedMirror) copy(batches int) {
+	for range batches {
+		offset := m.p.log.End() + int64(m.rng.IntN(3))
+		b := spec{keys: []string{fmt.Sprint(m.rng.IntN(20))}}.build(m.t)
+		b.SetBase(offset, 1)
+		fetched := Fetched{Records: b, HW: offset + 1, Removals: protocol.Removals{Version: 1}}
+		_, err := m.f.Append(fetched, start)
+		must(m.t, err)
+	}
+}
+
+func (m *compactedMirror) compact() {
+	m.p.Mirror().KeepFrom(m.p.log.End())
+	m.clean(m.p, start)
+}
+
+func (m *compactedMirror) step() {
+	switch m.rng.IntN(6) {
+	case 0:
+		m.compact()
+	case 1:
+		if offset := m.p.log.End() - 1 - int64(m.rng.IntN(30)); offset > 0 {
+			must(m.t, m.f.Truncate(offset, start))
+		}
+		if segments := m.p.log.Segments(); m.rng.IntN(2) == 0 {
+			must(m.t, m.p.Space().Roll(segments[len(segments)-1].Base, start))
+		}
+	case 2:
+		m.kill(func(*vfs.Mem) {})
+	default:
+		m.copy(m.rng.IntN(15))
+	}
+}
+
+// loseSegment removes a segment between two others, and reports whether there was one.
+func (m *compactedMirror) loseSegment() bool {
+	segments := m.p.log.Segments()
+	if len(segments) < 3 {
+		return false
+	}
+	lost := segments[1+m.rng.IntN(len(segments)-2)]
+	m.close() // This moves the recovery point beyond it.
+	m.open(m.disk, m.topic)
+	m.kill(func(disk *vfs.Mem) {
+		must(m.t, disk.Remove(fmt.Sprintf("/data/t-0/%020d.log", lost.Base)))
+	})
+	return true
+}
+
+func TestOnlyALostSegmentOfAMirrorCountsAsLost(t *testing.T) {
+	lost := 0
+	for seed := range uint64(searchSize(100, 200, 1000)) {
+		m := newCompactedMirror(t, seed)
+		for step := range 40 {
+			m.step()
+			if err := m.p.findLostSegment(t.Context()); err != nil {
+				t.Fatalf("seed %d, step %d: %v", seed, step, err)
+			}
+		}
+		m.copy(20)
+		m.compact()
+		m.copy(m.rng.IntN(20))
+		if !m.loseSegment() {
+			continue
+		}
+		lost++
+		if !m.p.Mirror().CheckSegments(t.Context()) || !m.p.Mirror().Unreadable() {
+			t.Fatalf("seed %d: the loss goes unnoticed", seed)
+		}
+	}
+	if lost < 50 {
+		t.Errorf("only %d seeds have lost a segment", lost)
+	}
+}
+
+func TestMirrorDoesNotCompactOverALostSegment(t *testing.T) {
+	m := newCompactedMirror(t, 1)
+	m.copy(40)
+	m.loseSegment()
+	m.copy(1)
+	m.p.Mirror().KeepFrom(m.p.log.End())
+	dirty, _, err := m.p.findDirty(start)
+	must(t, err)
+	_, err = m.env.cleaner.compact(t.Context(), m.p, dirty, start)
+	if !errors.Is(err, log.ErrLost) || !m.p.Mirror().Unreadable() {
+		t.Errorf("the compaction returns %v", err)
+	}
+}
+
+func TestSegmentsThatAnEarlierReleaseHasCompactedMayEndEarly(t *testing.T) {
+	for seed := range uint64(20) {
+		m := newCompactedMirror(t, seed)
+		m.copy(80)
+		m.compact()
+		m.kill(func(disk *vfs.Mem) { must(t, disk.Remove("/data/t-0/"+logdir.SegmentBasesFile)) })
+		must(t, m.p.findLostSegment(t.Context()))
+		m.copy(20)
+		m.compact()
+		must(t, m.p.findLostSegment(t.Context()))
+	}
+}

@@ -10,14 +10,14 @@ import (
 )
 
 // maxMarkBytes bounds the part of a receipt that its marks take.
-const maxMarkBytes = 32 << 10
+const maxMarkBytes = 64 << 10
 
 // A Mark says where the relay's records end in one topic. It shows a loss of that topic alone,
 // which leaves the receipts as they were.
 type Mark struct {
-	ID   string  `json:"id"`   // CLUSTER/TOPIC, as digests of their ids
-	Time int64   `json:"time"` // No record has a later timestamp, in milliseconds.
-	Ends []int64 `json:"ends"` // by partition: the offset after the last record, or 0
+	ID   string `json:"id"`   // CLUSTER/TOPIC, as digests of their ids
+	Time int64  `json:"time"` // of the last record, in milliseconds
+	Ends []End  `json:"ends"` // by partition
 	// Since is the number after which each row's key has chosen among len(Ends) partitions.
 	Since int64 `json:"since,omitempty"`
 	// Has may be set during the topic's debt. Each partition has its rows up to that number.
@@ -27,6 +27,18 @@ type Mark struct {
 	// HasSince is like Since, for len(Has) partitions.
 	HasSince int64 `json:"hasSince,omitempty"`
 }
+
+// An End describes the relay's last record in a partition. It is zero if there is none.
+type End struct {
+	Offset int64  `json:"o,omitempty"` // after the record
+	Row    uint32 `json:"r,omitempty"` // a digest of its row's name
+	// Epoch is at most the record's leader epoch. It is NoEpoch once an operator has vouched for a
+	// record that compaction has removed.
+	Epoch int32 `json:"e,omitempty"`
+}
+
+// NoEpoch is a value of End.Epoch.
+const NoEpoch = -1
 
 // Marks are by topic. Receipts share them, so only a Clone may be changed.
 type Marks map[string]Mark
@@ -46,7 +58,7 @@ func (marks Marks) Bytes() (n int) {
 	return n
 }
 
-func (m Mark) bytes(topic string) int { return len(topic) + 90 + 8*(len(m.Ends)+len(m.Has)) }
+func (m Mark) bytes(topic string) int { return len(topic) + 90 + 36*len(m.Ends) + 8*len(m.Has) }
 
 // Trim drops the marks of the topics that were written longest ago, until the rest fit in a
 // receipt. It keeps the newest mark, and those of topics with a debt.

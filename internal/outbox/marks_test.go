@@ -12,7 +12,7 @@ func TestTrimKeepsTheNewestMarksAndThoseWithDebts(t *testing.T) {
 	for i := range 1000 {
 		marks[fmt.Sprint("topic-", i)] = Mark{
 			ID: "0123456789ab/0123456789ab", Time: 1_800_000_000_000 + int64(i), Since: 1 << 20,
-			Ends: slices.Repeat([]int64{1 << 20}, 6),
+			Ends: slices.Repeat([]End{{1 << 20, 1 << 31, 7}}, 6),
 		}
 	}
 	dropped := marks.Trim(map[string]int64{"topic-0": 0})

@@ -374,30 +374,3 @@ func TestTrimmedRecordsDoNotReturnWithAWholeRestore(t *testing.T) {
 	send(0, "3")
 	s.expectAll(topic, "1 3")
 }
-
-func TestRelayAsksIfCompactionHidesWhetherARestoreIsWhole(t *testing.T) {
-	s := newRestorable(t, "log.cleaner.backoff.ms=100")
-	topic := s.createTopic("state", 1, "cleanup.policy=compact", "segment.ms=100",
-		"min.cleanable.dirty.ratio=0.01")
-	relay := s.launch("--keep", "1h")
-	s.insert(topic, "old")
-	s.awaitRows(0)
-	relay.stop()
-	client := s.client()
-	testenv.WaitFor(t, patience, "compaction", func() bool {
-		record := &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("new")}
-		must(t, client.ProduceSync(t.Context(), record).FirstErr())
-		return !slices.Contains(s.valuesOf(topic), "old")
-	})
-	s.succeed("backup", "now")
-	s.restoreTopic(topic)
-	relay = s.launch("--keep", "1h")
-	name := relay.await(`compaction hides .* --take-over (\w+)`)[1]
-	relay.kill()
-	s.launch("--keep", "1h", "--take-over", name)
-	s.insert(topic, "next")
-	s.awaitRows(0)
-	if values := s.valuesOf(topic); slices.Contains(values, "old") {
-		t.Errorf("the topic has %s", values)
-	}
-}

@@ -65,8 +65,8 @@ func (s *shop) forkLocked(receipt outbox.Receipt) outbox.Receipt {
 func (s *shop) emptyPartitionLocked() outbox.Marks {
 	s.db.onlyPartition = new(s.restore.worker.rng.Int32N(partitions))
 	s.trace.notef("partition %d loses the records of the kept rows", *s.db.onlyPartition)
-	ends := make([]int64, partitions)
-	ends[*s.db.onlyPartition] = 1
+	ends := make([]outbox.End, partitions)
+	ends[*s.db.onlyPartition].Offset = 1
 	return outbox.Marks{resentTopic: {ID: "earlier", Ends: ends}}
 }
 

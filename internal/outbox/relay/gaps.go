@@ -153,7 +153,6 @@ func (r *relay) checkLastReceipt(ctx context.Context) error {
 	if err != nil || found == present { // The next call tries again.
 		return nil
 	}
-	h.shortSince = time.Time{}
 	h.receipt = nil
 	if found == compacted {
 		return nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,142 +12,157 @@ import (
 	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 	"oncelog/internal/request"
-	"oncelog/protocol"
 )
-
-// appendSkew is by how much a broker's clock may differ from the relay's.
-const appendSkew = time.Minute
 
 // lossOf finds the partitions of a topic that lack their last record.
 func (r *relay) lossOf(ctx context.Context, v topicView) (loss, error) {
-	var partitions, holes, marked []int32
-	hidden := false // A last record has been removed, so the newest one may be gone.
+	mark := r.last.Marks[v.name]
+	var partitions, holes []int32
+	for i, last := range mark.Ends {
+		found, err := r.judge(ctx, v, int32(i), last)
+		switch {
+		case err != nil:
+			return loss{}, err
+		case found == lost:
+			partitions = append(partitions, int32(i))
+		case found == compacted:
+			holes = append(holes, int32(i))
+		}
+	}
+	// A restored topic has lost the same time in all partitions, which decides for its holes.
+	if partitions != nil && v.replaces(mark) {
+		return loss{v, partitions, false}, nil
+	}
+	return loss{v, slices.Concat(partitions, holes), partitions == nil}, nil
+}
+
+// judge says whether a partition has its last record. It returns compacted only if the log may have
+// gone back before compaction has removed the evidence.
+func (r *relay) judge(
+	ctx context.Context, v topicView, partition int32, last outbox.End,
+) (presence, error) {
 	mark := r.last.Marks[v.name]
 	overwritten := r.history.overwritten[v.name]
-	checked := r.checked[v.name] == v.checkedTopic && !overwritten
-	newest := int64(0)
-	for i, last := range mark.Ends {
-		partition := int32(i)
-		end, answered := v.ends[partition]
-		isLost := false
-		switch {
-		case last == 0:
-		case partition >= v.partitions:
-			isLost = true
-		case !answered:
-			return loss{}, errUnsure
-		case end < last:
-			isLost = true
-		case checked:
-		case !v.isReadable(): // Only the marker may follow, unless others have written since.
-			isLost = overwritten || v.replaces(mark) && end > last+1
-		default:
-			found, err := r.findMarked(ctx, v, partition, mark)
-			if err != nil {
-				return loss{}, err
-			}
-			isLost = found.presence == lost
-			hidden = hidden || found.millis == 0
-			marked = append(marked, partition)
-			if found.presence == compacted && end > last+1 {
-				holes = append(holes, partition)
-			}
-			newest = max(newest, found.millis)
-		}
-		if isLost {
-			partitions = append(partitions, partition)
-		}
-	}
+	checked := r.checked[v.name]
+	end, answered := v.ends[partition]
 	switch {
-	case !v.replaces(mark):
-	case newest < mark.Time && !hidden && marked != nil:
-		// A backup from before rows were sent again has other records at their offsets.
-		partitions = slices.Compact(slices.Sorted(slices.Values(append(partitions, marked...))))
-	case partitions == nil && holes != nil: // Others may have written there after the restore.
-		return loss{v, holes, true}, nil
+	case last.Offset == 0:
+		return present, nil
+	case partition >= v.partitions() || answered && end < last.Offset:
+		return lost, nil
+	case !answered:
+		return lost, errUnsure
 	}
-	return loss{v, partitions, false}, nil
+	sameLog := v.id == mark.ID && !overwritten
+	if sameLog && checked.id == v.id && checked.epochOf(partition) == v.epochs[partition] {
+		return present, nil
+	}
+	if sameLog && last.Epoch != outbox.NoEpoch {
+		if continues, err := r.continues(ctx, v, partition, last); continues || err != nil {
+			return present, err
+		}
+	}
+	othersFollow := end > last.Offset+1 // One offset is the marker's.
+	if !v.isReadable() && (overwritten || v.replaces(mark) && othersFollow) {
+		return lost, nil
+	}
+	if !v.isReadable() {
+		return present, nil
+	}
+	found, err := r.findLast(ctx, v, partition, last)
+	if found == compacted && (!othersFollow || sameLog && last.Epoch == outbox.NoEpoch) {
+		return present, err
+	}
+	return found, err
 }
 
-// A sighting is what a partition has at the offset of its mark.
-type sighting struct {
-	presence
-	millis int64 // the latest time at which the record there may have been written, or 0
+// continues reports whether a log's history reaches beyond a record, as a consumer checks that
+// (KIP-320). It needs neither the right to read nor the record, which may be in a bucket.
+func (r *relay) continues(
+	ctx context.Context, v topicView, partition int32, last outbox.End,
+) (bool, error) {
+	if last.Epoch == v.epochs[partition] {
+		return true, nil
+	}
+	asked := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+	asked.Partition = partition
+	asked.CurrentLeaderEpoch = v.epochs[partition]
+	asked.LeaderEpoch = last.Epoch
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.ReplicaID = -1
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: v.name}}
+	req.Topics[0].Partitions = append(req.Topics[0].Partitions, asked)
+	resp, err := req.RequestWith(ctx, r.leaderOf(v.name, partition))
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return false, cmp.Or(err, errUnsure)
+	}
+	answer := resp.Topics[0].Partitions[0]
+	return answer.EndOffset >= last.Offset, kerr.ErrorForCode(answer.ErrorCode)
 }
 
-// findMarked looks for the last record of a partition whose log reaches beyond it.
-func (r *relay) findMarked(
-	ctx context.Context, v topicView, partition int32, mark outbox.Mark,
-) (sighting, error) {
-	offset := mark.Ends[partition] - 1
-	leader := r.client.At(r.client.Leader(kclient.PartitionOf(v.name, partition)))
+func (r *relay) leaderOf(topic string, partition int32) kclient.Endpoint {
+	return r.client.At(r.client.Leader(kclient.PartitionOf(topic, partition)))
+}
+
+// findLast reads the last record of a partition whose log reaches beyond it.
+func (r *relay) findLast(
+	ctx context.Context, v topicView, partition int32, last outbox.End,
+) (presence, error) {
 	for _, committed := range []bool{true, false} {
 		req := request.Fetch(1, committed)
-		request.AddPartition(req, v.name, partition, offset, 1)
-		resp, err := req.RequestWith(ctx, leader)
+		request.AddPartition(req, v.name, partition, last.Offset-1, 1)
+		resp, err := req.RequestWith(ctx, r.leaderOf(v.name, partition))
 		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return sighting{}, cmp.Or(err, errUnsure)
+			return lost, cmp.Or(err, errUnsure)
 		}
 		p := &resp.Topics[0].Partitions[0]
-		if committed && p.ErrorCode == 0 && p.LastStableOffset <= offset {
+		if committed && p.ErrorCode == 0 && p.LastStableOffset < last.Offset {
 			continue // An open transaction hides the offset.
 		}
-		return sightingIn(p, offset, mark.Time)
+		found, epoch, err := presenceOf(last, p)
+		if found == present && err == nil && epoch != last.Epoch {
+			r.setEpoch(v.name, partition, epoch) // The leader had changed just before the write.
+		}
+		return found, err
 	}
-	return sighting{}, errUnsure
+	return lost, errUnsure
 }
 
-// sightingIn judges the result of a fetch at the offset of a record that had been written by a
-// time. The restore of a topic changes the epochs of its producers, so those are not compared.
-func sightingIn(p *kmsg.FetchResponseTopicPartition, offset, millis int64) (sighting, error) {
-	found := sighting{presence: present}
-	batch, _, err := protocol.SplitBatch(p.RecordBatches)
+// presenceOf judges the result of a fetch of a last record, and returns that record's epoch.
+func presenceOf(
+	last outbox.End, p *kmsg.FetchResponseTopicPartition,
+) (_ presence, epoch int32, _ error) {
+	offset := last.Offset - 1
 	switch {
 	case p.ErrorCode == kerr.OffsetOutOfRange.Code: // Retention has removed the record.
-		return found, nil
+		return present, last.Epoch, nil
 	case p.ErrorCode != 0:
-		return found, kerr.ErrorForCode(p.ErrorCode)
+		return lost, 0, kerr.ErrorForCode(p.ErrorCode)
 	case p.HighWatermark <= offset: // The log has just been longer.
-		return found, errUnsure
-	case err != nil: // Compaction has left nothing from there on.
-		found.presence = compacted
-		return found, nil
+		return lost, 0, errUnsure
 	}
-	h := batch.Header()
-	skew := int64(0)
-	if h.LogAppendTime() {
-		skew = appendSkew.Milliseconds()
+	decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
+		Offset: offset, KeepControlRecords: true,
+	}, p, kgo.DefaultDecompressor(), nil)
+	if len(decoded.Records) == 0 || decoded.Records[0].Offset != offset {
+		return compacted, 0, decoded.Err
 	}
+	record := decoded.Records[0]
 	isAborted := slices.ContainsFunc(p.AbortedTransactions,
 		func(t kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
-			return t.ProducerID == h.ProducerID && t.FirstOffset <= offset
+			return t.ProducerID == record.ProducerID && t.FirstOffset <= offset
 		})
-	decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, p,
-		kgo.DefaultDecompressor(), nil)
-	switch {
-	case h.BaseOffset > offset || h.LastOffset() < offset:
-		found.presence = compacted
-	case isAborted || h.Control() || !h.Transactional() || h.MaxTimestamp > millis+skew:
-		found.presence = lost
-	case decoded.Err != nil:
-		return found, decoded.Err
-	case len(decoded.Records) == 0 || decoded.Records[0].Offset != offset:
-		found.presence = compacted
-	case kclient.Header(decoded.Records[0], rowHeader) == "":
-		found.presence = lost
-	default:
-		found.millis = h.MaxTimestamp + skew
+	if isAborted || rowDigest(record) != last.Row {
+		return lost, 0, nil
 	}
-	return found, nil
+	return present, record.LeaderEpoch, nil
 }
 
 // checkCurrent returns an error unless most brokers confirm a view, and none knows later leaders.
 // A deposed leader reports an end of the log that is before the last record.
 func (r *relay) checkCurrent(ctx context.Context, v topicView) error {
-	epochs := epochsOf(v.metadata)
 	isLater := func(p kmsg.MetadataResponseTopicPartition) bool {
-		epoch, known := epochs[p.Partition]
-		return !known || p.LeaderEpoch > epoch
+		return p.Partition >= v.partitions() || p.LeaderEpoch > v.epochOf(p.Partition)
 	}
 	agreeing := 0
 	for _, address := range r.client.Brokers {

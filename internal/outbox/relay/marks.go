@@ -1,9 +1,11 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
+	"hash/fnv"
 	"slices"
 	"time"
 
@@ -15,7 +17,7 @@ import (
 )
 
 // markBytesPerSecond paces small rounds, because each receipt repeats the marks of all topics.
-const markBytesPerSecond = 512 << 10
+const markBytesPerSecond = 1 << 20
 
 // pauseFor returns the time between two rounds that leave no row.
 func pauseFor(marks outbox.Marks) time.Duration {
@@ -33,7 +35,7 @@ func (r *relay) commitMarked(
 		if !checked {
 			return fmt.Errorf("topic %q is gone", record.Topic)
 		}
-		expected[i] = partitionOf(record, topic.partitions)
+		expected[i] = partitionOf(record, topic.partitions())
 	}
 	return r.producer.commitRecords(ctx, records, func() (*kgo.Record, error) {
 		marks, err := r.moveMarks(*receipt, records, expected)
@@ -66,7 +68,7 @@ func (r *relay) moveMarks(
 			moved[record.Topic] = mark
 		}
 		for len(mark.Ends) <= int(record.Partition) {
-			mark.Ends = append(mark.Ends, 0)
+			mark.Ends = append(mark.Ends, outbox.End{})
 			mark.Since = receipt.Sent
 		}
 		if expected[i] >= 0 && expected[i] != record.Partition {
@@ -75,11 +77,12 @@ func (r *relay) moveMarks(
 		if record.Offset < 0 {
 			continue // A broker may not know the offset of a batch that it gets again.
 		}
-		if record.Offset < mark.Ends[record.Partition] {
+		if record.Offset < mark.Ends[record.Partition].Offset {
 			r.history.overwritten[record.Topic] = true
 			return nil, fmt.Errorf("topic %q has gone back in time", record.Topic)
 		}
-		mark.Ends[record.Partition] = record.Offset + 1
+		epoch := r.checked[record.Topic].epochOf(record.Partition)
+		mark.Ends[record.Partition] = endOf(record, epoch)
 		mark.Time = max(mark.Time, record.Timestamp.UnixMilli())
 	}
 	for topic, mark := range moved {
@@ -88,12 +91,31 @@ func (r *relay) moveMarks(
 	return marks, nil
 }
 
+// endOf describes a record of a row that has been written.
+func endOf(record *kgo.Record, epoch int32) outbox.End {
+	return outbox.End{Offset: record.Offset + 1, Row: rowDigest(record), Epoch: epoch}
+}
+
+// rowDigest leaves out the name of the table, which may change.
+func rowDigest(record *kgo.Record) uint32 {
+	var header []byte
+	for _, h := range record.Headers {
+		if h.Key == rowHeader {
+			header = h.Value
+		}
+	}
+	rest, _, _ := bytes.CutLast(header, []byte(":"))
+	hash := fnv.New32a()
+	hash.Write(header[bytes.LastIndexByte(rest, ':')+1:])
+	return hash.Sum32()
+}
+
 // resized returns a copy of a mark for a topic as it is now. sent is the number of the last row.
 func resized(mark outbox.Mark, topic checkedTopic, sent int64) outbox.Mark {
 	mark.ID = topic.id
 	mark.Ends = slices.Clone(mark.Ends)
-	if missing := int(topic.partitions) - len(mark.Ends); missing > 0 {
-		mark.Ends = append(mark.Ends, make([]int64, missing)...)
+	if missing := len(topic.epochs) - len(mark.Ends); missing > 0 {
+		mark.Ends = append(mark.Ends, make([]outbox.End, missing)...)
 		mark.Since = sent
 	}
 	return mark

@@ -47,23 +47,24 @@ type readError struct{ error }
 func (r *relay) mend(ctx context.Context, losses []loss) error {
 	for _, l := range losses {
 		mark := r.last.Marks[l.name]
+		finder, keeps := r.table.Archive().(outbox.RowFinder)
+		name := digest(l.id, mark.Ends)
+		vouched := l.doubtful && (!keeps || r.takesOver(name))
 		mark.Ends = slices.Clone(mark.Ends)
 		for _, partition := range l.lost {
-			mark.Ends[partition] = 0
+			mark.Ends[partition].Epoch = outbox.NoEpoch
+			if !vouched {
+				mark.Ends[partition] = outbox.End{}
+			}
 		}
-		finder, keeps := r.table.Archive().(outbox.RowFinder)
-		name := digest(l.id, r.last.Marks[l.name].Ends)
 		var err error
 		switch {
-		case l.doubtful && !keeps:
-			r.say("Topic %q was replaced, and compaction hides whether it has the relay's last "+
-				"records.", l.name)
-		case l.doubtful && r.takesOver(name):
-		case l.doubtful && !r.isUnrelated(name):
-			err = r.ask("topic %q was replaced, and compaction hides whether it has got the "+
-				"relay's records up to %s. If it has, start the relay with --take-over %s. To "+
-				"send the kept rows after its last one again, start it with --unrelated-to %[3]s",
-				l.name, timeOf(mark), name)
+		case vouched && r.takesOver(name):
+		case l.doubtful && keeps && !r.isUnrelated(name):
+			err = r.ask("topic %q may have gone back, and compaction hides whether it has got "+
+				"the relay's records up to %s. If it has, start the relay with --take-over %s. "+
+				"To send the kept rows after its last one again, start it with --unrelated-to "+
+				"%[3]s", l.name, timeOf(mark), name)
 		case keeps && l.isReadable():
 			mark, err = r.owe(ctx, finder, l, mark)
 		case keeps && !r.isUnrelated(name):
@@ -80,8 +81,8 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		if err != nil {
 			return err
 		}
-		if len(mark.Ends) > int(l.partitions) {
-			mark.Ends = mark.Ends[:l.partitions]
+		if len(mark.Ends) > len(l.epochs) {
+			mark.Ends = mark.Ends[:len(l.epochs)]
 			mark.Since = r.history.sent
 		}
 		r.setMark(l.name, mark)
@@ -99,10 +100,15 @@ func (r *relay) giveUp(ctx context.Context, l loss, name string) error {
 			return err
 		}
 		if kept {
-			return r.ask("topic %q has lost records whose rows may be in the table %s. Start the "+
-				"relay with --keep, or give them up: start it with --unrelated-to %s", l.name,
+			return r.ask("topic %q may have lost records whose rows are in the table %s. Start "+
+				"the relay with --keep, or give them up: start it with --unrelated-to %s", l.name,
 				r.Names.SentTable(), name)
 		}
+	}
+	if l.doubtful {
+		r.say("Topic %q may have gone back, and compaction hides whether it has the relay's last "+
+			"records.", l.name)
+		return nil
 	}
 	return r.reportGap(ctx, fmt.Sprintf("Topic %q has lost the last records of %s, as after a "+
 		"restore. The relay has written to it until %s.", l.name,
@@ -125,6 +131,11 @@ func (r *relay) owe(
 	}
 	has := slices.Repeat([]int64{r.history.sent}, len(mark.Ends))
 	var trimmed []int // the partitions whose last kept row may have been removed on purpose
+	var shared []int  // those of a compacted topic in which others have written after that row
+	rules, err := r.producer.Rules(ctx, l.name)
+	if err != nil {
+		return mark, readError{err}
+	}
 	for i := range has {
 		if !restored && !slices.Contains(l.lost, int32(i)) {
 			continue
@@ -139,6 +150,8 @@ func (r *relay) owe(
 		}
 		if has[i] == 0 && start > 0 {
 			trimmed = append(trimmed, i)
+		} else if rules.NeedsKey && end > mark.Ends[i].Offset+1 {
+			shared = append(shared, i)
 		}
 	}
 	// A backup has all transactions up to one point. That decides where the records cannot.
@@ -146,7 +159,8 @@ func (r *relay) owe(
 	if restored {
 		hasAny = slices.Max(has)
 		for i := range has {
-			if !slices.Contains(l.lost, int32(i)) || slices.Contains(trimmed, i) {
+			if !slices.Contains(l.lost, int32(i)) || slices.Contains(trimmed, i) ||
+				slices.Contains(shared, i) {
 				has[i] = hasAny
 			}
 		}
@@ -156,6 +170,10 @@ func (r *relay) owe(
 	if trimmed != nil {
 		r.Notef("A partition of topic %q has none of those rows left, so it may get rows again "+
 			"whose records were deleted from it.", l.name)
+	}
+	if shared != nil {
+		r.Notef("Compaction may have removed the last of those rows that topic %q had. Such a "+
+			"row may come back in place of a later value of its key.", l.name)
 	}
 	has = has[:placed]
 	if err := r.checkKeptAfter(ctx, finder, l.name, hasAny); err != nil {
@@ -202,12 +220,12 @@ func (l loss) partition(index int32) survey.TopicPartition {
 
 // boundsOf returns the offsets of a partition among which the relay's last record is.
 func (r *relay) boundsOf(ctx context.Context, l loss, index int32) (start, end int64, _ error) {
-	if index >= l.partitions {
+	if index >= l.partitions() {
 		return 0, 0, nil
 	}
 	p := l.partition(index)
 	asked := []survey.TopicPartition{p}
-	leader := r.client.At(r.client.Leader(p))
+	leader := r.leaderOf(l.name, index)
 	starts, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Earliest, kclient.ReadCommitted)
 	stable, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Latest, kclient.ReadCommitted)
 	end, answered := l.ends[index]
@@ -217,20 +235,20 @@ func (r *relay) boundsOf(ctx context.Context, l loss, index int32) (start, end i
 		return 0, 0, errUnsure
 	case l.replaces(mark): // An open transaction has begun after the restore.
 		return starts[p], stable[p], nil
-	case stable[p] < min(end, mark.Ends[index]):
+	case stable[p] < min(end, mark.Ends[index].Offset):
 		return 0, 0, fmt.Errorf("a transaction is open in %s", p)
 	}
-	return starts[p], min(end, mark.Ends[index]), nil
+	return starts[p], min(end, mark.Ends[index].Offset), nil
 }
 
 // lastKept returns the number of the last kept row whose record is between two offsets, and the
-// offset after that record. Both are 0 if there is none.
+// end that this record makes. Both are zero if there is none.
 func (r *relay) lastKept(
 	ctx context.Context, finder outbox.RowFinder, p survey.TopicPartition, start, to int64,
-) (number, end int64, _ error) {
+) (number int64, end outbox.End, _ error) {
 	oldest, err := r.table.Archive().After(ctx, math.MinInt64, 1)
 	if err != nil || len(oldest) == 0 {
-		return 0, 0, err
+		return 0, outbox.End{}, err
 	}
 	notBefore := time.UnixMicro(epoch.UnixMicro() + oldest[0].Created).Add(-zoneSkew)
 	reader := kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
@@ -240,13 +258,13 @@ func (r *relay) lastKept(
 		isOlder := false // than all kept rows
 		err := reader.Scan(ctx, from, to, func(record *kgo.Record) error {
 			if name, named := nameOf(record); named {
-				found[name] = sentRecord{record.Offset, hashOf(record)}
+				found[name] = sentRecord{endOf(record, record.LeaderEpoch), hashOf(record)}
 				isOlder = isOlder || record.Timestamp.Before(notBefore)
 			}
 			return nil
 		})
 		if err != nil {
-			return 0, 0, readError{err}
+			return 0, outbox.End{}, readError{err}
 		}
 		number, end, err := lastAmong(ctx, finder, p.Topic, found)
 		if err != nil || number != 0 || isOlder {
@@ -254,30 +272,30 @@ func (r *relay) lastKept(
 		}
 		to = from
 	}
-	return 0, 0, nil
+	return 0, outbox.End{}, nil
 }
 
 // A sentRecord is the last record that names a row.
 type sentRecord struct {
-	offset int64
-	hash   uint64
+	end  outbox.End
+	hash uint64
 }
 
 // lastAmong is like lastKept for some records. It deletes those from found that have a row's
 // earlier content.
 func lastAmong(
 	ctx context.Context, finder outbox.RowFinder, topic string, found map[outbox.RowName]sentRecord,
-) (number, end int64, _ error) {
+) (number int64, end outbox.End, _ error) {
 	for {
 		row, updated, err := finder.LastOf(ctx, topic, slices.Collect(maps.Keys(found)))
 		if err != nil || row.Number == 0 {
-			return 0, 0, err
+			return 0, outbox.End{}, err
 		}
 		name := outbox.RowName{ID: row.ID, Created: row.Created}
 		kept := &kgo.Record{Key: row.Key, Value: row.Value}
 		kept.Headers, _ = headersOf("", row) // They have been sent.
 		if !updated || hashOf(kept) == found[name].hash {
-			return row.Number, found[name].offset + 1, nil
+			return row.Number, found[name].end, nil
 		}
 		delete(found, name)
 	}

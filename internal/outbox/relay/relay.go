@@ -373,6 +373,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	r.Counters.Rows.Add(int64(len(records)))
 	r.skewMicros = maxSkewMicros
 	r.history.receipt = new(r.producer.last)
+	r.history.shortSince = time.Time{}
 	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}

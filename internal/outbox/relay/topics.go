@@ -27,9 +27,18 @@ var errUnsure = errors.New("a partition has no leader that answers")
 
 // A checkedTopic has all the records that its mark names.
 type checkedTopic struct {
-	id         string // as in a mark
-	partitions int32
-	epochs     string // of its leaders; a log goes back only with a new one
+	id     string  // as in a mark
+	epochs []int32 // of its leaders, by partition; a log goes back only with a new one
+}
+
+func (t checkedTopic) partitions() int32 { return int32(len(t.epochs)) }
+
+// epochOf returns 0 for a partition that was added later.
+func (t checkedTopic) epochOf(partition int32) int32 {
+	if partition >= t.partitions() {
+		return 0
+	}
+	return t.epochs[partition]
 }
 
 // A topicView is what the brokers say about a topic.
@@ -88,6 +97,7 @@ func (r *relay) findLosses(ctx context.Context, names []string) (losses []loss, 
 		return nil, err
 	}
 	for _, name := range names {
+		wasUnsure := r.unsure[name]
 		delete(r.unsure, name)
 		v, exists := views[name]
 		if !exists {
@@ -99,7 +109,7 @@ func (r *relay) findLosses(ctx context.Context, names []string) (losses []loss, 
 			err = r.checkCurrent(ctx, v)
 		}
 		switch {
-		case err != nil && ctx.Err() != nil: // The next write checks it without that limit.
+		case err != nil && ctx.Err() != nil && !wasUnsure: // The next write has no such limit.
 			delete(r.checked, name)
 		case err != nil:
 			r.noteUnsure(name, err)
@@ -140,6 +150,13 @@ func (r *relay) setMark(topic string, mark outbox.Mark) {
 	r.last.Marks[topic] = mark
 }
 
+func (r *relay) setEpoch(topic string, partition, epoch int32) {
+	mark := r.last.Marks[topic]
+	mark.Ends = slices.Clone(mark.Ends)
+	mark.Ends[partition].Epoch = epoch
+	r.setMark(topic, mark)
+}
+
 // view describes those of the topics that exist.
 func (r *relay) view(ctx context.Context, names []string) (map[string]topicView, error) {
 	if len(names) == 0 {
@@ -158,16 +175,18 @@ func (r *relay) view(ctx context.Context, names []string) (map[string]topicView,
 	views := map[string]topicView{}
 	for _, t := range m.Topics {
 		id := digest(*cmp.Or(m.ClusterID, new(""))) + "/" + digest(t.TopicID)
-		checked := checkedTopic{id, int32(len(t.Partitions)), digest(epochsOf(t))}
+		checked := checkedTopic{id, epochsOf(t)}
 		views[*t.Topic] = topicView{checked, *t.Topic, t, ends[*t.Topic]}
 	}
 	return views, nil
 }
 
-func epochsOf(t kmsg.MetadataResponseTopic) map[int32]int32 {
-	epochs := map[int32]int32{}
+func epochsOf(t kmsg.MetadataResponseTopic) []int32 {
+	epochs := make([]int32, len(t.Partitions))
 	for _, p := range t.Partitions {
-		epochs[p.Partition] = p.LeaderEpoch
+		if p.Partition >= 0 && int(p.Partition) < len(epochs) {
+			epochs[p.Partition] = p.LeaderEpoch
+		}
 	}
 	return epochs
 }

@@ -1,0 +1,211 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"cmp"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+)
+
+// newCompacting returns a site with a topic that is compacted at once.
+func newCompacting(t *testing.T, partitions int32) (_ *restorable, topic string) {
+	s := newRestorable(t, "log.cleaner.backoff.ms=100")
+	return s, s.createTopic("state", partitions, "cleanup.policy=compact", "segment.ms=100",
+		"min.cleanable.dirty.ratio=0.01")
+}
+
+// overwrite writes a key to partition 0, as another producer, until compaction has removed the
+// record whose value is that key.
+func (s *restorable) overwrite(topic, key string) {
+	client := s.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	testenv.WaitFor(s.t, patience, "compaction", func() bool {
+		record := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(" ")}
+		must(s.t, client.ProduceSync(s.t.Context(), record).FirstErr())
+		return !slices.Contains(s.valuesOf(topic), key)
+	})
+}
+
+// refill leaves a hole at the next ten offsets of partition 0.
+func (s *restorable) refill(topic string) {
+	client := s.client()
+	for range 10 {
+		record := &kgo.Record{Topic: topic, Key: []byte("x"), Value: []byte("x")}
+		must(s.t, client.ProduceSync(s.t.Context(), record).FirstErr())
+	}
+	s.overwrite(topic, "x")
+}
+
+// decide starts a relay with an answer to its question about compaction.
+func (s *restorable) decide(flag string) *process {
+	relay := s.launch("--keep", "1h")
+	name := relay.await(`compaction hides .* --take-over (\w+)`)[1]
+	relay.kill()
+	return s.launch("--keep", "1h", flag, name)
+}
+
+func TestRowsThatWereCompactedBeforeABackupDoNotReturn(t *testing.T) {
+	s, topic := newCompacting(t, 2)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	send(0, "2")
+	send(1, "3")
+	s.overwrite(topic, "2")
+	s.succeed("backup", "now")
+	send(0, "4")
+	relay.stop()
+	s.restoreTopic(topic)
+	s.launch("--keep", "1h").await(paid)
+	s.expectAll(topic, "1 3 4")
+}
+
+func TestTopicThatAnOperatorHasVouchedForIsStillWatched(t *testing.T) {
+	s, topic := newCompacting(t, 1)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	s.succeed("backup", "now")
+	between := time.Now().UTC().Format(time.RFC3339Nano)
+	send(0, "2")
+	send(0, "3")
+	relay.stop()
+	s.overwrite(topic, "3")
+	s.succeed("backup", "now")
+	s.restoreTopic(topic)
+	relay = s.decide("--take-over")
+	s.relay("stores the answer")
+	relay.stop()
+	relay = s.launch("--keep", "1h")
+	s.relay("needs no answer")
+	s.expectAll(topic, "1 2")
+	s.restoreTopic(topic, "--at", between)
+	relay.await(paid)
+	s.expectAll(topic, "1 2 3")
+}
+
+func TestLeaderEpochsShowALossThatCompactionHides(t *testing.T) {
+	s, topic := newCompacting(t, 1)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	putBack := s.keepPartition(topic + "-0")
+	send(0, "2")
+	relay.stop()
+	putBack()
+	s.refill(topic)
+	s.decide("--unrelated-to").await(paid)
+	s.expectAll(topic, "1 2")
+}
+
+func TestCompactionAndARestartAreNoLoss(t *testing.T) {
+	s, topic := newCompacting(t, 1)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	relay.stop()
+	s.overwrite(topic, "1")
+	s.broker.Stop()
+	s.broker.Restart()
+	s.launch("--keep", "1h")
+	send(0, "2")
+	s.expectAll(topic, "2")
+}
+
+func TestRelayWithoutItsFlagDoesNotVouchForACompactedTopic(t *testing.T) {
+	s, topic := newCompacting(t, 1)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	s.succeed("backup", "now")
+	send(0, "2")
+	relay.stop()
+	s.restoreTopic(topic)
+	s.refill(topic)
+	s.launch().await("Start the relay with --keep")
+}
+
+func TestTrimmedPartitionHidesNoLossInAnother(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 2)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(1, "0")
+	send(0, "1")
+	s.succeed("backup", "now")
+	between := time.Now().UTC().Format(time.RFC3339Nano)
+	send(0, "2")
+	send(0, "3")
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 1, 1, -1)
+	deleted, err := kadm.NewClient(s.client()).DeleteRecords(t.Context(), offsets)
+	must(t, cmp.Or(err, deleted.Error()))
+	s.succeed("backup", "now")
+	send(0, "4")
+	relay.stop()
+	s.restoreTopic(topic, "--at", between)
+	relay = s.launch("--keep", "1h")
+	relay.await(paid)
+	s.expectAll(topic, "0 1 2 3 4")
+	relay.stop()
+	s.restoreTopic(topic)
+	s.launch("--keep", "1h").await(paid)
+	if got := s.valuesOf(topic); !slices.Contains(got, "4") {
+		t.Errorf("the topic has %s", got)
+	}
+}
+
+func TestRecordOfAnotherOutboxHidesNoLoss(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 1, "message.timestamp.type=LogAppendTime")
+	s.createOutbox("--table", "second")
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	s.succeed("backup", "now")
+	send(0, "2")
+	relay.stop()
+	s.restoreTopic(topic)
+	s.launch("--table", "second")
+	s.exec(`INSERT INTO second (topic, value) VALUES ($1, '3')`, topic)
+	s.read(topic, 2)
+	s.launch("--keep", "1h").await(paid)
+	s.expectAll(topic, "1 2 3")
+}
+
+func TestRelayGoesOnWhileItsLastRecordIsInABucketThatIsDown(t *testing.T) {
+	s := newRestorable(t, "remote.log.storage.system.enable=true", "log.initial.task.delay.ms=0",
+		"log.retention.check.interval.ms=200", "remote.log.manager.task.interval.ms=200")
+	topic := s.createTopic("tiered", 1, "remote.storage.enable=true", "local.retention.bytes=1",
+		"segment.bytes=1048576")
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	relay.stop()
+	client := s.client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 4 {
+		record := &kgo.Record{Topic: topic, Value: []byte(strings.Repeat(" ", 600_000))}
+		must(t, client.ProduceSync(t.Context(), record).FirstErr())
+	}
+	testenv.WaitFor(t, patience, "the upload", func() bool {
+		const earliestLocal = -4
+		listed, _ := kadm.NewClient(client).ListOffsetsAfterMilli(t.Context(), earliestLocal, topic)
+		local, _ := listed.Lookup(topic, 0)
+		return local.Offset > 2
+	})
+	s.broker.Stop()
+	bucket := strings.TrimPrefix(s.bucket, "file:")
+	must(t, os.RemoveAll(bucket))
+	must(t, os.WriteFile(bucket, nil, 0o600))
+	s.broker.Restart()
+	s.launch("--keep", "1h")
+	send(0, "2")
+}

@@ -140,7 +140,7 @@ func (p *partitionCheck) classify(entries []fs.DirEntry) {
 		case err != nil:
 			p.reportf(Error, name, "%v", err)
 		case name == logdir.MetadataFile, name == logdir.LeaderEpochsFile,
-			name == logdir.HorizonFile, name == logdir.TrimmedFile, name == logdir.SegmentBasesFile:
+			name == logdir.HorizonFile, name == logdir.TrimmedFile, name == logdir.SegmentGapsFile:
 		case name == logdir.DamageFile:
 			p.reportf(Error, name, "%s", strings.TrimSpace(string(p.readFile(name))))
 		case strings.HasPrefix(name, logdir.ReplacementFile):

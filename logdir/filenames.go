@@ -44,7 +44,7 @@ const (
 	ExtWindow        = ".window"         // ours; Kafka ignores it
 	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline
 	HorizonFile      = "removal-horizon" // ours; see Horizon
-	SegmentBasesFile = "segment-bases"   // ours; see SegmentBases
+	SegmentGapsFile  = "segment-gaps"    // ours; see SegmentGaps
 	TrimmedFile      = "trimmed"         // ours; how far a disk budget has deleted
 	KeptFile         = "deleted.json"    // ours; the replica belongs in DeletedDir
 	badSuffix        = ".bad"            // marks an unreadable file that was replaced

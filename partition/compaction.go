@@ -46,7 +46,6 @@ type compaction struct {
 	bufferBytes int
 	keys        *offsetmap.Map
 
-	bases         logdir.SegmentBases // as stored; only in a mirror
 	highWatermark int64
 	last          map[int64]lastRecord // by producer ID
 	txns          *cleanedtxns.Tracker
@@ -64,6 +63,10 @@ type compaction struct {
 	// recent holds the last five batches in the dirty range, oldest first, of each producer whose
 	// whole window is uncommitted.
 	recent map[int64]*[5]int64
+
+	storesGaps bool         // see gaps.go
+	gaps       []logdir.Gap // at the ends of the segments
+	keptEnd    int64        // follows the last batch that is kept of the current group
 
 	read, written int64 // bytes
 	keyless       int64 // records dropped because they have no key
@@ -95,11 +98,14 @@ func (c *compaction) run() (end int64, err error) {
 	if err := c.buildMap(); err != nil {
 		return c.from, err
 	}
-	if err := c.loadBases(); err != nil {
+	if err := c.findGaps(); err != nil {
 		return c.from, err
 	}
 	end = c.keys.Latest + 1
 	if err := c.saveHorizon(c.p.horizon.Cover, end); err != nil {
+		return c.from, err
+	}
+	if err := c.storeGaps(); err != nil {
 		return c.from, err
 	}
 	c.txns = cleanedtxns.New()
@@ -253,9 +259,6 @@ func groupSegments(
 func (c *compaction) rewrite(group []log.Segment) error {
 	from := group[0].Base
 	to := group[len(group)-1].Next
-	if err := c.noteRewrite(group); err != nil {
-		return err
-	}
 	aborted, err := c.producers.txns.collect(nil, from, to)
 	if err != nil {
 		return err
@@ -265,6 +268,7 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	c.removedMarkers = map[int64]int64{}
 	c.expiry = c.now
 	c.removedBelow = 0
+	c.keptEnd = from
 	if c.p.view.catchingUpBelow(c.to, time.Now()) {
 		c.expiry -= maxRemovalDelay.Milliseconds()
 	}
@@ -272,7 +276,7 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	done, err := c.p.log.Rewrite(log.RewriteOptions{
 		From:               from,
 		To:                 to,
-		Keep:               c.filterBatch,
+		Keep:               c.keep,
 		Finish:             func() ([]byte, bool, error) { return c.finish(from, to) },
 		Pace:               c.step,
 		IndexIntervalBytes: c.cfg.IndexIntervalBytes,
@@ -312,7 +316,18 @@ func (c *compaction) finish(from, to int64) (index []byte, differs bool, err err
 	if err == nil && c.removedBelow > 0 {
 		err = c.saveHorizon(c.p.horizon.BeginRemoval, c.removedBelow)
 	}
+	if err == nil {
+		err = c.addGap(logdir.Gap{From: c.keptEnd, To: to})
+	}
 	return encodeTxnIndex(c.txns.Index), !slices.Equal(old, c.txns.Index), err
+}
+
+func (c *compaction) keep(b protocol.Batch) (protocol.Batch, error) {
+	kept, err := c.filterBatch(b)
+	if kept != nil {
+		c.keptEnd = kept.Header().LastOffset() + 1
+	}
+	return kept, err
 }
 
 // filterBatch returns the part of a batch to keep, or nil.

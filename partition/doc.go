@@ -111,7 +111,7 @@
 // removals.go, move.go and reassign.go describe a follower's truncation, compaction while a
 // follower is away, and moves between log directories and between nodes. writebehind.go writes a
 // log back while it grows. mirror.go, replacement.go and install.go let a leader copy another
-// cluster, and setaside.go, unexpired.go and unused.go keep what that copy gives up. bases.go finds
+// cluster, and setaside.go, unexpired.go and unused.go keep what that copy gives up. gaps.go finds
 // a segment that it has lost. tier.go, tail.go, guard.go, held.go and copy.go are the replica's
 // part in tiered storage and backups.
 //

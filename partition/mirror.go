@@ -233,7 +233,11 @@ func (m Mirror) ReadsWhole(ctx context.Context) bool {
 // CheckSegments marks the replica as Unreadable if the end of a segment is damaged, or if a segment
 // is missing. It reports whether it has come to a result.
 func (m Mirror) CheckSegments(ctx context.Context) (checked bool) {
-	return m.p.Err() == nil && (m.p.findLostSegment(ctx) == nil || m.Unreadable())
+	if m.p.Err() != nil {
+		return false
+	}
+	_, err := m.p.checkSegmentEnds(ctx)
+	return err == nil || m.Unreadable()
 }
 
 // Empty reports whether the log has no batch.

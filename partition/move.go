@@ -338,7 +338,7 @@ func isReplicaFile(name string) bool {
 	}
 	return name == logdir.MetadataFile || name == logdir.LeaderEpochsFile ||
 		name == logdir.HorizonFile || name == logdir.TrimmedFile ||
-		name == logdir.SegmentBasesFile ||
+		name == logdir.SegmentGapsFile ||
 		isReplacementFile(name) && name != partialReplacement
 }
 

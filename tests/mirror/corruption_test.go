@@ -217,3 +217,51 @@ func TestComparisonThatStopsAtAnOpenTransactionAllowsNoCutover(t *testing.T) {
 	mirror.run(verifyAgainst(source), 1, "Left out 3 later offsets", needsVerify)
 	mirror.await("mirror promote --dry-run", 1, needsVerify)
 }
+
+func TestForcedPromotionNamesALostFirstSegment(t *testing.T) {
+	t.Parallel()
+	source, mirror := startSegmented(t, 1, "cleanup.policy=compact")
+	n := mirror.cluster.Nodes[0]
+	mirror.awaitCutAfter(time.Now())
+	source.killAll()
+	n.Stop() // A recovery then trusts the segments.
+	restart(n)
+	n.Kill()
+	must(t, os.Remove(filepath.Join(n.Dir(), "orders-0", "00000000000000000000.log")))
+	restart(n)
+	mirror.await("mirror promote --force --dry-run", 0, "orders-0: it lacks the offsets 0 to 0")
+}
+
+func TestReplicaThatCopiesAFaultyOneDoesNotEndItsFault(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 1)
+	source.run("topic create orders segment.ms=1", 0)
+	source.run("produce orders <first", 0)
+	mirror := startOncelog(t, 3, mirrorOf(t, source.clients()), "default.replication.factor=2",
+		"min.insync.replicas=1")
+	for _, n := range mirror.cluster.Nodes {
+		n.AllowErrors()
+	}
+	mirror.wantOrders("first")
+	mirror.await("mirror promote --dry-run", 0)
+	topics, err := kadm.NewClient(mirror.client()).ListTopics(t.Context(), "orders")
+	must(t, err)
+	replicas := topics["orders"].Partitions[0].Replicas
+	faulty := mirror.cluster.Node(replicas[0])
+	behind := mirror.cluster.Node(replicas[1])
+	behind.Stop()
+	source.run("produce orders <second", 0)
+	source.run("produce orders <third", 0)
+	mirror.wantOrders("first", "second", "third")
+	faulty.Stop() // A recovery then trusts the segments.
+	restart(faulty)
+	mirror.wantOrders("first", "second", "third")
+	faulty.Kill()
+	must(t, os.Remove(middleSegment(faulty)))
+	restart(faulty)
+	faulty.WaitLog("the mirror remembers its unreadable replicas")
+	source.killAll()
+	restart(behind)
+	mirror.await("mirror", 1, needsVerify)
+	mirror.await("mirror promote --force --dry-run", 0, "Warning: "+needsVerify)
+}

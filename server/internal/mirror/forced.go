@@ -3,35 +3,20 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"oncelog/cluster"
 	"oncelog/internal/prose"
-	"oncelog/internal/sleep"
 	"oncelog/protocol/report"
 )
 
-const (
-	// probeTime is how long a forced promotion waits for a source that has long been silent. If the
-	// source responds, up to probeReadings readings follow the first, probePause apart and within
-	// readingTime.
-	probeTime     = 1500 * time.Millisecond
-	readingTime   = 5 * time.Second
-	probeReadings = 3
-	probePause    = 500 * time.Millisecond
-	// maxPointLag is how long records may have been copied after the consistent point, before a
-	// forced promotion needs consent to remove them.
-	maxPointLag = 10 * time.Second
-)
+// maxPointLag is how long records may have been copied after the consistent point, before a forced
+// promotion needs consent to remove them.
+const maxPointLag = 10 * time.Second
 
 const keepAllAdvice = ` "--force --keep-all" keeps every record and aborts what is open, which ` +
 	`may tear transactions.`
@@ -88,7 +73,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	if (f.missing > 0 || f.rewinds) && err == nil && p.Waiting == nil {
 		d.rewindGroups(ctx, f.rewindReplaced(polled.copies(), ends), &p, how.AcceptLoss)
 	}
-	p.Denied = slices.Concat(p.Denied, orphaned(polled.copies()),
+	p.Denied = slices.Concat(p.Denied, l.lateStarts(polled.copies()), orphaned(polled.copies()),
 		remembered.lateRenames(l.offsetsCopiedUntil()))
 	p.Denied = slices.Concat(p.Denied, f.torn, uncopiedCommits(polled.copies()),
 		d.ledger.Cut.uncovered(polled.copies(), remembered))
@@ -129,6 +114,21 @@ func (l *ledger) uncopied(copies []copyState) (list notes) {
 	return list
 }
 
+// lateStarts names the logs that begin later than the source's are known to. A first segment that
+// is lost looks like a deletion that the mirror has followed.
+func (l *ledger) lateStarts(copies []copyState) (list notes) {
+	for _, c := range copies {
+		if c.state == nil || l.Sample == nil || !l.Sample.Ends.has(c.key) {
+			continue
+		}
+		if start := max(l.Sample.Starts.of(c.key), c.SourceStart); c.Start > start {
+			list.add(c.topic, c.key.Index, fmt.Sprintf("it lacks the offsets %d to %d, which are "+
+				"lost unless the source has deleted them at the last moment", start, c.Start-1))
+		}
+	}
+	return list
+}
+
 // orphaned names the partitions of deleted topics that have a transaction without its marker.
 func orphaned(copies []copyState) (list notes) {
 	for _, c := range copies {
@@ -149,56 +149,6 @@ func untrimmed(copies []copyState) (list notes) {
 		}
 	}
 	return list
-}
-
-// probe reports whether the source responds, and which partitions are written there.
-func (d *director) probe(ctx context.Context) (answers bool, written notes) {
-	// A source that hangs must leave time for the promotion itself.
-	ctx, cancel := context.WithTimeout(ctx, d.link.node.RequestTimeout()/2)
-	defer cancel()
-	patience := probeTime
-	if time.Since(d.heard) < readingTime { // It may only pause.
-		patience = readingTime
-	}
-	describing, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	l, err := d.link.source.describeAny(describing)
-	if err != nil {
-		return isRefusal(err), nil
-	}
-	ctx, cancel = context.WithTimeout(ctx, readingTime)
-	defer cancel()
-	names := d.writable(l)
-	before := d.link.source.knownEnds(ctx, l, names)
-	for n := 0; n < probeReadings && written == nil && sleep.For(ctx, probePause); n++ {
-		after := d.link.source.knownEnds(ctx, l, names)
-		for _, name := range names {
-			id := l.topics[name].id.String()
-			for i, end := range after[id] {
-				k := key{id, int32(i)}
-				if before.has(k) && before.of(k) >= 0 && end > before.of(k) {
-					written.add(name, k.Index, "it is still written on the source")
-				}
-			}
-		}
-	}
-	return true, written
-}
-
-// isRefusal reports whether an error shows that the source runs, but has not accepted the mirror.
-func isRefusal(err error) bool {
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	op, failed := errors.AsType[*net.OpError](err)
-	return untrusted || failed && op.Op == "remote error" ||
-		errors.Is(err, kerr.SaslAuthenticationFailed)
-}
-
-// writable returns the topics of the source that clients write to.
-func (d *director) writable(l *layout) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), func(name string) bool {
-		return cluster.IsInternal(name) &&
-			(name != cluster.ConsumerOffsets || d.inventory.hidden[name])
-	})
 }
 
 // A forcing decides where the logs end in a forced promotion. It is pure.

@@ -37,6 +37,7 @@ func (m *compactedMirror) open(disk *vfs.Mem, cfg *config.Topic) {
 	var err error
 	m.p, err = m.Create("t", protocol.UUID{1}, 0, cfg, start)
 	must(m.t, err)
+	m.p.Mirror().SetCopy(true)
 	m.f = follow(m.t, m.p, 1)
 }
 
@@ -70,10 +71,12 @@ func (m *compactedMirror) step() {
 	case 0:
 		m.compact()
 	case 1:
-		if offset := m.p.log.End() - 1 - int64(m.rng.IntN(30)); offset > 0 {
+		offset := m.p.log.End() - 1 - int64(m.rng.IntN(30))
+		if offset > 0 {
 			must(m.t, m.f.Truncate(offset, start))
 		}
-		if segments := m.p.log.Segments(); m.rng.IntN(2) == 0 {
+		segments := m.p.log.Segments()
+		if m.rng.IntN(2) == 0 {
 			must(m.t, m.p.Space().Roll(segments[len(segments)-1].Base, start))
 		}
 	case 2:
@@ -83,17 +86,31 @@ func (m *compactedMirror) step() {
 	}
 }
 
-// loseSegment removes a segment between two others, and reports whether there was one.
+func (m *compactedMirror) wantWhole() {
+	m.t.Helper()
+	_, err := m.p.checkSegmentEnds(m.t.Context())
+	must(m.t, err)
+}
+
+// loseSegment removes or empties a segment with records between two others, and reports whether it
+// has.
 func (m *compactedMirror) loseSegment() bool {
 	segments := m.p.log.Segments()
 	if len(segments) < 3 {
 		return false
 	}
 	lost := segments[1+m.rng.IntN(len(segments)-2)]
+	if lost.Size == 0 {
+		return false
+	}
 	m.close() // This moves the recovery point beyond it.
 	m.open(m.disk, m.topic)
 	m.kill(func(disk *vfs.Mem) {
-		must(m.t, disk.Remove(fmt.Sprintf("/data/t-0/%020d.log", lost.Base)))
+		name := fmt.Sprintf("/data/t-0/%020d.log", lost.Base)
+		must(m.t, disk.Remove(name))
+		if m.rng.IntN(2) == 0 {
+			must(m.t, writeFile(disk, name, nil))
+		}
 	})
 	return true
 }
@@ -104,7 +121,7 @@ func TestOnlyALostSegmentOfAMirrorCountsAsLost(t *testing.T) {
 		m := newCompactedMirror(t, seed)
 		for step := range 40 {
 			m.step()
-			if err := m.p.findLostSegment(t.Context()); err != nil {
+			if _, err := m.p.checkSegmentEnds(t.Context()); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, step, err)
 			}
 		}
@@ -136,6 +153,9 @@ func TestMirrorDoesNotCompactOverALostSegment(t *testing.T) {
 	if !errors.Is(err, log.ErrLost) || !m.p.Mirror().Unreadable() {
 		t.Errorf("the compaction returns %v", err)
 	}
+	m.p.Mirror().SetCopy(false) // After a promotion, the loss is accepted.
+	_, err = m.env.cleaner.compact(t.Context(), m.p, dirty, start)
+	must(t, err)
 }
 
 func TestSegmentsThatAnEarlierReleaseHasCompactedMayEndEarly(t *testing.T) {
@@ -143,10 +163,10 @@ func TestSegmentsThatAnEarlierReleaseHasCompactedMayEndEarly(t *testing.T) {
 		m := newCompactedMirror(t, seed)
 		m.copy(80)
 		m.compact()
-		m.kill(func(disk *vfs.Mem) { must(t, disk.Remove("/data/t-0/"+logdir.SegmentBasesFile)) })
-		must(t, m.p.findLostSegment(t.Context()))
+		m.kill(func(disk *vfs.Mem) { must(t, disk.Remove("/data/t-0/"+logdir.SegmentGapsFile)) })
+		m.wantWhole()
 		m.copy(20)
 		m.compact()
-		must(t, m.p.findLostSegment(t.Context()))
+		m.wantWhole()
 	}
 }

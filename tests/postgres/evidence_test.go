@@ -209,3 +209,21 @@ func TestRelayGoesOnWhileItsLastRecordIsInABucketThatIsDown(t *testing.T) {
 	s.launch("--keep", "1h")
 	send(0, "2")
 }
+
+// The longer log has never had the leader epoch of the last record.
+func TestPartitionThatReturnsToAnAbandonedHistoryGetsItsRows(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	toShort := s.keepPartition(s.topic + "-0")
+	s.relay("2")
+	s.fill(s.client(), s.topic)
+	toLong := s.keepPartition(s.topic + "-0")
+	toShort()
+	relay.await(paid)
+	s.relay("3")
+	relay.stop()
+	toLong()
+	s.launch("--keep", "1h").await(paid)
+	s.expectAll(s.topic, "1 2 3")
+}

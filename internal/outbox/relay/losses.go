@@ -70,10 +70,17 @@ func (r *relay) judge(
 		return present, nil
 	}
 	found, err := r.findLast(ctx, v, partition, last)
-	if found == compacted && (!othersFollow || sameLog && last.Epoch == outbox.NoEpoch) {
-		return present, err
+	switch {
+	case found != compacted || err != nil:
+		return found, err
+	case !othersFollow, sameLog && last.Epoch == outbox.NoEpoch:
+		return present, nil
+	case v.id != mark.ID && !v.replaces(mark): // A mirror keeps the epochs of its source.
+		if continues, err := r.continues(ctx, v, partition, last); continues || err != nil {
+			return present, err
+		}
 	}
-	return found, err
+	return compacted, nil
 }
 
 // continues reports whether a log's history reaches beyond a record, as a consumer checks that
@@ -81,7 +88,7 @@ func (r *relay) judge(
 func (r *relay) continues(
 	ctx context.Context, v topicView, partition int32, last outbox.End,
 ) (bool, error) {
-	if last.Epoch == v.epochs[partition] {
+	if last.Epoch == v.epochs[partition] && v.id == r.last.Marks[v.name].ID {
 		return true, nil
 	}
 	asked := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
@@ -97,7 +104,9 @@ func (r *relay) continues(
 		return false, cmp.Or(err, errUnsure)
 	}
 	answer := resp.Topics[0].Partitions[0]
-	return answer.EndOffset >= last.Offset, kerr.ErrorForCode(answer.ErrorCode)
+	// A log that has never had the epoch answers with an earlier one.
+	continues := answer.LeaderEpoch == last.Epoch && answer.EndOffset >= last.Offset
+	return continues, kerr.ErrorForCode(answer.ErrorCode)
 }
 
 func (r *relay) leaderOf(topic string, partition int32) kclient.Endpoint {

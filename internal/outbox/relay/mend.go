@@ -173,7 +173,8 @@ func (r *relay) owe(
 	}
 	if shared != nil {
 		r.Notef("Compaction may have removed the last of those rows that topic %q had. Such a "+
-			"row may come back in place of a later value of its key.", l.name)
+			"row may come back in place of a later value of its key. A row that the topic had "+
+			"lost already before its backup may be left out.", l.name)
 	}
 	has = has[:placed]
 	if err := r.checkKeptAfter(ctx, finder, l.name, hasAny); err != nil {

@@ -94,6 +94,8 @@ type relay struct {
 	unsure   map[string]bool         // the topics whose check has failed
 	searched bool                    // for rows that have returned
 	unsent   map[int64]bool          // the ids of the ambiguous rows that an operator wants sent
+	// epochsChanged means that the marks have corrections that no watch has stored.
+	epochsChanged bool
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
 	// first round is sent, because a restore of the database ends the session.
 	skewMicros uint64

@@ -85,6 +85,10 @@ func (r *relay) watchTopics(ctx context.Context) (complete bool, _ error) {
 	losses, failed := r.findLosses(briefly, slices.Compact(slices.Sorted(slices.Values(names))))
 	failed = cmp.Or(failed, briefly.Err())
 	err := r.mend(ctx, losses)
+	if err == nil && r.epochsChanged { // An idle relay would not store them otherwise.
+		r.epochsChanged = false
+		err = cmp.Or(r.producer.commitReceipt(ctx, r.id, r.last), r.producer.checkEnded())
+	}
 	r.showBlocked()
 	return failed == nil && len(r.unsure) == 0, err
 }
@@ -154,6 +158,7 @@ func (r *relay) setEpoch(topic string, partition, epoch int32) {
 	mark := r.last.Marks[topic]
 	mark.Ends = slices.Clone(mark.Ends)
 	mark.Ends[partition].Epoch = epoch
+	r.epochsChanged = true
 	r.setMark(topic, mark)
 }
 

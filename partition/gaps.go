@@ -80,7 +80,9 @@ func (p *Partition) checkSegmentEnds(ctx context.Context) (gaps []logdir.Gap, _ 
 		if isChecked && !known.has(gap) {
 			known, err = p.knownGaps() // The cleaner may just have stored it.
 		}
-		if isChecked && err == nil && !known.has(gap) {
+		if isChecked && err == nil && !known.has(gap) && p.hasSegment(segments[i]) {
+			_, notLeader := p.view.checkLeader(-1)
+			p.mirror.ledWithLoss.CompareAndSwap(false, notLeader == nil)
 			err = fmt.Errorf("%w: no batch has offset %d", log.ErrLost, gap.From)
 		}
 		switch {
@@ -94,6 +96,12 @@ func (p *Partition) checkSegmentEnds(ctx context.Context) (gaps []logdir.Gap, _ 
 		}
 	}
 	return gaps, ctx.Err()
+}
+
+// hasSegment reports whether no compaction has merged a segment with another.
+func (p *Partition) hasSegment(s log.Segment) bool {
+	return slices.ContainsFunc(p.log.Segments(),
+		func(other log.Segment) bool { return other.Base == s.Base && other.Next == s.Next })
 }
 
 // findGaps refuses to compact a mirror's log that has lost records, which would hide that loss.

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -169,4 +170,36 @@ func TestSegmentsThatAnEarlierReleaseHasCompactedMayEndEarly(t *testing.T) {
 		m.compact()
 		m.wantWhole()
 	}
+}
+
+func TestCheckDuringACompactionFindsNoLoss(t *testing.T) {
+	for seed := range uint64(20) {
+		m := newCompactedMirror(t, seed)
+		m.copy(300)
+		m.compact() // The next compaction merges what this one has made small.
+		m.copy(20)
+		merge := func() {
+			m.compact()
+			m.copy(20)
+			m.compact() // This forgets the gaps that are now inside a segment.
+		}
+		// The context is asked before each segment, which lets the compaction in between two.
+		_, err := m.p.checkSegmentEnds(&interrupting{t.Context(), 2 + int(seed), merge})
+		must(t, err)
+	}
+}
+
+// An interrupting context calls a function in the n-th call of Err.
+type interrupting struct {
+	context.Context
+	n    int
+	call func()
+}
+
+func (c *interrupting) Err() error {
+	c.n--
+	if c.n == 0 {
+		c.call()
+	}
+	return nil
 }

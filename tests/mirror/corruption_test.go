@@ -233,6 +233,11 @@ func TestForcedPromotionNamesALostFirstSegment(t *testing.T) {
 }
 
 func TestReplicaThatCopiesAFaultyOneDoesNotEndItsFault(t *testing.T) {
+	t.Run("after it is found", func(t *testing.T) { copyAFaultyReplica(t, false) })
+	t.Run("before", func(t *testing.T) { copyAFaultyReplica(t, true) })
+}
+
+func copyAFaultyReplica(t *testing.T, early bool) {
 	takeTurn(t)
 	source := startOncelog(t, 1)
 	source.run("topic create orders segment.ms=1", 0)
@@ -258,10 +263,15 @@ func TestReplicaThatCopiesAFaultyOneDoesNotEndItsFault(t *testing.T) {
 	mirror.wantOrders("first", "second", "third")
 	faulty.Kill()
 	must(t, os.Remove(middleSegment(faulty)))
+	source.killAll()
+	if early {
+		restart(behind)
+	}
 	restart(faulty)
 	faulty.WaitLog("the mirror remembers its unreadable replicas")
-	source.killAll()
-	restart(behind)
+	if !early {
+		restart(behind)
+	}
 	mirror.await("mirror", 1, needsVerify)
-	mirror.await("mirror promote --force --dry-run", 0, "Warning: "+needsVerify)
+	mirror.await("mirror promote --force --keep-all --dry-run", 0, "Warning: "+needsVerify)
 }

@@ -23,7 +23,7 @@ type fault struct {
 	Node int32 `json:"node"`
 	// Corrupt means that the bytes were wrong. Otherwise the disk has only returned an error.
 	Corrupt bool `json:"corrupt,omitempty"`
-	// Only means that the partition had no other complete replica, so the others copy this one.
+	// Only means that the partition may have no other complete replica than copies of this one.
 	Only bool `json:"only,omitempty"`
 }
 
@@ -60,8 +60,9 @@ func (l *link) findFaults(im *cluster.Image) (faults []fault, lost []key) {
 		case hasLostRecords(replica, p):
 			lost = append(lost, k)
 		default:
-			only := !slices.ContainsFunc(slices.Concat(p.ISR, p.ELR, p.LastKnownELR),
+			hasOther := slices.ContainsFunc(slices.Concat(p.ISR, p.ELR, p.LastKnownELR),
 				func(id int32) bool { return id != l.node.NodeID })
+			only := !hasOther || replica.Mirror().LedWithLoss()
 			faults = append(faults, fault{k, l.node.NodeID, corrupt, only})
 		}
 	}

@@ -1,4 +1,4 @@
-# NestJS 12.6.3: a microservice on the Kafka transport, with requests, events and retries (1 min)
+# NestJS 12.9.0: a microservice on the Kafka transport, with requests, events and retries (1 min)
 need node npm
 modules() {
   cp "$DIR/package.json" . && npm install --ignore-scripts --no-audit --no-fund --no-update-notifier

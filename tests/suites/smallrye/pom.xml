@@ -9,6 +9,6 @@
     <dependency><groupId>io.smallrye.reactive</groupId><artifactId>mutiny-reactive-streams-operators</artifactId><version>3.1.0</version></dependency>
     <dependency><groupId>io.smallrye.config</groupId><artifactId>smallrye-config</artifactId><version>3.18.1</version></dependency>
     <dependency><groupId>org.jboss.weld.se</groupId><artifactId>weld-se-core</artifactId><version>6.0.4.Final</version></dependency>
-    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.17</version></dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.20</version></dependency>
   </dependencies>
 </project>

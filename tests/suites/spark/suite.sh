@@ -1,4 +1,4 @@
-# Spark 4.2.0: batch reads, and a read_committed streaming query that is killed twice and resumes
+# Spark 4.3.0: batch reads, and a read_committed streaming query that is killed twice and resumes
 #   from its checkpoint (4 min)
 # Spark's sink is at-least-once, so duplicates are only counted. Missing or aborted records fail the
 # suite.

@@ -1,4 +1,4 @@
-# Storm 2.8.2, Trident: transactional word counts stay exact while topologies fail and are killed (2
+# Storm 2.8.3, Trident: transactional word counts stay exact while topologies fail and are killed (2
 #   min)
 # Its parts are the spouts, transactional and opaque. 60,000 records for each.
 need java javac mvn

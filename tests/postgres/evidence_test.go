@@ -16,11 +16,14 @@ import (
 	"oncelog/internal/testenv"
 )
 
+var quickCompaction = []string{
+	"cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.01",
+}
+
 // newCompacting returns a site with a topic that is compacted at once.
 func newCompacting(t *testing.T, partitions int32) (_ *restorable, topic string) {
 	s := newRestorable(t, "log.cleaner.backoff.ms=100")
-	return s, s.createTopic("state", partitions, "cleanup.policy=compact", "segment.ms=100",
-		"min.cleanable.dirty.ratio=0.01")
+	return s, s.createTopic("state", partitions, quickCompaction...)
 }
 
 // overwrite writes a key to partition 0, as another producer, until compaction has removed the
@@ -226,4 +229,18 @@ func TestPartitionThatReturnsToAnAbandonedHistoryGetsItsRows(t *testing.T) {
 	toLong()
 	s.launch("--keep", "1h").await(paid)
 	s.expectAll(s.topic, "1 2 3")
+}
+
+func TestEpochsOfAnotherTopicInAnotherClusterProveNothing(t *testing.T) {
+	s, topic := newCompacting(t, 1)
+	relay := s.launch("--keep", "1h")
+	s.senderTo(topic)(0, "1")
+	relay.stop()
+	s.succeed("topic", "delete", topic, "--yes")
+	s.createTopic("state", 1, quickCompaction...)
+	s.refill(topic)
+	s.succeed("backup", "now")
+	s.restore()
+	s.launch("--keep", "1h").await("compaction hides")
+	s.relay("a") // Other topics go on.
 }

@@ -75,7 +75,7 @@ func (r *relay) judge(
 		return found, err
 	case !othersFollow, sameLog && last.Epoch == outbox.NoEpoch:
 		return present, nil
-	case v.id != mark.ID && !v.replaces(mark): // A mirror keeps the epochs of its source.
+	case v.mirrors(mark): // It keeps the epochs of its source.
 		if continues, err := r.continues(ctx, v, partition, last); continues || err != nil {
 			return present, err
 		}

@@ -39,8 +39,8 @@ type loss struct {
 	doubtful bool
 }
 
-// A readError concerns only the topic that is being mended.
-type readError struct{ error }
+// A topicError concerns only the topic that is being mended.
+type topicError struct{ error }
 
 // mend makes debts of the lost records, or reports a gap. The next receipt stores the result; until
 // then any relay finds the loss again.
@@ -61,10 +61,10 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		switch {
 		case vouched && r.takesOver(name):
 		case l.doubtful && keeps && !r.isUnrelated(name):
-			err = r.ask("topic %q may have gone back, and compaction hides whether it has got "+
-				"the relay's records up to %s. If it has, start the relay with --take-over %s. "+
-				"To send the kept rows after its last one again, start it with --unrelated-to "+
-				"%[3]s", l.name, timeOf(mark), name)
+			err = topicError{r.ask("it may have gone back, and compaction hides whether it has "+
+				"got the relay's records up to %s. If it has, start the relay with --take-over "+
+				"%s. To send the kept rows after its last one again, start it with "+
+				"--unrelated-to %[2]s", timeOf(mark), name)}
 		case keeps && l.isReadable():
 			mark, err = r.owe(ctx, finder, l, mark)
 		case keeps && !r.isUnrelated(name):
@@ -74,8 +74,8 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		default:
 			err = r.giveUp(ctx, l, name)
 		}
-		if unread, isUnread := errors.AsType[readError](err); isUnread {
-			r.noteUnsure(l.name, unread)
+		if why, isOfTopic := errors.AsType[topicError](err); isOfTopic {
+			r.noteUnsure(l.name, why)
 			continue
 		}
 		if err != nil {
@@ -134,7 +134,7 @@ func (r *relay) owe(
 	var shared []int  // those of a compacted topic in which others have written after that row
 	rules, err := r.producer.Rules(ctx, l.name)
 	if err != nil {
-		return mark, readError{err}
+		return mark, topicError{err}
 	}
 	for i := range has {
 		if !restored && !slices.Contains(l.lost, int32(i)) {
@@ -142,7 +142,7 @@ func (r *relay) owe(
 		}
 		start, end, err := r.boundsOf(ctx, l, int32(i))
 		if err != nil {
-			return mark, readError{err}
+			return mark, topicError{err}
 		}
 		has[i], mark.Ends[i], err = r.lastKept(ctx, finder, l.partition(int32(i)), start, end)
 		if err != nil {
@@ -265,7 +265,7 @@ func (r *relay) lastKept(
 			return nil
 		})
 		if err != nil {
-			return 0, outbox.End{}, readError{err}
+			return 0, outbox.End{}, topicError{err}
 		}
 		number, end, err := lastAmong(ctx, finder, p.Topic, found)
 		if err != nil || number != 0 || isOlder {

@@ -59,6 +59,12 @@ func (v topicView) replaces(mark outbox.Mark) bool {
 	return v.id != mark.ID && strings.HasPrefix(mark.ID, cluster+"/")
 }
 
+// mirrors reports whether the topic is the mark's, in another cluster.
+func (v topicView) mirrors(mark outbox.Mark) bool {
+	_, topic, _ := strings.Cut(v.id, "/")
+	return v.id != mark.ID && strings.HasSuffix(mark.ID, "/"+topic)
+}
+
 // checkTopicsOf checks the topics of records, and reports whether the records must wait, because
 // one of those topics has lost records or may have.
 func (r *relay) checkTopicsOf(ctx context.Context, records []*kgo.Record) (wait bool, _ error) {
@@ -87,7 +93,8 @@ func (r *relay) watchTopics(ctx context.Context) (complete bool, _ error) {
 	err := r.mend(ctx, losses)
 	if err == nil && r.epochsChanged { // An idle relay would not store them otherwise.
 		r.epochsChanged = false
-		err = cmp.Or(r.producer.commitReceipt(ctx, r.id, r.last), r.producer.checkEnded())
+		err = r.producer.commitReceipt(context.WithoutCancel(ctx), r.id, r.last)
+		err = cmp.Or(err, r.producer.checkEnded())
 	}
 	r.showBlocked()
 	return failed == nil && len(r.unsure) == 0, err

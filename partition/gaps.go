@@ -8,8 +8,11 @@ import (
 	"math"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"oncelog/log"
 	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
 // A recovery does not look below its recovery point, so it does not notice that a segment is gone
@@ -72,7 +75,7 @@ func (p *Partition) checkSegmentEnds(ctx context.Context) (gaps []logdir.Gap, _ 
 	result := ReadResult{p: p, truncations: p.log.Truncations()}
 	segments := p.log.Segments()
 	var known knownGaps
-	for i := 0; i < len(segments) && ctx.Err() == nil; i++ {
+	for i := len(segments) - 1; i >= 0 && ctx.Err() == nil; i-- {
 		gap, found, err := p.gapAtEnd(segments[i])
 		// The offsets of the next segment may not have fitted in this one.
 		isChecked := found && i+1 < len(segments) &&
@@ -81,8 +84,6 @@ func (p *Partition) checkSegmentEnds(ctx context.Context) (gaps []logdir.Gap, _ 
 			known, err = p.knownGaps() // The cleaner may just have stored it.
 		}
 		if isChecked && err == nil && !known.has(gap) && p.hasSegment(segments[i]) {
-			_, notLeader := p.view.checkLeader(-1)
-			p.mirror.ledWithLoss.CompareAndSwap(false, notLeader == nil)
 			err = fmt.Errorf("%w: no batch has offset %d", log.ErrLost, gap.From)
 		}
 		switch {
@@ -90,12 +91,33 @@ func (p *Partition) checkSegmentEnds(ctx context.Context) (gaps []logdir.Gap, _ 
 			return nil, errStopped
 		case err != nil && !errors.Is(err, log.ErrOutOfRange):
 			result.Failed(err)
+			if errors.Is(err, log.ErrCorrupt) || errors.Is(err, protocol.ErrCorrupt) {
+				p.mirror.wholeFrom.Store(new(segments[i].Next))
+			}
 			return nil, err
 		case found:
 			gaps = append(gaps, gap)
 		}
 	}
+	if ctx.Err() == nil {
+		p.mirror.wholeFrom.CompareAndSwap(nil, new(int64(0)))
+	}
 	return gaps, ctx.Err()
+}
+
+// checkCopyable keeps a mirror's follower from copying a gap where records are lost. No checksum
+// would show that, so the follower would pass for an intact replica.
+func (p *Partition) checkCopyable(offset int64) error {
+	if !p.mirror.copies.Load() {
+		return nil
+	}
+	if p.mirror.wholeFrom.Load() == nil {
+		_, _ = p.checkSegmentEnds(context.Background()) // The next fetch repeats a failed one.
+	}
+	if from := p.mirror.wholeFrom.Load(); from == nil || offset < *from {
+		return fmt.Errorf("records after offset %d may be lost: %w", offset, kerr.KafkaStorageError)
+	}
+	return nil
 }
 
 // hasSegment reports whether no compaction has merged a segment with another.

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/log"
@@ -202,4 +204,22 @@ func (c *interrupting) Err() error {
 		c.call()
 	}
 	return nil
+}
+
+func TestFollowerGetsNoRecordsBeforeALostSegment(t *testing.T) {
+	m := newCompactedMirror(t, 1)
+	m.copy(40)
+	m.loseSegment()
+	mustLead(t, m.p, 2)
+	fetch := func(offset int64) error {
+		_, _, err := read(t, m.p, ReadRequest{
+			Offset: offset, Isolation: ReadLogEnd, MaxBytes: 1 << 20,
+			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1,
+		})
+		return err
+	}
+	wantCode(t, fetch(0), kerr.KafkaStorageError)
+	must(t, fetch(m.p.log.End()-1))
+	m.p.Mirror().SetCopy(false)
+	must(t, fetch(0))
 }

@@ -27,13 +27,14 @@ type mirrorState struct {
 	// cutAt is the last leader epoch, plus 1, at which Cut has found only mirrored batches.
 	cutAt atomic.Int32
 	// keepFrom bounds compaction if config.Topic.Mirrored is set. It only grows.
-	keepFrom    atomic.Int64
-	copies      atomic.Bool // see SetCopy
-	released    atomic.Bool // see Release
-	aside       atomic.Bool // the replica is deleted, and its records are set aside
-	staged      atomic.Bool // the directory may have files of a Replacement, or an interimLog
-	filled      atomic.Bool // the log was filled from the committed copy, and not truncated since
-	ledWithLoss atomic.Bool // see LedWithLoss
+	keepFrom atomic.Int64
+	copies   atomic.Bool // see SetCopy
+	released atomic.Bool // see Release
+	aside    atomic.Bool // the replica is deleted, and its records are set aside
+	staged   atomic.Bool // the directory may have files of a Replacement, or an interimLog
+	filled   atomic.Bool // the log was filled from the committed copy, and not truncated since
+	// wholeFrom is the offset from which no segment lacks records, or nil before their check.
+	wholeFrom atomic.Pointer[int64]
 	// readyFor is the log end offset in the name of the ready copy, or nil.
 	readyFor atomic.Pointer[int64]
 	// promotedAt has the last mirrored epoch and the end that the promotion has given it, or nil.
@@ -204,10 +205,6 @@ func (m Mirror) Corrupt() bool { return m.p.Damaged() || m.p.corrupt.Load() }
 
 // Unreadable reports whether the replica has been marked as [Unreadable].
 func (m Mirror) Unreadable() bool { return m.p.unreadable.Load() }
-
-// LedWithLoss reports whether the replica was leading when it was found to lack records. Its
-// followers may have copied that gap, which no checksum shows.
-func (m Mirror) LedWithLoss() bool { return m.p.mirror.ledWithLoss.Load() }
 
 // ReadsWhole reads all batches of a replica without a fault, and reports whether they are intact.
 // Damage marks the replica as Unreadable. So does a gap in a log that cannot have any.

@@ -89,6 +89,11 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 	if r.Offset < localStart {
 		return p.readTier(r, tier, res)
 	}
+	if r.Isolation == ReadLogEnd && r.Offset < o.End {
+		if err := p.checkCopyable(r.Offset); err != nil {
+			return res, err
+		}
+	}
 	local, err := p.readLocal(r, o.bound(r.Isolation), res)
 	// A read that races with a deletion may skip the deleted segment or its aborted transactions.
 	if p.cfg.Load().Tiered && r.Isolation != ReadLogEnd && r.Offset < p.log.Start() {

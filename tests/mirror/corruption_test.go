@@ -232,12 +232,12 @@ func TestForcedPromotionNamesALostFirstSegment(t *testing.T) {
 	mirror.await("mirror promote --force --dry-run", 0, "orders-0: it lacks the offsets 0 to 0")
 }
 
-func TestReplicaThatCopiesAFaultyOneDoesNotEndItsFault(t *testing.T) {
-	t.Run("after it is found", func(t *testing.T) { copyAFaultyReplica(t, false) })
-	t.Run("before", func(t *testing.T) { copyAFaultyReplica(t, true) })
+func TestFollowerDoesNotEndItsLeadersFault(t *testing.T) {
+	t.Run("after it is found", func(t *testing.T) { followAFaultyReplica(t, false) })
+	t.Run("before", func(t *testing.T) { followAFaultyReplica(t, true) })
 }
 
-func copyAFaultyReplica(t *testing.T, early bool) {
+func followAFaultyReplica(t *testing.T, early bool) {
 	takeTurn(t)
 	source := startOncelog(t, 1)
 	source.run("topic create orders segment.ms=1", 0)
@@ -272,6 +272,6 @@ func copyAFaultyReplica(t *testing.T, early bool) {
 	if !early {
 		restart(behind)
 	}
-	mirror.await("mirror", 1, needsVerify)
-	mirror.await("mirror promote --force --keep-all --dry-run", 0, "Warning: "+needsVerify)
+	mirror.await("mirror", 1, unreadable)
+	mirror.await("mirror promote --force --keep-all --dry-run", 0, "Warning: "+unreadable)
 }

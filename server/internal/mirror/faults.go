@@ -62,8 +62,7 @@ func (l *link) findFaults(im *cluster.Image) (faults []fault, lost []key) {
 		default:
 			hasOther := slices.ContainsFunc(slices.Concat(p.ISR, p.ELR, p.LastKnownELR),
 				func(id int32) bool { return id != l.node.NodeID })
-			only := !hasOther || replica.Mirror().LedWithLoss()
-			faults = append(faults, fault{k, l.node.NodeID, corrupt, only})
+			faults = append(faults, fault{k, l.node.NodeID, corrupt, !hasOther})
 		}
 	}
 	return faults, lost

@@ -236,7 +236,9 @@ func (x *takeover) checkCut() error {
 	m, err := x.status()
 	// A producer of version 1 gets its anchor only from a sample during which it commits nothing.
 	x.pause.Store(int64(time.Second))
-	if strings.Contains(m.NoCut, "cannot be matched") {
+	// And over a slow link, the source may compact a busy log before the next fetch arrives.
+	if strings.Contains(m.NoCut, "cannot be matched") ||
+		strings.Contains(m.NoCut, "before they were copied") {
 		x.pause.Store(int64(4 * time.Second))
 	}
 	if strings.Contains(fmt.Sprint(m.Problems), "where the copy starts") {

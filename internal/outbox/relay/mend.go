@@ -180,7 +180,15 @@ func (r *relay) owe(
 	if err := r.checkKeptAfter(ctx, finder, l.name, hasAny); err != nil {
 		return mark, err
 	}
-	if earlier, owed := r.last.Debts[l.name]; owed {
+	return r.addDebt(l.name, mark, has, hasAny, since), nil
+}
+
+// addDebt makes a topic owe the rows after has and hasAny, and those that it owes already. It
+// returns the mark with those bounds; see outbox.Mark.
+func (r *relay) addDebt(
+	topic string, mark outbox.Mark, has []int64, hasAny, since int64,
+) outbox.Mark {
+	if earlier, owed := r.last.Debts[topic]; owed {
 		hasAny = min(hasAny, max(earlier, mark.HasAny))
 		since = max(since, mark.HasSince)
 		for i := range has {
@@ -196,9 +204,9 @@ func (r *relay) owe(
 	mark.HasSince = since
 	debts := map[string]int64{}
 	maps.Copy(debts, r.last.Debts)
-	debts[l.name] = min(slices.Min(has), hasAny)
+	debts[topic] = min(slices.Min(has), hasAny)
 	r.last.Debts = debts
-	return mark, nil
+	return mark
 }
 
 // checkKeptAfter reports a gap unless all rows after a number are kept. Nothing says which topics

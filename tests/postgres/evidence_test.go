@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -47,10 +48,10 @@ func (s *restorable) refill(topic string) {
 	s.overwrite(topic, "x")
 }
 
-// decide starts a relay with an answer to its question about compaction.
+// decide starts a relay with an answer to its question about a topic.
 func (s *restorable) decide(flag string) *process {
 	relay := s.launch("--keep", "1h")
-	name := relay.await(`compaction hides .* --take-over (\w+)`)[1]
+	name := relay.await(`compaction .* --take-over (\w+)`)[1]
 	relay.kill()
 	return s.launch("--keep", "1h", flag, name)
 }
@@ -67,8 +68,55 @@ func TestRowsThatWereCompactedBeforeABackupDoNotReturn(t *testing.T) {
 	send(0, "4")
 	relay.stop()
 	s.restoreTopic(topic)
-	s.launch("--keep", "1h").await(paid)
+	s.decide("--take-over").await(paid)
 	s.expectAll(topic, "1 3 4")
+}
+
+func TestRowThatASharedTopicLackedBeforeItsBackupIsNotSkipped(t *testing.T) {
+	s, topic := newCompacting(t, 2)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	putBack := s.keepPartition(topic + "-0")
+	send(0, "2")
+	send(1, "3")
+	relay.stop()
+	putBack()
+	s.refill(topic)
+	s.succeed("backup", "now")
+	s.restoreTopic(topic)
+	s.decide("--unrelated-to").await(paid)
+	s.expectAll(topic, "1 2 3")
+}
+
+// Nothing says to which partition such a row has gone.
+func TestKeylessRowThatATopicLackedBeforeItsBackupIsNotSkipped(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 2)
+	relay := s.launch("--keep", "1h")
+	send := s.senderTo(topic)
+	send(0, "1")
+	send(1, "2")
+	putBack := s.keepPartition(topic + "-0")
+	admin := kadm.NewClient(s.client())
+	values := []string{"1", "2"}
+	for inFirst := false; !inFirst; {
+		values = append(values, strconv.Itoa(len(values)+1))
+		s.exec(`INSERT INTO outbox (topic, value) VALUES ($1, $2)`, topic, values[len(values)-1])
+		s.awaitRows(0)
+		ends, err := admin.ListEndOffsets(t.Context(), topic)
+		must(t, err)
+		inFirst = ends[topic][0].Offset > 2 // after the first row and its marker
+	}
+	send(1, "9999")
+	relay.stop()
+	putBack()
+	s.succeed("backup", "now")
+	s.restoreTopic(topic)
+	s.decide("--unrelated-to").await(paid)
+	if got := slices.Compact(s.valuesOf(topic)); !slices.Equal(got, append(values, "9999")) {
+		t.Errorf("the topic has %s, want %s and 9999", got, values)
+	}
 }
 
 func TestTopicThatAnOperatorHasVouchedForIsStillWatched(t *testing.T) {

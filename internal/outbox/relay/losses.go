@@ -29,11 +29,11 @@ func (r *relay) lossOf(ctx context.Context, v topicView) (loss, error) {
 			holes = append(holes, int32(i))
 		}
 	}
-	// A restored topic has lost the same time in all partitions, which decides for its holes.
 	if partitions != nil && v.replaces(mark) {
-		return loss{v, partitions, false}, nil
+		return loss{topicView: v, lost: partitions, holes: holes}, nil
 	}
-	return loss{v, slices.Concat(partitions, holes), partitions == nil}, nil
+	all := slices.Concat(partitions, holes)
+	return loss{topicView: v, lost: all, doubtful: partitions == nil}, nil
 }
 
 // judge says whether a partition has its last record. It returns compacted only if the log may have

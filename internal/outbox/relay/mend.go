@@ -35,6 +35,8 @@ var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 type loss struct {
 	topicView
 	lost []int32
+	// holes are other partitions of a restored topic, whose last records compaction has removed.
+	holes []int32
 	// doubtful means that compaction has removed what would show whether anything is lost.
 	doubtful bool
 }
@@ -65,8 +67,10 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 				"got the relay's records up to %s. If it has, start the relay with --take-over "+
 				"%s. To send the kept rows after its last one again, start it with "+
 				"--unrelated-to %[2]s", timeOf(mark), name)}
+		case r.history.asked[name] != nil:
+			err = r.history.asked[name]
 		case keeps && l.isReadable():
-			mark, err = r.owe(ctx, finder, l, mark)
+			mark, err = r.owe(ctx, finder, l, mark, name)
 		case keeps && !r.isUnrelated(name):
 			err = r.ask("topic %q has lost records, and the relay must read it to find out "+
 				"which. Give this user the right read on it, or give those rows up: start the "+
@@ -120,67 +124,102 @@ func timeOf(mark outbox.Mark) string {
 }
 
 // owe makes a debt of the kept rows that a topic lacks, and returns the mark of those that it has.
+// An operator answers its question with name.
 func (r *relay) owe(
-	ctx context.Context, finder outbox.RowFinder, l loss, mark outbox.Mark,
+	ctx context.Context, finder outbox.RowFinder, l loss, mark outbox.Mark, name string,
 ) (outbox.Mark, error) {
 	restored := l.replaces(mark)
 	placed := len(mark.Ends) // the partitions among which the keys have chosen
-	since := mark.Since
+	bounds := outbox.Mark{HasSince: mark.Since}
 	if restored {
 		mark = resized(mark, l.checkedTopic, r.history.sent)
 	}
 	has := slices.Repeat([]int64{r.history.sent}, len(mark.Ends))
-	var trimmed []int // the partitions whose last kept row may have been removed on purpose
-	var shared []int  // those of a compacted topic in which others have written after that row
+	spans := make([]span, len(has))
+	var removed []int32 // the partitions that may have lost their last rows on purpose
 	rules, err := r.producer.Rules(ctx, l.name)
 	if err != nil {
 		return mark, topicError{err}
 	}
-	for i := range has {
-		if !restored && !slices.Contains(l.lost, int32(i)) {
+	newest := int64(0) // of the rows that are found
+	for i := range int32(len(has)) {
+		mayBeLost := slices.Contains(l.lost, i) || slices.Contains(l.holes, i)
+		if !restored && !mayBeLost {
 			continue
 		}
-		start, end, err := r.boundsOf(ctx, l, int32(i))
+		spans[i], err = r.spanOf(ctx, l, i)
 		if err != nil {
 			return mark, topicError{err}
 		}
-		has[i], mark.Ends[i], err = r.lastKept(ctx, finder, l.partition(int32(i)), start, end)
+		number, end, err := r.lastKept(ctx, finder, l.partition(i), spans[i])
 		if err != nil {
 			return mark, err
 		}
-		if has[i] == 0 && start > 0 {
-			trimmed = append(trimmed, i)
-		} else if rules.NeedsKey && end > mark.Ends[i].Offset+1 {
-			shared = append(shared, i)
+		mark.Ends[i] = end
+		newest = max(newest, number)
+		if !mayBeLost {
+			continue
+		}
+		has[i] = number
+		if number == 0 && spans[i].start > 0 || rules.NeedsKey && spans[i].end > end.Offset+1 {
+			removed = append(removed, i)
 		}
 	}
-	// A backup has all transactions up to one point. That decides where the records cannot.
-	hasAny := slices.Min(has)
-	if restored {
-		hasAny = slices.Max(has)
-		for i := range has {
-			if !slices.Contains(l.lost, int32(i)) || slices.Contains(trimmed, i) ||
-				slices.Contains(shared, i) {
-				has[i] = hasAny
-			}
+	for i := 0; restored && i < len(has); i++ {
+		has[i] = min(has[i], newest) // Retention may have passed the mark since the restore.
+	}
+	bounds.Has = has[:placed]
+	bounds.HasAny = slices.Min(has)
+	if restored && !r.isUnrelated(name) {
+		proven := bounds
+		bounds = atBackup(proven, newest, removed)
+		if err := r.checkAssumed(ctx, l, spans, proven, bounds, name); err != nil {
+			return mark, err
 		}
 	}
 	r.say("Topic %q has lost records, as after a restore. Its rows in the table %s are sent again.",
 		l.name, r.Names.SentTable())
-	if trimmed != nil {
-		r.Notef("A partition of topic %q has none of those rows left, so it may get rows again "+
-			"whose records were deleted from it.", l.name)
+	if removed != nil {
+		r.Notef("Retention, a trim or compaction may have removed the last of those rows that "+
+			"topic %q had. Such a row may come back, also in place of a later value of its key.",
+			l.name)
 	}
-	if shared != nil {
-		r.Notef("Compaction may have removed the last of those rows that topic %q had. Such a "+
-			"row may come back in place of a later value of its key. A row that the topic had "+
-			"lost already before its backup may be left out.", l.name)
-	}
-	has = has[:placed]
-	if err := r.checkKeptAfter(ctx, finder, l.name, hasAny); err != nil {
+	if err := r.checkKeptAfter(ctx, finder, l.name, bounds.HasAny); err != nil {
 		return mark, err
 	}
-	return r.addDebt(l.name, mark, has, hasAny, since), nil
+	return r.addDebt(l.name, mark, bounds.Has, bounds.HasAny, bounds.HasSince), nil
+}
+
+// atBackup raises the bounds that the records cannot show to the newest row of a backup.
+func atBackup(bounds outbox.Mark, newest int64, removed []int32) outbox.Mark {
+	bounds.HasAny = newest
+	bounds.Has = slices.Clone(bounds.Has)
+	for _, i := range removed {
+		if int(i) < len(bounds.Has) {
+			bounds.Has[i] = newest
+		}
+	}
+	return bounds
+}
+
+// checkAssumed asks an operator before the relay passes over a row whose record it has not seen.
+func (r *relay) checkAssumed(
+	ctx context.Context, l loss, spans []span, proven, assumed outbox.Mark, name string,
+) error {
+	if r.takesOver(name) {
+		return nil
+	}
+	unseen, err := r.findUnseen(ctx, l, spans, proven, assumed)
+	if err != nil || unseen == 0 {
+		return err
+	}
+	question := topicError{r.ask("it was restored with the kept row %d, but without the record "+
+		"of the earlier row %d. If retention, a trim or compaction has removed that record, start "+
+		"the relay with --take-over %s. If the topic had lost records before its backup, start "+
+		"it with --unrelated-to %[3]s; rows without a key may then have two records",
+		assumed.HasAny, unseen, name)}
+	r.history.asked[name] = question
+	return question
 }
 
 // addDebt makes a topic owe the rows after has and hasAny, and those that it owes already. It
@@ -227,10 +266,10 @@ func (l loss) partition(index int32) survey.TopicPartition {
 	return kclient.PartitionOf(l.name, index)
 }
 
-// boundsOf returns the offsets of a partition among which the relay's last record is.
-func (r *relay) boundsOf(ctx context.Context, l loss, index int32) (start, end int64, _ error) {
+// spanOf returns the offsets of a partition among which the relay's last record is.
+func (r *relay) spanOf(ctx context.Context, l loss, index int32) (span, error) {
 	if index >= l.partitions() {
-		return 0, 0, nil
+		return span{}, nil
 	}
 	p := l.partition(index)
 	asked := []survey.TopicPartition{p}
@@ -241,31 +280,31 @@ func (r *relay) boundsOf(ctx context.Context, l loss, index int32) (start, end i
 	mark := r.last.Marks[l.name]
 	switch {
 	case !answered || len(starts) == 0 || len(stable) == 0:
-		return 0, 0, errUnsure
+		return span{}, errUnsure
 	case l.replaces(mark): // An open transaction has begun after the restore.
-		return starts[p], stable[p], nil
+		return span{starts[p], stable[p]}, nil
 	case stable[p] < min(end, mark.Ends[index].Offset):
-		return 0, 0, fmt.Errorf("a transaction is open in %s", p)
+		return span{}, fmt.Errorf("a transaction is open in %s", p)
 	}
-	return starts[p], min(end, mark.Ends[index].Offset), nil
+	return span{starts[p], min(end, mark.Ends[index].Offset)}, nil
 }
 
-// lastKept returns the number of the last kept row whose record is between two offsets, and the
-// end that this record makes. Both are zero if there is none.
+// lastKept returns the number of the last kept row whose record is in a span, and the end that this
+// record makes. Both are zero if there is none.
 func (r *relay) lastKept(
-	ctx context.Context, finder outbox.RowFinder, p survey.TopicPartition, start, to int64,
+	ctx context.Context, finder outbox.RowFinder, p survey.TopicPartition, s span,
 ) (number int64, end outbox.End, _ error) {
 	oldest, err := r.table.Archive().After(ctx, math.MinInt64, 1)
 	if err != nil || len(oldest) == 0 {
 		return 0, outbox.End{}, err
 	}
 	notBefore := time.UnixMicro(epoch.UnixMicro() + oldest[0].Created).Add(-zoneSkew)
-	reader := kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
-	for window := int64(firstWindow); to > start; window = min(32*window, maxWindow) {
-		from := max(to-window, start)
+	reader := r.readerOf(p)
+	for window := int64(firstWindow); s.end > s.start; window = min(32*window, maxWindow) {
+		from := max(s.end-window, s.start)
 		found := map[outbox.RowName]sentRecord{}
 		isOlder := false // than all kept rows
-		err := reader.Scan(ctx, from, to, func(record *kgo.Record) error {
+		err := reader.Scan(ctx, from, s.end, func(record *kgo.Record) error {
 			if name, named := nameOf(record); named {
 				found[name] = sentRecord{endOf(record, record.LeaderEpoch), hashOf(record)}
 				isOlder = isOlder || record.Timestamp.Before(notBefore)
@@ -279,9 +318,13 @@ func (r *relay) lastKept(
 		if err != nil || number != 0 || isOlder {
 			return number, end, err
 		}
-		to = from
+		s.end = from
 	}
 	return 0, outbox.End{}, nil
+}
+
+func (r *relay) readerOf(p survey.TopicPartition) *kclient.LogReader {
+	return &kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
 }
 
 // A sentRecord is the last record that names a row.
@@ -301,9 +344,7 @@ func lastAmong(
 			return 0, outbox.End{}, err
 		}
 		name := outbox.RowName{ID: row.ID, Created: row.Created}
-		kept := &kgo.Record{Key: row.Key, Value: row.Value}
-		kept.Headers, _ = headersOf("", row) // They have been sent.
-		if !updated || hashOf(kept) == found[name].hash {
+		if !updated || hashOf(keptRecord(row)) == found[name].hash {
 			return row.Number, found[name].end, nil
 		}
 		delete(found, name)

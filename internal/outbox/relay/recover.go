@@ -51,6 +51,8 @@ type history struct {
 	// overwritten has the topics in which a record has got an offset below its mark.
 	overwritten map[string]bool
 	trimmed     bool // a receipt has had no room for all marks
+	// asked has the questions that took a search in a topic, by the name that answers them.
+	asked map[string]error
 
 	reported   string // the last gap
 	watched    time.Time

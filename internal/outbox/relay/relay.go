@@ -189,7 +189,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	id := cmp.Or(r.TransactionalID, defaultIDPrefix+r.table.Identity().ID)
 	if id != r.id { // What the relay knows concerns other receipts.
 		r.id = id
-		r.history = history{overwritten: map[string]bool{}}
+		r.history = history{overwritten: map[string]bool{}, asked: map[string]error{}}
 	}
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}

@@ -2,10 +2,13 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // ExpireRows is the most that one call of Archive.Expire deletes.
@@ -200,10 +203,26 @@ func (a archive) OfTopic(
 	return a.read(ctx, fmt.Sprintf("number > %d AND topic = $1", number), limit, []byte(topic))
 }
 
+// read stops before a damaged row, unless that is the first.
 func (a archive) read(ctx context.Context, where string, limit int, args ...[]byte) ([]Row, error) {
-	rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, key, value,
-		partition, headers, number, 0::bigint FROM %s WHERE %s ORDER BY number LIMIT %d`,
-		a.s.nameOf(sentTable), where, limit), args)
+	query := func(content string, limit int) ([]Row, error) {
+		rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, %s, number,
+			0::bigint FROM %s WHERE %s ORDER BY number LIMIT %d`,
+			content, a.s.nameOf(sentTable), where, limit), args)
+		return rows, err
+	}
+	rows, err := query("key, value, partition, headers", limit)
+	damage, isOfServer := errors.AsType[*pgconn.PgError](err)
+	if !isOfServer || !isOfOneRow(damage) {
+		return rows, err
+	}
+	if len(rows) > 0 {
+		return rows, nil
+	}
+	rows, err = query("NULL, NULL, NULL, NULL", 1)
+	for i := range rows {
+		rows[i].Damage = damage
+	}
 	return rows, err
 }
 

@@ -215,7 +215,7 @@ func (s *session) readRows(
 		}
 		rows = append(rows, Row{
 			number(v[0]), number(v[1]), bytes.Clone(v[2]), bytes.Clone(v[3]), bytes.Clone(v[4]),
-			bytes.Clone(v[5]), bytes.Clone(v[6]), number(v[7]), number(v[8]),
+			bytes.Clone(v[5]), bytes.Clone(v[6]), number(v[7]), number(v[8]), nil,
 		})
 		size += len(v[3]) + len(v[4]) + len(v[6])
 	}

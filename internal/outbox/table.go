@@ -108,6 +108,8 @@ type Row struct {
 	Topic, Key, Value, Partition, Headers []byte
 	Number                                int64 // in the archive; see Receipt.Sent
 	Hash                                  int64 // of the fields; 0 in the archive
+	// Damage is set for a row of the archive of which only the name and the topic can be read.
+	Damage error
 }
 
 // An UnreadableError concerns the first row of a selection. Row has only its id and its topic.

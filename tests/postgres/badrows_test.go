@@ -198,20 +198,46 @@ func TestDamagedValueHoldsUpOnlyItsTopic(t *testing.T) {
 	s.createOutbox("--dead-letters")
 	other := s.createTopic("other", 1)
 	s.insert(other, "before")
-	s.exec(`INSERT INTO outbox (topic, value) SELECT $1, string_agg(md5(i::text), '')
-		FROM generate_series(1, 1000) i`, s.createTopic("orders", 1))
+	s.insertLarge(s.createTopic("orders", 1))
 	s.insert(other, "after")
+	s.damageLarge("outbox")
+	s.launch("--dead-letters").await("Row 2 holds up .*cannot be read")
+	s.expect(other, "before after")
+}
+
+func TestDamagedKeptRowHoldsUpOnlyItsTopic(t *testing.T) {
+	s := newRestorable(t)
+	big := s.createTopic("big", 1)
+	relay := s.launch("--keep", "1h")
+	s.relay("a")
+	s.succeed("backup", "now")
+	s.insertLarge(big)
+	s.awaitRows(0)
+	relay.stop()
+	s.damageLarge("outbox_sent")
+	relay = s.launch("--keep", "1h")
+	s.relay("b")
+	s.restore()
+	relay.await("A kept row cannot be sent again.*cannot be read")
+	s.expect(s.topic, "a b")
+}
+
+func (s *site) insertLarge(topic string) {
+	s.exec(`INSERT INTO outbox (topic, value) SELECT $1, string_agg(md5(i::text), '')
+		FROM generate_series(1, 1000) i`, topic)
+}
+
+// damageLarge zeroes a page of a table's first large value, and restarts the server.
+func (s *site) damageLarge(table string) {
 	var file string
-	must(t, s.QueryRow(`SELECT pg_relation_filepath(reltoastrelid) FROM pg_class
-		WHERE relname = 'outbox'`).Scan(&file))
+	must(s.t, s.QueryRow(`SELECT pg_relation_filepath(reltoastrelid) FROM pg_class
+		WHERE relname = $1`, table).Scan(&file))
 	s.exec(`CHECKPOINT`)
 	s.crash()
 	toast, err := os.OpenFile(s.dir+"/"+file, os.O_WRONLY, 0)
-	must(t, err)
+	must(s.t, err)
 	defer toast.Close()
 	_, err = toast.WriteAt(make([]byte, 8192), 8192)
-	must(t, err)
+	must(s.t, err)
 	s.start()
-	s.launch("--dead-letters").await("Row 2 holds up .*cannot be read")
-	s.expect(other, "before after")
 }

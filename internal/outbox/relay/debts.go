@@ -50,7 +50,7 @@ func (r *relay) convertKept(
 		}
 		record, err := r.producer.record(ctx, r.Names.Table(), row)
 		switch {
-		case asBadRow(err) != nil, r.history.rejected[topic]:
+		case asBadRow(err) != nil, r.history.rejected[topic], r.unsure[topic]:
 			receipt.Debts[topic] = row.Number - 1
 		case err != nil:
 			return nil, receipt, err

@@ -3,7 +3,6 @@ package relay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -284,9 +283,6 @@ func (r *relay) resendKept(
 		wait, err := r.checkTopicsOf(ctx, records)
 		if err != nil {
 			return total, err
-		}
-		if len(r.unsure) > 0 {
-			return total, errors.New("a topic of the kept rows cannot be checked yet")
 		}
 		if wait {
 			continue // The rows of that topic belong to its debt.

@@ -32,6 +32,9 @@ func (p *outboxProducer) record(
 	bad := func(f fault, column, value string, problem error) (*kgo.Record, error) {
 		return nil, &badRow{row, f, problem, column, value}
 	}
+	if row.Damage != nil {
+		return bad(notPermitted, "", "", &outbox.UnreadableError{Err: row.Damage})
+	}
 	rules, err := p.Rules(ctx, topic)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):

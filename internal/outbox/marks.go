@@ -32,8 +32,8 @@ type Mark struct {
 type End struct {
 	Offset int64  `json:"o,omitempty"` // after the record
 	Row    uint32 `json:"r,omitempty"` // a digest of its row's name
-	// Epoch is at most the record's leader epoch. It is NoEpoch once an operator has vouched for a
-	// record that compaction has removed.
+	// Epoch is the record's leader epoch. It is NoEpoch once an operator has vouched for a record
+	// that is removed.
 	Epoch int32 `json:"e,omitempty"`
 }
 

@@ -3,7 +3,6 @@
 package postgres
 
 import (
-	"cmp"
 	"os"
 	"slices"
 	"strconv"
@@ -195,10 +194,7 @@ func TestTrimmedPartitionHidesNoLossInAnother(t *testing.T) {
 	between := time.Now().UTC().Format(time.RFC3339Nano)
 	send(0, "2")
 	send(0, "3")
-	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 1, 1, -1)
-	deleted, err := kadm.NewClient(s.client()).DeleteRecords(t.Context(), offsets)
-	must(t, cmp.Or(err, deleted.Error()))
+	s.trim(topic, 1, 1)
 	s.succeed("backup", "now")
 	send(0, "4")
 	relay.stop()
@@ -208,7 +204,7 @@ func TestTrimmedPartitionHidesNoLossInAnother(t *testing.T) {
 	s.expectAll(topic, "0 1 2 3 4")
 	relay.stop()
 	s.restoreTopic(topic)
-	s.launch("--keep", "1h").await(paid)
+	s.decide("--take-over").await(paid)
 	if got := s.valuesOf(topic); !slices.Contains(got, "4") {
 		t.Errorf("the topic has %s", got)
 	}

@@ -3,7 +3,6 @@
 package postgres
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
@@ -364,13 +362,10 @@ func TestTrimmedRecordsDoNotReturnWithAWholeRestore(t *testing.T) {
 	send(0, "1")
 	send(1, "2")
 	relay.stop()
-	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 1, 1, -1)
-	deleted, err := kadm.NewClient(s.client()).DeleteRecords(t.Context(), offsets)
-	must(t, cmp.Or(err, deleted.Error()))
+	s.trim(topic, 1, 1)
 	s.succeed("backup", "now")
 	s.restoreTopic(topic)
-	s.launch("--keep", "1h")
+	s.decide("--take-over")
 	send(0, "3")
 	s.expectAll(topic, "1 3")
 }

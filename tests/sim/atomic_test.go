@@ -289,6 +289,9 @@ func (in *instance) runRelay() {
 		Counters: new(outbox.Counters),
 		Notef: func(format string, args ...any) {
 			in.trace.notef("%s: %s", in.worker.name, fmt.Sprintf(format, args...))
+			if strings.Contains(format, "wait until the relay can tell") {
+				in.db.locked(func() { in.db.unsure = true })
+			}
 		},
 	})
 	if in.ctx.Err() == nil {

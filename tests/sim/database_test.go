@@ -34,6 +34,8 @@ type database struct {
 	restoredTo int64
 	// onlyPartition, if not nil, is the one partition that the restore has emptied.
 	onlyPartition *int32
+	// unsure means that a relay could not check a topic, whose kept rows may then become a debt.
+	unsure bool
 	// expiredTo is the number of the last kept row that the relays no longer see.
 	expiredTo int64
 

@@ -234,7 +234,7 @@ func (s *outboxSession) ShowGap(context.Context) error {
 
 func (s *outboxSession) ShowDebt(_ context.Context, owes bool) error {
 	s.db.locked(func() {
-		if owes && s.db.onlyPartition == nil {
+		if owes && s.db.onlyPartition == nil && !s.db.unsure {
 			s.failf("%s owes kept rows, although all are good", s.worker.name)
 		}
 	})

@@ -26,6 +26,7 @@ type presence int
 const (
 	present presence = iota
 	compacted
+	trimmed // The log begins after the record.
 	lost
 )
 

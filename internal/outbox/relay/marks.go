@@ -42,6 +42,9 @@ func (r *relay) commitMarked(
 		if err != nil {
 			return nil, err
 		}
+		if err := r.checkLeaders(ctx, records); err != nil {
+			return nil, err
+		}
 		if dropped := marks.Trim(receipt.Debts); dropped != nil && !r.history.trimmed {
 			r.history.trimmed = true
 			r.Notef("The relay writes to more topics than it can watch. It will not notice the "+

@@ -35,9 +35,9 @@ var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 type loss struct {
 	topicView
 	lost []int32
-	// holes are other partitions of a restored topic, whose last records compaction has removed.
+	// holes are other partitions of a restored topic, whose last records are removed.
 	holes []int32
-	// doubtful means that compaction has removed what would show whether anything is lost.
+	// doubtful means that the records are removed that would show whether anything is lost.
 	doubtful bool
 }
 
@@ -63,10 +63,10 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		switch {
 		case vouched && r.takesOver(name):
 		case l.doubtful && keeps && !r.isUnrelated(name):
-			err = topicError{r.ask("it may have gone back, and compaction hides whether it has "+
-				"got the relay's records up to %s. If it has, start the relay with --take-over "+
-				"%s. To send the kept rows after its last one again, start it with "+
-				"--unrelated-to %[2]s", timeOf(mark), name)}
+			err = topicError{r.ask("it may have gone back, and retention or compaction hides "+
+				"whether it has got the relay's records up to %s. If it has, start the relay "+
+				"with --take-over %s. To send the kept rows after its last one again, start it "+
+				"with --unrelated-to %[2]s", timeOf(mark), name)}
 		case r.history.asked[name] != nil:
 			err = r.history.asked[name]
 		case keeps && l.isReadable():
@@ -110,9 +110,9 @@ func (r *relay) giveUp(ctx context.Context, l loss, name string) error {
 		}
 	}
 	if l.doubtful {
-		r.say("Topic %q may have gone back, and compaction hides whether it has the relay's last "+
-			"records.", l.name)
-		return nil
+		return r.showGap(ctx, fmt.Sprintf("Topic %q may have gone back, and retention or "+
+			"compaction hides whether it has got the relay's records up to %s.", l.name,
+			timeOf(r.last.Marks[l.name])))
 	}
 	return r.reportGap(ctx, fmt.Sprintf("Topic %q has lost the last records of %s, as after a "+
 		"restore. The relay has written to it until %s.", l.name,
@@ -164,9 +164,6 @@ func (r *relay) owe(
 		if number == 0 && spans[i].start > 0 || rules.NeedsKey && spans[i].end > end.Offset+1 {
 			removed = append(removed, i)
 		}
-	}
-	for i := 0; restored && i < len(has); i++ {
-		has[i] = min(has[i], newest) // Retention may have passed the mark since the restore.
 	}
 	bounds.Has = has[:placed]
 	bounds.HasAny = slices.Min(has)

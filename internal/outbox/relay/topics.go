@@ -23,7 +23,10 @@ import (
 // not their receipts. So each receipt marks the last record in each partition. After a recovery, a
 // relay checks a topic's marks before it writes there, and it watches all topics.
 
-var errUnsure = errors.New("a partition has no leader that answers")
+var (
+	errUnsure    = errors.New("a partition has no leader that answers")
+	errNewLeader = errors.New("a partition has got another leader during the round")
+)
 
 // A checkedTopic has all the records that its mark names.
 type checkedTopic struct {
@@ -39,6 +42,12 @@ func (t checkedTopic) epochOf(partition int32) int32 {
 		return 0
 	}
 	return t.epochs[partition]
+}
+
+// hasLogOf reports whether a partition is the same, with the same leader, in another description.
+func (t checkedTopic) hasLogOf(other checkedTopic, partition int32) bool {
+	return t.id == other.id && partition < min(t.partitions(), other.partitions()) &&
+		t.epochs[partition] == other.epochs[partition]
 }
 
 // A topicView is what the brokers say about a topic.
@@ -186,21 +195,19 @@ func (r *relay) view(ctx context.Context, names []string) (map[string]topicView,
 	ends := r.endsOf(ctx, kclient.PartitionsOf(m.Topics...))
 	views := map[string]topicView{}
 	for _, t := range m.Topics {
-		id := digest(*cmp.Or(m.ClusterID, new(""))) + "/" + digest(t.TopicID)
-		checked := checkedTopic{id, epochsOf(t)}
-		views[*t.Topic] = topicView{checked, *t.Topic, t, ends[*t.Topic]}
+		views[*t.Topic] = topicView{checkedOf(m, t), *t.Topic, t, ends[*t.Topic]}
 	}
 	return views, nil
 }
 
-func epochsOf(t kmsg.MetadataResponseTopic) []int32 {
+func checkedOf(m *kmsg.MetadataResponse, t kmsg.MetadataResponseTopic) checkedTopic {
 	epochs := make([]int32, len(t.Partitions))
 	for _, p := range t.Partitions {
 		if p.Partition >= 0 && int(p.Partition) < len(epochs) {
 			epochs[p.Partition] = p.LeaderEpoch
 		}
 	}
-	return epochs
+	return checkedTopic{digest(*cmp.Or(m.ClusterID, new(""))) + "/" + digest(t.TopicID), epochs}
 }
 
 // endsOf returns the high watermarks in the topics with a mark, as far as their leaders answer.
@@ -224,4 +231,39 @@ func (r *relay) endsOf(
 		}
 	}
 	return ends
+}
+
+// checkLeaders fails unless written records have gone to the logs that were checked. A new leader
+// may lack the records of the old marks, which the new marks would hide.
+func (r *relay) checkLeaders(ctx context.Context, records []*kgo.Record) error {
+	written := map[survey.TopicPartition]bool{}
+	for _, record := range records {
+		written[kclient.PartitionOf(record.Topic, record.Partition)] = true
+	}
+	led := map[int32][]survey.TopicPartition{}
+	for p := range written {
+		leader, _, _ := r.producer.PartitionLeader(p.Topic, p.Partition)
+		led[leader] = append(led[leader], p)
+	}
+	for _, leader := range slices.Sorted(maps.Keys(led)) {
+		address := r.client.Brokers[leader]
+		if address == "" {
+			return errNewLeader
+		}
+		names := slices.Sorted(maps.Keys(kclient.ByTopic(led[leader])))
+		m, err := kclient.NamedTopics(names...).RequestWith(ctx, r.client.At(address))
+		if err != nil {
+			return err
+		}
+		current := map[string]checkedTopic{}
+		for _, t := range m.Topics {
+			current[*cmp.Or(t.Topic, new(""))] = checkedOf(m, t)
+		}
+		for _, p := range led[leader] {
+			if !r.checked[p.Topic].hasLogOf(current[p.Topic], p.Partition) {
+				return errNewLeader
+			}
+		}
+	}
+	return nil
 }

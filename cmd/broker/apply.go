@@ -74,7 +74,8 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 	var f applyFlags
 	f.defineDestructive(fs)
 	fs.BoolVar(&f.Prune, "prune", false, "also remove what the file's sections lack")
-	fs.BoolVar(&f.KeepTopics, "keep-topics", false, "with --prune, delete no topic")
+	fs.BoolVar(&f.KeepTopics, "keep-topics", false,
+		"delete no topic, and accept one with more partitions than FILE has")
 	fs.BoolVar(&f.KeepRecords, "keep-records", false, "make no change that may delete records")
 	fs.Func("only-revoke", "with --prune, only remove the password and grants of this `USER`",
 		func(user string) error {

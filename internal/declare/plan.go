@@ -13,7 +13,8 @@ import (
 // Options modify a plan.
 type Options struct {
 	Prune bool // remove what the sections of the file lack
-	// KeepTopics exempts topics from Prune, but not their settings.
+	// KeepTopics exempts topics from Prune, but not their settings. It also accepts a topic that
+	// has more partitions than the file.
 	KeepTopics  bool
 	KeepRecords bool // leave out the changes that may delete records
 	// OnlyRevoke limits a plan to removing the passwords and the grants of these users.

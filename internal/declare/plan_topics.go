@@ -102,6 +102,11 @@ func (p *planner) growth(name string, want Topic, have TopicState) []Change {
 	if want.Partitions == 0 || want.Partitions == have.Partitions {
 		return nil
 	}
+	if want.Partitions < have.Partitions && p.KeepTopics {
+		p.notef("The topic %s keeps its %d partitions, because a topic cannot shrink.", name,
+			have.Partitions)
+		return nil
+	}
 	if want.Partitions < have.Partitions {
 		p.refusef(want.Line, `%s has %d partitions, and a topic cannot shrink: write "partitions: `+
 			`%[2]d"`, name, have.Partitions)

@@ -96,6 +96,9 @@ serviceAccount:
   create: true
   name: ""
   annotations: {}
+  # When you change the account, list the one of the running pods until they are replaced. It keeps
+  # the role, and so can read the secret.
+  earlier: []
 # Without the chart's role, give the account the rights that templates/role.yaml lists.
 rbac:
   create: true

@@ -60,10 +60,13 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ include "oncelog.account" . }}, namespace: {{ quote .Release.Namespace }}}
-  {{- /* The running pods may have another account. */}}
+  {{- $earlier := (.Values.serviceAccount).earlier | default list }}
+  {{- range $earlier }}
+  - {kind: ServiceAccount, name: {{ quote . }}, namespace: {{ quote $.Release.Namespace }}}
+  {{- end }}
   {{- $now := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-  {{- $earlier := dig "spec" "template" "spec" "serviceAccountName" "" $now }}
-  {{- if and $earlier (ne $earlier (include "oncelog.account" .)) }}
-  - {kind: ServiceAccount, name: {{ quote $earlier }}, namespace: {{ quote .Release.Namespace }}}
+  {{- $running := dig "spec" "template" "spec" "serviceAccountName" "" $now }}
+  {{- if and $running (not (has $running (append $earlier (include "oncelog.account" .)))) }}
+    {{- fail (printf "the running pods need their role until they have stopped: set serviceAccount.earlier={%s}, and empty that list after the update" $running) }}
   {{- end }}
 {{- end }}

@@ -73,6 +73,7 @@ type podNode struct {
 
 	secret, certDir         string
 	external, externalHost  string
+	advertised              string // the external address at the start
 	restores, acceptsExpiry bool
 	acceptsLogins           bool
 	restoreArgs             []string

@@ -32,7 +32,7 @@ func (pd *podNode) provide(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var secret, address string
+	var secret string
 	err = pd.await(ctx, "its secret", func() (err error) {
 		secret, err = pd.secretValue(ctx, pod.JoinKey, rand.Text()+rand.Text())
 		return err
@@ -42,7 +42,7 @@ func (pd *podNode) provide(ctx context.Context) error {
 		return err
 	}
 	err = pd.await(ctx, "its external address", func() (err error) {
-		address, err = pd.externalAddress(ctx, besideData(n, "external"))
+		pd.advertised, err = pd.externalAddress(ctx, besideData(n, "external"))
 		return err
 	})
 	var advertised []string
@@ -51,7 +51,7 @@ func (pd *podNode) provide(ctx context.Context) error {
 			advertised = append(advertised, l.Name+"://"+pd.host(pd.id)+":"+fmt.Sprint(l.Port))
 		}
 	}
-	advertised = append(advertised, externalListener+"://"+address)
+	advertised = append(advertised, externalListener+"://"+pd.advertised)
 	pd.source.Env = append(pd.source.Env,
 		"KAFKA_ADVERTISED_LISTENERS="+strings.Join(advertised, ","))
 	return err
@@ -75,10 +75,7 @@ func (pd *podNode) await(ctx context.Context, what string, attempt func() error)
 // externalAddress keeps the address in a file, with which the pod starts while Kubernetes' API is
 // down.
 func (pd *podNode) externalAddress(ctx context.Context, file string) (string, error) {
-	number := strconv.Itoa(int(pd.id))
-	address, err := pod.ExternalAddress(ctx, &pd.claims.api,
-		strings.ReplaceAll(pd.external, "{}", number),
-		strings.ReplaceAll(pd.externalHost, "{}", number))
+	address, err := pd.serviceAddress(ctx)
 	if err == nil {
 		return address, vfs.WriteFileAtomic(vfs.OS, file, []byte(pd.uid+" "+address))
 	}
@@ -87,6 +84,25 @@ func (pd *podNode) externalAddress(ctx context.Context, file string) (string, er
 		return address, nil
 	}
 	return "", err
+}
+
+func (pd *podNode) serviceAddress(ctx context.Context) (string, error) {
+	number := strconv.Itoa(int(pd.id))
+	return pod.ExternalAddress(ctx, &pd.claims.api, strings.ReplaceAll(pd.external, "{}", number),
+		strings.ReplaceAll(pd.externalHost, "{}", number))
+}
+
+// checkExternal returns an error if the pod's service has got another address since its start.
+func (pd *podNode) checkExternal(ctx context.Context) error {
+	if pd.external == "" {
+		return nil
+	}
+	address, err := pd.serviceAddress(ctx)
+	if err != nil || address == pd.advertised { // Another check reports an API that is down.
+		return nil
+	}
+	return fmt.Errorf("it advertises %s, but its service has %s: delete the pod", pd.advertised,
+		address)
 }
 
 // secretValue returns a value of the secret. The pod's own secret gets fresh if it lacks the key.

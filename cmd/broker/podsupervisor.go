@@ -300,6 +300,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 			warn("cannot record the retention",
 				noteLimits(s.limitsFile, limitsRecord{Pod: s.uid, Limits: s.limits}))
 			warn("the secret is not up to date", s.keepSecret(limited))
+			warn("clients outside Kubernetes cannot reach this pod", s.checkExternal(limited))
 		}
 		cancel()
 		if !release.Known { // The pod could not tell a scale-down from a restart.

@@ -1,26 +1,17 @@
 package main
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
+	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"oncelog/internal/admin/apply"
-	"oncelog/internal/declare"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
-	"oncelog/survey"
 )
 
 const (
@@ -41,6 +32,7 @@ var (
 func (s *podSupervisor) followDeclaration(ctx context.Context) {
 	record := &pod.Keeper{
 		File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied",
+		Restores: s.restores,
 		ReadSerial: func(ctx context.Context) (int64, error) {
 			return apply.ReadSerial(ctx, &s.broker)
 		},
@@ -100,42 +92,101 @@ func (s *podSupervisor) applyDeclaration(
 		return d.Secrets, err
 	case isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&
 		!(release.AcceptsDeletion && last.AwaitsConsent()):
+		s.declared = d
 		return d.Secrets, nil
 	}
-	if err := s.dropMetrics(ctx, d, last); err != nil {
+	next, err := s.replaceDeclaration(ctx, d, func() (pod.Applied, error) {
+		return s.applyChanges(ctx, d, last, release, record)
+	})
+	if err != nil {
 		return d.Secrets, err
 	}
-	if last.Lost && !s.acceptsLogins && d.Env != nil {
+	return d.Secrets, record.Commit(ctx, next)
+}
+
+// replaceDeclaration calls change, which applies d and returns its record. The passwords of the
+// previous declaration that change ends may be set again, as in a rollback.
+func (s *podSupervisor) replaceDeclaration(
+	ctx context.Context, d pod.Declaration, change func() (pod.Applied, error),
+) (next pod.Applied, _ error) {
+	outgoing := s.declared.Logins()
+	incoming := d.Logins()
+	maps.DeleteFunc(outgoing, func(name, old string) bool { return incoming[name] == old })
+	before, err := apply.InForce(ctx, &s.broker, outgoing)
+	if err == nil {
+		next, err = change()
+	}
+	if err != nil {
+		return next, err
+	}
+	after, err := apply.InForce(ctx, &s.broker, outgoing)
+	if err != nil {
+		return next, err
+	}
+	remains := func(name string) bool { return slices.Contains(after, name) }
+	next = s.declared.Forget(next, slices.DeleteFunc(before, remains))
+	s.declared = d
+	return next, nil
+}
+
+// applyChanges returns the record of d.
+func (s *podSupervisor) applyChanges(
+	ctx context.Context, d pod.Declaration, last pod.Applied, release pod.Release,
+	record *pod.Keeper,
+) (next pod.Applied, _ error) {
+	if err := s.dropMetrics(ctx, d, last); err != nil {
+		return next, err
+	}
+	if s.acceptsLogins {
+		last.Later = nil
+	} else if last.Lost && d.Env != nil {
 		s.log.Warn("no declared password is set, because there is no record of the cluster's "+
 			"earlier declarations, and an operator may have replaced one since",
 			"advice", `run "oncelog user passwd" or "user add" for those that you need`)
 		last = d.AssumePasswords(last)
 	}
+	isSameRelease := last.Release == release.Declared
 	last = d.Unchanged(last)
 	if isSameRelease {
 		last.Release = release.Declared
 	}
 	if err := record.Write(ctx, last); err != nil {
-		return d.Secrets, err
+		return next, err
+	}
+	if err := s.warnOfReturned(ctx, d.Returned(last)); err != nil {
+		return next, err
 	}
 	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
-	if err != nil {
-		return d.Secrets, err
-	}
-	return d.Secrets, record.Commit(ctx, d.Record(release.Declared, runs))
+	return d.Record(last, release.Declared, runs), err
 }
 
-// forgetDeclaration empties the record once a release declares nothing.
+func (s *podSupervisor) warnOfReturned(ctx context.Context, logins map[string]string) error {
+	inForce, err := apply.InForce(ctx, &s.broker, logins)
+	for _, name := range slices.Sorted(maps.Keys(logins)) {
+		if err == nil && !slices.Contains(inForce, name) {
+			s.log.Warn("a password of an earlier declaration is not set again, because an "+
+				"operator may have ended it", "user", name, "advice", "declare a new password")
+		}
+	}
+	return err
+}
+
+// forgetDeclaration leaves only the passwords in the record once a release declares nothing.
 func (s *podSupervisor) forgetDeclaration(
 	ctx context.Context, record *pod.Keeper, last pod.Applied,
 ) error {
-	if reflect.ValueOf(last).IsZero() {
+	var none pod.Declaration
+	emptied := pod.Applied{Salt: last.Salt, Earlier: none.Unchanged(last).Earlier}
+	if reflect.DeepEqual(last, emptied) {
 		return nil
 	}
-	if err := s.dropMetrics(ctx, pod.Declaration{}, last); err != nil {
+	next, err := s.replaceDeclaration(ctx, none, func() (pod.Applied, error) {
+		return emptied, s.dropMetrics(ctx, none, last)
+	})
+	if err != nil {
 		return err
 	}
-	return record.Write(ctx, pod.Applied{})
+	return record.Write(ctx, next)
 }
 
 // dropMetrics removes the login of a ServiceMonitor that has been turned off.
@@ -155,114 +206,4 @@ func (s *podSupervisor) dropMetrics(
 		return err
 	}
 	return runUntil(ctx, cmd)
-}
-
-// applyPending returns pod.Applied.Runs.
-func (s *podSupervisor) applyPending(
-	ctx context.Context, d pod.Declaration, last pod.Applied, consent bool,
-) (leftOut map[string][]pod.Setting, _ error) {
-	users, err := s.listUsers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	leftOut = map[string][]pod.Setting{}
-	for _, run := range d.Runs {
-		leftOut[run.ID] = nil
-		if !consent {
-			leftOut[run.ID] = last.Runs[run.ID]
-		} else if named := last.Runs[run.ID]; len(named) > 0 {
-			// The consent is not for a value that an operator has set since.
-			now, err := s.findLeftOut(ctx, run, d.Env)
-			if err != nil {
-				return nil, err
-			}
-			last.Runs[run.ID] = slices.DeleteFunc(now,
-				func(setting pod.Setting) bool { return !slices.Contains(named, setting) })
-		}
-	}
-	flags := []string{"--yes"}
-	if !consent { // A retention may have been raised by hand, or by a restore.
-		flags = append(flags, "--keep-records")
-	}
-	runs := d.Pending(last, users, consent)
-	for _, run := range runs {
-		for _, name := range run.Removed {
-			s.log.Warn(`a declared user stays removed, unless you run "oncelog user add"`,
-				"user", name)
-		}
-		err := s.runApply(ctx, run, d.Env, os.Stdout, flags...)
-		if err == nil && !consent && run.ID != "" {
-			leftOut[run.ID], err = s.findLeftOut(ctx, run, d.Env)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	if runs != nil {
-		s.log.Info("applied the declaration")
-	}
-	return leftOut, nil
-}
-
-// findLeftOut returns the settings that still differ after a run without consent.
-func (s *podSupervisor) findLeftOut(
-	ctx context.Context, run pod.Run, passwords []string,
-) (settings []pod.Setting, _ error) {
-	var out bytes.Buffer
-	var result applyResult
-	if err := s.runApply(ctx, run, passwords, &out, "--dry-run", "--json"); err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(out.Bytes(), &result); err != nil {
-		return nil, err
-	}
-	for _, c := range result.Changes {
-		from := *cmp.Or(c.From, new(""))
-		switch c.Kind {
-		case declare.KindTopicSetting:
-			settings = append(settings, pod.Setting{Topic: c.Name, Key: c.Key, From: from})
-		case declare.KindSetting:
-			settings = append(settings, pod.Setting{Key: c.Name, From: from})
-		}
-	}
-	return settings, nil
-}
-
-func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error) {
-	resp, err := new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(ctx,
-		survey.At(&s.broker, survey.AnyNode))
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Results {
-		names = append(names, r.User)
-	}
-	return names, survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
-}
-
-// runApply never deletes a topic. Helm drops or renames some keys of its values, and a rollback
-// brings back earlier ones.
-func (s *podSupervisor) runApply(
-	ctx context.Context, run pod.Run, passwords []string, stdout io.Writer, flags ...string,
-) error {
-	args := append([]string{"apply", "-"}, flags...)
-	if run.Prune {
-		args = append(args, "--prune", "--keep-topics")
-	}
-	for _, user := range run.Revoked {
-		args = append(args, "--only-revoke="+user)
-	}
-	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
-	if err != nil {
-		return err
-	}
-	var stderr bytes.Buffer
-	cmd.Env = slices.Concat(cmd.Env, passwords)
-	cmd.Stdin = bytes.NewReader(run.File)
-	cmd.Stdout = stdout
-	cmd.Stderr = &stderr
-	if err := runUntil(ctx, cmd); err != nil {
-		return fmt.Errorf("%s (%w)", strings.TrimSpace(stderr.String()), err)
-	}
-	return nil
 }

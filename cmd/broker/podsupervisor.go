@@ -50,6 +50,8 @@ type podSupervisor struct {
 
 	tiersDoubted  time.Time // owned by watch; see checkTiers
 	adminPassword []byte    // owned by watch; see keepSecret
+	// declared is the last declaration that was applied. It is owned by followDeclaration.
+	declared pod.Declaration
 
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas

@@ -1,18 +1,13 @@
 package pod
 
 import (
-	"bytes"
-	"crypto/pbkdf2"
+	"cmp"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 )
-
-// hashIterations is the least that SCRAM allows. The volume has such hashes of the same passwords.
-const hashIterations = 4096
 
 // Applied is pod 0's record of the last declaration, which a Keeper stores. The zero value means
 // that the pod knows nothing about earlier declarations.
@@ -21,6 +16,11 @@ type Applied struct {
 	Digest    string            `json:"digest,omitempty"`  // see Declaration
 	Salt      string            `json:"salt,omitempty"`
 	Passwords map[string][]byte `json:"passwords,omitempty"` // the hashes, by variable
+	// Earlier has the hashes of passwords that were declared, and that an operator may have ended.
+	Earlier [][]byte `json:"earlier,omitempty"`
+	// Later has the hashes of passwords that were set after the time to which the cluster has gone
+	// back. An operator may have removed their users since.
+	Later [][]byte `json:"later,omitempty"`
 	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
 	Runs map[string][]Setting `json:"runs,omitempty"`
 	// Metrics means that the login for metrics may have been added, even by an attempt that failed.
@@ -29,13 +29,6 @@ type Applied struct {
 	SuperUsers []string `json:"superUsers,omitempty"`
 	// Lost means that the cluster has got declarations of which there is no record.
 	Lost bool `json:"lost,omitempty"`
-}
-
-// AssumePasswords returns a record by which the passwords of d have been set.
-func (d Declaration) AssumePasswords(a Applied) Applied {
-	a.Salt = rand.Text()
-	a.Passwords = d.hashPasswords(a.Salt)
-	return a
 }
 
 // A Setting is one of a topic, or of all nodes if Topic is empty.
@@ -51,12 +44,13 @@ func (a Applied) AwaitsConsent() bool {
 		func(leftOut []Setting) bool { return len(leftOut) > 0 })
 }
 
-// Record returns the record for d, which is the declaration of a release.
-func (d Declaration) Record(release string, runs map[string][]Setting) Applied {
-	salt := rand.Text()
+// Record returns the record for d, which is the declaration of a release. last is a result of
+// Unchanged.
+func (d Declaration) Record(last Applied, release string, runs map[string][]Setting) Applied {
+	salt := cmp.Or(last.Salt, rand.Text())
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
-		Runs: runs, SuperUsers: d.SuperUsers,
+		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
 	}
 }
 
@@ -71,28 +65,13 @@ func (d Declaration) FormerSuperUsers(last Applied) (users []string) {
 	return users
 }
 
-func (d Declaration) hashPasswords(salt string) map[string][]byte {
-	hashes := map[string][]byte{}
-	for _, assignment := range d.Env {
-		variable, password, _ := strings.Cut(assignment, "=")
-		password = strings.TrimRight(password, "\r\n") // "oncelog apply" ignores the line end.
-		// The key's length is valid.
-		hashes[variable], _ = pbkdf2.Key(sha256.New, password, []byte(salt+variable),
-			hashIterations, sha256.Size)
-	}
-	return hashes
-}
-
 // Unchanged returns the part of a record that stays true while d is applied. An attempt that fails
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
 	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(last.SuperUsers, d.SuperUsers))))
-	kept.Passwords = d.hashPasswords(last.Salt)
-	maps.DeleteFunc(kept.Passwords, func(variable string, hash []byte) bool {
-		return !bytes.Equal(hash, last.Passwords[variable])
-	})
+	kept.Passwords, kept.Earlier, kept.Later = d.sortPasswords(last)
 	for _, run := range d.Runs {
 		kept.Metrics = kept.Metrics || run.ID == metricsRun
 		if leftOut, done := last.Runs[run.ID]; done {
@@ -107,6 +86,7 @@ func (d Declaration) Unchanged(last Applied) Applied {
 // it has left out. So all else stays as an operator has set it. Such a part has no ID, and sets
 // passwords only for existing users. The record must be a result of Unchanged.
 func (d Declaration) Pending(last Applied, users []string, consent bool) (runs []Run) {
+	last = d.withoutLaterUsers(last, users)
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {

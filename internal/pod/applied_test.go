@@ -14,7 +14,7 @@ func TestOnlyAChangedPasswordIsSetAgain(t *testing.T) {
 		Env: []string{"A=first=secret", "B=second-secret"},
 	}
 	users := []string{"alice", "bob"}
-	last := d.Record("release", map[string][]Setting{"run": nil})
+	last := d.Record(Applied{}, "release", map[string][]Setting{"run": nil})
 	if stored, _ := json.Marshal(last); strings.Contains(string(stored), "secret") {
 		t.Errorf("the record has a password: %s", stored)
 	}
@@ -41,7 +41,7 @@ func TestConsentAppliesOnlyWhatWasLeftOut(t *testing.T) {
 			"b": {"settings": {"retention.ms": "7d"}}, "c": null},
 		"settings": {"log.retention.ms": 1, "log.retention.bytes": 2},
 		"users": {"alice": {"passwordEnv": "A"}}, "rights": {"alice": []}}`)}}}
-	last := d.Record("release", map[string][]Setting{
+	last := d.Record(Applied{}, "release", map[string][]Setting{
 		"run": {{"a", "retention.ms", "-1"}, {"", "log.retention.bytes", "3"}},
 	})
 	if runs := d.Pending(last, nil, false); runs != nil || !last.AwaitsConsent() {
@@ -63,7 +63,7 @@ func TestOnlyAChangedRunIsAppliedAgain(t *testing.T) {
 		return d
 	}
 	first := declared("users")
-	last := first.Record("1", map[string][]Setting{"users": nil})
+	last := first.Record(Applied{}, "1", map[string][]Setting{"users": nil})
 	second := declared("metrics", "users")
 	runs := second.Pending(second.Unchanged(last), nil, true)
 	if len(runs) != 1 || runs[0].ID != "metrics" {
@@ -83,14 +83,44 @@ func TestChangedRunRevivesNoPassword(t *testing.T) {
 	}
 	first := declared("first", "A=a", "B=b", "C=c")
 	second := declared("second", "A=a", "B=b", "C=new")
-	failed := second.Unchanged(first.Record("1", map[string][]Setting{"first": nil}))
-	// Bob was removed by hand. The rollback must undo what the failed release may have set.
-	const want = `{"topics":{},"users":{"alice":null,"carol":{"passwordEnv":"C"}}}`
-	for _, d := range []Declaration{second, first} {
+	failed := second.Unchanged(first.Record(Applied{}, "1", map[string][]Setting{"first": nil}))
+	// Bob was removed by hand, and Carol's first password may have been replaced in that way.
+	for want, d := range map[string]Declaration{
+		`{"topics":{},"users":{"alice":null,"carol":{"passwordEnv":"C"}}}`: second,
+		`{"topics":{},"users":{"alice":null,"carol":null}}`:                first,
+	} {
 		runs := d.Pending(d.Unchanged(failed), []string{"alice", "carol"}, false)
 		if got := string(runs[0].File); got != want {
 			t.Errorf("the %s release applies %s, want %s", d.Runs[0].ID, got, want)
 		}
+	}
+}
+
+func withPasswords(env ...string) Declaration {
+	return Declaration{Env: env, Runs: []Run{{ID: "run", File: json.RawMessage(
+		`{"users": {"alice": {"passwordEnv": "A"}, "bob": {"passwordEnv": "B"}}}`)}}}
+}
+
+// passwordsSet names the users whose passwords d sets after a record.
+func passwordsSet(d Declaration, last Applied, existing ...string) string {
+	var names []string
+	for name := range (Declaration{Runs: d.Pending(last, existing, false)}).variables() {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return strings.Join(names, " ")
+}
+
+func TestRollbackSetsOnlyThePasswordsThatARunHasEnded(t *testing.T) {
+	first := withPasswords("A=a", "B=b")
+	second := withPasswords("A=new", "B=new")
+	last := second.Record(second.Unchanged(first.Record(Applied{}, "1", nil)), "2", nil)
+	last = first.Unchanged(first.Forget(last, []string{"bob"}))
+	if got := passwordsSet(first, last, "alice", "bob"); got != "bob" {
+		t.Errorf("it sets the passwords of %q", got)
+	}
+	if returned := first.Returned(last); len(returned) != 1 || returned["alice"] != "a" {
+		t.Errorf("it warns of %v", returned)
 	}
 }
 
@@ -99,7 +129,7 @@ func TestRemovedUserGetsNoGrantAndStopsNoPruning(t *testing.T) {
 		File: json.RawMessage(`{"users": {"alice": {"passwordEnv": "A"}},
 			"rights": {"alice": [{"allow": "read"}, {"deny": "all"}], "*": [{"allow": "read"}]}}`),
 	}}}
-	last := d.Unchanged(d.Record("1", map[string][]Setting{"first": nil}))
+	last := d.Unchanged(d.Record(Applied{}, "1", map[string][]Setting{"first": nil}))
 	const want = `{"rights":{"*":[{"allow":"read"}],"alice":[{"deny":"all"}]},` +
 		`"users":{"admin":null}}`
 	if got := string(d.Pending(last, []string{"admin", "bob"}, false)[0].File); got != want {
@@ -112,7 +142,7 @@ func TestFormerSuperUserIsPruned(t *testing.T) {
 		Runs:       []Run{{ID: "run", Prune: true, File: json.RawMessage("{}")}},
 		SuperUsers: []string{"User:bob"},
 	}
-	last := d.Record("1", map[string][]Setting{"run": nil})
+	last := d.Record(Applied{}, "1", map[string][]Setting{"run": nil})
 	d.SuperUsers = []string{"User:bob", "User:carol"}
 	if runs := d.Pending(d.Unchanged(last), nil, false); runs != nil {
 		t.Error("a further super user repeats the run")

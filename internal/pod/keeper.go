@@ -1,12 +1,14 @@
 package pod
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"oncelog/internal/kubernetes"
@@ -27,6 +29,8 @@ type Keeper struct {
 	Secret      string
 	ReadSerial  func(context.Context) (int64, error)
 	WriteSerial func(context.Context, int64) error
+	// Restores means that a cluster without a serial may come from a backup.
+	Restores bool
 
 	last     keptRecord
 	compared bool // last has only what the cluster has
@@ -37,7 +41,11 @@ type keptRecord struct {
 	Applied
 	Serial int64            `json:"serial,omitempty"` // rises with each write
 	Since  map[string]int64 `json:"since,omitempty"`  // the first serial of each of the parts
+	// Given has the last serials that the cluster may have got. Any other is of another record.
+	Given []int64 `json:"given,omitempty"`
 }
+
+const maxGiven = 1000
 
 const (
 	releasePart  = "release"
@@ -61,7 +69,7 @@ func (a Applied) parts() (names []string) {
 
 // with returns the next record. A part that changes must be missing from a record in between.
 func (r keptRecord) with(a Applied, now time.Time) keptRecord {
-	next := keptRecord{a.clone(), max(r.Serial+1, now.UnixMilli()), map[string]int64{}}
+	next := keptRecord{a.clone(), max(r.Serial+1, now.UnixMilli()), map[string]int64{}, r.Given}
 	for _, part := range a.parts() {
 		since, had := r.Since[part]
 		if !had {
@@ -81,14 +89,41 @@ func (r keptRecord) upTo(serial int64) Applied {
 		a.Digest = ""
 		a.Metrics = a.Metrics || hasMetrics
 	}
-	maps.DeleteFunc(a.Passwords,
-		func(variable string, _ []byte) bool { return r.Since[passwordPart+variable] > serial })
+	for variable, hash := range r.Passwords {
+		if r.Since[passwordPart+variable] > serial {
+			a.Later = append(a.Later, hash)
+			delete(a.Passwords, variable)
+		}
+	}
+	slices.SortFunc(a.Later, bytes.Compare)
 	maps.DeleteFunc(a.Runs,
 		func(id string, _ []Setting) bool { return r.Since[runPart+id] > serial })
 	return a
 }
 
+// forCluster returns what a record says about a cluster with a serial.
+func (r *keptRecord) forCluster(serial int64, restores bool) Applied {
+	a := r.upTo(serial)
+	switch {
+	case serial == 0 && !restores: // The cluster is new.
+		a.Later = nil
+		a.Earlier = nil
+	case serial != 0 && !slices.Contains(r.Given, serial):
+		a = r.upTo(0) // The record is lost, old, or another cluster's.
+		a.Lost = true
+		r.Serial = max(r.Serial, serial)
+		r.give(serial)
+	}
+	return a
+}
+
+func (r *keptRecord) give(serial int64) {
+	r.Given = append(slices.Clip(r.Given[max(len(r.Given)+1-maxGiven, 0):]), serial)
+}
+
 func (a Applied) clone() Applied {
+	a.Earlier = slices.Clone(a.Earlier)
+	a.Later = slices.Clone(a.Later)
 	a.Passwords = maps.Clone(a.Passwords)
 	a.Runs = maps.Clone(a.Runs)
 	return a
@@ -125,19 +160,17 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 		k.compared = true
 		return k.last.clone(), nil
 	}
-	a := k.last.upTo(serial)
-	if serial > k.last.Serial { // The record is lost, old, or another cluster's.
-		a = k.last.upTo(0)
-		a.Lost = true
-		k.last.Serial = serial
-	}
+	a := k.last.forCluster(serial, k.Restores)
 	return a, k.Write(ctx, a)
 }
 
 // Write replaces the record with one that has no new part.
 func (k *Keeper) Write(ctx context.Context, a Applied) error {
+	return k.store(ctx, k.last.with(a, time.Now()))
+}
+
+func (k *Keeper) store(ctx context.Context, next keptRecord) error {
 	k.compared = false
-	next := k.last.with(a, time.Now())
 	data, _ := json.Marshal(next) // Every field can be encoded.
 	if err := vfs.WriteFileAtomic(vfs.OS, k.File, data); err != nil {
 		return err
@@ -151,7 +184,9 @@ func (k *Keeper) Write(ctx context.Context, a Applied) error {
 // Commit replaces the record after the cluster has got its new parts. The commit point is the
 // change of the cluster's serial.
 func (k *Keeper) Commit(ctx context.Context, a Applied) error {
-	err := k.Write(ctx, a)
+	next := k.last.with(a, time.Now())
+	next.give(next.Serial)
+	err := k.store(ctx, next)
 	if err == nil {
 		err = k.WriteSerial(ctx, k.last.Serial)
 	}

@@ -15,7 +15,7 @@ func TestClusterThatWentBackGetsOnlyTheLaterParts(t *testing.T) {
 		for _, run := range d.Runs {
 			runs[run.ID] = nil
 		}
-		r = r.with(d.Record("release", runs), time.Time{})
+		r = r.with(d.Record(r.Applied, "release", runs), time.Time{})
 		return r.Serial
 	}
 	first := apply()
@@ -29,6 +29,36 @@ func TestClusterThatWentBackGetsOnlyTheLaterParts(t *testing.T) {
 	} {
 		if got := slices.Sorted(slices.Values(r.upTo(serial).parts())); !slices.Equal(got, want) {
 			t.Errorf("a cluster with the serial %d has %q, want %q", serial, got, want)
+		}
+	}
+}
+
+func TestSerialOfAnotherRecordCountsAsLost(t *testing.T) {
+	d := Declaration{Runs: []Run{{ID: "run"}}, Digest: "1"}
+	applied := d.Record(Applied{}, "release", map[string][]Setting{"run": nil})
+	r := keptRecord{}.with(applied, time.UnixMilli(100))
+	r.give(r.Serial)
+	r = r.with(applied, time.UnixMilli(300)) // The pod has started again.
+	if a := r.forCluster(100, true); a.Lost || a.Digest == "" {
+		t.Errorf("its own cluster has %+v", a)
+	}
+	if a := r.forCluster(200, true); !a.Lost || a.parts() != nil {
+		t.Errorf("another cluster has %+v", a)
+	}
+}
+
+func TestClusterThatWentBackGetsNoLaterUser(t *testing.T) {
+	d := withPasswords("A=a", "B=b")
+	r := keptRecord{Serial: 1, Given: []int64{1}}
+	r = r.with(d.Record(Applied{}, "release", nil), time.Time{})
+	for _, c := range []struct {
+		serial   int64
+		restores bool
+		want     string
+	}{{1, false, "alice"}, {0, true, "alice"}, {0, false, "alice bob"}} {
+		last := d.Unchanged(r.forCluster(c.serial, c.restores))
+		if got := passwordsSet(d, last, "alice"); got != c.want {
+			t.Errorf("%+v: it sets the passwords of %q", c, got)
 		}
 	}
 }

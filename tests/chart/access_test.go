@@ -67,6 +67,10 @@ func TestOutsideClientUsesNodePortsThatAreAddedLater(t *testing.T) {
 	s.run("kubectl delete pod oncelog-2")
 	s.settle(3)
 	s.load.Finish(t)
+
+	s.run("kubectl delete service oncelog-2-external")
+	s.helm(upgrade + "--set external.type=NodePort")
+	s.await(logOf(2), "it advertises .* but its service has")
 }
 
 func TestOutsideClientUsesALoadBalancerAndPrometheusItsLogin(t *testing.T) {
@@ -211,12 +215,14 @@ func TestRemovedUserStaysRemovedAfterPodZeroHasLostItsVolume(t *testing.T) {
 	s.helm(values)
 	s.settle(3)
 	s.run(inPod(0, "user remove bob"))
-	s.run(inPod(0, "topic grow orders -p 2 --yes")) // Another run of the declaration would fail.
 	s.run(`kubectl patch secret oncelog-applied -p {"data":null}`)
 	s.await("kubectl get secret oncelog-applied -o yaml", " record: ")
 	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
 	s.await(logOf(0), "joined the cluster")
 	s.settle(3)
+	if log := s.run(logOf(0)); strings.Contains(log, "applied the declaration") {
+		t.Errorf("the declaration was repeated:\n%s", log)
+	}
 	s.helm(values + ",declare.topics.orders.partitions=2")
 	s.await(logOf(0), "stays removed(.|\n)*applied the declaration")
 	if users := s.run(inPod(1, "user list")); strings.Contains(users, "bob") {

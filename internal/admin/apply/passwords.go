@@ -40,10 +40,10 @@ func salt(password string, s report.Salted) ([]byte, error) {
 	return pbkdf2.Key(h, password, s.Salt, int(s.Iterations), h().Size())
 }
 
-func (r *Run) checkAccess(
-	ctx context.Context, users map[string][]report.Salted,
+func checkAccess(
+	ctx context.Context, c survey.Cluster, users map[string][]report.Salted,
 ) (access report.Access, err error) {
-	err = survey.Send(ctx, r.Admin.Cluster(), survey.AnyNode, report.OpCheckAccess,
+	err = survey.Send(ctx, c, survey.AnyNode, report.OpCheckAccess,
 		report.AccessCheck{Users: users}, &access)
 	if err != nil {
 		err = fmt.Errorf("checking the users and rights: %w", err)
@@ -53,7 +53,7 @@ func (r *Run) checkAccess(
 
 // readAccess adds the caller, the nodes and the outcome of each password to a state.
 func (r *Run) readAccess(ctx context.Context, s *declare.State) error {
-	access, err := r.checkAccess(ctx, nil)
+	access, err := checkAccess(ctx, r.Admin.Cluster(), nil)
 	if err != nil {
 		return err
 	}
@@ -75,37 +75,59 @@ func (r *Run) readAccess(ctx context.Context, s *declare.State) error {
 			}
 		}
 	}
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(r.Passwords)), usersPerCheck) {
-		if err := r.comparePasswords(ctx, names, s); err != nil {
+	return comparePasswords(ctx, r.Admin.Cluster(), r.Passwords, s.Users)
+}
+
+// InForce returns the users who have the password that a map gives for them.
+func InForce(
+	ctx context.Context, c survey.Cluster, passwords map[string]string,
+) (users []string, _ error) {
+	if len(passwords) == 0 {
+		return nil, nil
+	}
+	if err := catchUp(ctx, c); err != nil {
+		return nil, err
+	}
+	matching := map[string][]int8{}
+	err := comparePasswords(ctx, c, passwords, matching)
+	maps.DeleteFunc(matching, func(_ string, m []int8) bool { return len(m) == 0 })
+	return slices.Sorted(maps.Keys(matching)), err
+}
+
+// comparePasswords sets the mechanisms for which each existing user has its password.
+func comparePasswords(
+	ctx context.Context, c survey.Cluster, passwords map[string]string, matching map[string][]int8,
+) error {
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(passwords)), usersPerCheck) {
+		users := map[string][]report.Salted{}
+		for _, name := range names {
+			users[name] = nil
+		}
+		access, err := checkAccess(ctx, c, users)
+		if err != nil {
 			return err
+		}
+		if len(access.Salts) == 0 {
+			continue
+		}
+		for _, name := range names {
+			for _, salted := range access.Salts[name] {
+				salted.Password, err = salt(passwords[name], salted)
+				if err != nil {
+					return err
+				}
+				users[name] = append(users[name], salted)
+			}
+		}
+		access, err = checkAccess(ctx, c, users)
+		if err != nil {
+			return err
+		}
+		for name := range access.Salts {
+			matching[name] = access.Matches[name]
 		}
 	}
 	return nil
-}
-
-func (r *Run) comparePasswords(ctx context.Context, names []string, s *declare.State) error {
-	users := map[string][]report.Salted{}
-	for _, name := range names {
-		users[name] = nil
-	}
-	access, err := r.checkAccess(ctx, users)
-	if err != nil || len(access.Salts) == 0 {
-		return err
-	}
-	for _, name := range names {
-		for _, salted := range access.Salts[name] {
-			salted.Password, err = salt(r.Passwords[name], salted)
-			if err != nil {
-				return err
-			}
-			users[name] = append(users[name], salted)
-		}
-	}
-	access, err = r.checkAccess(ctx, users)
-	for name := range access.Salts {
-		s.Users[name] = access.Matches[name]
-	}
-	return err
 }
 
 // alterUsers sends a request for each mechanism, because a request may name a user only once.

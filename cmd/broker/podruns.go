@@ -1,0 +1,129 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/declare"
+	"oncelog/internal/pod"
+	"oncelog/survey"
+)
+
+// applyPending returns pod.Applied.Runs.
+func (s *podSupervisor) applyPending(
+	ctx context.Context, d pod.Declaration, last pod.Applied, consent bool,
+) (leftOut map[string][]pod.Setting, _ error) {
+	users, err := s.listUsers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leftOut = map[string][]pod.Setting{}
+	for _, run := range d.Runs {
+		leftOut[run.ID] = nil
+		if !consent {
+			leftOut[run.ID] = last.Runs[run.ID]
+		} else if named := last.Runs[run.ID]; len(named) > 0 {
+			// The consent is not for a value that an operator has set since.
+			now, err := s.findLeftOut(ctx, run, d.Env)
+			if err != nil {
+				return nil, err
+			}
+			last.Runs[run.ID] = slices.DeleteFunc(now,
+				func(setting pod.Setting) bool { return !slices.Contains(named, setting) })
+		}
+	}
+	flags := []string{"--yes"}
+	if !consent { // A retention may have been raised by hand, or by a restore.
+		flags = append(flags, "--keep-records")
+	}
+	runs := d.Pending(last, users, consent)
+	for _, run := range runs {
+		for _, name := range run.Removed {
+			s.log.Warn(`a declared user stays removed, unless you run "oncelog user add"`,
+				"user", name)
+		}
+		err := s.runApply(ctx, run, d.Env, os.Stdout, flags...)
+		if err == nil && !consent && run.ID != "" {
+			leftOut[run.ID], err = s.findLeftOut(ctx, run, d.Env)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if runs != nil {
+		s.log.Info("applied the declaration")
+	}
+	return leftOut, nil
+}
+
+// findLeftOut returns the settings that still differ after a run without consent.
+func (s *podSupervisor) findLeftOut(
+	ctx context.Context, run pod.Run, passwords []string,
+) (settings []pod.Setting, _ error) {
+	var out bytes.Buffer
+	var result applyResult
+	if err := s.runApply(ctx, run, passwords, &out, "--dry-run", "--json"); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(out.Bytes(), &result); err != nil {
+		return nil, err
+	}
+	for _, c := range result.Changes {
+		from := *cmp.Or(c.From, new(""))
+		switch c.Kind {
+		case declare.KindTopicSetting:
+			settings = append(settings, pod.Setting{Topic: c.Name, Key: c.Key, From: from})
+		case declare.KindSetting:
+			settings = append(settings, pod.Setting{Key: c.Name, From: from})
+		}
+	}
+	return settings, nil
+}
+
+func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error) {
+	resp, err := new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(ctx,
+		survey.At(&s.broker, survey.AnyNode))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Results {
+		names = append(names, r.User)
+	}
+	return names, survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// runApply never deletes a topic, or fails because one has grown. Helm drops or renames some keys
+// of its values, and a rollback brings back earlier ones.
+func (s *podSupervisor) runApply(
+	ctx context.Context, run pod.Run, passwords []string, stdout io.Writer, flags ...string,
+) error {
+	args := append([]string{"apply", "-", "--keep-topics"}, flags...)
+	if run.Prune {
+		args = append(args, "--prune")
+	}
+	for _, user := range run.Revoked {
+		args = append(args, "--only-revoke="+user)
+	}
+	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
+	if err != nil {
+		return err
+	}
+	var stderr bytes.Buffer
+	cmd.Env = slices.Concat(cmd.Env, passwords)
+	cmd.Stdin = bytes.NewReader(run.File)
+	cmd.Stdout = stdout
+	cmd.Stderr = &stderr
+	if err := runUntil(ctx, cmd); err != nil {
+		return fmt.Errorf("%s (%w)", strings.TrimSpace(stderr.String()), err)
+	}
+	return nil
+}

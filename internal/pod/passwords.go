@@ -1,0 +1,136 @@
+package pod
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// An operator may replace a declared password by hand, or remove its user, because it has leaked.
+// So a password is set a second time only if pod 0 has seen that its own run has ended it.
+
+const (
+	// hashIterations is the least that SCRAM allows. The volume has such hashes of the same
+	// passwords.
+	hashIterations = 4096
+	// maxEarlier keeps a record within the size of a secret.
+	maxEarlier = 8192
+)
+
+func (d Declaration) passwords() map[string]string {
+	byVariable := map[string]string{}
+	for _, assignment := range d.Env {
+		variable, password, _ := strings.Cut(assignment, "=")
+		byVariable[variable] = strings.TrimRight(password, "\r\n") // as "oncelog apply" does
+	}
+	return byVariable
+}
+
+func (d Declaration) hashPasswords(salt string) map[string][]byte {
+	hashes := map[string][]byte{}
+	for variable, password := range d.passwords() {
+		// The key's length is valid.
+		hashes[variable], _ = pbkdf2.Key(sha256.New, password, []byte(salt+variable),
+			hashIterations, sha256.Size)
+	}
+	return hashes
+}
+
+// variables returns the variable of each user with a password.
+func (d Declaration) variables() map[string]string {
+	byUser := map[string]string{}
+	for _, run := range d.Runs {
+		var file partialFile
+		_ = json.Unmarshal(run.File, &file) // Applying it reports what is wrong.
+		for name, user := range file.Users {
+			if user[passwordKey] != "" {
+				byUser[name] = user[passwordKey]
+			}
+		}
+	}
+	return byUser
+}
+
+// Logins returns the declared passwords by user.
+func (d Declaration) Logins() map[string]string {
+	passwords := d.passwords()
+	logins := map[string]string{}
+	for name, variable := range d.variables() {
+		logins[name] = passwords[variable]
+	}
+	return logins
+}
+
+func hasHash(hashes [][]byte, hash []byte) bool {
+	return slices.ContainsFunc(hashes, func(h []byte) bool { return bytes.Equal(h, hash) })
+}
+
+// AssumePasswords returns a record by which the passwords of d have been set.
+func (d Declaration) AssumePasswords(a Applied) Applied {
+	a.Salt = cmp.Or(a.Salt, rand.Text())
+	a.Passwords = d.hashPasswords(a.Salt)
+	return a
+}
+
+// sortPasswords returns the fields of a record for the time during which d is applied.
+func (d Declaration) sortPasswords(last Applied) (set map[string][]byte, earlier, later [][]byte) {
+	set = d.hashPasswords(last.Salt)
+	declared := slices.Collect(maps.Values(set))
+	earlier = slices.Clone(last.Earlier)
+	wereSet := slices.SortedFunc(maps.Values(last.Passwords), bytes.Compare)
+	for _, hash := range slices.Concat(wereSet, last.Later) {
+		if !hasHash(declared, hash) && !hasHash(earlier, hash) {
+			earlier = append(earlier, hash)
+		}
+	}
+	maps.DeleteFunc(set, func(variable string, hash []byte) bool {
+		return !bytes.Equal(hash, last.Passwords[variable]) && !hasHash(earlier, hash)
+	})
+	later = slices.DeleteFunc(slices.Clone(last.Later),
+		func(hash []byte) bool { return !hasHash(declared, hash) })
+	return set, earlier[max(len(earlier)-maxEarlier, 0):], later
+}
+
+// withoutLaterUsers returns a record by which no user of Applied.Later is added again. An existing
+// user does get such a password, because it has replaced the one that has come back.
+func (d Declaration) withoutLaterUsers(last Applied, existing []string) Applied {
+	if len(last.Later) == 0 {
+		return last
+	}
+	last = last.clone()
+	hashes := d.hashPasswords(last.Salt)
+	for name, variable := range d.variables() {
+		if hasHash(last.Later, hashes[variable]) && !slices.Contains(existing, name) {
+			last.Passwords[variable] = hashes[variable]
+		}
+	}
+	return last
+}
+
+// Returned returns the declared passwords that an earlier declaration has had, by user. They are
+// not set again. last is a result of Unchanged.
+func (d Declaration) Returned(last Applied) map[string]string {
+	logins := d.Logins()
+	variables := d.variables()
+	maps.DeleteFunc(logins, func(name, _ string) bool {
+		return !hasHash(last.Earlier, last.Passwords[variables[name]])
+	})
+	return logins
+}
+
+// Forget returns a record that lets the passwords of d be set again for some users.
+func (d Declaration) Forget(a Applied, users []string) Applied {
+	hashes := d.hashPasswords(a.Salt)
+	variables := d.variables()
+	a.Earlier = slices.DeleteFunc(slices.Clone(a.Earlier), func(hash []byte) bool {
+		return slices.ContainsFunc(users,
+			func(name string) bool { return bytes.Equal(hash, hashes[variables[name]]) })
+	})
+	return a
+}

@@ -1,0 +1,46 @@
+//go:build chart
+
+package chart
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRollbackRevivesOnlyThePasswordsThatAReleaseHasEnded(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for _, name := range []string{"first", "second"} {
+		s.putSecret(name, map[string][]byte{"password": []byte("a-long-password-" + name)})
+	}
+	const values = upgrade + "--wait --set replicas=1,prune=true,"
+	s.helm(values + "declare.topics.orders.partitions=1," +
+		"declare.users.alice.passwordSecret.name=first,declare.users.bob.passwordSecret.name=first")
+	s.run(inPod(0, "user passwd alice"))
+	s.helm(values + "declare.topics.orders.partitions=2," +
+		"declare.users.alice.passwordSecret.name=second," +
+		"declare.users.eve.passwordSecret.name=second")
+	s.await(logOf(0), "- user bob(.|\n)*applied the declaration")
+	s.helm("rollback oncelog")
+	s.await(logOf(0), "not set again.*user=alice(.|\n)*applied the declaration")
+	if n := strings.Count(s.run(logOf(0)), "~ user alice"); n != 1 {
+		t.Errorf("alice's password was changed %d times", n)
+	}
+	users := s.run(inPod(0, "user list"))
+	if !strings.Contains(users, "bob") || strings.Contains(users, "eve") {
+		t.Errorf("after the rollback, the users are:\n%s", users)
+	}
+}
+
+func TestEarlierServiceAccountHasTheRoleOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const values = upgrade + "--wait --set replicas=1"
+	s.helm(values + ",serviceAccount.create=false,serviceAccount.name=default")
+	s.refused("helm "+values, "serviceAccount.earlier")
+	s.helm(values + ",serviceAccount.earlier={default}")
+	s.settle(1)
+	s.helm(values)
+	s.refused("kubectl auth can-i get secret/oncelog --as system:serviceaccount:"+s.namespace+
+		":default", "no")
+}

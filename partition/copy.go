@@ -117,7 +117,12 @@ func (t Tier) Sync(offset int64) error {
 }
 
 // Segments returns the segments of the local log, with those below the log start.
-func (t Tier) Segments() []log.Segment { return t.p.log.Segments() }
+func (t Tier) Segments() []log.Segment {
+	if t.p.log == nil {
+		return nil
+	}
+	return t.p.log.Segments()
+}
 
 // EpochAt returns the leader epoch of an offset in the local log, or -1.
 func (t Tier) EpochAt(offset int64) int32 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -205,6 +206,19 @@ func TestDirectoryWithoutMetadata(t *testing.T) {
 	}
 }
 
+// callGetters calls each method that has no parameter and returns a plain value. None may panic.
+func callGetters(value any) {
+	for _, method := range reflect.ValueOf(value).Methods() {
+		signature := method.Type()
+		if signature.NumIn() > 0 || signature.NumOut() == 0 {
+			continue
+		}
+		if result := signature.Out(0); result.Kind() != reflect.Func {
+			method.Call(nil)
+		}
+	}
+}
+
 // A partition that cannot be opened is offline, logs one error, keeps its checkpoints and affects
 // no other.
 func TestOldFormatIsOffline(t *testing.T) {
@@ -232,7 +246,9 @@ func TestOldFormatIsOffline(t *testing.T) {
 	wantCode(t, err, kerr.KafkaStorageError)
 	for range p.Batches(0) {
 	}
-	_ = p.Offsets()
+	for _, view := range []any{p, p.Tier(), p.Mirror()} {
+		callGetters(view)
+	}
 	n.SetConfig("t", n.topic)
 	if got := strings.Count(n.logs.String(), "level=ERROR"); got != 1 {
 		t.Errorf("%d lines: %s", got, n.logs)

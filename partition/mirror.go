@@ -170,12 +170,15 @@ func (m Mirror) History() History {
 		Horizon: horizon, TxnEnd: p.producers.txnEnd,
 		Compacted: compacted || p.cfg.Load().CleanupCompact,
 		// Only the horizon shows the gaps within batches that were copied.
-		HasGaps: compacted || horizon > p.log.Start(),
+		HasGaps: compacted || p.log != nil && horizon > p.log.Start(),
 	}
 }
 
 // Size returns the bytes of the batches from the log's start on, or -1 if they cannot be read.
 func (m Mirror) Size() int64 {
+	if m.p.log == nil {
+		return -1
+	}
 	o := m.p.Offsets()
 	n, err := m.p.log.Distance(o.Start, o.End)
 	if err != nil {

@@ -129,8 +129,8 @@ func committable(l *log.Log, cfg *config.Topic) int64 {
 // the partition offline.
 func (p *Partition) Sync() error { return p.sync(false) }
 
-// IsSynced reports whether the whole log is durable.
-func (p *Partition) IsSynced() bool { return p.log.Durable() >= p.log.End() }
+// IsSynced reports whether the whole log is durable. One that could not be opened is not.
+func (p *Partition) IsSynced() bool { return p.log != nil && p.log.Durable() >= p.log.End() }
 
 // sync implements Sync. If advance is set, it also syncs the active segment's indexes and a
 // producer snapshot, so that recovery can start at the current log end offset.

@@ -57,6 +57,9 @@ func (p *Partition) needsTail(r *ReadRequest, t TierRange, localStart int64) boo
 // Tail returns where a follower restarts, if that is not the log start. The replica must lead.
 func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	p := t.p
+	if err := p.Err(); err != nil {
+		return 0, producers, err
+	}
 	defer p.failOnPanic(&err)
 	table := idempotence.New()
 	now := p.env.clock.Now().UnixMilli()

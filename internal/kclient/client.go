@@ -158,8 +158,25 @@ type Endpoint struct {
 // At returns the endpoint for an address.
 func (c *Client) At(address string) Endpoint { return Endpoint{c, address} }
 
-// Request implements kmsg.Requestor.
+// Request implements kmsg.Requestor. It repeats a Fetch whose response a quota has emptied.
 func (e Endpoint) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	for deadline := time.Now().Add(ChangeTimeout); ; {
+		resp, err := e.requestOnce(ctx, req)
+		fetched, isFetch := resp.(*kmsg.FetchResponse)
+		if !isFetch || fetched.ThrottleMillis <= 0 || len(fetched.Topics) > 0 {
+			return resp, err
+		}
+		wait := time.Duration(fetched.ThrottleMillis) * time.Millisecond
+		if time.Until(deadline) < wait {
+			return nil, errors.New("the quota consumer_byte_rate is too low for this read")
+		}
+		if !sleep.For(ctx, wait) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (e Endpoint) requestOnce(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	conn, err := e.client.Dial(ctx, e.address)
 	if err != nil {
 		return nil, err

@@ -203,12 +203,18 @@ func (a archive) OfTopic(
 	return a.read(ctx, fmt.Sprintf("number > %d AND topic = $1", number), limit, []byte(topic))
 }
 
-// read stops before a damaged row, unless that is the first.
 func (a archive) read(ctx context.Context, where string, limit int, args ...[]byte) ([]Row, error) {
+	return a.readInOrder(ctx, where, "ASC", limit, args...)
+}
+
+// readInOrder stops before a damaged row, unless that is the first.
+func (a archive) readInOrder(
+	ctx context.Context, where, order string, limit int, args ...[]byte,
+) ([]Row, error) {
 	query := func(content string, limit int) ([]Row, error) {
 		rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, %s, number,
-			0::bigint FROM %s WHERE %s ORDER BY number LIMIT %d`,
-			content, a.s.nameOf(sentTable), where, limit), args)
+			0::bigint FROM %s WHERE %s ORDER BY number %s LIMIT %d`,
+			content, a.s.nameOf(sentTable), where, order, limit), args)
 		return rows, err
 	}
 	rows, err := query("key, value, partition, headers", limit)

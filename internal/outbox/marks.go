@@ -86,6 +86,8 @@ type RowFinder interface {
 	// LastOf returns the kept row of a topic with the highest number among the names, or one with
 	// the number 0. If it was updated while it was sent, an earlier content has the same name.
 	LastOf(ctx context.Context, topic string, names []RowName) (_ Row, updated bool, _ error)
+	// UpTo returns the last rows of a topic up to a number, in descending order.
+	UpTo(ctx context.Context, topic string, last int64, limit int) ([]Row, error)
 	// CountBetween returns how many of the numbers after one and up to another are kept.
 	CountBetween(ctx context.Context, after, last int64) (int64, error)
 }
@@ -112,6 +114,11 @@ func (a archive) LastOf(
 		"AND created_at = ANY($1::timestamptz[])", row.ID), 1,
 		array(timestamptzOID, []int64{row.Created}))
 	return row, len(reserved) > 0, err
+}
+
+func (a archive) UpTo(ctx context.Context, topic string, last int64, limit int) ([]Row, error) {
+	where := fmt.Sprintf("number <= %d AND topic = $1", last)
+	return a.readInOrder(ctx, where, "DESC", limit, []byte(topic))
 }
 
 func (a archive) CountBetween(ctx context.Context, after, last int64) (int64, error) {

@@ -217,9 +217,12 @@ func TestDamagedKeptRowHoldsUpOnlyItsTopic(t *testing.T) {
 	s.damageLarge("outbox_sent")
 	relay = s.launch("--keep", "1h")
 	s.relay("b")
+	s.senderTo(big)(0, "intact")
 	s.restore()
-	relay.await("A kept row cannot be sent again.*cannot be read")
+	advice := relay.await("A kept row cannot be sent again.*cannot be read.*(DELETE .*)")[1]
 	s.expect(s.topic, "a b")
+	s.exec(advice)
+	s.expect(big, "intact")
 }
 
 func (s *site) insertLarge(topic string) {

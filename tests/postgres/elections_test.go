@@ -3,13 +3,17 @@
 package postgres
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
@@ -139,4 +143,80 @@ func (s *restorable) trim(topic string, partition int32, offset int64) {
 	offsets.AddOffset(topic, partition, offset, -1)
 	deleted, err := kadm.NewClient(s.client()).DeleteRecords(s.t.Context(), offsets)
 	must(s.t, cmp.Or(err, deleted.Error()))
+}
+
+func TestCopyOfALostRecordHidesNoEarlierRow(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.succeed("backup", "now")
+	s.relay("2", "3", "4")
+	copied := s.read(s.topic, 4)[2]
+	relay.stop()
+	s.restoreTopic(s.topic)
+	client := s.client(kgo.TransactionalID("replay"))
+	must(t, client.BeginTransaction())
+	must(t, client.ProduceSync(t.Context(), copied).FirstErr())
+	must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+	s.launch("--keep", "1h").await(paid)
+	s.expect(s.topic, "1 3 2 3 4")
+}
+
+// After the topic has grown, a row that is sent again follows later rows in another partition.
+func TestRowThatWasSentAgainSurvivesTheNextLoss(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 2)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "1")
+	send(1, "2")
+	putBack := s.keepPartition(topic + "-0")
+	for n := 3; n <= 20; n++ {
+		s.exec(`INSERT INTO outbox (topic, key, value) VALUES ($1, $2, $2)`, topic, strconv.Itoa(n))
+	}
+	send(1, "21")
+	want := s.valuesOf(topic)
+	relay.stop()
+	putBack()
+	s.succeed("topic", "grow", topic, "-p", "3", "--yes")
+	putBack = s.keepPartition(topic + "-1")
+	relay = s.launch("--keep", "1h")
+	relay.await(paid)
+	relay.stop()
+	putBack()
+	s.launch("--keep", "1h").await(paid)
+	if got := slices.Compact(s.valuesOf(topic)); !slices.Equal(got, want) {
+		t.Errorf("the topic has %s, want %s", got, want)
+	}
+}
+
+func TestTrimmedRowsDoNotReturnWithTheLostOnes(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.relay("2")
+	s.trim(s.topic, 0, 2)
+	s.succeed("backup", "now")
+	s.relay("3")
+	s.restoreTopic(s.topic)
+	relay.await(paid)
+	s.expectAll(s.topic, "2 3")
+}
+
+func TestRelayMendsATopicWithinAQuota(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	client := s.client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 30 {
+		record := &kgo.Record{Topic: s.topic, Value: bytes.Repeat([]byte(" "), 900_000)}
+		must(t, client.ProduceSync(t.Context(), record).FirstErr())
+	}
+	s.succeed("backup", "now")
+	s.relay("2")
+	relay.stop()
+	s.restoreTopic(s.topic)
+	s.succeed("kafka-configs", "--alter", "--entity-type", "clients", "--entity-default",
+		"--add-config", "consumer_byte_rate=2000000")
+	s.launch("--keep", "1h").await(paid)
 }

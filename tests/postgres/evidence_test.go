@@ -75,6 +75,7 @@ func TestRowThatASharedTopicLackedBeforeItsBackupIsNotSkipped(t *testing.T) {
 	s, topic := newCompacting(t, 2)
 	send := s.senderTo(topic)
 	relay := s.launch("--keep", "1h")
+	send(1, "0")
 	send(0, "1")
 	putBack := s.keepPartition(topic + "-0")
 	send(0, "2")
@@ -85,7 +86,7 @@ func TestRowThatASharedTopicLackedBeforeItsBackupIsNotSkipped(t *testing.T) {
 	s.succeed("backup", "now")
 	s.restoreTopic(topic)
 	s.decide("--unrelated-to").await(paid)
-	s.expectAll(topic, "1 2 3")
+	s.expectAll(topic, "0 1 2 3")
 }
 
 // Nothing says to which partition such a row has gone.
@@ -97,22 +98,20 @@ func TestKeylessRowThatATopicLackedBeforeItsBackupIsNotSkipped(t *testing.T) {
 	send(0, "1")
 	send(1, "2")
 	putBack := s.keepPartition(topic + "-0")
-	admin := kadm.NewClient(s.client())
 	values := []string{"1", "2"}
 	for inFirst := false; !inFirst; {
 		values = append(values, strconv.Itoa(len(values)+1))
 		s.exec(`INSERT INTO outbox (topic, value) VALUES ($1, $2)`, topic, values[len(values)-1])
 		s.awaitRows(0)
-		ends, err := admin.ListEndOffsets(t.Context(), topic)
-		must(t, err)
-		inFirst = ends[topic][0].Offset > 2 // after the first row and its marker
+		inFirst = slices.ContainsFunc(s.read(topic, len(values)),
+			func(r *kgo.Record) bool { return r.Partition == 0 && r.Key == nil })
 	}
 	send(1, "9999")
 	relay.stop()
 	putBack()
 	s.succeed("backup", "now")
 	s.restoreTopic(topic)
-	s.decide("--unrelated-to").await(paid)
+	s.launch("--keep", "1h").await(paid)
 	if got := slices.Compact(s.valuesOf(topic)); !slices.Equal(got, append(values, "9999")) {
 		t.Errorf("the topic has %s, want %s and 9999", got, values)
 	}

@@ -160,7 +160,7 @@ func TestKeptRowHoldsUpOnlyItsTopic(t *testing.T) {
 	s.exec(relay.await(`A kept row .* bytes.* (DELETE .*;)`)[1])
 	s.createTopic("lost", 1)
 	s.expect(lost, "x y z")
-	s.expect(small, "u w")
+	s.expect(small, "u v w")
 	s.run(0, "status")
 }
 

@@ -272,6 +272,17 @@ func (s *outboxSession) LastOf(
 	return last, false, err
 }
 
+func (s *outboxSession) UpTo(
+	_ context.Context, _ string, last int64, limit int,
+) (rows []outbox.Row, err error) {
+	err = s.run(func(d *database) {
+		rows = slices.DeleteFunc(d.keptAfter(0, len(d.kept)),
+			func(row outbox.Row) bool { return row.Topic == nil || row.Number > last })
+	})
+	slices.Reverse(rows)
+	return rows[:min(limit, len(rows))], err
+}
+
 func (s *outboxSession) CountBetween(_ context.Context, after, last int64) (n int64, err error) {
 	err = s.run(func(d *database) {
 		n = int64(len(d.keptAfter(after, len(d.kept))) - len(d.keptAfter(last, len(d.kept))))

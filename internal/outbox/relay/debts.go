@@ -185,12 +185,19 @@ func (r *relay) postpone(p *payment, err error) error {
 		return err
 	}
 	p.due = time.Now().Add(retryInterval)
-	if time.Since(p.saidAt) > time.Minute {
-		p.saidAt = time.Now()
-		r.Notef("A kept row cannot be sent again, and holds up its topic (%v). Set up the topic "+
-			"as it was, or give up its rows: DELETE FROM %s WHERE number >= %d AND topic = "+
-			"(SELECT topic FROM %[2]s WHERE number = %[3]d);", bad, r.Names.SentTable(),
-			bad.row.Number)
+	if time.Since(p.saidAt) <= time.Minute {
+		return nil
 	}
+	p.saidAt = time.Now()
+	advice := "Set up the topic as it was, or give up that row: DELETE FROM %[2]s WHERE number = " +
+		"%[3]d;"
+	if bad.row.Damage != nil {
+		advice = "Give up that row: DELETE FROM %[2]s WHERE number = %[3]d;"
+	} else if bad.fault == missingTopic {
+		advice = "Set up the topic as it was, or give up all its rows: DELETE FROM %[2]s WHERE " +
+			"number >= %[3]d AND topic = (SELECT topic FROM %[2]s WHERE number = %[3]d);"
+	}
+	r.Notef("A kept row cannot be sent again, and holds up its topic (%[1]v). "+advice, bad,
+		r.Names.SentTable(), bad.row.Number)
 	return nil
 }

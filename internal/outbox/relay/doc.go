@@ -6,6 +6,7 @@
 // time: adopt.go, rename.go and successor.go decide which receipt is the table's, returned.go and
 // migrated.go deal with sent rows that are still in the table, bookmark.go, counts.go and gaps.go
 // find lost rows, and debts.go has the kept rows that must wait. marks.go notes where each topic's
-// records end, topics.go watches the topics, losses.go and lastrecord.go judge one of them, mend.go
-// finds the rows that it has lost, and unseen.go looks for those that it should still have.
+// records end, topics.go watches the topics, losses.go and lastrecord.go judge one of them, and
+// mend.go makes a debt of the rows that it has lost. lastkept.go finds the last row in a partition,
+// and unseen.go looks for the rows before that.
 package relay

@@ -137,12 +137,20 @@ func mayLack(mark outbox.Mark, record *kgo.Record, number int64) bool {
 	if len(mark.Has) == 0 {
 		return true
 	}
-	partition := partitionOf(record, int32(len(mark.Has)))
-	if partition < 0 || int(partition) >= len(mark.Has) ||
-		record.Partition < 0 && number <= mark.HasSince {
+	partition := placeOf(mark, record, number)
+	if partition < 0 {
 		return number > mark.HasAny
 	}
 	return number > mark.Has[partition]
+}
+
+// placeOf returns the partition to which a kept row of a debt has gone, or -1 if that is unknown.
+func placeOf(mark outbox.Mark, record *kgo.Record, number int64) int32 {
+	partition := partitionOf(record, int32(len(mark.Has)))
+	if int(partition) >= len(mark.Has) || record.Partition < 0 && number <= mark.HasSince {
+		return -1
+	}
+	return partition
 }
 
 // withoutHas returns the marks once the debt of a topic is paid.

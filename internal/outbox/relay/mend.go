@@ -4,32 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"maps"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 	"oncelog/internal/prose"
-	"oncelog/survey"
 )
-
-const (
-	// A search for a partition's last row reads ever more offsets at a time.
-	firstWindow = 64
-	maxWindow   = 1 << 16
-	// zoneSkew is by how much a row's time may be off, if its column has no time zone.
-	zoneSkew = 24 * time.Hour
-)
-
-// epoch is where the creation times of rows begin.
-var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // A loss names the partitions of a topic that lack the relay's last records.
 type loss struct {
@@ -39,6 +20,10 @@ type loss struct {
 	holes []int32
 	// doubtful means that the records are removed that would show whether anything is lost.
 	doubtful bool
+}
+
+func (l loss) mayBeLost(partition int32) bool {
+	return slices.Contains(l.lost, partition) || slices.Contains(l.holes, partition)
 }
 
 // A topicError concerns only the topic that is being mended.
@@ -143,13 +128,12 @@ func (r *relay) owe(
 	}
 	newest := int64(0) // of the rows that are found
 	for i := range int32(len(has)) {
-		mayBeLost := slices.Contains(l.lost, i) || slices.Contains(l.holes, i)
-		if !restored && !mayBeLost {
-			continue
-		}
 		spans[i], err = r.spanOf(ctx, l, i)
 		if err != nil {
 			return mark, topicError{err}
+		}
+		if !restored && !l.mayBeLost(i) {
+			continue
 		}
 		number, end, err := r.lastKept(ctx, finder, l.partition(i), spans[i])
 		if err != nil {
@@ -157,7 +141,7 @@ func (r *relay) owe(
 		}
 		mark.Ends[i] = end
 		newest = max(newest, number)
-		if !mayBeLost {
+		if !l.mayBeLost(i) {
 			continue
 		}
 		has[i] = number
@@ -167,12 +151,13 @@ func (r *relay) owe(
 	}
 	bounds.Has = has[:placed]
 	bounds.HasAny = slices.Min(has)
-	if restored && !r.isUnrelated(name) {
-		proven := bounds
-		bounds = atBackup(proven, newest, removed)
-		if err := r.checkAssumed(ctx, l, spans, proven, bounds, name); err != nil {
-			return mark, err
-		}
+	if restored {
+		bounds = atBackup(bounds, newest, removed)
+	}
+	bounds, err = r.checkBounds(ctx, finder,
+		&search{loss: l, spans: spans, compacts: rules.NeedsKey, bounds: bounds}, name)
+	if err != nil {
+		return mark, err
 	}
 	r.say("Topic %q has lost records, as after a restore. Its rows in the table %s are sent again.",
 		l.name, r.Names.SentTable())
@@ -199,24 +184,28 @@ func atBackup(bounds outbox.Mark, newest int64, removed []int32) outbox.Mark {
 	return bounds
 }
 
-// checkAssumed asks an operator before the relay passes over a row whose record it has not seen.
-func (r *relay) checkAssumed(
-	ctx context.Context, l loss, spans []span, proven, assumed outbox.Mark, name string,
-) error {
+// checkBounds returns bounds that pass over no row whose record is missing. It asks an operator if
+// such a record may have been removed on purpose.
+func (r *relay) checkBounds(
+	ctx context.Context, finder outbox.RowFinder, s *search, name string,
+) (outbox.Mark, error) {
 	if r.takesOver(name) {
-		return nil
+		return s.bounds, nil
 	}
-	unseen, err := r.findUnseen(ctx, l, spans, proven, assumed)
-	if err != nil || unseen == 0 {
-		return err
+	if err := r.findUnseen(ctx, finder, s); err != nil || s.lowest == 0 {
+		return s.bounds, err
 	}
-	question := topicError{r.ask("it was restored with the kept row %d, but without the record "+
-		"of the earlier row %d. If retention, a trim or compaction has removed that record, start "+
-		"the relay with --take-over %s. If the topic had lost records before its backup, start "+
-		"it with --unrelated-to %[3]s; rows without a key may then have two records",
-		assumed.HasAny, unseen, name)}
-	r.history.asked[name] = question
-	return question
+	if s.doubtful && !r.isUnrelated(name) {
+		question := topicError{r.ask("it has gone back, and lacks the record of the kept row %d "+
+			"although it has later rows. If retention, a trim or compaction has removed that "+
+			"record, start the relay with --take-over %s. To send the rows from there on again, "+
+			"start it with --unrelated-to %[2]s", s.lowest, name)}
+		r.history.asked[name] = question
+		return s.bounds, question
+	}
+	r.Notef("Topic %q lacks the kept row %d although it has later rows. Some of those get a "+
+		"second record.", s.name, s.lowest)
+	return s.lowered, r.checkKeptAfter(ctx, finder, s.name, s.lowest-1)
 }
 
 // addDebt makes a topic owe the rows after has and hasAny, and those that it owes already. It
@@ -257,121 +246,4 @@ func (r *relay) checkKeptAfter(
 			"backup, or to other topics.", topic, r.Names.SentTable(), missing))
 	}
 	return err
-}
-
-func (l loss) partition(index int32) survey.TopicPartition {
-	return kclient.PartitionOf(l.name, index)
-}
-
-// spanOf returns the offsets of a partition among which the relay's last record is.
-func (r *relay) spanOf(ctx context.Context, l loss, index int32) (span, error) {
-	if index >= l.partitions() {
-		return span{}, nil
-	}
-	p := l.partition(index)
-	asked := []survey.TopicPartition{p}
-	leader := r.leaderOf(l.name, index)
-	starts, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Earliest, kclient.ReadCommitted)
-	stable, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Latest, kclient.ReadCommitted)
-	end, answered := l.ends[index]
-	mark := r.last.Marks[l.name]
-	switch {
-	case !answered || len(starts) == 0 || len(stable) == 0:
-		return span{}, errUnsure
-	case l.replaces(mark): // An open transaction has begun after the restore.
-		return span{starts[p], stable[p]}, nil
-	case stable[p] < min(end, mark.Ends[index].Offset):
-		return span{}, fmt.Errorf("a transaction is open in %s", p)
-	}
-	return span{starts[p], min(end, mark.Ends[index].Offset)}, nil
-}
-
-// lastKept returns the number of the last kept row whose record is in a span, and the end that this
-// record makes. Both are zero if there is none.
-func (r *relay) lastKept(
-	ctx context.Context, finder outbox.RowFinder, p survey.TopicPartition, s span,
-) (number int64, end outbox.End, _ error) {
-	oldest, err := r.table.Archive().After(ctx, math.MinInt64, 1)
-	if err != nil || len(oldest) == 0 {
-		return 0, outbox.End{}, err
-	}
-	notBefore := time.UnixMicro(epoch.UnixMicro() + oldest[0].Created).Add(-zoneSkew)
-	reader := r.readerOf(p)
-	for window := int64(firstWindow); s.end > s.start; window = min(32*window, maxWindow) {
-		from := max(s.end-window, s.start)
-		found := map[outbox.RowName]sentRecord{}
-		isOlder := false // than all kept rows
-		err := reader.Scan(ctx, from, s.end, func(record *kgo.Record) error {
-			if name, named := nameOf(record); named {
-				found[name] = sentRecord{endOf(record, record.LeaderEpoch), hashOf(record)}
-				isOlder = isOlder || record.Timestamp.Before(notBefore)
-			}
-			return nil
-		})
-		if err != nil {
-			return 0, outbox.End{}, topicError{err}
-		}
-		number, end, err := lastAmong(ctx, finder, p.Topic, found)
-		if err != nil || number != 0 || isOlder {
-			return number, end, err
-		}
-		s.end = from
-	}
-	return 0, outbox.End{}, nil
-}
-
-func (r *relay) readerOf(p survey.TopicPartition) *kclient.LogReader {
-	return &kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
-}
-
-// A sentRecord is the last record that names a row.
-type sentRecord struct {
-	end  outbox.End
-	hash uint64
-}
-
-// lastAmong is like lastKept for some records. It deletes those from found that have a row's
-// earlier content.
-func lastAmong(
-	ctx context.Context, finder outbox.RowFinder, topic string, found map[outbox.RowName]sentRecord,
-) (number int64, end outbox.End, _ error) {
-	for {
-		row, updated, err := finder.LastOf(ctx, topic, slices.Collect(maps.Keys(found)))
-		if err != nil || row.Number == 0 {
-			return 0, outbox.End{}, err
-		}
-		name := outbox.RowName{ID: row.ID, Created: row.Created}
-		if !updated || hashOf(keptRecord(row)) == found[name].hash {
-			return row.Number, found[name].end, nil
-		}
-		delete(found, name)
-	}
-}
-
-// hashOf covers what a row has put in its record, without the header that names the row.
-func hashOf(record *kgo.Record) uint64 {
-	hash := fnv.New64a()
-	add := func(field []byte) {
-		hash.Write(fmt.Append(nil, len(field), field == nil))
-		hash.Write(field)
-	}
-	add(record.Key)
-	add(record.Value)
-	for _, header := range record.Headers {
-		if header.Key != rowHeader {
-			add([]byte(header.Key))
-			add(header.Value)
-		}
-	}
-	return hash.Sum64()
-}
-
-// nameOf returns the row that a record's header names.
-func nameOf(record *kgo.Record) (name outbox.RowName, found bool) {
-	rest, created, _ := strings.CutLast(kclient.Header(record, rowHeader), ":")
-	_, id, _ := strings.CutLast(rest, ":")
-	var idErr, createdErr error
-	name.ID, idErr = strconv.ParseInt(id, 10, 64)
-	name.Created, createdErr = strconv.ParseInt(created, 10, 64)
-	return name, idErr == nil && createdErr == nil
 }

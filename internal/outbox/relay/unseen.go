@@ -1,8 +1,9 @@
 package relay
 
 import (
+	"cmp"
 	"context"
-	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -11,12 +12,13 @@ import (
 	"oncelog/internal/outbox"
 )
 
-// A backup has all transactions up to one point, so the newest row in a restored topic suggests
-// that the topic has all earlier rows. But the topic may have lacked some before its backup. So the
-// relay looks for the record of each row that it would pass over for that reason alone.
+// The last kept row in a partition suggests that the partition has all earlier rows. But the topic
+// may have lacked some before its backup, a row that was sent again may have followed later ones,
+// and a record may be another producer's copy. So the relay looks for the record of each row that
+// it would pass over, from the newest on, until it has found maxSought rows in a row.
 
-// maxSought bounds the memory of one search in a topic.
-const maxSought = 1 << 19
+// maxSought bounds the memory of a search, and its time if no record is missing.
+const maxSought = 100_000
 
 // A rowKey names a row and its content.
 type rowKey struct {
@@ -24,65 +26,153 @@ type rowKey struct {
 	hash uint64
 }
 
+// A soughtRow is a kept row whose record has not been seen yet.
+type soughtRow struct {
+	number    int64
+	partition int32 // -1 if it may be in any
+	hasKey    bool
+}
+
 // A span is a range of offsets.
 type span struct{ start, end int64 }
 
-// findUnseen returns the lowest number of a kept row that the topic may lack by the bounds proven,
-// that it has by the bounds assumed, and whose record it does not show. It returns 0 for none.
-func (r *relay) findUnseen(
-	ctx context.Context, l loss, spans []span, proven, assumed outbox.Mark,
-) (int64, error) {
-	sought := map[rowKey]int64{}
-	for after := proven.HasAny; after < assumed.HasAny; {
-		rows, err := r.table.Archive().OfTopic(ctx, l.name, after, maxRoundRows)
-		if err != nil {
-			return 0, err
-		}
-		after = assumed.HasAny
-		for _, row := range rows {
-			after = row.Number
-			record := keptRecord(row)
-			if mayLack(proven, record, row.Number) && !mayLack(assumed, record, row.Number) {
-				name := outbox.RowName{ID: row.ID, Created: row.Created}
-				sought[rowKey{name, hashOf(record)}] = row.Number
-			}
-		}
-		if len(sought) < maxSought && after < assumed.HasAny {
-			continue
-		}
-		if err := r.deleteSeen(ctx, l, slices.Clone(spans), sought); err != nil {
-			return 0, topicError{err}
-		}
-		if len(sought) > 0 {
-			return slices.Min(slices.Collect(maps.Values(sought))), nil
-		}
-	}
-	return 0, nil
+// A search checks the bounds of a topic's debt against its records.
+type search struct {
+	loss
+	spans    []span // by partition
+	compacts bool
+	bounds   outbox.Mark // that are checked
+
+	sought map[rowKey]soughtRow
+	keys   map[string]bool // of the later rows, if the topic is compacted
+	// first has the number of the row with which a trimmed partition begins, or 0.
+	first []int64
+
+	lowered outbox.Mark // the bounds that owe the unseen rows too
+	lowest  int64       // of the unseen rows, or 0
+	// doubtful means that retention, a trim or compaction may have removed an unseen row.
+	doubtful bool
 }
 
-// deleteSeen deletes the rows from sought whose records are in the spans, by partition. It shortens
-// the spans in turn, because those records are usually near their ends.
-func (r *relay) deleteSeen(
-	ctx context.Context, l loss, spans []span, sought map[rowKey]int64,
-) error {
+// findUnseen looks for the rows that s.bounds pass over.
+func (r *relay) findUnseen(ctx context.Context, finder outbox.RowFinder, s *search) error {
+	s.lowered = s.bounds
+	s.lowered.Has = slices.Clone(s.bounds.Has)
+	s.first = make([]int64, len(s.spans))
+	last := s.bounds.HasAny
+	for i, has := range s.bounds.Has {
+		if s.mayBeLost(int32(i)) {
+			last = max(last, has)
+		}
+	}
+	for missing := true; missing && last > 0; missing = s.noteUnseen() {
+		s.sought = map[rowKey]soughtRow{}
+		s.keys = map[string]bool{}
+		for len(s.sought) < maxSought && last > 0 {
+			rows, err := finder.UpTo(ctx, s.name, last, maxRoundRows)
+			if err != nil {
+				return err
+			}
+			last = 0
+			for _, row := range rows {
+				s.add(row)
+				last = row.Number - 1
+			}
+		}
+		if err := r.deleteSeen(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add takes the rows in descending order.
+func (s *search) add(row outbox.Row) {
+	record := keptRecord(row)
+	partition := placeOf(s.bounds, record, row.Number)
+	if mayLack(s.bounds, record, row.Number) || partition >= 0 && !s.mayBeLost(partition) {
+		return
+	}
+	if s.compacts { // Only the last row of a key must remain.
+		key := string(row.Partition) + " " + digest(row.Key)
+		if s.keys[key] {
+			return
+		}
+		s.keys[key] = true
+	}
+	key := rowKey{outbox.RowName{ID: row.ID, Created: row.Created}, hashOf(record)}
+	s.sought[key] = soughtRow{row.Number, partition, row.Key != nil}
+}
+
+// deleteSeen deletes the sought rows whose records the topic has. It reads the partitions backwards
+// and in turn, because those records are usually near their ends.
+func (r *relay) deleteSeen(ctx context.Context, s *search) error {
+	spans := slices.Clone(s.spans)
+	first := make([]int64, len(spans))
 	isLeft := func(s span) bool { return s.start < s.end }
 	window := int64(firstWindow)
-	for len(sought) > 0 && slices.ContainsFunc(spans, isLeft) {
-		for i, s := range spans {
-			reader := r.readerOf(l.partition(int32(i)))
-			spans[i].end = max(s.end-window, s.start)
-			err := reader.Scan(ctx, spans[i].end, s.end, func(record *kgo.Record) error {
-				name, _ := nameOf(record)
-				delete(sought, rowKey{name, hashOf(record)})
-				return nil
-			})
+	for len(s.sought) > 0 && slices.ContainsFunc(spans, isLeft) {
+		notBefore, _, err := r.keptSince(ctx) // This also keeps the session from idling.
+		if err != nil {
+			return err
+		}
+		for i, left := range spans {
+			spans[i].end = max(left.end-window, left.start)
+			isFirst := true
+			visit := func(name outbox.RowName, record *kgo.Record) {
+				key := rowKey{name, hashOf(record)}
+				if isFirst {
+					first[i] = s.sought[key].number
+					isFirst = false
+				}
+				delete(s.sought, key)
+				if record.Timestamp.Before(notBefore) {
+					spans[i].end = left.start
+				}
+			}
+			err := r.scanRows(ctx, s.partition(int32(i)), span{spans[i].end, left.end}, visit)
 			if err != nil {
 				return err
 			}
 		}
 		window = min(32*window, maxWindow)
 	}
+	for i, left := range spans {
+		if left.start > 0 && !isLeft(left) {
+			s.first[i] = max(s.first[i], first[i])
+		}
+	}
 	return nil
+}
+
+// noteUnseen lowers the bounds for the rows that are still sought, and reports whether there were
+// any. It passes over the rows before the first one of a trimmed partition.
+func (s *search) noteUnseen() (missing bool) {
+	trimmedTo := slices.Max(s.first)
+	anyTrimmed := slices.ContainsFunc(s.spans, func(s span) bool { return s.start > 0 })
+	for _, row := range s.sought {
+		first := trimmedTo
+		trimmed := anyTrimmed
+		if row.partition >= 0 {
+			first = s.first[row.partition]
+			trimmed = s.spans[row.partition].start > 0
+		}
+		if row.number < first {
+			continue
+		}
+		missing = true
+		s.doubtful = s.doubtful || s.compacts || trimmed
+		s.lowest = min(row.number, cmp.Or(s.lowest, math.MaxInt64))
+		if row.partition < 0 {
+			s.lowered.HasAny = min(s.lowered.HasAny, row.number-1)
+		}
+		for i, has := range s.lowered.Has { // The later rows of its key must follow it.
+			if int32(i) == row.partition || row.partition < 0 && row.hasKey {
+				s.lowered.Has[i] = min(has, row.number-1)
+			}
+		}
+	}
+	return missing
 }
 
 // keptRecord returns the record that a kept row has had, without checking it against its topic.

@@ -26,6 +26,8 @@ const (
 	lackingFor = 15 * time.Second
 	// maxTopicKeys bounds the topics whose ids a writer remembers.
 	maxTopicKeys = 10_000
+	// maxEarlierTopics bounds the topics of earlier transactions that each commit stores again.
+	maxEarlierTopics = 100
 
 	recordsLacking = "twophase aborts a transaction although its rows have committed, because " +
 		"the brokers have only a part of its records, as after a restore"
@@ -39,7 +41,8 @@ var (
 )
 
 // counts has the number of a transaction's records in each topic. A key is NAME/ID, or only the
-// name if the writer has found no id.
+// name if the writer has found no id. The writer's earlier topics have 0, so that the audit knows
+// them too.
 type counts map[string]int
 
 // countsOf asks for the id of each topic once.
@@ -59,6 +62,11 @@ func (w *writer) countsOf(ctx context.Context, records []*kgo.Record) (counts, e
 			w.topicKeys[r.Topic] = key
 		}
 		c[key]++
+	}
+	if len(w.topicKeys) <= len(c)+maxEarlierTopics {
+		for _, key := range w.topicKeys {
+			c[key] = max(c[key], 0)
+		}
 	}
 	return c, nil
 }
@@ -194,6 +202,9 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(want)) {
+		if want[key] == 0 {
+			continue
+		}
 		topic, id, _ := strings.Cut(key, "/")
 		found, unknown, err := s.count(ctx, states[t.id], topic)
 		if err == nil && found < want[key] {

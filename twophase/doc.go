@@ -47,5 +47,5 @@
 // db.go has Do and the pool, writer.go the steps on the broker, table.go those in the database, and
 // sweep.go the goroutine that settles writers. counts.go and retention.go count their records,
 // marker.go names the database, and origin.go says which database decides. The goroutine of
-// losses.go notices a side that has gone back in time.
+// losses.go notices a side that has gone back in time, and with topics.go a single topic.
 package twophase

@@ -79,7 +79,8 @@ func (s *sweeper) audit(ctx context.Context, timeout time.Duration) (writers int
 	if err != nil {
 		return len(ids), err
 	}
-	s.report(losses(before, after, states))
+	replaced, topicsErr := s.replacedTopics(ctx)
+	s.report(append(losses(before, after, states), replaced...))
 	var forgotten []string
 	for id, r := range before.rows {
 		if r.mark && r.old && states[id].ErrorCode == kerr.TransactionalIDNotFound.Code {
@@ -89,7 +90,7 @@ func (s *sweeper) audit(ctx context.Context, timeout time.Duration) (writers int
 	if len(forgotten) > 0 {
 		err = s.table.remove(ctx, forgotten)
 	}
-	return len(ids), cmp.Or(listErr, describeErr, err)
+	return len(ids), cmp.Or(listErr, describeErr, topicsErr, err)
 }
 
 // report warns of the losses that the previous audit has not found.

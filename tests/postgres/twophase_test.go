@@ -312,14 +312,21 @@ func TestOpenRefusesAnUnloggedTable(t *testing.T) {
 	}
 }
 
-func TestTopicThatIsCreatedAgainFailsOneCall(t *testing.T) {
+func TestTopicThatIsCreatedAgainFailsOneCallAndIsReported(t *testing.T) {
 	s := newShop(t)
 	db := s.open()
+	id := s.onlyWriter()
 	must(t, s.raise(db))
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()))
 	must(t, err)
 	defer client.Close()
 	admin := kadm.NewClient(client)
+	_, err = admin.CreateTopic(t.Context(), 1, -1, nil, "last")
+	must(t, err)
+	must(t, db.Do(t.Context(), func(tx *twophase.Tx) error {
+		tx.Produce(&kgo.Record{Topic: "last"})
+		return nil
+	}))
 	topics, err := admin.ListTopics(t.Context(), topic)
 	must(t, err)
 	_, err = admin.DeleteTopic(t.Context(), topic)
@@ -329,4 +336,5 @@ func TestTopicThatIsCreatedAgainFailsOneCall(t *testing.T) {
 	if s.raise(db) != nil {
 		must(t, s.raise(db))
 	}
+	s.awaitWarning("restored or created again.*topic "+topic, id)
 }

@@ -309,6 +309,8 @@ func (s *sqlSession) execute(
 			}
 		})
 		return result, nil
+	case strings.HasPrefix(query, "SELECT topic"): // No topic of a writer is replaced.
+		return nil, nil
 	case strings.HasPrefix(query, "SELECT cluster_id"):
 		tx.locked(func() {
 			for _, w := range tx.writers {
@@ -319,6 +321,12 @@ func (s *sqlSession) execute(
 		})
 		return result, nil
 	}
+	return s.changeWriter(ctx, tx, query, args)
+}
+
+func (s *sqlSession) changeWriter(
+	ctx context.Context, tx *transaction, query string, args []any,
+) (result sqlRows, _ error) {
 	row := writerRow{id: args[0].(string)}
 	if err := tx.lock(ctx, row.id); err != nil {
 		return nil, err

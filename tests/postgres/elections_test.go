@@ -96,7 +96,7 @@ func TestRoundThatSpansAnUncleanElectionHidesNoLoss(t *testing.T) {
 }
 
 func TestOffsetsThatARestoreHasSkippedAreALoss(t *testing.T) {
-	for _, skipped := range []string{"4", "1000"} {
+	for _, skipped := range []string{"4", "1000000000"} {
 		t.Run(skipped, func(t *testing.T) {
 			s := newRestorable(t)
 			relay := s.launch("--keep", "1h")
@@ -219,4 +219,37 @@ func TestRelayMendsATopicWithinAQuota(t *testing.T) {
 	s.succeed("kafka-configs", "--alter", "--entity-type", "clients", "--entity-default",
 		"--add-config", "consumer_byte_rate=2000000")
 	s.launch("--keep", "1h").await(paid)
+}
+
+func TestRowsThatArePutBackFillAGap(t *testing.T) {
+	for _, when := range []string{"before the report", "after it", "after another row"} {
+		t.Run(when, func(t *testing.T) {
+			s := newRestorable(t)
+			other := s.createTopic("other", 1)
+			relay := s.launch()
+			s.relay("1")
+			s.succeed("backup", "now")
+			relay.stop()
+			s.insert(s.topic, "2", "3")
+			s.insert(other, "once")
+			s.exec(`CREATE TABLE copied AS TABLE outbox`)
+			relay = s.launch()
+			s.awaitRows(0)
+			relay.stop()
+			s.restoreTopic(s.topic)
+			if when != "before the report" {
+				relay = s.launch()
+				relay.await("has lost the last records")
+				if when == "after another row" {
+					s.relay(" ")
+				}
+				relay.stop()
+			}
+			s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+			s.launch()
+			s.awaitRows(0)
+			s.expect(other, "once")
+			s.expectAll(s.topic, "1 2 3")
+		})
+	}
 }

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"maps"
@@ -66,10 +67,9 @@ func (r *relay) lastKept(
 		if err != nil || !keeps {
 			return 0, outbox.End{}, err
 		}
-		from := max(s.end-window, s.start)
 		found := map[outbox.RowName]sentRecord{}
 		isOlder := false // than all kept rows
-		err = r.scanRows(ctx, p, span{from, s.end}, func(name outbox.RowName, record *kgo.Record) {
+		s.end, err = r.scanBack(ctx, p, s, window, func(name outbox.RowName, record *kgo.Record) {
 			found[name] = sentRecord{endOf(record, record.LeaderEpoch), hashOf(record)}
 			isOlder = isOlder || record.Timestamp.Before(notBefore)
 		})
@@ -80,7 +80,6 @@ func (r *relay) lastKept(
 		if err != nil || number != 0 || isOlder {
 			return number, end, err
 		}
-		s.end = from
 	}
 	return 0, outbox.End{}, nil
 }
@@ -94,23 +93,41 @@ func (r *relay) keptSince(ctx context.Context) (_ time.Time, keeps bool, _ error
 	return time.UnixMicro(epoch.UnixMicro() + oldest[0].Created).Add(-zoneSkew), true, nil
 }
 
-// scanRows visits the committed records of a span that name a row. A record outside a transaction
-// is a copy, such as a dead letter that was put back.
-func (r *relay) scanRows(
-	ctx context.Context, p survey.TopicPartition, s span, visit func(outbox.RowName, *kgo.Record),
-) error {
+// scanBack visits the committed records that name a row, in a window at the end of a span. It
+// returns where the rest of the span ends. A record outside a transaction is a copy, such as a dead
+// letter that was put back.
+func (r *relay) scanBack(
+	ctx context.Context, p survey.TopicPartition, s span, window int64,
+	visit func(outbox.RowName, *kgo.Record),
+) (end int64, _ error) {
 	reader := kclient.LogReader{Client: r.client, Partition: p, Isolation: kclient.ReadCommitted}
-	err := reader.Scan(ctx, s.start, s.end, func(record *kgo.Record) error {
+	end = max(s.end-window, s.start)
+	isEmpty := true
+	err := reader.Scan(ctx, end, s.end, func(record *kgo.Record) error {
+		isEmpty = false
 		if name, named := nameOf(record); named && record.Attrs.IsTransactional() {
 			visit(name, record)
 		}
 		return nil
 	})
-	if err != nil {
-		return topicError{err}
+	// A restore may have skipped billions of offsets, so this bisects a hole.
+	for low := s.start; isEmpty && err == nil && end-low > maxWindow; {
+		middle := low + (end-low)/2
+		err = reader.Scan(ctx, middle, end, func(*kgo.Record) error { return errFound })
+		if err == errFound {
+			low = middle
+			err = nil
+		} else {
+			end = middle
+		}
 	}
-	return nil
+	if err != nil {
+		return 0, topicError{err}
+	}
+	return end, nil
 }
+
+var errFound = errors.New("the offsets have a record")
 
 // A sentRecord is the last record that names a row.
 type sentRecord struct {

@@ -62,6 +62,7 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 				"relay with --unrelated-to %s", l.name, name)
 		default:
 			err = r.giveUp(ctx, l, name)
+			mark.Lost = r.history.sent
 		}
 		if why, isOfTopic := errors.AsType[topicError](err); isOfTopic {
 			r.noteUnsure(l.name, why)
@@ -73,6 +74,9 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		if len(mark.Ends) > len(l.epochs) {
 			mark.Ends = mark.Ends[:len(l.epochs)]
 			mark.Since = r.history.sent
+		}
+		if l.replaces(r.last.Marks[l.name]) {
+			r.producer.PurgeTopicsFromProducing(l.name) // The client has the earlier topic's id.
 		}
 		r.setMark(l.name, mark)
 		r.noteChecked(l.topicView, mark)

@@ -93,7 +93,7 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	}
 	r.last = last.Receipt
 	r.history.forked = counted.forked
-	if err := r.deleteRows(ctx); err != nil {
+	if err := r.finishLast(ctx); err != nil {
 		return err
 	}
 	if err := r.deleteReturned(ctx, counted); err != nil {

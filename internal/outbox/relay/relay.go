@@ -255,9 +255,9 @@ func (r *relay) lock(ctx context.Context) error {
 	}
 }
 
-func (r *relay) deleteRows(ctx context.Context) (err error) {
-	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
-		_, err = r.delete(ctx, outbox.Receipt{}, r.counting(r.last))
+func (r *relay) deleteRows(ctx context.Context, last outbox.Receipt) (err error) {
+	if len(last.IDs) > 0 && r.mayDeleteBy(last) {
+		_, err = r.delete(ctx, outbox.Receipt{}, r.counting(last))
 	}
 	r.inDoubt = err != nil
 	return err
@@ -327,12 +327,6 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 // send relays the rows before the first bad one, and returns their number. The error is a *badRow
 // only if the first row is bad.
 func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
-	for _, row := range rows {
-		if r.last.HasContent(row) && r.mayDeleteBy(r.last) {
-			return 0, fmt.Errorf("row %d was sent, but DELETE has left it in the table %s: drop "+
-				"the trigger or rule that keeps it", row.ID, r.Names)
-		}
-	}
 	_, err := r.checkReplaced(ctx, r.last.Replaced, rows[0].ID, rows[len(rows)-1].ID)
 	if err != nil {
 		return 0, err
@@ -342,6 +336,9 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 		return 0, err
 	}
 	if wait, err := r.checkTopicsOf(ctx, records); wait || err != nil {
+		return 0, err
+	}
+	if err := r.checkUnsent(rows[:len(records)]); err != nil {
 		return 0, err
 	}
 	receipt.Transaction, err = r.table.Confirm(ctx, rows[0].ID)
@@ -379,7 +376,7 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}
-	if err := r.deleteRows(ctx); err != nil {
+	if err := r.deleteRows(ctx, r.last); err != nil {
 		return 0, err
 	}
 	r.history.deleted = receipt.Sent

@@ -98,7 +98,11 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt, counted []strin
 	if err != nil {
 		return 0, err
 	}
-	return r.delete(ctx, rows, onlyNewest(naming)...)
+	naming = onlyNewest(naming)
+	if err := r.spare(ctx, naming); err != nil {
+		return 0, err
+	}
+	return r.delete(ctx, rows, naming...)
 }
 
 // onlyNewest changes receipts so that only the last one for each row matches it. A row that was

@@ -112,12 +112,10 @@ func (r *relay) deleteSeen(ctx context.Context, s *search) error {
 	isLeft := func(s span) bool { return s.start < s.end }
 	window := int64(firstWindow)
 	for len(s.sought) > 0 && slices.ContainsFunc(spans, isLeft) {
-		notBefore, _, err := r.keptSince(ctx) // This also keeps the session from idling.
-		if err != nil {
+		if _, err := r.table.List(ctx, 0, 0); err != nil { // The session must not idle.
 			return err
 		}
 		for i, left := range spans {
-			spans[i].end = max(left.end-window, left.start)
 			isFirst := true
 			visit := func(name outbox.RowName, record *kgo.Record) {
 				key := rowKey{name, hashOf(record)}
@@ -126,14 +124,12 @@ func (r *relay) deleteSeen(ctx context.Context, s *search) error {
 					isFirst = false
 				}
 				delete(s.sought, key)
-				if record.Timestamp.Before(notBefore) {
-					spans[i].end = left.start
-				}
 			}
-			err := r.scanRows(ctx, s.partition(int32(i)), span{spans[i].end, left.end}, visit)
+			end, err := r.scanBack(ctx, s.partition(int32(i)), left, window, visit)
 			if err != nil {
 				return err
 			}
+			spans[i].end = end
 		}
 		window = min(32*window, maxWindow)
 	}

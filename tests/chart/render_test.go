@@ -75,6 +75,7 @@ func TestRenderedManifests(t *testing.T) {
 		"ServiceAccount/own": {`"example.org/role":"logs"`},
 		"Service/oncelog-2-external": {
 			`"type":"LoadBalancer"`, `"kafka-2.example.org"`, `"192.0.2.0/24"`,
+			`"externalTrafficPolicy":"Local"`,
 		},
 		"Certificate/oncelog": {
 			`"*.` + s.domain() + `"`, `"kafka-2.example.org"`, `"kafka.example.org"`,
@@ -124,6 +125,9 @@ func (s *site) wantRefusals(template string) {
 
 		"restore.enabled=true":                          "needs restore.url or bucket.url",
 		"declare.users.alice.passwordSecret.key=secret": "needs a name",
+		"declare.users.alice=null":                      "would keep the user",
+		"external.type=NodePort,external.spec.externalTrafficPolicy=Cluster," +
+			"declare.rights.a[0].from=10.0.0.0/8": "hides the addresses",
 	} {
 		s.refused(template+" --set "+flags, text)
 	}

@@ -30,6 +30,9 @@
 {{- end }}
 {{- $passwords := dict }}
 {{- range $user, $entry := $declared.users }}
+  {{- if kindIs "invalid" $entry }}
+    {{- fail (printf "declare.users.%s is null, which would keep the user: remove the entry from the values, or write {} to keep it" $user) }}
+  {{- end }}
   {{- if omit ($entry | default dict) "passwordSecret" }}
     {{- fail (printf "declare.users.%s takes only passwordSecret: {name: NAME, key: KEY}" $user) }}
   {{- end }}

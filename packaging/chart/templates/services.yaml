@@ -50,7 +50,11 @@ spec:
       {{- if .firstNodePort }}
       nodePort: {{ add .firstNodePort $i }}
       {{- end }}
-  {{- with .spec }}
+  {{- /* The policy Cluster gives every client the address of a machine. */}}
+  {{- with merge (deepCopy (.spec | default dict)) (dict "externalTrafficPolicy" "Local") }}
+  {{- if and (ne .externalTrafficPolicy "Local") (contains `"from":` (toJson ($.Values.declare).rights)) }}
+    {{- fail "external.spec.externalTrafficPolicy hides the addresses that from in declare.rights needs: remove one of them" }}
+  {{- end }}
   {{- toJson . | replace ":{}" ":{ }" | replace "{}" (toString $i) | fromJson | toYaml | nindent 2 }}
   {{- end }}
 {{- end }}

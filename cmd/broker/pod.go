@@ -104,7 +104,7 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&pd.restores, "restore", false, "form a new cluster from a backup")
 	listFlag(fs, &pd.restoreArgs, "restore-arg", "an `ARGUMENT` for the command restore")
 	fs.StringVar(&pd.despite, "despite", "",
-		"form a cluster although these histories, `NAME`,..., may have later backups")
+		"form a cluster although these histories, `NAME`,..., may have later records")
 	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
 		"restore a backup although passwords, tokens or rights in it have ended since")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,

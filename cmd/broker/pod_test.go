@@ -200,6 +200,9 @@ func TestRestoreNamesEveryHistoryThatMayContinueItsBackup(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", chosen, got, want)
 		}
 	}
+	if laterHistories([]listedBackup{{History: "only tiers"}}, "of another bucket", nil) == nil {
+		t.Error("a history without a backup is passed over")
+	}
 }
 
 func TestPodComparesItsLimitsWithThoseOfItsVolume(t *testing.T) {

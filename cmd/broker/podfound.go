@@ -142,7 +142,7 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	if others == nil {
 		return nil
 	}
-	return fmt.Errorf("other histories in bucket.url may have later backups: restore one with "+
+	return fmt.Errorf("other histories in bucket.url may have later records: restore one with "+
 		"--history in restore.flags, or add %s to restore.despite", strings.Join(others, ","))
 }
 
@@ -174,7 +174,8 @@ func laterHistories(backups []listedBackup, chosen string, accepted []string) (n
 		}
 	}
 	for _, b := range backups {
-		if b.History != chosen && b.Time.After(began) && !slices.Contains(accepted, b.History) {
+		mayBeLater := b.Time.After(began) || b.Time.IsZero() // It may have only tiers.
+		if b.History != chosen && mayBeLater && !slices.Contains(accepted, b.History) {
 			names = append(names, b.History)
 		}
 	}

@@ -103,7 +103,7 @@ func TestNewInstallationStartsFromABackup(t *testing.T) {
 	s.uninstall()
 	s.run("kubectl delete pvc --all")
 	s.helm(values + "true --set restore.flags={--history=" + backups[0].History + "}")
-	s.await("kubectl logs --previous oncelog-0", "have later backups")
+	s.await("kubectl logs --previous oncelog-0", "have later records")
 }
 
 func TestReleaseWithoutTheTieredRecordsIsNotReady(t *testing.T) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"oncelog/internal/admin/apply"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
+	"oncelog/survey"
 )
 
 const (
@@ -33,6 +35,13 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 	record := &pod.Keeper{
 		File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied",
 		Restores: s.restores,
+		ClusterID: func(ctx context.Context) (string, error) {
+			m, err := survey.Metadata(ctx, &s.broker, []string{})
+			if err != nil {
+				return "", err
+			}
+			return *cmp.Or(m.ClusterID, new("")), nil
+		},
 		ReadSerial: func(ctx context.Context) (int64, error) {
 			return apply.ReadSerial(ctx, &s.broker)
 		},
@@ -165,7 +174,8 @@ func (s *podSupervisor) warnOfReturned(ctx context.Context, logins map[string]st
 	for _, name := range slices.Sorted(maps.Keys(logins)) {
 		if err == nil && !slices.Contains(inForce, name) {
 			s.log.Warn("a password of an earlier declaration is not set again, because an "+
-				"operator may have ended it", "user", name, "advice", "declare a new password")
+				"operator may have ended it", "user", name,
+				"advice", `run "oncelog user passwd" or "user add"`)
 		}
 	}
 	return err

@@ -171,7 +171,8 @@ func withoutGrants(section json.RawMessage, users []string) json.RawMessage {
 
 // The chart's run for the login of Prometheus.
 const (
-	metricsRun = "metrics"
+	metricsRun      = "metrics"
+	metricsVariable = "PASSWORD_METRICS"
 	// MetricsUser is the user that it adds.
 	MetricsUser = "prometheus"
 )

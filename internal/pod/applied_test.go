@@ -160,3 +160,13 @@ func TestRollbackOfAFailedReleaseDropsTheLoginForMetrics(t *testing.T) {
 		t.Error("the login stays")
 	}
 }
+
+func TestOnlyTheLoginForMetricsIsSetWithoutARecord(t *testing.T) {
+	d := withPasswords("A=a", "B=b", metricsVariable+"=m")
+	d.Runs = append(d.Runs, Run{ID: metricsRun,
+		File: json.RawMessage(`{"users": {"prometheus": {"passwordEnv": "PASSWORD_METRICS"}}}`)})
+	last := d.Unchanged(d.AssumePasswords(Applied{Lost: true}))
+	if got := passwordsSet(d, last, "alice", MetricsUser); got != MetricsUser {
+		t.Errorf("it sets the passwords of %q", got)
+	}
+}

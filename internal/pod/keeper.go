@@ -29,7 +29,8 @@ type Keeper struct {
 	Secret      string
 	ReadSerial  func(context.Context) (int64, error)
 	WriteSerial func(context.Context, int64) error
-	// Restores means that a cluster without a serial may come from a backup.
+	ClusterID   func(context.Context) (string, error)
+	// Restores means that a cluster with another id may come from a backup.
 	Restores bool
 
 	last     keptRecord
@@ -42,7 +43,8 @@ type keptRecord struct {
 	Serial int64            `json:"serial,omitempty"` // rises with each write
 	Since  map[string]int64 `json:"since,omitempty"`  // the first serial of each of the parts
 	// Given has the last serials that the cluster may have got. Any other is of another record.
-	Given []int64 `json:"given,omitempty"`
+	Given   []int64 `json:"given,omitempty"`
+	Cluster string  `json:"cluster,omitempty"` // the id of the last one that it was compared with
 }
 
 const maxGiven = 1000
@@ -69,7 +71,10 @@ func (a Applied) parts() (names []string) {
 
 // with returns the next record. A part that changes must be missing from a record in between.
 func (r keptRecord) with(a Applied, now time.Time) keptRecord {
-	next := keptRecord{a.clone(), max(r.Serial+1, now.UnixMilli()), map[string]int64{}, r.Given}
+	next := r
+	next.Applied = a.clone()
+	next.Serial = max(r.Serial+1, now.UnixMilli())
+	next.Since = map[string]int64{}
 	for _, part := range a.parts() {
 		since, had := r.Since[part]
 		if !had {
@@ -102,10 +107,10 @@ func (r keptRecord) upTo(serial int64) Applied {
 }
 
 // forCluster returns what a record says about a cluster with a serial.
-func (r *keptRecord) forCluster(serial int64, restores bool) Applied {
+func (r *keptRecord) forCluster(id string, serial int64, restores bool) Applied {
 	a := r.upTo(serial)
 	switch {
-	case serial == 0 && !restores: // The cluster is new.
+	case serial == 0 && !restores && id != r.Cluster: // The cluster is new.
 		a.Later = nil
 		a.Earlier = nil
 	case serial != 0 && !slices.Contains(r.Given, serial):
@@ -114,6 +119,7 @@ func (r *keptRecord) forCluster(serial int64, restores bool) Applied {
 		r.Serial = max(r.Serial, serial)
 		r.give(serial)
 	}
+	r.Cluster = id
 	return a
 }
 
@@ -156,11 +162,16 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 	if err != nil {
 		return Applied{}, err
 	}
+	id, err := k.ClusterID(ctx)
+	if err != nil {
+		return Applied{}, err
+	}
 	if k.last.Serial == 0 && serial == 0 {
+		k.last.Cluster = id
 		k.compared = true
 		return k.last.clone(), nil
 	}
-	a := k.last.forCluster(serial, k.Restores)
+	a := k.last.forCluster(id, serial, k.Restores)
 	return a, k.Write(ctx, a)
 }
 

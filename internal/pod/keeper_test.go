@@ -39,10 +39,10 @@ func TestSerialOfAnotherRecordCountsAsLost(t *testing.T) {
 	r := keptRecord{}.with(applied, time.UnixMilli(100))
 	r.give(r.Serial)
 	r = r.with(applied, time.UnixMilli(300)) // The pod has started again.
-	if a := r.forCluster(100, true); a.Lost || a.Digest == "" {
+	if a := r.forCluster("", 100, true); a.Lost || a.Digest == "" {
 		t.Errorf("its own cluster has %+v", a)
 	}
-	if a := r.forCluster(200, true); !a.Lost || a.parts() != nil {
+	if a := r.forCluster("", 200, true); !a.Lost || a.parts() != nil {
 		t.Errorf("another cluster has %+v", a)
 	}
 }
@@ -52,11 +52,16 @@ func TestClusterThatWentBackGetsNoLaterUser(t *testing.T) {
 	r := keptRecord{Serial: 1, Given: []int64{1}}
 	r = r.with(d.Record(Applied{}, "release", nil), time.Time{})
 	for _, c := range []struct {
+		id       string
 		serial   int64
 		restores bool
 		want     string
-	}{{1, false, "alice"}, {0, true, "alice"}, {0, false, "alice bob"}} {
-		last := d.Unchanged(r.forCluster(c.serial, c.restores))
+	}{
+		{"own", 1, false, "alice"}, {"own", 0, false, "alice"}, {"restored", 0, true, "alice"},
+		{"new", 0, false, "alice bob"},
+	} {
+		r.Cluster = "own"
+		last := d.Unchanged(r.forCluster(c.id, c.serial, c.restores))
 		if got := passwordsSet(d, last, "alice"); got != c.want {
 			t.Errorf("%+v: it sets the passwords of %q", c, got)
 		}

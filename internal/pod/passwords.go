@@ -71,10 +71,12 @@ func hasHash(hashes [][]byte, hash []byte) bool {
 	return slices.ContainsFunc(hashes, func(h []byte) bool { return bytes.Equal(h, hash) })
 }
 
-// AssumePasswords returns a record by which the passwords of d have been set.
+// AssumePasswords returns a record by which the passwords of d have been set. The login for
+// metrics is the release's own, like that of the admin, so it gets the password of the secret.
 func (d Declaration) AssumePasswords(a Applied) Applied {
 	a.Salt = cmp.Or(a.Salt, rand.Text())
 	a.Passwords = d.hashPasswords(a.Salt)
+	delete(a.Passwords, metricsVariable)
 	return a
 }
 

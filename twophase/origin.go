@@ -69,8 +69,12 @@ func (v *view) owns(id string) bool {
 	return origin == v.origin || origin == noOrigin && hasRow && !r.loaded && !takenOver
 }
 
-// decides reports whether the table holds the decision on a transaction.
+// decides reports whether the table holds the decision on a transaction. A dump of only the data
+// does not show as one. So a writer of v0.5.0 must have left a trace of that transaction here.
 func (v *view) decides(t transaction) bool {
+	own := v.rows[t.id]
+	isHere := originOf(v.application, t.id) != noOrigin ||
+		own.closed || own.touched || own.epoch == t.epoch
 	r, takenOver := v.rows[takeoverID(t.id, v.origin)]
-	return v.owns(t.id) || takenOver && r.epoch == t.epoch
+	return v.owns(t.id) && isHere || takenOver && r.epoch == t.epoch
 }

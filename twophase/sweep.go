@@ -118,6 +118,8 @@ func (s *sweeper) sweep(ctx context.Context) error {
 			start(func(ctx context.Context) error { return s.end(ctx, r, described) })
 		case r.closed:
 			s.quiet[id] = true
+		case originOf(v.application, id) == noOrigin && described.ErrorCode == 0:
+			s.quiet[id] = true // Closing the row would let a copy decide for the writer.
 		case r.expired:
 			start(func(ctx context.Context) error {
 				_, err := s.table.close(ctx, id, r.cluster, v.origin)

@@ -68,6 +68,7 @@ type row struct {
 	used            int16 // the last epoch that its writer has committed or aborted
 	closed, expired bool
 	loaded          bool // It has come from a dump, and has not been updated since.
+	touched         bool // A transaction that is open or was rolled back has updated it.
 	mark            bool
 	old             bool // The brokers may have forgotten the writer.
 }
@@ -270,7 +271,8 @@ func (t *table) read(ctx context.Context, suffix string) (*view, error) {
 		rows, err := tx.QueryContext(ctx, `SELECT id, cluster_id, epoch, closed,
 			updated < now() - `+rowLifetime+`, `+loaded+`,
 			application <> $1, updated < now() - `+remembered+`,
-			coalesce((SELECT epoch FROM `+t.name+` WHERE id = w.id || '`+countsSuffix+`'), -1)
+			coalesce((SELECT epoch FROM `+t.name+` WHERE id = w.id || '`+countsSuffix+`'), -1),
+			w.xmax <> '0'::xid
 			FROM `+t.name+` w WHERE application IN ($1, $2)`, t.application, t.application+suffix)
 		if err != nil {
 			return err
@@ -279,7 +281,7 @@ func (t *table) read(ctx context.Context, suffix string) (*view, error) {
 		for rows.Next() {
 			var r row
 			err := rows.Scan(&r.id, &r.cluster, &r.epoch, &r.closed, &r.expired, &r.loaded,
-				&r.mark, &r.old, &r.used)
+				&r.mark, &r.old, &r.used, &r.touched)
 			if err != nil {
 				return err
 			}

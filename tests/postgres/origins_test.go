@@ -252,3 +252,16 @@ func TestInstancesThatStartAtOnceAgreeOnTheOrigin(t *testing.T) {
 		t.Errorf("there are %d origins", got)
 	}
 }
+
+// A dump of only the data leaves such a row. In the original, the writer has updated it.
+func TestUntouchedRowOfAnEarlierReleaseDecidesNothing(t *testing.T) {
+	s := newShop(t)
+	writer, id := s.earlierWriter()
+	s.server.exec(`UPDATE twophase_writers SET closed = false WHERE id = $1`, id)
+	must(t, writer.BeginTransaction())
+	must(t, writer.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
+	s.open()
+	s.awaitWarning("another database decides", id)
+	s.server.exec(`BEGIN; UPDATE twophase_writers SET epoch = 5 WHERE epoch = -1; ROLLBACK`)
+	s.expect(0)
+}

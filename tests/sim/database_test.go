@@ -304,6 +304,7 @@ func (s *sqlSession) execute(
 				if !w.mark || args[0] != args[1] {
 					result = append(result, []driver.Value{
 						w.id, w.cluster, w.epoch, w.closed, false, false, w.mark, false, w.used,
+						false,
 					})
 				}
 			}

@@ -111,7 +111,9 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 	rows, err := s.query(ctx, `SELECT quote_ident(current_user), relpersistence = 'p',
 		(SELECT bool_and(has_table_privilege(c.oid, r)) FROM unnest($2::text[]) r)
 			AND NOT row_security_active(c.oid),
-		$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid)
+		$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid),
+		coalesce((SELECT min(attname::text) FROM pg_attribute WHERE attrelid = c.oid
+			AND attname IN ('key', 'value') AND atttypid <> 'bytea'::regtype), '')
 		FROM pg_class c WHERE oid = to_regclass($1)`,
 		name, "{"+strings.Join(c.rights, ",")+"}", "{"+c.names()+"}")
 	problem := ""
@@ -129,6 +131,9 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 	case rows[0][2] != "t":
 		problem = fmt.Sprintf("is not accessible. Fix: GRANT %s ON %s TO %s;",
 			strings.Join(c.rights, ", "), name, rows[0][0])
+	case c.suffix == sentTable.suffix && rows[0][4] != "":
+		problem = fmt.Sprintf("would keep other bytes than were sent. Fix: change its column %s "+
+			"back to the type bytea", rows[0][4])
 	default:
 		return "", nil
 	}

@@ -248,6 +248,13 @@ func (s *session) unreadable(ctx context.Context, q Selection, cause *pgconn.PgE
 	rows, _, err := s.readRows(ctx, "SELECT "+strings.Join(s.fields[:topicField+1], ", ")+
 		", NULL, NULL, NULL, NULL, 0::bigint, 0::bigint "+clauses, args)
 	if len(rows) == 0 {
+		// Without its topic, no later row is known to be free to overtake it.
+		rows, _, _ = s.readRows(ctx, "SELECT "+strings.Join(s.fields[:topicField], ", ")+
+			", NULL, NULL, NULL, NULL, NULL, 0::bigint, 0::bigint "+clauses, args)
+		if len(rows) > 0 && err != nil {
+			return fmt.Errorf("the topic of row %d cannot be read, which holds up all topics; "+
+				"correct or delete that row: %w", rows[0].ID, err)
+		}
 		return cmp.Or(err, s.wrap(cause))
 	}
 	return &UnreadableError{Row: rows[0], Err: cause, Damaged: cause.Code == dataCorrupted}

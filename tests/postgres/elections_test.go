@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -221,35 +222,26 @@ func TestRelayMendsATopicWithinAQuota(t *testing.T) {
 	s.launch("--keep", "1h").await(paid)
 }
 
-func TestRowsThatArePutBackFillAGap(t *testing.T) {
-	for _, when := range []string{"before the report", "after it", "after another row"} {
-		t.Run(when, func(t *testing.T) {
-			s := newRestorable(t)
-			other := s.createTopic("other", 1)
-			relay := s.launch()
-			s.relay("1")
-			s.succeed("backup", "now")
-			relay.stop()
-			s.insert(s.topic, "2", "3")
-			s.insert(other, "once")
-			s.exec(`CREATE TABLE copied AS TABLE outbox`)
-			relay = s.launch()
-			s.awaitRows(0)
-			relay.stop()
-			s.restoreTopic(s.topic)
-			if when != "before the report" {
-				relay = s.launch()
-				relay.await("has lost the last records")
-				if when == "after another row" {
-					s.relay(" ")
-				}
-				relay.stop()
-			}
-			s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
-			s.launch()
-			s.awaitRows(0)
-			s.expect(other, "once")
-			s.expectAll(s.topic, "1 2 3")
-		})
-	}
+// The disk with the metadata goes back, so the topic's leader gets the same epoch again.
+func TestLeaderEpochThatIsGivenOutAgainHidesNoLoss(t *testing.T) {
+	first := filepath.Join(t.TempDir(), "first")
+	s := newRestorable(t, "log.dirs="+first+","+t.TempDir())
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	relay.stop()
+	must(t, exec.Command("test", "-d", first+"/orders-0", "-a", "!", "-d",
+		first+"/outbox.receipts-0").Run())
+	s.broker.Stop()
+	must(t, exec.Command("cp", "-a", first, first+".copy").Run())
+	s.broker.Restart()
+	relay = s.launch("--keep", "1h")
+	s.relay("2")
+	relay.stop()
+	s.broker.Stop()
+	must(t, os.RemoveAll(first))
+	must(t, os.Rename(first+".copy", first))
+	s.broker.Restart()
+	s.fill(s.client(), s.topic)
+	s.launch("--keep", "1h").await(paid)
+	s.expectAll(s.topic, "1 2")
 }

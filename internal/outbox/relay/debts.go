@@ -94,6 +94,7 @@ func (r *relay) checkDebts(ctx context.Context, archive outbox.Archive) error {
 	for _, topic := range slices.Sorted(maps.Keys(last.Debts)) {
 		if max(last.Debts[topic], last.Marks[topic].HasAny) < expired {
 			topics = append(topics, strconv.Quote(topic))
+			r.noteGap(topic)
 		}
 	}
 	if topics == nil {

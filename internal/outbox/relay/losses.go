@@ -52,9 +52,11 @@ func (r *relay) judge(
 		return lost, errUnsure
 	}
 	sameLog := v.id == mark.ID && !overwritten
-	leaderEpoch := v.epochs[partition]
-	isChecked := r.checked[v.name].hasLogOf(v.checkedTopic, partition)
-	if sameLog && (isChecked || last.Epoch == leaderEpoch) {
+	if sameLog && r.checked[v.name].hasLogOf(v.checkedTopic, partition) {
+		return present, nil
+	}
+	// Metadata that has gone back gives out an epoch again, so that spares only a slow read.
+	if sameLog && last.Epoch == v.epochs[partition] && r.isInBucket(ctx, v, partition, last) {
 		return present, nil
 	}
 	othersFollow := end > last.Offset+1 // One offset is the marker's.

@@ -62,7 +62,7 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 				"relay with --unrelated-to %s", l.name, name)
 		default:
 			err = r.giveUp(ctx, l, name)
-			mark.Lost = r.history.sent
+			r.noteGap(l.name)
 		}
 		if why, isOfTopic := errors.AsType[topicError](err); isOfTopic {
 			r.noteUnsure(l.name, why)
@@ -78,6 +78,7 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 		if l.replaces(r.last.Marks[l.name]) {
 			r.producer.PurgeTopicsFromProducing(l.name) // The client has the earlier topic's id.
 		}
+		mark.Lost = r.last.Marks[l.name].Lost
 		r.setMark(l.name, mark)
 		r.noteChecked(l.topicView, mark)
 	}
@@ -245,6 +246,7 @@ func (r *relay) checkKeptAfter(
 ) error {
 	kept, err := finder.CountBetween(ctx, number, r.history.sent)
 	if missing := r.history.sent - number - kept; err == nil && missing > 0 {
+		r.noteGap(topic)
 		return r.showGap(ctx, fmt.Sprintf("Topic %q may lack more records: of the rows after its "+
 			"last one, the table %s lacks %d. Nothing is lost if those were sent before the "+
 			"backup, or to other topics.", topic, r.Names.SentTable(), missing))

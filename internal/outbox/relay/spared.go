@@ -13,6 +13,13 @@ import (
 // are in the table again may then be the last copies, as when an operator has put them back. So a
 // recovery spares them, and they are sent again.
 
+// noteGap takes the right to delete a topic's rows from all receipts so far.
+func (r *relay) noteGap(topic string) {
+	mark := r.last.Marks[topic]
+	mark.Lost = r.history.sent
+	r.setMark(topic, mark)
+}
+
 // checkUnsent fails if the last receipt has one of the rows.
 func (r *relay) checkUnsent(rows []outbox.Row) error {
 	for _, row := range rows {
@@ -34,7 +41,7 @@ func (r *relay) spare(ctx context.Context, receipts []outbox.Receipt) error {
 	for i := 0; err == nil && i < len(receipts); i++ {
 		var topics []string
 		for topic, number := range lostTo {
-			if receipts[i].Sent <= number {
+			if receipts[i].Sent <= number && number > 0 {
 				topics = append(topics, topic)
 			}
 		}
@@ -56,6 +63,12 @@ func (r *relay) lostTo(ctx context.Context) (map[string]int64, error) {
 		return numbers, nil
 	}
 	losses, err := r.findLosses(ctx, slices.Sorted(maps.Keys(r.last.Marks)))
+	for topic := range r.last.Marks {
+		// Rows that were counted have been put back by hand, so the doubt is in their favor.
+		if _, checked := r.checked[topic]; !checked {
+			numbers[topic] = max(numbers[topic], r.counted[r.id].Sent)
+		}
+	}
 	for _, l := range losses {
 		numbers[l.name] = r.last.Sent
 	}

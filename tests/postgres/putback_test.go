@@ -1,0 +1,72 @@
+//go:build postgres
+
+package postgres
+
+import "testing"
+
+func TestRowsThatArePutBackFillAGap(t *testing.T) {
+	for _, when := range []string{"before the report", "after it", "after another row"} {
+		t.Run(when, func(t *testing.T) {
+			s := newRestorable(t)
+			other := s.createTopic("other", 1)
+			relay := s.launch()
+			s.relay("1")
+			s.succeed("backup", "now")
+			relay.stop()
+			s.insert(s.topic, "2", "3")
+			s.insert(other, "once")
+			s.exec(`CREATE TABLE copied AS TABLE outbox`)
+			relay = s.launch()
+			s.awaitRows(0)
+			relay.stop()
+			s.restoreTopic(s.topic)
+			if when != "before the report" {
+				relay = s.launch()
+				relay.await("has lost the last records")
+				if when == "after another row" {
+					s.relay(" ")
+				}
+				relay.stop()
+			}
+			s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+			s.launch()
+			s.awaitRows(0)
+			s.expect(other, "once")
+			s.expectAll(s.topic, "1 2 3")
+		})
+	}
+}
+
+func TestExpiredRowsThatArePutBackFillAGap(t *testing.T) {
+	s := newRestorable(t)
+	s.insert(s.topic, "1", "2")
+	s.exec(`CREATE TABLE copied AS TABLE outbox`)
+	relay := s.launch("--keep", "1h")
+	s.awaitRows(0)
+	s.exec(`TRUNCATE outbox_sent`)
+	s.succeed("topic", "delete", s.topic, "--yes")
+	s.createTopic(s.topic, 1)
+	relay.await(paid)
+	s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+	s.expect(s.topic, "1 2")
+}
+
+func TestRowsThatArePutBackWaitForTheirTopic(t *testing.T) {
+	s := newRestorable(t)
+	s.insert(s.topic, "1", "2")
+	s.exec(`CREATE TABLE copied AS TABLE outbox`)
+	relay := s.launch()
+	s.awaitRows(0)
+	relay.stop()
+	s.succeed("topic", "delete", s.topic, "--yes")
+	s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+	s.launch().await("Row 1 holds up")
+	s.createTopic(s.topic, 1)
+	s.expect(s.topic, "1 2")
+}
+
+func TestKeptRowsMustStayBytes(t *testing.T) {
+	s := newRestorable(t)
+	s.exec(`ALTER TABLE outbox_sent ALTER value TYPE text`)
+	s.launch("--keep", "1h").await("column value back to the type bytea")
+}

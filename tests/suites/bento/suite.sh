@@ -1,4 +1,4 @@
-# Bento 1.16.1, the open-source fork of Redpanda Connect (Benthos): pipelines on franz-go and sarama
+# Bento 1.16.2, the open-source fork of Redpanda Connect (Benthos): pipelines on franz-go and sarama
 #   (1 min)
 # Its parts are Bento's two Kafka components, kafka_franz and kafka.
 need go kcat
@@ -8,7 +8,7 @@ compile_bento() {
   go get "github.com/warpstreamlabs/bento@$1"
   go build -mod=mod -o bento .
 }
-build bento compile_bento v1.16.1 "$(cksum <"$DIR/main.go.txt")"
+build bento compile_bento v1.16.2 "$(cksum <"$DIR/main.go.txt")"
 broker main num.partitions=4 group.initial.rebalance.delay.ms=0
 
 # configure FILE: writes standard input as a configuration without the HTTP server.

@@ -1,6 +1,7 @@
-# Go, confluent-kafka-go v2.11.1 (its librdkafka through cgo): its integration tests
+# Go, confluent-kafka-go v2.14.1 (its librdkafka through cgo): its integration tests
 #   (3 min; builds 3 to 15 min once)
 # Each test and each case of TestIntegration runs in its own process.
+# Later releases keep those tests in a module that is not published.
 need go cc
 compile_ckg() {
   local from package=github.com/confluentinc/confluent-kafka-go/v2/kafka
@@ -21,7 +22,7 @@ compile_ckg() {
     name && /testconfRead\(|createAdminClient|createTestTopic\(/ { print name }' $from/*_test.go |
     grep -vx TestIntegration | sort -u >tests
 }
-build confluent-kafka-go compile_ckg v2.11.1
+build confluent-kafka-go compile_ckg v2.14.1
 broker_with_sasl auto.create.topics.enable=true num.partitions=4
 cat >testconf.json <<JSON
 {"Brokers": "$BOOTSTRAP", "BrokersSasl": "${SASL:-}",

@@ -26,8 +26,8 @@ compile_kfake() {
   perl -0pi -e "$edit" tests/admin_fence_test.go
   perl -pi -e 's/hbReq.MemberEpoch = 0$/hbReq.MemberID, hbReq.MemberEpoch = "another-member", 0/' \
     tests/static_membership_test.go
-  go get github.com/twmb/franz-go@v1.22.3 github.com/twmb/franz-go/pkg/kmsg@v1.15.1 \
-    github.com/twmb/franz-go/pkg/kadm@v1.20.0
+  go get github.com/twmb/franz-go@v1.22.6 github.com/twmb/franz-go/pkg/kmsg@v1.15.3 \
+    github.com/twmb/franz-go/pkg/kadm@v1.20.1
   go test -c -o kfake.test ./tests
 }
 build kfake compile_kfake v0.0.0-20260918054303-01f206a7e32c "$(cksum <"$DIR/kfake.go.txt")"

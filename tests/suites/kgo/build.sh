@@ -7,4 +7,4 @@ compile_kgo() {
   go mod tidy
   go test -c -o kgo.test github.com/twmb/franz-go/pkg/kgo
 }
-build kgo compile_kgo v1.22.3
+build kgo compile_kgo v1.22.6

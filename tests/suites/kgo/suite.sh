@@ -1,4 +1,4 @@
-# Go, franz-go v1.22.3: the integration tests of its kgo package (2 min)
+# Go, franz-go v1.22.6: the integration tests of its kgo package (2 min)
 # Like all Go suites, it is built from the public sources as a separate module. franz-go's test
 # variables apply, such as KGO_TEST_RECORDS (default 50000).
 tests='Issue325|ConsumeTopicRetrieval|ConsumeTopicRetrieval_Many|ConsumeRegex

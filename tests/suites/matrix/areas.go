@@ -48,7 +48,7 @@ var clientNames = map[string]map[string]string{
 	},
 	"node": {
 		"kafkajs":      "Node, kafkajs 2.2.4",
-		"platformatic": "Node, @platformatic/kafka 1.35.0",
+		"platformatic": "Node, @platformatic/kafka 2.20.0",
 		"confluent":    "Node, @confluentinc/kafka-javascript 1.10.1",
 	},
 	"rust": {"own": "Rust, rdkafka 0.39.0"},

@@ -1,4 +1,4 @@
-# Go, sarama v1.61.1: its functional tests, with connections cut by toxiproxy (6 min)
+# Go, sarama v1.63.0: its functional tests, with connections cut by toxiproxy (6 min)
 # Each test runs in its own process, so that a panic fails only that test. KAFKA_VERSION (default
 # 4.2.0) is the client's protocol level.
 need go curl
@@ -41,7 +41,7 @@ GO
   GOBIN=$PWD/.. GOFLAGS=-mod=mod go install "github.com/Shopify/toxiproxy/v2/cmd/server@$2"
   mv ../server ../toxiproxy
 }
-build sarama compile_sarama v1.61.1 v2.5.0
+build sarama compile_sarama v1.63.0 v2.13.0
 
 # toxiproxy forwards each node's advertised address to the real one. The tests expect five proxies;
 # the others are unused. An external cluster is given as a list of addresses, in the order of ids.

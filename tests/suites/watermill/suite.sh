@@ -1,4 +1,4 @@
-# Watermill 1.5.1: the Pub/Sub conformance tests of watermill-kafka 3.0.6, in their short form
+# Watermill 1.5.3: the Pub/Sub conformance tests of watermill-kafka 3.0.6, in their short form
 #   (1 min)
 need go
 compile_watermill() {
@@ -12,7 +12,7 @@ compile_watermill() {
     "$(go list -m -f '{{.Dir}}' "$module")/pkg/kafka/pubsub_test.go" >pubsub_test.go
   go test -mod=mod -vet=off -c -o watermill.test .
 }
-build watermill compile_watermill v1.5.1 v3.0.6
+build watermill compile_watermill v1.5.3 v3.0.6
 broker main group.initial.rebalance.delay.ms=0
 
 go_test() {

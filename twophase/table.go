@@ -68,7 +68,7 @@ type row struct {
 	used            int16 // the last epoch that its writer has committed or aborted
 	closed, expired bool
 	loaded          bool // It has come from a dump, and has not been updated since.
-	touched         bool // A transaction that is open or was rolled back has updated it.
+	touched         bool // by a later transaction than its own, as by an update that is undone
 	mark            bool
 	old             bool // The brokers may have forgotten the writer.
 }
@@ -272,7 +272,7 @@ func (t *table) read(ctx context.Context, suffix string) (*view, error) {
 			updated < now() - `+rowLifetime+`, `+loaded+`,
 			application <> $1, updated < now() - `+remembered+`,
 			coalesce((SELECT epoch FROM `+t.name+` WHERE id = w.id || '`+countsSuffix+`'), -1),
-			w.xmax <> '0'::xid
+			w.xmax <> '0'::xid AND w.xmax <> w.xmin
 			FROM `+t.name+` w WHERE application IN ($1, $2)`, t.application, t.application+suffix)
 		if err != nil {
 			return err

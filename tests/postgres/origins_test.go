@@ -253,11 +253,13 @@ func TestInstancesThatStartAtOnceAgreeOnTheOrigin(t *testing.T) {
 	}
 }
 
-// A dump of only the data leaves such a row. In the original, the writer has updated it.
+// A logical copy has such a row. In the original, the writer has updated it.
 func TestUntouchedRowOfAnEarlierReleaseDecidesNothing(t *testing.T) {
 	s := newShop(t)
 	writer, id := s.earlierWriter()
-	s.server.exec(`UPDATE twophase_writers SET closed = false WHERE id = $1`, id)
+	// A subscription also locks a row before it updates it.
+	s.server.exec(`INSERT INTO twophase_writers VALUES ($1, '', '', -1, false)
+		ON CONFLICT (id) DO UPDATE SET closed = false`, id)
 	must(t, writer.BeginTransaction())
 	must(t, writer.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
 	s.open()

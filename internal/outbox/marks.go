@@ -91,6 +91,8 @@ type RowFinder interface {
 	LastOf(ctx context.Context, topic string, names []RowName) (_ Row, updated bool, _ error)
 	// UpTo returns the last rows of a topic up to a number, in descending order.
 	UpTo(ctx context.Context, topic string, last int64, limit int) ([]Row, error)
+	// Topics returns those of all kept rows.
+	Topics(context.Context) ([]string, error)
 	// CountBetween returns how many of the numbers after one and up to another are kept.
 	CountBetween(ctx context.Context, after, last int64) (int64, error)
 }
@@ -122,6 +124,15 @@ func (a archive) LastOf(
 func (a archive) UpTo(ctx context.Context, topic string, last int64, limit int) ([]Row, error) {
 	where := fmt.Sprintf("number <= %d AND topic = $1", last)
 	return a.readInOrder(ctx, where, "DESC", limit, []byte(topic))
+}
+
+func (a archive) Topics(ctx context.Context) (topics []string, _ error) {
+	rows, err := a.s.query(ctx,
+		"SELECT DISTINCT topic FROM "+a.s.nameOf(sentTable)+" WHERE topic IS NOT NULL")
+	for _, row := range rows {
+		topics = append(topics, row[0])
+	}
+	return topics, err
 }
 
 func (a archive) CountBetween(ctx context.Context, after, last int64) (int64, error) {

@@ -2,7 +2,10 @@
 
 package postgres
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestRowsThatArePutBackFillAGap(t *testing.T) {
 	for _, when := range []string{"before the report", "after it", "after another row"} {
@@ -69,4 +72,52 @@ func TestKeptRowsMustStayBytes(t *testing.T) {
 	s := newRestorable(t)
 	s.exec(`ALTER TABLE outbox_sent ALTER value TYPE text`)
 	s.launch("--keep", "1h").await("column value back to the type bytea")
+}
+
+func TestTopicIsWatchedAfterItsReceiptsWereDeleted(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.succeed("backup", "now")
+	s.relay("2")
+	relay.stop()
+	s.succeed("topic", "delete", "outbox.receipts", "--yes")
+	relay = s.answer("--take-over", "--keep", "1h")
+	relay.await(paid)
+	relay.stop()
+	s.expectAll(s.topic, "1 2")
+	s.restoreTopic(s.topic)
+	s.launch("--keep", "1h").await(paid)
+	s.expect(s.topic, "1 2")
+	s.run(0, "status")
+}
+
+func TestDeeperRestoreAfterAGapIsReportedToo(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("1")
+	s.succeed("backup", "now")
+	between := time.Now().UTC().Format(time.RFC3339Nano)
+	s.relay("2")
+	s.succeed("backup", "now")
+	s.relay("3")
+	s.restoreTopic(s.topic)
+	relay.await("has lost the last records")
+	s.senderTo(s.createTopic("other", 1))(0, "stores the gap")
+	relay.stop()
+	s.restoreTopic(s.topic, "--at", between)
+	s.launch().await("may have gone back")
+}
+
+func TestPartitionWhoseMarkWasDroppedGetsItsRowsAgain(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 2)
+	relay := s.launch("--keep", "1h")
+	s.senderTo(topic)(1, "1")
+	s.senderTo(s.createTopic("widest", 1850))(0, "leaves no room for another mark")
+	s.senderTo(topic)(0, "2")
+	s.succeed("topic", "delete", topic, "--yes")
+	s.createTopic("wide", 2)
+	relay.await(paid)
+	s.expectAll(topic, "1 2")
 }

@@ -283,6 +283,10 @@ func (s *outboxSession) UpTo(
 	return rows[:min(limit, len(rows))], err
 }
 
+func (s *outboxSession) Topics(context.Context) ([]string, error) {
+	return []string{resentTopic}, nil
+}
+
 func (s *outboxSession) CountBetween(_ context.Context, after, last int64) (n int64, err error) {
 	err = s.run(func(d *database) {
 		n = int64(len(d.keptAfter(after, len(d.kept))) - len(d.keptAfter(last, len(d.kept))))

@@ -71,6 +71,9 @@ func (r *relay) checkReplacedReceipts(ctx context.Context, last *storedReceipt, 
 			r.ReceiptsTopic, prose.Count(t.deleted.Sent-t.received, "row"), name)
 	}
 	r.history.runs = t.runs()
+	if err := r.forgetMarks(ctx, t.deleted.Sent); err != nil {
+		return err
+	}
 	if err := r.commit(ctx, nil, outbox.Receipt{Sent: t.deleted.Sent}); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 // lossOf finds the partitions of a topic that lack their last record.
 func (r *relay) lossOf(ctx context.Context, v topicView) (loss, error) {
 	mark := r.last.Marks[v.name]
-	var partitions, holes []int32
+	var partitions, holes, unmarked []int32
 	for i, last := range mark.Ends {
 		found, err := r.judge(ctx, v, int32(i), last)
 		switch {
@@ -26,7 +26,13 @@ func (r *relay) lossOf(ctx context.Context, v topicView) (loss, error) {
 			partitions = append(partitions, int32(i))
 		case found == compacted:
 			holes = append(holes, int32(i))
+		case last.Offset == 0:
+			unmarked = append(unmarked, int32(i))
 		}
+	}
+	// A partition without an end may have had rows before a gap, or before the mark was dropped.
+	if v.replaces(mark) && (partitions != nil || mark.Lost > 0) {
+		holes = append(holes, unmarked...)
 	}
 	if partitions != nil && v.replaces(mark) {
 		return loss{topicView: v, lost: partitions, holes: holes}, nil

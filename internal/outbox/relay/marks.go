@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -165,4 +167,28 @@ func withoutHas(marks outbox.Marks, topic string) outbox.Marks {
 	marks = marks.Clone()
 	marks[topic] = mark
 	return marks
+}
+
+// forgetMarks deals with marks that are older than the last rows. The topics of the kept rows get
+// marks that no topic can have, so that the next check finds the true ones in their records.
+func (r *relay) forgetMarks(ctx context.Context, sent int64) error {
+	finder, keeps := r.table.Archive().(outbox.RowFinder)
+	if !keeps {
+		r.Notef("Without those receipts, the relay may miss the restore of a topic until it has " +
+			"sent another row to it.")
+		return nil
+	}
+	topics, err := finder.Topics(ctx)
+	if err != nil {
+		return err
+	}
+	views, err := r.view(ctx, topics)
+	for name, v := range views {
+		mark := resized(r.last.Marks[name], v.checkedTopic, sent)
+		cluster, _, _ := strings.Cut(v.id, "/")
+		mark.ID = cluster + "/"
+		mark.Ends = slices.Repeat([]outbox.End{{Offset: math.MaxInt64}}, len(mark.Ends))
+		r.setMark(name, mark)
+	}
+	return err
 }

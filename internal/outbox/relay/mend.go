@@ -164,8 +164,8 @@ func (r *relay) owe(
 	if err != nil {
 		return mark, err
 	}
-	r.say("Topic %q has lost records, as after a restore. Its rows in the table %s are sent again.",
-		l.name, r.Names.SentTable())
+	r.say("Topic %q may have lost records, as after a restore. The rows in the table %s that it "+
+		"lacks are sent again.", l.name, r.Names.SentTable())
 	if removed != nil {
 		r.Notef("Retention, a trim or compaction may have removed the last of those rows that "+
 			"topic %q had. Such a row may come back, also in place of a later value of its key.",

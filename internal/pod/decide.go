@@ -30,6 +30,8 @@ type Release struct {
 	Deadline time.Time
 	// Flaw is why the pod's successor would refuse its settings or must not have them, or nil.
 	Flaw error
+	// Before names a pod that must be replaced before this one, or is empty.
+	Before string
 	// AcceptsDeletion allows the changes of settings that may delete records.
 	AcceptsDeletion bool
 	// EarlierLimits has the retention of the v0.5.0 chart that helm has replaced, or is nil.
@@ -88,6 +90,8 @@ func Decide(f Facts) (Action, string) {
 	case r.Flaw != nil:
 		return Wait, fmt.Sprintf("the next pod would refuse its settings: %v; correct them, or "+
 			"roll the release back", r.Flaw)
+	case r.Before != "":
+		return Wait, fmt.Sprintf("the StatefulSet is a new one, and replaces %s first", r.Before)
 	case f.Failure != nil:
 		return Wait, fmt.Sprintf("the node serves, but this pod cannot ask it: %v", f.Failure)
 	case f.Nodes == nil && f.Silence >= outageTime:

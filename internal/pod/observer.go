@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,7 +35,7 @@ type metadata struct {
 	DeletionTimestamp time.Time
 	Annotations       map[string]string
 	Finalizers        []string
-	OwnerReferences   []struct{ Kind string }
+	OwnerReferences   []struct{ UID string }
 }
 
 // An Observer asks Kubernetes about a pod and its StatefulSet.
@@ -129,6 +131,9 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		return Release{Known: true}, err
 	}
 	r := Release{Known: true, Replicas: set.Spec.Replicas, Deadline: own.Metadata.DeletionTimestamp}
+	if own.Metadata.hasOtherOwner(set.Metadata.UID) {
+		r.Before = o.firstOfOtherOwner(ctx, set.Metadata.UID)
+	}
 	r.Declared = set.Metadata.Annotations[declaredAnnotation]
 	earlier := set.Metadata.Annotations[earlierAnnotation]
 	if json.Unmarshal([]byte(earlier), &r.EarlierLimits) != nil {
@@ -148,4 +153,24 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		r.Flaw = o.CheckRetention(next[settingsAnnotation])
 	}
 	return r, nil
+}
+
+func (m metadata) hasOtherOwner(uid string) bool {
+	return len(m.OwnerReferences) > 0 && m.OwnerReferences[0].UID != uid
+}
+
+// firstOfOtherOwner returns the lowest pod below this one that an earlier StatefulSet has left, or
+// "". A StatefulSet creates no pod above one whose name is still taken.
+func (o *Observer) firstOfOtherOwner(ctx context.Context, uid string) string {
+	own, _ := strconv.Atoi(strings.TrimPrefix(o.Name, o.Set+"-"))
+	for i := range own {
+		name := fmt.Sprint(o.Set, "-", i)
+		var lower struct{ Metadata metadata }
+		err := o.API.Get(ctx, kubernetes.Pod(name), &lower)
+		if err != nil && !errors.Is(err, kubernetes.ErrNotFound) ||
+			lower.Metadata.hasOtherOwner(uid) {
+			return name
+		}
+	}
+	return ""
 }

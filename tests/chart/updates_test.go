@@ -322,9 +322,12 @@ func TestStatefulSetThatIsReplacedByForceStopsOnePodAtATime(t *testing.T) {
 	s.helm(upgrade + "--wait")
 	s.settle(3)
 	manifest := s.run("kubectl get statefulset oncelog -o yaml")
+	s.startLoad(s.admin()...)
 	s.feed("kubectl replace --force -f -", manifest)
 	s.await("kubectl logs -l statefulset.kubernetes.io/pod-name --tail=-1",
-		"keeps serving.*(is down|restarts first|out of sync)")
+		"keeps serving.*(is down|restarts first|out of sync|replaces oncelog-0 first)")
+	s.settle(3)
+	s.load.Finish(t)
 }
 
 func TestShorterRetentionWaitsForConsent(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"oncelog/internal/admin/apply"
 	"oncelog/internal/pod"
 	"oncelog/internal/sleep"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -28,6 +29,9 @@ var (
 	errUnapplied = errors.New("the declaration is not applied yet")
 	// errUnwatched leaves the pod ready, because the declaration of its release has been applied.
 	errUnwatched = errors.New("new passwords are not applied")
+	// errMirror leaves the pod ready too.
+	errMirror = errors.New("a mirror has the topics and rights of its source, so declare and " +
+		"the login for metrics wait for its promotion")
 )
 
 // followDeclaration applies each declaration of the release once, while the broker runs.
@@ -70,7 +74,7 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 			s.log.Error("cannot apply the declaration", "error", err)
 		}
 		logged = fmt.Sprint(err)
-		if errors.Is(err, errUnwatched) {
+		if errors.Is(err, errUnwatched) || errors.Is(err, errMirror) {
 			err = nil
 		}
 		s.unapplied.Store(&err)
@@ -103,6 +107,10 @@ func (s *podSupervisor) applyDeclaration(
 		!(release.AcceptsDeletion && last.AwaitsConsent()):
 		s.declared = d
 		return d.Secrets, nil
+	}
+	mirror, _ := survey.DescribeMirror(ctx, &s.broker) // "oncelog apply" asks again.
+	if mirror.Phase != "" && mirror.Phase != report.MirrorPromoted {
+		return d.Secrets, errMirror
 	}
 	next, err := s.replaceDeclaration(ctx, d, func() (pod.Applied, error) {
 		return s.applyChanges(ctx, d, last, release, record)

@@ -40,7 +40,8 @@ func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 	var f bucketFlags
 	f.define(p, fs)
 	limit := fs.Uint("limit", 20, "list the last `N` backups of a history; 0 for all (default 20)")
-	withBare := fs.Bool("bare", false, "with --json, add a row for each history without a backup")
+	withBare := fs.Bool("bare", false,
+		"with --json, add a row for each history whose tiers are in no backup")
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		return f.use(p, args, func(ctx context.Context) error {
@@ -55,7 +56,7 @@ func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 				backups := l.Backups()
 				all += len(backups)
 				shown = append(shown, lastBackups(backups, f.At, *limit)...)
-				if len(backups) == 0 {
+				if len(backups) == 0 || *withBare && hasOnlyTiers(ctx, f.store, l) {
 					bare = append(bare, l.Name())
 				}
 			}
@@ -76,11 +77,23 @@ func setupBackupList(p *process, fs *flag.FlagSet) func([]string) int {
 				p.notef("%d of %d backups; --limit and --at show others.", len(rows), all)
 			}
 			for _, name := range bare {
-				p.notef("The history %s has no backup, but it may have tiers.", name)
+				p.notef("The history %s has no backup with topics, but it may have tiers.", name)
 			}
 			return err
 		})
 	}
+}
+
+// hasOnlyTiers reports whether a history may have tiered topics although its last backup has none,
+// like the one that a new cluster writes at its start.
+func hasOnlyTiers(ctx context.Context, s objstore.Store, l *bucket.Listing) bool {
+	backups := l.Backups()
+	summary, err := backups[len(backups)-1].ReadSummary(ctx, s)
+	if err != nil || summary.Topics > 0 || l.Last().Key == "" {
+		return false // The backup's own row shows an error.
+	}
+	state, err := bucket.Load(ctx, s, l.Last().Key, nil)
+	return err != nil || len(state.Tiers.Logs) > 0
 }
 
 // lastBackups returns up to limit of those by a time, newest first. Both bounds may be zero.

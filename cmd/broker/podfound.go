@@ -138,7 +138,14 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	if err != nil {
 		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
 	}
-	others := laterHistories(backups, r.History, strings.Split(pd.despite, ","))
+	accepted := strings.Split(pd.despite, ",")
+	isBare := func(b listedBackup) bool { return b.History == r.History && b.Time.IsZero() }
+	if r.Topics == 0 && slices.ContainsFunc(backups, isBare) &&
+		!slices.Contains(accepted, r.History) {
+		return fmt.Errorf("the backup has no topics, but its cluster has tiered some since: add "+
+			"--tiers to restore.flags, or add %s to restore.despite", r.History)
+	}
+	others := laterHistories(backups, r.History, accepted)
 	if others == nil {
 		return nil
 	}
@@ -169,7 +176,7 @@ func (pd *podNode) listBackups(ctx context.Context) (backups []listedBackup, _ e
 func laterHistories(backups []listedBackup, chosen string, accepted []string) (names []string) {
 	var began time.Time
 	for _, b := range backups {
-		if b.History == chosen && (began.IsZero() || b.Time.Before(began)) {
+		if b.History == chosen && !b.Time.IsZero() && (began.IsZero() || b.Time.Before(began)) {
 			began = b.Time
 		}
 	}

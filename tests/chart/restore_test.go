@@ -225,3 +225,23 @@ func TestVolumesOfTwoInstallationsDoNotBothServe(t *testing.T) {
 	s.await(logOf(2), "does not start.*two installations")
 	s.await("kubectl get statefulset oncelog", "1/3")
 }
+
+func TestEmptyBackupHidesNoTiers(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	secret := rand.Text()
+	s.putSecret("s3", map[string][]byte{
+		"AWS_ACCESS_KEY_ID": []byte("test"), "AWS_SECRET_ACCESS_KEY": []byte(secret),
+	})
+	values := upgrade + "--set replicas=1,bucket.loginSecret=s3,bucket.backupSeconds=86400 " +
+		"--set-literal bucket.url=" + s.startS3(secret)
+	s.helm(values + " --wait")
+	s.await(inPod(0, "backup list --json"), `"topics": ?0`)
+	s.run(inPod(0, "topic create orders remote.storage.enable=true"))
+	s.await(inPod(0, "backup list --json --bare"), "no backup with topics|0001-01-01")
+	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
+	s.await(logOf(0), "tiers or backups of another cluster")
+	s.helm(values + " --set restore.enabled=true")
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), "add --tiers to restore.flags")
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -31,6 +32,8 @@ const (
 
 	recordsLacking = "twophase aborts a transaction although its rows have committed, because " +
 		"the brokers have only a part of its records, as after a restore"
+	tooManyTopics = "twophase writes to more topics than it can watch, and may miss the restore " +
+		"of this topic and of further ones"
 	recordsUncounted = "twophase commits a transaction whose records it cannot count, so that " +
 		"a restore of the brokers may have removed some"
 )
@@ -45,30 +48,45 @@ var (
 // them too.
 type counts map[string]int
 
-// countsOf asks for the id of each topic once.
+// countsOf asks for the id of each topic until it has found one.
 func (w *writer) countsOf(ctx context.Context, records []*kgo.Record) (counts, error) {
-	c := counts{}
+	byName := map[string]int{}
 	for _, r := range records {
-		key, known := w.topicKeys[r.Topic]
-		if !known && r.Topic != "" {
-			id, err := topicID(ctx, w.client, r.Topic)
-			if err != nil {
-				return nil, err
-			}
-			key = strings.TrimSuffix(r.Topic+"/"+id, "/")
-			if len(w.topicKeys) == maxTopicKeys {
-				clear(w.topicKeys)
-			}
-			w.topicKeys[r.Topic] = key
-		}
-		c[key]++
+		byName[r.Topic]++
 	}
-	if len(w.topicKeys) <= len(c)+maxEarlierTopics {
-		for _, key := range w.topicKeys {
-			c[key] = max(c[key], 0)
+	c := counts{}
+	for _, topic := range slices.Sorted(maps.Keys(byName)) {
+		key, err := w.keyOf(ctx, topic)
+		if err != nil {
+			return nil, err
 		}
+		c[key] = byName[topic]
+	}
+	for _, key := range w.watched {
+		c[key] = max(c[key], 0)
 	}
 	return c, nil
+}
+
+func (w *writer) keyOf(ctx context.Context, topic string) (string, error) {
+	if key, known := w.topicKeys[topic]; known || topic == "" {
+		return key, nil
+	}
+	id, err := topicID(ctx, w.client, topic)
+	if err != nil || id == "" { // The topic may be created later.
+		return topic, err
+	}
+	key := topic + "/" + id
+	if len(w.watched) < maxEarlierTopics {
+		w.watched = append(w.watched, key)
+	} else if len(w.topicKeys) == maxEarlierTopics {
+		slog.Warn(tooManyTopics, "transactional_id", w.id, "topic", topic)
+	}
+	if len(w.topicKeys) == maxTopicKeys {
+		clear(w.topicKeys)
+	}
+	w.topicKeys[topic] = key
+	return key, nil
 }
 
 func (c counts) String() string {

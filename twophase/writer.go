@@ -42,6 +42,7 @@ type writer struct {
 	retired    bool
 
 	topicKeys map[string]string // see counts; by name
+	watched   []string          // its first keys, which each commit stores
 }
 
 // unanswered counts a client's InitProducerId requests without a response.

@@ -4,6 +4,7 @@ package postgres
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -155,4 +156,43 @@ func TestSweeperCountsAgainAfterABrokenConnection(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTopicThatAppearsLateIsWatchedAmongMany(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()))
+	must(t, err)
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	send := func(topic string) error {
+		return db.Do(t.Context(), func(tx *twophase.Tx) error {
+			tx.Produce(&kgo.Record{Topic: topic})
+			return nil
+		})
+	}
+	create := func(topic string) {
+		_, err := admin.CreateTopic(t.Context(), 1, -1, nil, topic)
+		must(t, err)
+	}
+	if send("late") == nil {
+		t.Fatal("the topic exists")
+	}
+	create("late")
+	must(t, send("late"))
+	for i := range 101 {
+		create(fmt.Sprint("other", i))
+	}
+	must(t, db.Do(t.Context(), func(tx *twophase.Tx) error {
+		for i := range 101 {
+			tx.Produce(&kgo.Record{Topic: fmt.Sprint("other", i)})
+		}
+		return nil
+	}))
+	must(t, send("other0"))
+	_, err = admin.DeleteTopic(t.Context(), "late")
+	must(t, err)
+	create("late")
+	s.awaitWarning("more topics than it can watch", "other")
+	s.awaitWarning("restored or created again", "topic late")
 }

@@ -113,7 +113,8 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 			AND NOT row_security_active(c.oid),
 		$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid),
 		coalesce((SELECT min(attname::text) FROM pg_attribute WHERE attrelid = c.oid
-			AND attname IN ('key', 'value') AND atttypid <> 'bytea'::regtype), '')
+			AND (attname IN ('key', 'value') AND atttypid <> 'bytea'::regtype
+				OR attname = 'created_at' AND atttypmod BETWEEN 0 AND 5)), '')
 		FROM pg_class c WHERE oid = to_regclass($1)`,
 		name, "{"+strings.Join(c.rights, ",")+"}", "{"+c.names()+"}")
 	problem := ""
@@ -132,8 +133,8 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 		problem = fmt.Sprintf("is not accessible. Fix: GRANT %s ON %s TO %s;",
 			strings.Join(c.rights, ", "), name, rows[0][0])
 	case c.suffix == sentTable.suffix && rows[0][4] != "":
-		problem = fmt.Sprintf("would keep other bytes than were sent. Fix: change its column %s "+
-			"back to the type bytea", rows[0][4])
+		problem = fmt.Sprintf("would change the rows that it keeps. Fix: give its column %s "+
+			`the type that "oncelog outbox --print-table --keep 1d" shows`, rows[0][4])
 	default:
 		return "", nil
 	}
@@ -151,7 +152,7 @@ func (s *session) keeping(deletion, number string) string {
 		}
 	}
 	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, now()) "+
-		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT DO NOTHING",
+		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT (number) DO NOTHING",
 		deletion, number, strings.Join(fields[:], ", "), s.nameOf(sentTable), sentTable.names())
 }
 
@@ -222,7 +223,8 @@ func (a archive) readInOrder(
 			content, a.s.nameOf(sentTable), where, order, limit), args)
 		return rows, err
 	}
-	rows, err := query("key, value, partition, headers", limit)
+	// This fails if a migration has made a column text, which has other bytes than were sent.
+	rows, err := query("byteacat(key, ''), byteacat(value, ''), partition, headers", limit)
 	damage, isOfServer := errors.AsType[*pgconn.PgError](err)
 	if !isOfServer || !isOfOneRow(damage) {
 		return rows, err

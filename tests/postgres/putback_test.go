@@ -70,8 +70,14 @@ func TestRowsThatArePutBackWaitForTheirTopic(t *testing.T) {
 
 func TestKeptRowsMustStayBytes(t *testing.T) {
 	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
 	s.exec(`ALTER TABLE outbox_sent ALTER value TYPE text`)
-	s.launch("--keep", "1h").await("column value back to the type bytea")
+	s.succeed("topic", "delete", s.topic, "--yes")
+	s.createTopic(s.topic, 1)
+	relay.await("give its column value the type")
+	s.exec(`ALTER TABLE outbox_sent ALTER value TYPE bytea USING value::bytea`)
+	s.expect(s.topic, "1")
 }
 
 func TestTopicIsWatchedAfterItsReceiptsWereDeleted(t *testing.T) {

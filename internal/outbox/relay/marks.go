@@ -173,9 +173,9 @@ func withoutHas(marks outbox.Marks, topic string) outbox.Marks {
 // marks that no topic can have, so that the next check finds the true ones in their records.
 func (r *relay) forgetMarks(ctx context.Context, sent int64) error {
 	finder, keeps := r.table.Archive().(outbox.RowFinder)
+	r.Notef("Without those receipts, the relay may miss the restore of a topic that has no kept " +
+		"rows, until it has sent another row to it.")
 	if !keeps {
-		r.Notef("Without those receipts, the relay may miss the restore of a topic until it has " +
-			"sent another row to it.")
 		return nil
 	}
 	topics, err := finder.Topics(ctx)

@@ -144,11 +144,11 @@ func (r *relay) owe(
 		if err != nil {
 			return mark, err
 		}
-		mark.Ends[i] = end
 		newest = max(newest, number)
 		if !l.mayBeLost(i) {
 			continue
 		}
+		mark.Ends[i] = end
 		has[i] = number
 		if number == 0 && spans[i].start > 0 || rules.NeedsKey && spans[i].end > end.Offset+1 {
 			removed = append(removed, i)

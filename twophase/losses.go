@@ -116,10 +116,12 @@ func losses(before, after *view, states map[string]state) (found []loss) {
 	for _, id := range slices.Sorted(maps.Keys(states)) {
 		t := states[id]
 		r, hasRow := before.rows[id]
-		if hasRow && before.owns(id) && lacksCommit(r, t) {
+		// A dump has the commits of its original too, but other brokers may know none of its ids.
+		concerns := hasRow && (before.owns(id) || t.ErrorCode == 0)
+		if concerns && lacksCommit(r, t) {
 			found = append(found, loss{brokersLost, id})
 		}
-		if hasRow && before.owns(id) && wasAborted(r, t) {
+		if concerns && wasAborted(r, t) {
 			found = append(found, loss{recordsAborted, id})
 		}
 		origin := originOf(after.application, id)

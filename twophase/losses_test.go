@@ -37,6 +37,8 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 		{"the database is behind", own, mark(4), mark(4), committed, databaseLost},
 		{"the database lacks the writer", own, nil, nil, committed, databaseLost},
 		{"another database's writer", newID("shop", "bbbbbbbbbbbb"), nil, nil, committed, ""},
+		{"behind a dump", newID("shop", "bbbbbbbbbbbb"), mark(6), mark(6), committed, brokersLost},
+		{"other brokers", newID("shop", "bbbbbbbbbbbb"), mark(6), mark(6), unknown, ""},
 		{"v0.5.0", "shop-ABCDEFGHIJKLMNOPQRSTUVWXYZ", nil, nil, committed, ""},
 	} {
 		table := func(r *row) *view {

@@ -151,6 +151,9 @@ func (s *session) keeping(deletion, number string) string {
 			fields[i] = "convert_to(" + fields[i] + ", pg_client_encoding())"
 		}
 	}
+	// This fails if a migration has made a column text, to which the bytes would be cast silently.
+	deletion += fmt.Sprintf(" AND byteacat((NULL::%s).key, (NULL::%[1]s).value) IS NULL",
+		s.nameOf(sentTable))
 	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, now()) "+
 		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT (number) DO NOTHING",
 		deletion, number, strings.Join(fields[:], ", "), s.nameOf(sentTable), sentTable.names())
@@ -267,6 +270,9 @@ func (s *session) MoveToDeadLetters(
 ) (int64, error) {
 	if !s.options.DeadLetters {
 		return 0, nil
+	}
+	if err := s.inspectCompanions(ctx); err != nil { // The table may have changed.
+		return 0, err
 	}
 	clauses, args := s.clauses(q)
 	unchanged := s.topic() + " = ANY($1)"

@@ -127,3 +127,13 @@ func TestPartitionWhoseMarkWasDroppedGetsItsRowsAgain(t *testing.T) {
 	relay.await(paid)
 	s.expectAll(topic, "1 2")
 }
+
+func TestNoRowIsKeptAsText(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.exec(`ALTER TABLE outbox_sent ALTER value TYPE text`)
+	s.insert(s.topic, "2")
+	relay.await("give its column value the type")
+	s.awaitRows(1)
+}

@@ -77,9 +77,23 @@ func (r *relay) checkColumns(before, now []string) error {
 	return nil
 }
 
+// checkColumnsOf compares the columns with the later receipt of another transactional id.
+func (r *relay) checkColumnsOf(ctx context.Context, other outbox.Receipt) error {
+	if err := r.checkColumns(other.Columns, r.table.Identity().Columns); err != nil {
+		return err
+	}
+	replaced, err := r.replacedSince(ctx, other)
+	r.last.Replaced = slices.Compact(slices.Sorted(slices.Values(
+		slices.Concat(r.last.Replaced, replaced))))
+	return err
+}
+
 // replacedSince returns the earlier numbers of the columns that the next receipts must remember.
 func (r *relay) replacedSince(ctx context.Context, last outbox.Receipt) ([]string, error) {
-	if !r.isOfTable(last) {
+	now := r.table.Identity()
+	table, _, _ := strings.Cut(now.Times, ".") // The column of the ids may be new too.
+	if !strings.HasPrefix(last.Times, table+".") ||
+		databaseOf(last.Origin) != databaseOf(now.Origin) {
 		return nil, nil
 	}
 	earlier := slices.Compact(slices.Sorted(slices.Values(append([]string{last.Numbers},

@@ -92,6 +92,11 @@ func (r *relay) recover(ctx context.Context) (err error) {
 		return err
 	}
 	r.last = last.Receipt
+	if counted.foreign {
+		if err := r.checkColumnsOf(ctx, counted.receipt); err != nil {
+			return err
+		}
+	}
 	r.history.forked = counted.forked
 	if err := r.finishLast(ctx); err != nil {
 		return err

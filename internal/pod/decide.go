@@ -30,6 +30,8 @@ type Release struct {
 	Deadline time.Time
 	// Flaw is why the pod's successor would refuse its settings or must not have them, or nil.
 	Flaw error
+	// Disowned means that the StatefulSet has replaced the one that has made the pod.
+	Disowned bool
 	// Before names a pod that must be replaced before this one, or is empty.
 	Before string
 	// AcceptsDeletion allows the changes of settings that may delete records.
@@ -90,6 +92,9 @@ func Decide(f Facts) (Action, string) {
 	case r.Flaw != nil:
 		return Wait, fmt.Sprintf("the next pod would refuse its settings: %v; correct them, or "+
 			"roll the release back", r.Flaw)
+	case r.Disowned && slices.ContainsFunc(f.Nodes,
+		func(n report.ManagedNode) bool { return n.ID > f.Self && !n.Up }):
+		return Stop, "a higher node is down, and gets no new pod while this one exists"
 	case r.Before != "":
 		return Wait, fmt.Sprintf("the StatefulSet is a new one, and replaces %s first", r.Before)
 	case f.Failure != nil:

@@ -131,7 +131,8 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		return Release{Known: true}, err
 	}
 	r := Release{Known: true, Replicas: set.Spec.Replicas, Deadline: own.Metadata.DeletionTimestamp}
-	if own.Metadata.hasOtherOwner(set.Metadata.UID) {
+	r.Disowned = own.Metadata.hasOtherOwner(set.Metadata.UID)
+	if r.Disowned {
 		r.Before = o.firstOfOtherOwner(ctx, set.Metadata.UID)
 	}
 	r.Declared = set.Metadata.Annotations[declaredAnnotation]

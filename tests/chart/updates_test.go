@@ -4,6 +4,7 @@ package chart
 
 import (
 	"bytes"
+	"crypto/rand"
 	"flag"
 	"fmt"
 	"net"
@@ -326,6 +327,18 @@ func TestStatefulSetThatIsReplacedByForceStopsOnePodAtATime(t *testing.T) {
 	s.feed("kubectl replace --force -f -", manifest)
 	s.await("kubectl logs -l statefulset.kubernetes.io/pod-name --tail=-1",
 		"keeps serving.*(is down|restarts first|out of sync|replaces oncelog-0 first)")
+	// The StatefulSet is not told of the end of another's pod, and looks ever more rarely.
+	for number := range 3 {
+		testenv.Eventually(t, timeout, func() error {
+			s.run("kubectl annotate --overwrite statefulset oncelog looked=" + rand.Text())
+			out, err := s.try(fmt.Sprint("kubectl get -o jsonpath={.metadata.deletionTimestamp} ",
+				"pod/oncelog-", number), "")
+			if out != "" && err == nil {
+				err = fmt.Errorf("pod %d is being deleted since %s", number, out)
+			}
+			return err
+		})
+	}
 	s.settle(3)
 	s.load.Finish(t)
 }

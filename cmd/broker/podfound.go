@@ -103,6 +103,9 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	switch {
 	case err != nil:
 		return err
+	case len(r.LaterTiers) > 0 && !slices.Contains(strings.Split(pd.despite, ","), r.History):
+		return fmt.Errorf("the backup lacks topics that were tiered since (%s): add --tiers to "+
+			"restore.flags, or add %s to restore.despite", prose.Abridge(r.LaterTiers), r.History)
 	case len(r.Shorter) > 0:
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
@@ -139,11 +142,12 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
 	}
 	accepted := strings.Split(pd.despite, ",")
-	isBare := func(b listedBackup) bool { return b.History == r.History && b.Time.IsZero() }
-	if r.Topics == 0 && slices.ContainsFunc(backups, isBare) &&
+	hasTopics := func(b listedBackup) bool { return b.History == r.History && b.Topics > 0 }
+	isTiers := func(arg string) bool { return strings.HasPrefix(arg, "--tiers") }
+	if slices.ContainsFunc(pd.restoreArgs, isTiers) && slices.ContainsFunc(backups, hasTopics) &&
 		!slices.Contains(accepted, r.History) {
-		return fmt.Errorf("the backup has no topics, but its cluster has tiered some since: add "+
-			"--tiers to restore.flags, or add %s to restore.despite", r.History)
+		return fmt.Errorf("--tiers leaves out the groups and the other records of a backup: "+
+			"remove it from restore.flags, or add %s to restore.despite", r.History)
 	}
 	others := laterHistories(backups, r.History, accepted)
 	if others == nil {

@@ -166,6 +166,7 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 		printLine(w, "Upgrade the old cluster before it runs again: v0.5.0 deletes shared records.")
 	}
 	note(r.Omitted, "Not in this backup, because they were being deleted or restored: %s.")
+	note(r.LaterTiers, "Not in this backup, but tiered since, and restored by --tiers: %s.")
 	note(r.Local, "No longer tiered, because this node has no tiered storage: %s.")
 	note(r.Defaults, "The topics keep these defaults of the old cluster as settings: %s.")
 	note(r.Shorter, "Add %s to this node's settings before it starts, or it forgets idle "+

@@ -233,6 +233,9 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 	if err != nil {
 		return r.explain(ctx, err)
 	}
+	if !f.tiers {
+		result.LaterTiers = source.LaterTiers(ctx, f.store)
+	}
 	r.security.describe(&result)
 	o.Config = f.config
 	r.waits = len(result.Shorter) > 0 || r.security.dropsPolicy || lacksSecurity(&result, &o) ||

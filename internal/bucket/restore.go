@@ -72,6 +72,10 @@ type Restored struct {
 	// LoginsUnknown means that further passwords or tokens may have ended.
 	LoginsUnknown bool `json:"loginsUnknown,omitempty"`
 
+	// LaterTiers has the topics that were created and tiered after the last backup. The caller sets
+	// it, from [Backup.LaterTiers].
+	LaterTiers []string `json:"laterTieredTopics,omitempty"`
+
 	Omitted []string `json:"omittedTopics"` // see Moment
 	Expired []string `json:"expiredTopics"` // retention will soon delete records of them
 	// Local holds the topics that were tiered, which the new node does not allow.

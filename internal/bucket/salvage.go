@@ -183,3 +183,28 @@ func newestTier(
 	b.TieredBytes = b.Bytes
 	return b, nil
 }
+
+// LaterTiers names the tiered topics of a history's last catalog that its last backup lacks. It
+// returns nil for an earlier backup, and if the catalog cannot be read.
+func (b Backup) LaterTiers(ctx context.Context, s objstore.Store) (names []string) {
+	l, err := List(ctx, s, b.History())
+	if err != nil || l.Last().Key == "" {
+		return nil
+	}
+	backups := l.Backups()
+	if len(backups) == 0 || backups[len(backups)-1].Key != b.Key {
+		return nil
+	}
+	state, err := Load(ctx, s, l.Last().Key, nil)
+	if err != nil || state.Backup == nil {
+		return nil
+	}
+	for id := range state.Tiers.Logs {
+		topic := state.Tiers.Topics[id.Topic]
+		if topic != nil && state.Backup.Topics[id.Topic] == nil {
+			names = append(names, topic.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

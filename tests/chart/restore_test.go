@@ -241,7 +241,7 @@ func TestEmptyBackupHidesNoTiers(t *testing.T) {
 	s.await(inPod(0, "backup list --json --bare"), "no backup with topics|0001-01-01")
 	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
 	s.await(logOf(0), "tiers or backups of another cluster")
-	s.helm(values + " --set restore.enabled=true")
+	s.helm(strings.Replace(values, "bucket.url", "restore.url", 1) + " --set restore.enabled=true")
 	s.run("kubectl delete pod oncelog-0")
-	s.await(logOf(0), "add --tiers to restore.flags")
+	s.await(logOf(0), `tiered since \(orders\): add --tiers`)
 }

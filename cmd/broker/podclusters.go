@@ -114,7 +114,7 @@ func (pd *podNode) checkBucketUnused(ctx context.Context, n *setup.Node) error {
 		return fmt.Errorf("pod 0 forms none, because it cannot tell whether its bucket has "+
 			"backups: %w; after a change of the values, delete this pod", err)
 	}
-	others := usedHistories(backups, strings.Split(pd.despite, ","))
+	others := usedHistories(backups, pd.acceptedHistories())
 	if others == nil {
 		return nil
 	}

@@ -103,7 +103,7 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case len(r.LaterTiers) > 0 && !slices.Contains(strings.Split(pd.despite, ","), r.History):
+	case len(r.LaterTiers) > 0 && !slices.Contains(pd.acceptedHistories(), r.History):
 		return fmt.Errorf("the backup lacks topics that were tiered since (%s): add --tiers to "+
 			"restore.flags, or add %s to restore.despite", prose.Abridge(r.LaterTiers), r.History)
 	case len(r.Shorter) > 0:
@@ -129,7 +129,12 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	return nil
 }
 
-// checkLatest refuses a backup if the node's own bucket has another history that may continue it.
+// acceptedHistories returns the histories whose later records the user has given up.
+func (pd *podNode) acceptedHistories() []string { return strings.Split(pd.despite, ",") }
+
+// checkLatest refuses a restore if the node's own bucket has another history that may continue it,
+// or a backup that --tiers would pass over.
+//
 // The values may still be those of an earlier restore, whose cluster has been lost since. The times
 // of another bucket prove nothing, because its cluster may still run.
 func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
@@ -141,7 +146,7 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	if err != nil {
 		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
 	}
-	accepted := strings.Split(pd.despite, ",")
+	accepted := pd.acceptedHistories()
 	hasTopics := func(b listedBackup) bool { return b.History == r.History && b.Topics > 0 }
 	isTiers := func(arg string) bool { return strings.HasPrefix(arg, "--tiers") }
 	if slices.ContainsFunc(pd.restoreArgs, isTiers) && slices.ContainsFunc(backups, hasTopics) &&
@@ -158,7 +163,7 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 }
 
 // listBackups returns those of the node's own bucket, and a row without a time for each history
-// that has none. The command logs why it fails.
+// whose tiers are in no backup. The command logs why it fails.
 func (pd *podNode) listBackups(ctx context.Context) (backups []listedBackup, _ error) {
 	flags := configFlags{file: pd.source.File, set: pd.source.Set}
 	args := []string{"backup", "list", "--limit=0", "--bare", "--json"}

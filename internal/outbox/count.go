@@ -27,7 +27,7 @@ func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
 	}
 	rows, err := s.query(ctx, "SELECT transactional_id, sent, "+
 		"(extract(epoch FROM sent_at) * 1000)::bigint, runs, "+loadedBy+
-		", receipts FROM "+s.nameOf(countTable)+" c")
+		", receipts FROM "+s.nameOf(countTable)+" c WHERE transactional_id <> $1", layoutID)
 	counts := map[string]Count{}
 	for _, row := range rows {
 		count := Count{Topic: row[5]}

@@ -17,7 +17,8 @@
 //     would leak them into the application's sessions.
 //
 // table.go has the types, names.go the statements for people, database.go the connection,
-// session.go the statements of a round, inspect.go and replaced.go the checks of the table, and
-// companions.go the tables of sent and bad rows. count.go counts the sent rows, and runs.go tells
-// their histories apart. backlog.go and metrics.go report. The package starts no goroutine.
+// session.go the statements of a round, inspect.go the checks of the table, and companions.go the
+// tables of sent and bad rows. layout.go compares the columns with earlier ones, which
+// layoutkeeper.go stores. count.go counts the sent rows, and runs.go tells their histories apart.
+// backlog.go and metrics.go report. The package starts no goroutine.
 package outbox

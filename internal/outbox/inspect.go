@@ -7,13 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-const timestamptz = "timestamp with time zone"
+const (
+	timestamptz   = "timestamp with time zone"
+	nameSeparator = "\x00" // No identifier has it.
+)
 
 // The positions in columns.
 const (
@@ -36,6 +40,7 @@ type shape struct {
 	fields      [numFields]string // the select list of a Row
 	binary      [numFields]bool
 	numbers     [numFields]string // of the columns in the catalog; "" for a missing one
+	names       string            // Layout.Columns, with nameSeparator between them
 	kinds       string            // the types of the columns that are sent
 	createdType string
 	times       string // see Identity.Times
@@ -164,9 +169,14 @@ func (s *session) inspect(ctx context.Context, earlier *shape) (shape, error) {
 	if err != nil {
 		return found, err
 	}
+	var names []string
 	for _, row := range rows {
 		found.versions += row[9] + " "
+		number, _ := strconv.Atoi(row[6]) // It is a smallint.
+		names = append(names, make([]string, number-len(names))...)
+		names[number-1] = row[0]
 	}
+	found.names = strings.Join(names, nameSeparator)
 	for i, c := range columns {
 		at := slices.IndexFunc(rows, func(row []string) bool { return row[0] == s.name(c.role) })
 		renamed := slices.IndexFunc(rows, func(row []string) bool {

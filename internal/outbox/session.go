@@ -43,6 +43,7 @@ type session struct {
 	inspected     time.Time
 	showsDebt     bool
 	uncounted     string // see Identity.Uncounted
+	storedLayout  string // as JSON
 	highestSent   int64  // of the receipts that Delete has got
 	waitCancelled bool   // a commit has stopped waiting for the synchronous standbys
 }
@@ -111,13 +112,8 @@ func (s *session) wrap(err error) error {
 func (s *session) Identity() Identity {
 	identity := Identity{ID: s.id, Origin: s.origin, Times: s.times, Warning: s.warning}
 	identity.Shape = s.digest()
-	identity.Numbers = s.sentNumbers()
+	identity.Layout = s.layout()
 	identity.Uncounted = s.uncounted
-	for i, c := range columns {
-		if c.optional && s.numbers[i] != "" {
-			identity.Columns = append(identity.Columns, c.role)
-		}
-	}
 	return identity
 }
 

@@ -87,9 +87,8 @@ type Identity struct {
 	Times string
 	// Shape differs whenever Row.Hash may differ for a row that nobody has updated.
 	Shape   string
-	Columns []string // the optional ones that the table has, by their default names
-	Numbers string   // of the columns that are sent, in the catalog
-	Warning string   // about the table's definition; may be empty
+	Layout  Layout // without Name and Replaced
+	Warning string // about the table's definition; may be empty
 	// Uncounted says why the database cannot count the sent rows. It is empty if it can.
 	Uncounted string
 }
@@ -129,17 +128,16 @@ type Receipt struct {
 	// A receipt of v0.5.0 lacks these fields.
 
 	// Sent counts the rows of all receipts so far. So it is the number of this receipt's last row.
-	Sent    int64    `json:"sent,omitempty"`
-	Runs    Runs     `json:"runs,omitempty"`
-	Origin  string   `json:"origin,omitempty"`  // of the database
-	Cluster string   `json:"cluster,omitempty"` // the cluster id of the brokers
-	Times   string   `json:"times,omitempty"`   // of the table's Identity
-	Columns []string `json:"columns,omitempty"` // the same
-	Numbers string   `json:"numbers,omitempty"` // the same
-	Hashes  []int64  `json:"hashes,omitempty"`  // of the same rows; see Identity.Shape
-	Shape   string   `json:"shape,omitempty"`
-	// Replaced has earlier Numbers of the table, as long as it has their columns.
-	Replaced []string `json:"replaced,omitempty"`
+	Sent    int64   `json:"sent,omitempty"`
+	Runs    Runs    `json:"runs,omitempty"`
+	Origin  string  `json:"origin,omitempty"`  // of the database
+	Cluster string  `json:"cluster,omitempty"` // the cluster id of the brokers
+	Times   string  `json:"times,omitempty"`   // of the table's Identity
+	Hashes  []int64 `json:"hashes,omitempty"`  // of the same rows; see Identity.Shape
+	Shape   string  `json:"shape,omitempty"`
+	Layout  Layout  `json:"layout,omitzero"`
+	// Written is set in the copy of a receipt of v0.5.0. It is the time of the original.
+	Written time.Time `json:"written,omitzero"`
 	// Highest is the highest id of all receipts so far, or 0 if that is unknown.
 	Highest int64 `json:"highest,omitempty"`
 	// Newest is the sent row that was inserted last. Unlike Highest, it follows ids that start

@@ -29,18 +29,19 @@ func TestRowsBecomeRecords(t *testing.T) {
 	s.exec(`UPDATE outbox SET created_at = '2000-01-01 00:00:01.5Z'`)
 	relay := s.launch()
 	var got []string
+	digest := regexp.MustCompile(`outbox\.[0-9a-f]{8}:`)
 	for _, r := range s.read(topic, 4) {
 		text := fmt.Sprintf("%d %#v %#v", r.Partition, pointer(r.Key), pointer(r.Value))
 		for _, h := range r.Headers {
 			text += fmt.Sprintf(" %s=%#v", h.Key, pointer(h.Value))
 		}
-		got = append(got, text)
+		got = append(got, digest.ReplaceAllString(text, "T:"))
 	}
 	want := []string{ // the Java client's hash of "abc" is 479470107
-		`3 "abc" "größe" id="1" outbox.row="outbox:1:1500000"`,
-		`3 "" "" id="2" outbox.row="outbox:2:1500000"`,
-		`3 "k" <nil> id="x" outbox.row="outbox:3:1500000"`,
-		`3 <nil> "a\\b" id="4" a="\"" b=<nil> c="[1]" d="" outbox.row="outbox:4:1500000"`,
+		`3 "abc" "größe" id="1" outbox.row="T:1:1500000"`,
+		`3 "" "" id="2" outbox.row="T:2:1500000"`,
+		`3 "k" <nil> id="x" outbox.row="T:3:1500000"`,
+		`3 <nil> "a\\b" id="4" a="\"" b=<nil> c="[1]" d="" outbox.row="T:4:1500000"`,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the records are\n%s", strings.Join(got, "\n"))

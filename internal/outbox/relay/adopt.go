@@ -3,11 +3,8 @@ package relay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math"
 	"reflect"
-	"slices"
 	"strings"
 
 	"oncelog/internal/outbox"
@@ -38,10 +35,7 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 		err = r.checkLoaded(ctx, stored, r.counted[r.id])
 	}
 	if err == nil {
-		err = r.checkColumns(last.Columns, identity.Columns)
-	}
-	if err == nil {
-		last.Replaced, err = r.replacedSince(ctx, last.Receipt)
+		err = r.adoptLayout(ctx, last.Layout)
 	}
 	if err == nil {
 		err = r.park(ctx, last)
@@ -53,78 +47,20 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 		last.Times = ""
 		last.Transaction = 0
 	}
-	if last.Origin != "" { // A receipt of v0.5.0 is known by the lack of it.
+	if last.found {
+		last.Layout = r.layout
+	}
+	if last.isOld() { // It is known by the lack of an origin, and has only its time as a position.
+		last.time = cmp.Or(last.Written, last.time.UTC())
+		last.Written = last.time
+	} else if last.found {
 		last.Origin = identity.Origin
-		last.Columns = identity.Columns
-		last.Numbers = identity.Numbers
 	}
 	if reflect.DeepEqual(last.Receipt, stored.Receipt) {
 		return last, nil
 	}
 	err = r.producer.commitReceipt(ctx, r.id, last.Receipt)
 	return last, cmp.Or(err, r.producer.checkEnded())
-}
-
-// checkColumns refuses if a column has vanished, because it may only have another name.
-func (r *relay) checkColumns(before, now []string) error {
-	for _, column := range before {
-		if !slices.Contains(now, column) && !slices.Contains(r.Dropped, column) {
-			return outbox.SetupError(fmt.Sprintf("table %s no longer has the column %s. If it "+
-				"has another name, start the relay with --column %[2]s=NAME. To send the records "+
-				"without it, start the relay with --dropped %[2]s", r.Names, column))
-		}
-	}
-	return nil
-}
-
-// checkColumnsOf compares the columns with the later receipt of another transactional id.
-func (r *relay) checkColumnsOf(ctx context.Context, other outbox.Receipt) error {
-	if err := r.checkColumns(other.Columns, r.table.Identity().Columns); err != nil {
-		return err
-	}
-	replaced, err := r.replacedSince(ctx, other)
-	r.last.Replaced = slices.Compact(slices.Sorted(slices.Values(
-		slices.Concat(r.last.Replaced, replaced))))
-	return err
-}
-
-// replacedSince returns the earlier numbers of the columns that the next receipts must remember.
-func (r *relay) replacedSince(ctx context.Context, last outbox.Receipt) ([]string, error) {
-	now := r.table.Identity()
-	table, _, _ := strings.Cut(now.Times, ".") // The column of the ids may be new too.
-	if !strings.HasPrefix(last.Times, table+".") ||
-		databaseOf(last.Origin) != databaseOf(now.Origin) {
-		return nil, nil
-	}
-	earlier := slices.Compact(slices.Sorted(slices.Values(append([]string{last.Numbers},
-		last.Replaced...))))
-	return r.checkReplaced(ctx, earlier, math.MinInt64, math.MaxInt64)
-}
-
-// checkReplaced refuses if a row in a range of ids has a field in a column that another has
-// replaced. It returns those of the earlier numbers that such a row may still need.
-func (r *relay) checkReplaced(
-	ctx context.Context, earlier []string, first, last int64,
-) (remaining []string, _ error) {
-	checker, ok := r.table.(outbox.ColumnChecker)
-	for _, numbers := range earlier {
-		name := digest(numbers, r.table.Identity().Numbers)
-		if !ok || r.isUnrelated(name) {
-			continue
-		}
-		exists, err := checker.CheckReplaced(ctx, numbers, first, last)
-		if refusal, refuses := errors.AsType[outbox.SetupError](err); refuses {
-			err = r.ask("%s. If the new columns are right in all rows, start the relay with "+
-				"--unrelated-to %s", refusal, name)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if exists {
-			remaining = append(remaining, numbers)
-		}
-	}
-	return remaining, nil
 }
 
 // databaseOf returns an origin without its timeline.

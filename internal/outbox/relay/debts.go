@@ -48,7 +48,7 @@ func (r *relay) convertKept(
 		if _, owed := receipt.Debts[topic]; owed || row.Topic == nil {
 			continue
 		}
-		record, err := r.producer.record(ctx, r.Names.Table(), row)
+		record, err := r.producer.record(ctx, r.layout.Name, row)
 		switch {
 		case asBadRow(err) != nil, r.history.rejected[topic], r.unsure[topic]:
 			receipt.Debts[topic] = row.Number - 1

@@ -2,10 +2,12 @@
 // Package outbox is its database.
 //
 // relay.go has its loop, rows.go turns rows into records, and producer.go commits them together
-// with a receipt. holds.go deals with bad rows. recover.go repairs a side that has gone back in
-// time: adopt.go, rename.go and successor.go decide which receipt is the table's, returned.go,
-// migrated.go and spared.go deal with sent rows that are still in the table, bookmark.go, counts.go
-// and gaps.go find lost rows, and debts.go has the kept rows that must wait.
+// with a receipt. holds.go deals with bad rows, and layout.go with columns that have changed.
+//
+// recover.go repairs a side that has gone back in time: adopt.go, rename.go and successor.go decide
+// which receipt is the table's, returned.go, migrated.go and spared.go deal with sent rows that are
+// still in the table, bookmark.go, counts.go and gaps.go find lost rows, and debts.go has the kept
+// rows that must wait.
 //
 // marks.go notes where each topic's records end, and topics.go watches the topics. losses.go and
 // lastrecord.go judge one of them, and mend.go makes a debt of the rows that it has lost.

@@ -190,7 +190,7 @@ func (r *relay) move(ctx context.Context, bad *badRow) (int64, error) {
 		return moved, err
 	}
 	for _, row := range rows {
-		_, err := r.producer.record(ctx, r.Names.Table(), row)
+		_, err := r.producer.record(ctx, r.layout.Name, row)
 		if next := asBadRow(err); next == nil || next.Error() != bad.Error() {
 			break
 		}

@@ -92,11 +92,6 @@ func (r *relay) recover(ctx context.Context) (err error) {
 		return err
 	}
 	r.last = last.Receipt
-	if counted.foreign {
-		if err := r.checkColumnsOf(ctx, counted.receipt); err != nil {
-			return err
-		}
-	}
 	r.history.forked = counted.forked
 	if err := r.finishLast(ctx); err != nil {
 		return err
@@ -334,6 +329,9 @@ func (r *relay) watch(ctx context.Context) error {
 			}
 		}
 		h.watched = time.Now()
+		if err := r.storeLayout(ctx); err != nil { // The table of the counts may be new.
+			return err
+		}
 	}
 	if archive := r.table.Archive(); archive != nil && h.expiring && len(r.last.Debts) == 0 {
 		n, err := archive.Expire(ctx, r.last.Resent)

@@ -86,6 +86,7 @@ type relay struct {
 	id       string
 	producer *outboxProducer // nil if the next round must recover first
 	last     outbox.Receipt
+	layout   outbox.Layout           // since the last recovery
 	counted  map[string]outbox.Count // at the start of the last recovery; nil without counts
 	limit    int                     // of the rows in the next round
 	holds    holds
@@ -327,8 +328,7 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 // send relays the rows before the first bad one, and returns their number. The error is a *badRow
 // only if the first row is bad.
 func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
-	_, err := r.checkReplaced(ctx, r.last.Replaced, rows[0].ID, rows[len(rows)-1].ID)
-	if err != nil {
+	if err := r.checkReplaced(ctx, rows[0].ID, rows[len(rows)-1].ID); err != nil {
 		return 0, err
 	}
 	records, receipt, err := r.convert(ctx, rows)
@@ -389,9 +389,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Origin = identity.Origin
 	receipt.Times = identity.Times
 	receipt.Shape = identity.Shape
-	receipt.Columns = identity.Columns
-	receipt.Numbers = identity.Numbers
-	receipt.Replaced = r.last.Replaced
+	receipt.Layout = r.layout
 	receipt.Marks = r.last.Marks
 	receipt.Cluster = r.history.cluster
 	receipt.Newest, _ = r.newestAfter(receipt)
@@ -420,7 +418,7 @@ func (r *relay) convert(
 	ctx context.Context, rows []outbox.Row,
 ) (records []*kgo.Record, receipt outbox.Receipt, err error) {
 	for _, row := range rows {
-		record, err := r.producer.record(ctx, r.Names.Table(), row)
+		record, err := r.producer.record(ctx, r.layout.Name, row)
 		if err != nil {
 			return records, receipt, err
 		}

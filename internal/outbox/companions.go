@@ -2,17 +2,10 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/jackc/pgx/v5/pgconn"
 )
-
-// ExpireRows is the most that one call of Archive.Expire deletes.
-const ExpireRows = 4000
 
 // A companion is a table beside the outbox. Its columns do not depend on the outbox's, so that a
 // migration need not change it.
@@ -190,77 +183,6 @@ func (s *session) keptTime() string {
 		return "(" + s.fields[createdField] + ") AT TIME ZONE 'UTC'"
 	}
 	return s.fields[createdField]
-}
-
-func (s *session) Archive() Archive {
-	if s.options.Keep == 0 {
-		return nil
-	}
-	return archive{s}
-}
-
-// An archive is the table of sent rows.
-type archive struct{ s *session }
-
-func (a archive) After(ctx context.Context, number int64, limit int) ([]Row, error) {
-	return a.read(ctx, fmt.Sprintf("number > %d", number), limit)
-}
-
-func (a archive) OfTopic(
-	ctx context.Context, topic string, number int64, limit int,
-) ([]Row, error) {
-	return a.read(ctx, fmt.Sprintf("number > %d AND topic = $1", number), limit, []byte(topic))
-}
-
-func (a archive) read(ctx context.Context, where string, limit int, args ...[]byte) ([]Row, error) {
-	return a.readInOrder(ctx, where, "ASC", limit, args...)
-}
-
-// readInOrder stops before a damaged row, unless that is the first.
-func (a archive) readInOrder(
-	ctx context.Context, where, order string, limit int, args ...[]byte,
-) ([]Row, error) {
-	query := func(content string, limit int) ([]Row, error) {
-		rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, %s, number,
-			0::bigint FROM %s WHERE %s ORDER BY number %s LIMIT %d`,
-			content, a.s.nameOf(sentTable), where, order, limit), args)
-		return rows, err
-	}
-	// This fails if a migration has made a column text, which has other bytes than were sent.
-	rows, err := query("byteacat(key, ''), byteacat(value, ''), partition, headers", limit)
-	damage, isOfServer := errors.AsType[*pgconn.PgError](err)
-	if !isOfServer || !isOfOneRow(damage) {
-		return rows, err
-	}
-	if len(rows) > 0 {
-		return rows, nil
-	}
-	rows, err = query("NULL, NULL, NULL, NULL", 1)
-	for i := range rows {
-		rows[i].Damage = damage
-	}
-	return rows, err
-}
-
-func (a archive) NumberAt(ctx context.Context, t time.Time) (int64, error) {
-	rows, err := a.s.query(ctx, "SELECT coalesce(max(number), 0) FROM "+a.s.nameOf(sentTable)+
-		" WHERE sent_at <= $1", t.UTC().Format(time.RFC3339Nano))
-	if err != nil {
-		return 0, err
-	}
-	return strconv.ParseInt(rows[0][0], 10, 64)
-}
-
-// Expire takes the earlier of two clocks, so that one clock that jumps ahead deletes nothing.
-func (a archive) Expire(ctx context.Context, resent time.Time) (int64, error) {
-	if time.Since(resent) < a.s.options.Keep {
-		return 0, nil
-	}
-	return a.s.change(ctx, fmt.Sprintf(`DELETE FROM %[1]s WHERE number = ANY(ARRAY(
-			SELECT number FROM %[1]s ORDER BY number LIMIT %[2]d))
-		AND sent_at < least(now(), to_timestamp(%[3]d)) - interval '1 ms' * %[4]d
-		AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)`,
-		a.s.nameOf(sentTable), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
 }
 
 // MoveToDeadLetters checks the topic and the hash again, because it may have waited for a

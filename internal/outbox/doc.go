@@ -18,7 +18,7 @@
 //
 // table.go has the types, names.go the statements for people, database.go the connection,
 // session.go the statements of a round, inspect.go the checks of the table, and companions.go the
-// tables of sent and bad rows. layout.go compares the columns with earlier ones, which
-// layoutkeeper.go stores. count.go counts the sent rows, and runs.go tells their histories apart.
-// backlog.go and metrics.go report. The package starts no goroutine.
+// tables of sent and bad rows. archive.go reads the sent rows. layout.go compares the columns with
+// earlier ones, which layoutkeeper.go stores. count.go counts the sent rows, and runs.go tells
+// their histories apart. backlog.go and metrics.go report. The package starts no goroutine.
 package outbox

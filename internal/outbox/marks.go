@@ -2,11 +2,8 @@ package outbox
 
 import (
 	"cmp"
-	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 )
 
 // maxMarkBytes bounds the part of a receipt that its marks take.
@@ -81,66 +78,4 @@ func (marks Marks) Trim(debts map[string]int64) (dropped []string) {
 		}
 	}
 	return dropped
-}
-
-// A RowFinder is an Archive that finds rows by name. It is separate from Archive because other
-// programs may implement that.
-type RowFinder interface {
-	// LastOf returns the kept row of a topic with the highest number among the names, or one with
-	// the number 0. If it was updated while it was sent, an earlier content has the same name.
-	LastOf(ctx context.Context, topic string, names []RowName) (_ Row, updated bool, _ error)
-	// UpTo returns the last rows of a topic up to a number, in descending order.
-	UpTo(ctx context.Context, topic string, last int64, limit int) ([]Row, error)
-	// Topics returns those of all kept rows.
-	Topics(context.Context) ([]string, error)
-	// CountBetween returns how many of the numbers after one and up to another are kept.
-	CountBetween(ctx context.Context, after, last int64) (int64, error)
-}
-
-var _ RowFinder = archive{}
-
-func (a archive) LastOf(
-	ctx context.Context, topic string, names []RowName,
-) (_ Row, updated bool, _ error) {
-	var ids, created []int64
-	for _, name := range names {
-		ids = append(ids, name.ID)
-		created = append(created, name.Created)
-	}
-	rows, err := a.read(ctx, fmt.Sprintf(`number = (SELECT max(number) FROM %s WHERE topic = $1
-		AND (id, created_at) IN (SELECT * FROM unnest($2::bigint[], $3::timestamptz[])))`,
-		a.s.nameOf(sentTable)), 1,
-		[]byte(topic), array(bigintOID, ids), array(timestamptzOID, created))
-	if err != nil || len(rows) == 0 {
-		return Row{}, false, err
-	}
-	row := rows[0]
-	reserved, err := a.read(ctx, fmt.Sprintf("topic IS NULL AND id = %d "+
-		"AND created_at = ANY($1::timestamptz[])", row.ID), 1,
-		array(timestamptzOID, []int64{row.Created}))
-	return row, len(reserved) > 0, err
-}
-
-func (a archive) UpTo(ctx context.Context, topic string, last int64, limit int) ([]Row, error) {
-	where := fmt.Sprintf("number <= %d AND topic = $1", last)
-	return a.readInOrder(ctx, where, "DESC", limit, []byte(topic))
-}
-
-func (a archive) Topics(ctx context.Context) (topics []string, _ error) {
-	rows, err := a.s.query(ctx,
-		"SELECT DISTINCT topic FROM "+a.s.nameOf(sentTable)+" WHERE topic IS NOT NULL")
-	for _, row := range rows {
-		topics = append(topics, row[0])
-	}
-	return topics, err
-}
-
-func (a archive) CountBetween(ctx context.Context, after, last int64) (int64, error) {
-	rows, err := a.s.query(ctx, fmt.Sprintf(
-		"SELECT count(*) FROM %s WHERE number > %d AND number <= %d",
-		a.s.nameOf(sentTable), after, last))
-	if err != nil {
-		return 0, err
-	}
-	return strconv.ParseInt(rows[0][0], 10, 64)
 }

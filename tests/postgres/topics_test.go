@@ -369,3 +369,23 @@ func TestTrimmedRecordsDoNotReturnWithAWholeRestore(t *testing.T) {
 	send(0, "3")
 	s.expectAll(topic, "1 3")
 }
+
+// The kept rows of another topic lie between, and are more than one statement passes over.
+func TestKeptRowsAreFoundAmongMany(t *testing.T) {
+	s := newRestorable(t)
+	other := s.createTopic("other", 1)
+	relay := s.launch("--keep", "1h")
+	for _, value := range []string{"a", "b"} {
+		s.relay(value)
+		if value == "a" {
+			s.succeed("backup", "now")
+		}
+		s.exec(`INSERT INTO outbox (topic) SELECT $1 FROM generate_series(1, 210000)`, other)
+		s.awaitRows(0)
+	}
+	s.relay("c")
+	s.restoreTopic(s.topic)
+	relay.await(paid)
+	s.expect(s.topic, "a b c")
+	s.run(0, "status")
+}

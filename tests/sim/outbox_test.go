@@ -260,7 +260,7 @@ var _ outbox.RowFinder = (*outboxSession)(nil)
 
 func (s *outboxSession) LastOf(
 	_ context.Context, _ string, names []outbox.RowName,
-) (last outbox.Row, _ bool, err error) {
+) (last outbox.Row, err error) {
 	err = s.run(func(d *database) {
 		for _, row := range d.keptAfter(0, len(d.kept)) {
 			name := outbox.RowName{ID: row.ID, Created: row.Created}
@@ -269,7 +269,7 @@ func (s *outboxSession) LastOf(
 			}
 		}
 	})
-	return last, false, err
+	return last, err
 }
 
 func (s *outboxSession) UpTo(

@@ -135,18 +135,18 @@ type sentRecord struct {
 	hash uint64
 }
 
-// lastAmong is like lastKept for some records. It deletes those from found that have a row's
-// earlier content.
+// lastAmong is like lastKept for some records. It deletes those from found that have another
+// content than their row, as before an update.
 func lastAmong(
 	ctx context.Context, finder outbox.RowFinder, topic string, found map[outbox.RowName]sentRecord,
 ) (number int64, end outbox.End, _ error) {
 	for {
-		row, updated, err := finder.LastOf(ctx, topic, slices.Collect(maps.Keys(found)))
+		row, err := finder.LastOf(ctx, topic, slices.Collect(maps.Keys(found)))
 		if err != nil || row.Number == 0 {
 			return 0, outbox.End{}, err
 		}
 		name := outbox.RowName{ID: row.ID, Created: row.Created}
-		if !updated || hashOf(keptRecord(row)) == found[name].hash {
+		if hashOf(keptRecord(row)) == found[name].hash {
 			return row.Number, found[name].end, nil
 		}
 		delete(found, name)

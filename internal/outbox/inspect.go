@@ -131,6 +131,11 @@ func (s *session) setupError(problem, fix string, args ...any) error {
 		fmt.Sprintf(fix, args...)))
 }
 
+// convertsText reports whether the server may have characters that it cannot send.
+func (s *session) convertsText() bool {
+	return s.conn.ParameterStatus("server_encoding") != s.conn.ParameterStatus("client_encoding")
+}
+
 // addition defines a column for a table that has rows and a primary key.
 func (n Names) addition(c column) string {
 	if c.role == Topic {
@@ -264,6 +269,9 @@ func (s *session) inspectColumn(to *shape, i int, described []string) error {
 		to.kinds += described[1] + ","
 	}
 	switch {
+	case c.role == Topic && s.convertsText():
+		// An unreadable topic would hold up all others. A valid name is ASCII, and stays as it is.
+		to.fields[i] = "encode(convert_to(left(" + name + "::text, 300), 'SQL_ASCII'), 'escape')"
 	case c.role == Topic || c.role == Partition:
 		to.fields[i] = "left(" + name + "::text, 300)"
 	case payload && kind == "oid":

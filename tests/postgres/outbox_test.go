@@ -234,6 +234,22 @@ func TestUnreadableRowIsNamed(t *testing.T) {
 	}
 }
 
+func TestUnreadableTopicHoldsUpNoOther(t *testing.T) {
+	s := newSite(t)
+	topic := s.createTopic("orders", 1)
+	s.exec(`CREATE DATABASE old ENCODING WIN1252 LOCALE 'C' TEMPLATE template0`)
+	old, err := sql.Open("pgx", s.url+"&dbname=old&client_encoding=UTF8")
+	must(t, err)
+	defer old.Close()
+	_, err = old.Exec(s.run(0, "--print-table") + `INSERT INTO outbox (topic, value)
+		VALUES (chr(129), 'bad'), ('` + topic + `', 'good')`)
+	must(t, err)
+	s.launch("--database", "dbname=old").await(`Row 1 holds up the later rows of its topic`)
+	if value := s.read(topic, 1)[0].Value; string(value) != "good" {
+		t.Errorf("the value is %q", value)
+	}
+}
+
 func TestFrozenRelayIsReplacedAndFenced(t *testing.T) {
 	s := newSite(t)
 	s.createOutbox()

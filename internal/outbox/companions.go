@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // A companion is a table beside the outbox. Its columns do not depend on the outbox's, so that a
@@ -84,7 +85,9 @@ func (s *session) nameOf(c companion) string {
 	return c.of(n)
 }
 
-func (s *session) inspectCompanions(ctx context.Context) (err error) {
+// inspectCompanions checks the tables that the options need.
+func (s *session) inspectCompanions(ctx context.Context) error {
+	s.companionsInspected = time.Now()
 	for _, c := range s.options.companions() {
 		problem, err := s.problemOf(ctx, c)
 		if err != nil {
@@ -94,8 +97,7 @@ func (s *session) inspectCompanions(ctx context.Context) (err error) {
 			return SetupError(problem)
 		}
 	}
-	s.uncounted, err = s.problemOf(ctx, countTable)
-	return err
+	return nil
 }
 
 // problemOf returns why a companion cannot be used and how to fix that, or "".

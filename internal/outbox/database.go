@@ -118,6 +118,9 @@ func (d *Database) open(ctx context.Context) (s *session, err error) {
 	if err == nil {
 		err = s.inspectCompanions(ctx)
 	}
+	if err == nil {
+		s.uncounted, err = s.problemOf(ctx, countTable)
+	}
 	if err != nil {
 		s.Close()
 		return nil, err

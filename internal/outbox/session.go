@@ -16,7 +16,7 @@ import (
 
 const (
 	queryTimeout = 30 * time.Second
-	// inspectInterval is how often the shape of an empty table is checked.
+	// inspectInterval is how often the shape of an empty table is checked, and the companions.
 	inspectInterval = time.Second
 
 	// These are the first keys of the advisory locks. The second key is the table's OID.
@@ -40,7 +40,8 @@ type session struct {
 	origin   string
 	prepared map[string]string // the name of each statement
 
-	inspected     time.Time
+	inspected, companionsInspected time.Time
+
 	showsDebt     bool
 	uncounted     string // see Identity.Uncounted
 	storedLayout  string // as JSON
@@ -182,6 +183,9 @@ func (s *session) Read(ctx context.Context, q Selection) (rows []Row, cut bool, 
 	}
 	if err == nil && (len(rows) > 0 || time.Since(s.inspected) >= inspectInterval) {
 		err = s.checkShape(ctx)
+	}
+	if err == nil && time.Since(s.companionsInspected) >= inspectInterval {
+		err = s.inspectCompanions(ctx)
 	}
 	if err != nil {
 		return nil, false, err

@@ -137,3 +137,12 @@ func TestNoRowIsKeptAsText(t *testing.T) {
 	relay.await("give its column value the type")
 	s.awaitRows(1)
 }
+
+func TestKeptRowsMustStayLogged(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("1")
+	s.exec(`ALTER TABLE outbox_sent SET UNLOGGED`)
+	s.exec(relay.await(`loses its rows in a crash. Fix: (.*;)`)[1])
+	s.expect(s.topic, "1")
+}

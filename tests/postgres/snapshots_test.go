@@ -443,7 +443,7 @@ func TestRunningRelayNoticesTheTableOfTheCount(t *testing.T) {
 	s.relay("a")
 	s.createOutbox()
 	s.relay("b")
-	if n := s.number(`SELECT sent FROM outbox_count`); n != 2 {
+	if n := s.number(`SELECT max(sent) FROM outbox_count`); n != 2 {
 		t.Errorf("the count is %d", n)
 	}
 }

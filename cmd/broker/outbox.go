@@ -36,7 +36,8 @@ its id, with the statements that correct or discard it. With --dead-letters, it
 moves such a row to the table TABLE_dead instead.
 
 With --keep, sent rows move to the table TABLE_sent. If the brokers are restored
-from a backup, the relay sends those again that the backup lacks.
+from a backup, the relay sends those again that the backup lacks. After
+"restore --partial", start it once with --verify for each topic that has holes.
 
 Examples:
     oncelog outbox --print-table | psql
@@ -60,18 +61,15 @@ func (f *tableFlags) define(fs *flag.FlagSet) {
 		f.names.SetColumn)
 }
 
-func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
-	t := target{changes: true, heapFloor: relayHeapFloor}
-	table := tableFlags{}
-	o := tools.OutboxOptions{Counters: new(outbox.Counters), Notef: p.notef}
-	t.define(fs)
-	table.define(fs)
-	printTable := fs.Bool("print-table", false, "only print the statements that create the tables")
-	var tables outbox.Options
-	durationVar(fs, &tables.Keep, "keep", 0,
-		"keep sent rows for this `DURATION`, in case the brokers are restored")
+// defineDecisions defines the flags with which an operator decides after a restore or a migration.
+func defineDecisions(fs *flag.FlagSet, o *tools.OutboxOptions) {
 	fs.BoolVar(&o.Resend, "resend", false,
 		"send the kept rows again for which the brokers have no receipt")
+	fs.Func("verify", "send the kept rows again that this `TOPIC` lacks anywhere; repeatable",
+		func(topic string) error {
+			o.Verify = append(o.Verify, topic)
+			return protocol.CheckTopicName(topic)
+		})
 	answer := func(to *[]string) func(string) error {
 		return func(name string) error {
 			if name != "" { // A service's variable may be empty.
@@ -93,6 +91,19 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 			o.Dropped = append(o.Dropped, column)
 			return nil
 		})
+}
+
+func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
+	t := target{changes: true, heapFloor: relayHeapFloor}
+	table := tableFlags{}
+	o := tools.OutboxOptions{Counters: new(outbox.Counters), Notef: p.notef}
+	t.define(fs)
+	table.define(fs)
+	printTable := fs.Bool("print-table", false, "only print the statements that create the tables")
+	var tables outbox.Options
+	durationVar(fs, &tables.Keep, "keep", 0,
+		"keep sent rows for this `DURATION`, in case the brokers are restored")
+	defineDecisions(fs, &o)
 	fs.BoolVar(&tables.DeadLetters, "dead-letters", false, "move bad rows to a table of their own")
 	metrics := fs.String("metrics", "", "serve /metrics at `HOST:PORT`")
 	durationVar(fs, &o.PollInterval, "poll-interval", 20*time.Millisecond,
@@ -106,8 +117,8 @@ func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
 		case len(args) > 0:
 			return p.usageError("expected only flags: name the table with --table, and the " +
 				"database with --database")
-		case tables.Keep < 0 || o.Resend && tables.Keep == 0:
-			return p.usageError("--resend needs --keep, and --keep a positive duration")
+		case tables.Keep < 0 || (o.Resend || o.Verify != nil) && tables.Keep == 0:
+			return p.usageError("--resend and --verify need --keep, and --keep a positive duration")
 		case slices.ContainsFunc(o.TakeOver,
 			func(name string) bool { return slices.Contains(o.UnrelatedTo, name) }):
 			return p.usageError("--take-over and --unrelated-to contradict each other")

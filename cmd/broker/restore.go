@@ -197,4 +197,8 @@ func printLosses(w io.Writer, losses []report.Loss) {
 				prose.Count(l.Aborted, "transaction"), l.Partition, l.AbortedFrom)
 		}
 	}
+	if len(losses) > 0 {
+		printLine(w, `If "oncelog outbox --keep" writes to such a topic, start it once with `+
+			"--verify TOPIC. It then sends the lost rows again.")
+	}
 }

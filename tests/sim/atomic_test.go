@@ -284,7 +284,7 @@ func (in *instance) runRelay() {
 	})
 	defer client.Close()
 	err := client.Outbox(in.ctx, relay.Options{
-		Open: in.openOutbox, Resend: in.isResendAdvised(),
+		Open: in.openOutbox, Resend: in.isResendAdvised(), Verify: in.topicsToVerify(),
 		Dial: in.dial, ReceiptsTopic: receiptsTopic, PollInterval: 200 * time.Millisecond,
 		Counters: new(outbox.Counters),
 		Notef: func(format string, args ...any) {

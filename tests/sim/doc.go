@@ -66,7 +66,8 @@
 // contents, and end with the last. The relays keep their rows, and those must be in the order of
 // the records. At the end the brokers seem to be restored, and relays that crash send the kept rows
 // again, or report the gap if those have expired. The restored receipt may be of another history,
-// or may show that only one partition has lost its records (resend_test.go).
+// or may show that only one partition has lost its records. Or it shows no loss, and the relays are
+// told to verify the topic (resend_test.go).
 //
 // # A mirror
 //

@@ -234,7 +234,7 @@ func (s *outboxSession) ShowGap(context.Context) error {
 
 func (s *outboxSession) ShowDebt(_ context.Context, owes bool) error {
 	s.db.locked(func() {
-		if owes && s.db.onlyPartition == nil && !s.db.unsure {
+		if owes && s.db.onlyPartition == nil && !s.restore.holes && !s.db.unsure {
 			s.failf("%s owes kept rows, although all are good", s.worker.name)
 		}
 	})
@@ -325,7 +325,7 @@ func (s *outboxSession) After(
 	err = s.run(func(d *database) {
 		rows = d.keptAfter(number, limit)
 		// A relay reads a single row to find its position.
-		if limit > 1 && d.onlyPartition == nil {
+		if limit > 1 && d.onlyPartition == nil && !s.restore.holes {
 			s.noteResending(rows)
 		}
 	})

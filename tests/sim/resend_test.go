@@ -25,6 +25,7 @@ type brokerRestore struct {
 	done    bool // a relay has found no more rows to send again
 	gap     bool // a relay has reported lost rows
 	forked  bool // the receipt is of another history
+	holes   bool // the topic lacks all rows, which no receipt shows
 }
 
 // admitRelay reports whether a relay may start.
@@ -40,6 +41,16 @@ func (in *instance) admitRelay() (admitted bool) {
 func (in *instance) isResendAdvised() (advised bool) {
 	in.db.locked(func() { advised = in.restore.forked })
 	return advised
+}
+
+// topicsToVerify returns the topics with holes, which a partial restore has named.
+func (in *instance) topicsToVerify() (topics []string) {
+	in.db.locked(func() {
+		if in.restore.holes {
+			topics = []string{resentTopic}
+		}
+	})
+	return topics
 }
 
 // forkLocked returns a receipt of a history that has left the database's after restoredTo, if the
@@ -89,8 +100,11 @@ func (s *shop) restoreBrokers() {
 		if receipt.Sent > 0 {
 			receipt.Add(s.db.kept[receipt.Sent])
 		}
-		if partial {
+		r.holes = partial && receipt.Sent > 0 && oneIn(r.worker.rng, 3)
+		if partial && !r.holes {
 			receipt.Marks = s.emptyPartitionLocked()
+		}
+		if partial {
 			return
 		}
 		s.db.restoredTo = receipt.Sent

@@ -40,21 +40,18 @@ func (r *relay) spanOf(ctx context.Context, l loss, index int32) (span, error) {
 		return span{}, nil
 	}
 	p := l.partition(index)
-	asked := []survey.TopicPartition{p}
-	leader := r.leaderOf(l.name, index)
-	starts, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Earliest, kclient.ReadCommitted)
-	stable, _, _ := survey.ListOffsets(ctx, leader, asked, kclient.Latest, kclient.ReadCommitted)
+	stable, err := r.stableSpan(ctx, p)
 	end, answered := l.ends[index]
 	mark := r.last.Marks[l.name]
 	switch {
-	case !answered || len(starts) == 0 || len(stable) == 0:
+	case !answered || err != nil:
 		return span{}, errUnsure
 	case l.replaces(mark), !l.mayBeLost(index): // An open transaction has begun after the rows.
-		return span{starts[p], stable[p]}, nil
-	case stable[p] < min(end, mark.Ends[index].Offset):
+		return stable, nil
+	case stable.end < min(end, mark.Ends[index].Offset):
 		return span{}, fmt.Errorf("a transaction is open in %s", p)
 	}
-	return span{starts[p], min(end, mark.Ends[index].Offset)}, nil
+	return span{stable.start, min(end, mark.Ends[index].Offset)}, nil
 }
 
 // lastKept returns the number of the last kept row whose record is in a span, and the end that this

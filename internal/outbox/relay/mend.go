@@ -201,7 +201,7 @@ func (r *relay) checkBounds(
 		return s.bounds, err
 	}
 	if s.doubtful && !r.isUnrelated(name) {
-		question := topicError{r.ask("it has gone back, and lacks the record of the kept row %d "+
+		question := topicError{r.ask("it lacks the record of the kept row %d "+
 			"although it has later rows. If retention, a trim or compaction has removed that "+
 			"record, start the relay with --take-over %s. To send the rows from there on again, "+
 			"start it with --unrelated-to %[2]s", s.lowest, name)}

@@ -51,7 +51,8 @@ type history struct {
 	overwritten map[string]bool
 	trimmed     bool // a receipt has had no room for all marks
 	// asked has the questions that took a search in a topic, by the name that answers them.
-	asked map[string]error
+	asked    map[string]error
+	verified map[string]bool // those of Options.Verify that need no further search
 
 	reported   string // the last gap
 	watched    time.Time
@@ -324,6 +325,9 @@ func (r *relay) watch(ctx context.Context) error {
 			r.closeProducer()
 		} else if err == nil {
 			h.expiring, err = r.watchTopics(ctx)
+			if err == nil {
+				err = r.verifyTopics(ctx)
+			}
 			if err != nil {
 				return err
 			}

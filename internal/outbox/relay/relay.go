@@ -57,6 +57,8 @@ type Options struct {
 	PollInterval    time.Duration // of an empty table
 	// Resend sends all kept rows again if the brokers have no receipt for them.
 	Resend bool
+	// Verify has topics in which to look for the record of every kept row, once.
+	Verify []string
 	// TakeOver and UnrelatedTo answer a refusal that asks whether the table continues a receipt.
 	// Each is the name that the refusal gives, so it cannot answer a later one by accident.
 	TakeOver, UnrelatedTo []string
@@ -190,7 +192,9 @@ func (r *relay) session(ctx context.Context) (err error) {
 	id := cmp.Or(r.TransactionalID, defaultIDPrefix+r.table.Identity().ID)
 	if id != r.id { // What the relay knows concerns other receipts.
 		r.id = id
-		r.history = history{overwritten: map[string]bool{}, asked: map[string]error{}}
+		r.history = history{
+			overwritten: map[string]bool{}, asked: map[string]error{}, verified: map[string]bool{},
+		}
 	}
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -19,6 +20,8 @@ import (
 
 // maxSought bounds the memory of a search, and its time if no record is missing.
 const maxSought = 100_000
+
+const progressInterval = 10 * time.Second
 
 // A rowKey names a row and its content.
 type rowKey struct {
@@ -42,11 +45,14 @@ type search struct {
 	spans    []span // by partition
 	compacts bool
 	bounds   outbox.Mark // that are checked
+	whole    bool        // The search goes on after maxSought rows that are all found.
 
 	sought map[rowKey]soughtRow
 	keys   map[string]bool // of the later rows, if the topic is compacted
 	// first has the number of the row with which a trimmed partition begins, or 0.
 	first []int64
+	// resume has the lowest offset at which a row was found. Earlier rows are usually below it.
+	resume []int64
 
 	lowered outbox.Mark // the bounds that owe the unseen rows too
 	lowest  int64       // of the unseen rows, or 0
@@ -65,7 +71,10 @@ func (r *relay) findUnseen(ctx context.Context, finder outbox.RowFinder, s *sear
 			last = max(last, has)
 		}
 	}
-	for missing := true; missing && last > 0; missing = s.noteUnseen() {
+	for _, all := range s.spans {
+		s.resume = append(s.resume, all.end)
+	}
+	for missing := true; (missing || s.whole) && last > 0; missing = s.noteUnseen() {
 		s.sought = map[rowKey]soughtRow{}
 		s.keys = map[string]bool{}
 		for len(s.sought) < maxSought && last > 0 {
@@ -79,8 +88,19 @@ func (r *relay) findUnseen(ctx context.Context, finder outbox.RowFinder, s *sear
 				last = row.Number - 1
 			}
 		}
-		if err := r.deleteSeen(ctx, s); err != nil {
+		var below, above []span
+		for i, all := range s.spans {
+			below = append(below, span{all.start, s.resume[i]})
+			above = append(above, span{s.resume[i], all.end})
+		}
+		if err := r.deleteSeen(ctx, s, below); err != nil {
 			return err
+		}
+		if err := r.deleteSeen(ctx, s, above); err != nil {
+			return err
+		}
+		if last > 0 && time.Since(r.saidAt) > progressInterval {
+			r.say("Topic %q is checked down to the kept row %d.", s.name, last+1)
 		}
 	}
 	return nil
@@ -104,10 +124,9 @@ func (s *search) add(row outbox.Row) {
 	s.sought[key] = soughtRow{row.Number, partition, row.Key != nil}
 }
 
-// deleteSeen deletes the sought rows whose records the topic has. It reads the partitions backwards
-// and in turn, because those records are usually near their ends.
-func (r *relay) deleteSeen(ctx context.Context, s *search) error {
-	spans := slices.Clone(s.spans)
+// deleteSeen deletes the sought rows whose records are in the spans. It reads those backwards and
+// in turn, because the records are usually near their ends.
+func (r *relay) deleteSeen(ctx context.Context, s *search, spans []span) error {
 	first := make([]int64, len(spans))
 	isLeft := func(s span) bool { return s.start < s.end }
 	window := int64(firstWindow)
@@ -123,6 +142,9 @@ func (r *relay) deleteSeen(ctx context.Context, s *search) error {
 					first[i] = s.sought[key].number
 					isFirst = false
 				}
+				if _, sought := s.sought[key]; sought {
+					s.resume[i] = min(s.resume[i], record.Offset)
+				}
 				delete(s.sought, key)
 			}
 			end, err := r.scanBack(ctx, s.partition(int32(i)), left, window, visit)
@@ -134,7 +156,7 @@ func (r *relay) deleteSeen(ctx context.Context, s *search) error {
 		window = min(32*window, maxWindow)
 	}
 	for i, left := range spans {
-		if left.start > 0 && !isLeft(left) {
+		if left.start > 0 && left.start == s.spans[i].start && !isLeft(left) {
 			s.first[i] = max(s.first[i], first[i])
 		}
 	}

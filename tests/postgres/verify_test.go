@@ -1,0 +1,58 @@
+//go:build postgres
+
+package postgres
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestHoleOfAPartialRestoreGetsItsRows(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	for _, value := range []string{"1", "damaged", "3"} {
+		s.relay(value)
+		s.succeed("backup", "now")
+	}
+	relay.stop()
+	s.damageObjectsWith("damaged")
+	s.succeed("topic", "delete", s.topic, "--yes")
+	out, err := s.oncelog("restore", "--topic", s.topic, "--partial").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--verify TOPIC") {
+		t.Fatalf("%v: %s", err, out)
+	}
+	s.expectAll(s.topic, "1 3")
+	relay = s.launch("--keep", "1h", "--verify", s.topic)
+	relay.await(paid)
+	relay.stop()
+	s.launch("--keep", "1h", "--verify", s.topic).await("has all of its kept rows")
+	s.expect(s.topic, "1 3 damaged 3")
+}
+
+// The missing row is older than those that one pass of a search looks for.
+func TestEveryKeptRowIsVerified(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("wide", 3)
+	relay := s.launch("--keep", "1h")
+	s.exec(`INSERT INTO outbox (topic, key) SELECT $1, CASE WHEN n % 2 = 0 THEN n END
+		FROM generate_series(1, 110000) n`, topic)
+	s.awaitRows(0)
+	relay.stop()
+	relay = s.launch("--keep", "1h", "--verify", topic)
+	relay.await("has all of its kept rows")
+	relay.stop()
+	s.exec(`UPDATE outbox_sent SET value = 'never sent' WHERE number = 2`)
+	s.launch("--keep", "1h", "--verify", topic).await("lacks the kept row 2 ")
+}
+
+func (s *restorable) damageObjectsWith(text string) {
+	bucket := strings.TrimPrefix(s.bucket, "file:")
+	must(s.t, filepath.WalkDir(bucket, func(path string, _ os.DirEntry, err error) error {
+		if data, _ := os.ReadFile(path); strings.Contains(string(data), text) {
+			return os.Remove(path)
+		}
+		return err
+	}))
+}

@@ -22,6 +22,8 @@ const (
 		"restore; their records remain"
 	brokersLost = "twophase finds that the brokers lack committed transactions, as after a " +
 		"restore, or have forgotten them in a mirror's forced promotion; their rows remain"
+	writerUnknown = "twophase finds commits of an earlier database that the brokers do not know. " +
+		"If those are the brokers that it has used, they have lost the records, as in a restore"
 	recordsAborted = "twophase finds a transaction that was aborted although its rows have " +
 		"committed, by an operator, by an instance on a clone of the database, or after a restore"
 )
@@ -120,6 +122,8 @@ func losses(before, after *view, states map[string]state) (found []loss) {
 		concerns := hasRow && (before.owns(id) || t.ErrorCode == 0)
 		if concerns && lacksCommit(r, t) {
 			found = append(found, loss{brokersLost, id})
+		} else if hasRow && lacksCommit(r, t) {
+			found = append(found, loss{writerUnknown, id})
 		}
 		if concerns && wasAborted(r, t) {
 			found = append(found, loss{recordsAborted, id})

@@ -38,7 +38,8 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 		{"the database lacks the writer", own, nil, nil, committed, databaseLost},
 		{"another database's writer", newID("shop", "bbbbbbbbbbbb"), nil, nil, committed, ""},
 		{"behind a dump", newID("shop", "bbbbbbbbbbbb"), mark(6), mark(6), committed, brokersLost},
-		{"other brokers", newID("shop", "bbbbbbbbbbbb"), mark(6), mark(6), unknown, ""},
+		{"other brokers", newID("shop", "bbbbbbbbbbbb"), mark(6), mark(6), unknown,
+			writerUnknown},
 		{"v0.5.0", "shop-ABCDEFGHIJKLMNOPQRSTUVWXYZ", nil, nil, committed, ""},
 	} {
 		table := func(r *row) *view {

@@ -226,6 +226,19 @@ func TestRelayAsksForTheRightToReadATopicThatHasLostRecords(t *testing.T) {
 	s.expect(topic, "a")
 }
 
+func TestRelaySaysThatItCannotWatchATopic(t *testing.T) {
+	brokertest.NeedOwn(t)
+	s := newSite(t, "allow.everyone.if.no.acl.found=true",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	(&restorable{site: s}).succeed("kafka-acls", "--add", "--allow-principal", "User:ANONYMOUS",
+		"--topic", topic, "--operation", "Write")
+	s.insert(topic, "a")
+	s.launch().await("may not read topic")
+	s.awaitRows(0)
+}
+
 func TestLossThatOthersFillUpBetweenTwoChecksIsFound(t *testing.T) {
 	s := newRestorable(t)
 	relay := s.launch("--keep", "1h")

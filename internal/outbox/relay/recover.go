@@ -49,6 +49,7 @@ type history struct {
 	rejected map[string]bool
 	// overwritten has the topics in which a record has got an offset below its mark.
 	overwritten map[string]bool
+	unreadable  bool // the relay has named a topic that it may not read
 	trimmed     bool // a receipt has had no room for all marks
 	// asked has the questions that took a search in a topic, by the name that answers them.
 	asked    map[string]error

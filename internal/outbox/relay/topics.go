@@ -159,6 +159,11 @@ func (r *relay) noteUnsure(topic string, why error) {
 func (r *relay) noteChecked(v topicView, mark outbox.Mark) {
 	r.checked[v.name] = v.checkedTopic
 	delete(r.history.overwritten, v.name)
+	if !v.isReadable() && !r.history.unreadable {
+		r.history.unreadable = true
+		r.Notef("This user may not read topic %q, so the relay may not notice if it loses "+
+			"records. Give the user the right read on the relay's topics.", v.name)
+	}
 	if mark.ID != "" && mark.ID != v.id {
 		mark.ID = v.id
 		r.setMark(v.name, mark)

@@ -9,9 +9,15 @@ import (
 	"time"
 )
 
-// loadedBy is the expression for Count.Loaded of the row c. A physical copy keeps a row's xmin,
-// whereas a dump does not. The column xmin lacks the epoch of the transaction id.
-const loadedBy = "coalesce(nullif(c.xmin::text::bigint, c.written_by % (1::bigint << 32)), 0)"
+// loadedBy returns the expression for Count.Loaded of the row c. A physical copy keeps a row's
+// xmin, whereas a dump does not. Servers from one image count their transactions alike, so a load
+// may get the same id by chance, but then the layout's row has it too.
+func (s *session) loadedBy() string {
+	return fmt.Sprintf(`CASE WHEN c.xmin::text::bigint <> c.written_by %% (1::bigint << 32)
+		OR EXISTS (SELECT FROM %s o WHERE o.xmin = c.xmin
+			AND o.transactional_id <> c.transactional_id)
+		THEN c.xmin::text::bigint ELSE 0 END`, s.nameOf(countTable))
+}
 
 // recheckCount notices that the count's table or the rights on it have been added.
 func (s *session) recheckCount(ctx context.Context) (err error) {
@@ -26,7 +32,7 @@ func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
 		return nil, err
 	}
 	rows, err := s.query(ctx, "SELECT transactional_id, sent, "+
-		"(extract(epoch FROM sent_at) * 1000)::bigint, runs, "+loadedBy+
+		"(extract(epoch FROM sent_at) * 1000)::bigint, runs, "+s.loadedBy()+
 		", receipts FROM "+s.nameOf(countTable)+" c WHERE transactional_id <> $1", layoutID)
 	counts := map[string]Count{}
 	for _, row := range rows {
@@ -65,7 +71,7 @@ func (s *session) counting(deletion string, args [][]byte, r Receipt) (string, [
 			written_by = excluded.written_by
 		WHERE c.sent < excluded.sent OR c.sent = excluded.sent AND %s <> 0)`,
 		s.nameOf(countTable), countTable.names(), len(args)-2, r.Sent, time.Now().UnixMilli(),
-		len(args)-1, len(args), loadedBy)
+		len(args)-1, len(args), s.loadedBy())
 	if rest, hasWith := strings.CutPrefix(deletion, "WITH "); hasWith {
 		return with + ", " + rest, args
 	}

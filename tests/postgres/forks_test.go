@@ -110,6 +110,7 @@ func TestDumpOnAServerFromTheSameImageNeedsADecision(t *testing.T) {
 	load := twin.command("psql", "-Xq", "-v", "ON_ERROR_STOP=1", twin.url)
 	load.Stdin = strings.NewReader(string(dump))
 	must(t, load.Run())
+	twin.exec(`UPDATE outbox_count SET written_by = pg_current_xact_id()::text::bigint`) // by chance
 
 	relay = s.answer("--take-over", "--database", twin.url)
 	relay.await("Relaying")

@@ -204,7 +204,7 @@ func (r *rescue) finishLocked(cause error) error {
 	p := r.f.p
 	err := cause
 	if err == nil {
-		err = p.env.dir.installCopy(r.staged, r.path(), doubtfulLifetime)
+		err = p.env.dir.installCopy(r.staged, r.path())
 	}
 	switch {
 	case r.committed == 0 && isNoSpace(err):

@@ -11,12 +11,17 @@ import (
 	"oncelog/logdir"
 )
 
-// doubtfulLifetime is how long a copy in logdir.TruncatedDir stays.
-const doubtfulLifetime = 7 * 24 * time.Hour
+const (
+	// doubtfulLifetime is how long a copy in logdir.TruncatedDir stays, unless it has an asideKind.
+	doubtfulLifetime = 7 * 24 * time.Hour
+	// minLifetimeAfterStart leaves the metadata time to bring a longer lifetime.
+	minLifetimeAfterStart = time.Minute
+)
 
 // rescued tracks the copies that rescue.go has made in a log directory.
 type rescued struct {
 	records atomic.Int64 // committed ones that this process has copied
+	grace   atomic.Int64 // a time.Duration; see LogDirs.KeepAsideFor
 
 	dirMu sync.Mutex // keeps logdir.TruncatedDir from being removed before a copy has entered it
 
@@ -44,8 +49,8 @@ func stem(name string) string { return name[:strings.LastIndexByte(name, '.')] }
 func idOf(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
 
 // installCopy durably renames a staged copy. If staged is "", an earlier attempt has renamed it,
-// but may not have synced that. A copy in logdir.TruncatedDir expires after lifetime.
-func (s *LogDir) installCopy(staged, path string, lifetime time.Duration) error {
+// but may not have synced that. A copy in logdir.TruncatedDir expires.
+func (s *LogDir) installCopy(staged, path string) error {
 	fsys := s.env.fsys
 	parent := filepath.Dir(path)
 	doubtful := filepath.Base(parent) == logdir.TruncatedDir
@@ -60,7 +65,7 @@ func (s *LogDir) installCopy(staged, path string, lifetime time.Duration) error 
 			return err
 		}
 		if doubtful {
-			s.expireCopy(path, lifetime)
+			s.expireCopy(path, time.Now(), 0)
 		} else {
 			s.copies.addStray(path)
 		}
@@ -106,18 +111,37 @@ func (s *LogDir) noteCopies(name string) {
 	entries, _ := s.env.fsys.ReadDir(path) // After an error, they stay until the next start.
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && logdir.IsTruncatedName(e.Name()) {
-			// The time may be in the future; see setAside.
-			age := max(time.Since(info.ModTime()), min(0, doubtfulLifetime-s.asideLifetime()))
-			s.expireCopy(filepath.Join(path, e.Name()), max(0, doubtfulLifetime-age))
-			if hasMark(e.Name(), string(unusedCopy)) {
-				s.unpackLater(filepath.Join(path, e.Name()))
-			}
+			s.inheritCopy(filepath.Join(path, e.Name()), time.Since(info.ModTime()))
 		}
 	}
 }
 
-// expireCopy removes a copy from logdir.TruncatedDir after a delay.
-func (s *LogDir) expireCopy(path string, delay time.Duration) {
+// inheritCopy takes over a copy in logdir.TruncatedDir. A lifetime that has ended while the node
+// was down begins again, because that cannot be told from a jump of the clock.
+func (s *LogDir) inheritCopy(path string, age time.Duration) {
+	if age < 0 || age >= s.lifetimeOf(path) {
+		age = 0
+		_ = s.beginLifetime(path) // After an error, the next start tries again.
+	}
+	s.expireCopy(path, time.Now().Add(-age), minLifetimeAfterStart)
+	if hasMark(path, string(unusedCopy)) {
+		s.unpackLater(path)
+	}
+}
+
+// beginLifetime sets the time from which a later start derives the age of a copy.
+func (s *LogDir) beginLifetime(path string) error { return s.env.fsys.SetModTime(path, time.Now()) }
+
+func (s *LogDir) lifetimeOf(path string) time.Duration {
+	if hasMark(path, asidePrefix) {
+		return s.asideLifetime()
+	}
+	return doubtfulLifetime
+}
+
+// expireCopy removes a copy from logdir.TruncatedDir once its lifetime has ended, and not before a
+// delay. The lifetime may be raised meanwhile.
+func (s *LogDir) expireCopy(path string, began time.Time, delay time.Duration) {
 	c := &s.copies
 	key := stem(filepath.Base(path))
 	added := doubtfulCopy{path: path}
@@ -127,6 +151,14 @@ func (s *LogDir) expireCopy(path string, delay time.Duration) {
 			added.bytes += info.Size()
 		}
 	}
+	var expire func(time.Time)
+	expire = func(time.Time) {
+		if left := s.lifetimeOf(path) - time.Since(began); left > 0 {
+			s.env.scheduler.After(left, expire)
+			return
+		}
+		s.removeCopy(key, path)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.doubtful == nil {
@@ -134,7 +166,7 @@ func (s *LogDir) expireCopy(path string, delay time.Duration) {
 	}
 	c.doubtful[key] = append(c.doubtful[key], added)
 	c.bytes += added.bytes
-	s.env.scheduler.After(delay, func(time.Time) { s.removeCopy(key, path) })
+	s.env.scheduler.After(delay, expire)
 }
 
 // countCopiesOf returns the number of a partition's copies of one kind in logdir.TruncatedDir.

@@ -38,8 +38,16 @@ func (m Mirror) Release() { m.p.mirror.released.Store(true) }
 // Retain makes a deletion keep the records even without room. A promotion needs no more space.
 func (m Mirror) Retain() { m.p.mirror.retained.Store(true) }
 
+// KeepAsideFor sets the grace period of the whole mirror. It applies if the node's own is shorter.
+func (d *LogDirs) KeepAsideFor(grace time.Duration) {
+	for _, dir := range d.opened {
+		dir.copies.grace.Store(int64(grace))
+	}
+}
+
 func (s *LogDir) asideLifetime() time.Duration {
-	return millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
+	own := millis(s.brokerConfig().Int("mirror.deleted.topic.retention.ms"))
+	return max(own, time.Duration(s.copies.grace.Load()))
 }
 
 // setsAside reports whether the deletion of a replica keeps its records.
@@ -80,23 +88,17 @@ func (s *LogDir) asidePath(key logdir.Key, kind asideKind) string {
 	return filepath.Join(s.dir, logdir.TruncatedDir, name)
 }
 
-// beginAsideLifetime sets the time from which a later start derives the end of a copy's lifetime.
-func (s *LogDir) beginAsideLifetime(dir string) error {
-	return s.env.fsys.SetModTime(dir, time.Now().Add(s.asideLifetime()-doubtfulLifetime))
-}
-
 // setAside moves a -delete directory to logdir.TruncatedDir.
 func (s *LogDir) setAside(dir string, key logdir.Key, kind asideKind) error {
 	path := s.asidePath(key, kind)
-	lifetime := s.asideLifetime()
-	if err := s.beginAsideLifetime(dir); err != nil {
+	if err := s.beginLifetime(dir); err != nil {
 		return err
 	}
-	if err := s.installCopy(dir, path, lifetime); err != nil {
+	if err := s.installCopy(dir, path); err != nil {
 		return err
 	}
 	s.env.loggerFor(key).Info("kept records that the mirror's source has deleted",
-		"dir", path, "expires", lifetime)
+		"dir", path, "expires", s.asideLifetime())
 	return nil
 }
 
@@ -115,7 +117,7 @@ func (f *Follower) SetAside(from int64) (err error) {
 	defer r.discard()
 	err = r.stage()
 	if err == nil {
-		err = dir.installCopy(r.staged, r.path(), doubtfulLifetime)
+		err = dir.installCopy(r.staged, r.path())
 	}
 	if isNoSpace(err) {
 		return nil

@@ -108,7 +108,7 @@ func (p *Partition) setAsideUnused(name string) error {
 	if err != nil {
 		return cmp.Or(err, fsys.RemoveAll(path))
 	}
-	dir.expireCopy(path, dir.asideLifetime())
+	dir.expireCopy(path, time.Now(), 0)
 	p.logger().Warn("kept a new copy of the log that has not replaced it, and may have records "+
 		"that the log lacks", "dir", path, "expires", dir.asideLifetime())
 	defer dir.unpackLater(path)
@@ -135,7 +135,7 @@ func (p *Partition) createAside(path string) error {
 	if err != nil {
 		return err
 	}
-	return dir.installCopy("", path, 0)
+	return dir.installCopy("", path)
 }
 
 // An unpacking performs step 2 on the scheduler's goroutine. It handles one segment at a time, so
@@ -172,7 +172,7 @@ func (u *unpacking) step() error {
 		if err := fsys.Remove(name); err != nil {
 			return err
 		}
-		return u.logDir.beginAsideLifetime(u.path)
+		return u.logDir.beginLifetime(u.path)
 	}
 	file, err := fsys.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {

@@ -83,6 +83,7 @@ type answer struct {
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Openness    openness          `json:"openness,omitempty"`
 	Naming      map[string]string `json:"naming,omitempty"`     // see namingSettings
+	Grace       time.Duration     `json:"grace,omitempty"`      // the node's graceSetting
 	Budget      string            `json:"budget,omitempty"`     // the node's budgetSetting
 	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll
 	Excerpts    []*txnRanges

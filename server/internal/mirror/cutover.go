@@ -327,7 +327,7 @@ func (c *cutover) decide() decision {
 		result.ends[p.topic] = append(result.ends[p.topic], cluster.MirrorCut{End: end})
 	}
 	result.drop = slices.Sorted(maps.Keys(dropped))
-	grace := d.link.node.Duration(graceSetting)
+	grace := d.link.grace()
 	until := time.Now().Add(grace)
 	c.plan.Deleted = remembered.deletions(func(t deletion) string {
 		if t.Replaced {

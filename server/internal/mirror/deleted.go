@@ -14,8 +14,6 @@ import (
 	"oncelog/protocol"
 )
 
-const graceSetting = "mirror.deleted.topic.retention.ms"
-
 // A localTopic is a topic of the mirror, and what the source says about it.
 type localTopic struct {
 	name, id string
@@ -186,7 +184,7 @@ func (c *settingsCopy) findDeleted() (topics []localTopic, _ error) {
 // expiry returns the time up to which a grace period that has begun then is over.
 func (d *director) expiry() time.Time {
 	now := time.Now()
-	return d.graceClock.expiry(now, now.Sub(d.began), d.link.node.Duration(graceSetting))
+	return d.graceClock.expiry(now, now.Sub(d.began), d.link.grace())
 }
 
 // followDeletions remembers the topics that the source has deleted, and removes those that are due.

@@ -183,13 +183,17 @@ func (d *director) round(ctx context.Context) time.Duration {
 	return d.schedule.wait(time.Now())
 }
 
-// rememberStops makes a divergence outlast the leader that has found it.
+// rememberStops makes a divergence outlast the leader that has found it. It also stores the grace
+// period.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
 	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies(), polled.mayHold)
-	if changed && change.Next.Phase == cluster.Copying {
+	last := next.Grace
+	next.Grace = polled.graceAfter(last)
+	if (changed || next.Grace != last) && change.Next.Phase == cluster.Copying {
 		change.Next.Plan = next.encode()
-		if _, err := d.link.change(ctx, change); err == nil { // The next round repeats it.
+		_, err := d.link.change(ctx, change) // The next round repeats it.
+		if err == nil && changed {
 			d.link.log.Info("the lasting stops have changed", "topics", len(next.Diverged))
 		}
 	}

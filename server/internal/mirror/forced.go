@@ -59,7 +59,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 			" keeps more, until you change that"
 	})...)
 	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
-		recordsAside(polled.copies(), remembered, d.link.node.Duration(graceSetting)))
+		recordsAside(polled.copies(), remembered, d.link.grace()))
 	p.Damaged = polled.damage(remembered)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),

@@ -1,14 +1,46 @@
 package mirror
 
-import "time"
+import (
+	"time"
+
+	"oncelog/cluster"
+)
 
 const (
+	graceSetting = "mirror.deleted.topic.retention.ms"
 	// maxClockStep is the largest correction of the wall clock that may shorten a grace period.
 	maxClockStep = time.Minute
 	// maxClockGap is the longest time between two directors that counts towards a grace period. A
 	// longer one cannot be told from a jump of the clock.
 	maxClockGap = time.Hour
 )
+
+// grace returns the grace period. It is the longest that any node has, so that it does not depend
+// on which node directs.
+func (l *link) grace() time.Duration {
+	return max(l.node.Duration(graceSetting), l.memory().Grace)
+}
+
+// graceIn returns the grace period that the metadata has, also after a promotion.
+func (l *link) graceIn(im *cluster.Image) time.Duration {
+	if im.Mirror().Phase > cluster.Copying {
+		return planOf(im).Grace
+	}
+	return l.memoryOf(im.Mirror()).Grace
+}
+
+// graceAfter returns the grace period after a poll. A node that has not answered may have the last.
+func (c *nodeStates) graceAfter(last time.Duration) (grace time.Duration) {
+	for _, b := range c.im.Brokers() {
+		a := c.nodes[b.ID]
+		if a == nil || a.Settings == nil {
+			grace = max(grace, last)
+		} else {
+			grace = max(grace, a.Grace)
+		}
+	}
+	return grace
+}
 
 // A graceClock decides when the wall clock is trusted to end a grace period. It is pure. Its
 // methods take the time of the wall clock, and the director's uptime by the monotonic clock.

@@ -57,6 +57,8 @@ type memory struct {
 	NotCopied notes `json:"notCopied,omitempty"`
 	// Naming has the source's values of namingSettings.
 	Naming map[string]string `json:"naming,omitempty"`
+	// Grace is the longest grace period of the nodes.
+	Grace time.Duration `json:"grace,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 

@@ -127,10 +127,15 @@ func (m *Mirror) Stop() {
 func (m *Mirror) run(ctx context.Context) {
 	var copying, rechecking, rereading, directing task
 	var tried, inspected time.Time
+	version := int64(-1) // of the last cluster.Mirror
 	for ctx.Err() == nil {
 		_, applied := m.link.applied()
 		im := m.link.node.Image()
 		phase := im.Mirror().Phase
+		if version != im.Mirror().Version {
+			version = im.Mirror().Version
+			m.link.replicas.KeepAsideFor(m.link.graceIn(im))
+		}
 		samples := im.Topic(cluster.MirrorSamples)
 		var retry <-chan time.Time
 		if im.Mirroring() || phase == cluster.Promoted && samples != nil {

@@ -32,6 +32,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	a.Defaults = m.link.ownDefaults()
 	a.Openness = m.link.ownOpenness()
 	a.Naming = m.link.ownNaming()
+	a.Grace = m.link.node.Duration(graceSetting)
 	m.describeBudget(p, a)
 	m.limitReplicas(p)
 	a.Gapped = m.gappedReplicas(p.Gapped)

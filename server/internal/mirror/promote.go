@@ -34,7 +34,8 @@ type plan struct {
 	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
 	// TopicIDs has the sorted ids of the promoted topics, until the watch of the source ends.
-	TopicIDs []string `json:"topicIds,omitempty"`
+	TopicIDs []string      `json:"topicIds,omitempty"`
+	Grace    time.Duration `json:"grace,omitempty"` // see memory
 	// Removed has the former ends of the logs that the promotion has truncated, for as long.
 	Removed []position `json:"removedTo,omitempty"`
 }
@@ -169,6 +170,7 @@ func firstProducerID(now time.Time, highestCopied int64) int64 {
 // decide commits a promotion.
 func (d *director) decide(ctx context.Context, p plan, result decision) (err error) {
 	p.Time = time.Now().UTC()
+	p.Grace = d.link.grace()
 	change := cluster.MirrorChange{
 		Next: result.im.Mirror(), Director: d.epoch, Topics: result.topics,
 	}

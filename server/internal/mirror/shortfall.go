@@ -159,7 +159,7 @@ func (c *copier) rememberShortfall(
 		return ctx.Err()
 	}
 	found.Time = time.Now().UTC()
-	expiry := found.Time.Add(-c.link.node.Duration(graceSetting))
+	expiry := found.Time.Add(-c.link.grace())
 	for range 3 { // The director changes the memory too.
 		change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
 		if change.Next.Phase != cluster.Copying {

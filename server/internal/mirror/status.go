@@ -125,7 +125,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	s.ACLs = len(access.ACLs)
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	s.NotCopied = slices.Concat(v.inventory.notCopied, polled.lowerSettings(remembered))
-	grace := d.link.node.Duration(graceSetting)
+	grace := d.link.grace()
 	s.Deleted = append(deletedOnSource(polled, remembered, grace),
 		remembered.postponements(polled.im, func(since time.Time) string {
 			return "the mirror follows from " + minuteOf(since.Add(grace)) + ", or a cutover"

@@ -104,7 +104,7 @@ func (c *settingsCopy) limitChangeOf(t *cluster.Topic) limitChange {
 	return limitChange{
 		own: own, defaults: c.ownDefaults, now: c.found.time.UTC(), expiry: c.expiry,
 		postponed: c.link.memory().Postponed[keyOf(t.ID, 0).Topic],
-		noGrace:   c.link.node.Duration(graceSetting) == 0,
+		noGrace:   c.link.grace() == 0,
 	}
 }
 

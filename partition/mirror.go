@@ -40,9 +40,9 @@ type mirrorState struct {
 	// promotedAt has the last mirrored epoch and the end that the promotion has given it, or nil.
 	promotedAt atomic.Pointer[EpochEnd]
 
-	retained       atomic.Bool               // see Retain
-	unexpiredUntil atomic.Pointer[time.Time] // see UnexpiredUntil
-	unkeptAt       atomic.Pointer[time.Time] // see UnkeptAt
+	retained atomic.Bool               // see Retain
+	keptAt   atomic.Pointer[time.Time] // see KeptAt
+	unkeptAt atomic.Pointer[time.Time] // see UnkeptAt
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }

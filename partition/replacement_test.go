@@ -78,7 +78,7 @@ func TestNewCopyWithALaterStartCountsAsADeletion(t *testing.T) {
 		must(t, f.Recopy(2, 5, start))
 		time.Sleep(time.Minute)
 		wantAside(t, p, deletedRecords, 1)
-		if p.Mirror().UnexpiredUntil().IsZero() {
+		if p.Mirror().KeptAt().IsZero() {
 			t.Error("the deletion is not reported")
 		}
 
@@ -103,8 +103,8 @@ func TestOldLogsLeaveRoomForADeletion(t *testing.T) {
 			must(t, f.Recopy(0, 0, start))
 			time.Sleep(time.Minute)
 		}
-		if until := p.Mirror().UnexpiredUntil(); !until.IsZero() {
-			t.Errorf("a new copy counts as a deletion until %v", until)
+		if at := p.Mirror().KeptAt(); !at.IsZero() {
+			t.Errorf("a new copy counts as a deletion at %v", at)
 		}
 		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
 		must(t, p.Mirror().Trim(2))

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oncelog/config"
 	"oncelog/internal/vfs"
 )
 
@@ -48,6 +49,36 @@ func TestGracePeriodDoesNotEndWhileTheNodeIsDown(t *testing.T) {
 			wantAside(t, p, deletedRecords, 1)
 			time.Sleep(3 * time.Minute)
 			wantAside(t, p, deletedRecords, 0)
+		})
+	}
+}
+
+func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*config.Topic)
+		kept   bool
+	}{
+		"below its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
+		"above its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
+		"pruned all the time":  {func(c *config.Topic) { c.RollEarly = true }, false},
+		"the offsets of groups": {func(c *config.Topic) {
+			c.RollEarly = true
+			c.CleanupDelete = false
+		}, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := leadMirror(t, vfs.NewMem(), 5)
+			cfg := *p.Config()
+			cfg.SegmentBytes = 1 << 20
+			cfg.SourceRetentionMs = -1
+			cfg.SourceRetentionBytes = -1
+			c.change(&cfg)
+			p.env.dir.SetConfig("t", &cfg)
+			appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
+			must(t, p.Mirror().Trim(2))
+			if kept := !p.Mirror().KeptAt().IsZero(); kept != c.kept {
+				t.Errorf("%s: kept is %t", name, kept)
+			}
 		})
 	}
 }

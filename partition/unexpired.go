@@ -26,23 +26,17 @@ const (
 	maxAsideFraction = 10
 )
 
-// UnexpiredUntil returns the end of the grace period for the last records that this process has
-// kept, or zero.
-func (m Mirror) UnexpiredUntil() time.Time {
-	if until := m.p.mirror.unexpiredUntil.Load(); until != nil && time.Now().Before(*until) {
-		return *until
-	}
-	return time.Time{}
-}
+// KeptAt returns when this process has last kept such records, or zero.
+func (m Mirror) KeptAt() time.Time { return timeOf(m.p.mirror.keptAt.Load()) }
 
-// UnkeptAt returns when this process last had no room for such records. It is zero if that is
-// longer ago than the grace period.
-func (m Mirror) UnkeptAt() time.Time {
-	at := m.p.mirror.unkeptAt.Load()
-	if at != nil && time.Since(*at) < m.p.env.dir.asideLifetime() {
-		return *at
+// UnkeptAt returns when this process last had no room for such records, or zero.
+func (m Mirror) UnkeptAt() time.Time { return timeOf(m.p.mirror.unkeptAt.Load()) }
+
+func timeOf(t *time.Time) time.Time {
+	if t == nil {
+		return time.Time{}
 	}
-	return time.Time{}
+	return *t
 }
 
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.
@@ -52,10 +46,12 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 		n--
 	}
 	switch {
-	case n == 0, !p.mirror.copies.Load(), cfg.RollEarly, p.env.dir.asideLifetime() == 0:
+	case n == 0, !p.mirror.copies.Load(), p.env.dir.asideLifetime() == 0:
 		return false
 	case !cfg.CleanupDelete:
 		return true
+	case cfg.RollEarly: // Its coordinator trims it all the time.
+		return false
 	case cfg.SourceRetentionBytes >= 0 && totalSize(segments[n:]) >= cfg.SourceRetentionBytes:
 		return false
 	}
@@ -75,9 +71,14 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 		return p.unexpiredLocked(segments, whole, now)
 	}
 	cfg := p.cfg.Load()
-	if !p.unexpiredLocked(segments, min(whole+1, len(segments)), now) ||
-		cfg.CleanupDelete && cfg.SourceRetentionBytes >= 0 {
+	if !p.unexpiredLocked(segments, min(whole+1, len(segments)), now) {
 		return false
+	}
+	if limit := cfg.SourceRetentionBytes; cfg.CleanupDelete && limit >= 0 {
+		// The source's segments may end elsewhere. Its retention leaves at least the limit.
+		if left, err := p.log.Distance(offset, p.log.End()); err == nil && left >= limit {
+			return false
+		}
 	}
 	for b, err := range p.log.Batches(p.log.Start()) {
 		return err != nil || !cfg.CleanupDelete || cfg.SourceRetentionMs < 0 ||
@@ -95,7 +96,7 @@ func (f *Follower) restartKindLocked(offset int64, now time.Time) (kind asideKin
 	case !p.unexpiredLocked(segments, len(segments), now):
 	case skips, offset > p.log.Start() && p.trimsUnexpiredLocked(offset, now):
 		kind = deletedRecords
-	default:
+	case !p.cfg.Load().RollEarly:
 		kind = oldLog // The source may have lost some of its records.
 	}
 	switch {
@@ -115,13 +116,12 @@ func (f *Follower) restartKindLocked(offset int64, now time.Time) (kind asideKin
 // prepareUnexpiredLocked follows a trim of such records. Those within a segment stay in its file.
 // A log that is now empty is rolled, so that its last segment can be set aside.
 func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
-	dir := p.env.dir
 	segments := p.log.Segments()
 	size := totalSize(segments[:min(countBefore(segments, p.log.Start())+1, len(segments))])
 	if !p.hasRoomAside(deletedRecords, size) {
 		return nil
 	}
-	p.mirror.unexpiredUntil.Store(new(time.Now().Add(dir.asideLifetime())))
+	p.mirror.keptAt.Store(new(time.Now()))
 	if p.log.Start() < p.log.End() {
 		return nil
 	}
@@ -171,12 +171,12 @@ func (p *Partition) keepAside(removed []log.Removed, kind asideKind) {
 		p.mirror.staged.Store(true)
 		p.moveAside(removed, kind)
 	case hasRoom && kind == deletedRecords:
-		p.mirror.unexpiredUntil.Store(new(now.Add(p.env.dir.asideLifetime())))
+		p.mirror.keptAt.Store(&now)
 		p.moveAside(removed, kind)
 	case hasRoom:
 		p.moveAside(removed, kind)
 	case kind == deletedRecords:
-		p.mirror.unexpiredUntil.Store(nil)
+		p.mirror.keptAt.Store(nil)
 		p.mirror.unkeptAt.Store(&now)
 		p.logger().Info("there is no room to keep records that the mirror's source has deleted",
 			"end", removed[len(removed)-1].Next)

@@ -27,3 +27,14 @@ func TestShorterGracePeriodOfOneNodeDeletesNothing(t *testing.T) {
 	}
 	mirror.wantOrders("a")
 }
+
+func TestRecordsThatAreSetAsideAreNamedAfterARestart(t *testing.T) {
+	source, mirror := startPair(t)
+	source.trimOrders(1)
+	const named = ": the source has deleted records before their retention has ended"
+	mirror.await("mirror", 0, "orders-0"+named)
+	mirror.awaitCutAfter(time.Now())
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror promote", 0, "orders"+named)
+}

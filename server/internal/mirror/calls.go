@@ -141,7 +141,7 @@ type state struct {
 	Plain        int64     `json:"plain,omitempty"`
 	Reading      bool      `json:"reading,omitempty"`
 	Orphans      []*run    `json:"orphans,omitempty"`     // like Open, in a deleted topic
-	Unexpired    time.Time `json:"unexpired,omitzero"`    // see partition.Mirror.UnexpiredUntil
+	Kept         time.Time `json:"kept,omitzero"`         // see partition.Mirror.KeptAt
 	Unkept       time.Time `json:"unkept,omitzero"`       // see partition.Mirror.UnkeptAt
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 

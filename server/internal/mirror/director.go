@@ -184,13 +184,16 @@ func (d *director) round(ctx context.Context) time.Duration {
 }
 
 // rememberStops makes a divergence outlast the leader that has found it. It also stores the grace
-// period.
+// period, and what was set aside within it.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
 	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies(), polled.mayHold)
 	last := next.Grace
 	next.Grace = polled.graceAfter(last)
-	if (changed || next.Grace != last) && change.Next.Phase == cluster.Copying {
+	trims := next.Trims
+	next.Trims = trims.with(polled.copies(), next.Grace, time.Now())
+	differs := changed || next.Grace != last || !maps.Equal(trims, next.Trims)
+	if differs && change.Next.Phase == cluster.Copying {
 		change.Next.Plan = next.encode()
 		_, err := d.link.change(ctx, change) // The next round repeats it.
 		if err == nil && changed {

@@ -30,6 +30,8 @@ type memory struct {
 	Strays []string `json:"strays,omitempty"`
 	// Shortfalls has what new copies lack of the logs that they have replaced.
 	Shortfalls shortfalls `json:"shortfalls,omitempty"`
+	// Trims has the topics whose records the source has deleted early, by their ids.
+	Trims earlyTrims `json:"trims,omitempty"`
 	// Postponed has the topics that the source has begun to keep less of, by their ids.
 	Postponed map[string]*postponement `json:"postponed,omitempty"`
 	// Uncompacted has the ids of the topics that the source has compacted, and the mirror may not.

@@ -69,7 +69,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		if err := replica.Mirror().CheckRoom(); err != nil {
 			s.setStuck(err)
 		}
-		s.Unexpired = replica.Mirror().UnexpiredUntil()
+		s.Kept = replica.Mirror().KeptAt()
 		s.Unkept = replica.Mirror().UnkeptAt()
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)

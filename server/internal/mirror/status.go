@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -202,23 +201,6 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 			minuteOf(t.Time.Add(grace))
 	})
 	return append(list, recordsAside(polled.copies(), remembered, grace)...)
-}
-
-// recordsAside returns the partitions with records that only their old files have.
-func recordsAside(copies []copyState, remembered *memory, grace time.Duration) (list notes) {
-	for _, c := range copies {
-		if c.state != nil && !c.Unexpired.IsZero() {
-			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
-				"retention has ended; their files stay in .truncated or in the partition's "+
-				"directory until "+minuteOf(c.Unexpired))
-		}
-		// Kafka Streams trims its repartition topics all the time.
-		if c.state != nil && !c.Unkept.IsZero() && !strings.HasSuffix(c.topic, "-repartition") {
-			list.add(c.topic, c.key.Index, "the source has deleted records before their "+
-				"retention has ended, and the mirror had no room to keep them")
-		}
-	}
-	return append(list, remembered.Shortfalls.describe(copies, grace, time.Now())...)
 }
 
 // problems returns what keeps the mirror from copying, with each cause once.

@@ -233,6 +233,8 @@ func TestDiskBudgetThatWouldDeletePreventsACutover(t *testing.T) {
 	}
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "log.disk.budget=20MB")
 	mirror.await("mirror promote --dry-run", 1, "node 1 is so near its log.disk.budget")
+	mirror.run("mirror promote --force --keep-all", 1, "so near its log.disk.budget.* --accept-loss")
+	mirror.await("mirror promote --force --accept-loss --dry-run", 0, "so near its log.disk.budget")
 	mirror.run("kafka-configs --alter --entity-type brokers --entity-default "+
 		"--add-config log.disk.budget=40MB", 0)
 	mirror.run("mirror promote", 0, "Not copied: the setting log.disk.budget", "without loss")

@@ -49,6 +49,7 @@ var keepingSettings = map[string]string{
 	"deleted.topic.retention.ms":           "deletions of topics are final sooner",
 	"log.retention.check.interval.ms":      "expired records are deleted sooner",
 	"log.initial.task.delay.ms":            "expired records are deleted sooner after a start",
+	"log.disk.budget.min.age.ms":           "the disk budget deletes younger records",
 	"log.cleaner.backoff.ms":               "logs are compacted sooner",
 	"offsets.retention.check.interval.ms":  "expired offsets are deleted sooner",
 	"unclean.leader.election.enable":       "an election may lose acknowledged records",

@@ -44,12 +44,24 @@ func (c *nodeStates) ownBudgets(source sourceDefaults) (list notes) {
 }
 
 // checkBudgets keeps a cutover from ending in the deletion of records that the source has.
-func (c *cutover) checkBudgets() (waiting notes) {
-	for _, id := range slices.Sorted(maps.Keys(c.polled.nodes)) {
-		if c.polled.nodes[id].OverBudget {
-			waiting.add("", -1, fmt.Sprintf("node %d is so near its %s that it may delete records "+
+func (c *cutover) checkBudgets() notes { return c.polled.overBudget() }
+
+// overBudget names the nodes that would delete records right after a promotion.
+func (c *nodeStates) overBudget() (list notes) {
+	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+		if c.nodes[id].OverBudget {
+			list.add("", -1, fmt.Sprintf("node %d is so near its %s that it may delete records "+
 				"at once: raise or remove that setting", id, budgetSetting))
 		}
 	}
-	return waiting
+	return list
+}
+
+// checkBudgets refuses a forced promotion that would end in the deletion of the last copies.
+func (f *forcing) checkBudgets() error {
+	if f.overBudget == nil || f.how.AcceptLoss {
+		return nil
+	}
+	return refusef("After the promotion, %s, as with \"oncelog config set\". Or add --accept-loss.",
+		f.overBudget[0].Text)
 }

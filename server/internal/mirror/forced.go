@@ -50,6 +50,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	f := &forcing{how: how, ledger: &l, memory: remembered, heard: polled.heard()}
 	f.ready, _ = d.ledger.Ready.with(polled.nodes)
+	f.overBudget = polled.overBudget()
 	ends, err := f.decide(polled.copies())
 	d.install(ctx, f.installs)
 	p := f.plan
@@ -62,7 +63,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		recordsAside(polled.copies(), remembered, d.link.grace()))
 	p.Damaged = polled.damage(remembered)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
-	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(),
+	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), f.overBudget,
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, l.uncopied(polled.copies())...)
@@ -153,11 +154,12 @@ func untrimmed(copies []copyState) (list notes) {
 
 // A forcing decides where the logs end in a forced promotion. It is pure.
 type forcing struct {
-	how    report.Promote
-	ledger *ledger
-	memory *memory
-	heard  time.Time // see nodeStates.heard
-	ready  readyEnds // on any node
+	how        report.Promote
+	ledger     *ledger
+	memory     *memory
+	heard      time.Time // see nodeStates.heard
+	ready      readyEnds // on any node
+	overBudget notes
 
 	// The results.
 	plan     plan
@@ -181,7 +183,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	if p.Waiting != nil {
 		return nil, nil
 	}
-	if err := f.checkWhole(copies); err != nil {
+	if err := cmp.Or(f.checkWhole(copies), f.checkBudgets()); err != nil {
 		return nil, err
 	}
 	if point == nil && !f.how.KeepAll {

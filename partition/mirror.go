@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -185,6 +186,25 @@ func (m Mirror) Size() int64 {
 		return -1
 	}
 	return n
+}
+
+// WrittenAt returns when this node has last written a batch of the log, by the time of its file. It
+// is zero for an empty log, and the present if that is unknown.
+func (m Mirror) WrittenAt() time.Time {
+	if m.p.Err() != nil {
+		return time.Now()
+	}
+	for _, s := range slices.Backward(m.p.log.Segments()) {
+		if s.Size == 0 {
+			continue
+		}
+		millis, err := m.p.log.LastModified(s.Base)
+		if err != nil {
+			return time.Now()
+		}
+		return time.UnixMilli(millis)
+	}
+	return time.Time{}
 }
 
 // InSyncStart returns the lowest log start offset of the in-sync replicas, as their leader knows

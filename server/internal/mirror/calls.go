@@ -143,6 +143,7 @@ type state struct {
 	Orphans      []*run    `json:"orphans,omitempty"`     // like Open, in a deleted topic
 	Kept         time.Time `json:"kept,omitzero"`         // see partition.Mirror.KeptAt
 	Unkept       time.Time `json:"unkept,omitzero"`       // see partition.Mirror.UnkeptAt
+	Written      time.Time `json:"written,omitzero"`      // of a log that is longer than poll.Point
 	OldestCommit time.Time `json:"oldestCommit,omitzero"` // among call.Offsets
 
 	Bytes     int64 `json:"bytes,omitempty"` // see measure, also for the next

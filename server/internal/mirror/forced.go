@@ -172,6 +172,8 @@ type forcing struct {
 	broken   bool     // a log no longer has its part of the consistent point
 	rewinds  bool     // the point does not cover a topic, so its groups may be ahead
 	torn     notes    // the partitions in which the point may tear transactions
+	// written is when a log that loses records was last written. A crash forgets heard.
+	written time.Time
 }
 
 func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCut, _ error) {
@@ -211,6 +213,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		ends[c.topic] = append(ends[c.topic], cluster.MirrorCut{End: end, Commit: commits[c.key]})
 		if c.end() > end {
 			p.Removed = append(p.Removed, position{c.key, c.end()})
+			f.written = latestOf(f.written, c.Written)
 		}
 		f.rewinds = f.rewinds || !f.how.KeepAll && f.memory.keeps(c.key.Topic)
 		if !f.how.KeepAll && point.predatesReturn(c, f.memory) {
@@ -413,7 +416,7 @@ func (f *forcing) refusal() error {
 			prose.Count(f.plan.Aborted, "open transaction")))
 	}
 	losses := strings.Join(f.losses(), ", and ")
-	lag := max(f.ledger.lastHeard().Sub(f.plan.Cut), f.heard.Sub(f.plan.Cut))
+	lag := latestOf(latestOf(f.ledger.lastHeard(), f.heard), f.written).Sub(f.plan.Cut)
 	if losses != "" && (lag > maxPointLag || f.stopped || f.unused > 0) {
 		reasons = append(reasons, fmt.Sprintf("The consistent point has stood still while records "+
 			"were copied for %s. The promotion would %s.", lag.Round(time.Second), losses))

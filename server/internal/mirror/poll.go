@@ -26,13 +26,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	if m.link.source.follow(p.Brokers) {
 		m.copier.refresh()
 	}
-	a.Lost = m.copier.lost.Load()
-	a.MaxProducer = m.copier.maxProducer.Load()
-	a.Settings = m.link.ownSettings()
-	a.Defaults = m.link.ownDefaults()
-	a.Openness = m.link.ownOpenness()
-	a.Naming = m.link.ownNaming()
-	a.Grace = m.link.node.Duration(graceSetting)
+	m.describeNode(a)
 	m.describeBudget(p, a)
 	m.limitReplicas(p)
 	a.Gapped = m.gappedReplicas(p.Gapped)
@@ -84,6 +78,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		if p.Point != nil && !t.Internal {
 			m.findPlain(ctx, replica, p.Point.of(k), s)
 		}
+		if p.Point != nil && o.End > p.Point.of(k) {
+			s.Written = replica.Mirror().WrittenAt()
+		}
 		if p.Final || p.Sizes {
 			s.Bytes, s.OwnBytes = measure(replica)
 		}
@@ -97,6 +94,17 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	m.describeFaults(ctx, p, a)
 	a.Connected = m.copier.connectionAge()
 	a.Sessions = m.copier.listSessions()
+}
+
+// describeNode adds the counters and the settings of this node to an answer.
+func (m *Mirror) describeNode(a *answer) {
+	a.Lost = m.copier.lost.Load()
+	a.MaxProducer = m.copier.maxProducer.Load()
+	a.Settings = m.link.ownSettings()
+	a.Defaults = m.link.ownDefaults()
+	a.Openness = m.link.ownOpenness()
+	a.Naming = m.link.ownNaming()
+	a.Grace = m.link.node.Duration(graceSetting)
 }
 
 // lacksStart reports whether the source has got records back that the copy begins after.

@@ -166,6 +166,7 @@ func (s *script) copies(a args) (copies []copyState) {
 			if l.HasArg("oldest") {
 				c.OldestCommit = s.now.Add(-l.duration("oldest"))
 			}
+			c.Written = s.now.Add(l.duration("written"))
 			s.memory.amend(c.state, 0)
 		}
 		copies = append(copies, c)

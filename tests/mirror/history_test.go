@@ -66,6 +66,8 @@ func TestSourceIsPutBack(t *testing.T) {
 	undo()
 	source.run("produce orders <c", 0)
 	mirror.wantOrders("a", "b", "undone", "c")
+	mirror.await("mirror promote --still 0s --timeout 1s", 1, `orders-0: .*mirror verify`)
+	mirror.run("mirror verify "+writeFile(t, "bootstrap.servers="+source.direct[0]), 0)
 	mirror.run("mirror promote", 0, "without loss")
 }
 

@@ -187,7 +187,8 @@ func (d *director) round(ctx context.Context) time.Duration {
 // period, and what was set aside within it.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
-	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies(), polled.mayHold)
+	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies(), polled.mayHold,
+		time.Now().UTC())
 	last := next.Grace
 	next.Grace = polled.graceAfter(last)
 	trims := next.Trims

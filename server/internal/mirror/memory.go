@@ -152,10 +152,11 @@ func (m *memory) diverges() bool {
 // withDivergences returns the memory after a poll of all partitions, and whether it differs.
 // mayHold reports whether any replica of a partition may have a ready copy.
 func (m *memory) withDivergences(
-	copies []copyState, mayHold func(key) bool,
+	copies []copyState, mayHold func(key) bool, now time.Time,
 ) (_ *memory, changed bool) {
 	next := *m
 	next.Diverged = map[string]map[int32]int64{}
+	next.Unverified = m.Unverified.clone()
 	for _, c := range copies {
 		end, lasts := m.divergedAt(c.key)
 		switch {
@@ -164,6 +165,10 @@ func (m *memory) withDivergences(
 			end = max(c.End, c.ReadyEnd)
 			lasts = true
 		case c.Proven:
+			// A producer that replays its input may write the same last batch after other ones.
+			if lasts && !cluster.IsInternal(c.topic) {
+				next.Unverified.add(c.key, now)
+			}
 			lasts = false
 		case lasts && end > c.End && !mayHold(c.key):
 			end = c.End // No replica could compare the later records any more.

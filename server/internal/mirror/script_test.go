@@ -207,7 +207,8 @@ func (s *script) poll(a args) string {
 			stopped = append(stopped, c.topic)
 		}
 	}
-	next, changed := s.memory.withDivergences(copies, func(key) bool { return a.HasArg("held") })
+	next, changed := s.memory.withDivergences(copies, func(key) bool { return a.HasArg("held") },
+		s.now)
 	s.memory = next
 	return fmt.Sprintf("stopped=%v changed=%t %s", stopped, changed, next.encode())
 }

@@ -15,7 +15,8 @@ import (
 )
 
 // "oncelog mirror verify" runs in a client, and sends its verdict to any broker. A partition that
-// has failed prevents a cutover, until a comparison that began later has found it equal.
+// has failed prevents a cutover, until a comparison that began later has found it equal. So does
+// a partition whose divergence has ended, because that shows only its last batch to be equal.
 
 const unverifiedText = `its records may differ from the source's, so a cutover needs a run of ` +
 	`"oncelog mirror verify" that finds them equal and leaves none out, or a new mirror`

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/security/tlsconfig"
 )
 
@@ -136,4 +138,34 @@ func TestUserThatTheSourceHasRemovedIsNamed(t *testing.T) {
 	}
 	source.run(eve+"--delete-config SCRAM-SHA-512", 0)
 	mirror.await("mirror promote --dry-run", 0, `1 user that only this cluster has \(eve\)`)
+}
+
+// Kafka accepts and enforces this spelling of a range.
+func TestACLThatTheMirrorCannotStoreOpensNothing(t *testing.T) {
+	t.Parallel()
+	open := []string{"allow.everyone.if.no.acl.found=true",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+	source := startOncelog(t, 1, open...)
+	source.createTopics(1, "hidden", "denied", "allowed")
+	for _, acl := range []string{
+		"--topic hidden --deny-principal User:ANONYMOUS --deny-host 127.0.0.0/8",
+		"--topic denied --deny-principal User:eve --deny-host 127.0.0.0/8",
+		"--topic allowed --allow-principal User:* --allow-host 127.0.0.0/8",
+		"--topic denied --allow-principal User:*",
+	} {
+		source.run("kafka-acls --add --operation All "+acl, 0)
+	}
+	source.rewrite(func(resp kmsg.Response) {
+		r, ok := resp.(*kmsg.DescribeACLsResponse)
+		for i := 0; ok && i < len(r.Resources); i++ {
+			for j := range r.Resources[i].ACLs {
+				host := &r.Resources[i].ACLs[j].Host
+				*host = strings.Replace(*host, "127.0.0.0/", "127.000.000.000/", 1)
+			}
+		}
+	})
+	mirror := startOncelog(t, 1, append(open, mirrorOf(t, source.clients()))...)
+	mirror.await("mirror", 1, ": an ACL of the source hides it", "an unsupported ACL")
+	mirror.run("kafka-acls --list --topic denied", 0, `User:eve, host=\*, .*DENY`)
+	mirror.run("consume allowed", 1, "AUTHORIZATION_FAILED")
 }

@@ -69,14 +69,29 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 				Pattern:  r.ResourcePatternType, Principal: e.Principal, Host: e.Host,
 				Operation: e.Operation, Permission: e.PermissionType,
 			}
-			if err := (cluster.Access{ACLs: []security.ACL{acl}}).Check(); err != nil {
-				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v", err))
-			} else {
+			if err := checkACL(acl); err != nil {
+				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v. In its place is one that "+
+					"allows nothing, and denies at least as much", err))
+				acl = substitute(acl)
+			}
+			if checkACL(acl) == nil { // Otherwise its resources do not exist here.
 				a.ACLs = append(a.ACLs, acl)
 			}
 		}
 	}
 	return nil
+}
+
+func checkACL(acl security.ACL) error { return cluster.Access{ACLs: []security.ACL{acl}}.Check() }
+
+// substitute returns an ACL that allows no more than one that the mirror cannot store. Without it,
+// a denial would be lost, a resource might be open, and nobody would ask for a hidden topic.
+func substitute(acl security.ACL) security.ACL {
+	acl.Host = security.Wildcard
+	if !allows(acl) && checkACL(acl) == nil {
+		return acl
+	}
+	return placeholder(acl)
 }
 
 // findDenied notes the topics that an ACL hides from the login. A source neither lists those nor

@@ -426,6 +426,8 @@ func TestMoveWaitsForUncommittedRecords(t *testing.T) {
 	must(t, source.client(kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())).
 		ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("a")}).FirstErr())
 	mirror.await("mirror promote --still 0s --timeout 1s", 1, "orders-0: .*uncommitted")
+	mirror.await("mirror", 0, "Not copied: orders-0: its last records", "min.insync.replicas of")
+	mirror.await("mirror promote --force --dry-run", 0, "Not copied: orders.*: its last records")
 	source.cluster.Node(2).Restart()
 	mirror.run("mirror promote", 0)
 	mirror.wantOrders("a")

@@ -159,6 +159,16 @@ func TestForceSaysThatTheSourceTakesWrites(t *testing.T) {
 	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
 }
 
+func TestForceSaysThatItCannotAskTheSource(t *testing.T) {
+	source, mirror := startPair(t)
+	source.pointAt(nil)
+	if out := mirror.run("mirror promote --force --dry-run", 0); strings.Contains(out, "writes") {
+		t.Error(out)
+	}
+	source.pointAt(startOncelog(t, 1))
+	mirror.await("mirror promote --force --dry-run", 0, "may still take writes.* to cluster")
+}
+
 func TestWritesBehindABrokenLinkAreReportedAfterForce(t *testing.T) {
 	source, mirror := startPair(t)
 	source.pointAt(nil)
@@ -233,7 +243,7 @@ func TestDiskBudgetThatWouldDeletePreventsACutover(t *testing.T) {
 	}
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "log.disk.budget=20MB")
 	mirror.await("mirror promote --dry-run", 1, "node 1 is so near its log.disk.budget")
-	mirror.run("mirror promote --force --keep-all", 1, "so near its log.disk.budget.* --accept-loss")
+	mirror.run("mirror promote --force --keep-all", 1, "near its log.disk.budget.* --accept-loss")
 	mirror.await("mirror promote --force --accept-loss --dry-run", 0, "so near its log.disk.budget")
 	mirror.run("kafka-configs --alter --entity-type brokers --entity-default "+
 		"--add-config log.disk.budget=40MB", 0)

@@ -48,6 +48,7 @@ type director struct {
 	quorum      quorumCheck
 	identity    identity
 	measurement measurement
+	uncommitted uncommitted
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil
 	where       whereabouts

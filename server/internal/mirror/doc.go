@@ -37,7 +37,7 @@
 // appends each ledger to cluster.MirrorSamples, and takes the next sample only after that. A sample
 // counts only if its records came over connections that are older than it (nodestates.go,
 // connections.go), and from the same processes of the source (identity.go, onequorum.go,
-// whereabouts.go).
+// whereabouts.go). Records that the source does not commit are named (uncommitted.go).
 //
 // # Promotion
 //

@@ -77,7 +77,7 @@ func (d *director) awaitComparisons(
 		c.found.awaited[wanted] = true
 	}
 	names := slices.Sorted(maps.Keys(c.layout.topics))
-	if polled.checkWithin(d.link.source.knownEnds(c.ctx, c.layout, names)) != nil {
+	if polled.checkWithin(d.link.source.knownEnds(c.ctx, c.layout, names, asConsumer)) != nil {
 		for _, p := range polled.copies() {
 			doubted[p.topic] = true
 		}

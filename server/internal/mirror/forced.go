@@ -23,7 +23,7 @@ const keepAllAdvice = ` "--force --keep-all" keeps every record and aborts what 
 
 // planForced uses what the mirror has.
 func (d *director) planForced(ctx context.Context, how report.Promote) (plan, decision, error) {
-	answers, written := d.probe(ctx)
+	probed := d.probe(ctx)
 	if err := d.pinDefaults(ctx, d.record(ctx)); err != nil {
 		return plan{}, decision{}, err
 	}
@@ -76,11 +76,11 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	}
 	p.Denied = slices.Concat(p.Denied, l.lateStarts(polled.copies()), orphaned(polled.copies()),
 		remembered.lateRenames(l.offsetsCopiedUntil()))
-	p.Denied = slices.Concat(p.Denied, f.torn, uncopiedCommits(polled.copies()),
+	p.Denied = slices.Concat(p.Denied, probed.unasked, f.torn, uncopiedCommits(polled.copies()),
 		d.ledger.Cut.uncovered(polled.copies(), remembered))
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
-	p.SourceAnswers = answers
-	p.Written = written
+	p.SourceAnswers = probed.answers
+	p.Written = probed.written
 	p.LowerSettings = polled.lowerSettings(remembered)
 	p.NotCopied = d.lastNotCopied(remembered)
 	result := decision{im: polled.im, ends: ends}
@@ -231,23 +231,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 			len(f.memory.Denied)+len(f.memory.Shown) > 0
 		f.noteUnscanned(copies)
 	}
-	p.Deleted = f.memory.deletions(func(t deletion) string {
-		if t.NewName != "" && t.Succeeded {
-			return renamedText(t) + ". The mirror lacks the topic that has this name now"
-		}
-		if t.NewName != "" {
-			return renamedText(t)
-		}
-		if t.Replaced {
-			return replacedText(t, "")
-		}
-		if t.Succeeded {
-			return "the source has replaced it with a new topic, of which the mirror has " +
-				"nothing; the old one stays here" + groupsOfKept
-		}
-		return "the source has deleted it; it stays here, but lacks what was not copied by " +
-			"then" + groupsOfKept
-	})
+	p.Deleted = f.memory.deletions(forcedText)
 	if err := f.refusal(); err != nil {
 		return nil, err
 	}
@@ -256,6 +240,25 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		f.installReady(copies)
 	}
 	return ends, nil
+}
+
+// forcedText says what a forced promotion does with a deleted topic.
+func forcedText(t deletion) string {
+	if t.NewName != "" && t.Succeeded {
+		return renamedText(t) + ". The mirror lacks the topic that has this name now"
+	}
+	if t.NewName != "" {
+		return renamedText(t)
+	}
+	if t.Replaced {
+		return replacedText(t, "")
+	}
+	if t.Succeeded {
+		return "the source has replaced it with a new topic, of which the mirror has " +
+			"nothing; the old one stays here" + groupsOfKept
+	}
+	return "the source has deleted it; it stays here, but lacks what was not copied by " +
+		"then" + groupsOfKept
 }
 
 // noteUnscanned names the topics that may keep their parts of transactions which others lack.

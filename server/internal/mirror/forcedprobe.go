@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"io"
 	"maps"
 	"net"
 	"slices"
@@ -25,8 +27,15 @@ const (
 	probePause    = 500 * time.Millisecond
 )
 
-// probe reports whether the source responds, and which partitions are written there.
-func (d *director) probe(ctx context.Context) (answers bool, written notes) {
+// A probing is what a forced promotion has found out about the source.
+type probing struct {
+	answers bool
+	written notes // the partitions that are written there
+	unasked notes // why the mirror could not ask, unless the source was silent
+}
+
+// probe finds out whether the source still takes writes.
+func (d *director) probe(ctx context.Context) (p probing) {
 	// A source that hangs must leave time for the promotion itself.
 	ctx, cancel := context.WithTimeout(ctx, d.link.node.RequestTimeout()/2)
 	defer cancel()
@@ -37,26 +46,38 @@ func (d *director) probe(ctx context.Context) (answers bool, written notes) {
 	describing, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	l, err := d.link.source.describeAny(describing)
+	p.answers = err == nil || isRefusal(err)
+	if !p.answers && !isSilence(err) {
+		p.unasked.add("", -1, fmt.Sprintf("The source may still take writes, because the mirror "+
+			"cannot ask it: %.300v", err))
+	}
 	if err != nil {
-		return isRefusal(err), nil
+		return p
 	}
 	ctx, cancel = context.WithTimeout(ctx, readingTime)
 	defer cancel()
 	names := d.writable(l)
-	before := d.link.source.knownEnds(ctx, l, names)
-	for n := 0; n < probeReadings && written == nil && sleep.For(ctx, probePause); n++ {
-		after := d.link.source.knownEnds(ctx, l, names)
+	before := d.link.source.knownEnds(ctx, l, names, asDebugger)
+	for n := 0; n < probeReadings && p.written == nil && sleep.For(ctx, probePause); n++ {
+		after := d.link.source.knownEnds(ctx, l, names, asDebugger)
 		for _, name := range names {
 			id := l.topics[name].id.String()
 			for i, end := range after[id] {
 				k := key{id, int32(i)}
 				if before.has(k) && before.of(k) >= 0 && end > before.of(k) {
-					written.add(name, k.Index, "it is still written on the source")
+					p.written.add(name, k.Index, "it is still written on the source")
 				}
 			}
 		}
 	}
-	return true, written
+	return p
+}
+
+// isSilence reports whether an error is that of a source which is down.
+func isSilence(err error) bool {
+	_, failed := errors.AsType[*net.OpError](err)
+	return failed || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // isRefusal reports whether an error shows that the source runs, but has not accepted the mirror.

@@ -91,6 +91,7 @@ type settingsCopy struct {
 	thinning      []string                     // the topics whose plans thin their logs
 	renames       []localTopic                 // see removal
 	shareGroups   []string
+	fragile       int             // the topics that compareMinISR has noted
 	tiered        map[string]bool // on the source, by name
 	denied        []string        // see memory.Denied
 	readings      []reading
@@ -169,6 +170,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 		}
 		c.noteRefusals(refused)
 	}
+	d.noteUncommitted(c)
 	renamed := c.rename()
 	if !reflect.DeepEqual(d.inventory.offsets, c.found.offsets) {
 		d.offsetsStill = time.Now()

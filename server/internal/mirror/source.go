@@ -445,10 +445,10 @@ func (s *source) readOffsets(
 	return err
 }
 
-// knownEnds returns the high watermarks of the named topics, with -1 for each that is unknown.
-func (s *source) knownEnds(ctx context.Context, l *layout, names []string) offsets {
+// knownEnds returns the ends of the named topics, with -1 for each that is unknown.
+func (s *source) knownEnds(ctx context.Context, l *layout, names []string, as int32) offsets {
 	ends := offsets{}
-	_ = s.readOffsets(ctx, l, names, asConsumer, latest, ends)
+	_ = s.readOffsets(ctx, l, names, as, latest, ends)
 	return ends
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,6 +13,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/prose"
 )
 
 // changedTopics returns the topics that the mirror lacks or has with other settings.
@@ -51,6 +53,11 @@ func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err err
 				}
 			}
 		})
+	if c.fragile > 0 {
+		c.found.notCopied.add("", -1, fmt.Sprintf("the %s of %s. Fewer replicas acknowledge a "+
+			"record here, so raise that setting, or add nodes", minISRSetting,
+			prose.Count(c.fragile, "topic")))
+	}
 	return append(changed, c.freezeUndescribed(described)...), err
 }
 
@@ -141,7 +148,10 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 			e.Value = new(keepingMore(e.Name, most, *cmp.Or(e.Value, &most)))
 		}
 		switch {
-		case e.Value == nil, cluster.IsLocalSetting(e.Name):
+		case e.Value == nil:
+		case e.Name == minISRSetting:
+			c.compareMinISR(r.ResourceName, *e.Value)
+		case cluster.IsLocalSetting(e.Name):
 		case e.Name == "remote.storage.enable" && *e.Value == "true":
 			c.tiered[r.ResourceName] = true
 			c.found.notCopied.add(r.ResourceName, -1, "its tiered storage, so all its records "+
@@ -157,6 +167,21 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 		}
 	}
 	return values
+}
+
+const minISRSetting = "min.insync.replicas"
+
+// compareMinISR notes a topic that acknowledges a record with fewer replicas than on the source.
+func (c *settingsCopy) compareMinISR(topic, onSource string) {
+	t := c.link.node.Image().Topic(topic)
+	wanted, _ := strconv.Atoi(onSource) // Another text counts as 0.
+	if t == nil || wanted <= 1 {
+		return
+	}
+	own := int(c.link.node.TopicConfig(topic).MinInsyncReplicas)
+	if min(own, len(t.Partitions[0].Replicas)) < wanted {
+		c.fragile++
+	}
 }
 
 // placeInternal gives an internal topic the replicas and the minimum of this cluster.

@@ -92,7 +92,7 @@ func (d *director) findLate(
 		removed[at.Key] = at.Offset
 	}
 	names := d.writable(l)
-	ends := d.link.source.knownEnds(ctx, l, names)
+	ends := d.link.source.knownEnds(ctx, l, names, asConsumer)
 	for _, name := range names {
 		id := l.topics[name].id
 		// The ends of an earlier topic of that name do not apply. v0.5.0 has stored no ids.

@@ -35,7 +35,7 @@ const (
 	tooManyTopics = "twophase writes to more topics than it can watch, and may miss the restore " +
 		"of this topic and of further ones"
 	recordsUncounted = "twophase commits a transaction whose records it cannot count, so that " +
-		"a restore of the brokers may have removed some"
+		"retention or a restore of the brokers may have removed some"
 )
 
 var (
@@ -224,12 +224,15 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 			continue
 		}
 		topic, id, _ := strings.Cut(key, "/")
-		found, unknown, err := s.count(ctx, states[t.id], topic)
+		found, firsts, unknown, err := s.count(ctx, states[t.id], topic)
 		if err == nil && found < want[key] {
+			// A replica that was copied after retention had removed the records has never known
+			// them. Producers choose the timestamps, so only a log that starts at 0 rules that out.
+			firsts = unknown
 			err = s.checkSameTopic(ctx, topic, id)
 		}
-		if err == nil && found < want[key] {
-			err = s.checkRetained(ctx, states[t.id], topic, unknown)
+		if err == nil {
+			err = s.checkRetained(ctx, topic, firsts)
 		}
 		switch {
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -248,38 +251,45 @@ func (s *sweeper) compare(ctx context.Context, t transaction) (uncounted error) 
 	return uncounted
 }
 
-// count returns the number of a transaction's records in a topic, and its partitions that know
-// nothing of them. Each transaction has its own epoch, whose sequence numbers begin at 0 in each
-// partition.
+// count returns the number of a transaction's records in a topic, and their first offsets by
+// partition. The partitions that know nothing of them are in unknown, with the offset 0. Each
+// transaction has its own epoch, whose sequence numbers begin at 0 in each partition.
 func (s *sweeper) count(
 	ctx context.Context, t state, topic string,
-) (found int, unknown []int32, _ error) {
+) (found int, firsts, unknown map[int32]int64, _ error) {
+	firsts = map[int32]int64{}
+	unknown = map[int32]int64{}
 	// The coordinator leaves out a topic that is gone or forbidden. Any partition tells why.
 	asked := kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: []int32{0}}
 	for _, listed := range t.Topics {
 		if listed.Topic == topic {
 			asked.Partitions = listed.Partitions
-			unknown = slices.Clone(listed.Partitions)
+			for _, partition := range listed.Partitions {
+				unknown[partition] = 0
+			}
 		}
 	}
 	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{asked}}
 	resp, err := req.RequestWith(ctx, s.admin)
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, nil, err
 	}
 	for _, answered := range resp.Topics {
 		for _, partition := range answered.Partitions {
 			if partition.ErrorCode != 0 {
-				return 0, nil, kerr.ErrorForCode(partition.ErrorCode)
+				return 0, nil, nil, kerr.ErrorForCode(partition.ErrorCode)
 			}
 			for _, p := range partition.ActiveProducers {
-				if p.ProducerID == t.ProducerID && p.ProducerEpoch == int32(t.ProducerEpoch) {
-					found += int(p.LastSequence) + 1
-					unknown = slices.DeleteFunc(unknown,
-						func(index int32) bool { return index == partition.Partition })
+				if p.ProducerID != t.ProducerID || p.ProducerEpoch != int32(t.ProducerEpoch) {
+					continue
+				}
+				found += int(p.LastSequence) + 1
+				delete(unknown, partition.Partition)
+				if p.CurrentTxnStartOffset >= 0 {
+					firsts[partition.Partition] = p.CurrentTxnStartOffset
 				}
 			}
 		}
 	}
-	return found, unknown, nil
+	return found, firsts, unknown, nil
 }

@@ -3,17 +3,15 @@ package twophase
 import (
 	"context"
 	"encoding/hex"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The timestamps of ListOffsets for the two ends of a log.
-const (
-	logEnd   = -1
-	logStart = -2
-)
+const logStart = -2 // as a timestamp of ListOffsets
 
 // topicID returns the id of a topic in hex, or "" if the brokers tell none.
 func topicID(ctx context.Context, client *kgo.Client, topic string) (string, error) {
@@ -37,47 +35,32 @@ func (s *sweeper) checkSameTopic(ctx context.Context, topic, id string) error {
 	return err
 }
 
-// checkRetained returns errExpired if one of the partitions has deleted all records from before a
-// transaction's start. It may then have deleted that transaction's too, and a replica that was
-// copied afterwards has never known them.
-func (s *sweeper) checkRetained(
-	ctx context.Context, t state, topic string, partitions []int32,
-) error {
-	for _, partition := range partitions {
-		var offsets [3]int64
-		for i, timestamp := range []int64{logStart, t.StartTimestamp, logEnd} {
-			var err error
-			offsets[i], err = s.offsetAt(ctx, topic, partition, timestamp)
-			if err != nil {
-				return err
-			}
-		}
-		start := offsets[0]
-		if start > 0 && (start == offsets[1] || start == offsets[2]) {
-			return errExpired
-		}
+// checkRetained returns errExpired if a partition begins after the offset that goes with it.
+func (s *sweeper) checkRetained(ctx context.Context, topic string, firsts map[int32]int64) error {
+	if len(firsts) == 0 {
+		return nil
 	}
-	return nil
-}
-
-// offsetAt returns the result of ListOffsets for one partition.
-func (s *sweeper) offsetAt(
-	ctx context.Context, topic string, partition int32, timestamp int64,
-) (int64, error) {
-	asked := kmsg.NewListOffsetsRequestTopicPartition()
-	asked.Partition = partition
-	asked.Timestamp = timestamp
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Topics = []kmsg.ListOffsetsRequestTopic{
-		{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{asked}},
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
+	for _, partition := range slices.Sorted(maps.Keys(firsts)) {
+		asked := kmsg.NewListOffsetsRequestTopicPartition()
+		asked.Partition = partition
+		asked.Timestamp = logStart
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, asked)
 	}
 	resp, err := req.RequestWith(ctx, s.admin)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, kerr.UnknownServerError
+	for _, answered := range resp.Topics {
+		for _, p := range answered.Partitions {
+			if p.ErrorCode != 0 {
+				return kerr.ErrorForCode(p.ErrorCode)
+			}
+			if p.Offset > firsts[p.Partition] {
+				return errExpired
+			}
+		}
 	}
-	answer := resp.Topics[0].Partitions[0]
-	return answer.Offset, kerr.ErrorForCode(answer.ErrorCode)
+	return nil
 }

@@ -19,7 +19,6 @@ import (
 	"oncelog/twophase"
 )
 
-// The writer vanishes with an open transaction in two topics, and another instance settles it.
 // forgetTopicIDs lets a topic that was created again pass for the earlier one.
 const forgetTopicIDs = `UPDATE twophase_writers SET cluster_id =
 	regexp_replace(cluster_id, '/\w+', '', 'g') WHERE id LIKE '% (records)'`
@@ -44,38 +43,51 @@ func (s *shop) replaceLines(admin *kadm.Client, start int64) {
 	must(s, err)
 }
 
-func TestRecordsAreCountedBeforeACommit(t *testing.T) {
-	for name, c := range map[string]struct {
-		change         func(*shop, *kadm.Client)
-		state, warning string
-	}{
-		"whole": {change: func(*shop, *kadm.Client) {}, state: "CompleteCommit"},
-		"a record is lost": {func(s *shop, _ *kadm.Client) {
-			s.server.exec(`UPDATE twophase_writers
+// countCases has what may happen to a transaction before it is settled.
+var countCases = map[string]struct {
+	change         func(*shop, *kadm.Client)
+	state, warning string
+}{
+	"whole": {change: func(*shop, *kadm.Client) {}, state: "CompleteCommit"},
+	"a record is lost": {func(s *shop, _ *kadm.Client) {
+		s.server.exec(`UPDATE twophase_writers
 				SET cluster_id = replace(cluster_id, ':30', ':31')`)
-		}, "CompleteAbort", "only a part of its records"},
-		"a topic is deleted": {func(s *shop, admin *kadm.Client) {
-			_, err := admin.DeleteTopic(s.Context(), "lines")
-			must(s, err)
-		}, "CompleteCommit", "cannot count"},
-		"a new log has older records": {func(s *shop, admin *kadm.Client) {
-			s.replaceLines(admin, 1)
-			s.server.exec(forgetTopicIDs)
-		}, "CompleteAbort", "only a part of its records"},
-		"a topic is created again": {func(s *shop, admin *kadm.Client) {
-			s.replaceLines(admin, 1)
-		}, "CompleteCommit", "cannot count"},
-		"a new log begins after the records": {func(s *shop, admin *kadm.Client) {
-			s.replaceLines(admin, 2)
-			s.server.exec(forgetTopicIDs)
-		}, "CompleteCommit", "cannot count"},
-		"reading is forbidden": {func(s *shop, _ *kadm.Client) {
-			s.broker.Inject(testbroker.Fault{
-				API: "DescribeProducers", Error: kerr.TopicAuthorizationFailed,
-				Count: testbroker.Always,
-			})
-		}, "CompleteCommit", "cannot count"},
-	} {
+	}, "CompleteAbort", "only a part of its records"},
+	"a topic is deleted": {func(s *shop, admin *kadm.Client) {
+		_, err := admin.DeleteTopic(s.Context(), "lines")
+		must(s, err)
+	}, "CompleteCommit", "cannot count"},
+	"a new log has all its records": {func(s *shop, admin *kadm.Client) {
+		s.replaceLines(admin, 0)
+		s.server.exec(forgetTopicIDs)
+	}, "CompleteAbort", "only a part of its records"},
+	"a new log begins with old timestamps": {func(s *shop, admin *kadm.Client) {
+		s.replaceLines(admin, 1)
+		s.server.exec(forgetTopicIDs)
+	}, "CompleteCommit", "cannot count"},
+	"retention has removed a record": {func(s *shop, admin *kadm.Client) {
+		_, err := admin.DeleteRecords(s.Context(),
+			kadm.Offsets{"lines": {0: {Topic: "lines", At: -1}}})
+		must(s, err)
+	}, "CompleteCommit", "cannot count"},
+	"a topic is created again": {func(s *shop, admin *kadm.Client) {
+		s.replaceLines(admin, 1)
+	}, "CompleteCommit", "cannot count"},
+	"a new log begins after the records": {func(s *shop, admin *kadm.Client) {
+		s.replaceLines(admin, 2)
+		s.server.exec(forgetTopicIDs)
+	}, "CompleteCommit", "cannot count"},
+	"reading is forbidden": {func(s *shop, _ *kadm.Client) {
+		s.broker.Inject(testbroker.Fault{
+			API: "DescribeProducers", Error: kerr.TopicAuthorizationFailed,
+			Count: testbroker.Always,
+		})
+	}, "CompleteCommit", "cannot count"},
+}
+
+// The writer vanishes with an open transaction in two topics, and another instance settles it.
+func TestRecordsAreCountedBeforeACommit(t *testing.T) {
+	for name, c := range countCases {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t)
 			client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Addr()))

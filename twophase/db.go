@@ -317,7 +317,7 @@ func (db *DB) dropIdle(ctx context.Context, age time.Duration) (err error) {
 	db.mu.Unlock()
 	for _, w := range old {
 		w.close()
-		err = cmp.Or(err, db.table.end(ctx, w.id, w.stored))
+		err = cmp.Or(err, db.table.end(ctx, w.id, sql.NullTime{Time: w.stored, Valid: true}))
 	}
 	return err
 }

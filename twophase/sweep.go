@@ -3,6 +3,7 @@ package twophase
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -157,7 +158,10 @@ func (s *sweeper) end(ctx context.Context, r row, t state) error {
 	if err != nil || cluster != r.cluster {
 		return err
 	}
-	return s.table.end(ctx, r.id, time.UnixMilli(t.StartTimestamp))
+	if t.ErrorCode != 0 { // The row must keep its age, because it may be the evidence of a restore.
+		return s.table.end(ctx, r.id, sql.NullTime{})
+	}
+	return s.table.end(ctx, r.id, sql.NullTime{Time: time.UnixMilli(t.StartTimestamp), Valid: true})
 }
 
 // finished reports whether the transaction that a row has stored has ended. A new coordinator may

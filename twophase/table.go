@@ -237,11 +237,11 @@ func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch in
 	return epoch, err
 }
 
-// end turns a writer's row into a mark.
-func (t *table) end(ctx context.Context, id string, used time.Time) error {
+// end turns a writer's row into a mark. It has the time of the writer's last use, if that is known.
+func (t *table) end(ctx context.Context, id string, used sql.NullTime) error {
 	return t.alone(ctx, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE `+t.name+` SET application = $2, closed = true,
-			updated = $3 WHERE id = $1`, id, t.application+markSuffix, used)
+			updated = coalesce($3, updated) WHERE id = $1`, id, t.application+markSuffix, used)
 		return err
 	})
 }

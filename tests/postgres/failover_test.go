@@ -171,6 +171,18 @@ func TestClosedRowShowsARestoreOfTheBrokersUnlessItWasOld(t *testing.T) {
 	}
 }
 
+func TestWriterThatTheBrokersLackKeepsItsAgeAsAMark(t *testing.T) {
+	s := newShop(t)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	lost := id[:len(id)-26] + rand.Text()[:26]
+	s.server.exec(`INSERT INTO twophase_writers SELECT $1, application, cluster_id, epoch, true,
+		now() - interval '1 day' FROM twophase_writers WHERE id = $2`, lost, id)
+	s.server.number(`SELECT 1 FROM twophase_writers WHERE id = $1 AND application LIKE '%(ended)'
+		AND updated > now() - interval '2 days'`, lost)
+}
+
 func TestRestoreOfTheBrokersIsNoticedAfterACleanStop(t *testing.T) {
 	s := newShop(t)
 	db := s.open()

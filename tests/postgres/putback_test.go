@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -145,4 +146,62 @@ func TestKeptRowsMustStayLogged(t *testing.T) {
 	s.exec(`ALTER TABLE outbox_sent SET UNLOGGED`)
 	s.exec(relay.await(`loses its rows in a crash. Fix: (.*;)`)[1])
 	s.expect(s.topic, "1")
+}
+
+// The rows take two rounds, and the database forgets that they were sent.
+func TestRowsThatReturnOutlastTheirDeletedTopic(t *testing.T) {
+	for _, backup := range []string{"before the rows", "after them"} {
+		t.Run(backup, func(t *testing.T) {
+			s := newRestorable(t)
+			old := strings.TrimSpace(strings.Repeat("old ", 40))
+			s.succeed("backup", "now")
+			s.insert(s.topic, strings.Fields(old)...)
+			putBack := s.snapshot()
+			relay := s.launch()
+			s.awaitRows(0)
+			relay.stop()
+			if backup == "after them" {
+				s.succeed("backup", "now")
+			}
+			s.succeed("topic", "delete", s.topic, "--yes")
+			putBack()
+			s.launch().await("Row 1 holds up")
+			s.succeed("restore", "--topic", s.topic)
+			s.expect(s.topic, old)
+		})
+	}
+}
+
+func TestRowsInATableFromADumpFillAGap(t *testing.T) {
+	s := newRestorable(t)
+	s.succeed("backup", "now")
+	old := strings.TrimSpace(strings.Repeat("old ", 40))
+	s.insert(s.topic, strings.Fields(old)...)
+	s.exec(`CREATE TABLE copied (LIKE outbox INCLUDING ALL); ALTER TABLE copied ALTER id RESTART 99;
+		INSERT INTO copied OVERRIDING SYSTEM VALUE TABLE outbox`)
+	relay := s.launch()
+	s.awaitRows(0)
+	relay.stop()
+	s.restoreTopic(s.topic)
+	s.exec(`DROP TABLE outbox; ALTER TABLE copied RENAME TO outbox`)
+	s.launch()
+	s.expect(s.topic, old)
+}
+
+func TestRowThatIsPutBackFillsAHole(t *testing.T) {
+	s := newRestorable(t)
+	s.exec(`CREATE TABLE copied (LIKE outbox)`)
+	for _, value := range []string{"1", "damaged", "3"} {
+		s.insert(s.topic, value)
+		s.exec(`INSERT INTO copied TABLE outbox`)
+		relay := s.launch()
+		s.awaitRows(0)
+		relay.stop()
+		s.succeed("backup", "now")
+	}
+	s.damageObjectsWith("damaged")
+	s.restoreTopic(s.topic, "--partial")
+	s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+	s.launch()
+	s.expect(s.topic, "1 3 damaged")
 }

@@ -87,7 +87,12 @@ func (r *relay) keptSince(ctx context.Context) (_ time.Time, keeps bool, _ error
 	if err != nil || len(oldest) == 0 {
 		return time.Time{}, false, err
 	}
-	return time.UnixMicro(epoch.UnixMicro() + oldest[0].Created).Add(-zoneSkew), true, nil
+	return earliestRecordOf(oldest[0].Created), true, nil
+}
+
+// earliestRecordOf returns a time before which a row with a creation time was not sent.
+func earliestRecordOf(created int64) time.Time {
+	return time.UnixMicro(epoch.UnixMicro() + created).Add(-zoneSkew)
 }
 
 // scanBack visits the committed records that name a row, in a window at the end of a span. It

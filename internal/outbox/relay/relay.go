@@ -97,6 +97,8 @@ type relay struct {
 	unsure   map[string]bool         // the topics whose check has failed
 	searched bool                    // for rows that have returned
 	unsent   map[int64]bool          // the ids of the ambiguous rows that an operator wants sent
+	spared   map[int64]bool          // the ids of the sent rows whose records may be lost
+	vanished map[string]bool         // the topics of such rows that did not exist
 	// epochsChanged means that the marks have corrections that no watch has stored.
 	epochsChanged bool
 	// skewMicros is by how much a row may be younger than one with a higher id. It is 0 until the
@@ -200,6 +202,8 @@ func (r *relay) session(ctx context.Context) (err error) {
 	r.payments = map[string]*payment{}
 	r.searched = false
 	r.unsent = map[int64]bool{}
+	r.spared = map[int64]bool{}
+	r.vanished = map[string]bool{}
 	r.skewMicros = 0
 	r.holds = holds{byTopic: map[string]*hold{}, missing: map[string]bool{}}
 	if r.Counters.Gap.Load() {
@@ -258,14 +262,6 @@ func (r *relay) lock(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-}
-
-func (r *relay) deleteRows(ctx context.Context, last outbox.Receipt) (err error) {
-	if len(last.IDs) > 0 && r.mayDeleteBy(last) {
-		_, err = r.delete(ctx, outbox.Receipt{}, r.counting(last))
-	}
-	r.inDoubt = err != nil
-	return err
 }
 
 func (r *relay) closeProducer() {
@@ -380,9 +376,10 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if r.producer.mayEndAgain() {
 		r.closeProducer()
 	}
-	if err := r.deleteRows(ctx, r.last); err != nil {
+	if _, err := r.delete(ctx, outbox.Receipt{}, r.counting(r.last)); err != nil {
 		return 0, err
 	}
+	r.inDoubt = false
 	r.history.deleted = receipt.Sent
 	return len(records), nil
 }

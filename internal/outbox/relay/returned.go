@@ -98,11 +98,7 @@ func (r *relay) search(ctx context.Context, rows outbox.Receipt, counted []strin
 	if err != nil {
 		return 0, err
 	}
-	naming = onlyNewest(naming)
-	if err := r.spare(ctx, naming); err != nil {
-		return 0, err
-	}
-	return r.delete(ctx, rows, naming...)
+	return r.deleteUnlessLost(ctx, rows, onlyNewest(naming)...)
 }
 
 // onlyNewest changes receipts so that only the last one for each row matches it. A row that was
@@ -159,7 +155,12 @@ func (r *relay) checkRebuilt(ctx context.Context) error {
 	}
 	retimed := r.retime(r.last, rows, roundingMicros)
 	if namesAny(retimed, rows) && r.mayDeleteBy(r.last) {
-		n, err := r.delete(ctx, rows, retimed)
+		n, err := r.deleteUnlessLost(ctx, rows, retimed)
+		for _, id := range retimed.IDs {
+			if r.spared[id] {
+				n++
+			}
+		}
 		if n == int64(len(retimed.IDs)) || err != nil {
 			return err // The ids were kept.
 		}
@@ -190,7 +191,7 @@ func (r *relay) deleteMigrated(ctx context.Context) error {
 	}
 	rows, err := r.table.List(ctx, r.last.IDs[0], highest(0, r.last.IDs))
 	if err == nil {
-		_, err = r.delete(ctx, rows, r.retime(r.last, rows, roundingMicros))
+		_, err = r.deleteUnlessLost(ctx, rows, r.retime(r.last, rows, roundingMicros))
 	}
 	return err
 }

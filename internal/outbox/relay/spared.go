@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
 )
@@ -20,11 +23,15 @@ func (r *relay) noteGap(topic string) {
 	r.setMark(topic, mark)
 }
 
-// checkUnsent fails if the last receipt has one of the rows.
+// checkUnsent fails if one of the rows may have been sent.
 func (r *relay) checkUnsent(rows []outbox.Row) error {
 	for _, row := range rows {
-		if r.last.HasContent(row) && r.mayDeleteBy(r.last) &&
-			r.last.Marks[string(row.Topic)].Lost < max(r.last.Sent, 1) {
+		topic := string(row.Topic)
+		if r.vanished[topic] { // The next session finds out whether the topic has its rows.
+			return fmt.Errorf("topic %q is back, so the receipts are read again", topic)
+		}
+		if r.last.HasContent(row) && r.mayDeleteBy(r.last) && !r.spared[row.ID] &&
+			r.last.Marks[topic].Lost < max(r.last.Sent, 1) {
 			return fmt.Errorf("row %d was sent, but DELETE has left it in the table %s: drop "+
 				"the trigger or rule that keeps it", row.ID, r.Names)
 		}
@@ -32,41 +39,156 @@ func (r *relay) checkUnsent(rows []outbox.Row) error {
 	return nil
 }
 
-// spare changes receipts so that they name no row of a topic that has lost records after them.
-func (r *relay) spare(ctx context.Context, receipts []outbox.Receipt) error {
-	if len(receipts) == 0 {
+// deleteUnlessLost is the only way in which a recovery deletes rows. It is like delete, but spares
+// those whose records may be lost.
+func (r *relay) deleteUnlessLost(
+	ctx context.Context, listed outbox.Receipt, receipts ...outbox.Receipt,
+) (deleted int64, _ error) {
+	receipts = slices.Clone(receipts)
+	var rows []sentRow
+	for i := range receipts {
+		receipts[i].Created = slices.Clone(receipts[i].Created)
+		named, err := r.rowsOf(ctx, receipts[i])
+		if err != nil {
+			return 0, err
+		}
+		rows = append(rows, named...)
+	}
+	if err := r.spare(ctx, rows); err != nil {
+		return 0, err
+	}
+	return r.delete(ctx, listed, receipts...)
+}
+
+// spare takes the rows whose records may be lost out of their receipts. It fails if that cannot be
+// told yet, because such a row may be neither deleted nor sent.
+func (r *relay) spare(ctx context.Context, rows []sentRow) error {
+	if len(rows) == 0 {
 		return nil
 	}
 	lostTo, err := r.lostTo(ctx)
-	for i := 0; err == nil && i < len(receipts); i++ {
-		var topics []string
-		for topic, number := range lostTo {
-			if receipts[i].Sent <= number && number > 0 {
-				topics = append(topics, topic)
-			}
-		}
-		slices.Sort(topics)
-		receipts[i], err = r.withoutTopics(ctx, receipts[i], topics)
+	if err != nil {
+		return err
 	}
-	return err
+	sought := map[string][]sentRow{}
+	for _, row := range rows {
+		lost, isMarked := lostTo[row.topic]
+		switch {
+		case lost > 0 && row.receipt <= lost:
+			r.vanished[row.topic] = lost == math.MaxInt64
+			r.leave(row)
+		case r.table.Archive() != nil, !isMarked:
+		case r.unsure[row.topic]:
+			return fmt.Errorf("row %d was sent, and waits until the relay can tell whether topic "+
+				"%q still has its record", row.id, row.topic)
+		case row.receipt > 0: // The records of v0.5.0 name no row.
+			sought[row.topic] = append(sought[row.topic], row)
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(sought)) {
+		unseen, err := r.unseenAmong(ctx, topic, sought[topic])
+		if err != nil {
+			return err
+		}
+		for _, row := range unseen {
+			r.leave(row)
+		}
+	}
+	return nil
 }
 
-// lostTo returns outbox.Mark.Lost by topic, also for the gaps that are not reported yet.
+// unseenAmong returns the rows whose records a topic lacks although it has its last ones, as after
+// a partial restore. It returns none if the topic cannot show that.
+func (r *relay) unseenAmong(ctx context.Context, topic string, rows []sentRow) ([]sentRow, error) {
+	s, err := r.searchOfAll(ctx, topic)
+	if err != nil || s.mayCompact { // Another producer's transaction may stay open for long.
+		return nil, nil
+	}
+	sought := map[int64]bool{}
+	oldest := int64(math.MaxInt64)
+	for _, row := range rows {
+		sought[row.id] = true
+		oldest = min(oldest, *row.created)
+	}
+	notBefore := earliestRecordOf(oldest)
+	spans := slices.Clone(s.spans)
+	isLeft := func(s span) bool { return s.start < s.end }
+	for window := int64(firstWindow); len(sought) > 0 && slices.ContainsFunc(spans, isLeft); {
+		if _, err := r.table.List(ctx, 0, 0); err != nil { // The session must not idle.
+			return nil, err
+		}
+		for i, left := range spans {
+			isOlder := false // than all rows
+			spans[i].end, err = r.scanBack(ctx, s.partition(int32(i)), left, window,
+				func(name outbox.RowName, record *kgo.Record) {
+					delete(sought, name.ID)
+					isOlder = isOlder || record.Timestamp.Before(notBefore)
+				})
+			if err != nil {
+				return nil, err
+			}
+			if isOlder {
+				spans[i] = span{}
+			}
+		}
+		window = min(32*window, maxWindow)
+	}
+	for i, left := range spans { // An open transaction may hide the record.
+		if left.start > 0 || s.spans[i].end < s.ends[int32(i)] {
+			return nil, nil
+		}
+	}
+	return slices.DeleteFunc(rows, func(row sentRow) bool { return !sought[row.id] }), nil
+}
+
+// A sentRow is in the table, and has the id of a row that a receipt names.
+type sentRow struct {
+	topic   string
+	id      int64
+	receipt int64  // the number of that receipt's last row
+	created *int64 // in that receipt
+}
+
+// leave keeps a row's receipt from deleting it.
+func (r *relay) leave(row sentRow) {
+	*row.created = superseded
+	r.spared[row.id] = true
+}
+
+// rowsOf returns the rows of the table that have the ids of a receipt.
+func (r *relay) rowsOf(ctx context.Context, receipt outbox.Receipt) (found []sentRow, _ error) {
+	for ids := receipt.IDs; len(ids) > 0; {
+		rows, _, err := r.table.Read(ctx, outbox.Selection{Limit: len(ids), IDs: ids})
+		if bad := asBadRow(err); bad != nil {
+			rows = []outbox.Row{bad.row}
+		} else if err != nil || len(rows) == 0 {
+			return found, err
+		}
+		for _, row := range rows {
+			i, _ := slices.BinarySearch(receipt.IDs, row.ID)
+			ids = receipt.IDs[i+1:]
+			if created := &receipt.Created[i]; *created != superseded {
+				found = append(found, sentRow{string(row.Topic), row.ID, receipt.Sent, created})
+			}
+		}
+	}
+	return found, nil
+}
+
+// lostTo returns outbox.Mark.Lost by topic, also for the gaps that are not reported yet. A topic
+// that does not exist has lost all rows.
 func (r *relay) lostTo(ctx context.Context) (map[string]int64, error) {
 	numbers := map[string]int64{}
 	for topic, mark := range r.last.Marks {
-		if mark.Lost > 0 {
-			numbers[topic] = mark.Lost
-		}
+		numbers[topic] = mark.Lost
 	}
 	if r.table.Archive() != nil { // Deleted rows go there.
 		return numbers, nil
 	}
 	losses, err := r.findLosses(ctx, slices.Sorted(maps.Keys(r.last.Marks)))
 	for topic := range r.last.Marks {
-		// Rows that were counted have been put back by hand, so the doubt is in their favor.
-		if _, checked := r.checked[topic]; !checked {
-			numbers[topic] = max(numbers[topic], r.counted[r.id].Sent)
+		if _, checked := r.checked[topic]; !checked && !r.unsure[topic] {
+			numbers[topic] = math.MaxInt64
 		}
 	}
 	for _, l := range losses {
@@ -75,37 +197,11 @@ func (r *relay) lostTo(ctx context.Context) (map[string]int64, error) {
 	return numbers, err
 }
 
-func (r *relay) withoutTopics(
-	ctx context.Context, receipt outbox.Receipt, topics []string,
-) (outbox.Receipt, error) {
-	receipt.Created = slices.Clone(receipt.Created)
-	for ids := receipt.IDs; len(ids) > 0 && topics != nil; {
-		rows, _, err := r.table.Read(ctx, outbox.Selection{Limit: len(ids), Only: topics, IDs: ids})
-		if bad := asBadRow(err); bad != nil {
-			rows = []outbox.Row{bad.row}
-		} else if err != nil || len(rows) == 0 {
-			return receipt, err
-		}
-		for _, row := range rows {
-			i, _ := slices.BinarySearch(receipt.IDs, row.ID)
-			receipt.Created[i] = superseded
-			ids = receipt.IDs[i+1:]
-		}
-	}
-	return receipt, nil
-}
-
 // finishLast deletes the rows of the last receipt during a recovery.
-func (r *relay) finishLast(ctx context.Context) error {
-	last := []outbox.Receipt{r.last}
-	if ids := r.last.IDs; len(ids) > 0 {
-		rows, err := r.table.List(ctx, ids[0], highest(0, ids))
-		if err == nil && namesAny(r.last, rows) {
-			err = r.spare(ctx, last)
-		}
-		if err != nil {
-			return err
-		}
+func (r *relay) finishLast(ctx context.Context) (err error) {
+	if len(r.last.IDs) > 0 && r.mayDeleteBy(r.last) {
+		_, err = r.deleteUnlessLost(ctx, outbox.Receipt{}, r.counting(r.last))
 	}
-	return r.deleteRows(ctx, last[0])
+	r.inDoubt = err != nil
+	return err
 }

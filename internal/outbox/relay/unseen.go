@@ -42,10 +42,11 @@ type span struct{ start, end int64 }
 // A search checks the bounds of a topic's debt against its records.
 type search struct {
 	loss
-	spans    []span // by partition
-	compacts bool
-	bounds   outbox.Mark // that are checked
-	whole    bool        // The search goes on after maxSought rows that are all found.
+	spans      []span // by partition
+	compacts   bool
+	mayCompact bool        // That is also set if the settings are unknown.
+	bounds     outbox.Mark // that are checked
+	whole      bool        // The search goes on after maxSought rows that are all found.
 
 	sought map[rowKey]soughtRow
 	keys   map[string]bool // of the later rows, if the topic is compacted

@@ -83,6 +83,7 @@ func (r *relay) searchOfAll(ctx context.Context, name string) (*search, error) {
 	}
 	mark := resized(r.last.Marks[name], v.checkedTopic, r.history.sent)
 	s := &search{loss: loss{topicView: v}, compacts: rules.NeedsKey, whole: true}
+	s.mayCompact = rules.NeedsKey || rules.Assumed
 	s.bounds.Has = slices.Repeat([]int64{r.history.sent}, int(v.partitions()))
 	s.bounds.HasAny = r.history.sent
 	s.bounds.HasSince = mark.Since

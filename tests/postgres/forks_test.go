@@ -5,6 +5,8 @@ package postgres
 import (
 	"strings"
 	"testing"
+
+	"oncelog/tests/brokertest"
 )
 
 // fork sends a, and then b-rows and c-rows in two histories of both sides. It leaves the database
@@ -118,6 +120,38 @@ func TestDumpOnAServerFromTheSameImageNeedsADecision(t *testing.T) {
 	s.launch("--database", twin.url).await("Relaying")
 	if value := s.read(topic, 2)[1].Value; string(value) != "b" {
 		t.Errorf("the second record is %q", value)
+	}
+}
+
+func TestTableOnAServerFromTheSameImageIsNotTakenForARenamedOne(t *testing.T) {
+	for _, origin := range []string{"created", "loaded", "loaded after another table"} {
+		t.Run(origin, func(t *testing.T) {
+			brokertest.NeedOwn(t)
+			s := newSite(t)
+			twin := newServer(t, nil, "pg_basebackup", "-d", s.url, "-c", "fast", "-N")
+			s.createOutbox()
+			topic := s.createTopic("orders", 1)
+			original := s.launch()
+			s.insert(topic, "a")
+			s.awaitRows(0)
+			dump, err := s.command("pg_dump", s.url).Output()
+			must(t, err)
+			script := map[string]string{
+				"created": s.run(0, "--print-table"), "loaded": string(dump),
+				"loaded after another table": "CREATE TABLE other ();" + string(dump),
+			}[origin]
+			load := twin.command("psql", "-Xq", "-v", "ON_ERROR_STOP=1", twin.url)
+			load.Stdin = strings.NewReader(script)
+			must(t, load.Run())
+			twin.exec(`ALTER TABLE outbox RENAME TO events;
+				ALTER TABLE outbox_count RENAME TO events_count`)
+			relay := s.answer("--unrelated-to", "--database", twin.url, "--table", "events")
+			relay.await("Relaying")
+			s.expect(topic, "a")
+			if log := original.log.String(); strings.Contains(log, "Trying again") {
+				t.Error(log)
+			}
+		})
 	}
 }
 

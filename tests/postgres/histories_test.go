@@ -115,7 +115,7 @@ func TestCopyKeepsTheReceiptOfItsOriginal(t *testing.T) {
 func (s *site) answer(flag string, args ...string) *process {
 	s.t.Helper()
 	refused := s.launch(args...)
-	name := refused.await(flag + ` ([\w/]+)|Relaying`)[1]
+	name := refused.await(flag + ` ([\w/.-]*\w)|Relaying`)[1]
 	if name == "" {
 		s.t.Fatalf("the relay does not ask for %s", flag)
 	}

@@ -212,7 +212,8 @@ func TestRenamedTableContinuesItsReceipts(t *testing.T) {
 	relay := s.launch("--keep", "1h")
 	relay.await("Relaying")
 	s.migrateInRound(topic, "a",
-		`ALTER TABLE outbox RENAME TO events; ALTER TABLE outbox_sent RENAME TO events_sent`)
+		`ALTER TABLE outbox RENAME TO events; ALTER TABLE outbox_sent RENAME TO events_sent;
+		ALTER TABLE outbox_count RENAME TO events_count`)
 	relay.await("does not exist")
 	relay.kill()
 
@@ -225,8 +226,9 @@ func TestRenamedTableContinuesItsReceipts(t *testing.T) {
 	relay = s.launch("--keep", "1h")
 	relay.await("Relaying")
 	relay.stop()
-	s.exec(`DROP TABLE outbox, outbox_sent;
-		ALTER TABLE events RENAME TO outbox; ALTER TABLE events_sent RENAME TO outbox_sent`)
+	s.exec(`DROP TABLE outbox, outbox_sent, outbox_count;
+		ALTER TABLE events RENAME TO outbox; ALTER TABLE events_sent RENAME TO outbox_sent;
+		ALTER TABLE events_count RENAME TO outbox_count`)
 	s.launch("--keep", "1h")
 	s.expect(topic, "a b")
 }
@@ -330,7 +332,7 @@ func TestRenameThatIsUndoneSendsNoRowTwice(t *testing.T) {
 	relay.await("Relaying")
 	relay.stop()
 	s.exec(`ALTER TABLE events RENAME TO outbox`)
-	relay = s.launch()
+	relay = s.answer("--take-over") // No count shows that it is the same table.
 	relay.await("Relaying")
 	s.migrateInRound(topic, "a", `ALTER TABLE outbox RENAME TO events`)
 	relay.await("does not exist")

@@ -455,7 +455,7 @@ func TestTransactionalIDThatWasContinuedIsRefused(t *testing.T) {
 	first := relay.await(`with the transactional id (\S+)\.`)[1]
 	s.relay("a")
 	relay.stop()
-	s.exec(`ALTER TABLE outbox RENAME TO events`)
+	s.exec(`ALTER TABLE outbox RENAME TO events; ALTER TABLE outbox_count RENAME TO events_count`)
 	relay = s.launch("--table", "events")
 	relay.await("Relaying")
 	relay.stop()

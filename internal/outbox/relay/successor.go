@@ -113,8 +113,8 @@ func (r *relay) candidates(
 		from := databaseOf(last.Origin)
 		if sameNames && server != "" && strings.Trim(server, digits) == "" {
 			names[key] = server
-		} else if from != "" && from != own &&
-			(key == successor || isLoaded || namesAny(last.Receipt, waiting)) {
+		} else if from != "" &&
+			(isLoaded || from != own && (key == successor || namesAny(last.Receipt, waiting))) {
 			names[key] = from
 		}
 		if names[key] != "" {

@@ -193,12 +193,17 @@ func (s *session) Read(ctx context.Context, q Selection) (rows []Row, cut bool, 
 	return rows, cut, nil
 }
 
-// isOfOneRow reports whether the next row has a character that UTF-8 lacks, or a damaged value.
-func isOfOneRow(e *pgconn.PgError) bool {
-	return strings.HasPrefix(e.Code, "22") || e.Code == dataCorrupted
-}
+// isOfOneRow reports whether the next row has a character that UTF-8 lacks, or is damaged.
+func isOfOneRow(e *pgconn.PgError) bool { return strings.HasPrefix(e.Code, "22") || isDamage(e) }
 
-const dataCorrupted = "XX001"
+// isDamage reports whether a value is corrupt, or has a text beyond the server's limit of 1 GB.
+func isDamage(e *pgconn.PgError) bool {
+	const (
+		dataCorrupted = "XX001"
+		limitExceeded = "54000"
+	)
+	return e.Code == dataCorrupted || e.Code == limitExceeded
+}
 
 // readRows runs a statement that selects the fields of a Row. It also returns rows with an error.
 func (s *session) readRows(
@@ -257,7 +262,7 @@ func (s *session) unreadable(ctx context.Context, q Selection, cause *pgconn.PgE
 		}
 		return cmp.Or(err, s.wrap(cause))
 	}
-	return &UnreadableError{Row: rows[0], Err: cause, Damaged: cause.Code == dataCorrupted}
+	return &UnreadableError{Row: rows[0], Err: cause, Damaged: isDamage(cause)}
 }
 
 // Confirm commits a transaction that has written to the log but changes nothing. Only such a commit

@@ -244,3 +244,15 @@ func (s *site) damageLarge(table string) {
 	must(s.t, err)
 	s.start()
 }
+
+// The value takes 2 KB on the disk.
+func TestValueWithoutATextHoldsUpOnlyItsTopic(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox()
+	topic := s.createTopic("orders", 1)
+	s.exec(`INSERT INTO outbox (topic, headers) VALUES ($1,
+		('{"n": [' || repeat('1e131071, ', 8300) || '1]}')::jsonb)`, s.createTopic("other", 1))
+	s.launch().await("Row 1 holds up the later rows of its topic")
+	s.insert(topic, "a")
+	s.read(topic, 1)
+}

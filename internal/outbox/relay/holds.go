@@ -18,6 +18,8 @@ const (
 	// missingTime is how long a topic or a partition must be missing before its rows are moved.
 	// Someone may be about to create it, and a broker's metadata may lag.
 	missingTime = 5 * time.Second
+	// restoreTime takes its place for a topic that has had rows. A restore begins with a deletion.
+	restoreTime = time.Hour
 	// maxHolds bounds the topics that are held up. The next bad row holds up all topics.
 	maxHolds = 1000
 )
@@ -134,7 +136,7 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	if h.rejected { // Each attempt costs a recovery.
 		h.due = h.due.Add(min(time.Since(h.since)/4, maxRejectedPause))
 	}
-	if r.holds.mayMove(h, bad, began) {
+	if _, known := r.last.Marks[h.topic]; r.holds.mayMove(h, bad, known, began) {
 		moved, err := r.move(ctx, bad)
 		if err != nil {
 			return err
@@ -155,10 +157,14 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	return nil
 }
 
-// mayMove reports whether a bad row is not expected to become good.
-func (s *holds) mayMove(h *hold, bad *badRow, now time.Time) bool {
+// mayMove reports whether a bad row is not expected to become good. known means that its topic has
+// had rows.
+func (s *holds) mayMove(h *hold, bad *badRow, known bool, now time.Time) bool {
 	if bad.fault == badContent || bad.fault == notPermitted {
 		return bad.fault == badContent
+	}
+	if bad.fault == missingTopic && known {
+		return now.Sub(h.since) >= restoreTime
 	}
 	waited := now.Sub(h.since) >= missingTime
 	if waited && bad.fault == missingPartition && len(s.missing) < maxHolds {

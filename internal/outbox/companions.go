@@ -149,17 +149,22 @@ func (s *session) keeping(deletion, number string) string {
 	// This fails if a migration has made a column text, to which the bytes would be cast silently.
 	deletion += fmt.Sprintf(" AND byteacat((NULL::%s).key, (NULL::%[1]s).value) IS NULL",
 		s.nameOf(sentTable))
-	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, now()) "+
+	return fmt.Sprintf("WITH deleted AS (%s RETURNING %s, %s, %s) "+
 		"INSERT INTO %s (%s) TABLE deleted ON CONFLICT (number) DO NOTHING",
-		deletion, number, strings.Join(fields[:], ", "), s.nameOf(sentTable), sentTable.names())
+		deletion, number, strings.Join(fields[:], ", "), sentAt(), s.nameOf(sentTable),
+		sentTable.names())
 }
+
+// sentAt returns the expression for sent_at. It takes the later of two clocks, so that a row does
+// not expire when one that was behind is corrected.
+func sentAt() string { return fmt.Sprintf("greatest(now(), to_timestamp(%d))", time.Now().Unix()) }
 
 // reserving returns a statement that gives the numbers of rows that were updated to entries without
 // a topic. A hole in the numbers would count as a lost row.
 func (s *session) reserving(where, number string) string {
 	return fmt.Sprintf("INSERT INTO %s (number, id, created_at, sent_at) "+
-		"SELECT %s, %s, %s, now() FROM %s WHERE %s ON CONFLICT DO NOTHING",
-		s.nameOf(sentTable), number, s.fields[idField], s.keptTime(), s.qualified, where)
+		"SELECT %s, %s, %s, %s FROM %s WHERE %s ON CONFLICT DO NOTHING",
+		s.nameOf(sentTable), number, s.fields[idField], s.keptTime(), sentAt(), s.qualified, where)
 }
 
 // unreserve undoes reserving before a deletion is repeated. A row that was updated back to the

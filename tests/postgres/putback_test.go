@@ -205,3 +205,17 @@ func TestRowThatIsPutBackFillsAHole(t *testing.T) {
 	s.launch()
 	s.expect(s.topic, "1 3 damaged")
 }
+
+// A function in the search path stands for a clock that is behind.
+func TestClockOfTheDatabaseDoesNotAgeAKeptRow(t *testing.T) {
+	s := newRestorable(t)
+	s.exec(`CREATE FUNCTION public.now() RETURNS timestamptz
+			RETURN pg_catalog.now() - interval '3 days';
+		ALTER ROLE postgres SET search_path = public, pg_catalog`)
+	s.launch("--keep", "1h")
+	s.relay("1")
+	if s.number(`SELECT count(*) FROM outbox_sent
+		WHERE sent_at > pg_catalog.now() - interval '1h'`) != 1 {
+		t.Error("the row counts as old")
+	}
+}

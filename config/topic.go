@@ -42,6 +42,8 @@ type Topic struct {
 	// of the log, so that the cleaner keeps the log short. No setting controls it: the server sets
 	// it, on a copy, for the coordinators' topics.
 	RollEarly bool
+	// Pruned, which the server sets likewise, means that a coordinator deletes the old records.
+	Pruned bool
 	// Mirrored, which the server sets likewise, limits compaction; see partition.Mirror.
 	Mirrored bool
 	// The limits of a mirror's source, while RetentionMs and RetentionBytes are -1 on the mirror.

@@ -15,6 +15,12 @@ import (
 
 const replacementChunk = 1 << 20 // the bytes of one append in step 4
 
+// KeepOldLog says whether the log has records that its new copy lacks. Such a log is set aside
+// however many others are, and its new copy needs room beside it.
+func (m Mirror) KeepOldLog(keep bool) { m.p.mirror.precious.Store(keep) }
+
+func (p *Partition) keepsOldLog() bool { return p.mirror.precious.Load() && p.keepsAside() }
+
 // CheckRoom returns an error if the ready copy could run out of room in step 4. The old log would
 // be gone by then.
 func (m Mirror) CheckRoom() error {
@@ -26,6 +32,9 @@ func (m Mirror) CheckRoom() error {
 	info, err := p.env.fsys.Stat(filepath.Join(p.dir, readyName(*readyFor)))
 	if err != nil {
 		return nil // LoadReady reports it.
+	}
+	if p.keepsOldLog() {
+		return p.env.dir.checkFree(info.Size())
 	}
 	return p.env.dir.checkFree(info.Size() - p.Size())
 }

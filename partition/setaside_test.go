@@ -7,6 +7,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/vfs"
+	"oncelog/protocol"
 )
 
 const day = 24 * time.Hour
@@ -58,13 +59,10 @@ func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
 		change func(*config.Topic)
 		kept   bool
 	}{
-		"below its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
-		"above its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
-		"pruned all the time":  {func(c *config.Topic) { c.RollEarly = true }, false},
-		"the offsets of groups": {func(c *config.Topic) {
-			c.RollEarly = true
-			c.CleanupDelete = false
-		}, true},
+		"below its size limit":  {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
+		"above its size limit":  {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
+		"pruned all the time":   {func(c *config.Topic) { c.Pruned = true }, false},
+		"the offsets of groups": {func(c *config.Topic) { c.RollEarly = true }, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := leadMirror(t, vfs.NewMem(), 5)
@@ -78,6 +76,57 @@ func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
 			must(t, p.Mirror().Trim(2))
 			if kept := !p.Mirror().KeptAt().IsZero(); kept != c.kept {
 				t.Errorf("%s: kept is %t", name, kept)
+			}
+		})
+	}
+}
+
+func TestLogThatItsNewCopyLacksRecordsOfIsAlwaysKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		cfg := *p.Config()
+		cfg.RollEarly = true // Other old logs of such a topic are not kept.
+		p.cfg.Store(&cfg)
+		appendMirrored(t, p, 5, batchesAt(t, 1, 0))
+		p.Mirror().KeepOldLog(true)
+		for i := range int64(maxAsideCopies + 1) {
+			mustComplete(t, p, 2*i+2)
+			mustInstall(t, p, 5)
+			time.Sleep(time.Minute)
+		}
+		wantAside(t, p, oldLog, maxAsideCopies+1)
+
+		mustComplete(t, p, 100)
+		leaveFree(t, disk, rescueReserve+p.Size())
+		if err := p.Mirror().CheckRoom(); !isNoSpace(err) {
+			t.Errorf("without room for both logs: %v", err)
+		}
+		p.Mirror().KeepOldLog(false)
+		must(t, p.Mirror().CheckRoom())
+	})
+}
+
+func TestTrimBehindAnExpiredBatchIsKept(t *testing.T) {
+	for to, want := range map[int64]bool{1: false, 2: true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := leadMirror(t, vfs.NewMem(), 5)
+			cfg := *p.Config()
+			cfg.SegmentBytes = 1 << 20
+			cfg.SourceRetentionMs = day.Milliseconds()
+			cfg.SourceRetentionBytes = -1
+			p.env.dir.SetConfig("t", &cfg)
+			for offset, age := range []time.Duration{2 * day, 0, 0} {
+				b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+					BaseOffset: int64(offset), BaseTimestamp: time.Now().Add(-age).UnixMilli(),
+					ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+				}, []protocol.Record{{}})
+				must(t, err)
+				appendMirrored(t, p, 5, b)
+			}
+			must(t, p.Mirror().Trim(to))
+			if kept := !p.Mirror().KeptAt().IsZero(); kept != want {
+				t.Errorf("after a trim to %d, kept is %t", to, kept)
 			}
 		})
 	}

@@ -46,12 +46,10 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 		n--
 	}
 	switch {
-	case n == 0, !p.mirror.copies.Load(), p.env.dir.asideLifetime() == 0:
+	case n == 0, !p.mirror.copies.Load(), cfg.Pruned, p.env.dir.asideLifetime() == 0:
 		return false
 	case !cfg.CleanupDelete:
 		return true
-	case cfg.RollEarly: // Its coordinator trims it all the time.
-		return false
 	case cfg.SourceRetentionBytes >= 0 && totalSize(segments[n:]) >= cfg.SourceRetentionBytes:
 		return false
 	}
@@ -62,13 +60,14 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 	})
 }
 
-// trimsUnexpiredLocked is like unexpiredLocked for a start that may be within a segment. Only the
-// first record shows whether the part before that start has expired.
+// trimsUnexpiredLocked is like unexpiredLocked for a start that may be within a segment. Retention
+// removes no record before it has expired.
 func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 	segments := p.log.Segments()
 	whole := countBefore(segments, offset)
-	if whole > 0 && segments[whole-1].Next > p.log.Start() {
-		return p.unexpiredLocked(segments, whole, now)
+	if whole > 0 && segments[whole-1].Next > p.log.Start() &&
+		p.unexpiredLocked(segments, whole, now) {
+		return true
 	}
 	cfg := p.cfg.Load()
 	if !p.unexpiredLocked(segments, min(whole+1, len(segments)), now) {
@@ -80,11 +79,11 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 			return false
 		}
 	}
-	for b, err := range p.log.Batches(p.log.Start()) {
-		return err != nil || !cfg.CleanupDelete || cfg.SourceRetentionMs < 0 ||
-			now.UnixMilli()-b.Header().MaxTimestamp <= cfg.SourceRetentionMs
+	if !cfg.CleanupDelete || cfg.SourceRetentionMs < 0 {
+		return true
 	}
-	return false
+	unexpired, found, err := p.log.OffsetAt(max(now.UnixMilli()-cfg.SourceRetentionMs, 0))
+	return err != nil || found && unexpired.Offset < offset
 }
 
 // restartKindLocked returns as what a log is set aside if it restarts at offset, or "".
@@ -93,6 +92,8 @@ func (f *Follower) restartKindLocked(offset int64, now time.Time) (kind asideKin
 	segments := p.log.Segments()
 	skips := offset > p.log.End()
 	switch {
+	case f.leads && p.keepsOldLog() && !skips:
+		return oldLog
 	case !p.unexpiredLocked(segments, len(segments), now):
 	case skips, offset > p.log.Start() && p.trimsUnexpiredLocked(offset, now):
 		kind = deletedRecords
@@ -173,7 +174,7 @@ func (p *Partition) keepAside(removed []log.Removed, kind asideKind) {
 	case hasRoom && kind == deletedRecords:
 		p.mirror.keptAt.Store(&now)
 		p.moveAside(removed, kind)
-	case hasRoom:
+	case hasRoom, kind == oldLog && p.keepsOldLog():
 		p.moveAside(removed, kind)
 	case kind == deletedRecords:
 		p.mirror.keptAt.Store(nil)

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -54,6 +55,32 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	mirror.run("mirror promote --force --dry-run", 0, "state: .* keeps more, until")
 	mirror.run("mirror promote", 0, "without loss")
 	mirror.await("consume state", 0, "^new\nlast\n$")
+}
+
+func TestHistoryThatANewCopyLacksAfterAMistakenCompactionIsNamed(t *testing.T) {
+	g := startCompacting(t)
+	g.run("topic set state cleanup.policy=delete", 0)
+	g.write("a", "old")
+	g.write("a", "new")
+	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(1)
+	g.run("topic set state cleanup.policy=compact delete.retention.ms=1", 0)
+	mirror.await("mirror", 0, "state: the source keeps less of it")
+	mirror.cluster.Nodes[0].Stop()
+	g.write("a", "missed")
+	g.write("a", "newest")
+	g.compactTo("newest\n")
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror", 0, "state-0: its new copy lacks 2 records .* stays in .truncated")
+	testenv.Eventually(t, timeout, func() error {
+		for _, dir := range mirror.setAside() {
+			if strings.Contains(dir, ".a51de2") && len(readLog(t, dir)) == 2 {
+				return nil
+			}
+		}
+		return fmt.Errorf("the old log is not in %q", mirror.setAside())
+	})
 }
 
 func TestLogIsCopiedAgainIfTheSourceStopsCompactingIt(t *testing.T) {

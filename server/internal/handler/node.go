@@ -123,6 +123,7 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 		cfg.RollEarly = true
 		if topic == cluster.ShareGroupState {
 			cfg.RetentionBytes = -1 // log.retention.bytes would delete live snapshots
+			cfg.Pruned = true
 		}
 	}
 	return cfg

@@ -56,8 +56,9 @@ func recordsAside(copies []copyState, remembered *memory, grace time.Duration) (
 		if now.Sub(trim.Kept) < grace && (index >= 0 || all.Kept.IsZero()) {
 			all.Kept = trim.Kept
 			list.add(c.topic, index, "the source has deleted records before their retention has "+
-				"ended; their files stay in .truncated or in the partition's directory until "+
-				minuteOf(trim.Kept.Add(grace)))
+				"ended; their files stay in .truncated or in the partition's directory for "+
+				grace.String()+" after each deletion, of which the last was at "+
+				minuteOf(trim.Kept))
 		}
 		// Kafka Streams trims its repartition topics all the time.
 		if now.Sub(trim.Unkept) < grace && (index >= 0 || all.Unkept.IsZero()) &&

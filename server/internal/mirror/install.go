@@ -70,7 +70,7 @@ func (c *copier) installOne(ctx context.Context, p *progress) (err error) {
 	}
 	var ready *partition.Replacement
 	if err == nil {
-		ready, err = p.load(ctx)
+		ready, err = c.load(ctx, p)
 	}
 	p.writing.Lock()
 	defer p.writing.Unlock()
@@ -88,9 +88,11 @@ func (c *copier) commit(ctx context.Context, p *progress) error {
 	if err != nil || verified == nil {
 		return err
 	}
-	if err := c.rememberShortfall(ctx, p.replica, verified); err != nil {
+	lacks, err := c.rememberShortfall(ctx, p.replica, verified)
+	if err != nil {
 		return err
 	}
+	p.replica.Mirror().KeepOldLog(lacks)
 	if err := verified.Commit(); err != nil {
 		return err
 	}
@@ -104,10 +106,18 @@ func (c *copier) commit(ctx context.Context, p *progress) error {
 }
 
 // load fills the log from a committed copy, and returns the ready copy or nil.
-func (p *progress) load(ctx context.Context) (*partition.Replacement, error) {
+func (c *copier) load(ctx context.Context, p *progress) (*partition.Replacement, error) {
 	replica := p.replica.Mirror()
+	committed := replica.ReplacementEnd()
+	counted := c.link.memory().Shortfalls[keyOf(p.replica.TopicID(), 0).Topic][p.replica.Index()]
+	if committed > 0 && committed == counted.End { // The node has restarted since the count.
+		replica.KeepOldLog(true)
+	}
 	if err := replica.Replace(ctx, p.epoch); err != nil {
 		return nil, err
+	}
+	if committed > 0 {
+		replica.KeepOldLog(false)
 	}
 	if err := replica.ExpireReplacement(); err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ type shortfall struct {
 	// Estimated means that only a sample of the keys was compared, or a part of the old log.
 	Estimated bool      `json:"estimated,omitempty"`
 	Time      time.Time `json:"time"`
+	End       int64     `json:"end,omitempty"` // of the last copy that has had any shortfall
 }
 
 // A version is the last committed record of a key.
@@ -39,7 +40,9 @@ type version struct {
 type census struct {
 	start int64 // of the new copy
 	keyed bool  // a later record with the same key takes the place of an earlier one
-	limit int   // of the keys in memory
+	// young, unless it is 0, is the timestamp after which no record may be compacted.
+	young int64
+	limit int // of the keys in memory
 	seed  maphash.Seed
 
 	mask uint64 // only the hashes without these bits are compared
@@ -50,11 +53,8 @@ type census struct {
 func (c *census) count(
 	ctx context.Context, old, copied iter.Seq2[protocol.Batch, error],
 ) shortfall {
-	before, oldErr := c.versions(ctx, old, func(uint64) bool { return true })
-	after, newErr := c.versions(ctx, copied, func(hash uint64) bool {
-		_, found := before[hash]
-		return found
-	})
+	before, oldErr := c.versions(ctx, old, nil)
+	after, newErr := c.versions(ctx, copied, before)
 	s := shortfall{Estimated: c.mask != 0 || oldErr != nil || newErr != nil}
 	for hash, had := range before {
 		has, found := after[hash]
@@ -66,9 +66,10 @@ func (c *census) count(
 	return s
 }
 
-// versions returns the versions of the wanted keys, by their hashes.
+// versions returns the versions of a log by their hashes. For a new copy, wanted has those of the
+// old log, and otherwise it is nil.
 func (c *census) versions(
-	ctx context.Context, batches iter.Seq2[protocol.Batch, error], wanted func(uint64) bool,
+	ctx context.Context, batches iter.Seq2[protocol.Batch, error], wanted map[uint64]version,
 ) (map[uint64]version, error) {
 	const committed = -1
 	// Each producer's open transaction has a table of its own, until its marker.
@@ -96,10 +97,10 @@ func (c *census) versions(
 			delete(tables, owner)
 			continue
 		}
-		err = eachRecord(b, func(offset int64, rec protocol.Record) error {
-			hash := c.hash(offset, rec)
-			if offset < c.start || hash&c.mask != 0 || !wanted(hash) {
-				return nil
+		add := func(hash uint64, v version) {
+			_, isWanted := wanted[hash]
+			if v.offset < c.start || hash&c.mask != 0 || wanted != nil && !isWanted {
+				return
 			}
 			if tables[owner] == nil {
 				tables[owner] = map[uint64]version{}
@@ -107,7 +108,17 @@ func (c *census) versions(
 			if _, known := tables[owner][hash]; !known {
 				size++
 			}
-			tables[owner][hash] = version{offset, c.keyed && rec.Key != nil && rec.Value == nil}
+			tables[owner][hash] = v
+		}
+		isYoung := c.young != 0 && h.MaxTimestamp > c.young
+		err = eachRecord(b, func(offset int64, rec protocol.Record) error {
+			byKey := c.keyed && rec.Key != nil && (wanted != nil || !isYoung)
+			if byKey {
+				add(maphash.Bytes(c.seed, rec.Key), version{offset, rec.Value == nil})
+			}
+			if !byKey || wanted != nil { // The old log may have had the record as a young one.
+				add(maphash.Comparable(c.seed, offset), version{offset: offset})
+			}
 			return nil
 		})
 		if err != nil {
@@ -118,13 +129,6 @@ func (c *census) versions(
 		}
 	}
 	return tables[committed], nil
-}
-
-func (c *census) hash(offset int64, rec protocol.Record) uint64 {
-	if c.keyed && rec.Key != nil {
-		return maphash.Bytes(c.seed, rec.Key)
-	}
-	return maphash.Comparable(c.seed, offset)
 }
 
 // halve compares only half as many keys from now on, and returns the new size of the tables.
@@ -145,25 +149,30 @@ func mergeVersions(into, from map[uint64]version) {
 	}
 }
 
-// rememberShortfall stores what a ready copy lacks of its log, if anything.
+// rememberShortfall stores what a ready copy lacks of its log, and reports whether it may lack
+// anything. That includes what the source has compacted, but the mirror's settings keep.
 func (c *copier) rememberShortfall(
 	ctx context.Context, replica *partition.Partition, ready *partition.Replacement,
-) (err error) {
+) (lacks bool, err error) {
 	count := census{
 		start: ready.Start(), keyed: replica.Config().CleanupCompact, limit: maxComparedKeys,
 		seed: maphash.MakeSeed(),
 	}
+	if lag := replica.Config().MinCompactionLagMs; lag > 0 {
+		count.young = time.Now().UnixMilli() - lag
+	}
 	found := count.count(ctx, replica.Batches(replica.Offsets().Start),
 		ready.Batches()(ready.Start()))
 	if found.Records == 0 && !found.Estimated {
-		return ctx.Err()
+		return false, ctx.Err()
 	}
+	found.End = ready.End()
 	found.Time = time.Now().UTC()
 	expiry := found.Time.Add(-c.link.grace())
 	for range 3 { // The director changes the memory too.
 		change := cluster.MirrorChange{Next: c.link.node.Image().Mirror()}
 		if change.Next.Phase != cluster.Copying {
-			return errInstalling
+			return true, errInstalling
 		}
 		next := *c.link.memoryOf(change.Next)
 		next.Shortfalls = next.Shortfalls.with(keyOf(replica.TopicID(), replica.Index()), found,
@@ -174,11 +183,11 @@ func (c *copier) rememberShortfall(
 			c.link.log.Warn("a new copy lacks records that the source has deleted or lost",
 				"topic", replica.Topic(), "partition", replica.Index(), "records", found.Records,
 				"estimated", found.Estimated)
-			return nil
+			return true, nil
 		}
 		_ = c.link.node.Barrier(ctx) // Without the latest image, the next attempt fails too.
 	}
-	return err
+	return true, err
 }
 
 // shortfalls has the largest recent shortfall of each partition, by topic id and index. It is
@@ -198,9 +207,11 @@ func (l shortfalls) with(k key, s shortfall, expiry time.Time) shortfalls {
 			}
 		}
 	}
-	if next[k.Topic][k.Index].Records <= s.Records {
-		next[k.Topic][k.Index] = s
+	if larger := next[k.Topic][k.Index]; larger.Records > s.Records {
+		larger.End = s.End
+		s = larger
 	}
+	next[k.Topic][k.Index] = s
 	return next
 }
 
@@ -219,7 +230,7 @@ func (l shortfalls) describe(copies []copyState, grace time.Duration, now time.T
 			lacks = "lacks about " + prose.Count(s.Records, "record")
 		}
 		list.add(c.topic, c.key.Index, "its new copy "+lacks+" that the source has deleted or "+
-			"lost; the old log stays in .truncated until "+minuteOf(until)+", if there was room")
+			"lost; the old log stays in .truncated until "+minuteOf(until))
 	}
 	return list
 }

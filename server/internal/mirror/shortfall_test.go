@@ -64,6 +64,7 @@ func TestCensus(t *testing.T) {
 	for name, c := range map[string]struct {
 		old, copied string
 		start       int64
+		young       int64 // The entries have the timestamp 0.
 		unkeyed     bool
 		want        shortfall
 	}{
@@ -99,12 +100,18 @@ func TestCensus(t *testing.T) {
 			old: "0:a=1 1:a", copied: "2:a=2", unkeyed: true,
 			want: shortfall{Records: 2},
 		},
+		"compacted too early": {
+			old: "0:a=1 1:a=2 2:a", copied: "2:a 3:a=3", young: -1,
+			want: shortfall{Records: 2},
+		},
+		"young and whole": {old: "0:a=1 1:a=2", copied: "0:a=1 1:a=2 2:a=3", young: -1},
 		"damaged": {
 			old: "0:a=1 damage", copied: "1:b=1",
 			want: shortfall{Records: 1, Estimated: true},
 		},
 	} {
 		count := census{start: c.start, keyed: !c.unkeyed, limit: 10, seed: maphash.MakeSeed()}
+		count.young = c.young
 		if got := count.count(t.Context(), logOf(t, c.old), logOf(t, c.copied)); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}

@@ -167,6 +167,10 @@ func TestForceSaysThatItCannotAskTheSource(t *testing.T) {
 	}
 	source.pointAt(startOncelog(t, 1))
 	mirror.await("mirror promote --force --dry-run", 0, "may still take writes.* to cluster")
+	source.pointAt(startOncelog(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512",
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CLIENT:SASL_PLAINTEXT,"+
+			"CONTROLLER:PLAINTEXT"))
+	mirror.await("mirror promote --force --dry-run", 0, "The source still answers")
 }
 
 func TestWritesBehindABrokenLinkAreReportedAfterForce(t *testing.T) {

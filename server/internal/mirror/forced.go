@@ -51,6 +51,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	f := &forcing{how: how, ledger: &l, memory: remembered, heard: polled.heard()}
 	f.ready, _ = d.ledger.Ready.with(polled.nodes)
 	f.overBudget = polled.overBudget()
+	f.grace = d.link.grace()
 	ends, err := f.decide(polled.copies())
 	d.install(ctx, f.installs)
 	p := f.plan
@@ -160,6 +161,7 @@ type forcing struct {
 	heard      time.Time // see nodeStates.heard
 	ready      readyEnds // on any node
 	overBudget notes
+	grace      time.Duration
 
 	// The results.
 	plan     plan
@@ -168,6 +170,7 @@ type forcing struct {
 	missing  int      // the topics of the consistent point that the mirror has removed
 	stopped  bool     // a partition is not copied any more
 	unused   int64    // the offsets that only ready copies have
+	unstable int64    // see unstableIn; of the logs that lose records
 	installs []key    // the ready copies that must first replace their logs
 	broken   bool     // a log no longer has its part of the consistent point
 	rewinds  bool     // the point does not cover a topic, so its groups may be ahead
@@ -231,7 +234,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 			len(f.memory.Denied)+len(f.memory.Shown) > 0
 		f.noteUnscanned(copies)
 	}
-	p.Deleted = f.memory.deletions(forcedText)
+	p.Deleted = f.memory.deletions(f.deletedText)
 	if err := f.refusal(); err != nil {
 		return nil, err
 	}
@@ -242,8 +245,8 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	return ends, nil
 }
 
-// forcedText says what a forced promotion does with a deleted topic.
-func forcedText(t deletion) string {
+// deletedText says what the promotion does with a deleted topic.
+func (f *forcing) deletedText(t deletion) string {
 	if t.NewName != "" && t.Succeeded {
 		return renamedText(t) + ". The mirror lacks the topic that has this name now"
 	}
@@ -251,7 +254,7 @@ func forcedText(t deletion) string {
 		return renamedText(t)
 	}
 	if t.Replaced {
-		return replacedText(t, "")
+		return replacedText(t, "; "+asideText(t.Time.Add(f.grace)))
 	}
 	if t.Succeeded {
 		return "the source has replaced it with a new topic, of which the mirror has " +
@@ -386,6 +389,7 @@ func (f *forcing) endOf(c copyState) int64 {
 		f.plan.RemovedOffsets += c.end() - first
 		if c.end() > first {
 			f.removed = append(f.removed, c.topic)
+			f.unstable += point.unstableIn(c.key)
 		}
 	}
 	return end
@@ -438,6 +442,11 @@ func (f *forcing) losses() (losses []string) {
 		losses = append(losses, fmt.Sprintf("remove %s of %s from the first transaction after "+
 			"that point on", prose.Count(f.plan.RemovedOffsets, "offset"),
 			prose.Count(len(slices.Compact(f.removed)), "topic")))
+	}
+	if f.unstable > 0 {
+		losses = append(losses, fmt.Sprintf("abort %s with up to %s before that point, even if "+
+			"the source has committed them since", prose.Count(f.plan.Aborted, "transaction"),
+			prose.Count(f.unstable, "offset")))
 	}
 	if f.unused > 0 {
 		losses = append(losses, "leave out "+prose.Count(f.unused, "offset")+

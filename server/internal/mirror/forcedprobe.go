@@ -85,7 +85,7 @@ func isRefusal(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	op, failed := errors.AsType[*net.OpError](err)
 	return untrusted || failed && op.Op == "remote error" ||
-		errors.Is(err, kerr.SaslAuthenticationFailed)
+		errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, errNeedsLogin)
 }
 
 // writable returns the topics of the source that clients write to.

@@ -31,6 +31,16 @@ func (p *consistentPoint) isBrokenBy(c copyState) bool {
 	return c.topic != cluster.TransactionState && p.Ends.has(c.key) && p.Ends.of(c.key) < c.Intact
 }
 
+// unstableIn returns how many offsets of a log may belong to transactions that the point aborts.
+func (p *consistentPoint) unstableIn(k key) (offsets int64) {
+	for _, at := range p.Unstable {
+		if at.Key == k && p.Aborted > 0 {
+			offsets = max(offsets, p.Ends.of(k)-at.Offset)
+		}
+	}
+	return offsets
+}
+
 // withReturned returns the point with the deleted topics that the source has again. Without an end,
 // a topic would count as newer than the point. p may be nil.
 func (p *consistentPoint) withReturned(m *memory, exists func(id string) bool) *consistentPoint {

@@ -223,6 +223,7 @@ func (s *script) force(a args) (out string) {
 	}
 	if a.HasArg("open") {
 		l.Cut.Aborted = 2
+		l.Cut.Unstable = a.positions("unstable")
 	}
 	s.memory.TwoPhase = a.HasArg("two-phase")
 	if a.HasArg("unscanned") {
@@ -235,7 +236,7 @@ func (s *script) force(a args) (out string) {
 		how: report.Promote{
 			Force: true, KeepAll: a.HasArg("keep-all"), AcceptLoss: a.HasArg("accept-loss"),
 		},
-		ledger: l, memory: s.memory, heard: s.now.Add(a.duration("heard")),
+		ledger: l, memory: s.memory, heard: s.now.Add(a.duration("heard")), grace: 24 * time.Hour,
 	}
 	nodes := map[int32]*answer{
 		1: {Ready: a.positions("ready")},

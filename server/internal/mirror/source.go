@@ -22,6 +22,9 @@ import (
 // hedgeDelay is how long a request for metadata waits for one broker before it also asks the next.
 const hedgeDelay = 500 * time.Millisecond
 
+// errNeedsLogin means that a broker has answered ApiVersions, but no other request.
+var errNeedsLogin = errors.New("it has closed the connection, and may require a login")
+
 // A source is a node's client of the other cluster. It is safe for concurrent use.
 type source struct {
 	nodeID int32
@@ -89,7 +92,7 @@ func (s *source) connect(ctx context.Context, address string) (c *conn, err erro
 func (s *source) checkCluster(ctx context.Context, c *conn) error {
 	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c)
 	if c.failed {
-		return fmt.Errorf("it has closed the connection, and may require a login: %w", err)
+		return fmt.Errorf("%w: %w", errNeedsLogin, err)
 	}
 	if !slices.ContainsFunc(c.session.APIs, func(api kmsg.ApiVersionsResponseApiKey) bool {
 		return api.ApiKey == kmsg.Metadata.Int16()
@@ -109,7 +112,9 @@ func (s *source) checkID(id *string) error {
 	case *id == im.ClusterID:
 		return errors.New("it has the cluster id of this mirror, which cannot be its own source")
 	case im.Mirror().SourceID != "" && *id != im.Mirror().SourceID:
-		return fmt.Errorf("it belongs to cluster %.100q, not to %s", *id, im.Mirror().SourceID)
+		return fmt.Errorf("it belongs to cluster %.100q, not to %s. If that is the source after "+
+			"a restore, only this mirror may have the later records, and a forced promotion "+
+			"serves them", *id, im.Mirror().SourceID)
 	}
 	return nil
 }

@@ -107,13 +107,16 @@ func (a archive) read(
 	ctx context.Context, in span, where string, limit int, args [][]byte,
 ) ([]Row, error) {
 	query := func(content string, limit int) ([]Row, error) {
-		rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, %s, number,
-			0::bigint FROM %s WHERE %s AND %s %s LIMIT %d`,
+		rows, _, err := a.s.readRows(ctx, fmt.Sprintf(`SELECT id, created_at, topic, %s
+			FROM %s WHERE %s AND %s %s LIMIT %d`,
 			content, a.s.nameOf(sentTable), in, where, in.order(), limit), args)
 		return rows, err
 	}
 	// This fails if a migration has made a column text, which has other bytes than were sent.
-	rows, err := query("byteacat(key, ''), byteacat(value, ''), partition, headers", limit)
+	// A text has the hash of its bytes, so that is the hash which the row had in the outbox.
+	rows, err := query(`byteacat(key, ''), byteacat(value, ''), partition, headers, number,
+		hash_record(ROW(topic COLLATE "C", key, value, partition COLLATE "C",
+			headers COLLATE "C"))::bigint`, limit)
 	damage, isOfServer := errors.AsType[*pgconn.PgError](err)
 	if !isOfServer || !isOfOneRow(damage) {
 		return rows, err
@@ -121,7 +124,7 @@ func (a archive) read(
 	if len(rows) > 0 {
 		return rows, nil
 	}
-	rows, err = query("NULL, NULL, NULL, NULL", 1)
+	rows, err = query("NULL, NULL, NULL, NULL, number, 0::bigint", 1)
 	for i := range rows {
 		rows[i].Damage = damage
 	}

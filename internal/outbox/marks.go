@@ -20,6 +20,9 @@ type Mark struct {
 	// Lost is the number of the last row when the topic last had a gap. The receipts up to there
 	// no longer show that the topic has their rows.
 	Lost int64 `json:"lost,omitempty"`
+	// Copied is the number of the last row when the topic was last found with another id. The copy
+	// may have holes among the rows up to there.
+	Copied int64 `json:"copied,omitempty"`
 	// Has may be set during the topic's debt. Each partition has its rows up to that number.
 	Has []int64 `json:"has,omitempty"`
 	// HasAny is the same for the rows whose partition is not known.

@@ -106,7 +106,7 @@ type Row struct {
 	ID, Created                           int64 // Created is in microseconds since 2000
 	Topic, Key, Value, Partition, Headers []byte
 	Number                                int64 // in the archive; see Receipt.Sent
-	Hash                                  int64 // of the fields; 0 in the archive
+	Hash                                  int64 // of the fields
 	// Damage is set for a row of the archive of which only the name and the topic can be read.
 	Damage error
 }

@@ -189,21 +189,73 @@ func TestRowsInATableFromADumpFillAGap(t *testing.T) {
 }
 
 func TestRowThatIsPutBackFillsAHole(t *testing.T) {
-	s := newRestorable(t)
-	s.exec(`CREATE TABLE copied (LIKE outbox)`)
-	for _, value := range []string{"1", "damaged", "3"} {
-		s.insert(s.topic, value)
-		s.exec(`INSERT INTO copied TABLE outbox`)
-		relay := s.launch()
-		s.awaitRows(0)
-		relay.stop()
-		s.succeed("backup", "now")
+	for _, policy := range []string{"delete", "compact"} {
+		t.Run(policy, func(t *testing.T) {
+			s := newRestorable(t)
+			s.succeed("topic", "set", s.topic, "cleanup.policy="+policy, "--yes")
+			s.exec(`CREATE TABLE copied (LIKE outbox)`)
+			for _, value := range []string{"1", "damaged", "3"} {
+				s.insert(s.topic, value)
+				s.exec(`INSERT INTO copied TABLE outbox`)
+				relay := s.launch()
+				s.awaitRows(0)
+				relay.stop()
+				s.succeed("backup", "now")
+			}
+			s.damageObjectsWith("damaged")
+			s.restoreTopic(s.topic, "--partial")
+			s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+			s.launch()
+			s.expect(s.topic, "1 3 damaged")
+		})
 	}
-	s.damageObjectsWith("damaged")
-	s.restoreTopic(s.topic, "--partial")
-	s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
-	s.launch()
-	s.expect(s.topic, "1 3 damaged")
+}
+
+// Only the receipt of a resend names the rows, which a restore of the database brings back.
+func TestRowThatWasSentAgainIsKnownByItsContent(t *testing.T) {
+	for _, kind := range []string{"text", "bytea"} {
+		t.Run(kind, func(t *testing.T) {
+			s := newRestorable(t)
+			s.exec(`ALTER TABLE outbox ALTER value TYPE ` + kind + ` USING value::` + kind)
+			relay := s.launch("--keep", "1h")
+			relay.await("Relaying")
+			relay.stop()
+			s.succeed("backup", "now")
+			s.exec(`INSERT INTO outbox (topic, key, value, partition, headers) VALUES
+				($1, 'k', 'größe', 0, '{"a": 1}'), ($1, NULL, 'old', NULL, NULL)`, s.topic)
+			putBack := s.snapshot()
+			relay = s.launch("--keep", "1h")
+			s.awaitRows(0)
+			s.restore()
+			relay.await("Sent 2 rows again")
+			relay.stop()
+			putBack()
+			s.exec(`UPDATE outbox SET value = 'new' WHERE value = 'old'`)
+			s.launch("--keep", "1h")
+			if got := s.read(s.topic, 3)[2].Value; string(got) != "new" {
+				t.Errorf("the third value is %s", got)
+			}
+		})
+	}
+}
+
+func TestRelayWithoutItsFlagDeletesNoOwedRow(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	relay.await("Relaying")
+	relay.stop()
+	s.succeed("backup", "now")
+	late := s.createTopic("late", 1)
+	s.insert(late, "1")
+	putBack := s.snapshot()
+	relay = s.launch("--keep", "1h")
+	s.awaitRows(0)
+	s.restore()
+	relay.await("cannot be sent again")
+	relay.stop()
+	putBack()
+	s.launch().await("start the relay with --keep")
+	s.awaitRows(1)
 }
 
 // A function in the search path stands for a clock that is behind.

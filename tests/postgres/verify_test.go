@@ -56,3 +56,58 @@ func (s *restorable) damageObjectsWith(text string) {
 		return err
 	}))
 }
+
+func TestHoleAtTheStartOfATrimmedLogIsFound(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.relay("trimmed", "damaged")
+	s.trim(s.topic, 0, 1)
+	s.succeed("backup", "now")
+	s.relay("3")
+	s.succeed("backup", "now")
+	relay.stop()
+	relay = s.launch("--keep", "1h", "--verify", s.topic)
+	relay.await("except for 1 row that retention or a trim has removed")
+	relay.stop()
+	s.damageObjectsWith("damaged")
+	s.restoreTopic(s.topic, "--partial")
+	args := []string{"--keep", "1ms", "--verify", s.topic}
+	relay = s.launch(args...)
+	answer := relay.await(`no kept row expires: .* --unrelated-to (\w+)`)[1]
+	s.relay(" ")
+	s.run(1, "status")
+	relay.stop()
+	s.launch(append(args, "--unrelated-to", answer)...).await(paid)
+	s.expectAll(s.topic, "3 3 damaged trimmed")
+}
+
+func TestKeptRowsOfAMissingTopicDoNotExpire(t *testing.T) {
+	s := newRestorable(t)
+	other := s.createTopic("other", 1)
+	relay := s.launch("--keep", "1h")
+	s.succeed("backup", "now")
+	s.relay("1")
+	s.senderTo(other)(0, "given up")
+	relay.stop()
+	for _, topic := range []string{s.topic, other} {
+		s.succeed("topic", "delete", topic, "--yes")
+	}
+	relay = s.launch("--keep", "1ms")
+	s.exec(relay.await(`Topic "other" does not exist.* (DELETE .*;)`)[1])
+	s.run(1, "status")
+	s.succeed("restore", "--topic", s.topic)
+	s.expect(s.topic, "1")
+	s.number(`SELECT 1 WHERE NOT EXISTS (TABLE outbox_sent)`)
+}
+
+func TestTopicThatARestoreLacksIsAGap(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch()
+	s.relay("1")
+	relay.stop()
+	s.succeed("topic", "delete", s.topic, "--yes")
+	s.succeed("backup", "now")
+	s.restore()
+	s.launch().await(`Topic "orders" is missing since a restore`)
+	s.run(1, "status")
+}

@@ -289,7 +289,8 @@ func (in *instance) runRelay() {
 		Counters: new(outbox.Counters),
 		Notef: func(format string, args ...any) {
 			in.trace.notef("%s: %s", in.worker.name, fmt.Sprintf(format, args...))
-			if strings.Contains(format, "wait until the relay can tell") {
+			if strings.Contains(format, "wait until the relay can tell") ||
+				strings.Contains(format, "does not exist or is forbidden") { // to a stale broker
 				in.db.locked(func() { in.db.unsure = true })
 			}
 		},

@@ -43,6 +43,7 @@ func (r *relay) convertKept(
 			row.Created = superseded
 		}
 		receipt.Add(row)
+		receipt.Hashes = append(receipt.Hashes, row.Hash)
 		receipt.Sent = row.Number
 		topic := string(row.Topic)
 		if _, owed := receipt.Debts[topic]; owed || row.Topic == nil {

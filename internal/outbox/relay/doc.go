@@ -12,5 +12,5 @@
 // marks.go notes where each topic's records end, and topics.go watches the topics. losses.go and
 // lastrecord.go judge one of them, and mend.go makes a debt of the rows that it has lost.
 // lastkept.go finds the last row in a partition, and unseen.go looks for the rows before that.
-// verify.go looks for all kept rows of a topic.
+// verify.go looks for all kept rows of a topic, and missing.go deals with a topic that is gone.
 package relay

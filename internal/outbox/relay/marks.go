@@ -115,9 +115,18 @@ func rowDigest(record *kgo.Record) uint32 {
 	return hash.Sum32()
 }
 
+// withID returns the mark of a topic that has an id. sent is the number of the last row.
+func withID(mark outbox.Mark, id string, sent int64) outbox.Mark {
+	if mark.ID != "" && mark.ID != id {
+		mark.Copied = max(mark.Copied, sent)
+	}
+	mark.ID = id
+	return mark
+}
+
 // resized returns a copy of a mark for a topic as it is now. sent is the number of the last row.
 func resized(mark outbox.Mark, topic checkedTopic, sent int64) outbox.Mark {
-	mark.ID = topic.id
+	mark = withID(mark, topic.id, sent)
 	mark.Ends = slices.Clone(mark.Ends)
 	if missing := len(topic.epochs) - len(mark.Ends); missing > 0 {
 		mark.Ends = append(mark.Ends, make([]outbox.End, missing)...)

@@ -55,10 +55,22 @@ type history struct {
 	asked    map[string]error
 	verified map[string]bool // those of Options.Verify that need no further search
 
+	missing  map[string]bool      // the marked topics that do not exist, and have no kept row
+	lastKept map[string]int64     // the number of the last kept row of the other missing topics
+	reminded map[string]time.Time // by topic; see remind
+	awaits   bool                 // a topic is missing or not verified, so its kept rows must stay
+
 	reported   string // the last gap
 	watched    time.Time
 	unsureSaid time.Time // when the relay last named a topic that it cannot check
 	expiring   bool      // the archive may have more rows that have expired
+}
+
+func newHistory() history {
+	return history{
+		overwritten: map[string]bool{}, asked: map[string]error{}, verified: map[string]bool{},
+		missing: map[string]bool{}, lastKept: map[string]int64{}, reminded: map[string]time.Time{},
+	}
 }
 
 // recover fences all other relays, finishes the last round that any has committed, and repairs
@@ -92,6 +104,10 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	counted, err := r.readTally(ctx, last.Receipt)
 	if err != nil {
 		return err
+	}
+	if len(counted.debts()) > 0 && r.table.Archive() == nil { // The receipts name the owed rows.
+		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
+			"start the relay with --keep", r.Names.SentTable()))
 	}
 	r.last = last.Receipt
 	r.history.forked = counted.forked
@@ -191,10 +207,6 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 
 // checkNothingKept refuses to pass over kept rows in a relay without an archive.
 func (r *relay) checkNothingKept(ctx context.Context) (err error) {
-	if len(r.last.Debts) > 0 {
-		return outbox.SetupError(fmt.Sprintf("rows in the table %s have yet to be sent again: "+
-			"start the relay with --keep", r.Names.SentTable()))
-	}
 	h := &r.history
 	kept := false
 	if reader, ok := r.table.(outbox.CountReader); ok && h.deleted > h.sent {
@@ -312,6 +324,21 @@ func leadingRun(rows []outbox.Row) []outbox.Row {
 	return rows
 }
 
+// mayExpire checks the topics, and reports whether they are known to have all kept rows.
+func (r *relay) mayExpire(ctx context.Context) (bool, error) {
+	complete, err := r.watchTopics(ctx)
+	if err != nil || !complete {
+		return false, err
+	}
+	harmless, err := r.checkMissing(ctx)
+	if err != nil {
+		return false, err
+	}
+	verified, err := r.verifyTopics(ctx)
+	r.history.awaits = !harmless || !verified
+	return !r.history.awaits, err
+}
+
 // watch starts a recovery if the brokers have gone back in time, which an idle relay would not
 // notice otherwise. Kept rows expire only while the brokers are known to have them.
 func (r *relay) watch(ctx context.Context) error {
@@ -325,10 +352,7 @@ func (r *relay) watch(ctx context.Context) error {
 		if err == nil && found != present || err == errEmpty {
 			r.closeProducer()
 		} else if err == nil {
-			h.expiring, err = r.watchTopics(ctx)
-			if err == nil {
-				err = r.verifyTopics(ctx)
-			}
+			h.expiring, err = r.mayExpire(ctx)
 			if err != nil {
 				return err
 			}

@@ -194,9 +194,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 	id := cmp.Or(r.TransactionalID, defaultIDPrefix+r.table.Identity().ID)
 	if id != r.id { // What the relay knows concerns other receipts.
 		r.id = id
-		r.history = history{
-			overwritten: map[string]bool{}, asked: map[string]error{}, verified: map[string]bool{},
-		}
+		r.history = newHistory()
 	}
 	r.limit = firstRoundRows
 	r.payments = map[string]*payment{}
@@ -283,7 +281,7 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 		}
 	}
 	ctx = context.WithoutCancel(ctx)
-	if err := r.table.ShowDebt(ctx, len(r.last.Debts) > 0); err != nil {
+	if err := r.table.ShowDebt(ctx, len(r.last.Debts) > 0 || r.history.awaits); err != nil {
 		return 0, err
 	}
 	if p := r.duePayment(time.Now()); p != nil {

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
 )
 
@@ -81,7 +83,7 @@ func (r *relay) spare(ctx context.Context, rows []sentRow) error {
 		case r.unsure[row.topic]:
 			return fmt.Errorf("row %d was sent, and waits until the relay can tell whether topic "+
 				"%q still has its record", row.id, row.topic)
-		case row.receipt > 0: // The records of v0.5.0 name no row.
+		case row.receipt > 0 && row.receipt <= r.last.Marks[row.topic].Copied:
 			sought[row.topic] = append(sought[row.topic], row)
 		}
 	}
@@ -97,18 +99,30 @@ func (r *relay) spare(ctx context.Context, rows []sentRow) error {
 	return nil
 }
 
-// unseenAmong returns the rows whose records a topic lacks although it has its last ones, as after
-// a partial restore. It returns none if the topic cannot show that.
+// unseenAmong returns the rows whose records it does not find in a copy of their topic. That copy
+// has the last records, but may come from a partial restore.
 func (r *relay) unseenAmong(ctx context.Context, topic string, rows []sentRow) ([]sentRow, error) {
 	s, err := r.searchOfAll(ctx, topic)
-	if err != nil || s.mayCompact { // Another producer's transaction may stay open for long.
-		return nil, nil
+	if err != nil {
+		return nil, fmt.Errorf("row %d was sent, and waits until the relay can look for its "+
+			"record in topic %q: %w", rows[0].id, topic, err)
 	}
-	sought := map[int64]bool{}
+	sought := map[int64][]int64{} // the creation times by id
 	oldest := int64(math.MaxInt64)
 	for _, row := range rows {
-		sought[row.id] = true
+		sought[row.id] = append(sought[row.id], *row.created)
 		oldest = min(oldest, *row.created)
+	}
+	strike := func(name outbox.RowName, record *kgo.Record) {
+		if !strings.HasPrefix(kclient.Header(record, rowHeader), r.layout.Name+":") {
+			return
+		}
+		sought[name.ID] = slices.DeleteFunc(sought[name.ID], func(created int64) bool {
+			return uint64(max(created, name.Created)-min(created, name.Created)) <= roundingMicros
+		})
+		if len(sought[name.ID]) == 0 {
+			delete(sought, name.ID)
+		}
 	}
 	notBefore := earliestRecordOf(oldest)
 	spans := slices.Clone(s.spans)
@@ -121,7 +135,7 @@ func (r *relay) unseenAmong(ctx context.Context, topic string, rows []sentRow) (
 			isOlder := false // than all rows
 			spans[i].end, err = r.scanBack(ctx, s.partition(int32(i)), left, window,
 				func(name outbox.RowName, record *kgo.Record) {
-					delete(sought, name.ID)
+					strike(name, record)
 					isOlder = isOlder || record.Timestamp.Before(notBefore)
 				})
 			if err != nil {
@@ -133,12 +147,8 @@ func (r *relay) unseenAmong(ctx context.Context, topic string, rows []sentRow) (
 		}
 		window = min(32*window, maxWindow)
 	}
-	for i, left := range spans { // An open transaction may hide the record.
-		if left.start > 0 || s.spans[i].end < s.ends[int32(i)] {
-			return nil, nil
-		}
-	}
-	return slices.DeleteFunc(rows, func(row sentRow) bool { return !sought[row.id] }), nil
+	return slices.DeleteFunc(rows,
+		func(row sentRow) bool { return !slices.Contains(sought[row.id], *row.created) }), nil
 }
 
 // A sentRow is in the table, and has the id of a row that a receipt names.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/outbox"
+	"oncelog/survey"
 )
 
 // The last kept row in a partition suggests that the partition has all earlier rows. But the topic
@@ -42,11 +43,10 @@ type span struct{ start, end int64 }
 // A search checks the bounds of a topic's debt against its records.
 type search struct {
 	loss
-	spans      []span // by partition
-	compacts   bool
-	mayCompact bool        // That is also set if the settings are unknown.
-	bounds     outbox.Mark // that are checked
-	whole      bool        // The search goes on after maxSought rows that are all found.
+	spans    []span // by partition
+	compacts bool
+	bounds   outbox.Mark // that are checked
+	whole    bool        // The search goes on after maxSought rows that are all found.
 
 	sought map[rowKey]soughtRow
 	keys   map[string]bool // of the later rows, if the topic is compacted
@@ -56,6 +56,7 @@ type search struct {
 	resume []int64
 
 	lowered outbox.Mark // the bounds that owe the unseen rows too
+	trimmed int64       // the unseen rows that precede the start of their partition
 	lowest  int64       // of the unseen rows, or 0
 	// doubtful means that retention, a trim or compaction may have removed an unseen row.
 	doubtful bool
@@ -128,7 +129,8 @@ func (s *search) add(row outbox.Row) {
 // deleteSeen deletes the sought rows whose records are in the spans. It reads those backwards and
 // in turn, because the records are usually near their ends.
 func (r *relay) deleteSeen(ctx context.Context, s *search, spans []span) error {
-	first := make([]int64, len(spans))
+	first := make([]int64, len(spans))   // the number of the lowest record's row, if it was sought
+	offsets := make([]int64, len(spans)) // of that record
 	isLeft := func(s span) bool { return s.start < s.end }
 	window := int64(firstWindow)
 	for len(s.sought) > 0 && slices.ContainsFunc(spans, isLeft) {
@@ -141,6 +143,7 @@ func (r *relay) deleteSeen(ctx context.Context, s *search, spans []span) error {
 				key := rowKey{name, hashOf(record)}
 				if isFirst {
 					first[i] = s.sought[key].number
+					offsets[i] = record.Offset
 					isFirst = false
 				}
 				if _, sought := s.sought[key]; sought {
@@ -157,17 +160,46 @@ func (r *relay) deleteSeen(ctx context.Context, s *search, spans []span) error {
 		window = min(32*window, maxWindow)
 	}
 	for i, left := range spans {
-		if left.start > 0 && left.start == s.spans[i].start && !isLeft(left) {
+		isTrimmed := left.start > 0 && left.start == s.spans[i].start
+		if len(s.sought) == 0 || first[i] == 0 || !isTrimmed {
+			continue
+		}
+		unbroken, err := r.isUnbroken(ctx, s.partition(int32(i)), span{left.start, offsets[i]})
+		if err != nil {
+			return topicError{err}
+		}
+		if unbroken {
 			s.first[i] = max(s.first[i], first[i])
 		}
 	}
 	return nil
 }
 
+// isUnbroken reports whether each offset of a span has a record or a marker. A partial restore may
+// leave a hole right at the start of a log.
+func (r *relay) isUnbroken(ctx context.Context, p survey.TopicPartition, s span) (bool, error) {
+	for s.start < s.end {
+		fetched, err := r.fetch(ctx, p, s.start, 1<<20, false)
+		if err != nil {
+			return false, err
+		}
+		records, next, err := decode(fetched, s.start)
+		if err != nil || next <= s.start {
+			return false, cmp.Or(err, errUnsure)
+		}
+		next = min(next, s.end)
+		if i := int(next - s.start - 1); i >= len(records) || records[i].Offset != next-1 {
+			return false, nil
+		}
+		s.start = next
+	}
+	return true, nil
+}
+
 // noteUnseen lowers the bounds for the rows that are still sought, and reports whether there were
 // any. It passes over the rows before the first one of a trimmed partition.
 func (s *search) noteUnseen() (missing bool) {
-	trimmedTo := slices.Max(s.first)
+	trimmedTo := slices.Min(s.first) // A row without a known partition may have been in any.
 	anyTrimmed := slices.ContainsFunc(s.spans, func(s span) bool { return s.start > 0 })
 	for _, row := range s.sought {
 		first := trimmedTo
@@ -177,6 +209,7 @@ func (s *search) noteUnseen() (missing bool) {
 			trimmed = s.spans[row.partition].start > 0
 		}
 		if row.number < first {
+			s.trimmed++
 			continue
 		}
 		missing = true

@@ -9,33 +9,37 @@ import (
 
 	"oncelog/internal/kclient"
 	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
 	"oncelog/survey"
 )
 
 // The marks show only that a topic has lost its last records. A partial restore leaves holes before
 // them, which only a search for every kept row finds. That takes long, so an operator asks for it.
 
-// verifyTopics verifies those of Options.Verify that it has not yet, and that are ready for it.
-func (r *relay) verifyTopics(ctx context.Context) error {
+// verifyTopics verifies those of Options.Verify that it has not yet, and reports whether all are.
+func (r *relay) verifyTopics(ctx context.Context) (complete bool, _ error) {
 	finder, keeps := r.table.Archive().(outbox.RowFinder)
+	complete = true
 	for _, name := range r.Verify {
-		_, owed := r.last.Debts[name]
-		if !keeps || owed || r.unsure[name] || r.history.verified[name] {
+		if !keeps || r.history.verified[name] {
+			continue
+		}
+		if _, owed := r.last.Debts[name]; owed {
+			complete = false
 			continue
 		}
 		err := r.verify(ctx, finder, name)
 		if why, isOfTopic := errors.AsType[topicError](err); isOfTopic {
-			r.say("Topic %q is not verified: %v.", name, why)
-			// A question waits for the next start.
-			r.history.verified[name] = errors.As(why.error, new(outbox.SetupError))
+			r.remind(name, "Topic %q is not verified, so no kept row expires: %v.", name, why)
+			complete = false
 			continue
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
 		r.history.verified[name] = true
 	}
-	return nil
+	return complete, nil
 }
 
 // verify makes a debt of the kept rows that a topic lacks, and stores it.
@@ -44,14 +48,22 @@ func (r *relay) verify(ctx context.Context, finder outbox.RowFinder, name string
 	if err != nil {
 		return topicError{err}
 	}
-	r.Notef("Looking for the record of each kept row of topic %q. New rows wait meanwhile.", name)
 	question := digest("verify", s.id)
+	if asked := r.history.asked[question]; asked != nil {
+		return asked
+	}
+	r.Notef("Looking for the record of each kept row of topic %q. New rows wait meanwhile.", name)
 	bounds, err := r.checkBounds(ctx, finder, s, question)
 	if err != nil {
 		return err
 	}
 	if r.takesOver(question) {
 		r.Notef("Topic %q stays as it is.", name)
+		return nil
+	}
+	if s.lowest == 0 && s.trimmed > 0 {
+		r.Notef("Topic %q has its kept rows, except for %s that retention or a trim has removed.",
+			name, prose.Count(s.trimmed, "row"))
 		return nil
 	}
 	if s.lowest == 0 {
@@ -83,7 +95,6 @@ func (r *relay) searchOfAll(ctx context.Context, name string) (*search, error) {
 	}
 	mark := resized(r.last.Marks[name], v.checkedTopic, r.history.sent)
 	s := &search{loss: loss{topicView: v}, compacts: rules.NeedsKey, whole: true}
-	s.mayCompact = rules.NeedsKey || rules.Assumed
 	s.bounds.Has = slices.Repeat([]int64{r.history.sent}, int(v.partitions()))
 	s.bounds.HasAny = r.history.sent
 	s.bounds.HasSince = mark.Since

@@ -2,10 +2,13 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // A companion is a table beside the outbox. Its columns do not depend on the outbox's, so that a
@@ -192,6 +195,9 @@ func (s *session) keptTime() string {
 	return s.fields[createdField]
 }
 
+// ErrNotMoved means that the server has refused to move rows. The session stays usable.
+var ErrNotMoved = errors.New("it cannot be moved to the dead letters")
+
 // MoveToDeadLetters checks the topic and the hash again, because it may have waited for a
 // correction.
 func (s *session) MoveToDeadLetters(
@@ -212,10 +218,14 @@ func (s *session) MoveToDeadLetters(
 	// The server's encoding may lack a character of the problem.
 	quoted := strconv.QuoteToASCII(problem)
 	args = append(args, []byte(strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)))
-	return s.change(ctx, fmt.Sprintf(`WITH deleted AS (
+	moved, err := s.change(ctx, fmt.Sprintf(`WITH deleted AS (
 			DELETE FROM %[1]s d WHERE %[2]s = ANY(ARRAY(SELECT t.%[2]s %[3]s))
 				AND %[8]s
 			RETURNING %[2]s, now(), $%[4]d::text, to_json(d.*), %[7]s IS NULL)
 		INSERT INTO %[5]s (%[6]s) TABLE deleted`, s.qualified, s.column(ID), clauses, len(args),
 		s.nameOf(deadTable), deadTable.names(), s.column(Value), unchanged), args...)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.SeverityUnlocalized == "ERROR" {
+		return 0, fmt.Errorf("%w: %w", ErrNotMoved, e)
+	}
+	return moved, err
 }

@@ -256,3 +256,15 @@ func TestValueWithoutATextHoldsUpOnlyItsTopic(t *testing.T) {
 	s.insert(topic, "a")
 	s.read(topic, 1)
 }
+
+func TestRowThatCannotBeMovedHoldsUpOnlyItsTopic(t *testing.T) {
+	s := newSite(t)
+	s.createOutbox("--dead-letters")
+	s.exec(`ALTER TABLE outbox_dead ADD CHECK (id > 1)`)
+	topic := s.createTopic("orders", 1)
+	s.exec(`INSERT INTO outbox (topic) VALUES ($1)`,
+		s.createTopic("state", 1, "cleanup.policy=compact"))
+	s.launch("--dead-letters").await("Row 1 holds up .* cannot be moved")
+	s.insert(topic, "a")
+	s.read(topic, 1)
+}

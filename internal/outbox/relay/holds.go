@@ -138,7 +138,10 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	}
 	if _, known := r.last.Marks[h.topic]; r.holds.mayMove(h, bad, known, began) {
 		moved, err := r.move(ctx, bad)
-		if err != nil {
+		if errors.Is(err, outbox.ErrNotMoved) {
+			bad.problem = fmt.Errorf("%w; %w", bad.problem, err)
+			h.due = h.due.Add(min(time.Since(h.since), maxRejectedPause))
+		} else if err != nil {
 			return err
 		}
 		if moved > 0 {

@@ -1,13 +1,15 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -104,8 +106,10 @@ func rowName(table string, row outbox.Row) (name, id []byte) {
 	return strconv.AppendInt(append(name, ':'), row.Created, 10), id
 }
 
-// parseHeaders returns the members of a JSON object by name. A value that is not a string keeps its
-// JSON.
+var errNoObject = errors.New("its headers are not a JSON object")
+
+// parseHeaders returns the members of a JSON object by name, also those that repeat a name. A value
+// that is not a string keeps its JSON.
 func parseHeaders(object []byte) (headers []kgo.RecordHeader, err error) {
 	if object == nil {
 		return nil, nil
@@ -113,20 +117,35 @@ func parseHeaders(object []byte) (headers []kgo.RecordHeader, err error) {
 	if len(object) > kclient.DefaultBatchBytes {
 		return nil, fmt.Errorf("its headers have more than %d bytes", kclient.DefaultBatchBytes)
 	}
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(object, &fields) != nil {
-		return nil, errors.New("its headers are not a JSON object")
+	if !json.Valid(object) {
+		return nil, errNoObject
 	}
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		h := kgo.RecordHeader{Key: name, Value: fields[name]}
-		text := ""
-		if string(h.Value) == "null" {
-			h.Value = nil
-		} else if json.Unmarshal(h.Value, &text) == nil {
-			h.Value = []byte(text)
+	members := jsontext.NewDecoder(bytes.NewBuffer(object), jsontext.AllowDuplicateNames(true),
+		jsontext.AllowInvalidUTF8(true))
+	first, _ := members.ReadToken() // The text is valid, so no read fails.
+	if first.Kind() == 'n' {
+		return nil, nil
+	}
+	if first.Kind() != '{' {
+		return nil, errNoObject
+	}
+	for members.PeekKind() == '"' {
+		name, _ := members.ReadToken()
+		h := kgo.RecordHeader{Key: name.String()}
+		switch members.PeekKind() {
+		case 'n':
+			_ = members.SkipValue()
+		case '"':
+			text, _ := members.ReadToken()
+			h.Value = append([]byte{}, text.String()...)
+		default:
+			value, _ := members.ReadValue()
+			h.Value = value.Clone()
 		}
 		headers = append(headers, h)
 	}
+	slices.SortStableFunc(headers,
+		func(a, b kgo.RecordHeader) int { return strings.Compare(a.Key, b.Key) })
 	return headers, nil
 }
 

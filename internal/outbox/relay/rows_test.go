@@ -18,6 +18,21 @@ func TestLastHeaderAlwaysNamesTheRow(t *testing.T) {
 	}
 }
 
+func TestEveryMemberBecomesAHeader(t *testing.T) {
+	for object, want := range map[string]string{
+		`{"t": "2", "a": [1, {"b": 2}], "t": "1"}`: `[{a [1, {"b": 2}]} {t 2} {t 1}] <nil>`,
+		`{"\u00e4": "\ud800\n"}`:                   "[{ä \ufffd\n}] <nil>",
+		`null`:                                     "[] <nil>",
+		`[]`:                                       "[] " + errNoObject.Error(),
+		`{"a": 1} 2`:                               "[] " + errNoObject.Error(),
+	} {
+		headers, err := parseHeaders([]byte(object))
+		if got := fmt.Sprintf("%s %v", headers, err); got != want {
+			t.Errorf("%s: got %s", object, got)
+		}
+	}
+}
+
 // The timestamp comes from the relay's clock, so the row is good.
 func TestRefusedTimestampHoldsUpItsTopicAndBlamesNoRow(t *testing.T) {
 	err := fmt.Errorf("writing to orders: %w", kerr.InvalidTimestamp)

@@ -35,18 +35,22 @@ const (
 	auditTimeout           = 2 * time.Minute
 )
 
+const maxLoggedIDs = 100 // in one warning
+
 // A loss is a warning about a writer.
 type loss struct{ message, id string }
 
-// warn logs a message at most once a minute.
-func (s *sweeper) warn(message string, args ...any) {
+// warn logs a message at most once a minute, and reports whether it has.
+func (s *sweeper) warn(message string, args ...any) (logged bool) {
 	if s.warned == nil {
 		s.warned = map[string]time.Time{}
 	}
-	if time.Since(s.warned[message]) >= time.Minute {
-		s.warned[message] = time.Now()
-		slog.Warn(message, append([]any{"application", s.table.application}, args...)...)
+	if time.Since(s.warned[message]) < time.Minute {
+		return false
 	}
+	s.warned[message] = time.Now()
+	slog.Warn(message, append([]any{"application", s.table.application}, args...)...)
+	return true
 }
 
 // runAudits audits until ctx is done. It has a goroutine of its own, because an audit of many
@@ -95,13 +99,23 @@ func (s *sweeper) audit(ctx context.Context, timeout time.Duration) (writers int
 	return len(ids), cmp.Or(listErr, describeErr, topicsErr, err)
 }
 
-// report warns of the losses that the previous audit has not found.
+// report warns of the losses that no earlier audit has logged, in one line for each message.
 func (s *sweeper) report(found []loss) {
 	reported := map[loss]bool{}
+	ids := map[string][]string{}
 	for _, l := range found {
-		reported[l] = true
+		reported[l] = s.reported[l]
 		if !s.reported[l] {
-			s.warn(l.message, "transactional_id", l.id)
+			ids[l.message] = append(ids[l.message], l.id)
+		}
+	}
+	for _, message := range slices.Sorted(maps.Keys(ids)) {
+		all := ids[message]
+		logged := all[:min(len(all), maxLoggedIDs)]
+		if s.warn(message, "transactional_id", strings.Join(logged, ","), "writers", len(all)) {
+			for _, id := range all {
+				reported[loss{message, id}] = true
+			}
 		}
 	}
 	s.reported = reported

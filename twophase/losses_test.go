@@ -3,6 +3,8 @@ package twophase
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -58,4 +60,21 @@ func TestOnlyALostCommitIsReported(t *testing.T) {
 			t.Errorf("%s: got %v", c.name, got)
 		}
 	}
+}
+
+func TestLossThatTheRateLimitHoldsBackIsLoggedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sweeper{DB: &DB{table: new(table)}}
+		found := []loss{{brokersLost, "first"}, {brokersLost, "second"}}
+		s.report(found[:1])
+		s.report(found)
+		if !s.reported[found[0]] || s.reported[found[1]] {
+			t.Errorf("within a minute: %v", s.reported)
+		}
+		time.Sleep(time.Minute)
+		s.report(found)
+		if !s.reported[found[1]] {
+			t.Error("the second loss is never logged")
+		}
+	})
 }

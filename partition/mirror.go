@@ -42,6 +42,7 @@ type mirrorState struct {
 	promotedAt atomic.Pointer[EpochEnd]
 
 	retained atomic.Bool               // see Retain
+	trimmed  atomic.Bool               // see KeepTrimmed
 	precious atomic.Bool               // see KeepOldLog
 	keptAt   atomic.Pointer[time.Time] // see KeptAt
 	unkeptAt atomic.Pointer[time.Time] // see UnkeptAt

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
 const (
@@ -38,8 +39,9 @@ type rescued struct {
 
 // A doubtfulCopy is a directory in logdir.TruncatedDir.
 type doubtfulCopy struct {
-	path  string
-	bytes int64
+	path    string
+	bytes   int64
+	topicID protocol.UUID // zero if it is unknown
 }
 
 // stem returns the part of a copy's name that identifies its partition. It is the key of doubtful.
@@ -145,6 +147,7 @@ func (s *LogDir) expireCopy(path string, began time.Time, delay time.Duration) {
 	c := &s.copies
 	key := stem(filepath.Base(path))
 	added := doubtfulCopy{path: path}
+	added.topicID, _ = logdir.ReadTopicID(s.env.fsys, path)
 	files, _ := s.env.fsys.ReadDir(path) // After an error, the copy counts as empty.
 	for _, f := range files {
 		if info, err := f.Info(); err == nil {
@@ -179,6 +182,18 @@ func (s *LogDir) countCopiesOf(k logdir.Key, kind asideKind) (n int) {
 		}
 	}
 	return n
+}
+
+// largestCopyOf returns the size of a partition's largest copy of one kind in logdir.TruncatedDir.
+func (s *LogDir) largestCopyOf(k logdir.Key, kind asideKind) (bytes int64) {
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	for _, d := range s.copies.doubtful[stem(logdir.TruncatedName(k.Topic, k.Index, [16]byte{}))] {
+		if hasMark(d.path, string(kind)) {
+			bytes = max(bytes, d.bytes)
+		}
+	}
+	return bytes
 }
 
 // bytesOfCopies returns the size of all copies in logdir.TruncatedDir.

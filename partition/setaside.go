@@ -50,6 +50,35 @@ func (s *LogDir) asideLifetime() time.Duration {
 	return max(own, time.Duration(s.copies.grace.Load()))
 }
 
+// KeepTrimmed says whether the source has deleted records of the topic before their time. Those
+// below the log's start are only in its first segment, which no other replica copies.
+func (m Mirror) KeepTrimmed(keep bool) { m.p.mirror.trimmed.Store(keep) }
+
+// HasTrimmed reports whether the first segment may have such records.
+func (m Mirror) HasTrimmed() bool {
+	p := m.p
+	return p.mirror.trimmed.Load() && p.log != nil && p.log.First() < p.log.Start()
+}
+
+// TopicsAside reports by topic id whether a mirror has set deleted records aside.
+func (d *LogDirs) TopicsAside() map[protocol.UUID]bool {
+	ids := map[protocol.UUID]bool{}
+	for _, dir := range d.opened {
+		dir.copies.mu.Lock()
+		for _, copies := range dir.copies.doubtful {
+			for _, c := range copies {
+				ids[c.topicID] = ids[c.topicID] || c.hasDeleted()
+			}
+		}
+		dir.copies.mu.Unlock()
+	}
+	return ids
+}
+
+func (c doubtfulCopy) hasDeleted() bool {
+	return hasMark(c.path, string(replacedTopic)) || hasMark(c.path, string(deletedRecords))
+}
+
 // setsAside reports whether the deletion of a replica keeps its records.
 func (p *Partition) setsAside() bool {
 	return p.mirror.copies.Load() && (p.log == nil || p.log.Size() > 0) &&
@@ -60,15 +89,14 @@ func (p *Partition) keepsAside() bool {
 	return !p.mirror.released.Load() && p.env.dir.asideLifetime() > 0
 }
 
-// mayKeep reports whether a whole log is to be set aside. Only the first of its kind needs no room,
-// because a job may replace a topic again and again.
+// mayKeep reports whether a whole log is to be set aside. A job may replace a topic again and
+// again, so only a log that is much larger than the others of its kind needs no room.
 func (p *Partition) mayKeep(kind asideKind, size int64) bool {
 	dir := p.env.dir
 	if !p.keepsAside() {
 		return false
 	}
-	if p.mirror.retained.Load() || dir.countCopiesOf(p.key, kind) == 0 ||
-		p.fitsAside(size) {
+	if p.mirror.retained.Load() || size >= 2*dir.largestCopyOf(p.key, kind) || p.fitsAside(size) {
 		return true
 	}
 	p.logger().Warn("there is no room to keep another log that the mirror's source has replaced")

@@ -275,3 +275,20 @@ func followAFaultyReplica(t *testing.T, early bool) {
 	mirror.await("mirror", 1, unreadable)
 	mirror.await("mirror promote --force --keep-all --dry-run", 0, "Warning: "+unreadable)
 }
+
+func TestDamageInATopicThatOnlyTheMirrorHasIsNamed(t *testing.T) {
+	t.Parallel()
+	source, mirror := startSegmented(t, 1, "")
+	source.run("topic create other", 0)
+	mirror.awaitCut(2)
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 0, "orders: the source has deleted it")
+	n := mirror.cluster.Nodes[0]
+	zero(t, n, 0, 20)
+	readUntilOffline(mirror, n)
+	n.Stop()
+	restart(n)
+	const named = "orders-0: a replica here has unreadable records"
+	mirror.await("mirror", brokertest.AnyCode, named)
+	mirror.await("mirror promote --force --keep-all --accept-loss --dry-run", 0, named)
+}

@@ -1,8 +1,13 @@
 package mirror
 
 import (
+	"fmt"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
+
+	"oncelog/internal/testenv"
 )
 
 // Whichever node directs, the longest grace period counts, and outlasts its node.
@@ -37,4 +42,33 @@ func TestRecordsThatAreSetAsideAreNamedAfterARestart(t *testing.T) {
 	mirror.cluster.Nodes[0].Stop()
 	mirror.cluster.Nodes[0].Restart()
 	mirror.await("mirror promote", 0, "orders"+named)
+}
+
+func TestTrimmedRecordsOutlastAReassignment(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 1)
+	source.run("topic create orders", 0)
+	source.run("produce orders <a", 0)
+	source.run("produce orders <b", 0)
+	mirror := startOncelog(t, 3, mirrorOf(t, source.direct), "default.replication.factor=1",
+		"min.insync.replicas=1")
+	mirror.awaitCut(1)
+	source.trimOrders(1)
+	const kept = "the source has deleted records before .* their files stay"
+	mirror.await("mirror", 0, kept)
+	mirror.awaitCutAfter(time.Now())
+	holder := slices.IndexFunc(mirror.dirs,
+		func(dir string) bool { return len(readLog(t, filepath.Join(dir, "orders-0"))) > 0 })
+	plan := fmt.Sprintf(`{"version": 1, "partitions": [{"topic": "orders", "partition": 0,
+		"replicas": [%d]}]}`, (holder+1)%3+1)
+	file := writeFile(t, plan)
+	mirror.run("kafka-reassign-partitions --execute --reassignment-json-file "+file, 0)
+	testenv.Eventually(t, timeout, func() error {
+		dirs, _ := filepath.Glob(filepath.Join(mirror.dirs[holder], ".truncated", "orders-0.*"))
+		if len(dirs) != 1 || len(readLog(t, dirs[0])) != 2 {
+			return fmt.Errorf("the node keeps %q", dirs)
+		}
+		return nil
+	})
+	mirror.await("mirror", 0, kept)
 }

@@ -53,7 +53,7 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
 	mirror.run("mirror promote --force --dry-run", 0, "state: .* keeps more, until")
-	mirror.run("mirror promote", 0, "without loss")
+	mirror.run("mirror promote", 0, "without loss", "state: .* so does this cluster")
 	mirror.await("consume state", 0, "^new\nlast\n$")
 }
 

@@ -59,9 +59,10 @@ func (c *nodeStates) overBudget() (list notes) {
 
 // checkBudgets refuses a forced promotion that would end in the deletion of the last copies.
 func (f *forcing) checkBudgets() error {
-	if f.overBudget == nil || f.how.AcceptLoss {
+	over := f.polled.overBudget()
+	if over == nil || f.how.AcceptLoss {
 		return nil
 	}
 	return refusef("After the promotion, %s, as with \"oncelog config set\". Or add --accept-loss.",
-		f.overBudget[0].Text)
+		over[0].Text)
 }

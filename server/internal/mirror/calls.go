@@ -89,6 +89,7 @@ type answer struct {
 	Excerpts    []*txnRanges
 	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
 	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers
+	Aside       []string   `json:"aside,omitempty"`  // see Mirror.topicsAside
 	Faults      []fault    `json:"faults,omitempty"` // also of followers
 	// Rereading means that Faults does not cover poll.Reread yet.
 	Rereading bool `json:"rereading,omitempty"`

@@ -329,16 +329,22 @@ func (c *cutover) decide() decision {
 	result.drop = slices.Sorted(maps.Keys(dropped))
 	grace := d.link.grace()
 	until := time.Now().Add(grace)
-	c.plan.Deleted = remembered.deletions(func(t deletion) string {
+	c.plan.Deleted = remembered.deletions(func(id string, t deletion) string {
 		if t.Replaced {
-			return replacedText(t, "; "+asideText(t.Time.Add(grace)))
+			return replacedText(t, c.polled.filesOf(id, t, grace))
 		}
 		if t.Doubtful {
 			return doubtfulText + ", and its open transactions are aborted" + groupsOfKept
 		}
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
-	c.plan.Deleted = append(c.plan.Deleted, recordsAside(c.polled.copies(), remembered, grace)...)
+	c.plan.Deleted = slices.Concat(c.plan.Deleted, recordsAside(c.polled, remembered, grace),
+		c.polled.damageOfKept(remembered))
+	for _, t := range d.inventory.postponed {
+		c.plan.Deleted = append(c.plan.Deleted, report.MirrorNote{Topic: t.Name,
+			Text: "the source keeps less of it than the mirror, and from the promotion on so " +
+				"does this cluster. If that is a mistake, correct the source's settings first"})
+	}
 	c.plan.Denied = d.liftSizeLimits(c.polled, &result)
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups

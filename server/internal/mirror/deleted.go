@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -329,12 +330,12 @@ func parseIDs(texts []string) (ids [][16]byte) {
 
 // deletions describes the deleted topics, each with the text for its kind. An empty text leaves
 // that kind out.
-func (m *memory) deletions(text func(deletion) string) (list notes) {
-	for _, d := range slices.SortedFunc(maps.Values(m.Deleted), func(a, b deletion) int {
-		return strings.Compare(a.Name, b.Name)
+func (m *memory) deletions(text func(id string, d deletion) string) (list notes) {
+	for _, id := range slices.SortedFunc(maps.Keys(m.Deleted), func(a, b string) int {
+		return cmp.Or(cmp.Compare(m.Deleted[a].Name, m.Deleted[b].Name), cmp.Compare(a, b))
 	}) {
-		if text := text(d); text != "" {
-			list.add(d.Name, -1, text)
+		if text := text(id, m.Deleted[id]); text != "" {
+			list.add(m.Deleted[id].Name, -1, text)
 		}
 	}
 	for _, name := range m.Strays { // Its id may have another entry by now.
@@ -361,7 +362,7 @@ func replacedText(d deletion, files string) string {
 	if d.Lost {
 		return lostText
 	}
-	return "the source has replaced it with a new topic" + files
+	return "the source has replaced it with a new topic; " + files
 }
 
 // asideText says where the files of a removed topic are.

@@ -2,8 +2,11 @@ package mirror
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"time"
+
+	"oncelog/protocol"
 )
 
 // trimSteps is how often a topic's entry may change in a grace period. Some topics are trimmed all
@@ -46,19 +49,61 @@ func (t earlyTrims) with(copies []copyState, grace time.Duration, now time.Time)
 	return next
 }
 
+// topicsAside returns the ids of the topics of which this node has records that the source has
+// deleted. It tells the replicas which of them may have such records.
+func (m *Mirror) topicsAside(remembered *memory) (ids []string) {
+	found := m.link.replicas.TopicsAside()
+	for replica := range m.link.replicas.All() {
+		id := protocol.UUID(replica.TopicID())
+		_, trimmed := remembered.Trims[id.String()]
+		replica.Mirror().KeepTrimmed(trimmed || !replica.Mirror().KeptAt().IsZero())
+		found[id] = found[id] || replica.Mirror().HasTrimmed()
+	}
+	for id, has := range found {
+		if has {
+			ids = append(ids, id.String())
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// hasAside reports whether a node that has answered has deleted records of a topic.
+func (c *nodeStates) hasAside(topicID string) bool {
+	for _, a := range c.nodes {
+		if _, found := slices.BinarySearch(a.Aside, topicID); found {
+			return true
+		}
+	}
+	return false
+}
+
+// filesOf says where the files of a replaced topic are.
+func (c *nodeStates) filesOf(topicID string, d deletion, grace time.Duration) string {
+	if !c.hasAside(topicID) {
+		return "no running node has records of it in .truncated"
+	}
+	return asideText(d.Time.Add(grace))
+}
+
 // recordsAside returns the topics with records that only their old files have. It names the
 // partitions whose leaders still know.
-func recordsAside(copies []copyState, remembered *memory, grace time.Duration) (list notes) {
+func recordsAside(polled *nodeStates, remembered *memory, grace time.Duration) (list notes) {
+	copies := polled.copies()
 	now := time.Now()
 	named := earlyTrims{}
 	add := func(c copyState, index int32, trim earlyTrim) {
 		all := named[c.key.Topic]
 		if now.Sub(trim.Kept) < grace && (index >= 0 || all.Kept.IsZero()) {
 			all.Kept = trim.Kept
+			files := "no running node has their files in .truncated or elsewhere"
+			if polled.hasAside(c.key.Topic) {
+				files = "their files stay in .truncated or in the partition's directory for " +
+					grace.String() + " after each deletion, of which the last was at " +
+					minuteOf(trim.Kept)
+			}
 			list.add(c.topic, index, "the source has deleted records before their retention has "+
-				"ended; their files stay in .truncated or in the partition's directory for "+
-				grace.String()+" after each deletion, of which the last was at "+
-				minuteOf(trim.Kept))
+				"ended; "+files)
 		}
 		// Kafka Streams trims its repartition topics all the time.
 		if now.Sub(trim.Unkept) < grace && (index >= 0 || all.Unkept.IsZero()) &&

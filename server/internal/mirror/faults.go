@@ -148,6 +148,31 @@ func (m *memory) describeFaults(im *cluster.Image, list *notes) {
 	}
 }
 
+// damageOfKept names the damaged partitions of the topics that only the mirror has. They do not
+// prevent a cutover, because no new mirror would have them.
+func (c *nodeStates) damageOfKept(m *memory) (list notes) {
+	faults := slices.Clone(m.Faults)
+	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+		faults = append(faults, c.nodes[id].Faults...)
+	}
+	damaged := map[key]bool{}
+	for _, f := range faults {
+		damaged[f.Key] = true
+	}
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		switch {
+		case !m.keeps(k.Topic):
+		case slices.Contains(m.Damaged, k):
+			list.add(t.Name, k.Index, "its only replica here has lost records, and the source "+
+				"no longer has it; accept the loss as its node's log says")
+		case damaged[k]:
+			list.add(t.Name, k.Index, "a replica here has unreadable records, and the source no "+
+				"longer has it; its node's log names the file")
+		}
+	})
+	return list
+}
+
 func (m *memory) hasFault(k key) bool {
 	return slices.ContainsFunc(m.Faults, func(f fault) bool { return f.Key == k })
 }

@@ -50,7 +50,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	f := &forcing{how: how, ledger: &l, memory: remembered, heard: polled.heard()}
 	f.ready, _ = d.ledger.Ready.with(polled.nodes)
-	f.overBudget = polled.overBudget()
+	f.polled = polled
 	f.grace = d.link.grace()
 	ends, err := f.decide(polled.copies())
 	d.install(ctx, f.installs)
@@ -61,10 +61,10 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 			" keeps more, until you change that"
 	})...)
 	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
-		recordsAside(polled.copies(), remembered, d.link.grace()))
-	p.Damaged = polled.damage(remembered)
+		recordsAside(polled, remembered, d.link.grace()))
+	p.Damaged = append(polled.damage(remembered), polled.damageOfKept(remembered)...)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
-	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), f.overBudget,
+	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), polled.overBudget(),
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, l.uncopied(polled.copies())...)
@@ -155,13 +155,13 @@ func untrimmed(copies []copyState) (list notes) {
 
 // A forcing decides where the logs end in a forced promotion. It is pure.
 type forcing struct {
-	how        report.Promote
-	ledger     *ledger
-	memory     *memory
-	heard      time.Time // see nodeStates.heard
-	ready      readyEnds // on any node
-	overBudget notes
-	grace      time.Duration
+	how    report.Promote
+	ledger *ledger
+	memory *memory
+	heard  time.Time // see nodeStates.heard
+	ready  readyEnds // on any node
+	grace  time.Duration
+	polled *nodeStates
 
 	// The results.
 	plan     plan
@@ -246,7 +246,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 }
 
 // deletedText says what the promotion does with a deleted topic.
-func (f *forcing) deletedText(t deletion) string {
+func (f *forcing) deletedText(id string, t deletion) string {
 	if t.NewName != "" && t.Succeeded {
 		return renamedText(t) + ". The mirror lacks the topic that has this name now"
 	}
@@ -254,7 +254,7 @@ func (f *forcing) deletedText(t deletion) string {
 		return renamedText(t)
 	}
 	if t.Replaced {
-		return replacedText(t, "; "+asideText(t.Time.Add(f.grace)))
+		return replacedText(t, f.polled.filesOf(id, t, f.grace))
 	}
 	if t.Succeeded {
 		return "the source has replaced it with a new topic, of which the mirror has " +

@@ -91,6 +91,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
+	a.Aside = m.topicsAside(remembered)
 	m.describeFaults(ctx, p, a)
 	a.Connected = m.copier.connectionAge()
 	a.Sessions = m.copier.listSessions()

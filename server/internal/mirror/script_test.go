@@ -242,6 +242,7 @@ func (s *script) force(a args) (out string) {
 		1: {Ready: a.positions("ready")},
 		2: {Reserves: a.positions("reserve"), Ready: a.positions("follower-ready")},
 	}
+	f.polled = &nodeStates{nodes: nodes}
 	l.Ready, _ = l.Ready.with(map[int32]*answer{3: {Ready: a.positions("stored-ready")}})
 	f.ready, _ = l.Ready.with(nodes)
 	if _, waiting := chooseHolders(s.copies(a), nodes, l, f.how); waiting != nil {

@@ -129,6 +129,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		remembered.postponements(polled.im, func(since time.Time) string {
 			return "the mirror follows from " + minuteOf(since.Add(grace)) + ", or a cutover"
 		})...)
+	s.Deleted = append(s.Deleted, polled.damageOfKept(remembered)...)
 	s.Held = heldCopies(polled)
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups
@@ -182,10 +183,9 @@ func heldCopies(polled *nodeStates) (list notes) {
 
 // deletedOnSource returns what the mirror keeps although its source no longer has it.
 func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration) notes {
-	list := remembered.deletions(func(t deletion) string {
+	list := remembered.deletions(func(id string, t deletion) string {
 		if t.Replaced {
-			return replacedText(t, "; "+asideText(t.Time.Add(grace))+
-				", unless earlier topics of that name have taken the room")
+			return replacedText(t, polled.filesOf(id, t, grace))
 		}
 		if t.NewName != "" {
 			return renamedText(t)
@@ -200,7 +200,7 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 		return "the source has deleted it, and the mirror keeps it until " +
 			minuteOf(t.Time.Add(grace))
 	})
-	return append(list, recordsAside(polled.copies(), remembered, grace)...)
+	return append(list, recordsAside(polled, remembered, grace)...)
 }
 
 // problems returns what keeps the mirror from copying, with each cause once.

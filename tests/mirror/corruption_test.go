@@ -292,3 +292,17 @@ func TestDamageInATopicThatOnlyTheMirrorHasIsNamed(t *testing.T) {
 	mirror.await("mirror", brokertest.AnyCode, named)
 	mirror.await("mirror promote --force --keep-all --accept-loss --dry-run", 0, named)
 }
+
+func TestGapOfTheSourcesLeaderIsNamed(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "log.cleaner.backoff.ms=50")
+	source.run("topic create orders cleanup.policy=compact segment.ms=1 "+
+		"min.cleanable.dirty.ratio=0", 0)
+	for _, line := range []string{"a <1", "b <2", "b <3", "c <4"} {
+		source.run("produce orders --key "+line, 0)
+	}
+	source.wantOrders("1", "3", "4")
+	source.run("topic set orders cleanup.policy=delete --yes", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote", 0, "Not copied: orders-0: offsets that its leader on the source")
+}

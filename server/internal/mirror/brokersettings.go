@@ -149,7 +149,8 @@ func (c *nodeStates) lowestSetting(name string) (lowest int64, known bool) {
 // and the rights that differ from the source's.
 func (c *nodeStates) lowerSettings(m *memory) notes {
 	list := slices.Concat(c.lowerDefaults(m.Defaults), c.ownBudgets(m.Defaults),
-		c.openerSettings(m), c.uncompactedTopics(m), ownRights(c.im), m.suspendedRights())
+		c.openerSettings(m), c.uncompactedTopics(m), c.plainGaps(), ownRights(c.im),
+		m.suspendedRights())
 	var lower notes
 	source := m.Settings
 	for _, name := range slices.Sorted(maps.Keys(source)) {

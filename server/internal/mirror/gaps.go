@@ -160,6 +160,19 @@ func (s *gapSearch) read(replica *partition.Partition, budget *int) {
 	s.next = max(s.next, s.end)
 }
 
+// plainGaps names the logs that lack records although nothing has compacted them here. Only the
+// source's leader is asked for those.
+func (c *nodeStates) plainGaps() (list notes) {
+	for _, each := range c.copies() {
+		if each.state != nil && each.Gaps != nil && !each.Compacted {
+			list.add(each.topic, each.key.Index, "offsets that its leader on the source lacks. "+
+				"Unless it has been compacted or restored, that replica has lost records: if "+
+				"another has them, elect it there, and the mirror copies them")
+		}
+	}
+	return list
+}
+
 // isFilled asks the source whether it has records in a gap of a copy.
 func (c *settingsCopy) isFilled(copied copyState, g gap) (bool, error) {
 	// The response has its first batch in any case.

@@ -79,7 +79,7 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 	stable := p.Offsets().LSO
 	to = min(to, p.pin.compactionLimit()) // read second, so that a later pin is beyond stable
 	if cfg.Mirrored {
-		to = min(to, p.mirror.keepFrom.Load())
+		to = min(to, p.mirror.compactionLimit())
 	}
 	d = measureDirty(segments, from, min(to, stable))
 	d.overdue = overdue

@@ -42,6 +42,7 @@ type mirrorState struct {
 	promotedAt atomic.Pointer[EpochEnd]
 
 	retained atomic.Bool               // see Retain
+	paused   atomic.Bool               // see PauseCompaction
 	trimmed  atomic.Bool               // see KeepTrimmed
 	precious atomic.Bool               // see KeepOldLog
 	keptAt   atomic.Pointer[time.Time] // see KeptAt
@@ -111,6 +112,17 @@ func (m Mirror) KeepFrom(offset int64) {
 		(offset == math.MaxInt64 || floorBase(p.log, offset) > old) {
 		p.env.cleaner.enqueue(p)
 	}
+}
+
+// PauseCompaction says whether compaction must wait, at most until the promotion.
+func (m Mirror) PauseCompaction(pause bool) { m.p.mirror.paused.Store(pause) }
+
+// compactionLimit returns the offset below which a log with config.Topic.Mirrored may be compacted.
+func (s *mirrorState) compactionLimit() int64 {
+	if s.paused.Load() && s.copies.Load() {
+		return 0
+	}
+	return s.keepFrom.Load()
 }
 
 // Trim raises the leader's log start offset, at most to the high watermark. It does nothing once

@@ -43,10 +43,12 @@ func (c *nodeStates) ownBudgets(source sourceDefaults) (list notes) {
 	return list
 }
 
-// checkBudgets keeps a cutover from ending in the deletion of records that the source has.
-func (c *cutover) checkBudgets() notes { return c.polled.overBudget() }
+// checkDeletions keeps a cutover from ending in the deletion of records that the source has.
+func (c *cutover) checkDeletions() notes { return c.polled.deleting() }
 
-// overBudget names the nodes that would delete records right after a promotion.
+// deleting says why nodes would delete records right after a promotion.
+func (c *nodeStates) deleting() notes { return slices.Concat(c.overBudget(), c.clocksAhead()) }
+
 func (c *nodeStates) overBudget() (list notes) {
 	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
 		if c.nodes[id].OverBudget {
@@ -57,12 +59,12 @@ func (c *nodeStates) overBudget() (list notes) {
 	return list
 }
 
-// checkBudgets refuses a forced promotion that would end in the deletion of the last copies.
-func (f *forcing) checkBudgets() error {
-	over := f.polled.overBudget()
-	if over == nil || f.how.AcceptLoss {
+// checkDeletions refuses a forced promotion that would end in the deletion of the last copies.
+func (f *forcing) checkDeletions() error {
+	reasons := f.polled.deleting()
+	if len(reasons) == 0 || f.how.AcceptLoss {
 		return nil
 	}
-	return refusef("After the promotion, %s, as with \"oncelog config set\". Or add --accept-loss.",
-		over[0].Text)
+	return refusef("The promotion may be followed by a loss, because %s. Or add --accept-loss.",
+		reasons[0].Text)
 }

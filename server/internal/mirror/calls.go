@@ -50,6 +50,10 @@ type poll struct {
 	// knows no ready copies, and leaves it out.
 	Hold    bool  `json:"hold,omitempty"`
 	Install []key `json:"install,omitempty"`
+	// SourceTime is the source's present time, if it is known. Until the director has asked for it,
+	// Unclocked is set.
+	SourceTime time.Time `json:"sourceTime,omitzero"`
+	Unclocked  bool      `json:"unclocked,omitempty"`
 	// Brokers has the addresses in the director's latest layout; see source.follow.
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.
@@ -83,6 +87,7 @@ type answer struct {
 	Defaults    map[string]string `json:"defaults,omitempty"` // see keepingDefaults
 	Openness    openness          `json:"openness,omitempty"`
 	Naming      map[string]string `json:"naming,omitempty"`     // see namingSettings
+	Lead        time.Duration     `json:"lead,omitempty"`       // see leadOf
 	Grace       time.Duration     `json:"grace,omitempty"`      // the node's graceSetting
 	Budget      string            `json:"budget,omitempty"`     // the node's budgetSetting
 	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll

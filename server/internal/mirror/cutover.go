@@ -35,7 +35,7 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 	defer func() { d.attempted = time.Now() }()
 	for _, check := range []func() notes{
 		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
-		c.checkMeasured, c.checkBudgets, c.compareOffsets, c.compareBounds, c.checkIdentity,
+		c.checkMeasured, c.checkDeletions, c.compareOffsets, c.compareBounds, c.checkIdentity,
 		c.checkDamage,
 	} {
 		c.plan.Waiting = check()

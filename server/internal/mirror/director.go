@@ -48,6 +48,8 @@ type director struct {
 	quorum      quorumCheck
 	identity    identity
 	measurement measurement
+	clock       sourceClock
+	ahead       notes // see clocksAhead; of the last poll
 	uncommitted uncommitted
 	heard       time.Time // see nodeStates.heard; of the last poll
 	anchor      *conn     // see anchor.go; may be nil
@@ -329,12 +331,15 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 		timeout += scanTimeout
 	}
 	p.Brokers = d.where.Brokers
+	p.SourceTime = d.clock.now()
+	p.Unclocked = d.clock.asked.IsZero()
 	p.Unread = slices.Sorted(maps.Keys(d.inventory.unread))
 	polled := d.link.collect(ctx, call{Poll: p}, timeout)
 	if len(polled.nodes) > 0 {
 		d.uneven = polled.unevenDefaults()
 	}
 	d.heard = polled.heard()
+	d.ahead = polled.clocksAhead()
 	d.hasGaps = false
 	took := time.Since(polled.asked)
 	for _, s := range polled.states {

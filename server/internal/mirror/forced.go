@@ -64,7 +64,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		recordsAside(polled, remembered, d.link.grace()))
 	p.Damaged = append(polled.damage(remembered), polled.damageOfKept(remembered)...)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
-	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), polled.overBudget(),
+	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), polled.deleting(),
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, l.uncopied(polled.copies())...)
@@ -188,7 +188,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	if p.Waiting != nil {
 		return nil, nil
 	}
-	if err := cmp.Or(f.checkWhole(copies), f.checkBudgets()); err != nil {
+	if err := cmp.Or(f.checkWhole(copies), f.checkDeletions()); err != nil {
 		return nil, err
 	}
 	if point == nil && !f.how.KeepAll {

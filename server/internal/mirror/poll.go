@@ -26,9 +26,9 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	if m.link.source.follow(p.Brokers) {
 		m.copier.refresh()
 	}
-	m.describeNode(a)
-	m.describeBudget(p, a)
-	m.limitReplicas(p)
+	m.describeNode(p, a)
+	waits := a.Lead > 0 || p.Unclocked
+	m.limitReplicas(p, waits)
 	a.Gapped = m.gappedReplicas(p.Gapped)
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
 	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
@@ -37,7 +37,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	remembered := m.link.memoryOf(im.Mirror())
 	searchBytes := gapSearchBytes
 	m.link.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
-		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 {
+		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 && !waits {
 			_ = replica.Mirror().Trim(start) // the next poll repeats it
 		}
 		s := m.copier.stateOf(k, epoch, im.Mirror().Began)
@@ -98,7 +98,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 }
 
 // describeNode adds the counters and the settings of this node to an answer.
-func (m *Mirror) describeNode(a *answer) {
+func (m *Mirror) describeNode(p *poll, a *answer) {
 	a.Lost = m.copier.lost.Load()
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
@@ -106,6 +106,8 @@ func (m *Mirror) describeNode(a *answer) {
 	a.Openness = m.link.ownOpenness()
 	a.Naming = m.link.ownNaming()
 	a.Grace = m.link.node.Duration(graceSetting)
+	a.Lead = leadOf(p.SourceTime)
+	m.describeBudget(p, a)
 }
 
 // lacksStart reports whether the source has got records back that the copy begins after.
@@ -140,11 +142,15 @@ func (c *copier) obey(p *poll) (problem string) {
 	return c.problem
 }
 
-// limitReplicas applies a poll to leaders and followers alike.
-func (m *Mirror) limitReplicas(p *poll) {
+// limitReplicas applies a poll to leaders and followers alike. waits means that this node's clock
+// cannot be trusted.
+func (m *Mirror) limitReplicas(p *poll, waits bool) {
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
-		if floor := p.Floor.of(k); floor > 0 {
+		if waits || p.Floor != nil { // Other polls have no time.
+			replica.Mirror().PauseCompaction(waits)
+		}
+		if floor := p.Floor.of(k); floor > 0 && !waits {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}
 		if p.Final {

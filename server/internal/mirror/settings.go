@@ -171,6 +171,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 		c.noteRefusals(refused)
 	}
 	d.noteUncommitted(c)
+	d.readClock(c)
 	renamed := c.rename()
 	if !reflect.DeepEqual(d.inventory.offsets, c.found.offsets) {
 		d.offsetsStill = time.Now()

@@ -104,8 +104,9 @@ func (l *ledger) whyNoPoint() string {
 }
 
 func (d *director) status(ctx context.Context) *report.Mirror {
-	return d.summarize(d.link.collect(ctx, call{Poll: d.newPoll(d.view.Load().ledger)},
-		pollTimeout))
+	request := d.newPoll(d.view.Load().ledger)
+	request.Floor = nil // Only a poll with the source's time may remove records.
+	return d.summarize(d.link.collect(ctx, call{Poll: request}, pollTimeout))
 }
 
 // summarize returns the status after a poll, and updates the metrics.

@@ -1,0 +1,74 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Records age by the source's clock. On a node whose clock is ahead of it, compaction would take
+// young records, any deletion of the source would pass for retention, and a promotion would expire
+// what the source keeps. The source tells its time in DescribeQuorum.
+
+// maxClockLead is how far a node's clock may be ahead of the source's.
+const maxClockLead = time.Hour
+
+// A sourceClock is the director's last reading of the source's time.
+type sourceClock struct {
+	asked time.Time // zero before the source has answered or refused
+	told  time.Time // zero if it has never told
+	at    time.Time // when it has told that, with a monotonic reading
+}
+
+// now returns the source's time, or zero if that is unknown.
+func (c sourceClock) now() time.Time {
+	if c.told.IsZero() {
+		return time.Time{}
+	}
+	return c.told.Add(time.Since(c.at))
+}
+
+// readClock asks for the source's time once in probeInterval, in each pass of a cutover, and while
+// a node is ahead.
+func (d *director) readClock(c *settingsCopy) {
+	c.found.problems = append(c.found.problems, d.ahead...)
+	if !d.needsStable && d.ahead == nil && time.Since(d.clock.asked) < probeInterval {
+		return
+	}
+	q, err := d.link.source.describeQuorum(c.ctx, c.layout.from)
+	if _, refused := errors.AsType[*kerr.Error](err); err != nil && !refused &&
+		!errors.Is(err, errTooOld) {
+		return
+	}
+	d.clock.asked = time.Now()
+	for _, voter := range q.CurrentVoters {
+		if err == nil && voter.ReplicaID == q.LeaderID && voter.LastFetchTimestamp > 0 {
+			d.clock.told = time.UnixMilli(voter.LastFetchTimestamp)
+			d.clock.at = d.clock.asked
+		}
+	}
+}
+
+// leadOf returns by how much this node's clock is ahead of a time, or 0 if that is harmless.
+func leadOf(source time.Time) time.Duration {
+	if lead := time.Since(source); !source.IsZero() && lead > maxClockLead {
+		return lead
+	}
+	return 0
+}
+
+// clocksAhead names the nodes whose clocks are ahead of the source's.
+func (c *nodeStates) clocksAhead() (list notes) {
+	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+		if lead := c.nodes[id].Lead; lead > 0 {
+			list.add("", -1, fmt.Sprintf("the clock of node %d is %.0f hours ahead of the "+
+				"source's, so its retention would delete records too early: correct one of them",
+				id, lead.Hours()))
+		}
+	}
+	return list
+}

@@ -1,0 +1,32 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestClockThatIsAheadOfTheSourcesRemovesNothing(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeQuorumResponse); ok {
+			voter := &r.Topics[0].Partitions[0].CurrentVoters[0]
+			voter.LastFetchTimestamp -= (30 * 24 * time.Hour).Milliseconds()
+		}
+	})
+	source.run("topic create orders", 0)
+	source.run("produce orders <a <b", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.wantOrders("a", "b")
+	source.trimOrders(1)
+	const ahead = "the clock of node 1 is 720 hours ahead"
+	mirror.await("mirror", 1, ahead)
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, ahead)
+	mirror.run("mirror promote --force", 1, ahead+".* --accept-loss")
+	mirror.wantOrders("a", "b")
+	source.rewrite(nil)
+	mirror.wantOrders("b")
+	mirror.await("mirror promote", 0, "without loss")
+}

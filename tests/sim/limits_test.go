@@ -72,6 +72,8 @@ func (x *takeover) awaitLimited(value string, present bool) bool {
 			return nil
 		}
 		x.writeLimited("filler")
+		m, _ := x.status()
+		x.followAdvice(m)
 		sleep(x.ctx, time.Second/2)
 		return fmt.Errorf("%v has %q", limited, values)
 	})

@@ -241,13 +241,19 @@ func (x *takeover) checkCut() error {
 		strings.Contains(m.NoCut, "before they were copied") {
 		x.pause.Store(int64(4 * time.Second))
 	}
-	if strings.Contains(fmt.Sprint(m.Problems), "where the copy starts") {
-		x.repeatDeletions() // The status asks for that, after a crash of the source has undone one.
-	}
+	x.followAdvice(m)
 	if err == nil && (m.Cut.IsZero() || m.CutAgeMillis > 3000 || len(m.Problems) > 0) {
 		return fmt.Errorf("%+v", m)
 	}
 	return err
+}
+
+// followAdvice repeats the deletions if the status asks for that, because a crash of the source has
+// undone one. Until then no point follows, and so no new copy is installed.
+func (x *takeover) followAdvice(m report.Mirror) {
+	if strings.Contains(fmt.Sprint(m.Problems), "where the copy starts") {
+		x.repeatDeletions()
+	}
 }
 
 // moveClients points the source's addresses at the mirror, for the clients alone.

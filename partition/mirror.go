@@ -47,6 +47,8 @@ type mirrorState struct {
 	precious atomic.Bool               // see KeepOldLog
 	keptAt   atomic.Pointer[time.Time] // see KeptAt
 	unkeptAt atomic.Pointer[time.Time] // see UnkeptAt
+
+	truncatedEnd atomic.Int64 // see TruncatedEnd
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }

@@ -130,6 +130,24 @@ func (s *LogDir) setAside(dir string, key logdir.Key, kind asideKind) error {
 	return nil
 }
 
+// TruncatedEnd returns the highest end that the log has had before this process truncated records
+// which the leader may never have had, or 0.
+func (m Mirror) TruncatedEnd() int64 { return m.p.mirror.truncatedEnd.Load() }
+
+// SetAsideTail copies the batches from an offset on, before a reassigned replica is deleted. epoch
+// is the partition's present leader epoch.
+func (m Mirror) SetAsideTail(from int64, epoch int32) error {
+	if err := m.p.Follow(epoch); err != nil {
+		return err
+	}
+	f := NewFollower(m.p, epoch)
+	at, err := f.Position()
+	if err != nil || at.End <= from || !m.p.keepsAside() {
+		return err
+	}
+	return f.SetAside(from)
+}
+
 // SetAside copies the batches from an offset up to the last Position to logdir.TruncatedDir. A full
 // disk skips the copy.
 func (f *Follower) SetAside(from int64) (err error) {

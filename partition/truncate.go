@@ -92,6 +92,7 @@ func (f *Follower) truncate(offset, gap int64, now time.Time) error {
 		if err := f.SetAside(offset); err != nil {
 			return err
 		}
+		f.p.mirror.truncatedEnd.Store(max(f.end, f.p.Mirror().TruncatedEnd()))
 	}
 	if offset < f.p.mirroredHorizon() || f.leaderRefills(offset) {
 		return f.discard(offset, gap, now)

@@ -32,6 +32,7 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 	}
 	log := r.log.With("topic", t.Name, "partition", index)
 	keep := recovered || len(p.ISR)+len(p.ELR) == 0
+	keep = keep || r.keepMirroredTail(t.Name, index, p.LeaderEpoch) != nil
 	switch err := r.replicas.Release(t.Name, index, keep); {
 	case err != nil:
 		r.failed[t.Name] = true
@@ -41,6 +42,24 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 	default:
 		log.Info("deleted a replica that was reassigned", "replicas", p.Replicas)
 	}
+}
+
+// keepMirroredTail sets the records aside that a reassigned replica may have copied alone. The
+// mirror's source has committed them, also above the high watermark, and may be gone.
+func (r *Reconciler) keepMirroredTail(topic string, index, epoch int32) error {
+	replica := r.replicas.Get(topic, index)
+	if replica == nil || replica.Err() != nil || topic == cluster.MirrorSamples {
+		return nil
+	}
+	m := r.images.Image().Mirror()
+	switch cuts := m.Cuts[topic]; {
+	case m.Phase == cluster.Copying:
+		return replica.Mirror().SetAsideTail(replica.Offsets().HW, epoch)
+	case int(index) < len(cuts) && partition.LastEpoch(replica).Epoch <= cuts[index].Epoch &&
+		epoch > cuts[index].Epoch:
+		return replica.Mirror().SetAsideTail(cuts[index].End, epoch)
+	}
+	return nil
 }
 
 // holds reports whether this node has a replica of a partition, or has one according to t, which

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -74,9 +75,14 @@ func (h *holding) holder() *brokertest.Node {
 }
 
 func (h *holding) awaitSetAside(value string) {
-	testenv.WaitFor(h.t, timeout, "the ready copy in .truncated", func() bool {
-		return slices.ContainsFunc(h.setAside(), func(dir string) bool {
-			return bytes.Contains(slices.Concat(readLog(h.t, dir)...), []byte(value))
+	awaitAside(h.t, h.dirs[0], value)
+}
+
+func awaitAside(t testing.TB, logDir, value string) {
+	testenv.WaitFor(t, timeout, value+" in .truncated", func() bool {
+		dirs, _ := filepath.Glob(filepath.Join(logDir, ".truncated", "*"))
+		return slices.ContainsFunc(dirs, func(dir string) bool {
+			return bytes.Contains(slices.Concat(readLog(t, dir)...), []byte(value))
 		})
 	})
 }

@@ -99,8 +99,10 @@ type answer struct {
 	// Rereading means that Faults does not cover poll.Reread yet.
 	Rereading bool `json:"rereading,omitempty"`
 	// Reserves has the ends of the committed new copies on this node.
-	Reserves []position         `json:"reserves,omitempty"`
-	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
+	Reserves []position `json:"reserves,omitempty"`
+	// Truncated has the result of Mirror.truncatedEnds.
+	Truncated []position         `json:"truncated,omitempty"`
+	Failure   *report.MirrorNote `json:"failure,omitempty"` // why there are no transaction ranges
 	// These answer call.Rewind.
 	Lowered []groupOffset `json:"lowered,omitempty"`
 	Removed []groupOffset `json:"removed,omitempty"` // see offsetTable.removed
@@ -157,6 +159,8 @@ type state struct {
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`
+	// Alone means that too few replicas are in sync to commit the last records.
+	Alone bool `json:"alone,omitempty"`
 
 	sourceStable int64 // see progress; only on the leader
 	node         int32 // the leader; set by collect

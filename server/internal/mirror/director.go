@@ -186,26 +186,6 @@ func (d *director) round(ctx context.Context) time.Duration {
 	return d.schedule.wait(time.Now())
 }
 
-// rememberStops makes a divergence outlast the leader that has found it. It also stores the grace
-// period, and what was set aside within it.
-func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
-	change := cluster.MirrorChange{Next: polled.im.Mirror()}
-	next, changed := d.link.memoryOf(change.Next).withDivergences(polled.copies(), polled.mayHold,
-		time.Now().UTC())
-	last := next.Grace
-	next.Grace = polled.graceAfter(last)
-	trims := next.Trims
-	next.Trims = trims.with(polled.copies(), next.Grace, time.Now())
-	differs := changed || next.Grace != last || !maps.Equal(trims, next.Trims)
-	if differs && change.Next.Phase == cluster.Copying {
-		change.Next.Plan = next.encode()
-		_, err := d.link.change(ctx, change) // The next round repeats it.
-		if err == nil && changed {
-			d.link.log.Info("the lasting stops have changed", "topics", len(next.Diverged))
-		}
-	}
-}
-
 // checkTopics returns the source's layout if the mirror has every topic of it. Otherwise it makes
 // the settings due.
 func (d *director) checkTopics(ctx context.Context) (*layout, error) {

@@ -38,7 +38,8 @@
 // appends each ledger to cluster.MirrorSamples, and takes the next sample only after that. A sample
 // counts only if its records came over connections that are older than it (nodestates.go,
 // connections.go), and from the same processes of the source (identity.go, onequorum.go,
-// whereabouts.go). Records that the source does not commit are named (uncommitted.go).
+// whereabouts.go). Records that the source does not commit are named (uncommitted.go), and so are
+// those that too few replicas of the mirror have (unreplicated.go).
 //
 // # Promotion
 //

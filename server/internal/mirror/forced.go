@@ -50,6 +50,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	remembered := d.link.memoryOf(polled.im.Mirror())
 	f := &forcing{how: how, ledger: &l, memory: remembered, heard: polled.heard()}
 	f.ready, _ = d.ledger.Ready.with(polled.nodes)
+	f.unreplicated = unreplicatedAfter(remembered.Unreplicated, polled.copies(), polled.nodes)
 	f.polled = polled
 	f.grace = d.link.grace()
 	ends, err := f.decide(polled.copies())
@@ -63,6 +64,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
 		recordsAside(polled, remembered, d.link.grace()))
 	p.Damaged = append(polled.damage(remembered), polled.damageOfKept(remembered)...)
+	p.Damaged = append(p.Damaged, nameUnreplicated(f.unreplicated, polled.copies())...)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
 	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), polled.deleting(),
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
@@ -162,6 +164,8 @@ type forcing struct {
 	ready  readyEnds // on any node
 	grace  time.Duration
 	polled *nodeStates
+
+	unreplicated readyEnds
 
 	// The results.
 	plan     plan
@@ -301,7 +305,7 @@ func (f *forcing) checkWhole(copies []copyState) error {
 				"may have records that the mirror has compacted. Wait for the new copy, or add " +
 				"--accept-loss to go on without those records.")
 		}
-		if n := f.lacking(c); n > 0 {
+		if n := max(f.lacking(c), f.unreplicated.of(c.key)-max(c.end(), c.ReadyEnd)); n > 0 {
 			partitions++
 			lacking += n
 		}

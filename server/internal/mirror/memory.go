@@ -28,6 +28,8 @@ type memory struct {
 	Renamed map[string]time.Time `json:"renamed,omitempty"`
 	// Strays has the names of the topics that were removed as the only copy; see deletion.Lost.
 	Strays []string `json:"strays,omitempty"`
+	// Unreplicated has the ends that too few replicas have had; see unreplicated.go.
+	Unreplicated readyEnds `json:"unreplicated,omitempty"`
 	// Shortfalls has what new copies lack of the logs that they have replaced.
 	Shortfalls shortfalls `json:"shortfalls,omitempty"`
 	// Trims has the topics whose records the source has deleted early, by their ids.

@@ -29,9 +29,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	m.describeNode(p, a)
 	waits := a.Lead > 0 || p.Unclocked
 	m.limitReplicas(p, waits)
-	a.Gapped = m.gappedReplicas(p.Gapped)
-	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
-	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
+	m.describeReplicas(p, a)
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	remembered := m.link.memoryOf(im.Mirror())
@@ -47,7 +45,8 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		s.End = o.End
 		s.ReadyEnd = replica.Mirror().ReadyEnd()
 		s.Unbroken = m.copier.unbroken(k) // It follows the ends, so that it covers them.
-		if o.HW < o.End && s.Problem == "" && lacksReplicas(&t.Partitions[k.Index], replica) {
+		s.Alone = o.HW < o.End && lacksReplicas(&t.Partitions[k.Index], replica)
+		if s.Alone && s.Problem == "" {
 			s.Problem = "too few of its replicas on the mirror are in sync, so the consistent " +
 				"point stands still and no promotion can end: start their nodes"
 		}
@@ -108,6 +107,14 @@ func (m *Mirror) describeNode(p *poll, a *answer) {
 	a.Grace = m.link.node.Duration(graceSetting)
 	a.Lead = leadOf(p.SourceTime)
 	m.describeBudget(p, a)
+}
+
+// describeReplicas adds what concerns leaders and followers alike to an answer.
+func (m *Mirror) describeReplicas(p *poll, a *answer) {
+	a.Gapped = m.gappedReplicas(p.Gapped)
+	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
+	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
+	a.Truncated = m.truncatedEnds()
 }
 
 // lacksStart reports whether the source has got records back that the copy begins after.

@@ -58,8 +58,9 @@ func (d *director) watch(ctx context.Context) time.Duration {
 	return sampleInterval
 }
 
+// inSync reports whether no node is away. One whose replicas were reassigned still has their files.
 func inSync(im *cluster.Image) bool {
-	all := true
+	all := !slices.ContainsFunc(im.Brokers(), func(b *cluster.Broker) bool { return b.Fenced })
 	eachPartition(im, func(t *cluster.Topic, k key) {
 		p := &t.Partitions[k.Index]
 		all = all && len(p.ISR) == len(p.Replicas)

@@ -132,6 +132,17 @@ func (p *Partition) Sync() error { return p.sync(false) }
 // IsSynced reports whether the whole log is durable. One that could not be opened is not.
 func (p *Partition) IsSynced() bool { return p.log != nil && p.log.Durable() >= p.log.End() }
 
+// RequestSync starts a background sync unless the log is durable. The result reports whether the
+// records that the log has now are durable, or are gone.
+func (p *Partition) RequestSync() (done func() bool) {
+	if p.Err() != nil || p.IsSynced() {
+		return func() bool { return true }
+	}
+	end := p.log.End()
+	p.syncs.request()
+	return func() bool { return p.Err() != nil || p.log.Durable() >= min(end, p.log.End()) }
+}
+
 // sync implements Sync. If advance is set, it also syncs the active segment's indexes and a
 // producer snapshot, so that recovery can start at the current log end offset.
 func (p *Partition) sync(advance bool) (err error) {

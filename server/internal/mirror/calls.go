@@ -91,6 +91,7 @@ type answer struct {
 	Grace       time.Duration     `json:"grace,omitempty"`      // the node's graceSetting
 	Budget      string            `json:"budget,omitempty"`     // the node's budgetSetting
 	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll
+	Unsynced    bool              `json:"unsynced,omitempty"`   // likewise; see durable.go
 	Excerpts    []*txnRanges
 	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
 	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers

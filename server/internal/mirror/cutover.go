@@ -35,8 +35,8 @@ func (d *director) planCutover(ctx context.Context, how report.Promote) (plan, d
 	defer func() { d.attempted = time.Now() }()
 	for _, check := range []func() notes{
 		c.awaitStill, c.compareSettings, c.awaitCopies, c.checkInstalls, c.checkTransactions,
-		c.checkMeasured, c.checkDeletions, c.compareOffsets, c.compareBounds, c.checkIdentity,
-		c.checkDamage,
+		c.checkMeasured, c.checkDeletions, c.checkDurable, c.compareOffsets, c.compareBounds,
+		c.checkIdentity, c.checkDamage,
 	} {
 		c.plan.Waiting = check()
 		if c.plan.Waiting != nil {

@@ -46,7 +46,7 @@
 // A cutover waits until the source stands still, and compares the mirror with it (cutover.go). Its
 // consistent point is that state. A failed comparison of all records prevents it (unverified.go).
 // So does a replica in which a read has failed, also before a restart (faults.go). The internal
-// topics are read for that (reread.go).
+// topics are read for that (reread.go). Every replica must be on its disk (durable.go).
 //
 // A forced promotion takes the ledger's consistent point, and empties the transaction log
 // (forced.go). If it keeps all records instead, it lowers the offsets of groups that are ahead of

@@ -46,6 +46,9 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 		if err == nil && (plan.Forced || slices.Contains(plan.Doubtful, t.Name)) {
 			err = endTransactions(replica, epoch, cut.Commit, mirror.FirstProducerID)
 		}
+		if err == nil && !replica.IsSynced() {
+			err = replica.Sync() // Neither the source nor a coordinator would repeat anything.
+		}
 		sealed := err == nil && replica.Mirror().Settled(epoch) && startsAt(replica, starts[k])
 		a.States = append(a.States, &state{Key: k, Sealed: sealed})
 	})
@@ -72,9 +75,6 @@ func endTransactions(
 				ExpectEpoch: epoch, Now: time.Now(),
 			})
 		}
-	}
-	if err == nil && open != nil {
-		return replica.Sync() // no coordinator would repeat the markers
 	}
 	return err
 }

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"oncelog/tests/brokertest"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/brokertest"
 )
 
 // In these tests, records are copied while the settings are not.
@@ -173,4 +173,42 @@ func TestRemovalOfTheLastACLWaitsForAnEarlierDeletionAfterARestart(t *testing.T)
 	source.run("kafka-acls --remove --force"+right, 0)
 	mirror.cluster.Nodes[0].Restart()
 	mirror.await("mirror", brokertest.AnyCode, "orders: its new readers")
+}
+
+func TestNoRecordIsCopiedWhileARevocationCannotBeStored(t *testing.T) {
+	takeTurn(t)
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	const right = " --allow-principal User:bob --operation Read --topic orders"
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders")
+	source.run("kafka-acls --add"+right, 0)
+	source.run("produce orders <a", 0)
+	mirror := &site{t: t, cluster: brokertest.NewCluster(t, 1, authorizer...)}
+	controller := mirror.cluster.Nodes[0]
+	listener := "CONTROLLER://" + controller.ControllerAddr()
+	controller.Set("process.roles=controller", "listeners="+listener,
+		"advertised.listeners="+listener)
+	broker := mirror.cluster.Add("broker")
+	broker.Set(mirror.addNode(broker.Addr(), "", broker.Dir())...)
+	broker.Set(mirrorOf(t, source.clients()),
+		"listeners=PLAINTEXT://"+broker.Addr()+",CLIENT://"+mirror.backs[0])
+	mirror.cluster.Start()
+	broker.AllowErrors()
+	mirror.await("mirror", 0, " 1 ACL")
+	mirror.wantOrders("a")
+
+	controller.Kill()
+	source.run("kafka-acls --remove --force"+right, 0)
+	mirror.await("mirror", 1, "orders-0: .*the mirror cannot store changes")
+	source.run("produce orders <b", 0)
+	mirror.await("mirror", 1, "cannot store changes")
+	if batches := readLog(t, filepath.Join(broker.Dir(), "orders-0")); len(batches) != 1 {
+		t.Errorf("the mirror has %d batches", len(batches))
+	}
+	controller.Restart()
+	mirror.await("mirror", 0, " 0 ACLs")
+	mirror.wantOrders("a", "b")
 }

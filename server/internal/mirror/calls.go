@@ -54,6 +54,7 @@ type poll struct {
 	// Unclocked is set.
 	SourceTime time.Time `json:"sourceTime,omitzero"`
 	Unclocked  bool      `json:"unclocked,omitempty"`
+	Paused     bool      `json:"paused,omitempty"` // see changeRules
 	// Brokers has the addresses in the director's latest layout; see source.follow.
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.

@@ -27,6 +27,8 @@ type copier struct {
 	lost        atomic.Int64  // offsets that the source has deleted before they were copied
 	maxProducer atomic.Int64  // the highest producer id that this process has copied
 	round       atomic.Int64  // the last comparison that the director has asked for
+	paused      atomic.Bool   // see changeRules
+	cutOff      atomic.Bool   // see watchController
 	installable chan struct{} // capacity 1; see install
 	stale       chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
 

@@ -44,6 +44,7 @@ type director struct {
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
 	waited      time.Duration
 	exposure    exposure
+	unapplied   bool // see changeRules
 	graceClock  graceClock
 	quorum      quorumCheck
 	identity    identity
@@ -311,6 +312,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 		timeout += scanTimeout
 	}
 	p.Brokers = d.where.Brokers
+	p.Paused = d.unapplied
 	p.SourceTime = d.clock.now()
 	p.Unclocked = d.clock.asked.IsZero()
 	p.Unread = slices.Sorted(maps.Keys(d.inventory.unread))

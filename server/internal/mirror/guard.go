@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/sleep"
 	"oncelog/security"
 )
 
@@ -18,6 +21,8 @@ import (
 // right that the source has revoked, or remove records that the source has begun to keep. So after
 // such a pass, the director reads only the ACLs and the limits. If it cannot read those either,
 // while records are still copied, it assumes the worst. Without a director, the fetchers pause.
+// They also do on a node with an authorizer while it cannot get a change of the ACLs: the
+// controller has refused one, or is silent.
 
 const (
 	// maxExposure is how long records may be copied while the ACLs or the limits are unknown. The
@@ -29,8 +34,12 @@ const (
 	directorTimeout = time.Minute
 )
 
-var errUndirected = errors.New("no node directs the mirror, so the source's ACLs and settings " +
-	"are unknown")
+var (
+	errUndirected = errors.New("no node directs the mirror, so the source's ACLs and settings " +
+		"are unknown")
+	errUnapplied = errors.New("the mirror cannot store changes of the source's ACLs, so it " +
+		"copies no records: start its controllers")
+)
 
 // An exposure measures how long records were copied while the source's rules could not be read. Its
 // methods are pure.
@@ -59,6 +68,7 @@ func (d *director) guard(c *settingsCopy) {
 	} else {
 		exceeded = d.exposure.add(d.heard)
 	}
+	d.unapplied = d.unapplied && !knowsACLs // The change below tells.
 	old := d.link.node.Image().Mirror()
 	change := cluster.MirrorChange{Next: old}
 	next := *d.link.memoryOf(old)
@@ -77,8 +87,24 @@ func (d *director) guard(c *settingsCopy) {
 		bytes.Equal(d.link.memoryOf(old).encode(), change.Next.Plan) {
 		return
 	}
+	_, _ = d.changeRules(c.ctx, old, change)
+}
+
+// changeRules applies a change that may concern the ACLs. If such a change fails, the fetchers
+// pause.
+func (d *director) changeRules(
+	ctx context.Context, old cluster.Mirror, change cluster.MirrorChange,
+) (refused map[string]string, err error) {
 	d.link.logRemovedACLs(old.Access, change.Next.Access)
-	_, _ = d.link.change(c.ctx, change)
+	var next memory
+	_ = json.Unmarshal(change.Next.Plan, &next) // The caller has encoded it.
+	pauses := next.Paused && !d.link.memoryOf(old).Paused
+	if bytes.Equal(old.Access, change.Next.Access) && !pauses {
+		return d.link.change(ctx, change)
+	}
+	refused, err = d.link.change(ctx, change)
+	d.unapplied = err != nil
+	return refused, err
 }
 
 // readOnlyACLs returns the source's ACLs. They also count as known if the login may not read them.
@@ -182,12 +208,29 @@ func (c *settingsCopy) guardLimits(
 	return changes
 }
 
-// checkDirected returns an error if no director has polled this node for too long.
+// checkDirected returns an error if this node's ACLs may be outdated.
 func (c *copier) checkDirected() error {
+	if c.paused.Load() || c.cutOff.Load() {
+		return errUnapplied
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.directed) > directorTimeout {
 		return errUndirected
 	}
 	return nil
+}
+
+// watchController sets copier.cutOff while the controller has been silent for half of maxExposure.
+// The director cannot tell, because it waits for the controller too.
+func (m *Mirror) watchController(ctx context.Context) {
+	node := m.link.node
+	for heard := time.Now(); node.Config().AuthorizerEnabled() && sleep.For(ctx, time.Second); {
+		briefly, cancel := context.WithTimeout(ctx, maxExposure/2)
+		if node.Barrier(briefly) == nil {
+			heard = time.Now()
+		}
+		cancel()
+		m.copier.cutOff.Store(time.Since(heard) > maxExposure/2)
+	}
 }

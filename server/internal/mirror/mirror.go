@@ -125,7 +125,7 @@ func (m *Mirror) Stop() {
 }
 
 func (m *Mirror) run(ctx context.Context) {
-	var copying, rechecking, rereading, directing task
+	var copying, rechecking, rereading, watching, directing task
 	var tried, inspected time.Time
 	version := int64(-1) // of the last cluster.Mirror
 	for ctx.Err() == nil {
@@ -161,6 +161,7 @@ func (m *Mirror) run(ctx context.Context) {
 		copying.ensure(ctx, &m.running, role, m.copier.run)
 		rechecking.ensure(ctx, &m.running, role, m.recheck)
 		rereading.ensure(ctx, &m.running, role, m.rereadInternal)
+		watching.ensure(ctx, &m.running, role, m.watchController)
 		role = nil
 		d := m.directorFor(im)
 		if d.samples != nil {

@@ -129,6 +129,7 @@ func lacksReplicas(p *cluster.Partition, replica *partition.Partition) bool {
 
 // obey takes the parts of a poll that concern the fetchers, and returns the copier's problem.
 func (c *copier) obey(p *poll) (problem string) {
+	c.paused.Store(p.Paused)
 	if p.Round != 0 {
 		c.round.Store(p.Round)
 	}

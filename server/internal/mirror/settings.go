@@ -132,6 +132,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	err := d.copyAll(c)
 	if err == nil || errors.Is(err, errRenamed) {
 		d.exposure = exposure{}
+		d.unapplied = false
 	} else if ctx.Err() == nil {
 		d.measurement.failed = cmp.Or(d.measurement.failed, time.Now())
 		d.guard(c)
@@ -163,8 +164,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 	}
 	if len(change.Topics)+len(change.Groups) > 0 || !reflect.DeepEqual(old, change.Next) ||
 		d.link.node.Image().LacksCopiedACL() {
-		d.link.logRemovedACLs(old.Access, change.Next.Access)
-		refused, err := d.link.change(c.ctx, change)
+		refused, err := d.changeRules(c.ctx, old, change)
 		if err != nil {
 			return err
 		}

@@ -124,6 +124,10 @@ func PromotionSummary(p *report.Promotion) []string {
 	for _, note := range p.Deleted {
 		lines = append(lines, note.String()+".")
 	}
+	if p.Unwatched != "" {
+		lines = append(lines, "Clients may have written to the source since then, because it "+
+			"could not be asked: "+p.Unwatched+". Look there before you delete it.")
+	}
 	return lines
 }
 

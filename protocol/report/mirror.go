@@ -92,6 +92,8 @@ type Promotion struct {
 	LowerSettings []MirrorNote `json:"lowerSettings,omitempty"`
 	NotCopied     []MirrorNote `json:"notCopied,omitempty"` // apart from LowerSettings
 	Late          []MirrorNote `json:"late,omitempty"`      // written on the source since
+	// Unwatched says why Late may be incomplete.
+	Unwatched string `json:"unwatched,omitempty"`
 
 	// After a cutover.
 	Uncompared       bool `json:"uncompared,omitempty"` // v0.5.0 has copied a part of the logs

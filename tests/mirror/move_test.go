@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -116,7 +117,7 @@ func TestOpenTransactionCommitsOnTheMirror(t *testing.T) {
 	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.cluster.Stop()
 	mirror.cluster.Start()
-	mirror.cluster.Nodes[0].WaitLog("mirror.source.config is ignored")
+	mirror.cluster.Nodes[0].WaitLog("mirror.source.config only serves to watch")
 	mirror.run("produce orders --transaction <later", 0)
 	mirror.await("consume orders", 0, "^before\nafter\nlater\n$")
 }
@@ -263,6 +264,29 @@ func TestGoBackBeforeTheFirstWrite(t *testing.T) {
 	c.Restart()
 	mirror.await("mirror", 1, "it was written on the source after the promotion")
 	finishChain(t, c, workload.Loss{})
+}
+
+func TestSourceThatCannotBeWatchedIsNamed(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	setting := mirrorOf(t, source.direct)
+	mirror := startOncelog(t, 1, setting)
+	mirror.await("mirror promote", 0, "Promoted without loss")
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	node.Set("mirror.source.config=")
+	node.Restart()
+	mirror.await("mirror", 0, "could not be asked: .*lacks the setting")
+	source.run("produce orders <late", 0)
+	node.Stop()
+	node.Set(setting)
+	node.Restart()
+	node.AllowErrors()
+	out := mirror.await("mirror", 1, "written on the source after the promotion")
+	if strings.Contains(out, "could not be asked") {
+		t.Errorf("the source still counts as unwatched: %s", out)
+	}
 }
 
 func TestGoBackLater(t *testing.T) {

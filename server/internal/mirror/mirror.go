@@ -85,6 +85,9 @@ func (m *Mirror) Begin(ctx context.Context) (err error) {
 			"on the others", setting)
 	case m.link.source.path == "":
 		return nil
+	case phase > cluster.Copying && m.link.node.Image().Topic(cluster.MirrorSamples) != nil:
+		m.link.log.Info(setting + " only serves to watch the source after the promotion")
+		return nil
 	case phase > cluster.Copying:
 		m.link.log.Warn(setting + " is ignored, because the mirror has been promoted: remove it")
 		return nil

@@ -33,6 +33,7 @@ type plan struct {
 	Shares   []stateRecord `json:"shares,omitempty"`   // see rewind.go
 	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
+	Watched  bool          `json:"watched,omitempty"`  // the last look at the source is done
 	// TopicIDs has the sorted ids of the promoted topics, until the watch of the source ends.
 	TopicIDs []string      `json:"topicIds,omitempty"`
 	Grace    time.Duration `json:"grace,omitempty"` // see memory

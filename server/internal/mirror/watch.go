@@ -3,6 +3,8 @@ package mirror
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -19,6 +21,8 @@ import (
 // watchTime is how long the source is watched after a promotion.
 const watchTime = 10 * time.Minute
 
+var errPartlySeen = errors.New("some of its partitions do not respond")
+
 // watch records the partitions of the source that a forgotten client has written to since the
 // promotion. In the end it removes what only a mirror needs, and with that the director.
 func (d *director) watch(ctx context.Context) time.Duration {
@@ -29,7 +33,12 @@ func (d *director) watch(ctx context.Context) time.Duration {
 	if t == nil {
 		return settingsInterval
 	}
-	if time.Since(p.Time) > watchTime {
+	if !p.Watched {
+		changed := d.look(ctx, &p, change.Next.Cuts)
+		if !changed {
+			return settingsInterval
+		}
+	} else {
 		if !inSync(im) {
 			return settingsInterval // a replica that is away may still have to truncate its log
 		}
@@ -37,13 +46,24 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		change.Next.Cuts = nil
 		p.TopicIDs = nil
 		p.Removed = nil
-		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
-	} else {
-		before := notes(p.Late).partitions()
-		late := d.findLate(ctx, &p, change.Next.Cuts)
-		if late.partitions() == before {
-			return settingsInterval
-		}
+	}
+	change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
+	_, _ = d.link.change(ctx, change)     // the next round repeats it
+	return sampleInterval
+}
+
+// look asks the source once, and reports whether that has changed the plan. The last look follows
+// watchTime, however long no director has run.
+func (d *director) look(
+	ctx context.Context, p *plan, promoted map[string][]cluster.MirrorCut,
+) (changed bool) {
+	last := time.Since(p.Time) > watchTime
+	late, err := d.findLate(ctx, p, promoted)
+	if ctx.Err() != nil {
+		return false
+	}
+	p.Watched = last
+	if late.partitions() > notes(p.Late).partitions() {
 		level := slog.LevelError
 		text := "the source has been written since the promotion; those records are not here"
 		if p.Forced { // Its operator expects to lack the source's last records.
@@ -52,10 +72,27 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		}
 		d.link.log.Log(ctx, level, text, "first", late[0].String(), "partitions", late.partitions())
 		p.Late = late
-		change.Next.Plan, _ = json.Marshal(p) // The value was decoded from JSON.
+		changed = true
 	}
-	_, _ = d.link.change(ctx, change) // the next round repeats it
-	return sampleInterval
+	if reason := p.unwatchedAfter(err); reason != p.Unwatched {
+		p.Unwatched = reason
+		changed = true
+	}
+	return changed || last
+}
+
+// unwatchedAfter returns Unwatched after a look with the given result. A source that is down may be
+// restarting, and is expected after a forced promotion. The first reason stays, because each change
+// is an entry of the metadata. It is pure.
+func (p *plan) unwatchedAfter(err error) string {
+	isDown := isSilence(err) || errors.Is(err, errPartlySeen)
+	switch {
+	case err == nil:
+		return ""
+	case p.Unwatched != "", isDown && (p.Forced || !p.Watched):
+		return p.Unwatched
+	}
+	return fmt.Sprintf("%.300v", err)
 }
 
 // inSync reports whether no node is away. One whose replicas were reassigned still has their files.
@@ -68,15 +105,18 @@ func inSync(im *cluster.Image) bool {
 	return all
 }
 
-// findLate returns done.Late and the partitions that it has found since. It ignores errors, because
-// the source may have been shut down.
+// findLate returns done.Late and the partitions that it has found since. An error says why it has
+// not seen all of the source.
 func (d *director) findLate(
 	ctx context.Context, done *plan, promoted map[string][]cluster.MirrorCut,
-) notes {
-	late := notes(done.Late)
+) (late notes, err error) {
+	for _, note := range done.Late {
+		note.Partitions = slices.Clone(note.Partitions)
+		late = append(late, note)
+	}
 	l, err := d.link.source.describeAny(ctx)
 	if err != nil {
-		return late
+		return late, err
 	}
 	text := "it was written on the source after the promotion"
 	if done.Forced {
@@ -101,6 +141,9 @@ func (d *director) findLate(
 		copied = copied || done.TopicIDs == nil
 		for i, end := range ends[id.String()] {
 			k := keyOf(id, int32(i))
+			if end < 0 {
+				err = errPartlySeen
+			}
 			if end < 0 || known[k] {
 				continue
 			}
@@ -117,10 +160,12 @@ func (d *director) findLate(
 			d.watched[k] = next
 			if found {
 				late.add(name, k.Index, text)
+			} else if next < end {
+				err = errPartlySeen
 			}
 		}
 	}
-	return late
+	return late, err
 }
 
 // readLate searches offsets of the source for a client's write. It returns where to go on.

@@ -190,7 +190,8 @@ func (x *takeover) takeOver() bool {
 		x.hurry()
 	}
 	x.filling()
-	if calm && !quiet && oneIn(x.rng, 2) { // faults hit the promotion
+	disturbed := calm && !quiet && oneIn(x.rng, 2) // Faults hit the promotion.
+	if disturbed {
 		x.faults.Go(func() { (&nemesis{sim: x.sim, rng: x.stream(4)}).run(4 * time.Second) })
 	}
 	var p report.Promotion
@@ -202,6 +203,9 @@ func (x *takeover) takeOver() bool {
 		p, _ = x.promote(report.Promote{StillMillis: 1000})
 	}
 	promoted := time.Now()
+	if calm && !disturbed && p.Phase == report.MirrorPromoted {
+		x.checkDurable()
+	}
 	x.faults.Wait()
 	if x.ctx.Err() != nil || p.Phase != report.MirrorPromoted {
 		return false

@@ -26,6 +26,12 @@ func TestClockThatIsAheadOfTheSourcesRemovesNothing(t *testing.T) {
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, ahead)
 	mirror.run("mirror promote --force", 1, ahead+".* --accept-loss")
 	mirror.wantOrders("a", "b")
+
+	source.pointAt(nil)
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror promote --force --dry-run", 1, "followed by a loss, because "+ahead)
+	source.pointAt(source)
 	source.rewrite(nil)
 	mirror.wantOrders("b")
 	mirror.await("mirror promote", 0, "without loss")

@@ -44,10 +44,9 @@ func (c *nodeStates) ownBudgets(source sourceDefaults) (list notes) {
 }
 
 // checkDeletions keeps a cutover from ending in the deletion of records that the source has.
-func (c *cutover) checkDeletions() notes { return c.polled.deleting() }
-
-// deleting says why nodes would delete records right after a promotion.
-func (c *nodeStates) deleting() notes { return slices.Concat(c.overBudget(), c.clocksAhead()) }
+func (c *cutover) checkDeletions() notes {
+	return slices.Concat(c.polled.overBudget(), c.polled.clocksAhead())
+}
 
 func (c *nodeStates) overBudget() (list notes) {
 	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
@@ -61,10 +60,9 @@ func (c *nodeStates) overBudget() (list notes) {
 
 // checkDeletions refuses a forced promotion that would end in the deletion of the last copies.
 func (f *forcing) checkDeletions() error {
-	reasons := f.polled.deleting()
-	if len(reasons) == 0 || f.how.AcceptLoss {
+	if len(f.deleting) == 0 || f.how.AcceptLoss {
 		return nil
 	}
 	return refusef("The promotion may be followed by a loss, because %s. Or add --accept-loss.",
-		reasons[0].Text)
+		f.deleting[0].Text)
 }

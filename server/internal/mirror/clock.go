@@ -72,3 +72,12 @@ func (c *nodeStates) clocksAhead() (list notes) {
 	}
 	return list
 }
+
+// clocksAhead returns the result of the last poll, or an earlier director's if this one has never
+// reached the source.
+func (d *director) clocksAhead(m *memory) notes {
+	if d.clock.asked.IsZero() {
+		return m.Ahead
+	}
+	return d.ahead
+}

@@ -51,6 +51,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	f := &forcing{how: how, ledger: &l, memory: remembered, heard: polled.heard()}
 	f.ready, _ = d.ledger.Ready.with(polled.nodes)
 	f.unreplicated = unreplicatedAfter(remembered.Unreplicated, polled.copies(), polled.nodes)
+	f.deleting = slices.Concat(polled.overBudget(), d.clocksAhead(remembered))
 	f.polled = polled
 	f.grace = d.link.grace()
 	ends, err := f.decide(polled.copies())
@@ -66,7 +67,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Damaged = append(polled.damage(remembered), polled.damageOfKept(remembered)...)
 	p.Damaged = append(p.Damaged, nameUnreplicated(f.unreplicated, polled.copies())...)
 	p.Offsets = withinEnds(offsetsOfTopics(p.Offsets, polled.im), ends)
-	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), polled.deleting(),
+	p.Denied = slices.Concat(remembered.denials(), remembered.lastProblems(), f.deleting,
 		staleGroups(p.Offsets), l.oldOffsets(f.heard))
 	if how.KeepAll && err == nil && p.Waiting == nil {
 		p.Denied = append(p.Denied, l.uncopied(polled.copies())...)
@@ -166,6 +167,7 @@ type forcing struct {
 	polled *nodeStates
 
 	unreplicated readyEnds
+	deleting     notes // why nodes would delete records right after the promotion
 
 	// The results.
 	plan     plan

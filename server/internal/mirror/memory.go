@@ -30,6 +30,8 @@ type memory struct {
 	Strays []string `json:"strays,omitempty"`
 	// Unreplicated has the ends that too few replicas have had; see unreplicated.go.
 	Unreplicated readyEnds `json:"unreplicated,omitempty"`
+	// Ahead has the nodes whose clocks were ahead when the source last told its time.
+	Ahead notes `json:"clocksAhead,omitempty"`
 	// Shortfalls has what new copies lack of the logs that they have replaced.
 	Shortfalls shortfalls `json:"shortfalls,omitempty"`
 	// Trims has the topics whose records the source has deleted early, by their ids.

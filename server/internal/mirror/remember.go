@@ -9,7 +9,7 @@ import (
 )
 
 // rememberStops makes a divergence outlast the leader that has found it. It also stores the grace
-// period, what was set aside within it, and what too few replicas have.
+// period, what was set aside within it, what too few replicas have, and the wrong clocks.
 func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	change := cluster.MirrorChange{Next: polled.im.Mirror()}
 	last := d.link.memoryOf(change.Next)
@@ -18,6 +18,7 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	next.Grace = polled.graceAfter(last.Grace)
 	next.Trims = last.Trims.with(copies, next.Grace, time.Now())
 	next.Unreplicated = unreplicatedAfter(last.Unreplicated, copies, polled.nodes)
+	next.Ahead = d.clocksAhead(last)
 	change.Next.Plan = next.encode()
 	if change.Next.Phase != cluster.Copying || bytes.Equal(last.encode(), change.Next.Plan) {
 		return

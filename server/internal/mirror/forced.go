@@ -83,7 +83,8 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Denied = slices.Concat(p.Denied, probed.unasked, f.torn, uncopiedCommits(polled.copies()),
 		d.ledger.Cut.uncovered(polled.copies(), remembered))
 	p.SettingsRead = latestOf(l.SettingsRead, d.inventory.time)
-	p.SourceAnswers = probed.answers
+	// Its metadata may be slower than the probe's patience, while its records arrive.
+	p.SourceAnswers = probed.answers || f.heard.After(probed.began)
 	p.Written = probed.written
 	p.LowerSettings = polled.lowerSettings(remembered)
 	p.NotCopied = d.lastNotCopied(remembered)

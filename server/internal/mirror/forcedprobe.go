@@ -29,6 +29,7 @@ const (
 
 // A probing is what a forced promotion has found out about the source.
 type probing struct {
+	began   time.Time
 	answers bool
 	written notes // the partitions that are written there
 	unasked notes // why the mirror could not ask, unless the source was silent
@@ -36,6 +37,7 @@ type probing struct {
 
 // probe finds out whether the source still takes writes.
 func (d *director) probe(ctx context.Context) (p probing) {
+	p.began = time.Now()
 	// A source that hangs must leave time for the promotion itself.
 	ctx, cancel := context.WithTimeout(ctx, d.link.node.RequestTimeout()/2)
 	defer cancel()

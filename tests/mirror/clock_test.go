@@ -36,3 +36,18 @@ func TestClockThatIsAheadOfTheSourcesRemovesNothing(t *testing.T) {
 	mirror.wantOrders("b")
 	mirror.await("mirror promote", 0, "without loss")
 }
+
+func TestRecordsThatAgedDuringAnOutageCanStillBeRead(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("topic create orders retention.ms=4000", 0)
+	source.run("topic create other", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.awaitCut(2)
+	source.killAll()
+	const advice = "orders: its records have aged .* set retention.ms=4000 again"
+	mirror.await("mirror promote --force --dry-run", 0, advice)
+	mirror.run("mirror promote --force", 0, advice)
+	mirror.run("topic describe orders", 0, `retention.ms +([6-9]|\d\d)\d{3} `)
+	mirror.run("topic describe other", 0, "retention.ms +604800000 ")
+}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"oncelog/cluster"
 	"oncelog/partition"
 )
@@ -60,15 +58,10 @@ func (d *director) liftSizeLimits(polled *nodeStates, result *decision) (list no
 	}
 	for _, name := range slices.Sorted(maps.Keys(largest)) {
 		t := polled.im.Topic(name)
-		i := slices.IndexFunc(result.topics,
-			func(m cluster.MirroredTopic) bool { return m.ID == t.ID })
-		settings := polled.im.Config(kmsg.ConfigResourceTypeTopic, name)
-		if i >= 0 {
-			settings = result.topics[i].Configs
-		}
+		settings, isChanged := result.settingsOf(t)
 		cfg := l.node.Config().Topic(settings)
 		id := keyOf(t.ID, 0).Topic
-		staysPostponed := i < 0 && remembered.Postponed[id] != nil
+		staysPostponed := !isChanged && remembered.Postponed[id] != nil
 		limited := cfg.CleanupDelete && cfg.RetentionBytes >= 0 && !slices.Contains(result.drop, id)
 		if !limited {
 			continue
@@ -87,14 +80,7 @@ func (d *director) liftSizeLimits(polled *nodeStates, result *decision) (list no
 		default:
 			continue
 		}
-		lifted := map[string]string{}
-		maps.Copy(lifted, settings)
-		lifted[sizeSetting] = "-1"
-		if i >= 0 {
-			result.topics = slices.Delete(result.topics, i, i+1)
-		}
-		result.topics = append(result.topics,
-			cluster.MirroredTopic{Name: name, ID: t.ID, Configs: lifted})
+		result.set(t, sizeSetting, "-1")
 		list.add(name, -1, fmt.Sprintf("%s, set %s=%d again", advice, sizeSetting,
 			cfg.RetentionBytes))
 	}

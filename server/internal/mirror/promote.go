@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/internal/sleep"
@@ -146,6 +148,27 @@ type decision struct {
 	ends   map[string][]cluster.MirrorCut
 	drop   []string                // the ids of the topics to remove first
 	topics []cluster.MirroredTopic // whose settings change
+}
+
+// settingsOf returns the settings that a topic has after the promotion.
+func (r *decision) settingsOf(t *cluster.Topic) (settings map[string]string, isChanged bool) {
+	for _, changed := range r.topics {
+		if changed.ID == t.ID {
+			return changed.Configs, true
+		}
+	}
+	return r.im.Config(kmsg.ConfigResourceTypeTopic, t.Name), false
+}
+
+// set makes the promotion change one setting of a topic.
+func (r *decision) set(t *cluster.Topic, name, value string) {
+	before, _ := r.settingsOf(t)
+	settings := map[string]string{}
+	maps.Copy(settings, before)
+	settings[name] = value
+	r.topics = slices.DeleteFunc(r.topics,
+		func(changed cluster.MirroredTopic) bool { return changed.ID == t.ID })
+	r.topics = append(r.topics, cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: settings})
 }
 
 func producersIn(open []*txnRanges) int {

@@ -33,7 +33,7 @@ func (s *session) Counts(ctx context.Context) (map[string]Count, error) {
 	}
 	rows, err := s.query(ctx, "SELECT transactional_id, sent, "+
 		"(extract(epoch FROM sent_at) * 1000)::bigint, runs, "+s.loadedBy()+
-		", receipts FROM "+s.nameOf(countTable)+" c WHERE transactional_id <> $1", layoutID)
+		", receipts FROM "+s.nameOf(countTable)+" c WHERE written_by <> 0")
 	counts := map[string]Count{}
 	for _, row := range rows {
 		count := Count{Topic: row[5]}

@@ -20,5 +20,6 @@
 // session.go the statements of a round, inspect.go the checks of the table, and companions.go the
 // tables of sent and bad rows. archive.go reads the sent rows. layout.go compares the columns with
 // earlier ones, which layoutkeeper.go stores. count.go counts the sent rows, and runs.go tells
-// their histories apart. backlog.go and metrics.go report. The package starts no goroutine.
+// their histories apart. verification.go stores the requests to search a topic. backlog.go and
+// metrics.go report. The package starts no goroutine.
 package outbox

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,6 +30,50 @@ func TestHoleOfAPartialRestoreGetsItsRows(t *testing.T) {
 	relay.stop()
 	s.launch("--keep", "1h", "--verify", s.topic).await("has all of its kept rows")
 	s.expect(s.topic, "1 3 damaged 3")
+}
+
+// restoreWithHole leaves a topic with the rows 1 and 3, while a relay keeps all three.
+func (s *restorable) restoreWithHole() {
+	relay := s.launch("--keep", "1h")
+	for _, value := range []string{"1", "damaged", "3"} {
+		s.relay(value)
+		s.succeed("backup", "now")
+	}
+	relay.stop()
+	s.damageObjectsWith("damaged")
+	s.restoreTopic(s.topic, "--partial")
+}
+
+func TestActiveRelayVerifiesForOneThatStandsBy(t *testing.T) {
+	s := newRestorable(t)
+	s.restoreWithHole()
+	active := s.launch("--keep", "1h")
+	active.await("Relaying")
+	s.launch("--keep", "1h", "--verify", s.topic).await("That relay does")
+	active.await(paid)
+	s.expect(s.topic, "1 3 damaged 3")
+}
+
+func TestVerificationIsRepeatedAfterARestoreThatLacksIt(t *testing.T) {
+	for _, expires := range []bool{false, true} {
+		t.Run(fmt.Sprint("expired=", expires), func(t *testing.T) {
+			s := newRestorable(t)
+			s.restoreWithHole()
+			s.succeed("backup", "now", "--full")
+			relay := s.launch("--keep", "1h", "--verify", s.topic)
+			relay.await(paid)
+			relay.stop()
+			s.restore()
+			if expires {
+				s.exec(`DELETE FROM outbox_sent WHERE number < 3`)
+				s.launch("--keep", "1h").await(`Topic "orders" may lack more records`)
+				s.run(1, "status")
+				return
+			}
+			s.launch("--keep", "1h").await(paid)
+			s.expect(s.topic, "1 3 damaged 3")
+		})
+	}
 }
 
 // The missing row is older than those that one pass of a search looks for.

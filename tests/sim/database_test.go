@@ -30,6 +30,8 @@ type database struct {
 	holders   int                     // open sessions that were granted that lock
 	kept      map[int64]outbox.Row    // by number; one without a topic only reserves it
 	counts    map[string]outbox.Count // the relays share one id
+	// verifications has at most the topic of the kept rows. It is replaced, not changed.
+	verifications map[string]outbox.Verification
 	// restoredTo is the number of the last kept row that a restore of the brokers has left.
 	restoredTo int64
 	// onlyPartition, if not nil, is the one partition that the restore has emptied.

@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -194,4 +196,32 @@ func (d *database) checkResent(logs map[topicPartition][]entry) error {
 		}
 	}
 	return nil
+}
+
+var _ outbox.VerificationKeeper = (*outboxSession)(nil)
+
+func (s *outboxSession) RequestVerification(_ context.Context, topic string) error {
+	return s.changeVerification(topic, func(v *outbox.Verification) { v.Round++ })
+}
+
+func (s *outboxSession) StoreHoles(_ context.Context, topic string, holes []outbox.Hole) error {
+	return s.changeVerification(topic, func(v *outbox.Verification) { v.Holes = holes })
+}
+
+// changeVerification commits durably, and with that all that has preceded it.
+func (s *outboxSession) changeVerification(topic string, change func(*outbox.Verification)) error {
+	return s.run(func(d *database) {
+		v := d.verifications[topic]
+		change(&v)
+		v.Holes = slices.Clip(v.Holes)
+		d.verifications = map[string]outbox.Verification{topic: v}
+		d.unconfirmed = nil
+	})
+}
+
+func (s *outboxSession) Verifications(
+	context.Context,
+) (all map[string]outbox.Verification, err error) {
+	err = s.run(func(d *database) { all = d.verifications })
+	return all, err
 }

@@ -52,8 +52,7 @@ type history struct {
 	unreadable  bool // the relay has named a topic that it may not read
 	trimmed     bool // a receipt has had no room for all marks
 	// asked has the questions that took a search in a topic, by the name that answers them.
-	asked    map[string]error
-	verified map[string]bool // those of Options.Verify that need no further search
+	asked map[string]error
 
 	missing  map[string]bool      // the marked topics that do not exist, and have no kept row
 	lastKept map[string]int64     // the number of the last kept row of the other missing topics
@@ -68,7 +67,7 @@ type history struct {
 
 func newHistory() history {
 	return history{
-		overwritten: map[string]bool{}, asked: map[string]error{}, verified: map[string]bool{},
+		overwritten: map[string]bool{}, asked: map[string]error{},
 		missing: map[string]bool{}, lastKept: map[string]int64{}, reminded: map[string]time.Time{},
 	}
 }
@@ -159,6 +158,7 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 	h.deleted = max(h.deleted, counted.deleted.Sent)
 	r.last.Debts = counted.debts()
 	r.last.Marks = counted.marks()
+	r.last.Verified = counted.receipt.Verified
 	archive := r.table.Archive()
 	resent := int64(0)
 	if archive == nil {

@@ -74,12 +74,13 @@ type relay struct {
 	Options
 	client *kclient.Client
 
-	started  bool          // the relay has relayed or stood by, so errors are no longer final
-	inDoubt  bool          // rows of its last commit may still be in the table
-	backoff  time.Duration // after the next error
-	said     string        // the last note
-	saidAt   time.Time
-	withdraw func() // the refusal that is shown; may be nil
+	started   bool          // the relay has relayed or stood by, so errors are no longer final
+	requested bool          // the database has the requests of Verify
+	inDoubt   bool          // rows of its last commit may still be in the table
+	backoff   time.Duration // after the next error
+	said      string        // the last note
+	saidAt    time.Time
+	withdraw  func() // the refusal that is shown; may be nil
 
 	history history
 
@@ -212,6 +213,9 @@ func (r *relay) session(ctx context.Context) (err error) {
 	if err := ensureReceiptsTopic(ctx, r.client, r.ReceiptsTopic); err != nil {
 		return err
 	}
+	if err := r.requestVerifications(ctx); err != nil {
+		return err
+	}
 	if err := r.lock(ctx); err != nil {
 		return err
 	}
@@ -252,6 +256,9 @@ func (r *relay) lock(ctx context.Context) error {
 		r.history.deleted = 0 // The other relay may number the rows in another way.
 		if first {
 			r.say("Standing by: another relay has the table %s.", r.Names)
+		}
+		if first && r.Verify != nil {
+			r.Notef("That relay does what --verify asks for: see its log.")
 		}
 		if err := r.checkLastReceipt(ctx); err != nil {
 			return err
@@ -394,6 +401,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Newest, _ = r.newestAfter(receipt)
 	receipt.Previous = r.last.Previous
 	receipt.Earlier = r.last.Earlier
+	receipt.Verified = r.last.Verified
 	receipt.Resent = cmp.Or(receipt.Resent, r.last.Resent)
 	if receipt.Debts == nil {
 		receipt.Debts = r.last.Debts

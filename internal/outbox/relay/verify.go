@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"oncelog/internal/kclient"
@@ -15,65 +17,129 @@ import (
 
 // The marks show only that a topic has lost its last records. A partial restore leaves holes before
 // them, which only a search for every kept row finds. That takes long, so an operator asks for it.
+//
+// The request stays in the database, and the receipts say which one they have served. So the active
+// relay serves it, and does so again if the brokers go back to a time before the search.
 
-// verifyTopics verifies those of Options.Verify that it has not yet, and reports whether all are.
+// requestVerifications stores Options.Verify, once.
+func (r *relay) requestVerifications(ctx context.Context) error {
+	if r.requested {
+		return nil
+	}
+	for _, topic := range r.Verify {
+		if err := r.requestVerification(ctx, topic); err != nil {
+			return err
+		}
+	}
+	r.requested = true
+	return nil
+}
+
+func (r *relay) requestVerification(ctx context.Context, topic string) error {
+	if keeper, keeps := r.table.(outbox.VerificationKeeper); keeps {
+		return keeper.RequestVerification(ctx, topic)
+	}
+	return nil
+}
+
+// verifyTopics serves the requests that the receipts have not, and reports whether all are served.
 func (r *relay) verifyTopics(ctx context.Context) (complete bool, _ error) {
 	finder, keeps := r.table.Archive().(outbox.RowFinder)
+	keeper, verifies := r.table.(outbox.VerificationKeeper)
+	if !keeps || !verifies {
+		return true, nil
+	}
+	requests, err := keeper.Verifications(ctx)
+	if err != nil {
+		return false, err
+	}
 	complete = true
-	for _, name := range r.Verify {
-		if !keeps || r.history.verified[name] {
+	for _, name := range slices.Sorted(maps.Keys(requests)) {
+		if r.last.Verified[name] == requests[name].Round {
 			continue
 		}
 		if _, owed := r.last.Debts[name]; owed {
 			complete = false
 			continue
 		}
-		err := r.verify(ctx, finder, name)
+		err := r.verify(ctx, finder, keeper, name, requests[name])
 		if why, isOfTopic := errors.AsType[topicError](err); isOfTopic {
 			r.remind(name, "Topic %q is not verified, so no kept row expires: %v.", name, why)
 			complete = false
-			continue
-		}
-		if err != nil {
+		} else if err != nil {
 			return false, err
 		}
-		r.history.verified[name] = true
 	}
 	return complete, nil
 }
 
 // verify makes a debt of the kept rows that a topic lacks, and stores it.
-func (r *relay) verify(ctx context.Context, finder outbox.RowFinder, name string) error {
-	s, err := r.searchOfAll(ctx, name)
-	if err != nil {
-		return topicError{err}
+func (r *relay) verify(
+	ctx context.Context, finder outbox.RowFinder, keeper outbox.VerificationKeeper, name string,
+	request outbox.Verification,
+) error {
+	for _, hole := range request.Holes {
+		if hole.Round > r.last.Verified[name] { // The brokers have lost the rows that filled it.
+			if err := r.checkKeptAfter(ctx, finder, name, hole.Number-1); err != nil {
+				return err
+			}
+		}
 	}
-	question := digest("verify", s.id)
-	if asked := r.history.asked[question]; asked != nil {
-		return asked
-	}
-	r.Notef("Looking for the record of each kept row of topic %q. New rows wait meanwhile.", name)
-	bounds, err := r.checkBounds(ctx, finder, s, question)
+	s, bounds, err := r.findHole(ctx, finder, name)
 	if err != nil {
 		return err
 	}
-	if r.takesOver(question) {
-		r.Notef("Topic %q stays as it is.", name)
-		return nil
+	if s != nil {
+		holes := append(request.Holes, outbox.Hole{Round: request.Round, Number: s.lowest})
+		if err := keeper.StoreHoles(ctx, name, slices.Compact(holes)); err != nil {
+			return err
+		}
+		mark := resized(r.last.Marks[name], s.checkedTopic, r.history.sent)
+		r.setMark(name, r.addDebt(name, mark, bounds.Has, bounds.HasAny, bounds.HasSince))
 	}
-	if s.lowest == 0 && s.trimmed > 0 {
-		r.Notef("Topic %q has its kept rows, except for %s that retention or a trim has removed.",
-			name, prose.Count(s.trimmed, "row"))
-		return nil
-	}
-	if s.lowest == 0 {
-		r.Notef("Topic %q has all of its kept rows.", name)
-		return nil
-	}
-	mark := resized(r.last.Marks[name], s.checkedTopic, r.history.sent)
-	r.setMark(name, r.addDebt(name, mark, bounds.Has, bounds.HasAny, bounds.HasSince))
+	verified := map[string]int64{}
+	maps.Copy(verified, r.last.Verified)
+	verified[name] = request.Round
+	r.last.Verified = verified
 	err = r.producer.commitReceipt(context.WithoutCancel(ctx), r.id, r.last)
 	return cmp.Or(err, r.producer.checkEnded())
+}
+
+// findHole returns the search that has found one, or nil, and the bounds of its debt.
+func (r *relay) findHole(
+	ctx context.Context, finder outbox.RowFinder, name string,
+) (_ *search, bounds outbox.Mark, _ error) {
+	kept, err := finder.UpTo(ctx, name, math.MaxInt64, 1)
+	if err != nil {
+		return nil, bounds, err
+	}
+	if len(kept) == 0 {
+		r.Notef("Topic %q has no kept rows to look for.", name)
+		return nil, bounds, nil
+	}
+	s, err := r.searchOfAll(ctx, name)
+	if err != nil {
+		return nil, bounds, topicError{err}
+	}
+	question := digest("verify", s.id)
+	if asked := r.history.asked[question]; asked != nil {
+		return nil, bounds, asked
+	}
+	r.Notef("Looking for the record of each kept row of topic %q. New rows wait meanwhile.", name)
+	bounds, err = r.checkBounds(ctx, finder, s, question)
+	switch {
+	case err != nil:
+	case r.takesOver(question):
+		r.Notef("Topic %q stays as it is.", name)
+	case s.lowest > 0:
+		return s, bounds, nil
+	case s.trimmed > 0:
+		r.Notef("Topic %q has its kept rows, except for %s that retention or a trim has removed.",
+			name, prose.Count(s.trimmed, "row"))
+	default:
+		r.Notef("Topic %q has all of its kept rows.", name)
+	}
+	return nil, bounds, err
 }
 
 // searchOfAll returns a search of a whole topic for all of its kept rows.

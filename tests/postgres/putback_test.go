@@ -188,6 +188,17 @@ func TestRowsInATableFromADumpFillAGap(t *testing.T) {
 	s.expect(s.topic, old)
 }
 
+func TestExpiredRowThatIsPutBackFillsAHole(t *testing.T) {
+	s := newRestorable(t)
+	s.restoreWithHole()
+	s.exec(`INSERT INTO outbox (id, created_at, topic, key, value) OVERRIDING SYSTEM VALUE
+		SELECT id, created_at, topic, convert_from(key, 'utf8'), convert_from(value, 'utf8')
+		FROM outbox_sent WHERE number = 2;
+		TRUNCATE outbox_sent`)
+	s.launch("--keep", "1h").await(paid)
+	s.expect(s.topic, "1 3 damaged")
+}
+
 func TestRowThatIsPutBackFillsAHole(t *testing.T) {
 	for _, policy := range []string{"delete", "compact"} {
 		t.Run(policy, func(t *testing.T) {

@@ -89,6 +89,7 @@ type relay struct {
 	id       string
 	producer *outboxProducer // nil if the next round must recover first
 	last     outbox.Receipt
+	received int64                   // the last number on the brokers, at the last recovery
 	layout   outbox.Layout           // since the last recovery
 	counted  map[string]outbox.Count // at the start of the last recovery; nil without counts
 	limit    int                     // of the rows in the next round

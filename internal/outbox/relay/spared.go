@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -73,13 +74,18 @@ func (r *relay) spare(ctx context.Context, rows []sentRow) error {
 		return err
 	}
 	sought := map[string][]sentRow{}
+	archived := map[string]int64{} // the lowest number of a receipt, by topic
 	for _, row := range rows {
 		lost, isMarked := lostTo[row.topic]
 		switch {
 		case lost > 0 && row.receipt <= lost:
 			r.vanished[row.topic] = lost == math.MaxInt64
 			r.leave(row)
-		case r.table.Archive() != nil, !isMarked:
+		case !isMarked:
+		case r.table.Archive() != nil:
+			if row.receipt < r.received {
+				archived[row.topic] = min(row.receipt, cmp.Or(archived[row.topic], row.receipt))
+			}
 		case r.unsure[row.topic]:
 			return fmt.Errorf("row %d was sent, and waits until the relay can tell whether topic "+
 				"%q still has its record", row.id, row.topic)
@@ -96,7 +102,21 @@ func (r *relay) spare(ctx context.Context, rows []sentRow) error {
 			r.leave(row)
 		}
 	}
-	return nil
+	return r.verifyCopies(ctx, archived)
+}
+
+// verifyCopies has those topics verified that were restored after the receipt with a number. The
+// rows of that receipt return to the archive, and may be the ones that a partial restore lacks.
+func (r *relay) verifyCopies(ctx context.Context, numbers map[string]int64) error {
+	topics := slices.Sorted(maps.Keys(numbers))
+	views, err := r.view(ctx, topics)
+	for _, topic := range topics {
+		mark := withID(r.last.Marks[topic], views[topic].id, r.received)
+		if err == nil && numbers[topic] <= mark.Copied {
+			err = r.requestVerification(ctx, topic)
+		}
+	}
+	return err
 }
 
 // unseenAmong returns the rows whose records it does not find in a copy of their topic. That copy
@@ -202,7 +222,7 @@ func (r *relay) lostTo(ctx context.Context) (map[string]int64, error) {
 		}
 	}
 	for _, l := range losses {
-		numbers[l.name] = r.last.Sent
+		numbers[l.name] = r.received
 	}
 	return numbers, err
 }

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -37,6 +38,31 @@ func TestRowsThatArePutBackFillAGap(t *testing.T) {
 			s.awaitRows(0)
 			s.expect(other, "once")
 			s.expectAll(s.topic, "1 2 3")
+		})
+	}
+}
+
+func TestAnotherTransactionalIDKnowsOfAGap(t *testing.T) {
+	for _, isReported := range []bool{true, false} {
+		t.Run(fmt.Sprint("reported=", isReported), func(t *testing.T) {
+			s := newRestorable(t)
+			s.succeed("backup", "now")
+			s.insert(s.topic, "1", "2")
+			s.exec(`CREATE TABLE copied AS TABLE outbox`)
+			relay := s.launch()
+			s.awaitRows(0)
+			relay.stop()
+			s.restoreTopic(s.topic)
+			if isReported {
+				relay = s.launch()
+				relay.await("has lost the last records")
+				s.relay(" ")
+				relay.stop()
+			}
+			s.exec(`INSERT INTO outbox OVERRIDING SYSTEM VALUE TABLE copied`)
+			s.launch("--transactional-id", "outbox-restored")
+			s.awaitRows(0)
+			s.expectAll(s.topic, "1 2")
 		})
 	}
 }

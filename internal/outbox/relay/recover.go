@@ -109,6 +109,7 @@ func (r *relay) recover(ctx context.Context) (err error) {
 			"start the relay with --keep", r.Names.SentTable()))
 	}
 	r.last = last.Receipt
+	r.last.Marks = counted.marks() // Another transactional id may know of losses.
 	r.received = max(last.Sent, counted.received)
 	r.history.forked = counted.forked
 	if err := r.finishLast(ctx); err != nil {

@@ -165,7 +165,7 @@ func (r *relay) noteChecked(v topicView, mark outbox.Mark) {
 			"records. Give the user the right read on the relay's topics.", v.name)
 	}
 	if mark.ID != "" && mark.ID != v.id {
-		r.setMark(v.name, withID(mark, v.id, max(r.history.sent, r.last.Sent)))
+		r.setMark(v.name, withID(mark, v.id, max(r.history.sent, r.received)))
 	}
 }
 

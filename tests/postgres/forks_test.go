@@ -229,6 +229,23 @@ func TestRelayWithoutItsFlagDoesNotPassOverKeptRows(t *testing.T) {
 	s.expect(s.topic, "a b")
 }
 
+// The values are moved while the relay reads, so some move between its read and its comparison.
+func TestRowIsNotSentWhileItsValueIsMoved(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--poll-interval", "1ms")
+	s.relay("first")
+	s.exec(`ALTER TABLE outbox RENAME value TO old; ALTER TABLE outbox ADD value text`)
+	relay.await("(?s)Relaying.*Relaying")
+	const rows = 60
+	for i := range rows {
+		s.exec(`INSERT INTO outbox (topic, old) VALUES ($1, 'moved')`, s.topic)
+		s.exec(`SELECT pg_sleep($1)`, float64(i%6)/2000)
+		s.exec(`UPDATE outbox SET value = old`)
+		s.awaitRows(0)
+	}
+	s.expect(s.topic, "first"+strings.Repeat(" moved", rows))
+}
+
 func TestReplacedColumnIsComparedInLaterRounds(t *testing.T) {
 	s := newRestorable(t)
 	s.exec(`ALTER TABLE outbox ADD payload text`)

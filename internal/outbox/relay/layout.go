@@ -75,3 +75,13 @@ func (r *relay) checkReplaced(ctx context.Context, first, last int64) error {
 	}
 	return nil
 }
+
+// changedSinceRead reports whether checkReplaced may have seen other contents than were read, as
+// when the values are being moved to the new column.
+func (r *relay) changedSinceRead(ctx context.Context, read outbox.Receipt) (bool, error) {
+	if len(r.layout.Replaced) == 0 {
+		return false, nil
+	}
+	changed, err := r.table.Changed(ctx, read)
+	return len(changed) > 0, err
+}

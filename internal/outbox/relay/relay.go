@@ -341,6 +341,9 @@ func (r *relay) send(ctx context.Context, rows []outbox.Row) (int, error) {
 	if len(records) == 0 {
 		return 0, err
 	}
+	if changed, err := r.changedSinceRead(ctx, receipt); changed || err != nil {
+		return 0, err
+	}
 	if wait, err := r.checkTopicsOf(ctx, records); wait || err != nil {
 		return 0, err
 	}

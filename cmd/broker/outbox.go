@@ -215,8 +215,8 @@ func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
 			printLine(p.stdout, "%s The brokers have lost rows that were sent: see the relay's "+
 				"log. To clear this report, restart the relay once it has sent another row.", text)
 		case b.Debt:
-			printLine(p.stdout, "%s Kept rows of a topic wait for it or to be sent again, as "+
-				"after a restore, and none expires: see the relay's log.", text)
+			printLine(p.stdout, "%s A topic is missing, unchecked or lacks kept rows, as "+
+				"after a restore, and no kept row expires: see the relay's log.", text)
 		case stalled:
 			printLine(p.stdout, "%s The relay is stalled or behind: see its log.", text)
 		default:

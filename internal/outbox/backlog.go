@@ -20,7 +20,7 @@ type Backlog struct {
 	Relayed    bool    `json:"relayRunning"` // a relay has the table's lock
 	Gap        bool    `json:"gap"`          // a relay reports that the brokers have lost rows
 	Refused    bool    `json:"refused"`      // a relay waits for a person to fix its setup
-	Debt       bool    `json:"keptRowsWait"` // a topic still lacks its kept rows
+	Debt       bool    `json:"keptRowsWait"` // a topic lacks its kept rows, or may
 }
 
 // ShowRefusal sets Backlog.Refused until withdraw is called, or for the 30 s that an idle session

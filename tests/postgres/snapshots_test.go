@@ -151,7 +151,7 @@ func TestKeptRowHoldsUpOnlyItsTopic(t *testing.T) {
 	relay.await("A kept row cannot be sent again.*no topic")
 	s.expect(s.topic, "a b")
 	s.awaitRows(2)
-	if out := s.run(1, "status"); !strings.Contains(out, "Kept rows of a topic wait") {
+	if out := s.run(1, "status"); !strings.Contains(out, "or lacks kept rows") {
 		t.Error(out)
 	}
 	relay.stop()

@@ -65,7 +65,7 @@ func (r *relay) mend(ctx context.Context, losses []loss) error {
 			r.noteGap(l.name)
 		}
 		if why, isOfTopic := errors.AsType[topicError](err); isOfTopic {
-			r.noteUnsure(l.name, why)
+			r.noteUnsure(l.name, why.error)
 			continue
 		}
 		if err != nil {

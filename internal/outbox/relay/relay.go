@@ -289,7 +289,8 @@ func (r *relay) round(ctx context.Context) (wait time.Duration, err error) {
 		}
 	}
 	ctx = context.WithoutCancel(ctx)
-	if err := r.table.ShowDebt(ctx, len(r.last.Debts) > 0 || r.history.awaits); err != nil {
+	waits := len(r.last.Debts)+len(r.unsure) > 0 || r.history.awaits
+	if err := r.table.ShowDebt(ctx, waits); err != nil {
 		return 0, err
 	}
 	if p := r.duePayment(time.Now()); p != nil {

@@ -148,10 +148,13 @@ func (r *relay) noteUnsure(topic string, why error) {
 	delete(r.checked, topic)
 	r.unsure[topic] = true
 	r.showBlocked()
-	if time.Since(r.history.unsureSaid) > time.Minute {
+	const text = "The rows of topic %q wait until the relay can tell whether it has lost " +
+		"records: %v"
+	if errors.As(why, new(outbox.SetupError)) { // Each question has its own answer.
+		r.remind(topic, text, topic, why)
+	} else if time.Since(r.history.unsureSaid) > time.Minute {
 		r.history.unsureSaid = time.Now()
-		r.Notef("The rows of topic %q wait until the relay can tell whether it has lost records: "+
-			"%v", topic, why)
+		r.Notef(text, topic, why)
 	}
 }
 

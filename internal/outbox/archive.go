@@ -202,14 +202,20 @@ func (a archive) CountBetween(ctx context.Context, after, last int64) (total int
 	return total, err
 }
 
-// Expire takes the earlier of two clocks, so that one clock that jumps ahead deletes nothing.
+// Expire takes the earlier of two clocks, so that one clock that jumps ahead deletes nothing. A row
+// that such a clock has dated in the future is as old as the next one with a possible time.
 func (a archive) Expire(ctx context.Context, resent time.Time) (int64, error) {
 	if time.Since(resent) < a.s.options.Keep {
 		return 0, nil
 	}
-	return a.s.change(ctx, fmt.Sprintf(`DELETE FROM %[1]s WHERE number = ANY(ARRAY(
-			SELECT number FROM %[1]s ORDER BY number LIMIT %[2]d))
-		AND sent_at < least(now(), to_timestamp(%[3]d)) - interval '1 ms' * %[4]d
+	return a.s.change(ctx, fmt.Sprintf(`WITH first AS (
+			SELECT ARRAY(SELECT number FROM %[1]s ORDER BY number LIMIT %[2]d) AS numbers)
+		DELETE FROM %[1]s WHERE number = ANY((TABLE first)::bigint[])
+		AND CASE WHEN sent_at <= %[5]s THEN sent_at ELSE (SELECT sent_at FROM %[1]s
+			WHERE number > (SELECT numbers[cardinality(numbers)] FROM first) AND sent_at <= %[5]s
+			ORDER BY number LIMIT 1) END
+			< least(now(), to_timestamp(%[3]d)) - interval '1 ms' * %[4]d
 		AND (SELECT set_config('synchronous_commit', 'off', true) IS NOT NULL)`,
-		a.s.nameOf(sentTable), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds()))
+		a.s.nameOf(sentTable), ExpireRows, time.Now().Unix(), a.s.options.Keep.Milliseconds(),
+		sentAt()+" + interval '1 minute'"))
 }

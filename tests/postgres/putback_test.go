@@ -308,3 +308,15 @@ func TestClockOfTheDatabaseDoesNotAgeAKeptRow(t *testing.T) {
 		t.Error("the row counts as old")
 	}
 }
+
+func TestRowsThatAreDatedInTheFutureExpireWithLaterOnes(t *testing.T) {
+	s := newRestorable(t)
+	relay := s.launch("--keep", "1h")
+	s.exec(`INSERT INTO outbox (topic) SELECT $1 FROM generate_series(1, 5000)`, s.topic)
+	s.awaitRows(0)
+	relay.stop()
+	s.exec(`UPDATE outbox_sent SET sent_at = sent_at + CASE WHEN number <= 4000
+		THEN interval '1 year' ELSE interval '-2 h' END WHERE number < 5000`)
+	s.launch("--keep", "1h")
+	s.number(`SELECT 1 WHERE ARRAY(SELECT number FROM outbox_sent) = '{5000}'`)
+}

@@ -268,3 +268,21 @@ func TestRowThatCannotBeMovedHoldsUpOnlyItsTopic(t *testing.T) {
 	s.insert(topic, "a")
 	s.read(topic, 1)
 }
+
+func TestRowOfATopicThatARestoreLacksIsNoDeadLetter(t *testing.T) {
+	s := newRestorable(t)
+	s.createOutbox("--dead-letters")
+	relay := s.launch("--dead-letters")
+	s.relay("1")
+	s.succeed("backup", "now")
+	s.senderTo(s.createTopic("later", 1))(0, "lost")
+	s.restore()
+	relay.await("The brokers have lost the records of 1 row")
+	s.insert("later", "good")
+	relay.await("holds up the later rows")
+	// This row is moved after as long as one of a topic that has never existed.
+	s.exec(`INSERT INTO outbox (topic, partition) VALUES ($1, 9)`, s.topic)
+	relay.await("Moved 1 row")
+	s.createTopic("later", 1)
+	s.expect("later", "good")
+}

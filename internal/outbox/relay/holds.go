@@ -136,7 +136,9 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	if h.rejected { // Each attempt costs a recovery.
 		h.due = h.due.Add(min(time.Since(h.since)/4, maxRejectedPause))
 	}
-	if _, known := r.last.Marks[h.topic]; r.holds.mayMove(h, bad, known, began) {
+	_, known := r.last.Marks[h.topic]
+	known = known || began.Sub(r.history.wentBack) < restoreTime // The marks may be lost too.
+	if r.holds.mayMove(h, bad, known, began) {
 		moved, err := r.move(ctx, bad)
 		if errors.Is(err, outbox.ErrNotMoved) {
 			bad.problem = fmt.Errorf("%w; %w", bad.problem, err)
@@ -160,8 +162,8 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 	return nil
 }
 
-// mayMove reports whether a bad row is not expected to become good. known means that its topic has
-// had rows.
+// mayMove reports whether a bad row is not expected to become good. known means that its topic may
+// have had rows.
 func (s *holds) mayMove(h *hold, bad *badRow, known bool, now time.Time) bool {
 	if bad.fault == badContent || bad.fault == notPermitted {
 		return bad.fault == badContent

@@ -44,6 +44,7 @@ type history struct {
 	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
 	receipt    *bookmark
 	shortSince time.Time // the receipts have ended before it; zero if they do not
+	wentBack   time.Time // when the relay has last found that the brokers lack receipts
 	doubt      *doubt    // may be nil
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
@@ -158,6 +159,9 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 		h.deleted = 0 // What the relay remembers may be of either history.
 	}
 	h.deleted = max(h.deleted, counted.deleted.Sent)
+	if h.deleted > h.sent {
+		h.wentBack = time.Now()
+	}
 	r.last.Debts = counted.debts()
 	r.last.Marks = counted.marks()
 	r.last.Verified = counted.receipt.Verified

@@ -99,8 +99,7 @@ func (t *table) open(ctx context.Context) error {
 		return err
 	}
 	if !logged {
-		return fmt.Errorf("a crash of the database would lose the decisions; have the table's "+
-			"owner run: ALTER TABLE %s SET LOGGED;", t.name)
+		return t.unlogged()
 	}
 	if !mayIdentify { // Two servers that have loaded a dump may have the same OIDs.
 		return fmt.Errorf("the database cannot be told from a copy of it; have a superuser run: "+
@@ -108,6 +107,11 @@ func (t *table) open(ctx context.Context) error {
 	}
 	t.marker = newMarker(t.name, literal)
 	return nil
+}
+
+func (t *table) unlogged() error {
+	return fmt.Errorf("a crash of the database would lose the decisions; have the table's "+
+		"owner run: ALTER TABLE %s SET LOGGED;", t.name)
 }
 
 // alone runs the library's own statements in a transaction. Its isolation is READ COMMITTED, so
@@ -175,7 +179,7 @@ func (t *table) add(ctx context.Context, id, cluster string) error {
 func (t *table) store(
 	ctx context.Context, tx *sql.Tx, w *writer, c counts,
 ) (replicated bool, err error) {
-	var closed bool
+	var closed, logged bool
 	var place string
 	err = tx.QueryRowContext(ctx, `WITH counts AS (INSERT INTO `+t.name+`
 		(id, application, cluster_id, epoch, closed) VALUES ($4, $5, $6, $2, true)
@@ -186,9 +190,10 @@ func (t *table) store(
 		closed = w.closed OR w.epoch < $3
 		RETURNING w.closed, `+t.marker.place()+`,
 		current_setting('synchronous_standby_names') <> '',
+		(SELECT relpersistence = 'p' FROM pg_class WHERE oid = w.tableoid),
 		`+durable+`, `+limited, w.id, w.epoch, w.committed,
 		w.id+countsSuffix, t.application+countsSuffix, c.String(),
-	).Scan(&closed, &place, &replicated, new(any), new(any))
+	).Scan(&closed, &place, &replicated, &logged, new(any), new(any))
 	origin := w.origin
 	if err == nil && place != w.place {
 		err = tx.QueryRowContext(ctx, `SELECT `+t.marker.origin()).Scan(&origin)
@@ -196,6 +201,8 @@ func (t *table) store(
 	switch {
 	case err != nil:
 		return false, err
+	case !logged:
+		return false, t.unlogged()
 	case origin != w.origin:
 		return false, errOtherDatabase
 	case closed:

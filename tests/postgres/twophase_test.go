@@ -302,10 +302,13 @@ func bumps(t *testing.T, broker string) (sum int16) {
 	return sum
 }
 
-func TestOpenRefusesAnUnloggedTable(t *testing.T) {
+func TestUnloggedTableIsRefused(t *testing.T) {
 	s := newShop(t)
-	must(t, s.open().Close())
+	db := s.open()
 	s.server.exec(`ALTER TABLE twophase_writers SET UNLOGGED`)
+	if err := s.raise(db); err == nil || !strings.Contains(err.Error(), "SET LOGGED") {
+		t.Error(err)
+	}
 	_, err := twophase.Open(t.Context(), s.database, "shop", kgo.SeedBrokers(s.broker.Addr()))
 	if err == nil || !strings.Contains(err.Error(), "SET LOGGED") {
 		t.Error(err)

@@ -349,7 +349,7 @@ func (s *sqlSession) changeWriter(
 		row.counts = args[5].(string)
 		row.closed = row.closed || !exists
 		s.writer = row.id
-		result = sqlRows{{row.closed, tx.place(), false, nil, nil}}
+		result = sqlRows{{row.closed, tx.place(), false, true, nil, nil}}
 	case strings.Contains(query, "SET epoch = $4"):
 		if !exists {
 			return nil, nil

@@ -14,10 +14,12 @@ import (
 )
 
 // A bookmark names a record in the topic of the receipts. Its offset alone proves nothing, because
-// the relays of other tables fill the topic again after a restore.
+// the relays of other tables fill the topic again after a restore. The producer's id and epoch
+// repeat then too.
 type bookmark struct {
 	offset, producerID int64
 	epoch              int16
+	timestamp          int64 // in milliseconds
 }
 
 // A presence says whether the brokers have a record.
@@ -81,7 +83,8 @@ func (b bookmark) presenceIn(p *kmsg.FetchResponseTopicPartition) (presence, err
 	switch h := batch.Header(); {
 	case h.BaseOffset > b.offset:
 		return compacted, nil
-	case h.ProducerID == b.producerID && h.ProducerEpoch == b.epoch && !h.Control():
+	case h.ProducerID == b.producerID && h.ProducerEpoch == b.epoch && !h.Control() &&
+		(h.MaxTimestamp == b.timestamp || h.LogAppendTime()):
 		return present, nil
 	}
 	return lost, nil

@@ -24,6 +24,7 @@ func TestOnlyACommittedRecordOfTheRelayIsPresent(t *testing.T) {
 	}
 	want(own, present, nil)
 	want(bookmark{producerID: 8, epoch: 3}, lost, nil)
+	want(bookmark{producerID: 7, epoch: 3, timestamp: 1}, lost, nil)
 	fetched.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{
 		{ProducerID: 7},
 	}

@@ -149,7 +149,7 @@ func (p *outboxProducer) commitRecords(
 	if err := p.write(ctx, []*kgo.Record{last}); err != nil {
 		return receiptError{err}
 	}
-	p.last = bookmark{last.Offset, last.ProducerID, last.ProducerEpoch}
+	p.last = bookmark{last.Offset, last.ProducerID, last.ProducerEpoch, last.Timestamp.UnixMilli()}
 	p.Open = false // After an error, the next producer ends the transaction.
 	return p.Within(ctx, p.Settings.RetryTimeout, func(ctx context.Context) error {
 		return p.guard.Commit(ctx,

@@ -38,16 +38,30 @@ func TestClockThatIsAheadOfTheSourcesRemovesNothing(t *testing.T) {
 }
 
 func TestRecordsThatAgedDuringAnOutageCanStillBeRead(t *testing.T) {
-	t.Parallel()
-	source := startOncelog(t, 1)
-	source.run("topic create orders retention.ms=4000", 0)
-	source.run("topic create other", 0)
-	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.awaitCut(2)
-	source.killAll()
-	const advice = "orders: its records have aged .* set retention.ms=4000 again"
-	mirror.await("mirror promote --force --dry-run", 0, advice)
-	mirror.run("mirror promote --force", 0, advice)
-	mirror.run("topic describe orders", 0, `retention.ms +([6-9]|\d\d)\d{3} `)
-	mirror.run("topic describe other", 0, "retention.ms +604800000 ")
+	for name, answers := range map[string]bool{"dead": false, "put back": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source := startOncelog(t, 1)
+			source.run("topic create orders retention.ms=60000", 0)
+			source.run("topic create state cleanup.policy=compact min.compaction.lag.ms=5000", 0)
+			source.run("topic create other", 0)
+			putBack := source.keepDisk()
+			source.run("produce orders <a", 0)
+			mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+			mirror.cluster.Nodes[0].AllowErrors()
+			mirror.wantOrders("a")
+			mirror.awaitCutAfter(time.Now())
+			if answers {
+				putBack()
+			} else {
+				source.killAll()
+			}
+			const advice = "orders: its records have aged .* set retention.ms=60000 again"
+			mirror.await("mirror", 1)
+			mirror.await("mirror promote --force --dry-run", 0, advice)
+			mirror.run("mirror promote --force", 0, advice, "set min.compaction.lag.ms=5000 again")
+			mirror.run("topic describe orders", 0, `retention.ms +([7-9]|\d\d)\d{4} `)
+			mirror.run("topic describe other", 0, "retention.ms +604800000 ")
+		})
+	}
 }

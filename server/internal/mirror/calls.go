@@ -54,7 +54,8 @@ type poll struct {
 	// Unclocked is set.
 	SourceTime time.Time `json:"sourceTime,omitzero"`
 	Unclocked  bool      `json:"unclocked,omitempty"`
-	Paused     bool      `json:"paused,omitempty"` // see changeRules
+	Paused     bool      `json:"paused,omitempty"`  // see changeRules
+	Stalled    bool      `json:"stalled,omitempty"` // see ledger.isStalled
 	// Brokers has the addresses in the director's latest layout; see source.follow.
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.

@@ -299,6 +299,7 @@ func (d *director) checkGrowth(s *sample) (err error) {
 func (d *director) newPoll(l *ledger) *poll {
 	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: true}
 	p.Floor, p.Starts = l.limits()
+	p.Stalled = l.isStalled()
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 	}

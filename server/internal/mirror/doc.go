@@ -50,8 +50,8 @@
 //
 // A forced promotion takes the ledger's consistent point, and empties the transaction log
 // (forced.go). If it keeps all records instead, it lowers the offsets of groups that are ahead of
-// them (rewind.go). It adds a long outage to the retention (outage.go). Either way (promote.go,
-// seal.go):
+// them (rewind.go). It adds a long outage to the limits of ages (outage.go). Either way
+// (promote.go, seal.go):
 //
 //  1. One metadata entry holds the consistent point and raises the leader epochs. This is the
 //     commit point.

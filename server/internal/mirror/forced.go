@@ -90,9 +90,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.NotCopied = d.lastNotCopied(remembered)
 	result := decision{im: polled.im, ends: ends}
 	p.Denied = append(p.Denied, d.liftSizeLimits(polled, &result)...)
-	if l.Sample != nil && !p.SourceAnswers {
-		p.Denied = append(p.Denied, d.extendRetention(time.Since(l.lastHeard()), &result)...)
-	}
+	p.Denied = append(p.Denied, d.extendLimits(&l, &result)...)
 	return p, result, err
 }
 

@@ -157,7 +157,7 @@ func (m *Mirror) limitReplicas(p *poll, waits bool) {
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
 		if waits || p.Floor != nil { // Other polls have no time.
-			replica.Mirror().PauseCompaction(waits)
+			replica.Mirror().PauseCompaction(waits || p.Stalled)
 		}
 		if floor := p.Floor.of(k); floor > 0 && !waits {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch

@@ -39,6 +39,10 @@ func timeOf(t *time.Time) time.Time {
 	return *t
 }
 
+func (p *Partition) keepsDeleted() bool {
+	return p.mirror.copies.Load() && !p.cfg.Load().Pruned && p.env.dir.asideLifetime() != 0
+}
+
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.
 func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time) bool {
 	cfg := p.cfg.Load()
@@ -46,7 +50,7 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 		n--
 	}
 	switch {
-	case n == 0, !p.mirror.copies.Load(), cfg.Pruned, p.env.dir.asideLifetime() == 0:
+	case n == 0, !p.keepsDeleted():
 		return false
 	case !cfg.CleanupDelete:
 		return true
@@ -94,6 +98,8 @@ func (f *Follower) restartKindLocked(offset int64, now time.Time) (kind asideKin
 	switch {
 	case f.leads && p.keepsOldLog() && !skips:
 		return oldLog
+	case f.leads && skips && p.log.Size() > 0 && p.keepsDeleted():
+		return deletedRecords // After an outage, the settings and the clock are not checked yet.
 	case !p.unexpiredLocked(segments, len(segments), now):
 	case skips, offset > p.log.Start() && p.trimsUnexpiredLocked(offset, now):
 		kind = deletedRecords

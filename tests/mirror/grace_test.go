@@ -72,3 +72,19 @@ func TestTrimmedRecordsOutlastAReassignment(t *testing.T) {
 	})
 	mirror.await("mirror", 0, kept)
 }
+
+func TestCopyIsKeptIfTheSourceHasDeletedBeyondItsEnd(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("topic create orders retention.ms=1", 0)
+	source.run("produce orders <copied", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.wantOrders("copied")
+	mirror.cluster.Nodes[0].Stop()
+	source.run("topic set orders retention.ms=-1", 0)
+	source.run("produce orders <lost <left", 0)
+	source.trimOrders(2)
+	mirror.cluster.Nodes[0].Restart()
+	mirror.wantOrders("left")
+	awaitAside(t, mirror.dirs[0], "copied")
+}

@@ -103,7 +103,7 @@ func recordsAside(polled *nodeStates, remembered *memory, grace time.Duration) (
 					minuteOf(trim.Kept)
 			}
 			list.add(c.topic, index, "the source has deleted records before their retention has "+
-				"ended; "+files)
+				"ended, or in an outage; "+files)
 		}
 		// Kafka Streams trims its repartition topics all the time.
 		if now.Sub(trim.Unkept) < grace && (index >= 0 || all.Unkept.IsZero()) &&

@@ -56,6 +56,8 @@ type poll struct {
 	Unclocked  bool      `json:"unclocked,omitempty"`
 	Paused     bool      `json:"paused,omitempty"`  // see changeRules
 	Stalled    bool      `json:"stalled,omitempty"` // see ledger.isStalled
+	// RulesAge is that of resumption.rulesRead, or 0 if the director has not read the ACLs yet.
+	RulesAge time.Duration `json:"rulesAge,omitempty"`
 	// Brokers has the addresses in the director's latest layout; see source.follow.
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.

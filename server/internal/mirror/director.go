@@ -44,7 +44,8 @@ type director struct {
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
 	waited      time.Duration
 	exposure    exposure
-	unapplied   bool // see changeRules
+	rulesRead   time.Time // see resumption
+	unapplied   bool      // see changeRules
 	graceClock  graceClock
 	quorum      quorumCheck
 	identity    identity
@@ -314,6 +315,9 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	}
 	p.Brokers = d.where.Brokers
 	p.Paused = d.unapplied
+	if !d.rulesRead.IsZero() {
+		p.RulesAge = max(time.Since(d.rulesRead), 1)
+	}
 	p.SourceTime = d.clock.now()
 	p.Unclocked = d.clock.asked.IsZero()
 	p.Unread = slices.Sorted(maps.Keys(d.inventory.unread))

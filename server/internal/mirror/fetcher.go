@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -216,7 +217,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	}
 	resp, err := req.RequestWith(ctx, f.conn)
 	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), f.copier.checkResumed())
 	}
 	if err != nil {
 		return err

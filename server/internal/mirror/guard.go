@@ -39,6 +39,7 @@ var (
 		"are unknown")
 	errUnapplied = errors.New("the mirror cannot store changes of the source's ACLs, so it " +
 		"copies no records: start its controllers")
+	errUnread = errors.New("its records wait until the source's ACLs have been read again")
 )
 
 // An exposure measures how long records were copied while the source's rules could not be read. Its
@@ -60,6 +61,7 @@ func (e *exposure) add(heard time.Time) (exceeded bool) {
 
 // guard follows a pass that has failed. It reports no error, because the next pass repeats it.
 func (d *director) guard(c *settingsCopy) {
+	began := time.Now()
 	acls, knowsACLs := c.readOnlyACLs()
 	limits, knowsLimits := c.readOnlyLimits()
 	exceeded := false
@@ -83,11 +85,14 @@ func (d *director) guard(c *settingsCopy) {
 		next.Postponed = c.postponed
 	}
 	change.Next.Plan = next.encode()
-	if change.Topics == nil && bytes.Equal(old.Access, change.Next.Access) &&
-		bytes.Equal(d.link.memoryOf(old).encode(), change.Next.Plan) {
-		return
+	var err error
+	if change.Topics != nil || !bytes.Equal(old.Access, change.Next.Access) ||
+		!bytes.Equal(d.link.memoryOf(old).encode(), change.Next.Plan) {
+		_, err = d.changeRules(c.ctx, old, change)
 	}
-	_, _ = d.changeRules(c.ctx, old, change)
+	if err == nil && (knowsACLs || exceeded) {
+		d.rulesRead = began
+	}
 }
 
 // changeRules applies a change that may concern the ACLs. If such a change fails, the fetchers
@@ -233,4 +238,31 @@ func (m *Mirror) watchController(ctx context.Context) {
 		cancel()
 		m.copier.cutOff.Store(time.Since(heard) > maxExposure/2)
 	}
+}
+
+// A resumption keeps the backlog of an outage from users who have lost their rights meanwhile. Its
+// methods are pure.
+type resumption struct {
+	rulesRead time.Time // when the source had the ACLs that are applied
+	answered  time.Time // when a fetch has last got a response
+	resumed   time.Time // the first of those after an outage or the start
+}
+
+// admits notes a response, and reports whether its records may be appended.
+func (r *resumption) admits(now time.Time) bool {
+	if now.Sub(r.answered) > maxExposure {
+		r.resumed = now
+	}
+	r.answered = now
+	return r.resumed.Sub(r.rulesRead) <= maxExposure
+}
+
+// checkResumed follows the response to a fetch.
+func (c *copier) checkResumed() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.resumption.admits(time.Now()) && c.link.node.Config().AuthorizerEnabled() {
+		return errUnread
+	}
+	return nil
 }

@@ -136,6 +136,9 @@ func (c *copier) obey(p *poll) (problem string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.directed = time.Now()
+	if p.RulesAge > 0 || !p.Hold { // A director of v0.5.0 does not tell.
+		c.resumption.rulesRead = c.directed.Add(-p.RulesAge)
+	}
 	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}

@@ -133,6 +133,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	if err == nil || errors.Is(err, errRenamed) {
 		d.exposure = exposure{}
 		d.unapplied = false
+		d.rulesRead = c.found.time
 	} else if ctx.Err() == nil {
 		d.measurement.failed = cmp.Or(d.measurement.failed, time.Now())
 		d.guard(c)

@@ -212,3 +212,13 @@ func TestNoRecordIsCopiedWhileARevocationCannotBeStored(t *testing.T) {
 	mirror.await("mirror", 0, " 0 ACLs")
 	mirror.wantOrders("a", "b")
 }
+
+func TestHostThatKafkaMayNotMatchIsNamed(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "super.users=User:ANONYMOUS",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	source.run("kafka-acls --add --allow-principal User:eve --allow-host ::ffff:127.0.0.1 "+
+		"--operation Read --topic orders", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 0, `how the source matches the host "::ffff:127.0.0.1"`)
+}

@@ -196,9 +196,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	if p.Waiting != nil {
 		return nil, nil
 	}
-	if err := cmp.Or(f.checkWhole(copies), f.checkDeletions()); err != nil {
-		return nil, err
-	}
+	refusals := []error{f.checkWhole(copies), f.checkDeletions()}
 	if point == nil && !f.how.KeepAll {
 		return nil, refusef("There is no consistent point, because %s.%s", f.ledger.whyNoPoint(),
 			keepAllAdvice)
@@ -243,7 +241,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 		f.noteUnscanned(copies)
 	}
 	p.Deleted = f.memory.deletions(f.deletedText)
-	if err := f.refusal(); err != nil {
+	if err := joinRefusals(append(refusals, f.refusal())); err != nil {
 		return nil, err
 	}
 	p.RemovedOffsets += f.unused

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -101,6 +102,20 @@ func (m *Mirror) Promote(
 
 func refusef(format string, args ...any) error {
 	return handler.WithMessage(kerr.InvalidRequest, format, args...)
+}
+
+// joinRefusals returns one refusal with all reasons, or nil. One flag may accept all of them.
+func joinRefusals(refusals []error) error {
+	var texts []string
+	for _, err := range refusals {
+		if refusal, refuses := errors.AsType[*handler.MessageError](err); refuses {
+			texts = append(texts, refusal.Message)
+		}
+	}
+	if texts == nil {
+		return nil
+	}
+	return refusef("%s", strings.Join(texts, " "))
 }
 
 func (d *director) promote(ctx context.Context, how report.Promote) (*report.Promotion, error) {

@@ -1,0 +1,19 @@
+package mirror
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRefusalNamesEveryLossThatItsFlagAccepts(t *testing.T) {
+	f := &forcing{
+		ledger: &ledger{Sample: new(sample), Cut: &consistentPoint{Aborted: 1}},
+		memory: &memory{TwoPhase: true}, deleting: notes{{Text: "a disk is full"}},
+	}
+	_, err := f.decide(nil)
+	for _, want := range []string{"a disk is full", "would abort 1 open transaction"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v lacks %q", err, want)
+		}
+	}
+}

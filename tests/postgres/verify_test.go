@@ -126,6 +126,31 @@ func TestHoleAtTheStartOfATrimmedLogIsFound(t *testing.T) {
 	s.expectAll(s.topic, "3 3 damaged trimmed")
 }
 
+func TestAnswerGivesUpOnlyTheRowsThatRetentionExplains(t *testing.T) {
+	s := newRestorable(t)
+	topic := s.createTopic("pair", 2)
+	send := s.senderTo(topic)
+	relay := s.launch("--keep", "1h")
+	send(0, "trimmed")
+	s.trim(topic, 0, 1)
+	for _, value := range []string{"1", "damaged", "3"} {
+		send(1, value)
+		s.succeed("backup", "now")
+	}
+	relay.stop()
+	s.damageObjectsWith("damaged")
+	s.restoreTopic(topic, "--partial")
+	relay = s.launch("--keep", "1h", "--verify", topic)
+	args := []string{"--keep", "1h"}
+	for _, question := range []string{"hides whether", "1 kept row, among the numbers 1 to 1"} {
+		args = append(args, "--take-over", relay.await(question + `.* --take-over (\w+)`)[1])
+		relay.stop()
+		relay = s.launch(args...)
+	}
+	relay.await("lacks the kept row 3 ")
+	s.expectAll(topic, "1 3 3 damaged")
+}
+
 func TestKeptRowsOfAMissingTopicDoNotExpire(t *testing.T) {
 	s := newRestorable(t)
 	other := s.createTopic("other", 1)

@@ -159,11 +159,12 @@ func (r *relay) owe(
 	if restored {
 		bounds = atBackup(bounds, newest, removed)
 	}
-	bounds, err = r.checkBounds(ctx, finder,
+	owed, err := r.checkBounds(ctx, finder,
 		&search{loss: l, spans: spans, compacts: rules.NeedsKey, bounds: bounds}, name)
 	if err != nil {
 		return mark, err
 	}
+	bounds = owed.bounds
 	r.say("Topic %q may have lost records, as after a restore. The rows in the table %s that it "+
 		"lacks are sent again.", l.name, r.Names.SentTable())
 	if removed != nil {
@@ -189,28 +190,35 @@ func atBackup(bounds outbox.Mark, newest int64, removed []int32) outbox.Mark {
 	return bounds
 }
 
-// checkBounds returns bounds that pass over no row whose record is missing. It asks an operator if
-// such a record may have been removed on purpose.
+// checkBounds returns the rows whose records are missing, with bounds that pass over none of them.
+// It asks an operator if such records may have been removed on purpose. The answer concerns only
+// the rows that the question has named.
 func (r *relay) checkBounds(
 	ctx context.Context, finder outbox.RowFinder, s *search, name string,
-) (outbox.Mark, error) {
-	if r.takesOver(name) {
-		return s.bounds, nil
+) (rowSet, error) {
+	if err := r.findUnseen(ctx, finder, s); err != nil {
+		return rowSet{}, err
 	}
-	if err := r.findUnseen(ctx, finder, s); err != nil || s.lowest == 0 {
-		return s.bounds, err
-	}
-	if s.doubtful && !r.isUnrelated(name) {
-		question := topicError{r.ask("it lacks the record of the kept row %d "+
-			"although it has later rows. If retention, a trim or compaction has removed that "+
-			"record, start the relay with --take-over %s. To send the rows from there on again, "+
-			"start it with --unrelated-to %[2]s", s.lowest, name)}
+	owed := s.unseen
+	switch answer := digest(name, s.doubtful.highest); {
+	case s.doubtful.count == 0, r.isUnrelated(name), r.isUnrelated(answer):
+	case r.takesOver(answer):
+		owed = s.certain
+	default:
+		question := topicError{r.ask("it lacks the records of %s, among the numbers %d to %d, "+
+			"although it has later rows. If retention, a trim or compaction has removed all of "+
+			"those, start the relay with --take-over %s. To send the rows from there on again, "+
+			"start it with --unrelated-to %[4]s", prose.Count(s.doubtful.count, "kept row"),
+			s.doubtful.lowest, s.doubtful.highest, answer)}
 		r.history.asked[name] = question
-		return s.bounds, question
+		return rowSet{}, question
+	}
+	if owed.count == 0 {
+		return owed, nil
 	}
 	r.Notef("Topic %q lacks the kept row %d although it has later rows. Some of those get a "+
-		"second record.", s.name, s.lowest)
-	return s.lowered, r.checkKeptAfter(ctx, finder, s.name, s.lowest-1)
+		"second record.", s.name, owed.lowest)
+	return owed, r.checkKeptAfter(ctx, finder, s.name, owed.lowest-1)
 }
 
 // addDebt makes a topic owe the rows after has and hasAny, and those that it owes already. It

@@ -55,17 +55,39 @@ type search struct {
 	// resume has the lowest offset at which a row was found. Earlier rows are usually below it.
 	resume []int64
 
-	lowered outbox.Mark // the bounds that owe the unseen rows too
-	trimmed int64       // the unseen rows that precede the start of their partition
-	lowest  int64       // of the unseen rows, or 0
-	// doubtful means that retention, a trim or compaction may have removed an unseen row.
-	doubtful bool
+	trimmed int64 // the unseen rows that precede the start of their partition
+	// unseen has the others. Retention, a trim or compaction may have removed the doubtful ones,
+	// but not the certain ones.
+	unseen, doubtful, certain rowSet
+}
+
+// A rowSet sums up rows whose records are missing.
+type rowSet struct {
+	count           int64
+	lowest, highest int64       // of their numbers, or 0
+	bounds          outbox.Mark // of a debt that owes them too
+}
+
+func (set *rowSet) add(row soughtRow) {
+	set.count++
+	set.lowest = min(row.number, cmp.Or(set.lowest, math.MaxInt64))
+	set.highest = max(set.highest, row.number)
+	if row.partition < 0 {
+		set.bounds.HasAny = min(set.bounds.HasAny, row.number-1)
+	}
+	for i, has := range set.bounds.Has { // The later rows of its key must follow it.
+		if int32(i) == row.partition || row.partition < 0 && row.hasKey {
+			set.bounds.Has[i] = min(has, row.number-1)
+		}
+	}
 }
 
 // findUnseen looks for the rows that s.bounds pass over.
 func (r *relay) findUnseen(ctx context.Context, finder outbox.RowFinder, s *search) error {
-	s.lowered = s.bounds
-	s.lowered.Has = slices.Clone(s.bounds.Has)
+	for _, set := range []*rowSet{&s.unseen, &s.certain} {
+		set.bounds = s.bounds
+		set.bounds.Has = slices.Clone(s.bounds.Has)
+	}
 	s.first = make([]int64, len(s.spans))
 	last := s.bounds.HasAny
 	for i, has := range s.bounds.Has {
@@ -213,15 +235,11 @@ func (s *search) noteUnseen() (missing bool) {
 			continue
 		}
 		missing = true
-		s.doubtful = s.doubtful || s.compacts || trimmed
-		s.lowest = min(row.number, cmp.Or(s.lowest, math.MaxInt64))
-		if row.partition < 0 {
-			s.lowered.HasAny = min(s.lowered.HasAny, row.number-1)
-		}
-		for i, has := range s.lowered.Has { // The later rows of its key must follow it.
-			if int32(i) == row.partition || row.partition < 0 && row.hasKey {
-				s.lowered.Has[i] = min(has, row.number-1)
-			}
+		s.unseen.add(row)
+		if s.compacts || trimmed {
+			s.doubtful.add(row)
+		} else {
+			s.certain.add(row)
 		}
 	}
 	return missing

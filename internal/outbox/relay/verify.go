@@ -85,16 +85,17 @@ func (r *relay) verify(
 			}
 		}
 	}
-	s, bounds, err := r.findHole(ctx, finder, name)
+	s, owed, err := r.findHole(ctx, finder, name)
 	if err != nil {
 		return err
 	}
 	if s != nil {
-		holes := append(request.Holes, outbox.Hole{Round: request.Round, Number: s.lowest})
+		holes := append(request.Holes, outbox.Hole{Round: request.Round, Number: owed.lowest})
 		if err := keeper.StoreHoles(ctx, name, slices.Compact(holes)); err != nil {
 			return err
 		}
 		mark := resized(r.last.Marks[name], s.checkedTopic, r.history.sent)
+		bounds := owed.bounds
 		r.setMark(name, r.addDebt(name, mark, bounds.Has, bounds.HasAny, bounds.HasSince))
 	}
 	verified := map[string]int64{}
@@ -105,41 +106,43 @@ func (r *relay) verify(
 	return cmp.Or(err, r.producer.checkEnded())
 }
 
-// findHole returns the search that has found one, or nil, and the bounds of its debt.
+// findHole returns the search that has found one, or nil, and the rows to send again.
 func (r *relay) findHole(
 	ctx context.Context, finder outbox.RowFinder, name string,
-) (_ *search, bounds outbox.Mark, _ error) {
+) (_ *search, owed rowSet, _ error) {
 	kept, err := finder.UpTo(ctx, name, math.MaxInt64, 1)
 	if err != nil {
-		return nil, bounds, err
+		return nil, owed, err
 	}
 	if len(kept) == 0 {
 		r.Notef("Topic %q has no kept rows to look for.", name)
-		return nil, bounds, nil
+		return nil, owed, nil
 	}
 	s, err := r.searchOfAll(ctx, name)
 	if err != nil {
-		return nil, bounds, topicError{err}
+		return nil, owed, topicError{err}
 	}
 	question := digest("verify", s.id)
 	if asked := r.history.asked[question]; asked != nil {
-		return nil, bounds, asked
+		return nil, owed, asked
 	}
 	r.Notef("Looking for the record of each kept row of topic %q. New rows wait meanwhile.", name)
-	bounds, err = r.checkBounds(ctx, finder, s, question)
+	owed, err = r.checkBounds(ctx, finder, s, question)
 	switch {
 	case err != nil:
-	case r.takesOver(question):
+	case owed.count > 0:
+		return s, owed, nil
+	case s.doubtful.count > 0:
 		r.Notef("Topic %q stays as it is.", name)
-	case s.lowest > 0:
-		return s, bounds, nil
+	case s.compacts && s.trimmed == 0:
+		r.Notef("Topic %q is compacted, and has the last kept row of each key.", name)
 	case s.trimmed > 0:
 		r.Notef("Topic %q has its kept rows, except for %s that retention or a trim has removed.",
 			name, prose.Count(s.trimmed, "row"))
 	default:
 		r.Notef("Topic %q has all of its kept rows.", name)
 	}
-	return nil, bounds, err
+	return nil, owed, err
 }
 
 // searchOfAll returns a search of a whole topic for all of its kept rows.

@@ -28,6 +28,13 @@ func (runs Runs) end(i int, sent int64) int64 {
 	return sent
 }
 
+// IsBeyond reports whether a receipt has dropped the runs that would show whether it continues a
+// count.
+func IsBeyond(r Receipt, c Count) bool {
+	return len(r.Runs) == maxRuns && len(c.Runs) > 0 && c.Sent > 0 && r.Runs[0].After >= c.Sent &&
+		!slices.Contains(c.Runs, r.Runs[0])
+}
+
 // Shared returns the number up to which a receipt and a count mean the same rows. Histories whose
 // known runs do not overlap cannot be compared, and count as one.
 func Shared(r Receipt, c Count) int64 {

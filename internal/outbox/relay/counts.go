@@ -139,6 +139,26 @@ func (r *relay) readTally(ctx context.Context, last outbox.Receipt) (t tally, er
 	return t, err
 }
 
+// checkComparable deals with a database that has gone back too far to tell whether the brokers have
+// its history. It must precede the deletion that raises the count.
+func (r *relay) checkComparable(ctx context.Context, t tally) error {
+	if !outbox.IsBeyond(t.receipt, t.deleted) {
+		return nil
+	}
+	if finder, keeps := r.table.Archive().(outbox.RowFinder); keeps {
+		topics, err := finder.Topics(ctx)
+		for i := 0; err == nil && i < len(topics); i++ {
+			err = r.requestVerification(ctx, topics[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return r.showGap(ctx, fmt.Sprintf("The database has gone back too far to tell whether the "+
+		"brokers have its first %s. If the brokers were restored too, they may lack some.",
+		prose.Count(t.deleted.Sent, "row")))
+}
+
 // shownBy returns the number up to which a receipt belongs to the database's history, and whether
 // the two go on differently.
 func (t *tally) shownBy(receipt outbox.Receipt) (number int64, forked bool) {

@@ -113,6 +113,9 @@ func (r *relay) recover(ctx context.Context) (err error) {
 	r.last.Marks = counted.marks() // Another transactional id may know of losses.
 	r.received = max(last.Sent, counted.received)
 	r.history.forked = counted.forked
+	if err := r.checkComparable(ctx, counted); err != nil {
+		return err
+	}
 	if err := r.finishLast(ctx); err != nil {
 		return err
 	}

@@ -2,7 +2,8 @@
 // Package outbox is its database.
 //
 // relay.go has its loop, rows.go turns rows into records, and producer.go commits them together
-// with a receipt. holds.go deals with bad rows, and layout.go with columns that have changed.
+// with a receipt. holds.go deals with bad rows, layout.go with columns that have changed, and
+// clock.go with a clock that is behind.
 //
 // recover.go repairs a side that has gone back in time: adopt.go, rename.go and successor.go decide
 // which receipt is the table's, returned.go, migrated.go and spared.go deal with sent rows that are

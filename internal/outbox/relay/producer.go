@@ -87,6 +87,7 @@ type outboxProducer struct {
 	guard        commitguard.Guard
 	id, receipts string
 	last         bookmark // its last record in the topic of the receipts
+	clock        brokerClock
 }
 
 // openProducer fences the earlier producers of id, and returns once their transaction has ended.
@@ -285,6 +286,9 @@ func (p *outboxProducer) readReceipts(
 		}
 		for r := range fetches.RecordsAll() {
 			read = r.Offset
+			if r.Attrs.IsControl() && r.Offset > p.last.offset && p.clock.told.IsZero() {
+				p.clock = brokerClock{r.Timestamp, time.Now()}
+			}
 			if r.Attrs.IsControl() {
 				continue
 			}

@@ -50,7 +50,7 @@ func (p *outboxProducer) record(
 			fmt.Errorf("topic %q has the relay's receipts", topic))
 	}
 	r := &kgo.Record{Topic: rules.Name, Partition: -1, Key: row.Key, Value: row.Value}
-	r.Timestamp = time.Now() // retention would count the time that the row has waited
+	r.Timestamp = p.clock.stamp(time.Now()) // Retention would count the time that a row has waited.
 	if row.Partition != nil {
 		n, err := strconv.ParseUint(string(row.Partition), 10, 31)
 		r.Partition = int32(n)

@@ -106,7 +106,9 @@ func (s *session) inspectCompanions(ctx context.Context) error {
 // problemOf returns why a companion cannot be used and how to fix that, or "".
 func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 	name := s.nameOf(c)
-	rows, err := s.query(ctx, `SELECT quote_ident(current_user), relpersistence = 'p',
+	rows, err := s.query(ctx, `SELECT quote_ident(current_user),
+		coalesce((SELECT min(p.oid::regclass::text) FROM pg_class p WHERE relpersistence <> 'p'
+			AND p.oid = ANY(c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))), ''),
 		(SELECT bool_and(has_table_privilege(c.oid, r)) FROM unnest($2::text[]) r)
 			AND NOT row_security_active(c.oid),
 		$3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid),
@@ -125,8 +127,8 @@ func (s *session) problemOf(ctx context.Context, c companion) (string, error) {
 			`" into psql, with the same --table`
 	case rows[0][3] != "t":
 		problem = "is not the relay's table. Fix: rename it"
-	case rows[0][1] != "t":
-		problem = "loses its rows in a crash. Fix: ALTER TABLE " + name + " SET LOGGED;"
+	case rows[0][1] != "":
+		problem = "loses its rows in a crash. Fix: ALTER TABLE " + rows[0][1] + " SET LOGGED;"
 	case rows[0][2] != "t":
 		problem = fmt.Sprintf("is not accessible. Fix: GRANT %s ON %s TO %s;",
 			strings.Join(c.rights, ", "), name, rows[0][0])

@@ -286,3 +286,12 @@ func TestRowOfATopicThatARestoreLacksIsNoDeadLetter(t *testing.T) {
 	s.createTopic("later", 1)
 	s.expect("later", "good")
 }
+
+func TestPartitionsOfTheDeadLettersMustBeLogged(t *testing.T) {
+	s := newRestorable(t)
+	s.createOutbox("--dead-letters")
+	s.exec(`ALTER TABLE outbox_dead RENAME TO plain;
+		CREATE TABLE outbox_dead (LIKE plain) PARTITION BY RANGE (id);
+		CREATE UNLOGGED TABLE rest PARTITION OF outbox_dead DEFAULT`)
+	s.launch("--dead-letters").await("ALTER TABLE rest SET LOGGED")
+}

@@ -202,9 +202,9 @@ func TestNoRecordIsCopiedWhileARevocationCannotBeStored(t *testing.T) {
 
 	controller.Kill()
 	source.run("kafka-acls --remove --force"+right, 0)
-	mirror.await("mirror", 1, "orders-0: .*the mirror cannot store changes")
+	mirror.await("mirror", 1, "orders-0: its records wait until the source's ACLs")
 	source.run("produce orders <b", 0)
-	mirror.await("mirror", 1, "cannot store changes")
+	mirror.await("mirror", 1, "its records wait")
 	if batches := readLog(t, filepath.Join(broker.Dir(), "orders-0")); len(batches) != 1 {
 		t.Errorf("the mirror has %d batches", len(batches))
 	}

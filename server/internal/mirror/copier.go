@@ -27,8 +27,6 @@ type copier struct {
 	lost        atomic.Int64  // offsets that the source has deleted before they were copied
 	maxProducer atomic.Int64  // the highest producer id that this process has copied
 	round       atomic.Int64  // the last comparison that the director has asked for
-	paused      atomic.Bool   // see changeRules
-	cutOff      atomic.Bool   // see watchController
 	installable chan struct{} // capacity 1; see install
 	stale       chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
 
@@ -39,7 +37,7 @@ type copier struct {
 	complete   time.Time
 	directed   time.Time // of the last poll, or else of the start
 	connected  time.Time // see answer.Connected
-	resumption resumption
+	gate gate
 	sessions   map[sourceSession]bool
 	problem    string // why the layout is unknown
 }

@@ -44,8 +44,8 @@ type director struct {
 	// waited is the time that a pass has waited for comparisons. It must not delay the next pass.
 	waited      time.Duration
 	exposure    exposure
-	rulesRead   time.Time // see resumption
-	unapplied   bool      // see changeRules
+	rulesRead   time.Time // see gate
+	unapplied   bool      // the last change of the rules has failed
 	graceClock  graceClock
 	quorum      quorumCheck
 	identity    identity
@@ -314,7 +314,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 		timeout += scanTimeout
 	}
 	p.Brokers = d.where.Brokers
-	p.Paused = d.unapplied
+	p.Unapplied = d.unapplied
 	if !d.rulesRead.IsZero() {
 		p.RulesAge = max(time.Since(d.rulesRead), 1)
 	}

@@ -24,8 +24,8 @@
 // limits.go). No default of either cluster changes what a topic keeps (defaults.go). A log whose
 // gaps the source has filled again is copied anew (thinned.go, gaps.go). The copied ACLs never
 // allow more than the source has (confine.go, rights.go, suspension.go, untrimmed.go). Both also
-// hold while the settings cannot be copied (guard.go). A node whose clock is ahead of the source's
-// removes nothing (clock.go).
+// hold while the settings cannot be copied (guard.go). Records wait for ACLs that are held up
+// (gate.go). A node whose clock is ahead of the source's removes nothing (clock.go).
 //
 // # Samples and consistent points
 //

@@ -217,7 +217,7 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	}
 	resp, err := req.RequestWith(ctx, f.conn)
 	if err == nil {
-		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), f.copier.checkResumed())
+		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), f.copier.checkGate())
 	}
 	if err != nil {
 		return err

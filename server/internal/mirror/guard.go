@@ -3,7 +3,6 @@ package mirror
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
-	"oncelog/internal/sleep"
 	"oncelog/security"
 )
 
@@ -21,8 +19,6 @@ import (
 // right that the source has revoked, or remove records that the source has begun to keep. So after
 // such a pass, the director reads only the ACLs and the limits. If it cannot read those either,
 // while records are still copied, it assumes the worst. Without a director, the fetchers pause.
-// They also do on a node with an authorizer while it cannot get a change of the ACLs: the
-// controller has refused one, or is silent.
 
 const (
 	// maxExposure is how long records may be copied while the ACLs or the limits are unknown. The
@@ -34,13 +30,8 @@ const (
 	directorTimeout = time.Minute
 )
 
-var (
-	errUndirected = errors.New("no node directs the mirror, so the source's ACLs and settings " +
-		"are unknown")
-	errUnapplied = errors.New("the mirror cannot store changes of the source's ACLs, so it " +
-		"copies no records: start its controllers")
-	errUnread = errors.New("its records wait until the source's ACLs have been read again")
-)
+var errUndirected = errors.New("no node directs the mirror, so the source's ACLs and settings " +
+	"are unknown")
 
 // An exposure measures how long records were copied while the source's rules could not be read. Its
 // methods are pure.
@@ -70,7 +61,6 @@ func (d *director) guard(c *settingsCopy) {
 	} else {
 		exceeded = d.exposure.add(d.heard)
 	}
-	d.unapplied = d.unapplied && !knowsACLs // The change below tells.
 	old := d.link.node.Image().Mirror()
 	change := cluster.MirrorChange{Next: old}
 	next := *d.link.memoryOf(old)
@@ -95,18 +85,11 @@ func (d *director) guard(c *settingsCopy) {
 	}
 }
 
-// changeRules applies a change that may concern the ACLs. If such a change fails, the fetchers
-// pause.
+// changeRules applies a change that may concern the ACLs.
 func (d *director) changeRules(
 	ctx context.Context, old cluster.Mirror, change cluster.MirrorChange,
 ) (refused map[string]string, err error) {
 	d.link.logRemovedACLs(old.Access, change.Next.Access)
-	var next memory
-	_ = json.Unmarshal(change.Next.Plan, &next) // The caller has encoded it.
-	pauses := next.Paused && !d.link.memoryOf(old).Paused
-	if bytes.Equal(old.Access, change.Next.Access) && !pauses {
-		return d.link.change(ctx, change)
-	}
 	refused, err = d.link.change(ctx, change)
 	d.unapplied = err != nil
 	return refused, err
@@ -213,11 +196,8 @@ func (c *settingsCopy) guardLimits(
 	return changes
 }
 
-// checkDirected returns an error if this node's ACLs may be outdated.
+// checkDirected returns an error if no director has polled this node for too long.
 func (c *copier) checkDirected() error {
-	if c.paused.Load() || c.cutOff.Load() {
-		return errUnapplied
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.directed) > directorTimeout {
@@ -226,43 +206,3 @@ func (c *copier) checkDirected() error {
 	return nil
 }
 
-// watchController sets copier.cutOff while the controller has been silent for half of maxExposure.
-// The director cannot tell, because it waits for the controller too.
-func (m *Mirror) watchController(ctx context.Context) {
-	node := m.link.node
-	for heard := time.Now(); node.Config().AuthorizerEnabled() && sleep.For(ctx, time.Second); {
-		briefly, cancel := context.WithTimeout(ctx, maxExposure/2)
-		if node.Barrier(briefly) == nil {
-			heard = time.Now()
-		}
-		cancel()
-		m.copier.cutOff.Store(time.Since(heard) > maxExposure/2)
-	}
-}
-
-// A resumption keeps the backlog of an outage from users who have lost their rights meanwhile. Its
-// methods are pure.
-type resumption struct {
-	rulesRead time.Time // when the source had the ACLs that are applied
-	answered  time.Time // when a fetch has last got a response
-	resumed   time.Time // the first of those after an outage or the start
-}
-
-// admits notes a response, and reports whether its records may be appended.
-func (r *resumption) admits(now time.Time) bool {
-	if now.Sub(r.answered) > maxExposure {
-		r.resumed = now
-	}
-	r.answered = now
-	return r.resumed.Sub(r.rulesRead) <= maxExposure
-}
-
-// checkResumed follows the response to a fetch.
-func (c *copier) checkResumed() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.resumption.admits(time.Now()) && c.link.node.Config().AuthorizerEnabled() {
-		return errUnread
-	}
-	return nil
-}

@@ -164,7 +164,7 @@ func (m *Mirror) run(ctx context.Context) {
 		copying.ensure(ctx, &m.running, role, m.copier.run)
 		rechecking.ensure(ctx, &m.running, role, m.recheck)
 		rereading.ensure(ctx, &m.running, role, m.rereadInternal)
-		watching.ensure(ctx, &m.running, role, m.watchController)
+		watching.ensure(ctx, &m.running, role, m.copier.watchController)
 		role = nil
 		d := m.directorFor(im)
 		if d.samples != nil {

@@ -129,16 +129,13 @@ func lacksReplicas(p *cluster.Partition, replica *partition.Partition) bool {
 
 // obey takes the parts of a poll that concern the fetchers, and returns the copier's problem.
 func (c *copier) obey(p *poll) (problem string) {
-	c.paused.Store(p.Paused)
 	if p.Round != 0 {
 		c.round.Store(p.Round)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.directed = time.Now()
-	if p.RulesAge > 0 || !p.Hold { // A director of v0.5.0 does not tell.
-		c.resumption.rulesRead = c.directed.Add(-p.RulesAge)
-	}
+	c.gate.obey(p, c.directed)
 	if p.Complete.After(c.complete) {
 		c.complete = p.Complete
 	}

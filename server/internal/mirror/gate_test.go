@@ -7,7 +7,7 @@ import (
 
 func TestBacklogOfAnOutageWaitsForTheACLs(t *testing.T) {
 	at := func(seconds int) time.Time { return time.Unix(1e9+int64(seconds), 0) }
-	var r resumption
+	var r gate
 	for _, step := range []struct {
 		what           string
 		now, rulesRead int
@@ -24,6 +24,18 @@ func TestBacklogOfAnOutageWaitsForTheACLs(t *testing.T) {
 		r.rulesRead = at(step.rulesRead)
 		if got := r.admits(at(step.now)); got != step.admits {
 			t.Errorf("%s: admits is %t", step.what, got)
+		}
+	}
+}
+
+func TestRecordsWaitWhileOldACLsCannotBeReplaced(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for _, age := range []time.Duration{time.Second, time.Minute} {
+		g := gate{answered: now}
+		g.obey(&poll{Hold: true, RulesAge: age, Unapplied: true}, now)
+		g.obey(&poll{Hold: true}, now) // A poll that tells nothing changes nothing.
+		if got := g.admits(now); got != (age < maxExposure) {
+			t.Errorf("with ACLs of the age %v, admits is %t", age, got)
 		}
 	}
 }

@@ -213,12 +213,26 @@ func TestNoRecordIsCopiedWhileARevocationCannotBeStored(t *testing.T) {
 	mirror.wantOrders("a", "b")
 }
 
-func TestHostThatKafkaMayNotMatchIsNamed(t *testing.T) {
+func TestRightThatMatchesNoClientOnTheSourceStaysWithoutEffect(t *testing.T) {
 	t.Parallel()
 	source := startOncelog(t, 1, "super.users=User:ANONYMOUS",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-	source.run("kafka-acls --add --allow-principal User:eve --allow-host ::ffff:127.0.0.1 "+
-		"--operation Read --topic orders", 0)
+	for _, host := range []string{"::ffff:127.0.0.1", "::1", "10.0.0.0/8", "0:0:0:0:0:0:0:1"} {
+		source.run("kafka-acls --add --allow-principal User:eve --allow-host "+host+
+			" --operation Read --topic orders", 0)
+	}
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.await("mirror", 0, `how the source matches the host "::ffff:127.0.0.1"`)
+	mirror.await("mirror", 0, " 4 ACLs")
+	source.rewrite(func(resp kmsg.Response) { // Kafka 4.0 has no reports, and no ranges.
+		switch r := resp.(type) {
+		case *kmsg.DescribeClusterResponse:
+			r.UnknownTags = kmsg.Tags{}
+		case *kmsg.ApiVersionsResponse:
+			for i, f := range r.FinalizedFeatures {
+				r.FinalizedFeatures[i].MaxVersionLevel = min(f.MaxVersionLevel, 25)
+			}
+		}
+	})
+	mirror.await("mirror", 0, `host "::ffff:127.0.0.1", which matches no client`, `host "::1"`,
+		`host "10.0.0.0/8"`, " 2 ACLs") // One is the placeholder.
 }

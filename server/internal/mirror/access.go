@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -74,10 +73,15 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v. In its place is one that "+
 					"allows nothing, and denies at least as much", err))
 				acl = substitute(acl)
-			} else if allows(acl) && !isPlainHost(acl.Host) {
-				c.found.notCopied.add("", -1, fmt.Sprintf("how the source matches the host %.60q "+
-					"of an ACL. It admits those addresses here, but may admit nobody on Kafka",
-					acl.Host))
+			}
+			dormant, err := c.isDormant(acl)
+			if err != nil {
+				return err
+			}
+			if dormant {
+				c.found.notCopied.add("", -1, fmt.Sprintf("a right for the host %.60q, which "+
+					"matches no client on the source and would here", acl.Host))
+				acl = substitute(acl)
 			}
 			if checkACL(acl) == nil { // Otherwise its resources do not exist here.
 				a.ACLs = append(a.ACLs, acl)
@@ -85,13 +89,6 @@ func (c *settingsCopy) readACLs(a *cluster.Access) error {
 		}
 	}
 	return nil
-}
-
-// isPlainHost reports whether every source takes the host of an ACL as this cluster does. Kafka
-// compares an address with Java's text for it, and has had no ranges until recently.
-func isPlainHost(host string) bool {
-	addr, err := netip.ParseAddr(host)
-	return host == security.Wildcard || err == nil && addr.Is4()
 }
 
 func checkACL(acl security.ACL) error { return cluster.Access{ACLs: []security.ACL{acl}}.Check() }

@@ -95,6 +95,7 @@ type settingsCopy struct {
 	tiered        map[string]bool // on the source, by name
 	denied        []string        // see memory.Denied
 	readings      []reading
+	hosts         *hostRules // nil until an ACL needs them
 	found         inventory
 
 	confirm func([]*cluster.Topic) (listing, time.Time) // see director.confirmDeletions

@@ -35,6 +35,9 @@ const (
 // Release lets a deletion remove the records at once, although they are a mirror's copy.
 func (m Mirror) Release() { m.p.mirror.released.Store(true) }
 
+// Reclaim undoes Release.
+func (m Mirror) Reclaim() { m.p.mirror.released.Store(false) }
+
 // Retain makes a deletion keep the records even without room. A promotion needs no more space.
 func (m Mirror) Retain() { m.p.mirror.retained.Store(true) }
 

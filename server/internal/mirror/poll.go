@@ -154,6 +154,8 @@ func (c *copier) obey(p *poll) (problem string) {
 // limitReplicas applies a poll to leaders and followers alike. waits means that this node's clock
 // cannot be trusted.
 func (m *Mirror) limitReplicas(p *poll, waits bool) {
+	im := m.link.node.Image()
+	remembered := m.link.memoryOf(im.Mirror())
 	for replica := range m.link.replicas.All() {
 		k := keyOf(replica.TopicID(), replica.Index())
 		if waits || p.Floor != nil { // Other polls have no time.
@@ -167,6 +169,8 @@ func (m *Mirror) limitReplicas(p *poll, waits bool) {
 		}
 		if slices.Contains(p.Expired, k.Topic) {
 			replica.Mirror().Release()
+		} else if im.TopicByID(replica.TopicID()) != nil && !remembered.keeps(k.Topic) {
+			replica.Mirror().Reclaim() // Its removal has failed, and the source has it again.
 		}
 		if replica.Mirror().HasReplacement() {
 			expireReplacement(replica, m.copier.progressOf(k))

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"oncelog/internal/testenv"
 )
 
@@ -87,4 +89,16 @@ func TestCopyIsKeptIfTheSourceHasDeletedBeyondItsEnd(t *testing.T) {
 	mirror.cluster.Nodes[0].Restart()
 	mirror.wantOrders("left")
 	awaitAside(t, mirror.dirs[0], "copied")
+}
+
+func TestTransactionThatHidesRecordsOfAKeptTopicIsNamed(t *testing.T) {
+	source, mirror := startPair(t)
+	cl := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
+	mirror.await("consume orders --uncommitted", 0, "open")
+	source.createTopics(1, "other")
+	mirror.awaitCut(2)
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 0, "orders-0: a transaction that was open at its deletion hides")
 }

@@ -201,6 +201,12 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 		return "the source has deleted it, and the mirror keeps it until " +
 			minuteOf(t.Time.Add(grace))
 	})
+	for _, c := range polled.copies() {
+		if c.state != nil && len(c.Orphans) > 0 {
+			list.add(c.topic, c.key.Index, "a transaction that was open at its deletion hides the "+
+				`later records, which "oncelog consume --uncommitted" shows with the aborted ones`)
+		}
+	}
 	return append(list, recordsAside(polled, remembered, grace)...)
 }
 

@@ -150,6 +150,8 @@ type Receipt struct {
 	Marks Marks `json:"marks,omitempty"`
 	// Resent is when kept rows were last sent again. A backup before that time lacks them.
 	Resent time.Time `json:"resent,omitzero"`
+	// WentBack is when a relay has last found that the brokers lack receipts.
+	WentBack time.Time `json:"wentBack,omitzero"`
 	// Verified has the last Verification.Round that each topic has had.
 	Verified map[string]int64 `json:"verified,omitempty"`
 	// Previous is the transactional id whose receipts were taken over, if any.

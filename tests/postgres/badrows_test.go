@@ -278,6 +278,9 @@ func TestRowOfATopicThatARestoreLacksIsNoDeadLetter(t *testing.T) {
 	s.senderTo(s.createTopic("later", 1))(0, "lost")
 	s.restore()
 	relay.await("The brokers have lost the records of 1 row")
+	s.relay("2")
+	relay.stop()
+	relay = s.launch("--dead-letters")
 	s.insert("later", "good")
 	relay.await("holds up the later rows")
 	// This row is moved after as long as one of a topic that has never existed.

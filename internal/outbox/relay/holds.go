@@ -137,7 +137,7 @@ func (r *relay) retry(ctx context.Context, h *hold) error {
 		h.due = h.due.Add(min(time.Since(h.since)/4, maxRejectedPause))
 	}
 	_, known := r.last.Marks[h.topic]
-	known = known || began.Sub(r.history.wentBack) < restoreTime // The marks may be lost too.
+	known = known || began.Sub(r.last.WentBack) < restoreTime // The marks may be lost too.
 	if r.holds.mayMove(h, bad, known, began) {
 		moved, err := r.move(ctx, bad)
 		if errors.Is(err, outbox.ErrNotMoved) {

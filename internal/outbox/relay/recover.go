@@ -44,7 +44,6 @@ type history struct {
 	// receipt is the last one with rows, until a recovery has compared it. It may be nil.
 	receipt    *bookmark
 	shortSince time.Time // the receipts have ended before it; zero if they do not
-	wentBack   time.Time // when the relay has last found that the brokers lack receipts
 	doubt      *doubt    // may be nil
 	// rejected has the topics of a batch of kept rows that a broker has rejected.
 	rejected map[string]bool
@@ -163,7 +162,7 @@ func (r *relay) resend(ctx context.Context, last storedReceipt, counted tally) (
 	}
 	h.deleted = max(h.deleted, counted.deleted.Sent)
 	if h.deleted > h.sent {
-		h.wentBack = time.Now()
+		r.last.WentBack = time.Now().UTC()
 	}
 	r.last.Debts = counted.debts()
 	r.last.Marks = counted.marks()

@@ -407,6 +407,7 @@ func (r *relay) commit(ctx context.Context, records []*kgo.Record, receipt outbo
 	receipt.Previous = r.last.Previous
 	receipt.Earlier = r.last.Earlier
 	receipt.Verified = r.last.Verified
+	receipt.WentBack = r.last.WentBack
 	receipt.Resent = cmp.Or(receipt.Resent, r.last.Resent)
 	if receipt.Debts == nil {
 		receipt.Debts = r.last.Debts

@@ -36,7 +36,8 @@ func (r *relay) checkUnsent(rows []outbox.Row) error {
 		if r.last.HasContent(row) && r.mayDeleteBy(r.last) && !r.spared[row.ID] &&
 			r.last.Marks[topic].Lost < max(r.last.Sent, 1) {
 			return fmt.Errorf("row %d was sent, but DELETE has left it in the table %s: drop "+
-				"the trigger or rule that keeps it", row.ID, r.Names)
+				"the trigger or rule that keeps it, or give it another id if an inheriting "+
+				"table repeats this one", row.ID, r.Names)
 		}
 	}
 	return nil

@@ -198,7 +198,10 @@ func printLosses(w io.Writer, losses []report.Loss) {
 		}
 	}
 	if len(losses) > 0 {
-		printLine(w, `If "oncelog outbox --keep" writes to such a topic, start it once with `+
-			"--verify TOPIC. It then sends the lost rows again.")
+		printLine(w, "%s", verifyAdvice)
 	}
 }
+
+// verifyAdvice follows a report of records that a topic lacks.
+const verifyAdvice = `If "oncelog outbox --keep" writes to such a topic, start it once with ` +
+	"--verify TOPIC. It then sends the lost rows again."

@@ -205,6 +205,7 @@ func printUndeletion(w io.Writer, req report.UndeleteRequest, u report.Undeletio
 		if len(u.Gaps) > 0 {
 			printLine(w, `A group whose offset is beyond a partition's end would skip new `+
 				`records. Before producers write, correct it with "oncelog groups move".`)
+			printLine(w, "%s", verifyAdvice)
 		}
 	case undeleteRefusal(req, u) != nil:
 	case u.Awaited != nil:

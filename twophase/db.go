@@ -83,9 +83,12 @@ func Open(ctx context.Context, database *sql.DB, name string, opts ...kgo.Opt) (
 	ctx, db.stop = context.WithCancel(context.WithoutCancel(ctx))
 	db.sweeping.Go(func() {
 		// The first audit precedes the sweeps, which change its evidence. It also completes in a
-		// program that ends at once. The next audit reports its error.
+		// program that ends at once.
 		auditor := &sweeper{DB: db}
-		_, _ = auditor.audit(context.WithoutCancel(ctx), settleTimeout)
+		_, err := auditor.audit(context.WithoutCancel(ctx), settleTimeout)
+		if err != nil && ctx.Err() != nil { // Otherwise the next audit reports it.
+			auditor.warn("twophase could not check for lost commits", "error", err)
+		}
 		db.sweeping.Go(func() { auditor.runAudits(ctx) })
 		(&sweeper{DB: db}).run(ctx)
 	})
@@ -317,7 +320,7 @@ func (db *DB) dropIdle(ctx context.Context, age time.Duration) (err error) {
 	db.mu.Unlock()
 	for _, w := range old {
 		w.close()
-		err = cmp.Or(err, db.table.end(ctx, w.id, sql.NullTime{Time: w.stored, Valid: true}))
+		err = cmp.Or(err, db.table.end(ctx, w.id, w.stored))
 	}
 	return err
 }

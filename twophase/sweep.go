@@ -3,7 +3,6 @@ package twophase
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -159,9 +158,9 @@ func (s *sweeper) end(ctx context.Context, r row, t state) error {
 		return err
 	}
 	if t.ErrorCode != 0 { // The row must keep its age, because it may be the evidence of a restore.
-		return s.table.end(ctx, r.id, sql.NullTime{})
+		return s.table.end(ctx, r.id, time.Time{})
 	}
-	return s.table.end(ctx, r.id, sql.NullTime{Time: time.UnixMilli(t.StartTimestamp), Valid: true})
+	return s.table.end(ctx, r.id, time.UnixMilli(t.StartTimestamp))
 }
 
 // finished reports whether the transaction that a row has stored has ended. A new coordinator may

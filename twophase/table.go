@@ -244,11 +244,14 @@ func (t *table) close(ctx context.Context, id, cluster, origin string) (epoch in
 	return epoch, err
 }
 
-// end turns a writer's row into a mark. It has the time of the writer's last use, if that is known.
-func (t *table) end(ctx context.Context, id string, used sql.NullTime) error {
+// end turns a writer's row into a mark. It is as old as the writer's last use, if that is known.
+// Only the age counts, because the database has another clock.
+func (t *table) end(ctx context.Context, id string, used time.Time) error {
+	age := sql.NullInt64{Int64: max(time.Since(used).Milliseconds(), 0), Valid: !used.IsZero()}
 	return t.alone(ctx, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE `+t.name+` SET application = $2, closed = true,
-			updated = coalesce($3, updated) WHERE id = $1`, id, t.application+markSuffix, used)
+			updated = coalesce(now() - $3::bigint * interval '1 ms', updated) WHERE id = $1`,
+			id, t.application+markSuffix, age)
 		return err
 	})
 }

@@ -195,6 +195,21 @@ func TestRestoreOfTheBrokersIsNoticedAfterACleanStop(t *testing.T) {
 	s.awaitWarning("brokers lack committed", id)
 }
 
+// A function in the search path stands for a clock that is ahead.
+func TestRestoreOfTheBrokersIsNoticedWhateverTheDatabasesClock(t *testing.T) {
+	s := newShop(t)
+	s.server.exec(`CREATE FUNCTION public.now() RETURNS timestamptz
+			RETURN pg_catalog.now() + interval '1 year';
+		ALTER ROLE postgres SET search_path = public, pg_catalog`)
+	db := s.open()
+	must(t, s.raise(db))
+	id := s.onlyWriter()
+	must(t, db.Close())
+	s.broker = testbroker.New(t, testbroker.Settings(withTwoPhase))
+	s.open()
+	s.awaitWarning("brokers lack committed", id)
+}
+
 func TestRestoreOfTheDatabaseToBeforeAWriterIsNoticed(t *testing.T) {
 	for _, backup := range []string{"physical", "dump"} {
 		t.Run(backup, func(t *testing.T) {

@@ -18,6 +18,8 @@ import (
 const (
 	otherDatabase = "twophase sees an open transaction that another database decides, and that " +
 		"blocks consumers; only if this database has replaced the other, run the statement"
+	noDecision = "this table has no row of a writer, so the statement aborts its records; if " +
+		"twophase_writers was replaced, its rows may have committed: put the old table back"
 	databaseLost = "twophase finds that the database has lost commits, as in a failover or a " +
 		"restore; their records remain"
 	brokersLost = "twophase finds that the brokers lack committed transactions, as after a " +

@@ -148,7 +148,11 @@ func (s *sweeper) offerTakeover(v *view, foreign []transaction) {
 	foreign = slices.DeleteFunc(foreign, func(t transaction) bool {
 		return originOf(v.application, t.id) != originOf(v.application, id)
 	})
-	s.warn(otherDatabase, "transactional_id", id, "statement", s.table.takeover(foreign, v.origin))
+	args := []any{"transactional_id", id}
+	if slices.ContainsFunc(foreign, func(t transaction) bool { return v.rows[t.id].id == "" }) {
+		args = append(args, "caution", noDecision)
+	}
+	s.warn(otherDatabase, append(args, "statement", s.table.takeover(foreign, v.origin))...)
 }
 
 // end makes a row a mark unless it belongs to other brokers, where its transaction may be open.

@@ -83,7 +83,7 @@ func (r *relay) spare(ctx context.Context, rows []sentRow) error {
 			r.vanished[row.topic] = lost == math.MaxInt64
 			r.leave(row)
 		case !isMarked:
-		case r.table.Archive() != nil:
+		case r.keepsDeleted():
 			if row.receipt < r.received {
 				archived[row.topic] = min(row.receipt, cmp.Or(archived[row.topic], row.receipt))
 			}
@@ -206,6 +206,10 @@ func (r *relay) rowsOf(ctx context.Context, receipt outbox.Receipt) (found []sen
 	return found, nil
 }
 
+// keepsDeleted reports whether the rows that a recovery deletes go to the archive. After a fork,
+// their numbers are those of other rows.
+func (r *relay) keepsDeleted() bool { return r.table.Archive() != nil && !r.history.forked }
+
 // lostTo returns outbox.Mark.Lost by topic, also for the gaps that are not reported yet. A topic
 // that does not exist has lost all rows.
 func (r *relay) lostTo(ctx context.Context) (map[string]int64, error) {
@@ -213,7 +217,7 @@ func (r *relay) lostTo(ctx context.Context) (map[string]int64, error) {
 	for topic, mark := range r.last.Marks {
 		numbers[topic] = mark.Lost
 	}
-	if r.table.Archive() != nil { // Deleted rows go there.
+	if r.keepsDeleted() {
 		return numbers, nil
 	}
 	losses, err := r.findLosses(ctx, slices.Sorted(maps.Keys(r.last.Marks)))

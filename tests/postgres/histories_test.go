@@ -212,6 +212,14 @@ func TestKeptRowsMoveWithADump(t *testing.T) {
 	s.expect(s.topic, "a b c")
 }
 
+func TestUnrelatedCopyGivesUpItsOriginalsKeptRows(t *testing.T) {
+	s := newRestorable(t)
+	s.launch("--keep", "1h")
+	s.relay("a")
+	s.answer("--unrelated-to", "--keep", "1h", "--database", s.copyByDump("staging")).
+		await("the original of this copy has sent.* TRUNCATE outbox_sent;")
+}
+
 // A restorable is a site whose broker can go back in time.
 type restorable struct {
 	*site

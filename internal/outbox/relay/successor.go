@@ -3,12 +3,15 @@ package relay
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/outbox"
 )
 
 const digits = "0123456789"
@@ -74,13 +77,29 @@ func (r *relay) predecessor(ctx context.Context, successor string) (storedReceip
 		return byName[names[i]], nil
 	}
 	if slices.ContainsFunc(names, r.isUnrelated) {
-		return storedReceipt{}, nil
+		return storedReceipt{}, r.checkNothingInherited(ctx)
 	}
 	return storedReceipt{}, r.ask("the brokers have receipts for a table "+
 		"of the same name or with the same rows in another database (%s). If the table %s "+
 		"continues that one, as after a dump or pg_upgrade, start the relay with --take-over %s, "+
 		"so that no row is sent twice. If it is another table, start the relay with "+
 		"--unrelated-to %[3]s", strings.Join(names, " or "), r.Names, names[0])
+}
+
+// checkNothingInherited refuses a copy that has its original's kept rows. Both relays would send
+// them again after a restore.
+func (r *relay) checkNothingInherited(ctx context.Context) error {
+	reader, counts := r.table.(outbox.CountReader)
+	isLoaded := func(c outbox.Count) bool { return c.Loaded != 0 }
+	if !counts || !slices.ContainsFunc(slices.Collect(maps.Values(r.counted)), isLoaded) {
+		return nil
+	}
+	kept, err := reader.KeepsAfter(ctx, 0)
+	if !kept {
+		return err
+	}
+	return outbox.SetupError(fmt.Sprintf("the table %s has rows that the original of this copy "+
+		"has sent. If that one is still in use, run here: TRUNCATE %[1]s;", r.Names.SentTable()))
 }
 
 // candidates returns the last receipts of the tables that this one may be a copy of. A table with

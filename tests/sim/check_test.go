@@ -101,7 +101,7 @@ func (s *sim) agreedLog(
 		})
 		next := int64(0)
 		epoch := int32(0)
-		if tp.trimmed() {
+		if tp.trimmed() || tp == limited {
 			next = end
 			if len(batches) > 0 {
 				next = batches[0].Header().BaseOffset

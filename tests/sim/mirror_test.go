@@ -172,6 +172,8 @@ func (x *takeover) takeOver() bool {
 	switch {
 	case x.idleCleaner:
 		x.raiseLag()
+	case x.on["limits"] && oneIn(x.namedStream("outages"), 4):
+		pick(x.rng, x.ageRecords, x.trimBeyondCopy)()
 	case x.on["limits"]:
 		pick(x.namedStream("limits"), x.lowerLag, x.lowerLag, x.compactUnseen, x.cutOffBroker,
 			x.cutOffBroker)()

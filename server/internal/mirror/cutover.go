@@ -309,10 +309,9 @@ func compareLogs(copies []copyState, s *sample, m *memory) (starts []position, l
 func (c *cutover) decide() decision {
 	d := c.director
 	remembered := d.link.memoryOf(c.polled.im.Mirror())
-	result := decision{im: c.polled.im, ends: map[string][]cluster.MirrorCut{}}
+	result := newDecision(c.polled.im, map[string][]cluster.MirrorCut{})
 	for _, t := range d.inventory.postponed {
-		result.topics = append(result.topics,
-			cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: t.Configs})
+		result.topics[t.Name] = cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: t.Configs}
 	}
 	dropped := map[string]bool{}
 	for _, p := range c.polled.copies() {

@@ -88,7 +88,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.Written = probed.written
 	p.LowerSettings = polled.lowerSettings(remembered)
 	p.NotCopied = d.lastNotCopied(remembered)
-	result := decision{im: polled.im, ends: ends}
+	result := newDecision(polled.im, ends)
 	p.Denied = append(p.Denied, d.liftSizeLimits(polled, &result)...)
 	p.Denied = append(p.Denied, d.extendLimits(&l, &result)...)
 	return p, result, err

@@ -161,16 +161,18 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 type decision struct {
 	im     *cluster.Image
 	ends   map[string][]cluster.MirrorCut
-	drop   []string                // the ids of the topics to remove first
-	topics []cluster.MirroredTopic // whose settings change
+	drop   []string                         // the ids of the topics to remove first
+	topics map[string]cluster.MirroredTopic // whose settings change, by name
+}
+
+func newDecision(im *cluster.Image, ends map[string][]cluster.MirrorCut) decision {
+	return decision{im: im, ends: ends, topics: map[string]cluster.MirroredTopic{}}
 }
 
 // settingsOf returns the settings that a topic has after the promotion.
 func (r *decision) settingsOf(t *cluster.Topic) (settings map[string]string, isChanged bool) {
-	for _, changed := range r.topics {
-		if changed.ID == t.ID {
-			return changed.Configs, true
-		}
+	if changed, has := r.topics[t.Name]; has {
+		return changed.Configs, true
 	}
 	return r.im.Config(kmsg.ConfigResourceTypeTopic, t.Name), false
 }
@@ -181,9 +183,7 @@ func (r *decision) set(t *cluster.Topic, name, value string) {
 	settings := map[string]string{}
 	maps.Copy(settings, before)
 	settings[name] = value
-	r.topics = slices.DeleteFunc(r.topics,
-		func(changed cluster.MirroredTopic) bool { return changed.ID == t.ID })
-	r.topics = append(r.topics, cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: settings})
+	r.topics[t.Name] = cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: settings}
 }
 
 func producersIn(open []*txnRanges) int {
@@ -210,8 +210,9 @@ func firstProducerID(now time.Time, highestCopied int64) int64 {
 func (d *director) decide(ctx context.Context, p plan, result decision) (err error) {
 	p.Time = time.Now().UTC()
 	p.Grace = d.link.grace()
-	change := cluster.MirrorChange{
-		Next: result.im.Mirror(), Director: d.epoch, Topics: result.topics,
+	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
+	for _, name := range slices.Sorted(maps.Keys(result.topics)) {
+		change.Topics = append(change.Topics, result.topics[name])
 	}
 	next := &change.Next
 	if result.drop != nil {

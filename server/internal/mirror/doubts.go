@@ -34,7 +34,7 @@ func (d *director) withoutDoubtfulLimits(
 	}
 	doubted := map[string]bool{}
 	if disagreement == nil {
-		doubted = d.awaitComparisons(c, fmt.Sprintf("limits %q", wanted), limited)
+		_, doubted = d.awaitComparisons(c, fmt.Sprintf("limits %q", wanted), limited)
 	}
 	im := d.link.node.Image()
 	for i, t := range changes {
@@ -53,16 +53,16 @@ func (d *director) withoutDoubtfulLimits(
 }
 
 // awaitComparisons waits briefly for the source to respond for the partitions of some topics. It
-// returns the result of uncompared, which means nothing if c.ctx is done. wanted describes the
-// change that depends on that.
+// returns the last poll, which may be nil, and the result of uncompared, which means nothing if
+// c.ctx is done. wanted describes the change that depends on that.
 func (d *director) awaitComparisons(
 	c *settingsCopy, wanted string, among func(topic string) bool,
-) (doubted map[string]bool) {
+) (polled *nodeStates, doubted map[string]bool) {
 	if d.link.node.Image().NumTopics() <= 1 {
-		return nil
+		return nil, nil
 	}
 	read := time.Now()
-	polled, doubted := d.pollUntilCompared(c.ctx, d.newPoll(d.ledger), among, read)
+	polled, doubted = d.pollUntilCompared(c.ctx, d.newPoll(d.ledger), among, read)
 	// The connections that have brought the settings may lead elsewhere than those of the fetchers.
 	// A slow round goes on for as long as the source wants the same change.
 	inRound := c.previous.awaited[wanted]
@@ -83,7 +83,21 @@ func (d *director) awaitComparisons(
 		}
 	}
 	d.waited += time.Since(read)
-	return doubted
+	return polled, doubted
+}
+
+// hasAllRecords reports whether the source is known to have all that was copied, so that its rights
+// were granted for these records.
+func (d *director) hasAllRecords(c *settingsCopy, wanted string) bool {
+	polled, doubted := d.awaitComparisons(c, wanted, func(string) bool { return true })
+	return len(doubted) == 0 && c.ctx.Err() == nil &&
+		(polled == nil || !slices.ContainsFunc(polled.copies(), d.link.memory().mayDiffer))
+}
+
+// mayDiffer reports whether a copy that counts as compared may have other records than the source.
+func (m *memory) mayDiffer(c copyState) bool {
+	_, unverified := m.Unverified[c.key.Topic][c.key.Index]
+	return unverified || c.state != nil && c.Problem == errGap.Error()
 }
 
 // pollUntilCompared repeats a poll until no topic is uncompared since a time, or that is unlikely.

@@ -28,3 +28,19 @@ func TestPartitionOfAnEarlierRoundIsUncompared(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestRightsWaitForACopyThatMayDiffer(t *testing.T) {
+	m := &memory{Unverified: unverified{"id": {1: time.Unix(1, 0)}}}
+	for name, c := range map[string]struct {
+		copyState
+		differs bool
+	}{
+		"equal":      {copyState{key: key{"id", 0}, state: new(state)}, false},
+		"unverified": {copyState{key: key{"id", 1}, state: new(state)}, true},
+		"in a gap":   {copyState{key: key{"id", 0}, state: &state{Problem: errGap.Error()}}, true},
+	} {
+		if got := m.mayDiffer(c.copyState); got != c.differs {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

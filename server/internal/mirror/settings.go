@@ -119,10 +119,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 		tiered:   map[string]bool{},
 		cautious: map[string]map[string]string{}, knownOffsets: d.knownOffsets(),
 	}
-	c.hasAllRecords = func(wanted string) bool {
-		doubted := d.awaitComparisons(c, wanted, func(string) bool { return true })
-		return len(doubted) == 0 && ctx.Err() == nil
-	}
+	c.hasAllRecords = func(wanted string) bool { return d.hasAllRecords(c, wanted) }
 	c.untrimmed = func(aclsChanged bool) []string { return d.findUntrimmed(c, aclsChanged) }
 	c.found.hidden = map[string]bool{}
 	c.found.awaited = map[string]bool{}

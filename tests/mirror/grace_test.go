@@ -102,3 +102,11 @@ func TestTransactionThatHidesRecordsOfAKeptTopicIsNamed(t *testing.T) {
 	source.run("kafka-topics --delete --topic orders", 0)
 	mirror.await("mirror", 0, "orders-0: a transaction that was open at its deletion hides")
 }
+
+func TestDeletionThatOnlyTheCutoverFollowsIsNamed(t *testing.T) {
+	source, mirror := startPair(t)
+	mirror.awaitCutAfter(time.Now())
+	source.trimOrders(1)
+	mirror.run("mirror promote --still 0s", 0, "without loss",
+		"orders-0: the source has (just deleted or lost its first|deleted) records")
+}

@@ -338,7 +338,7 @@ func (c *cutover) decide() decision {
 		return "the source has deleted it, so the promotion removes it; " + asideText(until)
 	})
 	c.plan.Deleted = slices.Concat(c.plan.Deleted, recordsAside(c.polled, remembered, grace),
-		c.polled.damageOfKept(remembered))
+		c.polled.damageOfKept(remembered), lastTrims(c.polled.copies(), c.plan.Starts, until))
 	for _, t := range d.inventory.postponed {
 		c.plan.Deleted = append(c.plan.Deleted, report.MirrorNote{Topic: t.Name,
 			Text: "the source keeps less of it than the mirror, and from the promotion on so " +

@@ -126,3 +126,21 @@ func recordsAside(polled *nodeStates, remembered *memory, grace time.Duration) (
 	}
 	return append(list, remembered.Shortfalls.describe(copies, grace, now)...)
 }
+
+// lastTrims names the records that a cutover deletes itself, because the source has just done so.
+// It cannot tell yet whether retention explains that.
+func lastTrims(copies []copyState, starts []position, until time.Time) (list notes) {
+	trimmed := map[key]bool{}
+	for _, at := range starts {
+		trimmed[at.Key] = true
+	}
+	for _, c := range copies {
+		if trimmed[c.key] {
+			list.add(c.topic, c.key.Index, "the source has just deleted or lost its first "+
+				"records, so the promotion deletes them too. Unless their retention has ended or "+
+				"the disk is full, their files stay in .truncated or in the partition's directory "+
+				"until "+minuteOf(until))
+		}
+	}
+	return list
+}

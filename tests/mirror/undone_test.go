@@ -53,8 +53,18 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	mirror.await("consume witness", 0, "^y\nz\n$")
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
 	mirror.run("mirror promote --force --dry-run", 0, "state: .* keeps more, until")
-	mirror.run("mirror promote", 0, "without loss", "state: .* so does this cluster")
+	advice := mirror.cutOverPostponed()
+	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
+	mirror.run(advice, 0)
 	mirror.await("consume state", 0, "^new\nlast\n$")
+}
+
+// cutOverPostponed promotes the mirror, and returns the command that ends its postponement.
+func (s *site) cutOverPostponed() string {
+	out := s.run("mirror promote", 0, "without loss", "still keeps more.* run: oncelog ")
+	_, command, _ := strings.Cut(out, "run: oncelog ")
+	command, _, _ = strings.Cut(command, ".\n")
+	return command + " -y"
 }
 
 func TestHistoryThatANewCopyLacksAfterAMistakenCompactionIsNamed(t *testing.T) {
@@ -141,7 +151,7 @@ func TestMistakenRetentionWaitsForTheGracePeriod(t *testing.T) {
 	source.run("topic set orders retention.ms=1", 0)
 	mirror.await("mirror", 0, "orders: the source keeps less of it",
 		"orders-0: the source has deleted records before")
-	mirror.run("mirror promote", 0, "without loss")
+	mirror.run(mirror.cutOverPostponed(), 0)
 	mirror.run("kafka-topics --describe --topic orders", 0, `retention.ms=1\b`)
 	testenv.WaitFor(t, timeout, "the segment", func() bool { return len(mirror.setAside()) == 1 })
 }
@@ -161,7 +171,7 @@ func TestMistakenPurgeOfTombstonesWaitsForTheGracePeriod(t *testing.T) {
 	must(t, g.client(kgo.DisableIdempotentWrite()).ProduceSync(t.Context(), tombstone).FirstErr())
 	g.compactTo("")
 	limit.Store(math.MaxInt64)
-	mirror.run("mirror promote", 0, "without loss")
+	mirror.run(mirror.cutOverPostponed(), 0)
 	mirror.run("consume state", 0, "^(last\n)+$")
 	mirror.run("kafka-configs --describe --topic state", 0, `delete.retention.ms=1\b`)
 }

@@ -56,8 +56,8 @@ type poll struct {
 	Unclocked  bool      `json:"unclocked,omitempty"`
 	Stalled    bool      `json:"stalled,omitempty"` // see ledger.isStalled
 	// RulesAge is that of gate.rulesRead, or 0 if the director has not read the ACLs yet.
-	RulesAge time.Duration `json:"rulesAge,omitempty"`
-	Unapplied bool `json:"unapplied,omitempty"` // see director
+	RulesAge  time.Duration `json:"rulesAge,omitempty"`
+	Unapplied bool          `json:"unapplied,omitempty"` // see director
 	// Brokers has the addresses in the director's latest layout; see source.follow.
 	Brokers []string `json:"brokers,omitempty"`
 	// Round, unless it is 0 or has been sent before, makes every partition compare its end.

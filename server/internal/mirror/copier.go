@@ -34,12 +34,12 @@ type copier struct {
 	copies map[key]*progress
 	// complete is a time as of which the director has found everything copied. It is zero before
 	// its first call.
-	complete   time.Time
-	directed   time.Time // of the last poll, or else of the start
-	connected  time.Time // see answer.Connected
-	gate gate
-	sessions   map[sourceSession]bool
-	problem    string // why the layout is unknown
+	complete  time.Time
+	directed  time.Time // of the last poll, or else of the start
+	connected time.Time // see answer.Connected
+	gate      gate
+	sessions  map[sourceSession]bool
+	problem   string // why the layout is unknown
 }
 
 // progress is the state of one copy during a local leader epoch.

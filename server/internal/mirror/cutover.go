@@ -310,9 +310,6 @@ func (c *cutover) decide() decision {
 	d := c.director
 	remembered := d.link.memoryOf(c.polled.im.Mirror())
 	result := newDecision(c.polled.im, map[string][]cluster.MirrorCut{})
-	for _, t := range d.inventory.postponed {
-		result.topics[t.Name] = cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: t.Configs}
-	}
 	dropped := map[string]bool{}
 	for _, p := range c.polled.copies() {
 		end := c.sample.Ends.of(p.key)
@@ -339,12 +336,9 @@ func (c *cutover) decide() decision {
 	})
 	c.plan.Deleted = slices.Concat(c.plan.Deleted, recordsAside(c.polled, remembered, grace),
 		c.polled.damageOfKept(remembered), lastTrims(c.polled.copies(), c.plan.Starts, until))
-	for _, t := range d.inventory.postponed {
-		c.plan.Deleted = append(c.plan.Deleted, report.MirrorNote{Topic: t.Name,
-			Text: "the source keeps less of it than the mirror, and from the promotion on so " +
-				"does this cluster. If that is a mistake, correct the source's settings first"})
-	}
-	c.plan.Denied = d.liftSizeLimits(c.polled, &result)
+	c.plan.Denied = d.liftSizeLimits(c.polled, d.inventory.postponed, &result)
+	c.plan.Deleted = append(c.plan.Deleted,
+		result.stillPostponed(d.inventory.postponed, d.link.ownDefaults())...)
 	c.plan.Uncompared = remembered.Inherited
 	c.plan.Groups = d.inventory.groups
 	c.plan.Offsets = slices.Clone(d.inventory.offsets)

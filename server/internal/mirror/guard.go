@@ -205,4 +205,3 @@ func (c *copier) checkDirected() error {
 	}
 	return nil
 }
-

@@ -55,7 +55,7 @@ func (d *director) extendLimits(l *ledger, result *decision) (list notes) {
 		if t.Internal || t.Name == cluster.MirrorSamples {
 			continue
 		}
-		settings, _ := result.settingsOf(t)
+		settings := result.settingsOf(t)
 		var before []string
 		for _, limit := range ageLimits(d.link.node.Config().Topic(settings)) {
 			if added > limit.value/outageFraction && limit.value < limit.bound {

@@ -43,7 +43,10 @@ func (m *memory) noteUncompacted(im *cluster.Image, shrunk []string) {
 }
 
 // liftSizeLimits makes a promotion remove the size limit of each such topic, and names the topic.
-func (d *director) liftSizeLimits(polled *nodeStates, result *decision) (list notes) {
+// It judges a topic in postponed by those settings, because its user is told to apply them.
+func (d *director) liftSizeLimits(
+	polled *nodeStates, postponed map[string]map[string]string, result *decision,
+) (list notes) {
 	l := d.link
 	heard := polled.heard()
 	remembered := l.memoryOf(polled.im.Mirror())
@@ -58,10 +61,13 @@ func (d *director) liftSizeLimits(polled *nodeStates, result *decision) (list no
 	}
 	for _, name := range slices.Sorted(maps.Keys(largest)) {
 		t := polled.im.Topic(name)
-		settings, isChanged := result.settingsOf(t)
+		settings, isPostponed := postponed[name]
+		if !isPostponed {
+			settings = result.settingsOf(t)
+		}
 		cfg := l.node.Config().Topic(settings)
 		id := keyOf(t.ID, 0).Topic
-		staysPostponed := !isChanged && remembered.Postponed[id] != nil
+		staysPostponed := remembered.Postponed[id] != nil
 		limited := cfg.CleanupDelete && cfg.RetentionBytes >= 0 && !slices.Contains(result.drop, id)
 		if !limited {
 			continue

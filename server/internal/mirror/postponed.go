@@ -7,13 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/cluster"
+	"oncelog/internal/prose"
 )
 
 // Settings that keep less delete records, and may be a mistake that the source undoes. So they get
 // the grace period of a deleted topic. Meanwhile the topic has the source's cleanup policy, with
 // limits that keep all it has kept. They are in the metadata, and so hold on every replica and
-// after a forced promotion. A return to the earlier policy waits too, because records may have been
+// after a promotion. A return to the earlier policy waits too, because records may have been
 // written for the other one.
 
 // A postponement is the grace period for settings that keep less. Other values get a new one.
@@ -135,6 +138,30 @@ func (m *memory) postponements(im *cluster.Image, outcome func(time.Time) string
 		default:
 			list.add(t.Name, -1, "the source keeps less of it than the mirror; "+
 				outcome(m.Postponed[id].Since)+". New readers get the older records too")
+		}
+	}
+	return list
+}
+
+// stillPostponed names the settings of the source that a cutover leaves to its user. They may be a
+// mistake, and the mirror would have the last copy of what they remove.
+func (r *decision) stillPostponed(
+	source map[string]map[string]string, defaults map[string]string,
+) (list notes) {
+	for _, topic := range slices.Sorted(maps.Keys(source)) {
+		own := effective(r.im.Config(kmsg.ConfigResourceTypeTopic, topic), defaults)
+		theirs := effective(source[topic], defaults)
+		_, isLifted := r.topics[topic] // Its size limit has an advice of its own.
+		var changes []string
+		for _, name := range keepingDefaults {
+			if own[name] != theirs[name] && (name != sizeSetting || !isLifted) {
+				changes = append(changes, name+"="+theirs[name])
+			}
+		}
+		if changes != nil {
+			list.add(topic, -1, "the source has begun to keep less of it, and this cluster still "+
+				"keeps more. Unless that was a mistake, run: "+
+				prose.Command(append([]string{"oncelog", "topic", "set", topic}, changes...)...))
 		}
 	}
 	return list

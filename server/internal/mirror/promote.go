@@ -170,18 +170,17 @@ func newDecision(im *cluster.Image, ends map[string][]cluster.MirrorCut) decisio
 }
 
 // settingsOf returns the settings that a topic has after the promotion.
-func (r *decision) settingsOf(t *cluster.Topic) (settings map[string]string, isChanged bool) {
+func (r *decision) settingsOf(t *cluster.Topic) map[string]string {
 	if changed, has := r.topics[t.Name]; has {
-		return changed.Configs, true
+		return changed.Configs
 	}
-	return r.im.Config(kmsg.ConfigResourceTypeTopic, t.Name), false
+	return r.im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
 }
 
 // set makes the promotion change one setting of a topic.
 func (r *decision) set(t *cluster.Topic, name, value string) {
-	before, _ := r.settingsOf(t)
 	settings := map[string]string{}
-	maps.Copy(settings, before)
+	maps.Copy(settings, r.settingsOf(t))
 	settings[name] = value
 	r.topics[t.Name] = cluster.MirroredTopic{Name: t.Name, ID: t.ID, Configs: settings}
 }

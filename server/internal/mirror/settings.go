@@ -47,15 +47,15 @@ type inventory struct {
 	// The login may not read the ACLs, which may hide a topic from it.
 	blind     bool
 	guarded   bool            // the source has an authorizer
-	hidden    map[string]bool // the internal topics that cannot be copied
+	hidden    map[string]bool // internal topics that cannot be copied
 	offsets   []groupOffset   // if the source hides their topic
 	unstable  bool            // a transaction has pending ones
-	unread    map[string]bool // the ids of the topics whose settings the login may not read
+	unread    map[string]bool // by id; the login may not read their settings
 	acls      []security.ACL  // the source's own
 	trims     pendingTrims
-	postponed []cluster.MirroredTopic // with the settings that the source has
-	shrunk    bool                    // a topic has fewer partitions than its copy
-	withheld  bool                    // some of the source's rights or quotas are not copied yet
+	postponed map[string]map[string]string // the source's settings, by topic
+	shrunk    bool                         // a topic has fewer partitions than its copy
+	withheld  bool                         // some rights or quotas are not copied yet
 	// rereadsStarts means that the pass has renamed topics, or has failed to read their starts.
 	rereadsStarts bool
 	topics        map[protocol.UUID]bool // the ids that the source has listed
@@ -122,6 +122,7 @@ func (d *director) passOverSettings(ctx context.Context) error {
 	c.hasAllRecords = func(wanted string) bool { return d.hasAllRecords(c, wanted) }
 	c.untrimmed = func(aclsChanged bool) []string { return d.findUntrimmed(c, aclsChanged) }
 	c.found.hidden = map[string]bool{}
+	c.found.postponed = map[string]map[string]string{}
 	c.found.awaited = map[string]bool{}
 	c.found.unread = map[string]bool{}
 	if d.identity.isUnchecked() {

@@ -69,7 +69,7 @@ func (c *settingsCopy) follow(
 	plan := change.follow(source.Configs)
 	c.note(old, plan)
 	if plan.waits {
-		c.found.postponed = append(c.found.postponed, source)
+		c.found.postponed[source.Name] = source.Configs
 	}
 	next = source
 	next.Configs = plan.settings

@@ -110,3 +110,10 @@ func TestDeletionThatOnlyTheCutoverFollowsIsNamed(t *testing.T) {
 	mirror.run("mirror promote --still 0s", 0, "without loss",
 		"orders-0: the source has (just deleted or lost its first|deleted) records")
 }
+
+func TestBucketThatOnlyTheSourceHasIsNamed(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1, "remote.log.storage.url=file:"+t.TempDir())
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote", 0, "Not copied: the source's bucket")
+}

@@ -51,6 +51,7 @@ type director struct {
 	identity    identity
 	measurement measurement
 	clock       sourceClock
+	backups     sourceBackups
 	ahead       notes // see clocksAhead; of the last poll
 	uncommitted uncommitted
 	heard       time.Time // see nodeStates.heard; of the last poll

@@ -172,6 +172,7 @@ func (d *director) copyAll(c *settingsCopy) error {
 	}
 	d.noteUncommitted(c)
 	d.readClock(c)
+	d.noteBackups(c)
 	renamed := c.rename()
 	if !reflect.DeepEqual(d.inventory.offsets, c.found.offsets) {
 		d.offsetsStill = time.Now()

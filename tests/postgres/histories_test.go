@@ -212,12 +212,40 @@ func TestKeptRowsMoveWithADump(t *testing.T) {
 	s.expect(s.topic, "a b c")
 }
 
-func TestUnrelatedCopyGivesUpItsOriginalsKeptRows(t *testing.T) {
+func TestUnrelatedCopyGivesUpOnlyItsOriginalsKeptRows(t *testing.T) {
 	s := newRestorable(t)
 	s.launch("--keep", "1h")
 	s.relay("a")
-	s.answer("--unrelated-to", "--keep", "1h", "--database", s.copyByDump("staging")).
-		await("the original of this copy has sent.* TRUNCATE outbox_sent;")
+	s.succeed("backup", "now")
+	url := s.copyByDump("staging")
+	runThere := func(statement string) {
+		must(t, s.command("psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-c", statement, url).Run())
+	}
+	args := []string{"--keep", "1h", "--database", url}
+	const advice = "the original of this copy has sent.* (DELETE .*;)"
+	s.launch(append(args, "--transactional-id", "outbox-copy")...).await(advice)
+	runThere(s.answer("--unrelated-to", args...).await(advice)[1])
+	s.answer("--unrelated-to", args...)
+	runThere(`INSERT INTO outbox (topic, value) VALUES ('orders', 'own')`)
+	s.read(s.topic, 2)
+	s.restore()
+	s.read(s.topic, 2)
+	s.expectAll(s.topic, "a own")
+}
+
+func TestCopyFromATemplateNeedsADecision(t *testing.T) {
+	s := newRestorable(t)
+	first := s.copyByDump("first")
+	must(t, s.command("psql", "-Xq", "-c",
+		`INSERT INTO outbox (topic, value) VALUES ('orders', 'a')`, first).Run())
+	relay := s.launch("--database", first)
+	s.read(s.topic, 1)
+	relay.stop()
+	s.exec(`CREATE DATABASE second TEMPLATE first`)
+	second := strings.Replace(first, "/first", "/second", 1)
+	if out := s.run(1, "--database", second); !strings.Contains(out, "--unrelated-to") {
+		t.Error(out)
+	}
 }
 
 // A restorable is a site whose broker can go back in time.

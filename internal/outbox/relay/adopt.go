@@ -22,6 +22,8 @@ func (r *relay) adopt(ctx context.Context, stored storedReceipt) (last storedRec
 	switch {
 	case (!last.found || last.Successor != "") && r.TransactionalID == "":
 		last, err = r.succeed(ctx, last)
+	case !last.found:
+		err = r.checkNothingInherited(ctx, false)
 	case last.Successor != "": // The successor has sent later rows, and continues the numbers.
 		err = outbox.SetupError(fmt.Sprintf("the transactional id %s has been continued as %s: "+
 			"start the relay without --transactional-id, or with that one", r.id, last.Successor))

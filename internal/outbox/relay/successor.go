@@ -77,7 +77,7 @@ func (r *relay) predecessor(ctx context.Context, successor string) (storedReceip
 		return byName[names[i]], nil
 	}
 	if slices.ContainsFunc(names, r.isUnrelated) {
-		return storedReceipt{}, r.checkNothingInherited(ctx)
+		return storedReceipt{}, r.checkNothingInherited(ctx, true)
 	}
 	return storedReceipt{}, r.ask("the brokers have receipts for a table "+
 		"of the same name or with the same rows in another database (%s). If the table %s "+
@@ -86,26 +86,34 @@ func (r *relay) predecessor(ctx context.Context, successor string) (storedReceip
 		"--unrelated-to %[3]s", strings.Join(names, " or "), r.Names, names[0])
 }
 
-// checkNothingInherited refuses a copy that has its original's kept rows. Both relays would send
-// them again after a restore.
-func (r *relay) checkNothingInherited(ctx context.Context) error {
-	reader, counts := r.table.(outbox.CountReader)
-	isLoaded := func(c outbox.Count) bool { return c.Loaded != 0 }
-	if !counts || !slices.ContainsFunc(slices.Collect(maps.Values(r.counted)), isLoaded) {
+// checkNothingInherited refuses the first start on a copy that has its original's kept rows. Both
+// relays would send them again after a restore. All kept rows are the original's until the relay
+// has a count of its own.
+func (r *relay) checkNothingInherited(ctx context.Context, isUnrelated bool) error {
+	archive := r.table.Archive()
+	if _, hasStarted := r.counted[r.id]; hasStarted || archive == nil {
 		return nil
 	}
-	kept, err := reader.KeepsAfter(ctx, 0)
-	if !kept {
+	isCopy := isUnrelated
+	inherited := int64(0)
+	for _, count := range r.counted {
+		isCopy = isCopy || count.Loaded != 0
+		inherited = max(inherited, count.Sent)
+	}
+	first, err := archive.After(ctx, math.MinInt64, 1)
+	if err != nil || !isCopy || len(first) == 0 || first[0].Number > inherited {
 		return err
 	}
 	return outbox.SetupError(fmt.Sprintf("the table %s has rows that the original of this copy "+
-		"has sent. If that one is still in use, run here: TRUNCATE %[1]s;", r.Names.SentTable()))
+		"has sent. If this one replaces it, start the relay with the original's flags. If both "+
+		"are in use, run here: DELETE FROM %[1]s WHERE number <= %d;", r.Names.SentTable(),
+		inherited))
 }
 
 // candidates returns the last receipts of the tables that this one may be a copy of. A table with
 // the same names on another server goes by its system identifier, which ends its default id. Any
-// other must be the successor, have a count that a dump has loaded, or have sent a row that waits
-// here, and goes by its database.
+// other must be the successor, have a count here, or have sent a row that waits here, and goes by
+// its database.
 func (r *relay) candidates(
 	ctx context.Context, successor string,
 ) (map[string]storedReceipt, error) {
@@ -120,8 +128,8 @@ func (r *relay) candidates(
 	err = r.scan(ctx, func(record *kgo.Record) error {
 		key := string(record.Key)
 		last := storedReceipt{found: true, time: record.Timestamp}
-		isLoaded := r.counted[key].Loaded != 0
-		if key == r.id || !strings.HasPrefix(key, defaultIDPrefix) && !isLoaded || isParked(key) {
+		count, isCounted := r.counted[key]
+		if key == r.id || !strings.HasPrefix(key, defaultIDPrefix) && !isCounted || isParked(key) {
 			return nil
 		}
 		delete(byName, names[key])
@@ -133,7 +141,8 @@ func (r *relay) candidates(
 		if sameNames && server != "" && strings.Trim(server, digits) == "" {
 			names[key] = server
 		} else if from != "" &&
-			(isLoaded || from != own && (key == successor || namesAny(last.Receipt, waiting))) {
+			(count.Loaded != 0 || from != own &&
+				(isCounted || key == successor || namesAny(last.Receipt, waiting))) {
 			names[key] = from
 		}
 		if names[key] != "" {

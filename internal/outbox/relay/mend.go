@@ -257,7 +257,8 @@ func (r *relay) checkKeptAfter(
 		r.noteGap(topic)
 		return r.showGap(ctx, fmt.Sprintf("Topic %q may lack more records: of the rows after its "+
 			"last one, the table %s lacks %d. Nothing is lost if those were sent before the "+
-			"backup, or to other topics.", topic, r.Names.SentTable(), missing))
+			"backup, or to other topics. If they return to that table, start the relay once with "+
+			"--verify.", topic, r.Names.SentTable(), missing))
 	}
 	return err
 }

@@ -16,6 +16,7 @@ type Tx struct {
 
 // Produce adds records to the transaction. They are sent after the function has returned, while its
 // row locks are still held. So the records of calls that lock the same row keep their order.
+// A rollback to a savepoint does not take them back, so add them after it is released.
 func (tx *Tx) Produce(records ...*kgo.Record) {
 	for _, r := range records {
 		// The client modifies a record, which would spoil it for another attempt.

@@ -343,8 +343,11 @@ func (r *relay) mayExpire(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	verified, err := r.verifyTopics(ctx)
+	if err != nil {
+		return false, err
+	}
 	r.history.awaits = !harmless || !verified
-	return !r.history.awaits, err
+	return !r.history.awaits, nil
 }
 
 // watch starts a recovery if the brokers have gone back in time, which an idle relay would not

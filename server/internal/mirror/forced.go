@@ -350,6 +350,9 @@ func (f *forcing) unsettled(copies []copyState) (list notes) {
 		case c.state == nil && f.memory.hasFault(c.key):
 			list.add(c.topic, c.key.Index, leaderless+"; restart the node with its unreadable "+
 				"replica, which then serves its other records until a read meets the damage")
+		case c.state == nil && c.lacksDirectory:
+			list.add(c.topic, c.key.Index, leaderless+"; the log directory with its only replica "+
+				"has failed or is missing: bring that back, and restart its node")
 		case c.state == nil:
 			list.add(c.topic, c.key.Index, leaderless+`; start its node, or give its records up `+
 				`with "oncelog cluster replace ID --force" and an empty node with that id`)

@@ -115,13 +115,17 @@ type copyState struct {
 	key   key
 	*state
 	hasPast bool // the partition is not known to be in its first leader epoch
+	// lacksDirectory means that its only replica is in a log directory that its node cannot use.
+	lacksDirectory bool
 }
 
 // copies returns the partitions in the order of their topics and indexes.
 func (c *nodeStates) copies() (list []copyState) {
 	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		p := &t.Partitions[k.Index]
 		list = append(list, copyState{
-			t.Name, k, c.states[k], !t.Partitions[k.Index].IsInFirstEpoch(),
+			t.Name, k, c.states[k], !p.IsInFirstEpoch(),
+			len(p.Replicas) == 1 && c.im.Offline(p, p.Replicas[0]),
 		})
 	})
 	return list

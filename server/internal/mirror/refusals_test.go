@@ -17,3 +17,11 @@ func TestRefusalNamesEveryLossThatItsFlagAccepts(t *testing.T) {
 		}
 	}
 }
+
+func TestPartitionOfALostDirectoryIsNotBlamedOnItsNode(t *testing.T) {
+	f := &forcing{memory: new(memory)}
+	waiting := f.unsettled([]copyState{{topic: "orders", lacksDirectory: true}})
+	if len(waiting) != 1 || !strings.Contains(waiting[0].Text, "log directory") {
+		t.Error(waiting)
+	}
+}

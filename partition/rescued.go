@@ -42,6 +42,7 @@ type doubtfulCopy struct {
 	path    string
 	bytes   int64
 	topicID protocol.UUID // zero if it is unknown
+	began   time.Time     // of its lifetime
 }
 
 // stem returns the part of a copy's name that identifies its partition. It is the key of doubtful.
@@ -58,7 +59,7 @@ func (s *LogDir) installCopy(staged, path string) error {
 	doubtful := filepath.Base(parent) == logdir.TruncatedDir
 	if staged != "" {
 		s.copies.dirMu.Lock()
-		err := fsys.MkdirAll(parent, 0o755)
+		err := s.ensureDir(parent)
 		if err == nil {
 			err = fsys.Rename(staged, path)
 		}
@@ -76,6 +77,18 @@ func (s *LogDir) installCopy(staged, path string) error {
 		if err := fsys.SyncDir(parent); err != nil && !isNotExist(err) {
 			return err
 		}
+	}
+	return s.env.dirSync.sync(s.env.dirSync.changed())
+}
+
+// ensureDir durably creates a directory in this one. A rename into it could otherwise outlast it in
+// a power failure.
+func (s *LogDir) ensureDir(path string) error {
+	if _, err := s.env.fsys.Stat(path); !isNotExist(err) {
+		return err
+	}
+	if err := s.env.fsys.MkdirAll(path, 0o755); err != nil {
+		return err
 	}
 	return s.env.dirSync.sync(s.env.dirSync.changed())
 }
@@ -146,7 +159,7 @@ func (s *LogDir) lifetimeOf(path string) time.Duration {
 func (s *LogDir) expireCopy(path string, began time.Time, delay time.Duration) {
 	c := &s.copies
 	key := stem(filepath.Base(path))
-	added := doubtfulCopy{path: path}
+	added := doubtfulCopy{path: path, began: began}
 	added.topicID, _ = logdir.ReadTopicID(s.env.fsys, path)
 	files, _ := s.env.fsys.ReadDir(path) // After an error, the copy counts as empty.
 	for _, f := range files {

@@ -63,7 +63,7 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 			err = s.finishHold(dir)
 			s.copies.holding.Add(-1)
 		} else if err == nil && aside {
-			err = s.setAside(dir, key, replacedTopic)
+			err = s.setAside(dir, key, stagedKind(dir))
 		} else if err == nil {
 			err = s.env.fsys.RemoveAll(dir)
 		}

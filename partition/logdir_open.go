@@ -121,6 +121,7 @@ func (s *LogDir) load(o Options, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	leftovers = s.resumeAside(leftovers)
 	takeShutdown := logdir.TakeShutdownMarker
 	if s.brokerConfig().Clustered() {
 		takeShutdown = logdir.TakeMemberShutdown

@@ -63,11 +63,12 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		return nil
 	}
 	base := segments[n-1].Next
-	unexpired := p.unexpiredLocked(segments, n, now)
-	removed, err := p.removeBeforeLocked(base)
-	if unexpired && len(removed) > 0 {
-		p.keepAside(removed, deletedRecords)
+	staged := ""
+	if p.unexpiredLocked(segments, n, now) {
+		staged = p.beginAside(deletedRecords, totalSize(segments[:n]))
 	}
+	removed, err := p.removeBeforeLocked(base)
+	p.finishAside(staged, removed)
 	for _, r := range removed {
 		p.unlinkLater(r)
 	}

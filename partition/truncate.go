@@ -258,12 +258,10 @@ func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func(
 		p.epochs.set(known)
 		return err
 	}
-	kind := f.restartKindLocked(offset, now)
+	staged := p.beginAside(f.restartKindLocked(offset, now), p.log.Size())
 	removed, err := p.log.ResetTo(offset, now)
-	if err == nil && kind != "" && len(removed) > 0 {
-		p.keepAside(removed, kind)
-	}
-	if err == nil {
+	if err == nil { // Otherwise the next start does that.
+		p.finishAside(staged, removed)
 		err = p.hold(held)
 	}
 	if err == nil {

@@ -26,8 +26,24 @@ const (
 	maxAsideFraction = 10
 )
 
-// KeptAt returns when this process has last kept such records, or zero.
-func (m Mirror) KeptAt() time.Time { return timeOf(m.p.mirror.keptAt.Load()) }
+// KeptAt returns when the replica has last kept such records, or zero. It knows that from the time
+// before this process only if they are in logdir.TruncatedDir.
+func (m Mirror) KeptAt() time.Time {
+	p := m.p
+	last := timeOf(p.mirror.keptAt.Load())
+	copies := &p.env.dir.copies
+	copies.mu.Lock()
+	defer copies.mu.Unlock()
+	if !last.IsZero() || len(copies.doubtful) == 0 {
+		return last
+	}
+	for _, c := range copies.doubtful[stem(logdir.TruncatedName(p.key.Topic, p.key.Index, p.id))] {
+		if c.topicID == p.id && hasMark(c.path, string(deletedRecords)) && c.began.After(last) {
+			last = c.began
+		}
+	}
+	return last
+}
 
 // UnkeptAt returns when this process last had no room for such records, or zero.
 func (m Mirror) UnkeptAt() time.Time { return timeOf(m.p.mirror.unkeptAt.Load()) }
@@ -163,71 +179,4 @@ func (p *Partition) fitsAside(size int64) bool {
 		free -= info.Size()
 	}
 	return free >= total/minFreeFraction || dir.bytesOfCopies()+size <= free/maxAsideFraction
-}
-
-// keepAside moves the records of removed segments to logdir.TruncatedDir, if there is room. The
-// caller still unlinks the segments. A crash before the move loses the records.
-func (p *Partition) keepAside(removed []log.Removed, kind asideKind) {
-	size := int64(0)
-	for _, r := range removed {
-		size += r.Size
-	}
-	now := time.Now()
-	switch hasRoom := p.hasRoomAside(kind, size); {
-	case kind == interimLog && p.env.dir.checkFree(size) == nil: // The new log is about as large.
-		p.mirror.staged.Store(true)
-		p.moveAside(removed, kind)
-	case hasRoom && kind == deletedRecords:
-		p.mirror.keptAt.Store(&now)
-		p.moveAside(removed, kind)
-	case hasRoom, kind == oldLog && p.keepsOldLog():
-		p.moveAside(removed, kind)
-	case kind == deletedRecords:
-		p.mirror.keptAt.Store(nil)
-		p.mirror.unkeptAt.Store(&now)
-		p.logger().Info("there is no room to keep records that the mirror's source has deleted",
-			"end", removed[len(removed)-1].Next)
-	default:
-		p.logger().Warn("there is no room to keep the log that a new copy replaces")
-	}
-}
-
-func (p *Partition) moveAside(removed []log.Removed, kind asideKind) {
-	dir := p.env.dir
-	staged := filepath.Join(dir.dir, p.suffixedName(supersededSuffix))
-	if err := p.stageRemoved(staged, removed); err != nil {
-		p.logger().Warn("cannot keep the records that the mirror's source has deleted", "err", err)
-	}
-	p.env.scheduler.After(0, func(time.Time) { // The syncs must not hold up appends.
-		err := logdir.SyncTopicID(p.env.fsys, staged, p.id)
-		if err == nil {
-			err = p.env.fsys.SyncDir(staged)
-		}
-		if err == nil {
-			err = dir.setAside(staged, p.key, kind)
-		}
-		if err != nil {
-			p.logger().Warn("cannot keep the records that the mirror's source has deleted",
-				"err", err)
-		}
-	})
-}
-
-func (p *Partition) stageRemoved(staged string, removed []log.Removed) error {
-	if err := p.env.fsys.MkdirAll(staged, 0o755); err != nil {
-		return err
-	}
-	for _, r := range removed {
-		name := log.FileName(r.Base, log.ExtLog)
-		i := slices.IndexFunc(r.Files, func(path string) bool {
-			return strings.HasPrefix(filepath.Base(path), name)
-		})
-		if i < 0 || r.Size == 0 {
-			continue
-		}
-		if err := p.env.fsys.Rename(r.Files[i], filepath.Join(staged, name)); err != nil {
-			return err
-		}
-	}
-	return logdir.WriteTopicID(p.env.fsys, staged, p.id)
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -154,6 +155,15 @@ func (m Mirror) trim(offset int64, now time.Time) (unexpired bool, _ error) {
 		return false, err
 	}
 	return true, p.prepareUnexpiredLocked(now)
+}
+
+// CheckpointStarts makes the log start offsets durable. A crash would otherwise undo the trims of
+// the last minute.
+func (d *LogDirs) CheckpointStarts() (err error) {
+	for dir := range d.usable() {
+		err = errors.Join(err, dir.checkpointRecoveryPoints())
+	}
+	return err
 }
 
 // History describes a log without reading it.

@@ -152,6 +152,27 @@ func TestNewReaderWaitsForTheDeletionThatPrecededItsRight(t *testing.T) {
 	mirror.run("consume orders", 0, "^$")
 }
 
+func TestDeletionThatPrecededARightOutlastsACrash(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders")
+	source.run("produce orders <secret <public", 0)
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.wantOrders("secret", "public")
+	source.trimOrders(1)
+	mirror.wantOrders("public")
+	source.run("kafka-acls --add --allow-principal User:bob --operation Read --topic orders", 0)
+	mirror.await("mirror", 0, " 1 ACL")
+	source.killAll()
+	mirror.cluster.Nodes[0].Kill()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("consume orders", 0, "^public\n$")
+}
+
 func TestRemovalOfTheLastACLWaitsForAnEarlierDeletionAfterARestart(t *testing.T) {
 	t.Parallel()
 	authorizer := []string{

@@ -73,6 +73,8 @@ type poll struct {
 	// Final is set for a promotion, which needs all producer ids.
 	Final bool `json:"final,omitempty"`
 	Sizes bool `json:"sizes,omitempty"` // asks for state.Bytes, as Final does
+	// Checkpoint makes the log start offsets durable, as Final tries to.
+	Checkpoint bool `json:"checkpoint,omitempty"`
 	// Point has the ends of the consistent point, to find state.Plain.
 	Point offsets `json:"point,omitempty"`
 }
@@ -101,6 +103,8 @@ type answer struct {
 	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers
 	Aside       []string   `json:"aside,omitempty"`  // see Mirror.topicsAside
 	Faults      []fault    `json:"faults,omitempty"` // also of followers
+	// Volatile means that poll.Checkpoint has failed.
+	Volatile bool `json:"volatile,omitempty"`
 	// Rereading means that Faults does not cover poll.Reread yet.
 	Rereading bool `json:"rereading,omitempty"`
 	// Reserves has the ends of the committed new copies on this node.

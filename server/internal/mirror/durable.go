@@ -18,8 +18,19 @@ import (
 // syncWait is how long one poll waits for the disks.
 const syncWait = time.Second
 
+// makeDurable follows the states in an answer, so that it covers them.
+func (m *Mirror) makeDurable(ctx context.Context, p *poll, a *answer) {
+	if p.Final {
+		a.Unsynced = !m.syncReplicas(ctx)
+	}
+	if p.Final || p.Checkpoint {
+		a.Volatile = m.link.replicas.CheckpointStarts() != nil
+	}
+}
+
 // syncReplicas reports whether all that this node's replicas have now is durable.
-func (m *Mirror) syncReplicas(ctx context.Context, im *cluster.Image) bool {
+func (m *Mirror) syncReplicas(ctx context.Context) bool {
+	im := m.link.node.Image()
 	var pending []func() bool
 	for replica := range m.link.replicas.All() {
 		if t := im.TopicByID(replica.TopicID()); t != nil && t.Name != cluster.MirrorSamples {

@@ -62,7 +62,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return "here its retention, " + tombstoneSetting + " or " + lagSetting +
 			" keeps more, until you change that"
 	})...)
-	p.Deleted = slices.Concat(p.Deleted, untrimmed(polled.copies()),
+	p.Deleted = slices.Concat(p.Deleted, l.untrimmed(polled.copies()),
 		recordsAside(polled, remembered, d.link.grace()))
 	p.Damaged = append(polled.damage(remembered), polled.damageOfKept(remembered)...)
 	p.Damaged = append(p.Damaged, nameUnreplicated(f.unreplicated, polled.copies())...)
@@ -148,9 +148,11 @@ func orphaned(copies []copyState) (list notes) {
 }
 
 // untrimmed names the partitions of clients whose copy has not followed a deletion yet.
-func untrimmed(copies []copyState) (list notes) {
+func (l *ledger) untrimmed(copies []copyState) (list notes) {
+	_, starts := l.limits() // A node that has restarted has not heard the source's.
 	for _, c := range copies {
-		if c.state != nil && !cluster.IsInternal(c.topic) && c.Start < min(c.SourceStart, c.end()) {
+		if c.state != nil && !cluster.IsInternal(c.topic) &&
+			c.Start < min(max(c.SourceStart, starts.of(c.key)), c.end()) {
 			list.add(c.topic, c.key.Index, `it still has records that the source has deleted, `+
 				`which its readers get unless you run "oncelog topic trim"`)
 		}

@@ -90,7 +90,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
-	a.Unsynced = p.Final && !m.syncReplicas(ctx, im)
+	m.makeDurable(ctx, p, a)
 	a.Aside = m.topicsAside(remembered)
 	m.describeFaults(ctx, p, a)
 	a.Connected = m.copier.connectionAge()

@@ -52,6 +52,9 @@ func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
 		sealed := err == nil && replica.Mirror().Settled(epoch) && startsAt(replica, starts[k])
 		a.States = append(a.States, &state{Key: k, Sealed: sealed})
 	})
+	if len(starts) > 0 {
+		_ = m.link.replicas.CheckpointStarts() // A full disk must not hold up the promotion.
+	}
 }
 
 // endTransactions writes a marker for each open transaction of the source. Its higher epoch fences

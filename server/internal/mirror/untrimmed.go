@@ -7,7 +7,7 @@ import (
 
 // An operator may delete records, and then grant a right to read their topic. The mirror deletes
 // them only with a later sample, and not at all while a partition is stopped. Until then, the topic
-// gets no new readers.
+// gets no new readers. The deletion must also be durable.
 
 // pendingTrims has the starts that the source's logs had when its ACLs changed, for the copies that
 // begin earlier. Later deletions do not count, or a topic that is trimmed all the time would never
@@ -40,14 +40,18 @@ func (d *director) findUntrimmed(c *settingsCopy, aclsChanged bool) (topics []st
 		err = d.link.source.readOffsets(c.ctx, c.layout, d.writable(c.layout), asConsumer,
 			earliest, starts)
 	}
-	polled := d.pollAll(c.ctx, d.newPoll(d.ledger))
+	request := d.newPoll(d.ledger)
+	request.Checkpoint = true
+	polled := d.pollAll(c.ctx, request)
 	c.found.trims, topics = c.previous.trims.after(polled.copies(), starts)
-	if err == nil {
-		return topics
-	}
-	c.found.rereadsStarts = true
-	for t := range polled.im.Topics() { // Any of them may have a pending trim.
-		topics = append(topics, t.Name)
+	isVolatile := slices.ContainsFunc(slices.Collect(maps.Values(polled.nodes)),
+		func(a *answer) bool { return a.Volatile })
+	c.found.rereadsStarts = c.found.rereadsStarts || err != nil || isVolatile
+	for _, each := range polled.copies() {
+		// Any topic may have a pending trim, or a crash would undo the one that it has had.
+		if err != nil || isVolatile && each.state != nil && each.Start > 0 {
+			topics = append(topics, each.topic)
+		}
 	}
 	slices.Sort(topics)
 	return slices.Compact(topics)

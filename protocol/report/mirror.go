@@ -53,10 +53,15 @@ type MirrorNote struct {
 	Topic      string  `json:"topic,omitempty"`
 	Partitions []int32 `json:"partitions,omitempty"`
 	Text       string  `json:"text"`
+	// Detail continues Text with names or settings. Only users who may describe Topic get it.
+	Detail string `json:"detail,omitempty"`
 }
 
 // String returns the text after its subject.
 func (n MirrorNote) String() string {
+	if n.Detail != "" {
+		n.Text += ". " + n.Detail
+	}
 	switch len(n.Partitions) {
 	case 0:
 		if n.Topic == "" {

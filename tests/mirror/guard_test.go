@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -256,4 +257,21 @@ func TestRightThatMatchesNoClientOnTheSourceStaysWithoutEffect(t *testing.T) {
 	})
 	mirror.await("mirror", 0, `host "::ffff:127.0.0.1", which matches no client`, `host "::1"`,
 		`host "10.0.0.0/8"`, " 2 ACLs") // One is the placeholder.
+}
+
+func TestStatusHasNoNameOrSettingOfAHiddenTopic(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "merger")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()),
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true")
+	mirror.awaitCut(1)
+	source.run("topic set merger retention.ms=86400000", 0)
+	mirror.await("mirror promote", 0, "topic set merger retention.ms=86400000")
+	mirror.run("kafka-acls --add --deny-principal User:ANONYMOUS --operation All --topic merger", 0)
+	out := mirror.await("mirror", 0, "a topic that you may not describe: .*keeps more")
+	if strings.Contains(out, "merger") || strings.Contains(out, "86400000") {
+		t.Error(out)
+	}
 }

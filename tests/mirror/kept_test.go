@@ -278,7 +278,7 @@ func TestTopicThatARestoreLosesDuringItsRenameNeverExpires(t *testing.T) {
 	mirror.await("consume pay", 0, "only")
 	source.run("topic delete pay -y", 0)
 	source.run("topic undelete pay --as archive", 0)
-	mirror.await("mirror", brokertest.AnyCode, "pay: the source has it as archive|archive: ")
+	mirror.await("mirror", brokertest.AnyCode, "pay: .* on the source is archive|archive: ")
 	node := mirror.cluster.Nodes[0]
 	node.Stop()
 	putBack()

@@ -334,8 +334,13 @@ func (m *memory) deletions(text func(id string, d deletion) string) (list notes)
 	for _, id := range slices.SortedFunc(maps.Keys(m.Deleted), func(a, b string) int {
 		return cmp.Or(cmp.Compare(m.Deleted[a].Name, m.Deleted[b].Name), cmp.Compare(a, b))
 	}) {
-		if text := text(id, m.Deleted[id]); text != "" {
-			list.add(m.Deleted[id].Name, -1, text)
+		d := m.Deleted[id]
+		switch text := text(id, d); {
+		case text == "":
+		case d.NewName != "":
+			list.addDetailed(d.Name, text, "Its name on the source is "+d.NewName)
+		default:
+			list.add(d.Name, -1, text)
 		}
 	}
 	for _, name := range m.Strays { // Its id may have another entry by now.

@@ -256,10 +256,10 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 // deletedText says what the promotion does with a deleted topic.
 func (f *forcing) deletedText(id string, t deletion) string {
 	if t.NewName != "" && t.Succeeded {
-		return renamedText(t) + ". The mirror lacks the topic that has this name now"
+		return renamedText + ". The mirror lacks the topic that has this name now"
 	}
 	if t.NewName != "" {
-		return renamedText(t)
+		return renamedText
 	}
 	if t.Replaced {
 		return replacedText(t, f.polled.filesOf(id, t, f.grace))

@@ -64,9 +64,9 @@ func (d *director) extendLimits(l *ledger, result *decision) (list notes) {
 			}
 		}
 		if before != nil {
-			list.add(t.Name, -1, "its records have aged while the source has failed, so it keeps "+
-				"them longer by that time. Once they are read, set "+strings.Join(before, " ")+
-				" again")
+			list.addDetailed(t.Name, "its records have aged while the source has failed, so it "+
+				"keeps them longer by that time",
+				"Once they are read, set "+strings.Join(before, " ")+" again")
 		}
 	}
 	return list

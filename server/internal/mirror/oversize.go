@@ -75,20 +75,20 @@ func (d *director) liftSizeLimits(
 		isNear := largest[name] >= max(cfg.RetentionBytes/2, 1)
 		// The source's retention keeps no log that large, so the log is smaller there by now.
 		isBeyond := largest[name]-cfg.RetentionBytes > int64(cfg.SegmentBytes)
-		var advice string
+		var text, when string
 		switch {
 		case (cfg.CleanupCompact || compacted[name]) && (isNear || staysPostponed):
-			advice = "it may not be compacted as far as on the source, so its size limit is " +
-				"removed here. Once it is"
+			text = "it may not be compacted as far as on the source"
+			when = "Once it is"
 		case isNear && !d.measurement.proves(id, heard), isBeyond:
-			advice = "the source may keep its oldest records in less room, so its size limit is " +
-				"removed here. If they may go"
+			text = "the source may keep its oldest records in less room"
+			when = "If they may go"
 		default:
 			continue
 		}
 		result.set(t, sizeSetting, "-1")
-		list.add(name, -1, fmt.Sprintf("%s, set %s=%d again", advice, sizeSetting,
-			cfg.RetentionBytes))
+		list.addDetailed(name, text+", so its size limit is removed here",
+			fmt.Sprintf("%s, set %s=%d again", when, sizeSetting, cfg.RetentionBytes))
 	}
 	return list
 }

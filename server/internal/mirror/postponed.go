@@ -159,9 +159,9 @@ func (r *decision) stillPostponed(
 			}
 		}
 		if changes != nil {
-			list.add(topic, -1, "the source has begun to keep less of it, and this cluster still "+
-				"keeps more. Unless that was a mistake, run: "+
-				prose.Command(append([]string{"oncelog", "topic", "set", topic}, changes...)...))
+			words := append([]string{"oncelog", "topic", "set", topic}, changes...)
+			list.addDetailed(topic, "the source has begun to keep less of it, and this cluster "+
+				"still keeps more", "Unless that was a mistake, run: "+prose.Command(words...))
 		}
 	}
 	return list

@@ -100,10 +100,8 @@ func (m *memory) suspend(copied []byte, renames []cluster.MirrorRename) []byte {
 	return a.Encode()
 }
 
-func renamedText(t deletion) string {
-	return "the source has it as " + t.NewName + " now; the copy has its earlier name, and none " +
-		"of the records since"
-}
+const renamedText = "the source has another name for it now; the copy has its earlier one, and " +
+	"none of the records since"
 
 // renamesAfter returns those of Renamed that are not before a time.
 func (m *memory) renamesAfter(copied time.Time) map[string]time.Time {

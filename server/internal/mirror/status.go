@@ -43,6 +43,14 @@ func (l *notes) add(topic string, index int32, text string) {
 	}
 }
 
+// addDetailed adds a note about a whole topic; see report.MirrorNote.Detail.
+func (l *notes) addDetailed(topic, text, detail string) {
+	l.add(topic, -1, text)
+	if last := &(*l)[len(*l)-1]; last.Topic == topic && last.Text == text {
+		last.Detail = detail
+	}
+}
+
 func (l notes) partitions() (n int) {
 	for _, note := range l {
 		n += len(note.Partitions)
@@ -128,7 +136,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 	grace := d.link.grace()
 	s.Deleted = append(deletedOnSource(polled, remembered, grace),
 		remembered.postponements(polled.im, func(since time.Time) string {
-			return "the mirror follows from " + minuteOf(since.Add(grace)) + ", or a cutover"
+			return "the mirror follows from " + minuteOf(since.Add(grace))
 		})...)
 	s.Deleted = append(s.Deleted, polled.damageOfKept(remembered)...)
 	s.Held = heldCopies(polled)
@@ -189,7 +197,7 @@ func deletedOnSource(polled *nodeStates, remembered *memory, grace time.Duration
 			return replacedText(t, polled.filesOf(id, t, grace))
 		}
 		if t.NewName != "" {
-			return renamedText(t)
+			return renamedText
 		}
 		if t.Doubtful && !remembered.diverges() {
 			return doubtfulText

@@ -97,7 +97,8 @@ func (d *director) hasAllRecords(c *settingsCopy, wanted string) bool {
 // mayDiffer reports whether a copy that counts as compared may have other records than the source.
 func (m *memory) mayDiffer(c copyState) bool {
 	_, unverified := m.Unverified[c.key.Topic][c.key.Index]
-	return unverified || c.state != nil && c.Problem == errGap.Error()
+	inGap := c.state != nil && c.Problem == errGap.Error()
+	return (unverified || inGap) && !m.keeps(c.key.Topic) // A kept topic gets no new reader.
 }
 
 // pollUntilCompared repeats a poll until no topic is uncompared since a time, or that is unlikely.

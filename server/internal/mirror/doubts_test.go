@@ -30,13 +30,18 @@ func TestPartitionOfAnEarlierRoundIsUncompared(t *testing.T) {
 }
 
 func TestRightsWaitForACopyThatMayDiffer(t *testing.T) {
-	m := &memory{Unverified: unverified{"id": {1: time.Unix(1, 0)}}}
+	since := map[int32]time.Time{1: time.Unix(1, 0)}
+	m := &memory{
+		Unverified: unverified{"id": since, "kept": since},
+		Deleted:    map[string]deletion{"kept": {}},
+	}
 	for name, c := range map[string]struct {
 		copyState
 		differs bool
 	}{
 		"equal":      {copyState{key: key{"id", 0}, state: new(state)}, false},
 		"unverified": {copyState{key: key{"id", 1}, state: new(state)}, true},
+		"deleted":    {copyState{key: key{"kept", 1}, state: new(state)}, false},
 		"in a gap":   {copyState{key: key{"id", 0}, state: &state{Problem: errGap.Error()}}, true},
 	} {
 		if got := m.mayDiffer(c.copyState); got != c.differs {

@@ -43,7 +43,7 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	g.run("topic create witness cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0", 0)
 	mirror := startOncelog(t, 1, mirrorOf(t, g.clients()), "log.cleaner.backoff.ms=50")
 	mirror.awaitCut(2)
-	g.run("topic set state cleanup.policy=compact", 0)
+	g.run("topic set state cleanup.policy=compact max.compaction.lag.ms=7200000", 0)
 	mirror.await("mirror", 0, "state: the source keeps less of it")
 	mirror.cluster.Nodes[0].Stop()
 	mirror.cluster.Nodes[0].Restart()
@@ -56,6 +56,7 @@ func TestMistakenCompactionWaitsForTheGracePeriod(t *testing.T) {
 	advice := mirror.cutOverPostponed()
 	mirror.run("consume state", 0, "^old\nnew\nlast\n$")
 	mirror.run(advice, 0)
+	mirror.run("topic describe state", 0, "max.compaction.lag.ms +7200000")
 	mirror.await("consume state", 0, "^new\nlast\n$")
 }
 

@@ -153,7 +153,7 @@ func (r *decision) stillPostponed(
 		theirs := effective(source[topic], defaults)
 		_, isLifted := r.topics[topic] // Its size limit has an advice of its own.
 		var changes []string
-		for _, name := range keepingDefaults {
+		for _, name := range slices.Sorted(maps.Keys(theirs)) {
 			if own[name] != theirs[name] && (name != sizeSetting || !isLifted) {
 				changes = append(changes, name+"="+theirs[name])
 			}

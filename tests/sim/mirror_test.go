@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -412,10 +413,14 @@ func (x *takeover) compareCopy(tp topicPartition, end int64) error {
 	var logs [2][]byte
 	start := x.source.history.deleted[tp]
 	var values [2]map[string]string
+	isLate := false // A request that was in flight has reached the source after the promotion.
 	for i, s := range []*sim{x.source, x.sim} {
 		disk := s.node(partitionOf(s.image(), tp).Leader).process.Load().disk
 		batches, _ := s.readLog(disk, tp)
 		values[i] = map[string]string{}
+		if n := len(batches); i == 0 && n > 0 {
+			isLate = batches[n-1].Header().LastOffset() >= end
+		}
 		for _, b := range batches {
 			if base := b.Header().BaseOffset; base < start || base >= end {
 				continue
@@ -429,6 +434,9 @@ func (x *takeover) compareCopy(tp topicPartition, end int64) error {
 				}
 			}
 		}
+	}
+	if isLate { // Its record may have replaced the last copied one of a key.
+		maps.DeleteFunc(values[1], func(key, _ string) bool { return values[0][key] == "" })
 	}
 	switch {
 	case !x.compacted(tp) && !bytes.Equal(logs[0], logs[1]):

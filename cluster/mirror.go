@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/protocol"
+
 	"oncelog/security"
 )
 
@@ -47,6 +49,16 @@ type Mirror struct {
 	Cuts            map[string][]MirrorCut `json:"cuts,omitempty"` // by topic name and partition
 	Plan            json.RawMessage        `json:"plan,omitempty"` // opaque to this package
 	FirstProducerID int64                  `json:"firstProducerId,omitempty"`
+	// CutIDs has the id of each topic in Cuts. The controller sets it; v0.5.0 has not.
+	CutIDs map[string]string `json:"cutIds,omitempty"`
+}
+
+// CutsOf returns those of a topic. A later topic of the same name has none.
+func (m Mirror) CutsOf(t *Topic) []MirrorCut {
+	if id, known := m.CutIDs[t.Name]; known && id != protocol.UUID(t.ID).String() {
+		return nil
+	}
+	return m.Cuts[t.Name]
 }
 
 // A MirrorCut is where the copied records of a partition end.
@@ -89,6 +101,17 @@ func (m Mirror) encode(w *writer) {
 func IsLocalSetting(key string) bool {
 	return key == minInsyncReplicas || strings.HasSuffix(key, ".throttled.replicas") ||
 		strings.HasPrefix(key, "balancer.")
+}
+
+// checkNoCut rejects a topic with old leader epochs under a name that the promotion has cut. Its
+// replicas would truncate it at those offsets.
+func (d *decider) checkNoCut(name string) error {
+	if d.im.mirror.Cuts[name] == nil {
+		return nil
+	}
+	return reject(kerr.InvalidRequest, "the promotion of the mirror applies to the name %s for "+
+		"ten minutes, and then until all nodes are in sync: wait, or choose another name with --as",
+		name)
 }
 
 // checkNotMirror rejects a client's change of what a mirror copies.
@@ -192,6 +215,12 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 		next.FirstProducerID = max(next.FirstProducerID, d.im.nextProducerID+1)
 		records = append(records, producerIDsRecord{-1, -1, next.FirstProducerID})
 		records = append(records, d.endMirroredEpochs(next.Cuts)...)
+		next.CutIDs = map[string]string{}
+		for t := range d.im.Topics() {
+			if next.Cuts[t.Name] != nil {
+				next.CutIDs[t.Name] = protocol.UUID(t.ID).String()
+			}
+		}
 	}
 	old.Version++
 	if len(records) == 0 && reflect.DeepEqual(old, next) {

@@ -129,6 +129,9 @@ func (d *decider) beginRestore(t *RestoredTopic) ([]record, error) {
 	if err := d.checkNotMirror(); err != nil {
 		return nil, err
 	}
+	if err := d.checkNoCut(t.Topic); err != nil && d.im.mirror.CutIDs == nil {
+		return nil, err
+	}
 	all := slices.Clone(d.im.restores)
 	finished := func(r report.TopicRestore) bool { return r.Phase == report.Restored }
 	switch oldest := slices.IndexFunc(all, finished); {

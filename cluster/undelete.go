@@ -339,9 +339,7 @@ func (d *decider) checkUndelete(t *DeletedTopic, name string) error {
 	case other != "":
 		return reject(kerr.InvalidRequest, "%s collides with the topic %s: %s", name, other, advice)
 	case d.im.mirror.Cuts[name] != nil:
-		// The replicas would truncate the topic at the promotion's offsets.
-		return reject(kerr.InvalidRequest, "the promotion of the mirror still applies to the name "+
-			"%s: wait until all nodes are in sync, or %s", name, advice)
+		return d.checkNoCut(name)
 	}
 	if err := d.checkNotMirror(); err != nil {
 		return err

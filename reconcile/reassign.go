@@ -32,7 +32,7 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 	}
 	log := r.log.With("topic", t.Name, "partition", index)
 	keep := recovered || len(p.ISR)+len(p.ELR) == 0
-	keep = keep || r.keepMirroredTail(t.Name, index, p.LeaderEpoch) != nil
+	keep = keep || r.keepMirroredTail(t, index) != nil
 	switch err := r.replicas.Release(t.Name, index, keep); {
 	case err != nil:
 		r.failed[t.Name] = true
@@ -46,13 +46,14 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 
 // keepMirroredTail sets the records aside that a reassigned replica may have copied alone. The
 // mirror's source has committed them, also above the high watermark, and may be gone.
-func (r *Reconciler) keepMirroredTail(topic string, index, epoch int32) error {
-	replica := r.replicas.Get(topic, index)
-	if replica == nil || replica.Err() != nil || topic == cluster.MirrorSamples {
+func (r *Reconciler) keepMirroredTail(t *cluster.Topic, index int32) error {
+	replica := r.replicas.Get(t.Name, index)
+	epoch := t.Partitions[index].LeaderEpoch
+	if replica == nil || replica.Err() != nil || t.Name == cluster.MirrorSamples {
 		return nil
 	}
 	m := r.images.Image().Mirror()
-	switch cuts := m.Cuts[topic]; {
+	switch cuts := m.CutsOf(t); {
 	case m.Phase == cluster.Copying:
 		return replica.Mirror().SetAsideTail(replica.Offsets().HW, epoch)
 	case int(index) < len(cuts) && partition.LastEpoch(replica).Epoch <= cuts[index].Epoch &&

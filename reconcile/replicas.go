@@ -140,8 +140,8 @@ func (r *Reconciler) applyMirror(
 	m cluster.Mirror, t *cluster.Topic, index int32, replica partition.Mirror,
 ) error {
 	p := &t.Partitions[index]
-	cuts := m.Cuts[t.Name]
-	// A later topic of the same name has no cut.
+	cuts := m.CutsOf(t)
+	// Without the ids, only the epoch tells a later topic of the same name.
 	hasCut := int(index) < len(cuts) && p.LeaderEpoch > cuts[index].Epoch
 	if hasCut {
 		replica.PromotedAt(partition.EpochEnd{

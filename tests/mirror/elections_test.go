@@ -138,3 +138,28 @@ func (s *site) moveOff(id int32) {
 		return cmp.Or(err, results.Error(), fmt.Errorf("node %d still has %v", id, moves))
 	})
 }
+
+func TestCutOfAPromotionSparesARestoredTopicOfThatName(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders", "good")
+	source.run("produce orders <bad", 0)
+	for _, value := range []string{"a", "b", "c"} {
+		source.run("produce good <"+value, 0)
+	}
+	mirror := startOncelog(t, 3, mirrorOf(t, source.clients()),
+		"remote.log.storage.url=file:"+t.TempDir())
+	mirror.await("mirror promote", 0, "without loss")
+	mirror.await("backup now", 0)
+	mirror.run("kafka-topics --delete --topic orders", 0)
+	mirror.run("restore --topic good --as orders", 0)
+	mirror.wantOrders("a", "b", "c")
+	for _, node := range mirror.cluster.Nodes {
+		node.Stop()
+		node.Restart()
+		mirror.await("topic describe orders", 0, `\d,\d,\d +\d,\d,\d `)
+	}
+	mirror.cluster.Stop()
+	mirror.cluster.Start()
+	mirror.wantOrders("a", "b", "c")
+}

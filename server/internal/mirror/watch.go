@@ -44,6 +44,7 @@ func (d *director) watch(ctx context.Context) time.Duration {
 		}
 		change.Delete = [][16]byte{t.ID}
 		change.Next.Cuts = nil
+		change.Next.CutIDs = nil
 		p.TopicIDs = nil
 		p.Removed = nil
 	}

@@ -86,6 +86,10 @@ func (d *decider) deleteTopics(
 			result.TopicID = t.ID
 		}
 		err = cmp.Or(err, d.checkNotMirror())
+		if err == nil && t.Name == MirrorSamples && d.im.mirror.Cuts != nil {
+			err = reject(kerr.InvalidRequest, "The promotion of the mirror still needs this "+
+				"topic, and then removes it.")
+		}
 		if err == nil {
 			err = d.takeMutations(len(t.Partitions))
 		}

@@ -273,6 +273,7 @@ func TestSourceThatCannotBeWatchedIsNamed(t *testing.T) {
 	setting := mirrorOf(t, source.direct)
 	mirror := startOncelog(t, 1, setting)
 	mirror.await("mirror promote", 0, "Promoted without loss")
+	mirror.run("topic delete __mirror_samples --yes", 1, "still needs this topic")
 	node := mirror.cluster.Nodes[0]
 	node.Stop()
 	node.Set("mirror.source.config=")

@@ -57,6 +57,7 @@ type takeover struct {
 	pause     atomic.Int64 // see workload.ChainOptions
 	filling   context.CancelFunc
 
+	slowLink    bool      // an attempt at a cutover takes a quarter of maxWait
 	idleCleaner bool      // the source compacts nothing
 	wentBack    time.Time // to which the source was put back, or zero
 	keepAll     bool      // in the first attempt of a forced promotion
@@ -336,7 +337,8 @@ func (x *takeover) attempt(ctx context.Context, how report.Promote) (p report.Pr
 	return p, err
 }
 
-// promote repeats its attempts while faults last, and for maxWait afterwards.
+// promote repeats its attempts while faults last, and for maxWait afterwards, or twice as long
+// over a slow link.
 func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal error) {
 	attempt := func() (err error) {
 		ctx, cancel := context.WithTimeout(x.ctx, 10*time.Second)
@@ -362,7 +364,9 @@ func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal erro
 	}
 	if x.await(attempt) != nil {
 		x.faults.Wait()
-		x.eventually("the mirror is promoted", attempt)
+		if !x.slowLink || x.await(attempt) != nil {
+			x.eventually("the mirror is promoted", attempt)
+		}
 	}
 	return p, refusal
 }

@@ -89,6 +89,7 @@ func (x *takeover) startSource() bool {
 		distance = min(distance, 5*time.Millisecond)
 	}
 	if distance > 5*time.Millisecond { // An attempt at a cutover takes dozens of round trips.
+		x.slowLink = true
 		x.settings = append(x.settings, "request.timeout.ms=8000")
 	}
 	x.net.add(rule{matches: onLink, until: time.Now().Add(forever), distance: distance})

@@ -44,6 +44,9 @@ type Mirror struct {
 	// Access holds the ACLs and quotas that were copied, as Access.Encode returns them. Others are
 	// local.
 	Access []byte `json:"access,omitempty"`
+	// OwnDenials has those denials of Access that are local too, in the same encoding. Only the
+	// controller sets it.
+	OwnDenials []byte `json:"ownDenials,omitempty"`
 
 	// Cuts and FirstProducerID are set from Sealing on.
 	Cuts            map[string][]MirrorCut `json:"cuts,omitempty"` // by topic name and partition
@@ -184,6 +187,7 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 		(next.Phase != Copying || len(c.Topics)+len(c.Delete)+len(c.Leaders) > 0):
 		return nil, reject(kerr.InvalidRequest, "A change that renames topics may do no more.")
 	}
+	next.OwnDenials = d.ownDenialsIn(next.Access)
 	records, err := d.changeAccess(old.Access, next.Access)
 	if err != nil {
 		return nil, reject(kerr.InvalidRequest, "%v", err)
@@ -393,8 +397,11 @@ func (d *decider) changeAccess(old, next []byte) (records []record, err error) {
 	if err != nil {
 		return nil, err
 	}
+	own := aclSetOf(d.im.mirror.OwnDenials)
 	for _, acl := range was.ACLs {
-		records = append(records, removeACLRecord{aclID(acl)})
+		if !own[acl] {
+			records = append(records, removeACLRecord{aclID(acl)})
+		}
 	}
 	for _, q := range was.Quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {

@@ -275,3 +275,33 @@ func TestStatusHasNoNameOrSettingOfAHiddenTopic(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestOwnDenialOutlastsAnEqualCopiedOne(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	denial := func(user string) string {
+		return " --deny-principal User:" + user + " --operation Read --topic orders"
+	}
+	source := startOncelog(t, 1, authorizer...)
+	source.createTopics(1, "orders")
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.awaitCut(1)
+	mirror.run("kafka-acls --add"+denial("earlier"), 0)
+	users := []string{"earlier", "later", "copied"}
+	for _, user := range users {
+		source.run("kafka-acls --add"+denial(user), 0)
+	}
+	mirror.await("mirror", 0, " 3 ACLs")
+	mirror.run("deny later read orders", 0) // kafka-acls does not send an ACL that exists.
+	for _, user := range users {
+		source.run("kafka-acls --remove --force"+denial(user), 0)
+	}
+	mirror.await("mirror", 0, " 0 ACLs")
+	out := mirror.run("kafka-acls --list", 0, "User:earlier", "User:later")
+	if strings.Contains(out, "User:copied") {
+		t.Error(out)
+	}
+}

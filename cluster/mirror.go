@@ -179,7 +179,7 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 	case next.Version != old.Version+1, next.Phase < max(old.Phase, Copying),
 		next.Phase > min(old.Phase+1, Promoted):
 		return nil, reject(kerr.InvalidRequest, "The mirror has changed meanwhile.")
-	case old.Phase == NoMirror && d.im.NumTopics() > 0:
+	case old.Phase == NoMirror && d.im.NumTopics()+d.im.NumDeletedTopics() > 0:
 		return nil, reject(kerr.InvalidRequest, "A mirror must begin empty.")
 	case len(c.Topics) > 0 && len(c.Delete) > 0:
 		return nil, reject(kerr.InvalidRequest, "A change may either delete or create topics.")

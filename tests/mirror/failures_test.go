@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -184,6 +185,23 @@ func TestMirrorStandsInForItsSource(t *testing.T) {
 		if kerr.ErrorForCode(resp.ErrorCode) != c.want {
 			t.Errorf("%+v: error code %d", c, resp.ErrorCode)
 		}
+	}
+}
+
+func TestClusterWithDeletedTopicsBecomesNoMirror(t *testing.T) {
+	t.Parallel()
+	s := startOncelog(t, 1, "deleted.topic.retention.ms=3600000")
+	s.run("topic create orders", 0)
+	s.run("topic delete orders --yes", 0)
+	n := s.cluster.Nodes[0]
+	n.Stop()
+	n.Set(mirrorOf(t, []string{"127.0.0.1:1"}))
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	out, _ := exec.CommandContext(ctx, brokertest.Binary(t), "--config", n.WriteConfig()).
+		CombinedOutput()
+	if !strings.Contains(string(out), "keeps deleted topics") {
+		t.Errorf("%s", out)
 	}
 }
 

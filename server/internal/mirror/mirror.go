@@ -103,6 +103,11 @@ func (m *Mirror) Begin(ctx context.Context) (err error) {
 		return fmt.Errorf("a mirror must begin empty, and this cluster has topics: remove %s, or "+
 			"start with empty log directories", setting)
 	}
+	if im.NumDeletedTopics() > 0 { // It would revive those that have the ids of the source's.
+		return fmt.Errorf("a mirror must begin empty, and this cluster keeps deleted topics: "+
+			`start without %s and run "oncelog topic purge", or start with empty log directories`,
+			setting)
+	}
 	begun := cluster.Mirror{Phase: cluster.Copying, Began: time.Now().UTC()}
 	_, err = m.link.change(ctx, cluster.MirrorChange{Next: begun})
 	if err != nil &&

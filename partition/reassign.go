@@ -56,7 +56,7 @@ func (d *LogDirs) Release(topic string, index int32, keep bool) error {
 func (d *LogDirs) releaseLocked(s *LogDir, p *Partition, suffix string) error {
 	p.view.close(fmt.Errorf("%s was reassigned: %w", p.key, kerr.NotLeaderForPartition))
 	if suffix == logdir.DeleteSuffix && p.Mirror().HasTrimmed() {
-		p.mirror.aside.Store(p.setsAside())
+		p.mirror.aside.Store(p.setsAside() || p.guardsTrimmed())
 	}
 	err := s.retire(p, suffix)
 	if err != nil && slices.Contains(d.IDs(), s.DirectoryID()) {

@@ -64,7 +64,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	base := segments[n-1].Next
 	staged := ""
-	if p.unexpiredLocked(segments, n, now) {
+	if p.unexpiredLocked(segments, n, now) || p.guardsTrimmed() {
 		staged = p.beginAside(deletedRecords, totalSize(segments[:n]))
 	}
 	removed, err := p.removeBeforeLocked(base)

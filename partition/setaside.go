@@ -63,6 +63,11 @@ func (m Mirror) HasTrimmed() bool {
 	return p.mirror.trimmed.Load() && p.log != nil && p.log.First() < p.log.Start()
 }
 
+// guardsTrimmed reports whether a replica of a promoted mirror still has such records.
+func (p *Partition) guardsTrimmed() bool {
+	return !p.mirror.copies.Load() && p.Mirror().HasTrimmed() && p.keepsAside()
+}
+
 // TopicsAside reports by topic id whether a mirror has set deleted records aside.
 func (d *LogDirs) TopicsAside() map[protocol.UUID]bool {
 	ids := map[protocol.UUID]bool{}

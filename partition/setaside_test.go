@@ -131,3 +131,24 @@ func TestTrimBehindAnExpiredBatchIsKept(t *testing.T) {
 		})
 	}
 }
+
+func TestTrimmedRecordsOutlastTheRetentionOfAPromotedMirror(t *testing.T) {
+	for guarded, want := range map[bool]int{true: 1, false: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			p := leadMirror(t, vfs.NewMem(), 5)
+			cfg := *p.Config()
+			cfg.SegmentBytes = 1 << 20
+			p.env.dir.SetConfig("t", &cfg)
+			appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
+			must(t, p.Mirror().Trim(2))
+			p.Mirror().SetCopy(false)
+			p.Mirror().KeepTrimmed(guarded)
+			cfg.Mirrored = false
+			cfg.RetentionMs = 1
+			p.env.dir.SetConfig("t", &cfg)
+			must(t, p.applyRetention(time.Now().AddDate(100, 0, 0)))
+			time.Sleep(time.Minute)
+			wantAside(t, p, deletedRecords, want)
+		})
+	}
+}

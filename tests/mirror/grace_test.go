@@ -47,6 +47,11 @@ func TestRecordsThatAreSetAsideAreNamedAfterARestart(t *testing.T) {
 }
 
 func TestTrimmedRecordsOutlastAReassignment(t *testing.T) {
+	t.Run("copying", func(t *testing.T) { reassignTrimmed(t, false) })
+	t.Run("promoted", func(t *testing.T) { reassignTrimmed(t, true) })
+}
+
+func reassignTrimmed(t *testing.T, promotes bool) {
 	takeTurn(t)
 	source := startOncelog(t, 1)
 	source.run("topic create orders", 0)
@@ -59,6 +64,11 @@ func TestTrimmedRecordsOutlastAReassignment(t *testing.T) {
 	const kept = "the source has deleted records before .* their files stay"
 	mirror.await("mirror", 0, kept)
 	mirror.awaitCutAfter(time.Now())
+	if promotes {
+		mirror.await("mirror promote", 0, kept)
+		mirror.cluster.Stop()
+		mirror.cluster.Start()
+	}
 	holder := slices.IndexFunc(mirror.dirs,
 		func(dir string) bool { return len(readLog(t, filepath.Join(dir, "orders-0"))) > 0 })
 	plan := fmt.Sprintf(`{"version": 1, "partitions": [{"topic": "orders", "partition": 0,

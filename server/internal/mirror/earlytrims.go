@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"oncelog/cluster"
+	"oncelog/partition"
 	"oncelog/protocol"
 )
 
@@ -143,4 +145,43 @@ func lastTrims(copies []copyState, starts []position, until time.Time) (list not
 		}
 	}
 	return list
+}
+
+// topicsWith returns the sorted ids of the trimmed topics, and of those that starts will trim.
+func (t earlyTrims) topicsWith(starts []position) []string {
+	ids := slices.Collect(maps.Keys(t))
+	for _, at := range starts {
+		ids = append(ids, at.Key.Topic)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// A trimGuard keeps the promise of recordsAside after a promotion. It is owned by Mirror.run.
+type trimGuard struct {
+	version int64 // of the cluster.Mirror that the other fields are from
+	topics  []string
+	until   time.Time
+	ended   bool
+}
+
+// apply tells the replicas of a promoted mirror whether they must set their first segments aside.
+// The result fires when that ends, and may be nil.
+func (g *trimGuard) apply(im *cluster.Image, replicas *partition.LogDirs) <-chan time.Time {
+	if g.version != im.Mirror().Version {
+		p := planOf(im)
+		*g = trimGuard{version: im.Mirror().Version, topics: p.Trimmed, until: p.Time.Add(p.Grace)}
+	}
+	if g.ended {
+		return nil
+	}
+	g.ended = len(g.topics) == 0 || time.Until(g.until) <= 0
+	for replica := range replicas.All() {
+		_, trimmed := slices.BinarySearch(g.topics, protocol.UUID(replica.TopicID()).String())
+		replica.Mirror().KeepTrimmed(trimmed && !g.ended)
+	}
+	if g.ended {
+		return nil
+	}
+	return time.After(time.Until(g.until))
 }

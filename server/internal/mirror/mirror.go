@@ -135,6 +135,7 @@ func (m *Mirror) Stop() {
 func (m *Mirror) run(ctx context.Context) {
 	var copying, rechecking, rereading, watching, directing task
 	var tried, inspected time.Time
+	var guard trimGuard
 	version := int64(-1) // of the last cluster.Mirror
 	for ctx.Err() == nil {
 		_, applied := m.link.applied()
@@ -151,8 +152,10 @@ func (m *Mirror) run(ctx context.Context) {
 		} else if phase == cluster.Promoted {
 			m.link.source.closeIdle(nil)
 		}
+		var graceEnds <-chan time.Time
 		if phase > cluster.Copying {
 			m.tables.clear()
+			graceEnds = guard.apply(im, m.link.replicas)
 		}
 		if phase == cluster.Copying && samples == nil && time.Since(tried) >= minRefresh {
 			tried = time.Now()
@@ -179,6 +182,7 @@ func (m *Mirror) run(ctx context.Context) {
 		select {
 		case <-applied:
 		case <-retry:
+		case <-graceEnds:
 		case <-ctx.Done():
 		}
 	}

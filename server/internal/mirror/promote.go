@@ -36,7 +36,10 @@ type plan struct {
 	Shares   []stateRecord `json:"shares,omitempty"`   // see rewind.go
 	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
-	Watched  bool          `json:"watched,omitempty"`  // the last look at the source is done
+	// Trimmed has the ids of the topics whose first segments may have records that the source has
+	// deleted early. They are guarded for Grace.
+	Trimmed []string `json:"trimmed,omitempty"`
+	Watched bool     `json:"watched,omitempty"` // the last look at the source is done
 	// TopicIDs has the sorted ids of the promoted topics, until the watch of the source ends.
 	TopicIDs []string      `json:"topicIds,omitempty"`
 	Grace    time.Duration `json:"grace,omitempty"` // see memory
@@ -209,6 +212,7 @@ func firstProducerID(now time.Time, highestCopied int64) int64 {
 func (d *director) decide(ctx context.Context, p plan, result decision) (err error) {
 	p.Time = time.Now().UTC()
 	p.Grace = d.link.grace()
+	p.Trimmed = d.link.memoryOf(result.im.Mirror()).Trims.topicsWith(p.Starts)
 	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
 	for _, name := range slices.Sorted(maps.Keys(result.topics)) {
 		change.Topics = append(change.Topics, result.topics[name])

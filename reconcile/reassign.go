@@ -32,6 +32,7 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 	}
 	log := r.log.With("topic", t.Name, "partition", index)
 	keep := recovered || len(p.ISR)+len(p.ELR) == 0
+	r.guardTrimmed(t, index)
 	keep = keep || r.keepMirroredTail(t, index) != nil
 	switch err := r.replicas.Release(t.Name, index, keep); {
 	case err != nil:
@@ -41,6 +42,15 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 		log.Warn("replica was reassigned, but no other is complete; marking it as stray")
 	default:
 		log.Info("deleted a replica that was reassigned", "replicas", p.Replicas)
+	}
+}
+
+// guardTrimmed precedes a release. At a start, the mirror has told the replica nothing yet.
+func (r *Reconciler) guardTrimmed(t *cluster.Topic, index int32) {
+	replica := r.replicas.Get(t.Name, index)
+	guards := r.hooks.GuardsTrimmed
+	if replica != nil && guards != nil && guards(r.images.Image(), t.ID) {
+		replica.Mirror().KeepTrimmed(true)
 	}
 }
 

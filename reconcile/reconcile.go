@@ -84,6 +84,8 @@ type Hooks struct {
 	DeletionsEnded func(purged [][16]byte)
 	// HasOnlyCopy, if not nil, reports whether the replicas of a topic outlast it as strays.
 	HasOnlyCopy func(im *cluster.Image, topicID [16]byte) bool
+	// GuardsTrimmed, if not nil, gives the argument of partition.Mirror.KeepTrimmed.
+	GuardsTrimmed func(im *cluster.Image, topicID [16]byte) bool
 }
 
 // New returns a reconciler for a single node. It does nothing until Start.

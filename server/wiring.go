@@ -55,6 +55,7 @@ func (s *Server) openCoordinators() {
 		TopicsKept:     c.parkOffsets,
 		DeletionsEnded: c.followUndeletions,
 		HasOnlyCopy:    s.handlers.mirror.HasOnlyCopy,
+		GuardsTrimmed:  s.handlers.mirror.GuardsTrimmed,
 		SetConfig:      s.setConfig,
 		TopicConfig:    s.node.TopicConfig,
 		Assign:         s.assignDirectories,

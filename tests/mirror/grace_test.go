@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
 )
 
 // Whichever node directs, the longest grace period counts, and outlasts its node.
@@ -47,11 +48,12 @@ func TestRecordsThatAreSetAsideAreNamedAfterARestart(t *testing.T) {
 }
 
 func TestTrimmedRecordsOutlastAReassignment(t *testing.T) {
-	t.Run("copying", func(t *testing.T) { reassignTrimmed(t, false) })
-	t.Run("promoted", func(t *testing.T) { reassignTrimmed(t, true) })
+	for _, how := range []string{"copying", "promoted", "down"} {
+		t.Run(how, func(t *testing.T) { reassignTrimmed(t, how) })
+	}
 }
 
-func reassignTrimmed(t *testing.T, promotes bool) {
+func reassignTrimmed(t *testing.T, how string) {
 	takeTurn(t)
 	source := startOncelog(t, 1)
 	source.run("topic create orders", 0)
@@ -64,17 +66,30 @@ func reassignTrimmed(t *testing.T, promotes bool) {
 	const kept = "the source has deleted records before .* their files stay"
 	mirror.await("mirror", 0, kept)
 	mirror.awaitCutAfter(time.Now())
-	if promotes {
+	if how != "copying" {
 		mirror.await("mirror promote", 0, kept)
 		mirror.cluster.Stop()
 		mirror.cluster.Start()
 	}
 	holder := slices.IndexFunc(mirror.dirs,
 		func(dir string) bool { return len(readLog(t, filepath.Join(dir, "orders-0"))) > 0 })
-	plan := fmt.Sprintf(`{"version": 1, "partitions": [{"topic": "orders", "partition": 0,
-		"replicas": [%d]}]}`, (holder+1)%3+1)
-	file := writeFile(t, plan)
-	mirror.run("kafka-reassign-partitions --execute --reassignment-json-file "+file, 0)
+	other := fmt.Sprint((holder+1)%3 + 1)
+	reassign := func(replicas string) {
+		file := writeFile(t, `{"version": 1, "partitions": [{"topic": "orders", "partition": 0,
+			"replicas": [`+replicas+`]}]}`)
+		mirror.await("kafka-reassign-partitions --execute --reassignment-json-file "+file, 0)
+	}
+	if how == "down" {
+		node := mirror.cluster.Nodes[holder]
+		reassign(fmt.Sprint(other, ",", node.ID()))
+		mirror.await("topic describe orders", 0, `\d,\d +\d,\d `)
+		node.Stop()
+		reassign(other)
+		mirror.await("topic describe orders", brokertest.AnyCode, `(?m)^0 +\d +\d +\d `)
+		node.Restart()
+	} else {
+		reassign(other)
+	}
 	testenv.Eventually(t, timeout, func() error {
 		dirs, _ := filepath.Glob(filepath.Join(mirror.dirs[holder], ".truncated", "orders-0.*"))
 		if len(dirs) != 1 || len(readLog(t, dirs[0])) != 2 {

@@ -157,6 +157,18 @@ func (t earlyTrims) topicsWith(starts []position) []string {
 	return slices.Compact(ids)
 }
 
+// GuardsTrimmed reports whether the first segments of a topic may have records that the source has
+// deleted within the grace period.
+func (m *Mirror) GuardsTrimmed(im *cluster.Image, topicID [16]byte) bool {
+	id := protocol.UUID(topicID).String()
+	if im.Mirror().Phase <= cluster.Copying {
+		_, trimmed := m.link.memoryOf(im.Mirror()).Trims[id]
+		return trimmed
+	}
+	p := planOf(im)
+	return slices.Contains(p.Trimmed, id) && time.Since(p.Time) < p.Grace
+}
+
 // A trimGuard keeps the promise of recordsAside after a promotion. It is owned by Mirror.run.
 type trimGuard struct {
 	version int64 // of the cluster.Mirror that the other fields are from

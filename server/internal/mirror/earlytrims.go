@@ -147,9 +147,9 @@ func lastTrims(copies []copyState, starts []position, until time.Time) (list not
 	return list
 }
 
-// topicsWith returns the sorted ids of the trimmed topics, and of those that starts will trim.
-func (t earlyTrims) topicsWith(starts []position) []string {
-	ids := slices.Collect(maps.Keys(t))
+// guarded returns plan.Trimmed: the sorted ids of the topics that recordsAside and lastTrims name.
+func (t earlyTrims) guarded(copies []copyState, starts []position, grace time.Duration) []string {
+	ids := slices.Collect(maps.Keys(t.with(copies, grace, time.Now())))
 	for _, at := range starts {
 		ids = append(ids, at.Key.Topic)
 	}

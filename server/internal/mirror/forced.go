@@ -58,6 +58,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	d.install(ctx, f.installs)
 	p := f.plan
 	p.Weaker = d.weaker(d.ledger)
+	p.Trimmed = remembered.Trims.guarded(polled.copies(), nil, f.grace)
 	p.Deleted = append(p.Deleted, remembered.postponements(polled.im, func(time.Time) string {
 		return "here its retention, " + tombstoneSetting + " or " + lagSetting +
 			" keeps more, until you change that"

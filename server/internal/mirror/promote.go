@@ -212,7 +212,6 @@ func firstProducerID(now time.Time, highestCopied int64) int64 {
 func (d *director) decide(ctx context.Context, p plan, result decision) (err error) {
 	p.Time = time.Now().UTC()
 	p.Grace = d.link.grace()
-	p.Trimmed = d.link.memoryOf(result.im.Mirror()).Trims.topicsWith(p.Starts)
 	change := cluster.MirrorChange{Next: result.im.Mirror(), Director: d.epoch}
 	for _, name := range slices.Sorted(maps.Keys(result.topics)) {
 		change.Topics = append(change.Topics, result.topics[name])

@@ -3,6 +3,7 @@ package mirror
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestRefusalNamesEveryLossThatItsFlagAccepts(t *testing.T) {
@@ -23,5 +24,18 @@ func TestPartitionOfALostDirectoryIsNotBlamedOnItsNode(t *testing.T) {
 	waiting := f.unsettled([]copyState{{topic: "orders", lacksDirectory: true}})
 	if len(waiting) != 1 || !strings.Contains(waiting[0].Text, "log directory") {
 		t.Error(waiting)
+	}
+}
+
+func TestPromotionGuardsATrimThatOnlyItsLastPollKnows(t *testing.T) {
+	copies := []copyState{
+		{key: key{"polled", 0}, state: &state{Kept: time.Now()}},
+		{key: key{"remembered", 0}, state: new(state)},
+		{key: key{"untouched", 0}, state: new(state)},
+	}
+	got := earlyTrims{"remembered": {Kept: time.Now()}}.guarded(copies,
+		[]position{{key{"pending", 0}, 1}}, time.Hour)
+	if strings.Join(got, " ") != "pending polled remembered" {
+		t.Error(got)
 	}
 }

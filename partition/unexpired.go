@@ -59,6 +59,15 @@ func (p *Partition) keepsDeleted() bool {
 	return p.mirror.copies.Load() && !p.cfg.Load().Pruned && p.env.dir.asideLifetime() != 0
 }
 
+// exceedsSourceLimit reports whether the source's retention by size explains a deletion that leaves
+// so many bytes here. A compacted log may be far smaller on the source.
+func (p *Partition) exceedsSourceLimit(left int64) bool {
+	cfg := p.cfg.Load()
+	_, wasCompacted := p.cleaning.checkpoint()
+	return cfg.SourceRetentionBytes >= 0 && left >= cfg.SourceRetentionBytes &&
+		!cfg.CleanupCompact && !wasCompacted
+}
+
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.
 func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time) bool {
 	cfg := p.cfg.Load()
@@ -70,7 +79,7 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 		return false
 	case !cfg.CleanupDelete:
 		return true
-	case cfg.SourceRetentionBytes >= 0 && totalSize(segments[n:]) >= cfg.SourceRetentionBytes:
+	case p.exceedsSourceLimit(totalSize(segments[n:])):
 		return false
 	}
 	// Retention stops at the first segment that has not expired.
@@ -93,9 +102,10 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 	if !p.unexpiredLocked(segments, min(whole+1, len(segments)), now) {
 		return false
 	}
-	if limit := cfg.SourceRetentionBytes; cfg.CleanupDelete && limit >= 0 {
+	if cfg.CleanupDelete && cfg.SourceRetentionBytes >= 0 {
 		// The source's segments may end elsewhere. Its retention leaves at least the limit.
-		if left, err := p.log.Distance(offset, p.log.End()); err == nil && left >= limit {
+		left, err := p.log.Distance(offset, p.log.End())
+		if err == nil && p.exceedsSourceLimit(left) {
 			return false
 		}
 	}

@@ -99,7 +99,7 @@ func (d *decider) createACLs(acls []security.ACL) (records []record, err error) 
 		seen[a] = true
 		records = append(records, addACL(a))
 	}
-	return append(records, d.noteOwnDenials(acls)...), nil
+	return append(records, d.noteOwnACLs(acls)...), nil
 }
 
 // inEnum reports whether v is one of the values 1 to last. It includes ANY and MATCH.

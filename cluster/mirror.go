@@ -44,9 +44,9 @@ type Mirror struct {
 	// Access holds the ACLs and quotas that were copied, as Access.Encode returns them. Others are
 	// local.
 	Access []byte `json:"access,omitempty"`
-	// OwnDenials has those denials of Access that are local too, in the same encoding. Only the
+	// OwnACLs has those ACLs of Access that are local too, in the same encoding. Only the
 	// controller sets it.
-	OwnDenials []byte `json:"ownDenials,omitempty"`
+	OwnACLs []byte `json:"ownAcls,omitempty"`
 
 	// Cuts and FirstProducerID are set from Sealing on.
 	Cuts            map[string][]MirrorCut `json:"cuts,omitempty"` // by topic name and partition
@@ -187,7 +187,7 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 		(next.Phase != Copying || len(c.Topics)+len(c.Delete)+len(c.Leaders) > 0):
 		return nil, reject(kerr.InvalidRequest, "A change that renames topics may do no more.")
 	}
-	next.OwnDenials = d.ownDenialsIn(next.Access)
+	next.OwnACLs = d.ownACLsIn(next.Access)
 	records, err := d.changeAccess(old.Access, next.Access)
 	if err != nil {
 		return nil, reject(kerr.InvalidRequest, "%v", err)
@@ -397,7 +397,7 @@ func (d *decider) changeAccess(old, next []byte) (records []record, err error) {
 	if err != nil {
 		return nil, err
 	}
-	own := aclSetOf(d.im.mirror.OwnDenials)
+	own := aclSetOf(d.im.mirror.OwnACLs)
 	for _, acl := range was.ACLs {
 		if !own[acl] {
 			records = append(records, removeACLRecord{aclID(acl)})

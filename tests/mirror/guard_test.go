@@ -276,7 +276,7 @@ func TestStatusHasNoNameOrSettingOfAHiddenTopic(t *testing.T) {
 	}
 }
 
-func TestOwnDenialOutlastsAnEqualCopiedOne(t *testing.T) {
+func TestOwnACLOutlastsAnEqualCopiedOne(t *testing.T) {
 	t.Parallel()
 	authorizer := []string{
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -290,17 +290,21 @@ func TestOwnDenialOutlastsAnEqualCopiedOne(t *testing.T) {
 	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
 	mirror.awaitCut(1)
 	mirror.run("kafka-acls --add"+denial("earlier"), 0)
+	const right = " --allow-principal User:alice --operation Read --topic orders"
+	mirror.run("kafka-acls --add"+right, 0)
+	source.run("kafka-acls --add"+right, 0)
 	users := []string{"earlier", "later", "copied"}
 	for _, user := range users {
 		source.run("kafka-acls --add"+denial(user), 0)
 	}
-	mirror.await("mirror", 0, " 3 ACLs")
+	mirror.await("mirror", 0, " 4 ACLs")
+	source.run("kafka-acls --remove --force"+right, 0)
 	mirror.run("deny later read orders", 0) // kafka-acls does not send an ACL that exists.
 	for _, user := range users {
 		source.run("kafka-acls --remove --force"+denial(user), 0)
 	}
 	mirror.await("mirror", 0, " 0 ACLs")
-	out := mirror.run("kafka-acls --list", 0, "User:earlier", "User:later")
+	out := mirror.run("kafka-acls --list", 0, "User:earlier", "User:later", "User:alice")
 	if strings.Contains(out, "User:copied") {
 		t.Error(out)
 	}

@@ -101,7 +101,7 @@ func recordsAside(polled *nodeStates, remembered *memory, grace time.Duration) (
 			files := "no running node has their files in .truncated or elsewhere"
 			if polled.hasAside(c.key.Topic) {
 				files = "their files stay in .truncated or in the partition's directory for " +
-					grace.String() + " after each deletion, of which the last was at " +
+					"up to " + grace.String() + " after each deletion, of which the last was at " +
 					minuteOf(trim.Kept)
 			}
 			list.add(c.topic, index, "the source has deleted records before their retention has "+

@@ -397,12 +397,7 @@ func (d *decider) changeAccess(old, next []byte) (records []record, err error) {
 	if err != nil {
 		return nil, err
 	}
-	own := aclSetOf(d.im.mirror.OwnACLs)
-	for _, acl := range was.ACLs {
-		if !own[acl] {
-			records = append(records, removeACLRecord{aclID(acl)})
-		}
-	}
+	records = d.removeCopied(was.ACLs, aclSetOf(next))
 	for _, q := range was.Quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
 			records = append(records, quotaRecord{q.Entity, key, nil})

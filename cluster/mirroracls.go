@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/security"
 )
 
-// An ACL is known only by its content, so a copied one may equal one that was created here. The
-// local one must outlast its copied twin. Even a right may be what closes an open resource.
+// An ACL is known only by its content, so a copied one may equal one that was created here. A local
+// denial outlasts its copied twin. A local right does not, because the source has revoked it: the
+// cluster may have had it from before it became a mirror.
 
 // aclSetOf returns the ACLs in an encoded Access.
 func aclSetOf(encoded []byte) map[security.ACL]bool {
@@ -59,4 +62,31 @@ func (d *decider) noteOwnACLs(created []security.ACL) []record {
 	}
 	next.Version++
 	return []record{next}
+}
+
+// Placeholder returns an ACL without effect, which closes the resources of another one in a cluster
+// with allow.everyone.if.no.acl.found.
+func Placeholder(a security.ACL) security.ACL {
+	a.Principal = "User:oncelog-mirror"
+	a.Host = security.Wildcard
+	a.Operation = kmsg.ACLOperationAll
+	a.Permission = kmsg.ACLPermissionTypeDeny
+	return a
+}
+
+// removeCopied returns the records that remove the copied ACLs, before those in next are added.
+func (d *decider) removeCopied(copied []security.ACL, next map[security.ACL]bool) []record {
+	var removals, placeholders []record
+	own := aclSetOf(d.im.mirror.OwnACLs)
+	opensEmpty := d.broker().Bool("allow.everyone.if.no.acl.found")
+	for _, acl := range copied {
+		if own[acl] && acl.Permission == kmsg.ACLPermissionTypeDeny {
+			continue
+		}
+		removals = append(removals, removeACLRecord{aclID(acl)})
+		if own[acl] && !next[acl] && opensEmpty {
+			placeholders = append(placeholders, addACL(Placeholder(acl)))
+		}
+	}
+	return append(removals, placeholders...)
 }

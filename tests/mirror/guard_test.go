@@ -276,11 +276,11 @@ func TestStatusHasNoNameOrSettingOfAHiddenTopic(t *testing.T) {
 	}
 }
 
-func TestOwnACLOutlastsAnEqualCopiedOne(t *testing.T) {
+func TestRemovalOfACopiedACLOpensNothingThatAnEqualLocalOneHasClosed(t *testing.T) {
 	t.Parallel()
 	authorizer := []string{
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users=User:ANONYMOUS",
+		"super.users=User:ANONYMOUS", "allow.everyone.if.no.acl.found=true",
 	}
 	denial := func(user string) string {
 		return " --deny-principal User:" + user + " --operation Read --topic orders"
@@ -290,7 +290,7 @@ func TestOwnACLOutlastsAnEqualCopiedOne(t *testing.T) {
 	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
 	mirror.awaitCut(1)
 	mirror.run("kafka-acls --add"+denial("earlier"), 0)
-	const right = " --allow-principal User:alice --operation Read --topic orders"
+	const right = " --allow-principal User:alice --operation Read --topic pay"
 	mirror.run("kafka-acls --add"+right, 0)
 	source.run("kafka-acls --add"+right, 0)
 	users := []string{"earlier", "later", "copied"}
@@ -304,8 +304,9 @@ func TestOwnACLOutlastsAnEqualCopiedOne(t *testing.T) {
 		source.run("kafka-acls --remove --force"+denial(user), 0)
 	}
 	mirror.await("mirror", 0, " 0 ACLs")
-	out := mirror.run("kafka-acls --list", 0, "User:earlier", "User:later", "User:alice")
-	if strings.Contains(out, "User:copied") {
+	out := mirror.run("kafka-acls --list", 0, "User:earlier", "User:later",
+		`name=pay.*\s+\(principal=User:oncelog-mirror`)
+	if strings.Contains(out, "User:copied") || strings.Contains(out, "User:alice") {
 		t.Error(out)
 	}
 }

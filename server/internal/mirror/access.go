@@ -100,7 +100,7 @@ func substitute(acl security.ACL) security.ACL {
 	if !allows(acl) && checkACL(acl) == nil {
 		return acl
 	}
-	return placeholder(acl)
+	return cluster.Placeholder(acl)
 }
 
 // findDenied notes the topics that an ACL hides from the login. A source neither lists those nor

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/security"
 )
 
@@ -49,23 +50,14 @@ func (c aclChange) next() []security.ACL {
 	// Without any ACL, a resource would be open.
 	named := map[security.ACL]bool{}
 	for _, a := range acls {
-		named[placeholder(a)] = true
+		named[cluster.Placeholder(a)] = true
 	}
 	for _, a := range both {
-		if !named[placeholder(a)] {
-			acls = append(acls, placeholder(a))
+		if !named[cluster.Placeholder(a)] {
+			acls = append(acls, cluster.Placeholder(a))
 		}
 	}
 	return sortedACLs(acls)
-}
-
-// placeholder returns an ACL without effect for the resources of a.
-func placeholder(a security.ACL) security.ACL {
-	a.Principal = "User:oncelog-mirror"
-	a.Host = security.Wildcard
-	a.Operation = kmsg.ACLOperationAll
-	a.Permission = kmsg.ACLPermissionTypeDeny
-	return a
 }
 
 // confine returns the denials with which acls allow no more on some topics than limit does.
@@ -99,7 +91,7 @@ func (c aclChange) confine(topics []string, acls, limit []security.ACL) (denials
 	for _, topic := range topics {
 		r := topicResource(topic)
 		if (c.blind || hasACL(permitted, r)) && !hasACL(next, r) {
-			denials = append(denials, denial(placeholder(security.ACL{}), topic))
+			denials = append(denials, denial(cluster.Placeholder(security.ACL{}), topic))
 		}
 	}
 	return denials

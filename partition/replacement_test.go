@@ -19,6 +19,7 @@ func leadMirror(t *testing.T, fsys vfs.FS, epoch int32) *Partition {
 	must(t, err)
 	p.Mirror().Mark(epoch)
 	p.Mirror().SetCopy(true)
+	p.Mirror().SetSameSize(true)
 	mustLead(t, p, epoch)
 	return p
 }

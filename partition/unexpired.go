@@ -59,13 +59,16 @@ func (p *Partition) keepsDeleted() bool {
 	return p.mirror.copies.Load() && !p.cfg.Load().Pruned && p.env.dir.asideLifetime() != 0
 }
 
+// SetSameSize says whether the log is known to have the size of the source's.
+func (m Mirror) SetSameSize(same bool) { m.p.mirror.sameSize.Store(same) }
+
 // exceedsSourceLimit reports whether the source's retention by size explains a deletion that leaves
 // so many bytes here. A compacted log may be far smaller on the source.
 func (p *Partition) exceedsSourceLimit(left int64) bool {
 	cfg := p.cfg.Load()
 	_, wasCompacted := p.cleaning.checkpoint()
 	return cfg.SourceRetentionBytes >= 0 && left >= cfg.SourceRetentionBytes &&
-		!cfg.CleanupCompact && !wasCompacted
+		p.mirror.sameSize.Load() && !cfg.CleanupCompact && !wasCompacted
 }
 
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.

@@ -302,6 +302,7 @@ func (d *director) newPoll(l *ledger) *poll {
 	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: true}
 	p.Floor, p.Starts = l.limits()
 	p.Stalled = l.isStalled()
+	p.SameSize = d.measurement.sameSizes(d.link.memory().Uncompacted)
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 	}

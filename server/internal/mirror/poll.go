@@ -161,6 +161,10 @@ func (m *Mirror) limitReplicas(p *poll, waits bool) {
 		if waits || p.Floor != nil { // Other polls have no time.
 			replica.Mirror().PauseCompaction(waits || p.Stalled)
 		}
+		if p.Floor != nil {
+			_, same := slices.BinarySearch(p.SameSize, k.Topic)
+			replica.Mirror().SetSameSize(same)
+		}
 		if floor := p.Floor.of(k); floor > 0 && !waits {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
 		}

@@ -17,6 +17,28 @@ type measurement struct {
 	repeats bool            // a copy has lagged, so the next pass measures again
 	whole   map[string]bool // the ids of the topics that are known to be no smaller on the source
 	failed  time.Time       // the first pass that has failed since; zero if there is none
+	// matched has the topics that have been whole at some time since the last outage.
+	matched map[string]bool
+}
+
+// sameSizes returns poll.SameSize.
+func (m measurement) sameSizes(uncompacted []string) []string {
+	if !m.failed.IsZero() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.matched)),
+		func(id string) bool { return slices.Contains(uncompacted, id) })
+}
+
+// after returns the measurement with what the last one still shows.
+func (m measurement) after(last measurement) measurement {
+	m.matched = map[string]bool{}
+	for id, whole := range m.whole {
+		if whole || last.matched[id] && last.failed.IsZero() {
+			m.matched[id] = true
+		}
+	}
+	return m
 }
 
 // proves reports whether a topic is known not to be compacted on the source. heard is when the
@@ -53,6 +75,7 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 		starts = nil
 	}
 	d.measurement, ids = compareSizes(copies, sizes, starts)
+	d.measurement = d.measurement.after(last)
 	d.measurement.time = began
 	if c.ctx.Err() != nil { // A promotion has interrupted the pass, and needs a whole result.
 		d.measurement = last

@@ -37,6 +37,23 @@ func TestClockThatIsAheadOfTheSourcesRemovesNothing(t *testing.T) {
 	mirror.await("mirror promote", 0, "without loss")
 }
 
+func TestSmallLeadOfTheClockCountsForAShortRetention(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeQuorumResponse); ok {
+			voter := &r.Topics[0].Partitions[0].CurrentVoters[0]
+			voter.LastFetchTimestamp -= (50 * time.Minute).Milliseconds()
+		}
+	})
+	source.run("topic create orders", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote --dry-run", 0, "without loss")
+	source.run("topic create brief retention.ms=1800000", 0)
+	mirror.await("mirror", 1, `the clock of node 1 is 50m\d+s ahead`)
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "ahead")
+}
+
 func TestRecordsThatAgedDuringAnOutageCanStillBeRead(t *testing.T) {
 	for name, answers := range map[string]bool{"dead": false, "put back": true} {
 		t.Run(name, func(t *testing.T) {

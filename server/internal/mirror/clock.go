@@ -8,14 +8,21 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
 )
 
 // Records age by the source's clock. On a node whose clock is ahead of it, compaction would take
 // young records, any deletion of the source would pass for retention, and a promotion would expire
 // what the source keeps. The source tells its time in DescribeQuorum.
 
-// maxClockLead is how far a node's clock may be ahead of the source's.
-const maxClockLead = time.Hour
+// A node's clock may be ahead of the source's by the outageFraction of any topic's limit of ages,
+// within these bounds. A busy source causes an error of seconds.
+const (
+	minClockLead = 10 * time.Second
+	maxClockLead = time.Hour
+)
 
 // A sourceClock is the director's last reading of the source's time.
 type sourceClock struct {
@@ -54,20 +61,44 @@ func (d *director) readClock(c *settingsCopy) {
 }
 
 // leadOf returns by how much this node's clock is ahead of a time, or 0 if that is harmless.
-func leadOf(source time.Time) time.Duration {
-	if lead := time.Since(source); !source.IsZero() && lead > maxClockLead {
+func (l *link) leadOf(source time.Time) time.Duration {
+	lead := time.Since(source)
+	if source.IsZero() || lead <= minClockLead {
+		return 0
+	}
+	if lead > maxClockLead {
 		return lead
 	}
+	im := l.node.Image()
+	for t := range im.Topics() {
+		if t.Internal || t.Name == cluster.MirrorSamples {
+			continue
+		}
+		cfg := l.node.Config().Topic(im.Config(kmsg.ConfigResourceTypeTopic, t.Name))
+		for _, limit := range ageLimits(cfg) {
+			if lead.Milliseconds() > limit.value/outageFraction {
+				return lead
+			}
+		}
+	}
 	return 0
+}
+
+// leadText is coarse, because each change of it is an entry of the metadata.
+func leadText(lead time.Duration) string {
+	if lead > 2*time.Hour {
+		return fmt.Sprintf("%.0f hours", lead.Hours())
+	}
+	return lead.Round(minClockLead).String()
 }
 
 // clocksAhead names the nodes whose clocks are ahead of the source's.
 func (c *nodeStates) clocksAhead() (list notes) {
 	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
 		if lead := c.nodes[id].Lead; lead > 0 {
-			list.add("", -1, fmt.Sprintf("the clock of node %d is %.0f hours ahead of the "+
+			list.add("", -1, fmt.Sprintf("the clock of node %d is %s ahead of the "+
 				"source's, so its retention would delete records too early: correct one of them",
-				id, lead.Hours()))
+				id, leadText(lead)))
 		}
 	}
 	return list

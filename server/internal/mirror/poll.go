@@ -106,7 +106,7 @@ func (m *Mirror) describeNode(p *poll, a *answer) {
 	a.Openness = m.link.ownOpenness()
 	a.Naming = m.link.ownNaming()
 	a.Grace = m.link.node.Duration(graceSetting)
-	a.Lead = leadOf(p.SourceTime)
+	a.Lead = m.link.leadOf(p.SourceTime)
 	m.describeBudget(p, a)
 }
 

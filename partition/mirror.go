@@ -50,7 +50,7 @@ type mirrorState struct {
 	unkeptAt atomic.Pointer[time.Time] // see UnkeptAt
 
 	truncatedEnd atomic.Int64 // see TruncatedEnd
-	sameSize     atomic.Bool  // see SetSameSize
+	sourceSize   atomic.Int64 // see SetSourceSize
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }

@@ -19,7 +19,6 @@ func leadMirror(t *testing.T, fsys vfs.FS, epoch int32) *Partition {
 	must(t, err)
 	p.Mirror().Mark(epoch)
 	p.Mirror().SetCopy(true)
-	p.Mirror().SetSameSize(true)
 	mustLead(t, p, epoch)
 	return p
 }

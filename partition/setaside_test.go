@@ -59,15 +59,11 @@ func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
 		change func(*config.Topic)
 		kept   bool
 	}{
-		"below its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
-		"above its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
-		"above it, but compacted": {func(c *config.Topic) {
-			c.SourceRetentionBytes = 1
-			c.CleanupCompact = true
-		}, true},
-		"above it, but unmeasured": {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, true},
-		"pruned all the time":      {func(c *config.Topic) { c.Pruned = true }, false},
-		"the offsets of groups":    {func(c *config.Topic) { c.RollEarly = true }, true},
+		"below its size limit":  {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
+		"above its size limit":  {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
+		"above it only here":    {func(c *config.Topic) { c.SourceRetentionBytes = 2 }, true},
+		"pruned all the time":   {func(c *config.Topic) { c.Pruned = true }, false},
+		"the offsets of groups": {func(c *config.Topic) { c.RollEarly = true }, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := leadMirror(t, vfs.NewMem(), 5)
@@ -77,7 +73,7 @@ func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
 			cfg.SourceRetentionBytes = -1
 			c.change(&cfg)
 			p.env.dir.SetConfig("t", &cfg)
-			p.Mirror().SetSameSize(name != "above it, but unmeasured")
+			p.Mirror().SetSourceSize(1)
 			appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
 			must(t, p.Mirror().Trim(2))
 			if kept := !p.Mirror().KeptAt().IsZero(); kept != c.kept {

@@ -59,16 +59,14 @@ func (p *Partition) keepsDeleted() bool {
 	return p.mirror.copies.Load() && !p.cfg.Load().Pruned && p.env.dir.asideLifetime() != 0
 }
 
-// SetSameSize says whether the log is known to have the size of the source's.
-func (m Mirror) SetSameSize(same bool) { m.p.mirror.sameSize.Store(same) }
+// SetSourceSize gives the size of the source's log after its last deletion, or 0.
+func (m Mirror) SetSourceSize(bytes int64) { m.p.mirror.sourceSize.Store(bytes) }
 
 // exceedsSourceLimit reports whether the source's retention by size explains a deletion that leaves
-// so many bytes here. A compacted log may be far smaller on the source.
+// so many bytes here. The source may have compacted its log, so that must be at the limit too.
 func (p *Partition) exceedsSourceLimit(left int64) bool {
-	cfg := p.cfg.Load()
-	_, wasCompacted := p.cleaning.checkpoint()
-	return cfg.SourceRetentionBytes >= 0 && left >= cfg.SourceRetentionBytes &&
-		p.mirror.sameSize.Load() && !cfg.CleanupCompact && !wasCompacted
+	limit := p.cfg.Load().SourceRetentionBytes
+	return limit >= 0 && min(left, p.mirror.sourceSize.Load()) >= limit
 }
 
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.

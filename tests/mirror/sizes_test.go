@@ -73,6 +73,7 @@ func TestSizeLimitStaysOnlyIfTheSourceTellsTheSize(t *testing.T) {
 	if out := mirror.await("mirror promote --dry-run", 0); strings.Contains(out, "size limit") {
 		t.Errorf("a topic with the source's size loses its limit: %s", out)
 	}
+	mirror.await("mirror promote --force --dry-run", 0, "set retention.bytes=300 again")
 	source.rewrite(func(resp kmsg.Response) {
 		if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok {
 			r.Dirs = nil
@@ -103,4 +104,32 @@ func TestVerifyCountsValuesThatOnlyTheSourceHasCompacted(t *testing.T) {
 	source.run(year, 0)
 	source.pointAt(source.site)
 	mirror.await(verifyAgainst(source.site), 0, "state: the mirror still has .* earlier value")
+}
+
+func TestOnlyTheSourcesSizeExplainsADeletion(t *testing.T) {
+	for name, compacted := range map[string]bool{"at its limit": false, "smaller there": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source := startOncelog(t, 1)
+			source.run("topic create orders retention.bytes=100", 0)
+			for _, value := range []string{"a", "b", "c"} { // Each has 69 bytes.
+				source.run("produce orders <"+value, 0)
+			}
+			mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+			mirror.await("mirror promote --dry-run", 0)
+			source.rewrite(func(resp kmsg.Response) {
+				if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok && compacted {
+					for _, topic := range r.Dirs[0].Topics {
+						topic.Partitions[0].Size = 69
+					}
+				}
+			})
+			source.trimOrders(1)
+			mirror.wantOrders("b", "c")
+			out := mirror.await("mirror", 0)
+			if named := strings.Contains(out, "has deleted records before"); named != compacted {
+				t.Error(out)
+			}
+		})
+	}
 }

@@ -73,9 +73,8 @@ type poll struct {
 	// Final is set for a promotion, which needs all producer ids.
 	Final bool `json:"final,omitempty"`
 	Sizes bool `json:"sizes,omitempty"` // asks for state.Bytes, as Final does
-	// SameSize has the sorted ids of the topics whose sizes can explain a deletion. It goes with
-	// Floor.
-	SameSize []string `json:"sameSize,omitempty"`
+	// SourceSizes is sample.Sizes. It goes with Floor.
+	SourceSizes offsets `json:"sourceSizes,omitempty"`
 	// Checkpoint makes the log start offsets durable, as Final tries to.
 	Checkpoint bool `json:"checkpoint,omitempty"`
 	// Point has the ends of the consistent point, to find state.Plain.

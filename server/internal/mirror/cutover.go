@@ -337,7 +337,8 @@ func (c *cutover) decide() decision {
 	c.plan.Deleted = slices.Concat(c.plan.Deleted, recordsAside(c.polled, remembered, grace),
 		c.polled.damageOfKept(remembered), lastTrims(c.polled.copies(), c.plan.Starts, until))
 	c.plan.Trimmed = remembered.Trims.guarded(c.polled.copies(), c.plan.Starts, grace)
-	c.plan.Denied = d.liftSizeLimits(c.polled, d.inventory.postponed, &result)
+	c.plan.Denied = d.liftSizeLimits(c.polled, d.inventory.postponed, d.measurement.whole,
+		&result)
 	c.plan.Deleted = append(c.plan.Deleted,
 		result.stillPostponed(d.inventory.postponed, d.link.ownDefaults())...)
 	c.plan.Uncompared = remembered.Inherited

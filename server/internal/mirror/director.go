@@ -219,7 +219,8 @@ func (d *director) sample(ctx context.Context, trimmed []string) (*sample, error
 	if err := d.link.source.readOffsets(ctx, l, trimmed, asConsumer, earliest, starts); err != nil {
 		return nil, err
 	}
-	s := &sample{Time: time.Now(), Starts: starts, Ends: offsets{}}
+	sizes := d.sizesAfterDeletions(ctx, l, starts)
+	s := &sample{Time: time.Now(), Starts: starts, Sizes: sizes, Ends: offsets{}}
 	var log, internal, data []string
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
 		id := l.topics[name].id.String()
@@ -302,9 +303,9 @@ func (d *director) newPoll(l *ledger) *poll {
 	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: true}
 	p.Floor, p.Starts = l.limits()
 	p.Stalled = l.isStalled()
-	p.SameSize = d.measurement.sameSizes(d.link.memory().Uncompacted)
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
+		p.SourceSizes = l.Sample.Sizes
 	}
 	return p
 }

@@ -90,7 +90,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.LowerSettings = polled.lowerSettings(remembered)
 	p.NotCopied = d.lastNotCopied(remembered)
 	result := newDecision(polled.im, ends)
-	p.Denied = append(p.Denied, d.liftSizeLimits(polled, nil, &result)...)
+	p.Denied = append(p.Denied, d.liftSizeLimits(polled, nil, nil, &result)...)
 	p.Denied = append(p.Denied, d.extendLimits(&l, &result)...)
 	return p, result, err
 }

@@ -43,12 +43,13 @@ func (m *memory) noteUncompacted(im *cluster.Image, shrunk []string) {
 }
 
 // liftSizeLimits makes a promotion remove the size limit of each such topic, and names the topic.
-// It judges a topic in postponed by those settings, because its user is told to apply them.
+// It judges a topic in postponed by those settings, because its user is told to apply them. whole
+// is measurement.whole, which counts only within a cutover.
 func (d *director) liftSizeLimits(
-	polled *nodeStates, postponed map[string]map[string]string, result *decision,
+	polled *nodeStates, postponed map[string]map[string]string, whole map[string]bool,
+	result *decision,
 ) (list notes) {
 	l := d.link
-	heard := polled.heard()
 	remembered := l.memoryOf(polled.im.Mirror())
 	largest := map[string]int64{}
 	compacted := map[string]bool{}
@@ -80,7 +81,7 @@ func (d *director) liftSizeLimits(
 		case (cfg.CleanupCompact || compacted[name]) && (isNear || staysPostponed):
 			text = "it may not be compacted as far as on the source"
 			when = "Once it is"
-		case isNear && !d.measurement.proves(id, heard), isBeyond:
+		case isNear && !whole[id], isBeyond:
 			text = "the source may keep its oldest records in less room"
 			when = "If they may go"
 		default:

@@ -162,8 +162,7 @@ func (m *Mirror) limitReplicas(p *poll, waits bool) {
 			replica.Mirror().PauseCompaction(waits || p.Stalled)
 		}
 		if p.Floor != nil {
-			_, same := slices.BinarySearch(p.SameSize, k.Topic)
-			replica.Mirror().SetSameSize(same)
+			replica.Mirror().SetSourceSize(p.SourceSizes.of(k))
 		}
 		if floor := p.Floor.of(k); floor > 0 && !waits {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch

@@ -39,23 +39,3 @@ func TestPromotionGuardsATrimThatOnlyItsLastPollKnows(t *testing.T) {
 		t.Error(got)
 	}
 }
-
-func TestSizeExplainsADeletionOnlyIfItHasMatchedSinceTheLastOutage(t *testing.T) {
-	first := measurement{whole: map[string]bool{"a": true, "b": true}}.after(measurement{})
-	lagging := measurement{whole: map[string]bool{"a": false, "b": true}}
-	failed := first
-	failed.failed = time.Now()
-	for name, c := range map[string]struct {
-		got  []string
-		want string
-	}{
-		"behind a deletion": {lagging.after(first).sameSizes(nil), "a b"},
-		"found compacted":   {first.sameSizes([]string{"b"}), "a"},
-		"in an outage":      {failed.sameSizes(nil), ""},
-		"after it":          {lagging.after(failed).sameSizes(nil), "b"},
-	} {
-		if strings.Join(c.got, " ") != c.want {
-			t.Errorf("%s: %q", name, c.got)
-		}
-	}
-}

@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -17,34 +19,6 @@ type measurement struct {
 	repeats bool            // a copy has lagged, so the next pass measures again
 	whole   map[string]bool // the ids of the topics that are known to be no smaller on the source
 	failed  time.Time       // the first pass that has failed since; zero if there is none
-	// matched has the topics that have been whole at some time since the last outage.
-	matched map[string]bool
-}
-
-// sameSizes returns poll.SameSize.
-func (m measurement) sameSizes(uncompacted []string) []string {
-	if !m.failed.IsZero() {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.matched)),
-		func(id string) bool { return slices.Contains(uncompacted, id) })
-}
-
-// after returns the measurement with what the last one still shows.
-func (m measurement) after(last measurement) measurement {
-	m.matched = map[string]bool{}
-	for id, whole := range m.whole {
-		if whole || last.matched[id] && last.failed.IsZero() {
-			m.matched[id] = true
-		}
-	}
-	return m
-}
-
-// proves reports whether a topic is known not to be compacted on the source. heard is when the
-// source has last responded: what was copied after an outage has not been measured.
-func (m measurement) proves(topicID string, heard time.Time) bool {
-	return m.whole[topicID] && (m.failed.IsZero() || !heard.After(m.failed))
 }
 
 // findShrunk returns the ids of the topics that are smaller on the source. It looks once in
@@ -60,8 +34,10 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	request := d.newPoll(d.ledger)
 	request.Sizes = true
 	copies := d.pollAll(c.ctx, request).copies()
-	sizes := c.sourceSizes(slices.DeleteFunc(slices.Clone(copies),
-		func(each copyState) bool { return !each.isMeasurable() || each.OwnBytes == 0 }))
+	measured := slices.DeleteFunc(slices.Clone(copies), func(each copyState) bool {
+		return !each.isMeasurable() || each.OwnBytes == 0 || c.tiered[each.topic]
+	})
+	sizes := c.link.source.sizes(c.ctx, c.layout, measured)
 	// The sizes come first, so a deletion that has reduced one is seen.
 	var names []string
 	for _, each := range copies {
@@ -75,7 +51,6 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 		starts = nil
 	}
 	d.measurement, ids = compareSizes(copies, sizes, starts)
-	d.measurement = d.measurement.after(last)
 	d.measurement.time = began
 	if c.ctx.Err() != nil { // A promotion has interrupted the pass, and needs a whole result.
 		d.measurement = last
@@ -122,14 +97,13 @@ func (c *cutover) checkMeasured() notes {
 	return nil
 }
 
-// sourceSizes asks the leaders. It leaves out what they do not tell, and the tiered topics, whose
-// logs are only in part on the disks.
-func (c *settingsCopy) sourceSizes(copies []copyState) map[key]int64 {
+// sizes asks the leaders. It leaves out what they do not tell, and has only the local part of a
+// tiered log.
+func (s *source) sizes(ctx context.Context, l *layout, copies []copyState) map[key]int64 {
 	led := map[int32]map[string][]int32{}
 	for _, each := range copies {
-		from := c.layout.topics[each.topic]
-		if from.id.String() != each.key.Topic || int(each.key.Index) >= len(from.leaders) ||
-			c.tiered[each.topic] {
+		from := l.topics[each.topic]
+		if from.id.String() != each.key.Topic || int(each.key.Index) >= len(from.leaders) {
 			continue
 		}
 		leader := from.leaders[each.key.Index]
@@ -145,15 +119,44 @@ func (c *settingsCopy) sourceSizes(copies []copyState) map[key]int64 {
 			req.Topics = append(req.Topics,
 				kmsg.DescribeLogDirsRequestTopic{Topic: name, Partitions: led[leader][name]})
 		}
-		resp, err := ask[*kmsg.DescribeLogDirsResponse](c.ctx, c.link.source,
-			c.layout.brokers[leader], req)
+		resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, s, l.brokers[leader], req)
 		for i := 0; err == nil && i < len(resp.Dirs); i++ {
 			for _, t := range resp.Dirs[i].Topics {
 				for _, p := range t.Partitions {
-					k := keyOf(c.layout.topics[t.Topic].id, p.Partition)
+					k := keyOf(l.topics[t.Topic].id, p.Partition)
 					sizes[k] = max(sizes[k], p.Size)
 				}
 			}
+		}
+	}
+	return sizes
+}
+
+// sizesAfterDeletions returns sample.Sizes for the given starts. Retention by size leaves a log at
+// its limit, so only the source's size at that time shows whether it explains a deletion.
+func (d *director) sizesAfterDeletions(ctx context.Context, l *layout, starts offsets) offsets {
+	last := cmp.Or(d.ledger.Sample, new(sample))
+	im := d.link.node.Image()
+	sizes := offsets{}
+	var moved []copyState
+	for t := range im.Topics() {
+		id := keyOf(t.ID, 0).Topic
+		settings := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		if starts[id] == nil || d.link.node.Config().Topic(settings).RetentionBytes < 0 {
+			continue
+		}
+		sizes[id] = make([]int64, len(starts[id]))
+		for i, start := range starts[id] {
+			if k := (key{id, int32(i)}); start == last.Starts.of(k) {
+				sizes[id][i] = last.Sizes.of(k)
+			} else {
+				moved = append(moved, copyState{topic: t.Name, key: k})
+			}
+		}
+	}
+	for k, size := range d.link.source.sizes(ctx, l, moved) {
+		if sizes.has(k) {
+			sizes[k.Topic][k.Index] = size
 		}
 	}
 	return sizes

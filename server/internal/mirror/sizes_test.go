@@ -33,14 +33,3 @@ func TestSizeCountsOnlyIfItProvesSomething(t *testing.T) {
 		}
 	}
 }
-
-func TestMeasurementOutlastsAnOutageOnlyWhileNothingIsCopied(t *testing.T) {
-	failed := time.Unix(100, 0)
-	m := measurement{whole: map[string]bool{"id": true}, failed: failed}
-	if !m.proves("id", failed.Add(-time.Second)) {
-		t.Error("the loss of the source has voided the measurement")
-	}
-	if m.proves("id", failed.Add(time.Second)) {
-		t.Error("records that were copied after an outage count as measured")
-	}
-}

@@ -59,9 +59,13 @@ func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
 		change func(*config.Topic)
 		kept   bool
 	}{
-		"below its size limit":  {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
-		"above its size limit":  {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
-		"above it only here":    {func(c *config.Topic) { c.SourceRetentionBytes = 2 }, true},
+		"below its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
+		"above its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
+		"above it only here":   {func(c *config.Topic) { c.SourceRetentionBytes = 2 }, true},
+		"above it, but compacted": {func(c *config.Topic) {
+			c.SourceRetentionBytes = 1
+			c.CleanupCompact = true
+		}, true},
 		"pruned all the time":   {func(c *config.Topic) { c.Pruned = true }, false},
 		"the offsets of groups": {func(c *config.Topic) { c.RollEarly = true }, true},
 	} {

@@ -63,10 +63,13 @@ func (p *Partition) keepsDeleted() bool {
 func (m Mirror) SetSourceSize(bytes int64) { m.p.mirror.sourceSize.Store(bytes) }
 
 // exceedsSourceLimit reports whether the source's retention by size explains a deletion that leaves
-// so many bytes here. The source may have compacted its log, so that must be at the limit too.
+// so many bytes here. The source may have compacted its log, so that must be at the limit too. Its
+// size may still count the deleted records, so it proves nothing for a compacted log.
 func (p *Partition) exceedsSourceLimit(left int64) bool {
-	limit := p.cfg.Load().SourceRetentionBytes
-	return limit >= 0 && min(left, p.mirror.sourceSize.Load()) >= limit
+	cfg := p.cfg.Load()
+	_, wasCompacted := p.cleaning.checkpoint()
+	return cfg.SourceRetentionBytes >= 0 && !cfg.CleanupCompact && !wasCompacted &&
+		min(left, p.mirror.sourceSize.Load()) >= cfg.SourceRetentionBytes
 }
 
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.

@@ -142,7 +142,8 @@ func (d *director) sizesAfterDeletions(ctx context.Context, l *layout, starts of
 	for t := range im.Topics() {
 		id := keyOf(t.ID, 0).Topic
 		settings := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if starts[id] == nil || d.link.node.Config().Topic(settings).RetentionBytes < 0 {
+		if starts[id] == nil || slices.Contains(d.link.memory().Uncompacted, id) ||
+			d.link.node.Config().Topic(settings).RetentionBytes < 0 {
 			continue
 		}
 		sizes[id] = make([]int64, len(starts[id]))

@@ -158,3 +158,26 @@ func TestTrimmedRecordsOutlastTheRetentionOfAPromotedMirror(t *testing.T) {
 		})
 	}
 }
+
+func TestTrimOfFreshRecordsWithoutTimestampsIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := leadMirror(t, vfs.NewMem(), 5)
+		cfg := *p.Config()
+		cfg.SegmentBytes = 1 << 20
+		cfg.SourceRetentionMs = day.Milliseconds()
+		cfg.SourceRetentionBytes = -1
+		p.env.dir.SetConfig("t", &cfg)
+		for offset := range int64(2) {
+			b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+				BaseOffset: offset, BaseTimestamp: -1,
+				ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+			}, []protocol.Record{{}})
+			must(t, err)
+			appendMirrored(t, p, 5, b)
+		}
+		must(t, p.Mirror().Trim(1))
+		if p.Mirror().KeptAt().IsZero() {
+			t.Error("the records count as expired")
+		}
+	})
+}

@@ -117,7 +117,7 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 		return true
 	}
 	unexpired, found, err := p.log.OffsetAt(max(now.UnixMilli()-cfg.SourceRetentionMs, 0))
-	return err != nil || found && unexpired.Offset < offset
+	return err != nil || !found || unexpired.Offset < offset // Records may lack timestamps.
 }
 
 // restartKindLocked returns as what a log is set aside if it restarts at offset, or "".

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -49,6 +50,11 @@ func TestSmallLeadOfTheClockCountsForAShortRetention(t *testing.T) {
 	source.run("topic create orders", 0)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror promote --dry-run", 0, "without loss")
+	cl := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
+	mirror.await("mirror promote --dry-run", 1, "would time out too early")
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
 	source.run("topic create brief retention.ms=1800000", 0)
 	mirror.await("mirror", 1, `the clock of node 1 is 50m\d+s ahead`)
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "ahead")

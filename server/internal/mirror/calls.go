@@ -96,6 +96,7 @@ type answer struct {
 	Openness    openness          `json:"openness,omitempty"`
 	Naming      map[string]string `json:"naming,omitempty"`     // see namingSettings
 	Lead        time.Duration     `json:"lead,omitempty"`       // see leadOf
+	Early       bool              `json:"early,omitempty"`      // by more than minClockLead
 	Grace       time.Duration     `json:"grace,omitempty"`      // the node's graceSetting
 	Budget      string            `json:"budget,omitempty"`     // the node's budgetSetting
 	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll

@@ -146,6 +146,12 @@ func (c *cutover) checkTransactions() notes {
 	if c.plan.Weaker != nil && (open != nil || d.inventory.unstable) {
 		return notes{{Text: "a transaction is open, which cannot continue here"}}
 	}
+	for _, id := range slices.Sorted(maps.Keys(c.polled.nodes)) {
+		if open != nil && c.polled.nodes[id].Early {
+			return notes{{Text: fmt.Sprintf("a transaction is open, and would time out too early "+
+				"because the clock of node %d is ahead of the source's: correct one of them", id)}}
+		}
+	}
 	return splitTransactions(c.polled.copies(), d.link.memory())
 }
 

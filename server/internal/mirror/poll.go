@@ -107,6 +107,7 @@ func (m *Mirror) describeNode(p *poll, a *answer) {
 	a.Naming = m.link.ownNaming()
 	a.Grace = m.link.node.Duration(graceSetting)
 	a.Lead = m.link.leadOf(p.SourceTime)
+	a.Early = !p.SourceTime.IsZero() && time.Since(p.SourceTime) > minClockLead
 	m.describeBudget(p, a)
 }
 

@@ -181,3 +181,35 @@ func TestTrimOfFreshRecordsWithoutTimestampsIsKept(t *testing.T) {
 		}
 	})
 }
+
+func TestTrimWithinASegmentIsKeptOnAFullDiskToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		p := leadMirror(t, disk, 5)
+		cfg := *p.Config()
+		cfg.SegmentBytes = 1 << 20
+		cfg.SourceRetentionMs = -1
+		cfg.SourceRetentionBytes = -1
+		p.env.dir.SetConfig("t", &cfg)
+		for offset := int64(0); offset < 400; offset += 2 {
+			appendMirrored(t, p, 5, batchesAt(t, 1, offset))
+		}
+		must(t, vfs.ReplaceFile(disk, "/ballast", make([]byte, 1<<20)))
+		leaveFree(t, disk, 5*p.Size())
+		if p.fitsAside(p.Size()) {
+			t.Fatal("the disk has room")
+		}
+		must(t, p.Mirror().Trim(2))
+		if p.Mirror().KeptAt().IsZero() {
+			t.Error("the trim is not named")
+		}
+		p.Mirror().SetCopy(false)
+		p.Mirror().KeepTrimmed(true)
+		cfg.Mirrored = false
+		cfg.RetentionMs = 1
+		p.env.dir.SetConfig("t", &cfg)
+		must(t, p.applyRetention(time.Now().AddDate(100, 0, 0)))
+		time.Sleep(time.Minute)
+		wantAside(t, p, deletedRecords, 1)
+	})
+}

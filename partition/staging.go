@@ -36,7 +36,7 @@ func (p *Partition) admitsAside(kind asideKind, size int64) bool {
 	switch hasRoom := p.hasRoomAside(kind, size); {
 	case kind == interimLog && p.env.dir.checkFree(size) == nil: // The new log is about as large.
 		p.mirror.staged.Store(true)
-	case hasRoom && kind == deletedRecords:
+	case kind == deletedRecords && (hasRoom || p.guardsTrimmed()): // A promotion has promised it.
 		p.mirror.keptAt.Store(&now)
 	case hasRoom, kind == oldLog && p.keepsOldLog():
 	case kind == deletedRecords:

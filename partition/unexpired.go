@@ -155,11 +155,8 @@ func (f *Follower) restartKindLocked(offset int64, now time.Time) (kind asideKin
 func (p *Partition) prepareUnexpiredLocked(now time.Time) error {
 	segments := p.log.Segments()
 	size := totalSize(segments[:min(countBefore(segments, p.log.Start())+1, len(segments))])
-	if !p.hasRoomAside(deletedRecords, size) {
-		return nil
-	}
-	p.mirror.keptAt.Store(new(time.Now()))
-	if p.log.Start() < p.log.End() {
+	p.mirror.keptAt.Store(new(time.Now())) // Its removal says if there is no room.
+	if p.log.Start() < p.log.End() || !p.hasRoomAside(deletedRecords, size) {
 		return nil
 	}
 	if err := p.loadProducersLocked(); err != nil {

@@ -21,6 +21,8 @@ const (
 
 // rescued tracks the copies that rescue.go has made in a log directory.
 type rescued struct {
+	unkept sync.Map // has the ids of topics as keys; see LogDirs.HasDropped
+
 	records atomic.Int64 // committed ones that this process has copied
 	grace   atomic.Int64 // a time.Duration; see LogDirs.KeepAsideFor
 

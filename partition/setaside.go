@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -83,6 +84,14 @@ func (d *LogDirs) TopicsAside() map[protocol.UUID]bool {
 	return ids
 }
 
+// HasDropped reports whether this process has had no room for a replica of a replaced topic.
+func (d *LogDirs) HasDropped(id protocol.UUID) bool {
+	return slices.ContainsFunc(d.opened, func(dir *LogDir) bool {
+		_, dropped := dir.copies.unkept.Load(id)
+		return dropped
+	})
+}
+
 func (c doubtfulCopy) hasDeleted() bool {
 	return hasMark(c.path, string(replacedTopic)) || hasMark(c.path, string(deletedRecords))
 }
@@ -108,6 +117,9 @@ func (p *Partition) mayKeep(kind asideKind, size int64) bool {
 		return true
 	}
 	p.logger().Warn("there is no room to keep another log that the mirror's source has replaced")
+	if kind == replacedTopic {
+		dir.copies.unkept.Store(p.id, true)
+	}
 	return false
 }
 

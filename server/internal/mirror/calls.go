@@ -102,10 +102,11 @@ type answer struct {
 	OverBudget  bool              `json:"overBudget,omitempty"` // only for a final poll
 	Unsynced    bool              `json:"unsynced,omitempty"`   // likewise; see durable.go
 	Excerpts    []*txnRanges
-	Ready       []position `json:"ready,omitempty"`  // the ends of ready copies, also on followers
-	Gapped      []key      `json:"gapped,omitempty"` // the replicas with gaps, also followers
-	Aside       []string   `json:"aside,omitempty"`  // see Mirror.topicsAside
-	Faults      []fault    `json:"faults,omitempty"` // also of followers
+	Ready       []position `json:"ready,omitempty"`   // the ends of ready copies, also on followers
+	Gapped      []key      `json:"gapped,omitempty"`  // the replicas with gaps, also followers
+	Aside       []string   `json:"aside,omitempty"`   // see Mirror.topicsAside
+	Dropped     []string   `json:"dropped,omitempty"` // see Mirror.topicsDropped
+	Faults      []fault    `json:"faults,omitempty"`  // also of followers
 	// Volatile means that poll.Checkpoint has failed.
 	Volatile bool `json:"volatile,omitempty"`
 	// Rereading means that Faults does not cover poll.Reread yet.

@@ -70,6 +70,13 @@ func (m *Mirror) topicsAside(remembered *memory) (ids []string) {
 	return ids
 }
 
+// topicsDropped returns the ids of the replaced topics of which this node has not kept a replica.
+func (m *Mirror) topicsDropped(remembered *memory) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(remembered.Deleted)), func(id string) bool {
+		return !m.link.replicas.HasDropped(parseIDs([]string{id})[0])
+	})
+}
+
 // hasAside reports whether a node that has answered has deleted records of a topic.
 func (c *nodeStates) hasAside(topicID string) bool {
 	for _, a := range c.nodes {
@@ -84,6 +91,12 @@ func (c *nodeStates) hasAside(topicID string) bool {
 func (c *nodeStates) filesOf(topicID string, d deletion, grace time.Duration) string {
 	if !c.hasAside(topicID) {
 		return "no running node has records of it in .truncated"
+	}
+	for _, a := range c.nodes {
+		if slices.Contains(a.Dropped, topicID) {
+			return "a node had no room for some of its partitions; for the others, " +
+				asideText(d.Time.Add(grace))
+		}
 	}
 	return asideText(d.Time.Add(grace))
 }

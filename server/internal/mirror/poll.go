@@ -92,6 +92,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 	})
 	m.makeDurable(ctx, p, a)
 	a.Aside = m.topicsAside(remembered)
+	a.Dropped = m.topicsDropped(remembered)
 	m.describeFaults(ctx, p, a)
 	a.Connected = m.copier.connectionAge()
 	a.Sessions = m.copier.listSessions()

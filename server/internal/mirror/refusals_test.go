@@ -39,3 +39,15 @@ func TestPromotionGuardsATrimThatOnlyItsLastPollKnows(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestReplacedTopicThatIsKeptOnlyInPartIsNamed(t *testing.T) {
+	polled := &nodeStates{nodes: map[int32]*answer{
+		1: {Aside: []string{"part", "whole"}, Dropped: []string{"part"}},
+	}}
+	for id, want := range map[string]bool{"part": true, "whole": false} {
+		text := polled.filesOf(id, deletion{}, time.Hour)
+		if strings.Contains(text, "room") != want {
+			t.Errorf("%s: %s", id, text)
+		}
+	}
+}

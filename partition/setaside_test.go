@@ -113,23 +113,32 @@ func TestLogThatItsNewCopyLacksRecordsOfIsAlwaysKept(t *testing.T) {
 	})
 }
 
+// mirrorKeepingADay returns a copy whose source retains records for a day. Its only segment has a
+// record for each timestamp.
+func mirrorKeepingADay(t *testing.T, timestamps ...int64) *Partition {
+	t.Helper()
+	p := leadMirror(t, vfs.NewMem(), 5)
+	cfg := *p.Config()
+	cfg.SegmentBytes = 1 << 20
+	cfg.SourceRetentionMs = day.Milliseconds()
+	cfg.SourceRetentionBytes = -1
+	p.env.dir.SetConfig("t", &cfg)
+	for offset, timestamp := range timestamps {
+		b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+			BaseOffset: int64(offset), BaseTimestamp: timestamp,
+			ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+		}, []protocol.Record{{}})
+		must(t, err)
+		appendMirrored(t, p, 5, b)
+	}
+	return p
+}
+
 func TestTrimBehindAnExpiredBatchIsKept(t *testing.T) {
 	for to, want := range map[int64]bool{1: false, 2: true} {
 		synctest.Test(t, func(t *testing.T) {
-			p := leadMirror(t, vfs.NewMem(), 5)
-			cfg := *p.Config()
-			cfg.SegmentBytes = 1 << 20
-			cfg.SourceRetentionMs = day.Milliseconds()
-			cfg.SourceRetentionBytes = -1
-			p.env.dir.SetConfig("t", &cfg)
-			for offset, age := range []time.Duration{2 * day, 0, 0} {
-				b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-					BaseOffset: int64(offset), BaseTimestamp: time.Now().Add(-age).UnixMilli(),
-					ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-				}, []protocol.Record{{}})
-				must(t, err)
-				appendMirrored(t, p, 5, b)
-			}
+			now := time.Now().UnixMilli()
+			p := mirrorKeepingADay(t, now-2*day.Milliseconds(), now, now)
 			must(t, p.Mirror().Trim(to))
 			if kept := !p.Mirror().KeptAt().IsZero(); kept != want {
 				t.Errorf("after a trim to %d, kept is %t", to, kept)
@@ -161,20 +170,7 @@ func TestTrimmedRecordsOutlastTheRetentionOfAPromotedMirror(t *testing.T) {
 
 func TestTrimOfFreshRecordsWithoutTimestampsIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := leadMirror(t, vfs.NewMem(), 5)
-		cfg := *p.Config()
-		cfg.SegmentBytes = 1 << 20
-		cfg.SourceRetentionMs = day.Milliseconds()
-		cfg.SourceRetentionBytes = -1
-		p.env.dir.SetConfig("t", &cfg)
-		for offset := range int64(2) {
-			b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-				BaseOffset: offset, BaseTimestamp: -1,
-				ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-			}, []protocol.Record{{}})
-			must(t, err)
-			appendMirrored(t, p, 5, b)
-		}
+		p := mirrorKeepingADay(t, -1, -1)
 		must(t, p.Mirror().Trim(1))
 		if p.Mirror().KeptAt().IsZero() {
 			t.Error("the records count as expired")

@@ -135,13 +135,24 @@ func OldCopyAccepted(fsys vfs.FS, dir string) bool {
 
 // EndAcceptance durably removes the AcceptOldCopyFile, if there is one.
 func EndAcceptance(fsys vfs.FS, dir string) error {
-	if !OldCopyAccepted(fsys, dir) {
-		return nil
+	_, err := takeFile(fsys, dir, AcceptOldCopyFile)
+	return err
+}
+
+// TakeLossConsent durably removes the AcceptLostDirectoryFile, and reports whether there was one.
+func TakeLossConsent(fsys vfs.FS, dir string) (bool, error) {
+	return takeFile(fsys, dir, AcceptLostDirectoryFile)
+}
+
+func takeFile(fsys vfs.FS, dir, name string) (found bool, _ error) {
+	path := filepath.Join(dir, name)
+	if _, err := fsys.Stat(path); err != nil {
+		return false, nil
 	}
-	if err := fsys.Remove(filepath.Join(dir, AcceptOldCopyFile)); err != nil {
-		return err
+	if err := fsys.Remove(path); err != nil {
+		return true, err
 	}
-	return fsys.SyncDir(dir)
+	return true, fsys.SyncDir(dir)
 }
 
 // ReadIntegrity reads the boot marker. clean and cleanEpoch are the results of TakeMemberShutdown.

@@ -36,6 +36,10 @@ const RegistrationFile = "registration-checkpoint"
 // directory. The next registration removes it.
 const AcceptOldCopyFile = "accept-old-copy"
 
+// AcceptLostDirectoryFile is created by an operator who gives up the only replicas in the log
+// directories that the broker no longer has. The next start removes it.
+const AcceptLostDirectoryFile = "accept-lost-directory"
+
 // The files of a partition directory that package log does not manage.
 const (
 	MetadataFile     = "partition.metadata"

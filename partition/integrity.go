@@ -63,6 +63,21 @@ func (d *LogDirs) EndAcceptance() {
 	}
 }
 
+// TakeLossConsent returns the ids of the directories in which the operator has consented to the
+// loss of others. It first removes each consent, so that it covers no later loss.
+func (d *LogDirs) TakeLossConsent() (ids [][16]byte) {
+	for s := range d.usable() {
+		found, err := logdir.TakeLossConsent(s.env.fsys, s.dir)
+		if err != nil {
+			s.env.logger.Warn("the consent to a lost directory is ignored, because it cannot be "+
+				"removed", "dir", s.dir, "file", logdir.AcceptLostDirectoryFile, "err", err)
+		} else if found {
+			ids = append(ids, s.DirectoryID())
+		}
+	}
+	return ids
+}
+
 // Registered records the broker epoch of this process.
 func (d *LogDirs) Registered(brokerEpoch int64) {
 	d.SetIntegrity(logdir.Integrity{Epoch: brokerEpoch})

@@ -13,6 +13,7 @@
 //   - A mirror loads no coordinator, which would expire transactions and groups. At its promotion,
 //     a leader truncates its log before it leads.
 //   - No empty replica is created while a kept one of an undeleted topic waits. See deleted.go.
+//   - Only the operator gives up an only replica in a missing log directory. See lostdirs.go.
 //   - Images may be skipped. Only the difference between two of them counts.
 //
 // A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf. It has one goroutine, and up

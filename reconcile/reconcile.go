@@ -103,7 +103,9 @@ func New(
 // Start applies the current image and then follows changes until Stop is called.
 func (r *Reconciler) Start() {
 	im := r.sortReplicas()
-	if found := r.misplaced(im); len(found) > 0 {
+	found := r.misplaced(im)
+	found = append(found, r.giveUpLost(im)...)
+	if len(found) > 0 {
 		r.log.Info("replicas have changed log directories", slog.Int("replicas", len(found)))
 		if err := r.hooks.Assign(found); err != nil {
 			r.log.Error("cannot record replica directories in the metadata", "error", err)

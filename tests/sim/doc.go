@@ -80,9 +80,10 @@
 // copy, or the source is put back behind the copy's gaps (newcopies_test.go). With "limits", the
 // source changes how much it compacts, perhaps while a broker is cut off (limits_test.go), or an
 // outage outlasts a retention (outages_test.go). With "renames" it undeletes a topic under another
-// name. With "lost-tail", it loses only what is not copied yet (losttail_test.go). A promotion that
-// keeps all records must leave no group ahead of them (ahead_test.go), and any must have its logs
-// on disk (durable_test.go).
+// name. With "lost-tail", it loses only what is not copied yet (losttail_test.go). With
+// "lost-dir", a mirror of one node loses a log directory (lostdir_test.go). A promotion that keeps
+// all records must leave no group ahead of them (ahead_test.go), and any must have its logs on disk
+// (durable_test.go).
 //
 // # A bucket
 //

@@ -32,7 +32,7 @@ const (
 func (s *sim) limitToMirror() {
 	kept := []string{
 		"mirror", "flush", "compaction", "tombstones", "snapshots", "long-polls", "new-copies",
-		"limits", "renames", "lost-tail",
+		"limits", "renames", "lost-tail", "lost-dir",
 	}
 	for _, o := range options() {
 		s.on[o.name] = s.on[o.name] && (o.inject != nil || slices.Contains(kept, o.name))
@@ -43,6 +43,9 @@ func (s *sim) limitToMirror() {
 		s.on["tombstones"] = false
 	}
 	s.size = cmp.Or(*nodesFlag, pick(s.namedStream(fmt.Sprint("size ", s.first)), 3, 3, 3, 1))
+	if s.on["lost-dir"] && s.first == 0 {
+		s.size = 1
+	}
 }
 
 // A takeover is a run in which the cluster mirrors a source and then takes over its clients.
@@ -156,7 +159,8 @@ func (x *takeover) hurry() {
 
 // takeOver reports whether the promoted mirror has settled.
 func (x *takeover) takeOver() bool {
-	directed := x.on["new-copies"] || x.on["limits"] || x.on["renames"] || x.on["lost-tail"]
+	directed := x.on["new-copies"] || x.on["limits"] || x.on["renames"] || x.on["lost-tail"] ||
+		x.on["lost-dir"]
 	dies := !oneIn(x.rng, 3) || directed
 	calm := oneIn(x.rng, 2) || directed
 	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
@@ -185,6 +189,8 @@ func (x *takeover) takeOver() bool {
 		x.renameTopic()
 	case x.on["lost-tail"]:
 		x.loseTail()
+	case x.on["lost-dir"]:
+		x.loseDirectory()
 	case quiet && x.on["tombstones"]:
 		x.interruptRecopy()
 	case quiet:

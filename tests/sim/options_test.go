@@ -63,6 +63,7 @@ func options() []option {
 		{"limits", 5, nil},         // with "mirror"; see limits_test.go
 		{"renames", 10, nil},       // with "mirror"; see renameTopic
 		{"lost-tail", 10, nil},     // with "mirror"; see losttail_test.go
+		{"lost-dir", 12, nil},      // with "mirror"; see lostdir_test.go
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -143,6 +144,8 @@ func (s *sim) chooseOptions() {
 	s.on["limits"] = s.on["limits"] && s.on["mirror"] && !s.on["new-copies"]
 	s.on["renames"] = s.on["renames"] && s.on["mirror"]
 	s.on["lost-tail"] = s.on["lost-tail"] && s.on["mirror"]
+	s.on["lost-dir"] = s.on["lost-dir"] && s.on["mirror"] && *nodesFlag <= 1 &&
+		!s.on["new-copies"] && !s.on["limits"] && !s.on["renames"] && !s.on["lost-tail"]
 	if s.on["mirror"] {
 		s.limitToMirror()
 	}

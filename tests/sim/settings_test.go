@@ -171,9 +171,11 @@ func (tp topicPartition) trimmed() bool {
 	return tp.topic == trimmedTopic || tp.topic == expiredTopic
 }
 
+const secondDir = "/second"
+
 func (s *sim) logDirs() []string {
-	if s.on["moves"] {
-		return []string{dataDir, "/second"}
+	if s.on["moves"] || s.on["lost-dir"] {
+		return []string{dataDir, secondDir}
 	}
 	return []string{dataDir}
 }

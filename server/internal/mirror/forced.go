@@ -355,7 +355,7 @@ func (f *forcing) unsettled(copies []copyState) (list notes) {
 				"replica, which then serves its other records until a read meets the damage")
 		case c.state == nil && c.lacksDirectory:
 			list.add(c.topic, c.key.Index, leaderless+"; the log directory with its only replica "+
-				"has failed or is missing: bring that back, and restart its node")
+				"has failed or is missing: bring that back, or give it up as its node's log says")
 		case c.state == nil:
 			list.add(c.topic, c.key.Index, leaderless+`; start its node, or give its records up `+
 				`with "oncelog cluster replace ID --force" and an empty node with that id`)

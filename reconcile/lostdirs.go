@@ -1,0 +1,58 @@
+package reconcile
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"oncelog/cluster"
+	"oncelog/logdir"
+	"oncelog/partition"
+)
+
+// A partition whose only replica is in a missing log directory waits for that directory, because a
+// disk that is not mounted looks like a replaced one. With the operator's consent, the partition
+// begins empty in another directory. If the old directory returns, its replicas become strays.
+
+// giveUpLost returns the new directories of such replicas, or logs how to consent.
+func (r *Reconciler) giveUpLost(im *cluster.Image) []cluster.Placement {
+	accepted := r.replicas.TakeLossConsent()
+	dirs := r.replicas.Directories()
+	lost := r.lostReplicas(im)
+	if len(lost) == 0 {
+		return nil
+	}
+	first := fmt.Sprint(im.TopicByID(lost[0].TopicID).Name, "-", lost[0].Index)
+	switch {
+	case slices.ContainsFunc(dirs, func(d partition.Directory) bool { return d.Err != nil }):
+		r.log.Warn("partitions wait for a log directory that has failed: repair it, or replace it "+
+			"with an empty one, and restart", "partitions", len(lost), "first", first)
+		return nil
+	case accepted == nil:
+		r.log.Warn("partitions wait for a log directory that is missing: bring it back, or create "+
+			"this empty file to give up their records, and restart",
+			"file", filepath.Join(dirs[0].Path, logdir.AcceptLostDirectoryFile),
+			"partitions", len(lost), "first", first)
+		return nil
+	}
+	r.log.Warn("the partitions of a lost log directory begin again, without their records",
+		"partitions", len(lost), "first", first)
+	for i := range lost {
+		lost[i].Directory = accepted[i%len(accepted)]
+	}
+	return lost
+}
+
+// lostReplicas returns the only replicas of partitions that none of this node's directories has.
+func (r *Reconciler) lostReplicas(im *cluster.Image) (lost []cluster.Placement) {
+	for t := range im.Topics() {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if len(p.Replicas) == 1 && p.Replicas[0] == r.nodeID && im.Offline(p, r.nodeID) &&
+				r.replicas.Get(t.Name, int32(i)) == nil {
+				lost = append(lost, cluster.Placement{TopicID: t.ID, Index: int32(i)})
+			}
+		}
+	}
+	return lost
+}

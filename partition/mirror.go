@@ -44,11 +44,11 @@ type mirrorState struct {
 
 	retained atomic.Bool               // see Retain
 	paused   atomic.Bool               // see PauseCompaction
-	trimmed  atomic.Bool               // see KeepTrimmed
 	precious atomic.Bool               // see KeepOldLog
 	keptAt   atomic.Pointer[time.Time] // see KeptAt
 	unkeptAt atomic.Pointer[time.Time] // see UnkeptAt
 
+	trimmed      atomic.Int64 // see KeepTrimmed
 	truncatedEnd atomic.Int64 // see TruncatedEnd
 	sourceSize   atomic.Int64 // see SetSourceSize
 }

@@ -255,6 +255,7 @@ func (m *move) successor(s *LogDir) *Partition {
 	old := m.p
 	p := s.newPartition(old.key, old.id, old.cfg.Load())
 	p.cleaning.setCheckpoint(old.cleaning.checkpoint())
+	p.mirror.trimmed.Store(old.mirror.trimmed.Load())
 	old.view.Lock()
 	defer old.view.Unlock()
 	p.view.replicas.settledAt = old.view.replicas.settledAt

@@ -62,9 +62,13 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	if n == 0 {
 		return nil
 	}
+	guards := p.guardsTrimmed()
+	if guards { // The next run removes the others.
+		n = max(p.countGuarded(segments[:n]), 1)
+	}
 	base := segments[n-1].Next
 	staged := ""
-	if p.unexpiredLocked(segments, n, now) || p.guardsTrimmed() {
+	if guards || p.unexpiredLocked(segments, n, now) {
 		staged = p.beginAside(deletedRecords, totalSize(segments[:n]))
 	}
 	removed, err := p.removeBeforeLocked(base)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"oncelog/log"
 	"oncelog/logdir"
 	"oncelog/protocol"
 )
@@ -54,14 +55,22 @@ func (s *LogDir) asideLifetime() time.Duration {
 	return max(own, time.Duration(s.copies.grace.Load()))
 }
 
-// KeepTrimmed says whether the source has deleted records of the topic before their time. Those
-// below the log's start are only in its first segment, which no other replica copies.
-func (m Mirror) KeepTrimmed(keep bool) { m.p.mirror.trimmed.Store(keep) }
+// KeepTrimmed gives the offset below which the source may have deleted records before their time,
+// or 0. Those below the log's start are only in its first segments, which no other replica copies.
+func (m Mirror) KeepTrimmed(below int64) { m.p.mirror.trimmed.Store(below) }
 
 // HasTrimmed reports whether the first segment may have such records.
 func (m Mirror) HasTrimmed() bool {
 	p := m.p
-	return p.mirror.trimmed.Load() && p.log != nil && p.log.First() < p.log.Start()
+	return p.log != nil && p.log.First() < min(p.log.Start(), p.mirror.trimmed.Load())
+}
+
+// countGuarded returns how many of the first segments guardsTrimmed concerns.
+func (p *Partition) countGuarded(segments []log.Segment) (n int) {
+	for n < len(segments) && segments[n].Base < p.mirror.trimmed.Load() {
+		n++
+	}
+	return n
 }
 
 // guardsTrimmed reports whether a replica of a promoted mirror still has such records.

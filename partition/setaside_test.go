@@ -148,7 +148,7 @@ func TestTrimBehindAnExpiredBatchIsKept(t *testing.T) {
 }
 
 func TestTrimmedRecordsOutlastTheRetentionOfAPromotedMirror(t *testing.T) {
-	for guarded, want := range map[bool]int{true: 1, false: 0} {
+	for guarded, want := range map[int64]int{2: 1, 0: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			p := leadMirror(t, vfs.NewMem(), 5)
 			cfg := *p.Config()
@@ -200,11 +200,64 @@ func TestTrimWithinASegmentIsKeptOnAFullDiskToo(t *testing.T) {
 			t.Error("the trim is not named")
 		}
 		p.Mirror().SetCopy(false)
-		p.Mirror().KeepTrimmed(true)
+		p.Mirror().KeepTrimmed(2)
 		cfg.Mirrored = false
 		cfg.RetentionMs = 1
 		p.env.dir.SetConfig("t", &cfg)
 		must(t, p.applyRetention(time.Now().AddDate(100, 0, 0)))
+		time.Sleep(time.Minute)
+		wantAside(t, p, deletedRecords, 1)
+	})
+}
+
+// promotedWithTrimmed returns a promoted log whose first segment has trimmed records below 2.
+func promotedWithTrimmed(t *testing.T) *Partition {
+	t.Helper()
+	p := leadMirror(t, vfs.NewMem(), 5)
+	cfg := *p.Config()
+	cfg.SegmentBytes = 1 << 20
+	p.env.dir.SetConfig("t", &cfg)
+	for base := int64(0); base < 16; base += 4 {
+		appendMirrored(t, p, 5, batchesAt(t, 1, base, base+2))
+		must(t, p.Space().Roll(base, time.Now()))
+	}
+	must(t, p.Mirror().Trim(2))
+	p.Mirror().SetCopy(false)
+	p.Mirror().KeepTrimmed(2)
+	cfg.Mirrored = false
+	p.env.dir.SetConfig("t", &cfg)
+	return p
+}
+
+func TestPromotedMirrorGuardsNoLaterTrim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := promotedWithTrimmed(t)
+		size := p.log.Segments()[0].Size
+		for _, start := range []int64{10, 14} {
+			p.mu.Lock()
+			err := p.trimLocked(start)
+			p.mu.Unlock()
+			must(t, err)
+			must(t, p.applyRetention(time.Now()))
+			time.Sleep(time.Minute)
+		}
+		wantAside(t, p, deletedRecords, 1)
+		if kept := p.env.dir.bytesOfCopies(); kept >= 2*size || p.log.First() != 12 {
+			t.Errorf("%d bytes are kept, and the log's files begin at %d", kept, p.log.First())
+		}
+	})
+}
+
+func TestBudgetSetsGuardedRecordsAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := promotedWithTrimmed(t)
+		for base := int64(0); base < 8; base += 4 {
+			deleted, err := p.Space().Delete(base, base+4,
+				func(*config.Topic) bool { return true }, time.Now())
+			if !deleted || err != nil {
+				t.Fatal(base, deleted, err)
+			}
+		}
 		time.Sleep(time.Minute)
 		wantAside(t, p, deletedRecords, 1)
 	})

@@ -203,7 +203,12 @@ func (s Space) Delete(
 				return err
 			}
 		}
+		staged := ""
+		if size := f.Segments[0].Size; s.p.guardsTrimmed() && s.p.fitsAside(size) {
+			staged = s.p.beginAside(deletedRecords, size)
+		}
 		removed, err = s.p.removeBeforeLocked(next)
+		s.p.finishAside(staged, removed)
 		return err
 	})
 	for _, r := range removed {

@@ -49,8 +49,11 @@ func (r *Reconciler) release(t *cluster.Topic, index int32, recovered bool) {
 func (r *Reconciler) guardTrimmed(t *cluster.Topic, index int32) {
 	replica := r.replicas.Get(t.Name, index)
 	guards := r.hooks.GuardsTrimmed
-	if replica != nil && guards != nil && guards(r.images.Image(), t.ID) {
-		replica.Mirror().KeepTrimmed(true)
+	if replica == nil || guards == nil {
+		return
+	}
+	if below := guards(r.images.Image(), t.ID, index); below > 0 {
+		replica.Mirror().KeepTrimmed(below)
 	}
 }
 

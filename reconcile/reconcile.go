@@ -85,7 +85,7 @@ type Hooks struct {
 	// HasOnlyCopy, if not nil, reports whether the replicas of a topic outlast it as strays.
 	HasOnlyCopy func(im *cluster.Image, topicID [16]byte) bool
 	// GuardsTrimmed, if not nil, gives the argument of partition.Mirror.KeepTrimmed.
-	GuardsTrimmed func(im *cluster.Image, topicID [16]byte) bool
+	GuardsTrimmed func(im *cluster.Image, topicID [16]byte, index int32) int64
 }
 
 // New returns a reconciler for a single node. It does nothing until Start.

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +59,7 @@ func (m *Mirror) topicsAside(remembered *memory) (ids []string) {
 	for replica := range m.link.replicas.All() {
 		id := protocol.UUID(replica.TopicID())
 		_, trimmed := remembered.Trims[id.String()]
-		replica.Mirror().KeepTrimmed(trimmed || !replica.Mirror().KeptAt().IsZero())
+		replica.Mirror().KeepTrimmed(anyOffsetIf(trimmed || !replica.Mirror().KeptAt().IsZero()))
 		found[id] = found[id] || replica.Mirror().HasTrimmed()
 	}
 	for id, has := range found {
@@ -68,6 +69,14 @@ func (m *Mirror) topicsAside(remembered *memory) (ids []string) {
 	}
 	slices.Sort(ids)
 	return ids
+}
+
+// anyOffsetIf returns the argument of KeepTrimmed while the source may go on deleting.
+func anyOffsetIf(trimmed bool) int64 {
+	if trimmed {
+		return math.MaxInt64
+	}
+	return 0
 }
 
 // topicsDropped returns the ids of the replaced topics of which this node has not kept a replica.
@@ -160,32 +169,46 @@ func lastTrims(copies []copyState, starts []position, until time.Time) (list not
 	return list
 }
 
-// guarded returns plan.Trimmed: the sorted ids of the topics that recordsAside and lastTrims name.
-func (t earlyTrims) guarded(copies []copyState, starts []position, grace time.Duration) []string {
-	ids := slices.Collect(maps.Keys(t.with(copies, grace, time.Now())))
+// guarded returns plan.Trimmed for the topics that recordsAside and lastTrims name.
+func (t earlyTrims) guarded(copies []copyState, starts []position, grace time.Duration) offsets {
+	named := t.with(copies, grace, time.Now())
+	pending := map[key]int64{}
 	for _, at := range starts {
-		ids = append(ids, at.Key.Topic)
+		named[at.Key.Topic] = earlyTrim{}
+		pending[at.Key] = at.Offset
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
+	below := offsets{}
+	for _, c := range copies {
+		if _, has := named[c.key.Topic]; !has {
+			continue
+		}
+		start := pending[c.key]
+		if c.state != nil {
+			start = max(start, c.Start, c.SourceStart)
+		}
+		below[c.key.Topic] = append(below[c.key.Topic], start)
+	}
+	return below
 }
 
-// GuardsTrimmed reports whether the first segments of a topic may have records that the source has
-// deleted within the grace period.
-func (m *Mirror) GuardsTrimmed(im *cluster.Image, topicID [16]byte) bool {
-	id := protocol.UUID(topicID).String()
+// GuardsTrimmed returns the offset below which a partition may have records that the source has
+// deleted within the grace period, or 0.
+func (m *Mirror) GuardsTrimmed(im *cluster.Image, topicID [16]byte, index int32) int64 {
+	k := keyOf(topicID, index)
 	if im.Mirror().Phase <= cluster.Copying {
-		_, trimmed := m.link.memoryOf(im.Mirror()).Trims[id]
-		return trimmed
+		_, trimmed := m.link.memoryOf(im.Mirror()).Trims[k.Topic]
+		return anyOffsetIf(trimmed)
 	}
-	p := planOf(im)
-	return slices.Contains(p.Trimmed, id) && time.Since(p.Time) < p.Grace
+	if p := planOf(im); time.Since(p.Time) < p.Grace {
+		return p.Trimmed.of(k)
+	}
+	return 0
 }
 
 // A trimGuard keeps the promise of recordsAside after a promotion. It is owned by Mirror.run.
 type trimGuard struct {
 	version int64 // of the cluster.Mirror that the other fields are from
-	topics  []string
+	below   offsets
 	until   time.Time
 	ended   bool
 }
@@ -195,15 +218,17 @@ type trimGuard struct {
 func (g *trimGuard) apply(im *cluster.Image, replicas *partition.LogDirs) <-chan time.Time {
 	if g.version != im.Mirror().Version {
 		p := planOf(im)
-		*g = trimGuard{version: im.Mirror().Version, topics: p.Trimmed, until: p.Time.Add(p.Grace)}
+		*g = trimGuard{version: im.Mirror().Version, below: p.Trimmed, until: p.Time.Add(p.Grace)}
 	}
 	if g.ended {
 		return nil
 	}
-	g.ended = len(g.topics) == 0 || time.Until(g.until) <= 0
+	if time.Until(g.until) <= 0 {
+		g.below = nil
+	}
+	g.ended = len(g.below) == 0
 	for replica := range replicas.All() {
-		_, trimmed := slices.BinarySearch(g.topics, protocol.UUID(replica.TopicID()).String())
-		replica.Mirror().KeepTrimmed(trimmed && !g.ended)
+		replica.Mirror().KeepTrimmed(g.below.of(keyOf(replica.TopicID(), replica.Index())))
 	}
 	if g.ended {
 		return nil

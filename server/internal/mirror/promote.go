@@ -36,10 +36,10 @@ type plan struct {
 	Shares   []stateRecord `json:"shares,omitempty"`   // see rewind.go
 	Starts   []position    `json:"starts,omitempty"`   // of the logs that begin later on the source
 	Doubtful []string      `json:"doubtful,omitempty"` // the topics that the source no longer has
-	// Trimmed has the ids of the topics whose first segments may have records that the source has
-	// deleted early. They are guarded for Grace.
-	Trimmed []string `json:"trimmed,omitempty"`
-	Watched bool     `json:"watched,omitempty"` // the last look at the source is done
+	// Trimmed has the starts of the logs whose first segments may have records that the source has
+	// deleted early. Those records are guarded for Grace, unlike what clients delete later.
+	Trimmed offsets `json:"trimmedTo,omitempty"`
+	Watched bool    `json:"watched,omitempty"` // the last look at the source is done
 	// TopicIDs has the sorted ids of the promoted topics, until the watch of the source ends.
 	TopicIDs []string      `json:"topicIds,omitempty"`
 	Grace    time.Duration `json:"grace,omitempty"` // see memory

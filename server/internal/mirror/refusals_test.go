@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -29,13 +30,14 @@ func TestPartitionOfALostDirectoryIsNotBlamedOnItsNode(t *testing.T) {
 
 func TestPromotionGuardsATrimThatOnlyItsLastPollKnows(t *testing.T) {
 	copies := []copyState{
-		{key: key{"polled", 0}, state: &state{Kept: time.Now()}},
-		{key: key{"remembered", 0}, state: new(state)},
+		{key: key{"polled", 0}, state: &state{Kept: time.Now(), Start: 2}},
+		{key: key{"pending", 0}, state: new(state)},
+		{key: key{"remembered", 0}, state: &state{Start: 3}},
 		{key: key{"untouched", 0}, state: new(state)},
 	}
 	got := earlyTrims{"remembered": {Kept: time.Now()}}.guarded(copies,
 		[]position{{key{"pending", 0}, 1}}, time.Hour)
-	if strings.Join(got, " ") != "pending polled remembered" {
+	if fmt.Sprint(got) != "map[pending:[1] polled:[2] remembered:[3]]" {
 		t.Error(got)
 	}
 }

@@ -170,10 +170,20 @@ func TestTrimmedRecordsOutlastTheRetentionOfAPromotedMirror(t *testing.T) {
 
 func TestTrimOfFreshRecordsWithoutTimestampsIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := mirrorKeepingADay(t, -1, -1)
-		must(t, p.Mirror().Trim(1))
-		if p.Mirror().KeptAt().IsZero() {
-			t.Error("the records count as expired")
+		now := time.Now().UnixMilli()
+		old := now - 2*day.Milliseconds()
+		for _, c := range []struct {
+			timestamps []int64
+			kept       bool
+		}{
+			{[]int64{-1, -1, -1}, true}, {[]int64{-1, -1, now}, true},
+			{[]int64{old, -1, now}, true}, {[]int64{-1, old, now}, false},
+		} {
+			p := mirrorKeepingADay(t, c.timestamps...)
+			must(t, p.Mirror().Trim(2))
+			if kept := !p.Mirror().KeptAt().IsZero(); kept != c.kept {
+				t.Errorf("%v: kept is %t", c.timestamps, kept)
+			}
 		}
 	})
 }

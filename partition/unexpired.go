@@ -8,6 +8,7 @@ import (
 
 	"oncelog/log"
 	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
 // A mirror follows the log start offset of its source, but cannot tell a deletion from a loss. So
@@ -117,7 +118,23 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 		return true
 	}
 	unexpired, found, err := p.log.OffsetAt(max(now.UnixMilli()-cfg.SourceRetentionMs, 0))
-	return err != nil || !found || unexpired.Offset < offset // Records may lack timestamps.
+	return err != nil || !found || unexpired.Offset < offset || p.mayLackTimestamp(offset-1)
+}
+
+// mayLackTimestamp reports whether the batch of an offset may have none. Its age is then unknown,
+// unless a later batch has expired.
+func (p *Partition) mayLackTimestamp(offset int64) bool {
+	slice, err := p.log.Read(offset, 1, true, p.log.End())
+	if err != nil {
+		return true
+	}
+	defer slice.Release()
+	lacks := true
+	err = slice.Headers(func(h protocol.BatchHeader, _ int) bool {
+		lacks = h.MaxTimestamp < 0
+		return false
+	})
+	return lacks || err != nil
 }
 
 // restartKindLocked returns as what a log is set aside if it restarts at offset, or "".

@@ -133,3 +133,25 @@ func TestOnlyTheSourcesSizeExplainsADeletion(t *testing.T) {
 		})
 	}
 }
+
+func TestSizeExplainsNoDeletionDuringAnOutage(t *testing.T) {
+	source := startOncelog(t, 1)
+	source.run("topic create orders retention.bytes=100", 0)
+	for _, value := range []string{"a", "b", "c"} { // Each has 69 bytes.
+		source.run("produce orders <"+value, 0)
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote --dry-run", 0)
+	mirror.cluster.Nodes[0].Stop()
+	source.trimOrders(1)
+	source.rewrite(func(resp kmsg.Response) { // It is compacted, and still counts what is trimmed.
+		if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok {
+			for _, topic := range r.Dirs[0].Topics {
+				topic.Partitions[0].Size = 2 * 69
+			}
+		}
+	})
+	mirror.cluster.Nodes[0].Restart()
+	mirror.wantOrders("b", "c")
+	mirror.await("mirror", 0, "has deleted records before")
+}

@@ -19,6 +19,27 @@ type measurement struct {
 	repeats bool            // a copy has lagged, so the next pass measures again
 	whole   map[string]bool // the ids of the topics that are known to be no smaller on the source
 	failed  time.Time       // the first pass that has failed since; zero if there is none
+	// matched says when each topic was last whole. An outage ends that.
+	matched map[string]time.Time
+}
+
+// after returns the measurement with what the last one still shows.
+func (m measurement) after(last measurement) measurement {
+	m.matched = map[string]time.Time{}
+	for id, whole := range m.whole {
+		if whole {
+			m.matched[id] = m.time
+		} else if last.matches(id, m.time) {
+			m.matched[id] = last.matched[id]
+		}
+	}
+	return m
+}
+
+// matches reports whether the mirror has watched a topic's settings since its size was the
+// source's. Otherwise the source may have compacted it.
+func (m measurement) matches(topicID string, now time.Time) bool {
+	return m.failed.IsZero() && now.Sub(m.matched[topicID]) < 2*probeInterval
 }
 
 // findShrunk returns the ids of the topics that are smaller on the source. It looks once in
@@ -52,6 +73,7 @@ func (d *director) findShrunk(c *settingsCopy) (ids []string) {
 	}
 	d.measurement, ids = compareSizes(copies, sizes, starts)
 	d.measurement.time = began
+	d.measurement = d.measurement.after(last)
 	if c.ctx.Err() != nil { // A promotion has interrupted the pass, and needs a whole result.
 		d.measurement = last
 	}
@@ -133,7 +155,8 @@ func (s *source) sizes(ctx context.Context, l *layout, copies []copyState) map[k
 }
 
 // sizesAfterDeletions returns sample.Sizes for the given starts. Retention by size leaves a log at
-// its limit, so only the source's size at that time shows whether it explains a deletion.
+// its limit, so only the source's size at that time shows whether it explains a deletion. That size
+// may still count the deleted records, so it shows nothing after a possible compaction.
 func (d *director) sizesAfterDeletions(ctx context.Context, l *layout, starts offsets) offsets {
 	last := cmp.Or(d.ledger.Sample, new(sample))
 	im := d.link.node.Image()
@@ -150,7 +173,7 @@ func (d *director) sizesAfterDeletions(ctx context.Context, l *layout, starts of
 		for i, start := range starts[id] {
 			if k := (key{id, int32(i)}); start == last.Starts.of(k) {
 				sizes[id][i] = last.Sizes.of(k)
-			} else {
+			} else if d.measurement.matches(id, time.Now()) {
 				moved = append(moved, copyState{topic: t.Name, key: k})
 			}
 		}

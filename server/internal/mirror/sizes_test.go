@@ -33,3 +33,29 @@ func TestSizeCountsOnlyIfItProvesSomething(t *testing.T) {
 		}
 	}
 }
+
+func TestMatchOfSizesEndsWithAnOutageOrWithTime(t *testing.T) {
+	began := time.Unix(1000, 0)
+	measure := func(last measurement, whole bool, at time.Duration) measurement {
+		return measurement{time: began.Add(at), whole: map[string]bool{"id": whole}}.after(last)
+	}
+	matched := measure(measurement{}, true, 0)
+	failed := matched
+	failed.failed = began
+	for name, c := range map[string]struct {
+		m    measurement
+		want bool
+	}{
+		"never measured":        {measurement{time: began}, false},
+		"whole":                 {matched, true},
+		"lagging since":         {measure(matched, false, time.Second), true},
+		"lagging for long":      {measure(matched, false, 2*probeInterval), false},
+		"during an outage":      {failed, false},
+		"after an outage":       {measure(failed, false, time.Second), false},
+		"whole after an outage": {measure(failed, true, time.Second), true},
+	} {
+		if got := c.m.matches("id", c.m.time); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

@@ -101,13 +101,25 @@ func (c *nodeStates) filesOf(topicID string, d deletion, grace time.Duration) st
 	if !c.hasAside(topicID) {
 		return "no running node has records of it in .truncated"
 	}
-	for _, a := range c.nodes {
-		if slices.Contains(a.Dropped, topicID) {
-			return "a node had no room for some of its partitions; for the others, " +
-				asideText(d.Time.Add(grace))
-		}
+	if c.withDropped(map[string]deletion{topicID: d})[topicID].Partial {
+		return "a node had no room for some of its partitions; for the others, " +
+			asideText(d.Time.Add(grace))
 	}
 	return asideText(d.Time.Add(grace))
+}
+
+// withDropped returns a copy of memory.Deleted with what only the nodes' processes know.
+func (c *nodeStates) withDropped(deleted map[string]deletion) map[string]deletion {
+	deleted = maps.Clone(deleted)
+	for _, a := range c.nodes {
+		for _, id := range a.Dropped {
+			if d, has := deleted[id]; has {
+				d.Partial = true
+				deleted[id] = d
+			}
+		}
+	}
+	return deleted
 }
 
 // recordsAside returns the topics with records that only their old files have. It names the

@@ -80,6 +80,8 @@ type deletion struct {
 	Time time.Time `json:"time"`
 	// Replaced means that another topic has needed the name, so only the files are kept.
 	Replaced bool `json:"replaced,omitempty"`
+	// Partial means that a node had no room for some of those files.
+	Partial bool `json:"partial,omitempty"`
 	// NewName is that under which the source has undeleted it, if that is another one.
 	NewName string `json:"newName,omitempty"`
 	// Doubtful means that it was missing during a divergence or after an outage, so the source may

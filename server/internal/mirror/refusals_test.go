@@ -46,10 +46,15 @@ func TestReplacedTopicThatIsKeptOnlyInPartIsNamed(t *testing.T) {
 	polled := &nodeStates{nodes: map[int32]*answer{
 		1: {Aside: []string{"part", "whole"}, Dropped: []string{"part"}},
 	}}
+	restarted := &nodeStates{nodes: map[int32]*answer{1: {Aside: []string{"part", "whole"}}}}
 	for id, want := range map[string]bool{"part": true, "whole": false} {
-		text := polled.filesOf(id, deletion{}, time.Hour)
-		if strings.Contains(text, "room") != want {
-			t.Errorf("%s: %s", id, text)
+		stored := polled.withDropped(map[string]deletion{id: {}})[id]
+		for _, text := range []string{
+			polled.filesOf(id, deletion{}, time.Hour), restarted.filesOf(id, stored, time.Hour),
+		} {
+			if strings.Contains(text, "room") != want {
+				t.Errorf("%s: %s", id, text)
+			}
 		}
 	}
 }

@@ -17,6 +17,7 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	next, changed := last.withDivergences(copies, polled.mayHold, time.Now().UTC())
 	next.Grace = polled.graceAfter(last.Grace)
 	next.Trims = last.Trims.with(copies, next.Grace, time.Now())
+	next.Deleted = polled.withDropped(last.Deleted)
 	next.Unreplicated = unreplicatedAfter(last.Unreplicated, copies, polled.nodes)
 	next.Ahead = d.clocksAhead(last)
 	change.Next.Plan = next.encode()

@@ -106,6 +106,9 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	case len(r.LaterTiers) > 0 && !slices.Contains(pd.acceptedHistories(), r.History):
 		return fmt.Errorf("the backup lacks topics that were tiered since (%s): add --tiers to "+
 			"restore.flags, or add %s to restore.despite", prose.Abridge(r.LaterTiers), r.History)
+	case r.PassesBackup && !slices.Contains(pd.acceptedHistories(), r.History):
+		return fmt.Errorf("--tiers leaves out the groups and the other records of a backup: "+
+			"remove it from restore.flags, or add %s to restore.despite", r.History)
 	case len(r.Shorter) > 0:
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
@@ -132,8 +135,7 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 // acceptedHistories returns the histories whose later records the user has given up.
 func (pd *podNode) acceptedHistories() []string { return strings.Split(pd.despite, ",") }
 
-// checkLatest refuses a restore if the node's own bucket has another history that may continue it,
-// or a backup that --tiers would pass over.
+// checkLatest refuses a restore if the node's own bucket has another history that may continue it.
 //
 // The values may still be those of an earlier restore, whose cluster has been lost since. The times
 // of another bucket prove nothing, because its cluster may still run.
@@ -146,15 +148,7 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	if err != nil {
 		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
 	}
-	accepted := pd.acceptedHistories()
-	hasTopics := func(b listedBackup) bool { return b.History == r.History && b.Topics > 0 }
-	isTiers := func(arg string) bool { return strings.HasPrefix(arg, "--tiers") }
-	if slices.ContainsFunc(pd.restoreArgs, isTiers) && slices.ContainsFunc(backups, hasTopics) &&
-		!slices.Contains(accepted, r.History) {
-		return fmt.Errorf("--tiers leaves out the groups and the other records of a backup: "+
-			"remove it from restore.flags, or add %s to restore.despite", r.History)
-	}
-	others := laterHistories(backups, r.History, accepted)
+	others := laterHistories(backups, r.History, pd.acceptedHistories())
 	if others == nil {
 		return nil
 	}

@@ -167,6 +167,9 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 	}
 	note(r.Omitted, "Not in this backup, because they were being deleted or restored: %s.")
 	note(r.LaterTiers, "Not in this backup, but tiered since, and restored by --tiers: %s.")
+	if r.PassesBackup {
+		printLine(w, "Without --tiers, a backup would also restore the groups and other records.")
+	}
 	note(r.Local, "No longer tiered, because this node has no tiered storage: %s.")
 	note(r.Defaults, "The topics keep these defaults of the old cluster as settings: %s.")
 	note(r.Shorter, "Add %s to this node's settings before it starts, or it forgets idle "+

@@ -235,6 +235,11 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 	}
 	if !f.tiers {
 		result.LaterTiers = source.LaterTiers(ctx, f.store)
+	} else if dryRun {
+		result.PassesBackup, err = source.HasFullerBackup(ctx, f.store)
+	}
+	if err != nil {
+		return err
 	}
 	r.security.describe(&result)
 	o.Config = f.config

@@ -75,6 +75,9 @@ type Restored struct {
 	// LaterTiers has the topics that were created and tiered after the last backup. The caller sets
 	// it, from [Backup.LaterTiers].
 	LaterTiers []string `json:"laterTieredTopics,omitempty"`
+	// PassesBackup is the result of [Backup.HasFullerBackup] for a dry run with the tiers. The
+	// caller sets it.
+	PassesBackup bool `json:"passesBackup,omitempty"`
 
 	Omitted []string `json:"omittedTopics"` // see Moment
 	Expired []string `json:"expiredTopics"` // retention will soon delete records of them

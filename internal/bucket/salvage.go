@@ -208,3 +208,22 @@ func (b Backup) LaterTiers(ctx context.Context, s objstore.Store) (names []strin
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+// HasFullerBackup reports whether the history has a readable backup with topics, which a restore of
+// its tiers passes over.
+func (b Backup) HasFullerBackup(ctx context.Context, s objstore.Store) (bool, error) {
+	l, err := List(ctx, s, b.History())
+	if err != nil {
+		return false, err
+	}
+	for _, backup := range slices.Backward(l.Backups()) {
+		summary, err := backup.ReadSummary(ctx, s)
+		if err != nil && !objstore.IsLasting(err) {
+			return false, err
+		}
+		if err == nil && summary.Topics > 0 {
+			return true, nil
+		}
+	}
+	return false, nil
+}

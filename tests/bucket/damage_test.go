@@ -177,6 +177,7 @@ func TestDamagedCatalogLeavesAWayOut(t *testing.T) {
 	restored := newSite(t, 1, "")
 	restored.run("restore "+s.url, 1, "--at "+bucket.FormatTime(backups[0].Time))
 	restored.run("restore --tiers "+s.url, 1, "--partial")
+	restored.run("restore --tiers --partial --dry-run --json "+s.url, 0, `"passesBackup": ?true`)
 	restored.run("restore --tiers --partial "+s.url, 0)
 	restored.Start()
 	l.on(restored).wantKeys("bdef")

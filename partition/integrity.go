@@ -78,6 +78,18 @@ func (d *LogDirs) TakeLossConsent() (ids [][16]byte) {
 	return ids
 }
 
+// GivenUp returns the ids of the log directories whose replicas the operator has given up.
+func (d *LogDirs) GivenUp() ([][16]byte, error) {
+	s := d.opened[0]
+	return logdir.ReadGivenUp(s.env.fsys, s.brokerConfig().MetadataHome())
+}
+
+// SetGivenUp durably replaces those ids.
+func (d *LogDirs) SetGivenUp(ids [][16]byte) error {
+	s := d.opened[0]
+	return logdir.WriteGivenUp(s.env.fsys, s.brokerConfig().MetadataHome(), ids)
+}
+
 // Registered records the broker epoch of this process.
 func (d *LogDirs) Registered(brokerEpoch int64) {
 	d.SetIntegrity(logdir.Integrity{Epoch: brokerEpoch})

@@ -37,12 +37,19 @@ func TestLostLogDirectoryCostsOnlyItsOwnPartitions(t *testing.T) {
 	mirror.await("mirror promote --force --keep-all", 1, "lacks 2 offsets, in 2 partitions")
 	mirror.run(force, 0)
 
-	// A directory that returns changes no partition, and keeps its files.
+	for _, topic := range topics {
+		mirror.run("produce "+topic+" <new", 0)
+	}
+
+	// A disk that returns changes no partition, even in its successor's place. Its files stay.
+	node.Stop()
+	node.Set("log.dirs=" + node.Dir() + "," + unmounted)
+	node.Restart()
+	mirror.await("cluster", 1)
 	node.Stop()
 	node.Set("log.dirs=" + node.Dir() + "," + second + "," + unmounted)
 	node.Restart()
 	for _, topic := range topics {
-		mirror.run("produce "+topic+" <new", 0)
 		want := "^old\nnew\n"
 		if kept, _ := filepath.Glob(filepath.Join(unmounted, topic+"-0.*-stray")); kept != nil {
 			want = "^new\n"

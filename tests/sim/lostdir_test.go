@@ -22,7 +22,7 @@ func (x *takeover) loseDirectory() {
 		if _, err := disk.Stat(left); err == nil {
 			x.failf("the consent to a loss has outlasted a start")
 		}
-		disk.RemoveAll(secondDir)
+		disk.Rename(secondDir, oldDir)
 		disk.SyncDir("/")
 	})
 	if x.countLeaderless() == 0 {
@@ -32,8 +32,25 @@ func (x *takeover) loseDirectory() {
 	if n := x.countLeaderless(); n > 0 {
 		x.failf("%d partitions wait for a directory that was given up", n)
 	}
+	if oneIn(x.rng, 2) {
+		x.restartMirror(swapDirs)
+		if x.countLeaderless() == 0 {
+			x.failf("the replicas of a directory that was given up serve again")
+		}
+		x.restartMirror(swapDirs)
+	}
 	x.eventually("the lost partitions are copied again", x.checkCut)
 	x.awaitCutAfter(time.Now())
+}
+
+const oldDir = "/unmounted"
+
+// swapDirs mounts the old disk over its successor, or undoes that.
+func swapDirs(disk *vfs.Mem) {
+	disk.Rename(secondDir, "/covered")
+	disk.Rename(oldDir, secondDir)
+	disk.Rename("/covered", oldDir)
+	disk.SyncDir("/")
 }
 
 // restartMirror kills the only node, changes its disk, and returns once the node has started.

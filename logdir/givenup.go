@@ -1,0 +1,42 @@
+package logdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"oncelog/internal/vfs"
+	"oncelog/protocol"
+)
+
+// ReadGivenUp returns the directory ids in the GivenUpFile of a node's metadata directory.
+func ReadGivenUp(fsys vfs.FS, dir string) (ids [][16]byte, _ error) {
+	const maxBytes = 1 << 20
+	path := filepath.Join(dir, GivenUpFile)
+	data, err := vfs.ReadFile(fsys, path, maxBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for text := range strings.FieldsSeq(string(data)) {
+		id, err := protocol.ParseUUID(text)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		ids = append(ids, id)
+	}
+	return ids, nil
+}
+
+// WriteGivenUp durably replaces that file. It has one id on each line.
+func WriteGivenUp(fsys vfs.FS, dir string, ids [][16]byte) error {
+	var data []byte
+	for _, id := range ids {
+		data = fmt.Appendln(data, protocol.UUID(id))
+	}
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, GivenUpFile), data)
+}

@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,14 +20,7 @@ import (
 func TestSampleOfALostTailTearsNoTransaction(t *testing.T) {
 	source, mirror := startPair(t)
 	source.createTopics(1, "paid")
-	commit := func(value string) {
-		cl := source.client(kgo.TransactionalID(value))
-		must(t, cl.BeginTransaction())
-		must(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)},
-			&kgo.Record{Topic: "paid", Value: []byte(value)}).FirstErr())
-		must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
-	}
-	commit("first")
+	source.commitToBoth("first")
 	putBack := source.keepDisk()
 	mirror.awaitCutAfter(time.Now())
 
@@ -49,7 +44,7 @@ func TestSampleOfALostTailTearsNoTransaction(t *testing.T) {
 
 	source.pointAt(nil)
 	putBack()
-	commit("second")
+	source.commitToBoth("second")
 	source.run("produce orders <x <y <z", 0)
 	gate.withholds.Store(false)
 	gate.admitted.Store(1)
@@ -92,4 +87,38 @@ func (g *sampleGate) rewrite(resp kmsg.Response) {
 			r.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
 		}
 	}
+}
+
+func TestRefilledLogTearsNoTransaction(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "paid")
+	source.commitToBoth("first")
+	putBack := source.keepDisk()
+	mirror.awaitCutAfter(time.Now())
+	segment := filepath.Join(mirror.dirs[0], "paid-0", "00000000000000000000.log")
+	synced, err := os.Stat(segment)
+	must(t, err)
+	source.commitToBoth("undone")
+	mirror.awaitCutAfter(time.Now())
+
+	// A power failure takes the end of one copy, and of all the source's logs.
+	mirror.killAll()
+	must(t, os.Truncate(segment, synced.Size()))
+	putBack()
+	source.commitToBoth("other")
+	mirror.cluster.Nodes[0].Restart()
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("consume paid", 0, "other")
+	source.killAll()
+	mirror.await("mirror promote --force --accept-loss", 1, "no consistent point.*has lost records")
+}
+
+// commitToBoth writes a value to "orders" and "paid" in one transaction.
+func (s *site) commitToBoth(value string) {
+	t := s.t
+	cl := s.client(kgo.TransactionalID(value))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)},
+		&kgo.Record{Topic: "paid", Value: []byte(value)}).FirstErr())
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
 }

@@ -236,7 +236,8 @@ func (p *process) checkRemoval(name string) {
 	topic, index, suffix, ok := logdir.ParseDirName(path.Base(name))
 	im := s.image()
 	tp := topicPartition{topic, index}
-	if !ok || suffix != "" || isRecreated(topic) || im == nil {
+	if !ok || suffix != "" || isRecreated(topic) || im == nil ||
+		p.node.hasGivenUp.Load() && path.Dir(name) == secondDir {
 		return
 	}
 	if c := p.controller(); c != nil && c.Image().Index > im.Index {

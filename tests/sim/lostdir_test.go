@@ -4,6 +4,8 @@ import (
 	"path"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 )
@@ -25,18 +27,30 @@ func (x *takeover) loseDirectory() {
 		disk.Rename(secondDir, oldDir)
 		disk.SyncDir("/")
 	})
-	if x.countLeaderless() == 0 {
+	waiting := x.countLeaderless()
+	if waiting == 0 {
 		x.failf("the replicas of a missing directory were given up without consent")
 	}
+	lost := time.Now()
+	x.net.add(rule{ // No new point forms.
+		matches: func(r route) bool { return onLink(r) && r.key == kmsg.ListOffsets },
+		stall:   true, until: lost.Add(12 * time.Second),
+	})
 	x.restartMirror(consent)
 	if n := x.countLeaderless(); n > 0 {
 		x.failf("%d partitions wait for a directory that was given up", n)
 	}
+	sleep(x.ctx, 8*time.Second)
+	if m, _ := x.status(); !m.Cut.IsZero() && m.Cut.Before(lost) {
+		x.failf("the consistent point has outlasted the records that it was found for")
+	}
 	if oneIn(x.rng, 2) {
+		x.nodes()[0].hasGivenUp.Store(true)
 		x.restartMirror(swapDirs)
-		if x.countLeaderless() == 0 {
+		if x.countLeaderless() < waiting {
 			x.failf("the replicas of a directory that was given up serve again")
 		}
+		x.nodes()[0].hasGivenUp.Store(false)
 		x.restartMirror(swapDirs)
 	}
 	x.eventually("the lost partitions are copied again", x.checkCut)

@@ -172,6 +172,9 @@ type state struct {
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`
+	// Led is for how long this leader has copied the log, which ended at LedFrom before.
+	Led     time.Duration `json:"led,omitempty"`
+	LedFrom int64         `json:"ledFrom,omitempty"`
 	// Alone means that too few replicas are in sync to commit the last records.
 	Alone bool `json:"alone,omitempty"`
 

@@ -45,8 +45,10 @@ type copier struct {
 // progress is the state of one copy during a local leader epoch.
 type progress struct {
 	// Immutable.
-	replica *partition.Partition
-	epoch   int32
+	replica  *partition.Partition
+	epoch    int32
+	began    time.Time
+	firstEnd int64 // of the log at that time
 
 	// writing serializes the changes of the log and of the next three fields. It is acquired before
 	// copier.mu. Two fetchers may share a copy while its leader on the source changes.
@@ -198,6 +200,8 @@ func (c *copier) assign(l *layout) map[string][]target {
 		retention := c.link.sourceRetention(replica)
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
+			p.began = p.caughtUp
+			p.firstEnd = replica.Offsets().End
 			p.resumed = p.caughtUp // Nothing is known about the connections of an earlier leader.
 			p.retention.reset(retention)
 			p.readyRetention.reset(retention)

@@ -366,7 +366,7 @@ const hidesText = "the source hides its internal topics"
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
-	if !d.checkIdentity(ctx, polled) {
+	if !d.dropRefilledPoint(ctx, polled) || !d.checkIdentity(ctx, polled) {
 		d.noteStall(ctx, polled)
 		return polled
 	}

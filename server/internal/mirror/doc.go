@@ -39,7 +39,8 @@
 // counts only if its records came over connections that are older than it (nodestates.go,
 // connections.go), and from the same processes of the source (identity.go, onequorum.go,
 // whereabouts.go). Records that the source does not commit are named (uncommitted.go), and so are
-// those that too few replicas of the mirror have (unreplicated.go).
+// those that too few replicas of the mirror have (unreplicated.go). A point ends once a log has
+// been shorter than it (refills.go).
 //
 // # Promotion
 //

@@ -209,6 +209,8 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 	if p == nil || p.epoch != epoch {
 		return s
 	}
+	s.Led = max(time.Since(p.began), 1)
+	s.LedFrom = p.firstEnd
 	s.SourceStart = p.sourceStart
 	s.SourceEnd = p.sourceEnd
 	s.sourceStable = p.sourceStable

@@ -48,9 +48,9 @@ type mirrorState struct {
 	keptAt   atomic.Pointer[time.Time] // see KeptAt
 	unkeptAt atomic.Pointer[time.Time] // see UnkeptAt
 
-	trimmed      atomic.Int64 // see KeepTrimmed
-	truncatedEnd atomic.Int64 // see TruncatedEnd
-	sourceSize   atomic.Int64 // see SetSourceSize
+	trimmed      atomic.Int64               // see KeepTrimmed
+	truncatedEnd atomic.Int64               // see TruncatedEnd
+	sourceSize   atomic.Pointer[SourceSize] // see SetSourceSize
 }
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }

@@ -55,19 +55,22 @@ func TestGracePeriodDoesNotEndWhileTheNodeIsDown(t *testing.T) {
 }
 
 func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
+	limited := func(c *config.Topic) { c.SourceRetentionBytes = 1 }
 	for name, c := range map[string]struct {
 		change func(*config.Topic)
+		more   int64 // the bytes by which the source's log is larger
 		kept   bool
 	}{
-		"below its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 << 30 }, true},
-		"above its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 1 }, false},
-		"above it only here":   {func(c *config.Topic) { c.SourceRetentionBytes = 2 }, true},
+		"below its size limit": {func(c *config.Topic) { c.SourceRetentionBytes = 999 }, 0, true},
+		"above its size limit": {limited, 0, false},
+		"smaller there":        {limited, -1, true},
+		"larger there":         {limited, 1, true},
 		"above it, but compacted": {func(c *config.Topic) {
 			c.SourceRetentionBytes = 1
 			c.CleanupCompact = true
-		}, true},
-		"pruned all the time":   {func(c *config.Topic) { c.Pruned = true }, false},
-		"the offsets of groups": {func(c *config.Topic) { c.RollEarly = true }, true},
+		}, 0, true},
+		"pruned all the time":   {func(c *config.Topic) { c.Pruned = true }, 0, false},
+		"the offsets of groups": {func(c *config.Topic) { c.RollEarly = true }, 0, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := leadMirror(t, vfs.NewMem(), 5)
@@ -77,8 +80,10 @@ func TestOnlyATrimThatTheSourceExplainsIsNotKept(t *testing.T) {
 			cfg.SourceRetentionBytes = -1
 			c.change(&cfg)
 			p.env.dir.SetConfig("t", &cfg)
-			p.Mirror().SetSourceSize(1)
 			appendMirrored(t, p, 5, batchesAt(t, 1, 0, 2))
+			p.Mirror().SetSourceSize(SourceSize{
+				Bytes: p.Size()/2 + c.more, Start: 2, MinEnd: 4, MaxEnd: 4,
+			})
 			must(t, p.Mirror().Trim(2))
 			if kept := !p.Mirror().KeptAt().IsZero(); kept != c.kept {
 				t.Errorf("%s: kept is %t", name, kept)

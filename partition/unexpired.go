@@ -60,17 +60,40 @@ func (p *Partition) keepsDeleted() bool {
 	return p.mirror.copies.Load() && !p.cfg.Load().Pruned && p.env.dir.asideLifetime() != 0
 }
 
-// SetSourceSize gives the size of the source's log after its last deletion, or 0.
-func (m Mirror) SetSourceSize(bytes int64) { m.p.mirror.sourceSize.Store(bytes) }
+// A SourceSize is the size of the source's log after a deletion, which has left it at Start. Its
+// end was between MinEnd and MaxEnd.
+type SourceSize struct{ Bytes, Start, MinEnd, MaxEnd int64 }
 
-// exceedsSourceLimit reports whether the source's retention by size explains a deletion that leaves
-// so many bytes here. The source may have compacted its log, so that must be at the limit too. Its
-// size may still count the deleted records, so it proves nothing for a compacted log.
-func (p *Partition) exceedsSourceLimit(left int64) bool {
+// SetSourceSize gives the size after the source's last deletion. It is zero if that is unknown.
+func (m Mirror) SetSourceSize(size SourceSize) {
+	if size.Bytes == 0 {
+		m.p.mirror.sourceSize.Store(nil)
+	} else {
+		m.p.mirror.sourceSize.Store(new(size))
+	}
+}
+
+// exceedsSourceLimit reports whether the source's retention by size explains the deletion of the
+// records below an offset. The source's log must then have had this log's bytes: it has fewer after
+// a compaction, and more while it still has the files of a trim.
+func (p *Partition) exceedsSourceLimit(offset int64) bool {
 	cfg := p.cfg.Load()
+	size := p.mirror.sourceSize.Load()
 	_, wasCompacted := p.cleaning.checkpoint()
-	return cfg.SourceRetentionBytes >= 0 && !cfg.CleanupCompact && !wasCompacted &&
-		min(left, p.mirror.sourceSize.Load()) >= cfg.SourceRetentionBytes
+	switch {
+	case cfg.SourceRetentionBytes < 0, cfg.CleanupCompact, wasCompacted:
+		return false
+	case cfg.SourceRetentionBytes == 0:
+		return true
+	case size == nil, size.Start < offset, size.Bytes < cfg.SourceRetentionBytes:
+		return false
+	}
+	least, err := p.log.Distance(size.Start, min(size.MinEnd, p.log.End()))
+	if err != nil || size.Bytes < least {
+		return false
+	}
+	most, err := p.log.Distance(size.Start, min(size.MaxEnd, p.log.End()))
+	return err == nil && size.Bytes <= most
 }
 
 // unexpiredLocked reports whether a mirror's source has removed the first n segments early.
@@ -84,7 +107,7 @@ func (p *Partition) unexpiredLocked(segments []log.Segment, n int, now time.Time
 		return false
 	case !cfg.CleanupDelete:
 		return true
-	case p.exceedsSourceLimit(totalSize(segments[n:])):
+	case p.exceedsSourceLimit(segments[n-1].Next):
 		return false
 	}
 	// Retention stops at the first segment that has not expired.
@@ -107,12 +130,8 @@ func (p *Partition) trimsUnexpiredLocked(offset int64, now time.Time) bool {
 	if !p.unexpiredLocked(segments, min(whole+1, len(segments)), now) {
 		return false
 	}
-	if cfg.CleanupDelete && cfg.SourceRetentionBytes >= 0 {
-		// The source's segments may end elsewhere. Its retention leaves at least the limit.
-		left, err := p.log.Distance(offset, p.log.End())
-		if err == nil && p.exceedsSourceLimit(left) {
-			return false
-		}
+	if cfg.CleanupDelete && p.exceedsSourceLimit(offset) { // Its segments may end elsewhere.
+		return false
 	}
 	if !cfg.CleanupDelete || cfg.SourceRetentionMs < 0 {
 		return true

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"oncelog/tests/workload"
 )
 
 func TestCompactionThatTheMirrorHasMissedIsFound(t *testing.T) {
@@ -107,7 +110,10 @@ func TestVerifyCountsValuesThatOnlyTheSourceHasCompacted(t *testing.T) {
 }
 
 func TestOnlyTheSourcesSizeExplainsADeletion(t *testing.T) {
-	for name, compacted := range map[string]bool{"at its limit": false, "smaller there": true} {
+	const exact = 2 * 69
+	for name, size := range map[string]int64{
+		"at its limit": exact, "compacted": exact - 1, "with the trimmed bytes": exact + 69,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			source := startOncelog(t, 1)
@@ -118,16 +124,16 @@ func TestOnlyTheSourcesSizeExplainsADeletion(t *testing.T) {
 			mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 			mirror.await("mirror promote --dry-run", 0)
 			source.rewrite(func(resp kmsg.Response) {
-				if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok && compacted {
+				if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok {
 					for _, topic := range r.Dirs[0].Topics {
-						topic.Partitions[0].Size = 69
+						topic.Partitions[0].Size = size
 					}
 				}
 			})
 			source.trimOrders(1)
 			mirror.wantOrders("b", "c")
 			out := mirror.await("mirror", 0)
-			if named := strings.Contains(out, "has deleted records before"); named != compacted {
+			if named := strings.Contains(out, "deleted records before"); named != (size != exact) {
 				t.Error(out)
 			}
 		})
@@ -154,4 +160,25 @@ func TestSizeExplainsNoDeletionDuringAnOutage(t *testing.T) {
 	mirror.cluster.Nodes[0].Restart()
 	mirror.wantOrders("b", "c")
 	mirror.await("mirror", 0, "has deleted records before")
+}
+
+func TestRetentionBySizeOfABusyLogIsNotSetAside(t *testing.T) {
+	source := startSource(t, 1, "log.retention.check.interval.ms=1000",
+		"log.initial.task.delay.ms=0")
+	source.run("topic create orders retention.bytes=2000000 segment.bytes=1048576", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror promote --dry-run", 0)
+	cl := source.client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+	testenv.Eventually(t, timeout, func() error {
+		for range 20 {
+			record := &kgo.Record{Topic: "orders", Value: make([]byte, 10_000)}
+			must(t, cl.ProduceSync(t.Context(), record).FirstErr())
+			workload.Wait(t.Context(), 10*time.Millisecond)
+		}
+		_, err := mirror.try("topic describe orders --json", 0, `"start\w*": ?([3-9]\d\d|\d{4})`)
+		return err
+	})
+	if out := mirror.await("mirror", 0); strings.Contains(out, "has deleted records before") {
+		t.Error(out)
+	}
 }

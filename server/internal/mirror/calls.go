@@ -74,7 +74,7 @@ type poll struct {
 	Final bool `json:"final,omitempty"`
 	Sizes bool `json:"sizes,omitempty"` // asks for state.Bytes, as Final does
 	// SourceSizes is sample.Sizes. It goes with Floor.
-	SourceSizes offsets `json:"sourceSizes,omitempty"`
+	SourceSizes sizedLogs `json:"sizedLogs,omitempty"`
 	// Checkpoint makes the log start offsets durable, as Final tries to.
 	Checkpoint bool `json:"checkpoint,omitempty"`
 	// Point has the ends of the consistent point, to find state.Plain.

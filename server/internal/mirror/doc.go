@@ -11,7 +11,7 @@
 // whose gaps are due to records that the source has lost before they were copied (witness.go). The
 // director decides when such a copy replaces the log (hold.go, install.go, reserves.go). What the
 // copy lacks of that log is counted first (shortfall.go). Records that the source deletes early are
-// set aside, and named for the grace period (earlytrims.go, grace.go).
+// set aside, and named for the grace period (earlytrims.go, grace.go, sizedlogs.go).
 //
 // One broker directs the mirror: the leader of cluster.MirrorSamples. It has the controller copy
 // topics, settings and ACLs (settings.go, topics.go, access.go, deleted.go, anchor.go, renames.go),

@@ -22,7 +22,7 @@ type sample struct {
 	Ends     offsets  // the others
 	Starts   offsets  // of the source's logs, as they were before the first pass
 	// Sizes has those of the logs with a size limit, from when their starts have last moved.
-	Sizes offsets `json:",omitempty"`
+	Sizes sizedLogs `json:"sizedLogs,omitempty"`
 	// Kept has the mirror's own ends of the topics that the source has deleted. Such a topic
 	// returns if the source is put back, and its records are then older than the sample.
 	Kept offsets `json:",omitempty"`

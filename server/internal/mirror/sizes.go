@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -149,38 +148,6 @@ func (s *source) sizes(ctx context.Context, l *layout, copies []copyState) map[k
 					sizes[k] = max(sizes[k], p.Size)
 				}
 			}
-		}
-	}
-	return sizes
-}
-
-// sizesAfterDeletions returns sample.Sizes for the given starts. Retention by size leaves a log at
-// its limit, so only the source's size at that time shows whether it explains a deletion. That size
-// may still count the deleted records, so it shows nothing after a possible compaction.
-func (d *director) sizesAfterDeletions(ctx context.Context, l *layout, starts offsets) offsets {
-	last := cmp.Or(d.ledger.Sample, new(sample))
-	im := d.link.node.Image()
-	sizes := offsets{}
-	var moved []copyState
-	for t := range im.Topics() {
-		id := keyOf(t.ID, 0).Topic
-		settings := im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
-		if starts[id] == nil || slices.Contains(d.link.memory().Uncompacted, id) ||
-			d.link.node.Config().Topic(settings).RetentionBytes < 0 {
-			continue
-		}
-		sizes[id] = make([]int64, len(starts[id]))
-		for i, start := range starts[id] {
-			if k := (key{id, int32(i)}); start == last.Starts.of(k) {
-				sizes[id][i] = last.Sizes.of(k)
-			} else if d.measurement.matches(id, time.Now()) {
-				moved = append(moved, copyState{topic: t.Name, key: k})
-			}
-		}
-	}
-	for k, size := range d.link.source.sizes(ctx, l, moved) {
-		if sizes.has(k) {
-			sizes[k.Topic][k.Index] = size
 		}
 	}
 	return sizes

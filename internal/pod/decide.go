@@ -18,6 +18,8 @@ const (
 	outageTime = time.Minute
 	// replaceTime is how long a StatefulSet may be absent while a tool replaces it by force.
 	replaceTime = 15 * time.Second
+
+	stopCommand = "kubectl exec POD -- bash -c 'kill -INT 1'"
 )
 
 // A Release is what Kubernetes has last said about a pod and its StatefulSet. It is immutable.
@@ -86,15 +88,12 @@ func Decide(f Facts) (Action, string) {
 		return Stop, "the pod's grace period ends"
 	case !f.Current:
 		return Wait, "Kubernetes does not say whether a pod will replace this one; check its " +
-			"role, or stop it with: kubectl exec POD -- bash -c 'kill -INT 1'"
+			"role, or stop it with: " + stopCommand
 	case r.IsSurplus(f.Self):
 		return decideSurplus(f, self)
 	case r.Flaw != nil:
 		return Wait, fmt.Sprintf("the next pod would refuse its settings: %v; correct them, or "+
 			"roll the release back", r.Flaw)
-	case r.Disowned && slices.ContainsFunc(f.Nodes,
-		func(n report.ManagedNode) bool { return n.ID > f.Self && !n.Up }):
-		return Stop, "a higher node is down, and gets no new pod while this one exists"
 	case r.Before != "":
 		return Wait, fmt.Sprintf("the StatefulSet is a new one, and replaces %s first", r.Before)
 	case f.Failure != nil:
@@ -106,7 +105,7 @@ func Decide(f Facts) (Action, string) {
 	case self == nil || !self.Up && !self.Voter:
 		return Stop, "the node does not serve"
 	}
-	if why := whyNeeded(f.Nodes, self); why != "" {
+	if why := whyNeeded(f.Nodes, self, r); why != "" {
 		return Wait, why
 	}
 	voters := slices.DeleteFunc(slices.Clone(f.Nodes),
@@ -136,11 +135,15 @@ func decideSurplus(f Facts, self *report.ManagedNode) (Action, string) {
 }
 
 // whyNeeded returns why the other nodes cannot do without one, or "".
-func whyNeeded(nodes []report.ManagedNode, self *report.ManagedNode) string {
+func whyNeeded(nodes []report.ManagedNode, self *report.ManagedNode, r Release) string {
 	const advice = "; if its pod needs this update, delete that pod"
 	for _, n := range nodes {
 		switch {
 		case n.ID == self.ID, !n.Voter && n.Replicas == 0:
+		case !n.Up && r.Disowned && n.ID > self.ID: // Pods are created from the lowest number on.
+			return fmt.Sprintf("node %d is down, and the new StatefulSet may create its pod only "+
+				"after this one; if you accept an outage, stop this one with: %s",
+				n.ID, stopCommand)
 		case !n.Up:
 			return fmt.Sprintf("node %d is down%s", n.ID, advice)
 		case n.Suspect && !self.Suspect: // Its idle replicas stay in sync, but take no writes.

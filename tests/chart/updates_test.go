@@ -317,6 +317,20 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	s.load.Finish(t)
 }
 
+func TestForcedReplacementOfAStuckReleaseStopsNoFurtherPod(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--wait")
+	s.settle(3)
+	s.startLoad(s.admin()...)
+	s.helm(upgrade + "--set image.tag=missing")
+	s.await("kubectl get pod oncelog-2", "ErrImage|ImagePull")
+	s.feed("kubectl replace --force -f -", s.run("kubectl get statefulset oncelog -o yaml"))
+	s.await(logOf(0), "keeps serving.*node 2 is down, and the new StatefulSet")
+	s.await(logOf(1), "keeps serving.*replaces oncelog-0 first")
+	s.load.Finish(t)
+}
+
 func TestStatefulSetThatIsReplacedByForceStopsOnePodAtATime(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

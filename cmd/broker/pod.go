@@ -291,7 +291,6 @@ func (pd *podNode) attempt(ctx context.Context, n *setup.Node, secret string) (w
 			sleep.For(ctx, bucketRetry)
 			break
 		}
-		pd.log.Info("forming a cluster, because all pods are empty")
 		return nil, pd.found(ctx, n)
 	}
 	sleep.For(ctx, podRetry)

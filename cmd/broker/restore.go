@@ -156,17 +156,29 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 		printLine(w, "%s %s. Producers and consumers must start again.", aborted,
 			prose.Count(r.Aborted, "open transaction"))
 	}
+	printRestoreNotes(w, r)
+	if r.Tiered > 0 && o.Backup.IsLegacy() {
+		printLine(w, "Upgrade the old cluster before it runs again: v0.5.0 deletes shared records.")
+	}
+	if lacksSecurity(r, o) {
+		printLine(w, `Certificates and listeners are not part of a backup: run "oncelog secure" `+
+			"before the node serves clients.")
+	}
+}
+
+// printRestoreNotes prints what a restored node lacks, or has changed.
+func printRestoreNotes(w io.Writer, r *bucket.Restored) {
 	printLosses(w, r.Losses)
 	note := func(names []string, format string) {
 		if len(names) > 0 {
 			printLine(w, format, prose.Abridge(names))
 		}
 	}
-	if r.Tiered > 0 && o.Backup.IsLegacy() {
-		printLine(w, "Upgrade the old cluster before it runs again: v0.5.0 deletes shared records.")
-	}
 	note(r.Omitted, "Not in this backup, because they were being deleted or restored: %s.")
 	note(r.LaterTiers, "Not in this backup, but tiered since, and restored by --tiers: %s.")
+	if r.LaterTiersUnknown {
+		printLine(w, "The last catalog cannot be read, so topics may have been tiered since.")
+	}
 	if r.PassesBackup {
 		printLine(w, "Without --tiers, a backup would also restore the groups and other records.")
 	}
@@ -176,10 +188,6 @@ func (p *process) printRestored(w io.Writer, r *bucket.Restored, o *bucket.Resto
 		"groups and producers sooner than the old cluster did.")
 	note(r.Expired, "Retention will delete old records of %s soon after the start. To keep them, "+
 		"restore with --topic-set retention.ms=-1.")
-	if lacksSecurity(r, o) {
-		printLine(w, `Certificates and listeners are not part of a backup: run "oncelog secure" `+
-			"before the node serves clients.")
-	}
 }
 
 // lacksSecurity reports whether nothing enforces the users and ACLs of a restored node.

@@ -234,7 +234,9 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 		return r.explain(ctx, err)
 	}
 	if !f.tiers {
-		result.LaterTiers = source.LaterTiers(ctx, f.store)
+		var unread error // It must not stop the restore of an intact backup.
+		result.LaterTiers, unread = source.LaterTiers(ctx, f.store)
+		result.LaterTiersUnknown = unread != nil
 	} else if dryRun {
 		result.PassesBackup, err = source.HasFullerBackup(ctx, f.store)
 	}

@@ -185,19 +185,19 @@ func newestTier(
 }
 
 // LaterTiers names the tiered topics of a history's last catalog that its last backup lacks. It
-// returns nil for an earlier backup, and if the catalog cannot be read.
-func (b Backup) LaterTiers(ctx context.Context, s objstore.Store) (names []string) {
+// returns nil for an earlier backup.
+func (b Backup) LaterTiers(ctx context.Context, s objstore.Store) (names []string, _ error) {
 	l, err := List(ctx, s, b.History())
 	if err != nil || l.Last().Key == "" {
-		return nil
+		return nil, err
 	}
 	backups := l.Backups()
 	if len(backups) == 0 || backups[len(backups)-1].Key != b.Key {
-		return nil
+		return nil, nil
 	}
 	state, err := Load(ctx, s, l.Last().Key, nil)
 	if err != nil || state.Backup == nil {
-		return nil
+		return nil, err
 	}
 	for id := range state.Tiers.Logs {
 		topic := state.Tiers.Topics[id.Topic]
@@ -206,7 +206,7 @@ func (b Backup) LaterTiers(ctx context.Context, s objstore.Store) (names []strin
 		}
 	}
 	slices.Sort(names)
-	return slices.Compact(names)
+	return slices.Compact(names), nil
 }
 
 // HasFullerBackup reports whether the history has a readable backup with topics, which a restore of

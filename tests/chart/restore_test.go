@@ -79,6 +79,11 @@ func TestNewInstallationStartsFromABackup(t *testing.T) {
 	old.uninstall()
 	before := time.Now().UTC().Format(time.RFC3339)
 
+	// Nor does a rehearsal.
+	s.helm(values + "true --set restore.flags={--dry-run}")
+	s.await("kubectl logs --previous oncelog-0", "nothing was restored")
+	s.uninstall()
+
 	s.helm(values + "true --wait")
 	s.settle(3)
 	if !bytes.Equal(authority, s.secret("oncelog", "ca.crt")) {

@@ -1,0 +1,266 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"oncelog/internal/bucket"
+	"oncelog/internal/prose"
+	"oncelog/internal/shared"
+	"oncelog/internal/vfs"
+	"oncelog/security/setup"
+)
+
+// restore makes a member beside the data directory. The commit point is the rename of its
+// directory, so that an interrupted attempt leaves the pod empty.
+func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) error {
+	home := filepath.Clean(n.Config.MetadataHome())
+	staging := besideData(n, "restoring")
+	own := []string{"log.dirs=" + staging, "node.id=0"}
+	s := pd.source
+	s.Set = slices.Concat(s.Set, own)
+	args := slices.Concat([]string{"restore"}, pd.restoreArgs,
+		(&configFlags{file: s.File, set: s.Set}).args())
+	if n.Config.String(shared.BucketURL) == "" { // Only the values give a pod its bucket.
+		args = slices.Insert(args, 1, "--no-bucket")
+	}
+	_, err := os.Stat(filepath.Join(staging, bucket.JournalFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.RemoveAll(staging)
+	}
+	if err == nil { // The values may name another backup than the interrupted attempt had.
+		err = pd.checkBackup(ctx, args)
+	}
+	if err == nil {
+		err = pd.download(ctx, args, staging)
+	}
+	if err == nil {
+		err = pd.becomeMember(ctx, s, password)
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(home); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.Rename(staging, home); err != nil {
+		return err
+	}
+	return vfs.OS.SyncDir(filepath.Dir(home))
+}
+
+// checkBackup refuses a restore before its download.
+func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
+	r, err := pd.runRestore(ctx, append(slices.Clip(args), "--dry-run"))
+	if err == nil {
+		err = pd.checkLatest(ctx, r)
+	}
+	if err != nil {
+		return err
+	}
+	return pd.checkRestored(r)
+}
+
+// download restores the backup into staging. Only that shows the age of records outside a tier.
+func (pd *podNode) download(ctx context.Context, args []string, staging string) error {
+	pd.log.Info("restoring a backup, because all pods are empty")
+	r, err := pd.runRestore(ctx, args)
+	if err != nil {
+		return err
+	}
+	files, _ := os.ReadDir(staging) // A dry run leaves it absent or unfinished.
+	isJournal := func(f fs.DirEntry) bool { return f.Name() == bucket.JournalFile }
+	if len(files) == 0 || slices.ContainsFunc(files, isJournal) {
+		return fmt.Errorf("the backup of %s has %s, but nothing was restored and no cluster was "+
+			"formed: remove --dry-run from restore.flags", bucket.FormatTime(r.Point),
+			prose.Count(r.Topics, "topic"))
+	}
+	if err := pd.checkRestored(r); err != nil {
+		return err
+	}
+	pd.log.Info("restored a backup", "time", bucket.FormatTime(r.Point), "topics", r.Topics,
+		"groups", r.Groups, "users", r.Users, "abortedTransactions", r.Aborted,
+		"keptAuthority", r.KeptAuthority)
+	var notes strings.Builder
+	printRestoreNotes(&notes, r)
+	for line := range strings.Lines(notes.String()) {
+		pd.log.Warn("the restore has a note", "text", strings.TrimSpace(line))
+	}
+	return nil
+}
+
+// checkRestored refuses a result that asks for a step before the start, which nobody attends here.
+func (pd *podNode) checkRestored(r *bucket.Restored) error {
+	accepted := slices.Contains(pd.acceptedHistories(), r.History)
+	switch {
+	case len(r.LaterTiers) > 0 && !accepted && r.Topics == 0:
+		return fmt.Errorf("the backup lacks topics that were tiered since (%s): add --tiers to "+
+			"restore.flags, or add %s to restore.despite", prose.Abridge(r.LaterTiers), r.History)
+	case len(r.LaterTiers) > 0 && !accepted:
+		return fmt.Errorf("the backup has %s, but lacks topics that were tiered since (%s): add "+
+			"%s to restore.despite to go on without those; --tiers would restore them, but "+
+			"nothing outside tiers", prose.Count(r.Topics, "topic"), prose.Abridge(r.LaterTiers),
+			r.History)
+	case r.LaterTiersUnknown && !accepted:
+		return fmt.Errorf("the last catalog cannot be read, so the backup may lack topics that "+
+			"were tiered since: repair the bucket, or add %s to restore.despite", r.History)
+	case r.PassesBackup && !accepted:
+		return fmt.Errorf("--tiers leaves out the groups and all records outside tiers, which a "+
+			"backup has: remove it from restore.flags, or add %s to restore.despite to go on "+
+			"without those", r.History)
+	case len(r.Shorter) > 0:
+		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
+			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
+	case len(r.Revived)+len(r.RevivedTokens) > 0 && !pd.acceptsLogins:
+		return fmt.Errorf("passwords or tokens that had ended would work again (%s): set "+
+			"restore.acceptOldLogins, and end them again after the start",
+			prose.Abridge(slices.Concat(r.Revived, r.RevivedTokens)))
+	case len(r.RevivedRights) > 0 && !pd.acceptsLogins:
+		return fmt.Errorf("rights that had ended would count again (%s): set "+
+			"restore.acceptOldLogins, and revoke them again after the start",
+			prose.Abridge(r.RevivedRights))
+	case r.LoginsUnknown && !pd.acceptsLogins:
+		return errors.New("the bucket has a damaged catalog or a later history without a backup, " +
+			"so passwords or tokens that have ended may work again: set restore.acceptOldLogins, " +
+			"and review the users after the start")
+	case isDueToExpire(r) && !pd.acceptsExpiry:
+		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
+			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",
+			prose.Abridge(r.Expired))
+	}
+	return nil
+}
+
+// acceptedHistories returns the histories whose later records the user has given up.
+func (pd *podNode) acceptedHistories() []string { return strings.Split(pd.despite, ",") }
+
+// checkLatest refuses a restore if the node's own bucket has another history that may continue it.
+//
+// The values may still be those of an earlier restore, whose cluster has been lost since. The times
+// of another bucket prove nothing, because its cluster may still run.
+func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
+	n, err := pd.source.load(nil)
+	if err != nil || n.Config.String(shared.BucketURL) == "" {
+		return err
+	}
+	backups, err := pd.listBackups(ctx)
+	if err != nil {
+		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
+	}
+	if len(pd.restoreArgs) > 0 && pd.restoreArgs[0] != n.Config.String(shared.BucketURL) {
+		return pd.checkOwnBucket(backups, r)
+	}
+	others := laterHistories(backups, r.History, pd.acceptedHistories())
+	if others == nil {
+		return nil
+	}
+	return fmt.Errorf("other histories in bucket.url may have later records: restore one with "+
+		"--history in restore.flags, or add %s to restore.despite", strings.Join(others, ","))
+}
+
+// checkOwnBucket is checkLatest for a restore from another bucket, which may be an old copy of the
+// node's own. That restore sees none of the logins that have ended in the node's own bucket.
+func (pd *podNode) checkOwnBucket(backups []listedBackup, r *bucket.Restored) error {
+	later := laterHistories(backups, r.History, nil)
+	isCopy := false
+	for _, b := range backups {
+		isCopy = isCopy || b.History == r.History
+		if b.History == r.History && b.Time.After(r.Point) && !slices.Contains(later, r.History) {
+			later = append(later, r.History)
+		}
+	}
+	mayEndLogins := isCopy || len(later) > 0
+	later = slices.DeleteFunc(later,
+		func(name string) bool { return slices.Contains(pd.acceptedHistories(), name) })
+	switch {
+	case len(later) > 0:
+		return fmt.Errorf("histories in bucket.url may have later records: to restore one, remove "+
+			"restore.url and add --history to restore.flags; or add %s to restore.despite",
+			strings.Join(later, ","))
+	case mayEndLogins && !pd.acceptsLogins:
+		return errors.New("bucket.url may have a later state than restore.url, so passwords, " +
+			"tokens or rights that have ended may work again: remove restore.url, or set " +
+			"restore.acceptOldLogins and review the users after the start")
+	}
+	return nil
+}
+
+// listBackups returns those of the node's own bucket, and a row without a time for each history
+// whose tiers are in no backup. The command logs why it fails.
+func (pd *podNode) listBackups(ctx context.Context) (backups []listedBackup, _ error) {
+	flags := configFlags{file: pd.source.File, set: pd.source.Set}
+	args := []string{"backup", "list", "--limit=0", "--bare", "--json"}
+	cmd, err := pd.command(append(args, flags.args()...))
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	cmd.Stdout = &out
+	if err := runUntil(ctx, cmd); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(out.Bytes(), &backups)
+	return backups, err
+}
+
+// laterHistories returns the histories that have not ended before the chosen one began, apart from
+// those that the user has accepted. The original of a restored cluster may have the newest backup.
+func laterHistories(backups []listedBackup, chosen string, accepted []string) (names []string) {
+	var began time.Time
+	for _, b := range backups {
+		if b.History == chosen && !b.Time.IsZero() && (began.IsZero() || b.Time.Before(began)) {
+			began = b.Time
+		}
+	}
+	for _, b := range backups {
+		mayBeLater := b.Time.After(began) || b.Time.IsZero() // It may have only tiers.
+		if b.History != chosen && mayBeLater && !slices.Contains(accepted, b.History) {
+			names = append(names, b.History)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// runRestore runs the command, which logs why it fails.
+func (pd *podNode) runRestore(ctx context.Context, args []string) (*bucket.Restored, error) {
+	cmd, err := pd.command(append(slices.Clip(args), "--json"))
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	cmd.Stdout = &out
+	if err := runUntil(ctx, cmd); err != nil {
+		return nil, fmt.Errorf("the restore has failed (%w), and no cluster was formed", err)
+	}
+	r := new(bucket.Restored)
+	return r, json.Unmarshal(out.Bytes(), r)
+}
+
+// becomeMember secures the restored node of s with the secret's password, also if its cluster was
+// open.
+func (pd *podNode) becomeMember(ctx context.Context, s source, password string) error {
+	n, err := s.load(&setup.Change{Policy: setup.Policy{Hosts: pd.names}})
+	if err == nil {
+		err = n.Save()
+	}
+	if err == nil {
+		err = n.SetAdminPassword(ctx, stoppedStore(n), password)
+	}
+	if err == nil {
+		err = n.Prepare(ctx, stoppedStore(n), pd.log)
+	}
+	if err == nil {
+		_, err = n.BecomeMember(pd.host(pd.id))
+	}
+	return err
+}

@@ -40,7 +40,7 @@ const AcceptOldCopyFile = "accept-old-copy"
 // directories that the broker no longer has. The next start removes it.
 const AcceptLostDirectoryFile = "accept-lost-directory"
 
-// GivenUpFile lists those log directories until they return. It is in the metadata directory.
+// GivenUpFile lists those log directories. It is in the metadata directory.
 const GivenUpFile = "given-up-directories"
 
 // The files of a partition directory that package log does not manage.

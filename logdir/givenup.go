@@ -25,7 +25,8 @@ func ReadGivenUp(fsys vfs.FS, dir string) (ids [][16]byte, _ error) {
 	for text := range strings.FieldsSeq(string(data)) {
 		id, err := protocol.ParseUUID(text)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
+			return nil, fmt.Errorf("%s is damaged; remove it once the disks that were given up "+
+				"are gone: %w", path, err)
 		}
 		ids = append(ids, id)
 	}

@@ -2,6 +2,8 @@ package partition
 
 import (
 	"errors"
+	"io/fs"
+	"slices"
 
 	"oncelog/logdir"
 )
@@ -78,16 +80,42 @@ func (d *LogDirs) TakeLossConsent() (ids [][16]byte) {
 	return ids
 }
 
-// GivenUp returns the ids of the log directories whose replicas the operator has given up.
-func (d *LogDirs) GivenUp() ([][16]byte, error) {
+// GiveUp durably keeps the log directories with the given ids from being opened again.
+func (d *LogDirs) GiveUp(ids [][16]byte) error {
 	s := d.opened[0]
-	return logdir.ReadGivenUp(s.env.fsys, s.brokerConfig().MetadataHome())
+	home := s.brokerConfig().MetadataHome()
+	all, err := logdir.ReadGivenUp(s.env.fsys, home)
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if !slices.Contains(all, id) {
+			all = append(all, id)
+		}
+	}
+	return logdir.WriteGivenUp(s.env.fsys, home, all)
 }
 
-// SetGivenUp durably replaces those ids.
-func (d *LogDirs) SetGivenUp(ids [][16]byte) error {
-	s := d.opened[0]
-	return logdir.WriteGivenUp(s.env.fsys, s.brokerConfig().MetadataHome(), ids)
+var errGivenUp = errors.New("this directory was given up, so its partitions are outdated: " +
+	"unmount it if it covers its successor, or move all its files away to use it as a new one")
+
+// failGivenUp takes such directories offline before anything reads their replicas.
+func (d *LogDirs) failGivenUp(o Options) error {
+	if o.Config == nil {
+		return nil
+	}
+	ids, err := logdir.ReadGivenUp(o.FS, o.Config.MetadataHome())
+	if ids == nil {
+		return err
+	}
+	for _, dir := range d.dirs {
+		// Opening the directory reports an error.
+		p, _ := logdir.ReadProperties(o.FS, dir.path)
+		if slices.Contains(ids, [16]byte(p.DirectoryID)) {
+			dir.fail(&fs.PathError{Op: "open", Path: dir.path, Err: errGivenUp})
+		}
+	}
+	return nil
 }
 
 // Registered records the broker epoch of this process.

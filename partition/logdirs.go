@@ -92,6 +92,9 @@ func OpenLogDirs(o Options, paths []string, now time.Time) (*LogDirs, error) {
 			}
 		}
 	}
+	if err := d.failGivenUp(o); err != nil {
+		return nil, err
+	}
 	began := time.Now()
 	o.loading = &loadProgress{progress: o.Progress}
 	var opening sync.WaitGroup

@@ -103,10 +103,7 @@ func New(
 // Start applies the current image and then follows changes until Stop is called.
 func (r *Reconciler) Start() {
 	im := r.sortReplicas()
-	var found []cluster.Placement
-	if r.strayReturned(im) {
-		found = r.misplaced(im)
-	}
+	found := r.misplaced(im)
 	found = append(found, r.giveUpLost(im)...)
 	if len(found) > 0 {
 		r.log.Info("replicas have changed log directories", slog.Int("replicas", len(found)))

@@ -45,13 +45,16 @@ func TestLostLogDirectoryCostsOnlyItsOwnPartitions(t *testing.T) {
 	node.Stop()
 	node.Set("log.dirs=" + node.Dir() + "," + unmounted)
 	node.Restart()
+	node.AllowErrors()
+	node.WaitLog("was given up")
 	mirror.await("cluster", 1)
 	node.Stop()
 	node.Set("log.dirs=" + node.Dir() + "," + second + "," + unmounted)
 	node.Restart()
+	node.AllowErrors()
 	for _, topic := range topics {
 		want := "^old\nnew\n"
-		if kept, _ := filepath.Glob(filepath.Join(unmounted, topic+"-0.*-stray")); kept != nil {
+		if kept, _ := filepath.Glob(filepath.Join(unmounted, topic+"-0", "*.log")); kept != nil {
 			want = "^new\n"
 		}
 		mirror.run("consume "+topic, 0, want)

@@ -236,8 +236,7 @@ func (p *process) checkRemoval(name string) {
 	topic, index, suffix, ok := logdir.ParseDirName(path.Base(name))
 	im := s.image()
 	tp := topicPartition{topic, index}
-	if !ok || suffix != "" || isRecreated(topic) || im == nil ||
-		p.node.hasGivenUp.Load() && path.Dir(name) == secondDir {
+	if !ok || suffix != "" || isRecreated(topic) || im == nil {
 		return
 	}
 	if c := p.controller(); c != nil && c.Image().Index > im.Index {

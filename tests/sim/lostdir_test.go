@@ -45,12 +45,10 @@ func (x *takeover) loseDirectory() {
 		x.failf("the consistent point has outlasted the records that it was found for")
 	}
 	if oneIn(x.rng, 2) {
-		x.nodes()[0].hasGivenUp.Store(true)
 		x.restartMirror(swapDirs)
 		if x.countLeaderless() < waiting {
 			x.failf("the replicas of a directory that was given up serve again")
 		}
-		x.nodes()[0].hasGivenUp.Store(false)
 		x.restartMirror(swapDirs)
 	}
 	x.eventually("the lost partitions are copied again", x.checkCut)

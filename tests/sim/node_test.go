@@ -48,7 +48,6 @@ type node struct {
 
 	diesRegistering atomic.Bool // once, before it records the controller's answer
 	wentBack        atomic.Bool // its disks have been put back
-	hasGivenUp      atomic.Bool // secondDir is a disk that was given up; see loseDirectory
 
 	// outcome is nil for a node of the cluster; see runUntilRefused. Its capacity is 1.
 	outcome chan error

@@ -73,6 +73,8 @@ type poll struct {
 	// Final is set for a promotion, which needs all producer ids.
 	Final bool `json:"final,omitempty"`
 	Sizes bool `json:"sizes,omitempty"` // asks for state.Bytes, as Final does
+	// ReliedOn has the ends that the ledger takes the logs to have. It is nil if it does not tell.
+	ReliedOn offsets `json:"reliedOn,omitzero"`
 	// SourceSizes is sample.Sizes. It goes with Floor.
 	SourceSizes sizedLogs `json:"sizedLogs,omitempty"`
 	// Checkpoint makes the log start offsets durable, as Final tries to.
@@ -172,9 +174,8 @@ type state struct {
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`
-	// Led is for how long this leader has copied the log, which ended at LedFrom before.
-	Led     time.Duration `json:"led,omitempty"`
-	LedFrom int64         `json:"ledFrom,omitempty"`
+	// ShortAt is the end with which its leader has begun, if that is below poll.ReliedOn.
+	ShortAt *int64 `json:"shortAt,omitempty"`
 	// Alone means that too few replicas are in sync to commit the last records.
 	Alone bool `json:"alone,omitempty"`
 

@@ -30,6 +30,8 @@ type copier struct {
 	installable chan struct{} // capacity 1; see install
 	stale       chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
 
+	heldUntil atomic.Pointer[time.Time] // see isHeld
+
 	mu     sync.Mutex
 	copies map[key]*progress
 	// complete is a time as of which the director has found everything copied. It is zero before
@@ -47,8 +49,7 @@ type progress struct {
 	// Immutable.
 	replica  *partition.Partition
 	epoch    int32
-	began    time.Time
-	firstEnd int64 // of the log at that time
+	firstEnd int64 // of the log, before this leader has copied to it
 
 	// writing serializes the changes of the log and of the next three fields. It is acquired before
 	// copier.mu. Two fetchers may share a copy while its leader on the source changes.
@@ -62,7 +63,8 @@ type progress struct {
 	retention, readyRetention, partialRetention lowestRetention
 
 	// Guarded by copier.mu.
-	heard time.Time // when the source last responded, after a comparison
+	wasWhole bool      // firstEnd has not been below poll.ReliedOn
+	heard    time.Time // when the source last responded, after a comparison
 	// resumed is when the copy of the last appended records has begun, on one connection and from
 	// one leader epoch of the source. Before that, the source may have had others at those offsets.
 	resumed time.Time
@@ -106,6 +108,7 @@ type target struct {
 // run copies until ctx is done.
 func (c *copier) run(ctx context.Context) {
 	c.link.log.Info("this cluster is a mirror, and accepts no writes", "file", c.link.source.path)
+	c.heldUntil.Store(new(time.Now().Add(maxStartDelay)))
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer c.assign(new(layout))      // the partitions are no longer copied
@@ -200,7 +203,6 @@ func (c *copier) assign(l *layout) map[string][]target {
 		retention := c.link.sourceRetention(replica)
 		if p == nil || p.replica != replica || p.epoch != epoch {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
-			p.began = p.caughtUp
 			p.firstEnd = replica.Offsets().End
 			p.resumed = p.caughtUp // Nothing is known about the connections of an earlier leader.
 			p.retention.reset(retention)

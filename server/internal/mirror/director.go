@@ -303,6 +303,7 @@ func (d *director) newPoll(l *ledger) *poll {
 	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: true}
 	p.Floor, p.Starts = l.limits()
 	p.Stalled = l.isStalled()
+	p.ReliedOn = l.reliedOn()
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 		p.SourceSizes = l.Sample.Sizes
@@ -366,7 +367,7 @@ const hidesText = "the source hides its internal topics"
 // record polls the brokers, and advances the ledger if they have the next sample.
 func (d *director) record(ctx context.Context) *nodeStates {
 	polled := d.pollAll(ctx, d.newPoll(d.ledger))
-	if !d.dropRefilledPoint(ctx, polled) || !d.checkIdentity(ctx, polled) {
+	if d.noteLosses(ctx, polled) || !d.checkIdentity(ctx, polled) {
 		d.noteStall(ctx, polled)
 		return polled
 	}
@@ -378,7 +379,8 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
 	// A topic that was hidden has not been empty at the last sample.
 	shown := d.ledger.NoCut == hidesText && len(d.next.Internal) > len(d.ledger.Sample.Internal)
-	if old := d.ledger; old.Sample != nil && !old.Sample.regains(d.next) && !shown {
+	if old := d.ledger; old.Sample != nil && !old.Sample.regains(d.next) && !shown &&
+		!old.Shortened {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
 		scanned := d.link.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
 		var ranges []*txnRanges

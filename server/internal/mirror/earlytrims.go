@@ -52,6 +52,12 @@ func (t earlyTrims) with(copies []copyState, grace time.Duration, now time.Time)
 	return next
 }
 
+// describeAside adds to an answer what this node has kept of the source's deletions.
+func (m *Mirror) describeAside(remembered *memory, a *answer) {
+	a.Aside = m.topicsAside(remembered)
+	a.Dropped = m.topicsDropped(remembered)
+}
+
 // topicsAside returns the ids of the topics of which this node has records that the source has
 // deleted. It tells the replicas which of them may have such records.
 func (m *Mirror) topicsAside(remembered *memory) (ids []string) {

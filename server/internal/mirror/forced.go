@@ -43,7 +43,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return plan{}, decision{},
 			refusef("The mirror has never reached its source, and has nothing.")
 	}
-	l = *l.withoutRefilledPoint(polled.copies(), polled.asked)
+	l = *l.afterLosses(polled.copies())
 	waiting := d.electHolders(ctx, polled, how)
 	if waiting != nil {
 		return plan{Promotion: report.Promotion{Forced: true, Waiting: waiting}}, decision{}, nil

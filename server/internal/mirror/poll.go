@@ -39,11 +39,8 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			_ = replica.Mirror().Trim(start) // the next poll repeats it
 		}
 		s := m.copier.stateOf(k, epoch, im.Mirror().Began)
-		o := replica.Offsets()
-		s.Start = o.Start
-		s.HW = o.HW
-		s.End = o.End
-		s.ReadyEnd = replica.Mirror().ReadyEnd()
+		s.ShortAt = m.copier.shortAt(k, epoch, p.ReliedOn)
+		o := s.readEnds(replica)
 		s.Unbroken = m.copier.unbroken(k) // It follows the ends, so that it covers them.
 		s.Alone = o.HW < o.End && lacksReplicas(&t.Partitions[k.Index], replica)
 		if s.Alone && s.Problem == "" {
@@ -90,12 +87,21 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
+	m.copier.noteChecked(p, a.States)
 	m.makeDurable(ctx, p, a)
-	a.Aside = m.topicsAside(remembered)
-	a.Dropped = m.topicsDropped(remembered)
+	m.describeAside(remembered, a)
 	m.describeFaults(ctx, p, a)
 	a.Connected = m.copier.connectionAge()
 	a.Sessions = m.copier.listSessions()
+}
+
+func (s *state) readEnds(replica *partition.Partition) partition.Offsets {
+	o := replica.Offsets()
+	s.Start = o.Start
+	s.HW = o.HW
+	s.End = o.End
+	s.ReadyEnd = replica.Mirror().ReadyEnd()
+	return o
 }
 
 // describeNode adds the counters and the settings of this node to an answer.
@@ -209,8 +215,6 @@ func (c *copier) stateOf(k key, epoch int32, began time.Time) *state {
 	if p == nil || p.epoch != epoch {
 		return s
 	}
-	s.Led = max(time.Since(p.began), 1)
-	s.LedFrom = p.firstEnd
 	s.SourceStart = p.sourceStart
 	s.SourceEnd = p.sourceEnd
 	s.sourceStable = p.sourceStable

@@ -2,45 +2,98 @@ package mirror
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"oncelog/cluster"
 )
 
-// A log may lose records of the consistent point, as in a power failure, and get those offsets
-// again. The source may have other records there by then, and nothing is left to compare them with.
+// A log may lose records that the ledger has, as in a power failure, and get those offsets again.
+// The source may have other records there by then, and nothing is left to compare them with. So a
+// new leader says that its log was short, until the ledger no longer relies on those offsets.
 
 const refilledText = "a partition has lost records that it had copied"
 
-// withoutRefilledPoint returns l, or a ledger without the point if a log has been shorter than it.
-// The copies are those of a poll that was sent at asked.
-func (l *ledger) withoutRefilledPoint(copies []copyState, asked time.Time) *ledger {
-	if l.Cut == nil {
-		return l
+// maxStartDelay bounds how long a node that has started waits for that before it fetches. Another
+// crash would otherwise leave no trace of the loss.
+const maxStartDelay = 5 * time.Second
+
+// reliedOn returns poll.ReliedOn, which is not nil.
+func (l *ledger) reliedOn() offsets {
+	switch {
+	case l.Sample != nil && !l.Shortened && l.Sample.Ends != nil:
+		return l.Sample.Ends
+	case l.Cut != nil && l.Cut.Ends != nil:
+		ends := maps.Clone(l.Cut.Ends)
+		delete(ends, l.Sample.Log) // A forced promotion empties the transaction log.
+		return ends
 	}
-	for _, c := range copies {
-		// A sample counts only for leaders that are older than it.
-		if c.state != nil && c.topic != cluster.TransactionState && c.Led > 0 &&
-			c.Led < asked.Sub(l.Sample.Time) && c.LedFrom < l.Cut.Ends.of(c.key) {
-			next := *l
-			next.Cut = nil
-			next.NoCut = refilledText
-			return &next
-		}
-	}
-	return l
+	return offsets{}
 }
 
-// dropRefilledPoint stores that ledger, and reports whether no such point is left.
-func (d *director) dropRefilledPoint(ctx context.Context, polled *nodeStates) bool {
-	next := d.ledger.withoutRefilledPoint(polled.copies(), polled.asked)
-	if next == d.ledger {
-		return true
+// afterLosses returns l, or a ledger that relies on nothing which the copies have lost.
+func (l *ledger) afterLosses(copies []copyState) *ledger {
+	next := *l
+	for _, c := range copies {
+		if c.state == nil || c.ShortAt == nil {
+			continue
+		}
+		next.Shortened = true
+		if l.Cut != nil && c.topic != cluster.TransactionState &&
+			*c.ShortAt < l.Cut.Ends.of(c.key) {
+			next.Cut = nil
+			next.NoCut = refilledText
+		}
 	}
-	if d.store(ctx, next) != nil {
+	if next.Shortened == l.Shortened && next.Cut == l.Cut {
+		return l
+	}
+	return &next
+}
+
+// noteLosses stores that ledger, and reports whether there were losses. No sample may follow before
+// the next poll, because its ends would keep the logs short.
+func (d *director) noteLosses(ctx context.Context, polled *nodeStates) bool {
+	next := d.ledger.afterLosses(polled.copies())
+	if next == d.ledger {
 		return false
 	}
-	d.ledger = next
-	d.publish()
+	if d.store(ctx, next) == nil { // The next round repeats it.
+		d.ledger = next
+		d.publish()
+	}
 	return true
+}
+
+// shortAt returns state.ShortAt.
+func (c *copier) shortAt(k key, epoch int32, reliedOn offsets) *int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.copies[k]
+	if p == nil || p.epoch != epoch || reliedOn == nil {
+		return nil
+	}
+	p.wasWhole = p.wasWhole || p.firstEnd >= reliedOn.of(k)
+	if p.wasWhole {
+		return nil
+	}
+	return new(p.firstEnd)
+}
+
+// noteChecked follows the answer to a poll.
+func (c *copier) noteChecked(p *poll, states []*state) {
+	for _, s := range states {
+		if s.ShortAt != nil {
+			return
+		}
+	}
+	if p.ReliedOn != nil {
+		c.heldUntil.Store(nil)
+	}
+}
+
+// isHeld reports whether the fetchers still wait after the node's start.
+func (c *copier) isHeld() bool {
+	until := c.heldUntil.Load()
+	return until != nil && time.Now().Before(*until)
 }

@@ -119,6 +119,9 @@ func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 	if err == nil {
 		err = r.plan(ctx)
 	}
+	if err == nil && (o.DryRun || begun != nil) {
+		err = r.peekAges(ctx)
+	}
 	if err != nil || o.DryRun {
 		return r.result, err
 	}

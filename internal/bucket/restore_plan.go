@@ -125,6 +125,30 @@ func (r *restorer) checkTier(ctx context.Context, l *Log) error {
 	return objstore.Missing(a.Damaged[0])
 }
 
+var errPeeked = errors.New("the first batch has been read")
+
+// peekAges calls noteAge for the first batch of each log, for a restore that may not download it.
+func (r *restorer) peekAges(ctx context.Context) error {
+	quiet := &download{store: r.store, snapshot: r.snapshot} // It reports no progress.
+	defer func() { slices.Sort(r.result.Expired) }()
+	return r.eachLog(ctx, func(ctx context.Context, l *Log) error {
+		cfg := r.configs[l.Topic]
+		if !cfg.CleanupDelete || cfg.RetentionMs < 0 && cfg.RetentionBytes < 0 {
+			return nil
+		}
+		b := NewBuilder(r.localStart(l), func(run []byte) error {
+			r.noteAge(l, protocol.Batch(run).Header().MaxTimestamp)
+			return errPeeked
+		})
+		err := quiet.build(ctx, l, b, nil)
+		// The download judges damage.
+		if errors.Is(err, errPeeked) || errors.Is(err, errAbsent) || objstore.IsLasting(err) {
+			return nil
+		}
+		return err
+	})
+}
+
 // noteAge names the topic of l if retention deletes a record with a timestamp.
 func (r *restorer) noteAge(l *Log, timestamp int64) {
 	cfg := r.configs[l.Topic]

@@ -105,6 +105,8 @@ func TestRestoredTopicKeepsTheOldDefaults(t *testing.T) {
 	old.run(`produce orders --json <{"value":"a","time":"2020-01-01T00:00:00Z"}`, 0)
 	old.run("backup now", 0)
 	s := newSite(t, 1, "")
+	s.run("restore --dry-run --topic-set retention.ms=86400000 "+old.url, 0,
+		"Retention will delete old records of orders")
 	s.run("restore "+old.url, 0, "as settings: .*retention.ms=-1",
 		"offsets.retention.minutes=525600")
 	s.Start()

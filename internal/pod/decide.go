@@ -142,8 +142,8 @@ func whyNeeded(nodes []report.ManagedNode, self *report.ManagedNode, r Release) 
 		case n.ID == self.ID, !n.Voter && n.Replicas == 0:
 		case !n.Up && r.Disowned && n.ID > self.ID: // Pods are created from the lowest number on.
 			return fmt.Sprintf("node %d is down, and the new StatefulSet may create its pod only "+
-				"after this one; if you accept an outage, stop this one with: %s",
-				n.ID, stopCommand)
+				"after this one; roll a bad release back, and if you accept an outage, stop "+
+				"this one with: %s", n.ID, stopCommand)
 		case !n.Up:
 			return fmt.Sprintf("node %d is down%s", n.ID, advice)
 		case n.Suspect && !self.Suspect: // Its idle replicas stay in sync, but take no writes.

@@ -193,14 +193,14 @@ func TestRestoreNamesEveryHistoryThatMayContinueItsBackup(t *testing.T) {
 			listedBackup{History: history, Time: time.Unix(int64(hour+1)*3600, 0)})
 	}
 	for chosen, want := range map[string]string{
-		"original": "[restored]", "restored": "[original]",
-		"of another bucket": "[ancestor original restored]",
+		"original": "[drill restored]", "restored": "[drill original]",
+		"of another bucket": "[ancestor drill original restored]",
 	} {
-		if got := fmt.Sprint(laterHistories(backups, chosen, []string{"drill"})); got != want {
+		if got := fmt.Sprint(laterHistories(backups, chosen)); got != want {
 			t.Errorf("%s: got %s, want %s", chosen, got, want)
 		}
 	}
-	if laterHistories([]listedBackup{{History: "only tiers"}}, "of another bucket", nil) == nil {
+	if laterHistories([]listedBackup{{History: "only tiers"}}, "of another bucket") == nil {
 		t.Error("a history without a backup is passed over")
 	}
 }

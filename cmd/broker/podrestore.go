@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,9 +21,17 @@ import (
 	"oncelog/security/setup"
 )
 
+// settingsFlag matches the flags that would make a restore plan for another node than the pod's.
+var settingsFlag = regexp.MustCompile(`^--?(set|override|config)(=|$)`)
+
 // restore makes a member beside the data directory. The commit point is the rename of its
 // directory, so that an interrupted attempt leaves the pod empty.
 func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) error {
+	if i := slices.IndexFunc(pd.restoreArgs, settingsFlag.MatchString); i >= 0 {
+		flag, _, _ := strings.Cut(pd.restoreArgs[i], "=")
+		return fmt.Errorf("restore.flags has %s, whose settings the node would not get: move "+
+			"them to the value settings", flag)
+	}
 	home := filepath.Clean(n.Config.MetadataHome())
 	staging := besideData(n, "restoring")
 	own := []string{"log.dirs=" + staging, "node.id=0"}
@@ -70,7 +79,7 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	return pd.checkRestored(r)
 }
 
-// download restores the backup into staging. Only that shows the age of records outside a tier.
+// download restores the backup into staging. It judges the result as it did the plan.
 func (pd *podNode) download(ctx context.Context, args []string, staging string) error {
 	pd.log.Info("restoring a backup, because all pods are empty")
 	r, err := pd.runRestore(ctx, args)
@@ -156,40 +165,32 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	if err != nil {
 		return fmt.Errorf("the backups in bucket.url cannot be listed: %w", err)
 	}
-	if len(pd.restoreArgs) > 0 && pd.restoreArgs[0] != n.Config.String(shared.BucketURL) {
-		return pd.checkOwnBucket(backups, r)
-	}
-	others := laterHistories(backups, r.History, pd.acceptedHistories())
-	if others == nil {
-		return nil
-	}
-	return fmt.Errorf("other histories in bucket.url may have later records: restore one with "+
-		"--history in restore.flags, or add %s to restore.despite", strings.Join(others, ","))
+	return pd.checkHistories(backups, r, n.Config.String(shared.BucketURL))
 }
 
-// checkOwnBucket is checkLatest for a restore from another bucket, which may be an old copy of the
-// node's own. That restore sees none of the logins that have ended in the node's own bucket.
-func (pd *podNode) checkOwnBucket(backups []listedBackup, r *bucket.Restored) error {
-	later := laterHistories(backups, r.History, nil)
-	isCopy := false
-	for _, b := range backups {
-		isCopy = isCopy || b.History == r.History
-		if b.History == r.History && b.Time.After(r.Point) && !slices.Contains(later, r.History) {
+// checkHistories is checkLatest for the backups of the bucket at ownURL. The restore may not see
+// which logins have ended in a history that it passes over.
+func (pd *podNode) checkHistories(backups []listedBackup, r *bucket.Restored, ownURL string) error {
+	later := laterHistories(backups, r.History)
+	how := "add --history to restore.flags"
+	if len(pd.restoreArgs) > 0 && pd.restoreArgs[0] != ownURL {
+		how = "remove restore.url and " + how
+		// The other bucket may be an old copy of this one.
+		isRestored := func(b listedBackup) bool { return b.History == r.History }
+		if slices.ContainsFunc(backups, isRestored) {
 			later = append(later, r.History)
 		}
 	}
-	mayEndLogins := isCopy || len(later) > 0
-	later = slices.DeleteFunc(later,
+	unaccepted := slices.DeleteFunc(slices.Clone(later),
 		func(name string) bool { return slices.Contains(pd.acceptedHistories(), name) })
 	switch {
-	case len(later) > 0:
-		return fmt.Errorf("histories in bucket.url may have later records: to restore one, remove "+
-			"restore.url and add --history to restore.flags; or add %s to restore.despite",
-			strings.Join(later, ","))
-	case mayEndLogins && !pd.acceptsLogins:
-		return errors.New("bucket.url may have a later state than restore.url, so passwords, " +
-			"tokens or rights that have ended may work again: remove restore.url, or set " +
-			"restore.acceptOldLogins and review the users after the start")
+	case len(unaccepted) > 0:
+		return fmt.Errorf("histories in bucket.url may have later records: to restore one, %s; or "+
+			"add %s to restore.despite", how, strings.Join(unaccepted, ","))
+	case len(later) > 0 && !pd.acceptsLogins:
+		return errors.New("passwords, tokens or rights that have ended in the histories of " +
+			"restore.despite may work again: set restore.acceptOldLogins, and review the users " +
+			"after the start")
 	}
 	return nil
 }
@@ -212,9 +213,9 @@ func (pd *podNode) listBackups(ctx context.Context) (backups []listedBackup, _ e
 	return backups, err
 }
 
-// laterHistories returns the histories that have not ended before the chosen one began, apart from
-// those that the user has accepted. The original of a restored cluster may have the newest backup.
-func laterHistories(backups []listedBackup, chosen string, accepted []string) (names []string) {
+// laterHistories returns the histories that have not ended before the chosen one began. The
+// original of a restored cluster may have the newest backup.
+func laterHistories(backups []listedBackup, chosen string) (names []string) {
 	var began time.Time
 	for _, b := range backups {
 		if b.History == chosen && !b.Time.IsZero() && (began.IsZero() || b.Time.Before(began)) {
@@ -223,7 +224,7 @@ func laterHistories(backups []listedBackup, chosen string, accepted []string) (n
 	}
 	for _, b := range backups {
 		mayBeLater := b.Time.After(began) || b.Time.IsZero() // It may have only tiers.
-		if b.History != chosen && mayBeLater && !slices.Contains(accepted, b.History) {
+		if b.History != chosen && mayBeLater {
 			names = append(names, b.History)
 		}
 	}

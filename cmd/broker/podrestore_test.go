@@ -9,7 +9,7 @@ import (
 	"oncelog/internal/bucket"
 )
 
-func TestRestoreFromAnotherBucketRespectsThePodsOwn(t *testing.T) {
+func TestRestoreNeedsConsentToPassOverAHistory(t *testing.T) {
 	point := time.Unix(1000, 0)
 	restored := &bucket.Restored{History: "old", Point: point}
 	backup := func(history string, after time.Duration) []listedBackup {
@@ -26,14 +26,34 @@ func TestRestoreFromAnotherBucketRespectsThePodsOwn(t *testing.T) {
 		"a successor":  {backup("new", time.Hour), &podNode{}, "add new to restore.despite"},
 		"given up":     {backup("new", time.Hour), &podNode{despite: "new"}, "acceptOldLogins"},
 		"the original": {backup("old", time.Hour), &podNode{}, "add old to restore.despite"},
-		"as recent":    {backup("old", 0), &podNode{}, "acceptOldLogins"},
+		"as recent":    {backup("old", 0), &podNode{}, "add old to restore.despite"},
 		"accepted": {
 			backup("new", time.Hour), &podNode{despite: "new", acceptsLogins: true}, "<nil>",
 		},
 	} {
-		got := fmt.Sprint(c.pod.checkOwnBucket(c.own, restored))
+		c.pod.restoreArgs = []string{"s3://other"}
+		got := fmt.Sprint(c.pod.checkHistories(c.own, restored, "s3://own"))
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s", name, got)
+		}
+	}
+	own := &podNode{restoreArgs: []string{"s3://own"}, despite: "new"}
+	if err := own.checkHistories(backup("old", 0), restored, "s3://own"); err != nil {
+		t.Errorf("the only history of the pod's own bucket: %v", err)
+	}
+	both := append(backup("old", 0), backup("new", time.Hour)...)
+	got := fmt.Sprint(own.checkHistories(both, restored, "s3://own"))
+	if !strings.Contains(got, "acceptOldLogins") {
+		t.Errorf("a successor in the pod's own bucket: %s", got)
+	}
+}
+
+func TestRestoreFlagsCarryNoSettings(t *testing.T) {
+	for _, flag := range []string{"--set=log.retention.ms=-1", "-override", "--config=/x"} {
+		pd := &podNode{restoreArgs: []string{"s3://own", "--topic-set=retention.ms=-1", flag}}
+		name, _, _ := strings.Cut(flag, "=")
+		if got := fmt.Sprint(pd.restore(t.Context(), nil, "")); !strings.Contains(got, name+",") {
+			t.Errorf("%s: %s", flag, got)
 		}
 	}
 }

@@ -432,7 +432,8 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	return polled
 }
 
-// store commits a ledger, and deletes the earlier ones.
+// store commits a ledger, and deletes the earlier ones. It syncs the ledger, because the logs are
+// then compacted and refilled beyond what an earlier one allows.
 func (d *director) store(ctx context.Context, l *ledger) error {
 	stamped := *l
 	stamped.Stored = time.Now()
@@ -451,6 +452,9 @@ func (d *director) store(ctx context.Context, l *ledger) error {
 		return err
 	}
 	offset, err := d.samples.CoordinatorLog(d.epoch).Append(b, 0, 0, now)
+	if err == nil {
+		err = d.samples.Sync()
+	}
 	if err == nil {
 		err = d.awaitSamples(ctx, offset+1)
 	}

@@ -380,7 +380,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 	// A topic that was hidden has not been empty at the last sample.
 	shown := d.ledger.NoCut == hidesText && len(d.next.Internal) > len(d.ledger.Sample.Internal)
 	if old := d.ledger; old.Sample != nil && !old.Sample.regains(d.next) && !shown &&
-		!old.Shortened {
+		old.Short == nil {
 		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
 		scanned := d.link.collect(ctx, call{Scan: request}, scanTimeout+pollTimeout)
 		var ranges []*txnRanges

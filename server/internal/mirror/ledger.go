@@ -81,8 +81,9 @@ type ledger struct {
 	// open at some point between Sample and the next.
 	Open []*txnRanges
 
-	// Shortened means that a log has lost records of Sample, so the ledger begins anew at the next.
-	Shortened bool `json:",omitempty"`
+	// Short has the ends of the logs that have lost records of Sample. The ledger then begins anew
+	// at the next sample.
+	Short shortEnds `json:",omitempty"`
 
 	Cut   *consistentPoint // the latest; may be nil
 	NoCut string           // why the latest window has none

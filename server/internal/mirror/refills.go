@@ -18,10 +18,36 @@ const refilledText = "a partition has lost records that it had copied"
 // crash would otherwise leave no trace of the loss.
 const maxStartDelay = 5 * time.Second
 
+// shortEnds has the lowest ends that logs have had, by topic id and partition.
+type shortEnds map[string]map[int32]int64
+
+// limit returns an offset, or the log's lowest end if that is lower.
+func (s shortEnds) limit(k key, offset int64) int64 {
+	if end, has := s[k.Topic][k.Index]; has {
+		return min(end, offset)
+	}
+	return offset
+}
+
+func (s shortEnds) lower(k key, end int64) {
+	if s[k.Topic] == nil {
+		s[k.Topic] = map[int32]int64{}
+	}
+	s[k.Topic][k.Index] = s.limit(k, end)
+}
+
+func (s shortEnds) clone() shortEnds {
+	next := shortEnds{}
+	for topic, ends := range s {
+		next[topic] = maps.Clone(ends)
+	}
+	return next
+}
+
 // reliedOn returns poll.ReliedOn, which is not nil.
 func (l *ledger) reliedOn() offsets {
 	switch {
-	case l.Sample != nil && !l.Shortened && l.Sample.Ends != nil:
+	case l.Sample != nil && l.Short == nil && l.Sample.Ends != nil:
 		return l.Sample.Ends
 	case l.Cut != nil && l.Cut.Ends != nil:
 		ends := maps.Clone(l.Cut.Ends)
@@ -34,18 +60,23 @@ func (l *ledger) reliedOn() offsets {
 // afterLosses returns l, or a ledger that relies on nothing which the copies have lost.
 func (l *ledger) afterLosses(copies []copyState) *ledger {
 	next := *l
+	changed := false
 	for _, c := range copies {
 		if c.state == nil || c.ShortAt == nil {
 			continue
 		}
-		next.Shortened = true
+		if !changed {
+			next.Short = l.Short.clone()
+			changed = true
+		}
+		next.Short.lower(c.key, *c.ShortAt)
 		if l.Cut != nil && c.topic != cluster.TransactionState &&
 			*c.ShortAt < l.Cut.Ends.of(c.key) {
 			next.Cut = nil
 			next.NoCut = refilledText
 		}
 	}
-	if next.Shortened == l.Shortened && next.Cut == l.Cut {
+	if !changed {
 		return l
 	}
 	return &next

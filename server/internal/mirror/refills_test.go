@@ -26,8 +26,21 @@ func TestLedgerReliesOnNothingThatALogHasLost(t *testing.T) {
 			{topic: c.topic, key: key{"id", 0}, state: &state{ShortAt: c.shortAt}},
 		})
 		got := fmt.Sprint(next.reliedOn())
-		if got != c.want || next.Shortened != (c.shortAt != nil) {
-			t.Errorf("%s: it relies on %s, and Shortened is %t", name, got, next.Shortened)
+		if got != c.want || (next.Short != nil) != (c.shortAt != nil) {
+			t.Errorf("%s: it relies on %s, and Short is %v", name, got, next.Short)
 		}
+	}
+}
+
+func TestRefilledOffsetsCountAsLostAndUnread(t *testing.T) {
+	refilled := copyState{topic: "orders", key: key{"id", 0}, state: &state{HW: 12, End: 12}}
+	l := &ledger{Sample: &sample{Ends: offsets{"id": {9}}}, Short: shortEnds{"id": {0: 2}}}
+	if n := l.lacking(refilled); n != 7 {
+		t.Errorf("it lacks %d offsets", n)
+	}
+	f := &forcing{ledger: l, memory: new(memory)}
+	r := f.newRewind([]copyState{refilled}, map[string][]cluster.MirrorCut{"orders": {{End: 12}}})
+	if end := r["orders"][0].End; end != 2 {
+		t.Errorf("groups may stay at %d", end)
 	}
 }

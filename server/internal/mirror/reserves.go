@@ -30,7 +30,7 @@ func (m *Mirror) newCopies(endOf func(partition.Mirror) int64) (ends []position)
 
 // lacking returns how many offsets a log lacks of its new copy, which ends at the horizon, or of
 // the last sample. Its replica may have just emptied it, or have won an unclean election. A
-// replaced topic begins anew if the source undeletes it.
+// replaced topic begins anew if the source undeletes it. Refilled offsets may have other records.
 func (l *ledger) lacking(c copyState) int64 {
 	if c.state == nil {
 		return 0
@@ -39,7 +39,7 @@ func (l *ledger) lacking(c copyState) int64 {
 	if l.Sample != nil {
 		whole = max(whole, l.Sample.Ends.of(c.key), l.Sample.Kept.of(c.key))
 	}
-	return max(whole-c.end(), 0)
+	return max(whole-l.Short.limit(c.key, c.end()), 0)
 }
 
 // A reserve is a new copy on a node.

@@ -98,13 +98,16 @@ func (f *forcing) newRewind(copies []copyState, ends map[string][]cluster.Mirror
 	r := rewind{}
 	for _, c := range copies {
 		b := logBounds{Start: c.Start, End: ends[c.topic][c.key.Index].End}
+		if !hasPositions(c.topic) { // The groups have read other records than the refilled ones.
+			b.End = max(f.ledger.Short.limit(c.key, b.End), min(b.End, c.Start))
+		}
 		deletedSince := f.memory.keeps(c.key.Topic) && sampled[c.key.Topic] != nil
 		if c.Agreed && !f.memory.hasDiverged(c) && !deletedSince {
 			b.Silence = max(c.Silence, 1)
 		}
 		// A new copy has gaps beyond the sample, and may be of another history.
 		if hasPositions(c.topic) && sampled.of(c.key) >= c.Intact {
-			b.Sampled = sampled.of(c.key)
+			b.Sampled = f.ledger.Short.limit(c.key, sampled.of(c.key))
 		}
 		r[c.topic] = append(r[c.topic], f.bound(b, c, sampled))
 	}

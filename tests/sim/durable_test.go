@@ -1,6 +1,9 @@
 package sim
 
-import "oncelog/internal/vfs"
+import (
+	"oncelog/cluster"
+	"oncelog/internal/vfs"
+)
 
 // checkDurable checks that a power failure would leave each leader of a promoted mirror its copy.
 func (x *takeover) checkDurable() {
@@ -25,6 +28,25 @@ func (x *takeover) checkDurable() {
 				}
 			}
 		}
+	}
+}
+
+// checkLedgerDurable checks that a power failure would take only a ledger that is being stored.
+func (x *takeover) checkLedgerDurable() {
+	tp := topicPartition{cluster.MirrorSamples, 0}
+	p := partitionOf(x.image(), tp)
+	if p == nil || p.Leader < 0 {
+		return
+	}
+	disk := x.node(p.Leader).process.Load().disk
+	batches, _ := x.readLog(disk.CrashClone(nil), tp)
+	if len(batches) < 2 {
+		return
+	}
+	stored := batches[len(batches)-2].Header()
+	failed := disk.CrashClone(x.namedStream("ledger"))
+	if stored.LeaderEpoch == p.LeaderEpoch && x.logEnd(failed, tp) <= stored.LastOffset() {
+		x.failf("a power failure would take the ledger at offset %d", stored.LastOffset())
 	}
 }
 

@@ -165,6 +165,7 @@ func (x *takeover) takeOver() bool {
 	calm := oneIn(x.rng, 2) || directed
 	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
 	known := !oneIn(x.rng, 6) && x.eventually("a cut is known", x.checkCut)
+	x.checkLedgerDurable()
 	x.commitAhead()
 	x.faults.Go(func() { (&nemesis{sim: x.source, rng: x.stream(3)}).run(mirrorFaultTime) })
 	x.faults.Go(func() { (&nemesis{sim: x.sim, rng: x.stream(2)}).run(mirrorFaultTime) })

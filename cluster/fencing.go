@@ -71,7 +71,7 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 		}
 		w := changeRequest{broker: b.ID}
 		switch dir := p.Directory(b.ID); {
-		case added && !b.canUse(dir) && (len(without(p.established(), b.ID)) > 0 || !kept):
+		case added && !b.canUse(dir) && (p.outlasts(b.ID) || !kept):
 			// The directory has been replaced. A replica that cannot be fetched again waits for
 			// its return, unless the whole node is new.
 			w.loss = lostAll
@@ -83,4 +83,14 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 		}
 		return w, true
 	})
+}
+
+// outlasts reports whether another replica may have all that a broker's replica of p has committed.
+func (p *Partition) outlasts(brokerID int32) bool {
+	holders := union(p.ISR, p.ELR)
+	if len(holders) == 0 {
+		holders = p.LastKnownELR
+	}
+	return len(without(p.established(), brokerID)) > 0 &&
+		!slices.Equal(holders, []int32{brokerID})
 }

@@ -19,7 +19,11 @@ import (
 func (r *Reconciler) giveUpLost(im *cluster.Image) []cluster.Placement {
 	accepted := r.replicas.TakeLossConsent()
 	dirs := r.replicas.Directories()
-	lost := r.lostReplicas(im)
+	lost := r.lostReplicas(im, func(p *cluster.Partition) bool {
+		// The last complete replica of several has waited until an operator elected another.
+		isReplaced := p.Leader >= 0 && !p.Withdrawn(r.nodeID)
+		return len(p.Replicas) == 1 || isReplaced && accepted != nil
+	})
 	if len(lost) == 0 {
 		return nil
 	}
@@ -52,12 +56,14 @@ func (r *Reconciler) giveUpLost(im *cluster.Image) []cluster.Placement {
 	return lost
 }
 
-// lostReplicas returns the only replicas of partitions that none of this node's directories has.
-func (r *Reconciler) lostReplicas(im *cluster.Image) (lost []cluster.Placement) {
+// lostReplicas returns this node's replicas of some partitions that none of its directories has.
+func (r *Reconciler) lostReplicas(
+	im *cluster.Image, counts func(*cluster.Partition) bool,
+) (lost []cluster.Placement) {
 	for t := range im.Topics() {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if len(p.Replicas) == 1 && p.Replicas[0] == r.nodeID && im.Offline(p, r.nodeID) &&
+			if slices.Contains(p.Replicas, r.nodeID) && im.Offline(p, r.nodeID) && counts(p) &&
 				r.replicas.Get(t.Name, int32(i)) == nil {
 				lost = append(lost, cluster.Placement{
 					TopicID: t.ID, Index: int32(i), Directory: p.Directory(r.nodeID),

@@ -33,11 +33,9 @@ func (m *member) register(
 		return err
 	}
 	q := m.quorum()
-	// The quorum refuses a static voter with another disk, but admits an observer.
-	if q.Dynamic() || !slices.Contains(q.Voters(), m.NodeID) {
-		if err := im.CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
-			return err
-		}
+	// The quorum sees only the metadata directory, which may be on another disk.
+	if err := im.CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
+		return err
 	}
 	wentBack := q.WentBack()
 	old := oldCopies(im.Broker(m.NodeID), replicas.Pasts(), wentBack)

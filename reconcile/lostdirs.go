@@ -22,7 +22,7 @@ func (r *Reconciler) giveUpLost(im *cluster.Image) []cluster.Placement {
 	lost := r.lostReplicas(im, func(p *cluster.Partition) bool {
 		// The last complete replica of several has waited until an operator elected another.
 		isReplaced := p.Leader >= 0 && !p.Withdrawn(r.nodeID)
-		return len(p.Replicas) == 1 || isReplaced && accepted != nil
+		return len(p.Replicas) == 1 || isReplaced
 	})
 	if len(lost) == 0 {
 		return nil

@@ -29,8 +29,7 @@ type copier struct {
 	round       atomic.Int64  // the last comparison that the director has asked for
 	installable chan struct{} // capacity 1; see install
 	stale       chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
-
-	heldUntil atomic.Pointer[time.Time] // see isHeld
+	checked     chan struct{} // capacity 1; see shortAt
 
 	mu     sync.Mutex
 	copies map[key]*progress
@@ -108,7 +107,6 @@ type target struct {
 // run copies until ctx is done.
 func (c *copier) run(ctx context.Context) {
 	c.link.log.Info("this cluster is a mirror, and accepts no writes", "file", c.link.source.path)
-	c.heldUntil.Store(new(time.Now().Add(maxStartDelay)))
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer c.assign(new(layout))      // the partitions are no longer copied
@@ -140,6 +138,7 @@ func (c *copier) run(ctx context.Context) {
 		select {
 		case <-applied:
 			c.refresh() // there may be a new topic
+		case <-c.checked:
 		case next := <-layouts:
 			if next != nil {
 				l = next
@@ -225,7 +224,7 @@ func (c *copier) assign(l *layout) map[string][]target {
 			c.refresh()
 		} else if address := l.brokers[from.leaders[k.Index]]; address == "" {
 			c.refresh() // no fetcher will fail, and ask for the next leader
-		} else {
+		} else if p.wasWhole {
 			targets[address] = append(targets[address], target{p, from.epochs[k.Index]})
 		}
 	})

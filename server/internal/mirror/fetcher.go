@@ -182,10 +182,6 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 	if err := f.copier.checkDirected(); err != nil {
 		return err
 	}
-	if f.copier.isHeld() {
-		sleep.For(ctx, pollInterval)
-		return nil
-	}
 	if f.link.memory().Paused {
 		return errBypassed
 	}

@@ -69,7 +69,7 @@ func (m *Mirror) Init(o Options) {
 	m.copier = &copier{
 		link: m.link, admitCopy: o.AdmitCopy, directed: time.Now(),
 		stale: make(chan struct{}, 1), installable: make(chan struct{}, 1),
-		sessions: map[sourceSession]bool{},
+		checked: make(chan struct{}, 1), sessions: map[sourceSession]bool{},
 	}
 	m.copier.metrics.register(m, o.Registerer)
 }

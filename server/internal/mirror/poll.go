@@ -39,7 +39,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			_ = replica.Mirror().Trim(start) // the next poll repeats it
 		}
 		s := m.copier.stateOf(k, epoch, im.Mirror().Began)
-		s.ShortAt = m.copier.shortAt(k, epoch, p.ReliedOn)
+		s.ShortAt = m.copier.shortAt(k, epoch, p)
 		o := s.readEnds(replica)
 		s.Unbroken = m.copier.unbroken(k) // It follows the ends, so that it covers them.
 		s.Alone = o.HW < o.End && lacksReplicas(&t.Partitions[k.Index], replica)
@@ -87,7 +87,6 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
-	m.copier.noteChecked(p, a.States)
 	m.makeDurable(ctx, p, a)
 	m.describeAside(remembered, a)
 	m.describeFaults(ctx, p, a)

@@ -3,20 +3,17 @@ package mirror
 import (
 	"context"
 	"maps"
-	"time"
+	"slices"
 
 	"oncelog/cluster"
 )
 
 // A log may lose records that the ledger has, as in a power failure, and get those offsets again.
 // The source may have other records there by then, and nothing is left to compare them with. So a
-// new leader says that its log was short, until the ledger no longer relies on those offsets.
+// new leader says that its log was short, and fetches nothing, until the ledger no longer relies on
+// those offsets.
 
 const refilledText = "a partition has lost records that it had copied"
-
-// maxStartDelay bounds how long a node that has started waits for that before it fetches. Another
-// crash would otherwise leave no trace of the loss.
-const maxStartDelay = 5 * time.Second
 
 // shortEnds has the lowest ends that logs have had, by topic id and partition.
 type shortEnds map[string]map[int32]int64
@@ -46,15 +43,17 @@ func (s shortEnds) clone() shortEnds {
 
 // reliedOn returns poll.ReliedOn, which is not nil.
 func (l *ledger) reliedOn() offsets {
-	switch {
-	case l.Sample != nil && l.Short == nil && l.Sample.Ends != nil:
-		return l.Sample.Ends
-	case l.Cut != nil && l.Cut.Ends != nil:
-		ends := maps.Clone(l.Cut.Ends)
-		delete(ends, l.Sample.Log) // A forced promotion empties the transaction log.
-		return ends
+	if l.Sample == nil || l.Sample.Ends == nil {
+		return offsets{}
 	}
-	return offsets{}
+	ends := maps.Clone(l.Sample.Ends)
+	for topic := range l.Short {
+		ends[topic] = slices.Clone(ends[topic])
+		for i, end := range ends[topic] {
+			ends[topic][i] = l.Short.limit(key{topic, int32(i)}, end)
+		}
+	}
+	return ends
 }
 
 // afterLosses returns l, or a ledger that relies on nothing which the copies have lost.
@@ -96,35 +95,22 @@ func (d *director) noteLosses(ctx context.Context, polled *nodeStates) bool {
 	return true
 }
 
-// shortAt returns state.ShortAt.
-func (c *copier) shortAt(k key, epoch int32, reliedOn offsets) *int64 {
+// shortAt returns state.ShortAt. It lets the partition be fetched if that is nil.
+func (c *copier) shortAt(k key, epoch int32, asked *poll) *int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.copies[k]
-	if p == nil || p.epoch != epoch || reliedOn == nil {
+	// A director of v0.5.0 sends no such ends, and no Hold.
+	if p == nil || p.epoch != epoch || p.wasWhole || asked.ReliedOn == nil && asked.Hold {
 		return nil
 	}
-	p.wasWhole = p.wasWhole || p.firstEnd >= reliedOn.of(k)
-	if p.wasWhole {
-		return nil
+	if p.firstEnd < asked.ReliedOn.of(k) {
+		return new(p.firstEnd)
 	}
-	return new(p.firstEnd)
-}
-
-// noteChecked follows the answer to a poll.
-func (c *copier) noteChecked(p *poll, states []*state) {
-	for _, s := range states {
-		if s.ShortAt != nil {
-			return
-		}
+	p.wasWhole = true
+	select {
+	case c.checked <- struct{}{}:
+	default:
 	}
-	if p.ReliedOn != nil {
-		c.heldUntil.Store(nil)
-	}
-}
-
-// isHeld reports whether the fetchers still wait after the node's start.
-func (c *copier) isHeld() bool {
-	until := c.heldUntil.Load()
-	return until != nil && time.Now().Before(*until)
+	return nil
 }

@@ -18,16 +18,16 @@ func TestLedgerReliesOnNothingThatALogHasLost(t *testing.T) {
 		want    string
 	}{
 		"nothing":             {"orders", nil, "map[id:[9] txns:[9]]"},
-		"above the point":     {"orders", new(int64(5)), "map[id:[5]]"},
-		"below the point":     {"orders", new(int64(4)), "map[]"},
-		"the transaction log": {cluster.TransactionState, new(int64(0)), "map[id:[5]]"},
+		"above the point":     {"orders", new(int64(5)), "map[id:[5] txns:[9]]"},
+		"below the point":     {"orders", new(int64(4)), "map[id:[4] txns:[9]]"},
+		"the transaction log": {cluster.TransactionState, new(int64(0)), "map[id:[0] txns:[9]]"},
 	} {
 		next := whole.afterLosses([]copyState{
 			{topic: c.topic, key: key{"id", 0}, state: &state{ShortAt: c.shortAt}},
 		})
 		got := fmt.Sprint(next.reliedOn())
-		if got != c.want || (next.Short != nil) != (c.shortAt != nil) {
-			t.Errorf("%s: it relies on %s, and Short is %v", name, got, next.Short)
+		if got != c.want || (next.Cut == nil) != (name == "below the point") {
+			t.Errorf("%s: it relies on %s, and its point is %v", name, got, next.Cut)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ReadGivenUp returns the directory ids in the GivenUpFile of a node's metadata directory.
-func ReadGivenUp(fsys vfs.FS, dir string) (ids [][16]byte, _ error) {
+func ReadGivenUp(fsys vfs.FS, dir string) ([][16]byte, error) {
 	const maxBytes = 1 << 20
 	path := filepath.Join(dir, GivenUpFile)
 	data, err := vfs.ReadFile(fsys, path, maxBytes)
@@ -22,6 +22,7 @@ func ReadGivenUp(fsys vfs.FS, dir string) (ids [][16]byte, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	var ids [][16]byte
 	for text := range strings.FieldsSeq(string(data)) {
 		id, err := protocol.ParseUUID(text)
 		if err != nil {

@@ -122,3 +122,24 @@ func (s *site) commitToBoth(value string) {
 		&kgo.Record{Topic: "paid", Value: []byte(value)}).FirstErr())
 	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
 }
+
+func TestKeptTopicThatHasLostRecordsNeedsConsent(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "paid")
+	source.commitToBoth("first")
+	mirror.awaitCutAfter(time.Now())
+	segment := filepath.Join(mirror.dirs[0], "paid-0", "00000000000000000000.log")
+	synced, err := os.Stat(segment)
+	must(t, err)
+	source.commitToBoth("second")
+	mirror.awaitCutAfter(time.Now())
+	source.run("topic delete paid -y", 0)
+	mirror.await("mirror", 0, "paid: the source has deleted it")
+
+	mirror.killAll()
+	must(t, os.Truncate(segment, synced.Size()))
+	mirror.cluster.Nodes[0].Restart()
+	mirror.awaitCutAfter(time.Now())
+	source.killAll()
+	mirror.await("mirror promote --force --dry-run", 1, "lacks 2 offsets, in 1 partition")
+}

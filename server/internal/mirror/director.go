@@ -170,7 +170,7 @@ func (d *director) round(ctx context.Context) time.Duration {
 			}
 		}
 		if err == nil {
-			s.Kept, err = polled.endsBeside(s)
+			s.Kept, err = polled.endsBeside(s, d.ledger.Sample)
 		}
 		if err == nil {
 			d.next = s

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -70,8 +71,10 @@ func (c *nodeStates) checkWithin(ends offsets) error {
 	return nil
 }
 
-// endsBeside returns the high watermarks of the topics that a sample lacks.
-func (c *nodeStates) endsBeside(s *sample) (ends offsets, err error) {
+// endsBeside returns the high watermarks of the topics that a sample lacks. None is below that of
+// the last sample, which may be nil: nothing can refill such a log, so its loss must stay known.
+func (c *nodeStates) endsBeside(s, last *sample) (ends offsets, err error) {
+	last = cmp.Or(last, new(sample))
 	ends = offsets{}
 	eachPartition(c.im, func(t *cluster.Topic, k key) {
 		switch state := c.states[k]; {
@@ -79,7 +82,7 @@ func (c *nodeStates) endsBeside(s *sample) (ends offsets, err error) {
 		case state == nil:
 			err = topicError{t.Name, k.Index, errors.New(leaderless)}
 		default:
-			ends[k.Topic] = append(ends[k.Topic], state.HW)
+			ends[k.Topic] = append(ends[k.Topic], max(state.HW, last.Ends.of(k), last.Kept.of(k)))
 		}
 	})
 	return ends, err

@@ -24,6 +24,13 @@ func (r *Reconciler) giveUpLost(im *cluster.Image) []cluster.Placement {
 		isReplaced := p.Leader >= 0 && !p.Withdrawn(r.nodeID)
 		return len(p.Replicas) == 1 || isReplaced
 	})
+	awaited := r.lostReplicas(im, func(p *cluster.Partition) bool {
+		return len(p.Replicas) > 1 && p.Leader < 0 && !p.Withdrawn(r.nodeID)
+	})
+	if len(awaited) > 0 {
+		r.log.Warn("partitions without a leader have a replica in a log directory that is missing "+
+			"or offline: bring it back before you elect another", "partitions", len(awaited))
+	}
 	if len(lost) == 0 {
 		return nil
 	}

@@ -139,6 +139,12 @@ func EndAcceptance(fsys vfs.FS, dir string) error {
 	return err
 }
 
+// LossAccepted reports whether the directory has an AcceptLostDirectoryFile.
+func LossAccepted(fsys vfs.FS, dir string) bool {
+	_, err := fsys.Stat(filepath.Join(dir, AcceptLostDirectoryFile))
+	return err == nil
+}
+
 // TakeLossConsent durably removes the AcceptLostDirectoryFile, and reports whether there was one.
 func TakeLossConsent(fsys vfs.FS, dir string) (bool, error) {
 	return takeFile(fsys, dir, AcceptLostDirectoryFile)

@@ -42,6 +42,8 @@ type Past struct {
 	Last logdir.Registration
 	// Accepted is set if the operator wants to go on with the directory even if it is an old copy.
 	Accepted bool
+	// AcceptsLoss is set if the operator gives up the directories that the broker no longer has.
+	AcceptsLoss bool
 }
 
 // Pasts returns the Past of each online directory.
@@ -49,7 +51,8 @@ func (d *LogDirs) Pasts() (pasts []Past) {
 	for s := range d.usable() {
 		pasts = append(pasts, Past{
 			Path: s.dir, ID: s.DirectoryID(), Last: s.integrity.Load().Last,
-			Accepted: logdir.OldCopyAccepted(s.env.fsys, s.dir),
+			Accepted:    logdir.OldCopyAccepted(s.env.fsys, s.dir),
+			AcceptsLoss: logdir.LossAccepted(s.env.fsys, s.dir),
 		})
 	}
 	return pasts

@@ -33,8 +33,7 @@ func (m *member) register(
 		return err
 	}
 	q := m.quorum()
-	// The quorum sees only the metadata directory, which may be on another disk.
-	if err := im.CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
+	if err := m.checkLogDirs(im, r, replicas.Pasts()); err != nil {
 		return err
 	}
 	wentBack := q.WentBack()
@@ -89,6 +88,20 @@ func (m *member) register(
 	})
 	m.lifecycle.Store(lc)
 	return err
+}
+
+// checkLogDirs returns an error if the node would give up last copies without consent. The quorum
+// sees only the metadata directory, which may be on another disk.
+func (m *member) checkLogDirs(
+	im *cluster.Image, r cluster.Registration, pasts []partition.Past,
+) error {
+	err := im.CheckLogDirs(m.NodeID, r.LogDirs)
+	accepts := func(p partition.Past) bool { return p.AcceptsLoss }
+	if err == nil || slices.ContainsFunc(pasts, accepts) {
+		return nil
+	}
+	return fmt.Errorf("%w, or without a controller, with the empty file %s", err,
+		filepath.Join(m.Config().LogDirs()[0], logdir.AcceptLostDirectoryFile))
 }
 
 // oldCopies returns the directories that the broker b has changed since they were copied. b may be

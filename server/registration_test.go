@@ -4,6 +4,7 @@ import (
 	"path"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"oncelog/cluster"
@@ -47,4 +48,22 @@ func TestReplicaThatCannotBeReadReportsAnUnknownLogEnd(t *testing.T) {
 		}
 		_ = replicas.Close() // It may report the offline replica.
 	}
+}
+
+func TestVoterWithOnlyItsMetadataGivesUpNoLastCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "metadata.log.dir=/metadata")
+		c.createTopic("lone", [][]int32{{3}})
+		c.stop(3)
+		if err := c.nodes[3].fs.RemoveAll(c.config(3).LogDirs()[0]); err != nil {
+			t.Fatal(err)
+		}
+		expectRefusal(t, c.launch(3), "the only complete copy of lone-0: bring that back")
+		consent := c.config(3).LogDirs()[0] + "/accept-lost-directory"
+		if err := vfs.WriteFileAtomic(c.nodes[3].fs, consent, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.start(3)
+		c.awaitFullISR("lone")
+	})
 }

@@ -187,17 +187,20 @@ func (im *Image) CheckLogDirs(brokerID int32, dirs [][16]byte) error {
 
 func (e Endpoint) address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
+// holders returns the eligible replicas, which have every committed record, or else the last known
+// ones, which may. Without those, any replica may.
+func (p *Partition) holders() []int32 {
+	if eligible := union(p.ISR, p.ELR); len(eligible) > 0 {
+		return eligible
+	}
+	return p.LastKnownELR
+}
+
 // lastCopies returns the partitions of which no other broker is known to have a complete copy.
 func (im *Image) lastCopies(brokerID int32) (names []string) {
 	for t := range im.Topics() {
 		for i, p := range t.Partitions {
-			// The eligible replicas have every committed record. The last known ones may, and
-			// without those, any replica may.
-			holders := union(p.ISR, p.ELR)
-			if len(holders) == 0 {
-				holders = p.LastKnownELR
-			}
-			if slices.Contains(p.Replicas, brokerID) && len(without(holders, brokerID)) == 0 {
+			if slices.Contains(p.Replicas, brokerID) && len(without(p.holders(), brokerID)) == 0 {
 				names = append(names, fmt.Sprintf("%s-%d", t.Name, i))
 			}
 		}

@@ -87,10 +87,6 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 
 // outlasts reports whether another replica may have all that a broker's replica of p has committed.
 func (p *Partition) outlasts(brokerID int32) bool {
-	holders := union(p.ISR, p.ELR)
-	if len(holders) == 0 {
-		holders = p.LastKnownELR
-	}
 	return len(without(p.established(), brokerID)) > 0 &&
-		!slices.Equal(holders, []int32{brokerID})
+		!slices.Equal(p.holders(), []int32{brokerID})
 }

@@ -33,7 +33,7 @@ func (m *member) register(
 		return err
 	}
 	q := m.quorum()
-	if err := m.checkLogDirs(im, r, replicas.Pasts()); err != nil {
+	if err := m.checkLogDirs(im, r, replicas); err != nil {
 		return err
 	}
 	wentBack := q.WentBack()
@@ -93,12 +93,14 @@ func (m *member) register(
 // checkLogDirs returns an error if the node would give up last copies without consent. The quorum
 // sees only the metadata directory, which may be on another disk.
 func (m *member) checkLogDirs(
-	im *cluster.Image, r cluster.Registration, pasts []partition.Past,
+	im *cluster.Image, r cluster.Registration, replicas *partition.LogDirs,
 ) error {
 	err := im.CheckLogDirs(m.NodeID, r.LogDirs)
-	accepts := func(p partition.Past) bool { return p.AcceptsLoss }
-	if err == nil || slices.ContainsFunc(pasts, accepts) {
+	if err == nil {
 		return nil
+	}
+	if slices.ContainsFunc(replicas.Pasts(), func(p partition.Past) bool { return p.AcceptsLoss }) {
+		return replicas.GiveUp(im.Broker(m.NodeID).LogDirs)
 	}
 	return fmt.Errorf("%w, or without a controller, with the empty file %s", err,
 		filepath.Join(m.Config().LogDirs()[0], logdir.AcceptLostDirectoryFile))

@@ -65,5 +65,8 @@ func TestVoterWithOnlyItsMetadataGivesUpNoLastCopy(t *testing.T) {
 		}
 		c.start(3)
 		c.awaitFullISR("lone")
+		if ids, err := logdir.ReadGivenUp(c.nodes[3].fs, "/metadata"); len(ids) != 1 {
+			t.Errorf("it has given up the directories %v: %v", ids, err)
+		}
 	})
 }

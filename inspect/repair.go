@@ -67,6 +67,10 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	if o.Config.Clustered() {
 		return clusteredError(nodeID)
 	}
+	givenUp, err := logdir.ReadGivenUp(fsys, o.Config.MetadataHome())
+	if err != nil {
+		return err
+	}
 	for _, dir := range o.Config.LogDirs() {
 		c := &checker{
 			fsys: fsys, dir: dir, nodeID: -1,
@@ -82,6 +86,9 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 				return fmt.Errorf(
 					"%s belongs to node %d, but node.id is %d: pass the broker's settings",
 					dir, p.NodeID, nodeID)
+			}
+			if slices.Contains(givenUp, [16]byte(p.DirectoryID)) {
+				return fmt.Errorf("%s: %w", dir, logdir.ErrGivenUp)
 			}
 			r.adoption.ClusterID = p.ClusterID
 			c.directoryID = p.DirectoryID

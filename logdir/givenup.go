@@ -11,6 +11,10 @@ import (
 	"oncelog/protocol"
 )
 
+// ErrGivenUp is the error for a log directory that the GivenUpFile lists.
+var ErrGivenUp = errors.New("this directory was given up, so its partitions are outdated: " +
+	"unmount it if it covers its successor, or move all its files away to use it as a new one")
+
 // ReadGivenUp returns the directory ids in the GivenUpFile of a node's metadata directory.
 func ReadGivenUp(fsys vfs.FS, dir string) ([][16]byte, error) {
 	const maxBytes = 1 << 20

@@ -99,9 +99,6 @@ func (d *LogDirs) GiveUp(ids [][16]byte) error {
 	return logdir.WriteGivenUp(s.env.fsys, home, all)
 }
 
-var errGivenUp = errors.New("this directory was given up, so its partitions are outdated: " +
-	"unmount it if it covers its successor, or move all its files away to use it as a new one")
-
 // failGivenUp takes such directories offline before anything reads their replicas.
 func (d *LogDirs) failGivenUp(o Options) error {
 	if o.Config == nil {
@@ -112,10 +109,9 @@ func (d *LogDirs) failGivenUp(o Options) error {
 		return err
 	}
 	for _, dir := range d.dirs {
-		// Opening the directory reports an error.
-		p, _ := logdir.ReadProperties(o.FS, dir.path)
+		p, _ := logdir.ReadProperties(o.FS, dir.path) // Opening the directory reports an error.
 		if slices.Contains(ids, [16]byte(p.DirectoryID)) {
-			dir.fail(&fs.PathError{Op: "open", Path: dir.path, Err: errGivenUp})
+			dir.fail(&fs.PathError{Op: "open", Path: dir.path, Err: logdir.ErrGivenUp})
 		}
 	}
 	return nil

@@ -173,6 +173,11 @@ func candidates(p PartitionStatus) (lines []string) {
 		return append(lines, `to go on with the longest running log, and give up what that lacks, `+
 			`run "oncelog cluster elect"`)
 	}
+	// The node runs, and replacing it would give up its other partitions too.
+	if slices.ContainsFunc(p.Causes, func(c Cause) bool { return c.Reason == reasonStorage }) {
+		return append(lines, "to go on without its records, see "+
+			"docs/troubleshooting.md#a-partition-is-offline")
+	}
 	return append(lines, fmt.Sprintf(`to go on without its records, run `+
 		`"oncelog cluster replace %d --force" and start an empty node with that id`, p.Awaited[0]))
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"oncelog/tests/brokertest"
 )
 
 func TestLostLogDirectoryCostsOnlyItsOwnPartitions(t *testing.T) {
@@ -47,8 +49,12 @@ func TestLostLogDirectoryCostsOnlyItsOwnPartitions(t *testing.T) {
 	node.Restart()
 	node.AllowErrors()
 	node.WaitLog("was given up")
-	mirror.await("cluster", 1)
+	mirror.await("cluster", 1, "troubleshooting.md#a-partition-is-offline")
 	node.Stop()
+	_, err := brokertest.Command{
+		Line: "repair", Args: []string{"--config", node.WriteConfig()}, Timeout: timeout,
+	}.Try(t, 1, "was given up")
+	must(t, err)
 	node.Set("log.dirs=" + node.Dir() + "," + second + "," + unmounted)
 	node.Restart()
 	node.AllowErrors()

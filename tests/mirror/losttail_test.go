@@ -140,6 +140,9 @@ func TestKeptTopicThatHasLostRecordsNeedsConsent(t *testing.T) {
 	must(t, os.Truncate(segment, synced.Size()))
 	mirror.cluster.Nodes[0].Restart()
 	mirror.awaitCutAfter(time.Now())
+	const named = "paid-0: the mirror has lost 2 offsets"
+	mirror.await("mirror", 0, named)
 	source.killAll()
 	mirror.await("mirror promote --force --dry-run", 1, "lacks 2 offsets, in 1 partition")
+	mirror.await("mirror promote --force --accept-loss", 0, named)
 }

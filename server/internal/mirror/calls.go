@@ -75,6 +75,7 @@ type poll struct {
 	Sizes bool `json:"sizes,omitempty"` // asks for state.Bytes, as Final does
 	// ReliedOn has the ends that the ledger takes the logs to have. It is nil if it does not tell.
 	ReliedOn offsets `json:"reliedOn,omitzero"`
+	Director int32   `json:"director,omitempty"` // its leader epoch of cluster.MirrorSamples
 	// SourceSizes is sample.Sizes. It goes with Floor.
 	SourceSizes sizedLogs `json:"sizedLogs,omitempty"`
 	// Checkpoint makes the log start offsets durable, as Final tries to.

@@ -303,7 +303,6 @@ func (d *director) newPoll(l *ledger) *poll {
 	p := &poll{Complete: d.link.node.Image().Mirror().Began, Hold: true}
 	p.Floor, p.Starts = l.limits()
 	p.Stalled = l.isStalled()
-	p.ReliedOn = l.reliedOn()
 	if l.Sample != nil {
 		p.Complete = l.Sample.Time
 		p.SourceSizes = l.Sample.Sizes
@@ -317,6 +316,8 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	if p.Final {
 		timeout += scanTimeout
 	}
+	p.ReliedOn = d.ledger.reliedOn()
+	p.Director = d.epoch
 	p.Brokers = d.where.Brokers
 	p.Unapplied = d.unapplied
 	if !d.rulesRead.IsZero() {

@@ -92,7 +92,8 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 	p.NotCopied = d.lastNotCopied(remembered)
 	result := newDecision(polled.im, ends)
 	p.Denied = append(p.Denied, d.liftSizeLimits(polled, nil, nil, &result)...)
-	p.Denied = append(p.Denied, d.extendLimits(&l, &result)...)
+	p.Denied = slices.Concat(p.Denied, d.extendLimits(&l, &result),
+		l.lostOffsets(polled.copies(), remembered))
 	return p, result, err
 }
 

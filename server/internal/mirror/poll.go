@@ -177,6 +177,9 @@ func (m *Mirror) limitReplicas(p *poll, waits bool) {
 		if p.Final {
 			replica.Mirror().Retain()
 		}
+		if remembered.keeps(k.Topic) {
+			replica.RequestSync() // The source can no longer repair this copy.
+		}
 		if slices.Contains(p.Expired, k.Topic) {
 			replica.Mirror().Release()
 		} else if im.TopicByID(replica.TopicID()) != nil && !remembered.keeps(k.Topic) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"oncelog/cluster"
+	"oncelog/internal/prose"
 )
 
 // A log may lose records that the ledger has, as in a power failure, and get those offsets again.
@@ -43,10 +44,11 @@ func (s shortEnds) clone() shortEnds {
 
 // reliedOn returns poll.ReliedOn, which is not nil.
 func (l *ledger) reliedOn() offsets {
-	if l.Sample == nil || l.Sample.Ends == nil {
-		return offsets{}
+	ends := offsets{}
+	if l.Sample != nil {
+		maps.Copy(ends, l.Sample.Ends)
+		maps.Copy(ends, l.Sample.Kept) // The source may undelete such a topic.
 	}
-	ends := maps.Clone(l.Sample.Ends)
 	for topic := range l.Short {
 		ends[topic] = slices.Clone(ends[topic])
 		for i, end := range ends[topic] {
@@ -70,7 +72,7 @@ func (l *ledger) afterLosses(copies []copyState) *ledger {
 		}
 		next.Short.lower(c.key, *c.ShortAt)
 		if l.Cut != nil && c.topic != cluster.TransactionState &&
-			*c.ShortAt < l.Cut.Ends.of(c.key) {
+			*c.ShortAt < max(l.Cut.Ends.of(c.key), l.Cut.Kept.of(c.key)) {
 			next.Cut = nil
 			next.NoCut = refilledText
 		}
@@ -95,13 +97,35 @@ func (d *director) noteLosses(ctx context.Context, polled *nodeStates) bool {
 	return true
 }
 
+// checksEnds reports whether a poll has the ends of the latest ledger. A deposed director has an
+// earlier one. A director of v0.5.0 sends no ends and no Hold, and must not stop the copy.
+func (p *poll) checksEnds(im *cluster.Image) bool {
+	samples := im.Topic(cluster.MirrorSamples)
+	return !p.Hold ||
+		p.ReliedOn != nil && samples != nil && p.Director >= samples.Partitions[0].LeaderEpoch
+}
+
+// lostOffsets names the logs that have lost records of the last sample.
+func (l *ledger) lostOffsets(copies []copyState, m *memory) (list notes) {
+	for _, c := range copies {
+		_, wasShort := l.Short[c.key.Topic][c.key.Index]
+		if n := l.lacking(c); n > 0 && (wasShort || m.keeps(c.key.Topic)) {
+			list.add(c.topic, c.key.Index, "the mirror has lost "+prose.Count(n, "offset")+
+				" that it had copied")
+		}
+	}
+	return list
+}
+
 // shortAt returns state.ShortAt. It lets the partition be fetched if that is nil.
 func (c *copier) shortAt(k key, epoch int32, asked *poll) *int64 {
+	if !asked.checksEnds(c.link.node.Image()) {
+		return nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.copies[k]
-	// A director of v0.5.0 sends no such ends, and no Hold.
-	if p == nil || p.epoch != epoch || p.wasWhole || asked.ReliedOn == nil && asked.Hold {
+	if p == nil || p.epoch != epoch || p.wasWhole {
 		return nil
 	}
 	if p.firstEnd < asked.ReliedOn.of(k) {

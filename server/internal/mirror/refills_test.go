@@ -44,3 +44,14 @@ func TestRefilledOffsetsCountAsLostAndUnread(t *testing.T) {
 		t.Errorf("groups may stay at %d", end)
 	}
 }
+
+func TestPointEndsIfAnUndeletedTopicHasLostRecords(t *testing.T) {
+	l := &ledger{
+		Sample: &sample{Kept: offsets{"id": {9}}}, Cut: &consistentPoint{Kept: offsets{"id": {9}}},
+	}
+	short := copyState{topic: "orders", key: key{"id", 0}, state: &state{ShortAt: new(int64(4))}}
+	next := l.afterLosses([]copyState{short})
+	if l.reliedOn().of(short.key) != 9 || next.reliedOn().of(short.key) != 4 || next.Cut != nil {
+		t.Errorf("%v became %v, with the point %v", l.reliedOn(), next.reliedOn(), next.Cut)
+	}
+}

@@ -139,6 +139,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 			return "the mirror follows from " + minuteOf(since.Add(grace))
 		})...)
 	s.Deleted = append(s.Deleted, polled.damageOfKept(remembered)...)
+	s.Deleted = append(s.Deleted, v.ledger.lostOffsets(polled.copies(), remembered)...)
 	s.Held = heldCopies(polled)
 	if v.inventory.time.IsZero() {
 		s.Groups = v.ledger.Groups

@@ -171,6 +171,7 @@ func (d *LogDirs) CheckpointStarts() (err error) {
 type History struct {
 	Horizon   int64 // the removal horizon; see removals.go
 	TxnEnd    int64 // no batch at or above it belongs to a transaction
+	Cleaned   int64 // records below it may have superseded earlier ones here
 	Compacted bool  // the log may lack records, now or later
 	HasGaps   bool  // the log has been compacted, here or on the source
 }
@@ -190,12 +191,12 @@ func (m Mirror) AbortedAcross(offset int64) (list []AbortedTxn, _ error) {
 func (m Mirror) History() History {
 	p := m.p
 	_ = p.loadProducers() // a failure takes the replica offline
-	_, compacted := p.cleaning.checkpoint()
+	cleaned, compacted := p.cleaning.checkpoint()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	horizon := p.horizon.Since(0).Horizon
 	return History{
-		Horizon: horizon, TxnEnd: p.producers.txnEnd,
+		Horizon: horizon, TxnEnd: p.producers.txnEnd, Cleaned: cleaned,
 		Compacted: compacted || p.cfg.Load().CleanupCompact,
 		// Only the horizon shows the gaps within batches that were copied.
 		HasGaps: compacted || p.log != nil && horizon > p.log.Start(),

@@ -146,3 +146,27 @@ func TestKeptTopicThatHasLostRecordsNeedsConsent(t *testing.T) {
 	mirror.await("mirror promote --force --dry-run", 1, "lacks 2 offsets, in 1 partition")
 	mirror.await("mirror promote --force --accept-loss", 0, named)
 }
+
+func TestLedgerThatGoesBackUndoesNoCompaction(t *testing.T) {
+	source := startCompacting(t)
+	source.write("a", "old")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "log.cleaner.backoff.ms=50")
+	mirror.await("consume state", 0, "old")
+	mirror.awaitCutAfter(time.Now())
+	ledgers := filepath.Join(mirror.dirs[0], "__mirror_samples-0", "00000000000000000000.log")
+	early, err := os.Stat(ledgers)
+	must(t, err)
+	source.write("a", "new")
+	testenv.Eventually(t, timeout, func() error {
+		source.write(fmt.Sprint("key", source.end), "last")
+		_, err := mirror.try("consume state", 0, "^new\n")
+		return err
+	})
+	source.killAll()
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.killAll()
+	must(t, os.Truncate(ledgers, early.Size()))
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror promote --force --accept-loss", 1, "point is lost.*compacted")
+}

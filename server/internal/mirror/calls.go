@@ -172,6 +172,7 @@ type state struct {
 
 	Bytes     int64 `json:"bytes,omitempty"` // see measure, also for the next
 	OwnBytes  int64 `json:"ownBytes,omitempty"`
+	Cleaned   int64 `json:"cleaned,omitempty"`   // see partition.History
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`

@@ -413,7 +413,8 @@ func (f *forcing) endOf(c copyState) int64 {
 func (f *forcing) refusal() error {
 	if f.broken {
 		return refusef("The consistent point is lost: since then, a partition has been copied "+
-			"anew, or has skipped records that the source had deleted.%s", keepAllAdvice)
+			"anew or compacted, or has skipped records that the source had deleted.%s",
+			keepAllAdvice)
 	}
 	if f.how.AcceptLoss || f.how.KeepAll || f.plan.Waiting != nil {
 		return nil

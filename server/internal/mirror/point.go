@@ -25,10 +25,12 @@ type consistentPoint struct {
 	Completed, Aborted int        // numbers of producers
 }
 
-// isBrokenBy reports whether a log can no longer be truncated to the point.
+// isBrokenBy reports whether a log can no longer be truncated to the point. The cleaner passes it
+// only if the ledger has gone back in time.
 func (p *consistentPoint) isBrokenBy(c copyState) bool {
 	// A forced promotion empties the transaction log.
-	return c.topic != cluster.TransactionState && p.Ends.has(c.key) && p.Ends.of(c.key) < c.Intact
+	return c.topic != cluster.TransactionState && p.Ends.has(c.key) &&
+		p.Ends.of(c.key) < max(c.Intact, c.Cleaned)
 }
 
 // unstableIn returns how many offsets of a log may belong to transactions that the point aborts.

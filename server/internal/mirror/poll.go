@@ -64,6 +64,7 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
 		s.Compacted = history.Compacted
+		s.Cleaned = history.Cleaned
 		s.Gaps, s.Searching = m.copier.searchGaps(k, replica, history, &searchBytes)
 		s.Spanning = spanning(replica, s.Gaps)
 		open, err := openProducers(replica)
@@ -250,7 +251,7 @@ func (m *memory) amend(s *state, round int64) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
 			Compared: round, Orphans: s.Open, Agreed: true,
-			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck,
+			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck, Cleaned: s.Cleaned,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
 		s.Stopped = true

@@ -32,6 +32,10 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 		return fmt.Errorf("restore.flags has %s, whose settings the node would not get: move "+
 			"them to the value settings", flag)
 	}
+	if n.Policy == nil && n.Config.AuthorizerEnabled() { // A restore would leave the node to it.
+		return errors.New("remove authorizer.class.name from the settings for a restore; the " +
+			"pods check rights without it")
+	}
 	home := filepath.Clean(n.Config.MetadataHome())
 	staging := besideData(n, "restoring")
 	own := []string{"log.dirs=" + staging, "node.id=0"}

@@ -57,3 +57,17 @@ func TestRestoreFlagsCarryNoSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreRefusesAnAuthorizerBeforeItsDownload(t *testing.T) {
+	pd := &podNode{source: source{Set: []string{
+		"log.dirs=" + t.TempDir(),
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	}}}
+	n, err := pd.source.load(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(pd.restore(t.Context(), n, "")); !strings.Contains(got, "authorizer") {
+		t.Error(got)
+	}
+}

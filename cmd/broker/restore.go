@@ -176,6 +176,7 @@ func printRestoreNotes(w io.Writer, r *bucket.Restored) {
 	}
 	note(r.Omitted, "Not in this backup, because they were being deleted or restored: %s.")
 	note(r.LaterTiers, "Not in this backup, but tiered since, and restored by --tiers: %s.")
+	note(r.GrownTiers, "Later records of %s are tiered, and only --tiers restores those.")
 	if r.LaterTiersUnknown {
 		printLine(w, "The last catalog cannot be read, so topics may have been tiered since.")
 	}

@@ -235,7 +235,7 @@ func (r *nodeRestore) restore(ctx context.Context, cfg *config.Broker, dryRun bo
 	}
 	if !f.tiers {
 		var unread error // It must not stop the restore of an intact backup.
-		result.LaterTiers, unread = source.LaterTiers(ctx, f.store)
+		result.LaterTiers, result.GrownTiers, unread = source.LaterTiers(ctx, f.store)
 		result.LaterTiersUnknown = unread != nil
 	} else if dryRun {
 		result.PassesBackup, err = source.HasFullerBackup(ctx, f.store)

@@ -75,6 +75,8 @@ type Restored struct {
 	// LaterTiers has the topics that were created and tiered after the last backup. The caller sets
 	// it, from [Backup.LaterTiers].
 	LaterTiers []string `json:"laterTieredTopics,omitempty"`
+	// GrownTiers has the topics of the backup whose tiers have later records.
+	GrownTiers []string `json:"grownTieredTopics,omitempty"`
 	// LaterTiersUnknown means that the last catalog cannot be read for that.
 	LaterTiersUnknown bool `json:"laterTiersUnknown,omitempty"`
 	// PassesBackup is the result of [Backup.HasFullerBackup] for a dry run with the tiers. The

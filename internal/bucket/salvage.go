@@ -184,29 +184,35 @@ func newestTier(
 	return b, nil
 }
 
-// LaterTiers names the tiered topics of a history's last catalog that its last backup lacks. It
-// returns nil for an earlier backup.
-func (b Backup) LaterTiers(ctx context.Context, s objstore.Store) (names []string, _ error) {
+// LaterTiers names the tiered topics of a history's last catalog that its last backup lacks, and
+// those whose tiers have later records. It returns nothing for an earlier backup.
+func (b Backup) LaterTiers(
+	ctx context.Context, s objstore.Store,
+) (missing, grown []string, _ error) {
 	l, err := List(ctx, s, b.History())
 	if err != nil || l.Last().Key == "" {
-		return nil, err
+		return nil, nil, err
 	}
 	backups := l.Backups()
 	if len(backups) == 0 || backups[len(backups)-1].Key != b.Key {
-		return nil, nil
+		return nil, nil, nil
 	}
 	state, err := Load(ctx, s, l.Last().Key, nil)
 	if err != nil || state.Backup == nil {
-		return nil, err
+		return nil, nil, err
 	}
-	for id := range state.Tiers.Logs {
-		topic := state.Tiers.Topics[id.Topic]
-		if topic != nil && state.Backup.Topics[id.Topic] == nil {
-			names = append(names, topic.Name)
+	for id, tier := range state.Tiers.Logs {
+		switch topic := state.Tiers.Topics[id.Topic]; {
+		case topic == nil:
+		case state.Backup.Topics[id.Topic] == nil:
+			missing = append(missing, topic.Name)
+		case tier.TieredEnd > state.Backup.LogOf(id).End:
+			grown = append(grown, topic.Name)
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names), nil
+	slices.Sort(missing)
+	slices.Sort(grown)
+	return slices.Compact(missing), slices.Compact(grown), nil
 }
 
 // HasFullerBackup reports whether the history has a readable backup with topics, which a restore of

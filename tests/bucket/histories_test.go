@@ -257,3 +257,11 @@ func (s *site) awaitCatalog(topic string) {
 	probe := newSite(s.t, 1, "")
 	probe.await("restore --tiers --dry-run --json "+s.url, 0, topic)
 }
+
+func TestRestoreNamesTheRecordsThatWereTieredSinceItsBackup(t *testing.T) {
+	old := startSite(t, 1)
+	l := newTieredLog(t, old.Addrs()...)
+	old.run("backup now", 0)
+	l.fill()
+	newSite(t, 1, "").await("restore --dry-run "+old.url, 0, "Later records of "+l.name)
+}

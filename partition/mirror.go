@@ -171,7 +171,6 @@ func (d *LogDirs) CheckpointStarts() (err error) {
 type History struct {
 	Horizon   int64 // the removal horizon; see removals.go
 	TxnEnd    int64 // no batch at or above it belongs to a transaction
-	Cleaned   int64 // records below it may have superseded earlier ones here
 	Compacted bool  // the log may lack records, now or later
 	HasGaps   bool  // the log has been compacted, here or on the source
 }
@@ -191,17 +190,21 @@ func (m Mirror) AbortedAcross(offset int64) (list []AbortedTxn, _ error) {
 func (m Mirror) History() History {
 	p := m.p
 	_ = p.loadProducers() // a failure takes the replica offline
-	cleaned, compacted := p.cleaning.checkpoint()
+	_, compacted := p.cleaning.checkpoint()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	horizon := p.horizon.Since(0).Horizon
 	return History{
-		Horizon: horizon, TxnEnd: p.producers.txnEnd, Cleaned: cleaned,
+		Horizon: horizon, TxnEnd: p.producers.txnEnd,
 		Compacted: compacted || p.cfg.Load().CleanupCompact,
 		// Only the horizon shows the gaps within batches that were copied.
 		HasGaps: compacted || p.log != nil && horizon > p.log.Start(),
 	}
 }
+
+// Cleaned returns the offset below which records may have superseded earlier ones in this replica.
+// It is durable before the cleaner removes any.
+func (m Mirror) Cleaned() int64 { return m.p.horizon.Covered() }
 
 // Size returns the bytes of the batches from the log's start on, or -1 if they cannot be read.
 func (m Mirror) Size() int64 {

@@ -163,10 +163,9 @@ func TestLedgerThatGoesBackUndoesNoCompaction(t *testing.T) {
 		return err
 	})
 	source.killAll()
-	mirror.cluster.Nodes[0].Stop()
-	mirror.cluster.Nodes[0].Restart()
 	mirror.killAll()
 	must(t, os.Truncate(ledgers, early.Size()))
 	mirror.cluster.Nodes[0].Restart()
 	mirror.await("mirror promote --force --accept-loss", 1, "point is lost.*compacted")
+	mirror.await("mirror", 1, "no consistent point")
 }

@@ -118,6 +118,10 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 			cfg.RetentionBytes = -1
 		}
 	}
+	if topic == cluster.MirrorSamples { // No replica may lose a ledger that has taken effect.
+		cfg = new(*cfg)
+		cfg.FlushMessages = 1
+	}
 	if cluster.IsInternal(topic) {
 		cfg = new(*cfg) // the original may be shared
 		cfg.RollEarly = true

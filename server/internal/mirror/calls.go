@@ -109,6 +109,7 @@ type answer struct {
 	Gapped      []key      `json:"gapped,omitempty"`  // the replicas with gaps, also followers
 	Aside       []string   `json:"aside,omitempty"`   // see Mirror.topicsAside
 	Dropped     []string   `json:"dropped,omitempty"` // see Mirror.topicsDropped
+	Cleaned     []position `json:"cleaned,omitempty"` // see partition.Mirror.Cleaned
 	Faults      []fault    `json:"faults,omitempty"`  // also of followers
 	// Volatile means that poll.Checkpoint has failed.
 	Volatile bool `json:"volatile,omitempty"`
@@ -172,7 +173,6 @@ type state struct {
 
 	Bytes     int64 `json:"bytes,omitempty"` // see measure, also for the next
 	OwnBytes  int64 `json:"ownBytes,omitempty"`
-	Cleaned   int64 `json:"cleaned,omitempty"`   // see partition.History
 	Compacted bool  `json:"compacted,omitempty"` // its topic is compacted, or has been
 	// Hanging means that the copy lacks the end of a transaction which has ended on the source.
 	Hanging bool `json:"hanging,omitempty"`
@@ -182,6 +182,7 @@ type state struct {
 	Alone bool `json:"alone,omitempty"`
 
 	sourceStable int64 // see progress; only on the leader
+	cleaned      int64 // the highest of answer.Cleaned; set by collect
 	node         int32 // the leader; set by collect
 }
 

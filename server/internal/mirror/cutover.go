@@ -353,7 +353,8 @@ func (c *cutover) decide() decision {
 	doubtful := slices.DeleteFunc(offsetsOfTopics(d.ledger.Offsets, c.polled.im),
 		func(o groupOffset) bool { return !remembered.Deleted[o.TopicID].Doubtful })
 	c.plan.Offsets = append(c.plan.Offsets, withinEnds(doubtful, result.ends)...)
-	c.plan.Denied = append(c.plan.Denied, staleGroups(doubtful)...)
+	c.plan.Denied = slices.Concat(c.plan.Denied, staleGroups(doubtful),
+		d.ledger.lostOffsets(c.polled.copies(), remembered))
 	c.plan.LowerSettings = c.polled.lowerSettings(remembered)
 	c.plan.NotCopied = slices.Concat(d.lastNotCopied(remembered), d.uncompared)
 	return result

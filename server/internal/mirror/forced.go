@@ -272,7 +272,7 @@ func (f *forcing) deletedText(id string, t deletion) string {
 			"nothing; the old one stays here" + groupsOfKept
 	}
 	return "the source has deleted it; it stays here, but lacks what was not copied by " +
-		"then" + groupsOfKept
+		"then, also of transactions that other topics have" + groupsOfKept
 }
 
 // noteUnscanned names the topics that may keep their parts of transactions which others lack.

@@ -99,5 +99,12 @@ func (l *link) collect(ctx context.Context, c call, timeout time.Duration) *node
 			}
 		}
 	}
+	for _, a := range all.nodes { // Any replica may lead after the promotion.
+		for _, at := range a.Cleaned {
+			if s := all.states[at.Key]; s != nil {
+				s.cleaned = max(s.cleaned, at.Offset)
+			}
+		}
+	}
 	return all
 }

@@ -233,7 +233,7 @@ func (m *Mirror) createSamples(ctx context.Context, im *cluster.Image) {
 			Name: cluster.MirrorSamples, Epochs: []int32{0}, Replicas: -1,
 			Configs: map[string]string{
 				"cleanup.policy": "delete", "segment.ms": "600000", "segment.bytes": size,
-				"max.message.bytes": size, "disk.budget.exempt": "true", "flush.messages": "1",
+				"max.message.bytes": size, "disk.budget.exempt": "true",
 			},
 		}},
 	})

@@ -25,12 +25,16 @@ type consistentPoint struct {
 	Completed, Aborted int        // numbers of producers
 }
 
-// isBrokenBy reports whether a log can no longer be truncated to the point. The cleaner passes it
-// only if the ledger has gone back in time.
+// isBrokenBy reports whether a log can no longer be truncated to the point. The cleaner passes it,
+// or a transaction that is open at it, only if the ledger has gone back in time.
 func (p *consistentPoint) isBrokenBy(c copyState) bool {
 	// A forced promotion empties the transaction log.
-	return c.topic != cluster.TransactionState && p.Ends.has(c.key) &&
-		p.Ends.of(c.key) < max(c.Intact, c.Cleaned)
+	if c.topic == cluster.TransactionState || !p.Ends.has(c.key) {
+		return false
+	}
+	isCleaned := func(open position) bool { return open.Key == c.key && open.Offset < c.cleaned }
+	return p.Ends.of(c.key) < max(c.Intact, c.cleaned) ||
+		c.cleaned > 0 && slices.ContainsFunc(p.Unstable, isCleaned)
 }
 
 // unstableIn returns how many offsets of a log may belong to transactions that the point aborts.

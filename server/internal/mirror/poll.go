@@ -64,7 +64,6 @@ func (m *Mirror) poll(ctx context.Context, p *poll, a *answer) {
 		history := replica.Mirror().History()
 		s.Intact = max(o.Start, history.Horizon)
 		s.Compacted = history.Compacted
-		s.Cleaned = history.Cleaned
 		s.Gaps, s.Searching = m.copier.searchGaps(k, replica, history, &searchBytes)
 		s.Spanning = spanning(replica, s.Gaps)
 		open, err := openProducers(replica)
@@ -124,6 +123,11 @@ func (m *Mirror) describeReplicas(p *poll, a *answer) {
 	a.Ready = m.newCopies(partition.Mirror.ReadyEnd)
 	a.Reserves = m.newCopies(partition.Mirror.ReplacementEnd)
 	a.Truncated = m.truncatedEnds()
+	for replica := range m.link.replicas.All() {
+		if end := replica.Mirror().Cleaned(); end > 0 {
+			a.Cleaned = append(a.Cleaned, position{keyOf(replica.TopicID(), replica.Index()), end})
+		}
+	}
 }
 
 // lacksStart reports whether the source has got records back that the copy begins after.
@@ -251,7 +255,7 @@ func (m *memory) amend(s *state, round int64) {
 		*s = state{
 			Key: s.Key, Intact: s.Intact, Start: s.Start, HW: s.HW, End: s.End, Reached: true,
 			Compared: round, Orphans: s.Open, Agreed: true,
-			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck, Cleaned: s.Cleaned,
+			ReadyEnd: s.ReadyEnd, Installing: s.Installing, Stuck: s.Stuck,
 		}
 	} else if end, lasts := m.divergedAt(s.Key); lasts && !s.Proven {
 		s.Stopped = true

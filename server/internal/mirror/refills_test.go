@@ -55,3 +55,13 @@ func TestPointEndsIfAnUndeletedTopicHasLostRecords(t *testing.T) {
 		t.Errorf("%v became %v, with the point %v", l.reliedOn(), next.reliedOn(), next.Cut)
 	}
 }
+
+func TestCleanerMustPassNeitherAPointNorWhatIsOpenAtIt(t *testing.T) {
+	k := key{"id", 0}
+	p := &consistentPoint{Ends: offsets{"id": {9}}, Unstable: []position{{k, 5}}}
+	for cleaned, want := range map[int64]bool{0: false, 5: false, 6: true, 10: true} {
+		if got := p.isBrokenBy(copyState{key: k, state: &state{cleaned: cleaned}}); got != want {
+			t.Errorf("cleaned up to %d: got %t", cleaned, got)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,10 +162,7 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 			read.UTC().Format(time.DateTime) + " UTC. A user who has lost a right since then " +
 			"still has it here, also for later records"})
 	}
-	if c := v.ledger.Cut; c != nil {
-		s.Cut = c.Time
-		s.CutAgeMillis = time.Since(c.Time).Milliseconds()
-	}
+	describePoint(s, v.ledger.Cut, polled.copies())
 	for _, a := range polled.nodes {
 		s.LostOffsets += a.Lost
 	}
@@ -177,6 +175,19 @@ func (d *director) summarize(polled *nodeStates) *report.Mirror {
 		d.link.log.Warn("the mirror has a problem", "first", s.Problems[0].String())
 	}
 	return s
+}
+
+// describePoint adds the consistent point to a status, if a promotion could use it. p may be nil.
+func describePoint(s *report.Mirror, p *consistentPoint, copies []copyState) {
+	isBroken := func(c copyState) bool { return c.state != nil && p.isBrokenBy(c) }
+	switch {
+	case p == nil:
+	case slices.ContainsFunc(copies, isBroken):
+		s.NoCut = cmp.Or(s.NoCut, "a log has been copied anew, compacted or trimmed beyond it")
+	default:
+		s.Cut = p.Time
+		s.CutAgeMillis = max(time.Since(p.Time).Milliseconds(), 0)
+	}
 }
 
 // heldCopies returns the partitions whose ready copies are not in their logs yet.

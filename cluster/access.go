@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"oncelog/security"
@@ -98,4 +99,11 @@ func (a Access) records() (rs []record) {
 		rs = append(rs, tokenRecord{*t})
 	}
 	return rs
+}
+
+// HasAccessOf reports whether no login, right or policy has changed since an earlier image. It may
+// report a change that has been undone.
+func (im *Image) HasAccessOf(old *Image) bool {
+	return im.credentials == old.credentials && im.tokens == old.tokens && im.acls == old.acls &&
+		im.security == old.security && reflect.DeepEqual(im.overlaps, old.overlaps)
 }

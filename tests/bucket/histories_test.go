@@ -265,3 +265,12 @@ func TestRestoreNamesTheRecordsThatWereTieredSinceItsBackup(t *testing.T) {
 	l.fill()
 	newSite(t, 1, "").await("restore --dry-run "+old.url, 0, "Later records of "+l.name)
 }
+
+func TestBucketLearnsOfARemovedUserAtOnce(t *testing.T) {
+	old := startSite(t, 1, "remote.log.manager.task.interval.ms=3600000")
+	const configs = "kafka-configs --alter --entity-type users --entity-name mallory "
+	old.run(configs+"--add-config SCRAM-SHA-512=[password=secret]", 0)
+	old.run("backup now", 0)
+	old.run(configs+"--delete-config SCRAM-SHA-512", 0)
+	newSite(t, 1, "").await("restore --dry-run "+old.url, 0, "removed since: mallory")
+}

@@ -75,6 +75,29 @@ func (w *historyWriter) run(opened func()) {
 	}
 }
 
+// accessPause limits the catalogs that changes of logins and rights cause.
+const accessPause = time.Second
+
+// followAccess wakes the writer when a login or a right changes. A restore can name only those that
+// have ended by the last catalog.
+func (w *historyWriter) followAccess() {
+	l := w.link
+	ctx := l.tasks.ctx
+	for last := l.node.Image(); ctx.Err() == nil; {
+		changed := l.imageChanged()
+		if im := l.node.Image(); !im.HasAccessOf(last) {
+			last = im
+			w.wakeUp()
+			sleep.For(ctx, accessPause)
+			continue
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
 func (w *historyWriter) update(ctx context.Context) error {
 	if err := w.writing.acquire(ctx); err != nil {
 		return err

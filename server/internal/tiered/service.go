@@ -104,6 +104,7 @@ func (s *Service) Start() {
 	l.tasks.spawn(s.Tiering.skips.run)
 	l.tasks.spawn(s.Tiering.runHeld)
 	l.tasks.spawn(func() { s.history.run(s.janitor.wakeUp) })
+	l.tasks.spawn(s.history.followAccess)
 	l.tasks.spawn(s.backups.run)
 	l.tasks.spawn(s.janitor.run)
 	l.tasks.spawn(s.restorer.run)

@@ -116,6 +116,13 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		}
 	}
 	err = o.API.Get(ctx, kubernetes.StatefulSet(o.Set), &set)
+	if errors.Is(err, kubernetes.ErrNotFound) { // The pod may have been orphaned meanwhile.
+		var again struct{ Metadata metadata }
+		if err := o.API.Get(ctx, kubernetes.Pod(o.Name), &again); err != nil {
+			return Release{}, err
+		}
+		own.Metadata.OwnerReferences = again.Metadata.OwnerReferences
+	}
 	if len(own.Metadata.OwnerReferences) == 0 && errors.Is(err, kubernetes.ErrNotFound) ||
 		slices.Contains(set.Metadata.Finalizers, "orphan") {
 		// The StatefulSet is deleted without its pods, as for a change of its claim template.
@@ -156,8 +163,12 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	return r, nil
 }
 
+// hasOtherOwner also holds for an orphan that is being deleted, which no StatefulSet adopts.
 func (m metadata) hasOtherOwner(uid string) bool {
-	return len(m.OwnerReferences) > 0 && m.OwnerReferences[0].UID != uid
+	if len(m.OwnerReferences) == 0 {
+		return !m.DeletionTimestamp.IsZero()
+	}
+	return m.OwnerReferences[0].UID != uid
 }
 
 // firstOfOtherOwner returns the lowest pod below this one that an earlier StatefulSet has left, or

@@ -317,6 +317,34 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	s.load.Finish(t)
 }
 
+func TestOrphansThatAreDeletedStopFromTheFirstOn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--wait")
+	s.settle(3)
+	s.run("kubectl delete statefulset oncelog --cascade=orphan")
+	s.run("kubectl delete --wait=false pod oncelog-2 oncelog-0")
+	s.helm(upgrade)
+	s.awaitReplaced(0, 2)
+	s.settle(3)
+}
+
+// awaitReplaced returns once none of the pods is being deleted. The StatefulSet is not told of the
+// end of another's pod, and looks ever more rarely.
+func (s *site) awaitReplaced(numbers ...int) {
+	for _, number := range numbers {
+		testenv.Eventually(s.t, timeout, func() error {
+			s.run("kubectl annotate --overwrite statefulset oncelog looked=" + rand.Text())
+			out, err := s.try(fmt.Sprint("kubectl get -o jsonpath={.metadata.deletionTimestamp} ",
+				"pod/oncelog-", number), "")
+			if out != "" && err == nil {
+				err = fmt.Errorf("pod %d is being deleted since %s", number, out)
+			}
+			return err
+		})
+	}
+}
+
 func TestForcedReplacementOfAStuckReleaseStopsNoFurtherPod(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -341,18 +369,7 @@ func TestStatefulSetThatIsReplacedByForceStopsOnePodAtATime(t *testing.T) {
 	s.feed("kubectl replace --force -f -", manifest)
 	s.await("kubectl logs -l statefulset.kubernetes.io/pod-name --tail=-1",
 		"keeps serving.*(is down|restarts first|out of sync|replaces oncelog-0 first)")
-	// The StatefulSet is not told of the end of another's pod, and looks ever more rarely.
-	for number := range 3 {
-		testenv.Eventually(t, timeout, func() error {
-			s.run("kubectl annotate --overwrite statefulset oncelog looked=" + rand.Text())
-			out, err := s.try(fmt.Sprint("kubectl get -o jsonpath={.metadata.deletionTimestamp} ",
-				"pod/oncelog-", number), "")
-			if out != "" && err == nil {
-				err = fmt.Errorf("pod %d is being deleted since %s", number, out)
-			}
-			return err
-		})
-	}
+	s.awaitReplaced(0, 1, 2)
 	s.settle(3)
 	s.load.Finish(t)
 }

@@ -32,9 +32,9 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 		return fmt.Errorf("restore.flags has %s, whose settings the node would not get: move "+
 			"them to the value settings", flag)
 	}
-	if n.Policy == nil && n.Config.AuthorizerEnabled() { // A restore would leave the node to it.
-		return errors.New("remove authorizer.class.name from the settings for a restore; the " +
-			"pods check rights without it")
+	if n.Policy == nil && n.CheckInvite() != nil { // A restore would leave the node to those.
+		return errors.New("for a restore, remove the settings for an authorizer, TLS or SASL; " +
+			"the pods are secured without them")
 	}
 	home := filepath.Clean(n.Config.MetadataHome())
 	staging := besideData(n, "restoring")
@@ -105,6 +105,7 @@ func (pd *podNode) download(ctx context.Context, args []string, staging string) 
 		"keptAuthority", r.KeptAuthority)
 	var notes strings.Builder
 	printRestoreNotes(&notes, r)
+	printLines(&notes, "", r.Warnings)
 	for line := range strings.Lines(notes.String()) {
 		pd.log.Warn("the restore has a note", "text", strings.TrimSpace(line))
 	}
@@ -133,24 +134,32 @@ func (pd *podNode) checkRestored(r *bucket.Restored) error {
 	case len(r.Shorter) > 0:
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
-	case len(r.Revived)+len(r.RevivedTokens) > 0 && !pd.acceptsLogins:
-		return fmt.Errorf("passwords or tokens that had ended would work again (%s): set "+
-			"restore.acceptOldLogins, and end them again after the start",
-			prose.Abridge(slices.Concat(r.Revived, r.RevivedTokens)))
-	case len(r.RevivedRights) > 0 && !pd.acceptsLogins:
-		return fmt.Errorf("rights that had ended would count again (%s): set "+
-			"restore.acceptOldLogins, and revoke them again after the start",
-			prose.Abridge(r.RevivedRights))
-	case r.LoginsUnknown && !pd.acceptsLogins:
-		return errors.New("the bucket has a damaged catalog or a later history without a backup, " +
-			"so passwords or tokens that have ended may work again: set restore.acceptOldLogins, " +
-			"and review the users after the start")
+	case revived(r) != nil && !pd.acceptsLogins:
+		return fmt.Errorf("what had ended would count again: %s. Set restore.acceptOldLogins, and "+
+			"end it again after the start", strings.Join(revived(r), "; "))
 	case isDueToExpire(r) && !pd.acceptsExpiry:
 		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
 			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",
 			prose.Abridge(r.Expired))
 	}
 	return nil
+}
+
+// revived names all that restore.acceptOldLogins would accept.
+func revived(r *bucket.Restored) (list []string) {
+	add := func(what string, names []string) {
+		if len(names) > 0 {
+			list = append(list, what+" "+prose.Abridge(names))
+		}
+	}
+	add("the passwords of", r.Revived)
+	add("the tokens", r.RevivedTokens)
+	add("rights of", r.RevivedRights)
+	if r.LoginsUnknown {
+		list = append(list, "any login or right that has ended in a later history or a damaged "+
+			"catalog")
+	}
+	return list
 }
 
 // acceptedHistories returns the histories whose later records the user has given up.
@@ -172,8 +181,8 @@ func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	return pd.checkHistories(backups, r, n.Config.String(shared.BucketURL))
 }
 
-// checkHistories is checkLatest for the backups of the bucket at ownURL. The restore may not see
-// which logins have ended in a history that it passes over.
+// checkHistories is checkLatest for the backups of the bucket at ownURL. It sets r.LoginsUnknown
+// for a history that is passed over, in which the restore may not see which logins have ended.
 func (pd *podNode) checkHistories(backups []listedBackup, r *bucket.Restored, ownURL string) error {
 	later := laterHistories(backups, r.History)
 	how := "add --history to restore.flags"
@@ -187,15 +196,11 @@ func (pd *podNode) checkHistories(backups []listedBackup, r *bucket.Restored, ow
 	}
 	unaccepted := slices.DeleteFunc(slices.Clone(later),
 		func(name string) bool { return slices.Contains(pd.acceptedHistories(), name) })
-	switch {
-	case len(unaccepted) > 0:
+	if len(unaccepted) > 0 {
 		return fmt.Errorf("histories in bucket.url may have later records: to restore one, %s; or "+
 			"add %s to restore.despite", how, strings.Join(unaccepted, ","))
-	case len(later) > 0 && !pd.acceptsLogins:
-		return errors.New("passwords, tokens or rights that have ended in the histories of " +
-			"restore.despite may work again: set restore.acceptOldLogins, and review the users " +
-			"after the start")
 	}
+	r.LoginsUnknown = r.LoginsUnknown || len(later) > 0
 	return nil
 }
 

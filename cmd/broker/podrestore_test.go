@@ -11,7 +11,13 @@ import (
 
 func TestRestoreNeedsConsentToPassOverAHistory(t *testing.T) {
 	point := time.Unix(1000, 0)
-	restored := &bucket.Restored{History: "old", Point: point}
+	check := func(pd *podNode, own []listedBackup) string {
+		r := &bucket.Restored{History: "old", Point: point}
+		if err := pd.checkHistories(own, r, "s3://own"); err != nil {
+			return err.Error()
+		}
+		return fmt.Sprint(pd.checkRestored(r))
+	}
 	backup := func(history string, after time.Duration) []listedBackup {
 		b := listedBackup{History: history}
 		b.Time = point.Add(after)
@@ -32,17 +38,17 @@ func TestRestoreNeedsConsentToPassOverAHistory(t *testing.T) {
 		},
 	} {
 		c.pod.restoreArgs = []string{"s3://other"}
-		got := fmt.Sprint(c.pod.checkHistories(c.own, restored, "s3://own"))
+		got := check(c.pod, c.own)
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
 	own := &podNode{restoreArgs: []string{"s3://own"}, despite: "new"}
-	if err := own.checkHistories(backup("old", 0), restored, "s3://own"); err != nil {
-		t.Errorf("the only history of the pod's own bucket: %v", err)
+	if got := check(own, backup("old", 0)); got != "<nil>" {
+		t.Errorf("the only history of the pod's own bucket: %s", got)
 	}
 	both := append(backup("old", 0), backup("new", time.Hour)...)
-	got := fmt.Sprint(own.checkHistories(both, restored, "s3://own"))
+	got := check(own, both)
 	if !strings.Contains(got, "acceptOldLogins") {
 		t.Errorf("a successor in the pod's own bucket: %s", got)
 	}
@@ -69,5 +75,17 @@ func TestRestoreRefusesAnAuthorizerBeforeItsDownload(t *testing.T) {
 	}
 	if got := fmt.Sprint(pd.restore(t.Context(), n, "")); !strings.Contains(got, "authorizer") {
 		t.Error(got)
+	}
+}
+
+func TestRefusalNamesAllThatARestoreRevives(t *testing.T) {
+	got := fmt.Sprint(new(podNode).checkRestored(&bucket.Restored{
+		Revived: []string{"alice"}, RevivedTokens: []string{"t1"},
+		RevivedRights: []string{"User:bob"}, LoginsUnknown: true,
+	}))
+	for _, want := range []string{"alice", "t1", "bob", "a later history"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is not in: %s", want, got)
+		}
 	}
 }

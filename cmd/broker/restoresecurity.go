@@ -297,6 +297,7 @@ func (r *restoredSecurity) describe(result *bucket.Restored) {
 	result.RevivedTokens = r.tokens
 	result.RevivedRights = r.rights
 	result.LoginsUnknown = r.isUnsure
+	result.Warnings = r.warnings()
 }
 
 // outcome returns the sentences that follow those on the data.
@@ -326,6 +327,15 @@ func (r *restoredSecurity) outcome() (lines []string) {
 	default:
 		lines = append(lines, fresh+", so clients need new files."+hint)
 	}
+	if r.keepsAuthority() && !r.KeepsAdmin {
+		lines = append(lines, "The password of admin in this backup may have ended, or anyone "+
+			"could have set it. A new one is in secure/admin.password.")
+	}
+	return append(lines, r.warnings()...)
+}
+
+// warnings returns the sentences on keys, logins and rights that may have ended since the backup.
+func (r *restoredSecurity) warnings() (lines []string) {
 	isStolen := func(a cluster.Secret) bool { return a.Stolen }
 	if r.keepsAuthority() && slices.ContainsFunc(r.Policy.Authorities, isStolen) {
 		lines = append(lines, `A node whose key was revoked may have that authority's key: `+
@@ -335,10 +345,6 @@ func (r *restoredSecurity) outcome() (lines []string) {
 		lines = append(lines, `The bucket has a later history or a damaged catalog, so users, `+
 			`tokens and the authority may have changed since. Review "oncelog user list", and `+
 			`run "oncelog secure rotate authority --now" if the authority was stolen.`)
-	}
-	if r.keepsAuthority() && !r.KeepsAdmin {
-		lines = append(lines, "The password of admin in this backup may have ended, or anyone "+
-			"could have set it. A new one is in secure/admin.password.")
 	}
 	if len(r.revived) > 0 {
 		lines = append(lines, fmt.Sprintf(`These users have their passwords of the backup again, `+

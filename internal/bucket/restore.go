@@ -71,6 +71,8 @@ type Restored struct {
 	RevivedRights []string `json:"revivedRights,omitempty"`
 	// LoginsUnknown means that further passwords or tokens may have ended.
 	LoginsUnknown bool `json:"loginsUnknown,omitempty"`
+	// Warnings say what to do about these.
+	Warnings []string `json:"securityWarnings,omitempty"`
 
 	// LaterTiers has the topics that were created and tiered after the last backup. The caller sets
 	// it, from [Backup.LaterTiers].

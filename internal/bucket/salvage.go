@@ -206,8 +206,14 @@ func (b Backup) LaterTiers(
 		case topic == nil:
 		case state.Backup.Topics[id.Topic] == nil:
 			missing = append(missing, topic.Name)
-		case tier.TieredEnd > state.Backup.LogOf(id).End:
-			grown = append(grown, topic.Name)
+		case !slices.Contains(grown, topic.Name):
+			newest, err := newestTier(ctx, s, state.History, tier.Bounds, math.MaxInt64)
+			if err != nil { // The catalog has what was tiered before it.
+				newest = tier.Bounds
+			}
+			if newest.TieredEnd > state.Backup.LogOf(id).End {
+				grown = append(grown, topic.Name)
+			}
 		}
 	}
 	slices.Sort(missing)

@@ -166,6 +166,33 @@ func TestLedgerThatGoesBackUndoesNoCompaction(t *testing.T) {
 	mirror.killAll()
 	must(t, os.Truncate(ledgers, early.Size()))
 	mirror.cluster.Nodes[0].Restart()
-	mirror.await("mirror promote --force --accept-loss", 1, "point is lost.*compacted")
+	mirror.await("mirror promote --force --accept-loss", 1,
+		"point is lost.*compacted|gone back in time")
 	mirror.await("mirror", 1, "no consistent point")
+}
+
+func TestOtherNodesNoticeThatTheLedgerHasGoneBack(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	mirror := startOncelog(t, 3, mirrorOf(t, source.clients()), "default.replication.factor=1")
+	mirror.awaitCut(1)
+	var holder int
+	var ledgers string
+	var early os.FileInfo
+	for i, dir := range mirror.dirs {
+		name := filepath.Join(dir, "__mirror_samples-0", "00000000000000000000.log")
+		if info, err := os.Stat(name); err == nil {
+			holder = i
+			ledgers = name
+			early = info
+		}
+	}
+	mirror.awaitCutAfter(time.Now())
+	mirror.awaitCutAfter(time.Now())
+	source.killAll()
+	mirror.kill(holder)
+	must(t, os.Truncate(ledgers, early.Size()))
+	mirror.cluster.Nodes[holder].Restart()
+	mirror.await("mirror promote --force --accept-loss", 1, "gone back in time")
 }

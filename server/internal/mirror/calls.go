@@ -76,6 +76,7 @@ type poll struct {
 	// ReliedOn has the ends that the ledger takes the logs to have. It is nil if it does not tell.
 	ReliedOn offsets `json:"reliedOn,omitzero"`
 	Director int32   `json:"director,omitempty"` // its leader epoch of cluster.MirrorSamples
+	Serial   int64   `json:"serial,omitempty"`   // of the ledger
 	// SourceSizes is sample.Sizes. It goes with Floor.
 	SourceSizes sizedLogs `json:"sizedLogs,omitempty"`
 	// Checkpoint makes the log start offsets durable, as Final tries to.
@@ -111,6 +112,7 @@ type answer struct {
 	Dropped     []string   `json:"dropped,omitempty"` // see Mirror.topicsDropped
 	Cleaned     []position `json:"cleaned,omitempty"` // see partition.Mirror.Cleaned
 	Faults      []fault    `json:"faults,omitempty"`  // also of followers
+	Serial      int64      `json:"serial,omitempty"`  // see copier.noteSerial
 	// Volatile means that poll.Checkpoint has failed.
 	Volatile bool `json:"volatile,omitempty"`
 	// Rereading means that Faults does not cover poll.Reread yet.

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -11,8 +10,6 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/internal/sleep"
-	"oncelog/partition"
-	"oncelog/protocol"
 	"oncelog/protocol/report"
 )
 
@@ -318,6 +315,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	}
 	p.ReliedOn = d.ledger.reliedOn()
 	p.Director = d.epoch
+	p.Serial = d.ledger.Serial
 	p.Brokers = d.where.Brokers
 	p.Unapplied = d.unapplied
 	if !d.rulesRead.IsZero() {
@@ -418,6 +416,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		undone = d.takeOffsets(next, d.sampled, polled)
 	}
 	next.MaxProducer = d.maxProducer
+	next.Serial = d.ledger.Serial + 1
 	if d.weaker(next) != nil {
 		next.Cut = nil
 		next.NoCut = hidesText
@@ -431,67 +430,4 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		d.publish()
 	}
 	return polled
-}
-
-// store commits a ledger, and deletes the earlier ones. It syncs the ledger, because the logs are
-// then compacted and refilled beyond what an earlier one allows.
-func (d *director) store(ctx context.Context, l *ledger) error {
-	stamped := *l
-	stamped.Stored = time.Now()
-	stamped.Where = d.where
-	stamped.Watched = d.graceClock.watched(stamped.Stored, stamped.Stored.Sub(d.began))
-	data, err := json.Marshal(&stamped)
-	if err != nil {
-		return err
-	}
-	now := d.link.node.Clock.Now()
-	b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-		Codec: protocol.CodecLZ4, BaseTimestamp: now.UnixMilli(),
-		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-	}, []protocol.Record{{Value: data}})
-	if err != nil {
-		return err
-	}
-	offset, err := d.samples.CoordinatorLog(d.epoch).Append(b, 0, 0, now)
-	if err == nil {
-		err = d.samples.Sync()
-	}
-	if err == nil {
-		err = d.awaitSamples(ctx, offset+1)
-	}
-	if err != nil {
-		return err
-	}
-	d.storedWhere = stamped.Where
-	if offset%64 == 0 {
-		_, _ = d.samples.DeleteRecords(offset) // a later call makes up for it
-	}
-	return nil
-}
-
-func (d *director) awaitSamples(ctx context.Context, end int64) error {
-	return d.samples.Leader().Await(ctx, partition.Wait{
-		LeaderEpoch: d.epoch, Offset: end, Deadline: time.Now().Add(pollTimeout),
-	})
-}
-
-// load reads the last ledger, once that is committed. If it is unusable, sampling begins anew.
-func (d *director) load(ctx context.Context) error {
-	o := d.samples.Offsets()
-	d.ledger = new(ledger)
-	if err := d.awaitSamples(ctx, o.End); err != nil || o.End == o.Start {
-		return err
-	}
-	for b, err := range d.samples.Batches(o.End - 1) {
-		if err != nil {
-			return err
-		}
-		if eachRecord(b, func(_ int64, rec protocol.Record) error {
-			return json.Unmarshal(rec.Value, d.ledger)
-		}) != nil {
-			d.ledger = new(ledger)
-		}
-		break
-	}
-	return nil
 }

@@ -43,7 +43,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return plan{}, decision{},
 			refusef("The mirror has never reached its source, and has nothing.")
 	}
-	l = *l.afterLosses(polled.copies())
+	l = *l.afterPoll(polled, d.link.memory())
 	waiting := d.electHolders(ctx, polled, how)
 	if waiting != nil {
 		return plan{Promotion: report.Promotion{Forced: true, Waiting: waiting}}, decision{}, nil

@@ -71,6 +71,7 @@ type placedRun struct {
 // A ledger is all that the director keeps of the samples. It is immutable.
 type ledger struct {
 	Sample *sample // the latest that is wholly copied; nil before the first
+	Serial int64   `json:",omitempty"` // counts the samples; see ledgerlog.go
 
 	// Warm means that nothing is missing between Sample and the one before, which was copied before
 	// Sample began. So the source has compacted nothing that was copied because of a later record.
@@ -81,9 +82,9 @@ type ledger struct {
 	// open at some point between Sample and the next.
 	Open []*txnRanges
 
-	// Short has the ends of the logs that have lost records of Sample. The ledger then begins anew
-	// at the next sample.
-	Short shortEnds `json:",omitempty"`
+	// Short has the ends of the logs that have lost records of Sample. Unless it is nil, the ledger
+	// begins anew at the next sample.
+	Short shortEnds `json:",omitzero"`
 
 	Cut   *consistentPoint // the latest; may be nil
 	NoCut string           // why the latest window has none

@@ -83,10 +83,15 @@ func (l *ledger) afterLosses(copies []copyState) *ledger {
 	return &next
 }
 
+// afterPoll returns l, or the ledger that follows from the losses which a poll has shown.
+func (l *ledger) afterPoll(polled *nodeStates, m *memory) *ledger {
+	return l.afterRollback(polled.latestSerial(m)).afterLosses(polled.copies())
+}
+
 // noteLosses stores that ledger, and reports whether there were losses. No sample may follow before
 // the next poll, because its ends would keep the logs short.
 func (d *director) noteLosses(ctx context.Context, polled *nodeStates) bool {
-	next := d.ledger.afterLosses(polled.copies())
+	next := d.ledger.afterPoll(polled, d.link.memory())
 	if next == d.ledger {
 		return false
 	}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
@@ -62,6 +63,25 @@ func TestCleanerMustPassNeitherAPointNorWhatIsOpenAtIt(t *testing.T) {
 	for cleaned, want := range map[int64]bool{0: false, 5: false, 6: true, 10: true} {
 		if got := p.isBrokenBy(copyState{key: k, state: &state{cleaned: cleaned}}); got != want {
 			t.Errorf("cleaned up to %d: got %t", cleaned, got)
+		}
+	}
+}
+
+func TestLedgerThatHasHadASuccessorBeginsAnew(t *testing.T) {
+	l := &ledger{Serial: 70, Sample: new(sample), Cut: new(consistentPoint)}
+	for name, c := range map[string]struct{ node, stored, want int64 }{
+		"the latest": {70, 60, 70}, "a node knows": {71, 60, 71}, "the metadata": {0, 120, 120},
+	} {
+		polled := &nodeStates{nodes: map[int32]*answer{1: {Serial: c.node}}}
+		next := l.afterRollback(polled.latestSerial(&memory{Serial: c.stored}))
+		var loaded ledger
+		data, _ := json.Marshal(next)
+		if err := json.Unmarshal(data, &loaded); err != nil {
+			t.Fatal(err)
+		}
+		isNew := loaded.Cut == nil && loaded.Short != nil
+		if loaded.Serial != c.want || isNew != (c.want > l.Serial) {
+			t.Errorf("%s: %+v", name, loaded)
 		}
 	}
 }

@@ -34,6 +34,8 @@ type Release struct {
 	Flaw error
 	// Disowned means that the StatefulSet has replaced the one that has made the pod.
 	Disowned bool
+	// Orphaned means that the StatefulSet is deleted without its pods. Replicas is its last value.
+	Orphaned bool
 	// Before names a pod that must be replaced before this one, or is empty.
 	Before string
 	// AcceptsDeletion allows the changes of settings that may delete records.
@@ -91,6 +93,9 @@ func Decide(f Facts) (Action, string) {
 			"role, or stop it with: " + stopCommand
 	case r.IsSurplus(f.Self):
 		return decideSurplus(f, self)
+	case r.Orphaned:
+		return Wait, "no StatefulSet would replace this pod; create it again, or stop this pod " +
+			"with: " + stopCommand
 	case r.Flaw != nil:
 		return Wait, fmt.Sprintf("the next pod would refuse its settings: %v; correct them, or "+
 			"roll the release back", r.Flaw)

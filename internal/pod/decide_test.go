@@ -54,6 +54,7 @@ func factsOf(t *testing.T, d *datadriven.TestData) Facts {
 	if d.MaybeScanArgs(t, "absent", &absent) {
 		f.Release.Absent = now.Add(-absent)
 	}
+	f.Release.Orphaned = d.HasArg("orphaned")
 	f.Release.Disowned = d.HasArg("disowned")
 	if d.HasArg("growing") {
 		f.Nodes[0].Sole = 1

@@ -128,6 +128,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		// The StatefulSet is deleted without its pods, as for a change of its claim template.
 		last, _ := o.Last()
 		last.Deadline = own.Metadata.DeletionTimestamp
+		last.Orphaned = true
 		return last, nil
 	}
 	if errors.Is(err, kubernetes.ErrNotFound) {

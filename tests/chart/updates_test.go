@@ -324,6 +324,7 @@ func TestOrphansThatAreDeletedStopFromTheFirstOn(t *testing.T) {
 	s.settle(3)
 	s.run("kubectl delete statefulset oncelog --cascade=orphan")
 	s.run("kubectl delete --wait=false pod oncelog-2 oncelog-0")
+	s.await(logOf(2), "keeps serving.*no StatefulSet would replace")
 	s.helm(upgrade)
 	s.awaitReplaced(0, 2)
 	s.settle(3)

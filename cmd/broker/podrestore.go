@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"oncelog/internal/bucket"
+	"oncelog/internal/pod"
 	"oncelog/internal/prose"
 	"oncelog/internal/shared"
 	"oncelog/internal/vfs"
@@ -57,6 +59,9 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 		err = pd.download(ctx, args, staging)
 	}
 	if err == nil {
+		password, err = pd.renewAdminPassword(ctx, password)
+	}
+	if err == nil {
 		err = pd.becomeMember(ctx, s, password)
 	}
 	if err != nil {
@@ -71,6 +76,22 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 	return vfs.OS.SyncDir(filepath.Dir(home))
 }
 
+// renewAdminPassword returns the password for the restored admin. The pods' own secret outlasts a
+// cluster, in which an operator may have replaced its password, so that secret gets a new one.
+func (pd *podNode) renewAdminPassword(ctx context.Context, password string) (string, error) {
+	if pd.secret == "" {
+		pd.log.Warn("admin gets the password of existingSecret, even if it had been replaced")
+		return password, nil
+	}
+	password = rand.Text()
+	_, err := pod.FillSecret(ctx, &pd.claims.api, pd.secret, nil,
+		pod.Values{pod.AdminKey: []byte(password)})
+	if err == nil {
+		pd.log.Info("admin has a new password", "secret", pd.secret, "key", pod.AdminKey)
+	}
+	return password, err
+}
+
 // checkBackup refuses a restore before its download.
 func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	r, err := pd.runRestore(ctx, append(slices.Clip(args), "--dry-run"))
@@ -79,6 +100,10 @@ func (pd *podNode) checkBackup(ctx context.Context, args []string) error {
 	}
 	if err != nil {
 		return err
+	}
+	if len(r.Revived)+len(r.RevivedTokens)+len(r.RevivedRights) > 0 { // The messages abridge them.
+		pd.log.Warn("the backup has logins or rights that have ended since", "passwords", r.Revived,
+			"tokens", r.RevivedTokens, "rights", r.RevivedRights)
 	}
 	return pd.checkRestored(r)
 }
@@ -134,9 +159,9 @@ func (pd *podNode) checkRestored(r *bucket.Restored) error {
 	case len(r.Shorter) > 0:
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
-	case revived(r) != nil && !pd.acceptsLogins:
+	case pd.revived(r) != nil && !pd.acceptsLogins:
 		return fmt.Errorf("what had ended would count again: %s. Set restore.acceptOldLogins, and "+
-			"end it again after the start", strings.Join(revived(r), "; "))
+			"end it again after the start", strings.Join(pd.revived(r), "; "))
 	case isDueToExpire(r) && !pd.acceptsExpiry:
 		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
 			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",
@@ -146,7 +171,7 @@ func (pd *podNode) checkRestored(r *bucket.Restored) error {
 }
 
 // revived names all that restore.acceptOldLogins would accept.
-func revived(r *bucket.Restored) (list []string) {
+func (pd *podNode) revived(r *bucket.Restored) (list []string) {
 	add := func(what string, names []string) {
 		if len(names) > 0 {
 			list = append(list, what+" "+prose.Abridge(names))
@@ -155,6 +180,9 @@ func revived(r *bucket.Restored) (list []string) {
 	add("the passwords of", r.Revived)
 	add("the tokens", r.RevivedTokens)
 	add("rights of", r.RevivedRights)
+	if r.ReplacedAdmin && pd.secret == "" {
+		list = append(list, "the earlier password of admin, if existingSecret still has it")
+	}
 	if r.LoginsUnknown {
 		list = append(list, "any login or right that has ended in a later history or a damaged "+
 			"catalog")

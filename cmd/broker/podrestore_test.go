@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/cluster"
 	"oncelog/internal/bucket"
 )
 
@@ -81,11 +82,22 @@ func TestRestoreRefusesAnAuthorizerBeforeItsDownload(t *testing.T) {
 func TestRefusalNamesAllThatARestoreRevives(t *testing.T) {
 	got := fmt.Sprint(new(podNode).checkRestored(&bucket.Restored{
 		Revived: []string{"alice"}, RevivedTokens: []string{"t1"},
-		RevivedRights: []string{"User:bob"}, LoginsUnknown: true,
+		RevivedRights: []string{"User:bob"}, LoginsUnknown: true, ReplacedAdmin: true,
 	}))
-	for _, want := range []string{"alice", "t1", "bob", "a later history"} {
+	for _, want := range []string{"alice", "t1", "bob", "admin", "a later history"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in: %s", want, got)
+		}
+	}
+}
+
+func TestTokenHasEndedIfItsExpiryWasBroughtForward(t *testing.T) {
+	backup := &cluster.DelegationToken{ExpiryMillis: 5}
+	for last, want := range map[*cluster.DelegationToken]bool{
+		nil: true, {ExpiryMillis: 4}: true, {ExpiryMillis: 5}: false, {ExpiryMillis: 6}: false,
+	} {
+		if got := endsEarlier(last, backup); got != want {
+			t.Errorf("%v: got %t", last, got)
 		}
 	}
 }

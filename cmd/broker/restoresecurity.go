@@ -63,6 +63,7 @@ type restoredSecurity struct {
 	isUnsure          bool     // see bucket.Restored.LoginsUnknown
 	revived           []string // see bucket.Restored
 	tokens, rights    []string // likewise
+	replacedAdmin     bool     // likewise
 }
 
 // A savedState is the metadata of a backup or of a catalog.
@@ -247,17 +248,26 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	}
 	for t := range backup.image.DelegationTokens() {
 		hasLogins = true
-		hasEnded := func(im *cluster.Image) bool { return im.DelegationToken(t.ID) == nil }
+		hasEnded := func(im *cluster.Image) bool { return endsEarlier(im.DelegationToken(t.ID), t) }
 		if slices.ContainsFunc(later, hasEnded) && time.Now().UnixMilli() < t.ExpiryMillis {
 			r.tokens = append(r.tokens, t.ID+" of "+t.Owner)
 		}
 	}
 	r.rights = revivedRights(backup.image, later)
+	for range backup.image.ACLs().All() { // Its user may log in with a certificate.
+		hasLogins = true
+	}
 	r.isUnsure = hasLogins && r.missesLaterStates(own, all)
 	r.WasOpen = backup.policy == nil || backup.policy.Open
-	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
-		!slices.Contains(r.revived, setup.Admin)
+	r.replacedAdmin = slices.Contains(r.revived, setup.Admin)
+	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen && !r.replacedAdmin
 	r.revived = slices.DeleteFunc(r.revived, func(user string) bool { return user == setup.Admin })
+}
+
+// endsEarlier reports whether a token has been removed since the backup, or its expiry brought
+// forward. last may be nil.
+func endsEarlier(last, backup *cluster.DelegationToken) bool {
+	return last == nil || last.ExpiryMillis < backup.ExpiryMillis
 }
 
 // isRevived reports whether a password that a user has in the backup had ended by the last state.
@@ -293,6 +303,7 @@ func (r *restoredSecurity) describe(result *bucket.Restored) {
 	result.Secured = r.Policy != nil || r.replaced != nil
 	result.KeptAuthority = r.keepsAuthority()
 	result.KeptAdmin = r.KeepsAdmin
+	result.ReplacedAdmin = r.replacedAdmin
 	result.Revived = r.revived
 	result.RevivedTokens = r.tokens
 	result.RevivedRights = r.rights

@@ -180,10 +180,14 @@ func TestRestoredClusterGetsOnlyTheLaterPasswords(t *testing.T) {
 	must(t, json.Unmarshal([]byte(s.run(inPod(0, "backup list --json"))), &backups))
 	s.putSecret("alice", map[string][]byte{"password": []byte("a-long-password-2")})
 	s.await(logOf(0), "~ user alice(.|\n)*applied the declaration")
+	password := s.secret("oncelog", "admin-password")
 	s.uninstall()
 	s.run("kubectl delete pvc --all")
 	s.helm(values + " --set restore.enabled=true,restore.acceptOldLogins=true " +
 		"--set restore.flags={--at=" + backups[0].Time + "}")
+	if bytes.Equal(password, s.secret("oncelog", "admin-password")) {
+		t.Error("admin has the secret's earlier password, which may have ended")
+	}
 	s.await(logOf(0), "~ user alice(.|\n)*applied the declaration")
 	if state := s.run(inPod(0, "export")); strings.Contains(state, "bob") ||
 		strings.Contains(state, "pod.declaration") {

@@ -24,6 +24,8 @@ import (
 // Directories fail independently. One that cannot be opened is skipped, and one that fails later
 // takes its replicas offline until the next start. The node must stop when no directory is left.
 type LogDirs struct {
+	serial mirrorSerial
+
 	dirs      []*directory // in configured order; immutable
 	opened    []*LogDir    // the directories that could be opened; immutable
 	onFailure func(remaining [][16]byte)

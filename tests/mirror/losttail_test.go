@@ -165,9 +165,9 @@ func TestLedgerThatGoesBackUndoesNoCompaction(t *testing.T) {
 	source.killAll()
 	mirror.killAll()
 	must(t, os.Truncate(ledgers, early.Size()))
+	must(t, os.Remove(filepath.Join(mirror.dirs[0], "mirror-serial"))) // It has gone back too.
 	mirror.cluster.Nodes[0].Restart()
-	mirror.await("mirror promote --force --accept-loss", 1,
-		"point is lost.*compacted|gone back in time")
+	mirror.await("mirror promote --force --accept-loss", 1, "point is lost.*compacted")
 	mirror.await("mirror", 1, "no consistent point")
 }
 
@@ -195,4 +195,25 @@ func TestOtherNodesNoticeThatTheLedgerHasGoneBack(t *testing.T) {
 	must(t, os.Truncate(ledgers, early.Size()))
 	mirror.cluster.Nodes[holder].Restart()
 	mirror.await("mirror promote --force --accept-loss", 1, "gone back in time")
+}
+
+func TestKeptTopicIsDoubtedAfterTheLedgerHasGoneBack(t *testing.T) {
+	source, mirror := startPair(t)
+	source.createTopics(1, "paid")
+	source.commitToBoth("first")
+	mirror.awaitCutAfter(time.Now())
+	ledgers := filepath.Join(mirror.dirs[0], "__mirror_samples-0", "00000000000000000000.log")
+	early, err := os.Stat(ledgers)
+	must(t, err)
+	source.run("topic delete paid -y", 0)
+	mirror.await("mirror", 0, "paid: the source has deleted it")
+	mirror.awaitCutAfter(time.Now())
+
+	mirror.killAll()
+	must(t, os.Truncate(ledgers, early.Size()))
+	mirror.cluster.Nodes[0].Restart()
+	mirror.awaitCutAfter(time.Now())
+	mirror.await("mirror", 0, "paid-0: it may have lost records")
+	source.killAll()
+	mirror.await("mirror promote --force", 1, "Records may be missing.*--accept-loss")
 }

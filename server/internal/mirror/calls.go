@@ -112,7 +112,7 @@ type answer struct {
 	Dropped     []string   `json:"dropped,omitempty"` // see Mirror.topicsDropped
 	Cleaned     []position `json:"cleaned,omitempty"` // see partition.Mirror.Cleaned
 	Faults      []fault    `json:"faults,omitempty"`  // also of followers
-	Serial      int64      `json:"serial,omitempty"`  // see copier.noteSerial
+	Serial      int64      `json:"serial,omitempty"`  // see ledgerlog.go
 	// Volatile means that poll.Checkpoint has failed.
 	Volatile bool `json:"volatile,omitempty"`
 	// Rereading means that Faults does not cover poll.Reread yet.

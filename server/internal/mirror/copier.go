@@ -39,7 +39,6 @@ type copier struct {
 	directed  time.Time // of the last poll, or else of the start
 	connected time.Time // see answer.Connected
 	gate      gate
-	serial    int64 // see noteSerial
 	sessions  map[sourceSession]bool
 	problem   string // why the layout is unknown
 }

@@ -47,6 +47,7 @@ type director struct {
 	quorum      quorumCheck
 	identity    identity
 	measurement measurement
+	serial      int64 // of the last stored ledger
 	clock       sourceClock
 	backups     sourceBackups
 	ahead       notes // see clocksAhead; of the last poll
@@ -315,7 +316,7 @@ func (d *director) pollAll(ctx context.Context, p *poll) *nodeStates {
 	}
 	p.ReliedOn = d.ledger.reliedOn()
 	p.Director = d.epoch
-	p.Serial = d.ledger.Serial
+	p.Serial = d.serial
 	p.Brokers = d.where.Brokers
 	p.Unapplied = d.unapplied
 	if !d.rulesRead.IsZero() {
@@ -416,7 +417,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		undone = d.takeOffsets(next, d.sampled, polled)
 	}
 	next.MaxProducer = d.maxProducer
-	next.Serial = d.ledger.Serial + 1
+	next.Unsure = d.ledger.unsureAt(d.next)
 	if d.weaker(next) != nil {
 		next.Cut = nil
 		next.NoCut = hidesText

@@ -43,7 +43,7 @@ func (d *director) planForced(ctx context.Context, how report.Promote) (plan, de
 		return plan{}, decision{},
 			refusef("The mirror has never reached its source, and has nothing.")
 	}
-	l = *l.afterPoll(polled, d.link.memory())
+	l = *l.afterPoll(polled, d.serial)
 	waiting := d.electHolders(ctx, polled, how)
 	if waiting != nil {
 		return plan{Promotion: report.Promotion{Forced: true, Waiting: waiting}}, decision{}, nil
@@ -316,6 +316,11 @@ func (f *forcing) checkWhole(copies []copyState) error {
 			partitions++
 			lacking += n
 		}
+	}
+	isUnsure := func(c copyState) bool { return f.ledger.isUnsure(c.key.Topic) }
+	if partitions == 0 && slices.ContainsFunc(copies, isUnsure) {
+		return refusef("Records may be missing, because %s, and other logs may have too. If a "+
+			"newer disk exists, start its node with it. Otherwise add --accept-loss.", wentBackText)
 	}
 	if partitions == 0 {
 		return nil

@@ -71,7 +71,11 @@ type placedRun struct {
 // A ledger is all that the director keeps of the samples. It is immutable.
 type ledger struct {
 	Sample *sample // the latest that is wholly copied; nil before the first
-	Serial int64   `json:",omitempty"` // counts the samples; see ledgerlog.go
+	Serial int64   `json:",omitempty"` // as of its load; see ledgerlog.go
+	// WentBack means that later ledgers are lost, perhaps with the ends of other logs. Unsure has
+	// the ids of the kept topics of that time, which nothing can check or refill.
+	WentBack bool     `json:",omitempty"`
+	Unsure   []string `json:",omitempty"`
 
 	// Warm means that nothing is missing between Sample and the one before, which was copied before
 	// Sample began. So the source has compacted nothing that was copied because of a later record.

@@ -3,6 +3,8 @@ package mirror
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"time"
 
 	"oncelog/partition"
@@ -11,47 +13,57 @@ import (
 
 // The ledgers are the records of cluster.MirrorSamples. That log may go back in time without the
 // others, which have been compacted and trimmed by its later ledgers. So the ledgers are numbered.
-// Each process remembers the highest number that it has obeyed, and the metadata a recent one.
-
-// serialStep is the number of ledgers after which the metadata gets the next number.
-const serialStep = 60
+// Each disk remembers the highest number that its node has obeyed.
 
 const wentBackText = "the mirror's own log has gone back in time"
 
 // latestSerial returns the highest number that a ledger is known to have had.
-func (c *nodeStates) latestSerial(m *memory) int64 {
-	latest := m.Serial
+func (c *nodeStates) latestSerial() (latest int64) {
 	for _, a := range c.nodes {
 		latest = max(latest, a.Serial)
 	}
 	return latest
 }
 
-// afterRollback returns l, or a ledger that begins anew if there has been a later one.
-func (l *ledger) afterRollback(latest int64) *ledger {
-	if l.Serial >= latest {
+// afterRollback returns l, or a ledger that begins anew if there has been a later one. own is the
+// number of the last stored ledger.
+func (l *ledger) afterRollback(own, latest int64) *ledger {
+	if own >= latest {
 		return l
 	}
 	next := *l
 	next.Serial = latest
+	if own == 0 && l.Sample != nil { // A director of v0.5.0 has stored it, without a number.
+		return &next
+	}
+	next.WentBack = true
 	next.Short = l.Short.clone()
 	next.Cut = nil
 	next.NoCut = wentBackText
 	return &next
 }
 
-// noteSerial returns the highest number that this process has obeyed.
-func (c *copier) noteSerial(serial int64) int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.serial = max(c.serial, serial)
-	return c.serial
+// unsureAt returns Unsure for the ledger of the next sample. The source has refilled all other logs
+// by then.
+func (l *ledger) unsureAt(next *sample) (ids []string) {
+	for _, id := range slices.Sorted(maps.Keys(next.Kept)) {
+		if l.isUnsure(id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// isUnsure reports whether a topic may have gone back in time with the ledger.
+func (l *ledger) isUnsure(topicID string) bool {
+	return l.WentBack || slices.Contains(l.Unsure, topicID)
 }
 
 // store commits a ledger, and deletes the earlier ones. It syncs the ledger, because the logs are
 // then compacted and refilled beyond what an earlier one allows.
 func (d *director) store(ctx context.Context, l *ledger) error {
 	stamped := *l
+	stamped.Serial = max(d.serial, l.Serial) + 1
 	stamped.Stored = time.Now()
 	stamped.Where = d.where
 	stamped.Watched = d.graceClock.watched(stamped.Stored, stamped.Stored.Sub(d.began))
@@ -77,6 +89,7 @@ func (d *director) store(ctx context.Context, l *ledger) error {
 	if err != nil {
 		return err
 	}
+	d.serial = stamped.Serial
 	d.storedWhere = stamped.Where
 	if offset%64 == 0 {
 		_, _ = d.samples.DeleteRecords(offset) // a later call makes up for it
@@ -108,5 +121,6 @@ func (d *director) load(ctx context.Context) error {
 		}
 		break
 	}
+	d.serial = d.ledger.Serial
 	return nil
 }

@@ -65,8 +65,6 @@ type memory struct {
 	Naming map[string]string `json:"naming,omitempty"`
 	// Grace is the longest grace period of the nodes.
 	Grace time.Duration `json:"grace,omitempty"`
-	// Serial is that of a recent ledger.
-	Serial int64 `json:"serial,omitempty"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 

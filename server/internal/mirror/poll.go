@@ -106,7 +106,7 @@ func (s *state) readEnds(replica *partition.Partition) partition.Offsets {
 // describeNode adds the counters and the settings of this node to an answer.
 func (m *Mirror) describeNode(p *poll, a *answer) {
 	a.Lost = m.copier.lost.Load()
-	a.Serial = m.copier.noteSerial(p.Serial)
+	a.Serial = m.link.replicas.NoteMirrorSerial(p.Serial)
 	a.MaxProducer = m.copier.maxProducer.Load()
 	a.Settings = m.link.ownSettings()
 	a.Defaults = m.link.ownDefaults()

@@ -84,18 +84,21 @@ func (l *ledger) afterLosses(copies []copyState) *ledger {
 }
 
 // afterPoll returns l, or the ledger that follows from the losses which a poll has shown.
-func (l *ledger) afterPoll(polled *nodeStates, m *memory) *ledger {
-	return l.afterRollback(polled.latestSerial(m)).afterLosses(polled.copies())
+func (l *ledger) afterPoll(polled *nodeStates, serial int64) *ledger {
+	return l.afterRollback(serial, polled.latestSerial()).afterLosses(polled.copies())
 }
 
 // noteLosses stores that ledger, and reports whether there were losses. No sample may follow before
 // the next poll, because its ends would keep the logs short.
 func (d *director) noteLosses(ctx context.Context, polled *nodeStates) bool {
-	next := d.ledger.afterPoll(polled, d.link.memory())
+	next := d.ledger.afterPoll(polled, d.serial)
 	if next == d.ledger {
 		return false
 	}
 	if d.store(ctx, next) == nil { // The next round repeats it.
+		if next.WentBack && !d.ledger.WentBack {
+			d.link.log.Warn(wentBackText + ", as after the restore of a disk")
+		}
 		d.ledger = next
 		d.publish()
 	}
@@ -117,6 +120,9 @@ func (l *ledger) lostOffsets(copies []copyState, m *memory) (list notes) {
 		if n := l.lacking(c); n > 0 && (wasShort || m.keeps(c.key.Topic)) {
 			list.add(c.topic, c.key.Index, "the mirror has lost "+prose.Count(n, "offset")+
 				" that it had copied")
+		} else if l.isUnsure(c.key.Topic) && m.keeps(c.key.Topic) {
+			list.add(c.topic, c.key.Index, "it may have lost records that it had copied, because "+
+				wentBackText)
 		}
 	}
 	return list

@@ -68,19 +68,21 @@ func TestCleanerMustPassNeitherAPointNorWhatIsOpenAtIt(t *testing.T) {
 }
 
 func TestLedgerThatHasHadASuccessorBeginsAnew(t *testing.T) {
-	l := &ledger{Serial: 70, Sample: new(sample), Cut: new(consistentPoint)}
-	for name, c := range map[string]struct{ node, stored, want int64 }{
-		"the latest": {70, 60, 70}, "a node knows": {71, 60, 71}, "the metadata": {0, 120, 120},
+	l := &ledger{Sample: new(sample), Cut: new(consistentPoint)}
+	for name, c := range map[string]struct {
+		own, latest int64
+		want        bool
+	}{
+		"the latest": {70, 70, false}, "an earlier one": {70, 71, true}, "of v0.5.0": {0, 9, false},
 	} {
-		polled := &nodeStates{nodes: map[int32]*answer{1: {Serial: c.node}}}
-		next := l.afterRollback(polled.latestSerial(&memory{Serial: c.stored}))
 		var loaded ledger
-		data, _ := json.Marshal(next)
+		data, _ := json.Marshal(l.afterRollback(c.own, c.latest))
 		if err := json.Unmarshal(data, &loaded); err != nil {
 			t.Fatal(err)
 		}
-		isNew := loaded.Cut == nil && loaded.Short != nil
-		if loaded.Serial != c.want || isNew != (c.want > l.Serial) {
+		unsure := loaded.unsureAt(&sample{Ends: offsets{"live": {1}}, Kept: offsets{"kept": {1}}})
+		isNew := loaded.Cut == nil && loaded.Short != nil && fmt.Sprint(unsure) == "[kept]"
+		if isNew != c.want {
 			t.Errorf("%s: %+v", name, loaded)
 		}
 	}

@@ -19,7 +19,6 @@ func (d *director) rememberStops(ctx context.Context, polled *nodeStates) {
 	next.Trims = last.Trims.with(copies, next.Grace, time.Now())
 	next.Deleted = polled.withDropped(last.Deleted)
 	next.Unreplicated = unreplicatedAfter(last.Unreplicated, copies, polled.nodes)
-	next.Serial = max(last.Serial, d.ledger.Serial-d.ledger.Serial%serialStep)
 	next.Ahead = d.clocksAhead(last)
 	change.Next.Plan = next.encode()
 	if change.Next.Phase != cluster.Copying || bytes.Equal(last.encode(), change.Next.Plan) {

@@ -305,7 +305,9 @@ func (s *podSupervisor) watch(ctx context.Context) {
 			warn("clients outside Kubernetes cannot reach this pod", s.checkExternal(limited))
 		}
 		cancel()
-		if !release.Known { // The pod could not tell a scale-down from a restart.
+		if !release.Known && release.Orphaned {
+			err = errors.New("the pod has no StatefulSet; create it again")
+		} else if !release.Known { // The pod could not tell a scale-down from a restart.
 			err = fmt.Errorf("%w; check the pod's role and network policy", failure)
 		}
 		s.unready.Store(&err)

@@ -149,6 +149,9 @@ func whyNeeded(nodes []report.ManagedNode, self *report.ManagedNode, r Release) 
 			return fmt.Sprintf("node %d is down, and the new StatefulSet may create its pod only "+
 				"after this one; roll a bad release back, and if you accept an outage, stop "+
 				"this one with: %s", n.ID, stopCommand)
+		case !n.Up && r.Disowned:
+			return fmt.Sprintf("node %d is down%s; if it has none, annotate the StatefulSet, "+
+				"which then creates one", n.ID, advice)
 		case !n.Up:
 			return fmt.Sprintf("node %d is down%s", n.ID, advice)
 		case n.Suspect && !self.Suspect: // Its idle replicas stay in sync, but take no writes.

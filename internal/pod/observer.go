@@ -69,7 +69,8 @@ func (o *Observer) Refresh(ctx context.Context) error {
 		_, failure := o.Lookup(ctx, o.Service+".")
 		o.resolved.CompareAndSwap(false, failure == nil)
 	}
-	if errors.Is(err, kubernetes.ErrNotFound) || err != nil && o.isUninstalled(ctx) {
+	isUnsure := err != nil || r.Orphaned
+	if errors.Is(err, kubernetes.ErrNotFound) || isUnsure && o.isUninstalled(ctx) {
 		r = Release{Known: true}
 	} else if err != nil {
 		return err

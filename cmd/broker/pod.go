@@ -71,13 +71,14 @@ type podNode struct {
 	claims     *claims // nil if it cannot ask Kubernetes
 	lookup     func(ctx context.Context, host string) ([]string, error)
 
-	secret, certDir         string
-	external, externalHost  string
-	advertised              string // the external address at the start
-	restores, acceptsExpiry bool
-	acceptsLogins           bool
-	restoreArgs             []string
-	despite                 string // see checkLatest
+	secret, certDir           string
+	external, externalHost    string
+	advertised                string // the external address at the start
+	restores, acceptsExpiry   bool
+	acceptsLogins, setsLogins bool
+	givenAdmin                string // the password of existingSecret, for a restore
+	restoreArgs               []string
+	despite                   string // see checkLatest
 
 	// Set by a supervisor.
 	rejoins bool   // a scale-down that has been undone is the only reason for a removal
@@ -107,6 +108,8 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 		"form a cluster although these histories, `NAME`,..., may have later records")
 	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
 		"restore a backup although passwords, tokens or rights in it have ended since")
+	fs.BoolVar(&pd.setsLogins, "set-declared-logins", false,
+		"set declared passwords and add declared users although they may have been ended")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
 		"restore a backup although retention will delete records of it")
 	return func(args []string) int {

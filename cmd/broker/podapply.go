@@ -154,7 +154,7 @@ func (s *podSupervisor) applyChanges(
 	if err := s.dropMetrics(ctx, d, last); err != nil {
 		return next, err
 	}
-	if s.acceptsLogins {
+	if s.setsLogins {
 		last.Later = nil
 	} else if last.Lost && d.Env != nil {
 		s.log.Warn("no declared password is set, because there is no record of the cluster's "+

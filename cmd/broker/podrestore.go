@@ -26,6 +26,9 @@ import (
 // settingsFlag matches the flags that would make a restore plan for another node than the pod's.
 var settingsFlag = regexp.MustCompile(`^--?(set|override|config)(=|$)`)
 
+// podAdminVariable gives the command restore the password of existingSecret, for a comparison.
+const podAdminVariable = "POD_ADMIN_PASSWORD"
+
 // restore makes a member beside the data directory. The commit point is the rename of its
 // directory, so that an interrupted attempt leaves the pod empty.
 func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) error {
@@ -37,6 +40,9 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 	if n.Policy == nil && n.CheckInvite() != nil { // A restore would leave the node to those.
 		return errors.New("for a restore, remove the settings for an authorizer, TLS or SASL; " +
 			"the pods are secured without them")
+	}
+	if pd.secret == "" {
+		pd.givenAdmin = password
 	}
 	home := filepath.Clean(n.Config.MetadataHome())
 	staging := besideData(n, "restoring")
@@ -80,12 +86,14 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 // cluster, in which an operator may have replaced its password, so that secret gets a new one.
 func (pd *podNode) renewAdminPassword(ctx context.Context, password string) (string, error) {
 	if pd.secret == "" {
-		pd.log.Warn("admin gets the password of existingSecret, even if it had been replaced")
 		return password, nil
 	}
 	password = rand.Text()
-	_, err := pod.FillSecret(ctx, &pd.claims.api, pd.secret, nil,
-		pod.Values{pod.AdminKey: []byte(password)})
+	err := pd.await(ctx, "the secret to take a new password for admin", func() error {
+		_, err := pod.FillSecret(ctx, &pd.claims.api, pd.secret, nil,
+			pod.Values{pod.AdminKey: []byte(password)})
+		return err
+	})
 	if err == nil {
 		pd.log.Info("admin has a new password", "secret", pd.secret, "key", pod.AdminKey)
 	}
@@ -159,9 +167,9 @@ func (pd *podNode) checkRestored(r *bucket.Restored) error {
 	case len(r.Shorter) > 0:
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
-	case pd.revived(r) != nil && !pd.acceptsLogins:
+	case revived(r) != nil && !pd.acceptsLogins:
 		return fmt.Errorf("what had ended would count again: %s. Set restore.acceptOldLogins, and "+
-			"end it again after the start", strings.Join(pd.revived(r), "; "))
+			"end it again after the start", strings.Join(revived(r), "; "))
 	case isDueToExpire(r) && !pd.acceptsExpiry:
 		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
 			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",
@@ -171,7 +179,7 @@ func (pd *podNode) checkRestored(r *bucket.Restored) error {
 }
 
 // revived names all that restore.acceptOldLogins would accept.
-func (pd *podNode) revived(r *bucket.Restored) (list []string) {
+func revived(r *bucket.Restored) (list []string) {
 	add := func(what string, names []string) {
 		if len(names) > 0 {
 			list = append(list, what+" "+prose.Abridge(names))
@@ -180,8 +188,9 @@ func (pd *podNode) revived(r *bucket.Restored) (list []string) {
 	add("the passwords of", r.Revived)
 	add("the tokens", r.RevivedTokens)
 	add("rights of", r.RevivedRights)
-	if r.ReplacedAdmin && pd.secret == "" {
-		list = append(list, "the earlier password of admin, if existingSecret still has it")
+	if r.OtherAdmin {
+		list = append(list, "perhaps the password of admin in existingSecret, which is not the "+
+			"one that the cluster had last")
 	}
 	if r.LoginsUnknown {
 		list = append(list, "any login or right that has ended in a later history or a damaged "+
@@ -277,6 +286,7 @@ func (pd *podNode) runRestore(ctx context.Context, args []string) (*bucket.Resto
 	}
 	var out bytes.Buffer
 	cmd.Stdout = &out
+	cmd.Env = append(cmd.Environ(), podAdminVariable+"="+pd.givenAdmin)
 	if err := runUntil(ctx, cmd); err != nil {
 		return nil, fmt.Errorf("the restore has failed (%w), and no cluster was formed", err)
 	}

@@ -82,7 +82,7 @@ func TestRestoreRefusesAnAuthorizerBeforeItsDownload(t *testing.T) {
 func TestRefusalNamesAllThatARestoreRevives(t *testing.T) {
 	got := fmt.Sprint(new(podNode).checkRestored(&bucket.Restored{
 		Revived: []string{"alice"}, RevivedTokens: []string{"t1"},
-		RevivedRights: []string{"User:bob"}, LoginsUnknown: true, ReplacedAdmin: true,
+		RevivedRights: []string{"User:bob"}, LoginsUnknown: true, OtherAdmin: true,
 	}))
 	for _, want := range []string{"alice", "t1", "bob", "admin", "a later history"} {
 		if !strings.Contains(got, want) {

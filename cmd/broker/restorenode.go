@@ -41,6 +41,7 @@ func (p *process) restoreNode(ctx context.Context, f *restoreFlags) error {
 	}
 	r := &nodeRestore{process: p, flags: f}
 	r.security = &restoredSecurity{ctx: ctx, flags: f, backup: backup, source: f.source}
+	r.security.adminPassword = p.getenv(podAdminVariable)
 	r.security.recoveryKey, err = readRecoveryKey(f.recoveryKey)
 	if err == nil {
 		err = r.takeSettings()

@@ -51,6 +51,8 @@ type restoredSecurity struct {
 	flags  *restoreFlags
 	backup bucket.Backup
 	source source
+	// adminPassword is the one that a pod is going to give to admin, or empty.
+	adminPassword string
 	// recoveryKey may be nil. It is read before the command takes the user of a service.
 	recoveryKey *objstore.Keyring
 	// replaced is the policy that the node had before the restore, or nil.
@@ -63,7 +65,7 @@ type restoredSecurity struct {
 	isUnsure          bool     // see bucket.Restored.LoginsUnknown
 	revived           []string // see bucket.Restored
 	tokens, rights    []string // likewise
-	replacedAdmin     bool     // likewise
+	otherAdmin        bool     // likewise
 }
 
 // A savedState is the metadata of a backup or of a catalog.
@@ -238,7 +240,7 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	if last != nil {
 		later = append(later, last)
 	}
-	hasLogins := false
+	hasLogins := r.adminPassword != ""
 	for u := range backup.image.ScramUsers() {
 		hasLogins = hasLogins || u.Name != setup.Admin && u.Name != cluster.NodeUser
 		hasEnded := func(im *cluster.Image) bool { return isRevived(u, backup.image, im) }
@@ -259,9 +261,18 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	}
 	r.isUnsure = hasLogins && r.missesLaterStates(own, all)
 	r.WasOpen = backup.policy == nil || backup.policy.Open
-	r.replacedAdmin = slices.Contains(r.revived, setup.Admin)
-	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen && !r.replacedAdmin
+	r.otherAdmin = r.adminPassword != "" && hasOtherAdmin(later, r.adminPassword)
+	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
+		!slices.Contains(r.revived, setup.Admin)
 	r.revived = slices.DeleteFunc(r.revived, func(user string) bool { return user == setup.Admin })
+}
+
+// hasOtherAdmin reports whether admin has another password in one of the states.
+func hasOtherAdmin(states []*cluster.Image, password string) bool {
+	return slices.ContainsFunc(states, func(im *cluster.Image) bool {
+		admin := im.ScramUser(setup.Admin)
+		return admin != nil && !admin.HasPassword(password)
+	})
 }
 
 // endsEarlier reports whether a token has been removed since the backup, or its expiry brought
@@ -303,7 +314,7 @@ func (r *restoredSecurity) describe(result *bucket.Restored) {
 	result.Secured = r.Policy != nil || r.replaced != nil
 	result.KeptAuthority = r.keepsAuthority()
 	result.KeptAdmin = r.KeepsAdmin
-	result.ReplacedAdmin = r.replacedAdmin
+	result.OtherAdmin = r.otherAdmin
 	result.Revived = r.revived
 	result.RevivedTokens = r.tokens
 	result.RevivedRights = r.rights

@@ -67,8 +67,8 @@ type Restored struct {
 	KeptAdmin     bool     `json:"keptAdminPassword"`
 	Revived       []string `json:"revivedUsers,omitempty"` // whose passwords had ended
 	RevivedTokens []string `json:"revivedTokens,omitempty"`
-	// ReplacedAdmin means that the password of admin has been replaced since the backup.
-	ReplacedAdmin bool `json:"replacedAdminPassword,omitempty"`
+	// OtherAdmin means that admin has last had another password than a pod is going to set.
+	OtherAdmin bool `json:"otherAdminPassword,omitempty"`
 	// RevivedRights has the principals whose rights have been revoked or denied since.
 	RevivedRights []string `json:"revivedRights,omitempty"`
 	// LoginsUnknown means that further passwords or tokens may have ended.

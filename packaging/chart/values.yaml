@@ -82,6 +82,9 @@ restore:
   acceptExpiry: false
   # Go on although passwords, tokens or rights that have ended since the backup will work again.
   acceptOldLogins: false
+  # Without a record of them, add all declared users and set all declared passwords, even those that
+  # someone has removed or replaced by hand.
+  setDeclaredLogins: false
 
 # These need the Prometheus operator. With existingSecret, that needs the key metrics-password.
 serviceMonitor:

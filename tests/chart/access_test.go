@@ -185,15 +185,7 @@ func TestOwnCertificateCanBeRolledBack(t *testing.T) {
 func TestSecretWithAnotherAuthorityIsNoticed(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	put := func() {
-		ca, err := tlsconfig.NewAuthority("own", 24*time.Hour)
-		must(t, err)
-		s.putSecret("own", map[string][]byte{
-			"ca.crt": ca.CertPEM(), "ca.key": ca.KeyPEM(),
-			"admin-password": []byte("a-long-password-1\n"),
-			"join-secret":    []byte(strings.Repeat("a-long-secret", 3) + "\r\n"),
-		})
-	}
+	put := func() { s.putSecret("own", ownSecret(t)) }
 	put()
 	s.helm(upgrade + "--wait --set replicas=1 --set existingSecret=own")
 	s.awaitTrust(1, s.secret("own", "ca.crt"))
@@ -251,4 +243,15 @@ func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
 	s.settle(1)
 	s.await(logOf(0), "topic later")
 	s.await(logOf(0), "~ user bob")
+}
+
+// ownSecret returns the values of an existingSecret, with a new authority.
+func ownSecret(t *testing.T) map[string][]byte {
+	ca, err := tlsconfig.NewAuthority("own", 24*time.Hour)
+	must(t, err)
+	return map[string][]byte{
+		"ca.crt": ca.CertPEM(), "ca.key": ca.KeyPEM(),
+		"admin-password": []byte("a-long-password-1\n"),
+		"join-secret":    []byte(strings.Repeat("a-long-secret", 3) + "\r\n"),
+	}
 }

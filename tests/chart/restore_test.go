@@ -254,3 +254,22 @@ func TestEmptyBackupHidesNoTiers(t *testing.T) {
 	s.run("kubectl delete pod oncelog-0")
 	s.await(logOf(0), `tiered since \(orders\): add --tiers`)
 }
+
+func TestRestoreRevivesNoPasswordOfAnExistingSecret(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	secret := rand.Text()
+	s.putSecret("s3", map[string][]byte{
+		"AWS_ACCESS_KEY_ID": []byte("test"), "AWS_SECRET_ACCESS_KEY": []byte(secret),
+	})
+	s.putSecret("own", ownSecret(t))
+	values := upgrade + "--set replicas=1,bucket.loginSecret=s3,existingSecret=own " +
+		"--set-literal bucket.url=" + s.startS3(secret)
+	s.helm(values + " --wait")
+	s.run(inPod(0, "user passwd admin"))
+	s.run(inPod(0, "backup now"))
+	s.uninstall()
+	s.run("kubectl delete pvc --all")
+	s.helm(values + " --set restore.enabled=true")
+	s.await(logOf(0), "the password of admin in existingSecret")
+}

@@ -154,6 +154,9 @@ spec:
             {{- if $restore.acceptOldLogins }}
             - --accept-old-logins
             {{- end }}
+            {{- if $restore.setDeclaredLogins }}
+            - --set-declared-logins
+            {{- end }}
             {{- if $restore.acceptExpiry }}
             - --accept-expiry
             {{- end }}

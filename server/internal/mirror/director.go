@@ -417,7 +417,7 @@ func (d *director) record(ctx context.Context) *nodeStates {
 		undone = d.takeOffsets(next, d.sampled, polled)
 	}
 	next.MaxProducer = d.maxProducer
-	next.Unsure = d.ledger.unsureAt(d.next)
+	next.Unsure = d.ledger.unsureAt(d.next, d.link.memory())
 	if d.weaker(next) != nil {
 		next.Cut = nil
 		next.NoCut = hidesText

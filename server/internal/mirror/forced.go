@@ -201,7 +201,7 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	if p.Waiting != nil {
 		return nil, nil
 	}
-	refusals := []error{f.checkWhole(copies), f.checkDeletions()}
+	refusals := []error{f.checkWhole(copies), f.checkRollback(copies), f.checkDeletions()}
 	if point == nil && !f.how.KeepAll {
 		return nil, refusef("There is no consistent point, because %s.%s", f.ledger.whyNoPoint(),
 			keepAllAdvice)
@@ -317,11 +317,6 @@ func (f *forcing) checkWhole(copies []copyState) error {
 			lacking += n
 		}
 	}
-	isUnsure := func(c copyState) bool { return f.ledger.isUnsure(c.key.Topic) }
-	if partitions == 0 && slices.ContainsFunc(copies, isUnsure) {
-		return refusef("Records may be missing, because %s, and other logs may have too. If a "+
-			"newer disk exists, start its node with it. Otherwise add --accept-loss.", wentBackText)
-	}
 	if partitions == 0 {
 		return nil
 	}
@@ -329,6 +324,20 @@ func (f *forcing) checkWhole(copies []copyState) error {
 		"failed, start that node. Otherwise add --accept-loss to go on without those offsets, "+
 		"and look for them in .truncated in the log directories.",
 		prose.Count(lacking, "offset"), prose.Count(partitions, "partition"))
+}
+
+// checkRollback refuses if the mirror may lack more than any ledger tells.
+func (f *forcing) checkRollback(copies []copyState) error {
+	text := f.ledger.rollbackText(copies)
+	if text == "" {
+		return nil
+	}
+	if f.how.AcceptLoss {
+		f.torn.add("", -1, "Records may be missing, because "+text)
+		return nil
+	}
+	return refusef("Records may be missing, because %s. If a newer disk exists, start its node "+
+		"with it. Otherwise add --accept-loss.", text)
 }
 
 func (f *forcing) lacking(c copyState) int64 {

@@ -70,11 +70,12 @@ type placedRun struct {
 
 // A ledger is all that the director keeps of the samples. It is immutable.
 type ledger struct {
-	Sample *sample // the latest that is wholly copied; nil before the first
-	Serial int64   `json:",omitempty"` // as of its load; see ledgerlog.go
-	// WentBack means that later ledgers are lost, perhaps with the ends of other logs. Unsure has
-	// the ids of the kept topics of that time, which nothing can check or refill.
-	WentBack bool     `json:",omitempty"`
+	Sample  *sample // the latest that is wholly copied; nil before the first
+	Serial  int64   `json:",omitempty"` // as of its load; see ledgerlog.go
+	Version int64   `json:",omitempty"` // of cluster.Mirror, likewise
+	// WentBack says what has been put back since Sample, if anything. Unsure has the ids of the
+	// topics of which only the mirror had records at that time.
+	WentBack string   `json:",omitempty"`
 	Unsure   []string `json:",omitempty"`
 
 	// Warm means that nothing is missing between Sample and the one before, which was copied before

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -13,9 +14,15 @@ import (
 
 // The ledgers are the records of cluster.MirrorSamples. That log may go back in time without the
 // others, which have been compacted and trimmed by its later ledgers. So the ledgers are numbered.
-// Each disk remembers the highest number that its node has obeyed.
+// Each disk remembers the highest number that its node has obeyed. The metadata may go back
+// too, which its version in the last ledger shows.
 
-const wentBackText = "the mirror's own log has gone back in time"
+const (
+	restoredText    = "a disk of the mirror has gone back in time"
+	wentBackText    = "the mirror's own log has gone back in time, and other logs may have too"
+	oldMetadataText = "the mirror's metadata has gone back in time, so it has earlier ACLs and " +
+		"settings, and later topics and partitions are -stray directories"
+)
 
 // latestSerial returns the highest number that a ledger is known to have had.
 func (c *nodeStates) latestSerial() (latest int64) {
@@ -31,32 +38,57 @@ func (l *ledger) afterRollback(own, latest int64) *ledger {
 	if own >= latest {
 		return l
 	}
-	next := *l
+	next := l.wentBack(wentBackText)
 	next.Serial = latest
-	if own == 0 && l.Sample != nil { // A director of v0.5.0 has stored it, without a number.
-		return &next
-	}
-	next.WentBack = true
+	return next
+}
+
+// wentBack returns a ledger that begins anew at the next sample.
+func (l *ledger) wentBack(reason string) *ledger {
+	next := *l
+	next.WentBack = reason
 	next.Short = l.Short.clone()
 	next.Cut = nil
-	next.NoCut = wentBackText
+	next.NoCut = reason
 	return &next
 }
 
-// unsureAt returns Unsure for the ledger of the next sample. The source has refilled all other logs
-// by then.
-func (l *ledger) unsureAt(next *sample) (ids []string) {
-	for _, id := range slices.Sorted(maps.Keys(next.Kept)) {
-		if l.isUnsure(id) {
-			ids = append(ids, id)
-		}
+// checkMetadata stores that the metadata has gone back, if it is older than the loaded ledger.
+func (d *director) checkMetadata(ctx context.Context) error {
+	node := d.link.node
+	if node.Image().Mirror().Version >= d.ledger.Version {
+		return nil
 	}
-	return ids
+	if err := node.Barrier(ctx); err != nil || node.Image().Mirror().Version >= d.ledger.Version {
+		return err
+	}
+	d.link.log.Warn(oldMetadataText + ", as after the restore of a disk")
+	d.ledger = d.ledger.wentBack(oldMetadataText)
+	d.ledger.SettingsRead = time.Time{}
+	d.where = d.ledger.Where
+	d.graceClock = resumeClock(d.began, d.ledger.Stored, d.ledger.Watched)
+	return d.store(ctx, d.ledger)
+}
+
+// unsureAt returns Unsure for the ledger of the next sample. The source has refilled the other logs
+// by then, but cannot refill what only the mirror keeps.
+func (l *ledger) unsureAt(next *sample, m *memory) []string {
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(next.Kept)), maps.Keys(m.Postponed))
+	slices.Sort(ids)
+	return slices.DeleteFunc(ids, func(id string) bool { return !l.isUnsure(id) })
 }
 
 // isUnsure reports whether a topic may have gone back in time with the ledger.
 func (l *ledger) isUnsure(topicID string) bool {
-	return l.WentBack || slices.Contains(l.Unsure, topicID)
+	return l.WentBack != "" || slices.Contains(l.Unsure, topicID)
+}
+
+// rollbackText returns why a promotion may lack something of unknown size, or "".
+func (l *ledger) rollbackText(copies []copyState) string {
+	if slices.ContainsFunc(copies, func(c copyState) bool { return l.isUnsure(c.key.Topic) }) {
+		return cmp.Or(l.WentBack, restoredText)
+	}
+	return l.WentBack
 }
 
 // store commits a ledger, and deletes the earlier ones. It syncs the ledger, because the logs are
@@ -64,6 +96,7 @@ func (l *ledger) isUnsure(topicID string) bool {
 func (d *director) store(ctx context.Context, l *ledger) error {
 	stamped := *l
 	stamped.Serial = max(d.serial, l.Serial) + 1
+	stamped.Version = d.link.node.Image().Mirror().Version
 	stamped.Stored = time.Now()
 	stamped.Where = d.where
 	stamped.Watched = d.graceClock.watched(stamped.Stored, stamped.Stored.Sub(d.began))
@@ -122,5 +155,5 @@ func (d *director) load(ctx context.Context) error {
 		break
 	}
 	d.serial = d.ledger.Serial
-	return nil
+	return d.checkMetadata(ctx)
 }

@@ -96,7 +96,7 @@ func (d *director) noteLosses(ctx context.Context, polled *nodeStates) bool {
 		return false
 	}
 	if d.store(ctx, next) == nil { // The next round repeats it.
-		if next.WentBack && !d.ledger.WentBack {
+		if next.WentBack != d.ledger.WentBack {
 			d.link.log.Warn(wentBackText + ", as after the restore of a disk")
 		}
 		d.ledger = next
@@ -120,9 +120,10 @@ func (l *ledger) lostOffsets(copies []copyState, m *memory) (list notes) {
 		if n := l.lacking(c); n > 0 && (wasShort || m.keeps(c.key.Topic)) {
 			list.add(c.topic, c.key.Index, "the mirror has lost "+prose.Count(n, "offset")+
 				" that it had copied")
-		} else if l.isUnsure(c.key.Topic) && m.keeps(c.key.Topic) {
+		} else if l.isUnsure(c.key.Topic) &&
+			(m.keeps(c.key.Topic) || m.Postponed[c.key.Topic] != nil) {
 			list.add(c.topic, c.key.Index, "it may have lost records that it had copied, because "+
-				wentBackText)
+				restoredText)
 		}
 	}
 	return list

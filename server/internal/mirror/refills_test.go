@@ -73,15 +73,17 @@ func TestLedgerThatHasHadASuccessorBeginsAnew(t *testing.T) {
 		own, latest int64
 		want        bool
 	}{
-		"the latest": {70, 70, false}, "an earlier one": {70, 71, true}, "of v0.5.0": {0, 9, false},
+		"the latest": {70, 70, false}, "an earlier one": {70, 71, true}, "of v0.5.0": {0, 9, true},
 	} {
 		var loaded ledger
 		data, _ := json.Marshal(l.afterRollback(c.own, c.latest))
 		if err := json.Unmarshal(data, &loaded); err != nil {
 			t.Fatal(err)
 		}
-		unsure := loaded.unsureAt(&sample{Ends: offsets{"live": {1}}, Kept: offsets{"kept": {1}}})
-		isNew := loaded.Cut == nil && loaded.Short != nil && fmt.Sprint(unsure) == "[kept]"
+		unsure := loaded.unsureAt(
+			&sample{Ends: offsets{"live": {1}, "longer": {1}}, Kept: offsets{"kept": {1}}},
+			&memory{Postponed: map[string]*postponement{"longer": {}}})
+		isNew := loaded.Cut == nil && loaded.Short != nil && fmt.Sprint(unsure) == "[kept longer]"
 		if isNew != c.want {
 			t.Errorf("%s: %+v", name, loaded)
 		}

@@ -55,6 +55,7 @@ func factsOf(t *testing.T, d *datadriven.TestData) Facts {
 		f.Release.Absent = now.Add(-absent)
 	}
 	f.Release.Orphaned = d.HasArg("orphaned")
+	f.Release.Uninstalled = d.HasArg("uninstalled")
 	f.Release.Disowned = d.HasArg("disowned")
 	if d.HasArg("growing") {
 		f.Nodes[0].Sole = 1

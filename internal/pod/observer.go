@@ -69,8 +69,8 @@ func (o *Observer) Refresh(ctx context.Context) error {
 		_, failure := o.Lookup(ctx, o.Service+".")
 		o.resolved.CompareAndSwap(false, failure == nil)
 	}
-	isUnsure := err != nil || r.Orphaned
-	if errors.Is(err, kubernetes.ErrNotFound) || isUnsure && o.isUninstalled(ctx) {
+	r.Uninstalled = r.Orphaned && o.isUninstalled(ctx)
+	if errors.Is(err, kubernetes.ErrNotFound) || err != nil && o.isUninstalled(ctx) {
 		r = Release{Known: true}
 	} else if err != nil {
 		return err
@@ -130,6 +130,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		last, _ := o.Last()
 		last.Deadline = own.Metadata.DeletionTimestamp
 		last.Orphaned = true
+		last.Known = last.Replicas > 0 // An earlier answer of 0 may have been a guess.
 		return last, nil
 	}
 	if errors.Is(err, kubernetes.ErrNotFound) {

@@ -193,8 +193,8 @@ func revived(r *bucket.Restored) (list []string) {
 			"one that the cluster had last")
 	}
 	if r.LoginsUnknown {
-		list = append(list, "any login or right that has ended in a later history or a damaged "+
-			"catalog")
+		list = append(list, "any login or right that has ended in a later history, in a damaged "+
+			"catalog, or after a backup of v0.5.0")
 	}
 	return list
 }

@@ -101,3 +101,9 @@ func TestTokenHasEndedIfItsExpiryWasBroughtForward(t *testing.T) {
 		}
 	}
 }
+
+func TestBucketWithoutCatalogsCannotTellWhichLoginsHaveEnded(t *testing.T) {
+	if !new(restoredSecurity).missesLaterStates(savedState{}, nil) {
+		t.Error("it is taken to know")
+	}
+}

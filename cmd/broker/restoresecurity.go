@@ -142,7 +142,7 @@ func (r *restoredSecurity) successors(own savedState, all []savedState) (found [
 // missesLaterStates reports whether the bucket may have a later state that cannot be read, or of
 // which it is unknown whether it is a successor's. v0.5.0 has written no catalogs.
 func (r *restoredSecurity) missesLaterStates(own savedState, all []savedState) bool {
-	return all == nil && !r.backup.IsLegacy() || slices.ContainsFunc(all, func(s savedState) bool {
+	return all == nil || own.image == nil || slices.ContainsFunc(all, func(s savedState) bool {
 		return s.image == nil ||
 			len(s.topics) == 0 && s.time.After(r.backup.Time) && !s.time.Equal(own.time)
 	})
@@ -261,17 +261,17 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	}
 	r.isUnsure = hasLogins && r.missesLaterStates(own, all)
 	r.WasOpen = backup.policy == nil || backup.policy.Open
-	r.otherAdmin = r.adminPassword != "" && hasOtherAdmin(later, r.adminPassword)
+	r.otherAdmin = r.adminPassword != "" && !r.WasOpen && hasOtherAdmin(later, r.adminPassword)
 	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
 		!slices.Contains(r.revived, setup.Admin)
 	r.revived = slices.DeleteFunc(r.revived, func(user string) bool { return user == setup.Admin })
 }
 
-// hasOtherAdmin reports whether admin has another password in one of the states.
+// hasOtherAdmin reports whether admin has another password, or none, in one of the states.
 func hasOtherAdmin(states []*cluster.Image, password string) bool {
 	return slices.ContainsFunc(states, func(im *cluster.Image) bool {
 		admin := im.ScramUser(setup.Admin)
-		return admin != nil && !admin.HasPassword(password)
+		return admin == nil || !admin.HasPassword(password)
 	})
 }
 
@@ -372,6 +372,10 @@ func (r *restoredSecurity) warnings() (lines []string) {
 		lines = append(lines, fmt.Sprintf(`These users have their passwords of the backup again, `+
 			`which were replaced or removed since: %s. Run "oncelog user passwd" or "oncelog user `+
 			`remove" for each.`, prose.Abridge(r.revived)))
+	}
+	if r.otherAdmin {
+		lines = append(lines, `The password that admin gets is not its last one, and may have `+
+			`ended. If so, run "oncelog user passwd admin", and update the secret.`)
 	}
 	if len(r.tokens) > 0 {
 		lines = append(lines, fmt.Sprintf(`These delegation tokens had ended, and are valid `+

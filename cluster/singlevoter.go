@@ -227,7 +227,8 @@ func (v *voter) elect(ctx context.Context) (term uint64, err error) {
 			return 0, v.cause(fmt.Errorf("election: %w", ctx.Err()))
 		}
 	}
-	if err := v.raft.Barrier(electionTimeout).Error(); err != nil {
+	// The voter leads, so a timeout could only end the start of a slow or frozen machine.
+	if err := v.raft.Barrier(0).Error(); err != nil {
 		return 0, v.cause(fmt.Errorf("barrier: %w", err))
 	}
 	return v.raft.CurrentTerm(), nil

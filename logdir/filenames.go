@@ -40,8 +40,8 @@ const AcceptOldCopyFile = "accept-old-copy"
 // directories that the broker no longer has. The next start removes it.
 const AcceptLostDirectoryFile = "accept-lost-directory"
 
-// MirrorSerialFile has the number of the last ledger that the node of a mirror has obeyed. It is in
-// each log directory, and in the metadata directory.
+// MirrorSerialFile has the number of the last ledger that the node of a mirror has obeyed, and the
+// version of the mirror's metadata. It is in each log directory, and in the metadata directory.
 const MirrorSerialFile = "mirror-serial"
 
 // GivenUpFile lists those log directories. It is in the metadata directory.

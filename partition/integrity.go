@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"oncelog/logdir"
@@ -45,6 +46,9 @@ type Past struct {
 	// AcceptsLoss is set if the operator gives up the directories that the broker no longer has.
 	AcceptsLoss bool
 }
+
+// ConsentFile returns the path of the file that sets Accepted.
+func (p Past) ConsentFile() string { return filepath.Join(p.Path, logdir.AcceptOldCopyFile) }
 
 // Pasts returns the Past of each online directory.
 func (d *LogDirs) Pasts() (pasts []Past) {

@@ -15,6 +15,7 @@ import (
 	"oncelog/membership"
 	"oncelog/partition"
 	"oncelog/reconcile"
+	"oncelog/server/internal/mirror"
 )
 
 // register blocks until the broker is registered and its image is up to date.
@@ -34,6 +35,9 @@ func (m *member) register(
 	}
 	q := m.quorum()
 	if err := m.checkLogDirs(im, r, replicas); err != nil {
+		return err
+	}
+	if err := mirror.CheckMetadata(im, replicas); err != nil {
 		return err
 	}
 	wentBack := q.WentBack()
@@ -154,7 +158,7 @@ func checkUnaccepted(
 		}
 		r.LogDirs = append(r.LogDirs, p.ID)
 		paths = append(paths, p.Path)
-		consents = append(consents, filepath.Join(p.Path, logdir.AcceptOldCopyFile))
+		consents = append(consents, p.ConsentFile())
 	}
 	if len(paths) == 0 {
 		return nil

@@ -217,30 +217,3 @@ func TestKeptTopicIsDoubtedAfterTheLedgerHasGoneBack(t *testing.T) {
 	source.killAll()
 	mirror.await("mirror promote --force", 1, "Records may be missing.*--accept-loss")
 }
-
-func TestPromotionNoticesMetadataThatHasGoneBack(t *testing.T) {
-	t.Parallel()
-	source := startOncelog(t, 1)
-	source.createTopics(1, "orders")
-	metadata := filepath.Join(t.TempDir(), "metadata")
-	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "metadata.log.dir="+metadata)
-	mirror.awaitCut(1)
-	node := mirror.cluster.Nodes[0]
-	node.Stop()
-	must(t, os.CopyFS(metadata+".old", os.DirFS(metadata)))
-	node.Restart()
-	source.run("topic set orders retention.ms=-1", 0)
-	mirror.await("kafka-configs --describe --topic orders", 0, "retention.ms=-1")
-	mirror.awaitCutAfter(time.Now())
-	source.killAll()
-	node.Stop()
-	must(t, os.RemoveAll(metadata))
-	must(t, os.Rename(metadata+".old", metadata))
-	node.Restart()
-	const text = "metadata has gone back in time, so it has earlier ACLs"
-	mirror.await("mirror promote --force --keep-all", 1, text)
-	out := mirror.await("mirror promote --force --keep-all --accept-loss", 0, text)
-	if strings.Contains(out, "The ACLs and settings are those of") {
-		t.Error(out)
-	}
-}

@@ -40,7 +40,8 @@
 // connections.go), and from the same processes of the source (identity.go, onequorum.go,
 // whereabouts.go). Records that the source does not commit are named (uncommitted.go), and so are
 // those that too few replicas of the mirror have (unreplicated.go). A point ends once a log has
-// been shorter than it (refills.go), or the ledgers have gone back in time (ledgerlog.go).
+// been shorter than it (refills.go), or the ledgers or the metadata have gone back in time
+// (ledgerlog.go, oldmetadata.go).
 //
 // # Promotion
 //

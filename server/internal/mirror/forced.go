@@ -203,8 +203,9 @@ func (f *forcing) decide(copies []copyState) (ends map[string][]cluster.MirrorCu
 	}
 	refusals := []error{f.checkWhole(copies), f.checkRollback(copies), f.checkDeletions()}
 	if point == nil && !f.how.KeepAll {
-		return nil, refusef("There is no consistent point, because %s.%s", f.ledger.whyNoPoint(),
+		noPoint := refusef("There is no consistent point, because %s.%s", f.ledger.whyNoPoint(),
 			keepAllAdvice)
+		return nil, joinRefusals([]error{noPoint, f.checkRollback(copies)})
 	}
 	commits := map[key][]int64{}
 	if f.how.KeepAll {

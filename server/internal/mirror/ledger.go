@@ -70,9 +70,9 @@ type placedRun struct {
 
 // A ledger is all that the director keeps of the samples. It is immutable.
 type ledger struct {
-	Sample  *sample // the latest that is wholly copied; nil before the first
-	Serial  int64   `json:",omitempty"` // as of its load; see ledgerlog.go
-	Version int64   `json:",omitempty"` // of cluster.Mirror, likewise
+	Sample   *sample   // the latest that is wholly copied; nil before the first
+	Serial   int64     `json:",omitempty"` // as of its load; see ledgerlog.go
+	Restored time.Time `json:",omitzero"`  // see memory; likewise
 	// WentBack says what has been put back since Sample, if anything. Unsure has the ids of the
 	// topics of which only the mirror had records at that time.
 	WentBack string   `json:",omitempty"`

@@ -14,14 +14,11 @@ import (
 
 // The ledgers are the records of cluster.MirrorSamples. That log may go back in time without the
 // others, which have been compacted and trimmed by its later ledgers. So the ledgers are numbered.
-// Each disk remembers the highest number that its node has obeyed. The metadata may go back
-// too, which its version in the last ledger shows.
+// Each disk remembers the highest number that its node has obeyed.
 
 const (
-	restoredText    = "a disk of the mirror has gone back in time"
-	wentBackText    = "the mirror's own log has gone back in time, and other logs may have too"
-	oldMetadataText = "the mirror's metadata has gone back in time, so it has earlier ACLs and " +
-		"settings, and later topics and partitions are -stray directories"
+	restoredText = "a disk of the mirror has gone back in time"
+	wentBackText = "the mirror's own log has gone back in time, and other logs may have too"
 )
 
 // latestSerial returns the highest number that a ledger is known to have had.
@@ -53,23 +50,6 @@ func (l *ledger) wentBack(reason string) *ledger {
 	return &next
 }
 
-// checkMetadata stores that the metadata has gone back, if it is older than the loaded ledger.
-func (d *director) checkMetadata(ctx context.Context) error {
-	node := d.link.node
-	if node.Image().Mirror().Version >= d.ledger.Version {
-		return nil
-	}
-	if err := node.Barrier(ctx); err != nil || node.Image().Mirror().Version >= d.ledger.Version {
-		return err
-	}
-	d.link.log.Warn(oldMetadataText + ", as after the restore of a disk")
-	d.ledger = d.ledger.wentBack(oldMetadataText)
-	d.ledger.SettingsRead = time.Time{}
-	d.where = d.ledger.Where
-	d.graceClock = resumeClock(d.began, d.ledger.Stored, d.ledger.Watched)
-	return d.store(ctx, d.ledger)
-}
-
 // unsureAt returns Unsure for the ledger of the next sample. The source has refilled the other logs
 // by then, but cannot refill what only the mirror keeps.
 func (l *ledger) unsureAt(next *sample, m *memory) []string {
@@ -96,7 +76,7 @@ func (l *ledger) rollbackText(copies []copyState) string {
 func (d *director) store(ctx context.Context, l *ledger) error {
 	stamped := *l
 	stamped.Serial = max(d.serial, l.Serial) + 1
-	stamped.Version = d.link.node.Image().Mirror().Version
+	stamped.Restored = d.link.memory().Restored
 	stamped.Stored = time.Now()
 	stamped.Where = d.where
 	stamped.Watched = d.graceClock.watched(stamped.Stored, stamped.Stored.Sub(d.began))

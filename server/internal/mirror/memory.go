@@ -65,6 +65,8 @@ type memory struct {
 	Naming map[string]string `json:"naming,omitempty"`
 	// Grace is the longest grace period of the nodes.
 	Grace time.Duration `json:"grace,omitempty"`
+	// Restored is when a node has last started with old metadata; see oldmetadata.go.
+	Restored time.Time `json:"restored,omitzero"`
 	// Inherited means that v0.5.0, which compared no batches, has copied a part of the logs.
 	Inherited bool `json:"inherited,omitempty"`
 

@@ -77,6 +77,9 @@ func (m *Mirror) Init(o Options) {
 // Begin makes an empty cluster a mirror if the node has the setting. It must be called before the
 // node serves clients, with an image that is up to date.
 func (m *Mirror) Begin(ctx context.Context) (err error) {
+	if err := m.rememberOldMetadata(ctx); err != nil {
+		return err
+	}
 	switch phase := m.link.node.Image().Mirror().Phase; {
 	case m.link.source.path == "" && phase == cluster.Copying &&
 		!m.link.node.Image().HoldsReplicas(m.link.node.NodeID):
@@ -143,6 +146,7 @@ func (m *Mirror) run(ctx context.Context) {
 		phase := im.Mirror().Phase
 		if version != im.Mirror().Version {
 			version = im.Mirror().Version
+			m.link.replicas.SetMirrorVersion(version)
 			m.link.replicas.KeepAsideFor(m.link.graceIn(im))
 		}
 		samples := im.Topic(cluster.MirrorSamples)

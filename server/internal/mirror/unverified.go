@@ -93,31 +93,42 @@ func AuditVerdict(v report.MirrorVerdict) control.Audit {
 // RememberVerdict serves report.OpMirrorVerdict.
 func (m *Mirror) RememberVerdict(
 	ctx context.Context, _ *network.Request, v report.MirrorVerdict,
-) (none control.None, err error) {
+) (control.None, error) {
 	now := time.Now().UTC()
+	return control.None{}, m.changeMemory(ctx, func(im *cluster.Image, next *memory) error {
+		if im.Mirror().Phase != cluster.Copying {
+			return refusef("This cluster copies no source.")
+		}
+		if v.Source != im.Mirror().SourceID {
+			return refusef("The mirror has another source.")
+		}
+		next.Unverified = next.Unverified.with(im, &v, now)
+		return nil
+	})
+}
+
+// changeMemory commits what edit makes of a shallow copy of the memory. The director changes the
+// memory too, so edit may be called again.
+func (m *Mirror) changeMemory(ctx context.Context, edit func(*cluster.Image, *memory) error) error {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
-	for { // The director changes the memory too.
+	for {
 		if err := m.link.node.Barrier(ctx); err != nil {
-			return none, err
+			return err
 		}
 		im := m.link.node.Image()
 		change := cluster.MirrorChange{Next: im.Mirror()}
-		if change.Next.Phase != cluster.Copying {
-			return none, refusef("This cluster copies no source.")
-		}
-		if v.Source != change.Next.SourceID {
-			return none, refusef("The mirror has another source.")
-		}
 		next := *m.link.memoryOf(change.Next)
-		next.Unverified = next.Unverified.with(im, &v, now)
+		if err := edit(im, &next); err != nil {
+			return err
+		}
 		change.Next.Plan = next.encode()
 		_, err := m.link.change(ctx, change)
 		if err == nil {
-			return none, m.link.node.Barrier(ctx)
+			return m.link.node.Barrier(ctx)
 		}
 		if !sleep.For(ctx, minRefresh) {
-			return none, err
+			return err
 		}
 	}
 }

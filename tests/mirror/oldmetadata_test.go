@@ -1,0 +1,100 @@
+package mirror
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A splitMirror has its metadata on a disk of its own, of which there is an early copy.
+type splitMirror struct {
+	*site
+	metadata string
+}
+
+func startSplitPair(t *testing.T) (*site, splitMirror) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	metadata := filepath.Join(t.TempDir(), "metadata")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()), "metadata.log.dir="+metadata)
+	mirror.awaitCut(1)
+	mirror.cluster.Nodes[0].Stop()
+	must(t, os.CopyFS(metadata+".other", os.DirFS(metadata)))
+	mirror.cluster.Nodes[0].Restart()
+	return source, splitMirror{mirror, metadata}
+}
+
+// swapMetadata exchanges the metadata of the stopped node with its copy.
+func (m splitMirror) swapMetadata() {
+	must(m.t, os.Rename(m.metadata, m.metadata+".tmp"))
+	must(m.t, os.Rename(m.metadata+".other", m.metadata))
+	must(m.t, os.Rename(m.metadata+".tmp", m.metadata+".other"))
+}
+
+// refuseOldMetadata puts the early copy back, and expects the node not to start with it.
+func (m splitMirror) refuseOldMetadata() {
+	node := m.cluster.Nodes[0]
+	node.Stop()
+	m.swapMetadata()
+	node.Launch()
+	if log := node.WaitRefused(); !strings.Contains(log, "metadata is older than its logs") {
+		m.t.Fatal(log)
+	}
+}
+
+func (m splitMirror) acceptOldMetadata() {
+	m.refuseOldMetadata()
+	consent := filepath.Join(m.dirs[0], "accept-old-copy")
+	must(m.t, os.WriteFile(consent, nil, 0o600))
+	m.cluster.Nodes[0].Restart()
+	if _, err := os.Stat(consent); err == nil {
+		m.t.Error("the consent would also cover a later copy")
+	}
+}
+
+func (m splitMirror) awaitNewSetting(source *site) {
+	source.run("topic set orders retention.ms=-1", 0)
+	m.await("kafka-configs --describe --topic orders", 0, "retention.ms=-1")
+	m.awaitCutAfter(time.Now())
+}
+
+func TestPromotionNamesMetadataThatHasGoneBack(t *testing.T) {
+	source, mirror := startSplitPair(t)
+	mirror.awaitNewSetting(source)
+	source.killAll()
+	mirror.acceptOldMetadata()
+	const text = "metadata has gone back in time, so it has earlier ACLs"
+	mirror.await("mirror promote --force", 1, "--keep-all.*--accept-loss")
+	mirror.await("mirror promote --force --keep-all", 1, text)
+	out := mirror.await("mirror promote --force --keep-all --accept-loss", 0, text)
+	if strings.Contains(out, "The ACLs and settings are those of") {
+		t.Error(out)
+	}
+}
+
+func TestCutoverWithOldMetadataNeedsAComparison(t *testing.T) {
+	source, mirror := startSplitPair(t)
+	mirror.awaitNewSetting(source)
+	mirror.acceptOldMetadata()
+	mirror.await("mirror", 1, needsVerify)
+	mirror.await("mirror promote --force --dry-run", 0) // There is a new sample.
+	mirror.cluster.Nodes[0].Stop()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("mirror promote --still 0s --timeout 1s", 1, needsVerify)
+	mirror.run("mirror verify "+writeFile(t, "bootstrap.servers="+source.direct[0]), 0)
+	mirror.await("mirror promote --still 0s", 0, "without loss")
+}
+
+func TestMetadataFromBeforeThePromotionChangesNothing(t *testing.T) {
+	_, mirror := startSplitPair(t)
+	mirror.await("mirror promote --still 0s", 0, "without loss")
+	mirror.createTopics(1, "paid")
+	mirror.commitToBoth("after the promotion")
+	mirror.refuseOldMetadata()
+	mirror.swapMetadata()
+	mirror.cluster.Nodes[0].Restart()
+	mirror.await("consume paid", 0, "after the promotion")
+}

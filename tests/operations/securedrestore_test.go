@@ -278,3 +278,22 @@ func TestRestoreRefusesWhatTheDiskBudgetWouldDelete(t *testing.T) {
 	m.run("restore "+url, 1, "log.disk.budget=16MiB would delete")
 	m.run("restore "+url+" --topic-set disk.budget.exempt=true", 0)
 }
+
+func TestRestoreOfAnOpenClusterNamesAnEndedPasswordOfTheAdmin(t *testing.T) {
+	bucket := "remote.log.storage.url=file:" + t.TempDir()
+	lost := newMachine(t, bucket)
+	lost.run("secure --keep-open", 0)
+	lost.start()
+	lost.run("topic create orders", 0)
+	lost.pipe("a-fresh-password\n", "user passwd admin --password-stdin", 0)
+	lost.await("backup now", 0)
+	crash(t, lost)
+	m := newMachine(t, bucket)
+	for password, isOther := range map[string]bool{"a-fresh-password": false, "leaked": true} {
+		t.Setenv("POD_ADMIN_PASSWORD", password)
+		out := m.run("restore --dry-run --json", 0)
+		if strings.Contains(out, `"otherAdminPassword": true`) != isOther {
+			t.Errorf("with %s: %s", password, out)
+		}
+	}
+}

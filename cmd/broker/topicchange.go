@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/config"
+	"oncelog/internal/admin/apply"
 	"oncelog/internal/prose"
 	"oncelog/internal/setting"
 	"oncelog/protocol"
@@ -230,6 +231,17 @@ func planSettings(
 			change.own = old[i].Source == survey.SetOnTopic
 		} else if _, known := config.TopicDef(key); !known { // a broker does not list every key
 			return result, setting.UnknownOfTopic(key)
+		}
+		if i >= 0 && !change.own && change.To != nil && slices.Contains(setting.Cleanup, key) {
+			defaults, err := apply.Inherited(ctx, c, name, []string{key})
+			if err != nil {
+				return result, err
+			}
+			for _, from := range defaults[key] {
+				if !change.mayDelete() && setting.MayDelete(key, from, change.To) {
+					change.From = from
+				}
+			}
 		}
 		result.Changes = append(result.Changes, change)
 	}

@@ -131,7 +131,7 @@ func (p *planner) topicSettings(name string, want Topic, have TopicState) (chang
 		}
 		if !isOwn {
 			c.Action = Add
-			from = have.Inherited[key]
+			from = p.state.inherited(have, key, *to.Text)
 		}
 		if (isOwn || from != "") && !same(def, from, *to.Text) {
 			c.From = &from

@@ -132,6 +132,22 @@ func isLower(a, b string) bool {
 	return limit(a) < limit(b)
 }
 
+// DecidesDeletion reports whether a topic's value that is also a default decides what it keeps.
+func DecidesDeletion(key string) bool {
+	return slices.Contains(setting.Cleanup, key) || slices.Contains(compactionLimits, key)
+}
+
+// inherited returns the value that a topic's first own value replaces. That is the one of a broker
+// on which the topic would keep less, if there is any.
+func (s *State) inherited(t TopicState, key, to string) string {
+	for _, from := range s.Defaults[key] {
+		if mayDelete(key, from, &to) {
+			return from
+		}
+	}
+	return t.Inherited[key]
+}
+
 // mayDelete adds to the rule of "topic set" the limits of compaction, and the switches that keep
 // records in a bucket, or from the disk budget.
 func mayDelete(key, from string, to *string) bool {

@@ -243,3 +243,19 @@ func TestExportThatLacksHiddenTopicsPrunesNothing(t *testing.T) {
 	m.run("deny ci all sal*", 0)
 	wantIncomplete()
 }
+
+func TestFirstRetentionOfATopicIsComparedWithEachNodesDefault(t *testing.T) {
+	takeTurn(t)
+	f := newFleet(t)
+	f.machines[0].start()
+	f.run("topic create orders", 0)
+	second := newMachine(t, "log.retention.hours=-1")
+	second.start("join", f.invite("--open"))
+	f.await("cluster", 0, "2 nodes")
+	apply := "apply --keep-records " +
+		saveFile(t, t.TempDir(), "orders.yaml", "topics: {orders: {settings: {retention.ms: 30d}}}")
+	for _, m := range []*machine{f.machines[0], second} {
+		m.run(apply, 0, "left out.*retention.ms")
+	}
+	f.run("topic set orders retention.ms=30d", 0, "changes from -1")
+}

@@ -207,7 +207,10 @@ func readTopics(ctx context.Context, c survey.Cluster, f *declare.File, s *decla
 			}
 		}
 	}
-	return nil
+	if f == nil {
+		return nil
+	}
+	return readDefaults(ctx, c, f, s)
 }
 
 func addTopicSettings(s *declare.State, row kmsg.DescribeConfigsResponseResource) error {

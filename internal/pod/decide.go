@@ -36,7 +36,7 @@ type Release struct {
 	Disowned bool
 	// Orphaned means that the StatefulSet is deleted without its pods. Replicas is its last value.
 	Orphaned bool
-	// Uninstalled means that an orphan's service is gone too.
+	// Uninstalled means that the service is gone, and so is the StatefulSet or the pod's role.
 	Uninstalled bool
 	// Before names a pod that must be replaced before this one, or is empty.
 	Before string
@@ -84,7 +84,7 @@ func Decide(f Facts) (Action, string) {
 	switch {
 	case f.Now.Sub(r.Absent) < replaceTime:
 		return Wait, "the StatefulSet is gone, and may be replaced"
-	case r.Known && r.Replicas == 0, r.Uninstalled && f.Current:
+	case r.Uninstalled && f.Current, !r.Uninstalled && r.Known && r.Replicas == 0:
 		return Stop, "the whole cluster stops"
 	case f.Current && r.Deadline.IsZero():
 		return Stop, "only the container stops, as after a failed probe or with its machine"

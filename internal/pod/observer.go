@@ -70,9 +70,12 @@ func (o *Observer) Refresh(ctx context.Context) error {
 		o.resolved.CompareAndSwap(false, failure == nil)
 	}
 	r.Uninstalled = r.Orphaned && o.isUninstalled(ctx)
-	if errors.Is(err, kubernetes.ErrNotFound) || err != nil && o.isUninstalled(ctx) {
+	switch {
+	case errors.Is(err, kubernetes.ErrNotFound):
 		r = Release{Known: true}
-	} else if err != nil {
+	case err != nil && o.isUninstalled(ctx):
+		r = Release{Known: true, Uninstalled: true}
+	case err != nil:
 		return err
 	}
 	o.mu.Lock()

@@ -39,6 +39,10 @@ func (s *podSupervisor) applyPending(
 			}
 			last.Runs[run.ID] = slices.DeleteFunc(now,
 				func(setting pod.Setting) bool { return !slices.Contains(named, setting) })
+			if run.Removes(last.Runs[run.ID]) {
+				s.log.Warn(`the changes that were left out include a removal, so a later consent ` +
+					`applies none of them: use "oncelog topic set" or "oncelog config set"`)
+			}
 		}
 	}
 	flags := []string{"--yes"}

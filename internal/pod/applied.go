@@ -102,7 +102,7 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 		maps.DeleteFunc(file.Users, func(name string, user map[string]string) bool {
 			return user[passwordKey] == "" || last.hasSet(user) || !slices.Contains(users, name)
 		})
-		if !consent {
+		if !consent || run.Removes(leftOut) {
 			leftOut = nil
 		}
 		file.keepSettings(leftOut)
@@ -112,6 +112,22 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 		}
 	}
 	return runs
+}
+
+// Removes reports whether the run lacks one of the settings that it has left out, and so would
+// prune it. Only the whole run can, and without the removal the other settings may delete more.
+func (run Run) Removes(leftOut []Setting) bool {
+	var file partialFile
+	_ = json.Unmarshal(run.File, &file) // The run has been applied, so its file is valid.
+	return slices.ContainsFunc(leftOut, func(s Setting) bool {
+		settings := file.Settings
+		if s.Topic != "" {
+			settings = nil
+			_ = json.Unmarshal(file.Topics[s.Topic]["settings"], &settings) // It may have none.
+		}
+		_, declared := settings[s.Key]
+		return !declared
+	})
 }
 
 const (

@@ -55,6 +55,19 @@ func TestConsentAppliesOnlyWhatWasLeftOut(t *testing.T) {
 	}
 }
 
+func TestLaterConsentAppliesNoSettingWithoutItsRemoval(t *testing.T) {
+	d := Declaration{Runs: []Run{{ID: "run", Prune: true, File: json.RawMessage(`{
+		"topics": {"a": {"settings": {"cleanup.policy": "delete"}}}, "settings": {}}`)}}}
+	for _, removal := range []Setting{{"a", "retention.ms", "1"}, {"", "log.retention.ms", "1"}} {
+		last := d.Record(Applied{}, "release", map[string][]Setting{
+			"run": {{"a", "cleanup.policy", "compact"}, removal},
+		})
+		if runs := d.Pending(last, nil, true); runs != nil {
+			t.Errorf("beside %v, it applies %s", removal, runs[0].File)
+		}
+	}
+}
+
 func TestOnlyAChangedRunIsAppliedAgain(t *testing.T) {
 	declared := func(ids ...string) (d Declaration) {
 		for _, id := range ids {

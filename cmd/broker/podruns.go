@@ -32,17 +32,16 @@ func (s *podSupervisor) applyPending(
 		if !consent {
 			leftOut[run.ID] = last.Runs[run.ID]
 		} else if named := last.Runs[run.ID]; len(named) > 0 {
-			// The consent is not for a value that an operator has set since.
 			now, err := s.findLeftOut(ctx, run, d.Env)
 			if err != nil {
 				return nil, err
 			}
-			last.Runs[run.ID] = slices.DeleteFunc(now,
-				func(setting pod.Setting) bool { return !slices.Contains(named, setting) })
-			if run.Removes(last.Runs[run.ID]) {
-				s.log.Warn(`the changes that were left out include a removal, so a later consent ` +
-					`applies none of them: use "oncelog topic set" or "oncelog config set"`)
+			if !run.Covers(named, now) {
+				s.log.Warn(`the consent applies nothing, because a setting would be removed or ` +
+					`has changed since: use "oncelog topic set" or "oncelog config set"`)
+				now = nil
 			}
+			last.Runs[run.ID] = now
 		}
 	}
 	flags := []string{"--yes"}

@@ -102,7 +102,7 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 		maps.DeleteFunc(file.Users, func(name string, user map[string]string) bool {
 			return user[passwordKey] == "" || last.hasSet(user) || !slices.Contains(users, name)
 		})
-		if !consent || run.Removes(leftOut) {
+		if !consent {
 			leftOut = nil
 		}
 		file.keepSettings(leftOut)
@@ -114,19 +114,20 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	return runs
 }
 
-// Removes reports whether the run lacks one of the settings that it has left out, and so would
-// prune it. Only the whole run can, and without the removal the other settings may delete more.
-func (run Run) Removes(leftOut []Setting) bool {
+// Covers reports whether a consent to the named settings covers all those in which the cluster now
+// differs from the run. It covers no value that has changed since, and no removal, which only the
+// whole run can make. A part of the changes may delete records that all of them keep.
+func (run Run) Covers(named, now []Setting) bool {
 	var file partialFile
 	_ = json.Unmarshal(run.File, &file) // The run has been applied, so its file is valid.
-	return slices.ContainsFunc(leftOut, func(s Setting) bool {
+	return !slices.ContainsFunc(now, func(s Setting) bool {
 		settings := file.Settings
 		if s.Topic != "" {
 			settings = nil
 			_ = json.Unmarshal(file.Topics[s.Topic]["settings"], &settings) // It may have none.
 		}
 		_, declared := settings[s.Key]
-		return !declared
+		return !declared || !slices.Contains(named, s)
 	})
 }
 

@@ -55,15 +55,27 @@ func TestConsentAppliesOnlyWhatWasLeftOut(t *testing.T) {
 	}
 }
 
-func TestLaterConsentAppliesNoSettingWithoutItsRemoval(t *testing.T) {
-	d := Declaration{Runs: []Run{{ID: "run", Prune: true, File: json.RawMessage(`{
-		"topics": {"a": {"settings": {"cleanup.policy": "delete"}}}, "settings": {}}`)}}}
-	for _, removal := range []Setting{{"a", "retention.ms", "1"}, {"", "log.retention.ms", "1"}} {
-		last := d.Record(Applied{}, "release", map[string][]Setting{
-			"run": {{"a", "cleanup.policy", "compact"}, removal},
-		})
-		if runs := d.Pending(last, nil, true); runs != nil {
-			t.Errorf("beside %v, it applies %s", removal, runs[0].File)
+func TestLaterConsentCoversAllChangesOrNone(t *testing.T) {
+	run := Run{Prune: true, File: json.RawMessage(`{"settings": {"log.retention.ms": 1},
+		"topics": {"a": {"settings": {"retention.ms": 30}}, "b": null}}`)}
+	short := Setting{Key: "log.retention.ms"}
+	exception := Setting{"a", "retention.ms", "90"}
+	changed := Setting{"a", "retention.ms", "100"}
+	removal := Setting{"b", "retention.ms", "1"}
+	removedDefault := Setting{"", "log.cleanup.policy", "compact"}
+	for _, c := range []struct {
+		named, now []Setting
+		want       bool
+	}{
+		{[]Setting{short, exception}, []Setting{short, exception}, true},
+		{[]Setting{short, exception}, []Setting{short}, true},
+		{[]Setting{short, exception}, []Setting{short, changed}, false},
+		{[]Setting{short}, []Setting{short, exception}, false},
+		{[]Setting{short, removal}, []Setting{short, removal}, false},
+		{[]Setting{short, removedDefault}, []Setting{short, removedDefault}, false},
+	} {
+		if got := run.Covers(c.named, c.now); got != c.want {
+			t.Errorf("a consent to %v covers %v: %t", c.named, c.now, got)
 		}
 	}
 }

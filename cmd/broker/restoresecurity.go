@@ -261,20 +261,19 @@ func (r *restoredSecurity) decide(backup, own, latest savedState, keys ...*objst
 	}
 	r.isUnsure = hasLogins && r.missesLaterStates(own, all)
 	r.WasOpen = backup.policy == nil || backup.policy.Open
-	wasSecured := !r.WasOpen || r.Policy != nil && !r.Policy.Open
-	r.otherAdmin = r.adminPassword != "" && hasOtherAdmin(later, r.adminPassword, wasSecured)
+	r.otherAdmin = r.adminPassword != "" && hasOtherAdmin(later, r.adminPassword, r.Policy != nil)
 	r.KeepsAdmin = r.keepsAuthority() && r.isLatest && !r.WasOpen &&
 		!slices.Contains(r.revived, setup.Admin)
 	r.revived = slices.DeleteFunc(r.revived, func(user string) bool { return user == setup.Admin })
 }
 
 // hasOtherAdmin reports whether admin has another password in one of the states, or has been
-// removed. Only a cluster that was secured is known to have had that user.
-func hasOtherAdmin(states []*cluster.Image, password string, wasSecured bool) bool {
+// removed. Only a cluster with a policy is known to have had that user.
+func hasOtherAdmin(states []*cluster.Image, password string, hasPolicy bool) bool {
 	return slices.ContainsFunc(states, func(im *cluster.Image) bool {
 		admin := im.ScramUser(setup.Admin)
 		if admin == nil {
-			return wasSecured
+			return hasPolicy
 		}
 		return !admin.HasPassword(password)
 	})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -209,7 +210,8 @@ type settingChange struct {
 	From string  `json:"from"`
 	To   *string `json:"to"` // nil for the broker's default
 
-	own bool // the topic had its own value
+	own      bool // the topic had its own value
+	isUnsure bool // a node may have a default that keeps more
 }
 
 func planSettings(
@@ -233,19 +235,30 @@ func planSettings(
 			return result, setting.UnknownOfTopic(key)
 		}
 		if i >= 0 && !change.own && change.To != nil && slices.Contains(setting.Cleanup, key) {
-			defaults, err := apply.Inherited(ctx, c, name, []string{key})
-			if err != nil {
+			if err := change.compareWithEachNode(ctx, c, name); err != nil {
 				return result, err
-			}
-			for _, from := range defaults[key] {
-				if !change.mayDelete() && setting.MayDelete(key, from, change.To) {
-					change.From = from
-				}
 			}
 		}
 		result.Changes = append(result.Changes, change)
 	}
 	return result, nil
+}
+
+// compareWithEachNode judges a topic's first own value by the defaults of all nodes.
+func (c *settingChange) compareWithEachNode(
+	ctx context.Context, cl survey.Cluster, topic string,
+) error {
+	meta, err := survey.Metadata(ctx, cl, []string{topic})
+	if err != nil {
+		return err
+	}
+	defaults, err := apply.Inherited(ctx, cl, topic, []string{c.Key})
+	for _, t := range meta.Topics {
+		longer, isUnsure := defaults[c.Key].Replaced(c.Key, *c.To, apply.Holders(t))
+		c.From = cmp.Or(longer, c.From)
+		c.isUnsure = isUnsure
+	}
+	return err
 }
 
 func (c settingChange) String() string {
@@ -262,7 +275,7 @@ func (c settingChange) String() string {
 }
 
 func (c settingChange) mayDelete() bool {
-	return (c.To != nil || c.own) && setting.MayDelete(c.Key, c.From, c.To)
+	return c.isUnsure || (c.To != nil || c.own) && setting.MayDelete(c.Key, c.From, c.To)
 }
 
 func topicGrowCommand() command {

@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -131,7 +132,15 @@ func (p *planner) topicSettings(name string, want Topic, have TopicState) (chang
 		}
 		if !isOwn {
 			c.Action = Add
-			from = p.state.inherited(have, key, *to.Text)
+			longer, isUnsure := p.state.Defaults[key].Replaced(key, *to.Text, have.Holders)
+			from = cmp.Or(longer, have.Inherited[key])
+			if isUnsure {
+				c.Risk = riskRecords
+			}
+			if isUnsure && p.KeepRecords {
+				p.refusef(c.Line, "a node with replicas of %s does not tell its %s, so the change "+
+					"cannot be judged: try again", name, key)
+			}
 		}
 		if (isOwn || from != "") && !same(def, from, *to.Text) {
 			c.From = &from

@@ -2,6 +2,7 @@ package declare
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -137,15 +138,19 @@ func DecidesDeletion(key string) bool {
 	return slices.Contains(setting.Cleanup, key) || slices.Contains(compactionLimits, key)
 }
 
-// inherited returns the value that a topic's first own value replaces. That is the one of a broker
-// on which the topic would keep less, if there is any.
-func (s *State) inherited(t TopicState, key, to string) string {
-	for _, from := range s.Defaults[key] {
-		if mayDelete(key, from, &to) {
-			return from
+// Defaults has the values that topics inherit for one key, by broker.
+type Defaults map[int32]string
+
+// Replaced returns a default that keeps more than a topic's first own value, or "". isUnsure means
+// that this is unknown for one of the nodes with the topic's replicas.
+func (d Defaults) Replaced(key, to string, holders []int32) (from string, isUnsure bool) {
+	for _, node := range slices.Sorted(maps.Keys(d)) {
+		if mayDelete(key, d[node], &to) {
+			return d[node], false
 		}
 	}
-	return t.Inherited[key]
+	isSilent := func(node int32) bool { return d[node] == "" }
+	return "", d != nil && mayDelete(key, "-1", &to) && slices.ContainsFunc(holders, isSilent)
 }
 
 // mayDelete adds to the rule of "topic set" the limits of compaction, and the switches that keep

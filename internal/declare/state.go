@@ -16,8 +16,8 @@ const tiered = "remote.storage.enable"
 // A State is what a cluster has. It may lack the parts that a file does not need.
 type State struct {
 	Topics map[string]TopicState
-	// Defaults has what topics inherit on each broker, for keys of DecidesDeletion.
-	Defaults map[string][]string
+	// Defaults has what topics inherit, for keys of DecidesDeletion.
+	Defaults map[string]Defaults
 	// HidesTopics means that there may be topics which the caller may not describe.
 	HidesTopics bool
 	Settings    map[string]string // those that the cluster keeps for all nodes
@@ -40,6 +40,7 @@ type State struct {
 type TopicState struct {
 	ID                   [16]byte
 	Partitions, Replicas int
+	Holders              []int32           // the nodes with a replica
 	Own, Inherited       map[string]string // settings
 }
 

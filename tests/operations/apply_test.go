@@ -259,3 +259,15 @@ func TestFirstRetentionOfATopicIsComparedWithEachNodesDefault(t *testing.T) {
 	}
 	f.run("topic set orders retention.ms=30d", 0, "changes from -1")
 }
+
+func TestFirstRetentionOfATopicWaitsForANodeThatIsDown(t *testing.T) {
+	takeTurn(t)
+	c, o := startCluster(t)
+	c.Nodes[2].Stop()
+	apply := "apply --keep-records " +
+		saveFile(t, t.TempDir(), "orders.yaml", "topics: {orders: {settings: {retention.ms: 30d}}}")
+	o.run(apply, brokertest.AnyCode, "replicas of orders does not tell its retention.ms")
+	c.Nodes[2].Restart()
+	o.awaitHealthy()
+	o.run(apply, 0, "Added 1")
+}

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,14 +16,11 @@ import (
 // defaultsTime is how long a broker may take to tell what a topic inherits.
 const defaultsTime = 10 * time.Second
 
-// unlimited stands for the value of a broker that does not answer. Every limit keeps less.
-const unlimited = "-1"
-
-// Inherited returns the values that a topic's settings have on the brokers that are up, by key.
-// Without a value of its own, a topic has each node's default, and those may differ.
+// Inherited returns what a topic's settings are on the brokers that answer, by key. Without a value
+// of its own, a topic has each node's default, and those may differ.
 func Inherited(
 	ctx context.Context, c survey.Cluster, topic string, keys []string,
-) (map[string][]string, error) {
+) (map[string]declare.Defaults, error) {
 	meta, err := survey.Metadata(ctx, c, []string{topic})
 	if err != nil {
 		return nil, err
@@ -43,16 +41,15 @@ func Inherited(
 		})
 	}
 	asking.Wait()
-	values := map[string][]string{}
-	for _, configs := range answers {
-		for _, key := range keys {
-			value := unlimited
-			for _, e := range configs {
-				if e.Name == key && e.Value != nil {
-					value = *e.Value
-				}
+	values := map[string]declare.Defaults{}
+	for _, key := range keys {
+		values[key] = declare.Defaults{}
+	}
+	for i, configs := range answers {
+		for _, e := range configs {
+			if values[e.Name] != nil && e.Value != nil {
+				values[e.Name][meta.Brokers[i].NodeID] = *e.Value
 			}
-			values[key] = append(values[key], value)
 		}
 	}
 	return values, nil
@@ -61,7 +58,7 @@ func Inherited(
 // readDefaults fills State.Defaults for the settings that a file adds to existing topics. All
 // topics inherit the same, so it asks once for each key.
 func readDefaults(ctx context.Context, c survey.Cluster, f *declare.File, s *declare.State) error {
-	s.Defaults = map[string][]string{}
+	s.Defaults = map[string]declare.Defaults{}
 	for name, t := range s.Topics {
 		var keys []string
 		for key := range f.Topics[name].Settings {
@@ -80,4 +77,16 @@ func readDefaults(ctx context.Context, c survey.Cluster, f *declare.File, s *dec
 		maps.Copy(s.Defaults, values)
 	}
 	return nil
+}
+
+// Holders returns the nodes that have a replica of a topic, also those that are down.
+func Holders(t kmsg.MetadataResponseTopic) (nodes []int32) {
+	for _, p := range t.Partitions {
+		for _, node := range p.Replicas {
+			if !slices.Contains(nodes, node) {
+				nodes = append(nodes, node)
+			}
+		}
+	}
+	return nodes
 }

@@ -185,8 +185,8 @@ func readTopics(ctx context.Context, c survey.Cluster, f *declare.File, s *decla
 		}
 		t := declare.TopicState{
 			ID: row.TopicID, Partitions: len(row.Partitions),
-			Replicas: len(row.Partitions[0].Replicas),
-			Own:      map[string]string{}, Inherited: map[string]string{},
+			Replicas: len(row.Partitions[0].Replicas), Holders: Holders(row),
+			Own: map[string]string{}, Inherited: map[string]string{},
 		}
 		for _, p := range row.Partitions { // A reassignment adds replicas for a while.
 			t.Replicas = min(t.Replicas, len(p.Replicas))

@@ -53,6 +53,7 @@ type repairer struct {
 	topics   map[string]*cluster.AdoptedTopic
 	adoption cluster.Adoption
 
+	isComplete    bool                   // every entry was recovered
 	remembered    map[string]bool        // the topics of the old metadata or of the bucket
 	salvagedIndex int64                  // see cluster.Image.BucketIndex
 	localStarts   map[bucket.LogID]int64 // of the partitions that have a directory
@@ -113,11 +114,32 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	kept, err := cluster.Rebuild(ctx, cluster.Options{
 		NodeID: nodeID, Dir: o.MetadataDir, Config: o.Config, Logger: slog.New(slog.DiscardHandler),
 	}, r.salvaged, r.adoption)
-	if err == nil {
-		o.Tell(fmt.Sprintf("rebuilt the metadata with %d topics; what was left of the old is in %s",
-			len(r.topics), kept))
+	if err != nil {
+		return err
 	}
-	return err
+	o.Tell(fmt.Sprintf("rebuilt the metadata with %d topics; what was left of the old is in %s",
+		len(r.topics), kept))
+	return r.releaseMirror()
+}
+
+// releaseMirror lets a mirror's logs follow the new metadata, which lacks the entry that they
+// remember. If entries are lost, the mirror must treat the metadata as an old copy.
+func (r *repairer) releaseMirror() (err error) {
+	for _, c := range r.dirs {
+		serial := filepath.Join(c.dir, logdir.MirrorSerialFile)
+		if _, missing := c.fsys.Stat(serial); missing != nil {
+			continue
+		}
+		if r.isComplete {
+			err = c.fsys.Remove(serial)
+		} else {
+			err = vfs.WriteFileAtomic(c.fsys, filepath.Join(c.dir, logdir.AcceptOldCopyFile), nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // clusteredError refuses to repair a voter, whose rebuilt log would contradict the others' logs.
@@ -170,6 +192,7 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 		return clusteredError(nodeID)
 	}
 	r.salvaged = im
+	r.isComplete = complete
 	r.salvagedIndex = im.BucketIndex()
 	r.localStarts = map[bucket.LogID]int64{}
 	r.topics = map[string]*cluster.AdoptedTopic{}

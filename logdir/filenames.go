@@ -41,7 +41,8 @@ const AcceptOldCopyFile = "accept-old-copy"
 const AcceptLostDirectoryFile = "accept-lost-directory"
 
 // MirrorSerialFile has the number of the last ledger that the node of a mirror has obeyed, and the
-// version of the mirror's metadata. It is in each log directory, and in the metadata directory.
+// index and time of its last metadata entry. It is in each log directory, and in the metadata
+// directory.
 const MirrorSerialFile = "mirror-serial"
 
 // GivenUpFile lists those log directories. It is in the metadata directory.

@@ -10,8 +10,18 @@ import (
 	"oncelog/logdir"
 )
 
+// A MetadataEntry identifies an entry of the metadata log. Metadata that has gone back in time uses
+// the index again. The zero value stands for none.
+type MetadataEntry struct {
+	Index    int64
+	Appended int64 // in Unix nanoseconds, or 0 if that is unknown
+}
+
 // mirrorNumbers are the contents of a logdir.MirrorSerialFile.
-type mirrorNumbers struct{ serial, version int64 }
+type mirrorNumbers struct {
+	serial int64
+	entry  MetadataEntry
+}
 
 // mirrorSerial keeps those numbers on each disk of the node, so a disk that is put back hides none.
 type mirrorSerial struct {
@@ -28,18 +38,28 @@ func (d *LogDirs) NoteMirrorSerial(serial int64) int64 {
 	return d.updateSerial(func(n *mirrorNumbers) { n.serial = max(n.serial, serial) }).serial
 }
 
-// SetMirrorVersion stores in the background which version of a mirror's metadata the logs follow.
-func (d *LogDirs) SetMirrorVersion(version int64) {
-	d.updateSerial(func(n *mirrorNumbers) { n.version = version })
+// SetMirrorEntry stores in the background which entry of the metadata a mirror's logs follow.
+func (d *LogDirs) SetMirrorEntry(e MetadataEntry) {
+	d.updateSerial(func(n *mirrorNumbers) { n.entry = e })
 }
 
-// MirrorVersion returns that version, or 0. At first it is the highest on any of the node's disks.
-func (d *LogDirs) MirrorVersion() int64 {
+// ResetMirrorEntry is like SetMirrorEntry, but waits for the disks. It must precede any other
+// change of the entry or the serial number.
+func (d *LogDirs) ResetMirrorEntry(e MetadataEntry) {
+	d.updateSerial(func(n *mirrorNumbers) {
+		n.entry = e
+		d.serial.saving = true
+	})
+	d.saveSerial()
+}
+
+// MirrorEntry returns that entry. At first it is the latest that any log directory has.
+func (d *LogDirs) MirrorEntry() MetadataEntry {
 	m := &d.serial
 	m.load.Do(d.loadSerial)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.current.version
+	return m.current.entry
 }
 
 func (d *LogDirs) updateSerial(update func(*mirrorNumbers)) mirrorNumbers {
@@ -55,26 +75,33 @@ func (d *LogDirs) updateSerial(update func(*mirrorNumbers)) mirrorNumbers {
 	return m.current
 }
 
-func (d *LogDirs) serialFiles() (names []string) {
-	if home := d.opened[0].brokerConfig().String("metadata.log.dir"); home != "" {
-		names = append(names, filepath.Join(home, logdir.MirrorSerialFile))
-	}
+// serialFiles returns the files of the log directories, and then that of metadata.log.dir.
+func (d *LogDirs) serialFiles() (names []string, logDirs int) {
 	for s := range d.usable() {
 		names = append(names, filepath.Join(s.dir, logdir.MirrorSerialFile))
 	}
-	return names
+	logDirs = len(names)
+	if home := d.opened[0].brokerConfig().String("metadata.log.dir"); home != "" {
+		names = append(names, filepath.Join(home, logdir.MirrorSerialFile))
+	}
+	return names, logDirs
 }
 
 func (d *LogDirs) loadSerial() {
 	const maxBytes = 64
 	highest := &d.serial.current
-	for _, name := range d.serialFiles() {
+	names, logDirs := d.serialFiles()
+	for i, name := range names {
 		// A file that is missing or damaged is no evidence.
 		data, _ := vfs.ReadFile(d.opened[0].env.fsys, name, maxBytes)
 		var n mirrorNumbers
-		if _, err := fmt.Sscanln(string(data), &n.serial, &n.version); err == nil {
-			highest.serial = max(highest.serial, n.serial)
-			highest.version = max(highest.version, n.version)
+		_, err := fmt.Sscanln(string(data), &n.serial, &n.entry.Index, &n.entry.Appended)
+		if err != nil {
+			continue
+		}
+		highest.serial = max(highest.serial, n.serial)
+		if i < logDirs && n.entry.Index > highest.entry.Index {
+			highest.entry = n.entry
 		}
 	}
 }
@@ -84,9 +111,11 @@ func (d *LogDirs) saveSerial() {
 	m.mu.Lock()
 	n := m.current
 	m.mu.Unlock()
-	for _, name := range d.serialFiles() {
+	names, _ := d.serialFiles()
+	data := fmt.Appendln(nil, n.serial, n.entry.Index, n.entry.Appended)
+	for _, name := range names {
 		// The next number repeats a write that has failed.
-		_ = vfs.ReplaceFile(d.opened[0].env.fsys, name, fmt.Appendln(nil, n.serial, n.version))
+		_ = vfs.ReplaceFile(d.opened[0].env.fsys, name, data)
 	}
 	m.mu.Lock()
 	m.saved = n

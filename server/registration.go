@@ -15,7 +15,6 @@ import (
 	"oncelog/membership"
 	"oncelog/partition"
 	"oncelog/reconcile"
-	"oncelog/server/internal/mirror"
 )
 
 // register blocks until the broker is registered and its image is up to date.
@@ -35,9 +34,6 @@ func (m *member) register(
 	}
 	q := m.quorum()
 	if err := m.checkLogDirs(im, r, replicas); err != nil {
-		return err
-	}
-	if err := mirror.CheckMetadata(im, replicas); err != nil {
 		return err
 	}
 	wentBack := q.WentBack()

@@ -16,7 +16,6 @@ import (
 	"oncelog/protocol"
 	"oncelog/replication"
 	"oncelog/server/internal/adminapi"
-	"oncelog/server/internal/mirror"
 )
 
 // singleRole returns the role of a node that is the only voter and the only broker. Its controller
@@ -63,9 +62,6 @@ func (s *Server) singleRole() role {
 		acceptVoter:  s.acceptJoiner,
 		answerRecall: s.answerRecall,
 		register: func(ctx context.Context, r cluster.Registration) error {
-			if err := mirror.CheckMetadata(n.Image(), s.replicas); err != nil {
-				return err
-			}
 			s.replicas.EndAcceptance()
 			r.Incarnation = protocol.NewUUID()
 			epoch, err := c.Register(ctx, r)

@@ -132,8 +132,15 @@ func (s *Server) register(ctx context.Context) error {
 	if rack, null := s.opts.Config.Value("broker.rack"); !null {
 		r.Rack = &rack
 	}
-	err := s.role.register(ctx, r)
+	isOld, err := s.handlers.mirror.CheckMetadata(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.role.register(ctx, r)
 	s.node.Synced.Store(err == nil)
+	if err == nil && isOld {
+		return s.handlers.mirror.AcceptMetadata(ctx)
+	}
 	return err
 }
 

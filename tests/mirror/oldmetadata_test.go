@@ -98,3 +98,28 @@ func TestMetadataFromBeforeThePromotionChangesNothing(t *testing.T) {
 	mirror.cluster.Nodes[0].Restart()
 	mirror.await("consume paid", 0, "after the promotion")
 }
+
+func TestChangeAfterThePromotionIsMissedInOldMetadata(t *testing.T) {
+	_, mirror := startSplitPair(t)
+	mirror.await("mirror promote --still 0s", 0, "without loss")
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	must(t, os.RemoveAll(mirror.metadata+".other"))
+	must(t, os.CopyFS(mirror.metadata+".other", os.DirFS(mirror.metadata)))
+	node.Restart()
+	mirror.createTopics(1, "paid")
+	mirror.commitToBoth("after the promotion")
+	mirror.refuseOldMetadata()
+}
+
+// The newer disk has higher indexes, but of another history.
+func TestNewerMetadataIsRefusedAfterTheOldOneWasAccepted(t *testing.T) {
+	source, mirror := startSplitPair(t)
+	for range 10 {
+		mirror.cluster.Nodes[0].Stop()
+		mirror.cluster.Nodes[0].Restart()
+	}
+	source.killAll()
+	mirror.acceptOldMetadata()
+	mirror.refuseOldMetadata()
+}

@@ -29,6 +29,7 @@ type Options struct {
 	// Applied returns the index of the image that the replicas follow, and a channel that is closed
 	// when it advances.
 	Applied    func() (int64, <-chan struct{})
+	EntryTime  func(index int64) int64 // see cluster.Controller.EntryTime
 	Control    control.Client
 	AdmitCopy  func(p *partition.Partition, bytes int) error
 	DiskUsage  func(preview string) (report.DiskUsage, error)
@@ -41,6 +42,7 @@ type Options struct {
 type Mirror struct {
 	link      *link
 	copier    *copier
+	entryTime func(index int64) int64
 	diskUsage func(preview string) (report.DiskUsage, error)
 
 	director atomic.Pointer[director] // nil unless this node directs
@@ -65,6 +67,7 @@ func (m *Mirror) Init(o Options) {
 		},
 	}
 	m.diskUsage = o.DiskUsage
+	m.entryTime = o.EntryTime
 	o.Node.SourceDefaults = m.link.unpinnedDefaults
 	m.copier = &copier{
 		link: m.link, admitCopy: o.AdmitCopy, directed: time.Now(),
@@ -77,9 +80,6 @@ func (m *Mirror) Init(o Options) {
 // Begin makes an empty cluster a mirror if the node has the setting. It must be called before the
 // node serves clients, with an image that is up to date.
 func (m *Mirror) Begin(ctx context.Context) (err error) {
-	if err := m.rememberOldMetadata(ctx); err != nil {
-		return err
-	}
 	switch phase := m.link.node.Image().Mirror().Phase; {
 	case m.link.source.path == "" && phase == cluster.Copying &&
 		!m.link.node.Image().HoldsReplicas(m.link.node.NodeID):
@@ -140,13 +140,17 @@ func (m *Mirror) run(ctx context.Context) {
 	var tried, inspected time.Time
 	var guard trimGuard
 	version := int64(-1) // of the last cluster.Mirror
+	index := int64(-1)   // of the last image
 	for ctx.Err() == nil {
 		_, applied := m.link.applied()
 		im := m.link.node.Image()
 		phase := im.Mirror().Phase
+		if index != im.Index {
+			index = im.Index
+			m.link.replicas.SetMirrorEntry(m.lastEntry(im))
+		}
 		if version != im.Mirror().Version {
 			version = im.Mirror().Version
-			m.link.replicas.SetMirrorVersion(version)
 			m.link.replicas.KeepAsideFor(m.link.graceIn(im))
 		}
 		samples := im.Topic(cluster.MirrorSamples)

@@ -12,47 +12,69 @@ import (
 )
 
 // The metadata may be on a disk of its own, which may go back in time without the logs. It then
-// lacks ACLs, topics, the memory of faults, and perhaps the promotion. So the log directories
-// remember its version, and a node that finds an earlier one starts only with consent.
+// lacks ACLs, passwords, topics, the memory of faults, and perhaps the promotion. So the log
+// directories remember its last entry, also after the promotion. A node whose metadata lacks that
+// entry starts only with consent.
 
 const oldMetadataText = "the mirror's metadata has gone back in time, so it has earlier ACLs and " +
 	"settings, and later topics and partitions are -stray directories"
 
-func isOlderThanLogs(state cluster.Mirror, replicas *partition.LogDirs) bool {
-	return state.Phase != cluster.NoMirror && state.Version < replicas.MirrorVersion()
+// lastEntry returns what the log directories must remember of an image.
+func (m *Mirror) lastEntry(im *cluster.Image) partition.MetadataEntry {
+	if im.Mirror().Phase == cluster.NoMirror {
+		return partition.MetadataEntry{}
+	}
+	return partition.MetadataEntry{Index: im.Index, Appended: m.entryTime(im.Index)}
 }
 
-// CheckMetadata returns an error if an image that is up to date is older than the logs of a mirror,
-// unless the operator has accepted that. It must precede any change to the logs.
-func CheckMetadata(im *cluster.Image, replicas *partition.LogDirs) error {
-	if !isOlderThanLogs(im.Mirror(), replicas) {
-		return nil
+// lacks reports whether the node's metadata is known to lack an entry.
+func (m *Mirror) lacks(e partition.MetadataEntry) bool {
+	if m.link.node.Image().Index < e.Index {
+		return true
 	}
-	pasts := replicas.Pasts()
+	appended := m.entryTime(e.Index)
+	return appended != 0 && e.Appended != 0 && appended != e.Appended
+}
+
+// CheckMetadata reports whether the metadata is older than the logs of a mirror. That is an error
+// unless the operator has accepted it. The call must precede any change to the logs.
+func (m *Mirror) CheckMetadata(ctx context.Context) (isOld bool, _ error) {
+	last := m.link.replicas.MirrorEntry()
+	if last.Index == 0 {
+		return false, nil
+	}
+	if err := m.link.node.Barrier(ctx); err != nil || !m.lacks(last) {
+		return false, err
+	}
+	pasts := m.link.replicas.Pasts()
 	accepted := func(p partition.Past) bool { return p.Accepted }
 	if len(pasts) == 0 || slices.ContainsFunc(pasts, accepted) {
-		return nil
+		return true, nil
 	}
-	effects := "earlier ACLs and settings; later topics and partitions become -stray directories"
-	if im.Mirror().Phase == cluster.Copying {
-		effects += "; if it was promoted since, it is a mirror again"
+	effects := "earlier ACLs, passwords and settings, and loses later topics and partitions"
+	if m.link.node.Image().Mirror().Phase != cluster.Promoted {
+		effects += ", and any promotion since"
 	}
-	return fmt.Errorf("the mirror's metadata is older than its logs: start the node with its "+
-		"newer metadata, or create the empty file %s to go on with this copy, which has %s",
+	return true, fmt.Errorf("the mirror's metadata is older than its logs: start the node with "+
+		"its newer metadata, or create the empty file %s to go on with this copy, which has %s",
 		pasts[0].ConsentFile(), effects)
 }
 
-// rememberOldMetadata stores that the operator has accepted old metadata. A fault that only the
-// lost metadata knew may be in any partition.
-func (m *Mirror) rememberOldMetadata(ctx context.Context) error {
-	state := m.link.node.Image().Mirror()
-	if !isOlderThanLogs(state, m.link.replicas) {
-		return nil
-	}
+// AcceptMetadata makes the logs follow old metadata, once the broker has registered.
+func (m *Mirror) AcceptMetadata(ctx context.Context) error {
 	m.link.log.Warn(oldMetadataText)
-	if state.Phase != cluster.Copying {
-		return nil
+	if m.link.node.Image().Mirror().Phase == cluster.Copying {
+		if err := m.doubtAll(ctx); err != nil {
+			return err
+		}
 	}
+	m.link.replicas.ResetMirrorEntry(m.lastEntry(m.link.node.Image()))
+	return nil
+}
+
+// doubtAll stores that the metadata has gone back. A fault that only the lost metadata knew may be
+// in any partition.
+func (m *Mirror) doubtAll(ctx context.Context) error {
 	now := time.Now().UTC()
 	return m.changeMemory(ctx, func(im *cluster.Image, next *memory) error {
 		if im.Mirror().Phase != cluster.Copying {

@@ -43,6 +43,8 @@ type planner struct {
 	state *State
 	notes []string
 	err   error // the first refusal
+
+	keepsOldPolicy bool // a change of defaultPolicy is left out
 }
 
 // NewPlan compares a file with a cluster. Its error is the first [Problem].
@@ -144,6 +146,8 @@ func (p *planner) settings() (early, late Step) {
 			early = append(early, c)
 		} else if !p.withholds(c) {
 			late = append(late, c)
+		} else if c.Name == defaultPolicy {
+			p.keepsOldPolicy = true
 		}
 	}
 	return early, late

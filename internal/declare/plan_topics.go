@@ -57,6 +57,10 @@ func (p *planner) topics(late Step) (steps topicSteps) {
 }
 
 func (p *planner) creation(name string, t Topic) Change {
+	if p.keepsOldPolicy && t.Settings["cleanup.policy"].Text == nil {
+		p.refusef(t.Line, "the change of %s is left out, so the new topic %s would delete records "+
+			"that the file keeps: give it a cleanup.policy of its own", defaultPolicy, name)
+	}
 	c := Change{
 		Action: Add, Kind: KindTopic, Name: name, Line: t.Line,
 		Partitions: t.Partitions, Replicas: t.Replicas,

@@ -72,6 +72,10 @@ func (s *podSupervisor) applyPending(
 func (s *podSupervisor) findLeftOut(
 	ctx context.Context, run pod.Run, passwords []string,
 ) (settings []pod.Setting, _ error) {
+	run = run.OnlySettings() // A password that an operator has replaced may be refused.
+	if run.File == nil {
+		return nil, nil
+	}
 	var out bytes.Buffer
 	var result applyResult
 	if err := s.runApply(ctx, run, passwords, &out, "--dry-run", "--json"); err != nil {

@@ -114,6 +114,21 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	return runs
 }
 
+// OnlySettings returns the run without its users, rights and quotas. Its File is nil if nothing
+// remains.
+func (run Run) OnlySettings() Run {
+	var sections map[string]json.RawMessage
+	_ = json.Unmarshal(run.File, &sections) // The run has been applied, so its file is valid.
+	maps.DeleteFunc(sections, func(name string, _ json.RawMessage) bool {
+		return name != "topics" && name != "settings"
+	})
+	run.File = nil
+	if len(sections) > 0 {
+		run.File, _ = json.Marshal(sections) // They have just been decoded.
+	}
+	return run
+}
+
 // Covers reports whether a consent to the named settings covers all those in which the cluster now
 // differs from the run. It covers no value that has changed since, and no removal, which only the
 // whole run can make. A part of the changes may delete records that all of them keep.

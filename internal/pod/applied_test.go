@@ -80,6 +80,17 @@ func TestLaterConsentCoversAllChangesOrNone(t *testing.T) {
 	}
 }
 
+func TestLeftOutSettingsAreFoundWithoutPasswords(t *testing.T) {
+	for file, want := range map[string]string{
+		`{"settings": {}, "users": {"admin": {"passwordEnv": "A"}}}`: `{"settings":{}}`,
+		`{"users": {"admin": {"passwordEnv": "A"}}}`:                 "",
+	} {
+		if got := (Run{File: json.RawMessage(file)}).OnlySettings().File; string(got) != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestOnlyAChangedRunIsAppliedAgain(t *testing.T) {
 	declared := func(ids ...string) (d Declaration) {
 		for _, id := range ids {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -405,14 +404,4 @@ func (d *decider) changeAccess(old, next []byte) (records []record, err error) {
 		}
 	}
 	return append(records, is.records()...), is.Check()
-}
-
-// EntryTime returns when an entry of this node's raft log was appended, in Unix nanoseconds. It
-// returns 0 if the log does not have the entry.
-func (c *Controller) EntryTime(index int64) int64 {
-	var l raft.Log
-	if c.stores.Log.GetLog(uint64(index), &l) != nil || l.AppendedAt.IsZero() {
-		return 0
-	}
-	return l.AppendedAt.UnixNano()
 }

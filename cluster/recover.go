@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"oncelog/cluster/quorum"
 	"oncelog/internal/prose"
 )
@@ -39,6 +41,8 @@ type Recovery struct {
 	Overruled []int32 `json:"overruledNodes"`
 	// Drill means that Lost has all other nodes, and that none of them is asked or told.
 	Drill bool `json:"drill"`
+
+	log raft.LogStore
 }
 
 // A Silence is the evidence that a node does not run.
@@ -67,7 +71,7 @@ func Recover(ctx context.Context, o Options, confirm func(*Recovery) error) (err
 	}
 	im := machine.publisher.image.Load()
 	r := &Recovery{
-		Node: o.NodeID, Index: s.End.Index,
+		Node: o.NodeID, Index: s.End.Index, log: stores.Log,
 		Managed:   im.BrokerConfig(o.Config, o.NodeID).Bool(balancerEnable),
 		Survivors: []int32{}, Awaited: []int32{}, Gone: []string{}, Behind: []string{},
 		Lost: []int32{}, Reasons: []Silence{}, Overruled: []int32{},

@@ -54,6 +54,7 @@ type repairer struct {
 	adoption cluster.Adoption
 
 	isComplete    bool                   // every entry was recovered
+	salvagedEnd   int64                  // the index of the last of them
 	remembered    map[string]bool        // the topics of the old metadata or of the bucket
 	salvagedIndex int64                  // see cluster.Image.BucketIndex
 	localStarts   map[bucket.LogID]int64 // of the partitions that have a directory
@@ -111,35 +112,40 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 		o.Tell(fmt.Sprintf("would rebuild the metadata with %d topics", len(r.topics)))
 		return nil
 	}
-	kept, err := cluster.Rebuild(ctx, cluster.Options{
+	metadata := cluster.Options{
 		NodeID: nodeID, Dir: o.MetadataDir, Config: o.Config, Logger: slog.New(slog.DiscardHandler),
-	}, r.salvaged, r.adoption)
+	}
+	kept, err := cluster.Rebuild(ctx, metadata, r.salvaged, r.adoption)
 	if err != nil {
 		return err
 	}
 	o.Tell(fmt.Sprintf("rebuilt the metadata with %d topics; what was left of the old is in %s",
 		len(r.topics), kept))
-	return r.releaseMirror()
+	return r.releaseMirror(metadata)
 }
 
-// releaseMirror lets a mirror's logs follow the new metadata, which lacks the entry that they
-// remember. If entries are lost, the mirror must treat the metadata as an old copy.
-func (r *repairer) releaseMirror() (err error) {
-	for _, c := range r.dirs {
-		serial := filepath.Join(c.dir, logdir.MirrorSerialFile)
-		if _, missing := c.fsys.Stat(serial); missing != nil {
-			continue
-		}
-		if r.isComplete {
-			err = c.fsys.Remove(serial)
-		} else {
-			err = vfs.WriteFileAtomic(c.fsys, filepath.Join(c.dir, logdir.AcceptOldCopyFile), nil)
-		}
-		if err != nil {
-			return err
-		}
+// releaseMirror makes a mirror's logs follow the new metadata, and no other.
+func (r *repairer) releaseMirror(metadata cluster.Options) error {
+	followers := slices.DeleteFunc(slices.Clone(r.dirs), func(c *checker) bool {
+		return logdir.ReadMirrorSerial(c.fsys, c.dir).Entry.Index == 0
+	})
+	if len(followers) == 0 {
+		return nil
 	}
-	return nil
+	rebuilt, err := cluster.Open(metadata)
+	if err != nil {
+		return err
+	}
+	last := logdir.MetadataEntry{Index: rebuilt.Image().Index, Repaired: !r.isComplete}
+	last.Appended = rebuilt.EntryTime(last.Index)
+	err = rebuilt.Close()
+	for _, c := range followers {
+		s := logdir.ReadMirrorSerial(c.fsys, c.dir)
+		last.Repaired = last.Repaired || s.Entry.Repaired || r.salvagedEnd < s.Entry.Index
+		s.Entry = last
+		err = errors.Join(err, logdir.WriteMirrorSerial(c.fsys, c.dir, s))
+	}
+	return err
 }
 
 // clusteredError refuses to repair a voter, whose rebuilt log would contradict the others' logs.
@@ -193,6 +199,7 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 	}
 	r.salvaged = im
 	r.isComplete = complete
+	r.salvagedEnd = im.Index
 	r.salvagedIndex = im.BucketIndex()
 	r.localStarts = map[bucket.LogID]int64{}
 	r.topics = map[string]*cluster.AdoptedTopic{}

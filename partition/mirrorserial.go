@@ -1,53 +1,41 @@
 package partition
 
 import (
-	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
-	"oncelog/internal/vfs"
 	"oncelog/logdir"
 )
 
-// A MetadataEntry identifies an entry of the metadata log. Metadata that has gone back in time uses
-// the index again. The zero value stands for none.
-type MetadataEntry struct {
-	Index    int64
-	Appended int64 // in Unix nanoseconds, or 0 if that is unknown
-}
+// A MetadataEntry identifies an entry of the metadata log.
+type MetadataEntry = logdir.MetadataEntry
 
-// mirrorNumbers are the contents of a logdir.MirrorSerialFile.
-type mirrorNumbers struct {
-	serial int64
-	entry  MetadataEntry
-}
-
-// mirrorSerial keeps those numbers on each disk of the node, so a disk that is put back hides none.
+// mirrorSerial keeps a logdir.MirrorSerial on each disk, so one that is put back hides nothing.
 type mirrorSerial struct {
 	load sync.Once
 
 	mu             sync.Mutex // guards the fields below, and is a leaf
-	current, saved mirrorNumbers
+	current, saved logdir.MirrorSerial
 	saving         bool
 }
 
 // NoteMirrorSerial returns the highest number that any of the node's disks has been given. It
 // stores a higher one in the background.
 func (d *LogDirs) NoteMirrorSerial(serial int64) int64 {
-	return d.updateSerial(func(n *mirrorNumbers) { n.serial = max(n.serial, serial) }).serial
+	raise := func(n *logdir.MirrorSerial) { n.Serial = max(n.Serial, serial) }
+	return d.updateSerial(raise).Serial
 }
 
 // SetMirrorEntry stores in the background which entry of the metadata a mirror's logs follow.
 func (d *LogDirs) SetMirrorEntry(e MetadataEntry) {
-	d.updateSerial(func(n *mirrorNumbers) { n.entry = e })
+	d.updateSerial(func(n *logdir.MirrorSerial) { n.Entry = e })
 }
 
 // ResetMirrorEntry is like SetMirrorEntry, but waits for the disks. It must precede any other
 // change of the entry or the serial number.
 func (d *LogDirs) ResetMirrorEntry(e MetadataEntry) {
-	d.updateSerial(func(n *mirrorNumbers) {
-		n.entry = e
+	d.updateSerial(func(n *logdir.MirrorSerial) {
+		n.Entry = e
 		d.serial.saving = true
 	})
 	d.saveSerial()
@@ -59,10 +47,10 @@ func (d *LogDirs) MirrorEntry() MetadataEntry {
 	m.load.Do(d.loadSerial)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.current.entry
+	return m.current.Entry
 }
 
-func (d *LogDirs) updateSerial(update func(*mirrorNumbers)) mirrorNumbers {
+func (d *LogDirs) updateSerial(update func(*logdir.MirrorSerial)) logdir.MirrorSerial {
 	m := &d.serial
 	m.load.Do(d.loadSerial)
 	m.mu.Lock()
@@ -75,33 +63,26 @@ func (d *LogDirs) updateSerial(update func(*mirrorNumbers)) mirrorNumbers {
 	return m.current
 }
 
-// serialFiles returns the files of the log directories, and then that of metadata.log.dir.
-func (d *LogDirs) serialFiles() (names []string, logDirs int) {
+// serialDirs returns the log directories, and then metadata.log.dir.
+func (d *LogDirs) serialDirs() (dirs []string, logDirs int) {
 	for s := range d.usable() {
-		names = append(names, filepath.Join(s.dir, logdir.MirrorSerialFile))
+		dirs = append(dirs, s.dir)
 	}
-	logDirs = len(names)
+	logDirs = len(dirs)
 	if home := d.opened[0].brokerConfig().String("metadata.log.dir"); home != "" {
-		names = append(names, filepath.Join(home, logdir.MirrorSerialFile))
+		dirs = append(dirs, home)
 	}
-	return names, logDirs
+	return dirs, logDirs
 }
 
 func (d *LogDirs) loadSerial() {
-	const maxBytes = 64
 	highest := &d.serial.current
-	names, logDirs := d.serialFiles()
-	for i, name := range names {
-		// A file that is missing or damaged is no evidence.
-		data, _ := vfs.ReadFile(d.opened[0].env.fsys, name, maxBytes)
-		var n mirrorNumbers
-		_, err := fmt.Sscanln(string(data), &n.serial, &n.entry.Index, &n.entry.Appended)
-		if err != nil {
-			continue
-		}
-		highest.serial = max(highest.serial, n.serial)
-		if i < logDirs && n.entry.Index > highest.entry.Index {
-			highest.entry = n.entry
+	dirs, logDirs := d.serialDirs()
+	for i, dir := range dirs {
+		n := logdir.ReadMirrorSerial(d.opened[0].env.fsys, dir)
+		highest.Serial = max(highest.Serial, n.Serial)
+		if i < logDirs && n.Entry.Index > highest.Entry.Index {
+			highest.Entry = n.Entry
 		}
 	}
 }
@@ -111,15 +92,14 @@ func (d *LogDirs) saveSerial() {
 	m.mu.Lock()
 	n := m.current
 	m.mu.Unlock()
-	names, _ := d.serialFiles()
-	data := fmt.Appendln(nil, n.serial, n.entry.Index, n.entry.Appended)
-	for _, name := range names {
+	dirs, _ := d.serialDirs()
+	for _, dir := range dirs {
 		// The next number repeats a write that has failed.
-		_ = vfs.ReplaceFile(d.opened[0].env.fsys, name, data)
+		_ = logdir.WriteMirrorSerial(d.opened[0].env.fsys, dir, n)
 	}
 	m.mu.Lock()
 	m.saved = n
 	m.saving = false
 	m.mu.Unlock()
-	d.updateSerial(func(*mirrorNumbers) {}) // A number may have changed meanwhile.
+	d.updateSerial(func(*logdir.MirrorSerial) {}) // A number may have changed meanwhile.
 }

@@ -66,7 +66,7 @@ func (s *Server) openCoordinators() {
 		Node: s.node, Replicas: s.replicas, Dial: s.opts.Dial, Applied: s.reconciler.Progress,
 		Control: s.operations.Client(), AdmitCopy: s.budget.AdmitCopy, DiskUsage: s.budget.Report,
 		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
-		EntryTime: func(index int64) int64 { return s.controller.EntryTime(index) },
+		History: func() *cluster.Controller { return s.controller.Controller },
 	})
 	s.wireHandlers()
 }

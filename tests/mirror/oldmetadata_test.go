@@ -6,7 +6,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"oncelog/tests/brokertest"
 )
+
+const olderText = "metadata is older than its logs"
 
 // A splitMirror has its metadata on a disk of its own, of which there is an early copy.
 type splitMirror struct {
@@ -40,7 +44,7 @@ func (m splitMirror) refuseOldMetadata() {
 	node.Stop()
 	m.swapMetadata()
 	node.Launch()
-	if log := node.WaitRefused(); !strings.Contains(log, "metadata is older than its logs") {
+	if log := node.WaitRefused(); !strings.Contains(log, olderText) {
 		m.t.Fatal(log)
 	}
 }
@@ -122,4 +126,54 @@ func TestNewerMetadataIsRefusedAfterTheOldOneWasAccepted(t *testing.T) {
 	source.killAll()
 	mirror.acceptOldMetadata()
 	mirror.refuseOldMetadata()
+}
+
+func TestRepairIsNoConsentToOldMetadata(t *testing.T) {
+	source, mirror := startSplitPair(t)
+	mirror.awaitNewSetting(source)
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	must(t, os.RemoveAll(filepath.Join(mirror.metadata, "raft")))
+	mirror.offline(0, "repair --keep-all", 0)
+	mirror.swapMetadata()
+	node.Launch()
+	if log := node.WaitRefused(); !strings.Contains(log, olderText) {
+		t.Fatal(log)
+	}
+	mirror.swapMetadata()
+	node.Set("mirror.source.config=")
+	node.Restart()
+}
+
+func TestRecoveryWithOldMetadataNeedsConsent(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	mirror := startOncelog(t, 3, mirrorOf(t, source.clients()), "default.replication.factor=3")
+	mirror.awaitCut(1)
+	metadata := filepath.Join(mirror.dirs[0], "raft")
+	early := filepath.Join(t.TempDir(), "raft")
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	must(t, os.CopyFS(early, os.DirFS(metadata)))
+	node.Restart()
+	splitMirror{site: mirror}.awaitNewSetting(source)
+	mirror.killAll()
+	must(t, os.RemoveAll(metadata))
+	must(t, os.Rename(early, metadata))
+	mirror.offline(0, "cluster recover --yes --lost 2,3", 1, olderText)
+	must(t, os.WriteFile(filepath.Join(mirror.dirs[0], "accept-old-copy"), nil, 0o600))
+	mirror.offline(0, "cluster recover --yes --lost 2,3", 0)
+	node.Restart()
+	node.WaitLog("metadata has gone back in time")
+}
+
+// offline runs a command with the settings of a stopped node.
+func (s *site) offline(node int, line string, code int, patterns ...string) {
+	s.t.Helper()
+	settings := filepath.Join(filepath.Dir(s.dirs[node]), "server.properties")
+	_, err := brokertest.Command{
+		Line: line, Args: []string{"--config", settings}, Dir: s.t.TempDir(), Timeout: timeout,
+	}.Try(s.t, code, patterns...)
+	must(s.t, err)
 }

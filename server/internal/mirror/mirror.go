@@ -29,7 +29,7 @@ type Options struct {
 	// Applied returns the index of the image that the replicas follow, and a channel that is closed
 	// when it advances.
 	Applied    func() (int64, <-chan struct{})
-	EntryTime  func(index int64) int64 // see cluster.Controller.EntryTime
+	History    func() *cluster.Controller // the node's copy of the metadata log
 	Control    control.Client
 	AdmitCopy  func(p *partition.Partition, bytes int) error
 	DiskUsage  func(preview string) (report.DiskUsage, error)
@@ -42,7 +42,7 @@ type Options struct {
 type Mirror struct {
 	link      *link
 	copier    *copier
-	entryTime func(index int64) int64
+	history   func() *cluster.Controller
 	diskUsage func(preview string) (report.DiskUsage, error)
 
 	director atomic.Pointer[director] // nil unless this node directs
@@ -67,7 +67,7 @@ func (m *Mirror) Init(o Options) {
 		},
 	}
 	m.diskUsage = o.DiskUsage
-	m.entryTime = o.EntryTime
+	m.history = o.History
 	o.Node.SourceDefaults = m.link.unpinnedDefaults
 	m.copier = &copier{
 		link: m.link, admitCopy: o.AdmitCopy, directed: time.Now(),

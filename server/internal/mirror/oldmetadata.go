@@ -24,16 +24,7 @@ func (m *Mirror) lastEntry(im *cluster.Image) partition.MetadataEntry {
 	if im.Mirror().Phase == cluster.NoMirror {
 		return partition.MetadataEntry{}
 	}
-	return partition.MetadataEntry{Index: im.Index, Appended: m.entryTime(im.Index)}
-}
-
-// lacks reports whether the node's metadata is known to lack an entry.
-func (m *Mirror) lacks(e partition.MetadataEntry) bool {
-	if m.link.node.Image().Index < e.Index {
-		return true
-	}
-	appended := m.entryTime(e.Index)
-	return appended != 0 && e.Appended != 0 && appended != e.Appended
+	return partition.MetadataEntry{Index: im.Index, Appended: m.history().EntryTime(im.Index)}
 }
 
 // CheckMetadata reports whether the metadata is older than the logs of a mirror. That is an error
@@ -43,8 +34,11 @@ func (m *Mirror) CheckMetadata(ctx context.Context) (isOld bool, _ error) {
 	if last.Index == 0 {
 		return false, nil
 	}
-	if err := m.link.node.Barrier(ctx); err != nil || !m.lacks(last) {
+	if err := m.link.node.Barrier(ctx); err != nil {
 		return false, err
+	}
+	if !m.history().LacksEntry(last.Index, last.Appended) {
+		return last.Repaired, nil
 	}
 	pasts := m.link.replicas.Pasts()
 	accepted := func(p partition.Past) bool { return p.Accepted }

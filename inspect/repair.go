@@ -54,7 +54,6 @@ type repairer struct {
 	adoption cluster.Adoption
 
 	isComplete    bool                   // every entry was recovered
-	salvagedEnd   int64                  // the index of the last of them
 	remembered    map[string]bool        // the topics of the old metadata or of the bucket
 	salvagedIndex int64                  // see cluster.Image.BucketIndex
 	localStarts   map[bucket.LogID]int64 // of the partitions that have a directory
@@ -124,6 +123,14 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	return r.releaseMirror(metadata)
 }
 
+// isOlderThanMirror reports whether a mirror's logs have followed later metadata than im.
+func (r *repairer) isOlderThanMirror(im *cluster.Image) bool {
+	return slices.ContainsFunc(r.dirs, func(c *checker) bool {
+		e := logdir.ReadMirrorSerial(c.fsys, c.dir).Entry
+		return im.Index < e.Index || im.Mirror().Version < e.Version
+	})
+}
+
 // releaseMirror makes a mirror's logs follow the new metadata, and no other.
 func (r *repairer) releaseMirror(metadata cluster.Options) error {
 	followers := slices.DeleteFunc(slices.Clone(r.dirs), func(c *checker) bool {
@@ -138,10 +145,11 @@ func (r *repairer) releaseMirror(metadata cluster.Options) error {
 	}
 	last := logdir.MetadataEntry{Index: rebuilt.Image().Index, Repaired: !r.isComplete}
 	last.Appended = rebuilt.EntryTime(last.Index)
+	last.Version = rebuilt.Image().Mirror().Version
 	err = rebuilt.Close()
 	for _, c := range followers {
 		s := logdir.ReadMirrorSerial(c.fsys, c.dir)
-		last.Repaired = last.Repaired || s.Entry.Repaired || r.salvagedEnd < s.Entry.Index
+		last.Repaired = last.Repaired || s.Entry.Repaired
 		s.Entry = last
 		err = errors.Join(err, logdir.WriteMirrorSerial(c.fsys, c.dir, s))
 	}
@@ -197,9 +205,12 @@ func (r *repairer) plan(ctx context.Context, nodeID int32) error {
 	if len(im.Brokers()) > 1 { // the caller has passed the directory without the node's settings
 		return clusteredError(nodeID)
 	}
+	if complete && r.isOlderThanMirror(im) {
+		r.o.Tell("the metadata is older than the mirror's logs, so its later entries are lost")
+		complete = false
+	}
 	r.salvaged = im
 	r.isComplete = complete
-	r.salvagedEnd = im.Index
 	r.salvagedIndex = im.BucketIndex()
 	r.localStarts = map[bucket.LogID]int64{}
 	r.topics = map[string]*cluster.AdoptedTopic{}

@@ -18,6 +18,8 @@ type MirrorSerial struct {
 type MetadataEntry struct {
 	Index    int64
 	Appended int64 // in Unix nanoseconds, or 0 if that is unknown
+	// Version is that of the mirror's state. It also outlasts a recovery of the quorum.
+	Version int64
 	// Repaired means that the entry ends a repair, which has lost earlier entries.
 	Repaired bool
 }
@@ -27,7 +29,7 @@ func ReadMirrorSerial(fsys vfs.FS, dir string) (s MirrorSerial) {
 	const maxBytes = 128
 	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, MirrorSerialFile), maxBytes)
 	e := &s.Entry
-	_, err := fmt.Sscanln(string(data), &s.Serial, &e.Index, &e.Appended, &e.Repaired)
+	_, err := fmt.Sscanln(string(data), &s.Serial, &e.Index, &e.Appended, &e.Version, &e.Repaired)
 	if err != nil {
 		return MirrorSerial{}
 	}
@@ -36,6 +38,7 @@ func ReadMirrorSerial(fsys vfs.FS, dir string) (s MirrorSerial) {
 
 // WriteMirrorSerial replaces the file.
 func WriteMirrorSerial(fsys vfs.FS, dir string, s MirrorSerial) error {
-	data := fmt.Appendln(nil, s.Serial, s.Entry.Index, s.Entry.Appended, s.Entry.Repaired)
+	e := s.Entry
+	data := fmt.Appendln(nil, s.Serial, e.Index, e.Appended, e.Version, e.Repaired)
 	return vfs.ReplaceFile(fsys, filepath.Join(dir, MirrorSerialFile), data)
 }

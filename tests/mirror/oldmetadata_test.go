@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
@@ -143,6 +144,48 @@ func TestRepairIsNoConsentToOldMetadata(t *testing.T) {
 	mirror.swapMetadata()
 	node.Set("mirror.source.config=")
 	node.Restart()
+}
+
+func TestRepairOfOldMetadataKeepsLaterTopics(t *testing.T) {
+	_, mirror := startSplitPair(t)
+	mirror.await("mirror promote --still 0s", 0, "without loss")
+	mirror.createTopics(1, "paid")
+	mirror.commitToBoth("after the promotion")
+	node := mirror.cluster.Nodes[0]
+	node.Stop()
+	mirror.swapMetadata()
+	store := filepath.Join(mirror.metadata, "raft", "metadata.db")
+	data, err := os.ReadFile(store)
+	must(t, err)
+	const vote = "LastVoteCand" // Its damage costs no entry.
+	for i := range data {
+		if bytes.HasPrefix(data[i:], []byte(vote)) {
+			data[i+len(vote)] ^= 1
+		}
+	}
+	must(t, os.WriteFile(store, data, 0o600))
+	mirror.offline(0, "repair --keep-all", 0, "older than the mirror's logs")
+	node.Set("mirror.source.config=")
+	node.Restart()
+	mirror.await("consume paid", 0, "after the promotion")
+}
+
+// After the recovery of another node, the entry that a broker remembers is gone from all logs.
+func TestBrokerWithoutItsEntryComparesTheVersion(t *testing.T) {
+	source, mirror := startSplitPair(t)
+	mirror.awaitNewSetting(source)
+	mirror.cluster.Nodes[0].Stop()
+	file := filepath.Join(mirror.dirs[0], "mirror-serial")
+	data, err := os.ReadFile(file)
+	must(t, err)
+	fields := strings.Fields(string(data))
+	copy(fields[1:], []string{"1", "0"}) // No metadata is known to lack this entry.
+	must(t, os.WriteFile(file, []byte(strings.Join(fields, " ")+"\n"), 0o600))
+	mirror.swapMetadata()
+	mirror.cluster.Nodes[0].Launch()
+	if log := mirror.cluster.Nodes[0].WaitRefused(); !strings.Contains(log, olderText) {
+		t.Fatal(log)
+	}
 }
 
 func TestRecoveryWithOldMetadataNeedsConsent(t *testing.T) {

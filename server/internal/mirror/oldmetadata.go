@@ -24,7 +24,9 @@ func (m *Mirror) lastEntry(im *cluster.Image) partition.MetadataEntry {
 	if im.Mirror().Phase == cluster.NoMirror {
 		return partition.MetadataEntry{}
 	}
-	return partition.MetadataEntry{Index: im.Index, Appended: m.history().EntryTime(im.Index)}
+	return partition.MetadataEntry{
+		Index: im.Index, Appended: m.history().EntryTime(im.Index), Version: im.Mirror().Version,
+	}
 }
 
 // CheckMetadata reports whether the metadata is older than the logs of a mirror. That is an error
@@ -37,7 +39,8 @@ func (m *Mirror) CheckMetadata(ctx context.Context) (isOld bool, _ error) {
 	if err := m.link.node.Barrier(ctx); err != nil {
 		return false, err
 	}
-	if !m.history().LacksEntry(last.Index, last.Appended) {
+	state := m.link.node.Image().Mirror()
+	if state.Version >= last.Version && !m.history().LacksEntry(last.Index, last.Appended) {
 		return last.Repaired, nil
 	}
 	pasts := m.link.replicas.Pasts()
@@ -46,7 +49,7 @@ func (m *Mirror) CheckMetadata(ctx context.Context) (isOld bool, _ error) {
 		return true, nil
 	}
 	effects := "earlier ACLs, passwords and settings, and loses later topics and partitions"
-	if m.link.node.Image().Mirror().Phase != cluster.Promoted {
+	if state.Phase != cluster.Promoted {
 		effects += ", and any promotion since"
 	}
 	return true, fmt.Errorf("the mirror's metadata is older than its logs: start the node with "+

@@ -175,8 +175,8 @@ func printRecovery(w io.Writer, r *cluster.Recovery) {
 		say("Node %d counts as lost, because %s.", s.Node, s.Reason)
 	}
 	printLine(w, "What may be lost:")
-	say("Changes after entry %d of the metadata: topics, settings, users and rights that no "+
-		"survivor has learned of.", r.Index)
+	say("Changes after entry %d of the metadata: topics, settings, users and rights, even "+
+		"if a broker has learned of them.", r.Index)
 	if len(r.Overruled) > 0 {
 		say("The changes and records that node %s has taken since its metadata and this node's "+
 			"have parted. Its replicas are copied again, and the old files stay as "+

@@ -66,6 +66,7 @@ func (s *Server) openCoordinators() {
 		Node: s.node, Replicas: s.replicas, Dial: s.opts.Dial, Applied: s.reconciler.Progress,
 		Control: s.operations.Client(), AdmitCopy: s.budget.AdmitCopy, DiskUsage: s.budget.Report,
 		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
+		Fail:    s.fail,
 		History: func() *cluster.Controller { return s.controller.Controller },
 	})
 	s.wireHandlers()

@@ -211,6 +211,28 @@ func TestRecoveryWithOldMetadataNeedsConsent(t *testing.T) {
 	node.WaitLog("metadata has gone back in time")
 }
 
+func TestRunningBrokerStopsWhenARecoveryTakesItsMetadataBack(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	mirror := startOncelog(t, 3, mirrorOf(t, source.clients()), "default.replication.factor=3")
+	broker := mirror.cluster.Add("broker")
+	broker.Set(mirrorOf(t, source.clients()))
+	broker.Restart()
+	mirror.awaitCut(1)
+	lagging := mirror.cluster.Nodes[0]
+	lagging.Stop()
+	splitMirror{site: mirror}.awaitNewSetting(source)
+	source.killAll()
+	mirror.kill(1)
+	mirror.kill(2)
+	mirror.offline(0, "cluster recover --yes --lost 2,3", 0)
+	lagging.Launch()
+	if log := broker.WaitRefused(); !strings.Contains(log, olderText) {
+		t.Fatal(log)
+	}
+}
+
 // offline runs a command with the settings of a stopped node.
 func (s *site) offline(node int, line string, code int, patterns ...string) {
 	s.t.Helper()

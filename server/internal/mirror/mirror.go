@@ -30,6 +30,7 @@ type Options struct {
 	// when it advances.
 	Applied    func() (int64, <-chan struct{})
 	History    func() *cluster.Controller // the node's copy of the metadata log
+	Fail       func(error)                // stops the node
 	Control    control.Client
 	AdmitCopy  func(p *partition.Partition, bytes int) error
 	DiskUsage  func(preview string) (report.DiskUsage, error)
@@ -43,6 +44,7 @@ type Mirror struct {
 	link      *link
 	copier    *copier
 	history   func() *cluster.Controller
+	fail      func(error)
 	diskUsage func(preview string) (report.DiskUsage, error)
 
 	director atomic.Pointer[director] // nil unless this node directs
@@ -67,6 +69,7 @@ func (m *Mirror) Init(o Options) {
 		},
 	}
 	m.diskUsage = o.DiskUsage
+	m.fail = o.Fail
 	m.history = o.History
 	o.Node.SourceDefaults = m.link.unpinnedDefaults
 	m.copier = &copier{
@@ -103,8 +106,8 @@ func (m *Mirror) Begin(ctx context.Context) (err error) {
 		return nil
 	}
 	if im.NumTopics() > 0 {
-		return fmt.Errorf("a mirror must begin empty, and this cluster has topics: remove %s, or "+
-			"start with empty log directories", setting)
+		return fmt.Errorf("a mirror must begin empty, and this cluster has topics: remove %s to "+
+			"serve them; a new mirror needs other log directories", setting)
 	}
 	if im.NumDeletedTopics() > 0 { // It would revive those that have the ids of the source's.
 		return fmt.Errorf("a mirror must begin empty, and this cluster keeps deleted topics: "+
@@ -145,6 +148,10 @@ func (m *Mirror) run(ctx context.Context) {
 		_, applied := m.link.applied()
 		im := m.link.node.Image()
 		phase := im.Mirror().Phase
+		if im.Mirror().Version < m.link.replicas.MirrorEntry().Version {
+			m.fail(errWentBack)
+			return
+		}
 		if index != im.Index {
 			index = im.Index
 			m.link.replicas.SetMirrorEntry(m.lastEntry(im))

@@ -17,7 +17,11 @@ import (
 // entry starts only with consent.
 
 const oldMetadataText = "the mirror's metadata has gone back in time, so it has earlier ACLs and " +
-	"settings, and later topics and partitions are -stray directories"
+	"settings, and later topics and partitions may be -stray directories"
+
+// errWentBack stops a broker that has run through the recovery of a controller that lagged.
+var errWentBack = errors.New("the mirror's metadata is older than its logs, as after " +
+	`"oncelog cluster recover": start the node again to see what it would lose`)
 
 // lastEntry returns what the log directories must remember of an image.
 func (m *Mirror) lastEntry(im *cluster.Image) partition.MetadataEntry {

@@ -142,6 +142,9 @@ func (p *planner) settings() (early, late Step) {
 	}
 	for _, c := range changes {
 		c.Risk = p.state.riskOfSetting(c.Name, c.To)
+		if c.Risk != "" && c.Action == Add {
+			c.From = p.state.replaced(c.Name, *c.To)
+		}
 		if c.Risk == "" {
 			early = append(early, c)
 		} else if !p.withholds(c) {

@@ -136,14 +136,14 @@ func (p *planner) topicSettings(name string, want Topic, have TopicState) (chang
 		}
 		if !isOwn {
 			c.Action = Add
-			longer, isUnsure := p.state.Defaults[key].Replaced(key, *to.Text, have.Holders)
+			longer, silent := p.state.Defaults[key].Replaced(key, *to.Text, have.Holders)
 			from = cmp.Or(longer, have.Inherited[key])
-			if isUnsure {
+			if silent != nil {
 				c.Risk = riskRecords
 			}
-			if isUnsure && p.KeepRecords {
-				p.refusef(c.Line, "a node with replicas of %s does not tell its %s, so the change "+
-					"cannot be judged: try again", name, key)
+			if silent != nil && p.KeepRecords {
+				p.refusef(c.Line, "node %d has replicas of %s and does not tell its %s, "+
+					cannotJudge, silent[0], name, key)
 			}
 		}
 		if (isOwn || from != "") && !same(def, from, *to.Text) {

@@ -16,6 +16,8 @@ const (
 	ofDefaults = " of every topic without a value of its own"
 	ofBudgeted = " of the topics that are not exempt"
 
+	cannotJudge = "so nothing is applied: start that node, or leave this change out for now"
+
 	diskBudget       = "log.disk.budget"
 	defaultPolicy    = "log.cleanup.policy"
 	defaultRetention = "log.retention.ms"
@@ -141,16 +143,43 @@ func DecidesDeletion(key string) bool {
 // Defaults has the values that topics inherit for one key, by broker.
 type Defaults map[int32]string
 
-// Replaced returns a default that keeps more than a topic's first own value, or "". isUnsure means
-// that this is unknown for one of the nodes with the topic's replicas.
-func (d Defaults) Replaced(key, to string, holders []int32) (from string, isUnsure bool) {
+// Replaced returns the default that keeps the most, if that is more than a topic's first own value
+// keeps, or "". silent has the nodes with the topic's replicas for which that is unknown.
+func (d Defaults) Replaced(key, to string, holders []int32) (from string, silent []int32) {
+	var values []string
 	for _, node := range slices.Sorted(maps.Keys(d)) {
-		if mayDelete(key, d[node], &to) {
-			return d[node], false
+		values = append(values, d[node])
+	}
+	from = keepingMost(values, to, func(from, to string) bool { return mayDelete(key, from, &to) })
+	if from != "" || d == nil || !mayDelete(key, "-1", &to) {
+		return from, nil
+	}
+	for _, node := range holders {
+		if d[node] == "" {
+			silent = append(silent, node)
 		}
 	}
-	isSilent := func(node int32) bool { return d[node] == "" }
-	return "", d != nil && mayDelete(key, "-1", &to) && slices.ContainsFunc(holders, isSilent)
+	return "", silent
+}
+
+// keepingMost returns the value that keeps the most data, or "" if none keeps more than to.
+func keepingMost(values []string, to string, keepsLess func(from, to string) bool) (most string) {
+	for _, value := range values {
+		if keepsLess(value, to) && (most == "" || keepsLess(value, most)) {
+			most = value
+		}
+	}
+	return most
+}
+
+// replaced returns the value of a node that a first setting for all nodes cuts the most, or nil.
+func (s *State) replaced(key, to string) *string {
+	from := keepingMost(s.valuesInForce(key), to,
+		func(from, to string) bool { return keepsLess(key, from, to) })
+	if from == "" {
+		return nil
+	}
+	return &from
 }
 
 // mayDelete adds to the rule of "topic set" the limits of compaction, and the switches that keep
@@ -170,8 +199,7 @@ func (p *planner) withholds(c Change) bool {
 	}
 	// The change may well keep more, and nobody would apply the file again.
 	if c.Kind == KindSetting && c.To != nil && p.state.valuesInForce(c.Name) == nil {
-		p.refusef(c.Line, "a node does not tell its %s, so the change cannot be judged: try again",
-			c.Name)
+		p.refusef(c.Line, "a node does not tell its %s, "+cannotJudge, c.Name)
 	}
 	p.notef("This change is left out: %s", c)
 	return true

@@ -266,7 +266,7 @@ func TestFirstRetentionOfATopicWaitsForANodeThatIsDown(t *testing.T) {
 	c.Nodes[2].Stop()
 	apply := "apply --keep-records " +
 		saveFile(t, t.TempDir(), "orders.yaml", "topics: {orders: {settings: {retention.ms: 30d}}}")
-	o.run(apply, brokertest.AnyCode, "replicas of orders does not tell its retention.ms")
+	o.run(apply, brokertest.AnyCode, "replicas of orders and does not tell its retention.ms")
 	c.Nodes[2].Restart()
 	o.awaitHealthy()
 	o.run(apply, 0, "Added 1")

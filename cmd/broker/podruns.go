@@ -36,9 +36,10 @@ func (s *podSupervisor) applyPending(
 			if err != nil {
 				return nil, err
 			}
-			if !run.Covers(named, now) {
-				s.log.Warn(`the consent applies nothing, because a setting would be removed or ` +
-					`has changed since: use "oncelog topic set" or "oncelog config set"`)
+			if uncovered := run.Uncovered(named, now); len(uncovered) > 0 {
+				s.log.Warn("the consent applies nothing, because a setting would be removed or "+
+					"has changed since", "topic", uncovered[0].Topic, "setting", uncovered[0].Key,
+					"advice", "give the consent together with a change of declare")
 				now = nil
 			}
 			last.Runs[run.ID] = now

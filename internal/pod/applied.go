@@ -129,20 +129,20 @@ func (run Run) OnlySettings() Run {
 	return run
 }
 
-// Covers reports whether a consent to the named settings covers all those in which the cluster now
-// differs from the run. It covers no value that has changed since, and no removal, which only the
-// whole run can make. A part of the changes may delete records that all of them keep.
-func (run Run) Covers(named, now []Setting) bool {
+// Uncovered returns the settings in which the cluster now differs from the run, and which a consent
+// to the named settings does not cover. It covers no value that has changed since, and no removal,
+// which only the whole run can make. A part of the changes may delete records that the whole keeps.
+func (run Run) Uncovered(named, now []Setting) []Setting {
 	var file partialFile
 	_ = json.Unmarshal(run.File, &file) // The run has been applied, so its file is valid.
-	return !slices.ContainsFunc(now, func(s Setting) bool {
+	return slices.DeleteFunc(slices.Clone(now), func(s Setting) bool {
 		settings := file.Settings
 		if s.Topic != "" {
 			settings = nil
 			_ = json.Unmarshal(file.Topics[s.Topic]["settings"], &settings) // It may have none.
 		}
 		_, declared := settings[s.Key]
-		return !declared || !slices.Contains(named, s)
+		return declared && slices.Contains(named, s)
 	})
 }
 

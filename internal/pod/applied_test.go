@@ -64,18 +64,17 @@ func TestLaterConsentCoversAllChangesOrNone(t *testing.T) {
 	removal := Setting{"b", "retention.ms", "1"}
 	removedDefault := Setting{"", "log.cleanup.policy", "compact"}
 	for _, c := range []struct {
-		named, now []Setting
-		want       bool
+		named, now, want []Setting
 	}{
-		{[]Setting{short, exception}, []Setting{short, exception}, true},
-		{[]Setting{short, exception}, []Setting{short}, true},
-		{[]Setting{short, exception}, []Setting{short, changed}, false},
-		{[]Setting{short}, []Setting{short, exception}, false},
-		{[]Setting{short, removal}, []Setting{short, removal}, false},
-		{[]Setting{short, removedDefault}, []Setting{short, removedDefault}, false},
+		{[]Setting{short, exception}, []Setting{short, exception}, nil},
+		{[]Setting{short, exception}, []Setting{short}, nil},
+		{[]Setting{short, exception}, []Setting{short, changed}, []Setting{changed}},
+		{[]Setting{short}, []Setting{short, exception}, []Setting{exception}},
+		{[]Setting{short, removal}, []Setting{short, removal}, []Setting{removal}},
+		{[]Setting{removedDefault}, []Setting{removedDefault}, []Setting{removedDefault}},
 	} {
-		if got := run.Covers(c.named, c.now); got != c.want {
-			t.Errorf("a consent to %v covers %v: %t", c.named, c.now, got)
+		if got := run.Uncovered(c.named, c.now); !slices.Equal(got, c.want) {
+			t.Errorf("a consent to %v leaves %v of %v, want %v", c.named, got, c.now, c.want)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 	var due time.Time
 	var backoff time.Duration
 	for ; ctx.Err() == nil; sleep.For(ctx, podRetry) {
-		release, _ := s.node.Observer.Last()
+		release := s.node.Observer.Last()
 		if *s.unready.Load() != nil || release.Replicas == 0 ||
 			release.Declared == tried && time.Now().Before(due) {
 			continue

@@ -102,7 +102,7 @@ func (s *podSupervisor) askRelease(ctx context.Context) pod.Release {
 	ctx, cancel := context.WithTimeout(ctx, 3*podInterval)
 	defer cancel()
 	_ = s.node.Observer.Refresh(ctx) // Without an answer, there is no consent.
-	release, _ := s.node.Observer.Last()
+	release := s.node.Observer.Last()
 	return release
 }
 

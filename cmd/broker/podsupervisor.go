@@ -194,7 +194,7 @@ func (s *podSupervisor) prepareOrIdle(ctx context.Context) error {
 func (s *podSupervisor) runBroker(ctx context.Context) error {
 	for {
 		err := s.runChild(ctx)
-		release, _ := s.node.Observer.Last()
+		release := s.node.Observer.Last()
 		if ctx.Err() == nil || err == nil || release.Replicas == 0 || !release.IsSurplus(s.id) ||
 			time.Until(release.Deadline) < time.Hour || s.urgent.Err() != nil {
 			return err
@@ -287,7 +287,7 @@ func (s *podSupervisor) watch(ctx context.Context) {
 		limited, cancel := context.WithTimeout(ctx, 3*podInterval)
 		failure := s.node.Observer.Refresh(limited)
 		warn("cannot ask Kubernetes about this pod", failure)
-		release, _ := s.node.Observer.Last()
+		release := s.node.Observer.Last()
 		nodes, err := survey.Nodes(limited, &s.broker)
 		interval := podRetry
 		if err == nil {

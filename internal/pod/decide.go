@@ -26,8 +26,10 @@ const (
 type Release struct {
 	Known    bool // the other fields are zero unless Kubernetes has answered
 	Replicas int  // 0 also if the StatefulSet is gone
-	// Absent is since when the StatefulSet does not exist, or zero.
+	// Absent is when the StatefulSet or the service was first found missing, or zero.
 	Absent time.Time
+	// Asked is when the request for this answer began.
+	Asked time.Time
 	// Deadline is when Kubernetes kills the pod. It is zero unless the pod is being deleted.
 	Deadline time.Time
 	// Flaw is why the pod's successor would refuse its settings or must not have them, or nil.
@@ -82,7 +84,7 @@ func Decide(f Facts) (Action, string) {
 	r := f.Release
 	self := (&report.Management{Nodes: f.Nodes}).Node(f.Self)
 	switch {
-	case f.Now.Sub(r.Absent) < replaceTime:
+	case !r.Absent.IsZero() && r.Asked.Sub(r.Absent) < replaceTime: // Only answers count.
 		return Wait, "the StatefulSet is gone, and may be replaced"
 	case r.Uninstalled && f.Current, !r.Uninstalled && r.Known && r.Replicas == 0:
 		return Stop, "the whole cluster stops"

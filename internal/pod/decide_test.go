@@ -50,7 +50,9 @@ func factsOf(t *testing.T, d *datadriven.TestData) Facts {
 	if f.Release.Known && !d.HasArg("not-deleted") {
 		f.Release.Deadline = now.Add(grace)
 	}
-	var absent time.Duration
+	var age, absent time.Duration
+	d.MaybeScanArgs(t, "answer-age", &age)
+	f.Release.Asked = now.Add(-age)
 	if d.MaybeScanArgs(t, "absent", &absent) {
 		f.Release.Absent = now.Add(-absent)
 	}

@@ -51,14 +51,13 @@ type Observer struct {
 
 	mu      sync.Mutex
 	release Release
-	asked   time.Time // when the request for release began
 }
 
-// Last returns the last answer, and when it was asked for.
-func (o *Observer) Last() (Release, time.Time) {
+// Last returns the last answer.
+func (o *Observer) Last() Release {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.release, o.asked
+	return o.release
 }
 
 // Refresh asks again. After an error, the last answer stays.
@@ -75,16 +74,28 @@ func (o *Observer) Refresh(ctx context.Context) error {
 		r = Release{Known: true}
 	case err != nil && o.isUninstalled(ctx):
 		r = Release{Known: true, Uninstalled: true}
+	case err != nil && o.Last().Uninstalled: // The service may be back, so nothing is known.
+		o.forget()
+		return err
 	case err != nil:
 		return err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if asked.After(o.asked) {
+	r.Asked = asked
+	if r.Uninstalled || !r.Absent.IsZero() {
+		r.Absent = cmp.Or(o.release.Absent, time.Now())
+	}
+	if asked.After(o.release.Asked) {
 		o.release = r
-		o.asked = asked
 	}
 	return nil
+}
+
+func (o *Observer) forget() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.release = Release{}
 }
 
 // isUninstalled reports whether the service is gone. The pod has then lost its rights too.
@@ -130,15 +141,15 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	if len(own.Metadata.OwnerReferences) == 0 && errors.Is(err, kubernetes.ErrNotFound) ||
 		slices.Contains(set.Metadata.Finalizers, "orphan") {
 		// The StatefulSet is deleted without its pods, as for a change of its claim template.
-		last, _ := o.Last()
+		last := o.Last()
+		last.Absent = time.Time{}
 		last.Deadline = own.Metadata.DeletionTimestamp
 		last.Orphaned = true
 		last.Known = last.Replicas > 0 // An earlier answer of 0 may have been a guess.
 		return last, nil
 	}
 	if errors.Is(err, kubernetes.ErrNotFound) {
-		last, _ := o.Last()
-		return Release{Known: true, Absent: cmp.Or(last.Absent, time.Now())}, nil
+		return Release{Known: true, Absent: time.Now()}, nil
 	}
 	if err != nil || !set.Metadata.DeletionTimestamp.IsZero() {
 		return Release{Known: true}, err
@@ -160,13 +171,18 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		next[programAnnotation] == now[programAnnotation] {
 		r.Flaw = o.Check(next[settingsAnnotation])
 	}
-	day, err := time.Parse(time.DateOnly, set.Metadata.Annotations[consentAnnotation])
-	r.AcceptsDeletion = err == nil && time.Now().Before(day.AddDate(0, 0, 1))
+	r.AcceptsDeletion = Lasts(set.Metadata.Annotations[consentAnnotation], time.Now())
 	if r.Flaw == nil && !r.AcceptsDeletion && next[settingsAnnotation] != "" &&
 		next[settingsAnnotation] != now[settingsAnnotation] {
 		r.Flaw = o.CheckRetention(next[settingsAnnotation])
 	}
 	return r, nil
+}
+
+// Lasts reports whether a consent that ends with a day in UTC still holds.
+func Lasts(lastDay string, now time.Time) bool {
+	day, err := time.Parse(time.DateOnly, lastDay)
+	return err == nil && now.Before(day.AddDate(0, 0, 1))
 }
 
 // hasOtherOwner also holds for an orphan that is being deleted, which no StatefulSet adopts.

@@ -66,10 +66,8 @@ type stop struct {
 
 func (s *stop) look(ctx context.Context) Facts {
 	_ = s.Observer.Refresh(ctx) // Facts.Current tells.
-	f := Facts{Self: s.ID, Now: time.Now()}
-	var asked time.Time
-	f.Release, asked = s.Observer.Last()
-	f.Current = asked.After(s.signaled)
+	f := Facts{Self: s.ID, Now: time.Now(), Release: s.Observer.Last()}
+	f.Current = f.Release.Asked.After(s.signaled)
 	if action, _ := Decide(f); action == Stop {
 		return f // A cluster that stops as a whole may not answer.
 	}
@@ -135,7 +133,7 @@ func (n *Node) IsMarked() bool {
 
 // Stay ends a removal that a scale-down has begun, if the StatefulSet counts the pod again.
 func (n *Node) Stay(ctx context.Context) error {
-	r, _ := n.Observer.Last()
+	r := n.Observer.Last()
 	if !r.Known || r.IsSurplus(n.ID) || !n.IsMarked() {
 		return nil
 	}

@@ -106,12 +106,7 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 	listFlag(fs, &pd.restoreArgs, "restore-arg", "an `ARGUMENT` for the command restore")
 	fs.StringVar(&pd.despite, "despite", "",
 		"form a cluster although these histories, `NAME`,..., may have later records")
-	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
-		"restore a backup although passwords, tokens or rights in it have ended since")
-	fs.BoolVar(&pd.setsLogins, "set-declared-logins", false,
-		"set declared passwords and add declared users although they may have been ended")
-	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
-		"restore a backup although retention will delete records of it")
+	endConsents := pd.defineConsents(fs)
 	return func(args []string) int {
 		name := p.getenv("POD_NAME")
 		number := name[strings.LastIndex(name, "-")+1:]
@@ -134,6 +129,7 @@ func setupPod(p *process, fs *flag.FlagSet) func([]string) int {
 		pd.source = p.source(f.configFlags)
 		pd.log = log.Logger
 		pd.uid = p.getenv("POD_UID")
+		endConsents(time.Now())
 		switch {
 		case *probe != "" && pd.claims == nil:
 			return p.usageError("--probe needs the variable POD_CLAIM_TEMPLATE")

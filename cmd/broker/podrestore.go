@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -26,16 +27,38 @@ import (
 // settingsFlag matches the flags that would make a restore plan for another node than the pod's.
 var settingsFlag = regexp.MustCompile(`^--?(set|override|config)(=|$)`)
 
+const withLastDay = "with today's date in restore.acceptUntil"
+
 // podAdminVariable gives the command restore the password of existingSecret, for a comparison.
 const podAdminVariable = "POD_ADMIN_PASSWORD"
+
+// defineConsents defines the flags that accept what a restore would refuse. The values of a chart
+// outlast a restore, so the result withdraws the consents after their last day.
+func (pd *podNode) defineConsents(fs *flag.FlagSet) (end func(now time.Time)) {
+	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
+		"restore a backup although passwords, tokens or rights in it have ended since")
+	fs.BoolVar(&pd.setsLogins, "set-declared-logins", false,
+		"set declared passwords and add declared users although they may have been ended")
+	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
+		"restore a backup although retention will delete records of it")
+	lastDay := fs.String("accept-until", "", "the last `DAY` in UTC on which a pod starts with "+
+		"--accept-old-logins, --set-declared-logins and --accept-expiry")
+	return func(now time.Time) {
+		if !pod.Lasts(*lastDay, now) {
+			pd.acceptsLogins = false
+			pd.setsLogins = false
+			pd.acceptsExpiry = false
+		}
+	}
+}
 
 // restore makes a member beside the data directory. The commit point is the rename of its
 // directory, so that an interrupted attempt leaves the pod empty.
 func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) error {
 	if i := slices.IndexFunc(pd.restoreArgs, settingsFlag.MatchString); i >= 0 {
-		flag, _, _ := strings.Cut(pd.restoreArgs[i], "=")
+		name, _, _ := strings.Cut(pd.restoreArgs[i], "=")
 		return fmt.Errorf("restore.flags has %s, whose settings the node would not get: move "+
-			"them to the value settings", flag)
+			"them to the value settings", name)
 	}
 	if n.Policy == nil && n.CheckInvite() != nil { // A restore would leave the node to those.
 		return errors.New("for a restore, remove the settings for an authorizer, TLS or SASL; " +
@@ -168,11 +191,12 @@ func (pd *podNode) checkRestored(r *bucket.Restored) error {
 		return fmt.Errorf("the node would forget idle groups and producers sooner than the old "+
 			"cluster did: add %s to the settings", prose.Abridge(r.Shorter))
 	case revived(r) != nil && !pd.acceptsLogins:
-		return fmt.Errorf("what had ended would count again: %s. Set restore.acceptOldLogins, and "+
-			"end it again after the start", strings.Join(revived(r), "; "))
+		return fmt.Errorf("what had ended would count again: %s. Set restore.acceptOldLogins "+
+			withLastDay+", and end it again after the start", strings.Join(revived(r), "; "))
 	case isDueToExpire(r) && !pd.acceptsExpiry:
 		return fmt.Errorf("retention would delete old records of %s soon after the start: add "+
-			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry",
+			"--topic-set=retention.ms=-1 to restore.flags, or set restore.acceptExpiry "+
+			withLastDay,
 			prose.Abridge(r.Expired))
 	}
 	return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"strings"
 	"testing"
@@ -105,5 +106,23 @@ func TestTokenHasEndedIfItsExpiryWasBroughtForward(t *testing.T) {
 func TestBucketWithoutCatalogsCannotTellWhichLoginsHaveEnded(t *testing.T) {
 	if !new(restoredSecurity).missesLaterStates(savedState{}, nil) {
 		t.Error("it is taken to know")
+	}
+}
+
+func TestConsentsForARestoreEnd(t *testing.T) {
+	now := time.Date(2027, 1, 9, 12, 0, 0, 0, time.UTC)
+	for lastDay, want := range map[string]bool{"2027-01-09": true, "2027-01-08": false, "": false} {
+		var pd podNode
+		fs := flag.NewFlagSet("pod", flag.ContinueOnError)
+		end := pd.defineConsents(fs)
+		err := fs.Parse([]string{
+			"--accept-old-logins", "--set-declared-logins", "--accept-expiry",
+			"--accept-until=" + lastDay,
+		})
+		end(now)
+		got := [...]bool{pd.acceptsLogins, pd.setsLogins, pd.acceptsExpiry}
+		if err != nil || got != [...]bool{want, want, want} {
+			t.Errorf("until %q: got %v and %v, want %t", lastDay, got, err, want)
+		}
 	}
 }

@@ -85,6 +85,9 @@ restore:
   # Without a record of them, add all declared users and set all declared passwords, even those that
   # someone has removed or replaced by hand.
   setDeclaredLogins: false
+  # These three consents need their last day in UTC, such as "2027-01-08". The end keeps them from
+  # covering a later restore.
+  acceptUntil: ""
 
 # These need the Prometheus operator. With existingSecret, that needs the key metrics-password.
 serviceMonitor:

@@ -184,7 +184,7 @@ func TestRestoredClusterGetsOnlyTheLaterPasswords(t *testing.T) {
 	s.uninstall()
 	s.run("kubectl delete pvc --all")
 	s.helm(values + " --set restore.enabled=true,restore.acceptOldLogins=true " +
-		"--set restore.flags={--at=" + backups[0].Time + "}")
+		"--set restore.acceptUntil=2999-01-01,restore.flags={--at=" + backups[0].Time + "}")
 	if bytes.Equal(password, s.secret("oncelog", "admin-password")) {
 		t.Error("admin has the secret's earlier password, which may have ended")
 	}
@@ -270,6 +270,7 @@ func TestRestoreRevivesNoPasswordOfAnExistingSecret(t *testing.T) {
 	s.run(inPod(0, "backup now"))
 	s.uninstall()
 	s.run("kubectl delete pvc --all")
-	s.helm(values + " --set restore.enabled=true")
+	s.helm(values + " --set restore.enabled=true,restore.acceptOldLogins=true " +
+		"--set restore.acceptUntil=2020-01-01")
 	s.await(logOf(0), "the password of admin in existingSecret")
 }

@@ -151,6 +151,9 @@ spec:
             {{- if $restore.recoveryKeySecret }}
             - --restore-arg=--recovery-key=/etc/oncelog/recovery.key
             {{- end }}
+            {{- if or $restore.acceptOldLogins $restore.setDeclaredLogins $restore.acceptExpiry }}
+            - --accept-until={{ $restore.acceptUntil | required "a consent for a restore needs its last day: set restore.acceptUntil to today's date" }}
+            {{- end }}
             {{- if $restore.acceptOldLogins }}
             - --accept-old-logins
             {{- end }}

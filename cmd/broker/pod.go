@@ -81,8 +81,9 @@ type podNode struct {
 	despite                   string // see checkLatest
 
 	// Set by a supervisor.
-	rejoins bool   // a scale-down that has been undone is the only reason for a removal
-	idling  func() // may be nil
+	// rejoins means that a scale-down that has been undone is the only reason for a removal.
+	rejoins bool
+	idling  func(context.Context) // may be nil
 	// checkJoin says why an empty pod must wait. It may be nil.
 	checkJoin func(context.Context, roll) error
 }
@@ -182,7 +183,7 @@ func (pd *podNode) prepare(ctx context.Context) error {
 		pd.log.Info("idling, because this node has been removed; to let it join anew, delete " +
 			"the pod")
 		if pd.idling != nil {
-			pd.idling()
+			pd.idling(ctx)
 		}
 		<-ctx.Done()
 		return nil

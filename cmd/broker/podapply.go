@@ -29,10 +29,35 @@ var (
 	errUnapplied = errors.New("the declaration is not applied yet")
 	// errUnwatched leaves the pod ready, because the declaration of its release has been applied.
 	errUnwatched = errors.New("new passwords are not applied")
+	errIdle      = errors.New("only node 0 applies declare and its passwords, and it has been " +
+		"removed: delete this pod, which then joins anew")
 	// errMirror leaves the pod ready too.
 	errMirror = errors.New("a mirror has the topics and rights of its source, so declare and " +
 		"the login for metrics wait for its promotion")
 )
+
+// idle returns when ctx is done, or at once for another pod than the first. That one is ready only
+// while its release declares nothing, because a revocation would otherwise seem to be applied.
+func (s *podSupervisor) idle(ctx context.Context) {
+	if s.id != 0 {
+		s.idles.Store(true)
+		return
+	}
+	for ; ctx.Err() == nil; sleep.For(ctx, podInterval) {
+		var why error
+		err := s.node.Observer.Refresh(ctx)
+		if release := s.node.Observer.Last(); release.Declared != "" {
+			why = errIdle
+		} else if !release.Known {
+			why = err
+		}
+		last := s.unapplied.Swap(&why)
+		if why == errIdle && *last != errIdle {
+			s.log.Error("cannot apply the declaration", "error", why)
+		}
+		s.idles.Store(true)
+	}
+}
 
 // followDeclaration applies each declaration of the release once, while the broker runs.
 func (s *podSupervisor) followDeclaration(ctx context.Context) {
@@ -155,7 +180,7 @@ func (s *podSupervisor) applyChanges(
 		return next, err
 	}
 	if s.setsLogins {
-		last.Later = nil
+		last = last.AcceptingLater()
 	} else if last.Lost && d.Env != nil {
 		s.log.Warn("no declared password is set, because there is no record of the cluster's "+
 			"earlier declarations, and an operator may have replaced one since",

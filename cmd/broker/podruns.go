@@ -118,6 +118,9 @@ func (s *podSupervisor) runApply(
 	if run.Prune {
 		args = append(args, "--prune")
 	}
+	if run.NoGrants {
+		args = append(args, "--no-grants")
+	}
 	for _, user := range run.Revoked {
 		args = append(args, "--only-revoke="+user)
 	}

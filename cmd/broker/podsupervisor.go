@@ -159,7 +159,7 @@ func (s *podSupervisor) isRemoved() bool {
 // prepareOrIdle returns nil once the directory is a member's.
 func (s *podSupervisor) prepareOrIdle(ctx context.Context) error {
 	s.rejoins = s.node.IsMarked()
-	s.idling = func() { s.idles.Store(true) }
+	s.idling = s.idle
 	wasRemoved := s.isRemoved()
 	var err error
 	s.limits, err = s.ownLimits()
@@ -367,8 +367,8 @@ func (s *podSupervisor) checkAlive(ctx context.Context) error {
 }
 
 func (s *podSupervisor) checkReady(ctx context.Context) error {
-	if s.idles.Load() { // Otherwise the pod would use up the disruption budget.
-		return nil
+	if s.idles.Load() { // An idle pod must not use up the disruption budget without a reason.
+		return *s.unapplied.Load()
 	}
 	if err := cmp.Or(*s.unready.Load(), *s.unapplied.Load(), *s.rival.Load()); err != nil {
 		return err

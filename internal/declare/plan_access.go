@@ -151,7 +151,11 @@ func (p *planner) rights() (added, removed Step) {
 	before := setOf(p.state.ACLs)
 	after := before
 	for _, a := range wanted {
-		if !before.Contains(a) {
+		switch {
+		case before.Contains(a):
+		case p.NoGrants && a.Permission == allow:
+			p.notef("This grant is left out: %s", change(Add, a))
+		default:
 			after = after.With(a)
 			added = append(added, change(Add, a))
 		}

@@ -17,7 +17,8 @@ import (
 //	    starts a cluster that has what the input declares
 //	store [topic=NAME] [node]
 //	    stores the input's lines of KEY=VALUE, as Kafka's tools would, or adds a node with them
-//	plan [prune] [keep-topics] [keep-records] [other-password=USER] [half-password=USER]
+//	plan [prune] [keep-topics] [keep-records] [no-grants] [other-password=USER]
+//	    [half-password=USER]
 //	    prints the plan for the input, and checks the invariants on a copy of the cluster
 //	export
 func TestScripts(t *testing.T) {
@@ -111,7 +112,7 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 	}
 	o := Options{
 		Prune: d.HasArg("prune"), KeepTopics: d.HasArg("keep-topics"),
-		KeepRecords: d.HasArg("keep-records"),
+		KeepRecords: d.HasArg("keep-records"), NoGrants: d.HasArg("no-grants"),
 	}
 	if user := argument(d, "only-revoke"); user != "" {
 		o.OnlyRevoke = []string{user}

@@ -13,6 +13,10 @@ import (
 
 const tiered = "remote.storage.enable"
 
+// SerialSetting names the last declaration of a pod. It is in the metadata, so it goes back in time
+// exactly when the declared state does. It is no part of that state.
+const SerialSetting = "pod.declaration.serial"
+
 // A State is what a cluster has. It may lack the parts that a file does not need.
 type State struct {
 	Topics map[string]TopicState

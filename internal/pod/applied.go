@@ -21,6 +21,9 @@ type Applied struct {
 	// Later has the hashes of passwords that were set after the time to which the cluster has gone
 	// back. An operator may have removed their users since.
 	Later [][]byte `json:"later,omitempty"`
+	// LaterRuns has the IDs of the runs that were applied after that time. An operator may have
+	// revoked their grants since.
+	LaterRuns []string `json:"laterRuns,omitempty"`
 	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
 	Runs map[string][]Setting `json:"runs,omitempty"`
 	// Metrics means that the login for metrics may have been added, even by an attempt that failed.
@@ -69,6 +72,7 @@ func (d Declaration) FormerSuperUsers(last Applied) (users []string) {
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
 	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
+	kept.LaterRuns = last.LaterRuns
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(last.SuperUsers, d.SuperUsers))))
 	kept.Passwords, kept.Earlier, kept.Later = d.sortPasswords(last)
@@ -90,6 +94,8 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {
+			isRepeated := last.Lost || slices.Contains(last.LaterRuns, run.ID)
+			run.NoGrants = isRepeated && run.ID != metricsRun
 			runs = append(runs, last.withoutSetPasswords(run, users))
 			continue
 		}

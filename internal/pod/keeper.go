@@ -101,8 +101,12 @@ func (r keptRecord) upTo(serial int64) Applied {
 		}
 	}
 	slices.SortFunc(a.Later, bytes.Compare)
-	maps.DeleteFunc(a.Runs,
-		func(id string, _ []Setting) bool { return r.Since[runPart+id] > serial })
+	for _, id := range slices.Sorted(maps.Keys(r.Runs)) {
+		if r.Since[runPart+id] > serial {
+			a.LaterRuns = append(a.LaterRuns, id)
+			delete(a.Runs, id)
+		}
+	}
 	return a
 }
 
@@ -113,6 +117,11 @@ func (r *keptRecord) forCluster(id string, serial int64, restores bool) Applied 
 	case serial == 0 && !restores && id != r.Cluster: // The cluster is new.
 		a.Later = nil
 		a.Earlier = nil
+		a.LaterRuns = nil
+		a.Lost = false
+		r.Given = nil
+	case serial == 0 && len(r.Given) > 0: // A client may have removed the setting.
+		a.Lost = true
 	case serial != 0 && !slices.Contains(r.Given, serial):
 		a = r.upTo(0) // The record is lost, old, or another cluster's.
 		a.Lost = true
@@ -130,6 +139,7 @@ func (r *keptRecord) give(serial int64) {
 func (a Applied) clone() Applied {
 	a.Earlier = slices.Clone(a.Earlier)
 	a.Later = slices.Clone(a.Later)
+	a.LaterRuns = slices.Clone(a.LaterRuns)
 	a.Passwords = maps.Clone(a.Passwords)
 	a.Runs = maps.Clone(a.Runs)
 	return a

@@ -57,13 +57,76 @@ func TestClusterThatWentBackGetsNoLaterUser(t *testing.T) {
 		restores bool
 		want     string
 	}{
-		{"own", 1, false, "alice"}, {"own", 0, false, "alice"}, {"restored", 0, true, "alice"},
-		{"new", 0, false, "alice bob"},
+		{"own", 1, false, "alice"}, {"new", 0, false, "alice bob"},
 	} {
+		r := r
 		r.Cluster = "own"
 		last := d.Unchanged(r.forCluster(c.id, c.serial, c.restores))
 		if got := passwordsSet(d, last, "alice"); got != c.want {
 			t.Errorf("%+v: it sets the passwords of %q", c, got)
+		}
+	}
+}
+
+// declared returns the record after d has been applied to the cluster "own", with its serial.
+func declared(r keptRecord, d Declaration, last Applied) keptRecord {
+	r = r.with(d.Unchanged(last), time.Time{})
+	r = r.with(d.Record(r.Applied, "release", map[string][]Setting{"run": nil}), time.Time{})
+	r.give(r.Serial)
+	r.Cluster = "own"
+	return r
+}
+
+func TestMissingSerialCountsAsLost(t *testing.T) {
+	d := withPasswords("A=a", "B=b")
+	for id, restores := range map[string]bool{"own": false, "restored": true} {
+		r := declared(keptRecord{}, d, Applied{})
+		if !r.forCluster(id, 0, restores).Lost {
+			t.Errorf("the cluster %s gets the whole declaration again", id)
+		}
+	}
+	r := declared(keptRecord{}, d, Applied{})
+	for range 2 { // The pod starts again before its first run has succeeded.
+		r = r.with(r.forCluster("new", 0, false), time.Time{})
+		if r.Lost || d.Pending(d.Unchanged(r.Applied), nil, false)[0].NoGrants {
+			t.Errorf("a new cluster has %+v", r.Applied)
+		}
+	}
+}
+
+func TestSecondRestoreSetsNoAssumedPassword(t *testing.T) {
+	const backup = 100
+	d := withPasswords("A=a", "B=b")
+	var r keptRecord
+	first := d.AssumePasswords(r.forCluster("first", backup, true))
+	r = declared(r, d, first)
+	second := r.forCluster("second", backup, true)
+	if got := passwordsSet(d, d.Unchanged(second), "alice", "bob"); got != "" {
+		t.Errorf("it sets the passwords of %q", got)
+	}
+	if got := passwordsSet(d, d.Unchanged(second.AcceptingLater()), "alice"); got != "alice bob" {
+		t.Errorf("with consent, it sets the passwords of %q", got)
+	}
+}
+
+func TestRepeatedRunAddsNoGrant(t *testing.T) {
+	d := withPasswords("A=a", "B=b")
+	changed := Declaration{Runs: []Run{{ID: "changed", File: d.Runs[0].File}}}
+	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{})
+	back := r.forCluster("own", 1, false)
+	for name, c := range map[string]struct {
+		d    Declaration
+		last Applied
+		want bool
+	}{
+		"gone back":         {d, back, true},
+		"after a failure":   {d, d.Unchanged(back), true},
+		"without a record":  {changed, Applied{Lost: true}, true},
+		"with consent":      {d, back.AcceptingLater(), false},
+		"with other values": {changed, back, false},
+	} {
+		if got := c.d.Pending(c.d.Unchanged(c.last), nil, false)[0].NoGrants; got != c.want {
+			t.Errorf("%s: NoGrants is %t", name, got)
 		}
 	}
 }

@@ -71,12 +71,31 @@ func hasHash(hashes [][]byte, hash []byte) bool {
 	return slices.ContainsFunc(hashes, func(h []byte) bool { return bytes.Equal(h, hash) })
 }
 
-// AssumePasswords returns a record by which the passwords of d have been set. The login for
-// metrics is the release's own, like that of the admin, so it gets the password of the secret.
+// AssumePasswords returns a record by which the passwords of d have been set. They count as
+// earlier ones too, because nobody has seen them in force, and a later restore must not set them.
+// The login for metrics is the release's own, like that of the admin, so it gets the password of
+// the secret.
 func (d Declaration) AssumePasswords(a Applied) Applied {
+	a = a.clone()
 	a.Salt = cmp.Or(a.Salt, rand.Text())
 	a.Passwords = d.hashPasswords(a.Salt)
 	delete(a.Passwords, metricsVariable)
+	for _, hash := range slices.SortedFunc(maps.Values(a.Passwords), bytes.Compare) {
+		if !hasHash(a.Earlier, hash) {
+			a.Earlier = append(a.Earlier, hash)
+		}
+	}
+	return a
+}
+
+// AcceptingLater returns a record by which all that the cluster lacks is applied again, although an
+// operator may have ended it.
+func (a Applied) AcceptingLater() Applied {
+	a = a.clone()
+	a.Earlier = slices.DeleteFunc(a.Earlier, func(h []byte) bool { return hasHash(a.Later, h) })
+	a.Later = nil
+	a.LaterRuns = nil
+	a.Lost = false
 	return a
 }
 

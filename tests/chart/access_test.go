@@ -235,7 +235,8 @@ func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
 	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
 	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
-	s.helm(values + " --set declare.topics.later.partitions=1")
+	s.helm(values + " --set declare.topics.later.partitions=1," +
+		"declare.rights.bob[0].allow=read,declare.rights.bob[0].resources={later}")
 	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
 	s.await(logOf(0), "~ user bob")
 	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
@@ -243,6 +244,7 @@ func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
 	s.settle(1)
 	s.await(logOf(0), "topic later")
 	s.await(logOf(0), "~ user bob")
+	s.await(logOf(0), "grant is left out: . allow bob read")
 }
 
 // ownSecret returns the values of an existingSecret, with a new authority.
@@ -254,4 +256,18 @@ func ownSecret(t *testing.T) map[string][]byte {
 		"admin-password": []byte("a-long-password-1\n"),
 		"join-secret":    []byte(strings.Repeat("a-long-secret", 3) + "\r\n"),
 	}
+}
+
+func TestRemovedPodZeroIsNotReadyWithADeclaration(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const values = upgrade + "--set replicas=4,declare.topics.orders.partitions=1"
+	s.helm(values + " --wait")
+	s.settle(4)
+	s.run(inPod(1, "node remove 0 --yes"))
+	s.await(logOf(0), "only node 0 applies declare")
+	s.await("kubectl get statefulset oncelog", "3/4")
+	s.helm(values + ",declare.topics.later.partitions=1")
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
 }

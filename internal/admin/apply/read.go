@@ -150,7 +150,7 @@ func readSettings(
 		}
 	}
 	for _, e := range rows[0].Configs {
-		if e.Value != nil && shared.IsDynamic(e.Name) && e.Name != serialSetting {
+		if e.Value != nil && shared.IsDynamic(e.Name) && e.Name != declare.SerialSetting {
 			values[e.Name] = *e.Value
 		}
 	}

@@ -7,14 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/declare"
 	"oncelog/survey"
 )
 
-// serialSetting names the last declaration of a pod. It is in the metadata, so it goes back in time
-// exactly when the declared state does. It is no part of that state.
-const serialSetting = "pod.declaration.serial"
-
-// ReadSerial returns the controller's latest value of that setting, or 0.
+// ReadSerial returns the controller's latest value of [declare.SerialSetting], or 0.
 func ReadSerial(ctx context.Context, c survey.Cluster) (int64, error) {
 	if err := catchUp(ctx, c); err != nil {
 		return 0, err
@@ -24,7 +21,7 @@ func ReadSerial(ctx context.Context, c survey.Cluster) (int64, error) {
 		return 0, err
 	}
 	for _, e := range rows[0].Configs {
-		if e.Name == serialSetting {
+		if e.Name == declare.SerialSetting {
 			return strconv.ParseInt(*cmp.Or(e.Value, new("0")), 10, 64)
 		}
 	}
@@ -34,5 +31,5 @@ func ReadSerial(ctx context.Context, c survey.Cluster) (int64, error) {
 // WriteSerial sets that setting.
 func WriteSerial(ctx context.Context, c survey.Cluster, serial int64) error {
 	value := strconv.FormatInt(serial, 10)
-	return survey.SetDefaults(ctx, c, map[string]*string{serialSetting: &value}, false)
+	return survey.SetDefaults(ctx, c, map[string]*string{declare.SerialSetting: &value}, false)
 }

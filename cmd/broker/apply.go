@@ -77,7 +77,7 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&f.KeepTopics, "keep-topics", false,
 		"delete no topic, and accept one with more partitions than FILE has")
 	fs.BoolVar(&f.KeepRecords, "keep-records", false, "make no change that may delete records")
-	fs.BoolVar(&f.NoGrants, "no-grants", false, "add no right that allows something")
+	fs.BoolVar(&f.NoGrants, "no-grants", false, "add no grant, and remove no denial")
 	fs.Func("only-revoke", "with --prune, only remove the password and grants of this `USER`",
 		func(user string) error {
 			f.OnlyRevoke = append(f.OnlyRevoke, user)

@@ -71,14 +71,14 @@ type podNode struct {
 	claims     *claims // nil if it cannot ask Kubernetes
 	lookup     func(ctx context.Context, host string) ([]string, error)
 
-	secret, certDir           string
-	external, externalHost    string
-	advertised                string // the external address at the start
-	restores, acceptsExpiry   bool
-	acceptsLogins, setsLogins bool
-	givenAdmin                string // the password of existingSecret, for a restore
-	restoreArgs               []string
-	despite                   string // see checkLatest
+	secret, certDir         string
+	external, externalHost  string
+	advertised              string // the external address at the start
+	restores, acceptsExpiry bool
+	acceptsLogins           bool
+	givenAdmin              string // the password of existingSecret, for a restore
+	restoreArgs             []string
+	despite                 string // see checkLatest
 
 	// Set by a supervisor.
 	// rejoins means that a scale-down that has been undone is the only reason for a removal.

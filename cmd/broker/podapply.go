@@ -179,7 +179,7 @@ func (s *podSupervisor) applyChanges(
 	if err := s.dropMetrics(ctx, d, last); err != nil {
 		return next, err
 	}
-	if s.setsLogins {
+	if release.SetsLogins {
 		last = last.AcceptingLater()
 	} else if last.Lost && d.Env != nil {
 		s.log.Warn("no declared password is set, because there is no record of the cluster's "+
@@ -219,7 +219,7 @@ func (s *podSupervisor) forgetDeclaration(
 	ctx context.Context, record *pod.Keeper, last pod.Applied,
 ) error {
 	var none pod.Declaration
-	emptied := pod.Applied{Salt: last.Salt, Earlier: none.Unchanged(last).Earlier}
+	emptied := pod.Applied{Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Lost: last.Lost}
 	if reflect.DeepEqual(last, emptied) {
 		return nil
 	}

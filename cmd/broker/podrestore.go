@@ -37,16 +37,13 @@ const podAdminVariable = "POD_ADMIN_PASSWORD"
 func (pd *podNode) defineConsents(fs *flag.FlagSet) (end func(now time.Time)) {
 	fs.BoolVar(&pd.acceptsLogins, "accept-old-logins", false,
 		"restore a backup although passwords, tokens or rights in it have ended since")
-	fs.BoolVar(&pd.setsLogins, "set-declared-logins", false,
-		"set declared passwords, and add users and grants, although they may have been ended")
 	fs.BoolVar(&pd.acceptsExpiry, "accept-expiry", false,
 		"restore a backup although retention will delete records of it")
 	lastDay := fs.String("accept-until", "", "the last `DAY` in UTC on which a pod starts with "+
-		"--accept-old-logins, --set-declared-logins and --accept-expiry")
+		"--accept-old-logins and --accept-expiry")
 	return func(now time.Time) {
 		if !pod.Lasts(*lastDay, now) {
 			pd.acceptsLogins = false
-			pd.setsLogins = false
 			pd.acceptsExpiry = false
 		}
 	}

@@ -115,13 +115,11 @@ func TestConsentsForARestoreEnd(t *testing.T) {
 		var pd podNode
 		fs := flag.NewFlagSet("pod", flag.ContinueOnError)
 		end := pd.defineConsents(fs)
-		err := fs.Parse([]string{
-			"--accept-old-logins", "--set-declared-logins", "--accept-expiry",
-			"--accept-until=" + lastDay,
-		})
+		err := fs.Parse(
+			[]string{"--accept-old-logins", "--accept-expiry", "--accept-until=" + lastDay})
 		end(now)
-		got := [...]bool{pd.acceptsLogins, pd.setsLogins, pd.acceptsExpiry}
-		if err != nil || got != [...]bool{want, want, want} {
+		got := [...]bool{pd.acceptsLogins, pd.acceptsExpiry}
+		if err != nil || got != [...]bool{want, want} {
 			t.Errorf("until %q: got %v and %v, want %t", lastDay, got, err, want)
 		}
 	}

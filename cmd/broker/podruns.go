@@ -73,7 +73,7 @@ func (s *podSupervisor) applyPending(
 func (s *podSupervisor) findLeftOut(
 	ctx context.Context, run pod.Run, passwords []string,
 ) (settings []pod.Setting, _ error) {
-	run = run.OnlySettings() // A password that an operator has replaced may be refused.
+	run = run.Only("topics", "settings") // A password that an operator has replaced may be refused.
 	if run.File == nil {
 		return nil, nil
 	}

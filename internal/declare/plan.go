@@ -17,7 +17,7 @@ type Options struct {
 	// has more partitions than the file.
 	KeepTopics  bool
 	KeepRecords bool // leave out the changes that may delete records
-	NoGrants    bool // leave out the new ACLs that allow something
+	NoGrants    bool // add no ACL that allows something, and remove no denial
 	// OnlyRevoke limits a plan to removing the passwords and the grants of these users.
 	OnlyRevoke []string
 }

@@ -165,6 +165,10 @@ func (p *planner) rights() (added, removed Step) {
 			after.Len(), p.state.MaxACLs)
 	}
 	for _, a := range p.unwantedACLs() {
+		if p.NoGrants && a.Permission != allow {
+			p.notef("This removal is left out: %s", change(Remove, a))
+			continue
+		}
 		after = after.Without(a)
 		removed = append(removed, change(Remove, a))
 	}

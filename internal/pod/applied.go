@@ -30,7 +30,8 @@ type Applied struct {
 	Metrics bool `json:"metrics,omitempty"`
 	// SuperUsers were those of the pod. Nothing of them is pruned.
 	SuperUsers []string `json:"superUsers,omitempty"`
-	// Lost means that the cluster has got declarations of which there is no record.
+	// Lost means that the cluster has got declarations of which there is no record. It lasts until
+	// users or rights are declared.
 	Lost bool `json:"lost,omitempty"`
 }
 
@@ -54,7 +55,15 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
+		Lost: last.Lost && !d.hasAccess(),
 	}
+}
+
+// hasAccess reports whether the user has declared any user or right.
+func (d Declaration) hasAccess() bool {
+	return slices.ContainsFunc(d.Runs, func(run Run) bool {
+		return run.ID != metricsRun && run.Only("users", "rights").File != nil
+	})
 }
 
 // FormerSuperUsers returns those that a run has spared, and that no longer are super users. The pod
@@ -120,13 +129,12 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	return runs
 }
 
-// OnlySettings returns the run without its users, rights and quotas. Its File is nil if nothing
-// remains.
-func (run Run) OnlySettings() Run {
+// Only returns the run with some of its sections. Its File is nil if nothing remains.
+func (run Run) Only(names ...string) Run {
 	var sections map[string]json.RawMessage
-	_ = json.Unmarshal(run.File, &sections) // The run has been applied, so its file is valid.
+	_ = json.Unmarshal(run.File, &sections) // Applying it reports what is wrong.
 	maps.DeleteFunc(sections, func(name string, _ json.RawMessage) bool {
-		return name != "topics" && name != "settings"
+		return !slices.Contains(names, name)
 	})
 	run.File = nil
 	if len(sections) > 0 {

@@ -84,7 +84,8 @@ func TestLeftOutSettingsAreFoundWithoutPasswords(t *testing.T) {
 		`{"settings": {}, "users": {"admin": {"passwordEnv": "A"}}}`: `{"settings":{}}`,
 		`{"users": {"admin": {"passwordEnv": "A"}}}`:                 "",
 	} {
-		if got := (Run{File: json.RawMessage(file)}).OnlySettings().File; string(got) != want {
+		got := Run{File: json.RawMessage(file)}.Only("topics", "settings").File
+		if string(got) != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

@@ -44,6 +44,8 @@ type Release struct {
 	Before string
 	// AcceptsDeletion allows the changes of settings that may delete records.
 	AcceptsDeletion bool
+	// SetsLogins allows a declaration to bring back what an operator may have ended.
+	SetsLogins bool
 	// EarlierLimits has the retention of the v0.5.0 chart that helm has replaced, or is nil.
 	EarlierLimits map[string]string
 	// EarlierPods has the UIDs of the pods that ran with those limits then.

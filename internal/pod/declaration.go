@@ -32,7 +32,7 @@ type Run struct {
 	Prune bool
 	// Removed has the declared users that File leaves out, because an operator has removed them.
 	Removed []string `json:"-"`
-	// NoGrants leaves out the grants that the cluster lacks.
+	// NoGrants leaves out new grants, and the removal of denials.
 	NoGrants bool `json:"-"`
 	// Revoked limits the run to pruning these former super users.
 	Revoked []string `json:"-"`

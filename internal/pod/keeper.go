@@ -120,7 +120,8 @@ func (r *keptRecord) forCluster(id string, serial int64, restores bool) Applied 
 		a.LaterRuns = nil
 		a.Lost = false
 		r.Given = nil
-	case serial == 0 && len(r.Given) > 0: // A client may have removed the setting.
+	// A client may have removed the setting, or the backup may be older than all declarations.
+	case serial == 0 && (len(r.Given) > 0 || id != r.Cluster):
 		a.Lost = true
 	case serial != 0 && !slices.Contains(r.Given, serial):
 		a = r.upTo(0) // The record is lost, old, or another cluster's.
@@ -176,7 +177,7 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 	if err != nil {
 		return Applied{}, err
 	}
-	if k.last.Serial == 0 && serial == 0 {
+	if k.last.Serial == 0 && serial == 0 && !k.Restores {
 		k.last.Cluster = id
 		k.compared = true
 		return k.last.clone(), nil

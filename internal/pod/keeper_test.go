@@ -130,3 +130,22 @@ func TestRepeatedRunAddsNoGrant(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreWithoutAnyRecordCountsAsLostUntilUsersAreDeclared(t *testing.T) {
+	var r keptRecord
+	a := r.forCluster("restored", 0, true)
+	for _, run := range []Run{
+		{ID: metricsRun, File: []byte(`{"users": {"prometheus": {}}}`)},
+		{ID: "topics", File: []byte(`{"topics": {"a": {}}}`)},
+		{ID: "rights", File: []byte(`{"rights": {"alice": []}}`)},
+	} {
+		if !a.Lost {
+			t.Errorf("the record is not lost before the run %s", run.ID)
+		}
+		d := Declaration{Runs: []Run{run}}
+		a = d.Record(d.Unchanged(a), "release", nil)
+	}
+	if a.Lost {
+		t.Error("the record stays lost")
+	}
+}

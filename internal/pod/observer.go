@@ -27,6 +27,7 @@ const (
 	earlierPodsAnnotation = "oncelog/earlier-pods"
 	// consentAnnotation is a day. A consent without an end would return with a rollback.
 	consentAnnotation = "oncelog/accept-deletion-until"
+	loginsAnnotation  = "oncelog/set-declared-logins-until"
 )
 
 type metadata struct {
@@ -172,6 +173,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		r.Flaw = o.Check(next[settingsAnnotation])
 	}
 	r.AcceptsDeletion = Lasts(set.Metadata.Annotations[consentAnnotation], time.Now())
+	r.SetsLogins = Lasts(set.Metadata.Annotations[loginsAnnotation], time.Now())
 	if r.Flaw == nil && !r.AcceptsDeletion && next[settingsAnnotation] != "" &&
 		next[settingsAnnotation] != now[settingsAnnotation] {
 		r.Flaw = o.CheckRetention(next[settingsAnnotation])

@@ -120,6 +120,7 @@ func (s *site) wantRefusals(template string) {
 		"bucket.url=file:///var/lib/oncelog/backup":        "would be lost with",
 		"prune=true,declare.quotas=":                       "is empty",
 		restore + "restore.acceptExpiry=true":              "needs its last day",
+		"restore.setDeclaredLogins=true":                   "needs its last day",
 		restore + consent:                                  "restored records",
 		restore + "restore.flags={--at=2h}":                "needs a date",
 		restore + "restore.flags={--at,2h}":                "needs a date",

@@ -62,6 +62,9 @@ metadata:
   labels: {{- include "oncelog.labels" . | nindent 4 }}
   annotations: # These count only once Kubernetes has accepted this object.
     oncelog/accept-deletion-until: {{ .Values.acceptDeletionUntil | default "" | quote }}
+    {{- if (.Values.restore).setDeclaredLogins }}
+    oncelog/set-declared-logins-until: {{ .Values.restore.acceptUntil | required "restore.setDeclaredLogins needs its last day: set restore.acceptUntil to today's date" | quote }}
+    {{- end }}
     {{- with $earlier.limits }}
     oncelog/earlier-limits: {{ quote . }}
     oncelog/earlier-pods: {{ quote $earlier.pods }} # a rollback may replay both for later pods
@@ -151,14 +154,11 @@ spec:
             {{- if $restore.recoveryKeySecret }}
             - --restore-arg=--recovery-key=/etc/oncelog/recovery.key
             {{- end }}
-            {{- if or $restore.acceptOldLogins $restore.setDeclaredLogins $restore.acceptExpiry }}
+            {{- if or $restore.acceptOldLogins $restore.acceptExpiry }}
             - --accept-until={{ $restore.acceptUntil | required "a consent for a restore needs its last day: set restore.acceptUntil to today's date" }}
             {{- end }}
             {{- if $restore.acceptOldLogins }}
             - --accept-old-logins
-            {{- end }}
-            {{- if $restore.setDeclaredLogins }}
-            - --set-declared-logins
             {{- end }}
             {{- if $restore.acceptExpiry }}
             - --accept-expiry

@@ -199,7 +199,36 @@ func (s *podSupervisor) applyChanges(
 		return next, err
 	}
 	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
-	return d.Record(last, release.Declared, runs), err
+	if err != nil {
+		return next, cmp.Or(s.recordAttempt(ctx, d, last, record), err)
+	}
+	return d.Record(last, release.Declared, runs), nil
+}
+
+// recordAttempt records the passwords and the rights that a failed attempt has left in force. An
+// operator may end them, and each further attempt would then bring them back.
+func (s *podSupervisor) recordAttempt(
+	ctx context.Context, d pod.Declaration, last pod.Applied, record *pod.Keeper,
+) error {
+	inForce, err := apply.InForce(ctx, &s.broker, d.Logins())
+	if err != nil {
+		return err
+	}
+	users, err := s.listUsers(ctx)
+	if err != nil {
+		return err
+	}
+	var granted []string
+	for _, run := range d.Pending(last, users, false) {
+		if run.ID != "" && !run.NoGrants && s.hasRights(ctx, run) {
+			granted = append(granted, run.ID)
+		}
+	}
+	next, changed := d.Attempted(last, inForce, granted)
+	if !changed {
+		return nil
+	}
+	return record.Commit(ctx, next)
 }
 
 func (s *podSupervisor) warnOfReturned(ctx context.Context, logins map[string]string) error {

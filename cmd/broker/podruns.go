@@ -77,15 +77,11 @@ func (s *podSupervisor) findLeftOut(
 	if run.File == nil {
 		return nil, nil
 	}
-	var out bytes.Buffer
-	var result applyResult
-	if err := s.runApply(ctx, run, passwords, &out, "--dry-run", "--json"); err != nil {
+	changes, err := s.dryRun(ctx, run, passwords)
+	if err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(out.Bytes(), &result); err != nil {
-		return nil, err
-	}
-	for _, c := range result.Changes {
+	for _, c := range changes {
 		from := *cmp.Or(c.From, new(""))
 		switch c.Kind {
 		case declare.KindTopicSetting:
@@ -95,6 +91,29 @@ func (s *podSupervisor) findLeftOut(
 		}
 	}
 	return settings, nil
+}
+
+// hasRights reports whether a run has rights, and the cluster is seen to have all its grants.
+func (s *podSupervisor) hasRights(ctx context.Context, run pod.Run) bool {
+	run = run.Only("rights")
+	run.Prune = false
+	if run.File == nil {
+		return false
+	}
+	changes, err := s.dryRun(ctx, run, nil)
+	return err == nil && len(changes) == 0
+}
+
+func (s *podSupervisor) dryRun(
+	ctx context.Context, run pod.Run, passwords []string,
+) ([]declare.Change, error) {
+	var out bytes.Buffer
+	if err := s.runApply(ctx, run, passwords, &out, "--dry-run", "--json"); err != nil {
+		return nil, err
+	}
+	var result applyResult
+	err := json.Unmarshal(out.Bytes(), &result)
+	return result.Changes, err
 }
 
 func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error) {

@@ -21,8 +21,8 @@ type Applied struct {
 	// Later has the hashes of passwords that were set after the time to which the cluster has gone
 	// back. An operator may have removed their users since.
 	Later [][]byte `json:"later,omitempty"`
-	// LaterRuns has the IDs of the runs that were applied after that time. An operator may have
-	// revoked their grants since.
+	// LaterRuns has the IDs of the runs that were applied after that time, or whose rights a failed
+	// attempt has applied. An operator may have revoked their grants since.
 	LaterRuns []string `json:"laterRuns,omitempty"`
 	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
 	Runs map[string][]Setting `json:"runs,omitempty"`

@@ -206,3 +206,18 @@ func TestOnlyTheLoginForMetricsIsSetWithoutARecord(t *testing.T) {
 		t.Errorf("it sets the passwords of %q", got)
 	}
 }
+
+func TestFailedAttemptOpensNothingTwice(t *testing.T) {
+	d := withPasswords("A=a", "B=b")
+	last, changed := d.Attempted(d.Unchanged(Applied{}), []string{"alice"}, []string{"run"})
+	last = d.Unchanged(last)
+	if got := passwordsSet(d, last); !changed || got != "bob" {
+		t.Errorf("the next attempt sets the passwords of %q", got)
+	}
+	if !d.Pending(last, nil, false)[0].NoGrants {
+		t.Error("the next attempt grants again")
+	}
+	if _, changed := d.Attempted(last, []string{"alice"}, []string{"run"}); changed {
+		t.Error("an attempt without progress changes the record")
+	}
+}

@@ -88,6 +88,25 @@ func (d Declaration) AssumePasswords(a Applied) Applied {
 	return a
 }
 
+// Attempted returns the record after an attempt that has failed. inForce has the users who have
+// their declared passwords, and granted the runs whose grants exist. last is a result of Unchanged.
+func (d Declaration) Attempted(last Applied, inForce, granted []string) (_ Applied, changed bool) {
+	next := last.clone()
+	next.Salt = cmp.Or(next.Salt, rand.Text())
+	hashes := d.hashPasswords(next.Salt)
+	variables := d.variables()
+	for _, name := range inForce {
+		next.Passwords[variables[name]] = hashes[variables[name]]
+	}
+	for _, id := range granted {
+		if !slices.Contains(next.LaterRuns, id) {
+			next.LaterRuns = append(next.LaterRuns, id)
+		}
+	}
+	return next, len(next.Passwords) > len(last.Passwords) ||
+		len(next.LaterRuns) > len(last.LaterRuns)
+}
+
 // AcceptingLater returns a record by which all that the cluster lacks is applied again, although an
 // operator may have ended it.
 func (a Applied) AcceptingLater() Applied {

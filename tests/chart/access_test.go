@@ -4,6 +4,7 @@ package chart
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509/pkix"
 	"encoding/json"
@@ -270,4 +271,38 @@ func TestRemovedPodZeroIsNotReadyWithADeclaration(t *testing.T) {
 	s.helm(values + ",declare.topics.later.partitions=1")
 	s.run("kubectl delete pod oncelog-0")
 	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
+}
+
+func TestFailingDeclarationUndoesNoRevocation(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const (
+		values = upgrade + "--set replicas=1 "
+		orders = "declare.topics.orders.settings."
+	)
+	s.helm(values + "--wait --set " + orders + `retention\.ms=7d,` + orders +
+		`local\.retention\.ms=1d,` + orders + `remote\.storage\.enable=true ` +
+		"--set-literal bucket.url=" + s.bucketWithLogin() + " --set bucket.loginSecret=s3")
+	// This retention is invalid. The run leaves it out, and only the comparison after it fails.
+	s.helm(values + "--reuse-values --set " + orders + `retention\.ms=12h,` +
+		"declare.users.bob.passwordSecret.name=bob," +
+		"declare.rights.carol[0].allow=describe,declare.rights.carol[0].resources={orders}")
+	s.await(logOf(0), "user bob(.|\n)*cannot apply the declaration")
+	s.run(inPod(0, "user remove bob"))
+	s.run(inPod(0, "revoke carol describe orders"))
+	s.await(logOf(0), "stays removed(.|\n)*grant is left out: . allow carol")
+	if state := s.run(inPod(0, "export")); strings.Contains(state, "bob") ||
+		strings.Contains(state, "carol") {
+		t.Errorf("a further attempt has brought access back:\n%s", state)
+	}
+}
+
+// bucketWithLogin starts a bucket, puts its login into the secret s3, and returns its URL.
+func (s *site) bucketWithLogin() string {
+	secret := rand.Text()
+	s.putSecret("s3", map[string][]byte{
+		"AWS_ACCESS_KEY_ID": []byte("test"), "AWS_SECRET_ACCESS_KEY": []byte(secret),
+	})
+	return s.startS3(secret)
 }

@@ -43,6 +43,20 @@ func checkRetention(s source, settings string) error {
 	return checkKeepsAsMuch(now.Config, next)
 }
 
+// checkEarlier is like checkRetention for a pod of v0.5.0. That pod has none of the variables, and
+// of the cluster's settings only the dynamic ones.
+func checkEarlier(s source, settings string) error {
+	now, err := s.load(nil)
+	if err != nil {
+		return err
+	}
+	next, _, err := config.Load(config.LoadOptions{File: "-", Stdin: strings.NewReader(settings)})
+	if err != nil {
+		return fmt.Errorf("its retention is unknown, which needs acceptDeletionUntil: %w", err)
+	}
+	return checkKeepsAsMuch(now.Config, next)
+}
+
 func checkKeepsAsMuch(now, next *config.Broker) error {
 	if keys := declare.KeepingLess(now, next); keys != nil {
 		return fmt.Errorf("%s would delete records or offsets, which needs acceptDeletionUntil",

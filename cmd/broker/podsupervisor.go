@@ -82,6 +82,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 			Service: serviceOf(pd.hosts, pd.names), Lookup: pd.lookup,
 			Check:          func(settings string) error { return checkSettings(base, settings) },
 			CheckRetention: func(settings string) error { return checkRetention(base, settings) },
+			CheckEarlier:   func(settings string) error { return checkEarlier(base, settings) },
 		},
 	}
 	s.alone = besideData(n, "alone")

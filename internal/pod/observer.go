@@ -3,6 +3,7 @@ package pod
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ const (
 	declaredAnnotation    = "oncelog/declared"
 	earlierAnnotation     = "oncelog/earlier-limits"
 	earlierPodsAnnotation = "oncelog/earlier-pods"
+	checksumAnnotation    = "checksum/settings" // of the chart of v0.5.0
 	// consentAnnotation is a day. A consent without an end would return with a rollback.
 	consentAnnotation = "oncelog/accept-deletion-until"
 	loginsAnnotation  = "oncelog/set-declared-logins-until"
@@ -46,7 +48,8 @@ type Observer struct {
 	Service        string // the name of the headless service in DNS
 	Lookup         func(ctx context.Context, host string) ([]string, error)
 	// Check says why a pod would refuse settings, and CheckRetention why they would delete data.
-	Check, CheckRetention func(settings string) error
+	// CheckEarlier is like CheckRetention for a pod of v0.5.0, which has only these settings.
+	Check, CheckRetention, CheckEarlier func(settings string) error
 
 	resolved atomic.Bool // Service has had an address
 
@@ -166,19 +169,45 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		r.EarlierLimits = nil
 	}
 	r.EarlierPods = strings.Fields(set.Metadata.Annotations[earlierPodsAnnotation])
-	now := own.Metadata.Annotations
-	next := set.Spec.Template.Metadata.Annotations
-	if next[settingsAnnotation] != now[settingsAnnotation] &&
-		next[programAnnotation] == now[programAnnotation] {
-		r.Flaw = o.Check(next[settingsAnnotation])
-	}
 	r.AcceptsDeletion = Lasts(set.Metadata.Annotations[consentAnnotation], time.Now())
 	r.SetsLogins = Lasts(set.Metadata.Annotations[loginsAnnotation], time.Now())
-	if r.Flaw == nil && !r.AcceptsDeletion && next[settingsAnnotation] != "" &&
-		next[settingsAnnotation] != now[settingsAnnotation] {
-		r.Flaw = o.CheckRetention(next[settingsAnnotation])
-	}
+	r.Flaw = o.findFlaw(ctx, r, own.Metadata.Annotations, set.Spec.Template.Metadata.Annotations)
 	return r, nil
+}
+
+// findFlaw compares the annotations of a pod with those of its successor.
+func (o *Observer) findFlaw(ctx context.Context, r Release, now, next map[string]string) error {
+	settings := next[settingsAnnotation]
+	if settings == now[settingsAnnotation] {
+		return nil
+	}
+	if next[programAnnotation] == now[programAnnotation] {
+		if err := o.Check(settings); err != nil {
+			return err
+		}
+	}
+	switch {
+	case r.AcceptsDeletion:
+		return nil
+	case settings != "":
+		return o.CheckRetention(settings)
+	}
+	if err := o.checkEarlierChart(ctx, next[checksumAnnotation]); err != nil {
+		return fmt.Errorf("%w; for the chart of v0.5.0, give that consent with \"kubectl annotate "+
+			"statefulset %s %s=DAY\"", err, o.Set, consentAnnotation)
+	}
+	return nil
+}
+
+// checkEarlierChart checks the retention of a rollback to v0.5.0, whose pods check nothing.
+func (o *Observer) checkEarlierChart(ctx context.Context, checksum string) error {
+	var object struct{ Data map[string]string }
+	err := o.API.Get(ctx, kubernetes.ConfigMap(o.Set), &object)
+	settings := strings.TrimSuffix(object.Data["server.properties"], "\n")
+	if err != nil || fmt.Sprintf("%x", sha256.Sum256([]byte(settings))) != checksum {
+		return errors.New("its retention is unknown, which needs acceptDeletionUntil")
+	}
+	return o.CheckEarlier(settings)
 }
 
 // Lasts reports whether a consent that ends with a day in UTC still holds.

@@ -44,3 +44,16 @@ func TestEarlierServiceAccountHasTheRoleOnlyOnRequest(t *testing.T) {
 	s.refused("kubectl auth can-i get secret/oncelog --as system:serviceaccount:"+s.namespace+
 		":default", "no")
 }
+
+func TestRollbackToAShorterRetentionOfTheEarlierChartWaitsForConsent(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm("install oncelog " + *earlierChart + " --wait --timeout 4m --set image.tag=v0.5.0 " +
+		"--set replicas=1 " + small + retention + "24")
+	s.helm("upgrade oncelog " + chartDir + " --reuse-values --wait --set image.tag=latest " +
+		"--set acceptDeletionUntil=2999-01-01" + retention + "2160")
+	s.helm("rollback oncelog --no-hooks")
+	s.await(logOf(0), "log.retention.ms would delete records.*kubectl annotate")
+	s.run("kubectl annotate statefulset oncelog oncelog/accept-deletion-until=2999-01-01")
+	s.await("kubectl get pod oncelog-0 -o jsonpath={.spec.containers[0].image}", "v0.5.0")
+}

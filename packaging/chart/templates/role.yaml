@@ -31,6 +31,8 @@ rules:
   - {apiGroups: [apps], resources: [statefulsets, statefulsets/scale], resourceNames: [{{ quote $name }}], verbs: [get]}
   - {apiGroups: [""], resources: [pods], resourceNames: {{ toJson $pods }}, verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: [{{ quote .Release.Namespace }}], verbs: [get]}
+  # A rollback to the earlier chart has its settings there.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ quote $name }}], verbs: [get]}
   {{- if (.Values.external).type }}
   - {apiGroups: [""], resources: [services], resourceNames: {{ toJson $services }}, verbs: [get]}
   {{- end }}

@@ -111,6 +111,9 @@ func (pd *podNode) secretValue(ctx context.Context, key, fresh string) (string, 
 	if pd.secret != "" {
 		values, err := pod.FillSecret(ctx, &pd.claims.api, pd.secret,
 			pod.Values{key: []byte(fresh), pod.MetricsLoginKey: []byte(rand.Text())}, nil)
+		if err == nil && key == pod.JoinKey {
+			return pod.UseJoinSecret(ctx, &pd.claims.api, pd.secret, fresh)
+		}
 		if err == nil {
 			return strings.TrimSpace(string(values[key])), nil
 		}

@@ -15,7 +15,8 @@
 //
 //   - A pod stops only while it has the controller's lease for restarts, and has found the other
 //     nodes in sync after it took that. The exceptions are in [Decide].
-//   - A pod never replaces a value of its secret, except for the certificate of the authority.
+//   - A pod never replaces a value of its secret, except for the certificate of the authority
+//     and a join secret that has come back after its replacement.
 //
 // An Observer is safe for concurrent use, and Observer.mu is a leaf. The package has no goroutines.
 package pod

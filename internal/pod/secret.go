@@ -3,9 +3,12 @@ package pod
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"slices"
+	"strings"
 
 	"oncelog/internal/kubernetes"
 )
@@ -55,6 +58,57 @@ func FillSecret(
 	err := api.Patch(ctx, kubernetes.Secret(name),
 		map[string]any{"metadata": head, "data": changed}, &secret)
 	return secret.Data, err
+}
+
+// joinSecretsAnnotation has the hashes of the values of JoinKey with which pods have started.
+const (
+	joinSecretsAnnotation = "oncelog/join-secrets"
+	maxJoinSecrets        = 1000
+)
+
+// UseJoinSecret returns the value of JoinKey for a pod that starts. If the secret has returned to a
+// value that was replaced, it gets fresh instead. A rollback does that to a secret of v0.5.0, whose
+// values are in each revision.
+func UseJoinSecret(
+	ctx context.Context, api *kubernetes.Client, name, fresh string,
+) (string, error) {
+	var secret struct {
+		Metadata metadata
+		Data     Values
+	}
+	if err := api.Get(ctx, kubernetes.Secret(name), &secret); err != nil {
+		return "", err
+	}
+	found := strings.TrimSpace(string(secret.Data[JoinKey]))
+	before := secret.Metadata.Annotations[joinSecretsAnnotation]
+	value, used := chooseJoinSecret(found, fresh, before)
+	if used == before {
+		return value, nil
+	}
+	patch := map[string]any{"metadata": map[string]any{
+		"resourceVersion": secret.Metadata.ResourceVersion,
+		"annotations":     map[string]string{joinSecretsAnnotation: used},
+	}}
+	if value != found {
+		patch["data"] = Values{JoinKey: []byte(value)}
+	}
+	return value, api.Patch(ctx, kubernetes.Secret(name), patch, &secret)
+}
+
+// chooseJoinSecret returns the value to use, and the next list of hashes.
+func chooseJoinSecret(found, fresh, used string) (value, next string) {
+	hash := func(s string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(s))) }
+	hashes := strings.Fields(used)
+	value = found
+	i := slices.Index(hashes, hash(found))
+	switch {
+	case i >= 0 && i == len(hashes)-1:
+		return found, used
+	case i >= 0 || found == "":
+		value = fresh
+	}
+	hashes = append(hashes[max(len(hashes)+1-maxJoinSecrets, 0):], hash(value))
+	return value, strings.Join(hashes, " ")
 }
 
 // CheckAuthority returns an error unless the file that clients get has every certificate of the

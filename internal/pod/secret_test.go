@@ -27,3 +27,17 @@ func TestSecretNeedsEveryAuthorityOfARotation(t *testing.T) {
 		t.Error("a missing authority passes")
 	}
 }
+
+func TestReplacedJoinSecretDoesNotReturn(t *testing.T) {
+	var used string
+	for _, step := range []struct{ found, want string }{
+		{"first", "first"}, {"first", "first"}, {"second", "second"}, {"first", "fresh"},
+		{"fresh", "fresh"},
+	} {
+		var got string
+		got, used = chooseJoinSecret(step.found, "fresh", used)
+		if got != step.want {
+			t.Errorf("with %s in the secret, a pod uses %s, want %s", step.found, got, step.want)
+		}
+	}
+}

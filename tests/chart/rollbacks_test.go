@@ -57,3 +57,19 @@ func TestRollbackToAShorterRetentionOfTheEarlierChartWaitsForConsent(t *testing.
 	s.run("kubectl annotate statefulset oncelog oncelog/accept-deletion-until=2999-01-01")
 	s.await("kubectl get pod oncelog-0 -o jsonpath={.spec.containers[0].image}", "v0.5.0")
 }
+
+func TestReplacedJoinSecretDoesNotReturn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--wait --set replicas=1")
+	first := string(s.secret("oncelog", "join-secret"))
+	second := strings.Repeat("a-long-secret", 3)
+	for _, value := range []string{second, first} {
+		s.run(`kubectl patch secret oncelog -p {"stringData":{"join-secret":"` + value + `"}}`)
+		s.run("kubectl delete pod oncelog-0")
+		s.settle(1)
+		if kept := string(s.secret("oncelog", "join-secret")) == value; kept != (value == second) {
+			t.Errorf("the secret keeps the value %s: %t", value, kept)
+		}
+	}
+}

@@ -181,7 +181,7 @@ func (s *podSupervisor) applyChanges(
 	}
 	if release.SetsLogins {
 		last = last.AcceptingLater()
-	} else if last.Lost && d.Env != nil {
+	} else if last.Lost && d.Env != nil && d.HasAccess() {
 		s.log.Warn("no declared password is set, because there is no record of the cluster's "+
 			"earlier declarations, and an operator may have replaced one since",
 			"advice", `run "oncelog user passwd" or "user add" for those that you need`)
@@ -200,7 +200,7 @@ func (s *podSupervisor) applyChanges(
 	}
 	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
 	if err != nil {
-		return next, cmp.Or(s.recordAttempt(ctx, d, last, record), err)
+		return next, errors.Join(err, s.recordAttempt(ctx, d, last, record))
 	}
 	return d.Record(last, release.Declared, runs), nil
 }

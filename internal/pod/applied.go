@@ -55,12 +55,12 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
-		Lost: last.Lost && !d.hasAccess(),
+		Lost: last.Lost && !d.HasAccess(),
 	}
 }
 
-// hasAccess reports whether the user has declared any user or right.
-func (d Declaration) hasAccess() bool {
+// HasAccess reports whether the user has declared any user or right.
+func (d Declaration) HasAccess() bool {
 	return slices.ContainsFunc(d.Runs, func(run Run) bool {
 		return run.ID != metricsRun && run.Only("users", "rights").File != nil
 	})

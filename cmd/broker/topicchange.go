@@ -255,7 +255,7 @@ func (c *settingChange) compareWithEachNode(
 	defaults, err := apply.Inherited(ctx, cl, topic, []string{c.Key})
 	for _, t := range meta.Topics {
 		longer, silent := defaults[c.Key].Replaced(c.Key, *c.To, apply.Holders(t))
-		c.From = cmp.Or(longer, c.From)
+		c.From = *cmp.Or(longer, &c.From)
 		c.isUnsure = silent != nil
 	}
 	return err

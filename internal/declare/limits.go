@@ -1,10 +1,6 @@
 package declare
 
-import (
-	"cmp"
-
-	"oncelog/config"
-)
+import "oncelog/config"
 
 // Limits are those settings of a node that decide how long data stays. Other keys have no effect.
 type Limits map[string]string
@@ -28,7 +24,12 @@ func LimitsOf(cfg *config.Broker) Limits {
 func (l Limits) Load(shared map[string]string) (*config.Broker, error) {
 	var lines []string
 	for _, key := range retentionKeys() {
-		if value := cmp.Or(shared[key], l[key]); value != "" {
+		value, isSet := shared[key]
+		if !isSet {
+			value, isSet = l[key]
+		}
+		// An empty policy keeps all records, and an empty budget turns a node's own off.
+		if value != "" || isSet && (key == defaultPolicy || key == diskBudget) {
 			lines = append(lines, key+"="+value)
 		}
 	}

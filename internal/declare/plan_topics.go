@@ -137,7 +137,7 @@ func (p *planner) topicSettings(name string, want Topic, have TopicState) (chang
 		if !isOwn {
 			c.Action = Add
 			longer, silent := p.state.Defaults[key].Replaced(key, *to.Text, have.Holders)
-			from = cmp.Or(longer, have.Inherited[key])
+			from = *cmp.Or(longer, new(have.Inherited[key]))
 			if silent != nil {
 				c.Risk = riskRecords
 			}

@@ -102,7 +102,10 @@ func (s *State) valuesInForce(key string) (values []string) {
 	}
 	def, _ := config.BrokerDef(key)
 	for _, own := range s.NodeSettings {
-		value := cmp.Or(own[key], def.Default)
+		value, isSet := own[key] // An empty policy keeps all records.
+		if !isSet {
+			value = def.Default
+		}
 		if key == defaultRetention && value == "" {
 			value = retentionMillis(own)
 		}
@@ -144,29 +147,29 @@ func DecidesDeletion(key string) bool {
 type Defaults map[int32]string
 
 // Replaced returns the default that keeps the most, if that is more than a topic's first own value
-// keeps, or "". silent has the nodes with the topic's replicas for which that is unknown.
-func (d Defaults) Replaced(key, to string, holders []int32) (from string, silent []int32) {
+// keeps, or nil. silent has the nodes with the topic's replicas for which that is unknown.
+func (d Defaults) Replaced(key, to string, holders []int32) (from *string, silent []int32) {
 	var values []string
 	for _, node := range slices.Sorted(maps.Keys(d)) {
 		values = append(values, d[node])
 	}
 	from = keepingMost(values, to, func(from, to string) bool { return mayDelete(key, from, &to) })
-	if from != "" || d == nil || !mayDelete(key, "-1", &to) {
+	if from != nil || d == nil || !mayDelete(key, "-1", &to) {
 		return from, nil
 	}
 	for _, node := range holders {
-		if d[node] == "" {
+		if _, hasTold := d[node]; !hasTold {
 			silent = append(silent, node)
 		}
 	}
-	return "", silent
+	return nil, silent
 }
 
-// keepingMost returns the value that keeps the most data, or "" if none keeps more than to.
-func keepingMost(values []string, to string, keepsLess func(from, to string) bool) (most string) {
+// keepingMost returns the value that keeps the most data, or nil if none keeps more than to.
+func keepingMost(values []string, to string, keepsLess func(from, to string) bool) (most *string) {
 	for _, value := range values {
-		if keepsLess(value, to) && (most == "" || keepsLess(value, most)) {
-			most = value
+		if keepsLess(value, to) && (most == nil || keepsLess(value, *most)) {
+			most = &value
 		}
 	}
 	return most
@@ -174,12 +177,8 @@ func keepingMost(values []string, to string, keepsLess func(from, to string) boo
 
 // replaced returns the value of a node that a first setting for all nodes cuts the most, or nil.
 func (s *State) replaced(key, to string) *string {
-	from := keepingMost(s.valuesInForce(key), to,
+	return keepingMost(s.valuesInForce(key), to,
 		func(from, to string) bool { return keepsLess(key, from, to) })
-	if from == "" {
-		return nil
-	}
-	return &from
 }
 
 // mayDelete adds to the rule of "topic set" the limits of compaction, and the switches that keep

@@ -33,3 +33,23 @@ func TestSettingsThatKeepLess(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyPolicyKeepsMoreThanTheDefault(t *testing.T) {
+	node, _, err := config.Load(config.LoadOptions{Set: []string{defaultPolicy + "="}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, err := LimitsOf(node).Load(nil)
+	after, _ := Limits{}.Load(nil)
+	if err != nil || KeepingLess(before, after) == nil {
+		t.Errorf("a pod may lose its empty policy: %v", err)
+	}
+	s := State{NodeSettings: []map[string]string{{defaultPolicy: ""}}}
+	if s.riskOfSetting(defaultPolicy, new("delete")) == "" {
+		t.Error("a setting for all nodes may replace it")
+	}
+	from, silent := Defaults{1: "delete", 2: ""}.Replaced("cleanup.policy", "delete", []int32{1, 2})
+	if from == nil || *from != "" || silent != nil {
+		t.Errorf("a topic's own policy replaces %v, and %v are silent", from, silent)
+	}
+}

@@ -92,18 +92,31 @@ func (s *podSupervisor) checkLimits(
 	ctx context.Context, other declare.Limits, shared map[string]string,
 ) error {
 	err := compareLimits(other, s.limits, shared)
-	if err == nil || s.askRelease(ctx).AcceptsDeletion {
+	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w; otherwise give the pod the earlier settings", err)
+	return unlessAccepted(s.askRelease(ctx),
+		fmt.Errorf("%w; otherwise give the pod the earlier settings", err))
+}
+
+// unlessAccepted returns nil if a release accepts the deletions of this pod. Its consent may have
+// come together with corrected settings, which a pod of the previous release does not have.
+func unlessAccepted(release pod.Release, refusal error) error {
+	switch {
+	case release.Outdated:
+		return fmt.Errorf("%w; the release has changed, so delete this pod unless the update "+
+			"replaces it", refusal)
+	case release.AcceptsDeletion:
+		return nil
+	}
+	return refusal
 }
 
 func (s *podSupervisor) askRelease(ctx context.Context) pod.Release {
 	ctx, cancel := context.WithTimeout(ctx, 3*podInterval)
 	defer cancel()
 	_ = s.node.Observer.Refresh(ctx) // Without an answer, there is no consent.
-	release := s.node.Observer.Last()
-	return release
+	return s.node.Observer.Last()
 }
 
 // checkUnrecorded is like checkLimits for a volume without a record. Its limits are known only from
@@ -115,12 +128,11 @@ func (s *podSupervisor) checkUnrecorded(
 	switch {
 	case release.EarlierLimits != nil && slices.Contains(release.EarlierPods, earlier):
 		return s.checkLimits(ctx, release.EarlierLimits, shared)
-	case release.AcceptsDeletion,
-		slices.ContainsFunc(others.peers, func(p peer) bool { return p.answer == nil }):
+	case slices.ContainsFunc(others.peers, func(p peer) bool { return p.answer == nil }):
 		return nil
 	}
-	return errors.New("the volume has no record of its retention, as after v0.5.0: give the pod " +
-		"the earlier settings, and set acceptDeletionUntil")
+	return unlessAccepted(release, errors.New("the volume has no record of its retention, as "+
+		"after v0.5.0: give the pod the earlier settings, and set acceptDeletionUntil"))
 }
 
 // checkMembers is like checkLimits for each member that has answered.
@@ -143,7 +155,7 @@ func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node, others r
 	if last.Pod == s.uid && last.Limits != nil {
 		others = roll{}
 	}
-	for logged := false; ctx.Err() == nil; sleep.For(ctx, podInterval) {
+	for logged := ""; ctx.Err() == nil; sleep.For(ctx, podInterval) {
 		err := s.checkMembers(ctx, others)
 		if err == nil && last.Limits != nil {
 			err = s.checkLimits(ctx, last.Limits, n.Shared)
@@ -154,8 +166,8 @@ func (s *podSupervisor) awaitLimits(ctx context.Context, n *setup.Node, others r
 		if err == nil {
 			return nil
 		}
-		if !logged {
-			logged = true
+		if logged != err.Error() {
+			logged = err.Error()
 			s.log.Warn("the node does not start", "why", err)
 			s.unready.Store(&err)
 		}

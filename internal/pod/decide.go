@@ -44,6 +44,9 @@ type Release struct {
 	Before string
 	// AcceptsDeletion allows the changes of settings that may delete records.
 	AcceptsDeletion bool
+	// Outdated means that the pod has other settings or variables than the StatefulSet gives now.
+	// AcceptsDeletion is not meant for those.
+	Outdated bool
 	// SetsLogins allows a declaration to bring back what an operator may have ended.
 	SetsLogins bool
 	// EarlierLimits has the retention of the v0.5.0 chart that helm has replaced, or is nil.

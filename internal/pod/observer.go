@@ -41,6 +41,31 @@ type metadata struct {
 	OwnerReferences   []struct{ UID string }
 }
 
+// A podObject is a pod, or the template of pods.
+type podObject struct {
+	Metadata metadata
+	Spec     podSpec
+}
+
+type podSpec struct {
+	Containers []struct {
+		Env []struct{ Name, Value string }
+	}
+}
+
+// variablesOf returns the variables that are settings, which "kubectl set env" changes without the
+// annotations. A webhook may add others.
+func variablesOf(spec podSpec) (text string) {
+	for _, container := range spec.Containers {
+		for _, v := range container.Env {
+			if strings.HasPrefix(v.Name, "KAFKA_") {
+				text += fmt.Sprintf("%s=%q ", v.Name, v.Value)
+			}
+		}
+	}
+	return text
+}
+
 // An Observer asks Kubernetes about a pod and its StatefulSet.
 type Observer struct {
 	API            *kubernetes.Client
@@ -111,7 +136,7 @@ func (o *Observer) isUninstalled(ctx context.Context) bool {
 }
 
 func (o *Observer) ask(ctx context.Context) (Release, error) {
-	var own struct{ Metadata metadata }
+	var own podObject
 	err := o.API.Get(ctx, kubernetes.Pod(o.Name), &own)
 	if err != nil {
 		return Release{}, err
@@ -131,7 +156,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		Metadata metadata
 		Spec     struct {
 			Replicas int
-			Template struct{ Metadata metadata }
+			Template podObject
 		}
 	}
 	err = o.API.Get(ctx, kubernetes.StatefulSet(o.Set), &set)
@@ -171,7 +196,12 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	r.EarlierPods = strings.Fields(set.Metadata.Annotations[earlierPodsAnnotation])
 	r.AcceptsDeletion = Lasts(set.Metadata.Annotations[consentAnnotation], time.Now())
 	r.SetsLogins = Lasts(set.Metadata.Annotations[loginsAnnotation], time.Now())
-	r.Flaw = o.findFlaw(ctx, r, own.Metadata.Annotations, set.Spec.Template.Metadata.Annotations)
+	now := own.Metadata.Annotations
+	next := set.Spec.Template.Metadata.Annotations
+	r.Outdated = now[settingsAnnotation] != next[settingsAnnotation] ||
+		now[programAnnotation] != next[programAnnotation] ||
+		variablesOf(own.Spec) != variablesOf(set.Spec.Template.Spec)
+	r.Flaw = o.findFlaw(ctx, r, now, next)
 	return r, nil
 }
 

@@ -73,3 +73,18 @@ func TestReplacedJoinSecretDoesNotReturn(t *testing.T) {
 		}
 	}
 }
+
+func TestConsentStartsNoPodOfThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.helm(upgrade + "--wait" + retention + "-1")
+	s.uninstall()
+	s.helm(upgrade)
+	s.await(logOf(0), "does not start.*log.retention.ms would delete records")
+	s.helm(upgrade + "--set acceptDeletionUntil=2999-01-01" + retention + "8760")
+	for number := range 2 {
+		s.await(logOf(number), "does not start.*so delete this pod")
+	}
+	s.run("kubectl delete pod oncelog-0 oncelog-1")
+	s.settle(3)
+}

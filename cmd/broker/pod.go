@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -284,6 +285,10 @@ func (pd *podNode) attempt(ctx context.Context, n *setup.Node, secret string) (w
 		if waiting == nil {
 			pd.log.Info("joined the cluster", "node", pd.id)
 			return nil, nil
+		}
+		if errors.Is(waiting, io.EOF) {
+			waiting = errors.New(`a member ends the join without an answer, as it does without a ` +
+				`majority of the voters: start those, or see "oncelog cluster recover"`)
 		}
 	case waiting == nil:
 		waiting = pd.checkBucketUnused(ctx, n)

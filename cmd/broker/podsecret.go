@@ -34,7 +34,7 @@ func (pd *podNode) provide(ctx context.Context) error {
 	}
 	var secret string
 	err = pd.await(ctx, "its secret", func() (err error) {
-		secret, err = pd.secretValue(ctx, pod.JoinKey, rand.Text()+rand.Text())
+		secret, err = pd.joinSecret(ctx)
 		return err
 	})
 	pd.source.Env = append(slices.Clip(pd.source.Env), "KAFKA_JOIN_SECRET="+secret)
@@ -105,15 +105,38 @@ func (pd *podNode) checkExternal(ctx context.Context) error {
 		address)
 }
 
+// joinSecret returns a random value in the place of one that has been replaced before. A pod
+// cannot write to existingSecret, so it then admits no node.
+func (pd *podNode) joinSecret(ctx context.Context) (string, error) {
+	fresh := rand.Text() + rand.Text()
+	value, err := pd.secretValue(ctx, pod.JoinKey, fresh)
+	if err != nil {
+		return "", err
+	}
+	wasReplaced, err := pod.NoteJoinSecret(ctx, &pd.claims.api, pd.claims.set+"-applied", value)
+	switch {
+	case err != nil: // A pod must start without Kubernetes, and another pod may have written first.
+		pd.log.Info("cannot record the join secret", "error", err)
+		return value, nil
+	case !wasReplaced:
+		return value, nil
+	case pd.secret == "":
+		pd.log.Error("no node can join through this pod, because join-secret has a value that "+
+			"was replaced before", "advice", "give it a new value, and restart the pods")
+		return fresh, nil
+	}
+	_, err = pod.FillSecret(ctx, &pd.claims.api, pd.secret, nil,
+		pod.Values{pod.JoinKey: []byte(fresh)})
+	// The next attempt reads the value again, which another pod may have renewed too.
+	return "", cmp.Or(err, errors.New("join-secret had a value that was replaced before"))
+}
+
 // secretValue returns a value of the secret. The pod's own secret gets fresh if it lacks the key.
 func (pd *podNode) secretValue(ctx context.Context, key, fresh string) (string, error) {
 	var failure error
 	if pd.secret != "" {
 		values, err := pod.FillSecret(ctx, &pd.claims.api, pd.secret,
 			pod.Values{key: []byte(fresh), pod.MetricsLoginKey: []byte(rand.Text())}, nil)
-		if err == nil && key == pod.JoinKey {
-			return pod.UseJoinSecret(ctx, &pd.claims.api, pd.secret, fresh)
-		}
 		if err == nil {
 			return strings.TrimSpace(string(values[key])), nil
 		}

@@ -66,49 +66,38 @@ const (
 	maxJoinSecrets        = 1000
 )
 
-// UseJoinSecret returns the value of JoinKey for a pod that starts. If the secret has returned to a
-// value that was replaced, it gets fresh instead. A rollback does that to a secret of v0.5.0, whose
-// values are in each revision.
-func UseJoinSecret(
-	ctx context.Context, api *kubernetes.Client, name, fresh string,
-) (string, error) {
-	var secret struct {
-		Metadata metadata
-		Data     Values
-	}
+// NoteJoinSecret adds the value with which a pod starts to a list in the secret with a name. It
+// reports instead if that value has been replaced before. A rollback brings such a value back with
+// an earlier existingSecret, or in a secret of v0.5.0, whose values are in each revision.
+func NoteJoinSecret(
+	ctx context.Context, api *kubernetes.Client, name, value string,
+) (wasReplaced bool, _ error) {
+	var secret struct{ Metadata metadata }
 	if err := api.Get(ctx, kubernetes.Secret(name), &secret); err != nil {
-		return "", err
+		return false, err
 	}
-	found := strings.TrimSpace(string(secret.Data[JoinKey]))
 	before := secret.Metadata.Annotations[joinSecretsAnnotation]
-	value, used := chooseJoinSecret(found, fresh, before)
+	used, wasReplaced := withJoinSecret(before, value)
 	if used == before {
-		return value, nil
+		return wasReplaced, nil
 	}
-	patch := map[string]any{"metadata": map[string]any{
-		"resourceVersion": secret.Metadata.ResourceVersion,
-		"annotations":     map[string]string{joinSecretsAnnotation: used},
-	}}
-	if value != found {
-		patch["data"] = Values{JoinKey: []byte(value)}
-	}
-	return value, api.Patch(ctx, kubernetes.Secret(name), patch, &secret)
+	return false, api.Patch(ctx, kubernetes.Secret(name), map[string]any{
+		"metadata": map[string]any{
+			"resourceVersion": secret.Metadata.ResourceVersion,
+			"annotations":     map[string]string{joinSecretsAnnotation: used},
+		},
+	}, &secret)
 }
 
-// chooseJoinSecret returns the value to use, and the next list of hashes.
-func chooseJoinSecret(found, fresh, used string) (value, next string) {
-	hash := func(s string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(s))) }
+// withJoinSecret returns the next list of hashes, whose last one is that of the value in use.
+func withJoinSecret(used, value string) (next string, wasReplaced bool) {
+	hash := fmt.Sprintf("%.16x", sha256.Sum256([]byte(value)))
 	hashes := strings.Fields(used)
-	value = found
-	i := slices.Index(hashes, hash(found))
-	switch {
-	case i >= 0 && i == len(hashes)-1:
-		return found, used
-	case i >= 0 || found == "":
-		value = fresh
+	if i := slices.Index(hashes, hash); i >= 0 {
+		return used, i < len(hashes)-1
 	}
-	hashes = append(hashes[max(len(hashes)+1-maxJoinSecrets, 0):], hash(value))
-	return value, strings.Join(hashes, " ")
+	hashes = append(hashes[max(len(hashes)+1-maxJoinSecrets, 0):], hash)
+	return strings.Join(hashes, " "), false
 }
 
 // CheckAuthority returns an error unless the file that clients get has every certificate of the

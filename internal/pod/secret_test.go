@@ -30,14 +30,14 @@ func TestSecretNeedsEveryAuthorityOfARotation(t *testing.T) {
 
 func TestReplacedJoinSecretDoesNotReturn(t *testing.T) {
 	var used string
-	for _, step := range []struct{ found, want string }{
-		{"first", "first"}, {"first", "first"}, {"second", "second"}, {"first", "fresh"},
-		{"fresh", "fresh"},
-	} {
-		var got string
-		got, used = chooseJoinSecret(step.found, "fresh", used)
+	for _, step := range []struct {
+		value string
+		want  bool
+	}{{"first", false}, {"first", false}, {"second", false}, {"first", true}, {"second", false}} {
+		var got bool
+		used, got = withJoinSecret(used, step.value)
 		if got != step.want {
-			t.Errorf("with %s in the secret, a pod uses %s, want %s", step.found, got, step.want)
+			t.Errorf("after %s, %s counts as replaced: %t", used, step.value, got)
 		}
 	}
 }

@@ -88,3 +88,18 @@ func TestConsentStartsNoPodOfThePreviousRelease(t *testing.T) {
 	s.run("kubectl delete pod oncelog-0 oncelog-1")
 	s.settle(3)
 }
+
+func TestRollbackToAnEarlierExistingSecretAdmitsNoNode(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	values := ownSecret(t)
+	for _, name := range []string{"first", "second"} {
+		values["join-secret"] = []byte(strings.Repeat(name, 8))
+		s.putSecret(name, values)
+		s.helm(upgrade + "--wait --set replicas=1,existingSecret=" + name)
+	}
+	s.helm("rollback oncelog 1 --wait --timeout 4m")
+	s.await(logOf(0), "no node can join through this pod")
+	s.run("kubectl scale statefulset oncelog --replicas 2")
+	s.await(logOf(1), "waiting for the cluster.*does not know the token")
+}

@@ -49,16 +49,17 @@ type podObject struct {
 
 type podSpec struct {
 	Containers []struct {
-		Env []struct{ Name, Value string }
+		Name string
+		Env  []struct{ Name, Value string }
 	}
 }
 
 // variablesOf returns the variables that are settings, which "kubectl set env" changes without the
-// annotations. A webhook may add others.
+// annotations. A webhook may add other variables and containers.
 func variablesOf(spec podSpec) (text string) {
 	for _, container := range spec.Containers {
 		for _, v := range container.Env {
-			if strings.HasPrefix(v.Name, "KAFKA_") {
+			if container.Name == "oncelog" && strings.HasPrefix(v.Name, "KAFKA_") {
 				text += fmt.Sprintf("%s=%q ", v.Name, v.Value)
 			}
 		}

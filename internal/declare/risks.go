@@ -126,14 +126,15 @@ func retentionMillis(own map[string]string) string {
 	return strconv.FormatInt(n*millis, 10)
 }
 
-// isLower compares two limits, which are unlimited if they are negative or no numbers.
+// isLower compares two limits, which are unlimited if they are negative or no numbers. The highest
+// number is lower than that, because the disk budget spares only an unlimited retention.
 func isLower(a, b string) bool {
-	limit := func(text string) int64 {
+	limit := func(text string) uint64 {
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < 0 {
-			return math.MaxInt64
+			return math.MaxUint64
 		}
-		return n
+		return uint64(n)
 	}
 	return limit(a) < limit(b)
 }

@@ -21,6 +21,7 @@ func TestSettingsThatKeepLess(t *testing.T) {
 		{"", "log.retention.hours=-1", ""},
 		{"log.retention.ms=-1", "log.retention.minutes=600000", "log.retention.ms"},
 		{"log.disk.budget=80%", "log.disk.budget=80%", ""},
+		{"log.retention.ms=-1", "log.retention.ms=9223372036854775807", "log.retention.ms"},
 		{"log.disk.budget=80%", "", ""},
 		{"log.cleaner.enable=false", "", "log.cleaner.enable"},
 		{"", "log.cleaner.enable=false", ""},

@@ -66,7 +66,7 @@ Examples:
 type applyFlags struct {
 	target
 	declare.Options
-	path                     string
+	path, since              string
 	dryRun, exitCode, asJSON *bool
 }
 
@@ -77,7 +77,8 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&f.KeepTopics, "keep-topics", false,
 		"delete no topic, and accept one with more partitions than FILE has")
 	fs.BoolVar(&f.KeepRecords, "keep-records", false, "make no change that may delete records")
-	fs.BoolVar(&f.NoGrants, "no-grants", false, "add no grant, and remove no denial")
+	fs.StringVar(&f.since, "since", "",
+		"add only grants that this earlier `FILE` lacks, and remove only denials that it has")
 	fs.Func("only-revoke", "with --prune, only remove the password and grants of this `USER`",
 		func(user string) error {
 			f.OnlyRevoke = append(f.OnlyRevoke, user)
@@ -142,6 +143,15 @@ func (f *applyFlags) load(p *process) (*apply.Run, error) {
 	run.File, err = declare.Decode(data)
 	if err != nil {
 		return nil, err
+	}
+	if f.since != "" {
+		data, err = readStart(f.since, declare.MaxFileBytes+1)
+		if err == nil {
+			run.Options.Since, err = declare.Decode(data)
+		}
+		if err != nil { // The line of a problem is not one of FILE.
+			return nil, fmt.Errorf("--since %s: %v", f.since, err)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(run.File.Users)) {
 		u := run.File.Users[name]

@@ -87,6 +87,7 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 			release.Declared == tried && time.Now().Before(due) {
 			continue
 		}
+		record.Installation = release.Installation
 		secrets, err := s.applyDeclaration(ctx, release, record)
 		if err == nil || release.Declared != tried {
 			backoff = 0
@@ -122,6 +123,7 @@ func (s *podSupervisor) applyDeclaration(
 	}
 	d, err := pod.ReadDeclaration(ctx, &s.claims.api, s.claims.set+"-release", release.Declared)
 	d.SuperUsers = s.superUsers
+	d.OwnsMetrics = s.secret != ""
 	isSameRelease := last.Release == release.Declared
 	switch {
 	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
@@ -129,7 +131,7 @@ func (s *podSupervisor) applyDeclaration(
 	case err != nil:
 		return d.Secrets, err
 	case isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&
-		!(release.AcceptsDeletion && last.AwaitsConsent()):
+		!(release.AcceptsDeletion && last.AwaitsConsent() || release.SetsLogins && last.Withheld):
 		s.declared = d
 		return d.Secrets, nil
 	}
@@ -179,12 +181,12 @@ func (s *podSupervisor) applyChanges(
 	if err := s.dropMetrics(ctx, d, last); err != nil {
 		return next, err
 	}
-	if release.SetsLogins {
-		last = last.AcceptingLater()
-	} else if last.Lost && d.Env != nil && d.HasAccess() {
-		s.log.Warn("no declared password is set, because there is no record of the cluster's "+
-			"earlier declarations, and an operator may have replaced one since",
-			"advice", `run "oncelog user passwd" or "user add" for those that you need`)
+	if release.SetsLogins && last.Withheld {
+		last = d.Accepting(last)
+	} else if last.Lost && d.Env != nil && (d.HasAccess() || !d.OwnsMetrics) {
+		s.log.Warn("no declared password is set, because this cluster is not the one of pod 0's "+
+			"record, and an operator may have replaced one",
+			"advice", `run "oncelog user passwd" or "user add", or set restore.setDeclaredLogins`)
 		last = d.AssumePasswords(last)
 	}
 	isSameRelease := last.Release == release.Declared
@@ -198,9 +200,16 @@ func (s *podSupervisor) applyChanges(
 	if err := s.warnOfReturned(ctx, d.Returned(last)); err != nil {
 		return next, err
 	}
-	runs, err := s.applyPending(ctx, d, last, release.AcceptsDeletion)
+	users, err := s.listUsers(ctx)
 	if err != nil {
-		return next, errors.Join(err, s.recordAttempt(ctx, d, last, record))
+		return next, err
+	}
+	runs, err := s.applyPending(ctx, d, last, users, release.AcceptsDeletion)
+	if err != nil {
+		return next, errors.Join(err, s.recordAttempt(ctx, d, last, users, record))
+	}
+	for _, run := range d.Pending(last, users, false) {
+		last = last.WithRights(run)
 	}
 	return d.Record(last, release.Declared, runs), nil
 }
@@ -208,24 +217,19 @@ func (s *podSupervisor) applyChanges(
 // recordAttempt records the passwords and the rights that a failed attempt has left in force. An
 // operator may end them, and each further attempt would then bring them back.
 func (s *podSupervisor) recordAttempt(
-	ctx context.Context, d pod.Declaration, last pod.Applied, record *pod.Keeper,
+	ctx context.Context, d pod.Declaration, last pod.Applied, users []string, record *pod.Keeper,
 ) error {
 	inForce, err := apply.InForce(ctx, &s.broker, d.Logins())
 	if err != nil {
 		return err
 	}
-	users, err := s.listUsers(ctx)
-	if err != nil {
-		return err
-	}
-	var granted []string
+	next := d.Attempted(last, inForce)
 	for _, run := range d.Pending(last, users, false) {
-		if run.ID != "" && !run.NoGrants && s.hasRights(ctx, run) {
-			granted = append(granted, run.ID)
+		if run.ID != "" && s.hasRights(ctx, run) {
+			next = next.WithRights(run)
 		}
 	}
-	next, changed := d.Attempted(last, inForce, granted)
-	if !changed {
+	if reflect.DeepEqual(next, last) {
 		return nil
 	}
 	return record.Commit(ctx, next)
@@ -248,7 +252,10 @@ func (s *podSupervisor) forgetDeclaration(
 	ctx context.Context, record *pod.Keeper, last pod.Applied,
 ) error {
 	var none pod.Declaration
-	emptied := pod.Applied{Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Lost: last.Lost}
+	emptied := pod.Applied{
+		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Rights: last.Rights,
+		Lost: last.Lost, Withheld: last.Withheld,
+	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil
 	}

@@ -104,6 +104,7 @@ func (pd *podNode) restore(ctx context.Context, n *setup.Node, password string) 
 
 // renewAdminPassword returns the password for the restored admin. The pods' own secret outlasts a
 // cluster, in which an operator may have replaced its password, so that secret gets a new one.
+// The same holds for the password for metrics.
 func (pd *podNode) renewAdminPassword(ctx context.Context, password string) (string, error) {
 	if pd.secret == "" {
 		return password, nil
@@ -111,7 +112,7 @@ func (pd *podNode) renewAdminPassword(ctx context.Context, password string) (str
 	password = rand.Text()
 	err := pd.await(ctx, "the secret to take a new password for admin", func() error {
 		_, err := pod.FillSecret(ctx, &pd.claims.api, pd.secret, nil,
-			pod.Values{pod.AdminKey: []byte(password)})
+			pod.Values{pod.AdminKey: []byte(password), pod.MetricsLoginKey: []byte(rand.Text())})
 		return err
 	})
 	if err == nil {

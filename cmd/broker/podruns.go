@@ -20,12 +20,8 @@ import (
 
 // applyPending returns pod.Applied.Runs.
 func (s *podSupervisor) applyPending(
-	ctx context.Context, d pod.Declaration, last pod.Applied, consent bool,
+	ctx context.Context, d pod.Declaration, last pod.Applied, users []string, consent bool,
 ) (leftOut map[string][]pod.Setting, _ error) {
-	users, err := s.listUsers(ctx)
-	if err != nil {
-		return nil, err
-	}
 	leftOut = map[string][]pod.Setting{}
 	for _, run := range d.Runs {
 		leftOut[run.ID] = nil
@@ -137,8 +133,13 @@ func (s *podSupervisor) runApply(
 	if run.Prune {
 		args = append(args, "--prune")
 	}
-	if run.NoGrants {
-		args = append(args, "--no-grants")
+	if run.Since != nil {
+		file := s.applied + "-rights"
+		if err := os.WriteFile(file, run.Since, 0o600); err != nil {
+			return err
+		}
+		defer os.Remove(file)
+		args = append(args, "--since", file)
 	}
 	for _, user := range run.Revoked {
 		args = append(args, "--only-revoke="+user)

@@ -17,7 +17,9 @@ type Options struct {
 	// has more partitions than the file.
 	KeepTopics  bool
 	KeepRecords bool // leave out the changes that may delete records
-	NoGrants    bool // add no ACL that allows something, and remove no denial
+	// Since, if not nil, is the file that was applied before. The plan then adds only grants that
+	// Since lacks, and removes only denials that it has. So access that was ended stays ended.
+	Since *File
 	// OnlyRevoke limits a plan to removing the passwords and the grants of these users.
 	OnlyRevoke []string
 }

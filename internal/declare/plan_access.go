@@ -153,7 +153,7 @@ func (p *planner) rights() (added, removed Step) {
 	for _, a := range wanted {
 		switch {
 		case before.Contains(a):
-		case p.NoGrants && a.Permission == allow:
+		case p.Since != nil && a.Permission == allow && p.Since.hasACL(a):
 			p.notef("This grant is left out: %s", change(Add, a))
 		default:
 			after = after.With(a)
@@ -165,7 +165,7 @@ func (p *planner) rights() (added, removed Step) {
 			after.Len(), p.state.MaxACLs)
 	}
 	for _, a := range p.unwantedACLs() {
-		if p.NoGrants && a.Permission != allow {
+		if p.Since != nil && a.Permission != allow && !p.Since.hasACL(a) {
 			p.notef("This removal is left out: %s", change(Remove, a))
 			continue
 		}
@@ -176,6 +176,11 @@ func (p *planner) rights() (added, removed Step) {
 	p.checkOpenings(removed, after)
 	p.checkCaller(before, after)
 	return added, removed
+}
+
+func (f *File) hasACL(a security.ACL) bool {
+	_, has := f.ACLs[a]
+	return has
 }
 
 // unwantedACLs returns the ACLs to prune, with the denials last.

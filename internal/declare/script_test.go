@@ -17,7 +17,7 @@ import (
 //	    starts a cluster that has what the input declares
 //	store [topic=NAME] [node]
 //	    stores the input's lines of KEY=VALUE, as Kafka's tools would, or adds a node with them
-//	plan [prune] [keep-topics] [keep-records] [no-grants] [other-password=USER]
+//	plan [prune] [keep-topics] [keep-records] [since=FILE] [other-password=USER]
 //	    [half-password=USER]
 //	    prints the plan for the input, and checks the invariants on a copy of the cluster
 //	export
@@ -52,6 +52,12 @@ func TestScripts(t *testing.T) {
 			return ""
 		})
 	})
+}
+
+var earlierFiles = map[string]string{
+	"shop": `rights:
+  alice: [{allow: describe, resources: [orders, old]}, {deny: describe, resources: [drafts]}]
+  bob: [{allow: describe, resources: [orders]}]`,
 }
 
 func argument(d *datadriven.TestData, key string) string {
@@ -112,7 +118,13 @@ func runPlan(t *testing.T, d *datadriven.TestData, s *State) string {
 	}
 	o := Options{
 		Prune: d.HasArg("prune"), KeepTopics: d.HasArg("keep-topics"),
-		KeepRecords: d.HasArg("keep-records"), NoGrants: d.HasArg("no-grants"),
+		KeepRecords: d.HasArg("keep-records"),
+	}
+	if name := argument(d, "since"); name != "" {
+		o.Since, err = Decode([]byte(earlierFiles[name]))
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 	if user := argument(d, "only-revoke"); user != "" {
 		o.OnlyRevoke = []string{user}

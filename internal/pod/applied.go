@@ -21,9 +21,11 @@ type Applied struct {
 	// Later has the hashes of passwords that were set after the time to which the cluster has gone
 	// back. An operator may have removed their users since.
 	Later [][]byte `json:"later,omitempty"`
-	// LaterRuns has the IDs of the runs that were applied after that time, or whose rights a failed
-	// attempt has applied. An operator may have revoked their grants since.
-	LaterRuns []string `json:"laterRuns,omitempty"`
+	// Rights is a file with the rights that were applied last, also if the cluster has gone back
+	// since. An operator may have revoked them, so they are not granted again.
+	Rights json.RawMessage `json:"rights,omitempty"`
+	// Withheld means that the cluster has gone back or was unknown, and may lack declared access.
+	Withheld bool `json:"withheld,omitempty"`
 	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
 	Runs map[string][]Setting `json:"runs,omitempty"`
 	// Metrics means that the login for metrics may have been added, even by an attempt that failed.
@@ -55,7 +57,7 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
-		Lost: last.Lost && !d.HasAccess(),
+		Lost: last.Lost && !d.HasAccess(), Rights: last.Rights, Withheld: last.Withheld,
 	}
 }
 
@@ -81,7 +83,8 @@ func (d Declaration) FormerSuperUsers(last Applied) (users []string) {
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
 	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
-	kept.LaterRuns = last.LaterRuns
+	kept.Rights = last.Rights
+	kept.Withheld = last.Withheld
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(last.SuperUsers, d.SuperUsers))))
 	kept.Passwords, kept.Earlier, kept.Later = d.sortPasswords(last)
@@ -103,9 +106,9 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {
-			isRepeated := last.Lost || slices.Contains(last.LaterRuns, run.ID)
-			run.NoGrants = isRepeated && run.ID != metricsRun
-			runs = append(runs, last.withoutSetPasswords(run, users))
+			run = last.withoutSetPasswords(run, users)
+			run.Since = last.since(run)
+			runs = append(runs, run)
 			continue
 		}
 		if former := d.FormerSuperUsers(last); run.Prune && former != nil {
@@ -127,6 +130,28 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 		}
 	}
 	return runs
+}
+
+// since returns the rights that a run must not grant again.
+func (a Applied) since(run Run) json.RawMessage {
+	isMetrics := run.ID == metricsRun
+	switch {
+	case isMetrics && a.Passwords[metricsVariable] == nil:
+		return nil // The login is new.
+	case isMetrics, a.Lost:
+		return run.Only("rights").File
+	case a.Rights == nil:
+		return json.RawMessage("{}")
+	}
+	return a.Rights
+}
+
+// WithRights returns the record after the rights of a result of Pending have been applied.
+func (a Applied) WithRights(run Run) Applied {
+	if rights := run.Only("rights").File; rights != nil && run.ID != "" && run.ID != metricsRun {
+		a.Rights = rights
+	}
+	return a
 }
 
 // Only returns the run with some of its sections. Its File is nil if nothing remains.

@@ -201,23 +201,19 @@ func TestOnlyTheLoginForMetricsIsSetWithoutARecord(t *testing.T) {
 	d := withPasswords("A=a", "B=b", metricsVariable+"=m")
 	d.Runs = append(d.Runs, Run{ID: metricsRun,
 		File: json.RawMessage(`{"users": {"prometheus": {"passwordEnv": "PASSWORD_METRICS"}}}`)})
-	last := d.Unchanged(d.AssumePasswords(Applied{Lost: true}))
-	if got := passwordsSet(d, last, "alice", MetricsUser); got != MetricsUser {
-		t.Errorf("it sets the passwords of %q", got)
+	for owns, want := range map[bool]string{true: MetricsUser, false: ""} {
+		d.OwnsMetrics = owns
+		last := d.Unchanged(d.AssumePasswords(Applied{Lost: true}))
+		if got := passwordsSet(d, last, "alice", MetricsUser); got != want {
+			t.Errorf("it sets the passwords of %q, want %q", got, want)
+		}
 	}
 }
 
-func TestFailedAttemptOpensNothingTwice(t *testing.T) {
+func TestFailedAttemptSetsNoPasswordTwice(t *testing.T) {
 	d := withPasswords("A=a", "B=b")
-	last, changed := d.Attempted(d.Unchanged(Applied{}), []string{"alice"}, []string{"run"})
-	last = d.Unchanged(last)
-	if got := passwordsSet(d, last); !changed || got != "bob" {
+	last := d.Unchanged(d.Attempted(d.Unchanged(Applied{}), []string{"alice"}))
+	if got := passwordsSet(d, last); got != "bob" {
 		t.Errorf("the next attempt sets the passwords of %q", got)
-	}
-	if !d.Pending(last, nil, false)[0].NoGrants {
-		t.Error("the next attempt grants again")
-	}
-	if _, changed := d.Attempted(last, []string{"alice"}, []string{"run"}); changed {
-		t.Error("an attempt without progress changes the record")
 	}
 }

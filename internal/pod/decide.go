@@ -44,6 +44,8 @@ type Release struct {
 	Before string
 	// AcceptsDeletion allows the changes of settings that may delete records.
 	AcceptsDeletion bool
+	// Installation is the UID of the StatefulSet, which only a new installation changes.
+	Installation string
 	// Outdated means that the pod has other settings or variables than the StatefulSet gives now.
 	// AcceptsDeletion is not meant for those.
 	Outdated bool

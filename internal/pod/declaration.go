@@ -23,6 +23,8 @@ type Declaration struct {
 	Digest string `json:"-"`
 	// The caller sets SuperUsers to those of the pod's settings.
 	SuperUsers []string `json:"-"`
+	// The caller sets OwnsMetrics unless the password for metrics is in existingSecret.
+	OwnsMetrics bool `json:"-"`
 }
 
 // A Run is one run of "oncelog apply".
@@ -32,8 +34,8 @@ type Run struct {
 	Prune bool
 	// Removed has the declared users that File leaves out, because an operator has removed them.
 	Removed []string `json:"-"`
-	// NoGrants leaves out new grants, and the removal of denials.
-	NoGrants bool `json:"-"`
+	// Since is the file for the flag --since, or nil.
+	Since json.RawMessage `json:"-"`
 	// Revoked limits the run to pruning these former super users.
 	Revoked []string `json:"-"`
 }

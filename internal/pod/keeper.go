@@ -32,6 +32,8 @@ type Keeper struct {
 	ClusterID   func(context.Context) (string, error)
 	// Restores means that a cluster with another id may come from a backup.
 	Restores bool
+	// Installation is the UID of the StatefulSet.
+	Installation string
 
 	last     keptRecord
 	compared bool // last has only what the cluster has
@@ -45,6 +47,8 @@ type keptRecord struct {
 	// Given has the last serials that the cluster may have got. Any other is of another record.
 	Given   []int64 `json:"given,omitempty"`
 	Cluster string  `json:"cluster,omitempty"` // the id of the last one that it was compared with
+
+	Installation string `json:"installation,omitempty"` // of that cluster
 }
 
 const maxGiven = 1000
@@ -101,23 +105,21 @@ func (r keptRecord) upTo(serial int64) Applied {
 		}
 	}
 	slices.SortFunc(a.Later, bytes.Compare)
-	for _, id := range slices.Sorted(maps.Keys(r.Runs)) {
-		if r.Since[runPart+id] > serial {
-			a.LaterRuns = append(a.LaterRuns, id)
-			delete(a.Runs, id)
-		}
-	}
+	maps.DeleteFunc(a.Runs,
+		func(id string, _ []Setting) bool { return r.Since[runPart+id] > serial })
 	return a
 }
 
-// forCluster returns what a record says about a cluster with a serial.
-func (r *keptRecord) forCluster(id string, serial int64, restores bool) Applied {
+// forCluster returns what a record says about a cluster with a serial. continues means that a
+// cluster with another id takes the place of the last one, and is no new installation.
+func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied {
 	a := r.upTo(serial)
+	isNew := serial == 0 && !continues && id != r.Cluster
 	switch {
-	case serial == 0 && !restores && id != r.Cluster: // The cluster is new.
+	case isNew:
 		a.Later = nil
 		a.Earlier = nil
-		a.LaterRuns = nil
+		a.Rights = nil
 		a.Lost = false
 		r.Given = nil
 	// A client may have removed the setting, or the backup may be older than all declarations.
@@ -129,6 +131,7 @@ func (r *keptRecord) forCluster(id string, serial int64, restores bool) Applied 
 		r.Serial = max(r.Serial, serial)
 		r.give(serial)
 	}
+	a.Withheld = !isNew && (a.Withheld || a.Lost || len(a.parts()) < len(r.parts()))
 	r.Cluster = id
 	return a
 }
@@ -140,7 +143,6 @@ func (r *keptRecord) give(serial int64) {
 func (a Applied) clone() Applied {
 	a.Earlier = slices.Clone(a.Earlier)
 	a.Later = slices.Clone(a.Later)
-	a.LaterRuns = slices.Clone(a.LaterRuns)
 	a.Passwords = maps.Clone(a.Passwords)
 	a.Runs = maps.Clone(a.Runs)
 	return a
@@ -158,6 +160,7 @@ func decodeRecord(data []byte) (r keptRecord) {
 // knows, which must not be acted on.
 func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 	if k.compared {
+		k.last.Installation = k.Installation // A StatefulSet may be replaced without its pods.
 		return k.last.clone(), k.publish(ctx)
 	}
 	data, _ := os.ReadFile(k.File) // A new volume has none.
@@ -177,12 +180,16 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 	if err != nil {
 		return Applied{}, err
 	}
+	// An installation that has lost its volumes founds a cluster without anyone's decision.
+	hadAccess := len(k.last.Passwords)+len(k.last.Earlier)+len(k.last.Rights) > 0
+	continues := k.Restores || hadAccess && k.last.Installation == k.Installation
+	k.last.Installation = k.Installation
 	if k.last.Serial == 0 && serial == 0 && !k.Restores {
 		k.last.Cluster = id
 		k.compared = true
 		return k.last.clone(), nil
 	}
-	a := k.last.forCluster(id, serial, k.Restores)
+	a := k.last.forCluster(id, serial, continues)
 	return a, k.Write(ctx, a)
 }
 

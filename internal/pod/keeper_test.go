@@ -88,7 +88,7 @@ func TestMissingSerialCountsAsLost(t *testing.T) {
 	r := declared(keptRecord{}, d, Applied{})
 	for range 2 { // The pod starts again before its first run has succeeded.
 		r = r.with(r.forCluster("new", 0, false), time.Time{})
-		if r.Lost || d.Pending(d.Unchanged(r.Applied), nil, false)[0].NoGrants {
+		if r.Lost || r.Withheld {
 			t.Errorf("a new cluster has %+v", r.Applied)
 		}
 	}
@@ -104,29 +104,37 @@ func TestSecondRestoreSetsNoAssumedPassword(t *testing.T) {
 	if got := passwordsSet(d, d.Unchanged(second), "alice", "bob"); got != "" {
 		t.Errorf("it sets the passwords of %q", got)
 	}
-	if got := passwordsSet(d, d.Unchanged(second.AcceptingLater()), "alice"); got != "alice bob" {
+	if got := passwordsSet(d, d.Unchanged(d.Accepting(second)), "alice"); got != "alice bob" {
 		t.Errorf("with consent, it sets the passwords of %q", got)
 	}
 }
 
-func TestRepeatedRunAddsNoGrant(t *testing.T) {
-	d := withPasswords("A=a", "B=b")
-	changed := Declaration{Runs: []Run{{ID: "changed", File: d.Runs[0].File}}}
-	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{})
+func TestNoGrantIsAddedTwice(t *testing.T) {
+	const (
+		first  = `{"rights":{"alice":[{"allow":"read"}]}}`
+		second = `{"rights":{"alice":[{"allow":"read"}],"bob":[{"allow":"read"}]}}`
+	)
+	d := Declaration{Runs: []Run{{ID: "run", File: []byte(first)}}}
+	changed := Declaration{Runs: []Run{{ID: "changed", File: []byte(second)}}}
+	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{}.WithRights(d.Runs[0]))
 	back := r.forCluster("own", 1, false)
+	if !back.Withheld || r.forCluster("own", r.Serial, false).Withheld {
+		t.Error("Withheld does not tell whether the cluster has gone back")
+	}
 	for name, c := range map[string]struct {
 		d    Declaration
 		last Applied
-		want bool
+		want string
 	}{
-		"gone back":         {d, back, true},
-		"after a failure":   {d, d.Unchanged(back), true},
-		"without a record":  {changed, Applied{Lost: true}, true},
-		"with consent":      {d, back.AcceptingLater(), false},
-		"with other values": {changed, back, false},
+		"with other values":  {changed, r.Applied, first},
+		"gone back":          {d, back, first},
+		"after a failure":    {d, d.Unchanged(back), first},
+		"without a record":   {changed, Applied{Lost: true}, second},
+		"with consent":       {d, d.Accepting(back), "{}"},
+		"a new installation": {d, r.forCluster("new", 0, false), "{}"},
 	} {
-		if got := c.d.Pending(c.d.Unchanged(c.last), nil, false)[0].NoGrants; got != c.want {
-			t.Errorf("%s: NoGrants is %t", name, got)
+		if got := c.d.Pending(c.d.Unchanged(c.last), nil, false)[0].Since; string(got) != c.want {
+			t.Errorf("%s: the earlier rights are %s, want %s", name, got, c.want)
 		}
 	}
 }

@@ -185,6 +185,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 		return Release{Known: true}, err
 	}
 	r := Release{Known: true, Replicas: set.Spec.Replicas, Deadline: own.Metadata.DeletionTimestamp}
+	r.Installation = set.Metadata.UID
 	r.Disowned = own.Metadata.hasOtherOwner(set.Metadata.UID)
 	if r.Disowned {
 		r.Before = o.firstOfOtherOwner(ctx, set.Metadata.UID)

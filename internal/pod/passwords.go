@@ -73,13 +73,15 @@ func hasHash(hashes [][]byte, hash []byte) bool {
 
 // AssumePasswords returns a record by which the passwords of d have been set. They count as
 // earlier ones too, because nobody has seen them in force, and a later restore must not set them.
-// The login for metrics is the release's own, like that of the admin, so it gets the password of
-// the secret.
+// The login for metrics gets its password if that is in the pods' own secret, where a restore has
+// renewed it.
 func (d Declaration) AssumePasswords(a Applied) Applied {
 	a = a.clone()
 	a.Salt = cmp.Or(a.Salt, rand.Text())
 	a.Passwords = d.hashPasswords(a.Salt)
-	delete(a.Passwords, metricsVariable)
+	if d.OwnsMetrics {
+		delete(a.Passwords, metricsVariable)
+	}
 	for _, hash := range slices.SortedFunc(maps.Values(a.Passwords), bytes.Compare) {
 		if !hasHash(a.Earlier, hash) {
 			a.Earlier = append(a.Earlier, hash)
@@ -89,8 +91,11 @@ func (d Declaration) AssumePasswords(a Applied) Applied {
 }
 
 // Attempted returns the record after an attempt that has failed. inForce has the users who have
-// their declared passwords, and granted the runs whose grants exist. last is a result of Unchanged.
-func (d Declaration) Attempted(last Applied, inForce, granted []string) (_ Applied, changed bool) {
+// their declared passwords. last is a result of Unchanged.
+func (d Declaration) Attempted(last Applied, inForce []string) Applied {
+	if inForce == nil {
+		return last
+	}
 	next := last.clone()
 	next.Salt = cmp.Or(next.Salt, rand.Text())
 	hashes := d.hashPasswords(next.Salt)
@@ -98,24 +103,18 @@ func (d Declaration) Attempted(last Applied, inForce, granted []string) (_ Appli
 	for _, name := range inForce {
 		next.Passwords[variables[name]] = hashes[variables[name]]
 	}
-	for _, id := range granted {
-		if !slices.Contains(next.LaterRuns, id) {
-			next.LaterRuns = append(next.LaterRuns, id)
-		}
-	}
-	return next, len(next.Passwords) > len(last.Passwords) ||
-		len(next.LaterRuns) > len(last.LaterRuns)
+	return next
 }
 
-// AcceptingLater returns a record by which all that the cluster lacks is applied again, although an
-// operator may have ended it.
-func (a Applied) AcceptingLater() Applied {
-	a = a.clone()
-	a.Earlier = slices.DeleteFunc(a.Earlier, func(h []byte) bool { return hasHash(a.Later, h) })
-	a.Later = nil
-	a.LaterRuns = nil
-	a.Lost = false
-	return a
+// Accepting returns a record by which all of d is applied again, although an operator may have
+// ended some of its passwords and grants.
+func (d Declaration) Accepting(last Applied) Applied {
+	declared := slices.Collect(maps.Values(d.hashPasswords(last.Salt)))
+	_, earlier, _ := d.sortPasswords(last)
+	return Applied{
+		Salt: last.Salt, Metrics: last.Metrics, SuperUsers: last.SuperUsers,
+		Earlier: slices.DeleteFunc(earlier, func(h []byte) bool { return hasHash(declared, h) }),
+	}
 }
 
 // sortPasswords returns the fields of a record for the time during which d is applied.

@@ -306,3 +306,29 @@ func (s *site) bucketWithLogin() string {
 	})
 	return s.startS3(secret)
 }
+
+func TestEndedAccessOutlastsAChangeAndTheOnlyVolume(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--set replicas=1,prune=true," +
+		"declare.users.bob.passwordSecret.name=bob," +
+		"declare.rights.bob[0].allow=describe,declare.rights.bob[0].resources={orders,pay} "
+	s.helm(values + "--wait")
+	s.run(inPod(0, "revoke bob describe pay"))
+	s.run(inPod(0, "deny bob describe orders"))
+	s.helm(values + "--set declare.topics.later.partitions=1")
+	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
+	if state := s.run(inPod(0, "export")); strings.Contains(state, "pay") ||
+		!strings.Contains(state, "deny") {
+		t.Errorf("a new topic has undone a change by hand:\n%s", state)
+	}
+	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
+	s.await(logOf(0), "no declared password is set(.|\n)*applied the declaration")
+	if users := s.run(inPod(0, "user list")); strings.Contains(users, "bob") {
+		t.Errorf("the new cluster has a user who may have been removed:\n%s", users)
+	}
+	s.helm(values + "--set restore.setDeclaredLogins=true,restore.acceptUntil=2999-01-01")
+	s.await(inPod(0, "export"), "pay")
+	s.await(inPod(0, "user list"), "bob")
+}

@@ -36,8 +36,9 @@ var (
 		"the login for metrics wait for its promotion")
 )
 
-// idle returns when ctx is done, or at once for another pod than the first. That one is ready only
-// while its release declares nothing, because a revocation would otherwise seem to be applied.
+// idle sets the readiness of a pod whose node has been removed. Pod 0 is ready only while its
+// release declares nothing, because a revocation would otherwise seem to be applied. So for pod 0,
+// idle follows the release until ctx is done.
 func (s *podSupervisor) idle(ctx context.Context) {
 	if s.id != 0 {
 		s.idles.Store(true)

@@ -428,7 +428,12 @@ func TestConsentLeavesLaterChangesByHandAlone(t *testing.T) {
 	s.await(logOf(0), "left out: ~ topic b(.|\n)*applied the declaration")
 	s.run(inPod(0, "topic set a retention.ms=90d"))
 	s.helm(fmt.Sprintf(base, "7d") + "--set acceptDeletionUntil=2999-01-01")
-	s.await(inPod(0, "export"), `a:(.|\n)*retention.ms: 90d(.|\n)*b:(.|\n)*retention.ms: 7d`)
+	s.await(logOf(0), "the consent applies nothing.*topic=a setting=retention.ms")
+	s.await(inPod(0, "export"), `a:(.|\n)*retention.ms: 90d(.|\n)*b:(.|\n)*retention.ms: 30d`)
+
+	// The log's advice is a consent together with a change.
+	s.helm(fmt.Sprintf(base, "8d") + "--set acceptDeletionUntil=2999-01-01")
+	s.await(inPod(0, "export"), `a:(.|\n)*retention.ms: 8d(.|\n)*b:(.|\n)*retention.ms: 8d`)
 }
 
 func TestFormerSuperUserIsPrunedAndNothingElse(t *testing.T) {

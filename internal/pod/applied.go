@@ -106,6 +106,7 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {
+			run.Rights = run.Only("rights").File
 			run = last.withoutSetPasswords(run, users)
 			run.Since = last.since(run)
 			runs = append(runs, run)
@@ -139,7 +140,7 @@ func (a Applied) since(run Run) json.RawMessage {
 	case isMetrics && a.Passwords[metricsVariable] == nil:
 		return nil // The login is new.
 	case isMetrics, a.Lost:
-		return run.Only("rights").File
+		return run.Rights
 	case a.Rights == nil:
 		return json.RawMessage("{}")
 	}
@@ -148,8 +149,8 @@ func (a Applied) since(run Run) json.RawMessage {
 
 // WithRights returns the record after the rights of a result of Pending have been applied.
 func (a Applied) WithRights(run Run) Applied {
-	if rights := run.Only("rights").File; rights != nil && run.ID != "" && run.ID != metricsRun {
-		a.Rights = rights
+	if run.Rights != nil && run.ID != metricsRun {
+		a.Rights = run.Rights
 	}
 	return a
 }

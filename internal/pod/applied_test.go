@@ -168,8 +168,12 @@ func TestRemovedUserGetsNoGrantAndStopsNoPruning(t *testing.T) {
 	last := d.Unchanged(d.Record(Applied{}, "1", map[string][]Setting{"first": nil}))
 	const want = `{"rights":{"*":[{"allow":"read"}],"alice":[{"deny":"all"}]},` +
 		`"users":{"admin":null}}`
-	if got := string(d.Pending(last, []string{"admin", "bob"}, false)[0].File); got != want {
+	run := d.Pending(last, []string{"admin", "bob"}, false)[0]
+	if got := string(run.File); got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	if got := string(last.WithRights(run).Rights); !strings.Contains(got, `"alice":[{"allow"`) {
+		t.Errorf("the record forgets a grant that may have been revoked: %s", got)
 	}
 }
 

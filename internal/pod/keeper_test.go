@@ -116,7 +116,7 @@ func TestNoGrantIsAddedTwice(t *testing.T) {
 	)
 	d := Declaration{Runs: []Run{{ID: "run", File: []byte(first)}}}
 	changed := Declaration{Runs: []Run{{ID: "changed", File: []byte(second)}}}
-	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{}.WithRights(d.Runs[0]))
+	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{Rights: []byte(first)})
 	back := r.forCluster("own", 1, false)
 	if !back.Withheld || r.forCluster("own", r.Serial, false).Withheld {
 		t.Error("Withheld does not tell whether the cluster has gone back")

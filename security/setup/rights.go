@@ -62,14 +62,19 @@ func (r *Rights) of(user string, keep func(security.ACL) bool) (acls []security.
 	return acls
 }
 
+var (
+	loginName     = regexp.MustCompile(`^\w[\w.@+-]*$`)
+	loginPassword = regexp.MustCompile(`^[!-~]([ -~]*[!-~])?$`)
+)
+
 // CheckLogin rejects a name or password that some clients or their files cannot represent.
 func CheckLogin(user, password string) error {
 	switch {
 	case principal(user) == security.Anonymous:
 		return errors.New("ANONYMOUS stands for clients that do not log in")
-	case !regexp.MustCompile(`^\w[\w.@+-]{0,199}$`).MatchString(user):
+	case !loginName.MatchString(user) || len(user) > 200:
 		return fmt.Errorf("%q: a name consists of letters, digits and . _ - + @", user)
-	case !regexp.MustCompile(`^[!-~]([ -~]{0,254}[!-~])?$`).MatchString(password):
+	case !loginPassword.MatchString(password) || len(password) > 256:
 		return errors.New("a password is 1 to 256 printable ASCII characters, " +
 			"without a space at either end")
 	}

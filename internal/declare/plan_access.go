@@ -3,6 +3,7 @@ package declare
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -155,6 +156,9 @@ func (p *planner) rights() (added, removed Step) {
 		case before.Contains(a):
 		case p.Since != nil && a.Permission == allow && p.Since.hasACL(a):
 			p.notef("This grant is left out: %s", change(Add, a))
+		case a.Permission != allow && !isAddress(a.Host):
+			p.refusef(p.file.ACLs[a], "a denial for the host %.100q would match no client: write "+
+				"its address", a.Host)
 		default:
 			after = after.With(a)
 			added = append(added, change(Add, a))
@@ -176,6 +180,12 @@ func (p *planner) rights() (added, removed Step) {
 	p.checkOpenings(removed, after)
 	p.checkCaller(before, after)
 	return added, removed
+}
+
+func isAddress(host string) bool {
+	address, _, _ := strings.Cut(host, "/") // Decode has checked a range.
+	_, err := netip.ParseAddr(address)
+	return err == nil || host == security.Wildcard
 }
 
 func (f *File) hasACL(a security.ACL) bool {

@@ -10,6 +10,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/setting"
+	"oncelog/internal/shared"
 )
 
 const (
@@ -23,10 +24,11 @@ const (
 	defaultRetention = "log.retention.ms"
 	cleanerSwitch    = "log.cleaner.enable"
 	cleanerThreads   = "log.cleaner.threads"
+	uncleanElection  = "unclean.leader.election.enable"
 )
 
 // settingRisks has the settings for all nodes that decide how long data stays. Apart from the
-// budget, the policy and those that turn the cleaner on, a lower number keeps less.
+// budget, the policy and the switches, a lower number keeps less.
 var settingRisks = map[string]string{
 	defaultPolicy:                       riskRecords + ofDefaults,
 	defaultRetention:                    riskRecords + ofDefaults,
@@ -41,6 +43,8 @@ var settingRisks = map[string]string{
 	backupRetention:                     riskRecords + " in old backups",
 	undeleteRetention:                   riskRecords + " of deleted topics sooner",
 	"offsets.retention.minutes":         "may delete the offsets of idle groups",
+	shared.RetentionStart:               "may delete the offsets of idle groups",
+	uncleanElection:                     riskRecords + " that a new leader lacks",
 }
 
 // compactionLimits are the settings of a topic that hold compaction back.
@@ -53,6 +57,9 @@ func (s *State) riskOfSetting(key string, to *string) string {
 		return ""
 	}
 	before := s.valuesInForce(key)
+	if key == uncleanElection && !allowsUnclean(s.Settings[key], to) {
+		return ""
+	}
 	if key == cleanerThreads && before != nil && !slices.Contains(before, "0") {
 		return "" // The cleaner runs already.
 	}
@@ -70,12 +77,19 @@ func keepsLess(key, from, to string) bool {
 		return to != from
 	case cleanerSwitch:
 		return strings.EqualFold(from, "false") && !strings.EqualFold(to, "false")
+	case uncleanElection:
+		return allowsUnclean(from, &to)
 	case cleanerThreads:
 		return from == "0" && to != "0"
 	case diskBudget: // A share and a size cannot be compared.
 		return to != from && to != ""
 	}
 	return isLower(to, from)
+}
+
+// allowsUnclean reports whether a change may turn uncleanElection on. A nil value is unknown.
+func allowsUnclean(from string, to *string) bool {
+	return !strings.EqualFold(from, "true") && (to == nil || strings.EqualFold(*to, "true"))
 }
 
 // KeepingLess returns the settings by which a node would keep less data than it does now.
@@ -141,7 +155,8 @@ func isLower(a, b string) bool {
 
 // DecidesDeletion reports whether a topic's value that is also a default decides what it keeps.
 func DecidesDeletion(key string) bool {
-	return slices.Contains(setting.Cleanup, key) || slices.Contains(compactionLimits, key)
+	return slices.Contains(setting.Cleanup, key) || slices.Contains(compactionLimits, key) ||
+		key == uncleanElection
 }
 
 // Defaults has the values that topics inherit for one key, by broker.
@@ -183,10 +198,13 @@ func (s *State) replaced(key, to string) *string {
 }
 
 // mayDelete adds to the rule of "topic set" the limits of compaction, and the switches that keep
-// records in a bucket, or from the disk budget.
+// records in a bucket, from the disk budget, or from an unclean election.
 func mayDelete(key, from string, to *string) bool {
 	if slices.Contains(compactionLimits, key) {
 		return to == nil || isLower(*to, from)
+	}
+	if key == uncleanElection {
+		return allowsUnclean(from, to)
 	}
 	protects := key == tiered || key == "disk.budget.exempt"
 	return protects && from == "true" || setting.MayDelete(key, from, to)

@@ -25,6 +25,8 @@ func TestSettingsThatKeepLess(t *testing.T) {
 		{"log.disk.budget=80%", "", ""},
 		{"log.cleaner.enable=false", "", "log.cleaner.enable"},
 		{"", "log.cleaner.enable=false", ""},
+		{"", uncleanElection + "=true", uncleanElection},
+		{uncleanElection + "=true", "", ""},
 		{"log.cleaner.threads=0", "", "log.cleaner.threads"},
 		{"log.cleaner.threads=4", "", ""},
 		{"", "log.disk.budget=8% log.cleanup.policy=compact", "log.cleanup.policy log.disk.budget"},

@@ -29,7 +29,8 @@ declare: {}
 prune: false
 
 # Up to this day in UTC, such as "2027-01-08", changes of settings or declare may delete records, as
-# a shorter retention does. The end keeps a later rollback from repeating them.
+# a shorter retention or an unclean election does. The end keeps a later rollback from repeating
+# them.
 acceptDeletionUntil: ""
 
 # A secret with the keys admin-password and join-secret, and with ca.crt and ca.key unless tls has a

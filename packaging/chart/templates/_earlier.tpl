@@ -63,7 +63,7 @@ have no record of it, and a single pod has nobody to ask.
   {{- $_ := set $known . (dig "metadata" "annotations" (print "oncelog/earlier-" .) "" $set) }}
 {{- end }}
 {{- with get $files "server.properties" }}
-  {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.minutes|backup\.retention\.ms)=.*$` }}
+  {{- $limit := `(?m)^(log\.(retention\.(ms|minutes|hours|bytes)|cleanup\.policy|cleaner\.(enable|threads|delete\.retention\.ms|min\.compaction\.lag\.ms)|disk\.budget[a-z.]*)|offsets\.retention\.(minutes|start\.ms)|backup\.retention\.ms|unclean\.leader\.election\.enable)=.*$` }}
   {{- $before := regexFindAll $limit . -1 | sortAlpha }}
   {{- $after := regexFindAll $limit (include "oncelog.properties" $) -1 | sortAlpha }}
   {{- $consent := ge ($.Values.acceptDeletionUntil | default "" | toString) (dateInZone "2006-01-02" now "UTC") }}

@@ -179,7 +179,8 @@ func (s *podSupervisor) applyChanges(
 	ctx context.Context, d pod.Declaration, last pod.Applied, release pod.Release,
 	record *pod.Keeper,
 ) (next pod.Applied, _ error) {
-	if err := s.dropMetrics(ctx, d, last); err != nil {
+	last, err := s.dropMetrics(ctx, d, last)
+	if err != nil {
 		return next, err
 	}
 	if release.SetsLogins && last.Withheld {
@@ -201,39 +202,29 @@ func (s *podSupervisor) applyChanges(
 	if err := s.warnOfReturned(ctx, d.Returned(last)); err != nil {
 		return next, err
 	}
-	users, err := s.listUsers(ctx)
+	before, err := s.readAccess(ctx)
 	if err != nil {
 		return next, err
 	}
-	runs, err := s.applyPending(ctx, d, last, users, release.AcceptsDeletion)
+	runs, failure := s.applyPending(ctx, d, last, before, release.AcceptsDeletion)
+	after, err := s.readAccess(ctx)
 	if err != nil {
-		return next, errors.Join(err, s.recordAttempt(ctx, d, last, users, record))
+		return next, errors.Join(failure, err)
 	}
-	for _, run := range d.Pending(last, users, false) {
-		last = last.WithRights(run)
+	next = d.Observed(last, before, after)
+	if failure == nil {
+		return d.Record(next, release.Declared, runs), nil
 	}
-	return d.Record(last, release.Declared, runs), nil
-}
-
-// recordAttempt records the passwords and the rights that a failed attempt has left in force. An
-// operator may end them, and each further attempt would then bring them back.
-func (s *podSupervisor) recordAttempt(
-	ctx context.Context, d pod.Declaration, last pod.Applied, users []string, record *pod.Keeper,
-) error {
+	// An operator may end what a failed attempt has left in force, and each further attempt would
+	// then bring it back.
 	inForce, err := apply.InForce(ctx, &s.broker, d.Logins())
-	if err != nil {
-		return err
+	if err == nil {
+		next = d.Attempted(next, inForce)
 	}
-	next := d.Attempted(last, inForce)
-	for _, run := range d.Pending(last, users, false) {
-		if run.ID != "" && s.hasRights(ctx, run) {
-			next = next.WithRights(run)
-		}
+	if !reflect.DeepEqual(next, last) {
+		err = errors.Join(err, record.Commit(ctx, next))
 	}
-	if reflect.DeepEqual(next, last) {
-		return nil
-	}
-	return record.Commit(ctx, next)
+	return next, errors.Join(failure, err)
 }
 
 func (s *podSupervisor) warnOfReturned(ctx context.Context, logins map[string]string) error {
@@ -254,14 +245,16 @@ func (s *podSupervisor) forgetDeclaration(
 ) error {
 	var none pod.Declaration
 	emptied := pod.Applied{
-		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Rights: last.Rights,
+		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Granted: last.Granted,
 		Lost: last.Lost, Withheld: last.Withheld,
 	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil
 	}
 	next, err := s.replaceDeclaration(ctx, none, func() (pod.Applied, error) {
-		return emptied, s.dropMetrics(ctx, none, last)
+		dropped, err := s.dropMetrics(ctx, none, last)
+		emptied.Granted = dropped.Granted
+		return emptied, err
 	})
 	if err != nil {
 		return err
@@ -272,18 +265,18 @@ func (s *podSupervisor) forgetDeclaration(
 // dropMetrics removes the login of a ServiceMonitor that has been turned off.
 func (s *podSupervisor) dropMetrics(
 	ctx context.Context, d pod.Declaration, last pod.Applied,
-) error {
+) (pod.Applied, error) {
 	if !d.DropsMetrics(last) {
-		return nil
+		return last, nil
 	}
-	users, err := s.listUsers(ctx)
-	if err != nil || !slices.Contains(users, pod.MetricsUser) {
-		return err
+	existing, err := s.readAccess(ctx)
+	if err != nil || !slices.Contains(existing.Users, pod.MetricsUser) {
+		return last, err
 	}
 	args := []string{"user", "remove", pod.MetricsUser, "--yes"}
 	cmd, err := s.command(append(args, s.flags.configFlags.args()...))
 	if err != nil {
-		return err
+		return last, err
 	}
-	return runUntil(ctx, cmd)
+	return last.WithoutMetrics(existing), runUntil(ctx, cmd)
 }

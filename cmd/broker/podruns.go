@@ -11,16 +11,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"oncelog/internal/admin/apply"
 	"oncelog/internal/declare"
 	"oncelog/internal/pod"
-	"oncelog/survey"
 )
 
 // applyPending returns pod.Applied.Runs.
 func (s *podSupervisor) applyPending(
-	ctx context.Context, d pod.Declaration, last pod.Applied, users []string, consent bool,
+	ctx context.Context, d pod.Declaration, last pod.Applied, existing pod.Access, consent bool,
 ) (leftOut map[string][]pod.Setting, _ error) {
 	leftOut = map[string][]pod.Setting{}
 	for _, run := range d.Runs {
@@ -45,7 +43,7 @@ func (s *podSupervisor) applyPending(
 	if !consent { // A retention may have been raised by hand, or by a restore.
 		flags = append(flags, "--keep-records")
 	}
-	runs := d.Pending(last, users, consent)
+	runs := d.Pending(last, existing, consent)
 	for _, run := range runs {
 		for _, name := range run.Removed {
 			s.log.Warn(`a declared user stays removed, unless you run "oncelog user add"`,
@@ -89,17 +87,6 @@ func (s *podSupervisor) findLeftOut(
 	return settings, nil
 }
 
-// hasRights reports whether a run has rights, and the cluster is seen to have all its grants.
-func (s *podSupervisor) hasRights(ctx context.Context, run pod.Run) bool {
-	run = run.Only("rights")
-	run.Prune = false
-	if run.File == nil {
-		return false
-	}
-	changes, err := s.dryRun(ctx, run, nil)
-	return err == nil && len(changes) == 0
-}
-
 func (s *podSupervisor) dryRun(
 	ctx context.Context, run pod.Run, passwords []string,
 ) ([]declare.Change, error) {
@@ -112,16 +99,16 @@ func (s *podSupervisor) dryRun(
 	return result.Changes, err
 }
 
-func (s *podSupervisor) listUsers(ctx context.Context) (names []string, _ error) {
-	resp, err := new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(ctx,
-		survey.At(&s.broker, survey.AnyNode))
+func (s *podSupervisor) readAccess(ctx context.Context) (a pod.Access, _ error) {
+	admin, err := s.broker.connect(ctx)
 	if err != nil {
-		return nil, err
+		return a, err
 	}
-	for _, r := range resp.Results {
-		names = append(names, r.User)
+	a.Users, a.ACLs, err = apply.UsersAndACLs(ctx, *admin)
+	if err != nil {
+		s.broker.close()
 	}
-	return names, survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
+	return a, err
 }
 
 // runApply never deletes a topic, or fails because one has grown. Helm drops or renames some keys

@@ -19,11 +19,13 @@ type Applied struct {
 	// Earlier has the hashes of passwords that were declared, and that an operator may have ended.
 	Earlier [][]byte `json:"earlier,omitempty"`
 	// Later has the hashes of passwords that were set after the time to which the cluster has gone
-	// back. An operator may have removed their users since.
+	// back.
 	Later [][]byte `json:"later,omitempty"`
-	// Rights is a file with the rights that were applied last, also if the cluster has gone back
-	// since. An operator may have revoked them, so they are not granted again.
-	Rights json.RawMessage `json:"rights,omitempty"`
+	// Granted has the users and grants that were declared and not pruned, also if the cluster has
+	// gone back since. They are not added again.
+	Granted fingerprints `json:"granted,omitempty"`
+	// Denied has the denials that pod 0 has added, and so may prune.
+	Denied fingerprints `json:"denied,omitempty"`
 	// Withheld means that the cluster has gone back or was unknown, and may lack declared access.
 	Withheld bool `json:"withheld,omitempty"`
 	// Runs has the settings that each run has left out for lack of consent, by Run.ID.
@@ -51,13 +53,16 @@ func (a Applied) AwaitsConsent() bool {
 }
 
 // Record returns the record for d, which is the declaration of a release. last is a result of
-// Unchanged.
+// Observed.
 func (d Declaration) Record(last Applied, release string, runs map[string][]Setting) Applied {
+	declared := accessOf(d.Runs...)
 	salt := cmp.Or(last.Salt, rand.Text())
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
-		Lost: last.Lost && !d.HasAccess(), Rights: last.Rights, Withheld: last.Withheld,
+		Lost: last.Lost && !d.HasAccess(), Withheld: last.Withheld,
+		Granted: last.Granted.with(declared.usersAndGrants()),
+		Denied:  last.Denied.within(declared.denials()),
 	}
 }
 
@@ -83,7 +88,8 @@ func (d Declaration) FormerSuperUsers(last Applied) (users []string) {
 // halfway must not pass for the earlier declaration after a rollback.
 func (d Declaration) Unchanged(last Applied) Applied {
 	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
-	kept.Rights = last.Rights
+	kept.Granted = last.Granted
+	kept.Denied = last.Denied
 	kept.Withheld = last.Withheld
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(last.SuperUsers, d.SuperUsers))))
@@ -94,6 +100,7 @@ func (d Declaration) Unchanged(last Applied) Applied {
 			kept.Runs[run.ID] = leftOut
 		}
 	}
+	kept.Granted = d.grantedBefore(kept)
 	return kept
 }
 
@@ -101,14 +108,13 @@ func (d Declaration) Unchanged(last Applied) Applied {
 // are only its new passwords, the pruning of former super users, and with consent the settings that
 // it has left out. So all else stays as an operator has set it. Such a part has no ID, and sets
 // passwords only for existing users. The record must be a result of Unchanged.
-func (d Declaration) Pending(last Applied, users []string, consent bool) (runs []Run) {
-	last = d.withoutLaterUsers(last, users)
+func (d Declaration) Pending(last Applied, existing Access, consent bool) (runs []Run) {
+	users := existing.Users
 	for _, run := range d.Runs {
 		leftOut, done := last.Runs[run.ID]
 		if !done {
-			run.Rights = run.Only("rights").File
 			run = last.withoutSetPasswords(run, users)
-			run.Since = last.since(run)
+			run.Since = last.since(run, existing)
 			runs = append(runs, run)
 			continue
 		}
@@ -131,28 +137,6 @@ func (d Declaration) Pending(last Applied, users []string, consent bool) (runs [
 		}
 	}
 	return runs
-}
-
-// since returns the rights that a run must not grant again.
-func (a Applied) since(run Run) json.RawMessage {
-	isMetrics := run.ID == metricsRun
-	switch {
-	case isMetrics && a.Passwords[metricsVariable] == nil:
-		return nil // The login is new.
-	case isMetrics, a.Lost:
-		return run.Rights
-	case a.Rights == nil:
-		return json.RawMessage("{}")
-	}
-	return a.Rights
-}
-
-// WithRights returns the record after the rights of a result of Pending have been applied.
-func (a Applied) WithRights(run Run) Applied {
-	if run.Rights != nil && run.ID != metricsRun {
-		a.Rights = run.Rights
-	}
-	return a
 }
 
 // Only returns the run with some of its sections. Its File is nil if nothing remains.
@@ -195,8 +179,8 @@ func (a Applied) hasSet(user map[string]string) bool {
 	return a.Passwords[user[passwordKey]] != nil
 }
 
-// withoutSetPasswords returns a run that sets no password for a second time. An operator may have
-// replaced that password, or removed its user, because it has leaked.
+// withoutSetPasswords returns a run that sets no password and adds no user for a second time. An
+// operator may have replaced that password, or removed its user, because it has leaked.
 func (a Applied) withoutSetPasswords(run Run, existing []string) Run {
 	var sections map[string]json.RawMessage
 	var users map[string]map[string]string
@@ -204,14 +188,15 @@ func (a Applied) withoutSetPasswords(run Run, existing []string) Run {
 		json.Unmarshal(sections["users"], &users) != nil {
 		return run // It has no users, or applying it reports what is wrong.
 	}
+	wasGranted := a.Granted.set()
 	for name, user := range users {
-		if !a.hasSet(user) {
-			continue
-		}
-		users[name] = nil
-		if !slices.Contains(existing, name) {
+		switch exists := slices.Contains(existing, name); {
+		case user[passwordKey] == "":
+		case !exists && (a.hasSet(user) || wasGranted[userFingerprint(name)]):
 			delete(users, name)
 			run.Removed = append(run.Removed, name)
+		case a.hasSet(user):
+			users[name] = nil
 		}
 	}
 	if len(users) == 0 && run.Prune { // An empty section would prune nobody.

@@ -13,7 +13,7 @@ func TestOnlyAChangedPasswordIsSetAgain(t *testing.T) {
 			"alice": {"passwordEnv": "A"}, "bob": {"passwordEnv": "B"}, "carol": null}}`)}},
 		Env: []string{"A=first=secret", "B=second-secret"},
 	}
-	users := []string{"alice", "bob"}
+	users := Access{Users: []string{"alice", "bob"}}
 	last := d.Record(Applied{}, "release", map[string][]Setting{"run": nil})
 	if stored, _ := json.Marshal(last); strings.Contains(string(stored), "secret") {
 		t.Errorf("the record has a password: %s", stored)
@@ -29,7 +29,7 @@ func TestOnlyAChangedPasswordIsSetAgain(t *testing.T) {
 	if len(runs) != 1 || string(runs[0].File) != want || runs[0].Prune {
 		t.Errorf("got %+v, want %s", runs, want)
 	}
-	if runs := d.Pending(last, users[:1], true); runs != nil {
+	if runs := d.Pending(last, Access{Users: []string{"alice"}}, true); runs != nil {
 		t.Errorf("after bob's removal, it applies %s", runs[0].File)
 	}
 }
@@ -44,10 +44,10 @@ func TestConsentAppliesOnlyWhatWasLeftOut(t *testing.T) {
 	last := d.Record(Applied{}, "release", map[string][]Setting{
 		"run": {{"a", "retention.ms", "-1"}, {"", "log.retention.bytes", "3"}},
 	})
-	if runs := d.Pending(last, nil, false); runs != nil || !last.AwaitsConsent() {
+	if runs := d.Pending(last, Access{}, false); runs != nil || !last.AwaitsConsent() {
 		t.Errorf("without consent, it applies %d runs", len(runs))
 	}
-	runs := d.Pending(last, nil, true)
+	runs := d.Pending(last, Access{}, true)
 	const want = `{"topics":{"a":{"partitions":2,"settings":{"retention.ms":"3d"}}},` +
 		`"settings":{"log.retention.bytes":2}}`
 	if len(runs) != 1 || string(runs[0].File) != want || runs[0].Prune {
@@ -101,12 +101,13 @@ func TestOnlyAChangedRunIsAppliedAgain(t *testing.T) {
 	first := declared("users")
 	last := first.Record(Applied{}, "1", map[string][]Setting{"users": nil})
 	second := declared("metrics", "users")
-	runs := second.Pending(second.Unchanged(last), nil, true)
+	runs := second.Pending(second.Unchanged(last), Access{}, true)
 	if len(runs) != 1 || runs[0].ID != "metrics" {
 		t.Errorf("a new run brings %+v", runs)
 	}
 	failed := declared("other users").Unchanged(last)
-	if runs := first.Pending(failed, nil, false); len(runs) != 1 || runs[0].ID != "users" {
+	runs = first.Pending(failed, Access{}, false)
+	if len(runs) != 1 || runs[0].ID != "users" {
 		t.Errorf("the rollback of a failed release brings %+v", runs)
 	}
 }
@@ -125,7 +126,7 @@ func TestChangedRunRevivesNoPassword(t *testing.T) {
 		`{"topics":{},"users":{"alice":null,"carol":{"passwordEnv":"C"}}}`: second,
 		`{"topics":{},"users":{"alice":null,"carol":null}}`:                first,
 	} {
-		runs := d.Pending(d.Unchanged(failed), []string{"alice", "carol"}, false)
+		runs := d.Pending(d.Unchanged(failed), Access{Users: []string{"alice", "carol"}}, false)
 		if got := string(runs[0].File); got != want {
 			t.Errorf("the %s release applies %s, want %s", d.Runs[0].ID, got, want)
 		}
@@ -140,7 +141,8 @@ func withPasswords(env ...string) Declaration {
 // passwordsSet names the users whose passwords d sets after a record.
 func passwordsSet(d Declaration, last Applied, existing ...string) string {
 	var names []string
-	for name := range (Declaration{Runs: d.Pending(last, existing, false)}).variables() {
+	pending := Declaration{Runs: d.Pending(last, Access{Users: existing}, false)}
+	for name := range pending.variables() {
 		names = append(names, name)
 	}
 	slices.Sort(names)
@@ -160,23 +162,6 @@ func TestRollbackSetsOnlyThePasswordsThatARunHasEnded(t *testing.T) {
 	}
 }
 
-func TestRemovedUserGetsNoGrantAndStopsNoPruning(t *testing.T) {
-	d := Declaration{Env: []string{"A=a"}, Runs: []Run{{ID: "second", Prune: true,
-		File: json.RawMessage(`{"users": {"alice": {"passwordEnv": "A"}},
-			"rights": {"alice": [{"allow": "read"}, {"deny": "all"}], "*": [{"allow": "read"}]}}`),
-	}}}
-	last := d.Unchanged(d.Record(Applied{}, "1", map[string][]Setting{"first": nil}))
-	const want = `{"rights":{"*":[{"allow":"read"}],"alice":[{"deny":"all"}]},` +
-		`"users":{"admin":null}}`
-	run := d.Pending(last, []string{"admin", "bob"}, false)[0]
-	if got := string(run.File); got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-	if got := string(last.WithRights(run).Rights); !strings.Contains(got, `"alice":[{"allow"`) {
-		t.Errorf("the record forgets a grant that may have been revoked: %s", got)
-	}
-}
-
 func TestFormerSuperUserIsPruned(t *testing.T) {
 	d := Declaration{
 		Runs:       []Run{{ID: "run", Prune: true, File: json.RawMessage("{}")}},
@@ -184,11 +169,11 @@ func TestFormerSuperUserIsPruned(t *testing.T) {
 	}
 	last := d.Record(Applied{}, "1", map[string][]Setting{"run": nil})
 	d.SuperUsers = []string{"User:bob", "User:carol"}
-	if runs := d.Pending(d.Unchanged(last), nil, false); runs != nil {
+	if runs := d.Pending(d.Unchanged(last), Access{}, false); runs != nil {
 		t.Error("a further super user repeats the run")
 	}
 	d.SuperUsers = nil
-	runs := d.Pending(d.Unchanged(d.Unchanged(last)), nil, false) // An attempt has failed.
+	runs := d.Pending(d.Unchanged(d.Unchanged(last)), Access{}, false) // An attempt has failed.
 	if len(runs) != 1 || !slices.Equal(runs[0].Revoked, []string{"bob"}) {
 		t.Errorf("without its super user, the pod applies %+v", runs)
 	}

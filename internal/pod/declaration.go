@@ -34,10 +34,8 @@ type Run struct {
 	Prune bool
 	// Removed has the declared users that File leaves out, because an operator has removed them.
 	Removed []string `json:"-"`
-	// Rights is the file with the declared rights, also those of the users in Removed, or nil.
-	Rights json.RawMessage `json:"-"`
 	// Since is the file for the flag --since, or nil.
-	Since json.RawMessage `json:"-"`
+	Since []byte `json:"-"`
 	// Revoked limits the run to pruning these former super users.
 	Revoked []string `json:"-"`
 }

@@ -9,7 +9,7 @@
 // The chart renders an empty secret, because a template cannot keep a random value. The pods fill
 // it (secret.go). external.go finds the address at which clients outside reach a pod.
 // declaration.go reads the topics and users that pod 0 applies, applied.go is its record,
-// passwords.go says which passwords it may set, and keeper.go stores that record.
+// passwords.go and access.go say what it may apply again, and keeper.go stores that record.
 //
 // # Invariants
 //

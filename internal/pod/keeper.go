@@ -119,7 +119,7 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 	case isNew:
 		a.Later = nil
 		a.Earlier = nil
-		a.Rights = nil
+		a.Granted = nil
 		a.Lost = false
 		r.Given = nil
 	// A client may have removed the setting, or the backup may be older than all declarations.
@@ -130,6 +130,9 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 		a.Lost = true
 		r.Serial = max(r.Serial, serial)
 		r.give(serial)
+	}
+	if isNew || a.Lost {
+		a.Denied = nil
 	}
 	a.Withheld = !isNew && (a.Withheld || a.Lost || len(a.parts()) < len(r.parts()))
 	r.Cluster = id
@@ -181,7 +184,7 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 		return Applied{}, err
 	}
 	// An installation that has lost its volumes founds a cluster without anyone's decision.
-	hadAccess := len(k.last.Passwords)+len(k.last.Earlier)+len(k.last.Rights) > 0
+	hadAccess := len(k.last.Passwords)+len(k.last.Earlier)+len(k.last.Granted) > 0
 	continues := k.Restores || hadAccess && k.last.Installation == k.Installation
 	k.last.Installation = k.Installation
 	if k.last.Serial == 0 && serial == 0 && !k.Restores {

@@ -110,13 +110,11 @@ func TestSecondRestoreSetsNoAssumedPassword(t *testing.T) {
 }
 
 func TestNoGrantIsAddedTwice(t *testing.T) {
-	const (
-		first  = `{"rights":{"alice":[{"allow":"read"}]}}`
-		second = `{"rights":{"alice":[{"allow":"read"}],"bob":[{"allow":"read"}]}}`
-	)
-	d := Declaration{Runs: []Run{{ID: "run", File: []byte(first)}}}
-	changed := Declaration{Runs: []Run{{ID: "changed", File: []byte(second)}}}
-	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{Rights: []byte(first)})
+	const rule = `[{"allow":"describe","resources":"a"}]`
+	d := Declaration{Runs: []Run{{ID: "run", File: []byte(`{"rights":{"alice":` + rule + `}}`)}}}
+	changed := Declaration{Runs: []Run{{ID: "changed",
+		File: []byte(`{"rights":{"alice":` + rule + `,"bob":` + rule + `}}`)}}}
+	r := declared(keptRecord{Serial: 1, Given: []int64{1}}, d, Applied{})
 	back := r.forCluster("own", 1, false)
 	if !back.Withheld || r.forCluster("own", r.Serial, false).Withheld {
 		t.Error("Withheld does not tell whether the cluster has gone back")
@@ -124,17 +122,20 @@ func TestNoGrantIsAddedTwice(t *testing.T) {
 	for name, c := range map[string]struct {
 		d    Declaration
 		last Applied
-		want string
+		want int
 	}{
-		"with other values":  {changed, r.Applied, first},
-		"gone back":          {d, back, first},
-		"after a failure":    {d, d.Unchanged(back), first},
-		"without a record":   {changed, Applied{Lost: true}, second},
-		"with consent":       {d, d.Accepting(back), "{}"},
-		"a new installation": {d, r.forCluster("new", 0, false), "{}"},
+		"with other values":  {changed, r.Applied, 1},
+		"gone back":          {d, back, 0},
+		"after a failure":    {d, d.Unchanged(back), 0},
+		"without a record":   {changed, Applied{Lost: true}, 0},
+		"with consent":       {d, d.Accepting(back), 1},
+		"a new installation": {d, r.forCluster("new", 0, false), 1},
 	} {
-		if got := c.d.Pending(c.d.Unchanged(c.last), nil, false)[0].Since; string(got) != c.want {
-			t.Errorf("%s: the earlier rights are %s, want %s", name, got, c.want)
+		m := newModel(t)
+		m.record = c.last
+		m.release(c.d, -1)
+		if len(m.acls) != c.want {
+			t.Errorf("%s: it adds %v, want %d grants", name, m.acls, c.want)
 		}
 	}
 }

@@ -114,6 +114,7 @@ func (d Declaration) Accepting(last Applied) Applied {
 	return Applied{
 		Salt: last.Salt, Metrics: last.Metrics, SuperUsers: last.SuperUsers,
 		Earlier: slices.DeleteFunc(earlier, func(h []byte) bool { return hasHash(declared, h) }),
+		Granted: last.Granted.without(accessOf(d.Runs...).usersAndGrants()), Denied: last.Denied,
 	}
 }
 
@@ -134,22 +135,6 @@ func (d Declaration) sortPasswords(last Applied) (set map[string][]byte, earlier
 	later = slices.DeleteFunc(slices.Clone(last.Later),
 		func(hash []byte) bool { return !hasHash(declared, hash) })
 	return set, earlier[max(len(earlier)-maxEarlier, 0):], later
-}
-
-// withoutLaterUsers returns a record by which no user of Applied.Later is added again. An existing
-// user does get such a password, because it has replaced the one that has come back.
-func (d Declaration) withoutLaterUsers(last Applied, existing []string) Applied {
-	if len(last.Later) == 0 {
-		return last
-	}
-	last = last.clone()
-	hashes := d.hashPasswords(last.Salt)
-	for name, variable := range d.variables() {
-		if hasHash(last.Later, hashes[variable]) && !slices.Contains(existing, name) {
-			last.Passwords[variable] = hashes[variable]
-		}
-	}
-	return last
 }
 
 // Returned returns the declared passwords that an earlier declaration has had, by user. They are

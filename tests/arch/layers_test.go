@@ -188,7 +188,8 @@ internal/objstore  -> internal/vfs
 internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/pod       -> internal/kubernetes internal/admin/rolling internal/prose internal/sleep
-                      internal/vfs protocol/report survey security/tlsconfig
+                      internal/vfs protocol/report survey security/tlsconfig security
+                      internal/declare
 internal/prose     ->
 internal/recordline -> protocol internal/spelling internal/units
 internal/refusal   -> internal/prose internal/vfs logdir

@@ -34,6 +34,19 @@ func Read(ctx context.Context, a admin.Admin) (*declare.State, error) {
 	return s, err
 }
 
+// UsersAndACLs returns those of the controller's latest metadata.
+func UsersAndACLs(ctx context.Context, a admin.Admin) ([]string, []security.ACL, error) {
+	var s declare.State
+	err := catchUp(ctx, a.Cluster())
+	if err == nil {
+		err = readUsers(ctx, a, &s)
+	}
+	if err == nil {
+		err = readACLs(ctx, a, &s)
+	}
+	return slices.Sorted(maps.Keys(s.Users)), s.ACLs, err
+}
+
 // hidesTopics asks for the names in the ACLs, and for a name that only an ACL for all topics
 // covers. A broker refuses a name whether its topic exists or not.
 func hidesTopics(ctx context.Context, c survey.Cluster, acls []security.ACL) (bool, error) {

@@ -26,6 +26,7 @@ import (
 const (
 	exitInvalidFile = 2
 	exitDifferent   = 3
+	exitUndone      = 4
 )
 
 func applyCommand() command {
@@ -55,6 +56,7 @@ with the line "..." to remove anything, so that a truncated file does not.
 
 The exit code is 0 for success, 1 for a refusal or a failure, and 2 for a
 mistake in the file or the flags. With --exit-code, it is 3 for a difference.
+It is 4 if another client has ended a password or a grant during the run.
 
 Examples:
     oncelog apply cluster.yaml --dry-run
@@ -111,6 +113,9 @@ func setupApply(p *process, fs *flag.FlagSet) func([]string) int {
 		})
 		if err == nil && *f.exitCode && len(result.Changes) > 0 {
 			return exitDifferent
+		}
+		if errors.Is(err, apply.ErrUndone) {
+			return p.fail(exitUndone, err)
 		}
 		return p.exit(err)
 	}
@@ -235,7 +240,10 @@ func (f *applyFlags) run(ctx context.Context, p *process, run *apply.Run) (apply
 		r.Undelete = run.Deletions
 		r.NeedRestart = waitingSettings(ctx, run, r.Changes)
 	}
-	if err != nil {
+	if errors.Is(err, apply.ErrUndone) {
+		err = fmt.Errorf("%w; remove it from the file if that is to last", err)
+		r.Error = err.Error()
+	} else if err != nil {
 		err = fmt.Errorf("%w; some changes may have been made, so run the command again", err)
 		r.Error = err.Error()
 	}

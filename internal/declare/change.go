@@ -66,6 +66,12 @@ type Change struct {
 // NeedsConsent reports whether a person at a terminal is asked before the change.
 func (c Change) NeedsConsent() bool { return c.Action == Remove || c.Risk != "" }
 
+// GivesAccess reports whether the change adds a password or a grant, or removes a denial.
+func (c Change) GivesAccess() bool {
+	return c.Kind == KindUser && c.Action != Remove ||
+		c.Kind == KindRight && (c.Action == Add) == (c.ACL.Permission == allow)
+}
+
 // Subject names what the change applies to.
 func (c Change) Subject() string {
 	switch c.Kind {

@@ -234,7 +234,10 @@ var outside = map[string]string{
 }
 
 // testOnly lists what the tests of a package may import besides.
-var testOnly = map[string]string{"topology": "testbroker", "internal/commitguard": "testbroker"}
+var testOnly = map[string]string{
+	"topology": "testbroker", "internal/commitguard": "testbroker",
+	"internal/admin/apply": "survey/surveytest",
+}
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +

@@ -16,6 +16,9 @@ import (
 // maxRounds ends a contest with another command that applies a different file.
 const maxRounds = 10
 
+// ErrUndone is the error of a run that would have to give access which has ended while it ran.
+var ErrUndone = errors.New("another client has just ended this access")
+
 // A Run applies one file. It is owned by one goroutine.
 type Run struct {
 	Admin     admin.Admin
@@ -25,6 +28,8 @@ type Run struct {
 
 	// Deletions says of each topic that the run has deleted whether it can be undeleted.
 	Deletions map[string]report.Deletion
+
+	unsent map[string]bool // the subjects of the plan's changes that give access
 }
 
 // Prepare returns the plan, once the cluster has checked all that it can check without a change.
@@ -55,9 +60,14 @@ func (r *Run) plan(ctx context.Context) (declare.Plan, error) {
 
 // Execute makes the changes of a prepared plan. It succeeds only if a new comparison then finds no
 // difference. Another command may have made some changes first, so Execute goes on after a refusal
-// as long as there is progress. It makes no change that needs consent, unless the plan has it.
+// as long as there is progress. It makes no change that needs consent, unless the plan has it,
+// and gives each access only once.
 func (r *Run) Execute(ctx context.Context, plan declare.Plan) error {
 	approved := identities(plan)
+	r.unsent = map[string]bool{}
+	for _, c := range plan.Changes() {
+		r.unsent[c.Subject()] = c.GivesAccess()
+	}
 	for round := 1; ; round++ {
 		refusal := r.sendAll(ctx, plan, execute)
 		rest, err := r.plan(ctx)
@@ -72,6 +82,11 @@ func (r *Run) Execute(ctx context.Context, plan declare.Plan) error {
 		hasProgress := slices.ContainsFunc(plan.Changes(),
 			func(c declare.Change) bool { return !remaining[identify(c)] })
 		changes := rest.Changes()
+		for _, c := range changes {
+			if c.GivesAccess() && !r.unsent[c.Subject()] {
+				return fmt.Errorf("%.400s: %w", c.Subject(), ErrUndone)
+			}
+		}
 		unapproved := slices.IndexFunc(changes,
 			func(c declare.Change) bool { return c.NeedsConsent() && !approved[identify(c)] })
 		if !hasProgress || unapproved >= 0 || round == maxRounds {

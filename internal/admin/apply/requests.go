@@ -47,6 +47,9 @@ func (r *Run) sendAll(ctx context.Context, plan declare.Plan, m mode) error {
 			if err := r.send(ctx, batch, m); err != nil {
 				return err
 			}
+			for _, c := range batch {
+				delete(r.unsent, c.Subject())
+			}
 		}
 	}
 	return nil

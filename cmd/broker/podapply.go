@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os/exec"
 	"reflect"
 	"slices"
 	"time"
@@ -23,6 +24,8 @@ const (
 	secretInterval      = 500 * time.Millisecond
 	// maxDeclarationBackoff limits the time between attempts that keep failing.
 	maxDeclarationBackoff = 2 * time.Minute
+	// outcomeTime is how long pod 0 tries to learn what a run has done. A stop waits as long.
+	outcomeTime = time.Minute
 )
 
 var (
@@ -140,6 +143,8 @@ func (s *podSupervisor) applyDeclaration(
 	if mirror.Phase != "" && mirror.Phase != report.MirrorPromoted {
 		return d.Secrets, errMirror
 	}
+	s.applying.Lock()
+	defer s.applying.Unlock()
 	next, err := s.replaceDeclaration(ctx, d, func() (pod.Applied, error) {
 		return s.applyChanges(ctx, d, last, release, record)
 	})
@@ -183,6 +188,11 @@ func (s *podSupervisor) applyChanges(
 	if err != nil {
 		return next, err
 	}
+	before, err := s.readAccess(ctx, d)
+	if err != nil {
+		return next, err
+	}
+	last = d.Noticing(last, before)
 	if release.SetsLogins && last.Withheld {
 		last = d.Accepting(last)
 	} else if last.Lost && d.Env != nil && (d.HasAccess() || !d.OwnsMetrics) {
@@ -196,18 +206,17 @@ func (s *podSupervisor) applyChanges(
 	if isSameRelease {
 		last.Release = release.Declared
 	}
-	if err := record.Write(ctx, last); err != nil {
-		return next, err
-	}
 	if err := s.warnOfReturned(ctx, d.Returned(last)); err != nil {
 		return next, err
 	}
-	before, err := s.readAccess(ctx)
-	if err != nil {
+	if err := record.Intend(ctx, d.Intending(last, before), last); err != nil {
 		return next, err
 	}
 	runs, failure := s.applyPending(ctx, d, last, before, release.AcceptsDeletion)
-	after, err := s.readAccess(ctx)
+	if exit, ok := errors.AsType[*exec.ExitError](failure); ok && exit.ExitCode() == exitUndone {
+		return next, failure // The outcome would not show what the run has given.
+	}
+	after, err := s.readOutcome(ctx, d)
 	if err != nil {
 		return next, errors.Join(failure, err)
 	}
@@ -218,13 +227,14 @@ func (s *podSupervisor) applyChanges(
 	// An operator may end what a failed attempt has left in force, and each further attempt would
 	// then bring it back.
 	inForce, err := apply.InForce(ctx, &s.broker, d.Logins())
-	if err == nil {
-		next = d.Attempted(next, inForce)
+	if err != nil {
+		return next, errors.Join(failure, err)
 	}
-	if !reflect.DeepEqual(next, last) {
-		err = errors.Join(err, record.Commit(ctx, next))
+	next = d.Attempted(next, inForce)
+	if reflect.DeepEqual(next, last) {
+		return next, errors.Join(failure, record.Write(ctx, next))
 	}
-	return next, errors.Join(failure, err)
+	return next, errors.Join(failure, record.Commit(ctx, next))
 }
 
 func (s *podSupervisor) warnOfReturned(ctx context.Context, logins map[string]string) error {
@@ -246,7 +256,7 @@ func (s *podSupervisor) forgetDeclaration(
 	var none pod.Declaration
 	emptied := pod.Applied{
 		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Granted: last.Granted,
-		Lost: last.Lost, Withheld: last.Withheld,
+		Lost: last.Lost, Withheld: last.Withheld, Returning: last.Returning, Salts: last.Salts,
 	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil
@@ -254,6 +264,7 @@ func (s *podSupervisor) forgetDeclaration(
 	next, err := s.replaceDeclaration(ctx, none, func() (pod.Applied, error) {
 		dropped, err := s.dropMetrics(ctx, none, last)
 		emptied.Granted = dropped.Granted
+		emptied.Salts = dropped.Salts
 		return emptied, err
 	})
 	if err != nil {
@@ -269,7 +280,7 @@ func (s *podSupervisor) dropMetrics(
 	if !d.DropsMetrics(last) {
 		return last, nil
 	}
-	existing, err := s.readAccess(ctx)
+	existing, err := s.readAccess(ctx, pod.Declaration{})
 	if err != nil || !slices.Contains(existing.Users, pod.MetricsUser) {
 		return last, err
 	}

@@ -7,13 +7,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"oncelog/internal/admin/apply"
 	"oncelog/internal/declare"
 	"oncelog/internal/pod"
+	"oncelog/internal/sleep"
 )
 
 // applyPending returns pod.Applied.Runs.
@@ -99,7 +102,7 @@ func (s *podSupervisor) dryRun(
 	return result.Changes, err
 }
 
-func (s *podSupervisor) readAccess(ctx context.Context) (a pod.Access, _ error) {
+func (s *podSupervisor) readAccess(ctx context.Context, d pod.Declaration) (a pod.Access, _ error) {
 	admin, err := s.broker.connect(ctx)
 	if err != nil {
 		return a, err
@@ -107,8 +110,21 @@ func (s *podSupervisor) readAccess(ctx context.Context) (a pod.Access, _ error) 
 	a.Users, a.ACLs, err = apply.UsersAndACLs(ctx, *admin)
 	if err != nil {
 		s.broker.close()
+		return a, err
 	}
+	a.Salts, err = apply.Salts(ctx, &s.broker, slices.Sorted(maps.Keys(d.Logins())))
 	return a, err
+}
+
+// readOutcome is like readAccess, but outlasts the election of a controller. Without its result, an
+// attempt counts as interrupted.
+func (s *podSupervisor) readOutcome(ctx context.Context, d pod.Declaration) (pod.Access, error) {
+	for deadline := time.Now().Add(outcomeTime); ; sleep.For(ctx, podRetry) {
+		a, err := s.readAccess(ctx, d)
+		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+			return a, err
+		}
+	}
 }
 
 // runApply never deletes a topic, or fails because one has grown. Helm drops or renames some keys

@@ -52,6 +52,7 @@ type podSupervisor struct {
 	adminPassword []byte    // owned by watch; see keepSecret
 	// declared is the last declaration that was applied. It is owned by followDeclaration.
 	declared pod.Declaration
+	applying sync.Mutex // held while a declaration is applied, and while the broker stops
 
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas
@@ -235,8 +236,12 @@ func (s *podSupervisor) runChild(signaled context.Context) error {
 			waiting, cancel := context.WithCancel(running)
 			defer context.AfterFunc(s.urgent, cancel)()
 			defer cancel()
-			s.node.AwaitStop(waiting)
+			locked := s.awaitStop(waiting)
 			_ = child.Process.Signal(syscall.SIGTERM) // It may have ended.
+			<-running.Done()
+			if locked {
+				s.applying.Unlock()
+			}
 		case <-running.Done():
 		}
 	})
@@ -252,6 +257,18 @@ func (s *podSupervisor) runChild(signaled context.Context) error {
 		return fmt.Errorf("the broker has ended: %w", err)
 	}
 	return nil
+}
+
+// awaitStop blocks until the cluster can spare the node, and no declaration is being applied. It
+// reports whether it has locked applying. An interrupted declaration would leave out its users.
+func (s *podSupervisor) awaitStop(ctx context.Context) (locked bool) {
+	var since time.Time
+	s.node.AwaitStop(ctx, func() bool {
+		locked = s.applying.TryLock()
+		since = cmp.Or(since, time.Now())
+		return locked || time.Since(since) > outcomeTime
+	})
+	return locked
 }
 
 // command returns a command of this program with the node's variables.

@@ -1,11 +1,12 @@
 package pod
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
-	"fmt"
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,62 +17,19 @@ import (
 // An operator may remove a declared user, revoke a declared grant or add a denial by hand. No later
 // release and no rollback may undo that. So pod 0 adds each user and each grant once, and again
 // only after its own run has pruned it. It prunes only the denials that its own run has added.
-
-// maxFingerprints keeps a record within the size of a secret.
-const maxFingerprints = 20_000
+//
+// An attempt takes a record through these steps, and each is stored:
+//
+//  1. Noticing and Unchanged: what the operator has ended since the last attempt stays ended.
+//  2. Intending: if the attempt is interrupted, it may have given all that is declared.
+//  3. Observed, and Record or Attempted: this replaces step 2 with what the attempt has done.
 
 // An Access has users and ACLs.
 type Access struct {
 	Users []string
 	ACLs  []security.ACL
-}
-
-// fingerprints is an immutable list of users and ACLs, with the oldest first.
-type fingerprints []string
-
-func fingerprint(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return base64.RawStdEncoding.EncodeToString(sum[:8])
-}
-
-func userFingerprint(name string) string { return fingerprint("user " + name) }
-
-func aclFingerprint(a security.ACL) string {
-	return fingerprint(fmt.Sprintf("acl %d %q %q %d %d %d %q", a.Permission, a.Principal, a.Host,
-		a.Operation, a.Pattern, a.Resource.Type, a.Resource.Name))
-}
-
-func (f fingerprints) set() map[string]bool {
-	set := map[string]bool{}
-	for _, each := range f {
-		set[each] = true
-	}
-	return set
-}
-
-func (f fingerprints) filter(keep func(string) bool) (kept fingerprints) {
-	for _, each := range f {
-		if keep(each) {
-			kept = append(kept, each)
-		}
-	}
-	return kept
-}
-
-func (f fingerprints) without(other fingerprints) fingerprints {
-	isOther := other.set()
-	return f.filter(func(each string) bool { return !isOther[each] })
-}
-
-func (f fingerprints) within(other fingerprints) fingerprints {
-	isOther := other.set()
-	return f.filter(func(each string) bool { return isOther[each] })
-}
-
-// with makes the entries of other the newest ones.
-func (f fingerprints) with(other fingerprints) fingerprints {
-	all := append(f.without(other), slices.Sorted(maps.Keys(other.set()))...)
-	return all[max(len(all)-maxFingerprints, 0):]
+	// Salts has a text for each declared user that changes whenever a password has been set.
+	Salts map[string]string
 }
 
 func (a Access) users() (f fingerprints) {
@@ -95,12 +53,18 @@ func (a Access) denials() fingerprints { return a.acls(kmsg.ACLPermissionTypeDen
 
 func (a Access) usersAndGrants() fingerprints { return slices.Concat(a.users(), a.grants()) }
 
-// accessOf returns the users with a password and the ACLs that some runs declare.
+// accessOf returns the users and the ACLs that some runs declare.
 func accessOf(runs ...Run) (a Access) {
-	a.Users = slices.Collect(maps.Keys(Declaration{Runs: runs}.variables()))
 	for _, run := range runs {
+		var partial partialFile
+		_ = json.Unmarshal(run.File, &partial) // Applying it reports what is wrong.
+		for name, user := range partial.Users {
+			if user != nil {
+				a.Users = append(a.Users, name)
+			}
+		}
 		file, err := declare.Decode(run.File)
-		if err == nil { // Applying it reports what is wrong.
+		if err == nil {
 			a.ACLs = slices.AppendSeq(a.ACLs, maps.Keys(file.ACLs))
 		}
 	}
@@ -121,11 +85,68 @@ func (d Declaration) grantedBefore(last Applied) fingerprints {
 	}
 	i := slices.IndexFunc(d.Runs, func(run Run) bool { return run.ID == metricsRun })
 	_, done := last.Runs[metricsRun]
-	if i < 0 || done || last.Passwords[metricsVariable] != nil ||
+	if i < 0 || done || !last.Withheld || last.Passwords[metricsVariable] != nil ||
 		hasHash(last.Later, d.hashPasswords(last.Salt)[metricsVariable]) {
 		return granted
 	}
-	return granted.without(accessOf(d.Runs[i]).usersAndGrants()) // The login is a new one.
+	return granted.without(accessOf(d.Runs[i]).usersAndGrants()) // A restore has renewed it.
+}
+
+// Noticing returns a record by which no earlier grant returns for a principal whose grant an
+// operator has revoked, and no earlier password for a user whose password an operator has set. An
+// earlier grant may be a wider form of the revoked one.
+func (d Declaration) Noticing(last Applied, now Access) Applied {
+	last = last.clone()
+	last.Salt = cmp.Or(last.Salt, rand.Text())
+	ended := map[string]bool{}
+	for _, missing := range last.Granted.without(now.grants()) {
+		ended[ownerOf(missing)] = strings.HasPrefix(missing, ofRights)
+	}
+	everyone := owner(ofRights, security.AnyUser)
+	coversAll := ended[everyone]
+	ended[everyone] = slices.Contains(slices.Collect(maps.Values(ended)), true)
+	isRemoved := last.Granted.without(now.users()).set()
+	passwords := d.passwordFingerprints(last.Salt)
+	for name := range passwords {
+		ended[owner(ofLogin, name)] = now.Salts[name] != last.Salts[name] ||
+			isRemoved[userFingerprint(name)]
+	}
+	barred := last.Returning.filter(func(each string) bool {
+		return ended[ownerOf(each)] || coversAll && strings.HasPrefix(each, ofRights)
+	})
+	last.Returning = last.Returning.without(barred)
+	last.Granted = last.Granted.with(barred)
+	isBarred := last.Granted.set()
+	hashes := d.hashPasswords(last.Salt)
+	variables := d.variables()
+	for _, name := range slices.Sorted(maps.Keys(passwords)) {
+		if hash := hashes[variables[name]]; isBarred[passwords[name]] &&
+			!hasHash(last.Earlier, hash) {
+			last.Earlier = append(last.Earlier, hash)
+		}
+	}
+	return last
+}
+
+// Intending returns the record that holds if an attempt is interrupted. The next attempt then adds
+// no user and no grant of d. It sets a password only for a user whom nobody has changed. last is a
+// result of Unchanged.
+func (d Declaration) Intending(last Applied, now Access) Applied {
+	next := last.clone()
+	next.Withheld = true
+	next.Granted = last.Granted.with(accessOf(d.Runs...).usersAndGrants())
+	next.Salts = map[string]string{}
+	maps.Copy(next.Salts, last.Salts)
+	variables := d.variables()
+	var unset fingerprints
+	for name, password := range d.passwordFingerprints(last.Salt) {
+		if last.Passwords[variables[name]] == nil {
+			unset = append(unset, password)
+			next.Salts[name] = now.Salts[name]
+		}
+	}
+	next.Returning = last.Returning.with(unset)
+	return next
 }
 
 // Observed returns the record after an attempt, which may have failed, has taken the cluster from
@@ -143,6 +164,21 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	pruned := prunable.without(wanted).without(after.usersAndGrants())
 	seen := wanted.within(slices.Concat(before.usersAndGrants(), after.usersAndGrants()))
 	last.Granted = last.Granted.without(pruned).with(seen)
+	last.Returning = last.Returning.without(seen).with(pruned.within(before.grants()))
+	salts := map[string]string{}
+	for _, name := range after.Users {
+		salt := last.Salts[name]
+		if after.Salts[name] != before.Salts[name] {
+			salt = after.Salts[name]
+		}
+		if salt != "" {
+			salts[name] = salt
+		}
+	}
+	last.Salts = nil
+	if len(salts) > 0 {
+		last.Salts = salts
+	}
 	added := declared.denials().without(before.denials())
 	last.Denied = last.Denied.with(added).within(after.denials())
 	return last
@@ -157,6 +193,8 @@ func (a Applied) WithoutMetrics(before Access) Applied {
 		}
 	}
 	a.Granted = a.Granted.without(removed.usersAndGrants())
+	a.Salts = maps.Clone(a.Salts)
+	delete(a.Salts, MetricsUser)
 	return a
 }
 

@@ -20,6 +20,8 @@ type model struct {
 	record Applied
 	users  map[string][]int8
 	acls   map[security.ACL]bool
+
+	crashes bool // the pod cannot record the outcome of a failure
 }
 
 func newModel(t *testing.T) *model {
@@ -27,7 +29,9 @@ func newModel(t *testing.T) *model {
 }
 
 func (m *model) access() Access {
-	return Access{slices.Collect(maps.Keys(m.users)), slices.Collect(maps.Keys(m.acls))}
+	return Access{
+		Users: slices.Collect(maps.Keys(m.users)), ACLs: slices.Collect(maps.Keys(m.acls)),
+	}
 }
 
 func (m *model) decode(data []byte) *declare.File {
@@ -40,16 +44,19 @@ func (m *model) decode(data []byte) *declare.File {
 
 // release applies d as pod 0 does, but fails after a number of changes. A negative number is none.
 func (m *model) release(d Declaration, failsAfter int) {
-	last := d.Unchanged(m.record)
 	before := m.access()
+	last := d.Unchanged(d.Noticing(m.record, before))
+	m.record = d.Intending(last, before)
 	runs := map[string][]Setting{}
 	for _, run := range d.Runs {
 		runs[run.ID] = nil
 	}
 	for _, run := range d.Pending(last, before, false) {
 		for _, c := range m.plan(run) {
-			if failsAfter == 0 {
+			if failsAfter == 0 && !m.crashes {
 				m.record = d.Observed(last, before, m.access())
+			}
+			if failsAfter == 0 {
 				return
 			}
 			failsAfter--
@@ -137,6 +144,7 @@ func TestNoReleaseUndoesWhatAnOperatorHasEnded(t *testing.T) {
 		m := newModel(t)
 		var ended, denied fingerprints
 		for step := range 20 {
+			m.crashes = r.IntN(2) == 0
 			m.release(randomDeclaration(r, step, r.IntN(2) == 0), r.IntN(8)-4)
 			now := m.access()
 			if ended.within(now.usersAndGrants()) != nil || denied.without(now.denials()) != nil {
@@ -158,6 +166,54 @@ func TestNoReleaseUndoesWhatAnOperatorHasEnded(t *testing.T) {
 				m.acls[acl] = true
 				denied = append(denied, aclFingerprint(acl))
 			}
+		}
+	}
+}
+
+func TestRollbackReturnsNoWiderFormOfARevokedGrant(t *testing.T) {
+	granting := func(user, action string) Declaration {
+		return Declaration{Runs: []Run{{ID: user + action, Prune: true, File: fmt.Appendf(nil,
+			`{"rights": {%q: [{"allow": %q, "resources": "a", "exact": true}],
+			"other": [{"allow": %[2]q, "resources": "b", "exact": true}]}}`, user, action)}}}
+	}
+	for _, c := range []struct {
+		first, second string
+		want          int
+	}{{"bob", "bob", 1}, {"*", "bob", 1}, {"bob", "*", 0}} {
+		m := newModel(t)
+		m.release(granting(c.first, "all"), -1)
+		m.release(granting(c.second, "describe"), -1)
+		maps.DeleteFunc(m.acls, func(a security.ACL, _ bool) bool { return a.Resource.Name == "a" })
+		m.release(granting(c.first, "all"), -1)
+		if len(m.acls) != c.want {
+			t.Errorf("%+v: the rollback leaves %v", c, m.acls)
+		}
+	}
+}
+
+func TestPasswordThatWasSetByHandOutlastsAnInterruptionAndARollback(t *testing.T) {
+	first := withPasswords("A=a", "B=b")
+	second := withPasswords("A=new", "B=new")
+	salted := func(alice, bob string) Access {
+		return Access{
+			Users: []string{"alice", "bob"}, Salts: map[string]string{"alice": alice, "bob": bob},
+		}
+	}
+	before := salted("1", "1")
+	last := second.Unchanged(second.Noticing(first.Record(Applied{}, "1", nil), before))
+	interrupted := second.Intending(last, before)
+	done := second.Record(second.Observed(last, before, salted("2", "2")), "2", nil)
+	for name, c := range map[string]struct {
+		d    Declaration
+		last Applied
+		now  Access
+	}{
+		"an interruption": {second, interrupted, salted("by hand", "1")},
+		"a rollback":      {first, first.Forget(done, before.Users), salted("by hand", "2")},
+	} {
+		next := c.d.Unchanged(c.d.Noticing(c.last, c.now))
+		if got := passwordsSet(c.d, next, before.Users...); got != "bob" {
+			t.Errorf("after %s, it sets the passwords of %q", name, got)
 		}
 	}
 }

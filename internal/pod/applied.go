@@ -22,8 +22,12 @@ type Applied struct {
 	// back.
 	Later [][]byte `json:"later,omitempty"`
 	// Granted has the users and grants that were declared and not pruned, also if the cluster has
-	// gone back since. They are not added again.
+	// gone back since. They are not added again. Entries of Returning end up here too.
 	Granted fingerprints `json:"granted,omitempty"`
+	// Returning has the grants and passwords that may be given again, unless Noticing objects.
+	Returning fingerprints `json:"returning,omitempty"`
+	// Salts has Access.Salts as of the last password that pod 0 has set for each user.
+	Salts map[string]string `json:"salts,omitempty"`
 	// Denied has the denials that pod 0 has added, and so may prune.
 	Denied fingerprints `json:"denied,omitempty"`
 	// Withheld means that the cluster has gone back or was unknown, and may lack declared access.
@@ -61,8 +65,9 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
 		Lost: last.Lost && !d.HasAccess(), Withheld: last.Withheld,
-		Granted: last.Granted.with(declared.usersAndGrants()),
-		Denied:  last.Denied.within(declared.denials()),
+		Granted:   last.Granted.with(declared.usersAndGrants()),
+		Denied:    last.Denied.within(declared.denials()),
+		Returning: last.Returning, Salts: last.Salts,
 	}
 }
 
@@ -89,6 +94,8 @@ func (d Declaration) FormerSuperUsers(last Applied) (users []string) {
 func (d Declaration) Unchanged(last Applied) Applied {
 	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
 	kept.Granted = last.Granted
+	kept.Returning = last.Returning
+	kept.Salts = last.Salts
 	kept.Denied = last.Denied
 	kept.Withheld = last.Withheld
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
@@ -191,7 +198,7 @@ func (a Applied) withoutSetPasswords(run Run, existing []string) Run {
 	wasGranted := a.Granted.set()
 	for name, user := range users {
 		switch exists := slices.Contains(existing, name); {
-		case user[passwordKey] == "":
+		case user == nil:
 		case !exists && (a.hasSet(user) || wasGranted[userFingerprint(name)]):
 			delete(users, name)
 			run.Removed = append(run.Removed, name)

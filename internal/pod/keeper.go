@@ -120,6 +120,8 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 		a.Later = nil
 		a.Earlier = nil
 		a.Granted = nil
+		a.Returning = nil
+		a.Salts = nil
 		a.Lost = false
 		r.Given = nil
 	// A client may have removed the setting, or the backup may be older than all declarations.
@@ -199,6 +201,16 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 // Write replaces the record with one that has no new part.
 func (k *Keeper) Write(ctx context.Context, a Applied) error {
 	return k.store(ctx, k.last.with(a, time.Now()))
+}
+
+// Intend is like Write for the record of an attempt that is about to begin. After an error the
+// attempt does not begin, so Intend tries to store the record without it.
+func (k *Keeper) Intend(ctx context.Context, with, without Applied) error {
+	err := k.Write(ctx, with)
+	if err != nil {
+		_ = k.Write(ctx, without) // Its file is the newer copy, even if the secret fails again.
+	}
+	return err
 }
 
 func (k *Keeper) store(ctx context.Context, next keptRecord) error {

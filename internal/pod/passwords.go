@@ -57,6 +57,16 @@ func (d Declaration) variables() map[string]string {
 	return byUser
 }
 
+// passwordFingerprints returns those of the declared passwords, by user.
+func (d Declaration) passwordFingerprints(salt string) map[string]string {
+	hashes := d.hashPasswords(salt)
+	byUser := d.variables()
+	for name, variable := range byUser {
+		byUser[name] = passwordFingerprint(name, hashes[variable])
+	}
+	return byUser
+}
+
 // Logins returns the declared passwords by user.
 func (d Declaration) Logins() map[string]string {
 	passwords := d.passwords()
@@ -111,10 +121,13 @@ func (d Declaration) Attempted(last Applied, inForce []string) Applied {
 func (d Declaration) Accepting(last Applied) Applied {
 	declared := slices.Collect(maps.Values(d.hashPasswords(last.Salt)))
 	_, earlier, _ := d.sortPasswords(last)
+	accepted := slices.AppendSeq(accessOf(d.Runs...).usersAndGrants(),
+		maps.Values(d.passwordFingerprints(last.Salt)))
 	return Applied{
 		Salt: last.Salt, Metrics: last.Metrics, SuperUsers: last.SuperUsers,
 		Earlier: slices.DeleteFunc(earlier, func(h []byte) bool { return hasHash(declared, h) }),
-		Granted: last.Granted.without(accessOf(d.Runs...).usersAndGrants()), Denied: last.Denied,
+		Granted: last.Granted.without(accepted), Returning: last.Returning.without(accepted),
+		Denied: last.Denied, Salts: last.Salts,
 	}
 }
 
@@ -156,5 +169,11 @@ func (d Declaration) Forget(a Applied, users []string) Applied {
 		return slices.ContainsFunc(users,
 			func(name string) bool { return bytes.Equal(hash, hashes[variables[name]]) })
 	})
+	var ended fingerprints
+	for _, name := range users {
+		ended = append(ended, passwordFingerprint(name, hashes[variables[name]]))
+	}
+	a.Granted = a.Granted.without(ended)
+	a.Returning = a.Returning.with(ended)
 	return a
 }

@@ -37,14 +37,19 @@ type Node struct {
 	Mark string
 }
 
-// AwaitStop returns when the node may stop after the signal, or when ctx is done.
-func (n *Node) AwaitStop(ctx context.Context) {
+// AwaitStop returns when the node may stop after the signal, or when ctx is done. isIdle is asked
+// last, and reports whether the pod's own work allows the stop.
+func (n *Node) AwaitStop(ctx context.Context, isIdle func() bool) {
 	signaled := time.Now()
 	s := &stop{Node: n, signaled: signaled, answered: signaled, run: rand.Text()}
 	var last string
 	var logged time.Time
 	for ; ctx.Err() == nil; sleep.For(ctx, stopInterval) {
 		stops, why := s.attempt(ctx)
+		if stops && !isIdle() {
+			stops = false
+			why = "it is applying the declaration"
+		}
 		if stops {
 			n.Log.Info("stopping the node", "why", why)
 			return

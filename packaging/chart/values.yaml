@@ -83,8 +83,8 @@ restore:
   acceptExpiry: false
   # Go on although passwords, tokens or rights that have ended since the backup will work again.
   acceptOldLogins: false
-  # After a restore or the loss of all volumes, add the declared users and grants and set the
-  # declared passwords, even those that someone has removed or replaced by hand.
+  # After a restore, the loss of all volumes or a crash of pod 0, add the declared users and grants
+  # and set their passwords, even those that someone has removed or replaced by hand.
   setDeclaredLogins: false
   # These three consents need their last day in UTC, such as "2027-01-08". The end keeps them from
   # covering a later restore.

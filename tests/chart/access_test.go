@@ -298,6 +298,45 @@ func TestFailingDeclarationUndoesNoRevocation(t *testing.T) {
 	}
 }
 
+// Each run takes seconds. A deletion waits for the first, a revocation falls into the second, and
+// SIGINT interrupts the third.
+func TestInterruptedDeclarationUndoesNoRevocation(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("app", map[string][]byte{"password": []byte("a-long-password-1")})
+	values := upgrade + "--set replicas=1"
+	s.helm(values + " --wait")
+	declare := func(prefix string) {
+		for i := range 200 {
+			values += fmt.Sprintf(",declare.users.%s%03d.passwordSecret.name=app", prefix, i)
+		}
+		values += fmt.Sprintf(",declare.rights.%s000[0].allow=describe,"+
+			"declare.rights.%[1]s000[0].resources={%[1]s-topic}", prefix)
+		s.helm(values)
+		s.await(logOf(0), "user "+prefix+"199")
+	}
+	declare("first")
+	s.run("kubectl delete pod oncelog-0")
+	s.settle(1)
+	s.await(inPod(0, "user list"), "first199")
+
+	for _, prefix := range []string{"second", "third"} {
+		declare(prefix)
+		s.await(inPod(0, "export"), prefix+"-topic")
+		s.run(inPod(0, fmt.Sprintf("revoke %s000 describe %[1]s-topic", prefix)))
+		if prefix == "third" {
+			s.feed("kubectl exec -i oncelog-0 -- bash -e", "kill -INT 1")
+			s.await("kubectl get pod oncelog-0 -o yaml", "restartCount: 1")
+			s.settle(1)
+		} else {
+			s.await(logOf(0), "second199(.|\n)*applied the declaration")
+		}
+		if state := s.run(inPod(0, "export")); strings.Contains(state, prefix+"-topic") {
+			t.Errorf("the %s grant has returned", prefix)
+		}
+	}
+}
+
 // bucketWithLogin starts a bucket, puts its login into the secret s3, and returns its URL.
 func (s *site) bucketWithLogin() string {
 	secret := rand.Text()

@@ -37,16 +37,19 @@ func TestRollbackUndoesOnlyTheRightsThatAReleaseHasChanged(t *testing.T) {
 	s := newSite(t)
 	const values = upgrade + "--wait --set replicas=1,prune=true," +
 		"declare.rights.bob[0].allow=describe,declare.rights.bob[0].resources="
-	s.helm(values + "{orders,revoked,pruned}")
+	s.helm(values + "{orders,revoked,wider}," +
+		"declare.rights.eve[0].allow=describe,declare.rights.eve[0].resources={pruned}")
 	s.run(inPod(0, "revoke bob describe revoked"))
 	s.run(inPod(0, "deny bob describe manual"))
 	s.helm(values + "{orders},declare.rights.bob[1].deny=describe," +
 		"declare.rights.bob[1].resources={manual,declared}")
-	s.await(logOf(0), "- allow bob describe pruned(.|\n)*applied the declaration")
+	s.await(logOf(0), "- allow eve describe pruned(.|\n)*applied the declaration")
 	s.helm("rollback oncelog")
 	s.await(logOf(0), "- deny bob describe declared(.|\n)*applied the declaration")
 	state := s.run(inPod(0, "export"))
-	for name, want := range map[string]bool{"pruned": true, "manual": true, "revoked": false} {
+	for name, want := range map[string]bool{
+		"pruned": true, "manual": true, "revoked": false, "wider": false,
+	} {
 		if strings.Contains(state, "["+name+"]") != want {
 			t.Errorf("the right on %s is wrong after the rollback:\n%s", name, state)
 		}

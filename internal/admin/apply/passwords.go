@@ -94,6 +94,31 @@ func InForce(
 	return slices.Sorted(maps.Keys(matching)), err
 }
 
+// Salts returns a text for each existing user that changes whenever a password has been set. It is
+// that of the mechanism which a run sets last, so it stays if a run is interrupted halfway.
+func Salts(ctx context.Context, c survey.Cluster, names []string) (map[string]string, error) {
+	last := slices.Max(slices.Collect(maps.Keys(hashes)))
+	salts := map[string]string{}
+	for batch := range slices.Chunk(names, usersPerCheck) {
+		users := map[string][]report.Salted{}
+		for _, name := range batch {
+			users[name] = nil
+		}
+		access, err := checkAccess(ctx, c, users)
+		if err != nil {
+			return nil, err
+		}
+		for name, all := range access.Salts {
+			for _, salted := range all {
+				if salted.Mechanism == last {
+					salts[name] += fmt.Sprintf("%.8x", sha256.Sum256(salted.Salt))
+				}
+			}
+		}
+	}
+	return salts, nil
+}
+
 // comparePasswords sets the mechanisms for which each existing user has its password.
 func comparePasswords(
 	ctx context.Context, c survey.Cluster, passwords map[string]string, matching map[string][]int8,

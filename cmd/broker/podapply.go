@@ -188,7 +188,8 @@ func (s *podSupervisor) applyChanges(
 	if err != nil {
 		return next, err
 	}
-	before, err := s.readAccess(ctx, d)
+	watched := d.Watched(last)
+	before, err := s.readAccess(ctx, watched)
 	if err != nil {
 		return next, err
 	}
@@ -216,7 +217,7 @@ func (s *podSupervisor) applyChanges(
 	if exit, ok := errors.AsType[*exec.ExitError](failure); ok && exit.ExitCode() == exitUndone {
 		return next, failure // The outcome would not show what the run has given.
 	}
-	after, err := s.readOutcome(ctx, d)
+	after, err := s.readOutcome(ctx, watched)
 	if err != nil {
 		return next, errors.Join(failure, err)
 	}
@@ -230,7 +231,7 @@ func (s *podSupervisor) applyChanges(
 	if err != nil {
 		return next, errors.Join(failure, err)
 	}
-	next = d.Attempted(next, inForce)
+	next = d.Attempted(next, before, inForce)
 	if reflect.DeepEqual(next, last) {
 		return next, errors.Join(failure, record.Write(ctx, next))
 	}
@@ -280,7 +281,7 @@ func (s *podSupervisor) dropMetrics(
 	if !d.DropsMetrics(last) {
 		return last, nil
 	}
-	existing, err := s.readAccess(ctx, pod.Declaration{})
+	existing, err := s.readAccess(ctx, nil)
 	if err != nil || !slices.Contains(existing.Users, pod.MetricsUser) {
 		return last, err
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -102,7 +101,7 @@ func (s *podSupervisor) dryRun(
 	return result.Changes, err
 }
 
-func (s *podSupervisor) readAccess(ctx context.Context, d pod.Declaration) (a pod.Access, _ error) {
+func (s *podSupervisor) readAccess(ctx context.Context, watched []string) (a pod.Access, _ error) {
 	admin, err := s.broker.connect(ctx)
 	if err != nil {
 		return a, err
@@ -112,15 +111,15 @@ func (s *podSupervisor) readAccess(ctx context.Context, d pod.Declaration) (a po
 		s.broker.close()
 		return a, err
 	}
-	a.Salts, err = apply.Salts(ctx, &s.broker, slices.Sorted(maps.Keys(d.Logins())))
+	a.Salts, err = apply.Salts(ctx, &s.broker, watched)
 	return a, err
 }
 
 // readOutcome is like readAccess, but outlasts the election of a controller. Without its result, an
 // attempt counts as interrupted.
-func (s *podSupervisor) readOutcome(ctx context.Context, d pod.Declaration) (pod.Access, error) {
+func (s *podSupervisor) readOutcome(ctx context.Context, watched []string) (pod.Access, error) {
 	for deadline := time.Now().Add(outcomeTime); ; sleep.For(ctx, podRetry) {
-		a, err := s.readAccess(ctx, d)
+		a, err := s.readAccess(ctx, watched)
 		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
 			return a, err
 		}

@@ -28,7 +28,7 @@ import (
 type Access struct {
 	Users []string
 	ACLs  []security.ACL
-	// Salts has a text for each declared user that changes whenever a password has been set.
+	// Salts has a text for each watched user that changes whenever a password has been set.
 	Salts map[string]string
 }
 
@@ -107,7 +107,7 @@ func (d Declaration) Noticing(last Applied, now Access) Applied {
 	ended[everyone] = slices.Contains(slices.Collect(maps.Values(ended)), true)
 	isRemoved := last.Granted.without(now.users()).set()
 	passwords := d.passwordFingerprints(last.Salt)
-	for name := range passwords {
+	for _, name := range d.Watched(last) {
 		ended[owner(ofLogin, name)] = now.Salts[name] != last.Salts[name] ||
 			isRemoved[userFingerprint(name)]
 	}
@@ -115,6 +115,11 @@ func (d Declaration) Noticing(last Applied, now Access) Applied {
 		return ended[ownerOf(each)] || coversAll && strings.HasPrefix(each, ofRights)
 	})
 	last.Returning = last.Returning.without(barred)
+	for name := range last.Salts {
+		if now.Salts[name] == "" {
+			last.setSalt(name, "")
+		}
+	}
 	last.Granted = last.Granted.with(barred)
 	isBarred := last.Granted.set()
 	hashes := d.hashPasswords(last.Salt)
@@ -132,26 +137,55 @@ func (d Declaration) Noticing(last Applied, now Access) Applied {
 // no user and no grant of d. It sets a password only for a user whom nobody has changed. last is a
 // result of Unchanged.
 func (d Declaration) Intending(last Applied, now Access) Applied {
-	next := last.clone()
+	next := d.withUnsetPasswords(last, now)
 	next.Withheld = true
 	next.Granted = last.Granted.with(accessOf(d.Runs...).usersAndGrants())
-	next.Salts = map[string]string{}
-	maps.Copy(next.Salts, last.Salts)
-	variables := d.variables()
-	var unset fingerprints
-	for name, password := range d.passwordFingerprints(last.Salt) {
-		if last.Passwords[variables[name]] == nil {
-			unset = append(unset, password)
-			next.Salts[name] = now.Salts[name]
-		}
-	}
-	next.Returning = last.Returning.with(unset)
 	return next
+}
+
+// withUnsetPasswords returns a record by which each declared password that is not known to be set
+// is set only while its user stays as before. An attempt may have set it, or a part of it.
+func (d Declaration) withUnsetPasswords(a Applied, before Access) Applied {
+	a = a.clone()
+	variables := d.variables()
+	var set, unset fingerprints
+	for name, password := range d.passwordFingerprints(a.Salt) {
+		if a.Passwords[variables[name]] != nil {
+			set = append(set, password)
+			continue
+		}
+		unset = append(unset, password)
+		a.setSalt(name, before.Salts[name])
+	}
+	a.Returning = a.Returning.without(set).with(unset)
+	return a
+}
+
+// setSalt keeps the record in the form that it has after decoding.
+func (a *Applied) setSalt(name, salt string) {
+	if a.Salts == nil {
+		a.Salts = map[string]string{}
+	}
+	a.Salts[name] = salt
+	if salt == "" {
+		delete(a.Salts, name)
+	}
+	if len(a.Salts) == 0 {
+		a.Salts = nil
+	}
+}
+
+// Watched returns the users whose Access.Salts an attempt needs.
+func (d Declaration) Watched(last Applied) []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(last.Salts)), maps.Keys(d.variables()))
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Observed returns the record after an attempt, which may have failed, has taken the cluster from
 // one access to another. last is a result of Unchanged.
 func (d Declaration) Observed(last Applied, before, after Access) Applied {
+	last = last.clone()
 	declared := accessOf(d.Runs...)
 	var prunable fingerprints
 	if d.prunes("users") {
@@ -165,19 +199,15 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	seen := wanted.within(slices.Concat(before.usersAndGrants(), after.usersAndGrants()))
 	last.Granted = last.Granted.without(pruned).with(seen)
 	last.Returning = last.Returning.without(seen).with(pruned.within(before.grants()))
-	salts := map[string]string{}
-	for _, name := range after.Users {
-		salt := last.Salts[name]
-		if after.Salts[name] != before.Salts[name] {
-			salt = after.Salts[name]
-		}
-		if salt != "" {
-			salts[name] = salt
+	for name := range before.Salts {
+		if after.Salts[name] == "" {
+			last.setSalt(name, "")
 		}
 	}
-	last.Salts = nil
-	if len(salts) > 0 {
-		last.Salts = salts
+	for name, salt := range after.Salts {
+		if salt != before.Salts[name] {
+			last.setSalt(name, salt)
+		}
 	}
 	added := declared.denials().without(before.denials())
 	last.Denied = last.Denied.with(added).within(after.denials())
@@ -193,8 +223,8 @@ func (a Applied) WithoutMetrics(before Access) Applied {
 		}
 	}
 	a.Granted = a.Granted.without(removed.usersAndGrants())
-	a.Salts = maps.Clone(a.Salts)
-	delete(a.Salts, MetricsUser)
+	a = a.clone()
+	a.setSalt(MetricsUser, "")
 	return a
 }
 

@@ -203,13 +203,20 @@ func TestPasswordThatWasSetByHandOutlastsAnInterruptionAndARollback(t *testing.T
 	last := second.Unchanged(second.Noticing(first.Record(Applied{}, "1", nil), before))
 	interrupted := second.Intending(last, before)
 	done := second.Record(second.Observed(last, before, salted("2", "2")), "2", nil)
+	failed := second.Attempted(second.Observed(last, before, before), before, nil)
+	ended := first.Forget(done, before.Users)
+	var none Declaration
+	dropped := none.Record(none.Unchanged(none.Noticing(ended, salted("by hand", "2"))), "3", nil)
+	dropped.Salts = nil // The run has pruned both users.
 	for name, c := range map[string]struct {
 		d    Declaration
 		last Applied
 		now  Access
 	}{
 		"an interruption": {second, interrupted, salted("by hand", "1")},
-		"a rollback":      {first, first.Forget(done, before.Users), salted("by hand", "2")},
+		"a failure":       {second, failed, salted("by hand", "1")},
+		"a rollback":      {first, ended, salted("by hand", "2")},
+		"a pruning":       {first, dropped, salted("", "")},
 	} {
 		next := c.d.Unchanged(c.d.Noticing(c.last, c.now))
 		if got := passwordsSet(c.d, next, before.Users...); got != "bob" {

@@ -61,13 +61,14 @@ func (a Applied) AwaitsConsent() bool {
 func (d Declaration) Record(last Applied, release string, runs map[string][]Setting) Applied {
 	declared := accessOf(d.Runs...)
 	salt := cmp.Or(last.Salt, rand.Text())
+	passwords := slices.Collect(maps.Values(d.passwordFingerprints(salt)))
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
 		Lost: last.Lost && !d.HasAccess(), Withheld: last.Withheld,
 		Granted:   last.Granted.with(declared.usersAndGrants()),
 		Denied:    last.Denied.within(declared.denials()),
-		Returning: last.Returning, Salts: last.Salts,
+		Returning: last.Returning.without(passwords), Salts: last.Salts,
 	}
 }
 

@@ -201,7 +201,7 @@ func TestOnlyTheLoginForMetricsIsSetWithoutARecord(t *testing.T) {
 
 func TestFailedAttemptSetsNoPasswordTwice(t *testing.T) {
 	d := withPasswords("A=a", "B=b")
-	last := d.Unchanged(d.Attempted(d.Unchanged(Applied{}), []string{"alice"}))
+	last := d.Unchanged(d.Attempted(d.Unchanged(Applied{}), Access{}, []string{"alice"}))
 	if got := passwordsSet(d, last); got != "bob" {
 		t.Errorf("the next attempt sets the passwords of %q", got)
 	}

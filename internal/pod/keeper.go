@@ -150,6 +150,7 @@ func (a Applied) clone() Applied {
 	a.Later = slices.Clone(a.Later)
 	a.Passwords = maps.Clone(a.Passwords)
 	a.Runs = maps.Clone(a.Runs)
+	a.Salts = maps.Clone(a.Salts)
 	return a
 }
 

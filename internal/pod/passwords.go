@@ -101,11 +101,8 @@ func (d Declaration) AssumePasswords(a Applied) Applied {
 }
 
 // Attempted returns the record after an attempt that has failed. inForce has the users who have
-// their declared passwords. last is a result of Unchanged.
-func (d Declaration) Attempted(last Applied, inForce []string) Applied {
-	if inForce == nil {
-		return last
-	}
+// their declared passwords. last is a result of Observed.
+func (d Declaration) Attempted(last Applied, before Access, inForce []string) Applied {
 	next := last.clone()
 	next.Salt = cmp.Or(next.Salt, rand.Text())
 	hashes := d.hashPasswords(next.Salt)
@@ -113,7 +110,7 @@ func (d Declaration) Attempted(last Applied, inForce []string) Applied {
 	for _, name := range inForce {
 		next.Passwords[variables[name]] = hashes[variables[name]]
 	}
-	return next
+	return d.withUnsetPasswords(next, before)
 }
 
 // Accepting returns a record by which all of d is applied again, although an operator may have

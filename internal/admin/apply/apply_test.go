@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,5 +43,27 @@ func TestUserWhoIsRemovedDuringARunStaysRemoved(t *testing.T) {
 	}
 	if !errors.Is(err, ErrUndone) || requests != len(hashes) {
 		t.Errorf("after %d requests, the run ends with %v", requests, err)
+	}
+}
+
+// A run sends a request for each mechanism, and may fail between them.
+func TestPasswordOfOneMechanismIsNotInForce(t *testing.T) {
+	c := surveytest.Start(t)
+	passwords := map[string]string{"half": "a-long-password", "whole": "a-long-password"}
+	run := Run{Admin: admin.Over(c), Passwords: passwords}
+	defer run.Admin.Close()
+	err := run.alterUsers(t.Context(), []declare.Change{
+		{Name: "half", Mechanisms: []int8{1}}, {Name: "whole", Mechanisms: []int8{1, 2}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	users, err := InForce(t.Context(), c, passwords)
+	if err != nil || !slices.Equal(users, []string{"whole"}) {
+		t.Errorf("in force: %v, %v", users, err)
+	}
+	salts, err := Salts(t.Context(), c, []string{"half", "whole"})
+	if err != nil || salts["half"] != "" || salts["whole"] == "" {
+		t.Errorf("salts: %v, %v", salts, err)
 	}
 }

@@ -78,7 +78,7 @@ func (r *Run) readAccess(ctx context.Context, s *declare.State) error {
 	return comparePasswords(ctx, r.Admin.Cluster(), r.Passwords, s.Users)
 }
 
-// InForce returns the users who have the password that a map gives for them.
+// InForce returns the users who have the password that a map gives for them, in all mechanisms.
 func InForce(
 	ctx context.Context, c survey.Cluster, passwords map[string]string,
 ) (users []string, _ error) {
@@ -90,7 +90,7 @@ func InForce(
 	}
 	matching := map[string][]int8{}
 	err := comparePasswords(ctx, c, passwords, matching)
-	maps.DeleteFunc(matching, func(_ string, m []int8) bool { return len(m) == 0 })
+	maps.DeleteFunc(matching, func(_ string, m []int8) bool { return len(m) < len(hashes) })
 	return slices.Sorted(maps.Keys(matching)), err
 }
 

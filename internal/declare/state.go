@@ -82,8 +82,9 @@ func exportsOfTopic(key string) bool {
 	return known && !isThrottle(key)
 }
 
+// prunesOfTopic keeps min.insync.replicas, which a cluster may have given to a new topic.
 func prunesOfTopic(key string) bool {
-	return exportsOfTopic(key) && !slices.Contains(automatic, key)
+	return exportsOfTopic(key) && !slices.Contains(automatic, key) && key != minInSync
 }
 
 // exports reports whether a file should have a setting that the cluster has. Kafka's tools can set

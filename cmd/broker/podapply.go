@@ -196,11 +196,11 @@ func (s *podSupervisor) applyChanges(
 	last = d.Noticing(last, before)
 	if release.SetsLogins && last.Withheld {
 		last = d.Accepting(last)
-	} else if last.Lost && d.Env != nil && (d.HasAccess() || !d.OwnsMetrics) {
-		s.log.Warn("no declared password is set, because this cluster is not the one of pod 0's "+
-			"record, and an operator may have replaced one",
-			"advice", `run "oncelog user passwd" or "user add", or set restore.setDeclaredLogins`)
-		last = d.AssumePasswords(last)
+	} else if last.Lost {
+		last, err = s.assumePasswords(ctx, d, last, before)
+		if err != nil {
+			return next, err
+		}
 	}
 	isSameRelease := last.Release == release.Declared
 	last = d.Unchanged(last)
@@ -238,6 +238,31 @@ func (s *podSupervisor) applyChanges(
 	return next, errors.Join(failure, record.Commit(ctx, next))
 }
 
+// assumePasswords returns a Lost record that sets no password which an operator may have replaced.
+// A later release fails instead, because it may be meant to end the password in force.
+func (s *podSupervisor) assumePasswords(
+	ctx context.Context, d pod.Declaration, last pod.Applied, existing pod.Access,
+) (pod.Applied, error) {
+	const advice = `run "oncelog user passwd" or "user add", or set restore.setDeclaredLogins`
+	unknown := d.Unknown(last)
+	if len(unknown) == 0 {
+		return last, nil
+	}
+	inForce, err := apply.InForce(ctx, &s.broker, unknown)
+	if err != nil {
+		return last, err
+	}
+	for _, name := range existing.Users {
+		if last.Resumed && unknown[name] != "" && !slices.Contains(inForce, name) {
+			return last, fmt.Errorf("nothing is applied, because %s has another password, and "+
+				"since the restore pod 0 cannot tell which is newer: %s", name, advice)
+		}
+	}
+	s.log.Warn("no declared password is set, because this cluster is not the one of pod 0's "+
+		"record, and an operator may have replaced one", "advice", advice)
+	return d.AssumePasswords(last), nil
+}
+
 func (s *podSupervisor) warnOfReturned(ctx context.Context, logins map[string]string) error {
 	inForce, err := apply.InForce(ctx, &s.broker, logins)
 	for _, name := range slices.Sorted(maps.Keys(logins)) {
@@ -258,6 +283,7 @@ func (s *podSupervisor) forgetDeclaration(
 	emptied := pod.Applied{
 		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Granted: last.Granted,
 		Lost: last.Lost, Withheld: last.Withheld, Returning: last.Returning, Salts: last.Salts,
+		Resumed: last.Lost,
 	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil

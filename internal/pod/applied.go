@@ -41,6 +41,9 @@ type Applied struct {
 	// Lost means that the cluster has got declarations of which there is no record. It lasts until
 	// users or rights are declared.
 	Lost bool `json:"lost,omitempty"`
+	// Resumed means that a release has been applied while the record was Lost. A password of a
+	// later release may be an old one that has been copied, or the operator's new one.
+	Resumed bool `json:"resumed,omitempty"`
 }
 
 // A Setting is one of a topic, or of all nodes if Topic is empty.
@@ -60,12 +63,13 @@ func (a Applied) AwaitsConsent() bool {
 // Observed.
 func (d Declaration) Record(last Applied, release string, runs map[string][]Setting) Applied {
 	declared := accessOf(d.Runs...)
+	lost := last.Lost && !d.HasAccess()
 	salt := cmp.Or(last.Salt, rand.Text())
 	passwords := slices.Collect(maps.Values(d.passwordFingerprints(salt)))
 	return Applied{
 		Release: release, Digest: d.Digest, Salt: salt, Passwords: d.hashPasswords(salt),
 		Earlier: last.Earlier, Runs: runs, SuperUsers: d.SuperUsers,
-		Lost: last.Lost && !d.HasAccess(), Withheld: last.Withheld,
+		Lost: lost, Resumed: lost, Withheld: last.Withheld,
 		Granted:   last.Granted.with(declared.usersAndGrants()),
 		Denied:    last.Denied.within(declared.denials()),
 		Returning: last.Returning.without(passwords), Salts: last.Salts,
@@ -99,6 +103,7 @@ func (d Declaration) Unchanged(last Applied) Applied {
 	kept.Salts = last.Salts
 	kept.Denied = last.Denied
 	kept.Withheld = last.Withheld
+	kept.Resumed = last.Resumed
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(last.SuperUsers, d.SuperUsers))))
 	kept.Passwords, kept.Earlier, kept.Later = d.sortPasswords(last)

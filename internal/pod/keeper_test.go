@@ -158,3 +158,18 @@ func TestRestoreWithoutAnyRecordCountsAsLostUntilUsersAreDeclared(t *testing.T) 
 		t.Error("the record stays lost")
 	}
 }
+
+func TestLostRecordAssumesOnlyTheFirstPasswordOfAUser(t *testing.T) {
+	d := Declaration{Env: []string{metricsVariable + "=old"}, Runs: []Run{{ID: metricsRun,
+		File: []byte(`{"users": {"prometheus": {"passwordEnv": "PASSWORD_METRICS"}}}`)}}}
+	last := d.Unchanged(d.AssumePasswords(Applied{Lost: true}))
+	if got := passwordsSet(d, last, MetricsUser); got != "" || last.Resumed {
+		t.Errorf("the first release sets the passwords of %q", got)
+	}
+	last = d.Record(last, "1", map[string][]Setting{metricsRun: nil})
+	d.Env[0] = metricsVariable + "=new"
+	last = d.Unchanged(d.AssumePasswords(last))
+	if got := passwordsSet(d, last, MetricsUser); got != MetricsUser || !last.Resumed {
+		t.Errorf("a new password is set for %q, in %+v", got, last)
+	}
+}

@@ -81,19 +81,30 @@ func hasHash(hashes [][]byte, hash []byte) bool {
 	return slices.ContainsFunc(hashes, func(h []byte) bool { return bytes.Equal(h, hash) })
 }
 
-// AssumePasswords returns a record by which the passwords of d have been set. They count as
+// Unknown returns the declared passwords, by user, that a Lost record knows nothing about. A
+// password that replaces one of the record is the operator's new decision. So is the password for
+// metrics in the pods' own secret, where a restore has renewed it.
+func (d Declaration) Unknown(a Applied) map[string]string {
+	logins := d.Logins()
+	variables := d.variables()
+	isReturning := a.Returning.set()
+	passwords := d.passwordFingerprints(a.Salt)
+	maps.DeleteFunc(logins, func(name, _ string) bool {
+		return a.Passwords[variables[name]] != nil || isReturning[passwords[name]] ||
+			d.OwnsMetrics && variables[name] == metricsVariable
+	})
+	return logins
+}
+
+// AssumePasswords returns a record by which the Unknown passwords have been set. They count as
 // earlier ones too, because nobody has seen them in force, and a later restore must not set them.
-// The login for metrics gets its password if that is in the pods' own secret, where a restore has
-// renewed it.
 func (d Declaration) AssumePasswords(a Applied) Applied {
 	a = a.clone()
 	a.Salt = cmp.Or(a.Salt, rand.Text())
-	a.Passwords = d.hashPasswords(a.Salt)
-	if d.OwnsMetrics {
-		delete(a.Passwords, metricsVariable)
-	}
-	for _, hash := range slices.SortedFunc(maps.Values(a.Passwords), bytes.Compare) {
-		if !hasHash(a.Earlier, hash) {
+	hashes := d.hashPasswords(a.Salt)
+	variables := d.variables()
+	for _, name := range slices.Sorted(maps.Keys(d.Unknown(a))) {
+		if hash := hashes[variables[name]]; !hasHash(a.Earlier, hash) {
 			a.Earlier = append(a.Earlier, hash)
 		}
 	}

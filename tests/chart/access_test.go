@@ -346,6 +346,28 @@ func (s *site) bucketWithLogin() string {
 	return s.startS3(secret)
 }
 
+func TestFirstDeclarationOnAnUnknownClusterKeepsNoOtherPasswordQuietly(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const (
+		values = upgrade + "--set replicas=1"
+		bob    = ",declare.users.bob.passwordSecret.name=bob"
+	)
+	s.helm(values + ",declare.users.alice.passwordSecret.name=bob --wait")
+	s.helm(values + ",declare.topics.orders.partitions=1")
+	s.await(logOf(0), "topic orders(.|\n)*applied the declaration")
+	s.run("kubectl delete --wait=false pvc/data-oncelog-0")
+	s.run("kubectl delete pod/oncelog-0")
+	s.await(logOf(0), "topic orders(.|\n)*applied the declaration")
+	s.run(inPod(0, "user add bob"))
+	s.helm(values + bob)
+	s.await(logOf(0), "bob has another password")
+	s.await("kubectl get statefulset oncelog", "0/1")
+	s.helm(values + bob + ",restore.setDeclaredLogins=true,restore.acceptUntil=2999-01-01")
+	s.await(logOf(0), "~ user bob(.|\n)*applied the declaration")
+}
+
 func TestEndedAccessOutlastsAChangeAndTheOnlyVolume(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -51,7 +51,7 @@ whole file is checked before the first change. After a failure, run it again.
 
 Nothing is removed without --prune, which touches only the sections that have
 entries. On a terminal it asks before a removal, more partitions, a shorter
-retention or another cleanup.policy. If nobody is asked, a YAML file must end
+retention or a wider cleanup.policy. If nobody is asked, a YAML file must end
 with the line "..." to remove anything, so that a truncated file does not.
 
 The exit code is 0 for success, 1 for a refusal or a failure, and 2 for a

@@ -140,7 +140,7 @@ func topicSetCommand() command {
 		usage:   "NAME [KEY=VALUE...] [flags]",
 		summary: "change or reset the settings of a topic",
 		details: `All settings change, or none. On a terminal it asks before a shorter retention
-or another cleanup.policy, which may delete records.
+or a wider cleanup.policy, which may delete records.
 
 ` + unitDetails + `
 

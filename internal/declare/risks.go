@@ -74,7 +74,7 @@ func (s *State) riskOfSetting(key string, to *string) string {
 func keepsLess(key, from, to string) bool {
 	switch key {
 	case defaultPolicy:
-		return to != from
+		return setting.AddsCleanup(from, to)
 	case cleanerSwitch:
 		return strings.EqualFold(from, "false") && !strings.EqualFold(to, "false")
 	case uncleanElection:

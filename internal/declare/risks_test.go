@@ -27,6 +27,7 @@ func TestSettingsThatKeepLess(t *testing.T) {
 		{"", "log.cleaner.enable=false", ""},
 		{"", uncleanElection + "=true", uncleanElection},
 		{uncleanElection + "=true", "", ""},
+		{"log.cleanup.policy=compact,delete", "log.cleanup.policy=compact", ""},
 		{"log.cleaner.threads=0", "", "log.cleaner.threads"},
 		{"log.cleaner.threads=4", "", ""},
 		{"", "log.disk.budget=8% log.cleanup.policy=compact", "log.cleanup.policy log.disk.budget"},

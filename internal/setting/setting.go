@@ -93,11 +93,20 @@ func MayDelete(key, from string, to *string) bool {
 	case to == nil:
 		return true
 	case !isRetention(key):
-		return *to != from
+		return AddsCleanup(from, *to)
 	}
 	before, _ := strconv.ParseInt(from, 10, 64)
 	after, _ := strconv.ParseInt(*to, 10, 64)
 	return after >= 0 && (before < 0 || after < before)
+}
+
+// AddsCleanup reports whether a cleanup.policy has a part that another lacks.
+func AddsCleanup(from, to string) bool {
+	parts := func(policy string) []string {
+		return strings.Fields(strings.ReplaceAll(policy, ",", " "))
+	}
+	return slices.ContainsFunc(parts(to),
+		func(part string) bool { return !slices.Contains(parts(from), part) })
 }
 
 // DefaultMayDelete is like [MayDelete] for a setting of all nodes, whose present value may differ

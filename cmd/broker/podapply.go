@@ -26,6 +26,8 @@ const (
 	maxDeclarationBackoff = 2 * time.Minute
 	// outcomeTime is how long pod 0 tries to learn what a run has done. A stop waits as long.
 	outcomeTime = time.Minute
+	// appliedSuffix ends the name of the secret of a pod.Keeper.
+	appliedSuffix = "-applied"
 )
 
 var (
@@ -66,7 +68,7 @@ func (s *podSupervisor) idle(ctx context.Context) {
 // followDeclaration applies each declaration of the release once, while the broker runs.
 func (s *podSupervisor) followDeclaration(ctx context.Context) {
 	record := &pod.Keeper{
-		File: s.applied, API: &s.claims.api, Secret: s.claims.set + "-applied",
+		File: s.applied, API: &s.claims.api, Secret: s.claims.set + appliedSuffix,
 		Restores: s.restores,
 		ClusterID: func(ctx context.Context) (string, error) {
 			m, err := survey.Metadata(ctx, &s.broker, []string{})
@@ -282,8 +284,8 @@ func (s *podSupervisor) forgetDeclaration(
 	var none pod.Declaration
 	emptied := pod.Applied{
 		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Granted: last.Granted,
-		Lost: last.Lost, Withheld: last.Withheld, Returning: last.Returning, Salts: last.Salts,
-		Resumed: last.Lost,
+		Lost: last.Lost, Withheld: last.Withheld, Resumed: last.Lost,
+		Returning: last.Returning, Versions: last.Versions,
 	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil
@@ -291,7 +293,7 @@ func (s *podSupervisor) forgetDeclaration(
 	next, err := s.replaceDeclaration(ctx, none, func() (pod.Applied, error) {
 		dropped, err := s.dropMetrics(ctx, none, last)
 		emptied.Granted = dropped.Granted
-		emptied.Salts = dropped.Salts
+		emptied.Versions = dropped.Versions
 		return emptied, err
 	})
 	if err != nil {

@@ -215,8 +215,8 @@ func revived(r *bucket.Restored) (list []string) {
 			"one that the cluster had last")
 	}
 	if r.LoginsUnknown {
-		list = append(list, "any login or right that has ended in a later history, in a damaged "+
-			"catalog, or after a backup of v0.5.0")
+		list = append(list, "any login or right that has ended in a later history, in a cluster "+
+			"without a bucket, in a damaged catalog, or after a backup of v0.5.0")
 	}
 	return list
 }
@@ -230,7 +230,12 @@ func (pd *podNode) acceptedHistories() []string { return strings.Split(pd.despit
 // of another bucket prove nothing, because its cluster may still run.
 func (pd *podNode) checkLatest(ctx context.Context, r *bucket.Restored) error {
 	n, err := pd.source.load(nil)
-	if err != nil || n.Config.String(shared.BucketURL) == "" {
+	if err != nil {
+		return err
+	}
+	if n.Config.String(shared.BucketURL) == "" { // An earlier cluster has left no history.
+		earlier, err := pod.HasHadCluster(ctx, &pd.claims.api, pd.claims.set+appliedSuffix)
+		r.LoginsUnknown = r.LoginsUnknown || earlier
 		return err
 	}
 	backups, err := pd.listBackups(ctx)

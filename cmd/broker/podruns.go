@@ -111,7 +111,7 @@ func (s *podSupervisor) readAccess(ctx context.Context, watched []string) (a pod
 		s.broker.close()
 		return a, err
 	}
-	a.Salts, err = apply.Salts(ctx, &s.broker, watched)
+	a.Versions, err = apply.Versions(ctx, &s.broker, watched)
 	return a, err
 }
 

@@ -28,8 +28,8 @@ import (
 type Access struct {
 	Users []string
 	ACLs  []security.ACL
-	// Salts has a text for each watched user that changes whenever a password has been set.
-	Salts map[string]string
+	// Versions has a text for each watched user that changes whenever a password has been set.
+	Versions map[string]string
 }
 
 func (a Access) users() (f fingerprints) {
@@ -108,16 +108,16 @@ func (d Declaration) Noticing(last Applied, now Access) Applied {
 	isRemoved := last.Granted.without(now.users()).set()
 	passwords := d.passwordFingerprints(last.Salt)
 	for _, name := range d.Watched(last) {
-		ended[owner(ofLogin, name)] = now.Salts[name] != last.Salts[name] ||
+		ended[owner(ofLogin, name)] = now.Versions[name] != last.Versions[name] ||
 			isRemoved[userFingerprint(name)]
 	}
 	barred := last.Returning.filter(func(each string) bool {
 		return ended[ownerOf(each)] || coversAll && strings.HasPrefix(each, ofRights)
 	})
 	last.Returning = last.Returning.without(barred)
-	for name := range last.Salts {
-		if now.Salts[name] == "" {
-			last.setSalt(name, "")
+	for name := range last.Versions {
+		if now.Versions[name] == "" {
+			last.setVersion(name, "")
 		}
 	}
 	last.Granted = last.Granted.with(barred)
@@ -155,29 +155,29 @@ func (d Declaration) withUnsetPasswords(a Applied, before Access) Applied {
 			continue
 		}
 		unset = append(unset, password)
-		a.setSalt(name, before.Salts[name])
+		a.setVersion(name, before.Versions[name])
 	}
 	a.Returning = a.Returning.without(set).with(unset)
 	return a
 }
 
-// setSalt keeps the record in the form that it has after decoding.
-func (a *Applied) setSalt(name, salt string) {
-	if a.Salts == nil {
-		a.Salts = map[string]string{}
+// setVersion keeps the record in the form that it has after decoding.
+func (a *Applied) setVersion(name, version string) {
+	if a.Versions == nil {
+		a.Versions = map[string]string{}
 	}
-	a.Salts[name] = salt
-	if salt == "" {
-		delete(a.Salts, name)
+	a.Versions[name] = version
+	if version == "" {
+		delete(a.Versions, name)
 	}
-	if len(a.Salts) == 0 {
-		a.Salts = nil
+	if len(a.Versions) == 0 {
+		a.Versions = nil
 	}
 }
 
-// Watched returns the users whose Access.Salts an attempt needs.
+// Watched returns the users whose Access.Versions an attempt needs.
 func (d Declaration) Watched(last Applied) []string {
-	names := slices.AppendSeq(slices.Collect(maps.Keys(last.Salts)), maps.Keys(d.variables()))
+	names := slices.AppendSeq(slices.Collect(maps.Keys(last.Versions)), maps.Keys(d.variables()))
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -199,14 +199,14 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	seen := wanted.within(slices.Concat(before.usersAndGrants(), after.usersAndGrants()))
 	last.Granted = last.Granted.without(pruned).with(seen)
 	last.Returning = last.Returning.without(seen).with(pruned.within(before.grants()))
-	for name := range before.Salts {
-		if after.Salts[name] == "" {
-			last.setSalt(name, "")
+	for name := range before.Versions {
+		if after.Versions[name] == "" {
+			last.setVersion(name, "")
 		}
 	}
-	for name, salt := range after.Salts {
-		if salt != before.Salts[name] {
-			last.setSalt(name, salt)
+	for name, version := range after.Versions {
+		if version != before.Versions[name] {
+			last.setVersion(name, version)
 		}
 	}
 	added := declared.denials().without(before.denials())
@@ -224,7 +224,7 @@ func (a Applied) WithoutMetrics(before Access) Applied {
 	}
 	a.Granted = a.Granted.without(removed.usersAndGrants())
 	a = a.clone()
-	a.setSalt(MetricsUser, "")
+	a.setVersion(MetricsUser, "")
 	return a
 }
 

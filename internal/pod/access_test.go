@@ -194,29 +194,30 @@ func TestRollbackReturnsNoWiderFormOfARevokedGrant(t *testing.T) {
 func TestPasswordThatWasSetByHandOutlastsAnInterruptionAndARollback(t *testing.T) {
 	first := withPasswords("A=a", "B=b")
 	second := withPasswords("A=new", "B=new")
-	salted := func(alice, bob string) Access {
+	having := func(alice, bob string) Access {
 		return Access{
-			Users: []string{"alice", "bob"}, Salts: map[string]string{"alice": alice, "bob": bob},
+			Users:    []string{"alice", "bob"},
+			Versions: map[string]string{"alice": alice, "bob": bob},
 		}
 	}
-	before := salted("1", "1")
+	before := having("1", "1")
 	last := second.Unchanged(second.Noticing(first.Record(Applied{}, "1", nil), before))
 	interrupted := second.Intending(last, before)
-	done := second.Record(second.Observed(last, before, salted("2", "2")), "2", nil)
+	done := second.Record(second.Observed(last, before, having("2", "2")), "2", nil)
 	failed := second.Attempted(second.Observed(last, before, before), before, nil)
 	ended := first.Forget(done, before.Users)
 	var none Declaration
-	dropped := none.Record(none.Unchanged(none.Noticing(ended, salted("by hand", "2"))), "3", nil)
-	dropped.Salts = nil // The run has pruned both users.
+	dropped := none.Record(none.Unchanged(none.Noticing(ended, having("by hand", "2"))), "3", nil)
+	dropped.Versions = nil // The run has pruned both users.
 	for name, c := range map[string]struct {
 		d    Declaration
 		last Applied
 		now  Access
 	}{
-		"an interruption": {second, interrupted, salted("by hand", "1")},
-		"a failure":       {second, failed, salted("by hand", "1")},
-		"a rollback":      {first, ended, salted("by hand", "2")},
-		"a pruning":       {first, dropped, salted("", "")},
+		"an interruption": {second, interrupted, having("by hand", "1")},
+		"a failure":       {second, failed, having("by hand", "1")},
+		"a rollback":      {first, ended, having("by hand", "2")},
+		"a pruning":       {first, dropped, having("", "")},
 	} {
 		next := c.d.Unchanged(c.d.Noticing(c.last, c.now))
 		if got := passwordsSet(c.d, next, before.Users...); got != "bob" {

@@ -26,8 +26,8 @@ type Applied struct {
 	Granted fingerprints `json:"granted,omitempty"`
 	// Returning has the grants and passwords that may be given again, unless Noticing objects.
 	Returning fingerprints `json:"returning,omitempty"`
-	// Salts has Access.Salts as of the last password that pod 0 has set for each user.
-	Salts map[string]string `json:"salts,omitempty"`
+	// Versions has Access.Versions as of the last password that pod 0 has set for each user.
+	Versions map[string]string `json:"versions,omitempty"`
 	// Denied has the denials that pod 0 has added, and so may prune.
 	Denied fingerprints `json:"denied,omitempty"`
 	// Withheld means that the cluster has gone back or was unknown, and may lack declared access.
@@ -72,7 +72,7 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 		Lost: lost, Resumed: lost, Withheld: last.Withheld,
 		Granted:   last.Granted.with(declared.usersAndGrants()),
 		Denied:    last.Denied.within(declared.denials()),
-		Returning: last.Returning.without(passwords), Salts: last.Salts,
+		Returning: last.Returning.without(passwords), Versions: last.Versions,
 	}
 }
 
@@ -100,7 +100,7 @@ func (d Declaration) Unchanged(last Applied) Applied {
 	kept := Applied{Salt: last.Salt, Runs: map[string][]Setting{}, Lost: last.Lost}
 	kept.Granted = last.Granted
 	kept.Returning = last.Returning
-	kept.Salts = last.Salts
+	kept.Versions = last.Versions
 	kept.Denied = last.Denied
 	kept.Withheld = last.Withheld
 	kept.Resumed = last.Resumed
@@ -230,9 +230,11 @@ func withoutGrants(section json.RawMessage, users []string) json.RawMessage {
 		return section // Applying it reports what is wrong.
 	}
 	for _, user := range users {
-		if rules, has := rights[user]; has {
-			rights[user] = slices.DeleteFunc(rules,
-				func(rule map[string]json.RawMessage) bool { return rule["allow"] != nil })
+		for _, key := range []string{user, "User:" + user} {
+			if rules, has := rights[key]; has {
+				rights[key] = slices.DeleteFunc(rules,
+					func(rule map[string]json.RawMessage) bool { return rule["allow"] != nil })
+			}
 		}
 	}
 	section, _ = json.Marshal(rights) // It has just been decoded.

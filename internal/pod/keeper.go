@@ -121,7 +121,7 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 		a.Earlier = nil
 		a.Granted = nil
 		a.Returning = nil
-		a.Salts = nil
+		a.Versions = nil
 		a.Lost = false
 		a.Resumed = false
 		r.Given = nil
@@ -153,7 +153,7 @@ func (a Applied) clone() Applied {
 	a.Later = slices.Clone(a.Later)
 	a.Passwords = maps.Clone(a.Passwords)
 	a.Runs = maps.Clone(a.Runs)
-	a.Salts = maps.Clone(a.Salts)
+	a.Versions = maps.Clone(a.Versions)
 	return a
 }
 
@@ -163,6 +163,16 @@ func decodeRecord(data []byte) (r keptRecord) {
 		return keptRecord{}
 	}
 	return r
+}
+
+// HasHadCluster reports whether the secret of a Keeper has a record. A pod that restores writes one
+// when its cluster first runs.
+func HasHadCluster(ctx context.Context, api *kubernetes.Client, secret string) (bool, error) {
+	values, err := FillSecret(ctx, api, secret, nil, nil)
+	if errors.Is(err, kubernetes.ErrNotFound) {
+		return false, nil
+	}
+	return len(values[recordKey]) > 0, err
 }
 
 // Read returns the record, and renews the secret. With an error, it returns the record that it

@@ -49,6 +49,9 @@ type Access struct {
 
 	Salts   map[string][]Salted `json:"salts,omitempty"`   // by user; they have no password
 	Matches map[string][]int8   `json:"matches,omitempty"` // the mechanisms that have the password
+	// Versions has a text for each user that changes with the password for SCRAM-SHA-512. The salt
+	// does not, if the new password overlaps with the old.
+	Versions map[string]string `json:"versions,omitempty"`
 }
 
 // Security is the result of KindSecurity. It holds no secret.

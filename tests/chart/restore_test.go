@@ -274,3 +274,19 @@ func TestRestoreRevivesNoPasswordOfAnExistingSecret(t *testing.T) {
 		"--set restore.acceptUntil=2020-01-01")
 	s.await(logOf(0), "the password of admin in existingSecret")
 }
+
+func TestSecondRestoreWithoutABucketNeedsConsent(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const values = upgrade + "--wait --set replicas=1,bucket.loginSecret=s3 --set-literal "
+	url := s.bucketWithLogin()
+	s.helm(values + "bucket.url=" + url)
+	s.run(inPod(0, "user add alice"))
+	s.run(inPod(0, "backup now"))
+	s.uninstall()
+	s.run("kubectl delete pvc --all")
+	s.helm(values + "restore.url=" + url + " --set restore.enabled=true")
+	s.run(inPod(0, "user remove alice"))
+	s.run("kubectl delete --wait=false pvc/data-oncelog-0 pod/oncelog-0")
+	s.await(logOf(0), "in a cluster without a bucket")
+}

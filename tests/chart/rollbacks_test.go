@@ -32,6 +32,20 @@ func TestRollbackRevivesOnlyThePasswordsThatAReleaseHasEnded(t *testing.T) {
 	}
 }
 
+func TestRollbackKeepsAPasswordThatWasSetWithAnOverlap(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const values = upgrade + "--wait --set replicas=1,declare.users.alice.passwordSecret.name="
+	for _, name := range []string{"first", "second"} {
+		s.putSecret(name, map[string][]byte{"password": []byte("a-long-password-" + name)})
+		s.helm(values + name)
+	}
+	s.await(logOf(0), "~ user alice(.|\n)*applied the declaration")
+	s.run(inPod(0, "user passwd alice --overlap 1m"))
+	s.helm("rollback oncelog")
+	s.await(logOf(0), "not set again.*user=alice")
+}
+
 func TestRollbackUndoesOnlyTheRightsThatAReleaseHasChanged(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

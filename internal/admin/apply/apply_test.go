@@ -62,8 +62,8 @@ func TestPasswordOfOneMechanismIsNotInForce(t *testing.T) {
 	if err != nil || !slices.Equal(users, []string{"whole"}) {
 		t.Errorf("in force: %v, %v", users, err)
 	}
-	salts, err := Salts(t.Context(), c, []string{"half", "whole"})
-	if err != nil || salts["half"] != "" || salts["whole"] == "" {
-		t.Errorf("salts: %v, %v", salts, err)
+	versions, err := Versions(t.Context(), c, []string{"half", "whole"})
+	if err != nil || versions["half"] != "" || versions["whole"] == "" {
+		t.Errorf("versions: %v, %v", versions, err)
 	}
 }

@@ -94,11 +94,10 @@ func InForce(
 	return slices.Sorted(maps.Keys(matching)), err
 }
 
-// Salts returns a text for each existing user that changes whenever a password has been set. It is
-// that of the mechanism which a run sets last, so it stays if a run is interrupted halfway.
-func Salts(ctx context.Context, c survey.Cluster, names []string) (map[string]string, error) {
-	last := slices.Max(slices.Collect(maps.Keys(hashes)))
-	salts := map[string]string{}
+// Versions returns a text for each existing user that changes with the password. It is that of the
+// mechanism which a run sets last, so it stays if a run is interrupted halfway.
+func Versions(ctx context.Context, c survey.Cluster, names []string) (map[string]string, error) {
+	versions := map[string]string{}
 	for batch := range slices.Chunk(names, usersPerCheck) {
 		users := map[string][]report.Salted{}
 		for _, name := range batch {
@@ -108,15 +107,9 @@ func Salts(ctx context.Context, c survey.Cluster, names []string) (map[string]st
 		if err != nil {
 			return nil, err
 		}
-		for name, all := range access.Salts {
-			for _, salted := range all {
-				if salted.Mechanism == last {
-					salts[name] += fmt.Sprintf("%.8x", sha256.Sum256(salted.Salt))
-				}
-			}
-		}
+		maps.Copy(versions, access.Versions)
 	}
-	return salts, nil
+	return versions, nil
 }
 
 // comparePasswords sets the mechanisms for which each existing user has its password.

@@ -2,6 +2,8 @@ package adminapi
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 
 	"oncelog/cluster"
 	"oncelog/network"
@@ -24,6 +26,7 @@ func (h *Management) CheckAccess(
 		AllowIfNoACL: cfg.Bool("allow.everyone.if.no.acl.found"),
 		MaxACLs:      int(cfg.Int("max.acls")),
 		Salts:        map[string][]report.Salted{}, Matches: map[string][]int8{},
+		Versions: map[string]string{},
 	}
 	im := h.Image()
 	for name, passwords := range check.Users {
@@ -36,6 +39,9 @@ func (h *Management) CheckAccess(
 				access.Salts[name] = append(access.Salts[name],
 					report.Salted{Mechanism: mechanism, Salt: c.Salt, Iterations: c.Iterations})
 			}
+		}
+		if c, has := u.Credentials[cluster.ScramSHA512]; has {
+			access.Versions[name] = fmt.Sprintf("%.8x", sha256.Sum256(c.StoredKey))
 		}
 		// The limit keeps one request from trying many passwords.
 		for _, s := range passwords[:min(len(passwords), len(u.Credentials))] {

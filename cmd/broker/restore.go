@@ -185,6 +185,7 @@ func printRestoreNotes(w io.Writer, r *bucket.Restored) {
 	}
 	note(r.Local, "No longer tiered, because this node has no tiered storage: %s.")
 	note(r.Defaults, "The topics keep these defaults of the old cluster as settings: %s.")
+	note(r.DroppedDefaults, "The topics now keep more than with the old default %s.")
 	note(r.Shorter, "Add %s to this node's settings before it starts, or it forgets idle "+
 		"groups and producers sooner than the old cluster did.")
 	note(r.Expired, "Retention will delete old records of %s soon after the start. To keep them, "+

@@ -76,6 +76,9 @@ type Restored struct {
 	// Warnings say what to do about these.
 	Warnings []string `json:"securityWarnings,omitempty"`
 
+	// DroppedDefaults are those of the old cluster that keep less than the node does.
+	DroppedDefaults []string `json:"droppedDefaults,omitempty"`
+
 	// LaterTiers has the topics that were created and tiered after the last backup. The caller sets
 	// it, from [Backup.LaterTiers].
 	LaterTiers []string `json:"laterTieredTopics,omitempty"`

@@ -35,7 +35,8 @@ func (r *restorer) plan(ctx context.Context) error {
 	r.adoption.NextProducerID = max(time.Now().UnixMicro(), s.NextProducerID+1<<36)
 	r.configs = map[protocol.UUID]*config.Topic{}
 	broker := r.image.BrokerConfig(r.Config, r.Config.NodeID())
-	defaults := s.DifferingDefaults(broker)
+	defaults, shorter := s.DifferingDefaults(broker)
+	r.result.DroppedDefaults = shorter
 	for _, key := range slices.Sorted(maps.Keys(defaults)) {
 		r.result.Defaults = append(r.result.Defaults, key+"="+defaults[key])
 	}

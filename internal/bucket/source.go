@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/objstore"
+	"oncelog/internal/setting"
 	"oncelog/protocol/report"
 )
 
@@ -87,7 +89,7 @@ func (s *Snapshot) PlanTopic(
 	internal := cluster.IsInternal(t.Name)
 	p.Configs = map[string]string{}
 	if !internal {
-		p.Configs = s.DifferingDefaults(broker)
+		p.Configs, _ = s.DifferingDefaults(broker)
 	}
 	maps.Copy(p.Configs, t.Configs)
 	maps.DeleteFunc(p.Configs, // These settings name the replicas of an old reassignment.
@@ -109,14 +111,23 @@ func (s *Snapshot) PlanTopic(
 	return p, nil
 }
 
-// DifferingDefaults returns the settings that a topic needs to behave on a broker as it did.
-func (s *Snapshot) DifferingDefaults(broker *config.Broker) map[string]string {
-	differing := map[string]string{}
+// DifferingDefaults returns the settings that a topic needs to behave on a broker as it did. It
+// leaves out those that keep fewer records than the broker does, and names them in shorter. The
+// operator may have raised a retention since the backup.
+func (s *Snapshot) DifferingDefaults(
+	broker *config.Broker,
+) (differing map[string]string, shorter []string) {
+	differing = map[string]string{}
 	for key, value := range s.Defaults {
 		own, known := broker.DescribeTopic(key, nil)
-		if known && own.Value != value && config.CheckTopic(key, value) == nil {
+		switch {
+		case !known || own.Value == value || config.CheckTopic(key, value) != nil:
+		case setting.KeepsLess(key, own.Value, value) && !setting.KeepsLess(key, value, own.Value):
+			shorter = append(shorter, key+"="+value)
+		default:
 			differing[key] = value
 		}
 	}
-	return differing
+	slices.Sort(shorter)
+	return differing, shorter
 }

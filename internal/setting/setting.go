@@ -100,6 +100,17 @@ func MayDelete(key, from string, to *string) bool {
 	return after >= 0 && (before < 0 || after < before)
 }
 
+// KeepsLess adds to [MayDelete] the limits of compaction and unclean elections.
+func KeepsLess(key, from, to string) bool {
+	switch key {
+	case "min.compaction.lag.ms", "delete.retention.ms":
+		return MayDelete("retention.ms", from, &to)
+	case "unclean.leader.election.enable":
+		return !strings.EqualFold(from, "true") && strings.EqualFold(to, "true")
+	}
+	return MayDelete(key, from, &to)
+}
+
 // AddsCleanup reports whether a cleanup.policy has a part that another lacks.
 func AddsCleanup(from, to string) bool {
 	parts := func(policy string) []string {

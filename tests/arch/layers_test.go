@@ -142,7 +142,7 @@ config             -> internal/spelling internal/java internal/objstore internal
 protocol           ->
 protocol/report    ->
 internal/bucket    -> cluster partition logdir log controlmarkers config protocol internal/flex
-                      protocol/report internal/prose
+                      protocol/report internal/prose internal/setting
                       internal/objstore internal/objstore/s3 internal/vfs internal/shared
 internal/clock     ->
 internal/connection -> security/sasl security/tlsconfig

@@ -124,6 +124,16 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return 0, err
 	}
+	if last.WentBack {
+		last.WentBack = false
+		err = s.removeRevived(ctx, last)
+		if err == nil {
+			err = record.Commit(ctx, last)
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
 	if release.Declared == "" {
 		return 0, s.forgetDeclaration(ctx, record, last)
 	}
@@ -285,7 +295,7 @@ func (s *podSupervisor) forgetDeclaration(
 	emptied := pod.Applied{
 		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Granted: last.Granted,
 		Lost: last.Lost, Withheld: last.Withheld, Resumed: last.Lost,
-		Returning: last.Returning, Versions: last.Versions,
+		Returning: last.Returning, Versions: last.Versions, Removed: last.Removed,
 	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil
@@ -293,11 +303,15 @@ func (s *podSupervisor) forgetDeclaration(
 	next, err := s.replaceDeclaration(ctx, none, func() (pod.Applied, error) {
 		dropped, err := s.dropMetrics(ctx, none, last)
 		emptied.Granted = dropped.Granted
+		emptied.Removed = dropped.Removed
 		emptied.Versions = dropped.Versions
 		return emptied, err
 	})
 	if err != nil {
 		return err
+	}
+	if len(next.Removed) > len(last.Removed) {
+		return record.Commit(ctx, next)
 	}
 	return record.Write(ctx, next)
 }

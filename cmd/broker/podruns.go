@@ -18,6 +18,8 @@ import (
 	"oncelog/internal/sleep"
 )
 
+const aclsPerDeletion = 1000
+
 // applyPending returns pod.Applied.Runs.
 func (s *podSupervisor) applyPending(
 	ctx context.Context, d pod.Declaration, last pod.Applied, existing pod.Access, consent bool,
@@ -124,6 +126,34 @@ func (s *podSupervisor) readOutcome(ctx context.Context, watched []string) (pod.
 			return a, err
 		}
 	}
+}
+
+// removeRevived removes the users and grants again that have returned with an earlier state of the
+// cluster. The present release may no longer prune them.
+func (s *podSupervisor) removeRevived(ctx context.Context, last pod.Applied) error {
+	now, err := s.readAccess(ctx, nil)
+	if err != nil {
+		return err
+	}
+	admin, err := s.broker.connect(ctx)
+	if err != nil {
+		return err
+	}
+	revived := last.Revived(now)
+	s.log.Warn("the cluster has gone back in time, so check the users and rights that were "+
+		"changed by hand, or that are no longer declared", "removing", revived.Users,
+		"grants", len(revived.ACLs))
+	for _, name := range revived.Users {
+		if err := admin.DeleteUser(ctx, name); err != nil {
+			return err
+		}
+	}
+	for acls := range slices.Chunk(revived.ACLs, aclsPerDeletion) {
+		if err := admin.DeleteACLs(ctx, acls); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // runApply never deletes a topic, or fails because one has grown. Helm drops or renames some keys

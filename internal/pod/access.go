@@ -98,6 +98,7 @@ func (d Declaration) grantedBefore(last Applied) fingerprints {
 func (d Declaration) Noticing(last Applied, now Access) Applied {
 	last = last.clone()
 	last.Salt = cmp.Or(last.Salt, rand.Text())
+	last.Removed = last.Removed.without(now.usersAndGrants())
 	ended := map[string]bool{}
 	for _, missing := range last.Granted.without(now.grants()) {
 		ended[ownerOf(missing)] = strings.HasPrefix(missing, ofRights)
@@ -198,6 +199,7 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	pruned := prunable.without(wanted).without(after.usersAndGrants())
 	seen := wanted.within(slices.Concat(before.usersAndGrants(), after.usersAndGrants()))
 	last.Granted = last.Granted.without(pruned).with(seen)
+	last.Removed = last.Removed.without(seen).with(pruned)
 	last.Returning = last.Returning.without(seen).with(pruned.within(before.grants()))
 	for name := range before.Versions {
 		if after.Versions[name] == "" {
@@ -223,9 +225,20 @@ func (a Applied) WithoutMetrics(before Access) Applied {
 		}
 	}
 	a.Granted = a.Granted.without(removed.usersAndGrants())
+	a.Removed = a.Removed.with(removed.usersAndGrants())
 	a = a.clone()
 	a.setVersion(MetricsUser, "")
 	return a
+}
+
+// Revived returns the part of a cluster's access that pod 0 has removed before.
+func (a Applied) Revived(now Access) (revived Access) {
+	isRemoved := a.Removed.set()
+	revived.Users = slices.DeleteFunc(slices.Clone(now.Users),
+		func(name string) bool { return !isRemoved[userFingerprint(name)] })
+	revived.ACLs = slices.DeleteFunc(slices.Clone(now.ACLs),
+		func(acl security.ACL) bool { return !isRemoved[aclFingerprint(acl)] })
+	return revived
 }
 
 // since returns the file for --since of a run: the grants that it must not add, and the denials

@@ -28,6 +28,10 @@ type Applied struct {
 	Returning fingerprints `json:"returning,omitempty"`
 	// Versions has Access.Versions as of the last password that pod 0 has set for each user.
 	Versions map[string]string `json:"versions,omitempty"`
+	// Removed has the users and grants that pod 0 has removed, and has not seen since.
+	Removed fingerprints `json:"removed,omitempty"`
+	// WentBack means that the cluster has lost a change of pod 0, and may have Removed again.
+	WentBack bool `json:"wentBack,omitempty"`
 	// Denied has the denials that pod 0 has added, and so may prune.
 	Denied fingerprints `json:"denied,omitempty"`
 	// Withheld means that the cluster has gone back or was unknown, and may lack declared access.
@@ -73,6 +77,7 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 		Granted:   last.Granted.with(declared.usersAndGrants()),
 		Denied:    last.Denied.within(declared.denials()),
 		Returning: last.Returning.without(passwords), Versions: last.Versions,
+		Removed: last.Removed,
 	}
 }
 
@@ -102,6 +107,7 @@ func (d Declaration) Unchanged(last Applied) Applied {
 	kept.Returning = last.Returning
 	kept.Versions = last.Versions
 	kept.Denied = last.Denied
+	kept.Removed = last.Removed
 	kept.Withheld = last.Withheld
 	kept.Resumed = last.Resumed
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(

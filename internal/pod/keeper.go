@@ -114,6 +114,7 @@ func (r keptRecord) upTo(serial int64) Applied {
 // cluster with another id takes the place of the last one, and is no new installation.
 func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied {
 	a := r.upTo(serial)
+	isBehind := len(r.Given) > 0 && serial != r.Given[len(r.Given)-1]
 	isNew := serial == 0 && !continues && id != r.Cluster
 	switch {
 	case isNew:
@@ -122,6 +123,7 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 		a.Granted = nil
 		a.Returning = nil
 		a.Versions = nil
+		a.Removed = nil
 		a.Lost = false
 		a.Resumed = false
 		r.Given = nil
@@ -139,6 +141,7 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 	if isNew || a.Lost {
 		a.Denied = nil
 	}
+	a.WentBack = !isNew && (a.WentBack || isBehind)
 	a.Withheld = !isNew && (a.Withheld || a.Lost || len(a.parts()) < len(r.parts()))
 	r.Cluster = id
 	return a

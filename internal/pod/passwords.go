@@ -135,7 +135,7 @@ func (d Declaration) Accepting(last Applied) Applied {
 		Salt: last.Salt, Metrics: last.Metrics, SuperUsers: last.SuperUsers,
 		Earlier: slices.DeleteFunc(earlier, func(h []byte) bool { return hasHash(declared, h) }),
 		Granted: last.Granted.without(accepted), Returning: last.Returning.without(accepted),
-		Denied: last.Denied, Versions: last.Versions,
+		Denied: last.Denied, Removed: last.Removed, Versions: last.Versions,
 	}
 }
 

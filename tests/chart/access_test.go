@@ -248,6 +248,29 @@ func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
 	s.await(logOf(0), "grant is left out: . allow bob read")
 }
 
+func TestPrunedUserDoesNotReturnWithAVolumeThatWasPutBack(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const (
+		values = upgrade + "--wait --set replicas=1"
+		user   = ",declare.users.%s.passwordSecret.name=bob," +
+			"declare.rights.%[1]s[0].allow=describe,declare.rights.%[1]s[0].resources={orders}"
+	)
+	s.helm(values + fmt.Sprintf(user, "bob"))
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
+	s.helm(values + ",prune=true" + fmt.Sprintf(user, "eve"))
+	s.await(logOf(0), "- user bob(.|\n)*applied the declaration")
+	s.helm(values)
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
+	s.run("kubectl delete pod oncelog-0")
+	s.settle(1)
+	if state := s.run(inPod(0, "export")); strings.Contains(state, "bob") {
+		t.Errorf("the user has returned:\n%s", state)
+	}
+}
+
 // ownSecret returns the values of an existingSecret, with a new authority.
 func ownSecret(t *testing.T) map[string][]byte {
 	ca, err := tlsconfig.NewAuthority("own", 24*time.Hour)

@@ -251,7 +251,7 @@ func (s *podSupervisor) applyChanges(
 }
 
 // assumePasswords returns a Lost record that sets no password which an operator may have replaced.
-// A later release fails instead, because it may be meant to end the password in force.
+// A Resumed one fails instead, because a password may be meant to end the one in force.
 func (s *podSupervisor) assumePasswords(
 	ctx context.Context, d pod.Declaration, last pod.Applied, existing pod.Access,
 ) (pod.Applied, error) {
@@ -267,11 +267,11 @@ func (s *podSupervisor) assumePasswords(
 	for _, name := range existing.Users {
 		if last.Resumed && unknown[name] != "" && !slices.Contains(inForce, name) {
 			return last, fmt.Errorf("nothing is applied, because %s has another password, and "+
-				"since the restore pod 0 cannot tell which is newer: %s", name, advice)
+				"pod 0 cannot tell which is newer: %s", name, advice)
 		}
 	}
-	s.log.Warn("no declared password is set, because this cluster is not the one of pod 0's "+
-		"record, and an operator may have replaced one", "advice", advice)
+	s.log.Warn("no declared password is set, because pod 0's record does not match this "+
+		"cluster, and an operator may have replaced one", "advice", advice)
 	return d.AssumePasswords(last), nil
 }
 

@@ -45,8 +45,8 @@ type Applied struct {
 	// Lost means that the cluster has got declarations of which there is no record. It lasts until
 	// users or rights are declared.
 	Lost bool `json:"lost,omitempty"`
-	// Resumed means that a release has been applied while the record was Lost. A password of a
-	// later release may be an old one that has been copied, or the operator's new one.
+	// Resumed means that the cluster of a Lost record is no newly restored one. A declared password
+	// may then be one that an operator has replaced, or be meant to end the one in force.
 	Resumed bool `json:"resumed,omitempty"`
 }
 

@@ -130,7 +130,7 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 	// A client may have removed the setting, or the backup may be older than all declarations.
 	case serial == 0 && (len(r.Given) > 0 || id != r.Cluster):
 		a.Lost = true
-		a.Resumed = a.Resumed && id == r.Cluster
+		a.Resumed = id == r.Cluster
 	case serial != 0 && !slices.Contains(r.Given, serial):
 		a = r.upTo(0) // The record is lost, old, or another cluster's.
 		a.Lost = true

@@ -81,8 +81,8 @@ func TestMissingSerialCountsAsLost(t *testing.T) {
 	d := withPasswords("A=a", "B=b")
 	for id, restores := range map[string]bool{"own": false, "restored": true} {
 		r := declared(keptRecord{}, d, Applied{})
-		if !r.forCluster(id, 0, restores).Lost {
-			t.Errorf("the cluster %s gets the whole declaration again", id)
+		if a := r.forCluster(id, 0, restores); !a.Lost || a.Resumed == restores {
+			t.Errorf("the cluster %s has %+v", id, a)
 		}
 	}
 	r := declared(keptRecord{}, d, Applied{})

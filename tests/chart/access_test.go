@@ -271,6 +271,24 @@ func TestPrunedUserDoesNotReturnWithAVolumeThatWasPutBack(t *testing.T) {
 	}
 }
 
+func TestVolumeFromBeforeAnyDeclarationKeepsNoEndedPasswordQuietly(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set replicas=1"
+	s.helm(values)
+	s.run(inPod(0, "user add bob"))
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier")
+	s.helm(values + ",declare.users.bob.passwordSecret.name=bob")
+	s.await(logOf(0), "~ user bob(.|\n)*applied the declaration")
+	s.await("kubectl get secret oncelog-applied -o yaml", " record: ")
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), "bob has another password")
+	s.await("kubectl get statefulset oncelog", "0/1")
+}
+
 // ownSecret returns the values of an existingSecret, with a new authority.
 func ownSecret(t *testing.T) map[string][]byte {
 	ca, err := tlsconfig.NewAuthority("own", 24*time.Hour)

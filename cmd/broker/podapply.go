@@ -124,7 +124,8 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return 0, err
 	}
-	if last.WentBack {
+	wentBack := last.WentBack
+	if wentBack {
 		last.WentBack = false
 		err = s.removeRevived(ctx, last)
 		if err == nil {
@@ -144,6 +145,8 @@ func (s *podSupervisor) applyDeclaration(
 	switch {
 	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
+	case wentBack && errors.Is(err, pod.ErrNoPassword):
+		return d.Secrets, errors.Join(err, s.keepRecords(ctx, d, last))
 	case err != nil:
 		return d.Secrets, err
 	case isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&

@@ -132,6 +132,9 @@ func (s *podSupervisor) readOutcome(ctx context.Context, watched []string) (pod.
 // cluster. The present release may no longer prune them.
 func (s *podSupervisor) removeRevived(ctx context.Context, last pod.Applied) error {
 	now, err := s.readAccess(ctx, nil)
+	if err == nil {
+		now, err = s.readAccess(ctx, now.Users)
+	}
 	if err != nil {
 		return err
 	}
@@ -150,6 +153,24 @@ func (s *podSupervisor) removeRevived(ctx context.Context, last pod.Applied) err
 	}
 	for acls := range slices.Chunk(revived.ACLs, aclsPerDeletion) {
 		if err := admin.DeleteACLs(ctx, acls); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepRecords applies only the topics and settings of the runs that the cluster lacks. After a
+// return to snapshots, an earlier retention would delete records while a password is missing.
+func (s *podSupervisor) keepRecords(
+	ctx context.Context, d pod.Declaration, last pod.Applied,
+) error {
+	for _, run := range d.Runs {
+		run = run.Only("topics", "settings")
+		run.Prune = false
+		if _, done := last.Runs[run.ID]; done || run.File == nil {
+			continue
+		}
+		if err := s.runApply(ctx, run, nil, os.Stdout, "--yes", "--keep-records"); err != nil {
 			return err
 		}
 	}

@@ -39,6 +39,21 @@ func (a Access) users() (f fingerprints) {
 	return f
 }
 
+// loginsOf returns the present passwords of some watched users. A name may be used again.
+func (a Access) loginsOf(users fingerprints) (logins fingerprints) {
+	isWanted := users.set()
+	for name := range a.Versions {
+		if isWanted[userFingerprint(name)] {
+			logins = append(logins, a.login(name))
+		}
+	}
+	return logins
+}
+
+func (a Access) login(name string) string {
+	return passwordFingerprint(name, []byte(a.Versions[name]))
+}
+
 func (a Access) acls(permission kmsg.ACLPermissionType) (f fingerprints) {
 	for _, acl := range a.ACLs {
 		if acl.Permission == permission {
@@ -199,7 +214,7 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	pruned := prunable.without(wanted).without(after.usersAndGrants())
 	seen := wanted.within(slices.Concat(before.usersAndGrants(), after.usersAndGrants()))
 	last.Granted = last.Granted.without(pruned).with(seen)
-	last.Removed = last.Removed.without(seen).with(pruned)
+	last.Removed = last.Removed.without(seen).with(pruned).with(before.loginsOf(pruned))
 	last.Returning = last.Returning.without(seen).with(pruned.within(before.grants()))
 	for name := range before.Versions {
 		if after.Versions[name] == "" {
@@ -234,8 +249,9 @@ func (a Applied) WithoutMetrics(before Access) Applied {
 // Revived returns the part of a cluster's access that pod 0 has removed before.
 func (a Applied) Revived(now Access) (revived Access) {
 	isRemoved := a.Removed.set()
-	revived.Users = slices.DeleteFunc(slices.Clone(now.Users),
-		func(name string) bool { return !isRemoved[userFingerprint(name)] })
+	revived.Users = slices.DeleteFunc(slices.Clone(now.Users), func(name string) bool {
+		return !isRemoved[userFingerprint(name)] && !isRemoved[now.login(name)]
+	})
 	revived.ACLs = slices.DeleteFunc(slices.Clone(now.ACLs),
 		func(acl security.ACL) bool { return !isRemoved[aclFingerprint(acl)] })
 	return revived

@@ -271,3 +271,16 @@ func TestFingerprintsKeepTheNewest(t *testing.T) {
 		t.Errorf("it keeps %d, and forgets %v", len(next), lost)
 	}
 }
+
+func TestPrunedLoginIsToldFromALaterOneOfItsName(t *testing.T) {
+	d := Declaration{Runs: []Run{{Prune: true, File: []byte(`{"users": {"admin": null}}`)}}}
+	eve := func(version string) Access {
+		return Access{Users: []string{"eve"}, Versions: map[string]string{"eve": version}}
+	}
+	last := d.Noticing(d.Observed(Applied{}, eve("pruned"), Access{}), eve("later"))
+	for version, want := range map[string]int{"pruned": 1, "later": 0} {
+		if got := last.Revived(eve(version)).Users; len(got) != want {
+			t.Errorf("with the %s login, it removes %v", version, got)
+		}
+	}
+}

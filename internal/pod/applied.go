@@ -28,7 +28,7 @@ type Applied struct {
 	Returning fingerprints `json:"returning,omitempty"`
 	// Versions has Access.Versions as of the last password that pod 0 has set for each user.
 	Versions map[string]string `json:"versions,omitempty"`
-	// Removed has the users and grants that pod 0 has removed, and has not seen since.
+	// Removed has the users, logins and grants that pod 0 has removed, and has not seen since.
 	Removed fingerprints `json:"removed,omitempty"`
 	// WentBack means that the cluster has lost a change of pod 0, and may have Removed again.
 	WentBack bool `json:"wentBack,omitempty"`

@@ -289,6 +289,23 @@ func TestVolumeFromBeforeAnyDeclarationKeepsNoEndedPasswordQuietly(t *testing.T)
 	s.await("kubectl get statefulset oncelog", "0/1")
 }
 
+func TestMissingPasswordKeepsNoRetentionOfAVolumeThatWasPutBack(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set replicas=1,declare.users.bob.passwordSecret.name=bob," +
+		`declare.topics.orders.settings.retention\.ms=`
+	s.helm(values + "1h")
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier")
+	s.helm(values + "30d")
+	s.await(logOf(0), "retention.ms changes(.|\n)*applied the declaration")
+	s.run("kubectl delete secret bob")
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), "retention.ms changes(.|\n)*a password is missing")
+}
+
 // ownSecret returns the values of an existingSecret, with a new authority.
 func ownSecret(t *testing.T) map[string][]byte {
 	ca, err := tlsconfig.NewAuthority("own", 24*time.Hour)

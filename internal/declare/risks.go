@@ -89,7 +89,7 @@ func keepsLess(key, from, to string) bool {
 
 // allowsUnclean reports whether a change may turn uncleanElection on. A nil value is unknown.
 func allowsUnclean(from string, to *string) bool {
-	return !strings.EqualFold(from, "true") && (to == nil || strings.EqualFold(*to, "true"))
+	return setting.KeepsLess(uncleanElection, from, *cmp.Or(to, new("true")))
 }
 
 // KeepingLess returns the settings by which a node would keep less data than it does now.

@@ -14,7 +14,7 @@ func TestTablesAreConsistent(t *testing.T) {
 		want int
 	}{
 		{"broker", BrokerDefs(), 350}, {"topic", TopicDefs(), 37}, {"group", GroupDefs(), 21},
-		{"client metrics", ClientMetricsDefs(), 3}, {"own", OwnDefs(), 53},
+		{"client metrics", ClientMetricsDefs(), 3}, {"own", OwnDefs(), 54},
 	} {
 		if len(c.defs) != c.want {
 			t.Errorf("%s: %d keys, want %d", c.name, len(c.defs), c.want)

@@ -5,11 +5,8 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -48,7 +45,8 @@ type Reconciler struct {
 	changed chan struct{}    // closed and replaced when applied advances
 	stale   []topicPartition // replicas to revisit
 
-	wake chan struct{} // capacity 1; signals that stale is not empty
+	wake        chan struct{} // capacity 1; signals that stale is not empty
+	reconfigure chan struct{} // capacity 1; see Reconfigure
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -97,6 +95,7 @@ func New(
 		nodeID: nodeID, images: images, replicas: replicas, hooks: hooks, log: log,
 		roles: singleRoles{}, repairs: map[replicaID]*repair{},
 		failed: map[string]bool{}, changed: make(chan struct{}), wake: make(chan struct{}, 1),
+		reconfigure: make(chan struct{}, 1),
 	}
 }
 
@@ -164,6 +163,8 @@ func (r *Reconciler) run(ctx context.Context) {
 			r.retryFailed()
 		case <-r.wake:
 			r.revisit()
+		case <-r.reconfigure:
+			r.applyConfigs(r.image, r.image, allConfigs(r.image))
 		case <-ctx.Done():
 			return
 		}
@@ -266,58 +267,6 @@ func (r *Reconciler) markStray(p *partition.Partition) {
 		r.log.Error("cannot mark replica as stray",
 			"topic", p.Topic(), "partition", p.Index(), "error", err)
 	}
-}
-
-// allConfigs returns the resources to reapply when no delta is available.
-func allConfigs(im *cluster.Image) []cluster.Resource {
-	all := []cluster.Resource{{Kind: kmsg.ConfigResourceTypeBroker}}
-	for t := range im.Topics() {
-		all = append(all, cluster.Resource{Kind: kmsg.ConfigResourceTypeTopic, Name: t.Name})
-	}
-	return all
-}
-
-// applyConfigs applies the configs of resources that may have changed.
-func (r *Reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Resource) {
-	broker := false
-	topics := []string(nil)
-	for _, c := range changed {
-		switch c.Kind {
-		case kmsg.ConfigResourceTypeBroker:
-			broker = true
-		case kmsg.ConfigResourceTypeTopic:
-			topics = append(topics, c.Name)
-		}
-	}
-	if broker && r.brokerChanged(old, im) {
-		cfg := r.hooks.SetConfig(im.Config(kmsg.ConfigResourceTypeBroker, ""),
-			im.Config(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(r.nodeID))))
-		r.replicas.SetBrokerConfig(cfg)
-		topics = topicNames(im) // topics inherit the broker's defaults
-	}
-	slices.Sort(topics)
-	for _, name := range slices.Compact(topics) {
-		if im.Topic(name) != nil {
-			r.replicas.SetConfig(name, r.hooks.TopicConfig(name))
-		}
-	}
-	if len(changed) > 0 {
-		r.roles.reconfigure()
-	}
-}
-
-// brokerChanged reports whether this node's dynamic configs differ between two images.
-func (r *Reconciler) brokerChanged(old, im *cluster.Image) bool {
-	for _, name := range []string{"", strconv.Itoa(int(r.nodeID))} {
-		var before map[string]string
-		if old != nil {
-			before = old.Config(kmsg.ConfigResourceTypeBroker, name)
-		}
-		if !maps.Equal(before, im.Config(kmsg.ConfigResourceTypeBroker, name)) {
-			return true
-		}
-	}
-	return false
 }
 
 // applyTopics reconciles the replicas of the named topics. names must be sorted. It skips the

@@ -20,7 +20,8 @@
 // steps of controlleronly.go.
 //
 // Members call the addresses of silent members, and a single node that answers there stops
-// (recall.go). refused.go stores such a failure, which then blocks every start.
+// (recall.go). refused.go stores such a failure, which then blocks every start. holds.go lets a pod
+// of the chart keep clients and retention waiting.
 //
 // # Invariants
 //

@@ -89,6 +89,7 @@ var loginRequests = map[string]kmsg.Request{
 	"alice1":     saslMessage(1, "\x00alice\x00secret"),
 	"alice":      saslMessage(2, "\x00alice\x00secret"),
 	"bob":        saslMessage(2, "\x00bob\x00secret"),
+	"admin":      saslMessage(0, "\x00admin\x00secret"),
 	"wrong":      saslMessage(2, "\x00alice\x00guess"),
 	"first":      saslMessage(2, "n,,n=sam,r=abc"),
 	"token":      saslMessage(2, "n,,n=id,r=abc,tokenauth=true"),

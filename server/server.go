@@ -71,6 +71,7 @@ type Options struct {
 
 	// Process is nil if the server is a part of another program.
 	Process *Process
+	Holds   Holds
 
 	// Enrollment, if not nil, lets nodes with a token join a member's cluster.
 	Enrollment *Enrollment
@@ -236,6 +237,8 @@ func newEnv(o Options) *env {
 		Clock: o.Faults.Clock(),
 	}
 	n.Settings.Store(o.Config)
+	n.HoldsCleanup.Store(lasts(o.Holds.Cleanup))
+	o.Holds.register(o.Registry)
 	n.Peers = handler.NewPeers(n, o.Dial)
 	n.Peers.Dialer.Open = o.DialOpen
 	n.Peers.Dialer.Credentials = o.Credentials.Store
@@ -284,6 +287,7 @@ func (s *Server) HTTPSecurity() login.HTTP {
 	h := requiring(kmsg.ACLOperationDescribe)
 	h.AuthorizeAlter = requiring(kmsg.ACLOperationAlter).Authorize
 	h.Audit = s.node.Guard.AuditConsole
+	s.opts.Holds.applyTo(&h)
 	return h
 }
 

@@ -45,6 +45,7 @@ func (s *Server) singleRole() role {
 			s.custodian.keepStep(),
 			{"mirror", s.beginMirror, nil},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
+			s.cleanupStep(),
 			{"create.topics", s.createInitialTopics, nil},
 			{"disk budget", always(s.startBudget), always(s.stopBudget)},
 			{"bucket", always(s.tiers.Start), s.tiers.Stop},

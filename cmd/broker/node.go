@@ -65,7 +65,8 @@ type node struct {
 
 func newNode(
 	secured *setup.Node, sockets *setup.Sockets, logger *slog.Logger,
-	progress func(done, total int64), processOf func(*node) *server.Process,
+	progress func(done, total int64), holds server.Holds,
+	processOf func(*node) *server.Process,
 ) (*node, error) {
 	cfg := secured.Config
 	n := &node{
@@ -82,6 +83,7 @@ func newNode(
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
 		Listen: sockets.Listen, Faults: n.faults, Reports: n.history.Reports(),
 		Restart: n.restartAsMember, Enrollment: n.enrollment(), Process: processOf(n),
+		Holds: holds,
 	}
 	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {

@@ -65,9 +65,8 @@ func (s *podSupervisor) idle(ctx context.Context) {
 	}
 }
 
-// followDeclaration applies each declaration of the release once, while the broker runs.
-func (s *podSupervisor) followDeclaration(ctx context.Context) {
-	record := &pod.Keeper{
+func (s *podSupervisor) newKeeper() *pod.Keeper {
+	return &pod.Keeper{
 		File: s.applied, API: &s.claims.api, Secret: s.claims.set + appliedSuffix,
 		Restores: s.restores,
 		ClusterID: func(ctx context.Context) (string, error) {
@@ -83,7 +82,18 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 		WriteSerial: func(ctx context.Context, serial int64) error {
 			return apply.WriteSerial(ctx, &s.broker, serial)
 		},
+		ReadMark: func(ctx context.Context) (string, error) {
+			return apply.ReadMark(ctx, &s.broker, s.id)
+		},
+		WriteMark: func(ctx context.Context, mark string) error {
+			return apply.WriteMark(ctx, &s.broker, mark)
+		},
 	}
+}
+
+// followDeclaration applies each declaration of the release once, while the broker runs.
+func (s *podSupervisor) followDeclaration(ctx context.Context) {
+	record := s.newKeeper()
 	var tried, logged string
 	var due time.Time
 	var backoff time.Duration
@@ -95,6 +105,10 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 		}
 		record.Installation = release.Installation
 		secrets, err := s.applyDeclaration(ctx, release, record)
+		succeeded := err == nil || errors.Is(err, errMirror)
+		if unmarked := record.Advance(ctx, release.Declared, succeeded); unmarked != nil {
+			err = cmp.Or(err, unmarked)
+		}
 		if err == nil || release.Declared != tried {
 			backoff = 0
 		} else {
@@ -124,8 +138,7 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return 0, err
 	}
-	wentBack := last.WentBack
-	if wentBack {
+	if last.WentBack {
 		last.WentBack = false
 		err = s.removeRevived(ctx, last)
 		if err == nil {
@@ -145,8 +158,6 @@ func (s *podSupervisor) applyDeclaration(
 	switch {
 	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
-	case wentBack && errors.Is(err, pod.ErrNoPassword):
-		return d.Secrets, errors.Join(err, s.keepRecords(ctx, d, last))
 	case err != nil:
 		return d.Secrets, err
 	case isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&

@@ -159,24 +159,6 @@ func (s *podSupervisor) removeRevived(ctx context.Context, last pod.Applied) err
 	return nil
 }
 
-// keepRecords applies only the topics and settings of the runs that the cluster lacks. After a
-// return to snapshots, an earlier retention would delete records while a password is missing.
-func (s *podSupervisor) keepRecords(
-	ctx context.Context, d pod.Declaration, last pod.Applied,
-) error {
-	for _, run := range d.Runs {
-		run = run.Only("topics", "settings")
-		run.Prune = false
-		if _, done := last.Runs[run.ID]; done || run.File == nil {
-			continue
-		}
-		if err := s.runApply(ctx, run, nil, os.Stdout, "--yes", "--keep-records"); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // runApply never deletes a topic, or fails because one has grown. Helm drops or renames some keys
 // of its values, and a rollback brings back earlier ones.
 func (s *podSupervisor) runApply(

@@ -57,6 +57,7 @@ type podSupervisor struct {
 	urgent    context.Context       // ends with SIGINT, which stops the node at once
 	unready   atomic.Pointer[error] // why the pod is not ready, apart from its replicas
 	unapplied atomic.Pointer[error] // why pod 0 has not applied the declaration
+	held      atomic.Pointer[error] // why the broker serves no clients
 	rival     atomic.Pointer[error] // see watchRivals
 	idles     atomic.Bool           // the node has been removed
 	answered  atomic.Bool           // the present broker has passed a probe
@@ -96,6 +97,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	s.unready.Store(new(errors.New("the pod is starting")))
 	s.unapplied.Store(new(error(nil)))
 	s.rival.Store(new(error(nil)))
+	s.held.Store(new(error(nil)))
 	l, err := net.Listen("tcp", probe)
 	if err != nil {
 		return p.fail(1, err)
@@ -209,16 +211,21 @@ func (s *podSupervisor) runBroker(ctx context.Context) error {
 
 func (s *podSupervisor) runChild(signaled context.Context) error {
 	child, err := s.command(append([]string{"serve"}, s.flags.args()...))
-	if err == nil {
-		err = child.Start()
-	}
 	if err != nil {
 		return err
 	}
-	s.unready.Store(new(errors.New("the node is starting")))
+	holds, err := startHeld(child)
+	if err != nil {
+		return err
+	}
+	defer holds.close()
+	starting := errors.New("the node is starting")
+	s.unready.Store(&starting)
+	s.held.Store(&starting)
 	running, ended := context.WithCancel(context.Background())
 	var helpers sync.WaitGroup
 	helpers.Go(func() { s.watch(running) })
+	helpers.Go(func() { s.endHolds(running, holds) })
 	yields := false
 	helpers.Go(func() {
 		yields = s.watchRivals(running)
@@ -388,7 +395,8 @@ func (s *podSupervisor) checkReady(ctx context.Context) error {
 	if s.idles.Load() { // An idle pod must not use up the disruption budget without a reason.
 		return *s.unapplied.Load()
 	}
-	if err := cmp.Or(*s.unready.Load(), *s.unapplied.Load(), *s.rival.Load()); err != nil {
+	err := cmp.Or(*s.unready.Load(), *s.unapplied.Load(), *s.held.Load(), *s.rival.Load())
+	if err != nil {
 		return err
 	}
 	return s.probe(ctx, "/readyz?synced")

@@ -102,7 +102,7 @@ func (p *process) serve(f serveFlags, args []string) int {
 	slog.SetDefault(log.Logger)
 	s := service{
 		source: from, log: log, parent: parent, signals: p.stopSignals(),
-		program: findProgram(), next: n,
+		program: findProgram(), holds: p.inheritedHolds(), next: n,
 	}
 	err = prepareFirstStart(n.Config)
 	if err == nil {
@@ -172,6 +172,7 @@ type service struct {
 	signals chan os.Signal // to stop
 	apply   chan os.Signal // capacity 1, because one restart serves all pending signals
 	program program
+	holds   server.Holds
 
 	handsOver bool // the installed program starts once the node has stopped
 
@@ -200,7 +201,7 @@ func (s *service) runNode() error {
 	start := time.Now()
 	log := s.log
 	log.report(s.next.Report)
-	n, err := newNode(s.next, s.sockets, log.Logger, log.loading.show, s.processOf)
+	n, err := newNode(s.next, s.sockets, log.Logger, log.loading.show, s.holds, s.processOf)
 	s.next = nil
 	if err != nil {
 		return err

@@ -153,7 +153,7 @@ func (d *decoder) settings(n *yaml.Node) (settings map[string]Value) {
 		if e.key == shared.BucketURL {
 			d.failf(e.line, `a bucket must be tested first: run "oncelog backup setup" instead`)
 		}
-		if e.key == SerialSetting {
+		if IsOfPod(e.key) {
 			d.failf(e.line, "only the chart's first pod sets %s: leave it out", e.key)
 		}
 		def, _ := config.BrokerDef(e.key)

@@ -17,6 +17,12 @@ const tiered = "remote.storage.enable"
 // exactly when the declared state does. It is no part of that state.
 const SerialSetting = "pod.declaration.serial"
 
+// MarkSetting is like SerialSetting, and tells the other pods how far the declaration has got.
+const MarkSetting = "pod.declaration.reached"
+
+// IsOfPod reports whether only the chart's first pod changes a setting.
+func IsOfPod(key string) bool { return key == SerialSetting || key == MarkSetting }
+
 // A State is what a cluster has. It may lack the parts that a file does not need.
 type State struct {
 	Topics map[string]TopicState

@@ -10,6 +10,7 @@
 // it (secret.go). external.go finds the address at which clients outside reach a pod.
 // declaration.go reads the topics and users that pod 0 applies, applied.go is its record,
 // passwords.go and access.go say what it may apply again, and keeper.go stores that record.
+// mark.go says when a pod that starts may serve clients and delete old records.
 //
 // # Invariants
 //

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 
 	"oncelog/internal/kubernetes"
@@ -29,6 +30,8 @@ type Keeper struct {
 	Secret      string
 	ReadSerial  func(context.Context) (int64, error)
 	WriteSerial func(context.Context, int64) error
+	ReadMark    func(context.Context) (string, error)
+	WriteMark   func(context.Context, string) error
 	ClusterID   func(context.Context) (string, error)
 	// Restores means that a cluster with another id may come from a backup.
 	Restores bool
@@ -47,6 +50,7 @@ type keptRecord struct {
 	// Given has the last serials that the cluster may have got. Any other is of another record.
 	Given   []int64 `json:"given,omitempty"`
 	Cluster string  `json:"cluster,omitempty"` // the id of the last one that it was compared with
+	Awaited int64   `json:"awaited,omitempty"` // see AwaitedKey
 
 	Installation string `json:"installation,omitempty"` // of that cluster
 }
@@ -261,7 +265,8 @@ func (k *Keeper) publish(ctx context.Context) error {
 		return nil
 	}
 	data, _ := json.Marshal(k.last) // Every field can be encoded.
-	_, err := FillSecret(ctx, k.API, k.Secret, nil, Values{recordKey: data})
+	_, err := FillSecret(ctx, k.API, k.Secret, nil,
+		Values{recordKey: data, AwaitedKey: strconv.AppendInt(nil, k.last.Awaited, 10)})
 	if err != nil && !errors.Is(err, kubernetes.ErrNotFound) {
 		return fmt.Errorf("the copy of the declaration's record: %w", err)
 	}

@@ -289,21 +289,66 @@ func TestVolumeFromBeforeAnyDeclarationKeepsNoEndedPasswordQuietly(t *testing.T)
 	s.await("kubectl get statefulset oncelog", "0/1")
 }
 
-func TestMissingPasswordKeepsNoRetentionOfAVolumeThatWasPutBack(t *testing.T) {
+func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
 	const values = upgrade + "--wait --set replicas=1,declare.users.bob.passwordSecret.name=bob," +
+		`settings.log\.initial\.task\.delay\.ms=0,settings.log\.retention\.check\.interval\.ms=50,` +
+		"declare.rights.bob[0].allow=write,declare.rights.bob[0].resources={orders}," +
 		`declare.topics.orders.settings.retention\.ms=`
 	s.helm(values + "1h")
 	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	// The record expires soon after the copy is made.
+	expiry := time.Now().Add(20 * time.Second)
+	bob := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
+	defer bob.Close()
+	must(t, bob.ProduceSync(t.Context(), &kgo.Record{
+		Topic: "orders", Value: []byte("first"), Timestamp: expiry.Add(-time.Hour),
+	}).FirstErr())
 	shell("cd /var/lib/oncelog; cp -a data earlier")
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
 	s.helm(values + "30d")
 	s.await(logOf(0), "retention.ms changes(.|\n)*applied the declaration")
+	s.await(logOf(0), "~ user bob")
+	s.awaitMark()
 	s.run("kubectl delete secret bob")
 	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
 	s.run("kubectl delete pod oncelog-0")
-	s.await(logOf(0), "retention.ms changes(.|\n)*a password is missing")
+	s.await(logOf(0), "a password is missing")
+	s.await(logOf(0), "serves only admin until")
+	s.await(logOf(0), "retention and compaction wait") // That takes a minute.
+	s.await(inPod(0, "consume orders"), "^first\n$")
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	thief := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
+	defer thief.Close()
+	if thief.Ping(ctx) == nil {
+		t.Error("the ended password works")
+	}
+
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
+	s.settle(1)
+	owner := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-2")))
+	defer owner.Close()
+	must(t, produce(t, owner, "orders", "second"))
+	s.await(inPod(0, "consume orders"), "^first\nsecond\n$")
+	s.run(inPod(0, "topic set orders retention.ms=1 --yes"))
+	s.await(logOf(0), "retention removed segments")
+}
+
+// awaitMark returns once the pods would await all that pod 0 has committed.
+func (s *site) awaitMark() {
+	s.t.Helper()
+	testenv.WaitFor(s.t, timeout, "the secret has the last serial", func() bool {
+		var r struct {
+			Given   []int64
+			Awaited int64
+			Digest  string
+		}
+		must(s.t, json.Unmarshal(s.secret("oncelog-applied", "record"), &r))
+		return r.Digest != "" && r.Awaited == slices.Max(r.Given)
+	})
 }
 
 // ownSecret returns the values of an existingSecret, with a new authority.

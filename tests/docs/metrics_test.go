@@ -30,6 +30,7 @@ var metricGroups = []struct{ title, pattern, note string }{
 		"These are 0 without [a bucket](backup.md)."},
 	{"Security and quotas", "auth|tls|http|quota",
 		"The metrics for logins, TLS and authorization exist only where that feature is enabled."},
+	{"Kubernetes", "held", "These are 0 outside [the chart](kubernetes.md)."},
 	{"Console", "console", ""},
 	{"Client telemetry", "client_telemetry",
 		"Metrics that clients push (KIP-714) appear as `kafka_client_*`. These count the pushes."},

@@ -134,25 +134,31 @@ func explainRead(section string, err error) error {
 }
 
 func describeConfigs(
-	ctx context.Context, c survey.Cluster, kind kmsg.ConfigResourceType, names []string,
+	ctx context.Context, c survey.Cluster, node int32, kind kmsg.ConfigResourceType, names []string,
 ) ([]kmsg.DescribeConfigsResponseResource, error) {
 	req := &kmsg.DescribeConfigsRequest{Version: 4}
 	for _, name := range names {
 		req.Resources = append(req.Resources,
 			kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
 	}
-	resp, err := req.RequestWith(ctx, survey.At(c, survey.AnyNode))
+	resp, err := req.RequestWith(ctx, survey.At(c, node))
 	if err != nil || len(resp.Resources) != len(names) {
 		return nil, cmp.Or(err, errIncomplete)
 	}
 	return resp.Resources, nil
 }
 
+func describeDefaults(
+	ctx context.Context, c survey.Cluster, node int32,
+) ([]kmsg.DescribeConfigsResponseResource, error) {
+	return describeConfigs(ctx, c, node, kmsg.ConfigResourceTypeBroker, []string{""})
+}
+
 // readSettings joins the dynamic settings with those that the nodes take at their start.
 func readSettings(
 	ctx context.Context, c survey.Cluster, atStart map[string]string,
 ) (map[string]string, error) {
-	rows, err := describeConfigs(ctx, c, kmsg.ConfigResourceTypeBroker, []string{""})
+	rows, err := describeDefaults(ctx, c, survey.AnyNode)
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +169,7 @@ func readSettings(
 		}
 	}
 	for _, e := range rows[0].Configs {
-		if e.Value != nil && shared.IsDynamic(e.Name) && e.Name != declare.SerialSetting {
+		if e.Value != nil && shared.IsDynamic(e.Name) && !declare.IsOfPod(e.Name) {
 			values[e.Name] = *e.Value
 		}
 	}
@@ -210,7 +216,7 @@ func readTopics(ctx context.Context, c survey.Cluster, f *declare.File, s *decla
 		return f != nil && f.Topics[name].Line == 0
 	})
 	for batch := range slices.Chunk(names, topicsPerRead) {
-		rows, err := describeConfigs(ctx, c, kmsg.ConfigResourceTypeTopic, batch)
+		rows, err := describeConfigs(ctx, c, survey.AnyNode, kmsg.ConfigResourceTypeTopic, batch)
 		if err != nil {
 			return err
 		}

@@ -233,6 +233,7 @@ spec:
                     - {path: server.properties, fieldRef: {fieldPath: "metadata.annotations['oncelog/settings']"}}
               - configMap: {name: {{ $name }}-release, items: [{key: replicas, path: replicas}]}
               - secret: {name: {{ include "oncelog.secret" . }}}
+              - secret: {name: {{ $name }}-applied, items: [{key: awaited, path: awaited}], optional: true}
               - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: kubernetes.crt}]}
               # The kubelet may not renew the token of a pod that is being deleted.
               - serviceAccountToken: {path: kubernetes.token, expirationSeconds: 604800}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -56,6 +57,8 @@ type Node struct {
 	Settings atomic.Pointer[config.Broker]      // read through Config
 	Metadata atomic.Pointer[cluster.Controller] // read through Image; nil until it is open
 	Synced   atomic.Bool                        // the image is at least as new as this process
+	// HoldsCleanup suspends retention and compaction, except on a mirror, which follows its source.
+	HoldsCleanup atomic.Bool
 }
 
 // Leaders tracks the followers of the partitions that this node leads; see replication.Leaders.
@@ -88,6 +91,21 @@ func (n *Node) IsBroker(r *network.Request) bool {
 	return n.Guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster)
 }
 
+const centuryMillis = 100 * 365 * 24 * 3_600_000
+
+// keepingAll returns settings that delete no record. A segment that is in the tier may still leave
+// the disk.
+func keepingAll(cfg config.Topic) *config.Topic {
+	cfg.RetentionMs = -1
+	cfg.RetentionBytes = -1
+	cfg.MinCompactionLagMs = centuryMillis
+	if cfg.CopyDisabled {
+		cfg.LocalRetentionMs = -1
+		cfg.LocalRetentionBytes = -1
+	}
+	return &cfg
+}
+
 // TopicConfig returns the effective configuration of a topic, whether or not it exists.
 func (n *Node) TopicConfig(topic string) *config.Topic {
 	var overrides map[string]string
@@ -102,12 +120,15 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 	} else {
 		// Partitions are opened before the metadata is complete. Until the reconciler applies a
 		// topic's own settings, the broker's defaults must neither delete nor compact its records.
-		const century = "3153600000000"
 		overrides = map[string]string{
-			"retention.ms": "-1", "retention.bytes": "-1", "min.compaction.lag.ms": century,
+			"retention.ms": "-1", "retention.bytes": "-1",
+			"min.compaction.lag.ms": strconv.FormatInt(centuryMillis, 10),
 		}
 	}
 	cfg := n.Config().Topic(overrides)
+	if n.HoldsCleanup.Load() && n.Synced.Load() && !n.Mirroring() && !cluster.IsInternal(topic) {
+		cfg = keepingAll(*cfg)
+	}
 	if n.Synced.Load() && n.Image().Mirror().Phase != cluster.NoMirror {
 		cfg = new(*cfg)
 		cfg.Mirrored = true

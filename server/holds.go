@@ -1,0 +1,85 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster"
+	"oncelog/network"
+	"oncelog/security/login"
+)
+
+// Holds keep a node from acting on metadata that may have gone back in time, until a program beside
+// it has corrected that metadata. Each hold lasts until its channel is closed. A nil channel holds
+// nothing.
+type Holds struct {
+	// Clients closes each connection at its first request after the login, which clients take for a
+	// broker that is starting. It spares the nodes and the administrator.
+	Clients <-chan struct{}
+	// Cleanup suspends retention and compaction.
+	Cleanup <-chan struct{}
+}
+
+var errHeld = errors.New("the node serves only admin until the cluster has its declared state")
+
+func lasts(hold <-chan struct{}) bool {
+	if hold == nil {
+		return false
+	}
+	select {
+	case <-hold:
+		return false
+	default:
+		return true
+	}
+}
+
+func (h Holds) turnsAway(s *network.Session) bool {
+	return lasts(h.Clients) && !s.InProcess() && s.Principal != "User:"+cluster.AdminUser &&
+		s.Principal != "User:"+cluster.NodeUser
+}
+
+// applyTo makes the HTTP port check only the administrator's password while clients are held.
+func (h Holds) applyTo(checks *login.HTTP) {
+	authenticate := checks.Authenticate
+	if h.Clients == nil || authenticate == nil {
+		return
+	}
+	checks.Authenticate = func(ctx context.Context, user, password string) (bool, error) {
+		if h.turnsAway(&network.Session{Principal: checks.Identify(user, nil)}) {
+			return false, errHeld
+		}
+		return authenticate(ctx, user, password)
+	}
+}
+
+func (h Holds) register(r prometheus.Registerer) {
+	for what, hold := range map[string]<-chan struct{}{"clients": h.Clients, "cleanup": h.Cleanup} {
+		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "oncelog_held", ConstLabels: prometheus.Labels{"what": what},
+			Help: "1 while a pod of the chart waits for its declaration before it serves " +
+				"clients, or before retention and compaction.",
+		}, func() float64 {
+			if lasts(hold) {
+				return 1
+			}
+			return 0
+		}))
+	}
+}
+
+// cleanupStep ends Holds.Cleanup. The broker's defaults must be as new as the image by then.
+func (s *Server) cleanupStep() step {
+	return s.background("held cleanup", always(func() {}), func(ctx context.Context) {
+		select {
+		case <-s.opts.Holds.Cleanup:
+		case <-ctx.Done():
+		}
+		if ctx.Err() == nil && s.reconciler.Await(ctx, s.node.Image().Index) == nil {
+			s.node.HoldsCleanup.Store(false)
+			s.reconciler.Reconfigure()
+		}
+	})
+}

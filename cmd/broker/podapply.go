@@ -36,6 +36,8 @@ var (
 	errUnwatched = errors.New("new passwords are not applied")
 	errIdle      = errors.New("only node 0 applies declare and its passwords, and it has been " +
 		"removed: delete this pod, which then joins anew")
+	// errIncomplete makes the pod unready, but holds back no client and no further change.
+	errIncomplete = errors.New("all else is applied")
 	// errMirror leaves the pod ready too.
 	errMirror = errors.New("a mirror has the topics and rights of its source, so declare and " +
 		"the login for metrics wait for its promotion")
@@ -105,11 +107,11 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 		}
 		record.Installation = release.Installation
 		secrets, err := s.applyDeclaration(ctx, release, record)
-		succeeded := err == nil || errors.Is(err, errMirror)
+		succeeded := err == nil || errors.Is(err, errMirror) || errors.Is(err, errIncomplete)
 		if unmarked := record.Advance(ctx, release.Declared, succeeded); unmarked != nil {
 			err = cmp.Or(err, unmarked)
 		}
-		if err == nil || release.Declared != tried {
+		if err == nil || errors.Is(err, errIncomplete) || release.Declared != tried {
 			backoff = 0
 		} else {
 			backoff = min(2*backoff+time.Second, maxDeclarationBackoff)
@@ -155,15 +157,27 @@ func (s *podSupervisor) applyDeclaration(
 	d.SuperUsers = s.superUsers
 	d.OwnsMetrics = s.secret != ""
 	isSameRelease := last.Release == release.Declared
+	setsAll := release.SetsLogins && last.Withheld
 	switch {
-	case err != nil && !errors.Is(err, pod.ErrNoPassword) && isSameRelease:
+	case err != nil && isSameRelease:
 		return d.Secrets, fmt.Errorf("%w: %w", errUnwatched, err)
 	case err != nil:
 		return d.Secrets, err
-	case isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&
-		!(release.AcceptsDeletion && last.AwaitsConsent() || release.SetsLogins && last.Withheld):
+	case setsAll && d.Missing() != nil:
+		return d.Secrets, fmt.Errorf("restore.setDeclaredLogins waits, because %w", d.Missing())
+	}
+	d, err = d.WithoutMissing(last)
+	if err != nil {
+		return d.Secrets, err
+	}
+	var incomplete error
+	if d.Missing() != nil {
+		incomplete = fmt.Errorf("%w: %w", errIncomplete, d.Missing())
+	}
+	if isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&
+		!(release.AcceptsDeletion && last.AwaitsConsent() || setsAll) {
 		s.declared = d
-		return d.Secrets, nil
+		return d.Secrets, incomplete
 	}
 	mirror, _ := survey.DescribeMirror(ctx, &s.broker) // "oncelog apply" asks again.
 	if mirror.Phase != "" && mirror.Phase != report.MirrorPromoted {
@@ -177,7 +191,7 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return d.Secrets, err
 	}
-	return d.Secrets, record.Commit(ctx, next)
+	return d.Secrets, cmp.Or(record.Commit(ctx, next), incomplete)
 }
 
 // replaceDeclaration calls change, which applies d and returns its record. The passwords of the

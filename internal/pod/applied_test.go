@@ -2,6 +2,7 @@ package pod
 
 import (
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -204,5 +205,26 @@ func TestFailedAttemptSetsNoPasswordTwice(t *testing.T) {
 	last := d.Unchanged(d.Attempted(d.Unchanged(Applied{}), Access{}, []string{"alice"}))
 	if got := passwordsSet(d, last); got != "bob" {
 		t.Errorf("the next attempt sets the passwords of %q", got)
+	}
+}
+
+func TestMissingPasswordHoldsUpNoOther(t *testing.T) {
+	whole := withPasswords("A=a", "B=b")
+	last := whole.Record(Applied{}, "release", map[string][]Setting{"run": nil})
+	d := withPasswords("B=new")
+	d.missing = map[string]string{"A": "alice's secret"}
+	if _, err := d.WithoutMissing(Applied{}); !errors.Is(err, ErrNoPassword) {
+		t.Errorf("for a password that was never set, got %v", err)
+	}
+	d, err := d.WithoutMissing(last)
+	if got := passwordsSet(d, d.Unchanged(last), "alice", "bob"); got != "bob" || err != nil {
+		t.Errorf("it sets the passwords of %q, with %v", got, err)
+	}
+	last = d.Record(d.Unchanged(last), "release", last.Runs)
+	for password, want := range map[string]string{"A=a": "", "A=new": "alice"} {
+		d := withPasswords(password, "B=new")
+		if got := passwordsSet(d, d.Unchanged(last), "alice", "bob"); got != want {
+			t.Errorf("when the secret returns with %s, it sets the passwords of %q", password, got)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"oncelog/internal/kubernetes"
+	"oncelog/internal/prose"
 )
 
 // A Declaration is what a release wants the cluster to have.
@@ -25,6 +26,9 @@ type Declaration struct {
 	SuperUsers []string `json:"-"`
 	// The caller sets OwnsMetrics unless the password for metrics is in existingSecret.
 	OwnsMetrics bool `json:"-"`
+
+	missing map[string]string // where the passwords that Env lacks should be, by variable
+	kept    map[string][]byte // their hashes; see WithoutMissing
 }
 
 // A Run is one run of "oncelog apply".
@@ -41,7 +45,29 @@ type Run struct {
 }
 
 // ErrNoPassword is the error for a secret or a key that does not exist.
-var ErrNoPassword = errors.New("nothing is applied, because a password is missing")
+var ErrNoPassword = errors.New("a password is missing")
+
+// Missing returns ErrNoPassword unless all passwords have been read.
+func (d Declaration) Missing() error {
+	if len(d.missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrNoPassword, prose.Abridge(slices.Sorted(maps.Values(d.missing))))
+}
+
+// WithoutMissing returns a declaration that leaves the users with missing passwords as they are. So
+// one deleted secret does not hold up the revocations of others. It fails unless the cluster has
+// got the last password that the record has for each of those users.
+func (d Declaration) WithoutMissing(last Applied) (Declaration, error) {
+	d.kept = map[string][]byte{}
+	for variable := range d.missing {
+		if last.Passwords[variable] == nil {
+			return d, fmt.Errorf("nothing is applied, because %w", d.Missing())
+		}
+		d.kept[variable] = last.Passwords[variable]
+	}
+	return d, nil
+}
 
 // ReadDeclaration returns the declaration in a ConfigMap, if it has the digest of a [Release].
 // Kubernetes may refuse either object of a release, and accept the other.
@@ -74,6 +100,7 @@ func ReadDeclaration(
 		Data     Values
 	}
 	secrets := map[string]*secret{}
+	d.missing = map[string]string{}
 	for _, variable := range slices.Sorted(maps.Keys(sources.Passwords)) {
 		from := sources.Passwords[variable]
 		if secrets[from.Name] == nil {
@@ -87,8 +114,8 @@ func ReadDeclaration(
 		}
 		password := secrets[from.Name].Data[from.Key]
 		if len(password) == 0 {
-			return d, fmt.Errorf("%w: the key %s of the secret %s", ErrNoPassword, from.Key,
-				from.Name)
+			d.missing[variable] = fmt.Sprintf("the key %s of the secret %s", from.Key, from.Name)
+			continue
 		}
 		d.Env = append(d.Env, variable+"="+string(password))
 	}

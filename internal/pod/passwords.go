@@ -34,6 +34,7 @@ func (d Declaration) passwords() map[string]string {
 
 func (d Declaration) hashPasswords(salt string) map[string][]byte {
 	hashes := map[string][]byte{}
+	maps.Copy(hashes, d.kept)
 	for variable, password := range d.passwords() {
 		// The key's length is valid.
 		hashes[variable], _ = pbkdf2.Key(sha256.New, password, []byte(salt+variable),
@@ -72,7 +73,9 @@ func (d Declaration) Logins() map[string]string {
 	passwords := d.passwords()
 	logins := map[string]string{}
 	for name, variable := range d.variables() {
-		logins[name] = passwords[variable]
+		if d.kept[variable] == nil {
+			logins[name] = passwords[variable]
+		}
 	}
 	return logins
 }

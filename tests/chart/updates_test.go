@@ -179,6 +179,8 @@ func TestDeclarationFollowsOnlyAnAcceptedRelease(t *testing.T) {
 	}
 	s.run("kubectl delete secret bob")
 	s.await(logOf(0), "a password is missing.*secret bob")
+	s.helm(base + keep + "7d --set declare.topics.despite.partitions=1")
+	s.await(logOf(0), "topic despite(.|\n)*applied the declaration")
 }
 
 func TestRollbackToTheEarlierChart(t *testing.T) {

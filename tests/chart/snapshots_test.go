@@ -1,0 +1,145 @@
+//go:build chart
+
+package chart
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+)
+
+func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set replicas=1,declare.users.bob.passwordSecret.name=bob"
+	s.helm(values)
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
+	s.helm(values + " --set declare.topics.later.partitions=1," +
+		"declare.rights.bob[0].allow=read,declare.rights.bob[0].resources={later}")
+	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
+	s.await(logOf(0), "~ user bob")
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
+	s.run("kubectl delete pod oncelog-0")
+	s.settle(1)
+	s.await(logOf(0), "topic later")
+	s.await(logOf(0), "~ user bob")
+	s.await(logOf(0), "grant is left out: . allow bob read")
+}
+
+func TestPrunedUserDoesNotReturnWithAVolumeThatWasPutBack(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const (
+		values = upgrade + "--wait --set replicas=1"
+		user   = ",declare.users.%s.passwordSecret.name=bob," +
+			"declare.rights.%[1]s[0].allow=describe,declare.rights.%[1]s[0].resources={orders}"
+	)
+	s.helm(values + fmt.Sprintf(user, "bob"))
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
+	s.helm(values + ",prune=true" + fmt.Sprintf(user, "eve"))
+	s.await(logOf(0), "- user bob(.|\n)*applied the declaration")
+	s.helm(values)
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
+	s.run("kubectl delete pod oncelog-0")
+	s.settle(1)
+	if state := s.run(inPod(0, "export")); strings.Contains(state, "bob") {
+		t.Errorf("the user has returned:\n%s", state)
+	}
+}
+
+func TestVolumeFromBeforeAnyDeclarationKeepsNoEndedPasswordQuietly(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set replicas=1"
+	s.helm(values)
+	s.run(inPod(0, "user add bob"))
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier")
+	s.helm(values + ",declare.users.bob.passwordSecret.name=bob")
+	s.await(logOf(0), "~ user bob(.|\n)*applied the declaration")
+	s.await("kubectl get secret oncelog-applied -o yaml", " record: ")
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), "bob has another password")
+	s.await("kubectl get statefulset oncelog", "0/1")
+}
+
+func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--wait --set replicas=1,declare.users.bob.passwordSecret.name=bob," +
+		`settings.log\.initial\.task\.delay\.ms=0,settings.log\.retention\.check\.interval\.ms=50,` +
+		"declare.rights.bob[0].allow=write,declare.rights.bob[0].resources={orders}," +
+		`declare.topics.orders.settings.retention\.ms=`
+	s.helm(values + "1h")
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	bob := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
+	defer bob.Close()
+	testenv.WaitFor(t, timeout, "bob is connected",
+		func() bool { return bob.Ping(t.Context()) == nil })
+	expiry := time.Now().Add(30 * time.Second) // after the copy is made
+	must(t, bob.ProduceSync(t.Context(), &kgo.Record{
+		Topic: "orders", Value: []byte("first"), Timestamp: expiry.Add(-time.Hour),
+	}).FirstErr())
+	shell("cd /var/lib/oncelog; cp -a data earlier; grep -rq first earlier/orders-0")
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
+	s.helm(values + "30d")
+	s.await(logOf(0), "retention.ms changes(.|\n)*applied the declaration")
+	s.await(logOf(0), "~ user bob")
+	s.awaitMark()
+	s.run("kubectl delete secret bob")
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
+	s.run("kubectl delete pod oncelog-0")
+	s.await(logOf(0), "a password is missing")
+	s.await(logOf(0), "serves only admin until")
+	s.await(logOf(0), "retention and compaction wait") // That takes a minute.
+	if log := s.run(logOf(0)); strings.Contains(log, "retention removed") {
+		t.Fatalf("the earlier retention has run:\n%s", log)
+	}
+	s.await(inPod(0, "consume orders"), "^first\n$")
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	thief := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
+	defer thief.Close()
+	if thief.Ping(ctx) == nil {
+		t.Error("the ended password works")
+	}
+
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
+	s.settle(1)
+	owner := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-2")))
+	defer owner.Close()
+	must(t, produce(t, owner, "orders", "second"))
+	s.await(inPod(0, "consume orders"), "^first\nsecond\n$")
+	s.run(inPod(0, "topic set orders retention.ms=1 --yes"))
+	s.await(logOf(0), "retention removed segments")
+}
+
+// awaitMark returns once the pods would await all that pod 0 has committed.
+func (s *site) awaitMark() {
+	s.t.Helper()
+	testenv.WaitFor(s.t, timeout, "the secret has the last serial", func() bool {
+		var r struct {
+			Given   []int64
+			Awaited int64
+			Digest  string
+		}
+		must(s.t, json.Unmarshal(s.secret("oncelog-applied", "record"), &r))
+		return r.Digest != "" && r.Awaited == slices.Max(r.Given)
+	})
+}

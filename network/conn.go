@@ -83,7 +83,10 @@ type exchange struct {
 
 func newConn(s *shared, l *Listener, socket net.Conn) *conn {
 	c := &conn{shared: s, socket: socket, remote: socket.RemoteAddr().String()}
-	c.session = Session{Listener: l, LocalAddr: socket.LocalAddr(), RemoteAddr: socket.RemoteAddr()}
+	c.session = Session{
+		Listener: l, LocalAddr: socket.LocalAddr(), RemoteAddr: socket.RemoteAddr(),
+		Accepted: time.Now(),
+	}
 	c.ip, _ = SplitAddr(socket.RemoteAddr())
 	c.session.IP, _ = netip.ParseAddr(c.ip)
 	c.session.Principal = anonymous

@@ -22,6 +22,7 @@ type Session struct {
 	// [Service.CallAs] has at most RemoteAddr, with port 0.
 	LocalAddr, RemoteAddr net.Addr
 	IP                    netip.Addr // of the client; zero if it has none
+	Accepted              time.Time  // zero without a connection
 
 	// Principal is the client's identity, such as "User:alice". Waits read these fields too, so
 	// they must not change after the first login. A re-authentication creates a new Session for

@@ -29,7 +29,7 @@ type dispatcher struct {
 	monitor  *container.Monitor
 	ready    *atomic.Bool        // all handlers are wired, and the image has the cluster's ACLs
 	produced func(time.Duration) // may be nil
-	holds    Holds
+	hold     *clientHold
 }
 
 func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Route, error) {
@@ -39,7 +39,7 @@ func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Rout
 		return network.Route{}, fmt.Errorf("API key %d is not served", key)
 	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes|negotiation):
 		return network.Route{}, errors.New("the node is not ready")
-	case d.holds.turnsAway(s) && !a.has(negotiation):
+	case d.hold.turnsAway(s) && !a.has(negotiation):
 		return network.Route{}, errHeld
 	case a.supports(version):
 		return network.Route{MayBlock: a.has(blocks), ZeroCopy: a.has(zeroCopy)}, nil

@@ -68,7 +68,8 @@ func (f *frontend) init(r *role) (err error) {
 	f.initContainer()
 	f.latency = newLatencyObservers(o.Registry, f.apis)
 	d := &dispatcher{
-		f.apis, f.latency, f.loggers, n.Quotas, f.tracer, f.monitor, &f.ready, r.produced, o.Holds,
+		f.apis, f.latency, f.loggers, n.Quotas, f.tracer, f.monitor, &f.ready, r.produced,
+		&f.clientHold,
 	}
 	f.network = network.New(network.Options{
 		Handler:         observed(o.Faults.Wrap(d), o.Observe),

@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -36,15 +38,26 @@ func lasts(hold <-chan struct{}) bool {
 	}
 }
 
-func (h Holds) turnsAway(s *network.Session) bool {
-	return lasts(h.Clients) && !s.InProcess() && s.Principal != "User:"+cluster.AdminUser &&
+// A clientHold carries out Holds.Clients. It is safe for concurrent use.
+type clientHold struct {
+	// ended is nil while the hold lasts. An earlier connection may have proved a password that has
+	// been replaced since, so it stays held.
+	ended atomic.Pointer[time.Time]
+}
+
+func (h *clientHold) turnsAway(s *network.Session) bool {
+	ended := h.ended.Load()
+	if ended != nil && (s.Accepted.IsZero() || !s.Accepted.Before(*ended)) {
+		return false
+	}
+	return !s.InProcess() && s.Principal != "User:"+cluster.AdminUser &&
 		s.Principal != "User:"+cluster.NodeUser
 }
 
-// applyTo makes the HTTP port check only the administrator's password while clients are held.
-func (h Holds) applyTo(checks *login.HTTP) {
+// applyTo makes the HTTP port check only the administrator's password while the hold lasts.
+func (h *clientHold) applyTo(checks *login.HTTP) {
 	authenticate := checks.Authenticate
-	if h.Clients == nil || authenticate == nil {
+	if h.ended.Load() != nil || authenticate == nil {
 		return
 	}
 	checks.Authenticate = func(ctx context.Context, user, password string) (bool, error) {
@@ -53,6 +66,27 @@ func (h Holds) applyTo(checks *login.HTTP) {
 		}
 		return authenticate(ctx, user, password)
 	}
+}
+
+// startHolds must precede Start.
+func (e *env) startHolds() {
+	h := e.opts.Holds
+	h.register(e.opts.Registry)
+	e.node.HoldsCleanup.Store(lasts(h.Cleanup))
+	if !lasts(h.Clients) {
+		e.clientHold.ended.Store(new(time.Time))
+	}
+}
+
+// clientsStep ends Holds.Clients.
+func (e *env) clientsStep() step {
+	return e.background("held clients", always(func() {}), func(ctx context.Context) {
+		select {
+		case <-e.opts.Holds.Clients:
+			e.clientHold.ended.CompareAndSwap(nil, new(time.Now()))
+		case <-ctx.Done():
+		}
+	})
 }
 
 func (h Holds) register(r prometheus.Registerer) {

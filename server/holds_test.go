@@ -23,11 +23,12 @@ func TestHeldNodeServesOnlyAdmin(t *testing.T) {
 	if admitsOverHTTP("alice") || !admitsOverHTTP("admin") {
 		t.Error("the HTTP port does not admit exactly admin")
 	}
+	idle := dial(t, s)
+	idle.play("plain=0 alice0=0")
 	close(hold)
+	waitFor(t, "the HTTP port admits all", func() bool { return admitsOverHTTP("alice") })
 	dial(t, s).play("plain=0 alice0=0 cluster=0")
-	if !admitsOverHTTP("alice") {
-		t.Error("the HTTP port is still held")
-	}
+	idle.play("cluster .")
 }
 
 func TestHeldCleanupDeletesNothing(t *testing.T) {

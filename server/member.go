@@ -73,6 +73,7 @@ func (s *Server) memberRole() role {
 			{"replication", always(m.startReplication), always(m.stopReplication)},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			s.cleanupStep(),
+			s.clientsStep(),
 			{"load", always(func() { m.meter.start(s.replicas) }), always(m.meter.stop)},
 			{"brokers for create.topics", m.awaitBrokers, nil},
 			{"unfencing", m.unfence, nil},

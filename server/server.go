@@ -120,6 +120,7 @@ type env struct {
 	opts        Options // with defaults filled in; Config lacks the dynamic configs
 	node        *handler.Node
 	loggers     *loglevel.Registry
+	clientHold  clientHold
 	brokerEpoch atomic.Int64 // -1 until the broker has registered
 	directoryID atomic.Value // protocol.UUID: of the metadata's meta.properties, or zero
 
@@ -237,12 +238,11 @@ func newEnv(o Options) *env {
 		Clock: o.Faults.Clock(),
 	}
 	n.Settings.Store(o.Config)
-	n.HoldsCleanup.Store(lasts(o.Holds.Cleanup))
-	o.Holds.register(o.Registry)
 	n.Peers = handler.NewPeers(n, o.Dial)
 	n.Peers.Dialer.Open = o.DialOpen
 	n.Peers.Dialer.Credentials = o.Credentials.Store
 	e := &env{opts: o, node: n, loggers: loggers, failed: make(chan error, 1)}
+	e.startHolds()
 	e.brokerEpoch.Store(-1)
 	e.directoryID.Store(protocol.UUID{})
 	e.ctx, e.cancel = context.WithCancel(context.Background())
@@ -287,7 +287,7 @@ func (s *Server) HTTPSecurity() login.HTTP {
 	h := requiring(kmsg.ACLOperationDescribe)
 	h.AuthorizeAlter = requiring(kmsg.ACLOperationAlter).Authorize
 	h.Audit = s.node.Guard.AuditConsole
-	s.opts.Holds.applyTo(&h)
+	s.clientHold.applyTo(&h)
 	return h
 }
 

@@ -46,6 +46,7 @@ func (s *Server) singleRole() role {
 			{"mirror", s.beginMirror, nil},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			s.cleanupStep(),
+			s.clientsStep(),
 			{"create.topics", s.createInitialTopics, nil},
 			{"disk budget", always(s.startBudget), always(s.stopBudget)},
 			{"bucket", always(s.tiers.Start), s.tiers.Stop},

@@ -31,7 +31,7 @@ func (p *planner) topics(late Step) (steps topicSteps) {
 			otherFactor = append(otherFactor, name)
 		}
 		steps.grown = append(steps.grown, p.growth(name, want, have)...)
-		changes := slices.DeleteFunc(p.topicSettings(name, want, have), p.withholds)
+		changes := p.withoutWithheld(p.topicSettings(name, want, have), have)
 		if p.waitsForDefault(have, changes, late) {
 			steps.alteredLate = append(steps.alteredLate, changes...)
 		} else {
@@ -54,6 +54,24 @@ func (p *planner) topics(late Step) (steps topicSteps) {
 		}
 	}
 	return steps
+}
+
+// withoutWithheld leaves out the changes of a topic that may delete records, if the options say so.
+// A cleanup.policy that stays could delete what the declared one keeps, so only their common part
+// stays. A tiered topic must have the policy delete.
+func (p *planner) withoutWithheld(changes []Change, have TopicState) (kept []Change) {
+	for _, c := range changes {
+		switch {
+		case !p.withholds(c):
+			kept = append(kept, c)
+		case c.Key == "cleanup.policy" && c.From != nil && c.To != nil &&
+			have.Own[tiered] != "true" && setting.AddsCleanup(*c.To, *c.From):
+			c.To = new("") // There are two policies, so these have nothing in common.
+			c.Risk = ""
+			kept = append(kept, c)
+		}
+	}
+	return kept
 }
 
 func (p *planner) creation(name string, t Topic) Change {

@@ -111,7 +111,7 @@ func (c *coordinators) openGroups(r *role) {
 	log := c.loggers.Logger(loglevel.Groups)
 	reg := c.opts.Registry
 	cfg := n.Config()
-	retention := cfg.Int("offsets.retention.minutes") * time.Minute.Milliseconds()
+	retention := cfg.Int(offsetsRetention) * time.Minute.Milliseconds()
 	options := groupcoordinator.Options{
 		Settings: groupcoordinator.Settings{
 			SessionTimeoutMinMillis:     int32(cfg.Int("group.min.session.timeout.ms")),
@@ -132,6 +132,9 @@ func (c *coordinators) openGroups(r *role) {
 		Undeletions: func() groupcoordinator.Undeletions { return groupapi.UndeletionsOf(n) },
 		// A mirror's source may have been gone for long, or have kept offsets for longer.
 		RetainedSince: func() time.Time {
+			if c.postponesOffsetExpiry() {
+				return n.Clock.Now()
+			}
 			return time.UnixMilli(max(mirror.PromotedAt(n.Image()).UnixMilli(),
 				cfg.Int(shared.RetentionStart)))
 		},

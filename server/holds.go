@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +21,7 @@ type Holds struct {
 	// Clients closes each connection at its first request after the login, which clients take for a
 	// broker that is starting. It spares the nodes and the administrator.
 	Clients <-chan struct{}
-	// Cleanup suspends retention and compaction.
+	// Cleanup suspends retention and compaction, and the expiry of offsets and backups.
 	Cleanup <-chan struct{}
 }
 
@@ -94,7 +95,7 @@ func (h Holds) register(r prometheus.Registerer) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "oncelog_held", ConstLabels: prometheus.Labels{"what": what},
 			Help: "1 while a pod of the chart waits for its declaration before it serves " +
-				"clients, or before retention and compaction.",
+				"clients, or before anything expires.",
 		}, func() float64 {
 			if lasts(hold) {
 				return 1
@@ -116,4 +117,20 @@ func (s *Server) cleanupStep() step {
 			s.reconciler.Reconfigure()
 		}
 	})
+}
+
+const offsetsRetention = "offsets.retention.minutes"
+
+// postponesOffsetExpiry also covers a longer retention that the node takes only at its next start.
+func (e *env) postponesOffsetExpiry() bool {
+	n := e.node
+	if n.HoldsCleanup.Load() {
+		return true
+	}
+	next := n.Image().SharedSettings()[offsetsRetention]
+	if e.opts.Process == nil || next == e.opts.Process.Shared[offsetsRetention] {
+		return false
+	}
+	minutes, err := strconv.ParseInt(next, 10, 64) // Without a value, the node's own one returns.
+	return err != nil || minutes > n.Config().Int(offsetsRetention)
 }

@@ -1,10 +1,13 @@
 package server
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"oncelog/config"
 	"oncelog/protocol"
+	"oncelog/protocol/report"
 )
 
 func TestHeldNodeServesOnlyAdmin(t *testing.T) {
@@ -45,8 +48,33 @@ func TestHeldCleanupDeletesNothing(t *testing.T) {
 		cfg.MinCompactionLagMs == 0 {
 		t.Errorf("the replica has %+v", cfg)
 	}
+	if !s.postponesOffsetExpiry() {
+		t.Error("offsets expire")
+	}
 	close(hold)
 	waitFor(t, "retention deletes the record", func() bool {
 		return do(c, fetchRequest(12, "t", 1, 0)).Topics[0].Partitions[0].LogStartOffset == 1
 	})
+}
+
+func TestOffsetsWaitForALongerRetentionThatNeedsARestart(t *testing.T) {
+	s := startServerWith(t, Options{
+		Config: testConfig(t, t.TempDir(), "offsets.retention.minutes=10"),
+		Process: &Process{
+			Installed: func(context.Context) string { return "" },
+			Load: func(values map[string]string) (*config.Broker, error) {
+				return testConfig(t, t.TempDir()), nil
+			},
+		},
+	})
+	for _, c := range []struct {
+		minutes string
+		want    bool
+	}{{"20", true}, {"5", false}} {
+		change := report.SettingsChange{Set: map[string]string{offsetsRetention: c.minutes}}
+		_, err := s.upkeep.Change(t.Context(), nil, change)
+		if got := s.postponesOffsetExpiry(); got != c.want || err != nil {
+			t.Errorf("with %s minutes, the expiry is postponed: %t, %v", c.minutes, got, err)
+		}
+	}
 }

@@ -57,7 +57,7 @@ type Node struct {
 	Settings atomic.Pointer[config.Broker]      // read through Config
 	Metadata atomic.Pointer[cluster.Controller] // read through Image; nil until it is open
 	Synced   atomic.Bool                        // the image is at least as new as this process
-	// HoldsCleanup suspends retention and compaction, except on a mirror, which follows its source.
+	// HoldsCleanup means that nothing expires. A mirror still follows its source.
 	HoldsCleanup atomic.Bool
 }
 

@@ -125,6 +125,9 @@ func (j *janitor) examine(ctx context.Context, state *bucket.State) error {
 		return err
 	}
 	retention := l.node.Duration(retentionSetting)
+	if l.node.HoldsCleanup.Load() {
+		retention = math.MaxInt64
+	}
 	for _, r := range l.node.Image().Restores() {
 		if r.Phase != report.Restored && state.History.Owns(r.Backup) {
 			retention = math.MaxInt64 // its backup must stay

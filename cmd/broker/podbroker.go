@@ -10,10 +10,15 @@ import (
 	"oncelog/tools"
 )
 
+var errNotRunning = errors.New("the broker is not running")
+
 // A localBroker is a survey.Cluster that logs in at the pod's broker, again after each failure. It
 // is safe for concurrent use.
 type localBroker struct {
 	source source
+	// alive, if not nil, fails until the broker has locked its directory. A login tries that lock
+	// to see whether a broker runs, and could keep it from one that is starting.
+	alive func(context.Context) error
 
 	mu    sync.Mutex // serializes the logins
 	admin *tools.Admin
@@ -39,6 +44,9 @@ func (b *localBroker) connect(ctx context.Context) (*tools.Admin, error) {
 	if b.admin != nil {
 		return b.admin, nil
 	}
+	if b.alive != nil && b.alive(ctx) != nil {
+		return nil, errNotRunning
+	}
 	n, err := b.source.load(nil)
 	if err != nil {
 		return nil, err
@@ -49,7 +57,7 @@ func (b *localBroker) connect(ctx context.Context) (*tools.Admin, error) {
 	}
 	admin, running := store.(tools.Admin)
 	if !running {
-		return nil, errors.New("the broker is not running")
+		return nil, errNotRunning
 	}
 	b.admin = &admin
 	return b.admin, nil

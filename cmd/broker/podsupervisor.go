@@ -74,6 +74,7 @@ func (pd *podNode) supervise(p *process, f serveFlags, probe string) int {
 	}
 	s := &podSupervisor{podNode: pd, process: p, flags: f}
 	s.broker.source = pd.source
+	s.broker.alive = func(ctx context.Context) error { return s.probe(ctx, "/healthz") }
 	s.httpAddress = dialable(n.Config.String("http.listener"))
 	base := pd.source
 	s.node = pod.Node{

@@ -506,6 +506,19 @@ groups:
             move. "oncelog mirror" says which.
           runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogmirrormissedrecords
 
+  - name: oncelog-kubernetes
+    rules:
+      - alert: OncelogCleanupHeld
+        expr: oncelog_held{what="cleanup"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nothing expires on {{ $labels.instance }}"
+          description: >-
+            The pod waits for its declaration, or for consent after a return to snapshots. Its disk
+            fills meanwhile. Its log says what to do.
+          runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcleanupheld
+
   - name: oncelog-bucket
     rules:
       - alert: OncelogBackupOld

@@ -468,6 +468,14 @@ tests:
       - expr: count by (job) (ALERTS{alertname="OncelogBucketFailing",alertstate="firing"})
         eval_time: 10m
         exp_samples: *bad
+  - interval: 2m
+    input_series:
+      - {series: 'oncelog_held{job="bad",what="cleanup"}', values: 1x10}
+      - {series: 'oncelog_held{job="good",what="cleanup"}', values: 0x5 1x5}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogCleanupHeld",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: *bad
   - interval: 1m
     input_series:
       - {series: 'oncelog_bucket_damaged_objects{job="bad",instance="a"}', values: 0x2 2x3 0x4}

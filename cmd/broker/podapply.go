@@ -108,7 +108,7 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 		record.Installation = release.Installation
 		secrets, err := s.applyDeclaration(ctx, release, record)
 		succeeded := err == nil || errors.Is(err, errMirror) || errors.Is(err, errIncomplete)
-		if unmarked := record.Advance(ctx, release.Declared, succeeded); unmarked != nil {
+		if unmarked := record.Advance(ctx, release, succeeded); unmarked != nil {
 			err = cmp.Or(err, unmarked)
 		}
 		if err == nil || errors.Is(err, errIncomplete) || release.Declared != tried {
@@ -140,9 +140,10 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return 0, err
 	}
-	if last.WentBack {
-		last.WentBack = false
+	if last.WentBack || last.Outdated != nil {
 		err = s.removeRevived(ctx, last)
+		last.WentBack = false
+		last.Outdated = nil
 		if err == nil {
 			err = record.Commit(ctx, last)
 		}
@@ -176,7 +177,7 @@ func (s *podSupervisor) applyDeclaration(
 	}
 	if isSameRelease && last.Digest == d.Digest && d.FormerSuperUsers(last) == nil &&
 		!(release.AcceptsDeletion && last.AwaitsConsent() || setsAll) {
-		s.declared = d
+		s.declared = d.WithPasswordsOf(s.declared)
 		return d.Secrets, incomplete
 	}
 	mirror, _ := survey.DescribeMirror(ctx, &s.broker) // "oncelog apply" asks again.
@@ -200,6 +201,7 @@ func (s *podSupervisor) replaceDeclaration(
 	ctx context.Context, d pod.Declaration, change func() (pod.Applied, error),
 ) (next pod.Applied, _ error) {
 	outgoing := s.declared.Logins()
+	d = d.WithPasswordsOf(s.declared)
 	incoming := d.Logins()
 	maps.DeleteFunc(outgoing, func(name, old string) bool { return incoming[name] == old })
 	before, err := apply.InForce(ctx, &s.broker, outgoing)

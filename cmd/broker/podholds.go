@@ -94,6 +94,7 @@ func (pd *podNode) awaited() (int64, error) {
 // endHolds returns when it has ended both holds, or when ctx is done.
 func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 	admits := false
+	asked := false
 	warns := time.Now().Add(time.Minute)
 	for ; ctx.Err() == nil; sleep.For(ctx, podRetry) {
 		awaited, err := s.awaited()
@@ -111,11 +112,23 @@ func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 			h.close()
 			return
 		}
+		if mark.AwaitsConsent() && !asked {
+			asked = true
+			warns = time.Time{}
+		}
 		if err == nil && time.Now().After(warns) {
-			s.log.Warn("retention and compaction wait until pod 0 has applied the declaration")
+			s.log.Warn("no record, offset or backup expires yet", "why", whyCleanupWaits(mark))
 			warns = time.Now().Add(time.Hour)
 		}
 	}
+}
+
+func whyCleanupWaits(m pod.Mark) string {
+	if m.AwaitsConsent() {
+		return "the cluster has gone back in time, and may have a shorter retention than before: " +
+			`check it with "oncelog export", and then set acceptDeletionUntil to today's date`
+	}
+	return "pod 0 has not applied the declaration: see its log"
 }
 
 func (s *podSupervisor) readMark(ctx context.Context) (pod.Mark, error) {

@@ -220,6 +220,9 @@ func TestMissingPasswordHoldsUpNoOther(t *testing.T) {
 	if got := passwordsSet(d, d.Unchanged(last), "alice", "bob"); got != "bob" || err != nil {
 		t.Errorf("it sets the passwords of %q, with %v", got, err)
 	}
+	if got := d.WithPasswordsOf(whole).Logins(); got["alice"] != "a" || got["bob"] != "new" {
+		t.Errorf("it remembers %v", got)
+	}
 	last = d.Record(d.Unchanged(last), "release", last.Runs)
 	for password, want := range map[string]string{"A=a": "", "A=new": "alice"} {
 		d := withPasswords(password, "B=new")

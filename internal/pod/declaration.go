@@ -69,6 +69,19 @@ func (d Declaration) WithoutMissing(last Applied) (Declaration, error) {
 	return d, nil
 }
 
+// WithPasswordsOf returns a declaration with the missing passwords that an earlier one has. A later
+// rotation can then be rolled back.
+func (d Declaration) WithPasswordsOf(earlier Declaration) Declaration {
+	d.kept = maps.Clone(d.kept)
+	for variable, password := range earlier.passwords() {
+		if d.kept[variable] != nil {
+			d.Env = append(slices.Clip(d.Env), variable+"="+password)
+			delete(d.kept, variable)
+		}
+	}
+	return d
+}
+
 // ReadDeclaration returns the declaration in a ConfigMap, if it has the digest of a [Release].
 // Kubernetes may refuse either object of a release, and accept the other.
 func ReadDeclaration(

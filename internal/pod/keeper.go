@@ -51,6 +51,8 @@ type keptRecord struct {
 	Given   []int64 `json:"given,omitempty"`
 	Cluster string  `json:"cluster,omitempty"` // the id of the last one that it was compared with
 	Awaited int64   `json:"awaited,omitempty"` // see AwaitedKey
+	// Founded means that the cluster has begun empty, and has not reached Awaited yet.
+	Founded bool `json:"founded,omitempty"`
 
 	Installation string `json:"installation,omitempty"` // of that cluster
 }
@@ -61,6 +63,7 @@ const (
 	releasePart  = "release"
 	passwordPart = "password "
 	runPart      = "run "
+	loginPart    = "login "
 )
 
 // parts returns the names of what a record says that the cluster has.
@@ -74,7 +77,24 @@ func (a Applied) parts() (names []string) {
 	for id := range a.Runs {
 		names = append(names, runPart+id)
 	}
+	for name := range a.Versions {
+		names = append(names, a.loginPart(name))
+	}
 	return names
+}
+
+func (a Applied) loginPart(name string) string {
+	return loginPart + passwordFingerprint(name, []byte(a.Versions[name]))
+}
+
+// replacedAfter returns the users whose passwords pod 0 has replaced after a serial.
+func (r keptRecord) replacedAfter(serial int64) (users []string) {
+	for _, name := range slices.Sorted(maps.Keys(r.Versions)) {
+		if r.Since[r.loginPart(name)] > serial {
+			users = append(users, name)
+		}
+	}
+	return users
 }
 
 // with returns the next record. A part that changes must be missing from a record in between.
@@ -214,6 +234,18 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 		k.last.Cluster = id
 		k.compared = true
 		return k.last.clone(), nil
+	}
+	mark, err := k.ReadMark(ctx)
+	if err != nil {
+		return Applied{}, err
+	}
+	// A restore has asked for consent to the passwords of its backup.
+	if id == k.last.Cluster && ParseMark(mark).Serial < k.last.Awaited && !k.last.Founded {
+		k.last.Outdated = slices.Concat(k.last.Outdated, k.last.replacedAfter(serial))
+	}
+	if id != k.last.Cluster {
+		k.last.Founded = serial == 0 && !k.Restores
+		k.last.Outdated = nil
 	}
 	a := k.last.forCluster(id, serial, continues)
 	return a, k.Write(ctx, a)

@@ -17,9 +17,18 @@ const AwaitedKey = "awaited"
 
 // A Mark says how far pod 0 has brought a cluster.
 type Mark struct {
-	Serial  int64  // the cluster lacks no correction up to this record
-	Release string // Release.Declared of the last declaration that was applied in full
+	Serial int64 // the cluster lacks no correction up to this record
+	// Release is the Release.Declared of the last declaration that was applied, or unconfirmed.
+	Release string
 }
+
+// unconfirmed means that the cluster has gone back, and that nobody has consented to its retention
+// since. The declaration may no longer have a longer one that was set later, or may need consent to
+// set it again.
+const unconfirmed = "unconfirmed"
+
+// AwaitsConsent reports whether only acceptDeletionUntil lets the cleanup begin.
+func (m Mark) AwaitsConsent() bool { return m.Release == unconfirmed }
 
 // ParseMark is the inverse of Mark.String. It returns the zero value for other texts.
 func ParseMark(text string) Mark {
@@ -40,11 +49,12 @@ func (m Mark) AdmitsClients(awaited int64) bool { return m.Serial >= awaited }
 // AllowsCleanup reports whether the cluster has the retention that a release declares.
 func (m Mark) AllowsCleanup(awaited int64, r Release) bool {
 	isKnown := r.Replicas > 0
-	return m.Serial >= awaited && isKnown && (r.Declared == "" || r.Declared == m.Release)
+	return m.Serial >= awaited && isKnown && !m.AwaitsConsent() &&
+		(r.Declared == "" || r.Declared == m.Release)
 }
 
 // markAfter returns the mark for a cluster that has had another before an attempt.
-func (r keptRecord) markAfter(before Mark, release string, succeeded bool) Mark {
+func (r keptRecord) markAfter(before Mark, release Release, succeeded bool) Mark {
 	if !succeeded && before.Serial < r.Awaited {
 		return before
 	}
@@ -52,15 +62,19 @@ func (r keptRecord) markAfter(before Mark, release string, succeeded bool) Mark 
 	if len(r.Given) > 0 {
 		next.Serial = max(next.Serial, r.Given[len(r.Given)-1])
 	}
-	if succeeded {
-		next.Release = release
+	hasGoneBack := before.Serial < r.Awaited && !r.Founded
+	switch {
+	case (hasGoneBack || before.AwaitsConsent()) && !(succeeded && release.AcceptsDeletion):
+		next.Release = unconfirmed
+	case succeeded:
+		next.Release = release.Declared
 	}
 	return next
 }
 
 // Advance updates the cluster's mark after an attempt to apply a release, and then the serial that
 // the pods await. In the other order, a crash would close a sound cluster.
-func (k *Keeper) Advance(ctx context.Context, release string, succeeded bool) error {
+func (k *Keeper) Advance(ctx context.Context, release Release, succeeded bool) error {
 	if !k.compared {
 		return nil // The attempt has reported why.
 	}
@@ -73,9 +87,11 @@ func (k *Keeper) Advance(ctx context.Context, release string, succeeded bool) er
 	if next != before {
 		err = k.WriteMark(ctx, next.String())
 	}
-	if err != nil || next.Serial <= k.last.Awaited {
+	hasCaughtUp := k.last.Founded && next.Serial == k.last.Awaited
+	if err != nil || next.Serial <= k.last.Awaited && !hasCaughtUp {
 		return err
 	}
+	k.last.Founded = false
 	k.last.Awaited = next.Serial
 	return k.Write(ctx, k.last.Applied)
 }

@@ -5,12 +5,14 @@ package chart
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
@@ -35,6 +37,9 @@ func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
 	s.await(logOf(0), "topic later")
 	s.await(logOf(0), "~ user bob")
 	s.await(logOf(0), "grant is left out: . allow bob read")
+	bob := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-2")))
+	defer bob.Close()
+	testenv.WaitFor(t, timeout, "bob logs in", func() bool { return bob.Ping(t.Context()) == nil })
 }
 
 func TestPrunedUserDoesNotReturnWithAVolumeThatWasPutBack(t *testing.T) {
@@ -82,8 +87,10 @@ func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *test
 	t.Parallel()
 	s := newSite(t)
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
-	const values = upgrade + "--wait --set replicas=1,declare.users.bob.passwordSecret.name=bob," +
-		`settings.log\.initial\.task\.delay\.ms=0,settings.log\.retention\.check\.interval\.ms=50,` +
+	const undeclared = upgrade + "--wait --set replicas=1," +
+		`settings.log\.initial\.task\.delay\.ms=0,` +
+		`settings.log\.retention\.check\.interval\.ms=50`
+	const values = undeclared + ",declare.users.bob.passwordSecret.name=bob," +
 		"declare.rights.bob[0].allow=write,declare.rights.bob[0].resources={orders}," +
 		`declare.topics.orders.settings.retention\.ms=`
 	s.helm(values + "1h")
@@ -107,7 +114,7 @@ func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *test
 	s.run("kubectl delete pod oncelog-0")
 	s.await(logOf(0), "a password is missing")
 	s.await(logOf(0), "serves only admin until")
-	s.await(logOf(0), "retention and compaction wait") // That takes a minute.
+	s.await(logOf(0), "no record, offset or backup expires yet") // That takes a minute.
 	if log := s.run(logOf(0)); strings.Contains(log, "retention removed") {
 		t.Fatalf("the earlier retention has run:\n%s", log)
 	}
@@ -120,13 +127,17 @@ func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *test
 		t.Error("the ended password works")
 	}
 
-	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
+	// Without the declaration, the password stays ended, and the retention needs consent.
+	s.helm(undeclared)
 	s.settle(1)
-	owner := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-2")))
-	defer owner.Close()
-	must(t, produce(t, owner, "orders", "second"))
-	s.await(inPod(0, "consume orders"), "^first\nsecond\n$")
-	s.run(inPod(0, "topic set orders retention.ms=1 --yes"))
+	s.await(logOf(0), "then set acceptDeletionUntil")
+	s.await(inPod(0, "consume orders"), "^first\n$")
+	late := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
+	defer late.Close()
+	testenv.WaitFor(t, timeout, "the ended password is refused", func() bool {
+		return errors.Is(late.Ping(t.Context()), kerr.SaslAuthenticationFailed)
+	})
+	s.helm(undeclared + ",acceptDeletionUntil=2999-01-01")
 	s.await(logOf(0), "retention removed segments")
 }
 

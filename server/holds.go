@@ -21,11 +21,12 @@ type Holds struct {
 	// Clients closes each connection at its first request after the login, which clients take for a
 	// broker that is starting. It spares the nodes and the administrator.
 	Clients <-chan struct{}
-	// Cleanup suspends retention and compaction, and the expiry of offsets and backups.
+	// Cleanup suspends retention and compaction, and the expiry of offsets, backups and deleted
+	// topics.
 	Cleanup <-chan struct{}
 }
 
-var errHeld = errors.New("the node serves only admin until the cluster has its declared state")
+var errHeld = errors.New("the node serves only admin while its pod holds clients back")
 
 func lasts(hold <-chan struct{}) bool {
 	if hold == nil {

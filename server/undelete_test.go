@@ -59,3 +59,21 @@ func TestDeletedTopicGoesWhenAWriteFindsNoSpace(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletedTopicDoesNotExpireDuringAHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := startOnSmallDisk(t, nil, "deleted.topic.retention.ms=1000")
+		n.node.HoldsCleanup.Store(true)
+		c.createTopic("deleted", 1)
+		do(c, &kmsg.DeleteTopicsRequest{
+			Version: 5, TimeoutMillis: 1000, TopicNames: []string{"deleted"},
+		})
+		for _, want := range []int{1, 0} {
+			time.Sleep(time.Minute)
+			if got := n.node.Image().NumDeletedTopics(); got != want {
+				t.Errorf("%d deleted topics, want %d", got, want)
+			}
+			n.node.HoldsCleanup.Store(false)
+		}
+	})
+}

@@ -138,7 +138,8 @@ func (s *Service) expire(ctx context.Context, im *cluster.Image) {
 	ctx, cancel := context.WithTimeout(ctx, s.node.RequestTimeout())
 	defer cancel()
 	for t := range im.DeletedTopics() {
-		if time.Now().Before(t.Expires) || s.node.Image().DeletedTopic(t.ID) == nil {
+		if time.Now().Before(t.Expires) || s.node.HoldsCleanup.Load() ||
+			s.node.Image().DeletedTopic(t.ID) == nil {
 			continue
 		}
 		err := s.purge(ctx, cluster.PurgeOrder{TopicID: t.ID, Index: t.Index, IfExpired: true})

@@ -140,10 +140,9 @@ func (s *podSupervisor) applyDeclaration(
 	if err != nil {
 		return 0, err
 	}
-	if last.WentBack || last.Outdated != nil {
-		err = s.removeRevived(ctx, last)
+	if last.WentBack {
 		last.WentBack = false
-		last.Outdated = nil
+		err = s.removeRevived(ctx, last)
 		if err == nil {
 			err = record.Commit(ctx, last)
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -26,8 +27,13 @@ const (
 	cleanupFD    = 4
 )
 
-var errHeld = errors.New("the cluster has gone back in time, so it serves only admin until pod 0 " +
-	"has applied the declaration again: see the log of pod 0")
+var errHeld = errors.New("the cluster has gone back in time, so it serves only admin and nothing " +
+	"expires")
+
+// heldAdvice takes the value for acceptReturn.
+const heldAdvice = "%w. Users, passwords and rights that have ended since may work again, and a " +
+	`retention may be shorter. Once pod 0 has applied the declaration, check "oncelog export", ` +
+	"correct those, and set acceptReturn=%s"
 
 // inheritedHolds returns those of a pod's broker. Their goroutines end with the hold.
 func (p *process) inheritedHolds() server.Holds {
@@ -94,7 +100,6 @@ func (pd *podNode) awaited() (int64, error) {
 // endHolds returns when it has ended both holds, or when ctx is done.
 func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 	admits := false
-	asked := false
 	warns := time.Now().Add(time.Minute)
 	for ; ctx.Err() == nil; sleep.For(ctx, podRetry) {
 		awaited, err := s.awaited()
@@ -103,7 +108,7 @@ func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 			mark, err = s.readMark(ctx)
 		}
 		if !admits {
-			admits = s.admitClients(err, mark.AdmitsClients(awaited))
+			admits = s.admitClients(mark, awaited, err)
 		}
 		if admits {
 			h.clients.Close()
@@ -112,23 +117,11 @@ func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 			h.close()
 			return
 		}
-		if mark.AwaitsConsent() && !asked {
-			asked = true
-			warns = time.Time{}
-		}
-		if err == nil && time.Now().After(warns) {
-			s.log.Warn("no record, offset or backup expires yet", "why", whyCleanupWaits(mark))
+		if err == nil && admits && time.Now().After(warns) {
+			s.log.Warn("nothing expires until pod 0 has applied the declaration: see its log")
 			warns = time.Now().Add(time.Hour)
 		}
 	}
-}
-
-func whyCleanupWaits(m pod.Mark) string {
-	if m.AwaitsConsent() {
-		return "the cluster has gone back in time, and may have a shorter retention than before: " +
-			`check it with "oncelog export", and then set acceptDeletionUntil to today's date`
-	}
-	return "pod 0 has not applied the declaration: see its log"
 }
 
 func (s *podSupervisor) readMark(ctx context.Context) (pod.Mark, error) {
@@ -139,12 +132,13 @@ func (s *podSupervisor) readMark(ctx context.Context) (pod.Mark, error) {
 }
 
 // admitClients sets the pod's readiness from a look at the mark, and reports whether it may serve.
-func (s *podSupervisor) admitClients(unknown error, reached bool) bool {
+func (s *podSupervisor) admitClients(m pod.Mark, awaited int64, unknown error) bool {
 	why := unknown
-	if unknown == nil && !reached {
-		why = errHeld
+	if unknown == nil && !m.AdmitsClients(awaited) {
+		why = fmt.Errorf(heldAdvice, errHeld, pod.ReturnCode(awaited))
 	}
-	if before := s.held.Swap(&why); why == errHeld && *before != errHeld {
+	before := s.held.Swap(&why)
+	if errors.Is(why, errHeld) && fmt.Sprint(*before) != why.Error() {
 		s.log.Warn("this pod is not ready", "error", why)
 	}
 	return why == nil

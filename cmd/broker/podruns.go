@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"oncelog/cluster"
 	"oncelog/internal/admin/apply"
 	"oncelog/internal/declare"
 	"oncelog/internal/pod"
@@ -131,8 +129,7 @@ func (s *podSupervisor) readOutcome(ctx context.Context, watched []string) (pod.
 }
 
 // removeRevived removes the users and grants again that have returned with an earlier state of the
-// cluster. The present release may no longer prune them. It replaces the passwords that have
-// returned with random ones, because that release may no longer declare their users.
+// cluster. The present release may no longer prune them.
 func (s *podSupervisor) removeRevived(ctx context.Context, last pod.Applied) error {
 	now, err := s.readAccess(ctx, nil)
 	if err == nil {
@@ -151,16 +148,6 @@ func (s *podSupervisor) removeRevived(ctx context.Context, last pod.Applied) err
 		"grants", len(revived.ACLs))
 	for _, name := range revived.Users {
 		if err := admin.DeleteUser(ctx, name); err != nil {
-			return err
-		}
-	}
-	for _, name := range last.Outdated {
-		if !slices.Contains(now.Users, name) || slices.Contains(revived.Users, name) ||
-			name == cluster.AdminUser {
-			continue
-		}
-		s.log.Warn("a password that had been replaced is ended again", "user", name)
-		if err := admin.SetPassword(ctx, name, rand.Text()); err != nil {
 			return err
 		}
 	}

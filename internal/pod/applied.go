@@ -32,8 +32,6 @@ type Applied struct {
 	Removed fingerprints `json:"removed,omitempty"`
 	// WentBack means that the cluster has lost a change of pod 0, and may have Removed again.
 	WentBack bool `json:"wentBack,omitempty"`
-	// Outdated has the users whose passwords have come back then, and have not been ended again.
-	Outdated []string `json:"outdated,omitempty"`
 	// Denied has the denials that pod 0 has added, and so may prune.
 	Denied fingerprints `json:"denied,omitempty"`
 	// Withheld means that the cluster has gone back or was unknown, and may lack declared access.

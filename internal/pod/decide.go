@@ -49,6 +49,8 @@ type Release struct {
 	// Outdated means that the pod has other settings or variables than the StatefulSet gives now.
 	// AcceptsDeletion is not meant for those.
 	Outdated bool
+	// AcceptedReturn is the value acceptReturn; see ReturnCode.
+	AcceptedReturn string
 	// SetsLogins allows a declaration to bring back what an operator may have ended.
 	SetsLogins bool
 	// EarlierLimits has the retention of the v0.5.0 chart that helm has replaced, or is nil.

@@ -53,17 +53,21 @@ type keptRecord struct {
 	Awaited int64   `json:"awaited,omitempty"` // see AwaitedKey
 	// Founded means that the cluster has begun empty, and has not reached Awaited yet.
 	Founded bool `json:"founded,omitempty"`
+	// Former has the ids of the clusters before Cluster, whose volumes may come back.
+	Former []string `json:"former,omitempty"`
 
 	Installation string `json:"installation,omitempty"` // of that cluster
 }
 
-const maxGiven = 1000
+const (
+	maxGiven  = 1000
+	maxFormer = 100
+)
 
 const (
 	releasePart  = "release"
 	passwordPart = "password "
 	runPart      = "run "
-	loginPart    = "login "
 )
 
 // parts returns the names of what a record says that the cluster has.
@@ -77,24 +81,7 @@ func (a Applied) parts() (names []string) {
 	for id := range a.Runs {
 		names = append(names, runPart+id)
 	}
-	for name := range a.Versions {
-		names = append(names, a.loginPart(name))
-	}
 	return names
-}
-
-func (a Applied) loginPart(name string) string {
-	return loginPart + passwordFingerprint(name, []byte(a.Versions[name]))
-}
-
-// replacedAfter returns the users whose passwords pod 0 has replaced after a serial.
-func (r keptRecord) replacedAfter(serial int64) (users []string) {
-	for _, name := range slices.Sorted(maps.Keys(r.Versions)) {
-		if r.Since[r.loginPart(name)] > serial {
-			users = append(users, name)
-		}
-	}
-	return users
 }
 
 // with returns the next record. A part that changes must be missing from a record in between.
@@ -171,6 +158,15 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 	return a
 }
 
+// meet notes which cluster runs. looksNew means that it has no serial, and is no restored one.
+func (r *keptRecord) meet(id string, looksNew bool) {
+	if id == r.Cluster {
+		return
+	}
+	r.Founded = looksNew && r.Awaited > 0 && !slices.Contains(r.Former, id)
+	r.Former = append(slices.Clip(r.Former[max(len(r.Former)+1-maxFormer, 0):]), r.Cluster)
+}
+
 func (r *keptRecord) give(serial int64) {
 	r.Given = append(slices.Clip(r.Given[max(len(r.Given)+1-maxGiven, 0):]), serial)
 }
@@ -235,18 +231,7 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 		k.compared = true
 		return k.last.clone(), nil
 	}
-	mark, err := k.ReadMark(ctx)
-	if err != nil {
-		return Applied{}, err
-	}
-	// A restore has asked for consent to the passwords of its backup.
-	if id == k.last.Cluster && ParseMark(mark).Serial < k.last.Awaited && !k.last.Founded {
-		k.last.Outdated = slices.Concat(k.last.Outdated, k.last.replacedAfter(serial))
-	}
-	if id != k.last.Cluster {
-		k.last.Founded = serial == 0 && !k.Restores
-		k.last.Outdated = nil
-	}
+	k.last.meet(id, serial == 0 && !k.Restores)
 	a := k.last.forCluster(id, serial, continues)
 	return a, k.Write(ctx, a)
 }

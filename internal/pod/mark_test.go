@@ -1,47 +1,45 @@
 package pod
 
-import (
-	"slices"
-	"testing"
-	"time"
-)
+import "testing"
 
-func TestClusterThatWentBackNeedsASuccessForClientsAndConsentForCleanup(t *testing.T) {
+func TestClusterThatWentBackNeedsASuccessAndItsOwnConsent(t *testing.T) {
 	for _, declared := range []string{"second", ""} {
 		for _, snapshot := range []Mark{{}, {10, "first"}, {10, "second"}} {
-			release := Release{Known: true, Replicas: 3, Declared: declared}
-			r := keptRecord{Given: []int64{10, 20, 30}, Awaited: 20} // A failure is committed too.
+			release := Release{Replicas: 3, Declared: declared, AcceptsDeletion: true}
+			r := keptRecord{Given: []int64{10, 20}, Awaited: 20}
 			m := snapshot
-			for i, step := range []struct{ succeeds, consents, clients, cleanup bool }{
-				{false, true, false, false}, {true, false, true, false}, {true, false, true, false},
-				{false, true, true, false}, {true, true, true, true}, {true, false, true, true},
-			} {
-				release.AcceptsDeletion = step.consents
+			for i, step := range []struct {
+				succeeds bool
+				consent  int64
+				opens    bool
+			}{{false, 20, false}, {true, 10, false}, {true, 20, true}, {true, 0, true}} {
+				release.AcceptedReturn = ReturnCode(step.consent)
 				m = ParseMark(r.markAfter(m, release, step.succeeds).String())
-				if m.AdmitsClients(r.Awaited) != step.clients ||
-					m.AllowsCleanup(r.Awaited, release) != step.cleanup {
+				if m.AdmitsClients(r.Awaited) != step.opens ||
+					m.AllowsCleanup(r.Awaited, release) != step.opens {
 					t.Errorf("step %d takes %v to %v", i, snapshot, m)
 				}
+			}
+			r.Awaited = m.Serial
+			release.AcceptedReturn = ReturnCode(20)
+			if r.markAfter(snapshot, release, true) != snapshot {
+				t.Error("the consent covers a second return")
 			}
 		}
 	}
 }
 
-func TestNewClusterNeedsNoConsent(t *testing.T) {
-	release := Release{Known: true, Replicas: 3}
-	m := keptRecord{Awaited: 20, Founded: true}.markAfter(Mark{}, release, true)
-	if !m.AdmitsClients(20) || !m.AllowsCleanup(20, release) {
-		t.Errorf("the mark is %v", m)
-	}
-}
-
-func TestOnlyLaterPasswordsCountAsReplaced(t *testing.T) {
-	var r keptRecord
-	r = r.with(Applied{Versions: map[string]string{"alice": "1", "bob": "1"}}, time.Time{})
-	snapshot := r.Serial
-	r = r.with(Applied{Versions: map[string]string{"alice": "1", "bob": "2"}}, time.Time{})
-	if got := r.replacedAfter(snapshot); !slices.Equal(got, []string{"bob"}) {
-		t.Errorf("got %v", got)
+func TestOnlyAClusterThatWasNeverSeenNeedsNoConsent(t *testing.T) {
+	r := keptRecord{Awaited: 20, Cluster: "old"}
+	for _, step := range []struct {
+		id    string
+		opens bool
+	}{{"old", false}, {"new", true}, {"new", true}, {"old", false}} {
+		r.meet(step.id, true)
+		r.Cluster = step.id
+		if m := r.markAfter(Mark{}, Release{}, true); m.AdmitsClients(20) != step.opens {
+			t.Errorf("the cluster %s gets %v", step.id, m)
+		}
 	}
 }
 

@@ -30,6 +30,7 @@ const (
 	// consentAnnotation is a day. A consent without an end would return with a rollback.
 	consentAnnotation = "oncelog/accept-deletion-until"
 	loginsAnnotation  = "oncelog/set-declared-logins-until"
+	returnAnnotation  = "oncelog/accept-return"
 )
 
 type metadata struct {
@@ -197,6 +198,7 @@ func (o *Observer) ask(ctx context.Context) (Release, error) {
 	}
 	r.EarlierPods = strings.Fields(set.Metadata.Annotations[earlierPodsAnnotation])
 	r.AcceptsDeletion = Lasts(set.Metadata.Annotations[consentAnnotation], time.Now())
+	r.AcceptedReturn = set.Metadata.Annotations[returnAnnotation]
 	r.SetsLogins = Lasts(set.Metadata.Annotations[loginsAnnotation], time.Now())
 	now := own.Metadata.Annotations
 	next := set.Spec.Template.Metadata.Annotations

@@ -33,6 +33,10 @@ prune: false
 # them.
 acceptDeletionUntil: ""
 
+# The code from the pods' log that lets a cluster serve again after it has gone back in time, as with
+# snapshots of its volumes.
+acceptReturn: ""
+
 # A secret with the keys admin-password and join-secret, and with ca.crt and ca.key unless tls has a
 # certificate. By default the pods fill one, which stays after "helm uninstall", as the volumes do.
 existingSecret: ""

@@ -180,11 +180,14 @@ func TestRestoredClusterGetsOnlyTheLaterPasswords(t *testing.T) {
 	must(t, json.Unmarshal([]byte(s.run(inPod(0, "backup list --json"))), &backups))
 	s.putSecret("alice", map[string][]byte{"password": []byte("a-long-password-2")})
 	s.await(logOf(0), "~ user alice(.|\n)*applied the declaration")
+	s.awaitMark()
 	password := s.secret("oncelog", "admin-password")
 	s.uninstall()
 	s.run("kubectl delete pvc --all")
-	s.helm(values + " --set restore.enabled=true,restore.acceptOldLogins=true " +
-		"--set restore.acceptUntil=2999-01-01,restore.flags={--at=" + backups[0].Time + "}")
+	restore := values + " --set restore.enabled=true,restore.acceptOldLogins=true " +
+		"--set restore.acceptUntil=2999-01-01,restore.flags={--at=" + backups[0].Time + "}"
+	s.helm(restore + " --wait=false")
+	s.helm(restore + s.acceptReturn())
 	if bytes.Equal(password, s.secret("oncelog", "admin-password")) {
 		t.Error("admin has the secret's earlier password, which may have ended")
 	}

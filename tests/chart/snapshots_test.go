@@ -5,14 +5,13 @@ package chart
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
@@ -27,13 +26,15 @@ func TestDeclarationIsAppliedAgainToAVolumeThatWasPutBack(t *testing.T) {
 	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
 	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-2")})
-	s.helm(values + " --set declare.topics.later.partitions=1," +
-		"declare.rights.bob[0].allow=read,declare.rights.bob[0].resources={later}")
+	const later = values + ",declare.topics.later.partitions=1," +
+		"declare.rights.bob[0].allow=read,declare.rights.bob[0].resources={later}"
+	s.helm(later)
 	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
 	s.await(logOf(0), "~ user bob")
+	s.awaitMark()
 	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
 	s.run("kubectl delete pod oncelog-0")
-	s.settle(1)
+	s.helm(later + s.acceptReturn())
 	s.await(logOf(0), "topic later")
 	s.await(logOf(0), "~ user bob")
 	s.await(logOf(0), "grant is left out: . allow bob read")
@@ -56,10 +57,11 @@ func TestPrunedUserDoesNotReturnWithAVolumeThatWasPutBack(t *testing.T) {
 	shell("cd /var/lib/oncelog; cp -a data earlier; cp data.applied earlier.applied")
 	s.helm(values + ",prune=true" + fmt.Sprintf(user, "eve"))
 	s.await(logOf(0), "- user bob(.|\n)*applied the declaration")
+	s.awaitMark()
 	s.helm(values)
 	shell("cd /var/lib/oncelog; mv data newer; mv earlier data; mv earlier.applied data.applied")
 	s.run("kubectl delete pod oncelog-0")
-	s.settle(1)
+	s.helm(values + s.acceptReturn())
 	if state := s.run(inPod(0, "export")); strings.Contains(state, "bob") {
 		t.Errorf("the user has returned:\n%s", state)
 	}
@@ -83,7 +85,7 @@ func TestVolumeFromBeforeAnyDeclarationKeepsNoEndedPasswordQuietly(t *testing.T)
 	s.await("kubectl get statefulset oncelog", "0/1")
 }
 
-func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *testing.T) {
+func TestVolumeThatWasPutBackServesAndDeletesNothingWithoutConsent(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
@@ -113,32 +115,31 @@ func TestVolumeThatWasPutBackServesAndDeletesNothingBeforeItsDeclaration(t *test
 	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
 	s.run("kubectl delete pod oncelog-0")
 	s.await(logOf(0), "a password is missing")
-	s.await(logOf(0), "serves only admin until")
-	s.await(logOf(0), "no record, offset or backup expires yet") // That takes a minute.
-	if log := s.run(logOf(0)); strings.Contains(log, "retention removed") {
-		t.Fatalf("the earlier retention has run:\n%s", log)
-	}
-	s.await(inPod(0, "consume orders"), "^first\n$")
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	consent := s.acceptReturn()
+	// No other change ends the holds.
+	s.helm(undeclared + ",acceptDeletionUntil=2999-01-01 --wait=false")
+	ctx, cancel := context.WithDeadline(t.Context(), expiry.Add(15*time.Second))
 	defer cancel()
 	thief := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
 	defer thief.Close()
-	if thief.Ping(ctx) == nil {
-		t.Error("the ended password works")
-	}
-
-	// Without the declaration, the password stays ended, and the retention needs consent.
-	s.helm(undeclared)
-	s.settle(1)
-	s.await(logOf(0), "then set acceptDeletionUntil")
-	s.await(inPod(0, "consume orders"), "^first\n$")
-	late := s.brokers().NewClient(s.admin()[0], login("bob", []byte("a-long-password-1")))
-	defer late.Close()
-	testenv.WaitFor(t, timeout, "the ended password is refused", func() bool {
-		return errors.Is(late.Ping(t.Context()), kerr.SaslAuthenticationFailed)
+	testenv.WaitFor(t, timeout, "the record has expired long ago", func() bool {
+		if thief.Ping(ctx) == nil {
+			t.Fatal("the ended password works")
+		}
+		return ctx.Err() != nil
 	})
-	s.helm(undeclared + ",acceptDeletionUntil=2999-01-01")
+	s.await(logOf(0), "connection closed.*serves only admin")
+	s.await(inPod(0, "consume orders"), "^first\n$")
+	s.helm(undeclared + consent)
 	s.await(logOf(0), "retention removed segments")
+}
+
+// acceptReturn waits until pod 0 asks for that value, and returns the flag that sets it.
+func (s *site) acceptReturn() string {
+	s.t.Helper()
+	const value = `acceptReturn=\w+`
+	s.await(logOf(0), value)
+	return " --set " + regexp.MustCompile(value).FindString(s.run(logOf(0)))
 }
 
 // awaitMark returns once the pods would await all that pod 0 has committed.

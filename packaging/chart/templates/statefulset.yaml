@@ -62,6 +62,9 @@ metadata:
   labels: {{- include "oncelog.labels" . | nindent 4 }}
   annotations: # These count only once Kubernetes has accepted this object.
     oncelog/accept-deletion-until: {{ .Values.acceptDeletionUntil | default "" | quote }}
+    {{- with .Values.acceptReturn }}
+    oncelog/accept-return: {{ quote . }}
+    {{- end }}
     {{- if (.Values.restore).setDeclaredLogins }}
     oncelog/set-declared-logins-until: {{ .Values.restore.acceptUntil | required "restore.setDeclaredLogins needs its last day: set restore.acceptUntil to today's date" | quote }}
     {{- end }}

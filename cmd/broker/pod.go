@@ -71,6 +71,7 @@ type podNode struct {
 	names      []string
 	claims     *claims // nil if it cannot ask Kubernetes
 	lookup     func(ctx context.Context, host string) ([]string, error)
+	hasFounded bool // this process has formed an empty cluster
 
 	secret, certDir         string
 	external, externalHost  string

@@ -70,7 +70,7 @@ func (s *podSupervisor) idle(ctx context.Context) {
 func (s *podSupervisor) newKeeper() *pod.Keeper {
 	return &pod.Keeper{
 		File: s.applied, API: &s.claims.api, Secret: s.claims.set + appliedSuffix,
-		Restores: s.restores,
+		Restores: s.restores, HasFounded: s.hasFounded,
 		ClusterID: func(ctx context.Context) (string, error) {
 			m, err := survey.Metadata(ctx, &s.broker, []string{})
 			if err != nil {

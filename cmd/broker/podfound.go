@@ -38,5 +38,6 @@ func (pd *podNode) found(ctx context.Context, n *setup.Node) error {
 	if err != nil {
 		return err
 	}
+	pd.hasFounded = true
 	return n.Found(pd.joinOptions(), authority, password)
 }

@@ -30,10 +30,14 @@ const (
 var errHeld = errors.New("the cluster has gone back in time, so it serves only admin and nothing " +
 	"expires")
 
+var errUnmarked = errors.New("the cluster lacks the last declaration, so it serves only admin " +
+	"and nothing expires: see the log of pod 0")
+
 // heldAdvice takes the value for acceptReturn.
-const heldAdvice = "%w. Users, passwords and rights that have ended since may work again, and a " +
-	`retention may be shorter. Once pod 0 has applied the declaration, check "oncelog export", ` +
-	"correct those, and set acceptReturn=%s"
+const heldAdvice = "%w. Users, passwords and rights that have ended since may work again, a " +
+	"retention may be shorter, and topics may be deleted again. Once pod 0 has applied the " +
+	`declaration, check "oncelog export" and "oncelog topic list --deleted", correct those, and ` +
+	"set acceptReturn=%s"
 
 // inheritedHolds returns those of a pod's broker. Their goroutines end with the hold.
 func (p *process) inheritedHolds() server.Holds {
@@ -104,7 +108,7 @@ func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 	for ; ctx.Err() == nil; sleep.For(ctx, podRetry) {
 		awaited, err := s.awaited()
 		var mark pod.Mark
-		if err == nil && (awaited > 0 || admits) {
+		if err == nil {
 			mark, err = s.readMark(ctx)
 		}
 		if !admits {
@@ -113,15 +117,26 @@ func (s *podSupervisor) endHolds(ctx context.Context, h brokerHolds) {
 		if admits {
 			h.clients.Close()
 		}
-		if err == nil && mark.AllowsCleanup(awaited, s.node.Observer.Last()) {
+		if err == nil && s.allowsCleanup(ctx, mark, awaited) {
 			h.close()
 			return
 		}
 		if err == nil && admits && time.Now().After(warns) {
-			s.log.Warn("nothing expires until pod 0 has applied the declaration: see its log")
+			s.log.Warn("nothing expires until pod 0 has applied the declaration, and this pod " +
+				"has the settings of the release")
 			warns = time.Now().Add(time.Hour)
 		}
 	}
+}
+
+// allowsCleanup asks Kubernetes again before it says yes. The release that pod 0 has seen may also
+// have changed this pod's settings.
+func (s *podSupervisor) allowsCleanup(ctx context.Context, m pod.Mark, awaited int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*podInterval)
+	defer cancel()
+	o := s.node.Observer
+	return m.AllowsCleanup(awaited, o.Last()) && o.Refresh(ctx) == nil &&
+		m.AllowsCleanup(awaited, o.Last())
 }
 
 func (s *podSupervisor) readMark(ctx context.Context) (pod.Mark, error) {
@@ -134,11 +149,15 @@ func (s *podSupervisor) readMark(ctx context.Context) (pod.Mark, error) {
 // admitClients sets the pod's readiness from a look at the mark, and reports whether it may serve.
 func (s *podSupervisor) admitClients(m pod.Mark, awaited int64, unknown error) bool {
 	why := unknown
-	if unknown == nil && !m.AdmitsClients(awaited) {
-		why = fmt.Errorf(heldAdvice, errHeld, pod.ReturnCode(awaited))
+	switch {
+	case unknown != nil, m.AdmitsClients(awaited):
+	case m.Code == "":
+		why = errUnmarked
+	default:
+		why = fmt.Errorf(heldAdvice, errHeld, m.Code)
 	}
 	before := s.held.Swap(&why)
-	if errors.Is(why, errHeld) && fmt.Sprint(*before) != why.Error() {
+	if unknown == nil && why != nil && fmt.Sprint(*before) != why.Error() {
 		s.log.Warn("this pod is not ready", "error", why)
 	}
 	return why == nil

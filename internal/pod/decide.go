@@ -49,7 +49,7 @@ type Release struct {
 	// Outdated means that the pod has other settings or variables than the StatefulSet gives now.
 	// AcceptsDeletion is not meant for those.
 	Outdated bool
-	// AcceptedReturn is the value acceptReturn; see ReturnCode.
+	// AcceptedReturn is the value acceptReturn; see Mark.Code.
 	AcceptedReturn string
 	// SetsLogins allows a declaration to bring back what an operator may have ended.
 	SetsLogins bool

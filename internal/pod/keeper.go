@@ -35,6 +35,8 @@ type Keeper struct {
 	ClusterID   func(context.Context) (string, error)
 	// Restores means that a cluster with another id may come from a backup.
 	Restores bool
+	// HasFounded means that this process has founded the cluster, empty.
+	HasFounded bool
 	// Installation is the UID of the StatefulSet.
 	Installation string
 
@@ -51,18 +53,14 @@ type keptRecord struct {
 	Given   []int64 `json:"given,omitempty"`
 	Cluster string  `json:"cluster,omitempty"` // the id of the last one that it was compared with
 	Awaited int64   `json:"awaited,omitempty"` // see AwaitedKey
-	// Founded means that the cluster has begun empty, and has not reached Awaited yet.
-	Founded bool `json:"founded,omitempty"`
-	// Former has the ids of the clusters before Cluster, whose volumes may come back.
-	Former []string `json:"former,omitempty"`
+	// Founded means that pod 0 has founded the cluster, which has not reached Awaited yet.
+	Founded bool   `json:"founded,omitempty"`
+	Code    string `json:"code,omitempty"` // see Mark.Code; cleared by the consent
 
 	Installation string `json:"installation,omitempty"` // of that cluster
 }
 
-const (
-	maxGiven  = 1000
-	maxFormer = 100
-)
+const maxGiven = 1000
 
 const (
 	releasePart  = "release"
@@ -158,15 +156,6 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 	return a
 }
 
-// meet notes which cluster runs. looksNew means that it has no serial, and is no restored one.
-func (r *keptRecord) meet(id string, looksNew bool) {
-	if id == r.Cluster {
-		return
-	}
-	r.Founded = looksNew && r.Awaited > 0 && !slices.Contains(r.Former, id)
-	r.Former = append(slices.Clip(r.Former[max(len(r.Former)+1-maxFormer, 0):]), r.Cluster)
-}
-
 func (r *keptRecord) give(serial int64) {
 	r.Given = append(slices.Clip(r.Given[max(len(r.Given)+1-maxGiven, 0):]), serial)
 }
@@ -231,7 +220,9 @@ func (k *Keeper) Read(ctx context.Context) (Applied, error) {
 		k.compared = true
 		return k.last.clone(), nil
 	}
-	k.last.meet(id, serial == 0 && !k.Restores)
+	if id != k.last.Cluster {
+		k.last.Founded = k.HasFounded
+	}
 	a := k.last.forCluster(id, serial, continues)
 	return a, k.Write(ctx, a)
 }

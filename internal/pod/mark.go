@@ -2,9 +2,10 @@ package pod
 
 import (
 	"context"
-	"fmt"
-	"strconv"
+	"crypto/rand"
+	"encoding/json"
 	"strings"
+	"time"
 )
 
 // A cluster that starts may have gone back in time. It then has an earlier retention, and access
@@ -19,51 +20,63 @@ const AwaitedKey = "awaited"
 
 // A Mark says how far pod 0 has brought a cluster.
 type Mark struct {
-	Serial  int64  // the cluster has followed the records up to this one, or has been accepted
-	Release string // Release.Declared of the last declaration that was applied
+	// Serial is that of the last record which the cluster has followed, or was accepted with.
+	Serial int64 `json:"serial"`
+	// Release is the Release.Declared of the last declaration that was applied.
+	Release string `json:"release,omitempty"`
+	// Code is the value of acceptReturn for a cluster that has gone back. It is in the cluster, so
+	// it outlasts the secret, and other snapshots do not have it.
+	Code string `json:"code,omitempty"`
 }
-
-// ReturnCode returns the value of acceptReturn for a cluster that has not reached a serial. The
-// serial rises with that consent, so the value covers no later return.
-func ReturnCode(awaited int64) string { return "r" + strconv.FormatInt(awaited, 36) }
 
 // ParseMark is the inverse of Mark.String. It returns the zero value for other texts.
-func ParseMark(text string) Mark {
-	serial, release, _ := strings.Cut(text, " ")
-	n, err := strconv.ParseInt(serial, 10, 64)
-	if err != nil {
+func ParseMark(text string) (m Mark) {
+	if json.Unmarshal([]byte(text), &m) != nil {
 		return Mark{}
 	}
-	return Mark{Serial: n, Release: release}
+	return m
 }
 
-func (m Mark) String() string { return strings.TrimSpace(fmt.Sprint(m.Serial, " ", m.Release)) }
+func (m Mark) String() string {
+	text, _ := json.Marshal(m) // Every field can be encoded.
+	return string(text)
+}
 
 // AdmitsClients reports whether the cluster has not gone back, or has been accepted since. A
 // declaration that merely fails keeps no client out.
-func (m Mark) AdmitsClients(awaited int64) bool { return m.Serial >= awaited }
+func (m Mark) AdmitsClients(awaited int64) bool { return m.Serial >= awaited && m.Code == "" }
 
-// AllowsCleanup reports whether the cluster has the retention that a release declares.
+// AllowsCleanup reports whether the pod has the retention of a release: its settings and its
+// declaration.
 func (m Mark) AllowsCleanup(awaited int64, r Release) bool {
 	isKnown := r.Replicas > 0
-	return m.Serial >= awaited && isKnown && (r.Declared == "" || r.Declared == m.Release)
+	return m.AdmitsClients(awaited) && isKnown && !r.Outdated &&
+		(r.Declared == "" || r.Declared == m.Release)
 }
 
-// markAfter returns the mark for a cluster that has had another before an attempt.
-func (r keptRecord) markAfter(before Mark, release Release, succeeded bool) Mark {
-	next := before
-	if before.Serial < r.Awaited {
-		if !succeeded || !r.Founded && release.AcceptedReturn != ReturnCode(r.Awaited) {
-			return before
-		}
-		next.Serial = r.Awaited + 1
-	}
+// advance returns the mark for a cluster that has had another before an attempt. It updates
+// Awaited, Code and Founded. newCode is used for a return that has none yet.
+func (r *keptRecord) advance(before Mark, release Release, succeeded bool, newCode string) Mark {
+	isSound := before.AdmitsClients(r.Awaited)
+	isKnownReturn := r.Code != "" && before.Code == r.Code
+	isAccepted := r.Founded || isKnownReturn && release.AcceptedReturn == r.Code
 	if len(r.Given) > 0 {
-		next.Serial = max(next.Serial, r.Given[len(r.Given)-1])
+		r.Awaited = max(r.Awaited, r.Given[len(r.Given)-1])
 	}
-	if succeeded {
-		next.Release = release.Declared
+	next := before
+	switch {
+	case isSound, succeeded && isAccepted:
+		r.Awaited = max(r.Awaited, before.Serial)
+		r.Code = ""
+		r.Founded = false
+		next.Serial = r.Awaited
+		if succeeded {
+			next.Release = release.Declared
+		}
+	case !isKnownReturn && !r.Founded:
+		r.Code = newCode
 	}
+	next.Code = r.Code
 	return next
 }
 
@@ -78,14 +91,14 @@ func (k *Keeper) Advance(ctx context.Context, release Release, succeeded bool) e
 		return err
 	}
 	before := ParseMark(text)
-	next := k.last.markAfter(before, release, succeeded)
+	r := k.last
+	next := r.advance(before, release, succeeded, "r"+strings.ToLower(rand.Text()[:8]))
 	if next != before {
 		err = k.WriteMark(ctx, next.String())
 	}
-	if err != nil || next.Serial <= k.last.Awaited {
+	if err != nil || r.Awaited == k.last.Awaited && r.Code == k.last.Code &&
+		r.Founded == k.last.Founded {
 		return err
 	}
-	k.last.Founded = false
-	k.last.Awaited = next.Serial
-	return k.Write(ctx, k.last.Applied)
+	return k.store(ctx, r.with(r.Applied, time.Now()))
 }

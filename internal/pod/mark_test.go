@@ -1,60 +1,92 @@
 package pod
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
-func TestClusterThatWentBackNeedsASuccessAndItsOwnConsent(t *testing.T) {
-	for _, declared := range []string{"second", ""} {
-		for _, snapshot := range []Mark{{}, {10, "first"}, {10, "second"}} {
-			release := Release{Replicas: 3, Declared: declared, AcceptsDeletion: true}
-			r := keptRecord{Given: []int64{10, 20}, Awaited: 20}
-			m := snapshot
-			for i, step := range []struct {
-				succeeds bool
-				consent  int64
-				opens    bool
-			}{{false, 20, false}, {true, 10, false}, {true, 20, true}, {true, 0, true}} {
-				release.AcceptedReturn = ReturnCode(step.consent)
-				m = ParseMark(r.markAfter(m, release, step.succeeds).String())
-				if m.AdmitsClients(r.Awaited) != step.opens ||
-					m.AllowsCleanup(r.Awaited, release) != step.opens {
-					t.Errorf("step %d takes %v to %v", i, snapshot, m)
-				}
-			}
-			r.Awaited = m.Serial
-			release.AcceptedReturn = ReturnCode(20)
-			if r.markAfter(snapshot, release, true) != snapshot {
-				t.Error("the consent covers a second return")
-			}
+// A markModel is a record with its cluster.
+type markModel struct {
+	keptRecord
+	mark    Mark
+	release Release
+	codes   int
+}
+
+func newMarkModel() *markModel {
+	return &markModel{
+		keptRecord: keptRecord{Given: []int64{10, 20}, Awaited: 20}, mark: Mark{20, "second", ""},
+		release: Release{Replicas: 3, Declared: "second", AcceptsDeletion: true},
+	}
+}
+
+// attempt commits a record, as the first attempt after a return does, and reports whether the pods
+// serve and delete afterwards.
+func (m *markModel) attempt(t *testing.T, succeeds bool) bool {
+	m.give(m.Given[len(m.Given)-1] + 10)
+	m.codes++
+	m.mark = ParseMark(m.advance(m.mark, m.release, succeeds, fmt.Sprint(m.codes)).String())
+	for _, awaited := range []int64{m.Awaited, 0} { // The secret may be emptied.
+		if m.Code != "" &&
+			(m.mark.AdmitsClients(awaited) || m.mark.AllowsCleanup(awaited, m.release)) {
+			t.Errorf("%v holds nothing", m.mark)
+		}
+	}
+	return m.mark.AllowsCleanup(m.Awaited, m.release)
+}
+
+func TestConsentCoversOnlyTheStateThatItNames(t *testing.T) {
+	for _, snapshot := range []Mark{{}, {10, "first", ""}, {10, "second", ""}} {
+		m := newMarkModel()
+		abandoned := m.mark
+		m.mark = snapshot
+		if m.attempt(t, true) || abandoned.AdmitsClients(m.Awaited) {
+			t.Errorf("%v or %v needs no consent", snapshot, abandoned)
+		}
+		m.release.AcceptedReturn = m.mark.Code
+		if m.attempt(t, false) {
+			t.Error("a failing declaration ends the hold")
+		}
+		m.mark = snapshot
+		if m.attempt(t, true) {
+			t.Error("an unused consent covers another return")
+		}
+		held := m.mark
+		m.release.AcceptedReturn = m.mark.Code
+		if !m.attempt(t, true) || !m.attempt(t, true) {
+			t.Errorf("the consent leads to %v", m.mark)
+		}
+		m.mark = held
+		if m.attempt(t, true) {
+			t.Error("a used consent covers a snapshot of the held cluster")
 		}
 	}
 }
 
-func TestOnlyAClusterThatWasNeverSeenNeedsNoConsent(t *testing.T) {
-	r := keptRecord{Awaited: 20, Cluster: "old"}
-	for _, step := range []struct {
-		id    string
-		opens bool
-	}{{"old", false}, {"new", true}, {"new", true}, {"old", false}} {
-		r.meet(step.id, true)
-		r.Cluster = step.id
-		if m := r.markAfter(Mark{}, Release{}, true); m.AdmitsClients(20) != step.opens {
-			t.Errorf("the cluster %s gets %v", step.id, m)
-		}
+func TestFoundedClusterNeedsNoConsent(t *testing.T) {
+	m := newMarkModel()
+	m.Founded = true
+	m.mark = Mark{}
+	if m.attempt(t, false) || m.mark.Code != "" || !m.attempt(t, true) || m.Founded {
+		t.Errorf("got %+v", m)
 	}
 }
 
-func TestFailingDeclarationHoldsOnlyTheCleanupOfASoundCluster(t *testing.T) {
-	r := keptRecord{Given: []int64{20, 30}, Awaited: 20}
-	m := r.markAfter(Mark{20, "first"}, Release{Declared: "second"}, false)
-	if m != (Mark{30, "first"}) || !m.AdmitsClients(30) {
-		t.Errorf("the mark is %v", m)
+func TestSoundClusterHoldsOnlyTheCleanupOfAnotherRelease(t *testing.T) {
+	m := newMarkModel()
+	m.release.Declared = "third"
+	if m.attempt(t, false) || !m.mark.AdmitsClients(m.Awaited) {
+		t.Errorf("a failure leads to %v", m.mark)
 	}
-	for release, want := range map[string]bool{"first": true, "second": false, "": true} {
-		if got := m.AllowsCleanup(30, Release{Replicas: 1, Declared: release}); got != want {
-			t.Errorf("for the release %q, the cleanup is allowed: %t", release, got)
+	for _, c := range []struct {
+		release Release
+		want    bool
+	}{
+		{Release{Replicas: 1, Declared: "second"}, true}, {Release{Replicas: 1}, true},
+		{Release{Replicas: 1, Outdated: true}, false}, {Release{Known: true}, false},
+	} {
+		if got := m.mark.AllowsCleanup(m.Awaited, c.release); got != c.want {
+			t.Errorf("for %+v, the cleanup is allowed: %t", c.release, got)
 		}
-	}
-	if m.AllowsCleanup(30, Release{Known: true}) {
-		t.Error("the cleanup is allowed without a StatefulSet")
 	}
 }

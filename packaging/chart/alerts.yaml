@@ -516,8 +516,8 @@ groups:
         annotations:
           summary: "Nothing expires on {{ $labels.instance }}"
           description: >-
-            The pod waits for its declaration, or for consent after a return to snapshots. Its disk
-            fills meanwhile. Its log says what to do.
+            The pod waits for the declaration or the settings of its release. Its disk fills
+            meanwhile. Its log says what to do.
           runbook_url: file:///usr/share/doc/oncelog/docs/alerts.md#oncelogcleanupheld
 
   - name: oncelog-bucket

@@ -90,6 +90,9 @@ func (s *Service) run(ctx context.Context) {
 // giveUp purges deleted topics with records on a disk that is crowded, or that a write has found
 // full since a time. It reports whether it has purged one.
 func (s *Service) giveUp(ctx context.Context, im *cluster.Image, since time.Time) (purged bool) {
+	if s.node.HoldsCleanup.Load() {
+		return false
+	}
 	crowded := s.opts.Crowded()
 	sizes := map[*cluster.DeletedTopic]int64{}
 	for _, k := range s.opts.Replicas().Kept() {

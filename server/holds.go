@@ -73,7 +73,6 @@ func (h *clientHold) applyTo(checks *login.HTTP) {
 // startHolds must precede Start.
 func (e *env) startHolds() {
 	h := e.opts.Holds
-	h.register(e.opts.Registry)
 	e.node.HoldsCleanup.Store(lasts(h.Cleanup))
 	if !lasts(h.Clients) {
 		e.clientHold.ended.Store(new(time.Time))

@@ -181,6 +181,7 @@ func New(o Options) (*Server, error) {
 	cfg := o.Config
 	reg := e.opts.Registry
 	s := &Server{env: e, frontend: frontend{env: e}, coordinators: coordinators{env: e}}
+	o.Holds.register(reg)
 	s.storage.init(e)
 	s.controller = &adminapi.ControllerClient{
 		Link: &membership.Link{NodeID: n.NodeID, Send: n.Peers.RequestVoter},

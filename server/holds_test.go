@@ -57,7 +57,7 @@ func TestHeldCleanupDeletesNothing(t *testing.T) {
 	})
 }
 
-func TestOffsetsWaitForALongerRetentionThatNeedsARestart(t *testing.T) {
+func TestCleanupWaitsForSettingsThatNeedARestart(t *testing.T) {
 	s := startServerWith(t, Options{
 		Config: testConfig(t, t.TempDir(), "offsets.retention.minutes=10"),
 		Process: &Process{
@@ -76,5 +76,10 @@ func TestOffsetsWaitForALongerRetentionThatNeedsARestart(t *testing.T) {
 		if got := s.postponesOffsetExpiry(); got != c.want || err != nil {
 			t.Errorf("with %s minutes, the expiry is postponed: %t, %v", c.minutes, got, err)
 		}
+	}
+	change := report.SettingsChange{Set: map[string]string{"log.cleaner.enable": "false"}}
+	_, err := s.upkeep.Change(t.Context(), nil, change)
+	if err != nil || s.node.TopicConfig("t").MinCompactionLagMs == 0 {
+		t.Errorf("topics are still compacted; %v", err)
 	}
 }

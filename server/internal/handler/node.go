@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -106,6 +107,12 @@ func keepingAll(cfg config.Topic) *config.Topic {
 	return &cfg
 }
 
+// awaitsCleanerOff reports whether the cleaner runs only because the node has not started again.
+func (n *Node) awaitsCleanerOff() bool {
+	const key = "log.cleaner.enable"
+	return strings.EqualFold(n.Image().SharedSettings()[key], "false") && n.Config().Bool(key)
+}
+
 // TopicConfig returns the effective configuration of a topic, whether or not it exists.
 func (n *Node) TopicConfig(topic string) *config.Topic {
 	var overrides map[string]string
@@ -128,6 +135,10 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 	cfg := n.Config().Topic(overrides)
 	if n.HoldsCleanup.Load() && n.Synced.Load() && !n.Mirroring() && !cluster.IsInternal(topic) {
 		cfg = keepingAll(*cfg)
+	}
+	if n.Synced.Load() && !cluster.IsInternal(topic) && n.awaitsCleanerOff() {
+		cfg = new(*cfg)
+		cfg.MinCompactionLagMs = centuryMillis
 	}
 	if n.Synced.Load() && n.Image().Mirror().Phase != cluster.NoMirror {
 		cfg = new(*cfg)

@@ -325,6 +325,7 @@ func (s *podSupervisor) forgetDeclaration(
 		Salt: last.Salt, Earlier: none.Unchanged(last).Earlier, Granted: last.Granted,
 		Lost: last.Lost, Withheld: last.Withheld, Resumed: last.Lost,
 		Returning: last.Returning, Versions: last.Versions, Removed: last.Removed,
+		Replaced: last.Replaced,
 	}
 	if reflect.DeepEqual(last, emptied) {
 		return nil

@@ -37,7 +37,7 @@ var errUnmarked = errors.New("the cluster lacks the last declaration, so it serv
 const heldAdvice = "%w. Users, passwords and rights that have ended since may work again, a " +
 	"retention may be shorter, and topics may be deleted again. Once pod 0 has applied the " +
 	`declaration, check "oncelog export" and "oncelog topic list --deleted", correct those, and ` +
-	"set acceptReturn=%s"
+	"set acceptReturn=%s, unless a later line has another code"
 
 // inheritedHolds returns those of a pod's broker. Their goroutines end with the hold.
 func (p *process) inheritedHolds() server.Holds {

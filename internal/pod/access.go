@@ -138,11 +138,15 @@ func (d Declaration) Noticing(last Applied, now Access) Applied {
 	}
 	last.Granted = last.Granted.with(barred)
 	isBarred := last.Granted.set()
+	isReplaced := last.Replaced.set()
 	hashes := d.hashPasswords(last.Salt)
 	variables := d.variables()
 	for _, name := range slices.Sorted(maps.Keys(passwords)) {
-		if hash := hashes[variables[name]]; isBarred[passwords[name]] &&
-			!hasHash(last.Earlier, hash) {
+		hash := hashes[variables[name]]
+		// After several returns, the serials do not tell whether the cluster has had that password.
+		mayBeOlder := hasHash(last.Later, hash) && last.Passwords[variables[name]] == nil &&
+			now.Versions[name] != "" && !isReplaced[now.login(name)]
+		if (isBarred[passwords[name]] || mayBeOlder) && !hasHash(last.Earlier, hash) {
 			last.Earlier = append(last.Earlier, hash)
 		}
 	}
@@ -224,8 +228,10 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	for name, version := range after.Versions {
 		if version != before.Versions[name] {
 			last.setVersion(name, version)
+			last.Replaced = last.Replaced.with(before.loginsOf(fingerprints{userFingerprint(name)}))
 		}
 	}
+	last.Replaced = last.Replaced[max(len(last.Replaced)-maxReplaced, 0):]
 	added := declared.denials().without(before.denials())
 	last.Denied = last.Denied.with(added).within(after.denials())
 	return last

@@ -30,6 +30,8 @@ type Applied struct {
 	Versions map[string]string `json:"versions,omitempty"`
 	// Removed has the users, logins and grants that pod 0 has removed, and has not seen since.
 	Removed fingerprints `json:"removed,omitempty"`
+	// Replaced has the logins whose passwords pod 0 has replaced. Only those get a Later password.
+	Replaced fingerprints `json:"replaced,omitempty"`
 	// WentBack means that the cluster has lost a change of pod 0, and may have Removed again.
 	WentBack bool `json:"wentBack,omitempty"`
 	// Denied has the denials that pod 0 has added, and so may prune.
@@ -77,7 +79,7 @@ func (d Declaration) Record(last Applied, release string, runs map[string][]Sett
 		Granted:   last.Granted.with(declared.usersAndGrants()),
 		Denied:    last.Denied.within(declared.denials()),
 		Returning: last.Returning.without(passwords), Versions: last.Versions,
-		Removed: last.Removed,
+		Removed: last.Removed, Replaced: last.Replaced,
 	}
 }
 
@@ -108,6 +110,7 @@ func (d Declaration) Unchanged(last Applied) Applied {
 	kept.Versions = last.Versions
 	kept.Denied = last.Denied
 	kept.Removed = last.Removed
+	kept.Replaced = last.Replaced
 	kept.Withheld = last.Withheld
 	kept.Resumed = last.Resumed
 	kept.SuperUsers = slices.Compact(slices.Sorted(slices.Values(

@@ -40,6 +40,7 @@ type Keeper struct {
 	// Installation is the UID of the StatefulSet.
 	Installation string
 
+	code     string // see Mark.Code
 	last     keptRecord
 	compared bool // last has only what the cluster has
 }
@@ -54,8 +55,7 @@ type keptRecord struct {
 	Cluster string  `json:"cluster,omitempty"` // the id of the last one that it was compared with
 	Awaited int64   `json:"awaited,omitempty"` // see AwaitedKey
 	// Founded means that pod 0 has founded the cluster, which has not reached Awaited yet.
-	Founded bool   `json:"founded,omitempty"`
-	Code    string `json:"code,omitempty"` // see Mark.Code; cleared by the consent
+	Founded bool `json:"founded,omitempty"`
 
 	Installation string `json:"installation,omitempty"` // of that cluster
 }
@@ -133,6 +133,7 @@ func (r *keptRecord) forCluster(id string, serial int64, continues bool) Applied
 		a.Returning = nil
 		a.Versions = nil
 		a.Removed = nil
+		a.Replaced = nil
 		a.Lost = false
 		a.Resumed = false
 		r.Given = nil

@@ -173,3 +173,19 @@ func TestLostRecordAssumesOnlyTheFirstPasswordOfAUser(t *testing.T) {
 		t.Errorf("a new password is set for %q, in %+v", got, last)
 	}
 }
+
+func TestLaterPasswordReplacesOnlyOneThatPodZeroHasReplaced(t *testing.T) {
+	d := withPasswords("A=new", "B=b")
+	with := func(version string) Access {
+		return Access{Users: []string{"alice"}, Versions: map[string]string{"alice": version}}
+	}
+	last := d.Record(d.Observed(Applied{}, with("old"), with("new")), "release", nil)
+	last.Later = [][]byte{last.Passwords["A"]}
+	delete(last.Passwords, "A")
+	for version, want := range map[string]string{"old": "alice", "by hand": ""} {
+		next := d.Unchanged(d.Noticing(last, with(version)))
+		if got := passwordsSet(d, next, "alice"); got != want {
+			t.Errorf("over the password %q, it sets those of %q", version, got)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -25,7 +26,7 @@ type Mark struct {
 	// Release is the Release.Declared of the last declaration that was applied.
 	Release string `json:"release,omitempty"`
 	// Code is the value of acceptReturn for a cluster that has gone back. It is in the cluster, so
-	// it outlasts the secret, and other snapshots do not have it.
+	// the hold outlasts the secret. Any start of pod 0 may be another return, and renews it.
 	Code string `json:"code,omitempty"`
 }
 
@@ -55,11 +56,11 @@ func (m Mark) AllowsCleanup(awaited int64, r Release) bool {
 }
 
 // advance returns the mark for a cluster that has had another before an attempt. It updates
-// Awaited, Code and Founded. newCode is used for a return that has none yet.
-func (r *keptRecord) advance(before Mark, release Release, succeeded bool, newCode string) Mark {
+// Awaited and Founded. code is the one that accepts the present state of a cluster that has gone
+// back.
+func (r *keptRecord) advance(before Mark, release Release, succeeded bool, code string) Mark {
 	isSound := before.AdmitsClients(r.Awaited)
-	isKnownReturn := r.Code != "" && before.Code == r.Code
-	isAccepted := r.Founded || isKnownReturn && release.AcceptedReturn == r.Code
+	isAccepted := r.Founded || release.AcceptedReturn == code
 	if len(r.Given) > 0 {
 		r.Awaited = max(r.Awaited, r.Given[len(r.Given)-1])
 	}
@@ -67,16 +68,15 @@ func (r *keptRecord) advance(before Mark, release Release, succeeded bool, newCo
 	switch {
 	case isSound, succeeded && isAccepted:
 		r.Awaited = max(r.Awaited, before.Serial)
-		r.Code = ""
+		next.Code = ""
 		r.Founded = false
 		next.Serial = r.Awaited
 		if succeeded {
 			next.Release = release.Declared
 		}
-	case !isKnownReturn && !r.Founded:
-		r.Code = newCode
+	case !r.Founded:
+		next.Code = code
 	}
-	next.Code = r.Code
 	return next
 }
 
@@ -92,12 +92,12 @@ func (k *Keeper) Advance(ctx context.Context, release Release, succeeded bool) e
 	}
 	before := ParseMark(text)
 	r := k.last
-	next := r.advance(before, release, succeeded, "r"+strings.ToLower(rand.Text()[:8]))
+	k.code = cmp.Or(k.code, "r"+strings.ToLower(rand.Text()[:8]))
+	next := r.advance(before, release, succeeded, k.code)
 	if next != before {
 		err = k.WriteMark(ctx, next.String())
 	}
-	if err != nil || r.Awaited == k.last.Awaited && r.Code == k.last.Code &&
-		r.Founded == k.last.Founded {
+	if err != nil || r.Awaited == k.last.Awaited && r.Founded == k.last.Founded {
 		return err
 	}
 	return k.store(ctx, r.with(r.Applied, time.Now()))

@@ -10,7 +10,7 @@ type markModel struct {
 	keptRecord
 	mark    Mark
 	release Release
-	codes   int
+	starts  int // of pod 0
 }
 
 func newMarkModel() *markModel {
@@ -24,10 +24,9 @@ func newMarkModel() *markModel {
 // serve and delete afterwards.
 func (m *markModel) attempt(t *testing.T, succeeds bool) bool {
 	m.give(m.Given[len(m.Given)-1] + 10)
-	m.codes++
-	m.mark = ParseMark(m.advance(m.mark, m.release, succeeds, fmt.Sprint(m.codes)).String())
+	m.mark = ParseMark(m.advance(m.mark, m.release, succeeds, fmt.Sprint(m.starts)).String())
 	for _, awaited := range []int64{m.Awaited, 0} { // The secret may be emptied.
-		if m.Code != "" &&
+		if m.mark.Code != "" &&
 			(m.mark.AdmitsClients(awaited) || m.mark.AllowsCleanup(awaited, m.release)) {
 			t.Errorf("%v holds nothing", m.mark)
 		}
@@ -47,9 +46,11 @@ func TestConsentCoversOnlyTheStateThatItNames(t *testing.T) {
 		if m.attempt(t, false) {
 			t.Error("a failing declaration ends the hold")
 		}
-		m.mark = snapshot
-		if m.attempt(t, true) {
-			t.Error("an unused consent covers another return")
+		for _, m.mark = range []Mark{m.mark, snapshot} {
+			m.starts++
+			if m.attempt(t, true) {
+				t.Error("an unused consent covers another return")
+			}
 		}
 		held := m.mark
 		m.release.AcceptedReturn = m.mark.Code
@@ -57,6 +58,7 @@ func TestConsentCoversOnlyTheStateThatItNames(t *testing.T) {
 			t.Errorf("the consent leads to %v", m.mark)
 		}
 		m.mark = held
+		m.starts++
 		if m.attempt(t, true) {
 			t.Error("a used consent covers a snapshot of the held cluster")
 		}

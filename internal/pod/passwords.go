@@ -19,8 +19,9 @@ const (
 	// hashIterations is the least that SCRAM allows. The volume has such hashes of the same
 	// passwords.
 	hashIterations = 4096
-	// maxEarlier keeps a record within the size of a secret.
-	maxEarlier = 8192
+	// maxEarlier and maxReplaced keep a record within the size of a secret.
+	maxEarlier  = 8192
+	maxReplaced = 2048
 )
 
 func (d Declaration) passwords() map[string]string {
@@ -139,6 +140,7 @@ func (d Declaration) Accepting(last Applied) Applied {
 		Earlier: slices.DeleteFunc(earlier, func(h []byte) bool { return hasHash(declared, h) }),
 		Granted: last.Granted.without(accepted), Returning: last.Returning.without(accepted),
 		Denied: last.Denied, Removed: last.Removed, Versions: last.Versions,
+		Replaced: last.Replaced,
 	}
 }
 

@@ -179,6 +179,9 @@ func (r *Reconciler) apply(im *cluster.Image) {
 		delta.Topics = append(topicNames(old), topicNames(im)...)
 		delta.Configs = allConfigs(im)
 	}
+	if !maps.Equal(old.SharedSettings(), im.SharedSettings()) {
+		delta.Configs = allConfigs(im)
+	}
 	r.applyConfigs(old, im, delta.Configs)
 	slices.Sort(delta.Topics)
 	r.applyTopics(old, im, slices.Compact(delta.Topics))

@@ -77,9 +77,11 @@ func TestCleanupWaitsForSettingsThatNeedARestart(t *testing.T) {
 			t.Errorf("with %s minutes, the expiry is postponed: %t, %v", c.minutes, got, err)
 		}
 	}
+	dial(t, s).createTopic("t", 1)
 	change := report.SettingsChange{Set: map[string]string{"log.cleaner.enable": "false"}}
-	_, err := s.upkeep.Change(t.Context(), nil, change)
-	if err != nil || s.node.TopicConfig("t").MinCompactionLagMs == 0 {
-		t.Errorf("topics are still compacted; %v", err)
+	if _, err := s.upkeep.Change(t.Context(), nil, change); err != nil {
+		t.Fatal(err)
 	}
+	waitFor(t, "the topic is not compacted",
+		func() bool { return s.replicas.Get("t", 0).Config().MinCompactionLagMs > 0 })
 }

@@ -263,6 +263,9 @@ func (s *podSupervisor) applyChanges(
 		return next, errors.Join(failure, err)
 	}
 	next = d.Observed(last, before, after)
+	if failure == nil && last.Withheld {
+		s.warnOfOtherPasswords(ctx, d, after)
+	}
 	if failure == nil {
 		return d.Record(next, release.Declared, runs), nil
 	}

@@ -139,15 +139,20 @@ func (d Declaration) Noticing(last Applied, now Access) Applied {
 	last.Granted = last.Granted.with(barred)
 	isBarred := last.Granted.set()
 	isReplaced := last.Replaced.set()
+	if last.Passwords == nil && last.Later != nil {
+		last.Passwords = map[string][]byte{}
+	}
 	hashes := d.hashPasswords(last.Salt)
 	variables := d.variables()
 	for _, name := range slices.Sorted(maps.Keys(passwords)) {
 		hash := hashes[variables[name]]
-		// After several returns, the serials do not tell whether the cluster has had that password.
-		mayBeOlder := hasHash(last.Later, hash) && last.Passwords[variables[name]] == nil &&
-			now.Versions[name] != "" && !isReplaced[now.login(name)]
-		if (isBarred[passwords[name]] || mayBeOlder) && !hasHash(last.Earlier, hash) {
+		if isBarred[passwords[name]] && !hasHash(last.Earlier, hash) {
 			last.Earlier = append(last.Earlier, hash)
+		}
+		// After several returns, the serials do not tell whether the cluster has had that password.
+		// It counts as set in this cluster, but not as ended, because another return may follow.
+		if hasHash(last.Later, hash) && now.Versions[name] != "" && !isReplaced[now.login(name)] {
+			last.Passwords[variables[name]] = hash
 		}
 	}
 	return last
@@ -220,6 +225,13 @@ func (d Declaration) Observed(last Applied, before, after Access) Applied {
 	last.Granted = last.Granted.without(pruned).with(seen)
 	last.Removed = last.Removed.without(seen).with(pruned).with(before.loginsOf(pruned))
 	last.Returning = last.Returning.without(seen).with(pruned.within(before.grants()))
+	var rotated fingerprints // An operator may have set their new passwords already.
+	for name, variable := range d.variables() {
+		if last.Passwords[variable] == nil {
+			rotated = append(rotated, userFingerprint(name))
+		}
+	}
+	last.Replaced = last.Replaced.with(Access{Versions: last.Versions}.loginsOf(rotated))
 	for name := range before.Versions {
 		if after.Versions[name] == "" {
 			last.setVersion(name, "")

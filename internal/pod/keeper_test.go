@@ -187,5 +187,18 @@ func TestLaterPasswordReplacesOnlyOneThatPodZeroHasReplaced(t *testing.T) {
 		if got := passwordsSet(d, next, "alice"); got != want {
 			t.Errorf("over the password %q, it sets those of %q", version, got)
 		}
+		if next.Earlier != nil {
+			t.Errorf("over the password %q, the declared one counts as ended", version)
+		}
+	}
+}
+
+func TestPasswordThatAnOperatorHasSetFirstReplacesTheDeclaredOne(t *testing.T) {
+	d := withPasswords("A=new", "B=b")
+	old := Access{Versions: map[string]string{"alice": "old"}}
+	now := Access{Versions: map[string]string{"alice": "new"}}
+	last := d.Observed(Applied{Versions: old.Versions}, now, now)
+	if !last.Replaced.set()[old.login("alice")] {
+		t.Error("the earlier declared password does not count as replaced")
 	}
 }

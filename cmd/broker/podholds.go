@@ -71,17 +71,20 @@ func (h brokerHolds) close() {
 
 // startHeld starts a broker with both holds.
 func startHeld(broker *exec.Cmd) (h brokerHolds, _ error) {
-	clients, toClients, clientsErr := os.Pipe()
+	clients, toClients, err := os.Pipe()
+	if err != nil {
+		return h, err
+	}
 	defer clients.Close()
-	cleanup, toCleanup, cleanupErr := os.Pipe()
+	cleanup, toCleanup, err := os.Pipe()
+	if err != nil {
+		return h, errors.Join(err, toClients.Close())
+	}
 	defer cleanup.Close()
 	h = brokerHolds{clients: toClients, cleanup: toCleanup}
 	broker.ExtraFiles = []*os.File{clients, cleanup}
 	broker.Env = append(slices.Clip(broker.Env), heldVariable+"=true")
-	err := errors.Join(clientsErr, cleanupErr)
-	if err == nil {
-		err = broker.Start()
-	}
+	err = broker.Start()
 	if err != nil {
 		h.close()
 	}

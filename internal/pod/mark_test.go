@@ -54,8 +54,10 @@ func TestConsentCoversOnlyTheStateThatItNames(t *testing.T) {
 		}
 		held := m.mark
 		m.release.AcceptedReturn = m.mark.Code
-		if !m.attempt(t, true) || !m.attempt(t, true) {
-			t.Errorf("the consent leads to %v", m.mark)
+		for range 2 {
+			if !m.attempt(t, true) {
+				t.Errorf("the consent leads to %v", m.mark)
+			}
 		}
 		m.mark = held
 		m.starts++

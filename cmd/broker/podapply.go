@@ -96,13 +96,14 @@ func (s *podSupervisor) newKeeper() *pod.Keeper {
 // followDeclaration applies each declaration of the release once, while the broker runs.
 func (s *podSupervisor) followDeclaration(ctx context.Context) {
 	record := s.newKeeper()
-	var tried, logged string
+	var tried, code, logged, named string
 	var due time.Time
 	var backoff time.Duration
 	for ; ctx.Err() == nil; sleep.For(ctx, podRetry) {
 		release := s.node.Observer.Last()
 		if *s.unready.Load() != nil || release.Replicas == 0 ||
-			release.Declared == tried && time.Now().Before(due) {
+			release.Declared == tried && release.AcceptedReturn == code &&
+				time.Now().Before(due) {
 			continue
 		}
 		record.Installation = release.Installation
@@ -111,12 +112,17 @@ func (s *podSupervisor) followDeclaration(ctx context.Context) {
 		if unmarked := record.Advance(ctx, release, succeeded); unmarked != nil {
 			err = cmp.Or(err, unmarked)
 		}
+		if succeeded && record.AwaitsReturnCode() && named != s.declared.Digest {
+			named = s.declared.Digest
+			s.warnOfOtherPasswords(ctx, s.declared)
+		}
 		if err == nil || errors.Is(err, errIncomplete) || release.Declared != tried {
 			backoff = 0
 		} else {
 			backoff = min(2*backoff+time.Second, maxDeclarationBackoff)
 		}
 		tried = release.Declared
+		code = release.AcceptedReturn
 		due = time.Now().Add(declarationInterval + time.Duration(secrets)*secretInterval + backoff)
 		if err != nil && ctx.Err() == nil && err.Error() != logged {
 			s.log.Error("cannot apply the declaration", "error", err)
@@ -263,9 +269,6 @@ func (s *podSupervisor) applyChanges(
 		return next, errors.Join(failure, err)
 	}
 	next = d.Observed(last, before, after)
-	if failure == nil && last.Withheld {
-		s.warnOfOtherPasswords(ctx, d, after)
-	}
 	if failure == nil {
 		return d.Record(next, release.Declared, runs), nil
 	}

@@ -36,8 +36,8 @@ var errUnmarked = errors.New("the cluster lacks the last declaration, so it serv
 // heldAdvice takes the value for acceptReturn.
 const heldAdvice = "%w. Users, passwords and rights that have ended since may work again, a " +
 	"retention may be shorter, and topics may be deleted again. Once pod 0 has applied the " +
-	`declaration, check its log, "oncelog export" and "oncelog topic list --deleted", correct ` +
-	"those, and set acceptReturn=%s, unless a later line has another code"
+	`declaration, check its log, "oncelog export", "oncelog secure status" and "oncelog topic ` +
+	`list --deleted", correct those, and set acceptReturn=%s, unless a later line has another code`
 
 // inheritedHolds returns those of a pod's broker. Their goroutines end with the hold.
 func (p *process) inheritedHolds() server.Holds {

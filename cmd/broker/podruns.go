@@ -129,15 +129,12 @@ func (s *podSupervisor) readOutcome(ctx context.Context, watched []string) (pod.
 }
 
 // warnOfOtherPasswords names the users to check after a return, because no command shows them.
-func (s *podSupervisor) warnOfOtherPasswords(
-	ctx context.Context, d pod.Declaration, now pod.Access,
-) {
-	logins := d.Logins()
-	inForce, _ := apply.InForce(ctx, &s.broker, logins) // After an error, all are named.
-	for _, name := range now.Users {
-		if logins[name] != "" && !slices.Contains(inForce, name) {
-			s.log.Warn("a user has another password than the declared one, perhaps one that had "+
-				"ended", "user", name,
+func (s *podSupervisor) warnOfOtherPasswords(ctx context.Context, d pod.Declaration) {
+	inForce, _ := apply.InForce(ctx, &s.broker, d.Logins()) // After an error, all are named.
+	for _, name := range d.Watched(pod.Applied{}) {
+		if !slices.Contains(inForce, name) {
+			s.log.Warn("a user is not known to have the declared password, and may have one that "+
+				"had ended", "user", name,
 				"advice", `run "oncelog user passwd", or set restore.setDeclaredLogins`)
 		}
 	}

@@ -40,9 +40,10 @@ type Keeper struct {
 	// Installation is the UID of the StatefulSet.
 	Installation string
 
-	code     string // see Mark.Code
-	last     keptRecord
-	compared bool // last has only what the cluster has
+	code       string // see Mark.Code
+	awaitsCode bool
+	last       keptRecord
+	compared   bool // last has only what the cluster has
 }
 
 // A keptRecord is the content of the file and of the secret.

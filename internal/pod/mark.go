@@ -94,6 +94,7 @@ func (k *Keeper) Advance(ctx context.Context, release Release, succeeded bool) e
 	r := k.last
 	k.code = cmp.Or(k.code, "r"+strings.ToLower(rand.Text()[:8]))
 	next := r.advance(before, release, succeeded, k.code)
+	k.awaitsCode = next.Code != ""
 	if next != before {
 		err = k.WriteMark(ctx, next.String())
 	}
@@ -102,3 +103,6 @@ func (k *Keeper) Advance(ctx context.Context, release Release, succeeded bool) e
 	}
 	return k.store(ctx, r.with(r.Applied, time.Now()))
 }
+
+// AwaitsReturnCode reports whether the last Advance has left the cluster waiting for acceptReturn.
+func (k *Keeper) AwaitsReturnCode() bool { return k.awaitsCode }

@@ -155,3 +155,22 @@ func (s *site) awaitMark() {
 		return r.Digest != "" && r.Awaited == slices.Max(r.Given)
 	})
 }
+
+func TestEachStartOfAHeldPodZeroNamesTheUsersToCheck(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.putSecret("bob", map[string][]byte{"password": []byte("a-long-password-1")})
+	const values = upgrade + "--set replicas=1,declare.users.bob.passwordSecret.name=bob"
+	s.helm(values + " --wait")
+	s.run(inPod(0, "user passwd bob"))
+	shell := func(script string) { s.feed("kubectl exec -i oncelog-0 -- bash -e", script) }
+	shell("cd /var/lib/oncelog; cp -a data earlier")
+	s.helm(values + ",declare.topics.later.partitions=1")
+	s.await(logOf(0), "topic later(.|\n)*applied the declaration")
+	s.awaitMark()
+	shell("cd /var/lib/oncelog; mv data newer; mv earlier data")
+	for range 2 {
+		s.run("kubectl delete pod oncelog-0")
+		s.await(logOf(0), "not known to have the declared password.*user=bob")
+	}
+}
